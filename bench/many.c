@@ -16,7 +16,12 @@
  *
  * From "death" on, a message waits in each queue. The program fails if one of them is lost.
  * With --quick there are 160 queues. With --case patient, a node may be silent for 5 s.
+ *
+ * With --case automatic, the queues have the client's defaults, and only "create" and "idle" run.
+ * These rings size themselves. They are not sparse, so they have all their pages, as they do with
+ * a provider that pins memory. One node leads all of them, and one message has passed through each.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -26,11 +31,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include "bench/method/median.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 #include "bench/method/trio.h"
+#include "fabric/client.h"
 #include "fabric/program/signals.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -60,6 +67,7 @@ static struct cluster one = { .trio.name = "one-", .count = 1 };
 static struct cluster many = { .trio.name = "many-" };
 static struct petal_ring rings[QUEUES];
 static struct petal_row_sink *sink;
+static bool is_automatic;
 
 struct name {
 	char text[16];
@@ -218,11 +226,48 @@ static uint64_t memory_mib(const struct cluster *c)
 	return most >> 10;
 }
 
+/* The space that the files directly in a node's directory take, at the largest node. */
+static uint64_t disk_mib(const struct cluster *c)
+{
+	uint64_t most = 0;
+
+	for (unsigned n = 0; n < PETAL_TRIO; n++) {
+		DIR *dir = opendir(c->trio.dirs[n]);
+		const struct dirent *entry;
+		uint64_t bytes = 0;
+		struct stat status;
+
+		while (dir != NULL && (entry = readdir(dir)) != NULL) {
+			if (fstatat(dirfd(dir), entry->d_name, &status, 0) == 0)
+				bytes += (uint64_t)status.st_blocks * 512;
+		}
+		if (dir != NULL)
+			closedir(dir);
+		most = bytes > most ? bytes : most;
+	}
+	return most >> 20;
+}
+
 /* Queues. */
+
+static json_t *usual_request(unsigned queue)
+{
+	const struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	json_t *request = NULL;
+	char *text;
+
+	if (petal_spec_request(&spec, name_of(queue).text, &text) == 0)
+		request = json_loads(text, 0, NULL);
+	free(text);
+	return request;
+}
 
 static int create_queue(struct cluster *c, unsigned queue)
 {
-	json_t *request = json_pack("{s:s, s:s, s:i, s:b, s:[{s:s, s:I}]}",
+	json_t *request =
+		is_automatic
+			? usual_request(queue)
+			: json_pack("{s:s, s:s, s:i, s:b, s:[{s:s, s:I}]}",
 				    "op", "ring-create", "name",
 				    name_of(queue).text, "data_bytes", 16 << 20,
 				    "sparse", 1, "queues", "name", "q",
@@ -294,6 +339,35 @@ static int pass_long(struct cluster *c, unsigned queue)
 		return err;
 	err = put(queue, LONG_BYTES, PETAL_LEVEL_MEM2);
 	return close_queue(queue, err < 0 ? err : take(queue));
+}
+
+/* A program of ring.h would give the ring its full size. */
+static int pass_short(struct cluster *c, unsigned queue)
+{
+	const char *dir = c->trio.dirs[0];
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &dir,
+						      .dir_count = 1 };
+	const struct petal_output output = { .queue = 1,
+					     .bytes = &queue,
+					     .length = sizeof(queue) };
+	uint64_t end_ns = petal_clock_now_ns() + PATIENCE_NS;
+	const struct petal_client_message *message = NULL;
+	struct petal_client *client;
+	int err = petal_client_open(name_of(queue).text, &options, end_ns,
+				    &client);
+
+	if (err < 0)
+		return err;
+	err = petal_client_put(client, &output, 1, end_ns);
+	if (err == 0)
+		err = petal_client_take(client, 1, 1, end_ns, &message);
+	if (err >= 0)
+		err = err == 1 ? petal_client_ack(client, &message->receipt, 1,
+						  end_ns)
+			       : -ENOMSG;
+	petal_client_close(client);
+	return err;
 }
 
 static int leave_message(struct cluster *c, unsigned queue)
@@ -382,8 +456,9 @@ static int measure_idle(const char *question, unsigned rounds)
 
 		snprintf(note, sizeof(note),
 			 "%.2f %% of a CPU for a node; %" PRIu64
-			 " MiB on the largest node",
-			 share * 100, memory_mib(both[i]));
+			 " MiB on the largest node, and %" PRIu64
+			 " MiB on its disk",
+			 share * 100, memory_mib(both[i]), disk_mib(both[i]));
 		row.rounds = rounds;
 		row.cpu_ns_per_msg = share * 1e9;
 		row.floor_ratio = share / petal_median(one.shares, rounds);
@@ -555,7 +630,7 @@ static int measure_failures(void)
 
 static int measure_all(const struct petal_options *options)
 {
-	bool is_patient = options->question != NULL;
+	bool is_patient = options->question != NULL && !is_automatic;
 	int err = start(&one, is_patient);
 
 	if (err == 0)
@@ -565,11 +640,13 @@ static int measure_all(const struct petal_options *options)
 	if (err == 0)
 		err = measure_time("create", 0, create_all);
 	if (err == 0)
-		err = for_all(pass_long, &one);
+		err = for_all(is_automatic ? pass_short : pass_long, &one);
 	if (err == 0)
-		err = for_all(pass_long, &many);
+		err = for_all(is_automatic ? pass_short : pass_long, &many);
 	if (err == 0)
 		err = measure_idle("idle", options->rounds);
+	if (is_automatic)
+		return err;
 	if (err == 0)
 		err = measure_open(options->rounds);
 	if (err == 0)
@@ -585,9 +662,12 @@ static int run(struct petal_row_sink *to, const struct petal_options *options)
 	char words[160];
 	int err;
 
-	if (options->question != NULL &&
+	is_automatic = options->question != NULL &&
+		       strcmp(options->question, "automatic") == 0;
+	if (options->question != NULL && !is_automatic &&
 	    strcmp(options->question, "patient") != 0) {
-		fprintf(stderr, "many: --case is '%s', expected 'patient'\n",
+		fprintf(stderr,
+			"many: --case is '%s', expected 'patient' or 'automatic'\n",
 			options->question);
 		return -EINVAL;
 	}

@@ -410,7 +410,7 @@ if with_bench
     executable('idle', 'idle.c', 'method/trio.c', bench_succession,
       dependencies: bench_dep, kwargs: bench_install)
     bench_many = executable('many', 'many.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
+      dependencies: [bench_dep, client_dep], kwargs: bench_install)
   endif
 
   # Debian has no Aeron, so even -Dpeers=enabled does not require it.

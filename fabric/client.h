@@ -384,7 +384,8 @@ int petal_client_run(struct petal_client *client,
 		     struct petal_client_call *call);
 
 /* The defaults of every way to create a ring. */
-#define PETAL_SPEC_DATA_BYTES (UINT64_C(16) << 20)
+#define PETAL_SPEC_DATA_BYTES \
+	(UINT64_C(16) << 20) /* a ring grows to this under load */
 #define PETAL_SPEC_SLOTS 4096u
 #define PETAL_SPEC_LEASE_NS UINT64_C(60000000000)
 #define PETAL_SPEC_IDS_BY_SIZE (UINT64_C(1) << 63)
@@ -405,9 +406,9 @@ static inline uint32_t petal_spec_known_ids(uint64_t data_bytes)
 
 /* The settings of a new ring. Initialize them with PETAL_SPEC_DEFAULTS. Since 0.4.0. */
 struct petal_spec {
-	size_t size;         /* sizeof(struct petal_spec) */
-	uint64_t data_bytes; /* the ring's memory, a power of two */
-	uint64_t slots;      /* the most leases of a queue, a power of two */
+	size_t size; /* sizeof(struct petal_spec) */
+	uint64_t data_bytes; /* the ring's memory, a power of two; 0: it follows the work */
+	uint64_t slots; /* the most leases of a queue, a power of two */
 	uint64_t lease_ns;
 	uint64_t known_ids; /* ids that a queue remembers, for deduplication */
 	/*
@@ -421,11 +422,11 @@ struct petal_spec {
 	uint32_t flags;
 };
 
-#define PETAL_SPEC_DEFAULTS                                                  \
-	{                                                                    \
-		sizeof(struct petal_spec), PETAL_SPEC_DATA_BYTES,            \
-			PETAL_SPEC_SLOTS, PETAL_SPEC_LEASE_NS,               \
-			PETAL_SPEC_IDS_BY_SIZE, NULL, 0, PETAL_LEVEL_NONE, 0 \
+#define PETAL_SPEC_DEFAULTS                                                   \
+	{                                                                     \
+		sizeof(struct petal_spec), 0, PETAL_SPEC_SLOTS,               \
+			PETAL_SPEC_LEASE_NS, PETAL_SPEC_IDS_BY_SIZE, NULL, 0, \
+			PETAL_LEVEL_NONE, 0                                   \
 	}
 
 /**

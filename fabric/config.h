@@ -180,6 +180,18 @@ int petal_config_relay_port(const char *path, uint16_t *ret_port,
 			    char ret_error[PETAL_CONFIG_ERROR_BYTES]);
 
 /**
+ * petal_config_ring_memory() - read the key "ring_memory" of a configuration file. Since 0.4.0
+ * @ret_bytes: the budget, or 0 if the file does not have the key
+ * @ret_error: after a failure, one sentence
+ *
+ * As for petal_config_group(), the caller must first check the file by petal_config_load().
+ *
+ * Return: the result of petal_config_load().
+ */
+int petal_config_ring_memory(const char *path, uint64_t *ret_bytes,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES]);
+
+/**
  * petal_config_numa_node() - read the key "numa_node" of a configuration file
  * @ret_node: the number of the NUMA node, or -1 if the file does not have the key
  * @ret_error: after a failure, one sentence

@@ -76,6 +76,10 @@ extern "C" {
  * sparse    true: the ring takes memory only for its records, and none for its next epoch. Other
  *           rings do not have this key.
  *
+ * grows_to  the ring sizes itself, and grows up to so many bytes under load. While it is smaller,
+ *           the key "small_bytes" replaces "data_bytes", so that releases before 0.4.0 leave it
+ *           alone. A ring with a stated size has neither key.
+ *
  * restoring true: `petal restore` has made the ring, and has not finished it. No program can open
  *           it. Other rings do not have this key.
  *
@@ -154,12 +158,14 @@ struct petal_ring_config {
 	uint64_t id;
 	/* Version of the value in the registry, for compare-and-swap. */
 	uint64_t version;
-	uint32_t epoch;         /* number of the present epoch, from 1 on */
-	uint32_t primary;       /* id of the primary */
-	bool recovering;        /* the state is not "open" */
-	bool is_sparse;         /* since 0.3.0 */
-	bool is_loss_confirmed; /* since 0.4.0, in former padding */
-	bool is_restoring;      /* the same */
+	uint32_t epoch;   /* number of the present epoch, from 1 on */
+	uint32_t primary; /* id of the primary */
+	bool recovering;  /* the state is not "open" */
+	bool is_sparse;   /* since 0.3.0 */
+	/* The next three are in former padding, since 0.4.0. */
+	bool is_loss_confirmed : 1;
+	bool is_restoring : 1;
+	uint8_t full_order; /* "grows_to" is 2 to this power; 0: the size is stated */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */
 	struct petal_ring_config_loss loss;

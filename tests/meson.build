@@ -1386,6 +1386,15 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  foreach name, cases : {'sizes': [], 'sizes-budget': ['budget'], 'sizes-idle': ['idle']}
+    test(name + '-system', find_program('apart'),
+      args: [files('system/sizes.sh'), petal, python.full_path(), cases],
+      env: {'PYTHONPATH': python_path},
+      depends: [petald, python_module, python_queues],
+      suite: name == 'sizes-idle' ? 'long' : 'system',
+      timeout: patience * 300)
+  endforeach
+
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
   foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']
     test('client-' + subject.to_lower(), find_program('apart'),

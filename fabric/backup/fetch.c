@@ -245,6 +245,8 @@ static int read_answer(struct source *s, const char *text)
 	if (number_of(line, "end") != s->end_pos)
 		s->cut_ns = s->asked_ns;
 	s->end_pos = number_of(line, "end");
+	json_object_set(settings, "grows_to",
+			json_object_get(line, "grows_to"));
 	if (json_object_set(settings, "queues",
 			    json_object_get(line, "queues")) == 0 &&
 	    json_object_set(settings, "data_bytes",

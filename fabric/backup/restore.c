@@ -301,7 +301,8 @@ static int create(struct restore *r, const struct target *t, json_int_t *ret_id)
 	json_t *request = json_pack("{s:s, s:s, s:b}", "op", "ring-create",
 				    "name", t->ring, "restoring", 1);
 	static const char *const keys[] = { "data_bytes", "queues",   "level",
-					    "when_out",   "known_ms", "sparse" };
+					    "when_out",   "known_ms", "sparse",
+					    "grows_to" };
 	json_t *ring = NULL;
 	int err;
 

@@ -54,7 +54,8 @@ struct Options {
 /** The settings of a new ring. struct petal_spec describes them. */
 struct Ring {
 	std::vector<std::string> queues{};
-	std::uint64_t size = PETAL_SPEC_DATA_BYTES; /* bytes, a power of two */
+	std::uint64_t size =
+		0; /* bytes, a power of two; 0: it follows the work */
 	Timeout lease = std::chrono::minutes(1);
 	std::optional<std::uint64_t> known_ids{}; /* default: up to 16,384 */
 	/* NONE: mem2 for a new ring, and any level for an existing one. */

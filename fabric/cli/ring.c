@@ -365,7 +365,7 @@ static json_t *make_request(struct change *c)
 	char *text;
 
 	spec.flags = PETAL_SPEC_EXCLUSIVE;
-	spec.data_bytes = c->bytes;
+	spec.data_bytes = c->has_size ? c->bytes : 0;
 	spec.lease_ns = PETAL_MS(c->lease_ms);
 	spec.known_ids = c->known_ids;
 	spec.queues = c->specs;

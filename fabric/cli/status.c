@@ -899,9 +899,10 @@ static void print_ring(const json_t *ring, const char *dir_option)
 
 	if (led == NULL)
 		led = ring;
-	printf("\nring %s: epoch %" PRId64 ", %" PRId64 " KiB, %s, members ",
+	printf("\nring %s: epoch %" PRId64 ", %" PRId64 " KiB%s, %s, members ",
 	       text(ring, "name"), number(ring, "epoch"),
 	       number(ring, "data_bytes") >> 10,
+	       number(ring, "grows_to") != 0 ? " (automatic)" : "",
 	       role_words(text(ring, "role")));
 	print_members(ring);
 	print_closed(ring, dir_option);

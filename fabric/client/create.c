@@ -140,6 +140,8 @@ int petal_spec_request(const struct petal_spec *spec, const char *ring,
 		return refuse(ret_text, "the ring's settings lack their size, "
 					"or have an unknown level or flag");
 	full = *spec;
+	if (full.data_bytes == 0)
+		full.data_bytes = PETAL_SPEC_DATA_BYTES;
 	if (full.queue_count == 0) {
 		full.queues = &ring;
 		full.queue_count = 1;
@@ -147,13 +149,17 @@ int petal_spec_request(const struct petal_spec *spec, const char *ring,
 	request = json_pack("{s:s, s:s, s:b, s:I, s:s*, s:[]}", "op",
 			    "ring-create", "name", ring, "may_exist",
 			    (spec->flags & PETAL_SPEC_EXCLUSIVE) == 0,
-			    "data_bytes", (json_int_t)spec->data_bytes, "level",
+			    "data_bytes", (json_int_t)full.data_bytes, "level",
 			    spec->level == PETAL_LEVEL_NONE
 				    ? NULL
 				    : petal_level_name(spec->level),
 			    "queues");
 	if (request == NULL)
 		return -ENOMEM;
+	/* Nodes before 0.4.0 ignore this, and give the ring its full size. */
+	if (spec->data_bytes == 0)
+		json_object_set(request, "grows_to",
+				json_object_get(request, "data_bytes"));
 	err = add_queues(&full, json_object_get(request, "queues"), ret_text);
 	if (err == 0)
 		*ret_text = json_dumps(request, JSON_COMPACT);

@@ -228,15 +228,15 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 	char *line, *text = NULL;
 
 	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
-		const struct petal_queue_geometry *q = &log->geometry.queues[i];
+		const struct petal_queue_geometry q = petal_size_queue(log, i);
 
 		json_array_append_new(
 			queues, json_pack("{s:s, s:I, s:I, s:I, s:I}", "name",
 					  log->queues[i].name, "slots",
-					  (json_int_t)q->slot_count, "lease_ns",
-					  (json_int_t)q->lease_ns, "known_ids",
-					  (json_int_t)q->known_ids, "follows",
-					  (json_int_t)q->follows));
+					  (json_int_t)q.slot_count, "lease_ns",
+					  (json_int_t)q.lease_ns, "known_ids",
+					  (json_int_t)q.known_ids, "follows",
+					  (json_int_t)q.follows));
 	}
 	head = json_pack("{s:I, s:I, s:I, s:b, s:b, s:I, s:o}", "trim",
 			 (json_int_t)cut->trim_pos, "from",
@@ -245,6 +245,10 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 			 "more", piece->has_more, "data_bytes",
 			 (json_int_t)log->geometry.data_bytes, "queues",
 			 queues);
+	if (petal_size_full(log) != 0)
+		json_object_set_new(
+			head, "grows_to",
+			json_integer((json_int_t)petal_size_full(log)));
 	line = json_array_size(queues) == log->geometry.queue_count
 		       ? json_dumps(head, JSON_COMPACT)
 		       : NULL;

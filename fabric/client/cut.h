@@ -31,6 +31,8 @@
  *
  *    {"trim": N, "from": N, "end": N, "continues": B, "more": B, "data_bytes": N, "queues": [...]}
  *
+ * A ring that sizes itself also has "grows_to" there.
+ *
  * The records begin at the trim unless they continue the caller's log. Without "more", the caller
  * has the whole cut. If a cut needs several answers, the opening copies it, because a busy ring
  * would overwrite it. Without that copy, each answer aims at a later cut.

@@ -467,10 +467,10 @@ static json_t *make_request(const struct near *near)
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
-	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b}", "op",
-			 "ring-open", "name", ring, "far", 1, "relay",
-			 !is_front || goes_far(near), "patient", 1, "front",
-			 is_front, "unreached", near->is_unreached);
+	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
+			 "ring-open", "name", ring, "resizes", 1, "far", 1,
+			 "relay", !is_front || goes_far(near), "patient", 1,
+			 "front", is_front, "unreached", near->is_unreached);
 }
 
 /* Releases @request. */

@@ -283,7 +283,9 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 			  const struct petal_queue_counts *counts)
 {
 	const struct petal_log *log = &opening->ring.log;
-	const struct petal_queue_geometry *queue = &log->geometry.queues[i];
+	const struct petal_queue_geometry queue =
+		petal_ring_is_far(&opening->ring) ? log->geometry.queues[i]
+						  : petal_size_queue(log, i);
 	struct petal_queue_counts outside = { 0 };
 
 	if (!petal_ring_is_far(&opening->ring))
@@ -293,10 +295,10 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 		const char *key;
 		uint64_t value;
 	} numbers[] = {
-		{ "slots", queue->slot_count },
-		{ "lease_ns", queue->lease_ns },
-		{ "known_ids", queue->known_ids },
-		{ "follows", queue->follows },
+		{ "slots", queue.slot_count },
+		{ "lease_ns", queue.lease_ns },
+		{ "known_ids", queue.known_ids },
+		{ "follows", queue.follows },
 		{ "outside", outside.ready + outside.delayed + outside.behind },
 		{ "outside_delayed", outside.delayed },
 		{ "enqueued", counts->enqueued },
@@ -321,6 +323,17 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 		json_object_set_new(object, numbers[n].key,
 				    json_integer((json_int_t)numbers[n].value));
 	return object;
+}
+
+/* A small ring has the room of its full size. */
+static uint64_t room_bytes(const struct petal_ring *ring)
+{
+	uint64_t full = petal_ring_is_far(ring) ? 0
+						: petal_size_full(&ring->log);
+
+	return full > ring->log.geometry.data_bytes
+		       ? full
+		       : ring->log.geometry.data_bytes;
 }
 
 static bool look_at_counts(struct opening *opening,
@@ -354,11 +367,12 @@ static bool look_at_counts(struct opening *opening,
 	answer = json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "ring",
 			   ring->name, "id", (json_int_t)geometry->ring,
 			   "epoch", (json_int_t)geometry->epoch, "data_bytes",
-			   (json_int_t)geometry->data_bytes, "used_bytes",
+			   (json_int_t)room_bytes(ring), "used_bytes",
 			   (json_int_t)depths.used_bytes, "length_max",
-			   (json_int_t)petal_ring_length_max(ring),
+			   (json_int_t)opening_length_max(opening),
 			   "record_max",
-			   (json_int_t)(ring->log.ring.length_max -
+			   (json_int_t)(ring->log.ring.length_max +
+					opening_more_bytes(opening) -
 					PETAL_RECORD_ENVELOPE_BYTES -
 					PETAL_DEDUP_TRAILER_BYTES(1)),
 			   "queues", queues);
@@ -790,7 +804,7 @@ static int describe(struct opening *opening)
 	struct client_ring ring = {
 		.id = log->geometry.ring,
 		.epoch = log->geometry.epoch,
-		.length_max = petal_ring_length_max(&opening->ring),
+		.length_max = opening_length_max(opening),
 		.queue_count = log->geometry.queue_count,
 	};
 

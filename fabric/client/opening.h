@@ -4,6 +4,7 @@
 
 #include "fabric/client/link.h"
 #include "fabric/client/names.h"
+#include "fabric/protocol/size.h"
 #include "fabric/ring.h"
 
 /**
@@ -195,5 +196,19 @@ bool opening_retake(struct opening *opening, struct petal_client_call *call);
 void opening_deliver(struct opening *opening, struct petal_client_call *call);
 /* Gives back the messages of a take that will not be delivered, if there are any. */
 void opening_untake(struct opening *opening, struct petal_client_call *call);
+
+/* By how many bytes a record may be longer, once the ring has grown for it. */
+static inline uint32_t opening_more_bytes(const struct opening *opening)
+{
+	return petal_ring_is_far(&opening->ring)
+		       ? 0
+		       : petal_size_more(&opening->ring.log);
+}
+
+static inline uint32_t opening_length_max(const struct opening *opening)
+{
+	return petal_ring_length_max(&opening->ring) +
+	       opening_more_bytes(opening);
+}
 
 #endif

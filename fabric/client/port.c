@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "actors/worker.h"
 #include "fabric/client/kept.h"
@@ -332,7 +333,10 @@ static bool defers(struct petal_client *client, struct client_port *port,
 		   const struct port_queue *wanted)
 {
 	struct port_queue *most = NULL;
-	uint64_t most_bytes = petal_client_length_max(client) / OWED_SHARE;
+	/* A ring that sizes itself takes longer messages than its full size does. */
+	uint64_t most_bytes = MIN(petal_client_length_max(client),
+				  PETAL_SPEC_DATA_BYTES / 4) /
+			      OWED_SHARE;
 
 	for (uint32_t left = port->owing; left != 0; left &= left - 1) {
 		struct port_queue *queue = &port->queues[__builtin_ctz(left)];

@@ -73,7 +73,7 @@ static void refuse_length(struct opening *opening,
 	snprintf(why, sizeof(why),
 		 "the messages of the call are too long: the ring '%s' accepts "
 		 "%u bytes at once",
-		 opening->ring.name, petal_ring_length_max(&opening->ring));
+		 opening->ring.name, opening_length_max(opening));
 	opening_end(opening, call, -EMSGSIZE, why);
 }
 
@@ -87,7 +87,7 @@ static bool check_output(struct opening *opening,
 	if (!opening_has_queue(opening, output->queue))
 		opening_refuse(opening, call, output->queue);
 	else if (call->receipt_count == 0 &&
-		 output->length > petal_ring_length_max(ring))
+		 output->length > opening_length_max(opening))
 		refuse_length(opening, call);
 	else if (output->id != 0 &&
 		 ring->log.geometry.queues[output->queue - 1].known_ids == 0)
@@ -286,6 +286,40 @@ static void hold(struct opening *opening, struct petal_client_call *call)
 		      call);
 }
 
+/* By how many bytes a call is too long for the ring's present size. */
+static uint64_t excess_of(const struct opening *opening,
+			  struct petal_client_call *call)
+{
+	const struct petal_ring *ring = &opening->ring;
+	uint64_t most = ring->log.ring.length_max - PETAL_RECORD_ENVELOPE_BYTES;
+	uint64_t bytes = bytes_of(call) + PETAL_DEDUP_TRAILER_BYTES(1);
+	uint64_t excess = bytes > most ? bytes - most : 0;
+
+	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
+	     i++) {
+		if (call->outputs[i].length >
+		    petal_ring_length_max(ring) + excess)
+			excess = call->outputs[i].length -
+				 petal_ring_length_max(ring);
+	}
+	return excess;
+}
+
+/* A call that is too long waits until the ring has grown, if it can. */
+static void hold_long(struct opening *opening, struct petal_client_call *call)
+{
+	uint64_t excess = excess_of(opening, call);
+
+	if (opening_more_bytes(opening) == 0 ||
+	    excess > opening_more_bytes(opening)) {
+		refuse_length(opening, call);
+		return;
+	}
+	if (petal_size_ask(&opening->ring.log, excess > 0 ? excess : 1))
+		ring_wake_node(&opening->ring);
+	hold(opening, call);
+}
+
 static bool is_behind(const struct opening *opening,
 		      const struct petal_client_call *call)
 {
@@ -330,10 +364,16 @@ static void add_name(struct pack *pack, struct petal_client_call *call)
 	pack->bytes += sizeof(one);
 }
 
-/* Returns 0, or an error of opening_lease(). */
+/* Returns 0, -EMSGSIZE, or an error of opening_lease(). */
 static int add(struct opening *opening, struct pack *pack,
 	       struct petal_client_call *call)
 {
+	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
+	     i++) {
+		if (call->outputs[i].length >
+		    petal_ring_length_max(&opening->ring))
+			return -EMSGSIZE;
+	}
 	for (unsigned i = 0; i < call->receipt_count; i++) {
 		int err = opening_lease(opening, call, &call->receipts[i],
 					&pack->inputs[pack->input_count + i]);
@@ -378,6 +418,8 @@ static void gather(struct opening *opening, struct client_list *list,
 					       : add(opening, pack, call);
 		if (err == -EAGAIN)
 			hold(opening, call);
+		else if (err == -EMSGSIZE)
+			hold_long(opening, call);
 		else if (err < 0)
 			fail(opening, call, err);
 		else if (goes_alone(call))
@@ -442,7 +484,7 @@ static void note_failure(struct opening *opening,
 	if (err == -EAGAIN)
 		hold(opening, call);
 	else if (err == -EMSGSIZE)
-		refuse_length(opening, call);
+		hold_long(opening, call);
 	else if (err == -PETAL_EUNKNOWN ||
 		 (err == -ESTALE && call->receipt_count == 0))
 		opening_lose(opening, "the ring's epoch has ended");
@@ -511,6 +553,17 @@ static void send_both(struct opening *opening)
 /* A far ring has no marks here. */
 static const char *why_full(const struct petal_ring *ring)
 {
+	uint32_t limit =
+		petal_ring_is_far(ring)
+			? PETAL_SIZE_FREE
+			: petal_load(&petal_size_marks(&ring->log)->cannot_grow,
+				     PETAL_RELAXED);
+
+	if (limit == PETAL_SIZE_BUDGET)
+		return "the ring is full, and cannot grow because a node has used "
+		       "up its ring_memory: take waiting messages, or raise that";
+	if (limit == PETAL_SIZE_OTHER)
+		return "the ring is full, and cannot grow: the log of its primary says why";
 	if (petal_ring_is_far(ring) || !petal_room_is_journal_full(&ring->log))
 		return "the ring is full";
 	return "a node's journal is full, which all its rings share: take "

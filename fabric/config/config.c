@@ -129,6 +129,14 @@ static int read_journal_bytes(struct petal_settings *settings, const char *name,
 	return 1;
 }
 
+static int read_ring_memory(struct petal_settings *settings, const char *name,
+			    const char *value, uint64_t *ret_bytes)
+{
+	return (petal_config_bytes(value, ret_bytes) == 0 && *ret_bytes > 0) ||
+	       petal_settings_complain(settings, name, value,
+				       "a size such as 4G");
+}
+
 static int read_journal_engine(struct petal_settings *settings,
 			       const char *name, const char *value)
 {
@@ -326,6 +334,8 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "relay_port") == 0) /* petal_config_relay_port() */
 		return petal_settings_number(settings, name, value, 1,
 					     UINT16_MAX, &number);
+	if (strcmp(name, "ring_memory") == 0) /* petal_config_ring_memory() */
+		return read_ring_memory(settings, name, value, &number);
 	if (strcmp(name, "numa_node") == 0) /* petal_config_numa_node() */
 		return petal_settings_number(settings, name, value, 0,
 					     PETAL_NUMA_NODES_MAX - 1, &number);
@@ -338,7 +348,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
-		"keep_memory_ms, numa_node, relay_port, group or allow_same_host");
+		"keep_memory_ms, ring_memory, numa_node, relay_port, group or allow_same_host");
 }
 
 static struct petal_config_node *node_of(struct petal_config *c, uint32_t id)
@@ -735,6 +745,26 @@ static int read_number(const char *path, struct wanted *wanted, char *error)
 		.path = path, .error = error, .self = wanted, .set = set_number
 	};
 
+	return petal_settings_read(&settings);
+}
+
+static int set_ring_memory(struct petal_settings *settings, const char *section,
+			   const char *name, const char *value)
+{
+	if (strcmp(section, "petal") != 0 || strcmp(name, "ring_memory") != 0)
+		return 1;
+	return read_ring_memory(settings, name, value, settings->self);
+}
+
+int petal_config_ring_memory(const char *path, uint64_t *ret_bytes,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES])
+{
+	struct petal_settings settings = { .path = path,
+					   .error = ret_error,
+					   .self = ret_bytes,
+					   .set = set_ring_memory };
+
+	*ret_bytes = 0;
 	return petal_settings_read(&settings);
 }
 

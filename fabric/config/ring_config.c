@@ -8,9 +8,11 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "actors/seen.h"
 #include "fabric/config/shape.h"
+#include "fabric/protocol/size.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "topology/member.h"
@@ -122,7 +124,7 @@ static int parse_queue(const json_t *object, unsigned index,
 	struct petal_queue_geometry *queue = &config->queues[index];
 	const char *name = json_string_value(json_object_get(object, "name"));
 	json_int_t lease_ns = lease_of(object);
-	uint64_t ids = config->data_bytes / PETAL_LOG_ID_BYTES;
+	uint64_t ids = petal_shape_bytes(config) / PETAL_LOG_ID_BYTES;
 	char whose[PETAL_QUEUE_NAME_BYTES + sizeof("queue ''")];
 
 	if (check_queue_name(config, index, name, why) < 0)
@@ -157,11 +159,26 @@ static int parse_queue(const json_t *object, unsigned index,
 
 #define SIZE_RULE "expected a power of two from 64 KiB to 64 GiB"
 
+static int read_full(const json_t *object, struct petal_ring_config *config,
+		     char *why)
+{
+	const json_t *given = json_object_get(object, "grows_to");
+	uint64_t bytes = (uint64_t)json_integer_value(given);
+
+	if (given != NULL && bytes != petal_size_round(bytes))
+		return refuse(why, "the ring's grows_to is wrong, " SIZE_RULE);
+	config->full_order = given == NULL ? 0
+					   : (uint8_t)__builtin_ctzll(bytes);
+	return 0;
+}
+
 int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 		     char why[PETAL_SHAPE_WHY])
 {
 	const json_t *queues = json_object_get(object, "queues");
-	const json_t *size = json_object_get(object, "data_bytes");
+	const json_t *small = json_object_get(object, "small_bytes");
+	const json_t *size =
+		small != NULL ? small : json_object_get(object, "data_bytes");
 	uint64_t bytes = (uint64_t)json_integer_value(size);
 	struct petal_log_geometry geometry;
 
@@ -182,7 +199,8 @@ int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 			"the ring would have %zu queues, expected at most %u",
 			json_array_size(queues), PETAL_LOG_QUEUES_MAX);
 	if (read_count(object, "known_ms", "the ring", KNOWN_MS_MAX,
-		       &config->known_ms, why) < 0)
+		       &config->known_ms, why) < 0 ||
+	    read_full(object, config, why) < 0)
 		return -EINVAL;
 	config->data_bytes = bytes;
 	config->is_sparse = json_is_true(json_object_get(object, "sparse"));
@@ -567,19 +585,24 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 	for (unsigned i = 0; i < config->queue_count; i++)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
-		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, s:o*, s:o*, s:o*}",
+		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, "
+		"s:o*, s:o*, s:o*, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
 		sealed_json(&config->sealed), "loss", stored_loss_json(config),
 		"when_out", petal_ring_config_out_name(config->when_out),
 		"degraded", degraded_json(&config->degraded), "level",
-		level_json(&config->level), "data_bytes",
+		level_json(&config->level),
+		petal_shape_is_small(config) ? "small_bytes" : "data_bytes",
 		(json_int_t)config->data_bytes, "members", members, "queues",
 		queues, "known_ms",
 		config->known_ms == 0 ? NULL : json_integer(config->known_ms),
 		"sparse", config->is_sparse ? json_true() : NULL, "restoring",
-		config->is_restoring ? json_true() : NULL);
+		config->is_restoring ? json_true() : NULL, "grows_to",
+		config->full_order == 0
+			? NULL
+			: json_integer((json_int_t)petal_shape_full(config)));
 }
 
 struct petal_log_geometry
@@ -593,6 +616,17 @@ petal_ring_config_geometry(const struct petal_ring_config *config)
 	};
 
 	memcpy(geometry.queues, config->queues, sizeof(geometry.queues));
+	for (unsigned i = 0;
+	     petal_shape_is_small(config) && i < config->queue_count; i++) {
+		struct petal_queue_geometry *queue = &geometry.queues[i];
+
+		queue->slot_count = (uint32_t)MIN(
+			queue->slot_count,
+			config->data_bytes / PETAL_SIZE_SLOT_BYTES);
+		queue->known_ids =
+			(uint32_t)MIN(queue->known_ids,
+				      config->data_bytes / PETAL_LOG_ID_BYTES);
+	}
 	return geometry;
 }
 

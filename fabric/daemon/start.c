@@ -397,6 +397,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 		err = daemon_tunnel_find(d, call->config);
 	if (err == 0)
 		err = daemon_numa_find(call->config);
+	if (err == 0)
+		err = daemon_stock_find_budget(d, call->config);
 	if (err < 0) {
 		d->node.misconfigured = true;
 		return err;

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/daemon/say.h"
 #include "fabric/replica/slots.h"
 #include "shm/atomic.h"
@@ -167,6 +168,13 @@ static bool is_sparse(const struct daemon *d,
 		      const struct petal_ring_config *config)
 {
 	return config->is_sparse && !d->locks_memory;
+}
+
+/* The memory of other rings is made at once. */
+static bool gets_piece(const struct daemon *d,
+		       const struct petal_ring_config *config)
+{
+	return !is_sparse(d, config) && !petal_shape_is_small(config);
 }
 
 static bool suits(const struct daemon_piece *piece,
@@ -470,10 +478,23 @@ void daemon_stock_step(struct daemon *d)
 
 		if (daemon_slots_is_current(ring) &&
 		    ring->role != DAEMON_NOT_MEMBER &&
-		    !is_sparse(d, &ring->config) &&
+		    gets_piece(d, &ring->config) &&
 		    piece_of(d, ring->config.id) == NULL && !has_two(d, ring))
 			order_next(d, ring);
 	}
+}
+
+int daemon_stock_find_budget(struct daemon *d, const char *config)
+{
+	char error[PETAL_CONFIG_ERROR_BYTES];
+	int err =
+		petal_config_ring_memory(config, &d->node.budget_bytes, error);
+
+	if (err < 0)
+		daemon_say(DAEMON_ERROR, "%s", error);
+	else if (d->node.budget_bytes == 0)
+		d->node.budget_bytes = petal_segment_room_bytes() / 2;
+	return err;
 }
 
 void daemon_stock_open(struct daemon *d)
@@ -534,7 +555,7 @@ const char *daemon_stock_state(const struct daemon_ring *ring)
 	const struct daemon *d = daemon_of(ring->daemon);
 	const struct daemon_piece *piece = piece_of(d, ring->config.id);
 
-	if (piece == NULL && (is_sparse(d, &ring->config) || is_full(d)))
+	if (piece == NULL && (!gets_piece(d, &ring->config) || is_full(d)))
 		return NULL;
 	if (!suits(piece, &ring->config) || piece->stage == MAKING)
 		return "coming";

@@ -16,7 +16,7 @@
  * Always true: a ring has one piece in stock at most. Its next piece is made only when the memory
  * of its last epoch is freed. So a node needs twice the size of its rings, as without a stock.
  *
- * Sparse rings get no piece, because their memory is made at once. At most 64 others get one.
+ * Sparse and small rings get no piece: their memory is made at once. At most 64 others get one.
  *
  * The stock is never the reason why something does not fit. It is made only if memory is left
  * after it. It is given up when a ring needs the memory, or when the host runs short.
@@ -24,6 +24,9 @@
  * Threads: only the loop calls these functions. Until daemon_stock_open(), they start no thread,
  * and do all work at once.
  */
+
+/* Reads the key ring_memory. Without it, rings may grow into half of the memory that is free. */
+int daemon_stock_find_budget(struct daemon *d, const char *config);
 
 /* Call it when the wire is open. */
 void daemon_stock_open(struct daemon *d);

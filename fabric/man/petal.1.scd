@@ -425,7 +425,8 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
 	power of two from 64K to 64G. Each of these nodes reserves twice the size on its disk, or
-	refuses the ring. Default: 16M.
+	refuses the ring. By default, the ring starts small, grows up to 16M under load and up to
+	64M for a long message, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
 
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
@@ -455,7 +456,8 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 the queues that *--queue* names. The members must have the memory.
 
 *petal ring resize* _NAME_ *--size* _SIZE_ gives a ring more or less memory, and keeps its messages.
-The command refuses the change, and says why, unless all of this is true:
+The ring then no longer sizes itself. The command refuses the change, and says why, unless all of
+this is true:
 
 - The members' disks work, and no member runs release 0.1.0.
 - All three members are up. Two are enough for a larger size or other slots, unless the ring's least

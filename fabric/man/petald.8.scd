@@ -599,6 +599,8 @@ Each ring has:
 |  _next_memory_
 :  only at members that make it ahead: whether the memory for the ring's next epoch is *ready*,
    *coming* or *lacking*
+|  _grows_to_
+:  the full size of a ring that sizes itself; otherwise missing
 |  _sparse_
 :  true for a sparse ring; otherwise missing
 |  _restoring_
@@ -775,6 +777,10 @@ Only a backup adds _backup_ to a ring:
 
 	_sparse_: optional. If true, the ring takes memory only for its records, and its primary is
 	the node with the fewest primaries.
+
+	_grows_to_: optional, since 0.4.0, and the same number as _data_bytes_. The ring then starts
+	with a 64th of this size, grows up to it under load, and shrinks when it is idle. A long
+	message may make it four times as large.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
 	has all these queues, and the least level if the request names one. Otherwise the error is
@@ -1042,7 +1048,9 @@ Only a backup adds _backup_ to a ring:
 	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
 	that it does not exist, and then ENOENT with _sure_: true. An opening with _front_: true
 	keeps nobody from deleting the ring. _unreached_: true says that the last connection to
-	the primary's front has failed, so that the node probes it.
+	the primary's front has failed, so that the node probes it. _resizes_: true says that the
+	process follows a resize by itself. Without it, a ring that sizes itself first grows to its
+	full size, which delays the answer by at most 5 seconds.
 	If this node is the primary, the answer has:
 
 	- _owner_: the place of this opening in the ring's memory, from 1 to 95.

@@ -268,6 +268,12 @@ Each section consists of lines _key_ = _value_, with these rules:
 	new epoch, without that record. If the program is not suspended, but only waits for a CPU,
 	the limit is ten times as long. Default: 1000.
 
+*ring_memory* = _SIZE_
+	The sum of the sizes up to which the rings without a stated size may grow on this node,
+	such as _4G_. At this limit, producers of a full ring wait, and consumers go on. New rings,
+	ids, and programs that need a ring at its full size may exceed it. Memory for a failover is
+	not counted. Default: half of the memory that is free when *petald* starts.
+
 *keep_memory_ms* = _N_
 	How long the memory of this node's rings is kept after *petald* has ended, up to 86400000
 	milliseconds (a day). Default: 0, the memory is freed when *petald* ends.

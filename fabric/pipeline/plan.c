@@ -168,6 +168,7 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "within_ms") == 0)
 		return read_ms(settings, name, value, 1,
 			       &plan->pipeline.within_ns);
+	plan->has_memory |= strcmp(name, "memory") == 0;
 	if (strcmp(name, "memory") == 0)
 		return (petal_config_bytes(value, &plan->memory_bytes) == 0 &&
 			plan->memory_bytes >= PETAL_LOG_DATA_BYTES_MIN &&

@@ -110,6 +110,7 @@ struct cli_plan {
 	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
 	enum petal_level least_level; /* of a new ring */
 	uint64_t memory_bytes;
+	bool has_memory; /* the file states it; otherwise the ring sizes itself */
 	struct cli_pipeline pipeline;
 	struct cli_plan_alarm alarms[PETAL_LOG_QUEUES_MAX];
 	/* The key file of each queue, absolute; "": its messages are not sealed. */

@@ -364,10 +364,14 @@ static json_t *make_request(const struct cli_plan *plan)
 		json_decref(list);
 		return NULL;
 	}
-	return json_pack("{s:s, s:s, s:I, s:s, s:o}", "op", "ring-create",
-			 "name", plan->ring, "data_bytes",
-			 (json_int_t)plan->memory_bytes, "level",
-			 petal_level_name(plan->least_level), "queues", list);
+	return json_pack(
+		"{s:s, s:s, s:I, s:s, s:o, s:o*}", "op", "ring-create", "name",
+		plan->ring, "data_bytes", (json_int_t)plan->memory_bytes,
+		"level", petal_level_name(plan->least_level), "queues", list,
+		"grows_to",
+		plan->has_memory
+			? NULL
+			: json_integer((json_int_t)plan->memory_bytes));
 }
 
 static int make_remote(struct run *run)
@@ -474,7 +478,7 @@ static int greet(struct run *run)
 	say_ring(run);
 	look_for_programs(run);
 	fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
-	if (made->data_bytes != run->plan.memory_bytes)
+	if (run->plan.has_memory && made->data_bytes != run->plan.memory_bytes)
 		fprintf(stderr,
 			"petal run: the ring keeps the %" PRIu64 " KiB of "
 			"memory that it has; petal ring resize %s --size "

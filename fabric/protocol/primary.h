@@ -17,6 +17,7 @@
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
 #include "fabric/protocol/shrink.h"
+#include "fabric/protocol/size.h"
 #include "fabric/protocol/times.h"
 #include "fabric/sessions.h"
 #include "rings/record.h"
@@ -361,6 +362,7 @@ struct petal_primary {
 	struct petal_renewal renewal;
 	struct petal_carry carry;
 	struct petal_shrink shrink;
+	struct petal_size size;
 	struct petal_quota quota; /* the lowest of all members */
 	/* Published records wait, because petald is about to end this epoch. */
 	bool is_paused;

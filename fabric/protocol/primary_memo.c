@@ -425,8 +425,9 @@ static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 static bool publish(struct petal_primary *p, struct petal_memo *memo)
 {
 	uint32_t length = PETAL_RECORD_ENVELOPE_BYTES + petal_memo_length(memo);
-	/* A jammed ring is about to double, and its leases must go on. */
-	uint64_t fill = p->memos.wants_all && p->carry.compaction.is_jammed
+	/* The ring is about to grow, and its leases must go on. */
+	uint64_t fill = p->memos.wants_all && (p->size.is_growing ||
+					       p->carry.compaction.is_jammed)
 				? p->log->geometry.data_bytes
 				: petal_room_fill(p->log, length);
 	struct petal_record_durable *record;

@@ -155,6 +155,8 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale,
 	if (is_overfull &&
 	    p->accepted.pos - p->trim_pos >= p->quota.window_bytes)
 		closed = UINT32_MAX;
+	if (petal_size_is_closed(p))
+		closed = UINT32_MAX;
 	is_new = tell(&marks->with_much, closed);
 	is_new |= tell(&marks->is_journal_full,
 		       p->quota.stage >= PETAL_QUOTA_FULL);

@@ -23,6 +23,7 @@
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
+#include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
@@ -304,6 +305,7 @@ static void create(struct replica *d, struct daemon_client *client,
 	}
 	if (!place(d, client, config))
 		return;
+	daemon_sizing_begin(d, config);
 	submit(d, client, DAEMON_SWAP_CREATE, config);
 }
 

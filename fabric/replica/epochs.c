@@ -878,8 +878,12 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	uint32_t before = ring->config.primary;
 
 	/* This comes first, because it may give the journal a batch. */
-	if (follows_itself)
+	if (follows_itself) {
+		ring->primary.size.is_growing = config->data_bytes >
+						ring->config.data_bytes;
 		daemon_intake_close(ring);
+		daemon_opens_keep_leases(ring);
+	}
 	busy = journaled != NULL && journal_is_busy(journaled);
 	if (config->primary != ring->config.primary)
 		daemon_opens_moved(ring);
@@ -911,6 +915,7 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	later->failover.outlived = outlived;
 	later->reshape.data_bytes = ring->reshape.data_bytes;
 	later->reshape.lacks = ring->reshape.lacks;
+	later->sizing.grown_ns = ring->sizing.grown_ns;
 	/* The older slot stays if the new one gets no memory, and each try ends here. */
 	if (later->config.epoch == config->epoch)
 		daemon_news_role(later, before);

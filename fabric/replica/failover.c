@@ -626,6 +626,7 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 	struct petal_log_geometry geometry;
 
 	config.data_bytes = ring->older->config.data_bytes;
+	config.full_order = ring->older->config.full_order;
 	geometry = petal_ring_config_geometry(&config);
 	if ((err != -EMSGSIZE &&
 	     (err != -ENOMEM ||
@@ -656,6 +657,10 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 static void inherit(struct replica *d, struct daemon_ring *ring)
 {
 	bool changed = daemon_out_changed(ring, ring->older);
+	bool sizes_itself = ring->config.full_order != 0 &&
+			    ring->older->role == DAEMON_PRIMARY &&
+			    ring->older->config.data_bytes !=
+				    ring->config.data_bytes;
 	int err;
 
 	if (daemon_epochs_must_pause(d)) {
@@ -668,7 +673,7 @@ static void inherit(struct replica *d, struct daemon_ring *ring)
 	tell_call(d, ring);
 	err = daemon_epochs_inherit(ring);
 	if (err == 0) {
-		d->counts.failovers++;
+		d->counts.failovers += !sizes_itself;
 		d->counts.replaced += changed;
 		say_degraded(d, ring);
 		return;

@@ -69,7 +69,8 @@ static bool is_idle_primary(const struct daemon_ring *ring)
 	       p->disk_pos == p->accepted.pos &&
 	       !p->members[ring->self].disk_unnamed &&
 	       petal_mpsc_tail(&ring->log.ring) == p->accepted.pos &&
-	       ring->replace_to == 0 && ring->reshape.heir == 0;
+	       ring->sizing.shrink_ns == 0 && ring->replace_to == 0 &&
+	       ring->reshape.heir == 0;
 }
 
 static uint64_t until_ns(const struct replica *d,

@@ -379,8 +379,11 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 						 : UINT64_C(1) << message.order,
 			   .cookie = message.cookie,
 			   .node = peer,
-			   .answer = daemon_room_check(d, message.bytes,
-						       message.resized),
+			   .answer = daemon_room_budget(
+				   d, message.resized,
+				   UINT64_C(1) << message.order,
+				   daemon_room_check(d, message.bytes,
+						     message.resized)),
 		   });
 	return true;
 }

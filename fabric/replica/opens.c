@@ -5,9 +5,20 @@
  */
 #include "fabric/replica/opens.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
+#include "actors/queue/lasting.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/slots.h"
+#include "shm/clock.h"
+
+#define VOUCH_NS PETAL_S(1)
+
+struct daemon_lease {
+	struct petal_message message;
+	uint64_t due_ns;
+};
 
 uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
 {
@@ -32,12 +43,127 @@ void daemon_opens_end(struct daemon_open *open,
 		return;
 	if (daemon_opens_is_live(open)) {
 		bury(&daemon_awake_ring(open->ring)->primary, open->owner);
+		open->ring->fixed_count -=
+			open->ring->owners[open->owner].is_fixed;
 		open->ring->owners[open->owner] = (struct daemon_owner){ 0 };
 		open->ring->open_count--;
 	}
 	open->ring->daemon->world.programs.close(open->ring->daemon,
 						 open->signal_fd);
 	open->ring = NULL;
+	free(open->leases);
+	open->leases = NULL;
+	open->lease_count = 0;
+}
+
+/* Without memory, the lease has only the usual grace time. */
+static void keep_lease(struct daemon_open *open,
+		       const struct daemon_lease *lease)
+{
+	unsigned count = open->lease_count;
+	struct daemon_lease *leases =
+		(count & (count - 1)) != 0
+			? open->leases
+			: realloc(open->leases,
+				  (2 * count + 1) * sizeof(*leases));
+
+	if (leases == NULL)
+		return;
+	open->leases = leases;
+	leases[open->lease_count++] = *lease;
+}
+
+static void keep_queue(struct daemon_ring *ring, unsigned i,
+		       struct daemon_open *const opens[PETAL_LOG_OWNERS])
+{
+	const struct petal_queue *queue = &ring->log.queues[i];
+	uint64_t end = petal_queue_end(queue), due_ns;
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+
+	for (uint64_t at = end - petal_queue_used(queue); at < end; at++) {
+		uint32_t taker;
+
+		if (!petal_queue_tries(queue, at, &history, &due_ns) ||
+		    (history.holder & PETAL_QUEUE_DETACHED) != 0 ||
+		    petal_queue_look(queue, at, &found) == -ENOENT)
+			continue;
+		taker = history.holder & PETAL_QUEUE_TAKER;
+		if (taker >= PETAL_LOG_OWNERS || opens[taker] == NULL)
+			continue;
+		keep_lease(opens[taker],
+			   &(struct daemon_lease){
+				   .message = { .queue = i + 1,
+						.lsn = found.item.lsn,
+						.index = found.item.index,
+						.redelivered =
+							history.deliveries - 1,
+						.lease = found.lease.word },
+				   .due_ns = due_ns });
+		ring->daemon->vouch_ns = ring->daemon->now_ns + VOUCH_NS;
+	}
+}
+
+void daemon_opens_keep_leases(struct daemon_ring *ring)
+{
+	struct daemon_open *opens[PETAL_LOG_OWNERS] = { 0 };
+	struct replica *d = ring->daemon;
+	uint64_t vouch_ns = d->vouch_ns;
+
+	if (ring->open_count == 0)
+		return;
+	for (unsigned i = 0; i < d->clients_end; i++) {
+		for (unsigned n = 0; n < d->clients[i].open_count; n++) {
+			struct daemon_open *open = &d->clients[i].opens[n];
+
+			if (open->ring == ring && daemon_opens_is_live(open) &&
+			    open->lease_count == 0 &&
+			    !ring->owners[open->owner].is_front)
+				opens[open->owner] = open;
+		}
+	}
+	for (unsigned i = 0; i < ring->config.queue_count; i++)
+		keep_queue(ring, i, opens);
+	if (vouch_ns != 0)
+		d->vouch_ns = vouch_ns;
+}
+
+static void vouch(struct replica *d, struct daemon_open *open)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, open->id);
+	bool leads = ring != NULL && ring->role == DAEMON_PRIMARY;
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < open->lease_count; i++) {
+		struct petal_message *message = &open->leases[i].message;
+		struct petal_queue *queue =
+			leads ? &ring->log.queues[message->queue - 1] : NULL;
+
+		if (d->now_ns >= open->leases[i].due_ns)
+			continue;
+		if (leads && petal_queue_resume(queue, PETAL_QUEUE_ABSENT,
+						d->now_ns, message) == 0)
+			petal_queue_leave(queue, &(struct petal_queue_lease){
+							 message->ordinal,
+							 message->lease });
+		open->leases[count++] = open->leases[i];
+	}
+	open->lease_count = count;
+	if (count > 0)
+		d->vouch_ns = d->now_ns + VOUCH_NS;
+}
+
+void daemon_opens_vouch(struct replica *d)
+{
+	if (d->vouch_ns == 0 || d->now_ns < d->vouch_ns)
+		return;
+	d->vouch_ns = 0;
+	for (unsigned i = 0; i < d->clients_end; i++) {
+		for (unsigned n = 0; n < d->clients[i].open_count; n++) {
+			if (d->clients[i].opens[n].lease_count > 0)
+				vouch(d, &d->clients[i].opens[n]);
+		}
+	}
 }
 
 struct daemon_open *daemon_opens_free(struct daemon_client *client)

@@ -47,4 +47,13 @@ struct daemon_programs {
 struct daemon_programs daemon_opens_programs(const struct replica *d,
 					     unsigned places);
 
+/*
+ * A program that computes does not resume its leases in the next epoch, and would lose them after
+ * the grace time (fabric/protocol/lasting.h). But a primary that follows itself sees whether the
+ * program lives. So it notes the leases at the end of its epoch, and sends the heartbeats itself
+ * until the program closes its old opening, or dies.
+ */
+void daemon_opens_keep_leases(struct daemon_ring *ring);
+void daemon_opens_vouch(struct replica *d);
+
 #endif

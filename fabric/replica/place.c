@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
@@ -46,8 +47,9 @@ static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 			    petal_ring_config_member(&ring->config,
 						     line->node) < 0)
 				continue;
-			node->rings += (uint32_t)(ring->config.data_bytes /
-						  PETAL_LOG_DATA_BYTES_MIN);
+			node->rings +=
+				(uint32_t)(petal_shape_bytes(&ring->config) /
+					   PETAL_LOG_DATA_BYTES_MIN);
 			node->primaries += ring->config.primary == line->node;
 		}
 	}

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
@@ -399,6 +400,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 				 recovery);
 	if (err < 0)
 		return err;
+	ring->primary.size.is_small = petal_shape_is_small(&ring->config);
 	daemon_had_forget(ring->daemon, ring->config.id);
 	daemon_ports_name_disk(ring, ring->self);
 	petal_primary_least(&ring->primary,

@@ -28,6 +28,7 @@
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/sizing.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/stop.h"
@@ -75,6 +76,9 @@ int replica_init(struct replica *d, const struct replica_world *world)
 	d->world.random(d, bytes, sizeof(bytes));
 	name(d->inc, bytes);
 	d->now_ns = d->started_ns = d->world.now_ns(d);
+	d->quiet_ns = DAEMON_SIZING_QUIET_NS;
+	if (d->budget_bytes == 0)
+		d->budget_bytes = UINT64_MAX;
 	daemon_memos_open(d);
 	return open_members(d);
 }
@@ -220,6 +224,7 @@ static bool step_rings(struct replica *d)
 		daemon_failover_step(d);
 		daemon_replace_step(d);
 		daemon_reshape_step(d);
+		daemon_sizing_step(d);
 		/* While the loop looks, no descriptor has to wake it. */
 		d->wire_ready = more ||
 				(!d->looks && d->world.wire.arm(d->wire) != 0);
@@ -251,6 +256,7 @@ bool replica_step(struct replica *d)
 	daemon_join_step(d);
 	daemon_nodes_step(d);
 	daemon_proxy_step(d);
+	daemon_opens_vouch(d);
 	if (d->held > 0)
 		daemon_requests_release(d);
 	more |= step_rings(d);
@@ -346,6 +352,8 @@ void replica_forget(struct replica *d)
 	}
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		json_decref(d->clients[i].held);
+		for (unsigned n = 0; n < d->clients[i].open_count; n++)
+			free(d->clients[i].opens[n].leases);
 		free(d->clients[i].opens);
 	}
 	daemon_keep_free(d);

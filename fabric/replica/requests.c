@@ -22,6 +22,7 @@
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/views.h"
 #include "fabric/ring/control.h"
@@ -34,6 +35,8 @@
 #define HELD_NS_MAX PETAL_S(8)
 /* And so long a question waits for the primaries of rings. */
 #define ASKED_NS_MAX PETAL_S(1)
+/* And so long a program waits until a ring has grown for it. */
+#define GROWTH_NS_MAX PETAL_S(5)
 
 static_assert(DAEMON_OPENS_MAX == 1024 && PETAL_LOG_OWNERS == 96,
 	      "a refusal below names these limits");
@@ -51,9 +54,16 @@ static const char *outcome_words(int err)
 	}
 }
 
-static void open_for(struct replica *d, struct daemon_client *client,
-		     struct daemon_ring *ring, bool is_front)
+/* Whether the program that opens a ring would notice a resize: see sizing.h. */
+static bool is_fixed(const json_t *request)
 {
+	return !json_is_true(json_object_get(request, "resizes"));
+}
+
+static void open_for(struct replica *d, struct daemon_client *client,
+		     struct daemon_ring *ring, const json_t *request)
+{
+	bool is_front = json_is_true(json_object_get(request, "front"));
 	struct daemon_open *open = daemon_opens_free(client);
 	uint32_t owner = daemon_opens_free_owner(ring);
 	uint64_t session;
@@ -80,10 +90,12 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	open->owner = owner;
 	open->session = session;
 	open->id = ring->config.id;
-	ring->owners[owner] = (struct daemon_owner){ client->pid,
-						     open->signal_fd, true,
-						     is_front };
+	ring->owners[owner] =
+		(struct daemon_owner){ client->pid, open->signal_fd, true,
+				       is_front, is_fixed(request) };
 	ring->open_count++;
+	ring->fixed_count += is_fixed(request);
+	daemon_sizing_tell(ring);
 	daemon_rings_tell(ring); /* it may have slept */
 	fds[0] = ring->log.segment.fd;
 	fds[1] = ring->bell_fd;
@@ -122,8 +134,7 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 			"the ring is halted: something wrote over its memory");
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		   !ring->primary.deposed) {
-		open_for(d, client, ring,
-			 json_is_true(json_object_get(request, "front")));
+		open_for(d, client, ring, request);
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
@@ -535,10 +546,21 @@ static bool may_change(const struct replica *d, const json_t *request)
 	       !(is_op(request, "ring-create") && daemon_place_is_early(d));
 }
 
-/* Whether a held request can be served, as far as it needs others. */
-static bool is_ready(const struct replica *d, const json_t *request,
-		     uint64_t held_ns)
+static bool awaits_growth(struct replica *d, const json_t *request)
 {
+	const char *name = json_string_value(json_object_get(request, "name"));
+
+	if (name == NULL || !is_op(request, "ring-open") || !is_fixed(request))
+		return false;
+	daemon_epochs_fetch(d, name);
+	return daemon_sizing_holds(daemon_slots_find(d, name));
+}
+
+/* Whether a held request can be served, as far as it needs others. */
+static bool is_ready(struct replica *d, const json_t *request, uint64_t held_ns)
+{
+	if (is_op(request, "ring-open"))
+		return !awaits_growth(d, request);
 	return is_change(request) ? may_change(d, request)
 				  : daemon_views_are_told(d, held_ns);
 }
@@ -549,10 +571,10 @@ void daemon_requests_take(struct replica *d, struct daemon_client *client,
 	bool waits = is_change(request) ? !may_change(d, request)
 					: asks_primaries(request);
 
-	if (!waits) {
+	if (!waits && !awaits_growth(d, request)) {
 		serve(d, client, request);
 	} else if (client->held == NULL) {
-		if (!is_change(request))
+		if (waits && !is_change(request))
 			daemon_views_ask(d);
 		client->held = json_incref(request);
 		client->held_ns = d->now_ns;
@@ -592,7 +614,9 @@ void daemon_requests_release(struct replica *d)
 
 		if (!client->used || client->held == NULL)
 			continue;
-		most_ns = is_change(client->held) ? HELD_NS_MAX : ASKED_NS_MAX;
+		most_ns = is_change(client->held)            ? HELD_NS_MAX
+			  : is_op(client->held, "ring-open") ? GROWTH_NS_MAX
+							     : ASKED_NS_MAX;
 		if (is_ready(d, client->held, client->held_ns) ||
 		    d->now_ns - client->held_ns > most_ns)
 			release(d, client);

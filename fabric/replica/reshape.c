@@ -32,6 +32,7 @@
 #include <string.h>
 
 #include "fabric/client.h"
+#include "fabric/config/shape.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
@@ -209,7 +210,7 @@ static int check_size(const struct petal_ring_config *config, char *ret_why)
 		uint64_t least =
 			(uint64_t)queue->known_ids * PETAL_LOG_ID_BYTES;
 
-		if (least > config->data_bytes)
+		if (least > petal_shape_bytes(config))
 			return refuse(ret_why, -EINVAL,
 				      "queue '%s' remembers %" PRIu32
 				      " ids, so "
@@ -283,17 +284,29 @@ static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 		      "are in the way, until more messages are put and taken");
 }
 
+static int refuse_budget(const struct replica *d, uint32_t node, char *ret_why)
+{
+	return refuse(
+		ret_why, -EDQUOT,
+		"the rings of node '%s' have used up its ring_memory: raise "
+		"that in petald.conf, or let workers take the messages",
+		name_of(d, node));
+}
+
 /* Tells the caller once that a member lacked the room for this size. */
 static int check_memory(struct daemon_ring *ring, uint64_t data_bytes,
 			char *ret_why)
 {
 	bool is_journal = ring->reshape.lacks_journal;
+	bool is_budget = ring->reshape.lacks_budget;
 	uint32_t node = ring->reshape.lacks;
 
 	ring->reshape.lacks = 0;
-	ring->reshape.lacks_journal = false;
+	ring->reshape.lacks_journal = ring->reshape.lacks_budget = false;
 	if (node == 0 || ring->reshape.data_bytes != data_bytes)
 		return 0;
+	if (is_budget)
+		return refuse_budget(ring->daemon, node, ret_why);
 	if (is_journal)
 		return refuse(
 			ret_why, -ENOSPC,
@@ -323,15 +336,17 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 	if (ring != NULL) {
 		ring->reshape.lacks = swap->lacks;
 		ring->reshape.lacks_journal = swap->lacks_journal;
+		ring->reshape.lacks_budget = swap->lacks_budget;
 	}
 	/* After a success, further records might not fit into the new size. */
 	if (ring != NULL && status != 0)
 		daemon_intake_open(ring);
 	if (ring != NULL && status == 0 &&
 	    ring->reshape.data_bytes == ring->config.data_bytes)
-		replica_say(d, DAEMON_INFO,
-			    "ring '%s' gets other numbers of slots",
-			    ring->config.name);
+		replica_say(
+			d, DAEMON_INFO,
+			"ring '%s' gets other numbers of slots, or a stated size",
+			ring->config.name);
 	else if (ring != NULL && status == 0)
 		replica_say(d, DAEMON_INFO,
 			    "ring '%s' is resized from %" PRIu64 " to %" PRIu64
@@ -342,7 +357,8 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 }
 
 static int propose_size(struct daemon_ring *ring,
-			struct petal_ring_config *config, char *ret_why)
+			struct petal_ring_config *config, bool has_budget,
+			char *ret_why)
 {
 	struct daemon_swap *swap;
 
@@ -353,6 +369,7 @@ static int propose_size(struct daemon_ring *ring,
 		return refuse(ret_why, -EAGAIN,
 			      "too many changes are under way");
 	swap->done = size_decided;
+	swap->has_budget = has_budget;
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
 		pause_ring(ring);
@@ -399,7 +416,7 @@ static int read_slots(const json_t *request, struct petal_ring_config *config,
 /* The default number of ids must not keep a ring from shrinking, so it follows the size. */
 static void set_size(struct petal_ring_config *config, uint64_t data_bytes)
 {
-	uint32_t usual = petal_spec_known_ids(config->data_bytes);
+	uint32_t usual = petal_spec_known_ids(petal_shape_bytes(config));
 
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		uint32_t *ids = &config->queues[i].known_ids;
@@ -408,6 +425,7 @@ static void set_size(struct petal_ring_config *config, uint64_t data_bytes)
 			*ids = petal_spec_known_ids(data_bytes);
 	}
 	config->data_bytes = data_bytes;
+	config->full_order = 0;
 }
 
 static int read_shape(const json_t *request, struct petal_ring_config *config,
@@ -432,21 +450,12 @@ static int check_second_copy(struct daemon_ring *ring, char *ret_why)
 		      name_of(ring->daemon, ring->config.primary));
 }
 
-int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
-			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+static int change_size(struct daemon_ring *ring,
+		       struct petal_ring_config *config, char *ret_why)
 {
-	struct petal_ring_config config = ring->config;
-	int err = read_shape(request, &config, ret_why);
-	uint64_t data_bytes = config.data_bytes;
+	uint64_t data_bytes = config->data_bytes;
+	int err = check_memory(ring, data_bytes, ret_why);
 
-	if (err == 0)
-		err = check_open(ring, ret_why);
-	if (err == 0 && data_bytes == ring->config.data_bytes &&
-	    memcmp(config.queues, ring->config.queues, sizeof(config.queues)) ==
-		    0)
-		return check_resized(ring, ret_why);
-	if (err == 0)
-		err = check_memory(ring, data_bytes, ret_why);
 	if (err == 0)
 		err = check_members(ring, data_bytes, ret_why);
 	if (err == 0)
@@ -458,10 +467,36 @@ int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 	if (err == 0 && data_bytes != ring->config.data_bytes)
 		err = check_second_copy(ring, ret_why);
 	if (err == 0)
-		err = propose_size(ring, &config, ret_why);
+		err = propose_size(ring, config, false, ret_why);
 	if (err < 0)
 		daemon_intake_open(ring);
 	return err;
+}
+
+int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
+			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	struct petal_ring_config config = ring->config;
+	int err = read_shape(request, &config, ret_why);
+
+	if (err == 0)
+		err = check_open(ring, ret_why);
+	if (err == 0 && config.data_bytes == ring->config.data_bytes &&
+	    config.full_order == ring->config.full_order &&
+	    memcmp(config.queues, ring->config.queues, sizeof(config.queues)) ==
+		    0)
+		return check_resized(ring, ret_why);
+	return err < 0 ? err : change_size(ring, &config, ret_why);
+}
+
+int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	struct petal_ring_config config = ring->config;
+	int err = check_open(ring, ret_why);
+
+	config.data_bytes = data_bytes;
+	return err < 0 ? err : change_size(ring, &config, ret_why);
 }
 
 /*
@@ -469,7 +504,7 @@ int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
  * journal. A member that is away learns the size as one does that fails during a resize.
  */
 static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
-			char *ret_why)
+			bool is_hasty, char *ret_why)
 {
 	int err = check_memory(ring, data_bytes, ret_why);
 	unsigned missing = 0;
@@ -478,7 +513,9 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 		uint32_t node = ring->config.members[i];
 
 		err = check_copy(ring, i, ret_why);
-		if (err < 0 && err != -EAGAIN && missing++ == 0)
+		if (err < 0 &&
+		    (err != -EAGAIN || (is_hasty && i != ring->self)) &&
+		    missing++ == 0)
 			err = 0;
 		else if (err == 0)
 			err = check_release(ring->daemon, node, ret_why);
@@ -489,6 +526,33 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 	}
 	/* This node need not know the registry's leader, because swaps.c asks the others. */
 	return err < 0 ? err : check_second_copy(ring, ret_why);
+}
+
+int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
+			unsigned flags, char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	bool has_budget = (flags & DAEMON_RESHAPE_BUDGET) != 0;
+	struct petal_ring_config config = ring->config;
+	struct replica *d = ring->daemon;
+	int err = check_open(ring, ret_why);
+
+	config.data_bytes = data_bytes;
+	/* Only the budget was in the way of the last try. */
+	if (!has_budget && ring->reshape.lacks_budget)
+		ring->reshape.lacks = 0;
+	if (err == 0 && has_budget &&
+	    !daemon_slots_may_grow(d, config.id, data_bytes))
+		err = refuse_budget(d, d->config.self, ret_why);
+	if (err == 0 && config.level.epoch != 0 && !d->has_older_node)
+		err = check_members(ring, data_bytes, ret_why);
+	if (err == 0)
+		err = check_growth(ring, data_bytes,
+				   (flags & DAEMON_RESHAPE_HASTY) != 0,
+				   ret_why);
+	if (err == 0 && daemon_swaps_are_busy(d))
+		err = refuse(ret_why, -EAGAIN,
+			     "too many changes are under way");
+	return err < 0 ? err : propose_size(ring, &config, has_budget, ret_why);
 }
 
 /* Doubles a ring in which compaction cannot make room for the consumers (protocol/room.h). */
@@ -502,8 +566,8 @@ static void grow(struct replica *d, struct daemon_ring *ring)
 	ring->grow_ns = d->now_ns + REST_NS;
 	config.data_bytes *= 2;
 	if (check_size(&config, why) == 0 &&
-	    check_growth(ring, config.data_bytes, why) == 0 &&
-	    propose_size(ring, &config, why) > 0) {
+	    check_growth(ring, config.data_bytes, false, why) == 0 &&
+	    propose_size(ring, &config, false, why) > 0) {
 		replica_say(
 			d, DAEMON_WARNING,
 			"ring '%s' has no room for its consumers, so petald "

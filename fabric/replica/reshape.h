@@ -14,7 +14,7 @@
  * Each change is one new epoch, which begins like the epoch of a failover. The ring must have
  * this node as its primary in the registry.
  *
- * Return, for all three: 0: the ring has the state; 1: this call has begun the change;
+ * Return, for all: 0: the ring has the state; 1: this call has begun the change;
  * -EAGAIN: ask again; any other error: the change is refused. With an error, @ret_why has a
  * sentence.
  */
@@ -24,6 +24,16 @@
 /* Gives the ring the "data_bytes" or the "slots" of a request. */
 int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* The two changes of a ring that sizes itself (sizing.h). They never return 0. */
+#define DAEMON_RESHAPE_BUDGET \
+	1u /* -EDQUOT if a member would exceed its ring_memory */
+#define DAEMON_RESHAPE_HASTY \
+	2u /* a backup that catches up counts as one that is away */
+int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
+			unsigned flags, char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
 /* Hands the ring to the member @node. */
 int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,

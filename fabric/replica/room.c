@@ -23,3 +23,15 @@ int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 		return -ENOMEM;
 	return daemon_space_has_room(ring) ? 0 : -ENOSPC;
 }
+
+int daemon_room_budget(struct replica *d, uint64_t resized, uint64_t data_bytes,
+		       int answer)
+{
+	const struct daemon_ring *ring =
+		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
+
+	return answer < 0 || ring == NULL || ring->config.full_order == 0 ||
+			       daemon_slots_may_grow(d, resized, data_bytes)
+		       ? answer
+		       : DAEMON_SLOTS_OVER_BUDGET;
+}

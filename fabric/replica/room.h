@@ -13,4 +13,8 @@
  */
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized);
 
+/* Turns the @answer of daemon_room_check() into DAEMON_SLOTS_OVER_BUDGET, if that applies. */
+int daemon_room_budget(struct replica *d, uint64_t resized, uint64_t data_bytes,
+		       int answer);
+
 #endif

@@ -113,6 +113,26 @@ uint64_t daemon_slots_bytes(const struct petal_ring_config *config)
 	       (config->is_sparse ? config->data_bytes : 0);
 }
 
+bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
+			   uint64_t data_bytes)
+{
+	uint64_t bytes = data_bytes;
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring) ||
+		    ring->config.full_order == 0 ||
+		    ring->role == DAEMON_NOT_MEMBER || ring->config.id == id)
+			continue;
+		bytes += ring->swapping && ring->reshape.data_bytes >
+						   ring->config.data_bytes
+				 ? ring->reshape.data_bytes
+				 : ring->config.data_bytes;
+	}
+	return bytes <= d->budget_bytes;
+}
+
 unsigned daemon_slots_queues(const struct replica *d)
 {
 	unsigned count = 0;

@@ -40,4 +40,10 @@ uint32_t daemon_slots_old_node(const struct replica *d);
 /* The memory that a member needs for the ring while it is empty. */
 uint64_t daemon_slots_bytes(const struct petal_ring_config *config);
 
+/* An answer to ROOM: the memory is there, but the ring would exceed this node's ring_memory. */
+#define DAEMON_SLOTS_OVER_BUDGET 2
+/* Whether the rings that size themselves stay within ring_memory, if one of them grows. */
+bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
+			   uint64_t data_bytes);
+
 #endif

@@ -86,6 +86,7 @@
  *    queues.c     adds a queue to a ring that exists
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
+ *    sizing.c     lets a ring without a stated size grow and shrink
  *    import.c     gives a ring that is being restored the log of a backup
  *    out.c        applies when_out to a member that stays away
  *    idle.c       decides which rings need no steps
@@ -286,6 +287,7 @@ struct daemon_reshape {
 	uint64_t data_bytes; /* the size that was proposed last */
 	uint32_t lacks;      /* a member without the memory for it; 0: none */
 	bool lacks_journal;  /* that member lacks disk space instead */
+	bool lacks_budget;   /* or it has used up its ring_memory */
 	uint32_t heir;       /* the member that is to be the primary; 0: none */
 	uint64_t asked_ns;   /* the last request for a smaller size */
 	uint64_t pause_ns;   /* the primary accepts records again then */
@@ -300,12 +302,28 @@ struct daemon_reshape {
 	bool has_leader;       /* the registry has decided that swap */
 };
 
+/* The notes by which a primary chooses the size of its ring: see sizing.c. */
+struct daemon_sizing {
+	uint64_t second_ns, second_pos; /* start of the present second */
+	uint64_t quiet_ns,
+		quiet_pos;  /* start of the time that decides on a shrink */
+	uint64_t shrink_ns; /* a shrink is given up then; 0: none is prepared */
+	uint64_t wanted_ns; /* since when the ring waits to grow; 0: it does not */
+	uint64_t grown_ns; /* when it last proposed a larger size; 0: never */
+	uint64_t retry_ns;
+	uint64_t open_ns; /* until then, a program waits for the full size */
+	bool is_frugal;   /* a member has refused a size with room to spare */
+	bool is_denied;   /* the ring cannot grow, even beyond the budget */
+	bool said_refusal;
+};
+
 /* The program that is one owner of a ring. */
 struct daemon_owner {
 	int pid; /* may be 0, in another PID namespace */
 	int signal_fd;
 	bool is_open;
 	bool is_front; /* it keeps nobody from deleting the ring */
+	bool is_fixed; /* it would notice a resize */
 };
 
 /* A ring in one epoch. */
@@ -378,6 +396,7 @@ struct daemon_ring {
 	uint64_t replace_pos;    /* end of the record that tests the disks */
 	uint64_t replace_cookie; /* of the open question for disk space; 0: none */
 	struct daemon_reshape reshape;
+	struct daemon_sizing sizing;
 	struct daemon_out out[PETAL_LOG_MEMBERS];
 	uint64_t out_again_ns; /* the next search for a spare node */
 	bool said_no_spare;
@@ -410,8 +429,9 @@ struct daemon_ring {
 	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
 	uint64_t doze_ns;                 /* the primary sends no REST before */
-	bool has_more;       /* it needs one more step: see awake.h */
-	unsigned open_count; /* of owners */
+	bool has_more;        /* it needs one more step: see awake.h */
+	unsigned open_count;  /* of owners */
+	unsigned fixed_count; /* of these: see is_fixed */
 	struct daemon_owner owners[PETAL_LOG_OWNERS];
 };
 
@@ -498,6 +518,9 @@ struct daemon_open {
 	uint64_t id; /* of the ring */
 	uint64_t session;
 	int signal_fd;
+	/* Its leases at the end of its epoch, on the heap: see opens.h. */
+	struct daemon_lease *leases;
+	unsigned lease_count;
 };
 
 /* A request that another node serves: see proxy.h. */
@@ -567,6 +590,8 @@ struct daemon_swap {
 	unsigned asked;
 	uint32_t lacks;     /* node without the memory; 0: none */
 	bool lacks_journal; /* that node lacks disk space instead */
+	bool lacks_budget;  /* or it has used up its ring_memory */
+	bool has_budget;    /* the members' ring_memory limits this change */
 	uint32_t tight; /* node without the memory for a failover; 0: none */
 	struct daemon_ring *ring;
 	uint32_t ring_generation;
@@ -871,6 +896,11 @@ struct replica {
 	struct daemon_witness witness;
 	struct daemon_rejoin rejoin;
 	struct daemon_import import;
+	uint64_t budget_bytes; /* ring_memory */
+	uint64_t quiet_ns;     /* a ring shrinks after this time */
+	bool has_older_node;   /* before 0.4.0, at the last look */
+	uint64_t releases_ns;  /* the next look */
+	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

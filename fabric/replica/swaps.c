@@ -207,11 +207,14 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 
 		if (!swap->used || swap->cookie != cookie || swap->asked == 0)
 			continue;
+		if (err == DAEMON_SLOTS_OVER_BUDGET)
+			err = swap->has_budget ? -EDQUOT : 0;
 		if (err > 0)
 			swap->tight = node;
 		if (err < 0) {
 			swap->lacks = node;
 			swap->lacks_journal = err == -ENOSPC;
+			swap->lacks_budget = err == -EDQUOT;
 			finish(d, swap, -ENOMEM);
 		} else if (--swap->asked == 0) {
 			swap->retry_ns = d->now_ns;

@@ -366,11 +366,14 @@ json_t *sqs_queue_ring_request(const json_t *value)
 	json_int_t bytes = (json_int_t)sqs_queue_number(value, "PetalMemory");
 	/* Only native takers use the lease of the ring's queue. */
 	uint64_t lease_s = sqs_queue_number(value, "VisibilityTimeout");
+	bool is_stated = json_object_get(json_object_get(value, "attributes"),
+					 "PetalMemory") != NULL;
 
 	return json_pack(
-		"{s:s, s:s, s:I, s:b, s:s, s:i, s:[{s:s, s:I, s:I, s:I}]}",
+		"{s:s, s:s, s:I, s:o*, s:b, s:s, s:i, s:[{s:s, s:I, s:I, s:I}]}",
 		"op", "ring-create", "name", text_of(value, "ring"),
-		"data_bytes", bytes, "sparse", true, "level",
+		"data_bytes", bytes, "grows_to",
+		is_stated ? NULL : json_integer(bytes), "sparse", true, "level",
 		sqs_queue_attribute(value, "PetalLevel"), "known_ms",
 		is_fifo ? DEDUPLICATION_MS : 0, "queues", "name",
 		SQS_RING_QUEUE, "slots",

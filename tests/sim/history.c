@@ -20,6 +20,8 @@ const struct history_mark history_marks[] = {
 	{ "came_back", "former member comes back" },
 	{ "degraded", "is degraded in epoch" },
 	{ "resized", "is resized from" },
+	{ "shrunk_rings", " to 64 KiB" },
+	{ "used_budgets", "used up its ring_memory" },
 	{ "handed_over", "is handed over to" },
 	{ "deleted", "' is deleted" },
 	{ "added_nodes", "belongs to the cluster now" },
@@ -438,6 +440,9 @@ static struct sim_shape draw_shape(struct history *h)
 				   << (2 + (dice(h, 4) != 0));
 		shape.message_bytes = 15000;
 	}
+	shape.grows = (h->sim->options.seed / 3 + h->sim->ring_count) % 3 == 1;
+	if (shape.grows && !h->is_crowded)
+		shape.data_bytes = 4 * PETAL_LOG_DATA_BYTES_MIN;
 	return shape;
 }
 
@@ -979,6 +984,8 @@ static struct sim_options draw_options(uint64_t seed)
 		.keeps = bits >> 8 & 1,
 		.heartbeat_ns = PETAL_MS(bits >> 9 & 7 ? 80 : 20),
 		.member_out_ns = PETAL_S(bits >> 12 & 3 ? 1 : 5),
+		.quiet_ns = PETAL_MS(100) << (bits >> 20 & 3),
+		.budget_bytes = bits >> 22 & 3 ? 0 : 192 << 10,
 	};
 }
 

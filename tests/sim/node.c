@@ -474,7 +474,10 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
 	SERVICE(node, prepare(node, &world));
+	d->budget_bytes = sim->options.budget_bytes;
 	assert_ok(replica_init(d, &world));
+	if (sim->options.quiet_ns != 0)
+		d->quiet_ns = sim->options.quiet_ns;
 	sim_keeper_open(node);
 	sim_disk_open(node);
 	err = sim_disk_restore(node);

@@ -162,7 +162,7 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 {
 	struct sim_ring *ring = &sim->rings[sim->ring_count];
 	struct sim_shape *s = &ring->shape;
-	char sizes[64], copy[128] = "";
+	char sizes[64], copy[128] = "", grows[64] = "";
 
 	assert_in_range(sim->ring_count, 0, SIM_RINGS - 1);
 	ring->sim = sim;
@@ -179,15 +179,18 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	if (s->is_followed)
 		snprintf(copy, sizeof(copy), ",{'name':'copy','follows':1,%s}",
 			 sizes);
+	if (s->grows)
+		snprintf(grows, sizeof(grows), "'grows_to':%" PRIu64 ",",
+			 s->data_bytes);
 	sim_errand_begin(
 		sim, node, PETAL_S(10),
 		"{'op':'ring-create','name':'r%u','level':'%s','when_out':'%s',"
-		"'sparse':%s,'data_bytes':%" PRIu64
+		"'sparse':%s,%s'data_bytes':%" PRIu64
 		",'queues':[{'name':'work','known_ids':%u,"
 		"%s},{'name':'done',%s}%s]}",
 		ring->index, petal_level_name(s->least),
 		petal_ring_config_out_name(s->when_out),
-		s->is_sparse ? "true" : "false", s->data_bytes,
+		s->is_sparse ? "true" : "false", grows, s->data_bytes,
 		s->has_ids ? 4 * SIM_WINDOW : 0, sizes, sizes, copy);
 }
 

@@ -145,8 +145,8 @@ static void find(struct sim_program *p)
 	p->life = node->life;
 	replica_connect(node->d, (unsigned)(client_of(p) - node->d->clients),
 			(int)p->index + 2);
-	if (ask(p, json_pack("{s:s, s:s}", "op", "ring-open", "name",
-			     ring->config.name)) < 0) {
+	if (ask(p, json_pack("{s:s, s:s, s:b}", "op", "ring-open", "name",
+			     ring->config.name, "resizes", 1)) < 0) {
 		replica_bury(node->d, client_of(p));
 		p->node = NULL;
 		return;
@@ -547,6 +547,10 @@ static void act(void *arg, const void *bytes, size_t length)
 
 		sim->local = p->node;
 		works = p->queue == 0 ? produce(p) : consume(p);
+		/* A client asks like this for a long message, and may give it up. */
+		if (p->ring->shape.grows && slips(p, 500))
+			works |= petal_size_ask(&p->handle.log,
+						sim_dice(sim, 64 << 10));
 		/* Only the bell tells a sleeping ring of a record. */
 		if (works && slot != NULL)
 			replica_rang(p->node->d,

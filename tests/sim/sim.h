@@ -49,6 +49,8 @@ struct sim_options {
 	uint64_t heartbeat_ns;  /* 20 ms, of which 5 may be missing */
 	uint64_t member_out_ns; /* 30 s */
 	uint64_t journal_bytes; /* 1 MiB */
+	uint64_t quiet_ns;      /* after which a ring shrinks; 30 s */
+	uint64_t budget_bytes;  /* ring_memory; no limit */
 	const struct sim_service *service; /* none */
 };
 
@@ -66,6 +68,7 @@ struct sim_shape {
 	bool is_followed; /* the queue "copy" follows "work" */
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
+	bool grows; /* the ring sizes itself, and data_bytes is its full size */
 	bool has_ids; /* producers put messages twice, with an id */
 	bool is_sparse; /* the ring sleeps when it is idle, and any node may be its first primary */
 };

@@ -61,7 +61,8 @@ def keys(man: str, *directories: str) -> None:
     documented = named(text[start:text.index('*{"op": "ring-create"', start)])
     question = {"op": "status", "ask_primaries": True}
     ask(directories[0],
-        {"op": "ring-create", "name": "thin", "data_bytes": 1 << 20, "sparse": True})
+        {"op": "ring-create", "name": "thin", "data_bytes": 1 << 20, "sparse": True,
+         "grows_to": 1 << 20})
     answered = keys_of([ask(at, question) for at in directories])
     ask(directories[0], {"op": "ring-delete", "name": "thin"})
     elsewhere = set(re.findall(r"^\*([a-z_]+)\* =", settings, re.MULTILINE))

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rings that are created or resized while a node is down. */
+/* Rings that size themselves, and rings that are created or resized while a node is down. */
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -92,6 +92,132 @@ static void ring_without_a_member__grows(void)
 	assert_all_there(3);
 }
 
+/* Rings that size themselves. */
+
+#define LEAST (64u << 10)
+#define FULL (512u << 10)
+#define QUIET_NS PETAL_S(2)
+#define SLEEP_NS PETAL_S(30) /* an idle ring has had some steps by then */
+#define OPEN "{'op':'ring-open','name':'r0'}"
+
+static void begin_small(uint64_t budget_bytes)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 4 << 20,
+					      .quiet_ns = QUIET_NS,
+					      .budget_bytes = budget_bytes });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .grows = true,
+					.is_sparse = seed % 2,
+					.data_bytes = FULL,
+					.message_bytes = 2000 });
+	first = sim_member(sim, RING, 0);
+	last = sim_member(sim, RING, 2);
+	assert_int_equal(config()->data_bytes, LEAST);
+}
+
+static struct petal_log *primary_log(void)
+{
+	return &((struct daemon_ring *)sim_slot(&sim->nodes[first],
+						&sim->rings[RING]))
+			->log;
+}
+
+static void backlog__grows_the_ring_until_it_is_taken(void)
+{
+	begin_small(0);
+	sim_put(sim, RING, 5 * BATCH, PETAL_LEVEL_MEM2);
+	sim_run(sim, SLEEP_NS);
+	assert_int_equal(config()->data_bytes, FULL);
+	assert_all_there(5);
+	sim_run(sim, SLEEP_NS);
+	assert_int_equal(config()->data_bytes, LEAST);
+	assert_int_equal(sim_member(sim, RING, 0), first);
+	assert_int_equal(sim->nodes[first].d->counts.failovers, 0);
+}
+
+static void backlog__grows_the_ring_while_a_node_is_down(void)
+{
+	begin_small(0);
+	sim_kill(sim, last, SIM_POWER);
+	sim_put(sim, RING, 5 * BATCH, PETAL_LEVEL_DISK2);
+	sim_start(sim, last);
+	assert_whole(sim, RING);
+	assert_all_there(5);
+}
+
+static void long_message__grows_the_ring_beyond_its_full_size(void)
+{
+	begin_small(0);
+	assert_true(petal_size_ask(primary_log(), FULL / 4));
+	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+	sim_run(sim, QUIET_NS / 2);
+	assert_int_equal(config()->data_bytes, 2 * FULL);
+	sim_run(sim, SLEEP_NS);
+	assert_int_equal(config()->data_bytes, LEAST);
+}
+
+/* The budget is that of a backup, so the primary has to ask. */
+static void used_budget__stops_producers_and_says_so(void)
+{
+	begin_small(0);
+	sim->nodes[last].d->budget_bytes = 2 * LEAST;
+	sim_offer(sim, RING, 5 * BATCH, PETAL_LEVEL_MEM2);
+	sim_run(sim, LONG_NS);
+	assert_int_equal(config()->data_bytes, 2 * LEAST);
+	assert_true(sim_unanswered(sim, RING) > 0);
+	assert_marked(sim, "have used up its ring_memory");
+	assert_int_equal(
+		petal_load(&petal_size_marks(primary_log())->cannot_grow,
+			   PETAL_RELAXED),
+		PETAL_SIZE_BUDGET);
+	sim->nodes[last].d->budget_bytes = FULL;
+	sim_put(sim, RING, 0, PETAL_LEVEL_MEM2);
+	assert_all_there(5);
+}
+
+static void program_that_would_notice__gets_the_full_size(void)
+{
+	uint32_t epoch;
+
+	begin_small(LEAST);
+	assert_ok(sim_ask(sim, first, OPEN));
+	assert_int_equal(config()->data_bytes, FULL);
+	epoch = config()->epoch;
+	sim_run(sim, SLEEP_NS);
+	assert_int_equal(config()->epoch, epoch);
+}
+
+static void program_that_would_notice__gets_a_ring_that_cannot_grow(void)
+{
+	begin_small(0);
+	sim_starve(sim, last, true);
+	assert_ok(sim_ask(sim, first, OPEN));
+	assert_int_equal(config()->data_bytes, LEAST);
+}
+
+static void older_node__gives_rings_their_full_size(void)
+{
+	begin_small(LEAST);
+	sim->nodes[first].d->peers[last].lacks_stamps = true;
+	sim_run(sim, SLEEP_NS);
+	assert_marked(sim, "from 64 to 512 KiB");
+}
+
+static void stated_size__stays(void)
+{
+	begin_small(0);
+	assert_ok(sim_order(sim, first, RESIZE, LEAST));
+	sim_offer(sim, RING, 5 * BATCH, PETAL_LEVEL_MEM2);
+	sim_run(sim, LONG_NS);
+	assert_int_equal(config()->data_bytes, LEAST);
+	assert_ok(sim_order(sim, first, RESIZE, FULL));
+	sim_put(sim, RING, 0, PETAL_LEVEL_MEM2);
+	assert_all_there(5);
+	sim_run(sim, SLEEP_NS);
+	assert_int_equal(config()->data_bytes, FULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -101,6 +227,14 @@ int main(void)
 		SCENE(ring_of_two_nodes__confirms_nothing_at_mem3),
 		SCENE(restarted_nodes__create_and_grow_a_sparse_ring),
 		SCENE(ring_without_a_member__grows),
+		SCENE(backlog__grows_the_ring_until_it_is_taken),
+		SCENE(backlog__grows_the_ring_while_a_node_is_down),
+		SCENE(long_message__grows_the_ring_beyond_its_full_size),
+		SCENE(used_budget__stops_producers_and_says_so),
+		SCENE(program_that_would_notice__gets_the_full_size),
+		SCENE(program_that_would_notice__gets_a_ring_that_cannot_grow),
+		SCENE(older_node__gives_rings_their_full_size),
+		SCENE(stated_size__stays),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

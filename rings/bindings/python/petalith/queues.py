@@ -244,7 +244,7 @@ class Client(BaseClient):
         """
         return Queue(self, self._name(name, key_file, sign_file, signers_file))
 
-    def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
+    def create(self, *queues: str, size: int = 0, lease: float = 60,
                known_ids: int | None = None, level: str | None = None, slots: int = 4096) -> None:
         """Create the ring with these queues, or with one of the ring's name, unless it exists.
 
@@ -254,7 +254,7 @@ class Client(BaseClient):
         A new ring also gets the queue "dead". A queue may have settings of its own, as in
         "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0".
 
-        size: the ring's memory in bytes, a power of two
+        size: the ring's memory in bytes, a power of two; by default it follows the work
         lease: how long a worker may keep a message
         known_ids: how many ids each queue remembers; by default up to 16,384
         level: the least level of the ring; by default mem2 for a new ring, and any for another
@@ -493,7 +493,7 @@ class AsyncClient(BaseClient):
               sign_file: Path | None = None, signers_file: Path | None = None) -> AsyncQueue:
         return AsyncQueue(self, self._name(name, key_file, sign_file, signers_file))
 
-    async def create(self, *queues: str, size: int = 16 << 20, lease: float = 60,
+    async def create(self, *queues: str, size: int = 0, lease: float = 60,
                      known_ids: int | None = None, level: str | None = None,
                      slots: int = 4096) -> None:
         requests = self._creations(queues, size, slots, lease, known_ids, level)

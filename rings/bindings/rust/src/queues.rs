@@ -169,7 +169,7 @@ pub struct Ring<'a> {
     /// have settings of its own: `"audit:follows=jobs:slots=64:lease_ms=500:known_ids=0"`. A new
     /// ring also gets the queue `dead`.
     pub queues: &'a [&'a str],
-    /// Its memory in bytes, a power of two. Default: 16 MiB.
+    /// Its memory in bytes, a power of two. Default: 0, it grows and shrinks with the work.
     pub size: u64,
     /// How long a worker may keep a message. Default: a minute.
     pub lease: Duration,
@@ -183,7 +183,7 @@ impl Default for Ring<'_> {
     fn default() -> Self {
         Ring {
             queues: &[],
-            size: sys::PETAL_SPEC_DATA_BYTES,
+            size: 0,
             lease: Duration::from_nanos(sys::PETAL_SPEC_LEASE_NS),
             known_ids: None,
             level: None,

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/protocol/size.h"
+
+#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/room.h"
+
+/* Ids may take an eighth of a ring (known.h), and those in flight another 3/64. */
+#define IDS_PART 32u
+/* A snapshot of the producers may take 1/32 of a ring (primary_dedup.c). */
+#define PRODUCERS_PART 64u
+
+static uint64_t bytes_for_ids(const struct petal_primary *p)
+{
+	uint64_t count = 0;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		count += p->known[i] == NULL ? 0 : p->known[i]->seen.known;
+	return count * sizeof(uint64_t) * IDS_PART;
+}
+
+struct petal_size_need petal_size_need(const struct petal_primary *p)
+{
+	/* New messages wait at 3/8, and the ring should have grown before that. */
+	uint64_t backlog =
+		petal_size_round(petal_room_backlog(p->log) / 3 * 16);
+	uint64_t bytes = p->log->geometry.data_bytes;
+
+	/* Finished records or padding may be in the way, too. */
+	if (p->carry.is_wanted && backlog <= bytes &&
+	    p->accepted.pos - p->trim_pos > bytes / 4 &&
+	    petal_room_backlog(p->log) > bytes / 16)
+		backlog = 2 * bytes;
+	return (struct petal_size_need){
+		.ids = petal_size_round(bytes_for_ids(p)),
+		.backlog = backlog,
+		.producers = petal_size_round(p->dedup.table.count *
+					      sizeof(struct petal_dedup_copy) *
+					      PRODUCERS_PART),
+		.message = petal_size_round(
+			petal_load(&petal_size_marks(p->log)->wanted_bytes,
+				   PETAL_RELAXED)),
+	};
+}
+
+bool petal_size_is_closed(const struct petal_primary *p)
+{
+	return p->size.is_small &&
+	       bytes_for_ids(p) > p->log->geometry.data_bytes;
+}

@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/sizing.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "fabric/config/shape.h"
+#include "fabric/protocol/room.h"
+#include "fabric/replica/awake.h"
+#include "fabric/replica/memos.h"
+#include "fabric/replica/reshape.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
+#include "fabric/replica/swaps.h"
+
+#define STEP_TIMES 4u
+#define BUSY_NS PETAL_S(1)
+#define AGAIN_NS \
+	PETAL_MS(5) /* while a member catches up, or a shrink is prepared */
+#define REFUSED_NS PETAL_S(1)  /* after a refusal */
+#define PATIENCE_NS PETAL_S(1) /* then the ring grows without a slow member */
+#define OPEN_NS \
+	PETAL_S(2) /* a program's wish to open the ring counts so long */
+#define SHRINK_NS PETAL_S(10) /* then a shrink is given up */
+/* After a shrink, the backlog and the recent records take at most this part. */
+#define SPARE_PART 16u
+
+static uint64_t least_bytes(const struct petal_ring_config *config)
+{
+	return petal_size_round(petal_shape_full(config) /
+				PETAL_SIZE_LEAST_PART);
+}
+
+/* A node that is away counts with its last release. */
+static bool all_follow(const struct replica *d)
+{
+	return daemon_memos_all_are_new(d) && daemon_slots_old_node(d) == 0;
+}
+
+void daemon_sizing_begin(const struct replica *d,
+			 struct petal_ring_config *config)
+{
+	if (config->full_order != 0 && !config->is_restoring)
+		config->data_bytes = all_follow(d) ? least_bytes(config)
+						   : petal_shape_full(config);
+}
+
+/* Programs. */
+
+static uint64_t longest_bytes(const struct daemon_ring *ring)
+{
+	const struct replica *d = ring->daemon;
+	uint64_t full = petal_shape_full(&ring->config);
+	uint64_t bytes = MIN(PETAL_SIZE_LONGEST_TIMES * full,
+			     4 * PETAL_LOG_RECORD_BYTES_MAX);
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint64_t kib =
+			i == ring->self
+				? daemon_space_journal_kib(d)
+				: d->peers[ring->config.members[i]].journal_kib;
+
+		while (kib != 0 && bytes >> 10 > kib / 2)
+			bytes /= 2;
+	}
+	return MAX(bytes, full);
+}
+
+void daemon_sizing_tell(struct daemon_ring *ring)
+{
+	const struct petal_ring_config *config = &ring->config;
+	struct petal_size_marks *marks = petal_size_marks(&ring->log);
+
+	if (config->full_order == 0)
+		return;
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		petal_store(&marks->full_slots[i], config->queues[i].slot_count,
+			    PETAL_RELAXED);
+		petal_store(&marks->full_ids[i], config->queues[i].known_ids,
+			    PETAL_RELAXED);
+	}
+	petal_store(&marks->full_bytes, petal_shape_full(config),
+		    PETAL_RELAXED);
+	petal_store(&marks->longest_bytes, longest_bytes(ring), PETAL_RELAXED);
+}
+
+bool daemon_sizing_holds(struct daemon_ring *ring)
+{
+	if (ring == NULL || ring->config.full_order == 0 ||
+	    ring->config.is_restoring ||
+	    ring->config.primary != ring->daemon->config.self ||
+	    ring->role == DAEMON_LOST)
+		return false;
+	if (petal_shape_is_small(&ring->config)) {
+		daemon_awake_ring(ring)->sizing.open_ns =
+			ring->daemon->now_ns + OPEN_NS;
+		return !ring->sizing.is_denied;
+	}
+	/* A resize is under way. */
+	return ring->reshape.data_bytes != 0 &&
+	       (ring->swapping || ring->config.recovering);
+}
+
+static bool has_fixed_owner(const struct daemon_ring *ring)
+{
+	return ring->fixed_count > 0 ||
+	       ring->daemon->now_ns < ring->sizing.open_ns;
+}
+
+/* Growing. */
+
+struct wish {
+	uint64_t least_bytes; /* the need; at most the present size: there is none */
+	uint64_t bytes;       /* with room to spare */
+	bool is_forced;       /* the budget does not count */
+};
+
+/* Whether programs have written as much as the ring has, within a second. */
+static bool is_busy(struct daemon_ring *ring)
+{
+	struct daemon_sizing *s = &ring->sizing;
+	uint64_t pos = ring->primary.carry.work_pos;
+
+	if (ring->daemon->now_ns >= s->second_ns + BUSY_NS) {
+		s->second_ns = ring->daemon->now_ns;
+		s->second_pos = MAX(pos, ring->primary.start_pos);
+	}
+	return pos > s->second_pos + ring->config.data_bytes;
+}
+
+static struct wish find_wish(struct daemon_ring *ring)
+{
+	const struct petal_size_need need = petal_size_need(&ring->primary);
+	const struct daemon_sizing *s = &ring->sizing;
+	uint64_t full = petal_shape_full(&ring->config);
+	uint64_t bytes = ring->config.data_bytes, work = need.backlog;
+	bool is_hot;
+	struct wish wish;
+
+	if (bytes >= full)
+		return (struct wish){ need.message, need.message, false };
+	if (has_fixed_owner(ring) || ring->daemon->has_older_node)
+		return (struct wish){ full, full, true };
+	is_hot = is_busy(ring);
+	if (ring->primary.carry.work_pos > s->second_pos)
+		work = MAX(work, need.producers);
+	if (is_hot)
+		work = MAX(work, 2 * bytes);
+	is_hot |= s->grown_ns != 0 &&
+		  ring->daemon->now_ns < s->grown_ns + BUSY_NS;
+	if (need.ids > bytes)
+		return (struct wish){
+			MIN(need.ids, full),
+			MIN(MAX(need.ids, STEP_TIMES * bytes), full), true
+		};
+	wish.is_forced = false;
+	wish.least_bytes = MAX(MIN(work, full), need.message);
+	/* The message that waits is a backlog, too, as soon as it is put. */
+	work = MAX(MAX(work, 2 * need.message), STEP_TIMES * bytes);
+	wish.bytes = MAX(is_hot ? full : MIN(work, full), wish.least_bytes);
+	return wish;
+}
+
+static void tell_limit(struct daemon_ring *ring, enum petal_size_limit limit)
+{
+	struct petal_u32 *mark = &petal_size_marks(&ring->log)->cannot_grow;
+
+	if (petal_load(mark, PETAL_RELAXED) != limit)
+		petal_store(mark, limit, PETAL_RELAXED);
+}
+
+static void note_refusal(struct replica *d, struct daemon_ring *ring,
+			 const struct wish *wish, int err, const char *why)
+{
+	struct daemon_sizing *s = &ring->sizing;
+
+	s->retry_ns = d->now_ns + REFUSED_NS;
+	s->is_denied = wish->is_forced;
+	tell_limit(ring, err == -EDQUOT ? PETAL_SIZE_BUDGET : PETAL_SIZE_OTHER);
+	/* A program that still waits asks again. */
+	petal_store(&petal_size_marks(&ring->log)->wanted_bytes, 0,
+		    PETAL_RELAXED);
+	if (!s->said_refusal)
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s' cannot grow beyond %" PRIu64 " KiB: %s",
+			    ring->config.name, ring->config.data_bytes >> 10,
+			    why);
+	s->said_refusal = true;
+}
+
+static void grow(struct replica *d, struct daemon_ring *ring,
+		 const struct wish *wish)
+{
+	struct daemon_sizing *s = &ring->sizing;
+	uint64_t bytes = MIN(s->is_frugal ? wish->least_bytes : wish->bytes,
+			     longest_bytes(ring));
+	char why[DAEMON_RESHAPE_WHY_BYTES];
+	unsigned flags = wish->is_forced ? 0 : DAEMON_RESHAPE_BUDGET;
+	int err;
+
+	if (bytes <= ring->config.data_bytes)
+		return;
+	if (s->wanted_ns == 0)
+		s->wanted_ns = d->now_ns;
+	if (d->now_ns >= s->wanted_ns + PATIENCE_NS)
+		flags |= DAEMON_RESHAPE_HASTY;
+	err = daemon_reshape_grow(ring, bytes, flags, why);
+	s->retry_ns = d->now_ns + AGAIN_NS;
+	if (err > 0)
+		s->grown_ns = d->now_ns;
+	if (err > 0 || err == -EAGAIN)
+		return;
+	if (bytes > wish->least_bytes)
+		s->is_frugal = true;
+	else
+		note_refusal(d, ring, wish, err, why);
+}
+
+/* Shrinking. */
+
+/* The size that would have been enough since the last look. */
+static uint64_t enough_bytes(const struct daemon_ring *ring)
+{
+	const struct petal_size_need need = petal_size_need(&ring->primary);
+	uint64_t pos = ring->primary.carry.work_pos,
+		 from = ring->sizing.quiet_pos;
+	uint64_t written = pos > from ? pos - from : 0;
+	uint64_t bytes = petal_size_round(
+		SPARE_PART * MAX(written, petal_room_backlog(&ring->log)));
+
+	if (has_fixed_owner(ring) || !all_follow(ring->daemon))
+		return ring->config.data_bytes;
+	if (written > 0)
+		bytes = MAX(bytes, need.producers);
+	/* Neither ids nor a backlog make a ring larger than its full size. */
+	bytes = MAX(bytes, MIN(need.ids, petal_shape_full(&ring->config)));
+	return MAX(MAX(bytes, need.message), least_bytes(&ring->config));
+}
+
+static void begin_quiet(struct daemon_ring *ring)
+{
+	ring->sizing.quiet_ns = ring->daemon->now_ns;
+	ring->sizing.quiet_pos =
+		MAX(ring->primary.carry.work_pos, ring->primary.start_pos);
+	ring->sizing.shrink_ns = 0;
+}
+
+static void shrink(struct replica *d, struct daemon_ring *ring)
+{
+	struct daemon_sizing *s = &ring->sizing;
+	char why[DAEMON_RESHAPE_WHY_BYTES];
+	uint64_t bytes = enough_bytes(ring);
+	int err = -ECANCELED;
+
+	/* With many rings, each one waits for its turn, and growth goes first. */
+	if (bytes < ring->config.data_bytes && daemon_swaps_are_busy(d))
+		return;
+	if (s->shrink_ns == 0)
+		s->shrink_ns = d->now_ns + SHRINK_NS;
+	if (bytes < ring->config.data_bytes && d->now_ns < s->shrink_ns)
+		err = daemon_reshape_shrink(ring, bytes, why);
+	s->retry_ns = d->now_ns + AGAIN_NS;
+	if (err != -EAGAIN)
+		begin_quiet(ring);
+}
+
+static void step(struct replica *d, struct daemon_ring *ring)
+{
+	struct daemon_sizing *s = &ring->sizing;
+	struct wish wish;
+
+	if (s->quiet_ns == 0)
+		begin_quiet(ring);
+	if (ring->swapping)
+		return;
+	wish = find_wish(ring);
+	if (wish.least_bytes > ring->config.data_bytes) {
+		begin_quiet(ring);
+		/* A program that opens the ring does not wait for the budget. */
+		if (d->now_ns >= s->retry_ns ||
+		    (wish.is_forced && s->said_refusal && !s->is_denied))
+			grow(d, ring, &wish);
+		return;
+	}
+	s->wanted_ns = 0;
+	if (d->now_ns >= s->retry_ns + REFUSED_NS) {
+		tell_limit(ring, PETAL_SIZE_FREE);
+		s->is_denied = s->is_frugal = false;
+	}
+	if (d->now_ns >= s->retry_ns && d->now_ns >= s->quiet_ns + d->quiet_ns)
+		shrink(d, ring);
+}
+
+void daemon_sizing_step(struct replica *d)
+{
+	if (d->stopping)
+		return;
+	if (d->now_ns >= d->releases_ns) {
+		bool had_older = d->has_older_node;
+
+		d->releases_ns = d->now_ns + BUSY_NS / 10;
+		d->has_older_node = !daemon_memos_all_are_new(d);
+		if (d->has_older_node && !had_older)
+			daemon_awake_all(d);
+	}
+	DAEMON_EACH_AWAKE (d, i) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->config.full_order != 0 &&
+		    ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+		    !ring->config.is_restoring && !ring->primary.deposed &&
+		    !ring->primary.halted)
+			step(d, ring);
+	}
+}

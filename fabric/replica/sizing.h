@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_SIZING_H
+#define PETAL_FABRIC_REPLICA_SIZING_H
+
+#include "fabric/replica/state.h"
+#include "shm/clock.h"
+
+/**
+ * DOC: sizing - a ring without a stated size follows its work
+ *
+ * The primary chooses a size from the needs of fabric/protocol/size.h, and reshape.h makes the
+ * change, as it does for an operator.
+ *
+ *    the ring grows                                   to             within ring_memory
+ *    for a backlog, or many producers                 4 times        yes
+ *    for a second reason within a second, or when
+ *      it is written once through in a second         the full size  yes
+ *    for a message that is too long                   what it needs  yes
+ *    for its ids                                      4 times        no
+ *    for a program that would notice a new epoch      the full size  no
+ *    when a node of an older release appears          the full size  no
+ *
+ * It shrinks when a smaller size would have been enough for DAEMON_SIZING_QUIET_NS.
+ *
+ * Always true: only programs that follow a resize by themselves see one. Each other program gets
+ * the ring at its full size, which stays while the program has it open. If the ring cannot grow,
+ * such a program gets it as it is.
+ *
+ * Older releases cannot read the registry's value of a small ring, because they would keep it
+ * small for ever. They read that of a full ring as one with a stated size.
+ *
+ * Price: a pause of one epoch change for each step. Rejected: memory that grows in place, because
+ * the offset of each record depends on the size.
+ */
+
+#define DAEMON_SIZING_QUIET_NS PETAL_S(30)
+
+/* Gives a new ring its first size. */
+void daemon_sizing_begin(const struct replica *d,
+			 struct petal_ring_config *config);
+
+/*
+ * Whether a program that would notice a resize has to wait before it opens the ring. The ring then
+ * grows. @ring may be NULL.
+ */
+bool daemon_sizing_holds(struct daemon_ring *ring);
+
+/* Writes the ring's sizes into its marks, before a program gets it. */
+void daemon_sizing_tell(struct daemon_ring *ring);
+
+void daemon_sizing_step(struct replica *d);
+
+#endif

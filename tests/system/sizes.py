@@ -1,0 +1,156 @@
+"""Rings that size themselves, on real nodes: see sizes.sh."""
+
+import os
+import pathlib
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+import script  # noqa: E402
+import wire  # noqa: E402
+from cluster import LIMIT_S, until  # noqa: E402
+from petalith.queues import Client, Output  # noqa: E402
+
+PETAL, *chosen = sys.argv[1:]
+LEAST, FULL = 256 << 10, 16 << 20
+GRACE_S = 10  # of a lease whose holder does not step in a new epoch
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r:.2000}, expected {expected!r:.2000}"
+
+
+def client(ring, timeout=LIMIT_S):
+    return Client(f"{ring}@" + ",".join(f"{nodes.folder}/{n}" for n in cluster.NODES),
+                  timeout=timeout)
+
+
+def size(ring):
+    return nodes.rings(1)[ring]["data_bytes"]
+
+
+def drain(one, name=None):
+    found, queue = [], one.queue(name)
+    while messages := queue.take_many(64, 0):
+        assert not any(each.redelivered for each in messages)
+        found += [bytes(each.data) for each in messages]
+        one.ack(messages)
+    return found
+
+
+def backlog():
+    """A ring holds as much as one of the full size, and its programs see that size."""
+    texts = [b"%1024d" % n for n in range(4500)]
+    with client("backlog") as one:
+        one.create()
+        same(size("backlog"), LEAST)
+        look = one.look()
+        same([look["data_bytes"], look["queues"][0]["slots"], look["queues"][0]["known_ids"]],
+             [FULL, 4096, 16384])
+        one.queue().put_many(texts)
+        same(size("backlog"), FULL)
+        same(drain(one), texts)
+
+
+def long():
+    """Puts and results wait for the size that they need, also through a front."""
+    key = nodes.add_key("long")
+    with Client(f"petal://127.0.0.2:{nodes.port}/long", key_id=key[0], key_secret=key[1],
+                timeout=LIMIT_S) as one:
+        until("the key is known", lambda: works(one.create))
+        queue = one.queue()
+        queue.put(b"a" * 100_000)
+        queue.take(LIMIT_S).forward("long", b"b" * 9_000_000)
+        same([len(data) for data in drain(one)], [9_000_000])
+        assert not works(lambda: queue.put(b"c" * (16 << 20)))
+
+
+def works(call):
+    try:
+        call()
+    except OSError:
+        return False
+    return True
+
+
+def ids():
+    """A ring whose consumers keep up grows for its ids alone, and forgets none."""
+    with client("ids") as one:
+        one.create()
+        for again in False, True:
+            for start in range(0, 6000, 100):
+                one.forward([], [Output("ids", "x", id=n + 1) for n in range(start, start + 100)])
+                same(len(drain(one)), 0 if again else 100)
+
+
+def stated():
+    with client("stated") as one:
+        one.create(size=LEAST)
+        assert not works(lambda: one.queue().put(b"a" * LEAST))
+    assert "grows_to" not in nodes.rings(1)["stated"]
+
+
+def node_down():
+    """Queues of SQS are created, grow, and are restored."""
+    key = nodes.add_key("sqs")
+    sqs = script.Script(wire.Client("127.0.0.1", nodes.port, key))
+    until("the key is known", lambda: sqs("ListQueues") == {})
+    petal("key", "backup.key")
+    with client("kept") as one:
+        one.create()
+        one.queue().put("kept", id=7)
+    petal("backup", "backups", "kept", "--key", "backup.key", "--dir", "1")
+    nodes.kill(3)
+    until("node 3 is gone", lambda: not nodes.ask(1, op="status")["nodes"][2]["up"])
+    sqs.create("late")
+    sqs("SendMessage", MessageBody="x" * (1 << 20))
+    petal("restore", "backups", "kept", "--as", "again", "--key", "backup.key", "--dir", "1")
+    nodes.start(3)
+    until("node 3 has joined", nodes.is_whole)
+    same(len(sqs.take(1)[0]["Body"]), 1 << 20)
+    same((size("again"), nodes.rings(1)["again"]["grows_to"]), (LEAST, FULL))
+    with client("again") as one:
+        one.queue("kept").put("twice", id=7)
+        same((drain(one, "kept"), one.look()["queues"][0]["known_ids"]), ([b"kept"], 16384))
+
+
+def petal(*words):
+    subprocess.run([PETAL, *words], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
+
+
+def budget():
+    """The nodes of this case have a ring_memory of 1 MiB."""
+    with client("budget") as one:
+        one.create()
+    with client("budget", timeout=1) as one:
+        def is_refused():
+            try:
+                one.queue().put(b"a" * 1_000_000)
+            except OSError as error:
+                return "ring_memory" in str(error)
+            raise AssertionError("the put has passed")
+
+        until("the error names the budget", is_refused)
+
+
+def idle():
+    """A worker that computes keeps its lease through a resize, and an idle ring shrinks."""
+    with client("idle") as worker, client("idle") as one:
+        worker.create(lease=10 * LIMIT_S)
+        one.queue().put("slow")
+        message = worker.queue().take(LIMIT_S)
+        one.queue().put(b"a" * 1_000_000)
+        same([len(data) for data in drain(one)], [1_000_000])
+        grown = time.monotonic()
+        until("the ring has shrunk", lambda: size("idle") == LEAST)
+        assert time.monotonic() > grown + GRACE_S
+        same(drain(one), [])
+        message.ack()
+
+
+with cluster.Cluster(PETAL, os.getcwd(), "ring_memory = 1M" * (chosen == ["budget"])) as nodes:
+    for case in chosen or ["backlog", "long", "ids", "stated", "node_down"]:
+        print(case, flush=True)
+        globals()[case]()
