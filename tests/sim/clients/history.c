@@ -6,6 +6,7 @@
  *    2. The faults end, and the pipeline has to drain without an operator.
  *    3. Single faults hit the healthy cluster and last, to test the promises that name a time.
  */
+#include "fabric/protocol/lasting.h"
 #include "tests/sim/clients/private.h"
 
 #define FAILOVER_NS PETAL_S(1)
@@ -544,11 +545,16 @@ static bool try_lost_node(void)
 	return finish_trial(TASKS);
 }
 
-/* Waits for a dead host's lease or queue. A failover on the way must not prolong that. */
+/*
+ * Waits for a dead host's lease or queue. A failover on the way must not prolong that. But it may
+ * come after the lease has returned, and cut off the answer with the heir's own lease. The new
+ * primary cannot tell that from a worker that has its message, and waits for the grace time. The
+ * count of deliveries proves this case.
+ */
 static bool await_return(const struct program *heir, uint64_t died_ns)
 {
 	uint64_t end_ns = died_ns + DEAD_HOST_NS;
-	uint64_t fails_ns = died_ns + os_dice(PETAL_S(12));
+	uint64_t fails_ns = died_ns + os_dice(PETAL_S(12)), graced_ns = 0;
 
 	if (os_dice(3) != 0 && os_now_ns() < fails_ns &&
 	    !AWAIT(heir->held_count > 0 || heir->is_owner,
@@ -561,9 +567,13 @@ static bool await_return(const struct program *heir, uint64_t died_ns)
 		fault_set(fault, node, true);
 		await_failover(node);
 		fault_set(fault, node, false);
+		graced_ns = os_now_ns() + PETAL_LASTING_GRACE_NS + PETAL_S(1);
 	}
-	return AWAIT(heir->held_count > 0 || heir->is_owner,
-		     end_ns - os_now_ns());
+	if (AWAIT(heir->held_count > 0 || heir->is_owner, end_ns - os_now_ns()))
+		return true;
+	return os_now_ns() < graced_ns &&
+	       AWAIT(heir->held_count > 0, graced_ns - os_now_ns()) &&
+	       heir->held[0].redelivered == 2;
 }
 
 /* A worker's host loses power, while the worker has a message or waits for one. */

@@ -62,6 +62,7 @@ struct lease {
 	uint64_t until_ns;   /* the earliest time at which it may expire */
 	uint64_t cut_off_ns; /* of its program, before the take */
 	bool is_ending;      /* its program may have ended it */
+	uint32_t redelivered;
 	uint64_t batch; /* the same for the leases of a take with CLIENT_FIFO; 0: another take */
 };
 

@@ -189,6 +189,7 @@ static void on_take(struct petal_client_call *call)
 				       .cut_off_ns = take->cut_off_ns,
 				       .batch = p->is_fifo ? batches : 0 };
 
+		lease.redelivered = call->messages[i]->redelivered;
 		judge_delivery(p, &lease, call->messages[i], take->begun_ns);
 		TRACE(p, "gets message %u, key %" PRIu64 ", lsn %" PRIu64,
 		      lease.item->number, lease.item->key,
