@@ -50,7 +50,7 @@ static const struct {
 				    "a user namespace hides the peer's user: set PrivateUsers=no" },
 	[PETAL_SOCKET_LIMIT] = { "limit",
 				 "out of rings, or of LimitNOFILE=, TasksMax=, "
-				 "LimitMEMLOCK=, LimitAS= or LimitFSIZE=" },
+				 "LimitNPROC=, LimitAS= or LimitFSIZE=; or mlockall" },
 	[PETAL_SOCKET_SHARED] = { "shared",
 				  "the socket has a second holder, after dup, fork or "
 				  "exec; no setting helps" },
@@ -59,7 +59,7 @@ static const struct {
 				  "client library to LD_PRELOAD" },
 	[PETAL_SOCKET_OPTION] = { "option",
 				  "a socket option needs the kernel: unset SO_RCVLOWAT, "
-				  "tcp_notsent_lowat or kernel TLS" },
+				  "TCP_NOTSENT_LOWAT or kernel TLS" },
 	[PETAL_SOCKET_EPOLL] = { "epoll",
 				 "EPOLLONESHOT or two epoll sets (MariaDB: "
 				 "thread_handling=one-thread-per-connection)" },
@@ -67,8 +67,7 @@ static const struct {
 				    "the program uses io_uring: turn it off (MariaDB: "
 				    "innodb_use_native_aio=0)" },
 	[PETAL_SOCKET_SECCOMP] = { "seccomp",
-				   "a seccomp filter: allow @system-service in "
-				   "SystemCallFilter=, unless the program sets it" },
+				   "the program has set a seccomp filter; no setting helps" },
 	[PETAL_SOCKET_PEER_LEFT] = { "peer-left",
 				     "the peer has left the rings: see the reason at its end" },
 	[PETAL_SOCKET_FAULTY] = { "faulty", "RESET: the peer damaged a ring" },

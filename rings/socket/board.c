@@ -6,11 +6,13 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "rings/socket/private.h"
 
 #define OWN_ROWS 16383
-#define OWN_BYTES (sizeof(*board) + OWN_ROWS * sizeof(*board->rows))
+#define LOCKED_ROWS 255 /* in a process that locks its memory */
+#define OWN_BYTES (sizeof(*board) + capacity * sizeof(*board->rows))
 
 bool board_is_common;
 
@@ -27,44 +29,45 @@ __attribute__((constructor)) static void note_program(void)
 	       strnlen(program_invocation_short_name, sizeof(program)));
 }
 
+/* Makes only calls that the loader has made, so it is safe under any filter. */
 void board_join(const char *path)
 {
-	int fd = (int)KERNEL(openat, AT_FDCWD, path,
-			     O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	int fd = open(path, O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	struct petal_socket_board head = { 0 };
 	struct stat status = { 0 };
 
 	if (fd < 0)
 		return;
-	if (!KERNEL(fstat, fd, &status) && S_ISREG(status.st_mode) &&
-	    KERNEL(pread64, fd, &head, sizeof(head)) == sizeof(head) &&
+	if (!fstat(fd, &status) && S_ISREG(status.st_mode) &&
+	    read(fd, &head, sizeof(head)) == sizeof(head) &&
 	    head.magic == PETAL_SOCKET_BOARD_MAGIC &&
 	    head.capacity < (size_t)status.st_size / sizeof(*board->rows)) {
 		capacity = head.capacity;
 		board = kernel_map(NULL, (size_t)status.st_size, fd);
 		board_is_common = board;
 	}
-	KERNEL(close, fd);
+	close(fd);
 }
 
 /* Makes the process's own board, or a new file for it if the program closed ours. */
 static void publish(void)
 {
-	static const struct petal_socket_board empty = {
-		.magic = PETAL_SOCKET_BOARD_MAGIC, .capacity = OWN_ROWS
-	};
+	struct petal_socket_board empty = { .magic = PETAL_SOCKET_BOARD_MAGIC };
 	const struct petal_socket_board *old = board ? board : &empty;
-	int fd = kernel_memfd(PETAL_SOCKET_BOARD, OWN_BYTES);
 	void *memory;
+	int fd;
 
+	if (!board)
+		capacity = PEEK(process.locks_memory) ? LOCKED_ROWS : OWN_ROWS;
+	empty.capacity = capacity;
+	fd = kernel_memfd(PETAL_SOCKET_BOARD, OWN_BYTES);
 	if (fd < 0)
 		return;
 	KERNEL(pwrite64, fd, old,
-	       sizeof(*old) + LEAST(old->used, OWN_ROWS) * sizeof(*old->rows));
+	       sizeof(*old) + LEAST(old->used, capacity) * sizeof(*old->rows));
 	memory = kernel_map(board, OWN_BYTES, fd);
 	if (memory)
 		board = memory;
-	capacity = OWN_ROWS;
 	own_keep(&file, fd);
 }
 

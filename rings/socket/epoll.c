@@ -69,8 +69,8 @@ bool epoll_sleeps(const struct slot *slot)
 }
 
 /*
- * The kernel's answer shows that an unseen call has changed a registration. An
- * event that we have reported since then may have been stale.
+ * The kernel's answer differs from our note: an unseen call has changed the
+ * registration, or another thread or process has. The kernel alone goes on.
  */
 static void contradicted(struct slot *slot)
 {
@@ -78,10 +78,7 @@ static void contradicted(struct slot *slot)
 
 	if (!link)
 		return;
-	if (petal_load(&link->promised, PETAL_SEQ_CST(PROMISE)))
-		link_reset(link, PETAL_SOCKET_HOLE);
-	else
-		link_end(link, PETAL_SOCKET_UNSEEN);
+	link_end(link, PETAL_SOCKET_EPOLL);
 	link_unlock(link);
 }
 
@@ -119,8 +116,8 @@ void epoll_changed(int set_fd, int operation, int fd,
 	if (!set || event->events & (EPOLLONESHOT | EPOLLEXCLUSIVE) ||
 	    (!noted && exists(PEEK(slot->epoll_set)))) {
 		petal_store(&slot->epoll_set, 0, PETAL_SEQ_CST(EPOLL));
-		if (!PEEK(slot->barred))
-			slot_bar(fd, PETAL_SOCKET_EPOLL);
+		if (!PEEK(slot->barred) || PEEK(slot->link))
+			slot_recall(fd, PETAL_SOCKET_EPOLL);
 		return;
 	}
 	POKE(slot->epoll_data, event->data.u64);
@@ -128,8 +125,10 @@ void epoll_changed(int set_fd, int operation, int fd,
 	petal_store(&slot->epoll_set, set, PETAL_SEQ_CST(EPOLL));
 
 	link = slot_link(slot);
-	if (link)
+	if (link) {
 		POKE(link->edge, 0);
+		POKE(link->told, 0);
+	}
 	if (link && epoll_sleeps(slot) && (link = link_lock(slot))) {
 		gate_shut(link);
 		link_unlock(link);
@@ -143,7 +142,76 @@ struct epoll_call {
 	int most;
 	int ms;
 	const struct timespec *limit; /* of epoll_pwait2() */
+	int (*real)(struct wait *wait, bool sleep);
 };
+
+/* Notes the bytes that an edge reports, so that their take-back gives no second one. */
+static void note_edge(const struct watched *watched)
+{
+	struct link *link = link_lock(watched->slot);
+	uint64_t word;
+
+	if (!link)
+		return;
+	word = ring_word(link_inbound(link));
+	if (ring_unread(word))
+		POKE(link->told, petal_load(&link_inbound(link)->base,
+					    PETAL_SEQ_CST(COUNTS)) +
+					 ring_unread(word));
+	link_unlock(link);
+}
+
+/* Says whether the kernel's event is only that of such a take-back. */
+static bool is_echo(const struct wait *wait, const struct epoll_event *event)
+{
+	for (int i = 0; !(event->events & ~READABLE) && i < wait->count; i++) {
+		const struct watched *watched = &wait->watched[i];
+		uint64_t told = PEEK(watched->link->told);
+		struct stream stream;
+
+		if (told && watched->by_edge &&
+		    PEEK(watched->slot->epoll_data) == event->data.u64)
+			return ring_word(link_inbound(watched->link)) &
+				       (RING_TAKING | RING_TAKEN) &&
+			       kernel_stream(watched->link->fd, &stream) &&
+			       stream.state == STATE_ESTABLISHED &&
+			       stream.received == told;
+	}
+	return false;
+}
+
+/* The real call, without echoes. After one, a sleep goes on for the time that is left. */
+static int kernel_edges(struct wait *wait, bool sleep)
+{
+	struct epoll_call *call = (struct epoll_call *)wait;
+	const struct timespec *limit = call->limit;
+	const int ms = call->ms;
+	uint64_t start = kernel_now();
+	struct timespec left;
+	int found, kept = 0;
+
+	while (!kept && (found = call->real(wait, sleep)) > 0) {
+		uint64_t spent = kernel_now() - start;
+
+		for (int i = 0; i < found; i++)
+			if (!is_echo(wait, &call->events[i]))
+				call->events[kept++] = call->events[i];
+		if (ms > 0)
+			call->ms = ms - (int)LEAST(spent / MS, (uint64_t)ms);
+		if (limit && limit->tv_sec < INT32_MAX) {
+			uint64_t ns = (uint64_t)limit->tv_sec * SECOND +
+				      (uint64_t)limit->tv_nsec;
+
+			ns -= LEAST(spent, ns);
+			left = (struct timespec){ (time_t)(ns / SECOND),
+						  (long)(ns % SECOND) };
+			call->limit = &left;
+		}
+	}
+	call->limit = limit;
+	call->ms = ms;
+	return kept ? kept : found;
+}
 
 /* An edge carries all that is true of the socket, as the kernel's does. */
 static uint32_t events_of(const struct watched *watched)
@@ -217,6 +285,8 @@ static int merge(struct wait *wait, int found)
 			continue;
 		}
 		wait_promise(watched);
+		if (watched->by_edge)
+			note_edge(watched);
 	}
 	if (found > from_kernel && found > 1 && found <= PETAL_SOCKET_GATES)
 		sort_by_arrival(call, found);
@@ -245,6 +315,10 @@ static int run(struct epoll_call *call, int (*kernel)(struct wait *, bool))
 			wait_add(wait, slot, 0,
 				 PEEK(slot->epoll_events) & EPOLLET);
 	}
+	call->real = kernel;
+	for (int i = 0; i < wait->count; i++)
+		if (PEEK(wait->watched[i].link->told))
+			wait->kernel = kernel_edges;
 	return wait_run(wait);
 }
 
@@ -261,6 +335,7 @@ static void prepare(struct epoll_call *call, int fd, struct epoll_event *events,
 	call->events = events;
 	call->most = most;
 	call->ms = ms;
+	call->limit = NULL;
 	call->wait.mask = mask;
 }
 

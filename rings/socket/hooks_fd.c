@@ -70,7 +70,7 @@ HOOK(int, connect, int fd, const struct sockaddr *address, socklen_t size)
 	if (slot && PEEK(slot->link) && address &&
 	    size >= sizeof(address->sa_family) &&
 	    address->sa_family == AF_UNSPEC)
-		slot_hand_over(fd, PETAL_SOCKET_OPTION);
+		slot_recall(fd, PETAL_SOCKET_OPTION);
 	result = REAL(connect)(fd, address, size);
 	if (!result || errno == EINPROGRESS)
 		connected(fd);
@@ -81,6 +81,8 @@ HOOK(int, shutdown, int fd, int how)
 {
 	struct link *link = lock_fd(fd);
 
+	if (link && how != SHUT_RD)
+		send_finish(link);
 	if (link && (how == SHUT_RD || how == SHUT_RDWR) &&
 	    link_is_ours(link)) {
 		/* Bytes that come after this call would reset the connection. */
@@ -88,8 +90,6 @@ HOOK(int, shutdown, int fd, int how)
 			    PETAL_SEQ_CST(NOTES));
 		link_end(link, 0);
 		link_recall(link, 100 * MS);
-	} else if (link) {
-		send_flush(link);
 	}
 	if (link)
 		link_unlock(link);
@@ -118,7 +118,7 @@ HOOK(int, setsockopt, int fd, int level, int name, const void *value,
 	int result;
 
 	if (needs_kernel(level, name))
-		slot_hand_over(fd, PETAL_SOCKET_OPTION);
+		slot_recall(fd, PETAL_SOCKET_OPTION);
 	if (is_buffer)
 		flush(fd);
 	result = REAL(setsockopt)(fd, level, name, value, size);
@@ -163,12 +163,15 @@ static void before_copy(int fd, int target)
 
 	if (fd == target || (target >= 0 && KERNEL(fcntl, fd, F_GETFD) < 0))
 		return;
+	if (!target && process_ready())
+		slot_check_debt(fd);
 	slot_bar(fd, PETAL_SOCKET_SHARED);
 	/* A child of vfork() cannot give the copy a link. */
 	link = lock_fd(fd);
 	if (link) {
 		if (process_borrowed() && link_is_ours(link))
-			link_hand_over(link, PETAL_SOCKET_SHARED);
+			target ? link_bequeath(link)
+			       : link_hand_over(link, PETAL_SOCKET_SHARED);
 		link_unlock(link);
 	}
 	slot_close(target);
@@ -207,7 +210,7 @@ static int control(int (*real)(int, int, ...), int fd, int command,
 		return copied(fd, real(fd, command, argument));
 	}
 	if (command == F_SETFL && argument & O_ASYNC)
-		slot_hand_over(fd, PETAL_SOCKET_OPTION);
+		slot_recall(fd, PETAL_SOCKET_OPTION);
 	return real(fd, command, argument);
 }
 
@@ -262,33 +265,75 @@ HOOK(int, ioctl, int fd, unsigned long request, ...)
 	if (request == SIOCOUTQ || request == SIOCOUTQNSD)
 		flush(fd);
 	if (request == FIOASYNC)
-		slot_hand_over(fd, PETAL_SOCKET_OPTION);
+		slot_recall(fd, PETAL_SOCKET_OPTION);
 	return REAL(ioctl)(fd, request, a[0]);
 }
 
 HOOK(FILE *, fdopen, int fd, const char *mode)
 {
-	slot_hand_over(fd, PETAL_SOCKET_UNSEEN);
+	if (mode && mode[0] != 'r' && !strchr(mode, '+')) {
+		slot_bar(fd, PETAL_SOCKET_UNSEEN);
+	} else if (process_ready()) {
+		slot_check_debt(fd);
+		slot_hand_over(fd, PETAL_SOCKET_UNSEEN);
+	}
 	return REAL(fdopen)(fd, mode);
+}
+
+/* Says whether a call changes only its own thread, or needs it to be the only one. */
+static bool is_personal(long number, const long *a)
+{
+	switch (number) {
+	case SYS_prctl:
+		return a[0] == PR_SET_KEEPCAPS || a[0] == PR_SET_SECUREBITS ||
+		       a[0] == PR_CAPBSET_DROP || a[0] == PR_SET_NO_NEW_PRIVS;
+	case SYS_setuid:
+	case SYS_setgid:
+	case SYS_setreuid:
+	case SYS_setregid:
+	case SYS_setresuid:
+	case SYS_setresgid:
+	case SYS_setgroups:
+	case SYS_capset:
+	case SYS_setns:
+	case SYS_unshare:
+#ifdef SYS_landlock_restrict_self
+	case SYS_landlock_restrict_self:
+#endif
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* Libraries probe for filters with a null program. */
+static void before_prctl(const long *a)
+{
+	if (a[0] == PR_SET_SECCOMP && (a[1] == SECCOMP_MODE_STRICT || a[2]))
+		process_confine();
 }
 
 HOOK(int, prctl, int option, ...)
 {
-	long a[4];
+	long rest[4];
 
-	READ_ARGUMENTS(a, option);
-	if (option == PR_SET_SECCOMP)
-		process_bar(PETAL_SOCKET_SECCOMP);
-	return REAL(prctl)(option, a[0], a[1], a[2], a[3]);
+	READ_ARGUMENTS(rest, option);
+	const long a[] = { option, (int)rest[0], rest[1] };
+
+	before_prctl(a);
+	if (is_personal(SYS_prctl, a))
+		return ALONE(REAL(prctl)(option, rest[0], rest[1], rest[2],
+					 rest[3]));
+	return REAL(prctl)(option, rest[0], rest[1], rest[2], rest[3]);
 }
 
 /* Ends the rings of a descriptor that syscall() is about to use. */
-static void used_raw(int fd)
+static void used_raw(int fd, void (*end)(int fd, int reason))
 {
 	struct slot *slot = slot_find(fd);
 
 	if (slot && PEEK(slot->link))
-		slot_hand_over(fd, PETAL_SOCKET_UNSEEN);
+		end(fd, PETAL_SOCKET_UNSEEN);
 }
 
 /* Returns whether the call's result needs a look. */
@@ -296,18 +341,20 @@ static bool before_syscall(long number, const long *a)
 {
 	switch (number) {
 	case SYS_splice:
-		used_raw((int)a[2]);
-		used_raw((int)a[0]);
+		used_raw((int)a[2], slot_bar);
+		used_raw((int)a[0], slot_hand_over);
 		break;
 	case SYS_sendfile:
-		used_raw((int)a[1]);
-		used_raw((int)a[0]);
+		used_raw((int)a[1], slot_hand_over);
+		used_raw((int)a[0], slot_bar);
 		break;
 	case SYS_read:
 	case SYS_readv:
 	case SYS_recvfrom:
 	case SYS_recvmsg:
 	case SYS_recvmmsg:
+		used_raw((int)a[0], slot_hand_over);
+		break;
 	case SYS_write:
 	case SYS_writev:
 	case SYS_sendto:
@@ -317,7 +364,7 @@ static bool before_syscall(long number, const long *a)
 	case SYS_setsockopt:
 	case SYS_ioctl:
 	case SYS_fcntl:
-		used_raw((int)a[0]);
+		used_raw((int)a[0], slot_recall);
 		break;
 	case SYS_close:
 		slot_close((int)a[0]);
@@ -343,8 +390,15 @@ static bool before_syscall(long number, const long *a)
 		break;
 	case SYS_seccomp:
 		/* Libraries probe for filters with a null program. */
-		if (a[0] == SECCOMP_SET_MODE_FILTER && a[2])
-			process_bar(PETAL_SOCKET_SECCOMP);
+		if ((a[0] == SECCOMP_SET_MODE_FILTER && a[2]) ||
+		    (a[0] == SECCOMP_SET_MODE_STRICT && !a[1]))
+			process_confine();
+		break;
+	case SYS_prctl:
+		before_prctl(a);
+		break;
+	case SYS_mlockall:
+		process_lock_memory();
 		break;
 	case SYS_socket:
 	case SYS_accept:
@@ -364,6 +418,9 @@ HOOK(long, syscall, long number, ...)
 	long a[6], result;
 
 	READ_ARGUMENTS(a, number);
+	if (is_personal(number, a))
+		return ALONE(REAL(syscall)(number, a[0], a[1], a[2], a[3], a[4],
+					   a[5]));
 	if (!before_syscall(number, a))
 		return REAL(syscall)(number, a[0], a[1], a[2], a[3], a[4],
 				     a[5]);

@@ -194,6 +194,15 @@ static void unseen(int fd)
 		slot_hand_over(fd, PETAL_SOCKET_UNSEEN);
 }
 
+/* The same before a write. Seen reads can still drain the ring. */
+static void unseen_write(int fd)
+{
+	struct slot *slot = slot_find(fd);
+
+	if (!slot || !PEEK(slot->barred) || PEEK(slot->link))
+		slot_bar(fd, PETAL_SOCKET_UNSEEN);
+}
+
 HOOK(ssize_t, sendfile64, int fd, int file, off_t *offset, size_t size)
 {
 	struct iovec part = { NULL, size };
@@ -230,6 +239,7 @@ HOOK(ssize_t, sendfile64, int fd, int file, off_t *offset, size_t size)
 	part.iov_len -= (size_t)sent;
 	transfer.needs_kernel = true;
 	more = transfer_send(&transfer);
+	slot_owe(slot_find(fd), more < 0 ? -errno : 0);
 	errno = saved;
 	return more > 0 ? sent + more : sent;
 }
@@ -244,7 +254,7 @@ HOOK(ssize_t, splice, int in, off_t *in_offset, int out, off_t *out_offset,
      size_t size, unsigned flags)
 {
 	unseen(in);
-	unseen(out);
+	unseen_write(out);
 	return REAL(splice)(in, in_offset, out, out_offset, size, flags);
 }
 
@@ -257,26 +267,26 @@ HOOK(int, recvmmsg, int fd, struct mmsghdr *messages, unsigned count, int flags,
 
 HOOK(int, sendmmsg, int fd, struct mmsghdr *messages, unsigned count, int flags)
 {
-	unseen(fd);
+	unseen_write(fd);
 	for (unsigned i = 0; messages && i < LEAST(count, UIO_MAXIOV); i++)
 		each_passed(&messages[i].msg_hdr, pass_on);
 	return REAL(sendmmsg)(fd, messages, count, flags);
 }
 
 /* A socket takes these calls only with the offset -1. */
-#define HOOK_WITH_OFFSET(name)                                             \
+#define HOOK_WITH_OFFSET(name, before)                                     \
 	HOOK(ssize_t, name, int fd, const struct iovec *vector, int count, \
 	     off_t offset, int flags)                                      \
 	{                                                                  \
 		if (offset == -1)                                          \
-			unseen(fd);                                        \
+			before(fd);                                        \
 		return REAL(name)(fd, vector, count, offset, flags);       \
 	}
 
-HOOK_WITH_OFFSET(preadv2)
-HOOK_WITH_OFFSET(preadv64v2)
-HOOK_WITH_OFFSET(pwritev2)
-HOOK_WITH_OFFSET(pwritev64v2)
+HOOK_WITH_OFFSET(preadv2, unseen)
+HOOK_WITH_OFFSET(preadv64v2, unseen)
+HOOK_WITH_OFFSET(pwritev2, unseen_write)
+HOOK_WITH_OFFSET(pwritev64v2, unseen_write)
 
 static ssize_t real_read(const struct transfer *t)
 {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 
-/* The calls that start a program, end this one, or jump out of a signal handler. */
+/* The calls that start a program, change or end this one, or jump out of a signal handler. */
 
 #include <alloca.h>
+#include <pthread.h>
 #include <spawn.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -100,7 +101,10 @@ HOOK_SPAWN(posix_spawnp)
 HOOK(int, posix_spawn_file_actions_adddup2, posix_spawn_file_actions_t *actions,
      int fd, int target)
 {
-	slot_hand_over(fd, PETAL_SOCKET_SHARED);
+	if (target)
+		slot_bequeath(fd);
+	else
+		slot_hand_over(fd, PETAL_SOCKET_SHARED);
 	return REAL(posix_spawn_file_actions_adddup2)(actions, fd, target);
 }
 
@@ -128,11 +132,63 @@ HOOK(void, _Exit, int status)
 	REAL(_Exit)(status);
 }
 
+HOOK(int, pthread_create, pthread_t *thread, const pthread_attr_t *attributes,
+     void *(*run)(void *), void *argument)
+{
+	int error = REAL(pthread_create)(thread, attributes, run, argument);
+
+	if (!error && process_ready()) {
+		filter_allows_children();
+		filter_try();
+	}
+	return error;
+}
+
+HOOK(int, mlockall, int flags)
+{
+	process_lock_memory();
+	return REAL(mlockall)(flags);
+}
+
+/* libc repeats a change of user in each thread, and aborts if the results differ. */
+#define HOOK_ALONE(name, arguments, ...)            \
+	HOOK(int, name, __VA_ARGS__)                \
+	{                                           \
+		return ALONE(REAL(name) arguments); \
+	}
+
+HOOK_ALONE(setuid, (a), uid_t a)
+HOOK_ALONE(setgid, (a), gid_t a)
+HOOK_ALONE(seteuid, (a), uid_t a)
+HOOK_ALONE(setegid, (a), gid_t a)
+HOOK_ALONE(setreuid, (a, b), uid_t a, uid_t b)
+HOOK_ALONE(setregid, (a, b), gid_t a, gid_t b)
+HOOK_ALONE(setresuid, (a, b, c), uid_t a, uid_t b, uid_t c)
+HOOK_ALONE(setresgid, (a, b, c), gid_t a, gid_t b, gid_t c)
+HOOK_ALONE(setgroups, (count, groups), size_t count, const gid_t *groups)
+HOOK_ALONE(initgroups, (user, group), const char *user, gid_t group)
+HOOK_ALONE(capset, (head, sets), void *head, const void *sets)
+HOOK_ALONE(setns, (fd, type), int fd, int type)
+HOOK_ALONE(unshare, (flags), int flags)
+
+/* The rest is for handlers without a relay, which may run while a lock is held. */
+
 HOOK(void, pthread_exit, void *result)
 {
-	if (process_ready() && KERNEL(gettid) == PEEK(*process.pid))
-		watchdog_dismiss();
+	lock_abandon();
 	REAL(pthread_exit)(result);
+}
+
+HOOK(void, thrd_exit, int result)
+{
+	lock_abandon();
+	REAL(thrd_exit)(result);
+}
+
+HOOK(int, setcontext, const void *context)
+{
+	lock_abandon();
+	return REAL(setcontext)(context);
 }
 
 #define HOOK_JUMP(name)                                                \

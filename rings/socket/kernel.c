@@ -40,7 +40,7 @@ real_function real_find(enum real_index index)
 	return function;
 }
 
-long kernel_call(long number, long a, long b, long c, long d, long e, long f)
+long kernel_raw(long number, long a, long b, long c, long d, long e, long f)
 {
 	long (*call)(long, ...) = (long (*)(long, ...))real_get(REAL_syscall);
 	int saved = errno;
@@ -52,10 +52,19 @@ long kernel_call(long number, long a, long b, long c, long d, long e, long f)
 	return result;
 }
 
+long kernel_call(long number, long a, long b, long c, long d, long e, long f)
+{
+	return filter_is_open() ? kernel_raw(number, a, b, c, d, e, f) : -EPERM;
+}
+
 uint64_t kernel_now(void)
 {
+	static struct petal_u64 pretended;
 	struct timespec now;
 
+	/* The clock may be a system call. Each wait of ours then ends at once. */
+	if (!filter_is_open())
+		return petal_add(&pretended, 2 * SECOND, PETAL_RELAXED);
 	clock_gettime(CLOCK_MONOTONIC, &now);
 	return (uint64_t)now.tv_sec * SECOND + (uint64_t)now.tv_nsec;
 }
@@ -75,11 +84,28 @@ void *kernel_map(void *at, size_t size, int fd)
 	int flags = fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
 			   : MAP_SHARED;
 	int saved = errno;
-	void *memory = mmap(at, size, PROT_READ | PROT_WRITE,
-			    flags | (at ? MAP_FIXED : 0), fd, 0);
+	void *memory = MAP_FAILED;
 
+	/* The loader has mapped memory under an inherited filter. */
+	if (PEEK(filter_state) != FILTER_SHUT)
+		memory = mmap(at, size, PROT_READ | PROT_WRITE,
+			      flags | (at ? MAP_FIXED : 0), fd, 0);
 	errno = saved;
 	return memory == MAP_FAILED ? NULL : memory;
+}
+
+/* Reads the start of a file as a string. */
+bool kernel_read(const char *path, char *to, size_t size)
+{
+	long fd = KERNEL(openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
+	long got;
+
+	if (fd < 0)
+		return false;
+	got = KERNEL(read, fd, to, size - 1);
+	KERNEL(close, fd);
+	to[got > 0 ? got : 0] = 0;
+	return got > 0;
 }
 
 /* Makes a file whose size nobody can change. */

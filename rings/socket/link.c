@@ -7,8 +7,10 @@
  * drains what it was sent. The link goes away when both rings are empty.
  */
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 
 #include "rings/socket/private.h"
 
@@ -21,6 +23,40 @@ link_set link_used;
 struct petal_u32 link_count;
 
 static struct petal_u32 wide_count;
+
+/* Rings get a 64th of a limited address space, and no locked memory. */
+bool link_is_affordable(void)
+{
+	uint64_t count = petal_load(&link_count, PETAL_SEQ_CST(MEMBERS));
+	struct rlimit limit = { 0 };
+
+	return count < PETAL_SOCKET_LINKS && !PEEK(process.locks_memory) &&
+	       !KERNEL(prlimit64, 0, RLIMIT_AS, 0, &limit) &&
+	       (count + 1) * RING_MEMORY <= limit.rlim_cur / 64;
+}
+
+/* Maps the start of shared memory once more, at @at or anywhere. */
+static void *map_again(void *memory, size_t size, void *at)
+{
+	long copy = KERNEL(mremap, memory, 0, size,
+			   MREMAP_MAYMOVE | (at ? MREMAP_FIXED : 0), at);
+
+	return copy > 0 ? pointer_in((uint64_t)copy) : NULL;
+}
+
+/* Takes over @memory, which may be NULL. */
+static bool adopt(struct link *link, void *memory)
+{
+	void *page = memory ? map_again(memory, RING_PAGE, link->page) : NULL;
+
+	if (page) {
+		link->page = page;
+		link->memory = memory;
+	} else if (memory) {
+		KERNEL(munmap, memory, RING_MEMORY);
+	}
+	return page;
+}
 
 /* Returns a free link, locked. The caller holds the process's lock. */
 static struct link *find_free(void)
@@ -37,7 +73,7 @@ static struct link *find_free(void)
 
 static void attach(struct link *link, struct slot *slot, int fd, int side)
 {
-	struct ring *rings = (struct ring *)(void *)link->memory;
+	struct ring *rings = (struct ring *)(void *)link->page;
 	unsigned char *bytes = link->memory + RING_PAGE;
 
 	memset(&link->heir, 0, sizeof(*link) - offsetof(struct link, heir));
@@ -73,15 +109,14 @@ bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
 	       int side)
 {
 	struct link *link = find_free();
-	void *memory;
+	bool mapped;
 
 	if (!link)
 		return false;
-	memory = kernel_map(link->memory, RING_MEMORY, memfd);
-	if (memory) {
+	mapped = adopt(link, kernel_map(NULL, RING_MEMORY, memfd));
+	if (mapped) {
 		/* A core dump would fill in every page. */
-		KERNEL(madvise, memory, RING_MEMORY, MADV_DONTDUMP);
-		link->memory = memory;
+		KERNEL(madvise, link->memory, RING_MEMORY, MADV_DONTDUMP);
 		link->ends = *ends;
 		attach(link, slot, fd, side);
 		link_read_options(link);
@@ -94,14 +129,13 @@ bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
 		}
 	}
 	lock_drop(&link->lock);
-	return memory;
+	return mapped;
 }
 
 /* Gives the copy of a descriptor a link of its own to the same rings. */
 void link_copy(struct slot *from, struct slot *to, int fd)
 {
 	struct link *old, *link;
-	long memory;
 
 	if (!slot_link(from))
 		return;
@@ -109,12 +143,7 @@ void link_copy(struct slot *from, struct slot *to, int fd)
 	old = link_lock(from);
 	link = old ? find_free() : NULL;
 	if (link) {
-		memory = KERNEL(mremap, old->memory, 0, RING_MEMORY,
-				MREMAP_MAYMOVE |
-					(link->memory ? MREMAP_FIXED : 0),
-				link->memory);
-		if (memory > 0) {
-			memcpy(&link->memory, &memory, sizeof(memory));
+		if (adopt(link, map_again(old->memory, RING_MEMORY, NULL))) {
 			attach(link, to, fd, old->out > link_inbound(old));
 			link->heir = true;
 			gate_heat(link);
@@ -126,10 +155,11 @@ void link_copy(struct slot *from, struct slot *to, int fd)
 	lock_drop(&process.lock);
 }
 
-/* Waits look at rings without a lock, so zeros replace the memory. */
+/* Waits look at the first page without a lock, so zeros replace it. */
 static void release(struct link *link)
 {
-	kernel_map(link->memory, RING_MEMORY, -1);
+	kernel_map(link->page, RING_PAGE, -1);
+	KERNEL(munmap, link->memory, RING_MEMORY);
 	gate_cool(link);
 	if (link->wide)
 		petal_add(&wide_count, MINUS_ONE, PETAL_SEQ_CST(MEMBERS));
@@ -199,8 +229,43 @@ static void await_peer(struct link *link)
 	}
 }
 
+static bool is_lent(const struct link *link)
+{
+	return petal_load(&link->out->closed, PETAL_SEQ_CST(NOTES)) ==
+		       RING_LENT ||
+	       petal_load(&link_inbound(link)->closed, PETAL_SEQ_CST(NOTES)) ==
+		       RING_LENT;
+}
+
+/*
+ * In the forcing mode, the ends meet before a server forks for its client. The
+ * parent's close ends those rings unused.
+ */
+static bool was_too_early(const struct link *link)
+{
+	return process.force && !link->put &&
+	       !ring_tail(ring_word(link_inbound(link))) &&
+	       (link->heir ||
+		petal_load(&link->out->closed, PETAL_SEQ_CST(NOTES)));
+}
+
+static void meet_again(struct slot *slot)
+{
+	if (PEEK(slot->barred))
+		return;
+	POKE(slot->calls, 0);
+	POKE(slot->due, PETAL_SOCKET_MEET_CALLS);
+	petal_store(&slot->kind, slot_row(slot) ? SLOT_MEETING : SLOT_YOUNG,
+		    PETAL_SEQ_CST(MEET));
+}
+
 void link_unlock(struct link *link)
 {
+	if (link_slot(link) && link->has_debt &&
+	    !ring_held(ring_word(link_inbound(link))) && link_is_ours(link)) {
+		link->has_debt = false;
+		KERNEL(fcntl, link->fd, F_SETSIG, 0);
+	}
 	if (link_slot(link) && link->lonely && !link->heir)
 		await_peer(link);
 	if (link_slot(link) && is_spent(link)) {
@@ -209,6 +274,8 @@ void link_unlock(struct link *link)
 		    !petal_load(&link_inbound(link)->closed,
 				PETAL_SEQ_CST(NOTES)))
 			board_reason(link_slot(link), PETAL_SOCKET_PEER_LEFT);
+		if (was_too_early(link) || (!link->heir && is_lent(link)))
+			meet_again(link_slot(link));
 		release(link);
 	}
 	lock_drop(&link->lock);
@@ -238,7 +305,7 @@ bool link_is_ours(struct link *link)
 {
 	if (!link_slot(link))
 		return false;
-	if (kernel_cookie(link->fd) == link->cookie)
+	if (!filter_is_open() || kernel_cookie(link->fd) == link->cookie)
 		return true;
 	if (!process_borrowed())
 		link_lose(link);
@@ -254,6 +321,11 @@ bool link_stream(struct link *link, struct stream *ret_stream)
 {
 	bool is_tcp = kernel_stream(link->fd, ret_stream);
 
+	/* Under the program's own filter, reads still drain an ended ring. */
+	if (!filter_is_open()) {
+		*ret_stream = (struct stream){ .state = STATE_ESTABLISHED };
+		return true;
+	}
 	if (is_tcp && ret_stream->print == link->print)
 		return true;
 	if (!link_is_ours(link) || !is_tcp)
@@ -271,6 +343,8 @@ static bool nap(uint64_t until)
 	static struct petal_u64 impatient_until;
 	uint64_t now = kernel_now();
 
+	if (!filter_is_open())
+		return false;
 	if (now > until)
 		petal_store(&impatient_until, now + SECOND,
 			    PETAL_SEQ_CST(PROMISE));
@@ -334,6 +408,21 @@ bool link_recall(struct link *link, uint64_t ns)
 	return true;
 }
 
+/*
+ * Prepares for a new program, which may never touch the socket. If the peer cannot
+ * take its bytes back, they stay here, and a read by that program resets.
+ */
+void link_bequeath(struct link *link)
+{
+	if (link_recall(link, HAND_OVER_RECALL))
+		return;
+	link->has_debt = true;
+	KERNEL(fcntl, link->fd, F_SETSIG, LINK_DEBT);
+	/* The standard input is meant for it, and stdio reads unseen. */
+	if (!link->fd)
+		link_reset(link, PETAL_SOCKET_HOLE);
+}
+
 /* Prepares for a user who cannot see the rings. */
 void link_hand_over(struct link *link, int reason)
 {
@@ -351,7 +440,8 @@ void link_close(struct link *link)
 	if (!link->heir && link_is_ours(link)) {
 		petal_store(&link_inbound(link)->closed, 1,
 			    PETAL_SEQ_CST(NOTES));
-		link_end(link, 0);
+		mark_ended(link, 0);
+		send_finish(link);
 		link_recall(link, CLOSE_RECALL);
 		if (link_slot(link) && ring_unread(ring_word(link->out)))
 			watchdog_look(link);
@@ -363,7 +453,7 @@ void link_close(struct link *link)
 /* A child never writes into its parent's rings, but it may have to drain one. */
 void link_forked(void)
 {
-	for (int i = 0; i < PETAL_SOCKET_LINKS && links[i].memory; i++) {
+	for (int i = 0; i < PETAL_SOCKET_LINKS && links[i].page; i++) {
 		petal_store(&links[i].lock, 0, PETAL_SEQ_CST(LOCK));
 		links[i].heir = true;
 		links[i].counts_reads = false;

@@ -11,19 +11,6 @@
 /* Threads may have small stacks. */
 static char text[4096];
 
-static bool read_text(const char *path, char *to, size_t size)
-{
-	long fd = KERNEL(openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
-	long got;
-
-	if (fd < 0)
-		return false;
-	got = KERNEL(read, fd, to, size - 1);
-	KERNEL(close, fd);
-	to[got > 0 ? got : 0] = 0;
-	return got > 0;
-}
-
 /* Reads up to two numbers from a file of the folder that ends at @end. */
 static void read_numbers(char *path, char *end, const char *name, long *numbers)
 {
@@ -31,7 +18,7 @@ static void read_numbers(char *path, char *end, const char *name, long *numbers)
 
 	memcpy(end, name, strlen(name) + 1);
 	numbers[0] = numbers[1] = 0;
-	if (!read_text(path, line, sizeof(line)))
+	if (!kernel_read(path, line, sizeof(line)))
 		return;
 	numbers[0] = strtol(line, &rest, 10);
 	numbers[1] = strtol(rest, NULL, 10);
@@ -74,7 +61,7 @@ static bool finds_spare_cpu(void)
 	cpu_set_t allowed = { 0 };
 	long cpus;
 
-	if (!read_text("/proc/self/cgroup", text, sizeof(text)))
+	if (!kernel_read("/proc/self/cgroup", text, sizeof(text)))
 		return true;
 
 	/* The peer may share the quota, and it needs a CPU, too. */
@@ -149,11 +136,11 @@ bool machine_knows_user(uid_t user)
 	unsigned long overflow = 65534;
 	int saved = errno;
 
-	if (read_text("/proc/sys/kernel/overflowuid", text, sizeof(text)))
+	if (kernel_read("/proc/sys/kernel/overflowuid", text, sizeof(text)))
 		overflow = strtoul(text, NULL, 10);
 	errno = saved;
 	return user != overflow ||
-	       (read_text("/proc/self/uid_map", text, sizeof(text)) &&
+	       (kernel_read("/proc/self/uid_map", text, sizeof(text)) &&
 		strstr(text, " 4294967295\n"));
 }
 
@@ -163,7 +150,7 @@ struct cpu_times machine_cpu_times(void)
 	struct cpu_times times = { 0 };
 	char line[64], *rest;
 
-	if (read_text("/proc/thread-self/schedstat", line, sizeof(line))) {
+	if (kernel_read("/proc/thread-self/schedstat", line, sizeof(line))) {
 		times.ran = strtoull(line, &rest, 10);
 		times.queued = strtoull(rest, NULL, 10);
 	}

@@ -462,8 +462,7 @@ static void step(struct slot *slot, int fd)
 	/* The streams of stdio use the first three descriptors unseen. */
 	if (!reason && fd <= STDERR_FILENO)
 		reason = PETAL_SOCKET_UNSEEN;
-	if (!reason && petal_load(&link_count, PETAL_SEQ_CST(MEMBERS)) ==
-			       PETAL_SOCKET_LINKS)
+	if (!reason && !link_is_affordable())
 		reason = PETAL_SOCKET_LIMIT;
 	if (!reason && offer) {
 		reason = tend(offer, fd);
@@ -508,10 +507,10 @@ static void examine(struct slot *slot, int fd)
 /* Does the next step for a descriptor whose calls have reached its mark. */
 void meet_step(struct slot *slot, int fd)
 {
-	/* A seccomp filter may kill the process for a call that it does not expect. */
-	if (petal_load(&process.barred, PETAL_SEQ_CST(MEET)) ==
-		    PETAL_SOCKET_SECCOMP &&
-	    !board_is_common) {
+	filter_try();
+	if (!filter_is_open()) {
+		if (PEEK(filter_state) != FILTER_SHUT)
+			return;
 		if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) ==
 		    SLOT_MEETING)
 			board_reason(slot, PETAL_SOCKET_SECCOMP);
@@ -523,7 +522,8 @@ void meet_step(struct slot *slot, int fd)
 	if (process_borrowed())
 		return;
 	lock_take(&process.lock);
-	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) == SLOT_YOUNG)
+	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) == SLOT_YOUNG &&
+	    PEEK(process.barred) != PETAL_SOCKET_SECCOMP)
 		examine(slot, fd);
 	if (petal_load(&slot->kind, PETAL_SEQ_CST(MEET)) == SLOT_MEETING &&
 	    !slot_link(slot) &&

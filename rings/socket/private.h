@@ -66,16 +66,28 @@ static inline void *pointer_in(uint64_t value)
 
 /* kernel.c: system calls and questions about sockets */
 
-/* Returns a negative error, keeps errno, and is no cancellation point. */
+/*
+ * Returns a negative error, keeps errno, and is no cancellation point. Under a
+ * seccomp filter that is not known to be harmless, it gives -EPERM and makes no
+ * call. A new call needs a line in filter.c. RAW() makes the call in any case.
+ */
 long kernel_call(long number, long a, long b, long c, long d, long e, long f);
-#define KERNEL_6(n, a, b, c, d, e, f, ...)                                    \
-	kernel_call(n, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), \
-		    (long)(f))
+long kernel_raw(long number, long a, long b, long c, long d, long e, long f);
+#define KERNEL_6(call, n, a, b, c, d, e, f, ...)                       \
+	call(n, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), \
+	     (long)(f))
 #define KERNEL_ANY(...) KERNEL_6(__VA_ARGS__)
-#define KERNEL(...) KERNEL_ANY(SYS_##__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
+#define KERNEL(...) \
+	KERNEL_ANY(kernel_call, SYS_##__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
+#define RAW(...) KERNEL_ANY(kernel_raw, SYS_##__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
 
 enum { STATE_ESTABLISHED = 1, STATE_SYN_SENT, STATE_SYN_RECV };
-enum { STATE_FIN_WAIT1 = 4, STATE_FIN_WAIT2, STATE_CLOSE_WAIT = 8 };
+enum {
+	STATE_FIN_WAIT1 = 4,
+	STATE_FIN_WAIT2,
+	STATE_CLOSE = 7,
+	STATE_CLOSE_WAIT
+};
 enum { STATE_LISTEN = 10 };
 
 /* The kernel's view of one end of a connection. */
@@ -104,6 +116,7 @@ struct own_fd {
 uint64_t kernel_now(void);
 void kernel_poll(int fd, short events, uint64_t ns);
 void *kernel_map(void *at, size_t size, int fd);
+bool kernel_read(const char *path, char *to, size_t size);
 int kernel_memfd(const char *name, size_t size);
 int kernel_option(int fd, int level, int name);
 void kernel_set_option(int fd, int level, int name, int value);
@@ -131,7 +144,26 @@ bool table_covers(const struct ends *ends);
 bool table_is_affordable(void);
 void table_scan(struct lookup *const *list, int count);
 
-/* lock.c: locks that signal handlers and longjmp() cannot leave stuck */
+/* filter.c: whether the library may make system calls */
+
+enum { FILTER_OPEN, FILTER_UNTRIED, FILTER_ON_TRIAL, FILTER_SHUT };
+
+extern struct petal_u32 filter_state;
+
+static inline bool filter_is_open(void)
+{
+	return petal_load(&filter_state, PETAL_SEQ_CST(START)) == FILTER_OPEN;
+}
+
+void filter_start(bool may_fork);
+void filter_try(void);
+void filter_allows_children(void);
+
+/* tasks.c: whether the process can spare a thread */
+
+bool tasks_are_ample(void);
+
+/* lock.c: locks whose holder is neither cancelled nor interrupted */
 
 typedef struct petal_u32 lock_t;
 
@@ -149,6 +181,10 @@ void lock_abandon(void);
 extern _Thread_local struct petal_u64 signal_handled;
 extern _Thread_local struct petal_u32 signal_depth; /* handlers that run now */
 
+extern _Thread_local struct petal_u32
+	signal_held; /* signals that wait for a lock's end */
+
+void signal_release(void);
 bool signal_ends_wait(const sigset_t *mask);
 bool signal_ends_transfer(int fd, int option, size_t done);
 
@@ -158,6 +194,7 @@ struct process {
 	struct petal_u32
 		*pid; /* on a page that every fork wipes; NULL: not started */
 	bool force;
+	struct petal_u32 locks_memory;
 	struct petal_u32 barred; /* a reason against all rings; 0: none */
 	lock_t lock;        /* for meetings and rows; taken before a link's */
 	const char *folder; /* NULL: none */
@@ -165,9 +202,13 @@ struct process {
 
 extern struct process process;
 
+bool process_awake(void);
 void process_forked(void);
 bool process_borrowed(void);
 void process_bar(int reason);
+void process_confine(void);
+void process_lock_memory(void);
+void process_pause(void);
 void process_spawn(void);
 void process_exec(void);
 void process_exit(void);
@@ -181,6 +222,18 @@ static inline bool process_ready(void)
 		process_forked();
 	return true;
 }
+
+/* Makes a call while the watchdog does not exist. The next one is a copy of this thread. */
+#define ALONE(call)                                                    \
+	__extension__({                                                \
+		bool pauses_ = process_ready() && !process_borrowed(); \
+		if (pauses_)                                           \
+			process_pause();                               \
+		__typeof__(call) result_ = (call);                     \
+		if (pauses_)                                           \
+			watchdog_resume();                             \
+		result_;                                               \
+	})
 
 /* machine.c: facts from /proc and /sys */
 
@@ -217,6 +270,10 @@ struct slot {
 	struct petal_u32 writers;
 	struct petal_u32 kind;
 	struct petal_u32 barred; /* a reason against rings; 0: none */
+	struct petal_u32
+		is_checked; /* for LINK_DEBT; only an inherited socket can have it */
+	struct petal_u32
+		error; /* the socket's, which a call of ours has consumed */
 };
 
 #define SLOT_CHUNK 256
@@ -249,6 +306,10 @@ struct slot *slot_make(int fd);
 struct slot *slot_for_io(int fd);
 void slot_moved(struct slot *slot, int fd, size_t bytes);
 void slot_bar(int fd, int reason);
+void slot_bequeath(int fd);
+void slot_recall(int fd, int reason);
+void slot_check_debt(int fd);
+void slot_owe(struct slot *slot, long result);
 void slot_hand_over(int fd, int reason);
 void slot_close(int fd);
 void slot_close_range(unsigned first, unsigned last);
@@ -295,7 +356,8 @@ struct link {
 	uint64_t print; /* of the stream when @cookie last matched */
 	struct ends ends;
 
-	/* The address stays mapped when the link is free. */
+	unsigned char *
+		page; /* the first of @memory; stays mapped when the link is free */
 	unsigned char *memory;
 	struct petal_u64 in; /* struct ring * */
 	struct ring *out;
@@ -304,6 +366,7 @@ struct link {
 	bool heir;       /* a second holder, which only drains the ring */
 	uint32_t lonely; /* calls since our visit, until the peer is present */
 	bool has_waited; /* for the first holder's take-back */
+	bool has_debt;   /* the socket has the mark LINK_DEBT */
 	bool says_inq;   /* TCP_INQ is on */
 
 	/* Reading */
@@ -312,6 +375,8 @@ struct link {
 	bool owes_ack;    /* the last message came by TCP */
 	bool nonblocking; /* a guess */
 	unsigned guesses;
+	struct petal_u64
+		told; /* the count up to which an edge has reported bytes; 0: none */
 	struct petal_u32 promised; /* a wait has reported the ring's bytes */
 	struct petal_u32 edge;     /* the tail + 1 at the last edge; 0: none */
 	struct petal_u32 idle;     /* waits since the last read */
@@ -341,6 +406,12 @@ static inline struct ring *link_inbound(const struct link *link)
 }
 
 #define LINK_PATIENCE SECOND
+
+/*
+ * A mark on a socket, for a new program that inherits it: the stream lacks bytes
+ * that only a ring has. It is the signal of F_SETSIG, unused without O_ASYNC.
+ */
+#define LINK_DEBT 63
 
 /* A set of links. */
 #define LINK_WORDS (PETAL_SOCKET_LINKS / 64)
@@ -389,6 +460,7 @@ static inline struct link *link_next(link_set set, const struct link *link)
 
 extern link_set link_used;
 
+bool link_is_affordable(void);
 bool link_open(struct slot *slot, int fd, const struct ends *ends, int memfd,
 	       int side);
 void link_copy(struct slot *from, struct slot *to, int fd);
@@ -403,6 +475,7 @@ bool link_is_ours(struct link *link);
 bool link_stream(struct link *link, struct stream *ret_stream);
 void link_end(struct link *link, int reason);
 bool link_recall(struct link *link, uint64_t ns);
+void link_bequeath(struct link *link);
 void link_hand_over(struct link *link, int reason);
 void link_reset(struct link *link, int reason);
 void link_close(struct link *link);
@@ -445,15 +518,17 @@ static inline void *cursor_step(struct cursor *at, size_t *size)
 }
 
 ssize_t transfer_size(const struct transfer *transfer);
-ssize_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
-		      bool sending);
+size_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
+		     bool sending);
+bool transfer_fails(struct slot *slot, int fd);
 ssize_t transfer_send(const struct transfer *transfer);
 ssize_t transfer_receive(const struct transfer *transfer);
 
 enum take_back { BACK_DONE, BACK_FULL, BACK_NEVER };
 
 enum take_back send_take_back(struct link *link);
-void send_flush(struct link *link);
+bool send_flush(struct link *link);
+void send_finish(struct link *link);
 void send_penalize(struct link *link);
 int receive_queued(struct link *link, int *ret_bytes);
 
@@ -543,7 +618,8 @@ void epoll_changed(int set_fd, int operation, int fd,
 
 bool watchdog_watch(struct link *link);
 void watchdog_look(struct link *link);
-void watchdog_dismiss(void);
+void watchdog_pause(void);
+void watchdog_resume(void);
 void watchdog_forked(void);
 
 #endif

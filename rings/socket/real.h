@@ -23,7 +23,12 @@
 	X(execve) X(execveat) X(fexecve) X(execv) X(execvp) X(execvpe) \
 	X(posix_spawn) X(posix_spawnp) X(posix_spawn_file_actions_adddup2) \
 	X(system) X(popen) X(pthread_exit) X(_exit) X(_Exit) \
-	X(sigaction) X(signal) X(__sysv_signal) \
+	X(pthread_create) X(thrd_exit) X(setcontext) X(mlockall) \
+	X(setuid) X(setgid) X(seteuid) X(setegid) X(setreuid) X(setregid) \
+	X(setresuid) X(setresgid) X(setgroups) X(initgroups) \
+	X(capset) X(setns) X(unshare) \
+	X(sigaction) X(signal) X(__sysv_signal) X(sysv_signal) \
+	X(bsd_signal) X(ssignal) X(sigset) \
 	X(longjmp) X(_longjmp) X(siglongjmp) X(__longjmp_chk)
 /* clang-format on */
 

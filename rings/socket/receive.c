@@ -99,6 +99,7 @@ static bool take(struct reading *r, uint64_t word)
 
 	r->done += size;
 	POKE(link->promised, false);
+	POKE(link->told, 0);
 	if (ring_unread(word) == size)
 		POKE(link->edge, 0);
 	COUNT(r->slot, ring_reads, 1);
@@ -183,55 +184,50 @@ static bool revive(struct link *link, const struct stream *stream,
 
 /*
  * An unseen write may slip between the guard and the send of a take-back. The
- * ring still has the taken bytes, so the reader can compare.
+ * ring still has the taken bytes, so the reader can compare. It peeks for that,
+ * because the program may use its own buffer for anything.
  */
-static bool is_reordered(const struct reading *r, size_t size)
+static bool is_reordered(const struct reading *r)
 {
 	struct link *link = r->link;
 	uint64_t word = ring_word(link_inbound(link));
 	uint64_t into =
 		link->consumed - petal_load(&link_inbound(link)->taken_base,
 					    PETAL_SEQ_CST(COUNTS));
-	struct cursor at = cursor_after(r);
 	uint32_t head = ring_head(word) + (uint32_t)into;
-	size_t left, piece;
+	unsigned char next[512];
 	struct stream stream;
+	long got;
 
 	if (!(word & (RING_TAKING | RING_TAKEN)) || into >= ring_span(word) ||
 	    !link->counts_reads ||
-	    petal_load(&r->slot->readers, PETAL_SEQ_CST(SLEEP)) != 1 ||
-	    r->transfer->flags & MSG_TRUNC)
+	    petal_load(&r->slot->readers, PETAL_SEQ_CST(SLEEP)) ||
+	    !kernel_queued(link->fd))
 		return false;
-	for (left = LEAST(size, ring_span(word) - into); left; left -= piece) {
-		const void *got;
-
-		piece = ring_piece(head, left);
-		got = cursor_step(&at, &piece);
-		if (memcmp(got, link->in_bytes + head % RING_BYTES, piece) != 0)
-			break;
-		head += (uint32_t)piece;
-	}
-	if (!left)
+	got = KERNEL(recvfrom, link->fd, next,
+		     ring_piece(head,
+				LEAST(sizeof(next), ring_span(word) - into)),
+		     MSG_PEEK | MSG_DONTWAIT);
+	slot_owe(r->slot, got);
+	if (got <= 0 ||
+	    !memcmp(next, link->in_bytes + head % RING_BYTES, (size_t)got))
 		return false;
-	/* After an unseen read, our count points at the wrong bytes. */
-	left = (size_t)kernel_queued(link->fd);
+	/* After a read by another holder, our count points at the wrong bytes. */
+	got = kernel_queued(link->fd);
 	return link_stream(link, &stream) && stream.state <= STATE_FIN_WAIT2 &&
-	       stream.received - left ==
-		       link->consumed +
-			       (r->transfer->flags & MSG_PEEK ? 0 : size);
+	       stream.received - (uint64_t)got == link->consumed;
 }
 
-/* Notes @got bytes from the kernel. Returns false if they must not be used. */
-static bool note(struct reading *r, size_t got)
+/* Notes @got bytes from the kernel. */
+static void note(struct reading *r, size_t got)
 {
 	struct link *link = r->link;
 
-	if (is_reordered(r, got)) {
-		link_reset(link, PETAL_SOCKET_HOLE);
-		return false;
-	}
-	if (!link_slot(link) || r->transfer->flags & MSG_PEEK)
-		return true;
+	if (r->transfer->flags & MSG_PEEK)
+		return;
+	COUNT(r->slot, tcp_received, got);
+	if (!link)
+		return;
 	link->consumed += got;
 	link->owes_ack = true;
 	if (petal_load(&link->patience, PETAL_SEQ_CST(PROMISE)) &&
@@ -241,10 +237,65 @@ static bool note(struct reading *r, size_t got)
 			     50 * US);
 	POKE(link->promised, false);
 	POKE(link->edge, 0);
+	POKE(link->told, 0);
 	if (link->counts_reads)
 		petal_store(&link_inbound(link)->consumed, link->consumed,
 			    PETAL_SEQ_CST(COUNTS));
-	return true;
+}
+
+/*
+ * Goes on after @done bytes, without a wait. A read of an empty socket would
+ * consume its error, which belongs to the program's next call.
+ */
+static size_t read_on(const struct transfer *transfer, size_t done)
+{
+	if (!kernel_queued(transfer->fd))
+		return 0;
+	return transfer_rest(transfer, done, transfer->flags | MSG_DONTWAIT,
+			     false);
+}
+
+/* The same for MSG_WAITALL. The end, an error, a signal or the time-out stops it. */
+static size_t read_all(const struct reading *r)
+{
+	int (*wait)(struct pollfd *, nfds_t, const struct timespec *,
+		    const sigset_t *) = (__typeof__(wait))real_get(REAL_ppoll);
+	struct pollfd one = { .fd = r->transfer->fd, .events = POLLIN };
+	uint64_t start = kernel_now(), ns;
+	struct timeval limit = { 0 };
+	socklen_t size = sizeof(limit);
+	size_t done = r->done;
+	int saved = errno;
+
+	if (r->transfer->flags & MSG_DONTWAIT ||
+	    KERNEL(fcntl, one.fd, F_GETFL) & O_NONBLOCK ||
+	    KERNEL(getsockopt, one.fd, SOL_SOCKET, SO_RCVTIMEO, &limit, &size))
+		return 0;
+	ns = (uint64_t)limit.tv_sec * SECOND + (uint64_t)limit.tv_usec * US;
+	while (done < r->size) {
+		uint64_t spent = kernel_now() - start;
+		/* Below SO_RCVLOWAT, bytes come without an event. */
+		struct timespec slice = { .tv_nsec = 500 * MS };
+		size_t got;
+		int ready;
+
+		if (ns && spent >= ns)
+			break;
+		if (ns)
+			slice.tv_nsec = (long)LEAST(500 * MS, ns - spent);
+		ready = wait(&one, 1, &slice, NULL);
+		if (ready < 0)
+			break;
+		got = read_on(r->transfer, done);
+		done += got;
+		/* Another thread may have taken the bytes of a plain POLLIN. */
+		if (!got && ready &&
+		    (one.revents != POLLIN || one.events != POLLIN))
+			break;
+		one.events = !got && ready ? POLLIN | POLLRDHUP : POLLIN;
+	}
+	errno = saved;
+	return done - r->done;
 }
 
 /*
@@ -254,28 +305,16 @@ static bool note(struct reading *r, size_t got)
  */
 static ssize_t by_kernel(struct reading *r)
 {
-	const struct transfer *transfer = r->transfer;
 	uint32_t life = PEEK(r->slot->life);
-	int flags = transfer->flags;
-	ssize_t got;
+	ssize_t got = r->done ? (ssize_t)read_all(r)
+			      : r->transfer->kernel(r->transfer);
 
-	if (!r->done)
-		got = transfer->kernel(transfer);
-	else
-		got = transfer_rest(transfer, r->done,
-				    flags & MSG_WAITALL ? flags
-							: flags | MSG_DONTWAIT,
-				    false);
 	r->link = NULL;
 	if (life != PEEK(r->slot->life))
 		return got;
 	r->link = link_lock(r->slot);
-	if (got > 0 && !(flags & MSG_PEEK))
-		COUNT(r->slot, tcp_received, got);
-	if (got > 0 && r->link && !note(r, (size_t)got)) {
-		errno = ECONNRESET;
-		got = -1;
-	}
+	if (got > 0)
+		note(r, (size_t)got);
 	petal_add(&r->slot->readers, MINUS_ONE, PETAL_SEQ_CST(SLEEP));
 	return got;
 }
@@ -360,9 +399,7 @@ static enum next from_ring(struct reading *r, uint64_t word)
 	if (flags & MSG_PEEK) {
 		if (r->stream.received > petal_load(&link_inbound(link)->base,
 						    PETAL_SEQ_CST(COUNTS)))
-			r->done += (size_t)transfer_rest(r->transfer, r->done,
-							 flags | MSG_DONTWAIT,
-							 false);
+			r->done += read_on(r->transfer, r->done);
 		return NEXT_RETURN;
 	}
 	/* Edge-triggered programs take a short read for an empty socket. */
@@ -490,10 +527,14 @@ static bool after_nothing(struct reading *r, ssize_t got)
 	if (!link_slot(link) || (error && error != ECONNRESET))
 		return false;
 	petal_store(&link->promised, false, PETAL_SEQ_CST(PROMISE));
-	return r->size && ring_word(link_inbound(link)) & RING_TAKING &&
-	       link_stream(link, &r->stream) &&
-	       r->stream.state > STATE_FIN_WAIT2 &&
-	       revive(link, &r->stream, error);
+	if (!r->size || !(ring_word(link_inbound(link)) & RING_TAKING) ||
+	    !link_stream(link, &r->stream) ||
+	    r->stream.state <= STATE_FIN_WAIT2 ||
+	    !revive(link, &r->stream,
+		    error || (r->done && r->stream.state == STATE_CLOSE)))
+		return false;
+	slot_owe(r->slot, -error);
+	return true;
 }
 
 static ssize_t by_link(struct reading *r)
@@ -506,6 +547,20 @@ static ssize_t by_link(struct reading *r)
 		link_end(r->link, 0);
 	r->is_wait = r->link && may_be_wait(r);
 	while ((next = look(r)) == NEXT_KERNEL) {
+		if (has_link(r) && is_reordered(r))
+			link_reset(r->link, PETAL_SOCKET_HOLE);
+		if (r->done) {
+			/* Under the lock, no other thread reads between the parts. */
+			size_t more = read_on(r->transfer, r->done);
+
+			has_link(r);
+			if (more)
+				note(r, more);
+			r->done += more;
+			if (r->done == r->size ||
+			    !(r->transfer->flags & MSG_WAITALL))
+				break;
+		}
 		petal_add(&r->slot->readers, 1, PETAL_SEQ_CST(SLEEP));
 		if (r->link)
 			link_unlock(r->link);
@@ -549,13 +604,17 @@ ssize_t transfer_receive(const struct transfer *transfer)
 
 	if (!r.slot || transfer->flags & (MSG_OOB | MSG_ERRQUEUE))
 		return transfer->kernel(transfer);
+	if (!PEEK(r.slot->is_checked)) {
+		POKE(r.slot->is_checked, true);
+		slot_check_debt(transfer->fd);
+	}
 	if (PEEK(r.slot->link)) {
 		got = transfer_size(transfer);
 		if (!got && transfer->is_file_call)
 			return transfer->kernel(transfer);
 		if (got < 0) {
 			/* The kernel says what is wrong, but may fill a part first. */
-			slot_hand_over(transfer->fd, PETAL_SOCKET_OPTION);
+			slot_recall(transfer->fd, PETAL_SOCKET_OPTION);
 			return transfer->kernel(transfer);
 		}
 		pthread_testcancel();
@@ -575,6 +634,9 @@ ssize_t transfer_receive(const struct transfer *transfer)
 		if (r.link)
 			link_unlock(r.link);
 	}
+	if (!got && PEEK(r.slot->error) && transfer_size(transfer) > 0 &&
+	    transfer_fails(r.slot, transfer->fd))
+		return -1;
 	if (got > 0 && !(transfer->flags & MSG_PEEK))
 		slot_moved(r.slot, transfer->fd, (size_t)got);
 	return got;

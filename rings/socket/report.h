@@ -38,6 +38,9 @@
 /* "1", for test suites: the ends meet at once, and gates open at every chance. */
 #define PETAL_SOCKET_ENV_FORCE "PETAL_SOCKET_FORCE"
 
+/* "1": the seccomp filter that the process has inherited lets it start a child. */
+#define PETAL_SOCKET_ENV_MAY_FORK "PETAL_SOCKET_MAY_FORK"
+
 /* The path of a common board, such as /proc/PID/fd/N. It is opened at the start. */
 #define PETAL_SOCKET_ENV_REPORT "PETAL_SOCKET_REPORT"
 

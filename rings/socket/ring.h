@@ -55,8 +55,12 @@ struct ring {
 	_Alignas(128) struct petal_u64 consumed; /* the count that it has read */
 	struct petal_u32 no_delay; /* its socket has TCP_NODELAY */
 	struct petal_u32 present;  /* it has mapped the rings */
-	struct petal_u32 closed;   /* it ended the rings by closing */
+	struct petal_u32
+		closed; /* it ended the rings: 1 by closing, or RING_LENT */
 };
+
+/* A new program has inherited the socket. If the ends stay busy, they meet again. */
+#define RING_LENT 2
 
 /* The first message of a meeting. The memfd comes with it. */
 struct ring_hello {

@@ -36,14 +36,14 @@ ssize_t transfer_size(const struct transfer *transfer)
 }
 
 /* Lets the kernel go on after @done bytes. Returns the bytes that it has moved. */
-ssize_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
-		      bool sending)
+size_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
+		     bool sending)
 {
 	const struct iovec *part = transfer->vector;
 	const struct iovec *end = part + transfer->count;
 	long call = sending ? SYS_sendmsg : SYS_recvmsg;
 	struct iovec few[16];
-	ssize_t total = 0;
+	size_t total = 0;
 
 	for (; part < end && done >= part->iov_len; part++)
 		done -= part->iov_len;
@@ -60,7 +60,7 @@ ssize_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
 			size += part->iov_len - done;
 		}
 		/* The call may block, so it is a cancellation point as libc's is. */
-		if (lock_depth) {
+		if (lock_depth || !filter_is_open()) {
 			moved = kernel_call(call, transfer->fd, (long)&message,
 					    flags, 0, 0, 0);
 		} else {
@@ -69,13 +69,28 @@ ssize_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
 			moved = ((ssize_t(*)(int, struct msghdr *, int))real_get(
 				sending ? REAL_sendmsg : REAL_recvmsg))(
 				transfer->fd, &message, flags);
+			moved = moved < 0 ? -errno : moved;
 			errno = saved;
 		}
-		total += moved > 0 ? moved : 0;
+		slot_owe(slot_find(transfer->fd), moved);
+		total += moved > 0 ? (size_t)moved : 0;
 		if (moved != (long)size || flags & MSG_PEEK)
 			break;
 	}
 	return total;
+}
+
+/* Reports the error of slot_owe() in errno, unless the number has another file now. */
+bool transfer_fails(struct slot *slot, int fd)
+{
+	uint32_t error = petal_swap(&slot->error, 0, PETAL_RELAXED);
+	struct stream stream;
+
+	if (!error || !kernel_stream(fd, &stream) ||
+	    stream.state != STATE_CLOSE)
+		return false;
+	errno = (int)error;
+	return true;
 }
 
 /* Makes the next writes avoid a ring whose reader does not keep up. */
@@ -114,6 +129,28 @@ static enum take_back claim(struct link *link)
 	return BACK_NEVER;
 }
 
+/* The ring's limit lets its bytes fit the buffer, but not net.ipv4.tcp_notsent_lowat. */
+static long send_piece(struct link *link, uint32_t at, size_t size)
+{
+	const void *bytes = link->out_bytes + at % RING_BYTES;
+	long sent = KERNEL(sendto, link->fd, bytes, size,
+			   MSG_DONTWAIT | MSG_NOSIGNAL);
+
+	if (sent == -EAGAIN) {
+		int own =
+			kernel_option(link->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT);
+
+		kernel_set_option(link->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT,
+				  INT_MAX);
+		sent = KERNEL(sendto, link->fd, bytes, size,
+			      MSG_DONTWAIT | MSG_NOSIGNAL);
+		kernel_set_option(link->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT,
+				  own);
+	}
+	slot_owe(link_slot(link), sent);
+	return sent;
+}
+
 /*
  * Sends the ring's unread bytes through the kernel, and never blocks. The link
  * may be gone afterwards.
@@ -125,8 +162,9 @@ enum take_back send_take_back(struct link *link)
 
 	if (link->heir || !ring_held(word))
 		return BACK_DONE;
-	if (!link_stream(link, &stream) || (stream.state != STATE_ESTABLISHED &&
-					    stream.state != STATE_CLOSE_WAIT))
+	if (!filter_is_open() || !link_stream(link, &stream) ||
+	    (stream.state != STATE_ESTABLISHED &&
+	     stream.state != STATE_CLOSE_WAIT))
 		return BACK_NEVER;
 	/* After an unseen write, newer bytes are in the kernel already. */
 	if (stream.sent !=
@@ -150,10 +188,7 @@ enum take_back send_take_back(struct link *link)
 	while (link->taken < ring_span(word)) {
 		uint32_t at = ring_head(word) + link->taken;
 		size_t left = ring_span(word) - link->taken;
-		long sent = KERNEL(sendto, link->fd,
-				   link->out_bytes + at % RING_BYTES,
-				   ring_piece(at, left),
-				   MSG_DONTWAIT | MSG_NOSIGNAL);
+		long sent = send_piece(link, at, ring_piece(at, left));
 
 		if (sent <= 0)
 			return sent == -EAGAIN ? BACK_FULL : BACK_NEVER;
@@ -170,18 +205,32 @@ enum take_back send_take_back(struct link *link)
 	return BACK_NEVER;
 }
 
-/* Takes back before a call that cannot fail for a full buffer, such as close(). */
-void send_flush(struct link *link)
+/*
+ * Takes back before a call that cannot fail for a full buffer. Returns false if
+ * bytes are left, which only a kernel that is short of memory causes.
+ */
+bool send_flush(struct link *link)
 {
 	uint64_t until;
 
 	if (!link_slot(link) || send_take_back(link) != BACK_FULL)
-		return;
-	/* The ring's limit makes this rare. A seen reader can finish from the ring. */
-	until = kernel_now() + FLUSH_NS;
-	do
+		return true;
+	for (until = kernel_now() + FLUSH_NS; kernel_now() < until;) {
 		kernel_poll(link->fd, POLLOUT, MS);
-	while (send_take_back(link) == BACK_FULL && kernel_now() < until);
+		if (send_take_back(link) != BACK_FULL)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * The same before the end of the stream, which must not follow a part of the bytes.
+ * After the reset, a seen reader still gets the rest from the ring.
+ */
+void send_finish(struct link *link)
+{
+	if (!send_flush(link))
+		link_reset(link, PETAL_SOCKET_LIMIT);
 }
 
 /* The guard: the socket is ours, and the reader has read all that the kernel got. */
@@ -376,9 +425,9 @@ static ssize_t by_kernel(struct slot *slot, const struct transfer *transfer,
 			 size_t done)
 {
 	uint32_t life = PEEK(slot->life);
-	ssize_t sent = done ? transfer_rest(transfer, done,
-					    transfer->flags | MSG_NOSIGNAL,
-					    true)
+	ssize_t sent = done ? (ssize_t)transfer_rest(
+				      transfer, done,
+				      transfer->flags | MSG_NOSIGNAL, true)
 			    : transfer->kernel(transfer);
 	struct link *link;
 
@@ -428,6 +477,20 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 			return done ? (ssize_t)done : -1;
 		link = link_lock(slot);
 	}
+	if (done && !transfer->offset && link && link_slot(link)) {
+		/* Under the lock, no other thread's bytes come between the parts. */
+		size_t more = transfer_rest(
+			transfer, done,
+			transfer->flags | MSG_NOSIGNAL | MSG_DONTWAIT, true);
+
+		link->sent += more;
+		COUNT(slot, tcp_sent, more);
+		done += more;
+		if (done == (size_t)size || PEEK(slot->error)) {
+			link_unlock(link);
+			return (ssize_t)done;
+		}
+	}
 	petal_add(&slot->writers, 1, PETAL_SEQ_CST(SLEEP));
 	if (link)
 		link_unlock(link);
@@ -446,6 +509,8 @@ ssize_t transfer_send(const struct transfer *transfer)
 
 	if (!slot)
 		return transfer->kernel(transfer);
+	if (PEEK(slot->error) && transfer_fails(slot, transfer->fd))
+		return -1;
 	if (PEEK(slot->link)) {
 		pthread_testcancel();
 		POKE(signal_handled, 0);

@@ -4,6 +4,10 @@
  * The program's signal handlers. Each runs through a relay, which tells a spin
  * that it was interrupted, and a write that it is in a handler.
  *
+ * A handler never runs while its thread holds a lock of ours. The relay holds
+ * the signal, and the end of the lock sends it again. So a handler may use any
+ * socket, block, throw, jump or end its thread.
+ *
  * A relay belongs to one handler for good. So it is a true stand-in, also for
  * a program that learns its address by a raw call, and no lock is needed.
  */
@@ -38,12 +42,75 @@ static uint64_t bit_of(int number)
 	return UINT64_C(1) << ((unsigned)number - 1) % 64;
 }
 
+static const handler_t relays[RELAYS];
+
+#define HELD 16       /* signals */
+#define INFO_BYTES 48 /* of a siginfo_t; the kernel keeps no more */
+
+_Thread_local struct petal_u32 signal_held;
+static _Thread_local unsigned char held[HELD][INFO_BYTES];
+
+static int ask_action(int number, const struct sigaction *action,
+		      struct sigaction *old);
+
+/* Returns false if the handler has to run now. */
+static bool hold(int number, const siginfo_t *info, int index)
+{
+	siginfo_t plain = { .si_signo = number, .si_code = SI_TKILL };
+	struct sigaction action;
+	uint32_t place;
+
+	if (!filter_is_open() || ask_action(number, NULL, &action))
+		return false;
+	/* The kernel, too, merges equal signals below the real-time ones. */
+	for (place = 0; number < 32 && place < LEAST(PEEK(signal_held), HELD);
+	     place++)
+		if (!memcmp(held[place], &number, sizeof(number)))
+			return true;
+	place = petal_add(&signal_held, 1, PETAL_SEQ_CST(HANDLER));
+	if (place >= HELD)
+		return false;
+	memcpy(held[place], action.sa_flags & SA_SIGINFO ? info : &plain,
+	       INFO_BYTES);
+	if ((unsigned)action.sa_flags & SA_RESETHAND &&
+	    action.sa_handler == SIG_DFL) {
+		action.sa_sigaction = relays[index];
+		ask_action(number, &action, NULL);
+	}
+	petal_or(&signal_handled, bit_of(number), PETAL_SEQ_CST(HANDLER));
+	return true;
+}
+
+/* Sends the held signals to this thread again. Their handlers run before it returns. */
+void signal_release(void)
+{
+	long pid = KERNEL(getpid), tid = KERNEL(gettid);
+	uint64_t all = UINT64_MAX, before;
+	uint32_t count;
+
+	if (KERNEL(rt_sigprocmask, SIG_SETMASK, &all, &before, sizeof(all)))
+		return;
+	count = petal_swap(&signal_held, 0, PETAL_SEQ_CST(HANDLER));
+	for (uint32_t i = 0; i < LEAST(count, HELD); i++) {
+		siginfo_t info = { 0 };
+
+		memcpy(&info, held[i], INFO_BYTES);
+		memset(held[i], 0, INFO_BYTES);
+		KERNEL(rt_tgsigqueueinfo, pid, tid, info.si_signo, &info);
+	}
+	RAW(rt_sigprocmask, SIG_SETMASK, &before, 0, sizeof(before));
+}
+
 __attribute__((noinline)) static void relay(int number, siginfo_t *info,
 					    void *context, int index)
 {
 	handler_t handler = handler_of(index);
-	uint32_t depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
+	uint32_t depth;
 
+	/* abort() would not come back to the end of the lock. */
+	if (lock_depth && number != SIGABRT && hold(number, info, index))
+		return;
+	depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
 	handler(number, info, context);
 	petal_store(&signal_depth, depth, PETAL_SEQ_CST(HANDLER));
 	petal_or(&signal_handled, bit_of(number), PETAL_SEQ_CST(HANDLER));
@@ -66,7 +133,7 @@ static void wrap(int number, struct sigaction *action)
 	if (number == SIGSEGV || number == SIGBUS || number == SIGILL ||
 	    number == SIGFPE || number == SIGTRAP || number == SIGSYS ||
 	    action->sa_handler == SIG_DFL || action->sa_handler == SIG_IGN ||
-	    action->sa_handler == SIG_ERR)
+	    action->sa_handler == SIG_ERR || action->sa_handler == SIG_HOLD)
 		return;
 	for (int i = 0; i < RELAYS && action->sa_sigaction != relays[i]; i++) {
 		uint64_t handler = (uintptr_t)action->sa_sigaction, found = 0;
@@ -106,6 +173,12 @@ HOOK(int, sigaction, int number, const struct sigaction *action,
 	return result;
 }
 
+static int ask_action(int number, const struct sigaction *action,
+		      struct sigaction *old)
+{
+	return REAL(sigaction)(number, action, old);
+}
+
 #define HOOK_SIGNAL(name)                                                  \
 	HOOK(sighandler_t, name, int number, sighandler_t handler)         \
 	{                                                                  \
@@ -119,6 +192,10 @@ HOOK(int, sigaction, int number, const struct sigaction *action,
 
 HOOK_SIGNAL(signal)
 HOOK_SIGNAL(__sysv_signal)
+HOOK_SIGNAL(sysv_signal)
+HOOK_SIGNAL(bsd_signal)
+HOOK_SIGNAL(ssignal)
+HOOK_SIGNAL(sigset)
 
 /* Says whether a handler would have ended poll() or its kin. @mask may be NULL. */
 bool signal_ends_wait(const sigset_t *mask)
@@ -137,7 +214,7 @@ bool signal_ends_transfer(int fd, int option, size_t done)
 	socklen_t size = sizeof(limit);
 	struct sigaction action;
 
-	if (!left)
+	if (!left || !filter_is_open())
 		return false;
 	KERNEL(getsockopt, fd, SOL_SOCKET, option, &limit, &size);
 	if (done || limit.tv_sec || limit.tv_usec)

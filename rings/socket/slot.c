@@ -6,6 +6,7 @@
  * treated like a new one.
  */
 
+#include <fcntl.h>
 #include <sys/mman.h>
 
 #include "rings/socket/private.h"
@@ -93,6 +94,55 @@ void slot_bar(int fd, int reason)
 	stop(fd, reason, link_end);
 }
 
+static void recall(struct link *link, int reason)
+{
+	link_end(link, reason);
+	link_recall(link, 500 * MS);
+}
+
+/* The same, but first lets the peer move its bytes to the kernel, if it can. */
+void slot_recall(int fd, int reason)
+{
+	stop(fd, reason, recall);
+}
+
+static void bequeath(struct link *link, int reason)
+{
+	link_end(link, reason);
+	link_bequeath(link);
+}
+
+/* The same for a new program, which may never read. */
+void slot_bequeath(int fd)
+{
+	stop(fd, PETAL_SOCKET_SHARED, bequeath);
+}
+
+/* Runs before the first read. Resets a socket whose first bytes another process has. */
+void slot_check_debt(int fd)
+{
+	struct sockaddr nowhere = { .sa_family = AF_UNSPEC };
+	struct slot *slot = slot_find(fd);
+	struct stream stream;
+
+	if ((!slot || !slot_link(slot)) &&
+	    KERNEL(fcntl, fd, F_GETSIG) == LINK_DEBT &&
+	    !(KERNEL(fcntl, fd, F_GETFL) & O_ASYNC) &&
+	    kernel_stream(fd, &stream))
+		KERNEL(connect, fd, &nowhere, sizeof(nowhere));
+}
+
+/*
+ * The kernel reports a socket's error once. If @result of a call of ours is such an
+ * error, the program's next read or write gets it.
+ */
+void slot_owe(struct slot *slot, long result)
+{
+	if (slot && (result == -ECONNRESET || result == -ETIMEDOUT ||
+		     result == -ECONNABORTED))
+		POKE(slot->error, (uint32_t)-result);
+}
+
 /* Keeps a connection on TCP, and empties its rings for an unseen user. */
 void slot_hand_over(int fd, int reason)
 {
@@ -126,6 +176,7 @@ static void clear(struct slot *slot, void (*end)(struct link *))
 	POKE(slot->readers, 0);
 	POKE(slot->writers, 0);
 	POKE(slot->barred, 0);
+	POKE(slot->error, 0);
 	petal_store(&slot->kind, SLOT_YOUNG, PETAL_SEQ_CST(MEET));
 }
 
@@ -165,6 +216,8 @@ void slot_opened(int fd)
 {
 	struct slot *slot = process_ready() ? slot_find(fd) : NULL;
 
+	if (process_ready())
+		filter_try();
 	if (slot && (PEEK(slot->kind) <= SLOT_OTHER || !process_borrowed()))
 		clear(slot, link_lose);
 }
@@ -181,6 +234,7 @@ void slot_copied(int fd, int copy)
 	if (!from || !to)
 		return;
 	clear(to, link_lose);
+	POKE(to->is_checked, false);
 	petal_store(&to->barred, PETAL_SOCKET_SHARED, PETAL_SEQ_CST(MEET));
 	petal_store(&to->is_set,
 		    petal_load(&from->is_set, PETAL_SEQ_CST(EPOLL)),

@@ -4,26 +4,39 @@
  * The watchdog thread takes back bytes that lie unread for one whole tick. So a
  * reader who cannot see the ring gets them late, but in order.
  *
- * The thread starts with the first write into a ring. It ticks only while rings
- * are written.
+ * The thread exists only while rings are written, and while the process can spare
+ * it. It also ends before the program changes its user or namespaces. Without
+ * it, no byte enters a ring.
  */
 
 #include <linux/futex.h>
 #include <pthread.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <time.h>
 
 #include "rings/socket/private.h"
 
 #define TICK (5 * MS)
-#define STACK_BYTES (256 << 10)
+#define LINGER (100 * MS) /* without work, before the thread ends */
+#define STACK_BYTES (256u << 10)
+#define LARGEST_STACK (64u << 20)
 
 enum { ABSENT, AWAKE, ASLEEP };
 
 static struct petal_u32 state;
 static link_set watched;
-static struct petal_u32 dismissed;
+static struct petal_u32 pauses;     /* calls that want no watchdog now */
+static struct petal_u32 must_count; /* the last look at the limits is old */
+
+/* Taken after a link's lock. The thread itself never takes it. */
+static lock_t thread_lock;
+static uint64_t counted_at; /* ns; 0: never */
+static pthread_t thread;
+static struct petal_u32 thread_id;
+static void *stack; /* NULL: no thread is left to join */
+static size_t stack_bytes = STACK_BYTES;
 
 /*
  * The ring holds bytes that an unseen write has overtaken. A seen reader still
@@ -87,22 +100,25 @@ static void tick(void)
 	}
 }
 
+static bool is_paused(void)
+{
+	return petal_load(&pauses, PETAL_SEQ_CST(WATCH));
+}
+
 /* Returns false if the thread should end. */
 static bool sleep_until_needed(void)
 {
-	struct timespec linger = { .tv_nsec = 10 * TICK };
+	struct timespec linger = { .tv_nsec = LINGER };
 
 	for (;;) {
 		uint32_t asleep = ASLEEP;
 
 		/* This store and look pair with those of watchdog_watch(). */
 		petal_store(&state, ASLEEP, PETAL_SEQ_CST(WATCH));
-		if (link_next(watched, NULL))
+		if (link_next(watched, NULL) || is_paused())
 			break;
 		if (KERNEL(futex, &state, FUTEX_WAIT_PRIVATE, ASLEEP,
-			   petal_load(&dismissed, PETAL_SEQ_CST(WATCH))
-				   ? &linger
-				   : NULL) == -ETIMEDOUT &&
+			   &linger) == -ETIMEDOUT &&
 		    petal_cas(&state, &asleep, ABSENT, PETAL_SEQ_CST(WATCH)))
 			return false;
 	}
@@ -112,32 +128,71 @@ static bool sleep_until_needed(void)
 
 static void *run(void *unused)
 {
+	struct timespec pause = { .tv_nsec = TICK };
+
+	POKE(thread_id, (uint32_t)KERNEL(gettid));
 	KERNEL(prctl, PR_SET_NAME, "petalith-socket");
-	while (link_next(watched, NULL) || sleep_until_needed()) {
-		kernel_poll(-1, 0, TICK);
+	for (unsigned ticks = 1;
+	     (link_next(watched, NULL) || sleep_until_needed()) && !is_paused();
+	     ticks++) {
+		KERNEL(futex, &pauses, FUTEX_WAIT_PRIVATE, 0, &pause);
 		tick();
+		/* A file that this thread opened could take a number from the program. */
+		if (ticks % (SECOND / TICK) == 0)
+			POKE(must_count, true);
 	}
+	/* The last thread of a process runs its exit handlers. They must not join it. */
+	POKE(signal_depth, 1);
 	return unused;
+}
+
+/* Waits until the kernel no longer counts a thread that is ending. */
+static void join(void)
+{
+	int cancel;
+
+	if (!stack)
+		return;
+	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel);
+	pthread_join(thread, NULL);
+	pthread_setcancelstate(cancel, NULL);
+	while (!KERNEL(tgkill, PEEK(*process.pid), PEEK(thread_id), 0))
+		kernel_poll(-1, 0, 20 * US);
+	KERNEL(munmap, stack, stack_bytes);
+	stack = NULL;
+}
+
+/* The stack is ours, because libc would keep one of its own for good. */
+static int create(void)
+{
+	pthread_attr_t attributes;
+	int error;
+
+	stack = kernel_map(NULL, stack_bytes, -1);
+	if (!stack)
+		return ENOMEM;
+	pthread_attr_init(&attributes);
+	pthread_attr_setstack(&attributes, stack, stack_bytes);
+	error = pthread_create(&thread, &attributes, run, NULL);
+	pthread_attr_destroy(&attributes);
+	if (error) {
+		KERNEL(munmap, stack, stack_bytes);
+		stack = NULL;
+	}
+	return error;
 }
 
 static bool start(void)
 {
-	pthread_attr_t attributes;
 	sigset_t all, before;
-	pthread_t thread;
 	int saved = errno, error;
 
+	join();
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
-	pthread_attr_init(&attributes);
-	pthread_attr_setstacksize(&attributes, STACK_BYTES);
-	error = pthread_create(&thread, &attributes, run, NULL);
 	/* The program's thread-local data may need a larger stack. */
-	if (error == EINVAL)
-		error = pthread_create(&thread, NULL, run, NULL);
-	if (!error)
-		pthread_detach(thread);
-	pthread_attr_destroy(&attributes);
+	while ((error = create()) == EINVAL && stack_bytes < LARGEST_STACK)
+		stack_bytes *= 4;
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	errno = saved;
 	return !error;
@@ -153,48 +208,85 @@ static void rouse(void)
 		KERNEL(futex, &state, FUTEX_WAKE_PRIVATE, 1);
 }
 
+/* Starts the thread, or checks that it may stay. The caller holds @thread_lock. */
+static bool provide(void)
+{
+	static bool is_ample;
+	uint64_t now = kernel_now();
+	uint32_t absent = ABSENT;
+	int saved = errno;
+
+	if (!counted_at || now - counted_at >= SECOND / 2) {
+		is_ample = tasks_are_ample();
+		counted_at = now;
+	}
+	errno = saved;
+	POKE(must_count, !is_ample);
+	if (!is_ample || petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT)
+		return is_ample;
+	if (!start())
+		return false;
+	petal_cas(&state, &absent, AWAKE, PETAL_SEQ_CST(WATCH));
+	return true;
+}
+
 /* Runs before a write into the ring. Returns false if there is no watchdog. */
 bool watchdog_watch(struct link *link)
 {
-	static struct petal_u32 starting;
-	bool running;
+	bool is_new, running;
 
-	if (!link_mark(watched, link, true))
+	if (is_paused())
+		return false;
+	is_new = link_mark(watched, link, true);
+	if (!is_new && !PEEK(must_count))
 		return true;
 	rouse();
 	running = petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT;
 	/* pthread_create() is not safe in a signal handler. */
-	if (!running && !petal_load(&signal_depth, PETAL_SEQ_CST(HANDLER)) &&
-	    !process_borrowed() &&
-	    !petal_swap(&starting, true, PETAL_SEQ_CST(WATCH))) {
-		uint32_t absent = ABSENT;
+	if ((!running || PEEK(must_count)) &&
+	    !petal_load(&signal_depth, PETAL_SEQ_CST(HANDLER)) &&
+	    !process_borrowed() && lock_try(&thread_lock)) {
+		bool is_refused = !is_paused() && !provide();
 
-		running = petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT ||
-			  start();
-		if (running)
-			petal_cas(&state, &absent, AWAKE, PETAL_SEQ_CST(WATCH));
-		else
+		running = !is_refused && !is_paused();
+		lock_drop(&thread_lock);
+		if (is_refused)
 			link_end(link, PETAL_SOCKET_LIMIT);
-		petal_store(&starting, false, PETAL_SEQ_CST(WATCH));
 	}
-	if (!running)
+	if (!running && is_new)
 		link_mark(watched, link, false);
 	return running;
 }
 
-/*
- * Runs when the main thread ends. The process must end with its last thread, so
- * from now on the watchdog ends whenever it has no work.
- */
-void watchdog_dismiss(void)
+/* Ends the thread, and keeps bytes out of the rings until watchdog_resume(). */
+void watchdog_pause(void)
 {
-	petal_store(&dismissed, true, PETAL_SEQ_CST(WATCH));
-	rouse();
+	petal_add(&pauses, 1, PETAL_SEQ_CST(WATCH));
+	lock_take(&thread_lock);
+	if (stack && !pthread_equal(thread, pthread_self())) {
+		KERNEL(futex, &pauses, FUTEX_WAKE_PRIVATE, 1);
+		rouse();
+		join();
+	}
+	petal_store(&state, ABSENT, PETAL_SEQ_CST(WATCH));
+	for (int i = 0; i < LINK_WORDS; i++)
+		petal_store(&watched[i], 0, PETAL_SEQ_CST(MEMBERS));
+	lock_drop(&thread_lock);
+}
+
+void watchdog_resume(void)
+{
+	petal_add(&pauses, MINUS_ONE, PETAL_SEQ_CST(WATCH));
 }
 
 void watchdog_forked(void)
 {
+	petal_store(&thread_lock, 0, PETAL_SEQ_CST(LOCK));
+	petal_store(&pauses, 0, PETAL_SEQ_CST(WATCH));
 	petal_store(&state, ABSENT, PETAL_SEQ_CST(WATCH));
 	for (int i = 0; i < LINK_WORDS; i++)
 		petal_store(&watched[i], 0, PETAL_SEQ_CST(MEMBERS));
+	counted_at = 0;
+	/* After a raw clone(), libc's list of threads still leads into the stack. */
+	stack = NULL;
 }

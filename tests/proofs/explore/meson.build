@@ -65,6 +65,12 @@ explored = {
     '../../../shm/barrier.c',
     '../../../shm/clock.c',
   ),
+  'socket': files(
+    '../../../rings/socket/gate.c',
+    '../../../rings/socket/link.c',
+    '../../../rings/socket/receive.c',
+    '../../../rings/socket/send.c',
+  ),
   'spsc': files(
     '../../../rings/spsc.c',
     '../../../rings/spsc_far.c',

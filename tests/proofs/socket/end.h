@@ -42,6 +42,8 @@ struct board {
 	_Atomic(const char *) call; /* the name of the latest call */
 	_Atomic pid_t pid;
 	_Atomic bool doomed; /* SIGKILL is part of the plan */
+	_Atomic bool
+		has_room; /* its send buffer takes all records of its threads */
 	size_t log_bytes;
 	char log[LOG_BYTES];
 };
@@ -57,6 +59,8 @@ struct end {
 	uint64_t born_ms;
 	bool nonblocking;
 	bool no_delay;
+	bool low_mark; /* net.ipv4.tcp_notsent_lowat is low */
+	bool locks_memory;
 	bool interrupted; /* signals arrive all the time */
 	bool threaded;    /* another thread uses the socket */
 };

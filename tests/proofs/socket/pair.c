@@ -6,18 +6,22 @@
 #include "tests/proofs/socket/end.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -141,6 +145,42 @@ static void make_stream(void)
 	stream = bytes;
 }
 
+static bool has_own_network;
+
+/* The sysctls of a seed must not reach any other process. */
+static void leave_network(void)
+{
+	struct ifreq loopback = { .ifr_name = "lo", .ifr_flags = IFF_UP };
+	int fd;
+
+	has_own_network = !unshare(CLONE_NEWNET);
+	if (!has_own_network)
+		return;
+	fd = socket(AF_INET, SOCK_DGRAM, 0);
+	need(!ioctl(fd, SIOCSIFFLAGS, &loopback), "the loopback interface");
+	close(fd);
+}
+
+/* Returns whether the mark is low now. */
+static bool set_low_mark(uint64_t *plan)
+{
+	static const char *const marks[] = { "16384", "131072", "4294967295" };
+	uint32_t kind = draw(plan, 8);
+	const char *mark = marks[kind < 2 ? kind : 2];
+	int fd = has_own_network ? open("/proc/sys/net/ipv4/tcp_notsent_lowat",
+					O_WRONLY | O_CLOEXEC)
+				 : -1;
+
+	if (fd < 0) {
+		puts("no sysctls: they need a network namespace");
+		fflush(stdout);
+		return true;
+	}
+	need(write(fd, mark, strlen(mark)) > 0, "tcp_notsent_lowat");
+	close(fd);
+	return kind < 2;
+}
+
 union address {
 	struct sockaddr any;
 	struct sockaddr_in v4;
@@ -227,6 +267,9 @@ static void run_end(struct end *end, int listener, const union address *address)
 {
 	end->own->call = "the opening";
 	end->born_ms = now_ms();
+	/* A system that forbids this leaves an ordinary connection. */
+	if (end->locks_memory && draw(&end->dice, 4))
+		mlockall(MCL_FUTURE);
 	if (end->side)
 		connect_peer(end, address);
 	else
@@ -278,6 +321,7 @@ static bool run_connection(struct board *boards, uint64_t seed)
 {
 	uint64_t plan = seed << 24;
 	union address address;
+	bool low_mark = set_low_mark(&plan), locks_memory = !draw(&plan, 20);
 	int listener = open_listener(&plan, &address);
 	pid_t group = 0, parent = getpid();
 
@@ -290,6 +334,8 @@ static bool run_connection(struct board *boards, uint64_t seed)
 			struct end end = { .own = &boards[side],
 					   .peer = &boards[!side],
 					   .side = side,
+					   .low_mark = low_mark,
+					   .locks_memory = locks_memory,
 					   .plan = plan,
 					   .dice = ~plan + (uint64_t)side };
 
@@ -316,6 +362,10 @@ int main(int argc, char **argv)
 	}
 	first = strtoull(argv[1], NULL, 10);
 	count = strtoull(argv[2], NULL, 10);
+	/* Its commands lack the runtime that a sanitized library needs. */
+	if (getenv("SOCKET_PAIR_SANITIZED"))
+		unsetenv("LD_PRELOAD");
+	leave_network();
 	make_stream();
 	boards = mmap(NULL, 2 * sizeof(*boards), PROT_READ | PROT_WRITE,
 		      MAP_SHARED | MAP_ANONYMOUS, -1, 0);

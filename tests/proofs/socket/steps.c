@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -279,6 +280,130 @@ static void look(struct end *end, bool writer)
 	meet(end);
 }
 
+/* A readable socket moves to a second epoll set, or becomes EPOLLONESHOT. */
+static void change_sets(struct end *end, bool writer)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	size_t size = draw_size(&end->plan, BUFFERED);
+	int second;
+
+	meet(end);
+	if (writer)
+		move_message(end, true, size, false);
+	hand_over(end, writer);
+	if (!writer) {
+		second = epoll_create1(EPOLL_CLOEXEC);
+		register_events(end, EPOLLIN);
+		end->own->call = "a change of epoll sets";
+		note_result(end, "the first set",
+			    epoll_wait(end->epoll_fd, &event, 1, -1));
+		if (draw(&end->dice, 2))
+			register_events(end, EPOLLIN | EPOLLONESHOT);
+		epoll_ctl(second, EPOLL_CTL_ADD, end->fd, &event);
+		register_events(end, 0);
+		note_result(end, "the second set",
+			    epoll_wait(second, &event, 1, -1));
+		note(end, "its events: %#x", event.events);
+		close(second);
+		move_message(end, false, size, false);
+	}
+	meet(end);
+}
+
+enum { RECORD = 100000, RECORDS = 12, WRITERS = 2 };
+
+static void *write_records(void *argument)
+{
+	struct job *job = argument;
+	char *record = memset(malloc(RECORD), (int)job->size, RECORD), answer;
+
+	for (int i = 0; i < RECORDS; i++)
+		if (write(job->end.fd, record, RECORD) != RECORD ||
+		    read(job->end.fd, &answer, 1) != 1)
+			fail(&job->end, "a record fails");
+	free(record);
+	return NULL;
+}
+
+/* Two threads write records. Linux keeps a write whole if it need not wait. */
+static void two_writers(struct end *end, bool writer)
+{
+	static char record[RECORD];
+	struct job jobs[WRITERS] = { { *end, 'a' }, { *end, 'b' } };
+	const uint64_t bytes = (uint64_t)WRITERS * RECORDS * RECORD;
+	int room = 0;
+	pthread_t thread;
+
+	set_nonblocking(end, false);
+	getsockopt(end->fd, SOL_SOCKET, SO_SNDBUF, &room,
+		   &(socklen_t){ sizeof(room) });
+	end->own->has_room = !end->low_mark && room > 4 * WRITERS * RECORD;
+	meet(end);
+	end->own->call = "the records of two threads";
+	if (writer) {
+		if (pthread_create(&thread, NULL, write_records, &jobs[0]))
+			fail(end, "no thread");
+		write_records(&jobs[1]);
+		pthread_join(thread, NULL);
+	}
+	for (int i = 0; !writer && i < WRITERS * RECORDS; i++) {
+		if (recv(end->fd, record, RECORD, MSG_WAITALL) != RECORD ||
+		    write(end->fd, "k", 1) != 1)
+			fail(end, "a record is missing");
+		if (end->peer->has_room &&
+		    memcmp(record, record + 1, RECORD - 1) != 0)
+			fail(end, "two records are mixed");
+	}
+	end->own->written += writer ? bytes : (uint64_t)WRITERS * RECORDS;
+	end->own->read += writer ? (uint64_t)WRITERS * RECORDS : bytes;
+	end->own->offered = end->own->written;
+	meet(end);
+}
+
+static _Atomic int peeks;
+
+static void end_thread(int number)
+{
+	(void)number;
+	pthread_exit(NULL);
+}
+
+static void *peek_for_ever(void *argument)
+{
+	struct job *job = argument;
+	char byte;
+
+	if (job->size == 0) /* NOLINTNEXTLINE: iperf3 does this. */
+		pthread_setcanceltype(PTHREAD_CANCEL_ASYNCHRONOUS, NULL);
+	while (recv(job->end.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) < 0)
+		peeks++;
+	fail(&job->end, "a silent connection has bytes");
+}
+
+/* A thread is cancelled at once, is cancelled at its next call, or ends in a handler. */
+static void lose_thread(struct end *end, bool loses)
+{
+	struct job job = { *end, draw(&end->plan, 3) };
+	pthread_t thread;
+
+	meet(end);
+	if (loses) {
+		end->own->call = "the end of a thread";
+		peeks = 0;
+		signal(SIGUSR1, end_thread);
+		if (pthread_create(&thread, NULL, peek_for_ever, &job))
+			fail(end, "no thread");
+		while (!peeks)
+			usleep(100);
+		job.size == 2 ? pthread_kill(thread, SIGUSR1)
+			      : pthread_cancel(thread);
+		pthread_join(thread, NULL);
+		note_result(end, "FIONREAD after it",
+			    ioctl(end->fd, FIONREAD, &(int){ 0 }));
+	}
+	meet(end);
+}
+
 /* The socket gets another number. */
 static void renumber(struct end *end)
 {
@@ -460,6 +585,97 @@ static void desert(struct end *end, bool writer)
 	note(end, "the writes end: %d", errno == EPIPE || errno == ECONNRESET);
 }
 
+/* The reader runs a command that inherits the socket, after the writer's death. */
+static void run_command(struct end *end, bool writer)
+{
+	size_t size = draw_size(&end->plan, BUFFERED);
+
+	if (writer) {
+		move_message(end, true, size, false);
+		die(end);
+	}
+	note_events(end, POLLRDHUP);
+	fcntl(end->fd, F_SETFD, 0);
+	end->own->call = "a command";
+	note_result(end, "system",
+		    system("true")); /* NOLINT: the step itself */
+	read_to_end(end);
+}
+
+/* The writer resets the connection, while the reader waits for more bytes. */
+static void abort_transfer(struct end *end, bool writer)
+{
+	static char bytes[200];
+	const struct linger at_once = { 1, 0 };
+
+	if (writer) {
+		setsockopt(end->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 },
+			   sizeof(int));
+		write_some(end, sizeof(bytes) / 2, 0);
+		hand_over(end, writer);
+		usleep(draw(&end->dice, 2000));
+		setsockopt(end->fd, SOL_SOCKET, SO_LINGER, &at_once,
+			   sizeof(at_once));
+		close(end->fd);
+		return;
+	}
+	hand_over(end, writer);
+	end->own->call = "a read of an aborted transfer";
+	note_result(end, "a part",
+		    recv(end->fd, bytes, sizeof(bytes), MSG_WAITALL));
+	note_result(end, "the read after it", read(end->fd, bytes, 1));
+}
+
+/* The writer sends what fits, and closes. Only then does the reader come, by stdio. */
+static void close_early(struct end *end, bool writer)
+{
+	static unsigned char bytes[900000];
+	uint64_t at = end->own->read;
+	FILE *file;
+	size_t got;
+
+	if (writer) {
+		write_some(end, sizeof(bytes), MSG_DONTWAIT);
+		close(end->fd);
+	}
+	hand_over(end, writer);
+	if (writer)
+		return;
+	end->own->call = "fread after the close";
+	file = fdopen(end->fd, "r");
+	got = fread(bytes, 1, sizeof(bytes), file);
+	if (at + got != end->peer->written || ferror(file) ||
+	    memcmp(bytes, stream + at % PERIOD, got) != 0)
+		fail(end, "the stream is cut");
+	fclose(file);
+}
+
+static long locked_kib(void)
+{
+	FILE *file = fopen("/proc/self/status", "r");
+	char line[256];
+	long kib = 0;
+
+	while (fgets(line, sizeof(line), file))
+		if (!strncmp(line, "VmLck:", 6))
+			kib = strtol(line + 6, NULL, 10);
+	fclose(file);
+	return kib;
+}
+
+/* The connection of a program that locks its memory. */
+static void run_locked(struct end *end)
+{
+	setsockopt(end->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+	for (int i = 0; i < 400; i++)
+		move_message(end, i % 2 == end->side, 8, false);
+	meet(end);
+	close(end->fd);
+	end->own->call = "a look at the locked memory";
+	if (locked_kib() > 1024)
+		fail(end, "%ld KiB stay locked", locked_kib());
+}
+
 static void run_step(struct end *end, bool writer, bool may_hide)
 {
 	uint32_t kind = draw(&end->plan, 400);
@@ -474,21 +690,32 @@ static void run_step(struct end *end, bool writer, bool may_hide)
 		fill(end, writer);
 	else if (kind < 60 && may_hide)
 		renumber(end);
+	else if (kind < 130 && may_hide && end->no_delay)
+		change_sets(end, writer);
+	else if (kind == 130 && end->no_delay)
+		two_writers(end, writer);
+	else if (kind > 130 && kind < 135)
+		lose_thread(end, writer);
 	else
 		message(end, writer, may_hide);
 }
 
 void run_steps(struct end *end)
 {
-	static void (*const endings[])(struct end *, bool) = { leave,  leave,
-							       leave,  shut,
-							       murder, desert };
+	static void (*const endings[])(struct end *, bool) = {
+		leave,  leave,       leave,          shut,       murder,
+		desert, run_command, abort_transfer, close_early
+	};
 	/* Nagle's algorithm can delay each step by 40 ms, so those connections are short. */
 	int no_delay = draw(&end->plan, 16) > 0;
 	uint32_t steps = draw(&end->plan, no_delay ? 120 : 8);
 	/* The first unseen call may end the use of the rings, so these calls come last. */
 	uint32_t hidden = draw(&end->plan, 2) ? draw(&end->plan, 6) : 0;
 
+	if (end->locks_memory) {
+		run_locked(end);
+		return;
+	}
 	setsockopt(end->fd, IPPROTO_TCP, TCP_NODELAY, &no_delay,
 		   sizeof(no_delay));
 	end->no_delay = no_delay;

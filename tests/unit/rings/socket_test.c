@@ -9,6 +9,7 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <linux/filter.h>
 #include <linux/io_uring.h>
 #include <linux/seccomp.h>
@@ -22,16 +23,19 @@
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/uio.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <threads.h>
 
 #include "rings/socket/ring.h"
 
-enum { ROWS = 1024, STRANGER = 54321, DESCRIPTORS = 1024 };
+enum { ROWS = 1024, STRANGER = 54321, DESCRIPTORS = 1024, HANG_S = 20 };
 
 static struct petal_socket_board *board;
 static long (*unseen)(long number, ...); /* libc's own syscall() */
@@ -333,22 +337,20 @@ static void lost_bytes_reset_the_connection(void **state)
 }
 
 /* The second hole: the program was told of an event that it had given up. */
-static void a_stale_event_resets_the_connection(void **state)
+static void a_stale_event_ends_the_rings(void **state)
 {
 	struct epoll_event event = { .events = EPOLLIN };
-	int set = epoll_create1(0), stale;
+	int set = epoll_create1(0);
 
 	(void)state;
 	start();
 	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
 	assert_int_equal(
 		unseen(SYS_epoll_ctl, set, EPOLL_CTL_DEL, reader, NULL), 0);
-	stale = epoll_wait(set, &event, 1, 0);
+	epoll_wait(set, &event, 1, 0);
 	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
-	if (stale)
-		expect_end(reader, ECONNRESET);
-	else
-		expect(reader, "one ");
+	expect(reader, "one ");
+	assert_int_equal(row_of(reader)->reason, PETAL_SOCKET_EPOLL);
 	close(set);
 }
 
@@ -451,13 +453,16 @@ int start_thread(pthread_t *thread, const pthread_attr_t *attributes,
 		 void *(*run)(void *), void *argument) REPLACES(pthread_create);
 
 static _Thread_local volatile bool signal_in_spin;
+static volatile int clocks_before_signal;
 static volatile int threads_started;
 static bool threads_idle;
 
 /* A spin begins with a look at the clock. */
 int read_clock(clockid_t clock, struct timespec *now)
 {
-	if (signal_in_spin) {
+	if (signal_in_spin && clocks_before_signal) {
+		clocks_before_signal--;
+	} else if (signal_in_spin) {
 		signal_in_spin = false;
 		raise(SIGUSR1);
 	}
@@ -944,6 +949,449 @@ static void peers_are_checked_without_netlink(void **state)
 	expect_exit(child, 0);
 }
 
+/* Defines a case that runs in a process of its own, which has no watchdog yet. */
+#define IN_CHILD(name)                         \
+	static void name##_in_child(void);     \
+	static void name(void **state)         \
+	{                                      \
+		(void)state;                   \
+		run_in_child(name##_in_child); \
+	}                                      \
+	static void name##_in_child(void)
+
+static void run_in_child(void (*run)(void))
+{
+	int status = -1;
+	pid_t child;
+
+	fflush(NULL);
+	if (!(child = fork())) {
+		fail_alone();
+		signal(SIGALRM, SIG_DFL);
+		alarm(HANG_S);
+		run();
+		_exit(0);
+	}
+	writer = reader = -1;
+	assert_int_equal(waitpid(child, &status, 0), child);
+	if (status == PETAL_TEST_SKIPPED << 8)
+		skip();
+	assert_int_equal(status, 0);
+}
+
+static long own_status(const char *name)
+{
+	FILE *file = fopen("/proc/self/status", "r");
+	char line[256];
+	long value = -1;
+
+	while (fgets(line, sizeof(line), file))
+		if (!strncmp(line, name, strlen(name)))
+			value = strtol(line + strlen(name), NULL, 10);
+	fclose(file);
+	return value;
+}
+
+static void take_back(void)
+{
+	assert_int_equal(ioctl(writer, SIOCOUTQ, &(int){ 0 }), 0);
+}
+
+IN_CHILD(a_connection_moves_to_another_set)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+	int first = epoll_create1(0), second = epoll_create1(0);
+
+	threads_idle = true;
+	start();
+	assert_int_equal(epoll_ctl(first, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(epoll_wait(first, &event, 1, -1), 1);
+	assert_int_equal(epoll_ctl(second, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(epoll_ctl(first, EPOLL_CTL_DEL, reader, NULL), 0);
+	expect(reader, "one ");
+}
+
+static void a_reader_discards_into_one_buffer(void **state)
+{
+	char bin[2];
+
+	(void)state;
+	start();
+	take_back();
+	assert_int_equal(readv(reader,
+			       (struct iovec[]){ { bin, 2 }, { bin, 2 } }, 2),
+			 4);
+}
+
+IN_CHILD(an_unseen_write_in_a_take_back_resets)
+{
+	threads_idle = true;
+	start();
+	assert_true(ring_flip(find_rings(), RING_TAKING));
+	assert_int_equal(unseen(SYS_write, writer, "two one ", 8), 8);
+	expect_end(reader, ECONNRESET);
+}
+
+IN_CHILD(a_take_back_gives_no_second_edge)
+{
+	struct epoll_event event = { .events = EPOLLIN | EPOLLET };
+	int set = epoll_create1(0);
+
+	threads_idle = true;
+	start();
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(epoll_wait(set, &event, 1, -1), 1);
+	take_back();
+	assert_int_equal(epoll_wait(set, &event, 1, 2), 0);
+	say(writer, "two");
+	assert_int_equal(epoll_wait(set, &event, 1, -1), 1);
+	expect(reader, "one two");
+}
+
+static void a_reset_follows_a_short_read(void **state)
+{
+	char got[8];
+
+	(void)state;
+	start();
+	expect(reader, "one ");
+	say_by_ring(writer, "two");
+	/* The unseen close leaves the bytes in the ring. */
+	setsockopt(writer, SOL_SOCKET, SO_LINGER, &(struct linger){ 1, 0 },
+		   sizeof(struct linger));
+	unseen(SYS_close, writer);
+	assert_int_equal(recv(reader, got, sizeof(got), MSG_WAITALL), 3);
+	expect_end(reader, ECONNRESET);
+}
+
+static void a_command_leaves_the_answer(void **state)
+{
+	(void)state;
+	start_and_kill();
+	assert_int_equal(fcntl(reader, F_SETFD, 0), 0);
+	assert_int_equal(system("true"), 0); /* NOLINT: the case itself */
+	assert_int_equal(setsockopt(reader, SOL_SOCKET, SO_RCVLOWAT,
+				    &(int){ 1 }, sizeof(int)),
+			 0);
+	expect(reader, "one ");
+	expect_end(reader, 0);
+}
+
+static void rings_return_after_a_command(void **state)
+{
+	(void)state;
+	start();
+	assert_int_equal(fcntl(reader, F_SETFD, 0), 0);
+	assert_int_equal(system("true"), 0); /* NOLINT: the case itself */
+	expect(reader, "one ");
+	for (int i = 0; i < 4 * PETAL_SOCKET_MEET_CALLS; i++) {
+		say(writer, "two");
+		expect(reader, "two");
+	}
+	say_by_ring(writer, "three");
+}
+
+static void a_command_that_reads_sees_no_clean_end(void **state)
+{
+	bool is_lost;
+
+	(void)state;
+	start_and_kill();
+	is_lost = ring_held(ring_word(find_rings()));
+	assert_int_equal(dup2(reader, 9), 9);
+	/* NOLINTNEXTLINE: the case itself */
+	assert_int_equal(system("cat <&9 >/dev/null 2>&1") != 0, is_lost);
+	close(9);
+}
+
+/* The ring takes half of the buffer, so the write has two parts. */
+IN_CHILD(a_handler_does_not_tear_a_write)
+{
+	static char bytes[100000], got[sizeof(bytes)];
+	int size = 80000;
+
+	threads_idle = true;
+	start();
+	expect(reader, "one ");
+	setsockopt(writer, SOL_SOCKET, SO_SNDBUF, &size, sizeof(size));
+	handle(SIGUSR1, say_two, (int)SA_RESETHAND);
+	clocks_before_signal = 1;
+	signal_in_spin = true;
+	assert_int_equal(write(writer, bytes, sizeof(bytes)), sizeof(bytes));
+	assert_int_equal(recv(reader, got, sizeof(got), MSG_WAITALL),
+			 sizeof(got));
+	assert_memory_equal(got, bytes, sizeof(bytes));
+	expect(reader, "two");
+}
+
+static void end_thread(int number)
+{
+	(void)number;
+	pthread_exit(NULL);
+}
+
+static void cancel_thread(int number)
+{
+	(void)number;
+	pthread_cancel(pthread_self());
+}
+
+static void *read_until_signal(void *unused)
+{
+	/* NOLINTNEXTLINE: programs do this, so the library must bear it. */
+	pthread_setcanceltype(PTHREAD_CANCEL_ASYNCHRONOUS, NULL);
+	signal_in_spin = true;
+	return read_for_ever(unused);
+}
+
+IN_CHILD(a_thread_ends_within_a_call)
+{
+	for (int way = 0; way < 2; way++) {
+		pthread_t thread;
+
+		start();
+		expect(reader, "one ");
+		handle(SIGUSR1, way ? end_thread : cancel_thread, 0);
+		pthread_create(&thread, NULL, read_until_signal, NULL);
+		pthread_join(thread, NULL);
+		say(writer, "two");
+		expect(reader, "two");
+		hang_up(NULL);
+	}
+}
+
+static void older_calls_return_the_handler(void **state)
+{
+	sighandler_t (*set)(int, sighandler_t);
+	void *found = dlsym(RTLD_DEFAULT, "sigset");
+
+	(void)state;
+	memcpy(&set, &found, sizeof(set));
+	signal(SIGUSR1, ignore);
+	assert_true(sysv_signal(SIGUSR1, say_two) == ignore);
+	assert_true(set(SIGUSR1, ignore) == say_two);
+}
+
+IN_CHILD(the_last_thread_of_c11_leaves)
+{
+	start();
+	thrd_exit(0);
+}
+
+IN_CHILD(a_server_drops_its_rights)
+{
+	struct __user_cap_header_struct head = { _LINUX_CAPABILITY_VERSION_3,
+						 0 };
+	struct __user_cap_data_struct sets[2] = { { 1 << CAP_SETGID,
+						    1 << CAP_SETGID, 0 } };
+
+	start();
+	assert_int_equal(prctl(PR_SET_KEEPCAPS, 1), 0);
+	become(STRANGER);
+	expect(reader, "one ");
+	say_by_ring(writer, "two");
+	assert_int_equal(syscall(SYS_capset, &head, sets), 0);
+	assert_int_equal(setgid(STRANGER), 0);
+	expect(reader, "two");
+}
+
+IN_CHILD(a_process_with_rings_is_alone_for_unshare)
+{
+	start();
+	/* This does nothing, but fails in a process with a second thread. */
+	if (unshare(CLONE_THREAD))
+		_exit(errno == EINVAL ? 1 : PETAL_TEST_SKIPPED);
+	expect(reader, "one ");
+	say_by_ring(writer, "two");
+}
+
+IN_CHILD(a_low_limit_of_tasks_gets_no_thread)
+{
+	assert_int_equal(setrlimit(RLIMIT_NPROC, &(struct rlimit){ 35, 35 }),
+			 0);
+	dial();
+	answer();
+	say(writer, "one ");
+	expect(reader, "one ");
+	assert_int_equal(own_status("Threads:"), 1);
+}
+
+IN_CHILD(locked_memory_holds_no_rings)
+{
+	long before;
+
+	start();
+	if (mlockall(MCL_FUTURE))
+		_exit(PETAL_TEST_SKIPPED);
+	expect(reader, "one ");
+	before = own_status("VmLck:");
+	hang_up(NULL);
+	dial();
+	answer();
+	say(writer, "one ");
+	expect(reader, "one ");
+	assert_in_range(own_status("VmLck:") - before, 0, 132);
+}
+
+IN_CHILD(a_child_serves_the_connection_by_ring)
+{
+	int ready[2], done[2];
+	pid_t child;
+	char byte;
+
+	dial();
+	answer();
+	assert_int_equal(pipe(done), 0);
+	assert_int_equal(pipe(ready), 0);
+	if (!(child = fork())) {
+		assert_int_equal(read(ready[0], &byte, 1), 1);
+		while (read(reader, &byte, 1) == 1 && byte != '.') {
+			say(reader, "x");
+			say(done[1], "d");
+		}
+		_exit(0);
+	}
+	close(reader);
+	say(ready[1], "r");
+	for (int i = 0; i < 200; i++) {
+		say(writer, "x");
+		/* A sleep in the read would shut the gate. */
+		assert_int_equal(read(done[0], &byte, 1), 1);
+		expect(writer, "x");
+	}
+	say(writer, ".");
+	expect_exit(child, 0);
+	assert_true(row_of(writer)->ring_reads);
+}
+
+#define LOAD_NUMBER \
+	BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr))
+#define IF_CALL(number, verdict) \
+	BPF_JUMP(BPF_JMP | BPF_JEQ, number, 0, 1), BPF_STMT(BPF_RET, verdict)
+
+static void set_filter(struct sock_filter *rules, size_t bytes)
+{
+	struct sock_fprog program = { (uint16_t)(bytes / sizeof(*rules)),
+				      rules };
+
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) ||
+	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program))
+		_exit(PETAL_TEST_SKIPPED);
+}
+
+IN_CHILD(its_own_filter_allows_only_its_own_calls)
+{
+	struct sock_filter rules[] = {
+		LOAD_NUMBER,
+		IF_CALL(SYS_read, SECCOMP_RET_ALLOW),
+		IF_CALL(SYS_write, SECCOMP_RET_ALLOW),
+		IF_CALL(SYS_close, SECCOMP_RET_ALLOW),
+		IF_CALL(SYS_exit_group, SECCOMP_RET_ALLOW),
+		BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS),
+	};
+	int orphan, fresh[2];
+	char got[4];
+
+	/* Only the ring has the bytes of this connection. */
+	start_and_kill();
+	orphan = reader;
+	start();
+	assert_int_equal(pipe(fresh), 0);
+	set_filter(rules, sizeof(rules));
+	if (read(orphan, got, 4) != 4 || memcmp(got, "one ", 4) != 0)
+		_exit(1);
+	for (int i = 0; i < 200; i++)
+		if (read(reader, got, 4) != 4 || write(writer, got, 4) != 4 ||
+		    write(fresh[1], got, 4) != 4)
+			_exit(1);
+	hang_up(NULL);
+}
+
+static void open_listener(void)
+{
+	struct sockaddr_in loopback = {
+		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)
+	};
+
+	listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (bind(listener, (struct sockaddr *)&loopback, sizeof(loopback)) ||
+	    listen(listener, 1))
+		_exit(1);
+}
+
+/* A program that is given a filter. Returns 0 with rings, and 2 without. */
+static int be_confined(void)
+{
+	/* libc's struct tcp_info ends before tcpi_bytes_received. */
+	struct {
+		char others[128];
+		uint64_t received;
+	} info = { 0 };
+	char got[8];
+
+	open_listener();
+	dial();
+	answer();
+	handle(SIGUSR1, ignore, 0);
+	for (int i = 0; i < 20; i++) {
+		say(writer, "one ");
+		expect(reader, "one ");
+	}
+	say(writer, "two");
+	if (getsockopt(reader, IPPROTO_TCP, TCP_INFO, &info,
+		       &(socklen_t){ sizeof(info) }))
+		return 1;
+	close(writer);
+	if (recv(dup(reader), got, sizeof(got), MSG_WAITALL) != 3)
+		return 1;
+	return info.received < 80 ? 0 : 2;
+}
+
+/* Runs that program under a filter that kills for one call. Returns its status. */
+static int run_confined(unsigned number, bool preloaded, bool may_fork)
+{
+	struct sock_filter rules[] = {
+		LOAD_NUMBER,
+		IF_CALL(number, SECCOMP_RET_KILL_PROCESS),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+	};
+	pid_t child = fork();
+	int status = -1;
+
+	if (!child) {
+		setrlimit(RLIMIT_CORE, &(struct rlimit){ 0 });
+		unsetenv(PETAL_SOCKET_ENV_REPORT);
+		if (!preloaded)
+			unsetenv("LD_PRELOAD");
+		if (may_fork)
+			setenv(PETAL_SOCKET_ENV_MAY_FORK, "1", 1);
+		set_filter(rules, sizeof(rules));
+		execl("/proc/self/exe", "socket_test", "be", "confined", NULL);
+		_exit(1);
+	}
+	waitpid(child, &status, 0);
+	return status;
+}
+
+static void no_inherited_filter_kills(void **state)
+{
+	const unsigned calls = 470;
+	int status = run_confined(calls, true, true);
+
+	(void)state;
+	writer = reader = -1;
+	if (status == PETAL_TEST_SKIPPED << 8)
+		skip();
+	/* The watchdog may beat the reader, but not to each of 20 messages. */
+	assert_int_equal(status, 0);
+	for (unsigned number = 0; number < calls; number++) {
+		status = run_confined(number, true, number != SYS_clone);
+		if (status && status != 2 << 8 &&
+		    run_confined(number, false, false) == 2 << 8)
+			fail_msg("status %#x without call %u", status, number);
+	}
+}
+
 #define BOARD_BYTES (sizeof(*board) + ROWS * sizeof(*board->rows))
 #define BOARD_FD 100
 
@@ -977,7 +1425,7 @@ int main(int argc, char **argv)
 		CASE(the_writer_dies_in_a_take_back),
 		CASE(a_copy_drains_the_ring_of_a_killed_writer),
 		CASE(lost_bytes_reset_the_connection),
-		CASE(a_stale_event_resets_the_connection),
+		CASE(a_stale_event_ends_the_rings),
 		CASE(an_option_ends_the_rings),
 		CASE(a_reader_is_cancelled),
 		CASE(a_handler_jumps_out_of_a_read),
@@ -995,13 +1443,31 @@ int main(int argc, char **argv)
 		CASE(another_user_cannot_pose_as_the_peer),
 		CASE(a_squatter_gets_no_memory),
 		CASE(peers_are_checked_without_netlink),
+		CASE(a_connection_moves_to_another_set),
+		CASE(a_reader_discards_into_one_buffer),
+		CASE(an_unseen_write_in_a_take_back_resets),
+		CASE(a_take_back_gives_no_second_edge),
+		CASE(a_reset_follows_a_short_read),
+		CASE(a_command_leaves_the_answer),
+		CASE(rings_return_after_a_command),
+		CASE(a_command_that_reads_sees_no_clean_end),
+		CASE(a_handler_does_not_tear_a_write),
+		CASE(a_thread_ends_within_a_call),
+		CASE(older_calls_return_the_handler),
+		CASE(the_last_thread_of_c11_leaves),
+		CASE(a_server_drops_its_rights),
+		CASE(a_process_with_rings_is_alone_for_unshare),
+		CASE(a_low_limit_of_tasks_gets_no_thread),
+		CASE(locked_memory_holds_no_rings),
+		CASE(a_child_serves_the_connection_by_ring),
+		CASE(its_own_filter_allows_only_its_own_calls),
+		CASE(no_inherited_filter_kills),
 		CASE(a_faulty_peer_writes_anything),
-	};
-	struct sockaddr_in loopback = {
-		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)
 	};
 	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "syscall");
 
+	if (argc == 3)
+		return be_confined();
 	if (argc == 2) {
 		run_preloaded(argv[0], argv[1]);
 		return 1;
@@ -1009,10 +1475,8 @@ int main(int argc, char **argv)
 	memcpy(&unseen, &found, sizeof(found));
 	signal(SIGPIPE, SIG_IGN);
 	board = mmap(NULL, BOARD_BYTES, PROT_READ, MAP_SHARED, BOARD_FD, 0);
-	listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (board == MAP_FAILED ||
-	    bind(listener, (struct sockaddr *)&loopback, sizeof(loopback)) ||
-	    listen(listener, 1))
+	open_listener();
+	if (board == MAP_FAILED)
 		return 1;
 	dial();
 	answer();
