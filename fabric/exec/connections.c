@@ -67,7 +67,8 @@ static const struct {
 				    "the program uses io_uring: turn it off (MariaDB: "
 				    "innodb_use_native_aio=0)" },
 	[PETAL_SOCKET_SECCOMP] = { "seccomp",
-				   "the program has set a seccomp filter; no setting helps" },
+				   "a seccomp filter: allow @system-service in SystemCallFilter=, "
+				   "and set PETAL_SOCKET_MAY_FORK=1" },
 	[PETAL_SOCKET_PEER_LEFT] = { "peer-left",
 				     "the peer has left the rings: see the reason at its end" },
 	[PETAL_SOCKET_FAULTY] = { "faulty", "RESET: the peer damaged a ring" },
@@ -325,6 +326,19 @@ static bool has_library(const char *pid, char program[16])
 	return has;
 }
 
+static bool has_filter(const char *pid)
+{
+	FILE *file = open_file(pid, "status");
+	char line[64];
+	bool has = false;
+
+	while (file != NULL && !has && fgets(line, sizeof(line), file) != NULL)
+		has = strcmp(line, "Seccomp:\t2\n") == 0;
+	if (file != NULL)
+		fclose(file);
+	return has;
+}
+
 struct search {
 	struct rows counted; /* by the library */
 	struct rows known;   /* to the kernel */
@@ -336,7 +350,8 @@ static void gather_process(const char *pid, struct search *search)
 	char path[NAME_MAX + 16], program[16] = "";
 	const struct dirent *entry;
 	struct petal_socket_row row;
-	bool is_judged = false, has = false;
+	bool is_judged = false, has = false, has_board = false;
+	size_t first = search->known.count;
 	DIR *fds;
 
 	snprintf(path, sizeof(path), "/proc/%s/fd", pid);
@@ -349,9 +364,11 @@ static void gather_process(const char *pid, struct search *search)
 		if (readlinkat(dirfd(fds), entry->d_name, link, sizeof(LINK)) <
 		    0)
 			continue;
-		if (strcmp(link, LINK) == 0)
+		if (strcmp(link, LINK) == 0) {
+			has_board = true;
 			gather_board(dirfd(fds), entry->d_name,
 				     &search->counted);
+		}
 		if (strncmp(link, SOCKET, strlen(SOCKET)) != 0)
 			continue;
 		has = is_judged ? has : has_library(pid, program);
@@ -367,6 +384,13 @@ static void gather_process(const char *pid, struct search *search)
 		add_row(&search->known, &row);
 	}
 	closedir(fds);
+	/* The library makes no board under a filter that it has not found harmless. */
+	if (has_board || first == search->known.count || !has_filter(pid))
+		return;
+	for (size_t i = first; i < search->known.count; i++) {
+		if (search->known.at[i].reason == PETAL_SOCKET_UNSEEN)
+			search->known.at[i].reason = PETAL_SOCKET_SECCOMP;
+	}
 }
 
 /* The addresses and the ports follow each other in a row. */
