@@ -1404,7 +1404,8 @@ static void run_preloaded(char *program, const char *library)
 
 	if (ftruncate(fd, BOARD_BYTES) || write(fd, &head, sizeof(head)) < 0)
 		return;
-	setenv("LD_PRELOAD", library, 1);
+	/* For a relative path the loader calls getcwd(), which a filter may forbid. */
+	setenv("LD_PRELOAD", realpath(library, NULL), 1);
 	setenv(PETAL_SOCKET_ENV_FORCE, "1", 1);
 	setenv(PETAL_SOCKET_ENV_REPORT, "/proc/self/fd/100", 1);
 	execl("/proc/self/exe", program, NULL);
