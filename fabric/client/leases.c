@@ -671,6 +671,7 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 		 struct petal_message *ret_message)
 {
 	struct petal_ring *ring = &opening->ring;
+	int err;
 
 	if (petal_ring_is_far(ring))
 		return petal_ring_take(ring, call->queue, 0, ret_message);
@@ -685,12 +686,17 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 		return petal_ring_lease(ring, call->queue,
 					ring->owner | PETAL_QUEUE_TENANT,
 					ret_message);
-	return petal_ring_lease(
+	err = petal_ring_lease(
 		ring, call->queue,
 		petal_lasting_holder(&ring->log, call->queue, ring->owner,
 				     (call->flags & PETAL_CLIENT_DETACHED) !=
 					     0),
 		ret_message);
+	if (err != 0 || petal_load(&ring->log.marks->is_paused,
+				   PETAL_RELAXED) != PETAL_LASTING_NOTED)
+		return err;
+	petal_ring_release(ring, ret_message, 0, 0);
+	return -PETAL_EUNKNOWN;
 }
 
 /* Returns 0; -ESTALE if the lease has ended, so that the bytes may be wrong; or another error. */

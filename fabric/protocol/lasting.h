@@ -51,6 +51,11 @@
 #define PETAL_LASTING_SILENT_NS PETAL_MS(2500)
 /* The same for an owner. Without heartbeats, it renews within a quarter of the grace time. */
 #define PETAL_LASTING_SILENT_OWNER_NS PETAL_MS(3500)
+/*
+ * The mark is_paused has this value once the primary writes its last memos. A taker that was
+ * preempted between its look at the mark and its lease sees it afterwards, and drops that lease.
+ */
+#define PETAL_LASTING_NOTED 2u
 /* The index by which a note names the tenant of a queue. */
 #define PETAL_LASTING_TENANT UINT32_MAX
 

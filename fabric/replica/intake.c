@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "fabric/protocol/lasting.h"
 #include "fabric/replica/ports.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -44,6 +45,9 @@ void daemon_intake_close(struct daemon_ring *ring)
 			break;
 	}
 	/* The next epoch goes on with the times and tries of this moment. */
+	petal_store(&ring->log.marks->is_paused, PETAL_LASTING_NOTED,
+		    PETAL_RELAXED);
+	ring->daemon->world.memory.barrier();
 	petal_primary_note_all(primary);
 	daemon_intake_step(ring);
 	primary->is_paused = true;
