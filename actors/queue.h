@@ -774,7 +774,8 @@ void petal_queue_tell_outside(struct petal_queue *queue,
 /**
  * petal_queue_add_outside() - add the messages without a slot to ready, delayed and behind
  *
- * A message counts as ready until the keeper has read its terms. Since 0.3.0.
+ * A message that waits for its key counts as ready until the keeper has read its terms. Since
+ * 0.3.0.
  */
 void petal_queue_add_outside(const struct petal_queue *queue,
 			     struct petal_queue_counts *counts);

@@ -539,6 +539,7 @@ system_tests = {
   'shop': 300,
   'sqs': 300,
   'sqs_http': 300,
+  'sqs_moves': 300,
   'traced': 240,
   'users': 180,
   'waits': 600,

@@ -115,7 +115,11 @@ static uint64_t resumed(const struct petal_queue *queue, uint64_t word,
 	uint32_t present = taker_of(queue, owner_of(word));
 	bool takes_over = (taker & PETAL_QUEUE_TAKES_OVER) != 0;
 
-	taker &= ~(PETAL_QUEUE_TAKES_OVER | PETAL_QUEUE_IN_TIME);
+	if ((taker & PETAL_QUEUE_ANY_LEASE) != 0 && is_detached(queue, lease) &&
+	    state_of(word) == PETAL_QUEUE_LEASED && is_detached(queue, word))
+		return word;
+	taker &= ~(PETAL_QUEUE_TAKES_OVER | PETAL_QUEUE_IN_TIME |
+		   PETAL_QUEUE_ANY_LEASE);
 	if (state_of(word) == PETAL_QUEUE_READY && missed <= 1 &&
 	    is_detached(queue, lease))
 		return word_of(PETAL_QUEUE_LEASED, mark | PETAL_QUEUE_ABSENT,

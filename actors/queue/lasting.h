@@ -52,6 +52,8 @@ bool petal_queue_is_for(const struct petal_queue *queue,
 #define PETAL_QUEUE_TAKES_OVER (UINT32_C(1) << 31)
 /* Another one: a detached lease does not go on after its end. */
 #define PETAL_QUEUE_IN_TIME (UINT32_C(1) << 30)
+/* Another one: a detached lease stands for any later detached lease of its message. */
+#define PETAL_QUEUE_ANY_LEASE (UINT32_C(1) << 29)
 
 /**
  * petal_queue_resume() - find a lasting lease by its message's name

@@ -77,6 +77,13 @@ uint64_t client_receipt_ordinal(const struct petal_receipt *receipt)
 	return fields_of(receipt).ordinal;
 }
 
+void client_receipt_name(const struct petal_receipt *receipt, uint64_t *ret_lsn,
+			 uint32_t *ret_index)
+{
+	*ret_lsn = fields_of(receipt).lsn;
+	*ret_index = fields_of(receipt).index;
+}
+
 bool client_receipt_is_detached(const struct petal_receipt *receipt)
 {
 	return (fields_of(receipt).flags & PETAL_CLIENT_DETACHED) != 0;
@@ -239,6 +246,9 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 		taker |= PETAL_QUEUE_TAKES_OVER;
 	if ((call->flags & CLIENT_FIFO) != 0)
 		taker |= PETAL_QUEUE_IN_TIME;
+	if (call->until == CLIENT_ANY_LEASE &&
+	    call->verb != PETAL_CLIENT_FORWARD)
+		taker |= PETAL_QUEUE_ANY_LEASE;
 	return petal_lasting_resume(log, taker, petal_clock_now_ns(),
 				    ret_message);
 }

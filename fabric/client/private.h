@@ -175,6 +175,11 @@ client_list_first(const struct client_list *list)
  * the flag.
  */
 #define CLIENT_FIFO 0x04u
+/*
+ * The rule of a standard queue of SQS, as the "until" of an extension or a release: the
+ * receipt of an earlier detached lease changes the present one.
+ */
+#define CLIENT_ANY_LEASE 0x55u
 
 /*
  * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a
@@ -207,6 +212,8 @@ static inline bool client_is_heartbeat(const struct petal_client_call *call)
 bool client_receipt_is_detached(const struct petal_receipt *receipt);
 bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
 uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);
+void client_receipt_name(const struct petal_receipt *receipt, uint64_t *ret_lsn,
+			 uint32_t *ret_index);
 
 /* The epoch in which a lease was taken. */
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);

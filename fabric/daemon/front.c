@@ -122,6 +122,24 @@ static void say_certificate(struct daemon *d)
 	f->said_refusals = refusals;
 }
 
+static void say_failed_moves(struct daemon *d)
+{
+	struct daemon_front *f = &d->front;
+	const struct front_counts *c = &f->shared->front.counts;
+	uint64_t moves =
+		petal_load(&c->counts[FRONT_SQS_FAILED_MOVES], PETAL_RELAXED);
+	char text[sizeof(c->sqs_failed_move)];
+
+	if (moves == f->said_moves || d->node.now_ns < f->moves_ns)
+		return;
+	daemon_say(
+		DAEMON_WARNING,
+		"SQS cannot move a message %s; it stays in its queue for a later try",
+		copy_text(text, c->sqs_failed_move, sizeof(text)));
+	f->said_moves = moves;
+	f->moves_ns = d->node.now_ns + QUIET_NS;
+}
+
 void daemon_front_step(struct daemon *d)
 {
 	daemon_reach_step(d);
@@ -131,6 +149,7 @@ void daemon_front_step(struct daemon *d)
 	if (d->node.relay_port != 0)
 		step_child(d, &d->front.relay, RELAY, d->node.now_ns);
 	say_certificate(d);
+	say_failed_moves(d);
 }
 
 static void say_end(struct daemon *d, int status)

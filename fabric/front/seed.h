@@ -61,6 +61,7 @@ struct front_seed {
 	X(NATIVE_CALLS, "native_calls", "Calls of the native protocol") \
 	X(SQS_REQUESTS, "sqs_requests", "Requests of SQS") \
 	X(SQS_ERRORS, "sqs_errors", "Requests of SQS that got an error") \
+	X(SQS_FAILED_MOVES, "sqs_failed_moves", "Messages of SQS that another queue did not take") \
 	X(BAD_KEYS, "bad_keys", "Callers with an unknown key or a wrong secret") \
 	X(DENIED, "denied", "Requests for which a key had no right") \
 	X(MALFORMED, "malformed", "Requests that were malformed or too long") \
@@ -113,6 +114,7 @@ struct front_counts {
 	struct front_gateway_counts gateway;
 	struct front_certificate_counts certificate;
 	char sqs_key_refusal[256]; /* why that file is not in use, or "" */
+	char sqs_failed_move[384]; /* the queues and the reason of the last one */
 	char failure[256]; /* why the last front has ended by itself, or "" */
 };
 

@@ -474,6 +474,8 @@ front starts again:
 :  numbers of the nodes that are up, but to whose port *clients* this node gets no connection
 |  _accepted_, _native_calls_, _sqs_requests_, _sqs_errors_
 :  connections, calls and requests so far, and requests of SQS that got an error
+|  _sqs_failed_moves_
+:  tries to move a dead letter or a message of a move task that failed. The log names the queues
 |  _bad_keys_, _denied_
 :  callers with an unknown key or a wrong secret; requests for which a key had no right
 |  _malformed_, _slow_, _tls_failures_

@@ -12,6 +12,7 @@
 #include "fabric/protocol/holds.h"
 #include "fabric/protocol/known.h"
 #include "fabric/protocol/dedup.h"
+#include "fabric/protocol/delays.h"
 #include "fabric/protocol/past.h"
 #include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
@@ -310,6 +311,9 @@ struct petal_primary {
 	uint64_t waiting[PETAL_LOG_QUEUES_MAX]; /* messages without a slot */
 	/* The bytes that these would take if they were put again. */
 	uint64_t waiting_bytes[PETAL_LOG_QUEUES_MAX];
+	/* The delayed ones among them: in the log, and among the copies of older epochs. */
+	struct petal_delays delays[PETAL_LOG_QUEUES_MAX],
+		copy_delays[PETAL_LOG_QUEUES_MAX];
 	/* The records that messages with a slot need. */
 	struct petal_holds holds[PETAL_LOG_QUEUES_MAX];
 	/* Messages that need no slot yet. */

@@ -91,16 +91,30 @@ void primary_count_waiting(struct petal_primary *p, unsigned i,
 				       : -(uint64_t)primary_cost(item);
 }
 
+static void count_delay(struct petal_primary *p, unsigned i,
+			const struct petal_queue_terms *terms, bool is_more)
+{
+	if (terms == NULL || terms->due_ns == 0)
+		return;
+	if (is_more)
+		petal_delays_put(&p->delays[i], terms->due_ns);
+	else
+		petal_delays_take(&p->delays[i]);
+}
+
 /* Notes the messages that the cursor leaves to late queues. */
 static void pass_over(struct petal_primary *p, uint32_t queues,
-		      const struct petal_queue_item *item, uint64_t now_ns)
+		      const struct petal_queue_item *item,
+		      const struct petal_queue_terms *terms, uint64_t now_ns)
 {
 	for (; queues != 0; queues &= queues - 1) {
 		unsigned i = (unsigned)__builtin_ctz(queues);
 
 		p->places[i].passed_ns = now_ns;
-		if (!primary_is_done(p, i + 1, item))
-			primary_count_waiting(p, i, item, true);
+		if (primary_is_done(p, i + 1, item))
+			continue;
+		primary_count_waiting(p, i, item, true);
+		count_delay(p, i, terms, true);
 	}
 }
 
@@ -354,6 +368,8 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 		if (!put(p, i, turn, &copy->item, &terms))
 			return false;
 		turn->copies++;
+		if (terms.due_ns != 0)
+			petal_delays_take(&p->copy_delays[i]);
 		primary_count_waiting(p, i, &copy->item, false);
 	}
 	return true;
@@ -371,7 +387,7 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 	bool is_first = item->pos == p->dispatched_pos;
 
 	if (is_first)
-		pass_over(p, audience & p->late, item, turn->now_ns);
+		pass_over(p, audience & p->late, item, terms, turn->now_ns);
 	for (; left != 0; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 
@@ -381,12 +397,14 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 		    put(p, i, turn, item, terms)) {
 			if (!is_first)
 				primary_count_waiting(p, i, item, false);
+			count_delay(p, i, is_first ? NULL : terms, false);
 			continue;
 		}
 		be_late(p, i, item->pos, n, turn->now_ns);
 		turn->queues &= ~(UINT32_C(1) << i);
 		if (is_first)
 			primary_count_waiting(p, i, item, true);
+		count_delay(p, i, is_first ? terms : NULL, true);
 	}
 }
 
@@ -625,13 +643,38 @@ int primary_put_late_aside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	return catch_up(p, i, &turn);
 }
 
-static void tell_outside(struct petal_primary *p, unsigned i)
+/* Returns how many messages that a late queue has yet to read are not due. */
+static uint64_t count_unread_delays(struct petal_primary *p, unsigned i,
+				    uint64_t now_ns)
+{
+	struct petal_delays *copies = &p->copy_delays[i];
+
+	/* The first look lists the copies. */
+	if (copies->seen_ns == 0) {
+		copies->seen_ns = 1;
+		for (uint64_t at = p->copies_from[i]; at < p->copies_to[i];
+		     at++)
+			if (p->copies[at].terms.after_ns != 0)
+				petal_delays_put(
+					copies,
+					primary_moment(
+						primary_copied_ns(
+							p, &p->copies[at]),
+						p->copies[at].terms.after_ns));
+	}
+	return petal_delays_count(&p->delays[i], now_ns) +
+	       petal_delays_count(copies, now_ns);
+}
+
+static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_aside *aside = &p->aside[i];
+	uint64_t unread =
+		p->waiting[i] == 0 ? 0 : count_unread_delays(p, i, now_ns);
 	struct petal_queue_counts outside;
 
-	outside.ready = p->waiting[i] + aside->ready.count;
-	outside.delayed = aside->later.count;
+	outside.ready = p->waiting[i] - unread + aside->ready.count;
+	outside.delayed = unread + aside->later.count;
 	outside.behind = aside->count - aside->ready.count - aside->later.count;
 	petal_queue_tell_outside(&p->log->queues[i], &outside);
 }
@@ -650,7 +693,7 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 		    p->aside[i].count)
 			petal_store(&marks->aside[i], p->aside[i].count,
 				    PETAL_RELAXED);
-		tell_outside(p, i);
+		tell_outside(p, i, turn->clock_ns);
 		/*
 		 * [GIVEN] All messages before this position are in the table,
 		 * or counted as put aside.

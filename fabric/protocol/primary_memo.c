@@ -218,6 +218,8 @@ void primary_close_memos(struct petal_primary *p)
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		free(p->memos.slots[i]);
 		p->memos.slots[i] = NULL;
+		petal_delays_close(&p->delays[i]);
+		petal_delays_close(&p->copy_delays[i]);
 	}
 	petal_past_close(&p->past);
 }

@@ -10,7 +10,7 @@ enum subject {
 
 static const struct action {
 	const char *name;
-	sqs_step *run; /* NULL: not supported */
+	sqs_step *run;
 	enum subject subject;
 	unsigned rights;
 } actions[] = {
@@ -34,11 +34,12 @@ static const struct action {
 	{ "SetQueueAttributes", sqs_set_attributes, URL, FRONT_MANAGE },
 	{ "TagQueue", sqs_tag, URL, FRONT_MANAGE },
 	{ "UntagQueue", sqs_untag, URL, FRONT_MANAGE },
-	{ .name = "AddPermission" },
-	{ .name = "RemovePermission" },
-	{ .name = "StartMessageMoveTask" },
-	{ .name = "CancelMessageMoveTask" },
-	{ .name = "ListMessageMoveTasks" },
+	{ "AddPermission", sqs_add_permission, URL, FRONT_MANAGE },
+	{ "RemovePermission", sqs_remove_permission, URL, FRONT_MANAGE },
+	/* These name their queues by ARNs, and check the rights themselves. */
+	{ "StartMessageMoveTask", sqs_start_task, NOTHING, 0 },
+	{ "CancelMessageMoveTask", sqs_cancel_task, NOTHING, 0 },
+	{ "ListMessageMoveTasks", sqs_list_tasks, NOTHING, 0 },
 };
 
 static struct front_key *find_key(struct sqs_jobs *jobs,
@@ -112,7 +113,8 @@ bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name)
 	return false;
 }
 
-static const struct action *find_action(struct sqs_job *job)
+static const struct action *find_action(struct sqs_job *job,
+					const struct sqs_http *http)
 {
 	const char *name = sqs_string(json_object_get(job->request, "Action"));
 
@@ -124,10 +126,14 @@ static const struct action *find_action(struct sqs_job *job)
 	for (size_t i = 0; i < sizeof(actions) / sizeof(actions[0]); i++) {
 		if (strcmp(name, actions[i].name) != 0)
 			continue;
-		if (actions[i].run != NULL)
+		if (actions[i].subject == URL || actions[i].subject == NAME ||
+		    strncmp(http->target, "/" SQS_ACCOUNT "/",
+			    strlen(SQS_ACCOUNT) + 2) != 0)
 			return &actions[i];
-		sqs_fault_set(&job->fault, SQS_E_UNSUPPORTED,
-			      "Petalith does not support %s.", name);
+		sqs_fault_set(
+			&job->fault, SQS_E_BAD_ACTION,
+			"Send %s to the endpoint, and not to the URL of a queue.",
+			name);
 		return NULL;
 	}
 	sqs_fault_set(&job->fault, SQS_E_BAD_ACTION,
@@ -171,16 +177,24 @@ static bool find_name(struct sqs_job *job, enum subject subject,
 
 void sqs_actions_run(struct sqs_job *job, const struct sqs_http *http)
 {
+	const char *trace = sqs_http_header(http, SQS_TRACE_HEADER);
+	const char *accept = sqs_http_header(http, "Accept");
 	const struct action *action;
 
+	if (!job->answer.is_json && accept != NULL &&
+	    strcmp(accept, "application/json") == 0)
+		job->answer.is_json = job->answer.is_wrapped = true;
 	if (!admit(job, http) ||
 	    !sqs_request_parse(http, &job->request, &job->fault) ||
-	    (action = find_action(job)) == NULL ||
+	    (action = find_action(job, http)) == NULL ||
 	    (action->subject != NOTHING &&
 	     !find_name(job, action->subject, http))) {
 		sqs_job_fail(job);
 		return;
 	}
+	if (trace != NULL && sqs_is_word(trace, 4000, SQS_PUNCTUATION " "))
+		json_object_set_new(job->request, SQS_TRACE_HEADER,
+				    json_string(trace));
 	job->action = action->name;
 	job->run = action->run;
 	if (action->subject != NOTHING &&

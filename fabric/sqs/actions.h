@@ -14,7 +14,8 @@ bool sqs_actions_know_key(struct sqs_jobs *jobs, const struct sqs_http *http);
 /* Return: false after it has answered that the key has none of @rights for the queue @name. */
 bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name);
 
-/* send.c */
+/* send.c. A request has this header of HTTP as a parameter. */
+#define SQS_TRACE_HEADER "X-Amzn-Trace-Id"
 sqs_step sqs_send, sqs_send_batch;
 /* The terms for a message. @group and @id count only in a FIFO queue. */
 struct petal_output sqs_send_output(const struct sqs_queue *queue,
@@ -27,6 +28,8 @@ void sqs_send_sequence(uint64_t lsn, uint32_t index,
 
 /* receive.c */
 sqs_step sqs_receive;
+/* The flag for a call that takes or ends the leases of a queue. */
+uint32_t sqs_fifo_flag(const struct sqs_queue *queue);
 
 /* receipts.c */
 sqs_step sqs_delete, sqs_delete_batch, sqs_change, sqs_change_batch;
@@ -38,9 +41,22 @@ sqs_step sqs_get_url, sqs_get_attributes, sqs_list, sqs_list_sources,
 /* The only action of STS. Terraform asks it for the account. */
 sqs_step sqs_get_identity;
 
+struct sqs_depth {
+	json_int_t visible, in_flight, delayed;
+};
+
+/* Reads the result of a look at job->queue. Return: false after it has handled a failure. */
+bool sqs_look_depth(struct sqs_call *call, struct sqs_depth *ret_depth);
+
+/* tasks.c */
+#define SQS_TASKS_PREFIX "move/"
+sqs_step sqs_start_task, sqs_list_tasks, sqs_cancel_task;
+/* Gives each running task a runner. Return: whether it should be called again. */
+bool sqs_tasks_sweep(struct sqs_jobs *jobs);
+
 /* manage.c */
 sqs_step sqs_create, sqs_delete_queue, sqs_purge, sqs_set_attributes, sqs_tag,
-	sqs_untag;
+	sqs_untag, sqs_add_permission, sqs_remove_permission;
 /* Finishes what interrupted jobs have left. Return: whether it should be called again. */
 bool sqs_manage_sweep(struct sqs_jobs *jobs);
 /* Whether a value of the store, which may be NULL, has such work now or soon. */

@@ -2,6 +2,7 @@
 #include "fabric/sqs/answer.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #define XML_HEAD "<?xml version=\"1.0\"?><"
 #define XML_SPACE " xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\">"
@@ -82,6 +83,10 @@ static void descend(struct sqs_answer *answer, const char *name,
 
 void sqs_answer_list(struct sqs_answer *answer, const char *name)
 {
+	if (answer->is_wrapped && strcmp(name, "Messages") == 0)
+		name = "messages";
+	else if (answer->is_wrapped && strcmp(name, "QueueUrls") == 0)
+		name = "queueUrls";
 	descend(answer, name, (struct sqs_answer_level){ NULL, '[', false });
 }
 
@@ -128,6 +133,20 @@ void sqs_answer_field(struct sqs_answer *answer, const char *name,
 		      const char *value)
 {
 	put(answer, name, name, value, strlen(value));
+}
+
+void sqs_answer_number(struct sqs_answer *answer, const char *name,
+		       long long number)
+{
+	char text[24];
+
+	snprintf(text, sizeof(text), "%lld", number);
+	if (!answer->is_json) {
+		sqs_answer_field(answer, name, text);
+		return;
+	}
+	json_next(answer, name);
+	SAY(answer, text);
 }
 
 void sqs_answer_member(struct sqs_answer *answer, const char *element,
@@ -179,31 +198,59 @@ void sqs_answer_begin(struct sqs_answer *answer, const char *action)
 {
 	reset(answer, SQS_FINE);
 	answer->action = action;
-	if (answer->is_json)
+	if (answer->is_wrapped)
+		SAY(answer, "{\"", action, "Response\":{\"", action,
+		    "Result\":{");
+	else if (answer->is_json)
 		SAY(answer, "{");
 	else
 		SAY(answer, XML_HEAD, action, "Response", XML_SPACE, "<",
 		    action, "Result>");
+	answer->head_length = answer->text.length;
 }
 
 void sqs_answer_end(struct sqs_answer *answer)
 {
 	while (answer->depth > 0)
 		sqs_answer_close(answer);
-	if (answer->is_json)
+	if (answer->is_json) {
+		if (answer->is_wrapped)
+			SAY(answer, "},\"ResponseMetadata\":{\"RequestId\":\"",
+			    answer->id, "\"}}");
 		SAY(answer, "}");
-	else
-		SAY(answer, "</", answer->action,
-		    "Result><ResponseMetadata><RequestId>", answer->id,
-		    "</RequestId></ResponseMetadata></", answer->action,
-		    "Response>");
+		return;
+	}
+	if (answer->text.length == answer->head_length &&
+	    !answer->text.has_failed) {
+		answer->text.length--;
+		SAY(answer, "/>");
+	} else {
+		SAY(answer, "</", answer->action, "Result>");
+	}
+	SAY(answer, "<ResponseMetadata><RequestId>", answer->id,
+	    "</RequestId></ResponseMetadata></", answer->action, "Response>");
 }
 
 void sqs_answer_fault(struct sqs_answer *answer, const struct sqs_fault *fault)
 {
 	const struct sqs_error_names *names = &sqs_errors[fault->error];
+	const char *side = names->status < 500 ? "Sender" : "Receiver";
 
 	reset(answer, fault->error);
+	if (fault->error == SQS_E_NO_ACTION) {
+		answer->is_json = answer->is_wrapped = false;
+		SAY(answer, "<", names->code, ">");
+		sqs_answer_field(answer, "Message", fault->message);
+		SAY(answer, "</", names->code, ">");
+		return;
+	}
+	if (answer->is_wrapped) {
+		SAY(answer, "{\"Error\":{\"Type\":\"", side, "\"");
+		sqs_answer_field(answer, "Code", names->code);
+		sqs_answer_field(answer, "Message", fault->message);
+		SAY(answer, "},\"RequestId\":\"", answer->id, "\"}");
+		return;
+	}
 	if (answer->is_json) {
 		SAY(answer, "{\"__type\":\"com.amazonaws.sqs#", names->type,
 		    "\"");
@@ -211,8 +258,8 @@ void sqs_answer_fault(struct sqs_answer *answer, const struct sqs_fault *fault)
 		SAY(answer, "}");
 		return;
 	}
-	SAY(answer, XML_HEAD, "ErrorResponse", XML_SPACE, "<Error><Type>",
-	    names->status < 500 ? "Sender" : "Receiver", "</Type>");
+	SAY(answer, XML_HEAD, "ErrorResponse", XML_SPACE, "<Error><Type>", side,
+	    "</Type>");
 	sqs_answer_field(answer, "Code", names->code);
 	sqs_answer_field(answer, "Message", fault->message);
 	SAY(answer, "<Detail/></Error><RequestId>", answer->id,

@@ -23,9 +23,11 @@
 struct sqs_answer {
 	struct sqs_text text;
 	bool is_json;
+	bool is_wrapped; /* JSON for a request in Query, with the outer elements of XML */
 	enum sqs_error error;
 	char id[SQS_UUID_BYTES]; /* of the request */
 	const char *action;
+	size_t head_length; /* of the text, before the first value */
 	unsigned depth;
 	struct sqs_answer_level {
 		const char *element;
@@ -51,6 +53,8 @@ void sqs_answer_bytes(struct sqs_answer *answer, const char *name,
 		      const char *bytes, size_t length);
 void sqs_answer_field(struct sqs_answer *answer, const char *name,
 		      const char *value);
+void sqs_answer_number(struct sqs_answer *answer, const char *name,
+		       long long number);
 void sqs_answer_member(struct sqs_answer *answer, const char *element,
 		       const char *value);
 void sqs_answer_pair(struct sqs_answer *answer, const char *element,

@@ -113,9 +113,18 @@ void sqs_envelope_fini(struct sqs_envelope *envelope)
 	json_decref(envelope->system);
 }
 
+/* Characters from U+00C0 on count as letters. */
 static bool is_attribute_name(const char *name)
 {
-	return sqs_is_word(name, NAME_MAX_CHARS, "-_.") && name[0] != '.' &&
+	char ascii[NAME_MAX_CHARS + 2] = "";
+	size_t count = 0;
+
+	for (const char *at = name; *at != '\0' && count <= NAME_MAX_CHARS;
+	     at++)
+		if ((*at & 0xc0) != 0x80)
+			ascii[count++] = (uint8_t)*at >= 0xc3 ? 'a' : *at;
+	return sqs_is_text(name, strlen(name)) &&
+	       sqs_is_word(ascii, NAME_MAX_CHARS, "-_.") && name[0] != '.' &&
 	       name[strlen(name) - 1] != '.' && strstr(name, "..") == NULL &&
 	       strncasecmp(name, "AWS.", 4) != 0 &&
 	       strncasecmp(name, "Amazon.", 7) != 0;

@@ -20,9 +20,8 @@
 	X(UNKNOWN_KEY, 403, "InvalidClientTokenId", "InvalidClientTokenId") \
 	X(NO_TLS, 403, "InvalidSecurity", "InvalidSecurity") \
 	X(DENIED, 403, "AccessDeniedException", "AccessDenied") \
-	X(NO_ACTION, 400, "MissingAction", "MissingAction") \
+	X(NO_ACTION, 404, "UnknownOperationException", "UnknownOperationException") \
 	X(BAD_ACTION, 400, "InvalidAction", "InvalidAction") \
-	X(UNSUPPORTED, 400, "UnsupportedOperation", SQS_OLD "UnsupportedOperation") \
 	X(MISSING, 400, "MissingRequiredParameterException", "MissingParameter") \
 	X(BAD_VALUE, 400, "InvalidParameterValueException", "InvalidParameterValue") \
 	X(BAD_ATTRIBUTE_NAME, 400, "InvalidAttributeName", "InvalidAttributeName") \
@@ -31,7 +30,7 @@
 	X(NO_QUEUE, 400, "QueueDoesNotExist", SQS_OLD "NonExistentQueue") \
 	X(EXISTS, 400, "QueueNameExists", "QueueAlreadyExists") \
 	X(BAD_RECEIPT, 404, "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid") \
-	X(NOT_IN_FLIGHT, 400, "MessageNotInflight", SQS_OLD "MessageNotInflight") \
+	X(NOT_FOUND, 404, "ResourceNotFoundException", "ResourceNotFoundException") \
 	X(EMPTY_BATCH, 400, "EmptyBatchRequest", SQS_OLD "EmptyBatchRequest") \
 	X(MANY_ENTRIES, 400, "TooManyEntriesInBatchRequest", \
 	  SQS_OLD "TooManyEntriesInBatchRequest") \

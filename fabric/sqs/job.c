@@ -193,9 +193,16 @@ void sqs_job_swap(struct sqs_job *job, uint64_t version, const json_t *value,
 		  sqs_step *next)
 {
 	char key[SQS_KEY_BYTES];
-	int err;
 
 	sqs_queue_key(job->name, key);
+	sqs_job_swap_key(job, key, version, value, next);
+}
+
+void sqs_job_swap_key(struct sqs_job *job, const char *key, uint64_t version,
+		      const json_t *value, sqs_step *next)
+{
+	int err;
+
 	wait_for(job, next);
 	err = front_store_swap(job->jobs->parts->store, key, version, value,
 			       resume, job);

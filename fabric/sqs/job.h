@@ -30,6 +30,8 @@ struct sqs_jobs {
 	const struct front_parts *parts;
 	struct petal_secret *secret; /* of sealing.h; NULL: no usable key */
 	struct front_timer key_timer;
+	struct sqs_transfer *transfers; /* under way, the newest first */
+	struct sqs_runner *runners;     /* of move tasks */
 	size_t random_left;
 	uint8_t random[4096];
 };
@@ -122,6 +124,8 @@ void sqs_job_pause(struct sqs_job *job, sqs_step *next);
 void sqs_job_sync(struct sqs_job *job, sqs_step *next);
 void sqs_job_swap(struct sqs_job *job, uint64_t version, const json_t *value,
 		  sqs_step *next);
+void sqs_job_swap_key(struct sqs_job *job, const char *key, uint64_t version,
+		      const json_t *value, sqs_step *next);
 void sqs_job_ask(struct sqs_job *job, json_t *request, sqs_step *next);
 /* Whether a later try may end with another status. */
 bool sqs_is_passing(int status);

@@ -183,17 +183,22 @@ static json_int_t number_at(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-static void say_attributes(struct sqs_job *job, const json_t *counts)
+/* An answer without attributes has no map. */
+static void say_attribute(struct sqs_answer *answer, const char *name,
+			  const char *text)
+{
+	if (answer->depth == 0)
+		sqs_answer_map(answer, "Attributes");
+	sqs_answer_pair(answer, "Attribute", "Name", name, text);
+}
+
+static void say_attributes(struct sqs_job *job, struct sqs_depth depth)
 {
 	const json_t *value = sqs_job_value(job, job->name, NULL);
 	const json_int_t numbers[] = {
-		[VISIBLE] = number_at(counts, "ready") +
-			    number_at(counts, "behind") +
-			    number_at(counts, "outside") -
-			    number_at(counts, "outside_delayed"),
-		[IN_FLIGHT] = number_at(counts, "leased"),
-		[DELAYED] = number_at(counts, "delayed") +
-			    number_at(counts, "outside_delayed"),
+		[VISIBLE] = depth.visible,
+		[IN_FLIGHT] = depth.in_flight,
+		[DELAYED] = depth.delayed,
 		[CREATED] = number_at(value, "created"),
 		[MODIFIED] = number_at(value, "modified"),
 	};
@@ -201,7 +206,6 @@ static void say_attributes(struct sqs_job *job, const json_t *counts)
 	char text[SQS_ARN_BYTES];
 	const char *name;
 
-	sqs_answer_map(answer, "Attributes");
 	for (unsigned i = 0; i < FACTS; i++) {
 		if (i == ARN)
 			sqs_queue_arn(job->name, job->region, text);
@@ -211,32 +215,49 @@ static void say_attributes(struct sqs_job *job, const json_t *counts)
 			snprintf(text, sizeof(text), "%" JSON_INTEGER_FORMAT,
 				 numbers[i]);
 		if (is_wanted(job, facts[i]))
-			sqs_answer_pair(answer, "Attribute", "Name", facts[i],
-					text);
+			say_attribute(answer, facts[i], text);
 	}
 	for (unsigned i = 0; (name = sqs_queue_attribute_name(i)) != NULL; i++)
 		if (is_wanted(job, name) && sqs_queue_attribute(value, name))
-			sqs_answer_pair(answer, "Attribute", "Name", name,
-					sqs_queue_attribute(value, name));
+			say_attribute(answer, name,
+				      sqs_queue_attribute(value, name));
 	sqs_job_answer(job);
 }
 
-static void looked(struct sqs_call *call)
+bool sqs_look_depth(struct sqs_call *call, struct sqs_depth *ret_depth)
 {
+	const json_t *counts;
 	json_t *ring;
 
 	if (call->call.result < 0) {
 		sqs_call_fail(call);
-		return;
+		return false;
 	}
 	ring = json_loads(call->call.answer, 0, NULL);
-	if (ring == NULL)
+	if (ring == NULL) {
 		SQS_FAIL(call->job, UNAVAILABLE, "The node lacks memory.");
-	else
-		say_attributes(call->job,
-			       json_array_get(json_object_get(ring, "queues"),
-					      SQS_QUEUE - 1));
+		return false;
+	}
+	counts = json_array_get(json_object_get(ring, "queues"), SQS_QUEUE - 1);
+	*ret_depth = (struct sqs_depth){
+		.visible = number_at(counts, "ready") +
+			   number_at(counts, "behind") +
+			   number_at(counts, "outside") -
+			   number_at(counts, "outside_delayed"),
+		.in_flight = number_at(counts, "leased"),
+		.delayed = number_at(counts, "delayed") +
+			   number_at(counts, "outside_delayed"),
+	};
 	json_decref(ring);
+	return true;
+}
+
+static void looked(struct sqs_call *call)
+{
+	struct sqs_depth depth;
+
+	if (sqs_look_depth(call, &depth))
+		say_attributes(call->job, depth);
 }
 
 void sqs_get_attributes(struct sqs_job *job)
@@ -265,6 +286,6 @@ void sqs_get_attributes(struct sqs_job *job)
 		};
 		sqs_job_call(job, job->queue.ring, &job->call, looked);
 	} else {
-		say_attributes(job, NULL);
+		say_attributes(job, (struct sqs_depth){ 0 });
 	}
 }

@@ -15,10 +15,13 @@
 #include <strings.h>
 
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/policy.h"
 #include "fabric/sqs/sealing.h"
 #include "shm/error.h"
 
 #define UNMADE_S 60
+/* As in SQS, a new DeduplicationScope applies only after a while. */
+#define SCOPE_S 60
 #define SWEEPS_MAX 8u
 /* The rest of a value is for the names of rings that are gone. */
 #define VALUE_BYTES (FRONT_STORE_VALUE_MAX - 128)
@@ -491,10 +494,21 @@ static void begin_edit(struct sqs_job *job, const char *parameter,
 
 static bool set_attributes(struct sqs_job *job, json_t *value)
 {
-	json_object_set_new(value, "modified",
-			    json_integer((json_int_t)(sqs_day_ms() / 1000)));
-	return sqs_queue_set(value, json_object_get(job->request, "Attributes"),
-			     &job->fault);
+	uint64_t now_s = sqs_day_ms() / 1000;
+	struct sqs_queue after;
+
+	json_object_set_new(value, "modified", json_integer((json_int_t)now_s));
+	if (!sqs_queue_set(value, json_object_get(job->request, "Attributes"),
+			   &job->fault))
+		return false;
+	if (sqs_queue_read(value, &after) &&
+	    after.has_ids_by_group != job->queue.has_ids_by_group)
+		json_object_set_new(
+			value, "scope_from",
+			json_integer(now_s < after.scope_from_s
+					     ? 0
+					     : (json_int_t)now_s + SCOPE_S));
+	return true;
 }
 
 void sqs_set_attributes(struct sqs_job *job)
@@ -530,6 +544,29 @@ void sqs_untag(struct sqs_job *job)
 	begin_edit(job, "TagKeys", untag);
 }
 
+static bool permit(struct sqs_job *job, json_t *value)
+{
+	char arn[SQS_ARN_BYTES];
+
+	sqs_queue_arn(job->name, job->region, arn);
+	return sqs_policy_add(value, arn, job->request, &job->fault);
+}
+
+void sqs_add_permission(struct sqs_job *job)
+{
+	begin_edit(job, "Label", permit);
+}
+
+static bool forbid(struct sqs_job *job, json_t *value)
+{
+	return sqs_policy_remove(value, job->request, &job->fault);
+}
+
+void sqs_remove_permission(struct sqs_job *job)
+{
+	begin_edit(job, "Label", forbid);
+}
+
 static void purge(struct sqs_job *job);
 
 static void purged(struct sqs_job *job)
@@ -560,10 +597,35 @@ static void purge(struct sqs_job *job)
 	sqs_job_ask(job, request, purged);
 }
 
+static void forget_ids(struct sqs_job *job);
+
+static void ids_forgotten(struct sqs_job *job)
+{
+	after_swap(job, forget_ids);
+}
+
+/* This comes before the purge, so that all fronts know it by the time of the answer. */
+static void forget_ids(struct sqs_job *job)
+{
+	uint64_t version;
+	const json_t *old = sqs_job_value(job, job->name, &version);
+	struct sqs_queue now;
+	json_t *value;
+
+	if (!sqs_queue_read(old, &now) || !now.is_fifo ||
+	    now.purges != job->queue.purges) {
+		purge(job);
+		return;
+	}
+	value = json_deep_copy(old);
+	json_object_set_new(value, "purges", json_integer(now.purges + 1));
+	swap(job, version, value, ids_forgotten);
+}
+
 static void purge_now(struct sqs_job *job)
 {
 	if (sqs_job_work(job, sizeof(struct managing)) != NULL)
-		purge(job);
+		forget_ids(job);
 }
 
 void sqs_purge(struct sqs_job *job)

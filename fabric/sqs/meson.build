@@ -4,6 +4,7 @@ sqs_pure_sources = files(
   'envelope.c',
   'fault.c',
   'handle.c',
+  'policy.c',
   'queue.c',
   'request.c',
   'signature.c',
@@ -21,4 +22,6 @@ sqs_sources = sqs_pure_sources + files(
   'sealing.c',
   'send.c',
   'sqs.c',
+  'tasks.c',
+  'transfer.c',
 )

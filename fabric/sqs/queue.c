@@ -84,6 +84,15 @@ void sqs_queue_arn(const char *name, const char *region,
 		 region, name);
 }
 
+const char *sqs_queue_of_arn(const char *arn)
+{
+	return sqs_is_word(arn, SQS_ARN_BYTES, "-_.:") &&
+			       strncmp(arn, "arn:", 4) == 0 &&
+			       sqs_queue_is_name(strrchr(arn, ':') + 1)
+		       ? strrchr(arn, ':') + 1
+		       : NULL;
+}
+
 static const char *text_of(const json_t *object, const char *key)
 {
 	const char *text = json_string_value(json_object_get(object, key));
@@ -141,7 +150,9 @@ bool sqs_queue_read(const json_t *value, struct sqs_queue *ret_queue)
 	*q = (struct sqs_queue){ .level = PETAL_LEVEL_MEM2 };
 	stpcpy(q->name, name);
 	stpcpy(q->ring, ring);
-	if (sqs_queue_is_name(text_of(dead, "queue")))
+	/* A queue may name itself, and then keeps its messages. */
+	if (sqs_queue_is_name(text_of(dead, "queue")) &&
+	    strcmp(text_of(dead, "queue"), name) != 0)
 		stpcpy(q->dead, text_of(dead, "queue"));
 	q->receives_max =
 		(uint32_t)json_integer_value(json_object_get(dead, "receives"));
@@ -161,6 +172,10 @@ bool sqs_queue_read(const json_t *value, struct sqs_queue *ret_queue)
 		strcmp(text_of(set, "ContentBasedDeduplication"), "true") == 0;
 	q->has_ids_by_group =
 		strcmp(text_of(set, "DeduplicationScope"), "messageGroup") == 0;
+	q->scope_from_s = (uint64_t)json_integer_value(
+		json_object_get(value, "scope_from"));
+	q->purges =
+		(uint32_t)json_integer_value(json_object_get(value, "purges"));
 	return true;
 }
 
@@ -200,12 +215,10 @@ static bool set_redrive(json_t *value, const json_t *policy,
 {
 	const char *arn =
 		sqs_string(json_object_get(policy, "deadLetterTargetArn"));
-	const char *own = text_of(value, "name"), *name;
+	const char *own = text_of(value, "name"), *name = sqs_queue_of_arn(arn);
 	uint32_t receives = 10;
 
-	if (arn == NULL || !sqs_is_word(arn, SQS_ARN_BYTES, "-_.:") ||
-	    strncmp(arn, "arn:", 4) != 0 ||
-	    !sqs_queue_is_name(name = strrchr(arn, ':') + 1))
+	if (name == NULL)
 		return SQS_FAULT(
 			fault, BAD_VALUE,
 			"RedrivePolicy must be a JSON object with the ARN of a queue in "
@@ -213,11 +226,10 @@ static bool set_redrive(json_t *value, const json_t *policy,
 	if (!sqs_request_number(policy, "maxReceiveCount", 1, 1000, &receives,
 				fault))
 		return false;
-	if (strcmp(name, own) == 0 ||
-	    sqs_queue_is_fifo_name(name) != sqs_queue_is_fifo_name(own))
+	if (sqs_queue_is_fifo_name(name) != sqs_queue_is_fifo_name(own))
 		return SQS_FAULT(
 			fault, BAD_VALUE,
-			"The queue for dead letters must be another queue of the same kind, "
+			"The queue for dead letters must be of the same kind, "
 			"standard or FIFO.");
 	if (json_object_set_new(value, "dead",
 				json_pack("{s:s, s:i}", "queue", name,
@@ -276,13 +288,11 @@ static bool set_one(json_t *value, const char *name, const char *text,
 	if (strcmp(text, "True") == 0 || strcmp(text, "False") == 0)
 		text = *text == 'T' ? "true" : "false";
 	if (attribute->needs_fifo && !is_fifo)
-		return (strcmp(name, "FifoQueue") == 0 &&
-			strcmp(text, "false") == 0) ||
-		       SQS_FAULT(
-			       fault, BAD_ATTRIBUTE_NAME,
-			       "Only a FIFO queue has the attribute %s. The name of such a "
-			       "queue ends with .fifo.",
-			       name);
+		return SQS_FAULT(
+			fault, BAD_ATTRIBUTE_NAME,
+			"Only a FIFO queue has the attribute %s. The name of such a "
+			"queue ends with .fifo.",
+			name);
 	if (strcmp(name, "KmsMasterKeyId") == 0 && *text != '\0')
 		return SQS_FAULT(
 			fault, BAD_ATTRIBUTE,

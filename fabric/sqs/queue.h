@@ -13,7 +13,8 @@
  *
  *    "sqs/orders": {"name": "orders", "ring": "sqs-orders-5f0c1e7a", "made": true,
  *                   "created": SECONDS, "modified": SECONDS, "attributes": {...}, "tags": {...},
- *                   "dead": {"queue": NAME, "receives": 5}, "gone": [RING, ...]}
+ *                   "dead": {"queue": NAME, "receives": 5}, "gone": [RING, ...],
+ *                   "purges": 2, "scope_from": SECONDS}
  *
  * The queue exists if "made" is true. "attributes" has the strings that clients have set. "dead"
  * repeats the RedrivePolicy. "gone" lists earlier rings of this name, which must be deleted.
@@ -43,6 +44,8 @@ struct sqs_queue {
 	bool is_sealed;     /* SqsManagedSseEnabled */
 	bool hashes_bodies; /* ContentBasedDeduplication */
 	bool has_ids_by_group;
+	uint64_t scope_from_s; /* until then, the other DeduplicationScope applies */
+	uint32_t purges; /* so far; each one ends the deduplication of earlier ids */
 };
 
 bool sqs_queue_is_name(const char *name);
@@ -50,6 +53,9 @@ bool sqs_queue_is_fifo_name(const char *name);
 void sqs_queue_key(const char *name, char ret_key[SQS_KEY_BYTES]);
 void sqs_queue_arn(const char *name, const char *region,
 		   char ret_arn[SQS_ARN_BYTES]);
+
+/* Return: the name in the ARN of a queue, which may be NULL; NULL if it is none. */
+const char *sqs_queue_of_arn(const char *arn);
 
 /* Return: false unless @value, which may be NULL, is a queue that exists. */
 bool sqs_queue_read(const json_t *value, struct sqs_queue *ret_queue);

@@ -2,7 +2,11 @@
 /* DeleteMessage, ChangeMessageVisibility and their batches. */
 #include <errno.h>
 
+#include "fabric/client/private.h"
 #include "fabric/sqs/actions.h"
+
+/* An earlier deletion may still be on its way to the other nodes. */
+#define FATE_NS PETAL_MS(250)
 
 struct settling {
 	const json_t *entries; /* NULL: the request is no batch */
@@ -84,18 +88,57 @@ static void one_less(struct sqs_job *job)
 		say_all(job);
 }
 
+static struct sqs_fault *fault_of(const struct sqs_call *call)
+{
+	struct settling *settling = call->job->work;
+
+	return &settling->faults[settling->valid[call - settling->calls]];
+}
+
+/* A deletion in a FIFO queue may be repeated, but must not be late. */
+static void fate_found(struct sqs_call *call)
+{
+	int fate = call->call.result;
+
+	if (fate < 0 && fate != -ENOENT && fate != -EINVAL)
+		sqs_call_explain(call, fault_of(call));
+	else if (fate != PETAL_FATE_DONE)
+		sqs_fault_set(
+			fault_of(call), SQS_E_BAD_VALUE,
+			"The visibility timeout of this receipt handle is over.");
+	one_less(call->job);
+}
+
+static void find_fate(struct sqs_call *call)
+{
+	const struct petal_receipt *receipt = call->call.receipts;
+
+	call->call = (struct petal_client_call){
+		.verb = PETAL_CLIENT_AWAIT,
+		.queue = SQS_QUEUE,
+		.until = PETAL_FATE_DONE,
+		.deadline_ns = front_now_ns(call->job->jobs->front) + FATE_NS,
+	};
+	client_receipt_name(receipt, &call->call.lsn, &call->call.index);
+	sqs_job_call(call->job, call->job->queue.ring, call, fate_found);
+}
+
 static void settled_one(struct sqs_call *call)
 {
 	struct settling *settling = call->job->work;
-	struct sqs_fault *fault =
-		&settling->faults[settling->valid[call - settling->calls]];
+	struct sqs_fault *fault = fault_of(call);
 	int err = call->call.result;
 
+	if (err == -ESTALE && !settling->is_change &&
+	    call->job->queue.is_fifo) {
+		find_fate(call);
+		return;
+	}
 	if (err == -EINVAL)
 		sqs_fault_set(fault, SQS_E_BAD_RECEIPT,
 			      "The receipt handle is not valid.");
 	else if (err == -ESTALE && settling->is_change)
-		sqs_fault_set(fault, SQS_E_NOT_IN_FLIGHT,
+		sqs_fault_set(fault, SQS_E_BAD_VALUE,
 			      "The message is not in flight with this handle.");
 	/* SQS lets a deletion with an old handle succeed without effect. */
 	else if (err < 0 && err != -ESTALE)
@@ -113,6 +156,9 @@ static void settle_each(struct sqs_job *job)
 
 		call->receipts = &settling->receipts[i];
 		call->receipt_count = 1;
+		call->flags = sqs_fifo_flag(&job->queue);
+		if (settling->is_change && !job->queue.is_fifo)
+			call->until = CLIENT_ANY_LEASE;
 		call->deadline_ns = job->deadline_ns;
 		call->for_ns = SQS_SECONDS(settling->seconds[i]);
 		call->verb = call->for_ns > 0 ? PETAL_CLIENT_EXTEND
@@ -169,6 +215,7 @@ static void settle(struct sqs_job *job, bool is_batch, bool is_change)
 	}
 	job->call.call = (struct petal_client_call){
 		.verb = PETAL_CLIENT_FORWARD,
+		.flags = sqs_fifo_flag(&job->queue),
 		.receipts = settling->receipts,
 		.receipt_count = settling->valid_count,
 		.level = job->queue.level,

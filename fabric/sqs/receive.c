@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ReceiveMessage. A take gives messages for the client, and dead letters. A dead letter moves in
- * three calls: its lease is extended, the other ring accepts its copy, and then it is acknowledged.
- * So a failure between the calls may leave it in both queues, but never in none.
+ * ReceiveMessage. A take gives messages for the client, and dead letters. These move in the
+ * background (transfer.h), while the next take looks for other messages.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
+#include "fabric/client/private.h"
 #include "fabric/sqs/actions.h"
 #include "fabric/sqs/sealing.h"
+#include "fabric/sqs/transfer.h"
 
-#define MOVE_LEASE_NS (2 * SQS_HOLD_NS)
 /* While the ring is out of reach, each further take waits so long. */
 #define AGAIN_NS PETAL_MS(500)
+/* An empty answer waits for so many pauses while dead letters move, which may free their groups. */
+#define PAUSES_MAX 5u
 #define NUMBER_BYTES 24u
 
 struct receiving {
@@ -24,58 +25,25 @@ struct receiving {
 	/* The leases of the messages for the client. */
 	unsigned held;
 	struct petal_receipt receipts[SQS_BATCH_MAX];
-	unsigned moving;
-	bool has_failed_move;
-	bool has_sealed; /* job->fault says why a message could not be opened */
-	char dead_ring[SQS_RING_BYTES];
-	enum petal_level dead_level;
-};
-
-/* The calls for one message that the client does not get. The last one frees the struct. */
-struct errand {
-	struct sqs_call call;
-	struct petal_receipt receipt;
-	struct petal_output output;
-	char bytes[];
+	unsigned moving, pauses, releasing;
+	bool has_unread; /* job->fault says why a message could not be opened */
 };
 
 static void take(struct sqs_job *job);
 
-static void start(struct sqs_job *job, const char *ring, struct errand *errand,
-		  struct petal_client_call call,
-		  void (*done)(struct sqs_call *call))
+uint32_t sqs_fifo_flag(const struct sqs_queue *queue)
 {
-	call.deadline_ns = front_now_ns(job->jobs->front) + SQS_HOLD_NS;
-	if (call.outputs == NULL) {
-		call.receipts = &errand->receipt;
-		call.receipt_count = 1;
-	}
-	errand->call.call = call;
-	sqs_job_call(job, ring, &errand->call, done);
+	return queue->is_fifo ? CLIENT_FIFO : 0;
 }
 
-static void released(struct sqs_call *call)
-{
-	free(call);
-}
-
-/* A message that is not released here returns at the end of its lease. */
-static void release_all(struct sqs_job *job)
+static void release_all(struct sqs_job *job, sqs_step *done)
 {
 	struct receiving *receiving = job->work;
+	unsigned count = receiving->held;
 
-	for (unsigned i = 0; i < receiving->held; i++) {
-		struct errand *errand = calloc(1, sizeof(*errand));
-
-		if (errand == NULL)
-			break;
-		errand->receipt = receiving->receipts[i];
-		start(job, job->queue.ring, errand,
-		      (struct petal_client_call){
-			      .verb = PETAL_CLIENT_RELEASE },
-		      released);
-	}
 	receiving->held = 0;
+	for (unsigned i = 0; i < count; i++)
+		sqs_transfer_release(job, &receiving->receipts[i], 0, done);
 }
 
 static void gone(struct sqs_job *job)
@@ -85,131 +53,7 @@ static void gone(struct sqs_job *job)
 	receiving->is_gone = true;
 	if (job->call.ring != NULL)
 		front_ring_cancel(job->call.ring, &job->call.call);
-	release_all(job);
-}
-
-/* The message of a native client has no envelope, and may be no text. */
-static bool unwrap(const struct petal_client_message *message,
-		   struct sqs_envelope *ret_envelope, struct sqs_text *base64)
-{
-	uint8_t hash[32];
-
-	if (sqs_envelope_read(message->bytes, message->length, ret_envelope))
-		return true;
-	*ret_envelope = (struct sqs_envelope){ .sender = "native",
-					       .sent_ms = sqs_day_ms(),
-					       .body = message->bytes,
-					       .length = message->length };
-	sqs_sha256(message->name, strlen(message->name), hash);
-	sqs_uuid(hash, ret_envelope->id);
-	if (sqs_is_text(message->bytes, message->length))
-		return true;
-	sqs_text_to_base64(base64, message->bytes, message->length);
-	ret_envelope->body = base64->bytes;
-	ret_envelope->length = base64->length;
-	ret_envelope->attributes = json_pack("{s:{s:s, s:s}}", "PetalEncoding",
-					     "DataType", "String",
-					     "StringValue", "base64");
-	return !base64->has_failed && ret_envelope->attributes != NULL;
-}
-
-static void go_on(struct sqs_job *job)
-{
-	struct receiving *receiving = job->work;
-
-	if (--receiving->moving > 0 || job->is_answered)
-		return;
-	if (receiving->is_gone || receiving->has_failed_move ||
-	    sqs_job_is_late(job))
-		sqs_job_done(job);
-	else
-		take(job);
-}
-
-static void moved(struct sqs_call *call)
-{
-	struct sqs_job *job = call->job;
-	struct receiving *receiving = job->work;
-
-	receiving->has_failed_move |= call->call.result < 0;
-	free(call);
-	go_on(job);
-}
-
-static void copied(struct sqs_call *call)
-{
-	struct sqs_job *job = call->job;
-
-	if (call->call.result < 0)
-		moved(call);
-	else
-		start(job, job->queue.ring, FRONT_OF(call, struct errand, call),
-		      (struct petal_client_call){ .verb = PETAL_CLIENT_FORWARD,
-						  .level = job->queue.level },
-		      moved);
-}
-
-static void extended(struct sqs_call *call)
-{
-	struct errand *errand = FRONT_OF(call, struct errand, call);
-	const struct receiving *receiving = call->job->work;
-
-	if (call->call.result < 0)
-		moved(call);
-	else
-		start(call->job, receiving->dead_ring, errand,
-		      (struct petal_client_call){
-			      .verb = PETAL_CLIENT_FORWARD,
-			      .outputs = &errand->output,
-			      .output_count = 1,
-			      .level = receiving->dead_level },
-		      copied);
-}
-
-static void move(struct sqs_job *job, const struct sqs_queue *dead,
-		 const struct petal_client_message *message,
-		 struct sqs_envelope *envelope)
-{
-	struct receiving *receiving = job->work;
-	struct sqs_text text = { 0 };
-	struct errand *errand = NULL;
-	char arn[SQS_ARN_BYTES];
-	const char *group;
-
-	sqs_queue_arn(job->name, job->region, arn);
-	if (envelope->system == NULL)
-		envelope->system = json_object();
-	json_object_set_new(envelope->system, "DeadLetterQueueSourceArn",
-			    json_string(arn));
-	if (dead->is_fifo)
-		json_object_set_new(envelope->system, "MessageDeduplicationId",
-				    json_string(envelope->id));
-	group = json_string_value(
-		json_object_get(envelope->system, "MessageGroupId"));
-	sqs_sealing_write(job->jobs, dead, envelope, &text);
-	if (!text.has_failed)
-		errand = calloc(1, sizeof(*errand) + text.length);
-	if (errand == NULL) {
-		receiving->has_failed_move = true;
-		free(text.bytes);
-		return;
-	}
-	errand->receipt = message->receipt;
-	/* Unlike the id, the name is new in each queue that the message reaches. */
-	errand->output =
-		sqs_send_output(dead, group ? group : "", message->name);
-	errand->output.bytes = memcpy(errand->bytes, text.bytes, text.length);
-	errand->output.length = (uint32_t)text.length;
-	free(text.bytes);
-	stpcpy(receiving->dead_ring, dead->ring);
-	/* The copy must be as safe as the message was. */
-	receiving->dead_level =
-		dead->level > job->queue.level ? dead->level : job->queue.level;
-	receiving->moving++;
-	start(job, job->queue.ring, errand,
-	      (struct petal_client_call){ .verb = PETAL_CLIENT_EXTEND,
-					  .for_ns = MOVE_LEASE_NS },
-	      extended);
+	release_all(job, NULL);
 }
 
 /* A list has names, "All", or prefixes such as "a.*". */
@@ -233,10 +77,12 @@ static bool is_listed(const json_t *list, const char *name)
 	return false;
 }
 
-static void say_system(struct sqs_job *job,
-		       const struct petal_client_message *message,
-		       const struct sqs_envelope *envelope)
+static void say_system(struct sqs_job *job, const struct sqs_letter *letter)
 {
+	const struct petal_client_message *message = &letter->message;
+	const struct sqs_envelope *envelope = &letter->envelope;
+	const char *earlier = sqs_letter_get(letter, SQS_RECEIVES);
+	uint64_t receives = 0;
 	const json_t *old = json_object_get(job->request, "AttributeNames");
 	const json_t *new =
 		json_object_get(job->request, "MessageSystemAttributeNames");
@@ -257,8 +103,10 @@ static void say_system(struct sqs_job *job,
 	/* The ring does not know when it first handed out a message. */
 	snprintf(first, sizeof(first), "%" PRIu64,
 		 message->redelivered > 0 ? envelope->sent_ms : sqs_day_ms());
+	if (earlier != NULL)
+		sqs_decimal(earlier, strlen(earlier), &receives);
 	snprintf(count, sizeof(count), "%" PRIu64,
-		 (uint64_t)message->redelivered + 1);
+		 receives + message->redelivered + 1);
 	sqs_send_sequence(message->lsn, message->index, sequence);
 	sqs_answer_map(&job->answer, "Attributes");
 	for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
@@ -266,9 +114,10 @@ static void say_system(struct sqs_job *job,
 		    (is_listed(old, own[i][0]) || is_listed(new, own[i][0])))
 			sqs_answer_pair(&job->answer, "Attribute", "Name",
 					own[i][0], own[i][1]);
-	json_object_foreach(envelope->system, name,
-			    value) if (is_listed(old, name) ||
-				       is_listed(new, name))
+	json_object_foreach(
+		envelope->system, name,
+		value) if (strncmp(name, SQS_HIDDEN, strlen(SQS_HIDDEN)) != 0 &&
+			   (is_listed(old, name) || is_listed(new, name)))
 		sqs_answer_pair(&job->answer, "Attribute", "Name", name,
 				json_string_value(value));
 	sqs_answer_close(&job->answer);
@@ -303,55 +152,103 @@ static void say_attributes(struct sqs_job *job, json_t *attributes)
 	sqs_answer_close(answer);
 }
 
-static void say_message(struct sqs_job *job,
-			const struct petal_client_message *message,
-			struct sqs_envelope *envelope)
+static void say_message(struct sqs_job *job, const struct sqs_letter *letter)
 {
+	const struct sqs_envelope *envelope = &letter->envelope;
 	struct sqs_answer *answer = &job->answer;
 	char text[SQS_HANDLE_BYTES];
 
 	sqs_answer_item(answer, "Message");
 	sqs_answer_field(answer, "MessageId", envelope->id);
-	sqs_handle_write(&job->queue, &message->receipt, text);
+	sqs_handle_write(&job->queue, &letter->message.receipt, text);
 	sqs_answer_field(answer, "ReceiptHandle", text);
 	sqs_md5(envelope->body, envelope->length, text);
 	sqs_answer_field(answer, "MD5OfBody", text);
 	sqs_answer_bytes(answer, "Body", envelope->body, envelope->length);
-	say_system(job, message, envelope);
+	say_system(job, letter);
 	say_attributes(job, envelope->attributes);
 	sqs_answer_close(answer);
 }
 
-static void deal(struct sqs_job *job, const struct petal_client_message *stored)
+static void moved(struct sqs_job *job)
 {
-	struct petal_client_message opened = *stored, *message = &opened;
 	struct receiving *receiving = job->work;
-	struct sqs_text base64 = { 0 }, plain = { 0 };
-	struct sqs_envelope envelope = { 0 };
-	struct sqs_queue dead;
-	/* A message that stays sealed keeps its lease, so the next take gets others. */
-	bool is_open =
-		sqs_sealing_read(job->jobs, message, &plain, &job->fault);
-	bool is_read = is_open && unwrap(message, &envelope, &base64);
 
-	envelope.was_sealed = plain.bytes != NULL;
-	/* As in SQS, a message stays if its queue for dead letters was deleted. */
+	receiving->moving--;
+}
+
+/* Return: false if the message cannot be opened. */
+static bool deal(struct sqs_job *job,
+		 const struct petal_client_message *message)
+{
+	struct receiving *receiving = job->work;
+	struct sqs_letter letter;
+	struct sqs_queue dead;
+	bool is_open = sqs_letter_open(job, message, &letter);
+
+	/*
+	 * A message that stays sealed keeps its lease, so the next take gets others. As in SQS, a
+	 * message stays if its queue for dead letters was deleted.
+	 */
 	if (!is_open) {
-		receiving->has_sealed = true;
-	} else if (!is_read) {
-		receiving->has_failed_move = true;
+		receiving->has_unread = true;
 	} else if (job->queue.dead[0] != '\0' &&
-		   message->redelivered >= job->queue.receives_max &&
+		   (message->redelivered >= job->queue.receives_max ||
+		    sqs_letter_get(&letter, SQS_PARKED) != NULL) &&
 		   sqs_queue_read(sqs_job_value(job, job->queue.dead, NULL),
 				  &dead)) {
-		move(job, &dead, message, &envelope);
+		receiving->moving++;
+		sqs_transfer_dead(job, &letter, &dead, moved);
 	} else {
 		receiving->receipts[receiving->held++] = message->receipt;
-		say_message(job, message, &envelope);
+		say_message(job, &letter);
 	}
-	sqs_envelope_fini(&envelope);
-	free(base64.bytes);
-	free(plain.bytes);
+	sqs_letter_close(&letter);
+	return is_open;
+}
+
+/* As in SQS, the groups that come again follow the new ones. */
+static void deal_all(struct sqs_job *job,
+		     const struct petal_client_message *const *messages,
+		     int count)
+{
+	uint64_t unread_key = 0;
+
+	for (int round = 0; round < 2; round++) {
+		bool is_again = false;
+
+		for (int i = 0; i < count; i++) {
+			uint64_t key = messages[i]->key;
+
+			if (i == 0 || key != messages[i - 1]->key)
+				is_again = key != 0 &&
+					   messages[i]->redelivered > 0;
+			/* No message passes an unread one of its group. */
+			if (is_again != round ||
+			    (key != 0 && key == unread_key))
+				continue;
+			if (!deal(job, messages[i]))
+				unread_key = key;
+		}
+	}
+}
+
+static void released(struct sqs_job *job)
+{
+	struct receiving *receiving = job->work;
+
+	if (--receiving->releasing == 0)
+		sqs_job_answer(job);
+}
+
+static void take_again(struct sqs_job *job)
+{
+	const struct receiving *receiving = job->work;
+
+	if (receiving->is_gone || job->is_answered || sqs_job_is_late(job))
+		sqs_job_done(job);
+	else
+		take(job);
 }
 
 static void taken(struct sqs_call *call)
@@ -368,7 +265,7 @@ static void taken(struct sqs_call *call)
 		for (int i = 0; i < count; i++)
 			receiving->receipts[receiving->held++] =
 				messages[i]->receipt;
-		release_all(job);
+		release_all(job, NULL);
 		return;
 	}
 	if (count == -ETIMEDOUT && !sqs_job_is_late(job)) {
@@ -377,26 +274,30 @@ static void taken(struct sqs_call *call)
 		take(job);
 		return;
 	}
-	if (count < 0) {
+	/* A new run of the job would free the work that the moves use. */
+	if (count < 0 && receiving->moving == 0) {
 		sqs_call_fail(call);
 		return;
 	}
-	if (count == 0) {
-		sqs_job_done(job);
+	if (count <= 0) {
+		if (receiving->moving > 0 && receiving->pauses++ < PAUSES_MAX)
+			sqs_job_pause(job, take_again);
+		else
+			sqs_job_done(job);
 		return;
 	}
 	sqs_answer_list(sqs_job_begin(job), "Messages");
-	receiving->moving = 1;
-	for (int i = 0; i < count; i++)
-		deal(job, messages[i]);
-	if (receiving->held > 0) {
-		if (receiving->visibility_s == 0)
-			release_all(job);
+	deal_all(job, messages, count);
+	if (receiving->held > 0 && receiving->visibility_s == 0) {
+		receiving->releasing = receiving->held;
+		release_all(job, released);
+	} else if (receiving->held > 0) {
 		sqs_job_answer(job);
-	} else if (receiving->has_sealed) {
+	} else if (receiving->has_unread) {
 		sqs_job_fail(job);
+	} else {
+		take_again(job);
 	}
-	go_on(job);
 }
 
 static void take(struct sqs_job *job)
@@ -405,12 +306,12 @@ static void take(struct sqs_job *job)
 
 	job->call.call = (struct petal_client_call){
 		.verb = PETAL_CLIENT_TAKE,
-		.flags = PETAL_CLIENT_DETACHED,
+		.flags = PETAL_CLIENT_DETACHED | sqs_fifo_flag(&job->queue),
 		.queue = SQS_QUEUE,
 		.most = front_is_tight(job->jobs->front) ? 1 : receiving->most,
 		.for_ns = receiving->visibility_s > 0
 				  ? SQS_SECONDS(receiving->visibility_s)
-				  : MOVE_LEASE_NS,
+				  : SQS_TRANSFER_LEASE_NS,
 		.deadline_ns = receiving->until_ns,
 	};
 	sqs_job_call(job, job->queue.ring, &job->call, taken);

@@ -18,6 +18,8 @@ static const struct shape {
 	const char *query, *json;
 	const char *key; /* NULL: a list */
 } shapes[] = {
+	{ "AWSAccountId", "AWSAccountIds", NULL },
+	{ "ActionName", "Actions", NULL },
 	{ "Attribute", "Attributes", "Name" },
 	{ "AttributeName", "AttributeNames", NULL },
 	{ "ChangeMessageVisibilityBatchRequestEntry", "Entries", NULL },

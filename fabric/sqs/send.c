@@ -24,13 +24,14 @@ struct sending {
 };
 
 /* The ring compares 64 bits, and takes 0 for "none". */
-static uint64_t number_of(const char *scope, const char *text)
+static uint64_t number_of(const char *scope, const char *text, uint32_t purges)
 {
-	char both[2 * 129];
+	char both[2 * 129 + 12];
 	uint8_t hash[32];
 	uint64_t number = 0;
 
-	snprintf(both, sizeof(both), "%s %s", scope, text);
+	snprintf(both, sizeof(both), purges > 0 ? "%s %s %u" : "%s %s", scope,
+		 text, purges);
 	sqs_sha256(both, strlen(both), hash);
 	for (unsigned i = 0; i < 8; i++)
 		number = number << 8 | hash[i];
@@ -47,8 +48,12 @@ struct petal_output sqs_send_output(const struct sqs_queue *queue,
 	};
 
 	if (queue->is_fifo) {
-		output.key = number_of("", group);
-		output.id = number_of(queue->has_ids_by_group ? group : "", id);
+		bool is_by_group = queue->has_ids_by_group !=
+				   (sqs_day_ms() / 1000 < queue->scope_from_s);
+
+		output.key = number_of("", group, 0);
+		output.id =
+			number_of(is_by_group ? group : "", id, queue->purges);
 	}
 	return output;
 }
@@ -115,10 +120,11 @@ static bool get_trace(const json_t *entry, const char **ret_trace,
 }
 
 /* Fills the envelope's system attributes, and the terms of the output. */
-static bool get_terms(const struct sqs_queue *queue, const json_t *entry,
+static bool get_terms(const struct sqs_job *job, const json_t *entry,
 		      struct sqs_envelope *envelope,
 		      struct petal_output *ret_output, struct sqs_fault *fault)
 {
+	const struct sqs_queue *queue = &job->queue;
 	uint32_t delay_s = queue->is_fifo ? 0 : queue->delay_s;
 	const char *group, *id, *trace;
 	uint8_t hash[32];
@@ -130,6 +136,9 @@ static bool get_terms(const struct sqs_queue *queue, const json_t *entry,
 	    !sqs_request_number(entry, "DelaySeconds", 0, SQS_DELAY_MAX_S,
 				&delay_s, fault))
 		return false;
+	if (trace == NULL)
+		trace = sqs_string(
+			json_object_get(job->request, SQS_TRACE_HEADER));
 	if (!queue->is_fifo && id != NULL)
 		return SQS_FAULT(
 			fault, BAD_VALUE,
@@ -228,7 +237,8 @@ static void say_all(struct sqs_job *job)
 		sqs_answer_close(answer);
 	}
 	sqs_answer_close(answer);
-	sqs_answer_list(answer, "Failed");
+	if (job->call.call.output_count < sending->count)
+		sqs_answer_list(answer, "Failed");
 	for (unsigned i = 0; i < sending->count; i++)
 		if (sending->letters[i].fault != NULL)
 			sqs_answer_failed(answer, id_of(&sending->letters[i]),
@@ -256,7 +266,7 @@ static size_t wrap(struct sqs_job *job, unsigned i, uint64_t now_ms)
 
 	if (get_body(&job->queue, letter->entry, &envelope, &size,
 		     &sending->faults[i]) &&
-	    get_terms(&job->queue, letter->entry, &envelope, output,
+	    get_terms(job, letter->entry, &envelope, output,
 		      &sending->faults[i])) {
 		sqs_jobs_uuid(job->jobs, letter->id);
 		stpcpy(envelope.id, letter->id);
@@ -318,11 +328,36 @@ void sqs_send(struct sqs_job *job)
 	send_entries(job, NULL);
 }
 
+/* An entry without a group or an id fails the whole batch. */
+static bool check_fifo_batch(struct sqs_job *job, const json_t *entries)
+{
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (entries, i, entry) {
+		const char *lacks = NULL;
+
+		if (sqs_request_get(entry, "MessageGroupId") == NULL)
+			lacks = "MessageGroupId";
+		else if (!job->queue.hashes_bodies &&
+			 sqs_request_get(entry, "MessageDeduplicationId") ==
+				 NULL)
+			lacks = "MessageDeduplicationId";
+		if (lacks != NULL)
+			return SQS_FAULT(
+				&job->fault, BAD_VALUE,
+				"Entry %zu needs a %s for this FIFO queue.",
+				i + 1, lacks);
+	}
+	return true;
+}
+
 void sqs_send_batch(struct sqs_job *job)
 {
 	const json_t *entries = json_object_get(job->request, "Entries");
 
-	if (sqs_request_check_batch(entries, &job->fault))
+	if (sqs_request_check_batch(entries, &job->fault) &&
+	    (!job->queue.is_fifo || check_fifo_batch(job, entries)))
 		send_entries(job, entries);
 	else
 		sqs_job_fail(job);

@@ -42,14 +42,17 @@ static void sweep(struct front_timer *timer)
 	sqs->will_sweep = false;
 	if (sqs_manage_sweep(&sqs->jobs))
 		sweep_soon(sqs);
+	if (sqs_tasks_sweep(&sqs->jobs))
+		sweep_soon(sqs);
 }
 
 static void changed(void *arg, const char *key, const json_t *value,
 		    uint64_t version)
 {
-	(void)key;
 	(void)version;
-	if (sqs_manage_is_unfinished(value))
+	if (strncmp(key, SQS_TASKS_PREFIX, strlen(SQS_TASKS_PREFIX)) == 0 ||
+	    (strncmp(key, SQS_PREFIX, strlen(SQS_PREFIX)) == 0 &&
+	     sqs_manage_is_unfinished(value)))
 		sweep_soon(arg);
 }
 
@@ -64,7 +67,7 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 	sqs->jobs.parts = parts;
 	sqs->servers.jobs = &sqs->jobs;
 	sqs->sweep.fire = sweep;
-	err = front_store_watch(parts->store, SQS_PREFIX, changed, sqs);
+	err = front_store_watch(parts->store, "", changed, sqs);
 	if (err < 0) {
 		free(sqs);
 		return err;

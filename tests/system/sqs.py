@@ -109,12 +109,14 @@ def query():
     s.client.query("Action=SendMessage&MessageBody=%3Ca+%26%0D", "/000000000000/query")
     status, xml = s.client.query(f"Action=ReceiveMessage&WaitTimeSeconds=20&QueueUrl={s.url}")
     same((status, re.findall("<Body>.*</Body>", xml)), (200, ["<Body>&lt;a &amp;&#xD;</Body>"]))
-    for text, code in [("Action=Nonsense", "InvalidAction"), ("a=b", "MissingAction"),
+    for text, code in [("Action=Nonsense", "InvalidAction"),
+                       ("Action=ListQueues", "InvalidAction"),
                        ("Action=%zz", "MalformedQueryString"),
                        ("Action=SendMessage", "MissingParameter"),
                        ("Action=PurgeQueue&QueueUrl=/0/no", script.OLD + "NonExistentQueue")]:
-        status, xml = s.client.query(text)
+        status, xml = s.client.query(text, "/000000000000/query" if "List" in text else "/")
         same((status, re.findall("<Code>(.*)</Code>", xml)), (400, [code]))
+    same(s.client.query("a=b")[0], 404)
 
 
 def https():

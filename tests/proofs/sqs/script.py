@@ -17,7 +17,7 @@ COUNTS = ["ApproximateNumberOfMessages" + end for end in ("", "NotVisible", "Del
 TEXT = "<a b=\"c\">&amp; 'd' \\ %41+\t\r\né€\U0001f600</a> "
 ATTRIBUTES = {
     "b.text": {"DataType": "String", "StringValue": TEXT},
-    "a": {"DataType": "Number.float", "StringValue": "-1.5"},
+    "aß": {"DataType": "Number.float", "StringValue": "-1.5"},
     "b.bytes": {"DataType": "Binary", "BinaryValue": bytes(range(256))},
 }
 TRACE = {"AWSTraceHeader": {"DataType": "String", "StringValue": "Root=1-5759e988-bd862e3f"}}
@@ -133,8 +133,15 @@ def queues(s):
               Attributes={"DelaySeconds": "901"})
     s.refuses("encryption", "InvalidAttributeValue", "SetQueueAttributes",
               Attributes={"KmsMasterKeyId": "alias/a"})
-    s.refuses("permissions", OLD + "UnsupportedOperation", "AddPermission", Label="a",
-              AWSAccountIds=["111111111111"], Actions=["SendMessage"])
+    grant = {"Label": "a", "AWSAccountIds": ["111111111111"], "Actions": ["SendMessage"]}
+    s("AddPermission", **grant)
+    s.same("a permission", [one["Action"] for one in json.loads(s.get("Policy")[0])["Statement"]],
+           ["SQS:SendMessage"])
+    s.refuses("its label again", BAD_VALUE, "AddPermission", **grant)
+    s("RemovePermission", Label="a")
+    s.same("no permission", s("GetQueueAttributes", AttributeNames=["Policy"]), {})
+    s.refuses("FifoQueue in a standard queue", "InvalidAttributeName", "SetQueueAttributes",
+              Attributes={"FifoQueue": "false"})
     s("TagQueue", Tags={"a": "<1>", "b": "2", "c": "3"})
     s("UntagQueue", TagKeys=["b"])
     s.same("tags", s("ListQueueTags"), {"Tags": {"a": "<1>", "c": "3"}})
@@ -171,14 +178,15 @@ def messages(s):
     s.counts("in flight", 0, 1, 0)
     s.change(got, 0)
     [again] = s.take(1, MessageAttributeNames=["b.*"])
-    some = {name: one for name, one in ATTRIBUTES.items() if name != "a"}
+    some = {name: one for name, one in ATTRIBUTES.items() if name != "aß"}
     s.same("some attributes", [again.get("MessageAttributes"), again.get("MD5OfMessageAttributes")],
            [some, md5(some)])
     s.same("the second receive", again["Attributes"]["ApproximateReceiveCount"], "2")
-    s.same("change by an old handle", s.change(got, LONG - 1000), OLD + "MessageNotInflight")
+    s.same("change by an old handle", s.change(got, LONG - 1000), {})
     s.same("delete by an old handle", s.delete(got), {})
     s.counts("delete by an old handle", 0, 1, 0)
     s.same("delete twice", [s.delete(again), s.delete(again)], [{}, {}])
+    s.same("change after the deletion", s.change(again, 5), BAD_VALUE)
     s.refuses("a false handle", "ReceiptHandleIsInvalid", "DeleteMessage", ReceiptHandle="abc")
 
     s("SendMessage", MessageBody="late")
@@ -244,8 +252,10 @@ def fifo(s):
         ("b0", {"MessageDeduplicationId": "x"}), ("b1", {})]]
     numbers = [int(sent[i].get("SequenceNumber", 0)) for i in (0, 2, 4)]
     s.same("sequence numbers grow", numbers[0] < numbers[1] < numbers[2], True)
-    got = {one["Body"]: one for one in s.take(2)}
-    s.same("one message of each group", sorted(got), ["a1", "b1"])
+    s.refuses("a batch without a group", BAD_VALUE, "SendMessageBatch",
+              Entries=entries("MessageBody", "a"))
+    got = {one["Body"]: one for one in s.take(3)}
+    s.same("group by group", list(got), ["a1", "a2", "b1"])
     s.same("the attributes of FIFO", [got["a1"]["Attributes"].get(key) for key in (
         "MessageGroupId", "MessageDeduplicationId", "SequenceNumber")],
         ["a", hashlib.sha256(b"a1").hexdigest(), sent[0].get("SequenceNumber")])
@@ -260,6 +270,13 @@ def fifo(s):
         s.delete(more[0])
     s.same("order without repetitions", [body for body in bodies if body[0] == "a"],
            ["a1", "a2", "a3"])
+    s("PurgeQueue")
+    s("SendMessage", MessageBody="a1", MessageGroupId="a")
+    [late] = s.take(1, VisibilityTimeout=0)
+    s.same("an id again after a purge", late["Body"], "a1")
+    s.same("a late deletion", s.delete(late), BAD_VALUE)
+    [again] = s.take(1)
+    s.same("a repeated deletion", [s.delete(again), s.delete(again)], [{}, {}])
 
 
 def dead_letters(s):
@@ -281,7 +298,7 @@ def dead_letters(s):
                [sent["MessageId"], "poison", ATTRIBUTES])
         s.same("its source" + end, got["Attributes"].get("DeadLetterQueueSourceArn"),
                s.get("QueueArn")[0])
-        s.same("its count" + end, got["Attributes"]["ApproximateReceiveCount"], "1")
+        s.same("its count" + end, got["Attributes"]["ApproximateReceiveCount"], "3")
     policy["deadLetterTargetArn"] = policy["deadLetterTargetArn"].replace("dead", "none")
     s.refuses("a missing queue for dead letters", BAD_VALUE, "SetQueueAttributes",
               Attributes={"RedrivePolicy": json.dumps(policy)})

@@ -1,0 +1,13 @@
+#!/bin/bash
+# SQS through failures: batches of a FIFO group, dead letters, move tasks and counts.
+#
+#   tests/system/sqs_moves.sh PETAL [CASE]...
+
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+(inside "$python" -S -B "$here/sqs_moves.py" "${1:?the petal program}" "$sandbox" "${@:2}")
+nothing_left 'the moves of SQS'
