@@ -215,7 +215,7 @@ struct petal_log_marks {
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet
-	 * (fabric/protocol/aside.h).
+	 * (fabric/protocol/aside.h), also those on disk.
 	 */
 	alignas(64) struct petal_u32 aside[PETAL_LOG_QUEUES_MAX];
 	/*
@@ -270,6 +270,12 @@ struct petal_log_marks {
 
 	/* Each message before this position has a slot, or cannot get one; 0: not known yet. */
 	alignas(64) struct petal_u64 offered_pos;
+	/* A log that ends before this position may need packs (fabric/protocol/shelves.h). */
+	struct petal_u64 shelved_pos;
+	/* A bit for each queue that gets more messages as soon as none of its slots is ready. */
+	struct petal_u32 with_more;
+	/* Not 0: a member's disk has no room for more of the backlog. */
+	struct petal_u32 is_disk_full;
 };
 
 /*

@@ -922,8 +922,8 @@ if with_tests and with_petald
   sim_dep = declare_dependency(
     link_whole: static_library('sim',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
-      'sim/node.c', 'sim/operator.c', 'sim/programs.c', 'sim/registry.c', 'sim/segment.c',
-      'sim/sim.c', 'sim/wire.c', kernel_sources,
+      'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/registry.c',
+      'sim/segment.c', 'sim/sim.c', 'sim/wire.c', kernel_sources,
       dependencies: [fabric_static_dep, cmocka_dep]),
     link_args: [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
@@ -945,6 +945,7 @@ if with_tests and with_petald
     'replace',
     'reshape',
     'roles',
+    'shelves',
     'sim',
     'sizes',
     'survivor',
@@ -1377,7 +1378,7 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  foreach name : ['backups', 'sqs_sealed']
+  foreach name : ['backups', 'spill', 'sqs_sealed']
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},

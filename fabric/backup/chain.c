@@ -26,13 +26,21 @@ static void name_file(const struct backup_chain *chain, uint64_t number,
 }
 
 /* Puts the path of a file before the part of a sentence in @why. */
+static int blame_path(const char *path, char *why)
+{
+	char part[BACKUP_WHY_BYTES];
+
+	strcpy(part, why);
+	backup_fail(why, "'%s' %s", path, part);
+	return -1;
+}
+
 static int blame(const struct backup_chain *chain, uint64_t number, char *why)
 {
-	char path[PATH_MAX], part[BACKUP_WHY_BYTES];
+	char path[PATH_MAX];
 
 	name_file(chain, number, path);
-	strcpy(part, why);
-	return backup_fail(why, "'%s' %s", path, part);
+	return blame_path(path, why);
 }
 
 json_t *backup_chain_names(const char *folder, char why[BACKUP_WHY_BYTES])
@@ -153,15 +161,12 @@ static int read_file(const struct backup_chain *chain, int fd, uint64_t number,
 	return 0;
 }
 
-int backup_chain_read(const struct backup_chain *chain, uint64_t number,
-		      struct backup_head *ret_head, uint8_t **ret_body,
-		      char why[BACKUP_WHY_BYTES])
+static int read_path(const struct backup_chain *chain, const char *path,
+		     uint64_t number, struct backup_head *ret_head,
+		     uint8_t **ret_body, char *why)
 {
-	char path[PATH_MAX];
-	int fd, err = -1;
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), err = -1;
 
-	name_file(chain, number, path);
-	fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	if (fd >= 0) {
 		err = read_file(chain, fd, number, ret_head, ret_body, why);
 		close(fd);
@@ -170,9 +175,17 @@ int backup_chain_read(const struct backup_chain *chain, uint64_t number,
 	} else {
 		backup_fail(why, "cannot be read: %s", strerror(errno));
 	}
-	if (err < 0)
-		blame(chain, number, why);
-	return err;
+	return err < 0 ? blame_path(path, why) : 0;
+}
+
+int backup_chain_read(const struct backup_chain *chain, uint64_t number,
+		      struct backup_head *ret_head, uint8_t **ret_body,
+		      char why[BACKUP_WHY_BYTES])
+{
+	char path[PATH_MAX];
+
+	name_file(chain, number, path);
+	return read_path(chain, path, number, ret_head, ret_body, why);
 }
 
 int backup_chain_last(const struct backup_chain *chain,
@@ -336,13 +349,169 @@ static int flush_folder(const char *folder, const char *relative)
 	return err;
 }
 
+/* Frees @body, which may be NULL. Returns 0, or errno. */
+static int put_file(const char *folder, const char *path,
+		    const struct backup_head *head, uint8_t *body)
+{
+	int err = body == NULL ? ENOMEM : put_unnamed(folder, path, head, body);
+
+	if (err == EOPNOTSUPP && body != NULL)
+		err = put_renamed(folder, path, head, body);
+	free(body);
+	return err == 0 ? flush_folder(folder, ".") : err;
+}
+
+/* Returns 0, or errno. */
+static int make_folder(const char *folder)
+{
+	return mkdir(folder, 0777) < 0 && errno != EEXIST
+		       ? errno
+		       : flush_folder(folder, "..");
+}
+
+/* Returns the length of the path of the pack's folder. */
+static int name_pack(const struct backup_chain *chain, const uint8_t *reader,
+		     struct petal_pack_name name, char path[PATH_MAX])
+{
+	char key[9], text[PETAL_PACK_TEXT_BYTES];
+
+	sodium_bin2hex(key, sizeof(key), reader, 4);
+	snprintf(path, PATH_MAX, "%s/packs-%s/%s" SUFFIX, chain->path, key,
+		 petal_pack_text(name, text));
+	return (int)(strrchr(path, '/') - path);
+}
+
+static int read_pack(const struct backup_chain *chain, const uint8_t *reader,
+		     struct petal_pack_name name, struct backup_head *ret_head,
+		     uint8_t **ret_body, char *why)
+{
+	char path[PATH_MAX];
+
+	name_pack(chain, reader, name, path);
+	if (read_path(chain, path, 0, ret_head, ret_body, why) < 0)
+		return -1;
+	if ((ret_head->flags & BACKUP_PACK) != 0 &&
+	    memcmp(ret_head->previous, &name, sizeof(name)) == 0 &&
+	    memcmp(ret_head->reader, reader, sizeof(ret_head->reader)) == 0)
+		return 0;
+	if (ret_body != NULL)
+		free(*ret_body);
+	backup_fail(why, "was renamed: it has another pack");
+	return blame_path(path, why);
+}
+
+bool backup_chain_has_pack(const struct backup_chain *chain,
+			   struct petal_pack_name name)
+{
+	char why[BACKUP_WHY_BYTES];
+	struct backup_head head;
+
+	return read_pack(chain, chain->keys->reader, name, &head, NULL, why) ==
+	       0;
+}
+
+int backup_chain_add_pack(const struct backup_chain *chain,
+			  struct petal_pack_name name,
+			  const struct petal_pack *pack,
+			  char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head head = { .flags = BACKUP_PACK,
+				    .time_ms = backup_now_ms() };
+	char path[PATH_MAX], folder[PATH_MAX];
+	int length = name_pack(chain, chain->keys->reader, name, path), err;
+
+	snprintf(folder, sizeof(folder), "%.*s", length, path);
+	memcpy(head.name, chain->name, sizeof(head.name));
+	memcpy(head.previous, &name, sizeof(name));
+	err = make_folder(chain->path);
+	if (err == 0)
+		err = make_folder(folder);
+	if (err == 0)
+		err = put_file(folder, path, &head,
+			       backup_file_seal(chain->keys, &head, "",
+						pack->bytes, pack->length,
+						NULL));
+	if (err == EEXIST)
+		return backup_fail(
+			why, "'%s' is damaged: remove it, and back up again",
+			path);
+	return err == 0 ? 0
+			: backup_fail(why, "cannot write '%s': %s", path,
+				      strerror(err));
+}
+
+int backup_chain_packs(const struct backup_chain *chain,
+		       const struct backup_head *point,
+		       struct petal_pack_list *ret_packs,
+		       char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head head;
+	uint8_t *body;
+	int err;
+
+	if (backup_chain_read(chain, point->number, &head, &body, why) < 0)
+		return -1;
+	err = backup_body_packs(&head, body, ret_packs, why);
+	free(body);
+	return err < 0 ? blame(chain, point->number, why) : 0;
+}
+
+int backup_chain_pack(const struct backup_chain *chain,
+		      const struct backup_head *point,
+		      struct petal_pack_name name, uint8_t *to,
+		      size_t *ret_length, char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head head;
+	uint8_t *body, *plain = NULL;
+	char path[PATH_MAX];
+
+	if (read_pack(chain, point->reader, name, &head, &body, why) < 0)
+		return -1;
+	*ret_length = head.body_bytes;
+	if (to != NULL)
+		plain = backup_body_open(chain->keys, &head, body, ret_length,
+					 why);
+	free(body);
+	if (plain != NULL && *ret_length > PETAL_PACK_BYTES_MAX)
+		backup_fail(why, "is too long for a pack");
+	else if (plain != NULL)
+		memcpy(to, plain, *ret_length);
+	name_pack(chain, point->reader, name, path);
+	if (to != NULL &&
+	    (plain == NULL || *ret_length > PETAL_PACK_BYTES_MAX)) {
+		free(plain);
+		return blame_path(path, why);
+	}
+	free(plain);
+	return 0;
+}
+
+static int verify_packs(const struct backup_chain *chain,
+			const struct backup_head *point,
+			void (*progress)(uint64_t bytes), char *why)
+{
+	struct petal_pack_name name = { 0 };
+	struct petal_pack_list packs;
+	size_t length;
+
+	if (backup_chain_packs(chain, point, &packs, why) < 0)
+		return -1;
+	while (petal_pack_list_after(&packs, &name)) {
+		if (backup_chain_pack(chain, point, name, NULL, &length, why) <
+		    0)
+			return -1;
+		progress(length);
+	}
+	return 0;
+}
+
 int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 		     struct backup_head *head, const char *settings,
 		     const void *records, size_t length,
+		     const struct petal_pack_list *packs,
 		     char why[BACKUP_WHY_BYTES])
 {
 	char path[PATH_MAX];
-	uint8_t *body;
 	int err = 0;
 
 	head->number = last->number + 1;
@@ -351,20 +520,13 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 	memcpy(head->name, chain->name, sizeof(head->name));
 	if (last->version != 0)
 		backup_head_hash(last, head->previous);
-	else if (mkdir(chain->path, 0777) < 0 && errno != EEXIST)
-		err = errno;
 	else
-		err = flush_folder(chain->path, "..");
+		err = make_folder(chain->path);
 	name_file(chain, head->number, path);
-	body = backup_file_seal(chain->keys, head, settings, records, length);
 	if (err == 0)
-		err = body == NULL ? ENOMEM
-				   : put_unnamed(chain->path, path, head, body);
-	if (err == EOPNOTSUPP && body != NULL)
-		err = put_renamed(chain->path, path, head, body);
-	if (err == 0)
-		err = flush_folder(chain->path, ".");
-	free(body);
+		err = put_file(chain->path, path, head,
+			       backup_file_seal(chain->keys, head, settings,
+						records, length, packs));
 	if (err != 0)
 		return backup_fail(why, "cannot write '%s': %s", path,
 				   strerror(err));
@@ -398,7 +560,9 @@ int backup_chain_verify(const struct backup_chain *chain,
 	if (ret_point->number == 0)
 		return backup_fail(why, "'%s' has no finished backup",
 				   chain->path);
-	return backup_chain_base(chain, ret_point, &head, why);
+	if (backup_chain_base(chain, ret_point, &head, why) < 0)
+		return -1;
+	return verify_packs(chain, ret_point, progress, why);
 }
 
 bool backup_chain_is_usable(const struct backup_chain *chain,

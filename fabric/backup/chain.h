@@ -15,6 +15,10 @@
  *    [1 begins][2][3 point][4 point][5 begins, point][6 point]
  *                  ^------- 4 needs these, back to the one that has its trim
  *
+ * Each pack of a backlog on disk (fabric/protocol/pack.h) is one file, which all points share:
+ *
+ *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
+ *
  * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
  * killed backup leaves at most files without a point, which the next one continues. The oldest
  * files may be removed, as long as no wanted point needs them.
@@ -69,7 +73,29 @@ int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
 int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 		     struct backup_head *head, const char *settings,
 		     const void *records, size_t length,
+		     const struct petal_pack_list *packs,
 		     char why[BACKUP_WHY_BYTES]);
+
+/* Whether a pack has a file for the present reader. Only the head and the length are checked. */
+bool backup_chain_has_pack(const struct backup_chain *chain,
+			   struct petal_pack_name name);
+
+int backup_chain_add_pack(const struct backup_chain *chain,
+			  struct petal_pack_name name,
+			  const struct petal_pack *pack,
+			  char why[BACKUP_WHY_BYTES]);
+
+/* Reads which packs a point needs. */
+int backup_chain_packs(const struct backup_chain *chain,
+		       const struct backup_head *point,
+		       struct petal_pack_list *ret_packs,
+		       char why[BACKUP_WHY_BYTES]);
+
+/* Checks a pack of a point. With @to, it also decrypts it into PETAL_PACK_BYTES_MAX bytes. */
+int backup_chain_pack(const struct backup_chain *chain,
+		      const struct backup_head *point,
+		      struct petal_pack_name name, uint8_t *to,
+		      size_t *ret_length, char why[BACKUP_WHY_BYTES]);
 
 /* Checks all files, and that the last point has all that it needs. */
 int backup_chain_verify(const struct backup_chain *chain,

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <unistd.h>
 
@@ -42,6 +43,12 @@ struct piece {
 	uint8_t *records;
 	size_t length;
 	uint64_t came_ns;
+	/* A point is written only when the folder has all these packs. */
+	struct petal_pack_list *packs;
+	struct petal_pack_name name; /* the last one that was looked at */
+	struct petal_pack *pack;     /* its bytes */
+	uint32_t got;
+	bool wants_pack, lacks_pack;
 };
 
 struct source {
@@ -61,7 +68,8 @@ struct source {
 	bool is_asking, is_stale;
 	uint32_t units;
 	struct piece piece;
-	uint64_t end_pos; /* of the cut under way; 0: none */
+	struct petal_pack_list *packs; /* of the last point of this run */
+	uint64_t end_pos;              /* of the cut under way; 0: none */
 
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
@@ -69,6 +77,7 @@ struct source {
 	uint64_t wanted_ns; /* a point must be at least so new */
 	uint64_t age_ns;    /* of the last point at the start */
 	uint64_t progress_ns, retry_ns;
+	uint64_t packed_ns; /* of the last new pack or point; 0: no point has lacked a pack */
 	uint64_t lag_ns; /* the highest since the last report */
 	uint64_t bytes;  /* written in this run */
 	bool has_failed, has_said;
@@ -128,6 +137,8 @@ static void drop_piece(struct source *s)
 {
 	free(s->piece.settings);
 	free(s->piece.records);
+	free(s->piece.packs);
+	petal_pack_close(s->piece.pack);
 	s->piece = (struct piece){ 0 };
 }
 
@@ -224,6 +235,34 @@ static bool check_records(const struct source *s, struct piece *piece)
 	return true;
 }
 
+static int read_packs(const json_t *rows, struct piece *piece)
+{
+	struct petal_pack_list list = { 0 };
+
+	if (json_array_size(rows) == 0 ||
+	    (piece->head.flags & BACKUP_POINT) == 0)
+		return 0;
+	if (json_array_size(rows) > PETAL_PACK_ROWS_MAX)
+		return -1;
+	for (; list.count < json_array_size(rows); list.count++) {
+		json_int_t row, first, end;
+
+		if (json_unpack(json_array_get(rows, list.count), "[I, I, I]",
+				&row, &first, &end) < 0)
+			return -1;
+		list.rows[list.count] = (struct petal_pack_span){
+			(uint64_t)row, (uint32_t)first, (uint32_t)end
+		};
+	}
+	piece->packs = malloc(sizeof(list));
+	return piece->packs != NULL &&
+			       petal_pack_list_read(
+				       &list, petal_pack_list_bytes(&list),
+				       piece->packs)
+		       ? 0
+		       : -1;
+}
+
 static int read_answer(struct source *s, const char *text)
 {
 	const char *records = strchrnul(text, '\n');
@@ -247,7 +286,8 @@ static int read_answer(struct source *s, const char *text)
 	s->end_pos = number_of(line, "end");
 	json_object_set(settings, "grows_to",
 			json_object_get(line, "grows_to"));
-	if (json_object_set(settings, "queues",
+	if (read_packs(json_object_get(line, "packs"), piece) == 0 &&
+	    json_object_set(settings, "queues",
 			    json_object_get(line, "queues")) == 0 &&
 	    json_object_set(settings, "data_bytes",
 			    json_object_get(line, "data_bytes")) == 0)
@@ -268,7 +308,8 @@ static void adapt(struct source *s, uint64_t took_ns)
 	if (took_ns > PETAL_S(2) && s->units > 1)
 		s->units /= 2;
 	else if (took_ns < PETAL_MS(500) && s->units < UNITS_MOST &&
-		 (s->piece.head.flags & BACKUP_POINT) == 0)
+		 ((s->piece.head.flags & BACKUP_POINT) == 0 ||
+		  s->piece.got > 0))
 		s->units *= 2;
 }
 
@@ -307,6 +348,86 @@ static void on_answer(struct petal_client_call *call)
 	}
 }
 
+/* Returns false if the answer does not continue the pack. */
+static bool read_part(struct piece *piece, const char *text)
+{
+	const char *stuffed = strchrnul(text, '\n');
+	json_t *line = json_loadb(text, (size_t)(stuffed - text), 0, NULL);
+	size_t length = *stuffed == '\0' ? 0 : strlen(++stuffed);
+	uint64_t bytes = number_of(line, "bytes");
+	uint8_t *part = malloc(length + 1);
+	bool fits;
+
+	json_decref(line);
+	if (piece->pack == NULL && bytes <= PETAL_PACK_BYTES_MAX)
+		piece->pack = petal_pack_open(0, (uint32_t)bytes);
+	length = part == NULL ? 0 : client_cut_unstuff(stuffed, length, part);
+	fits = piece->pack != NULL && piece->pack->length == bytes &&
+	       length > 0 && length <= bytes - piece->got;
+	if (fits) {
+		memcpy(piece->pack->bytes + piece->got, part, length);
+		piece->got += (uint32_t)length;
+	}
+	free(part);
+	return fits;
+}
+
+static void on_pack(struct petal_client_call *call)
+{
+	struct source *s = call->context;
+	struct piece *piece = &s->piece;
+	uint64_t now_ns = petal_clock_now_ns();
+	char why[BACKUP_WHY_BYTES];
+	bool is_good;
+
+	s->is_asking = false;
+	if (call->result == -ECANCELED || piece->settings == NULL)
+		return;
+	if (call->result < 0 && call->result != -ENODATA &&
+	    call->result != -ETIMEDOUT) {
+		fail(s, call->why);
+		return;
+	}
+	is_good = call->result == 0 && read_part(piece, call->answer);
+	if (call->result != -ENODATA)
+		adapt(s, now_ns - s->asked_ns);
+	if (call->result == -ETIMEDOUT)
+		return;
+	if (is_good && piece->got < piece->pack->length)
+		return;
+	is_good = is_good && petal_pack_is_whole(piece->pack, piece->name);
+	if (is_good && backup_chain_add_pack(&s->chain, piece->name,
+					     piece->pack, why) < 0) {
+		fail(s, why);
+		return;
+	}
+	if (is_good) {
+		s->progress_ns = s->packed_ns = now_ns;
+		s->bytes += piece->got;
+	}
+	if (is_good && !is_mirror(s->fetch))
+		backup_progress(piece->got);
+	piece->lacks_pack |= !is_good;
+	piece->wants_pack = false;
+	petal_pack_close(piece->pack);
+	piece->pack = NULL;
+	piece->got = 0;
+}
+
+/* Finds the next pack that the point needs, and that the folder lacks. */
+static bool wants_pack(struct source *s)
+{
+	struct piece *piece = &s->piece;
+
+	while (!piece->wants_pack && piece->packs != NULL &&
+	       petal_pack_list_after(piece->packs, &piece->name))
+		piece->wants_pack =
+			(s->packs == NULL ||
+			 !petal_pack_list_has(s->packs, piece->name)) &&
+			!backup_chain_has_pack(&s->chain, piece->name);
+	return piece->wants_pack;
+}
+
 static void ask(struct source *s, uint64_t now_ns)
 {
 	char why[BACKUP_WHY_BYTES];
@@ -333,6 +454,12 @@ static void ask(struct source *s, uint64_t now_ns)
 		.for_ns = s->end_pos,
 		.most = s->units,
 	};
+	if (s->piece.wants_pack) {
+		s->call.done = on_pack;
+		s->call.lsn = s->piece.name.row;
+		s->call.index = s->piece.name.number;
+		s->call.for_ns = 2 * (uint64_t)s->piece.got + 1;
+	}
 	s->asked_ns = now_ns;
 	s->is_asking = petal_client_start(s->client, &s->call) == 0;
 	if (s->is_asking)
@@ -373,7 +500,8 @@ static int write_piece(struct source *s)
 
 	piece->head.time_ms = backup_now_ms();
 	if (backup_chain_add(&s->chain, &s->last, &piece->head, piece->settings,
-			     piece->records, piece->length, why) < 0) {
+			     piece->records, piece->length, piece->packs,
+			     why) < 0) {
 		s->is_scanned = false;
 		fail(s, why);
 		return -1;
@@ -386,12 +514,36 @@ static int write_piece(struct source *s)
 	return 0;
 }
 
+/* Consumers have finished a pack meanwhile, so a later cut does without it. */
+static void skip_point(struct source *s)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (s->packed_ns == 0)
+		s->packed_ns = now_ns;
+	if (now_ns >
+	    s->packed_ns + MIN(s->fetch->order->timeout_ns, ANSWER_NS)) {
+		s->packed_ns = 0;
+		fail(s,
+		     "its primary cannot read a pack of the backlog: see petal status");
+		return;
+	}
+	if (now_ns > s->packed_ns + RETRY_NS)
+		s->retry_ns = now_ns + RETRY_NS;
+	s->end_pos = 0;
+	drop_piece(s);
+}
+
 static void store(struct source *s)
 {
 	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
 	bool has_news = is_news(s);
 	struct source *dead = s->dead;
 
+	if (s->piece.lacks_pack) {
+		skip_point(s);
+		return;
+	}
 	if (is_point && has_news && dead != NULL && !dead->has_failed &&
 	    dead->safe_ns < s->piece.came_ns) {
 		if (dead->wanted_ns < s->piece.came_ns)
@@ -400,6 +552,12 @@ static void store(struct source *s)
 	}
 	if (has_news && write_piece(s) < 0)
 		return;
+	if (is_point) {
+		free(s->packs);
+		s->packs = s->piece.packs;
+		s->piece.packs = NULL;
+		s->packed_ns = 0;
+	}
 	drop_piece(s);
 	if (!is_point)
 		return;
@@ -434,7 +592,7 @@ static bool step_source(struct source *s)
 	struct fetch *f = s->fetch;
 	uint64_t now_ns;
 
-	if (s->piece.settings != NULL)
+	if (s->piece.settings != NULL && !wants_pack(s))
 		store(s);
 	now_ns = petal_clock_now_ns();
 	if (s->is_asking)
@@ -443,13 +601,14 @@ static bool step_source(struct source *s)
 	    s->wanted_ns <= s->safe_ns)
 		s->wanted_ns = s->safe_ns + 1;
 	if (s->is_stale || s->has_failed ||
-	    (!is_mirror(f) &&
+	    (!is_mirror(f) && !s->piece.wants_pack &&
 	     (s->safe_ns >= s->wanted_ns || s->piece.settings != NULL)))
 		close_source(s);
 	if (s->has_failed ||
 	    (s->safe_ns >= s->wanted_ns && s->piece.settings == NULL))
 		return false;
-	if (!s->is_asking && s->piece.settings == NULL &&
+	if (!s->is_asking &&
+	    (s->piece.settings == NULL || s->piece.wants_pack) &&
 	    now_ns >= s->retry_ns &&
 	    (is_mirror(f) || s->client != NULL || f->open_count < OPEN_MAX ||
 	     s->wanted_ns > f->start_ns))
@@ -477,6 +636,7 @@ static void free_source(struct source *s)
 	close_source(s);
 	drop_piece(s);
 	json_decref(s->settings);
+	free(s->packs);
 	free(s);
 }
 
@@ -534,7 +694,8 @@ static void bury(struct fetch *f, const char *name)
 	if (err == 0 && (last.flags & BACKUP_GONE) != 0)
 		return;
 	if (err >= 0)
-		err = backup_chain_add(&chain, &last, &head, "", NULL, 0, why);
+		err = backup_chain_add(&chain, &last, &head, "", NULL, 0, NULL,
+				       why);
 	if (err == 0)
 		printf("%s: the cluster no longer has it\n", name);
 	else

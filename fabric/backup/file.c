@@ -11,7 +11,7 @@
 #include "fabric/ring_config.h"
 
 #define SIGNED_BYTES offsetof(struct backup_head, signature)
-#define FLAGS (BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE)
+#define FLAGS (BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE | BACKUP_PACK)
 #define SQS_CHARS                                              \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \
 	"0123456789-_."
@@ -123,11 +123,14 @@ void backup_head_hash(const struct backup_head *head,
 
 uint8_t *backup_file_seal(const struct backup_keys *keys,
 			  struct backup_head *head, const char *settings,
-			  const void *records, size_t length)
+			  const void *records, size_t length,
+			  const struct petal_pack_list *packs)
 {
+	size_t row_bytes =
+		packs == NULL ? 0 : packs->count * sizeof(packs->rows[0]);
 	size_t plain_bytes = strlen(settings) + length;
 	uint8_t *plain = malloc(plain_bytes + 1);
-	uint8_t *body = malloc(plain_bytes + crypto_box_SEALBYTES);
+	uint8_t *body = malloc(plain_bytes + crypto_box_SEALBYTES + row_bytes);
 	uint8_t curve[crypto_box_PUBLICKEYBYTES];
 	bool is_sealed = plain != NULL && body != NULL;
 
@@ -148,7 +151,11 @@ uint8_t *backup_file_seal(const struct backup_keys *keys,
 	}
 	memcpy(head->magic, BACKUP_MAGIC, sizeof(head->magic));
 	head->version = BACKUP_VERSION;
-	head->body_bytes = plain_bytes + crypto_box_SEALBYTES;
+	head->body_bytes = plain_bytes + crypto_box_SEALBYTES + row_bytes;
+	head->row_count = packs == NULL ? 0 : packs->count;
+	if (row_bytes > 0)
+		memcpy(body + head->body_bytes - row_bytes, packs->rows,
+		       row_bytes);
 	head->settings_bytes = (uint32_t)strlen(settings);
 	hash(body, head->body_bytes, head->body);
 	backup_hash_settings(keys, settings, head->settings);
@@ -169,11 +176,18 @@ static int find_pair(const struct backup_keys *keys, const uint8_t *public_key)
 	return -1;
 }
 
+static uint64_t row_bytes_of(const struct backup_head *head)
+{
+	return head->row_count * sizeof(struct petal_pack_span);
+}
+
 static bool makes_sense(const struct backup_head *head)
 {
 	return head->body_bytes <= BACKUP_BODY_MAX &&
-	       head->body_bytes >=
-		       (uint64_t)head->settings_bytes + crypto_box_SEALBYTES &&
+	       head->body_bytes >= (uint64_t)head->settings_bytes +
+					   crypto_box_SEALBYTES +
+					   row_bytes_of(head) &&
+	       head->row_count <= PETAL_PACK_ROWS_MAX &&
 	       head->name[BACKUP_NAME_BYTES - 1] == '\0' &&
 	       backup_is_name(head->name) &&
 	       (head->trim_pos | head->from_pos | head->to.pos) %
@@ -216,8 +230,7 @@ int backup_head_check(const struct backup_keys *keys,
 			"was signed by the key %s, expected one of --key or --signers",
 			sodium_bin2hex(hex, sizeof(hex), head->signer,
 				       sizeof(head->signer)));
-	if ((head->flags & ~FLAGS) != 0 || head->pack_count != 0 ||
-	    head->reserved != 0)
+	if ((head->flags & ~FLAGS) != 0 || head->reserved != 0)
 		return backup_fail(why, "needs a later release of Petalith");
 	if (!makes_sense(head))
 		return backup_fail(why,
@@ -266,6 +279,22 @@ int backup_body_check(const struct backup_head *head, const uint8_t *body,
 	return 0;
 }
 
+int backup_body_packs(const struct backup_head *head, const uint8_t *body,
+		      struct petal_pack_list *ret_packs,
+		      char why[BACKUP_WHY_BYTES])
+{
+	struct petal_pack_list list = { .count = (uint16_t)head->row_count };
+
+	memcpy(list.rows, body + head->body_bytes - row_bytes_of(head),
+	       row_bytes_of(head));
+	return petal_pack_list_read(&list, petal_pack_list_bytes(&list),
+				    ret_packs)
+		       ? 0
+		       : backup_fail(
+				 why,
+				 "is damaged: its list of packs is not valid");
+}
+
 uint8_t *backup_body_open(const struct backup_keys *keys,
 			  const struct backup_head *head, const uint8_t *body,
 			  size_t *ret_length, char why[BACKUP_WHY_BYTES])
@@ -290,14 +319,16 @@ uint8_t *backup_body_open(const struct backup_keys *keys,
 	if (plain == NULL ||
 	    crypto_sign_ed25519_pk_to_curve25519(public_key, head->reader) !=
 		    0 ||
-	    crypto_box_seal_open(plain, body, head->body_bytes, public_key,
-				 secret_key) != 0) {
+	    crypto_box_seal_open(plain, body,
+				 head->body_bytes - row_bytes_of(head),
+				 public_key, secret_key) != 0) {
 		backup_fail(why, plain == NULL ? "does not fit into memory"
 					       : "cannot be decrypted");
 		free(plain);
 		plain = NULL;
 	}
 	sodium_memzero(secret_key, sizeof(secret_key));
-	*ret_length = head->body_bytes - crypto_box_SEALBYTES;
+	*ret_length =
+		head->body_bytes - row_bytes_of(head) - crypto_box_SEALBYTES;
 	return plain;
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "fabric/auth/roster.h"
+#include "fabric/protocol/pack.h"
 #include "fabric/seal.h"
 #include "rings/record.h"
 
@@ -15,9 +16,9 @@
  * DOC: backup_file - one file of a backup, and the keys that protect it
  *
  *    byte 0      352         416
- *    +-----------+-----------+---------------------------------------------+
- *    | head      | signature | body: a sealed box of | settings | records | |
- *    +-----------+-----------+---------------------------------------------+
+ *    +-----------+-----------+---------------------------------------------+------+
+ *    | head      | signature | body: a sealed box of | settings | records |, rows |
+ *    +-----------+-----------+---------------------------------------------+------+
  *
  * The head is plaintext. It has the BLAKE2b-256 of the body and of the previous file's head, and
  * the signature is Ed25519 of the head. So public keys suffice to verify a backup. The body is
@@ -25,6 +26,7 @@
  * need not be able to read it.
  *
  * The settings are JSON. The records are those of fabric/client/cut.h. Integers are little-endian.
+ * The rows are plaintext, each a struct petal_pack_span of the packs that a point needs.
  * A key pair is that of `petal key --signer` (fabric/secret.h); encryption uses its X25519 form.
  *
  * The functions do no I/O, except for loading keys. An error comes with a part of a sentence.
@@ -43,6 +45,8 @@
 #define BACKUP_POINT 2u
 /* The cluster no longer has the ring. Such a file has no records. */
 #define BACKUP_GONE 4u
+/* The file has a pack in place of records, and "previous" has the pack's name. */
+#define BACKUP_PACK 8u
 
 struct backup_head {
 	char magic[8];
@@ -51,9 +55,8 @@ struct backup_head {
 	uint64_t time_ms; /* since 1970 */
 	uint64_t body_bytes;
 	uint32_t settings_bytes;
-	/* Files of messages outside the log that a point needs. This release knows only 0. */
-	uint32_t pack_count;
-	uint64_t trim_pos; /* of the cut at which this file aims */
+	uint32_t row_count; /* of packs that a point needs */
+	uint64_t trim_pos;  /* of the cut at which this file aims */
 	uint64_t from_pos;
 	struct petal_record_cursor
 		to; /* lsn 0: no record since the last beginning */
@@ -104,7 +107,13 @@ void backup_head_hash(const struct backup_head *head,
  */
 uint8_t *backup_file_seal(const struct backup_keys *keys,
 			  struct backup_head *head, const char *settings,
-			  const void *records, size_t length);
+			  const void *records, size_t length,
+			  const struct petal_pack_list *packs);
+
+/* Reads the rows of a checked body. Return: 0, or -1. */
+int backup_body_packs(const struct backup_head *head, const uint8_t *body,
+		      struct petal_pack_list *ret_packs,
+		      char why[BACKUP_WHY_BYTES]);
 
 /* Whether the head is as its signer wrote it, whoever that is. */
 bool backup_head_is_whole(const struct backup_head *head);

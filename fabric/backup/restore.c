@@ -256,7 +256,7 @@ static bool has_sealed(const struct target *t, const uint8_t *data)
 	return false;
 }
 
-static int stage(struct restore *r, const struct target *t)
+static int stage(struct restore *r, const struct target *t, int *ret_fd)
 {
 	uint8_t *data;
 	int fd = -1;
@@ -292,7 +292,42 @@ static int stage(struct restore *r, const struct target *t)
 			t->name, t->chain.name);
 	if (data != MAP_FAILED)
 		munmap(data, t->data_bytes);
-	close(fd);
+	*ret_fd = fd;
+	return err;
+}
+
+/* The stage has room for one pack behind the log. */
+static int send_packs(struct restore *r, const struct target *t, json_int_t id,
+		      int fd)
+{
+	struct petal_pack_name name = { 0 };
+	struct petal_pack_list packs;
+	int err = backup_chain_packs(&t->chain, &t->point, &packs, r->why);
+	size_t length;
+	uint8_t *to;
+
+	if (err < 0 || packs.count == 0)
+		return err;
+	to = mmap(NULL, PETAL_PACK_BYTES_MAX, PROT_READ | PROT_WRITE,
+		  MAP_SHARED, fd, (off_t)t->data_bytes);
+	if (to == MAP_FAILED)
+		return backup_fail(r->why, "cannot map its memory: %s",
+				   strerror(errno));
+	while (err == 0 && petal_pack_list_after(&packs, &name)) {
+		err = backup_chain_pack(&t->chain, &t->point, name, to, &length,
+					r->why);
+		if (err < 0)
+			break;
+		err = ask(r,
+			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I}", "op",
+				    "restore-pack", "name", t->ring, "ring", id,
+				    "row", (json_int_t)name.row, "number",
+				    (json_int_t)name.number, "bytes",
+				    (json_int_t)length),
+			  NULL, NULL);
+		backup_progress(length);
+	}
+	munmap(to, PETAL_PACK_BYTES_MAX);
 	return err;
 }
 
@@ -381,17 +416,21 @@ static int clear_way(struct restore *r, const struct target *t)
 static int restore_ring(struct restore *r, const struct target *t)
 {
 	json_int_t id = 0;
-	int err = clear_way(r, t);
+	int err = clear_way(r, t), fd = -1;
 
 	if (err != 0)
 		return err;
-	err = stage(r, t);
+	err = stage(r, t, &fd);
 	if (err == 0)
 		err = create(r, t, &id);
 	if (err == 0)
 		err = set_value(r, t->note_key,
 				json_pack("{s:I, s:s}", "id", id, "point",
 					  t->hash));
+	if (err == 0)
+		err = send_packs(r, t, id, fd);
+	if (fd >= 0)
+		close(fd);
 	return err < 0 ? err : import(r, t, id);
 }
 

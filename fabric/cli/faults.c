@@ -193,7 +193,16 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s: its queues are unknown, because its primary %s "
 		    "has not told them",
 		    name, cli_ask_text(primary, "name"));
-	if (is_true(led, "full"))
+	if (is_true(json_object_get(led, "on_disk"), "unreadable"))
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s cannot read a part of its backlog on any running "
+		    "member: see petal recover at its primary",
+		    name);
+	if (is_true(led, "full") && is_true(led, "disk_full"))
+		say(v, CLI_FAULTS_CROWD,
+		    "ring %s and a member's disk are full, so its producers wait",
+		    name);
+	else if (is_true(led, "full"))
 		say(v, CLI_FAULTS_CROWD,
 		    "ring %s is full, so its producers wait", name);
 	if (has_no_place(programs))

@@ -82,6 +82,7 @@ static const struct command commands[] = {
 	  "replace a member of the rings by another node" },
 	{ "recover", cli_recover,
 	  "show why a ring has no primary, or accept a loss of records" },
+	{ "spill", cli_spill, "show or set whether backlogs spill to disk" },
 	{ "backup", cli_backup,
 	  "copy running rings into a folder, mirror them, or verify a backup" },
 	{ "restore", cli_restore, "create rings again from a backup" },

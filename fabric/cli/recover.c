@@ -164,6 +164,7 @@ static int ask(const struct recover *call, struct petal_node *node)
 		printf("ring %s: %s\n", call->ring,
 		       cli_ask_text(answer, "message"));
 	fflush(stdout);
+	epoch -= json_is_true(json_object_get(answer, "is_open"));
 	json_decref(answer);
 	ring = cli_ask_open_ring(node, call->ring, epoch, OPEN_NS);
 	if (ring == NULL) {

@@ -772,16 +772,33 @@ static void print_followers(const json_t *ring)
 
 static void print_late(const json_t *ring)
 {
-	json_t *queue;
+	json_t *queue, *member;
 	size_t i;
 
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		if (number(queue, "late") > 0)
+		const json_t *disk = json_object_get(queue, "on_disk");
+
+		if (disk != NULL)
+			printf("  %s has %" PRId64
+			       " messages on disk, in %" PRId64 " MiB\n",
+			       text(queue, "name"), number(disk, "messages"),
+			       (number(disk, "bytes") + (1 << 20) - 1) >> 20);
+		else if (number(queue, "late") > 0)
 			printf("  %s has no free slot for %" PRId64
 			       " messages, which wait in the last %" PRId64
 			       " KiB of the ring\n",
 			       text(queue, "name"), number(queue, "late"),
 			       (number(queue, "late_bytes") + 1023) >> 10);
+	}
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		const json_t *packs = json_object_get(member, "packs");
+
+		if (is_true(packs, "whole") || number(packs, "missing") > 0)
+			printf("  node %" PRId64 " lacks %" PRId64
+			       " packs of this backlog, and has room for %" PRId64
+			       " MiB\n",
+			       number(member, "node"), number(packs, "missing"),
+			       number(packs, "free_bytes") >> 20);
 	}
 }
 

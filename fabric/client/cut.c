@@ -6,9 +6,15 @@
 #include "fabric/client/cut.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "fabric/client/opening.h"
+#include "fabric/protocol/intact.h"
+#include "fabric/protocol/notes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -23,6 +29,7 @@ struct cut {
 	uint64_t trim_pos, from_pos, end_pos;
 	bool continues;
 	uint32_t crc; /* of the caller's last record */
+	struct petal_pack_list packs;
 };
 
 struct opening_copy {
@@ -163,6 +170,147 @@ static bool begin_cut(struct opening *opening,
 	return true;
 }
 
+static bool enter_note(struct petal_pack_list *list,
+		       const struct petal_note *note)
+{
+	struct petal_pack_span *at = list->rows, *end = at + list->count;
+
+	while (at < end && at->row < note->row)
+		at++;
+	if (at < end && at->row == note->row) {
+		memmove(at, at + 1, (size_t)(--end - at) * sizeof(*at));
+		list->count--;
+	}
+	if (!petal_note_is_live(note))
+		return true;
+	if (list->count == PETAL_PACK_ROWS_MAX)
+		return false;
+	memmove(at + 1, at, (size_t)(end - at) * sizeof(*at));
+	*at = (struct petal_pack_span){ note->row, note->first, note->end };
+	list->count++;
+	return true;
+}
+
+/* Enters the notes of one of the primary's own records, if it has any. */
+static bool enter_notes(const struct petal_log *log, uint64_t pos,
+			uint64_t extent, struct petal_pack_list *list)
+{
+	struct petal_record_durable *record =
+		aligned_alloc(PETAL_RECORD_ALIGN, extent);
+	struct petal_record_cursor at;
+	struct petal_notes notes = { 0 };
+	bool is_valid = record != NULL;
+
+	if (is_valid) {
+		read_log(log, pos, pos + extent, (uint8_t *)record);
+		memset((void *)record, 0, sizeof(record->record.commit));
+		at = client_cut_before(record, pos);
+		is_valid = client_cut_next(record, extent, &at) == extent;
+	}
+	if (!is_valid ||
+	    !petal_notes_read(record, record->record.length, &notes))
+		notes.about = (struct petal_notes_about){ 0 };
+	if ((notes.about.flags & PETAL_NOTES_ALL) != 0)
+		list->count = 0;
+	for (uint32_t n = 0; is_valid && n < notes.about.note_count; n++)
+		is_valid = enter_note(list, &notes.notes[n]);
+	free(record);
+	return is_valid;
+}
+
+static bool is_overwritten(const struct petal_log *log, const struct cut *cut)
+{
+	/* [TRIM] The head is loaded after the records. */
+	petal_fence(PETAL_ACQUIRE(TRIM));
+	return petal_mpsc_head(&log->ring) > cut->trim_pos;
+}
+
+/* Reads the notes of a cut, as a new primary would. Returns false if that was not possible. */
+static bool find_packs(const struct opening *opening, struct cut *cut)
+{
+	const struct petal_log *log = &opening->ring.log;
+	struct petal_record_durable head;
+	struct petal_record_cursor at = { 0 };
+
+	if (cut->end_pos >= petal_load(&log->marks->shelved_pos, PETAL_RELAXED))
+		return true;
+	for (uint64_t pos = cut->trim_pos, extent;
+	     cut->end_pos - pos >= sizeof(head); pos += extent) {
+		read_log(log, pos, pos + sizeof(head), (uint8_t *)&head);
+		extent = petal_record_extent(head.record.length);
+		if (!petal_intact_header(&head) ||
+		    (at.lsn != 0 && head.lsn != at.lsn + 1))
+			return false;
+		at.lsn = head.lsn;
+		if (extent > cut->end_pos - pos)
+			break;
+		if (head.session == 0 &&
+		    head.record.type != PETAL_RECORD_TYPE_PADDING &&
+		    !enter_notes(log, pos, extent, &cut->packs))
+			return false;
+	}
+	/* [TRIM] The tail is loaded after the records, because a later lap looks valid, too. */
+	petal_fence(PETAL_ACQUIRE(TRIM));
+	return petal_mpsc_tail(&log->ring) - cut->trim_pos <=
+	       log->geometry.data_bytes;
+}
+
+/* Returns as opening_cut(). */
+static bool wait_or_fail(struct opening *opening,
+			 struct petal_client_call *call, const struct cut *cut)
+{
+	if (is_overwritten(&opening->ring.log, cut))
+		return false;
+	opening_end(opening, call, -PETAL_ECORRUPT,
+		    "a record in the primary's memory is damaged");
+	return true;
+}
+
+static char *read_pack(int fd, uint64_t offset, uint64_t room)
+{
+	uint8_t *bytes = malloc(room);
+	ssize_t length = bytes == NULL ? -1
+				       : pread(fd, bytes, room, (off_t)offset);
+	char *text = length < 0 ? NULL
+				: malloc(64 + client_cut_room((size_t)length));
+	struct stat file = { 0 };
+
+	fstat(fd, &file);
+	if (text != NULL)
+		client_cut_stuff(bytes, (size_t)length,
+				 text + sprintf(text, "{\"bytes\":%jd}\n",
+						(intmax_t)file.st_size));
+	free(bytes);
+	return text;
+}
+
+static void send_pack(struct opening *opening, struct petal_client_call *call,
+		      uint64_t room)
+{
+	json_t *answer = NULL;
+	json_t *request = json_pack("{s:s, s:s, s:I, s:I}", "op", "pack-open",
+				    "name", opening->ring.name, "row",
+				    (json_int_t)call->lsn, "number",
+				    (json_int_t)call->index);
+	int fd = -1;
+	char *text = NULL;
+
+	if (request != NULL && petal_node_request(opening->ring.node, request,
+						  &fd, 1, &answer) == 0) {
+		text = read_pack(
+			fd, MIN(call->for_ns / 2, PETAL_PACK_BYTES_MAX), room);
+		close(fd);
+	}
+	json_decref(request);
+	json_decref(answer);
+	call->answer = text;
+	opening_end(opening, call, text == NULL ? -ENODATA : 0,
+		    text == NULL
+			    ? "the primary cannot read a pack of its backlog"
+			    : NULL);
+	free(text);
+}
+
 struct piece {
 	uint8_t *bytes;
 	uint64_t length;
@@ -224,7 +372,7 @@ static int read_piece(const struct opening *opening, const struct cut *cut,
 static char *make_answer(const struct petal_log *log, const struct cut *cut,
 			 const struct piece *piece)
 {
-	json_t *queues = json_array(), *head;
+	json_t *queues = json_array(), *packs = json_array(), *head;
 	char *line, *text = NULL;
 
 	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
@@ -249,7 +397,16 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 		json_object_set_new(
 			head, "grows_to",
 			json_integer((json_int_t)petal_size_full(log)));
-	line = json_array_size(queues) == log->geometry.queue_count
+	for (unsigned i = 0; i < cut->packs.count; i++)
+		json_array_append_new(
+			packs, json_pack("[I, I, I]",
+					 (json_int_t)cut->packs.rows[i].row,
+					 (json_int_t)cut->packs.rows[i].first,
+					 (json_int_t)cut->packs.rows[i].end));
+	line = json_array_size(packs) == cut->packs.count &&
+			       json_object_set(head, "packs", packs) == 0 &&
+			       json_array_size(queues) ==
+				       log->geometry.queue_count
 		       ? json_dumps(head, JSON_COMPACT)
 		       : NULL;
 	if (line != NULL)
@@ -258,6 +415,7 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 	if (text != NULL)
 		client_cut_stuff(piece->bytes, piece->length,
 				 stpcpy(stpcpy(text, line), "\n"));
+	json_decref(packs);
 	json_decref(head);
 	free(line);
 	return text;
@@ -280,9 +438,15 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 			"front there if that is on another host");
 		return true;
 	}
+	if (call->for_ns % 2 == 1) {
+		send_pack(opening, call, room);
+		return true;
+	}
 	is_resumed = resume_cut(opening, call, &cut);
 	if (!is_resumed && !begin_cut(opening, call, &cut))
 		return false;
+	if (!is_resumed && !find_packs(opening, &cut))
+		return wait_or_fail(opening, call, &cut);
 	if (!is_resumed && cut.end_pos - cut.from_pos > room)
 		begin_copy(opening, &cut);
 	has_copy = opening->copy != NULL;

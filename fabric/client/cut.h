@@ -37,6 +37,12 @@
  * has the whole cut. If a cut needs several answers, the opening copies it, because a busy ring
  * would overwrite it. Without that copy, each answer aims at a later cut.
  *
+ * If the cut has a backlog on disk (fabric/protocol/shelves.h), the line also has "packs", a list
+ * of [row, first, end]. A call with an odd for_ns reads a pack: lsn is the row, index the number,
+ * and for_ns / 2 the offset. The answer is {"bytes": N} of the whole file, and the stuffed part.
+ * The call ends with -ENODATA if the primary lacks the pack. Consumers may have finished it, so
+ * the caller takes a later cut. Rejected: pins at the source, which a dead backup would leave.
+ *
  * Rejected: a cut at disk2, which would stop backups just when two disks have failed. If the ring
  * loses records that a backup has, the next answer does not continue.
  */

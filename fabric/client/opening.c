@@ -9,6 +9,7 @@
 
 #include "fabric/client/cut.h"
 #include "fabric/client/remote.h"
+#include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "shm/clock.h"
@@ -639,6 +640,15 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+/* Whether a take may find nothing only because petald has yet to fill the queue's slots. */
+static bool has_more(const struct opening *opening,
+		     const struct petal_client_call *call)
+{
+	return opening->has_dedup && call->verb == PETAL_CLIENT_TAKE &&
+	       call->queue - 1 < opening->ring.log.geometry.queue_count &&
+	       petal_room_has_more(&opening->ring.log, call->queue);
+}
+
 void opening_note_visible(const struct opening *opening,
 			  struct petal_client_call *call)
 {
@@ -649,7 +659,8 @@ void opening_note_visible(const struct opening *opening,
 	pos = petal_load(&opening->ring.log.marks->level_pos[PETAL_LEVEL_MEM2],
 			 PETAL_RELAXED);
 	pos += pos == 0;
-	opening_record(call)->unseen_pos = is_offered(opening, pos) ? 0 : pos;
+	opening_record(call)->unseen_pos =
+		is_offered(opening, pos) ? has_more(opening, call) : pos;
 }
 
 /* petald confirms a put before it offers the message. Returns whether the take looks again. */
@@ -657,10 +668,15 @@ static bool await_offer(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
 	uint64_t pause_ns = OFFER_NS << record->next;
+	bool is_filled = record->next < OFFER_TRIES && has_more(opening, call);
 
-	if (record->unseen_pos == 0 || client_state(call)->is_cancelled)
+	if ((record->unseen_pos == 0 && !is_filled) ||
+	    client_state(call)->is_cancelled)
 		return false;
-	if (is_offered(opening, record->unseen_pos)) {
+	if (is_filled) {
+		record->unseen_pos += record->unseen_pos == 0;
+		record->next++;
+	} else if (is_offered(opening, record->unseen_pos)) {
 		record->unseen_pos = 0;
 		pause_ns = 1;
 	} else if (++record->next > OFFER_TRIES) {

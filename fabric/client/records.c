@@ -559,6 +559,9 @@ static const char *why_full(const struct petal_ring *ring)
 			: petal_load(&petal_size_marks(&ring->log)->cannot_grow,
 				     PETAL_RELAXED);
 
+	if (!petal_ring_is_far(ring) && petal_room_is_disk_full(&ring->log))
+		return "a node's disk is full: take waiting messages, or free "
+		       "space on that disk";
 	if (limit == PETAL_SIZE_BUDGET)
 		return "the ring is full, and cannot grow because a node has used "
 		       "up its ring_memory: take waiting messages, or raise that";

@@ -22,6 +22,7 @@
 
 #include "fabric/daemon/files.h"
 #include "fabric/config/replace.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
@@ -274,8 +275,19 @@ static int merge(struct daemon *d, struct petal_journal_options *options)
 {
 	bool is_needed = petal_journal_bases_are_marked(d->node.journal);
 	char path[PATH_MAX + 16];
-	int err = is_needed ? daemon_tidy_merge(&d->node, options) : 0;
+	int err;
 
+	/* An older release would skip the notes, and so lose the messages on disk. */
+	snprintf(path, sizeof(path), "%s/" DAEMON_PACKS_DIR,
+		 d->node.config.dir);
+	if (access(path, F_OK) == 0) {
+		daemon_say(DAEMON_ERROR,
+			   "backlogs of this cluster have spilled to '%.900s', "
+			   "which no older release can read",
+			   path);
+		return -PETAL_EVERSION;
+	}
+	err = is_needed ? daemon_tidy_merge(&d->node, options) : 0;
 	if (is_needed && err == 0)
 		return -ENOSPC;
 	err = reopen(d, options, err);

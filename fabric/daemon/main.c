@@ -28,6 +28,7 @@
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/notify.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/refusals.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/socket.h"
@@ -118,6 +119,9 @@ static void on_ready(struct daemon *d, uint64_t tagged)
 		break;
 	case DAEMON_TAG_BELL:
 		replica_rang(&d->node, index);
+		break;
+	case DAEMON_TAG_PACKS:
+		daemon_pack_files_rang(d);
 		break;
 	case DAEMON_TAG_CHILD:
 		daemon_front_ended(d, index);

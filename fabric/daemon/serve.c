@@ -12,6 +12,7 @@
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/reach.h"
 #include "fabric/daemon/stage.h"
 #include "fabric/daemon/status.h"
@@ -128,6 +129,30 @@ static void on_bury(struct daemon *d, struct daemon_client *client)
 	daemon_clients_agree(&d->node, client);
 }
 
+/* For a backup: see fabric/client/cut.h. */
+static void on_pack_open(struct daemon *d, struct daemon_client *client,
+			 const struct daemon_ring *ring, const json_t *request)
+{
+	const struct petal_pack_name name = {
+		.row = (uint64_t)json_integer_value(
+			json_object_get(request, "row")),
+		.number = (uint32_t)json_integer_value(
+			json_object_get(request, "number")),
+	};
+	int fd = ring == NULL || d->node.hang.is_hung
+			 ? -1
+			 : daemon_pack_files_fd(d, ring->config.id, name);
+
+	if (fd < 0) {
+		daemon_clients_refuse(&d->node, client, -ENODATA,
+				      "this node cannot read such a pack");
+		return;
+	}
+	daemon_clients_answer(&d->node, client, json_pack("{s:b}", "ok", 1),
+			      &fd, 1);
+	close(fd);
+}
+
 static void on_times(struct daemon *d, struct daemon_client *client,
 		     const char *name)
 {
@@ -194,6 +219,11 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 	else if (strcmp(op, "restore-step") == 0 && name != NULL)
 		daemon_stage_step(d, client, daemon_slots_find(node, name),
 				  request);
+	else if (strcmp(op, "restore-pack") == 0 && name != NULL)
+		daemon_stage_pack(d, client, daemon_slots_find(node, name),
+				  request);
+	else if (strcmp(op, "pack-open") == 0 && name != NULL)
+		on_pack_open(d, client, daemon_slots_find(node, name), request);
 	else if (strcmp(op, "keys") == 0)
 		daemon_keys_tell(d, client);
 	else if (strcmp(op, "key-revoke") == 0)

@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "fabric/replica/clients.h"
 #include "fabric/replica/import.h"
+#include "fabric/replica/packs.h"
 #include "shm/error.h"
 
 struct daemon_stage {
@@ -26,7 +28,8 @@ void daemon_stage_close(struct daemon *d, const struct daemon_client *client)
 	if (d->stage == NULL || d->stage->client != client)
 		return;
 	daemon_import_end(&d->node);
-	munmap(d->stage->log.data, d->stage->log.geometry.data_bytes);
+	munmap(d->stage->log.data,
+	       d->stage->log.geometry.data_bytes + PETAL_PACK_BYTES_MAX);
 	free(d->stage);
 	d->stage = NULL;
 }
@@ -42,10 +45,12 @@ static int make_stage(struct daemon *d, const struct daemon_client *client,
 		return -1;
 	d->stage =
 		aligned_alloc(alignof(struct daemon_stage), sizeof(*d->stage));
-	if (d->stage != NULL && ftruncate(fd, (off_t)bytes) == 0 &&
+	if (d->stage != NULL &&
+	    ftruncate(fd, (off_t)(bytes + PETAL_PACK_BYTES_MAX)) == 0 &&
 	    fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) ==
 		    0)
-		data = mmap(NULL, bytes, PROT_READ, MAP_SHARED, fd, 0);
+		data = mmap(NULL, bytes + PETAL_PACK_BYTES_MAX, PROT_READ,
+			    MAP_SHARED, fd, 0);
 	if (data == MAP_FAILED) {
 		free(d->stage);
 		d->stage = NULL;
@@ -87,6 +92,47 @@ void daemon_stage_open(struct daemon *d, struct daemon_client *client,
 				      json_pack("{s:b}", "ok", 1), &fd, 1);
 		close(fd);
 	}
+}
+
+void daemon_stage_pack(struct daemon *d, struct daemon_client *client,
+		       const struct daemon_ring *ring, const json_t *request)
+{
+	const struct petal_pack_name name = {
+		number_of(request, "row"),
+		(uint32_t)number_of(request, "number"), 0
+	};
+	uint64_t bytes = number_of(request, "bytes");
+	struct petal_pack *pack = NULL;
+
+	if (d->node.spill.version == 0) {
+		daemon_clients_refuse(
+			&d->node, client, -PETAL_EVERSION,
+			"it has a backlog on disk, which needs petal spill on");
+		return;
+	}
+	if (ring == NULL || ring->config.id != number_of(request, "ring") ||
+	    !ring->config.is_restoring ||
+	    ring->config.primary != d->node.config.self) {
+		daemon_clients_refuse(
+			&d->node, client, -ESTALE,
+			"the ring has had a failover during the restore");
+		return;
+	}
+	if (d->stage != NULL && d->stage->client == client &&
+	    bytes <= PETAL_PACK_BYTES_MAX)
+		pack = petal_pack_open(0, (uint32_t)bytes);
+	if (pack != NULL)
+		memcpy(pack->bytes,
+		       d->stage->log.data + d->stage->log.geometry.data_bytes,
+		       bytes);
+	if (pack != NULL && petal_pack_is_whole(pack, name))
+		daemon_packs_import(&d->node, client, ring->config.id, name,
+				    pack);
+	else
+		daemon_clients_refuse(
+			&d->node, client, -EINVAL,
+			"expected restore-open, and then a whole pack");
+	petal_pack_close(pack);
 }
 
 void daemon_stage_step(struct daemon *d, struct daemon_client *client,

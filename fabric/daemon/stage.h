@@ -17,6 +17,10 @@ void daemon_stage_open(struct daemon *d, struct daemon_client *client,
 void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 		       struct daemon_ring *ring, const json_t *request);
 
+/* "restore-pack": stores the pack that lies behind the log. @ring may be NULL. */
+void daemon_stage_pack(struct daemon *d, struct daemon_client *client,
+		       const struct daemon_ring *ring, const json_t *request);
+
 /* Frees the stage if it belongs to @client. */
 void daemon_stage_close(struct daemon *d, const struct daemon_client *client);
 

@@ -36,6 +36,7 @@
 #include "fabric/daemon/probe.h"
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/socket.h"
 #include "fabric/daemon/stock.h"
@@ -350,6 +351,9 @@ static int open_parts(struct daemon *d, bool merges)
 	if (err < 0)
 		return daemon_say_failed("open a socket in", d->node.config.dir,
 					 err);
+	err = daemon_pack_files_open(d);
+	if (err < 0)
+		return daemon_say_failed("start", "the jobs for packs", err);
 	daemon_probe_note(d);
 	watch_all(d);
 	return 0;
@@ -452,6 +456,7 @@ void daemon_start_close(struct daemon *d)
 	petal_journal_close(d->node.journal);
 	d->node.journal = NULL;
 	daemon_scribe_close(d->scribe);
+	daemon_pack_files_close(d);
 	daemon_stop_end();
 	petal_segment_close(&d->trail);
 	replica_close(&d->node);

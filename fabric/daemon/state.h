@@ -40,6 +40,7 @@
  *    marks_file.c      reads the file of marks for petal doctor
  *    promise_file.c    opens the file of promises
  *    scribe.c          writes the promises in a thread
+ *    pack_files.c      writes, reads and deletes packs in threads
  *    keeper.c          the process that holds memory while petald restarts
  *    trail.c           the journal's trail, which that process holds, too
  *    journal.c         opens the journal
@@ -188,6 +189,7 @@ struct daemon {
 	uint64_t refusals[DAEMON_REFUSALS]; /* at the last look */
 	struct daemon_stage *stage;         /* NULL: no restore is at work */
 	struct daemon_scribe *scribe;
+	struct daemon_pack_files *pack_files;
 	struct daemon_files files;
 	struct daemon_connection connections[DAEMON_CLIENTS_MAX];
 };

@@ -13,6 +13,7 @@
 #include "fabric/replica/rejoin.h"
 #include "fabric/config/votes.h"
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
@@ -48,22 +49,37 @@ static uint64_t first_late_pos(const struct petal_primary *primary, unsigned i)
 	return ready_pos < given_pos ? ready_pos : given_pos;
 }
 
+static json_t *on_disk_json(const struct petal_shelves_counts *disk)
+{
+	return json_pack("{s:I, s:I, s:I, s:b}", "messages",
+			 (json_int_t)disk->messages, "bytes",
+			 (json_int_t)disk->bytes, "packs",
+			 (json_int_t)disk->packs, "unreadable",
+			 disk->is_missing);
+}
+
 static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 {
 	const struct petal_queue *queue = &primary->log->queues[i];
 	const struct petal_known *known = primary->known[i];
 	uint32_t follows = primary->log->geometry.queues[i].follows;
 	const struct petal_aside *aside = &primary->aside[i];
-	uint64_t late = primary->waiting[i] + aside->ready.count;
+	const struct petal_queue_counts outside =
+		petal_shelves_outside(primary, i);
+	const struct petal_shelves_counts disk =
+		petal_shelves_count(primary, i);
+	uint64_t late = outside.ready;
 	struct petal_queue_counts counts;
 	json_t *object;
 
 	petal_queue_counts(queue, &counts);
-	counts.enqueued += primary->waiting[i] + aside->count - aside->lifted;
-	counts.done -= aside->lifted;
+	counts.enqueued += outside.ready + outside.delayed + outside.behind +
+			   disk.dropped - aside->lifted;
+	counts.done += disk.dropped - aside->lifted;
+	counts.lapsed += disk.dropped;
 	counts.ready += late;
-	counts.delayed += aside->later.count;
-	counts.behind += aside->count - aside->ready.count - aside->later.count;
+	counts.delayed += outside.delayed;
+	counts.behind += outside.behind;
 	object = json_pack(
 		"{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 		"s:I, s:I, s:I}",
@@ -79,6 +95,8 @@ static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 		"carried", (json_int_t)primary->carry.counts[i], "late_bytes",
 		(json_int_t)(primary->dispatched_pos -
 			     first_late_pos(primary, i)));
+	if (disk.packs > 0)
+		json_object_set_new(object, "on_disk", on_disk_json(&disk));
 	if (follows != 0)
 		json_object_set_new(
 			object, "follows",
@@ -270,6 +288,40 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 			  (int)PETAL_LOG_OWNERS - 1));
 }
 
+/* A ring without a backlog on disk has none of these keys. */
+static void add_packs(const struct daemon_ring *ring, json_t *object)
+{
+	const struct petal_primary *primary = &ring->primary;
+	struct petal_shelves_counts sum = { 0 };
+
+	for (unsigned i = 0; i < ring->config.queue_count; i++) {
+		struct petal_shelves_counts one =
+			petal_shelves_count(primary, i);
+
+		sum.messages += one.messages;
+		sum.bytes += one.bytes;
+		sum.packs += one.packs;
+		sum.is_missing |= one.is_missing;
+	}
+	if (petal_room_is_disk_full(primary->log))
+		json_object_set_new(object, "disk_full", json_true());
+	if (sum.packs == 0)
+		return;
+	json_object_set_new(object, "on_disk", on_disk_json(&sum));
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_shelves_member *packs =
+			&primary->members[i].packs;
+
+		json_object_set_new(
+			json_array_get(json_object_get(object, "members"), i),
+			"packs",
+			json_pack("{s:b, s:I, s:I}", "whole",
+				  packs->has_packs && packs->missing == 0,
+				  "missing", (json_int_t)packs->missing,
+				  "free_bytes", (json_int_t)packs->free_bytes));
+	}
+}
+
 /* @needs_names: list the queues even before their messages are counted. */
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			 uint64_t asked_ns, bool needs_names)
@@ -344,6 +396,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		if (daemon_awake_sleeps(ring))
 			daemon_rings_tell(ring);
 		add_room(&ring->primary, object);
+		add_packs(ring, object);
 		json_object_set_new(object, "levels", levels_json(&ring->log));
 		json_object_set_new(object, "counts",
 				    primary_json(&ring->primary.counts));
@@ -549,6 +602,14 @@ static uint64_t disk_lacks(const struct daemon *d)
 	return free_bytes < wanted ? wanted - free_bytes : 0;
 }
 
+static json_t *spill_json(const struct daemon *d)
+{
+	return json_pack(
+		"{s:b, s:I, s:I}", "on", d->node.spill.is_on, "free_bytes",
+		(json_int_t)daemon_pack_files_room(d->node.config.dir, false),
+		"damaged_packs", (json_int_t)d->node.counts.damaged_packs);
+}
+
 static json_t *journal_json(const struct daemon *d)
 {
 	struct petal_journal_stats stats;
@@ -699,7 +760,7 @@ json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:o, s:o, s:s, s:b}",
+		"s:o, s:o, s:o, s:o, s:s, s:b, s:o}",
 		"ok", 1, "node", (int)d->node.config.self, "name",
 		petal_member_find(&d->node.members, d->node.config.self)->name,
 		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
@@ -710,7 +771,8 @@ json_t *daemon_status_node(const struct daemon *d)
 		counts_json(d), "clients", clients_json(d), "front",
 		daemon_front_json(d), "lineage", daemon_rejoin_json(&d->node),
 		"stale_address", d->node.stale_address, "complete",
-		d->node.checked && !d->node.is_sweep_due);
+		d->node.checked && !d->node.is_sweep_due, "spill",
+		spill_json(d));
 }
 
 json_t *daemon_status_json(struct daemon *d, const json_t *request,

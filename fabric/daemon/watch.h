@@ -15,6 +15,7 @@ enum daemon_tag {
 	DAEMON_TAG_DEATH,
 	DAEMON_TAG_BELL,
 	DAEMON_TAG_CHILD,
+	DAEMON_TAG_PACKS,
 };
 
 int daemon_watch(struct daemon *d, int fd, enum daemon_tag tag, unsigned index);

@@ -12,6 +12,7 @@
 #include "fabric/daemon/death.h"
 #include "fabric/daemon/files.h"
 #include "fabric/daemon/locks.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/serve.h"
@@ -215,6 +216,10 @@ const struct replica_world daemon_world = {
 		.remove = daemon_files_remove,
 		.jot = daemon_files_jot,
 		.promise_waits = promise_waits,
+	},
+	.packs = {
+		.begin = daemon_pack_files_begin,
+		.poll = daemon_pack_files_poll,
 	},
 	.keep = {
 		.begin = petal_keep_begin,

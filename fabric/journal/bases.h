@@ -74,6 +74,9 @@ void petal_journal_bases_look(struct petal_journal *journal);
 /* Whether older releases refused the journal when it was opened. */
 bool petal_journal_bases_are_marked(const struct petal_journal *journal);
 
+/* Gives the file that version now, and waits for the disk. Return: 0, or an error. */
+int petal_journal_bases_mark(struct petal_journal *journal);
+
 void petal_journal_bases_stats(const struct petal_journal *journal,
 			       struct petal_journal_bases_stats *ret_stats);
 

@@ -25,6 +25,7 @@
 #include <sys/stat.h>
 #include <sys/vfs.h>
 
+#include "fabric/journal/bases.h"
 #include "fabric/journal/private.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
@@ -267,6 +268,11 @@ int petal_journal_file_mark_bases(struct petal_journal *journal)
 	}
 	petal_journal_pages_free(copy, BLOCK);
 	return err;
+}
+
+int petal_journal_bases_mark(struct petal_journal *journal)
+{
+	return petal_journal_file_mark_bases(journal);
 }
 
 /* The mark of the last close. Releases before 0.3.0 leave its block alone. */

@@ -74,6 +74,8 @@ _NAME_=_ADDRESS_++
 *petal* *recover* [*--dir* _DIR_] *--confirm-loss* [_RING_]++
 *petal* *recover* [*--dir* _DIR_] [*--accept-loss*] *--registry*
 
+*petal* *spill* [*--dir* _DIR_] [*on*|*off*]
+
 *petal* *backup* *--key* _FILE_ [_OPTION_]... _FOLDER_ [_RING_]...++
 *petal* *backup* *--verify*|*--list* *--signers* _FILE_ _FOLDER_ [_RING_]...
 
@@ -148,6 +150,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 :  make the certificate with which a node serves these clients
 |  *replace*
 :  replace a member of the rings by another node
+|  *spill*
+:  show or set whether backlogs spill to disk
 |  *recover*
 :  show why a ring has no primary, or let the ring continue although a member is missing
 |  *doctor*
@@ -1145,7 +1149,18 @@ node.
 *--json*
 	Print the ring as one JSON object, in the form of *petal rings --json*.
 
-If the ring has a primary, the command changes nothing, and ends with status 0.
+If no running member can read a file of an open ring's backlog, the command names that file on the
+primary's host. With *--accept-loss*, the queue goes on without the messages of this file. Otherwise
+the command changes nothing in a ring that has a primary, and ends with status 0.
+
+# SPILL
+
+*petal spill* shows whether the backlogs of the cluster spill to disk, and *on* or *off* sets that.
+With *on*, a queue can hold as many messages as fit on the disks of its three nodes. With *off*,
+producers wait when a ring is full, and consumers still get the messages on disk.
+
+The first *on* needs all nodes up, with release 0.4.0 or later. From then on, the cluster refuses
+nodes of older releases.
 
 # BACKUP
 

@@ -289,6 +289,9 @@ The node answers with these keys:
 |  _lineage_
 :  _restored_: whether the directory is a copy that has not caught up with the registry yet;
    _refuses_: the nodes with a different history; _diverged_: whether there is such a node
+|  _spill_
+:  since 0.4.0: _on_, whether backlogs spill to disk; _free_bytes_, the room for them on this disk;
+   _damaged_packs_, the files that the scrubber has found damaged since the start
 |  _stale_address_
 :  a sentence if _petald.conf_ gives this node another address than the cluster's list of nodes;
    otherwise empty
@@ -686,6 +689,12 @@ Only the primary adds these keys to a ring:
 :  memory that is in use, and the part of _data_bytes_ that new messages may use
 |  _full_
 :  whether producers have to wait for room: see FULL in *petal*(1)
+|  _disk_full_
+:  only if true: a member's disk has no room for more of the backlog
+|  _on_disk_
+:  only with a backlog on disk: its _messages_, _bytes_ and _packs_ (files), and _unreadable_ if no
+   running member can read the next file. Each of the _members_ then has _packs_, with _whole_, the
+   number of _missing_ files, and the _free_bytes_ of its disk
 |  _programs_
 :  _open_: programs that have the ring open; _limit_: the most that can
 |  _levels_
@@ -722,6 +731,8 @@ Each queue has a _name_, and these numbers of messages:
 :  messages that takers can get
 |  _late_
 :  ready messages that wait for one of the queue's _slots_
+|  _on_disk_
+:  as for the ring. The other counts include these messages
 |  _late_bytes_
 :  bytes that were written to the ring from the first late message on
 |  _leased_
@@ -921,6 +932,13 @@ Only a backup adds _backup_ to a ring:
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
 	For *petal restore* only. The first answer has a descriptor of memory for a log. The second
 	request gives that log to a ring that was created with _restoring_. Since 0.4.0.
+
+*{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-open", "name": S, "row": N, "number": N}*
+	For *petal restore* and *petal backup* only: store a file of a backlog, or get a descriptor
+	of one. Since 0.4.0.
+
+*{"op": "spill", "on": B}*
+	See *petal spill*. Without _on_, the request changes nothing. Answer: _on_. Since 0.4.0.
 
 *{"op": "ring-match", "name": S, "data_bytes": N, "queues": [Q, ...]}*
 	As *ring-create* with _may_exist_, but the error is ENOENT if the ring does not exist.

@@ -360,6 +360,9 @@ _DIR_ is the value of *dir*.
 _DIR/journal.0_
 	The journal of all rings.
 
+_DIR/packs/_
+	The backlogs that have spilled to disk, in one folder for each ring.
+
 _DIR/bases.0_
 	Older records of the journal, and the space that is reserved for them.
 

@@ -104,6 +104,7 @@ static void heap_put(const struct petal_aside *aside,
 {
 	uint32_t at = heap->count++;
 
+	heap->bytes += petal_aside_cost(&aside->messages[place].item);
 	for (; at > 0 &&
 	       is_before(aside, heap, place, heap->places[(at - 1) / 2]);
 	     at = (at - 1) / 2)
@@ -117,6 +118,7 @@ static uint32_t heap_take(const struct petal_aside *aside,
 	uint32_t top = heap->places[0], last = heap->places[--heap->count];
 	uint32_t at = 0, next;
 
+	heap->bytes -= petal_aside_cost(&aside->messages[top].item);
 	while ((next = 2 * at + 1) < heap->count) {
 		if (next + 1 < heap->count &&
 		    is_before(aside, heap, heap->places[next + 1],
@@ -131,17 +133,28 @@ static uint32_t heap_take(const struct petal_aside *aside,
 	return top;
 }
 
-void petal_aside_purge(struct petal_aside *aside, uint64_t lsn)
+void petal_aside_sift(struct petal_aside *aside)
 {
 	uint32_t count = aside->later.count;
 
+	aside->later.count = 0;
+	aside->later.bytes = 0;
+	for (uint32_t at = 0; at < count; at++) {
+		uint32_t place = aside->later.places[at];
+
+		if (!aside->messages[place].leaves)
+			heap_put(aside, &aside->later, place);
+		aside->messages[place].leaves = false;
+	}
+}
+
+void petal_aside_purge(struct petal_aside *aside, uint64_t lsn)
+{
 	for (uint32_t place = 0; place < aside->end; place++) {
 		if (aside->messages[place].item.lsn - 1 < lsn)
 			aside->messages[place].terms.lapse_ns = 1;
 	}
-	aside->later.count = 0;
-	for (uint32_t at = 0; at < count; at++)
-		heap_put(aside, &aside->later, aside->later.places[at]);
+	petal_aside_sift(aside);
 }
 
 bool petal_aside_has(const struct petal_aside *aside, uint64_t key)
@@ -172,7 +185,7 @@ int petal_aside_put(struct petal_aside *aside,
 		is_behind = true;
 	if (!is_behind)
 		petal_aside_let(aside, place);
-	*ret_place = place;
+	*ret_place = aside->newest = place;
 	return 0;
 }
 
@@ -202,9 +215,32 @@ uint64_t petal_aside_ready_pos(const struct petal_aside *aside)
 	return first;
 }
 
+static bool lacks_ration(const struct petal_aside *aside)
+{
+	return aside->is_rationed && aside->ration <= 0;
+}
+
+bool petal_aside_is_held_back(const struct petal_aside *aside, uint64_t now_ns)
+{
+	return lacks_ration(aside) && aside->later.count > 0 &&
+	       moment_of(&aside->messages[aside->later.places[0]]) <= now_ns;
+}
+
+uint32_t petal_aside_overdue(const struct petal_aside *aside, uint64_t now_ns)
+{
+	uint32_t count = 0;
+
+	if (!petal_aside_is_held_back(aside, now_ns))
+		return 0;
+	for (uint32_t at = 0; at < aside->later.count; at++)
+		count += moment_of(&aside->messages[aside->later.places[at]]) <=
+			 now_ns;
+	return count;
+}
+
 uint64_t petal_aside_due_ns(const struct petal_aside *aside)
 {
-	return aside->later.count == 0
+	return aside->later.count == 0 || lacks_ration(aside)
 		       ? UINT64_MAX
 		       : moment_of(&aside->messages[aside->later.places[0]]);
 }
@@ -212,8 +248,12 @@ uint64_t petal_aside_due_ns(const struct petal_aside *aside)
 bool petal_aside_first(struct petal_aside *aside, uint64_t now_ns,
 		       uint32_t *ret_place)
 {
-	while (petal_aside_due_ns(aside) <= now_ns)
-		heap_put(aside, &aside->ready, heap_take(aside, &aside->later));
+	while (petal_aside_due_ns(aside) <= now_ns) {
+		uint32_t place = heap_take(aside, &aside->later);
+
+		aside->ration -= petal_aside_cost(&aside->messages[place].item);
+		heap_put(aside, &aside->ready, place);
+	}
 	if (aside->ready.count == 0)
 		return false;
 	*ret_place = aside->ready.places[0];
@@ -225,13 +265,18 @@ bool petal_aside_take(struct petal_aside *aside, uint32_t *ret_next)
 	uint32_t place = heap_take(aside, &aside->ready);
 	bool has_next = petal_keys_remove(&aside->keys, place, ret_next);
 
+	petal_aside_drop(aside, place);
+	return has_next;
+}
+
+void petal_aside_drop(struct petal_aside *aside, uint32_t place)
+{
 	petal_holds_end(&aside->holds, place);
 	aside->messages[place] = (struct petal_aside_message){
 		.item.index = aside->free,
 	};
 	aside->free = place + 1;
 	aside->count--;
-	return has_next;
 }
 
 bool petal_aside_has_name(const struct petal_aside *aside, uint64_t lsn,

@@ -8,6 +8,7 @@
 #include "actors/keys.h"
 #include "actors/queue.h"
 #include "fabric/protocol/holds.h"
+#include "fabric/txn.h"
 
 /**
  * DOC: aside - messages of a queue that need no slot yet
@@ -20,6 +21,7 @@
  *    later    it is not due yet. Messages that were given back for later come
  *             here, too, if they would take all slots
  *    ready    it gets the next free slot. The message with the oldest name is first
+ *    parked   it is in the tail of a shelf (fabric/protocol/shelves.h)
  *
  * Always true: a message is behind all messages of its key that were put before
  * it.
@@ -37,12 +39,14 @@ struct petal_aside_message {
 	struct petal_queue_history history;
 	bool had_slot;   /* for petal_queue_lift() */
 	bool lacks_memo; /* the log does not have its history yet */
+	bool leaves;     /* for petal_aside_sift() */
 };
 
 /* A heap of message places. */
 struct petal_aside_heap {
 	uint32_t *places;
 	uint32_t count;
+	uint64_t bytes; /* petal_aside_cost() of all */
 };
 
 struct petal_aside {
@@ -55,9 +59,25 @@ struct petal_aside {
 	uint32_t count;
 	/* They had a slot, and the table counts them as done. */
 	uint32_t lifted;
-	uint32_t end;  /* no place from here on was ever used */
-	uint32_t free; /* the first free place before it, + 1 */
+	uint32_t end;    /* no place from here on was ever used */
+	uint32_t free;   /* the first free place before it, + 1 */
+	uint32_t newest; /* the place of the last petal_aside_put() */
+	/* Messages that are due stay in "later" after so many bytes have become ready. */
+	bool is_rationed;
+	int64_t ration;
 };
+
+/**
+ * petal_aside_cost() - the bytes that a message needs when it is put again
+ */
+static inline uint32_t petal_aside_cost(const struct petal_queue_item *item)
+{
+	return item->length +
+	       (uint32_t)(sizeof(struct petal_txn_put) +
+			  sizeof(struct petal_txn_terms) + sizeof(uint64_t) +
+			  sizeof(struct petal_txn_ack) +
+			  (item->is_traced ? sizeof(struct petal_trace) : 0));
+}
 
 /**
  * petal_aside_open() - get memory for messages
@@ -134,6 +154,26 @@ uint64_t petal_aside_due_ns(const struct petal_aside *aside);
  * slot's message is done.
  */
 bool petal_aside_take(struct petal_aside *aside, uint32_t *ret_next);
+
+/**
+ * petal_aside_drop() - free the place of a parked message
+ */
+void petal_aside_drop(struct petal_aside *aside, uint32_t place);
+
+/**
+ * petal_aside_sift() - park the messages of "later" that have the mark "leaves"
+ */
+void petal_aside_sift(struct petal_aside *aside);
+
+/**
+ * petal_aside_is_held_back() - whether a message is due, but the ration is used up
+ */
+bool petal_aside_is_held_back(const struct petal_aside *aside, uint64_t now_ns);
+
+/**
+ * petal_aside_overdue() - count such messages
+ */
+uint32_t petal_aside_overdue(const struct petal_aside *aside, uint64_t now_ns);
 
 /**
  * petal_aside_has_name() - whether a message is aside

@@ -5,6 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define LEARN_NS UINT64_C(1000000000)
+#define LEARNED_MAX 1024u
+
 struct date {
 	uint64_t lsn;
 	uint64_t ns;
@@ -189,6 +192,7 @@ int petal_past_end(struct petal_past *past)
 	const struct entry *at = past->tries.at;
 
 	end_dates(&past->dates);
+	past->ended_dates = past->dates.count;
 	end_stamps(&past->stamps);
 	end_tries(&past->tries);
 	for (uint32_t n = 0; n < past->tries.count; n++) {
@@ -217,6 +221,28 @@ bool petal_past_accepted(const struct petal_past *past, uint64_t lsn,
 		return false;
 	*ret_ns = dates[from].ns;
 	return true;
+}
+
+void petal_past_learn(struct petal_past *past, uint64_t lsn, uint64_t ns)
+{
+	struct date *dates = past->dates.at;
+	uint32_t at = 0;
+	uint64_t known_ns;
+
+	if (petal_past_accepted(past, lsn, &known_ns) &&
+	    known_ns <= ns + LEARN_NS)
+		return;
+	/* Older messages were loaded long ago, and may look a little younger. */
+	if (past->dates.count >= past->ended_dates + LEARNED_MAX)
+		memmove(dates, dates + 1, --past->dates.count * sizeof(*dates));
+	if (append(past, &past->dates, sizeof(*dates)) == NULL)
+		return;
+	dates = past->dates.at;
+	while (at + 1 < past->dates.count && dates[at].lsn < lsn)
+		at++;
+	memmove(dates + at + 1, dates + at,
+		(past->dates.count - 1 - at) * sizeof(*dates));
+	dates[at] = (struct date){ lsn, ns };
 }
 
 const struct petal_memo_tries *petal_past_tries(const struct petal_past *past,

@@ -35,6 +35,7 @@ struct petal_past {
 	struct petal_memo_head last; /* of the last memo */
 	uint32_t last_epoch;         /* its epoch; 0: there is no memo */
 	uint64_t stamp;              /* of the last record that was entered */
+	uint32_t ended_dates;        /* their number at petal_past_end() */
 	bool has_stamp;
 	bool is_short; /* memory was missing */
 };
@@ -72,6 +73,9 @@ int petal_past_end(struct petal_past *past);
  */
 bool petal_past_accepted(const struct petal_past *past, uint64_t lsn,
 			 uint64_t *ret_ns);
+
+/** petal_past_learn() - enter the date of a message from a pack, unless a close one is known */
+void petal_past_learn(struct petal_past *past, uint64_t lsn, uint64_t ns);
 
 /** petal_past_tries() - find the last entry for a message; NULL: there is none */
 const struct petal_memo_tries *petal_past_tries(const struct petal_past *past,

@@ -262,6 +262,16 @@ static void note_stall(struct petal_primary *p, bool pending, uint64_t now_ns)
 	}
 }
 
+static bool has_its_crc(const struct petal_mpsc_view *view)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+
+	return view->type == PETAL_RECORD_TYPE_PADDING ||
+	       (view->length >= PETAL_RECORD_ENVELOPE_BYTES &&
+		petal_record_payload_crc(record, view->length) ==
+			record->payload_crc);
+}
+
 /* Accepts published records. Returns their number, or -PETAL_ECORRUPT. */
 static int accept_published(struct petal_primary *p, uint64_t now_ns)
 {
@@ -277,6 +287,8 @@ static int accept_published(struct petal_primary *p, uint64_t now_ns)
 		if (outcome != 0)
 			break;
 		if (view.owner >= PETAL_LOG_OWNERS)
+			return -PETAL_ECORRUPT;
+		if (primary_needs_record(p, &view) && !has_its_crc(&view))
 			return -PETAL_ECORRUPT;
 		accept_one(p, &view);
 		count++;
@@ -488,6 +500,14 @@ static void mark(struct petal_primary *p)
 	sort3(memory);
 	sort3(disk);
 	most = least_pos(p, memory, disk);
+	/* An older message may be in a pack that only two members have. */
+	for (unsigned i = 0;
+	     p->least != PETAL_LEVEL_MEM3 && p->least != PETAL_LEVEL_DISK3 &&
+	     i < PETAL_LOG_MEMBERS;
+	     i++) {
+		if (petal_shelves_lacks(p, i))
+			memory[2] = disk[2] = 0;
+	}
 	note_last(p);
 	moved = raise_level(p, PETAL_LEVEL_NONE, p->accepted.pos);
 	moved |= raise_level(p, PETAL_LEVEL_LOCAL, p->accepted.pos);
@@ -641,7 +661,7 @@ static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
 
 int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 {
-	int count, dispatched, carried;
+	int count, dispatched, shelved, carried;
 	bool more;
 
 	if (p->halted)
@@ -689,7 +709,9 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	more |= primary_carry_ids(p, now_ns);
 	more |= primary_carry_dedup(p);
 	more |= primary_tenants(p, now_ns);
-	carried = primary_carry(p, now_ns);
+	shelved = primary_shelves(p, now_ns);
+	more |= shelved > 0;
+	carried = shelved < 0 ? shelved : primary_carry(p, now_ns);
 	if (carried < 0) {
 		halt(p);
 		return carried;
@@ -718,6 +740,8 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 		next_ns = primary_memo_ns(p);
 	if (primary_tenants_ns(p) < next_ns)
 		next_ns = primary_tenants_ns(p);
+	if (primary_shelves_ns(p) < next_ns)
+		next_ns = primary_shelves_ns(p);
 	if (dead_owners(p, dead) && p->bury_ns < next_ns)
 		next_ns = p->bury_ns;
 	return next_ns;
@@ -840,6 +864,8 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 		err = petal_holds_open(&p->holds[i], log->queues[i].slot_count);
 	if (err == 0)
 		err = primary_open_memos(p);
+	if (err == 0)
+		err = primary_open_shelves(p);
 	if (err == 0 && recovery != NULL)
 		err = take_over(p, recovery);
 	p->accepted.epoch = log->geometry.epoch;

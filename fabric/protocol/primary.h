@@ -17,6 +17,7 @@
 #include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
+#include "fabric/protocol/shelves.h"
 #include "fabric/protocol/shrink.h"
 #include "fabric/protocol/size.h"
 #include "fabric/protocol/times.h"
@@ -127,6 +128,8 @@ struct petal_primary_port {
 	bool (*all_have_dedup)(void *self);
 	/* The age at which the queues forget an id; 0: none. */
 	uint64_t known_ns;
+	/* They are needed after petal_shelves_allow(), and for a log with notes. */
+	struct petal_shelves_port shelves;
 };
 
 struct petal_primary_member {
@@ -152,6 +155,7 @@ struct petal_primary_member {
 	uint64_t disk_pos;
 	uint64_t told_trim_pos; /* it may be overwritten up to there */
 	uint64_t joined_pos;    /* it counts when it has reached this */
+	struct petal_shelves_member packs;
 };
 
 struct petal_primary_owner {
@@ -318,6 +322,8 @@ struct petal_primary {
 	struct petal_holds holds[PETAL_LOG_QUEUES_MAX];
 	/* Messages that need no slot yet. */
 	struct petal_aside aside[PETAL_LOG_QUEUES_MAX];
+	/* Messages from shelves for which takers have yet to be woken. */
+	unsigned woken[PETAL_LOG_QUEUES_MAX];
 	/* When primary_lift() looks again. */
 	uint64_t lift_ns[PETAL_LOG_QUEUES_MAX];
 	/*
@@ -378,6 +384,7 @@ struct petal_primary {
 	struct petal_primary_ids ids;
 	struct petal_primary_dedup dedup;
 	struct petal_primary_tenants tenants;
+	struct petal_shelves *shelves;
 	struct petal_past past;
 	bool halted;
 	bool deposed;
@@ -523,7 +530,7 @@ uint64_t petal_primary_stamp(const struct petal_primary *primary, uint64_t lsn);
  * @queue: from 0 on
  * @ordinal: of a ready message
  *
- * Return: the time; 0 for a message of this epoch.
+ * Return: the time; 0 for a message of this epoch, unless its queue has a backlog on disk.
  */
 uint64_t petal_primary_waited_ns(const struct petal_primary *primary,
 				 unsigned queue, uint64_t ordinal,

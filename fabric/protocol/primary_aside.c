@@ -12,8 +12,7 @@
  */
 #define SOON_NS PETAL_MS(100)
 
-/* Makes sure that a place is free. Returns 0, or -ENOMEM. */
-static int make_place(struct petal_aside *aside)
+int primary_make_place(struct petal_aside *aside)
 {
 	if (aside->messages == NULL)
 		return petal_aside_open(aside, FIRST_PLACES);
@@ -38,7 +37,8 @@ bool primary_needs_no_slot(const struct petal_primary *p, unsigned i,
 	uint64_t ordinal;
 
 	return terms != NULL &&
-	       petal_queue_undone(table) >= table->slot_count / 2 &&
+	       (petal_queue_undone(table) >= table->slot_count / 2 ||
+		primary_has_enough_slots(p, i)) &&
 	       (terms->due_ns > now_ns || is_behind(p, i, terms, &ordinal));
 }
 
@@ -52,7 +52,7 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	struct petal_queue_history tried = { 0 };
 	struct petal_queue_terms at_once;
 	uint32_t place;
-	int err = make_place(&p->aside[i]);
+	int err = primary_make_place(&p->aside[i]);
 
 	if (err != 0)
 		return err;
@@ -94,7 +94,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	struct petal_queue_terms terms;
 	uint32_t place;
 
-	if (make_place(aside) < 0 ||
+	if (primary_make_place(aside) < 0 ||
 	    petal_queue_lift(&p->log->queues[i], ordinal, until_ns, &found,
 			     &history) < 0)
 		return false;
@@ -135,7 +135,8 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	 * about every message.
 	 */
 	petal_store(&p->log->marks->aside[i],
-		    p->aside[i].count + table->slot_count, PETAL_RELAXED);
+		    primary_count_aside(p, i) + table->slot_count,
+		    PETAL_RELAXED);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++)
 		count += lift(p, i, at, now_ns + SOON_NS);
 	if (count == 0)

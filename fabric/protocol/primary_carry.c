@@ -83,8 +83,11 @@ static uint64_t gain_of(const struct petal_primary *p, uint64_t freed,
 	if (is_full(p) &&
 	    petal_room_backlog(p->log) <= p->log->geometry.data_bytes / 64 * 25)
 		return cost > 0 && freed >= cost + least ? freed - cost : 0;
-	return is_overfull(p) ? petal_carry_small_gain(freed, cost)
-			      : petal_carry_gain(freed, cost);
+	/* Messages that cannot leave their slots must not stop a queue that spills. */
+	return is_overfull(p) || (p->carry.is_wanted &&
+				  petal_shelves_has_packs(p))
+		       ? petal_carry_small_gain(freed, cost)
+		       : petal_carry_gain(freed, cost);
 }
 
 /*
@@ -229,13 +232,9 @@ static int look(const struct petal_primary *p, unsigned at, uint32_t slot,
 	return 0;
 }
 
-/*
- * Whether the record is undamaged in memory. Otherwise the copy would get a
- * valid checksum for damaged bytes. Each record is checked once.
- */
-static bool is_whole(struct petal_primary *p,
-		     const struct petal_queue_item *item, uint64_t pos,
-		     uint64_t *whole_pos)
+bool primary_is_whole(struct petal_primary *p,
+		      const struct petal_queue_item *item, uint64_t pos,
+		      uint64_t *whole_pos)
 {
 	uint64_t offset = item->pos + item->offset - pos;
 	const struct petal_record_durable *record;
@@ -327,7 +326,7 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 		bytes += hold->bytes;
 		if (batch->count > 0 && bytes > most)
 			return;
-		if (!is_whole(p, &found.item, hold->pos, &whole_pos)) {
+		if (!primary_is_whole(p, &found.item, hold->pos, &whole_pos)) {
 			p->damaged = true;
 			return;
 		}
@@ -431,6 +430,8 @@ static struct petal_queue_item *item_aside(const struct petal_primary *p,
 int primary_check_carried(const struct petal_primary *p,
 			  const struct petal_txn *txn)
 {
+	if (petal_notes_is_load(txn))
+		return 0;
 	for (unsigned n = 0; n < txn->ack_count; n++) {
 		const struct petal_txn_ack *ack = &txn->acks[n];
 

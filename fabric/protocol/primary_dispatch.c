@@ -303,6 +303,40 @@ static bool put_returning(struct petal_primary *p, unsigned i,
 	return put_slot(p, i, turn, &e);
 }
 
+bool primary_give(struct petal_primary *p, unsigned i,
+		  const struct petal_aside_message *message, uint64_t now_ns)
+{
+	struct petal_queue_terms terms = message->terms;
+	struct turn turn = { .clock_ns = now_ns };
+	struct entry e = {
+		.item = &message->item,
+		.terms = &terms,
+		.history = message->history.deliveries == 0 ? NULL
+							    : &message->history,
+		.due_ns = terms.due_ns,
+	};
+	struct petal_aside *aside = &p->aside[i];
+	int err;
+
+	if (terms.due_ns <= now_ns)
+		terms.due_ns = 0;
+	if (e.item->lsn <= p->lapse.purged_lsn[i])
+		purge(&e, &terms);
+	err = primary_park_keyed(p, i, e.item, &terms, e.history);
+	if (err != 0)
+		return err > 0;
+	if (message->had_slot || petal_aside_has(aside, terms.key) ||
+	    primary_needs_no_slot(p, i, &terms, now_ns) ||
+	    !put_ready(p, i, &turn) || !put_slot(p, i, &turn, &e)) {
+		err = primary_put_aside(p, i, e.item, &terms, e.history);
+		if (err == 0)
+			aside->messages[aside->newest].had_slot =
+				message->had_slot;
+	}
+	p->woken[i] += turn.woken[i];
+	return err == 0 && !turn.is_corrupt;
+}
+
 /* Puts a message into a slot, or aside. Returns false if there is no slot. */
 static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		const struct petal_queue_item *item,
@@ -318,6 +352,13 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		resume(p, i, turn->clock_ns, &e, &resumed);
 	if (item->lsn <= p->lapse.purged_lsn[i])
 		purge(&e, &resumed);
+	if (primary_has_shelves(p)) {
+		int parked = primary_park(p, i, item, e.terms, e.history,
+					  !turn->to_aside);
+
+		if (parked != 0)
+			return parked > 0;
+	}
 	if (is_kept(&e) && !is_behind && put_slot(p, i, turn, &e))
 		return true;
 	if (e.history != NULL && !is_behind && put_returning(p, i, turn, e))
@@ -506,8 +547,10 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 	if (is_new(p, view))
 		p->counts.malformed += err > 0;
 	if (primary_is_carried(view, &txn, 0) && txn.put_count > 0) {
-		if (is_ours)
+		if (is_ours && !petal_notes_is_load(&txn))
 			pass_carried(p, view, &txn);
+		else if (is_ours && is_new(p, view))
+			primary_give_loaded(p, view, &txn, turn->clock_ns);
 		return 0;
 	}
 	if (is_new(p, view) && is_ours) {
@@ -668,14 +711,12 @@ static uint64_t count_unread_delays(struct petal_primary *p, unsigned i,
 
 static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	struct petal_queue_counts outside = petal_shelves_outside(p, i);
 	uint64_t unread =
 		p->waiting[i] == 0 ? 0 : count_unread_delays(p, i, now_ns);
-	struct petal_queue_counts outside;
 
-	outside.ready = p->waiting[i] - unread + aside->ready.count;
-	outside.delayed = unread + aside->later.count;
-	outside.behind = aside->count - aside->ready.count - aside->later.count;
+	outside.ready -= unread;
+	outside.delayed += unread;
 	petal_queue_tell_outside(&p->log->queues[i], &outside);
 }
 
@@ -690,8 +731,8 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 			    petal_load(&marks->given_pos[i], PETAL_RELAXED) !=
 				    primary_given_pos(p, i);
 		if (petal_load(&marks->aside[i], PETAL_RELAXED) !=
-		    p->aside[i].count)
-			petal_store(&marks->aside[i], p->aside[i].count,
+		    primary_count_aside(p, i))
+			petal_store(&marks->aside[i], primary_count_aside(p, i),
 				    PETAL_RELAXED);
 		tell_outside(p, i, turn->clock_ns);
 		/*
@@ -700,10 +741,11 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 		 */
 		petal_store(&marks->given_pos[i], primary_given_pos(p, i),
 			    PETAL_RELEASE(GIVEN));
-		if (turn->woken[i] > 0)
+		if (turn->woken[i] + p->woken[i] > 0)
 			petal_doorbell_ring(
 				petal_queue_bell(&p->log->queues[i]),
-				turn->woken[i]);
+				turn->woken[i] + p->woken[i]);
+		p->woken[i] = 0;
 	}
 	/*
 	 * Producers of these queues sleep on this bell while the ring is full.
@@ -719,6 +761,8 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 
 	if (p->dispatched_pos < p->start_pos)
 		p->since.start_ns = now_ns;
+	if (primary_has_shelves(p))
+		primary_begin_dispatch(p);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if ((!put_ready(p, i, &turn) && reserved_slots(p, i) == 0) ||
 		    (p->late >> i & 1) == 0)

@@ -4,17 +4,10 @@
  * (fabric/protocol/holds.h) and by part of the ring.
  */
 #include "fabric/protocol/primary_private.h"
-#include "fabric/txn.h"
-
-/* Bytes of a message in a TXN, besides its payload. */
-#define MORE_BYTES                                                       \
-	(sizeof(struct petal_txn_put) + sizeof(struct petal_txn_terms) + \
-	 sizeof(uint64_t) + sizeof(struct petal_txn_ack))
 
 uint32_t primary_cost(const struct petal_queue_item *item)
 {
-	return item->length + (uint32_t)MORE_BYTES +
-	       (item->is_traced ? (uint32_t)sizeof(struct petal_trace) : 0);
+	return petal_aside_cost(item);
 }
 
 static unsigned part_of(const struct petal_primary *p, uint64_t pos)

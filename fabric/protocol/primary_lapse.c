@@ -60,14 +60,16 @@ bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 {
 	struct petal_queue *table = &p->log->queues[i];
 	uint64_t from = 0;
+	bool is_off_disk;
 
 	if (lsn > p->lapse.purged_lsn[i]) {
 		p->lapse.purged_lsn[i] = lsn;
 		petal_aside_purge(&p->aside[i], lsn);
 	}
+	is_off_disk = primary_purge_shelves(p, i, lsn);
 	petal_queue_purge(table, lsn);
 	primary_lapse_at(p, 1);
-	return has_got(p, i, lsn) &&
+	return is_off_disk && has_got(p, i, lsn) &&
 	       !petal_aside_has_name(&p->aside[i], lsn, UINT32_MAX) &&
 	       petal_queue_is_done(table, lsn, primary_visible_pos(p), &from);
 }

@@ -336,6 +336,7 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 	petal_log_line_write(&p->log->acks[i],
 			     &(struct petal_log_line){ { start.pos, 0, 0 } });
 	p->ordered_trim_pos = 0;
+	primary_join_shelves(p, i);
 	*ret_start = start;
 	*ret_exact = voter && goes_on && exact;
 }
@@ -377,6 +378,7 @@ bool petal_primary_covered(const struct petal_primary *p)
 
 		if (i != p->self && member->attached &&
 		    primary_counts(member) && member->memory_pos >= memory &&
+		    !petal_shelves_lacks(p, i) &&
 		    (member->disk_unnamed ? 0 : member->disk_pos) >= disk)
 			return true;
 	}

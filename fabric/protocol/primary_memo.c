@@ -309,10 +309,14 @@ uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 	int64_t ready_ns = slot_of(p, i, ordinal)->ready_ns;
 	struct petal_queue_found found;
 
-	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0 ||
-	    found.item.lsn >= p->first_lsn || ready_ns > (int64_t)now_ns)
+	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0)
 		return 0;
-	return now_ns - (uint64_t)ready_ns;
+	/* A message from a pack has waited much longer than its slot. */
+	if (found.item.lsn >= p->first_lsn)
+		ready_ns = primary_has_ready_packs(p, i)
+				   ? primary_accepted_ns(p, found.item.lsn)
+				   : INT64_MAX;
+	return ready_ns > (int64_t)now_ns ? 0 : now_ns - (uint64_t)ready_ns;
 }
 
 /* The content of a memo. */

@@ -618,6 +618,76 @@ uint64_t primary_trim_dedup(struct petal_primary *p);
 /* Writes a snapshot if one is due. Returns whether there is more to do at once. */
 bool primary_carry_dedup(struct petal_primary *p);
 
+/* Shelves: fabric/protocol/shelves.h. Queues are numbered from 0 on. */
+
+/* Returns 0, or -ENOMEM. */
+int primary_open_shelves(struct petal_primary *p);
+void primary_close_shelves(struct petal_primary *p);
+/* Enters the notes of an older epoch's record. Returns 0, or an error. */
+int primary_recall_notes(struct petal_primary *p,
+			 const struct petal_mpsc_view *view,
+			 const struct petal_notes *notes);
+/* The log from @from_pos on has no more notes. Returns 0, or -ENOMEM. */
+int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos);
+void primary_join_shelves(struct petal_primary *p, unsigned member);
+/* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
+int primary_shelves(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_shelves_ns(const struct petal_primary *p);
+/* Returns from where on the log is kept for notes, or UINT64_MAX. */
+uint64_t primary_shelves_pos(const struct petal_primary *p);
+/* Whether queues have credits. */
+bool primary_has_shelves(const struct petal_primary *p);
+bool primary_has_ready_packs(const struct petal_primary *p, unsigned i);
+bool primary_may_shelve(const struct petal_primary *p);
+/* Whether a record may have notes, so that it must not become padding for its damage. */
+bool primary_needs_record(const struct petal_primary *p,
+			  const struct petal_mpsc_view *view);
+/* Both renew the credits of all queues. */
+void primary_begin_dispatch(struct petal_primary *p);
+void primary_grant(struct petal_primary *p);
+/* Whether further messages that no taker can get should go aside. */
+bool primary_has_enough_slots(const struct petal_primary *p, unsigned i);
+/*
+ * Lets a message wait behind a shelf, if it has to. Returns 1 if it is parked; 0 if the queue gets
+ * it; or an error, and then it stays in the log.
+ * @may_wait: the queue may become late for it
+ */
+int primary_park(struct petal_primary *p, unsigned i,
+		 const struct petal_queue_item *item,
+		 const struct petal_queue_terms *terms,
+		 const struct petal_queue_history *history, bool may_wait);
+/* The same for a message that has passed the ready shelf. */
+int primary_park_keyed(struct petal_primary *p, unsigned i,
+		       const struct petal_queue_item *item,
+		       const struct petal_queue_terms *terms,
+		       const struct petal_queue_history *history);
+/* Gives a queue a message from a shelf. Returns false if there is no memory. */
+bool primary_give(struct petal_primary *p, unsigned i,
+		  const struct petal_aside_message *message, uint64_t now_ns);
+/* Gives a queue the messages of a visible LOAD. */
+void primary_give_loaded(struct petal_primary *p,
+			 const struct petal_mpsc_view *view,
+			 const struct petal_txn *txn, uint64_t now_ns);
+/* Returns the number of messages aside and on disk. */
+uint32_t primary_count_aside(const struct petal_primary *p, unsigned i);
+/* Drops the packs up to a record. Returns whether none is left, and that cannot be lost. */
+bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn);
+/* Whether the takers of a queue put results that reach another queue with a backlog. */
+bool primary_feeds_backlog(const struct petal_primary *p, unsigned i);
+/* Makes sure that a place aside is free. Returns 0, or -ENOMEM. */
+int primary_make_place(struct petal_aside *aside);
+/*
+ * Whether the record is undamaged in memory. Otherwise a copy would get a valid checksum for
+ * damaged bytes. @whole_pos: the last record that was checked
+ */
+bool primary_is_whole(struct petal_primary *p,
+		      const struct petal_queue_item *item, uint64_t pos,
+		      uint64_t *whole_pos);
+/* Reads the memo behind the copies of a TXN. False: a node before 0.3.0 has made them. */
+bool primary_read_copies_memo(const struct petal_mpsc_view *view,
+			      const struct petal_txn *txn,
+			      struct petal_memo *ret_memo);
+
 /* Tenants: primary_tenants.c. */
 
 /* As primary_recall_dedup(). */

@@ -60,13 +60,9 @@ void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
 	last->lsns[sequence % PETAL_SESSION_WINDOW] = lsn;
 }
 
-/*
- * Reads the memo behind the copies of a TXN. Returns false if there is none,
- * because a node before 0.3.0 has made them.
- */
-static bool read_copies_memo(const struct petal_mpsc_view *view,
-			     const struct petal_txn *txn,
-			     struct petal_memo *ret_memo)
+bool primary_read_copies_memo(const struct petal_mpsc_view *view,
+			      const struct petal_txn *txn,
+			      struct petal_memo *ret_memo)
 {
 	uint32_t last = txn->put_count - 1;
 	uint64_t offset = ((uint64_t)txn->puts[last].offset +
@@ -183,7 +179,8 @@ static void recall_txn(struct petal_primary *p,
 	bool carries = txn->put_count > 0 && primary_is_carried(view, txn, 0);
 	struct petal_memo room;
 	const struct petal_memo *memo =
-		carries && read_copies_memo(view, txn, &room) ? &room : NULL;
+		carries && primary_read_copies_memo(view, txn, &room) ? &room
+								      : NULL;
 
 	if (carries && p->done == NULL)
 		recall_origins(p, view, txn, memo);
@@ -206,6 +203,27 @@ static void recall_txn(struct petal_primary *p,
 	}
 }
 
+/* A message that has entered a pack is done for the log. Returns 0, or an error. */
+static int recall_shelved(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  struct recall *recall)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	struct petal_notes notes;
+
+	if (!petal_notes_read(record, view->length, &notes))
+		return 0;
+	for (uint32_t n = 0; p->done != NULL && n < notes.about.name_count; n++)
+		p->done[recall->done_count + n] = (struct petal_primary_done){
+			.lsn = notes.names[n] >> 8,
+			.index = notes.names[n] & 0xff,
+			.queue = notes.notes[0].queue,
+			.by_lsn = record->lsn,
+		};
+	recall->done_count += notes.about.name_count;
+	return p->done == NULL ? primary_recall_notes(p, view, &notes) : 0;
+}
+
 /*
  * Reads the log. The first call also reads ids, and the lsns of each session's
  * records.
@@ -217,6 +235,7 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 	const struct petal_record_durable *record;
 	struct petal_mpsc_view view;
 	struct petal_txn txn;
+	int err;
 
 	*ret_recall = (struct recall){ 0 };
 	for (uint64_t pos = from_pos; pos < to_pos; pos = view.end) {
@@ -231,6 +250,9 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 					 record->sequence, record->lsn);
 		if (is_first)
 			recall_past(p, &view);
+		err = recall_shelved(p, &view, ret_recall);
+		if (err < 0)
+			return err;
 		if (view.type != PETAL_RECORD_TYPE_TXN)
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
@@ -298,6 +320,8 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 	int err = read_log(p, from_pos, to_pos, &recall);
 
 	if (err == 0)
+		err = primary_recalled_notes(p, from_pos);
+	if (err == 0)
 		err = petal_past_end(&p->past);
 	if (err == 0 && (p->ids.has_copies || p->port.known_ns != 0))
 		err = primary_recall_known(p, from_pos, to_pos);
@@ -355,6 +379,7 @@ void petal_primary_close(struct petal_primary *p)
 	primary_close_ids(p);
 	petal_dedup_fini(&p->dedup.table);
 	primary_close_memos(p);
+	primary_close_shelves(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		petal_holds_close(&p->holds[i]);
 		petal_aside_close(&p->aside[i]);

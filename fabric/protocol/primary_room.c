@@ -46,6 +46,21 @@ static uint64_t bytes_of(const struct petal_primary *p, unsigned i)
 	       p->waiting_bytes[i];
 }
 
+bool primary_feeds_backlog(const struct petal_primary *p, unsigned i)
+{
+	uint32_t fed = 0;
+
+	for (uint32_t left = p->feeds[i] & ~(UINT32_C(1) << i); left != 0;
+	     left &= left - 1)
+		fed |= p->audiences[__builtin_ctz(left)];
+	for (; fed != 0; fed &= fed - 1) {
+		if (bytes_of(p, (unsigned)__builtin_ctz(fed)) >=
+		    petal_room_own_bytes(&p->log->geometry))
+			return true;
+	}
+	return false;
+}
+
 /* Returns the bytes of the messages that takers have. */
 static uint64_t taken_bytes(const struct petal_primary *p, uint32_t queues)
 {
@@ -186,7 +201,7 @@ bool primary_tell_room(struct petal_primary *p)
 		stale |= (uint32_t)is_stale << i;
 		stale_bytes += is_stale ? bytes_of(p, i) : 0;
 	}
-	if (stale_bytes <= stale_max ||
+	if (stale_bytes <= stale_max || primary_may_shelve(p) ||
 	    stale_bytes - taken_bytes(p, stale) <= stale_max)
 		stale = 0;
 	with_backlog = with_leaders(p, not_little);

@@ -181,6 +181,21 @@ static inline uint64_t petal_room_window(const struct petal_log *log)
 	return end_pos > tail ? end_pos - tail : 0;
 }
 
+/** petal_room_has_more() - whether a queue (from 1 on) has messages that wait for its takers */
+static inline bool petal_room_has_more(const struct petal_log *log,
+				       uint32_t queue)
+{
+	/* Without the bit, the next look at the queue finds these messages. */
+	return (petal_load(&log->marks->with_more, PETAL_ACQUIRE(GIVEN)) >>
+			(queue - 1) &
+		1) != 0;
+}
+
+static inline bool petal_room_is_disk_full(const struct petal_log *log)
+{
+	return petal_load(&log->marks->is_disk_full, PETAL_RELAXED) != 0;
+}
+
 static inline bool petal_room_is_journal_full(const struct petal_log *log)
 {
 	return petal_load(&log->marks->is_journal_full, PETAL_RELAXED) != 0;

@@ -48,6 +48,8 @@ static enum petal_shrink_outcome look(struct petal_primary *p)
 
 	if (primary_waiting_bytes(p) > s->bytes / 4)
 		return PETAL_SHRINK_TOO_MANY;
+	if (!petal_shelves_fit(p, s->bytes))
+		return PETAL_SHRINK_TOO_MANY;
 	walk_on(p);
 	if (s->misfit_pos > p->trim_pos)
 		return any_is_long(p, s->bytes) ? PETAL_SHRINK_TOO_LONG

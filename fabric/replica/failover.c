@@ -1012,6 +1012,9 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 		admit_disks(d, ring);
 	if (d->now_ns >= stall_end_ns(d, ring) && !is_starved(d, ring))
 		propose_epoch(ring, d->config.self);
+	if (petal_shelves_need_epoch(&ring->primary) && !ring->swapping &&
+	    !ring->config.recovering && may_follow_itself(ring))
+		propose_epoch(ring, d->config.self);
 	if (may_follow_itself(ring))
 		mend_by_epoch(ring);
 	daemon_out_step(d, ring);

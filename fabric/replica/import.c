@@ -29,6 +29,15 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
+static bool has_packs(const struct daemon_ring *ring)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		count += !petal_shelves_lacks(&ring->primary, i);
+	return count >= 2;
+}
+
 static int begin(struct daemon_ring *ring, const struct petal_log *log,
 		 uint64_t trim_pos, const struct petal_record_cursor *end)
 {
@@ -73,7 +82,8 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	if (!has_begun && trim_pos != end->pos)
 		return has_company(ring) ? begin(ring, log, trim_pos, end) : 1;
 	config.is_restoring = false;
-	if (petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
+	if (has_packs(ring) &&
+	    petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
 		       PETAL_RELAXED) >= ring->primary.start_pos)
 		daemon_propose(ring, &config);
 	return 1;

@@ -20,6 +20,8 @@
  * HELLO and ABOUT have version 13, and so do all messages before the other node's ABOUT.
  */
 #define MESSAGE_VERSION_LEAST 13u
+/* The newest version in ABOUT. It only adds messages, so all heads keep MESSAGE_VERSION. */
+#define MESSAGE_VERSION_SHELVES 14u
 
 enum message_type {
 	MESSAGE_HELLO = 1,
@@ -48,6 +50,12 @@ enum message_type {
 	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
 	MESSAGE_REST,   /* only to nodes of 0.3.0 and later */
 	MESSAGE_WAKE,
+	MESSAGE_STORE, /* this and the following ones need MESSAGE_VERSION_SHELVES */
+	MESSAGE_STORED,
+	MESSAGE_KEEP,
+	MESSAGE_KEPT,
+	MESSAGE_WANT,
+	MESSAGE_PIECE,
 };
 
 struct message_head {
@@ -127,6 +135,53 @@ struct message_doze {
 	uint64_t ring;
 	uint32_t epoch;
 	uint32_t reserved;
+};
+
+/* STORE and STORED: see packs.h. */
+struct message_store {
+	struct message_head head;
+	uint64_t ring;
+	struct petal_pack_name name;
+	uint32_t epoch;
+	int16_t err; /* of STORED */
+	uint16_t may_use_reserve;
+};
+
+/* It ends with the list's last row. */
+struct message_keep {
+	struct message_head head;
+	struct petal_pack_list list;
+};
+
+static_assert(sizeof(struct message_keep) <= PETAL_WIRE_MESSAGE_MAX,
+	      "a list of packs is one message");
+
+struct message_kept {
+	struct message_head head;
+	uint64_t ring;
+	uint64_t serial; /* of the list; 0: the member asks for one */
+	uint64_t missing;
+	uint64_t free_bytes;
+	uint32_t epoch;
+	uint32_t reserved;
+};
+
+/* WANT and PIECE: see pack_wire.h. */
+struct message_want {
+	struct message_head head;
+	uint64_t ticket; /* another one begins another pack */
+	uint64_t ring;
+	struct petal_pack_name name;
+	uint32_t until;
+	uint32_t reserved;
+};
+
+/* The pack's bytes from @offset on follow. */
+struct message_piece {
+	struct message_head head;
+	uint64_t ticket;
+	uint32_t bytes; /* of the pack; 0: the sender does not have it */
+	uint32_t offset;
 };
 
 struct message_beat {

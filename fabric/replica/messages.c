@@ -15,6 +15,8 @@
 #include "fabric/replica/failover.h"
 #include "fabric/replica/mend.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/pack_wire.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/quota.h"
@@ -487,6 +489,16 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 	case MESSAGE_WAKE:
 		return daemon_doze_heard(d, event->peer, event->bytes,
 					 event->length);
+	case MESSAGE_STORE:
+	case MESSAGE_STORED:
+	case MESSAGE_KEEP:
+	case MESSAGE_KEPT:
+		return daemon_packs_heard(d, event->peer, event->bytes,
+					  event->length);
+	case MESSAGE_WANT:
+	case MESSAGE_PIECE:
+		return daemon_pack_wire_heard(d, event->peer, event->bytes,
+					      event->length);
 	case MESSAGE_TUNNEL:
 		return on_tunnel(d, event->peer, event->bytes, event->length);
 	case MESSAGE_REFUSED:

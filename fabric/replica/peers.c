@@ -21,6 +21,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/witness.h"
 #include "fabric/seal.h"
@@ -147,10 +148,13 @@ static bool can_follow(struct replica *d, uint32_t peer)
 void daemon_peers_told(struct replica *d, uint32_t peer,
 		       const struct daemon_about *about)
 {
-	static const struct daemon_versions ours = { MESSAGE_VERSION_LEAST,
-						     MESSAGE_VERSION };
 	struct daemon_peer *one = &d->peers[peer];
+	struct daemon_versions ours;
 
+	/* Our registry may be behind. */
+	d->spill.needs_shelves |= about->messages.least ==
+				  MESSAGE_VERSION_SHELVES;
+	ours = daemon_spill_versions(d);
 	strcpy(one->release, about->release);
 	one->is_current = one->has_marks;
 	one->version = daemon_about_agree(ours, about->messages);
@@ -160,7 +164,13 @@ void daemon_peers_told(struct replica *d, uint32_t peer,
 	}
 	/* The node connects again and again, which needs no further lines. */
 	strcpy(one->refuser, one->inc);
-	if (one->version == 0)
+	if (one->version == 0 && about->messages.most == MESSAGE_VERSION)
+		daemon_refusals_say(
+			d, DAEMON_REFUSAL_MESSAGE,
+			"node %u, whose release %s would lose the backlogs "
+			"that this cluster keeps on disk: upgrade it",
+			peer, about->release);
+	else if (one->version == 0)
 		daemon_refusals_say(
 			d, DAEMON_REFUSAL_MESSAGE,
 			"node %u, whose release %s speaks versions %u to "

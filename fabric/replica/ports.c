@@ -15,10 +15,12 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
+#include "fabric/replica/former.h"
 #include "fabric/replica/had.h"
 #include "fabric/replica/keep.h"
 #include "fabric/replica/memos.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
@@ -302,6 +304,14 @@ static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
 	       strcmp(disk, ring->config.disks[i]) != 0;
 }
 
+/* A former member keeps its packs until the registry names the disk of the new one. */
+static bool awaits_packs(const struct daemon_ring *ring, unsigned i)
+{
+	return petal_shelves_lacks(&ring->primary, i) &&
+	       !ring->primary.members[i].disk_failed &&
+	       daemon_former_of(&ring->config, i) != 0 && has_voter(ring);
+}
+
 /*
  * Asks the registry to name the present memory and disk of a member, so that
  * the member counts (I10).
@@ -325,7 +335,7 @@ static void port_admit(void *self, unsigned member)
 	 * The epoch has to open first. Two changes of the registry's value at a
 	 * time would collide.
 	 */
-	if (awaits_disk(ring, member) ||
+	if (awaits_disk(ring, member) || awaits_packs(ring, member) ||
 	    (config.recovering && !daemon_voices_needs_more(ring) &&
 	     has_voter(ring))) {
 		ring->primary.members[member].asked = false;
@@ -387,6 +397,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.tag = daemon_memos_tag,
 		.all_have_dedup = daemon_memos_all_have_dedup,
 		.known_ns = PETAL_MS(ring->config.known_ms),
+		.shelves = daemon_packs_port,
 	};
 	int err;
 

@@ -20,6 +20,7 @@
 #include "fabric/replica/messages.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/quota.h"
@@ -31,6 +32,7 @@
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/space.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/stop.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/witness.h"
@@ -135,6 +137,8 @@ void replica_begin(struct replica *d)
 	d->world.journal.bases_enable(d->journal);
 	d->wire_ready = d->journal_ready = true;
 	d->join_say_ns = d->world.now_ns(d) + WAIT_SAID_NS;
+	daemon_spill_look(d);
+	daemon_packs_begin(d);
 	daemon_peers_start(d);
 	daemon_epochs_reconcile(d);
 	daemon_check_begin(d);
@@ -183,6 +187,7 @@ void replica_poll_registry(struct replica *d)
 	}
 	if (changed) {
 		daemon_nodes_look(d);
+		daemon_spill_look(d);
 		daemon_check_resume(d);
 		daemon_epochs_reconcile(d);
 		daemon_swaps_changed(d);
@@ -203,6 +208,9 @@ uint64_t replica_sleep_ns(const struct replica *d)
 	if (other_ns < wake_ns)
 		wake_ns = other_ns;
 	other_ns = daemon_hang_next_ns(d);
+	if (other_ns < wake_ns)
+		wake_ns = other_ns;
+	other_ns = daemon_packs_next_ns(d);
 	if (other_ns < wake_ns)
 		wake_ns = other_ns;
 	if (wake_ns <= d->now_ns)
@@ -257,6 +265,7 @@ bool replica_step(struct replica *d)
 	daemon_nodes_step(d);
 	daemon_proxy_step(d);
 	daemon_opens_vouch(d);
+	daemon_packs_step(d);
 	if (d->held > 0)
 		daemon_requests_release(d);
 	more |= step_rings(d);
@@ -339,6 +348,7 @@ bool replica_end(struct replica *d)
 
 void replica_close(struct replica *d)
 {
+	daemon_packs_free(d);
 	daemon_keep_close(d);
 	daemon_epochs_stop(d);
 	daemon_restore_drop(d);
@@ -356,6 +366,7 @@ void replica_forget(struct replica *d)
 			free(d->clients[i].opens[n].leases);
 		free(d->clients[i].opens);
 	}
+	daemon_packs_free(d);
 	daemon_keep_free(d);
 	daemon_restore_drop(d);
 }

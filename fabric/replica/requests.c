@@ -23,7 +23,9 @@
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/sizing.h"
+#include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/views.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
@@ -199,6 +201,40 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
 }
 
+/* The ring is open, but a queue waits for a pack of which no running member has a good copy. */
+static void recover_pack(struct replica *d, struct daemon_client *client,
+			 struct daemon_ring *ring, bool accept_loss)
+{
+	const struct petal_note note = *petal_shelves_missing(&ring->primary);
+	char what[200], message[400], text[PETAL_PACK_TEXT_BYTES];
+	int err = accept_loss ? petal_shelves_give_up(&ring->primary)
+			      : -PETAL_EDATALOSS;
+
+	snprintf(what, sizeof(what),
+		 "the pack %s, with messages of queue '%s' from record %" PRIu64
+		 " on",
+		 petal_pack_text((struct petal_pack_name){ note.row, note.first,
+							   0 },
+				 text),
+		 ring->config.queues[note.queue - 1].name, note.low >> 8);
+	if (err < 0) {
+		snprintf(message, sizeof(message),
+			 "no running member has a good copy of %s: start all "
+			 "members, or go on without it by petal recover "
+			 "--accept-loss",
+			 what);
+		daemon_clients_refuse(d, client, err, message);
+		return;
+	}
+	replica_say(d, DAEMON_WARNING, "ring '%s': an operator gives up %s",
+		    ring->config.name, what);
+	snprintf(message, sizeof(message), "it goes on without %s", what);
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:s, s:b}", "ok", 1, "message",
+					message, "is_open", 1),
+			      NULL, 0);
+}
+
 /* Says for what a ring waits, or lets it go on with a loss. */
 static void on_ring_recover(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request)
@@ -216,6 +252,12 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 	if (ring == NULL) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
+		return;
+	}
+	if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+	    !ring->primary.deposed && !ring->primary.halted &&
+	    petal_shelves_missing(&ring->primary) != NULL) {
+		recover_pack(d, client, ring, accept_loss);
 		return;
 	}
 	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));
@@ -356,12 +398,13 @@ static void on_aside(struct replica *d, struct daemon_client *client,
 				      "no such queue, or message");
 		return;
 	}
-	daemon_clients_answer(
-		d, client,
-		json_pack("{s:b, s:b}", "ok", 1, "waits",
-			  petal_aside_has_name(&ring->primary.aside[queue - 1],
-					       lsn, (uint32_t)index)),
-		NULL, 0);
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:b}", "ok", 1, "waits",
+					petal_shelves_waits(&ring->primary,
+							    (unsigned)queue - 1,
+							    lsn,
+							    (uint32_t)index)),
+			      NULL, 0);
 }
 
 /* The stamp of a record that is too old for the table in shared memory. */
@@ -492,6 +535,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 		daemon_loss_confirm(d, client, name, request);
 	else if (strcmp(op, "registry-recover") == 0)
 		on_registry_recover(d, client, request);
+	else if (strcmp(op, "spill") == 0)
+		daemon_spill_request(d, client, request);
 	else if (strcmp(op, "node-add") == 0)
 		daemon_enrol_add(d, client, request);
 	else if (strcmp(op, "node-move") == 0)
@@ -523,14 +568,15 @@ static bool is_change(const json_t *request)
 {
 	const char *op = json_string_value(json_object_get(request, "op"));
 
-	return op != NULL && (strcmp(op, "ring-create") == 0 ||
-			      strcmp(op, "ring-match") == 0 ||
-			      strcmp(op, "ring-delete") == 0 ||
-			      strcmp(op, "ring-move") == 0 ||
-			      strcmp(op, "ring-resize") == 0 ||
-			      strcmp(op, "ring-queue") == 0 ||
-			      strncmp(op, "node-", strlen("node-")) == 0 ||
-			      strcmp(op, "ring-replace") == 0);
+	return op != NULL &&
+	       (strcmp(op, "ring-create") == 0 ||
+		strcmp(op, "ring-match") == 0 ||
+		strcmp(op, "ring-delete") == 0 ||
+		strcmp(op, "ring-move") == 0 ||
+		strcmp(op, "ring-resize") == 0 ||
+		strcmp(op, "ring-queue") == 0 || strcmp(op, "spill") == 0 ||
+		strncmp(op, "node-", strlen("node-")) == 0 ||
+		strcmp(op, "ring-replace") == 0);
 }
 
 static bool is_op(const json_t *request, const char *op)

@@ -476,6 +476,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	daemon_epochs_attach_journal(ring);
 	read_acks(d, ring);
 	wake_forgotten(ring);
+	petal_shelves_allow(&ring->primary, d->spill.is_on);
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
 	 * a record that comes in between. While the loop looks for records, no

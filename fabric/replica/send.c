@@ -178,7 +178,9 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 {
 	const struct message_about message = {
 		.head = head_of(MESSAGE_ABOUT),
-		.about = { { MESSAGE_VERSION_LEAST, MESSAGE_VERSION },
+		.about = { { d->spill.needs_shelves ? MESSAGE_VERSION_SHELVES
+						    : MESSAGE_VERSION_LEAST,
+			     MESSAGE_VERSION_SHELVES },
 			   PETAL_VERSION },
 		.own = d->witness.shown,
 		.seen = d->witness.marks.seen[peer],

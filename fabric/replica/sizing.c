@@ -230,7 +230,9 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 	uint64_t bytes = petal_size_round(
 		SPARE_PART * MAX(written, petal_room_backlog(&ring->log)));
 
-	if (has_fixed_owner(ring) || !all_follow(ring->daemon))
+	/* Each epoch needs a row of packs, and a ring has only so many. */
+	if (has_fixed_owner(ring) || !all_follow(ring->daemon) ||
+	    petal_shelves_has_packs(&ring->primary))
 		return ring->config.data_bytes;
 	if (written > 0)
 		bytes = MAX(bytes, need.producers);

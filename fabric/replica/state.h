@@ -55,6 +55,9 @@
  *    views.c      how primaries on other nodes see the members of their rings
  *    doze.c       members agree that they need not watch the memory of an idle ring
  *    memos.c      clocks and random numbers for the protocol
+ *    spill.c      the switch that lets backlogs spill to disk
+ *    pack_wire.c  gets packs from other nodes; pack_job.h has the jobs for the disk
+ *    packs.c      keeps the pack files equal to the primaries' lists
  *
  *    promise.c    epochs that this node has promised not to go below
  *    had.c        how far the memory of each ring had come before the last end
@@ -763,6 +766,7 @@ struct daemon_counts {
 	uint64_t given_up;
 	uint64_t no_spare; /* times that no node could replace a member */
 	uint64_t shut_out; /* connections ended to stop another node's writes */
+	uint64_t damaged_packs; /* that the scrubber has found */
 	uint64_t bad_messages;
 	uint64_t bad_requests;
 	uint64_t swaps_given_up;
@@ -774,6 +778,25 @@ struct daemon_import {
 	uint32_t epoch;
 	const struct petal_log *log;
 	struct petal_record_cursor base, end;
+};
+
+/* See packs.h and pack_wire.h. All lists are on the heap. */
+struct daemon_packs {
+	struct daemon_holding *holdings;
+	struct daemon_task *running; /* the world has their jobs */
+	struct daemon_task *waiting; /* for a node to fetch from */
+	struct daemon_transfer *transfers;
+	unsigned fills;
+	uint64_t step_ns, wire_ns, scrub_ns;
+	uint64_t full_ns; /* until then, the disk counts as full */
+	uint64_t say_ns, say_read_ns;
+};
+
+/* See spill.h. */
+struct daemon_spill {
+	uint64_t version; /* of the registry's key; 0: there is none */
+	bool is_on;
+	bool needs_shelves; /* the key exists, here or at another node */
 };
 
 /* A node. */
@@ -901,6 +924,8 @@ struct replica {
 	bool has_older_node;   /* before 0.4.0, at the last look */
 	uint64_t releases_ns;  /* the next look */
 	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */
+	struct daemon_packs packs;
+	struct daemon_spill spill;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

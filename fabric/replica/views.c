@@ -61,7 +61,9 @@ enum daemon_view daemon_views_see(const struct replica *d,
 
 	if (i != ring->self && !member->attached)
 		return DAEMON_VIEW_AWAY;
-	if (i != ring->self && !(member->voter && member->whole))
+	if ((i != ring->self && !(member->voter && member->whole)) ||
+	    (petal_shelves_lacks(&ring->primary, i) &&
+	     daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED))
 		return DAEMON_VIEW_CATCHING_UP;
 	return daemon_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_CATCHING_UP
 		       ? DAEMON_VIEW_CATCHING_UP

@@ -12,6 +12,7 @@
 #include "fabric/log.h"
 #include "fabric/registry.h"
 #include "fabric/replica/kept.h"
+#include "fabric/replica/pack_job.h"
 #include "fabric/ring_config.h"
 #include "fabric/wire.h"
 
@@ -177,6 +178,13 @@ struct replica_files {
 	bool (*promise_waits)(struct replica *d);
 };
 
+/* The files of packs. The owner steps the node when a job is finished. */
+struct replica_packs {
+	void (*begin)(struct replica *d, struct daemon_pack_job *job);
+	/* Return: a finished job, once; NULL: there is none. */
+	struct daemon_pack_job *(*poll)(struct replica *d);
+};
+
 /* The holder of memory that outlives the node. The node calls it only if d->keep.fd >= 0. */
 struct replica_keep {
 	void (*begin)(struct petal_keep *keep, const char *name);
@@ -243,6 +251,7 @@ struct replica_world {
 	struct replica_registry registry;
 	struct replica_journal journal;
 	struct replica_files files;
+	struct replica_packs packs;
 	struct replica_keep keep;
 	struct replica_memory memory;
 	struct replica_programs programs;

@@ -763,6 +763,7 @@ void sim_disk_close(struct sim_node *node, bool is_orderly, bool has_power)
 	}
 	if (drive->promise_offset >= 0 && sim_dice(node->sim, 2) == 0)
 		end_promise(drive);
+	sim_packs_close(node, has_power);
 	petal_journal_close(drive->journal);
 	drive->write_count = drive->ended_count = 0;
 	drive->replaced.name = NULL;
@@ -774,6 +775,7 @@ void sim_disk_wipe(struct sim_directory *directory)
 	free(directory->journal);
 	free(directory->epochs);
 	free(directory->pool);
+	sim_packs_wipe(directory);
 	memset(directory, 0, sizeof(*directory));
 }
 
@@ -814,6 +816,7 @@ static void copy_directory(struct sim *sim, struct sim_directory *to,
 	SIM_EXPECT(sim, from->journal != NULL, "there is no such directory");
 	sim_disk_wipe(to);
 	*to = *from;
+	sim_packs_copy(to, from);
 	to->journal = malloc(bytes);
 	to->epochs = calloc(bytes / BLOCK, sizeof(uint32_t));
 	to->pool = malloc(from->pool_bytes + 1);

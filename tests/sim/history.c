@@ -44,6 +44,11 @@ const struct history_mark history_marks[] = {
 	{ "reread_logs", "offers the log on its disk" },
 	{ "halts", "is halted: its memory is damaged" },
 
+	{ "ready_rows", "begins a ready row" },
+	{ "behind_rows", "begins a behind row" },
+	{ "later_rows", "begins a later row" },
+	{ "full_disks", "the disk is full, so producers wait" },
+	{ "repaired_packs", "damaged on this disk, so" },
 	{ NULL, NULL },
 };
 
@@ -105,7 +110,16 @@ static uint32_t victim(struct history *h)
 
 /* The end of a fault. */
 
-enum mend { LINK, ISOLATION, SUSPENSION, DISK, MEMORY, DELAY, TAKERS };
+enum mend {
+	LINK,
+	ISOLATION,
+	SUSPENSION,
+	DISK,
+	MEMORY,
+	DELAY,
+	TAKERS,
+	NEIGHBOUR
+};
 
 static void mend(void *arg, const void *bytes, size_t length)
 {
@@ -141,6 +155,9 @@ static void mend(void *arg, const void *bytes, size_t length)
 		for (uint32_t to = 1; to <= SIM_NODES; to++)
 			petal_link_delay(sim->links[a][to], PETAL_US(50),
 					 h->delays_ns[a][to]);
+		break;
+	case NEIGHBOUR:
+		sim_crowd(sim, a, UINT64_MAX);
 		break;
 	case TAKERS:
 		sim->rings[a].takes = true;
@@ -294,6 +311,7 @@ static bool may_lose_directory(const struct history *h)
 
 		if (directory->joins || directory->is_old ||
 		    !directory->has_registry ||
+		    !sim_packs_are_spare(h->sim, sim->list.at[i].member.node) ||
 		    sim->nodes[sim->list.at[i].member.node].drive.flip !=
 			    SIM_FLIP_NONE)
 			return false;
@@ -807,6 +825,33 @@ static void go_wrong(void *arg, const void *bytes, size_t length)
 		sim_after(h->sim, dice(h, h->gap_ns), go_wrong, h, 1);
 }
 
+/* Backlogs come and go, and their disks get faults of their own. */
+static void trouble_packs(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	struct sim_ring *ring = any_ring(h);
+	uint32_t node = victim(h);
+	uint64_t side = dice(h, 8);
+
+	(void)bytes;
+	(void)length;
+	if (h->is_over)
+		return;
+	if (side < 4) {
+		ring->takes = side == 0;
+		ring->pace_ns = PETAL_MS(2) << dice(h, 4);
+		ring->programs[dice(h, 2)].wanted = (unsigned)dice(h, 600);
+		sim_programs_wake(ring);
+	} else if (side == 4) {
+		sim_crowd(h->sim, node, dice(h, 64 << 10));
+		mend_after(h, 2 * a_while_ns(h), NEIGHBOUR, node, 0);
+	} else if (side == 5 && may_falsify_disk(h) &&
+		   (!ring->exists || sim_is_whole(h->sim, ring->index))) {
+		sim_rot(h->sim, node, 1 + (unsigned)dice(h, 3), true);
+	}
+	sim_after(h->sim, dice(h, PETAL_S(1)), trouble_packs, h, 0);
+}
+
 /* Short states that random times would seldom hit. */
 
 static void strike_at_change(struct history *h)
@@ -979,6 +1024,7 @@ static struct sim_options draw_options(uint64_t seed)
 
 	return (struct sim_options){
 		.seed = seed,
+		.spills = seed >= HISTORY_SPILLS,
 		.nodes = 3 + (unsigned)(bits % 3),
 		.journal_bytes = bits >> 16 & 7 ? 0 : CROWDED_BYTES,
 		.keeps = bits >> 8 & 1,
@@ -1052,6 +1098,8 @@ static void begin(struct history *h, uint64_t seed)
 		damage_first(h);
 	sim_after(sim, dice(h, h->gap_ns), go_wrong, h, 1);
 	sim_after(sim, 0, supervise, h, 0);
+	if (options.spills)
+		sim_after(sim, 0, trouble_packs, h, 0);
 	sim_after(sim, 0, attend, h, 0);
 }
 
@@ -1066,6 +1114,8 @@ static void end_faults(struct history *h)
 		h->held_ns[id] = 0;
 		for (enum mend what = ISOLATION; what <= DELAY; what++)
 			mend_after(h, 0, what, id, 0);
+		if (sim->options.spills)
+			mend_after(h, 0, NEIGHBOUR, id, 0);
 		for (uint32_t to = 1; to <= SIM_NODES; to++)
 			petal_link_lose(sim->links[id][to], 0, 0);
 	}
@@ -1107,6 +1157,16 @@ static void help(struct history *h, const struct sim_ring *ring)
 		sim_ask(sim, node,
 			"{'op':'ring-recover','name':'r%u','accept_loss':true}",
 			ring->index);
+}
+
+static bool has_no_packs(const struct sim *sim, unsigned unused)
+{
+	(void)unused;
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		if (sim_pack_bytes(sim, sim->list.at[i].member.node) > 0)
+			return false;
+	}
+	return true;
 }
 
 /* A node goes on with a deletion for some seconds after the operator has given up waiting. */
@@ -1286,6 +1346,8 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}
+	SIM_EXPECT(sim, sim_await(sim, has_no_packs, 0),
+		   "all rings are empty, and a node keeps packs");
 	for (unsigned i = 0; i < sim->ring_count; i++) {
 		counts->messages += sim->rings[i].messages.count - 1;
 		counts->epochs += sim->rings[i].config.epoch;

@@ -31,6 +31,9 @@ struct history_counts {
 	uint64_t marks[HISTORY_MARKS_MAX];
 };
 
+/* Added to a seed: backlogs spill to disk, takers rest for long, and packs get faults. */
+#define HISTORY_SPILLS (UINT64_C(1) << 32)
+
 /**
  * history_run() - play one history, or fail the test
  * @steps: the faults end after so many steps

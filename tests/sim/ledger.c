@@ -175,6 +175,7 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 			   ring->index);
 		pos += petal_record_extent(record->record.length);
 		noted->end_pos = pos;
+		sim_packs_note(ring, slot, record);
 		noted->deed = accept_deed(ring, record);
 		if (noted->deed.queue == 0 && is_dropped(record))
 			noted->deed = (struct sim_deed){ 0 };
@@ -296,5 +297,7 @@ void sim_ledger_close(struct sim_ring *ring)
 		free(ring->epochs.at[i].records.at);
 	free(ring->openings.at);
 	free(ring->epochs.at);
+	free(ring->notes.at);
+	free(ring->written.at);
 	free(ring->messages.at);
 }

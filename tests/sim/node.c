@@ -442,6 +442,7 @@ void sim_start(struct sim *sim, uint32_t id)
 		.registry = sim_registry,
 		.journal = sim_journal,
 		.files = sim_files,
+		.packs = sim_packs,
 		.keep = sim_keep,
 		.memory = sim_memory,
 		.programs = programs,

@@ -19,6 +19,7 @@
  *    wire.c       connections, messages and one-sided writes
  *    registry.c   one log of changes, of which each node has a prefix
  *    disk.c       the journal's file, the promises and the small files
+ *    packs.c      the files of packs, and the rules for them
  *    segment.c    shared memory, on the heap
  *    memory.c     the logs of rings, and their keeper
  *    node.c       the life of a node: what petald does around fabric/replica
@@ -30,7 +31,7 @@
  */
 
 /* The registry has the rings, the list of nodes, and the values of the fronts. */
-#define SIM_VALUES 8u
+#define SIM_VALUES 9u
 #define SIM_KEYS (SIM_RINGS + 1 + SIM_VALUES)
 #define SIM_DAY_NS PETAL_S(1800000000) /* the time of day at the start */
 #define SIM_QUEUES 3u
@@ -119,6 +120,14 @@ struct sim_file {
 	alignas(8) uint8_t bytes[sizeof(struct daemon_marks)];
 };
 
+struct sim_pack {
+	uint64_t ring;
+	struct petal_pack_name name;
+	struct petal_pack *pack;
+	bool is_damaged;
+	bool is_deleted; /* but that is not durable yet */
+};
+
 /* All that a backup copies. */
 struct sim_directory {
 	uint8_t uuid[16];
@@ -133,6 +142,7 @@ struct sim_directory {
 	bool has_promise;
 	uint8_t promise[2 * PETAL_PROMISE_BLOCK_BYTES];
 	struct sim_file files[SIM_FILES];
+	SIM_LIST(struct sim_pack) packs;
 	uint64_t revision; /* of the registry */
 	uint64_t life;     /* of the node, when a backup was made */
 	uint64_t birth;    /* changes when the files are copied */
@@ -189,6 +199,10 @@ struct sim_drive {
 	/* The logs went so far before a flip or a restore, and are lost until they do again. */
 	struct sim_spot owed[SIM_RINGS];
 	bool has_part; /* a later run is not complete */
+	struct daemon_pack_job *jobs[DAEMON_PACK_LIST], *ended_jobs;
+	uint64_t job_life;
+	uint64_t job_revision; /* of its registry, when it began to delete a ring's packs */
+	uint64_t neighbour_bytes;
 };
 
 struct sim_keeper {
@@ -333,6 +347,19 @@ struct sim_program {
 	unsigned held_count;
 };
 
+/* A record's word about a row of packs. */
+struct sim_note {
+	struct sim_spot spot;
+	uint64_t row;
+	uint32_t first, end;
+};
+
+struct sim_written {
+	struct petal_pack_name name;
+	uint32_t crc;
+	unsigned nodes; /* a bit for each node that has ever stored it */
+};
+
 struct sim_ring {
 	struct sim *sim;
 	unsigned index;
@@ -349,6 +376,9 @@ struct sim_ring {
 	SIM_LIST(struct sim_opening) openings;
 	SIM_LIST(struct sim_message) messages;
 	SIM_LIST(struct sim_epoch) epochs;
+	SIM_LIST(struct sim_note) notes;
+	SIM_LIST(struct sim_written) written;
+	uint64_t finished; /* acknowledgements that takers have published */
 	uint32_t epoch; /* the latest one whose first record has reached mem2 */
 	struct sim_spot acked[PETAL_LEVEL_COUNT];
 	uint64_t done_pos; /* a primary has needed no record before it */
@@ -470,6 +500,17 @@ void sim_disk_read(struct sim_node *node);
 /* NULL: the directory has no such file. */
 const struct daemon_lineages *
 sim_disk_lineages(const struct sim_directory *directory);
+
+/* packs.c */
+extern const struct replica_packs sim_packs;
+void sim_packs_close(struct sim_node *node, bool has_power);
+void sim_packs_wipe(struct sim_directory *directory);
+void sim_packs_copy(struct sim_directory *to, const struct sim_directory *from);
+/* Notes and checks a record that a primary has accepted. */
+void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
+		    const struct petal_record_durable *record);
+/* Whether all rings could do without the packs of a node. */
+bool sim_packs_are_spare(struct sim *sim, uint32_t node);
 
 /* segment.c */
 void sim_segment_hold(int fd);

@@ -10,6 +10,7 @@
 #include "tests/sim/private.h"
 
 #include "actors/trace.h"
+#include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
 #include "shm/mix.h"
 
@@ -451,6 +452,7 @@ static bool finish(struct sim_program *p)
 			      p->queue == SIM_WORK ? count : 0, 0, &ticket);
 	if (err == 0)
 		note_deed(p, deed);
+	p->ring->finished += err == 0;
 	drop_held(p, err == 0 ? count : 1);
 	/* There may be room only for another one of its messages. */
 	if (err == -EAGAIN) {
@@ -528,7 +530,7 @@ static void act(void *arg, const void *bytes, size_t length)
 	struct sim_program *p = arg;
 	struct sim *sim = p->ring->sim;
 	uint64_t pause_ns;
-	bool works = false;
+	bool works = false, rings;
 
 	(void)bytes;
 	(void)length;
@@ -552,10 +554,13 @@ static void act(void *arg, const void *bytes, size_t length)
 			works |= petal_size_ask(&p->handle.log,
 						sim_dice(sim, 64 << 10));
 		/* Only the bell tells a sleeping ring of a record. */
-		if (works && slot != NULL)
+		rings = works ||
+			(p->queue != 0 &&
+			 petal_room_has_more(&p->handle.log, p->queue));
+		if (rings && slot != NULL)
 			replica_rang(p->node->d,
 				     (unsigned)(slot - p->node->d->rings));
-		if (works || p->held_count + p->put_count > 0)
+		if (rings || p->held_count + p->put_count > 0)
 			sim_node_wake(p->node);
 	}
 	p->idle = works ? 0 : p->idle + (p->idle < 16);
@@ -661,9 +666,18 @@ static bool is_empty(const struct sim *sim, unsigned index)
 
 bool sim_programs_drain(struct sim_ring *ring)
 {
+	uint64_t finished;
+
 	ring->takes = true;
 	sim_programs_wake(ring);
-	return sim_await(ring->sim, is_empty, ring->index);
+	/* A deep backlog takes as long as its consumers need. */
+	do {
+		finished = ring->finished;
+		if (sim_await(ring->sim, is_empty, ring->index))
+			return true;
+	} while (ring->sim->options.spills && ring->finished > finished + 100 &&
+		 ring->finished < 8 * ring->messages.count);
+	return false;
 }
 
 /* Compaction makes room for short messages, unless their consumers read them in place. */

@@ -34,6 +34,11 @@ static void play_cluster(uint64_t seed, uint64_t end, unsigned steps)
 		print_number(history_marks[i].name, c.marks[i]);
 }
 
+static void play_shelves(uint64_t seed, uint64_t end, unsigned steps)
+{
+	play_cluster(HISTORY_SPILLS + seed, HISTORY_SPILLS + end, steps);
+}
+
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
 	print_number("tried", (end - seed) * steps);
@@ -60,6 +65,7 @@ static const struct kind {
 	void (*play)(uint64_t seed, uint64_t end, unsigned steps);
 } kinds[] = {
 	{ "cluster", play_cluster },
+	{ "shelves", play_shelves },
 	{ "world", play_world },
 	{ "voters", play_voters },
 };
@@ -78,7 +84,7 @@ int main(int argc, char **argv)
 		puts("}");
 		return 0;
 	}
-	fputs("Usage: prove-sim cluster|world|voters SEED SEEDS STEPS\n",
+	fputs("Usage: prove-sim cluster|shelves|world|voters SEED SEEDS STEPS\n",
 	      stderr);
 	return 2;
 }

@@ -9,6 +9,7 @@
 #include "tests/sim/private.h"
 
 #include "fabric/front/store.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/former.h"
 
 #define TICK_NS PETAL_MS(75)
@@ -48,7 +49,8 @@ static unsigned key_of(const char *key)
 
 	if (strncmp(key, ring, strlen(ring)) == 0)
 		return (unsigned)(key[strlen(ring)] - '0');
-	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0)
+	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
+	    strcmp(key, DAEMON_SPILL_KEY) == 0)
 		return value_key_of(key);
 	return strcmp(key, PETAL_NODES_KEY) == 0 ? NODES_KEY : OTHER_KEY;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The story, the clock, and the conditions for which scenes wait. */
+#include "fabric/protocol/shelves_private.h"
 #include "tests/sim/private.h"
 
 #include <malloc.h>
@@ -61,6 +62,27 @@ void sim_tell(struct sim *sim, const char *format, ...)
 		fprintf(stderr, "%s\n", line);
 }
 
+static void print_shelves(const struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+
+	fprintf(stderr, "    %u rows, %u keys%s%s\n", s->row_count,
+		s->key_count,
+		s->unfinished.pack != NULL ? ", an unfinished pack" : "",
+		s->is_full ? ", a full disk" : "");
+	for (unsigned i = 0; i < s->queue_count; i++) {
+		const struct shelves_queue *q = &s->queues[i];
+
+		fprintf(stderr,
+			"    queue %u, in bytes: %" PRIu64 " in slots, %" PRIu64
+			" aside, %" PRIu64 " of these parked, %" PRIu64
+			" late, %" PRIu64 " on disk, credit %" PRId64 "%s\n",
+			i + 1, p->holds[i].bytes, p->aside[i].holds.bytes,
+			q->parked_bytes, p->waiting_bytes[i], q->bytes,
+			q->credit, q->lacks_room ? ", no room for a load" : "");
+	}
+}
+
 static void print_slot(const struct daemon_ring *slot)
 {
 	static const char *const roles[] = { "no member", "primary", "backup",
@@ -90,6 +112,8 @@ static void print_slot(const struct daemon_ring *slot)
 			b->journal_frozen ? ", no disk" : "", b->cursor.lsn,
 			b->trim_pos, b->cursor.pos, b->disk_pos);
 	fprintf(stderr, "\n");
+	if (slot->role == DAEMON_PRIMARY && p->shelves->is_active)
+		print_shelves(p);
 }
 
 static void print_nodes(const struct sim *sim)
@@ -228,6 +252,8 @@ struct sim *sim_open(const struct sim_options *options)
 		sim_start(sim, id);
 	SIM_EXPECT(sim, sim_await(sim, have_met, o->nodes),
 		   "the nodes do not meet");
+	if (o->spills)
+		assert_ok(sim_order(sim, 1, "{'op':'spill','on':true}"));
 	return sim;
 }
 

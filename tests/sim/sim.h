@@ -51,6 +51,7 @@ struct sim_options {
 	uint64_t journal_bytes; /* 1 MiB */
 	uint64_t quiet_ns;      /* after which a ring shrinks; 30 s */
 	uint64_t budget_bytes;  /* ring_memory; no limit */
+	bool spills;            /* backlogs spill to disk */
 	const struct sim_service *service; /* none */
 };
 
@@ -115,6 +116,11 @@ void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
 void sim_lose_journal(struct sim *sim, uint32_t node);
 /* Flips a bit in the journal of a node that is down. */
 void sim_flip(struct sim *sim, uint32_t node, enum sim_flip where);
+/* A neighbour leaves so much of the disk for more packs; UINT64_MAX: it goes away. */
+void sim_crowd(struct sim *sim, uint32_t node, uint64_t left_bytes);
+/* Damages up to @count packs, and returns their number. @spares_one: good copy of each. */
+unsigned sim_rot(struct sim *sim, uint32_t node, unsigned count,
+		 bool spares_one);
 /* The node gets no memory for another log. */
 void sim_starve(struct sim *sim, uint32_t node, bool is_starved);
 /* Changes a byte of the last record in a node's memory. False: it has no such record. */
@@ -174,6 +180,9 @@ uint32_t sim_member(const struct sim *sim, unsigned ring, unsigned i);
 uint32_t sim_primary(const struct sim *sim, unsigned ring);
 /* Whether the ring is open, and all three members have it in memory and on disk. */
 bool sim_is_whole(const struct sim *sim, unsigned ring);
+/* The bytes of a node's packs, and how many of these files are damaged. */
+uint64_t sim_pack_bytes(const struct sim *sim, uint32_t node);
+unsigned sim_rotten(const struct sim *sim, uint32_t node);
 /* How many lines of the story have this text. Log lines and answers show that a branch has run. */
 unsigned sim_marks(const struct sim *sim, const char *text);
 

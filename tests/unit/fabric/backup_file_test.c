@@ -78,7 +78,7 @@ static void write_chain(const struct backup_keys *keys, const char *name)
 		};
 		assert_ok(backup_chain_add(&f.chain, &f.heads[n - 1],
 					   &f.heads[n], "{}", f.log + from_pos,
-					   at.pos - from_pos, f.why));
+					   at.pos - from_pos, NULL, f.why));
 	}
 }
 
@@ -227,7 +227,7 @@ static void add__never_replaces_a_file(void **state)
 
 	(void)state;
 	assert_int_equal(backup_chain_add(&f.chain, &f.heads[2], &head, "",
-					  NULL, 0, f.why),
+					  NULL, 0, NULL, f.why),
 			 -1);
 	assert_ok(verify());
 }
@@ -252,9 +252,9 @@ static void load__refuses_signed_nonsense(void **state)
 			record->length = UINT32_MAX;
 		head.to.pos += fault == 5 ? 2 * RING_BYTES : 0;
 		head.to.crc += fault == 6;
-		head.pack_count = fault == 7;
+		head.reserved = fault == 7;
 		assert_ok(backup_chain_add(&f.chain, &f.heads[FILES], &head,
-					   "{}", f.data, length, f.why));
+					   "{}", f.data, length, NULL, f.why));
 		assert_int_equal(load(UINT64_MAX), fault == 0 ? 0 : -1);
 		assert_ok(unlink(path_of("r", FILES + 1)));
 	}

@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/daemon/pack_files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "fabric/daemon/watch.h"
+#include "fabric/journal/bases.h"
+
+#define PATH_BYTES (PATH_MAX + 64)
+/* The disk gets a pack in pieces, so that a flush of the journal waits for only a few. */
+#define PIECE_BYTES (256u << 10)
+#define RESERVE_LEAST (UINT64_C(8) << 20)
+#define RESERVE_MOST (UINT64_C(4) << 30)
+#define LANES 3u
+
+struct lane {
+	struct daemon_pack_files *files;
+	pthread_t thread;
+	pthread_cond_t work;
+	bool has_thread;
+	struct daemon_pack_job *jobs;
+};
+
+struct daemon_pack_files {
+	const char *dir;
+	int event_fd;
+	pthread_mutex_t lock; /* for the lists, and is_closing */
+	bool is_closing;
+	bool is_marked; /* only for the loop */
+	struct daemon_pack_job *finished;
+	struct lane lanes[LANES];
+	uint64_t flushed_ring; /* the name of its folder is durable; only for the writer */
+};
+
+/* Without @text, the path is that of the ring's folder; without @ring, that of all rings. */
+static const char *path_of(const struct daemon_pack_files *f, uint64_t ring,
+			   const char *text, char path[PATH_BYTES])
+{
+	int length = snprintf(path, PATH_BYTES, "%s/" DAEMON_PACKS_DIR, f->dir);
+
+	if (ring != 0)
+		length += snprintf(path + length, PATH_BYTES - (size_t)length,
+				   "/%" PRIu64, ring);
+	if (text != NULL)
+		snprintf(path + length, PATH_BYTES - (size_t)length, "/%s",
+			 text);
+	return path;
+}
+
+uint64_t daemon_pack_files_room(const char *dir, bool may_use_reserve)
+{
+	struct statvfs disk;
+	uint64_t reserve, left;
+
+	if (statvfs(dir, &disk) < 0 || disk.f_blocks == 0)
+		return INT64_MAX;
+	reserve = (uint64_t)disk.f_blocks * disk.f_frsize / 32;
+	reserve = MIN(MAX(reserve, RESERVE_LEAST), RESERVE_MOST);
+	reserve /= may_use_reserve ? 2 : 1;
+	left = (uint64_t)disk.f_bavail * disk.f_frsize;
+	return left > reserve ? left - reserve : 0;
+}
+
+static int flush_dir(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int err = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+
+	if (fd >= 0)
+		close(fd);
+	return err;
+}
+
+static int write_pieces(int fd, const struct petal_pack *pack)
+{
+	for (uint32_t at = 0; at < pack->length;) {
+		ssize_t count = write(fd, pack->bytes + at,
+				      MIN(pack->length - at, PIECE_BYTES));
+
+		if (count <= 0)
+			return count == 0 ? -ENOSPC : -errno;
+		/* This waits for the pieces before the last one. Only the flush decides. */
+		if (at > PIECE_BYTES)
+			sync_file_range(fd, 0, at - PIECE_BYTES,
+					SYNC_FILE_RANGE_WAIT_BEFORE);
+		sync_file_range(fd, at, count, SYNC_FILE_RANGE_WRITE);
+		at += (uint32_t)count;
+	}
+	return 0;
+}
+
+static int write_new(const char *path, const struct petal_pack *pack)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	int err = fd < 0 ? -errno : write_pieces(fd, pack);
+
+	if (err == 0 && fdatasync(fd) < 0)
+		err = -errno;
+	if (fd >= 0)
+		close(fd);
+	return err;
+}
+
+/* A survey may remove the ring's folder at any time while it is empty. */
+static int give_name(struct daemon_pack_files *f, const char *from,
+		     const struct daemon_pack_job *job)
+{
+	char path[PATH_BYTES], text[PETAL_PACK_TEXT_BYTES];
+	int err;
+
+	petal_pack_text(job->name, text);
+	for (unsigned n = 0;
+	     rename(from, path_of(f, job->ring, text, path)) < 0; n++) {
+		if (errno != ENOENT || n == 3 ||
+		    (mkdir(path_of(f, job->ring, NULL, path), 0700) < 0 &&
+		     errno != EEXIST))
+			return -errno;
+		f->flushed_ring = 0;
+	}
+	err = flush_dir(path_of(f, job->ring, NULL, path));
+	if (err == 0 && f->flushed_ring != job->ring)
+		err = flush_dir(path_of(f, 0, NULL, path));
+	if (err == 0 && f->flushed_ring == 0)
+		err = flush_dir(f->dir);
+	if (err == 0)
+		f->flushed_ring = job->ring;
+	return err;
+}
+
+static int store(struct daemon_pack_files *f, const struct daemon_pack_job *job)
+{
+	char path[PATH_BYTES];
+	int err;
+
+	if (daemon_pack_files_room(f->dir, job->may_use_reserve) <
+	    job->pack->length)
+		return -ENOSPC;
+	if (mkdir(path_of(f, 0, NULL, path), 0700) < 0 && errno != EEXIST)
+		return -errno;
+	err = write_new(path_of(f, 0, "new", path), job->pack);
+	if (err == 0)
+		err = give_name(f, path, job);
+	if (err < 0)
+		unlink(path);
+	return err == -EDQUOT ? -ENOSPC : err;
+}
+
+static int read_part(int fd, struct daemon_pack_job *job)
+{
+	struct stat file;
+	uint32_t length, at = 0;
+
+	if (fstat(fd, &file) < 0)
+		return -errno;
+	length = (uint32_t)MIN(MAX(file.st_size - job->offset, 0), job->length);
+	job->pack = petal_pack_open(job->offset, length);
+	while (job->pack != NULL && at < length) {
+		ssize_t count = pread(fd, job->pack->bytes + at, length - at,
+				      (off_t)job->offset + at);
+
+		if (count <= 0)
+			return count == 0 ? -EIO : -errno;
+		at += (uint32_t)count;
+	}
+	return job->pack == NULL ? -ENOMEM : 0;
+}
+
+static int open_pack(const struct daemon_pack_files *f, uint64_t ring,
+		     struct petal_pack_name name)
+{
+	char path[PATH_BYTES], text[PETAL_PACK_TEXT_BYTES];
+
+	return open(path_of(f, ring, petal_pack_text(name, text), path),
+		    O_RDONLY | O_CLOEXEC);
+}
+
+static int read_pack(const struct daemon_pack_files *f,
+		     struct daemon_pack_job *job)
+{
+	int fd = open_pack(f, job->ring, job->name);
+	int err = fd < 0 ? -errno : read_part(fd, job);
+
+	if (fd >= 0)
+		close(fd);
+	return err;
+}
+
+int daemon_pack_files_fd(const struct daemon *d, uint64_t ring,
+			 struct petal_pack_name name)
+{
+	return d->pack_files == NULL ? -1
+				     : open_pack(d->pack_files, ring, name);
+}
+
+static const struct dirent *next_file(DIR *dir)
+{
+	errno = 0;
+	return readdir(dir);
+}
+
+static int survey(const struct daemon_pack_files *f,
+		  struct daemon_pack_job *job)
+{
+	char path[PATH_BYTES];
+	DIR *dir = opendir(path_of(f, job->ring, NULL, path));
+	int err = dir == NULL && errno != ENOENT ? -errno : 0;
+	const struct dirent *file;
+	struct petal_pack_name name;
+	unsigned deleted = 0;
+
+	while (dir != NULL && (file = next_file(dir)) != NULL) {
+		if (!petal_pack_parse(file->d_name, &name) ||
+		    petal_pack_survey_keeps(job->survey, name))
+			continue;
+		if (deleted == DAEMON_PACK_DELETES)
+			job->has_more = true;
+		else if (unlinkat(dirfd(dir), file->d_name, 0) == 0)
+			deleted++;
+	}
+	if (dir != NULL) {
+		err = -errno;
+		closedir(dir);
+	}
+	if (job->survey->files == 0 && job->survey->list.count == 0)
+		rmdir(path);
+	job->free_bytes = daemon_pack_files_room(f->dir, false);
+	return err;
+}
+
+static int list_rings(const struct daemon_pack_files *f,
+		      struct daemon_pack_job *job)
+{
+	char path[PATH_BYTES], *end;
+	DIR *dir = opendir(path_of(f, 0, NULL, path));
+	const struct dirent *file;
+
+	if (dir == NULL)
+		return -errno;
+	while (job->length < DAEMON_PACK_RINGS &&
+	       (file = readdir(dir)) != NULL) {
+		uint64_t ring = strtoull(file->d_name, &end, 10);
+
+		if (ring != 0 && *end == '\0')
+			job->rings[job->length++] = ring;
+	}
+	closedir(dir);
+	return 0;
+}
+
+static int work(struct daemon_pack_files *f, struct daemon_pack_job *job)
+{
+	if (job->op == DAEMON_PACK_STORE)
+		return store(f, job);
+	if (job->op == DAEMON_PACK_READ)
+		return read_pack(f, job);
+	return job->op == DAEMON_PACK_SURVEY ? survey(f, job)
+					     : list_rings(f, job);
+}
+
+static void append(struct daemon_pack_job **list, struct daemon_pack_job *job)
+{
+	while (*list != NULL)
+		list = &(*list)->queued;
+	job->queued = NULL;
+	*list = job;
+}
+
+static void *thread_main(void *arg)
+{
+	struct lane *lane = arg;
+	struct daemon_pack_files *f = lane->files;
+
+	pthread_mutex_lock(&f->lock);
+	while (!f->is_closing) {
+		struct daemon_pack_job *job = lane->jobs;
+
+		if (job == NULL) {
+			pthread_cond_wait(&lane->work, &f->lock);
+			continue;
+		}
+		lane->jobs = job->queued;
+		pthread_mutex_unlock(&f->lock);
+		job->err = work(f, job);
+		pthread_mutex_lock(&f->lock);
+		append(&f->finished, job);
+		eventfd_write(f->event_fd, 1);
+	}
+	pthread_mutex_unlock(&f->lock);
+	return NULL;
+}
+
+static bool begin_thread(struct lane *lane)
+{
+	sigset_t all, before;
+
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	lane->has_thread =
+		pthread_create(&lane->thread, NULL, thread_main, lane) == 0;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (lane->has_thread)
+		pthread_setname_np(lane->thread, "petal-packs");
+	return lane->has_thread;
+}
+
+/* An older release would lose the messages of packs, so it has to refuse this directory. */
+static int mark(struct replica *node)
+{
+	struct daemon_pack_files *f = daemon_of(node)->pack_files;
+	int err = f->is_marked ? 0 : petal_journal_bases_mark(node->journal);
+
+	f->is_marked = err == 0;
+	return err;
+}
+
+void daemon_pack_files_begin(struct replica *node, struct daemon_pack_job *job)
+{
+	struct daemon_pack_files *f = daemon_of(node)->pack_files;
+	struct lane *lane = &f->lanes[MIN((unsigned)job->op, LANES - 1)];
+	/* The list is made once, at the start. So a node without packs has no thread. */
+	bool is_queued = job->op != DAEMON_PACK_LIST &&
+			 (job->op != DAEMON_PACK_STORE || mark(node) == 0) &&
+			 (lane->has_thread || begin_thread(lane));
+
+	if (!is_queued)
+		job->err = job->op == DAEMON_PACK_LIST ? work(f, job) : -EAGAIN;
+	pthread_mutex_lock(&f->lock);
+	append(is_queued ? &lane->jobs : &f->finished, job);
+	pthread_mutex_unlock(&f->lock);
+	if (is_queued)
+		pthread_cond_signal(&lane->work);
+	else
+		eventfd_write(f->event_fd, 1);
+}
+
+struct daemon_pack_job *daemon_pack_files_poll(struct replica *node)
+{
+	struct daemon_pack_files *f = daemon_of(node)->pack_files;
+	struct daemon_pack_job *job;
+
+	pthread_mutex_lock(&f->lock);
+	job = f->finished;
+	if (job != NULL)
+		f->finished = job->queued;
+	pthread_mutex_unlock(&f->lock);
+	return job;
+}
+
+void daemon_pack_files_rang(struct daemon *d)
+{
+	daemon_drain_fd(d->pack_files->event_fd);
+}
+
+int daemon_pack_files_open(struct daemon *d)
+{
+	struct daemon_pack_files *f = calloc(1, sizeof(*f));
+	char path[PATH_BYTES];
+
+	if (f == NULL)
+		return -ENOMEM;
+	f->dir = d->node.config.dir;
+	pthread_mutex_init(&f->lock, NULL);
+	for (unsigned i = 0; i < LANES; i++) {
+		f->lanes[i].files = f;
+		pthread_cond_init(&f->lanes[i].work, NULL);
+	}
+	d->pack_files = f;
+	/* This start may have written the journal anew. */
+	if (access(path_of(f, 0, NULL, path), F_OK) == 0)
+		mark(&d->node);
+	f->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	return f->event_fd < 0
+		       ? -errno
+		       : daemon_watch(d, f->event_fd, DAEMON_TAG_PACKS, 0);
+}
+
+void daemon_pack_files_close(struct daemon *d)
+{
+	struct daemon_pack_files *f = d->pack_files;
+
+	if (f == NULL)
+		return;
+	pthread_mutex_lock(&f->lock);
+	f->is_closing = true;
+	pthread_mutex_unlock(&f->lock);
+	for (unsigned i = 0; i < LANES; i++) {
+		pthread_cond_signal(&f->lanes[i].work);
+		if (f->lanes[i].has_thread)
+			pthread_join(f->lanes[i].thread, NULL);
+		pthread_cond_destroy(&f->lanes[i].work);
+	}
+	pthread_mutex_destroy(&f->lock);
+	if (f->event_fd >= 0)
+		close(f->event_fd);
+	free(f);
+	d->pack_files = NULL;
+}

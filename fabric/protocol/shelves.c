@@ -1,0 +1,393 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fabric/protocol/shelves_private.h"
+#include "shm/error.h"
+
+#define LIST_NS PETAL_MS(50)
+#define CLOGGED_NS PETAL_S(1)
+#define COUNT_NS PETAL_MS(100)
+
+int primary_open_shelves(struct petal_primary *p)
+{
+	const struct petal_log_geometry *geometry = &p->log->geometry;
+	struct petal_shelves *s = calloc(
+		1, sizeof(*s) + geometry->queue_count * sizeof(s->queues[0]));
+
+	if (s == NULL)
+		return -ENOMEM;
+	s->next_ns = PETAL_CLOCK_NEVER;
+	s->queue_count = geometry->queue_count;
+	for (unsigned i = 0; i < geometry->queue_count; i++) {
+		s->queues[i].ready.queue = s->queues[i].later.queue = i;
+		s->queues[i].later.kind = PETAL_SHELF_LATER;
+	}
+	p->shelves = s;
+	return 0;
+}
+
+void primary_close_shelves(struct petal_primary *p)
+{
+	struct petal_shelves *s = p->shelves;
+
+	if (s == NULL)
+		return;
+	for (unsigned i = 0; i < s->queue_count; i++)
+		shelves_close_reader(&s->queues[i].reader);
+	shelves_close_reader(&s->search.reader);
+	petal_pack_close(s->unfinished.pack);
+	free(s->rows);
+	free(s->keys);
+	free(s);
+	p->shelves = NULL;
+}
+
+void petal_shelves_allow(struct petal_primary *p, bool is_on)
+{
+	struct petal_shelves *s = p->shelves;
+
+	/* An epoch's number comes again after a restore of old directories, but not this tag. */
+	if (is_on && s->next_row == 0)
+		s->next_row = (uint64_t)p->log->geometry.epoch << 32 |
+			      p->port.tag(p->port.self) >> 1;
+	s->is_on = is_on;
+	s->is_active |= is_on;
+}
+
+bool petal_shelves_need_epoch(const struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+	struct petal_queue_counts counts = { 0 };
+
+	if (!p->carry.is_wanted || s->off_ns == 0 || p->size.is_small ||
+	    !primary_may_shelve(p) || s->unfinished.pack != NULL ||
+	    s->live_count > 0 ||
+	    p->memos.now_ns < MAX(s->off_ns, p->memos.accepted_ns) + CLOGGED_NS)
+		return false;
+	/* An epoch would end leases, and takers make room by themselves. */
+	for (unsigned i = 0; i < s->queue_count && counts.leased == 0; i++)
+		petal_queue_counts(&p->log->queues[i], &counts);
+	return counts.leased == 0;
+}
+
+bool primary_has_shelves(const struct petal_primary *p)
+{
+	return p->shelves->is_active;
+}
+
+bool petal_shelves_has_packs(const struct petal_primary *p)
+{
+	return p->shelves->live_count > 0;
+}
+
+bool primary_has_ready_packs(const struct petal_primary *p, unsigned i)
+{
+	return p->shelves->queues[i].rows[PETAL_SHELF_READY] > 0;
+}
+
+bool primary_may_shelve(const struct petal_primary *p)
+{
+	return p->shelves->is_on && !p->shelves->is_full &&
+	       shelves_has_disks(p);
+}
+
+bool primary_needs_record(const struct petal_primary *p,
+			  const struct petal_mpsc_view *view)
+{
+	return view->owner == 0 && view->pos < p->shelves->end_pos;
+}
+
+/* The members. */
+
+void petal_shelves_list(const struct petal_primary *p,
+			struct petal_pack_list *list)
+{
+	const struct petal_shelves *s = p->shelves;
+	const struct petal_note *pack = &s->unfinished.note;
+
+	list->ring = p->log->geometry.ring;
+	list->serial = s->serial;
+	list->epoch = p->log->geometry.epoch;
+	list->next_row =
+		s->unfinished.pack != NULL && pack->first == 0
+			? pack->row
+			: MAX(s->next_row, (uint64_t)list->epoch << 32);
+	list->count = (uint16_t)s->row_count;
+	list->may_delete = list->reserved = 0;
+	for (unsigned n = 0; n < s->row_count; n++)
+		list->rows[n] = (struct petal_pack_span){
+			s->rows[n].note.row,
+			s->rows[n].kept,
+			s->rows[n].note.end |
+				(s->rows[n].is_open ? PETAL_PACK_OPEN : 0),
+		};
+}
+
+/* Whether each log that can still be recovered has the records that the list relies on. */
+static bool may_delete(const struct petal_primary *p, unsigned m)
+{
+	uint64_t pos = MAX(p->shelves->safe_pos, p->start_pos);
+	const struct petal_primary_member *member = &p->members[m];
+
+	return petal_load(&p->log->marks->level_pos[PETAL_LEVEL_DISK2],
+			  PETAL_RELAXED) >= pos &&
+	       (m == p->self
+			? p->disk_pos >= pos
+			: member->disk_pos >= MAX(pos, member->joined_pos));
+}
+
+static void tell_members(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+	bool is_time = now_ns >= s->list_ns;
+	struct petal_pack_list list;
+
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		struct petal_shelves_member *member = &p->members[m].packs;
+		bool deletes = may_delete(p, m);
+
+		if ((m != p->self && !p->members[m].attached) ||
+		    (member->told == s->serial &&
+		     (member->told_deletes || !deletes)))
+			continue;
+		if (!is_time) {
+			shelves_wake(p, s->list_ns);
+			continue;
+		}
+		s->list_ns = now_ns + LIST_NS;
+		petal_shelves_list(p, &list);
+		list.may_delete = deletes;
+		if (p->port.shelves.list(p->port.self, m, &list) < 0) {
+			shelves_wake(p, s->list_ns);
+			continue;
+		}
+		member->told = s->serial;
+		member->told_deletes = deletes;
+	}
+}
+
+void primary_join_shelves(struct petal_primary *p, unsigned m)
+{
+	p->shelves->serial += p->shelves->serial != 0;
+	p->members[m].packs.needs = p->shelves->serial;
+}
+
+void petal_shelves_surveyed(struct petal_primary *p, unsigned m,
+			    uint64_t serial, uint64_t missing,
+			    uint64_t free_bytes)
+{
+	struct petal_shelves_member *member = &p->members[m].packs;
+
+	p->shelves->next_ns = 0;
+	if (serial == 0) {
+		p->shelves->serial = MAX(p->shelves->serial, 1);
+		member->told = 0;
+	} else if (serial >= member->needs) {
+		member->missing = missing;
+		member->free_bytes = free_bytes;
+		member->has_packs |= missing == 0;
+	}
+}
+
+bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
+{
+	return p->shelves->live_count > 0 && !p->members[m].packs.has_packs;
+}
+
+bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
+{
+	const struct petal_shelves *s = p->shelves;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		if (petal_note_is_live(&s->rows[n].note) &&
+		    s->rows[n].note.longest > petal_recovery_extent_max(bytes))
+			return false;
+	}
+	return s->row_count < shelves_rows_max(bytes) &&
+	       s->unfinished.note.longest <= petal_recovery_extent_max(bytes);
+}
+
+/* Counts. */
+
+/* A note has only the first and the last due time, so a row between them is estimated. */
+static uint64_t overdue_of(const struct petal_note *note, uint64_t clock_ns)
+{
+	uint64_t count = note->count - note->taken_count;
+
+	if (clock_ns >= note->last_due_ns)
+		return count;
+	if (clock_ns <= note->due_ns)
+		return 0;
+	return (uint64_t)((double)count * (double)(clock_ns - note->due_ns) /
+			  (double)(note->last_due_ns - note->due_ns));
+}
+
+static void count_overdue(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+
+	s->count_ns = now_ns + COUNT_NS;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		s->queues[i].overdue =
+			petal_aside_overdue(&p->aside[i], now_ns);
+		s->queues[i].overdue_rows = 0;
+	}
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (note->kind == PETAL_SHELF_LATER &&
+		    s->queues[note->queue - 1].side_credit <
+			    (int64_t)s->share / 4)
+			s->queues[note->queue - 1].overdue_rows +=
+				overdue_of(note, shelves_ring_ns(p, now_ns));
+	}
+}
+
+static uint64_t count_of(const struct shelves_queue *q, uint32_t kind)
+{
+	return q->counts[kind] + (q->load_kind == kind ? q->load_count : 0);
+}
+
+struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
+						unsigned i)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+	uint64_t later = count_of(q, PETAL_SHELF_LATER);
+	uint64_t overdue = MIN(q->overdue, aside->later.count) +
+			   MIN(q->overdue_rows, later);
+
+	return (struct petal_queue_counts){
+		.ready = p->waiting[i] + aside->ready.count + overdue +
+			 q->parked[PETAL_SHELF_READY] +
+			 count_of(q, PETAL_SHELF_READY),
+		.delayed = aside->later.count + q->parked[PETAL_SHELF_LATER] +
+			   later - overdue,
+		.behind = aside->count - aside->ready.count -
+			  aside->later.count - q->parked[PETAL_SHELF_READY] -
+			  q->parked[PETAL_SHELF_LATER] +
+			  count_of(q, PETAL_SHELF_BEHIND),
+	};
+}
+
+struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
+						unsigned i)
+{
+	const struct petal_shelves *s = p->shelves;
+	const struct shelves_queue *q = &s->queues[i];
+	struct petal_shelves_counts counts = { .bytes = q->bytes,
+					       .dropped = q->dropped };
+
+	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
+		counts.messages += q->counts[kind];
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (note->queue != i + 1)
+			continue;
+		counts.packs += note->end - note->first;
+		counts.is_missing |= shelves_is_missing(&s->rows[n]);
+	}
+	return counts;
+}
+
+uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t count = p->aside[i].count + q->load_count;
+
+	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
+		count += q->counts[kind];
+	return (uint32_t)MIN(count, INT32_MAX);
+}
+
+/* Whether a taker that finds nothing should wake the primary, and wait a moment. */
+static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+
+	if (q->load_pos != 0 || q->is_held_back ||
+	    (q->credit <= 0 && p->waiting[i] > 0) ||
+	    petal_aside_is_held_back(&p->aside[i], now_ns))
+		return true;
+	return !q->lacks_room && (shelves_is_busy(p, i) || q->is_reading ||
+				  (q->has_due && q->bytes > 0));
+}
+
+static void tell_takers(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_log_marks *marks = p->log->marks;
+	uint32_t queues = 0;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		queues |= (uint32_t)has_more(p, i, now_ns) << i;
+	/* [GIVEN] A taker that finds the bit cleared finds the messages, too. */
+	if (petal_load(&marks->with_more, PETAL_RELAXED) != queues)
+		petal_store(&marks->with_more, queues, PETAL_RELEASE(GIVEN));
+	if (petal_load(&marks->is_disk_full, PETAL_RELAXED) !=
+	    p->shelves->is_full)
+		petal_store(&marks->is_disk_full, p->shelves->is_full,
+			    PETAL_RELAXED);
+}
+
+/* The step. */
+
+/* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
+static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	bool more = (q->is_held_back && q->credit > 0) ||
+		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
+
+	if ((p->late >> i & 1) != 0 &&
+	    (shelves_is_busy(p, i) ||
+	     (q->bytes > 0 && !shelves_is_given(p, i)))) {
+		int err = primary_put_late_aside(p, i, now_ns);
+
+		if (err != 0)
+			return err;
+		more |= (p->late >> i & 1) == 0;
+	}
+	if (q->load_pos != 0 || !shelves_is_given(p, i))
+		return more;
+	more |= shelves_give_tails(p, i, now_ns);
+	return (q->bytes > 0 && !p->is_paused && shelves_load(p, i, now_ns)) ||
+	       more;
+}
+
+int primary_shelves(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+	int more = 0, err = 0;
+
+	s->next_ns = PETAL_CLOCK_NEVER;
+	if (!s->is_on)
+		s->off_ns = now_ns;
+	if (s->is_active) {
+		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
+		primary_grant(p);
+		for (unsigned i = 0;
+		     i < p->log->geometry.queue_count && err >= 0; i++) {
+			err = step_queue(p, i, now_ns);
+			more |= err > 0;
+		}
+		if (err >= 0 && !p->is_paused) {
+			err = shelves_store(p, now_ns);
+			more |= (err > 0) | shelves_repeat(p);
+		}
+		more |= shelves_search(p);
+		shelves_release(p);
+		if (now_ns >= s->count_ns)
+			count_overdue(p, now_ns);
+		tell_takers(p, now_ns);
+	}
+	if (s->serial != 0)
+		tell_members(p, now_ns);
+	return err < 0 || s->is_corrupt ? -PETAL_ECORRUPT : more;
+}
+
+uint64_t primary_shelves_ns(const struct petal_primary *p)
+{
+	return p->shelves->next_ns;
+}

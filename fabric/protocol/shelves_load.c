@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A queue loads from one row at a time, and only when dispatch has passed its last loads. Behind
+ * and later shelves come first, because their messages have already waited for their turn.
+ */
+#include <string.h>
+
+#include "fabric/protocol/room.h"
+#include "fabric/protocol/shelves_private.h"
+
+/* A later row is read so long before its front is due, up to the messages within AHEAD_NS. */
+#define EARLY_NS PETAL_MS(250)
+#define AHEAD_NS PETAL_S(1)
+#define LOOK_NS PETAL_MS(1)
+#define ROOM_NS PETAL_MS(100)
+#define FEW_ROWS 16u
+#define DATE_NS PETAL_S(1)
+#define READY_BYTES (512u << 10)
+#define SIDE_BYTES (64u << 10)
+/* A record stays below PETAL_LOG_LONG_BYTES, with its memo. */
+#define RECORD_BYTES (56u << 10)
+
+struct load {
+	struct petal_note note;
+	int64_t credit;
+	uint64_t until_ns; /* on the ring's clock: later messages stay */
+	uint64_t bytes, lost;
+	unsigned count;
+	struct petal_message names[PETAL_TXN_ACKS_MAX];
+	struct petal_output copies[PETAL_TXN_ACKS_MAX];
+	struct petal_memo memo;
+};
+
+/* Which row. */
+
+static bool is_purged(const struct petal_primary *p,
+		      const struct petal_note *note)
+{
+	return note->low >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+}
+
+static bool is_due(struct petal_primary *p, const struct shelves_row *row,
+		   uint64_t now_ns)
+{
+	const struct petal_note *note = &row->note;
+	uint64_t due_ns = shelves_local_ns(p, note->due_ns);
+	unsigned i = note->queue - 1;
+
+	if (now_ns < row->tries.again_ns) {
+		shelves_wake(p, row->tries.again_ns);
+		return false;
+	}
+	if (note->kind == PETAL_SHELF_LATER) {
+		if (due_ns > now_ns + EARLY_NS)
+			shelves_wake(p, due_ns - EARLY_NS);
+		return due_ns <= now_ns + EARLY_NS || is_purged(p, note);
+	}
+	return (note->kind == PETAL_SHELF_READY ||
+		shelves_key_is_free(p, i, note->key)) &&
+	       shelves_front(p->shelves, i, note->kind, note->key) == row;
+}
+
+static bool has_credit(const struct petal_primary *p,
+		       const struct petal_note *note)
+{
+	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
+	int64_t credit = note->kind == PETAL_SHELF_READY ? q->credit
+							 : q->side_credit;
+
+	return credit >= (int64_t)p->shelves->share / 4;
+}
+
+static bool is_before(const struct petal_note *a, const struct petal_note *b)
+{
+	static const int ranks[] = { [PETAL_SHELF_BEHIND] = 0,
+				     [PETAL_SHELF_LATER] = 1,
+				     [PETAL_SHELF_READY] = 2 };
+
+	if (a->kind != b->kind)
+		return ranks[a->kind] < ranks[b->kind];
+	return a->kind == PETAL_SHELF_LATER ? a->due_ns < b->due_ns
+					    : a->low < b->low;
+}
+
+/* A read that was begun keeps its turn, or two rows could take the reader from each other. */
+static struct shelves_row *choose(struct petal_primary *p, unsigned i,
+				  uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+	struct shelves_queue *q = &s->queues[i];
+	struct shelves_row *best = NULL;
+
+	q->has_due = false;
+	for (unsigned n = 0; n < s->row_count; n++) {
+		struct shelves_row *row = &s->rows[n];
+
+		if (row->note.queue != i + 1 ||
+		    !petal_note_is_live(&row->note) || !is_due(p, row, now_ns))
+			continue;
+		q->has_due = true;
+		if (!has_credit(p, &row->note))
+			continue;
+		if (row->note.row == q->reader.name.row && q->is_reading)
+			return row;
+		if (best == NULL || is_before(&row->note, &best->note))
+			best = row;
+	}
+	return best;
+}
+
+/*
+ * Returns how many bytes may be loaded: see fabric/protocol/room.h. A queue whose takers have
+ * nothing may exceed the limits by one message, unless they would add to a backlog.
+ */
+static int64_t room_of(const struct petal_primary *p,
+		       const struct petal_note *note, bool is_early)
+{
+	const struct petal_shelves *s = p->shelves;
+	int64_t whole = (int64_t)p->log->geometry.data_bytes;
+	int64_t backlog = (int64_t)primary_waiting_bytes(p), front = 0, room;
+	unsigned i = note->queue - 1;
+
+	for (unsigned n = 0; n < p->log->geometry.queue_count; n++) {
+		backlog += (int64_t)s->queues[n].load_bytes;
+		front += (int64_t)(p->holds[n].bytes + p->aside[n].holds.bytes -
+				   s->queues[n].parked_bytes +
+				   s->queues[n].load_bytes);
+	}
+	room = MIN(whole / 2 - backlog,
+		   (is_early ? whole / 8 : whole / 8 * 3) - front);
+	if (room >= (int64_t)note->longest)
+		return room - (int64_t)note->longest + 1;
+	return !is_early && backlog <= whole / 16 * 9 &&
+	       petal_queue_foremost(&p->log->queues[i]) == 0 &&
+	       !primary_feeds_backlog(p, i) &&
+	       (note->kind != PETAL_SHELF_READY || front < whole / 8 * 3);
+}
+
+/* One record. */
+
+static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
+{
+	if (until_ns == 0)
+		return 0;
+	return until_ns > now_ns ? until_ns - now_ns : 1;
+}
+
+static void add_to_memo(struct load *load, const struct petal_pack_entry *entry)
+{
+	struct petal_memo *memo = &load->memo;
+	struct petal_memo_date *date = &memo->dates[memo->head.date_count];
+	uint64_t accepted_ns = MIN(entry->accepted_ns, memo->head.clock_ns);
+
+	if (date > memo->dates &&
+	    accepted_ns <= date[-1].accepted_ns + DATE_NS &&
+	    accepted_ns >= date[-1].accepted_ns)
+		date[-1].which += PETAL_MEMO_ONE_COPY;
+	else
+		memo->dates[memo->head.date_count++] = (struct petal_memo_date){
+			PETAL_MEMO_ONE_COPY | load->note.stamp, accepted_ns
+		};
+	if ((entry->flags & PETAL_PACK_TRIED) != 0)
+		memo->tries[memo->head.tries_count++] =
+			(struct petal_memo_tries){
+				entry->name >> 8,
+				entry->name & 0xff,
+				load->note.queue,
+				entry->due_ns,
+				*(const struct petal_queue_history *)(entry +
+								      1),
+			};
+}
+
+static void add(const struct petal_primary *p, struct load *load,
+		const struct petal_pack_entry *entry)
+{
+	const uint8_t *bytes = petal_pack_payload(entry);
+	uint64_t clock_ns = load->memo.head.clock_ns;
+	struct petal_note *note = &load->note;
+	const struct petal_queue_item item = {
+		.length = entry->length,
+		.is_traced = (entry->flags & PETAL_PACK_TRACED) != 0,
+	};
+	uint64_t size = petal_pack_entry_bytes(entry->flags, entry->length);
+
+	load->names[load->count] = (struct petal_message){
+		.queue = note->queue,
+		.lsn = entry->name >> 8,
+		.index = entry->name & 0xff,
+		.ordinal = (entry->flags & PETAL_PACK_HAD_SLOT) != 0 &&
+			   note->row >> 32 == p->log->geometry.epoch,
+		.lease = PETAL_NOTES_LOADED,
+	};
+	load->copies[load->count++] = (struct petal_output){
+		.queue = note->queue,
+		.length = entry->length,
+		.bytes = bytes,
+		.after_ns = entry->due_ns > clock_ns ? entry->due_ns - clock_ns
+						     : 0,
+		.expires_ns = left_ns(entry->lapse_ns, clock_ns),
+		.key = entry->key,
+		.trace = item.is_traced ? petal_txn_trace(bytes) : NULL,
+		.has_span = true,
+	};
+	add_to_memo(load, entry);
+	load->bytes += primary_cost(&item);
+	note->offset += (uint32_t)size;
+	note->taken_bytes = MIN(note->taken_bytes + size, note->bytes);
+	note->taken_count = MIN(note->taken_count + 1, note->count);
+	if (note->kind != PETAL_SHELF_LATER) {
+		note->low = entry->name + 1;
+		note->accepted_ns = entry->accepted_ns;
+	}
+	if ((entry->flags & PETAL_PACK_LAST) != 0)
+		shelves_leave_pack(note);
+}
+
+/* The counts differ from the head only after a pack was given up. */
+static void enter_pack(struct load *load, const struct petal_pack_head *head)
+{
+	struct petal_note *note = &load->note;
+
+	load->lost = head->count_before - note->taken_count;
+	note->taken_count = MIN(head->count_before, note->count);
+	note->taken_bytes =
+		MIN(head->bytes_before + sizeof(*head), note->bytes);
+	note->offset = sizeof(*head);
+}
+
+/* Adds the entries that the reader has, beginning with @entry. */
+static void gather(const struct petal_primary *p, struct load *load,
+		   const struct petal_pack_entry *entry,
+		   const struct shelves_reader *reader)
+{
+	uint64_t most = MIN(p->log->geometry.data_bytes / 64, RECORD_BYTES);
+	struct petal_note *note = &load->note;
+
+	if (p->shrink.bytes != 0)
+		most = MIN(most, p->shrink.bytes / 64);
+	do {
+		if (note->kind == PETAL_SHELF_LATER)
+			note->due_ns =
+				shelves_moment(entry->due_ns, entry->lapse_ns);
+		if (note->due_ns > load->until_ns ||
+		    load->count == PETAL_TXN_ACKS_MAX ||
+		    (int64_t)load->bytes >= load->credit ||
+		    (load->count > 0 && load->bytes + entry->length > most))
+			return;
+		add(p, load, entry);
+	} while (note->offset != 0 &&
+		 petal_pack_entry(reader->part, reader->name, note->offset,
+				  &entry) == 0);
+}
+
+static bool publish(struct petal_primary *p, const struct load *load)
+{
+	const struct petal_notes_about about = { PETAL_NOTES_MAGIC, 0, 1, 0 };
+	unsigned i = load->note.queue - 1;
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct petal_mpsc_claim claim;
+	uint32_t txn_bytes = 0, length;
+	uint8_t *to;
+
+	petal_txn_bytes(load->count, load->copies, load->count, &txn_bytes);
+	length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + txn_bytes +
+			    petal_memo_length(&load->memo) + sizeof(about) +
+			    sizeof(load->note));
+	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
+	    0) {
+		/* The primary compacts the ring, as for a consumer's record. */
+		petal_store(&p->log->marks->lacks_memory, 1, PETAL_RELAXED);
+		return false;
+	}
+	to = (uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES;
+	petal_txn_write(to, load->names, load->count, load->copies, load->count,
+			0);
+	petal_memo_write(to + txn_bytes, &load->memo);
+	to += txn_bytes + petal_memo_length(&load->memo);
+	memcpy(mempcpy(to, &about, sizeof(about)), &load->note,
+	       sizeof(load->note));
+	shelves_set(p, &load->note);
+	shelves_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length,
+			!petal_note_is_live(&load->note));
+	if (q->load_pos == 0) {
+		q->load_low = UINT64_MAX;
+		q->load_high = 0;
+	}
+	q->load_pos = claim.end;
+	q->load_kind = load->note.kind;
+	q->load_bytes += load->bytes;
+	q->load_count += load->count;
+	q->dropped += load->lost;
+	for (unsigned n = 0; n < load->count; n++) {
+		uint64_t name = petal_pack_message(load->names[n].lsn,
+						   load->names[n].index);
+
+		q->load_low = MIN(q->load_low, name);
+		q->load_high = MAX(q->load_high, name);
+		shelves_answer(p, i, name, false);
+	}
+	return true;
+}
+
+/* Returns the bytes that it has loaded. */
+static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
+			  int64_t credit, uint64_t until_ns)
+{
+	const struct petal_pack_name name = { row->note.row, row->note.first,
+					      0 };
+	unsigned i = row->note.queue - 1;
+	struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_pack_head *head = NULL;
+	const struct petal_pack_entry *entry = shelves_entry(
+		p, i, &row->tries, name, row->note.offset,
+		row->note.kind == PETAL_SHELF_READY ? READY_BYTES : SIDE_BYTES,
+		&head);
+	struct load load;
+
+	q->is_reading = q->reader.end_ns != 0;
+	if (entry == NULL)
+		return 0;
+	load.note = row->note;
+	load.credit = credit;
+	load.until_ns = until_ns;
+	load.bytes = load.lost = load.count = 0;
+	load.memo.head = primary_memo_head(p);
+	load.memo.secret.magic = 0;
+	if (head != NULL)
+		enter_pack(&load, head);
+	gather(p, &load, entry, &q->reader);
+	/* The note knew only that the front is not due before the last load. */
+	if (load.count == 0)
+		row->note.due_ns = load.note.due_ns;
+	if (load.count > 0 && publish(p, &load))
+		return load.bytes;
+	shelves_wake(p, p->memos.now_ns + LOOK_NS);
+	return 0;
+}
+
+/* The credit of one key leaves room for the other keys. */
+static int64_t credit_of(const struct petal_primary *p,
+			 const struct petal_note *note)
+{
+	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
+
+	if (note->kind == PETAL_SHELF_BEHIND)
+		return (int64_t)(p->shelves->share / q->rows[note->kind] + 1);
+	return note->kind == PETAL_SHELF_READY ? q->credit : q->side_credit;
+}
+
+bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t until_ns = shelves_ring_ns(p, now_ns), bytes = 1;
+	struct shelves_row *row;
+	int64_t credit = 0;
+
+	if (now_ns < q->look_ns) {
+		shelves_wake(p, q->look_ns);
+		return false;
+	}
+	row = choose(p, i, now_ns);
+	q->lacks_room = false;
+	if (row == NULL) {
+		q->look_ns = p->shelves->row_count > FEW_ROWS ? now_ns + LOOK_NS
+							      : 0;
+		return false;
+	}
+	if (row->note.kind == PETAL_SHELF_LATER)
+		credit = room_of(p, &row->note, true);
+	if (credit > 0)
+		until_ns += AHEAD_NS;
+	else
+		credit = room_of(p, &row->note, false);
+	if (is_purged(p, &row->note))
+		until_ns = UINT64_MAX;
+	credit = MIN(credit, credit_of(p, &row->note));
+	q->lacks_room = credit <= 0;
+	if (q->lacks_room)
+		shelves_wake(p, now_ns + ROOM_NS);
+	while (credit > 0 && bytes > 0 && petal_note_is_live(&row->note)) {
+		bytes = load_once(p, row, credit, until_ns);
+		credit -= (int64_t)bytes;
+	}
+	if (p->shelves->queues[i].bytes == 0)
+		shelves_close_reader(&q->reader);
+	return q->load_pos != 0;
+}
+
+/* The record is visible. */
+
+void primary_give_loaded(struct petal_primary *p,
+			 const struct petal_mpsc_view *view,
+			 const struct petal_txn *txn, uint64_t now_ns)
+{
+	unsigned i = txn->acks[0].queue - 1, tries = 0, date = 0;
+	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t dated = 0;
+	struct petal_memo memo;
+	int64_t since_ns;
+
+	if (!primary_read_copies_memo(view, txn, &memo)) {
+		p->shelves->is_corrupt = true;
+		return;
+	}
+	since_ns = (int64_t)(memo.head.clock_ns -
+			     (uint64_t)p->memos.clock.offset_ns);
+	for (uint32_t n = 0; n < txn->put_count; n++) {
+		const struct petal_txn_ack *ack = &txn->acks[n];
+		struct petal_aside_message message = {
+			.item = { .lsn = ack->lsn,
+				  .pos = view->pos,
+				  .index = ack->index,
+				  .offset = PETAL_RECORD_DURABLE_BYTES +
+					    txn->puts[n].offset,
+				  .length = txn->puts[n].length,
+				  .is_traced = txn->puts[n].is_traced },
+			.terms.lapse_ns = primary_moment(
+				since_ns, txn->puts[n].expires_ns),
+			.had_slot = ack->ordinal != 0,
+		};
+
+		if (txn->puts[n].has_terms) {
+			message.terms.key = txn->puts[n].terms.key;
+			message.terms.due_ns = primary_moment(
+				since_ns, txn->puts[n].terms.after_ns);
+		}
+		if (tries < memo.head.tries_count &&
+		    memo.tries[tries].lsn == ack->lsn &&
+		    memo.tries[tries].index == ack->index)
+			message.history = memo.tries[tries++].history;
+		if (n == dated) {
+			dated += memo.dates[date].which >>
+				 PETAL_MEMO_COPIES_SHIFT;
+			if (dated > n &&
+			    txn->acks[dated - 1].lsn < p->first_lsn)
+				petal_past_learn(&p->past,
+						 txn->acks[dated - 1].lsn,
+						 memo.dates[date].accepted_ns);
+			date++;
+		}
+		q->load_bytes -= primary_cost(&message.item);
+		q->load_count--;
+		p->shelves->is_corrupt |= !primary_give(p, i, &message, now_ns);
+	}
+	if (view->end == q->load_pos)
+		q->load_pos = 0;
+}

@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The rows in memory are those of the last record that was claimed. The primary never refuses its
+ * own records with notes, so the log will have the same rows, or the epoch ends.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/protocol/shelves_private.h"
+#include "shm/error.h"
+
+#define ROWS_LEAST 32u
+#define SLACK_BYTES (32u << 10)
+
+struct shelves_row *shelves_row(const struct petal_shelves *s, uint64_t id)
+{
+	for (unsigned n = s->row_count; n-- > 0;) {
+		if (s->rows[n].note.row == id)
+			return &s->rows[n];
+	}
+	return NULL;
+}
+
+struct shelves_row *shelves_front(const struct petal_shelves *s, unsigned i,
+				  uint32_t kind, uint64_t key)
+{
+	for (unsigned n = 0; s->queues[i].rows[kind] > 0 && n < s->row_count;
+	     n++) {
+		if (petal_note_is_live(&s->rows[n].note) &&
+		    shelves_is_of(&s->rows[n].note, i, kind, key))
+			return &s->rows[n];
+	}
+	return NULL;
+}
+
+unsigned shelves_rows_max(uint64_t bytes)
+{
+	uint64_t rows = bytes / 64 / sizeof(struct petal_note);
+
+	return (unsigned)MIN(MAX(rows, ROWS_LEAST), PETAL_PACK_ROWS_MAX);
+}
+
+bool shelves_reserve_row(struct petal_shelves *s)
+{
+	void *rows = realloc(s->rows, (s->row_count + 1) * sizeof(*s->rows));
+
+	if (rows != NULL)
+		s->rows = rows;
+	return rows != NULL;
+}
+
+/* @sign: 1, or UINT64_MAX to subtract. */
+static void count(struct petal_shelves *s, const struct petal_note *note,
+		  uint64_t sign)
+{
+	struct shelves_queue *q = &s->queues[note->queue - 1];
+
+	if (!petal_note_is_live(note))
+		return;
+	s->live_count += (unsigned)sign;
+	s->bytes += sign * (note->bytes - note->taken_bytes);
+	q->rows[note->kind] += sign;
+	q->counts[note->kind] += sign * (note->count - note->taken_count);
+	q->bytes += sign * (note->bytes - note->taken_bytes);
+}
+
+struct shelves_row *shelves_set(struct petal_primary *p,
+				const struct petal_note *note)
+{
+	struct petal_shelves *s = p->shelves;
+	struct shelves_row *row = shelves_row(s, note->row);
+
+	if (row == NULL) {
+		row = &s->rows[s->row_count++];
+		for (; row > s->rows && row[-1].note.row > note->row; row--)
+			*row = row[-1];
+		*row = (struct shelves_row){ .kept = note->first,
+					     .marked = note->first };
+	} else {
+		count(s, &row->note, UINT64_MAX);
+		s->is_moved |= row->note.first != note->first;
+	}
+	row->note = *note;
+	count(s, note, 1);
+	s->queues[note->queue - 1].has_ended_key |=
+		note->kind == PETAL_SHELF_BEHIND && !petal_note_is_live(note);
+	return row;
+}
+
+void shelves_leave_pack(struct petal_note *note)
+{
+	note->first++;
+	note->offset = 0;
+	if (petal_note_is_live(note))
+		return;
+	note->taken_count = note->count;
+	note->taken_bytes = note->bytes;
+}
+
+/* Records. */
+
+void *shelves_claim(struct petal_primary *p,
+		    const struct petal_notes_about *about,
+		    struct petal_mpsc_claim *ret_claim, uint32_t *ret_length)
+{
+	const struct petal_memo_head head = primary_memo_head(p);
+	uint8_t *to;
+
+	*ret_length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
+				 sizeof(*about) +
+				 about->note_count * sizeof(struct petal_note) +
+				 about->name_count * sizeof(uint64_t));
+	if (primary_claim(p, *ret_length, p->log->geometry.data_bytes,
+			  ret_claim) != 0)
+		return NULL;
+	if (p->shelves->live_count == 0 ||
+	    (about->flags & PETAL_NOTES_ALL) != 0)
+		p->shelves->pos = p->accepted.pos;
+	to = (uint8_t *)ret_claim->record + PETAL_RECORD_DURABLE_BYTES;
+	return mempcpy(mempcpy(to, &head, sizeof(head)), about, sizeof(*about));
+}
+
+/* A cut that ends before this position may need packs: see fabric/client/cut.h. */
+static void tell_cuts(struct petal_primary *p)
+{
+	petal_store(&p->log->marks->shelved_pos,
+		    p->shelves->live_count > 0 ? UINT64_MAX
+					       : p->shelves->end_pos,
+		    PETAL_RELAXED);
+}
+
+void shelves_publish(struct petal_primary *p,
+		     const struct petal_mpsc_claim *claim, uint32_t type,
+		     uint32_t length, bool is_needed)
+{
+	p->shelves->end_pos = claim->end;
+	tell_cuts(p);
+	/* Nothing is trimmed until the members have this record: see carry.h. */
+	if (is_needed)
+		p->carry.end_pos = claim->end;
+	if (primary_publish(p, claim, type, length) != 0)
+		p->shelves->is_corrupt = true;
+}
+
+/*
+ * Writes all notes. @change may alter each of them first, and is only called if the ring has room.
+ * Returns whether it had.
+ */
+static bool write_all(struct petal_primary *p,
+		      void (*change)(const struct petal_primary *p,
+				     const struct shelves_row *row,
+				     struct petal_note *note))
+{
+	struct petal_shelves *s = p->shelves;
+	const struct petal_notes_about about = { PETAL_NOTES_MAGIC,
+						 PETAL_NOTES_ALL, s->live_count,
+						 0 };
+	struct petal_mpsc_claim claim;
+	uint32_t length;
+	uint8_t *to = shelves_claim(p, &about, &claim, &length);
+
+	if (to == NULL)
+		return false;
+	for (unsigned n = 0; n < s->row_count; n++) {
+		struct shelves_row *row = &s->rows[n];
+		struct petal_note note = row->note;
+
+		if (!petal_note_is_live(&note))
+			continue;
+		if (change != NULL)
+			change(p, row, &note);
+		if (note.first != row->note.first) {
+			s->queues[note.queue - 1].dropped +=
+				note.taken_count - row->note.taken_count;
+			row->tries = (struct shelves_tries){ 0 };
+			shelves_ask_again(p, note.queue - 1);
+			shelves_set(p, &note);
+		}
+		to = mempcpy(to, &note, sizeof(note));
+	}
+	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
+	return true;
+}
+
+uint64_t primary_shelves_pos(const struct petal_primary *p)
+{
+	return p->shelves->live_count > 0 ? p->shelves->pos : UINT64_MAX;
+}
+
+bool shelves_repeat(struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
+			2 * s->live_count * sizeof(struct petal_note);
+
+	return primary_shelves_pos(p) <= p->trim_pos &&
+	       (p->accepted.pos - p->trim_pos > most ||
+		p->trim_pos < petal_shrink_clear_pos(p)) &&
+	       write_all(p, NULL);
+}
+
+/* Purges and losses. */
+
+static bool is_purged(const struct petal_primary *p,
+		      const struct petal_note *note)
+{
+	return note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+}
+
+static void purge_row(const struct petal_primary *p,
+		      const struct shelves_row *row, struct petal_note *note)
+{
+	if (!is_purged(p, &row->note))
+		return;
+	note->first = note->end - 1;
+	shelves_leave_pack(note);
+}
+
+bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
+{
+	struct petal_shelves *s = p->shelves;
+	const struct shelves_queue *q = &s->queues[i];
+	bool has_any = false, has_whole = false;
+
+	if (s->unfinished.pack != NULL && s->unfinished.note.queue == i + 1 &&
+	    s->unfinished.note.low >> 8 <= lsn)
+		shelves_abort(p);
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (!petal_note_is_live(note) || note->queue != i + 1)
+			continue;
+		has_any |= note->low >> 8 <= lsn;
+		has_whole |= is_purged(p, note);
+	}
+	if (has_whole && write_all(p, purge_row))
+		s->purge_pos = s->end_pos;
+	s->queues[i].look_ns = 0;
+	return !has_any && (q->load_pos == 0 || q->load_low >> 8 > lsn) &&
+	       primary_visible_pos(p) >= s->purge_pos;
+}
+
+const struct petal_note *petal_shelves_missing(const struct petal_primary *p)
+{
+	for (unsigned n = 0; n < p->shelves->row_count; n++) {
+		if (shelves_is_missing(&p->shelves->rows[n]))
+			return &p->shelves->rows[n].note;
+	}
+	return NULL;
+}
+
+/* The head of the next pack corrects the counts. */
+static void skip_pack(const struct petal_primary *p,
+		      const struct shelves_row *row, struct petal_note *note)
+{
+	(void)p;
+	if (shelves_is_missing(row))
+		shelves_leave_pack(note);
+}
+
+int petal_shelves_give_up(struct petal_primary *p)
+{
+	return petal_shelves_missing(p) == NULL || write_all(p, skip_pack)
+		       ? 0
+		       : -EAGAIN;
+}
+
+/* The end of packs. */
+
+static bool is_on_disks(const struct petal_primary *p, uint64_t pos)
+{
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		if (shelves_disk_works(p, m) &&
+		    (m == p->self ? p->disk_pos : p->members[m].disk_pos) < pos)
+			return false;
+	}
+	return petal_load(&p->log->marks->level_pos[PETAL_LEVEL_DISK2],
+			  PETAL_RELAXED) >= pos;
+}
+
+static void forget_rows(struct petal_shelves *s)
+{
+	unsigned left = 0;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		struct shelves_row *row = &s->rows[n];
+
+		row->kept = row->marked;
+		if (row->kept < row->note.end ||
+		    (s->unfinished.pack != NULL &&
+		     s->unfinished.note.row == row->note.row))
+			s->rows[left++] = *row;
+	}
+	s->row_count = left;
+}
+
+void shelves_release(struct petal_primary *p)
+{
+	struct petal_shelves *s = p->shelves;
+
+	if (s->mark_pos != 0 && is_on_disks(p, s->mark_pos)) {
+		forget_rows(s);
+		s->safe_pos = s->mark_pos;
+		s->mark_pos = 0;
+		s->serial++;
+	}
+	if (s->mark_pos != 0 || !s->is_moved)
+		return;
+	for (unsigned n = 0; n < s->row_count; n++)
+		s->rows[n].marked = s->rows[n].note.first;
+	s->mark_pos = MAX(s->end_pos, p->start_pos);
+	s->is_moved = false;
+	shelves_wake(p, p->memos.now_ns + PETAL_MS(1));
+}
+
+/* A new epoch. */
+
+static void forget_ended(struct petal_shelves *s)
+{
+	for (unsigned n = 0; n < s->row_count; n++)
+		s->rows[n].marked = s->rows[n].note.first;
+	forget_rows(s);
+	s->is_moved = false;
+}
+
+int primary_recall_notes(struct petal_primary *p,
+			 const struct petal_mpsc_view *view,
+			 const struct petal_notes *notes)
+{
+	struct petal_shelves *s = p->shelves;
+
+	/* The log may begin with notes of rows whose end it never had. */
+	for (unsigned n = 0;
+	     (notes->about.flags & PETAL_NOTES_ALL) != 0 && n < s->row_count;
+	     n++) {
+		count(s, &s->rows[n].note, UINT64_MAX);
+		s->rows[n].note.first = s->rows[n].note.end;
+	}
+	for (uint32_t n = 0; n < notes->about.note_count; n++) {
+		if (n == 0 || s->row_count == PETAL_PACK_ROWS_MAX)
+			forget_ended(s);
+		if (!petal_note_is_valid(&notes->notes[n],
+					 p->log->geometry.queue_count) ||
+		    (s->row_count == PETAL_PACK_ROWS_MAX &&
+		     shelves_row(s, notes->notes[n].row) == NULL))
+			return -PETAL_ECORRUPT;
+		if (!shelves_reserve_row(s))
+			return -ENOMEM;
+		shelves_set(p, &notes->notes[n]);
+	}
+	s->end_pos = p->carry.end_pos = view->end;
+	return 0;
+}
+
+int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
+{
+	struct petal_shelves *s = p->shelves;
+
+	forget_ended(s);
+	s->pos = from_pos;
+	s->serial = s->end_pos != 0;
+	s->is_active = s->row_count > 0;
+	tell_cuts(p);
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+		const struct petal_memo_date date = { note->stamp,
+						      note->accepted_ns };
+		unsigned i = note->queue - 1;
+		struct shelf *shelf =
+			shelves_shelf(p, i, note->kind, note->key);
+
+		petal_past_origin(&p->past, note->low >> 8, &date,
+				  p->head.lsn + 1);
+		if (note->kind == PETAL_SHELF_LATER)
+			continue;
+		if (shelf == NULL)
+			shelf = shelves_add_key(p, i, note->key);
+		if (shelf == NULL)
+			return -ENOMEM;
+		shelf->high = MAX(shelf->high, note->high);
+		/* Older messages have passed the ready shelf, and must not enter it again. */
+		s->queues[i].ready.high =
+			MAX(s->queues[i].ready.high, note->high);
+	}
+	return 0;
+}

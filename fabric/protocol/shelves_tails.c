@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A message in a slot cannot leave the ring. So a queue has a credit, and gets only as many
+ * messages as its takers need. The others wait in the log, like those of any late queue
+ * (primary_dispatch.c). They enter the tail only when the queue begins to spill.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fabric/protocol/shelves_private.h"
+
+struct shelf *shelves_shelf(const struct petal_primary *p, unsigned i,
+			    uint32_t kind, uint64_t key)
+{
+	struct petal_shelves *s = p->shelves;
+
+	if (kind != PETAL_SHELF_BEHIND)
+		return kind == PETAL_SHELF_READY ? &s->queues[i].ready
+						 : &s->queues[i].later;
+	for (unsigned n = 0; n < s->key_count; n++) {
+		if (s->keys[n].key == key && s->keys[n].queue == i)
+			return &s->keys[n];
+	}
+	return NULL;
+}
+
+struct shelf *shelves_add_key(struct petal_primary *p, unsigned i, uint64_t key)
+{
+	struct petal_shelves *s = p->shelves;
+	struct shelf *keys =
+		realloc(s->keys, (s->key_count + 1) * sizeof(*keys));
+
+	if (keys == NULL)
+		return NULL;
+	s->keys = keys;
+	keys[s->key_count] = (struct shelf){ .key = key,
+					     .queue = i,
+					     .kind = PETAL_SHELF_BEHIND };
+	return &keys[s->key_count++];
+}
+
+void shelves_append(struct petal_primary *p, struct shelf *shelf,
+		    uint32_t place)
+{
+	struct shelves_queue *q = &p->shelves->queues[shelf->queue];
+	struct petal_holds *holds = &p->aside[shelf->queue].holds;
+
+	petal_holds_follow(holds, place, 0);
+	if (shelf->first != 0)
+		petal_holds_follow(holds, shelf->last - 1, place + 1);
+	else
+		shelf->first = place + 1;
+	shelf->last = place + 1;
+	shelf->bytes += petal_holds_at(holds, place)->bytes;
+	q->parked_bytes += petal_holds_at(holds, place)->bytes;
+	q->parked[shelf->kind]++;
+}
+
+uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
+{
+	struct shelves_queue *q = &p->shelves->queues[shelf->queue];
+	struct petal_holds *holds = &p->aside[shelf->queue].holds;
+	uint32_t place = shelf->first - 1;
+
+	shelf->first = petal_holds_at(holds, place)->behind;
+	petal_holds_follow(holds, place, 0);
+	shelf->bytes -= petal_holds_at(holds, place)->bytes;
+	q->parked_bytes -= petal_holds_at(holds, place)->bytes;
+	q->parked[shelf->kind]--;
+	return place;
+}
+
+void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place)
+{
+	primary_forget_part(p, &p->aside[i].holds, place);
+	petal_aside_drop(&p->aside[i], place);
+}
+
+static bool park(struct petal_primary *p, struct shelf *shelf,
+		 const struct petal_queue_item *item,
+		 const struct petal_queue_terms *terms,
+		 const struct petal_queue_history *history)
+{
+	struct petal_aside *aside = &p->aside[shelf->queue];
+	uint32_t place;
+
+	if (primary_make_place(aside) < 0)
+		return false;
+	petal_aside_put(aside, item, NULL, true, &place);
+	if (terms != NULL)
+		aside->messages[place].terms = *terms;
+	if (history != NULL)
+		aside->messages[place].history = *history;
+	primary_hold(p, &aside->holds, place, item->pos, primary_cost(item));
+	shelves_append(p, shelf, place);
+	return true;
+}
+
+bool shelves_is_busy(const struct petal_primary *p, unsigned i)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+
+	return q->ready.first != 0 || q->rows[PETAL_SHELF_READY] > 0 ||
+	       (q->load_pos != 0 && q->load_kind == PETAL_SHELF_READY);
+}
+
+/* A message without a key has no order to keep while it is delayed. */
+static bool is_far_off(const struct petal_queue_terms *terms, uint64_t now_ns)
+{
+	return terms != NULL && terms->key == 0 &&
+	       shelves_moment(terms->due_ns, terms->lapse_ns) >
+		       now_ns + SHELVES_NEAR_NS;
+}
+
+int primary_park_keyed(struct petal_primary *p, unsigned i,
+		       const struct petal_queue_item *item,
+		       const struct petal_queue_terms *terms,
+		       const struct petal_queue_history *history)
+{
+	struct shelf *shelf =
+		terms == NULL || terms->key == 0
+			? NULL
+			: shelves_shelf(p, i, PETAL_SHELF_BEHIND, terms->key);
+
+	if (shelf == NULL || shelves_name(item) <= shelf->high)
+		return 0;
+	return park(p, shelf, item, terms, history) ? 1 : -ENOMEM;
+}
+
+int primary_park(struct petal_primary *p, unsigned i,
+		 const struct petal_queue_item *item,
+		 const struct petal_queue_terms *terms,
+		 const struct petal_queue_history *history, bool may_wait)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	bool is_busy = shelves_is_busy(p, i);
+
+	/* A lease of an older epoch needs its slot, and the messages before it keep their order. */
+	if (shelves_name(item) <= q->ready.high ||
+	    (history != NULL && history->holder != 0) ||
+	    (!is_busy && p->past.leases[i].count > 0) ||
+	    is_far_off(terms, p->memos.now_ns))
+		return primary_park_keyed(p, i, item, terms, history);
+	if (!is_busy && q->credit > 0) {
+		q->credit -= primary_cost(item);
+		return primary_park_keyed(p, i, item, terms, history);
+	}
+	if (!is_busy && may_wait) {
+		q->is_held_back = true;
+		return -EAGAIN;
+	}
+	return park(p, &q->ready, item, terms, history) ? 1 : -ENOMEM;
+}
+
+bool primary_has_enough_slots(const struct petal_primary *p, unsigned i)
+{
+	return p->shelves->is_active && p->holds[i].bytes >= p->shelves->share;
+}
+
+/* Credits. */
+
+/* Estimates the bytes of the slots from the oldest ready one on, without a look at each. */
+static uint64_t ready_in_slots(const struct petal_primary *p, unsigned i)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t end, oldest = petal_queue_oldest(table, &end);
+	uint64_t undone = petal_queue_undone(table);
+
+	if (oldest == end)
+		return 0;
+	return end - oldest >= undone
+		       ? p->holds[i].bytes
+		       : p->holds[i].bytes / undone * (end - oldest);
+}
+
+static void grant(struct petal_primary *p, unsigned i)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct petal_aside *aside = &p->aside[i];
+	int64_t share = (int64_t)p->shelves->share;
+	uint64_t behind = aside->holds.bytes - q->parked_bytes -
+			  aside->ready.bytes - aside->later.bytes;
+	uint64_t ready = p->holds[i].bytes;
+
+	/* Takers write the lines that this look reads, so a short queue does without it. */
+	if (ready + behind >= (uint64_t)share / 2)
+		ready = ready_in_slots(p, i);
+	ready += aside->ready.bytes + q->load_bytes;
+	q->is_starved = ready == 0;
+	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
+	q->side_credit = 2 * share - (int64_t)ready;
+	aside->is_rationed = p->shelves->is_active;
+	aside->ration = q->side_credit;
+}
+
+void primary_begin_dispatch(struct petal_primary *p)
+{
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		p->shelves->queues[i].is_held_back = false;
+	primary_grant(p);
+}
+
+void primary_grant(struct petal_primary *p)
+{
+	struct petal_shelves *s = p->shelves;
+	int busy = __builtin_popcount(
+		petal_load(&p->log->marks->with_backlog, PETAL_RELAXED));
+
+	s->share = p->log->geometry.data_bytes / 16 / (unsigned)MAX(busy, 2);
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		grant(p, i);
+}
+
+/* Tails that need no pack. */
+
+bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
+			 uint64_t key)
+{
+	uint64_t ordinal;
+
+	return !petal_aside_has(&p->aside[i], key) &&
+	       !petal_queue_newest(&p->log->queues[i], key, &ordinal);
+}
+
+static void give_first(struct petal_primary *p, struct shelf *shelf,
+		       uint64_t now_ns)
+{
+	uint32_t place = shelves_pop(p, shelf);
+	struct petal_aside_message message =
+		p->aside[shelf->queue].messages[place];
+
+	/* The free place keeps this from failing. */
+	shelves_drop(p, shelf->queue, place);
+	p->shelves->is_corrupt |=
+		!primary_give(p, shelf->queue, &message, now_ns);
+}
+
+static bool end_keys(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+	bool has_given = false;
+
+	s->queues[i].has_ended_key = false;
+	for (unsigned n = s->key_count; n-- > 0;) {
+		struct shelf shelf = s->keys[n];
+
+		if (shelf.queue != i || shelves_is_unfinished(s, &shelf) ||
+		    shelves_front(s, i, shelf.kind, shelf.key) != NULL)
+			continue;
+		s->keys[n] = s->keys[--s->key_count];
+		has_given |= shelf.first != 0;
+		while (shelf.first != 0)
+			give_first(p, &shelf, now_ns);
+	}
+	return has_given;
+}
+
+bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	bool has_given = q->has_ended_key && end_keys(p, i, now_ns);
+
+	if (q->rows[PETAL_SHELF_READY] > 0 ||
+	    shelves_is_unfinished(p->shelves, &q->ready))
+		return has_given;
+	while (q->ready.first != 0 && q->credit > 0) {
+		q->credit -=
+			petal_holds_at(&p->aside[i].holds, q->ready.first - 1)
+				->bytes;
+		give_first(p, &q->ready, now_ns);
+		has_given = true;
+	}
+	return has_given;
+}

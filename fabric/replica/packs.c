@@ -1,0 +1,723 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/packs.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fabric/replica/awake.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/message.h"
+#include "fabric/replica/pack_wire.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/tie.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define LOOK_NS PETAL_S(1)
+/* Surveys of a ring take at most a tenth of the time. */
+#define SURVEY_NS PETAL_MS(20)
+#define SURVEY_SHARE 10u
+#define FULL_NS PETAL_MS(900)
+#define SAY_NS PETAL_S(60)
+/* The scrubber reads a tebibyte in a week, and each pack at most once a day. */
+#define SCRUB_NS_PER_BYTE 500u
+#define SCRUB_FIRST_NS PETAL_S(5)
+#define SCRUB_AGAIN_NS PETAL_S(86400)
+#define FILLS_MAX 2u
+#define DOUBTS_MAX 8u
+
+/* The packs of one ring on this node. */
+struct daemon_holding {
+	struct daemon_holding *next;
+	uint64_t ring;
+	struct petal_pack_list *list; /* the last one; NULL: none yet */
+	struct petal_pack_survey
+		*survey; /* the last one, while packs are missing */
+	bool is_dirty;   /* the list or the files have changed since */
+	bool is_surveying, is_dropping, is_filling, has_filled;
+	bool is_gone; /* there is no file, and none will come */
+	uint64_t survey_ns, look_ns;
+	struct message_kept kept; /* head.type 0: it was sent */
+	/* The last pack that the primary has offered. */
+	struct petal_pack_name offered;
+	int stored; /* 1, an error, or 0 while it is under way */
+	/* Damaged files stay until a good copy comes, because most of their entries can be read. */
+	struct petal_pack_name doubts[DOUBTS_MAX];
+	unsigned doubt_count;
+	struct petal_pack_name scrubbed;
+	uint64_t scrub_ns;
+};
+
+static struct daemon_holding *find(const struct replica *d, uint64_t ring)
+{
+	struct daemon_holding *h = d->packs.holdings;
+
+	while (h != NULL && h->ring != ring)
+		h = h->next;
+	return h;
+}
+
+/* NULL: there is no memory. The next step looks at the holding. */
+static struct daemon_holding *hold(struct replica *d, uint64_t ring)
+{
+	struct daemon_holding *h = find(d, ring);
+
+	d->packs.step_ns = 0;
+	if (h == NULL && (h = calloc(1, sizeof(*h))) != NULL) {
+		h->ring = ring;
+		h->scrub_ns = d->now_ns + SCRUB_FIRST_NS;
+		h->next = d->packs.holdings;
+		d->packs.holdings = h;
+	}
+	if (h != NULL)
+		h->is_gone = false;
+	return h;
+}
+
+/* The ring, if this node leads it in this epoch. */
+static struct daemon_ring *led(struct replica *d, uint64_t id, uint32_t epoch)
+{
+	struct daemon_ring *ring = daemon_awake_find(d, id);
+
+	return ring != NULL && ring->role == DAEMON_PRIMARY &&
+			       ring->config.epoch == epoch
+		       ? ring
+		       : NULL;
+}
+
+static const char *name_of(struct replica *d, uint64_t id)
+{
+	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
+
+	return ring == NULL ? "?" : ring->config.name;
+}
+
+static struct message_head head_of(enum message_type type)
+{
+	return (struct message_head){ MESSAGE_MAGIC, MESSAGE_VERSION,
+				      (uint16_t)type };
+}
+
+/* Sends a message to a node, which may be this one. */
+static int tell(struct replica *d, uint32_t node, const void *bytes,
+		uint32_t length)
+{
+	if (node == d->config.self)
+		return daemon_packs_heard(d, node, bytes, length) ? 0 : -EINVAL;
+	if (!d->peers[node].up ||
+	    d->peers[node].version < MESSAGE_VERSION_SHELVES)
+		return -ENOTCONN;
+	return d->world.wire.send(d->wire, node, bytes, length);
+}
+
+/* Writing. */
+
+static void note_stored(struct replica *d, const struct daemon_pack_job *job)
+{
+	struct daemon_holding *h = hold(d, job->ring);
+
+	if (job->err == -ENOSPC && !job->may_use_reserve)
+		d->packs.full_ns = d->now_ns + FULL_NS;
+	if (job->err < 0 && d->now_ns >= d->packs.say_ns) {
+		d->packs.say_ns = d->now_ns + SAY_NS;
+		replica_say(
+			d, DAEMON_WARNING,
+			"ring '%s': cannot write its backlog to this disk: %s",
+			name_of(d, job->ring),
+			job->err == -ENOSPC
+				? "the disk is full, so producers wait until "
+				  "consumers or an operator free some space"
+				: petal_strerror(job->err));
+	}
+	if (h == NULL || job->err < 0)
+		return;
+	h->is_dirty |= !h->is_filling;
+	for (unsigned n = 0; n < h->doubt_count; n++) {
+		if (petal_pack_is(h->doubts[n], job->name))
+			h->doubts[n] = h->doubts[--h->doubt_count];
+	}
+}
+
+/* Writes the pack that a task has, and calls @done at some time. */
+static void store(struct replica *d, const struct daemon_task *of,
+		  void (*done)(struct replica *, struct daemon_task *))
+{
+	const struct daemon_holding *h = find(d, of->job.ring);
+	struct daemon_task task = *of;
+
+	task.done = done;
+	task.job.op = DAEMON_PACK_STORE;
+	if (task.job.err == 0 &&
+	    ((h != NULL && h->is_dropping) || d->hang.is_hung))
+		task.job.err = -EAGAIN;
+	if (task.job.err == 0) {
+		petal_pack_share(task.job.pack);
+		if (daemon_pack_run(d, &task))
+			return;
+		task.job.err = -ENOMEM;
+	}
+	task.job.op = DAEMON_PACK_READ;
+	done(d, &task);
+}
+
+static void imported(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_client *client = task->client;
+
+	if (task->job.op == DAEMON_PACK_STORE)
+		note_stored(d, &task->job);
+	if (!client->used || client->gone ||
+	    client->generation != task->client_generation)
+		return;
+	client->request_id = (json_int_t)task->ticket;
+	if (task->job.err == 0)
+		daemon_clients_agree(d, client);
+	else
+		daemon_clients_refuse(
+			d, client, task->job.err,
+			task->job.err == -ENOSPC
+				? "this node's disk has no room for the backlog"
+				: "this node cannot write the backlog to its disk");
+}
+
+void daemon_packs_import(struct replica *d, struct daemon_client *client,
+			 uint64_t ring, struct petal_pack_name name,
+			 struct petal_pack *pack)
+{
+	const struct daemon_task task = {
+		.job = { .ring = ring, .name = name, .pack = pack },
+		.ticket = (uint64_t)client->request_id,
+		.client = client,
+		.client_generation = client->generation,
+	};
+
+	store(d, &task, imported);
+}
+
+/* New packs. */
+
+static void answer_offer(struct replica *d, const struct daemon_holding *h,
+			 uint32_t node, uint32_t epoch)
+{
+	const struct message_store stored = {
+		.head = head_of(MESSAGE_STORED),
+		.ring = h->ring,
+		.name = h->offered,
+		.epoch = epoch,
+		.err = (int16_t)MIN(h->stored, 0),
+	};
+
+	/* If this fails, the primary offers the pack again. */
+	tell(d, node, &stored, sizeof(stored));
+}
+
+static void offer_stored(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_holding *h = find(d, task->job.ring);
+	const struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
+
+	if (task->job.op == DAEMON_PACK_STORE)
+		note_stored(d, &task->job);
+	if (h == NULL || !petal_pack_is(h->offered, task->job.name))
+		return;
+	h->stored = task->job.err == 0 ? 1 : task->job.err;
+	if (ring != NULL)
+		answer_offer(d, h, ring->config.primary, task->epoch);
+}
+
+static void offer_fetched(struct replica *d, struct daemon_task *task)
+{
+	store(d, task, offer_stored);
+}
+
+static void on_store(struct replica *d, struct daemon_ring *ring,
+		     const struct message_store *offer)
+{
+	struct daemon_holding *h = hold(d, offer->ring);
+	uint32_t primary = ring->config.primary;
+	struct daemon_task task = {
+		.job = { .ring = offer->ring,
+			 .name = offer->name,
+			 .may_use_reserve = offer->may_use_reserve != 0 },
+		.done = offer_fetched,
+		.epoch = offer->epoch,
+		.sources = { primary },
+		.is_urgent = true,
+	};
+
+	if (h == NULL)
+		return;
+	if (petal_pack_is(h->offered, offer->name) && h->stored >= 0) {
+		if (h->stored > 0)
+			answer_offer(d, h, primary, offer->epoch);
+		return;
+	}
+	h->offered = offer->name;
+	h->stored = 0;
+	if (ring->role == DAEMON_PRIMARY)
+		task.job.pack = petal_shelves_pack(&ring->primary, offer->name);
+	if (d->now_ns < d->packs.full_ns && !task.job.may_use_reserve)
+		task.job.err = -ENOSPC;
+	else if (task.job.pack == NULL && daemon_pack_fetch(d, &task))
+		return;
+	else if (task.job.pack == NULL)
+		task.job.err = -ENOMEM;
+	store(d, &task, offer_stored);
+}
+
+static void port_offer(void *self, unsigned member, struct petal_pack_name name,
+		       bool may_use_reserve)
+{
+	struct daemon_ring *ring = self;
+	const struct message_store offer = {
+		.head = head_of(MESSAGE_STORE),
+		.ring = ring->config.id,
+		.name = name,
+		.epoch = ring->config.epoch,
+		.may_use_reserve = may_use_reserve,
+	};
+
+	tell(ring->daemon, ring->config.members[member], &offer, sizeof(offer));
+}
+
+/* Reading for the primary. */
+
+static void was_read(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_ring *ring = led(d, task->job.ring, task->epoch);
+
+	if (ring != NULL)
+		petal_shelves_read(&ring->primary, task->reader, task->job.name,
+				   task->job.err < 0 ? NULL : task->job.pack);
+}
+
+static void repaired(struct replica *d, struct daemon_task *task)
+{
+	if (task->job.op == DAEMON_PACK_STORE)
+		note_stored(d, &task->job);
+}
+
+static void was_fetched(struct replica *d, struct daemon_task *task)
+{
+	const struct daemon_holding *h = find(d, task->job.ring);
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	was_read(d, task);
+	if (d->now_ns >= d->packs.say_read_ns &&
+	    (task->job.err < 0 || h == NULL || h->survey == NULL)) {
+		d->packs.say_read_ns = d->now_ns + SAY_NS;
+		replica_say(
+			d, task->job.err < 0 ? DAEMON_ERROR : DAEMON_WARNING,
+			"ring '%s': the pack %s is missing or damaged on this "
+			"disk, %s",
+			name_of(d, task->job.ring),
+			petal_pack_text(task->job.name, text),
+			task->job.err < 0
+				? "and no running member has a good copy, so its "
+				  "messages wait: see petal recover"
+				: "so another member's copy replaces it");
+	}
+	store(d, task, repaired);
+}
+
+static void port_read(void *self, unsigned reader, struct petal_pack_name name,
+		      uint32_t offset, uint32_t length, bool is_far)
+{
+	struct daemon_ring *ring = self;
+	struct replica *d = ring->daemon;
+	struct daemon_task task = {
+		.job = { .op = DAEMON_PACK_READ,
+			 .ring = ring->config.id,
+			 .name = name,
+			 .offset = offset,
+			 .length = length },
+		.done = is_far ? was_fetched : was_read,
+		.epoch = ring->config.epoch,
+		.reader = reader,
+		.is_urgent = true,
+	};
+
+	daemon_pack_sources(ring, &task);
+	/* A fetch without sources fails in the next step. */
+	if (!is_far && d->hang.is_hung)
+		memset(task.sources, 0, sizeof(task.sources));
+	if (is_far || d->hang.is_hung)
+		daemon_pack_fetch(d, &task);
+	else
+		daemon_pack_run(d, &task);
+}
+
+/* Lists. */
+
+static int port_list(void *self, unsigned member,
+		     const struct petal_pack_list *list)
+{
+	struct daemon_ring *ring = self;
+	struct message_keep keep = { .head = head_of(MESSAGE_KEEP) };
+
+	memcpy(&keep.list, list, petal_pack_list_bytes(list));
+	/* The packs of a backup come before its log. */
+	keep.list.may_delete &= !ring->config.is_restoring;
+	return tell(ring->daemon, ring->config.members[member], &keep,
+		    (uint32_t)offsetof(struct message_keep, list) +
+			    petal_pack_list_bytes(list));
+}
+
+const struct petal_shelves_port daemon_packs_port = { port_offer, port_read,
+						      port_list };
+
+static void on_keep(struct replica *d, const struct petal_pack_list *list)
+{
+	struct daemon_holding *h = hold(d, list->ring);
+	void *copy = h == NULL ? NULL : realloc(h->list, sizeof(*list));
+
+	if (copy == NULL)
+		return;
+	h->list = memcpy(copy, list, petal_pack_list_bytes(list));
+	h->is_dirty = true;
+}
+
+static void surveyed(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_holding *h = hold(d, task->job.ring);
+	struct petal_pack_survey *survey = task->job.survey;
+	uint64_t rest_ns = (d->now_ns - task->begun_ns) * SURVEY_SHARE;
+	bool is_dropping = h->is_dropping;
+
+	h->is_surveying = h->is_dropping = false;
+	h->survey_ns = d->now_ns +
+		       (task->job.has_more ? 0
+			: task->job.err < 0
+				? LOOK_NS
+				: MIN(MAX(rest_ns, SURVEY_NS), PETAL_S(10)));
+	h->is_dirty |= task->job.has_more || task->job.err < 0;
+	if (is_dropping)
+		h->look_ns = h->survey_ns;
+	if (task->job.err < 0)
+		return;
+	h->is_gone = survey->files == 0 && survey->list.count == 0 &&
+		     survey->list.may_delete && !task->job.has_more &&
+		     (is_dropping || !h->is_dirty);
+	if (is_dropping)
+		return;
+	for (unsigned n = h->doubt_count; n-- > 0;) {
+		petal_pack_survey_doubt(survey, h->doubts[n]);
+		if (!petal_pack_list_has(&survey->list, h->doubts[n]))
+			h->doubts[n] = h->doubts[--h->doubt_count];
+	}
+	h->kept = (struct message_kept){
+		.head = head_of(MESSAGE_KEPT),
+		.ring = h->ring,
+		.serial = survey->list.serial,
+		.missing = survey->missing,
+		.free_bytes = task->job.free_bytes,
+		.epoch = survey->list.epoch,
+	};
+	free(h->survey);
+	h->survey = survey->missing > 0 ? survey : NULL;
+	h->has_filled = false;
+	if (h->survey != NULL)
+		task->job.survey = NULL;
+}
+
+static void begin_survey(struct replica *d, struct daemon_holding *h,
+			 const struct petal_pack_list *list)
+{
+	const struct daemon_task task = {
+		.job = { .op = DAEMON_PACK_SURVEY,
+			 .ring = h->ring,
+			 .survey = petal_pack_survey_open(list) },
+		.done = surveyed,
+	};
+
+	h->is_surveying = task.job.survey != NULL && daemon_pack_run(d, &task);
+	h->is_dirty = !h->is_surveying;
+	h->survey_ns = d->now_ns + LOOK_NS;
+}
+
+/* Missing packs. */
+
+static void fill_stored(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_holding *h = hold(d, task->job.ring);
+
+	if (task->job.op == DAEMON_PACK_STORE)
+		note_stored(d, &task->job);
+	d->packs.fills--;
+	h->is_filling = false;
+	h->has_filled |= task->job.err == 0;
+	/* Only a pack that nobody has is worth going on. */
+	if (task->job.err < 0 && task->job.err != -ENOENT && h->survey != NULL)
+		h->survey->next = UINT64_MAX;
+}
+
+static void fill_fetched(struct replica *d, struct daemon_task *task)
+{
+	store(d, task, fill_stored);
+}
+
+static void fill(struct replica *d, struct daemon_holding *h,
+		 const struct daemon_ring *ring)
+{
+	struct daemon_task task = { .job.ring = h->ring, .done = fill_fetched };
+
+	if (h->survey == NULL || h->is_filling || d->packs.fills == FILLS_MAX)
+		return;
+	while (petal_pack_survey_next(h->survey, &task.job.name)) {
+		if (!petal_pack_list_has(h->list, task.job.name))
+			continue;
+		daemon_pack_sources(ring, &task);
+		h->is_filling = daemon_pack_fetch(d, &task);
+		d->packs.fills += h->is_filling;
+		return;
+	}
+	if (!h->has_filled && !h->is_dirty)
+		h->survey_ns = MAX(h->survey_ns, d->now_ns + LOOK_NS);
+	h->is_dirty = true;
+}
+
+/* The scrubber. */
+
+static void scrubbed(struct replica *d, struct daemon_task *task)
+{
+	const struct daemon_pack_job *job = &task->job;
+	struct daemon_holding *h = find(d, job->ring);
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	d->packs.step_ns = 0;
+	d->packs.scrub_ns = d->now_ns + PETAL_MS(10) +
+			    (job->err < 0 ? 0
+					  : (uint64_t)job->pack->length *
+						    SCRUB_NS_PER_BYTE);
+	if (h == NULL || job->err == -ENOMEM ||
+	    (job->err == 0 && petal_pack_is_whole(job->pack, job->name)))
+		return;
+	h->is_dirty = true;
+	if (job->err == -ENOENT || h->doubt_count == DOUBTS_MAX)
+		return;
+	h->doubts[h->doubt_count++] = job->name;
+	d->counts.damaged_packs++;
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': the pack %s is damaged on this disk, so this "
+		    "node fetches it from another member",
+		    name_of(d, job->ring), petal_pack_text(job->name, text));
+}
+
+/* Returns when to call it again. */
+static uint64_t scrub(struct replica *d, struct daemon_holding *h)
+{
+	struct daemon_task task = { .job = { .op = DAEMON_PACK_READ,
+					     .ring = h->ring,
+					     .length = PETAL_PACK_BYTES_MAX },
+				    .done = scrubbed };
+
+	if (h->list->count == 0 || h->doubt_count == DOUBTS_MAX)
+		return PETAL_CLOCK_NEVER;
+	if (d->now_ns < MAX(h->scrub_ns, d->packs.scrub_ns))
+		return MAX(h->scrub_ns, d->packs.scrub_ns);
+	if (!petal_pack_list_after(h->list, &h->scrubbed)) {
+		h->scrubbed = (struct petal_pack_name){ 0 };
+		return h->scrub_ns = d->now_ns + SCRUB_AGAIN_NS;
+	}
+	task.job.name = h->scrubbed;
+	if (daemon_pack_run(d, &task))
+		d->packs.scrub_ns = PETAL_CLOCK_NEVER;
+	return d->packs.scrub_ns;
+}
+
+/* The step. */
+
+static bool is_member(const struct daemon_ring *ring)
+{
+	return ring != NULL &&
+	       (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_BACKUP);
+}
+
+/* Asks for the list of a new epoch, or deletes the files of a ring that this node has left. */
+static void look(struct replica *d, struct daemon_holding *h,
+		 const struct daemon_ring *ring)
+{
+	static const struct petal_pack_list none = { .next_row = UINT64_MAX,
+						     .may_delete = 1 };
+
+	h->look_ns = d->now_ns + LOOK_NS;
+	if (is_member(ring)) {
+		if (h->list == NULL || h->list->epoch != ring->config.epoch)
+			h->kept = (struct message_kept){
+				.head = head_of(MESSAGE_KEPT),
+				.ring = h->ring,
+				.epoch = ring->config.epoch,
+			};
+	} else if ((ring == NULL ||
+		    (ring->role == DAEMON_NOT_MEMBER && !ring->retains)) &&
+		   d->checked && !d->is_behind && !h->is_surveying &&
+		   daemon_tie_of(d, h->ring) != DAEMON_TIE_MEMBER) {
+		h->offered = (struct petal_pack_name){ 0 };
+		begin_survey(d, h, &none);
+		h->is_dropping = h->is_surveying;
+	}
+}
+
+/* Returns when to call it again. */
+static uint64_t step(struct replica *d, struct daemon_holding *h)
+{
+	const struct daemon_ring *ring = daemon_slots_by_id(d, h->ring);
+	uint64_t next_ns;
+
+	if (d->now_ns >= h->look_ns)
+		look(d, h, ring);
+	if (!is_member(ring))
+		return h->look_ns;
+	if (h->kept.head.type != 0 &&
+	    tell(d, ring->config.primary, &h->kept, sizeof(h->kept)) != -EAGAIN)
+		h->kept.head.type = 0;
+	next_ns = h->kept.head.type != 0 ? d->now_ns + SURVEY_NS : h->look_ns;
+	if (h->list == NULL || h->list->epoch != ring->config.epoch ||
+	    d->hang.is_hung)
+		return next_ns;
+	fill(d, h, ring);
+	if (h->is_dirty && !h->is_surveying && d->now_ns >= h->survey_ns)
+		begin_survey(d, h, h->list);
+	if (h->is_dirty && !h->is_surveying)
+		next_ns = MIN(next_ns, h->survey_ns);
+	return MIN(next_ns, scrub(d, h));
+}
+
+static void free_holding(struct daemon_holding **at)
+{
+	struct daemon_holding *h = *at;
+
+	*at = h->next;
+	free(h->list);
+	free(h->survey);
+	free(h);
+}
+
+void daemon_packs_step(struct replica *d)
+{
+	daemon_pack_wire_step(d);
+	if (d->now_ns < d->packs.step_ns)
+		return;
+	d->packs.step_ns = PETAL_CLOCK_NEVER;
+	for (struct daemon_holding **at = &d->packs.holdings; *at != NULL;) {
+		struct daemon_holding *h = *at;
+		uint64_t next_ns = step(d, h);
+
+		if (h->is_gone && !h->is_surveying && !h->is_filling &&
+		    (h->offered.row == 0 || h->stored != 0)) {
+			free_holding(at);
+			continue;
+		}
+		d->packs.step_ns = MIN(d->packs.step_ns, next_ns);
+		at = &h->next;
+	}
+}
+
+uint64_t daemon_packs_next_ns(const struct replica *d)
+{
+	return MIN(d->packs.step_ns, d->packs.wire_ns);
+}
+
+static void listed(struct replica *d, struct daemon_task *task)
+{
+	for (uint32_t n = 0; task->job.err == 0 && n < task->job.length; n++)
+		hold(d, task->job.rings[n]);
+}
+
+void daemon_packs_begin(struct replica *d)
+{
+	const struct daemon_task task = {
+		.job = { .op = DAEMON_PACK_LIST,
+			 .rings = calloc(DAEMON_PACK_RINGS, sizeof(uint64_t)) },
+		.done = listed,
+	};
+
+	if (task.job.rings != NULL)
+		daemon_pack_run(d, &task);
+}
+
+void daemon_packs_free(struct replica *d)
+{
+	daemon_pack_wire_free(d);
+	while (d->packs.holdings != NULL)
+		free_holding(&d->packs.holdings);
+}
+
+/* Messages. */
+
+/* The ring, if @peer leads it in this epoch, and this node is a member. */
+static struct daemon_ring *followed(struct replica *d, uint32_t peer,
+				    uint64_t id, uint32_t epoch)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+
+	return is_member(ring) && ring->config.primary == peer &&
+			       ring->config.epoch == epoch
+		       ? ring
+		       : NULL;
+}
+
+static bool hear_store(struct replica *d, uint32_t peer, const void *bytes,
+		       uint32_t length)
+{
+	struct message_store m;
+	struct daemon_ring *ring;
+	int i;
+
+	if (length != sizeof(m))
+		return false;
+	memcpy(&m, bytes, sizeof(m));
+	ring = m.head.type == MESSAGE_STORE ? followed(d, peer, m.ring, m.epoch)
+					    : led(d, m.ring, m.epoch);
+	if (ring == NULL || m.err > 0 || m.name.row == 0)
+		return m.err <= 0 && m.name.row != 0;
+	i = petal_ring_config_member(&ring->config, peer);
+	if (m.head.type == MESSAGE_STORE)
+		on_store(d, ring, &m);
+	else if (i >= 0)
+		petal_shelves_stored(&ring->primary, (unsigned)i, m.name,
+				     m.err);
+	return true;
+}
+
+static bool hear_kept(struct replica *d, uint32_t peer, const void *bytes,
+		      uint32_t length)
+{
+	struct message_kept m;
+	struct daemon_ring *ring;
+	int i;
+
+	if (length != sizeof(m))
+		return false;
+	memcpy(&m, bytes, sizeof(m));
+	ring = led(d, m.ring, m.epoch);
+	i = ring == NULL ? -1 : petal_ring_config_member(&ring->config, peer);
+	if (i >= 0)
+		petal_shelves_surveyed(&ring->primary, (unsigned)i, m.serial,
+				       m.missing, m.free_bytes);
+	return true;
+}
+
+bool daemon_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
+			uint32_t length)
+{
+	const uint32_t at = offsetof(struct message_keep, list);
+	struct petal_pack_list list;
+	struct message_head head;
+
+	memcpy(&head, bytes, sizeof(head));
+	if (head.type == MESSAGE_KEPT)
+		return hear_kept(d, peer, bytes, length);
+	if (head.type != MESSAGE_KEEP)
+		return hear_store(d, peer, bytes, length);
+	if (!petal_pack_list_read((const uint8_t *)bytes + at, length - at,
+				  &list))
+		return false;
+	if (followed(d, peer, list.ring, list.epoch) != NULL)
+		on_keep(d, &list);
+	return true;
+}

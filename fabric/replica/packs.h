@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_PACKS_H
+#define PETAL_FABRIC_REPLICA_PACKS_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: packs - keeps this node's pack files equal to the lists of the rings' primaries
+ *
+ *    primary                       member
+ *    a new pack    -- STORE -->    fetches it (pack_wire.h), and writes it
+ *                  <- STORED --
+ *    a new list    -- KEEP --->    surveys its files: deletes some, and fetches the missing ones
+ *                  <- KEPT ----
+ *
+ * The primary is a member, too. A member reads no notes (fabric/protocol/shelves.h). The same
+ * survey fills a new member, deletes the orphans of a crash, and repairs what the scrubber finds.
+ *
+ * Always true: a member deletes a pack only by a list that allows it, or because the registry no
+ * longer has it in that ring. Nothing but the files outlives the process.
+ */
+
+extern const struct petal_shelves_port daemon_packs_port;
+
+/* Looks for the files of an earlier process. */
+void daemon_packs_begin(struct replica *d);
+void daemon_packs_step(struct replica *d);
+uint64_t daemon_packs_next_ns(const struct replica *d);
+
+/* A message STORE, STORED, KEEP or KEPT. Return: false if it cannot be read. */
+bool daemon_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
+			uint32_t length);
+
+/* Stores a checked pack of a ring that is being restored, and then answers the request. */
+void daemon_packs_import(struct replica *d, struct daemon_client *client,
+			 uint64_t ring, struct petal_pack_name name,
+			 struct petal_pack *pack);
+
+/* Frees everything. The world must not work on a job any more. */
+void daemon_packs_free(struct replica *d);
+
+#endif

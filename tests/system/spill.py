@@ -1,0 +1,234 @@
+"""The cases of spill.sh. Each ring has 1 MiB, and a backlog of many times that."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+from cluster import LIMIT_S, NODES, until  # noqa: E402
+from petalith.queues import Client  # noqa: E402
+
+PETAL, *chosen = sys.argv[1:]
+DEEP = 12000  # messages of 1 KiB
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r:.500}, expected {expected!r:.500}"
+
+
+def client(ring, timeout=LIMIT_S):
+    return Client(f"{ring}@" + ",".join(f"c/{n}" for n in NODES), timeout=timeout)
+
+
+def create(ring):
+    one = client(ring)
+    one.create(size=1 << 20, level="disk2")
+    return one
+
+
+def put(queue, numbers, **options):
+    queue.put_many((b"%08d" % n * 128 for n in numbers), **options)
+
+
+def take(one, ring, count):
+    """Returns the numbers of the next messages. No take may find the queue empty."""
+    queue, found = one.queue(ring), []
+    while len(found) < count:
+        messages = queue.take_many(min(64, count - len(found)), LIMIT_S)
+        assert messages, f"only {len(found)} of {count} messages came"
+        for each in messages:
+            same(bytes(each.data), bytes(each.data[:8]) * 128)
+            found.append(int(bytes(each.data[:8])))
+        one.ack(messages)
+    return found
+
+
+def led(ring):
+    """The ring's status at its primary."""
+    return until("the ring is open", lambda: next(
+        (found for n in nodes.running if (found := nodes.rings(n).get(ring, {})).get("hands_out")),
+        None))
+
+
+def count(ring, key):
+    return until("the messages are counted", lambda: led(ring)["queues"])[0][key]
+
+
+def packs(n):
+    return sorted(pathlib.Path(f"c/{n}/packs").glob("*/*"))
+
+
+def have_same_packs():
+    try:
+        first, *others = ({path.name: path.read_bytes() for path in packs(n)} for n in NODES)
+    except FileNotFoundError:
+        return False
+    return all(first == other for other in others)
+
+
+def all_packs_go():
+    until("the packs are deleted", lambda: not any(packs(n) for n in NODES))
+
+
+def faults():
+    """All nodes are killed, packs are damaged, and a disk is wiped. The order stays."""
+    with create("deep") as one:
+        put(one.queue("deep"), range(DEEP))
+        same(take(one, "deep", 1000), list(range(1000)))
+    assert led("deep")["on_disk"]["bytes"] > 8 << 20
+    assert "messages on disk" in nodes.run(led("deep")["primary"], "status").stdout
+    until("all members have the same packs", have_same_packs)
+    for n in NODES:
+        nodes.kill(n)
+    # Each member has its damage in other packs.
+    for n in NODES:
+        for path in packs(n)[-20 + n::3]:
+            data = bytearray(path.read_bytes())
+            data[len(data) // 2] ^= 1
+            path.write_bytes(data[:None if n == 1 else -100])
+    nodes.start(*NODES)
+    until("all messages are counted", lambda: count("deep", "ready") == DEEP - 1000)
+    until("the scrubbers have repaired all packs", have_same_packs)
+    wiped = led("deep")["primary"]
+    nodes.kill(wiped)
+    shutil.rmtree(f"c/{wiped}", ignore_errors=True)
+    nodes.start(wiped)
+    until("the new disk has all packs", lambda: packs(wiped) and nodes.is_whole())
+    assert have_same_packs()
+    for path in packs(led("deep")["primary"])[::5]:
+        path.write_bytes(path.read_bytes()[:500])
+    with client("deep") as one:
+        same(take(one, "deep", DEEP - 1000), list(range(1000, DEEP)))
+        same(one.queue("deep").take_many(1, 0), [])
+    all_packs_go()
+
+
+def polls():
+    """A take without a wait finds each message, and a drain waits for those on disk."""
+    with create("polls") as one:
+        queue, found = one.queue("polls"), 0
+        put(queue, range(3000))
+        try:
+            queue.drain(0.1)
+            raise AssertionError("the queue has drained without a consumer")
+        except TimeoutError:
+            pass
+        while messages := queue.take_many(64, 0):
+            found += len(messages)
+            one.ack(messages)
+        same(found, 3000)
+        queue.drain(LIMIT_S)
+    all_packs_go()
+
+
+def blocked():
+    """Delayed messages and the followers of a leased key let other messages pass."""
+    with create("blocked") as one:
+        queue = one.queue("blocked")
+        put(queue, range(3000), delay=86400)
+        put(queue, range(3000, 6000), key="stuck")
+        head = queue.take(LIMIT_S, lease=3600)
+        put(queue, range(6000, 9000))
+        same(take(one, "blocked", 3000), list(range(6000, 9000)))
+        same((count("blocked", "delayed"), count("blocked", "behind")), (3000, 2999))
+        head.ack()
+        same(take(one, "blocked", 300), list(range(3001, 3301)))
+    primary = led("blocked")["primary"]
+    lsn = nodes.ask(primary, op="queue-purge", name="blocked", queue="blocked")["lsn"]
+    until("the purge ends", lambda: nodes.ask(
+        primary, op="queue-purge", name="blocked", queue="blocked", lsn=lsn)["done"])
+    same([count("blocked", key) for key in ("ready", "delayed", "behind")], [0, 0, 0])
+    all_packs_go()
+
+
+def full():
+    """A full disk stops the producer with its reason, and consumers free it."""
+    with create("full") as one, client("full", 2) as producer:
+        disk = os.statvfs("c/3")
+        with open("c/3/neighbour", "wb") as neighbour:
+            os.posix_fallocate(neighbour.fileno(), 0, disk.f_bavail * disk.f_frsize - (14 << 20))
+        done = 0
+        while True:
+            try:
+                put(producer.queue("full"), range(done, done + 10))
+                done += 10
+            except OSError as error:
+                if "disk is full" in str(error):
+                    break
+                assert done < 20000, error
+        assert done > 3000, done
+        assert "disk are full" in nodes.run(led("full")["primary"], "status").stdout
+        same(take(one, "full", 2500), list(range(2500)))
+        put(one.queue("full"), range(10**6, 10**6 + 1000))
+        same(take(one, "full", done - 2500), list(range(2500, done)))
+    os.unlink("c/3/neighbour")
+    nodes.must("ring", "delete", "full", "--yes")
+    all_packs_go()
+
+
+def petal(*words, status=0):
+    ran = subprocess.run([PETAL, *words, "--key", "key"], text=True, capture_output=True,
+                         timeout=LIMIT_S, check=False)
+    assert ran.returncode == status, ran
+    return ran.stdout + ran.stderr
+
+
+def backup():
+    """A backup has the packs, shares them between points, and notices a missing one."""
+    source = ("--dir", ",".join(f"c/{n}" for n in NODES))
+    subprocess.run([PETAL, "key", "key"], check=True, capture_output=True)
+    with create("saved") as one:
+        put(one.queue("saved"), range(4000))
+        petal("backup", "folder", "saved", *source)
+        before = {path: path.stat().st_mtime_ns for path in pathlib.Path("folder").glob("*/p*/*")}
+        same(take(one, "saved", 1000), list(range(1000)))
+        key, secret = nodes.add_key("saver", "--backup", "*")
+        os.environ.update(PETAL_KEY_ID=key, PETAL_KEY_SECRET=secret)
+        with subprocess.Popen([PETAL, "backup", "folder", "saved", "--follow", "--key", "key",
+                               "--url", f"petal://127.0.0.1:{nodes.port}"],
+                              stdout=subprocess.DEVNULL) as mirror:
+            put(one.queue("saved"), range(4000, 8000))
+            until("the mirror has more packs",
+                  lambda: len(list(pathlib.Path("folder").glob("*/p*/*"))) > len(before) + 5)
+            mirror.terminate()
+        petal("backup", "folder", "saved", *source)
+    assert all(path.stat().st_mtime_ns == was for path, was in before.items())
+    nodes.must("ring", "delete", "saved", "--yes")
+    all_packs_go()
+    petal("backup", "folder", "--verify")
+    newest = max(pathlib.Path("folder").glob("*/p*/*"))
+    newest.rename("away")
+    assert "is missing" in petal("backup", "folder", "--verify", status=1)
+    assert "is missing" in petal("restore", "folder", "--dir", "c/1", status=1)
+    pathlib.Path("away").rename(newest)
+    petal("restore", "folder", "--dir", "c/1")
+    until("all members have the packs", nodes.is_whole)
+    nodes.kill(1)
+    with client("saved") as one:
+        same(take(one, "saved", 7000), list(range(1000, 8000)))
+        same(one.queue("saved").take_many(1, 0), [])
+    nodes.start(1)
+    all_packs_go()
+
+
+os.makedirs("c/3", 0o700)
+# The third disk is small. It is wiped by emptying it.
+has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3".split(),
+                                capture_output=True, check=False).returncode == 0
+try:
+    with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
+        until("backlogs spill", lambda: nodes.run(1, "spill", "on").returncode == 0)
+        for case in chosen or ["faults", "polls", "blocked", "backup", "full"]:
+            begun = time.monotonic()
+            if case == "full" and not has_small_disk:
+                print("full: skipped, because tmpfs cannot be mounted here")
+                continue
+            globals()[case]()
+            print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)
+finally:
+    if has_small_disk:
+        subprocess.run(["umount", "--lazy", "c/3"], check=True)

@@ -1,0 +1,16 @@
+#!/bin/bash
+# Backlogs of many times their ring, on three real nodes. See spill.py.
+#
+#   tests/system/spill.sh PETAL PYTHON [CASE]...
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+python=${2:?the Python for which the module was built}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+cd "$sandbox"
+(inside "$python" -B "$here/spill.py" "$petal" "${@:3}") || fail "spill.py ends with $?"
+nothing_left 'the end'

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Backlogs of many times their ring, on simulated disks: see fabric/protocol/shelves.h. */
+#include <errno.h>
+
+#include "shm/error.h"
+#include "tests/sim/private.h"
+#include "tests/unit/fabric/scene.h"
+
+#define RING_BYTES (128u << 10)
+#define DEEP 1500u /* messages, of about three rings */
+#define PURGE "{'op':'queue-purge','name':'r0','queue':'work'}"
+
+static void begin_with(unsigned nodes, struct sim_shape shape)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = nodes,
+					      .member_out_ns = MEMBER_OUT_NS,
+					      .spills = true });
+	shape.data_bytes = RING_BYTES;
+	shape.message_bytes = shape.message_bytes != 0 ? shape.message_bytes
+						       : 1500;
+	sim_create(sim, 1, &shape);
+	first = sim_member(sim, RING, 0);
+	other = sim_member(sim, RING, 1);
+	last = sim_member(sim, RING, 2);
+	for (uint32_t node = 1; node <= nodes; node++) {
+		if (!is_member(node))
+			spares[0] = node;
+	}
+}
+
+static void begin_deep(unsigned nodes)
+{
+	begin_with(nodes, (struct sim_shape){ 0 });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
+}
+
+static struct petal_primary *primary(void)
+{
+	assert_open(sim, RING);
+	return &sim_slot(&sim->nodes[sim_primary(sim, RING)], &sim->rings[RING])
+			->primary;
+}
+
+static bool has_no_packs(const struct sim *of, unsigned node)
+{
+	return sim_pack_bytes(of, node) == 0;
+}
+
+static void assert_no_packs(void)
+{
+	for (uint32_t node = 1; node <= sim->options.nodes; node++)
+		assert_true(!sim_is_up(sim, node) ||
+			    sim_await(sim, has_no_packs, node));
+}
+
+static void assert_drains(unsigned count)
+{
+	assert_int_equal(sim_take(sim, RING), count);
+	assert_no_packs();
+}
+
+static uint64_t waiting(unsigned queue)
+{
+	struct petal_primary *p = primary();
+	struct petal_queue_counts counts;
+
+	sim_run(sim, PETAL_MS(200));
+	petal_queue_counts(&p->log->queues[queue - 1], &counts);
+	petal_queue_add_outside(&p->log->queues[queue - 1], &counts);
+	return counts.ready + counts.delayed + counts.behind + counts.leased;
+}
+
+static void backlog__is_counted_in_each_epoch(void)
+{
+	begin_deep(3);
+	assert_int_equal(waiting(SIM_WORK), DEEP);
+	sim_kill(sim, first, SIM_POWER);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	assert_int_equal(waiting(SIM_WORK), 2 * DEEP);
+	sim_start(sim, first);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_pack_bytes(sim, first), sim_pack_bytes(sim, last));
+	assert_drains(2 * DEEP);
+}
+
+static void backlog__begins_in_an_older_epoch(void)
+{
+	begin_with(3, (struct sim_shape){ 0 });
+	sim_put(sim, RING, 30, PETAL_LEVEL_MEM2);
+	assert_int_equal(sim_pack_bytes(sim, first), 0);
+	sim_kill(sim, first, SIM_POWER);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	assert_drains(30 + DEEP);
+}
+
+static void power_cut__keeps_the_backlog(void)
+{
+	begin_deep(3);
+	sim->rings[RING].takes = true;
+	sim_programs_wake(&sim->rings[RING]);
+	sim_run(sim, PETAL_MS(50 * seed));
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_POWER);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_start(sim, node);
+	assert_drains(DEEP);
+}
+
+static void all_disks__are_replaced_in_turn(void)
+{
+	begin_deep(3);
+	for (uint32_t node = 1; node <= 3; node++) {
+		sim_kill(sim, node, SIM_DISK);
+		sim_start(sim, node);
+		sim_run(sim, PETAL_S(3));
+		assert_whole(sim, RING);
+	}
+	assert_drains(DEEP);
+}
+
+static void former_member__keeps_its_packs_for_the_new_one(void)
+{
+	begin_deep(4);
+	sim_crowd(sim, spares[0], RING_BYTES);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, LONG_NS);
+	assert_true(is_member(spares[0]));
+	assert_false(sim_is_whole(sim, RING));
+	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
+	sim_crowd(sim, spares[0], UINT64_MAX);
+	assert_whole(sim, RING);
+	assert_true(sim_await(sim, has_no_packs, last));
+	assert_drains(DEEP);
+}
+
+static bool is_repaired(const struct sim *of, unsigned node)
+{
+	return sim_rotten(of, node) == 0;
+}
+
+static void damaged_packs__are_repaired(void)
+{
+	begin_deep(3);
+	assert_true(sim_rot(sim, other, 20, true) > 0);
+	assert_true(sim_await(sim, is_repaired, other));
+	assert_true(sim_rot(sim, first, 1000, true) > 0);
+	assert_drains(DEEP);
+}
+
+static void lost_pack__waits_for_the_operator(void)
+{
+	begin_deep(3);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_rot(sim, node, 1, false);
+	assert_false(sim_programs_drain(&sim->rings[RING]));
+	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
+	assert_marked(sim, "no running member has a good copy of the pack");
+	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
+	assert_true(sim_programs_drain(&sim->rings[RING]));
+	assert_in_range(petal_shelves_count(primary(), 0).dropped, 1, DEEP / 8);
+	assert_no_packs();
+}
+
+static void full_disk__stops_only_producers(void)
+{
+	begin_deep(3);
+	sim_crowd(sim, last, 0);
+	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(5));
+	assert_true(sim_unanswered(sim, RING) > DEEP / 2);
+	assert_true(petal_load(&primary()->log->marks->is_disk_full,
+			       PETAL_RELAXED));
+	assert_drains(2 * DEEP);
+}
+
+static void disk_without_any_room__drains(void)
+{
+	begin_with(3, (struct sim_shape){ .result_percent = 1000,
+					  .consumer_ns = PETAL_MS(5) });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_disk(sim, node, SIM_DISK_FULL);
+	assert_drains(DEEP);
+}
+
+static void delays__spill_and_keep_their_time(void)
+{
+	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_S(40) });
+	sim->rings[RING].takes = true;
+	sim_put(sim, RING, 4 * DEEP, PETAL_LEVEL_MEM2);
+	assert_true(sim_now_ns(sim) < PETAL_S(40));
+	assert_marked(sim, "begins a later row");
+	sim_kill(sim, first, SIM_POWER);
+	assert_drains(4 * DEEP);
+}
+
+static void stuck_key__lets_the_others_pass(void)
+{
+	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_MS(1),
+					  .stuck_ns = PETAL_S(60) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	while (sim_unanswered(sim, RING) > 0)
+		sim_run(sim, PETAL_MS(1));
+	sim_kill(sim, first, SIM_POWER);
+	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(30));
+	SIM_EXPECT(sim,
+		   sim_unanswered(sim, RING) == 0 &&
+			   sim_now_ns(sim) < PETAL_S(60),
+		   "the key stops producers");
+	assert_marked(sim, "begins a behind row");
+	/* Every twelfth message has the key 1. */
+	assert_int_equal(waiting(SIM_WORK), 0);
+	assert_in_range(waiting(SIM_DONE), DEEP / 5, DEEP / 3);
+	assert_drains(4 * DEEP);
+}
+
+static void purge__drops_whole_packs(void)
+{
+	begin_deep(3);
+	assert_ok(sim_order(sim, first, PURGE));
+	sim_kill(sim, first, SIM_POWER);
+	assert_int_equal(waiting(SIM_WORK), 0);
+	assert_no_packs();
+}
+
+static void deleted_ring__leaves_no_packs(void)
+{
+	begin_deep(3);
+	sim_kill(sim, last, SIM_PROCESS);
+	assert_ok(sim_order(sim, first, "{'op':'ring-delete','name':'r0'}"));
+	sim_start(sim, last);
+	assert_no_packs();
+}
+
+static bool waits(uint64_t lsn)
+{
+	for (unsigned n = 0; n < 3; n++) {
+		assert_ok(sim_ask(sim, first,
+				  "{'op':'aside','name':'r0','queue':1,"
+				  "'lsn':%u,'index':0}",
+				  (unsigned)lsn));
+		sim_run(sim, PETAL_MS(300));
+	}
+	return petal_shelves_waits(primary(), 0, lsn, 0);
+}
+
+static void question__finds_only_waiting_messages(void)
+{
+	const struct sim_message *messages;
+
+	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_S(100) });
+	sim->rings[RING].takes = true;
+	sim_put(sim, RING, 4 * DEEP, PETAL_LEVEL_MEM2);
+	messages = sim->rings[RING].messages.at;
+	for (uint32_t number = 160; number < 2 * DEEP; number += 800) {
+		assert_true(waits(messages[number].spots[0].lsn));
+		assert_false(waits(messages[number + 1].spots[0].lsn));
+	}
+}
+
+static void switch__needs_all_nodes(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(5));
+	assert_outcome(sim_ask(sim, first, "{'op':'spill','on':true}"),
+		       -PETAL_EVERSION);
+	assert_true(sim_unanswered(sim, RING) > 0);
+	assert_int_equal(sim_pack_bytes(sim, first), 0);
+	sim_start(sim, last);
+	sim_run(sim, PETAL_S(2));
+	assert_ok(sim_order(sim, other, "{'op':'spill','on':true}"));
+	sim_put(sim, RING, 0, PETAL_LEVEL_MEM2);
+	assert_ok(sim_order(sim, other, "{'op':'spill','on':false}"));
+	assert_true(sim_pack_bytes(sim, first) > 0);
+	assert_drains(DEEP);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(backlog__is_counted_in_each_epoch),
+		SCENE(backlog__begins_in_an_older_epoch),
+		SCENE(power_cut__keeps_the_backlog),
+		SCENE(all_disks__are_replaced_in_turn),
+		SCENE(former_member__keeps_its_packs_for_the_new_one),
+		SCENE(damaged_packs__are_repaired),
+		SCENE(lost_pack__waits_for_the_operator),
+		SCENE(full_disk__stops_only_producers),
+		SCENE(disk_without_any_room__drains),
+		SCENE(delays__spill_and_keep_their_time),
+		SCENE(stuck_key__lets_the_others_pass),
+		SCENE(purge__drops_whole_packs),
+		SCENE(deleted_ring__leaves_no_packs),
+		SCENE(question__finds_only_waiting_messages),
+		SCENE(switch__needs_all_nodes),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
