@@ -70,7 +70,7 @@ json_t *daemon_load_json(const struct daemon *d)
 			 "now_ns", (json_int_t)d->node.now_ns, "free_bytes",
 			 (json_int_t)free_bytes(d), "journal_bytes",
 			 (json_int_t)stats.capacity_bytes, "ring_bytes_max",
-			 (json_int_t)daemon_space_journal_kib(&d->node) << 9,
+			 (json_int_t)daemon_slots_journal_kib(&d->node) << 9,
 			 "clients", has_clients(d), "allow_same_host",
 			 d->node.config.allow_same_host, "rings", rings);
 }

@@ -204,7 +204,7 @@ static void submit(struct replica *d, struct daemon_client *client,
 	swap->ring_primary = config->primary;
 	daemon_swaps_await(swap, client);
 	if (kind == DAEMON_SWAP_CREATE)
-		daemon_swaps_ask_room(d, swap, config);
+		daemon_space_ask(d, swap, config);
 }
 
 static void refuse_size(struct replica *d, struct daemon_client *client,
@@ -228,7 +228,7 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 static bool place(struct replica *d, struct daemon_client *client,
 		  struct petal_ring_config *config)
 {
-	uint32_t small, journal_kib = daemon_space_journal_kib(d);
+	uint32_t small, journal_kib = daemon_slots_journal_kib(d);
 	int err;
 
 	if (!daemon_nodes_is_client(d, d->config.self) &&
@@ -586,7 +586,7 @@ static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
 		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
 		    config.queues[config.queue_count - 1].name, config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_swaps_ask_room(ring->daemon, swap, &config);
+	daemon_space_ask(ring->daemon, swap, &config);
 	return 0;
 }
 

@@ -18,21 +18,6 @@
 #include "fabric/replica/tie.h"
 #include "shm/error.h"
 
-struct daemon_disk *daemon_disks_find(struct replica *d, uint64_t id)
-{
-	uint16_t *hint = &d->disk_hints[daemon_slots_hint(id)];
-
-	if (id != 0 && d->disks[*hint].ring == id)
-		return &d->disks[*hint];
-	for (unsigned i = 0; i < d->disk_count; i++) {
-		if (d->disks[i].ring == id) {
-			*hint = (uint16_t)i;
-			return &d->disks[i];
-		}
-	}
-	return NULL;
-}
-
 /* Notes it only once, because each look at the log reads all of it. */
 void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
 {
@@ -47,10 +32,10 @@ void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
 
 struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_disks_find(d, id);
+	struct daemon_disk *disk = daemon_slots_disk(d, id);
 
 	if (disk == NULL)
-		disk = daemon_disks_find(d, 0);
+		disk = daemon_slots_disk(d, 0);
 	if (disk == NULL && d->disk_count < DAEMON_RESTORED_MAX)
 		disk = &d->disks[d->disk_count++];
 	if (disk != NULL && disk->ring != id)
@@ -132,7 +117,7 @@ bool daemon_disks_goes_on(const struct daemon_ring *ring,
 			  const struct petal_record_cursor *journaled_to)
 {
 	const struct daemon_disk *disk =
-		daemon_disks_find(ring->daemon, ring->config.id);
+		daemon_slots_disk(ring->daemon, ring->config.id);
 	uint32_t next;
 
 	if (disk == NULL)
@@ -146,7 +131,7 @@ void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
 		       uint64_t seen_pos, uint64_t disk_pos)
 {
 	struct daemon_disk *disk =
-		daemon_disks_find(ring->daemon, ring->config.id);
+		daemon_slots_disk(ring->daemon, ring->config.id);
 
 	if (disk == NULL || disk->runs.run == 0 ||
 	    !is_of_run(ring, &disk->runs))
@@ -220,7 +205,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 			 uint64_t whole_pos)
 {
 	struct replica *d = ring->daemon;
-	struct daemon_disk *disk = daemon_disks_find(d, ring->config.id);
+	struct daemon_disk *disk = daemon_slots_disk(d, ring->config.id);
 	struct petal_journal_range range = {
 		.from_pos = from->pos,
 		.to_pos = to->pos,
@@ -276,7 +261,7 @@ void daemon_disks_durable(struct replica *d,
 			  const struct petal_journal_done *done)
 {
 	struct daemon_disk *disk =
-		daemon_disks_find(d, PETAL_RUNS_KEY_RING(done->ring));
+		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(done->ring));
 
 	if (disk == NULL || done->status < 0)
 		return;
@@ -289,7 +274,7 @@ void daemon_disks_durable(struct replica *d,
 
 bool daemon_disks_retire(struct replica *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_disks_find(d, id);
+	const struct daemon_disk *disk = daemon_slots_disk(d, id);
 
 	return disk == NULL || disk->runs.run == 0 ||
 	       d->world.journal.retire(d->journal,
@@ -299,7 +284,7 @@ bool daemon_disks_retire(struct replica *d, uint64_t id)
 
 bool daemon_disks_forget(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_disks_find(d, id);
+	struct daemon_disk *disk = daemon_slots_disk(d, id);
 	enum daemon_tie tie = daemon_tie_of(d, id);
 	uint64_t keys[2];
 

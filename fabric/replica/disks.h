@@ -46,8 +46,6 @@ bool daemon_disks_retire(struct replica *d, uint64_t id);
  */
 bool daemon_disks_forget(struct replica *d, uint64_t id);
 
-/* Finds the entry of a ring. NULL: the ring has none. */
-struct daemon_disk *daemon_disks_find(struct replica *d, uint64_t id);
 /*
  * Notes a damaged record in this memory. The ring then gets a new epoch, which repairs the record.
  *

@@ -173,7 +173,7 @@ static bool is_over(struct replica *d, uint64_t id)
 	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
 
 	if (ring == NULL || (ring->role == DAEMON_NOT_MEMBER && !ring->retains))
-		return d->reopen_ns == 0 && daemon_disks_find(d, id) == NULL;
+		return d->reopen_ns == 0 && daemon_slots_disk(d, id) == NULL;
 	if (ring->config.recovering)
 		return false;
 	if (ring->role == DAEMON_PRIMARY)

@@ -105,7 +105,7 @@ static int search_batch(void *arg, const struct petal_journal_range *range,
 static int search_runs(struct replica *d, uint64_t id,
 		       struct daemon_found *found)
 {
-	const struct daemon_disk *disk = daemon_disks_find(d, id);
+	const struct daemon_disk *disk = daemon_slots_disk(d, id);
 	int status = -ENOENT;
 
 	if (d->hang.is_hung)

@@ -172,7 +172,7 @@ static int check_journal(const struct replica *d, uint32_t node,
 			 uint64_t data_bytes, char *ret_why)
 {
 	uint64_t journal_kib = node == d->config.self
-				       ? daemon_space_journal_kib(d)
+				       ? daemon_slots_journal_kib(d)
 				       : d->peers[node].journal_kib;
 
 	if (journal_kib == 0 || data_bytes >> 10 <= journal_kib / 2)
@@ -374,7 +374,7 @@ static int propose_size(struct daemon_ring *ring,
 	if (config->data_bytes < ring->config.data_bytes)
 		pause_ring(ring);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_swaps_ask_room(ring->daemon, swap, config);
+	daemon_space_ask(ring->daemon, swap, config);
 	return 1;
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fabric/replica/message.h"
-#include "fabric/replica/space.h"
+#include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
 static struct message_head head_of(enum message_type type)
@@ -66,7 +66,7 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	message.knows |= MESSAGE_KNOWS_QUOTA;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;
-	message.journal_kib = daemon_space_journal_kib(d);
+	message.journal_kib = daemon_slots_journal_kib(d);
 	message.knows |= MESSAGE_KNOWS_RESHAPE;
 	strcpy(message.address,
 	       petal_member_find(&d->members, d->config.self)->address);

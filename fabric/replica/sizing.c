@@ -59,7 +59,7 @@ static uint64_t longest_bytes(const struct daemon_ring *ring)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint64_t kib =
 			i == ring->self
-				? daemon_space_journal_kib(d)
+				? daemon_slots_journal_kib(d)
 				: d->peers[ring->config.members[i]].journal_kib;
 
 		while (kib != 0 && bytes >> 10 > kib / 2)

@@ -155,3 +155,28 @@ struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring)
 		return ring;
 	return ring->older;
 }
+
+uint32_t daemon_slots_journal_kib(const struct replica *d)
+{
+	struct petal_journal_stats stats;
+
+	d->world.journal.stats(d->journal, &stats);
+	return stats.range_bytes_max >= PETAL_LOG_RECORD_BYTES_MAX
+		       ? UINT32_MAX
+		       : (uint32_t)(stats.capacity_bytes >> 10);
+}
+
+struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id)
+{
+	uint16_t *hint = &d->disk_hints[daemon_slots_hint(id)];
+
+	if (id != 0 && d->disks[*hint].ring == id)
+		return &d->disks[*hint];
+	for (unsigned i = 0; i < d->disk_count; i++) {
+		if (d->disks[i].ring == id) {
+			*hint = (uint16_t)i;
+			return &d->disks[i];
+		}
+	}
+	return NULL;
+}

@@ -46,4 +46,13 @@ uint64_t daemon_slots_bytes(const struct petal_ring_config *config);
 bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
 			   uint64_t data_bytes);
 
+/*
+ * Twice the size of the largest ring that this node takes, as all releases understand it. Only a
+ * journal that is too small for the longest record limits a ring. Otherwise it is UINT32_MAX.
+ */
+uint32_t daemon_slots_journal_kib(const struct replica *d);
+
+/* Finds the entry of a ring in the table of disks.h. NULL: the ring has none. */
+struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id);
+
 #endif

@@ -8,9 +8,11 @@
 #include "fabric/replica/disks.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 
 #define TELL_NS PETAL_S(5) /* a log line says then that it is full */
+#define ROOM_NS PETAL_S(1) /* no answer by then counts as yes */
 #define LOOK_NS PETAL_S(1)
 /* A waiting batch is tried again sooner, because the loop sleeps 1 s at most. */
 #define RETRY_NS PETAL_S(2)
@@ -23,16 +25,6 @@ static struct petal_journal_bases_stats bases_of(const struct replica *d)
 
 	d->world.journal.bases_stats(d->journal, &bases);
 	return bases;
-}
-
-uint32_t daemon_space_journal_kib(const struct replica *d)
-{
-	struct petal_journal_stats stats;
-
-	d->world.journal.stats(d->journal, &stats);
-	return stats.range_bytes_max >= PETAL_LOG_RECORD_BYTES_MAX
-		       ? UINT32_MAX
-		       : (uint32_t)(stats.capacity_bytes >> 10);
 }
 
 /* The reserve. */
@@ -49,7 +41,7 @@ static uint64_t reserve_of(const struct daemon_disk *disk)
 /* The bytes that a claim adds to the reserve. */
 static uint64_t more_of(struct replica *d, const struct daemon_claim *claim)
 {
-	uint64_t has = reserve_of(daemon_disks_find(d, claim->ring));
+	uint64_t has = reserve_of(daemon_slots_disk(d, claim->ring));
 	uint64_t needs = petal_journal_bases_ring_bytes(claim->data_bytes);
 
 	return needs > has ? needs - has : 0;
@@ -125,6 +117,35 @@ void daemon_space_claim(struct replica *d, const struct daemon_claim *claim)
 	daemon_space_answer(d);
 }
 
+void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
+		      const struct petal_ring_config *config)
+{
+	uint64_t bytes = daemon_slots_bytes(config), cookie = swap->cookie;
+	bool is_member = petal_ring_config_member(config, d->config.self) >= 0;
+	bool is_sized = swap->ring == NULL ||
+			swap->ring->config.data_bytes != config->data_bytes;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node = config->members[i];
+
+		if (node != d->config.self && d->peers[node].answers_room &&
+		    daemon_send_room(d, node, cookie, bytes,
+				     is_sized ? config : NULL) == 0)
+			swap->asked++;
+	}
+	/* This node answers, too, so that there is at least one answer. */
+	swap->asked++;
+	swap->retry_ns = d->now_ns + ROOM_NS;
+	daemon_space_claim(d, &(struct daemon_claim){
+				      .ring = is_sized && is_member ? config->id
+								    : 0,
+				      .data_bytes = config->data_bytes,
+				      .cookie = cookie,
+				      .node = d->config.self,
+				      .answer = d->world.memory.room(d, bytes),
+			      });
+}
+
 static struct daemon_claim *find_largest_open(struct replica *d)
 {
 	struct daemon_claim *largest = NULL;
@@ -198,7 +219,7 @@ bool daemon_space_has_room(const struct daemon_ring *ring)
 {
 	struct petal_journal_bases_stats bases = bases_of(ring->daemon);
 	const struct daemon_disk *disk =
-		daemon_disks_find(ring->daemon, ring->config.id);
+		daemon_slots_disk(ring->daemon, ring->config.id);
 
 	return bases.lacking_bytes == 0 || disk == NULL ||
 	       bases.used_bytes + 2 * kept_bytes(disk) <= bases.file_bytes;

@@ -25,13 +25,14 @@ void daemon_space_look(struct replica *d);
  * -ENOSPC. Without a ring, or if claim->answer is an error, the answer goes at once.
  */
 void daemon_space_claim(struct replica *d, const struct daemon_claim *claim);
+/*
+ * Asks the members of a new ring or epoch whether they have memory and disk space for it.
+ * The swap waits for their answers, for a second at most.
+ */
+void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
+		      const struct petal_ring_config *config);
 /* Gives the answers that are known. Call it after each poll of the journal. */
 void daemon_space_answer(struct replica *d);
-/*
- * Twice the size of the largest ring that this node takes, as all releases understand it. Only a
- * journal that is too small for the longest record limits a ring. Otherwise it is UINT32_MAX.
- */
-uint32_t daemon_space_journal_kib(const struct replica *d);
 /* The size of a journal that limits no ring. */
 #define DAEMON_SPACE_JOURNAL_MIB 65
 /* Measures the journal for its quota. */

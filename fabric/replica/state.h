@@ -627,7 +627,7 @@ struct daemon_peer {
 	bool answers_room;   /* it knows the message ROOM */
 	bool answers_members; /* it knows the message MEMBERS */
 	bool follows_nodes;   /* it follows changes of the list of nodes */
-	uint32_t journal_kib; /* see daemon_space_journal_kib(); 0: unknown */
+	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
 	bool has_relay;       /* it has the key relay_port */
 	bool has_older_relay; /* instead: that of 0.2.0, which ours cannot use */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */

@@ -13,7 +13,6 @@
 
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -26,7 +25,6 @@
 #define LATE_NS \
 	PETAL_MS(500) /* an election of the registry is usually over by then */
 #define PASSED_ON (UINT64_C(1) << 63) /* in the cookie of another node's swap */
-#define ROOM_NS PETAL_S(1)            /* no answer by then counts as yes */
 
 struct daemon_swap *daemon_swaps_add(
 	struct replica *d, enum daemon_swap_kind kind,
@@ -221,35 +219,6 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 		}
 		return;
 	}
-}
-
-void daemon_swaps_ask_room(struct replica *d, struct daemon_swap *swap,
-			   const struct petal_ring_config *config)
-{
-	uint64_t bytes = daemon_slots_bytes(config), cookie = swap->cookie;
-	bool is_member = petal_ring_config_member(config, d->config.self) >= 0;
-	bool is_sized = swap->ring == NULL ||
-			swap->ring->config.data_bytes != config->data_bytes;
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		uint32_t node = config->members[i];
-
-		if (node != d->config.self && d->peers[node].answers_room &&
-		    daemon_send_room(d, node, cookie, bytes,
-				     is_sized ? config : NULL) == 0)
-			swap->asked++;
-	}
-	/* This node answers, too, so that there is at least one answer. */
-	swap->asked++;
-	swap->retry_ns = d->now_ns + ROOM_NS;
-	daemon_space_claim(d, &(struct daemon_claim){
-				      .ring = is_sized && is_member ? config->id
-								    : 0,
-				      .data_bytes = config->data_bytes,
-				      .cookie = cookie,
-				      .node = d->config.self,
-				      .answer = d->world.memory.room(d, bytes),
-			      });
 }
 
 void daemon_swaps_step(struct replica *d)

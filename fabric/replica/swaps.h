@@ -23,12 +23,6 @@ void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client);
 struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap);
 void daemon_swaps_step(struct replica *d);
 /*
- * Asks the members of a new ring or epoch whether they have memory and disk space for it.
- * The swap waits for their answers, for a second at most.
- */
-void daemon_swaps_ask_room(struct replica *d, struct daemon_swap *swap,
-			   const struct petal_ring_config *config);
-/*
  * A member's answer.
  *
  * @err: 0, -ENOMEM, or -ENOSPC

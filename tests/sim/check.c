@@ -618,7 +618,7 @@ void sim_check_restored(struct sim_node *node)
 	for (unsigned i = 0; i < node->sim->ring_count; i++) {
 		const struct sim_ring *ring = &node->sim->rings[i];
 		const struct daemon_disk *disk =
-			daemon_disks_find(node->d, ring->config.id);
+			daemon_slots_disk(node->d, ring->config.id);
 
 		SIM_EXPECT(
 			node->sim,

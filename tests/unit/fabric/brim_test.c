@@ -5,6 +5,7 @@
  */
 #include "fabric/journal/private.h"
 #include "fabric/replica/disks.h"
+#include "fabric/replica/slots.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -415,7 +416,7 @@ static void long_backlog__does_not_fail_the_disk(void)
 	sim_disk(sim, 3, SIM_DISK_WELL);
 	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
 	/* After a failure, the log would begin again. */
-	assert_int_equal(daemon_disks_find(d, config()->id)->runs.run, 1);
+	assert_int_equal(daemon_slots_disk(d, config()->id)->runs.run, 1);
 }
 
 int main(void)

@@ -6,6 +6,7 @@
 #include "tests/unit/fabric/epochs.h"
 
 #include "fabric/replica/former.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 
 #define NEW 4u
@@ -112,7 +113,7 @@ static void log__outlasts_power_cuts(void **state)
 static void assert_dropped(struct fixture *f)
 {
 	assert_null(ring_of(f)->older);
-	assert_null(daemon_disks_find(f->d, RING));
+	assert_null(daemon_slots_disk(f->d, RING));
 	assert_int_not_equal(petal_promise_silent(&f->d->promise, RING), 0);
 }
 
