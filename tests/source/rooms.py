@@ -20,7 +20,8 @@ import sys
 
 HOUSES = ("shm", "rings", "actors", "topology", "fabric")
 # It may have memory, and look at bytes. assert() is not part of what is installed.
-FREE = re.compile(r"""(__)?(mem(p?cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen)|
+FREE = re.compile(r"""(__)?(mem(p?cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen|spn)|
+    (isoc\d+_)?strtoull?|popcountdi2|
     malloc|calloc|realloc|free|aligned_alloc|abort|assert_fail|stack_chk_fail|
     explicit_bzero|snprintf|qsort|bsearch)(_chk)?$
     |_GLOBAL_OFFSET_TABLE_|__cpu_(model|features2|indicator_init)
@@ -37,6 +38,7 @@ PURE = {
     "petal_config_hosts": "it compares the addresses of a list",
     "petal_host_alike": "it compares two addresses",
     "petal_host_is_name": "it looks at an address",
+    "petal_journal_bases_ring_bytes": "it computes a size",
     "petal_doorbell_disarm": "it clears a word",
     "petal_doorbell_wake": "it wakes programs that wait in shared memory; it waits for nobody",
     "petal_barrier_enrolled": "a flag that a process sets when it starts",
