@@ -179,6 +179,10 @@ struct explore_excuse {
 extern const char explore_kind[];
 /* If defined: only edges in this folder are weakened, because other kinds have the rest. */
 extern const char *const explore_scope __attribute__((weak));
+/* If defined: only edges of these names are weakened, because no model has the rest. To NULL. */
+extern const char *const explore_names[] __attribute__((weak));
+/* If defined: no excuse leans on another edge, so the models must hold with all of them at once. */
+extern const bool explore_excuses_add_up __attribute__((weak));
 extern const struct explore_model *const explore_models[]; /* to NULL */
 extern const struct explore_excuse explore_excuses[];      /* to .file NULL */
 

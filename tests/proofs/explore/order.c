@@ -202,8 +202,30 @@ static void run_weakened(unsigned index, unsigned order)
 
 static bool is_in_scope(unsigned edge)
 {
-	return !&explore_scope ||
-	       strstr(explore_edges[edge].file, explore_scope);
+	const char *const *name = explore_names;
+
+	while (name && *name && strcmp(*name, explore_edges[edge].name) != 0)
+		name++;
+	return (!name || *name) &&
+	       (!&explore_scope ||
+		strstr(explore_edges[edge].file, explore_scope));
+}
+
+/* Each model once more, with all edges as weak as their excuses allow. */
+static void weaken_together(void)
+{
+	for (unsigned index = 0; explore_models[index]; index++) {
+		if (explore_models[index]->must_fail)
+			continue;
+		for (unsigned i = 0; i < explore_edge_count; i++) {
+			explore_edges[i].order = EXPLORE_ACQ_REL;
+			if (!excuse_of(&explore_edges[i]))
+				explore_edges[i].order = explore_edges[i].kind;
+		}
+		run_whole(index);
+	}
+	for (unsigned i = 0; i < explore_edge_count; i++)
+		explore_edges[i].order = explore_edges[i].kind;
 }
 
 static void weaken_all(void)
@@ -317,6 +339,8 @@ int main(int count, char **words)
 		    strcmp(options.only, explore_models[i]->name) == 0)
 			run_whole(i);
 	weaken_all();
+	if (&explore_excuses_add_up)
+		weaken_together();
 	stroll(begin + options.seconds);
 	printf("{\"kind\": \"%s\", ", explore_kind);
 	print_passed();
