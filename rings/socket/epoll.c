@@ -161,21 +161,26 @@ static void note_edge(const struct watched *watched)
 	link_unlock(link);
 }
 
-/* Says whether the kernel's event is only that of such a take-back. */
+/*
+ * Says whether the kernel's event is only that of such a take-back. Another
+ * descriptor may have the same data, so a take-back explains only one event.
+ */
 static bool is_echo(const struct wait *wait, const struct epoll_event *event)
 {
-	for (int i = 0; !(event->events & ~READABLE) && i < wait->count; i++) {
+	for (int i = 0; i < wait->count; i++) {
 		const struct watched *watched = &wait->watched[i];
 		uint64_t told = PEEK(watched->link->told);
 		struct stream stream;
 
 		if (told && watched->by_edge &&
-		    PEEK(watched->slot->epoll_data) == event->data.u64)
-			return ring_word(link_inbound(watched->link)) &
-				       (RING_TAKING | RING_TAKEN) &&
-			       kernel_stream(watched->link->fd, &stream) &&
-			       stream.state == STATE_ESTABLISHED &&
-			       stream.received == told;
+		    PEEK(watched->slot->epoll_data) == event->data.u64 &&
+		    ring_word(link_inbound(watched->link)) &
+			    (RING_TAKING | RING_TAKEN) &&
+		    kernel_stream(watched->link->fd, &stream) &&
+		    stream.state == STATE_ESTABLISHED &&
+		    stream.received == told &&
+		    petal_cas(&watched->link->told, &told, 0, PETAL_RELAXED))
+			return !(event->events & ~READABLE);
 	}
 	return false;
 }

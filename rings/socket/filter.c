@@ -31,7 +31,9 @@
 
 struct petal_u32 filter_state;
 
-static struct petal_u32 has_children; /* the filter is known to allow them */
+/* The filter is known to allow these. */
+static struct petal_u32 has_children, has_threads_by_libc;
+static struct petal_u32 lacks_clone3;
 
 struct status {
 	long parent, threads, mode, filters;
@@ -222,8 +224,11 @@ static void rehearse(volatile struct trial *trial, bool has_threads)
 	trial->passed = trial->can_reap;
 }
 
-/* The child sends no SIGCHLD, and the program's wait() does not see it. */
-static long start_child(bool has_threads)
+/*
+ * The child sends no SIGCHLD, and the program's wait() does not see it. Returns
+ * -ENOSYS if no call is known to be safe.
+ */
+static long start_child(void)
 {
 #ifdef __x86_64__
 	const char *first_with_clone3 = "2.34";
@@ -233,25 +238,51 @@ static long start_child(bool has_threads)
 	const uint64_t arguments[8] = { CLONE_VFORK };
 	long pid = -ENOSYS;
 
-	/* It is the call by which libc has started the thread. */
-	if (has_threads &&
+	/* libc has tried this call for a thread, and no filter can see its flags. */
+	if (PEEK(has_threads_by_libc) &&
 	    strverscmp(gnu_get_libc_version(), first_with_clone3) >= 0)
 		pid = kernel_raw(CLONE3, (long)arguments, sizeof(arguments), 0,
 				 0, 0, 0);
-	return pid == -ENOSYS ? RAW(clone, CLONE_VFORK) : pid;
+	if (pid != -ENOSYS)
+		return pid;
+	/* A filter may allow clone() for threads alone. */
+	POKE(lacks_clone3, PEEK(has_threads_by_libc));
+	return PEEK(has_children) ? RAW(clone, CLONE_VFORK) : pid;
 }
 
-static bool is_harmless(void)
+/* Returns 0 if the kernel does not tell. */
+static uint64_t namespace_at(const char *path)
 {
-	struct trial *trial = mmap(NULL, sizeof(*trial), PROT_READ | PROT_WRITE,
-				   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	long fd = RAW(openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
+	struct stat status = { 0 };
+
+	if (fd >= 0) {
+		fstat((int)fd, &status);
+		RAW(close, fd);
+	}
+	return status.st_ino;
+}
+
+/* Returns the next state. */
+static uint32_t judge(void)
+{
+	struct trial *trial;
 	struct status own;
 	bool passed;
 	long pid;
 
+	/* After unshare(), our child would be the first of a namespace, and end it. */
+	if (namespace_at("/proc/thread-self/ns/pid") !=
+	    namespace_at("/proc/thread-self/ns/pid_for_children")) {
+		POKE(has_children, false);
+		POKE(has_threads_by_libc, false);
+		return FILTER_UNTRIED;
+	}
+	trial = mmap(NULL, sizeof(*trial), PROT_READ | PROT_WRITE,
+		     MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (trial == MAP_FAILED || !read_status("/proc/self/status", &own))
-		return false;
-	pid = start_child(own.threads > 1);
+		return FILTER_SHUT;
+	pid = start_child();
 	if (!pid) {
 		rehearse(trial, own.threads > 1);
 		RAW(exit_group, 0);
@@ -262,7 +293,9 @@ static bool is_harmless(void)
 		continue;
 	passed = trial->passed;
 	munmap(trial, sizeof(*trial));
-	return passed;
+	if (pid == -ENOSYS && !PEEK(has_children))
+		return FILTER_UNTRIED;
+	return passed && process_awake() ? FILTER_OPEN : FILTER_SHUT;
 }
 
 /* Tests an inherited filter, once that is safe. Early is best: the process is small. */
@@ -271,20 +304,25 @@ void filter_try(void)
 	uint32_t state = FILTER_UNTRIED;
 	int saved = errno, cancel;
 
-	if (PEEK(filter_state) != FILTER_UNTRIED || !PEEK(has_children) ||
+	if (PEEK(filter_state) != FILTER_UNTRIED ||
+	    !(PEEK(has_children) ||
+	      (PEEK(has_threads_by_libc) && !PEEK(lacks_clone3))) ||
 	    PEEK(signal_depth) ||
 	    !petal_cas(&filter_state, &state, FILTER_ON_TRIAL, PETAL_RELAXED))
 		return;
 	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel);
 	state = FILTER_ON_TRIAL;
-	petal_cas(&filter_state, &state,
-		  is_harmless() && process_awake() ? FILTER_OPEN : FILTER_SHUT,
-		  PETAL_SEQ_CST(START));
+	petal_cas(&filter_state, &state, judge(), PETAL_SEQ_CST(START));
 	pthread_setcancelstate(cancel, NULL);
 	errno = saved;
 }
 
-/* Runs when the program has started a thread or a child. */
+void filter_allows_threads(void)
+{
+	POKE(has_threads_by_libc, true);
+}
+
+/* Runs when the program has started a child. */
 void filter_allows_children(void)
 {
 	POKE(has_children, true);

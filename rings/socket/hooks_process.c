@@ -138,7 +138,7 @@ HOOK(int, pthread_create, pthread_t *thread, const pthread_attr_t *attributes,
 	int error = REAL(pthread_create)(thread, attributes, run, argument);
 
 	if (!error && process_ready()) {
-		filter_allows_children();
+		filter_allows_threads();
 		filter_try();
 	}
 	return error;

@@ -12,7 +12,7 @@
 #include "rings/socket/private.h"
 
 #define WAITERS 1u
-#define DEPTH 3 /* the process, a link, and a second link or the watchdog */
+#define DEPTH 3 /* the process, a link, and a second link */
 
 _Thread_local int lock_depth;
 static _Thread_local lock_t *wanted[DEPTH];
@@ -114,4 +114,6 @@ void lock_abandon(void)
 			KERNEL(futex, lock, FUTEX_WAKE_PRIVATE, INT32_MAX);
 		leave();
 	}
+	if (PEEK(signal_held))
+		signal_release();
 }

@@ -158,6 +158,7 @@ static inline bool filter_is_open(void)
 void filter_start(bool may_fork);
 void filter_try(void);
 void filter_allows_children(void);
+void filter_allows_threads(void);
 
 /* tasks.c: whether the process can spare a thread */
 
@@ -616,7 +617,10 @@ void epoll_changed(int set_fd, int operation, int fd,
 
 /* watchdog.c: the thread that takes back unread bytes */
 
-bool watchdog_watch(struct link *link);
+enum watch { WATCH_NONE, WATCH_WANTED, WATCH_KEPT };
+
+enum watch watchdog_watch(struct link *link);
+bool watchdog_provide(void);
 void watchdog_look(struct link *link);
 void watchdog_pause(void);
 void watchdog_resume(void);

@@ -73,6 +73,9 @@ static void before_fork(void)
 static void in_child(void)
 {
 	filter_allows_children();
+	/* Without process_awake(), the fork has not wiped the page. */
+	if (process.pid && !filter_is_open())
+		POKE(*process.pid, 0);
 	process_ready();
 }
 
@@ -241,8 +244,10 @@ __attribute__((constructor)) static void process_start(void)
 	}
 	if (!process.pid || (filter_is_open() && !process_awake()))
 		POKE(filter_state, FILTER_SHUT);
+#ifndef PETAL_SOCKET_SANITIZED
 	/* It would see our copies, but not the locks and reads that order them. */
 	if (sanitizer_start)
 		POKE(process.barred, PETAL_SOCKET_UNSEEN);
+#endif
 	errno = saved;
 }

@@ -338,7 +338,7 @@ static bool await_room(struct link *link, uint64_t word)
 
 /* Returns the bytes that went into the ring. The link may be gone afterwards. */
 static size_t put(struct link *link, const struct transfer *transfer,
-		  size_t size)
+		  size_t size, enum watch *ret_watch)
 {
 	const uint64_t first = ring_word(link->out);
 	struct cursor from = { transfer->vector, 0 };
@@ -351,7 +351,7 @@ static size_t put(struct link *link, const struct transfer *transfer,
 		link->shunned--;
 		return 0;
 	}
-	if (!guard(link) || !watchdog_watch(link))
+	if (!guard(link) || (*ret_watch = watchdog_watch(link)) != WATCH_KEPT)
 		return 0;
 	if (link->base != link->sent) {
 		link->base = link->sent;
@@ -394,6 +394,12 @@ static size_t put(struct link *link, const struct transfer *transfer,
 	return done;
 }
 
+static bool may_wait(const struct transfer *transfer)
+{
+	return !(transfer->flags & MSG_DONTWAIT ||
+		 KERNEL(fcntl, transfer->fd, F_GETFL) & O_NONBLOCK);
+}
+
 /* Waits for room as the program's own write would. Returns false with errno set. */
 static bool await_buffer(const struct transfer *transfer, uint64_t since,
 			 size_t done)
@@ -405,9 +411,7 @@ static bool await_buffer(const struct transfer *transfer, uint64_t since,
 
 	KERNEL(getsockopt, one.fd, SOL_SOCKET, SO_SNDTIMEO, &limit, &size);
 	ns = (uint64_t)limit.tv_sec * SECOND + (uint64_t)limit.tv_usec * US;
-	if (transfer->flags & MSG_DONTWAIT ||
-	    KERNEL(fcntl, one.fd, F_GETFL) & O_NONBLOCK ||
-	    (ns && kernel_now() - since > ns)) {
+	if (!may_wait(transfer) || (ns && kernel_now() - since > ns)) {
 		errno = EAGAIN;
 		return false;
 	}
@@ -448,6 +452,7 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 {
 	struct link *link = link_lock(slot);
 	ssize_t size = transfer_size(transfer);
+	enum watch watch = WATCH_NONE;
 	uint64_t since = 0;
 	size_t done = 0;
 
@@ -462,7 +467,18 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 		link_end(link, PETAL_SOCKET_OPTION);
 	else if (link && size > 0 && !transfer->needs_kernel &&
 		 !(transfer->flags & ~RING_FLAGS))
-		done = put(link, transfer, (size_t)size);
+		done = put(link, transfer, (size_t)size, &watch);
+	if (watch == WATCH_WANTED) {
+		bool is_provided;
+
+		link_unlock(link);
+		is_provided = watchdog_provide();
+		link = link_lock(slot);
+		if (link && is_provided)
+			done = put(link, transfer, (size_t)size, &watch);
+		else if (link)
+			link_end(link, PETAL_SOCKET_LIMIT);
+	}
 
 	if (done && transfer->offset)
 		*transfer->offset += (off_t)done;
@@ -486,7 +502,8 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 		link->sent += more;
 		COUNT(slot, tcp_sent, more);
 		done += more;
-		if (done == (size_t)size || PEEK(slot->error)) {
+		if (done == (size_t)size || PEEK(slot->error) ||
+		    !may_wait(transfer)) {
 			link_unlock(link);
 			return (ssize_t)done;
 		}

@@ -49,12 +49,14 @@ static const handler_t relays[RELAYS];
 
 _Thread_local struct petal_u32 signal_held;
 static _Thread_local unsigned char held[HELD][INFO_BYTES];
+static _Thread_local struct petal_u64 blocked; /* by hold() */
 
 static int ask_action(int number, const struct sigaction *action,
 		      struct sigaction *old);
 
 /* Returns false if the handler has to run now. */
-static bool hold(int number, const siginfo_t *info, int index)
+static bool hold(int number, const siginfo_t *info, ucontext_t *context,
+		 int index)
 {
 	siginfo_t plain = { .si_signo = number, .si_code = SI_TKILL };
 	struct sigaction action;
@@ -72,6 +74,12 @@ static bool hold(int number, const siginfo_t *info, int index)
 		return false;
 	memcpy(held[place], action.sa_flags & SA_SIGINFO ? info : &plain,
 	       INFO_BYTES);
+	/* The rest of a burst waits in the kernel. Only SA_SIGINFO gives a context. */
+	if (place >= HELD / 2 && action.sa_flags & SA_SIGINFO && context &&
+	    !sigismember(&context->uc_sigmask, number)) {
+		sigaddset(&context->uc_sigmask, number);
+		petal_or(&blocked, bit_of(number), PETAL_SEQ_CST(HANDLER));
+	}
 	if ((unsigned)action.sa_flags & SA_RESETHAND &&
 	    action.sa_handler == SIG_DFL) {
 		action.sa_sigaction = relays[index];
@@ -98,6 +106,7 @@ void signal_release(void)
 		memset(held[i], 0, INFO_BYTES);
 		KERNEL(rt_tgsigqueueinfo, pid, tid, info.si_signo, &info);
 	}
+	before &= ~petal_swap(&blocked, 0, PETAL_SEQ_CST(HANDLER));
 	RAW(rt_sigprocmask, SIG_SETMASK, &before, 0, sizeof(before));
 }
 
@@ -108,7 +117,8 @@ __attribute__((noinline)) static void relay(int number, siginfo_t *info,
 	uint32_t depth;
 
 	/* abort() would not come back to the end of the lock. */
-	if (lock_depth && number != SIGABRT && hold(number, info, index))
+	if ((lock_depth || PEEK(signal_held)) && number != SIGABRT &&
+	    hold(number, info, context, index))
 		return;
 	depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
 	handler(number, info, context);

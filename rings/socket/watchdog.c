@@ -20,22 +20,24 @@
 
 #define TICK (5 * MS)
 #define LINGER (100 * MS) /* without work, before the thread ends */
+#define LEAVING SECOND    /* the longest wait for the kernel to forget it */
 #define STACK_BYTES (256u << 10)
 #define LARGEST_STACK (64u << 20)
 
-enum { ABSENT, AWAKE, ASLEEP };
+enum { ABSENT, STARTING, AWAKE, ASLEEP };
 
 static struct petal_u32 state;
 static link_set watched;
 static struct petal_u32 pauses;     /* calls that want no watchdog now */
 static struct petal_u32 must_count; /* the last look at the limits is old */
 
-/* Taken after a link's lock. The thread itself never takes it. */
+/* Never held with a link's lock. The thread never takes it. */
 static lock_t thread_lock;
 static uint64_t counted_at; /* ns; 0: never */
 static pthread_t thread;
 static struct petal_u32 thread_id;
-static void *stack; /* NULL: no thread is left to join */
+static struct petal_u64 left_at; /* ns */
+static void *stack;              /* NULL: no thread is left to join */
 static size_t stack_bytes = STACK_BYTES;
 
 /*
@@ -143,10 +145,10 @@ static void *run(void *unused)
 	}
 	/* The last thread of a process runs its exit handlers. They must not join it. */
 	POKE(signal_depth, 1);
+	POKE(left_at, kernel_now());
 	return unused;
 }
 
-/* Waits until the kernel no longer counts a thread that is ending. */
 static void join(void)
 {
 	int cancel;
@@ -156,10 +158,16 @@ static void join(void)
 	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel);
 	pthread_join(thread, NULL);
 	pthread_setcancelstate(cancel, NULL);
-	while (!KERNEL(tgkill, PEEK(*process.pid), PEEK(thread_id), 0))
-		kernel_poll(-1, 0, 20 * US);
 	KERNEL(munmap, stack, stack_bytes);
 	stack = NULL;
+}
+
+/* The kernel still counts a thread that was just joined. Later, another may have its number. */
+static void await_departure(void)
+{
+	while (kernel_now() - PEEK(left_at) < LEAVING &&
+	       !KERNEL(tgkill, PEEK(*process.pid), PEEK(thread_id), 0))
+		kernel_poll(-1, 0, 20 * US);
 }
 
 /* The stack is ours, because libc would keep one of its own for good. */
@@ -213,8 +221,9 @@ static bool provide(void)
 {
 	static bool is_ample;
 	uint64_t now = kernel_now();
-	uint32_t absent = ABSENT;
+	uint32_t starting = STARTING;
 	int saved = errno;
+	bool started;
 
 	if (!counted_at || now - counted_at >= SECOND / 2) {
 		is_ample = tasks_are_ample();
@@ -224,38 +233,50 @@ static bool provide(void)
 	POKE(must_count, !is_ample);
 	if (!is_ample || petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT)
 		return is_ample;
-	if (!start())
-		return false;
-	petal_cas(&state, &absent, AWAKE, PETAL_SEQ_CST(WATCH));
-	return true;
+	/* The thread may have come and gone before start() returns. */
+	petal_store(&state, STARTING, PETAL_SEQ_CST(WATCH));
+	started = start();
+	petal_cas(&state, &starting, started ? AWAKE : ABSENT,
+		  PETAL_SEQ_CST(WATCH));
+	return started;
 }
 
-/* Runs before a write into the ring. Returns false if there is no watchdog. */
-bool watchdog_watch(struct link *link)
+/*
+ * Returns false if the process cannot spare the thread. The caller holds no lock:
+ * pthread_create() may wait for an allocator that waits for a fork, which takes them.
+ */
+bool watchdog_provide(void)
 {
-	bool is_new, running;
+	bool is_refused = false;
+
+	if (!process_borrowed() && lock_try(&thread_lock)) {
+		is_refused = !is_paused() && !provide();
+		lock_drop(&thread_lock);
+	}
+	return !is_refused;
+}
+
+/* Runs before a write into the ring. WATCH_WANTED asks for watchdog_provide(). */
+enum watch watchdog_watch(struct link *link)
+{
+	enum watch watch = WATCH_KEPT;
+	bool is_new;
 
 	if (is_paused())
-		return false;
+		return WATCH_NONE;
 	is_new = link_mark(watched, link, true);
 	if (!is_new && !PEEK(must_count))
-		return true;
+		return watch;
 	rouse();
-	running = petal_load(&state, PETAL_SEQ_CST(WATCH)) != ABSENT;
+	if (petal_load(&state, PETAL_SEQ_CST(WATCH)) < AWAKE)
+		watch = WATCH_NONE;
 	/* pthread_create() is not safe in a signal handler. */
-	if ((!running || PEEK(must_count)) &&
-	    !petal_load(&signal_depth, PETAL_SEQ_CST(HANDLER)) &&
-	    !process_borrowed() && lock_try(&thread_lock)) {
-		bool is_refused = !is_paused() && !provide();
-
-		running = !is_refused && !is_paused();
-		lock_drop(&thread_lock);
-		if (is_refused)
-			link_end(link, PETAL_SOCKET_LIMIT);
-	}
-	if (!running && is_new)
+	if ((watch == WATCH_NONE || PEEK(must_count)) &&
+	    !petal_load(&signal_depth, PETAL_SEQ_CST(HANDLER)))
+		watch = WATCH_WANTED;
+	if (watch != WATCH_KEPT && is_new)
 		link_mark(watched, link, false);
-	return running;
+	return watch;
 }
 
 /* Ends the thread, and keeps bytes out of the rings until watchdog_resume(). */
@@ -267,6 +288,7 @@ void watchdog_pause(void)
 		KERNEL(futex, &pauses, FUTEX_WAKE_PRIVATE, 1);
 		rouse();
 		join();
+		await_departure();
 	}
 	petal_store(&state, ABSENT, PETAL_SEQ_CST(WATCH));
 	for (int i = 0; i < LINK_WORDS; i++)

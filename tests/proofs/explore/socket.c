@@ -21,7 +21,7 @@ enum { MESSAGES = 3, MESSAGE = sizeof(uint64_t) };
 
 static struct {
 	struct ring rings[ENDS];
-	struct petal_u64 kernel; /* its lock */
+	struct petal_u64 kernel; /* puts its calls in a sequence */
 	char rest[RING_PAGE - ENDS * sizeof(struct ring) - 8];
 	uint64_t bytes[MESSAGES];
 	/* The programs' buffers are here, so that the explorer sees each copy. */
@@ -39,16 +39,16 @@ static struct {
 
 static struct link fresh[ENDS];
 
-/* A system call sees all earlier ones. */
-static void enter_kernel(void)
+/* Each socket has its own lock. So only the bytes of TCP order anything between the ends. */
+static void enter_kernel(unsigned order)
 {
 	if (explore_is_running())
-		petal_add(&shared.kernel, 1, EXPLORE_ACQ_REL);
+		petal_add(&shared.kernel, 1, order);
 }
 
 static long tcp_send(const void *message)
 {
-	enter_kernel();
+	enter_kernel(EXPLORE_RELEASE);
 	explore_check(state.sent < sizeof(state.stream));
 	state.stream[state.sent / MESSAGE] = explore_read(message);
 	state.sent += MESSAGE;
@@ -57,7 +57,7 @@ static long tcp_send(const void *message)
 
 static long tcp_receive(void *bytes, size_t size, long flags)
 {
-	enter_kernel();
+	enter_kernel(EXPLORE_ACQUIRE);
 	size = LEAST(size, state.sent - state.consumed);
 	if (!size)
 		return state.is_closed ? 0 : -EAGAIN;
@@ -98,7 +98,7 @@ long kernel_call(long number, long a, long b, long c, long d, long e, long f)
 
 bool kernel_stream(int fd, struct stream *ret_stream)
 {
-	enter_kernel();
+	enter_kernel(EXPLORE_ACQUIRE);
 	*ret_stream = (struct stream){
 		.state = state.is_closed ? STATE_CLOSE_WAIT : STATE_ESTABLISHED,
 		.sent = fd == WRITER ? state.sent : 0,
@@ -109,7 +109,7 @@ bool kernel_stream(int fd, struct stream *ret_stream)
 
 int kernel_queued(int fd)
 {
-	enter_kernel();
+	enter_kernel(EXPLORE_ACQUIRE);
 	return fd == READER ? (int)(state.sent - state.consumed) : 0;
 }
 
@@ -157,7 +157,8 @@ void spin_step(void) {}
 bool spin_is_dormant(void) { return false; }
 bool spin_count(int events) { return true; }
 bool epoll_sleeps(const struct slot *slot) { return false; }
-bool watchdog_watch(struct link *link) { return true; }
+enum watch watchdog_watch(struct link *link) { return WATCH_KEPT; }
+bool watchdog_provide(void) { return true; }
 void watchdog_look(struct link *link) {}
 /* clang-format on */
 /* NOLINTEND(misc-unused-parameters) */
@@ -337,29 +338,23 @@ const struct explore_model *const explore_models[] = {
 	NULL,
 };
 
-#define EXCUSE(file, name, why)                                               \
+/* The other edges lie between the threads of one end. Some need their full order. */
+const char *const explore_names[] = { "WORD", "COUNTS", "NOTES", NULL };
+
+/* The gate and the tail share a word, so no end stores to one word and then relies on another. */
+const bool explore_excuses_add_up = true;
+
+#define BETWEEN(file, name)                                                   \
 	{                                                                     \
 		"rings/socket/" file, name, EXPLORE_SEQ_CST, EXPLORE_ACQ_REL, \
-			why                                                   \
+			"release and acquire suffice between the ends"        \
 	}
-#define BETWEEN(file, name) \
-	EXCUSE(file, name, "release and acquire suffice between the ends")
-#define WITHIN(file, name) \
-	EXCUSE(file, name, \
-	       "an edge between threads of one end, which has only one here")
 
 const struct explore_excuse explore_excuses[] = {
-	BETWEEN("ring.h", "WORD"),      BETWEEN("gate.c", "WORD"),
-	BETWEEN("gate.c", "COUNTS"),    BETWEEN("link.c", "WORD"),
-	BETWEEN("link.c", "COUNTS"),    BETWEEN("link.c", "NOTES"),
-	BETWEEN("receive.c", "WORD"),   BETWEEN("receive.c", "COUNTS"),
-	BETWEEN("send.c", "WORD"),      BETWEEN("send.c", "COUNTS"),
-	BETWEEN("send.c", "NOTES"),     WITHIN("gate.c", "MEMBERS"),
-	WITHIN("gate.c", "SLEEP"),      WITHIN("link.c", "LINK"),
-	WITHIN("link.c", "MEET"),       WITHIN("link.c", "MEMBERS"),
-	WITHIN("link.c", "PROMISE"),    WITHIN("private.h", "LINK"),
-	WITHIN("private.h", "MEMBERS"), WITHIN("private.h", "ROW"),
-	WITHIN("private.h", "START"),   WITHIN("private.h", "CHUNK"),
-	WITHIN("receive.c", "PROMISE"), WITHIN("receive.c", "SLEEP"),
-	WITHIN("send.c", "SLEEP"),      { .file = NULL },
+	BETWEEN("ring.h", "WORD"),    BETWEEN("gate.c", "WORD"),
+	BETWEEN("gate.c", "COUNTS"),  BETWEEN("link.c", "WORD"),
+	BETWEEN("link.c", "COUNTS"),  BETWEEN("link.c", "NOTES"),
+	BETWEEN("receive.c", "WORD"), BETWEEN("receive.c", "COUNTS"),
+	BETWEEN("send.c", "WORD"),    BETWEEN("send.c", "COUNTS"),
+	BETWEEN("send.c", "NOTES"),   { .file = NULL },
 };

@@ -1,8 +1,10 @@
 #!/bin/sh
-# calls.sh LIBRARY PAIR: the random calls with rings forced on. PAIR checks the rules of TCP, and a
-# sanitizer checks the library.
+# calls.sh PAIR [LIBRARY]: the random calls with rings forced on. PAIR checks the rules of TCP.
+# Without LIBRARY, it contains the library, and a sanitizer checks that.
 set -eu
-log=$(SOCKET_PAIR_SANITIZED=1 PETAL_SOCKET_FORCE=1 LD_PRELOAD=$(realpath "$1") "$2" 0 40)
+# The last watchdog of a process is never joined.
+export TSAN_OPTIONS="${TSAN_OPTIONS:-}:report_thread_leaks=0:atexit_sleep_ms=0"
+log=$(PETAL_SOCKET_FORCE=1 LD_PRELOAD=${2:+$(realpath "$2")} "$1" 0 40)
 if [ "${log##* }" = 0 ]; then
 	echo "no byte took a ring" >&2
 	exit 1

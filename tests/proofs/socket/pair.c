@@ -362,9 +362,6 @@ int main(int argc, char **argv)
 	}
 	first = strtoull(argv[1], NULL, 10);
 	count = strtoull(argv[2], NULL, 10);
-	/* Its commands lack the runtime that a sanitized library needs. */
-	if (getenv("SOCKET_PAIR_SANITIZED"))
-		unsetenv("LD_PRELOAD");
 	leave_network();
 	make_stream();
 	boards = mmap(NULL, 2 * sizeof(*boards), PROT_READ | PROT_WRITE,

@@ -4,15 +4,18 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/select.h>
@@ -20,6 +23,13 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
+
+/* ThreadSanitizer does not bear a thread that ends at any instruction, and merges signals. */
+#ifdef __has_feature
+#define THREAD_SANITIZER __has_feature(thread_sanitizer)
+#else
+#define THREAD_SANITIZER 0
+#endif
 
 static int signalled_fd;
 
@@ -360,6 +370,147 @@ static void two_writers(struct end *end, bool writer)
 	meet(end);
 }
 
+static _Atomic bool is_flooded;
+
+static void *write_marks(void *argument)
+{
+	struct end *end = argument;
+
+	while (!is_flooded) {
+		end->own->written += send(end->fd, "b", 1, MSG_DONTWAIT) == 1;
+		usleep(50);
+	}
+	return NULL;
+}
+
+/* Both threads share a CPU, so the second runs whenever the first wakes it. */
+static void write_flood(struct end *end, const char *record)
+{
+	cpu_set_t all, one;
+	pthread_t thread;
+	ssize_t sent = RECORD;
+
+	CPU_ZERO(&one);
+	CPU_SET((size_t)sched_getcpu(), &one);
+	sched_getaffinity(0, sizeof(all), &all);
+	sched_setaffinity(0, sizeof(one), &one);
+	is_flooded = false;
+	if (pthread_create(&thread, NULL, write_marks, end))
+		fail(end, "no thread");
+	usleep(100);
+	for (int i = 0; i < RECORDS && sent == RECORD; i++) {
+		sent = send(end->fd, record, RECORD, MSG_DONTWAIT);
+		end->own->written += sent > 0 ? (uint64_t)sent : 0;
+	}
+	is_flooded = true;
+	pthread_join(thread, NULL);
+	sched_setaffinity(0, sizeof(all), &all);
+	end->own->offered = end->own->written;
+}
+
+/*
+ * Nobody reads, so one record is more than a ring can take. A second thread writes single bytes.
+ * None may lie within what one call has written.
+ */
+static void flood(struct end *end, bool writer)
+{
+	static char record[RECORD];
+	size_t letters = 0;
+	char last = 'a';
+
+	set_nonblocking(end, false);
+	meet(end);
+	end->own->call = "a flood of two threads";
+	if (writer)
+		write_flood(end, memset(record, 'a', RECORD));
+	hand_over(end, writer);
+	end->own->call = "a flood of two threads";
+	while (!writer && end->own->read < end->peer->written) {
+		ssize_t got = read(end->fd, record, RECORD);
+
+		if (got <= 0)
+			fail(end, "a record is missing");
+		for (ssize_t i = 0; i < got; last = record[i++])
+			if (record[i] == 'a' && letters++ % RECORD &&
+			    last != 'a')
+				fail(end, "a record is torn");
+		end->own->read += (uint64_t)got;
+	}
+	meet(end);
+}
+
+/* A second descriptor has the socket's data in the set. Its edge comes while bytes lie unread. */
+static void share_data(struct end *end, bool writer)
+{
+	struct epoll_event event;
+	size_t size = draw_size(&end->plan, BUFFERED);
+	int twin;
+
+	meet(end);
+	if (writer)
+		move_message(end, true, size, false);
+	hand_over(end, writer);
+	if (!writer) {
+		register_events(end, 0);
+		register_events(end, EPOLLIN | EPOLLET);
+		end->own->call = "an edge with shared data";
+		note_result(end, "the socket's edge",
+			    epoll_wait(end->epoll_fd, &event, 1, -1));
+	}
+	hand_over(end, !writer);
+	if (writer)
+		ioctl(end->fd, SIOCOUTQ, &(int){ 0 });
+	hand_over(end, writer);
+	if (!writer) {
+		twin = eventfd(1, EFD_CLOEXEC);
+		epoll_wait(end->epoll_fd, &(struct epoll_event){ 0 }, 1, 0);
+		event.events = EPOLLIN | EPOLLET;
+		epoll_ctl(end->epoll_fd, EPOLL_CTL_ADD, twin, &event);
+		note_result(end, "the other edge",
+			    epoll_wait(end->epoll_fd, &event, 1, 0));
+		close(twin);
+		register_events(end, 0);
+		move_message(end, false, size, false);
+	}
+	meet(end);
+}
+
+enum { BURST = 40 };
+static _Atomic int signals_seen, signals_in_order;
+
+static void count_signal(int number, siginfo_t *info, void *context)
+{
+	(void)number, (void)context;
+	signals_in_order += info->si_value.sival_int == signals_seen++;
+}
+
+/* One end is stopped within a call, and finds many queued signals when it continues. */
+static void queue_signals(struct end *end, bool sends)
+{
+	const struct sigaction action = { .sa_sigaction = count_signal,
+					  .sa_flags = SA_SIGINFO };
+	char byte;
+
+	signals_seen = signals_in_order = 0;
+	sigaction(SIGRTMIN, &action, NULL);
+	meet(end);
+	if (sends) {
+		usleep(200);
+		kill(end->peer->pid, SIGSTOP);
+		for (int i = 0; i < BURST; i++)
+			if (sigqueue(end->peer->pid, SIGRTMIN,
+				     (union sigval){ .sival_int = i }))
+				fail(end, "no signal");
+		kill(end->peer->pid, SIGCONT);
+	} else {
+		end->own->call = "a burst of signals";
+		while (signals_seen < BURST)
+			recv(end->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+		note(end, "signals in order: %d", signals_in_order);
+	}
+	meet(end);
+}
+
 static _Atomic int peeks;
 
 static void end_thread(int number)
@@ -694,8 +845,14 @@ static void run_step(struct end *end, bool writer, bool may_hide)
 		change_sets(end, writer);
 	else if (kind == 130 && end->no_delay)
 		two_writers(end, writer);
-	else if (kind > 130 && kind < 135)
+	else if (kind > 130 && kind < 135 && !THREAD_SANITIZER)
 		lose_thread(end, writer);
+	else if (kind == 135 && end->no_delay)
+		flood(end, writer);
+	else if (kind > 135 && kind < 139 && end->no_delay)
+		share_data(end, writer);
+	else if (kind == 139 && !THREAD_SANITIZER)
+		queue_signals(end, writer);
 	else
 		message(end, writer, may_hide);
 }
@@ -729,5 +886,9 @@ void run_steps(struct end *end)
 	set_nonblocking(end, false);
 	meet(end);
 	steps = draw(&end->plan, 2 * COUNT(endings));
-	endings[steps / 2](end, (int)steps % 2 == end->side);
+	/* A low mark matters only when many bytes wait. */
+	if (end->low_mark && draw(&end->plan, 2))
+		close_early(end, (int)steps % 2 == end->side);
+	else
+		endings[steps / 2](end, (int)steps % 2 == end->side);
 }

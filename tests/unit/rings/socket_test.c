@@ -18,8 +18,10 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -456,6 +458,7 @@ static _Thread_local volatile bool signal_in_spin;
 static volatile int clocks_before_signal;
 static volatile int threads_started;
 static bool threads_idle;
+static void (*while_starting)(void);
 
 /* A spin begins with a look at the clock. */
 int read_clock(clockid_t clock, struct timespec *now)
@@ -482,6 +485,8 @@ int start_thread(pthread_t *thread, const pthread_attr_t *attributes,
 
 	memcpy(&real, &found, sizeof(real));
 	threads_started++;
+	if (while_starting)
+		while_starting();
 	return real(thread, attributes, threads_idle ? do_nothing : run,
 		    argument);
 }
@@ -1048,6 +1053,23 @@ IN_CHILD(a_take_back_gives_no_second_edge)
 	expect(reader, "one two");
 }
 
+/* A proxy may give both sockets of a session the same data. */
+IN_CHILD(an_edge_with_the_same_data_is_no_echo)
+{
+	struct epoll_event event = { .events = EPOLLIN | EPOLLET };
+	int set = epoll_create1(0), twin = eventfd(0, 0);
+
+	threads_idle = true;
+	start();
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, reader, &event), 0);
+	assert_int_equal(epoll_ctl(set, EPOLL_CTL_ADD, twin, &event), 0);
+	assert_int_equal(epoll_wait(set, &event, 1, -1), 1);
+	take_back();
+	assert_int_equal(epoll_wait(set, &event, 1, 2), 0);
+	assert_int_equal(eventfd_write(twin, 1), 0);
+	assert_int_equal(epoll_wait(set, &event, 1, 0), 1);
+}
+
 static void a_reset_follows_a_short_read(void **state)
 {
 	char got[8];
@@ -1158,6 +1180,113 @@ IN_CHILD(a_thread_ends_within_a_call)
 		expect(reader, "two");
 		hang_up(NULL);
 	}
+}
+
+enum { BURST = 100 };
+static volatile int in_order;
+
+static void count_in_order(int number, siginfo_t *info, void *context)
+{
+	(void)number, (void)context;
+	in_order += info->si_value.sival_int == in_order;
+}
+
+static void queue_burst(int number)
+{
+	(void)number;
+	for (int i = 0; i < BURST; i++)
+		sigqueue(getpid(), SIGRTMIN, (union sigval){ .sival_int = i });
+}
+
+IN_CHILD(a_burst_of_signals_keeps_its_order)
+{
+	struct sigaction action = { .sa_sigaction = count_in_order,
+				    .sa_flags = SA_SIGINFO };
+	int (*without_relay)(int, const struct sigaction *, struct sigaction *);
+	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "sigaction");
+
+	memcpy(&without_relay, &found, sizeof(found));
+	start();
+	expect(reader, "one ");
+	sigaction(SIGRTMIN, &action, NULL);
+	action = (struct sigaction){ .sa_handler = queue_burst };
+	sigfillset(&action.sa_mask);
+	without_relay(SIGUSR1, &action, NULL);
+	/* A write looks at the clock under its lock. */
+	signal_in_spin = true;
+	say(writer, "two");
+	assert_int_equal(in_order, BURST);
+}
+
+static sem_t fork_wanted, has_forked;
+
+static void fork_once(void)
+{
+	pid_t child = fork();
+
+	if (!child)
+		_exit(0);
+	expect_exit(child, 0);
+}
+
+static void *fork_on_request(void *unused)
+{
+	sem_wait(&fork_wanted);
+	fork_once();
+	sem_post(&has_forked);
+	return unused;
+}
+
+static void await_fork(void)
+{
+	while_starting = NULL;
+	sem_post(&fork_wanted);
+	sem_wait(&has_forked);
+}
+
+/* pthread_create() calls the allocator, whose handler for fork may hold its locks. */
+IN_CHILD(a_fork_does_not_wait_for_the_start_of_the_watchdog)
+{
+	pthread_t thread;
+
+	sem_init(&fork_wanted, 0, 0);
+	sem_init(&has_forked, 0, 0);
+	pthread_create(&thread, NULL, fork_on_request, NULL);
+	while_starting = await_fork;
+	start();
+	pthread_join(thread, NULL);
+	expect(reader, "one ");
+}
+
+static void *rest(void *unused)
+{
+	pause();
+	return unused;
+}
+
+/* In a new namespace, the first thread after the main one has the number 2. */
+IN_CHILD(another_thread_gets_the_number_of_the_watchdog)
+{
+	pthread_t thread;
+	pid_t child;
+	int last;
+
+	if (unshare(CLONE_NEWPID) ||
+	    (last = open("/proc/sys/kernel/ns_last_pid", O_WRONLY)) < 0)
+		_exit(PETAL_TEST_SKIPPED);
+	if ((child = fork())) {
+		expect_exit(child, 0);
+		return;
+	}
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	start();
+	expect(reader, "one ");
+	while (!unseen(SYS_tgkill, 1, 2, 0))
+		usleep(10000);
+	say(last, "1");
+	pthread_create(&thread, NULL, rest, NULL);
+	say_by_ring(writer, "two");
+	expect(reader, "two");
 }
 
 static void older_calls_return_the_handler(void **state)
@@ -1392,6 +1521,93 @@ static void no_inherited_filter_kills(void **state)
 	}
 }
 
+static void *copy_for_ever(void *unused)
+{
+	while (!close(dup(0)))
+		continue;
+	return unused;
+}
+
+/* More programs that are given a filter. */
+static int be(const char *role)
+{
+	pthread_t thread;
+
+	alarm(HANG_S);
+	if (!strcmp(role, "threaded"))
+		return pthread_create(&thread, NULL, do_nothing, NULL);
+	if (!strcmp(role, "a container")) {
+		if (unshare(CLONE_NEWPID))
+			return PETAL_TEST_SKIPPED;
+		open_listener();
+		fork_once();
+		return 0;
+	}
+	if (strcmp(role, "forking") != 0)
+		return be_confined();
+	/* The library then has a table of descriptors. */
+	close(dup(0));
+	pthread_create(&thread, NULL, copy_for_ever, NULL);
+	for (int i = 0; i < 100; i++) {
+		pid_t child = fork();
+
+		if (!child) {
+			alarm(HANG_S);
+			_exit(dup(0) < 0);
+		}
+		expect_exit(child, 0);
+	}
+	return 0;
+}
+
+static void become_confined(const char *role, struct sock_filter *rules,
+			    size_t bytes)
+{
+	setrlimit(RLIMIT_CORE, &(struct rlimit){ 0 });
+	unsetenv(PETAL_SOCKET_ENV_REPORT);
+	dup2(listener, 0);
+	set_filter(rules, bytes);
+	execl("/proc/self/exe", "socket_test", "be", role, NULL);
+	_exit(1);
+}
+
+/* A filter cannot see the flags of clone3(), so it makes libc use clone(). */
+IN_CHILD(a_filter_allows_only_threads)
+{
+	struct sock_filter rules[] = {
+		LOAD_NUMBER,
+		IF_CALL(435, SECCOMP_RET_ERRNO | ENOSYS),
+		BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_clone, 0, 3),
+		BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
+			 offsetof(struct seccomp_data, args)),
+		BPF_JUMP(BPF_JMP | BPF_JSET, CLONE_THREAD, 1, 0),
+		BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+	};
+
+	become_confined("threaded", rules, sizeof(rules));
+}
+
+/* A new namespace of processes dies with its first child. */
+IN_CHILD(the_test_of_a_filter_spares_a_new_namespace)
+{
+	struct sock_filter rules[] = { BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW) };
+
+	setenv(PETAL_SOCKET_ENV_MAY_FORK, "1", 1);
+	become_confined("a container", rules, sizeof(rules));
+}
+
+IN_CHILD(a_child_under_a_strict_filter_inherits_no_lock)
+{
+	struct sock_filter rules[] = {
+		LOAD_NUMBER,
+		IF_CALL(SYS_memfd_create, SECCOMP_RET_ERRNO | EPERM),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+	};
+
+	become_confined("forking", rules, sizeof(rules));
+}
+
 #define BOARD_BYTES (sizeof(*board) + ROWS * sizeof(*board->rows))
 #define BOARD_FD 100
 
@@ -1463,12 +1679,19 @@ int main(int argc, char **argv)
 		CASE(a_child_serves_the_connection_by_ring),
 		CASE(its_own_filter_allows_only_its_own_calls),
 		CASE(no_inherited_filter_kills),
+		CASE(a_filter_allows_only_threads),
+		CASE(the_test_of_a_filter_spares_a_new_namespace),
+		CASE(a_child_under_a_strict_filter_inherits_no_lock),
+		CASE(an_edge_with_the_same_data_is_no_echo),
+		CASE(a_burst_of_signals_keeps_its_order),
+		CASE(a_fork_does_not_wait_for_the_start_of_the_watchdog),
+		CASE(another_thread_gets_the_number_of_the_watchdog),
 		CASE(a_faulty_peer_writes_anything),
 	};
 	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "syscall");
 
 	if (argc == 3)
-		return be_confined();
+		return be(argv[2]);
 	if (argc == 2) {
 		run_preloaded(argv[0], argv[1]);
 		return 1;
