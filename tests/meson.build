@@ -1417,6 +1417,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   }
     test('front-' + name, python,
       args: ['-B', files('system/front_faults.py'), petal, cases],
+      env: {'PETAL_SPILL': 'off'},
       depends: [petald, petal_front, petal_certificate, python_module, python_queues],
       suite: 'long',
       priority: 300,

@@ -33,10 +33,10 @@
 #include "fabric/daemon/locks.h"
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/own.h"
+#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/probe.h"
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
-#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/socket.h"
 #include "fabric/daemon/stock.h"
@@ -207,6 +207,7 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 		.election_ms = election_ms,
 		.heartbeat_ms = election_ms / 4,
 	};
+	const char *spill = getenv("PETAL_SPILL");
 	struct petal_journal_stats stats;
 	int err;
 
@@ -230,6 +231,8 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	err = petal_registry_open_keyring(&options, keyring, &d->node.registry);
 	if (err < 0)
 		return say_registry(d, dir, err);
+	d->node.spill.is_new = petal_registry_began(d->node.registry) &&
+			       (spill == NULL || strcmp(spill, "off") != 0);
 	return replica_join(&d->node);
 }
 

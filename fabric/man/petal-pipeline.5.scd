@@ -483,6 +483,9 @@ acknowledgements of workers.
 If a worker makes hundreds of results from one message, choose a larger *memory*. All these results
 must fit into the ring at the same time.
 
+A backlog spills to disk, and is then limited only by the disks: see *SPILL* in *petal*(1). The
+following limits apply if it cannot spill.
+
 If no worker takes from a queue, this queue can use 5/32 of the memory while other queues are busy.
 If the other queues are idle, this queue can use three eighths of the memory. When the queue has
 reached its limit, it is full: *petal put* waits for room, and names the full queue. *petal put*
@@ -507,7 +510,8 @@ Each cycle of queues needs one worker with *cycle* = _yes_. A pipeline with this
 *petal put --until done* waits only for the messages that it has put, and not for their results.
 *petal run --until-done* ends when the whole cycle is empty.
 
-A cycle that makes more messages than it finishes fills the *memory*. So a worker with *cycle* takes
+A cycle that makes more messages than it finishes fills the disks, or the *memory* if its backlog
+cannot spill. So a worker with *cycle* takes
 no message while the ring is more than half full. After two seconds without a finished message,
 *petal run* reports that the cycle stands still. No message is lost, and the worker continues when
 *petal take* has removed messages, or *petal ring resize* has enlarged the ring. With

@@ -1159,8 +1159,9 @@ the command changes nothing in a ring that has a primary, and ends with status 0
 With *on*, a queue can hold as many messages as fit on the disks of its three nodes. With *off*,
 producers wait when a ring is full, and consumers still get the messages on disk.
 
-The first *on* needs all nodes up, with release 0.4.0 or later. From then on, the cluster refuses
-nodes of older releases.
+A new cluster turns it on when all its nodes are first connected. In an upgraded cluster, the first
+*on* needs all nodes up, with release 0.4.0 or later. From then on, the cluster refuses nodes of
+older releases.
 
 # BACKUP
 

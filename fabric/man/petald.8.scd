@@ -1224,6 +1224,10 @@ standard error.
 	connect: see *sd_notify*(3). While its end waits for the disk, *petald* sends
 	*EXTEND_TIMEOUT_USEC*. systemd sets the variable for a unit with _Type=notify_.
 
+*PETAL_SPILL*
+	A new cluster runs *petal spill on* by itself, when all its nodes are first connected. It
+	does not if this variable is _off_ on all nodes.
+
 # FILES
 
 *petald.conf*(5) lists the files in the node's directory.

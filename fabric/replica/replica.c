@@ -259,6 +259,8 @@ bool replica_step(struct replica *d)
 	/* The registry's wait for a vote can end without a change of a key. */
 	daemon_check_resume(d);
 	daemon_check_step(d);
+	if (d->spill.is_new)
+		daemon_spill_step(d);
 	daemon_doubts_step(d);
 	daemon_rejoin_step(d);
 	daemon_join_step(d);

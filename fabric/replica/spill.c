@@ -56,6 +56,46 @@ static const struct petal_member_node *old_node(const struct replica *d)
 	return NULL;
 }
 
+static int is_there(void *arg, const char *key, const void *value,
+		    uint32_t length, uint64_t version)
+{
+	(void)key;
+	(void)value;
+	(void)length;
+	(void)version;
+	*(bool *)arg = true;
+	return 1;
+}
+
+static void began(struct replica *d, const struct daemon_swap *swap, int status)
+{
+	(void)swap;
+	daemon_spill_look(d);
+	d->spill.is_new = status < 0;
+}
+
+void daemon_spill_step(struct replica *d)
+{
+	const struct petal_member_node *old;
+	bool has_rings = false;
+
+	if (!d->checked)
+		return;
+	if (!d->spill.was_empty)
+		d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
+				       is_there, &has_rings);
+	d->spill.was_empty = !has_rings;
+	old = old_node(d);
+	if (has_rings || d->spill.version != 0 ||
+	    (old != NULL && d->peers[old->node].up &&
+	     d->peers[old->node].version != 0))
+		d->spill.is_new = false;
+	else if (old == NULL)
+		d->spill.is_new = daemon_swaps_add(d, DAEMON_SWAP_VALUE, began,
+						   DAEMON_SPILL_KEY, 0, "on",
+						   2) == NULL;
+}
+
 static void answer(struct replica *d, struct daemon_client *client)
 {
 	daemon_clients_answer(d, client,
@@ -88,7 +128,8 @@ void daemon_spill_request(struct replica *d, struct daemon_client *client,
 	struct daemon_swap *swap;
 	char why[256];
 
-	if (on == NULL || json_is_true(on) == d->spill.is_on) {
+	if (on == NULL ||
+	    (json_is_true(on) == d->spill.is_on && !d->spill.is_new)) {
 		answer(d, client);
 		return;
 	}

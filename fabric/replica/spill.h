@@ -21,6 +21,12 @@ struct daemon_versions daemon_spill_versions(const struct replica *d);
 /* Reads the key, and ends the connections to older nodes. */
 void daemon_spill_look(struct replica *d);
 
+/*
+ * Turns the switch on in a new cluster, once all nodes are up. A cluster is new for a node that has
+ * started without a registry, has found no ring, and has met no older node.
+ */
+void daemon_spill_step(struct replica *d);
+
 /* The request "spill". Without "on", it only asks. */
 void daemon_spill_request(struct replica *d, struct daemon_client *client,
 			  const json_t *request);

@@ -797,6 +797,8 @@ struct daemon_spill {
 	uint64_t version; /* of the registry's key; 0: there is none */
 	bool is_on;
 	bool needs_shelves; /* the key exists, here or at another node */
+	bool is_new;    /* the cluster may be new: see daemon_spill_step() */
+	bool was_empty; /* the first check has found no ring */
 };
 
 /* A node. */

@@ -6,6 +6,7 @@
 #   tests/system/backlog.sh PETAL
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

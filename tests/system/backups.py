@@ -190,6 +190,7 @@ def sqs():
 def killed():
     """A cut of several files. Killed backups and restores are run again, and a deletion counts."""
     messages = [b"%06d" % n * 2000 for n in range(400)]
+    old.must("spill", "off")  # or the cut has packs in place of files
     for name in "big", "brief":
         with client(old, name) as one:
             one.create()

@@ -4,6 +4,7 @@
 #   tests/system/client_features.sh PETAL STANDBY PYTHON [TEST...]
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=$(realpath "${1:?the petal program}")
 standby=$(realpath "${2:?the program of system/standby.c}")

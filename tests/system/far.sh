@@ -7,6 +7,7 @@
 #   tests/system/far.sh PETAL EXAMPLE SUCCESSOR DISTANT
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 example=${2:?the program of examples/03-durable.c}

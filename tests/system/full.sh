@@ -7,6 +7,7 @@
 #   tests/system/full.sh PETAL RUDE
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 rude=${2:?the program of system/rude.c}

@@ -5,6 +5,7 @@
 #   tests/system/handle.sh PETAL EXAMPLE HANDLE
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 example=${2:?the program of examples/28-queue.c}

@@ -7,6 +7,7 @@
 #   tests/system/mend.sh PETAL CLIENT
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 client=${2:?the program of system/outage.c}

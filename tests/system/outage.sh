@@ -12,6 +12,7 @@
 # Harder: ROUNDS=20 (of two disks); LOAD_S=5; other values of SEED.
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 client=${2:?the program of system/outage.c}

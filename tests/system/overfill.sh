@@ -5,6 +5,7 @@
 #   tests/system/overfill.sh PETAL
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=$(realpath "${1:?the petal program}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

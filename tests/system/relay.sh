@@ -8,6 +8,7 @@
 # PETAL_TEST_PROVIDER names the provider (default: tcp).
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 successor=${2:?the program of system/successor.c}

@@ -4,6 +4,7 @@
 #   tests/system/sizes.sh PETAL PYTHON [CASE]...
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=$(realpath "${1:?the petal program}")
 python=${2:?the Python for which the module was built}

@@ -221,7 +221,7 @@ has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3"
                                 capture_output=True, check=False).returncode == 0
 try:
     with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
-        until("backlogs spill", lambda: nodes.run(1, "spill", "on").returncode == 0)
+        until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "full"]:
             begun = time.monotonic()
             if case == "full" and not has_small_disk:

@@ -4,6 +4,7 @@
 #   tests/system/sqs.sh PETAL [CASE]...
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh

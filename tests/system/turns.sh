@@ -9,6 +9,7 @@
 # Harder: MESSAGES=100000 MEMORY=16M PAUSE_S=8.
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

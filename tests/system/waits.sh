@@ -8,6 +8,7 @@
 #   tests/system/waits.sh PETAL JUMP
 
 set -euo pipefail
+export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 jump=$(realpath "${2:?the library of jump/jump.c}")
