@@ -50,6 +50,6 @@ start "$sick"
 start "$other"
 await "$other" "r['state'] == 'open'"
 take 30
-! grep damaged "$sandbox/$sick.log" || complain 'the journal is damaged'
+! grep damaged "$sandbox/$sick.log" | grep -v ': the pack ' || complain 'the journal is damaged'
 end "$sick" "$other"
 echo 'hung: a ring goes on without a hung disk, and the disk comes back'

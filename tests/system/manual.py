@@ -68,6 +68,9 @@ def keys(man: str, *directories: str) -> None:
     elsewhere = set(re.findall(r"^\*([a-z_]+)\* =", settings, re.MULTILINE))
     elsewhere |= {"slots", "ask_primaries", "after", "only"}  # of requests
     elsewhere |= {"next"}  # of a list with pages, which durable.sh reads
+    # These need a backlog on disk, as in spill.py.
+    elsewhere |= {"on_disk", "messages", "bytes", "packs", "unreadable", "whole", "missing"}
+    elsewhere |= {"disk_full"}
     complain("documented, and never answered",
              documented - answered - elsewhere - AFTER_FAILURE)
     complain("answered, and not documented", answered - documented - LEVELS - {"ok"})

@@ -107,7 +107,7 @@ for i in 1 2 3; do
 done
 await_made inside "$client" make "$sandbox/1" "$ring"
 until_true "$READY_S" has_releases 2 || complain "no releases: $(cat "$sandbox/status")"
-see 'n.get("message_version") == 13' 1 2 3
+see 'n.get("message_version") == 14' 1 2 3
 
 mkfifo "$sandbox/tell"
 (inside timeout 900 "$client" run mem2 "$ring" "$sandbox"/{1,2,3,4,5}) \
