@@ -631,6 +631,13 @@ if with_tests
     suite: 'unit',
     timeout: patience * 30)
 
+  test('spin',
+    executable('spin_test', 'unit/rings/spin_test.c', '../rings/socket/spin.c',
+      include_directories: root_inc,
+      dependencies: [cmocka_dep, threads_dep]),
+    suite: 'unit',
+    timeout: patience * 30)
+
   test('simulator',
     executable('simulator_test', 'unit/topology/simulator_test.c',
       dependencies: [sim_dep, cmocka_dep]),

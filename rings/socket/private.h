@@ -562,7 +562,14 @@ bool spin_falls_dormant(int watched);
 bool spin_is_dormant(void);
 void spin_step(void);
 void spin_ended(bool found);
+void spin_ended_late(void);
 bool spin_count(int events);
+
+/* Says whether the peer began a write during the spin from @start. */
+static inline bool spin_saw_writer(const struct ring *ring, uint64_t start)
+{
+	return PEEK(ring->since) - start < SPIN_NS;
+}
 
 static inline void spin_pause(void)
 {

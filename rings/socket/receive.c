@@ -343,7 +343,10 @@ static void spin(struct reading *r)
 			spin_step();
 		now = kernel_now();
 	}
-	spin_ended(found && now - start < 2 * SPIN_NS);
+	if (!found && spin_saw_writer(ring, start))
+		spin_ended_late();
+	else
+		spin_ended(found && now - start < 2 * SPIN_NS);
 	r->link = link_lock(r->slot);
 	if (r->link && in_kernel)
 		link_stream(r->link, &r->stream);

@@ -23,8 +23,8 @@
 #define BATCH 4              /* events of one wait that prove a busy thread */
 #define MISS 4               /* the debt of a failed spin; a good one pays 1 */
 #define DEBT_LIMIT (3 * MISS)
-#define SHORT_REST 1024 /* waits; only failures in a row give longer ones */
-#define LONGEST_REST 16384
+#define LONGEST_REST 1024 /* waits */
+#define SHORT_REST 64     /* waits; links stay hot for so many before a try */
 
 #define LONE_YIELD (2 * US)   /* a shorter yield has run nobody else */
 #define LONE_YIELDS 16        /* in a row; they prove that the CPU is ours */
@@ -89,7 +89,8 @@ bool spin_wanted(int watched)
  */
 bool spin_falls_dormant(int watched)
 {
-	if (thread.resting <= SHORT_REST || watched >= BATCH)
+	if (thread.rest < LONGEST_REST || thread.resting <= SHORT_REST ||
+	    watched >= BATCH)
 		return false;
 	return thread.is_dormant = true;
 }
@@ -143,7 +144,6 @@ static bool may_yield(void)
 void spin_ended(bool found)
 {
 	if (found) {
-		thread.rest = LEAST(thread.rest, SHORT_REST);
 		if (thread.debt && !--thread.debt)
 			thread.rest = 0;
 		return;
@@ -155,6 +155,17 @@ void spin_ended(bool found)
 		thread.yields = LONE_YIELDS;
 	thread.rest = thread.rest ? LEAST(2 * thread.rest, LONGEST_REST) : 2;
 	thread.resting = thread.rest;
+}
+
+/*
+ * Ends a spin whose peer began to write in time, but has not finished. After our
+ * rest, the peer must first start its watchdog. A miss would mean another rest,
+ * which that thread does not outlive, so the rings would never return.
+ */
+void spin_ended_late(void)
+{
+	if (thread.debt == DEBT_LIMIT)
+		thread.debt = MISS;
 }
 
 /* Counts the events of a wait. Returns whether open gates are likely to pay. */

@@ -151,6 +151,13 @@ static int spin(struct wait *wait)
 		}
 		now = kernel_now();
 	}
+	for (int i = 0; !found && i < wait->count; i++) {
+		if (spin_saw_writer(link_inbound(wait->watched[i].link),
+				    start)) {
+			spin_ended_late();
+			return 0;
+		}
+	}
 	spin_ended(found && now - start < 2 * SPIN_NS);
 	return found;
 }
