@@ -20,6 +20,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
+#include <spawn.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
@@ -1521,9 +1522,13 @@ static void no_inherited_filter_kills(void **state)
 	}
 }
 
+/* The call takes the library's lock, and fails without a system call. */
 static void *copy_for_ever(void *unused)
 {
-	while (!close(dup(0)))
+	posix_spawn_file_actions_t actions;
+
+	posix_spawn_file_actions_init(&actions);
+	while (posix_spawn_file_actions_adddup2(&actions, 0, -1))
 		continue;
 	return unused;
 }
