@@ -14,10 +14,11 @@
  *    BEHIND ----------------> LEASED -----------------> returning -----------> BEHIND
  *
  * The first such call makes the queue batched. From then on, only the keeper makes a keyed message
- * READY: it must be the oldest of its key, and no other one may be leased, or wait for its
- * acknowledgement to become final. A returning message is a delayed one that is due at once.
+ * READY, and only the oldest of its key. As in SQS, later ones of its batch may still be leased. A
+ * returning message is a delayed one that is due at once.
  *
- * Always true: all leases of a key that takers have got come from one batch.
+ * Always true: when a message gets a lease, each older one of its key is done, or in the same
+ * batch. So without batches, a key has one lease.
  *
  * Crash: the leases of a batch end like any others.
  */

@@ -823,23 +823,6 @@ static void offer(struct petal_queue *queue, struct petal_queue_slot *slot)
 	petal_doorbell_ring(&queue->shared->bell, 1);
 }
 
-/* Whether a batch still has a message of a key. @at: the key's oldest slot */
-static bool is_in_batch(const struct petal_queue *queue, uint32_t at)
-{
-	if (!is_batched(queue, at))
-		return false;
-	for (unsigned n = 1; n < PETAL_QUEUE_BATCH_MAX &&
-			     petal_keys_next(&queue->keys, at, &at);
-	     n++) {
-		enum petal_queue_state state = state_of(
-			petal_load(&slot_at(queue, at)->word, PETAL_RELAXED));
-
-		if (state == PETAL_QUEUE_LEASED || state == PETAL_QUEUE_SETTLED)
-			return true;
-	}
-	return false;
-}
-
 bool petal_queue_wants_more(const struct petal_queue *queue, uint64_t key)
 {
 	uint32_t at = petal_keys_oldest(&queue->keys, key) - 1, count = 1;
@@ -859,8 +842,7 @@ static void pass(struct petal_queue *queue, uint64_t ordinal)
 	uint32_t next;
 
 	if (petal_load(&queue->shared->keyed, PETAL_RELAXED) != 0 &&
-	    petal_keys_remove(&queue->keys, (uint32_t)ordinal, &next) &&
-	    !is_in_batch(queue, next))
+	    petal_keys_remove(&queue->keys, (uint32_t)ordinal, &next))
 		offer(queue, slot_at(queue, next));
 }
 
@@ -979,7 +961,7 @@ static void find_stray(struct petal_queue *queue)
 	}
 }
 
-/* Lets a message wait for the rest of its batch. The last one makes the oldest one READY. */
+/* A message that returns waits for the older ones of its key. */
 static void return_to_batch(struct petal_queue *queue, uint64_t ordinal,
 			    uint64_t generation)
 {
@@ -993,8 +975,7 @@ static void return_to_batch(struct petal_queue *queue, uint64_t ordinal,
 	petal_store(&slot->word,
 		    word_of(PETAL_QUEUE_BEHIND, NOBODY, generation),
 		    PETAL_RELEASE(BACK));
-	if (!is_in_batch(queue, oldest))
-		offer(queue, slot_at(queue, oldest));
+	offer(queue, slot_at(queue, oldest));
 }
 
 /*

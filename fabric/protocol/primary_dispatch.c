@@ -287,7 +287,7 @@ static void purge(struct entry *e, struct petal_queue_terms *terms)
 
 /*
  * Keeps the slot of a keyed message whose lease has ended. Later messages of its batch may still be
- * leased, and cannot pass it on their way into the table. See also primary_expire().
+ * leased, and cannot pass it on their way into the table.
  */
 static bool put_returning(struct petal_primary *p, unsigned i,
 			  struct turn *turn, struct entry e)

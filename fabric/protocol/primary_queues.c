@@ -188,14 +188,11 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns)
 	p->absent_ns = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		struct petal_queue *queue = &p->log->queues[i];
-		uint64_t queue_next_ns = now_ns;
+		uint64_t queue_next_ns;
 
 		if (petal_queue_has_orphans(queue) || had_absent)
 			expire_absent(p, i, now_ns);
-		/* A batch keeps its key, so all leases of older epochs must be there. */
-		if (p->past.leases[i].count == 0 ||
-		    petal_queue_used(queue) == queue->slot_count)
-			petal_queue_expire(queue, now_ns, &queue_next_ns);
+		petal_queue_expire(queue, now_ns, &queue_next_ns);
 		if (least_ns < queue->slot_count * EXPIRE_SLOT_NS)
 			least_ns = queue->slot_count * EXPIRE_SLOT_NS;
 		/*

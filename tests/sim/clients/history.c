@@ -677,7 +677,7 @@ static bool try_full_table(void)
 	return finish_trial(TASKS);
 }
 
-/* A batch keeps its key through a failover, although only its last message is still leased. */
+/* The last message of a batch keeps its lease through a failover, while the others return. */
 static bool try_batch(void)
 {
 	uint32_t node = sim_primary(sim_current, 1);

@@ -194,6 +194,7 @@ static bool is_exclusive(const struct program *p, const struct lease *lease)
 	       p->cut_off_ns < lease->cut_off_ns + SILENCE_NS;
 }
 
+/* As in SQS, a message may come again while later ones of its batch are leased. */
 static void check_rivals(const struct program *p, const struct lease *lease)
 {
 	const struct item *item = lease->item;
@@ -206,6 +207,8 @@ static void check_rivals(const struct program *p, const struct lease *lease)
 				      other->key != item->key ||
 				      (lease->batch != 0 &&
 				       lease->batch == q->held[i].batch) ||
+				      (q->held[i].batch != 0 &&
+				       item->place < other->place) ||
 				      !is_exclusive(q, &q->held[i]),
 			      "key",
 			      "%s gets message %u, while %s has message %u of that key",

@@ -60,8 +60,8 @@ static void follow__gives_nothing_after_the_older_lease(void **state)
 	take(f, 2, 1);
 }
 
-/* Each lease ends in a random way and order. The next batch has the rest, and comes no earlier. */
-static void batch__keeps_its_key_until_the_last_lease_ends(void **state)
+/* Each lease ends in a random way and order. Only the oldest message that is left may be ready. */
+static void batch__returns_in_the_order_of_its_key(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t random = 5, lsns[SLOTS], next_lsn = 1;
@@ -70,6 +70,7 @@ static void batch__keeps_its_key_until_the_last_lease_ends(void **state)
 	for (uint64_t n = petal_test_rounds(2000); n > 0; n--) {
 		struct petal_queue_lease leases[SLOTS];
 		unsigned order[SLOTS], held, kept = 0;
+		bool has_ended[SLOTS] = { false };
 
 		petal_queue_collect(&f->queue, 1);
 		while (petal_queue_used(&f->queue) < SLOTS) {
@@ -93,8 +94,8 @@ static void batch__keeps_its_key_until_the_last_lease_ends(void **state)
 		for (unsigned i = 0; i < held; i++) {
 			const struct petal_queue_lease *lease =
 				&leases[order[i]];
+			unsigned oldest = 0;
 
-			assert_none(f, 2);
 			switch (petal_test_random(&random) % 3) {
 			case 0:
 				finish(f, lease);
@@ -109,6 +110,12 @@ static void batch__keeps_its_key_until_the_last_lease_ends(void **state)
 							     2 * GRAIN_NS));
 			}
 			expire(f, 2 * GRAIN_NS);
+			has_ended[order[i]] = true;
+			while (oldest < count && lsns[oldest] == 0)
+				oldest++;
+			assert_int_equal(counts_of(f).ready,
+					 oldest < count && (oldest >= held ||
+							    has_ended[oldest]));
 		}
 		for (unsigned i = 0; i < count; i++)
 			if (lsns[i] != 0)
@@ -118,13 +125,14 @@ static void batch__keeps_its_key_until_the_last_lease_ends(void **state)
 	}
 }
 
-static void put_tried__a_later_lease_keeps_the_key(void **state)
+static void put_tried__keeps_a_later_lease_of_the_key(void **state)
 {
 	struct fixture *f = *state;
 	struct petal_queue_terms terms = { .key = 7,
 					   .due_ns = PETAL_QUEUE_RETURNING_NS };
 	struct petal_queue_history history = { .deliveries = 1 };
 	struct petal_queue_item item = item_of(1);
+	struct petal_queue_lease leases[2];
 
 	petal_queue_allow_lasting(&f->queue);
 	assert_outcome(
@@ -136,9 +144,12 @@ static void put_tried__a_later_lease_keeps_the_key(void **state)
 		petal_queue_put_tried(&f->queue, &item, &terms, &history), 1);
 	expire(f, LATER_NS - GRAIN_NS);
 	assert_int_equal(counts_of(f).leased, 1);
+	leases[0] = take(f, 2, 1);
+	assert_int_equal(follow(f, &leases[0], 0), 0);
+	finish(f, &leases[0]);
 	assert_none(f, 2);
 	expire(f, LATER_NS);
-	take(f, 2, 1);
+	take(f, 2, 2);
 }
 
 int main(void)
@@ -146,8 +157,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		with_queue(follow__stops_at_a_delayed_or_expired_message),
 		with_queue(follow__gives_nothing_after_the_older_lease),
-		with_queue(batch__keeps_its_key_until_the_last_lease_ends),
-		with_queue(put_tried__a_later_lease_keeps_the_key),
+		with_queue(batch__returns_in_the_order_of_its_key),
+		with_queue(put_tried__keeps_a_later_lease_of_the_key),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
