@@ -57,6 +57,7 @@ struct petal_keyring_files {
 	/* The front's settings for SQS, which reach it together with the files. */
 	char sqs_key[PATH_MAX];
 	char sqs_level[8];
+	bool sqs_strict;
 	char sqs_url[256]; /* SCHEME://HOST[:PORT] */
 };
 

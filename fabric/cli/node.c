@@ -382,6 +382,9 @@ static void print_sqs(struct order *order)
 		if (*value != '\0')
 			printf("%s = %s\n", keys[i], value);
 	}
+	if (json_is_true(json_object_get(json_object_get(status, "front"),
+					 "sqs_strict")))
+		printf("sqs_strict = yes\n");
 	json_decref(status);
 }
 

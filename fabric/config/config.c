@@ -298,6 +298,9 @@ static int read_petal(struct petal_settings *settings, const char *name,
 				 PATH_MAX);
 	if (strcmp(name, "sqs_level") == 0)
 		return read_sqs_level(settings, name, value, files);
+	if (strcmp(name, "sqs_strict") == 0)
+		return petal_settings_bool(settings, name, value,
+					   &files->sqs_strict);
 	if (strcmp(name, "sqs_url") == 0)
 		return read_sqs_url(settings, name, value, files);
 	if (strcmp(name, "provider") == 0)
@@ -345,7 +348,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		settings, "a key of [petal]", name,
 		"node, dir, key, node_key, public_keys, old_key, "
 		"tls_certificate, tls_key, sqs_key, sqs_level, sqs_url, "
-		"cluster, provider, journal_bytes, "
+		"sqs_strict, cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
 		"keep_memory_ms, ring_memory, numa_node, relay_port, group or allow_same_host");

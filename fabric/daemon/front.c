@@ -285,6 +285,8 @@ json_t *daemon_front_json(const struct daemon *d)
 						  sizeof(c->sqs_key_refusal))));
 	json_object_set_new(object, "sqs_level",
 			    json_string(d->keys.files.sqs_level));
+	json_object_set_new(object, "sqs_strict",
+			    json_boolean(d->keys.files.sqs_strict));
 	json_object_set_new(object, "sqs_url",
 			    json_string(d->keys.files.sqs_url));
 	json_object_set_new(object, "unreachable", daemon_reach_json(d));

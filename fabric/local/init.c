@@ -396,6 +396,7 @@ static int write_config(const struct init *init, unsigned self,
 		"dir = %s\n%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
+		"sqs_strict = yes\n"
 		"journal_bytes = %s\n",
 		is_here ? name : CLI_HOST_DIR, keys, provider, numa,
 		is_here ? "allow_same_host = yes\n"

@@ -1287,7 +1287,7 @@ These are the names of the checks, and the faults that they find:
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
    or ends within 14 days.
 |  *sqs_key*
-:  The front of the running node cannot use this key file.
+:  The front of the running node cannot use this key file, or its keys differ from the others.
 |  *answer*
 :  *petald* runs, but is suspended or does not answer.
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,

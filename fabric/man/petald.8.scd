@@ -465,7 +465,7 @@ front starts again:
 :  the name that *petal certificate --shared-name* has written into this certificate, or ""
 |  _certificate_loads_, _certificate_refusal_
 :  how often a certificate was taken into use; why the present files are not in use, or ""
-|  _sqs_key_, _sqs_level_, _sqs_url_, _sqs_key_refusal_
+|  _sqs_key_, _sqs_level_, _sqs_strict_, _sqs_url_, _sqs_key_refusal_
 :  these settings of *petald.conf*(5), or ""; why the key file is not in use, or ""
 |  _native_, _http_, _rings_, _keys_
 :  open connections of both kinds, open rings, and known client keys

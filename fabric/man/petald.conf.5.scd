@@ -68,11 +68,17 @@ Each section consists of lines _key_ = _value_, with these rules:
 *sqs_key* = _FILE_
 	The key file of *petal key* with which the front encrypts messages of SQS. All nodes need
 	the same keys, outside *dir*. With this file, new queues have *SqsManagedSseEnabled*. The
-	front reads a changed file within a second. New in 0.4.0.
+	front reads a changed file within a second. It encrypts with a key only when a second node
+	has it, too. New in 0.4.0.
 
 *sqs_level* = *mem2* | *mem3* | *disk2* | *disk3*
 	The level of the queues of SQS that clients create at this node without *PetalLevel*.
 	Default: *mem2*. *petal init* writes *disk2*. New in 0.4.0.
+
+*sqs_strict* = *yes* | *no*
+	With *yes*, SQS answers as Amazon does. With *no*, it keeps the harmless differences of
+	0.3.0, and accepts *FifoQueue=false*, for example. Default: *no*. *petal init* writes *yes*.
+	New in 0.4.0.
 
 *sqs_url* = _URL_
 	The beginning of all queue URLs, such as _https://sqs.example.org_, without a path.

@@ -119,7 +119,9 @@ static const struct action *find_action(struct sqs_job *job,
 	const char *name = sqs_string(json_object_get(job->request, "Action"));
 
 	if (name == NULL) {
-		sqs_fault_set(&job->fault, SQS_E_NO_ACTION,
+		sqs_fault_set(&job->fault,
+			      job->jobs->is_strict ? SQS_E_NO_ACTION
+						   : SQS_E_MISSING_ACTION,
 			      "The request needs Action or X-Amz-Target.");
 		return NULL;
 	}
@@ -127,6 +129,7 @@ static const struct action *find_action(struct sqs_job *job,
 		if (strcmp(name, actions[i].name) != 0)
 			continue;
 		if (actions[i].subject == URL || actions[i].subject == NAME ||
+		    !job->jobs->is_strict ||
 		    strncmp(http->target, "/" SQS_ACCOUNT "/",
 			    strlen(SQS_ACCOUNT) + 2) != 0)
 			return &actions[i];

@@ -21,6 +21,7 @@
 	X(NO_TLS, 403, "InvalidSecurity", "InvalidSecurity") \
 	X(DENIED, 403, "AccessDeniedException", "AccessDenied") \
 	X(NO_ACTION, 404, "UnknownOperationException", "UnknownOperationException") \
+	X(MISSING_ACTION, 400, "MissingAction", "MissingAction") \
 	X(BAD_ACTION, 400, "InvalidAction", "InvalidAction") \
 	X(MISSING, 400, "MissingRequiredParameterException", "MissingParameter") \
 	X(BAD_VALUE, 400, "InvalidParameterValueException", "InvalidParameterValue") \
@@ -30,6 +31,7 @@
 	X(NO_QUEUE, 400, "QueueDoesNotExist", SQS_OLD "NonExistentQueue") \
 	X(EXISTS, 400, "QueueNameExists", "QueueAlreadyExists") \
 	X(BAD_RECEIPT, 404, "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid") \
+	X(NOT_IN_FLIGHT, 400, "MessageNotInflight", SQS_OLD "MessageNotInflight") \
 	X(NOT_FOUND, 404, "ResourceNotFoundException", "ResourceNotFoundException") \
 	X(EMPTY_BATCH, 400, "EmptyBatchRequest", SQS_OLD "EmptyBatchRequest") \
 	X(MANY_ENTRIES, 400, "TooManyEntriesInBatchRequest", \

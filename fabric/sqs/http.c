@@ -287,10 +287,13 @@ void sqs_servers_revoke(void *servers, const struct front_key *key)
 		sqs_step *gone = job->gone;
 
 		next = LIST_NEXT(link, poll);
-		if (job->key != key)
+		if (key != NULL ? job->key != key : sqs_sealing_can_take(job))
 			continue;
 		job->gone = NULL;
-		SQS_FAIL(job, DENIED, SQS_REVOKED, key->name);
+		if (key != NULL)
+			sqs_fault_set(&job->fault, SQS_E_DENIED, SQS_REVOKED,
+				      key->name);
+		sqs_job_fail(job);
 		if (gone != NULL)
 			gone(job);
 	}
@@ -475,7 +478,7 @@ static const char *why_unfit(const struct sqs_jobs *jobs)
 	if (front_keys_are_stale(jobs->parts, front_now_ns(jobs->front)))
 		return FRONT_KEYS_STALE "\n";
 	if (!sqs_sealing_is_ready(jobs))
-		return "this node lacks the key file sqs_key for encrypted queues\n";
+		return "this node lacks the keys of the others in its file sqs_key\n";
 	return NULL;
 }
 

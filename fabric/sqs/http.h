@@ -17,7 +17,10 @@ struct sqs_servers {
 /* Takes over a connection, from which nobody has read yet. */
 void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
 		       bool is_loopback);
-/* Ends the long polls of a key, as a watcher of front_keys_watch(). */
+/*
+ * Ends the long polls of a key, as a watcher of front_keys_watch(). With NULL, it ends those whose
+ * messages this node may be unable to decrypt.
+ */
 void sqs_servers_revoke(void *servers, const struct front_key *key);
 
 #endif

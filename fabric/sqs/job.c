@@ -108,6 +108,9 @@ struct sqs_answer *sqs_job_begin(struct sqs_job *job)
 {
 	assert(!job->is_answered);
 	sqs_answer_begin(&job->answer, job->action);
+	/* 0.3.0 has an end tag for an empty result, too. */
+	if (!job->jobs->is_strict)
+		job->answer.head_length = 0;
 	return &job->answer;
 }
 

@@ -28,8 +28,13 @@
 struct sqs_jobs {
 	struct front *front;
 	const struct front_parts *parts;
-	struct petal_secret *secret; /* of sealing.h; NULL: no usable key */
-	struct front_timer key_timer;
+	bool is_strict; /* false: the harmless answers of 0.3.0 stay */
+	/* keyfile.c keeps these. */
+	struct petal_secret *secret; /* NULL: no usable key */
+	char key_names[9 * PETAL_SEAL_KEYS_MAX + 1], missed_key[10];
+	bool stores_keys;
+	uint64_t fit_ns;
+
 	struct sqs_transfer *transfers; /* under way, the newest first */
 	struct sqs_runner *runners;     /* of move tasks */
 	size_t random_left;

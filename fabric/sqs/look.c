@@ -183,7 +183,7 @@ static json_int_t number_at(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-/* An answer without attributes has no map. */
+/* Amazon's answer has no map if it has no attributes. */
 static void say_attribute(struct sqs_answer *answer, const char *name,
 			  const char *text)
 {
@@ -206,6 +206,8 @@ static void say_attributes(struct sqs_job *job, struct sqs_depth depth)
 	char text[SQS_ARN_BYTES];
 	const char *name;
 
+	if (!job->jobs->is_strict)
+		sqs_answer_map(answer, "Attributes");
 	for (unsigned i = 0; i < FACTS; i++) {
 		if (i == ARN)
 			sqs_queue_arn(job->name, job->region, text);

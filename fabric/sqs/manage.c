@@ -263,6 +263,16 @@ static bool check_value(struct sqs_job *job, const json_t *value)
 	return true;
 }
 
+static bool set_given(struct sqs_job *job, json_t *value, json_t *given)
+{
+	const char *fifo = text_of(given, "FifoQueue");
+
+	if (!job->jobs->is_strict && !sqs_queue_is_fifo_name(job->name) &&
+	    (strcmp(fifo, "false") == 0 || strcmp(fifo, "False") == 0))
+		json_object_del(given, "FifoQueue");
+	return sqs_queue_set(value, given, &job->fault);
+}
+
 /* Return: the queue of the request; NULL after it has answered with a fault. */
 static json_t *wish(struct sqs_job *job)
 {
@@ -283,7 +293,7 @@ static json_t *wish(struct sqs_job *job)
 	value = sqs_queue_new(job->name, random, sqs_day_ms() / 1000);
 	if (value == NULL)
 		SQS_FAIL(job, UNAVAILABLE, "The node lacks memory.");
-	else if (!sqs_queue_set(value, given, &job->fault) ||
+	else if (!set_given(job, value, given) ||
 		 !sqs_queue_tag(value,
 				tags ? tags
 				     : sqs_request_get(job->request, "Tags"),
@@ -498,10 +508,11 @@ static bool set_attributes(struct sqs_job *job, json_t *value)
 	struct sqs_queue after;
 
 	json_object_set_new(value, "modified", json_integer((json_int_t)now_s));
-	if (!sqs_queue_set(value, json_object_get(job->request, "Attributes"),
-			   &job->fault))
+	if (!set_given(job, value, json_object_get(job->request, "Attributes")))
 		return false;
-	if (sqs_queue_read(value, &after) &&
+	if (job->queue.is_sealed)
+		json_object_set_new(value, SQS_WAS_SEALED, json_true());
+	if (job->jobs->is_strict && sqs_queue_read(value, &after) &&
 	    after.has_ids_by_group != job->queue.has_ids_by_group)
 		json_object_set_new(
 			value, "scope_from",

@@ -15,6 +15,7 @@ sqs_sources = sqs_pure_sources + files(
   'actions.c',
   'http.c',
   'job.c',
+  'keyfile.c',
   'look.c',
   'manage.c',
   'receipts.c',

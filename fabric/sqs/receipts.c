@@ -95,13 +95,22 @@ static struct sqs_fault *fault_of(const struct sqs_call *call)
 	return &settling->faults[settling->valid[call - settling->calls]];
 }
 
-/* A deletion in a FIFO queue may be repeated, but must not be late. */
+/*
+ * A deletion in a FIFO queue may be repeated, but must not be late. Without sqs_strict, a change of
+ * visibility has another error if the message still exists.
+ */
 static void fate_found(struct sqs_call *call)
 {
+	const struct settling *settling = call->job->work;
 	int fate = call->call.result;
 
 	if (fate < 0 && fate != -ENOENT && fate != -EINVAL)
 		sqs_call_explain(call, fault_of(call));
+	else if (settling->is_change)
+		sqs_fault_set(fault_of(call),
+			      fate == PETAL_FATE_DONE ? SQS_E_BAD_VALUE
+						      : SQS_E_NOT_IN_FLIGHT,
+			      "The message is not in flight with this handle.");
 	else if (fate != PETAL_FATE_DONE)
 		sqs_fault_set(
 			fault_of(call), SQS_E_BAD_VALUE,
@@ -127,10 +136,24 @@ static void settled_one(struct sqs_call *call)
 {
 	struct settling *settling = call->job->work;
 	struct sqs_fault *fault = fault_of(call);
+	bool is_old_change = settling->is_change && !call->job->jobs->is_strict;
 	int err = call->call.result;
 
-	if (err == -ESTALE && !settling->is_change &&
-	    call->job->queue.is_fifo) {
+	/* 0.3.0 lets a late change go on with the lease, if nobody else has the message. */
+	if (err == -ESTALE && is_old_change && call->call.flags != 0) {
+		call->call = (struct petal_client_call){
+			.verb = call->call.verb,
+			.receipts = call->call.receipts,
+			.receipt_count = 1,
+			.for_ns = call->call.for_ns,
+			.deadline_ns = call->job->deadline_ns,
+		};
+		sqs_job_call(call->job, call->job->queue.ring, call,
+			     settled_one);
+		return;
+	}
+	if (err == -ESTALE &&
+	    (settling->is_change ? is_old_change : call->job->queue.is_fifo)) {
 		find_fate(call);
 		return;
 	}
@@ -157,7 +180,8 @@ static void settle_each(struct sqs_job *job)
 		call->receipts = &settling->receipts[i];
 		call->receipt_count = 1;
 		call->flags = sqs_fifo_flag(&job->queue);
-		if (settling->is_change && !job->queue.is_fifo)
+		if (settling->is_change && !job->queue.is_fifo &&
+		    job->jobs->is_strict)
 			call->until = CLIENT_ANY_LEASE;
 		call->deadline_ns = job->deadline_ns;
 		call->for_ns = SQS_SECONDS(settling->seconds[i]);

@@ -42,8 +42,9 @@ static void release_all(struct sqs_job *job, sqs_step *done)
 	unsigned count = receiving->held;
 
 	receiving->held = 0;
-	for (unsigned i = 0; i < count; i++)
-		sqs_transfer_release(job, &receiving->receipts[i], 0, done);
+	/* The oldest message of a group comes last, so that the next receive finds all. */
+	while (count-- > 0)
+		sqs_transfer_release(job, &receiving->receipts[count], 0, done);
 }
 
 static void gone(struct sqs_job *job)
@@ -304,6 +305,8 @@ static void take(struct sqs_job *job)
 {
 	const struct receiving *receiving = job->work;
 
+	if (!sqs_sealing_admit(job))
+		return;
 	job->call.call = (struct petal_client_call){
 		.verb = PETAL_CLIENT_TAKE,
 		.flags = PETAL_CLIENT_DETACHED | sqs_fifo_flag(&job->queue),
@@ -326,7 +329,6 @@ void sqs_receive(struct sqs_job *job)
 	if (job->key->is_revoked)
 		SQS_FAIL(job, DENIED, SQS_REVOKED, job->key->name);
 	if (job->answered == NULL || job->is_answered ||
-	    !sqs_sealing_admit(job) ||
 	    (receiving = sqs_job_work(job, sizeof(*receiving))) == NULL)
 		return;
 	receiving->most = 1;

@@ -3,65 +3,16 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "fabric/secret.h"
+#include "fabric/sqs/keyfile.h"
 #include "shm/error.h"
 
 #define SSE "SqsManagedSseEnabled"
 /* The bytes 0 and 8 of a message that fabric/secret.h has sealed for sqs/messages. */
 #define MAGIC "PTS1"
 #define QUEUE_NAME "\x43\x49\xce\x86"
-
-static bool is_inside(const char *path, const char *dir)
-{
-	char file[PATH_MAX], folder[PATH_MAX];
-
-	return realpath(path, file) != NULL && realpath(dir, folder) != NULL &&
-	       strncmp(file, folder, strlen(folder)) == 0 &&
-	       file[strlen(folder)] == '/';
-}
-
-/* Return: NULL, or why the file is not usable. */
-static const char *load(struct sqs_jobs *jobs)
-{
-	const struct front_seed *seed = jobs->parts->seed;
-	int err;
-
-	if (is_inside(seed->keys.sqs_key, seed->dir))
-		return "it is in the node's directory, beside the messages";
-	err = petal_secret_load_named(seed->keys.sqs_key, "sqs", SQS_RING_QUEUE,
-				      0, NULL, &jobs->secret);
-	return err < 0 ? petal_keyring_strerror(err) : NULL;
-}
-
-static void try_key(struct front_timer *timer)
-{
-	struct sqs_jobs *jobs = FRONT_OF(timer, struct sqs_jobs, key_timer);
-	struct front_counts *counts = jobs->parts->counts;
-	const char *why = load(jobs);
-
-	snprintf(counts->sqs_key_refusal, sizeof(counts->sqs_key_refusal), "%s",
-		 why != NULL ? why : "");
-	if (why != NULL)
-		front_timer(jobs->front, timer,
-			    front_now_ns(jobs->front) + SQS_SECONDS(1));
-}
-
-void sqs_sealing_open(struct sqs_jobs *jobs)
-{
-	jobs->key_timer.fire = try_key;
-	if (jobs->parts->seed->keys.sqs_key[0] != '\0')
-		try_key(&jobs->key_timer);
-}
-
-static const char *why_no_key(const struct sqs_jobs *jobs)
-{
-	return jobs->parts->seed->keys.sqs_key[0] == '\0'
-		       ? "petald.conf does not set it"
-		       : jobs->parts->counts->sqs_key_refusal;
-}
 
 /* Such a front would store plaintext, and would hand out ciphertext. */
 static uint64_t older_front(const struct sqs_jobs *jobs)
@@ -76,22 +27,50 @@ static bool is_sealed(const json_t *value)
 	return strcmp(sqs_queue_attribute(value, SSE), "true") == 0;
 }
 
-static void find_sealed(void *has_one, const char *key, const json_t *value,
+struct search {
+	const char *name; /* NULL: any queue */
+	bool is_found;
+};
+
+/* A queue may have sealed messages from earlier times, and as dead letters. */
+static void find_sealed(void *arg, const char *key, const json_t *value,
 			uint64_t version)
 {
+	struct search *search = arg;
+	struct sqs_queue queue;
+
 	(void)key;
 	(void)version;
-	*(bool *)has_one |= is_sealed(value);
+	if ((is_sealed(value) ||
+	     json_object_get(value, SQS_WAS_SEALED) != NULL) &&
+	    sqs_queue_read(value, &queue))
+		search->is_found |= search->name == NULL ||
+				    strcmp(search->name, queue.name) == 0 ||
+				    strcmp(search->name, queue.dead) == 0;
+}
+
+static bool has_sealed(const struct sqs_jobs *jobs, const char *name)
+{
+	struct search search = { name, false };
+
+	front_store_each(jobs->parts->store, SQS_PREFIX, find_sealed, &search);
+	return search.is_found;
+}
+
+/* Most nodes without a key belong to a cluster that has never had one. */
+static bool lacks_for(const struct sqs_jobs *jobs, const char *name)
+{
+	return sqs_keyfile_why_blind(jobs) != NULL &&
+	       (jobs->secret != NULL ||
+		(front_store_get(jobs->parts->store, SQS_KEYS_IN_USE, NULL) !=
+			 NULL &&
+		 has_sealed(jobs, name)));
 }
 
 bool sqs_sealing_is_ready(const struct sqs_jobs *jobs)
 {
-	bool has_one = false;
-
-	if (jobs->secret == NULL)
-		front_store_each(jobs->parts->store, SQS_PREFIX, find_sealed,
-				 &has_one);
-	return !has_one;
+	return sqs_keyfile_why_unfit(jobs) == NULL ||
+	       !(lacks_for(jobs, NULL) || has_sealed(jobs, NULL));
 }
 
 void sqs_sealing_default(const struct sqs_jobs *jobs, json_t *value)
@@ -112,7 +91,7 @@ bool sqs_sealing_allow(struct sqs_job *job, const json_t *value)
 	if (job->jobs->secret == NULL)
 		SQS_FAIL(job, BAD_ATTRIBUTE,
 			 SSE " needs the key file sqs_key on each node: %s.",
-			 why_no_key(job->jobs));
+			 sqs_keyfile_why_blind(job->jobs));
 	else if (older_front(job->jobs) != 0)
 		SQS_FAIL(job, BAD_ATTRIBUTE,
 			 SSE
@@ -124,19 +103,51 @@ bool sqs_sealing_allow(struct sqs_job *job, const json_t *value)
 
 static bool lacks_key(const struct sqs_jobs *jobs, struct sqs_fault *fault)
 {
+	const char *why = sqs_keyfile_why_unfit(jobs);
+
 	return SQS_FAULT(
 		fault, UNAVAILABLE,
-		"Try another node: this one lacks the key file sqs_key for encrypted "
+		"Try another node: this one cannot use its key file sqs_key for encrypted "
 		"messages: %s.",
-		why_no_key(jobs));
+		why != NULL ? why : "the registry does not list its key yet");
+}
+
+bool sqs_sealing_can_take(struct sqs_job *job)
+{
+	return (job->queue.is_sealed ? sqs_keyfile_why_blind(job->jobs) == NULL
+				     : !lacks_for(job->jobs, job->name)) ||
+	       lacks_key(job->jobs, &job->fault);
 }
 
 bool sqs_sealing_admit(struct sqs_job *job)
 {
-	if (!job->queue.is_sealed || job->jobs->secret != NULL)
+	if (sqs_sealing_can_take(job))
 		return true;
-	lacks_key(job->jobs, &job->fault);
 	sqs_job_fail(job);
+	return false;
+}
+
+/* The secret follows its file by itself, so only a sealed message tells the key. */
+static bool seal(struct sqs_jobs *jobs, const void *bytes, size_t length,
+		 void *ret_sealed)
+{
+	if (sqs_keyfile_why_blind(jobs) != NULL)
+		return false;
+	petal_secret_seal(jobs->secret, bytes, (uint32_t)length, ret_sealed);
+	return sqs_keyfile_is_in_use(jobs, ret_sealed);
+}
+
+bool sqs_sealing_admit_send(struct sqs_job *job)
+{
+	char sealed[PETAL_SECRET_BYTES];
+
+	if (!job->queue.is_sealed || seal(job->jobs, "", 0, sealed))
+		return true;
+	sqs_keyfile_step(job->jobs);
+	if (sqs_sealing_admit(job)) {
+		lacks_key(job->jobs, &job->fault);
+		sqs_job_retry(job, job->run);
+	}
 	return false;
 }
 
@@ -152,12 +163,9 @@ void sqs_sealing_write(struct sqs_jobs *jobs, const struct sqs_queue *queue,
 		return;
 	}
 	sqs_envelope_write(envelope, &plain);
-	if (!plain.has_failed && jobs->secret != NULL)
+	if (!plain.has_failed)
 		sealed = sqs_text_grow(text, plain.length + PETAL_SECRET_BYTES);
-	if (sealed != NULL)
-		petal_secret_seal(jobs->secret, plain.bytes,
-				  (uint32_t)plain.length, sealed);
-	else
+	if (sealed == NULL || !seal(jobs, plain.bytes, plain.length, sealed))
 		text->has_failed = true;
 	free(plain.bytes);
 }
@@ -179,6 +187,8 @@ bool sqs_sealing_read(struct sqs_jobs *jobs,
 	if (sqs_text_grow(plain, sealed.length) == NULL)
 		return SQS_NO_MEMORY(fault);
 	err = petal_secret_unseal(jobs->secret, &sealed, plain->bytes);
+	if (err == -ENOKEY)
+		sqs_keyfile_miss(jobs, sealed.bytes);
 	if (err < 0)
 		return SQS_FAULT(
 			fault, UNAVAILABLE,

@@ -19,10 +19,10 @@
  * directory, and a backup that is restored into another cluster would lack them.
  */
 
-/* Reads the key file, and tries again each second while it is not usable. */
-void sqs_sealing_open(struct sqs_jobs *jobs);
+/* In the value of a queue that has been sealed at some time. */
+#define SQS_WAS_SEALED "was_sealed"
 
-/* Whether this node has a key, or no queue needs one. */
+/* Whether this node has the keys of the cluster (keyfile.h), or no queue needs one. */
 bool sqs_sealing_is_ready(const struct sqs_jobs *jobs);
 
 /* Seals the new queue @value if its creator has not chosen, and the cluster can do that. */
@@ -31,8 +31,17 @@ void sqs_sealing_default(const struct sqs_jobs *jobs, json_t *value);
 /* Return: false after it has answered that the request's attributes ask for the impossible. */
 bool sqs_sealing_allow(struct sqs_job *job, const json_t *value);
 
-/* Return: false after it has answered that this node lacks the key for job->queue. */
+/*
+ * A take counts as a receive, so a node must not take what it cannot open.
+ * Return: false with a fault, if this node may lack a key for job->queue.
+ */
+bool sqs_sealing_can_take(struct sqs_job *job);
+
+/* The same, but it answers with the fault. */
 bool sqs_sealing_admit(struct sqs_job *job);
+
+/* Return: false if it has answered, or will run the job again when its key may be in use. */
+bool sqs_sealing_admit_send(struct sqs_job *job);
 
 /* Adds an envelope to @text as @queue stores it. Without a key, it sets text->has_failed. */
 void sqs_sealing_write(struct sqs_jobs *jobs, const struct sqs_queue *queue,

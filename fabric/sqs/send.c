@@ -237,7 +237,8 @@ static void say_all(struct sqs_job *job)
 		sqs_answer_close(answer);
 	}
 	sqs_answer_close(answer);
-	if (job->call.call.output_count < sending->count)
+	if (job->call.call.output_count < sending->count ||
+	    !job->jobs->is_strict)
 		sqs_answer_list(answer, "Failed");
 	for (unsigned i = 0; i < sending->count; i++)
 		if (sending->letters[i].fault != NULL)
@@ -289,7 +290,7 @@ static void send_entries(struct sqs_job *job, const json_t *entries)
 	uint64_t now_ms = sqs_day_ms();
 	size_t size = 0, at = 0;
 
-	if (sending == NULL || !sqs_sealing_admit(job))
+	if (sending == NULL || !sqs_sealing_admit_send(job))
 		return;
 	*call = (struct petal_client_call){ .verb = PETAL_CLIENT_FORWARD,
 					    .outputs = sending->outputs,

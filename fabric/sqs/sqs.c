@@ -6,14 +6,14 @@
 
 #include "fabric/sqs/actions.h"
 #include "fabric/sqs/http.h"
-#include "fabric/sqs/sealing.h"
+#include "fabric/sqs/keyfile.h"
 
 #define SWEEP_NS SQS_SECONDS(2)
 
 struct sqs {
 	struct sqs_jobs jobs;
 	struct sqs_servers servers;
-	struct front_timer sweep;
+	struct front_timer sweep, look;
 	bool will_sweep;
 };
 
@@ -46,14 +46,39 @@ static void sweep(struct front_timer *timer)
 		sweep_soon(sqs);
 }
 
+static void check_keys(struct sqs *sqs)
+{
+	sqs_keyfile_step(&sqs->jobs);
+	if (sqs_keyfile_why_blind(&sqs->jobs) != NULL)
+		sqs_servers_revoke(&sqs->servers, NULL);
+}
+
+static void look(struct front_timer *timer)
+{
+	struct sqs *sqs = FRONT_OF(timer, struct sqs, look);
+
+	if (sqs->jobs.parts->seed->keys.sqs_key[0] != '\0')
+		front_timer(sqs->jobs.front, timer,
+			    front_now_ns(sqs->jobs.front) + SQS_SECONDS(1));
+	check_keys(sqs);
+}
+
 static void changed(void *arg, const char *key, const json_t *value,
 		    uint64_t version)
 {
+	struct sqs *sqs = arg;
+
 	(void)version;
+	/* The store is in the middle of a change, so the look comes after it. */
+	if (strncmp(key, SQS_KEYS_IN_USE, strlen(SQS_KEYS_IN_USE)) == 0 ||
+	    (sqs->jobs.secret == NULL &&
+	     strncmp(key, SQS_PREFIX, strlen(SQS_PREFIX)) == 0))
+		front_timer(sqs->jobs.front, &sqs->look,
+			    front_now_ns(sqs->jobs.front));
 	if (strncmp(key, SQS_TASKS_PREFIX, strlen(SQS_TASKS_PREFIX)) == 0 ||
 	    (strncmp(key, SQS_PREFIX, strlen(SQS_PREFIX)) == 0 &&
 	     sqs_manage_is_unfinished(value)))
-		sweep_soon(arg);
+		sweep_soon(sqs);
 }
 
 int sqs_open(struct front *front, const struct front_parts *parts)
@@ -66,7 +91,9 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 	sqs->jobs.front = front;
 	sqs->jobs.parts = parts;
 	sqs->servers.jobs = &sqs->jobs;
+	sqs->jobs.is_strict = parts->seed->keys.sqs_strict;
 	sqs->sweep.fire = sweep;
+	sqs->look.fire = look;
 	err = front_store_watch(parts->store, "", changed, sqs);
 	if (err < 0) {
 		free(sqs);
@@ -76,7 +103,7 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 	err = front_keys_watch(parts->keys, sqs_servers_revoke, &sqs->servers);
 	if (err < 0)
 		return err;
-	sqs_sealing_open(&sqs->jobs);
+	look(&sqs->look);
 	front_serve(front, FRONT_HTTP, adopt_http, &sqs->servers);
 	front_serve(front, FRONT_HTTPS, adopt_https, &sqs->servers);
 	sweep_soon(sqs);

@@ -256,8 +256,7 @@ static void stand_by(struct sqs_job *job, const json_t *value, uint64_t version)
 		runner->version = version;
 		runner->seen_ns = now_ns;
 	}
-	if (now_ns < runner->seen_ns + SILENCE_NS ||
-	    (job->queue.is_sealed && job->jobs->secret == NULL))
+	if (now_ns < runner->seen_ns + SILENCE_NS || !sqs_sealing_can_take(job))
 		pause_runner(job);
 	else
 		store_progress(job, value, version);
@@ -278,7 +277,7 @@ static void run(struct sqs_job *job)
 	    (!is_running(task) &&
 	     (!is_ours || runner->moved == number_of(task, "moved"))))
 		stop(job);
-	else if (!is_ours)
+	else if (!is_ours || !sqs_sealing_can_take(job))
 		stand_by(job, value, version);
 	else if (!is_running(task) || runner->status != NULL ||
 		 now_ns >= runner->beat_ns)

@@ -365,8 +365,9 @@ void sqs_transfer_dead(struct sqs_job *job, struct sqs_letter *letter,
 	sqs_queue_arn(job->name, job->region, arn);
 	sqs_letter_set(letter, SQS_SOURCE, arn);
 	sqs_letter_set(letter, SQS_PARKED, NULL);
-	count_receives(letter, job->queue.receives_max);
-	if (dead->is_fifo)
+	if (job->jobs->is_strict)
+		count_receives(letter, job->queue.receives_max);
+	if (job->jobs->is_strict && dead->is_fifo)
 		sqs_letter_set(letter, "MessageDeduplicationId",
 			       letter->envelope.id);
 	start(transfer, letter, dead, name);

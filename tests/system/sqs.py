@@ -223,7 +223,8 @@ def native():
 
     same(s("SetQueueAttributes", Attributes={"PetalMemory": "8388608", "PetalSlots": "64"}), {})
     until("the ring has its size", lambda: nodes.rings(1)[ring]["data_bytes"] == 8388608)
-    same(s("CreateQueue", QueueName="huge", Attributes={"PetalMemory": str(1 << 36)}),
+    # A valid size for which a node has no room gives OverLimit: see journal().
+    same(s("CreateQueue", QueueName="huge", Attributes={"PetalMemory": str(1 << 37)}),
          "InvalidAttributeValue")
     s.create("huge")
 
@@ -379,7 +380,8 @@ def journal():
 
 subprocess.run([petal, "certificate", f"{folder}/front.pem", "127.0.0.3"], check=True,
                stdout=subprocess.DEVNULL)
-with cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem") as nodes:
+with cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem\n"
+                     "sqs_strict = yes") as nodes:
     key = nodes.add_key("all")
     for case in [globals()[name] for name in chosen] or [
             polls, delays, any_node, query, rights, bad_requests]:

@@ -1,6 +1,7 @@
 """The cases of sqs_moves.sh."""
 
 import json
+import os
 import pathlib
 import sys
 
@@ -11,6 +12,7 @@ import wire  # noqa: E402
 from cluster import until  # noqa: E402
 
 petal, folder, *chosen = sys.argv[1:]
+chosen = chosen or os.environ.get("PETAL_TEST_ONLY", "").split()
 ARN = "arn:aws:sqs:us-east-1:000000000000:"
 
 
@@ -20,14 +22,14 @@ def at(node, name, other_key=None):
     return s
 
 
-def queue(name, dead=None, **attributes):
+def queue(name, dead=None, node=1, **attributes):
     if name.endswith(".fifo"):
         attributes.update(FifoQueue="true", ContentBasedDeduplication="true")
     if dead:
         attributes["RedrivePolicy"] = json.dumps(
             {"deadLetterTargetArn": ARN + dead, "maxReceiveCount": 1})
-    at(1, name).create(name, **attributes)
-    return at(1, name)
+    at(node, name).create(name, **attributes)
+    return at(node, name)
 
 
 def same(found, expected):
@@ -176,7 +178,6 @@ def failover():
     for i, message in enumerate(batch[:9]):
         same(s.delete(message) if i % 2 else s.change(message, 2), {})
     until("the others are visible", lambda: counts(s) == [7, 1, 0])
-    same(s.poll(), [])
 
     dead, moved = queue("from.fifo"), [f"d{i}" for i in range(60)]
     queue("to.fifo", dead.url)
@@ -190,12 +191,45 @@ def failover():
 
     until("the ring serves", lambda: s("ChangeMessageVisibility", VisibilityTimeout=1000,
                                        ReceiptHandle=batch[9]["ReceiptHandle"]) == {})
+    # The older messages come again, and the later ones wait for the one in flight.
+    same(sum(drain(s, 5), []), texts[0:9:2])
     same(s.poll(), [])
     same(s.delete(batch[9]), {})
-    same(sum(drain(s, 7), []), texts[0:9:2] + texts[10:])
+    same(sum(drain(s, 2), []), texts[10:])
     until("the task ends", lambda: task_of(dead)["Status"] == "COMPLETED")
     same(sum(drain(to, len(moved)), []), moved)
     same(counts(dead) + counts(to), [0] * 6)
+
+
+def as_before():
+    """Node 3 has no sqs_strict, so it gives the answers of 0.3.0 that do no harm."""
+    dead = queue("old-dead", node=3, FifoQueue="false")
+    s = queue("old", dead.url, node=3)
+    same(s("SetQueueAttributes", Attributes={"FifoQueue": "False"}), {})
+    same(s("GetQueueAttributes", AttributeNames=["Policy"]), {"Attributes": {}})
+    same(s.client.query("Action=ListQueues", "/000000000000/old")[0], 200)
+    assert "<Code>MissingAction</Code>" in s.client.query("a=b")[1]
+    assert "</PurgeQueueResult>" in s.client.query("Action=PurgeQueue&QueueUrl=old")[1]
+    same(s("SendMessageBatch", Entries=script.entries("MessageBody", "a"))["Failed"], [])
+    s.take(1, VisibilityTimeout=0)
+    until("it is a dead letter", lambda: s.poll() == [] and counts(dead) == [1, 0, 0])
+    [first] = dead.take(1, VisibilityTimeout=0)
+    same(first["Attributes"]["ApproximateReceiveCount"], "1")
+    [second] = dead.take(1)
+    same(dead.change(first, 5), script.OLD + "MessageNotInflight")
+    same([dead.delete(second), dead.change(second, 5)], [{}, script.BAD_VALUE])
+
+    s = queue("old.fifo", node=3)
+    send(s, ["a"])
+    [late] = s.take(1, VisibilityTimeout=0)
+    same([s.change(late, script.LONG), s.delete(late)], [{}, {}])
+    s("SetQueueAttributes", Attributes={"DeduplicationScope": "messageGroup"})
+    for group in "gh":
+        s("SendMessage", MessageBody="b", MessageGroupId=group)
+    s.counts("a new scope applies at once", 2, 0, 0)
+    same(s.others, [])
+    for name in "old", "old-dead", "old.fifo":
+        at(1, name)("DeleteQueue")
 
 
 def headers():
@@ -209,9 +243,12 @@ def headers():
     same(message["Attributes"]["AWSTraceHeader"], "Root=1-a")
 
 
-with cluster.Cluster(petal, folder) as nodes:
+nodes = cluster.Cluster(petal, folder, "sqs_strict = yes")
+conf = nodes.folder / "3.conf"
+conf.write_text(conf.read_text().replace("sqs_strict = yes", ""))
+with nodes:
     key = nodes.add_key("all")
     # The last case leaves two nodes.
     for case in [globals()[name] for name in chosen] or [
-            headers, deep_group, deep_counts, tasks, full_dead_queue, failover]:
+            as_before, headers, deep_group, deep_counts, tasks, full_dead_queue, failover]:
         case()

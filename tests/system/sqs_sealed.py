@@ -1,5 +1,7 @@
 """The cases of sqs_sealed.sh. Each node has a key file of its own, and node 3 begins without it."""
 
+import contextlib
+import http.client
 import json
 import pathlib
 import shutil
@@ -60,9 +62,11 @@ def receive(node, queue, **more):
     return call(node, "ReceiveMessage", queue, MessageAttributeNames=["All"], **more)
 
 
-def take(node, queue, text):
+def take(node, queue, text, count=None):
     [message] = until(f"{text} comes", lambda: isinstance(
-        answer := receive(node, queue, WaitTimeSeconds=1), dict) and answer)["Messages"]
+        answer := receive(node, queue, WaitTimeSeconds=1, AttributeNames=["All"]), dict)
+        and answer)["Messages"]
+    assert count in (None, message["Attributes"]["ApproximateReceiveCount"]), message
     same((message["Body"], message["MessageAttributes"][f"name-{text}"]["StringValue"]),
          (f"body-{text}", f"value-{text}"))
     same(call(node, "DeleteMessage", queue, ReceiptHandle=message["ReceiptHandle"]), {})
@@ -136,25 +140,64 @@ def switched():
     take(2, "plain", "again")
 
 
+def health(node):
+    line = http.client.HTTPConnection(f"127.0.0.{node}", nodes.port, timeout=cluster.LIMIT_S)
+    with contextlib.closing(line):
+        line.request("GET", "/health")
+        return line.getresponse().status
+
+
+def is_unfit(node, text):
+    until("it knows", lambda: text in nodes.front(node)["sqs_key_refusal"])
+    same(health(node), 503)
+
+
+def are_fit():
+    until("all are healthy", lambda: all(
+        health(n) == 200 and not nodes.front(n)["sqs_key_refusal"] for n in cluster.NODES))
+
+
+def other_key():
+    """A node with another key takes and sends nothing, and ends its long polls."""
+    poller, before = wire.Client("127.0.0.3", nodes.port, key), nodes.front(3)["sqs_requests"]
+    poller.begin("ReceiveMessage", QueueUrl="sealed", WaitTimeSeconds=20)
+    until("the poll has begun", lambda: nodes.front(3)["sqs_requests"] > before)
+    run("key", "other.key")
+    (folder / "other.key").rename(folder / "sqs3.key")
+    is_unfit(3, "lacks a key")
+    with contextlib.suppress(wire.Refused):
+        same(poller.end(), {})
+    for name in "sealed", "plain":
+        send(1, name, "hidden5" if name == "sealed" else "once")
+        refused(receive(3, name), "503", "lacks a key")
+    refused(call(3, "SendMessage", "sealed", MessageBody="body-hidden2"), "503", "lacks a key")
+    take(1, "plain", "once")
+    take(1, "sealed", "hidden5", count="1")
+    copy_key(3)
+    are_fit()
+
+
 def rotation():
-    """Node 2 gets the new key late, so it must keep that message and serve the others."""
+    """A new key seals when two nodes have it. Node 2 gets it late."""
     send(1, "sealed", "hidden5")
     run("key", "--add", "sqs1.key")
     run("key", "--next", "sqs1.key")
+    is_unfit(1, "no other node")
     take(1, "sealed", "hidden5")
-
-    def meets_new_key():
-        send(1, "sealed", "hidden6")
-        answer = receive(2, "sealed", WaitTimeSeconds=20, VisibilityTimeout=2)
-        for message in answer["Messages"] if isinstance(answer, dict) else []:
-            call(2, "DeleteMessage", "sealed", ReceiptHandle=message["ReceiptHandle"])
-        return isinstance(answer, str) and answer
-
-    refused(until("node 1 uses the new key", meets_new_key), "503", "key file lacks")
-    send(2, "sealed", "hidden7")
-    take(2, "sealed", "hidden7")
+    send(2, "sealed", "hidden6")
+    copy_key(3)
+    send(1, "sealed", "hidden7")
+    is_unfit(2, "lacks a key")
+    refused(receive(2, "sealed"), "503", "lacks a key")
+    copy_key(2)
+    are_fit()
+    take(2, "sealed", "hidden6", count="1")
+    take(2, "sealed", "hidden7", count="1")
+    run("key", "--drop", "sqs1.key")
+    until("the old key is out of use", lambda: len(nodes.ask(
+        1, op="store-list", prefix="seal")["entries"][0]["value"]["keys"].split()) == 1)
+    are_fit()
     copy_key(2, 3)
-    take(2, "sealed", "hidden6")
 
 
 def backup():
@@ -185,7 +228,8 @@ def files():
     run("init", "local")
     run("init", "--nodes", "a=10.0.0.1,b=10.0.0.2,c=10.0.0.3", "hosts")
     for name, path in ("local", "sqs.key"), ("hosts", "/etc/petalith/sqs.key"):
-        assert f"sqs_key = {path}\nsqs_level = disk2\n" in (folder / name / "c.conf").read_text()
+        assert (f"sqs_key = {path}\nsqs_level = disk2\nsqs_strict = yes\n" in
+                (folder / name / "c.conf").read_text())
         same((folder / name / "sqs.key").stat().st_mode & 0o777, 0o600)
     text = (folder / "local/a.conf").read_text()
     for line in ("sqs_level = local", "sqs_level = Disk", "sqs_url = sqs.example.org",
@@ -195,19 +239,20 @@ def files():
                               cwd=folder, check=False, capture_output=True, text=True)
         assert done.returncode != 0 and "bad.conf" in done.stderr, done
     added = nodes.must("node", "add", "d=127.0.0.4")
-    assert f"sqs_key = {folder}/sqs1.key\nsqs_level = disk2\n" in added, added
+    assert f"sqs_key = {folder}/sqs1.key\nsqs_level = disk2\nsqs_strict = yes\n" in added, added
 
 
 run("key", "sqs1.key")
 copy_key(2)
-nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2")
+nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2\nsqs_strict = yes")
 for n in cluster.NODES:
     conf = folder / f"{n}.conf"
     conf.write_text(conf.read_text().replace("KEY_FILE", f"{folder}/sqs{n}.key")
                     .replace("128M", "64M"))
 with nodes:
     key = nodes.add_key("all")
-    for case in defaults, lacking_node, dead_letters, switched, rotation, backup, native, files:
+    for case in (defaults, lacking_node, dead_letters, switched, other_key, rotation, backup,
+                 native, files):
         case()
     # Only the copy of a dead letter has a source.
     same({*stored("(body|name|value)-(hidden|shown)|DeadLetterQueueSourceArn")},
