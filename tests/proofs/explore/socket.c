@@ -153,6 +153,7 @@ void slot_check_debt(int fd) {}
 void board_reason(struct slot *slot, int reason) {}
 bool spin_wanted(int watched) { return false; }
 void spin_ended(bool found) {}
+void spin_ended_late(void) {}
 void spin_step(void) {}
 bool spin_is_dormant(void) { return false; }
 bool spin_count(int events) { return true; }
