@@ -140,10 +140,10 @@ enum petal_client_verb {
 	/*
 	 * Answer with JSON: {"ring", "id", "epoch", "data_bytes", "used_bytes", "length_max",
 	 * "record_max", "queues": [{"name", "slots", "lease_ns", "known_ids", "follows", "given",
-	 * "outside", "outside_delayed", and the fields of struct petal_queue_counts}]}. "outside"
-	 * counts the messages that wait for a slot, and "outside_delayed" those of them that petald
-	 * knows to be delayed. The counts include each put that was confirmed before the call,
-	 * unless "given" is false: then more may wait.
+	 * "outside", "outside_delayed", "behind_delayed", and the fields of struct
+	 * petal_queue_counts}]}. "outside" counts the messages that wait for a slot. The next two
+	 * are the delayed parts of "outside" and "behind". The counts include each put that was
+	 * confirmed before the call, unless "given" is false: then more may wait.
 	 */
 	PETAL_CLIENT_LOOK,
 	/*

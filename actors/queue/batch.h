@@ -46,6 +46,10 @@ int petal_queue_follow(struct petal_queue *queue,
 bool petal_queue_is_returning(const struct petal_queue *queue,
 			      uint64_t ordinal);
 
+/** petal_queue_delayed_behind() - count the messages that are BEHIND, and not due */
+uint64_t petal_queue_delayed_behind(const struct petal_queue *queue,
+				    uint64_t now_ns);
+
 /**
  * petal_queue_wants_more() - for the keeper: whether a key has too few slots for a whole batch
  *

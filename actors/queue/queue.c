@@ -823,6 +823,26 @@ static void offer(struct petal_queue *queue, struct petal_queue_slot *slot)
 	petal_doorbell_ring(&queue->shared->bell, 1);
 }
 
+uint64_t petal_queue_delayed_behind(const struct petal_queue *queue,
+				    uint64_t now_ns)
+{
+	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);
+	uint64_t end = end_of(queue, low), count = 0;
+
+	if (petal_load(&queue->shared->keyed, PETAL_RELAXED) == 0)
+		return 0;
+	for (; low < end; low++) {
+		const struct petal_queue_slot *slot = slot_at(queue, low);
+		uint64_t word = petal_load(&slot->word, PETAL_RELAXED);
+		uint64_t deadline = petal_load(&slot->deadline, PETAL_RELAXED);
+
+		count += state_of(word) == PETAL_QUEUE_BEHIND &&
+			 deadline_is_of(deadline, word) &&
+			 (deadline & ~DEADLINE_MASK) > now_ns;
+	}
+	return count;
+}
+
 bool petal_queue_wants_more(const struct petal_queue *queue, uint64_t key)
 {
 	uint32_t at = petal_keys_oldest(&queue->keys, key) - 1, count = 1;

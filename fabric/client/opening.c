@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 
+#include "actors/queue/batch.h"
 #include "fabric/client/cut.h"
 #include "fabric/client/remote.h"
 #include "fabric/protocol/room.h"
@@ -288,9 +289,14 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 		petal_ring_is_far(&opening->ring) ? log->geometry.queues[i]
 						  : petal_size_queue(log, i);
 	struct petal_queue_counts outside = { 0 };
+	uint64_t delayed = 0;
 
-	if (!petal_ring_is_far(&opening->ring))
+	if (!petal_ring_is_far(&opening->ring)) {
 		petal_queue_add_outside(&log->queues[i], &outside);
+		if (counts->behind > 0)
+			delayed = petal_queue_delayed_behind(
+				&log->queues[i], petal_clock_now_ns());
+	}
 
 	const struct {
 		const char *key;
@@ -309,6 +315,8 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 		{ "leased", counts->leased },
 		{ "delayed", counts->delayed },
 		{ "behind", counts->behind },
+		{ "behind_delayed",
+		  delayed < counts->behind ? delayed : counts->behind },
 		{ "redelivered", counts->redelivered },
 		{ "expired", counts->expired },
 		{ "reclaimed", counts->reclaimed },

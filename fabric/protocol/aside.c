@@ -73,6 +73,8 @@ int petal_aside_grow(struct petal_aside *aside)
 	return 0;
 }
 
+#define RECOUNT_NS UINT64_C(1000000000)
+
 /*
  * Returns when the message needs a slot: when it is due, or when it expires
  * before that.
@@ -185,6 +187,8 @@ int petal_aside_put(struct petal_aside *aside,
 		is_behind = true;
 	if (!is_behind)
 		petal_aside_let(aside, place);
+	else if (terms != NULL && terms->due_ns != 0)
+		aside->delayed_behind++;
 	*ret_place = aside->newest = place;
 	return 0;
 }
@@ -236,6 +240,29 @@ uint32_t petal_aside_overdue(const struct petal_aside *aside, uint64_t now_ns)
 		count += moment_of(&aside->messages[aside->later.places[at]]) <=
 			 now_ns;
 	return count;
+}
+
+static bool waits_with_key(const struct petal_aside *aside, uint32_t place,
+			   uint64_t now_ns)
+{
+	const struct petal_aside_message *message = &aside->messages[place];
+
+	return message->terms.key != 0 && message->history.holder == 0 &&
+	       moment_of(message) > now_ns;
+}
+
+uint32_t petal_aside_delayed_behind(struct petal_aside *aside, uint64_t now_ns)
+{
+	uint32_t count = 0;
+
+	if (aside->delayed_behind == 0 || now_ns < aside->recount_ns)
+		return aside->delayed_behind;
+	for (uint32_t place = 0; place < aside->end; place++)
+		count += waits_with_key(aside, place, now_ns);
+	for (uint32_t at = 0; at < aside->later.count; at++)
+		count -= waits_with_key(aside, aside->later.places[at], now_ns);
+	aside->recount_ns = now_ns + RECOUNT_NS;
+	return aside->delayed_behind = count;
 }
 
 uint64_t petal_aside_due_ns(const struct petal_aside *aside)

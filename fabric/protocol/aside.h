@@ -65,6 +65,9 @@ struct petal_aside {
 	/* Messages that are due stay in "later" after so many bytes have become ready. */
 	bool is_rationed;
 	int64_t ration;
+	/* For petal_aside_delayed_behind(): the count, and when it is made again. */
+	uint32_t delayed_behind;
+	uint64_t recount_ns;
 };
 
 /**
@@ -174,6 +177,13 @@ bool petal_aside_is_held_back(const struct petal_aside *aside, uint64_t now_ns);
  * petal_aside_overdue() - count such messages
  */
 uint32_t petal_aside_overdue(const struct petal_aside *aside, uint64_t now_ns);
+
+/**
+ * petal_aside_delayed_behind() - count the messages that are behind, and not due
+ *
+ * While there are some, the function looks at all places once a second.
+ */
+uint32_t petal_aside_delayed_behind(struct petal_aside *aside, uint64_t now_ns);
 
 /**
  * petal_aside_has_name() - whether a message is aside

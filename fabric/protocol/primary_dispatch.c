@@ -714,9 +714,13 @@ static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	struct petal_queue_counts outside = petal_shelves_outside(p, i);
 	uint64_t unread =
 		p->waiting[i] == 0 ? 0 : count_unread_delays(p, i, now_ns);
+	uint64_t behind = petal_aside_delayed_behind(&p->aside[i], now_ns);
 
+	if (behind > outside.behind)
+		behind = outside.behind;
 	outside.ready -= unread;
-	outside.delayed += unread;
+	outside.behind -= behind;
+	outside.delayed += unread + behind;
 	petal_queue_tell_outside(&p->log->queues[i], &outside);
 }
 

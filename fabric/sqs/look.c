@@ -243,11 +243,13 @@ bool sqs_look_depth(struct sqs_call *call, struct sqs_depth *ret_depth)
 	counts = json_array_get(json_object_get(ring, "queues"), SQS_QUEUE - 1);
 	*ret_depth = (struct sqs_depth){
 		.visible = number_at(counts, "ready") +
-			   number_at(counts, "behind") +
+			   number_at(counts, "behind") -
+			   number_at(counts, "behind_delayed") +
 			   number_at(counts, "outside") -
 			   number_at(counts, "outside_delayed"),
 		.in_flight = number_at(counts, "leased"),
 		.delayed = number_at(counts, "delayed") +
+			   number_at(counts, "behind_delayed") +
 			   number_at(counts, "outside_delayed"),
 	};
 	json_decref(ring);

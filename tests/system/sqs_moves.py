@@ -90,6 +90,13 @@ def deep_counts():
     drain(s, 40)
     until("only the delayed messages are left", lambda: counts(s) == [0, 0, 50])
 
+    # These wait behind their group, in slots and aside.
+    s = queue("counts.fifo", PetalSlots="16", DelaySeconds="1")
+    send(s, [f"soon{i}" for i in range(4)])
+    s("SetQueueAttributes", Attributes={"DelaySeconds": "900"})
+    send(s, [f"later{i}" for i in range(50)])
+    until("only the long delays count", lambda: counts(s) == [4, 0, 50])
+
 
 def full_dead_queue():
     """More dead letters than slots are before a good message, in FIFO also in its group."""
