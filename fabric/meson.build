@@ -358,6 +358,7 @@ petald_sources = files(
   'daemon/journal.c',
   'daemon/keys.c',
   'daemon/load.c',
+  'daemon/mirrors.c',
   'daemon/locks.c',
   'daemon/main.c',
   'daemon/notify.c',

@@ -12,17 +12,24 @@
 #include <unistd.h>
 
 #include "fabric/backup/fetch.h"
+#include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "fabric/program/patience.h"
 #include "fabric/program/size.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define SCHEME "petal://"
+#define MIRROR_BYTES 51u
+#define MIRROR_LETTERS \
+	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:"
 
 static void usage(FILE *to)
 {
 	fputs("Usage: petal backup FOLDER [RING]... --key FILE [--to FILE] [--full] [--follow]\n"
-	      "       petal backup FOLDER [RING]... --verify|--list --signers FILE\n\n"
+	      "       petal backup FOLDER [RING]... --verify|--list --signers FILE\n"
+	      "       petal backup --forget NAME [--dir DIR]\n\n"
 	      "Adds a consistent, encrypted and signed copy of running rings to FOLDER.\n"
 	      "A RING may be sqs:QUEUE. Without one, the command takes all.\n\n"
 	      "  --key FILE        key of petal key that signs the files, and can read them\n"
@@ -32,6 +39,8 @@ static void usage(FILE *to)
 	      "  --follow          keep copying, as a mirror, and show the lag\n"
 	      "  --interval-ms MS  time between the points of a mirror (default 250)\n"
 	      "  --metrics FILE    write the mirror's lag to FILE, for Prometheus\n"
+	      "  --name NAME       of the mirror in petal status (default HOST:FOLDER)\n"
+	      "  --forget NAME     remove a mirror that has ended from petal status\n"
 	      "  --verify          check all files of FOLDER\n"
 	      "  --list            show the points to which petal restore can return\n"
 	      "  --signers FILE    lines of petal key --signer, whose signatures count, too\n"
@@ -267,12 +276,61 @@ static bool read_url(struct backup_order *order, const char *url,
 	return *ring == '\0' || backup_is_name(ring);
 }
 
+static bool is_mirror_name(const char *name)
+{
+	size_t length = strspn(name, MIRROR_LETTERS);
+
+	return length > 0 && length < MIRROR_BYTES && name[length] == '\0';
+}
+
+/* The host's name, and the last part of the folder's. */
+static const char *name_mirror(const char *folder, char name[MIRROR_BYTES])
+{
+	char host[HOST_NAME_MAX + 1] = "", path[PATH_MAX];
+	size_t length;
+
+	gethostname(host, sizeof(host) - 1);
+	host[strcspn(host, ".")] = '\0';
+	if (realpath(folder, path) == NULL)
+		snprintf(path, sizeof(path), "%s", folder);
+	length = strlen(path);
+	while (length > 0 && path[length - 1] == '/')
+		path[--length] = '\0';
+	snprintf(name, MIRROR_BYTES, "%.30s:%.19s", host, basename(path));
+	while (name[length = strspn(name, MIRROR_LETTERS)] != '\0')
+		name[length] = '_';
+	return name;
+}
+
+static int forget(const char *dir, const char *name)
+{
+	struct cli_patience patience;
+	json_t *request, *answer = NULL;
+	struct petal_node node;
+	int err;
+
+	if (cli_ask_attach(dir, &node) != 0)
+		return 1;
+	request = json_pack("{s:s, s:s}", "op", "mirror-forget", "name", name);
+	cli_patience_begin(&patience, dir);
+	err = petal_node_request(&node, request, NULL, 0, &answer);
+	cli_patience_end(&patience);
+	if (err < 0)
+		fprintf(stderr, "petal backup: cannot forget '%s': %s\n", name,
+			node.error[0] != '\0' ? node.error
+					      : petal_strerror(err));
+	json_decref(request);
+	json_decref(answer);
+	petal_node_detach(&node);
+	return err < 0;
+}
+
 int cli_backup(int argc, char **argv)
 {
 	static struct backup_keys keys;
 	struct backup_order order = { .keys = &keys };
 	const char *key = NULL, *reader = NULL, *signers = NULL, *url = NULL;
-	const char *interval = NULL, *timeout = "60";
+	const char *interval = NULL, *timeout = "60", *forgotten = NULL;
 	bool follows = false, verifies = false, lists = false;
 	const struct cli_option options[] = {
 		{ "key", .text = &key },
@@ -282,6 +340,8 @@ int cli_backup(int argc, char **argv)
 		{ "follow", .flag = &follows },
 		{ "interval-ms", .text = &interval },
 		{ "metrics", .text = &order.metrics },
+		{ "name", .text = &order.mirror },
+		{ "forget", .text = &forgotten },
 		{ "verify", .flag = &verifies },
 		{ "list", .flag = &lists },
 		{ "signers", .text = &signers },
@@ -289,11 +349,22 @@ int cli_backup(int argc, char **argv)
 		{ "dir", .text = &order.dirs },
 		{ 0 },
 	};
-	char why[BACKUP_WHY_BYTES], hosts[PATH_MAX];
+	char why[BACKUP_WHY_BYTES], hosts[PATH_MAX], name[MIRROR_BYTES];
 	int code = cli_option_read(argc, argv, options, usage);
 
 	if (code >= 0)
 		return code;
+	if ((forgotten != NULL && !is_mirror_name(forgotten)) ||
+	    (order.mirror != NULL && !is_mirror_name(order.mirror)))
+		return misuse("expected a mirror's name to have 1 to 50 "
+			      "letters, digits, '-', '_', '.' or ':'");
+	if (forgotten != NULL &&
+	    (optind < argc || url != NULL || follows || verifies || lists))
+		return misuse(
+			"--forget takes only --dir, on the host of a node");
+	if (forgotten != NULL)
+		return forget(order.dirs != NULL ? order.dirs : CLI_DIR_DEFAULT,
+			      forgotten);
 	if (optind == argc ||
 	    strncmp(argv[optind], SCHEME, strlen(SCHEME)) == 0)
 		return misuse(
@@ -302,8 +373,10 @@ int cli_backup(int argc, char **argv)
 	    (url != NULL && order.dirs != NULL))
 		return misuse("expected at most one of --follow, --verify "
 			      "and --list, and one of --url and --dir");
-	if (!follows && (interval != NULL || order.metrics != NULL))
-		return misuse("--interval-ms and --metrics need --follow");
+	if (!follows &&
+	    (interval != NULL || order.metrics != NULL || order.mirror != NULL))
+		return misuse(
+			"--interval-ms, --metrics and --name need --follow");
 	if (key == NULL && !verifies && !lists)
 		return misuse(
 			"expected --key FILE, which petal key FILE makes");
@@ -319,6 +392,8 @@ int cli_backup(int argc, char **argv)
 		return misuse(
 			"expected --timeout-s and --interval-ms to be numbers from 1 to 86400000");
 	order.folder = argv[optind];
+	if (order.mirror == NULL)
+		order.mirror = name_mirror(order.folder, name);
 	order.names = backup_read_names(argc - optind - 1, argv + optind + 1);
 	if (order.names == NULL)
 		return 2;

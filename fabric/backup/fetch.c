@@ -30,6 +30,10 @@
 #define LIST_NS PETAL_S(2)
 #define RETRY_NS PETAL_MS(500)
 #define SAY_NS PETAL_S(2)
+/* A mirror tells the cluster its lag after so many intervals, but within these times. */
+#define TELL_INTERVALS 20u
+#define TELL_LEAST_NS PETAL_S(1)
+#define TELL_MOST_NS PETAL_S(5)
 #define ANSWER_NS PETAL_S(20)
 #define OPEN_MAX 16u /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
@@ -83,10 +87,20 @@ struct source {
 	bool has_failed, has_said;
 };
 
+/* The report of a mirror to the cluster: see fabric/daemon/mirrors.c. */
+struct report {
+	struct petal_client_call call;
+	char request[192];
+	uint64_t due_ns;
+	uint64_t lag_ns; /* the highest since the last one */
+	bool is_asking, has_said;
+};
+
 struct fetch {
 	const struct backup_order *order;
 	TAILQ_HEAD(, source) sources;
 	struct backup_catalog catalog;
+	struct report report;
 	int epoll_fd;
 	unsigned open_count;
 	uint64_t start_ns, list_ns, report_ns, line_ns;
@@ -839,6 +853,49 @@ static void write_metrics(struct fetch *f)
 	}
 }
 
+static void on_told(struct petal_client_call *call)
+{
+	struct report *report = call->context;
+	bool is_refused = call->result == -ENOSPC || call->result == -EACCES ||
+			  call->result == -EINVAL;
+
+	if (is_refused && !report->has_said)
+		fprintf(stderr,
+			"petal backup: petal status will not show this mirror: %s\n",
+			call->why);
+	report->has_said = is_refused;
+	report->is_asking = false;
+}
+
+static void tell_cluster(struct fetch *f, uint64_t now_ns)
+{
+	uint64_t every_ns =
+		MIN(MAX(TELL_INTERVALS * f->order->interval_ns, TELL_LEAST_NS),
+		    TELL_MOST_NS);
+	struct report *report = &f->report;
+
+	if (report->is_asking || now_ns < report->due_ns)
+		return;
+	snprintf(report->request, sizeof(report->request),
+		 "{\"op\":\"mirror-report\",\"name\":\"%s\",\"lag_ms\":%" PRIu64
+		 ",\"every_ms\":%" PRIu64 "}",
+		 f->order->mirror, report->lag_ns / PETAL_MS(1),
+		 every_ns / PETAL_MS(1));
+	report->call = (struct petal_client_call){
+		.size = sizeof(report->call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = now_ns + TELL_MOST_NS,
+		.done = on_told,
+		.context = report,
+		.request = report->request,
+	};
+	report->due_ns = now_ns + every_ns;
+	report->lag_ns = 0;
+	report->is_asking =
+		petal_client_start(f->catalog.client, &report->call) == 0;
+	petal_client_step(f->catalog.client, 0);
+}
+
 static void report_lag(struct fetch *f, uint64_t now_ns)
 {
 	char size[CLI_SIZE_BYTES];
@@ -856,10 +913,12 @@ static void report_lag(struct fetch *f, uint64_t now_ns)
 	TAILQ_FOREACH(s, &f->sources, link)
 	{
 		f->lag_ns = s->lag_ns > f->lag_ns ? s->lag_ns : f->lag_ns;
+		f->report.lag_ns = MAX(f->report.lag_ns, s->lag_ns);
 		s->lag_ns = 0;
 		bytes += s->bytes;
 		count++;
 	}
+	tell_cluster(f, now_ns);
 	if (now_ns < f->line_ns)
 		return;
 	printf("mirror of %u ring%s: lag at most %.2f s, %s written\n", count,

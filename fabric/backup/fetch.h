@@ -11,6 +11,7 @@ struct backup_order {
 	const char *url, *dirs; /* one of them is NULL */
 	json_t *names;          /* an array; empty: all rings */
 	const char *metrics;    /* a file; NULL: none */
+	const char *mirror;     /* its name in the status of the cluster */
 	uint64_t interval_ns;   /* between the cuts of a mirror; 0: one cut */
 	uint64_t timeout_ns;    /* without progress, for one cut */
 	bool is_full;

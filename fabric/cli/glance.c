@@ -57,6 +57,29 @@ const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES])
 	return ret_text;
 }
 
+const char *cli_glance_mirror(const json_t *mirror,
+			      char ret_text[CLI_GLANCE_MIRROR_BYTES])
+{
+	double lag_s = (double)number(mirror, "lag_ns") / 1e9;
+	char lag[CLI_GLANCE_BYTES], age[CLI_GLANCE_BYTES];
+	const char *name = cli_ask_text(mirror, "name");
+
+	if (lag_s < 10)
+		snprintf(lag, sizeof(lag), "%.1f s", lag_s);
+	else
+		cli_glance_time(lag_s, lag);
+	cli_glance_time((double)number(mirror, "reported_ns") / 1e9, age);
+	if (json_is_true(json_object_get(mirror, "silent")))
+		snprintf(
+			ret_text, CLI_GLANCE_MIRROR_BYTES,
+			"%.50s lags by %s: SILENT for %s, so stopped or cut off",
+			name, lag, age);
+	else
+		snprintf(ret_text, CLI_GLANCE_MIRROR_BYTES, "%.50s lags by %s",
+			 name, lag);
+	return ret_text;
+}
+
 /* The object of a list that has these texts; @other may be NULL. */
 static json_t *find(const json_t *list, const char *key, const char *text,
 		    const char *other, const char *other_text)
@@ -102,6 +125,18 @@ static void add_node(json_t *nodes, const json_t *line)
 		json_object_set_new(known, "state_s", json_real(state_s));
 }
 
+/* A file system without a size has INT64_MAX. */
+static void add_room(json_t *nodes, const json_t *status)
+{
+	json_t *room =
+		json_object_get(json_object_get(status, "spill"), "free_bytes");
+
+	if (room != NULL && json_integer_value(room) != INT64_MAX)
+		json_object_set(find(nodes, "name",
+				     cli_ask_text(status, "name"), NULL, NULL),
+				"free_bytes", room);
+}
+
 static json_t *see_nodes(json_t *const *answers, unsigned count)
 {
 	json_t *nodes = json_array(), *sorted = json_array(), *node;
@@ -111,6 +146,10 @@ static json_t *see_nodes(json_t *const *answers, unsigned count)
 		json_array_foreach (json_object_get(answers[a], "nodes"), i,
 				    node)
 			add_node(nodes, node);
+		add_room(nodes, answers[a]);
+		json_array_foreach (json_object_get(answers[a], "others"), i,
+				    node)
+			add_room(nodes, node);
 	}
 	for (int up = 0; up <= 1; up++) {
 		json_array_foreach (nodes, i, node) {
@@ -239,6 +278,26 @@ static json_t *see_backups(const json_t *answer, const json_t *ring)
 	return backups;
 }
 
+static json_t *see_lacking(const json_t *answer, const json_t *ring)
+{
+	json_t *lacking = json_array(), *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		json_int_t packs =
+			number(json_object_get(member, "packs"), "missing");
+
+		if (packs > 0)
+			json_array_append_new(
+				lacking,
+				json_pack("{s:s, s:I}", "node",
+					  name_of(answer,
+						  number(member, "node")),
+					  "packs", packs));
+	}
+	return lacking;
+}
+
 static json_t *see_ring(const json_t *answer, const json_t *ring,
 			const json_t *before)
 {
@@ -257,6 +316,7 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 				 see_backups(answer, ring));
 
 	copy_keys(seen, ring, room);
+	json_object_set_new(seen, "lacking", see_lacking(answer, ring));
 	before = find(json_object_get(before, "rings"), "name",
 		      cli_ask_text(ring, "name"), NULL, NULL);
 	if (number(before, "epoch") != number(ring, "epoch"))
@@ -288,6 +348,7 @@ static json_t *see_queue(const json_t *answer, const json_t *ring,
 				 (double)number(queue, "oldest_ns") / 1e9,
 				 "told_ns", (json_int_t)told_ns);
 
+	json_object_set(seen, "on_disk", json_object_get(queue, "on_disk"));
 	before = find(json_object_get(before, "queues"), "name", name, "ring",
 		      cli_ask_text(ring, "name"));
 	if (number(before, "epoch") != number(ring, "epoch"))
@@ -558,6 +619,9 @@ json_t *cli_glance(const char *const *dirs, json_t *const *answers,
 	if (glance == NULL)
 		return NULL;
 	see_rings(glance, answers, count, before);
+	for (unsigned a = count; a-- > 0;)
+		json_object_set(glance, "mirrors",
+				json_object_get(answers[a], "mirrors"));
 	json_object_set_new(glance, "unasked",
 			    see_unasked(json_object_get(glance, "rings")));
 	judge(glance, dirs, answers, count);

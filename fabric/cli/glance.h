@@ -22,11 +22,14 @@
  *    fault        a sentence, perhaps the same; only if something does not work. A long
  *                 queue is no fault
  *    nodes        name, state (up, silent, gone) and, unless petald is of release 0.1.0,
- *                 state_s; those away come first
+ *                 state_s; those away come first. free_bytes: the room for backlogs, if known
  *    rings        name, primary, epoch, state (open, waiting, closed), records_s (a rate),
  *                 used_bytes, room_bytes and backups: node, state (in, catching up, away),
- *                 and if their primary has answered lag_records and lag_bytes
- *    queues       ring, name, ready, leased, delayed, in_s and out_s (rates), oldest_s
+ *                 and if their primary has answered lag_records and lag_bytes. lacking: node
+ *                 and packs, for each member that lacks files of the backlog
+ *    queues       ring, name, ready, leased, delayed, in_s and out_s (rates), oldest_s, and
+ *                 with a backlog on_disk, as in petald(8)
+ *    mirrors      as in petald(8), if there are any
  *    unasked      names of primaries that have not told their queues
  *
  * A rate is missing until it is known. Other keys are for the next glance.
@@ -51,5 +54,11 @@ const char *cli_glance_count(int64_t count, char ret_text[CLI_GLANCE_BYTES]);
 
 /** cli_glance_time() - "12 s", "5 min", "3 h" or "2 days" */
 const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES]);
+
+#define CLI_GLANCE_MIRROR_BYTES 192u
+
+/** cli_glance_mirror() - a sentence about one of the mirrors of a status or a glance */
+const char *cli_glance_mirror(const json_t *mirror,
+			      char ret_text[CLI_GLANCE_MIRROR_BYTES]);
 
 #endif

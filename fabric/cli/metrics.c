@@ -42,6 +42,13 @@ static const struct family of_node[] = {
 	{ "petal_node_journal_refused_full_total",
 	  "How often the journal had no room for a batch.", "journal",
 	  "refused_full", NULL },
+	{ "petal_node_spills", "1 if backlogs spill to disk, otherwise 0.",
+	  "spill", "on", NULL },
+	{ "petal_node_disk_free_bytes", "Room for backlogs on the node's disk.",
+	  "spill", "free_bytes", NULL },
+	{ "petal_node_damaged_packs_total",
+	  "Files of backlogs that the scrubber has found damaged.", "spill",
+	  "damaged_packs", NULL },
 	{ "petal_node_registry_leader",
 	  "Number of the node that leads the registry; 0: none.", "registry",
 	  "leader", NULL },
@@ -112,6 +119,15 @@ static const struct family of_nodes[] = {
 	  NULL },
 };
 
+static const struct family of_mirrors[] = {
+	{ "petal_mirror_lag_seconds",
+	  "Lag of the mirror, which grows while it is silent.", NULL, "lag_ns",
+	  NULL },
+	{ "petal_mirror_silent",
+	  "1 if the mirror has stopped or is cut off, otherwise 0.", NULL,
+	  "silent", NULL },
+};
+
 static const struct family of_rings[] = {
 	{ "petal_ring_open",
 	  "1 if the ring has a primary that works, otherwise 0.", NULL, "state",
@@ -138,6 +154,12 @@ static const struct family of_rings[] = {
 	{ "petal_ring_full",
 	  "1 if producers have to wait for room, otherwise 0.", NULL, "full",
 	  NULL },
+	{ "petal_ring_disk_full",
+	  "1 if a member's disk has no room for the backlog, otherwise 0.",
+	  NULL, "disk_full", NULL },
+	{ "petal_ring_backlog_unreadable",
+	  "1 if no running member can read a part of the backlog, otherwise 0.",
+	  "on_disk", "unreadable", NULL },
 	{ "petal_ring_programs", "Programs that have the ring open.",
 	  "programs", "open", NULL },
 	{ "petal_ring_programs_limit",
@@ -156,6 +178,9 @@ static const struct family of_members[] = {
 	{ "petal_ring_member_away",
 	  "1 if the member cannot be reached, otherwise 0.", NULL, "state",
 	  "away" },
+	{ "petal_ring_member_missing_packs",
+	  "Files of the backlog that the member lacks.", "packs", "missing",
+	  NULL },
 };
 
 static const struct family of_queues[] = {
@@ -202,6 +227,11 @@ static const struct family of_queues[] = {
 	{ "petal_queue_late_bytes",
 	  "Bytes of the ring from the first message that waits for a slot.",
 	  NULL, "late_bytes", NULL },
+	{ "petal_queue_disk_messages", "Messages of the backlog on disk.",
+	  "on_disk", "messages", NULL },
+	{ "petal_queue_disk_bytes",
+	  "Size of the backlog on each member's disk.", "on_disk", "bytes",
+	  NULL },
 	{ "petal_queue_oldest_ready_seconds",
 	  "Time for which the oldest message has been ready, at least.", NULL,
 	  "oldest_ns", NULL },
@@ -225,6 +255,7 @@ struct kind {
 static const struct kind kinds[] = {
 	{ false, NULL, NULL, NULL, of_node, COUNT(of_node) },
 	{ false, "nodes", "node", "node", of_nodes, COUNT(of_nodes) },
+	{ false, "mirrors", "name", "mirror", of_mirrors, COUNT(of_mirrors) },
 	{ true, NULL, NULL, NULL, of_rings, COUNT(of_rings) },
 	{ true, "members", "node", "node", of_members, COUNT(of_members) },
 	{ true, "queues", "name", "queue", of_queues, COUNT(of_queues) },
@@ -290,6 +321,15 @@ static void print_number(struct cli_metrics *out, const struct family *family,
 		fprintf(out->to, "%" JSON_INTEGER_FORMAT "\n", number);
 }
 
+/* A primary leaves these keys out while it has no backlog on disk. They are 0 then. */
+static bool is_of_backlog(const struct family *family)
+{
+	const char *key = family->in != NULL ? family->in : family->key;
+
+	return strcmp(key, "on_disk") == 0 || strcmp(key, "packs") == 0 ||
+	       strcmp(key, "disk_full") == 0;
+}
+
 /* What is not there at this node has no line. */
 static void print_sample(struct cli_metrics *out, const struct family *family,
 			 const struct kind *kind, const json_t *ring,
@@ -300,6 +340,9 @@ static void print_sample(struct cli_metrics *out, const struct family *family,
 				   : json_object_get(object, family->in),
 		family->key);
 
+	if (value == NULL && is_of_backlog(family) &&
+	    strcmp(cli_ask_text(ring, "role"), "primary") == 0)
+		value = json_false();
 	if (value == NULL || (family->is != NULL && !json_is_string(value)))
 		return;
 	/* A client that is switched off must not raise an alert. */

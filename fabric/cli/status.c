@@ -11,6 +11,7 @@
 #include <jansson.h>
 
 #include "fabric/cli/faults.h"
+#include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
@@ -531,6 +532,16 @@ static void print_journal(const json_t *answer)
 		       text(journal, "engine_reason"));
 }
 
+static void print_mirrors(const json_t *mirrors)
+{
+	char words[CLI_GLANCE_MIRROR_BYTES];
+	const json_t *mirror;
+	size_t i;
+
+	json_array_foreach (mirrors, i, mirror)
+		printf("mirror   %s\n", cli_glance_mirror(mirror, words));
+}
+
 static void print_others(const json_t *others)
 {
 	const char *head = "others";
@@ -1031,6 +1042,7 @@ int cli_status(int argc, char **argv)
 		print_clients(json_object_get(answer, "clients"));
 		print_front(json_object_get(answer, "front"));
 		print_way(answer);
+		print_mirrors(json_object_get(answer, "mirrors"));
 		print_rings(answer);
 		print_verdict(answer);
 	}

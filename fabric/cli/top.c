@@ -43,6 +43,7 @@
 #define ROUND_NS PETAL_S(1)
 #define SILENCE_NS PETAL_S(3) /* a node does not answer after this */
 #define DIRS_MAX 26u
+#define DISK_WIDTH 10
 
 /* A node that is asked. */
 struct source {
@@ -83,7 +84,8 @@ struct top {
 	bool is_node_down;     /* this host has one, which did not answer */
 	bool is_once;
 	bool is_over;
-	unsigned sort; /* the column */
+	bool has_backlog; /* a queue has one on disk */
+	unsigned sort;    /* the column */
 	json_t *glance;
 	struct cli_view view;
 	json_t *picture;     /* of the channels */
@@ -311,25 +313,57 @@ static void write_node(const json_t *node, char *to, size_t bytes)
 		 time[0] == '\0' ? "" : " ", time);
 }
 
+static void write_room(const json_t *node, char *to, size_t bytes)
+{
+	char size[CLI_SIZE_BYTES];
+
+	to[0] = '\0';
+	if (json_object_get(node, "free_bytes") != NULL)
+		snprintf(to, bytes, "%s %s free", cli_ask_text(node, "name"),
+			 cli_size_text(number(node, "free_bytes"), size));
+}
+
 /* Several on a line, because there may be many. */
-static void draw_nodes(struct top *top)
+static void draw_nodes(struct top *top, const char *head,
+		       void (*write)(const json_t *node, char *to,
+				     size_t bytes))
 {
 	const json_t *nodes = json_object_get(top->glance, "nodes"), *node;
 	char line[256] = "", words[80];
 	size_t i, used;
 
 	json_array_foreach (nodes, i, node) {
-		write_node(node, words, sizeof(words));
+		write(node, words, sizeof(words));
+		if (words[0] == '\0')
+			continue;
 		used = strlen(line);
 		if (used > 0 && used + strlen(words) > 70) {
 			cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-					"NODES  %s", line);
+					"%s  %s", head, line);
 			used = 0;
 		}
 		snprintf(line + used, sizeof(line) - used, "%s%s",
 			 used == 0 ? "" : "   ", words);
 	}
-	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "NODES  %s", line);
+	if (line[0] != '\0' || write == write_node)
+		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s  %s", head,
+				line);
+}
+
+static void draw_mirrors(struct top *top)
+{
+	char words[CLI_GLANCE_MIRROR_BYTES];
+	const json_t *mirror;
+	size_t i;
+
+	json_array_foreach (json_object_get(top->glance, "mirrors"), i, mirror)
+		cli_screen_sentence(
+			&top->screen,
+			json_is_true(json_object_get(mirror, "silent"))
+				? CLI_SCREEN_BOLD
+				: CLI_SCREEN_PLAIN,
+			UINT_MAX, "MIRROR %s",
+			cli_glance_mirror(mirror, words));
 }
 
 static void write_backup(const json_t *backup, char *to, size_t bytes)
@@ -375,6 +409,12 @@ static void draw_ring(struct top *top, const json_t *ring)
 			strncat(words, ", ", sizeof(words) - strlen(words) - 1);
 		strncat(words, one, sizeof(words) - strlen(words) - 1);
 	}
+	json_array_foreach (json_object_get(ring, "lacking"), i, backup) {
+		snprintf(one, sizeof(one), "; %s lacks %s packs",
+			 cli_ask_text(backup, "node"),
+			 cli_glance_count(number(backup, "packs"), count));
+		strncat(words, one, sizeof(words) - strlen(words) - 1);
+	}
 	snprintf(name, sizeof(name), "%s", cli_ask_text(ring, "name"));
 	snprintf(primary, sizeof(primary), "%s",
 		 is_open                        ? cli_ask_text(ring, "primary")
@@ -410,23 +450,34 @@ static int compare(const void *a, const void *b)
 				   cli_ask_text(other, "name"));
 }
 
+/* The column ON DISK takes its room from the names, so that 80 columns are enough. */
+static int name_width(const struct top *top)
+{
+	return -columns[0].width - (top->has_backlog ? DISK_WIDTH : 0);
+}
+
 static void draw_queue(struct top *top, const json_t *queue)
 {
 	char name[80], ready[CLI_GLANCE_BYTES], leased[CLI_GLANCE_BYTES];
 	char delayed[CLI_GLANCE_BYTES], in[CLI_GLANCE_BYTES];
 	char out[CLI_GLANCE_BYTES], oldest[CLI_GLANCE_BYTES];
 	double oldest_s = json_real_value(json_object_get(queue, "oldest_s"));
+	const json_t *disk = json_object_get(queue, "on_disk");
+	char size[CLI_SIZE_BYTES] = "";
 
+	if (disk != NULL)
+		cli_size_text(number(disk, "bytes"), size);
 	snprintf(name, sizeof(name), "%s/%s", cli_ask_text(queue, "ring"),
 		 cli_ask_text(queue, "name"));
-	fit(top, name, 28);
+	fit(top, name, (size_t)name_width(top));
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-			"%-28s%11s%8s%9s%8s%8s%8s", name,
+			"%-*s%11s%8s%9s%8s%8s%8s%*s", name_width(top), name,
 			cli_glance_count(number(queue, "ready"), ready),
 			cli_glance_count(number(queue, "leased"), leased),
 			cli_glance_count(number(queue, "delayed"), delayed),
 			rate(queue, "in_s", in), rate(queue, "out_s", out),
-			oldest_s < 1 ? "-" : cli_glance_time(oldest_s, oldest));
+			oldest_s < 1 ? "-" : cli_glance_time(oldest_s, oldest),
+			disk != NULL ? DISK_WIDTH : 0, size);
 }
 
 static void draw_queue_head(struct top *top)
@@ -440,9 +491,10 @@ static void draw_queue_head(struct top *top)
 			 top->screen.is_terminal && i == top->sort ? "*" : "",
 			 columns[i].name);
 		snprintf(line + used, sizeof(line) - used, "%*s",
-			 columns[i].width, name);
+			 i == 0 ? -name_width(top) : columns[i].width, name);
 	}
-	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE, "%s", line);
+	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE, "%s%s", line,
+			top->has_backlog ? "   ON DISK" : "");
 }
 
 /* Draws as many rows as there is room for, and says how many there are besides. */
@@ -501,6 +553,10 @@ static void draw_queues(struct top *top)
 	size_t count = json_array_size(queues);
 	json_t **rows = rows_of(queues);
 
+	top->has_backlog = false;
+	for (size_t i = 0; i < count; i++)
+		top->has_backlog |= json_object_get(json_array_get(queues, i),
+						    "on_disk") != NULL;
 	draw_queue_head(top);
 	if (rows != NULL) {
 		sort_by = top->sort;
@@ -555,7 +611,9 @@ static void draw_cluster(struct top *top)
 		cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
 				    "FAULT  %s", fault);
 	cli_table_faults(&top->screen, top->picture);
-	draw_nodes(top);
+	draw_nodes(top, "NODES", write_node);
+	draw_nodes(top, "DISKS", write_room);
+	draw_mirrors(top);
 	/* The channels get what they need, but not more than a third. */
 	top->besides = below == 0 ? 0 : below < rows / 3 ? below + 1 : rows / 3;
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");

@@ -12,6 +12,7 @@
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
+#include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/reach.h"
 #include "fabric/daemon/stage.h"
@@ -224,6 +225,10 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 				  request);
 	else if (strcmp(op, "pack-open") == 0 && name != NULL)
 		on_pack_open(d, client, daemon_slots_find(node, name), request);
+	else if (strcmp(op, "mirror-report") == 0)
+		daemon_mirrors_report(d, client, request);
+	else if (strcmp(op, "mirror-forget") == 0)
+		daemon_mirrors_forget(d, client, request);
 	else if (strcmp(op, "keys") == 0)
 		daemon_keys_tell(d, client);
 	else if (strcmp(op, "key-revoke") == 0)

@@ -52,6 +52,7 @@
  *    view.c            tells the front of other fronts, and whether its client keys are current
  *    vault.c           encrypts the secrets of clients in the registry
  *    store.c           the front's keys of the registry
+ *    mirrors.c         the lags that mirrors have reported
  *    gateway.c         the way to primaries on other hosts
  *    tunnel.c          the way to these primaries over the provider of the cluster
  *    refusals.c        log lines about refusals that the wire and the front have counted

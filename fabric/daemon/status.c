@@ -13,6 +13,7 @@
 #include "fabric/replica/rejoin.h"
 #include "fabric/config/votes.h"
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/stock.h"
@@ -781,6 +782,7 @@ json_t *daemon_status_json(struct daemon *d, const json_t *request,
 	json_t *object = daemon_status_node(d);
 
 	json_object_set_new(object, "nodes", nodes_json(d));
+	daemon_mirrors_add_json(d, object);
 	daemon_status_add_rings(d, request, asked_ns, object);
 	return object;
 }

@@ -68,6 +68,11 @@ bool front_backup_is_list(const json_t *request)
 		 strcmp(text_of(request, "prefix"), QUEUES) == 0));
 }
 
+bool front_backup_is_report(const json_t *request)
+{
+	return strcmp(text_of(request, "op"), "mirror-report") == 0;
+}
+
 bool front_backup_filter(const struct front_store *store, const json_t *rights,
 			 const char *request, json_t *answer)
 {

@@ -77,7 +77,8 @@ _NAME_=_ADDRESS_++
 *petal* *spill* [*--dir* _DIR_] [*on*|*off*]
 
 *petal* *backup* *--key* _FILE_ [_OPTION_]... _FOLDER_ [_RING_]...++
-*petal* *backup* *--verify*|*--list* *--signers* _FILE_ _FOLDER_ [_RING_]...
+*petal* *backup* *--verify*|*--list* *--signers* _FILE_ _FOLDER_ [_RING_]...++
+*petal* *backup* *--forget* _NAME_ [*--dir* _DIR_]
 
 *petal* *restore* *--key* _FILE_ [*--at* _TIME_] [*--as* _NAME_] [_OPTION_]... _FOLDER_ [_RING_]...
 
@@ -356,6 +357,8 @@ _FILE_
 	- used_bytes (memory that unfinished messages keep in use)
 	- room_bytes (used_bytes from which on producers wait)
 	- full (1 if the ring is FULL)
+	- disk_full (1 if the disk of a member has no room for the backlog)
+	- backlog_unreadable (1 if no running member can read a part of the backlog)
 	- loss_unconfirmed (1 if records may be lost, until an operator confirms that)
 	- programs (that have the ring open)
 	- programs_limit
@@ -365,6 +368,7 @@ _FILE_
 	- written_bytes_total (bytes written to the backups)
 	- level_bytes_total (bytes that were written to the ring since its creation, and that have
 	  reached the level in the label _level_)
+	- member_missing_packs (files of the backlog that the member in the label _node_ lacks)
 	- member_away (1 if the member in the label _node_ cannot be reached).
 
 	Metrics with the labels _ring_ and _queue_. The full name of each metric has petal_queue\_
@@ -384,6 +388,8 @@ _FILE_
 	- behind_messages
 	- late_messages (ready messages that wait, because all slots of the queue are in use)
 	- late_bytes (bytes that were written to the ring from the first late message on)
+	- disk_messages (messages of the backlog on disk)
+	- disk_bytes (size of this backlog on the disk of each member)
 	- dropped_messages_total (dropped, because the queue knew their id)
 	- oldest_ready_seconds (how long the oldest message has been ready: an estimate, which is
 	  never too high)
@@ -553,14 +559,16 @@ names the bottleneck, which is the first of these problems that exists:
 - The queues of a node are unknown, because it is older than 0.3.0.
 
 A line _FAULT_ follows if a queue is the bottleneck, and something else does not work. The next line
-shows for how long each node has been up or away. Below are these tables:
+shows for how long each node has been up or away. _DISKS_ has the room for backlogs on each node,
+and _MIRROR_ the lag of a mirror. Below are these tables:
 
 |[ rings
 :< the primary and the epoch of each ring, its new records per second, and how much of its room for
-   new messages is used. For each backup: the number and size of the records that the backup lacks
+   new messages is used. For each backup: the number and size of the records that the backup lacks.
+   Also the packs of a backlog that a member lacks
 |  queues
 :  how many messages of each queue are ready, leased and delayed, and how many are put and finished
-   per second. Also: how long the oldest message has been ready
+   per second. Also: how long the oldest message has been ready, and the size of a backlog on disk
 
 One node is enough, because it asks the others. *petal top* names a primary that has not told its
 queues below the tables.
@@ -642,6 +650,9 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
   it)
 - journal_memory_only (1 if the journal is on a file system in memory, so that no record is durable)
 - journal_refused_full_total (how often the journal had no room)
+- spills (1 if backlogs spill to disk)
+- disk_free_bytes (room for backlogs on the disk of the node)
+- damaged_packs_total (files of backlogs that the scrubber has found damaged)
 - registry_leader (number of the node that leads the registry; 0 if no node does)
 - registry_failed (the error that has stopped the registry on this node; 0 if it works)
 - registry_joins (1 if this node has no vote yet)
@@ -663,6 +674,9 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 
 The metrics that begin with _petal_front\__ have the numbers of _front_ in the status.
 _petal_front_certificate_expiry_ is in seconds since 1970.
+
+Each mirror (*petal backup --follow*) has _petal_mirror_lag_seconds_ and _petal_mirror_silent_, with
+the label _mirror_. The second one is 1 after three missed reports, and the lag then grows.
 
 The section *status* in *petald*(8) explains these values in more detail.
 
@@ -1198,6 +1212,14 @@ point.
 *--metrics* _FILE_
 	Replace _FILE_ each second with the mirror's lag and written bytes for each ring, and the
 	present time, in the text format of Prometheus.
+
+*--name* _NAME_
+	The name under which the mirror reports its lag to the cluster: 1 to 50 letters, digits,
+	"-", "\_", "." or ":". Default: the host's name, a colon, and the last part of _FOLDER_. A
+	report goes out every 20 intervals, but after 1 to 5 seconds. A cluster knows 32 mirrors.
+
+*--forget* _NAME_
+	Remove a mirror that has ended from the status and the metrics. Run it on a node's host.
 
 *--verify*
 	Check the signature, hash and order of all files, and that the last point has its files. It

@@ -292,6 +292,10 @@ The node answers with these keys:
 |  _spill_
 :  since 0.4.0: _on_, whether backlogs spill to disk; _free_bytes_, the room for them on this disk;
    _damaged_packs_, the files that the scrubber has found damaged since the start
+|  _mirrors_
+:  since 0.4.0, if mirrors have reported: for each its _name_; _reported_ns_, the age of its last
+   report; _silent_, whether three reports are overdue; _lag_ns_, the highest lag before that
+   report, plus the report's age if the mirror is silent
 |  _stale_address_
 :  a sentence if _petald.conf_ gives this node another address than the cluster's list of nodes;
    otherwise empty
@@ -1004,6 +1008,13 @@ Only a backup adds _backup_ to a ring:
 	Change such a value if it has this version, or delete it if _value_ is missing. Version 0
 	means that the key must not exist. *store-sync* only waits until this node has all earlier
 	changes. Answer: _revision_. EAGAIN: repeat the request. *petal client* sends these three.
+
+*{"op": "mirror-report", "name": S, "lag_ms": N, "every_ms": N}*
+	Since 0.4.0. Store the lag of a mirror, and the time until its next report, in the registry.
+	A client key needs the right _backup_ for any ring. ENOSPC: there are 32 mirrors already.
+
+*{"op": "mirror-forget", "name": S}*
+	Since 0.4.0. Delete that report. ENOENT: there is none.
 
 *{"op": "ring-primary", "name": S}*
 	Get the _primary_ and the _epoch_ of a ring, as far as this node knows them.

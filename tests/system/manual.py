@@ -1,6 +1,7 @@
 """Whether the manual pages name what petald and petal tell.
 
     manual.py create DIR NAME       make a ring that has all that a ring can have
+    manual.py mirror DIR NAME       report a mirror that lags by a day, and is silent at once
     manual.py keys MAN DIR...       petald(8) against the answers of these nodes
     manual.py metrics MAN FILE      petal(1) against the metrics in a file
 """
@@ -14,6 +15,8 @@ from collections.abc import Callable
 # A failure has to come first. Other tests look for these where it does.
 AFTER_FAILURE = {"awaits", "damaged_lsn", "degraded", "full_journals", "loss", "lsn", "most",
                  "out_ns", "restoring"}
+# These need a mirror: see spill.py.
+OF_MIRRORS = {"mirrors", "lag_ns", "reported_ns", "silent"}
 LEVELS = {"none", "local", "mem2", "mem3", "disk2", "disk3"}
 
 
@@ -35,6 +38,10 @@ def create(directory: str, name: str) -> None:
               {"name": "also", "slots": 64, "lease_ns": 10 ** 9, "follows": 1}]
     ask(directory, {"op": "ring-create", "name": name, "data_bytes": 1 << 20,
                     "queues": queues})
+
+
+def mirror(directory: str, name: str) -> None:
+    ask(directory, {"op": "mirror-report", "name": name, "lag_ms": 86_400_000, "every_ms": 0})
 
 
 def keys_of(value: object) -> set[str]:
@@ -72,7 +79,7 @@ def keys(man: str, *directories: str) -> None:
     elsewhere |= {"on_disk", "messages", "bytes", "packs", "unreadable", "whole", "missing"}
     elsewhere |= {"disk_full"}
     complain("documented, and never answered",
-             documented - answered - elsewhere - AFTER_FAILURE)
+             documented - answered - elsewhere - AFTER_FAILURE - OF_MIRRORS)
     complain("answered, and not documented", answered - documented - LEVELS - {"ok"})
 
 
@@ -92,7 +99,7 @@ def metrics(man: str, file: str) -> None:
 
 
 COMMANDS: dict[str, Callable[..., None]] = {
-    "create": create, "keys": keys, "metrics": metrics}
+    "create": create, "mirror": mirror, "keys": keys, "metrics": metrics}
 
 if __name__ == "__main__":
     COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -63,6 +63,11 @@ soon value "$at" petal_node_running 1
 soon value "$at" 'petal_node_up{node="3"}' 1
 soon value "$at" "petal_ring_primary{ring=\"$ring\"}" 1
 soon value "$at" "petal_queue_ready_messages{ring=\"$ring\",queue=\"work\"}" 0
+(inside python3 "$here/manual.py" mirror "$sandbox/1" west) || fail 'cannot report a mirror'
+until_true "$READY_S" scrape value "$at" 'petal_mirror_silent{mirror="west"}' 1 ||
+	fail 'the mirror is not silent'
+scrape between "$at" 'petal_mirror_lag_seconds{mirror="west"}' 86400 90000 || fail 'a wrong lag'
+scrape between "$at" petal_node_disk_free_bytes 1 1e19 || fail 'no free space'
 scrape text "$at" >"$sandbox/metrics"
 python3 "$here/manual.py" metrics "$here/../../fabric/man" "$sandbox/metrics" ||
 	fail 'the manual of petal differs'

@@ -2,7 +2,9 @@
 
 import os
 import pathlib
+import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -162,6 +164,7 @@ def full():
                 assert done < 20000, error
         assert done > 3000, done
         assert "disk are full" in nodes.run(led("full")["primary"], "status").stdout
+        same(metric(led("full")["primary"], 'petal_ring_disk_full{ring="full"}'), 1)
         same(take(one, "full", 2500), list(range(2500)))
         put(one.queue("full"), range(10**6, 10**6 + 1000))
         same(take(one, "full", done - 2500), list(range(2500, done)))
@@ -215,6 +218,94 @@ def backup():
     all_packs_go()
 
 
+def shown(n, *words):
+    return nodes.run(n, *words).stdout
+
+
+def metric(n, sample):
+    found = re.search(rf"^{re.escape(sample)} (\S+)$", shown(n, "rings", "--metrics"), re.M)
+    return found and float(found[1])
+
+
+def watched():
+    """Top and the metrics show the backlog, the free space, and the packs that a member lacks."""
+    queue = '{ring="seen",queue="seen"}'
+    with create("seen") as one:
+        primary = led("seen")["primary"]
+        until("no backlog is 0", lambda: metric(primary, "petal_queue_disk_bytes" + queue) == 0)
+        put(one.queue("seen"), range(4000))
+        assert 3000 < metric(primary, "petal_queue_disk_messages" + queue) <= 4000
+        assert metric(primary, "petal_queue_disk_bytes" + queue) > 3 << 20
+        until("all members have the same packs", have_same_packs)
+        # No member can repair this pack.
+        lost = [packs(n)[-2] for n in NODES]
+        saved = lost[0].read_bytes()
+        for n in NODES:
+            nodes.kill(n)
+        for path in lost:
+            path.unlink()
+        nodes.start(*NODES)
+        other = led("seen")["primary"] % 3 + 1
+        until("a missing pack is counted", lambda: metric(
+            led("seen")["primary"],
+            f'petal_ring_member_missing_packs{{ring="seen",node="{other}"}}') == 1)
+        until("top shows all that", lambda: re.search(
+            r"^DISKS  (\S+ \d+ [MG]iB free *){3}$.*^seen [^\n]* lacks 1 packs"
+            r".* ON DISK$.*^seen/seen +4,000 [^\n]* \d{4} KiB$",
+            shown(other, "top", "--once"), re.M | re.S))
+        lost[0].write_bytes(saved)
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "seen", "--yes").returncode == 0)
+    all_packs_go()
+
+
+def mirrored():
+    """Each node shows a mirror's lag, also after the mirror has stopped and after a restart."""
+    def mirrors(n):
+        return nodes.ask(n, op="status").get("mirrors", [])
+
+    def mirror(n):
+        return next((each for each in mirrors(n) if each["name"].endswith(":far_away")), {})
+
+    def report(name):
+        return nodes.ask(1, op="mirror-report", name=name, lag_ms=1 << 62, every_ms=-1)
+
+    create("far").close()
+    subprocess.run([PETAL, "key", "far.key"], check=True, capture_output=True)
+    key, secret = nodes.add_key("follower", "--backup", "far")
+    with subprocess.Popen([PETAL, "backup", "far away/", "--follow", "--key", "far.key", "--url",
+                           f"petal://127.0.0.1:{nodes.port}", "--interval-ms", "20"],
+                          env=os.environ | {"PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret},
+                          stdout=subprocess.DEVNULL) as process:
+        try:
+            until("status shows the lag", lambda: re.search(
+                r"^mirror   \S*:far_away lags by 0\.\d s$", shown(2, "status"), re.M))
+            process.send_signal(signal.SIGSTOP)
+            until("the mirror is silent", lambda: mirror(3).get("silent"))
+            process.send_signal(signal.SIGCONT)
+            until("the mirror is back", lambda: not mirror(3)["silent"])
+        finally:
+            process.kill()
+    for n in NODES:
+        nodes.kill(n)
+    nodes.start(*NODES)
+    until("the lag grows", lambda: mirror(1).get("silent") and mirror(1)["lag_ns"] > 3e9)
+    name = mirror(1)["name"]
+    until("top shows the silence", lambda: re.search(
+        rf"^MIRROR {name} lags by .*: SILENT for", shown(1, "top", "--once"), re.M))
+    until("the mirror is forgotten",
+          lambda: nodes.run(1, "backup", "--forget", name) and not mirror(1))
+    assert "no such mirror" in nodes.run(1, "backup", "--forget", name).stderr
+    same(nodes.run(1, "backup", "--forget", "a b").returncode, 2)
+    same([report(bad)["ok"] for bad in ("", "a b", "x" * 51, 7)], [False] * 4)
+    for n in range(32 - len(mirrors(1))):
+        until("a report is stored", lambda n=n: report(f"{n:050}")["ok"])
+    assert "32 mirrors" in report("more")["message"]
+    assert all(each["lag_ns"] > 0 for each in mirrors(1))
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "far", "--yes").returncode == 0)
+
+
 os.makedirs("c/3", 0o700)
 # The third disk is small. It is wiped by emptying it.
 has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3".split(),
@@ -222,7 +313,8 @@ has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3"
 try:
     with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "blocked", "backup", "full"]:
+        for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
+                               "full"]:
             begun = time.monotonic()
             if case == "full" and not has_small_disk:
                 print("full: skipped, because tmpfs cannot be mounted here")

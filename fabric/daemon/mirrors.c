@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Each `petal backup --follow` reports its lag every few seconds. The last report is a key of the
+ * registry, so all nodes know it, also after a restart of the whole cluster. A mirror that has
+ * stopped or is cut off cannot say so. Therefore the report has this node's time of day, and its
+ * age is added to the lag once further reports are overdue. That time decides nothing else.
+ */
+#include "fabric/daemon/mirrors.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fabric/daemon/store.h"
+#include "fabric/front/store.h"
+#include "fabric/replica/clients.h"
+#include "shm/clock.h"
+
+#define PREFIX FRONT_STORE_PREFIX "mirror/"
+#define KEY_BYTES (PETAL_REGISTRY_KEY_MAX + 1)
+#define NAME_MAX_BYTES (KEY_BYTES - sizeof(PREFIX))
+#define MIRRORS_MAX 32u
+#define OVERDUE_REPORTS 3
+#define MS_MAX (INT64_MAX / 4000000) /* sums of two still fit as nanoseconds */
+
+static json_int_t now_ms(void)
+{
+	return (json_int_t)(petal_clock_realtime_ns() / PETAL_MS(1));
+}
+
+static json_int_t ms_of(const json_t *object, const char *key)
+{
+	json_int_t ms = json_integer_value(json_object_get(object, key));
+
+	return MIN(MAX(ms, 0), MS_MAX);
+}
+
+static int add_mirror(void *list, const char *key, const void *bytes,
+		      uint32_t length, uint64_t version)
+{
+	json_t *report = json_loadb(bytes, length, 0, NULL);
+	json_int_t age_ms = now_ms() - ms_of(report, "time_ms");
+	json_int_t lag_ms = ms_of(report, "lag_ms");
+	bool is_silent = age_ms > OVERDUE_REPORTS * ms_of(report, "every_ms");
+
+	(void)version;
+	age_ms = MIN(MAX(age_ms, 0), MS_MAX);
+	json_array_append_new(
+		list, json_pack("{s:s, s:I, s:I, s:b}", "name",
+				key + strlen(PREFIX), "lag_ns",
+				(lag_ms + (is_silent ? age_ms : 0)) * 1000000,
+				"reported_ns", age_ms * 1000000, "silent",
+				is_silent));
+	json_decref(report);
+	return json_array_size(list) == MIRRORS_MAX;
+}
+
+static json_t *list_mirrors(const struct daemon *d)
+{
+	json_t *list = json_array();
+
+	petal_registry_each(d->node.registry, PREFIX, add_mirror, list);
+	return list;
+}
+
+void daemon_mirrors_add_json(const struct daemon *d, json_t *status)
+{
+	json_t *list = list_mirrors(d);
+
+	if (json_array_size(list) > 0)
+		json_object_set(status, "mirrors", list);
+	json_decref(list);
+}
+
+/* Finds the key and its version, which is 0 for a new one. Returns false after a refusal. */
+static bool find(struct daemon *d, struct daemon_client *client,
+		 const json_t *request, char key[KEY_BYTES],
+		 uint64_t *ret_version)
+{
+	const char *name = json_string_value(json_object_get(request, "name"));
+	char value[PETAL_REGISTRY_VALUE_MAX];
+	uint32_t length;
+
+	if (name == NULL || name[0] == '\0' || strlen(name) > NAME_MAX_BYTES) {
+		daemon_clients_refuse(
+			&d->node, client, -EINVAL,
+			"expected a mirror's name of 1 to 50 characters");
+		return false;
+	}
+	snprintf(key, KEY_BYTES, PREFIX "%s", name);
+	if (petal_registry_get(d->node.registry, key, value, sizeof(value),
+			       &length, ret_version) != 0)
+		*ret_version = 0;
+	return true;
+}
+
+/* Releases @value. NULL deletes the key. */
+static void swap(struct daemon *d, struct daemon_client *client,
+		 const char *key, uint64_t version, json_t *value)
+{
+	json_t *request = json_pack("{s:s, s:I, s:o*}", "key",
+				    key + strlen(FRONT_STORE_PREFIX), "version",
+				    (json_int_t)version, "value", value);
+
+	daemon_store_serve(d, client, "store-swap", request);
+	json_decref(request);
+}
+
+static bool has_room(const struct daemon *d)
+{
+	json_t *list = list_mirrors(d);
+	size_t count = json_array_size(list);
+
+	json_decref(list);
+	return count < MIRRORS_MAX;
+}
+
+void daemon_mirrors_report(struct daemon *d, struct daemon_client *client,
+			   const json_t *request)
+{
+	char key[KEY_BYTES];
+	uint64_t version;
+	json_t *report;
+
+	if (!find(d, client, request, key, &version))
+		return;
+	if (version == 0 && !has_room(d)) {
+		daemon_clients_refuse(&d->node, client, -ENOSPC,
+				      "the cluster knows 32 mirrors already: "
+				      "see petal backup --forget");
+		return;
+	}
+	report = json_pack("{s:I, s:I, s:I}", "time_ms", now_ms(), "lag_ms",
+			   ms_of(request, "lag_ms"), "every_ms",
+			   ms_of(request, "every_ms"));
+	if (report == NULL)
+		daemon_clients_refuse(&d->node, client, -ENOMEM,
+				      "there is no memory");
+	else
+		swap(d, client, key, version, report);
+}
+
+void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
+			   const json_t *request)
+{
+	char key[KEY_BYTES];
+	uint64_t version;
+
+	if (!find(d, client, request, key, &version))
+		return;
+	if (version == 0)
+		daemon_clients_refuse(
+			&d->node, client, -ENOENT,
+			"there is no such mirror: petal status lists them");
+	else
+		swap(d, client, key, version, NULL);
+}
