@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -127,6 +129,72 @@ static bool set_folder(const char *folder)
 	else
 		return setenv(PETAL_SOCKET_ENV_FOLDER, path, 1) == 0;
 	return false;
+}
+
+/* Returns the number of a process's seccomp filters, or 0 if the kernel does not tell. */
+static long count_filters(const char *process, long *ret_parent)
+{
+	char text[256];
+	long count = 0;
+	FILE *status;
+
+	snprintf(text, sizeof(text), "/proc/%s/status", process);
+	status = fopen(text, "re");
+	if (status == NULL)
+		return 0;
+	while (fgets(text, sizeof(text), status) != NULL) {
+		const char *value = text + strcspn(text, "\t");
+
+		if (strstr(text, "PPid:") == text)
+			*ret_parent = strtol(value, NULL, 10);
+		else if (strstr(text, "Seccomp_filters:") == text)
+			count = strtol(value, NULL, 10);
+	}
+	fclose(status);
+	return count;
+}
+
+/* A child must leave no pending signal, and must not be the first of a new namespace. */
+static bool can_hide_a_child(void)
+{
+	struct stat own, next;
+	sigset_t blocked;
+
+	return sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 &&
+	       !sigismember(&blocked, SIGCHLD) &&
+	       stat("/proc/self/ns/pid", &own) == 0 &&
+	       stat("/proc/self/ns/pid_for_children", &next) == 0 &&
+	       own.st_ino == next.st_ino;
+}
+
+/*
+ * Tells the library that the seccomp filters allow its child. We fork for that only if our parent
+ * has started us under the same filters, or if we fork anyway.
+ */
+static void test_filters(bool forks_anyway)
+{
+	const char *before = getenv(PETAL_SOCKET_ENV_MAY_FORK);
+	long parent = 0, count = count_filters("self", &parent);
+	int status = -1;
+	char text[32];
+	pid_t child;
+
+	snprintf(text, sizeof(text), "%ld", parent);
+	if (count == 0 || (before != NULL && strcmp(before, "1") == 0) ||
+	    (!forks_anyway && count_filters(text, &parent) != count) ||
+	    !can_hide_a_child())
+		return;
+	child = fork();
+	if (child == 0) {
+		/* Its death by SIGSYS should leave no core. */
+		prctl(PR_SET_DUMPABLE, 0);
+		child = (pid_t)syscall(SYS_clone, (long)CLONE_VFORK, 0L, 0L, 0L,
+				       0L);
+		_exit(child <= 0 || waitpid(child, NULL, __WALL) != child);
+	}
+	snprintf(text, sizeof(text), PETAL_SOCKET_TESTED "%ld", count);
+	if (child > 0 && waitpid(child, &status, 0) == child && status == 0)
+		setenv(PETAL_SOCKET_ENV_MAY_FORK, text, 1);
 }
 
 static int become(char **command)
@@ -317,5 +385,6 @@ int cli_exec(int argc, char **argv)
 	if (folder != NULL && !set_folder(folder))
 		return 2;
 	preload(argv[at]);
+	test_filters(has_report);
 	return has_report ? run_and_report(argv + at) : become(argv + at);
 }

@@ -6,7 +6,8 @@
  * all calls under a filter, until a child has made each of them and lived.
  *
  * Before that, the library only opens, reads and maps files, as the loader has
- * just done. It starts the child only if the filter is known to allow children.
+ * just done. It starts the child only if the filter is known to allow that very
+ * call. The program's own fork() proves nothing, because its flags differ.
  */
 
 #include <fcntl.h>
@@ -36,15 +37,15 @@ static struct petal_u32 has_children, has_threads_by_libc;
 static struct petal_u32 lacks_clone3;
 
 struct status {
-	long parent, threads, mode, filters;
+	long threads, mode, filters;
 };
 
 static bool read_status(const char *path, struct status *ret_status)
 {
-	static const char *const names[] = { "PPid:", "Threads:", "Seccomp:",
+	static const char *const names[] = { "Threads:", "Seccomp:",
 					     "Seccomp_filters:" };
 	long fd = RAW(openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC), got;
-	long values[4] = { 0 };
+	long values[3] = { 0 };
 	char block[2048], line[40];
 	size_t length = 0;
 
@@ -59,7 +60,7 @@ static bool read_status(const char *path, struct status *ret_status)
 			}
 			line[length] = 0;
 			length = 0;
-			for (int i = 0; i < 4; i++)
+			for (int i = 0; i < 3; i++)
 				if (!strncmp(line, names[i], strlen(names[i])))
 					values[i] =
 						strtol(line + strlen(names[i]),
@@ -67,34 +68,31 @@ static bool read_status(const char *path, struct status *ret_status)
 		}
 	}
 	RAW(close, fd);
-	*ret_status =
-		(struct status){ values[0], values[1], values[2], values[3] };
-	return !got && values[1];
+	*ret_status = (struct status){ values[0], values[1], values[2] };
+	return !got && values[0];
 }
 
-/* A parent with the same filters has started this process under them. */
-static bool is_born_under(const struct status *own)
+/* A process only gains filters, so an equal number means the same ones. */
+static bool is_vouched_for(const struct status *own, const char *word)
 {
-	char path[40], *at = path + 24;
-	struct status parent;
+	const size_t length = strlen(PETAL_SOCKET_TESTED);
 
-	memcpy(at, "/status", sizeof("/status"));
-	for (long left = own->parent; left > 0; left /= 10)
-		*--at = (char)('0' + left % 10);
-	at = memcpy(at - 6, "/proc/", 6);
-	return own->filters && read_status(at, &parent) &&
-	       parent.filters == own->filters;
+	if (!word)
+		return false;
+	if (strncmp(word, PETAL_SOCKET_TESTED, length) != 0)
+		return !strcmp(word, "1");
+	return own->filters && strtol(word + length, NULL, 10) == own->filters;
 }
 
-/* Runs at the library's start. @may_fork is the operator's word. */
-void filter_start(bool may_fork)
+/* Runs at the library's start. @may_fork is that setting, or NULL. */
+void filter_start(const char *may_fork)
 {
 	struct status own;
 
 	if (!read_status("/proc/self/status", &own)) {
 		POKE(filter_state, FILTER_SHUT);
 	} else if (own.mode) {
-		POKE(has_children, may_fork || is_born_under(&own));
+		POKE(has_children, is_vouched_for(&own, may_fork));
 		POKE(filter_state, FILTER_UNTRIED);
 	}
 }
@@ -118,6 +116,7 @@ static const long calls[][5] = {
 	{ SYS_prlimit64, 0, RLIMIT_NOFILE },
 	{ SYS_rt_sigaction, SIGUSR1, 0, 0, 8 },
 	{ SYS_rt_tgsigqueueinfo, -1, -1 },
+	{ SYS_sigaltstack },
 	{ SYS_tgkill, -1, -1 },
 	{ SYS_futex, 1, FUTEX_WAIT_PRIVATE },
 	{ SYS_futex, 1, FUTEX_WAKE_PRIVATE },
@@ -320,10 +319,4 @@ void filter_try(void)
 void filter_allows_threads(void)
 {
 	POKE(has_threads_by_libc, true);
-}
-
-/* Runs when the program has started a child. */
-void filter_allows_children(void)
-{
-	POKE(has_children, true);
 }

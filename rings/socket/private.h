@@ -155,9 +155,8 @@ static inline bool filter_is_open(void)
 	return petal_load(&filter_state, PETAL_SEQ_CST(START)) == FILTER_OPEN;
 }
 
-void filter_start(bool may_fork);
+void filter_start(const char *may_fork);
 void filter_try(void);
-void filter_allows_children(void);
 void filter_allows_threads(void);
 
 /* tasks.c: whether the process can spare a thread */

@@ -72,7 +72,6 @@ static void before_fork(void)
 
 static void in_child(void)
 {
-	filter_allows_children();
 	/* Without process_awake(), the fork has not wiped the page. */
 	if (process.pid && !filter_is_open())
 		POKE(*process.pid, 0);
@@ -224,7 +223,6 @@ static void read_settings(void)
 
 __attribute__((constructor)) static void process_start(void)
 {
-	const char *may_fork = secure_getenv(PETAL_SOCKET_ENV_MAY_FORK);
 	struct petal_u32 *pid;
 	int saved = errno;
 
@@ -234,10 +232,9 @@ __attribute__((constructor)) static void process_start(void)
 	/* A library that started before ours may have set a filter. */
 	if (!filter_is_open())
 		return;
-	filter_start(may_fork && !strcmp(may_fork, "1"));
+	filter_start(secure_getenv(PETAL_SOCKET_ENV_MAY_FORK));
 	pid = kernel_map(NULL, sizeof(*pid), -1);
-	if (pid &&
-	    !pthread_atfork(before_fork, filter_allows_children, in_child)) {
+	if (pid && !pthread_atfork(before_fork, NULL, in_child)) {
 		read_settings();
 		POKE(*pid, 1);
 		process.pid = pid;

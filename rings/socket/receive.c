@@ -279,7 +279,8 @@ static size_t read_all(const struct reading *r)
 		size_t got;
 		int ready;
 
-		if (ns && spent >= ns)
+		if ((ns && spent >= ns) ||
+		    signal_ends_transfer(one.fd, SO_RCVTIMEO, done))
 			break;
 		if (ns)
 			slice.tv_nsec = (long)LEAST(500 * MS, ns - spent);

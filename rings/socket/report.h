@@ -38,8 +38,12 @@
 /* "1", for test suites: the ends meet at once, and gates open at every chance. */
 #define PETAL_SOCKET_ENV_FORCE "PETAL_SOCKET_FORCE"
 
-/* "1": the seccomp filter that the process has inherited lets it start a child. */
+/*
+ * "1": the seccomp filters that the process has inherited allow clone(CLONE_VFORK).
+ * `petal exec` tests that, and sets "tested:N", which counts only under N filters.
+ */
 #define PETAL_SOCKET_ENV_MAY_FORK "PETAL_SOCKET_MAY_FORK"
+#define PETAL_SOCKET_TESTED "tested:"
 
 /* The path of a common board, such as /proc/PID/fd/N. It is opened at the start. */
 #define PETAL_SOCKET_ENV_REPORT "PETAL_SOCKET_REPORT"

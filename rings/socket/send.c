@@ -503,7 +503,8 @@ static ssize_t by_link(struct slot *slot, const struct transfer *transfer)
 		COUNT(slot, tcp_sent, more);
 		done += more;
 		if (done == (size_t)size || PEEK(slot->error) ||
-		    !may_wait(transfer)) {
+		    !may_wait(transfer) ||
+		    signal_ends_transfer(transfer->fd, SO_SNDTIMEO, done)) {
 			link_unlock(link);
 			return (ssize_t)done;
 		}

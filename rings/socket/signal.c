@@ -8,12 +8,17 @@
  * the signal, and the end of the lock sends it again. So a handler may use any
  * socket, block, throw, jump or end its thread.
  *
+ * A real-time signal with data cannot be sent again: it would queue behind later
+ * ones, or find the queue full. So the later ones stay blocked in the kernel, and
+ * the end of the lock calls the handler itself.
+ *
  * A relay belongs to one handler for good. So it is a true stand-in, also for
  * a program that learns its address by a raw call, and no lock is needed.
  */
 
 #include <signal.h>
 #include <sys/time.h>
+#include <ucontext.h>
 
 #include "rings/socket/private.h"
 
@@ -44,15 +49,36 @@ static uint64_t bit_of(int number)
 
 static const handler_t relays[RELAYS];
 
-#define HELD 16       /* signals */
-#define INFO_BYTES 48 /* of a siginfo_t; the kernel keeps no more */
+#define HELD 16         /* signals */
+#define INFO_BYTES 48   /* of a siginfo_t; the kernel keeps no more */
+#define FIRST_QUEUED 32 /* the kernel's first real-time signal */
+
+struct held {
+	unsigned char info[INFO_BYTES];
+	uint64_t mask; /* that the handler adds */
+	struct petal_u32 times;
+	uint8_t number, index;
+	bool is_called; /* and not sent again */
+	bool on_stack;
+};
 
 _Thread_local struct petal_u32 signal_held;
-static _Thread_local unsigned char held[HELD][INFO_BYTES];
+static _Thread_local struct held held[HELD];
 static _Thread_local struct petal_u64 blocked; /* by hold() */
 
 static int ask_action(int number, const struct sigaction *action,
 		      struct sigaction *old);
+
+/* Keeps the real-time signals in the kernel when the relay has returned. */
+static void block_queued(ucontext_t *context)
+{
+	for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
+		if (sigismember(&context->uc_sigmask, number))
+			continue;
+		sigaddset(&context->uc_sigmask, number);
+		petal_or(&blocked, bit_of(number), PETAL_SEQ_CST(HANDLER));
+	}
+}
 
 /* Returns false if the handler has to run now. */
 static bool hold(int number, const siginfo_t *info, ucontext_t *context,
@@ -60,27 +86,40 @@ static bool hold(int number, const siginfo_t *info, ucontext_t *context,
 {
 	siginfo_t plain = { .si_signo = number, .si_code = SI_TKILL };
 	struct sigaction action;
+	bool has_info, is_called;
+	struct held *one;
 	uint32_t place;
 
 	if (!filter_is_open() || ask_action(number, NULL, &action))
 		return false;
-	/* The kernel, too, merges equal signals below the real-time ones. */
-	for (place = 0; number < 32 && place < LEAST(PEEK(signal_held), HELD);
-	     place++)
-		if (!memcmp(held[place], &number, sizeof(number)))
-			return true;
+	/* Only SA_SIGINFO gives data and a context. */
+	has_info = action.sa_flags & SA_SIGINFO && info && context;
+	is_called = has_info && number >= FIRST_QUEUED;
+	if (is_called || (has_info && PEEK(blocked)))
+		block_queued(context);
+	for (place = 0; !is_called && place < LEAST(PEEK(signal_held), HELD);
+	     place++) {
+		if (held[place].number != number)
+			continue;
+		/* The kernel, too, merges equal signals below the real-time ones. */
+		petal_add(&held[place].times, number >= FIRST_QUEUED,
+			  PETAL_SEQ_CST(HANDLER));
+		return true;
+	}
 	place = petal_add(&signal_held, 1, PETAL_SEQ_CST(HANDLER));
 	if (place >= HELD)
 		return false;
-	memcpy(held[place], action.sa_flags & SA_SIGINFO ? info : &plain,
-	       INFO_BYTES);
-	/* The rest of a burst waits in the kernel. Only SA_SIGINFO gives a context. */
-	if (place >= HELD / 2 && action.sa_flags & SA_SIGINFO && context &&
-	    !sigismember(&context->uc_sigmask, number)) {
-		sigaddset(&context->uc_sigmask, number);
-		petal_or(&blocked, bit_of(number), PETAL_SEQ_CST(HANDLER));
-	}
-	if ((unsigned)action.sa_flags & SA_RESETHAND &&
+	one = &held[place];
+	memcpy(one->info, has_info ? info : &plain, INFO_BYTES);
+	memcpy(&one->mask, &action.sa_mask, sizeof(one->mask));
+	one->mask |= action.sa_flags & SA_NODEFER ? 0 : bit_of(number);
+	one->index = (uint8_t)index;
+	one->is_called = is_called;
+	one->on_stack = action.sa_flags & SA_ONSTACK;
+	petal_store(&one->times, 1, PETAL_SEQ_CST(HANDLER));
+	petal_compiler_fence(PETAL_SEQ_CST(HANDLER));
+	one->number = (uint8_t)number;
+	if (!is_called && (unsigned)action.sa_flags & SA_RESETHAND &&
 	    action.sa_handler == SIG_DFL) {
 		action.sa_sigaction = relays[index];
 		ask_action(number, &action, NULL);
@@ -89,41 +128,104 @@ static bool hold(int number, const siginfo_t *info, ucontext_t *context,
 	return true;
 }
 
-/* Sends the held signals to this thread again. Their handlers run before it returns. */
+static void run(int number, siginfo_t *info, void *context, int index)
+{
+	uint32_t depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
+
+	handler_of(index)(number, info, context);
+	petal_store(&signal_depth, depth, PETAL_SEQ_CST(HANDLER));
+	petal_or(&signal_handled, bit_of(number), PETAL_SEQ_CST(HANDLER));
+}
+
+static void set_mask(uint64_t mask, uint64_t *ret_before)
+{
+	RAW(rt_sigprocmask, SIG_SETMASK, &mask, ret_before, sizeof(mask));
+}
+
+/* makecontext() passes no pointer. */
+static _Thread_local struct delivery {
+	const struct held *one;
+	uint64_t mask;    /* of the thread; the handler may change it */
+	uint64_t waiting; /* signals whose turn comes later */
+} * delivery;
+
+/* Does the kernel's part. All signals are blocked before and after. */
+static void deliver(void)
+{
+	struct delivery *own = delivery;
+	siginfo_t info = { 0 };
+	ucontext_t context = { 0 };
+
+	memcpy(&info, own->one->info, INFO_BYTES);
+	getcontext(&context);
+	memcpy(&context.uc_sigmask, &own->mask, sizeof(own->mask));
+	set_mask(own->mask | own->one->mask | own->waiting, NULL);
+	run(own->one->number, &info, &context, own->one->index);
+	set_mask(UINT64_MAX, NULL);
+	memcpy(&own->mask, &context.uc_sigmask, sizeof(own->mask));
+}
+
+__attribute__((noinline)) static void deliver_on(const stack_t *stack)
+{
+	ucontext_t there, back;
+
+	getcontext(&there);
+	there.uc_stack = *stack;
+	there.uc_link = &back;
+	makecontext(&there, deliver, 0);
+	swapcontext(&back, &there);
+}
+
+/* Lets the handlers of the held signals run before it returns. */
 void signal_release(void)
 {
-	long pid = KERNEL(getpid), tid = KERNEL(gettid);
-	uint64_t all = UINT64_MAX, before;
+	long pid = RAW(getpid), tid = RAW(gettid);
+	struct delivery own = { 0 };
+	struct held list[HELD];
 	uint32_t count;
 
-	if (KERNEL(rt_sigprocmask, SIG_SETMASK, &all, &before, sizeof(all)))
-		return;
+	set_mask(UINT64_MAX, &own.mask);
+	own.mask &= ~petal_swap(&blocked, 0, PETAL_SEQ_CST(HANDLER));
 	count = petal_swap(&signal_held, 0, PETAL_SEQ_CST(HANDLER));
-	for (uint32_t i = 0; i < LEAST(count, HELD); i++) {
+	count = LEAST(count, HELD);
+	memcpy(list, held, sizeof(held));
+	memset(held, 0, sizeof(held));
+	for (struct held *one = list; one < list + count; one++) {
 		siginfo_t info = { 0 };
 
-		memcpy(&info, held[i], INFO_BYTES);
-		memset(held[i], 0, INFO_BYTES);
-		KERNEL(rt_tgsigqueueinfo, pid, tid, info.si_signo, &info);
+		memcpy(&info, one->info, INFO_BYTES);
+		for (uint32_t i = 0; !one->is_called && i < PEEK(one->times);
+		     i++)
+			RAW(rt_tgsigqueueinfo, pid, tid, one->number, &info);
 	}
-	before &= ~petal_swap(&blocked, 0, PETAL_SEQ_CST(HANDLER));
-	RAW(rt_sigprocmask, SIG_SETMASK, &before, 0, sizeof(before));
+	for (own.one = list; own.one < list + count; own.one++) {
+		stack_t stack = { .ss_flags = SS_DISABLE };
+
+		if (!own.one->is_called)
+			continue;
+		own.waiting = 0;
+		for (const struct held *at = own.one + 1; at < list + count;
+		     at++)
+			own.waiting |= at->is_called ? bit_of(at->number) : 0;
+		if (own.one->on_stack)
+			KERNEL(sigaltstack, 0, &stack);
+		delivery = &own;
+		if (stack.ss_flags)
+			deliver();
+		else
+			deliver_on(&stack);
+		delivery = NULL;
+	}
+	set_mask(own.mask, NULL);
 }
 
 __attribute__((noinline)) static void relay(int number, siginfo_t *info,
 					    void *context, int index)
 {
-	handler_t handler = handler_of(index);
-	uint32_t depth;
-
 	/* abort() would not come back to the end of the lock. */
-	if ((lock_depth || PEEK(signal_held)) && number != SIGABRT &&
-	    hold(number, info, context, index))
-		return;
-	depth = petal_add(&signal_depth, 1, PETAL_SEQ_CST(HANDLER));
-	handler(number, info, context);
-	petal_store(&signal_depth, depth, PETAL_SEQ_CST(HANDLER));
-	petal_or(&signal_handled, bit_of(number), PETAL_SEQ_CST(HANDLER));
+	if (!(lock_depth || PEEK(signal_held)) || number == SIGABRT ||
+	    !hold(number, info, context, index))
+		run(number, info, context, index);
 }
 
 #define RELAY(index)                                                          \

@@ -265,9 +265,42 @@ def joins_sidecars():
                    check=True)
 
 
+# Runs a command under a filter that kills for clone() with the given flags. "child" forks first.
+CONFINE = """
+import ctypes, os, resource, struct, sys
+clone = {"x86_64": 56, "aarch64": 220}[os.uname().machine]
+rules = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in [
+    (0x20, 0, 0, 0), (0x15, 0, 3, clone), (0x20, 0, 0, 16), (0x45, 0, 1, int(sys.argv[1])),
+    (6, 0, 0, 0x80000000), (6, 0, 0, 0x7fff0000)]))
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+prctl, long = ctypes.CDLL(None).prctl, ctypes.c_long
+if prctl(38, *map(long, [1, 0, 0, 0])) or prctl(22, long(2), struct.pack(
+        "HP", 6, ctypes.addressof(rules))):
+    sys.exit(77)
+if sys.argv[2] == "child" and os.fork():
+    sys.exit(os.wait()[1] != 0)
+os.execv(sys.argv[3], sys.argv[3:])
+"""
+
+
+def tests_a_filter():
+    clone_vfork, any_flag = 0x4000, 0xffffffff
+    show = [PETAL, "exec", "sh", "-c", "echo $PETAL_SOCKET_MAY_FORK"]
+    unset = {name: text for name, text in os.environ.items() if name != "PETAL_SOCKET_MAY_FORK"}
+    counted = "Seccomp_filters:" in pathlib.Path("/proc/self/status").read_text()
+    for fatal, place, word in [(0, "child", r"tested:\d+"), (clone_vfork, "child", ""),
+                               (any_flag, "first", "")]:
+        done = subprocess.run([*PYTHON, CONFINE, str(fatal), place, *show], env=unset, text=True,
+                              capture_output=True, timeout=LIMIT_S, check=False)
+        if done.returncode == 77 or not counted:
+            print("tests_a_filter is left out: it needs seccomp filters and Linux 5.9")
+            return
+        assert done.returncode == 0 and re.fullmatch(word, done.stdout.strip()), done
+
+
 CASES = [keeps_the_process, keeps_other_libraries, refuses_bad_input, names_unfit_programs,
          report_ends_alike, shows_connections, names_a_missing_peer, shows_young_connections,
-         explains_rows, joins_sidecars]
+         explains_rows, tests_a_filter, joins_sidecars]
 
 with tempfile.TemporaryDirectory() as place:
     os.chdir(place)

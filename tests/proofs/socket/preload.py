@@ -17,8 +17,8 @@ def words(library, forced, board=None):
             file.write(struct.pack("8sQ", MAGIC, ROWS))
             file.truncate((1 + ROWS) * ROW.size)
         board.chmod(0o666)
-    return ["env", f"LD_PRELOAD={library}", *["PETAL_SOCKET_FORCE=1"] * forced,
-            *[f"PETAL_SOCKET_REPORT={board}"] * bool(board)]
+    return ["env", f"LD_PRELOAD={library}", "PETAL_SOCKET_MAY_FORK=1",
+            *["PETAL_SOCKET_FORCE=1"] * forced, *[f"PETAL_SOCKET_REPORT={board}"] * bool(board)]
 
 
 def ring_writes(board):

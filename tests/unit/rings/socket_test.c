@@ -1184,39 +1184,143 @@ IN_CHILD(a_thread_ends_within_a_call)
 }
 
 enum { BURST = 100 };
-static volatile int in_order;
+static volatile int in_order, on_own_stack;
+static char signal_stack[1 << 16];
 
 static void count_in_order(int number, siginfo_t *info, void *context)
 {
+	uintptr_t frame = (uintptr_t)__builtin_frame_address(0);
+
 	(void)number, (void)context;
 	in_order += info->si_value.sival_int == in_order;
+	on_own_stack += frame - (uintptr_t)signal_stack < sizeof(signal_stack);
 }
 
-static void queue_burst(int number)
+/* Under a lock, the library would not count this write. */
+static void count_by_write(int number)
+{
+	uint64_t before = row_of(writer)->calls;
+
+	(void)number;
+	say(writer, "x");
+	in_order += row_of(writer)->calls > before;
+}
+
+static void queue_for_process(int number)
 {
 	(void)number;
 	for (int i = 0; i < BURST; i++)
 		sigqueue(getpid(), SIGRTMIN, (union sigval){ .sival_int = i });
 }
 
-IN_CHILD(a_burst_of_signals_keeps_its_order)
+static void queue_for_thread(int number)
 {
-	struct sigaction action = { .sa_sigaction = count_in_order,
-				    .sa_flags = SA_SIGINFO };
-	int (*without_relay)(int, const struct sigaction *, struct sigaction *);
+	(void)number;
+	for (int i = 0; i < BURST; i++)
+		pthread_sigqueue(pthread_self(), SIGRTMIN,
+				 (union sigval){ .sival_int = i });
+}
+
+static void handle_without_relay(int number, const struct sigaction *action)
+{
+	int (*set)(int, const struct sigaction *, struct sigaction *);
 	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "sigaction");
 
-	memcpy(&without_relay, &found, sizeof(found));
+	memcpy(&set, &found, sizeof(found));
+	set(number, action, NULL);
+}
+
+static void expect_burst(void (*queue)(int), struct sigaction action)
+{
+	sigaction(SIGRTMIN, &action, NULL);
+	action = (struct sigaction){ .sa_handler = queue };
+	sigfillset(&action.sa_mask);
+	handle_without_relay(SIGUSR1, &action);
 	start();
 	expect(reader, "one ");
-	sigaction(SIGRTMIN, &action, NULL);
-	action = (struct sigaction){ .sa_handler = queue_burst };
-	sigfillset(&action.sa_mask);
-	without_relay(SIGUSR1, &action, NULL);
+	in_order = on_own_stack = 0;
 	/* A write looks at the clock under its lock. */
 	signal_in_spin = true;
 	say(writer, "two");
 	assert_int_equal(in_order, BURST);
+	hang_up(NULL);
+}
+
+IN_CHILD(a_burst_of_signals_keeps_its_order)
+{
+	struct sigaction action = { .sa_sigaction = count_in_order,
+				    .sa_flags = SA_SIGINFO };
+
+	sigaltstack(&(stack_t){ .ss_sp = signal_stack,
+				.ss_size = sizeof(signal_stack) },
+		    NULL);
+	expect_burst(queue_for_process, action);
+	expect_burst(queue_for_thread, action);
+	assert_int_equal(on_own_stack, 0);
+	action.sa_flags |= SA_ONSTACK;
+	expect_burst(queue_for_thread, action);
+	assert_int_equal(on_own_stack, BURST);
+}
+
+IN_CHILD(a_burst_for_a_plain_handler_waits_for_the_lock)
+{
+	expect_burst(queue_for_thread,
+		     (struct sigaction){ .sa_handler = count_by_write });
+}
+
+static void fill_the_queue(int number)
+{
+	(void)number;
+	pthread_sigqueue(pthread_self(), SIGRTMIN, (union sigval){ 0 });
+	setrlimit(RLIMIT_SIGPENDING, &(struct rlimit){ 0 });
+}
+
+IN_CHILD(a_full_queue_loses_no_signal)
+{
+	struct sigaction action = { .sa_sigaction = count_in_order,
+				    .sa_flags = SA_SIGINFO };
+
+	sigaction(SIGRTMIN, &action, NULL);
+	handle_without_relay(
+		SIGUSR1, &(struct sigaction){ .sa_handler = fill_the_queue });
+	start();
+	expect(reader, "one ");
+	signal_in_spin = true;
+	say(writer, "two");
+	assert_int_equal(in_order, 1);
+}
+
+/* Nobody reads, so only the signal can end the write. */
+IN_CHILD(a_signal_between_its_parts_ends_a_write)
+{
+	static char bytes[1 << 20];
+	int size = 20000;
+
+	start();
+	expect(reader, "one ");
+	setsockopt(writer, SOL_SOCKET, SO_SNDBUF, &size, sizeof(size));
+	setsockopt(reader, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size));
+	handle(SIGUSR1, ignore, SA_RESTART);
+	clocks_before_signal = 1;
+	signal_in_spin = true;
+	assert_in_range(write(writer, bytes, sizeof(bytes)), 1,
+			sizeof(bytes) - 1);
+}
+
+IN_CHILD(a_signal_between_its_parts_ends_a_read)
+{
+	char got[16];
+
+	threads_idle = true;
+	start();
+	assert_int_equal(unseen(SYS_write, writer, "two", 3), 3);
+	assert_int_equal(unseen(SYS_ppoll,
+				&(struct pollfd){ reader, POLLIN, 0 }, 1, NULL,
+				NULL),
+			 1);
+	handle(SIGUSR1, ignore, SA_RESTART);
+	signal_in_spin = true;
+	assert_int_equal(recv(reader, got, sizeof(got), MSG_WAITALL), 7);
 }
 
 static sem_t fork_wanted, has_forked;
@@ -1493,8 +1597,8 @@ static int run_confined(unsigned number, bool preloaded, bool may_fork)
 		unsetenv(PETAL_SOCKET_ENV_REPORT);
 		if (!preloaded)
 			unsetenv("LD_PRELOAD");
-		if (may_fork)
-			setenv(PETAL_SOCKET_ENV_MAY_FORK, "1", 1);
+		if (!may_fork)
+			unsetenv(PETAL_SOCKET_ENV_MAY_FORK);
 		set_filter(rules, sizeof(rules));
 		execl("/proc/self/exe", "socket_test", "be", "confined", NULL);
 		_exit(1);
@@ -1548,6 +1652,15 @@ static int be(const char *role)
 		fork_once();
 		return 0;
 	}
+	if (!strcmp(role, "a parent")) {
+		pid_t child = fork();
+
+		if (!child)
+			execl("/proc/self/exe", "socket_test", "be", "confined",
+			      NULL);
+		expect_exit(child, 2 << 8);
+		return be_confined() != 2;
+	}
 	if (strcmp(role, "forking") != 0)
 		return be_confined();
 	/* The library then has a table of descriptors. */
@@ -1590,7 +1703,44 @@ IN_CHILD(a_filter_allows_only_threads)
 		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
 	};
 
+	unsetenv(PETAL_SOCKET_ENV_MAY_FORK);
 	become_confined("threaded", rules, sizeof(rules));
+}
+
+/* Neither a fork nor a parent with the same filters says which flags are allowed. */
+IN_CHILD(a_filter_allows_only_fork)
+{
+	struct sock_filter rules[] = {
+		LOAD_NUMBER,
+		BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_clone, 0, 3),
+		BPF_STMT(BPF_LD | BPF_W | BPF_ABS,
+			 offsetof(struct seccomp_data, args)),
+		BPF_JUMP(BPF_JMP | BPF_JEQ,
+			 CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 1,
+			 0),
+		BPF_STMT(BPF_RET, SECCOMP_RET_KILL_PROCESS),
+		BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+	};
+	char word[32];
+
+	/* A test of fewer filters says nothing about this one. */
+	snprintf(word, sizeof(word), PETAL_SOCKET_TESTED "%ld",
+		 own_status("Seccomp_filters:"));
+	setenv(PETAL_SOCKET_ENV_MAY_FORK, word, 1);
+	become_confined("a parent", rules, sizeof(rules));
+}
+
+IN_CHILD(tested_filters_allow_rings)
+{
+	struct sock_filter rules[] = { BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW) };
+	long before = own_status("Seccomp_filters:");
+	char word[32];
+
+	if (before < 0)
+		_exit(PETAL_TEST_SKIPPED);
+	snprintf(word, sizeof(word), PETAL_SOCKET_TESTED "%ld", before + 1);
+	setenv(PETAL_SOCKET_ENV_MAY_FORK, word, 1);
+	become_confined("confined", rules, sizeof(rules));
 }
 
 /* A new namespace of processes dies with its first child. */
@@ -1598,7 +1748,6 @@ IN_CHILD(the_test_of_a_filter_spares_a_new_namespace)
 {
 	struct sock_filter rules[] = { BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW) };
 
-	setenv(PETAL_SOCKET_ENV_MAY_FORK, "1", 1);
 	become_confined("a container", rules, sizeof(rules));
 }
 
@@ -1628,6 +1777,7 @@ static void run_preloaded(char *program, const char *library)
 	/* For a relative path the loader calls getcwd(), which a filter may forbid. */
 	setenv("LD_PRELOAD", realpath(library, NULL), 1);
 	setenv(PETAL_SOCKET_ENV_FORCE, "1", 1);
+	setenv(PETAL_SOCKET_ENV_MAY_FORK, "1", 1);
 	setenv(PETAL_SOCKET_ENV_REPORT, "/proc/self/fd/100", 1);
 	execl("/proc/self/exe", program, NULL);
 }
@@ -1691,6 +1841,12 @@ int main(int argc, char **argv)
 		CASE(a_burst_of_signals_keeps_its_order),
 		CASE(a_fork_does_not_wait_for_the_start_of_the_watchdog),
 		CASE(another_thread_gets_the_number_of_the_watchdog),
+		CASE(a_burst_for_a_plain_handler_waits_for_the_lock),
+		CASE(a_full_queue_loses_no_signal),
+		CASE(a_signal_between_its_parts_ends_a_write),
+		CASE(a_signal_between_its_parts_ends_a_read),
+		CASE(a_filter_allows_only_fork),
+		CASE(tested_filters_allow_rings),
 		CASE(a_faulty_peer_writes_anything),
 	};
 	void *found = dlsym(dlopen("libc.so.6", RTLD_NOW), "syscall");
