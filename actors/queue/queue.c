@@ -758,6 +758,22 @@ static bool settle_slot(struct petal_queue_slot *slot,
 	return petal_cas(&slot->word, &word, settled, PETAL_RELEASE(CARRY));
 }
 
+/* An acknowledgement may be on its way while its holder's former connection ends. */
+static bool settle_orphan(struct petal_queue *queue,
+			  const struct petal_queue_lease *lease,
+			  uint64_t settled, uint64_t by_pos)
+{
+	const struct petal_queue_lease absent = {
+		lease->ordinal,
+		lease->word | word_of(PETAL_QUEUE_FREE, PETAL_QUEUE_ABSENT, 0),
+	};
+
+	return is_lasting(queue, lease->word) &&
+	       !is_detached(queue, lease->word) &&
+	       settle_slot(slot_at(queue, lease->ordinal), &absent, settled,
+			   by_pos);
+}
+
 int petal_queue_settle(struct petal_queue *queue,
 		       const struct petal_queue_lease *lease, uint64_t by_pos)
 {
@@ -772,7 +788,8 @@ int petal_queue_settle(struct petal_queue *queue,
 	if (lifts)
 		petal_add(&shared->lifted, 1, PETAL_RELAXED);
 	if ((lapses || state_of(word) == PETAL_QUEUE_LEASED) &&
-	    settle_slot(slot, lease, settled, by_pos)) {
+	    (settle_slot(slot, lease, settled, by_pos) ||
+	     settle_orphan(queue, lease, settled, by_pos))) {
 		if (lapses)
 			petal_add(&shared->lapsed, 1, PETAL_RELAXED);
 		count_settled(shared, 1);

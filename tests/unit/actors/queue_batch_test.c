@@ -152,6 +152,26 @@ static void put_tried__keeps_a_later_lease_of_the_key(void **state)
 	take(f, 2, 2);
 }
 
+static void settle__accepts_a_lease_whose_holder_is_absent(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_queue_lease leases[2];
+
+	petal_queue_allow_lasting(&f->queue);
+	for (uint64_t lsn = 1; lsn <= 2; lsn++) {
+		put_keyed(f, lsn, (struct petal_queue_terms){ .key = lsn });
+		leases[lsn - 1] = take(
+			f, petal_queue_holder(&f->queue, 1, 1, false), lsn);
+		assert_true(
+			petal_queue_orphan(&f->queue, &leases[lsn - 1], false));
+	}
+	finish(f, &leases[0]);
+	assert_int_equal(petal_queue_settle(&f->queue, &leases[0], 1), -ESTALE);
+	expire(f, LATER_NS);
+	take(f, 2, 2);
+	assert_int_equal(petal_queue_settle(&f->queue, &leases[1], 1), -ESTALE);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -159,6 +179,7 @@ int main(void)
 		with_queue(follow__gives_nothing_after_the_older_lease),
 		with_queue(batch__returns_in_the_order_of_its_key),
 		with_queue(put_tried__keeps_a_later_lease_of_the_key),
+		with_queue(settle__accepts_a_lease_whose_holder_is_absent),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
