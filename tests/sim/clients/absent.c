@@ -9,6 +9,7 @@
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
+#include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/status.h"
 #include "fabric/daemon/tunnel.h"
@@ -34,6 +35,10 @@ void daemon_status_add_rings(struct daemon *d, const json_t *request, uint64_t a
 void daemon_keys_tell(struct daemon *d, struct daemon_client *client) { NEVER; }
 void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
 			const json_t *request) { NEVER; }
+void daemon_mirrors_report(struct daemon *d, struct daemon_client *client,
+			   const json_t *request) { NEVER; }
+void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
+			   const json_t *request) { NEVER; }
 struct daemon_swap *daemon_vault_create(struct daemon *d,
 	void (*done)(struct replica *, const struct daemon_swap *, int)) { NEVER; }
 int daemon_pack_files_fd(const struct daemon *d, uint64_t ring,
