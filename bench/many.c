@@ -200,32 +200,6 @@ static uint64_t silences(void)
 	return sum;
 }
 
-/* The resident memory and the page tables of the largest petald. */
-static uint64_t memory_mib(const struct cluster *c)
-{
-	uint64_t most = 0;
-
-	for (unsigned n = 0; n < PETAL_TRIO; n++) {
-		uint64_t kib = 0;
-		char line[128];
-		FILE *file;
-
-		snprintf(line, sizeof(line), "/proc/%d/status",
-			 nest.children[c->trio.first + n]);
-		file = fopen(line, "re");
-		while (file != NULL &&
-		       fgets(line, sizeof(line), file) != NULL) {
-			if (strncmp(line, "VmRSS:", 6) == 0 ||
-			    strncmp(line, "VmPTE:", 6) == 0)
-				kib += strtoull(line + 6, NULL, 10);
-		}
-		if (file != NULL)
-			fclose(file);
-		most = kib > most ? kib : most;
-	}
-	return most >> 10;
-}
-
 /* The space that the files directly in a node's directory take, at the largest node. */
 static uint64_t disk_mib(const struct cluster *c)
 {
@@ -458,7 +432,8 @@ static int measure_idle(const char *question, unsigned rounds)
 			 "%.2f %% of a CPU for a node; %" PRIu64
 			 " MiB on the largest node, and %" PRIu64
 			 " MiB on its disk",
-			 share * 100, memory_mib(both[i]), disk_mib(both[i]));
+			 share * 100, petal_trio_memory_mib(&both[i]->trio),
+			 disk_mib(both[i]));
 		row.rounds = rounds;
 		row.cpu_ns_per_msg = share * 1e9;
 		row.floor_ratio = share / petal_median(one.shares, rounds);

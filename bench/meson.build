@@ -245,7 +245,8 @@ if with_bench
     bench_servers += {peer: declare_dependency(
       link_with: static_library('petalith-bench-' + peer,
         library.found()
-          ? [f'peers/@peer@.c', f'peers/queue_@peer@.c', f'peers/replicate_@peer@.c']
+          ? [f'peers/@peer@.c', f'peers/queue_@peer@.c', f'peers/replicate_@peer@.c',
+             {'nats': 'peers/backlog_nats.c'}.get(peer, [])]
           : f'peers/@peer@_absent.c',
         include_directories: root_inc,
         dependencies: library,
@@ -358,14 +359,16 @@ if with_bench
       'front': ['queue_front.c', 'queue_ring.c'],
       'crowd': 'queue_front.c',
       'calls': 'queue_front.c',
+      'backlog': ['backlog_depth.c', 'backlog_petal.c', rabbit_sources,
+        rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
       'mirror': [],
       'python': rabbit_dep.found() ? rabbit_sources : [],
       'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
     }
       bench_fronts += executable(name, name + '.c', sources, porch_sources,
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
-        dependencies: [{'front': nats_dep, 'python': redis_dep}.get(name, []), porch_deps,
-          rabbit_dep],
+        dependencies: [{'backlog': nats_dep, 'front': nats_dep, 'python': redis_dep}.get(name, []),
+          porch_deps, rabbit_dep],
         kwargs: bench_install)
     endforeach
     fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])

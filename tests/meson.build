@@ -841,6 +841,11 @@ if with_tests
       depends: [bench_rpc, bench_rpc_hosts],
       suite: 'long',
       timeout: patience * 300)
+    test('backlog-bench', find_program('apart'),
+      args: [files('system/backlog_bench.sh'), petal],
+      depends: bench_fronts,
+      suite: 'long',
+      timeout: patience * 300)
     test('front-bench', find_program('apart'),
       args: [files('system/front_bench.sh'), petal, with_python ? 'python' : []],
       depends: [bench_fronts, bench_queue, with_python ? [python_module, python_queues] : []],

@@ -15,7 +15,7 @@ from typing import Any
 Row = dict[str, Any]
 
 # The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 1160
+TOTAL_S = 1760
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
@@ -48,6 +48,11 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
     "many": (90, 3, "many --dir {disk}"),
+    "many-automatic": (70, 1, "many --case automatic --dir {disk}"),
+    "backlog-rates": (180, 3, "backlog --quick --case rates --dir {disk}"),
+    "backlog-beside": (30, 3, "backlog --quick --case beside --dir {disk}"),
+    "backlog-depth": (300, 3, "backlog --case depth --dir {disk}"),
+    "backlog-delayed": (120, 3, "backlog --case delayed --dir {disk}"),
     "pullers": (30, 1, "pullers --quick --dir /dev/shm"),
     "entity": (20, 1, "entity --quick --dir /dev/shm"),
     "fanin": (70, 5, "fanin --quick"),

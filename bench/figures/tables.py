@@ -457,6 +457,71 @@ def many(sheet: Sheet) -> Lines:
 
 
 @table
+def many_automatic(sheet: Sheet) -> Lines:
+    yield ["idle queues", "CPU of a node", "memory of the largest node", "its disk"]
+    shows = [noted(r"([\d.]+ %)"), noted(r"(\d+ MiB) on the"), noted(r"(\d+ MiB) on its")]
+    for title, impl in (("1", "one-queue"), ("1,000", "many-queues")):
+        yield [title, *sheet.cells(shows, "many-automatic", case="idle", impl=impl)]
+
+
+def ratio_to(words: str) -> Show:
+    """A ratio with its range, from a note of `backlog`."""
+    return noted(r"([\d.]+(?: \([^)]*\))?) x " + words)
+
+
+@table
+def backlog_rates(sheet: Sheet) -> Lines:
+    run, shows = "backlog-rates", [RATE, ratio_to("the rate in"), ratio_to("the peer")]
+    yield ["", "messages a second", "x the rate in memory", "peer", "its rate", "x the peer"]
+    for level, name, peer in (("mem2", "JetStream", "nats-r3"), ("disk2", "RabbitMQ", "rabbitmq")):
+        yield [f"in memory, `{level}`", sheet.cell(RATE, run, case="memory", level=level),
+               "", "", "", ""]
+        for case in ("fill", "drain"):
+            rate, share, gain = sheet.cells(shows, run, case=case, impl="petal", level=level)
+            yield [f"{case}, `{level}`", rate, share, name,
+                   sheet.cell(RATE, run, case=case, impl=peer), gain]
+
+
+@table
+def backlog_beside(sheet: Sheet) -> Lines:
+    yield ["the other queue", "p50, us", "p99, us", "x the p99 alone"]
+    for title, impl in (("is idle", "alone"), ("is busy in memory", "busy"), ("spills", "spills")):
+        yield [title, *sheet.cells([US, P99_US], "backlog-beside", impl=impl),
+               sheet.cell(ratio_to("the p99"), "backlog-beside", impl=impl)
+               if impl != "alone" else ""]
+
+
+def depths(sheet: Sheet, run: str, titles: dict[str, str]) -> Lines:
+    def cell(show: Show, case: str, impl: str) -> str:
+        figure = sheet.cell(show, run, case=case, impl=impl)
+        ratio = sheet.cell(ratio_to("a full ring"), run, case=case, impl=impl)
+        return figure if impl == "full-ring" or ratio == figure else f"{figure}, x {ratio}"
+
+    ms = scaled("p50_ns", 1e6, " ms")
+    yield ["backlog", "messages", "memory", "failover", "restart"]
+    for impl, title in {"full-ring": "one full ring", **titles}.items():
+        yield [title, sheet.cell(lambda row: f"{int(row['note'].split()[0]):,}", run, case="load",
+                                 impl=impl),
+               cell(noted(r"(\d+ MiB) of memory"), "load", impl),
+               cell(ms, "failover", impl), cell(ms, "restart", impl)]
+
+
+@table
+def backlog_depths(sheet: Sheet) -> Lines:
+    titles = {"200MiB": "200 MiB", "2048MiB": "2 GiB"}
+    heading, floor, *lines = depths(sheet, "backlog-depth", titles)
+    yield [*heading, "a new member, x the rate of `cp`"]
+    yield [*floor, ""]
+    for line, impl in zip(lines, titles):
+        yield [*line, sheet.cell(ratio_to("the rate"), "backlog-depth", case="member", impl=impl)]
+
+
+@table
+def backlog_delays(sheet: Sheet) -> Lines:
+    return depths(sheet, "backlog-delayed", {"delayed": "delayed"})
+
+
+@table
 def failover(sheet: Sheet) -> Lines:
     shows = [scaled("p50_ns", 1e6), scaled("max_ns", 1e6), lambda row: str(row["n"])]
     yield ["killed", "level", "median", "longest", "kills"]

@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -126,6 +127,31 @@ void petal_trio_kill(const struct petal_trio *trio, uint32_t node)
 int petal_trio_restart(const struct petal_trio *trio, uint32_t node)
 {
 	return start(trio, node - 1, true);
+}
+
+uint64_t petal_trio_memory_mib(const struct petal_trio *trio)
+{
+	uint64_t most = 0;
+
+	for (unsigned n = 0; n < PETAL_TRIO; n++) {
+		uint64_t kib = 0;
+		char line[128];
+		FILE *file;
+
+		snprintf(line, sizeof(line), "/proc/%d/status",
+			 trio->nest->children[trio->first + n]);
+		file = fopen(line, "re");
+		while (file != NULL &&
+		       fgets(line, sizeof(line), file) != NULL) {
+			if (strncmp(line, "VmRSS:", 6) == 0 ||
+			    strncmp(line, "VmPTE:", 6) == 0)
+				kib += strtoull(line + 6, NULL, 10);
+		}
+		if (file != NULL)
+			fclose(file);
+		most = kib > most ? kib : most;
+	}
+	return most >> 10;
 }
 
 int petal_trio_words(const struct petal_trio *trio, char *words, size_t size)

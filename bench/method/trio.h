@@ -77,6 +77,9 @@ void petal_trio_kill(const struct petal_trio *trio, uint32_t node);
  */
 int petal_trio_restart(const struct petal_trio *trio, uint32_t node);
 
+/** petal_trio_memory_mib() - the resident memory and the page tables of the largest petald */
+uint64_t petal_trio_memory_mib(const struct petal_trio *trio);
+
 /**
  * petal_trio_words() - what one of those that have ended said last
  *

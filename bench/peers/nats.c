@@ -322,7 +322,6 @@ int petal_nats_three(struct petal_nest *nest, jsStreamConfig *stream,
 	unsigned leader = 0;
 	int err = petal_nest_ports(ports, 2 * NODES);
 
-	stream->Storage = js_MemoryStorage;
 	stream->Replicas = NODES;
 	for (unsigned i = 0; i < NODES && err == 0; i++)
 		err = start_node(nest, ports, i);

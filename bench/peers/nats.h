@@ -102,7 +102,7 @@ int petal_nats_create(uint16_t port, jsStreamConfig *stream,
 		      jsConsumerConfig *consumer, unsigned *ret_leader);
 
 /**
- * petal_nats_three() - start three servers, and create the stream in the memory of all three
+ * petal_nats_three() - start three servers, and create the stream on all three
  * @ret_port: of the stream's leader
  */
 int petal_nats_three(struct petal_nest *nest, jsStreamConfig *stream,

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "actors/port.h"
+#include "bench/backlog.h"
 #include "bench/queue.h"
 #include "bench/replicate.h"
 
@@ -25,3 +26,4 @@ struct trial_system queue_nats_disk = ABSENT("nats-sync", 1u << QUEUE_DISK);
 struct trial_system queue_nats_three =
 	ABSENT("nats-r3", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_nats = ABSENT("nats-r3", 1u << REPLICATE_MEM2);
+struct backlog_peer backlog_nats = { .system = ABSENT("nats-r3", 0) };

@@ -148,7 +148,7 @@ int petal_rabbit_declare(struct petal_rabbit *rabbit, const char *queue,
 		  .value = { .kind = AMQP_FIELD_KIND_I32,
 			     .value.i32 = 65536 } },
 	};
-	const amqp_table_t table = { sizeof(terms) / sizeof(*terms), terms };
+	const amqp_table_t table = { rabbit->keeps_all ? 1 : 2, terms };
 	int err;
 
 	amqp_queue_declare(rabbit->connection, CHANNEL,
@@ -284,6 +284,13 @@ int petal_rabbit_consume(struct petal_rabbit *rabbit, const char *queue)
 	amqp_basic_consume(rabbit->connection, CHANNEL,
 			   amqp_cstring_bytes(queue), amqp_cstring_bytes(queue),
 			   false, false, false, amqp_empty_table);
+	return last_error(rabbit);
+}
+
+int petal_rabbit_cancel(struct petal_rabbit *rabbit, const char *queue)
+{
+	amqp_basic_cancel(rabbit->connection, CHANNEL,
+			  amqp_cstring_bytes(queue));
 	return last_error(rabbit);
 }
 

@@ -22,6 +22,7 @@
 /**
  * struct petal_rabbit - a connection
  * @confirmed: messages since the caller last set it
+ * @keeps_all: its queues have no limit of length
  */
 struct petal_rabbit {
 	struct amqp_connection_state_t_ *connection;
@@ -31,6 +32,7 @@ struct petal_rabbit {
 	bool answered[PETAL_RABBIT_UNDER_WAY_MAX];
 	unsigned confirmed;
 	int corked;
+	bool keeps_all;
 };
 
 /**
@@ -63,7 +65,7 @@ void petal_rabbit_close(struct petal_rabbit *rabbit);
  * petal_rabbit_declare() - make a durable queue, led by the node we talk to
  * @type: "classic" or "quorum"
  *
- * When it is full it drops its oldest messages.
+ * When it is full it drops its oldest messages, unless rabbit->keeps_all.
  */
 int petal_rabbit_declare(struct petal_rabbit *rabbit, const char *queue,
 			 const char *type);
@@ -88,6 +90,9 @@ int petal_rabbit_confirm(struct petal_rabbit *rabbit, unsigned least);
 
 /** petal_rabbit_consume() - have the messages of a queue sent, as they come */
 int petal_rabbit_consume(struct petal_rabbit *rabbit, const char *queue);
+
+/** petal_rabbit_cancel() - undo petal_rabbit_consume(), after all messages were taken */
+int petal_rabbit_cancel(struct petal_rabbit *rabbit, const char *queue);
 
 /**
  * petal_rabbit_take() - wait for a message, and check its payload

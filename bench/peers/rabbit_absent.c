@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "bench/backlog.h"
 #include "bench/queue.h"
 #include "bench/replicate.h"
 #include "bench/sqs.h"
@@ -42,4 +43,8 @@ struct trial_system sqs_rabbit = {
 	.peer = true,
 	.reason = REASON,
 	.open = absent_open,
+};
+
+struct backlog_peer backlog_rabbit = {
+	.system = { .impl = "rabbitmq", .reason = REASON, .open = absent_open },
 };

@@ -23,6 +23,7 @@ static int nats_open(struct trial_system *system, struct petal_nest *nest)
 	int err;
 
 	jsStreamConfig_Init(&stream);
+	stream.Storage = js_MemoryStorage;
 	stream.MaxBytes = 64 << 20;
 	petal_nats_version(system->version, sizeof(system->version));
 	nats.payload = malloc(TRIAL_BYTES_MAX);

@@ -54,6 +54,8 @@ static const struct cli_bench_program programs[] = {
 	{ "distance", "large records with three copies, 20 ms apart", false },
 	{ "afar", "a ring of another node, over TCP and through relays",
 	  false },
+	{ "backlog", "a backlog on disk: fill, drain, memory and failover",
+	  false },
 	{ "mirror", "lag of petal backup --follow, 50 ms away", false },
 	{ "engines", "records on two disks, with and without io_uring", false },
 	{ "failover", "time without service after kill -9 of the primary",
