@@ -25,10 +25,9 @@ struct petal_size_need petal_size_need(const struct petal_primary *p)
 		petal_size_round(petal_room_backlog(p->log) / 3 * 16);
 	uint64_t bytes = p->log->geometry.data_bytes;
 
-	/* Finished records or padding may be in the way, too. */
+	/* The waiting message may be long, and finished records may be in the way, too. */
 	if (p->carry.is_wanted && backlog <= bytes &&
-	    p->accepted.pos - p->trim_pos > bytes / 4 &&
-	    petal_room_backlog(p->log) > bytes / 16)
+	    petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0)
 		backlog = 2 * bytes;
 	return (struct petal_size_need){
 		.ids = petal_size_round(bytes_for_ids(p)),

@@ -14,6 +14,7 @@
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
+#include "fabric/protocol/size.h"
 #include "fabric/ring/attach.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -433,6 +434,10 @@ static int claim_for(struct petal_ring *ring,
 	limit = ring->promised
 			? ring->log.geometry.data_bytes
 			: petal_room_limit(&ring->log, ring->owner, need);
+	/* A ring that sizes itself also grows for a result. */
+	if (need->input_count > 0 && limit == 0 &&
+	    petal_size_full(&ring->log) != 0 && petal_room_want(&ring->log))
+		ring_wake_node(ring);
 	if (need->input_count > 0)
 		return claim_or_ask(ring, need, limit, claim);
 	err = petal_mpsc_claim_within(&ring->log.ring, length, limit, claim);

@@ -62,6 +62,7 @@ struct sim_shape {
 	uint64_t data_bytes;    /* 64 KiB */
 	uint32_t slots;         /* 64 */
 	uint32_t message_bytes; /* the longest message; 64 */
+	bool has_long_ones;     /* each second message is the longest */
 	/* A result's length, in percent of its input's; 100. It keeps the 8 bytes of its number. */
 	uint32_t result_percent;
 	uint64_t consumer_ns; /* the time that the consumer of "done" needs for a message */

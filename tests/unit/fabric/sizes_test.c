@@ -157,6 +157,23 @@ static void long_message__grows_the_ring_beyond_its_full_size(void)
 	assert_int_equal(config()->data_bytes, LEAST);
 }
 
+/* The backlog is too small to be a reason, and the next message is not too long. */
+static void waiting_producer__grows_the_ring(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 4 << 20 });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .grows = true,
+					.is_followed = true,
+					.data_bytes = FULL,
+					.has_long_ones = true,
+					.message_bytes = 14000 });
+	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+	assert_true(config()->data_bytes > LEAST);
+	assert_int_equal(sim_take(sim, RING), 2);
+}
+
 /* The budget is that of a backup, so the primary has to ask. */
 static void used_budget__stops_producers_and_says_so(void)
 {
@@ -230,6 +247,7 @@ int main(void)
 		SCENE(backlog__grows_the_ring_until_it_is_taken),
 		SCENE(backlog__grows_the_ring_while_a_node_is_down),
 		SCENE(long_message__grows_the_ring_beyond_its_full_size),
+		SCENE(waiting_producer__grows_the_ring),
 		SCENE(used_budget__stops_producers_and_says_so),
 		SCENE(program_that_would_notice__gets_the_full_size),
 		SCENE(program_that_would_notice__gets_a_ring_that_cannot_grow),
