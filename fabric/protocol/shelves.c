@@ -7,6 +7,7 @@
 
 #define LIST_NS PETAL_MS(50)
 #define CLOGGED_NS PETAL_S(1)
+#define GROW_NS PETAL_MS(500)
 #define COUNT_NS PETAL_MS(100)
 
 int primary_open_shelves(struct petal_primary *p)
@@ -331,6 +332,49 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 			    PETAL_RELAXED);
 }
 
+/* Messages that cannot spill. */
+
+static bool waits_for_backlog(const struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+	bool waits = p->carry.is_wanted;
+
+	for (unsigned i = 0; i < s->queue_count; i++)
+		waits |= s->queues[i].lacks_room && s->queues[i].is_starved &&
+			 s->queues[i].bytes > 0;
+	/* A ring is also full while a member or a journal is slow. */
+	return waits && s->unfinished.pack == NULL && primary_may_shelve(p) &&
+	       petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0 &&
+	       p->quota.stage < PETAL_QUOTA_FULL &&
+	       p->accepted.pos - p->head.pos <=
+		       2 * primary_waiting_bytes(p) +
+			       p->log->geometry.data_bytes / 8;
+}
+
+static void watch_clog(struct petal_primary *p, uint64_t now_ns)
+{
+	struct petal_shelves *s = p->shelves;
+
+	if (!waits_for_backlog(p)) {
+		s->clog_ns = 0;
+		return;
+	}
+	/* Takers that finish a whole ring meanwhile only slow their producers down. */
+	if (s->clog_ns == 0 ||
+	    p->memos.work_pos > s->clog_pos + p->log->geometry.data_bytes) {
+		s->clog_ns = now_ns + GROW_NS;
+		s->clog_pos = p->accepted.pos;
+	}
+	if (now_ns < s->clog_ns)
+		shelves_wake(p, s->clog_ns);
+}
+
+bool petal_shelves_are_clogged(const struct petal_primary *p)
+{
+	return p->shelves->clog_ns != 0 &&
+	       p->memos.now_ns >= p->shelves->clog_ns;
+}
+
 /* The step. */
 
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
@@ -381,6 +425,7 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 		if (now_ns >= s->count_ns)
 			count_overdue(p, now_ns);
 		tell_takers(p, now_ns);
+		watch_clog(p, now_ns);
 	}
 	if (s->serial != 0)
 		tell_members(p, now_ns);

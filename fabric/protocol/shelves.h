@@ -37,7 +37,7 @@
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.
  *
  * The ring still bounds: messages with a lease, the oldest message of each blocked key, delays of
- * less than two seconds, and the number of rows.
+ * less than two seconds, and the number of rows. A ring that sizes itself grows for these.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */
@@ -88,6 +88,13 @@ void petal_shelves_allow(struct petal_primary *primary, bool is_on);
  * Its messages have their slots then. The next epoch gives out only a few, and shelves the others.
  */
 bool petal_shelves_need_epoch(const struct petal_primary *primary);
+
+/**
+ * petal_shelves_are_clogged() - whether producers or takers wait for messages that cannot spill
+ *
+ * Only a larger ring helps them, until consumers finish these messages.
+ */
+bool petal_shelves_are_clogged(const struct petal_primary *primary);
 
 /** petal_shelves_pack() - get the unfinished pack if it has this name, or NULL */
 struct petal_pack *petal_shelves_pack(const struct petal_primary *primary,

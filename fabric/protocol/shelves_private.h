@@ -128,6 +128,9 @@ struct petal_shelves {
 	uint64_t full_bytes; /* in packs, when a disk became full */
 	uint64_t count_ns;   /* the next count of overdue messages */
 
+	/* When the ring counts as clogged, or 0; and the log's end when the wait began. */
+	uint64_t clog_ns, clog_pos;
+
 	struct shelves_question questions[SHELVES_QUESTIONS];
 	unsigned question_count;
 	struct {

@@ -12,8 +12,10 @@
  *
  * A ring without a stated size has one of these sizes, and fabric/replica/sizing.h changes it:
  *
- *    256 KiB ... 16 MiB ... 64 MiB
- *    least       full       longest: only for a message that is too long for the full size
+ *    least     256 KiB
+ *    full       16 MiB
+ *    longest    64 MiB   for a message that is too long for the full size
+ *    most      256 MiB   for messages that cannot spill: see petal_shelves_are_clogged()
  *
  * A ring below its full size is small. Its lease tables and id tables are cut to what its memory
  * can use, so the marks tell programs the numbers that the ring was created with.
@@ -26,6 +28,7 @@
 
 #define PETAL_SIZE_LEAST_PART 64u
 #define PETAL_SIZE_LONGEST_TIMES 4u
+#define PETAL_SIZE_MOST_TIMES 16u
 /* A small ring has a slot for so many bytes. Each message takes at least half of that. */
 #define PETAL_SIZE_SLOT_BYTES 128u
 

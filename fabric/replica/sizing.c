@@ -49,12 +49,12 @@ void daemon_sizing_begin(const struct replica *d,
 
 /* Programs. */
 
-static uint64_t longest_bytes(const struct daemon_ring *ring)
+static uint64_t most_bytes(const struct daemon_ring *ring)
 {
 	const struct replica *d = ring->daemon;
 	uint64_t full = petal_shape_full(&ring->config);
-	uint64_t bytes = MIN(PETAL_SIZE_LONGEST_TIMES * full,
-			     4 * PETAL_LOG_RECORD_BYTES_MAX);
+	uint64_t bytes =
+		MIN(PETAL_SIZE_MOST_TIMES * full, PETAL_LOG_DATA_BYTES_MAX);
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint64_t kib =
@@ -66,6 +66,15 @@ static uint64_t longest_bytes(const struct daemon_ring *ring)
 			bytes /= 2;
 	}
 	return MAX(bytes, full);
+}
+
+static uint64_t longest_bytes(const struct daemon_ring *ring)
+{
+	uint64_t full = petal_shape_full(&ring->config);
+	uint64_t bytes = MIN(PETAL_SIZE_LONGEST_TIMES * full,
+			     4 * PETAL_LOG_RECORD_BYTES_MAX);
+
+	return MAX(MIN(bytes, most_bytes(ring)), full);
 }
 
 void daemon_sizing_tell(struct daemon_ring *ring)
@@ -132,13 +141,18 @@ static bool is_busy(struct daemon_ring *ring)
 
 static struct wish find_wish(struct daemon_ring *ring)
 {
-	const struct petal_size_need need = petal_size_need(&ring->primary);
+	struct petal_size_need need = petal_size_need(&ring->primary);
 	const struct daemon_sizing *s = &ring->sizing;
 	uint64_t full = petal_shape_full(&ring->config);
 	uint64_t bytes = ring->config.data_bytes, work = need.backlog;
 	bool is_hot;
 	struct wish wish;
 
+	if (need.message > bytes)
+		need.message = MIN(need.message, longest_bytes(ring));
+	if (bytes >= full && need.message <= bytes &&
+	    petal_shelves_are_clogged(&ring->primary) && !has_fixed_owner(ring))
+		return (struct wish){ 2 * bytes, 2 * bytes, false };
 	if (bytes >= full)
 		return (struct wish){ need.message, need.message, false };
 	if (has_fixed_owner(ring) || ring->daemon->has_older_node)
@@ -195,7 +209,7 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 {
 	struct daemon_sizing *s = &ring->sizing;
 	uint64_t bytes = MIN(s->is_frugal ? wish->least_bytes : wish->bytes,
-			     longest_bytes(ring));
+			     most_bytes(ring));
 	char why[DAEMON_RESHAPE_WHY_BYTES];
 	unsigned flags = wish->is_forced ? 0 : DAEMON_RESHAPE_BUDGET;
 	int err;

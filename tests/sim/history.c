@@ -461,6 +461,12 @@ static struct sim_shape draw_shape(struct history *h)
 	shape.grows = (h->sim->options.seed / 3 + h->sim->ring_count) % 3 == 1;
 	if (shape.grows && !h->is_crowded)
 		shape.data_bytes = 4 * PETAL_LOG_DATA_BYTES_MIN;
+	if (shape.grows && !h->is_crowded && h->sim->options.spills &&
+	    dice(h, 2) == 0) {
+		shape.has_long_ones = true;
+		shape.message_bytes = 14000;
+		shape.data_bytes >>= dice(h, 3);
+	}
 	return shape;
 }
 
@@ -1313,6 +1319,18 @@ static void outlast(struct history *h, struct sim_ring *ring)
 		   "r%u is deleted, and a node keeps it", ring->index);
 }
 
+/* While the consumers are away, a ring that sizes itself takes messages of each length. */
+static void fill(struct history *h, struct sim_ring *ring)
+{
+	if (!ring->exists || !ring->shape.has_long_ones || ring->is_damaged ||
+	    ring->config.full_order == 0 || h->sim->options.budget_bytes != 0)
+		return;
+	sim_tell(h->sim, "* the consumers are away");
+	ring->takes = false;
+	sim_put(h->sim, ring->index, 40, PETAL_LEVEL_MEM2);
+	drain(h, ring);
+}
+
 static void settle_all(struct history *h)
 {
 	struct sim *sim = h->sim;
@@ -1346,6 +1364,8 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		fill(&h, &sim->rings[i]);
 	SIM_EXPECT(sim, sim_await(sim, has_no_packs, 0),
 		   "all rings are empty, and a node keeps packs");
 	for (unsigned i = 0; i < sim->ring_count; i++) {

@@ -16,7 +16,8 @@ static void begin_with(unsigned nodes, struct sim_shape shape)
 					      .nodes = nodes,
 					      .member_out_ns = MEMBER_OUT_NS,
 					      .spills = true });
-	shape.data_bytes = RING_BYTES;
+	shape.data_bytes = shape.data_bytes != 0 ? shape.data_bytes
+						 : RING_BYTES;
 	shape.message_bytes = shape.message_bytes != 0 ? shape.message_bytes
 						       : 1500;
 	sim_create(sim, 1, &shape);
@@ -219,6 +220,20 @@ static void stuck_key__lets_the_others_pass(void)
 	assert_drains(4 * DEEP);
 }
 
+/* The first message of each consumer group has a slot, and leaves no room for the second one. */
+static void long_messages__grow_the_ring_until_they_spill(void)
+{
+	begin_with(3, (struct sim_shape){ .grows = true,
+					  .data_bytes = RING_BYTES / 2,
+					  .is_followed = true,
+					  .has_long_ones = true,
+					  .message_bytes = 14000 });
+	sim_put(sim, RING, 100, PETAL_LEVEL_MEM2);
+	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
+	assert_in_range(config()->data_bytes, RING_BYTES, 2 * RING_BYTES);
+	assert_drains(100);
+}
+
 static void purge__drops_whole_packs(void)
 {
 	begin_deep(3);
@@ -296,6 +311,7 @@ int main(void)
 		SCENE(disk_without_any_room__drains),
 		SCENE(delays__spill_and_keep_their_time),
 		SCENE(stuck_key__lets_the_others_pass),
+		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(purge__drops_whole_packs),
 		SCENE(deleted_ring__leaves_no_packs),
 		SCENE(question__finds_only_waiting_messages),
