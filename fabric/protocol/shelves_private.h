@@ -124,6 +124,7 @@ struct petal_shelves {
 	uint64_t safe_pos; /* the records before it have ended the need for unlisted packs */
 
 	struct shelves_unfinished unfinished;
+	bool is_crowded; /* by waiting messages, when the last pack was chosen */
 	bool is_full;
 	uint64_t full_bytes; /* in packs, when a disk became full */
 	uint64_t count_ns;   /* the next count of overdue messages */

@@ -12,6 +12,7 @@
 /* Takers that finish a full ring within this time only slow their producers down. */
 #define SPILL_NS PETAL_MS(100)
 #define REST_NS PETAL_MS(50)
+#define RETRY_NS PETAL_MS(100)
 #define OFFER_NS PETAL_MS(250)
 /* Takers wait so long for messages of an unfinished pack, and a pack so long for a third disk. */
 #define ABORT_NS PETAL_MS(250)
@@ -484,6 +485,15 @@ static int compare_later(const void *a, const void *b)
 	return (x->name > y->name) - (x->name < y->name);
 }
 
+/* Retries come before other messages, so a ring that is full of them would serve only these. */
+static uint64_t near_ns(const struct petal_primary *p,
+			const struct petal_aside_message *m)
+{
+	return m->history.deliveries > 0 && p->shelves->is_crowded
+		       ? RETRY_NS
+		       : SHELVES_NEAR_NS;
+}
+
 /* Lists the messages that takers will not get soon, and that share the stamp of the first one. */
 static uint32_t list_later(const struct petal_primary *p, unsigned i,
 			   uint64_t now_ns, struct later *list,
@@ -501,7 +511,7 @@ static uint32_t list_later(const struct petal_primary *p, unsigned i,
 			shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
 
 		if (m->terms.key != 0 ||
-		    (due_ns <= now_ns + SHELVES_NEAR_NS &&
+		    (due_ns <= now_ns + near_ns(p, m) &&
 		     p->shelves->queues[i].side_credit > 0))
 			continue;
 		if (count == 0)
@@ -729,11 +739,13 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 
 	if (s->unfinished.pack != NULL)
 		return go_on(p, now_ns);
+	s->is_crowded = is_pressed;
 	s->is_full &= backlog >= whole / 8 || s->bytes > s->full_bytes / 2;
 	for (unsigned i = 0; s->live_count > 0 && !is_pressed &&
 			     i < p->log->geometry.queue_count;
 	     i++)
-		is_pressed = is_left_behind(p, i);
+		is_pressed = is_left_behind(p, i) || (s->queues[i].lacks_room &&
+						      s->queues[i].bytes > 0);
 	if (!s->is_on || (!is_pressed && backlog < whole / 8) || grows(p) ||
 	    !shelves_has_disks(p))
 		return 0;

@@ -458,6 +458,8 @@ static struct sim_shape draw_shape(struct history *h)
 				   << (2 + (dice(h, 4) != 0));
 		shape.message_bytes = 15000;
 	}
+	if (h->sim->options.spills && shape.stuck_ns > PETAL_S(2))
+		shape.retry_ns = PETAL_S(1);
 	shape.grows = (h->sim->options.seed / 3 + h->sim->ring_count) % 3 == 1;
 	if (shape.grows && !h->is_crowded)
 		shape.data_bytes = 4 * PETAL_LOG_DATA_BYTES_MIN;

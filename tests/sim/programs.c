@@ -502,8 +502,11 @@ static bool consume(struct sim_program *p)
 	}
 	while (p->held_count > 0 && now_ns >= p->busy_ns) {
 		if (is_stuck(p)) {
-			petal_ring_release(&p->handle, p->held, SIM_LEASE_NS,
-					   0);
+			uint64_t retry_ns = p->ring->shape.retry_ns;
+
+			petal_ring_release(
+				&p->handle, p->held,
+				retry_ns != 0 ? retry_ns : SIM_LEASE_NS, 0);
 			drop_held(p, 1);
 		} else if (!finish(p)) {
 			break;

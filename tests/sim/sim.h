@@ -67,7 +67,8 @@ struct sim_shape {
 	uint32_t result_percent;
 	uint64_t consumer_ns; /* the time that the consumer of "done" needs for a message */
 	uint64_t stuck_ns; /* that consumer gives some messages back for this long */
-	bool is_followed; /* the queue "copy" follows "work" */
+	uint64_t retry_ns; /* each time with this delay; 200 ms */
+	bool is_followed;  /* the queue "copy" follows "work" */
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */

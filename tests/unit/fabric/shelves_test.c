@@ -220,6 +220,21 @@ static void stuck_key__lets_the_others_pass(void)
 	assert_drains(4 * DEEP);
 }
 
+/* Retries that fill the ring would keep all other messages on disk, or out of the ring. */
+static void short_retries__let_the_others_pass(void)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2,
+					  .message_bytes = 9000,
+					  .retry_ns = PETAL_S(1),
+					  .stuck_ns = PETAL_S(60) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	while (waiting(SIM_WORK) > 0 || sim_unanswered(sim, RING) > 0 ||
+	       waiting(SIM_DONE) > 2 * DEEP / 96 + 1)
+		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(59),
+			   "the retries stop the queue");
+}
+
 /* The first message of each consumer group has a slot, and leaves no room for the second one. */
 static void long_messages__grow_the_ring_until_they_spill(void)
 {
@@ -311,6 +326,7 @@ int main(void)
 		SCENE(disk_without_any_room__drains),
 		SCENE(delays__spill_and_keep_their_time),
 		SCENE(stuck_key__lets_the_others_pass),
+		SCENE(short_retries__let_the_others_pass),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(purge__drops_whole_packs),
 		SCENE(deleted_ring__leaves_no_packs),
