@@ -436,7 +436,7 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 	The memory for all messages that are not done, on each of three nodes. The size must be a
 	power of two from 64K to 64G. Each of these nodes reserves twice the size on its disk, or
 	refuses the ring. By default, the ring starts small, grows up to 16M under load and up to
-	64M for a long message, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
+	256M for long messages, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
 
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
