@@ -256,7 +256,7 @@ static size_t read_on(const struct transfer *transfer, size_t done)
 }
 
 /* The same for MSG_WAITALL. The end, an error, a signal or the time-out stops it. */
-static size_t read_all(const struct reading *r)
+static size_t read_all(const struct reading *r, uint32_t life)
 {
 	int (*wait)(struct pollfd *, nfds_t, const struct timespec *,
 		    const sigset_t *) = (__typeof__(wait))real_get(REAL_ppoll);
@@ -285,7 +285,8 @@ static size_t read_all(const struct reading *r)
 		if (ns)
 			slice.tv_nsec = (long)LEAST(500 * MS, ns - spent);
 		ready = wait(&one, 1, &slice, NULL);
-		if (ready < 0)
+		/* After a close by another thread, the number may have a new file. */
+		if (ready < 0 || life != PEEK(r->slot->life))
 			break;
 		got = read_on(r->transfer, done);
 		done += got;
@@ -307,7 +308,7 @@ static size_t read_all(const struct reading *r)
 static ssize_t by_kernel(struct reading *r)
 {
 	uint32_t life = PEEK(r->slot->life);
-	ssize_t got = r->done ? (ssize_t)read_all(r)
+	ssize_t got = r->done ? (ssize_t)read_all(r, life)
 			      : r->transfer->kernel(r->transfer);
 
 	r->link = NULL;
@@ -419,6 +420,7 @@ static enum next from_ring(struct reading *r, uint64_t word)
 static enum next without_ring(struct reading *r, uint64_t word)
 {
 	struct link *link = r->link;
+	uint64_t handled;
 
 	if (r->done && !(r->transfer->flags & MSG_WAITALL))
 		return NEXT_KERNEL;
@@ -437,6 +439,11 @@ static enum next without_ring(struct reading *r, uint64_t word)
 		return NEXT_KERNEL;
 	r->has_spun = true;
 	spin(r);
+	/* The kernel would restart the call, so these signals must not cut it short later. */
+	handled = PEEK(signal_handled);
+	if (handled &&
+	    !signal_ends_transfer(r->transfer->fd, SO_RCVTIMEO, r->done))
+		petal_and(&signal_handled, ~handled, PETAL_SEQ_CST(HANDLER));
 	return NEXT_AGAIN;
 }
 

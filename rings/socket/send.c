@@ -424,14 +424,55 @@ static bool await_buffer(const struct transfer *transfer, uint64_t since,
 	return true;
 }
 
+/*
+ * Sends what follows @first bytes, and returns how much. It waits in ppoll(): after a
+ * signal with SA_RESTART, the kernel would restart a send that has moved nothing yet.
+ */
+static size_t send_all(struct slot *slot, uint32_t life,
+		       const struct transfer *transfer, size_t first)
+{
+	int (*wait)(struct pollfd *, nfds_t, const struct timespec *,
+		    const sigset_t *) = (__typeof__(wait))real_get(REAL_ppoll);
+	struct pollfd one = { .fd = transfer->fd, .events = POLLOUT };
+	const size_t size = (size_t)transfer_size(transfer);
+	const int flags = transfer->flags | MSG_NOSIGNAL;
+	struct timeval limit = { 0 };
+	socklen_t length = sizeof(limit);
+	size_t done = first;
+	int saved = errno;
+
+	/* A send with a time-out never restarts. */
+	KERNEL(getsockopt, one.fd, SOL_SOCKET, SO_SNDTIMEO, &limit, &length);
+	while (!limit.tv_sec && !limit.tv_usec && filter_is_open() &&
+	       may_wait(transfer)) {
+		/* A signal may come just before the wait. */
+		struct timespec slice = { .tv_nsec = 500 * MS };
+		int ready = wait(&one, 1, &slice, NULL);
+		size_t more;
+
+		errno = saved;
+		/* After a close by another thread, the number may have a new file. */
+		if (ready < 0 || life != PEEK(slot->life))
+			return done - first;
+		more = transfer_rest(transfer, done, flags | MSG_DONTWAIT,
+				     true);
+		done += more;
+		if (done == size || PEEK(slot->error) ||
+		    signal_ends_transfer(one.fd, SO_SNDTIMEO, done))
+			return done - first;
+		/* Only the kernel knows whether that is an error or a reason to wait. */
+		if (ready && !more)
+			break;
+	}
+	return done - first + transfer_rest(transfer, done, flags, true);
+}
+
 /* Sends by TCP. The caller has counted this thread among the slot's writers. */
 static ssize_t by_kernel(struct slot *slot, const struct transfer *transfer,
 			 size_t done)
 {
 	uint32_t life = PEEK(slot->life);
-	ssize_t sent = done ? (ssize_t)transfer_rest(
-				      transfer, done,
-				      transfer->flags | MSG_NOSIGNAL, true)
+	ssize_t sent = done ? (ssize_t)send_all(slot, life, transfer, done)
 			    : transfer->kernel(transfer);
 	struct link *link;
 

@@ -1323,6 +1323,101 @@ IN_CHILD(a_signal_between_its_parts_ends_a_read)
 	assert_int_equal(recv(reader, got, sizeof(got), MSG_WAITALL), 7);
 }
 
+/* Waits until the first thread sleeps in the kernel. */
+static void await_sleep(void)
+{
+	char text[512];
+
+	do {
+		int fd = open("/proc/self/stat", O_RDONLY);
+
+		memset(text, 0, sizeof(text));
+		assert_true(read(fd, text, sizeof(text) - 1) > 0);
+		close(fd);
+		usleep(1000);
+	} while (strrchr(text, ')')[2] != 'S');
+}
+
+static void *interrupt_the_write(void *unused)
+{
+	unseen(SYS_ppoll, &(struct pollfd){ reader, POLLIN, 0 }, 1, NULL, NULL);
+	await_sleep();
+	unseen(SYS_tgkill, getpid(), getpid(), SIGUSR1);
+	return unused;
+}
+
+/* The kernel would restart a send of the rest that has found no room. */
+IN_CHILD(a_signal_in_its_sleep_ends_a_write)
+{
+	static char bytes[16 << 20];
+	pthread_t thread;
+
+	start();
+	expect(reader, "one ");
+	setsockopt(writer, SOL_SOCKET, SO_SNDBUF, &(int){ 20000 }, sizeof(int));
+	setsockopt(reader, SOL_SOCKET, SO_RCVBUF, &(int){ 20000 }, sizeof(int));
+	handle(SIGUSR1, ignore, SA_RESTART);
+	pthread_create(&thread, NULL, interrupt_the_write, NULL);
+	assert_in_range(write(writer, bytes, sizeof(bytes)), 1,
+			sizeof(bytes) - 1);
+}
+
+static volatile bool has_said_two;
+
+static void *say_the_rest(void *unused)
+{
+	while (!has_said_two)
+		usleep(1000);
+	await_sleep();
+	say(writer, " three");
+	return unused;
+}
+
+static void say_the_start(int number)
+{
+	say_two(number);
+	has_said_two = true;
+}
+
+IN_CHILD(a_signal_before_the_first_byte_does_not_shorten_a_read)
+{
+	pthread_t thread;
+
+	start();
+	expect(reader, "one ");
+	handle(SIGUSR1, say_the_start, SA_RESTART);
+	pthread_create(&thread, NULL, say_the_rest, NULL);
+	signal_in_spin = true;
+	expect(reader, "two three");
+}
+
+static void replace_the_reader(int number)
+{
+	int pair[2];
+
+	(void)number;
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
+	say(pair[1], "for another call");
+	dup2(pair[0], reader);
+}
+
+/* The handler does what another thread might do. */
+IN_CHILD(a_waiting_read_spares_the_next_file_of_its_number)
+{
+	char got[16];
+
+	threads_idle = true;
+	start();
+	assert_int_equal(unseen(SYS_write, writer, "two", 3), 3);
+	unseen(SYS_ppoll, &(struct pollfd){ reader, POLLIN, 0 }, 1, NULL, NULL);
+	handle_without_relay(SIGUSR1,
+			     &(struct sigaction){ .sa_handler =
+							  replace_the_reader });
+	signal_in_spin = true;
+	assert_int_equal(recv(reader, got, sizeof(got), MSG_WAITALL), 7);
+	expect(reader, "for another call");
+}
+
 static sem_t fork_wanted, has_forked;
 
 static void fork_once(void)
@@ -1845,6 +1940,9 @@ int main(int argc, char **argv)
 		CASE(a_full_queue_loses_no_signal),
 		CASE(a_signal_between_its_parts_ends_a_write),
 		CASE(a_signal_between_its_parts_ends_a_read),
+		CASE(a_signal_in_its_sleep_ends_a_write),
+		CASE(a_signal_before_the_first_byte_does_not_shorten_a_read),
+		CASE(a_waiting_read_spares_the_next_file_of_its_number),
 		CASE(a_filter_allows_only_fork),
 		CASE(tested_filters_allow_rings),
 		CASE(a_faulty_peer_writes_anything),
