@@ -37,7 +37,8 @@ struct daemon_pack_files {
 	int event_fd;
 	pthread_mutex_t lock; /* for the lists, and is_closing */
 	bool is_closing;
-	bool is_marked; /* only for the loop */
+	struct petal_journal **journal;
+	bool is_marked; /* only for the writer, after the start */
 	struct daemon_pack_job *finished;
 	struct lane lanes[LANES];
 	uint64_t flushed_ring; /* the name of its folder is durable; only for the writer */
@@ -138,11 +139,22 @@ static int give_name(struct daemon_pack_files *f, const char *from,
 	return err;
 }
 
+/* An older release would lose the messages of packs, so it has to refuse this directory. */
+static int mark(struct daemon_pack_files *f)
+{
+	int err = f->is_marked ? 0 : petal_journal_bases_mark(*f->journal);
+
+	f->is_marked = err == 0;
+	return err;
+}
+
 static int store(struct daemon_pack_files *f, const struct daemon_pack_job *job)
 {
 	char path[PATH_BYTES];
 	int err;
 
+	if (mark(f) < 0)
+		return -EAGAIN;
 	if (daemon_pack_files_room(f->dir, job->may_use_reserve) <
 	    job->pack->length)
 		return -ENOSPC;
@@ -314,23 +326,12 @@ static bool begin_thread(struct lane *lane)
 	return lane->has_thread;
 }
 
-/* An older release would lose the messages of packs, so it has to refuse this directory. */
-static int mark(struct replica *node)
-{
-	struct daemon_pack_files *f = daemon_of(node)->pack_files;
-	int err = f->is_marked ? 0 : petal_journal_bases_mark(node->journal);
-
-	f->is_marked = err == 0;
-	return err;
-}
-
 void daemon_pack_files_begin(struct replica *node, struct daemon_pack_job *job)
 {
 	struct daemon_pack_files *f = daemon_of(node)->pack_files;
 	struct lane *lane = &f->lanes[MIN((unsigned)job->op, LANES - 1)];
 	/* The list is made once, at the start. So a node without packs has no thread. */
 	bool is_queued = job->op != DAEMON_PACK_LIST &&
-			 (job->op != DAEMON_PACK_STORE || mark(node) == 0) &&
 			 (lane->has_thread || begin_thread(lane));
 
 	if (!is_queued)
@@ -370,6 +371,7 @@ int daemon_pack_files_open(struct daemon *d)
 	if (f == NULL)
 		return -ENOMEM;
 	f->dir = d->node.config.dir;
+	f->journal = &d->node.journal;
 	pthread_mutex_init(&f->lock, NULL);
 	for (unsigned i = 0; i < LANES; i++) {
 		f->lanes[i].files = f;
@@ -378,7 +380,7 @@ int daemon_pack_files_open(struct daemon *d)
 	d->pack_files = f;
 	/* This start may have written the journal anew. */
 	if (access(path_of(f, 0, NULL, path), F_OK) == 0)
-		mark(&d->node);
+		mark(f);
 	f->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	return f->event_fd < 0
 		       ? -errno

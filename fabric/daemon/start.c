@@ -453,13 +453,14 @@ void daemon_start_close(struct daemon *d)
 	 */
 	petal_keep_close(&d->node.keep);
 	petal_registry_close(d->node.registry);
+	/* The writer of packs uses the journal. */
+	daemon_pack_files_close(d);
 	/*
 	 * The journal may still read the rings' memory, so it is closed first.
 	 */
 	petal_journal_close(d->node.journal);
 	d->node.journal = NULL;
 	daemon_scribe_close(d->scribe);
-	daemon_pack_files_close(d);
 	daemon_stop_end();
 	petal_segment_close(&d->trail);
 	replica_close(&d->node);

@@ -1,6 +1,6 @@
 #!/bin/bash
-# A copy does not move to a node whose journal has no room for the waiting messages. The same move
-# succeeds when takers have made room. A taker says why its acknowledgement waits.
+# Copies move to a node with a small journal, whose bases then keep the waiting messages. A taker
+# says why its acknowledgement waits.
 #
 #   tests/system/overfill.sh PETAL
 
@@ -46,14 +46,11 @@ NODES_JOURNAL=9M write_config 4
 start 4
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
 
-for ring in r s; do
+for ring in r s t; do
 	ask ring move "$ring" --from 3 --to 4 || complain "cannot move ring $ring"
+	await 1 'whole and set(state) == {1, 2, 4}'
 done
-! ask ring move t --from 3 --to 4 || complain 'the third ring has moved, too'
-grep -q 'journal of the new node has no room' "$sandbox/errors" || complain 'another refusal'
-
 use r take | cmp - "$sandbox/backlog" || complain 'cannot take'
-until_true "$READY_S" ask ring move t --from 3 --to 4 || complain 'the journal has no room again'
 
 killed 4
 use t take >"$sandbox/got" &
@@ -64,4 +61,4 @@ start 4
 wait "$take_pid" || complain 'cannot take'
 cmp "$sandbox/got" "$sandbox/backlog" || complain 'messages are lost'
 end 1 2 3 4
-echo 'overfill: a move leaves room for takers'
+echo 'overfill: a small journal takes the backlogs of three rings'
