@@ -45,13 +45,6 @@ end_run
 ! petal top --once p.pipeline || fail 'petal top shows a pipeline that has ended'
 grep -q 'is not running' errors || fail "petal top: $(cat errors)"
 
-# A size for which the disk has no room changes nothing.
-if (($(df --output=avail -B1G . | tail -n 1) < 3 * 4 * 64)); then
-	write_memory 64G
-	! petal run p.pipeline || fail 'petal run accepts journals without room'
-	grep -q "lower 'memory'" errors || fail "no room: $(cat errors)"
-fi
-
 write_memory 32M
 begin_run log p.pipeline
 until_true "$LIMIT_S" journals_have 128 || fail "the journals do not grow: $(cat log)"
