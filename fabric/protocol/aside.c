@@ -74,6 +74,8 @@ int petal_aside_grow(struct petal_aside *aside)
 }
 
 #define RECOUNT_NS UINT64_C(1000000000)
+/* A shorter delay would count for much longer than it lasts. */
+#define SOON_NS (RECOUNT_NS / 10)
 
 /*
  * Returns when the message needs a slot: when it is due, or when it expires
@@ -187,7 +189,7 @@ int petal_aside_put(struct petal_aside *aside,
 		is_behind = true;
 	if (!is_behind)
 		petal_aside_let(aside, place);
-	else if (terms != NULL && terms->due_ns != 0)
+	else if (terms != NULL && terms->due_ns > aside->asked_ns + SOON_NS)
 		aside->delayed_behind++;
 	*ret_place = aside->newest = place;
 	return 0;
@@ -248,13 +250,14 @@ static bool waits_with_key(const struct petal_aside *aside, uint32_t place,
 	const struct petal_aside_message *message = &aside->messages[place];
 
 	return message->terms.key != 0 && message->history.holder == 0 &&
-	       moment_of(message) > now_ns;
+	       moment_of(message) > now_ns + SOON_NS;
 }
 
 uint32_t petal_aside_delayed_behind(struct petal_aside *aside, uint64_t now_ns)
 {
 	uint32_t count = 0;
 
+	aside->asked_ns = now_ns;
 	if (aside->delayed_behind == 0 || now_ns < aside->recount_ns)
 		return aside->delayed_behind;
 	for (uint32_t place = 0; place < aside->end; place++)

@@ -65,9 +65,9 @@ struct petal_aside {
 	/* Messages that are due stay in "later" after so many bytes have become ready. */
 	bool is_rationed;
 	int64_t ration;
-	/* For petal_aside_delayed_behind(): the count, and when it is made again. */
+	/* For petal_aside_delayed_behind(): the count, the last call, and the next recount. */
 	uint32_t delayed_behind;
-	uint64_t recount_ns;
+	uint64_t asked_ns, recount_ns;
 };
 
 /**
