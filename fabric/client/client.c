@@ -778,6 +778,23 @@ void client_postpone(struct petal_client *client,
 	client_timer(client, &client_state(call)->timer, at_ns);
 }
 
+bool client_await_epoch(struct petal_client *client,
+			struct petal_client_call *call)
+{
+	struct client_state *state = client_state(call);
+	unsigned looks = state->late_looks;
+
+	if (call->verb != PETAL_CLIENT_TAKE || state->is_cancelled ||
+	    looks == 14)
+		return false;
+	state->late_looks++;
+	/* 1, 2, ... 128 ms, and six more times 128 ms. */
+	client_postpone(client, call,
+			petal_clock_now_ns() +
+				(PETAL_MS(1) << (looks < 7 ? looks : 7)));
+	return true;
+}
+
 static void on_deadline(struct petal_client *client, struct client_timer *timer)
 {
 	struct client_state *state =

@@ -90,6 +90,7 @@ struct near {
 	unsigned rounds;     /* that have failed in this search */
 	uint64_t since_ns;   /* when the search began; 0: there is none */
 	uint64_t reached_ns; /* when the last inner backend was made */
+	uint64_t dropped_ns; /* when it ended */
 	uint64_t missing_ns; /* since when the nodes do not know the ring; 0: they do */
 	unsigned probe_count;
 	struct probe probes[];
@@ -358,6 +359,7 @@ static void drop_inner(struct near *near)
 		client_wait_for(client, -ETIMEDOUT,
 				"the ring has got another primary");
 	near->inner = NULL;
+	near->dropped_ns = now_ns;
 	near->is_lost = near->is_leaving = near->is_due = false;
 	near->is_crowded = false;
 	client_timer(client, &near->timer, PETAL_CLOCK_NEVER);
@@ -855,7 +857,10 @@ static void near_expire(struct client_backend *backend,
 			return;
 		}
 	}
-	client_give_up(backend->client, call);
+	if (near->dropped_ns == 0 ||
+	    petal_clock_now_ns() - near->dropped_ns >= FIRST_NS ||
+	    !client_await_epoch(backend->client, call))
+		client_give_up(backend->client, call);
 }
 
 static void near_close(struct client_backend *backend,

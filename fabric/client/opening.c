@@ -695,6 +695,15 @@ static bool await_offer(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+/* Whether the ring's epoch ends as planned, or has just ended. */
+static bool is_changing(const struct opening *opening)
+{
+	return opening->is_lost ||
+	       (!petal_ring_is_far(&opening->ring) &&
+		petal_load(&opening->ring.log.marks->is_paused,
+			   PETAL_RELAXED) != 0);
+}
+
 static void expire_take(struct opening *opening, struct petal_client_call *call)
 {
 	struct petal_client *client = opening->backend.client;
@@ -702,6 +711,9 @@ static void expire_take(struct opening *opening, struct petal_client_call *call)
 			opening_record(call)->taken == NULL;
 
 	if (is_known && await_offer(opening, call))
+		return;
+	if (is_changing(opening) && opening_record(call)->taken == NULL &&
+	    client_await_epoch(client, call))
 		return;
 	is_known &= opening_record(call)->unseen_pos == 0;
 	opening_untake(opening, call);

@@ -106,8 +106,9 @@ struct __attribute__((may_alias)) client_state {
 	uint8_t stage;  /* for client.c */
 	bool is_cancelled;
 	bool has_own_name : 1, needs_ids : 1; /* for names.c */
-	bool is_idempotent : 1; /* a request that may be repeated */
-	bool is_unread;         /* see confirm.h */
+	bool is_idempotent : 1;       /* a request that may be repeated */
+	unsigned char late_looks : 4; /* for client_await_epoch() */
+	bool is_unread;               /* see confirm.h */
 	/* A front may have got this forward. */
 	bool is_doubtful;
 	uint8_t place; /* for near.c */
@@ -320,6 +321,13 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 /* Ends a call with the result that its verb has at a deadline. It sees is_doubtful and session. */
 void client_give_up(struct petal_client *client,
 		    struct petal_client_call *call);
+
+/*
+ * For an expired call, while its ring changes its epoch. Rings resize themselves, so a take waits
+ * a second for a true answer. Returns whether expire() will come again.
+ */
+bool client_await_epoch(struct petal_client *client,
+			struct petal_client_call *call);
 
 /* Lets expire() come again at @at_ns. */
 void client_postpone(struct petal_client *client,

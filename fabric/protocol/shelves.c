@@ -193,7 +193,8 @@ void petal_shelves_surveyed(struct petal_primary *p, unsigned m,
 
 bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
 {
-	return p->shelves->live_count > 0 && !p->members[m].packs.has_packs;
+	return p->shelves != NULL && p->shelves->live_count > 0 &&
+	       !p->members[m].packs.has_packs;
 }
 
 bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)

@@ -85,6 +85,18 @@ def ids():
                 same(len(drain(one)), 0 if again else 100)
 
 
+def polls():
+    """A take without a wait finds its queue empty through resizes, and never fails."""
+    with client("polls") as one:
+        one.create()
+        for bytes_ in ["1M", "2M"] * 3:
+            with subprocess.Popen([PETAL, "ring", "resize", "polls", "--size", bytes_,
+                                   "--dir", "1"], stdout=subprocess.DEVNULL) as resize:
+                while resize.poll() is None:
+                    same(one.queue().take_many(1, 0), [])
+            same(resize.returncode, 0)
+
+
 def stated():
     with client("stated") as one:
         one.create(size=LEAST)
@@ -151,6 +163,6 @@ def idle():
 
 
 with cluster.Cluster(PETAL, os.getcwd(), "ring_memory = 1M" * (chosen == ["budget"])) as nodes:
-    for case in chosen or ["backlog", "long", "ids", "stated", "node_down"]:
+    for case in chosen or ["backlog", "long", "ids", "polls", "stated", "node_down"]:
         print(case, flush=True)
         globals()[case]()
