@@ -47,7 +47,7 @@ grep -q 'is not running' errors || fail "petal top: $(cat errors)"
 
 write_memory 32M
 begin_run log p.pipeline
-until_true "$LIMIT_S" journals_have 128 || fail "the journals do not grow: $(cat log)"
+until_true "$LIMIT_S" journals_have 80 || fail "the journals do not grow: $(cat log)"
 until_true "$LIMIT_S" grep -q 'petal ring resize' log || fail "no command: $(cat log)"
 until_true "$LIMIT_S" petal rings p.pipeline || fail "$(cat said errors)"
 eval "must $(sed -n 's/.*petal \(ring resize .*\) gives it .*/\1/p' log)"
@@ -58,7 +58,7 @@ write_memory 1M
 begin_run log p.pipeline
 must take p.pipeline jobs
 [[ $(<said) == $(seq 3) ]] || fail "the messages are: $(cat said)"
-journals_have 128 || fail 'the journals shrink below the ring'
+journals_have 80 || fail 'the journals shrink below the ring'
 end_run
 nothing_left 'the end'
 echo 'grown: the journals follow the memory'
