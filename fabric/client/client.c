@@ -799,9 +799,15 @@ static void on_deadline(struct petal_client *client, struct client_timer *timer)
 {
 	struct client_state *state =
 		CLIENT_OF(timer, struct client_state, timer);
+	struct petal_client_call *call = client_call_of(&state->link);
 
-	client->backend->operations->expire(client->backend,
-					    client_call_of(&state->link));
+	/* The doubt may end without an answer, for example in a failover. */
+	if (client_wants_certainty(call) && !state->is_cancelled &&
+	    (state->is_doubtful || state->session != 0))
+		client_postpone(client, call,
+				petal_clock_now_ns() + PETAL_MS(250));
+	else
+		client->backend->operations->expire(client->backend, call);
 }
 
 /* Returns the sentence about a fault of the call, or NULL. */

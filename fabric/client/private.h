@@ -176,6 +176,15 @@ client_list_first(const struct client_list *list)
  * the flag.
  */
 #define CLIENT_FIFO 0x04u
+/* The same bit in a put: the deadline ends the call only if the ring certainly lacks it. */
+#define CLIENT_CERTAIN CLIENT_FIFO
+
+static inline bool client_wants_certainty(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD && call->receipt_count == 0 &&
+	       (call->flags & CLIENT_CERTAIN) != 0;
+}
+
 /*
  * The rule of a standard queue of SQS, as the "until" of an extension or a release: the
  * receipt of an earlier detached lease changes the present one.

@@ -1095,6 +1095,10 @@ static bool take_slot(struct session *session, struct petal_client_call *call)
 
 static uint64_t wait_ns_of(struct petal_client_call *call, uint64_t now_ns)
 {
+	/* A refusal would leave open what the first try has done. */
+	if (client_wants_certainty(call) && errand_of(call)->is_repeated &&
+	    !client_state(call)->is_cancelled)
+		return PETAL_CLOCK_NEVER;
 	if (client_state(call)->is_cancelled || call->deadline_ns <= now_ns)
 		return 0;
 	return call->deadline_ns == PETAL_CLOCK_NEVER

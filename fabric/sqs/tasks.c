@@ -95,8 +95,8 @@ static void stored(struct sqs_job *job)
 		run(job);
 }
 
-static void store_progress(struct sqs_job *job, const json_t *old,
-			   uint64_t version)
+/* Return: the next value, or NULL. */
+static json_t *progress_of(struct sqs_job *job, const json_t *old)
 {
 	struct sqs_runner *runner = job->work;
 	json_t *value = json_deep_copy(old), *task = task_at(value, 0);
@@ -111,10 +111,36 @@ static void store_progress(struct sqs_job *job, const json_t *old,
 				    json_string(runner->status));
 		json_object_set_new(task, "why", json_string(runner->why));
 	}
+	return value;
+}
+
+static void store_progress(struct sqs_job *job, const json_t *old,
+			   uint64_t version)
+{
+	struct sqs_runner *runner = job->work;
+	json_t *value = progress_of(job, old);
+
 	if (value == NULL)
 		pause_runner(job);
 	else
 		sqs_job_swap_key(job, runner->key, version, value, stored);
+	json_decref(value);
+}
+
+/* Another runner would not get this message or its group, and would end the task too early. */
+static void keep_task(struct sqs_job *job)
+{
+	struct front_store *store = job->jobs->parts->store;
+	struct sqs_runner *runner = job->work;
+	uint64_t version;
+	const json_t *old = front_store_get(store, runner->key, &version);
+	json_t *value;
+
+	if (!is_running(task_at(old, 0)) ||
+	    strcmp(text_of(task_at(old, 0), "runner"), job->answer.id) != 0 ||
+	    (value = progress_of(job, old)) == NULL)
+		return;
+	front_store_swap(store, runner->key, version, value, NULL, NULL);
 	json_decref(value);
 }
 
@@ -182,6 +208,7 @@ static void renew(struct sqs_letter *letter, const struct sqs_queue *to)
 	sqs_letter_set(letter, SQS_SOURCE, NULL);
 	sqs_letter_set(letter, SQS_RECEIVES, NULL);
 	sqs_letter_set(letter, SQS_PARKED, NULL);
+	sqs_letter_set(letter, SQS_UNSURE, NULL);
 }
 
 static void move(struct sqs_job *job,
@@ -204,7 +231,7 @@ static void move(struct sqs_job *job,
 		sqs_transfer_release(job, &message->receipt, 0, run);
 	} else {
 		renew(&letter, &to);
-		sqs_transfer(job, &letter, &to, transferred);
+		sqs_transfer(job, &letter, &to, keep_task, transferred);
 	}
 	sqs_letter_close(&letter);
 }

@@ -6,24 +6,29 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "fabric/client/private.h"
 #include "fabric/sqs/actions.h"
 #include "fabric/sqs/sealing.h"
 #include "shm/error.h"
 
 /* How long a copy waits for room, or for a primary. */
 #define COPY_NS SQS_SECONDS(2)
-/* A front moves so many dead letters of one queue at a time. */
+#define RENEW_NS SQS_SECONDS(1)
+/* A front moves so many dead letters at a time, in at most this share of their queue's slots. */
 #define UNDER_WAY_MAX 32u
+#define SLOTS_SHARE 4u
 /* A queue whose copies take longer gets no further ones. */
 #define STUCK_NS PETAL_MS(500)
 /* The pause after a failed move doubles, from one second to 32. */
 #define DOUBLINGS_MAX 5u
 
 struct sqs_transfer {
-	struct sqs_call call;
+	struct sqs_call call, renewal;
+	struct front_timer timer;              /* for the next renewal */
+	bool has_outcome;                      /* of the copy */
 	struct sqs_transfer *next, **previous; /* in jobs->transfers */
 	uint64_t began_ns, retry_ns;
-	sqs_step *done;
+	sqs_step *waits, *done;
 	int status;
 	char name[SQS_NAME_BYTES],
 		ring[SQS_RING_BYTES]; /* of the other queue */
@@ -180,34 +185,113 @@ static void give_up(struct sqs_transfer *transfer, int err, const char *why)
 			 parked);
 }
 
-static void copied(struct sqs_call *call)
+static void mark_unsure(struct sqs_transfer *transfer)
 {
-	const struct sqs_queue *queue = &call->job->queue;
+	const struct petal_client_message message = {
+		.bytes = transfer->parked.bytes,
+		.length = transfer->parked.length,
+		.name = "",
+	};
+	struct sqs_job *job = transfer->call.job;
+	struct sqs_text bytes = { 0 };
+	struct sqs_letter letter;
 
-	if (call->call.result < 0)
-		give_up(transfer_of(call), call->call.result, call->call.why);
+	if (sqs_letter_open(job, &message, &letter)) {
+		sqs_letter_set(&letter, SQS_UNSURE, "1");
+		sqs_sealing_write(job->jobs, &job->queue, &letter.envelope,
+				  &bytes);
+	}
+	sqs_letter_close(&letter);
+	if (bytes.bytes == NULL || bytes.has_failed) {
+		free(bytes.bytes);
+		return;
+	}
+	free(transfer->parked_bytes.bytes);
+	transfer->parked_bytes = bytes;
+	transfer->parked.bytes = bytes.bytes;
+	transfer->parked.length = (uint32_t)bytes.length;
+}
+
+static void conclude(struct sqs_transfer *transfer, const char *why)
+{
+	const struct sqs_queue *queue = &transfer->call.job->queue;
+	int err = transfer->call.call.result;
+
+	if (err == -ETIMEDOUT && transfer->parked.bytes != NULL)
+		mark_unsure(transfer);
+	if (err < 0)
+		give_up(transfer, err, why);
 	else
-		call_for(transfer_of(call), queue->ring,
+		call_for(transfer, queue->ring,
 			 (struct petal_client_call){
 				 .verb = PETAL_CLIENT_FORWARD,
 				 .level = queue->level },
 			 end);
 }
 
-static void extended(struct sqs_call *call)
+static void copied(struct sqs_call *call)
 {
 	struct sqs_transfer *transfer = transfer_of(call);
 
-	if (call->call.result < 0)
+	front_timer(call->job->jobs->front, &transfer->timer,
+		    PETAL_CLOCK_NEVER);
+	transfer->has_outcome = true;
+	if (transfer->renewal.ring == NULL)
+		conclude(transfer, call->call.why);
+}
+
+static void renewed(struct sqs_call *call)
+{
+	struct sqs_transfer *transfer =
+		FRONT_OF(call, struct sqs_transfer, renewal);
+
+	if (transfer->has_outcome)
+		conclude(transfer, NULL);
+}
+
+static void renew(struct front_timer *timer)
+{
+	struct sqs_transfer *transfer =
+		FRONT_OF(timer, struct sqs_transfer, timer);
+	struct sqs_job *job = transfer->call.job;
+	uint64_t now_ns = front_now_ns(job->jobs->front);
+
+	front_timer(job->jobs->front, timer, now_ns + RENEW_NS);
+	if (transfer->waits != NULL)
+		transfer->waits(job);
+	if (transfer->renewal.ring != NULL)
+		return;
+	transfer->renewal.call = (struct petal_client_call){
+		.verb = PETAL_CLIENT_EXTEND,
+		.deadline_ns = now_ns + SQS_HOLD_NS,
+		.receipts = &transfer->receipt,
+		.receipt_count = 1,
+		.for_ns = SQS_TRANSFER_LEASE_NS,
+	};
+	sqs_job_call(job, job->queue.ring, &transfer->renewal, renewed);
+}
+
+static void extended(struct sqs_call *call)
+{
+	struct sqs_transfer *transfer = transfer_of(call);
+	struct front *front = call->job->jobs->front;
+	bool may_repeat = transfer->parked.bytes != NULL &&
+			  transfer->copy.id != 0;
+
+	if (call->call.result < 0) {
 		end(call);
-	else
-		call_for(transfer, transfer->ring,
-			 (struct petal_client_call){
-				 .verb = PETAL_CLIENT_FORWARD,
-				 .outputs = &transfer->copy,
-				 .output_count = 1,
-				 .level = transfer->level },
-			 copied);
+		return;
+	}
+	transfer->timer.fire = renew;
+	front_timer(front, &transfer->timer, front_now_ns(front) + RENEW_NS);
+	call_for(transfer, transfer->ring,
+		 (struct petal_client_call){
+			 .verb = PETAL_CLIENT_FORWARD,
+			 .flags = may_repeat ? 0 : CLIENT_CERTAIN,
+			 .outputs = &transfer->copy,
+			 .output_count = 1,
+			 .level = transfer->level },
+		 copied);
 }
 
 /* Return: NULL after it has called @done. */
@@ -277,13 +361,15 @@ static void start(struct sqs_transfer *transfer,
 }
 
 void sqs_transfer(struct sqs_job *job, const struct sqs_letter *letter,
-		  const struct sqs_queue *to, sqs_step *done)
+		  const struct sqs_queue *to, sqs_step *waits, sqs_step *done)
 {
 	struct sqs_transfer *transfer =
 		begin(job, &letter->message.receipt, to, done);
 
-	if (transfer != NULL)
-		start(transfer, letter, to, letter->message.name);
+	if (transfer == NULL)
+		return;
+	transfer->waits = waits;
+	start(transfer, letter, to, letter->message.name);
 }
 
 /* The replacement has no key, and expires when the message would have. */
@@ -335,6 +421,10 @@ void sqs_transfer_dead(struct sqs_job *job, struct sqs_letter *letter,
 			 (first != NULL ? 0 : job->queue.receives_max);
 	uint64_t now_ns = front_now_ns(job->jobs->front), oldest_ns = now_ns;
 	char arn[SQS_ARN_BYTES], name[SQS_ARN_BYTES];
+	uint64_t slots = sqs_queue_number(sqs_job_value(job, job->name, NULL),
+					  "PetalSlots");
+	/* Such a letter must not wait until the other queue has forgotten its id. */
+	bool is_unsure = sqs_letter_get(letter, SQS_UNSURE) != NULL;
 	unsigned count = 0;
 
 	if (transfer == NULL)
@@ -352,12 +442,13 @@ void sqs_transfer_dead(struct sqs_job *job, struct sqs_letter *letter,
 		oldest_ns = other->began_ns;
 		count++;
 	}
-	if (now_ns > oldest_ns + STUCK_NS) {
+	if (!is_unsure && now_ns > oldest_ns + STUCK_NS) {
 		give_up(transfer, -EAGAIN,
-			"that queue is full, or its ring has no primary");
+			"that queue is full, or its ring lacks nodes");
 		return;
 	}
-	if (count >= UNDER_WAY_MAX) {
+	if (!is_unsure && count > 0 &&
+	    (count >= UNDER_WAY_MAX || count >= slots / SLOTS_SHARE)) {
 		transfer->retry_ns = STUCK_NS;
 		release(transfer);
 		return;
@@ -365,6 +456,7 @@ void sqs_transfer_dead(struct sqs_job *job, struct sqs_letter *letter,
 	sqs_queue_arn(job->name, job->region, arn);
 	sqs_letter_set(letter, SQS_SOURCE, arn);
 	sqs_letter_set(letter, SQS_PARKED, NULL);
+	sqs_letter_set(letter, SQS_UNSURE, NULL);
 	if (job->jobs->is_strict)
 		count_receives(letter, job->queue.receives_max);
 	if (job->jobs->is_strict && dead->is_fifo)

@@ -10,7 +10,11 @@
  *
  *    extend the lease --> put the copy --> acknowledge the message
  *
- * Always true: the message is in at least one of the queues. After a failure between the last two
+ * While the outcome of the copy is unknown, the transfer waits and renews the lease, so that nobody
+ * makes another copy. A dead letter that would block its FIFO group meanwhile leaves the group
+ * first, and waits in its next try, whose copy has the same id.
+ *
+ * Always true: the message is in at least one of the queues. If the front dies between the last two
  * calls it is in both, unless the other queue is a FIFO queue, which drops the second copy.
  */
 
@@ -23,6 +27,7 @@
 #define SQS_PARKED \
 	SQS_HIDDEN \
 	"Parked" /* the first name of a dead letter that has left its group */
+#define SQS_UNSURE SQS_HIDDEN "Unsure" /* its first copy may have arrived */
 #define SQS_SOURCE "DeadLetterQueueSourceArn"
 
 /* A message as SQS sees it. */
@@ -55,8 +60,11 @@ void sqs_transfer_release(struct sqs_job *job,
 void sqs_transfer_dead(struct sqs_job *job, struct sqs_letter *letter,
 		       const struct sqs_queue *dead, sqs_step *done);
 
-/* Moves a message, or gives it back. Calls @done as above, with job->status set. */
+/*
+ * Moves a message, or gives it back. Calls @done as above, with job->status set, and @waits each
+ * second while the copy is under way.
+ */
 void sqs_transfer(struct sqs_job *job, const struct sqs_letter *letter,
-		  const struct sqs_queue *to, sqs_step *done);
+		  const struct sqs_queue *to, sqs_step *waits, sqs_step *done);
 
 #endif

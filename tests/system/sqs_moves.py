@@ -175,6 +175,52 @@ def tasks():
           lambda: nodes.ask(1, op="store-list", prefix="move/").get("entries") == [])
 
 
+def unknown_outcome():
+    """Without node 3, copies enter the logs of their queues, but do not reach their level."""
+    texts, pairs, moves = [f"m{i:02}" for i in range(20)], [], []
+    for node, end in (1, ""), (2, ""), (2, ".fifo"):
+        dead = queue(f"slow{node}{end}", PetalLevel="disk3")
+        pairs.append((queue(f"early{node}{end}", dead.url, node, PetalSlots="16"), dead))
+        send(pairs[-1][0], texts[:3] if end else texts)
+    # One of the two tasks reaches this queue through another node.
+    to = queue("goal", PetalLevel="disk3")
+    for node in 1, 2:
+        moves.append(queue(f"origin{node}", node=node))
+        queue(f"user{node}", moves[-1].url)
+        send(moves[-1], texts[:3])
+    until("the rings are whole", nodes.is_whole)
+    nodes.kill(3)
+    for s, _ in pairs:
+        until("the ring serves", lambda: isinstance(
+            s("GetQueueAttributes", AttributeNames=["All"]), dict))
+    for s in moves:
+        s("StartMessageMoveTask", SourceArn=ARN + s.url, DestinationArn=ARN + to.url)
+    for s, _ in pairs:
+        send(s, ["good"])
+        while (message := s.take(1)[0])["Body"] != "good":
+            s.change(message, 0)
+        s.delete(message)
+
+    def beats():
+        return min(entry["value"]["tasks"][0].get("beats", 0) for entry in
+                   nodes.ask(1, op="store-list", prefix="move/")["entries"])
+    # A beat takes a second, so the deadlines of the copies and their first leases are over.
+    until("the tasks have waited", lambda: all(s.poll() == [] for s, _ in pairs) and beats() > 12)
+    nodes.start(3)
+    for s, dead in pairs:
+        until("all have moved", lambda: s.poll() == [] and counts(s) == [0, 0, 0])
+        sent = texts[:3] if s.url.endswith(".fifo") else texts
+        same(counts(dead), [len(sent), 0, 0])
+        same(sorted(sum(drain(dead, len(sent)), [])), sent)
+    for s in moves:
+        until("the task ends", lambda: task_of(s)["Status"] == "COMPLETED")
+        same([task_of(s)["ApproximateNumberOfMessagesMoved"], counts(s)], [3, [0, 0, 0]])
+    same(counts(to), [6, 0, 0])
+    for name in [s.url for s in [*sum(pairs, ()), *moves, to]] + ["user1", "user2"]:
+        at(1, name)("DeleteQueue")
+    until("the rings are whole", nodes.is_whole)
+
+
 def failover():
     """The primary of a group's ring dies, and so does the front that runs a move task."""
     s, texts = queue("kept.fifo"), [f"m{i}" for i in range(12)]
@@ -257,5 +303,6 @@ with nodes:
     key = nodes.add_key("all")
     # The last case leaves two nodes.
     for case in [globals()[name] for name in chosen] or [
-            as_before, headers, deep_group, deep_counts, tasks, full_dead_queue, failover]:
+            as_before, headers, deep_group, deep_counts, tasks, full_dead_queue, unknown_outcome,
+            failover]:
         case()
