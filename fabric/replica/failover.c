@@ -962,6 +962,8 @@ static const char *new_disk(const struct replica *d,
 	const struct petal_primary_member *member = &ring->primary.members[i];
 	const struct daemon_peer *peer = &d->peers[ring->config.members[i]];
 
+	if (daemon_former_has_to_stay(ring, i))
+		return NULL;
 	if (i == ring->self)
 		return ring->primary.disk_pos >= ring->primary.start_pos &&
 				       !ring->primary.journal_frozen

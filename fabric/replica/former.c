@@ -90,6 +90,12 @@ int daemon_former_find(const struct petal_ring_config *config, uint32_t node)
 	return -ENOENT;
 }
 
+bool daemon_former_has_to_stay(const struct daemon_ring *ring, unsigned i)
+{
+	return petal_shelves_lacks(&ring->primary, i) &&
+	       daemon_former_of(&ring->config, i) != 0;
+}
+
 bool daemon_former_has_disk(const struct petal_ring_config *config, unsigned i,
 			    const char *disk)
 {

@@ -20,9 +20,10 @@
  * c back if the ring loses its primary (failover.c). One compare-and-swap names both the memory and
  * the disk of d, and so ends the copy (ports.c).
  *
- * The registry may name d's memory alone: d's disk has failed, or an operator has accepted a loss,
- * or the primary is older than release 0.3.0. Node c still keeps its log then. But c lacks records
- * that were acknowledged with d's memory, so c can come back only with its disk.
+ * The registry may name d's memory alone: d's disk has failed, or d still lacks packs and no other
+ * backup counts, or an operator has accepted a loss, or the primary is older than release 0.3.0.
+ * Node c still keeps its log and its packs then. But c lacks records that were acknowledged with
+ * d's memory, so c can come back only with its disk.
  *
  * The note is in the key "disk", because older releases keep its text, and delete unknown keys.
  * They take the note for the name of another journal. An older release drops its own log at once.
@@ -38,6 +39,12 @@ uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i);
 
 /* The index of the member for which @node keeps its log, or -ENOENT. */
 int daemon_former_find(const struct petal_ring_config *config, uint32_t node);
+
+/*
+ * Whether member @i of a ring that this node leads still lacks packs, and has a former member. That
+ * one may have the last good copy, and would delete it if the registry named the disk of @i.
+ */
+bool daemon_former_has_to_stay(const struct daemon_ring *ring, unsigned i);
 
 /* Whether @disk is the journal with which the former member left the place @i. */
 bool daemon_former_has_disk(const struct petal_ring_config *config, unsigned i,

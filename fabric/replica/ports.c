@@ -304,12 +304,11 @@ static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
 	       strcmp(disk, ring->config.disks[i]) != 0;
 }
 
-/* A former member keeps its packs until the registry names the disk of the new one. */
+/* While the ring can do without a new member, the former one keeps the vote of its memory, too. */
 static bool awaits_packs(const struct daemon_ring *ring, unsigned i)
 {
-	return petal_shelves_lacks(&ring->primary, i) &&
-	       !ring->primary.members[i].disk_failed &&
-	       daemon_former_of(&ring->config, i) != 0 && has_voter(ring);
+	return daemon_former_has_to_stay(ring, i) &&
+	       !ring->primary.members[i].disk_failed && has_voter(ring);
 }
 
 /*
@@ -342,7 +341,8 @@ static void port_admit(void *self, unsigned member)
 		return;
 	}
 	strcpy(config.incs[member], d->peers[config.members[member]].inc);
-	if (!ring->primary.members[member].disk_failed)
+	if (!ring->primary.members[member].disk_failed &&
+	    !daemon_former_has_to_stay(ring, member))
 		strcpy(config.disks[member],
 		       d->peers[config.members[member]].disk);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config.name);

@@ -137,6 +137,68 @@ static void former_member__keeps_its_packs_for_the_new_one(void)
 	assert_drains(DEEP);
 }
 
+static bool has_epoch_after(const struct sim *of, unsigned epoch)
+{
+	return sim_config(of, RING)->epoch > epoch;
+}
+
+/* Only the former member has good copies, and it is away. Then the other backup ends, too. */
+static void move_away_from_good_packs(enum petal_level least)
+{
+	uint32_t epoch;
+
+	begin_with(4, (struct sim_shape){ .least = least });
+	sim_put(sim, RING, DEEP, least);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_rot(sim, first, 3, false), 3);
+	assert_int_equal(sim_rot(sim, other, 3, false), 3);
+	sim_kill(sim, last, SIM_PROCESS);
+	epoch = sim_config(sim, RING)->epoch;
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	assert_true(sim_await(sim, has_epoch_after, epoch));
+	assert_true(is_member(spares[0]));
+	sim_run(sim, PETAL_S(1));
+	sim_kill(sim, other, SIM_PROCESS);
+	sim_run(sim, PETAL_S(1));
+	sim_start(sim, other);
+	sim_run(sim, PETAL_S(3));
+	/* In every second run, the new member may become the primary. */
+	if (seed % 2 == 0) {
+		sim_kill(sim, first, SIM_PROCESS);
+		sim_run(sim, PETAL_S(3));
+		sim_start(sim, first);
+		sim_run(sim, PETAL_S(3));
+	}
+	sim_start(sim, last);
+	assert_whole(sim, RING);
+	assert_drains(DEEP);
+}
+
+static void former_member__keeps_its_packs_through_a_second_fault(void)
+{
+	move_away_from_good_packs(PETAL_LEVEL_MEM2);
+}
+
+static void former_member__keeps_its_packs_for_a_closed_ring(void)
+{
+	move_away_from_good_packs(PETAL_LEVEL_DISK3);
+}
+
+static void new_member_without_packs__lets_consumers_go_on(void)
+{
+	begin_deep(4);
+	sim_crowd(sim, spares[0], RING_BYTES);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, PETAL_S(2));
+	assert_true(is_member(spares[0]));
+	sim_kill(sim, other, SIM_PROCESS);
+	sim_run(sim, PETAL_S(3));
+	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
+	assert_drains(DEEP);
+}
+
 static bool is_repaired(const struct sim *of, unsigned node)
 {
 	return sim_rotten(of, node) == 0;
@@ -320,6 +382,9 @@ int main(void)
 		SCENE(power_cut__keeps_the_backlog),
 		SCENE(all_disks__are_replaced_in_turn),
 		SCENE(former_member__keeps_its_packs_for_the_new_one),
+		SCENE(former_member__keeps_its_packs_through_a_second_fault),
+		SCENE(former_member__keeps_its_packs_for_a_closed_ring),
+		SCENE(new_member_without_packs__lets_consumers_go_on),
 		SCENE(damaged_packs__are_repaired),
 		SCENE(lost_pack__waits_for_the_operator),
 		SCENE(full_disk__stops_only_producers),
