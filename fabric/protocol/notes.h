@@ -44,7 +44,10 @@ struct petal_note {
 		high; /* the names of the waiting messages lie between these */
 	uint64_t count, bytes;             /* of all its packs */
 	uint64_t taken_count, taken_bytes; /* before the front */
-	/* For PETAL_SHELF_LATER: no message is due before the first, or after the second. */
+	/*
+	 * For PETAL_SHELF_LATER: no message is due before the first, or after the second. Other rows
+	 * have the time of their front, and the end of their last delay or 0, only for counts.
+	 */
 	uint64_t due_ns, last_due_ns;
 	uint64_t accepted_ns; /* of the message before the front, or of the first one */
 	uint32_t first,

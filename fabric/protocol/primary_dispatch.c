@@ -27,6 +27,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <sys/param.h>
 
 #include "actors/queue/batch.h"
 #include "fabric/protocol/intact.h"
@@ -714,10 +715,12 @@ static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	struct petal_queue_counts outside = petal_shelves_outside(p, i);
 	uint64_t unread =
 		p->waiting[i] == 0 ? 0 : count_unread_delays(p, i, now_ns);
-	uint64_t behind = petal_aside_delayed_behind(&p->aside[i], now_ns);
+	/* Delayed messages with a key wait behind that key, or on the ready shelf. */
+	uint64_t keyed = petal_aside_delayed_behind(&p->aside[i], now_ns) +
+			 petal_shelves_early(p, i);
+	uint64_t behind = MIN(keyed, outside.behind);
 
-	if (behind > outside.behind)
-		behind = outside.behind;
+	unread = MIN(unread + keyed - behind, outside.ready);
 	outside.ready -= unread;
 	outside.behind -= behind;
 	outside.delayed += unread + behind;

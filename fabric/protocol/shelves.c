@@ -233,22 +233,28 @@ static void count_overdue(struct petal_primary *p, uint64_t now_ns)
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		s->queues[i].overdue =
 			petal_aside_overdue(&p->aside[i], now_ns);
-		s->queues[i].overdue_rows = 0;
+		s->queues[i].overdue_rows = s->queues[i].early_rows = 0;
 	}
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
+		struct shelves_queue *q = &s->queues[note->queue - 1];
+		uint64_t due = overdue_of(note, shelves_ring_ns(p, now_ns));
 
-		if (note->kind == PETAL_SHELF_LATER &&
-		    s->queues[note->queue - 1].side_credit <
-			    (int64_t)s->share / 4)
-			s->queues[note->queue - 1].overdue_rows +=
-				overdue_of(note, shelves_ring_ns(p, now_ns));
+		if (note->kind != PETAL_SHELF_LATER)
+			q->early_rows += note->count - note->taken_count - due;
+		else if (q->side_credit < (int64_t)s->share / 4)
+			q->overdue_rows += due;
 	}
 }
 
 static uint64_t count_of(const struct shelves_queue *q, uint32_t kind)
 {
 	return q->counts[kind] + (q->load_kind == kind ? q->load_count : 0);
+}
+
+uint64_t petal_shelves_early(const struct petal_primary *p, unsigned i)
+{
+	return p->shelves->queues[i].early_rows;
 }
 
 struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,

@@ -133,6 +133,10 @@ bool petal_shelves_waits(struct petal_primary *primary, unsigned queue,
 struct petal_shelves_counts
 petal_shelves_count(const struct petal_primary *primary, unsigned queue);
 
+/** petal_shelves_early() - estimate how many ready or behind messages in packs are not due */
+uint64_t petal_shelves_early(const struct petal_primary *primary,
+			     unsigned queue);
+
 /** petal_shelves_outside() - count all messages of a queue that have no slot */
 struct petal_queue_counts
 petal_shelves_outside(const struct petal_primary *primary, unsigned queue);

@@ -238,10 +238,13 @@ static void gather(const struct petal_primary *p, struct load *load,
 	if (p->shrink.bytes != 0)
 		most = MIN(most, p->shrink.bytes / 64);
 	do {
-		if (note->kind == PETAL_SHELF_LATER)
-			note->due_ns =
-				shelves_moment(entry->due_ns, entry->lapse_ns);
-		if (note->due_ns > load->until_ns ||
+		bool is_later = note->kind == PETAL_SHELF_LATER;
+
+		note->due_ns =
+			is_later
+				? shelves_moment(entry->due_ns, entry->lapse_ns)
+				: MAX(entry->due_ns, entry->accepted_ns);
+		if ((is_later && note->due_ns > load->until_ns) ||
 		    load->count == PETAL_TXN_ACKS_MAX ||
 		    (int64_t)load->bytes >= load->credit ||
 		    (load->count > 0 && load->bytes + entry->length > most))

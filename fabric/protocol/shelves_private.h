@@ -67,6 +67,7 @@ struct shelves_queue {
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
 	uint64_t dropped;
 	uint64_t overdue, overdue_rows; /* due messages, aside and in packs */
+	uint64_t early_rows; /* messages in packs of other kinds that are not due */
 	/* The records LOAD that dispatch has yet to reach. */
 	uint64_t load_pos, load_bytes, load_low, load_high, load_count;
 	uint32_t load_kind;

@@ -183,7 +183,7 @@ static struct petal_note extend(const struct shelves_row *row,
 		note.low = MIN(note.low, pack->low);
 		note.high = MAX(note.high, pack->high);
 		note.longest = MAX(note.longest, pack->longest);
-		note.last_due_ns = pack->last_due_ns;
+		note.last_due_ns = MAX(note.last_due_ns, pack->last_due_ns);
 		note.end = pack->end;
 	} else {
 		note.taken_count = row->note.count;
@@ -334,6 +334,12 @@ static struct petal_note measure(const struct petal_primary *p,
 		if (shelf->kind == PETAL_SHELF_LATER) {
 			note.due_ns = due_of(p, first);
 			note.last_due_ns = due_of(p, m);
+		} else {
+			note.due_ns = shelves_ring_ns(
+				p, MAX(first->terms.due_ns, p->memos.now_ns));
+			note.last_due_ns =
+				MAX(note.last_due_ns,
+				    shelves_ring_ns(p, m->terms.due_ns));
 		}
 	}
 	return note;

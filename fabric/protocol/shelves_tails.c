@@ -87,6 +87,8 @@ static bool park(struct petal_primary *p, struct shelf *shelf,
 	if (primary_make_place(aside) < 0)
 		return false;
 	petal_aside_put(aside, item, NULL, true, &place);
+	aside->delayed_behind += terms != NULL && terms->key != 0 &&
+				 terms->due_ns != 0;
 	if (terms != NULL)
 		aside->messages[place].terms = *terms;
 	if (history != NULL)

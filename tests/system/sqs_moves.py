@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
@@ -30,6 +31,10 @@ def queue(name, dead=None, node=1, **attributes):
             {"deadLetterTargetArn": ARN + dead, "maxReceiveCount": 1})
     at(node, name).create(name, **attributes)
     return at(node, name)
+
+
+def petal_spill(word):
+    subprocess.run([petal, "spill", word, "--dir", nodes.folder / "1"], check=True)
 
 
 def same(found, expected):
@@ -96,6 +101,17 @@ def deep_counts():
     s("SetQueueAttributes", Attributes={"DelaySeconds": "900"})
     send(s, [f"later{i}" for i in range(50)])
     until("only the long delays count", lambda: counts(s) == [4, 0, 50])
+
+
+def spilled_counts():
+    """Delayed messages of FIFO groups count as delayed also while they are on disk."""
+    petal_spill("on")
+    s = queue("spilled.fifo", DelaySeconds="900", PetalMemory="8388608")
+    for i in range(120):
+        s("SendMessage", MessageBody=f"{i:03}" + "x" * 60000, MessageGroupId=f"g{i % 5}")
+    until("all count as delayed", lambda: counts(s) == [0, 0, 120])
+    s("DeleteQueue")
+    petal_spill("off")
 
 
 def full_dead_queue():
@@ -304,5 +320,5 @@ with nodes:
     # The last case leaves two nodes.
     for case in [globals()[name] for name in chosen] or [
             as_before, headers, deep_group, deep_counts, tasks, full_dead_queue, unknown_outcome,
-            failover]:
+            spilled_counts, failover]:
         case()
