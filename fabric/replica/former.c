@@ -92,7 +92,7 @@ int daemon_former_find(const struct petal_ring_config *config, uint32_t node)
 
 bool daemon_former_has_to_stay(const struct daemon_ring *ring, unsigned i)
 {
-	return petal_shelves_lacks(&ring->primary, i) &&
+	return !ring->forgoes_packs && petal_shelves_lacks(&ring->primary, i) &&
 	       daemon_former_of(&ring->config, i) != 0;
 }
 

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/former.h"
@@ -482,14 +483,59 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 			 has_memory ? "" : ", with its own disk");
 }
 
+/* The new member for whose packs a closed ring waits at this primary, or -1. */
+static int awaited_packs(const struct daemon_ring *ring)
+{
+	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
+	    !ring->config.recovering ||
+	    petal_ring_config_least(&ring->config) == PETAL_LEVEL_MEM2)
+		return -1;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (daemon_former_has_to_stay(ring, i) &&
+		    ring->primary.members[i].packs.missing > 0)
+			return (int)i;
+	}
+	return -1;
+}
+
+/* A pack may be lost for good. Only an open ring can skip it. */
+static int forgo_packs(struct replica *d, struct daemon_ring *ring, unsigned i,
+		       bool accept_loss, char *message, size_t room)
+{
+	uint32_t former = daemon_former_of(&ring->config, i);
+
+	if (!accept_loss) {
+		snprintf(message, room,
+			 "node %" PRIu32 " still lacks files of the backlog: "
+			 "start all members and the replaced node %" PRIu32
+			 ", and wait for the copy; if a file is lost for good, "
+			 "petal recover --accept-loss opens the ring, and that "
+			 "node drops its copy",
+			 ring->config.members[i], former);
+		return -PETAL_EDATALOSS;
+	}
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': an operator gives up the backlog's files on "
+		    "node %" PRIu32,
+		    ring->config.name, former);
+	daemon_awake_ring(ring)->forgoes_packs = true;
+	snprintf(message, room,
+		 "it goes on without the backlog's files on node %" PRIu32,
+		 former);
+	return 0;
+}
+
 int daemon_recover(struct replica *d, struct daemon_ring *ring,
 		   bool accept_loss, char *message, size_t room)
 {
 	int err = recall_former(d, ring, accept_loss, message, room);
 	struct petal_recovery recovery;
 	char need[256], log[160];
-	int chosen;
+	int chosen, lacking = awaited_packs(ring);
 
+	if (err == 0 && lacking >= 0)
+		return forgo_packs(d, ring, (unsigned)lacking, accept_loss,
+				   message, room);
 	if (err == 0)
 		err = refuse_recovery(d, ring, accept_loss, message, room);
 	if (err < 0)

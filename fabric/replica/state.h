@@ -349,7 +349,8 @@ struct daemon_ring {
 	 * the log of this slot is whole.
 	 */
 	struct daemon_ring *older;
-	bool retains; /* this node is a former member: see retain.h */
+	bool retains;       /* this node is a former member: see retain.h */
+	bool forgoes_packs; /* of former members, on an operator's word */
 	/* Its memory, as the keeper knows it; id 0: the keeper has it not. */
 	struct petal_keep_item kept;
 	/* Its primary has said that it lost the memory of this epoch. */

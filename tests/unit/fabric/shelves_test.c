@@ -227,6 +227,27 @@ static void lost_pack__waits_for_the_operator(void)
 	assert_no_packs();
 }
 
+static void lost_pack__does_not_close_a_moved_ring_for_good(void)
+{
+	begin_with(4, (struct sim_shape){ .least = PETAL_LEVEL_DISK3 });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK3);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		sim_rot(sim, sim_member(sim, RING, i), 1, false);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, PETAL_S(3));
+	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
+	assert_marked(sim, "still lacks files of the backlog");
+	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
+	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
+	assert_open(sim, RING);
+	assert_false(sim_programs_drain(&sim->rings[RING]));
+	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
+	assert_true(sim_programs_drain(&sim->rings[RING]));
+	assert_in_range(petal_shelves_count(primary(), 0).dropped, 1, DEEP / 8);
+	assert_whole(sim, RING);
+}
+
 static void full_disk__stops_only_producers(void)
 {
 	begin_deep(3);
@@ -387,6 +408,7 @@ int main(void)
 		SCENE(new_member_without_packs__lets_consumers_go_on),
 		SCENE(damaged_packs__are_repaired),
 		SCENE(lost_pack__waits_for_the_operator),
+		SCENE(lost_pack__does_not_close_a_moved_ring_for_good),
 		SCENE(full_disk__stops_only_producers),
 		SCENE(disk_without_any_room__drains),
 		SCENE(delays__spill_and_keep_their_time),
