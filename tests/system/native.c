@@ -668,7 +668,7 @@ static void resume_too_late(const struct holder *holder)
 /*
  * The primary of "jobs" moves twice. So clients change between shared memory and fronts, and close
  * the connections that gave them their leases. "kept" gets a new epoch at the same primary, and
- * there the front acts for a client that does not step.
+ * there the front and petald act for clients that do not step.
  */
 static void leases_outlast_their_epochs(void)
 {
@@ -688,7 +688,6 @@ static void leases_outlast_their_epochs(void)
 		reshape("ring-move", "jobs", "primary",
 			(int)(primary() + 1) % 3 + 1, holders, 5);
 	await_witness("jobs", holders, 5);
-	await_witness("kept", holders, 5);
 	resume_too_late(&holders[0]);
 	for (unsigned i = 0; i < 4; i++) {
 		talker = holders[i].client;
@@ -698,6 +697,8 @@ static void leases_outlast_their_epochs(void)
 	}
 	need(petal_client_ack(sleeper.client, &sleeper.receipt, 1, late()) ==
 	     0);
+	need(petal_client_ack(witnesses[0].client, &witnesses[0].receipt, 1,
+			      late()) == 0);
 	/* The new primary's front knows whose lease this is. */
 	finish(holders[4].client);
 	client = open_at(everywhere, ALL_ID, NULL);

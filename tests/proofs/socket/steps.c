@@ -516,6 +516,7 @@ static _Atomic int peeks;
 static void end_thread(int number)
 {
 	(void)number;
+	/* NOLINTNEXTLINE(bugprone-signal-handler): programs do this, so the library must cope. */
 	pthread_exit(NULL);
 }
 
