@@ -317,7 +317,7 @@ static int ask_remote(struct run *run, const char *url, json_t *request)
 static bool is_final(int err)
 {
 	return err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
-	       err == -EACCES;
+	       err == -ENOSPC || err == -EACCES;
 }
 
 /* Only the primary adds a queue, so each host is asked. Returns 0 to look again, or -1. */
@@ -411,7 +411,8 @@ static int make_ring(struct run *run)
 	json_decref(answer);
 	petal_node_detach(&node);
 	run->is_made = err == 0 || err == -EEXIST;
-	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM)
+	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
+	    err == -ENOSPC)
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
 	return 0;

@@ -15,3 +15,11 @@ usual() {
 	rm -f "$work/filler"
 	inside "$@"
 }
+
+# A new ring has to reserve its space.
+expected() {
+	case $1 in
+	durable) echo 'No space left on device' ;;
+	*) echo works ;;
+	esac
+}

@@ -4,7 +4,7 @@
 programs=lost
 
 prepare() {
-	mount -t tmpfs -o size=250m tmpfs "$work"
+	mount -t tmpfs -o size=400m tmpfs "$work"
 }
 
 has_failed() {
