@@ -45,7 +45,7 @@ struct petal_note {
 	uint64_t count, bytes;             /* of all its packs */
 	uint64_t taken_count, taken_bytes; /* before the front */
 	/*
-	 * For PETAL_SHELF_LATER: no message is due before the first, or after the second. Other rows
+	 * For PETAL_SHELF_LATER: no message is due before the first, or after the second. Others
 	 * have the time of their front, and the end of their last delay or 0, only for counts.
 	 */
 	uint64_t due_ns, last_due_ns;

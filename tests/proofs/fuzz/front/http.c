@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/sqs/actions.h"
+#include "fabric/sqs/sealing.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
 #define HEAD                                                                   \
@@ -56,6 +57,26 @@ static struct front_timer *limit; /* of the connection; NULL: it is not set */
 static struct sqs_job *waiting;
 static unsigned job_count, valid_count;
 static size_t charged_bytes;
+
+/* A node that can serve. */
+
+uint64_t front_store_revision(const struct front_store *store)
+{
+	(void)store;
+	return 1;
+}
+
+bool sqs_sealing_is_ready(const struct sqs_jobs *jobs)
+{
+	(void)jobs;
+	return true;
+}
+
+bool sqs_sealing_can_take(struct sqs_job *job)
+{
+	(void)job;
+	return true;
+}
 
 /* The loop, in which time stands still. */
 
