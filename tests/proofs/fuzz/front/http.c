@@ -66,9 +66,9 @@ uint64_t front_store_revision(const struct front_store *store)
 	return 1;
 }
 
-bool sqs_sealing_is_ready(const struct sqs_jobs *jobs)
+bool sqs_sealing_is_ready(const struct sqs_jobs *all)
 {
-	(void)jobs;
+	(void)all;
 	return true;
 }
 
