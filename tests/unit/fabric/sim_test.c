@@ -136,17 +136,17 @@ static void new_member__keeps_its_log_over_restarts(void **state)
 
 	(void)state;
 	assert_int_equal(sim_add(sim, 1), 4);
-	for (uint32_t i = 1; i <= 8; i++)
+	for (uint32_t i = 1; i <= 24; i++)
 		assert_ok(sim_order(
 			sim, 1, "{'op':'ring-move','name':'r0','primary':%u}",
 			1 + i % 2));
 	assert_ok(sim_order(sim, 1,
 			    "{'op':'ring-move','name':'r0','from':3,'to':4}"));
 	sim_put(sim, ring, 10, PETAL_LEVEL_DISK3);
-	for (unsigned i = 0; i < 100; i++) {
+	for (unsigned i = 0; i < 400; i++) {
 		sim_kill(sim, 4, SIM_POWER);
 		sim_start(sim, 4);
-		sim_run(sim, PETAL_MS(160));
+		sim_run(sim, PETAL_MS(400));
 	}
 	assert_int_equal(sim_take(sim, ring), 10);
 	sim_close(sim);
