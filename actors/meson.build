@@ -71,6 +71,7 @@ actors_headers = files(
   'counter.h',
   'deadletter.h',
   'dossier.h',
+  'durable.h',
   'entity.h',
   'errands.h',
   'fsm.h',
@@ -95,6 +96,7 @@ actors_headers = files(
   'supervisor.h',
   'trace.h',
   'troupe.h',
+  'turn.h',
   'variable.h',
   'worker.h',
 )

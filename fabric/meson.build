@@ -255,7 +255,7 @@ pkgconfig.generate(libpetalith_fabric,
 meson.override_dependency('petalith-node', node_dep)
 meson.override_dependency('petalith-fabric', fabric_dep)
 
-client_headers = files('client.h')
+client_headers = files('actors.h', 'client.h')
 subdir('client')
 subdir('router')
 

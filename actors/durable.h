@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_DURABLE_H
+#define PETAL_ACTORS_DURABLE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "actors/turn.h"
+#include "shm/clock.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * DOC: durable - serve durable actors, send to them, and ask them
+ *
+ * One handle reaches all actors of a ring. petal_durable_open() in fabric/actors.h opens it, and
+ * docs/durable-actors.md is the guide. A handle with a kind (petal_durable_add()) is also a worker:
+ * it runs turns (actors/turn.h) during each of its steps and waiting calls.
+ *
+ *    send, ask ---> queue KIND ---> any worker ---> one record: state, answer, messages
+ *
+ * Always true: each send and each ask takes effect once, through any failover. The messages of one
+ * handle to one actor arrive in the order of their calls.
+ *
+ * Each operation has two forms, as in fabric/client.h. petal_durable_ask() waits for its result,
+ * and petal_durable_start() returns at once. Deadlines are monotonic times, or PETAL_CLOCK_NEVER.
+ *
+ * Threads: one thread at a time may use a handle. A handler or a done() may start and cancel calls
+ * and finish turns, but must not step, wait or close. Since 0.4.0.
+ */
+
+struct petal_durable;
+struct petal_sched;
+
+/** petal_durable_close() - end all calls with -ECANCELED, and free the handle; it may be NULL */
+void petal_durable_close(struct petal_durable *durable);
+
+/** petal_durable_why() - explain the last error or the present wait, in one sentence */
+const char *petal_durable_why(const struct petal_durable *durable);
+
+/**
+ * petal_durable_add() - become a worker for a kind of actors
+ * @kind: copied
+ *
+ * Return: 0, -EINVAL, -EEXIST or -ENOMEM.
+ */
+int petal_durable_add(struct petal_durable *durable,
+		      const struct petal_kind *kind);
+
+/**
+ * petal_durable_serve() - run turns until petal_durable_stop(), SIGTERM or SIGINT
+ *
+ * During the call, the library handles those of the two signals that have their default action. A
+ * second signal ends the process.
+ *
+ * Return: 0 when all begun turns are stored; or an error of petal_durable_step().
+ */
+int petal_durable_serve(struct petal_durable *durable);
+
+/**
+ * petal_durable_stop() - begin no more turns, and give waiting messages back to other workers
+ *
+ * Any thread and any signal handler may make this call.
+ */
+void petal_durable_stop(struct petal_durable *durable);
+
+/**
+ * petal_durable_send() - send a message, and wait until the ring has it
+ * @to: KIND/NAME
+ *
+ * Return: 0, or one of these:
+ *
+ *    -EINVAL       a name is wrong
+ *    -EAGAIN       the ring was full or away until the deadline, so nothing was sent
+ *    -ETIMEDOUT    the outcome was unknown at the deadline
+ *    -EINTR        a signal handler has ended the wait, and the outcome is unknown
+ *    another       an error of petal_client_forward()
+ */
+int petal_durable_send(struct petal_durable *durable, const char *to,
+		       const char *method, const void *bytes, size_t length,
+		       uint64_t deadline_ns);
+
+/**
+ * petal_durable_ask() - send a message, and wait for the actor's answer
+ * @ret_answer: aligned for any type, followed by a 0, and valid until the next waiting call
+ *
+ * Return: the length of the answer; an error of petal_durable_send(); or one of these:
+ *
+ *    -EREMOTEIO     the handler has failed, and petal_durable_why() is its text
+ *    -EOWNERDEAD    the message has used up its tries, and is a dead letter
+ *    -EDQUOT        the ring's budget for states has no room for the actor
+ *    -ETIMEDOUT     no answer came before the deadline. The message may still take effect
+ */
+int petal_durable_ask(struct petal_durable *durable, const char *to,
+		      const char *method, const void *bytes, size_t length,
+		      uint64_t deadline_ns, const void **ret_answer);
+
+enum petal_durable_verb {
+	PETAL_DURABLE_SEND = 1,
+	PETAL_DURABLE_ASK,
+	/* Call each() for the actor "to", without a turn, or give -ENOENT. */
+	PETAL_DURABLE_READ,
+	/* Call each() for all actors of the kind "to", in any order. "": of all kinds. */
+	PETAL_DURABLE_LIST,
+};
+
+/* A stored actor. The library owns this struct. */
+struct petal_durable_actor {
+	size_t size;
+	const char *name; /* KIND/NAME */
+	const void *state;
+	uint32_t state_length;
+	uint32_t version;
+	uint32_t timers; /* how many are set */
+};
+
+/*
+ * A call in flight. The caller owns the struct, and sets unused fields to zero. The struct must
+ * stay valid until done() is called. The texts and bytes are copied at the start.
+ */
+struct petal_durable_call {
+	size_t size; /* sizeof(struct petal_durable_call) */
+	enum petal_durable_verb verb;
+	const char *to, *method;
+	const void *bytes;
+	size_t length;
+	/*
+	 * An idempotency id, or NULL. If the actor has recently had a message with this id, it does
+	 * not get this one, and an ask gives the first answer.
+	 */
+	const char *id;
+	uint64_t deadline_ns;
+	/* Called once, inside a later step or waiting call. */
+	void (*done)(struct petal_durable_call *call);
+	void (*each)(struct petal_durable_call *call,
+		     const struct petal_durable_actor *actor);
+	void *context; /* for the caller */
+
+	int result; /* 0 or a negative error, as for the functions above */
+	/* These three are valid only inside done(). */
+	uint32_t answer_length;
+	const void *answer;
+	const char *why;
+
+	void *private_word; /* for the library */
+};
+
+/**
+ * petal_durable_start() - begin a call, which the next step sends
+ *
+ * Return: 0, and done() will be called; or -EINVAL, -EMSGSIZE or -ENOMEM, and it will not.
+ */
+int petal_durable_start(struct petal_durable *durable,
+			struct petal_durable_call *call);
+
+/** petal_durable_cancel() - move the deadline of a call to now; done() is still called */
+void petal_durable_cancel(struct petal_durable *durable,
+			  struct petal_durable_call *call);
+
+/**
+ * petal_durable_run() - begin any call, and wait for its end
+ *
+ * The call's done() may be NULL. Its answer stays valid until the next waiting call.
+ *
+ * Return: call->result.
+ */
+int petal_durable_run(struct petal_durable *durable,
+		      struct petal_durable_call *call);
+
+/* A result of petal_durable_step(): after petal_durable_stop(), all begun turns are stored. */
+#define PETAL_DURABLE_STOPPED 1
+
+/**
+ * petal_durable_step() - run handlers, store finished turns, send calls, and call done()
+ * @deadline_ns: until when to wait if there is nothing to do; 0: do not wait
+ *
+ * Return: 0; PETAL_DURABLE_STOPPED; -EINTR after a signal; or an error that keeps the handle from
+ * serving its kinds, such as -EACCES or -EIDRM. Failovers and outages are no errors.
+ */
+int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns);
+
+/**
+ * petal_durable_fd() - get a descriptor for epoll, which is readable when a step has work
+ *
+ * After you have added a kind, started or cancelled a call, or finished a turn outside of a step,
+ * step before you sleep.
+ */
+int petal_durable_fd(const struct petal_durable *durable);
+
+/* The type of an answer that reports an error to a scheduler's actor. It is a reserved type. */
+#define PETAL_DURABLE_FAILED UINT32_C(0xffff0400)
+
+/**
+ * petal_durable_attach() - let the actors of a scheduler reach durable actors
+ *
+ * petal_sched_find() then accepts KIND/NAME, and gives an address for petal_sched_send(),
+ * petal_sched_ask() and petal_sched_call(). The scheduler steps the handle, and the caller may only
+ * close it, after petal_sched_close(). An answer has the type of its request. An error has the type
+ * PETAL_DURABLE_FAILED, and its text as bytes.
+ *
+ * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
+ */
+int petal_durable_attach(struct petal_durable *durable,
+			 struct petal_sched *sched);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

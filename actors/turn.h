@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_TURN_H
+#define PETAL_ACTORS_TURN_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * DOC: turn - the handler of a durable actor, and what it can do with one message
+ *
+ * A durable actor is a name, KIND/NAME, with a state in a replicated ring. It exists from its first
+ * message, and any worker on any host may run its next turn (actors/durable.h).
+ *
+ *    state, message ---> handle(turn) ---> new state, answer, messages, timers
+ *
+ * Always true: the end of the message and all its results are one replicated record, so they take
+ * effect once or not at all. The handler itself may run again after a failure, so its effects
+ * outside the turn must be idempotent. An actor has one turn at a time, and gets the messages of
+ * each sender in order.
+ *
+ * The functions below only collect the results. If one of them fails, the whole turn fails with its
+ * sentence, so a handler need not check them.
+ *
+ * Threads: one thread at a time may use a turn. Only the thread that uses the turn's handle may
+ * call petal_turn_extend() and petal_turn_finish(). Since 0.4.0.
+ */
+
+/* The longest texts, without their final 0. None may contain control characters. */
+#define PETAL_KIND_NAME_MAX 31u  /* a kind, which is also the name of a queue */
+#define PETAL_TURN_NAME_MAX 255u /* KIND/NAME, a method, or a timer */
+
+/* The most messages that one turn sends, asks and puts. */
+#define PETAL_TURN_OUTPUTS_MAX 250u
+
+/* The library owns this struct. It is valid until the turn is finished. */
+struct petal_turn {
+	size_t size;
+	void *context;     /* of the kind */
+	const char *actor; /* KIND/NAME */
+	const char *name;  /* NAME */
+
+	/* A copy of the state, aligned for any type. The handler may change it in place. */
+	void *state;
+	uint32_t state_length;
+	uint32_t version; /* of the state */
+	bool is_new;      /* the actor has had no state */
+
+	const char *method; /* for a timer: its name */
+	/* The message, aligned for any type, and followed by a 0 that @length does not count. */
+	const void *bytes;
+	uint32_t length;
+	/* The method as a decimal number, which is how a scheduler's actor sends its type; or 0. */
+	uint32_t type;
+	const char *from; /* the sending actor; "": a program or a timer */
+	uint32_t tries;   /* 1, plus the earlier tries that have failed */
+	bool is_ask;      /* the sender waits for an answer */
+
+	/* For an answer to petal_turn_ask(). After an error, @bytes is its text. */
+	int error; /* 0, or as for petal_durable_ask() */
+	uint64_t tag;
+};
+
+/* A handler's result: the turn goes on until petal_turn_finish(). */
+#define PETAL_TURN_LATER 1
+
+/**
+ * handler: handle one message.
+ *
+ * Return: one of these:
+ *
+ *    0                   store the results. An asker without an answer gets an empty one
+ *    PETAL_TURN_LATER    petal_turn_finish() will give the result. Other actors go on meanwhile
+ *    -EAGAIN             drop the results, and try again after a pause. This counts as a try
+ *    another error       drop the results. The asker gets the error; without an asker, the message
+ *                        becomes a dead letter
+ */
+typedef int petal_turn_handler(struct petal_turn *turn);
+
+/* A kind of actors. In each field but the first three, 0 means the default. */
+struct petal_kind {
+	size_t size; /* sizeof(struct petal_kind) */
+	const char *name;
+	petal_turn_handler *handle;
+	void *context;
+	/* A shorter state is filled up with zeros, so a new actor begins with zeros. */
+	uint32_t state_bytes;
+	/* A worker never touches a state of a higher version, and leaves its messages to others. */
+	uint32_t version;
+	/*
+	 * Called before handle() for a state of a lower version, which it replaces by
+	 * petal_turn_save(). It returns 0 or an error. NULL: handle() gets the old state and
+	 * version. The stored state always has the kind's version.
+	 */
+	petal_turn_handler *convert;
+	/* The time for a turn, after which another worker gets the message; default 2 s. */
+	uint64_t lease_ns;
+	/* The crashes, hangs and -EAGAINs after which a message is a dead letter; default 5. */
+	uint32_t tries;
+	uint32_t in_flight; /* the most turns that this worker has at once; default 128 */
+};
+
+/**
+ * petal_turn_save() - replace the state by a copy of @bytes, of any length
+ *
+ * Return: 0, -EMSGSIZE or -ENOMEM.
+ */
+int petal_turn_save(struct petal_turn *turn, const void *bytes, size_t length);
+
+/**
+ * petal_turn_answer() - set the answer, which is dropped if nobody has asked
+ *
+ * Return: 0, -EMSGSIZE or -ENOMEM.
+ */
+int petal_turn_answer(struct petal_turn *turn, const void *bytes,
+		      size_t length);
+
+/** petal_turn_answerf() - petal_turn_answer() with a text, formatted as by printf(3) */
+int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/**
+ * petal_turn_fail() - fail the turn, with a text of up to 1,023 bytes for the asker
+ *
+ * Return: -EREMOTEIO, which the handler can return.
+ */
+int petal_turn_fail(struct petal_turn *turn, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+
+/**
+ * petal_turn_send() - send a message to an actor of the same ring
+ * @to: KIND/NAME
+ *
+ * Return: 0, -EINVAL, -EMSGSIZE or -ENOMEM.
+ */
+int petal_turn_send(struct petal_turn *turn, const char *to, const char *method,
+		    const void *bytes, size_t length);
+
+/**
+ * petal_turn_ask() - as petal_turn_send(), and get the answer or the error in a later turn
+ * @then: the method of that turn
+ * @tag: any number, which that turn gets, too
+ */
+int petal_turn_ask(struct petal_turn *turn, const char *to, const char *method,
+		   const void *bytes, size_t length, const char *then,
+		   uint64_t tag);
+
+/**
+ * petal_turn_put() - put a message into a plain queue of the ring, which is created if necessary
+ *
+ * The message has the actor's key, so the messages of one actor stay in order.
+ *
+ * Return: as petal_turn_send().
+ */
+int petal_turn_put(struct petal_turn *turn, const char *queue,
+		   const void *bytes, size_t length);
+
+/**
+ * petal_turn_timer() - send this actor a message after a delay
+ * @name: the method of the message. The call replaces a timer with the same name
+ * @after_ns: PETAL_CLOCK_NEVER cancels the timer
+ *
+ * Return: as petal_turn_send().
+ */
+int petal_turn_timer(struct petal_turn *turn, const char *name,
+		     uint64_t after_ns, const void *bytes, size_t length);
+
+/**
+ * petal_turn_delete() - delete the actor's state and timers at the end of the turn
+ *
+ * The answer and the messages of the turn still go out. A later message finds a new actor.
+ */
+void petal_turn_delete(struct petal_turn *turn);
+
+/**
+ * petal_turn_extend() - get @for_ns more time from now on, for a slow turn
+ *
+ * The call does not wait for the ring. If the lease has ended already, the turn has no effect.
+ *
+ * Return: 0, -ESTALE if the lease is known to have ended, or -ENOMEM.
+ */
+int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns);
+
+/**
+ * petal_turn_finish() - end a turn whose handler has returned PETAL_TURN_LATER
+ * @result: 0 or an error, as for a handler
+ *
+ * The next petal_durable_step() stores the results. petal_durable_close() frees unfinished turns.
+ */
+void petal_turn_finish(struct petal_turn *turn, int result);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
