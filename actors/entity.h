@@ -4,6 +4,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "actors/batch.h"
@@ -59,6 +60,18 @@ extern "C" {
  * First start: if the log is empty, the entity writes a first record, which contains a snapshot of
  * the initial state. This record needs room, so start the entity before commands fill the ring.
  *
+ * Lost events: the queue of events remembers the id of that first snapshot, unless it was created
+ * with known_ids = 0. So an entity whose log was taken away or purged does not begin again with the
+ * initial state. Its turns fail with -PETAL_EDATALOSS, and the commands stay in their queue.
+ *
+ * Poison commands: a command that was in the hands of a dying process gets a record of its own.
+ * After PETAL_ENTITY_DEATHS such deaths, the entity moves it to the ring's queue "dead"
+ * (actors/deadletter.h) without calling decide(). If there is no such queue, the entity delays the
+ * command by a minute each time that it comes, and goes on with the others.
+ *
+ * Upgrades: petal_entity_configure() sets a layout number for the state, and a function that
+ * converts the snapshots of earlier layouts. apply() must still know the earlier events.
+ *
  * Always true: the state is the result of applying all events to the initial state.
  *
  * Consistency: commands are linearizable, unless a failure destroys messages that the ring has
@@ -83,6 +96,8 @@ extern "C" {
 #define PETAL_ENTITY_LOG_MAX 1024u
 #define PETAL_ENTITY_BATCH_MAX 63u
 #define PETAL_ENTITY_HEAD_BYTES 16u /* before each event and snapshot */
+#define PETAL_ENTITY_DEATHS 5u
+#define PETAL_ENTITY_LAYOUT_MAX 0xffffffu
 
 /**
  * decide: return the events that follow from a command in the present state.
@@ -161,6 +176,28 @@ struct petal_entity_options {
 	uint32_t memory_bytes;
 };
 
+/**
+ * convert: make the state from a snapshot that has an earlier layout, or another size.
+ * @self: as for decide()
+ * @snapshot: the old state, of @length bytes; may be unaligned
+ * @state: memory of state_bytes, filled with zeros
+ *
+ * Return: 0, or a negative error, which petal_entity_turn() returns.
+ */
+typedef int petal_entity_convert(void *self, uint32_t layout,
+				 const void *snapshot, uint32_t length,
+				 void *state);
+
+/* Further settings, for petal_entity_configure(). Since 0.4.0. */
+struct petal_entity_settings {
+	size_t size; /* sizeof(struct petal_entity_settings) */
+	petal_entity_convert *convert; /* may be NULL */
+	/* The layout of the state, up to PETAL_ENTITY_LAYOUT_MAX. Each snapshot records it. */
+	uint32_t layout;
+	/* Deaths after which a command becomes a dead letter; 0: PETAL_ENTITY_DEATHS. */
+	uint32_t deaths;
+};
+
 struct petal_entity_counts {
 	uint64_t taken;  /* commands taken from their queue */
 	uint64_t done;   /* acknowledged commands */
@@ -210,7 +247,12 @@ struct petal_entity {
 	/*
 	 * The messages of the log, ordered by version. The leases of these messages may have ended.
 	 */
-	struct petal_message log[PETAL_ENTITY_LOG_MAX];
+	struct petal_message log[PETAL_ENTITY_LOG_MAX - 1];
+	/* These take the place of a last message, so that the struct has the size of 0.3.0. */
+	union {
+		struct petal_entity_settings settings;
+		struct petal_message reserved;
+	};
 	unsigned log_count; /* number of messages in log */
 };
 
@@ -227,6 +269,17 @@ struct petal_entity {
  */
 int petal_entity_init(struct petal_entity *entity,
 		      const struct petal_entity_options *options);
+
+/**
+ * petal_entity_configure() - change the settings, after petal_entity_init() and before a turn
+ * @settings: copied
+ *
+ * Since 0.4.0.
+ *
+ * Return: 0, or -EINVAL when a setting is out of range.
+ */
+int petal_entity_configure(struct petal_entity *entity,
+			   const struct petal_entity_settings *settings);
 
 /**
  * petal_entity_close() - end the entity's leases on the log, so that a new entity can read the log
@@ -259,9 +312,10 @@ int petal_entity_say(struct petal_outputs *outputs, const void *bytes,
  *    -PETAL_EDATALOSS    the log lacks an event, or the entity did not get it within
  *                        forward_timeout_ns. The event is lost only if all later calls return this
  *                        error, too, while the ring hands out messages
- *    -PETAL_EVERSION     a snapshot has another size than the state
+ *    -PETAL_EVERSION     a snapshot has a later layout; or it has another layout or size than the
+ *                        state, and there is no convert()
  *    -PETAL_ECORRUPT     a message of the log is invalid
- *    -ENOBUFS            the log has more than PETAL_ENTITY_LOG_MAX messages
+ *    -ENOBUFS            the log has PETAL_ENTITY_LOG_MAX messages or more
  *    another error       an error of the port
  */
 int petal_entity_turn(struct petal_entity *entity, uint64_t deadline_ns);

@@ -142,6 +142,12 @@ static_assert(offsetof(struct petal_message, key) == PETAL_MESSAGE_KEPT_BYTES,
 uint64_t petal_message_left_ns(const struct petal_message *message,
 			       uint64_t now_ns);
 
+/*
+ * The ring's queue "dead", whatever its number, for a forward through a port that has only this one
+ * output. Without such a queue, the forward fails with -EINVAL. Since 0.4.0.
+ */
+#define PETAL_PORT_DEAD UINT32_MAX
+
 /* A message to put. */
 struct petal_output {
 	uint32_t queue;  /* number of the queue, from 1 on */

@@ -18,13 +18,19 @@
  * Each process that finds no events writes a first record, because that of a
  * dead process may still arrive. When it reads its own, it has got all older
  * records.
+ *
+ * The snapshot of each first record has the same id, so the queue keeps only the very first one.
+ * That one stays until a later snapshot replaces it. A first record in a log that was taken away
+ * therefore leaves a head without a snapshot, which is a loss like any other.
  */
 #include "actors/entity.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "actors/deadletter.h"
 #include "actors/worker/event.h"
 #include "actors/worker/turns.h"
 #include "shm/clock.h"
@@ -33,13 +39,20 @@
 #define SNAPSHOT_EVENTS_MAX 200u
 #define STAMP_MAX 0xffffffu
 #define SAID 0u /* queue of new events while decide runs */
+#define FIRST_ID UINT64_C(0x7473726966746e45)
+#define POISON_NS \
+	PETAL_S(60) /* delay of a command that cannot become a dead letter */
+#define LOG_ROOM (PETAL_ENTITY_LOG_MAX - 1)
+
+static_assert(sizeof(struct petal_entity_settings) <=
+		      sizeof(struct petal_message),
+	      "struct petal_entity keeps its size");
 
 /*
  * The log has room for two snapshots, and for the events behind each. The last
  * batch may exceed snapshot_events.
  */
-static_assert(2 * (SNAPSHOT_EVENTS_MAX + PETAL_OUTPUTS_MAX + 1) <
-		      PETAL_ENTITY_LOG_MAX,
+static_assert(2 * (SNAPSHOT_EVENTS_MAX + PETAL_OUTPUTS_MAX + 1) < LOG_ROOM,
 	      "a log has room");
 
 /* Room for a snapshot among the outputs. */
@@ -86,9 +99,23 @@ int petal_entity_init(struct petal_entity *entity,
 	if (err < 0)
 		return err;
 	*entity = (struct petal_entity){ .options = *options, .unsure = true };
+	entity->settings.deaths = PETAL_ENTITY_DEATHS;
 	memcpy(options->settled, options->state, options->state_bytes);
 	petal_batch_init(&entity->batch, options->memory,
 			 options->memory_bytes);
+	return 0;
+}
+
+int petal_entity_configure(struct petal_entity *entity,
+			   const struct petal_entity_settings *settings)
+{
+	if (settings->size < sizeof(*settings) ||
+	    settings->layout > PETAL_ENTITY_LAYOUT_MAX ||
+	    settings->deaths > UINT16_MAX)
+		return -EINVAL;
+	entity->settings = *settings;
+	if (settings->deaths == 0)
+		entity->settings.deaths = PETAL_ENTITY_DEATHS;
 	return 0;
 }
 
@@ -165,7 +192,7 @@ static int keep(struct petal_entity *entity,
 		entity->log[at - 1] = *message;
 		return 0;
 	}
-	if (entity->log_count == PETAL_ENTITY_LOG_MAX)
+	if (entity->log_count == LOG_ROOM)
 		return -ENOBUFS;
 	memmove(&entity->log[at + 1], &entity->log[at],
 		(entity->log_count - at) * sizeof(*message));
@@ -245,6 +272,34 @@ static int find_snapshot(const struct petal_entity *entity, int at,
 	return at;
 }
 
+static bool is_current(const struct petal_entity *entity,
+		       const struct petal_message *snapshot)
+{
+	return petal_event_of(snapshot).stamp == entity->settings.layout &&
+	       snapshot->length - PETAL_ENTITY_HEAD_BYTES ==
+		       entity->options.state_bytes;
+}
+
+static int load(const struct petal_entity *entity,
+		const struct petal_message *snapshot, void *state)
+{
+	const struct petal_entity_options *options = &entity->options;
+	uint32_t layout = petal_event_of(snapshot).stamp;
+	int err;
+
+	if (is_current(entity, snapshot))
+		return petal_event_load(snapshot, state, options->state_bytes);
+	if (entity->settings.convert == NULL ||
+	    layout > entity->settings.layout)
+		return -PETAL_EVERSION;
+	memset(state, 0, options->state_bytes);
+	err = entity->settings.convert(
+		options->self, layout,
+		(const uint8_t *)snapshot->bytes + PETAL_ENTITY_HEAD_BYTES,
+		snapshot->length - PETAL_ENTITY_HEAD_BYTES, state);
+	return err < 0 ? err : 0;
+}
+
 /*
  * Builds the state of a version from that snapshot, and the events behind it.
  */
@@ -260,7 +315,7 @@ static int fold(const struct petal_entity *entity, uint64_t version,
 	if (at < 0)
 		return -ENODATA;
 	now = petal_event_of(&log[at]).version;
-	err = petal_event_load(&log[at], state, options->state_bytes);
+	err = load(entity, &log[at], state);
 	while (err == 0 && ++at < (int)entity->log_count && now < version)
 		err = petal_event_apply(&log[at], options->apply, state, &now);
 	if (err == 0)
@@ -342,7 +397,8 @@ static void add_snapshot(struct petal_entity *entity)
 		PETAL_ENTITY_HEAD_BYTES + options->state_bytes, &bytes);
 	assert(err == 0); /* has_room() has left enough room */
 	memcpy(write_head(&outputs->list[outputs->count - 1],
-			  PETAL_EVENT_SNAPSHOT, 0, entity->version),
+			  PETAL_EVENT_SNAPSHOT, entity->settings.layout,
+			  entity->version),
 	       options->state, options->state_bytes);
 }
 
@@ -457,6 +513,7 @@ static int put_first(struct petal_entity *entity)
 	begin(entity);
 	add_old(entity, false);
 	add_snapshot(entity);
+	petal_outputs_last(&entity->batch.outputs)->id = FIRST_ID;
 	entity->stamp = 1 + petal_clock_now_ns() % STAMP_MAX;
 	entity->awaits_first = true;
 	err = forward(entity, entity->options.level, patience(entity));
@@ -504,6 +561,9 @@ static uint64_t count_since_snapshot(const struct petal_entity *entity)
 	uint64_t head = entity->head.ordinal;
 	uint64_t snapshot = entity->log[at].ordinal;
 
+	/* A converted state is stored at once, so that no earlier program goes on from the old. */
+	if (!is_current(entity, &entity->log[at]))
+		return entity->options.snapshot_events;
 	/* In the record with a snapshot, the head comes first. */
 	return head < snapshot ? 0 : head - snapshot;
 }
@@ -570,6 +630,38 @@ static void accept(struct petal_entity *entity, struct petal_output *said)
 			      said->length - PETAL_ENTITY_HEAD_BYTES);
 }
 
+/* The letter has memory of its own, because a command may be longer than all results. */
+static int give_up(struct petal_entity *entity,
+		   const struct petal_message *command)
+{
+	const struct petal_entity_options *options = &entity->options;
+	uint32_t bytes =
+		(PETAL_DEADLETTER_HEAD_BYTES + command->length + 7) / 8 * 8;
+	void *memory = malloc(bytes);
+	struct petal_outputs outputs;
+	int err = -ENOMEM;
+
+	if (memory != NULL) {
+		petal_outputs_init(&outputs, memory, bytes);
+		err = petal_deadletter_put(&outputs, PETAL_PORT_DEAD, command,
+					   petal_clock_realtime_ns(),
+					   "the entity died of it");
+	}
+	if (err == 0)
+		err = options->port->forward(options->port_self, command, 1,
+					     outputs.list, 1, options->level,
+					     patience(entity));
+	free(memory);
+	if (err < 0)
+		give_back(entity, command,
+			  err == -EINVAL || err == -EMSGSIZE
+				  ? POISON_NS
+				  : options->retry_ns,
+			  err);
+	return err == -PETAL_EUNKNOWN ? err : 0;
+}
+
+/* Return: 0; 1 if the record should get no further command; or an error. */
 static int work(struct petal_entity *entity, uint64_t deadline_ns)
 {
 	const struct petal_entity_options *options = &entity->options;
@@ -581,7 +673,15 @@ static int work(struct petal_entity *entity, uint64_t deadline_ns)
 
 	if (err != 0)
 		return err;
+	/* A command that may have ended a process must not take others with it. */
+	if (command.ends.died > 0 && entity->batch.count > 0) {
+		give_back(entity, &command, 0, 0);
+		return 1;
+	}
 	entity->counts.taken++;
+	if (command.ends.died >= entity->settings.deaths)
+		return give_up(entity, &command);
+	entity->careful |= command.ends.died > 0;
 	petal_outputs_allow(outputs, options->outputs_max,
 			    options->output_bytes_max);
 	err = options->decide(options->self, options->state, &command, outputs);

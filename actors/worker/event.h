@@ -34,7 +34,8 @@ enum petal_event_kind {
 struct petal_event {
 	uint32_t magic;
 	uint32_t kind : 8;
-	uint32_t stamp : 24; /* of the head in a first record; otherwise 0 */
+	/* A first record's stamp in its head; the state's layout in a snapshot; or 0. */
+	uint32_t stamp : 24;
 	uint64_t version;
 };
 

@@ -426,9 +426,18 @@ static int port_forward(void *self, const struct petal_message *inputs,
 		.output_count = output_count,
 		.level = level,
 	};
+	struct petal_output letter;
 	bool is_owned = false;
 	int err;
 
+	if (output_count == 1 && outputs->queue == PETAL_PORT_DEAD) {
+		err = petal_client_queue(self, PETAL_SPEC_DEAD);
+		if (err < 0)
+			return err == -ENOENT ? -EINVAL : err;
+		letter = *outputs;
+		letter.queue = (uint32_t)err;
+		call.outputs = outputs = &letter;
+	}
 	if (input_count > PETAL_CLIENT_RECEIPTS_MAX)
 		return -EMSGSIZE;
 	for (unsigned i = 0; i < input_count; i++) {

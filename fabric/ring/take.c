@@ -349,9 +349,19 @@ static int port_forward(void *self, const struct petal_message *inputs,
 			unsigned output_count, enum petal_level level,
 			uint64_t deadline_ns)
 {
-	int err = petal_ring_forward(self, inputs, input_count, outputs,
-				     output_count, level, deadline_ns);
+	struct petal_output letter;
+	int err;
 
+	if (output_count == 1 && outputs->queue == PETAL_PORT_DEAD) {
+		err = petal_ring_queue(self, "dead");
+		if (err < 0)
+			return -EINVAL;
+		letter = *outputs;
+		letter.queue = (uint32_t)err;
+		outputs = &letter;
+	}
+	err = petal_ring_forward(self, inputs, input_count, outputs,
+				 output_count, level, deadline_ns);
 	return err == PETAL_RING_DEGRADED ? 0 : err;
 }
 

@@ -38,6 +38,8 @@ struct array_message {
 	uint32_t length;
 	uint32_t queue;
 	uint32_t leases;
+	uint16_t died;
+	uint64_t id;
 	enum array_state state;
 	uint64_t lease;
 	uint64_t ordinal;
@@ -59,6 +61,8 @@ struct array_port {
 	uint64_t lease;                  /* the last one given */
 	uint32_t follows[ARRAY_QUEUES];  /* another queue; 0: none */
 	bool owned[ARRAY_QUEUES];
+	uint32_t dead; /* the queue for PETAL_PORT_DEAD; 0: none */
+	bool knows_ids;
 	struct array_answer script[ARRAY_SCRIPT];
 	unsigned script_count, script_next;
 	void (*before_take)(struct array_port *array);
@@ -168,6 +172,7 @@ static inline int array_take(void *self, uint32_t queue, uint64_t deadline_ns,
 			.ordinal = message->ordinal,
 			.lease = message->lease,
 			.lapse_ns = message->lapse_ns,
+			.ends.died = message->died,
 			.trace = petal_trace_is_on(&message->trace)
 					 ? &message->trace
 					 : NULL,
@@ -194,7 +199,16 @@ static inline void array_put_output(struct array_port *array,
 {
 	uint64_t number = array->count;
 
-	array_put(array, output->queue, output->bytes, output->length);
+	for (unsigned i = 0; output->id != 0 && array->knows_ids && i < number;
+	     i++)
+		if (array->messages[i].id == output->id &&
+		    array->messages[i].queue == output->queue)
+			return;
+	array_put(array,
+		  output->queue == PETAL_PORT_DEAD ? array->dead
+						   : output->queue,
+		  output->bytes, output->length);
+	array->messages[number].id = output->id;
 	array->messages[number].expires_ns = output->expires_ns;
 	if (!output->trace)
 		return;
@@ -212,6 +226,9 @@ static inline int array_happen(struct array_port *array,
 			       const struct petal_output *outputs,
 			       unsigned output_count)
 {
+	if (output_count == 1 && outputs->queue == PETAL_PORT_DEAD &&
+	    array->dead == 0)
+		return -EINVAL;
 	for (unsigned i = 0; i < input_count; i++)
 		if (!array_of(array, &inputs[i]))
 			return -ESTALE;

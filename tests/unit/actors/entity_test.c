@@ -9,13 +9,15 @@
 #include "tests/check.h"
 
 #include <limits.h>
+#include <setjmp.h>
 
+#include "actors/deadletter.h"
 #include "actors/entity.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 #include "tests/doubles/array_port.h"
 
-enum { COMMANDS = 1, EVENTS = 2, ANSWERS = 3, MEMORY = 1024 };
+enum { COMMANDS = 1, EVENTS = 2, ANSWERS = 3, DEAD = 4, MEMORY = 1024 };
 
 /* The hash depends on each event and on their order. */
 struct account {
@@ -33,7 +35,9 @@ struct fixture {
 	uint64_t random;
 	uint64_t dead_lease; /* up to this one */
 	uint64_t later;      /* this one is not decided, unless 0 */
-	unsigned seen;       /* so many messages have arrived: see hide() */
+	uint64_t poison;     /* this one ends the process, unless 0 */
+	jmp_buf death;
+	unsigned seen; /* so many messages have arrived: see hide() */
 	bool storm;
 	bool lags; /* in a storm, what is put is seen after a while */
 };
@@ -52,13 +56,15 @@ static int decide(void *self, const void *state,
 		  const struct petal_message *command,
 		  struct petal_outputs *outputs)
 {
-	const struct fixture *f = self;
+	struct fixture *f = self;
 	uint64_t number = array_u64(command->bytes);
 	uint64_t part = number % 2 == 1 ? number / 2 : 0;
 	uint64_t rest = number - part;
 	int err = 0;
 
 	assert_ptr_equal(state, &f->account);
+	if (f->poison != 0 && number == f->poison)
+		longjmp(f->death, 1);
 	if (number == f->later)
 		return -EAGAIN;
 	if (number % 10 != 0)
@@ -677,6 +683,130 @@ static void open__says_what_is_wrong_with_the_log(void **state)
 	assert_outcome(petal_entity_turn(&f->entity, 0), -PETAL_ECORRUPT);
 }
 
+static void open__refuses_a_log_that_was_taken_away(void **state)
+{
+	struct fixture *f = *state;
+
+	f->array.knows_ids = true;
+	/* Several first records are still one beginning. */
+	for (unsigned i = 0; i < 3; i++) {
+		work(f);
+		reopen(f);
+	}
+	put(f, 1, 3);
+	work(f);
+	assert_int_equal(f->account.sum, 6);
+	put(f, 4, 1);
+	for (unsigned round = 0; round < 4; round++) {
+		for (unsigned i = 0; round % 2 == 0 && i < f->array.count; i++)
+			if (f->array.messages[i].queue == EVENTS)
+				f->array.messages[i].state = ARRAY_DONE;
+		reopen(f);
+		for (unsigned i = 0; i < 2; i++)
+			assert_outcome(petal_entity_turn(&f->entity, 0),
+				       -PETAL_EDATALOSS);
+	}
+	assert_int_equal(array_count(&f->array, COMMANDS, ARRAY_READY), 1);
+}
+
+static bool dies(struct fixture *f)
+{
+	if (setjmp(f->death) != 0)
+		return true;
+	work(f);
+	return false;
+}
+
+/* Starts successors until one of them survives. */
+static unsigned count_deaths(struct fixture *f)
+{
+	unsigned deaths = 0;
+
+	for (; deaths < 50 && dies(f); deaths++) {
+		for (unsigned i = 0; i < f->array.count; i++)
+			f->array.messages[i].died +=
+				f->array.messages[i].state == ARRAY_LEASED;
+		reopen(f);
+	}
+	return deaths;
+}
+
+static void poison__becomes_a_dead_letter_without_its_neighbours(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_deadletter head;
+	struct petal_message letter;
+	struct petal_output command;
+
+	f->array.dead = DEAD;
+	f->poison = 3;
+	put(f, 1, 5);
+	assert_int_equal(count_deaths(f), PETAL_ENTITY_DEATHS);
+	assert_int_equal(f->account.sum, 1 + 2 + 4 + 5);
+	assert_int_equal(f->array.ordinals[DEAD], 1);
+	assert_ok(array_take(&f->array, DEAD, 0, &letter));
+	assert_ok(petal_deadletter_read(&letter, &head, &command));
+	assert_int_equal(command.queue, COMMANDS);
+	assert_int_equal(array_u64(command.bytes), 3);
+}
+
+static void poison__waits_if_there_is_no_queue_for_it(void **state)
+{
+	struct fixture *f = *state;
+
+	f->poison = 3;
+	put(f, 1, 5);
+	assert_int_equal(count_deaths(f), PETAL_ENTITY_DEATHS);
+	assert_int_equal(f->account.sum, 1 + 2 + 4 + 5);
+	assert_int_equal(array_count(&f->array, COMMANDS, ARRAY_DELAYED), 1);
+}
+
+/* Layout 0 counted in units, and later ones count in hundredths. */
+static int convert(void *self, uint32_t layout, const void *snapshot,
+		   uint32_t length, void *state)
+{
+	struct account *account = state;
+
+	(void)self;
+	assert_int_equal(layout, 0);
+	assert_int_equal(account->sum, 0);
+	memcpy(account, snapshot, length);
+	account->sum *= 100;
+	return 0;
+}
+
+static void reopen_as(struct fixture *f, uint32_t layout,
+		      petal_entity_convert *hook)
+{
+	const struct petal_entity_settings settings = {
+		.size = sizeof(settings), .layout = layout, .convert = hook
+	};
+
+	reopen(f);
+	assert_ok(petal_entity_configure(&f->entity, &settings));
+}
+
+static void convert__an_earlier_layout_once_and_no_later_one(void **state)
+{
+	struct fixture *f = *state;
+
+	f->options.snapshot_events = 1;
+	reopen(f);
+	put(f, 1, 3);
+	work(f);
+	f->options.snapshot_events = 200;
+	reopen_as(f, 1, NULL);
+	assert_outcome(petal_entity_turn(&f->entity, 0), -PETAL_EVERSION);
+	reopen_as(f, 1, convert);
+	work(f);
+	assert_int_equal(f->account.sum, 600);
+	reopen_as(f, 1, NULL);
+	work(f);
+	assert_int_equal(f->account.sum, 600);
+	reopen_as(f, 0, convert);
+	assert_outcome(petal_entity_turn(&f->entity, 0), -PETAL_EVERSION);
+}
+
 /* ---- any weather ---- */
 
 static bool happens(struct fixture *f, unsigned one_in)
@@ -808,6 +938,10 @@ int main(void)
 		TEST(at__waits_for_events_behind_the_head),
 		TEST(at__has_the_newest_state_though_the_ring_was_full),
 		TEST(open__says_what_is_wrong_with_the_log),
+		TEST(open__refuses_a_log_that_was_taken_away),
+		TEST(poison__becomes_a_dead_letter_without_its_neighbours),
+		TEST(poison__waits_if_there_is_no_queue_for_it),
+		TEST(convert__an_earlier_layout_once_and_no_later_one),
 		TEST(turn__each_command_once_in_any_weather),
 		TEST(turn__each_command_once_though_all_comes_late),
 	};
