@@ -23,6 +23,7 @@ actors_sources = files(
   'sched/names.c',
   'sched/porter.c',
   'sched/post.c',
+  'sched/room.c',
   'sched/runq.c',
   'sched/sched.c',
   'sched/stack.c',

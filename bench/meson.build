@@ -32,6 +32,7 @@ bench_programs = [
   'bell',
   'errands',
   'gather',
+  'inbox',
   'wake',
 ]
 

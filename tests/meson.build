@@ -86,6 +86,7 @@ unit_core = {
     'sched_gate': 120,
     'sched_names': 60,
     'sched_random': 120,
+    'sched_room': 120,
     'sched_trace': 60,
     'sched_turn': 120,
     'sched_watch': 120,

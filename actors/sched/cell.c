@@ -85,6 +85,14 @@ static bool is_left(const struct cell *cell)
 	return cell->keeps_inbox && !cell->lives;
 }
 
+static void collect(struct thread *t, struct cell *cell)
+{
+	struct petal_letter *tickets = petal_inbox_collect(&cell->inbox);
+
+	if (tickets != NULL)
+		sched_hear_tickets(t, cell, tickets);
+}
+
 /*
  * A turn without an actor. All letters wait for the successor. But those that
  * ask for the last actor's end are answered now.
@@ -94,7 +102,7 @@ static enum turn leave_alone(struct thread *t, struct cell *cell)
 	uint32_t next = petal_load(&cell->generation, PETAL_RELAXED);
 	struct petal_letter *letter, *others = NULL;
 
-	petal_inbox_collect(&cell->inbox);
+	collect(t, cell);
 	while (cell->inbox.urgent != NULL) {
 		letter = petal_inbox_take(&cell->inbox);
 		if (letter->generation == next)
@@ -146,6 +154,7 @@ static void end(struct thread *t, struct cell *cell)
 	move_on(cell);
 	cell->keeps_inbox &= sched_successor_of(address).word != 0;
 	sched_forget(t, cell);
+	sched_end_waits(t, cell);
 	if (cell->state != NULL)
 		drop_letter(t, cell->state);
 	cell->lives = false;
@@ -274,6 +283,11 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	cell->keeps_inbox = keeps_inbox;
 	if (keeps_inbox && is_new)
 		*oldest_of(cell) = petal_load(&cell->generation, PETAL_RELAXED);
+	if (is_new) {
+		cell->waiters = NULL;
+		cell->awaited.word = 0;
+		cell->woken = 0;
+	}
 	cell->requests = 0;
 	cell->alarm_ns = 0;
 	cell->actor = (struct petal_actor){
@@ -326,6 +340,7 @@ int sched_end_succession(struct thread *t, struct petal_address ended)
 		return -EAGAIN;
 	cell->keeps_inbox = false;
 	move_on(cell);
+	sched_end_waits(t, cell);
 	if (goes_on(t, cell))
 		line_up(t, cell);
 	return 0;
@@ -545,13 +560,13 @@ static int deliver(struct thread *t, struct cell *cell,
 	return handle(t, cell, letter);
 }
 
-static struct petal_letter *next_letter(struct cell *cell)
+static struct petal_letter *next_letter(struct thread *t, struct cell *cell)
 {
 	struct petal_letter *letter = petal_inbox_take(&cell->inbox);
 
 	if (letter != NULL)
 		return letter;
-	petal_inbox_collect(&cell->inbox);
+	collect(t, cell);
 	return petal_inbox_take(&cell->inbox);
 }
 
@@ -587,16 +602,16 @@ enum turn sched_turn(struct thread *t, struct cell *cell)
 	bool is_measured = cell->was_long || t->wary > 0;
 	uint64_t since_ns = is_measured ? now_of(t) : 0;
 	struct petal_letter *letter;
-	bool overran = false;
+	bool overran = false, waits;
 	int outcome = 0;
 
 	count(&t->counts.turns);
 	if (is_left(cell))
 		return leave_alone(t, cell);
 	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
-	petal_inbox_collect(&cell->inbox);
+	collect(t, cell);
 	while (outcome == 0 && done < most && !overran) {
-		letter = next_letter(cell);
+		letter = next_letter(t, cell);
 		if (letter == NULL)
 			break;
 		outcome = deliver(t, cell, letter);
@@ -610,9 +625,16 @@ enum turn sched_turn(struct thread *t, struct cell *cell)
 	note_length(cell, overran && now_of(t) - since_ns > done * LETTER_NS);
 	if (cell->lives && cell->actor.stopped)
 		end(t, cell);
+	waits = outcome == PETAL_ACTOR_LATER && sched_await_room(t, cell);
+	if (t->ticket != NULL)
+		sched_return_ticket(t, cell);
+	if (cell->lives && cell->waiters != NULL)
+		sched_offer_room(t, cell, outcome == PETAL_ACTOR_LATER);
 	petal_store(&t->cell, 0, PETAL_RELAXED);
 	if (is_left(cell))
 		return leave_alone(t, cell);
+	if (waits && petal_inbox_leave(&cell->inbox))
+		return TURN_WAITS;
 	if (!goes_on(t, cell))
 		return TURN_DONE;
 	return outcome == PETAL_ACTOR_LATER ? TURN_LATER : TURN_MORE;

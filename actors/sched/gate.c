@@ -331,9 +331,8 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 			      : -EAGAIN;
 	}
 	pthread_mutex_unlock(&gate->out_lock);
-	if (err == -EAGAIN)
-		count(&t->counts.refused);
-	return err;
+	return err == -EAGAIN ? sched_refuse(t, (struct petal_address){ 0 })
+			      : err;
 }
 
 void sched_gate_post(struct thread *t, struct petal_address to,

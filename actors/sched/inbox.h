@@ -76,8 +76,20 @@ static inline bool petal_inbox_put_two(struct petal_inbox *inbox,
 				       struct petal_letter *first,
 				       struct petal_letter *second);
 
-/** petal_inbox_collect() - move the news into the lists */
-static inline void petal_inbox_collect(struct petal_inbox *inbox);
+/**
+ * petal_inbox_collect() - move the news into the lists
+ *
+ * Return: the letters with PETAL_LETTER_TICKET, oldest first, which go into no
+ * list.
+ */
+static inline struct petal_letter *
+petal_inbox_collect(struct petal_inbox *inbox);
+
+/** petal_inbox_news() - about how many letters are not collected yet */
+static inline uint32_t petal_inbox_news(const struct petal_inbox *inbox);
+
+/** petal_inbox_show_count() - let senders see the room that the taken letters have left */
+static inline void petal_inbox_show_count(struct petal_inbox *inbox);
 
 /**
  * petal_inbox_take() - take the next letter from the lists

@@ -11,20 +11,30 @@ static inline void petal_inbox_init(struct petal_inbox *inbox)
 	inbox->end = &inbox->first;
 }
 
-static inline uint32_t petal_inbox_waiting(const struct petal_inbox *inbox)
+static inline uint32_t petal_inbox_news(const struct petal_inbox *inbox)
 {
 	uint64_t news = petal_load(&inbox->news, PETAL_RELAXED);
-	uint32_t waiting = petal_load(&inbox->left, PETAL_RELAXED);
 
 	/*
 	 * The letter may be in another inbox by now. But its memory is still
 	 * that of a letter.
 	 */
-	if (news > PETAL_INBOX_IDLE)
-		waiting += petal_load(
-			&((struct petal_letter *)(uintptr_t)news)->waiting,
-			PETAL_RELAXED);
-	return waiting;
+	if (news <= PETAL_INBOX_IDLE)
+		return 0;
+	return petal_load(&((struct petal_letter *)(uintptr_t)news)->waiting,
+			  PETAL_RELAXED);
+}
+
+static inline uint32_t petal_inbox_waiting(const struct petal_inbox *inbox)
+{
+	uint32_t news = petal_inbox_news(inbox);
+
+	return news + petal_load(&inbox->left, PETAL_RELAXED);
+}
+
+static inline void petal_inbox_show_count(struct petal_inbox *inbox)
+{
+	petal_store(&inbox->left, inbox->count, PETAL_RELAXED);
 }
 
 /* Puts letters that are linked like the news, from the newest to the oldest. */
@@ -68,30 +78,38 @@ static inline bool petal_inbox_put_two(struct petal_inbox *inbox,
 	return petal_inbox_put_all(inbox, second, first, 2);
 }
 
-static inline void petal_inbox_collect(struct petal_inbox *inbox)
+static inline struct petal_letter *
+petal_inbox_collect(struct petal_inbox *inbox)
 {
-	struct petal_letter *letter, *data = NULL, *urgent = NULL;
+	struct petal_letter *letter, *before, *tickets = NULL;
+	struct petal_letter *data = NULL, *urgent = NULL;
 	struct petal_letter **data_end = NULL, **urgent_end = NULL;
+	uint32_t count = inbox->count;
 
-	petal_store(&inbox->left, inbox->count, PETAL_RELAXED);
+	petal_inbox_show_count(inbox);
 	if (petal_load(&inbox->news, PETAL_RELAXED) == 0)
-		return;
+		return NULL;
 	/* [POST] Acquire: the letters are complete. */
 	letter = (void *)(uintptr_t)petal_swap(&inbox->news, 0,
 					       PETAL_ACQUIRE(POST));
-	while (letter != NULL) {
-		struct petal_letter *before = letter->next;
-		bool is_urgent = letter->flags & PETAL_LETTER_URGENT;
-		struct petal_letter **list = is_urgent ? &urgent : &data;
-		struct petal_letter ***end = is_urgent ? &urgent_end
-						       : &data_end;
-
-		if (*end == NULL)
-			*end = &letter->next;
-		letter->next = *list;
-		*list = letter;
-		inbox->count++;
-		letter = before;
+	for (; letter != NULL; letter = before) {
+		before = letter->next;
+		if (!(letter->flags &
+		      (PETAL_LETTER_URGENT | PETAL_LETTER_TICKET))) {
+			data_end = data == NULL ? &letter->next : data_end;
+			letter->next = data;
+			data = letter;
+			count++;
+		} else if (letter->flags & PETAL_LETTER_URGENT) {
+			urgent_end = urgent == NULL ? &letter->next
+						    : urgent_end;
+			letter->next = urgent;
+			urgent = letter;
+			count++;
+		} else {
+			letter->next = tickets;
+			tickets = letter;
+		}
 	}
 	if (data != NULL) {
 		*inbox->end = data;
@@ -101,7 +119,9 @@ static inline void petal_inbox_collect(struct petal_inbox *inbox)
 		*inbox->urgent_end = urgent;
 		inbox->urgent_end = urgent_end;
 	}
-	petal_store(&inbox->left, inbox->count, PETAL_RELAXED);
+	inbox->count = count;
+	petal_inbox_show_count(inbox);
+	return tickets;
 }
 
 static inline struct petal_letter *petal_inbox_take(struct petal_inbox *inbox)
@@ -156,7 +176,7 @@ static inline bool petal_inbox_leave(struct petal_inbox *inbox)
 {
 	uint64_t none = 0;
 
-	petal_store(&inbox->left, inbox->count, PETAL_RELAXED);
+	petal_inbox_show_count(inbox);
 	/* [TURN] Release: another thread may give the next turn. */
 	return petal_cas(&inbox->news, &none, PETAL_INBOX_IDLE,
 			 PETAL_RELEASE(TURN));

@@ -80,6 +80,8 @@ enum petal_letter_flag {
 	PETAL_LETTER_PERSONAL = 16, /* not for successors of the receiver */
 	/* sent on to oneself: for successors, too */
 	PETAL_LETTER_PUT_OFF = 32,
+	PETAL_LETTER_TICKET =
+		64, /* about room in an inbox; never waits in one */
 };
 
 /* Letters of one size, linked by next. */

@@ -35,13 +35,17 @@ int sched_may_put(struct thread *t, struct petal_address to,
 {
 	if (cell == NULL && is_outside(to))
 		return sched_gate_may(t, to);
-	if (cell == NULL && sched_absent(t->sched, to) == -ESRCH)
-		return -ESRCH;
-	if (cell != NULL &&
-	    (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t)))
+	if (cell == NULL)
+		return sched_absent(t->sched, to) == -ESRCH
+			       ? -ESRCH
+			       : sched_refuse(t, (struct petal_address){ 0 });
+	if (petal_address_equal(t->pass, to)) {
+		t->pass.word = 0;
 		return 0;
-	count(&t->counts.refused);
-	return -EAGAIN;
+	}
+	return !sched_is_full(t->sched, cell) || sched_may_go_beyond(t)
+		       ? 0
+		       : sched_refuse(t, to);
 }
 
 /*
@@ -114,7 +118,7 @@ static inline int write_letter(struct thread *t, uint32_t type,
 	if (letter == NULL)
 		letter = sched_find_letter(t, length + more);
 	if (letter == NULL) {
-		count(&t->counts.refused);
+		sched_refuse(t, (struct petal_address){ 0 });
 		return -EAGAIN;
 	}
 	if (length > 0)

@@ -20,6 +20,7 @@
  *    sched.c       threads: which actor gets the next turn, and when to sleep
  *    cell.c        actors: their spawn, their turns and their end
  *    post.c        messages, requests and answers
+ *    room.c        senders that wait for room in an inbox
  *    timers.c      messages that are sent later
  *    watch.c       monitors, links and supervisors: who is told of an end
  *    names.c       names of actors
@@ -67,14 +68,25 @@
 #define TYPE_ALARM (TYPE_INSIDE + 4) /* a request may be past its deadline */
 #define TYPE_END (TYPE_INSIDE + 5)   /* petal_sched_end() */
 #define TYPE_KILL (TYPE_INSIDE + 6)  /* ends the actor even if it traps exits */
+#define TYPE_WAIT (TYPE_INSIDE + 7) /* the three kinds of tickets: see room.c */
+#define TYPE_ROOM (TYPE_INSIDE + 8)
+#define TYPE_USED (TYPE_INSIDE + 9)
 
 #define TURN_NS PETAL_US(100)  /* longest turn, if others wait */
 #define LETTER_NS PETAL_US(20) /* a slow actor takes longer for a letter */
 
 struct cell {
-	/* Used by the pool while no actor lives here. */
-	_Alignas(struct petal_letter)
-		uint8_t letter[sizeof(struct petal_letter)];
+	union {
+		/* Used by the pool, unless an actor lives here or the inbox is kept. */
+		_Alignas(struct petal_letter)
+			uint8_t letter[sizeof(struct petal_letter)];
+		struct {
+			struct petal_letter *waiters; /* tickets, in a circle */
+			/* the actor that has this one's newest ticket; 0: none */
+			struct petal_address awaited;
+			uint32_t woken; /* tickets that are out */
+		};
+	};
 	struct petal_runq_item item;
 	struct petal_inbox inbox;
 	struct petal_u32 generation; /* 0: no actor has lived here yet */
@@ -99,6 +111,9 @@ static_assert(PETAL_SCHED_LENGTH_MAX + sizeof(struct petal_trace) ==
 		      PETAL_LETTER_LENGTH_MAX,
 	      "of one letter, with its trace");
 static_assert(sizeof(struct cell) <= CELL_BYTES, "an idle actor is small");
+static_assert(offsetof(struct cell, woken) <
+		      offsetof(struct petal_letter, type),
+	      "the pool needs the length of a cell");
 
 struct thread_counts {
 	struct petal_u64 handled, turns, spawned, ended, stolen, sleeps, late,
@@ -139,7 +154,12 @@ struct thread {
 	pthread_mutex_t wheel_lock;
 	struct petal_wheel wheel;
 	struct petal_u64 due_ns; /* when to look at the wheel */
-	/* actors that found no room */
+	/* The last refusal: the count of handled messages, and the full actor, or 0. */
+	uint64_t refused_at;
+	struct petal_address refuser;
+	struct petal_letter *ticket; /* that has woken the actor of this turn */
+	struct petal_address pass;   /* takes one message even if it is full */
+	/* actors that found no room, and are polled */
 	struct petal_runq_item *later, **later_end;
 	uint64_t later_ns; /* when they try again */
 	/* Without threads: turns in a row that found no room. */
@@ -470,6 +490,7 @@ enum turn {
 	TURN_DONE,  /* the actor is idle; do not touch it any more */
 	TURN_MORE,  /* it has more letters: put it into a line */
 	TURN_LATER, /* the same, but it found no room: others first */
+	TURN_WAITS, /* it waits for room, and is idle */
 };
 enum turn sched_turn(struct thread *t, struct cell *cell);
 /*
@@ -547,6 +568,21 @@ bool sched_close_request(struct thread *t, struct cell *cell, uint32_t request,
 bool sched_give_up(struct thread *t, struct cell *cell,
 		   struct petal_letter *letter);
 void sched_forget(struct thread *t, struct cell *cell);
+
+/* room.c */
+/* Counts a refused send. @by: the actor whose inbox is full, or 0. Return: -EAGAIN. */
+int sched_refuse(struct thread *t, struct petal_address by);
+/* Handles the result of petal_inbox_collect(). */
+void sched_hear_tickets(struct thread *t, struct cell *cell,
+			struct petal_letter *tickets);
+/* Wakes waiters after a turn. @is_stuck: the actor could not handle its message. */
+void sched_offer_room(struct thread *t, struct cell *cell, bool is_stuck);
+/* Call this after PETAL_ACTOR_LATER. Return: whether a letter will wake the actor. */
+bool sched_await_room(struct thread *t, struct cell *cell);
+/* Call this at the end of a turn, if the thread still has a ticket. */
+void sched_return_ticket(struct thread *t, struct cell *cell);
+/* Wakes all waiters, because the actor's address is not valid any more. */
+void sched_end_waits(struct thread *t, struct cell *cell);
 
 /* timers.c */
 /* Keeps a letter until its deadline_ns, and then sends it. */

@@ -9,9 +9,10 @@
  *
  * A thread that finds no work looks again for a moment, and then sleeps.
  *
- * An actor may find no room for what it sends. It tries again when its thread
- * has nothing else to do. If there are other threads, it waits for a moment
- * first, because it would only disturb them.
+ * An actor that finds an inbox full waits for room (room.c). All other actors
+ * that return PETAL_ACTOR_LATER are polled, a few at a time, when their thread
+ * has nothing else to do. If there are other threads, they wait for a moment
+ * first, because they would only disturb them.
  *
  * A turn ends after 64 messages, or after 0.1 ms for a slow actor. The clock is
  * not read after each short message, because that takes as long as the message.
@@ -41,6 +42,7 @@
  */
 #define LOOK_EACH 61u
 #define LATER_NS PETAL_US(10)
+#define LATER_MAX 16u        /* actors that are polled together */
 #define RETRY_NS PETAL_MS(1) /* the same in a simulation */
 /*
  * How long actors may wait in a thread's line before other threads take them.
@@ -173,13 +175,12 @@ static struct cell *cell_of_item(struct petal_runq_item *item)
 				       __builtin_offsetof(struct cell, item));
 }
 
-static void line_up_later(struct thread *t)
+static void line_up_later(struct thread *t, uint32_t most)
 {
-	struct petal_runq_item *item = t->later, *next;
+	for (; t->later != NULL && most > 0; most--) {
+		struct petal_runq_item *item = t->later;
 
-	t->later = NULL;
-	for (; item != NULL; item = next) {
-		next = item->next;
+		t->later = item->next;
 		stand_in_line(t, cell_of_item(item));
 	}
 }
@@ -204,22 +205,30 @@ static bool have_all_tried(const struct thread *t)
 	return t->in_vain > living(t) + living(&sched->outside);
 }
 
+static void pause_later(struct thread *t)
+{
+	t->later_ns = t->sched->lines > 1 ? now_of(t) + LATER_NS : 0;
+}
+
 /*
- * Actors that found no room try again together, because there may be room for
- * all.
+ * Polls the actors that have waited longest. Polling all of them each time
+ * would take quadratic time.
  */
 static void bring_later(struct thread *t)
 {
-	if (t->later != NULL && !have_all_tried(t) &&
-	    (t->sched->lines == 1 || now_of(t) >= t->later_ns))
-		line_up_later(t);
+	if (t->later == NULL || have_all_tried(t) ||
+	    (t->sched->lines > 1 && now_of(t) < t->later_ns))
+		return;
+	line_up_later(t, LATER_MAX);
+	if (t->later != NULL)
+		pause_later(t);
 }
 
 static void put_later(struct thread *t, struct cell *cell)
 {
 	if (t->later == NULL) {
 		t->later_end = &t->later;
-		t->later_ns = t->sched->lines > 1 ? now_of(t) + LATER_NS : 0;
+		pause_later(t);
 	}
 	cell->item.next = NULL;
 	*t->later_end = &cell->item;
@@ -300,7 +309,7 @@ static void rest(struct thread *t)
 	struct cell *next = take_next(t);
 	struct petal_runq_item *item;
 
-	line_up_later(t);
+	line_up_later(t, UINT32_MAX);
 	if (next != NULL)
 		stand_in_line(t, next);
 	while ((item = petal_runq_take(&t->runq)) != NULL)
@@ -386,7 +395,7 @@ static void hand_over(struct thread *t)
 	if (next != NULL)
 		line_up(t, next);
 	if (t->later != NULL) {
-		line_up_later(t);
+		line_up_later(t, UINT32_MAX);
 		petal_doorbell_ring(t->sched->bell, 1);
 	}
 	sched_go_away(t);
@@ -570,9 +579,14 @@ uint64_t petal_sched_run(struct petal_sched *sched, uint64_t now_ns)
 	if (is_simulated(sched))
 		look_outside(t);
 	while ((!have_all_tried(t) || is_anybody_in_line(t)) &&
-	       (cell = find(t)) != NULL)
-		t->in_vain = give_turn(t, cell) == TURN_LATER ? t->in_vain + 1
-							      : 0;
+	       (cell = find(t)) != NULL) {
+		enum turn turn = give_turn(t, cell);
+
+		if (turn == TURN_LATER)
+			t->in_vain++;
+		else if (turn != TURN_WAITS)
+			t->in_vain = 0;
+	}
 	sched_thread = before;
 	due_ns = petal_load(&t->due_ns, PETAL_RELAXED);
 	if (!is_simulated(sched))

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Senders that wait for room in a full inbox: few retries, fairness, no lost wake-up, and the end
+ * of either side. Most tests have no threads, and count events.
+ *
+ * Harder: PETAL_TEST_HARDER=100 for a hundred times as many rounds with threads.
+ */
+#include "tests/doubles/one_sched.h"
+
+#include <semaphore.h>
+
+#include "actors/troupe.h"
+
+enum { START = 1, DATA, CRASH };
+
+#define SENDERS_MAX 4000u
+
+static struct sink {
+	struct petal_address address;
+	bool is_stuck;
+	uint64_t handled;
+	uint64_t stop_at; /* 0: never */
+	uint32_t from[SENDERS_MAX];
+	uint64_t first_at[SENDERS_MAX];
+} sink;
+
+static struct sender {
+	uint32_t number, left;
+	uint64_t tries;
+	int err;
+	struct petal_address address;
+	struct petal_address
+		other; /* the receiver after the first refusal; 0: none */
+} senders[SENDERS_MAX];
+
+static int take(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	uint32_t number;
+
+	(void)actor, (void)state;
+	if (sink.is_stuck)
+		return PETAL_ACTOR_LATER;
+	if (mail->type == CRASH)
+		return -EIO;
+	memcpy(&number, mail->bytes, sizeof(number));
+	if (sink.from[number]++ == 0)
+		sink.first_at[number] = sink.handled;
+	return ++sink.handled == sink.stop_at ? PETAL_ACTOR_STOP : 0;
+}
+
+static int flood(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct sender *self = state;
+	struct petal_address to = self->tries++ > 0 && self->other.word
+					  ? self->other
+					  : sink.address;
+
+	(void)actor, (void)mail;
+	for (; self->left > 0; self->left--) {
+		self->err = petal_sched_send(sched, to, DATA, &self->number,
+					     sizeof(self->number));
+		if (self->err != 0)
+			return self->err == -EAGAIN ? PETAL_ACTOR_LATER : 0;
+	}
+	return 0;
+}
+
+static void begin(struct petal_sched_options options)
+{
+	memset(&sink, 0, sizeof(sink));
+	memset(senders, 0, sizeof(senders));
+	options.actors_max = 2 * SENDERS_MAX;
+	open_with(options);
+	sink.address = spawn(take, NULL, 0);
+}
+
+static void start(uint32_t first, uint32_t count, uint32_t messages)
+{
+	for (uint32_t i = first; i < first + count; i++) {
+		senders[i].number = i;
+		senders[i].left = messages;
+		senders[i].address = spawn(flood, &senders[i], 0);
+		assert_ok(petal_sched_send(sched, senders[i].address, START,
+					   NULL, 0));
+	}
+}
+
+static void fill(struct petal_address to)
+{
+	const uint32_t number = SENDERS_MAX - 1;
+
+	while (petal_sched_send(sched, to, DATA, &number, sizeof(number)) == 0)
+		continue;
+}
+
+static void full__retries_do_not_grow_with_the_senders(void **state)
+{
+	(void)state;
+	for (unsigned threads = 0; threads <= 2; threads++) {
+		begin((struct petal_sched_options){ .threads = threads });
+		start(0, SENDERS_MAX, 50);
+		if (threads == 0)
+			run_all();
+		else
+			await_quiet();
+		assert_int_equal(sink.handled, 50 * SENDERS_MAX);
+		assert_in_range(counts().refused, 0, sink.handled);
+		petal_sched_close(sched);
+	}
+}
+
+static int spin_on(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	const uint32_t number = SENDERS_MAX - 1;
+
+	(void)actor, (void)state, (void)mail;
+	while (petal_sched_send(sched, sink.address, DATA, &number,
+				sizeof(number)) == 0)
+		continue;
+	return sink.handled > 20000
+		       ? 0
+		       : petal_sched_send(sched, petal_sched_self(sched), START,
+					  NULL, 0);
+}
+
+/* The greedy actor never waits, and takes all room as soon as there is some. */
+static void full__a_greedy_sender_starves_no_waiter(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 4; seed++) {
+		begin((struct petal_sched_options){ .inbox_max = 8,
+						    .seed = seed });
+		assert_ok(petal_sched_send(sched, spawn(spin_on, NULL, 0),
+					   START, NULL, 0));
+		start(0, 100, 1000);
+		run_all();
+		for (uint32_t i = 0; i < 100; i++) {
+			assert_int_equal(sink.from[i], 1000);
+			assert_in_range(sink.first_at[i], 0, 4000);
+		}
+		petal_sched_close(sched);
+	}
+}
+
+static sem_t entered, released;
+
+static int block(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	if (mail->type != START)
+		return take(actor, state, mail);
+	sem_post(&entered);
+	return sem_wait(&released);
+}
+
+static int signal_turn(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	int *left = state;
+
+	(void)actor, (void)mail;
+	return --*left > 0
+		       ? petal_sched_after(sched, PETAL_MS(1), START, NULL, 0)
+		       : sem_post(&entered);
+}
+
+static void full__a_waiter_is_not_polled(void **state)
+{
+	const int ticks = 20;
+
+	(void)state;
+	begin((struct petal_sched_options){ .threads = 2, .inbox_max = 8 });
+	sink.address = spawn(block, NULL, 0);
+	assert_ok(petal_sched_send(sched, sink.address, START, NULL, 0));
+	assert_ok(sem_wait(&entered));
+	fill(sink.address);
+	start(0, 1, 1);
+	assert_ok(petal_sched_send(sched,
+				   spawn(signal_turn, &ticks, sizeof(ticks)),
+				   START, NULL, 0));
+	assert_ok(sem_wait(&entered));
+	sem_post(&released);
+	await_quiet();
+	assert_int_equal(sink.from[0], 1);
+	assert_in_range(senders[0].tries, 1, 2);
+	petal_sched_close(sched);
+}
+
+static void stall(uint32_t count)
+{
+	begin((struct petal_sched_options){ .inbox_max = 4 });
+	sink.is_stuck = true;
+	fill(sink.address);
+	start(0, count, 10);
+}
+
+static void end__of_the_receiver_wakes_all_waiters(void **state)
+{
+	(void)state;
+	stall(100);
+	petal_sched_run(sched, 0);
+	assert_ok(petal_sched_end(sched, sink.address));
+	run_all();
+	for (uint32_t i = 0; i < 100; i++)
+		assert_outcome(senders[i].err, -ESRCH);
+	petal_sched_close(sched);
+}
+
+static void end__of_waiters_holds_up_no_other(void **state)
+{
+	(void)state;
+	stall(100);
+	petal_sched_run(sched, 0);
+	for (uint32_t i = 0; i < 99; i++)
+		assert_ok(petal_sched_end(sched, senders[i].address));
+	sink.is_stuck = false;
+	run_all();
+	assert_int_equal(counts().ended, 99);
+	assert_int_equal(sink.from[99], 10);
+	petal_sched_close(sched);
+}
+
+static void full__a_waiter_may_choose_another_receiver(void **state)
+{
+	(void)state;
+	stall(50);
+	for (uint32_t i = 0; i < 50; i++)
+		senders[i].other = spawn(idle, NULL, 0);
+	petal_sched_run(sched, 0);
+	for (uint32_t i = 0; i < 50; i++)
+		assert_int_equal(senders[i].left, 0);
+	petal_sched_close(sched);
+}
+
+static void restart__the_successor_gets_the_waiters(void **state)
+{
+	static const struct petal_troupe_child child = {
+		.name = "sink",
+		.actor.behave = take,
+		.keeps_inbox = true,
+		.restart = { .restarts_max = 3,
+			     .window_ns = PETAL_S(60),
+			     .backoff_ns = PETAL_MS(20),
+			     .backoff_max_ns = PETAL_S(1) },
+	};
+	static const struct petal_troupe_options troupe = {
+		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
+		.child_count = 1,
+		.children = &child,
+	};
+	struct petal_address supervisor;
+
+	(void)state;
+	begin((struct petal_sched_options){ .inbox_max = 4 });
+	assert_ok(petal_troupe_spawn(sched, &troupe, &supervisor));
+	petal_sched_run(sched, 0);
+	assert_ok(petal_sched_find(sched, "sink", &sink.address));
+	assert_ok(petal_sched_send(sched, sink.address, CRASH, NULL, 0));
+	start(0, 100, 10);
+	run_all();
+	assert_int_equal(sink.handled, 1000);
+	petal_sched_close(sched);
+}
+
+/* A lost wake-up leaves a sender with messages in a quiet scheduler. */
+static void threads__no_wake_up_is_lost(void **state)
+{
+	uint64_t seed = 1;
+
+	(void)state;
+	for (uint64_t n = petal_test_rounds(60); n > 0; n--) {
+		uint32_t count = 1 + petal_test_random(&seed) % 40;
+
+		begin((struct petal_sched_options){
+			.threads = 3,
+			.inbox_max = 2 + petal_test_random(&seed) % 8,
+			.turn_max = 1 + petal_test_random(&seed) % 8,
+		});
+		sink.stop_at = n % 2 ? 0 : 1 + petal_test_random(&seed) % 1000;
+		start(0, count, 100);
+		for (uint32_t i = 1; i < count; i += 3)
+			petal_sched_end(sched, senders[i].address);
+		await_quiet();
+		for (uint32_t i = 0; i < count; i++)
+			assert_true(i % 3 == 1 || senders[i].left == 0 ||
+				    senders[i].err == -ESRCH);
+		petal_sched_close(sched);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(full__retries_do_not_grow_with_the_senders),
+		cmocka_unit_test(full__a_greedy_sender_starves_no_waiter),
+		cmocka_unit_test(full__a_waiter_is_not_polled),
+		cmocka_unit_test(end__of_the_receiver_wakes_all_waiters),
+		cmocka_unit_test(end__of_waiters_holds_up_no_other),
+		cmocka_unit_test(full__a_waiter_may_choose_another_receiver),
+		cmocka_unit_test(restart__the_successor_gets_the_waiters),
+		cmocka_unit_test(threads__no_wake_up_is_lost),
+	};
+
+	sem_init(&entered, 0, 0);
+	sem_init(&released, 0, 0);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
