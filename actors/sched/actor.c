@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "actors/sched/try.h"
 #include "shm/clock.h"
 
 int petal_actor_init(struct petal_actor *actor,
@@ -48,31 +49,31 @@ static int crash(struct petal_actor *actor, const struct petal_mail *mail,
 	return PETAL_ACTOR_CRASHED;
 }
 
-int petal_actor_try(struct petal_actor *actor, const struct petal_mail *mail)
+int actor_conclude(struct petal_actor *actor, const struct petal_mail *mail,
+		   int result)
 {
-	const struct petal_actor_options *options = &actor->options;
-	int err;
-
-	/*
-	 * A behaviour that was chosen between two messages stays, even after a
-	 * crash.
-	 */
-	actor->options.behave = actor->next;
-	if (mail->redelivered >= options->deliveries_max)
-		return crash(actor, mail, -EOWNERDEAD, mail->redelivered);
-	err = actor->next(actor, options->state, mail);
-	assert(err <= 0 || err == PETAL_ACTOR_STOP || err == PETAL_ACTOR_LATER);
-	if (err < 0 || err == PETAL_ACTOR_LATER) {
+	assert(result <= 0 || result == PETAL_ACTOR_STOP ||
+	       result == PETAL_ACTOR_LATER);
+	if (result < 0 || result == PETAL_ACTOR_LATER) {
 		/* Undo all that the behaviour asked for before it failed. */
-		actor->next = options->behave;
+		actor->next = actor->options.behave;
 		actor->stopped = false;
-		return err > 0 ? err
-			       : crash(actor, mail, err, mail->redelivered + 1);
+		return result > 0 ? result
+				  : crash(actor, mail, result,
+					  mail->redelivered + 1);
 	}
 	actor->counts.handled++;
-	if (err == PETAL_ACTOR_STOP)
+	if (result == PETAL_ACTOR_STOP)
 		actor->stopped = true;
 	return actor->stopped ? PETAL_ACTOR_STOP : 0;
+}
+
+int petal_actor_try(struct petal_actor *actor, const struct petal_mail *mail)
+{
+	if (mail->redelivered < actor->options.deliveries_max)
+		return actor_behave(actor, mail);
+	actor->options.behave = actor->next;
+	return crash(actor, mail, -EOWNERDEAD, mail->redelivered);
 }
 
 int petal_actor_step(struct petal_actor *actor)

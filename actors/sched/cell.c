@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "actors/sched/private.h"
+#include "actors/sched/try.h"
 
 #define CELL_TRIES 4u
 
@@ -97,7 +98,7 @@ static void collect(struct thread *t, struct cell *cell)
  * A turn without an actor. All letters wait for the successor. But those that
  * ask for the last actor's end are answered now.
  */
-static enum turn leave_alone(struct thread *t, struct cell *cell)
+static RARE enum turn leave_alone(struct thread *t, struct cell *cell)
 {
 	uint32_t next = petal_load(&cell->generation, PETAL_RELAXED);
 	struct petal_letter *letter, *others = NULL;
@@ -143,7 +144,7 @@ static void watch_on(struct cell *cell)
 }
 
 /* Ends an actor. Later letters are dropped, or wait for its successor. */
-static void end(struct thread *t, struct cell *cell)
+static RARE void end(struct thread *t, struct cell *cell)
 {
 	struct petal_address address = address_of(t->sched, cell);
 
@@ -371,7 +372,7 @@ static void end_by(struct cell *cell, int reason)
  * Drops the letter, or keeps it for another try, unless the behaviour has sent
  * it on.
  */
-static void put_away(struct thread *t, struct cell *cell, int outcome)
+static RARE void put_away(struct thread *t, struct cell *cell, int outcome)
 {
 	struct petal_letter *letter = t->letter;
 	bool again = outcome == PETAL_ACTOR_LATER;
@@ -466,6 +467,16 @@ static bool is_in_time(struct thread *t, struct cell *cell,
 	return !is_late;
 }
 
+static inline void begin_letter(struct thread *t, struct petal_letter *letter,
+				uint64_t awaited_ns)
+{
+	count(&t->counts.handled);
+	petal_store(&t->type, letter->type, PETAL_RELAXED);
+	t->letter = letter;
+	t->awaited_ns = awaited_ns;
+	t->traces = false;
+}
+
 /* Calls the behaviour. Return: as petal_actor_try(). */
 static int handle(struct thread *t, struct cell *cell,
 		  struct petal_letter *letter)
@@ -482,11 +493,7 @@ static int handle(struct thread *t, struct cell *cell,
 	};
 	int outcome;
 
-	count(&t->counts.handled);
-	petal_store(&t->type, letter->type, PETAL_RELAXED);
-	t->letter = letter;
-	t->awaited_ns = letter->request == 0 ? 0 : letter->deadline_ns;
-	t->traces = false;
+	begin_letter(t, letter, letter->request == 0 ? 0 : letter->deadline_ns);
 	outcome = letter->flags & PETAL_LETTER_TRACED
 			  ? sched_try_traced(t, cell, &mail)
 			  : petal_actor_try(&cell->actor, &mail);
@@ -543,8 +550,8 @@ static int handle_inside(struct thread *t, struct cell *cell,
 	return 0;
 }
 
-static int deliver(struct thread *t, struct cell *cell,
-		   struct petal_letter *letter)
+static RARE int deliver(struct thread *t, struct cell *cell,
+			struct petal_letter *letter)
 {
 	petal_letter_show(letter);
 	if (!is_for(t, cell, letter)) {
@@ -558,6 +565,40 @@ static int deliver(struct thread *t, struct cell *cell,
 		return 0;
 	}
 	return handle(t, cell, letter);
+}
+
+/* Whether this is the first try of a message that needs none of the steps of deliver(). */
+static inline bool is_plain(const struct cell *cell,
+			    const struct petal_letter *letter)
+{
+	return letter->request == 0 && letter->tries == 0 &&
+	       letter->flags == 0 && letter->deadline_ns == 0 &&
+	       letter->type < TYPE_INSIDE && cell->lives &&
+	       letter->generation ==
+		       petal_load(&cell->generation, PETAL_RELAXED);
+}
+
+static ALWAYS_INLINE int handle_plain(struct thread *t, struct cell *cell,
+				      struct petal_letter *letter)
+{
+	const struct petal_mail mail = {
+		.bytes = (void *)((uintptr_t)letter->bytes + t->shown),
+		.length = letter->length,
+		.type = letter->type,
+		.from = letter->from,
+	};
+	int outcome;
+
+	petal_letter_show(letter);
+	begin_letter(t, letter, 0);
+	outcome = actor_behave(&cell->actor, &mail);
+	if (outcome != 0 || t->letter != letter) {
+		put_away(t, cell, outcome);
+		return outcome;
+	}
+	t->letter = NULL;
+	drop_letter(t, letter);
+	return 0;
 }
 
 static struct petal_letter *next_letter(struct thread *t, struct cell *cell)
@@ -596,25 +637,25 @@ static void note_length(struct cell *cell, bool was_long)
 	cell->was_long = was_long;
 }
 
-enum turn sched_turn(struct thread *t, struct cell *cell)
+/* The rest of a turn. @done, @outcome: the letters so far, and the result of the last one. */
+static RARE enum turn go_through(struct thread *t, struct cell *cell,
+				 unsigned done, int outcome)
 {
-	unsigned most = t->sched->options.turn_max, done = 0;
+	unsigned most = t->sched->options.turn_max;
 	bool is_measured = cell->was_long || t->wary > 0;
 	uint64_t since_ns = is_measured ? now_of(t) : 0;
 	struct petal_letter *letter;
 	bool overran = false, waits;
-	int outcome = 0;
 
-	count(&t->counts.turns);
-	if (is_left(cell))
-		return leave_alone(t, cell);
 	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
-	collect(t, cell);
+	if (done == 0)
+		collect(t, cell);
 	while (outcome == 0 && done < most && !overran) {
 		letter = next_letter(t, cell);
 		if (letter == NULL)
 			break;
-		outcome = deliver(t, cell, letter);
+		outcome = is_plain(cell, letter) ? handle_plain(t, cell, letter)
+						 : deliver(t, cell, letter);
 		overran = is_long(t, cell, ++done, &since_ns);
 	}
 	if (t->wary > 0) {
@@ -638,4 +679,24 @@ enum turn sched_turn(struct thread *t, struct cell *cell)
 	if (!goes_on(t, cell))
 		return TURN_DONE;
 	return outcome == PETAL_ACTOR_LATER ? TURN_LATER : TURN_MORE;
+}
+
+/* Most turns have one plain letter, which needs no lists and no clock. */
+enum turn sched_turn(struct thread *t, struct cell *cell)
+{
+	struct petal_letter *letter = petal_inbox_lone(&cell->inbox);
+	int outcome;
+
+	count(&t->counts.turns);
+	if (letter == NULL || !is_plain(cell, letter) || cell->was_long ||
+	    t->wary > 0 || cell->waiters != NULL ||
+	    !petal_inbox_take_lone(&cell->inbox, letter))
+		return is_left(cell) ? leave_alone(t, cell)
+				     : go_through(t, cell, 0, 0);
+	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
+	outcome = handle_plain(t, cell, letter);
+	petal_store(&t->cell, 0, PETAL_RELAXED);
+	return outcome == 0 && petal_inbox_rest(&cell->inbox)
+		       ? TURN_DONE
+		       : go_through(t, cell, 1, outcome);
 }

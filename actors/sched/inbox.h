@@ -85,6 +85,22 @@ static inline bool petal_inbox_put_two(struct petal_inbox *inbox,
 static inline struct petal_letter *
 petal_inbox_collect(struct petal_inbox *inbox);
 
+/**
+ * petal_inbox_lone() - look at the only letter, if it is not collected yet
+ *
+ * Return: NULL: the inbox has no letter, or several.
+ */
+static inline struct petal_letter *
+petal_inbox_lone(const struct petal_inbox *inbox);
+
+/**
+ * petal_inbox_take_lone() - collect and take the result of petal_inbox_lone()
+ *
+ * Return: false: more letters may have come, and the inbox is unchanged.
+ */
+static inline bool petal_inbox_take_lone(struct petal_inbox *inbox,
+					 struct petal_letter *letter);
+
 /** petal_inbox_news() - about how many letters are not collected yet */
 static inline uint32_t petal_inbox_news(const struct petal_inbox *inbox);
 

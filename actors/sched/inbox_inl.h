@@ -124,6 +124,29 @@ petal_inbox_collect(struct petal_inbox *inbox)
 	return tickets;
 }
 
+static inline struct petal_letter *
+petal_inbox_lone(const struct petal_inbox *inbox)
+{
+	/* [POST] Acquire: the letter is complete. */
+	struct petal_letter *letter = (void *)(uintptr_t)petal_load(
+		&inbox->news, PETAL_ACQUIRE(POST));
+
+	return inbox->count == 0 && letter != NULL && letter->next == NULL
+		       ? letter
+		       : NULL;
+}
+
+static inline bool petal_inbox_take_lone(struct petal_inbox *inbox,
+					 struct petal_letter *letter)
+{
+	uint64_t news = (uintptr_t)letter;
+
+	if (!petal_cas(&inbox->news, &news, 0, PETAL_RELAXED))
+		return false;
+	petal_store(&inbox->left, 1, PETAL_RELAXED);
+	return true;
+}
+
 static inline struct petal_letter *petal_inbox_take(struct petal_inbox *inbox)
 {
 	struct petal_letter *letter = inbox->urgent;

@@ -65,6 +65,9 @@ struct petal_letter {
 	uint8_t bytes[];
 };
 
+/* The longest message in a letter of the smallest size. */
+#define PETAL_LETTER_LENGTH_SHORT \
+	(PETAL_LETTER_BYTES_MIN - (uint32_t)sizeof(struct petal_letter))
 #define PETAL_LETTER_LENGTH_MAX                                   \
 	((PETAL_LETTER_BYTES_MIN << (PETAL_LETTER_CLASSES - 1)) - \
 	 (uint32_t)sizeof(struct petal_letter))
@@ -140,6 +143,10 @@ static inline void petal_letter_begin(struct petal_letter *letter,
 static inline struct petal_letter *
 petal_letter_take(struct petal_letter_pool *pool,
 		  struct petal_letter_shelf *shelf, uint32_t length);
+
+/** petal_letter_pop() - as petal_letter_take(), from a magazine that has a letter of that size */
+static inline struct petal_letter *
+petal_letter_pop(struct petal_letter_magazine *open, uint32_t length);
 
 /**
  * petal_letter_give() - give a letter back

@@ -65,20 +65,26 @@ static inline void petal_letter_begin(struct petal_letter *letter,
 }
 
 static inline struct petal_letter *
+petal_letter_pop(struct petal_letter_magazine *open, uint32_t length)
+{
+	struct petal_letter *letter = open->first;
+
+	open->first = letter->next;
+	open->count--;
+	petal_letter_begin(letter, length);
+	return letter;
+}
+
+static inline struct petal_letter *
 petal_letter_take(struct petal_letter_pool *pool,
 		  struct petal_letter_shelf *shelf, uint32_t length)
 {
 	unsigned size = petal_letter_size(length);
 	struct petal_letter_magazine *open = &shelf->open[size];
-	struct petal_letter *letter;
 
 	if (open->count == 0 && !petal_letter_refill(pool, shelf, size))
 		return NULL;
-	letter = open->first;
-	open->first = letter->next;
-	open->count--;
-	petal_letter_begin(letter, length);
-	return letter;
+	return petal_letter_pop(open, length);
 }
 
 static inline void petal_letter_give(struct petal_letter_pool *pool,

@@ -158,8 +158,8 @@ int sched_check(uint32_t type, uint32_t length)
 	return length > PETAL_SCHED_LENGTH_MAX ? -EMSGSIZE : 0;
 }
 
-int petal_sched_send(struct petal_sched *sched, struct petal_address to,
-		     uint32_t type, const void *bytes, uint32_t length)
+static RARE int send_any(struct petal_sched *sched, struct petal_address to,
+			 uint32_t type, const void *bytes, uint32_t length)
 {
 	struct petal_letter *letter;
 	int err = sched_check(type, length);
@@ -177,6 +177,45 @@ int petal_sched_send(struct petal_sched *sched, struct petal_address to,
 		post(t, cell, to, letter);
 	leave(t);
 	return err;
+}
+
+/* Copies up to 16 bytes without a call. */
+static inline void copy_short(uint8_t *to, const uint8_t *from, uint32_t length)
+{
+	if (length >= 8) {
+		memcpy(to, from, 8);
+		memcpy(to + length - 8, from + length - 8, 8);
+	} else if (length >= 4) {
+		memcpy(to, from, 4);
+		memcpy(to + length - 4, from + length - 4, 4);
+	} else if (length > 0) {
+		to[0] = from[0];
+		to[length / 2] = from[length / 2];
+		to[length - 1] = from[length - 1];
+	}
+}
+
+/* Most sends are short messages of a behaviour, to an actor of this process that has room. */
+int petal_sched_send(struct petal_sched *sched, struct petal_address to,
+		     uint32_t type, const void *bytes, uint32_t length)
+{
+	struct thread *t = sched_thread;
+	struct cell *cell = cell_of(sched, to);
+	struct petal_letter *letter;
+
+	if (t == NULL || t->sched != sched || cell == NULL ||
+	    type >= PETAL_RECORD_TYPE_OURS ||
+	    length > PETAL_LETTER_LENGTH_SHORT || t->traces ||
+	    t->pass.word != 0 || t->letters.open[0].count == 0 ||
+	    own_cell(t) == NULL || sched_is_full(sched, cell))
+		return send_any(sched, to, type, bytes, length);
+	letter = petal_letter_pop(&t->letters.open[0], length);
+	copy_short(letter->bytes, bytes, length);
+	letter->type = type;
+	letter->flags = t->marks;
+	letter->from = address_of(sched, own_cell(t));
+	put(t, cell, to, letter);
+	return 0;
 }
 
 struct petal_address petal_sched_self(const struct petal_sched *sched)

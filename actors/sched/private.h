@@ -56,6 +56,10 @@
  */
 #pragma GCC visibility push(hidden)
 
+/* Keeps the rare cases of a message out of its short path, which then saves few registers. */
+#define RARE __attribute__((noinline))
+#define ALWAYS_INLINE inline __attribute__((always_inline))
+
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
@@ -135,7 +139,7 @@ struct thread {
 	bool declines; /* has left work in another thread's line */
 	bool talks;    /* with other processes, since its last sleep */
 	unsigned naps; /* after declined work, since it last took some */
-	uint32_t tick;
+	uint32_t tick; /* turns since the last look for all actors */
 	bool overran;  /* the last turn was long: timers may be due */
 	unsigned wary; /* turns to measure, because one was long */
 	uint64_t random;
@@ -312,7 +316,8 @@ static inline void stand_in_line(struct thread *t, struct cell *cell)
 		petal_runq_put(&t->runq, &t->sched->common, &cell->item);
 }
 
-static inline void line_up(struct thread *t, struct cell *cell)
+static __attribute__((unused)) RARE void line_up(struct thread *t,
+						 struct cell *cell)
 {
 	stand_in_line(t, cell);
 	petal_doorbell_ring(t->sched->bell, 1);

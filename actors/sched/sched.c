@@ -195,11 +195,13 @@ static uint64_t living(const struct thread *t)
 /*
  * Whether every actor has tried in vain since the last one that did something.
  */
-static bool have_all_tried(const struct thread *t)
+static inline bool have_all_tried(const struct thread *t)
 {
 	const struct petal_sched *sched = t->sched;
 
-	if (t->in_vain == 0 || !is_simulated(sched))
+	if (t->in_vain == 0)
+		return false;
+	if (!is_simulated(sched))
 		return t->in_vain > sched->options.actors_max;
 	/* Its actors often wait for other processes, so count only the living ones. */
 	return t->in_vain > living(t) + living(&sched->outside);
@@ -327,13 +329,15 @@ static void rest(struct thread *t)
  * thread. Slow actors always wait in their line. With a seed, all actors wait
  * in a line.
  */
-static struct cell *find(struct thread *t)
+static RARE struct cell *search(struct thread *t)
 {
-	bool is_for_all = ++t->tick % LOOK_EACH == 0;
+	bool is_for_all = ++t->tick == LOOK_EACH;
 	bool looks = is_for_all || t->overran;
 	struct cell *next, *cell, *waits = NULL;
 
 	t->overran = false;
+	if (is_for_all)
+		t->tick = 0;
 	if (looks) {
 		look_outside(t);
 		bring_later(t);
@@ -371,6 +375,20 @@ static struct cell *find(struct thread *t)
 	return take_next(t);
 }
 
+/* As search(), with its most frequent case inline. */
+static inline struct cell *find(struct thread *t)
+{
+	struct cell *next = t->next;
+
+	if (next == NULL || t->tick == LOOK_EACH - 1 || t->overran ||
+	    t->in_a_row >= NEXT_MAX || next->is_slow ||
+	    t->sched->options.seed != 0)
+		return search(t);
+	t->tick++;
+	t->in_a_row++;
+	return take_next(t);
+}
+
 static bool has_line(const struct thread *t)
 {
 	return t->next != NULL || petal_runq_length(&t->runq) > 0;
@@ -388,7 +406,7 @@ static void go_on(struct thread *t, struct cell *cell)
  * Before a turn that may take long, puts all actors that wait for this thread
  * into lines, where others find them.
  */
-static void hand_over(struct thread *t)
+static RARE void hand_over(struct thread *t)
 {
 	struct cell *next = take_next(t);
 
@@ -401,7 +419,7 @@ static void hand_over(struct thread *t)
 	sched_go_away(t);
 }
 
-static enum turn give_turn(struct thread *t, struct cell *cell)
+static ALWAYS_INLINE enum turn give_turn(struct thread *t, struct cell *cell)
 {
 	enum turn turn;
 
