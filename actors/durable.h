@@ -189,8 +189,8 @@ int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns);
  */
 int petal_durable_fd(const struct petal_durable *durable);
 
-/* The type of an answer that reports an error to a scheduler's actor. It is a reserved type. */
-#define PETAL_DURABLE_FAILED UINT32_C(0xffff0400)
+/* The type that reports an error to a scheduler's actor: the highest one that is not reserved. */
+#define PETAL_DURABLE_FAILED UINT32_C(0xfffeffff)
 
 /**
  * petal_durable_attach() - let the actors of a scheduler reach durable actors

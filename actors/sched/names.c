@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/sched/finder.h"
 #include "actors/sched/private.h"
 #include "actors/sched/simulated.h"
 
@@ -203,10 +204,24 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
 				 : -ESRCH;
 }
 
+int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
+{
+	int err = -EEXIST;
+
+	pthread_mutex_lock(&sched->names_lock);
+	if (sched->finder == NULL) {
+		sched->finder = finder;
+		err = 0;
+	}
+	pthread_mutex_unlock(&sched->names_lock);
+	return err;
+}
+
 int petal_sched_find(struct petal_sched *sched, const char *name,
 		     struct petal_address *ret_address)
 {
 	const struct sched_name *found;
+	struct sched_finder *finder;
 	int err = -ENOENT;
 	uint32_t place;
 
@@ -219,7 +234,11 @@ int petal_sched_find(struct petal_sched *sched, const char *name,
 				       : who_has(found);
 		err = 0;
 	}
+	finder = sched->finder;
 	pthread_mutex_unlock(&sched->names_lock);
+	if (err == -ENOENT && finder != NULL &&
+	    name[strcspn(name, "/@")] == '/')
+		return finder->find(finder, name, ret_address);
 	return err == -ENOENT && sched->gates != NULL
 		       ? sched_find_out(sched, name, ret_address)
 		       : err;

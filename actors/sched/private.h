@@ -212,10 +212,11 @@ struct petal_sched {
 	uint64_t now_ns;     /* time of a run without threads */
 	uint64_t trace_seed; /* differs between processes */
 	unsigned started;
-	unsigned lines;             /* number of threads; 1 without any */
-	struct sched_name *names;   /* names_max entries */
-	uint32_t next_name;         /* where to look for a free entry */
-	pthread_mutex_t names_lock; /* for writing, and for reading a text */
+	unsigned lines;              /* number of threads; 1 without any */
+	struct sched_name *names;    /* names_max entries */
+	uint32_t next_name;          /* where to look for a free entry */
+	pthread_mutex_t names_lock;  /* for writing, and for reading a text */
+	struct sched_finder *finder; /* finder.h; NULL: none */
 	pthread_mutex_t calls_lock; /* for the state of a call and its hearer */
 	struct sched_fds *fds;      /* NULL: no actor has watched any */
 	pthread_mutex_t fds_lock;

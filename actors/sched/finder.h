@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_SCHED_FINDER_H
+#define PETAL_ACTORS_SCHED_FINDER_H
+
+#include "actors/sched.h"
+
+/* For actors/durable/proxy.c: finds the names KIND/NAME that no actor of the scheduler has. */
+struct sched_finder {
+	int (*find)(struct sched_finder *finder, const char *name,
+		    struct petal_address *ret_address);
+};
+
+/* Return: 0, or -EEXIST if the scheduler has a finder. */
+int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
+
+#endif
