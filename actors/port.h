@@ -183,6 +183,19 @@ struct petal_output {
 	uint64_t id;
 };
 
+/*
+ * With one of these bits in its field "queue", an output is no message. It replaces or deletes the
+ * state of its key, in a queue that keeps states (fabric/client.h). Since 0.4.0.
+ */
+#define PETAL_STATE_SET 0x100u
+#define PETAL_STATE_DELETE 0x200u
+
+/** petal_output_queue() - the number of an output's queue, without the bits for a state */
+static inline uint32_t petal_output_queue(const struct petal_output *output)
+{
+	return output->queue & ~(PETAL_STATE_SET | PETAL_STATE_DELETE);
+}
+
 struct petal_port {
 	/*
 	 * Take a message under a lease. Return 0 with a message, or 1 when no message came before

@@ -168,7 +168,8 @@ struct petal_queue_lease {
 
 struct petal_queue_geometry {
 	char name[PETAL_QUEUE_NAME_BYTES];
-	uint32_t id;         /* number of the queue in its ring, from 1 on */
+	uint16_t id;        /* number of the queue in its ring, from 1 on */
+	uint16_t has_state; /* 1: the ring keeps a value for each key. Since 0.4.0 */
 	uint32_t slot_count; /* a power of two, 2 to PETAL_QUEUE_SLOTS_MAX */
 	uint64_t lease_ns;   /* duration of a lease */
 	/* Number of message ids that are remembered for deduplication; 0: none. */

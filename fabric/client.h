@@ -37,6 +37,11 @@ extern "C" {
  * computes without a call. Other leases last if the client steps within 10 s, or are detached.
  * docs/queues.md lists the failures that end a lease.
  *
+ * A queue with "state=yes" also keeps one value for each key. A take returns that state with each
+ * message. An output with PETAL_STATE_SET or PETAL_STATE_DELETE (actors/port.h) changes it, in one
+ * step with the rest of its forward. Each message of such a queue needs a key, and a delayed one
+ * does not block its key before it is due. Since 0.4.0.
+ *
  * Each operation has two forms. A function such as petal_client_put() waits for the result.
  * petal_client_start() returns at once, so that many calls can be under way.
  *
@@ -116,6 +121,9 @@ struct petal_client_message {
 	struct petal_receipt receipt;
 	/* The verified signer (petal_client_seal()); NULL: none. Since 0.4.0. */
 	const char *originator;
+	/* The state of the key, in a queue that keeps states; NULL: none. Since 0.4.0. */
+	const void *state;
+	uint32_t state_length;
 };
 
 enum petal_client_verb {
@@ -143,7 +151,8 @@ enum petal_client_verb {
 	 * "outside", "outside_delayed", "behind_delayed", and the fields of struct
 	 * petal_queue_counts}]}. "outside" counts the messages that wait for a slot. The next two
 	 * are the delayed parts of "outside" and "behind". The counts include each put that was
-	 * confirmed before the call, unless "given" is false: then more may wait.
+	 * confirmed before the call, unless "given" is false: then more may wait. A queue that
+	 * keeps states also has "state": true, "states" and "state_bytes".
 	 */
 	PETAL_CLIENT_LOOK,
 	/*
@@ -156,7 +165,18 @@ enum petal_client_verb {
 	PETAL_CLIENT_OWN = PETAL_CLIENT_ASK + 2,
 	/* As petal_client_disown(), with "queue". Since 0.4.0. */
 	PETAL_CLIENT_DISOWN,
+	/* As petal_client_get(), with "queue", "key" and "until". Since 0.4.0. */
+	PETAL_CLIENT_GET = PETAL_CLIENT_DISOWN + 2,
+	/*
+	 * Read up to "most" states of "queue" from "cursor" on, which is 0 at first. The result is
+	 * their number, and may be 0. The call sets the next cursor, which is 0 at the end. A whole
+	 * scan returns each key once that exists all the time, also across failovers. Since 0.4.0.
+	 */
+	PETAL_CLIENT_SCAN,
 };
+
+/* The "until" of a get that waits for a value. */
+#define PETAL_STATE_EXISTS 1u
 
 /*
  * For a take: the leases outlive their client and failovers, and any client of the ring that has
@@ -200,7 +220,11 @@ struct petal_client_call {
 	 * a failover, lsn may be 0 if all outputs are done already. Then there is nothing to await.
 	 */
 	uint32_t index;
-	uint64_t lsn;
+	union {
+		uint64_t lsn;
+		uint64_t key;    /* of a get */
+		uint64_t cursor; /* of a scan */
+	};
 
 	/* 0 or a negative error, as for the functions below. A take gives its count of messages. */
 	int result;
@@ -255,8 +279,8 @@ uint32_t petal_client_length_max(const struct petal_client *client);
  * petal_client_start() - begin a call
  *
  * The next petal_client_step() sends all calls that were begun, together. A queue accepts the
- * outputs of one client in the order of their calls. Only in a full ring, a call with receipts may
- * overtake others.
+ * outputs of one client in the order of their calls. Only in a full ring, a call with receipts or
+ * states may overtake others, or be overtaken.
  *
  * Return: 0, and done() will be called; or -EINVAL, -EMSGSIZE or -ENOMEM, and it will not.
  */
@@ -291,6 +315,7 @@ int petal_client_fd(const struct petal_client *client);
  *    -ESTALE       a lease had ended, so nothing was acknowledged or put
  *    -EAGAIN       the ring was full or closed until the deadline, so nothing was done
  *    -ETIMEDOUT    the outcome was unknown at the deadline
+ *    -EDQUOT       the ring's states have used up their budget, so nothing was done
  *    -EMSGSIZE     an output is longer than petal_client_length_max()
  *    -EINVAL       a queue does not exist, or a list is too long
  *    -EACCES       the client's key lacks the right, or was revoked
@@ -324,6 +349,18 @@ int petal_client_ack(struct petal_client *client,
 int petal_client_take(struct petal_client *client, uint32_t queue,
 		      unsigned most, uint64_t deadline_ns,
 		      const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_get() - read the state of a key, linearizably. Since 0.4.0
+ * @waits: if the key has no state, wait for one until the deadline
+ * @ret_message: has the fields key, state and state_length. It is valid until the next take or get
+ *
+ * Return: 1; 0 if the key has no state; -EINVAL if the queue keeps none; -ETIMEDOUT if the client
+ * could not find out; or another error.
+ */
+int petal_client_get(struct petal_client *client, uint32_t queue, uint64_t key,
+		     bool waits, uint64_t deadline_ns,
+		     const struct petal_client_message **ret_message);
 
 /**
  * petal_client_extend() - let leases last @for_ns from now on
@@ -413,7 +450,7 @@ struct petal_spec {
 	uint64_t known_ids; /* ids that a queue remembers, for deduplication */
 	/*
 	 * The names of the queues; none: one with the ring's name. A queue may have settings of its
-	 * own: "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0".
+	 * own: "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0", or "accounts:state=yes".
 	 */
 	const char *const *queues;
 	uint32_t queue_count;

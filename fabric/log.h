@@ -35,6 +35,7 @@ extern "C" {
  *                             outcomes of its records
  *    mpsc header              tail, head, and the claims of producers
  *    queues                   lease tables: which taker has which message
+ *    states                   where the value of each key is; only if a queue keeps states
  *    data                     the records, at the same offsets on every member
  *
  * A node is a running petald. A durable ring is a log of records on three nodes, the members of the
@@ -335,7 +336,9 @@ struct petal_log_owner {
 	struct petal_u32 hears_wants;
 	/* Written by a front. 1: the owner's death is no fault of its messages. */
 	struct petal_u32 is_shared;
-	uint64_t reserved_words[3];
+	/* Written by a reader that waits for states: see fabric/protocol/states.h. */
+	struct petal_u64 wanted_keys;
+	uint64_t reserved_words[2];
 
 	/*
 	 * The level and the position for which the producer sleeps (petal_log_wait()).

@@ -72,6 +72,7 @@ extern "C" {
  *
  * queues    If a lease is longer than an hour, "long" has its duration in milliseconds, and
  *           "lease_ns" has an hour, which is the most that nodes before 0.3.0 accept.
+ *           A queue that keeps a value for each key has "state": true.
  *
  * sparse    true: the ring takes memory only for its records, and none for its next epoch. Other
  *           rings do not have this key.

@@ -46,6 +46,9 @@ extern "C" {
  * of the field queue say which of these fields the put has (PETAL_TXN_BITS). PETAL_TXN_DROPPED
  * marks a message that the primary has dropped, because the queue remembered its id, or because
  * its producer has repeated a call.
+ *
+ * A put with PETAL_STATE_SET or PETAL_STATE_DELETE (actors/port.h) in its field queue changes the
+ * state of its key, and no taker gets it.
  */
 
 #define PETAL_TXN_ACKS_MAX 64u
@@ -85,6 +88,12 @@ struct petal_txn_terms {
 	(PETAL_TXN_TERMS | PETAL_TXN_ID | PETAL_TXN_DROPPED | \
 	 PETAL_TXN_EXPIRES | PETAL_TXN_TRACED)
 
+/* The field "state" of a parsed put. */
+#define PETAL_TXN_SETS (PETAL_STATE_SET >> 8)
+#define PETAL_TXN_DELETES (PETAL_STATE_DELETE >> 8)
+/* In the queue of an output: write a put without a key, whose bytes begin with the key. */
+#define PETAL_TXN_TIMER 0x400u
+
 static_assert(sizeof(struct petal_txn_head) == 8, "layout");
 static_assert(sizeof(struct petal_txn_ack) == 32, "layout");
 static_assert(sizeof(struct petal_txn_put) == 8, "layout");
@@ -100,10 +109,11 @@ struct petal_txn {
 		uint32_t offset; /* offset of the message's bytes */
 		uint32_t length; /* length of the message in bytes */
 		bool has_terms;  /* the put has a delay or a key */
-		/* The primary has dropped the message, because the queue remembered its id. */
+		/* No taker gets the put: the primary has dropped it, or it is a state. */
 		bool is_dropped;
 		/* A struct petal_trace is directly before the message's bytes. */
 		bool is_traced;
+		uint8_t state; /* 0: a message, or a change that the primary has dropped */
 		struct petal_txn_terms terms; /* valid if has_terms */
 		uint64_t id;                  /* 0: none */
 		/* Time from the acceptance of the put until the message expires; 0: never. */

@@ -1410,6 +1410,13 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  test('states-system', find_program('apart'),
+    args: [files('system/states.sh'), petal,
+           executable('states', 'system/states.c', dependencies: [client_dep, jansson_dep])],
+    depends: petald,
+    suite: 'system',
+    timeout: patience * 300)
+
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
   foreach subject : ['Creation', 'Sealing', 'Taking', 'Ownership']
     test('client-' + subject.to_lower(), find_program('apart'),

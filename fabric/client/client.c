@@ -641,6 +641,9 @@ const char *client_words(int err)
 		return "the ring has forgotten whether it got the messages";
 	case -EIDRM:
 		return "the ring was deleted, and another ring has its name";
+	case -EDQUOT:
+		return "the ring's states have used up their budget: "
+		       "delete states, or give the ring more memory";
 	case -EPERM:
 		return "another program is the only taker of this queue";
 	default:
@@ -784,8 +787,8 @@ bool client_await_epoch(struct petal_client *client,
 	struct client_state *state = client_state(call);
 	unsigned looks = state->late_looks;
 
-	if (call->verb != PETAL_CLIENT_TAKE || state->is_cancelled ||
-	    looks == 14)
+	if ((call->verb != PETAL_CLIENT_TAKE && !client_reads_states(call)) ||
+	    state->is_cancelled || looks == 14)
 		return false;
 	state->late_looks++;
 	/* 1, 2, ... 128 ms, and six more times 128 ms. */
@@ -817,7 +820,7 @@ static const char *fault_of(const struct petal_client *client,
 	if (call->size < sizeof(*call))
 		return "the call's field size is not set";
 	if (call->verb < PETAL_CLIENT_FORWARD ||
-	    call->verb > PETAL_CLIENT_DISOWN)
+	    (call->verb > PETAL_CLIENT_DISOWN && !client_reads_states(call)))
 		return "the call has an unknown verb";
 	if ((call->flags &
 	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
@@ -839,6 +842,10 @@ static const char *fault_of(const struct petal_client *client,
 		return "a list of the call is NULL";
 	if (call->verb == PETAL_CLIENT_TAKE && call->most == 0)
 		return "a take must ask for at least one message";
+	if (call->verb == PETAL_CLIENT_SCAN && call->most == 0)
+		return "a scan must ask for at least one state";
+	if (call->verb == PETAL_CLIENT_GET && call->until > PETAL_STATE_EXISTS)
+		return "a get has an unknown until, expected 0 or PETAL_STATE_EXISTS";
 	if (call->verb == PETAL_CLIENT_AWAIT &&
 	    (call->lsn == 0 || call->until > PETAL_FATE_DONE))
 		return "an await needs the lsn of a message, and a fate";

@@ -59,6 +59,10 @@ static bool set_option(const struct petal_spec *spec, const char *option,
 		{ "follows=", "follows", 0 },
 	};
 
+	if (is_named(option, "state=yes") || is_named(option, "state=no"))
+		return json_object_set_new(queue, "state",
+					   json_boolean(is_named(
+						   option, "state=yes"))) == 0;
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 		size_t length = strlen(keys[i].prefix);
 		json_int_t number = -1;
@@ -99,11 +103,12 @@ static int add_queue(const struct petal_spec *spec, const char *text,
 			      json_array_size(queues) + 1);
 	for (const char *at = text; (at = strchr(at, ':')) != NULL; at++) {
 		if (!set_option(spec, at + 1, queue))
-			return refuse(ret_text,
-				      "a queue is '%.200s', expected its name, "
-				      "and then :slots=N, :lease_ms=N, "
-				      ":known_ids=N or :follows=QUEUE",
-				      text);
+			return refuse(
+				ret_text,
+				"a queue is '%.200s', expected its name, "
+				"and then :slots=N, :lease_ms=N, "
+				":known_ids=N, :state=yes or :follows=QUEUE",
+				text);
 	}
 	return 0;
 }

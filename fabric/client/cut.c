@@ -379,12 +379,13 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 		const struct petal_queue_geometry q = petal_size_queue(log, i);
 
 		json_array_append_new(
-			queues, json_pack("{s:s, s:I, s:I, s:I, s:I}", "name",
-					  log->queues[i].name, "slots",
+			queues, json_pack("{s:s, s:I, s:I, s:I, s:I, s:o*}",
+					  "name", log->queues[i].name, "slots",
 					  (json_int_t)q.slot_count, "lease_ns",
 					  (json_int_t)q.lease_ns, "known_ids",
 					  (json_int_t)q.known_ids, "follows",
-					  (json_int_t)q.follows));
+					  (json_int_t)q.follows, "state",
+					  q.has_state ? json_true() : NULL));
 	}
 	head = json_pack("{s:I, s:I, s:I, s:b, s:b, s:I, s:o}", "trim",
 			 (json_int_t)cut->trim_pos, "from",

@@ -220,7 +220,9 @@ const struct frame_call *frame_call_read(const struct frame *frame,
 	const struct frame_name *name = NULL;
 
 	if (!head || head->verb < PETAL_CLIENT_FORWARD ||
-	    head->verb > CLIENT_OUTCOME || head->tag >= FRAME_TAGS ||
+	    (head->verb > CLIENT_OUTCOME && head->verb != PETAL_CLIENT_GET &&
+	     head->verb != PETAL_CLIENT_SCAN) ||
+	    head->tag >= FRAME_TAGS ||
 	    head->receipt_count > PETAL_CLIENT_RECEIPTS_MAX ||
 	    head->output_count > PETAL_CLIENT_OUTPUTS_MAX)
 		return NULL;
@@ -368,6 +370,12 @@ static void take_message(struct reader *reader, uint64_t now_ns,
 		.receipt = head->receipt,
 	};
 	ret_message->bytes = take(reader, head->length);
+	if (head->flags & FRAME_HAS_STATE) {
+		const uint64_t *length = take(reader, sizeof(*length));
+
+		ret_message->state = length ? take(reader, *length) : NULL;
+		ret_message->state_length = length ? (uint32_t)*length : 0;
+	}
 }
 
 const struct frame_answer *
@@ -393,12 +401,16 @@ frame_answer_read(const struct frame *frame, uint64_t now_ns,
 size_t frame_message_length(const struct petal_client_message *message)
 {
 	return sizeof(struct frame_message) + trace_length(message->trace) +
-	       padded(message->length);
+	       padded(message->length) +
+	       (message->state
+			? sizeof(uint64_t) + padded(message->state_length)
+			: 0);
 }
 
 void *frame_message_write(void *to, const struct petal_client_message *message,
 			  uint64_t now_ns)
 {
+	const uint64_t state_length = message->state_length;
 	struct frame_message *head = to;
 
 	*head = (struct frame_message){
@@ -409,7 +421,8 @@ void *frame_message_write(void *to, const struct petal_client_message *message,
 		.redelivered = message->redelivered,
 		.index = message->index,
 		.queue = (uint16_t)message->queue,
-		.flags = message->trace ? FRAME_HAS_TRACE : 0,
+		.flags = (message->trace ? FRAME_HAS_TRACE : 0) |
+			 (message->state ? FRAME_HAS_STATE : 0),
 		.ends = message->ends,
 	};
 	if (message->lapse_ns != 0)
@@ -420,5 +433,9 @@ void *frame_message_write(void *to, const struct petal_client_message *message,
 		memcpy(head->name, message->name,
 		       strnlen(message->name, sizeof(head->name) - 1));
 	to = put(head + 1, message->trace, trace_length(message->trace));
-	return put(to, message->bytes, message->length);
+	to = put(to, message->bytes, message->length);
+	if (!message->state)
+		return to;
+	to = put(to, &state_length, sizeof(state_length));
+	return put(to, message->state, state_length);
 }

@@ -20,6 +20,7 @@
 #include "fabric/client/opening.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/stamps.h"
+#include "fabric/protocol/states.h"
 #include "fabric/protocol/wants.h"
 #include "fabric/ring/private.h"
 #include "shm/clock.h"
@@ -354,6 +355,8 @@ void opening_untake(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
 
+	if (client_reads_states(call))
+		opening_drop_values(call);
 	if (call->verb != PETAL_CLIENT_TAKE || record->taken == NULL)
 		return;
 	give_back(opening, record->taken->copies, record->taken->count);
@@ -754,6 +757,9 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 struct batch {
 	unsigned count; /* 0: the next message begins a batch */
 	struct petal_message newest;
+	/* For the whole take: what has to be visible for its states, and its timers. */
+	uint64_t visible_pos;
+	struct opening_timers timers;
 };
 
 static int lease_next(struct opening *opening,
@@ -777,27 +783,73 @@ static int lease_next(struct opening *opening,
 	return err;
 }
 
+/* Leases the next message that is no timer. Returns as petal_ring_take(). */
+static int lease_message(struct opening *opening,
+			 const struct petal_client_call *call,
+			 struct batch *batch, struct petal_message *ret_message)
+{
+	for (;;) {
+		int err = lease_next(opening, call, batch, ret_message);
+
+		if (err != 0 || ret_message->key != 0 ||
+		    !petal_states_has(&opening->ring.log, call->queue))
+			return err;
+		if (ret_message->length < sizeof(ret_message->key))
+			return -PETAL_ECORRUPT;
+		if (!opening_add_timer(opening, &batch->timers, ret_message))
+			return -PETAL_EUNKNOWN;
+	}
+}
+
+/* Makes the copy of a message, with its key's state. Returns as fill(). */
+static int make_copy(struct opening *opening,
+		     const struct petal_client_call *call,
+		     const struct petal_message *message, struct batch *batch,
+		     struct copy **ret_copy)
+{
+	size_t offset = sizeof(struct copy) +
+			((message->length + (size_t)15) & ~(size_t)15);
+	uint32_t length = 0;
+	void *memory = NULL;
+	int err = -ENOENT;
+	bool has_state;
+
+	if (petal_states_has(&opening->ring.log, call->queue))
+		err = opening_read_state(opening, call->queue, message->key,
+					 offset, &memory, &length,
+					 &batch->visible_pos);
+	if (err == -EAGAIN)
+		return -PETAL_EUNKNOWN;
+	has_state = err == 0;
+	if (err == -ENOENT)
+		memory = malloc(offset);
+	err = memory == NULL ? -ENOMEM : fill(opening, call, message, memory);
+	if (err != 0) {
+		free(memory);
+		return err;
+	}
+	*ret_copy = memory;
+	(*ret_copy)->message.state = has_state ? (uint8_t *)memory + offset
+					       : NULL;
+	(*ret_copy)->message.state_length = length;
+	return 0;
+}
+
 /* Returns as petal_ring_take(). */
 static int take_one(struct opening *opening,
 		    const struct petal_client_call *call, struct batch *batch,
 		    struct copy **ret_copy)
 {
 	struct petal_message message;
-	struct copy *copy;
 	int err;
 
 	do {
-		err = lease_next(opening, call, batch, &message);
+		err = lease_message(opening, call, batch, &message);
 		if (err != 0)
 			return err;
-		copy = malloc(sizeof(*copy) + message.length);
-		err = copy == NULL ? -ENOMEM
-				   : fill(opening, call, &message, copy);
-		if (err == 0) {
-			*ret_copy = copy;
+		err = make_copy(opening, call, &message, batch, ret_copy);
+		if (err == 0)
 			return 0;
-		}
-		free(copy);
 	} while (err == -ESTALE);
 	petal_ring_release(&opening->ring, &message, 0, 0);
 	return err;
@@ -828,16 +880,21 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 {
 	struct copy *copies[PETAL_CLIENT_TAKE_MAX];
 	uint64_t bytes = 0, for_ns = call->for_ns;
-	struct batch batch = { 0 };
+	struct batch batch;
 	bool has_key = false;
 	unsigned count = 0;
 	int err = 0;
 
+	batch.count = batch.timers.count = 0;
+	batch.visible_pos = batch.timers.bytes = 0;
 	while (count < call->most && bytes < TAKE_BYTES &&
 	       (err = take_one(opening, call, &batch, &copies[count])) == 0) {
 		has_key |= copies[count]->message.key != 0;
+		bytes += copies[count]->message.state_length;
 		bytes += copies[count++]->message.length;
 	}
+	if (batch.timers.count > 0 && opening_fire(opening, &batch.timers))
+		opening_note_visible(opening, call);
 	if (err == -PETAL_EUNKNOWN)
 		opening->wants_poll = true;
 	if (count == 0 && (err == 1 || err == -PETAL_EUNKNOWN))
@@ -848,6 +905,7 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 			   petal_clock_after_ns(petal_clock_now_ns(), for_ns));
 	note_change(opening, call->queue);
 	call->result = count > 0 ? (int)count : err;
+	opening_record(call)->ticket.end_pos = batch.visible_pos;
 	if (has_key && opening->has_dedup)
 		hold_back(opening, call, copies, count);
 	else

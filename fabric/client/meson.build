@@ -10,6 +10,7 @@ client_sources = files(
   'heartbeat.c',
   'held.c',
   'inquiry.c',
+  'states.c',
   'leases.c',
   'line.c',
   'link.c',

@@ -331,6 +331,7 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 	for (size_t n = 0; n < sizeof(numbers) / sizeof(numbers[0]); n++)
 		json_object_set_new(object, numbers[n].key,
 				    json_integer((json_int_t)numbers[n].value));
+	opening_count_states(opening, i, object);
 	return object;
 }
 
@@ -421,6 +422,8 @@ static void try_call(struct opening *opening, struct petal_client_call *call)
 		has_ended = look_at_fate(opening, call);
 	else if (call->verb == PETAL_CLIENT_TAKE)
 		has_ended = opening_retake(opening, call);
+	else if (client_reads_states(call))
+		has_ended = opening_read(opening, call);
 	else
 		has_ended = opening_change(opening, call);
 	if (!has_ended)
@@ -562,6 +565,7 @@ static void opening_flush(struct client_backend *backend)
 	if (opening->is_due)
 		poll_calls(opening);
 	opening_take(opening);
+	opening_watch_states(opening);
 	opening_await(opening);
 	opening->is_due = false;
 	if (opening->wants_poll || !client_list_is_empty(&opening->polled)) {
@@ -666,6 +670,7 @@ void opening_note_visible(const struct opening *opening,
 		return;
 	pos = petal_load(&opening->ring.log.marks->level_pos[PETAL_LEVEL_MEM2],
 			 PETAL_RELAXED);
+	pos = pos > opening->fired_pos ? pos : opening->fired_pos;
 	pos += pos == 0;
 	opening_record(call)->unseen_pos =
 		is_offered(opening, pos) ? has_more(opening, call) : pos;
@@ -743,6 +748,8 @@ static void opening_expire(struct client_backend *backend,
 		expire_take(opening, call);
 	else if (call->verb == PETAL_CLIENT_LOOK)
 		expire_look(opening, call);
+	else if (client_reads_states(call))
+		opening_expire_read(opening, call);
 	else
 		client_give_up(backend->client, call);
 }
@@ -818,6 +825,7 @@ static void opening_close(struct client_backend *backend,
 	untake_all(opening, &opening->polled);
 	untake_all(opening, &opening->levels[PETAL_LEVEL_MEM2]);
 	for_each_list(opening, calls, client_list_splice);
+	opening_close_states(opening, calls);
 	client_timer(client, &opening->poll, PETAL_CLOCK_NEVER);
 	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
 	client_unwatch(client, &opening->signal);

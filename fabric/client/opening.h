@@ -15,6 +15,7 @@
  *    inquiry.c    the outcomes of forwards that may have run before
  *    cut.c        the log, for a backup
  *    leases.c     take, extend and release; receipts
+ *    states.c     get and scan; timers
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
  * (fabric/protocol/wants.h). The backend polls for all else: for room in a full ring, for fates,
@@ -76,6 +77,10 @@ struct opening {
 	bool is_inquiring;            /* the last request was for these */
 
 	struct opening_copy *copy; /* of a long cut; NULL: none */
+
+	struct opening_waiters
+		*waiters;   /* gets that wait for a value; NULL: none did */
+	uint64_t fired_pos; /* the end of the last record that has fired timers */
 };
 
 /* The words of a call that waits for a level. */
@@ -89,18 +94,26 @@ struct __attribute__((may_alias)) opening_record {
 	union {
 		uint64_t after; /* the opening's last sequence when the wait began */
 		uint64_t answer_ns; /* of a look: it waits no longer for that offer */
+		uint64_t retry_ns; /* of a held forward whose states had no room */
 	};
 	bool is_packed; /* the record has other calls, too */
 	bool is_alone; /* the ring has refused a record with this call and others */
-	bool is_late; /* its deadline was postponed */
+	bool is_late;    /* its deadline was postponed */
+	bool is_waiting; /* a get is among the waiters */
 	/* For inquiry.c: */
 	bool was_repeated; /* before it came to this opening */
 	bool needs_inquiry, is_asked;
+	bool is_refused; /* for records.c: retry_ns is set */
 	int otherwise; /* the result if the dedup table lacks the call; 0: it is sent */
 	uint32_t next; /* its place in the request; or the next receipt to serve */
 	/* For leases.c: */
-	uint16_t noted;              /* receipts */
-	struct opening_taken *taken; /* messages that wait for their note */
+	uint16_t noted; /* receipts */
+	union {
+		struct opening_taken
+			*taken; /* messages that wait for their note */
+		struct opening_values
+			*values; /* states that wait for their level */
+	};
 };
 
 static_assert(sizeof(struct opening_record) <=
@@ -159,6 +172,8 @@ void opening_forward(struct opening *opening, struct petal_client_call *call);
 /* Ends the calls whose records have reached their levels, also in a lost ring. */
 void opening_collect(struct opening *opening);
 void opening_send(struct opening *opening);
+/* Whether the window has room for another record. */
+bool opening_may_send(struct opening *opening);
 /* Asks petald for a signal when the next call can end. */
 void opening_await(struct opening *opening);
 
@@ -177,6 +192,51 @@ void opening_pass_inquired(struct opening *opening);
 /* Serves a look with CLIENT_CUT. Returns false if the call has to be tried again. */
 bool opening_cut(struct opening *opening, struct petal_client_call *call);
 void opening_drop_copy(struct opening *opening);
+
+/* states.c */
+
+/*
+ * Copies a key's state behind the first @offset bytes of new memory, which the caller frees.
+ * Returns 0, -ENOENT, -ENOMEM, or -EAGAIN if the caller has to try again later.
+ * @visible_pos: raised to the position that has to be visible before the result is certain
+ */
+int opening_read_state(struct opening *opening, uint32_t queue, uint64_t key,
+		       size_t offset, void **ret_memory, uint32_t *ret_length,
+		       uint64_t *visible_pos);
+/* Serves a get or a scan. Returns false if the call has to be tried again. */
+bool opening_read(struct opening *opening, struct petal_client_call *call);
+void opening_watch_states(struct opening *opening);
+void opening_deliver_values(struct opening *opening,
+			    struct petal_client_call *call);
+void opening_drop_values(struct petal_client_call *call);
+void opening_expire_read(struct opening *opening,
+			 struct petal_client_call *call);
+void opening_close_states(struct opening *opening, struct client_list *calls);
+/* Ends a call, because its queue keeps no states. */
+void opening_refuse_state(struct opening *opening,
+			  struct petal_client_call *call, uint32_t queue);
+/* Checks a state, or a message for a queue with states. Returns false if the call has ended. */
+bool opening_check_state(struct opening *opening,
+			 struct petal_client_call *call,
+			 const struct petal_output *output);
+/* Whether a message is for a key without a state, while the budget has no room for one. */
+bool opening_lacks_budget(const struct opening *opening,
+			  const struct petal_output *output);
+/* Adds the counts of queue @i (from 0 on) to the answer of a look. */
+void opening_count_states(const struct opening *opening, unsigned i,
+			  json_t *queue);
+
+/* Due timers that a take has leased. */
+struct opening_timers {
+	unsigned count;
+	uint64_t bytes;
+	struct petal_message at[PETAL_CLIENT_RECEIPTS_MAX];
+};
+
+/* Both return false if they had to give timers back, because there was no room. */
+bool opening_add_timer(struct opening *opening, struct opening_timers *timers,
+		       const struct petal_message *timer);
+bool opening_fire(struct opening *opening, struct opening_timers *timers);
 
 /* leases.c */
 

@@ -219,6 +219,12 @@ static inline bool client_is_heartbeat(const struct petal_client_call *call)
 	       (call->flags & CLIENT_FOR_HOLDER) != 0 && call->lsn == 0;
 }
 
+static inline bool client_reads_states(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_GET ||
+	       call->verb == PETAL_CLIENT_SCAN;
+}
+
 bool client_receipt_is_detached(const struct petal_receipt *receipt);
 bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
 uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);

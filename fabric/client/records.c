@@ -16,6 +16,7 @@
 
 #include "fabric/client/opening.h"
 #include "fabric/protocol/room.h"
+#include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -29,6 +30,9 @@
 #define HELD_TRIES 64u
 /* After so long, a front lets other calls pass those that wait for a high level. */
 #define STUCK_NS PETAL_MS(500)
+/* A refused record stays in the log as padding, so a long one waits longer for its next try. */
+#define REFUSED_NS PETAL_MS(10)
+#define REFUSED_BYTE_NS 64u
 
 static_assert(PETAL_CLIENT_RECEIPTS_MAX == PETAL_TXN_ACKS_MAX &&
 		      PETAL_CLIENT_OUTPUTS_MAX == PETAL_TXN_PUTS_MAX,
@@ -50,9 +54,20 @@ static uint32_t queues_of(const struct petal_client_call *call)
 {
 	uint32_t queues = 0;
 
-	for (unsigned i = 0; i < call->output_count; i++)
-		queues |= UINT32_C(1) << (call->outputs[i].queue - 1);
+	for (unsigned i = 0; i < call->output_count; i++) {
+		if (call->outputs[i].queue <= PETAL_LOG_QUEUES_MAX)
+			queues |= UINT32_C(1) << (call->outputs[i].queue - 1);
+	}
 	return queues;
+}
+
+static bool sets_states(const struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < call->output_count; i++) {
+		if ((call->outputs[i].queue & PETAL_STATE_SET) != 0)
+			return true;
+	}
+	return false;
 }
 
 static uint64_t bytes_of(const struct petal_client_call *call)
@@ -83,14 +98,18 @@ static bool check_output(struct opening *opening,
 			 const struct petal_output *output)
 {
 	const struct petal_ring *ring = &opening->ring;
+	uint32_t queue = petal_output_queue(output);
 
-	if (!opening_has_queue(opening, output->queue))
-		opening_refuse(opening, call, output->queue);
-	else if (call->receipt_count == 0 &&
+	if ((queue != output->queue || petal_states_has(&ring->log, queue)) &&
+	    !opening_check_state(opening, call, output))
+		return false;
+	if (!opening_has_queue(opening, queue))
+		opening_refuse(opening, call, queue);
+	else if ((call->receipt_count == 0 || queue != output->queue) &&
 		 output->length > opening_length_max(opening))
 		refuse_length(opening, call);
 	else if (output->id != 0 &&
-		 ring->log.geometry.queues[output->queue - 1].known_ids == 0)
+		 ring->log.geometry.queues[queue - 1].known_ids == 0)
 		opening_end(
 			opening, call, -EINVAL,
 			"a message has an id, but its queue has no known_ids");
@@ -163,6 +182,26 @@ static int reached(struct opening *opening, struct petal_client_call *call,
 	return err != 0 ? err : pos < ticket->end_pos;
 }
 
+static void hold(struct opening *opening, struct petal_client_call *call)
+{
+	if (call->receipt_count == 0)
+		opening->held_queues |= queues_of(call);
+	opening_enter(call->receipt_count == 0 ? &opening->held_puts
+					       : &opening->held_acks,
+		      call);
+}
+
+/* The call's states wait until the ring has grown, or other values have expired. */
+static void hold_refused(struct opening *opening,
+			 struct petal_client_call *call)
+{
+	client_state(call)->session = 0;
+	opening_record(call)->is_refused = true;
+	opening_record(call)->retry_ns = petal_clock_now_ns() + REFUSED_NS +
+					 REFUSED_BYTE_NS * bytes_of(call);
+	hold(opening, call);
+}
+
 static void collect_level(struct opening *opening, struct client_list *list,
 			  enum petal_level level)
 {
@@ -181,6 +220,14 @@ static void collect_level(struct opening *opening, struct client_list *list,
 		if (call->verb == PETAL_CLIENT_TAKE ||
 		    call->verb == PETAL_CLIENT_EXTEND) {
 			opening_deliver(opening, call);
+			continue;
+		}
+		if (client_reads_states(call)) {
+			opening_deliver_values(opening, call);
+			continue;
+		}
+		if (err == -EAGAIN && sets_states(call)) {
+			hold_refused(opening, call);
 			continue;
 		}
 		/* With -EALREADY, the ring has accepted the other puts of the record. */
@@ -261,7 +308,7 @@ static bool park(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
-static bool may_send(struct opening *opening)
+bool opening_may_send(struct opening *opening)
 {
 	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
 		struct petal_client_call *call;
@@ -275,15 +322,6 @@ static bool may_send(struct opening *opening)
 		}
 	}
 	return !opening->is_lost;
-}
-
-static void hold(struct opening *opening, struct petal_client_call *call)
-{
-	if (call->receipt_count == 0)
-		opening->held_queues |= queues_of(call);
-	opening_enter(call->receipt_count == 0 ? &opening->held_puts
-					       : &opening->held_acks,
-		      call);
 }
 
 /* By how many bytes a call is too long for the ring's present size. */
@@ -330,7 +368,8 @@ static bool is_behind(const struct opening *opening,
 static bool goes_alone(struct petal_client_call *call)
 {
 	return opening_record(call)->is_alone ||
-	       (call->receipt_count > 0 && call->output_count > 0);
+	       (call->receipt_count > 0 && call->output_count > 0) ||
+	       sets_states(call);
 }
 
 static bool fits(const struct opening *opening, const struct pack *pack,
@@ -364,15 +403,21 @@ static void add_name(struct pack *pack, struct petal_client_call *call)
 	pack->bytes += sizeof(one);
 }
 
-/* Returns 0, -EMSGSIZE, or an error of opening_lease(). */
+/* Returns 0, -EMSGSIZE, -EDQUOT, or an error of opening_lease(). */
 static int add(struct opening *opening, struct pack *pack,
 	       struct petal_client_call *call)
 {
+	if (opening_record(call)->is_refused &&
+	    petal_clock_now_ns() < opening_record(call)->retry_ns)
+		return -EAGAIN;
+	opening_record(call)->is_refused = false;
 	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
 	     i++) {
 		if (call->outputs[i].length >
 		    petal_ring_length_max(&opening->ring))
 			return -EMSGSIZE;
+		if (opening_lacks_budget(opening, &call->outputs[i]))
+			return -EDQUOT;
 	}
 	for (unsigned i = 0; i < call->receipt_count; i++) {
 		int err = opening_lease(opening, call, &call->receipts[i],
@@ -505,7 +550,7 @@ static void send_list(struct opening *opening, struct client_list *list,
 	     PETAL_CLIENT_ONCE) != 0)
 		most = 1;
 	count = most;
-	while (!client_list_is_empty(list) && may_send(opening)) {
+	while (!client_list_is_empty(list) && opening_may_send(opening)) {
 		gather(opening, list, count, &pack);
 		if (pack.call_count == 0)
 			return;

@@ -859,7 +859,8 @@ static int on_state(struct session *session, const struct frame *frame,
 /* Whether a call that waits has ended only because the front has cut it short. */
 static bool is_unfinished(const struct petal_client_call *call, int result)
 {
-	if (call->verb == PETAL_CLIENT_TAKE)
+	if (call->verb == PETAL_CLIENT_TAKE ||
+	    (call->verb == PETAL_CLIENT_GET && call->until != 0))
 		return result == 0 || result == -ETIMEDOUT;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		return result >= 0 && (uint32_t)result < call->until;
@@ -899,6 +900,11 @@ static bool fits(const struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_TAKE)
 		return answer->message_count == answer->result &&
 		       answer->message_count <= call->most;
+	if (client_reads_states(call))
+		return answer->message_count == answer->result &&
+		       answer->message_count <= (call->verb == PETAL_CLIENT_GET
+							 ? 1
+							 : call->most);
 	return answer->message_count == 0 &&
 	       (text || frame_kind(call) != FRAME_ASKS);
 }
@@ -954,7 +960,10 @@ static int on_answer(struct session *session, const struct frame *frame,
 	}
 	for (unsigned i = 0; i < answer->message_count; i++)
 		list[i] = &messages[i];
-	session->has_delivered |= answer->message_count > 0;
+	session->has_delivered |= answer->message_count > 0 &&
+				  !client_reads_states(call);
+	if (call->verb == PETAL_CLIENT_SCAN && answer->result >= 0)
+		call->cursor = answer->lsn;
 	if (call->verb == PETAL_CLIENT_FORWARD ||
 	    call->verb == CLIENT_OUTCOME) {
 		call->lsn = answer->lsn;
@@ -966,7 +975,7 @@ static int on_answer(struct session *session, const struct frame *frame,
 		client_wait_for(client, 0, NULL);
 	}
 	client_state(call)->is_unread =
-		answer->message_count > 0 &&
+		answer->message_count > 0 && !client_reads_states(call) &&
 		session->gap_ns > errand_of(call)->sent_ns + CLIENT_UNREAD_NS;
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
@@ -1349,10 +1358,11 @@ static void remote_expire(struct client_backend *backend,
 	bool is_cancelled = client_state(call)->is_cancelled;
 	uint64_t now_ns = petal_clock_now_ns();
 	/* A take looks at its queue once, so it waits a moment for a connection. */
-	bool is_early = call->verb == PETAL_CLIENT_TAKE && !is_cancelled &&
-			remote->failures < remote->book.host_count &&
-			remote->lost == 0 &&
-			now_ns < remote->begun_ns + EARLY_NS;
+	bool is_early =
+		(call->verb == PETAL_CLIENT_TAKE ||
+		 client_reads_states(call)) &&
+		!is_cancelled && remote->failures < remote->book.host_count &&
+		remote->lost == 0 && now_ns < remote->begun_ns + EARLY_NS;
 
 	if (!errand_of(call)->session && !is_early) {
 		client_give_up(backend->client, call);

@@ -214,6 +214,7 @@ static const struct sealed_queue *key_for(const struct client_sealing *sealing,
 
 	*ret_clear = 0;
 	if (queue != NULL || call->done == on_refused ||
+	    petal_output_queue(output) != output->queue ||
 	    petal_deadletter_read(&letter, &head, &inner) < 0)
 		return queue;
 	*ret_clear = PETAL_DEADLETTER_HEAD_BYTES;
@@ -257,6 +258,13 @@ static int start_forward(struct petal_client *client,
 	uint8_t *to;
 
 	for (unsigned i = 0; i < call->output_count; i++) {
+		if ((call->outputs[i].queue & PETAL_STATE_SET) != 0 &&
+		    find(sealing, petal_output_queue(&call->outputs[i])) !=
+			    NULL)
+			return client_fail(
+				client, -EOPNOTSUPP,
+				"the state of a sealed queue would be in plaintext, "
+				"expected only messages for such a queue");
 		if (key_for(sealing, call, &call->outputs[i], &clear) != NULL)
 			bytes += (uint64_t)call->outputs[i].length +
 				 PETAL_SECRET_SIGNED_BYTES;

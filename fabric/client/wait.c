@@ -70,7 +70,9 @@ int client_features_start(struct petal_client *client,
 
 struct client_copy *client_copy_make(const struct petal_client_message *message)
 {
-	struct client_copy *copy = calloc(1, sizeof(*copy) + message->length);
+	size_t offset = (message->length + (size_t)15) & ~(size_t)15;
+	struct client_copy *copy =
+		calloc(1, sizeof(*copy) + offset + message->state_length);
 
 	if (copy == NULL)
 		return NULL;
@@ -78,6 +80,10 @@ struct client_copy *client_copy_make(const struct petal_client_message *message)
 	copy->message.bytes = copy->bytes;
 	if (message->length > 0)
 		memcpy(copy->bytes, message->bytes, message->length);
+	if (message->state != NULL)
+		copy->message.state = memcpy(copy->bytes + offset,
+					     message->state,
+					     message->state_length);
 	copy->message.name =
 		strncat(copy->name, message->name, sizeof(copy->name) - 1);
 	if (message->originator != NULL)
@@ -112,7 +118,8 @@ static void on_done(struct petal_client_call *call)
 	struct waiter *waiter = call->context;
 	struct client_kept *kept = *client_kept(waiter->client);
 
-	if (call->verb == PETAL_CLIENT_TAKE && call->result > 0) {
+	if ((call->verb == PETAL_CLIENT_TAKE || client_reads_states(call)) &&
+	    call->result > 0) {
 		call->result = keep_messages(kept, call);
 		call->messages = kept->messages;
 	}
@@ -144,6 +151,8 @@ static bool did_nothing(const struct petal_client_call *call)
 		return call->result >= 0 && call->result < (int)call->until;
 	case PETAL_CLIENT_DRAIN:
 	case PETAL_CLIENT_LOOK:
+	case PETAL_CLIENT_GET:
+	case PETAL_CLIENT_SCAN:
 		return call->result == -ETIMEDOUT;
 	case PETAL_CLIENT_OWN:
 		return call->result == -EBUSY || call->result == -ETIMEDOUT;
@@ -276,6 +285,25 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 
 	for (int i = 0; i < count; i++)
 		ret_messages[i] = call.messages[i];
+	return count;
+}
+
+int petal_client_get(struct petal_client *client, uint32_t queue, uint64_t key,
+		     bool waits, uint64_t deadline_ns,
+		     const struct petal_client_message **ret_message)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_GET,
+		.deadline_ns = deadline_ns,
+		.queue = queue,
+		.until = waits ? PETAL_STATE_EXISTS : 0,
+		.key = key,
+	};
+	int count = petal_client_run(client, &call);
+
+	if (count > 0)
+		*ret_message = call.messages[0];
 	return count;
 }
 

@@ -123,6 +123,7 @@ static int parse_queue(const json_t *object, unsigned index,
 {
 	struct petal_queue_geometry *queue = &config->queues[index];
 	const char *name = json_string_value(json_object_get(object, "name"));
+	const json_t *state = json_object_get(object, "state");
 	json_int_t lease_ns = lease_of(object);
 	uint64_t ids = petal_shape_bytes(config) / PETAL_LOG_ID_BYTES;
 	char whose[PETAL_QUEUE_NAME_BYTES + sizeof("queue ''")];
@@ -151,8 +152,14 @@ static int parse_queue(const json_t *object, unsigned index,
 			why,
 			"the lease of %s is %lld ns, expected more than 0 and at most 14 days",
 			whose, lease_ns);
+	if (state != NULL && !json_is_boolean(state))
+		return refuse(
+			why,
+			"state of %s is no boolean, expected true or false",
+			whose);
 	strcpy(queue->name, name);
-	queue->id = index + 1;
+	queue->id = (uint16_t)(index + 1);
+	queue->has_state = json_is_true(state);
 	queue->lease_ns = (uint64_t)lease_ns;
 	return 0;
 }
@@ -220,6 +227,13 @@ int petal_shape_read(const json_t *object, struct petal_ring_config *config,
 				"queue '%s' follows queue '%s', expected a queue that follows none",
 				config->queues[i].name,
 				config->queues[follows - 1].name);
+		if (follows != 0 && (config->queues[i].has_state ||
+				     config->queues[follows - 1].has_state))
+			return refuse(
+				why,
+				"queue '%s' follows queue '%s', expected that neither keeps states",
+				config->queues[i].name,
+				config->queues[follows - 1].name);
 	}
 	geometry = petal_ring_config_geometry(config);
 	geometry.ring = 1; /* the client does not choose these two */
@@ -237,6 +251,15 @@ int petal_ring_config_shape(const json_t *object,
 	return petal_shape_read(object, config, why);
 }
 
+static bool has_states(const struct petal_ring_config *config, const char *name)
+{
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		if (strcmp(config->queues[i].name, name) == 0)
+			return config->queues[i].has_state != 0;
+	}
+	return false;
+}
+
 int petal_shape_match(const struct petal_ring_config *ring,
 		      const struct petal_ring_config *wanted,
 		      char why[PETAL_SHAPE_WHY])
@@ -248,6 +271,13 @@ int petal_shape_match(const struct petal_ring_config *ring,
 				"the ring '%s' exists without the queue '%s', "
 				"expected a ring with all requested queues",
 				ring->name, wanted->queues[i].name);
+		if (wanted->queues[i].has_state &&
+		    !has_states(ring, wanted->queues[i].name))
+			return refuse(
+				why,
+				"the queue '%s' of the ring '%s' keeps no states, "
+				"expected a queue with state=yes",
+				wanted->queues[i].name, ring->name);
 	}
 	if (wanted->level.least != PETAL_LEVEL_NONE &&
 	    ring->level.least != wanted->level.least)
@@ -562,13 +592,14 @@ static json_t *queue_json(const struct petal_queue_geometry *queue)
 	bool is_long = queue->lease_ns > OLD_LEASE_NS_MAX;
 	uint64_t ms = (queue->lease_ns - 1) / PETAL_MS(1) + 1;
 
-	return json_pack("{s:s, s:I, s:I, s:o*, s:I, s:I}", "name", queue->name,
-			 "slots", (json_int_t)queue->slot_count, "lease_ns",
-			 (json_int_t)(is_long ? OLD_LEASE_NS_MAX
-					      : queue->lease_ns),
-			 "long", is_long ? json_integer((json_int_t)ms) : NULL,
-			 "known_ids", (json_int_t)queue->known_ids, "follows",
-			 (json_int_t)queue->follows);
+	return json_pack(
+		"{s:s, s:I, s:I, s:o*, s:I, s:I, s:o*}", "name", queue->name,
+		"slots", (json_int_t)queue->slot_count, "lease_ns",
+		(json_int_t)(is_long ? OLD_LEASE_NS_MAX : queue->lease_ns),
+		"long", is_long ? json_integer((json_int_t)ms) : NULL,
+		"known_ids", (json_int_t)queue->known_ids, "follows",
+		(json_int_t)queue->follows, "state",
+		queue->has_state ? json_true() : NULL);
 }
 
 json_t *petal_ring_config_json(const struct petal_ring_config *config)

@@ -19,6 +19,7 @@
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/protocol/room.h"
+#include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/opens.h"
@@ -102,6 +103,19 @@ static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 		json_object_set_new(
 			object, "follows",
 			json_string(primary->log->queues[follows - 1].name));
+	if (petal_states_has(primary->log, i + 1)) {
+		const struct petal_states_head *head =
+			petal_states_of(primary->log).head;
+
+		json_object_set_new(
+			object, "states",
+			json_integer((json_int_t)petal_load(
+				&head->queues[i].count, PETAL_RELAXED)));
+		json_object_set_new(
+			object, "state_bytes",
+			json_integer((json_int_t)petal_load(
+				&head->queues[i].bytes, PETAL_RELAXED)));
+	}
 	if (known != NULL)
 		json_object_set_new(
 			object, "ids",

@@ -305,6 +305,17 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 	return packed;
 }
 
+/* Returns the count of a read's states; or -ETIMEDOUT, after which the client asks again. */
+static int pack_states(struct native_call *one, int count, size_t *length)
+{
+	if (line_backlog(&one->caller->line) > BACKLOG_MAX ||
+	    native_is_unconfirmed(one->caller))
+		return -ETIMEDOUT;
+	for (int i = 0; i < count; i++)
+		*length += frame_message_length(one->call.messages[i]);
+	return count;
+}
+
 static void answer(struct native_call *one, int result, const char *text)
 {
 	struct native_caller *caller = one->caller;
@@ -317,6 +328,10 @@ static void answer(struct native_call *one, int result, const char *text)
 	if (one->call.verb == PETAL_CLIENT_TAKE && result > 0) {
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
+	}
+	if (client_reads_states(&one->call) && result > 0) {
+		result = pack_states(one, result, &length);
+		count = result > 0 ? (unsigned)result : 0;
 	}
 	/* A take that was cut short says nothing about its queue. */
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == 0 &&
@@ -538,7 +553,7 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	    !front_backup_allows(caller->native->parts->store,
 				 caller->key->rights, caller->hello.ring))
 		return refuse_backup(caller->key, caller->hello.ring, why);
-	if (call->verb == PETAL_CLIENT_TAKE)
+	if (call->verb == PETAL_CLIENT_TAKE || client_reads_states(call))
 		return check_queue(caller, FRONT_TAKE, call->queue, why);
 	if (call->verb == PETAL_CLIENT_AWAIT ||
 	    call->verb == PETAL_CLIENT_DRAIN)
@@ -546,9 +561,15 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	for (unsigned i = 0; err == 0 && i < call->receipt_count; i++)
 		err = check_queue(caller, FRONT_TAKE,
 				  petal_receipt_queue(&call->receipts[i]), why);
-	for (unsigned i = 0; err == 0 && i < call->output_count; i++)
-		err = check_queue(caller, FRONT_PUT, call->outputs[i].queue,
-				  why);
+	/* A producer must not overwrite what the queue's consumers have made. */
+	for (unsigned i = 0; err == 0 && i < call->output_count; i++) {
+		uint32_t queue = petal_output_queue(&call->outputs[i]);
+
+		err = check_queue(caller,
+				  queue == call->outputs[i].queue ? FRONT_PUT
+								  : FRONT_TAKE,
+				  queue, why);
+	}
 	return err;
 }
 

@@ -6,11 +6,14 @@
 #include <string.h>
 
 #include "actors/seen.h"
+#include "fabric/protocol/states.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
 
 #define LOG_MAGIC UINT64_C(0x31676f6c6c617465)
 #define LOG_VERSION 9u
+#define LOG_VERSION_STATES \
+	10u /* earlier releases refuse a log that has an index of states */
 #define LENGTH_MAX (PETAL_LOG_RECORD_BYTES_MAX - PETAL_RECORD_HEADER_BYTES)
 #define PAGE UINT64_C(4096)
 #define NOTES 2u
@@ -24,7 +27,7 @@ struct log_shared {
 	uint64_t ring;
 	uint64_t data_bytes;
 	uint32_t epoch;
-	uint32_t reserved;
+	uint32_t state_queues;
 	uint32_t queue_slots[PETAL_LOG_QUEUES_MAX];
 	uint32_t queue_follows[PETAL_LOG_QUEUES_MAX];
 };
@@ -38,6 +41,11 @@ struct log_places {
 	uint64_t marks, acks, orders, noted, owners, ring, data, bytes;
 	uint64_t queues[PETAL_LOG_QUEUES_MAX];
 };
+
+static uint32_t version_of(const struct log_shared *shared)
+{
+	return shared->state_queues != 0 ? LOG_VERSION_STATES : LOG_VERSION;
+}
 
 static uint64_t page_up(uint64_t bytes)
 {
@@ -74,18 +82,22 @@ static struct log_places places_of(const struct petal_log_geometry *geometry)
 		at += page_up(
 			petal_queue_bytes(geometry->queues[i].slot_count));
 	}
+	if (petal_states_queues(geometry) != 0)
+		at += petal_states_bytes(geometry->data_bytes);
 	places.data = at;
 	places.bytes = at + geometry->data_bytes;
 	return places;
 }
 
-/* A queue may follow an existing queue that follows none itself. */
+/* A queue may follow an existing queue that follows none itself. Neither keeps states. */
 static bool follows_well(const struct petal_log_geometry *geometry, unsigned i)
 {
 	uint32_t follows = geometry->queues[i].follows;
 
 	return follows == 0 || (follows <= geometry->queue_count &&
-				geometry->queues[follows - 1].follows == 0);
+				geometry->queues[follows - 1].follows == 0 &&
+				!geometry->queues[follows - 1].has_state &&
+				!geometry->queues[i].has_state);
 }
 
 int petal_log_geometry_check(const struct petal_log_geometry *geometry)
@@ -175,7 +187,8 @@ static int format_parts(struct petal_log *log, const struct log_places *places)
 		err = petal_queue_format(body + places->queues[i],
 					 &log->geometry.queues[i]);
 	}
-	shared->version = LOG_VERSION;
+	shared->state_queues = petal_states_queues(&log->geometry);
+	shared->version = version_of(shared);
 	shared->queue_count = log->geometry.queue_count;
 	shared->ring = log->geometry.ring;
 	shared->data_bytes = log->geometry.data_bytes;
@@ -296,7 +309,7 @@ static int read_geometry(const struct petal_segment *segment,
 	memcpy(&shared, petal_segment_body(segment), sizeof(shared));
 	if (shared.magic != LOG_MAGIC)
 		return -EINVAL;
-	if (shared.version != LOG_VERSION)
+	if (shared.version != version_of(&shared))
 		return -PETAL_EVERSION;
 	*geometry = (struct petal_log_geometry){
 		.ring = shared.ring,
@@ -305,7 +318,8 @@ static int read_geometry(const struct petal_segment *segment,
 		.queue_count = shared.queue_count,
 	};
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		geometry->queues[i].id = i + 1;
+		geometry->queues[i].id = (uint16_t)(i + 1);
+		geometry->queues[i].has_state = shared.state_queues >> i & 1;
 		geometry->queues[i].slot_count = shared.queue_slots[i];
 		geometry->queues[i].follows = shared.queue_follows[i];
 		geometry->queues[i].lease_ns = 1;

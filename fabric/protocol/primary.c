@@ -20,6 +20,7 @@
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/pace.h"
 #include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/states.h"
 #include "fabric/protocol/wants.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -81,10 +82,17 @@ static int judge_txn(struct petal_primary *p,
 	if (err == 0 && view->owner == 0 && txn.ack_count > 0 &&
 	    txn.put_count > 0)
 		return primary_check_carried(p, &txn);
+	if (err == 0 && view->owner == 0 && txn.put_count > 0 &&
+	    txn.puts[0].state != 0 && p->states != NULL) {
+		primary_accept_own_states(p, view, &txn);
+		return 0;
+	}
 	if (err == 0)
 		err = primary_read_calls(view, &txn, &calls);
 	if (err == 0)
 		err = primary_check_calls(p, &txn, &calls);
+	if (err == 0)
+		err = primary_check_states(p, &txn);
 	if (err == 0)
 		err = primary_settle(p, &txn, view->owner, view->end);
 	if (err != 0)
@@ -92,6 +100,8 @@ static int judge_txn(struct petal_primary *p,
 	has_repeats =
 		primary_enter_calls(p, view, p->accepted.lsn + 1, &calls, &txn);
 	primary_drop_known(p, &txn, view);
+	if (p->states != NULL)
+		primary_accept_states(p, view, &txn);
 	for (unsigned n = 0; n < txn.put_count; n++)
 		p->memos.has_timed |= txn.puts[n].expires_ns != 0 ||
 				      (txn.puts[n].has_terms &&
@@ -113,7 +123,8 @@ static int judge_content(struct petal_primary *p,
 		primary_accept_ids(p, view);
 	if (view->type >= PETAL_RECORD_TYPE_OURS)
 		return view->owner == 0 ? 0 : -EINVAL;
-	if (record->queue > p->log->geometry.queue_count)
+	if (record->queue > p->log->geometry.queue_count ||
+	    petal_states_has(p->log, record->queue))
 		return -EINVAL;
 	return 0;
 }
@@ -435,15 +446,19 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 	petal_owner_look();
 	for (uint32_t i = 1; i < p->owners_end; i++) {
 		struct petal_log_owner *line = &p->log->owners[i];
-		bool has_level;
+		bool has_news;
 
-		if (!p->owners[i].attached ||
-		    petal_load(&line->wants, PETAL_RELAXED) == 0)
+		if (!p->owners[i].attached)
 			continue;
-		has_level = petal_owner_take(line, p->log->marks);
-		if (petal_wants_take(p->log, i, now_ns) || has_level)
+		has_news = primary_has_states_for(p, i);
+		if (petal_load(&line->wants, PETAL_RELAXED) != 0) {
+			has_news |= petal_owner_take(line, p->log->marks);
+			has_news |= petal_wants_take(p->log, i, now_ns);
+		}
+		if (has_news)
 			p->port.signal(p->port.self, i);
 	}
+	primary_tell_states(p);
 }
 
 static uint64_t lower(uint64_t a, uint64_t b)
@@ -539,6 +554,7 @@ int petal_primary_attach(struct petal_primary *p, uint32_t owner,
 	petal_store(&line->accepted_sequence, 0, PETAL_RELAXED);
 	petal_store(&line->signal_pos, 0, PETAL_RELAXED);
 	petal_store(&line->wait, 0, PETAL_RELAXED);
+	petal_store(&line->wanted_keys, 0, PETAL_RELAXED);
 	petal_wants_open(line);
 	return 0;
 }
@@ -716,6 +732,7 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 		halt(p);
 		return carried;
 	}
+	more |= primary_states(p, now_ns);
 	tell_takers(p, now_ns);
 	return more || carried > 0 || dispatched > 0 ||
 	       count == (int)PETAL_PRIMARY_STEP_RECORDS;
@@ -742,6 +759,8 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 		next_ns = primary_tenants_ns(p);
 	if (primary_shelves_ns(p) < next_ns)
 		next_ns = primary_shelves_ns(p);
+	if (primary_states_ns(p) < next_ns)
+		next_ns = primary_states_ns(p);
 	if (dead_owners(p, dead) && p->bury_ns < next_ns)
 		next_ns = p->bury_ns;
 	return next_ns;
@@ -866,6 +885,8 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 		err = primary_open_memos(p);
 	if (err == 0)
 		err = primary_open_shelves(p);
+	if (err == 0)
+		err = primary_open_states(p);
 	if (err == 0 && recovery != NULL)
 		err = take_over(p, recovery);
 	p->accepted.epoch = log->geometry.epoch;

@@ -65,8 +65,9 @@ static bool is_full(const struct petal_primary *p)
 void primary_carry_note(struct petal_primary *p,
 			const struct petal_mpsc_view *view)
 {
-	if (view->owner != 0 || (view->type != PETAL_RECORD_TYPE_PADDING &&
-				 view->end != p->carry.end_pos))
+	if (view->owner != 0 ||
+	    (view->type != PETAL_RECORD_TYPE_PADDING &&
+	     view->end != p->carry.end_pos && !primary_copies_states(p, view)))
 		p->carry.work_pos = view->end;
 }
 

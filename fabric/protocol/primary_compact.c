@@ -66,6 +66,7 @@ static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 		c->end_pos = p->accepted.pos;
 	} else if (!primary_carry_is_under_way(p) &&
 		   primary_held_pos(p) >= c->end_pos &&
+		   primary_states_pos(p) >= c->end_pos &&
 		   primary_all_given_pos(p) >= c->end_pos) {
 		c->packed_pos = p->accepted.pos;
 		c->end_pos = 0;

@@ -49,6 +49,9 @@ int primary_read_calls(const struct petal_mpsc_view *view,
 	if (!ret_calls->is_single && puts != txn->put_count)
 		return -EINVAL;
 	ret_calls->is_ordered = txn->ack_count == 0;
+	/* A call that the budget of states has refused comes again after later ones. */
+	for (uint32_t n = 0; ret_calls->is_single && n < txn->put_count; n++)
+		ret_calls->is_ordered &= txn->puts[n].state != PETAL_TXN_SETS;
 	ret_calls->count = head.count;
 	return 0;
 }
@@ -95,6 +98,7 @@ static void drop_puts(const struct petal_mpsc_view *view, struct petal_txn *txn,
 			record + 1, view->length - PETAL_RECORD_ENVELOPE_BYTES,
 			txn, i, record->payload_crc);
 		txn->puts[i].is_dropped = true;
+		txn->puts[i].state = 0;
 	}
 }
 

@@ -557,6 +557,8 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 	if (is_new(p, view) && is_ours) {
 		finish(p, &txn);
 		primary_note_feeds(p, &txn);
+		if (p->states != NULL && view->owner != 0)
+			primary_dispatch_states(p, &txn);
 	}
 	for (uint32_t n = turn->had_puts; n < txn.put_count; n++) {
 		if (!txn.puts[n].is_dropped)

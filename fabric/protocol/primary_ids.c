@@ -37,7 +37,7 @@ int primary_check_ids(const struct petal_primary *p,
 		      const struct petal_txn *txn)
 {
 	for (unsigned i = 0; i < txn->put_count; i++) {
-		if (txn->puts[i].is_dropped ||
+		if ((txn->puts[i].is_dropped && txn->puts[i].state == 0) ||
 		    (txn->puts[i].id != 0 &&
 		     p->known[txn->puts[i].queue - 1] == NULL))
 			return -EINVAL;

@@ -622,7 +622,8 @@ static void look_at_tries(struct petal_primary *p)
 
 static bool any_waits(const struct petal_primary *p)
 {
-	return primary_held_pos(p) != UINT64_MAX || p->late != 0;
+	return primary_held_pos(p) != UINT64_MAX || p->late != 0 ||
+	       primary_states_expire(p);
 }
 
 static bool any_id_ages(const struct petal_primary *p)

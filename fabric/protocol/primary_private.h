@@ -15,6 +15,7 @@
  *    primary_known.c    copy ids to the end of the log
  *    primary_dedup.c    execute each numbered call once
  *    primary_tenants.c  the owners of queues
+ *    primary_states.c   the values of keys
  *    primary_members.c  the two backups
  *    primary_dispatch.c put messages into the lease tables of their queues
  *    primary_queues.c   leases, and the room that messages take
@@ -687,6 +688,44 @@ bool primary_is_whole(struct petal_primary *p,
 bool primary_read_copies_memo(const struct petal_mpsc_view *view,
 			      const struct petal_txn *txn,
 			      struct petal_memo *ret_memo);
+
+/* States: fabric/protocol/states.h. */
+
+/* Returns 0, or -ENOMEM. */
+int primary_open_states(struct petal_primary *p);
+void primary_close_states(struct petal_primary *p);
+/* Enters the states of an older epoch's record. Returns 0, or -PETAL_ECORRUPT. */
+int primary_recall_states(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn);
+/* Checks a program's TXN. Returns 0, -EINVAL, -EDQUOT, or -EAGAIN if room may come. */
+int primary_check_states(struct petal_primary *p, const struct petal_txn *txn);
+void primary_accept_states(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn);
+/* Applies the primary's copies or deletions, and drops those that have come too late. */
+void primary_accept_own_states(struct petal_primary *p,
+			       const struct petal_mpsc_view *view,
+			       const struct petal_txn *txn);
+/* Whether a record of the primary belongs to a round of copies. */
+bool primary_copies_states(const struct petal_primary *p,
+			   const struct petal_mpsc_view *view);
+/* A step notes the visible values, signals the owners that wait for them, and tells all readers. */
+void primary_dispatch_states(struct petal_primary *p,
+			     const struct petal_txn *txn);
+bool primary_has_states_for(const struct petal_primary *p, uint32_t owner);
+void primary_tell_states(struct petal_primary *p);
+/* Both return from where on the log is needed for states, or UINT64_MAX. The first one lags. */
+uint64_t primary_trim_states(struct petal_primary *p);
+uint64_t primary_states_pos(const struct petal_primary *p);
+/* Copies old values, and deletes expired ones. Returns whether there is more to do at once. */
+bool primary_states(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_states_ns(const struct petal_primary *p);
+/* Returns the charges of all values, and the size of a ring that has room to spare for them. */
+uint64_t primary_states_bytes(const struct petal_primary *p);
+uint64_t primary_states_need(const struct petal_primary *p);
+/* Whether a value has an expiry. */
+bool primary_states_expire(const struct petal_primary *p);
 
 /* Tenants: primary_tenants.c. */
 

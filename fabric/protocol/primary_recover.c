@@ -259,6 +259,8 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			return -PETAL_ECORRUPT;
 		if (is_first && record->session != 0)
 			primary_recall_calls(p, &view, &txn);
+		if (is_first && primary_recall_states(p, &view, &txn) < 0)
+			return -PETAL_ECORRUPT;
 		/* A member that was away may lack these copies: see carry.h. */
 		if (record->session == 0)
 			p->carry.end_pos = view.end;
@@ -380,6 +382,7 @@ void petal_primary_close(struct petal_primary *p)
 	petal_dedup_fini(&p->dedup.table);
 	primary_close_memos(p);
 	primary_close_shelves(p);
+	primary_close_states(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		petal_holds_close(&p->holds[i]);
 		petal_aside_close(&p->aside[i]);

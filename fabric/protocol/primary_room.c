@@ -15,7 +15,8 @@ void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn)
 	uint32_t outputs = 0;
 
 	for (unsigned n = 0; n < txn->put_count; n++)
-		outputs |= UINT32_C(1) << (txn->puts[n].queue - 1);
+		outputs |= (uint32_t)(txn->puts[n].state == 0)
+			   << (txn->puts[n].queue - 1);
 	for (unsigned n = 0; n < txn->ack_count; n++)
 		p->feeds[txn->acks[n].queue - 1] |= outputs;
 }
@@ -187,7 +188,7 @@ bool primary_tell_room(struct petal_primary *p)
 	uint64_t own_bytes = petal_room_own_bytes(geometry), stale_bytes = 0;
 	uint64_t stale_max = geometry->data_bytes / 32 * 5;
 	uint32_t all = (uint32_t)((UINT64_C(1) << geometry->queue_count) - 1);
-	uint64_t backlog = primary_waiting_bytes(p);
+	uint64_t backlog = primary_waiting_bytes(p) + primary_states_bytes(p);
 	uint32_t not_little = 0, stale = 0, with_backlog;
 	bool is_new;
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/protocol/states.h"
 #include "rings/record.h"
 #include "shm/error.h"
 
@@ -150,7 +151,8 @@ bool petal_recovery_fits(const struct petal_recovery *r, uint64_t bytes)
 	return bytes >= r->log->geometry.data_bytes ||
 	       (r->end.pos - r->base.pos <= petal_recovery_span_max(bytes) &&
 		petal_recovery_misfit(r->log, r->base.pos, r->end.pos, bytes) ==
-			0);
+			0 &&
+		petal_states_fit(r->log, r->base.pos, r->end.pos, bytes));
 }
 
 /*

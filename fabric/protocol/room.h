@@ -23,6 +23,9 @@
  *    acknowledgements alone              31/64     any
  *    the primary's copies                all       any
  *
+ * States count as backlog, but have a budget of their own (fabric/protocol/states.h). So they do
+ * not make a record a growing result.
+ *
  * A consumer's record may exceed its fill while the ring is compact, which means that compaction
  * would free at most 1/16 of the ring. Otherwise it waits for that compaction.
  *
@@ -107,6 +110,7 @@ struct petal_room_need {
 	uint64_t put_bytes; /* the sum of petal_room_put_bytes() for these messages */
 	const struct petal_message *inputs; /* their leases were checked */
 	unsigned input_count;
+	bool has_states;
 };
 
 /**

@@ -354,7 +354,8 @@ static bool waits_for_backlog(const struct petal_primary *p)
 	       petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0 &&
 	       p->quota.stage < PETAL_QUOTA_FULL &&
 	       p->accepted.pos - p->head.pos <=
-		       2 * primary_waiting_bytes(p) +
+		       2 * (primary_waiting_bytes(p) +
+			    primary_states_bytes(p)) +
 			       p->log->geometry.data_bytes / 8;
 }
 

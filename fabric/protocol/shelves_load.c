@@ -126,6 +126,7 @@ static int64_t room_of(const struct petal_primary *p,
 				   s->queues[n].parked_bytes +
 				   s->queues[n].load_bytes);
 	}
+	backlog += (int64_t)primary_states_bytes(p);
 	room = MIN(whole / 2 - backlog,
 		   (is_early ? whole / 8 : whole / 8 * 3) - front);
 	if (room >= (int64_t)note->longest)

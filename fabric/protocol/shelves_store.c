@@ -738,7 +738,8 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_shelves *s = p->shelves;
 	uint64_t whole = p->log->geometry.data_bytes;
-	uint64_t backlog = primary_waiting_bytes(p), least;
+	uint64_t backlog = primary_waiting_bytes(p) + primary_states_bytes(p),
+		 least;
 	bool is_pressed = backlog >= whole / 4 ||
 			  (p->carry.is_wanted && backlog >= whole / 16);
 	struct group group;

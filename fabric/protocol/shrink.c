@@ -2,6 +2,7 @@
 #include "fabric/protocol/shrink.h"
 
 #include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/states.h"
 
 /* Whether a message is so long that its copy would not fit either. */
 static bool has_long(const struct petal_holds *holds, uint64_t bytes)
@@ -44,9 +45,10 @@ static void walk_on(struct petal_primary *p)
 
 static enum petal_shrink_outcome look(struct petal_primary *p)
 {
-	const struct petal_shrink *s = &p->shrink;
+	struct petal_shrink *s = &p->shrink;
 
-	if (primary_waiting_bytes(p) > s->bytes / 4)
+	if (primary_waiting_bytes(p) + primary_states_bytes(p) > s->bytes / 4 ||
+	    primary_states_need(p) > s->bytes)
 		return PETAL_SHRINK_TOO_MANY;
 	if (!petal_shelves_fit(p, s->bytes))
 		return PETAL_SHRINK_TOO_MANY;
@@ -54,9 +56,12 @@ static enum petal_shrink_outcome look(struct petal_primary *p)
 	if (s->misfit_pos > p->trim_pos)
 		return any_is_long(p, s->bytes) ? PETAL_SHRINK_TOO_LONG
 						: PETAL_SHRINK_NOT_YET;
-	return p->accepted.pos - p->trim_pos > petal_recovery_span_max(s->bytes)
-		       ? PETAL_SHRINK_NOT_YET
-		       : PETAL_SHRINK_FITS;
+	if (p->accepted.pos - p->trim_pos > petal_recovery_span_max(s->bytes))
+		return PETAL_SHRINK_NOT_YET;
+	if (petal_states_fit(p->log, p->trim_pos, p->accepted.pos, s->bytes))
+		return PETAL_SHRINK_FITS;
+	s->misfit_pos = p->accepted.pos;
+	return PETAL_SHRINK_NOT_YET;
 }
 
 enum petal_shrink_outcome petal_shrink_look(struct petal_primary *p,

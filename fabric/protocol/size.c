@@ -32,6 +32,7 @@ struct petal_size_need petal_size_need(const struct petal_primary *p)
 	return (struct petal_size_need){
 		.ids = petal_size_round(bytes_for_ids(p)),
 		.backlog = backlog,
+		.states = petal_size_round(primary_states_need(p)),
 		.producers = petal_size_round(p->dedup.table.count *
 					      sizeof(struct petal_dedup_copy) *
 					      PRODUCERS_PART),

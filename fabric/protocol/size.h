@@ -17,6 +17,8 @@
  *    longest    64 MiB   for a message that is too long for the full size
  *    most      256 MiB   for messages that cannot spill: see petal_shelves_are_clogged()
  *
+ * Only its states make a ring larger than that.
+ *
  * A ring below its full size is small. Its lease tables and id tables are cut to what its memory
  * can use, so the marks tell programs the numbers that the ring was created with.
  *
@@ -74,7 +76,8 @@ struct petal_size_need {
 	uint64_t ids;
 	uint64_t backlog;
 	uint64_t producers; /* for their sequence numbers: see dedup.h */
-	uint64_t message;   /* that a program waits to put */
+	uint64_t states;
+	uint64_t message; /* that a program waits to put */
 };
 
 /** petal_size_need() - the least sizes at which the ring has no reason to grow */

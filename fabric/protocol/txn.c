@@ -33,6 +33,12 @@ static uint32_t head_bytes(uint32_t bits)
 						   : 0));
 }
 
+/* Returns the bytes that come before the output's own. */
+static uint32_t prefix_bytes(const struct petal_output *output)
+{
+	return output->queue & PETAL_TXN_TIMER ? sizeof(output->key) : 0;
+}
+
 int petal_txn_bytes(unsigned ack_count, const struct petal_output *outputs,
 		    unsigned put_count, uint32_t *ret_bytes)
 {
@@ -43,7 +49,7 @@ int petal_txn_bytes(unsigned ack_count, const struct petal_output *outputs,
 		return -EMSGSIZE;
 	for (unsigned i = 0; i < put_count; i++)
 		bytes += head_bytes(bits_of(&outputs[i])) +
-			 padded(outputs[i].length);
+			 prefix_bytes(&outputs[i]) + padded(outputs[i].length);
 	if (bytes > UINT32_MAX / 2)
 		return -EMSGSIZE;
 	*ret_bytes = (uint32_t)bytes;
@@ -70,10 +76,12 @@ static uint8_t *write_trace(uint8_t *at, const struct petal_output *output,
 static uint8_t *write_put(uint8_t *at, const struct petal_output *output,
 			  uint64_t number)
 {
-	const struct petal_txn_terms terms = { output->after_ns, output->key };
-	const uint32_t bits = bits_of(output);
-	const struct petal_txn_put put = { output->queue | bits,
-					   output->length };
+	const uint32_t bits = bits_of(output), prefix = prefix_bytes(output);
+	const struct petal_txn_terms terms = { output->after_ns,
+					       prefix > 0 ? 0 : output->key };
+	const struct petal_txn_put put = { (output->queue & ~PETAL_TXN_TIMER) |
+						   bits,
+					   prefix + output->length };
 
 	at = write_part(at, &put, sizeof(put));
 	if (bits & PETAL_TXN_TERMS)
@@ -85,8 +93,10 @@ static uint8_t *write_put(uint8_t *at, const struct petal_output *output,
 				sizeof(output->expires_ns));
 	if (bits & PETAL_TXN_TRACED)
 		at = write_trace(at, output, number);
-	if (put.length > 0)
-		memcpy(at, output->bytes, put.length);
+	if (prefix > 0)
+		memcpy(at, &output->key, sizeof(output->key));
+	if (output->length > 0)
+		memcpy(at + prefix, output->bytes, output->length);
 	memset(at + put.length, 0, padded(put.length) - put.length);
 	return at + padded(put.length);
 }
@@ -142,6 +152,7 @@ static int check_put(const uint8_t *payload, uint32_t length, uint64_t *offset,
 		     uint32_t queue_count, unsigned i, struct petal_txn *txn)
 {
 	struct petal_txn_put put;
+	uint32_t state;
 
 	if (check_part(payload, length, offset, &put, sizeof(put)) < 0)
 		return -PETAL_ECORRUPT;
@@ -165,9 +176,14 @@ static int check_put(const uint8_t *payload, uint32_t length, uint64_t *offset,
 		return -PETAL_ECORRUPT;
 	if (txn->puts[i].is_traced && check_trace(payload, length, offset) < 0)
 		return -PETAL_ECORRUPT;
-	put.queue &= ~PETAL_TXN_BITS;
-	if (put.queue == 0 || put.queue > queue_count ||
-	    padded(put.length) > length - *offset)
+	state = put.queue & (PETAL_STATE_SET | PETAL_STATE_DELETE);
+	txn->puts[i].state = txn->puts[i].is_dropped ? 0
+						     : (uint8_t)(state >> 8);
+	txn->puts[i].is_dropped |= state != 0;
+	put.queue &= ~(PETAL_TXN_BITS | state);
+	if (state == (PETAL_STATE_SET | PETAL_STATE_DELETE) ||
+	    (state != 0 && !txn->puts[i].has_terms) || put.queue == 0 ||
+	    put.queue > queue_count || padded(put.length) > length - *offset)
 		return -PETAL_ECORRUPT;
 	txn->puts[i].queue = put.queue;
 	txn->puts[i].offset = (uint32_t)*offset;
@@ -216,7 +232,7 @@ void petal_txn_output(const void *payload, const struct petal_txn *txn,
 	bool has_terms = txn->puts[i].has_terms;
 
 	*ret_output = (struct petal_output){
-		.queue = txn->puts[i].queue,
+		.queue = txn->puts[i].queue | (uint32_t)txn->puts[i].state << 8,
 		.length = txn->puts[i].length,
 		.bytes = bytes,
 		.after_ns = has_terms ? txn->puts[i].terms.after_ns : 0,
@@ -239,7 +255,8 @@ uint32_t petal_txn_drop(void *payload, uint32_t length,
 			(txn->puts[i].has_terms ? PETAL_TXN_TERMS : 0) |
 			(txn->puts[i].expires_ns != 0 ? PETAL_TXN_EXPIRES : 0) |
 			(txn->puts[i].is_traced ? PETAL_TXN_TRACED : 0);
-	uint32_t queue = txn->puts[i].queue | bits;
+	uint32_t queue = txn->puts[i].queue | bits |
+			 (uint32_t)txn->puts[i].state << 8;
 	uint32_t offset = txn->puts[i].offset - head_bytes(bits);
 
 	memcpy((uint8_t *)payload + offset, &queue, sizeof(queue));

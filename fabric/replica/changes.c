@@ -26,6 +26,7 @@
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -327,6 +328,15 @@ static bool needs_leader(struct replica *d, const struct wish *wish)
 		 daemon_place_ring(d, &trial, &small) == -PETAL_ENOQUORUM));
 }
 
+static bool keeps_states(const struct petal_ring_config *config)
+{
+	bool any = false;
+
+	for (unsigned i = 0; i < config->queue_count; i++)
+		any |= config->queues[i].has_state != 0;
+	return any;
+}
+
 static void grant(struct replica *d, struct daemon_client *client,
 		  struct wish *wish)
 {
@@ -345,7 +355,9 @@ static void grant(struct replica *d, struct daemon_client *client,
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_LEVEL_MEM2;
-		create(d, client, &wish->config);
+		if (!keeps_states(&wish->config) ||
+		    daemon_spill_admits_states(d, client))
+			create(d, client, &wish->config);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
@@ -597,6 +609,11 @@ void daemon_changes_queue(struct replica *d, struct daemon_client *client,
 	const char *why = "there is no such ring";
 	int err = -ENOENT;
 
+	if (ring != NULL &&
+	    json_is_true(json_object_get(json_object_get(request, "queue"),
+					 "state")) &&
+	    !daemon_spill_admits_states(d, client))
+		return;
 	if (ring != NULL)
 		err = add_queue(ring, client, json_object_get(request, "queue"),
 				&why);

@@ -49,12 +49,11 @@ void daemon_sizing_begin(const struct replica *d,
 
 /* Programs. */
 
-static uint64_t most_bytes(const struct daemon_ring *ring)
+/* Cuts a size to what the journals of all members can follow. */
+static uint64_t within_journals(const struct daemon_ring *ring, uint64_t bytes)
 {
 	const struct replica *d = ring->daemon;
 	uint64_t full = petal_shape_full(&ring->config);
-	uint64_t bytes =
-		MIN(PETAL_SIZE_MOST_TIMES * full, PETAL_LOG_DATA_BYTES_MAX);
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint64_t kib =
@@ -66,6 +65,14 @@ static uint64_t most_bytes(const struct daemon_ring *ring)
 			bytes /= 2;
 	}
 	return MAX(bytes, full);
+}
+
+static uint64_t most_bytes(const struct daemon_ring *ring)
+{
+	return within_journals(
+		ring,
+		MIN(PETAL_SIZE_MOST_TIMES * petal_shape_full(&ring->config),
+		    PETAL_LOG_DATA_BYTES_MAX));
 }
 
 static uint64_t longest_bytes(const struct daemon_ring *ring)
@@ -124,6 +131,7 @@ struct wish {
 	uint64_t least_bytes; /* the need; at most the present size: there is none */
 	uint64_t bytes;       /* with room to spare */
 	bool is_forced;       /* the budget does not count */
+	bool is_for_states; /* only the journals and the budget limit the size */
 };
 
 /* Whether programs have written as much as the ring has, within a second. */
@@ -139,24 +147,25 @@ static bool is_busy(struct daemon_ring *ring)
 	return pos > s->second_pos + ring->config.data_bytes;
 }
 
-static struct wish find_wish(struct daemon_ring *ring)
+static struct wish wish_for_messages(struct daemon_ring *ring,
+				     struct petal_size_need need)
 {
-	struct petal_size_need need = petal_size_need(&ring->primary);
 	const struct daemon_sizing *s = &ring->sizing;
 	uint64_t full = petal_shape_full(&ring->config);
 	uint64_t bytes = ring->config.data_bytes, work = need.backlog;
 	bool is_hot;
-	struct wish wish;
+	struct wish wish = { 0 };
 
 	if (need.message > bytes)
 		need.message = MIN(need.message, longest_bytes(ring));
 	if (bytes >= full && need.message <= bytes &&
 	    petal_shelves_are_clogged(&ring->primary) && !has_fixed_owner(ring))
-		return (struct wish){ 2 * bytes, 2 * bytes, false };
+		return (struct wish){ 2 * bytes, 2 * bytes, false, false };
 	if (bytes >= full)
-		return (struct wish){ need.message, need.message, false };
+		return (struct wish){ need.message, need.message, false,
+				      false };
 	if (has_fixed_owner(ring) || ring->daemon->has_older_node)
-		return (struct wish){ full, full, true };
+		return (struct wish){ full, full, true, false };
 	is_hot = is_busy(ring);
 	if (ring->primary.carry.work_pos > s->second_pos)
 		work = MAX(work, need.producers);
@@ -165,16 +174,26 @@ static struct wish find_wish(struct daemon_ring *ring)
 	is_hot |= s->grown_ns != 0 &&
 		  ring->daemon->now_ns < s->grown_ns + BUSY_NS;
 	if (need.ids > bytes)
-		return (struct wish){
-			MIN(need.ids, full),
-			MIN(MAX(need.ids, STEP_TIMES * bytes), full), true
-		};
-	wish.is_forced = false;
+		return (struct wish){ MIN(need.ids, full),
+				      MIN(MAX(need.ids, STEP_TIMES * bytes),
+					  full),
+				      true, false };
 	wish.least_bytes = MAX(MIN(work, full), need.message);
 	/* The message that waits is a backlog, too, as soon as it is put. */
 	work = MAX(MAX(work, 2 * need.message), STEP_TIMES * bytes);
 	wish.bytes = MAX(is_hot ? full : MIN(work, full), wish.least_bytes);
 	return wish;
+}
+
+static struct wish find_wish(struct daemon_ring *ring)
+{
+	const struct petal_size_need need = petal_size_need(&ring->primary);
+	struct wish wish = wish_for_messages(ring, need);
+
+	if (need.states <= ring->config.data_bytes || wish.is_forced)
+		return wish;
+	return (struct wish){ need.states, MAX(need.states, wish.bytes), false,
+			      true };
 }
 
 static void tell_limit(struct daemon_ring *ring, enum petal_size_limit limit)
@@ -208,13 +227,25 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 		 const struct wish *wish)
 {
 	struct daemon_sizing *s = &ring->sizing;
-	uint64_t bytes = MIN(s->is_frugal ? wish->least_bytes : wish->bytes,
-			     most_bytes(ring));
+	uint64_t bytes =
+		MIN(s->is_frugal ? wish->least_bytes : wish->bytes,
+		    wish->is_for_states
+			    ? within_journals(ring, PETAL_LOG_DATA_BYTES_MAX)
+			    : most_bytes(ring));
 	char why[DAEMON_RESHAPE_WHY_BYTES];
 	unsigned flags = wish->is_forced ? 0 : DAEMON_RESHAPE_BUDGET;
 	int err;
 
-	if (bytes <= ring->config.data_bytes)
+	/* Programs wait with their states until the ring has grown, or cannot. */
+	if (wish->is_for_states && bytes <= ring->config.data_bytes)
+		note_refusal(d, ring, wish, -ENOSPC,
+			     "its states need a larger journal on each member");
+	else if (wish->is_for_states && has_fixed_owner(ring))
+		note_refusal(
+			d, ring, wish, -EBUSY,
+			"a program that cannot follow a resize has it open");
+	if (bytes <= ring->config.data_bytes ||
+	    (wish->is_for_states && has_fixed_owner(ring)))
 		return;
 	if (s->wanted_ns == 0)
 		s->wanted_ns = d->now_ns;
@@ -250,6 +281,7 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 		return ring->config.data_bytes;
 	if (written > 0)
 		bytes = MAX(bytes, need.producers);
+	bytes = MAX(bytes, need.states);
 	/* Neither ids nor a backlog make a ring larger than its full size. */
 	bytes = MAX(bytes, MIN(need.ids, petal_shape_full(&ring->config)));
 	return MAX(MAX(bytes, need.message), least_bytes(&ring->config));

@@ -96,6 +96,57 @@ void daemon_spill_step(struct replica *d)
 						   2) == NULL;
 }
 
+static void required(struct replica *d, const struct daemon_swap *swap,
+		     int status);
+
+static int require(struct replica *d)
+{
+	const char *value = d->spill.is_new ? "on" : "off";
+
+	return daemon_swaps_add(d, DAEMON_SWAP_VALUE, required,
+				DAEMON_SPILL_KEY, 0, value,
+				(uint32_t)strlen(value)) == NULL
+		       ? -EAGAIN
+		       : 0;
+}
+
+static void required(struct replica *d, const struct daemon_swap *swap,
+		     int status)
+{
+	(void)swap;
+	daemon_spill_look(d);
+	if (status < 0 && status != -PETAL_ECONFLICT && d->spill.version == 0 &&
+	    !d->stopping)
+		require(d);
+}
+
+static void refuse_old(struct replica *d, struct daemon_client *client,
+		       const struct petal_member_node *old)
+{
+	char why[256];
+
+	snprintf(why, sizeof(why),
+		 "node '%s' %s: all nodes have to run release 0.4.0 or later",
+		 old->name,
+		 d->peers[old->node].up ? "has an older release"
+					: "is not connected");
+	daemon_clients_refuse(d, client, -PETAL_EVERSION, why);
+}
+
+bool daemon_spill_admits_states(struct replica *d, struct daemon_client *client)
+{
+	if (d->spill.version != 0)
+		return true;
+	if (old_node(d) != NULL)
+		refuse_old(d, client, old_node(d));
+	else if (require(d) < 0)
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "too many changes are under way");
+	else
+		return true;
+	return false;
+}
+
 static void answer(struct replica *d, struct daemon_client *client)
 {
 	daemon_clients_answer(d, client,
@@ -126,7 +177,6 @@ void daemon_spill_request(struct replica *d, struct daemon_client *client,
 	const struct petal_member_node *old =
 		d->spill.version == 0 ? old_node(d) : NULL;
 	struct daemon_swap *swap;
-	char why[256];
 
 	if (on == NULL ||
 	    (json_is_true(on) == d->spill.is_on && !d->spill.is_new)) {
@@ -134,13 +184,7 @@ void daemon_spill_request(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	if (old != NULL) {
-		snprintf(
-			why, sizeof(why),
-			"node '%s' %s: all nodes have to run release 0.4.0 or later",
-			old->name,
-			d->peers[old->node].up ? "has an older release"
-					       : "is not connected");
-		daemon_clients_refuse(d, client, -PETAL_EVERSION, why);
+		refuse_old(d, client, old);
 		return;
 	}
 	swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, swapped, DAEMON_SPILL_KEY,

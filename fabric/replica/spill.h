@@ -31,4 +31,11 @@ void daemon_spill_step(struct replica *d);
 void daemon_spill_request(struct replica *d, struct daemon_client *client,
 			  const json_t *request);
 
+/*
+ * Older nodes would lose states, so a queue that keeps them needs the registry's key, which shuts
+ * these nodes out. Returns false after it has refused the client's request.
+ */
+bool daemon_spill_admits_states(struct replica *d,
+				struct daemon_client *client);
+
 #endif

@@ -15,6 +15,7 @@
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/size.h"
+#include "fabric/protocol/states.h"
 #include "fabric/ring/attach.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -441,7 +442,7 @@ static int claim_for(struct petal_ring *ring,
 	if (need->input_count > 0)
 		return claim_or_ask(ring, need, limit, claim);
 	err = petal_mpsc_claim_within(&ring->log.ring, length, limit, claim);
-	if (err != -EAGAIN || with_new_work == 0)
+	if (err != -EAGAIN || (with_new_work == 0 && !need->has_states))
 		return err;
 	if (petal_room_want(&ring->log))
 		ring_wake_node(ring);
@@ -845,6 +846,14 @@ int petal_ring_note(struct petal_ring *ring,
 	return 0;
 }
 
+/* In a queue with states, a delayed message becomes a timer: see fabric/client/states.c. */
+static bool is_timer(const struct petal_ring *ring,
+		     const struct petal_output *output)
+{
+	return output->after_ns != 0 &&
+	       petal_states_has(&ring->log, output->queue);
+}
+
 int petal_ring_pass_with(struct petal_ring *ring,
 			 const struct petal_message *inputs,
 			 unsigned input_count,
@@ -855,14 +864,34 @@ int petal_ring_pass_with(struct petal_ring *ring,
 {
 	struct petal_room_need need = { .inputs = inputs,
 					.input_count = input_count };
+	struct petal_output marked[PETAL_TXN_PUTS_MAX];
 	struct petal_mpsc_claim room;
 	int err;
 
+	if (output_count > PETAL_TXN_PUTS_MAX)
+		return -EMSGSIZE;
+	for (unsigned i = 0; i < output_count; i++) {
+		if ((outputs[i].queue & PETAL_TXN_TIMER) != 0)
+			return -EINVAL;
+		if (!is_timer(ring, &outputs[i]))
+			continue;
+		if (outputs[i].key == 0)
+			return -EINVAL;
+		if (outputs != marked)
+			outputs = memcpy(marked, outputs,
+					 output_count * sizeof(*outputs));
+		marked[i].queue |= PETAL_TXN_TIMER;
+	}
 	err = petal_txn_bytes(input_count, outputs, output_count, &need.length);
 	if (err < 0)
 		return err;
 	for (unsigned i = 0; i < output_count; i++) {
-		need.queues |= bit_of(outputs[i].queue);
+		/* States have a budget of their own. */
+		if (petal_output_queue(&outputs[i]) != outputs[i].queue) {
+			need.has_states = true;
+			continue;
+		}
+		need.queues |= bit_of(outputs[i].queue & ~PETAL_TXN_TIMER);
 		need.put_bytes += petal_room_put_bytes(outputs[i].length);
 	}
 	need.length += trailer_bytes;
@@ -886,8 +915,7 @@ int petal_ring_put(struct petal_ring *ring, const struct petal_output *output,
 		return petal_ring_publish_until(ring, output->queue,
 						output->bytes, output->length,
 						deadline_ns, ret_ticket);
-	if (output->queue == 0 ||
-	    output->queue > ring->log.geometry.queue_count)
+	if (petal_output_queue(output) - 1 >= ring->log.geometry.queue_count)
 		return -EINVAL;
 	return petal_ring_pass(ring, NULL, 0, output, 1, deadline_ns,
 			       ret_ticket);

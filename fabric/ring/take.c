@@ -9,6 +9,7 @@
 
 #include "actors/queue/batch.h"
 #include "fabric/protocol/room.h"
+#include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "fabric/txn.h"
@@ -196,6 +197,9 @@ int petal_ring_take(struct petal_ring *ring, uint32_t queue,
 		return -EINVAL;
 	if (ring->far != NULL)
 		return petal_far_take(ring, queue, deadline_ns, ret_message);
+	/* Only a client gets the states with the messages, and fires timers. */
+	if (petal_states_has(&ring->log, queue))
+		return -EOPNOTSUPP;
 	bell = petal_queue_bell(&ring->log.queues[queue - 1]);
 	err = take_now(ring, queue, ret_message);
 	if (err == 1 && deadline_ns != 0)

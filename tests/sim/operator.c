@@ -162,7 +162,7 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 {
 	struct sim_ring *ring = &sim->rings[sim->ring_count];
 	struct sim_shape *s = &ring->shape;
-	char sizes[64], copy[128] = "", grows[64] = "";
+	char sizes[96], copy[128] = "", grows[64] = "";
 
 	assert_in_range(sim->ring_count, 0, SIM_RINGS - 1);
 	ring->sim = sim;
@@ -174,8 +174,8 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	s->slots = s->slots != 0 ? s->slots : 64;
 	s->message_bytes = s->message_bytes != 0 ? s->message_bytes : 64;
 	sim_programs_open(ring);
-	snprintf(sizes, sizeof(sizes), "'slots':%u,'lease_ns':%" PRIu64,
-		 s->slots, SIM_LEASE_NS);
+	snprintf(sizes, sizeof(sizes), "'slots':%u,'lease_ns':%" PRIu64 "%s",
+		 s->slots, SIM_LEASE_NS, s->has_state ? ",'state':true" : "");
 	if (s->is_followed)
 		snprintf(copy, sizeof(copy), ",{'name':'copy','follows':1,%s}",
 			 sizes);

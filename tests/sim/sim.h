@@ -72,6 +72,7 @@ struct sim_shape {
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */
+	bool has_state; /* both queues keep states, for the programs of clients/states.c */
 	bool has_ids; /* producers put messages twice, with an id */
 	bool is_sparse; /* the ring sleeps when it is idle, and any node may be its first primary */
 };

@@ -846,6 +846,157 @@ static bool try_revocation(void)
 	return finish_trial(TASKS);
 }
 
+/* Histories of states. Callers take the places of the producers. */
+
+static void create_actors(uint64_t seed)
+{
+	uint64_t bits = petal_test_random(&(uint64_t){ seed });
+	struct sim_shape shape = { .has_state = true };
+	unsigned times;
+
+	sim_open(&(struct sim_options){ .seed = seed,
+					.nodes = bits % 4 == 0 ? 4 : 3,
+					.keeps = bits >> 8 & 1,
+					.spills = bits >> 9 & 1,
+					.heartbeat_ns = PETAL_MS(100),
+					.journal_bytes = 4u << 20,
+					.quiet_ns = PETAL_S(3),
+					.service = &petald_service });
+	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
+	times = 1u << os_dice(3);
+	shape.least = os_dice(3) == 0 ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_MEM2;
+	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN * times;
+	shape.slots = os_dice(4) == 0 ? 8 : 64;
+	shape.is_sparse = os_dice(4) == 0;
+	shape.grows = os_dice(3) == 0;
+	sim_create(sim_current, any_node(), &shape);
+	sim_create(sim_current, any_node(),
+		   &(struct sim_shape){ .least = shape.least });
+	/* A key has at most 448 bytes, so the states stay just below their budget. */
+	states_begin(16 * times, (shape.grows ? 90 : 30) * times);
+	add_key();
+	faults_supervise();
+}
+
+static void cast_actors(void)
+{
+	static const unsigned pauses_ms[] = { 1, 5, 50 };
+	struct program *p = cast(FEEDER, states_load, JOBS);
+
+	program_start(p);
+	SIM_EXPECT(sim_current, AWAIT(!program_runs(p), STALL_NS),
+		   "a healthy cluster takes no states: %s",
+		   petal_client_why(p->client));
+	for (unsigned i = PRODUCER; i <= CONSUMER; i++) {
+		p = cast(i,
+			 i < WORKER     ? states_call
+			 : i < CONSUMER ? states_work
+					: states_read,
+			 JOBS);
+		p->wanted = UINT_MAX;
+		p->pause_ns = PETAL_MS(
+			i < WORKER || i == CONSUMER ? 100 : DRAW(pauses_ms));
+		p->lease_ns = PETAL_S(os_dice(2) == 0 ? 2 : 20);
+		p->is_careless = os_dice(2) == 0;
+	}
+	cast(INSPECTOR, states_audit, JOBS)->pause_ns = PETAL_S(2);
+	sim_run(sim_current, PETAL_MS(200));
+}
+
+static bool await_rest(void)
+{
+	uint64_t since_ns;
+
+	for (unsigned i = PRODUCER; i < WORKER; i++)
+		programs[i].wanted = 0;
+	programs[CONSUMER].pause_ns = PETAL_S(1);
+	if (!judge(AWAIT(!program_runs(&programs[PRODUCER]) &&
+				 !program_runs(&programs[PRODUCER + 1]),
+			 2 * STALL_NS),
+		   "stall", "a caller does not end"))
+		return false;
+	since_ns = os_now_ns();
+	return judge(AWAIT(states_rest_since(since_ns), 2 * STALL_NS), "stall",
+		     "a message gets no turn, or an answer does not expire");
+}
+
+/* The primary fails. A reader that is left with it must not get old states. */
+static bool try_stale_read(void)
+{
+	const struct fault *fault =
+		os_dice(2) == 0 ? draw_fault(FAULT_FAILOVER)
+				: find_fault("cut from the other nodes");
+	struct program *reader = cast(RIVAL, states_read, JOBS);
+	struct program *caller = cast(PRODUCER, states_call, JOBS);
+	uint32_t node;
+
+	assert_whole(sim_current, 0);
+	assert_whole(sim_current, 1);
+	node = sim_primary(sim_current, 0);
+	reader->address = os_dice(2) == 0 ? BY_HOST : BY_DIRECTORY;
+	reader->node = node;
+	reader->timeout_ns = reader->pause_ns = PETAL_MS(100);
+	caller->address = BY_LIST;
+	caller->wanted = UINT_MAX;
+	caller->pause_ns = PETAL_MS(50);
+	if (reader->address == BY_HOST)
+		confine(reader, true);
+	sim_run(sim_current, PETAL_MS(500));
+	fault_set(fault, node, true);
+	sim_run(sim_current, PETAL_S(4));
+	fault_set(fault, node, false);
+	if (reader->address == BY_HOST)
+		confine(reader, false);
+	dismiss(reader);
+	return await_rest();
+}
+
+/* A waiting get hears of its value at once. */
+static bool try_answer(void)
+{
+	struct program *caller;
+
+	assert_whole(sim_current, 0);
+	sim_run(sim_current, DETOUR_NS);
+	caller = cast(PRODUCER, states_call, JOBS);
+	caller->wanted = 1;
+	program_start(caller);
+	return judge(AWAIT(caller->served_ns != 0, PETAL_S(2)), "progress",
+		     "a caller waits too long for its answer") &&
+	       await_rest();
+}
+
+/* All hosts lose their power at once. */
+static bool try_blackout(void)
+{
+	struct program *caller = cast(PRODUCER, states_call, JOBS);
+
+	caller->wanted = UINT_MAX;
+	caller->pause_ns = PETAL_MS(10);
+	sim_run(sim_current, PETAL_MS(200) + os_dice(PETAL_MS(500)));
+	for (uint32_t id = 1; id <= sim_current->options.nodes; id++) {
+		os_power_off(os_host(id));
+		sim_kill(sim_current, id, SIM_POWER);
+	}
+	return await_rest();
+}
+
+void states_history_run(uint64_t seed, unsigned steps)
+{
+	const struct sim_ring *ring;
+
+	create_actors(seed);
+	cast_actors();
+	play_faults((unsigned)sim_current->steps + steps);
+	ring = &sim_current->rings[0];
+	if (await_rest() && try_stale_read() && try_answer() &&
+	    ring->shape.least == PETAL_LEVEL_DISK2)
+		try_blackout();
+	met->laps += ring->end_pos / ring->config.data_bytes;
+	met->steps += sim_current->steps;
+	met->hash ^= petal_kernel_hash(sim_current->kernel);
+}
+
 void clients_history_run(uint64_t seed, unsigned steps)
 {
 	static bool (*const trials[])(

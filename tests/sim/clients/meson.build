@@ -20,7 +20,7 @@ endforeach
 
 sim_clients_sources = front_sources + files(
   'absent.c', 'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c',
-  'programs.c', 'prove.c', 'socket.c', 'tls.c',
+  'programs.c', 'prove.c', 'socket.c', 'states.c', 'tls.c',
 )
 foreach name : ['child', 'front', 'gateway', 'reach', 'serve', 'socket',
                 'stage', 'store', 'view', 'watch']

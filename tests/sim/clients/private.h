@@ -27,7 +27,8 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 #define SITUATIONS(X) \
 	X(client_messages) X(unknown_outcomes) X(full_rings) X(stale_leases) X(redeliveries) \
 	X(counts) X(drains) X(dead_fronts) X(lost_answers) X(timed_failovers) X(lasting_leases) \
-	X(dead_hosts) X(revoked_keys) X(batches)
+	X(dead_hosts) X(revoked_keys) X(batches) X(turns) X(answers) X(timers) \
+	X(state_reads) X(scans) X(laps)
 /* clang-format on */
 
 struct counts {
@@ -130,6 +131,17 @@ static inline bool program_runs(const struct program *p)
 	return p->process != NULL && !p->process->is_dead;
 }
 
+/* states.c. Its programs use ring 0. */
+#define STATES_ANSWER_NS PETAL_S(6) /* the longest expiry */
+void states_begin(unsigned keys, unsigned ballast);
+void states_load(struct program *p);
+void states_call(struct program *p);
+void states_work(struct program *p);
+void states_read(struct program *p);
+void states_audit(struct program *p);
+/* Whether each message has had its turn, and a later scan has found no answer any more. */
+bool states_rest_since(uint64_t since_ns);
+
 /* judge.c. @begun_ns is the time when a call began. */
 /* Reports the first breach of each rule. The history goes on, and fails at its end. */
 __attribute__((format(printf, 3, 4))) bool judge(bool holds, const char *rule,
@@ -183,5 +195,6 @@ void faults_supervise(void);
 
 /* history.c */
 void clients_history_run(uint64_t seed, unsigned steps);
+void states_history_run(uint64_t seed, unsigned steps);
 
 #endif

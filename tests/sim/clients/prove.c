@@ -2,10 +2,10 @@
 /*
  * Histories with real clients and fronts, one after the other.
  *
- *    prove-sim-clients clients SEED SEEDS STEPS
+ *    prove-sim-clients clients|states SEED SEEDS STEPS
  *
- * The arguments and the output are those of ../prove.c. This kind has a program of its own, because
- * it replaces system calls.
+ * The arguments and the output are those of ../prove.c. These kinds have a program of their own,
+ * because it replaces system calls.
  */
 #include "tests/sim/clients/private.h"
 
@@ -15,13 +15,16 @@
 
 struct counts *met;
 
-static bool play(uint64_t seed, unsigned steps)
+static bool play(const char *kind, uint64_t seed, unsigned steps)
 {
 	pid_t pid = fork();
 	int status;
 
 	if (pid == 0) {
-		clients_history_run(seed, steps);
+		if (strcmp(kind, "states") == 0)
+			states_history_run(seed, steps);
+		else
+			clients_history_run(seed, steps);
 		_exit(judge_has_failed());
 	}
 	if (pid < 0 || waitpid(pid, &status, 0) < 0) {
@@ -38,8 +41,9 @@ int main(int argc, char **argv)
 {
 	uint64_t seed, end;
 
-	if (argc != 5 || strcmp(argv[1], "clients") != 0) {
-		fputs("Usage: prove-sim-clients clients SEED SEEDS STEPS\n",
+	if (argc != 5 || (strcmp(argv[1], "clients") != 0 &&
+			  strcmp(argv[1], "states") != 0)) {
+		fputs("Usage: prove-sim-clients clients|states SEED SEEDS STEPS\n",
 		      stderr);
 		return 2;
 	}
@@ -52,7 +56,7 @@ int main(int argc, char **argv)
 	setvbuf(stdout, NULL, _IONBF, 0);
 	seed = strtoull(argv[2], NULL, 10);
 	for (end = seed + strtoull(argv[3], NULL, 10); seed < end; seed++) {
-		if (!play(seed, (unsigned)strtoul(argv[4], NULL, 10)))
+		if (!play(argv[1], seed, (unsigned)strtoul(argv[4], NULL, 10)))
 			return 1;
 	}
 	printf("{\"failed\": 0, \"tried\": %" PRIu64 ", \"hash\": \"%016" PRIx64
