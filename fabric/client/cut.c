@@ -170,27 +170,6 @@ static bool begin_cut(struct opening *opening,
 	return true;
 }
 
-static bool enter_note(struct petal_pack_list *list,
-		       const struct petal_note *note)
-{
-	struct petal_pack_span *at = list->rows, *end = at + list->count;
-
-	while (at < end && at->row < note->row)
-		at++;
-	if (at < end && at->row == note->row) {
-		memmove(at, at + 1, (size_t)(--end - at) * sizeof(*at));
-		list->count--;
-	}
-	if (!petal_note_is_live(note))
-		return true;
-	if (list->count == PETAL_PACK_ROWS_MAX)
-		return false;
-	memmove(at + 1, at, (size_t)(end - at) * sizeof(*at));
-	*at = (struct petal_pack_span){ note->row, note->first, note->end };
-	list->count++;
-	return true;
-}
-
 /* Enters the notes of one of the primary's own records, if it has any. */
 static bool enter_notes(const struct petal_log *log, uint64_t pos,
 			uint64_t extent, struct petal_pack_list *list)
@@ -198,7 +177,7 @@ static bool enter_notes(const struct petal_log *log, uint64_t pos,
 	struct petal_record_durable *record =
 		aligned_alloc(PETAL_RECORD_ALIGN, extent);
 	struct petal_record_cursor at;
-	struct petal_notes notes = { 0 };
+	struct petal_notes notes;
 	bool is_valid = record != NULL;
 
 	if (is_valid) {
@@ -207,13 +186,8 @@ static bool enter_notes(const struct petal_log *log, uint64_t pos,
 		at = client_cut_before(record, pos);
 		is_valid = client_cut_next(record, extent, &at) == extent;
 	}
-	if (!is_valid ||
-	    !petal_notes_read(record, record->record.length, &notes))
-		notes.about = (struct petal_notes_about){ 0 };
-	if ((notes.about.flags & PETAL_NOTES_ALL) != 0)
-		list->count = 0;
-	for (uint32_t n = 0; is_valid && n < notes.about.note_count; n++)
-		is_valid = enter_note(list, &notes.notes[n]);
+	if (is_valid && petal_notes_read(record, record->record.length, &notes))
+		is_valid = petal_notes_list(&notes, list);
 	free(record);
 	return is_valid;
 }

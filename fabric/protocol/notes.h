@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_PROTOCOL_NOTES_H
 #define PETAL_FABRIC_PROTOCOL_NOTES_H
 
+#include <string.h>
+
 #include "fabric/protocol/memo.h"
 #include "fabric/protocol/pack.h"
 #include "fabric/txn.h"
@@ -9,24 +11,30 @@
 /**
  * DOC: notes - what the log says about its packs
  *
- * A note describes the packs of one row that still have waiting messages. Three kinds of the
+ * A note describes the packs of one row that still have waiting messages. Four kinds of the
  * primary's own records end with notes (fabric/protocol/shelves.h):
  *
- *    SHELVE   a MEMO   | memo's head 24 | about 16 | note 120 | names that leave the log, 8 each |
- *    LOAD     a TXN    | copies, as in carry.h | their memo | about 16 | note 120 |
- *    NOTES    a MEMO   | memo's head 24 | about 16, with PETAL_NOTES_ALL | all notes |
+ *    a MEMO   | memo's head 24 | about 24 | notes, 120 each | keys | stamps | names, 8 each |
+ *       SHELVE   one note, its keys and stamps, and the names that leave the log
+ *       MERGE    the notes of the new row and of its sources
+ *       NOTES    all notes, keys and stamps, with PETAL_NOTES_ALL
  *
- * A note replaces the earlier one of its row. The acknowledgements of a LOAD have the lease
- * PETAL_NOTES_LOADED. The functions do no I/O.
+ *    a TXN    | copies, as in carry.h | their memo | keys | about 24 | note 120 |
+ *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED
+ *
+ * A note replaces the earlier one of its row, and a key the earlier one of its queue. The functions
+ * do no I/O.
  */
 
-#define PETAL_NOTES_MAGIC UINT32_C(0x31666873) /* "shf1" */
+#define PETAL_NOTES_MAGIC UINT32_C(0x32666873) /* "shf2" */
 #define PETAL_NOTES_ALL 1u
 #define PETAL_NOTES_LOADED UINT64_MAX
+/* The behind shelves of a queue. */
+#define PETAL_NOTES_SHELVES_MAX 32u
 
 enum petal_shelf_kind {
 	PETAL_SHELF_READY,  /* by name */
-	PETAL_SHELF_BEHIND, /* the messages of one key, by name */
+	PETAL_SHELF_BEHIND, /* the messages of some keys, each key by name */
 	PETAL_SHELF_LATER, /* each row by the time at which its messages are due */
 	PETAL_SHELF_KINDS
 };
@@ -34,16 +42,17 @@ enum petal_shelf_kind {
 struct petal_notes_about {
 	uint32_t magic, flags;
 	uint32_t note_count, name_count;
+	uint32_t key_count, stamp_count;
 };
 
 struct petal_note {
 	uint64_t row;
-	uint64_t key;   /* for PETAL_SHELF_BEHIND */
-	uint64_t stamp; /* of all its messages: see stamps.h */
+	uint64_t key;  /* for PETAL_SHELF_BEHIND: the number of the shelf */
+	uint64_t base; /* this plus taken_count orders the rows of a shelf */
 	uint64_t low,
 		high; /* the names of the waiting messages lie between these */
 	uint64_t count, bytes;             /* of all its packs */
-	uint64_t taken_count, taken_bytes; /* before the front */
+	uint64_t taken_count, taken_bytes; /* that have left the row */
 	/*
 	 * For PETAL_SHELF_LATER: no message is due before the first, or after the second. Others
 	 * have the time of their front, and the end of their last delay or 0, only for counts.
@@ -58,13 +67,33 @@ struct petal_note {
 	uint32_t kind;
 };
 
-static_assert(sizeof(struct petal_notes_about) == 16, "layout");
+/* A key with messages on a behind shelf. Those entries wait that have its tag, from @low on. */
+struct petal_note_key {
+	uint64_t key;
+	uint64_t low,
+		high;   /* names; no message waits if high is less than low */
+	uint32_t tag;   /* differs each time that the key joins a shelf */
+	uint16_t queue; /* from 1 on */
+	uint16_t shelf;
+};
+
+/* The stamp (stamps.h) of the messages in packs, from one record up to the next such entry. */
+struct petal_note_stamp {
+	uint64_t lsn, stamp;
+	uint64_t accepted_ns; /* of that record */
+};
+
+static_assert(sizeof(struct petal_notes_about) == 24, "layout");
+static_assert(sizeof(struct petal_note_key) == 32, "layout");
+static_assert(sizeof(struct petal_note_stamp) == 24, "layout");
 static_assert(sizeof(struct petal_note) == 120, "layout");
 
 /* The notes of one record, in place. */
 struct petal_notes {
 	struct petal_notes_about about;
 	const struct petal_note *notes;
+	const struct petal_note_key *keys;
+	const struct petal_note_stamp *stamps;
 	const uint64_t *names;
 };
 
@@ -80,8 +109,24 @@ static inline bool petal_note_is_valid(const struct petal_note *note,
 	       note->kind < PETAL_SHELF_KINDS && note->first <= note->end &&
 	       note->end <= PETAL_PACK_NUMBER_MAX && note->offset % 8 == 0 &&
 	       note->offset < PETAL_PACK_BYTES_MAX &&
+	       (note->kind != PETAL_SHELF_BEHIND ||
+		note->key < PETAL_NOTES_SHELVES_MAX) &&
 	       note->taken_count <= note->count &&
 	       note->taken_bytes <= note->bytes;
+}
+
+static inline bool petal_note_key_is_live(const struct petal_note_key *key)
+{
+	return key->low <= key->high;
+}
+
+/** petal_notes_bytes() - the length of @about, and of all that it counts */
+static inline uint64_t petal_notes_bytes(const struct petal_notes_about *about)
+{
+	return sizeof(*about) + about->note_count * sizeof(struct petal_note) +
+	       about->key_count * sizeof(struct petal_note_key) +
+	       about->stamp_count * sizeof(struct petal_note_stamp) +
+	       about->name_count * sizeof(uint64_t);
 }
 
 static inline bool petal_notes_is_load(const struct petal_txn *txn)
@@ -103,6 +148,8 @@ static inline bool petal_notes_read(const struct petal_record_durable *record,
 		(const void *)(payload + sizeof(struct petal_txn_head));
 	const struct petal_memo_head *head = (const void *)payload;
 	uint32_t rest = sizeof(ret->about) + sizeof(struct petal_note);
+	bool is_load = record->record.type == PETAL_RECORD_TYPE_TXN;
+	uint64_t keys_bytes;
 
 	if (record->session != 0 ||
 	    length < PETAL_RECORD_ENVELOPE_BYTES + sizeof(*head) + rest ||
@@ -112,21 +159,57 @@ static inline bool petal_notes_read(const struct petal_record_durable *record,
 	if (record->record.type == PETAL_RECORD_TYPE_MEMO &&
 	    head->date_count == 0 && head->tries_count == 0)
 		rest = length - (uint32_t)sizeof(*head);
-	else if (record->record.type != PETAL_RECORD_TYPE_TXN ||
-		 ack->lease != PETAL_NOTES_LOADED)
+	else if (!is_load || ack->lease != PETAL_NOTES_LOADED)
 		return false;
 	ret->about =
 		*(const struct petal_notes_about *)(payload + length - rest);
+	keys_bytes = is_load ? ret->about.key_count * sizeof(*ret->keys) : 0;
 	if (ret->about.magic != PETAL_NOTES_MAGIC ||
-	    ret->about.note_count == 0 ||
-	    rest != sizeof(ret->about) +
-			    ret->about.note_count * sizeof(*ret->notes) +
-			    ret->about.name_count * sizeof(*ret->names))
+	    ret->about.note_count == 0 || rest + keys_bytes > length ||
+	    rest + keys_bytes != petal_notes_bytes(&ret->about))
 		return false;
 	ret->notes =
 		(const void *)(payload + length - rest + sizeof(ret->about));
-	ret->names = (const void *)(ret->notes + ret->about.note_count);
+	ret->keys =
+		is_load ? (const void *)(payload + length - rest - keys_bytes)
+			: (const void *)(ret->notes + ret->about.note_count);
+	ret->stamps = (const void *)(ret->keys + ret->about.key_count);
+	ret->names = (const void *)(ret->stamps + ret->about.stamp_count);
 	return true;
+}
+
+static inline bool petal_note_list(const struct petal_note *note,
+				   struct petal_pack_list *list)
+{
+	struct petal_pack_span *at = list->rows, *end = at + list->count;
+
+	while (at < end && at->row < note->row)
+		at++;
+	if (at < end && at->row == note->row) {
+		memmove(at, at + 1, (size_t)(--end - at) * sizeof(*at));
+		list->count--;
+	}
+	if (!petal_note_is_live(note))
+		return true;
+	if (list->count == PETAL_PACK_ROWS_MAX)
+		return false;
+	memmove(at + 1, at, (size_t)(end - at) * sizeof(*at));
+	*at = (struct petal_pack_span){ note->row, note->first, note->end };
+	list->count++;
+	return true;
+}
+
+/** petal_notes_list() - update the packs that a log needs; false: there are too many rows */
+static inline bool petal_notes_list(const struct petal_notes *notes,
+				    struct petal_pack_list *list)
+{
+	bool fits = true;
+
+	if ((notes->about.flags & PETAL_NOTES_ALL) != 0)
+		list->count = 0;
+	for (uint32_t n = 0; fits && n < notes->about.note_count; n++)
+		fits = petal_note_list(&notes->notes[n], list);
+	return fits;
 }
 
 #endif

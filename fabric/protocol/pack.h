@@ -73,7 +73,7 @@ struct petal_pack_entry {
 	uint64_t accepted_ns;
 	uint64_t key, due_ns, lapse_ns; /* each 0: none */
 	uint32_t flags;
-	uint32_t reserved;
+	uint32_t tag; /* on a behind shelf: see struct petal_note_key */
 };
 
 static_assert(sizeof(struct petal_pack_head) == 80, "layout");

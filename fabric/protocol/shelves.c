@@ -34,12 +34,15 @@ void primary_close_shelves(struct petal_primary *p)
 
 	if (s == NULL)
 		return;
-	for (unsigned i = 0; i < s->queue_count; i++)
+	for (unsigned i = 0; i < s->queue_count; i++) {
 		shelves_close_reader(&s->queues[i].reader);
+		free(s->queues[i].keys);
+	}
+	shelves_close_merge(s);
 	shelves_close_reader(&s->search.reader);
 	petal_pack_close(s->unfinished.pack);
 	free(s->rows);
-	free(s->keys);
+	free(s->stamps);
 	free(s);
 	p->shelves = NULL;
 }
@@ -49,7 +52,7 @@ void petal_shelves_allow(struct petal_primary *p, bool is_on)
 	struct petal_shelves *s = p->shelves;
 
 	/* An epoch's number comes again after a restore of old directories, but not this tag. */
-	if (is_on && s->next_row == 0)
+	if ((is_on || s->live_count > 0) && s->next_row == 0)
 		s->next_row = (uint64_t)p->log->geometry.epoch << 32 |
 			      p->port.tag(p->port.self) >> 1;
 	s->is_on = is_on;
@@ -206,7 +209,10 @@ bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 		    s->rows[n].note.longest > petal_recovery_extent_max(bytes))
 			return false;
 	}
-	return s->row_count < shelves_rows_max(bytes) &&
+	return s->row_count < shelves_rows_max(s, bytes) &&
+	       shelves_list_fits(bytes, s->key_count,
+				 sizeof(struct petal_note_key)) &&
+	       shelves_list_fits(bytes, s->stamp_count, sizeof(*s->stamps)) &&
 	       s->unfinished.note.longest <= petal_recovery_extent_max(bytes);
 }
 

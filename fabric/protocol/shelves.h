@@ -16,12 +16,17 @@
  *
  *    a ready shelf      for all that comes while takers have enough to take
  *    a later shelf      for delays and retries without a key
- *    behind shelves     one for each key whose followers would keep other keys from the takers
+ *    behind shelves     up to 32, shared by the keys whose followers would keep other keys from
+ *                       the takers
  *
  * Shelve: the primary builds a pack, and the members fetch and store it. Then one record names the
  * messages that leave the log, and has the row's new note (notes.h). Load: one record puts the
  * front's messages again under their old names, and moves the note. Takers, leases, expiry and
- * acknowledgements only ever meet messages in the ring. So a pack needs no index or compaction.
+ * acknowledgements only ever meet messages in the ring. So a pack needs no index.
+ *
+ * Merge: each epoch needs new rows, and so does each pack of random delays. So the primary copies
+ * some rows of one shelf into a new row when there are too many. One record for each new pack
+ * moves all their notes.
  *
  * Always true:
  * 1. In each prefix of the log, an open message is either in a record or behind a note's front.
@@ -32,12 +37,16 @@
  * 5. A member deletes a pack only when the record that ends its need is at disk2, and on the
  *    member's own disk.
  * 6. A load needs no disk space, and has room in the ring that producers cannot take.
+ * 7. The number of shelves is fixed, each shelf can be merged into one row, and the last rows are
+ *    reserved for merges. So no workload uses up the rows.
  *
  * A full disk leaves the pack unfinished, so the ring fills and producers wait. A pack may use the
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.
  *
- * The ring still bounds: messages with a lease, the oldest message of each blocked key, delays of
- * less than two seconds, and the number of rows. A ring that sizes itself grows for these.
+ * The ring still bounds: messages with a lease, the oldest message of each blocked key, and delays
+ * of less than two seconds. It also has 32 bytes for each key on a behind shelf, and 24 for each
+ * epoch with messages on disk. Each list may take 1/32 of it. A ring that sizes itself grows for
+ * all of these.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */

@@ -20,17 +20,6 @@
 /* A record stays below PETAL_LOG_LONG_BYTES, with its memo. */
 #define RECORD_BYTES (56u << 10)
 
-struct load {
-	struct petal_note note;
-	int64_t credit;
-	uint64_t until_ns; /* on the ring's clock: later messages stay */
-	uint64_t bytes, lost;
-	unsigned count;
-	struct petal_message names[PETAL_TXN_ACKS_MAX];
-	struct petal_output copies[PETAL_TXN_ACKS_MAX];
-	struct petal_memo memo;
-};
-
 /* Which row. */
 
 static bool is_purged(const struct petal_primary *p,
@@ -40,11 +29,10 @@ static bool is_purged(const struct petal_primary *p,
 }
 
 static bool is_due(struct petal_primary *p, const struct shelves_row *row,
-		   uint64_t now_ns)
+		   const struct shelves_row *ready, uint64_t now_ns)
 {
 	const struct petal_note *note = &row->note;
 	uint64_t due_ns = shelves_local_ns(p, note->due_ns);
-	unsigned i = note->queue - 1;
 
 	if (now_ns < row->tries.again_ns) {
 		shelves_wake(p, row->tries.again_ns);
@@ -55,9 +43,7 @@ static bool is_due(struct petal_primary *p, const struct shelves_row *row,
 			shelves_wake(p, due_ns - EARLY_NS);
 		return due_ns <= now_ns + EARLY_NS || is_purged(p, note);
 	}
-	return (note->kind == PETAL_SHELF_READY ||
-		shelves_key_is_free(p, i, note->key)) &&
-	       shelves_front(p->shelves, i, note->kind, note->key) == row;
+	return row == ready;
 }
 
 static bool has_credit(const struct petal_primary *p,
@@ -72,14 +58,8 @@ static bool has_credit(const struct petal_primary *p,
 
 static bool is_before(const struct petal_note *a, const struct petal_note *b)
 {
-	static const int ranks[] = { [PETAL_SHELF_BEHIND] = 0,
-				     [PETAL_SHELF_LATER] = 1,
-				     [PETAL_SHELF_READY] = 2 };
-
-	if (a->kind != b->kind)
-		return ranks[a->kind] < ranks[b->kind];
-	return a->kind == PETAL_SHELF_LATER ? a->due_ns < b->due_ns
-					    : a->low < b->low;
+	return a->kind != b->kind ? a->kind == PETAL_SHELF_LATER
+				  : a->due_ns < b->due_ns;
 }
 
 /* A read that was begun keeps its turn, or two rows could take the reader from each other. */
@@ -88,24 +68,39 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 {
 	struct petal_shelves *s = p->shelves;
 	struct shelves_queue *q = &s->queues[i];
-	struct shelves_row *best = NULL;
+	const struct shelves_row *ready =
+		shelves_front(s, i, PETAL_SHELF_READY, 0);
+	struct shelves_row *best = NULL, *behind;
 
-	q->has_due = false;
+	q->is_merge_in_the_way = false;
+	behind = shelves_choose_key(p, i, now_ns);
+	q->has_due = behind != NULL;
+	if (behind != NULL && !has_credit(p, &behind->note))
+		behind = NULL;
+	if (behind != NULL && behind->note.row == q->reader.name.row &&
+	    q->is_reading)
+		return behind;
 	for (unsigned n = 0; n < s->row_count; n++) {
 		struct shelves_row *row = &s->rows[n];
 
 		if (row->note.queue != i + 1 ||
-		    !petal_note_is_live(&row->note) || !is_due(p, row, now_ns))
+		    !petal_note_is_live(&row->note) ||
+		    !is_due(p, row, ready, now_ns))
 			continue;
 		q->has_due = true;
 		if (!has_credit(p, &row->note))
 			continue;
+		if (shelves_is_merging(s, row)) {
+			q->is_merge_in_the_way = true;
+			continue;
+		}
 		if (row->note.row == q->reader.name.row && q->is_reading)
 			return row;
 		if (best == NULL || is_before(&row->note, &best->note))
 			best = row;
 	}
-	return best;
+	return behind == NULL || (q->scan_yields && best != NULL) ? best
+								  : behind;
 }
 
 /*
@@ -146,20 +141,24 @@ static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
 	return until_ns > now_ns ? until_ns - now_ns : 1;
 }
 
-static void add_to_memo(struct load *load, const struct petal_pack_entry *entry)
+static void add_to_memo(const struct petal_primary *p,
+			struct shelves_load *load,
+			const struct petal_pack_entry *entry)
 {
 	struct petal_memo *memo = &load->memo;
 	struct petal_memo_date *date = &memo->dates[memo->head.date_count];
 	uint64_t accepted_ns = MIN(entry->accepted_ns, memo->head.clock_ns);
+	uint64_t stamp = petal_primary_stamp(p, entry->name >> 8);
 
 	if (date > memo->dates &&
+	    date[-1].which % PETAL_MEMO_ONE_COPY == stamp &&
 	    accepted_ns <= date[-1].accepted_ns + DATE_NS &&
 	    accepted_ns >= date[-1].accepted_ns)
 		date[-1].which += PETAL_MEMO_ONE_COPY;
 	else
-		memo->dates[memo->head.date_count++] = (struct petal_memo_date){
-			PETAL_MEMO_ONE_COPY | load->note.stamp, accepted_ns
-		};
+		memo->dates[memo->head.date_count++] =
+			(struct petal_memo_date){ PETAL_MEMO_ONE_COPY | stamp,
+						  accepted_ns };
 	if ((entry->flags & PETAL_PACK_TRIED) != 0)
 		memo->tries[memo->head.tries_count++] =
 			(struct petal_memo_tries){
@@ -172,8 +171,34 @@ static void add_to_memo(struct load *load, const struct petal_pack_entry *entry)
 			};
 }
 
-static void add(const struct petal_primary *p, struct load *load,
-		const struct petal_pack_entry *entry)
+void shelves_begin_load(const struct petal_primary *p,
+			const struct petal_note *note, int64_t credit,
+			struct shelves_load *load)
+{
+	load->note = *note;
+	load->credit = credit;
+	load->bytes = load->lost = load->count = load->key_count = 0;
+	load->memo.head = primary_memo_head(p);
+	load->memo.secret.magic = 0;
+}
+
+static bool is_full(const struct petal_primary *p,
+		    const struct shelves_load *load, uint32_t length)
+{
+	uint64_t most = MIN(p->log->geometry.data_bytes / 64, RECORD_BYTES);
+
+	if (p->shrink.bytes != 0)
+		most = MIN(most, p->shrink.bytes / 64);
+	return load->count == PETAL_TXN_ACKS_MAX ||
+	       (int64_t)load->bytes >= load->credit ||
+	       (load->count > 0 &&
+		load->bytes + load->key_count * sizeof(load->keys[0]) + length >
+			most);
+}
+
+bool shelves_add_to_load(const struct petal_primary *p,
+			 struct shelves_load *load,
+			 const struct petal_pack_entry *entry)
 {
 	const uint8_t *bytes = petal_pack_payload(entry);
 	uint64_t clock_ns = load->memo.head.clock_ns;
@@ -182,8 +207,9 @@ static void add(const struct petal_primary *p, struct load *load,
 		.length = entry->length,
 		.is_traced = (entry->flags & PETAL_PACK_TRACED) != 0,
 	};
-	uint64_t size = petal_pack_entry_bytes(entry->flags, entry->length);
 
+	if (is_full(p, load, entry->length))
+		return false;
 	load->names[load->count] = (struct petal_message){
 		.queue = note->queue,
 		.lsn = entry->name >> 8,
@@ -203,62 +229,40 @@ static void add(const struct petal_primary *p, struct load *load,
 		.trace = item.is_traced ? petal_txn_trace(bytes) : NULL,
 		.has_span = true,
 	};
-	add_to_memo(load, entry);
+	add_to_memo(p, load, entry);
 	load->bytes += primary_cost(&item);
-	note->offset += (uint32_t)size;
-	note->taken_bytes = MIN(note->taken_bytes + size, note->bytes);
-	note->taken_count = MIN(note->taken_count + 1, note->count);
-	if (note->kind != PETAL_SHELF_LATER) {
-		note->low = entry->name + 1;
-		note->accepted_ns = entry->accepted_ns;
-	}
-	if ((entry->flags & PETAL_PACK_LAST) != 0)
-		shelves_leave_pack(note);
+	shelves_take(note, entry);
+	return true;
 }
 
-/* The counts differ from the head only after a pack was given up. */
-static void enter_pack(struct load *load, const struct petal_pack_head *head)
-{
-	struct petal_note *note = &load->note;
-
-	load->lost = head->count_before - note->taken_count;
-	note->taken_count = MIN(head->count_before, note->count);
-	note->taken_bytes =
-		MIN(head->bytes_before + sizeof(*head), note->bytes);
-	note->offset = sizeof(*head);
-}
-
-/* Adds the entries that the reader has, beginning with @entry. */
-static void gather(const struct petal_primary *p, struct load *load,
+/* Adds the entries that the reader has, beginning with @entry. Later ones than @until_ns stay. */
+static void gather(const struct petal_primary *p, struct shelves_load *load,
 		   const struct petal_pack_entry *entry,
-		   const struct shelves_reader *reader)
+		   const struct shelves_reader *reader, uint64_t until_ns)
 {
-	uint64_t most = MIN(p->log->geometry.data_bytes / 64, RECORD_BYTES);
 	struct petal_note *note = &load->note;
+	bool is_later = note->kind == PETAL_SHELF_LATER;
 
-	if (p->shrink.bytes != 0)
-		most = MIN(most, p->shrink.bytes / 64);
 	do {
-		bool is_later = note->kind == PETAL_SHELF_LATER;
-
 		note->due_ns =
 			is_later
 				? shelves_moment(entry->due_ns, entry->lapse_ns)
 				: MAX(entry->due_ns, entry->accepted_ns);
-		if ((is_later && note->due_ns > load->until_ns) ||
-		    load->count == PETAL_TXN_ACKS_MAX ||
-		    (int64_t)load->bytes >= load->credit ||
-		    (load->count > 0 && load->bytes + entry->length > most))
+		if ((is_later && note->due_ns > until_ns) ||
+		    !shelves_add_to_load(p, load, entry))
 			return;
-		add(p, load, entry);
+		shelves_pass(note, entry);
 	} while (note->offset != 0 &&
 		 petal_pack_entry(reader->part, reader->name, note->offset,
 				  &entry) == 0);
 }
 
-static bool publish(struct petal_primary *p, const struct load *load)
+bool shelves_publish_load(struct petal_primary *p,
+			  const struct shelves_load *load)
 {
-	const struct petal_notes_about about = { PETAL_NOTES_MAGIC, 0, 1, 0 };
+	const struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
+						 .note_count = 1,
+						 .key_count = load->key_count };
 	unsigned i = load->note.queue - 1;
 	struct shelves_queue *q = &p->shelves->queues[i];
 	struct petal_mpsc_claim claim;
@@ -267,8 +271,8 @@ static bool publish(struct petal_primary *p, const struct load *load)
 
 	petal_txn_bytes(load->count, load->copies, load->count, &txn_bytes);
 	length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + txn_bytes +
-			    petal_memo_length(&load->memo) + sizeof(about) +
-			    sizeof(load->note));
+			    petal_memo_length(&load->memo) +
+			    petal_notes_bytes(&about));
 	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
 	    0) {
 		/* The primary compacts the ring, as for a consumer's record. */
@@ -280,6 +284,7 @@ static bool publish(struct petal_primary *p, const struct load *load)
 			0);
 	petal_memo_write(to + txn_bytes, &load->memo);
 	to += txn_bytes + petal_memo_length(&load->memo);
+	to = mempcpy(to, load->keys, load->key_count * sizeof(load->keys[0]));
 	memcpy(mempcpy(to, &about, sizeof(about)), &load->note,
 	       sizeof(load->note));
 	shelves_set(p, &load->note);
@@ -318,38 +323,23 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 		p, i, &row->tries, name, row->note.offset,
 		row->note.kind == PETAL_SHELF_READY ? READY_BYTES : SIDE_BYTES,
 		&head);
-	struct load load;
+	struct shelves_load load;
 
 	q->is_reading = q->reader.end_ns != 0;
+	q->scan_yields &= q->is_reading;
 	if (entry == NULL)
 		return 0;
-	load.note = row->note;
-	load.credit = credit;
-	load.until_ns = until_ns;
-	load.bytes = load.lost = load.count = 0;
-	load.memo.head = primary_memo_head(p);
-	load.memo.secret.magic = 0;
+	shelves_begin_load(p, &row->note, credit, &load);
 	if (head != NULL)
-		enter_pack(&load, head);
-	gather(p, &load, entry, &q->reader);
+		load.lost = shelves_pass_head(&load.note, head);
+	gather(p, &load, entry, &q->reader, until_ns);
 	/* The note knew only that the front is not due before the last load. */
 	if (load.count == 0)
 		row->note.due_ns = load.note.due_ns;
-	if (load.count > 0 && publish(p, &load))
+	if (load.count > 0 && shelves_publish_load(p, &load))
 		return load.bytes;
 	shelves_wake(p, p->memos.now_ns + LOOK_NS);
 	return 0;
-}
-
-/* The credit of one key leaves room for the other keys. */
-static int64_t credit_of(const struct petal_primary *p,
-			 const struct petal_note *note)
-{
-	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
-
-	if (note->kind == PETAL_SHELF_BEHIND)
-		return (int64_t)(p->shelves->share / q->rows[note->kind] + 1);
-	return note->kind == PETAL_SHELF_READY ? q->credit : q->side_credit;
 }
 
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
@@ -378,10 +368,16 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		credit = room_of(p, &row->note, false);
 	if (is_purged(p, &row->note))
 		until_ns = UINT64_MAX;
-	credit = MIN(credit, credit_of(p, &row->note));
+	credit = MIN(credit, row->note.kind == PETAL_SHELF_READY
+				     ? q->credit
+				     : q->side_credit);
 	q->lacks_room = credit <= 0;
 	if (q->lacks_room)
 		shelves_wake(p, now_ns + ROOM_NS);
+	if (credit > 0 && row->note.kind == PETAL_SHELF_BEHIND) {
+		shelves_scan(p, row, credit);
+		credit = 0;
+	}
 	while (credit > 0 && bytes > 0 && petal_note_is_live(&row->note)) {
 		bytes = load_once(p, row, credit, until_ns);
 		credit -= (int64_t)bytes;

@@ -11,34 +11,64 @@
 #include "shm/error.h"
 
 #define ROWS_LEAST 32u
+#define ROWS_FOR_QUEUE 10u
 #define SLACK_BYTES (32u << 10)
 
 struct shelves_row *shelves_row(const struct petal_shelves *s, uint64_t id)
 {
-	for (unsigned n = s->row_count; n-- > 0;) {
-		if (s->rows[n].note.row == id)
-			return &s->rows[n];
+	unsigned from = 0, to = s->row_count;
+
+	while (from < to) {
+		unsigned middle = from + (to - from) / 2;
+
+		if (s->rows[middle].note.row == id)
+			return &s->rows[middle];
+		if (s->rows[middle].note.row < id)
+			from = middle + 1;
+		else
+			to = middle;
 	}
 	return NULL;
+}
+
+static struct shelves_row *first_from(const struct petal_shelves *s, unsigned i,
+				      uint32_t kind, uint64_t key,
+				      uint64_t rank)
+{
+	struct shelves_row *best = NULL;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (petal_note_is_live(note) &&
+		    shelves_is_of(note, i, kind, key) &&
+		    shelves_rank(note) >= rank &&
+		    (best == NULL ||
+		     shelves_rank(note) < shelves_rank(&best->note)))
+			best = &s->rows[n];
+	}
+	return best;
 }
 
 struct shelves_row *shelves_front(const struct petal_shelves *s, unsigned i,
 				  uint32_t kind, uint64_t key)
 {
-	for (unsigned n = 0; s->queues[i].rows[kind] > 0 && n < s->row_count;
-	     n++) {
-		if (petal_note_is_live(&s->rows[n].note) &&
-		    shelves_is_of(&s->rows[n].note, i, kind, key))
-			return &s->rows[n];
-	}
-	return NULL;
+	return first_from(s, i, kind, key, 0);
 }
 
-unsigned shelves_rows_max(uint64_t bytes)
+struct shelves_row *shelves_next(const struct petal_shelves *s,
+				 const struct petal_note *note)
+{
+	return first_from(s, note->queue - 1, note->kind, note->key,
+			  shelves_rank(note) + 1);
+}
+
+unsigned shelves_rows_max(const struct petal_shelves *s, uint64_t bytes)
 {
 	uint64_t rows = bytes / 64 / sizeof(struct petal_note);
+	unsigned least = MAX(ROWS_LEAST, ROWS_FOR_QUEUE * s->queue_count);
 
-	return (unsigned)MIN(MAX(rows, ROWS_LEAST), PETAL_PACK_ROWS_MAX);
+	return (unsigned)MIN(MAX(rows, least), PETAL_PACK_ROWS_MAX);
 }
 
 bool shelves_reserve_row(struct petal_shelves *s)
@@ -76,15 +106,26 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 		for (; row > s->rows && row[-1].note.row > note->row; row--)
 			*row = row[-1];
 		*row = (struct shelves_row){ .kept = note->first,
-					     .marked = note->first };
+					     .marked = note->first,
+					     .moved_ns = p->memos.now_ns };
 	} else {
 		count(s, &row->note, UINT64_MAX);
-		s->is_moved |= row->note.first != note->first;
+		if (row->note.first != note->first) {
+			s->is_moved = true;
+			row->moved_ns = p->memos.now_ns;
+			row->tries = (struct shelves_tries){ 0 };
+		}
+	}
+	if (note->kind == PETAL_SHELF_BEHIND && !petal_note_is_live(note) &&
+	    petal_note_is_live(&row->note)) {
+		const struct shelves_row *next = shelves_next(s, &row->note);
+
+		shelves_move_keys(s, note, UINT64_MAX,
+				  next == NULL ? 0 : next->note.row, 0);
+		s->queues[note->queue - 1].has_ended_key = true;
 	}
 	row->note = *note;
 	count(s, note, 1);
-	s->queues[note->queue - 1].has_ended_key |=
-		note->kind == PETAL_SHELF_BEHIND && !petal_note_is_live(note);
 	return row;
 }
 
@@ -98,6 +139,44 @@ void shelves_leave_pack(struct petal_note *note)
 	note->taken_bytes = note->bytes;
 }
 
+/* Only the keys know which entries of a behind shelf wait. */
+uint64_t shelves_pass_head(struct petal_note *note,
+			   const struct petal_pack_head *head)
+{
+	uint64_t taken = note->taken_count;
+
+	note->offset = sizeof(*head);
+	if (note->kind == PETAL_SHELF_BEHIND)
+		return 0;
+	note->taken_count = MIN(head->count_before, note->count);
+	note->taken_bytes =
+		MIN(head->bytes_before + sizeof(*head), note->bytes);
+	return head->count_before - taken;
+}
+
+void shelves_take(struct petal_note *note, const struct petal_pack_entry *entry)
+{
+	uint64_t size = petal_pack_entry_bytes(entry->flags, entry->length);
+
+	note->taken_bytes = MIN(note->taken_bytes + size, note->bytes);
+	note->taken_count = MIN(note->taken_count + 1, note->count);
+	if (note->kind == PETAL_SHELF_READY) {
+		note->low = entry->name + 1;
+		note->accepted_ns = entry->accepted_ns;
+	}
+}
+
+void shelves_pass(struct petal_note *note, const struct petal_pack_entry *entry)
+{
+	note->offset +=
+		(uint32_t)petal_pack_entry_bytes(entry->flags, entry->length);
+	if (note->taken_count == note->count)
+		note->first = note->end - 1;
+	if ((entry->flags & PETAL_PACK_LAST) != 0 ||
+	    note->taken_count == note->count)
+		shelves_leave_pack(note);
+}
+
 /* Records. */
 
 void *shelves_claim(struct petal_primary *p,
@@ -108,9 +187,7 @@ void *shelves_claim(struct petal_primary *p,
 	uint8_t *to;
 
 	*ret_length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
-				 sizeof(*about) +
-				 about->note_count * sizeof(struct petal_note) +
-				 about->name_count * sizeof(uint64_t));
+				 petal_notes_bytes(about));
 	if (primary_claim(p, *ret_length, p->log->geometry.data_bytes,
 			  ret_claim) != 0)
 		return NULL;
@@ -143,6 +220,39 @@ void shelves_publish(struct petal_primary *p,
 		p->shelves->is_corrupt = true;
 }
 
+static uint32_t count_live_keys(const struct petal_shelves *s)
+{
+	uint32_t count = 0;
+
+	for (unsigned i = 0; i < s->queue_count; i++) {
+		for (uint32_t n = 0; n < s->queues[i].key_count; n++)
+			count += petal_note_key_is_live(
+				&s->queues[i].keys[n].note);
+	}
+	return count;
+}
+
+static uint8_t *write_live_keys(const struct petal_shelves *s, uint8_t *to)
+{
+	for (unsigned i = 0; i < s->queue_count; i++) {
+		for (uint32_t n = 0; n < s->queues[i].key_count; n++) {
+			const struct petal_note_key *key =
+				&s->queues[i].keys[n].note;
+
+			if (petal_note_key_is_live(key))
+				to = mempcpy(to, key, sizeof(*key));
+		}
+	}
+	return to;
+}
+
+static void stop_merge(struct petal_primary *p)
+{
+	if (p->shelves->unfinished.is_merge)
+		shelves_abort(p);
+	shelves_close_merge(p->shelves);
+}
+
 /*
  * Writes all notes. @change may alter each of them first, and is only called if the ring has room.
  * Returns whether it had.
@@ -153,13 +263,17 @@ static bool write_all(struct petal_primary *p,
 				     struct petal_note *note))
 {
 	struct petal_shelves *s = p->shelves;
-	const struct petal_notes_about about = { PETAL_NOTES_MAGIC,
-						 PETAL_NOTES_ALL, s->live_count,
-						 0 };
+	struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
+					   .flags = PETAL_NOTES_ALL,
+					   .note_count = s->live_count,
+					   .key_count = count_live_keys(s) };
 	struct petal_mpsc_claim claim;
 	uint32_t length;
-	uint8_t *to = shelves_claim(p, &about, &claim, &length);
+	uint8_t *to;
 
+	shelves_prune_stamps(s);
+	about.stamp_count = s->stamp_count;
+	to = shelves_claim(p, &about, &claim, &length);
 	if (to == NULL)
 		return false;
 	for (unsigned n = 0; n < s->row_count; n++) {
@@ -171,14 +285,18 @@ static bool write_all(struct petal_primary *p,
 		if (change != NULL)
 			change(p, row, &note);
 		if (note.first != row->note.first) {
+			if (shelves_is_merging(s, row))
+				stop_merge(p);
 			s->queues[note.queue - 1].dropped +=
 				note.taken_count - row->note.taken_count;
-			row->tries = (struct shelves_tries){ 0 };
 			shelves_ask_again(p, note.queue - 1);
 			shelves_set(p, &note);
 		}
 		to = mempcpy(to, &note, sizeof(note));
 	}
+	to = write_live_keys(s, to);
+	if (s->stamp_count > 0)
+		memcpy(to, s->stamps, s->stamp_count * sizeof(*s->stamps));
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	return true;
 }
@@ -191,8 +309,11 @@ uint64_t primary_shelves_pos(const struct petal_primary *p)
 bool shelves_repeat(struct petal_primary *p)
 {
 	const struct petal_shelves *s = p->shelves;
+	const struct petal_notes_about all = { .note_count = s->live_count,
+					       .key_count = s->key_count,
+					       .stamp_count = s->stamp_count };
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
-			2 * s->live_count * sizeof(struct petal_note);
+			2 * petal_notes_bytes(&all);
 
 	return primary_shelves_pos(p) <= p->trim_pos &&
 	       (p->accepted.pos - p->trim_pos > most ||
@@ -231,9 +352,14 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 
 		if (!petal_note_is_live(note) || note->queue != i + 1)
 			continue;
-		has_any |= note->low >> 8 <= lsn;
+		has_any |= note->low >> 8 <= lsn &&
+			   (note->kind != PETAL_SHELF_BEHIND ||
+			    is_purged(p, note));
 		has_whole |= is_purged(p, note);
 	}
+	for (uint32_t n = 0; n < q->key_count; n++)
+		has_any |= petal_note_key_is_live(&q->keys[n].note) &&
+			   q->keys[n].note.low >> 8 <= lsn;
 	if (has_whole && write_all(p, purge_row))
 		s->purge_pos = s->end_pos;
 	s->queues[i].look_ns = 0;
@@ -264,6 +390,24 @@ int petal_shelves_give_up(struct petal_primary *p)
 	return petal_shelves_missing(p) == NULL || write_all(p, skip_pack)
 		       ? 0
 		       : -EAGAIN;
+}
+
+static void drop_orphan(const struct petal_primary *p,
+			const struct shelves_row *row, struct petal_note *note)
+{
+	if (!shelves_is_orphan(p->shelves, &row->note))
+		return;
+	note->first = note->end - 1;
+	shelves_leave_pack(note);
+}
+
+bool shelves_drop_orphans(struct petal_primary *p)
+{
+	for (unsigned n = 0; n < p->shelves->row_count; n++) {
+		if (shelves_is_orphan(p->shelves, &p->shelves->rows[n].note))
+			return !p->is_paused && write_all(p, drop_orphan);
+	}
+	return true;
 }
 
 /* The end of packs. */
@@ -304,6 +448,7 @@ void shelves_release(struct petal_primary *p)
 		s->safe_pos = s->mark_pos;
 		s->mark_pos = 0;
 		s->serial++;
+		s->merged_pos = 0;
 	}
 	if (s->mark_pos != 0 || !s->is_moved)
 		return;
@@ -349,8 +494,12 @@ int primary_recall_notes(struct petal_primary *p,
 			return -ENOMEM;
 		shelves_set(p, &notes->notes[n]);
 	}
+	for (uint32_t n = 0; n < notes->about.stamp_count; n++) {
+		if (!shelves_add_stamp(s, notes->stamps[n]))
+			return -ENOMEM;
+	}
 	s->end_pos = p->carry.end_pos = view->end;
-	return 0;
+	return shelves_recall_keys(s, notes);
 }
 
 int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
@@ -362,26 +511,26 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 	s->serial = s->end_pos != 0;
 	s->is_active = s->row_count > 0;
 	tell_cuts(p);
+	shelves_prune_stamps(s);
+	for (uint32_t n = 0; n < s->stamp_count; n++) {
+		const struct petal_memo_date date = {
+			s->stamps[n].stamp, s->stamps[n].accepted_ns
+		};
+
+		petal_past_origin(&p->past, s->stamps[n].lsn, &date,
+				  p->head.lsn + 1);
+	}
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
-		const struct petal_memo_date date = { note->stamp,
-						      note->accepted_ns };
-		unsigned i = note->queue - 1;
-		struct shelf *shelf =
-			shelves_shelf(p, i, note->kind, note->key);
+		struct shelves_queue *q = &s->queues[note->queue - 1];
 
-		petal_past_origin(&p->past, note->low >> 8, &date,
-				  p->head.lsn + 1);
-		if (note->kind == PETAL_SHELF_LATER)
-			continue;
-		if (shelf == NULL)
-			shelf = shelves_add_key(p, i, note->key);
-		if (shelf == NULL)
-			return -ENOMEM;
-		shelf->high = MAX(shelf->high, note->high);
+		petal_past_date(&p->past, note->low >> 8, note->accepted_ns);
 		/* Older messages have passed the ready shelf, and must not enter it again. */
-		s->queues[i].ready.high =
-			MAX(s->queues[i].ready.high, note->high);
+		if (note->kind != PETAL_SHELF_LATER)
+			q->ready.high = MAX(q->ready.high, note->high);
+		q->has_ended_key |= note->kind == PETAL_SHELF_BEHIND;
 	}
+	for (unsigned i = 0; i < s->queue_count; i++)
+		shelves_forget_keys(s, i);
 	return 0;
 }

@@ -11,8 +11,12 @@
  *
  *    shelves_notes.c   the rows: their records, their recovery, and their end
  *    shelves_tails.c   which messages a queue gets, and which wait behind a shelf
+ *    shelves_keys.c    which keys are on the behind shelves
+ *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
  *    shelves_load.c    brings messages back into the ring
+ *    shelves_scan.c    finds the next messages of free keys on a behind shelf
+ *    shelves_merge.c   copies several rows into one
  *    shelves_store.c   builds packs, and waits for the members
  *    shelves.c         the step, the members' lists, and the counts
  *
@@ -22,6 +26,9 @@
 /* A delayed message stays in memory if it is due so soon. */
 #define SHELVES_NEAR_NS PETAL_S(2)
 #define SHELVES_QUESTIONS 32u
+/* The rows that one merge reads, and the number of its first reader. */
+#define SHELVES_SOURCES 16u
+#define SHELVES_MERGE_READER 64u
 
 /* The tries of a read. They alternate between our disk and the other members. */
 struct shelves_tries {
@@ -34,15 +41,31 @@ struct shelves_row {
 	uint32_t kept;   /* the members keep the packs from here on */
 	uint32_t marked; /* note.first at mark_pos */
 	bool is_open;    /* this primary may add packs */
-	struct shelves_tries tries;
+	bool is_torn;    /* a pack behind the front can be read nowhere */
+	struct shelves_tries tries,
+		inner_tries; /* at the front, and behind it */
+	uint64_t moved_ns;   /* when the front last left a pack */
+	uint64_t rest_ns;    /* no merge reads the row before */
 };
 
+/* The tail of a shelf, or of one key on a behind shelf. */
 struct shelf {
-	uint64_t key;
-	uint64_t high; /* messages with a higher name wait for the shelf */
+	uint64_t key;  /* as in a note */
+	uint64_t high; /* messages with a higher name wait for the ready shelf */
 	uint32_t queue, kind;
-	uint32_t first, last; /* the tail: places aside, + 1 */
-	uint64_t bytes;       /* of the tail */
+	uint32_t first, last; /* places aside, + 1 */
+	uint32_t packed; /* its first messages are in the unfinished pack */
+	uint64_t bytes;
+};
+
+struct shelves_key {
+	struct petal_note_key note;
+	struct shelf tail;
+	/* No message of the key waits before this place of a live row. Row 0: the shelf's front. */
+	uint64_t row, at;
+	/* For one scan: bytes that the key may get, and its first entry that stays, or 0. */
+	int64_t credit;
+	uint64_t stop;
 };
 
 struct shelves_reader {
@@ -58,11 +81,18 @@ struct shelves_queue {
 	struct shelves_reader reader;
 	int64_t credit; /* bytes that the queue may get from the ready shelf, or past it */
 	int64_t side_credit; /* the same from the other shelves */
-	bool is_starved;    /* it has messages, but none that a taker can get */
-	bool is_held_back;  /* dispatch has stopped for lack of credit */
-	bool lacks_room;    /* for a load */
-	bool is_reading;    /* for a load that has yet to be published */
-	bool has_ended_key; /* a behind shelf may be empty */
+	bool is_starved;   /* it has messages, but none that a taker can get */
+	bool is_held_back; /* dispatch has stopped for lack of credit */
+	bool lacks_room;   /* for a load */
+	bool is_reading;   /* for a load that has yet to be published */
+	bool is_merge_in_the_way; /* of a load, at the last search */
+	bool has_ended_key;       /* a key may have no messages in packs */
+	struct shelves_key *keys; /* in ascending order */
+	uint32_t key_count;
+	uint32_t turn;    /* the key with which the next scan begins */
+	bool scan_yields; /* the last scan has loaded nothing */
+	uint64_t scan_ns; /* the next search for a free key */
+	uint64_t behind_bytes[PETAL_NOTES_SHELVES_MAX]; /* of the keys' tails */
 	uint64_t parked[PETAL_SHELF_KINDS], parked_bytes;
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
 	uint64_t dropped;
@@ -78,12 +108,13 @@ struct shelves_queue {
 		lift_ns; /* the next search for the largest key, and for retries */
 };
 
-/* The pack that the members are storing. Its messages are the beginning of a tail. */
+/* The pack that the members are storing. Its messages begin some tails, or some rows. */
 struct shelves_unfinished {
 	struct petal_pack *pack; /* NULL: there is none */
 	struct petal_note note;  /* of this pack alone */
 	uint64_t begun_ns, offer_ns;
 	bool uses_reserve;
+	bool is_merge;
 };
 
 struct shelves_question {
@@ -110,8 +141,13 @@ struct petal_shelves {
 	unsigned row_count, live_count;
 	uint64_t next_row;
 	uint64_t bytes;
-	struct shelf *keys;
-	unsigned key_count;
+	uint32_t key_count;
+	struct petal_note_stamp *stamps; /* by lsn */
+	uint32_t stamp_count;
+
+	struct shelves_merge *merge; /* NULL: none is in progress */
+	uint64_t merge_ns;           /* the next search for rows to merge */
+	uint64_t merged_pos; /* end_pos at the last search; 0: another one is due */
 
 	uint64_t pos;       /* the log is kept from here on */
 	uint64_t end_pos;   /* of the last record with notes */
@@ -184,6 +220,35 @@ static inline bool shelves_is_of(const struct petal_note *note, unsigned i,
 	return note->queue == i + 1 && note->kind == kind && note->key == key;
 }
 
+static inline struct shelves_key *shelves_key_of(struct shelf *tail)
+{
+	return (void *)((char *)tail - offsetof(struct shelves_key, tail));
+}
+
+/* Orders the rows of a ready or behind shelf. */
+static inline uint64_t shelves_rank(const struct petal_note *note)
+{
+	return note->base + note->taken_count;
+}
+
+/* A place in a row, as one number. */
+static inline uint64_t shelves_place(uint32_t number, uint32_t offset)
+{
+	return (uint64_t)number << 32 | offset;
+}
+
+static inline uint64_t shelves_pack_bytes(const struct petal_primary *p)
+{
+	return MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
+}
+
+/* Whether a ring of @bytes can repeat so many keys or stamps with its notes. */
+static inline bool shelves_list_fits(uint64_t bytes, uint64_t count,
+				     size_t each)
+{
+	return count * each <= bytes / 32;
+}
+
 static inline bool shelves_is_missing(const struct shelves_row *row)
 {
 	return petal_note_is_live(&row->note) && row->tries.failures >= 2;
@@ -202,8 +267,11 @@ struct shelves_row *shelves_row(const struct petal_shelves *s, uint64_t id);
 /* The first row of a shelf that has messages, or NULL. */
 struct shelves_row *shelves_front(const struct petal_shelves *s, unsigned i,
 				  uint32_t kind, uint64_t key);
-/* How many rows a ring of @bytes may have. */
-unsigned shelves_rows_max(uint64_t bytes);
+/* The next one, or NULL. */
+struct shelves_row *shelves_next(const struct petal_shelves *s,
+				 const struct petal_note *note);
+/* How many rows this ring may have with a size of @bytes. */
+unsigned shelves_rows_max(const struct petal_shelves *s, uint64_t bytes);
 /* Makes sure that shelves_set() can add a row. */
 bool shelves_reserve_row(struct petal_shelves *s);
 /* Changes or adds a row. */
@@ -211,6 +279,17 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 				const struct petal_note *note);
 /* Moves a note's front to the next pack. */
 void shelves_leave_pack(struct petal_note *note);
+/* Moves a note's front behind a head. Returns how many messages were given up before it. */
+uint64_t shelves_pass_head(struct petal_note *note,
+			   const struct petal_pack_head *head);
+/* Counts an entry as taken. */
+void shelves_take(struct petal_note *note,
+		  const struct petal_pack_entry *entry);
+/* Moves a note's front behind its entry. */
+void shelves_pass(struct petal_note *note,
+		  const struct petal_pack_entry *entry);
+/* Ends the rows of behind shelves without keys. Returns false if the ring has no room. */
+bool shelves_drop_orphans(struct petal_primary *p);
 /* Publishes a record that has the notes' changes. @is_needed: the trim has to wait for it. */
 void shelves_publish(struct petal_primary *p,
 		     const struct petal_mpsc_claim *claim, uint32_t type,
@@ -226,12 +305,9 @@ void shelves_release(struct petal_primary *p);
 
 /* shelves_tails.c */
 
-/* NULL: the key has no shelf. */
-struct shelf *shelves_shelf(const struct petal_primary *p, unsigned i,
-			    uint32_t kind, uint64_t key);
-/* NULL: there is no memory. The call moves other behind shelves. */
-struct shelf *shelves_add_key(struct petal_primary *p, unsigned i,
-			      uint64_t key);
+/* Returns the tail of a shelf that comes after @tail, which is NULL at first; or NULL. */
+struct shelf *shelves_tail(const struct petal_primary *p,
+			   const struct petal_note *of, struct shelf *tail);
 /* Adds a message to a tail. It is aside, but in no heap and in no list of a key. */
 void shelves_append(struct petal_primary *p, struct shelf *shelf,
 		    uint32_t place);
@@ -239,13 +315,53 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf);
 /* Frees such a place. */
 void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place);
-/* Whether a key has no message before its shelf. */
-bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
-			 uint64_t key);
+/* Gives a queue the first message of a tail. */
+void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
+			uint64_t now_ns);
 /* Whether new messages have to wait for the ready shelf. */
 bool shelves_is_busy(const struct petal_primary *p, unsigned i);
 /* Gives a queue the tails of shelves without packs. Returns whether it got any message. */
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns);
+
+/* shelves_keys.c */
+
+/* NULL: the key is on no shelf. */
+struct shelves_key *shelves_key(const struct shelves_queue *q, uint64_t key);
+/* Whether an entry of a row, from its front on, has yet to be loaded. */
+bool shelves_entry_waits(const struct petal_shelves *s,
+			 const struct petal_note *note,
+			 const struct petal_pack_entry *entry);
+/* Whether a key has no message before its shelf. */
+bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
+			 uint64_t key);
+/* Whether a row is on a behind shelf without keys, which happens after a loss. */
+bool shelves_is_orphan(const struct petal_shelves *s,
+		       const struct petal_note *note);
+/* Returns the bytes of the followers that shelves_park_keys() would park. */
+uint64_t shelves_measure_keys(struct petal_primary *p, unsigned i);
+/* Parks the followers of the largest keys without a shelf. Returns the number of their shelf. */
+uint32_t shelves_park_keys(struct petal_primary *p, unsigned i);
+/* Gives a queue the tails of keys without packs. Returns whether it got any message. */
+bool shelves_end_keys(struct petal_primary *p, unsigned i, uint64_t now_ns);
+/* Lets the keys whose place is in a row, and before @until, go on at another place. */
+void shelves_move_keys(struct petal_shelves *s, const struct petal_note *from,
+		       uint64_t until, uint64_t row, uint64_t at);
+/* Forgets the keys that have messages neither in packs nor in a tail. */
+void shelves_forget_keys(struct petal_shelves *s, unsigned i);
+/* Enters the keys of an older epoch's record. Returns 0, or an error. */
+int shelves_recall_keys(struct petal_shelves *s,
+			const struct petal_notes *notes);
+
+/* shelves_stamps.c */
+
+/* Enters the stamp of a message. Returns false if there is no memory. */
+bool shelves_add_stamp(struct petal_shelves *s, struct petal_note_stamp stamp);
+/* Returns the stamps of the names from @low to @high. */
+const struct petal_note_stamp *shelves_stamps(const struct petal_shelves *s,
+					      uint64_t low, uint64_t high,
+					      uint32_t *ret_count);
+/* Forgets the stamps that no row needs. */
+void shelves_prune_stamps(struct petal_shelves *s);
 
 /* shelves_read.c */
 
@@ -269,25 +385,71 @@ bool shelves_search(struct petal_primary *p);
 
 /* shelves_load.c */
 
+/* The content of a record LOAD. */
+struct shelves_load {
+	struct petal_note note;
+	int64_t credit;
+	uint64_t bytes, lost;
+	unsigned count, key_count;
+	struct petal_message names[PETAL_TXN_ACKS_MAX];
+	struct petal_output copies[PETAL_TXN_ACKS_MAX];
+	struct petal_note_key keys[PETAL_TXN_ACKS_MAX];
+	struct petal_memo memo;
+};
+
+void shelves_begin_load(const struct petal_primary *p,
+			const struct petal_note *note, int64_t credit,
+			struct shelves_load *load);
+/* Adds a message, and counts it as taken. Returns false if the record or the credit is full. */
+bool shelves_add_to_load(const struct petal_primary *p,
+			 struct shelves_load *load,
+			 const struct petal_pack_entry *entry);
+/* Returns false if the ring has no room. */
+bool shelves_publish_load(struct petal_primary *p,
+			  const struct shelves_load *load);
 /* Returns whether it has published a record. */
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns);
+
+/* shelves_scan.c */
+
+/* Gives the turn to a free key, and returns the row in which its scan goes on; or NULL. */
+struct shelves_row *shelves_choose_key(struct petal_primary *p, unsigned i,
+				       uint64_t now_ns);
+/* Loads messages of that key and of its neighbours, as far as one read reaches. */
+void shelves_scan(struct petal_primary *p, struct shelves_row *row,
+		  int64_t credit);
+
+/* shelves_merge.c */
+
+/* Goes on with a merge, or begins one. Returns whether other packs have to wait. */
+bool shelves_merge(struct petal_primary *p, uint64_t now_ns);
+/* Whether a row's front must not move at the moment. */
+bool shelves_is_merging(const struct petal_shelves *s,
+			const struct shelves_row *row);
+/* Lets the fronts move again, because another pack has come first. */
+void shelves_drop_step(struct petal_shelves *s);
+/* Whether a merge extends this row. */
+bool shelves_is_target(const struct petal_shelves *s,
+		       const struct shelves_row *row);
+/* Publishes the record MERGE. @target may be NULL. Returns false if the ring has no room. */
+bool shelves_merged(struct petal_primary *p, const struct petal_note *target);
+/* Frees the merge, if there is one. Its pack must not be unfinished. */
+void shelves_close_merge(struct petal_shelves *s);
+/* NULL: there is no such reader. */
+struct shelves_reader *shelves_merge_reader(const struct petal_shelves *s,
+					    unsigned n);
 
 /* shelves_store.c */
 
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
 int shelves_store(struct petal_primary *p, uint64_t now_ns);
+/* Names and seals a pack that extends @row, or begins a row, and lets the members store it. */
+void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
+		   struct petal_note note, struct petal_pack *pack);
 /* Gives up the unfinished pack. */
 void shelves_abort(struct petal_primary *p);
 /* Whether enough disks work to store a pack. */
 bool shelves_has_disks(const struct petal_primary *p);
-
-static inline bool shelves_is_unfinished(const struct petal_shelves *s,
-					 const struct shelf *shelf)
-{
-	return s->unfinished.pack != NULL &&
-	       shelves_is_of(&s->unfinished.note, shelf->queue, shelf->kind,
-			     shelf->key);
-}
 
 static inline bool shelves_disk_works(const struct petal_primary *p, unsigned m)
 {

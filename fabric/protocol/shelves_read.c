@@ -14,6 +14,9 @@
 static struct shelves_reader *reader_of(const struct petal_primary *p,
 					unsigned n)
 {
+	if (n >= SHELVES_MERGE_READER)
+		return shelves_merge_reader(p->shelves,
+					    n - SHELVES_MERGE_READER);
 	return n < p->log->geometry.queue_count ? &p->shelves->queues[n].reader
 						: &p->shelves->search.reader;
 }
@@ -30,7 +33,8 @@ void petal_shelves_read(struct petal_primary *p, unsigned n,
 	struct shelves_reader *reader = reader_of(p, n);
 
 	/* A read that was given up may end late. */
-	if (reader->end_ns == 0 || !petal_pack_is(reader->name, name) ||
+	if (reader == NULL || reader->end_ns == 0 ||
+	    !petal_pack_is(reader->name, name) ||
 	    (part != NULL && part->offset > reader->offset))
 		return;
 	reader->end_ns = 0;
@@ -253,11 +257,12 @@ static bool search_pack(struct petal_primary *p, const struct petal_note *note)
 			s->search.offset == 0 ? 4096 : SEARCH_BYTES, &head);
 		if (entry == NULL)
 			return false;
-		if (overlaps(question, entry->name, entry->name)) {
+		if (overlaps(question, entry->name, entry->name) &&
+		    shelves_entry_waits(s, note, entry)) {
 			question->answer = SHELVES_THERE;
 			return true;
 		}
-		if (note->kind != PETAL_SHELF_LATER &&
+		if (note->kind == PETAL_SHELF_READY &&
 		    entry->name > question->high) {
 			s->search.name.number = UINT32_MAX;
 			return true;

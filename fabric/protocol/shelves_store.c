@@ -17,21 +17,19 @@
 /* Takers wait so long for messages of an unfinished pack, and a pack so long for a third disk. */
 #define ABORT_NS PETAL_MS(250)
 #define PATIENCE_NS PETAL_S(5)
+/* Loads wait so long for the pack of a merge. */
+#define MERGE_NS PETAL_S(1)
 /* The bytes of a record LOAD with one message, besides that message's cost. */
-#define LOAD_BYTES 320u
+#define LOAD_BYTES 360u
+/* Stands for the keys without a shelf. */
+#define NEW_KEYS UINT64_MAX
 
 struct group {
 	unsigned queue;
 	uint32_t kind;
 	uint64_t bytes;
-	uint64_t key;   /* 0 for a key without a shelf */
-	uint32_t first; /* the place of that key's first message aside */
+	uint64_t key; /* as in a note, or NEW_KEYS */
 };
-
-static uint64_t pack_bytes(const struct petal_primary *p)
-{
-	return MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
-}
 
 /* The members. */
 
@@ -132,26 +130,25 @@ static bool is_stored(struct petal_primary *p, uint64_t now_ns)
 
 /* The end of the unfinished pack. */
 
-static struct shelf *shelf_of(const struct petal_primary *p,
-			      const struct petal_note *note)
-{
-	return shelves_shelf(p, note->queue - 1, note->kind, note->key);
-}
-
 /* Undoes the choice of messages for a pack. Those of the ready shelf just stay in its tail. */
-static void put_back(struct petal_primary *p, struct shelf *shelf)
+static void put_back(struct petal_primary *p, const struct petal_note *of)
 {
-	p->shelves->queues[shelf->queue].has_ended_key |= shelf->kind ==
-							  PETAL_SHELF_BEHIND;
-	while (shelf->kind == PETAL_SHELF_LATER && shelf->first != 0)
-		petal_aside_let(&p->aside[shelf->queue], shelves_pop(p, shelf));
+	struct shelves_queue *q = &p->shelves->queues[of->queue - 1];
+
+	for (struct shelf *tail = shelves_tail(p, of, NULL); tail != NULL;
+	     tail = shelves_tail(p, of, tail))
+		tail->packed = 0;
+	q->has_ended_key |= of->kind == PETAL_SHELF_BEHIND;
+	while (q->later.first != 0)
+		petal_aside_let(&p->aside[of->queue - 1],
+				shelves_pop(p, &q->later));
 }
 
 static void end_pack(struct petal_primary *p)
 {
 	struct petal_shelves *s = p->shelves;
 
-	put_back(p, shelf_of(p, &s->unfinished.note));
+	put_back(p, &s->unfinished.note);
 	petal_pack_close(s->unfinished.pack);
 	s->unfinished = (struct shelves_unfinished){ 0 };
 	s->serial++;
@@ -165,8 +162,15 @@ void shelves_abort(struct petal_primary *p)
 	if (row != NULL)
 		row->is_open = false;
 	s->is_moved |= row != NULL;
-	s->queues[s->unfinished.note.queue - 1]
-		.rest_ns[s->unfinished.note.kind] = p->memos.now_ns + ABORT_NS;
+	if (s->unfinished.is_merge) {
+		shelves_close_merge(s);
+		s->merge_ns = p->memos.now_ns + MERGE_NS;
+		s->merged_pos = 0;
+	} else {
+		s->queues[s->unfinished.note.queue - 1]
+			.rest_ns[s->unfinished.note.kind] =
+			p->memos.now_ns + ABORT_NS;
+	}
 	end_pack(p);
 }
 
@@ -186,6 +190,7 @@ static struct petal_note extend(const struct shelves_row *row,
 		note.last_due_ns = MAX(note.last_due_ns, pack->last_due_ns);
 		note.end = pack->end;
 	} else {
+		note.base = row->note.base;
 		note.taken_count = row->note.count;
 		note.taken_bytes = row->note.bytes;
 	}
@@ -208,38 +213,128 @@ static void note_holders(struct petal_primary *p)
 	}
 }
 
+static uint64_t name_at(const struct petal_primary *p, unsigned i,
+			uint32_t place)
+{
+	return shelves_name(&p->aside[i].messages[place].item);
+}
+
+static uint64_t accepted_ns(const struct petal_primary *p, uint64_t lsn)
+{
+	return (uint64_t)MAX(
+		primary_accepted_ns(p, lsn) + p->memos.clock.offset_ns, 0);
+}
+
+static bool add_stamp(struct petal_primary *p, uint64_t lsn)
+{
+	return shelves_add_stamp(
+		p->shelves,
+		(struct petal_note_stamp){ lsn, petal_primary_stamp(p, lsn),
+					   accepted_ns(p, lsn) });
+}
+
+static bool add_stamps(struct petal_primary *p)
+{
+	const struct shelves_unfinished *u = &p->shelves->unfinished;
+	const struct petal_pack_entry *entry;
+	bool has_memory = add_stamp(p, u->note.low >> 8);
+
+	if (petal_primary_stamp(p, u->note.low >> 8) ==
+	    petal_primary_stamp(p, u->note.high >> 8))
+		return has_memory;
+	for (uint64_t at = sizeof(struct petal_pack_head); at < u->pack->length;
+	     at += petal_pack_entry_bytes(entry->flags, entry->length)) {
+		entry = (const void *)(u->pack->bytes + at);
+		has_memory &= add_stamp(p, entry->name >> 8);
+	}
+	return has_memory;
+}
+
+/* Frees the packed messages of a tail, and lists their names. Returns the end of that list. */
+static uint64_t *shelve_tail(struct petal_primary *p, struct shelf *tail,
+			     uint64_t *names)
+{
+	for (; tail->packed > 0; tail->packed--) {
+		uint32_t place = shelves_pop(p, tail);
+
+		tail->high = *names++ = name_at(p, tail->queue, place);
+		shelves_drop(p, tail->queue, place);
+		shelves_answer(p, tail->queue, tail->high, true);
+	}
+	return names;
+}
+
+static void extend_key(struct shelves_key *key, const struct petal_note *pack,
+		       uint64_t low)
+{
+	if (!petal_note_key_is_live(&key->note)) {
+		key->note.low = low;
+		key->row = pack->row;
+		key->at = shelves_place(pack->first, 0);
+	}
+	key->note.high = key->tail.high;
+}
+
+/* Publishes the record SHELVE. Returns false if there is no room for it. */
+static bool shelve(struct petal_primary *p, const struct petal_note *note)
+{
+	struct petal_shelves *s = p->shelves;
+	const struct petal_note *pack = &s->unfinished.note;
+	struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
+					   .note_count = 1,
+					   .name_count =
+						   (uint32_t)pack->count };
+	const struct petal_note_stamp *stamps;
+	struct petal_note_key *keys;
+	struct petal_mpsc_claim claim;
+	struct shelf *tail = NULL;
+	uint64_t *names;
+	uint32_t length;
+	void *to;
+
+	if (!add_stamps(p))
+		return false;
+	stamps = shelves_stamps(s, pack->low, pack->high, &about.stamp_count);
+	while ((tail = shelves_tail(p, pack, tail)) != NULL)
+		about.key_count += pack->kind == PETAL_SHELF_BEHIND &&
+				   tail->packed > 0;
+	to = shelves_claim(p, &about, &claim, &length);
+	if (to == NULL)
+		return false;
+	keys = mempcpy(to, note, sizeof(*note));
+	names = mempcpy(keys + about.key_count, stamps,
+			about.stamp_count * sizeof(*stamps));
+	while ((tail = shelves_tail(p, pack, tail)) != NULL) {
+		const uint64_t *first = names;
+
+		names = shelve_tail(p, tail, names);
+		if (pack->kind != PETAL_SHELF_BEHIND || names == first)
+			continue;
+		extend_key(shelves_key_of(tail), pack, *first);
+		*keys++ = shelves_key_of(tail)->note;
+	}
+	note_holders(p);
+	shelves_set(p, note);
+	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
+	return true;
+}
+
 static bool finish(struct petal_primary *p)
 {
 	struct petal_shelves *s = p->shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	const struct petal_note note = extend(shelves_row(s, pack->row), pack);
-	const struct petal_notes_about about = { PETAL_NOTES_MAGIC, 0, 1,
-						 (uint32_t)pack->count };
-	struct shelf *shelf = shelf_of(p, pack);
-	struct petal_mpsc_claim claim;
-	uint32_t length;
-	uint8_t *to = shelves_reserve_row(s)
-			      ? shelves_claim(p, &about, &claim, &length)
-			      : NULL;
 
-	if (to == NULL)
+	if (!shelves_reserve_row(s) ||
+	    !(s->unfinished.is_merge ? shelves_merged(p, &note)
+				     : shelve(p, &note)))
 		return false;
-	to = mempcpy(to, &note, sizeof(note));
-	for (uint64_t n = 0; n < pack->count; n++) {
-		uint32_t place = shelves_pop(p, shelf);
-		uint64_t name = shelves_name(
-			&p->aside[shelf->queue].messages[place].item);
-
-		to = mempcpy(to, &name, sizeof(name));
-		shelves_drop(p, shelf->queue, place);
-		shelves_answer(p, shelf->queue, name, true);
-	}
-	note_holders(p);
-	shelves_set(p, &note)->is_open = true;
-	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
-	shelf->high = MAX(shelf->high, pack->high);
+	if (s->unfinished.is_merge)
+		note_holders(p);
+	shelves_row(s, note.row)->is_open = true;
 	s->is_full = s->is_full && s->unfinished.uses_reserve;
-	s->queues[shelf->queue].look_ns = 0;
+	s->queues[note.queue - 1].look_ns = s->queues[note.queue - 1].scan_ns =
+		0;
 	end_pack(p);
 	return true;
 }
@@ -254,19 +349,43 @@ static bool is_wanted(const struct petal_primary *p, uint64_t now_ns)
 	if (note->kind == PETAL_SHELF_LATER)
 		return q->side_credit > 0 &&
 		       shelves_local_ns(p, note->due_ns) <= now_ns;
-	if (shelves_front(p->shelves, i, note->kind, note->key) != NULL)
-		return false;
-	return note->kind == PETAL_SHELF_READY
-		       ? q->credit > 0
-		       : shelves_key_is_free(p, i, note->key);
+	if (note->kind == PETAL_SHELF_READY)
+		return q->rows[PETAL_SHELF_READY] == 0 && q->credit > 0;
+	for (uint32_t n = 0; n < q->key_count; n++) {
+		const struct shelves_key *key = &q->keys[n];
+
+		if (key->tail.packed > 0 &&
+		    !petal_note_key_is_live(&key->note) &&
+		    shelves_key_is_free(p, i, key->note.key))
+			return true;
+	}
+	return false;
+}
+
+/* A merge holds up loads, and the packs that may use the reserve of a full disk. */
+static bool is_in_the_way(const struct petal_primary *p, uint64_t now_ns)
+{
+	const struct shelves_unfinished *u = &p->shelves->unfinished;
+
+	if (!u->is_merge)
+		return now_ns >= u->begun_ns + ABORT_NS && is_wanted(p, now_ns);
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		if (p->members[m].packs.stored == -ENOSPC &&
+		    shelves_disk_works(p, m))
+			return true;
+	}
+	return now_ns >= u->begun_ns + MERGE_NS &&
+	       (p->shelves->queues[u->note.queue - 1].is_merge_in_the_way ||
+		!shelves_has_disks(p));
 }
 
 static bool go_on(struct petal_primary *p, uint64_t now_ns)
 {
+	if (!p->shelves->unfinished.is_merge)
+		shelves_drop_step(p->shelves);
 	if (is_stored(p, now_ns) && finish(p))
 		return true;
-	if (now_ns >= p->shelves->unfinished.begun_ns + ABORT_NS &&
-	    is_wanted(p, now_ns)) {
+	if (is_in_the_way(p, now_ns)) {
 		shelves_abort(p);
 		return true;
 	}
@@ -283,15 +402,14 @@ static uint32_t flags_of(const struct petal_aside_message *message)
 	       (message->had_slot ? PETAL_PACK_HAD_SLOT : 0);
 }
 
-/* Whether a message may be in a pack with this stamp. */
+/* Whether a message may be in a pack. */
 static bool fits(const struct petal_primary *p, unsigned i,
-		 const struct petal_aside_message *message, uint64_t stamp)
+		 const struct petal_aside_message *message)
 {
 	return message->history.holder == 0 &&
 	       message->item.lsn > p->lapse.purged_lsn[i] &&
 	       primary_cost(&message->item) + LOAD_BYTES <=
-		       p->log->ring.length_max &&
-	       petal_primary_stamp(p, message->item.lsn) == stamp;
+		       p->log->ring.length_max;
 }
 
 static uint64_t due_of(const struct petal_primary *p,
@@ -301,99 +419,116 @@ static uint64_t due_of(const struct petal_primary *p,
 						 message->terms.lapse_ns));
 }
 
-/* Describes a pack of the first messages of a tail, which may be none. */
-static struct petal_note measure(const struct petal_primary *p,
-				 const struct shelf *shelf)
+/* Adds the first messages of a tail to the note of a pack, which may be none. */
+static void measure(const struct petal_primary *p, struct shelf *tail,
+		    struct petal_note *note)
 {
-	const struct petal_aside *aside = &p->aside[shelf->queue];
-	const struct petal_aside_message *first =
-		&aside->messages[shelf->first - 1];
-	struct petal_note note = {
-		.key = shelf->key,
-		.stamp = petal_primary_stamp(p, first->item.lsn),
-		.low = UINT64_MAX,
-		.bytes = sizeof(struct petal_pack_head),
-		.queue = shelf->queue + 1,
-		.kind = shelf->kind,
-	};
+	const struct petal_aside *aside = &p->aside[tail->queue];
 
-	for (uint32_t at = shelf->first; at != 0;
+	for (uint32_t at = tail->first; at != 0;
 	     at = petal_holds_at(&aside->holds, at - 1)->behind) {
 		const struct petal_aside_message *m = &aside->messages[at - 1];
 		uint64_t bytes =
 			petal_pack_entry_bytes(flags_of(m), m->item.length);
+		bool is_later = note->kind == PETAL_SHELF_LATER;
 
-		if (!fits(p, shelf->queue, m, note.stamp) ||
-		    (note.count > 0 && note.bytes + bytes > pack_bytes(p)))
+		if (!fits(p, tail->queue, m) ||
+		    (note->count > 0 &&
+		     note->bytes + bytes > shelves_pack_bytes(p)))
 			break;
-		note.count++;
-		note.bytes += bytes;
-		note.low = MIN(note.low, shelves_name(&m->item));
-		note.high = MAX(note.high, shelves_name(&m->item));
-		note.longest = MAX(note.longest, primary_cost(&m->item));
-		if (shelf->kind == PETAL_SHELF_LATER) {
-			note.due_ns = due_of(p, first);
-			note.last_due_ns = due_of(p, m);
-		} else {
-			note.due_ns = shelves_ring_ns(
-				p, MAX(first->terms.due_ns, p->memos.now_ns));
-			note.last_due_ns =
-				MAX(note.last_due_ns,
-				    shelves_ring_ns(p, m->terms.due_ns));
-		}
+		if (note->count == 0)
+			note->due_ns =
+				is_later
+					? due_of(p, m)
+					: shelves_ring_ns(p,
+							  MAX(m->terms.due_ns,
+							      p->memos.now_ns));
+		tail->packed++;
+		note->count++;
+		note->bytes += bytes;
+		note->low = MIN(note->low, shelves_name(&m->item));
+		note->high = MAX(note->high, shelves_name(&m->item));
+		note->longest = MAX(note->longest, primary_cost(&m->item));
+		note->last_due_ns =
+			MAX(note->last_due_ns,
+			    is_later ? due_of(p, m)
+				     : shelves_ring_ns(p, m->terms.due_ns));
 	}
-	return note;
 }
 
-/* Finds the row that a pack may extend; NULL: it needs a new one. */
-static const struct shelves_row *row_for(const struct petal_shelves *s,
-					 const struct petal_note *pack)
+/* Whether @row is a better one to extend than @best, which may be NULL. */
+static bool is_better(const struct petal_note *row,
+		      const struct shelves_row *best)
 {
+	if (best == NULL)
+		return true;
+	if (row->kind == PETAL_SHELF_LATER)
+		return row->last_due_ns > best->note.last_due_ns;
+	return !petal_note_is_live(&best->note) ||
+	       (petal_note_is_live(row) &&
+		shelves_rank(row) > shelves_rank(&best->note));
+}
+
+static bool may_extend(const struct petal_shelves *s,
+		       const struct shelves_row *row)
+{
+	return row->is_open && row->note.end < PETAL_PACK_NUMBER_MAX &&
+	       !shelves_is_target(s, row);
+}
+
+/* Finds the row that a pack may extend. NULL: it needs a new one, whose base is set. */
+static const struct shelves_row *row_for(const struct petal_primary *p,
+					 struct petal_note *pack)
+{
+	const struct petal_shelves *s = p->shelves;
 	const struct shelves_row *best = NULL;
+	unsigned i = pack->queue - 1;
 
-	for (unsigned n = s->row_count; n-- > 0;) {
+	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct shelves_row *row = &s->rows[n];
-		bool is_open = row->is_open && row->note.stamp == pack->stamp &&
-			       row->note.end < PETAL_PACK_NUMBER_MAX;
 
-		if (!shelves_is_of(&row->note, pack->queue - 1, pack->kind,
-				   pack->key))
+		if (!shelves_is_of(&row->note, i, pack->kind, pack->key))
 			continue;
-		if (pack->kind != PETAL_SHELF_LATER)
-			return is_open ? row : NULL;
-		if (is_open && row->note.last_due_ns <= pack->due_ns &&
-		    (best == NULL ||
-		     row->note.last_due_ns > best->note.last_due_ns))
+		/* A purge loads a later row to its end. */
+		if (pack->kind == PETAL_SHELF_LATER &&
+		    (!may_extend(s, row) ||
+		     row->note.last_due_ns > pack->due_ns ||
+		     row->note.low >> 8 <= p->lapse.purged_lsn[i]))
+			continue;
+		if (is_better(&row->note, best))
 			best = row;
 	}
-	return best;
+	if (best == NULL || may_extend(s, best))
+		return best;
+	pack->base = best->note.base + best->note.count;
+	return NULL;
 }
 
-/* The last eighth of the rows is for ready shelves, which need one for each epoch. */
+/* The last rows are for merges, and those before them for ready shelves. */
 static bool has_free_row(const struct petal_primary *p, uint32_t kind)
 {
-	unsigned most = shelves_rows_max(p->log->geometry.data_bytes);
+	unsigned most =
+		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
 
 	return p->shelves->row_count <
-	       (kind == PETAL_SHELF_READY ? most : most - most / 8);
+	       most - most / (kind == PETAL_SHELF_READY ? 8 : 6);
 }
 
 static uint8_t *write_entry(const struct petal_primary *p,
-			    const struct petal_aside_message *m, uint8_t *to)
+			    const struct petal_aside_message *m, uint32_t tag,
+			    uint8_t *to)
 {
 	const uint8_t *bytes =
 		petal_log_at(p->log, m->item.pos + m->item.offset);
 	const struct petal_pack_entry entry = {
 		.length = m->item.length,
 		.name = shelves_name(&m->item),
-		.accepted_ns =
-			(uint64_t)MAX(primary_accepted_ns(p, m->item.lsn) +
-					      p->memos.clock.offset_ns,
-				      0),
+		.accepted_ns = accepted_ns(p, m->item.lsn),
 		.key = m->terms.key,
 		.due_ns = shelves_ring_ns(p, m->terms.due_ns),
 		.lapse_ns = shelves_ring_ns(p, m->terms.lapse_ns),
 		.flags = flags_of(m),
+		.tag = tag,
 	};
 	uint8_t *end = to + petal_pack_entry_bytes(entry.flags, entry.length);
 
@@ -408,70 +543,94 @@ static uint8_t *write_entry(const struct petal_primary *p,
 	return end;
 }
 
-/* Returns false if a record is damaged in this memory. */
-static bool write_pack(struct petal_primary *p, const struct shelf *shelf,
-		       const struct shelves_row *row, struct petal_note *note,
-		       struct petal_pack *pack)
+/* Returns the end of the entries; NULL: a record is damaged in this memory. */
+static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
+			   uint8_t *to)
 {
-	const struct petal_aside *aside = &p->aside[shelf->queue];
-	struct petal_pack_head *head = (void *)pack->bytes;
-	uint8_t *to = (uint8_t *)(head + 1);
+	const struct petal_aside *aside = &p->aside[tail->queue];
+	uint32_t tag = tail->kind == PETAL_SHELF_BEHIND
+			       ? shelves_key_of(tail)->note.tag
+			       : 0;
 	uint64_t whole_pos = UINT64_MAX;
-	uint32_t at = shelf->first;
+	uint32_t at = tail->first;
 
-	for (uint64_t n = 0; n < note->count; n++) {
+	for (uint32_t n = 0; n < tail->packed; n++) {
 		const struct petal_hold *hold =
 			petal_holds_at(&aside->holds, at - 1);
 
 		if (!primary_is_whole(p, &aside->messages[at - 1].item,
 				      hold->pos, &whole_pos))
-			return false;
-		to = write_entry(p, &aside->messages[at - 1], to);
+			return NULL;
+		to = write_entry(p, &aside->messages[at - 1], tag, to);
 		at = hold->behind;
 	}
-	note->accepted_ns =
-		((struct petal_pack_entry *)(head + 1))->accepted_ns;
-	*head = (struct petal_pack_head){
-		.name = { note->row, note->first, 0 },
-		.count = (uint32_t)note->count,
-		.low = note->low,
-		.high = note->high,
-		.count_before = row == NULL ? 0 : row->note.count,
-		.bytes_before = row == NULL ? 0 : row->note.bytes,
-		.accepted_ns = note->accepted_ns,
-	};
-	petal_pack_seal(pack);
-	return true;
+	return to;
 }
 
-static bool begin(struct petal_primary *p, const struct shelf *shelf,
-		  uint64_t now_ns)
+void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
+		   struct petal_note note, struct petal_pack *pack)
 {
 	struct petal_shelves *s = p->shelves;
-	struct petal_note note = measure(p, shelf);
-	const struct shelves_row *row = row_for(s, &note);
-	struct petal_pack *pack;
+	struct petal_pack_head *head = (void *)pack->bytes;
 
-	if (note.count == 0 || (row == NULL && !has_free_row(p, note.kind)))
-		return false;
-	note.row = row == NULL ? s->next_row : row->note.row;
+	note.row = row == NULL ? s->next_row++ : row->note.row;
 	note.first = row == NULL ? 0 : row->note.end;
 	note.end = note.first + 1;
+	note.accepted_ns = ((struct petal_pack_entry *)(head + 1))->accepted_ns;
+	*head = (struct petal_pack_head){
+		.name = { note.row, note.first, 0 },
+		.count = (uint32_t)note.count,
+		.low = note.low,
+		.high = note.high,
+		.count_before = row == NULL ? 0 : row->note.count,
+		.bytes_before = row == NULL ? 0 : row->note.bytes,
+		.accepted_ns = note.accepted_ns,
+	};
+	petal_pack_seal(pack);
+	s->unfinished.pack = pack;
+	s->unfinished.note = note;
+	s->unfinished.begun_ns = p->memos.now_ns;
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
+		p->members[m].packs.stored = 0;
+	offer(p, p->memos.now_ns);
+}
+
+static bool has_room_for_stamps(struct petal_primary *p)
+{
+	struct petal_shelves *s = p->shelves;
+	uint64_t whole = p->log->geometry.data_bytes;
+
+	if (!shelves_list_fits(whole, s->stamp_count + 1, sizeof(*s->stamps)))
+		shelves_prune_stamps(s);
+	return shelves_list_fits(whole, s->stamp_count + 1, sizeof(*s->stamps));
+}
+
+/* Begins a pack with the tails of a shelf. */
+static bool begin(struct petal_primary *p, struct petal_note note)
+{
+	const struct shelves_row *row;
+	struct shelf *tail = NULL;
+	struct petal_pack *pack;
+	uint8_t *to;
+
+	while ((tail = shelves_tail(p, &note, tail)) != NULL)
+		measure(p, tail, &note);
+	row = row_for(p, &note);
+	if (note.count == 0 || (row == NULL && !has_free_row(p, note.kind)) ||
+	    !has_room_for_stamps(p))
+		return false;
 	pack = petal_pack_open(0, (uint32_t)note.bytes);
 	if (pack == NULL)
 		return false;
-	if (!write_pack(p, shelf, row, &note, pack)) {
+	to = pack->bytes + sizeof(struct petal_pack_head);
+	while (to != NULL && (tail = shelves_tail(p, &note, tail)) != NULL)
+		to = write_tail(p, tail, to);
+	if (to == NULL) {
 		p->damaged = true;
 		petal_pack_close(pack);
 		return false;
 	}
-	s->next_row += row == NULL;
-	s->unfinished = (struct shelves_unfinished){ .pack = pack,
-						     .note = note,
-						     .begun_ns = now_ns };
-	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-		p->members[m].packs.stored = 0;
-	offer(p, now_ns);
+	shelves_offer(p, row, note, pack);
 	return true;
 }
 
@@ -500,13 +659,12 @@ static uint64_t near_ns(const struct petal_primary *p,
 		       : SHELVES_NEAR_NS;
 }
 
-/* Lists the messages that takers will not get soon, and that share the stamp of the first one. */
+/* Lists the messages that takers will not get soon. */
 static uint32_t list_later(const struct petal_primary *p, unsigned i,
 			   uint64_t now_ns, struct later *list,
 			   uint64_t *ret_bytes)
 {
 	const struct petal_aside *aside = &p->aside[i];
-	uint64_t stamp = 0;
 	uint32_t count = 0;
 
 	*ret_bytes = 0;
@@ -520,9 +678,7 @@ static uint32_t list_later(const struct petal_primary *p, unsigned i,
 		    (due_ns <= now_ns + near_ns(p, m) &&
 		     p->shelves->queues[i].side_credit > 0))
 			continue;
-		if (count == 0)
-			stamp = petal_primary_stamp(p, m->item.lsn);
-		if (!fits(p, i, m, stamp))
+		if (!fits(p, i, m))
 			continue;
 		list[count++] =
 			(struct later){ due_ns, shelves_name(&m->item), place };
@@ -531,8 +687,8 @@ static uint32_t list_later(const struct petal_primary *p, unsigned i,
 	return count;
 }
 
-static struct shelf *park_later(struct petal_primary *p, unsigned i,
-				uint64_t least, uint64_t now_ns)
+static void park_later(struct petal_primary *p, unsigned i, uint64_t least,
+		       uint64_t now_ns)
 {
 	struct shelf *shelf = &p->shelves->queues[i].later;
 	struct petal_aside *aside = &p->aside[i];
@@ -541,68 +697,16 @@ static struct shelf *park_later(struct petal_primary *p, unsigned i,
 	uint32_t count = list == NULL ? 0
 				      : list_later(p, i, now_ns, list, &bytes);
 
-	/* A few messages of an older epoch must not keep the others in the ring. */
-	if (count > 0 && (bytes >= least || list[0].name >> 8 < p->first_lsn)) {
+	if (count > 0 && bytes >= least) {
 		qsort(list, count, sizeof(*list), compare_later);
-		for (uint32_t n = 0; n < count && shelf->bytes < pack_bytes(p);
-		     n++) {
+		for (uint32_t n = 0;
+		     n < count && shelf->bytes < shelves_pack_bytes(p); n++) {
 			aside->messages[list[n].place].leaves = true;
 			shelves_append(p, shelf, list[n].place);
 		}
 		petal_aside_sift(aside);
 	}
 	free(list);
-	return shelf;
-}
-
-/* The followers of a key. */
-
-/* Finds the key without a shelf that has the most bytes behind its first message aside. */
-static uint64_t largest_key(const struct petal_primary *p, unsigned i,
-			    uint32_t *ret_first)
-{
-	const struct petal_aside *aside = &p->aside[i];
-	bool *follows = calloc(aside->capacity, sizeof(*follows));
-	uint64_t most = 0;
-	uint32_t next;
-
-	for (uint32_t at = 0; follows != NULL && at < aside->end; at++) {
-		if (petal_keys_next(&aside->keys, at, &next))
-			follows[next] = true;
-	}
-	for (uint32_t at = 0; follows != NULL && at < aside->end; at++) {
-		uint64_t bytes = 0;
-		bool is_leased = false;
-
-		for (next = at; !follows[at] &&
-				petal_keys_next(&aside->keys, next, &next);) {
-			bytes += petal_holds_at(&aside->holds, next)->bytes;
-			is_leased |= aside->messages[next].history.holder != 0;
-		}
-		if (bytes > most && !is_leased &&
-		    shelves_shelf(p, i, PETAL_SHELF_BEHIND,
-				  aside->keys.links[at].key) == NULL) {
-			most = bytes;
-			*ret_first = at;
-		}
-	}
-	free(follows);
-	return most;
-}
-
-static struct shelf *park_key(struct petal_primary *p, unsigned i,
-			      uint32_t first)
-{
-	const struct petal_keys *keys = &p->aside[i].keys;
-	uint64_t key = keys->links[first].key;
-	struct shelf *shelf = shelves_add_key(p, i, key);
-
-	if (shelf == NULL)
-		return NULL;
-	for (uint32_t at = first; petal_keys_remove(keys, at, &at);)
-		shelves_append(p, shelf, at);
-	petal_keys_add(keys, first, key);
-	return shelf;
 }
 
 /* The choice. */
@@ -659,24 +763,24 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 
 		consider(p, &best,
 			 (struct group){ i, PETAL_SHELF_READY,
-					 ready_bytes(p, i, now_ns), 0, 0 });
+					 ready_bytes(p, i, now_ns), 0 });
 		consider(p, &best,
 			 (struct group){ i, PETAL_SHELF_LATER,
-					 aside->later.bytes, 0, 0 });
-	}
-	for (unsigned n = 0; n < s->key_count; n++) {
-		consider(p, &best,
-			 (struct group){ s->keys[n].queue, PETAL_SHELF_BEHIND,
-					 s->keys[n].bytes, s->keys[n].key, 0 });
+					 aside->later.bytes, 0 });
+		for (unsigned n = 0;
+		     s->queues[i].key_count > 0 && n < PETAL_NOTES_SHELVES_MAX;
+		     n++)
+			consider(p, &best,
+				 (struct group){ i, PETAL_SHELF_BEHIND,
+						 s->queues[i].behind_bytes[n],
+						 n });
 	}
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		const struct petal_aside *aside = &p->aside[i];
 		struct shelves_queue *q = &p->shelves->queues[i];
-		uint32_t first = 0;
 		uint64_t bytes;
 
 		if ((!is_pressed && !q->is_starved) ||
-		    !has_free_row(p, PETAL_SHELF_BEHIND) ||
 		    aside->holds.bytes - q->parked_bytes - aside->ready.bytes -
 				    aside->later.bytes <=
 			    best.bytes)
@@ -685,13 +789,13 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 			shelves_wake(p, q->keys_ns);
 			continue;
 		}
-		bytes = largest_key(p, i, &first);
+		bytes = shelves_measure_keys(p, i);
 		/* The search visits all messages aside. */
 		if (bytes <= best.bytes)
 			q->keys_ns = now_ns + REST_NS;
 		consider(p, &best,
-			 (struct group){ i, PETAL_SHELF_BEHIND, bytes, 0,
-					 first });
+			 (struct group){ i, PETAL_SHELF_BEHIND, bytes,
+					 NEW_KEYS });
 	}
 	return best;
 }
@@ -713,16 +817,20 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 			uint64_t least, uint64_t now_ns)
 {
 	unsigned i = group->queue;
-	struct shelf *shelf = shelves_shelf(p, i, group->kind, group->key);
+	const struct petal_note note = {
+		.key = group->key == NEW_KEYS ? shelves_park_keys(p, i)
+					      : group->key,
+		.low = UINT64_MAX,
+		.bytes = sizeof(struct petal_pack_head),
+		.queue = i + 1,
+		.kind = group->kind,
+	};
 
 	if (group->kind == PETAL_SHELF_LATER)
-		shelf = park_later(p, i, least, now_ns);
-	else if (shelf == NULL)
-		shelf = park_key(p, i, group->first);
-	if (shelf != NULL && shelf->first != 0 && begin(p, shelf, now_ns))
+		park_later(p, i, least, now_ns);
+	if (begin(p, note))
 		return;
-	if (shelf != NULL)
-		put_back(p, shelf);
+	put_back(p, &note);
 	p->shelves->queues[i].rest_ns[group->kind] = now_ns + REST_NS;
 }
 
@@ -746,6 +854,8 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 
 	if (s->unfinished.pack != NULL)
 		return go_on(p, now_ns);
+	if (shelves_merge(p, now_ns))
+		return 0;
 	s->is_crowded = is_pressed;
 	s->is_full &= backlog >= whole / 8 || s->bytes > s->full_bytes / 2;
 	for (unsigned i = 0; s->live_count > 0 && !is_pressed &&
@@ -764,13 +874,14 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 			primary_lift(p, i, now_ns);
 		}
 	}
-	least = is_pressed ? whole / 2048 : MIN(whole / 16, pack_bytes(p));
+	least = is_pressed ? whole / 2048
+			   : MIN(whole / 16, shelves_pack_bytes(p));
 	group = choose(p, is_pressed, least, now_ns);
 	if (group.bytes < least)
 		return 0;
 	if (group.kind == PETAL_SHELF_READY &&
 	    (p->late >> group.queue & 1) != 0 &&
-	    s->queues[group.queue].ready.bytes < pack_bytes(p)) {
+	    s->queues[group.queue].ready.bytes < shelves_pack_bytes(p)) {
 		int more = primary_put_late_aside(p, group.queue, now_ns);
 
 		if (more != 0)

@@ -9,34 +9,22 @@
 
 #include "fabric/protocol/shelves_private.h"
 
-struct shelf *shelves_shelf(const struct petal_primary *p, unsigned i,
-			    uint32_t kind, uint64_t key)
+struct shelf *shelves_tail(const struct petal_primary *p,
+			   const struct petal_note *of, struct shelf *tail)
 {
-	struct petal_shelves *s = p->shelves;
+	struct shelves_queue *q = &p->shelves->queues[of->queue - 1];
+	size_t n = 0;
 
-	if (kind != PETAL_SHELF_BEHIND)
-		return kind == PETAL_SHELF_READY ? &s->queues[i].ready
-						 : &s->queues[i].later;
-	for (unsigned n = 0; n < s->key_count; n++) {
-		if (s->keys[n].key == key && s->keys[n].queue == i)
-			return &s->keys[n];
+	if (of->kind != PETAL_SHELF_BEHIND) {
+		if (tail != NULL)
+			return NULL;
+		return of->kind == PETAL_SHELF_READY ? &q->ready : &q->later;
 	}
-	return NULL;
-}
-
-struct shelf *shelves_add_key(struct petal_primary *p, unsigned i, uint64_t key)
-{
-	struct petal_shelves *s = p->shelves;
-	struct shelf *keys =
-		realloc(s->keys, (s->key_count + 1) * sizeof(*keys));
-
-	if (keys == NULL)
-		return NULL;
-	s->keys = keys;
-	keys[s->key_count] = (struct shelf){ .key = key,
-					     .queue = i,
-					     .kind = PETAL_SHELF_BEHIND };
-	return &keys[s->key_count++];
+	if (tail != NULL)
+		n = (size_t)(shelves_key_of(tail) - q->keys) + 1;
+	while (n < q->key_count && q->keys[n].note.shelf != of->key)
+		n++;
+	return n < q->key_count ? &q->keys[n].tail : NULL;
 }
 
 void shelves_append(struct petal_primary *p, struct shelf *shelf,
@@ -54,6 +42,9 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 	shelf->bytes += petal_holds_at(holds, place)->bytes;
 	q->parked_bytes += petal_holds_at(holds, place)->bytes;
 	q->parked[shelf->kind]++;
+	if (shelf->kind == PETAL_SHELF_BEHIND)
+		q->behind_bytes[shelf->key] +=
+			petal_holds_at(holds, place)->bytes;
 }
 
 uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
@@ -67,6 +58,9 @@ uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 	shelf->bytes -= petal_holds_at(holds, place)->bytes;
 	q->parked_bytes -= petal_holds_at(holds, place)->bytes;
 	q->parked[shelf->kind]--;
+	if (shelf->kind == PETAL_SHELF_BEHIND)
+		q->behind_bytes[shelf->key] -=
+			petal_holds_at(holds, place)->bytes;
 	return place;
 }
 
@@ -119,14 +113,14 @@ int primary_park_keyed(struct petal_primary *p, unsigned i,
 		       const struct petal_queue_terms *terms,
 		       const struct petal_queue_history *history)
 {
-	struct shelf *shelf =
+	struct shelves_key *key =
 		terms == NULL || terms->key == 0
 			? NULL
-			: shelves_shelf(p, i, PETAL_SHELF_BEHIND, terms->key);
+			: shelves_key(&p->shelves->queues[i], terms->key);
 
-	if (shelf == NULL || shelves_name(item) <= shelf->high)
+	if (key == NULL || shelves_name(item) <= key->note.high)
 		return 0;
-	return park(p, shelf, item, terms, history) ? 1 : -ENOMEM;
+	return park(p, &key->tail, item, terms, history) ? 1 : -ENOMEM;
 }
 
 int primary_park(struct petal_primary *p, unsigned i,
@@ -215,17 +209,8 @@ void primary_grant(struct petal_primary *p)
 
 /* Tails that need no pack. */
 
-bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
-			 uint64_t key)
-{
-	uint64_t ordinal;
-
-	return !petal_aside_has(&p->aside[i], key) &&
-	       !petal_queue_newest(&p->log->queues[i], key, &ordinal);
-}
-
-static void give_first(struct petal_primary *p, struct shelf *shelf,
-		       uint64_t now_ns)
+void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
+			uint64_t now_ns)
 {
 	uint32_t place = shelves_pop(p, shelf);
 	struct petal_aside_message message =
@@ -237,39 +222,18 @@ static void give_first(struct petal_primary *p, struct shelf *shelf,
 		!primary_give(p, shelf->queue, &message, now_ns);
 }
 
-static bool end_keys(struct petal_primary *p, unsigned i, uint64_t now_ns)
-{
-	struct petal_shelves *s = p->shelves;
-	bool has_given = false;
-
-	s->queues[i].has_ended_key = false;
-	for (unsigned n = s->key_count; n-- > 0;) {
-		struct shelf shelf = s->keys[n];
-
-		if (shelf.queue != i || shelves_is_unfinished(s, &shelf) ||
-		    shelves_front(s, i, shelf.kind, shelf.key) != NULL)
-			continue;
-		s->keys[n] = s->keys[--s->key_count];
-		has_given |= shelf.first != 0;
-		while (shelf.first != 0)
-			give_first(p, &shelf, now_ns);
-	}
-	return has_given;
-}
-
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
-	bool has_given = q->has_ended_key && end_keys(p, i, now_ns);
+	bool has_given = q->has_ended_key && shelves_end_keys(p, i, now_ns);
 
-	if (q->rows[PETAL_SHELF_READY] > 0 ||
-	    shelves_is_unfinished(p->shelves, &q->ready))
+	if (q->rows[PETAL_SHELF_READY] > 0 || q->ready.packed > 0)
 		return has_given;
 	while (q->ready.first != 0 && q->credit > 0) {
 		q->credit -=
 			petal_holds_at(&p->aside[i].holds, q->ready.first - 1)
 				->bytes;
-		give_first(p, &q->ready, now_ns);
+		shelves_give_first(p, &q->ready, now_ns);
 		has_given = true;
 	}
 	return has_given;

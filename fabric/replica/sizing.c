@@ -275,7 +275,7 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 	uint64_t bytes = petal_size_round(
 		SPARE_PART * MAX(written, petal_room_backlog(&ring->log)));
 
-	/* Each epoch needs a row of packs, and a ring has only so many. */
+	/* A backlog on disk needs the memory when its consumers come back. */
 	if (has_fixed_owner(ring) || !all_follow(ring->daemon) ||
 	    petal_shelves_has_packs(&ring->primary))
 		return ring->config.data_bytes;

@@ -47,6 +47,9 @@ const struct history_mark history_marks[] = {
 	{ "ready_rows", "begins a ready row" },
 	{ "behind_rows", "begins a behind row" },
 	{ "later_rows", "begins a later row" },
+	{ "shared_rows", "share a row" },
+	{ "later_merges", "merges into a later row" },
+	{ "behind_merges", "merges into a behind row" },
 	{ "full_disks", "the disk is full, so producers wait" },
 	{ "repaired_packs", "damaged on this disk, so" },
 	{ NULL, NULL },
@@ -430,6 +433,21 @@ static void load(struct history *h, struct sim_ring *ring)
 	sim_programs_wake(ring);
 }
 
+/* Backlogs that would use up the rows without merges, or without shared shelves. */
+static void draw_backlog(struct history *h, struct sim_shape *shape)
+{
+	uint64_t which = dice(h, 4);
+
+	if (which == 0) {
+		shape->delays_all = true;
+		shape->delay_ns = PETAL_S(5) << dice(h, 3);
+	} else if (which == 1) {
+		shape->keys = 8u << dice(h, 4);
+		shape->stuck_ns = PETAL_S(2) << dice(h, 4);
+		shape->retry_ns = shape->stuck_ns / 7;
+	}
+}
+
 static struct sim_shape draw_shape(struct history *h)
 {
 	static const enum petal_level leasts[] = {
@@ -469,6 +487,8 @@ static struct sim_shape draw_shape(struct history *h)
 		shape.message_bytes = 14000;
 		shape.data_bytes >>= dice(h, 3);
 	}
+	if (h->sim->options.spills)
+		draw_backlog(h, &shape);
 	return shape;
 }
 
@@ -1072,6 +1092,18 @@ static void create_rings(struct history *h)
 			       : sim->ring_count < 3 && dice(h, 3) == 0);
 }
 
+static void count_messages(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+
+	(void)bytes;
+	(void)length;
+	for (unsigned i = 0; i < h->sim->ring_count; i++)
+		sim_census(h->sim, i);
+	sim_after(h->sim, dice(h, h->is_over ? PETAL_S(4) : PETAL_MS(400)),
+		  count_messages, h, 0);
+}
+
 static void begin(struct history *h, uint64_t seed)
 {
 	const struct sim_options options = draw_options(seed);
@@ -1108,6 +1140,8 @@ static void begin(struct history *h, uint64_t seed)
 	sim_after(sim, 0, supervise, h, 0);
 	if (options.spills)
 		sim_after(sim, 0, trouble_packs, h, 0);
+	if (options.spills)
+		sim_after(sim, 0, count_messages, h, 0);
 	sim_after(sim, 0, attend, h, 0);
 }
 

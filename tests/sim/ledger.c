@@ -187,18 +187,15 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 	return epoch;
 }
 
-/* How often the final log puts a message, and acknowledges it in each queue. */
-struct tally {
-	uint8_t counts[SIM_QUEUES + 1];
-	uint64_t places[SIM_QUEUES + 1]; /* in the log, of such a record */
-};
-
-static void count_log(const struct sim_ring *ring, struct tally *tallies)
+struct sim_tally *sim_ledger_count(const struct sim_ring *ring,
+				   struct sim_spot end)
 {
-	const struct sim_epoch *epoch = &ring->epochs.at[ring->epoch];
-	struct sim_spot end = { ring->epoch,
-				epoch->base.lsn + epoch->records.count };
+	struct sim_tally *tallies =
+		calloc(ring->messages.count, sizeof(*tallies));
+	const struct sim_epoch *epoch;
 
+	if (tallies == NULL)
+		abort();
 	for (; end.epoch != 0; end = epoch->base) {
 		epoch = &ring->epochs.at[end.epoch];
 		for (uint64_t lsn = epoch->base.lsn; lsn < end.lsn; lsn++) {
@@ -206,7 +203,7 @@ static void count_log(const struct sim_ring *ring, struct tally *tallies)
 				&epoch->records.at[lsn - epoch->base.lsn].deed;
 
 			for (unsigned i = 0; i < 2; i++) {
-				struct tally *tally =
+				struct sim_tally *tally =
 					&tallies[deed->numbers[i]];
 
 				tally->counts[deed->queue]++;
@@ -214,6 +211,7 @@ static void count_log(const struct sim_ring *ring, struct tally *tallies)
 			}
 		}
 	}
+	return tallies;
 }
 
 /* A member may trim what its primary has seen to be done, and a loss may take the proof. */
@@ -230,42 +228,59 @@ static void audit_queue(struct sim_ring *ring, uint32_t number, uint32_t queue,
 		queue, ring->index, number, given, done);
 }
 
-/* "done" hands out messages with one key in the order in which workers have put them. */
-static void audit_order(struct sim_ring *ring, const struct tally *tallies,
-			uint32_t number)
+struct keyed {
+	uint64_t key, put_place, done_place;
+	uint32_t number;
+};
+
+static int compare_keyed(const void *a, const void *b)
 {
-	const struct tally *one = &tallies[number];
-	uint64_t key = sim_message_key(ring, number);
+	const struct keyed *x = a, *y = b;
 
-	if (key == 0 || one->counts[SIM_DONE] != 1 ||
-	    ring->messages.at[number].is_doubled)
-		return;
-	for (uint32_t n = number > 64 ? number - 64 : 1; n < number; n++) {
-		const struct tally *other = &tallies[n];
+	if (x->key != y->key)
+		return x->key < y->key ? -1 : 1;
+	return (x->put_place > y->put_place) - (x->put_place < y->put_place);
+}
 
+/* "done" hands out messages with one key in the order in which workers have put them. */
+static void audit_order(struct sim_ring *ring, const struct sim_tally *tallies)
+{
+	struct keyed *list = calloc(ring->messages.count, sizeof(*list));
+	size_t count = 0;
+
+	if (list == NULL)
+		abort();
+	for (uint32_t n = 1; n < ring->messages.count; n++) {
+		if (sim_message_key(ring, n) != 0 &&
+		    tallies[n].counts[SIM_DONE] == 1 &&
+		    !ring->messages.at[n].is_doubled)
+			list[count++] =
+				(struct keyed){ sim_message_key(ring, n),
+						tallies[n].places[SIM_WORK],
+						tallies[n].places[SIM_DONE],
+						n };
+	}
+	qsort(list, count, sizeof(*list), compare_keyed);
+	for (size_t n = 1; n < count; n++)
 		SIM_EXPECT(
 			ring->sim,
-			sim_message_key(ring, n) != key ||
-				other->counts[SIM_DONE] != 1 ||
-				ring->messages.at[n].is_doubled ||
-				(other->places[SIM_WORK] <
-				 one->places[SIM_WORK]) ==
-					(other->places[SIM_DONE] <
-					 one->places[SIM_DONE]),
+			list[n - 1].key != list[n].key ||
+				list[n - 1].done_place < list[n].done_place,
 			"messages %u and %u of r%u have one key, and overtake "
 			"each other",
-			n, number, ring->index);
-	}
+			list[n - 1].number, list[n].number, ring->index);
+	free(list);
 }
 
 unsigned sim_ledger_audit(struct sim_ring *ring)
 {
-	struct tally *tallies = calloc(ring->messages.count, sizeof(*tallies));
+	const struct sim_epoch *epoch = &ring->epochs.at[ring->epoch];
+	struct sim_tally *tallies = sim_ledger_count(
+		ring,
+		(struct sim_spot){ ring->epoch,
+				   epoch->base.lsn + epoch->records.count });
 	unsigned total = 0;
 
-	if (tallies == NULL)
-		abort();
-	count_log(ring, tallies);
 	for (uint32_t n = 1; n < ring->messages.count; n++) {
 		const struct sim_message *message = &ring->messages.at[n];
 		const uint8_t *counts = tallies[n].counts;
@@ -282,9 +297,9 @@ unsigned sim_ledger_audit(struct sim_ring *ring)
 		if (ring->shape.is_followed)
 			audit_queue(ring, n, SIM_COPY, counts[0],
 				    counts[SIM_COPY]);
-		audit_order(ring, tallies, n);
 		total += counts[0] > 0;
 	}
+	audit_order(ring, tallies);
 	free(tallies);
 	return total;
 }
@@ -298,6 +313,8 @@ void sim_ledger_close(struct sim_ring *ring)
 	free(ring->openings.at);
 	free(ring->epochs.at);
 	free(ring->notes.at);
+	for (size_t i = 0; i < ring->written.count; i++)
+		petal_pack_close(ring->written.at[i].pack);
 	free(ring->written.at);
 	free(ring->messages.at);
 }

@@ -10,8 +10,6 @@
 
 #include "tests/sim/private.h"
 
-#include "shm/crc32c.h"
-
 #define CAPACITY_BYTES (UINT64_C(64) << 20)
 #define RESERVE_BYTES (UINT64_C(128) << 10)
 
@@ -142,8 +140,8 @@ static bool is_needed(const struct sim_ring *ring, struct petal_pack_name name)
 	       needs(ring, (struct sim_spot){ ring->epoch, UINT64_MAX }, name);
 }
 
-static struct sim_written *find_written(const struct sim_ring *ring,
-					struct petal_pack_name name)
+struct sim_written *sim_written(const struct sim_ring *ring,
+				struct petal_pack_name name)
 {
 	for (size_t i = ring->written.count; i-- > 0;) {
 		if (petal_pack_is(ring->written.at[i].name, name))
@@ -156,26 +154,56 @@ static void check_store(struct sim_node *node,
 			const struct daemon_pack_job *job)
 {
 	struct sim_ring *ring = ring_of(node->sim, job->ring);
-	uint32_t crc = petal_crc32c(0, job->pack->bytes, job->pack->length);
 	struct sim_written *written;
 
 	SIM_EXPECT(node->sim, petal_pack_is_whole(job->pack, job->name),
 		   "n%u writes a damaged pack", node->id);
 	if (ring == NULL)
 		return;
-	written = find_written(ring, job->name);
+	written = sim_written(ring, job->name);
 	if (written == NULL)
-		*(written = SIM_PUSH(ring->written)) =
-			(struct sim_written){ job->name, crc, 0 };
-	SIM_EXPECT(node->sim, written->crc == crc,
+		*(written = SIM_PUSH(ring->written)) = (struct sim_written){
+			.name = job->name,
+			.pack = copy_of(job->pack, 0, job->pack->length)
+		};
+	SIM_EXPECT(node->sim,
+		   written->pack->length == job->pack->length &&
+			   memcmp(written->pack->bytes, job->pack->bytes,
+				  job->pack->length) == 0,
 		   "two packs of r%u have one name", ring->index);
 	written->nodes |= 1u << node->id;
+}
+
+/* The first note of a record names a new pack, if any does. */
+static void check_new_pack(struct sim_ring *ring,
+			   const struct daemon_ring *slot,
+			   const struct petal_notes *notes)
+{
+	static const char *const kinds[] = { "ready", "behind", "later" };
+	const struct petal_note *note = notes->notes;
+	enum petal_level least = slot->primary.least;
+	struct sim_written *written = sim_written(
+		ring, (struct petal_pack_name){ note->row, note->end - 1, 0 });
+
+	if (written != NULL && written->is_noted)
+		return;
+	SIM_EXPECT(ring->sim,
+		   written != NULL && __builtin_popcount(written->nodes) >=
+					      2 + (least == PETAL_LEVEL_MEM3 ||
+						   least == PETAL_LEVEL_DISK3),
+		   "r%u shelves messages that too few disks have", ring->index);
+	written->is_noted = true;
+	if (note->end == 1 && note->kind < PETAL_SHELF_KINDS)
+		sim_tell(ring->sim, "  r%u %s a %s row", ring->index,
+			 notes->about.name_count > 0 ? "begins" : "merges into",
+			 kinds[note->kind]);
+	if (notes->about.key_count > 1 && note->end == 1)
+		sim_tell(ring->sim, "  keys of r%u share a row", ring->index);
 }
 
 void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 		    const struct petal_record_durable *record)
 {
-	enum petal_level least = slot->primary.least;
 	struct petal_notes notes;
 
 	if (!petal_notes_read(record, record->record.length, &notes))
@@ -186,26 +214,9 @@ void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 			notes.notes[n].row,
 			notes.notes[n].first,
 			notes.notes[n].end,
+			notes.notes[n].kind,
 		};
-	if (notes.about.name_count > 0) {
-		static const char *const kinds[] = { "ready", "behind",
-						     "later" };
-		const struct sim_written *written =
-			find_written(ring, (struct petal_pack_name){
-						   notes.notes->row,
-						   notes.notes->end - 1, 0 });
-
-		SIM_EXPECT(ring->sim,
-			   written != NULL &&
-				   __builtin_popcount(written->nodes) >=
-					   2 + (least == PETAL_LEVEL_MEM3 ||
-						least == PETAL_LEVEL_DISK3),
-			   "r%u shelves messages that too few disks have",
-			   ring->index);
-		if (notes.notes->end == 1)
-			sim_tell(ring->sim, "  r%u begins a %s row",
-				 ring->index, kinds[notes.notes->kind]);
-	}
+	check_new_pack(ring, slot, &notes);
 }
 
 static void check_delete(struct sim_node *node, const struct sim_pack *file,
@@ -307,6 +318,31 @@ unsigned sim_rot(struct sim *sim, uint32_t node, unsigned count,
 	if (rotten > 0)
 		sim_tell(sim, "* %u packs of n%u rot", rotten, node);
 	return rotten;
+}
+
+void sim_lose_pack(struct sim *sim, unsigned index, uint32_t kind,
+		   uint32_t number)
+{
+	const struct sim_ring *ring = &sim->rings[index];
+	struct petal_pack_name name = { .number = number };
+	uint32_t most = number;
+
+	for (size_t i = 0; i < ring->notes.count; i++) {
+		if (ring->notes.at[i].kind != kind ||
+		    ring->notes.at[i].end <= most)
+			continue;
+		most = ring->notes.at[i].end;
+		name.row = ring->notes.at[i].row;
+	}
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		struct sim_pack *file = find(
+			&sim->nodes[ring->config.members[i]].drive.directory,
+			ring->config.id, name);
+
+		assert_non_null(file);
+		file->pack->bytes[0] ^= 1;
+		file->is_damaged = true;
+	}
 }
 
 unsigned sim_rotten(const struct sim *sim, uint32_t node)

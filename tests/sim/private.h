@@ -27,6 +27,7 @@
  *    operator.c   requests of an operator
  *    check.c      what a failure would lose, and the rules of a failover
  *    ledger.c     what became of each message
+ *    census.c     whether a log and its packs have each open message once
  *    history.c    random faults and operations, from a seed
  */
 
@@ -351,13 +352,20 @@ struct sim_program {
 struct sim_note {
 	struct sim_spot spot;
 	uint64_t row;
-	uint32_t first, end;
+	uint32_t first, end, kind;
 };
 
 struct sim_written {
 	struct petal_pack_name name;
-	uint32_t crc;
+	struct petal_pack *pack;
 	unsigned nodes; /* a bit for each node that has ever stored it */
+	bool is_noted;
+};
+
+/* How often a log puts a message, and acknowledges it in each queue. */
+struct sim_tally {
+	uint8_t counts[SIM_QUEUES + 1];
+	uint64_t places[SIM_QUEUES + 1]; /* in the log, of such a record */
 };
 
 struct sim_ring {
@@ -504,6 +512,9 @@ sim_disk_lineages(const struct sim_directory *directory);
 /* packs.c */
 extern const struct replica_packs sim_packs;
 void sim_packs_close(struct sim_node *node, bool has_power);
+/* NULL: no node has ever stored that pack. */
+struct sim_written *sim_written(const struct sim_ring *ring,
+				struct petal_pack_name name);
 void sim_packs_wipe(struct sim_directory *directory);
 void sim_packs_copy(struct sim_directory *to, const struct sim_directory *from);
 /* Notes and checks a record that a primary has accepted. */
@@ -581,6 +592,9 @@ bool sim_ledger_has(const struct sim_ring *ring, uint32_t epoch,
 		    uint64_t session, uint64_t sequence);
 /* Checks the whole log of an empty ring, and returns its number of messages. */
 unsigned sim_ledger_audit(struct sim_ring *ring);
+/* Returns a tally for each message, for free(), of the log that ends at @end. */
+struct sim_tally *sim_ledger_count(const struct sim_ring *ring,
+				   struct sim_spot end);
 void sim_ledger_close(struct sim_ring *ring);
 
 #endif

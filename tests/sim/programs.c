@@ -48,6 +48,9 @@ uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
 {
 	if (queue == SIM_DONE)
 		return number % 29 == 0 ? ring->shape.delay_ns / 8 : 0;
+	if (ring->shape.delays_all && number % 8 != 1)
+		return ring->shape.delay_ns -
+		       petal_mix(number) % (ring->shape.delay_ns / 2 + 1);
 	return number % 16 == 0 ? ring->shape.delay_ns : 0;
 }
 
@@ -60,6 +63,10 @@ bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
 
 uint64_t sim_message_key(const struct sim_ring *ring, uint32_t number)
 {
+	if (ring->shape.keys != 0)
+		return number % 8 == 0 ? 0
+				       : 1 + (petal_mix(number) >> 8) %
+							 ring->shape.keys;
 	return ring->shape.delay_ns != 0 && number % 3 == 0 ? number % 4 : 0;
 }
 
@@ -430,6 +437,21 @@ static void drop_held(struct sim_program *p, unsigned count)
 		p->held_count * sizeof(p->numbers[0]));
 }
 
+/* A message that its consumer cannot handle yet blocks the later messages of its key. */
+static bool is_stuck(const struct sim_program *p, uint32_t number)
+{
+	const struct sim_ring *ring = p->ring;
+	uint64_t key = sim_message_key(ring, number);
+	uint64_t for_ns = number % 96 == 9 ? ring->shape.stuck_ns : 0;
+
+	/* These keys become free one by one, and some only after many others have come and gone. */
+	if (ring->shape.keys != 0)
+		for_ns = ring->shape.stuck_ns / 7 * (key % 8);
+	return p->queue == SIM_DONE &&
+	       sim_now_ns(ring->sim) <
+		       ring->messages.at[number].put_ns + for_ns;
+}
+
 static bool finish(struct sim_program *p)
 {
 	unsigned count =
@@ -441,6 +463,9 @@ static bool finish(struct sim_program *p)
 	struct petal_message first = p->held[0];
 	int err;
 
+	if (count == 2 && p->ring->shape.keys != 0 &&
+	    is_stuck(p, p->numbers[1]))
+		count = 1;
 	for (unsigned i = 0; i < count; i++) {
 		deed.numbers[i] = p->numbers[i];
 		outputs[i] =
@@ -462,16 +487,6 @@ static bool finish(struct sim_program *p)
 		p->held[p->held_count++] = first;
 	}
 	return err == 0;
-}
-
-/* A message that its consumer cannot handle yet blocks the later messages of its key. */
-static bool is_stuck(const struct sim_program *p)
-{
-	const struct sim_ring *ring = p->ring;
-
-	return p->queue == SIM_DONE && p->numbers[0] % 96 == 9 &&
-	       sim_now_ns(ring->sim) < ring->messages.at[p->numbers[0]].put_ns +
-					       ring->shape.stuck_ns;
 }
 
 static bool consume(struct sim_program *p)
@@ -501,7 +516,7 @@ static bool consume(struct sim_program *p)
 		return true;
 	}
 	while (p->held_count > 0 && now_ns >= p->busy_ns) {
-		if (is_stuck(p)) {
+		if (is_stuck(p, p->numbers[0])) {
 			uint64_t retry_ns = p->ring->shape.retry_ns;
 
 			petal_ring_release(

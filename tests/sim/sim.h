@@ -71,6 +71,8 @@ struct sim_shape {
 	bool is_followed;  /* the queue "copy" follows "work" */
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
+	bool delays_all; /* most messages have a random delay, of at least half that time */
+	uint32_t keys; /* most results have one of so many keys, of which 7/8 get stuck */
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */
 	bool has_state; /* both queues keep states, for the programs of clients/states.c */
 	bool has_ids; /* producers put messages twice, with an id */
@@ -124,6 +126,9 @@ void sim_crowd(struct sim *sim, uint32_t node, uint64_t left_bytes);
 /* Damages up to @count packs, and returns their number. @spares_one: good copy of each. */
 unsigned sim_rot(struct sim *sim, uint32_t node, unsigned count,
 		 bool spares_one);
+/* Damages all copies of a pack, in the longest row of a kind (enum petal_shelf_kind). */
+void sim_lose_pack(struct sim *sim, unsigned ring, uint32_t kind,
+		   uint32_t number);
 /* The node gets no memory for another log. */
 void sim_starve(struct sim *sim, uint32_t node, bool is_starved);
 /* Changes a byte of the last record in a node's memory. False: it has no such record. */
@@ -195,5 +200,7 @@ void assert_open(struct sim *sim, unsigned ring);
 void assert_whole(struct sim *sim, unsigned ring);
 void assert_closed(struct sim *sim, unsigned ring);
 void assert_marked(struct sim *sim, const char *text);
+/* The primary's log, and a backup of it, have each open message once. No purge may precede this. */
+void sim_census(struct sim *sim, unsigned ring);
 
 #endif

@@ -12,10 +12,14 @@
 
 static void begin_with(unsigned nodes, struct sim_shape shape)
 {
-	sim = sim_open(&(struct sim_options){ .seed = seed,
-					      .nodes = nodes,
-					      .member_out_ns = MEMBER_OUT_NS,
-					      .spills = true });
+	sim = sim_open(&(struct sim_options){
+		.seed = seed,
+		.nodes = nodes,
+		.member_out_ns = MEMBER_OUT_NS,
+		.journal_bytes = shape.data_bytes > RING_BYTES
+					 ? 4 * shape.data_bytes
+					 : 0,
+		.spills = true });
 	shape.data_bytes = shape.data_bytes != 0 ? shape.data_bytes
 						 : RING_BYTES;
 	shape.message_bytes = shape.message_bytes != 0 ? shape.message_bytes
@@ -58,6 +62,7 @@ static void assert_no_packs(void)
 
 static void assert_drains(unsigned count)
 {
+	sim_census(sim, RING);
 	assert_int_equal(sim_take(sim, RING), count);
 	assert_no_packs();
 }
@@ -303,6 +308,117 @@ static void stuck_key__lets_the_others_pass(void)
 	assert_drains(4 * DEEP);
 }
 
+/* Each pack of random delays begins a row, and this ring has 32. */
+static void random_delays__do_not_use_up_the_rows(void)
+{
+	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_S(20),
+					  .delays_all = true });
+	sim->rings[RING].takes = true;
+	for (uint32_t node = 1; node <= 2; node++) {
+		sim_put(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+		sim_kill(sim, node, SIM_POWER);
+		sim_start(sim, node);
+	}
+	assert_true(sim_now_ns(sim) < PETAL_S(10));
+	assert_true(sim_marks(sim, "begins a later row") > 64);
+	assert_drains(4 * DEEP);
+}
+
+static void many_epochs__do_not_use_up_the_rows(void)
+{
+	uint64_t lsns[40], stamps[40];
+
+	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2 });
+	for (unsigned n = 0; n < 40; n++) {
+		uint32_t node;
+
+		sim_put(sim, RING, 100, PETAL_LEVEL_DISK2);
+		lsns[n] =
+			sim->rings[RING].messages.at[100 * n + 50].spots[0].lsn;
+		stamps[n] = petal_primary_stamp(primary(), lsns[n]);
+		node = sim_primary(sim, RING);
+		sim_kill(sim, node, SIM_PROCESS);
+		sim_start(sim, node);
+	}
+	assert_true(sim_marks(sim, "begins a ready row") > 32);
+	for (unsigned n = 0; n < 40; n++)
+		assert_int_equal(petal_primary_stamp(primary(), lsns[n]),
+				 stamps[n]);
+	assert_drains(4000);
+}
+
+static void block_keys(uint64_t data_bytes, uint32_t keys, unsigned count)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = data_bytes,
+					  .slots = 256,
+					  .message_bytes = 600,
+					  .keys = keys,
+					  .retry_ns = PETAL_S(10),
+					  .stuck_ns = PETAL_S(7 * 10) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, count, PETAL_LEVEL_MEM2);
+	while (sim_unanswered(sim, RING) > 0 || waiting(SIM_WORK) > 0) {
+		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(7),
+			   "the keys stop producers");
+		sim_run(sim, PETAL_MS(100));
+	}
+	assert_marked(sim, "share a row");
+}
+
+static unsigned count_blocked(void)
+{
+	const struct sim_ring *ring = &sim->rings[RING];
+	unsigned count = 0;
+
+	for (uint32_t n = 1; n < ring->messages.count; n++)
+		count += sim_message_key(ring, n) % 8 != 0;
+	return count;
+}
+
+/* This ring has 136 rows. */
+static void many_stuck_keys__let_the_others_pass(void)
+{
+	block_keys(1u << 20, 400, 8 * DEEP);
+	sim_kill(sim, first, SIM_POWER);
+	sim_run(sim, PETAL_S(2));
+	SIM_EXPECT(sim, waiting(SIM_DONE) == count_blocked(),
+		   "only the stuck keys should wait");
+	assert_drains(8 * DEEP);
+}
+
+static void stuck_key__does_not_keep_the_space_of_others(void)
+{
+	uint64_t bytes;
+
+	block_keys(RING_BYTES, 16, 4 * DEEP);
+	bytes = sim_pack_bytes(sim, last);
+	sim_run(sim, PETAL_S(69) - sim_now_ns(sim));
+	assert_in_range(sim_pack_bytes(sim, last), bytes / 16, bytes * 2 / 3);
+	assert_marked(sim, "merges into a behind row");
+	assert_drains(4 * DEEP);
+}
+
+static void stuck_keys__drain_without_disk_space(void)
+{
+	block_keys(RING_BYTES, 16, 2 * DEEP);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_disk(sim, node, SIM_DISK_FULL);
+	assert_drains(2 * DEEP);
+}
+
+/* Only the pack at a row's front can be given up, but keys read behind it. */
+static void lost_pack_of_keys__costs_only_its_messages(void)
+{
+	block_keys(RING_BYTES, 16, 2 * DEEP);
+	sim_lose_pack(sim, RING, PETAL_SHELF_BEHIND, 5);
+	sim_run(sim, PETAL_S(30));
+	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
+	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
+	assert_true(sim_programs_drain(&sim->rings[RING]));
+	assert_in_range(petal_shelves_count(primary(), 1).dropped, 1, DEEP / 8);
+	assert_no_packs();
+}
+
 /* Retries that fill the ring would keep all other messages on disk, or out of the ring. */
 static void short_retries__let_the_others_pass(void)
 {
@@ -395,7 +511,7 @@ static void switch__needs_all_nodes(void)
 	assert_drains(DEEP);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		SCENE(backlog__is_counted_in_each_epoch),
@@ -413,6 +529,12 @@ int main(void)
 		SCENE(disk_without_any_room__drains),
 		SCENE(delays__spill_and_keep_their_time),
 		SCENE(stuck_key__lets_the_others_pass),
+		SCENE(random_delays__do_not_use_up_the_rows),
+		SCENE(many_epochs__do_not_use_up_the_rows),
+		SCENE(many_stuck_keys__let_the_others_pass),
+		SCENE(stuck_key__does_not_keep_the_space_of_others),
+		SCENE(stuck_keys__drain_without_disk_space),
+		SCENE(lost_pack_of_keys__costs_only_its_messages),
 		SCENE(short_retries__let_the_others_pass),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(purge__drops_whole_packs),
@@ -421,5 +543,7 @@ int main(void)
 		SCENE(switch__needs_all_nodes),
 	};
 
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
