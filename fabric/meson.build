@@ -169,6 +169,7 @@ fabric_headers = files(
 
 # Only the registry calls C-Raft, and only petald has a registry.
 registry_sources = files(
+  'config/reserve.c',
   'registry/ask.c',
   'registry/fsm.c',
   'registry/generation.c',

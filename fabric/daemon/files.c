@@ -42,8 +42,8 @@ int daemon_files_read(struct replica *node, const char *name, void *bytes,
 	return length;
 }
 
-int daemon_files_replace(struct replica *node, const char *name,
-			 const void *bytes, size_t length)
+static int write_file(const struct replica *node, const char *name,
+		      const void *bytes, size_t length)
 {
 	char path[PATH_BYTES];
 
@@ -51,6 +51,17 @@ int daemon_files_replace(struct replica *node, const char *name,
 	return strcmp(name, DAEMON_LINEAGE_FILE) == 0
 		       ? petal_file_replace_original(path, bytes, length)
 		       : petal_file_replace(path, bytes, length);
+}
+
+int daemon_files_replace(struct replica *node, const char *name,
+			 const void *bytes, size_t length)
+{
+	int err = write_file(node, name, bytes, length);
+
+	if (err != -ENOSPC && err != -EDQUOT)
+		return err;
+	petal_reserve_lend(&daemon_of(node)->reserve, length, true);
+	return write_file(node, name, bytes, length);
 }
 
 bool daemon_files_are_overwritten(const struct replica *node)
@@ -103,9 +114,12 @@ void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
 		      size_t length, bool is_durable)
 {
 	int create = is_durable || length == 0 ? O_CREAT : 0;
-	int fd = open(path_of(node, name, daemon_of(node)->files.jot_path),
-		      O_WRONLY | create | O_TRUNC | O_CLOEXEC, 0600);
+	int fd;
 
+	if (is_durable)
+		petal_reserve_lend(&daemon_of(node)->reserve, length, false);
+	fd = open(path_of(node, name, daemon_of(node)->files.jot_path),
+		  O_WRONLY | create | O_TRUNC | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return;
 	if (write(fd, bytes, length) >= 0 && is_durable && fsync(fd) == 0)

@@ -69,6 +69,8 @@ int petal_promise_open(const char *dir, struct petal_promise *ret_promise)
 		petal_promise_close(&p);
 		return err;
 	}
+	/* The wide copies must not need new space. */
+	fallocate(p.fd, FALLOC_FL_KEEP_SIZE, 0, 2 * PETAL_PROMISE_WIDE_BYTES);
 	*ret_promise = p;
 	ret_promise->put_self = ret_promise;
 	return 0;

@@ -47,6 +47,7 @@
 #include "fabric/daemon/world.h"
 #include "fabric/program/provider.h"
 #include "fabric/program/service.h"
+#include "fabric/registry/reserved.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/replica.h"
 #include "fabric/replica/witness.h"
@@ -59,6 +60,7 @@
 #define FILES_MAX 65536
 #define PROGRAMS_LEAST 192u
 #define DIR_BYTES_MAX 900
+#define START_BYTES (256u << 10) /* for the small files of a start */
 #define RENEW                                                               \
 	"if the other nodes run, rename the directory above it, and start " \
 	"petald again; they send this node everything"
@@ -228,7 +230,8 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	}
 	snprintf(dir, sizeof(dir), "%s/registry", d->node.config.dir);
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
-	err = petal_registry_open_keyring(&options, keyring, &d->node.registry);
+	err = petal_registry_open_reserved(&options, keyring, &d->reserve,
+					   &d->node.registry);
 	if (err < 0)
 		return say_registry(d, dir, err);
 	d->node.spill.is_new = petal_registry_began(d->node.registry) &&
@@ -324,6 +327,11 @@ static int open_parts(struct daemon *d, bool merges)
 		err = make_dir(d->node.config.dir);
 	if (err == 0)
 		err = daemon_flush_dir(d->node.config.dir);
+	if (err == 0) {
+		/* Sockets need no blocks, but a full disk may refuse their names. */
+		petal_reserve_open(&d->reserve, d->node.config.dir);
+		petal_reserve_lend(&d->reserve, START_BYTES, false);
+	}
 	if (err == 0)
 		err = daemon_witness_open(&d->node);
 	/*
@@ -358,6 +366,7 @@ static int open_parts(struct daemon *d, bool merges)
 	if (err < 0)
 		return daemon_say_failed("start", "the jobs for packs", err);
 	daemon_probe_note(d);
+	petal_reserve_keep(&d->reserve);
 	watch_all(d);
 	return 0;
 }
@@ -461,6 +470,7 @@ void daemon_start_close(struct daemon *d)
 	petal_journal_close(d->node.journal);
 	d->node.journal = NULL;
 	daemon_scribe_close(d->scribe);
+	petal_reserve_close(&d->reserve);
 	daemon_stop_end();
 	petal_segment_close(&d->trail);
 	replica_close(&d->node);

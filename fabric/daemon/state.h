@@ -7,6 +7,7 @@
 #include <sys/types.h>
 
 #include "fabric/auth/keyring.h"
+#include "fabric/config/reserve.h"
 #include "fabric/config/turn.h"
 #include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
@@ -192,6 +193,7 @@ struct daemon {
 	struct daemon_scribe *scribe;
 	struct daemon_pack_files *pack_files;
 	struct daemon_files files;
+	struct petal_reserve reserve;
 	struct daemon_connection connections[DAEMON_CLIENTS_MAX];
 };
 

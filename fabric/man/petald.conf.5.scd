@@ -372,6 +372,9 @@ _DIR/packs/_
 _DIR/bases.0_
 	Older records of the journal, and the space that is reserved for them.
 
+_DIR/reserve_
+	Space for the registry and the small files, so that *petald* can start on a full disk.
+
 _DIR/journal.damaged_, _DIR/bases.damaged_
 	A damaged journal and its bases, which *petald* has renamed and not changed: see
 	*petald*(8).

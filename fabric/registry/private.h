@@ -54,6 +54,7 @@
 #include <uv.h>
 
 #include "shm/atomic.h"
+#include "fabric/config/reserve.h"
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/match.h"
@@ -94,6 +95,8 @@ struct registry_fifo {
 	unsigned head;
 	unsigned count;
 };
+
+#define REGISTRY_SEGMENT_BYTES (2u << 20)
 
 struct petal_registry {
 	/* Shared: see generation.h. */
@@ -162,6 +165,10 @@ struct petal_registry {
 	unsigned truncations;
 	unsigned truncations_done;
 	unsigned snapshots_writing;
+	/* See lend_segments() in raft.c. */
+	struct petal_reserve *reserve;
+	unsigned segments_due;
+	uint64_t segment_bytes;
 	/* C-Raft's function that closes. It may call back more than once. */
 	void (*close)(struct raft_io *io, raft_io_close_cb cb);
 	raft_io_close_cb close_cb;
@@ -269,6 +276,16 @@ static inline void registry_lock(struct petal_registry *registry)
 static inline void registry_unlock(struct petal_registry *registry)
 {
 	pthread_mutex_unlock(&registry->lock);
+}
+
+/* C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. */
+static inline void registry_note_barrier(struct petal_registry *registry,
+					 uint64_t bytes)
+{
+	petal_reserve_lend(registry->reserve, bytes + REGISTRY_SEGMENT_BYTES,
+			   false);
+	registry->segments_due += registry->segments_due == 0;
+	registry->segment_bytes = 0;
 }
 
 /* In store.c. The members of @options are sorted by their ids. */

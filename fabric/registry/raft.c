@@ -43,7 +43,8 @@
 #define SNAPSHOT_THRESHOLD 256
 #define SNAPSHOT_TRAILING 64
 #endif
-#define SEGMENT_BYTES (2u << 20)
+#define SEGMENT_BYTES REGISTRY_SEGMENT_BYTES
+#define FIRST_SEGMENTS 3u /* one for the writes, and two that wait */
 /* When a leader sends a snapshot again. It has a few MiB at most. */
 #define SNAPSHOT_AGAIN_MS 5000
 /* The disk hangs if no write to the log has ended for so long. */
@@ -223,6 +224,24 @@ static void tell_failed_appends(struct petal_registry *registry)
 }
 
 /*
+ * C-Raft allocates segments at its first write, at the first one after a snapshot or a truncation,
+ * and when a segment is full. Only these writes borrow space, because others might take it.
+ */
+static void lend_segments(struct petal_registry *registry,
+			  const struct raft_entry entries[], unsigned n)
+{
+	unsigned count = registry->segments_due;
+
+	for (unsigned i = 0; i < n; i++)
+		registry->segment_bytes += entries[i].buf.len + 64;
+	count += count == 0 && registry->segment_bytes > SEGMENT_BYTES;
+	if (count > 0)
+		petal_reserve_lend(registry->reserve,
+				   (uint64_t)count * SEGMENT_BYTES, false);
+	registry->segments_due = 0;
+}
+
+/*
  * Is called instead of C-Raft's own function. A leader that cannot write to its
  * disk would stay leader, and its requests would never end. So each write is
  * watched.
@@ -244,6 +263,7 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->truncations = registry->truncations;
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);
+	lend_segments(registry, entries, n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
 	if (err == 0 && registry->appends++ == 0)
 		registry->appended_ms = uv_now(&registry->loop);
@@ -745,9 +765,12 @@ static int bootstrap(struct petal_registry *registry,
 int registry_raft_begin(struct petal_registry *registry,
 			const struct petal_registry_options *options)
 {
-	int found = registry_store_check(registry, options);
-	int err;
+	int found, err;
 
+	registry->segments_due = FIRST_SEGMENTS;
+	petal_reserve_lend(registry->reserve,
+			   (uint64_t)FIRST_SEGMENTS * SEGMENT_BYTES, false);
+	found = registry_store_check(registry, options);
 	if (found < 0)
 		return found;
 	err = raft_prepare(registry, options);

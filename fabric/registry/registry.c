@@ -35,6 +35,7 @@
 #include <unistd.h>
 
 #include "fabric/registry/bar.h"
+#include "fabric/registry/reserved.h"
 #include "fabric/config/host.h"
 
 /* Opening and closing. */
@@ -177,6 +178,15 @@ int petal_registry_open_keyring(const struct petal_registry_options *options,
 				const struct petal_keyring *keyring,
 				struct petal_registry **ret_registry)
 {
+	return petal_registry_open_reserved(options, keyring, NULL,
+					    ret_registry);
+}
+
+int petal_registry_open_reserved(const struct petal_registry_options *options,
+				 const struct petal_keyring *keyring,
+				 struct petal_reserve *reserve,
+				 struct petal_registry **ret_registry)
+{
 	struct petal_registry_member members[PETAL_REGISTRY_MEMBERS_MAX];
 	struct petal_registry_member later[PETAL_REGISTRY_MEMBERS_MAX];
 	struct petal_registry_options sorted = *options;
@@ -196,6 +206,7 @@ int petal_registry_open_keyring(const struct petal_registry_options *options,
 	if (keyring != NULL)
 		registry->transport.keyring = *keyring;
 	registry->admits_all = keyring == NULL;
+	registry->reserve = reserve;
 
 	signals_block(&before);
 	err = open_parts(registry, &sorted, later);

@@ -115,12 +115,14 @@ int registry_store_generation(const struct petal_registry *registry,
 }
 
 /* Writes a file, so that either the whole file is there or nothing. */
-static int file_write(int dir_fd, const char *name, const void *text,
-		      int length)
+static int file_write(const struct petal_registry *registry, const char *name,
+		      const void *text, int length)
 {
-	int err =
-		petal_file_replace_at(dir_fd, name, NULL, text, (size_t)length);
+	int err;
 
+	petal_reserve_lend(registry->reserve, (uint64_t)length, false);
+	err = petal_file_replace_at(registry->dir_fd, name, NULL, text,
+				    (size_t)length);
 	if (err == -EFBIG || err == -EDQUOT)
 		return -ENOSPC;
 	return err == -EIO ? -PETAL_EDISK : err;
@@ -163,7 +165,7 @@ int registry_store_floor_write(const struct petal_registry *registry,
 	char text[FLOOR_BYTES];
 	int length = snprintf(text, sizeof(text), FLOOR_FORMAT, floor);
 
-	return file_write(registry->dir_fd, "joining", text, length);
+	return file_write(registry, "joining", text, length);
 }
 
 int registry_store_floor_clear(const struct petal_registry *registry)
@@ -187,8 +189,7 @@ int registry_store_note_forgetful(const struct petal_registry *registry,
 	static const char text[] = "petalith forgetful 1\n";
 
 	if (is_forgetful)
-		return file_write(registry->dir_fd, FORGETFUL, text,
-				  sizeof(text) - 1);
+		return file_write(registry, FORGETFUL, text, sizeof(text) - 1);
 	/* The identity is written next, which flushes the directory. */
 	if (unlinkat(registry->dir_fd, FORGETFUL, 0) < 0 && errno != ENOENT)
 		return -errno;
@@ -219,7 +220,7 @@ int registry_store_base_write(const struct petal_registry *registry,
 	char name[BASE_BYTES];
 
 	name_base(generation, name);
-	return file_write(registry->dir_fd, name, base, (int)length);
+	return file_write(registry, name, base, (int)length);
 }
 
 int registry_store_base_read(const struct petal_registry *registry,
@@ -404,7 +405,7 @@ int registry_store_identify(const struct petal_registry *registry,
 	char text[IDENTITY_BYTES];
 	int length =
 		registry_identity_text(registry->generation, options, text);
-	int err = file_write(registry->dir_fd, "identity", text, length);
+	int err = file_write(registry, "identity", text, length);
 
 	if (err == 0)
 		unlinkat(registry->dir_fd, ASKING, 0);
@@ -415,5 +416,5 @@ int registry_store_ask(const struct petal_registry *registry)
 {
 	static const char text[] = "petalith asking 1\n";
 
-	return file_write(registry->dir_fd, ASKING, text, sizeof(text) - 1);
+	return file_write(registry, ASKING, text, sizeof(text) - 1);
 }

@@ -46,6 +46,7 @@ static int truncate_watched(struct raft_io *io, raft_index index)
 	struct petal_registry *registry = registry_of(io);
 
 	registry->truncations++;
+	registry_note_barrier(registry, REGISTRY_SEGMENT_BYTES);
 	return registry->truncate(io, index);
 }
 
@@ -81,6 +82,7 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	snapshot->cb = cb;
 	snapshot->registry = registry;
 	registry->snapshots_writing++;
+	registry_note_barrier(registry, content->bufs[0].len);
 	err = registry->snapshot_put(io, trailing, &snapshot->ours, content,
 				     snapshot_cb);
 	if (err != 0) {

@@ -173,6 +173,47 @@ def full():
     all_packs_go()
 
 
+def fill_up(n):
+    """A neighbour takes each free byte of the node's disk."""
+    with open(f"c/{n}/neighbour", "ab", buffering=0) as neighbour:
+        disk = os.statvfs(f"c/{n}")
+        if disk.f_bavail:
+            os.posix_fallocate(neighbour.fileno(), os.fstat(neighbour.fileno()).st_size,
+                               disk.f_bavail * disk.f_frsize)
+
+
+def no_room():
+    """Node 3 has no free byte. It restarts, votes in the registry, and serves consumers."""
+    def change_registry(count):
+        for _ in range(count):
+            nodes.store(f"n{os.urandom(8).hex()}", {})
+
+    with create("tight") as one:
+        put(one.queue("tight"), range(4000))
+    until("all members have the same packs", have_same_packs)
+    for number in signal.SIGTERM, signal.SIGKILL:
+        fill_up(3)
+        nodes.running[3].send_signal(number)
+        nodes.running.pop(3).wait()
+        fill_up(3)
+        nodes.start(3)
+        until("the ring is whole", nodes.is_whole)
+    nodes.kill(1)
+    nodes.start(1)
+    nodes.kill(2)
+    change_registry(1)
+    fill_up(3)
+    change_registry(270)  # a snapshot, and a new segment
+    same(nodes.ask(3, op="status")["registry"]["failed"], 0)
+    with client("tight") as one:
+        same(take(one, "tight", 4000), list(range(4000)))
+    nodes.start(2)
+    os.unlink("c/3/neighbour")
+    all_packs_go()
+    until("the reserve is whole again", lambda: os.stat("c/3/reserve").st_size >= 12 << 20)
+    nodes.must("ring", "delete", "tight", "--yes")
+
+
 def petal(*words, status=0):
     ran = subprocess.run([PETAL, *words, "--key", "key"], text=True, capture_output=True,
                          timeout=LIMIT_S, check=False)
@@ -314,10 +355,10 @@ try:
     with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "full"]:
+                               "full", "no_room"]:
             begun = time.monotonic()
-            if case == "full" and not has_small_disk:
-                print("full: skipped, because tmpfs cannot be mounted here")
+            if case in ("full", "no_room") and not has_small_disk:
+                print(f"{case}: skipped, because tmpfs cannot be mounted here")
                 continue
             globals()[case]()
             print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)

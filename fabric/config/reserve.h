@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CONFIG_RESERVE_H
+#define PETAL_FABRIC_CONFIG_RESERVE_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/**
+ * DOC: reserve - disk space for the files that a node has to create while its disk is full
+ *
+ * The journal, its bases and the promises are overwritten in place. But C-Raft creates its files
+ * at each start and after each snapshot, and the node's small files are replaced as a whole. So an
+ * empty file holds their space. It shrinks just before a file is created that would not fit, and a
+ * thread takes that space back as soon as it is free again.
+ *
+ * Always true: the file takes no space that a writer has asked for in the last seconds. Beyond
+ * what it has lent, it grows only while the disk keeps 16 MiB free.
+ *
+ * Threads: any. Failure: a reserve that is short or missing changes nothing else.
+ *
+ * Price: another program may take lent space before the writer does. Rejected: handing over
+ * allocated files, because C-Raft cannot use a file that exists.
+ */
+
+#define PETAL_RESERVE_FILE "reserve"
+#define PETAL_RESERVE_BYTES (UINT64_C(12) << 20)
+
+/* All zero: closed. The other functions then do nothing, as they do for NULL. */
+struct petal_reserve {
+	bool is_open, is_closing, has_thread;
+	int fd;
+	pthread_t thread;
+	pthread_mutex_t lock;
+	pthread_cond_t changed;
+	uint64_t lent_bytes;
+	uint64_t asked_ns; /* the last call of petal_reserve_lend() */
+};
+
+/* Opens or creates the file in @dir. */
+void petal_reserve_open(struct petal_reserve *reserve, const char *dir);
+
+/* Allocates the file now, and again whenever it is short. */
+void petal_reserve_keep(struct petal_reserve *reserve);
+
+/* Frees the part of @bytes that the disk lacks. @has_failed: all, because a quota may not show. */
+void petal_reserve_lend(struct petal_reserve *reserve, uint64_t bytes,
+			bool has_failed);
+
+/* Takes back what it can. Call it after the writers have closed their files. */
+void petal_reserve_close(struct petal_reserve *reserve);
+
+#endif

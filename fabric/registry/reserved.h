@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REGISTRY_RESERVED_H
+#define PETAL_FABRIC_REGISTRY_RESERVED_H
+
+#include "fabric/auth/keyring.h"
+#include "fabric/config/reserve.h"
+#include "fabric/registry.h"
+
+/*
+ * Like petal_registry_open_keyring(), but takes the space for new files from @reserve if the disk
+ * is full. @reserve may be NULL, and must stay until the process ends.
+ */
+int petal_registry_open_reserved(const struct petal_registry_options *options,
+				 const struct petal_keyring *keyring,
+				 struct petal_reserve *reserve,
+				 struct petal_registry **ret_registry);
+
+#endif
