@@ -96,6 +96,10 @@
  * will be. The single member waits longer than others, because they may be
  * about to come back.
  *
+ * A ring may be created while one member is away. Until that one has joined,
+ * each of the other two has every acknowledged record. So either goes on with
+ * the third member as soon as both miss the primary.
+ *
  * The functions do no I/O, and get the time as an argument. Time decides who
  * tries when, and nothing else (I17).
  *

@@ -264,6 +264,27 @@ static bool may_run_alone(const struct replica *d,
 }
 
 /*
+ * A member that has never joined has no log, but it can tell that the primary is gone. It has to,
+ * because the primary hands out messages while either backup hears it (tenure.h).
+ */
+static bool may_run_with_newcomer(const struct replica *d,
+				  const struct daemon_ring *ring,
+				  enum petal_failover_voice voice)
+{
+	const struct petal_failover *f = &ring->failover;
+	int i = daemon_voices_vacancy(ring, voice);
+
+	if (i < 0 || !d->peers[ring->config.members[i]].up ||
+	    !petal_failover_may_run_alone(f, PETAL_FAILOVER_PATIENCE_NS,
+					  d->now_ns))
+		return false;
+	return ring->role == DAEMON_HEIR ||
+	       (f->members[i].suspects == ring->config.epoch &&
+		d->now_ns <=
+			f->members[i].suspects_ns + petal_failover_fresh_ns(f));
+}
+
+/*
  * Our registry may hear of a member's vote after that member has sent SUSPECT.
  * So all votes are looked up again.
  */
@@ -381,7 +402,8 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 		propose_from(ring, d->config.self,
 			     has_all ? PETAL_RING_CONFIG_MEMORY
 				     : PETAL_RING_CONFIG_DISKS);
-	else if (may_run_alone(d, ring, &end, voice))
+	else if (may_run_alone(d, ring, &end, voice) ||
+		 may_run_with_newcomer(d, ring, voice))
 		propose_from(ring, d->config.self, PETAL_RING_CONFIG_SURVIVOR);
 }
 
@@ -746,7 +768,8 @@ static void wait_no_more(struct replica *d, struct daemon_ring *ring)
 	if (has_company(ring) && voice == PETAL_FAILOVER_MEMORY &&
 	    daemon_voices_has_all(ring, &end, voice))
 		ring->failover.quorum = 1;
-	else if (may_run_alone(d, ring, &end, voice))
+	else if (may_run_alone(d, ring, &end, voice) ||
+		 may_run_with_newcomer(d, ring, voice))
 		propose_from(ring, d->config.self, PETAL_RING_CONFIG_SURVIVOR);
 }
 

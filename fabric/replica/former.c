@@ -73,6 +73,16 @@ static bool has_vote(const struct replica *d, const struct note *note)
 		begins_with(disk_of(d, note->node), note->disk));
 }
 
+bool daemon_former_is_vacant(const struct petal_ring_config *config, unsigned i)
+{
+	struct note note = read_note(config, i);
+
+	return strcmp(config->incs[i], DAEMON_NO_INCARNATION) == 0 &&
+	       (strcmp(config->disks[i], DAEMON_FORMER_NEVER) == 0 ||
+		(strcmp(note.disk, DAEMON_FORMER_NEVER) == 0 &&
+		 strcmp(note.inc, DAEMON_NO_INCARNATION) == 0));
+}
+
 uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i)
 {
 	uint32_t node = read_note(config, i).node;

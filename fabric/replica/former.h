@@ -34,6 +34,13 @@
  * ring's memory has lines for three, and older releases could not take part.
  */
 
+/* The disk of a member that was away when the ring was created. Its inc is "none". */
+#define DAEMON_FORMER_NEVER "never"
+
+/* Whether no node has ever counted in the place of member @i. */
+bool daemon_former_is_vacant(const struct petal_ring_config *config,
+			     unsigned i);
+
 /* The node that keeps its log for member @i; 0: there is none. */
 uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i);
 

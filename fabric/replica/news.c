@@ -88,6 +88,15 @@ void daemon_news_cold(const struct daemon_ring *ring,
 {
 	char lost[LOST_BYTES];
 
+	if (ring->config.source == PETAL_RING_CONFIG_SURVIVOR &&
+	    ring->config.level.epoch == 0) {
+		replica_say(ring->daemon, DAEMON_NOTICE,
+			    "ring '%s' goes on with this member's log, up to "
+			    "lsn %" PRIu64 ": its third member has never "
+			    "joined, so this one has each acknowledged record",
+			    ring->config.name, recovery->end.lsn);
+		return;
+	}
 	if (ring->config.source == PETAL_RING_CONFIG_SURVIVOR) {
 		replica_say(ring->daemon, DAEMON_WARNING,
 			    "ring '%s' goes on with this member alone, up to "

@@ -195,7 +195,7 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		if (is_there(d, config->members[i]))
 			continue;
 		strcpy(config->incs[i], DAEMON_NO_INCARNATION);
-		strcpy(config->disks[i], DAEMON_NO_INCARNATION);
+		strcpy(config->disks[i], DAEMON_FORMER_NEVER);
 	}
 	return 0;
 }

@@ -10,6 +10,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/replica/former.h"
+
 enum petal_failover_voice daemon_voices_of(const struct daemon_ring *ring,
 					   unsigned member)
 {
@@ -152,6 +154,20 @@ static bool is_in_memory(const struct daemon_ring *log)
 		(log->role == DAEMON_BACKUP && log->backup.whole));
 }
 
+/* Whether this member's log has all that it has confirmed, if @by_disk may count for that. */
+static bool has_confirmed(const struct daemon_ring *ring,
+			  enum petal_failover_voice voice, bool by_disk)
+{
+	/* A recovery from disks names memory that has only the log of its disk so far. */
+	if (voice == PETAL_FAILOVER_MEMORY && !is_in_memory(ring) &&
+	    !is_in_memory(ring->older))
+		voice = PETAL_FAILOVER_DISK;
+	return voice == PETAL_FAILOVER_MEMORY ||
+	       (voice == PETAL_FAILOVER_DISK && by_disk &&
+		daemon_doubts_of(ring) == 0 &&
+		daemon_doubts_of(ring->older) == 0);
+}
+
 /*
  * Whether this member's log, which ends at @end, has every acknowledged record.
  * A log from a disk can prove it only if the ring acknowledges nothing before
@@ -165,16 +181,23 @@ bool daemon_voices_has_all(const struct daemon_ring *ring,
 {
 	const struct petal_ring_config_level *level = &ring->config.level;
 
-	/* A recovery from disks names memory that has only the log of its disk so far. */
-	if (voice == PETAL_FAILOVER_MEMORY && !is_in_memory(ring) &&
-	    !is_in_memory(ring->older))
-		voice = PETAL_FAILOVER_DISK;
-	return (voice == PETAL_FAILOVER_MEMORY ||
-		(voice == PETAL_FAILOVER_DISK &&
-		 level->least == PETAL_LEVEL_DISK3 &&
-		 daemon_doubts_of(ring) == 0 &&
-		 daemon_doubts_of(ring->older) == 0)) &&
+	return has_confirmed(ring, voice, level->least == PETAL_LEVEL_DISK3) &&
 	       petal_failover_has_all(end, level->epoch);
+}
+
+/* Each level needs two members, and only two have ever counted. */
+int daemon_voices_vacancy(const struct daemon_ring *ring,
+			  enum petal_failover_voice voice)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self &&
+		    daemon_former_is_vacant(&ring->config, i) &&
+		    has_confirmed(ring, voice,
+				  ring->config.level.least >=
+					  PETAL_LEVEL_DISK2))
+			return (int)i;
+	}
+	return -ENOENT;
 }
 
 /*

@@ -45,6 +45,12 @@ bool daemon_voices_has_all(const struct daemon_ring *ring,
 			   const struct petal_record_cursor *end,
 			   enum petal_failover_voice voice);
 /*
+ * The member that has never counted, if this member's log has every acknowledged record for that
+ * reason; or -ENOENT.
+ */
+int daemon_voices_vacancy(const struct daemon_ring *ring,
+			  enum petal_failover_voice voice);
+/*
  * The member that is away, and without which the two others cannot go on; or
  * -ENOENT.
  *

@@ -52,6 +52,45 @@ static void ring_of_two_nodes__survives_a_power_cut(void)
 	assert_all_there(1);
 }
 
+/* The primary stays away, and the third node comes too late to get its log. */
+static void lose_primary(enum petal_level least, bool has_power_cut)
+{
+	begin_with_two(
+		&(struct sim_shape){ .least = least, .is_sparse = seed % 2 });
+	sim_put(sim, RING, BATCH, least);
+	first = sim_member(sim, RING, 0);
+	sim_kill(sim, first, SIM_POWER);
+	if (has_power_cut) {
+		sim_kill(sim, 3 - first, SIM_POWER);
+		sim_start(sim, 3 - first);
+	}
+	sim_start(sim, 3);
+}
+
+static void ring_of_two_nodes__fails_over_with_its_third_member(void)
+{
+	lose_primary(PETAL_LEVEL_MEM2, false);
+	assert_open(sim, RING);
+	assert_marked(sim, "has never joined");
+	assert_all_there(1);
+	sim_start(sim, first);
+	assert_whole(sim, RING);
+}
+
+static void ring_of_two_nodes__fails_over_by_one_disk_at_disk2(void)
+{
+	lose_primary(PETAL_LEVEL_DISK2, true);
+	assert_open(sim, RING);
+	assert_all_there(1);
+}
+
+static void ring_of_two_nodes__waits_for_the_last_memory_at_mem2(void)
+{
+	lose_primary(PETAL_LEVEL_MEM2, true);
+	sim_run(sim, LONG_NS);
+	assert_closed(sim, RING);
+}
+
 static void ring_of_two_nodes__confirms_nothing_at_mem3(void)
 {
 	begin_with_two(&(struct sim_shape){ .least = PETAL_LEVEL_MEM3 });
@@ -241,6 +280,9 @@ int main(void)
 		SCENE(ring_of_two_nodes__gets_its_third_member),
 		SCENE(ring_of_two_nodes__survives_a_lost_disk),
 		SCENE(ring_of_two_nodes__survives_a_power_cut),
+		SCENE(ring_of_two_nodes__fails_over_with_its_third_member),
+		SCENE(ring_of_two_nodes__fails_over_by_one_disk_at_disk2),
+		SCENE(ring_of_two_nodes__waits_for_the_last_memory_at_mem2),
 		SCENE(ring_of_two_nodes__confirms_nothing_at_mem3),
 		SCENE(restarted_nodes__create_and_grow_a_sparse_ring),
 		SCENE(ring_without_a_member__grows),
