@@ -51,7 +51,7 @@ static bool is_free(const struct petal_journal *journal, uint64_t number)
 
 static void mark_chunks(struct journal_bases *bases, uint64_t free_from)
 {
-	uint64_t parts = base_table_parts(bases->root.bytes);
+	uint64_t parts = base_table_chunks(bases->root.bytes);
 
 	if (!bases->table)
 		return;
@@ -168,7 +168,7 @@ static bool plan_move(struct plan *plan, struct base_pass *pass,
 	struct draft *draft = &plan->drafts[entry->ring];
 	uint64_t end = draft->end + sizeof(struct base_batch) + entry->length;
 	uint64_t more = chunks_of(end) - chunks_of(draft->end);
-	uint64_t parts = base_table_parts(base_table_bytes(
+	uint64_t parts = base_table_chunks(base_table_bytes(
 		plan->base_count + 1, plan->chunk_count + more));
 
 	/* The table after this one needs room, too, or no chunk could be freed again. */
@@ -288,7 +288,7 @@ static bool plan_table(struct petal_journal *journal, struct plan *plan)
 {
 	struct base_pass *pass = &journal->bases.pass;
 	uint64_t bytes = base_table_bytes(plan->base_count, plan->chunk_count);
-	uint64_t parts = plan->base_count ? base_table_parts(bytes) : 0;
+	uint64_t parts = plan->base_count ? base_table_chunks(bytes) : 0;
 	uint32_t index = 0;
 
 	pass->table = calloc(1, bytes);
@@ -309,8 +309,11 @@ static bool plan_table(struct petal_journal *journal, struct plan *plan)
 	for (uint64_t i = 0; i < parts; i++)
 		pass->table_chunks[i] = take_chunk(journal, plan);
 	if (parts)
-		pass->root = (struct base_root){ .chunk = pass->table_chunks[0],
-						 .bytes = (uint32_t)bytes };
+		pass->root = (struct base_root){
+			.chunk = pass->table_chunks[0],
+			.bytes = (uint32_t)bytes,
+			.twin = pass->table_chunks[parts / 2],
+		};
 	return true;
 }
 
@@ -343,7 +346,8 @@ static bool plan_pass(struct petal_journal *journal)
 			stays < journal->end
 				? journal_entry_at(journal, stays)->sequence
 				: journal->next_sequence;
-		is_planned = (plan.drops || stays > journal->oldest) &&
+		is_planned = (plan.drops || journal->bases.is_torn ||
+			      stays > journal->oldest) &&
 			     plan_table(journal, &plan);
 	}
 	free(plan.drafts);
@@ -358,7 +362,7 @@ static bool plan_pass(struct petal_journal *journal)
 static uint64_t least_bytes(const struct petal_journal *journal)
 {
 	return journal->bases.stats.used_bytes +
-	       (2 * base_table_parts(journal->bases.root.bytes) + 4) *
+	       (2 * base_table_chunks(journal->bases.root.bytes) + 4) *
 		       BASE_CHUNK +
 	       min_u64(SPARE_BYTES, journal_area_bytes(journal));
 }
@@ -466,10 +470,26 @@ static void moving_end(struct petal_journal *journal)
 				  pass->root);
 	pass->table = NULL;
 	pass->table_chunks = NULL;
+	bases->is_torn = false;
 	bases->moved_below = pass->below;
 	bases->stats.moved_bytes += pass->moved_bytes;
 	petal_journal_oldest_advance(journal);
 	bases->is_note_due = true;
+}
+
+static void scrubbing_end(struct petal_journal *journal)
+{
+	struct journal_bases *bases = &journal->bases;
+
+	if (bases->pass.status != -EBADMSG)
+		return;
+	bases->is_torn |= !bases->scrub.ring;
+	for (unsigned int i = 0; i < journal->rings_used; i++) {
+		struct journal_ring *ring = &journal->rings[i];
+
+		ring->is_lost |= ring->base && ring->id == bases->scrub.ring &&
+				 ring->base->last_sequence >= ring->freed_below;
+	}
 }
 
 static void pass_end(struct petal_journal *journal)
@@ -481,7 +501,9 @@ static void pass_end(struct petal_journal *journal)
 	if (bases->is_awaited)
 		journal->ended_bytes += bases->pass.moved_bytes + BLOCK;
 	bases->is_awaited = false;
-	if (!bases->pass.table)
+	if (bases->pass.is_scrub)
+		scrubbing_end(journal);
+	else if (!bases->pass.table)
 		resizing_end(journal);
 	else if (!journal->frozen)
 		moving_end(journal);
@@ -532,18 +554,27 @@ void petal_journal_bases_step(struct petal_journal *journal)
 		pass_start(journal);
 }
 
+static bool plan_scrub(struct journal_bases *bases)
+{
+	if (bases->scrub.rest_looks)
+		bases->scrub.rest_looks--;
+	bases->pass.is_scrub = bases->root.bytes && !bases->scrub.rest_looks;
+	return bases->pass.is_scrub;
+}
+
 void petal_journal_bases_look(struct petal_journal *journal)
 {
 	struct journal_bases *bases = &journal->bases;
 
-	bases->is_stale = false;
+	bases->is_stale = bases->is_torn;
 	bases->refusal = 0;
 	bases->stuck = 0;
 	for (unsigned int i = 0; i < journal->rings_used; i++)
 		bases->is_stale |= journal->rings[i].base &&
 				   count_unneeded(journal, &journal->rings[i]);
 	if (may_start(journal) &&
-	    (plan_next(journal) || plan_shrinking(journal)))
+	    (plan_next(journal) || plan_shrinking(journal) ||
+	     plan_scrub(bases)))
 		pass_start(journal);
 }
 
@@ -567,18 +598,25 @@ void petal_journal_bases_reserve(struct petal_journal *journal, uint64_t bytes,
 		pass_start(journal);
 }
 
-uint64_t petal_journal_bases_lost(const struct petal_journal *journal)
+uint64_t petal_journal_bases_lost(const struct petal_journal *journal,
+				  uint64_t after)
 {
+	uint64_t least = 0;
+
 	for (unsigned int i = 0; i < journal->rings_used; i++) {
-		if (journal->rings[i].is_lost)
-			return journal->rings[i].id;
+		const struct journal_ring *ring = &journal->rings[i];
+
+		if (ring->is_lost && ring->id > after &&
+		    (!least || ring->id < least))
+			least = ring->id;
 	}
-	return 0;
+	return least;
 }
 
 void petal_journal_bases_enable(struct petal_journal *journal)
 {
 	journal->bases.is_enabled = true;
+	journal->bases.scrub.rest_looks = BASE_SCRUB_LOOKS;
 }
 
 bool petal_journal_bases_are_marked(const struct petal_journal *journal)

@@ -32,7 +32,11 @@
  * file grows with its contents, as far as it can.
  *
  * Failure: if a pass cannot read or write, the journal is frozen. If a replay cannot read a moved
- * batch, only that ring is lost. If it cannot read the table, it reports damage of the journal.
+ * batch, only that ring is lost. The table has two copies. If a replay can read neither, it reports
+ * damage of the journal, because nobody knows which rings have lost records.
+ *
+ * A scrubber reads the file while no other pass runs. It lets the next pass replace a damaged copy
+ * of the table, and reports damaged bases to the caller.
  *
  * Rejected: a file for each ring, with a head of its own. A pass would flush many files, and a lost
  * file or head would look like a shorter log.
@@ -63,12 +67,13 @@ void petal_journal_bases_reserve(struct petal_journal *journal, uint64_t bytes,
 				 uint64_t offer_bytes);
 
 /*
- * Returns a ring whose base the replay has found damaged; 0: there is no further one. The replay
- * may have visited its first batches. The caller must discard these, and detach the ring.
+ * Returns the least ring above @after whose base is damaged, until it is detached; 0: there is none.
+ * If the replay has found that, it may have visited the first batches. The caller must discard them.
  */
-uint64_t petal_journal_bases_lost(const struct petal_journal *journal);
+uint64_t petal_journal_bases_lost(const struct petal_journal *journal,
+				  uint64_t after);
 
-/* Frees the trimmed parts of bases, and asks a full disk again. Call it about once a second. */
+/* Frees trimmed parts of bases, asks a full disk again, and scrubs. Call it about once a second. */
 void petal_journal_bases_look(struct petal_journal *journal);
 
 /* Whether older releases refused the journal when it was opened. */

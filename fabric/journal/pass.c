@@ -106,9 +106,9 @@ static int table_write(struct petal_journal *journal, struct base_pass *pass)
 	int err = 0;
 
 	pass->root.crc = crc_of(journal, pass->table, bytes);
-	for (uint64_t i = 0; !err && i < base_table_parts(bytes); i++) {
+	for (uint64_t i = 0; !err && i < base_table_chunks(bytes); i++) {
 		uint64_t offset = pass->table_chunks[i] * BASE_CHUNK;
-		uint64_t at = i * BASE_TABLE_PART;
+		uint64_t at = i % base_table_parts(bytes) * BASE_TABLE_PART;
 
 		err = petal_journal_pool_write(journal,
 					       &pass->table_chunks[i + 1],
@@ -131,28 +131,6 @@ static int moves_write(struct petal_journal *journal, struct base_pass *pass)
 	if (!err)
 		err = table_write(journal, pass);
 	return err ? err : petal_journal_pool_flush(journal);
-}
-
-void petal_journal_pass_work(struct petal_journal *journal)
-{
-	struct base_pass *pass = &journal->bases.pass;
-
-	if (pass->table) {
-		pass->status = pass->root.bytes ? moves_write(journal, pass)
-						: 0;
-		return;
-	}
-	for (unsigned int i = 0; i < BASE_SIZES && !pass->file_bytes; i++) {
-		int err;
-
-		if (!pass->sizes[i])
-			continue;
-		err = petal_journal_pool_resize(journal, pass->sizes[i]);
-		if (err)
-			pass->status = err;
-		else
-			pass->file_bytes = pass->sizes[i];
-	}
 }
 
 /* Reading. */
@@ -180,10 +158,10 @@ static bool table_is_valid(const struct petal_journal *journal,
 	return first == table->chunk_count;
 }
 
-static int table_read(struct petal_journal *journal, struct base_root root,
-		      struct base_table *table, uint32_t *chunks)
+/* Reads the copy that begins in chunks[0], and notes its other chunks. */
+static int copy_read(struct petal_journal *journal, struct base_root root,
+		     struct base_table *table, uint32_t *chunks)
 {
-	chunks[0] = root.chunk;
 	for (uint64_t i = 0; i < base_table_parts(root.bytes); i++) {
 		uint64_t offset = chunks[i] * BASE_CHUNK;
 		uint64_t at = i * BASE_TABLE_PART;
@@ -203,6 +181,32 @@ static int table_read(struct petal_journal *journal, struct base_root root,
 		       : -ENODATA;
 }
 
+/*
+ * The chunks of a damaged copy are unknown, so those of the good one stand for them.
+ * Return: how many copies are damaged. With less than two, @table is good.
+ */
+static int table_read(struct petal_journal *journal, struct base_root root,
+		      struct base_table *table, uint32_t *chunks)
+{
+	uint64_t parts = base_table_parts(root.bytes);
+	int twin_err, err;
+
+	chunks[0] = root.twin;
+	twin_err = copy_read(journal, root, table, chunks);
+	memcpy(chunks + parts + 1, chunks, parts * sizeof(*chunks));
+	chunks[0] = root.chunk;
+	err = copy_read(journal, root, table, chunks);
+	memmove(chunks + parts, twin_err ? chunks : chunks + parts + 1,
+		parts * sizeof(*chunks));
+	if (!err)
+		return twin_err != 0;
+	chunks[0] = root.twin;
+	if (twin_err || copy_read(journal, root, table, chunks))
+		return 2;
+	memcpy(chunks + parts, chunks, parts * sizeof(*chunks));
+	return 1;
+}
+
 int petal_journal_table_load(struct petal_journal *journal,
 			     struct base_root root)
 {
@@ -217,14 +221,15 @@ int petal_journal_table_load(struct petal_journal *journal,
 	if (err || !root.bytes)
 		return err;
 	table = malloc(root.bytes);
-	chunks = calloc(base_table_parts(root.bytes) + 1, sizeof(*chunks));
+	chunks = calloc(base_table_chunks(root.bytes) + 1, sizeof(*chunks));
 	err = table && chunks ? table_read(journal, root, table, chunks)
 			      : -ENOMEM;
-	if (!err)
+	journal->bases.is_torn = err == 1;
+	if (err == 0 || err == 1)
 		return petal_journal_bases_adopt(journal, table, chunks, root);
 	free(table);
 	free(chunks);
-	return err;
+	return err < 0 ? err : -ENODATA;
 }
 
 static bool batch_is_valid(const struct petal_journal *journal,
@@ -278,8 +283,112 @@ int petal_journal_base_visit(struct petal_journal *journal,
 		if (base_read(journal, chunks, at, bytes, length) ||
 		    petal_crc32c(0, bytes, length) != batch.bytes_crc)
 			return -EBADMSG;
-		journal->stats.replayed_batches += !journal->ready;
+		if (!journal->ready)
+			journal->stats.replayed_batches++;
 		err = visit(arg, &batch.range, bytes);
 	}
 	return err;
+}
+
+/* Scrubbing. */
+
+struct scrub_step {
+	struct base_scrub *scrub;
+	uint64_t bytes;
+};
+
+static int scrub_visit(void *arg, const struct petal_journal_range *range,
+		       const void *bytes)
+{
+	struct scrub_step *step = arg;
+
+	(void)bytes;
+	step->scrub->after_pos = range->to_pos;
+	step->bytes += BLOCK + range->to_pos - range->from_pos;
+	return step->bytes >= BASE_SCRUB_BYTES;
+}
+
+static int scrub_tables(struct petal_journal *journal)
+{
+	struct base_root root = journal->bases.root;
+	struct base_table *table = malloc(root.bytes);
+	uint32_t *chunks =
+		calloc(base_table_chunks(root.bytes) + 1, sizeof(*chunks));
+	int bad = table && chunks ? table_read(journal, root, table, chunks)
+				  : 0;
+
+	free(table);
+	free(chunks);
+	return bad ? -EBADMSG : 0;
+}
+
+/* Moves on to the base that has unread batches; NULL: the round is over. */
+static const struct base *scrub_find(struct journal_bases *bases)
+{
+	struct base_scrub *scrub = &bases->scrub;
+	uint64_t from = scrub->ring + (scrub->after_pos == UINT64_MAX);
+	const struct base *next = NULL;
+
+	for (uint32_t i = 0; i < bases->table->base_count; i++) {
+		const struct base *base = &bases->table->bases[i];
+
+		if (base->ring >= from && (!next || base->ring < next->ring))
+			next = base;
+	}
+	if (!next)
+		*scrub = (struct base_scrub){ .rest_looks = BASE_SCRUB_LOOKS };
+	else if (next->ring != scrub->ring)
+		*scrub = (struct base_scrub){ .ring = next->ring };
+	return next;
+}
+
+/* Returns -EBADMSG if the part that bases.scrub names then is damaged. */
+static int scrub(struct petal_journal *journal)
+{
+	struct scrub_step step = { .scrub = &journal->bases.scrub };
+	uint8_t *bytes = petal_journal_pages_alloc(journal->range_bytes_max);
+	const struct base *base;
+	int err = bytes ? 0 : -ENOMEM;
+
+	if (!err && !step.scrub->ring && !step.scrub->after_pos) {
+		err = scrub_tables(journal);
+		step.scrub->after_pos = UINT64_MAX;
+	}
+	while (!err && (base = scrub_find(&journal->bases))) {
+		err = petal_journal_base_visit(journal, base,
+					       step.scrub->after_pos, bytes,
+					       scrub_visit, &step);
+		if (err <= 0)
+			step.scrub->after_pos = UINT64_MAX;
+	}
+	petal_journal_pages_free(bytes, journal->range_bytes_max);
+	/* The flush also empties the page cache, so that the next round reads the disk. */
+	petal_journal_pool_flush(journal);
+	return err;
+}
+
+void petal_journal_pass_work(struct petal_journal *journal)
+{
+	struct base_pass *pass = &journal->bases.pass;
+
+	if (pass->is_scrub) {
+		pass->status = scrub(journal);
+		return;
+	}
+	if (pass->table) {
+		pass->status = pass->root.bytes ? moves_write(journal, pass)
+						: 0;
+		return;
+	}
+	for (unsigned int i = 0; i < BASE_SIZES && !pass->file_bytes; i++) {
+		int err;
+
+		if (!pass->sizes[i])
+			continue;
+		err = petal_journal_pool_resize(journal, pass->sizes[i]);
+		if (err)
+			pass->status = err;
+		else
+			pass->file_bytes = pass->sizes[i];
+	}
 }

@@ -12,6 +12,7 @@
  * A base is a row of bytes in its chunks: for each batch a struct base_batch, and then the records.
  * A table is a struct base_table, and then the chunks of all its bases, in their order. Each chunk
  * that stores a table begins with the number of the next such chunk, in four bytes.
+ * Each table is stored twice, because all rings depend on it.
  */
 
 #define BASE_CHUNK UINT64_C(65536)
@@ -19,12 +20,16 @@
 #define BASE_NO_START UINT32_MAX
 #define BASE_IN_USE UINT64_MAX
 #define BASE_SIZES 5u
+/* The scrubber reads about so much at each look, and rests for an hour after each round. */
+#define BASE_SCRUB_BYTES (UINT64_C(2) << 20)
+#define BASE_SCRUB_LOOKS 3600u
 
 /* Names a table, in each header of the journal. All zero: there are no bases. */
 struct base_root {
 	uint32_t chunk;
 	uint32_t bytes;
 	uint32_t crc;
+	uint32_t twin; /* the first chunk of the second copy */
 };
 
 struct base_batch {
@@ -73,6 +78,13 @@ struct base_move {
 	uint16_t base; /* its index in the new table */
 };
 
+/* How far the scrubber has come: the tables, and then the bases in the order of their rings' ids. */
+struct base_scrub {
+	uint64_t ring; /* 0: the tables */
+	uint64_t after_pos;
+	unsigned int rest_looks; /* before the next round */
+};
+
 /* Between its start and its end, only petal_journal_pass_work() touches it. */
 struct base_pass {
 	/* Without a table, the pass gives the file the first of these sizes that fits; 0: none. */
@@ -85,6 +97,7 @@ struct base_pass {
 	struct base_move *moves;
 	unsigned int move_count;
 	uint64_t moved_bytes;
+	bool is_scrub;  /* it only reads, from journal_bases.scrub on */
 	uint64_t below; /* it covers the batches before this sequence */
 	int status;
 };
@@ -95,6 +108,7 @@ struct journal_bases {
 	bool is_note_due; /* no header names the present table yet */
 	bool is_short;    /* room is missing, so all batches shall go */
 	bool is_stale;    /* a base has chunks that nobody needs */
+	bool is_torn;     /* one copy of the table is damaged */
 	bool is_awaited;  /* an append has found no room since the last pass */
 	/* No pass was possible when the journal's "durable" was this one less. */
 	uint64_t stuck;
@@ -109,6 +123,7 @@ struct journal_bases {
 	uint64_t *free_from;
 	uint64_t chunk_count;
 	struct base_pass pass;
+	struct base_scrub scrub;
 	struct petal_journal_bases_stats stats;
 	struct base_file *file; /* of pool.c */
 };
@@ -127,6 +142,12 @@ static inline uint64_t base_table_bytes(uint64_t bases, uint64_t chunks)
 static inline uint64_t base_table_parts(uint64_t bytes)
 {
 	return (bytes + BASE_TABLE_PART - 1) / BASE_TABLE_PART;
+}
+
+/* The chunks of both copies of a table. */
+static inline uint64_t base_table_chunks(uint64_t bytes)
+{
+	return 2 * base_table_parts(bytes);
 }
 
 /* In bases.c: ends the pass that is done, and starts the next one. */

@@ -86,7 +86,7 @@ struct journal_header {
 	uint32_t bounce_blocks;
 	uint32_t drop_id; /* with HEADER_DROPPED; 0 before release 0.4.0 */
 	struct base_root root;
-	uint8_t reserved[64];
+	uint8_t reserved[60];
 	uint32_t crc;
 };
 

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/had.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -28,6 +29,37 @@ void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
 		    "ring '%s': a record is damaged in this node's memory, "
 		    "found %s: the next epoch repairs it",
 		    ring->config.name, when);
+}
+
+/* The next epoch writes the log from memory again, as after a repair of that memory. */
+static void replace_run(struct replica *d, uint64_t key)
+{
+	struct daemon_disk *disk =
+		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(key));
+	struct daemon_ring *ring =
+		daemon_slots_by_id(d, PETAL_RUNS_KEY_RING(key));
+
+	if (disk == NULL || disk->runs.run != PETAL_RUNS_KEY_RUN(key) ||
+	    disk->bad_run == disk->runs.run || ring == NULL ||
+	    ring->config.recovering ||
+	    !(ring->role == DAEMON_PRIMARY ||
+	      (ring->role == DAEMON_BACKUP && ring->backup.whole)))
+		return;
+	disk->bad_run = disk->runs.run;
+	daemon_awake_ring(ring)->damaged = true;
+	ring->mended = true;
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': '%.900s/bases.0' has damaged records, so the "
+		    "next epoch writes them again from memory: check the disk",
+		    ring->config.name, d->config.dir);
+}
+
+void daemon_disks_repair(struct replica *d)
+{
+	uint64_t key = 0;
+
+	while ((key = d->world.journal.bases_lost(d->journal, key)) != 0)
+		replace_run(d, key);
 }
 
 struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
@@ -224,6 +256,12 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	 * one ring. No log goes on from this lsn, so another run begins.
 	 */
 	if (disk->data_bytes != ring->config.data_bytes)
+		disk->runs.end.lsn = UINT64_MAX;
+	/* A log without unfinished records would continue its damaged run. */
+	if (disk->bad_run != 0 && disk->bad_run == disk->runs.run &&
+	    disk->runs.whole && whole_pos > from->pos &&
+	    from->pos <= (ring->role == DAEMON_PRIMARY ? ring->primary.trim_pos
+						       : ring->backup.trim_pos))
 		disk->runs.end.lsn = UINT64_MAX;
 	if (is_damaged(ring, &disk->runs, from, to)) {
 		daemon_disks_note_damage(ring, "before it was written to disk");

@@ -46,6 +46,9 @@ bool daemon_disks_retire(struct replica *d, uint64_t id);
  */
 bool daemon_disks_forget(struct replica *d, uint64_t id);
 
+/* Replaces the runs in whose bases the scrubber has found damage. Call it about once a second. */
+void daemon_disks_repair(struct replica *d);
+
 /*
  * Notes a damaged record in this memory. The ring then gets a new epoch, which repairs the record.
  *

@@ -10,6 +10,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/end.h"
+#include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failover.h"
 #include "fabric/replica/idle.h"
@@ -249,6 +250,8 @@ bool replica_step(struct replica *d)
 	d->opened = 0;
 	daemon_awake_due(d);
 	daemon_peers_step(d);
+	if (d->now_ns >= d->journal_look_ns)
+		daemon_disks_repair(d);
 	daemon_space_look(d);
 	if (d->journal_ready)
 		poll_journal(d);

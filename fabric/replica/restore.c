@@ -254,7 +254,7 @@ static int silence_lost(struct replica *d)
 {
 	uint64_t key;
 
-	while ((key = d->world.journal.bases_lost(d->journal)) != 0) {
+	while ((key = d->world.journal.bases_lost(d->journal, 0)) != 0) {
 		int err = petal_promise_silence(&d->promise,
 						PETAL_RUNS_KEY_RING(key),
 						PETAL_RUNS_KEY_RUN(key));

@@ -207,8 +207,8 @@ struct petal_quota_journal daemon_space_load(struct replica *d)
 		journal.memory_bytes += d->disks[i].data_bytes;
 		journal.ring_count++;
 	}
-	/* Each base begins and ends within a chunk, and the tables need two. */
-	lost_bytes = 2 * BASE_CHUNK * (journal.ring_count + 1);
+	/* Each base begins and ends within a chunk, and the tables need four. */
+	lost_bytes = 2 * BASE_CHUNK * (journal.ring_count + 2);
 	journal.capacity_bytes = bases.file_bytes > lost_bytes
 					 ? bases.file_bytes - lost_bytes
 					 : BASE_CHUNK;

@@ -137,7 +137,8 @@ struct replica_journal {
 	void (*bases_enable)(struct petal_journal *journal);
 	void (*bases_reserve)(struct petal_journal *journal, uint64_t bytes,
 			      uint64_t offer_bytes);
-	uint64_t (*bases_lost)(const struct petal_journal *journal);
+	uint64_t (*bases_lost)(const struct petal_journal *journal,
+			       uint64_t after);
 	void (*bases_look)(struct petal_journal *journal);
 	void (*bases_stats)(const struct petal_journal *journal,
 			    struct petal_journal_bases_stats *ret_stats);

@@ -134,7 +134,7 @@ static int place_open(struct place *place)
 	err = petal_journal_replay(place->journal, visit, place);
 	/* Damage in a base costs only its ring. */
 	for (uint64_t key;
-	     !err && (key = petal_journal_bases_lost(place->journal));) {
+	     !err && (key = petal_journal_bases_lost(place->journal, 0));) {
 		EXPECT(damages && !petal_journal_detach(place->journal, key));
 		lost++;
 		if (key == place->rings[key % RINGS].key)
@@ -413,7 +413,10 @@ static void act(void)
 		is_disk_full = dice(4) == 0;
 		petal_journal_bases_reserve(live->journal, dice(4) * DATA_BYTES,
 					    dice(2) * BYTES);
+		live->journal->bases.scrub.rest_looks = 0;
 		petal_journal_bases_look(live->journal);
+		EXPECT(!petal_journal_bases_lost(live->journal, 0) &&
+		       !live->journal->bases.is_torn);
 	} else if (petal_journal_detach(live->journal, ring->key) == 0) {
 		*ring = (struct ring){ .key = ++next_key * RINGS + i };
 		attach(i);

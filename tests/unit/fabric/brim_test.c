@@ -85,6 +85,83 @@ static void reserve__outlasts_a_full_disk(void)
 	assert_room_again();
 }
 
+static struct journal_bases *bases_of(uint32_t node)
+{
+	return &sim->nodes[node].d->journal->bases;
+}
+
+/* Flips a bit in the header of the first batch of each base. */
+static void rot_bases(uint32_t node)
+{
+	struct base_table *table = bases_of(node)->table;
+
+	for (uint32_t i = 0; i < table->base_count; i++) {
+		const struct base_chunk *chunk =
+			base_chunks(table) + table->bases[i].first;
+
+		assert_true(chunk->start != BASE_NO_START);
+		sim->nodes[node]
+			.drive.directory
+			.pool[chunk->number * BASE_CHUNK + chunk->start] ^= 1;
+	}
+}
+
+static void cut_power(uint32_t node)
+{
+	sim_kill(sim, node, SIM_POWER);
+	sim_start(sim, node);
+}
+
+static void scrubber__has_damaged_bases_written_again(void)
+{
+	uint32_t node = 1 + seed % 3;
+
+	fill();
+	/* This log has nothing to write again. */
+	assert_int_equal(sim_take(sim, RING), BATCH);
+	sim_run(sim, PETAL_S(3));
+	rot_bases(node);
+	bases_of(node)->scrub.rest_looks = 0;
+	sim_run(sim, LONG_NS);
+	assert_marked(sim, "the next epoch writes them again");
+	assert_int_equal(
+		petal_journal_bases_lost(sim->nodes[node].d->journal, 0), 0);
+	cut_power(node);
+	assert_int_equal(sim_marks(sim, "damaged records of ring id"), 0);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_int_equal(sim_take(sim, ring), MANY);
+}
+
+static const uint8_t *table_at(uint32_t chunk)
+{
+	return sim->nodes[1].drive.directory.pool + chunk * BASE_CHUNK +
+	       sizeof(uint32_t);
+}
+
+/* The scrubber or a start finds the first fault. Then the other copy is damaged. */
+static void damaged_table__costs_nothing(void)
+{
+	fill();
+	for (unsigned copy = 0; copy < 2; copy++) {
+		struct base_root root = bases_of(1)->root;
+		uint32_t chunk = (copy + seed) % 2 == 0 ? root.chunk
+							: root.twin;
+
+		sim->nodes[1].drive.directory.pool[chunk * BASE_CHUNK + 20] ^=
+			1;
+		bases_of(1)->scrub.rest_looks = 0;
+		if (seed % 3 == 0 || copy == 1)
+			cut_power(1);
+		sim_run(sim, PETAL_S(5));
+		root = bases_of(1)->root;
+		assert_memory_equal(table_at(root.chunk), table_at(root.twin),
+				    root.bytes);
+		assert_false(bases_of(1)->is_torn);
+	}
+	assert_int_equal(sim_marks(sim, "damaged"), 0);
+	assert_room_again();
+}
+
 static void full_disk__refuses_a_new_or_larger_ring(void)
 {
 	const char *create = "{'op':'ring-create','name':'more',"
@@ -145,9 +222,9 @@ static void take_reserves(void)
 	sim_run(sim, PETAL_S(2));
 	set_disks(SIM_DISK_FULL);
 	for (uint32_t node = 1; node <= 3; node++) {
-		sim->nodes[node].drive.directory.pool_bytes = 18 * BASE_CHUNK;
+		sim->nodes[node].drive.directory.pool_bytes = 20 * BASE_CHUNK;
 		assert_ok(petal_journal_bases_size(sim->nodes[node].d->journal,
-						   18 * BASE_CHUNK));
+						   20 * BASE_CHUNK));
 	}
 }
 
@@ -427,6 +504,8 @@ int main(void)
 		SCENE(full_journals__let_rings_open_after_a_failover),
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
 		SCENE(reserve__outlasts_a_full_disk),
+		SCENE(scrubber__has_damaged_bases_written_again),
+		SCENE(damaged_table__costs_nothing),
 		SCENE(full_disk__refuses_a_new_or_larger_ring),
 		SCENE(full_disk__refuses_a_ring_that_moves),
 		SCENE(full_table__stops_no_ring),
