@@ -369,11 +369,16 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 
 const struct petal_note *petal_shelves_missing(const struct petal_primary *p)
 {
+	const struct petal_note *oldest = NULL;
+
 	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		if (shelves_is_missing(&p->shelves->rows[n]))
-			return &p->shelves->rows[n].note;
+		const struct shelves_row *row = &p->shelves->rows[n];
+
+		if (shelves_is_missing(row) &&
+		    (oldest == NULL || row->note.low < oldest->low))
+			oldest = &row->note;
 	}
-	return NULL;
+	return oldest;
 }
 
 /* The head of the next pack corrects the counts. */

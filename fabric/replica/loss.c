@@ -2,12 +2,15 @@
 #include "fabric/replica/loss.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "shm/error.h"
 
@@ -63,6 +66,17 @@ void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 	config->is_loss_confirmed = false;
 }
 
+static void refuse_change(struct replica *d, struct daemon_client *client,
+			  int status)
+{
+	if (status == -PETAL_ECONFLICT)
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "the ring has just changed: try again");
+	else
+		daemon_clients_refuse(d, client, status,
+				      "no majority of the registry answers");
+}
+
 static void confirmed(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
@@ -77,26 +91,26 @@ static void confirmed(struct replica *d, const struct daemon_swap *swap,
 		return;
 	if (status == 0)
 		daemon_clients_agree(d, client);
-	else if (status == -PETAL_ECONFLICT)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "the ring has just changed: try again");
 	else
-		daemon_clients_refuse(d, client, status,
-				      "no majority of the registry answers");
+		refuse_change(d, client, status);
 }
 
 static void submit(struct replica *d, struct daemon_client *client,
-		   const char *key, const struct petal_ring_config *config)
+		   const struct petal_ring_config *config,
+		   void (*done)(struct replica *, const struct daemon_swap *,
+				int))
 {
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
 	json_t *object = petal_ring_config_json(config);
 	char value[PETAL_REGISTRY_VALUE_MAX];
 	size_t length = json_dumpb(object, value, sizeof(value), JSON_COMPACT);
 	struct daemon_swap *swap = NULL;
 
 	json_decref(object);
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
 	/* An empty value would delete the ring. */
 	if (length > 0)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, confirmed, key,
+		swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, done, key,
 					config->version, value,
 					(uint32_t)length);
 	if (swap == NULL)
@@ -134,6 +148,84 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 			"the ring's latest loss is not of that epoch: look at petal status again");
 	} else {
 		config.is_loss_confirmed = true;
-		submit(d, client, key, &config);
+		submit(d, client, &config, confirmed);
 	}
+}
+
+/* Lost packs. */
+
+#define WHAT_BYTES 200u
+
+bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
+{
+	return ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+	       !ring->primary.deposed && !ring->primary.halted &&
+	       petal_shelves_missing(&ring->primary) != NULL;
+}
+
+/* Returns the first record whose messages the pack may have. */
+static uint64_t describe_pack(const struct daemon_ring *ring,
+			      char what[WHAT_BYTES])
+{
+	const struct petal_note *note = petal_shelves_missing(&ring->primary);
+	const struct petal_pack_name name = { note->row, note->first, 0 };
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	snprintf(what, WHAT_BYTES,
+		 "the pack %s, with messages of queue '%s' from record %" PRIu64
+		 " on",
+		 petal_pack_text(name, text),
+		 ring->config.queues[note->queue - 1].name, note->low >> 8);
+	return note->low >> 8;
+}
+
+static void warned(struct replica *d, const struct daemon_swap *swap,
+		   int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+	char what[WHAT_BYTES], message[WHAT_BYTES + 32];
+	struct daemon_ring *ring;
+
+	daemon_epochs_reconcile(d);
+	ring = daemon_slots_find(d,
+				 swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
+	if (status == 0 &&
+	    (ring == NULL || !daemon_loss_lacks_pack(ring) ||
+	     describe_pack(ring, what) < ring->config.loss.lsn ||
+	     petal_shelves_give_up(&daemon_awake_ring(ring)->primary) < 0))
+		status = -PETAL_ECONFLICT;
+	if (status == 0)
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s': an operator gives up %s",
+			    ring->config.name, what);
+	if (client == NULL)
+		return;
+	if (status != 0) {
+		refuse_change(d, client, status);
+		return;
+	}
+	snprintf(message, sizeof(message), "it goes on without %s", what);
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:s, s:b}", "ok", 1, "message",
+					message, "is_open", 1),
+			      NULL, 0);
+}
+
+void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
+			   struct daemon_ring *ring, bool accept_loss)
+{
+	struct petal_ring_config config = ring->config;
+	char what[WHAT_BYTES], message[2 * WHAT_BYTES];
+	uint64_t lsn = describe_pack(ring, what);
+
+	if (accept_loss) {
+		daemon_loss_add(&config, lsn, PETAL_FAILOVER_UNKNOWN);
+		submit(d, client, &config, warned);
+		return;
+	}
+	snprintf(message, sizeof(message),
+		 "no running member has a good copy of %s: start all members, "
+		 "or go on without it by petal recover --accept-loss",
+		 what);
+	daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
 }

@@ -201,40 +201,6 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
 }
 
-/* The ring is open, but a queue waits for a pack of which no running member has a good copy. */
-static void recover_pack(struct replica *d, struct daemon_client *client,
-			 struct daemon_ring *ring, bool accept_loss)
-{
-	const struct petal_note note = *petal_shelves_missing(&ring->primary);
-	char what[200], message[400], text[PETAL_PACK_TEXT_BYTES];
-	int err = accept_loss ? petal_shelves_give_up(&ring->primary)
-			      : -PETAL_EDATALOSS;
-
-	snprintf(what, sizeof(what),
-		 "the pack %s, with messages of queue '%s' from record %" PRIu64
-		 " on",
-		 petal_pack_text((struct petal_pack_name){ note.row, note.first,
-							   0 },
-				 text),
-		 ring->config.queues[note.queue - 1].name, note.low >> 8);
-	if (err < 0) {
-		snprintf(message, sizeof(message),
-			 "no running member has a good copy of %s: start all "
-			 "members, or go on without it by petal recover "
-			 "--accept-loss",
-			 what);
-		daemon_clients_refuse(d, client, err, message);
-		return;
-	}
-	replica_say(d, DAEMON_WARNING, "ring '%s': an operator gives up %s",
-		    ring->config.name, what);
-	snprintf(message, sizeof(message), "it goes on without %s", what);
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:s, s:b}", "ok", 1, "message",
-					message, "is_open", 1),
-			      NULL, 0);
-}
-
 /* Says for what a ring waits, or lets it go on with a loss. */
 static void on_ring_recover(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request)
@@ -254,10 +220,8 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 				      "there is no such ring");
 		return;
 	}
-	if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
-	    !ring->primary.deposed && !ring->primary.halted &&
-	    petal_shelves_missing(&ring->primary) != NULL) {
-		recover_pack(d, client, ring, accept_loss);
+	if (daemon_loss_lacks_pack(ring)) {
+		daemon_loss_skip_pack(d, client, ring, accept_loss);
 		return;
 	}
 	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));

@@ -226,7 +226,10 @@ static void lost_pack__waits_for_the_operator(void)
 	assert_false(sim_programs_drain(&sim->rings[RING]));
 	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
 	assert_marked(sim, "no running member has a good copy of the pack");
+	assert_int_equal(config()->loss.epoch, 0);
 	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
+	assert_int_equal(config()->loss.epoch, config()->epoch);
+	assert_in_range(config()->loss.lsn, 1, DEEP);
 	assert_true(sim_programs_drain(&sim->rings[RING]));
 	assert_in_range(petal_shelves_count(primary(), 0).dropped, 1, DEEP / 8);
 	assert_no_packs();
