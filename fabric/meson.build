@@ -435,6 +435,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'backup/command.c',
   'backup/fetch.c',
   'backup/file.c',
+  'backup/prune.c',
   'backup/restore.c',
   'cli/channel.c',
   'cli/channel_child.c',

@@ -18,8 +18,8 @@
 #define SUFFIX ".petal"
 #define SKIPS_MAX 1000u /* bad files in a row, in a search for a good one */
 
-static void name_file(const struct backup_chain *chain, uint64_t number,
-		      char path[PATH_MAX])
+void backup_chain_name_file(const struct backup_chain *chain, uint64_t number,
+			    char path[PATH_MAX])
 {
 	snprintf(path, PATH_MAX, "%s/%0*" PRIu64 SUFFIX, chain->path, DIGITS,
 		 number);
@@ -39,7 +39,7 @@ static int blame(const struct backup_chain *chain, uint64_t number, char *why)
 {
 	char path[PATH_MAX];
 
-	name_file(chain, number, path);
+	backup_chain_name_file(chain, number, path);
 	return blame_path(path, why);
 }
 
@@ -161,9 +161,9 @@ static int read_file(const struct backup_chain *chain, int fd, uint64_t number,
 	return 0;
 }
 
-static int read_path(const struct backup_chain *chain, const char *path,
-		     uint64_t number, struct backup_head *ret_head,
-		     uint8_t **ret_body, char *why)
+int backup_chain_read_path(const struct backup_chain *chain, const char *path,
+			   uint64_t number, struct backup_head *ret_head,
+			   uint8_t **ret_body, char why[BACKUP_WHY_BYTES])
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), err = -1;
 
@@ -184,8 +184,9 @@ int backup_chain_read(const struct backup_chain *chain, uint64_t number,
 {
 	char path[PATH_MAX];
 
-	name_file(chain, number, path);
-	return read_path(chain, path, number, ret_head, ret_body, why);
+	backup_chain_name_file(chain, number, path);
+	return backup_chain_read_path(chain, path, number, ret_head, ret_body,
+				      why);
 }
 
 int backup_chain_last(const struct backup_chain *chain,
@@ -388,7 +389,7 @@ static int read_pack(const struct backup_chain *chain, const uint8_t *reader,
 	char path[PATH_MAX];
 
 	name_pack(chain, reader, name, path);
-	if (read_path(chain, path, 0, ret_head, ret_body, why) < 0)
+	if (backup_chain_read_path(chain, path, 0, ret_head, ret_body, why) < 0)
 		return -1;
 	if ((ret_head->flags & BACKUP_PACK) != 0 &&
 	    memcmp(ret_head->previous, &name, sizeof(name)) == 0 &&
@@ -522,7 +523,7 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 		backup_head_hash(last, head->previous);
 	else
 		err = make_folder(chain->path);
-	name_file(chain, head->number, path);
+	backup_chain_name_file(chain, head->number, path);
 	if (err == 0)
 		err = put_file(chain->path, path, head,
 			       backup_file_seal(chain->keys, head, settings,

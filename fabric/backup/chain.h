@@ -20,8 +20,8 @@
  *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
  *
  * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
- * killed backup leaves at most files without a point, which the next one continues. The oldest
- * files may be removed, as long as no wanted point needs them.
+ * killed backup leaves at most files without a point, which the next one continues. Only
+ * prune.h deletes files.
  *
  * Functions return 0, or -1 with a whole sentence in @why.
  */
@@ -47,6 +47,14 @@ int backup_chain_scan(struct backup_chain *chain,
 int backup_chain_read(const struct backup_chain *chain, uint64_t number,
 		      struct backup_head *ret_head, uint8_t **ret_body,
 		      char why[BACKUP_WHY_BYTES]);
+
+/* The same by a path. A pack has the number 0. */
+int backup_chain_read_path(const struct backup_chain *chain, const char *path,
+			   uint64_t number, struct backup_head *ret_head,
+			   uint8_t **ret_body, char why[BACKUP_WHY_BYTES]);
+
+void backup_chain_name_file(const struct backup_chain *chain, uint64_t number,
+			    char path[PATH_MAX]);
 
 /*
  * Finds the head behind which the next file is added. Returns 1 with a sentence if the newest file

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* petal backup: the command line, and the listing and verifying of a folder. */
+/* petal backup: the command line, and the listing, verifying and pruning of a folder. */
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "fabric/backup/fetch.h"
+#include "fabric/backup/prune.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
@@ -28,7 +29,7 @@
 static void usage(FILE *to)
 {
 	fputs("Usage: petal backup FOLDER [RING]... --key FILE [--to FILE] [--full] [--follow]\n"
-	      "       petal backup FOLDER [RING]... --verify|--list --signers FILE\n"
+	      "       petal backup FOLDER [RING]... --verify|--list|--prune TIME --signers FILE\n"
 	      "       petal backup --forget NAME [--dir DIR]\n\n"
 	      "Adds a consistent, encrypted and signed copy of running rings to FOLDER.\n"
 	      "A RING may be sqs:QUEUE. Without one, the command takes all.\n\n"
@@ -43,6 +44,7 @@ static void usage(FILE *to)
 	      "  --forget NAME     remove a mirror that has ended from petal status\n"
 	      "  --verify          check all files of FOLDER\n"
 	      "  --list            show the points to which petal restore can return\n"
+	      "  --prune TIME      delete what only restores to before TIME need; an age may be 30d or 12h\n"
 	      "  --signers FILE    lines of petal key --signer, whose signatures count, too\n"
 	      "  --url URL         fronts of the cluster, "
 	      "as petal://HOST,... (default $PETAL_URL)\n"
@@ -83,11 +85,13 @@ json_t *backup_read_names(int count, char **words)
 	return names;
 }
 
-static int verify(const struct backup_chain *chain, char *why)
+static int verify(const struct backup_order *order,
+		  const struct backup_chain *chain, char *why)
 {
 	char time[BACKUP_TIME_BYTES];
 	struct backup_head point;
 
+	(void)order;
 	if (backup_chain_verify(chain, backup_progress, &point, why) < 0) {
 		size_t length = strlen(why);
 
@@ -120,7 +124,8 @@ static size_t find_base(const uint64_t *from, size_t count, uint64_t trim_pos)
 }
 
 /* Goes on after a bad file, because the other points may still be of use. */
-static int list(const struct backup_chain *chain, char *why)
+static int list(const struct backup_order *order,
+		const struct backup_chain *chain, char *why)
 {
 	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES],
 		later[BACKUP_WHY_BYTES];
@@ -129,6 +134,7 @@ static int list(const struct backup_chain *chain, char *why)
 	struct backup_head head;
 	int bad = 0, err = 0;
 
+	(void)order;
 	for (uint64_t n = chain->first; n <= chain->last && bad < 1000; n++) {
 		if (backup_chain_read(chain, n, &head, NULL,
 				      err == 0 ? why : later) < 0) {
@@ -168,8 +174,29 @@ static int list(const struct backup_chain *chain, char *why)
 	return err;
 }
 
+static int prune(const struct backup_order *order,
+		 const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES];
+	struct backup_pruned pruned;
+
+	if (backup_prune(chain, order->prune_ms, backup_progress, &pruned,
+			 why) < 0)
+		return -1;
+	if (pruned.time_ms == 0)
+		printf("%s: no point is that old\n", chain->name);
+	else
+		printf("%s: %" PRIu64
+		       " files with %s deleted; the points from %s on stay\n",
+		       chain->name, pruned.files,
+		       cli_size_text((int64_t)pruned.bytes, size),
+		       backup_time_text(pruned.time_ms, time));
+	return 0;
+}
+
 static int inspect(const struct backup_order *order,
-		   int (*look)(const struct backup_chain *chain, char *why))
+		   int (*look)(const struct backup_order *order,
+			       const struct backup_chain *chain, char *why))
 {
 	bool is_all = json_array_size(order->names) == 0;
 	char why[BACKUP_WHY_BYTES];
@@ -189,7 +216,7 @@ static int inspect(const struct backup_order *order,
 		found++;
 		if (err == 0)
 			err = chain.last != 0
-				      ? look(&chain, why)
+				      ? look(order, &chain, why)
 				      : backup_fail(
 						why,
 						"'%s' has no backup of '%s'",
@@ -255,6 +282,22 @@ static uint64_t read_number(const char *text)
 			       number <= 86400000
 		       ? number
 		       : 0;
+}
+
+/* Reads a time, or an age in days or hours. */
+static bool read_time(const char *text, uint64_t *ret_ms)
+{
+	size_t digits = strspn(text, "0123456789");
+	uint64_t age_ms = strtoull(text, NULL, 10) * 3600000;
+
+	if (digits == 0 || digits > 5 ||
+	    (strcmp(text + digits, "d") != 0 &&
+	     strcmp(text + digits, "h") != 0))
+		return backup_time_parse(text, ret_ms);
+	age_ms *= text[digits] == 'd' ? 24 : 1;
+	*ret_ms = backup_now_ms();
+	*ret_ms -= age_ms < *ret_ms ? age_ms : *ret_ms;
+	return true;
 }
 
 /* A ring in the URL is the default. Returns false if the URL is not valid. */
@@ -331,7 +374,8 @@ int cli_backup(int argc, char **argv)
 	struct backup_order order = { .keys = &keys };
 	const char *key = NULL, *reader = NULL, *signers = NULL, *url = NULL;
 	const char *interval = NULL, *timeout = "60", *forgotten = NULL;
-	bool follows = false, verifies = false, lists = false;
+	const char *pruned = NULL;
+	bool follows = false, verifies = false, lists = false, is_local;
 	const struct cli_option options[] = {
 		{ "key", .text = &key },
 		{ "to", .text = &reader },
@@ -344,6 +388,7 @@ int cli_backup(int argc, char **argv)
 		{ "forget", .text = &forgotten },
 		{ "verify", .flag = &verifies },
 		{ "list", .flag = &lists },
+		{ "prune", .text = &pruned },
 		{ "signers", .text = &signers },
 		{ "url", .text = &url },
 		{ "dir", .text = &order.dirs },
@@ -354,12 +399,13 @@ int cli_backup(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
+	is_local = verifies || lists || pruned != NULL;
 	if ((forgotten != NULL && !is_mirror_name(forgotten)) ||
 	    (order.mirror != NULL && !is_mirror_name(order.mirror)))
 		return misuse("expected a mirror's name to have 1 to 50 "
 			      "letters, digits, '-', '_', '.' or ':'");
 	if (forgotten != NULL &&
-	    (optind < argc || url != NULL || follows || verifies || lists))
+	    (optind < argc || url != NULL || follows || is_local))
 		return misuse(
 			"--forget takes only --dir, on the host of a node");
 	if (forgotten != NULL)
@@ -369,15 +415,16 @@ int cli_backup(int argc, char **argv)
 	    strncmp(argv[optind], SCHEME, strlen(SCHEME)) == 0)
 		return misuse(
 			"expected the FOLDER of the backup first; --url names the cluster");
-	if (follows + verifies + lists > 1 ||
+	if (follows + verifies + lists + (pruned != NULL) > 1 ||
 	    (url != NULL && order.dirs != NULL))
-		return misuse("expected at most one of --follow, --verify "
-			      "and --list, and one of --url and --dir");
+		return misuse(
+			"expected at most one of --follow, --verify, --list "
+			"and --prune, and one of --url and --dir");
 	if (!follows &&
 	    (interval != NULL || order.metrics != NULL || order.mirror != NULL))
 		return misuse(
 			"--interval-ms, --metrics and --name need --follow");
-	if (key == NULL && !verifies && !lists)
+	if (key == NULL && !is_local)
 		return misuse(
 			"expected --key FILE, which petal key FILE makes");
 	if (key == NULL && signers == NULL)
@@ -391,13 +438,17 @@ int cli_backup(int argc, char **argv)
 	if (order.timeout_ns == 0 || (follows && order.interval_ns == 0))
 		return misuse(
 			"expected --timeout-s and --interval-ms to be numbers from 1 to 86400000");
+	if (pruned != NULL && !read_time(pruned, &order.prune_ms))
+		return misuse(
+			"expected --prune to be a time such as 2027-01-31T12:00Z, "
+			"or an age such as 30d or 12h");
 	order.folder = argv[optind];
 	if (order.mirror == NULL)
 		order.mirror = name_mirror(order.folder, name);
 	order.names = backup_read_names(argc - optind - 1, argv + optind + 1);
 	if (order.names == NULL)
 		return 2;
-	if (url == NULL && order.dirs == NULL && !verifies && !lists)
+	if (url == NULL && order.dirs == NULL && !is_local)
 		url = getenv("PETAL_URL");
 	if (order.dirs == NULL && (url == NULL || url[0] == '\0'))
 		order.dirs = CLI_DIR_DEFAULT;
@@ -408,9 +459,10 @@ int cli_backup(int argc, char **argv)
 		fprintf(stderr, "petal backup: %s\n", why);
 		code = 1;
 	} else {
-		code = verifies || lists
-			       ? inspect(&order, verifies ? verify : list)
-			       : fetch(&order);
+		code = is_local ? inspect(&order, verifies ? verify
+						  : lists  ? list
+							   : prune)
+				: fetch(&order);
 	}
 	sodium_memzero(&keys, sizeof(keys));
 	json_decref(order.names);

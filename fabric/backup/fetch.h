@@ -14,6 +14,7 @@ struct backup_order {
 	const char *mirror;     /* its name in the status of the cluster */
 	uint64_t interval_ns;   /* between the cuts of a mirror; 0: one cut */
 	uint64_t timeout_ns;    /* without progress, for one cut */
+	uint64_t prune_ms;      /* of --prune, since 1970 */
 	bool is_full;
 };
 

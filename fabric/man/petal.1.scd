@@ -77,7 +77,7 @@ _NAME_=_ADDRESS_++
 *petal* *spill* [*--dir* _DIR_] [*on*|*off*]
 
 *petal* *backup* *--key* _FILE_ [_OPTION_]... _FOLDER_ [_RING_]...++
-*petal* *backup* *--verify*|*--list* *--signers* _FILE_ _FOLDER_ [_RING_]...++
+*petal* *backup* *--verify*|*--list*|*--prune* _TIME_ *--signers* _FILE_ _FOLDER_ [_RING_]...++
 *petal* *backup* *--forget* _NAME_ [*--dir* _DIR_]
 
 *petal* *restore* *--key* _FILE_ [*--at* _TIME_] [*--as* _NAME_] [_OPTION_]... _FOLDER_ [_RING_]...
@@ -1226,8 +1226,13 @@ point.
 	needs no secret and no cluster. Only the printed time shows whether newer files are missing.
 
 *--list*
-	Show each point with its time, its size and the files that it needs. Older files may be
-	deleted.
+	Show each point with its time, its size and the files that it needs.
+
+*--prune* _TIME_
+	Delete the files and packs that only a restore to before _TIME_ needs. _TIME_ is as for
+	*petal restore --at*, or an age such as _30d_ or _12h_. The last point up to then stays, with
+	all later ones, and nothing is deleted unless it is intact. It needs no secret and no
+	cluster, and a mirror may run meanwhile.
 
 *--url* _URL_, *--dir* _DIR_[,_DIR_]...
 	The fronts of the cluster, or the directories of nodes on this host. Default: _PETAL_URL_,
