@@ -270,6 +270,7 @@ def main():
         finally:
             load.stop()
             petals.destroy()
+        subprocess.run([sys.executable, ROOT / "tests/compat/refusals.py", new, old], check=True)
     print(f"rolling: {sum(load.sent.values())} lines of {len(load.sent)} producers, once each")
 
 
