@@ -1402,6 +1402,15 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  foreach name : ['disasters', 'no_room']
+    test('spill-' + name, find_program('apart'),
+      args: [files('system/spill.sh'), petal, python.full_path(), name],
+      env: {'PYTHONPATH': python_path},
+      depends: [petald, python_module, python_queues],
+      suite: 'long',
+      timeout: patience * 300)
+  endforeach
+
   foreach name, cases : {'sizes': [], 'sizes-budget': ['budget'], 'sizes-idle': ['idle']}
     test(name + '-system', find_program('apart'),
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],

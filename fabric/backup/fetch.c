@@ -12,6 +12,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -52,6 +53,7 @@ struct piece {
 	struct petal_pack_name name; /* the last one that was looked at */
 	struct petal_pack *pack;     /* its bytes */
 	uint32_t got;
+	struct petal_pack_name next; /* the wanted one after it; row 0: none */
 	bool wants_pack, lacks_pack;
 };
 
@@ -103,6 +105,7 @@ struct fetch {
 	struct report report;
 	int epoll_fd;
 	unsigned open_count;
+	uint16_t reader; /* see client_cut_part() */
 	uint64_t start_ns, list_ns, report_ns, line_ns;
 	uint64_t lag_ns; /* the highest since the last line */
 	bool has_list, has_said, has_said_metrics;
@@ -428,17 +431,34 @@ static void on_pack(struct petal_client_call *call)
 	piece->got = 0;
 }
 
-/* Finds the next pack that the point needs, and that the folder lacks. */
+/* Finds the next pack that the point needs, and that the folder lacks. Row 0: there is none. */
+static struct petal_pack_name find_wanted(const struct source *s,
+					  struct petal_pack_name name)
+{
+	while (petal_pack_list_after(s->piece.packs, &name)) {
+		if ((s->packs == NULL ||
+		     !petal_pack_list_has(s->packs, name)) &&
+		    !backup_chain_has_pack(&s->chain, name))
+			return name;
+	}
+	return (struct petal_pack_name){ 0 };
+}
+
+/* After a missing pack the pin stays there, and so covers the next cut. */
 static bool wants_pack(struct source *s)
 {
 	struct piece *piece = &s->piece;
 
-	while (!piece->wants_pack && piece->packs != NULL &&
-	       petal_pack_list_after(piece->packs, &piece->name))
-		piece->wants_pack =
-			(s->packs == NULL ||
-			 !petal_pack_list_has(s->packs, piece->name)) &&
-			!backup_chain_has_pack(&s->chain, piece->name);
+	if (piece->wants_pack || piece->lacks_pack || piece->packs == NULL ||
+	    (piece->name.row != 0 && piece->next.row == 0))
+		return piece->wants_pack;
+	piece->name = piece->name.row == 0 ? find_wanted(s, piece->name)
+					   : piece->next;
+	piece->wants_pack = piece->name.row != 0;
+	if (piece->wants_pack)
+		piece->next = find_wanted(s, piece->name);
+	else
+		piece->name.row = UINT64_MAX;
 	return piece->wants_pack;
 }
 
@@ -472,7 +492,8 @@ static void ask(struct source *s, uint64_t now_ns)
 		s->call.done = on_pack;
 		s->call.lsn = s->piece.name.row;
 		s->call.index = s->piece.name.number;
-		s->call.for_ns = 2 * (uint64_t)s->piece.got + 1;
+		s->call.for_ns = client_cut_part(s->fetch->reader, s->piece.got,
+						 s->piece.next.row == 0);
 	}
 	s->asked_ns = now_ns;
 	s->is_asking = petal_client_start(s->client, &s->call) == 0;
@@ -528,7 +549,7 @@ static int write_piece(struct source *s)
 	return 0;
 }
 
-/* Consumers have finished a pack meanwhile, so a later cut does without it. */
+/* Consumers have finished a pack before it was pinned, so a later cut does without it. */
 static void skip_point(struct source *s)
 {
 	uint64_t now_ns = petal_clock_now_ns();
@@ -995,6 +1016,7 @@ int backup_fetch(const struct backup_order *order)
 	char why[BACKUP_WHY_BYTES];
 
 	TAILQ_INIT(&f.sources);
+	f.reader = (uint16_t)randombytes_random();
 	f.start_ns = petal_clock_now_ns();
 	f.report_ns = f.start_ns + PETAL_S(1);
 	if (epoll_ctl(f.epoll_fd, EPOLL_CTL_ADD, signal_fd, &event) < 0) {

@@ -8,8 +8,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/client/opening.h"
@@ -240,43 +238,42 @@ static bool wait_or_fail(struct opening *opening,
 	return true;
 }
 
-static char *read_pack(int fd, uint64_t offset, uint64_t room)
+static uint64_t room_of(const struct petal_client_call *call)
 {
-	uint8_t *bytes = malloc(room);
-	ssize_t length = bytes == NULL ? -1
-				       : pread(fd, bytes, room, (off_t)offset);
-	char *text = length < 0 ? NULL
-				: malloc(64 + client_cut_room((size_t)length));
-	struct stat file = { 0 };
-
-	fstat(fd, &file);
-	if (text != NULL)
-		client_cut_stuff(bytes, (size_t)length,
-				 text + sprintf(text, "{\"bytes\":%jd}\n",
-						(intmax_t)file.st_size));
-	free(bytes);
-	return text;
+	return (call->most == 0 ? 1 : call->most) * (uint64_t)CLIENT_CUT_UNIT;
 }
 
-static void send_pack(struct opening *opening, struct petal_client_call *call,
-		      uint64_t room)
+static json_t *pack_request(const struct opening *opening,
+			    const struct petal_client_call *call)
 {
-	json_t *answer = NULL;
-	json_t *request = json_pack("{s:s, s:s, s:I, s:I}", "op", "pack-open",
-				    "name", opening->ring.name, "row",
-				    (json_int_t)call->lsn, "number",
-				    (json_int_t)call->index);
-	int fd = -1;
-	char *text = NULL;
+	return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:b}", "op",
+			 "pack-read", "name", opening->ring.name, "row",
+			 (json_int_t)call->lsn, "number",
+			 (json_int_t)call->index, "offset",
+			 (json_int_t)(call->for_ns % CLIENT_CUT_LAST / 2),
+			 "length", (json_int_t)room_of(call), "reader",
+			 (json_int_t)(call->for_ns >> 32), "last",
+			 (call->for_ns & CLIENT_CUT_LAST) != 0);
+}
 
-	if (request != NULL && petal_node_request(opening->ring.node, request,
-						  &fd, 1, &answer) == 0) {
-		text = read_pack(
-			fd, MIN(call->for_ns / 2, PETAL_PACK_BYTES_MAX), room);
-		close(fd);
-	}
-	json_decref(request);
-	json_decref(answer);
+void opening_cut_read(struct opening *opening, struct petal_client_call *call,
+		      const struct client_answer *answer)
+{
+	uint8_t *bytes = answer->err < 0 ? NULL : malloc(room_of(call));
+	ssize_t length =
+		bytes == NULL ? -1
+			      : pread(answer->fds[0], bytes, room_of(call), 0);
+	char *text = length < 0 ? NULL
+				: malloc(64 + client_cut_room((size_t)length));
+
+	if (text != NULL)
+		client_cut_stuff(
+			bytes, (size_t)length,
+			text + sprintf(text, "{\"bytes\":%jd}\n",
+				       (intmax_t)json_integer_value(
+					       json_object_get(answer->object,
+							       "bytes"))));
+	free(bytes);
 	call->answer = text;
 	opening_end(opening, call, text == NULL ? -ENODATA : 0,
 		    text == NULL
@@ -399,7 +396,7 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 bool opening_cut(struct opening *opening, struct petal_client_call *call)
 {
 	const struct petal_log *log = &opening->ring.log;
-	uint64_t room = (call->most == 0 ? 1 : call->most) * CLIENT_CUT_UNIT;
+	uint64_t room = room_of(call);
 	bool is_resumed, has_copy;
 	struct piece piece;
 	struct cut cut = { .crc = call->index };
@@ -414,8 +411,8 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 		return true;
 	}
 	if (call->for_ns % 2 == 1) {
-		send_pack(opening, call, room);
-		return true;
+		opening_ask_disk(opening, call, pack_request(opening, call));
+		return false;
 	}
 	is_resumed = resume_cut(opening, call, &cut);
 	if (!is_resumed && !begin_cut(opening, call, &cut))

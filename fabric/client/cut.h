@@ -16,7 +16,7 @@
  *
  * A cut is the log from the trim to the visible position. A new primary rebuilds all queues from
  * such a log, so it has the acknowledgements, ids, delays and tries, and each forward as a whole.
- * The reader only loads from the primary's memory. petald does not know of it, and never waits.
+ * The reader only loads from the primary's memory. The ring never waits for it.
  *
  * The call is a PETAL_CLIENT_LOOK with the flag CLIENT_CUT, so it finds the primary like any other
  * call. Its fields are:
@@ -39,9 +39,12 @@
  *
  * If the cut has a backlog on disk (fabric/protocol/shelves.h), the line also has "packs", a list
  * of [row, first, end]. A call with an odd for_ns reads a pack: lsn is the row, index the number,
- * and for_ns / 2 the offset. The answer is {"bytes": N} of the whole file, and the stuffed part.
- * The call ends with -ENODATA if the primary lacks the pack. Consumers may have finished it, so
- * the caller takes a later cut. Rejected: pins at the source, which a dead backup would leave.
+ * and client_cut_part() makes for_ns. The answer is {"bytes": N} of the whole file, and the stuffed
+ * part. petald reads it in a thread.
+ *
+ * Each such call pins that pack and all later ones for 30 s, so consumers may overtake a backup.
+ * The call ends with -ENODATA if they had finished the pack before. Then the caller takes a later
+ * cut, whose packs the failed call has pinned. Rejected: hard links, which a crash would leave.
  *
  * Rejected: a cut at disk2, which would stop backups just when two disks have failed. If the ring
  * loses records that a backup has, the next answer does not continue.
@@ -49,6 +52,19 @@
 
 #define CLIENT_CUT 0x08u
 #define CLIENT_CUT_UNIT (32u << 10)
+
+#define CLIENT_CUT_LAST (UINT64_C(1) << 31)
+
+/*
+ * @reader: a random number, which tells the pins of several backups apart
+ * @is_last: the pin may end with this pack
+ */
+static inline uint64_t client_cut_part(uint16_t reader, uint32_t offset,
+				       bool is_last)
+{
+	return (uint64_t)reader << 32 | (is_last ? CLIENT_CUT_LAST : 0) |
+	       (2 * offset + 1);
+}
 
 /* The log's end before @record, as the record itself names it. */
 static inline struct petal_record_cursor client_cut_before(const void *record,

@@ -78,7 +78,9 @@ static bool is_cut_off(const struct opening *opening)
 static bool may_ask(const struct opening *opening)
 {
 	return opening->asked_id == 0 ||
-	       opening->asked_id != opening->link.node.request_id;
+	       opening->asked_id != opening->link.node.request_id ||
+	       (opening->disk_end_ns != 0 &&
+		petal_clock_now_ns() >= opening->disk_end_ns);
 }
 
 static void ask(struct opening *opening, struct petal_client_call *call,
@@ -89,6 +91,19 @@ static void ask(struct opening *opening, struct petal_client_call *call,
 	opening->asker = call;
 	opening->is_inquiring = call == NULL;
 	opening->asked_id = opening->link.node.request_id;
+	opening->disk_end_ns = 0;
+}
+
+void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
+		      json_t *request)
+{
+	if (opening->asked_id != 0 &&
+	    opening->asked_id == opening->link.node.request_id) {
+		json_decref(request);
+		return;
+	}
+	ask(opening, call, request);
+	opening->disk_end_ns = petal_clock_now_ns() + LATE_NS;
 }
 
 /* Outcomes. */
@@ -456,6 +471,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		return;
 	else if (call->verb == CLIENT_OUTCOME)
 		on_outcome(opening, call, answer);
+	else if (call->verb == PETAL_CLIENT_LOOK)
+		opening_cut_read(opening, call, answer);
 	else if (json_is_false(json_object_get(answer->object, "waits")))
 		on_not_aside(opening, call);
 	else /* The next call gets its turn to ask. */

@@ -73,6 +73,7 @@ struct opening {
 	/* The call for which petald was asked, or NULL; and the id of that request, or 0. */
 	struct petal_client_call *asker;
 	uint64_t asked_id;
+	uint64_t disk_end_ns; /* others may replace that request from then on; 0: never */
 	struct client_list inquiries; /* named forwards, in their order */
 	bool is_inquiring;            /* the last request was for these */
 
@@ -165,6 +166,9 @@ void opening_end(struct opening *opening, struct petal_client_call *call,
 void opening_refuse(struct opening *opening, struct petal_client_call *call,
 		    uint32_t queue);
 void opening_lose(struct opening *opening, const char *why);
+/* Sends and releases a request that waits for a disk, unless another request is in flight. */
+void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
+		      json_t *request);
 
 /* records.c */
 
@@ -191,6 +195,9 @@ void opening_pass_inquired(struct opening *opening);
 
 /* Serves a look with CLIENT_CUT. Returns false if the call has to be tried again. */
 bool opening_cut(struct opening *opening, struct petal_client_call *call);
+/* Ends a call with petald's answer to "pack-read". */
+void opening_cut_read(struct opening *opening, struct petal_client_call *call,
+		      const struct client_answer *answer);
 void opening_drop_copy(struct opening *opening);
 
 /* states.c */

@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -188,6 +190,26 @@ static int read_part(int fd, struct daemon_pack_job *job)
 	return job->pack == NULL ? -ENOMEM : 0;
 }
 
+static int copy_part(int fd, struct daemon_pack_job *job)
+{
+	off_t at = job->offset, end;
+	struct stat file;
+
+	if (fstat(fd, &file) < 0)
+		return -errno;
+	job->file_bytes = (uint64_t)file.st_size;
+	job->fd = memfd_create("petal-pack", MFD_CLOEXEC);
+	if (job->fd < 0)
+		return -errno;
+	end = MIN(file.st_size, at + job->length);
+	while (at < end && sendfile(job->fd, fd, &at, (size_t)(end - at)) > 0)
+		continue;
+	if (at >= end)
+		return 0;
+	close(job->fd);
+	return -EIO;
+}
+
 static int open_pack(const struct daemon_pack_files *f, uint64_t ring,
 		     struct petal_pack_name name)
 {
@@ -201,18 +223,50 @@ static int read_pack(const struct daemon_pack_files *f,
 		     struct daemon_pack_job *job)
 {
 	int fd = open_pack(f, job->ring, job->name);
-	int err = fd < 0 ? -errno : read_part(fd, job);
+	int err = fd < 0                ? -errno
+		  : job->is_for_program ? copy_part(fd, job)
+					: read_part(fd, job);
 
 	if (fd >= 0)
 		close(fd);
 	return err;
 }
 
-int daemon_pack_files_fd(const struct daemon *d, uint64_t ring,
-			 struct petal_pack_name name)
+/* Whether a file has the head and the length of its pack. The scrubber reads the rest. */
+static bool is_complete(const struct daemon_pack_files *f, uint64_t ring,
+			struct petal_pack_name name)
 {
-	return d->pack_files == NULL ? -1
-				     : open_pack(d->pack_files, ring, name);
+	struct daemon_pack_job job = { .length =
+					       sizeof(struct petal_pack_head) };
+	const struct petal_pack_head *head = NULL;
+	int fd = open_pack(f, ring, name);
+	bool is_whole;
+
+	if (fd >= 0 && read_part(fd, &job) == 0)
+		head = petal_pack_head(job.pack, name);
+	is_whole = head != NULL && lseek(fd, 0, SEEK_END) == head->bytes;
+	petal_pack_close(job.pack);
+	if (fd >= 0)
+		close(fd);
+	return is_whole;
+}
+
+/* Enters a file into the survey, and says whether it has to stay. */
+static bool keeps(const struct daemon_pack_files *f,
+		  struct daemon_pack_job *job, struct petal_pack_name name)
+{
+	if (!petal_pack_survey_keeps(job->survey, name)) {
+		bool is_pinned = job->pinned.row != 0 &&
+				 !daemon_pack_is_before(name, job->pinned);
+
+		job->survey->files += is_pinned;
+		return is_pinned;
+	}
+	if (job->checks && !is_complete(f, job->ring, name)) {
+		petal_pack_survey_doubt(job->survey, name);
+		job->has_torn = true;
+	}
+	return true;
 }
 
 static const struct dirent *next_file(DIR *dir)
@@ -233,7 +287,7 @@ static int survey(const struct daemon_pack_files *f,
 
 	while (dir != NULL && (file = next_file(dir)) != NULL) {
 		if (!petal_pack_parse(file->d_name, &name) ||
-		    petal_pack_survey_keeps(job->survey, name))
+		    keeps(f, job, name))
 			continue;
 		if (deleted == DAEMON_PACK_DELETES)
 			job->has_more = true;

@@ -27,10 +27,6 @@ void daemon_pack_files_begin(struct replica *node, struct daemon_pack_job *job);
 struct daemon_pack_job *daemon_pack_files_poll(struct replica *node);
 void daemon_pack_files_rang(struct daemon *d);
 
-/* Opens a pack for reading, in the caller's thread. Return: the descriptor, or -1. */
-int daemon_pack_files_fd(const struct daemon *d, uint64_t ring,
-			 struct petal_pack_name name);
-
 /* The bytes that packs may still take in a directory's file system. */
 uint64_t daemon_pack_files_room(const char *dir, bool may_use_reserve);
 

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fabric/daemon/front.h"
@@ -13,7 +14,6 @@
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/load.h"
 #include "fabric/daemon/mirrors.h"
-#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/reach.h"
 #include "fabric/daemon/stage.h"
 #include "fabric/daemon/status.h"
@@ -21,6 +21,8 @@
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/view.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/pack_wire.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/slots.h"
 #include "shm/error.h"
 
@@ -130,28 +132,71 @@ static void on_bury(struct daemon *d, struct daemon_client *client)
 	daemon_clients_agree(&d->node, client);
 }
 
+static void refuse_pack(struct replica *node, struct daemon_client *client)
+{
+	daemon_clients_refuse(node, client, -ENODATA,
+			      "this node cannot read such a pack");
+}
+
+static void pack_was_read(struct replica *node, struct daemon_task *task)
+{
+	const struct daemon_pack_job *job = &task->job;
+	struct daemon_client *client = task->client;
+
+	if (job->err == 0 && task->is_last &&
+	    (uint64_t)job->offset + job->length >= job->file_bytes)
+		daemon_packs_pin(node, job->ring, task->reader, job->name,
+				 true);
+	/* The program may have given this request up. */
+	if (client->used && !client->gone &&
+	    client->generation == task->client_generation &&
+	    (uint64_t)client->request_id == task->ticket) {
+		if (job->err < 0)
+			refuse_pack(node, client);
+		else
+			daemon_clients_answer(
+				node, client,
+				json_pack("{s:b, s:I}", "ok", 1, "bytes",
+					  (json_int_t)job->file_bytes),
+				&job->fd, 1);
+	}
+	if (job->err == 0)
+		close(job->fd);
+}
+
+static uint64_t number_of(const json_t *request, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(request, key));
+}
+
 /* For a backup: see fabric/client/cut.h. */
-static void on_pack_open(struct daemon *d, struct daemon_client *client,
+static void on_pack_read(struct replica *node, struct daemon_client *client,
 			 const struct daemon_ring *ring, const json_t *request)
 {
-	const struct petal_pack_name name = {
-		.row = (uint64_t)json_integer_value(
-			json_object_get(request, "row")),
-		.number = (uint32_t)json_integer_value(
-			json_object_get(request, "number")),
+	const struct daemon_task task = {
+		.job = {
+			.op = DAEMON_PACK_READ,
+			.ring = ring == NULL ? 0 : ring->config.id,
+			.name = { number_of(request, "row"),
+				  (uint32_t)number_of(request, "number"), 0 },
+			.offset = (uint32_t)MIN(number_of(request, "offset"), PETAL_PACK_BYTES_MAX),
+			.length = (uint32_t)MIN(number_of(request, "length"), PETAL_PACK_BYTES_MAX),
+			.is_for_program = true,
+		},
+		.done = pack_was_read,
+		.ticket = (uint64_t)client->request_id,
+		.reader = (unsigned)number_of(request, "reader"),
+		.client = client,
+		.client_generation = client->generation,
+		.is_last = json_is_true(json_object_get(request, "last")),
 	};
-	int fd = ring == NULL || d->node.hang.is_hung
-			 ? -1
-			 : daemon_pack_files_fd(d, ring->config.id, name);
 
-	if (fd < 0) {
-		daemon_clients_refuse(&d->node, client, -ENODATA,
-				      "this node cannot read such a pack");
-		return;
-	}
-	daemon_clients_answer(&d->node, client, json_pack("{s:b}", "ok", 1),
-			      &fd, 1);
-	close(fd);
+	if (ring == NULL || task.job.name.row == 0 || node->hang.is_hung ||
+	    !daemon_pack_run(node, &task))
+		refuse_pack(node, client);
+	else
+		daemon_packs_pin(node, task.job.ring, task.reader,
+				 task.job.name, false);
 }
 
 static void on_times(struct daemon *d, struct daemon_client *client,
@@ -223,8 +268,9 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 	else if (strcmp(op, "restore-pack") == 0 && name != NULL)
 		daemon_stage_pack(d, client, daemon_slots_find(node, name),
 				  request);
-	else if (strcmp(op, "pack-open") == 0 && name != NULL)
-		on_pack_open(d, client, daemon_slots_find(node, name), request);
+	else if (strcmp(op, "pack-read") == 0 && name != NULL)
+		on_pack_read(node, client, daemon_slots_find(node, name),
+			     request);
 	else if (strcmp(op, "mirror-report") == 0)
 		daemon_mirrors_report(d, client, request);
 	else if (strcmp(op, "mirror-forget") == 0)

@@ -937,9 +937,9 @@ Only a backup adds _backup_ to a ring:
 	For *petal restore* only. The first answer has a descriptor of memory for a log. The second
 	request gives that log to a ring that was created with _restoring_. Since 0.4.0.
 
-*{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-open", "name": S, "row": N, "number": N}*
+*{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-read", "name": S, ...}*
 	For *petal restore* and *petal backup* only: store a file of a backlog, or get a descriptor
-	of one. Since 0.4.0.
+	of memory with a part of one. Since 0.4.0.
 
 *{"op": "spill", "on": B}*
 	See *petal spill*. Without _on_, the request changes nothing. Answer: _on_. Since 0.4.0.

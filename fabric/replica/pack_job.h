@@ -32,14 +32,30 @@ struct daemon_pack_job {
 	struct petal_pack_name name;
 	uint32_t offset, length;
 	bool may_use_reserve;
+	/* A read for a program sets @fd, of memory with the bytes, in place of @pack. */
+	bool is_for_program;
+	/* A survey also reads each head, and counts a file of another length as missing. */
+	bool checks;
+	/* A survey deletes no pack from this one on; row 0: there is no such limit. */
+	struct petal_pack_name pinned;
 	struct petal_pack *pack;
 	struct petal_pack_survey *survey;
 	uint64_t *rings; /* room for DAEMON_PACK_RINGS */
 
-	int err;             /* -ENOSPC, -ENOENT, or another error */
-	bool has_more;       /* a survey has left files to delete */
+	int err;       /* -ENOSPC, -ENOENT, or another error */
+	bool has_more; /* a survey has left files to delete */
+	bool has_torn; /* a survey has found such a file */
+	int fd;
+	uint64_t file_bytes; /* after a read for a program */
 	uint64_t free_bytes; /* after a survey: what packs may still take */
 	struct daemon_pack_job *queued; /* for the world */
 };
+
+/* Whether @a comes before @b in a list. */
+static inline bool daemon_pack_is_before(struct petal_pack_name a,
+					 struct petal_pack_name b)
+{
+	return a.row != b.row ? a.row < b.row : a.number < b.number;
+}
 
 #endif

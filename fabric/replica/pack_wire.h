@@ -32,6 +32,7 @@ struct daemon_task {
 	uint32_t sources
 		[2 * PETAL_LOG_MEMBERS]; /* nodes that were not asked yet, or 0 */
 	bool is_urgent;
+	bool is_last; /* a backup needs no further pack */
 };
 
 /* Gives a copy of a task to the world. Return: false without memory; then it frees the pack. */

@@ -27,8 +27,19 @@
 #define SCRUB_NS_PER_BYTE 500u
 #define SCRUB_FIRST_NS PETAL_S(5)
 #define SCRUB_AGAIN_NS PETAL_S(86400)
-#define FILLS_MAX 2u
+/* Two members send a pack each, while the disk writes the ones before. */
+#define RING_FILLS_MAX 4u
+#define FILLS_MAX 6u
+#define PINS_MAX 8u
+#define PIN_NS PETAL_S(30)
 #define DOUBTS_MAX 8u
+
+/* A backup has yet to read this pack, and the later ones. */
+struct daemon_pin {
+	struct petal_pack_name name;
+	uint64_t reader;
+	uint64_t end_ns; /* 0: free */
+};
 
 /* The packs of one ring on this node. */
 struct daemon_holding {
@@ -38,7 +49,11 @@ struct daemon_holding {
 	struct petal_pack_survey
 		*survey; /* the last one, while packs are missing */
 	bool is_dirty;   /* the list or the files have changed since */
-	bool is_surveying, is_dropping, is_filling, has_filled;
+	bool is_surveying, is_dropping, has_filled;
+	bool is_checked; /* a survey of this process has found all files whole */
+	struct petal_pack_name fills[RING_FILLS_MAX]; /* in flight */
+	unsigned fill_count;
+	struct daemon_pin pins[PINS_MAX];
 	bool is_gone; /* there is no file, and none will come */
 	uint64_t survey_ns, look_ns;
 	struct message_kept kept; /* head.type 0: it was sent */
@@ -135,7 +150,7 @@ static void note_stored(struct replica *d, const struct daemon_pack_job *job)
 	}
 	if (h == NULL || job->err < 0)
 		return;
-	h->is_dirty |= !h->is_filling;
+	h->is_dirty |= h->fill_count == 0;
 	for (unsigned n = 0; n < h->doubt_count; n++) {
 		if (petal_pack_is(h->doubts[n], job->name))
 			h->doubts[n] = h->doubts[--h->doubt_count];
@@ -399,6 +414,11 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 		h->look_ns = h->survey_ns;
 	if (task->job.err < 0)
 		return;
+	h->is_checked |= task->job.checks && !task->job.has_torn;
+	if (task->job.free_bytes == 0 && task->job.pinned.row != 0) {
+		memset(h->pins, 0, sizeof(h->pins));
+		h->is_dirty = true;
+	}
 	h->is_gone = survey->files == 0 && survey->list.count == 0 &&
 		     survey->list.may_delete && !task->job.has_more &&
 		     (is_dropping || !h->is_dirty);
@@ -424,12 +444,55 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 		task->job.survey = NULL;
 }
 
+void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
+		      struct petal_pack_name name, bool is_done)
+{
+	struct daemon_holding *h = find(d, ring);
+	struct daemon_pin *pin = h == NULL ? NULL : h->pins;
+
+	for (unsigned n = 0; h != NULL && n < PINS_MAX; n++) {
+		if (h->pins[n].reader == reader) {
+			pin = &h->pins[n];
+			break;
+		}
+		if (h->pins[n].end_ns < pin->end_ns)
+			pin = &h->pins[n];
+	}
+	if (pin == NULL)
+		return;
+	h->is_dirty |= is_done || !petal_pack_is(pin->name, name);
+	d->packs.step_ns = 0;
+	*pin = (struct daemon_pin){ name, reader,
+				    is_done ? 0 : d->now_ns + PIN_NS };
+}
+
+/* Ends the pins that have expired, and returns the first pack that stays pinned. */
+static struct petal_pack_name first_pinned(const struct replica *d,
+					   struct daemon_holding *h)
+{
+	struct petal_pack_name first = { 0 };
+
+	for (struct daemon_pin *pin = h->pins; pin < h->pins + PINS_MAX;
+	     pin++) {
+		if (pin->end_ns != 0 && d->now_ns >= pin->end_ns) {
+			pin->end_ns = 0;
+			h->is_dirty = true;
+		}
+		if (pin->end_ns != 0 &&
+		    (first.row == 0 || daemon_pack_is_before(pin->name, first)))
+			first = pin->name;
+	}
+	return first;
+}
+
 static void begin_survey(struct replica *d, struct daemon_holding *h,
 			 const struct petal_pack_list *list)
 {
 	const struct daemon_task task = {
 		.job = { .op = DAEMON_PACK_SURVEY,
 			 .ring = h->ring,
+			 .checks = !h->is_checked && list->count > 0,
+			 .pinned = first_pinned(d, h),
 			 .survey = petal_pack_survey_open(list) },
 		.done = surveyed,
 	};
@@ -441,14 +504,26 @@ static void begin_survey(struct replica *d, struct daemon_holding *h,
 
 /* Missing packs. */
 
+/* The place of a pack among those in flight, or fill_count. */
+static unsigned find_fill(const struct daemon_holding *h,
+			  struct petal_pack_name name)
+{
+	unsigned n = 0;
+
+	while (n < h->fill_count && !petal_pack_is(h->fills[n], name))
+		n++;
+	return n;
+}
+
 static void fill_stored(struct replica *d, struct daemon_task *task)
 {
 	struct daemon_holding *h = hold(d, task->job.ring);
+	unsigned place = find_fill(h, task->job.name);
 
 	if (task->job.op == DAEMON_PACK_STORE)
 		note_stored(d, &task->job);
 	d->packs.fills--;
-	h->is_filling = false;
+	h->fills[place] = h->fills[--h->fill_count];
 	h->has_filled |= task->job.err == 0;
 	/* Only a pack that nobody has is worth going on. */
 	if (task->job.err < 0 && task->job.err != -ENOENT && h->survey != NULL)
@@ -465,16 +540,20 @@ static void fill(struct replica *d, struct daemon_holding *h,
 {
 	struct daemon_task task = { .job.ring = h->ring, .done = fill_fetched };
 
-	if (h->survey == NULL || h->is_filling || d->packs.fills == FILLS_MAX)
+	if (h->survey == NULL)
 		return;
-	while (petal_pack_survey_next(h->survey, &task.job.name)) {
-		if (!petal_pack_list_has(h->list, task.job.name))
+	daemon_pack_sources(ring, &task);
+	while (h->fill_count < RING_FILLS_MAX && d->packs.fills < FILLS_MAX &&
+	       petal_pack_survey_next(h->survey, &task.job.name)) {
+		if (!petal_pack_list_has(h->list, task.job.name) ||
+		    find_fill(h, task.job.name) < h->fill_count ||
+		    !daemon_pack_fetch(d, &task))
 			continue;
-		daemon_pack_sources(ring, &task);
-		h->is_filling = daemon_pack_fetch(d, &task);
-		d->packs.fills += h->is_filling;
-		return;
+		h->fills[h->fill_count++] = task.job.name;
+		d->packs.fills++;
 	}
+	if (h->fill_count > 0 || d->packs.fills == FILLS_MAX)
+		return;
 	if (!h->has_filled && !h->is_dirty)
 		h->survey_ns = MAX(h->survey_ns, d->now_ns + LOOK_NS);
 	h->is_dirty = true;
@@ -546,6 +625,7 @@ static void look(struct replica *d, struct daemon_holding *h,
 
 	h->look_ns = d->now_ns + LOOK_NS;
 	if (is_member(ring)) {
+		first_pinned(d, h);
 		if (h->list == NULL || h->list->epoch != ring->config.epoch)
 			h->kept = (struct message_kept){
 				.head = head_of(MESSAGE_KEPT),
@@ -557,6 +637,7 @@ static void look(struct replica *d, struct daemon_holding *h,
 		   d->checked && !d->is_behind && !h->is_surveying &&
 		   daemon_tie_of(d, h->ring) != DAEMON_TIE_MEMBER) {
 		h->offered = (struct petal_pack_name){ 0 };
+		memset(h->pins, 0, sizeof(h->pins));
 		begin_survey(d, h, &none);
 		h->is_dropping = h->is_surveying;
 	}
@@ -607,7 +688,7 @@ void daemon_packs_step(struct replica *d)
 		struct daemon_holding *h = *at;
 		uint64_t next_ns = step(d, h);
 
-		if (h->is_gone && !h->is_surveying && !h->is_filling &&
+		if (h->is_gone && !h->is_surveying && h->fill_count == 0 &&
 		    (h->offered.row == 0 || h->stored != 0)) {
 			free_holding(at);
 			continue;

@@ -36,6 +36,13 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 			 uint64_t ring, struct petal_pack_name name,
 			 struct petal_pack *pack);
 
+/*
+ * Keeps the files from @name on, for a backup that reads them in their order. The pin of a @reader
+ * moves with each call. It ends with @is_done, after 30 s without a call, or on a full disk.
+ */
+void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
+		      struct petal_pack_name name, bool is_done);
+
 /* Frees everything. The world must not work on a job any more. */
 void daemon_packs_free(struct replica *d);
 

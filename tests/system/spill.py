@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
@@ -224,7 +225,6 @@ def petal(*words, status=0):
 def backup():
     """A backup has the packs, shares them between points, and notices a missing one."""
     source = ("--dir", ",".join(f"c/{n}" for n in NODES))
-    subprocess.run([PETAL, "key", "key"], check=True, capture_output=True)
     with create("saved") as one:
         put(one.queue("saved"), range(4000))
         petal("backup", "folder", "saved", *source)
@@ -259,6 +259,109 @@ def backup():
     all_packs_go()
 
 
+def overtaken():
+    """Consumers finish packs that a backup has pinned. Then its old points are pruned."""
+    def saved():
+        return sorted(pathlib.Path("pruned").rglob("*.petal"))
+
+    def read(path, **more):
+        row, number = (int(part, 16) for part in path.name.split("-"))
+        return nodes.ask(primary, op="pack-read", name="race", row=row, number=number, reader=7,
+                         length=1 << 20, **more)
+
+    source = ("--dir", ",".join(f"c/{n}" for n in NODES))
+    with create("race") as one:
+        put(one.queue("race"), range(4000))
+        petal("backup", "pruned", "race", *source)
+        primary = led("race")["primary"]
+        had = packs(primary)
+        same(read(had[3])["bytes"], had[3].stat().st_size)
+        same(take(one, "race", 3000), list(range(3000)))
+        until("the others delete their packs", lambda: len(packs(primary % 3 + 1)) < len(had) / 2)
+        until("only the pinned packs stay", lambda: packs(primary)[0] == had[3])
+        assert read(had[4])["ok"] and read(had[-1], last=True)["ok"]
+        until("the pin has ended", have_same_packs)
+        put(one.queue("race"), range(4000, 5000))
+        petal("backup", "pruned", "race", *source)
+    nodes.must("ring", "delete", "race", "--yes")
+    all_packs_go()
+    before = saved()
+    assert "expected --prune" in petal("backup", "pruned", "--prune", "30", status=2)
+    assert "no point is that old" in petal("backup", "pruned", "--prune", "1h")
+    before[-1].rename("away")
+    assert "is missing" in petal("backup", "pruned", "--prune", "0d", status=1)
+    pathlib.Path("away").rename(before[-1])
+    same(saved(), before)
+    petal("backup", "pruned", "--prune", "0d")
+    assert len(saved()) < len(before) - len(had) / 2, (len(saved()), len(before))
+    petal("backup", "pruned", "--verify")
+    petal("restore", "pruned", "--dir", "c/1")
+    with client("race") as one:
+        same(take(one, "race", 2000), list(range(3000, 5000)))
+    all_packs_go()
+
+
+def cut_power():
+    """Kills each process of the nodes at once, also those that keep memory or leave a note."""
+    pids = [process.pid for process in nodes.running.values()]
+    for pid in pids:
+        os.kill(pid, signal.SIGSTOP)
+        for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
+            pids += map(int, children.read_text().split())
+    for pid in reversed(pids):
+        os.kill(pid, signal.SIGKILL)
+    for n in NODES:
+        nodes.kill(n)
+
+
+def disasters():
+    """A producer goes on through power cuts and three new disks. A new cluster gets its backup."""
+    def produce():
+        with client("kept") as producer:
+            while not ends.wait(0.02):
+                put(producer.queue("kept"), range(done[0], done[0] + 20))
+                done[0] += 20
+
+    def await_progress():
+        before = done[0]
+        until("the producer goes on", lambda: done[0] > before + 40 or not thread.is_alive())
+        assert thread.is_alive()
+
+    done, ends, thread = [4000], threading.Event(), threading.Thread(target=produce, daemon=True)
+    with create("kept") as one:
+        put(one.queue("kept"), range(done[0]))
+    thread.start()
+    for _ in range(2):
+        await_progress()
+        cut_power()
+        nodes.start(*NODES)
+    for n in NODES:
+        await_progress()
+        until("all members are in", nodes.is_whole)
+        nodes.kill(n)
+        shutil.rmtree(f"c/{n}", ignore_errors=True)
+        nodes.start(n)
+        until("the new disk has all packs", lambda n=n: packs(n) and nodes.is_whole())
+    ends.set()
+    thread.join()
+    with client("kept") as one:
+        same(take(one, "kept", 500), list(range(500)))
+        petal("backup", "moved", "kept", "--dir", ",".join(f"c/{n}" for n in NODES))
+        same(take(one, "kept", done[0] - 500), list(range(500, done[0])))
+    assert "loss" not in led("kept"), led("kept")["loss"]
+    cut_power()
+    for n in NODES:
+        shutil.rmtree(f"c/{n}", ignore_errors=True)
+    pathlib.Path("c/key").write_text(os.urandom(32).hex() + "\n")
+    nodes.__enter__()
+    until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
+    petal("restore", "moved", "--dir", "c/1")
+    with client("kept") as one:
+        same(take(one, "kept", done[0] - 500), list(range(500, done[0])))
+        same(one.queue("kept").take_many(1, 0), [])
+    all_packs_go()
+
+
 def shown(n, *words):
     return nodes.run(n, *words).stdout
 
@@ -283,13 +386,15 @@ def watched():
         saved = lost[0].read_bytes()
         for n in NODES:
             nodes.kill(n)
-        for path in lost:
+        for path in lost[:2]:
             path.unlink()
+        lost[2].write_bytes(saved[:-8])
         nodes.start(*NODES)
         other = led("seen")["primary"] % 3 + 1
         until("a missing pack is counted", lambda: metric(
             led("seen")["primary"],
             f'petal_ring_member_missing_packs{{ring="seen",node="{other}"}}') == 1)
+        assert not any(each["packs"]["whole"] for each in led("seen")["members"])
         until("top shows all that", lambda: re.search(
             r"^DISKS  (\S+ \d+ [MG]iB free *){3}$.*^seen [^\n]* lacks 1 packs"
             r".* ON DISK$.*^seen/seen +4,000 [^\n]* \d{4} KiB$",
@@ -347,6 +452,7 @@ def mirrored():
           lambda: nodes.run(1, "ring", "delete", "far", "--yes").returncode == 0)
 
 
+subprocess.run([PETAL, "key", "key"], check=True, capture_output=True)
 os.makedirs("c/3", 0o700)
 # The third disk is small. It is wiped by emptying it.
 has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3".split(),
@@ -355,7 +461,7 @@ try:
     with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "full", "no_room"]:
+                               "overtaken", "full"]:
             begun = time.monotonic()
             if case in ("full", "no_room") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
