@@ -44,7 +44,7 @@ static void usage(FILE *to)
 	      "  --forget NAME     remove a mirror that has ended from petal status\n"
 	      "  --verify          check all files of FOLDER\n"
 	      "  --list            show the points to which petal restore can return\n"
-	      "  --prune TIME      delete what only restores to before TIME need; an age may be 30d or 12h\n"
+	      "  --prune TIME      delete what only older points need; TIME may be an age, as 30d\n"
 	      "  --signers FILE    lines of petal key --signer, whose signatures count, too\n"
 	      "  --url URL         fronts of the cluster, "
 	      "as petal://HOST,... (default $PETAL_URL)\n"

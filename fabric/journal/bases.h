@@ -67,13 +67,13 @@ void petal_journal_bases_reserve(struct petal_journal *journal, uint64_t bytes,
 				 uint64_t offer_bytes);
 
 /*
- * Returns the least ring above @after whose base is damaged, until it is detached; 0: there is none.
- * If the replay has found that, it may have visited the first batches. The caller must discard them.
+ * Returns the least ring above @after whose base is damaged, and that is not detached; 0: none.
+ * If the replay has found that, the caller must discard the batches that it has visited.
  */
 uint64_t petal_journal_bases_lost(const struct petal_journal *journal,
 				  uint64_t after);
 
-/* Frees trimmed parts of bases, asks a full disk again, and scrubs. Call it about once a second. */
+/* Frees trimmed parts of bases, asks a full disk again, and scrubs. Call it each second. */
 void petal_journal_bases_look(struct petal_journal *journal);
 
 /* Whether older releases refused the journal when it was opened. */

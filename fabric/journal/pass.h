@@ -78,7 +78,7 @@ struct base_move {
 	uint16_t base; /* its index in the new table */
 };
 
-/* How far the scrubber has come: the tables, and then the bases in the order of their rings' ids. */
+/* How far the scrubber has come: the tables, and then the bases by the ids of their rings. */
 struct base_scrub {
 	uint64_t ring; /* 0: the tables */
 	uint64_t after_pos;

@@ -1230,8 +1230,8 @@ point.
 
 *--prune* _TIME_
 	Delete the files and packs that only a restore to before _TIME_ needs. _TIME_ is as for
-	*petal restore --at*, or an age such as _30d_ or _12h_. The last point up to then stays, with
-	all later ones, and nothing is deleted unless it is intact. It needs no secret and no
+	*petal restore --at*, or an age such as _30d_ or _12h_. The last point up to then stays,
+	with all later ones, and nothing is deleted unless it is intact. It needs no secret and no
 	cluster, and a mirror may run meanwhile.
 
 *--url* _URL_, *--dir* _DIR_[,_DIR_]...

@@ -28,7 +28,7 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 			 const char *name, const json_t *request);
 /* Whether this node leads the open ring, and no running member has a pack that a queue needs. */
 bool daemon_loss_lacks_pack(const struct daemon_ring *ring);
-/* Serves "ring-recover" for such a ring. The registry has the warning before the pack is skipped. */
+/* Serves "ring-recover" for such a ring. The registry gets the warning first. */
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss);
 
