@@ -88,6 +88,9 @@ extern "C" {
  * - A request carries the time that is left, so the clocks of the hosts need not agree.
  * - The messages in an inbox may exceed inbox_max by up to 512 KiB.
  *
+ * Large messages (since 0.4.0): a send copies up to 64 KiB. actors/loan.h has zero-copy messages of
+ * up to 1 GiB, and actors/input.h gives an actor the messages of a channel.
+ *
  * Traces (actors/trace.h): while an actor handles a message of a trace, all messages, requests,
  * answers and timers that it sends join the same trace. Messages about file descriptors, and
  * reports about ends and crashes, do not join this trace.
@@ -189,7 +192,7 @@ struct petal_sched_options {
 };
 
 #define PETAL_SCHED_THREADS_MAX 256u
-/* The largest size of a message, and of an actor's state, in bytes. */
+/* The largest size of a message that is no loan, and of an actor's state, in bytes. */
 #define PETAL_SCHED_LENGTH_MAX 65448u
 /* The largest size of the name of an actor or a process, in bytes, with its final 0. */
 #define PETAL_SCHED_NAME_BYTES 32u
@@ -472,7 +475,8 @@ int petal_sched_send(struct petal_sched *sched, struct petal_address to,
  * the behaviour must not read the message any more.
  *
  * Return: 0, -EXDEV when the message is a request from another process and @to is in a third
- * process, or an error of petal_sched_send(). After an error, the caller still has the message.
+ * process, or an error of petal_sched_send() or petal_sched_send_loan(). After an error, the caller
+ * still has the message.
  */
 int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 			uint32_t type);

@@ -33,6 +33,7 @@ bench_programs = [
   'errands',
   'gather',
   'inbox',
+  'loan',
   'wake',
 ]
 

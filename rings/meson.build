@@ -16,6 +16,7 @@ rings_sources = files(
   'channel/folder.c',
   'channel/hold.c',
   'channel/life.c',
+  'channel/loans.c',
   'channel/look.c',
   'channel/memory.c',
   'channel/old/channel.c',

@@ -30,6 +30,7 @@ unit_core = {
     'bcast_process': 300,
     'bcast_spill': 120,
     'channel': 120,
+    'channel_loans': 120,
     'channel_patterns': 120,
     'channel_service': 120,
     'channel_type': 30,
@@ -84,6 +85,8 @@ unit_core = {
     'sched_crowd': 300,
     'sched_fds': 60,
     'sched_gate': 120,
+    'sched_input': 120,
+    'sched_loan': 180,
     'sched_names': 60,
     'sched_random': 120,
     'sched_room': 120,
@@ -387,6 +390,7 @@ examples_core = {
   '25-channel': 60,
   '26-channel-publish': 60,
   '27-channel-call': 60,
+  '32-frames': 60,
   'cyclon': 60,
   'scamp': 60,
 }
@@ -644,6 +648,15 @@ if with_tests
       dependencies: [sim_dep, cmocka_dep]),
     suite: 'unit',
     timeout: patience * 60)
+  test('simulator_loan',
+    executable('simulator_loan_test', 'unit/topology/simulator_loan_test.c',
+      dependencies: [sim_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
+  test('actors-compat', find_program('compat/actors.sh'),
+    args: executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep),
+    suite: 'long',
+    timeout: patience * 300)
   test('causal',
     executable('causal_test', 'unit/actors/causal_test.c', dependencies: [sim_dep, cmocka_dep]),
     suite: 'unit',

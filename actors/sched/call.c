@@ -19,12 +19,13 @@
 #include <errno.h>
 #include <string.h>
 
-#include "actors/sched/private.h"
+#include "actors/sched/buffer.h"
 
 #define NAP_NS PETAL_US(100) /* until the next try, if there was no room */
 
 struct call {
 	struct petal_sched_reply *reply;
+	struct petal_loan **loan; /* gets the answer; NULL: the reply does */
 	struct petal_doorbell bell;
 	int outcome;
 	bool is_over;
@@ -39,9 +40,14 @@ struct hearer {
 	struct petal_letter *farewell;
 };
 
-static int take_answer(struct petal_sched_reply *reply,
-		       const struct petal_mail *mail)
+static int take_answer(const struct call *call, const struct petal_mail *mail)
 {
+	struct petal_sched_reply *reply = call->reply;
+
+	if (call->loan != NULL) {
+		reply->type = mail->type;
+		return sched_keep_message(sched_thread, mail, call->loan);
+	}
 	if (mail->length > reply->length_max)
 		return -EMSGSIZE;
 	if (mail->length > 0)
@@ -67,6 +73,7 @@ static int hear(struct petal_actor *actor, void *state,
 {
 	struct hearer *hearer = state;
 	pthread_mutex_t *lock = &hearer->sched->calls_lock;
+	int outcome = PETAL_ACTOR_STOP;
 	struct call *call;
 
 	(void)actor;
@@ -75,15 +82,18 @@ static int hear(struct petal_actor *actor, void *state,
 		return 0;
 	pthread_mutex_lock(lock);
 	call = hearer->call;
-	if (call != NULL) {
-		call->outcome = mail->is_answer ? take_answer(call->reply, mail)
+	if (call != NULL)
+		call->outcome = mail->is_answer ? take_answer(call, mail)
 						: take_end(mail);
+	if (call != NULL && call->outcome == -EAGAIN) {
+		outcome = PETAL_ACTOR_LATER;
+	} else if (call != NULL) {
 		call->is_over = true;
 		petal_doorbell_ring(&call->bell, PETAL_DOORBELL_ALL);
 		drop_letter(sched_thread, hearer->farewell);
 	}
 	pthread_mutex_unlock(lock);
-	return PETAL_ACTOR_STOP;
+	return outcome;
 }
 
 /*
@@ -96,6 +106,7 @@ struct request {
 	uint32_t length;
 	const void *bytes;
 	uint64_t deadline_ns;
+	bool is_loan;
 };
 
 /* Letters for the hearer, and for the actor that is asked. */
@@ -108,8 +119,9 @@ static int write_letters(struct thread *t, const struct request *request,
 	int err = sched_write(t, PETAL_SCHED_TIMEOUT, NULL, 0, &letters[ASKED]);
 
 	if (err == 0)
-		err = write_message(t, request->type, request->bytes,
-				    request->length, &letters[REQUEST]);
+		err = write_content(t, request->type, request->bytes,
+				    request->length, request->is_loan,
+				    &letters[REQUEST]);
 	if (err == 0)
 		err = sched_write_watcher(t, nobody, TYPE_MONITOR,
 					  &letters[MONITOR]);
@@ -254,14 +266,12 @@ static int await_answer(struct petal_sched *sched, struct call *call,
 	}
 }
 
-int petal_sched_call(struct petal_sched *sched, struct petal_address to,
-		     uint32_t type, const void *bytes, uint32_t length,
-		     uint64_t deadline_ns, struct petal_sched_reply *reply)
+static int make_call(struct petal_sched *sched, struct request request,
+		     struct call call)
 {
-	const struct request request = { to, type, length, bytes, deadline_ns };
-	struct call call = { .reply = reply };
+	uint64_t deadline_ns = request.deadline_ns;
 	struct petal_address hearer;
-	int err = sched_check(type, length);
+	int err = sched_check(request.type, request.length);
 	struct thread *t;
 
 	if (err < 0 || sched_thread != NULL ||
@@ -276,4 +286,39 @@ int petal_sched_call(struct petal_sched *sched, struct petal_address to,
 		nap(deadline_ns);
 	}
 	return err < 0 ? err : await_answer(sched, &call, hearer, deadline_ns);
+}
+
+int petal_sched_call(struct petal_sched *sched, struct petal_address to,
+		     uint32_t type, const void *bytes, uint32_t length,
+		     uint64_t deadline_ns, struct petal_sched_reply *reply)
+{
+	const struct request request = { to,    type,        length,
+					 bytes, deadline_ns, false };
+
+	return make_call(sched, request, (struct call){ .reply = reply });
+}
+
+int petal_sched_call_loan(struct petal_sched *sched, struct petal_address to,
+			  uint32_t type, const struct petal_loan *loan,
+			  uint32_t length, uint64_t deadline_ns,
+			  uint32_t *ret_type, struct petal_loan **ret_answer)
+{
+	struct sched_share share;
+	const struct request request = { to,     type,        sizeof(share),
+					 &share, deadline_ns, true };
+	struct petal_sched_reply reply = { 0 };
+	int err = -EINVAL;
+
+	while (sched_thread == NULL) {
+		err = sched_share_for(sched, to, loan, length, &share);
+		if (err != -EAGAIN || petal_clock_now_ns() >= deadline_ns)
+			break;
+	}
+	if (err == 0)
+		err = make_call(sched, request,
+				(struct call){ .reply = &reply,
+					       .loan = ret_answer });
+	if (err == 0)
+		*ret_type = reply.type;
+	return err;
 }

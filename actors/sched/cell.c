@@ -156,6 +156,7 @@ static RARE void end(struct thread *t, struct cell *cell)
 	cell->keeps_inbox &= sched_successor_of(address).word != 0;
 	sched_forget(t, cell);
 	sched_end_waits(t, cell);
+	sched_release_all(t, cell);
 	if (cell->state != NULL)
 		drop_letter(t, cell->state);
 	cell->lives = false;
@@ -287,6 +288,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	if (is_new) {
 		cell->waiters = NULL;
 		cell->awaited.word = 0;
+		cell->loans = NULL;
 		cell->woken = 0;
 	}
 	cell->requests = 0;
@@ -380,8 +382,10 @@ static RARE void put_away(struct thread *t, struct cell *cell, int outcome)
 	t->letter = NULL;
 	if (outcome == PETAL_ACTOR_CRASHED) {
 		again = letter != NULL && !petal_actor_gave_up(&cell->actor);
-		if (letter != NULL && !again)
+		if (letter != NULL && !again) {
 			count(&t->counts.dropped);
+			sched_note_fate(letter, FATE_FAILED);
+		}
 		sched_tell_crash(t, cell);
 		/*
 		 * If the inbox is kept, each try is made by a new actor with a
@@ -481,7 +485,7 @@ static inline void begin_letter(struct thread *t, struct petal_letter *letter,
 static int handle(struct thread *t, struct cell *cell,
 		  struct petal_letter *letter)
 {
-	const struct petal_mail mail = {
+	struct petal_mail mail = {
 		.bytes = (void *)((uintptr_t)letter->bytes + t->shown),
 		.length = letter->length,
 		.type = letter->type,
@@ -493,6 +497,8 @@ static int handle(struct thread *t, struct cell *cell,
 	};
 	int outcome;
 
+	if (letter->flags & PETAL_LETTER_LOAN)
+		sched_show_loan(letter, &mail);
 	begin_letter(t, letter, letter->request == 0 ? 0 : letter->deadline_ns);
 	outcome = letter->flags & PETAL_LETTER_TRACED
 			  ? sched_try_traced(t, cell, &mail)
@@ -597,7 +603,7 @@ static ALWAYS_INLINE int handle_plain(struct thread *t, struct cell *cell,
 		return outcome;
 	}
 	t->letter = NULL;
-	drop_letter(t, letter);
+	drop_plain(t, letter);
 	return 0;
 }
 

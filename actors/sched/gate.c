@@ -21,6 +21,8 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "actors/sched/buffer.h"
+
 #define GENERATIONS ((1u << PETAL_ADDRESS_GENERATION_BITS) - 1)
 /*
  * In the ring, this stands for the gate's number in addresses of the reader's
@@ -29,6 +31,8 @@
 #define YOURS 1u
 #define LETTERS_MAX 64u /* taken in one look */
 #define HELD_NS PETAL_MS(1)
+#define STREAMING_NS \
+	PETAL_US(20) /* the same, while a long copy makes progress */
 
 /* ---- addresses ---- */
 
@@ -208,7 +212,13 @@ uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns)
 
 	if (petal_load(&sched->gates->held, PETAL_RELAXED) == 0)
 		return until_ns;
-	soon_ns = petal_clock_now_ns() + HELD_NS;
+	soon_ns = petal_clock_now_ns();
+	soon_ns += !is_simulated(sched) &&
+				   soon_ns <
+					   petal_load(&sched->gates->streams_ns,
+						      PETAL_RELAXED)
+			   ? STREAMING_NS
+			   : HELD_NS;
 	return soon_ns < until_ns ? soon_ns : until_ns;
 }
 
@@ -230,12 +240,9 @@ static void wake_other(const struct gate *gate)
 
 /* ---- out, with out_lock ---- */
 
-/*
- * Puts a letter behind those that wait. The two words for its place in an inbox
- * have its receiver meanwhile.
- */
-static void stand_in_wait(struct gate *gate, struct petal_address to,
-			  struct petal_letter *letter)
+/* The two words for a letter's place in an inbox have its receiver meanwhile. */
+void sched_gate_queue(struct gate *gate, struct petal_address to,
+		      struct petal_letter *letter)
 {
 	letter->generation = (uint32_t)(to.word >> 32);
 	petal_store(&letter->waiting, (uint32_t)to.word, PETAL_RELAXED);
@@ -249,9 +256,10 @@ static struct petal_address receiver_of(const struct petal_letter *letter)
 						  PETAL_RELAXED) };
 }
 
-/* Copies a letter into the ring. Return: false: there is no room. */
-static bool copy_out(struct gate *gate, const struct petal_letter *letter)
+/* Moves the first waiting letter into the ring. Return: false: there is no room. */
+static bool copy_out(struct thread *t, struct gate *gate)
 {
+	const struct petal_letter *letter = gate->waiting->next;
 	const struct gate_head head = {
 		.to = bring_out(gate, receiver_of(letter)).word,
 		.from = bring_out(gate, letter->from).word,
@@ -259,34 +267,39 @@ static bool copy_out(struct gate *gate, const struct petal_letter *letter)
 		.request = letter->request,
 		.type = letter->type,
 	};
-	uint32_t length = (uint32_t)sizeof(head) + letter->length;
-	void *bytes;
+	uint8_t *bytes;
 
-	if (petal_pipe_claim(&gate->out, length, &bytes) != 0)
+	if (letter->flags & PETAL_LETTER_LOAN)
+		return sched_transfer_out(t, gate, &head);
+	bytes = gate_claim(gate, &head, letter->length);
+	if (bytes == NULL)
 		return false;
-	memcpy(bytes, &head, sizeof(head));
-	memcpy((uint8_t *)bytes + sizeof(head), letter->bytes, letter->length);
-	petal_pipe_publish(&gate->out, length, letter->flags);
+	memcpy(bytes, letter->bytes, letter->length);
+	gate_publish(gate, letter->length, letter->flags);
+	drop_letter(t, petal_letter_unchain(&gate->waiting, gate->waiting));
 	return true;
 }
 
-static void send_waiting(struct thread *t, struct gate *gate)
+void sched_gate_flush(struct thread *t, struct gate *gate)
 {
-	bool has_sent = false, held = gate->holds_out;
+	bool has_sent, held = gate->holds_out;
+	uint64_t pos = gate->out.pos;
 
 	/* [ECHO] Release: all that was done before this letter is visible. */
 	petal_store(&gate->sent, 1, PETAL_RELEASE(ECHO));
-	while (gate->waiting != NULL && copy_out(gate, gate->waiting->next)) {
-		drop_letter(t, petal_letter_unchain(&gate->waiting,
-						    gate->waiting));
-		has_sent = true;
-	}
-	hold(t->sched, &gate->holds_out, gate->waiting != NULL);
+	if (gate->flights != NULL)
+		sched_transfers_land(t, gate);
+	while (gate->waiting != NULL && copy_out(t, gate))
+		continue;
+	has_sent = gate->out.pos != pos;
+	hold(t->sched, &gate->holds_out,
+	     gate->waiting != NULL || gate->flights != NULL);
 	/*
 	 * All threads may be asleep without a limit. So wake one, which tries
-	 * these letters again soon.
+	 * these letters again soon. Loans in flight can wait for this thread.
 	 */
-	if (gate->holds_out && !held)
+	if (gate->holds_out && !held &&
+	    (gate->waiting != NULL || t == &t->sched->outside))
 		petal_doorbell_ring(t->sched->bell, 1);
 	t->talks |= has_sent;
 	if (has_sent)
@@ -324,7 +337,7 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 	pthread_mutex_lock(&gate->out_lock);
 	if (is_open(gate)) {
 		if (gate->waiting != NULL)
-			send_waiting(t, gate);
+			sched_gate_flush(t, gate);
 		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
 						sched_may_go_beyond(t))
 			      ? 0
@@ -335,6 +348,23 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 			      : err;
 }
 
+int sched_gate_may_share(struct thread *t, struct petal_address to,
+			 const struct sched_share *share)
+{
+	struct gate *gate = gate_to(t->sched, to);
+	int err = -ESRCH;
+
+	if (gate == NULL)
+		return err;
+	pthread_mutex_lock(&gate->out_lock);
+	if (is_open(gate))
+		err = sched_transfer_may(t, gate, share);
+	if (err == -EINPROGRESS)
+		sched_gate_flush(t, gate);
+	pthread_mutex_unlock(&gate->out_lock);
+	return err;
+}
+
 void sched_gate_post(struct thread *t, struct petal_address to,
 		     struct petal_letter *letter)
 {
@@ -343,8 +373,8 @@ void sched_gate_post(struct thread *t, struct petal_address to,
 	if (gate != NULL) {
 		pthread_mutex_lock(&gate->out_lock);
 		if (is_open(gate)) {
-			stand_in_wait(gate, to, letter);
-			send_waiting(t, gate);
+			sched_gate_queue(gate, to, letter);
+			sched_gate_flush(t, gate);
 			letter = NULL;
 		}
 		pthread_mutex_unlock(&gate->out_lock);
@@ -379,7 +409,7 @@ static void take_back(struct gate *gate, struct petal_letter *letter)
 
 	letter->type = TYPE_DEMONITOR;
 	letter->deadline_ns = 0;
-	stand_in_wait(gate, who, letter);
+	sched_gate_queue(gate, who, letter);
 }
 
 /*
@@ -419,8 +449,8 @@ static bool keep_watch(struct thread *t, struct gate *gate,
 		own->deadline_ns = who.word;
 		other->request = own->request;
 		add_watcher(t->sched, gate, circle, own);
-		stand_in_wait(gate, who, other);
-		send_waiting(t, gate);
+		sched_gate_queue(gate, who, other);
+		sched_gate_flush(t, gate);
 	}
 	pthread_mutex_unlock(&gate->out_lock);
 	return is_kept;
@@ -480,7 +510,7 @@ void sched_gate_unwatch(struct thread *t, struct petal_address who)
 			      who);
 	if (before != NULL) {
 		take_back(gate, petal_letter_unchain(circle, before));
-		send_waiting(t, gate);
+		sched_gate_flush(t, gate);
 	}
 	pthread_mutex_unlock(&gate->out_lock);
 }
@@ -638,9 +668,38 @@ static struct petal_address sender_of(struct gate *gate,
 	return is_outside(from) || head->request != 0 ? from : nobody;
 }
 
+/* Takes a letter for the message of a record, which may be a loan. Return: as copy_in(). */
+static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
+			const uint8_t *bytes, uint32_t length,
+			struct petal_letter **ret_letter)
+{
+	bool is_loan = flags & (GATE_REFERENCE | GATE_LAST);
+	uint32_t trace =
+		flags & PETAL_LETTER_TRACED ? sizeof(struct petal_trace) : 0;
+	uint32_t size = is_loan ? (uint32_t)sizeof(struct sched_share) + trace
+				: length;
+	struct petal_letter *letter =
+		petal_letter_take(&t->sched->letters, &t->letters, size);
+	int err = 0;
+
+	if (letter == NULL)
+		letter = sched_find_letter(t, size);
+	if (letter == NULL)
+		return -EAGAIN;
+	if (is_loan)
+		err = sched_transfer_in(t, gate, flags, bytes, length, letter);
+	else
+		memcpy(letter->bytes, bytes, length);
+	if (err < 0)
+		drop_letter(t, letter);
+	else
+		*ret_letter = letter;
+	return err;
+}
+
 /*
- * Copies a letter from the ring, and checks it. Return: -EAGAIN: there is no
- * memory at the moment.
+ * Copies a letter from the ring, and checks it. A record about loans gives no
+ * letter. Return: -EAGAIN: there is no memory at the moment.
  */
 static int copy_in(struct thread *t, struct gate *gate,
 		   const struct petal_pipe_view *view,
@@ -648,14 +707,20 @@ static int copy_in(struct thread *t, struct gate *gate,
 		   struct petal_letter **ret_letter)
 {
 	uint32_t length = view->length - (uint32_t)sizeof(struct gate_head);
-	struct petal_letter *letter;
+	const uint8_t *bytes =
+		(const uint8_t *)view->bytes + sizeof(struct gate_head);
+	struct petal_letter *letter = NULL;
 	struct petal_address from;
 	struct gate_head head;
+	int err;
 
 	if (view->length < sizeof(head))
 		return -PETAL_ECORRUPT;
 	/* The other process may still write there, so copy the head once. */
 	head = *(const volatile struct gate_head *)view->bytes;
+	if (head.type >= GATE_TYPE_JOIN && head.type <= GATE_TYPE_PIECE)
+		return sched_transfer_hear(t, gate, head.type, view->type,
+					   bytes, length);
 	*ret_to = bring_in(gate, (struct petal_address){ head.to });
 	if (!is_sound(&head, length, view->type) || ret_to->word == 0 ||
 	    is_outside(*ret_to))
@@ -663,22 +728,20 @@ static int copy_in(struct thread *t, struct gate *gate,
 	from = sender_of(gate, &head);
 	if (from.word == 0)
 		return -PETAL_ECORRUPT;
-	letter = petal_letter_take(&t->sched->letters, &t->letters, length);
-	if (letter == NULL)
-		letter = sched_find_letter(t, length);
-	if (letter == NULL)
-		return -EAGAIN;
-	memcpy(letter->bytes, (const uint8_t *)view->bytes + sizeof(head),
-	       length);
+	err = copy_message(t, gate,
+			   head.type < PETAL_RECORD_TYPE_OURS ? view->type : 0,
+			   bytes, length, &letter);
+	if (err < 0)
+		return err;
 	letter->from = from;
 	letter->type = head.type;
 	letter->request = head.request;
 	letter->deadline_ns = is_message(letter) ? head.deadline_ns : 0;
-	letter->flags = view->type &
-			(is_message(letter)
-				 ? PETAL_LETTER_ANSWER | PETAL_LETTER_TRACED |
-					   PETAL_LETTER_PERSONAL
-				 : PETAL_LETTER_URGENT);
+	letter->flags |= view->type &
+			 (is_message(letter)
+				  ? PETAL_LETTER_ANSWER | PETAL_LETTER_TRACED |
+					    PETAL_LETTER_PERSONAL
+				  : PETAL_LETTER_URGENT);
 	if (!sched_trace_is_sound(letter)) {
 		drop_letter(t, letter);
 		return -PETAL_ECORRUPT;
@@ -735,14 +798,22 @@ static bool take_in(struct thread *t, struct gate *gate)
 	 * question is visible.
 	 */
 	petal_load(&gate->sent, PETAL_ACQUIRE(ECHO));
+	if (view.type & GATE_KNOWS_LOANS &&
+	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
+		petal_store(&gate->knows_loans, 1, PETAL_RELAXED);
 	err = copy_in(t, gate, &view, &to, &letter);
 	hold(t->sched, &gate->holds_in, err == -EAGAIN);
 	if (err == -EAGAIN)
 		return false;
 	petal_pipe_release(&gate->in, view.end);
+	/* The sender keeps a loan until it sees this release. */
+	if (view.type & GATE_REFERENCE)
+		petal_pipe_store_head(&gate->in);
 	if (err < 0)
 		count(&t->counts.strange);
-	else if (is_awaited(t, gate, to, letter))
+	if (letter == NULL)
+		return true;
+	if (is_awaited(t, gate, to, letter))
 		deliver(t, gate, to, letter);
 	else
 		drop_letter(t, letter);
@@ -765,7 +836,7 @@ static void look_at(struct thread *t, struct gate *gate)
 	if (petal_load(&t->sched->gates->held, PETAL_RELAXED) != 0 &&
 	    pthread_mutex_trylock(&gate->out_lock) == 0) {
 		if (is_open(gate))
-			send_waiting(t, gate);
+			sched_gate_flush(t, gate);
 		pthread_mutex_unlock(&gate->out_lock);
 	}
 }
@@ -799,6 +870,8 @@ int sched_gate_begin(struct gate *gate, unsigned side)
 	memset(gate->full, 0, sizeof(gate->full));
 	gate->raised = 0;
 	gate->is_broken = false;
+	gate->sharing = is_afar(gate) ? SHARING_NO : SHARING_UNKNOWN;
+	petal_store(&gate->knows_loans, 0, PETAL_RELAXED);
 	petal_store(&gate->is_open, 1, PETAL_RELAXED);
 	pthread_mutex_unlock(&gate->out_lock);
 	pthread_mutex_unlock(&gate->in_lock);
@@ -855,6 +928,7 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	while (gate->waiting != NULL)
 		drop_letter(t, petal_letter_unchain(&gate->waiting,
 						    gate->waiting));
+	sched_transfers_end(t, gate);
 	memcpy(watchers, gate->watchers, sizeof(watchers));
 	memset(gate->watchers, 0, sizeof(gate->watchers));
 	hold(t->sched, &gate->holds_out, false);

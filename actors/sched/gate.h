@@ -75,6 +75,19 @@ enum gate_state {
 	GATE_OPEN,
 };
 
+/* Whether the other process gets loans in place. */
+enum gate_sharing { SHARING_UNKNOWN, SHARING_ASKED, SHARING_YES, SHARING_NO };
+
+#define GATE_COPIES 8u
+
+/* A long message whose pieces are arriving. */
+struct gate_copy {
+	struct sched_buffer *buffer; /* NULL: none */
+	uint32_t serial;
+	uint32_t total;
+	uint32_t end; /* of the pieces so far */
+};
+
 struct gate {
 	uint32_t number; /* from 1 on */
 	/* Only for the porter. */
@@ -91,6 +104,7 @@ struct gate {
 	struct petal_u32 is_open;   /* changed only with both locks */
 	struct petal_u32 shift;     /* of the generations from there */
 	struct petal_u32 past; /* generations before them, of dead processes */
+	struct petal_u32 knows_loans;
 
 	pthread_mutex_t out_lock;
 	struct petal_pipe out;
@@ -98,6 +112,11 @@ struct gate {
 	struct petal_letter *waiting; /* letters without room, in a circle */
 	struct petal_u32 sent;        /* 1: see [ECHO] */
 	bool holds_out;
+	enum gate_sharing sharing;
+	struct petal_letter
+		*flights;     /* loans that are not accepted, in a circle */
+	uint32_t piece_bytes; /* sent of the first waiting letter */
+	uint32_t serial;      /* of that letter */
 	/* Letters of actors here that watch actors there, in circles. */
 	struct petal_letter *watchers[GATE_CIRCLES];
 	uint32_t watches; /* number of the last watch */
@@ -105,6 +124,8 @@ struct gate {
 	pthread_mutex_t in_lock;
 	struct petal_pipe in;
 	struct gate_side *ours;
+	uint32_t holder; /* of the other process, plus 1; 0: it has not joined */
+	struct gate_copy copies[GATE_COPIES];
 	/* actors here whose flags are raised */
 	struct petal_address full[GATE_ROWS][GATE_ROW];
 	uint64_t raised;         /* a bit for each row that may have flags */
@@ -137,10 +158,62 @@ struct sched_gates {
 	struct petal_address porter;
 	struct petal_u32 top;  /* number of the last gate that was ever used */
 	struct petal_u32 held; /* number of ring ends where letters wait */
+	struct petal_u64
+		streams_ns; /* until then, full rings are polled more often */
 	pthread_mutex_t questions_lock;
 	struct question questions[QUESTIONS_MAX];
 	struct gate gates[GATES_MAX];
 };
+
+/* Claims a record, and writes its head. Return: the place for the rest; NULL: there is no room. */
+static inline uint8_t *gate_claim(struct gate *gate,
+				  const struct gate_head *head, uint32_t length)
+{
+	void *bytes;
+
+	if (petal_pipe_claim(&gate->out, (uint32_t)sizeof(*head) + length,
+			     &bytes) != 0)
+		return NULL;
+	memcpy(bytes, head, sizeof(*head));
+	return (uint8_t *)bytes + sizeof(*head);
+}
+
+static inline void gate_publish(struct gate *gate, uint32_t length,
+				uint32_t flags)
+{
+	petal_pipe_publish(&gate->out,
+			   (uint32_t)sizeof(struct gate_head) + length,
+			   flags | GATE_KNOWS_LOANS);
+}
+
+/* gate.c, with out_lock. */
+/* Puts a letter behind those that wait. */
+void sched_gate_queue(struct gate *gate, struct petal_address to,
+		      struct petal_letter *letter);
+/* Sends the letters for which there is room. */
+void sched_gate_flush(struct thread *t, struct gate *gate);
+
+/* transfer.c, with out_lock. */
+struct sched_share;
+/* As sched_gate_may_share(). It may queue a letter. */
+int sched_transfer_may(struct thread *t, struct gate *gate,
+		       const struct sched_share *share);
+/* Sends the first waiting letter, which is a loan. Return: false: there is no room for all. */
+bool sched_transfer_out(struct thread *t, struct gate *gate,
+			const struct gate_head *head);
+/* Drops the loans that the other process has accepted. */
+void sched_transfers_land(struct thread *t, struct gate *gate);
+
+/* transfer.c, with in_lock. Return: 0; -EAGAIN: no memory; another error: drop the record. */
+/* Handles a record of one of the three types of loans. */
+int sched_transfer_hear(struct thread *t, struct gate *gate, uint32_t type,
+			uint32_t flags, const uint8_t *bytes, uint32_t length);
+/* Fills a letter from a record with GATE_REFERENCE or GATE_LAST. */
+int sched_transfer_in(struct thread *t, struct gate *gate, uint32_t flags,
+		      const uint8_t *bytes, uint32_t length,
+		      struct petal_letter *letter);
+/* Call this with both locks. */
+void sched_transfers_end(struct thread *t, struct gate *gate);
 
 /* gate.c, for the porter. */
 /* The address of all ordinary threads of the process there. */

@@ -57,6 +57,41 @@ struct gate_head {
 	uint32_t type;
 };
 
+/*
+ * Loans (transfer.c), since 0.4.0. Older schedulers ignore the next flags, and get no record that
+ * needs them. Routers pass them on. A trace follows the payload.
+ *
+ *    type       flags            payload
+ *    JOIN                        struct gate_join: the receiver should open this file
+ *    JOINED                      the same struct; zeros: it cannot
+ *    a user's   REFERENCE        struct channel_loan_ref
+ *    PIECE      a serial         struct gate_piece, and its bytes, from GATE_FIRST_BYTES on
+ *    a user's   LAST, a serial   the first GATE_FIRST_BYTES of the message
+ */
+#define GATE_LETTER_FLAGS 0x3fu
+#define GATE_KNOWS_LOANS 0x40u /* in each record of a scheduler that does */
+#define GATE_REFERENCE 0x80u
+#define GATE_LAST 0x100u
+#define GATE_SERIAL(number) (((number)&63u) << 10)
+#define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
+
+#define GATE_TYPE_JOIN (PETAL_RECORD_TYPE_OURS + 0x1e8)
+#define GATE_TYPE_JOINED (PETAL_RECORD_TYPE_OURS + 0x1e9)
+#define GATE_TYPE_PIECE (PETAL_RECORD_TYPE_OURS + 0x1ea)
+#define GATE_FIRST_BYTES 1024u
+#define GATE_PIECE_BYTES 32704u /* two pieces fit into a frame of a router */
+
+struct gate_join {
+	uint64_t file;
+	uint32_t holder;
+	uint32_t reserved;
+};
+
+struct gate_piece {
+	uint32_t total;
+	uint32_t offset;
+};
+
 static_assert(sizeof(struct gate_side) == 4096, "layout");
 static_assert(sizeof(struct gate_head) == 32, "layout");
 static_assert(sizeof(struct gate_head) + PETAL_LETTER_LENGTH_MAX <=

@@ -85,6 +85,7 @@ enum petal_letter_flag {
 	PETAL_LETTER_PUT_OFF = 32,
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
+	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
 };
 
 /* Letters of one size, linked by next. */

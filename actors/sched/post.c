@@ -158,8 +158,9 @@ int sched_check(uint32_t type, uint32_t length)
 	return length > PETAL_SCHED_LENGTH_MAX ? -EMSGSIZE : 0;
 }
 
-static RARE int send_any(struct petal_sched *sched, struct petal_address to,
-			 uint32_t type, const void *bytes, uint32_t length)
+RARE int sched_send(struct petal_sched *sched, struct petal_address to,
+		    uint32_t type, const void *bytes, uint32_t length,
+		    bool is_loan)
 {
 	struct petal_letter *letter;
 	int err = sched_check(type, length);
@@ -172,7 +173,7 @@ static RARE int send_any(struct petal_sched *sched, struct petal_address to,
 	cell = reach(sched, &to);
 	err = sched_may_put(t, to, cell);
 	if (err == 0)
-		err = write_message(t, type, bytes, length, &letter);
+		err = write_content(t, type, bytes, length, is_loan, &letter);
 	if (err == 0)
 		post(t, cell, to, letter);
 	leave(t);
@@ -208,7 +209,7 @@ int petal_sched_send(struct petal_sched *sched, struct petal_address to,
 	    length > PETAL_LETTER_LENGTH_SHORT || t->traces ||
 	    t->pass.word != 0 || t->letters.open[0].count == 0 ||
 	    own_cell(t) == NULL || sched_is_full(sched, cell))
-		return send_any(sched, to, type, bytes, length);
+		return sched_send(sched, to, type, bytes, length, false);
 	letter = petal_letter_pop(&t->letters.open[0], length);
 	copy_short(letter->bytes, bytes, length);
 	letter->type = type;
@@ -252,6 +253,8 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	puts_off = cell == own_cell(t) &&
 		   sched_inherits(sched, cell, t->letter);
 	err = is_stranger(to, t->letter) ? -EXDEV : sched_may_put(t, to, cell);
+	if (err == 0 && cell == NULL && t->letter->flags & PETAL_LETTER_LOAN)
+		err = sched_may_share(t, to, t->letter);
 	if (err == 0 && t->traces)
 		err = sched_trace_letter(t, &t->letter);
 	if (err < 0)
@@ -276,7 +279,7 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 		letter->from = address_of(sched, own_cell(t));
 	letter->type = type;
 	letter->tries = 0;
-	letter->flags &= PETAL_LETTER_TRACED;
+	letter->flags &= PETAL_LETTER_TRACED | PETAL_LETTER_LOAN;
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;
 	post(t, cell, to, letter);
@@ -363,9 +366,9 @@ static uint32_t next_request(struct cell *cell)
 	}
 }
 
-int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
-		  uint32_t type, const void *bytes, uint32_t length,
-		  uint64_t timeout_ns, uint32_t *ret_request)
+static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
+		   uint32_t type, const void *bytes, uint32_t length,
+		   bool is_loan, uint64_t timeout_ns, uint32_t *ret_request)
 {
 	struct cell *cell = reach(t->sched, &to), *own = own_cell(t);
 	struct petal_letter *letter = NULL, *asked;
@@ -381,7 +384,7 @@ int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	/* A request without a time limit is for the actor itself. */
 	awaited_ns = timeout_ns == PETAL_CLOCK_NEVER ? 0 : t->awaited_ns;
 	until_ns = answer_by(now_ns, timeout_ns, awaited_ns);
-	err = write_message(t, type, bytes, length, &letter);
+	err = write_content(t, type, bytes, length, is_loan, &letter);
 	if (err == 0)
 		err = set_alarm(t, own, until_ns);
 	if (err < 0) {
@@ -404,6 +407,24 @@ int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	petal_letter_chain(&own->asked, asked);
 	post(t, cell, to, letter);
 	return 0;
+}
+
+int sched_try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
+		  uint32_t type, const void *bytes, uint32_t length,
+		  uint64_t timeout_ns, uint32_t *ret_request)
+{
+	return try_ask(t, now_ns, to, type, bytes, length, false, timeout_ns,
+		       ret_request);
+}
+
+int sched_ask_share(struct thread *t, struct petal_address to, uint32_t type,
+		    const void *share, uint32_t length, uint64_t timeout_ns,
+		    uint32_t *ret_request)
+{
+	int err = try_ask(t, now_of(t), to, type, share, length, true,
+			  timeout_ns, ret_request);
+
+	return err == -ENOMEM ? -EAGAIN : err;
 }
 
 int sched_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
@@ -443,9 +464,9 @@ static void stop_waiting(struct thread *t, struct petal_address who,
 	t->awaited_ns = 0;
 }
 
-int petal_sched_answer(struct petal_sched *sched, struct petal_address to,
-		       uint32_t request, uint32_t type, const void *bytes,
-		       uint32_t length)
+int sched_answer(struct petal_sched *sched, struct petal_address to,
+		 uint32_t request, uint32_t type, const void *bytes,
+		 uint32_t length, bool is_loan)
 {
 	int err = request == 0 ? -EINVAL : sched_check(type, length);
 	struct cell *cell = cell_of(sched, to);
@@ -455,7 +476,7 @@ int petal_sched_answer(struct petal_sched *sched, struct petal_address to,
 	if (err < 0 || !is_there(sched, to))
 		return err < 0 ? err : -ESRCH;
 	t = enter(sched);
-	err = write_message(t, type, bytes, length, &letter);
+	err = write_content(t, type, bytes, length, is_loan, &letter);
 	if (err == 0) {
 		letter->request = request;
 		letter->flags |= PETAL_LETTER_ANSWER;
@@ -464,6 +485,13 @@ int petal_sched_answer(struct petal_sched *sched, struct petal_address to,
 	}
 	leave(t);
 	return err;
+}
+
+int petal_sched_answer(struct petal_sched *sched, struct petal_address to,
+		       uint32_t request, uint32_t type, const void *bytes,
+		       uint32_t length)
+{
+	return sched_answer(sched, to, request, type, bytes, length, false);
 }
 
 bool sched_close_request(struct thread *t, struct cell *cell, uint32_t request,

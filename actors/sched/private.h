@@ -26,11 +26,16 @@
  *    names.c       names of actors
  *    call.c        requests of ordinary threads
  *    fds.c         file descriptors that actors wait for
+ *    buffer.c      the memory of loans
+ *    loan.c        handles of loans, and the calls that send them
+ *    input.c       actors that read channels
+ *    chores.c      periodic work for the last three
  *    trace.c       traces of messages
  *    try_width.c   how many threads share the work
  *    blocked.c     the watchdog for behaviours that take too long
  *    porter.c      connections to other processes, and names there
  *    gate.c        letters to and from other processes
+ *    transfer.c    loans to and from other processes
  *
  * An actor lives in a cell. Cells come from a pool of their own, as letters of
  * one size. When an actor has ended, its cell returns to the pool. The pool
@@ -63,6 +68,8 @@
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
+/* To an input: no letter has this struct sched_buffer any more. */
+#define TYPE_RETURNED (PETAL_RECORD_TYPE_OURS + 0x1e0)
 /* This type and all above are messages that no behaviour sees. */
 #define TYPE_INSIDE (PETAL_RECORD_TYPE_OURS + 0x1f0)
 #define TYPE_MONITOR (TYPE_INSIDE + 0)
@@ -88,7 +95,8 @@ struct cell {
 			struct petal_letter *waiters; /* tickets, in a circle */
 			/* the actor that has this one's newest ticket; 0: none */
 			struct petal_address awaited;
-			uint32_t woken; /* tickets that are out */
+			struct petal_letter *loans; /* its handles: see loan.c */
+			uint32_t woken;             /* tickets that are out */
 		};
 	};
 	struct petal_runq_item item;
@@ -220,6 +228,10 @@ struct petal_sched {
 	pthread_mutex_t calls_lock; /* for the state of a call and its hearer */
 	struct sched_fds *fds;      /* NULL: no actor has watched any */
 	pthread_mutex_t fds_lock;
+	struct sched_loans *loans;
+	struct sched_input *inputs;
+	pthread_mutex_t inputs_lock;
+	struct petal_u64 chores_ns;   /* when they are due */
 	struct sched_gates *gates;    /* NULL: no other processes */
 	pthread_mutex_t outside_lock; /* for threads of the program */
 	struct thread outside;
@@ -454,12 +466,52 @@ static inline struct petal_address address_of(const struct petal_sched *sched,
  */
 bool sched_take_back(struct thread *t, struct petal_letter *letter);
 
-static inline void drop_letter(struct thread *t, struct petal_letter *letter)
+/* buffer.c */
+int sched_open_loans(struct petal_sched *sched);
+void sched_close_loans(struct petal_sched *sched);
+void sched_patrol_loans(struct petal_sched *sched);
+/* Makes a letter with a struct sched_share a user of that buffer, or ends that. */
+void sched_attach(struct petal_letter *letter);
+void sched_detach(struct thread *t, struct petal_letter *letter);
+/* Puts the buffer of a letter with PETAL_LETTER_LOAN into its mail. */
+void sched_show_loan(const struct petal_letter *letter,
+		     struct petal_mail *mail);
+enum sched_fate {
+	FATE_UNDELIVERED = 1, /* its receiver had ended */
+	FATE_FAILED = 2,      /* its last try has crashed */
+};
+/* Tells an input why no behaviour has handled a letter, which may be any letter. */
+void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
+
+/* loan.c */
+void sched_release_all(struct thread *t, struct cell *cell);
+/* Whether a letter with PETAL_LETTER_LOAN can go to another process: 0, or an error. */
+int sched_may_share(struct thread *t, struct petal_address to,
+		    const struct petal_letter *letter);
+
+/* input.c */
+void sched_poll_inputs(struct petal_sched *sched);
+void sched_close_inputs(struct petal_sched *sched);
+
+/* chores.c */
+void sched_begin_chores(struct petal_sched *sched);
+/* @due_ns: the value of chores_ns. */
+void sched_do_chores(struct petal_sched *sched, uint64_t due_ns);
+
+/* Drops a letter without PETAL_LETTER_LOAN. */
+static inline void drop_plain(struct thread *t, struct petal_letter *letter)
 {
 	if (t->lent != 0 && sched_take_back(t, letter))
 		return;
 	petal_letter_hide(letter);
 	petal_letter_give(&t->sched->letters, &t->letters, letter);
+}
+
+static inline void drop_letter(struct thread *t, struct petal_letter *letter)
+{
+	if (letter->flags & PETAL_LETTER_LOAN)
+		sched_detach(t, letter);
+	drop_plain(t, letter);
 }
 
 /* Drops those that are not NULL. */
@@ -532,6 +584,15 @@ int sched_end_succession(struct thread *t, struct petal_address ended);
 
 /* post.c */
 int sched_check(uint32_t type, uint32_t length);
+/* As petal_sched_send() and the like. @is_loan: @bytes are a struct sched_share. */
+int sched_send(struct petal_sched *sched, struct petal_address to,
+	       uint32_t type, const void *bytes, uint32_t length, bool is_loan);
+int sched_answer(struct petal_sched *sched, struct petal_address to,
+		 uint32_t request, uint32_t type, const void *bytes,
+		 uint32_t length, bool is_loan);
+int sched_ask_share(struct thread *t, struct petal_address to, uint32_t type,
+		    const void *share, uint32_t length, uint64_t timeout_ns,
+		    uint32_t *ret_request);
 bool sched_is_full(const struct petal_sched *sched, const struct cell *cell);
 bool sched_may_go_beyond(const struct thread *t);
 /* @cell: the cell that @to has reached; NULL: there is none in this process. */
@@ -641,6 +702,18 @@ static inline int write_message(struct thread *t, uint32_t type,
 	return t->traces
 		       ? sched_write_traced(t, type, bytes, length, ret_letter)
 		       : sched_write(t, type, bytes, length, ret_letter);
+}
+
+/* The same, for a message that may be a struct sched_share. */
+static inline int write_content(struct thread *t, uint32_t type,
+				const void *bytes, uint32_t length,
+				bool is_loan, struct petal_letter **ret_letter)
+{
+	int err = write_message(t, type, bytes, length, ret_letter);
+
+	if (err == 0 && is_loan)
+		sched_attach(*ret_letter);
+	return err;
 }
 
 /* try_width.c */

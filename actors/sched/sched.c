@@ -295,7 +295,11 @@ static struct cell *take_next(struct thread *t)
  */
 static void look_outside(struct thread *t)
 {
+	uint64_t chores_ns = petal_load(&t->sched->chores_ns, PETAL_RELAXED);
+
 	sched_timers(t);
+	if (chores_ns != PETAL_CLOCK_NEVER)
+		sched_do_chores(t->sched, chores_ns);
 	if (petal_load(&t->sched->letters.lacking, PETAL_RELAXED) != 0)
 		petal_letter_share(&t->sched->letters, &t->letters);
 	if (t->sched->gates != NULL)
@@ -466,7 +470,10 @@ static void await_bells(struct petal_sched *sched, const uint32_t seen[BELLS],
 			uint64_t until_ns)
 {
 	struct petal_doorbell *bells[BELLS] = { sched->bell };
+	uint64_t chores_ns = petal_load(&sched->chores_ns, PETAL_RELAXED);
 
+	if (chores_ns < until_ns)
+		until_ns = chores_ns;
 	if (sched->gates != NULL) {
 		bells[OTHERS] = sched_gates_bell(sched);
 		until_ns = sched_gates_until(sched, until_ns);
@@ -836,12 +843,14 @@ int petal_sched_open(const struct petal_sched_options *options,
 		return err;
 	}
 	petal_store(&sched->guard_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
+	petal_store(&sched->chores_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
 	petal_runq_common_init(&sched->common);
 	petal_runq_common_init(&sched->slow);
 	petal_width_init(&sched->width, lines);
 	petal_store(&sched->working, lines, PETAL_RELAXED);
 	pthread_mutex_init(&sched->calls_lock, NULL);
 	pthread_mutex_init(&sched->fds_lock, NULL);
+	pthread_mutex_init(&sched->inputs_lock, NULL);
 	pthread_mutex_init(&sched->outside_lock, NULL);
 	open_thread(sched, &sched->outside, 1);
 	for (unsigned i = 0; i < lines; i++)
@@ -852,6 +861,8 @@ int petal_sched_open(const struct petal_sched_options *options,
 		err = sched_open_traces(sched);
 	if (err == 0)
 		err = sched_open_gates(sched);
+	if (err == 0)
+		err = sched_open_loans(sched);
 	if (err == 0)
 		err = start(sched);
 	if (err == 0)
@@ -881,7 +892,10 @@ void petal_sched_close(struct petal_sched *sched)
 	if (sched->options.stack_signal != 0)
 		petal_stack_close(sched->options.stack_signal);
 	sched_close_fds(sched);
+	sched_close_inputs(sched);
 	sched_close_gates(sched);
+	sched_close_loans(sched);
+	pthread_mutex_destroy(&sched->inputs_lock);
 	for (unsigned i = 0; i < sched->lines; i++)
 		pthread_mutex_destroy(&sched->threads[i].wheel_lock);
 	pthread_mutex_destroy(&sched->outside.wheel_lock);

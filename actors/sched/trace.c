@@ -104,7 +104,8 @@ int sched_trace_letter(struct thread *t, struct petal_letter **letter)
 	(*letter)->deadline_ns = before->deadline_ns;
 	(*letter)->request = before->request;
 	(*letter)->flags |= before->flags;
-	drop_letter(t, before);
+	/* The new letter has taken over its loan. */
+	drop_plain(t, before);
 	return 0;
 }
 

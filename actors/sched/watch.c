@@ -139,6 +139,7 @@ void sched_send_back(struct thread *t, const struct cell *cell,
 {
 	uint32_t index = petal_address_index(address_of(t->sched, cell));
 
+	sched_note_fate(letter, FATE_UNDELIVERED);
 	if (letter->type == TYPE_MONITOR || letter->type == TYPE_LINK)
 		sched_tell(t, petal_address_of(index, letter->generation),
 			   letter);

@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "rings/channel/loans.h"
+
 /* A buffer of this size begins at a page. The arena also grows in such steps. */
 #define LARGE_BYTES (UINT64_C(1) << 16)
 #define TRIM_NS PETAL_S(10)
@@ -23,6 +25,7 @@ struct buffer {
 	uint64_t bytes;
 	uint64_t token; /* 0: only pins, or the claim, keep the buffer */
 	uint32_t entry;
+	uint32_t budget; /* of a loan, plus 1; 0: none */
 };
 
 struct channel_arena {
@@ -35,6 +38,10 @@ struct channel_arena {
 	uint64_t peak;    /* end of the highest buffer since the last trim */
 	uint64_t trim_ns; /* the next trim */
 	int refusal; /* why the arena could not grow since the last patrol, or 0 */
+	struct {
+		uint32_t count;
+		uint64_t bytes;
+	} lent[1 + CHANNEL_BUDGETS]; /* by the field "budget" */
 	struct buffer claimed;
 	struct buffer buffers[CHANNEL_ENTRIES]; /* by offset */
 	uint16_t unused[CHANNEL_ENTRIES]; /* the other entries, as a stack */
@@ -129,6 +136,21 @@ static void token_clear(struct petal_channel *channel, struct buffer *buffer)
 	buffer->token = 0;
 }
 
+void channel_entry_pin(struct channel_entry *entry, uint32_t pin)
+{
+	channel_set_add(&entry->pins, pin);
+	petal_add(&entry->moves, 1, PETAL_SEQ_CST(PIN));
+}
+
+/* The pins are several words. A new pin in an earlier one may replace a pin in a later one. */
+bool channel_entry_is_free(const struct channel_entry *entry)
+{
+	uint32_t moves = petal_load(&entry->moves, PETAL_SEQ_CST(PIN));
+
+	return channel_set_is_empty(&entry->pins) &&
+	       petal_load(&entry->moves, PETAL_RELAXED) == moves;
+}
+
 static void collect(struct petal_channel *channel)
 {
 	struct channel_arena *arena = channel->arena;
@@ -155,9 +177,13 @@ static void collect(struct petal_channel *channel)
 			token_clear(channel, buffer);
 		}
 		if (buffer->token || buffer->entry == channel->claim.entry ||
-		    !channel_set_is_empty(&entry->pins)) {
+		    !channel_entry_is_free(entry)) {
 			arena->buffers[left++] = *buffer;
 			continue;
+		}
+		if (buffer->budget) {
+			arena->lent[buffer->budget].count--;
+			arena->lent[buffer->budget].bytes -= buffer->bytes;
 		}
 		/*
 		 * A late reader may pin the entry for a moment, which must not bring the buffer
@@ -267,24 +293,92 @@ static int place(struct petal_channel *channel, struct buffer *buffer,
 	return 0;
 }
 
-int channel_arena_claim(struct petal_channel *channel, uint32_t length)
+/* Sizes a new buffer, and opens the arena. */
+static int prepare(struct petal_channel *channel, uint32_t length,
+		   struct buffer *ret_buffer)
 {
-	struct buffer buffer = { .bytes = channel_round_up(length ? length : 1,
-							   64) };
-	struct channel_arena *arena;
-	int err;
+	uint64_t bytes = channel_round_up(length ? length : 1, 64);
 
+	*ret_buffer = (struct buffer){ .bytes = bytes };
 	if (length > PETAL_CHANNEL_LENGTH_MAX ||
-	    (channel->fixed_bytes && buffer.bytes > channel->fixed_bytes) ||
-	    buffer.bytes > channel_arena_span(channel) - CHANNEL_ENTRIES_BYTES)
+	    (channel->fixed_bytes && bytes > channel->fixed_bytes) ||
+	    bytes > channel_arena_span(channel) - CHANNEL_ENTRIES_BYTES)
 		return -EMSGSIZE;
-	err = channel->arena ? 0 : channel_arena_open(channel, 0);
+	return channel->arena ? 0 : channel_arena_open(channel, 0);
+}
+
+/* Places a buffer without a look at the others, if that look is not due. */
+static int place_quickly(struct petal_channel *channel, struct buffer *buffer)
+{
+	struct channel_arena *arena = channel->arena;
+
+	return arena->count > FEW && ++arena->claims < arena->count / 4
+		       ? place(channel, buffer, false)
+		       : -EAGAIN;
+}
+
+static bool fits(const struct channel_arena *arena, const struct buffer *buffer,
+		 uint64_t budget_bytes)
+{
+	uint32_t count = arena->lent[buffer->budget].count;
+
+	return count < 2 ||
+	       (count < CHANNEL_BUDGET_BUFFERS &&
+		arena->lent[buffer->budget].bytes + buffer->bytes <=
+			budget_bytes);
+}
+
+int channel_arena_lend(struct petal_channel *channel, uint32_t length,
+		       uint32_t budget, uint64_t budget_bytes,
+		       struct channel_buffer *ret_buffer)
+{
+	struct buffer buffer;
+	int err = prepare(channel, length, &buffer);
+	struct channel_arena *arena = channel->arena;
+
 	if (err)
 		return err;
-	arena = channel->arena;
-	err = arena->count > FEW && ++arena->claims < arena->count / 4
-		      ? place(channel, &buffer, false)
-		      : -EAGAIN;
+	buffer.budget = budget + 1;
+	if (!fits(arena, &buffer, budget_bytes) ||
+	    place_quickly(channel, &buffer)) {
+		collect(channel);
+		err = fits(arena, &buffer, budget_bytes)
+			      ? place(channel, &buffer, true)
+			      : -ENOBUFS;
+	}
+	if (err)
+		return err;
+	arena->lent[buffer.budget].count++;
+	arena->lent[buffer.budget].bytes += buffer.bytes;
+	petal_store(&entry_of(channel, &buffer)->offset, buffer.offset,
+		    PETAL_RELAXED);
+	petal_store(&entry_of(channel, &buffer)->bytes, buffer.bytes,
+		    PETAL_RELAXED);
+	*ret_buffer =
+		(struct channel_buffer){ buffer.offset, length, buffer.entry };
+	return 0;
+}
+
+uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
+			    uint64_t *ret_bytes)
+{
+	*ret_bytes = 0;
+	if (!channel->arena)
+		return 0;
+	collect(channel);
+	*ret_bytes = channel->arena->lent[budget + 1].bytes;
+	return channel->arena->lent[budget + 1].count;
+}
+
+int channel_arena_claim(struct petal_channel *channel, uint32_t length)
+{
+	struct buffer buffer;
+	int err = prepare(channel, length, &buffer);
+	struct channel_arena *arena = channel->arena;
+
+	if (err)
+		return err;
+	err = place_quickly(channel, &buffer);
 	if (err) {
 		collect(channel);
 		do
@@ -445,7 +539,7 @@ static int buffers_load(struct petal_channel *channel,
 		    buffer.token > channel->own->pos)
 			token_clear(channel, &buffer);
 		if (buffer.bytes &&
-		    (buffer.token || !channel_set_is_empty(&entry->pins))) {
+		    (buffer.token || !channel_entry_is_free(entry))) {
 			arena->buffers[arena->count++] = buffer;
 			continue;
 		}

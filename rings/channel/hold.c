@@ -35,10 +35,8 @@ struct petal_channel_holds {
 
 void petal_channel_holds_free(struct petal_channel_holds *holds)
 {
-	if (holds && holds->locks) {
-		holds->locks->path = NULL;
-		channel_free(holds->locks);
-	}
+	if (holds)
+		channel_locks_close(holds->locks);
 	free(holds);
 }
 
@@ -46,17 +44,8 @@ static int holds_make(const struct petal_channel *channel,
 		      struct petal_channel_holds **ret_holds)
 {
 	struct petal_channel_holds *holds = calloc(1, sizeof(*holds));
-	int err = -ENOMEM;
+	int err = holds ? channel_locks_open(channel, &holds->locks) : -ENOMEM;
 
-	if (holds)
-		holds->locks = channel_new(CHANNEL_POOLED);
-	if (holds && holds->locks) {
-		holds->locks->path = channel->path;
-		err = channel_file_open(holds->locks, AT_FDCWD, channel->path,
-					O_RDWR);
-	}
-	if (channel_file_is_removed(channel))
-		err = -EIDRM;
 	if (err)
 		petal_channel_holds_free(holds);
 	else

@@ -339,7 +339,9 @@ struct channel_entry {
 	struct petal_u64 token;
 	struct petal_u64 offset;
 	struct petal_u64 bytes;
-	uint8_t reserved[8];
+	/* Only loans.c uses the next two words. */
+	struct petal_u32 loans;  /* of this entry, so far */
+	struct petal_u32 moves;  /* rises after a pin is added */
 	struct channel_set pins; /* readers that use the buffer */
 };
 #define CHANNEL_ENTRIES_BYTES (CHANNEL_ENTRIES * sizeof(struct channel_entry))

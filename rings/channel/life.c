@@ -51,6 +51,33 @@ void channel_free(struct petal_channel *channel)
 	free(channel);
 }
 
+void channel_locks_close(struct petal_channel *locks)
+{
+	if (!locks)
+		return;
+	locks->path = NULL;
+	channel_free(locks);
+}
+
+int channel_locks_open(const struct petal_channel *channel,
+		       struct petal_channel **ret_locks)
+{
+	struct petal_channel *locks = channel_new(CHANNEL_POOLED);
+	int err;
+
+	if (!locks)
+		return -ENOMEM;
+	locks->path = channel->path;
+	err = channel_file_open(locks, AT_FDCWD, channel->path, O_RDWR);
+	if (channel_file_is_removed(channel))
+		err = -EIDRM;
+	if (err)
+		channel_locks_close(locks);
+	else
+		*ret_locks = locks;
+	return err;
+}
+
 /* ---- an existing file ---- */
 
 int channel_load(struct petal_channel *channel)

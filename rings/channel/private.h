@@ -45,6 +45,7 @@
  *    set.c       wait sets
  *    open.c      opening and closing
  *    calls.c     the public calls for messages, by role
+ *    loans.c     arenas for the loans of actors (loans.h)
  *    look.c      snapshots
  *    explain.c   sentences about errors
  *    far.c       the calls of a router (far.h)
@@ -805,6 +806,17 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 /* Reduces the claim to @bytes if they are an aligned part of its buffer. Return: whether it did. */
 bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
 			  uint32_t length);
+/* Allocates a buffer that only pins keep. Return: as channel_loans_lend(). */
+int channel_arena_lend(struct petal_channel *channel, uint32_t length,
+		       uint32_t budget, uint64_t budget_bytes,
+		       struct channel_buffer *ret_buffer);
+/* As channel_loans_lent(). */
+uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
+			    uint64_t *ret_bytes);
+/* Adds a pin to a buffer that only another pin keeps, and that may lose that one soon. */
+void channel_entry_pin(struct channel_entry *entry, uint32_t pin);
+/* Whether a buffer has no pin, even if its pins change meanwhile. */
+bool channel_entry_is_free(const struct channel_entry *entry);
 /* Whether the arena has grown beyond its first memory. */
 bool channel_arena_is_used(const struct petal_channel *channel);
 /* Why the arena cannot grow; 0: it can. */
@@ -1261,6 +1273,12 @@ bool channel_routers_evict(struct petal_channel *channel,
 void channel_exit(struct petal_channel *channel);
 /* Unmaps and closes everything, and frees the struct. */
 void channel_free(struct petal_channel *channel);
+
+/* A second descriptor of the file, whose locks also exclude the channel's own program. */
+int channel_locks_open(const struct petal_channel *channel,
+		       struct petal_channel **ret_locks);
+/* @locks: may be NULL. */
+void channel_locks_close(struct petal_channel *locks);
 
 /* ---- door.c ---- */
 

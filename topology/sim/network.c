@@ -183,9 +183,10 @@ static bool letter_publish(struct sim_gate *gate, struct sim_fate *fate,
 	for (;; fate->effect.is_repeated = false) {
 		struct sim_mark *mark = NULL;
 
-		process->has_work = true;
+		/* A process without memory for its letters must let time pass. */
 		if (!petal_gate_publish(&gate->step, flags, letter, length))
 			return false;
+		process->has_work = true;
 		if (fate->is_shown) {
 			record_hash(process->sim, gate->way->key);
 			mark = record_mark(process->sim, MARK_ARRIVAL,

@@ -12,6 +12,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
+#include "actors/loan.h"
 #include "fabric/router/fault.h"
 #include "fabric/router/gates.h"
 
@@ -21,7 +22,18 @@
 #define LONG_NS PETAL_S(100)
 #define LONG_MS 100000u
 
-enum { ECHO = 1, DEADLINE, SENDER, NUMBER, SUM, WATCH, FIND, SPEAK, BLOCK };
+enum {
+	ECHO = 1,
+	DEADLINE,
+	SENDER,
+	NUMBER,
+	SUM,
+	WATCH,
+	FIND,
+	SPEAK,
+	BLOCK,
+	RETURN
+};
 
 struct host {
 	char homes[96];
@@ -68,6 +80,19 @@ static int tell(struct host *host, int outcome)
 	return sem_post(&host->heard);
 }
 
+static int give_back(const struct host *host, const struct petal_mail *mail)
+{
+	struct petal_loan *loan = NULL;
+	int err = petal_sched_keep(host->sched, &loan);
+
+	if (err == 0)
+		err = petal_sched_answer_loan(host->sched, mail->from,
+					      mail->request, RETURN, loan,
+					      mail->length);
+	petal_sched_release(host->sched, loan);
+	return later(err);
+}
+
 static int serve(struct petal_actor *actor, void *state,
 		 const struct petal_mail *mail)
 {
@@ -80,6 +105,8 @@ static int serve(struct petal_actor *actor, void *state,
 	switch (mail->type) {
 	case ECHO:
 		return answer(host, mail, mail->bytes, mail->length);
+	case RETURN:
+		return give_back(host, mail);
 	case DEADLINE:
 		return answer(host, mail, &mail->deadline_ns, 8);
 	case NUMBER:
@@ -660,6 +687,55 @@ static void rules__act_on_the_messages_to_the_named_actor(void **state)
 	assert_true(noted[3] == 5 && noted[4] == 3);
 }
 
+/* Cuts the link three times, each time after a few more pieces have crossed it. */
+static void *cut_thrice(void *is_done)
+{
+	for (uint64_t next = 100; next <= 300 && !*(atomic_bool *)is_done;
+	     poll(NULL, 0, 1)) {
+		uint64_t sent;
+
+		pthread_mutex_lock(&lock);
+		sent = shop.router->gates->first->step.sent;
+		pthread_mutex_unlock(&lock);
+		if (sent >= next) {
+			cut(&shop);
+			next += 100;
+		}
+	}
+	return NULL;
+}
+
+static void loan__crosses_in_pieces_while_links_break(void **state)
+{
+	static const uint32_t lengths[] = { 100, PETAL_SCHED_LENGTH_MAX + 1,
+					    1u << 20, 12u << 20 };
+	struct petal_loan *loan = NULL, *answer = NULL;
+	atomic_bool is_done = false;
+	struct petal_address clerk;
+	uint64_t seed = 1, *words;
+	pthread_t cutter;
+	uint32_t type;
+
+	(void)state;
+	hosts_start(LONG_MS);
+	clerk = find(&shop, "clerk@till@" N2);
+	assert_ok(petal_sched_loan(shop.sched, lengths[3], &loan));
+	words = petal_loan_bytes(loan);
+	for (uint32_t i = 0; i < lengths[3] / 8; i++)
+		words[i] = petal_test_random(&seed);
+	assert_ok(pthread_create(&cutter, NULL, cut_thrice, &is_done));
+	for (unsigned i = 0; i < 4; i++) {
+		assert_ok(petal_sched_call_loan(
+			shop.sched, clerk, RETURN, loan, lengths[i],
+			petal_clock_now_ns() + LONG_NS, &type, &answer));
+		assert_int_equal(petal_loan_length(answer), lengths[i]);
+		assert_ok(memcmp(petal_loan_bytes(answer), words, lengths[i]));
+		assert_ok(petal_sched_release(shop.sched, answer));
+	}
+	is_done = true;
+	pthread_join(cutter, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -673,6 +749,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			send__waits_for_a_slow_actor_and_delays_no_other,
 			hosts_stop),
+		cmocka_unit_test_teardown(
+			loan__crosses_in_pieces_while_links_break, hosts_stop),
 		cmocka_unit_test_teardown(send__waits_for_a_stopped_process,
 					  hosts_stop),
 		cmocka_unit_test_teardown(
@@ -693,6 +771,7 @@ int main(void)
 	int failures;
 
 	directory = petal_test_tmpdir();
+	setenv("PETAL_CHANNEL_DIR", directory, 1);
 	failures = cmocka_run_group_tests(tests, NULL, NULL);
 	petal_test_tmpdir_remove(directory);
 	return failures;

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_LOAN_H
+#define PETAL_ACTORS_LOAN_H
+
+#include "actors/sched.h"
+#include "rings/channel.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/**
+ * DOC: loan - zero-copy messages of up to 1 GiB between actors
+ *
+ * A loan is a buffer in shared memory. The sender fills it, sends it, and releases its handle:
+ *
+ *    petal_sched_loan(sched, length, &loan);
+ *    render(petal_loan_bytes(loan), length);
+ *    petal_sched_send_loan(sched, to, FRAME, loan, length);
+ *    petal_sched_release(sched, loan);
+ *
+ * The receiver gets an ordinary message, whose bytes are the buffer itself, 64-byte aligned. It may
+ * pass the message on by petal_sched_forward(), or keep it beyond its turn by petal_sched_keep().
+ * One loan may go to many receivers. Nobody may write to a buffer after its first send.
+ *
+ * A buffer returns to its lender when its last handle and its last message are gone. The handles of
+ * an actor are released when the actor ends.
+ *
+ *    the receiver is                           it reads
+ *    in this process                           in place
+ *    in another process of the same directory  in place, through a read-only mapping
+ *    on another host, or in a simulation       a copy, which it can pass on in place
+ *    in a process of release 0.3.0             a copy of up to PETAL_SCHED_LENGTH_MAX bytes
+ *
+ * A long copy goes in pieces, and later messages between the same two processes wait behind it. It
+ * is lost if its sender closes the scheduler before the last piece, so send it as a request then.
+ *
+ * Memory: the processes whose homes are in one directory share the file "actors.ID" in the folder
+ * of channels (rings/channel.h). A process opens it for its first loan, and each has an arena
+ * there. The arena grows on demand, and gives back memory that was unused for ten seconds. At most
+ * 128 processes share the file. A process that cannot open the same file gets copies.
+ *
+ * Backpressure: a process may have lent up to 512 buffers, with at most @arena_bytes together, and
+ * two always fit. The copies that it has received have a second budget of the same size. While that
+ * one is used up, all messages of a process that sends another long copy wait.
+ *
+ * Crash: any process may be killed at any instruction. The buffers that it has held come back
+ * within a second. A buffer stays valid for its holders when its lender or a forwarder ends, and so
+ * does one whose message is still on its way to a process of this host.
+ *
+ * Threads: any thread may make any call, unless the call says otherwise.
+ *
+ * All of this is new in 0.4.0.
+ */
+
+#define PETAL_LOAN_LENGTH_MAX PETAL_CHANNEL_LENGTH_MAX
+
+/* A handle of a buffer. It belongs to the actor that has got it, or else to all threads. */
+struct petal_loan;
+
+/**
+ * struct petal_loan_counts - the loans of a scheduler
+ * @size: sizeof(struct petal_loan_counts), which the caller sets
+ * @lent: buffers of this process that have not come back, without received copies
+ * @lent_bytes: their sizes
+ * @shared: messages that other processes have got in place
+ * @copied: loans that other processes have got as copies
+ * @memory: the memory of the buffers; all zero before the first loan, and in a simulation
+ */
+struct petal_loan_counts {
+	uint32_t size;
+	uint32_t lent;
+	uint64_t lent_bytes;
+	uint64_t shared;
+	uint64_t copied;
+	struct petal_channel_memory memory;
+};
+
+/**
+ * petal_sched_loan_memory() - choose the memory of the loans
+ * @setup: the fields @folder, @device, @nodes and @arena_bytes count, and the flags
+ *	PETAL_CHANNEL_HUGE_PAGES, PETAL_CHANNEL_SLOW_TIER and PETAL_CHANNEL_FIXED. The default of
+ *	@arena_bytes is the scheduler's memory_bytes; for a device or a fixed arena, it is
+ *	PETAL_CHANNEL_ARENA_BYTES
+ *
+ * The call is optional, and should follow petal_sched_open() at once. As for a channel, the first
+ * process chooses the pages, and a later one with another choice fails. All processes need the same
+ * folder. A simulation uses only @arena_bytes.
+ *
+ * Return: 0, or an error of petal_channel_open_with(), for which petal_channel_explain(NULL, error)
+ * has a sentence.
+ */
+int petal_sched_loan_memory(struct petal_sched *sched,
+			    const struct petal_channel_setup *setup);
+
+/**
+ * petal_sched_loan() - get a buffer to fill
+ * @length: up to PETAL_LOAN_LENGTH_MAX. The buffer may contain an earlier message
+ *
+ * Return: 0, or one of these:
+ *
+ *    -EAGAIN          the budget, the arena or the scheduler's memory is full at the moment
+ *    -EMSGSIZE        @length is too large, also for a fixed arena or a device
+ *    -ENOSPC          the file system has no room for such a buffer; -ENOMEM and
+ *                     -PETAL_EHUGEPAGES are alike
+ *    another error    an error of petal_sched_loan_memory()
+ */
+int petal_sched_loan(struct petal_sched *sched, uint32_t length,
+		     struct petal_loan **ret_loan);
+
+/**
+ * petal_sched_keep() - keep the bytes of the present message beyond the behaviour's return
+ *
+ * Only a behaviour may call this function. If the message is a loan, the call copies nothing.
+ * Otherwise it copies the message into a new loan.
+ *
+ * Return: 0; an error of petal_sched_loan(); or -EINVAL when the caller is not a behaviour, or has
+ * passed its message on.
+ */
+int petal_sched_keep(struct petal_sched *sched, struct petal_loan **ret_loan);
+
+/** petal_loan_bytes() - the buffer, which only its lender may write, and only before it sends it */
+void *petal_loan_bytes(const struct petal_loan *loan);
+
+/** petal_loan_length() - the length of the loan, or of the kept message */
+uint32_t petal_loan_length(const struct petal_loan *loan);
+
+/**
+ * petal_sched_release() - give up a handle
+ * @loan: the handle; NULL: the call does nothing
+ *
+ * petal_sched_close() releases all handles.
+ *
+ * Return: 0, or -EPERM when the handle belongs to another actor.
+ */
+int petal_sched_release(struct petal_sched *sched, struct petal_loan *loan);
+
+/**
+ * petal_sched_send_loan() - as petal_sched_send(), without a copy
+ * @loan: stays valid, so the caller must still release it
+ * @length: the message has the first @length bytes of the loan
+ *
+ * Before the first loan to another process, the two processes exchange a message. A behaviour gets
+ * -EAGAIN meanwhile, and an ordinary thread waits for up to a second.
+ *
+ * Return: as petal_sched_send(), or one of these:
+ *
+ *    -EMSGSIZE          @length is above the length of the loan
+ *    -PETAL_EVERSION    the receiver's process is of release 0.3.0 or older, and @length is above
+ *                       PETAL_SCHED_LENGTH_MAX
+ */
+int petal_sched_send_loan(struct petal_sched *sched, struct petal_address to,
+			  uint32_t type, const struct petal_loan *loan,
+			  uint32_t length);
+
+/**
+ * petal_sched_ask_loan() - as petal_sched_ask(), without a copy
+ *
+ * Return: as petal_sched_ask() and petal_sched_send_loan().
+ */
+int petal_sched_ask_loan(struct petal_sched *sched, struct petal_address to,
+			 uint32_t type, const struct petal_loan *loan,
+			 uint32_t length, uint64_t timeout_ns,
+			 uint32_t *ret_request);
+
+/**
+ * petal_sched_answer_loan() - as petal_sched_answer(), without a copy
+ *
+ * Return: as petal_sched_answer() and petal_sched_send_loan().
+ */
+int petal_sched_answer_loan(struct petal_sched *sched, struct petal_address to,
+			    uint32_t request, uint32_t type,
+			    const struct petal_loan *loan, uint32_t length);
+
+/**
+ * petal_sched_call_loan() - as petal_sched_call(), without a copy in either direction
+ * @ret_type: the type of the answer
+ * @ret_answer: the answer, as from petal_sched_keep(), which the caller must release
+ *
+ * Return: as petal_sched_call(), petal_sched_send_loan() and petal_sched_keep().
+ */
+int petal_sched_call_loan(struct petal_sched *sched, struct petal_address to,
+			  uint32_t type, const struct petal_loan *loan,
+			  uint32_t length, uint64_t deadline_ns,
+			  uint32_t *ret_type, struct petal_loan **ret_answer);
+
+/**
+ * petal_sched_loan_counts() - count the loans, and tell which memory they have
+ * @counts: a struct whose field @size is set
+ *
+ * Return: 0, or -EINVAL when @size is too small.
+ */
+int petal_sched_loan_counts(struct petal_sched *sched,
+			    struct petal_loan_counts *counts);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

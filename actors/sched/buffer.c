@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The buffers of loans lie in the arenas of a channel (rings/channel/loans.h), which all processes
+ * of a directory of homes share. So a buffer can go to a third process without a new mapping, and
+ * one device serves them all.
+ *
+ * The file is opened for the first loan, so a program without loans has none. Received copies have
+ * a budget of their own. Otherwise requests could take all the memory that their answers need.
+ */
+#include "actors/sched/buffer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+
+#include "shm/mix.h"
+#include "shm/segment.h"
+
+#define MEMORY_FLAGS                                          \
+	(PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER | \
+	 PETAL_CHANNEL_FIXED)
+/* Asking for the free memory takes longer than allocating less than this. */
+#define CHECKED_BYTES (1u << 24)
+
+struct sched_heap {
+	struct sched_heap *next, **link;
+	uint32_t length;
+	enum buffer_budget budget;
+	_Alignas(64) uint8_t bytes[];
+};
+
+/* ---- the file ---- */
+
+/* Different paths to one directory give one name. */
+static void name_directory(const char *home, char *name, size_t size)
+{
+	const char *slash = strrchr(home, '/');
+	struct stat found;
+	char path[128];
+
+	snprintf(path, sizeof(path), "%.*s.",
+		 slash == NULL ? 0 : (int)(slash - home) + 1, home);
+	if (stat(path, &found) == 0)
+		snprintf(name, size, "actors.%016" PRIx64,
+			 petal_mix(petal_mix(found.st_dev) + found.st_ino));
+}
+
+int sched_open_loans(struct petal_sched *sched)
+{
+	struct sched_loans *loans = calloc(1, sizeof(*loans));
+
+	if (loans == NULL)
+		return -ENOMEM;
+	pthread_mutex_init(&loans->lock, NULL);
+	loans->budget_bytes = sched->options.memory_bytes;
+	if (sched->options.home != NULL)
+		name_directory(sched->options.home, loans->name,
+			       sizeof(loans->name));
+	sched->loans = loans;
+	return 0;
+}
+
+void sched_close_loans(struct petal_sched *sched)
+{
+	struct sched_loans *loans = sched->loans;
+
+	if (loans == NULL)
+		return;
+	channel_loans_close(loans->store);
+	for (struct sched_heap *heap; (heap = loans->heaps) != NULL; free(heap))
+		loans->heaps = heap->next;
+	pthread_mutex_destroy(&loans->lock);
+	free(loans);
+}
+
+static int open_store(struct petal_sched *sched,
+		      const struct petal_channel_setup *setup)
+{
+	struct sched_loans *loans = sched->loans;
+	uint64_t id;
+	int err;
+
+	if (loans->name[0] == 0) {
+		if (getrandom(&id, sizeof(id), 0) < 0)
+			return -errno;
+		snprintf(loans->name, sizeof(loans->name), "actors.%016" PRIx64,
+			 id);
+	}
+	err = channel_loans_open(loans->name, setup, &loans->store);
+	if (err == 0)
+		sched_begin_chores(sched);
+	return err;
+}
+
+int sched_open_store(struct petal_sched *sched)
+{
+	static const struct petal_channel_setup defaults;
+
+	return sched->loans->store != NULL ? 0 : open_store(sched, &defaults);
+}
+
+int petal_sched_loan_memory(struct petal_sched *sched,
+			    const struct petal_channel_setup *setup)
+{
+	struct sched_loans *loans = sched->loans;
+	struct petal_channel_setup own;
+	int err = 0;
+
+	if (setup->size < offsetof(struct petal_channel_setup, history) ||
+	    setup->arena_bytes > PETAL_CHANNEL_ARENA_BYTES_MAX)
+		return -EINVAL;
+	own = (struct petal_channel_setup){
+		.flags = setup->flags & MEMORY_FLAGS,
+		.arena_bytes = setup->arena_bytes,
+		.folder = setup->folder,
+		.device = setup->device,
+		.nodes = setup->nodes,
+	};
+	if (own.arena_bytes == 0 && own.flags & PETAL_CHANNEL_FIXED)
+		own.arena_bytes = PETAL_CHANNEL_ARENA_BYTES;
+	pthread_mutex_lock(&loans->lock);
+	if (!is_simulated(sched))
+		err = loans->store != NULL
+			      ? channel_loans_agree(loans->store, &own)
+			      : open_store(sched, &own);
+	if (err == 0 && own.arena_bytes != 0)
+		loans->budget_bytes = own.arena_bytes;
+	pthread_mutex_unlock(&loans->lock);
+	return err;
+}
+
+void sched_patrol_loans(struct petal_sched *sched)
+{
+	struct sched_loans *loans = sched->loans;
+
+	/* An allocation may take long, and the next patrol comes soon. */
+	if (pthread_mutex_trylock(&loans->lock) != 0)
+		return;
+	if (loans->store != NULL)
+		channel_loans_patrol(loans->store);
+	pthread_mutex_unlock(&loans->lock);
+}
+
+int petal_sched_loan_counts(struct petal_sched *sched,
+			    struct petal_loan_counts *counts)
+{
+	struct sched_loans *loans = sched->loans;
+
+	if (counts->size < sizeof(*counts))
+		return -EINVAL;
+	pthread_mutex_lock(&loans->lock);
+	*counts = (struct petal_loan_counts){
+		.size = counts->size,
+		.lent = loans->on_heap[BUDGET_LENT].count,
+		.lent_bytes = loans->on_heap[BUDGET_LENT].bytes,
+		.shared = loans->shared,
+		.copied = loans->copied,
+	};
+	if (loans->store != NULL) {
+		counts->lent = channel_loans_lent(loans->store, BUDGET_LENT,
+						  &counts->lent_bytes);
+		counts->memory.size = sizeof(counts->memory);
+		petal_channel_get_memory(channel_loans_channel(loans->store),
+					 &counts->memory);
+	}
+	pthread_mutex_unlock(&loans->lock);
+	return 0;
+}
+
+/* ---- buffers ---- */
+
+static struct petal_letter *letter_around(struct sched_buffer *buffer)
+{
+	return (void *)((uint8_t *)buffer -
+			offsetof(struct petal_letter, bytes));
+}
+
+struct sched_buffer *sched_buffer_new(struct thread *t, enum buffer_kind kind)
+{
+	struct petal_letter *letter = petal_letter_take(
+		&t->sched->letters, &t->letters, sizeof(struct sched_buffer));
+	struct sched_buffer *buffer;
+
+	if (letter == NULL)
+		letter = sched_find_letter(t, sizeof(struct sched_buffer));
+	if (letter == NULL)
+		return NULL;
+	buffer = (void *)letter->bytes;
+	*buffer = (struct sched_buffer){ .kind = kind };
+	petal_store(&buffer->users, 1, PETAL_RELAXED);
+	return buffer;
+}
+
+void sched_buffer_free(struct thread *t, struct sched_buffer *buffer)
+{
+	drop_letter(t, letter_around(buffer));
+}
+
+/* Return: as channel_loans_lend(). */
+static int take_heap(struct sched_loans *loans, uint32_t length,
+		     enum buffer_budget budget, struct sched_buffer *buffer)
+{
+	uint32_t count = loans->on_heap[budget].count;
+	struct sched_heap *heap;
+
+	if (count == CHANNEL_BUDGET_BUFFERS ||
+	    (count >= 2 &&
+	     loans->on_heap[budget].bytes + length > loans->budget_bytes))
+		return -ENOBUFS;
+	if (length >= CHECKED_BYTES && petal_segment_room(length) < 0)
+		return -ENOMEM;
+	heap = aligned_alloc(64, sizeof(*heap) + ((length + 63) & ~63u));
+	if (heap == NULL)
+		return -ENOMEM;
+	*heap = (struct sched_heap){ loans->heaps, &loans->heaps, length,
+				     budget };
+	if (heap->next != NULL)
+		heap->next->link = &heap->next;
+	loans->heaps = heap;
+	loans->on_heap[budget].count++;
+	loans->on_heap[budget].bytes += length;
+	buffer->kind = BUFFER_PRIVATE;
+	buffer->heap = heap;
+	buffer->bytes = heap->bytes;
+	return 0;
+}
+
+static void give_heap(struct sched_loans *loans, struct sched_heap *heap)
+{
+	*heap->link = heap->next;
+	if (heap->next != NULL)
+		heap->next->link = heap->link;
+	loans->on_heap[heap->budget].count--;
+	loans->on_heap[heap->budget].bytes -= heap->length;
+	free(heap);
+}
+
+/* Call this with the lock. Return: as channel_loans_lend(). */
+static int take_bytes(struct petal_sched *sched, uint32_t length,
+		      enum buffer_budget budget, struct sched_buffer *buffer)
+{
+	struct sched_loans *loans = sched->loans;
+	void *bytes = NULL;
+	int err;
+
+	if (is_simulated(sched)) {
+		err = take_heap(loans, length, budget, buffer);
+		/* A run must not depend on what the heap has contained. */
+		if (err == 0 && budget == BUDGET_LENT)
+			memset(buffer->bytes, 0, length);
+		return err;
+	}
+	err = sched_open_store(sched);
+	if (err == 0)
+		err = channel_loans_lend(loans->store, length, budget,
+					 loans->budget_bytes, &buffer->shared,
+					 &bytes);
+	buffer->bytes = bytes;
+	/* The sender of a copy has no way to hear of an error. */
+	return err < 0 && err != -ENOBUFS && budget == BUDGET_RECEIVED
+		       ? take_heap(loans, length, budget, buffer)
+		       : err;
+}
+
+int sched_buffer_open(struct thread *t, uint32_t length,
+		      enum buffer_budget budget,
+		      struct sched_buffer **ret_buffer)
+{
+	struct sched_loans *loans = t->sched->loans;
+	struct sched_buffer *buffer;
+	int err;
+
+	if (length > PETAL_LOAN_LENGTH_MAX)
+		return -EMSGSIZE;
+	buffer = sched_buffer_new(t, BUFFER_SHARED);
+	if (buffer == NULL)
+		return -EAGAIN;
+	pthread_mutex_lock(&loans->lock);
+	err = take_bytes(t->sched, length, budget, buffer);
+	pthread_mutex_unlock(&loans->lock);
+	if (err < 0)
+		sched_buffer_free(t, buffer);
+	else
+		*ret_buffer = buffer;
+	return err == -ENOBUFS ? -EAGAIN : err;
+}
+
+/* The buffer's own letter tells the owner of the channel, so this needs no memory. */
+static void send_home(struct thread *t, struct sched_buffer *buffer)
+{
+	struct petal_letter *letter = letter_around(buffer);
+	struct cell *cell = cell_of(t->sched, buffer->input.owner);
+
+	letter->type = TYPE_RETURNED;
+	if (cell == NULL)
+		drop_letter(t, letter);
+	else
+		put(t, cell, buffer->input.owner, letter);
+}
+
+void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
+{
+	struct sched_loans *loans = t->sched->loans;
+
+	/* [USERS] Release: this user has read. Acquire: so have all others. */
+	if (petal_add(&buffer->users, -1, PETAL_ACQ_REL(USERS)) != 1)
+		return;
+	if (buffer->kind == BUFFER_INPUT) {
+		send_home(t, buffer);
+		return;
+	}
+	pthread_mutex_lock(&loans->lock);
+	if (buffer->kind == BUFFER_SHARED)
+		channel_loan_drop(loans->store, buffer->shared);
+	else
+		give_heap(loans, buffer->heap);
+	pthread_mutex_unlock(&loans->lock);
+	sched_buffer_free(t, buffer);
+}
+
+/* ---- letters ---- */
+
+void sched_attach(struct petal_letter *letter)
+{
+	petal_add(&share_in(letter).buffer->users, 1, PETAL_RELAXED);
+	letter->flags |= PETAL_LETTER_LOAN;
+}
+
+void sched_detach(struct thread *t, struct petal_letter *letter)
+{
+	letter->flags &= (uint16_t)~PETAL_LETTER_LOAN;
+	sched_buffer_drop(t, share_in(letter).buffer);
+}
+
+void sched_show_loan(const struct petal_letter *letter, struct petal_mail *mail)
+{
+	const struct sched_share share = share_in(letter);
+
+	mail->bytes = share.buffer->bytes;
+	/* A trace still counts, as it does in the length of any letter. */
+	mail->length =
+		(uint32_t)(share.length + letter->length - sizeof(share));
+}
+
+void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate)
+{
+	if (letter->flags & PETAL_LETTER_LOAN)
+		petal_or(&share_in(letter).buffer->fates, fate, PETAL_RELAXED);
+}

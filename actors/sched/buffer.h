@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_SCHED_BUFFER_H
+#define PETAL_ACTORS_SCHED_BUFFER_H
+
+#include <string.h>
+
+#include "actors/loan.h"
+#include "actors/sched/private.h"
+#include "rings/channel/loans.h"
+
+/**
+ * DOC: buffer - the memory of messages that do not lie in their letters
+ *
+ *    letter, with PETAL_LETTER_LOAN --+
+ *    letter, with PETAL_LETTER_LOAN --+--> struct sched_buffer --> the bytes
+ *    handle (also such a letter) -----+    counts these users
+ *
+ * Each of these letters has a struct sched_share instead of a message, and drop_letter() counts it
+ * off. So no path on which a letter can end loses a buffer. A struct sched_buffer lies in a letter,
+ * too.
+ *
+ * Threads: the lock of struct sched_loans comes after the locks of a gate.
+ *
+ * Ordering:
+ *    [USERS]  a user counts itself off (release) -> the last one does (acquire): all reads of the
+ *             bytes come before their reuse
+ */
+
+#pragma GCC visibility push(hidden)
+
+enum buffer_kind {
+	BUFFER_SHARED, /* in an arena of the directory */
+	BUFFER_PRIVATE, /* on the heap: in a simulation, or a copy that no arena takes */
+	BUFFER_INPUT, /* a message of a channel: see input.c */
+};
+
+enum buffer_budget { BUDGET_LENT, BUDGET_RECEIVED };
+
+struct sched_buffer {
+	uint8_t *bytes;
+	struct petal_u32 users;
+	struct petal_u32 fates; /* enum sched_fate */
+	enum buffer_kind kind;
+	union {
+		struct channel_loan *shared;
+		struct sched_heap *heap;
+		struct {
+			struct petal_address
+				owner; /* gets the buffer's letter back */
+			struct sched_item *item;
+		} input;
+	};
+};
+
+struct sched_share {
+	struct sched_buffer *buffer;
+	uint64_t length;
+};
+
+struct sched_loans {
+	pthread_mutex_t lock;
+	struct channel_loans *store; /* NULL: not open yet */
+	char name[48]; /* of its file; "": this process is alone */
+	uint64_t budget_bytes;
+	struct sched_heap *heaps;
+	struct {
+		uint32_t count;
+		uint64_t bytes;
+	} on_heap[CHANNEL_BUDGETS];
+	uint64_t shared, copied;
+};
+
+static inline struct sched_share share_in(const struct petal_letter *letter)
+{
+	struct sched_share share;
+
+	memcpy(&share, letter->bytes, sizeof(share));
+	return share;
+}
+
+/* buffer.c */
+/* Call this with the lock. Opens the file with the default options, unless it is open. */
+int sched_open_store(struct petal_sched *sched);
+/* A buffer without bytes, with one user. NULL: the scheduler's memory is full. */
+struct sched_buffer *sched_buffer_new(struct thread *t, enum buffer_kind kind);
+/* Frees a buffer that has got no bytes. */
+void sched_buffer_free(struct thread *t, struct sched_buffer *buffer);
+/* Allocates a buffer with one user. Return: as petal_sched_loan(). */
+int sched_buffer_open(struct thread *t, uint32_t length,
+		      enum buffer_budget budget,
+		      struct sched_buffer **ret_buffer);
+void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer);
+
+/* loan.c */
+/* As petal_sched_keep(), but the handle belongs to no actor. */
+int sched_keep_message(struct thread *t, const struct petal_mail *mail,
+		       struct petal_loan **ret_loan);
+/* Checks a loan for a receiver. An ordinary thread waits here for the other process. */
+int sched_share_for(struct petal_sched *sched, struct petal_address to,
+		    const struct petal_loan *loan, uint32_t length,
+		    struct sched_share *ret_share);
+
+/* gate.c */
+/* Return: 0; -EINPROGRESS: the other process is being asked; or an error of the send. */
+int sched_gate_may_share(struct thread *t, struct petal_address to,
+			 const struct sched_share *share);
+
+#pragma GCC visibility pop
+
+#endif

@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A channel as the input of an actor: order, messages in place, requests that are answered at once,
+ * later or by another actor, and the end or restart of the actor.
+ */
+#include "tests/doubles/one_sched.h"
+
+#include <semaphore.h>
+
+#include "actors/input.h"
+#include "actors/loan.h"
+#include "actors/troupe.h"
+
+#define LONG_NS PETAL_S(100)
+#define MIB (1u << 20)
+
+enum { DATA = 1, WATCH };
+/* The first word of a message, if it is not the next number. */
+enum { CRASH = 1000000, STOP, PASS, PUT_OFF, FLUSH, IGNORE, TOUCH, DEADLINE };
+
+static sem_t heard;
+static struct {
+	uint32_t count, wrong, posts_at, peer;
+	bool was_later;
+	struct petal_address worker, asker;
+	uint32_t requests[300], put_off;
+	struct petal_loan *kept;
+	const void *bytes;
+	int reason;
+} seen;
+
+static void await_heard(void)
+{
+	const struct timespec until =
+		petal_clock_timespec(petal_clock_realtime_ns() + LONG_NS);
+
+	assert_ok(sem_timedwait(&heard, &until));
+}
+
+static int answer(const struct petal_mail *mail, uint64_t word)
+{
+	return mail->request == 0
+		       ? 0
+		       : outcome_of(petal_sched_answer(sched, mail->from,
+						       mail->request, DATA,
+						       &word, sizeof(word)));
+}
+
+static int work(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	(void)actor, (void)state;
+	return answer(mail, 77);
+}
+
+static int serve(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	uint32_t word;
+
+	(void)actor, (void)state;
+	memcpy(&word, mail->bytes, sizeof(word));
+	switch (word) {
+	case CRASH:
+		return -EIO;
+	case STOP:
+		return PETAL_ACTOR_STOP;
+	case IGNORE:
+		return 0;
+	case PASS:
+		return outcome_of(
+			petal_sched_forward(sched, seen.worker, DATA));
+	case DEADLINE:
+		return answer(mail, mail->deadline_ns);
+	case PUT_OFF:
+		seen.asker = mail->from;
+		seen.requests[seen.put_off++] = mail->request;
+		return 0;
+	case FLUSH:
+		for (uint64_t i; (i = seen.put_off) > 0; seen.put_off--)
+			assert_ok(petal_sched_answer(sched, seen.asker,
+						     seen.requests[i - 1], DATA,
+						     &i, sizeof(i)));
+		return answer(mail, 0);
+	case TOUCH:
+		seen.bytes = mail->bytes;
+		seen.peer = petal_sched_origin(sched)->peer;
+		assert_ptr_equal(petal_sched_origin(sched)->bytes, mail->bytes);
+		assert_ok(petal_sched_keep(sched, &seen.kept));
+		return sem_post(&heard);
+	}
+	seen.was_later = word % 100 == 0 && !seen.was_later;
+	if (seen.was_later)
+		return PETAL_ACTOR_LATER;
+	seen.wrong += word != seen.count++;
+	if (seen.count == seen.posts_at)
+		sem_post(&heard);
+	return answer(mail, 2 * (uint64_t)word);
+}
+
+static int watch(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	(void)actor;
+	if (mail->type == WATCH)
+		assert_ok(petal_sched_monitor(sched,
+					      *(struct petal_address *)state));
+	else
+		seen.reason =
+			((const struct petal_sched_report *)mail->bytes)->reason;
+	return sem_post(&heard);
+}
+
+static void watch_end(struct petal_address input)
+{
+	assert_ok(petal_sched_send(sched, spawn(watch, &input, sizeof(input)),
+				   WATCH, NULL, 0));
+	await_heard();
+}
+
+static struct petal_address listen_as(enum petal_channel_role role,
+				      struct petal_address to)
+{
+	struct petal_address input;
+
+	assert_ok(
+		petal_sched_listen(sched, "in", role, NULL, to, DATA, &input));
+	return input;
+}
+
+static struct petal_channel *begin(enum petal_channel_role role)
+{
+	struct petal_channel *channel = NULL;
+
+	memset(&seen, 0, sizeof(seen));
+	open_with((struct petal_sched_options){ .threads = 2, .inbox_max = 8 });
+	assert_ok(petal_channel_open("in", role, NULL, &channel));
+	return channel;
+}
+
+static void end(struct petal_channel *channel)
+{
+	petal_sched_close(sched);
+	petal_channel_close(channel);
+}
+
+static void put(struct petal_channel *channel, uint32_t word)
+{
+	assert_ok(petal_channel_send(channel, &word, sizeof(word), LONG_NS));
+}
+
+static int call(struct petal_channel *channel, uint32_t word,
+		uint64_t *ret_word)
+{
+	struct petal_channel_message message;
+	int err = petal_channel_call(channel, &word, sizeof(word), LONG_NS,
+				     &message);
+
+	if (err == 0)
+		memcpy(ret_word, message.bytes, sizeof(*ret_word));
+	return err;
+}
+
+static void receive__each_message_comes_once_and_in_order(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_SEND);
+
+	(void)state;
+	seen.posts_at = 30000;
+	put(channel, 0);
+	listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0));
+	for (uint32_t i = 1; i < seen.posts_at; i++) {
+		if (i % 1000 == 0)
+			put(channel, CRASH);
+		put(channel, i);
+	}
+	await_heard();
+	await_quiet();
+	assert_int_equal(seen.wrong, 0);
+	assert_int_equal(counts().dropped, 29);
+	end(channel);
+}
+
+static void subscribe__a_large_message_is_read_in_place(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_PUBLISH);
+	uint32_t *words = NULL;
+
+	(void)state;
+	listen_as(PETAL_CHANNEL_SUBSCRIBE, spawn(serve, NULL, 0));
+	assert_ok(petal_channel_loan(channel, MIB, LONG_NS, (void **)&words));
+	words[0] = TOUCH;
+	words[1] = 5;
+	petal_channel_publish(channel);
+	await_heard();
+	await_quiet();
+	words[1] = 6;
+	assert_int_equal(((const uint32_t *)seen.bytes)[1], 6);
+	assert_int_equal(((const uint32_t *)petal_loan_bytes(seen.kept))[1], 5);
+	assert_int_equal(petal_loan_length(seen.kept), MIB);
+	end(channel);
+}
+
+static void serve__answers_come_from_any_actor_in_any_order(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
+	uint32_t ids[200], word = PUT_OFF;
+	struct petal_channel_message result;
+	uint64_t got = 0, before_ns = petal_clock_now_ns();
+
+	(void)state;
+	seen.worker = spawn(work, NULL, 0);
+	listen_as(PETAL_CHANNEL_SERVE, spawn(serve, NULL, 0));
+	for (uint32_t i = 0; i < 300; i++) {
+		assert_ok(call(channel, i, &got));
+		assert_int_equal(got, 2 * i);
+	}
+	assert_ok(call(channel, PASS, &got));
+	assert_int_equal(got, 77);
+	assert_outcome(call(channel, CRASH, &got), -ENODATA);
+	assert_ok(call(channel, DEADLINE, &got));
+	assert_in_range(got, before_ns + LONG_NS - PETAL_S(1),
+			petal_clock_now_ns() + LONG_NS + PETAL_S(1));
+	for (unsigned i = 0; i < 200; i++)
+		assert_ok(petal_channel_ask(channel, &word, sizeof(word),
+					    LONG_NS, LONG_NS, &ids[i]));
+	assert_ok(call(channel, FLUSH, &got));
+	for (unsigned i = 0; i < 200; i++) {
+		assert_ok(petal_channel_next(channel, &result, LONG_NS));
+		memcpy(&got, result.bytes, sizeof(got));
+		assert_int_equal(result.id, ids[got - 1]);
+	}
+	end(channel);
+}
+
+/* Without their deadlines, these would use up the caller's slots. */
+static void serve__unanswered_requests_expire(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
+	struct petal_channel_message result;
+	uint32_t word = IGNORE, id;
+	uint64_t got;
+
+	(void)state;
+	listen_as(PETAL_CHANNEL_SERVE, spawn(serve, NULL, 0));
+	for (unsigned i = 0; i < PETAL_CHANNEL_REQUESTS_MAX; i++)
+		assert_ok(petal_channel_ask(channel, &word, sizeof(word),
+					    LONG_NS, PETAL_MS(100), &id));
+	for (unsigned i = 0; i < PETAL_CHANNEL_REQUESTS_MAX; i++)
+		assert_true(petal_channel_next(channel, &result, LONG_NS) < 0);
+	assert_ok(call(channel, 1, &got));
+	end(channel);
+}
+
+static void end__of_the_actor_leaves_the_rest_in_the_channel(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_SEND);
+	struct petal_address input;
+
+	(void)state;
+	watch_end(listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0)));
+	put(channel, 0);
+	put(channel, STOP);
+	put(channel, 1);
+	await_heard();
+	assert_int_equal(seen.reason, 0);
+	assert_int_equal(seen.count, 1);
+	seen.posts_at = 2;
+	input = listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0));
+	await_heard();
+	watch_end(input);
+	assert_ok(petal_sched_end(sched, input));
+	await_heard();
+	/* The seat is free again, and the confirmed messages do not come again. */
+	listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0));
+	await_quiet();
+	assert_int_equal(seen.count, 2);
+	assert_int_equal(seen.wrong, 0);
+	end(channel);
+}
+
+static void restart__the_successor_gets_the_next_requests(void **state)
+{
+	static const struct petal_troupe_child child = {
+		.name = "server",
+		.actor.behave = serve,
+		.restart = { .restarts_max = 10,
+			     .window_ns = PETAL_S(60),
+			     .backoff_ns = PETAL_MS(1),
+			     .backoff_max_ns = PETAL_MS(5) },
+	};
+	static const struct petal_troupe_options troupe = {
+		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
+		.child_count = 1,
+		.children = &child,
+	};
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
+	struct petal_channel_message result;
+	struct petal_address address;
+	unsigned answered = 0;
+	uint32_t id;
+
+	(void)state;
+	assert_ok(petal_troupe_spawn(sched, &troupe, &address));
+	await_quiet();
+	assert_ok(petal_sched_find(sched, "server", &address));
+	for (uint32_t i = 0; i < 50; i++) {
+		uint32_t word = i == 5 ? PUT_OFF : i % 10 == 9 ? CRASH : 1;
+
+		assert_ok(petal_channel_ask(channel, &word, sizeof(word),
+					    LONG_NS, PETAL_CHANNEL_FOREVER,
+					    &id));
+	}
+	listen_as(PETAL_CHANNEL_SERVE, address);
+	for (uint32_t i = 0; i < 50; i++) {
+		int err = petal_channel_next(channel, &result, LONG_NS);
+
+		assert_true(err == 0 || err == -ENODATA);
+		answered += err == 0;
+	}
+	assert_int_equal(answered, 44);
+	end(channel);
+}
+
+static void listen__refuses_what_cannot_work(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_RECEIVE);
+	struct petal_address to = spawn(serve, NULL, 0);
+
+	(void)state;
+	assert_outcome(petal_sched_listen(sched, "in", PETAL_CHANNEL_SEND, NULL,
+					  to, DATA, NULL),
+		       -EINVAL);
+	assert_outcome(petal_sched_listen(sched, "in", PETAL_CHANNEL_RECEIVE,
+					  NULL, to, DATA, NULL),
+		       -PETAL_ETAKEN);
+	to.word = 0;
+	assert_outcome(petal_sched_listen(sched, "other", PETAL_CHANNEL_RECEIVE,
+					  NULL, to, DATA, NULL),
+		       -ESRCH);
+	assert_null(petal_sched_origin(sched));
+	end(channel);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(receive__each_message_comes_once_and_in_order),
+		cmocka_unit_test(subscribe__a_large_message_is_read_in_place),
+		cmocka_unit_test(
+			serve__answers_come_from_any_actor_in_any_order),
+		cmocka_unit_test(serve__unanswered_requests_expire),
+		cmocka_unit_test(
+			end__of_the_actor_leaves_the_rest_in_the_channel),
+		cmocka_unit_test(restart__the_successor_gets_the_next_requests),
+		cmocka_unit_test(listen__refuses_what_cannot_work),
+	};
+	char *folder = petal_test_tmpdir();
+	int failures;
+
+	sem_init(&heard, 0, 0);
+	setenv("PETAL_CHANNEL_DIR", folder, 1);
+	failures = cmocka_run_group_tests(tests, NULL, NULL);
+	petal_test_tmpdir_remove(folder);
+	return failures;
+}
