@@ -277,6 +277,8 @@ struct petal_log_marks {
 	struct petal_u32 with_more;
 	/* Not 0: a member's disk has no room for more of the backlog. */
 	struct petal_u32 is_disk_full;
+	/* A bit for each queue that keeps a history (fabric/protocol/history.h). */
+	struct petal_u32 with_history;
 };
 
 /*

@@ -949,8 +949,8 @@ if with_tests and with_petald
     link_whole: static_library('sim',
       'sim/census.c',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
-      'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/registry.c',
-      'sim/segment.c', 'sim/sim.c', 'sim/wire.c', kernel_sources,
+      'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/reader.c',
+      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/wire.c', kernel_sources,
       dependencies: [fabric_static_dep, cmocka_dep]),
     link_args: [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
@@ -965,6 +965,7 @@ if with_tests and with_petald
     'damage',
     'deaf',
     'doubts',
+    'history',
     'losses',
     'lostdir',
     'out',

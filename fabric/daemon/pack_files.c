@@ -227,7 +227,9 @@ static int read_pack(const struct daemon_pack_files *f,
 		  : job->is_for_program ? copy_part(fd, job)
 					: read_part(fd, job);
 
-	if (fd >= 0)
+	if (job->wants_fd)
+		job->fd = fd;
+	else if (fd >= 0)
 		close(fd);
 	return err;
 }

@@ -18,6 +18,7 @@
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/tunnel.h"
+#include "fabric/protocol/history.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
@@ -60,6 +61,20 @@ static json_t *on_disk_json(const struct petal_shelves_counts *disk)
 			 disk->is_missing);
 }
 
+static json_t *history_json(const struct petal_primary *primary, unsigned i)
+{
+	const struct petal_history_counts counts =
+		petal_history_count(primary, i);
+
+	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "keep_ms",
+			 (json_int_t)counts.retention.ms, "keep_bytes",
+			 (json_int_t)counts.retention.bytes, "messages",
+			 (json_int_t)counts.messages, "bytes",
+			 (json_int_t)counts.bytes, "packs",
+			 (json_int_t)counts.packs, "oldest_ms",
+			 (json_int_t)(counts.oldest_ns / PETAL_MS(1)));
+}
+
 static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 {
 	const struct petal_queue *queue = &primary->log->queues[i];
@@ -99,6 +114,9 @@ static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 			     first_late_pos(primary, i)));
 	if (disk.packs > 0)
 		json_object_set_new(object, "on_disk", on_disk_json(&disk));
+	if (petal_history_is_kept(primary, i))
+		json_object_set_new(object, "history",
+				    history_json(primary, i));
 	if (follows != 0)
 		json_object_set_new(
 			object, "follows",
@@ -303,11 +321,12 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 			  (int)PETAL_LOG_OWNERS - 1));
 }
 
-/* A ring without a backlog on disk has none of these keys. */
+/* A ring without packs has none of these keys. */
 static void add_packs(const struct daemon_ring *ring, json_t *object)
 {
 	const struct petal_primary *primary = &ring->primary;
 	struct petal_shelves_counts sum = { 0 };
+	uint64_t history_packs = 0;
 
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
 		struct petal_shelves_counts one =
@@ -317,12 +336,14 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 		sum.bytes += one.bytes;
 		sum.packs += one.packs;
 		sum.is_missing |= one.is_missing;
+		history_packs += petal_history_count(primary, i).packs;
 	}
 	if (petal_room_is_disk_full(primary->log))
 		json_object_set_new(object, "disk_full", json_true());
-	if (sum.packs == 0)
+	if (sum.packs + history_packs == 0)
 		return;
-	json_object_set_new(object, "on_disk", on_disk_json(&sum));
+	if (sum.packs > 0)
+		json_object_set_new(object, "on_disk", on_disk_json(&sum));
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *packs =
 			&primary->members[i].packs;

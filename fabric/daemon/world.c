@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <sodium.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "fabric/registry/bar.h"
@@ -82,6 +83,19 @@ static void raise_signal(struct replica *node, int fd)
 {
 	(void)node;
 	eventfd_write(fd, 1);
+}
+
+static int share(struct replica *node, const void *bytes, size_t length)
+{
+	int fd = memfd_create("petalith-history", MFD_CLOEXEC);
+
+	(void)node;
+	if (fd < 0)
+		return -errno;
+	if (write(fd, bytes, length) == (ssize_t)length)
+		return fd;
+	close(fd);
+	return -ENOMEM;
 }
 
 static void close_fd(struct replica *node, int fd)
@@ -245,6 +259,7 @@ const struct replica_world daemon_world = {
 		.is_busy = is_busy,
 		.open_signal = open_signal,
 		.signal = raise_signal,
+		.share = share,
 		.close = close_fd,
 		.open_bell = open_bell,
 		.arm_bell = arm_bell,

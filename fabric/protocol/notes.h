@@ -36,7 +36,9 @@ enum petal_shelf_kind {
 	PETAL_SHELF_READY,  /* by name */
 	PETAL_SHELF_BEHIND, /* the messages of some keys, each key by name */
 	PETAL_SHELF_LATER, /* each row by the time at which its messages are due */
-	PETAL_SHELF_KINDS
+	PETAL_SHELF_KINDS,
+	/* No backlog: see history.h. The shelves only list, repeat and release such a row. */
+	PETAL_SHELF_HISTORY = PETAL_SHELF_KINDS
 };
 
 struct petal_notes_about {
@@ -102,11 +104,16 @@ static inline bool petal_note_is_live(const struct petal_note *note)
 	return note->first < note->end;
 }
 
+static inline bool petal_note_is_history(const struct petal_note *note)
+{
+	return note->kind == PETAL_SHELF_HISTORY;
+}
+
 static inline bool petal_note_is_valid(const struct petal_note *note,
 				       uint32_t queue_count)
 {
 	return note->row != 0 && note->queue - 1 < queue_count &&
-	       note->kind < PETAL_SHELF_KINDS && note->first <= note->end &&
+	       note->kind <= PETAL_SHELF_HISTORY && note->first <= note->end &&
 	       note->end <= PETAL_PACK_NUMBER_MAX && note->offset % 8 == 0 &&
 	       note->offset < PETAL_PACK_BYTES_MAX &&
 	       (note->kind != PETAL_SHELF_BEHIND ||

@@ -57,7 +57,7 @@ struct petal_pack_head {
 		high; /* the least and the greatest name of its messages */
 	uint64_t count_before, bytes_before; /* in the row's earlier packs */
 	uint64_t accepted_ns;                /* of the first message */
-	uint64_t reserved;
+	uint64_t after; /* for a history (history.h), or 0 */
 };
 
 #define PETAL_PACK_LAST 1u
@@ -65,6 +65,8 @@ struct petal_pack_head {
 #define PETAL_PACK_TRACED 4u
 /* The message had a slot in the row's epoch, whose table has counted it. */
 #define PETAL_PACK_HAD_SLOT 8u
+/* The stamp of the message (stamps.h) follows the entry's head. Only a history has such entries. */
+#define PETAL_PACK_STAMPED 0x100u
 
 struct petal_pack_entry {
 	uint32_t crc; /* of the rest of the entry */
@@ -130,6 +132,7 @@ static inline bool petal_pack_is(struct petal_pack_name a,
 static inline uint64_t petal_pack_entry_bytes(uint32_t flags, uint32_t length)
 {
 	return sizeof(struct petal_pack_entry) +
+	       (flags & PETAL_PACK_STAMPED ? sizeof(uint64_t) : 0) +
 	       (flags & PETAL_PACK_TRIED ? sizeof(struct petal_queue_history)
 					 : 0) +
 	       (flags & PETAL_PACK_TRACED ? sizeof(struct petal_trace) : 0) +

@@ -713,7 +713,9 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	primary_admit_learners(p);
 	mark(p);
 	primary_expire(p, now_ns);
-	dispatched = primary_dispatch(p, now_ns);
+	dispatched = p->history != NULL && primary_begin_history(p, now_ns) < 0
+			     ? -PETAL_ECORRUPT
+			     : primary_dispatch(p, now_ns);
 	if (dispatched < 0 || primary_trim(p) < 0) {
 		halt(p);
 		return -PETAL_ECORRUPT;

@@ -386,6 +386,7 @@ struct petal_primary {
 	struct petal_primary_tenants tenants;
 	struct petal_shelves *shelves;
 	struct primary_states *states; /* NULL: no queue keeps any */
+	struct petal_history *history; /* NULL: no queue has had one */
 	struct petal_past past;
 	bool halted;
 	bool deposed;

@@ -174,7 +174,7 @@ static bool all_read_names(const struct petal_primary *p)
 
 /* A walk over the oldest messages of all queues, in the order of the log. */
 struct walk {
-	struct petal_holds_walk holds[2 * PETAL_LOG_QUEUES_MAX];
+	struct petal_holds_walk holds[3 * PETAL_LOG_QUEUES_MAX];
 };
 
 static void begin(const struct petal_primary *p, struct walk *walk)
@@ -219,6 +219,11 @@ static int look(const struct petal_primary *p, unsigned at, uint32_t slot,
 {
 	const struct petal_aside_message *message;
 
+	if (primary_holds_are_history(p, at)) {
+		*ret_found = primary_history_look(p, primary_holds_queue(p, at),
+						  slot);
+		return 0;
+	}
 	if (at % 2 == 0)
 		return petal_queue_look(&p->log->queues[at / 2], slot,
 					ret_found);
@@ -312,7 +317,7 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	       (i = next(p, &walk, &slot)) >= 0) {
 		const struct petal_hold *hold =
 			petal_holds_at(primary_holds_at(p, (unsigned)i), slot);
-		unsigned queue = (unsigned)i / 2;
+		unsigned queue = primary_holds_queue(p, (unsigned)i);
 		int err = look(p, (unsigned)i, slot, &found);
 
 		if (err == -ENOENT ||
@@ -332,6 +337,10 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 			return;
 		}
 		add(p, &found, queue, hold->pos, now_ns, batch);
+		if (primary_holds_are_history(p, (unsigned)i))
+			primary_history_mark(p, slot, now_ns,
+					     &batch->old[batch->count - 1],
+					     &batch->copies[batch->count - 1]);
 	}
 }
 
@@ -436,6 +445,8 @@ int primary_check_carried(const struct petal_primary *p,
 	for (unsigned n = 0; n < txn->ack_count; n++) {
 		const struct petal_txn_ack *ack = &txn->acks[n];
 
+		if ((ack->index & PETAL_HISTORY_COPY) != 0)
+			continue;
 		if (ack->lease == 0
 			    ? item_aside(p, ack) == NULL
 			    : !petal_queue_has(&p->log->queues[ack->queue - 1],
@@ -454,6 +465,10 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 	uint32_t offset = PETAL_RECORD_DURABLE_BYTES + txn->puts[n].offset;
 	uint64_t pos = view->pos + offset;
 
+	if ((ack->index & PETAL_HISTORY_COPY) != 0) {
+		primary_history_move(p, ack, view->pos, offset);
+		return;
+	}
 	if (ack->lease == 0) {
 		struct petal_queue_item *item = item_aside(p, ack);
 
@@ -598,8 +613,10 @@ static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 		if (hold == NULL || pos == given_pos ||
 		    look(p, at, slot, &found) < 0 ||
 		    petal_queue_state(&found.lease) == PETAL_QUEUE_READY ||
-		    (at % 2 == 1 && found.due_ns <= now_ns) ||
-		    (!is_stuck && is_soon(p, at / 2, &found, now_ns, &passed)))
+		    (at % 2 == 1 && !primary_holds_are_history(p, at) &&
+		     found.due_ns <= now_ns) ||
+		    (!is_stuck && is_soon(p, primary_holds_queue(p, at), &found,
+					  now_ns, &passed)))
 			break;
 		cost += hold->bytes;
 	}

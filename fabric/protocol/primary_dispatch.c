@@ -425,9 +425,12 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 		 const struct petal_queue_item *item, uint32_t n,
 		 const struct petal_queue_terms *terms)
 {
-	uint32_t left = audience & turn->queues;
 	bool is_first = item->pos == p->dispatched_pos;
+	uint32_t left;
 
+	if (p->history != NULL)
+		audience = primary_pass_history(p, audience, item, terms);
+	left = audience & turn->queues;
 	if (is_first)
 		pass_over(p, audience & p->late, item, terms, turn->now_ns);
 	for (; left != 0; left &= left - 1) {
@@ -468,21 +471,6 @@ static void end_copies(struct petal_primary *p, uint64_t pos, struct turn *turn)
 		be_late(p, i, pos, 0, turn->now_ns);
 		turn->queues &= ~(UINT32_C(1) << i);
 	}
-}
-
-static struct petal_queue_terms terms_of(const struct petal_txn *txn,
-					 uint32_t i, int64_t since_ns)
-{
-	struct petal_queue_terms terms = {
-		.lapse_ns = primary_moment(since_ns, txn->puts[i].expires_ns),
-	};
-
-	if (txn->puts[i].has_terms) {
-		terms.due_ns =
-			primary_moment(since_ns, txn->puts[i].terms.after_ns);
-		terms.key = txn->puts[i].terms.key;
-	}
-	return terms;
 }
 
 /*
@@ -529,7 +517,7 @@ static void give_put(struct petal_primary *p,
 		.is_traced = txn->puts[n].is_traced,
 	};
 	struct petal_queue_terms terms =
-		terms_of(txn, n, primary_since(p, view, turn->now_ns));
+		primary_terms(txn, n, primary_since(p, view, turn->now_ns));
 	bool is_plain = !txn->puts[n].has_terms && txn->puts[n].expires_ns == 0;
 
 	give(p, turn, p->audiences[txn->puts[n].queue - 1], &item, n,

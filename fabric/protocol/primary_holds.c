@@ -68,6 +68,6 @@ uint64_t primary_waiting_bytes(const struct petal_primary *p)
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		bytes += p->holds[i].bytes + p->aside[i].holds.bytes +
-			 p->waiting_bytes[i];
+			 p->waiting_bytes[i] + primary_history_bytes(p, i);
 	return bytes;
 }

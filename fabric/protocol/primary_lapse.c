@@ -67,6 +67,8 @@ bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 		petal_aside_purge(&p->aside[i], lsn);
 	}
 	is_off_disk = primary_purge_shelves(p, i, lsn);
+	if (p->history != NULL)
+		is_off_disk &= primary_purge_history(p, i, lsn);
 	petal_queue_purge(table, lsn);
 	primary_lapse_at(p, 1);
 	return is_off_disk && has_got(p, i, lsn) &&

@@ -361,6 +361,8 @@ static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 	struct petal_queue_history history = { 0 };
 	uint64_t due_ns = 0;
 
+	if ((old->index & PETAL_HISTORY_COPY) != 0)
+		return;
 	/* A message without a lease is aside. */
 	if (old->lease == 0) {
 		history = p->aside[i].messages[old->ordinal].history;
@@ -645,7 +647,8 @@ static uint64_t age_pause_ns(const struct petal_primary *p)
 			    primary_accepted_ns(p, oldest->lsn)) /
 			   AGE_PART;
 
-	if (pause_ns < (int64_t)AGE_LEAST_NS || p->port.known_ns != 0)
+	if (pause_ns < (int64_t)AGE_LEAST_NS || p->port.known_ns != 0 ||
+	    p->history != NULL)
 		return AGE_LEAST_NS;
 	return pause_ns > (int64_t)AGE_MOST_NS ? AGE_MOST_NS
 					       : (uint64_t)pause_ns;

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 
+#include "fabric/protocol/history.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/primary.h"
 #include "fabric/txn.h"
@@ -273,6 +274,22 @@ static inline uint64_t primary_moment(int64_t since_ns, uint64_t after_ns)
 	return after_ns > before_ns ? after_ns - before_ns : 1;
 }
 
+/* Returns the key and the times of the n-th put of a TXN that was accepted at @since_ns. */
+static inline struct petal_queue_terms
+primary_terms(const struct petal_txn *txn, uint32_t n, int64_t since_ns)
+{
+	struct petal_queue_terms terms = {
+		.lapse_ns = primary_moment(since_ns, txn->puts[n].expires_ns),
+	};
+
+	if (txn->puts[n].has_terms) {
+		terms.due_ns =
+			primary_moment(since_ns, txn->puts[n].terms.after_ns);
+		terms.key = txn->puts[n].terms.key;
+	}
+	return terms;
+}
+
 /* Memos: fabric/protocol/memo.h. Queues are numbered from 0 on. */
 
 /* Returns 0, or -ENOMEM. */
@@ -386,16 +403,41 @@ void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
 
 /*
  * Each queue has two lists of holds: for messages with a slot, and for messages
- * aside.
+ * aside. In a ring with histories, a list for each queue's history follows.
  */
 static inline unsigned primary_holds_count(const struct petal_primary *p)
 {
-	return 2 * p->log->geometry.queue_count;
+	return (p->history != NULL ? 3 : 2) * p->log->geometry.queue_count;
+}
+
+static inline bool primary_holds_are_history(const struct petal_primary *p,
+					     unsigned at)
+{
+	return at >= 2 * p->log->geometry.queue_count;
+}
+
+static inline unsigned primary_holds_queue(const struct petal_primary *p,
+					   unsigned at)
+{
+	return primary_holds_are_history(p, at)
+		       ? at - 2 * p->log->geometry.queue_count
+		       : at / 2;
+}
+
+const struct petal_holds *primary_history_holds(const struct petal_primary *p,
+						unsigned i);
+
+static inline uint64_t primary_history_bytes(const struct petal_primary *p,
+					     unsigned i)
+{
+	return p->history != NULL ? primary_history_holds(p, i)->bytes : 0;
 }
 
 static inline const struct petal_holds *
 primary_holds_at(const struct petal_primary *p, unsigned at)
 {
+	if (primary_holds_are_history(p, at))
+		return primary_history_holds(p, primary_holds_queue(p, at));
 	return at % 2 == 0 ? &p->holds[at / 2] : &p->aside[at / 2].holds;
 }
 
@@ -726,6 +768,35 @@ uint64_t primary_states_bytes(const struct petal_primary *p);
 uint64_t primary_states_need(const struct petal_primary *p);
 /* Whether a value has an expiry. */
 bool primary_states_expire(const struct petal_primary *p);
+
+/* Histories: fabric/protocol/history.h. All but the first two need p->history. */
+
+/* Reads the entries of an older epoch's record. @txn may be NULL. Returns 0, or an error. */
+int primary_recall_history(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn);
+void primary_close_history(struct petal_primary *p);
+/* Fills the tails before the epoch's first dispatch. Returns 0, or an error. */
+int primary_begin_history(struct petal_primary *p, uint64_t now_ns);
+/* Returns whether there is more to do at once. */
+bool primary_history(struct petal_primary *p);
+/* Returns from where on the log is kept for the entries, or UINT64_MAX. */
+uint64_t primary_history_pos(const struct petal_primary *p);
+/* Keeps a new message. Returns @audience without the groups that get it from the history. */
+uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
+			      const struct petal_queue_item *item,
+			      const struct petal_queue_terms *terms);
+/* Lets a group skip the history up to a record. Returns whether that cannot be lost. */
+bool primary_purge_history(struct petal_primary *p, unsigned i, uint64_t lsn);
+/* These three find a message of a tail, complete its copy, and point the tail to that copy. */
+struct petal_queue_found primary_history_look(const struct petal_primary *p,
+					      unsigned i, uint32_t slot);
+void primary_history_mark(const struct petal_primary *p, uint32_t slot,
+			  uint64_t now_ns, struct petal_message *old,
+			  struct petal_output *copy);
+void primary_history_move(struct petal_primary *p,
+			  const struct petal_txn_ack *ack, uint64_t pos,
+			  uint32_t offset);
 
 /* Tenants: primary_tenants.c. */
 

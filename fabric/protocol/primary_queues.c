@@ -371,6 +371,8 @@ int primary_trim(struct petal_primary *p)
 			 lower(primary_trim_dedup(p), primary_tenants_pos(p)));
 	trim_pos = lower(trim_pos, primary_shelves_pos(p));
 	trim_pos = lower(trim_pos, primary_trim_states(p));
+	if (p->history != NULL)
+		trim_pos = lower(trim_pos, primary_history_pos(p));
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		petal_queue_collect(&p->log->queues[i], primary_visible_pos(p));
 	if (trim_pos <= p->trim_pos || primary_carry_is_under_way(p))

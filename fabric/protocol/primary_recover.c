@@ -195,7 +195,8 @@ static void recall_txn(struct petal_primary *p,
 				};
 	}
 	for (uint32_t n = 0; n < txn->put_count; n++) {
-		if (!primary_is_carried(view, txn, n))
+		if (!primary_is_carried(view, txn, n) ||
+		    (txn->acks[n].index & PETAL_HISTORY_COPY) != 0)
 			continue;
 		if (p->copies != NULL)
 			recall_copy(p, view, txn, n, recall->copy_count, memo);
@@ -251,12 +252,17 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 		if (is_first)
 			recall_past(p, &view);
 		err = recall_shelved(p, &view, ret_recall);
+		if (err == 0 && is_first)
+			err = primary_recall_history(p, &view, NULL);
 		if (err < 0)
 			return err;
 		if (view.type != PETAL_RECORD_TYPE_TXN)
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
 			return -PETAL_ECORRUPT;
+		err = is_first ? primary_recall_history(p, &view, &txn) : 0;
+		if (err < 0)
+			return err;
 		if (is_first && record->session != 0)
 			primary_recall_calls(p, &view, &txn);
 		if (is_first && primary_recall_states(p, &view, &txn) < 0)
@@ -381,6 +387,7 @@ void petal_primary_close(struct petal_primary *p)
 	primary_close_ids(p);
 	petal_dedup_fini(&p->dedup.table);
 	primary_close_memos(p);
+	primary_close_history(p);
 	primary_close_shelves(p);
 	primary_close_states(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {

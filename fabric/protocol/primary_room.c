@@ -44,7 +44,7 @@ static uint32_t downstream(const struct petal_primary *p, unsigned i)
 static uint64_t bytes_of(const struct petal_primary *p, unsigned i)
 {
 	return p->holds[i].bytes + p->aside[i].holds.bytes +
-	       p->waiting_bytes[i];
+	       p->waiting_bytes[i] + primary_history_bytes(p, i);
 }
 
 bool primary_feeds_backlog(const struct petal_primary *p, unsigned i)

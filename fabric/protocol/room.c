@@ -150,7 +150,9 @@ static uint64_t uncounted_bytes(const struct petal_log *log, uint64_t word)
 static uint64_t added_bytes(const struct petal_log *log,
 			    const struct petal_room_need *need)
 {
-	unsigned groups = 1;
+	unsigned groups =
+		1 + ((need->queues & petal_load(&log->marks->with_history,
+						PETAL_RELAXED)) != 0);
 
 	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
 		uint32_t follows = log->geometry.queues[i].follows;

@@ -47,14 +47,26 @@ void primary_close_shelves(struct petal_primary *p)
 	p->shelves = NULL;
 }
 
+/* An epoch's number comes again after a restore of old directories, but not this tag. */
+static void draw_rows(struct petal_primary *p)
+{
+	if (p->shelves->next_row == 0)
+		p->shelves->next_row = (uint64_t)p->log->geometry.epoch << 32 |
+				       p->port.tag(p->port.self) >> 1;
+}
+
+uint64_t shelves_new_row(struct petal_primary *p)
+{
+	draw_rows(p);
+	return p->shelves->next_row++;
+}
+
 void petal_shelves_allow(struct petal_primary *p, bool is_on)
 {
 	struct petal_shelves *s = p->shelves;
 
-	/* An epoch's number comes again after a restore of old directories, but not this tag. */
-	if ((is_on || s->live_count > 0) && s->next_row == 0)
-		s->next_row = (uint64_t)p->log->geometry.epoch << 32 |
-			      p->port.tag(p->port.self) >> 1;
+	if (is_on || s->live_count > 0)
+		draw_rows(p);
 	s->is_on = is_on;
 	s->is_active |= is_on;
 }
@@ -66,7 +78,7 @@ bool petal_shelves_need_epoch(const struct petal_primary *p)
 
 	if (!p->carry.is_wanted || s->off_ns == 0 || p->size.is_small ||
 	    !primary_may_shelve(p) || s->unfinished.pack != NULL ||
-	    s->live_count > 0 ||
+	    petal_shelves_has_packs(p) ||
 	    p->memos.now_ns < MAX(s->off_ns, p->memos.accepted_ns) + CLOGGED_NS)
 		return false;
 	/* An epoch would end leases, and takers make room by themselves. */
@@ -82,7 +94,7 @@ bool primary_has_shelves(const struct petal_primary *p)
 
 bool petal_shelves_has_packs(const struct petal_primary *p)
 {
-	return p->shelves->live_count > 0;
+	return p->shelves->live_count > p->shelves->history_count;
 }
 
 bool primary_has_ready_packs(const struct petal_primary *p, unsigned i)
@@ -246,6 +258,8 @@ static void count_overdue(struct petal_primary *p, uint64_t now_ns)
 		struct shelves_queue *q = &s->queues[note->queue - 1];
 		uint64_t due = overdue_of(note, shelves_ring_ns(p, now_ns));
 
+		if (petal_note_is_history(note))
+			continue;
 		if (note->kind != PETAL_SHELF_LATER)
 			q->early_rows += note->count - note->taken_count - due;
 		else if (q->side_credit < (int64_t)s->share / 4)
@@ -273,7 +287,8 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 			   MIN(q->overdue_rows, later);
 
 	return (struct petal_queue_counts){
-		.ready = p->waiting[i] + aside->ready.count + overdue +
+		.ready = petal_history_left(p, i) + p->waiting[i] +
+			 aside->ready.count + overdue +
 			 q->parked[PETAL_SHELF_READY] +
 			 count_of(q, PETAL_SHELF_READY),
 		.delayed = aside->later.count + q->parked[PETAL_SHELF_LATER] +
@@ -298,7 +313,7 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
 
-		if (note->queue != i + 1)
+		if (note->queue != i + 1 || petal_note_is_history(note))
 			continue;
 		counts.packs += note->end - note->first;
 		counts.is_missing |= shelves_is_missing(&s->rows[n]);
@@ -309,7 +324,8 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
 {
 	const struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t count = p->aside[i].count + q->load_count;
+	uint64_t count =
+		p->aside[i].count + q->load_count + petal_history_left(p, i);
 
 	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
 		count += q->counts[kind];
@@ -322,6 +338,7 @@ static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 	const struct shelves_queue *q = &p->shelves->queues[i];
 
 	if (q->load_pos != 0 || q->is_held_back ||
+	    petal_history_left(p, i) > 0 ||
 	    (q->credit <= 0 && p->waiting[i] > 0) ||
 	    petal_aside_is_held_back(&p->aside[i], now_ns))
 		return true;
@@ -422,6 +439,8 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 	s->next_ns = PETAL_CLOCK_NEVER;
 	if (!s->is_on)
 		s->off_ns = now_ns;
+	if (p->history != NULL)
+		more = primary_history(p);
 	if (s->is_active) {
 		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
 		primary_grant(p);

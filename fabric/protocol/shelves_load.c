@@ -84,6 +84,7 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 		struct shelves_row *row = &s->rows[n];
 
 		if (row->note.queue != i + 1 ||
+		    petal_note_is_history(&row->note) ||
 		    !petal_note_is_live(&row->note) ||
 		    !is_due(p, row, ready, now_ns))
 			continue;

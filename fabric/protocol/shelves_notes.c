@@ -90,6 +90,10 @@ static void count(struct petal_shelves *s, const struct petal_note *note,
 		return;
 	s->live_count += (unsigned)sign;
 	s->bytes += sign * (note->bytes - note->taken_bytes);
+	if (petal_note_is_history(note)) {
+		s->history_count += (unsigned)sign;
+		return;
+	}
 	q->rows[note->kind] += sign;
 	q->counts[note->kind] += sign * (note->count - note->taken_count);
 	q->bytes += sign * (note->bytes - note->taken_bytes);
@@ -326,7 +330,8 @@ bool shelves_repeat(struct petal_primary *p)
 static bool is_purged(const struct petal_primary *p,
 		      const struct petal_note *note)
 {
-	return note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+	return !petal_note_is_history(note) &&
+	       note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
 }
 
 static void purge_row(const struct petal_primary *p,
@@ -345,12 +350,14 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 	bool has_any = false, has_whole = false;
 
 	if (s->unfinished.pack != NULL && s->unfinished.note.queue == i + 1 &&
+	    !petal_note_is_history(&s->unfinished.note) &&
 	    s->unfinished.note.low >> 8 <= lsn)
 		shelves_abort(p);
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
 
-		if (!petal_note_is_live(note) || note->queue != i + 1)
+		if (!petal_note_is_live(note) || note->queue != i + 1 ||
+		    petal_note_is_history(note))
 			continue;
 		has_any |= note->low >> 8 <= lsn &&
 			   (note->kind != PETAL_SHELF_BEHIND ||
@@ -529,6 +536,8 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 		const struct petal_note *note = &s->rows[n].note;
 		struct shelves_queue *q = &s->queues[note->queue - 1];
 
+		if (petal_note_is_history(note))
+			continue;
 		petal_past_date(&p->past, note->low >> 8, note->accepted_ns);
 		/* Older messages have passed the ready shelf, and must not enter it again. */
 		if (note->kind != PETAL_SHELF_LATER)

@@ -139,6 +139,7 @@ struct petal_shelves {
 	struct shelves_row
 		*rows; /* by id, also ended ones whose packs are kept */
 	unsigned row_count, live_count;
+	unsigned history_count; /* of the live rows */
 	uint64_t next_row;
 	uint64_t bytes;
 	uint32_t key_count;
@@ -259,6 +260,19 @@ static inline bool shelves_is_given(const struct petal_primary *p, unsigned i)
 {
 	return primary_given_pos(p, i) >= p->start_pos;
 }
+
+/* shelves.c */
+
+/* Returns the id for a new row. */
+uint64_t shelves_new_row(struct petal_primary *p);
+
+/* The histories: fabric/protocol/history.h. */
+
+/* NULL: the number is that of a shelf's reader. */
+struct shelves_reader *primary_history_reader(const struct petal_primary *p,
+					      unsigned n);
+/* Goes on with an unfinished pack of a history. Returns whether that has ended. */
+bool primary_finish_history(struct petal_primary *p, bool is_stored);
 
 /* shelves_notes.c */
 
@@ -448,6 +462,11 @@ void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		   struct petal_note note, struct petal_pack *pack);
 /* Gives up the unfinished pack. */
 void shelves_abort(struct petal_primary *p);
+/* Lets the members store a pack, whose note is @note. The shelves take the pack over. */
+void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
+		   const struct petal_note *note);
+/* Ends the unfinished pack after its note. @is_first: the ring had no other pack. */
+void shelves_end(struct petal_primary *p, bool is_first);
 /* Whether enough disks work to store a pack. */
 bool shelves_has_disks(const struct petal_primary *p);
 

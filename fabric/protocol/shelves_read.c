@@ -14,6 +14,8 @@
 static struct shelves_reader *reader_of(const struct petal_primary *p,
 					unsigned n)
 {
+	if (primary_history_reader(p, n) != NULL)
+		return primary_history_reader(p, n);
 	if (n >= SHELVES_MERGE_READER)
 		return shelves_merge_reader(p->shelves,
 					    n - SHELVES_MERGE_READER);
@@ -124,6 +126,7 @@ static bool may_have(const struct petal_note *note,
 		     const struct shelves_question *question)
 {
 	return petal_note_is_live(note) && note->queue == question->queue + 1 &&
+	       !petal_note_is_history(note) &&
 	       overlaps(question, note->low, note->high);
 }
 
@@ -196,6 +199,7 @@ bool petal_shelves_waits(struct petal_primary *p, unsigned i, uint64_t lsn,
 	bool is_covered = false;
 
 	if (petal_aside_has_name(&p->aside[i], lsn, index) ||
+	    petal_history_left(p, i) > 0 ||
 	    (q->load_pos != 0 && overlaps(&wanted, q->load_low, q->load_high)))
 		return true;
 	for (unsigned n = 0; n < s->row_count; n++) {

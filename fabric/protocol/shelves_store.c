@@ -92,7 +92,10 @@ static void offer(struct petal_primary *p, uint64_t now_ns)
 
 	if (now_ns >= u->offer_ns) {
 		u->offer_ns = now_ns + OFFER_NS;
-		u->uses_reserve |= may_use_reserve(p->shelves);
+		/* A history does not shrink, so only a try without the reserve finds new room. */
+		u->uses_reserve |= may_use_reserve(p->shelves) &&
+				   (now_ns > u->begun_ns ||
+				    !petal_note_is_history(&u->note));
 		for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 			if (shelves_disk_works(p, m) &&
 			    p->members[m].packs.stored <= 0)
@@ -148,7 +151,8 @@ static void end_pack(struct petal_primary *p)
 {
 	struct petal_shelves *s = p->shelves;
 
-	put_back(p, &s->unfinished.note);
+	if (!petal_note_is_history(&s->unfinished.note))
+		put_back(p, &s->unfinished.note);
 	petal_pack_close(s->unfinished.pack);
 	s->unfinished = (struct shelves_unfinished){ 0 };
 	s->serial++;
@@ -166,7 +170,7 @@ void shelves_abort(struct petal_primary *p)
 		shelves_close_merge(s);
 		s->merge_ns = p->memos.now_ns + MERGE_NS;
 		s->merged_pos = 0;
-	} else {
+	} else if (!petal_note_is_history(&s->unfinished.note)) {
 		s->queues[s->unfinished.note.queue - 1]
 			.rest_ns[s->unfinished.note.kind] =
 			p->memos.now_ns + ABORT_NS;
@@ -199,18 +203,20 @@ static struct petal_note extend(const struct shelves_row *row,
 	return note;
 }
 
-static void note_holders(struct petal_primary *p)
+void shelves_end(struct petal_primary *p, bool is_first)
 {
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 		struct petal_shelves_member *member = &p->members[m].packs;
 
 		if (member->stored > 0) {
-			member->has_packs |= p->shelves->live_count == 0;
+			member->has_packs |= is_first;
 			continue;
 		}
 		member->has_packs = false;
 		member->needs = p->shelves->serial + 1;
 	}
+	p->shelves->is_full &= p->shelves->unfinished.uses_reserve;
+	end_pack(p);
 }
 
 static uint64_t name_at(const struct petal_primary *p, unsigned i,
@@ -313,7 +319,6 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 		extend_key(shelves_key_of(tail), pack, *first);
 		*keys++ = shelves_key_of(tail)->note;
 	}
-	note_holders(p);
 	shelves_set(p, note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	return true;
@@ -324,18 +329,16 @@ static bool finish(struct petal_primary *p)
 	struct petal_shelves *s = p->shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	const struct petal_note note = extend(shelves_row(s, pack->row), pack);
+	bool is_first = s->live_count == 0;
 
 	if (!shelves_reserve_row(s) ||
 	    !(s->unfinished.is_merge ? shelves_merged(p, &note)
 				     : shelve(p, &note)))
 		return false;
-	if (s->unfinished.is_merge)
-		note_holders(p);
 	shelves_row(s, note.row)->is_open = true;
-	s->is_full = s->is_full && s->unfinished.uses_reserve;
 	s->queues[note.queue - 1].look_ns = s->queues[note.queue - 1].scan_ns =
 		0;
-	end_pack(p);
+	shelves_end(p, is_first);
 	return true;
 }
 
@@ -381,11 +384,14 @@ static bool is_in_the_way(const struct petal_primary *p, uint64_t now_ns)
 
 static bool go_on(struct petal_primary *p, uint64_t now_ns)
 {
+	bool is_history = petal_note_is_history(&p->shelves->unfinished.note);
+
 	if (!p->shelves->unfinished.is_merge)
 		shelves_drop_step(p->shelves);
-	if (is_stored(p, now_ns) && finish(p))
+	if (is_history ? primary_finish_history(p, is_stored(p, now_ns))
+		       : is_stored(p, now_ns) && finish(p))
 		return true;
-	if (is_in_the_way(p, now_ns)) {
+	if (!is_history && is_in_the_way(p, now_ns)) {
 		shelves_abort(p);
 		return true;
 	}
@@ -567,6 +573,17 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 	return to;
 }
 
+void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
+		   const struct petal_note *note)
+{
+	p->shelves->unfinished.pack = pack;
+	p->shelves->unfinished.note = *note;
+	p->shelves->unfinished.begun_ns = p->memos.now_ns;
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
+		p->members[m].packs.stored = 0;
+	offer(p, p->memos.now_ns);
+}
+
 void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		   struct petal_note note, struct petal_pack *pack)
 {
@@ -587,12 +604,7 @@ void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		.accepted_ns = note.accepted_ns,
 	};
 	petal_pack_seal(pack);
-	s->unfinished.pack = pack;
-	s->unfinished.note = note;
-	s->unfinished.begun_ns = p->memos.now_ns;
-	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-		p->members[m].packs.stored = 0;
-	offer(p, p->memos.now_ns);
+	shelves_begin(p, pack, &note);
 }
 
 static bool has_room_for_stamps(struct petal_primary *p)

@@ -20,6 +20,7 @@
 #include "fabric/replica/propose.h"
 #include "fabric/replica/queues.h"
 #include "fabric/replica/replace.h"
+#include "fabric/replica/retention.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
@@ -32,6 +33,7 @@
 #include "shm/error.h"
 
 #define FRESH_NS PETAL_S(1) /* the longest wait for news of the registry */
+#define LATER_BYTES 300u /* by which later epochs may lengthen a ring's value */
 
 /*
  * Whether the ring was made in the registry, but could not be opened here for
@@ -176,7 +178,8 @@ static void queue_decided(struct replica *d, const struct daemon_swap *swap,
 
 static void submit(struct replica *d, struct daemon_client *client,
 		   enum daemon_swap_kind kind,
-		   const struct petal_ring_config *config)
+		   const struct petal_ring_config *config,
+		   const struct petal_retention *retentions)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 	struct daemon_swap *swap = NULL;
@@ -186,8 +189,18 @@ static void submit(struct replica *d, struct daemon_client *client,
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
 	if (kind == DAEMON_SWAP_CREATE) {
 		object = petal_ring_config_json(config);
+		daemon_retention_write(object, retentions);
 		text = json_dumps(object, JSON_COMPACT);
 		json_decref(object);
+	}
+	if (text != NULL && strstr(text, "\"history\":") != NULL &&
+	    strlen(text) > PETAL_REGISTRY_VALUE_MAX - LATER_BYTES) {
+		free(text);
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"the ring's settings are too long: "
+			"set some histories later, by petal ring keep");
+		return;
 	}
 	if (kind == DAEMON_SWAP_DELETE || text != NULL)
 		swap = daemon_swaps_add(d, kind, decided, key, config->version,
@@ -274,8 +287,11 @@ static bool refuse_for_old(struct replica *d, struct daemon_client *client)
 }
 
 static void create(struct replica *d, struct daemon_client *client,
-		   struct petal_ring_config *config)
+		   struct petal_ring_config *config,
+		   const struct petal_retention *retentions)
 {
+	char why[PETAL_SHAPE_WHY];
+
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
 				      "a ring of this name exists already");
@@ -304,15 +320,26 @@ static void create(struct replica *d, struct daemon_client *client,
 			"this node keeps no rings: restore at one that does");
 		return;
 	}
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		int err = petal_retention_is_on(retentions[i])
+				  ? daemon_retention_allow(d, why)
+				  : 0;
+
+		if (err < 0) {
+			daemon_clients_refuse(d, client, err, why);
+			return;
+		}
+	}
 	if (!place(d, client, config))
 		return;
 	daemon_sizing_begin(d, config);
-	submit(d, client, DAEMON_SWAP_CREATE, config);
+	submit(d, client, DAEMON_SWAP_CREATE, config, retentions);
 }
 
 /* A request to create a ring. */
 struct wish {
 	struct petal_ring_config config;
+	struct petal_retention retentions[PETAL_LOG_QUEUES_MAX];
 	bool may_exist, must_exist;
 };
 
@@ -357,7 +384,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 			wish->config.level.least = PETAL_LEVEL_MEM2;
 		if (!keeps_states(&wish->config) ||
 		    daemon_spill_admits_states(d, client))
-			create(d, client, &wish->config);
+			create(d, client, &wish->config, wish->retentions);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
@@ -378,6 +405,7 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 		return;
 	memcpy(&wish, swap->value, sizeof(wish));
 	daemon_epochs_reconcile(d);
+	daemon_spill_look(d);
 	/* Without an answer, our own registry has to do for a ring that it has. */
 	if (status < 0 && needs_leader(d, &wish))
 		daemon_clients_refuse(
@@ -389,8 +417,9 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 }
 
 /*
- * Another node may just have deleted the ring of this name. So the request waits until our registry
- * is as far as the leader's, as in check.c. Returns false if that is not possible.
+ * Another node may just have deleted the ring of this name, or allowed backlogs on disk. So the
+ * request waits until our registry is as far as the leader's, as in check.c. Returns false if that
+ * is not possible.
  */
 static bool refresh(struct replica *d, struct daemon_client *client,
 		    const struct wish *wish)
@@ -501,13 +530,17 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			"mem3, disk2 or disk3");
 		return;
 	}
-	if (petal_shape_read(request, config, why) < 0) {
+	if (petal_shape_read(request, config, why) < 0 ||
+	    daemon_retention_read_all(request, config, wish.retentions, why) <
+		    0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (needs_leader(d, &wish)) {
 		if (!refresh(d, client, &wish))
 			daemon_clients_refuse(d, client, -EAGAIN,
 					      "too many changes are under way");
-	} else if (daemon_slots_find(d, name) == NULL ||
+	} else if ((daemon_slots_find(d, name) == NULL &&
+		    (d->spill.needs_shelves ||
+		     !daemon_retention_is_wanted(request))) ||
 		   d->world.registry.leader(d->registry) == 0 ||
 		   !refresh(d, client, &wish)) {
 		grant(d, client, &wish);
@@ -547,7 +580,7 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "a process has the ring open");
 	else
-		submit(d, client, DAEMON_SWAP_DELETE, &config);
+		submit(d, client, DAEMON_SWAP_DELETE, &config, NULL);
 }
 
 void daemon_changes_replace(struct replica *d, struct daemon_client *client,

@@ -38,6 +38,8 @@ struct daemon_pack_job {
 	bool checks;
 	/* A survey deletes no pack from this one on; row 0: there is no such limit. */
 	struct petal_pack_name pinned;
+	/* A read also sets @fd, to the file itself. */
+	bool wants_fd;
 	struct petal_pack *pack;
 	struct petal_pack_survey *survey;
 	uint64_t *rings; /* room for DAEMON_PACK_RINGS */

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_REPLICA_PACK_WIRE_H
 #define PETAL_FABRIC_REPLICA_PACK_WIRE_H
 
+#include "fabric/protocol/history.h"
 #include "fabric/replica/state.h"
 
 /**
@@ -29,6 +30,7 @@ struct daemon_task {
 	unsigned reader;
 	struct daemon_client *client;
 	uint32_t client_generation;
+	struct petal_history_search search;
 	uint32_t sources
 		[2 * PETAL_LOG_MEMBERS]; /* nodes that were not asked yet, or 0 */
 	bool is_urgent;

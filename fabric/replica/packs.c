@@ -316,6 +316,11 @@ static void repaired(struct replica *d, struct daemon_task *task)
 		note_stored(d, &task->job);
 }
 
+void daemon_packs_repair(struct replica *d, const struct daemon_task *task)
+{
+	store(d, task, repaired);
+}
+
 static void was_fetched(struct replica *d, struct daemon_task *task)
 {
 	const struct daemon_holding *h = find(d, task->job.ring);

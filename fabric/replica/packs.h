@@ -43,6 +43,10 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
 		      struct petal_pack_name name, bool is_done);
 
+/* Replaces this node's copy of a pack by the one that a task has fetched. */
+struct daemon_task;
+void daemon_packs_repair(struct replica *d, const struct daemon_task *task);
+
 /* Frees everything. The world must not work on a job any more. */
 void daemon_packs_free(struct replica *d);
 

@@ -21,6 +21,7 @@
 #include "fabric/replica/memos.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/packs.h"
+#include "fabric/replica/retention.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
@@ -411,6 +412,11 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 				 recovery);
 	if (err < 0)
 		return err;
+	err = daemon_retention_inherit(ring);
+	if (err < 0) {
+		petal_primary_close(&ring->primary);
+		return err;
+	}
 	ring->primary.size.is_small = petal_shape_is_small(&ring->config);
 	daemon_had_forget(ring->daemon, ring->config.id);
 	daemon_ports_name_disk(ring, ring->self);

@@ -7,6 +7,7 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/history.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/queues.h"
 #include "fabric/replica/reshape.h"
@@ -29,7 +30,8 @@ bool daemon_proxy_serves(const char *op)
 {
 	return strcmp(op, "ring-resize") == 0 || strcmp(op, "ring-move") == 0 ||
 	       strcmp(op, "load") == 0 || strcmp(op, "status-of") == 0 ||
-	       strcmp(op, "ring-of") == 0 || strcmp(op, "queue-purge") == 0;
+	       strcmp(op, "ring-of") == 0 || strcmp(op, "queue-purge") == 0 ||
+	       strcmp(op, "queue-keep") == 0 || strcmp(op, "queue-follow") == 0;
 }
 
 static json_t *refusal(int err, const char *message)
@@ -87,6 +89,8 @@ static json_t *purge(struct daemon_ring *ring, const json_t *request)
 				       outcome == 0, "lsn", (json_int_t)lsn);
 }
 
+static_assert(DAEMON_RESHAPE_WHY_BYTES >= PETAL_SHAPE_WHY, "room for both");
+
 /* Serves a request at this node, and returns the answer. */
 static json_t *serve(struct replica *d, const json_t *request)
 {
@@ -97,7 +101,8 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is(request, "load") || is(request, "status-of"))
 		return d->world.programs.report(d, request);
 	if (!is(request, "ring-resize") && !is(request, "ring-move") &&
-	    !is(request, "ring-of") && !is(request, "queue-purge"))
+	    !is(request, "ring-of") && !is(request, "queue-purge") &&
+	    !is(request, "queue-keep") && !is(request, "queue-follow"))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
@@ -106,7 +111,12 @@ static json_t *serve(struct replica *d, const json_t *request)
 	daemon_awake_ring(ring);
 	if (is(request, "queue-purge"))
 		return purge(ring, request);
-	outcome = reshape(d, ring, request, why);
+	if (is(request, "queue-keep"))
+		outcome = daemon_history_keep(ring, request, why);
+	else if (is(request, "queue-follow"))
+		outcome = daemon_history_follow(ring, request, why);
+	else
+		outcome = reshape(d, ring, request, why);
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",
 				       outcome == 0, "epoch",

@@ -57,7 +57,13 @@ int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
 			   "node";
 		return -PETAL_ENOTPRIMARY;
 	}
-	/* A queue that follows another one would get old messages again. */
+	if (json_object_get(queue, "keep_ms") != NULL ||
+	    json_object_get(queue, "keep_bytes") != NULL) {
+		*ret_why =
+			"expected a queue without a history, and then the request queue-keep";
+		return -EINVAL;
+	}
+	/* A queue that follows another one would get old messages again: see history.c. */
 	if (json_integer_value(json_object_get(queue, "follows")) != 0 ||
 	    append(&config, queue) < 0) {
 		*ret_why = "expected a queue with a new name that follows no "

@@ -16,6 +16,7 @@
 #include "fabric/replica/clients.h"
 #include "fabric/replica/enrol.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/history.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
@@ -24,6 +25,7 @@
 #include "fabric/replica/rings.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/retention.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/spill.h"
 #include "fabric/replica/views.h"
@@ -515,6 +517,9 @@ static void serve(struct replica *d, struct daemon_client *client,
 		on_calls(d, client, name, request);
 	else if (strcmp(op, "aside") == 0 && name != NULL)
 		on_aside(d, client, name, request);
+	else if (strcmp(op, "history-read") == 0 && name != NULL)
+		daemon_history_read(d, client, daemon_slots_find(d, name),
+				    request);
 	else if (strcmp(op, "stamp") == 0 && name != NULL)
 		on_stamp(d, client, name, request);
 	else if (strcmp(op, "ring-close") == 0 && name != NULL)
@@ -553,7 +558,9 @@ static bool is_op(const json_t *request, const char *op)
 static bool may_change(const struct replica *d, const json_t *request)
 {
 	return d->checked &&
-	       !(is_op(request, "ring-create") && daemon_place_is_early(d));
+	       !(is_op(request, "ring-create") &&
+		 (daemon_place_is_early(d) ||
+		  (d->spill.is_new && daemon_retention_is_wanted(request))));
 }
 
 static bool awaits_growth(struct replica *d, const json_t *request)

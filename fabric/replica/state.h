@@ -51,6 +51,7 @@
  *    tie.c        whether the registry names this node as a member of a ring
  *    opens.c      rings that programs of this host have open
  *    send.c       control messages to other nodes; message.h has their format
+ *    retention.c  the histories with which a ring is created
  *    swaps.c      compare-and-swaps under way in the registry
  *    views.c      how primaries on other nodes see the members of their rings
  *    doze.c       members agree that they need not watch the memory of an idle ring
@@ -87,6 +88,7 @@
  *    mend.c       fetches damaged records from other members
  *    place.c      chooses the nodes of a ring
  *    queues.c     adds a queue to a ring that exists
+ *    history.c    requests that change and read histories
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
  *    sizing.c     lets a ring without a stated size grow and shrink

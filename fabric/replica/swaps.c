@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/replica/retention.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
@@ -55,6 +56,7 @@ struct daemon_swap *daemon_swaps_add(
 	swap->give_up_ns = d->now_ns + GIVE_UP_NS;
 	strcpy(swap->key, key);
 	memcpy(swap->value, value, length);
+	daemon_retention_repeat(d, swap);
 	return swap;
 }
 

@@ -238,7 +238,9 @@ struct replica_programs {
 	/* A descriptor by which the node wakes a program, or an error. */
 	int (*open_signal)(struct replica *d);
 	void (*signal)(struct replica *d, int fd);
-	/* Closes a signal, or a descriptor of d->keep.fds. */
+	/* A descriptor of memory with a copy of some bytes, or an error. */
+	int (*share)(struct replica *d, const void *bytes, size_t length);
+	/* Closes a signal, shared memory, a pack, or a descriptor of d->keep.fds. */
 	void (*close)(struct replica *d, int fd);
 	/* A descriptor by which programs wake the node, or an error. See replica_rang(). */
 	int (*open_bell)(struct daemon_ring *ring);

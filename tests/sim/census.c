@@ -10,6 +10,7 @@
 
 #include "tests/sim/private.h"
 
+#include "fabric/protocol/history.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/protocol/shelves_private.h"
 #include "fabric/txn.h"
@@ -75,6 +76,8 @@ static void read_txn(struct census *c,
 	for (uint32_t n = 0; n < txn.ack_count; n++) {
 		bool is_copy = record->session == 0 && n < txn.put_count;
 
+		if ((txn.acks[n].index & PETAL_HISTORY_COPY) != 0)
+			continue;
 		add(c, txn.acks[n].queue,
 		    petal_pack_message(txn.acks[n].lsn, txn.acks[n].index),
 		    is_copy ? payload + txn.puts[n].offset : NULL)
@@ -200,7 +203,8 @@ static void count_pack(struct census *c, const struct petal_note *note,
 	SIM_EXPECT(c->ring->sim, petal_pack_list_has(&c->packs, name),
 		   "a backup of r%u would lack pack %" PRIx64 "-%u",
 		   c->ring->index, name.row, number);
-	for (; at < pack->length;
+	/* reader.c checks the histories. */
+	for (; at < pack->length && !petal_note_is_history(note);
 	     at += petal_pack_entry_bytes(entry->flags, entry->length)) {
 		entry = (const void *)(pack->bytes + at);
 		if (!waits(c, note, entry))
@@ -220,13 +224,15 @@ static void compare_with_ledger(const struct census *c, struct sim_spot last)
 {
 	const struct sim_ring *ring = c->ring;
 	struct sim_tally *tallies = sim_ledger_count(ring, last);
+	/* A group that may have begun late has a part of its messages only in the history. */
+	uint32_t last_queue =
+		ring->shape.is_followed && ring->shape.keep_ms == 0 ? SIM_COPY
+								    : SIM_DONE;
 
 	for (uint32_t n = 1; n < ring->messages.count; n++) {
 		const uint8_t *counts = tallies[n].counts;
 
-		for (uint32_t queue = SIM_WORK;
-		     queue <= (ring->shape.is_followed ? SIM_COPY : SIM_DONE);
-		     queue++) {
+		for (uint32_t queue = SIM_WORK; queue <= last_queue; queue++) {
 			int open = counts[queue == SIM_DONE ? SIM_WORK : 0] -
 				   counts[queue];
 			int found = c->found[n].counts[queue];

@@ -9,6 +9,7 @@
 #define CROWDED_BYTES \
 	(1152u << 10) /* a journal that just allows rings of 512 KiB */
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#define KEEP_ALL_MS 86400000u
 
 const struct history_mark history_marks[] = {
 	{ "failovers", ", after node" },
@@ -52,6 +53,8 @@ const struct history_mark history_marks[] = {
 	{ "behind_merges", "merges into a behind row" },
 	{ "full_disks", "the disk is full, so producers wait" },
 	{ "repaired_packs", "damaged on this disk, so" },
+	{ "overtaken_readers", "is overtaken" },
+	{ "late_groups", "gets the group" },
 	{ NULL, NULL },
 };
 
@@ -489,6 +492,11 @@ static struct sim_shape draw_shape(struct history *h)
 	}
 	if (h->sim->options.spills)
 		draw_backlog(h, &shape);
+	if (h->sim->options.seed >= HISTORY_KEEPS) {
+		shape.keep_ms = dice(h, 2) == 0 ? KEEP_ALL_MS
+						: 500u << dice(h, 5);
+		shape.keep_bytes = dice(h, 3) == 0 ? 65536 << dice(h, 3) : 0;
+	}
 	return shape;
 }
 
@@ -582,6 +590,52 @@ static void attend(void *arg, const void *bytes, size_t length)
 	if (operator_is_free(h) && dice(h, 64) == 0)
 		create_again(h, any_ring(h));
 	sim_after(sim, dice(h, PETAL_MS(300)), attend, h, 0);
+}
+
+/* Starts the readers of histories, and adds groups that have to get all messages. */
+static void use_histories(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	struct sim_ring *ring = any_ring(h);
+
+	(void)bytes;
+	(void)length;
+	if (h->is_over)
+		return;
+	if (!ring->reader.is_on) {
+		sim_reader_begin(ring, 0, 0);
+		ring->reader.jumps = true;
+	}
+	if (ring->shape.keep_ms == KEEP_ALL_MS && ring->shape.keep_bytes == 0 &&
+	    ring->config.queue_count < SIM_COPY && operator_is_free(h) &&
+	    dice(h, 16) == 0)
+		sim_errand_begin(
+			h->sim, any_node(h), PETAL_S(2),
+			"{'op':'queue-follow','name':'r%u','queue':'work','group':'copy'}",
+			ring->index);
+	sim_programs_wake(ring);
+	sim_after(h->sim, dice(h, PETAL_MS(300)), use_histories, h, 0);
+}
+
+/* Reads all that a history has, and ends it, so that no pack stays. */
+static void end_history(struct sim *sim, struct sim_ring *ring)
+{
+	int count;
+
+	ring->reader.is_on = false;
+	if (!ring->exists || ring->shape.keep_ms == 0)
+		return;
+	do
+		count = sim_read(sim, ring->index, 0, 0);
+	while (count == -ERANGE);
+	SIM_EXPECT(sim,
+		   count >= 0 || !ring->exists ||
+			   (count == -EIO && ring->loss_epoch != 0),
+		   "the history of r%u cannot be read: %s", ring->index,
+		   petal_strerror(count));
+	sim_order(sim, ring->config.primary,
+		  "{'op':'queue-keep','name':'r%u','queue':'work'}",
+		  ring->index);
 }
 
 static void add_queue(struct history *h, uint32_t node)
@@ -1142,6 +1196,8 @@ static void begin(struct history *h, uint64_t seed)
 		sim_after(sim, 0, trouble_packs, h, 0);
 	if (options.spills)
 		sim_after(sim, 0, count_messages, h, 0);
+	if (seed >= HISTORY_KEEPS)
+		sim_after(sim, 0, use_histories, h, 0);
 	sim_after(sim, 0, attend, h, 0);
 }
 
@@ -1402,6 +1458,8 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	for (unsigned i = 0; i < sim->ring_count; i++)
 		fill(&h, &sim->rings[i]);
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		end_history(sim, &sim->rings[i]);
 	SIM_EXPECT(sim, sim_await(sim, has_no_packs, 0),
 		   "all rings are empty, and a node keeps packs");
 	for (unsigned i = 0; i < sim->ring_count; i++) {

@@ -20,7 +20,7 @@ struct history_mark {
 	const char *text;
 };
 
-#define HISTORY_MARKS_MAX 40u
+#define HISTORY_MARKS_MAX 48u
 
 /* The last entry has no name. */
 extern const struct history_mark history_marks[];
@@ -33,6 +33,8 @@ struct history_counts {
 
 /* Added to a seed: backlogs spill to disk, takers rest for long, and packs get faults. */
 #define HISTORY_SPILLS (UINT64_C(1) << 32)
+/* The same, and queues keep their messages, for readers and for groups that begin late. */
+#define HISTORY_KEEPS (UINT64_C(1) << 33)
 
 /**
  * history_run() - play one history, or fail the test

@@ -26,6 +26,8 @@ static int programs_answer(struct replica *d, struct daemon_client *client,
 		sim_errand_answered(sim, object);
 		return 0;
 	}
+	if (sim_reader_answered(d, client, object))
+		return 0;
 	json_decref(sim->answer);
 	sim->answer = json_incref((json_t *)object);
 	return 0;
@@ -67,9 +69,23 @@ static void programs_signal(struct replica *d, int fd)
 	(void)fd;
 }
 
+static int programs_share(struct replica *d, const void *bytes, size_t length)
+{
+	struct sim *sim = sim_node_of(d)->sim;
+
+	sim->shared = petal_pack_open(0, (uint32_t)length);
+	if (sim->shared == NULL)
+		abort();
+	memcpy(sim->shared->bytes, bytes, length);
+	return NO_DESCRIPTOR;
+}
+
 static void programs_close(struct replica *d, int fd)
 {
-	(void)d;
+	struct sim *sim = sim_node_of(d)->sim;
+
+	petal_pack_close(sim->shared);
+	sim->shared = NULL;
 	if (fd != NO_DESCRIPTOR)
 		sim_segment_drop(fd);
 }
@@ -98,6 +114,7 @@ static const struct replica_programs programs = {
 	.is_busy = programs_is_busy,
 	.open_signal = programs_open_signal,
 	.signal = programs_signal,
+	.share = programs_share,
 	.close = programs_close,
 	.open_bell = programs_open_bell,
 	.arm_bell = programs_arm_bell,

@@ -187,11 +187,13 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 		"{'op':'ring-create','name':'r%u','level':'%s','when_out':'%s',"
 		"'sparse':%s,%s'data_bytes':%" PRIu64
 		",'queues':[{'name':'work','known_ids':%u,"
+		"'keep_ms':%" PRIu64 ",'keep_bytes':%" PRIu64 ","
 		"%s},{'name':'done',%s}%s]}",
 		ring->index, petal_level_name(s->least),
 		petal_ring_config_out_name(s->when_out),
 		s->is_sparse ? "true" : "false", grows, s->data_bytes,
-		s->has_ids ? 4 * SIM_WINDOW : 0, sizes, sizes, copy);
+		s->has_ids ? 4 * SIM_WINDOW : 0, s->keep_ms, s->keep_bytes,
+		sizes, sizes, copy);
 }
 
 unsigned sim_create(struct sim *sim, uint32_t node,

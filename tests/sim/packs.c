@@ -37,6 +37,16 @@ static struct sim_pack *find(const struct sim_directory *directory,
 	return NULL;
 }
 
+const struct petal_pack *sim_packs_find(const struct sim_node *node,
+					const struct sim_ring *ring,
+					struct petal_pack_name name)
+{
+	const struct sim_pack *file =
+		find(&node->drive.directory, ring->config.id, name);
+
+	return file != NULL ? file->pack : NULL;
+}
+
 static struct petal_pack *copy_of(const struct petal_pack *pack,
 				  uint32_t offset, uint32_t length)
 {

@@ -24,6 +24,7 @@
  *    memory.c     the logs of rings, and their keeper
  *    node.c       the life of a node: what petald does around fabric/replica
  *    programs.c   producers and takers
+ *    reader.c     reads histories, and checks them
  *    operator.c   requests of an operator
  *    check.c      what a failure would lose, and the rules of a failover
  *    ledger.c     what became of each message
@@ -283,6 +284,7 @@ struct sim_deed {
 
 struct sim_record {
 	uint64_t end_pos;
+	uint64_t stamp;
 	struct sim_deed deed;
 };
 
@@ -368,6 +370,17 @@ struct sim_tally {
 	uint64_t places[SIM_QUEUES + 1]; /* in the log, of such a record */
 };
 
+struct sim_reader {
+	bool is_on, jumps, is_at_end, is_damaged;
+	uint64_t after, from_ns;
+	struct petal_pack_name guess;
+	uint64_t turn; /* of the next act, and the id of the request */
+	int status;    /* of the last answer */
+	unsigned count;
+	uint32_t first; /* the number and the time of the first message */
+	uint64_t first_ns;
+};
+
 struct sim_ring {
 	struct sim *sim;
 	unsigned index;
@@ -381,6 +394,7 @@ struct sim_ring {
 	bool takes; /* its takers work */
 	uint64_t pace_ns;
 	struct sim_program programs[SIM_PROGRAMS];
+	struct sim_reader reader;
 	SIM_LIST(struct sim_opening) openings;
 	SIM_LIST(struct sim_message) messages;
 	SIM_LIST(struct sim_epoch) epochs;
@@ -440,6 +454,8 @@ struct sim {
 	uint64_t elect_ns; /* 0: no election is due */
 	struct sim_errand errand;
 	json_t *answer; /* the last one to a program */
+	struct petal_pack
+		*shared; /* the memory that a node is passing to a program */
 	SIM_LIST(char *) story;
 	bool tells_at_once;
 };
@@ -520,6 +536,10 @@ void sim_packs_copy(struct sim_directory *to, const struct sim_directory *from);
 /* Notes and checks a record that a primary has accepted. */
 void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 		    const struct petal_record_durable *record);
+/* NULL: the node has no such file. */
+const struct petal_pack *sim_packs_find(const struct sim_node *node,
+					const struct sim_ring *ring,
+					struct petal_pack_name name);
 /* Whether all rings could do without the packs of a node. */
 bool sim_packs_are_spare(struct sim *sim, uint32_t node);
 
@@ -552,6 +572,16 @@ bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
 uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
 			      uint32_t queue);
 uint64_t sim_message_key(const struct sim_ring *ring, uint32_t number);
+/* Whether these are the bytes of a message of "work". */
+bool sim_message_is(const struct sim_ring *ring, uint32_t number,
+		    const void *bytes, uint32_t length);
+
+/* reader.c */
+/* Lets the reader follow the history from a place on. */
+void sim_reader_begin(struct sim_ring *ring, uint64_t after, uint64_t from_ns);
+/* Returns false if the answer is for another program. */
+bool sim_reader_answered(struct replica *d, const struct daemon_client *client,
+			 const json_t *answer);
 
 /* operator.c */
 __attribute__((format(printf, 4, 5))) void

@@ -43,6 +43,15 @@ static uint32_t write_body(const struct sim_ring *ring, uint32_t number,
 	return length;
 }
 
+bool sim_message_is(const struct sim_ring *ring, uint32_t number,
+		    const void *bytes, uint32_t length)
+{
+	uint8_t body[BODY_BYTES_MAX];
+
+	return write_body(ring, number, SIM_WORK, body) == length &&
+	       memcmp(body, bytes, length) == 0;
+}
+
 uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
 			      uint32_t queue)
 {
@@ -595,6 +604,10 @@ static void act(void *arg, const void *bytes, size_t length)
 
 void sim_programs_wake(struct sim_ring *ring)
 {
+	/* An operator may have added the group. */
+	ring->shape.is_followed |= ring->config.queue_count >= SIM_COPY &&
+				   ring->config.queues[SIM_COPY - 1].follows !=
+					   0;
 	for (unsigned i = 0; i < SIM_PROGRAMS; i++) {
 		struct sim_program *p = &ring->programs[i];
 

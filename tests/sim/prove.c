@@ -39,6 +39,11 @@ static void play_shelves(uint64_t seed, uint64_t end, unsigned steps)
 	play_cluster(HISTORY_SPILLS + seed, HISTORY_SPILLS + end, steps);
 }
 
+static void play_keeps(uint64_t seed, uint64_t end, unsigned steps)
+{
+	play_cluster(HISTORY_KEEPS + seed, HISTORY_KEEPS + end, steps);
+}
+
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
 	print_number("tried", (end - seed) * steps);
@@ -64,9 +69,8 @@ static const struct kind {
 	const char *name;
 	void (*play)(uint64_t seed, uint64_t end, unsigned steps);
 } kinds[] = {
-	{ "cluster", play_cluster },
-	{ "shelves", play_shelves },
-	{ "world", play_world },
+	{ "cluster", play_cluster }, { "shelves", play_shelves },
+	{ "keeps", play_keeps },     { "world", play_world },
 	{ "voters", play_voters },
 };
 
@@ -84,7 +88,7 @@ int main(int argc, char **argv)
 		puts("}");
 		return 0;
 	}
-	fputs("Usage: prove-sim cluster|shelves|world|voters SEED SEEDS STEPS\n",
+	fputs("Usage: prove-sim cluster|shelves|keeps|world|voters SEED SEEDS STEPS\n",
 	      stderr);
 	return 2;
 }

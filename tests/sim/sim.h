@@ -73,6 +73,7 @@ struct sim_shape {
 	uint64_t delay_ns;
 	bool delays_all; /* most messages have a random delay, of at least half that time */
 	uint32_t keys; /* most results have one of so many keys, of which 7/8 get stuck */
+	uint64_t keep_ms, keep_bytes; /* the history of "work"; none */
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */
 	bool has_state; /* both queues keep states, for the programs of clients/states.c */
 	bool has_ids; /* producers put messages twice, with an id */
@@ -175,6 +176,12 @@ unsigned sim_unanswered(const struct sim *sim, unsigned ring);
  * explains it. Return: the number of messages that the ring has had.
  */
 unsigned sim_take(struct sim *sim, unsigned ring);
+
+/*
+ * Reads the history of "work" to its end, and checks each message. The arguments are those of the
+ * request history-read. Return: the number of messages, -ERANGE, -EIO or -EINVAL.
+ */
+int sim_read(struct sim *sim, unsigned ring, uint64_t after, uint64_t from_ns);
 
 /* Questions. */
 

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROTOCOL_HISTORY_H
+#define PETAL_FABRIC_PROTOCOL_HISTORY_H
+
+#include "fabric/config/retention.h"
+#include "fabric/protocol/pack.h"
+
+/**
+ * DOC: history - a queue keeps its messages by age or size, whether they are done or not
+ *
+ *    expired | [pack][pack] [pack][pack][pack] | tail        | not visible yet
+ *          floor    rows, on each member's disk    in the ring
+ *
+ * Each visible message of the queue enters the tail, which holds its record like a waiting message
+ * does, and is carried like one (carry.h). So the tail counts as backlog: if no pack can be
+ * written, producers wait, and consumers go on. A slow queue collects its tail for any time.
+ *
+ * The packs are those of shelves.h, with notes of the kind PETAL_SHELF_HISTORY. So members fetch,
+ * check, repair and delete them like a backlog, and a backup has them. They differ in three points:
+ * each entry has its stamp, accepted_ns is a time of day, and a pack's head has the time of its
+ * last message and the name before its first one. A reader finds its pack by bisection.
+ *
+ * Each epoch begins a row. When histories have 3/8 of a ring's rows, the primary copies two
+ * neighbours of similar size into one, a pack at a time. So a pack is copied about once for each
+ * doubling of its row.
+ *
+ * The settings and the floor are in the log, in a MEMO that the primary repeats before the trim
+ * passes it:
+ *
+ *    | memo's head 24 | about 8 | entries, 40 each |
+ *
+ * A consumer group that begins in the past gets no messages from dispatch at first. The primary
+ * puts copies from the history into it, as new messages. Each such TXN ends with the group's entry,
+ * whose cursor so moves together with the copies. When the cursor is at the end of the tail, the
+ * group goes live. Rejected: the old names for the copies, because takers find a stamp by its lsn
+ * in a table that only grows at its end.
+ *
+ * Always true:
+ * 1. In each prefix of the log, each message above the floor is in a record or in a listed pack.
+ * 2. Names and times never decrease along a history.
+ * 3. The floor does not pass the cursor of a group.
+ *
+ * Rejected: a hidden consumer group, which each list of queues would have to hide.
+ *
+ * A name is a number of petal_pack_message(), and queues count from 0 on. The functions do no I/O.
+ * Threads: the ring's replicator.
+ */
+
+struct petal_primary;
+
+#define PETAL_HISTORY_MAGIC UINT32_C(0x31736968) /* "his1" */
+/* In the index of a carrying acknowledgement: the copy is the tail's, and "ordinal" its time. */
+#define PETAL_HISTORY_COPY 0x100u
+
+#define PETAL_HISTORY_PACKED \
+	1u /* it has had a pack, so older releases refuse the directories */
+#define PETAL_HISTORY_GROUP 2u
+#define PETAL_HISTORY_LIVE 4u
+
+struct petal_history_about {
+	uint32_t magic, count;
+};
+
+struct petal_history_entry {
+	uint32_t queue; /* from 1 on; 0: the entry is unused */
+	uint32_t flags;
+	struct petal_retention retention;
+	/* The floor of a history, or the cursor of a group: later names are kept, or due. */
+	uint64_t after;
+	uint64_t from_ns; /* a group skips messages before this time of day */
+};
+
+static_assert(sizeof(struct petal_history_entry) == 40, "layout");
+
+struct petal_history_counts {
+	struct petal_retention retention;
+	uint64_t messages, bytes, packs, rows;
+	uint64_t oldest_ns; /* a time of day; 0: there is no message */
+};
+
+/* A search for the pack with the first message above @after, and from @from_ns on. */
+struct petal_history_search {
+	uint64_t after; /* 0: the floor */
+	uint64_t from_ns;
+	struct petal_pack_name name; /* at first a guess, or zeros */
+	uint32_t low, high;          /* the wanted pack is one of these */
+	uint32_t bad; /* the first of the unreadable packs before @name, + 1 */
+};
+
+enum petal_history_found {
+	PETAL_HISTORY_IN_PACK, /* search->name */
+	PETAL_HISTORY_IN_TAIL,
+	PETAL_HISTORY_READ, /* the search needs the head of search->name */
+};
+
+/**
+ * petal_history_inherit() - give a queue the retention with which it was created
+ *
+ * Call it before the first step. It does nothing if the log has settings for the queue.
+ *
+ * Return: 0, or -ENOMEM.
+ */
+int petal_history_inherit(struct petal_primary *primary, unsigned queue,
+			  struct petal_retention retention);
+
+/**
+ * petal_history_keep() - set the retention of a queue that follows none; zeros end its history
+ *
+ * Return: 0 if the log has the setting for good; 1: ask again; -EBUSY: a group still needs the
+ * history; or -ENOMEM.
+ */
+int petal_history_keep(struct petal_primary *primary, unsigned queue,
+		       struct petal_retention retention);
+
+/**
+ * petal_history_prepare() - let the ring's next queue begin in the past, if it follows @leader
+ * @after: as in struct petal_history_search
+ *
+ * Return: 0 if the log has this for good; 1: ask again; -ENOENT: @leader has no history; -ERANGE:
+ * the history does not reach back to @after; -EINVAL: @after is in the future; or -ENOMEM.
+ */
+int petal_history_prepare(struct petal_primary *primary, unsigned leader,
+			  uint64_t after, uint64_t from_ns);
+
+bool petal_history_is_kept(const struct petal_primary *primary, unsigned queue);
+
+/** petal_history_floor() - the name above which the history has all messages */
+uint64_t petal_history_floor(const struct petal_primary *primary,
+			     unsigned queue);
+
+/** petal_history_count() - all zeros for a queue without a history */
+struct petal_history_counts
+petal_history_count(const struct petal_primary *primary, unsigned queue);
+
+/** petal_history_left() - how many messages a group has yet to get from a history */
+uint64_t petal_history_left(const struct petal_primary *primary,
+			    unsigned queue);
+
+/** petal_history_search() - Return: enum petal_history_found; -ERANGE: the floor is higher */
+int petal_history_search(const struct petal_primary *primary, unsigned queue,
+			 struct petal_history_search *search);
+
+/**
+ * petal_history_search_on() - go on after PETAL_HISTORY_READ
+ * @head: checked; NULL: no member has a good copy
+ *
+ * Return: as petal_history_search(); or -EIO: the wanted pack cannot be read.
+ */
+int petal_history_search_on(const struct petal_primary *primary, unsigned queue,
+			    struct petal_history_search *search,
+			    const struct petal_pack_head *head);
+
+/**
+ * petal_history_tail() - copy the first wanted messages of the tail into a pack with the name 0
+ * @most: bytes, unless the first message is longer
+ * @ret_pack: NULL if there is no such message
+ *
+ * Return: 0; -EAGAIN: a record is damaged, which the next epoch repairs; or -ENOMEM.
+ */
+int petal_history_tail(struct petal_primary *primary, unsigned queue,
+		       const struct petal_history_search *search, uint64_t most,
+		       struct petal_pack **ret_pack);
+
+#endif

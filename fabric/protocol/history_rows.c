@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The rows of a history are in the order of their names. In a note, accepted_ns is no later than
+ * the first message, and last_due_ns is the time of the last one.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "fabric/protocol/history_private.h"
+
+/* A ring that can grow does so, rather than write a small pack more often. */
+#define SMALL_NS PETAL_S(60)
+
+struct shelves_row *history_row(const struct petal_primary *p, unsigned i,
+				uint64_t after, uint64_t from_ns)
+{
+	struct shelves_row *first = NULL;
+
+	for (unsigned n = 0; n < p->shelves->row_count; n++) {
+		struct shelves_row *row = &p->shelves->rows[n];
+
+		if (history_has_row(row, i) && row->note.high > after &&
+		    row->note.last_due_ns >= from_ns &&
+		    (first == NULL || row->note.high < first->note.high))
+			first = row;
+	}
+	return first;
+}
+
+bool history_note(struct petal_primary *p, const struct petal_note *notes,
+		  uint32_t count)
+{
+	const struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
+						 .note_count = count };
+	struct petal_mpsc_claim claim;
+	uint32_t length;
+	void *to = shelves_reserve_row(p->shelves)
+			   ? shelves_claim(p, &about, &claim, &length)
+			   : NULL;
+
+	if (to == NULL) {
+		shelves_wake(p, p->memos.now_ns + PETAL_MS(10));
+		return false;
+	}
+	memcpy(to, notes, count * sizeof(*notes));
+	for (uint32_t n = 0; n < count; n++)
+		shelves_set(p, &notes[n]);
+	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
+	return true;
+}
+
+struct petal_note history_behind(struct petal_note note,
+				 const struct petal_pack_head *head)
+{
+	note.low = head->high + 1;
+	note.accepted_ns = head->accepted_ns;
+	note.taken_count = MIN(head->count_before + head->count, note.count);
+	note.taken_bytes = MIN(head->bytes_before + head->bytes, note.bytes);
+	note.first = head->name.number;
+	shelves_leave_pack(&note);
+	return note;
+}
+
+/* Searching. */
+
+static int probe(struct petal_history_search *search, uint32_t number)
+{
+	search->name.number = number;
+	return PETAL_HISTORY_READ;
+}
+
+int petal_history_search(const struct petal_primary *p, unsigned i,
+			 struct petal_history_search *search)
+{
+	uint64_t floor = petal_history_floor(p, i);
+	const struct shelves_row *row =
+		history_row(p, i, MAX(search->after, floor), search->from_ns);
+
+	if (search->after != 0 && search->after < floor)
+		return -ERANGE;
+	if (row == NULL)
+		return PETAL_HISTORY_IN_TAIL;
+	search->low = row->note.first;
+	search->high = row->note.end - 1;
+	search->bad = 0;
+	if (search->name.row == row->note.row &&
+	    search->name.number >= search->low &&
+	    search->name.number <= search->high)
+		return PETAL_HISTORY_READ;
+	search->name.row = row->note.row;
+	return probe(search, search->low);
+}
+
+int petal_history_search_on(const struct petal_primary *p, unsigned i,
+			    struct petal_history_search *search,
+			    const struct petal_pack_head *head)
+{
+	const struct shelves_row *row =
+		shelves_row(p->shelves, search->name.row);
+	uint64_t floor = petal_history_floor(p, i);
+	uint64_t after = MAX(search->after, floor);
+	uint32_t number = search->name.number;
+
+	/* The floor or a merge has moved the row's front meanwhile. */
+	if (row == NULL || row->note.first > search->low ||
+	    (search->after != 0 && search->after < floor))
+		return petal_history_search(p, i, search);
+	if (head == NULL && search->bad == 0)
+		search->bad = number + 1;
+	if (head == NULL && number < search->high)
+		return probe(search, number + 1);
+	if (head != NULL &&
+	    (head->high <= after || head->accepted_ns < search->from_ns)) {
+		if (number == search->high)
+			return petal_history_search(p, i, search);
+		search->low = number + 1;
+	} else if (head != NULL &&
+		   (number == search->low || head->after <= after)) {
+		return PETAL_HISTORY_IN_PACK;
+	} else if (search->bad == search->low + 1) {
+		return -EIO;
+	} else {
+		search->high = search->bad != 0 ? search->bad - 1 : number;
+	}
+	search->bad = 0;
+	return probe(search, search->low + (search->high - search->low) / 2);
+}
+
+/* The unfinished pack. */
+
+static const struct shelves_row *open_row(const struct petal_primary *p,
+					  uint64_t id)
+{
+	const struct shelves_row *row = shelves_row(p->shelves, id);
+
+	return row != NULL && row->is_open &&
+			       row->note.end < PETAL_PACK_NUMBER_MAX
+		       ? row
+		       : NULL;
+}
+
+static unsigned free_rows(const struct petal_primary *p)
+{
+	unsigned most =
+		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
+
+	return most - MIN(p->shelves->row_count, most);
+}
+
+/* Names a pack as the next one of @row, or as the first of a new row, and offers it. */
+static void begin(struct petal_primary *p, unsigned i,
+		  const struct shelves_row *row, struct petal_pack *pack)
+{
+	struct petal_pack_head *head = (void *)pack->bytes;
+	const struct petal_pack_entry *entry = (const void *)(head + 1);
+	struct petal_note note = {
+		.row = row != NULL ? row->note.row : shelves_new_row(p),
+		.low = head->low,
+		.high = head->high,
+		.count = head->count,
+		.bytes = pack->length,
+		.accepted_ns = entry->accepted_ns,
+		.last_due_ns = head->accepted_ns,
+		.first = row != NULL ? row->note.end : 0,
+		.end = row != NULL ? row->note.end + 1 : 1,
+		.queue = i + 1,
+		.kind = PETAL_SHELF_HISTORY,
+	};
+
+	for (uint32_t n = 0; n < head->count; n++) {
+		const struct petal_queue_item item = {
+			.length = entry->length,
+			.is_traced = (entry->flags & PETAL_PACK_TRACED) != 0,
+		};
+
+		note.longest = MAX(note.longest, primary_cost(&item));
+		entry = (const void *)((const uint8_t *)entry +
+				       history_entry_bytes(&item));
+	}
+	head->name = (struct petal_pack_name){ note.row, note.first, 0 };
+	head->count_before = row != NULL ? row->note.count : 0;
+	head->bytes_before = row != NULL ? row->note.bytes : 0;
+	petal_pack_seal(pack);
+	shelves_begin(p, pack, &note);
+}
+
+/* Returns the note of a row with one more pack. */
+static struct petal_note extend(const struct shelves_row *row,
+				struct petal_note note)
+{
+	bool is_live = row != NULL && petal_note_is_live(&row->note);
+
+	if (row == NULL)
+		return note;
+	note.count += row->note.count;
+	note.bytes += row->note.bytes;
+	note.taken_count = row->note.taken_count;
+	note.taken_bytes = row->note.taken_bytes;
+	if (is_live) {
+		note.first = row->note.first;
+		note.low = row->note.low;
+		note.accepted_ns = row->note.accepted_ns;
+		note.longest = MAX(note.longest, row->note.longest);
+	}
+	return note;
+}
+
+static void end_merge(struct petal_primary *p)
+{
+	struct history_merge *merge = &p->history->merge;
+	struct shelves_row *row = shelves_row(p->shelves, merge->row);
+
+	if (row != NULL)
+		row->is_open = false;
+	shelves_close_reader(&merge->reader);
+	*merge = (struct history_merge){ .bad_row = merge->bad_row };
+}
+
+static bool finish(struct petal_primary *p)
+{
+	const struct petal_note *pack = &p->shelves->unfinished.note;
+	struct history_merge *merge = &p->history->merge;
+	struct history *h = &p->history->at[pack->queue - 1];
+	bool is_first = p->shelves->live_count == 0;
+	struct petal_note notes[2] = { extend(
+		shelves_row(p->shelves, pack->row), *pack) };
+
+	if (merge->source != 0)
+		notes[1] = history_behind(
+			shelves_row(p->shelves, merge->source)->note,
+			(const void *)merge->reader.part->bytes);
+	if (!history_note(p, notes, merge->source != 0 ? 2 : 1))
+		return false;
+	shelves_row(p->shelves, pack->row)->is_open = true;
+	if (merge->source != 0) {
+		merge->row = pack->row;
+		merge->copied = pack->high;
+		merge->source = 0;
+	} else {
+		h->row = pack->row;
+		h->packed = pack->high;
+		history_drop(p, &h->tail, pack->high);
+		p->history->is_dirty |=
+			(h->entry.flags & PETAL_HISTORY_PACKED) == 0;
+		h->entry.flags |= PETAL_HISTORY_PACKED;
+	}
+	shelves_end(p, is_first);
+	return true;
+}
+
+bool primary_finish_history(struct petal_primary *p, bool is_stored)
+{
+	const struct petal_note *pack = &p->shelves->unfinished.note;
+	const struct history_merge *merge = &p->history->merge;
+	const struct shelves_row *source =
+		shelves_row(p->shelves, merge->source);
+
+	/* A copy can wait for a full disk, but the ring's other packs cannot. */
+	if (pack->high > petal_history_floor(p, pack->queue - 1) &&
+	    (merge->source == 0 ||
+	     (!p->shelves->is_full && source != NULL &&
+	      source->note.first == merge->reader.name.number)))
+		return is_stored && finish(p);
+	if (merge->source != 0)
+		end_merge(p);
+	shelves_abort(p);
+	return true;
+}
+
+/* New packs. */
+
+static bool may_grow(const struct petal_primary *p)
+{
+	return p->size.is_small &&
+	       petal_load(&petal_size_marks(p->log)->cannot_grow,
+			  PETAL_RELAXED) == PETAL_SIZE_FREE;
+}
+
+static bool is_due(struct petal_primary *p, const struct history *h,
+		   uint64_t all_bytes)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+	uint64_t age_ns = history_day_ns(p) -
+			  history_message(&h->tail, h->tail.first)->time_ns;
+
+	if ((h->entry.flags & PETAL_HISTORY_PACKED) == 0)
+		return true;
+	if (h->tail.holds.bytes < whole / 512)
+		return false;
+	if (!may_grow(p))
+		return all_bytes >= MIN(whole / 16, PETAL_PACK_FULL_BYTES) ||
+		       (p->carry.is_wanted && all_bytes >= whole / 64);
+	if (all_bytes >= whole / 16 && age_ns < SMALL_NS)
+		shelves_wake(p, p->memos.now_ns + SMALL_NS - age_ns);
+	return all_bytes >= whole / 16 && age_ns >= SMALL_NS;
+}
+
+static bool store_tail(struct petal_primary *p)
+{
+	uint64_t most =
+		MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
+	struct history *at = p->history->at, *best = NULL;
+	uint64_t all_bytes = 0;
+	struct petal_pack *pack;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		all_bytes += at[i].tail.holds.bytes;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		/* The last free rows are for merges. */
+		if (at[i].tail.bytes > (best == NULL ? 0 : best->tail.bytes) &&
+		    is_due(p, &at[i], all_bytes) &&
+		    (free_rows(p) > 2 || open_row(p, at[i].row) != NULL))
+			best = &at[i];
+	}
+	if (best == NULL)
+		return false;
+	/* Retention drops whole packs. */
+	if (best->entry.retention.bytes != 0)
+		most = MIN(most, best->entry.retention.bytes / 8);
+	if (history_copy(p, best, best->tail.first, most, &pack) < 0)
+		return false;
+	begin(p, (unsigned)(best - at), open_row(p, best->row), pack);
+	return true;
+}
+
+/* Merges. */
+
+static bool may_merge(const struct petal_primary *p,
+		      const struct shelves_row *row)
+{
+	return row != NULL && !row->is_open &&
+	       row->note.row != p->history->merge.bad_row;
+}
+
+/* Chooses the neighbours whose sizes differ least, and the smaller ones of equal pairs. */
+static void choose_rows(struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+	struct history_merge *merge = &p->history->merge;
+	uint64_t best = UINT64_MAX;
+	unsigned count = 0;
+
+	merge->seen_pos = s->end_pos;
+	for (unsigned n = 0; n < s->row_count; n++)
+		count +=
+			history_has_row(&s->rows[n], s->rows[n].note.queue - 1);
+	if (count < shelves_rows_max(s, p->log->geometry.data_bytes) / 8 * 3 &&
+	    free_rows(p) > 3)
+		return;
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct shelves_row *row = &s->rows[n], *next;
+		unsigned i = row->note.queue - 1;
+		uint64_t a = row->note.end - row->note.first, b, cost;
+
+		if (!history_has_row(row, i) || !may_merge(p, row))
+			continue;
+		next = history_row(p, i, row->note.high, 0);
+		if (!may_merge(p, next))
+			continue;
+		b = next->note.end - next->note.first;
+		cost = MAX(a, b) / MIN(a, b) << 32 | (a + b);
+		if (cost >= best || a + b > PETAL_PACK_NUMBER_MAX)
+			continue;
+		best = cost;
+		merge->queue = i;
+		merge->copied = row->note.low - 1;
+		merge->until = next->note.high;
+	}
+}
+
+static void copy_pack(struct petal_primary *p)
+{
+	struct history_merge *merge = &p->history->merge;
+	const struct shelves_row *row =
+		history_row(p, merge->queue, merge->copied, 0);
+	const struct shelves_row *target = open_row(p, merge->row);
+	const struct petal_pack_head *head;
+	struct petal_pack_name name;
+	struct petal_pack *copy;
+
+	if (row != NULL && merge->tries.failures >= 2)
+		merge->bad_row = row->note.row;
+	if (!may_merge(p, row) || row->note.high > merge->until ||
+	    (target == NULL && (merge->row != 0 || free_rows(p) == 0))) {
+		end_merge(p);
+		return;
+	}
+	name = (struct petal_pack_name){ row->note.row, row->note.first, 0 };
+	if (shelves_entry(p, HISTORY_MERGE_READER, &merge->tries, name, 0,
+			  PETAL_PACK_BYTES_MAX, &head) == NULL)
+		return;
+	if (!petal_pack_is_whole(merge->reader.part, name)) {
+		merge->reader.has_failed = true;
+		shelves_wake(p, p->memos.now_ns);
+		return;
+	}
+	copy = petal_pack_open(0, head->bytes);
+	if (copy == NULL)
+		return;
+	memcpy(copy->bytes, head, head->bytes);
+	merge->source = name.row;
+	begin(p, merge->queue, target, copy);
+}
+
+void history_store(struct petal_primary *p)
+{
+	const struct history_merge *merge = &p->history->merge;
+
+	if (p->shelves->unfinished.pack != NULL || !shelves_has_disks(p) ||
+	    store_tail(p))
+		return;
+	/* Producers that wait go first, unless they wait for a row. */
+	if (p->shelves->is_full || (p->carry.is_wanted && free_rows(p) > 4))
+		return;
+	if (merge->until == 0 && merge->seen_pos != p->shelves->end_pos)
+		choose_rows(p);
+	if (merge->until != 0)
+		copy_pack(p);
+}

@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/history.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fabric/replica/awake.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/pack_wire.h"
+#include "fabric/replica/packs.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/queues.h"
+#include "fabric/replica/retention.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/space.h"
+#include "shm/error.h"
+
+#define TAIL_BYTES (256u << 10)
+/* Reads wait for a slow disk in their programs, and not in a list that grows. */
+#define TASKS_MAX 256u
+
+__attribute__((format(printf, 3, 4))) static int
+refuse(char why[PETAL_SHAPE_WHY], int err, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(why, PETAL_SHAPE_WHY, format, arguments);
+	va_end(arguments);
+	return err;
+}
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+static bool is_open(const struct daemon_ring *ring)
+{
+	const struct petal_primary *p = &ring->primary;
+
+	return ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
+	       !ring->config.is_restoring && !p->deposed && !p->halted &&
+	       p->dispatched_pos >= p->start_pos;
+}
+
+/* Gives the errors of fabric/protocol/history.h their sentences. */
+static int explain(const struct daemon_ring *ring, unsigned i, int err,
+		   char why[PETAL_SHAPE_WHY])
+{
+	const struct petal_queue_geometry *queue = &ring->config.queues[i];
+
+	if (err == -ENOENT && queue->follows != 0)
+		return refuse(
+			why, -EINVAL,
+			"queue '%s' follows queue '%s', expected that one",
+			queue->name,
+			ring->config.queues[queue->follows - 1].name);
+	switch (err) {
+	case 0:
+		return 0;
+	case 1:
+	case -EAGAIN:
+		return refuse(why, -EAGAIN,
+			      "the ring's members do not have the change yet");
+	case -ENOENT:
+		return refuse(
+			why, -EINVAL,
+			"queue '%s' keeps no history: see petal ring keep",
+			queue->name);
+	case -ERANGE:
+		return refuse(
+			why, err,
+			"the history of queue '%s' no longer reaches back to this message",
+			queue->name);
+	case -EINVAL:
+		return refuse(why, err, "the ring has no such message yet");
+	case -EBUSY:
+		return refuse(
+			why, err,
+			"a group of queue '%s' still needs its history: let "
+			"it catch up, or purge it",
+			queue->name);
+	case -EIO:
+		return refuse(
+			why, err,
+			"no running member has a good copy of this part of the "
+			"history of queue '%s': start all members, or read from a later time",
+			queue->name);
+	default:
+		return refuse(why, err, "%s", petal_strerror(err));
+	}
+}
+
+/* Changes. */
+
+/* Returns the queue that a request names, from 0 on; or an error. */
+static int find_leader(const struct daemon_ring *ring, const json_t *request,
+		       char why[PETAL_SHAPE_WHY])
+{
+	int i = daemon_queues_find(&ring->config, request);
+
+	if (i < 0)
+		return refuse(why, -ENOENT, "the ring has no such queue");
+	if (ring->config.queues[i].follows != 0)
+		return explain(ring, (unsigned)i, -ENOENT, why);
+	return is_open(ring) ? i
+			     : refuse(why, -EAGAIN,
+				      "the ring is getting another epoch");
+}
+
+int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
+			char why[PETAL_SHAPE_WHY])
+{
+	struct petal_retention retention;
+	int i = find_leader(ring, request, why);
+	int err = i < 0 ? i : daemon_retention_read(request, &retention, why);
+
+	if (err == 0 && petal_retention_is_on(retention))
+		err = daemon_retention_allow(ring->daemon, why);
+	if (err < 0)
+		return err;
+	return explain(ring, (unsigned)i,
+		       petal_history_keep(&ring->primary, (unsigned)i,
+					  retention),
+		       why);
+}
+
+/* Drafts the epoch in which a new group follows queue @i. */
+static int draft(const struct daemon_ring *ring, unsigned i, const char *name,
+		 struct petal_ring_config *config, char why[PETAL_SHAPE_WHY])
+{
+	const struct petal_queue_geometry *leader = &ring->config.queues[i];
+	json_t *value = json_pack("{s:s, s:I, s:I}", "name", name, "slots",
+				  (json_int_t)leader->slot_count, "lease_ns",
+				  (json_int_t)leader->lease_ns);
+	const char *text = "";
+	int err = daemon_queues_draft(ring, value, config, &text);
+
+	json_decref(value);
+	if (err == -EINVAL)
+		text = "expected a group's name of 1 to 31 letters, digits, '-' or "
+		       "'_', and at most 24 queues in the ring";
+	if (err < 0)
+		return refuse(why, err, "%s", text);
+	config->queues[config->queue_count - 1].follows = i + 1;
+	value = petal_ring_config_json(config);
+	err = petal_shape_read(value, config, why);
+	json_decref(value);
+	return err;
+}
+
+int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
+			  char why[PETAL_SHAPE_WHY])
+{
+	const char *name = json_string_value(json_object_get(request, "group"));
+	int err, i = find_leader(ring, request, why);
+	struct petal_ring_config config;
+	struct daemon_swap *swap;
+
+	if (i < 0)
+		return i;
+	for (unsigned n = 0; name != NULL && n < ring->config.queue_count;
+	     n++) {
+		if (strcmp(ring->config.queues[n].name, name) == 0)
+			return ring->config.queues[n].follows == (unsigned)i + 1
+				       ? 0
+				       : refuse(why, -EEXIST,
+						"the ring has a queue '%s' already",
+						name);
+	}
+	err = draft(ring, (unsigned)i, name != NULL ? name : "", &config, why);
+	if (err == 0)
+		err = explain(
+			ring, (unsigned)i,
+			petal_history_prepare(&ring->primary, (unsigned)i,
+					      number_of(request, "after"),
+					      number_of(request, "from_ns")),
+			why);
+	swap = err == 0 ? daemon_propose_draft(ring, &config) : NULL;
+	if (swap == NULL)
+		return err < 0 ? err
+			       : refuse(why, -EAGAIN,
+					"too many changes are under way");
+	replica_say(ring->daemon, DAEMON_INFO,
+		    "ring '%s' gets the group '%s' in epoch %" PRIu32,
+		    config.name, name, config.epoch);
+	/* Each member opens the new epoch's log beside the old one. */
+	daemon_space_ask(ring->daemon, swap, &config);
+	return refuse(
+		why, -EAGAIN,
+		"the members have yet to open the ring with its new group");
+}
+
+/* Reads. A task has the queue in "reader", and the request's id in "ticket". */
+
+static void answer(struct replica *d, const struct daemon_ring *ring,
+		   const struct daemon_task *task,
+		   const struct petal_pack *pack, int fd)
+{
+	const struct petal_history_search *search = &task->search;
+	uint64_t floor = petal_history_floor(&ring->primary, task->reader);
+	const struct petal_pack_head *head = (const void *)pack->bytes;
+
+	daemon_clients_answer(
+		d, task->client,
+		json_pack("{s:b, s:I, s:I, s:I}", "ok", 1, "after",
+			  (json_int_t)MAX(search->after, floor), "row",
+			  (json_int_t)head->name.row, "number",
+			  (json_int_t)head->name.number),
+		&fd, 1);
+}
+
+static int answer_copy(struct replica *d, const struct daemon_ring *ring,
+		       const struct daemon_task *task,
+		       const struct petal_pack *pack)
+{
+	int fd = d->world.programs.share(d, pack->bytes, pack->length);
+
+	if (fd < 0)
+		return fd;
+	answer(d, ring, task, pack, fd);
+	d->world.programs.close(d, fd);
+	return 0;
+}
+
+static int answer_tail(struct replica *d, struct daemon_ring *ring,
+		       const struct daemon_task *task)
+{
+	struct petal_primary *p = &ring->primary;
+	uint64_t pos = petal_load(&p->log->marks->level_pos[PETAL_LEVEL_MEM2],
+				  PETAL_RELAXED);
+	struct petal_pack *pack;
+	int err = petal_history_tail(p, task->reader, &task->search, TAIL_BYTES,
+				     &pack);
+
+	if (pack != NULL)
+		err = answer_copy(d, ring, task, pack);
+	/* The primary confirms a put before the history gets its message. */
+	else if (err == 0 &&
+		 petal_load(&p->log->marks->offered_pos, PETAL_RELAXED) < pos)
+		err = -EAGAIN;
+	else if (err == 0)
+		daemon_clients_answer(d, task->client,
+				      json_pack("{s:b, s:I}", "ok", 1, "end",
+						(json_int_t)pos),
+				      NULL, 0);
+	petal_pack_close(pack);
+	return err;
+}
+
+static void was_read(struct replica *d, struct daemon_task *task);
+static void was_fetched(struct replica *d, struct daemon_task *task);
+
+static int read_head(struct replica *d, const struct daemon_ring *ring,
+		     const struct daemon_task *of, bool is_far)
+{
+	struct daemon_task task = *of;
+	unsigned count = 0;
+
+	for (const struct daemon_task *at = is_far ? d->packs.waiting
+						   : d->packs.running;
+	     at != NULL; at = at->next)
+		count++;
+	if (count >= TASKS_MAX)
+		return -EAGAIN;
+	task.job = (struct daemon_pack_job){
+		.op = DAEMON_PACK_READ,
+		.ring = ring->config.id,
+		.name = task.search.name,
+		.length = sizeof(struct petal_pack_head),
+		.wants_fd = true,
+		.fd = -1,
+	};
+	task.done = is_far ? was_fetched : was_read;
+	daemon_pack_sources(ring, &task);
+	return (is_far ? daemon_pack_fetch(d, &task)
+		       : daemon_pack_run(d, &task))
+		       ? 0
+		       : -ENOMEM;
+}
+
+static void fail(struct replica *d, const struct daemon_ring *ring,
+		 const struct daemon_task *task, int err)
+{
+	char why[PETAL_SHAPE_WHY];
+
+	if (err < 0)
+		daemon_clients_refuse(d, task->client,
+				      explain(ring, task->reader, err, why),
+				      why);
+}
+
+/* Acts on the outcome of a search. */
+static void go_on(struct replica *d, struct daemon_ring *ring,
+		  const struct daemon_task *task, int found, bool is_far)
+{
+	int err = found;
+
+	if (found == PETAL_HISTORY_READ)
+		err = read_head(d, ring, task, is_far || d->hang.is_hung);
+	else if (found == PETAL_HISTORY_IN_TAIL)
+		err = answer_tail(d, ring, task);
+	else if (found == PETAL_HISTORY_IN_PACK && is_far)
+		err = answer_copy(d, ring, task, task->job.pack);
+	else if (found == PETAL_HISTORY_IN_PACK)
+		answer(d, ring, task, task->job.pack, task->job.fd);
+	fail(d, ring, task, err);
+}
+
+/* Returns the ring if a read can go on. Otherwise its program has the answer, or is gone. */
+static struct daemon_ring *resume(struct replica *d,
+				  const struct daemon_task *task)
+{
+	struct daemon_ring *ring = daemon_awake_find(d, task->job.ring);
+	struct daemon_client *client = task->client;
+
+	if (!client->used || client->gone ||
+	    client->generation != task->client_generation)
+		return NULL;
+	client->request_id = (json_int_t)task->ticket;
+	if (ring != NULL && ring->config.epoch == task->epoch &&
+	    is_open(ring) &&
+	    petal_history_is_kept(&ring->primary, task->reader))
+		return ring;
+	daemon_clients_refuse(d, client, -EAGAIN,
+			      "the ring has changed during the read");
+	return NULL;
+}
+
+static void use_head(struct replica *d, struct daemon_task *task, bool is_far)
+{
+	/* The program may have made another request meanwhile, whose answer is still due. */
+	json_int_t request_id = task->client->request_id;
+	struct daemon_ring *ring = resume(d, task);
+	const struct petal_pack_head *head =
+		task->job.err < 0
+			? NULL
+			: petal_pack_head(task->job.pack, task->job.name);
+	int found;
+
+	if (ring != NULL && head == NULL && !is_far) {
+		fail(d, ring, task, read_head(d, ring, task, true));
+	} else if (ring != NULL) {
+		found = petal_history_search_on(&ring->primary, task->reader,
+						&task->search, head);
+		go_on(d, ring, task, found,
+		      is_far && found == PETAL_HISTORY_IN_PACK);
+	}
+	task->client->request_id = request_id;
+}
+
+static void was_read(struct replica *d, struct daemon_task *task)
+{
+	use_head(d, task, false);
+	if (task->job.fd >= 0)
+		d->world.programs.close(d, task->job.fd);
+}
+
+static void was_fetched(struct replica *d, struct daemon_task *task)
+{
+	use_head(d, task, true);
+	if (task->job.err == 0 && !d->hang.is_hung)
+		daemon_packs_repair(d, task);
+}
+
+void daemon_history_read(struct replica *d, struct daemon_client *client,
+			 struct daemon_ring *ring, const json_t *request)
+{
+	const struct petal_pack_name guess = {
+		.row = number_of(request, "row"),
+		.number = (uint32_t)number_of(request, "number"),
+	};
+	struct daemon_task task = {
+		.search = { .after = number_of(request, "after"),
+			    .from_ns = number_of(request, "from_ns"),
+			    .name = guess },
+		.ticket = (uint64_t)client->request_id,
+		.reader = (unsigned)number_of(request, "queue") - 1,
+		.client = client,
+		.client_generation = client->generation,
+	};
+	int found;
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      "this node is not the ring's primary");
+	} else if (number_of(request, "queue") - 1 >=
+		   ring->config.queue_count) {
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "the ring has no such queue");
+	} else if (!is_open(ring)) {
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "the ring is getting another epoch");
+	} else {
+		task.epoch = ring->config.epoch;
+		found = petal_history_is_kept(&ring->primary, task.reader)
+				? petal_history_search(&ring->primary,
+						       task.reader,
+						       &task.search)
+				: -ENOENT;
+		go_on(d, ring, &task, found,
+		      json_is_true(json_object_get(request, "damaged")) &&
+			      petal_pack_is(guess, task.search.name));
+	}
+}

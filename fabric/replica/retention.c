@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/retention.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fabric/protocol/history.h"
+#include "shm/error.h"
+
+#define KEY ",\"history\":"
+
+static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)
+{
+	snprintf(why, PETAL_SHAPE_WHY, "%s", text);
+	return err;
+}
+
+int daemon_retention_read(const json_t *object,
+			  struct petal_retention *ret_retention,
+			  char why[PETAL_SHAPE_WHY])
+{
+	const json_t *ms = json_object_get(object, "keep_ms");
+	const json_t *bytes = json_object_get(object, "keep_bytes");
+	const struct petal_retention retention = {
+		(uint64_t)json_integer_value(ms),
+		(uint64_t)json_integer_value(bytes),
+	};
+
+	if ((ms != NULL && !json_is_integer(ms)) ||
+	    (bytes != NULL && !json_is_integer(bytes)) ||
+	    !petal_retention_is_valid(retention))
+		return refuse(
+			why, -EINVAL,
+			"expected keep_ms up to 100 years, and keep_bytes "
+			"from 64 KiB to 1 PiB; 0 is no limit");
+	*ret_retention = retention;
+	return 0;
+}
+
+int daemon_retention_allow(const struct replica *d, char why[PETAL_SHAPE_WHY])
+{
+	if (d->spill.needs_shelves)
+		return 0;
+	if (d->spill.is_new)
+		return refuse(why, -EAGAIN,
+			      "a history needs all nodes of a new cluster to "
+			      "have met once: start them, and try again");
+	return refuse(why, -PETAL_EVERSION,
+		      "nodes before 0.4.0 would lose a history: upgrade all "
+		      "nodes, and run petal spill on");
+}
+
+bool daemon_retention_is_wanted(const json_t *request)
+{
+	const json_t *queues = json_object_get(request, "queues");
+	struct petal_retention retention;
+	char why[PETAL_SHAPE_WHY];
+
+	for (size_t i = 0; i < json_array_size(queues); i++) {
+		if (daemon_retention_read(json_array_get(queues, i), &retention,
+					  why) == 0 &&
+		    petal_retention_is_on(retention))
+			return true;
+	}
+	return false;
+}
+
+int daemon_retention_read_all(const json_t *request,
+			      const struct petal_ring_config *config,
+			      struct petal_retention *ret_retentions,
+			      char why[PETAL_SHAPE_WHY])
+{
+	const json_t *queues = json_object_get(request, "queues");
+
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		if (daemon_retention_read(json_array_get(queues, i),
+					  &ret_retentions[i], why) < 0)
+			return -EINVAL;
+		if (config->queues[i].follows == 0 ||
+		    !petal_retention_is_on(ret_retentions[i]))
+			continue;
+		snprintf(
+			why, PETAL_SHAPE_WHY,
+			"queue '%s' follows queue '%s', expected keep only for that one",
+			config->queues[i].name,
+			config->queues[config->queues[i].follows - 1].name);
+		return -EINVAL;
+	}
+	return 0;
+}
+
+void daemon_retention_write(json_t *value,
+			    const struct petal_retention *retentions)
+{
+	json_t *list = json_array();
+
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
+		if (petal_retention_is_on(retentions[i]))
+			json_array_append_new(
+				list,
+				json_pack("[i, I, I]", (int)i + 1,
+					  (json_int_t)retentions[i].ms,
+					  (json_int_t)retentions[i].bytes));
+	}
+	if (json_array_size(list) > 0)
+		json_object_set(value, "history", list);
+	json_decref(list);
+}
+
+/* Returns the end of a ring's present value from KEY on, or NULL. */
+static const char *find(struct replica *d, const char *key,
+			char value[PETAL_REGISTRY_VALUE_MAX + 1])
+{
+	uint32_t length;
+	uint64_t version;
+
+	if (d->world.registry.get(d->registry, key, value,
+				  PETAL_REGISTRY_VALUE_MAX, &length,
+				  &version) != 0)
+		return NULL;
+	value[length] = '\0';
+	return strstr(value, KEY);
+}
+
+void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap)
+{
+	char value[PETAL_REGISTRY_VALUE_MAX + 1];
+	const char *end;
+
+	if (swap->kind == DAEMON_SWAP_CREATE ||
+	    swap->kind == DAEMON_SWAP_FORWARDED || swap->length == 0 ||
+	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX,
+		    strlen(PETAL_RING_CONFIG_PREFIX)) != 0)
+		return;
+	end = find(d, swap->key, value);
+	/* Only further queues make the value too long, and the log has the settings by then. */
+	if (end == NULL || swap->length - 1 + strlen(end) > sizeof(swap->value))
+		return;
+	memcpy(swap->value + swap->length - 1, end, strlen(end));
+	swap->length += (uint32_t)strlen(end) - 1;
+}
+
+static uint64_t number_at(const json_t *list, size_t i)
+{
+	return (uint64_t)json_integer_value(json_array_get(list, i));
+}
+
+int daemon_retention_inherit(struct daemon_ring *ring)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1],
+		value[PETAL_REGISTRY_VALUE_MAX + 1];
+	const char *end;
+	json_t *list;
+	int err = 0;
+
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
+		 ring->config.name);
+	end = find(ring->daemon, key, value);
+	if (end == NULL)
+		return 0;
+	list = json_loads(end + strlen(KEY), JSON_DISABLE_EOF_CHECK, NULL);
+	for (size_t i = 0; err == 0 && i < json_array_size(list); i++) {
+		const json_t *one = json_array_get(list, i);
+		const struct petal_retention retention = { number_at(one, 1),
+							   number_at(one, 2) };
+
+		if (number_at(one, 0) - 1 < ring->config.queue_count &&
+		    petal_retention_is_valid(retention))
+			err = petal_history_inherit(
+				&ring->primary, (unsigned)number_at(one, 0) - 1,
+				retention);
+	}
+	json_decref(list);
+	return list == NULL ? -ENOMEM : err;
+}

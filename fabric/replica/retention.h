@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_RETENTION_H
+#define PETAL_FABRIC_REPLICA_RETENTION_H
+
+#include "fabric/config/retention.h"
+#include "fabric/config/shape.h"
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: retention - the histories with which a ring is created
+ *
+ * A ring's log has the settings of its histories (fabric/protocol/history.h). But a new ring has no
+ * log yet, and must keep its first message, too. So its value in the registry ends with
+ *
+ *    ,"history":[[QUEUE, MS, BYTES], ...]}
+ *
+ * Each later value repeats this text, and each primary uses it for the queues that its log does not
+ * name. The text never changes, so even a registry that lags has it.
+ *
+ * Rejected: fields in struct petal_ring_config, whose size programs have compiled in.
+ */
+
+/* Reads "keep_ms" and "keep_bytes" of an object. Return: 0; or -EINVAL, and sets @why. */
+int daemon_retention_read(const json_t *object,
+			  struct petal_retention *ret_retention,
+			  char why[PETAL_SHAPE_WHY]);
+
+/* Returns 0 if older nodes, which would lose a history, are kept out; or an error and @why. */
+int daemon_retention_allow(const struct replica *d, char why[PETAL_SHAPE_WHY]);
+
+/* Whether a request to create a ring has a queue with a history. */
+bool daemon_retention_is_wanted(const json_t *request);
+
+/* Reads the queues of that request, whose shape is @config. Return: 0, or an error and @why. */
+int daemon_retention_read_all(const json_t *request,
+			      const struct petal_ring_config *config,
+			      struct petal_retention *ret_retentions,
+			      char why[PETAL_SHAPE_WHY]);
+
+/* Adds the histories of a new ring to its value. */
+void daemon_retention_write(json_t *value,
+			    const struct petal_retention *retentions);
+
+/* Adds them to the value of a swap, if that changes a ring. */
+void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap);
+
+/* Gives them to a new primary. Return: 0, or -ENOMEM. */
+int daemon_retention_inherit(struct daemon_ring *ring);
+
+#endif

@@ -1,0 +1,395 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Histories on simulated disks: see fabric/protocol/history.h. sim_read() compares each message
+ * that it reads with the ledger, so the scenes only count them.
+ */
+#include <errno.h>
+
+#include "fabric/protocol/history.h"
+#include "shm/error.h"
+#include "tests/sim/private.h"
+#include "tests/unit/fabric/scene.h"
+
+#define RING_BYTES (128u << 10)
+#define DEEP 1000u /* messages, of about two rings */
+#define DAY_MS 86400000u
+#define KEEP "{'op':'queue-keep','name':'r0','queue':'work'"
+#define FOLLOW "{'op':'queue-follow','name':'r0','queue':'work','group':'copy'"
+
+static struct sim_ring *ring;
+
+static void begin_with(struct sim_shape shape)
+{
+	sim = sim_open(&(struct sim_options){
+		.seed = seed, .member_out_ns = MEMBER_OUT_NS, .spills = true });
+	shape.data_bytes = shape.data_bytes != 0 ? shape.data_bytes
+						 : RING_BYTES;
+	shape.message_bytes = shape.message_bytes != 0 ? shape.message_bytes
+						       : 1500;
+	ring = &sim->rings[sim_create(sim, 1, &shape)];
+	first = sim_member(sim, RING, 0);
+	other = sim_member(sim, RING, 1);
+	last = sim_member(sim, RING, 2);
+}
+
+static void flow(unsigned count)
+{
+	sim_offer(sim, RING, count, PETAL_LEVEL_DISK2);
+	sim_take(sim, RING);
+}
+
+static void begin_deep(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS });
+	flow(DEEP);
+}
+
+static struct petal_primary *primary(void)
+{
+	assert_open(sim, RING);
+	return &sim_slot(&sim->nodes[sim_primary(sim, RING)], ring)->primary;
+}
+
+static struct petal_history_counts counts(void)
+{
+	assert_open(sim, RING);
+	sim_run(sim, PETAL_MS(300));
+	return petal_history_count(primary(), 0);
+}
+
+static void fail_over(enum sim_death death)
+{
+	uint32_t node = sim_member(sim, RING, 0);
+
+	sim_kill(sim, node, death);
+	assert_open(sim, RING);
+	sim_start(sim, node);
+	assert_whole(sim, RING);
+}
+
+static bool has_no_packs(const struct sim *of, unsigned node)
+{
+	return sim_pack_bytes(of, node) == 0;
+}
+
+static void assert_no_packs(void)
+{
+	for (uint32_t node = 1; node <= 3; node++)
+		assert_true(sim_await(sim, has_no_packs, node));
+}
+
+static void history__outlives_its_consumers_and_all_disks(void)
+{
+	begin_deep();
+	assert_int_equal(counts().messages, DEEP);
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP);
+	for (uint32_t node = 1; node <= 3; node++) {
+		sim_kill(sim, node, SIM_DISK);
+		sim_start(sim, node);
+		sim_run(sim, PETAL_S(3));
+		assert_whole(sim, RING);
+		flow(10);
+	}
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_POWER);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_start(sim, node);
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP + 30);
+}
+
+static void follower__goes_through_failovers(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .delay_ns = PETAL_MS(300),
+				       .has_ids = true });
+	sim_reader_begin(ring, 0, 0);
+	ring->takes = true;
+	for (unsigned n = 0; n < 4; n++) {
+		sim_offer(sim, RING, DEEP / 4, PETAL_LEVEL_MEM2);
+		sim_run(sim, PETAL_MS(20 * seed + 7 * n));
+		fail_over(n % 2 == 0 ? SIM_PROCESS : SIM_POWER);
+	}
+	sim_take(sim, RING);
+	sim_run(sim, PETAL_S(3));
+	assert_int_equal(ring->reader.count, counts().messages);
+	assert_true(ring->reader.count >= DEEP);
+}
+
+static void read__begins_at_a_name_or_a_time(void)
+{
+	uint64_t after, time_ns;
+
+	begin_deep();
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP);
+	after = ring->reader.after;
+	sim_run(sim, PETAL_S(5));
+	time_ns = SIM_DAY_NS + sim_now_ns(sim);
+	flow(DEEP);
+	fail_over(SIM_POWER);
+	assert_int_equal(sim_read(sim, RING, after, 0), DEEP);
+	assert_int_equal(sim_read(sim, RING, 0, time_ns), DEEP);
+	assert_int_equal(ring->reader.first, DEEP + 1);
+	assert_int_equal(sim_read(sim, RING, 0, time_ns + PETAL_S(3600)), 0);
+}
+
+static void age__expires_packs_and_the_tail(void)
+{
+	uint64_t after;
+
+	begin_with((struct sim_shape){ .keep_ms = 20000 });
+	flow(1);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 1);
+	after = ring->reader.after;
+	flow(DEEP);
+	sim_run(sim, PETAL_S(10));
+	flow(DEEP);
+	assert_int_equal(counts().messages, 2 * DEEP + 1);
+	sim_run(sim, PETAL_S(12));
+	assert_in_range(sim_read(sim, RING, 0, 0), DEEP, DEEP + 100);
+	assert_int_equal(counts().oldest_ns, ring->reader.first_ns);
+	assert_int_equal(sim_read(sim, RING, after, 0), -ERANGE);
+	after = 0;
+	sim_run(sim, PETAL_S(12));
+	assert_no_packs();
+	fail_over(SIM_PROCESS);
+	assert_int_equal(sim_read(sim, RING, after, 0), 0);
+}
+
+static void size__is_kept_and_can_be_changed(void)
+{
+	begin_with((struct sim_shape){ .keep_bytes = 200 << 10 });
+	flow(2 * DEEP);
+	assert_in_range(counts().bytes, 170 << 10, 200 << 10);
+	assert_ok(sim_order(sim, other, KEEP ",'keep_bytes':65536}"));
+	fail_over(SIM_POWER);
+	assert_in_range(counts().bytes, 40 << 10, 64 << 10);
+	assert_int_equal(sim_read(sim, RING, 0, 0), counts().messages);
+	assert_ok(sim_order(sim, other, KEEP "}"));
+	assert_no_packs();
+	flow(10);
+	fail_over(SIM_POWER);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EINVAL);
+	assert_ok(sim_order(sim, other, KEEP ",'keep_ms':%u}", DAY_MS));
+	flow(20);
+	fail_over(SIM_POWER);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 20);
+}
+
+static void rows__outlast_many_epochs(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .data_bytes = 64 << 10 });
+	for (unsigned n = 0; n < 70; n++) {
+		flow(25);
+		assert_ok(
+			sim_order(sim, first,
+				  "{'op':'ring-move','name':'r0','primary':%u}",
+				  sim_member(sim, RING, 1)));
+		assert_in_range(counts().rows, 0, 20);
+	}
+	assert_true(counts().packs > 70);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 70 * 25);
+}
+
+/* The tail is carried through the traffic of the consumers, and keeps its times. */
+static void slow_queue__makes_few_files_and_sleeps(void)
+{
+	uint64_t time_ns, pos;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .message_bytes = 16,
+				       .result_percent = 50000,
+				       .is_sparse = true });
+	flow(1);
+	sim_run(sim, PETAL_S(2));
+	time_ns = SIM_DAY_NS + sim_now_ns(sim);
+	for (unsigned n = 0; n < 30; n++) {
+		flow(1);
+		sim_run(sim, PETAL_S(2));
+	}
+	assert_true(primary()->trim_pos > RING_BYTES);
+	pos = primary()->accepted.pos;
+	sim_run(sim, PETAL_S(10));
+	assert_int_equal(primary()->accepted.pos, pos);
+	assert_int_equal(sim_slot(&sim->nodes[sim_primary(sim, RING)], ring)
+				 ->members[(primary()->self + 1) % 3]
+				 .doze,
+			 DAEMON_DOZE_AGREED);
+	fail_over(SIM_POWER);
+	assert_int_equal(counts().packs, 1);
+	assert_int_equal(sim_read(sim, RING, 0, time_ns), 30);
+	assert_in_range(ring->reader.first_ns, time_ns, time_ns + PETAL_S(1));
+}
+
+static void full_disk__stops_producers_until_history_expires(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = 30000 });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	sim_crowd(sim, last, 0);
+	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	ring->takes = true;
+	sim_programs_wake(ring);
+	sim_run(sim, PETAL_S(15));
+	assert_true(sim_unanswered(sim, RING) > 0);
+	assert_true(petal_load(&primary()->log->marks->is_disk_full,
+			       PETAL_RELAXED));
+	/* The consumers have finished all that was put. */
+	assert_int_equal(primary()->holds[0].bytes + primary()->holds[1].bytes,
+			 0);
+	assert_int_equal(petal_shelves_count(primary(), 0).messages, 0);
+	assert_int_equal(sim_read(sim, RING, 0, 0),
+			 3 * DEEP - sim_unanswered(sim, RING));
+	assert_int_equal(sim_take(sim, RING), 3 * DEEP);
+}
+
+static void damaged_packs__are_read_from_other_members(void)
+{
+	begin_deep();
+	assert_true(sim_rot(sim, first, 1000, false) > 10);
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP);
+	sim_run(sim, PETAL_S(10));
+	assert_int_equal(sim_rotten(sim, first), 0);
+}
+
+static void lost_pack__is_reported_and_expires(void)
+{
+	uint64_t time_ns;
+
+	begin_with((struct sim_shape){ .keep_ms = 40000 });
+	flow(DEEP);
+	for (uint32_t node = 1; node <= 3; node++)
+		assert_int_equal(sim_rot(sim, node, 2, false), 2);
+	time_ns = SIM_DAY_NS + sim_now_ns(sim) + 1;
+	flow(DEEP);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	assert_int_equal(sim_read(sim, RING, 0, time_ns), DEEP);
+	sim_run(sim, PETAL_S(45));
+	assert_no_packs();
+}
+
+static uint64_t waiting(unsigned queue)
+{
+	struct petal_queue_counts all;
+
+	assert_open(sim, RING);
+	sim_run(sim, PETAL_MS(500));
+	petal_queue_counts(&primary()->log->queues[queue - 1], &all);
+	petal_queue_add_outside(&primary()->log->queues[queue - 1], &all);
+	return all.ready + all.delayed + all.behind + all.leased;
+}
+
+/* The ledger checks that the group finishes each message once. */
+static void group__gets_the_past_and_then_goes_live(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .delay_ns = PETAL_MS(400) });
+	flow(DEEP);
+	assert_ok(sim_order(sim, other, FOLLOW "}"));
+	assert_outcome(sim_order(sim, other, KEEP "}"), -EBUSY);
+	ring->takes = true;
+	for (unsigned n = 0; n < 3; n++) {
+		sim_offer(sim, RING, 100, PETAL_LEVEL_MEM2);
+		sim_run(sim, PETAL_MS(30 * seed));
+		fail_over(SIM_POWER);
+	}
+	flow(0);
+	assert_true(ring->shape.is_followed);
+	assert_ok(sim_order(sim, other, KEEP "}"));
+	sim_put(sim, RING, 50, PETAL_LEVEL_MEM2);
+	fail_over(SIM_POWER);
+	assert_int_equal(sim_take(sim, RING), DEEP + 350);
+}
+
+static void group__begins_at_a_name_and_holds_the_history(void)
+{
+	uint64_t after;
+
+	begin_with((struct sim_shape){ .keep_ms = 20000 });
+	flow(DEEP);
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP);
+	after = ring->reader.after;
+	flow(DEEP);
+	assert_outcome(sim_order(sim, other, FOLLOW ",'after':%" PRIu64 "}",
+				 2 * after + (1 << 30)),
+		       -EINVAL);
+	assert_ok(sim_order(sim, other, FOLLOW ",'after':%" PRIu64 "}", after));
+	assert_int_equal(waiting(SIM_COPY), DEEP);
+	sim_run(sim, PETAL_S(25));
+	fail_over(SIM_POWER);
+	assert_int_equal(waiting(SIM_COPY), DEEP);
+	assert_in_range(counts().messages, DEEP - 100, DEEP + 100);
+	while (sim_ask(sim, other,
+		       "{'op':'queue-purge','name':'r0','queue':'copy'}") < 0)
+		sim_run(sim, PETAL_MS(10));
+	assert_int_equal(waiting(SIM_COPY), 0);
+	assert_no_packs();
+}
+
+static void history__needs_a_cluster_without_old_nodes(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	assert_outcome(sim_order(sim, other, KEEP ",'keep_ms':1000}"),
+		       -PETAL_EVERSION);
+	assert_outcome(
+		sim_ask(sim, other,
+			"{'op':'ring-create','name':'r1','data_bytes':65536,"
+			"'queues':[{'name':'q','lease_ns':1,'keep_ms':1000}]}"),
+		-PETAL_EVERSION);
+	assert_marked(sim, "would lose a history");
+	assert_ok(sim_order(sim, other, "{'op':'spill','on':true}"));
+	assert_outcome(sim_order(sim, other, KEEP ",'keep_ms':-1}"), -EINVAL);
+	assert_outcome(sim_order(sim, other, FOLLOW "}"), -EINVAL);
+	assert_ok(sim_order(sim, other, "{'op':'spill','on':false}"));
+	assert_ok(sim_order(sim, other, KEEP ",'keep_ms':100000}"));
+	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_MS(500));
+	/* A pack makes older releases refuse the directory. */
+	assert_true(sim_pack_bytes(sim, last) > 0);
+}
+
+static void retention__is_parsed_and_printed(void **state)
+{
+	static const char *const good[] = { "7d", "100G", "90m,1536K", "off" };
+	static const char *const bad[] = {
+		"",      "7",  "d",  "0d",    "7d,",
+		"1d,2h", "1K", "7x", "7d 1G", "999999999999d",
+		"-1d"
+	};
+	char text[PETAL_RETENTION_TEXT_BYTES];
+	struct petal_retention retention;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+		assert_true(petal_retention_parse(good[i], strlen(good[i]),
+						  &retention));
+		assert_string_equal(petal_retention_text(retention, text),
+				    good[i]);
+	}
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+		assert_false(petal_retention_parse(bad[i], strlen(bad[i]),
+						   &retention));
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(retention__is_parsed_and_printed),
+		SCENE(history__outlives_its_consumers_and_all_disks),
+		SCENE(follower__goes_through_failovers),
+		SCENE(read__begins_at_a_name_or_a_time),
+		SCENE(age__expires_packs_and_the_tail),
+		SCENE(size__is_kept_and_can_be_changed),
+		SCENE(rows__outlast_many_epochs),
+		SCENE(slow_queue__makes_few_files_and_sleeps),
+		SCENE(full_disk__stops_producers_until_history_expires),
+		SCENE(damaged_packs__are_read_from_other_members),
+		SCENE(lost_pack__is_reported_and_expires),
+		SCENE(group__gets_the_past_and_then_goes_live),
+		SCENE(group__begins_at_a_name_and_holds_the_history),
+		SCENE(history__needs_a_cluster_without_old_nodes),
+	};
+
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
