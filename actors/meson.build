@@ -1,4 +1,11 @@
 actors_sources = files(
+  'durable/calls.c',
+  'durable/format.c',
+  'durable/handle.c',
+  'durable/proxy.c',
+  'durable/timers.c',
+  'durable/turn.c',
+  'durable/worker.c',
   'queue/age.c',
   'queue/fate.c',
   'queue/keys.c',

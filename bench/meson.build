@@ -405,6 +405,10 @@ if with_bench
   endif
 
   if with_fabric
+    executable('turns', 'turns.c', 'cells.c', 'queue_ring.c', 'method/trial.c', 'method/trio.c',
+      dependencies: [bench_dep, client_dep, redis_dep], kwargs: bench_install)
+    executable('takeover', 'takeover.c', 'cells.c', 'method/trio.c',
+      dependencies: [bench_dep, client_dep], kwargs: bench_install)
     executable('entity', 'entity.c', 'method/trio.c',
       dependencies: bench_dep, kwargs: bench_install)
   endif

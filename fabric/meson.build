@@ -444,6 +444,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'backup/file.c',
   'backup/prune.c',
   'backup/restore.c',
+  'cli/actors.c',
   'cli/channel.c',
   'cli/channel_child.c',
   'cli/channel_fields.c',

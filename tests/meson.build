@@ -404,6 +404,7 @@ by_name = ['25-channel', '26-channel-publish', '27-channel-call']
 # An example that needs nodes is run by the system test that starts them.
 examples_node = {
   'durable': '03-durable',
+  'actors': '30-bank',
   'errands': '14-errands',
   'far': '03-durable',
   'handle': '28-queue',
@@ -436,6 +437,7 @@ clients_node = {
   'register': ['register'],
   'relay': ['successor', 'distant'],
   'full': ['rude'],
+  'actors': ['durable'],
   'handle': ['handle'],
   'pullers': ['rude'],
   'quiet': ['sender'],
@@ -539,6 +541,7 @@ system_tests = {
   'restart': 300,
   'restarted': 120,
   'sealed': 300,
+  'actors': 300,
   'handle': 300,
   'sender': 120,
   'shop': 300,
@@ -657,6 +660,16 @@ if with_tests
     args: executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep),
     suite: 'long',
     timeout: patience * 300)
+  # system/actors.sh runs the same tests in a cluster.
+  test('durable',
+    executable('durable_test', 'unit/actors/durable_test.c',
+      c_args: '-DSIMULATED',
+      link_with: static_library('simulated-bank', 'examples/30-bank.c',
+        c_args: ['-Dmain=bank_main', '-Wno-missing-prototypes'],
+        include_directories: root_inc),
+      dependencies: [sim_dep, cmocka_dep]),
+    suite: 'unit',
+    timeout: patience * 60)
   test('causal',
     executable('causal_test', 'unit/actors/causal_test.c', dependencies: [sim_dep, cmocka_dep]),
     suite: 'unit',
@@ -897,7 +910,7 @@ if with_tests
   if with_petald and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
                     'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator',
-                    'networks', 'types']
+                    'networks', 'types', 'durable']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'system' : 'install',
@@ -1259,6 +1272,8 @@ if with_tests and with_petald
   endforeach
   clients += {'handle': executable('handle', 'system/handle.c',
     dependencies: [client_dep, jansson_dep])}
+  clients += {'durable': executable('durable_cluster_test', 'unit/actors/durable_test.c',
+    dependencies: [client_dep, cmocka_dep])}
   clients += {'native': executable('native', 'system/native.c', dependencies: front_dep)}
   examples = {}
   foreach name, title : examples_node

@@ -72,7 +72,11 @@ int petal_sim_main(int argc, char **argv, petal_sim_scenario *scenario);
  */
 int petal_sim_open(uint64_t seed, struct petal_sim **ret_sim);
 
-/** petal_sim_close() - end all processes of a simulation that petal_sim_open() has opened */
+/**
+ * petal_sim_close() - end all processes of a simulation that petal_sim_open() has opened
+ *
+ * The call also closes all handles of durable actors that are still open.
+ */
 void petal_sim_close(struct petal_sim *sim);
 
 /**
@@ -83,6 +87,18 @@ void petal_sim_close(struct petal_sim *sim);
  */
 int petal_sim_process(struct petal_sim *sim, const char *name,
 		      petal_sim_boot *boot, void *context);
+
+/**
+ * petal_sim_program() - add a process that runs the main function of a program
+ * @argv: ends with NULL, and must stay valid
+ *
+ * The program runs again after each crash. A status other than 0 fails the run. Its durable actors
+ * (fabric/actors.h) use rings in the simulator's memory. Since 0.4.0.
+ *
+ * Return: as petal_sim_process().
+ */
+int petal_sim_program(struct petal_sim *sim, const char *name,
+		      int (*program)(int argc, char **argv), char **argv);
 
 /**
  * petal_sim_options() - set the options of the schedulers of all processes that are added later
@@ -138,6 +154,16 @@ int petal_sim_run(struct petal_sim *sim, uint64_t for_ns);
  * Return: the scheduler, which is valid until a crash; NULL: the process does not run now.
  */
 struct petal_sched *petal_sim_sched(struct petal_sim *sim, const char *name);
+
+/**
+ * petal_sim_take() - remove the oldest message that durable actors have put into a plain queue
+ *
+ * The queue "dead" has their dead letters. Since 0.4.0.
+ *
+ * Return: its length; -ENOENT: there is none; -EMSGSIZE: it is longer than @size.
+ */
+int petal_sim_take(struct petal_sim *sim, const char *ring, const char *queue,
+		   void *ret_bytes, size_t size);
 
 /** petal_sim_now_ns() - the virtual time */
 uint64_t petal_sim_now_ns(const struct petal_sim *sim);

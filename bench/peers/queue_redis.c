@@ -4,6 +4,10 @@
  * acknowledgements of messages that were read ahead, and the next read. So a busy queue costs one
  * round trip for each batch. On disk, each of three servers syncs its log before it answers, and
  * one WAIT for a replica ends the pipeline.
+ *
+ * For turns, three servers keep all in memory, and a script takes the place of XACK. It
+ * acknowledges one message and changes one state. So the handler runs inside Redis, which saves the
+ * round trip in which a program would read the state.
  */
 #include <errno.h>
 #include <hiredis/hiredis.h>
@@ -11,11 +15,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/port.h"
 #include "bench/method/payload.h"
 #include "bench/peers/redis.h"
 #include "bench/queue.h"
 
 #define ID_BYTES 48u
+#define STATES 10000u
+#define SCRIPT                                                                 \
+	"if redis.call('XACK', KEYS[1], 'g', ARGV[1]) == 0 then return 0 end " \
+	"local old = redis.call('GET', KEYS[2]) or string.rep('0', 100) "      \
+	"redis.call('SET', KEYS[2], old:sub(2) .. ARGV[1]:sub(-1)) return 1"
 
 struct redis {
 	redisContext *link;
@@ -24,19 +34,24 @@ struct redis {
 	char ids[TRIAL_WINDOW_MAX][ID_BYTES]; /* of the taken messages */
 	uint64_t bytes;
 	uint8_t *payload;
+	char script[ID_BYTES]; /* its hash */
+	unsigned next;         /* state */
 };
 
-static struct redis memory, disk;
+static struct redis memory, disk, turns;
 
 static struct redis *of(const struct trial_system *system)
 {
+	if (system == &queue_redis_turns)
+		return &turns;
 	return system == &queue_redis ? &memory : &disk;
 }
 
 static int redis_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct redis *redis = of(system);
-	unsigned count = redis == &disk ? PETAL_REDIS_NODES_MAX : 1;
+	unsigned count = redis != &memory ? PETAL_REDIS_NODES_MAX : 1;
+	redisReply *reply;
 	uint16_t port;
 	int err;
 
@@ -48,6 +63,12 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 		err = petal_redis_open(port, &redis->link);
 	if (err < 0)
 		return err;
+	redisAppendCommand(redis->link, "SCRIPT LOAD %s", SCRIPT);
+	err = petal_redis_reply(redis->link, REDIS_REPLY_STRING, &reply);
+	if (err < 0)
+		return err;
+	snprintf(redis->script, sizeof(redis->script), "%s", reply->str);
+	freeReplyObject(reply);
 	redisAppendCommand(redis->link, "XGROUP CREATE q g $ MKSTREAM");
 	return petal_redis_reply(redis->link, REDIS_REPLY_STATUS, NULL);
 }
@@ -110,13 +131,26 @@ static int take_entries(struct redis *redis, unsigned count)
 	return err;
 }
 
+static void append_turn(struct redis *redis, const char *id)
+{
+	char key[16];
+	const char *words[] = { "EVALSHA", redis->script, "2", "q", key, id };
+
+	snprintf(key, sizeof(key), "cell/%u", redis->next++ % STATES);
+	redisAppendCommandArgv(redis->link, 6, words, NULL);
+}
+
 static void append_acks(struct redis *redis, unsigned count)
 {
 	const char *words[3 + TRIAL_WINDOW_MAX] = { "XACK", "q", "g" };
 
 	for (unsigned i = 0; i < count; i++)
 		words[3 + i] = redis->ids[i];
-	redisAppendCommandArgv(redis->link, 3 + (int)count, words, NULL);
+	for (unsigned i = 0; redis == &turns && i < count; i++)
+		append_turn(redis, redis->ids[i]);
+	if (redis != &turns)
+		redisAppendCommandArgv(redis->link, 3 + (int)count, words,
+				       NULL);
 	redis->taken -= count;
 	memmove(redis->ids, redis->ids + count,
 		(size_t)redis->taken * ID_BYTES);
@@ -132,7 +166,7 @@ static int expect_count(struct redis *redis, unsigned least)
 /* One round trip: the posted puts, @acks acknowledgements, and a read of what was put. */
 static int exchange(struct redis *redis, unsigned acks)
 {
-	bool waits = redis == &disk && acks > 0;
+	bool waits = redis != &memory && acks > 0;
 	unsigned puts = redis->posted;
 	int err = 0;
 
@@ -147,7 +181,9 @@ static int exchange(struct redis *redis, unsigned acks)
 		redisAppendCommand(redis->link, "WAIT 1 0");
 	for (unsigned i = 0; i < puts && err == 0; i++)
 		err = petal_redis_reply(redis->link, REDIS_REPLY_STRING, NULL);
-	if (err == 0 && acks > 0)
+	for (unsigned i = 0; redis == &turns && i < acks && err == 0; i++)
+		err = expect_count(redis, 1);
+	if (err == 0 && acks > 0 && redis != &turns)
 		err = expect_count(redis, acks);
 	if (err == 0 && puts > 0)
 		err = take_entries(redis, puts);
@@ -180,6 +216,17 @@ struct trial_system queue_redis = {
 	.levels = 1u << QUEUE_MEMORY,
 	.peer = true,
 	.remark = "hiredis; one pipeline of XADD, XACK and XREADGROUP",
+	TRIAL_CALLS(redis),
+};
+
+struct trial_system queue_redis_turns = {
+	.impl = "redis-script",
+	.package = "redis-server",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.peer = true,
+	.remark =
+		"hiredis; one pipeline of XADD, a script with XACK, GET and SET for each "
+		"message, XREADGROUP and WAIT 1; three servers",
 	TRIAL_CALLS(redis),
 };
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "actors/port.h"
 #include "bench/peers/redis.h"
 #include "bench/queue.h"
 #include "bench/replicate.h"
@@ -35,6 +36,8 @@ int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 struct trial_system queue_redis = ABSENT("redis-stream", 1u << QUEUE_MEMORY);
 struct trial_system queue_redis_disk =
 	ABSENT("redis-stream-aof", 1u << QUEUE_DISK);
+struct trial_system queue_redis_turns =
+	ABSENT("redis-script", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_redis =
 	ABSENT("redis-wait", 1u << REPLICATE_MEM2 | 1u << REPLICATE_MEM3);
 struct trial_system replicate_redis_aof =

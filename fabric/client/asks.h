@@ -14,4 +14,7 @@
 struct client_backend *client_asks_open(struct petal_client *client,
 					const unsigned *first);
 
+/* Whether only a ring's primary can serve the request of this call. */
+bool client_is_for_primary(const struct petal_client_call *call);
+
 #endif

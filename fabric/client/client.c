@@ -24,6 +24,7 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "fabric/client/asks.h"
 #include "fabric/client/confirm.h"
 #include "fabric/client/cut.h"
 #include "fabric/client/heartbeat.h"
@@ -863,6 +864,16 @@ static bool is_idempotent(const char *text)
 	const char *op = json_string_value(json_object_get(request, "op"));
 	bool is = op != NULL && strcmp(op, "ring-create") == 0 &&
 		  json_is_true(json_object_get(request, "may_exist"));
+
+	json_decref(request);
+	return is;
+}
+
+bool client_is_for_primary(const struct petal_client_call *call)
+{
+	json_t *request = json_loads(call->request, 0, NULL);
+	const char *op = json_string_value(json_object_get(request, "op"));
+	bool is = op != NULL && strcmp(op, "ring-queue") == 0;
 
 	json_decref(request);
 	return is;

@@ -1,5 +1,6 @@
 # The handle of fabric/client.h.
 client_sources = files(
+  'actors.c',
   'address.c',
   'asks.c',
   'client.c',

@@ -802,8 +802,8 @@ static void near_flush(struct client_backend *backend)
 static void start_ask(struct near *near, struct petal_client_call *call)
 {
 	/* Some requests are only for the ring's primary. */
-	if (near->is_remote && settings_of(near)->front != NULL &&
-	    may_pass(near, call)) {
+	if (near->is_remote && may_pass(near, call) &&
+	    (settings_of(near)->front != NULL || client_is_for_primary(call))) {
 		pass(near->inner, AT_INNER, call);
 		return;
 	}

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/client/asks.h"
 #include "fabric/client/cut.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
@@ -617,7 +618,7 @@ static void execute(struct native_call *one)
 	if (err == -EACCES)
 		front_count(native->parts->counts, FRONT_DENIED, 1);
 	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&
-	    one->caller->hello.ring[0])
+	    one->caller->hello.ring[0] && !client_is_for_primary(call))
 		err = front_ring(native->front, "", &one->ring);
 	if (err < 0) {
 		finish(one, err, why[0] ? why : NULL);

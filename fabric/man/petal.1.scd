@@ -102,6 +102,10 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
 *--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
+*petal* *send* [*--id* _ID_] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
+*petal* *ask* [*--id* _ID_] [*--json*] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
+*petal* *actors* [*--json*] [_OPTION_]... _RING_ [_KIND_ | _KIND_/_NAME_]
+
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
 *petal* *sim* [*--json*] [*--page* _OUT_ | *--no-page*] [*--seed* _N_] _FILE_++
@@ -167,6 +171,10 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 :  put lines into a queue
 |  *take*
 :  print the messages of a queue, and remove them from the queue
+|  *send*, *ask*
+:  send a message to a durable actor, and with *ask* print its answer
+|  *actors*
+:  list durable actors, or print the state of one
 |  *graph*
 :  draw a pipeline
 |  *sim*
@@ -1659,6 +1667,41 @@ These messages stay in the queue, unless you use one of these options:
 *--remove*
 	Remove the messages.
 
+# SEND, ASK AND ACTORS
+
+These commands reach durable actors, which the page docs/durable-actors.md describes. _RING_ is the
+name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is looked for as in
+*petalith-client*(3).
+
+*petal send* sends a message to the actor _KIND_/_NAME_, and ends when the ring has the message. No
+worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
+_MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
+with a dash. The ring and the queue of the kind are created if they do not exist.
+
+*petal ask* does the same, waits for the actor's turn, and prints the answer. An answer that is text
+gets a newline. If the handler fails, the command prints its text on standard error, and ends with
+1. After a timeout, the message may still take effect.
+
+*petal actors* lists the actors of the ring or of one _KIND_, in any order. Each line has the name,
+the version of the state, the number of timers, and the length and the start of the state. With
+_KIND_/_NAME_, the command prints the whole state of that actor. A state that is no text is printed
+as hexadecimal digits.
+
+*--id* _ID_
+	An idempotency id. For five minutes after the turn, the actor ignores another message with
+	this id, and *ask* prints the first answer again.
+
+*--json*
+	For *ask*, print an object with _ok_, and _answer_ or _error_. For *actors*, print a line
+	for each actor, with _actor_, _version_, _timers_, _bytes_ and _state_. If a value is no
+	text, its key ends with \_hex.
+
+*--timeout* _SECONDS_|*forever*
+	Give up after this time. Default: 30.
+
+*--dir* _DIR_
+	The directory of a node, if _RING_ is only a name. The option may be repeated.
+
 # GRAPH
 
 *petal graph* _FILE_ prints the pipeline in the language of Graphviz. If the pipeline is running,
@@ -1884,6 +1927,8 @@ A record that has reached a level survives these failures:
 	- *ready*: the node is not ready.
 	- *down*: a node has not ended, or could not write everything to its disk.
 	- *take*: the key of the queue does not open a message.
+	- *send*, *ask* and *actors*: the time is over, the handler has failed, or the actor to read
+	  does not exist.
 	- *run*: a worker has died again and again. With *--until-done* also: the pipeline has given
 	  up a message.
 	- *demo*: the demo could not run, was interrupted, or has lost or repeated a record.

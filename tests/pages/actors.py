@@ -60,6 +60,12 @@ def actors(shell, actors, faults):
     far.interrupt()
 
 
+def durable(shell, **pages):
+    page = pages["durable-actors"]
+    shell.write("counter.c", page.block("/* counter.c"))
+    shell.do(page.block("cc counter.c"), "3\n7\n", "counter/apples")
+
+
 def simulator(shell, simulator):
     page = simulator
     source = page.block("/* race.c")

@@ -35,6 +35,7 @@ WALKS = {
     "sqs": (unchanged.sqs, ["docs/sqs.md"]),
     "hosts": (library.hosts, ["docs/hosts.md"]),
     "actors": (actors.actors, ["docs/actors.md", "docs/faults.md"]),
+    "durable": (actors.durable, ["docs/durable-actors.md"]),
     "simulator": (actors.simulator, ["docs/simulator.md"]),
     "networks": (networks.networks, ["docs/networks.md"]),
     "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),

@@ -19,6 +19,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # The stamps of a data directory only have to differ between two starts from one copy. They rise
 # whatever the clock does (daemon_lineage_stamp()).
 # A dense sender only notices that channel_second_mark() changes, and then reads a monotonic clock.
+# A durable actor's timer that was postponed needs the time that is left, on any host. It is bounded
+# by the two delays (actors/durable/timers.c).
 # The simulator (topology/sim/libc.c) makes a virtual one.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
@@ -49,7 +51,7 @@ offences() (
 	find fabric topology actors rings -name '*.[ch]' \
 		! -path fabric/daemon/say.c ! -path fabric/sqs/job.c ! -path topology/sim/libc.c \
 		! -path fabric/front/certificate.c ! -path fabric/doctor/front.c \
-		! -path fabric/daemon/mirrors.c |
+		! -path fabric/daemon/mirrors.c ! -path actors/durable/timers.c |
 		grep -Ev '^fabric/(backup|cli|demo|local|pipeline|report)/' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )

@@ -196,6 +196,7 @@ static void cut_end(void *arg, const void *bytes, size_t length)
 	sim->cuts[i] = sim->cuts[--sim->cut_count];
 	cut_say(sim, rule, "returns");
 	network_cut(sim);
+	store_cut(sim);
 }
 
 static int rule_add(struct petal_sim *sim, struct petal_fault **rules,

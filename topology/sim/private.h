@@ -18,6 +18,7 @@
  *
  *    sim.c       processes: their boots, turns and crashes
  *    network.c   gates and links, around the steps of topology/gate.h
+ *    store.c     the rings of durable actors
  *    fates.c     rules, and what they do to each message
  *    record.c    what a run leaves behind
  *    libc.c      the clock, sleep and random numbers of the C library
@@ -128,6 +129,8 @@ struct sim_process {
 	const char *node;
 	petal_sim_boot *boot;
 	void *context;
+	int (*program)(int argc,
+		       char **argv); /* NULL: none; @context is its argv */
 	struct petal_sched_options options;
 	struct petal_sched *sched; /* NULL: the process is down */
 	struct petal_address porter;
@@ -194,6 +197,7 @@ struct petal_sim {
 	size_t rule_count, cut_count;
 	petal_sim_describer *describe;
 	struct sim_history *history;
+	struct sim_ring *rings;
 };
 
 /* ---- sim.c ---- */
@@ -223,6 +227,14 @@ void network_lose(struct sim_process *process, bool with_router);
 /* Breaks and mends links, after a change of the cuts. */
 void network_cut(struct petal_sim *sim);
 void network_free(struct sim_process *process);
+
+/* ---- store.c ---- */
+
+/* Ends the handles of a process. @is_silent: its host is gone, so its leases have to expire. */
+void store_lose(struct sim_process *process, bool is_silent);
+/* Lets the calls go on that a cut has held up. */
+void store_cut(struct petal_sim *sim);
+void store_free(struct petal_sim *sim);
 
 /* ---- fates.c ---- */
 

@@ -329,6 +329,7 @@ void sim_crash(struct sim_process *process, uint64_t for_ns, bool with_router)
 	if (process->sched || boot_ns > process->boot_ns)
 		process->boot_ns = boot_ns;
 	process_stop(process);
+	store_lose(process, with_router);
 	network_lose(process, with_router);
 	sim_serve(process);
 }
@@ -384,6 +385,33 @@ int petal_sim_process(struct petal_sim *sim, const char *name,
 	sim->end = &process->next;
 	sim_serve_after(process, 0);
 	return 0;
+}
+
+static int boot_program(struct petal_sched *sched, void *context)
+{
+	const struct sim_process *process = sim_current->running;
+	char **argv = context;
+	int argc = 0, status;
+
+	(void)sched;
+	while (argv[argc])
+		argc++;
+	status = process->program(argc, argv);
+	if (status != 0)
+		petal_sim_fail(process->sim, "%s has ended with the status %d",
+			       process->name, status);
+	return 0;
+}
+
+int petal_sim_program(struct petal_sim *sim, const char *name,
+		      int (*program)(int argc, char **argv), char **argv)
+{
+	int err = petal_sim_process(
+		sim, name, program && argv ? boot_program : NULL, argv);
+
+	if (err == 0)
+		sim_find(sim, name)->program = program;
+	return err;
 }
 
 void petal_sim_options(struct petal_sim *sim,
@@ -508,10 +536,13 @@ void petal_sim_close(struct petal_sim *sim)
 	if (!sim)
 		return;
 	variables_lend(sim, NULL);
+	for (struct sim_process *process = sim->first; process;
+	     process = process->next)
+		process_stop(process);
+	store_free(sim);
 	for (struct sim_process *process = sim->first, *next; process;
 	     process = next) {
 		next = process->next;
-		process_stop(process);
 		network_free(process);
 		free(process);
 	}

@@ -1,0 +1,477 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The calls of programs. An ask puts its message, and at the same time waits for a value under the
+ * key of its answer. The turn's record sets that value, so the answer survives what the turn does.
+ *
+ * The asker deletes the value after it has read it, and the value of a dead asker expires. With an
+ * id, the key follows from the actor and the id, and the value stays until it expires. It is then
+ * both the first answer, and the worker's proof that a message is a repetition.
+ */
+#include "actors/durable/private.h"
+
+#define SWEEP_KEYS 128u
+#define SWEEP_NS PETAL_MS(20)
+#define SCAN_MOST 256u
+
+struct request {
+	TAILQ_ENTRY(request) link;
+	struct petal_durable *durable;
+	struct petal_durable_call *call;
+	struct store_call put, get;
+	bool is_putting, is_getting;
+	bool is_cancelled;
+	bool is_decided; /* the answer or a definite error has come */
+	bool keeps_answer;
+	int result;
+	struct buffer text; /* the answer, or the sentence of the error */
+	struct store_output output;
+	char to[PETAL_TURN_NAME_MAX + 1];
+	char kind[STORE_QUEUE_BYTES];
+	unsigned kind_count; /* of a list: in @bytes, and not scanned yet */
+	uint8_t bytes[];     /* the message, or names of kinds */
+};
+
+struct sweep {
+	struct store_call call;
+	struct store_output outputs[SWEEP_KEYS];
+};
+
+/* Deleting answers. */
+
+static void on_sweep(struct store_call *call, int result, const char *why)
+{
+	(void)result;
+	(void)why;
+	free(STORE_OF(call, struct sweep, call));
+}
+
+void caller_sweep(struct petal_durable *durable)
+{
+	struct sweep *sweep = durable->caller.sweep;
+
+	durable->caller.sweep = NULL;
+	if (sweep == NULL)
+		return;
+	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
+	durable_start(durable, &sweep->call);
+}
+
+/* Without memory, the answer expires. */
+static void forget_answer(struct petal_durable *durable, uint64_t key)
+{
+	struct caller *caller = &durable->caller;
+	struct sweep *sweep = caller->sweep;
+
+	if (sweep == NULL) {
+		caller->sweep = sweep = malloc(sizeof(*sweep));
+		if (sweep == NULL)
+			return;
+		sweep->call = (struct store_call){ .verb = STORE_COMMIT,
+						   .outputs = sweep->outputs,
+						   .done = on_sweep };
+		caller->sweep_ns = petal_clock_now_ns() + SWEEP_NS;
+	}
+	sweep->outputs[sweep->call.output_count++] = (struct store_output){
+		.queue = STORE_ANSWERS, .effect = STORE_DELETE, .key = key
+	};
+	if (sweep->call.output_count == SWEEP_KEYS)
+		caller_sweep(durable);
+}
+
+/* Results. */
+
+static void set_result(struct request *request, int result, const void *bytes,
+		       size_t length)
+{
+	uint8_t *copy = malloc(length + 1);
+
+	free(request->text.bytes);
+	request->text = (struct buffer){ copy, length };
+	request->result = copy == NULL ? -ENOMEM : result;
+	if (copy == NULL)
+		return;
+	if (length > 0)
+		memcpy(copy, bytes, length);
+	copy[length] = 0;
+}
+
+PRINTS(3)
+static void set_error(struct request *request, int err, const char *format, ...)
+{
+	char text[DURABLE_TEXT_BYTES];
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(text, sizeof(text), format, arguments);
+	va_end(arguments);
+	set_result(request, err, text, strlen(text));
+}
+
+static void end_if_over(struct request *request)
+{
+	if (request->is_putting || request->is_getting)
+		return;
+	TAILQ_INSERT_TAIL(&request->durable->caller.ended, request, link);
+	request->durable->is_due = true;
+}
+
+static void request_free(struct request *request)
+{
+	if (request != NULL)
+		free(request->text.bytes);
+	free(request);
+}
+
+void caller_forget(struct caller *caller)
+{
+	request_free(caller->kept);
+	caller->kept = NULL;
+}
+
+static void deliver(struct petal_durable *durable, struct request *request)
+{
+	struct petal_durable_call *call = request->call;
+	const char *text = (const char *)request->text.bytes;
+
+	call->result = request->result;
+	call->answer = call->why = NULL;
+	call->answer_length = 0;
+	if (request->result < 0) {
+		call->why = text != NULL ? text : DURABLE_NO_MEMORY;
+		durable_fail(durable, 0, "%s", call->why);
+	} else if (text != NULL) {
+		call->answer = text;
+		call->answer_length = (uint32_t)request->text.length;
+	}
+	call->private_word = NULL;
+	if (call == durable->caller.waited) {
+		caller_forget(&durable->caller);
+		durable->caller.kept = request;
+		durable->caller.waited = NULL;
+	} else if (call->done != NULL) {
+		call->done(call);
+	}
+}
+
+uint64_t caller_step(struct petal_durable *durable)
+{
+	struct caller *caller = &durable->caller;
+	struct request *request;
+
+	while ((request = TAILQ_FIRST(&caller->ended)) != NULL) {
+		TAILQ_REMOVE(&caller->ended, request, link);
+		if (!durable->is_abandoned)
+			deliver(durable, request);
+		if (request != caller->kept)
+			request_free(request);
+	}
+	if (caller->sweep != NULL && petal_clock_now_ns() >= caller->sweep_ns)
+		caller_sweep(durable);
+	return caller->sweep != NULL ? caller->sweep_ns : PETAL_CLOCK_NEVER;
+}
+
+/* Send and ask. */
+
+static void on_put(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, put);
+
+	request->is_putting = false;
+	if (result < 0 && !request->is_decided) {
+		set_error(request, result, "%s", why);
+		request->is_decided = result != -ETIMEDOUT &&
+				      result != -ENODATA;
+		if (request->is_decided && request->is_getting &&
+		    !request->durable->is_closing)
+			durable_cancel(request->durable, &request->get);
+	}
+	end_if_over(request);
+}
+
+static void on_answer(struct store_call *call, const struct store_item *item)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	struct durable_answer answer;
+
+	request->is_decided = true;
+	if (durable_answer_read(item->value, item->value_length, &answer) < 0)
+		set_error(request, -EBADMSG,
+			  "the answer of '%s' has an unknown format",
+			  request->to);
+	else
+		set_result(request, answer.error, answer.bytes, answer.length);
+	if (!request->keeps_answer && !request->durable->is_closing)
+		forget_answer(request->durable, call->key);
+}
+
+static void on_await(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	request->is_getting = false;
+	if (result < 0 && !request->is_decided)
+		set_error(request, result == -EAGAIN ? -ETIMEDOUT : result,
+			  "%s", why);
+	else if (!request->is_decided)
+		set_error(request, -ETIMEDOUT,
+			  "'%s' has not answered in time: does a worker serve "
+			  "the kind '%s'?",
+			  request->to, request->kind);
+	end_if_over(request);
+}
+
+static uint64_t key_of_id(const char *to, const char *id)
+{
+	char both[2 * (PETAL_TURN_NAME_MAX + 1)];
+
+	return durable_key(both,
+			   (size_t)(stpcpy(stpcpy(both, to) + 1, id) - both));
+}
+
+static void begin_message(struct request *request,
+			  struct durable_message *message)
+{
+	const struct petal_durable_call *call = request->call;
+	struct petal_durable *durable = request->durable;
+
+	request->keeps_answer = message->has_id;
+	if (message->has_id)
+		message->token = key_of_id(call->to, call->id);
+	else if (message->role == DURABLE_ASK)
+		message->token = durable_token(durable);
+	durable_message_write(message, request->bytes);
+	request->output = (struct store_output){
+		.queue = request->kind,
+		.effect = STORE_SEND,
+		.length = (uint32_t)durable_message_bytes(message),
+		.bytes = request->bytes,
+		.key = durable_key_of(durable, call->to),
+	};
+	request->put = (struct store_call){
+		.verb = STORE_COMMIT,
+		.deadline_ns = call->deadline_ns,
+		.outputs = &request->output,
+		.output_count = 1,
+		.done = on_put,
+	};
+	request->is_putting = true;
+	durable_start(durable, &request->put);
+	if (message->role != DURABLE_ASK)
+		return;
+	request->get = (struct store_call){
+		.verb = STORE_AWAIT,
+		.queue = STORE_ANSWERS,
+		.key = message->token,
+		.deadline_ns = call->deadline_ns,
+		.each = on_answer,
+		.done = on_await,
+	};
+	request->is_getting = true;
+	durable_start(durable, &request->get);
+}
+
+/* Read and list. */
+
+static void show(struct request *request, struct durable_entry entry)
+{
+	char name[STORE_QUEUE_BYTES + PETAL_TURN_NAME_MAX + 1];
+	struct petal_durable_actor actor = {
+		.size = sizeof(actor),
+		.name = name,
+		.state_length = (uint32_t)entry.state.left,
+		.version = entry.version,
+	};
+	struct durable_timer timer;
+
+	snprintf(name, sizeof(name), "%s/%s", request->kind, entry.name);
+	if (request->get.verb == STORE_READ && strcmp(name, request->to) != 0)
+		return;
+	while (durable_timer_next(&entry.timers, &timer))
+		actor.timers++;
+	/* The copy is aligned. */
+	set_result(request, 0, entry.state.at, entry.state.left);
+	actor.state = request->text.bytes;
+	request->is_decided = request->get.verb == STORE_READ;
+	if (request->result == 0 && request->call->each != NULL)
+		request->call->each(request->call, &actor);
+}
+
+static void on_value(struct store_call *call, const struct store_item *item)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	struct durable_reader entries = { 0 };
+	struct durable_entry entry;
+
+	if (request->result < 0 || request->durable->is_closing)
+		return;
+	if (durable_value_read(item->value, item->value_length, &entries) < 0)
+		set_error(request, -EBADMSG,
+			  "the queue '%s' has a value that is no state of an "
+			  "actor of this release",
+			  request->kind);
+	while (request->result == 0 && durable_entry_next(&entries, &entry))
+		show(request, entry);
+}
+
+static char *kind_at(struct request *request, unsigned i)
+{
+	return (char *)request->bytes + (size_t)i * STORE_QUEUE_BYTES;
+}
+
+static void on_kind(struct store_call *call, const struct store_item *item)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (request->kind_count < STORE_QUEUES_MAX &&
+	    durable_kind_fault(item->value) == NULL)
+		strcpy(kind_at(request, request->kind_count++), item->value);
+}
+
+/* Returns false if the list is complete. */
+static bool list_more(struct request *request)
+{
+	struct store_call *call = &request->get;
+
+	if (call->key == 0 && request->kind_count == 0)
+		return false;
+	if (request->is_cancelled || request->durable->is_closing) {
+		set_error(request, -ETIMEDOUT, "the list is not complete");
+		return false;
+	}
+	if (call->key == 0)
+		strcpy(request->kind, kind_at(request, --request->kind_count));
+	call->verb = STORE_SCAN;
+	call->each = on_value;
+	durable_start(request->durable, call);
+	return true;
+}
+
+static void on_look(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (result < 0)
+		set_error(request, result, "%s", why);
+	else if (request->result == 0 && call->verb != STORE_READ &&
+		 list_more(request))
+		return;
+	else if (request->result == 0 && call->verb == STORE_READ &&
+		 !request->is_decided)
+		set_error(request, -ENOENT, "there is no actor '%s'",
+			  request->to);
+	request->is_getting = false;
+	end_if_over(request);
+}
+
+static void begin_look(struct request *request)
+{
+	bool is_read = request->call->verb == PETAL_DURABLE_READ;
+	bool has_kind = request->kind[0] != 0;
+
+	request->get = (struct store_call){
+		.verb = is_read    ? STORE_READ
+			: has_kind ? STORE_SCAN
+				   : STORE_QUEUES,
+		.most = SCAN_MOST,
+		.queue = request->kind,
+		.key = is_read ? durable_key_of(request->durable, request->to)
+			       : 0,
+		.deadline_ns = request->call->deadline_ns,
+		.each = has_kind ? on_value : on_kind,
+		.done = on_look,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
+}
+
+/* Starting. */
+
+static int check_call(struct petal_durable *durable,
+		      const struct petal_durable_call *call,
+		      char ret_kind[STORE_QUEUE_BYTES])
+{
+	const char *fault = NULL;
+
+	if (call->size < sizeof(*call) || call->to == NULL ||
+	    call->verb < PETAL_DURABLE_SEND || call->verb > PETAL_DURABLE_LIST)
+		return durable_fail(
+			durable, -EINVAL,
+			"a call needs its size, a verb and an actor");
+	if (durable->is_closing || durable->store == NULL)
+		return durable_fail(durable, -EINVAL, "the handle is not open");
+	if (call->verb != PETAL_DURABLE_LIST)
+		fault = durable_actor_fault(call->to, ret_kind);
+	else if (call->to[0] != 0 &&
+		 (fault = durable_kind_fault(call->to)) == NULL)
+		strcpy(ret_kind, call->to);
+	if (fault != NULL)
+		return durable_fail(durable, -EINVAL,
+				    "'%.255s' names no actor, expected %s",
+				    call->to, fault);
+	if (call->verb > PETAL_DURABLE_ASK)
+		return 0;
+	if ((fault = durable_method_fault(call->method)) != NULL)
+		return durable_fail(durable, -EINVAL,
+				    "the method is wrong, expected %s", fault);
+	if (call->id != NULL &&
+	    (fault = durable_method_fault(call->id)) != NULL)
+		return durable_fail(durable, -EINVAL,
+				    "the id is wrong, expected %s", fault);
+	if (call->length >= DURABLE_LENGTH_MAX)
+		return durable_fail(durable, -EMSGSIZE,
+				    "the message has %zu bytes, expected less "
+				    "than 16 MiB",
+				    call->length);
+	return 0;
+}
+
+int petal_durable_start(struct petal_durable *durable,
+			struct petal_durable_call *call)
+{
+	char kind[STORE_QUEUE_BYTES] = "";
+	int err = check_call(durable, call, kind);
+	struct durable_message message;
+	struct request *request;
+
+	if (err < 0)
+		return err;
+	message = (struct durable_message){
+		.role = call->verb == PETAL_DURABLE_ASK ? DURABLE_ASK
+							: DURABLE_SEND,
+		.has_id = call->id != NULL,
+		.to = call->to,
+		.method = call->method,
+		.bytes = call->bytes,
+		.length = call->length,
+	};
+	request = malloc(
+		sizeof(*request) +
+		(call->verb <= PETAL_DURABLE_ASK
+			 ? durable_message_bytes(&message)
+			 : (size_t)STORE_QUEUES_MAX * STORE_QUEUE_BYTES));
+	if (request == NULL)
+		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
+	*request = (struct request){ .durable = durable, .call = call };
+	strcpy(request->to, call->to);
+	strcpy(request->kind, kind);
+	call->private_word = request;
+	if (call->verb <= PETAL_DURABLE_ASK)
+		begin_message(request, &message);
+	else
+		begin_look(request);
+	return 0;
+}
+
+void petal_durable_cancel(struct petal_durable *durable,
+			  struct petal_durable_call *call)
+{
+	struct request *request = call->private_word;
+
+	if (request == NULL || durable->is_closing)
+		return;
+	request->is_cancelled = true;
+	if (request->is_putting)
+		durable_cancel(durable, &request->put);
+	if (request->is_getting)
+		durable_cancel(durable, &request->get);
+}

@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "actors/durable/format.h"
+
+#include <errno.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "actors/durable/store.h"
+
+enum { MESSAGE = 0xd5, ANSWER, VALUE };
+
+#define FORMAT 1u
+
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "layout");
+
+struct message_head {
+	uint8_t magic, format, role, has_id;
+	int32_t error;
+	uint64_t token;
+};
+
+struct entry_head {
+	uint32_t version, state_length, timers_length;
+};
+
+struct __attribute__((packed)) timer_head {
+	uint64_t token, armed_ns, due_ns;
+	uint32_t length;
+};
+
+static uint8_t *put(uint8_t *to, const void *bytes, size_t length)
+{
+	if (length > 0)
+		memcpy(to, bytes, length);
+	return to + length;
+}
+
+static size_t text_bytes(const char *text)
+{
+	return text == NULL ? 1 : strlen(text) + 1;
+}
+
+static uint8_t *put_text(uint8_t *to, const char *text)
+{
+	return put(to, text == NULL ? "" : text, text_bytes(text));
+}
+
+static bool cut(struct durable_reader *reader, size_t length,
+		struct durable_reader *ret_part)
+{
+	if (length > reader->left)
+		return false;
+	*ret_part = (struct durable_reader){ reader->at, length };
+	reader->at += length;
+	reader->left -= length;
+	return true;
+}
+
+static bool get(struct durable_reader *reader, void *to, size_t length)
+{
+	struct durable_reader part;
+
+	return cut(reader, length, &part) && put(to, part.at, length) != NULL;
+}
+
+static bool get_text(struct durable_reader *reader, const char **ret_text)
+{
+	struct durable_reader part;
+	size_t length;
+
+	*ret_text = (const char *)reader->at;
+	length = strnlen(*ret_text, reader->left);
+	return length <= PETAL_TURN_NAME_MAX && cut(reader, length + 1, &part);
+}
+
+static int check_format(const uint8_t *bytes, size_t length, uint8_t magic)
+{
+	if (length < 2 || bytes[0] != magic || bytes[1] == 0)
+		return -EBADMSG;
+	return bytes[1] > FORMAT ? -EPROTO : 0;
+}
+
+/* Messages and answers. */
+
+size_t durable_message_bytes(const struct durable_message *message)
+{
+	return sizeof(struct message_head) + text_bytes(message->to) +
+	       text_bytes(message->method) + text_bytes(message->from) +
+	       text_bytes(message->then) + message->length;
+}
+
+void durable_message_write(const struct durable_message *message, uint8_t *to)
+{
+	const struct message_head head = {
+		.magic = MESSAGE,
+		.format = FORMAT,
+		.role = (uint8_t)message->role,
+		.has_id = message->has_id,
+		.error = message->error,
+		.token = message->token,
+	};
+
+	to = put(to, &head, sizeof(head));
+	to = put_text(to, message->to);
+	to = put_text(to, message->method);
+	to = put_text(to, message->from);
+	to = put_text(to, message->then);
+	put(to, message->bytes, message->length);
+}
+
+int durable_message_read(const void *bytes, size_t length,
+			 struct durable_message *ret_message)
+{
+	struct durable_reader reader = { bytes, length };
+	int err = check_format(bytes, length, MESSAGE);
+	struct durable_message message;
+	struct message_head head;
+
+	if (err < 0)
+		return err;
+	if (!get(&reader, &head, sizeof(head)) || head.role < DURABLE_SEND ||
+	    head.role > DURABLE_ALARM || head.error > 0 ||
+	    head.has_id > (head.role <= DURABLE_ASK) ||
+	    ((head.has_id || head.role == DURABLE_ASK) && head.token == 0) ||
+	    !get_text(&reader, &message.to) ||
+	    !get_text(&reader, &message.method) ||
+	    !get_text(&reader, &message.from) ||
+	    !get_text(&reader, &message.then))
+		return -EBADMSG;
+	message.role = head.role;
+	message.has_id = head.has_id;
+	message.error = head.error;
+	message.token = head.token;
+	message.bytes = reader.at;
+	message.length = reader.left;
+	*ret_message = message;
+	return 0;
+}
+
+void durable_answer_write(const struct durable_answer *answer, uint8_t *to)
+{
+	const int32_t error = answer->error;
+
+	to = put(to, (const uint8_t[]){ ANSWER, FORMAT }, 2);
+	put(put(to, &error, sizeof(error)), answer->bytes, answer->length);
+}
+
+int durable_answer_read(const void *bytes, size_t length,
+			struct durable_answer *ret_answer)
+{
+	int err = check_format(bytes, length, ANSWER);
+	const uint8_t *at = bytes;
+	int32_t error;
+
+	if (err < 0 || length < DURABLE_ANSWER_HEAD_BYTES)
+		return err < 0 ? err : -EBADMSG;
+	memcpy(&error, at + 2, sizeof(error));
+	if (error > 0)
+		return -EBADMSG;
+	*ret_answer = (struct durable_answer){
+		.error = error,
+		.bytes = at + DURABLE_ANSWER_HEAD_BYTES,
+		.length = length - DURABLE_ANSWER_HEAD_BYTES,
+	};
+	return 0;
+}
+
+/* Values. */
+
+uint8_t *durable_value_write(uint8_t *to)
+{
+	return put(to, (const uint8_t[]){ VALUE, FORMAT },
+		   DURABLE_VALUE_HEAD_BYTES);
+}
+
+int durable_value_read(const void *bytes, size_t length,
+		       struct durable_reader *ret_entries)
+{
+	struct durable_reader all = { 0 }, rest;
+	struct durable_entry entry;
+	struct durable_timer timer;
+
+	if (bytes != NULL) {
+		int err = check_format(bytes, length, VALUE);
+
+		if (err < 0)
+			return err;
+		all.at = (const uint8_t *)bytes + DURABLE_VALUE_HEAD_BYTES;
+		all.left = length - DURABLE_VALUE_HEAD_BYTES;
+	}
+	for (rest = all; rest.left > 0;) {
+		if (!durable_entry_next(&rest, &entry))
+			return -EBADMSG;
+		while (entry.timers.left > 0) {
+			if (!durable_timer_next(&entry.timers, &timer))
+				return -EBADMSG;
+		}
+	}
+	*ret_entries = all;
+	return 0;
+}
+
+size_t durable_entry_bytes(const struct durable_entry *entry)
+{
+	return sizeof(struct entry_head) + text_bytes(entry->name) +
+	       entry->state.left + entry->timers.left;
+}
+
+uint8_t *durable_entry_write(const struct durable_entry *entry, uint8_t *to)
+{
+	const struct entry_head head = { entry->version,
+					 (uint32_t)entry->state.left,
+					 (uint32_t)entry->timers.left };
+
+	to = put_text(put(to, &head, sizeof(head)), entry->name);
+	to = put(to, entry->state.at, entry->state.left);
+	return put(to, entry->timers.at, entry->timers.left);
+}
+
+bool durable_entry_next(struct durable_reader *entries,
+			struct durable_entry *ret_entry)
+{
+	struct entry_head head;
+
+	if (!get(entries, &head, sizeof(head)))
+		return false;
+	ret_entry->version = head.version;
+	return get_text(entries, &ret_entry->name) &&
+	       cut(entries, head.state_length, &ret_entry->state) &&
+	       cut(entries, head.timers_length, &ret_entry->timers);
+}
+
+size_t durable_timer_bytes(const struct durable_timer *timer)
+{
+	return sizeof(struct timer_head) + text_bytes(timer->name) +
+	       timer->message.left;
+}
+
+uint8_t *durable_timer_write(const struct durable_timer *timer, uint8_t *to)
+{
+	const struct timer_head head = { timer->token, timer->armed_ns,
+					 timer->due_ns,
+					 (uint32_t)timer->message.left };
+
+	to = put_text(put(to, &head, sizeof(head)), timer->name);
+	return put(to, timer->message.at, timer->message.left);
+}
+
+bool durable_timer_next(struct durable_reader *timers,
+			struct durable_timer *ret_timer)
+{
+	struct timer_head head;
+
+	if (!get(timers, &head, sizeof(head)))
+		return false;
+	ret_timer->token = head.token;
+	ret_timer->armed_ns = head.armed_ns;
+	ret_timer->due_ns = head.due_ns;
+	return get_text(timers, &ret_timer->name) &&
+	       cut(timers, head.length, &ret_timer->message);
+}
+
+/* Names. */
+
+uint64_t durable_key(const void *bytes, size_t length)
+{
+	static const uint8_t seed[crypto_shorthash_KEYBYTES] = "durable actors";
+	uint64_t key;
+
+	crypto_shorthash((uint8_t *)&key, bytes, length, seed);
+	return key == 0 ? 1 : key;
+}
+
+static bool is_of_queue(char c)
+{
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+	       (c >= '0' && c <= '9') || c == '-' || c == '_';
+}
+
+const char *durable_queue_fault(const char *name)
+{
+	size_t length = 0;
+
+	while (name != NULL && is_of_queue(name[length]))
+		length++;
+	return length == 0 || length > PETAL_KIND_NAME_MAX || name[length] != 0
+		       ? "1 to 31 letters, digits, '-' or '_'"
+		       : NULL;
+}
+
+const char *durable_kind_fault(const char *name)
+{
+	if (durable_queue_fault(name) != NULL)
+		return "a kind of 1 to 31 letters, digits, '-' or '_'";
+	return strcmp(name, STORE_DEAD) == 0 || strcmp(name, STORE_ANSWERS) == 0
+		       ? "another kind than '" STORE_DEAD
+			 "' and '" STORE_ANSWERS "'"
+		       : NULL;
+}
+
+const char *durable_method_fault(const char *method)
+{
+	size_t length = 0;
+
+	while (method != NULL && (uint8_t)method[length] >= ' ' &&
+	       method[length] != 0x7f)
+		length++;
+	return method == NULL || length > PETAL_TURN_NAME_MAX ||
+			       method[length] != 0
+		       ? "up to 255 bytes without control characters"
+		       : NULL;
+}
+
+const char *durable_actor_fault(const char *name, char *ret_kind)
+{
+	const char *slash = name == NULL ? NULL : strchr(name, '/');
+	const char *fault = durable_method_fault(name);
+	size_t length;
+
+	if (slash == NULL || slash[1] == 0)
+		return "KIND/NAME";
+	length = (size_t)(slash - name);
+	if (length > PETAL_KIND_NAME_MAX)
+		length = 0;
+	*put((uint8_t *)ret_kind, name, length) = 0;
+	return fault != NULL ? fault : durable_kind_fault(ret_kind);
+}

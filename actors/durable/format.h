@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_DURABLE_FORMAT_H
+#define PETAL_ACTORS_DURABLE_FORMAT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/**
+ * DOC: format - the stored bytes of durable actors
+ *
+ * Numbers are little-endian, and nothing is aligned. Each text ends with a 0. A key has only 64
+ * bits, so a value has an entry for each actor with that key, and a message has the full name.
+ *
+ *    message   0xd5 | format | role | has id | error:4 | token:8 | to | method | from | then |
+ *              bytes
+ *    answer    0xd6 | format | error:4 | bytes, or the error's text
+ *    value     0xd7 | format | entry ...
+ *    entry     version:4 | state length:4 | length of timers:4 | NAME | state | timer ...
+ *    timer     token:8 | armed:8 | due:8 | length:4 | name | bytes
+ *
+ * The functions that read return 0, -EBADMSG, or -EPROTO for the format of a later release.
+ */
+
+#define DURABLE_LENGTH_MAX (16u << 20)
+
+enum durable_role {
+	DURABLE_SEND = 1, /* token: the key of the answer, if it has an id */
+	DURABLE_ASK,      /* from a program. token: the key of the answer */
+	DURABLE_CALL,     /* an ask from an actor. token: the tag */
+	DURABLE_REPLY,    /* its answer. token: the tag */
+	DURABLE_ALARM,    /* token: that of the timer "method" */
+};
+
+struct durable_message {
+	enum durable_role role;
+	bool has_id;
+	int error;
+	uint64_t token;
+	const char *to, *method, *from, *then; /* for writing, NULL is "" */
+	const void *bytes;
+	size_t length;
+};
+
+size_t durable_message_bytes(const struct durable_message *message);
+void durable_message_write(const struct durable_message *message, uint8_t *to);
+int durable_message_read(const void *bytes, size_t length,
+			 struct durable_message *ret_message);
+
+#define DURABLE_ANSWER_HEAD_BYTES 6u
+
+struct durable_answer {
+	int error;
+	const void *bytes;
+	size_t length;
+};
+
+void durable_answer_write(const struct durable_answer *answer, uint8_t *to);
+int durable_answer_read(const void *bytes, size_t length,
+			struct durable_answer *ret_answer);
+
+/* The unread part of a value, or of a list of timers. */
+struct durable_reader {
+	const uint8_t *at;
+	size_t left;
+};
+
+#define DURABLE_VALUE_HEAD_BYTES 2u
+
+struct durable_entry {
+	const char *name;
+	uint32_t version;
+	struct durable_reader state, timers;
+};
+
+/* Returns the end of what it has written, as the other functions with such a result do. */
+uint8_t *durable_value_write(uint8_t *to);
+/* Checks a whole value. NULL is a value without entries. */
+int durable_value_read(const void *bytes, size_t length,
+		       struct durable_reader *ret_entries);
+size_t durable_entry_bytes(const struct durable_entry *entry);
+uint8_t *durable_entry_write(const struct durable_entry *entry, uint8_t *to);
+bool durable_entry_next(struct durable_reader *entries,
+			struct durable_entry *ret_entry);
+
+struct durable_timer {
+	const char *name;
+	uint64_t token;
+	/* Times of day: when the pending alarm comes, and when the timer fires. */
+	uint64_t armed_ns, due_ns;
+	struct durable_reader message;
+};
+
+size_t durable_timer_bytes(const struct durable_timer *timer);
+uint8_t *durable_timer_write(const struct durable_timer *timer, uint8_t *to);
+bool durable_timer_next(struct durable_reader *timers,
+			struct durable_timer *ret_timer);
+
+/* The key of a name, or of anything else. It is never 0. */
+uint64_t durable_key(const void *bytes, size_t length);
+
+/* These return NULL, or what was expected instead of the text. */
+const char *durable_queue_fault(const char *name);
+const char *durable_kind_fault(const char *name);
+const char *durable_method_fault(const char *method);
+/* @ret_kind: room for STORE_QUEUE_BYTES. */
+const char *durable_actor_fault(const char *name, char *ret_kind);
+
+#endif

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The step of a handle, and the functions that wait by stepping. */
+#include <signal.h>
+#include <sys/random.h>
+
+#include "actors/durable/private.h"
+
+/* So long petal_durable_serve() tries to store its last turns. */
+#define STOP_NS PETAL_S(10)
+
+int petal_durable_make(struct store *store, int err, const char *why,
+		       struct petal_durable **ret_durable)
+{
+	struct petal_durable *durable = calloc(1, sizeof(*durable));
+
+	*ret_durable = durable;
+	if (durable != NULL) {
+		worker_init(&durable->worker);
+		TAILQ_INIT(&durable->caller.ended);
+		durable->key_mask = UINT64_MAX;
+		durable->next_ns = PETAL_CLOCK_NEVER;
+		if (err == 0 && getrandom(&durable->random,
+					  sizeof(durable->random), 0) < 0) {
+			err = -errno;
+			why = "cannot get random bytes from the kernel";
+		}
+		if (err == 0) {
+			durable->store = store;
+			return 0;
+		}
+		durable->failure = durable_fail(durable, err, "%s", why);
+	}
+	if (store != NULL)
+		store->operations->close(store);
+	return durable == NULL ? -ENOMEM : err;
+}
+
+void petal_durable_close(struct petal_durable *durable)
+{
+	if (durable == NULL)
+		return;
+	if (durable->store != NULL && !durable->is_abandoned)
+		caller_sweep(durable);
+	durable->is_closing = durable->is_stepping = true;
+	if (durable->is_unsent && !durable->is_abandoned)
+		durable_poll(durable, 0);
+	if (durable->store != NULL)
+		durable->store->operations->close(durable->store);
+	durable->store = NULL;
+	free(durable->caller.sweep);
+	durable->caller.sweep = NULL;
+	caller_step(durable);
+	caller_forget(&durable->caller);
+	worker_fini(&durable->worker);
+	if (durable->proxies != NULL)
+		durable->proxies->free(durable->proxies);
+	free(durable);
+}
+
+void petal_durable_abandon(struct petal_durable *durable)
+{
+	durable->is_abandoned = true;
+	petal_durable_close(durable);
+}
+
+const char *petal_durable_why(const struct petal_durable *durable)
+{
+	const char *waits = NULL;
+
+	if (durable == NULL)
+		return DURABLE_NO_MEMORY;
+	if (durable->store != NULL && !durable->has_news &&
+	    durable->failure == 0)
+		waits = durable->store->operations->waits(durable->store);
+	return waits != NULL ? waits : durable->why;
+}
+
+int petal_durable_fd(const struct petal_durable *durable)
+{
+	return durable->store != NULL ? durable->store->fd : -1;
+}
+
+/* Steps. */
+
+static int begin_steps(struct petal_durable *durable)
+{
+	if (durable->store == NULL && durable->failure < 0)
+		return durable->failure;
+	if (durable->is_stepping)
+		return durable_fail(
+			durable, -EINVAL,
+			"a handler or done() must not step or wait");
+	durable->is_stepping = true;
+	return 0;
+}
+
+/* Leaves the calls that it starts to the next round, or to end_steps(). */
+static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
+{
+	uint64_t next_ns;
+	int err;
+
+	durable->has_news = false;
+	err = durable_poll(durable, durable->is_due ? 0
+						    : sooner(deadline_ns,
+							     durable->next_ns));
+	if (err < 0 && err != -EINTR)
+		durable->failure = durable_fail(
+			durable, err,
+			"the handle belongs to the parent process, expected a "
+			"new one after a fork");
+	caller_step(durable);
+	durable->is_due = false;
+	next_ns = worker_step(durable);
+	durable->next_ns = sooner(next_ns, caller_step(durable));
+	return err;
+}
+
+/* Sends what was started, and lets the descriptor announce the remaining work. */
+static void end_steps(struct petal_durable *durable)
+{
+	if (durable->is_unsent)
+		durable_poll(durable, 0);
+	durable->store->operations->alarm(
+		durable->store,
+		durable->is_due || durable->is_unsent ? 0 : durable->next_ns);
+	durable->is_stepping = false;
+}
+
+static bool has_stopped(const struct petal_durable *durable)
+{
+	return durable->is_stopping && worker_is_idle(&durable->worker);
+}
+
+int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns)
+{
+	int err = begin_steps(durable);
+
+	if (err < 0)
+		return err;
+	err = round_of(durable, deadline_ns);
+	end_steps(durable);
+	if (durable->failure < 0)
+		return durable->failure;
+	return has_stopped(durable) ? PETAL_DURABLE_STOPPED : err;
+}
+
+/* Serving. */
+
+/* A signal stops the first handle that serves. Those of other threads look at the count. */
+static struct petal_u64 signals, first;
+static const int numbers[2] = { SIGTERM, SIGINT };
+
+void petal_durable_stop(struct petal_durable *durable)
+{
+	durable->is_stopping = true;
+	if (durable->store != NULL)
+		durable->store->operations->wake(durable->store);
+}
+
+static void on_signal(int number)
+{
+	uintptr_t durable = petal_load(&first, PETAL_RELAXED);
+	int saved = errno;
+
+	(void)number;
+	petal_add(&signals, 1, PETAL_RELAXED);
+	if (durable != 0) /* NOLINTNEXTLINE(performance-no-int-to-ptr) */
+		petal_durable_stop((struct petal_durable *)durable);
+	errno = saved;
+}
+
+/* Replaces the action @from of both signals by @to. */
+static void swap_actions(void (*from)(int), void (*to)(int))
+{
+	const struct sigaction action = {
+		.sa_handler = to,
+		.sa_flags = (int)(SA_RESETHAND | SA_RESTART),
+	};
+	struct sigaction old;
+
+	for (unsigned i = 0; i < 2; i++) {
+		if (sigaction(numbers[i], NULL, &old) == 0 &&
+		    old.sa_handler == from)
+			sigaction(numbers[i], &action, NULL);
+	}
+}
+
+static int serve(struct petal_durable *durable, uint64_t look_ns)
+{
+	uint64_t end_ns = PETAL_CLOCK_NEVER;
+	uint64_t seen = petal_load(&signals, PETAL_RELAXED);
+
+	while (durable->failure == 0 && !has_stopped(durable)) {
+		uint64_t now_ns = petal_clock_now_ns();
+
+		if (petal_load(&signals, PETAL_RELAXED) != seen)
+			petal_durable_stop(durable);
+		if (durable->is_stopping && end_ns == PETAL_CLOCK_NEVER) {
+			end_ns = now_ns + STOP_NS;
+			durable->is_due = true;
+		}
+		if (now_ns >= end_ns)
+			return durable_fail(durable, -ETIMEDOUT,
+					    "the last turns were not stored "
+					    "within 10 s, and may run again");
+		round_of(durable,
+			 sooner(end_ns, petal_clock_after_ns(now_ns, look_ns)));
+	}
+	return durable->failure;
+}
+
+int petal_durable_serve(struct petal_durable *durable)
+{
+	uint64_t none = 0;
+	int err = begin_steps(durable);
+	bool is_first;
+
+	if (err < 0)
+		return err;
+	/* A simulated process gets no signals. */
+	if (durable->store->fd < 0) {
+		err = serve(durable, PETAL_CLOCK_NEVER);
+	} else {
+		is_first = petal_cas(&first, &none, (uintptr_t)durable,
+				     PETAL_RELAXED);
+		if (is_first)
+			swap_actions(SIG_DFL, on_signal);
+		err = serve(durable,
+			    is_first ? PETAL_CLOCK_NEVER : PETAL_MS(200));
+		if (is_first) {
+			swap_actions(on_signal, SIG_DFL);
+			petal_store(&first, 0, PETAL_RELAXED);
+		}
+	}
+	end_steps(durable);
+	return err;
+}
+
+/* Calls that wait. */
+
+int petal_durable_run(struct petal_durable *durable,
+		      struct petal_durable_call *call)
+{
+	int err = begin_steps(durable);
+	bool has_signal = false;
+
+	if (err < 0)
+		return call->result = err;
+	err = petal_durable_start(durable, call);
+	if (err < 0) {
+		durable->is_stepping = false;
+		return call->result = err;
+	}
+	durable->caller.waited = call;
+	while (durable->caller.waited != NULL) {
+		if (round_of(durable, PETAL_CLOCK_NEVER) == -EINTR &&
+		    !has_signal) {
+			has_signal = true;
+			petal_durable_cancel(durable, call);
+		}
+	}
+	end_steps(durable);
+	if (has_signal &&
+	    (call->result == -ETIMEDOUT || call->result == -EAGAIN)) {
+		call->result = -EINTR;
+		call->why = "a signal has ended the wait";
+	}
+	err = call->result;
+	if (err < 0)
+		durable_fail(durable, 0, "%s", call->why);
+	if (call->done != NULL)
+		call->done(call);
+	return err;
+}
+
+int petal_durable_send(struct petal_durable *durable, const char *to,
+		       const char *method, const void *bytes, size_t length,
+		       uint64_t deadline_ns)
+{
+	struct petal_durable_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_DURABLE_SEND,
+		.to = to,
+		.method = method,
+		.bytes = bytes,
+		.length = length,
+		.deadline_ns = deadline_ns,
+	};
+
+	return petal_durable_run(durable, &call);
+}
+
+int petal_durable_ask(struct petal_durable *durable, const char *to,
+		      const char *method, const void *bytes, size_t length,
+		      uint64_t deadline_ns, const void **ret_answer)
+{
+	struct petal_durable_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_DURABLE_ASK,
+		.to = to,
+		.method = method,
+		.bytes = bytes,
+		.length = length,
+		.deadline_ns = deadline_ns,
+	};
+	int err = petal_durable_run(durable, &call);
+
+	if (err < 0)
+		return err;
+	*ret_answer = call.answer;
+	return (int)call.answer_length;
+}

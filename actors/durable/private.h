@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_DURABLE_PRIVATE_H
+#define PETAL_ACTORS_DURABLE_PRIVATE_H
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/durable/format.h"
+#include "actors/durable/store.h"
+#include "shm/atomic.h"
+#include "shm/error.h"
+#include "shm/mix.h"
+
+/*
+ * The parts of durable actors:
+ *
+ *    format.c    the stored bytes
+ *    turn.c      one message: from the stored bytes to its handler, and from the results to outputs
+ *    timers.c    the timers of a turn
+ *    worker.c    takes, leases, batches, and the search for a message that kills workers
+ *    calls.c     send, ask, read and list
+ *    handle.c    the step, and the functions that wait
+ *    proxy.c     the actors of a scheduler
+ *
+ * A store's callbacks only move turns and calls between lists. Handlers and done() run after the
+ * store's step, so a handler can step the store for petal_turn_extend().
+ */
+
+#define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))
+#define DURABLE_TEXT_BYTES 1024u
+#define DURABLE_NO_MEMORY "there is no memory for durable actors"
+
+/* So long an answer waits for its asker. That is also the time for which an id is known. */
+#define DURABLE_ANSWER_NS PETAL_S(300)
+
+struct kind {
+	struct petal_kind settings;
+	char name[STORE_QUEUE_BYTES];
+	struct petal_durable *durable;
+	struct kind *next;
+	struct store_call take;
+	bool is_taking;
+	uint32_t held;     /* turns */
+	uint64_t cost_ns;  /* moving average of the handler's time */
+	uint64_t pause_ns; /* no take begins before this time */
+};
+
+struct output {
+	struct output *next;
+	struct store_output store;
+	char queue[STORE_QUEUE_BYTES];
+	uint8_t bytes[];
+};
+
+struct buffer {
+	uint8_t *bytes;
+	size_t length;
+};
+
+enum turn_stage {
+	TURN_CHECKING, /* the store looks for its id */
+	TURN_READY,
+	TURN_RUNNING,
+	TURN_FINISHED, /* its outputs are complete */
+};
+
+struct turn {
+	struct petal_turn public;
+	struct kind *kind;
+
+	/* For worker.c. */
+	TAILQ_ENTRY(turn) link, held;
+	enum turn_stage stage;
+	uint64_t until_ns; /* the end of the lease */
+	struct store_receipt receipt;
+	struct store_call check;
+	unsigned refusals; /* by the store */
+
+	struct petal_message taken;     /* its bytes are in @memory */
+	struct durable_message message; /* points there, too */
+	uint8_t *memory;
+	bool has_entry;             /* the value is sound, and has the actor */
+	struct durable_entry entry; /* in @value */
+	struct durable_reader entries; /* all of @value */
+	const char *fired;             /* the timer that has caused this turn */
+
+	struct buffer state, timers;
+	struct output *outputs, **end, *answer;
+	unsigned output_count; /* without @answer */
+	size_t output_bytes;
+	bool is_deleted;
+	bool is_failed;
+	char *text; /* of the failure; NULL: there was no memory */
+
+	uint32_t value_length;
+	uint8_t value[];
+};
+
+TAILQ_HEAD(turns, turn);
+
+struct worker {
+	struct kind *kinds;
+	struct turns held; /* all turns */
+	struct turns ready, finished;
+	struct turn *suspect; /* runs when it is the only turn */
+	unsigned releases;    /* in flight */
+	uint64_t keep_ns;     /* when a waiting turn needs an extension */
+	bool is_in_handler;
+};
+
+TAILQ_HEAD(requests, request);
+
+struct caller {
+	struct requests ended;
+	struct petal_durable_call
+		*waited;      /* by petal_durable_run(); NULL: it has ended */
+	struct request *kept; /* of the last such call */
+	struct sweep *sweep;  /* answers to delete; NULL: none */
+	uint64_t sweep_ns;    /* when that has to be sent */
+};
+
+struct petal_durable {
+	struct store *store;
+	struct worker worker;
+	struct caller caller;
+	struct proxies *proxies; /* NULL: none */
+	uint64_t random;
+	uint64_t key_mask; /* tests clear bits, so that keys collide */
+	petal_flag is_stopping;
+	bool is_stepping, is_closing;
+	bool is_abandoned;
+	bool is_due; /* the store has ended a call since the last look at the lists */
+	bool is_unsent;   /* a call was started since the store's last step */
+	bool has_news;    /* @why is newer than the last step's wait */
+	uint64_t next_ns; /* when the next step is due */
+	int failure;      /* keeps the handle from serving */
+	char why[DURABLE_TEXT_BYTES];
+};
+
+static inline uint64_t sooner(uint64_t a_ns, uint64_t b_ns)
+{
+	return a_ns < b_ns ? a_ns : b_ns;
+}
+
+/* Never 0. */
+static inline uint64_t durable_token(struct petal_durable *durable)
+{
+	uint64_t token = petal_mix(durable->random += PETAL_MIX_STEP);
+
+	return token == 0 ? 1 : token;
+}
+
+static inline uint64_t durable_key_of(const struct petal_durable *durable,
+				      const char *actor)
+{
+	uint64_t key = durable_key(actor, strlen(actor)) & durable->key_mask;
+
+	return key == 0 ? 1 : key;
+}
+
+static inline void durable_start(struct petal_durable *durable,
+				 struct store_call *call)
+{
+	durable->is_unsent = true;
+	durable->store->operations->start(durable->store, call);
+}
+
+static inline void durable_cancel(struct petal_durable *durable,
+				  struct store_call *call)
+{
+	durable->is_unsent = true;
+	durable->store->operations->cancel(durable->store, call);
+}
+
+static inline int durable_poll(struct petal_durable *durable,
+			       uint64_t deadline_ns)
+{
+	durable->is_unsent = false;
+	return durable->store->operations->step(durable->store, deadline_ns);
+}
+
+/* Keeps the sentence for petal_durable_why(), and returns @err. */
+PRINTS(3)
+static inline int durable_fail(struct petal_durable *durable, int err,
+			       const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(durable->why, sizeof(durable->why), format, arguments);
+	va_end(arguments);
+	durable->has_news = true;
+	return err;
+}
+
+/* turn.c */
+
+static inline struct turn *turn_of(struct petal_turn *public)
+{
+	return STORE_OF(public, struct turn, public);
+}
+
+/* Copies the item. NULL: there is no memory. */
+struct turn *turn_make(struct kind *kind, const struct store_item *item);
+void turn_free(struct turn *turn);
+
+enum turn_need {
+	TURN_NEEDS_HANDLER,
+	TURN_NEEDS_COMMIT,
+	TURN_NEEDS_OTHER, /* a newer worker, or one with memory; the handle has the sentence */
+};
+
+enum turn_need turn_open(struct turn *turn);
+/* Returns the handler's result. */
+int turn_run(struct turn *turn);
+/*
+ * Completes the outputs. @error: 0, or the asker's error for a failed turn, whose earlier outputs
+ * are dropped. Returns false if there is no memory.
+ */
+bool turn_seal(struct turn *turn, int error);
+/* Marks the turn as failed, and returns @err. */
+int turn_spoil(struct turn *turn, int err, const char *format, ...) PRINTS(3);
+/* Adds a message for an actor. Returns as petal_turn_send(). */
+int turn_post(struct turn *turn, const struct durable_message *message,
+	      uint64_t after_ns);
+/* Makes @message that of the turn. Returns false if there is no memory. */
+bool turn_adopt(struct turn *turn, const struct durable_message *message);
+
+/* timers.c */
+
+/* Removes a timer from the turn, if it has one of that name. */
+void timers_remove(struct turn *turn, const char *name);
+/* For an alarm: fires its timer, arms it again, or finds that it has been replaced. */
+enum turn_need timers_ring(struct turn *turn);
+
+/* worker.c */
+
+void worker_init(struct worker *worker);
+void worker_fini(struct worker *worker);
+/* Runs handlers, and starts commits and takes. Returns when it needs the next call. */
+uint64_t worker_step(struct petal_durable *durable);
+bool worker_is_idle(const struct worker *worker);
+
+/* calls.c */
+
+/* Calls done() for the calls that have ended. Returns when it needs the next call. */
+uint64_t caller_step(struct petal_durable *durable);
+/* Starts the deletion of the answers that have been read. */
+void caller_sweep(struct petal_durable *durable);
+void caller_forget(struct caller *caller);
+
+/* proxy.c sets this struct, and petal_durable_close() calls its function at the end. */
+struct proxies {
+	void (*free)(struct proxies *proxies);
+};
+
+#endif

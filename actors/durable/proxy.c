@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Durable actors for a scheduler. Each name that was found has a proxy actor, which copies its
+ * messages into a list. One more actor, the pump, is the only user of the handle.
+ *
+ *    sender --> proxy of KIND/NAME --> list --> pump --> petal_durable_start() ... done()
+ *       ^-------------------------------------- pump <-----------------------------+
+ *
+ * A full list keeps messages in the inboxes of the proxies, so senders feel the backpressure.
+ */
+#include <poll.h>
+#include <pthread.h>
+#include <search.h>
+
+#include "actors/durable/private.h"
+#include "actors/sched/finder.h"
+
+#define ERRANDS_MAX 4096u
+#define AGAIN_NS PETAL_MS(1)
+
+enum { POKE = 1, READY, TICK };
+
+struct errand {
+	TAILQ_ENTRY(errand) link;
+	struct bridge *bridge;
+	struct petal_durable_call call;
+	struct petal_address from;
+	uint32_t request, type;
+	struct buffer reply;
+	char method[sizeof("4294967295")];
+	uint8_t bytes[];
+};
+
+TAILQ_HEAD(errands, errand);
+
+struct bridge {
+	struct sched_finder finder;
+	struct proxies proxies;
+	struct petal_durable *durable;
+	struct petal_sched *sched;
+	struct petal_address pump;
+	bool is_watching, is_ticking;
+	struct errands started, ended;
+
+	pthread_mutex_t lock; /* for all below */
+	void *names;          /* a tree of struct name */
+	struct errands fresh;
+	unsigned count; /* of errands */
+};
+
+struct name {
+	struct petal_address proxy;
+	char text[PETAL_TURN_NAME_MAX + 1];
+};
+
+struct proxy {
+	struct bridge *bridge;
+	const struct name *name;
+};
+
+/* The pump. */
+
+/* A full inbox has pokes already. */
+static void poke(void *context)
+{
+	struct bridge *bridge = context;
+
+	petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0);
+}
+
+static void end_errand(struct errand *errand, bool is_failed, const void *bytes,
+		       size_t length)
+{
+	if (length > PETAL_SCHED_LENGTH_MAX) {
+		is_failed = true;
+		bytes = "the answer is too long for an actor of a scheduler";
+		length = strlen(bytes);
+	}
+	errand->reply.bytes = length > 0 ? malloc(length) : NULL;
+	if (errand->reply.bytes != NULL) {
+		memcpy(errand->reply.bytes, bytes, length);
+		errand->reply.length = length;
+	}
+	if (is_failed || errand->reply.length != length)
+		errand->type = PETAL_DURABLE_FAILED;
+	TAILQ_REMOVE(&errand->bridge->started, errand, link);
+	TAILQ_INSERT_TAIL(&errand->bridge->ended, errand, link);
+}
+
+static void on_done(struct petal_durable_call *call)
+{
+	if (call->result < 0)
+		end_errand(call->context, true, call->why, strlen(call->why));
+	else
+		end_errand(call->context, false, call->answer,
+			   call->answer_length);
+}
+
+static void start_fresh(struct bridge *bridge)
+{
+	struct errands fresh = TAILQ_HEAD_INITIALIZER(fresh);
+	struct errand *errand;
+
+	pthread_mutex_lock(&bridge->lock);
+	TAILQ_CONCAT(&fresh, &bridge->fresh, link);
+	pthread_mutex_unlock(&bridge->lock);
+	while ((errand = TAILQ_FIRST(&fresh)) != NULL) {
+		TAILQ_REMOVE(&fresh, errand, link);
+		TAILQ_INSERT_TAIL(&bridge->started, errand, link);
+		if (petal_durable_start(bridge->durable, &errand->call) < 0)
+			end_errand(errand, true, bridge->durable->why,
+				   strlen(bridge->durable->why));
+	}
+}
+
+/* The scheduler reports a timeout by itself. */
+static int reply(struct bridge *bridge, const struct errand *errand)
+{
+	uint32_t length = (uint32_t)errand->reply.length;
+
+	if (errand->call.result == -ETIMEDOUT && errand->request != 0)
+		return 0;
+	if (errand->request != 0)
+		return petal_sched_answer(bridge->sched, errand->from,
+					  errand->request, errand->type,
+					  errand->reply.bytes, length);
+	if (errand->type != PETAL_DURABLE_FAILED || errand->from.word == 0)
+		return 0;
+	return petal_sched_send(bridge->sched, errand->from, errand->type,
+				errand->reply.bytes, length);
+}
+
+static void errand_free(struct errand *errand)
+{
+	free(errand->reply.bytes);
+	free(errand);
+}
+
+static void reply_to_all(struct bridge *bridge)
+{
+	unsigned count = 0;
+
+	for (struct errand *errand = TAILQ_FIRST(&bridge->ended), *next;
+	     errand != NULL; errand = next) {
+		next = TAILQ_NEXT(errand, link);
+		if (reply(bridge, errand) == -EAGAIN)
+			continue;
+		TAILQ_REMOVE(&bridge->ended, errand, link);
+		errand_free(errand);
+		count++;
+	}
+	pthread_mutex_lock(&bridge->lock);
+	bridge->count -= count;
+	pthread_mutex_unlock(&bridge->lock);
+}
+
+static int pump(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	struct bridge *bridge = state;
+	int fd = petal_durable_fd(bridge->durable);
+
+	(void)actor;
+	bridge->is_watching &= mail->type != READY;
+	bridge->is_ticking &= mail->type != TICK;
+	start_fresh(bridge);
+	petal_durable_step(bridge->durable, 0);
+	reply_to_all(bridge);
+	if (fd >= 0 && !bridge->is_watching)
+		bridge->is_watching = petal_sched_watch(bridge->sched, fd,
+							POLLIN, READY) == 0;
+	/* A scheduler without threads cannot watch descriptors. */
+	if (bridge->is_ticking ||
+	    (TAILQ_EMPTY(&bridge->ended) && (fd < 0 || bridge->is_watching)))
+		return 0;
+	bridge->is_ticking =
+		petal_sched_after(bridge->sched, AGAIN_NS, TICK, NULL, 0) == 0;
+	return bridge->is_ticking ? 0 : PETAL_ACTOR_LATER;
+}
+
+/* Proxies. */
+
+static struct errand *errand_make(const struct proxy *proxy,
+				  const struct petal_mail *mail)
+{
+	struct errand *errand = malloc(sizeof(*errand) + mail->length);
+	bool is_ask = mail->request != 0 && !mail->is_answer;
+
+	if (errand == NULL)
+		return NULL;
+	*errand = (struct errand){
+		.bridge = proxy->bridge,
+		.call = {
+			.size = sizeof(errand->call),
+			.verb = is_ask ? PETAL_DURABLE_ASK : PETAL_DURABLE_SEND,
+			.to = proxy->name->text,
+			.method = errand->method,
+			.bytes = errand->bytes,
+			.length = mail->length,
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.done = on_done,
+			.context = errand,
+		},
+		.from = mail->from,
+		.request = is_ask ? mail->request : 0,
+		.type = mail->type,
+	};
+	if (is_ask && mail->deadline_ns != 0)
+		errand->call.deadline_ns = mail->deadline_ns;
+	snprintf(errand->method, sizeof(errand->method), "%u", mail->type);
+	if (mail->length > 0)
+		memcpy(errand->bytes, mail->bytes, mail->length);
+	return errand;
+}
+
+static int relay(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	const struct proxy *proxy = state;
+	struct bridge *bridge = proxy->bridge;
+	struct errand *errand = NULL;
+
+	(void)actor;
+	if (mail->type >= PETAL_DURABLE_FAILED)
+		return 0;
+	pthread_mutex_lock(&bridge->lock);
+	/* The pump takes the list only after this call has unlocked it. */
+	if (bridge->count < ERRANDS_MAX &&
+	    (!TAILQ_EMPTY(&bridge->fresh) ||
+	     petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0) == 0))
+		errand = errand_make(proxy, mail);
+	if (errand != NULL) {
+		TAILQ_INSERT_TAIL(&bridge->fresh, errand, link);
+		bridge->count++;
+	}
+	pthread_mutex_unlock(&bridge->lock);
+	return errand == NULL ? PETAL_ACTOR_LATER : 0;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(((const struct name *)a)->text,
+		      ((const struct name *)b)->text);
+}
+
+/* Like the durable actor, its proxy outlives petal_sched_end(). */
+static int add_proxy(struct bridge *bridge, const struct name *wanted,
+		     struct petal_address *ret_address)
+{
+	size_t bytes = offsetof(struct name, text) + strlen(wanted->text) + 1;
+	struct name *name = malloc(bytes);
+	const struct proxy proxy = { bridge, name };
+	const struct petal_sched_spec spec = {
+		.behave = relay,
+		.state = &proxy,
+		.state_bytes = sizeof(proxy),
+		.traps_exits = true,
+	};
+	int err = -ENOMEM;
+
+	if (name == NULL)
+		return err;
+	memcpy(name, wanted, bytes);
+	if (tsearch(name, &bridge->names, compare_names) != NULL)
+		err = petal_sched_spawn(bridge->sched, &spec, &name->proxy);
+	if (err == 0) {
+		*ret_address = name->proxy;
+		return 0;
+	}
+	tdelete(name, &bridge->names, compare_names);
+	free(name);
+	return err;
+}
+
+static int find(struct sched_finder *finder, const char *text,
+		struct petal_address *ret_address)
+{
+	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
+	char kind[STORE_QUEUE_BYTES];
+	struct name wanted = { 0 }, **found;
+	int err = 0;
+
+	if (durable_actor_fault(text, kind) != NULL)
+		return -EINVAL;
+	strcpy(wanted.text, text);
+	pthread_mutex_lock(&bridge->lock);
+	found = tfind(&wanted, &bridge->names, compare_names);
+	if (found != NULL)
+		*ret_address = (*found)->proxy;
+	else
+		err = add_proxy(bridge, &wanted, ret_address);
+	pthread_mutex_unlock(&bridge->lock);
+	return err;
+}
+
+/* The bridge. */
+
+static void bridge_free(struct proxies *proxies)
+{
+	struct bridge *bridge = STORE_OF(proxies, struct bridge, proxies);
+
+	TAILQ_CONCAT(&bridge->ended, &bridge->started, link);
+	TAILQ_CONCAT(&bridge->ended, &bridge->fresh, link);
+	for (struct errand *errand = TAILQ_FIRST(&bridge->ended), *next;
+	     errand != NULL; errand = next) {
+		next = TAILQ_NEXT(errand, link);
+		errand_free(errand);
+	}
+	tdestroy(bridge->names, free);
+	pthread_mutex_destroy(&bridge->lock);
+	free(bridge);
+}
+
+int petal_durable_attach(struct petal_durable *durable,
+			 struct petal_sched *sched)
+{
+	struct petal_sched_spec spec = { .behave = pump };
+	struct bridge *bridge;
+	int err;
+
+	if (durable->store == NULL)
+		return durable->failure;
+	if (durable->proxies != NULL)
+		return durable_fail(durable, -EEXIST,
+				    "the handle has a scheduler already");
+	spec.state = bridge = malloc(sizeof(*bridge));
+	if (bridge == NULL)
+		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
+	*bridge = (struct bridge){
+		.finder.find = find,
+		.proxies.free = bridge_free,
+		.durable = durable,
+		.sched = sched,
+		.started = TAILQ_HEAD_INITIALIZER(bridge->started),
+		.ended = TAILQ_HEAD_INITIALIZER(bridge->ended),
+		.fresh = TAILQ_HEAD_INITIALIZER(bridge->fresh),
+	};
+	pthread_mutex_init(&bridge->lock, NULL);
+	err = petal_sched_spawn(sched, &spec, &bridge->pump);
+	durable->proxies = &bridge->proxies;
+	if (err == 0 && (err = sched_add_finder(sched, &bridge->finder)) < 0)
+		petal_sched_end(sched, bridge->pump);
+	if (err < 0) {
+		durable->proxies = NULL;
+		bridge_free(&bridge->proxies);
+		return durable_fail(
+			durable, err,
+			"cannot attach the handle to the scheduler: %s",
+			petal_strerror(err));
+	}
+	durable->store->notify = poke;
+	durable->store->context = bridge;
+	poke(bridge);
+	return 0;
+}

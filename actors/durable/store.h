@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_DURABLE_STORE_H
+#define PETAL_ACTORS_DURABLE_STORE_H
+
+#include <sys/queue.h>
+
+#include "actors/durable.h"
+#include "actors/port.h"
+
+/**
+ * DOC: store - the port through which durable actors use a ring
+ *
+ * A store has named queues with leases. A state queue also keeps one value for each key, and hands
+ * out one message of a key at a time. fabric/client/actors.c is the store of a cluster, and
+ * topology/sim/store.c that of the simulator. The calls and their results are those of
+ * fabric/client.h, except that a call creates the ring and the queues that it needs.
+ *
+ * Always true: callbacks run only inside step() and close(). Commits without receipts reach each
+ * queue in the order of their starts.
+ */
+
+#define STORE_QUEUE_BYTES (PETAL_KIND_NAME_MAX + 1)
+#define STORE_QUEUES_MAX 24u
+#define STORE_RECEIPTS_MAX 64u
+#define STORE_OUTPUTS_MAX 256u
+
+/* The queues of every ring with actors: a state queue without messages, and a plain one. */
+#define STORE_ANSWERS "actor-answers"
+#define STORE_DEAD "dead"
+
+#define STORE_LEASE_NS PETAL_S(2)
+
+enum store_effect {
+	STORE_SEND, /* a message for a state queue */
+	STORE_PUT,  /* a message for a plain queue */
+	STORE_SET,
+	STORE_DELETE,
+};
+
+struct store_output {
+	const char *queue;
+	enum store_effect effect;
+	uint32_t length;
+	const void *bytes;
+	uint64_t key;
+	uint64_t after_ns;   /* of STORE_SEND; it does not block the key */
+	uint64_t expires_ns; /* of STORE_SET */
+};
+
+struct store_receipt {
+	uint8_t opaque[48];
+};
+
+struct store_item {
+	struct petal_message message;
+	const void *value; /* of the message's key; NULL: none */
+	uint32_t value_length;
+	struct store_receipt receipt;
+};
+
+enum store_verb {
+	STORE_TAKE,    /* queue, most, for_ns */
+	STORE_COMMIT,  /* receipts, outputs */
+	STORE_EXTEND,  /* receipts, for_ns */
+	STORE_RELEASE, /* receipts, for_ns, reason */
+	STORE_GET,     /* queue, key */
+	STORE_AWAIT,   /* as STORE_GET, but it waits for a value */
+	/* These three create nothing, and give -ENOENT instead. */
+	STORE_READ, /* as STORE_GET */
+	STORE_SCAN, /* queue, most; key is a cursor, and is 0 again at the end */
+	STORE_QUEUES, /* an item for each state queue, with the name as its value */
+};
+
+struct store_call {
+	enum store_verb verb;
+	uint32_t most;
+	const char *queue;
+	uint64_t key, for_ns, deadline_ns;
+	const struct store_receipt *receipts;
+	const struct store_output *outputs;
+	uint32_t receipt_count, output_count;
+	int reason;
+	/* Called for each item, before done(). */
+	void (*each)(struct store_call *call, const struct store_item *item);
+	/* @result: the number of items, or an error that @why explains. */
+	void (*done)(struct store_call *call, int result, const char *why);
+
+	/* For the store. */
+	TAILQ_ENTRY(store_call) link;
+	void *own;
+	uint64_t word;
+	int stage;
+};
+
+TAILQ_HEAD(store_calls, store_call);
+
+struct store;
+
+struct store_operations {
+	void (*start)(struct store *store, struct store_call *call);
+	/* Moves the deadline of a call that has not ended to now. */
+	void (*cancel)(struct store *store, struct store_call *call);
+	/* Returns 0 after any event, or at the deadline; or an error. */
+	int (*step)(struct store *store, uint64_t deadline_ns);
+	/* Asks for a step at this time, through the descriptor or notify(). */
+	void (*alarm)(struct store *store, uint64_t at_ns);
+	/* Ends the wait of a step, or of the next one. It is async-signal-safe. */
+	void (*wake)(struct store *store);
+	/* Returns why calls are held up, or NULL. */
+	const char *(*waits)(const struct store *store);
+	/* Ends all calls with -ECANCELED, and frees the store. */
+	void (*close)(struct store *store);
+};
+
+struct store {
+	const struct store_operations *operations;
+	int fd; /* readable when a step has work; -1: the store calls notify() instead */
+	void (*notify)(void *context); /* NULL: none */
+	void *context;
+};
+
+#define STORE_OF(pointer, type, field) \
+	((type *)(void *)((char *)(pointer)-offsetof(type, field)))
+
+/**
+ * petal_durable_make() - make a handle, which takes over @store, also after a failure
+ * @err, @why: 0; or the failure of the store's opening, which the call returns
+ */
+int petal_durable_make(struct store *store, int err, const char *why,
+		       struct petal_durable **ret_durable);
+
+/** petal_durable_abandon() - close the handle of a crashed process, and touch none of its calls */
+void petal_durable_abandon(struct petal_durable *durable);
+
+#endif

@@ -1,0 +1,656 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One message. turn_open() finds its actor in the value of its key, the handler collects results,
+ * and turn_seal() makes the outputs of one commit from them.
+ *
+ * The old value stays untouched, so a turn can still fail after it was sealed, when the store
+ * refuses it. A failed turn leaves the state as it was. Only the timer that has fired is removed.
+ */
+#include <stdalign.h>
+
+#include "actors/deadletter.h"
+#include "actors/durable/private.h"
+
+#define ALIGN alignof(max_align_t)
+
+/* Failures. */
+
+static int spoil(struct turn *turn, int err, const char *format,
+		 va_list arguments)
+{
+	char text[DURABLE_TEXT_BYTES];
+
+	vsnprintf(text, sizeof(text), format, arguments);
+	free(turn->text);
+	turn->text = strdup(text);
+	turn->is_failed = true;
+	return err;
+}
+
+int turn_spoil(struct turn *turn, int err, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	spoil(turn, err, format, arguments);
+	va_end(arguments);
+	return err;
+}
+
+int petal_turn_fail(struct petal_turn *turn, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	spoil(turn_of(turn), 0, format, arguments);
+	va_end(arguments);
+	return -EREMOTEIO;
+}
+
+static int lack(struct turn *turn)
+{
+	return turn_spoil(turn, -ENOMEM, DURABLE_NO_MEMORY);
+}
+
+static int check_length(struct turn *turn, const char *what, size_t length)
+{
+	return length < DURABLE_LENGTH_MAX
+		       ? 0
+		       : turn_spoil(
+				 turn, -EMSGSIZE,
+				 "%s has %zu bytes, expected less than 16 MiB",
+				 what, length);
+}
+
+/* Outputs. */
+
+static struct output *output_make(const char *queue, enum store_effect effect,
+				  uint64_t key, size_t length)
+{
+	struct output *output = malloc(sizeof(*output) + length);
+
+	if (output == NULL)
+		return NULL;
+	output->next = NULL;
+	output->store = (struct store_output){
+		.queue = strcpy(output->queue, queue),
+		.effect = effect,
+		.length = (uint32_t)length,
+		.bytes = output->bytes,
+		.key = key,
+	};
+	return output;
+}
+
+/* Returns @output, which may be NULL. */
+static struct output *output_add(struct turn *turn, struct output *output)
+{
+	if (output == NULL)
+		return NULL;
+	*turn->end = output;
+	turn->end = &output->next;
+	turn->output_count++;
+	turn->output_bytes += output->store.length;
+	return output;
+}
+
+static void drop_outputs(struct turn *turn)
+{
+	for (struct output *output; (output = turn->outputs) != NULL;
+	     free(output))
+		turn->outputs = output->next;
+	turn->end = &turn->outputs;
+	turn->output_count = 0;
+	turn->output_bytes = 0;
+	free(turn->answer);
+	turn->answer = NULL;
+}
+
+static int check_output(struct turn *turn, size_t length)
+{
+	return turn->output_count < PETAL_TURN_OUTPUTS_MAX
+		       ? check_length(turn, "a message", length)
+		       : turn_spoil(turn, -EMSGSIZE,
+				    "a turn may send at most %u messages",
+				    PETAL_TURN_OUTPUTS_MAX);
+}
+
+static struct output *letter_make(const struct turn *turn, const char *kind,
+				  const struct durable_message *message)
+{
+	struct output *output =
+		output_make(kind, STORE_SEND,
+			    durable_key_of(turn->kind->durable, message->to),
+			    durable_message_bytes(message));
+
+	if (output != NULL)
+		durable_message_write(message, output->bytes);
+	return output;
+}
+
+static int check_method(struct turn *turn, const char *method)
+{
+	const char *fault = durable_method_fault(method);
+
+	return fault == NULL
+		       ? 0
+		       : turn_spoil(turn, -EINVAL,
+				    "a method is wrong, expected %s", fault);
+}
+
+int turn_post(struct turn *turn, const struct durable_message *message,
+	      uint64_t after_ns)
+{
+	char kind[STORE_QUEUE_BYTES];
+	const char *fault = durable_actor_fault(message->to, kind);
+	int err = check_method(turn, message->method);
+	struct output *output;
+
+	if (fault != NULL)
+		return turn_spoil(turn, -EINVAL,
+				  "cannot send to '%.255s', expected %s",
+				  message->to != NULL ? message->to : "",
+				  fault);
+	if (err == 0)
+		err = check_output(turn, message->length);
+	if (err < 0)
+		return err;
+	output = output_add(turn, letter_make(turn, kind, message));
+	if (output == NULL)
+		return lack(turn);
+	output->store.after_ns = after_ns;
+	return 0;
+}
+
+int petal_turn_send(struct petal_turn *turn, const char *to, const char *method,
+		    const void *bytes, size_t length)
+{
+	const struct durable_message message = {
+		.role = DURABLE_SEND,
+		.to = to,
+		.method = method,
+		.from = turn->actor,
+		.bytes = bytes,
+		.length = length,
+	};
+
+	return turn_post(turn_of(turn), &message, 0);
+}
+
+int petal_turn_ask(struct petal_turn *turn, const char *to, const char *method,
+		   const void *bytes, size_t length, const char *then,
+		   uint64_t tag)
+{
+	const struct durable_message message = {
+		.role = DURABLE_CALL,
+		.token = tag,
+		.to = to,
+		.method = method,
+		.from = turn->actor,
+		.then = then,
+		.bytes = bytes,
+		.length = length,
+	};
+	int err = check_method(turn_of(turn), then);
+
+	return err < 0 ? err : turn_post(turn_of(turn), &message, 0);
+}
+
+int petal_turn_put(struct petal_turn *turn, const char *queue,
+		   const void *bytes, size_t length)
+{
+	const char *fault = durable_queue_fault(queue);
+	struct turn *own = turn_of(turn);
+	int err = check_output(own, length);
+	struct output *output;
+
+	if (fault != NULL)
+		return turn_spoil(own, -EINVAL,
+				  "cannot put into '%.255s', expected %s",
+				  queue != NULL ? queue : "", fault);
+	if (err < 0)
+		return err;
+	output = output_add(own, output_make(queue, STORE_PUT, own->taken.key,
+					     length));
+	if (output == NULL)
+		return lack(own);
+	if (length > 0)
+		memcpy(output->bytes, bytes, length);
+	return 0;
+}
+
+/* Answers. */
+
+static bool is_answered(const struct durable_message *message)
+{
+	return message->role == DURABLE_ASK || message->role == DURABLE_CALL ||
+	       message->has_id;
+}
+
+static bool set_answer(struct turn *turn, struct durable_answer answer)
+{
+	const struct durable_message *asked = &turn->message;
+	char kind[STORE_QUEUE_BYTES];
+	struct output *output;
+
+	if (asked->role == DURABLE_CALL) {
+		durable_actor_fault(asked->from, kind);
+		output = letter_make(turn, kind,
+				     &(struct durable_message){
+					     .role = DURABLE_REPLY,
+					     .error = answer.error,
+					     .token = asked->token,
+					     .to = asked->from,
+					     .method = asked->then,
+					     .from = asked->to,
+					     .bytes = answer.bytes,
+					     .length = answer.length,
+				     });
+	} else {
+		output = output_make(STORE_ANSWERS, STORE_SET, asked->token,
+				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
+		if (output != NULL) {
+			output->store.expires_ns = DURABLE_ANSWER_NS;
+			durable_answer_write(&answer, output->bytes);
+		}
+	}
+	free(turn->answer);
+	turn->answer = output;
+	return output != NULL;
+}
+
+int petal_turn_answer(struct petal_turn *turn, const void *bytes, size_t length)
+{
+	struct turn *own = turn_of(turn);
+	int err = check_length(own, "the answer", length);
+
+	if (err < 0 || !is_answered(&own->message))
+		return err;
+	return set_answer(own, (struct durable_answer){ 0, bytes, length })
+		       ? 0
+		       : lack(own);
+}
+
+int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
+{
+	va_list arguments;
+	int length, err;
+	char *text;
+
+	va_start(arguments, format);
+	length = vasprintf(&text, format, arguments);
+	va_end(arguments);
+	if (length < 0)
+		return lack(turn_of(turn));
+	err = petal_turn_answer(turn, text, (size_t)length);
+	free(text);
+	return err;
+}
+
+/* States. */
+
+/* Copies @bytes, and adds zeros up to @least bytes, and one more. */
+static bool buffer_set(struct buffer *buffer, const void *bytes, size_t length,
+		       size_t least)
+{
+	size_t all = length < least ? least : length;
+	uint8_t *copy = malloc(all + 1);
+
+	if (copy == NULL)
+		return false;
+	if (length > 0)
+		memcpy(copy, bytes, length);
+	memset(copy + length, 0, all - length + 1);
+	free(buffer->bytes);
+	*buffer = (struct buffer){ copy, all };
+	return true;
+}
+
+static int set_state(struct turn *turn, const void *bytes, size_t length,
+		     size_t least)
+{
+	if (!buffer_set(&turn->state, bytes, length, least))
+		return lack(turn);
+	turn->public.state = turn->state.bytes;
+	turn->public.state_length = (uint32_t)turn->state.length;
+	return 0;
+}
+
+int petal_turn_save(struct petal_turn *turn, const void *bytes, size_t length)
+{
+	int err = check_length(turn_of(turn), "the state", length);
+
+	return err < 0 ? err : set_state(turn_of(turn), bytes, length, 0);
+}
+
+void petal_turn_delete(struct petal_turn *turn)
+{
+	turn_of(turn)->is_deleted = true;
+}
+
+/* Begins again with the stored timers. */
+static bool load_timers(struct turn *turn)
+{
+	turn->timers.length = 0;
+	return turn->entry.timers.left == 0 ||
+	       buffer_set(&turn->timers, turn->entry.timers.at,
+			  turn->entry.timers.left, 0);
+}
+
+/* Replaces the actor's entry in the value by @own, or removes it. An equal value is not written. */
+static bool add_value(struct turn *turn, const struct durable_entry *own)
+{
+	struct durable_reader others = turn->entries;
+	size_t length = DURABLE_VALUE_HEAD_BYTES + others.left;
+	struct durable_entry entry;
+	struct output *output;
+	uint8_t *at;
+
+	length -= turn->has_entry ? durable_entry_bytes(&turn->entry) : 0;
+	length += own != NULL ? durable_entry_bytes(own) : 0;
+	if (length == DURABLE_VALUE_HEAD_BYTES)
+		return !turn->has_entry ||
+		       output_add(turn,
+				  output_make(turn->kind->name, STORE_DELETE,
+					      turn->taken.key, 0)) != NULL;
+	output = output_make(turn->kind->name, STORE_SET, turn->taken.key,
+			     length);
+	if (output == NULL)
+		return false;
+	at = durable_value_write(output->bytes);
+	while (durable_entry_next(&others, &entry)) {
+		if (strcmp(entry.name, turn->public.name) != 0)
+			at = durable_entry_write(&entry, at);
+	}
+	if (own != NULL)
+		durable_entry_write(own, at);
+	if (length == turn->value_length &&
+	    memcmp(output->bytes, turn->value, length) == 0)
+		free(output);
+	else
+		output_add(turn, output);
+	return true;
+}
+
+/* A turn without a handler has no copy of the state, and changes only timers. */
+static bool add_state(struct turn *turn)
+{
+	struct durable_entry own = turn->entry;
+
+	own.timers = (struct durable_reader){ turn->timers.bytes,
+					      turn->timers.length };
+	if (turn->state.bytes != NULL) {
+		own.name = turn->public.name;
+		own.version = turn->kind->settings.version;
+		own.state = (struct durable_reader){ turn->state.bytes,
+						     turn->state.length };
+	}
+	return own.name == NULL ||
+	       add_value(turn, turn->is_deleted ? NULL : &own);
+}
+
+/* The end. */
+
+static bool add_dead_letter(struct turn *turn, const char *reason)
+{
+	size_t length =
+		PETAL_DEADLETTER_HEAD_BYTES + (size_t)turn->taken.length;
+	struct output *output = output_add(
+		turn, output_make(STORE_DEAD, STORE_PUT, 0, length + ALIGN));
+	struct petal_outputs letter;
+	uint8_t *at;
+
+	if (output == NULL)
+		return false;
+	at = output->bytes + -(uintptr_t)output->bytes % 8;
+	petal_outputs_init(&letter, at, (uint32_t)length + 8);
+	petal_deadletter_put(&letter, 1, &turn->taken,
+			     petal_clock_realtime_ns(), reason);
+	output->store.bytes = at;
+	output->store.length = (uint32_t)length;
+	/* With its id, the message would be dropped when an operator puts it back. */
+	if (turn->message.has_id && turn->refusals < 2) {
+		struct durable_message plain = turn->message;
+
+		plain.has_id = false;
+		durable_message_write(&plain, at + PETAL_DEADLETTER_HEAD_BYTES);
+	}
+	return true;
+}
+
+static bool seal_failure(struct turn *turn, int error)
+{
+	const char *text = turn->text != NULL ? turn->text : DURABLE_NO_MEMORY;
+	const struct durable_answer answer = { error, text, strlen(text) };
+
+	drop_outputs(turn);
+	free(turn->state.bytes);
+	turn->state.bytes = NULL;
+	turn->is_deleted = false;
+	if (turn->fired != NULL) {
+		if (!load_timers(turn))
+			return false;
+		timers_remove(turn, turn->fired);
+		if (!add_state(turn))
+			return false;
+	}
+	if (is_answered(&turn->message) && !set_answer(turn, answer))
+		return false;
+	return (turn->public.is_ask && error != -EOWNERDEAD) ||
+	       add_dead_letter(turn, text);
+}
+
+bool turn_seal(struct turn *turn, int error)
+{
+	if (error < 0 ? !seal_failure(turn, error) : !add_state(turn))
+		return false;
+	if (is_answered(&turn->message) && turn->answer == NULL &&
+	    !set_answer(turn, (struct durable_answer){ 0 }))
+		return false;
+	output_add(turn, turn->answer);
+	turn->answer = NULL;
+	return true;
+}
+
+/* The beginning. */
+
+/* Gives the turn memory for a message of @length bytes, whose byte @offset is aligned. */
+static uint8_t *make_room(struct turn *turn, size_t length, size_t offset)
+{
+	uint8_t *memory = malloc(ALIGN + length + 1), *at;
+
+	if (memory == NULL)
+		return NULL;
+	at = memory + -offset % ALIGN;
+	at[length] = 0;
+	turn->memory = memory;
+	turn->taken.bytes = at;
+	turn->taken.length = (uint32_t)length;
+	return at;
+}
+
+static uint32_t type_of(const char *method)
+{
+	uint64_t type = 0;
+
+	for (; *method >= '0' && *method <= '9' && type <= UINT32_MAX; method++)
+		type = 10 * type + (uint64_t)(*method - '0');
+	return *method == 0 && type <= UINT32_MAX ? (uint32_t)type : 0;
+}
+
+static void show_message(struct turn *turn)
+{
+	const struct durable_message *message = &turn->message;
+	struct petal_turn *public = &turn->public;
+
+	public->actor = message->to;
+	public->name = message->to + strlen(turn->kind->name) + 1;
+	public->method = message->method;
+	public->bytes = message->bytes;
+	public->length = (uint32_t)message->length;
+	public->type = type_of(message->method);
+	public->from = message->from;
+	public->is_ask = message->role == DURABLE_ASK ||
+			 message->role == DURABLE_CALL;
+	public->error = message->error;
+	public->tag = message->role == DURABLE_REPLY ? message->token : 0;
+}
+
+bool turn_adopt(struct turn *turn, const struct durable_message *message)
+{
+	size_t length = durable_message_bytes(message);
+	uint8_t *old = turn->memory;
+	uint8_t *at = make_room(turn, length, length - message->length);
+
+	if (at == NULL)
+		return false;
+	durable_message_write(message, at);
+	free(old);
+	durable_message_read(at, length, &turn->message);
+	show_message(turn);
+	return true;
+}
+
+struct turn *turn_make(struct kind *kind, const struct store_item *item)
+{
+	const struct petal_message *taken = &item->message;
+	struct turn *turn = malloc(sizeof(*turn) + item->value_length);
+	struct durable_message message = { 0 };
+	uint8_t *at;
+
+	if (turn == NULL)
+		return NULL;
+	*turn = (struct turn){
+		.public.size = sizeof(turn->public),
+		.public.context = kind->settings.context,
+		.kind = kind,
+		.receipt = item->receipt,
+		.taken = *taken,
+		.end = &turn->outputs,
+		.value_length = item->value_length,
+	};
+	if (item->value_length > 0)
+		memcpy(turn->value, item->value, item->value_length);
+	durable_message_read(taken->bytes, taken->length, &message);
+	at = make_room(turn, taken->length, taken->length - message.length);
+	if (at == NULL) {
+		free(turn);
+		return NULL;
+	}
+	if (taken->length > 0)
+		memcpy(at, taken->bytes, taken->length);
+	return turn;
+}
+
+void turn_free(struct turn *turn)
+{
+	drop_outputs(turn);
+	free(turn->state.bytes);
+	free(turn->timers.bytes);
+	free(turn->text);
+	free(turn->memory);
+	free(turn);
+}
+
+/* Any program can put anything into the queue. */
+static int read_message(struct turn *turn)
+{
+	char kind[STORE_QUEUE_BYTES];
+	struct durable_message message;
+	int err = durable_message_read(turn->taken.bytes, turn->taken.length,
+				       &message);
+
+	if (err < 0)
+		return err;
+	if ((message.role == DURABLE_CALL &&
+	     durable_actor_fault(message.from, kind) != NULL) ||
+	    durable_actor_fault(message.to, kind) != NULL ||
+	    strcmp(kind, turn->kind->name) != 0 ||
+	    durable_key_of(turn->kind->durable, message.to) != turn->taken.key)
+		return -EBADMSG;
+	turn->message = message;
+	show_message(turn);
+	return 0;
+}
+
+static int read_value(struct turn *turn)
+{
+	int err =
+		durable_value_read(turn->value_length > 0 ? turn->value : NULL,
+				   turn->value_length, &turn->entries);
+	struct durable_reader entries = turn->entries;
+	struct durable_entry entry;
+
+	while (!turn->has_entry && durable_entry_next(&entries, &entry)) {
+		turn->has_entry = strcmp(entry.name, turn->public.name) == 0;
+		if (turn->has_entry)
+			turn->entry = entry;
+	}
+	return err;
+}
+
+enum turn_need turn_open(struct turn *turn)
+{
+	struct petal_durable *durable = turn->kind->durable;
+	uint32_t version = turn->kind->settings.version;
+	int err = read_message(turn);
+
+	if (err == 0)
+		err = read_value(turn);
+	if (err == -EPROTO) {
+		durable_fail(
+			durable, 0,
+			"an actor of the kind '%s' waits for a worker of a "
+			"later release",
+			turn->kind->name);
+		return TURN_NEEDS_OTHER;
+	}
+	if (err < 0) {
+		turn_spoil(
+			turn, 0, "%s",
+			turn->message.to == NULL
+				? "it is no message for a durable actor"
+				: "the stored value is no state of a durable actor");
+		return turn_seal(turn, -EOWNERDEAD) ? TURN_NEEDS_COMMIT
+						    : TURN_NEEDS_OTHER;
+	}
+	if (turn->entry.version > version) {
+		durable_fail(durable, 0,
+			     "'%s' waits for a worker of version %u, and this "
+			     "one has version %u",
+			     turn->public.actor, turn->entry.version, version);
+		return TURN_NEEDS_OTHER;
+	}
+	if (!load_timers(turn))
+		return TURN_NEEDS_OTHER;
+	return turn->message.role == DURABLE_ALARM ? timers_ring(turn)
+						   : TURN_NEEDS_HANDLER;
+}
+
+int turn_run(struct turn *turn)
+{
+	const struct petal_kind *kind = &turn->kind->settings;
+	struct petal_turn *public = &turn->public;
+	bool converts;
+	int err;
+
+	public->is_new = !turn->has_entry;
+	public->version = public->is_new ? kind->version : turn->entry.version;
+	converts = public->version < kind->version && kind->convert != NULL;
+	err = set_state(turn, turn->entry.state.at, turn->entry.state.left,
+			converts ? 0 : kind->state_bytes);
+	if (err == 0 && converts) {
+		err = kind->convert(public);
+		public->version = kind->version;
+		if (err > 0)
+			err = turn_spoil(
+				turn, -EINVAL,
+				"convert() has returned %d, expected 0 "
+				"or an error",
+				err);
+		if (err == 0)
+			err = set_state(turn, turn->state.bytes,
+					turn->state.length, kind->state_bytes);
+	}
+	return err < 0 || turn->is_failed ? err : kind->handle(public);
+}

@@ -1,0 +1,669 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The store of durable actors in a cluster (actors/durable/store.h), on one client.
+ *
+ * A call whose queues are known goes straight to the client. The others wait in order, while one
+ * setup call at a time looks at the ring, creates it, or adds a queue:
+ *
+ *    look --> start the calls that can go --> create what the first other one lacks --> look ...
+ *
+ * Other programs do the same at the same time, so a refusal counts only if it persists.
+ */
+#include "fabric/actors.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "actors/durable/store.h"
+#include "fabric/client/private.h"
+#include "shm/error.h"
+
+#define PAUSE_NS PETAL_MS(40)
+#define REQUEST_NS PETAL_S(10)
+#define REFUSALS_MAX 5u
+
+static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
+		      STORE_RECEIPTS_MAX == PETAL_CLIENT_RECEIPTS_MAX &&
+		      STORE_OUTPUTS_MAX == PETAL_CLIENT_OUTPUTS_MAX &&
+		      STORE_QUEUES_MAX == PETAL_LOG_QUEUES_MAX,
+	      "the store has the limits of a client");
+
+enum stage { WAITING, CANCELLED, STARTED, REFUSED };
+
+struct queue {
+	char name[STORE_QUEUE_BYTES];
+	bool has_state;
+};
+
+struct cluster {
+	struct store store;
+	struct petal_client *client;
+	uint64_t data_bytes;
+	struct client_timer alarm;
+	struct client_watch bell;
+	bool has_news; /* a call has ended, or the bell has rung */
+
+	struct store_calls waiting, refused;
+	struct queue queues[STORE_QUEUES_MAX];
+	unsigned queue_count; /* 0: there is no ring, or none is known */
+
+	struct petal_client_call setup;
+	bool is_setting_up;
+	uint64_t looks;    /* that have begun */
+	uint64_t pause_ns; /* no setup begins before this time */
+	char *request;
+	struct queue wanted; /* by the request */
+	unsigned refusals;   /* in a row */
+	int refusal;         /* the last one */
+	char why[512];       /* of the last refusal; "": none */
+};
+
+struct errand {
+	struct petal_client_call call;
+	struct cluster *cluster;
+	struct petal_output outputs[];
+};
+
+static struct cluster *cluster_of(struct store *store)
+{
+	return CLIENT_OF(store, struct cluster, store);
+}
+
+/* Calls. */
+
+/* The next step ends the call, which must be in no list. */
+__attribute__((format(printf, 4, 5))) static void
+refuse(struct cluster *cluster, struct store_call *call, int result,
+       const char *format, ...)
+{
+	va_list arguments;
+	char *why;
+
+	va_start(arguments, format);
+	call->own = vasprintf(&why, format, arguments) < 0 ? NULL : why;
+	va_end(arguments);
+	call->word = (uint64_t)-result;
+	call->stage = REFUSED;
+	TAILQ_INSERT_TAIL(&cluster->refused, call, link);
+}
+
+static void end_refused(struct cluster *cluster)
+{
+	struct store_call *call;
+
+	while ((call = TAILQ_FIRST(&cluster->refused)) != NULL) {
+		int result = -(int)call->word;
+		char *why = call->own;
+
+		TAILQ_REMOVE(&cluster->refused, call, link);
+		cluster->has_news = true;
+		call->done(call, result,
+			   why != NULL ? why : petal_strerror(result));
+		free(why);
+	}
+}
+
+static void on_done(struct petal_client_call *own)
+{
+	struct errand *errand = CLIENT_OF(own, struct errand, call);
+	struct store_call *call = own->context;
+
+	errand->cluster->has_news = true;
+	for (int i = 0; i < own->result; i++) {
+		const struct petal_client_message *message = own->messages[i];
+		struct store_item item = {
+			.message = {
+				.bytes = message->bytes,
+				.length = message->length,
+				.queue = message->queue,
+				.lsn = message->lsn,
+				.index = message->index,
+				.redelivered = message->redelivered,
+				.key = message->key,
+				.ends = message->ends,
+			},
+			.value = message->state,
+			.value_length = message->state_length,
+		};
+
+		memcpy(&item.receipt, &message->receipt, sizeof(item.receipt));
+		call->each(call, &item);
+	}
+	if (call->verb == STORE_SCAN)
+		call->key = own->cursor;
+	call->done(call, own->result, own->why);
+	free(errand);
+}
+
+/* Returns the number of a queue; 0 if it is missing, or -1 if it is of the other sort. */
+static int number_of(const struct cluster *cluster, const char *name,
+		     bool has_state, struct queue *ret_lacked)
+{
+	int number = 0;
+
+	for (unsigned i = 0; number == 0 && i < cluster->queue_count; i++) {
+		if (strcmp(cluster->queues[i].name, name) == 0)
+			number = cluster->queues[i].has_state == has_state
+					 ? (int)i + 1
+					 : -1;
+	}
+	if (number <= 0) {
+		memmove(ret_lacked->name, name, strlen(name) + 1);
+		ret_lacked->has_state = has_state;
+	}
+	return number;
+}
+
+/* Returns as number_of(), for all queues of the call. */
+static int translate(const struct cluster *cluster, struct store_call *call,
+		     struct errand *errand, struct queue *ret_lacked)
+{
+	static const enum petal_client_verb verbs[] = {
+		[STORE_TAKE] = PETAL_CLIENT_TAKE,
+		[STORE_COMMIT] = PETAL_CLIENT_FORWARD,
+		[STORE_EXTEND] = PETAL_CLIENT_EXTEND,
+		[STORE_RELEASE] = PETAL_CLIENT_RELEASE,
+		[STORE_GET] = PETAL_CLIENT_GET,
+		[STORE_AWAIT] = PETAL_CLIENT_GET,
+		[STORE_READ] = PETAL_CLIENT_GET,
+		[STORE_SCAN] = PETAL_CLIENT_SCAN,
+	};
+	static const uint32_t effects[] = {
+		[STORE_SET] = PETAL_STATE_SET, [STORE_DELETE] = PETAL_STATE_DELETE
+	};
+	int number = call->queue == NULL ? 1
+					 : number_of(cluster, call->queue, true,
+						     ret_lacked);
+
+	errand->call = (struct petal_client_call){
+		.size = sizeof(errand->call),
+		.verb = verbs[call->verb],
+		.deadline_ns = call->deadline_ns,
+		.done = on_done,
+		.context = call,
+		.receipts = (const struct petal_receipt *)call->receipts,
+		.outputs = errand->outputs,
+		.receipt_count = call->receipt_count,
+		.output_count = call->output_count,
+		.queue = call->queue == NULL ? 0 : (uint32_t)number,
+		.most = call->verb == STORE_READ ? 0 : call->most,
+		.reason = call->reason,
+		.for_ns = call->for_ns,
+		.until = call->verb == STORE_AWAIT ? PETAL_STATE_EXISTS : 0,
+		.key = call->key,
+	};
+	for (uint32_t i = 0; number > 0 && i < call->output_count; i++) {
+		const struct store_output *output = &call->outputs[i];
+
+		number = number_of(cluster, output->queue,
+				   output->effect != STORE_PUT, ret_lacked);
+		errand->outputs[i] = (struct petal_output){
+			.queue = (uint32_t)number | effects[output->effect],
+			.length = output->length,
+			.bytes = output->bytes,
+			.after_ns = output->after_ns,
+			.expires_ns = output->expires_ns,
+			.key = output->key,
+		};
+	}
+	return number;
+}
+
+/* Returns false if the call has to wait for the queue @ret_lacked. */
+static bool pass(struct cluster *cluster, struct store_call *call,
+		 struct queue *ret_lacked)
+{
+	struct errand *errand =
+		malloc(sizeof(*errand) +
+		       call->output_count * sizeof(*errand->outputs));
+	int number, err;
+
+	if (errand == NULL) {
+		refuse(cluster, call, -ENOMEM, "there is no memory for a call");
+		return true;
+	}
+	errand->cluster = cluster;
+	number = translate(cluster, call, errand, ret_lacked);
+	err = number > 0 ? petal_client_start(cluster->client, &errand->call)
+			 : -EINVAL;
+	if (err == 0) {
+		call->own = errand;
+		call->stage = STARTED;
+		return true;
+	}
+	free(errand);
+	if (number > 0)
+		refuse(cluster, call, err, "%s",
+		       petal_client_why(cluster->client));
+	else if (number < 0)
+		refuse(cluster, call, err, "the queue '%s' of the ring '%s' %s",
+		       ret_lacked->name, petal_client_ring(cluster->client),
+		       ret_lacked->has_state
+			       ? "keeps no states, expected another kind, and nodes of 0.4.0"
+			       : "belongs to actors, expected a plain queue");
+	return number != 0;
+}
+
+static void cluster_start(struct store *store, struct store_call *call)
+{
+	struct cluster *cluster = cluster_of(store);
+	struct queue lacked;
+
+	if (call->verb != STORE_QUEUES && pass(cluster, call, &lacked))
+		return;
+	call->stage = WAITING;
+	call->word = cluster->looks;
+	TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
+}
+
+static void cluster_cancel(struct store *store, struct store_call *call)
+{
+	struct errand *errand = call->own;
+
+	if (call->stage == STARTED)
+		petal_client_cancel(cluster_of(store)->client, &errand->call);
+	else if (call->stage == WAITING)
+		call->stage = CANCELLED;
+}
+
+/* Setup. */
+
+static const char *cluster_waits(const struct store *store)
+{
+	const struct cluster *cluster =
+		(const struct cluster *)(const void *)store;
+
+	if (petal_client_waits(cluster->client) != 0)
+		return petal_client_why(cluster->client);
+	return !TAILQ_EMPTY(&cluster->waiting) && cluster->why[0] != 0
+		       ? cluster->why
+		       : NULL;
+}
+
+static bool is_passing(int err)
+{
+	return err == -EAGAIN || err == -ETIMEDOUT || err == -EEXIST ||
+	       err == -ENOENT || err == -EBUSY || err == -ESTALE ||
+	       err == -PETAL_ENOTPRIMARY || err == -PETAL_EUNKNOWN;
+}
+
+static void list_queues(struct cluster *cluster, struct store_call *call)
+{
+	for (unsigned i = 0; i < cluster->queue_count; i++) {
+		if (cluster->queues[i].has_state)
+			call->each(call,
+				   &(struct store_item){
+					   .value = cluster->queues[i].name,
+				   });
+	}
+	refuse(cluster, call, 0, "%s", "");
+}
+
+/* Passes a call on after a look, or ends it. Returns false if it waits on. */
+static bool settle(struct cluster *cluster, struct store_call *call,
+		   struct queue *ret_lacked)
+{
+	const char *ring = petal_client_ring(cluster->client);
+	bool is_seen = call->word < cluster->looks;
+
+	if (call->verb != STORE_QUEUES && pass(cluster, call, ret_lacked))
+		return true;
+	if (call->verb < STORE_READ) {
+		if (cluster->queue_count == STORE_QUEUES_MAX)
+			refuse(cluster, call, -ENOSPC,
+			       "cannot add '%s', because the ring '%s' has 24 "
+			       "kinds and queues already",
+			       ret_lacked->name, ring);
+		else if (cluster->refusals >= REFUSALS_MAX &&
+			 strcmp(ret_lacked->name, cluster->wanted.name) == 0)
+			refuse(cluster, call, cluster->refusal, "%s",
+			       cluster->why);
+		else
+			return false;
+	} else if (is_seen && cluster->queue_count == 0) {
+		refuse(cluster, call, -ENOENT, "there is no ring '%s'", ring);
+	} else if (is_seen && call->verb == STORE_QUEUES) {
+		list_queues(cluster, call);
+	} else if (is_seen) {
+		refuse(cluster, call, -ENOENT,
+		       "the ring '%s' has no actors of the kind '%s'", ring,
+		       call->queue);
+	}
+	return call->stage == REFUSED;
+}
+
+static void on_created(struct petal_client_call *setup)
+{
+	struct cluster *cluster = setup->context;
+
+	cluster->is_setting_up = false;
+	cluster->refusal = setup->result;
+	if (setup->result >= 0) {
+		cluster->refusals = 0;
+		cluster->why[0] = 0;
+		/* Another node may not know it yet. */
+		cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS / 8;
+		return;
+	}
+	cluster->refusals = is_passing(setup->result) ? 0
+						      : cluster->refusals + 1;
+	cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
+	snprintf(cluster->why, sizeof(cluster->why),
+		 "cannot create the queue '%s' of the ring '%s': %s",
+		 cluster->wanted.name, petal_client_ring(cluster->client),
+		 setup->why);
+}
+
+/* Returns the request that creates the ring, or adds the wanted queue to it. */
+static char *make_request(const struct cluster *cluster)
+{
+	const char *ring = petal_client_ring(cluster->client);
+	const char *name = cluster->wanted.name;
+	bool is_dead = strcmp(name, STORE_DEAD) == 0;
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	char first[2 * STORE_QUEUE_BYTES], *text;
+	const char *const queues[] = { STORE_ANSWERS ":state=yes:slots=2",
+				       first };
+	json_t *create, *add;
+
+	snprintf(first, sizeof(first), "%s%s", name,
+		 cluster->wanted.has_state ? ":state=yes:lease_ms=2000" : "");
+	spec.data_bytes = cluster->data_bytes;
+	spec.level = client_settings(cluster->client)->level;
+	spec.known_ids = 0;
+	spec.queues = queues;
+	/* The queue of dead letters follows by itself. */
+	spec.queue_count = is_dead || strcmp(name, STORE_ANSWERS) == 0 ? 1 : 2;
+	if (petal_spec_request(&spec, ring, &text) < 0 ||
+	    cluster->queue_count == 0)
+		return text;
+	create = json_loads(text, 0, NULL);
+	free(text);
+	add = json_pack("{s:s, s:s, s:O}", "op", "ring-queue", "name", ring,
+			"queue",
+			json_array_get(json_object_get(create, "queues"),
+				       spec.queue_count - !is_dead));
+	text = json_dumps(add, JSON_COMPACT);
+	json_decref(add);
+	json_decref(create);
+	return text;
+}
+
+static void fail_waiting(struct cluster *cluster, int err, const char *why)
+{
+	struct store_call *call;
+
+	while ((call = TAILQ_FIRST(&cluster->waiting)) != NULL) {
+		TAILQ_REMOVE(&cluster->waiting, call, link);
+		refuse(cluster, call, err, "%s", why);
+	}
+}
+
+static void begin_setup(struct cluster *cluster, const char *request,
+			void (*done)(struct petal_client_call *setup))
+{
+	int err;
+
+	cluster->setup = (struct petal_client_call){
+		.size = sizeof(cluster->setup),
+		.verb = request != NULL ? PETAL_CLIENT_ASK : PETAL_CLIENT_LOOK,
+		.deadline_ns = request != NULL
+				       ? petal_clock_now_ns() + REQUEST_NS
+				       : PETAL_CLOCK_NEVER,
+		.done = done,
+		.context = cluster,
+		.request = request,
+	};
+	err = petal_client_start(cluster->client, &cluster->setup);
+	cluster->is_setting_up = err == 0;
+	if (err < 0)
+		fail_waiting(cluster, err, petal_client_why(cluster->client));
+}
+
+static void read_look(struct cluster *cluster, const char *text)
+{
+	json_t *look = json_loads(text, 0, NULL), *queue;
+	size_t i;
+
+	json_array_foreach (json_object_get(look, "queues"), i, queue) {
+		const char *name =
+			json_string_value(json_object_get(queue, "name"));
+
+		if (name == NULL || i == STORE_QUEUES_MAX)
+			break;
+		snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES, "%s",
+			 name);
+		cluster->queues[i].has_state =
+			json_is_true(json_object_get(queue, "state"));
+		cluster->queue_count = (unsigned)i + 1;
+	}
+	json_decref(look);
+}
+
+static void on_look(struct petal_client_call *setup)
+{
+	struct store_calls calls = TAILQ_HEAD_INITIALIZER(calls);
+	struct cluster *cluster = setup->context;
+	struct queue lacked, wanted = { "", false };
+	struct store_call *call;
+
+	cluster->is_setting_up = false;
+	if (setup->result >= 0) {
+		read_look(cluster, setup->answer);
+	} else if (setup->result != -ENOENT || cluster->queue_count > 0) {
+		cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
+		if (setup->result == -ENOENT || !is_passing(setup->result))
+			fail_waiting(cluster, setup->result, setup->why);
+		return;
+	}
+	TAILQ_CONCAT(&calls, &cluster->waiting, link);
+	while ((call = TAILQ_FIRST(&calls)) != NULL) {
+		TAILQ_REMOVE(&calls, call, link);
+		if (call->stage == WAITING && settle(cluster, call, &lacked))
+			continue;
+		TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
+		if (call->stage == WAITING && call->verb < STORE_READ &&
+		    wanted.name[0] == 0)
+			wanted = lacked;
+	}
+	if (strcmp(wanted.name, cluster->wanted.name) != 0)
+		cluster->refusals = 0;
+	cluster->wanted = wanted;
+	free(cluster->request);
+	cluster->request = wanted.name[0] != 0 ? make_request(cluster) : NULL;
+	if (cluster->request != NULL)
+		begin_setup(cluster, cluster->request, on_created);
+	else if (wanted.name[0] != 0)
+		cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
+}
+
+static void expire(struct cluster *cluster, struct store_call *call)
+{
+	const char *why = cluster_waits(&cluster->store);
+	int err = call->verb == STORE_COMMIT ? -EAGAIN : -ETIMEDOUT;
+
+	TAILQ_REMOVE(&cluster->waiting, call, link);
+	refuse(cluster, call, call->verb == STORE_TAKE ? 0 : err, "%s",
+	       why != NULL ? why
+			   : "the ring was not ready before the deadline");
+}
+
+/* When the calls that wait for a queue need attention. */
+static uint64_t due_ns(const struct cluster *cluster)
+{
+	uint64_t at_ns = PETAL_CLOCK_NEVER;
+	const struct store_call *call;
+
+	TAILQ_FOREACH (call, &cluster->waiting, link) {
+		if (call->stage == CANCELLED)
+			return 0;
+		if (call->deadline_ns < at_ns)
+			at_ns = call->deadline_ns;
+		if (!cluster->is_setting_up && cluster->pause_ns < at_ns)
+			at_ns = cluster->pause_ns;
+	}
+	return TAILQ_EMPTY(&cluster->refused) ? at_ns : 0;
+}
+
+static void tend(struct cluster *cluster)
+{
+	uint64_t now_ns;
+
+	if (TAILQ_EMPTY(&cluster->waiting))
+		return;
+	now_ns = petal_clock_now_ns();
+	for (struct store_call *call = TAILQ_FIRST(&cluster->waiting), *next;
+	     call != NULL; call = next) {
+		next = TAILQ_NEXT(call, link);
+		if (call->stage == CANCELLED || now_ns >= call->deadline_ns)
+			expire(cluster, call);
+	}
+	if (TAILQ_EMPTY(&cluster->waiting) || cluster->is_setting_up ||
+	    now_ns < cluster->pause_ns)
+		return;
+	cluster->looks++;
+	begin_setup(cluster, NULL, on_look);
+}
+
+/* Steps. */
+
+static int work(struct cluster *cluster)
+{
+	int err;
+
+	tend(cluster);
+	err = petal_client_step(cluster->client, 0);
+	end_refused(cluster);
+	return err < 0 ? err : 0;
+}
+
+static int cluster_step(struct store *store, uint64_t deadline_ns)
+{
+	struct cluster *cluster = cluster_of(store);
+	struct pollfd readable = { .fd = store->fd, .events = POLLIN };
+	struct timespec left;
+	uint64_t now_ns;
+	int err;
+
+	cluster->has_news = false;
+	err = work(cluster);
+	if (err < 0 || cluster->has_news || deadline_ns == 0)
+		return err;
+	if (due_ns(cluster) < deadline_ns)
+		deadline_ns = due_ns(cluster);
+	now_ns = petal_clock_now_ns();
+	if (now_ns >= deadline_ns)
+		return 0;
+	left = petal_clock_timespec(deadline_ns - now_ns);
+	if (ppoll(&readable, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left,
+		  NULL) < 0)
+		return errno == EINTR ? -EINTR : 0;
+	return work(cluster);
+}
+
+static void cluster_alarm(struct store *store, uint64_t at_ns)
+{
+	struct cluster *cluster = cluster_of(store);
+	uint64_t own_ns = due_ns(cluster);
+
+	client_timer(cluster->client, &cluster->alarm,
+		     own_ns < at_ns ? own_ns : at_ns);
+}
+
+static void cluster_wake(struct store *store)
+{
+	eventfd_write(cluster_of(store)->bell.fd, 1);
+}
+
+static void on_bell(struct petal_client *client, struct client_watch *watch,
+		    uint32_t events)
+{
+	eventfd_t count;
+
+	(void)client;
+	(void)events;
+	eventfd_read(watch->fd, &count);
+	CLIENT_OF(watch, struct cluster, bell)->has_news = true;
+}
+
+static void cluster_close(struct store *store)
+{
+	struct cluster *cluster = cluster_of(store);
+
+	petal_client_close(cluster->client);
+	fail_waiting(cluster, -ECANCELED, client_words(-ECANCELED));
+	end_refused(cluster);
+	if (cluster->bell.fd >= 0)
+		close(cluster->bell.fd);
+	free(cluster->request);
+	free(cluster);
+}
+
+static int open_client(struct cluster *cluster, const char *address,
+		       const struct petal_durable_options *options)
+{
+	int err = petal_client_open(address, options->client, 0,
+				    &cluster->client);
+	struct petal_client *client = cluster->client;
+
+	if (err < 0)
+		return err;
+	if (petal_client_ring(client)[0] == 0)
+		return client_fail(client, -EINVAL,
+				   "the address names no ring, expected one "
+				   "such as petal://HOST/RING");
+	cluster->store.fd = petal_client_fd(client);
+	cluster->data_bytes = options->data_bytes;
+	cluster->bell.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	err = cluster->bell.fd < 0 ? -errno
+				   : client_watch(client, &cluster->bell,
+						  cluster->bell.fd, EPOLLIN);
+	return err == 0 ? 0
+			: client_fail(client, err, "cannot make an eventfd: %s",
+				      petal_strerror(err));
+}
+
+int petal_durable_open(const char *address,
+		       const struct petal_durable_options *options,
+		       struct petal_durable **ret_durable)
+{
+	static const struct store_operations operations = {
+		.start = cluster_start,
+		.cancel = cluster_cancel,
+		.step = cluster_step,
+		.alarm = cluster_alarm,
+		.wake = cluster_wake,
+		.waits = cluster_waits,
+		.close = cluster_close,
+	};
+	static const struct petal_durable_options usual = { .size = sizeof(
+								    usual) };
+	struct cluster *cluster;
+	int err;
+
+	if (options == NULL)
+		options = &usual;
+	if (options->size < sizeof(*options))
+		return petal_durable_make(NULL, -EINVAL,
+					  "the options lack their size",
+					  ret_durable);
+	*ret_durable = NULL;
+	cluster = calloc(1, sizeof(*cluster));
+	if (cluster == NULL)
+		return -ENOMEM;
+	cluster->store.operations = &operations;
+	cluster->bell = (struct client_watch){ .ready = on_bell, .fd = -1 };
+	TAILQ_INIT(&cluster->waiting);
+	TAILQ_INIT(&cluster->refused);
+	err = open_client(cluster, address, options);
+	return petal_durable_make(&cluster->store, err,
+				  petal_client_why(cluster->client),
+				  ret_durable);
+}

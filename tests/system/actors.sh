@@ -1,0 +1,72 @@
+#!/bin/bash
+# Durable actors in a real cluster: the tests of unit/actors/durable_test.c in shared memory and
+# through a front, and then the example with the commands send, ask and actors.
+#
+#   tests/system/actors.sh PETAL EXAMPLE DURABLE_TEST
+
+set -euo pipefail
+
+petal=${1:?the petal program}
+example=${2:?the program of examples/30-bank.c}
+durable_test=${3:?the program of unit/actors/durable_test.c}
+NODES_CLIENTS=yes
+NODES_JOURNAL=80M
+NODES_BEATS=20
+# shellcheck source=tests/system/nodes.sh
+source "${BASH_SOURCE[0]%/*}/nodes.sh"
+
+LIMIT_S=240
+dirs=$sandbox/1,$sandbox/2,$sandbox/3
+
+# says STATUS PATTERN COMMAND [ARGUMENT]...
+says() {
+	local said status=0
+	said=$(inside "$petal" "$3" --timeout "$LIMIT_S" "${@:4}" 2>&1) || status=$?
+	# shellcheck disable=SC2053 # It is a pattern.
+	[[ $status == "$1" && $(grep -v ': waits' <<<"$said") == $2 ]] ||
+		complain "petal ${*:3} has ended with $status: $said"
+}
+
+serve() {
+	(inside "$example" "bank@$dirs") 2>>"$sandbox/errors.bank" &
+	worker=$!
+}
+
+start_all
+(inside timeout "$LIMIT_S" "$durable_test" "near@$dirs") >"$sandbox/errors" 2>&1 ||
+	complain 'a test has failed in shared memory'
+
+# An existing ring gets its queues through a node that is not its primary.
+ring=far
+await_made inside "$petal" ring create far --dir "$sandbox/1" >/dev/null
+await_lead 1
+(inside timeout "$LIMIT_S" "$durable_test" "far@$sandbox/2") >"$sandbox/errors" 2>&1 ||
+	complain 'a test has failed through a front'
+
+ring=bank
+says 1 "*there is no ring 'bank'" actors "bank@$dirs"
+says 0 '' send "bank@$dirs" account/ann deposit 100
+serve
+says 0 70 ask "bank@$dirs" account/ann pay '30 account/bob'
+says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - <<<5
+says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
+says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 a/b'
+says 2 '*expected KIND/NAME' ask "bank@$dirs" ann balance
+says 2 '*expected RING KIND/NAME METHOD*' send "bank@$dirs" account/ann
+says 2 '*expected seconds*' actors --timeout soon "bank@$dirs"
+says 0 0x4600000000000000 actors "bank@$dirs" account/ann
+says 1 "*there is no actor 'account/eve'" actors "bank@$dirs" account/eve
+says 0 'actor *account/bob * 8  0x23*' actors "bank@$dirs"
+says 0 '*{"actor":"account/ann","version":0,"timers":0,"bytes":8,"state_hex":"46*' \
+	actors --json "bank@$dirs" account
+
+kill -TERM "$worker"
+wait "$worker" || complain "the worker has ended with $? after SIGTERM"
+serve
+await_primary whole
+killed "$primary"
+says 0 71 ask "bank@$dirs" account/ann deposit 1
+kill -TERM "$worker"
+wait "$worker" || complain "the worker has ended with $? after a failover"
+start "$primary"
+end 1 2 3

@@ -1,0 +1,965 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Durable actors, on both stores. With SIMULATED, the program runs alone in virtual time.
+ * Without it, system/actors.sh gives it the address of a ring of a real cluster.
+ *
+ * One thread steps all handles. In a cluster it sleeps only on their descriptors, so a lost wake-up
+ * is a hang. A worker dies by losing its handle in the middle of its turns.
+ */
+#include "tests/check.h"
+
+#include <poll.h>
+
+#include "actors/deadletter.h"
+#include "actors/durable/private.h"
+#include "actors/sched.h"
+#include "fabric/actors.h"
+#include "topology/sim.h"
+
+#define HANDLES 4u
+#define HELD_MAX 256u
+#define NEVER PETAL_CLOCK_NEVER
+
+/* A test worker finishes the turns of a step together, unless one of them has killed it. */
+struct member {
+	struct petal_durable *durable;
+	struct petal_kind kind;
+	struct petal_turn *held[HELD_MAX];
+	int results[HELD_MAX];
+	unsigned held_count, turns, deaths;
+	bool is_killed, is_hung, is_frozen, has_stopped;
+};
+
+struct asked {
+	struct petal_durable_call call;
+	bool has_ended;
+	char text[2048]; /* the answer, the error, or the actors of a list */
+	unsigned count;
+};
+
+static const char *address = "bank";
+static struct member members[HANDLES]; /* the first one only calls */
+static struct petal_turn *parked;
+static uint64_t key_mask;
+static const struct petal_durable_options small = { .size = sizeof(small),
+						    .data_bytes = 256 << 10 };
+static char small_ring[4096]; /* its address; "": the test uses the usual ring */
+
+/* The two worlds. */
+
+#ifdef SIMULATED
+static struct petal_sim *sim;
+
+static void await_event(uint64_t until_ns)
+{
+	(void)until_ns;
+	assert_ok(petal_sim_run(sim, PETAL_MS(1)));
+	assert_true(petal_sim_now_ns(sim) < PETAL_S(600));
+}
+
+static uint32_t take_plain(const char *queue, void *bytes, size_t size)
+{
+	int length = petal_sim_take(sim, address, queue, bytes, size);
+
+	assert_true(length >= 0);
+	return (uint32_t)length;
+}
+#else
+static void await_event(uint64_t until_ns)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	struct pollfd fds[HANDLES];
+
+	for (unsigned i = 0; i < HANDLES; i++) {
+		bool runs = members[i].durable != NULL && !members[i].is_frozen;
+
+		fds[i] = (struct pollfd){
+			runs ? petal_durable_fd(members[i].durable) : -1,
+			POLLIN, 0
+		};
+	}
+	if (until_ns == NEVER)
+		assert_true(poll(fds, HANDLES, 120000) > 0);
+	else if (now_ns < until_ns)
+		poll(fds, HANDLES,
+		     (int)((until_ns - now_ns) / PETAL_MS(1)) + 1);
+}
+
+static uint32_t take_plain(const char *queue, void *bytes, size_t size)
+{
+	const struct petal_client_message *message;
+	struct petal_client *client;
+	uint32_t length;
+
+	assert_ok(petal_client_open(address, NULL, NEVER, &client));
+	assert_outcome(petal_client_take(
+			       client,
+			       (uint32_t)petal_client_queue(client, queue), 1,
+			       petal_clock_now_ns() + PETAL_S(60), &message),
+		       1);
+	length = message->length;
+	assert_true(length <= size);
+	memcpy(bytes, message->bytes, length);
+	assert_ok(petal_client_ack(client, &message->receipt, 1, NEVER));
+	petal_client_close(client);
+	return length;
+}
+#endif
+
+/* The actor: a number, and a method for each thing that a turn can do. */
+
+static bool is(const struct petal_turn *turn, const char *method)
+{
+	return strcmp(turn->method, method) == 0;
+}
+
+static int act(struct petal_turn *turn)
+{
+	long *value = turn->state, number = atol(turn->bytes);
+	const char *text = turn->bytes;
+	static char huge[200000];
+
+	assert_int_equal((uintptr_t)turn->bytes % 16, 0);
+	if (is(turn, "add") || turn->type == 7)
+		*value += number;
+	else if (is(turn, "digit"))
+		*value = 10 * *value + number;
+	else if (is(turn, "fail"))
+		return *value = 99, petal_turn_fail(turn, "no %s", text);
+	else if (is(turn, "again") && turn->tries < (uint32_t)number)
+		return *value = 99, -EAGAIN;
+	else if (is(turn, "tell"))
+		petal_turn_send(turn, text, "add", "1", 1), ++*value;
+	else if (is(turn, "put"))
+		petal_turn_put(turn, text, turn->name, strlen(turn->name));
+	else if (is(turn, "consult"))
+		petal_turn_ask(turn, "cell/oracle", text, "5", 1, "heard",
+			       1000);
+	else if (is(turn, "heard"))
+		*value = turn->error != 0 ? turn->error
+					  : number + (long)turn->tag;
+	else if (is(turn, "arm"))
+		petal_turn_timer(turn, "add", PETAL_MS(number), text,
+				 turn->length);
+	else if (is(turn, "disarm"))
+		petal_turn_timer(turn, "add", NEVER, NULL, 0);
+	else if (is(turn, "replace"))
+		for (int i = 1; i <= 3; i++)
+			petal_turn_timer(turn, "add", PETAL_MS(i), &"1234"[i],
+					 1);
+	else if (is(turn, "cancel") || is(turn, "delete"))
+		petal_turn_timer(turn, "add", PETAL_MS(1), "1", 1);
+	else if (is(turn, "bomb"))
+		petal_turn_timer(turn, "fail", 0, "timer", 5);
+	else if (is(turn, "huge"))
+		petal_turn_send(turn, "cell/sink", "get", huge, sizeof(huge));
+	else if (is(turn, "flood"))
+		for (long i = 0; i < number; i++)
+			petal_turn_send(turn, "cell/sink", "add", "1", 1);
+	if (is(turn, "cancel"))
+		petal_turn_timer(turn, "add", NEVER, NULL, 0);
+	if (is(turn, "delete"))
+		petal_turn_delete(turn);
+	return petal_turn_answerf(turn, "%ld%s", *value,
+				  is(turn, "new") && turn->is_new ? " new"
+								  : "");
+}
+
+static int handle(struct petal_turn *turn)
+{
+	struct member *member = turn->context;
+
+	member->turns++;
+	member->is_killed |= is(turn, "kill");
+	if (is(turn, "park") && parked == NULL) {
+		parked = turn;
+		return PETAL_TURN_LATER;
+	}
+	assert_true(member->held_count < HELD_MAX);
+	member->results[member->held_count] = act(turn);
+	member->held[member->held_count++] = turn;
+	return PETAL_TURN_LATER;
+}
+
+/* Handles. */
+
+static void join(struct member *member)
+{
+	assert_ok(petal_durable_open(small_ring[0] != 0 ? small_ring : address,
+				     small_ring[0] != 0 ? &small : NULL,
+				     &member->durable));
+	member->durable->key_mask = key_mask;
+	if (member->kind.name != NULL)
+		assert_ok(petal_durable_add(member->durable, &member->kind));
+}
+
+static struct member *start(unsigned i, struct petal_kind kind)
+{
+	kind.size = sizeof(kind);
+	kind.name = kind.name != NULL ? kind.name : "cell";
+	kind.handle = kind.handle != NULL ? kind.handle : handle;
+	kind.context = &members[i];
+	kind.state_bytes += sizeof(long);
+	kind.lease_ns = kind.lease_ns != 0 ? kind.lease_ns : PETAL_S(100);
+	members[i] = (struct member){ .kind = kind };
+	join(&members[i]);
+	return &members[i];
+}
+
+static struct member *start_plain(unsigned i)
+{
+	return start(i, (struct petal_kind){ 0 });
+}
+
+static void step(struct member *member)
+{
+	for (;;) {
+		int outcome = petal_durable_step(member->durable, 0);
+
+		if (outcome < 0)
+			fail_msg("%s", petal_durable_why(member->durable));
+		member->has_stopped = outcome == PETAL_DURABLE_STOPPED;
+		if (member->held_count == 0 || member->is_hung)
+			return;
+		if (member->is_killed) {
+			petal_durable_abandon(member->durable);
+			member->deaths++;
+			member->is_killed = false;
+			join(member);
+		} else {
+			for (unsigned i = 0; i < member->held_count; i++)
+				petal_turn_finish(member->held[i],
+						  member->results[i]);
+		}
+		member->held_count = 0;
+	}
+}
+
+static void step_all(void)
+{
+	for (unsigned i = 0; i < HANDLES; i++) {
+		if (members[i].durable != NULL && !members[i].is_frozen)
+			step(&members[i]);
+	}
+}
+
+#define UNTIL(condition)                           \
+	for (step_all(); !(condition); step_all()) \
+	await_event(NEVER)
+
+static void pass(uint64_t for_ns)
+{
+	uint64_t end_ns = petal_clock_now_ns() + for_ns;
+
+	for (step_all(); petal_clock_now_ns() < end_ns; step_all())
+		await_event(end_ns);
+}
+
+static void stop(struct member *member)
+{
+	petal_durable_stop(member->durable);
+	UNTIL(member->has_stopped);
+	petal_durable_close(member->durable);
+	member->durable = NULL;
+}
+
+/* Calls. */
+
+static void on_done(struct petal_durable_call *call)
+{
+	struct asked *asked = call->context;
+
+	assert_false(asked->has_ended);
+	asked->has_ended = true;
+	if (call->result < 0 || call->verb == PETAL_DURABLE_ASK)
+		snprintf(asked->text, sizeof(asked->text), "%s",
+			 call->result < 0 ? call->why
+					  : (const char *)call->answer);
+}
+
+static void on_actor(struct petal_durable_call *call,
+		     const struct petal_durable_actor *actor)
+{
+	struct asked *asked = call->context;
+
+	asked->count++;
+	snprintf(asked->text, sizeof(asked->text), "%s=%ld v%u t%u",
+		 actor->name, *(const long *)actor->state, actor->version,
+		 actor->timers);
+}
+
+static void begin(struct asked *asked, struct petal_durable_call call)
+{
+	*asked = (struct asked){ .call = call };
+	asked->call.size = sizeof(call);
+	asked->call.verb = call.verb != 0 ? call.verb : PETAL_DURABLE_ASK;
+	asked->call.length = call.bytes != NULL ? strlen(call.bytes) : 0;
+	asked->call.deadline_ns = call.deadline_ns != 0 ? call.deadline_ns
+							: NEVER;
+	asked->call.done = on_done;
+	asked->call.each = on_actor;
+	asked->call.context = asked;
+	assert_ok(petal_durable_start(members[0].durable, &asked->call));
+}
+
+#define CALL(...) ((struct petal_durable_call){ __VA_ARGS__ })
+
+static struct asked last;
+
+static const char *end_of(struct asked *asked, int result)
+{
+	UNTIL(asked->has_ended);
+	if (asked->call.result != result)
+		fail_msg("%d, expected %d: %s", asked->call.result, result,
+			 asked->text);
+	return asked->text;
+}
+
+static const char *run(struct petal_durable_call call, int result)
+{
+	begin(&last, call);
+	return end_of(&last, result);
+}
+
+static const char *ask(const char *to, const char *method, const char *text)
+{
+	return run(CALL(.to = to, .method = method, .bytes = text), 0);
+}
+
+static void tell(const char *to, const char *method, const char *text)
+{
+	run(CALL(.verb = PETAL_DURABLE_SEND, .to = to, .method = method,
+		 .bytes = text),
+	    0);
+}
+
+static const char *state_of(const char *actor)
+{
+	return run(CALL(.verb = PETAL_DURABLE_READ, .to = actor), 0);
+}
+
+static void await_value(const char *actor, const char *value)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(120);
+
+	while (strcmp(ask(actor, "get", ""), value) != 0) {
+		if (petal_clock_now_ns() > end_ns)
+			fail_msg("%s is %s, expected %s", actor, last.text,
+				 value);
+		pass(PETAL_MS(5));
+	}
+}
+
+static const char *name_of(const char *prefix, unsigned i)
+{
+	static char names[2][64];
+	static unsigned calls;
+	char *name = names[calls++ % 2];
+
+	snprintf(name, sizeof(names[0]), "%s%u", prefix, i);
+	return name;
+}
+
+static void expect_dead(const char *to, const char *method, const char *reason)
+{
+	static uint8_t bytes[4096];
+	const struct petal_message letter = {
+		.bytes = bytes,
+		.length = take_plain("dead", bytes, sizeof(bytes))
+	};
+	struct petal_deadletter head;
+	struct petal_output inner;
+
+	assert_ok(petal_deadletter_read(&letter, &head, &inner));
+	assert_non_null(strstr(head.reason, reason));
+	assert_non_null(memmem(inner.bytes, inner.length, to, strlen(to) + 1));
+	assert_non_null(
+		memmem(inner.bytes, inner.length, method, strlen(method) + 1));
+	assert_int_not_equal(inner.key, 0);
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+#ifdef SIMULATED
+	assert_ok(petal_sim_open(1, &sim));
+#endif
+	memset(members, 0, sizeof(members));
+	parked = NULL;
+	small_ring[0] = 0;
+	key_mask = UINT64_MAX;
+	join(&members[0]);
+	return 0;
+}
+
+static int tear_down(void **state)
+{
+	(void)state;
+	for (unsigned i = 0; i < HANDLES; i++)
+		petal_durable_close(members[i].durable);
+#ifdef SIMULATED
+	petal_sim_close(sim);
+#endif
+	return 0;
+}
+
+#define TEST(name) static void name(void **state __attribute__((unused)))
+
+/* Messages and states. */
+
+TEST(send__needs_no_worker_and_keeps_its_order)
+{
+	static struct asked sent[6];
+
+	for (unsigned i = 0; i < 6; i++)
+		begin(&sent[i],
+		      CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/order",
+			   .method = "digit", .bytes = name_of("", i + 1)));
+	for (unsigned i = 0; i < 6; i++)
+		end_of(&sent[i], 0);
+	start_plain(1);
+	start_plain(2);
+	assert_string_equal(ask("cell/order", "get", ""), "123456");
+}
+
+TEST(state__outlives_its_worker_until_it_is_deleted)
+{
+	start_plain(1);
+	assert_string_equal(ask("cell/a/b c", "new", ""), "0 new");
+	assert_string_equal(ask("cell/a/b c", "add", "4"), "4");
+	stop(&members[1]);
+	assert_string_equal(state_of("cell/a/b c"), "cell/a/b c=4 v0 t0");
+	start_plain(2);
+	assert_string_equal(ask("cell/a/b c", "new", ""), "4");
+	assert_string_equal(ask("cell/a/b c", "delete", ""), "4");
+	pass(PETAL_MS(50));
+	run(CALL(.verb = PETAL_DURABLE_READ, .to = "cell/a/b c"), -ENOENT);
+	assert_string_equal(ask("cell/a/b c", "new", ""), "0 new");
+}
+
+TEST(turn__reaches_other_kinds_and_plain_queues)
+{
+	char name[16] = "";
+
+	start_plain(1);
+	start(2, (struct petal_kind){ .name = "other" });
+	assert_string_equal(ask("cell/teller", "tell", "other/x"), "1");
+	assert_string_equal(ask("other/x", "get", ""), "1");
+	ask("cell/teller", "put", "audit");
+	take_plain("audit", name, sizeof(name) - 1);
+	assert_string_equal(name, "teller");
+	ask("cell/teller", "flood", "250");
+	assert_string_equal(ask("cell/sink", "get", ""), "250");
+}
+
+TEST(turn__with_a_wrong_output_fails_as_a_whole)
+{
+	static const char *const cases[][3] = {
+		{ "tell", "nobody", "expected KIND/NAME" },
+		{ "tell", "audit2/x", "keeps no states" },
+		{ "put", "cell", "belongs to actors" },
+		{ "put", "a b", "letters, digits" },
+		{ "flood", "251", "at most 250" },
+	};
+
+	start_plain(1);
+	ask("cell/wrong", "put", "audit2");
+	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+		assert_non_null(strstr(run(CALL(.to = "cell/wrong",
+						.method = cases[i][0],
+						.bytes = cases[i][1]),
+					   -EREMOTEIO),
+				       cases[i][2]));
+	assert_string_equal(ask("cell/wrong", "get", ""), "0");
+}
+
+TEST(error__reaches_the_asker_or_the_dead_letters)
+{
+	start_plain(1);
+	ask("cell/err", "add", "1");
+	assert_string_equal(
+		run(CALL(.to = "cell/err", .method = "fail", .bytes = "way"),
+		    -EREMOTEIO),
+		"no way");
+	tell("cell/err", "fail", "asker");
+	assert_string_equal(ask("cell/err", "get", ""), "1");
+	expect_dead("cell/err", "fail", "no asker");
+}
+
+TEST(again__is_tried_a_few_times)
+{
+	start(1, (struct petal_kind){ .tries = 3 });
+	assert_string_equal(ask("cell/again", "again", "3"), "0");
+	run(CALL(.to = "cell/again", .method = "again", .bytes = "4"),
+	    -EOWNERDEAD);
+	expect_dead("cell/again", "again", "");
+	assert_string_equal(ask("cell/again", "get", ""), "0");
+}
+
+TEST(actor__asks_another_and_hears_its_answer_or_error)
+{
+	start_plain(1);
+	ask("cell/pupil", "consult", "add");
+	await_value("cell/pupil", "1005");
+	ask("cell/pupil", "consult", "fail");
+	await_value("cell/pupil", "-121");
+}
+
+TEST(id__makes_a_repetition_harmless)
+{
+	const struct petal_durable_call first =
+		CALL(.to = "cell/id", .method = "add", .bytes = "1", .id = "a");
+	struct petal_durable_call other = first;
+
+	start_plain(1);
+	assert_string_equal(run(first, 0), "1");
+	other.id = "b";
+	other.verb = PETAL_DURABLE_SEND;
+	run(other, 0);
+	run(other, 0);
+	assert_string_equal(run(first, 0), "1");
+	assert_string_equal(ask("cell/id", "get", ""), "2");
+	other = first;
+	other.to = "cell/id2";
+	other.bytes = "7";
+	assert_string_equal(run(other, 0), "7");
+}
+
+TEST(names__with_one_key_stay_apart)
+{
+	members[0].durable->key_mask = key_mask = 2;
+	start(1, (struct petal_kind){ .name = "crowd" });
+	for (unsigned round = 0; round < 2; round++) {
+		for (unsigned i = 0; i < 6; i++)
+			ask(name_of("crowd/", i), "add", name_of("", i));
+	}
+	ask("crowd/2", "delete", "");
+	ask("crowd/3", "replace", "");
+	await_value("crowd/3", "10");
+	assert_string_equal(state_of("crowd/5"), "crowd/5=10 v0 t0");
+	assert_string_equal(state_of("crowd/1"), "crowd/1=2 v0 t0");
+	run(CALL(.verb = PETAL_DURABLE_READ, .to = "crowd/2"), -ENOENT);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "crowd"), 0);
+	assert_int_equal(last.count, 5);
+}
+
+TEST(list__shows_each_actor_once)
+{
+	static struct asked asked[600];
+
+	start(1, (struct petal_kind){ .name = "many" });
+	for (unsigned i = 0; i < 600; i++)
+		begin(&asked[i], CALL(.to = name_of("many/", i),
+				      .method = "add", .bytes = "3"));
+	for (unsigned i = 0; i < 600; i++)
+		assert_string_equal(end_of(&asked[i], 0), "3");
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "many"), 0);
+	assert_int_equal(last.count, 600);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = ""), 0);
+	assert_true(last.count >= 600);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "none"), -ENOENT);
+}
+
+TEST(ask__without_a_worker_times_out_or_is_cancelled)
+{
+	tell("idle/x", "get", "");
+	run(CALL(.to = "idle/x", .method = "get",
+		 .deadline_ns = petal_clock_now_ns() + PETAL_MS(200)),
+	    -ETIMEDOUT);
+	begin(&last, CALL(.to = "idle/x", .method = "get"));
+	pass(PETAL_MS(100));
+	petal_durable_cancel(members[0].durable, &last.call);
+	end_of(&last, -ETIMEDOUT);
+	begin(&last, CALL(.to = "idle/x", .method = "get"));
+	petal_durable_close(members[0].durable);
+	members[0].durable = NULL;
+	assert_outcome(last.call.result, -ECANCELED);
+}
+
+TEST(names__that_are_wrong_are_refused)
+{
+	static const char *const names[] = {
+		"",        "cell",
+		"cell/",   "/x",
+		"a b/x",   "dead/x",
+		"cell/\n", "a-kind-of-more-than-31-characters/x",
+	};
+
+	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+		assert_outcome(petal_durable_send(members[0].durable, names[i],
+						  "m", NULL, 0, NEVER),
+			       -EINVAL);
+	assert_outcome(petal_durable_send(members[0].durable, "cell/x", NULL,
+					  NULL, 0, NEVER),
+		       -EINVAL);
+}
+
+static int block(struct petal_turn *turn)
+{
+	petal_turn_extend(turn, PETAL_S(100));
+	return act(turn);
+}
+
+TEST(ask__that_waits_serves_the_kinds_of_its_handle)
+{
+	struct member *both = start(1, (struct petal_kind){ .handle = block });
+	const void *answer;
+
+	assert_ok(petal_durable_send(both->durable, "cell/self", "add", "40", 2,
+				     NEVER));
+	assert_outcome(petal_durable_ask(both->durable, "cell/self", "add", "2",
+					 1, NEVER, &answer),
+		       2);
+	assert_string_equal(answer, "42");
+	assert_outcome(petal_durable_ask(both->durable, "cell/self", "fail",
+					 "x", 1, NEVER, &answer),
+		       -EREMOTEIO);
+	assert_string_equal(petal_durable_why(both->durable), "no x");
+}
+
+/* Timers. */
+
+TEST(timer__fires_once_unless_it_is_replaced_or_cancelled)
+{
+	start_plain(1);
+	ask("cell/t1", "cancel", "");
+	ask("cell/t2", "replace", "");
+	ask("cell/t3", "arm", "100000");
+	assert_string_equal(state_of("cell/t3"), "cell/t3=0 v0 t1");
+	ask("cell/t3", "arm", "60");
+	await_value("cell/t3", "60");
+	await_value("cell/t2", "4");
+	assert_string_equal(state_of("cell/t1"), "cell/t1=0 v0 t0");
+	assert_string_equal(state_of("cell/t3"), "cell/t3=60 v0 t0");
+}
+
+TEST(timer__that_fails_is_a_dead_letter)
+{
+	start_plain(1);
+	ask("cell/bomb", "bomb", "");
+	assert_string_equal(ask("cell/bomb", "get", ""), "0");
+	expect_dead("cell/bomb", "fail", "no timer");
+	assert_string_equal(state_of("cell/bomb"), "cell/bomb=0 v0 t0");
+}
+
+#ifdef SIMULATED
+TEST(timer__that_is_postponed_leaves_no_alarms_behind)
+{
+	uint64_t events;
+
+	start_plain(1);
+	for (unsigned i = 0; i < 100; i++) {
+		ask("cell/idle", "arm", "20000");
+		pass(PETAL_MS(100));
+	}
+	events = petal_sim_events(sim);
+	pass(PETAL_MS(19800));
+	assert_true(petal_sim_events(sim) - events < 50);
+	assert_string_equal(state_of("cell/idle"), "cell/idle=0 v0 t1");
+	pass(PETAL_MS(200));
+	assert_string_equal(state_of("cell/idle"), "cell/idle=20000 v0 t0");
+}
+#endif
+
+/* Ordinary life. */
+
+TEST(worker__that_hangs_is_replaced_and_fenced)
+{
+	struct member *hung =
+		start(1, (struct petal_kind){ .lease_ns = PETAL_MS(300) });
+	static struct asked asked;
+
+	hung->is_hung = true;
+	begin(&asked, CALL(.to = "cell/hung", .method = "add", .bytes = "1"));
+	UNTIL(hung->held_count > 0);
+	hung->is_frozen = true;
+	start_plain(2);
+	assert_string_equal(end_of(&asked, 0), "1");
+	assert_string_equal(ask("cell/hung", "add", "10"), "11");
+	hung->is_frozen = hung->is_hung = false;
+	stop(hung);
+	assert_string_equal(ask("cell/hung", "get", ""), "11");
+}
+
+TEST(lease__that_is_stale_spares_the_others_of_its_batch)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked[5];
+
+	worker->is_hung = true;
+	for (unsigned i = 0; i < 5; i++)
+		begin(&asked[i], CALL(.to = name_of("cell/batch", i),
+				      .method = "add", .bytes = "1"));
+	UNTIL(worker->held_count == 5);
+	petal_turn_extend(worker->held[2], 1);
+	UNTIL(worker->held_count == 6);
+	worker->is_hung = false;
+	for (unsigned i = 0; i < 5; i++)
+		assert_string_equal(end_of(&asked[i], 0), "1");
+	assert_int_equal(worker->turns, 6);
+}
+
+TEST(turn__that_is_slow_extends_its_lease)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .lease_ns = PETAL_S(1) });
+	static struct asked asked;
+	unsigned turns;
+
+	begin(&asked, CALL(.to = "cell/slow", .method = "park"));
+	UNTIL(parked != NULL);
+	if (petal_turn_extend(parked, PETAL_S(100)) == -ESTALE)
+		skip();
+	assert_string_equal(ask("cell/quick", "add", "1"), "1");
+	turns = worker->turns;
+	pass(PETAL_MS(1300));
+	assert_int_equal(worker->turns, turns);
+	petal_turn_answerf(parked, "late");
+	petal_turn_finish(parked, 0);
+	assert_string_equal(end_of(&asked, 0), "late");
+}
+
+TEST(message__that_kills_workers_is_the_only_dead_letter)
+{
+	static struct asked asked[40], poison;
+	struct member *worker;
+
+	for (unsigned i = 0; i < 40; i++) {
+		begin(&asked[i], CALL(.to = name_of("cell/near", i % 20),
+				      .method = "add", .bytes = "1"));
+		if (i == 1)
+			begin(&poison,
+			      CALL(.to = "cell/near1", .method = "kill"));
+	}
+	tell("cell/near0", "get", "");
+	worker = start_plain(1);
+	assert_non_null(strstr(end_of(&poison, -EOWNERDEAD), "5 workers died"));
+	for (unsigned i = 0; i < 40; i++)
+		assert_string_equal(end_of(&asked[i], 0), i < 20 ? "1" : "2");
+	assert_in_range(worker->deaths, 3, 5);
+	expect_dead("cell/near1", "kill", "workers died");
+}
+
+static int to_cents(struct petal_turn *turn)
+{
+	const long state[2] = { 100 * *(long *)turn->state, 0 };
+
+	assert_int_equal(turn->version, 1);
+	return petal_turn_save(turn, state, sizeof(state));
+}
+
+TEST(version__is_converted_once_and_never_by_an_older_worker)
+{
+	struct member *old = start(1, (struct petal_kind){ .version = 1 });
+	const struct petal_kind newer = { .version = 2, .convert = to_cents };
+	static struct asked asked;
+
+	ask("cell/version", "add", "3");
+	stop(old);
+	start(2, newer);
+	assert_string_equal(ask("cell/version", "add", "1"), "301");
+	stop(&members[2]);
+	old = start(1, (struct petal_kind){ .version = 1, .tries = 1 });
+	begin(&asked,
+	      CALL(.to = "cell/version", .method = "add", .bytes = "1"));
+	UNTIL(strstr(old->durable->why, "waits for a worker of version 2") !=
+	      NULL);
+	pass(PETAL_MS(200));
+	assert_int_equal(old->turns, 0);
+	assert_string_equal(state_of("cell/version"), "cell/version=301 v2 t0");
+	start(2, newer);
+	assert_string_equal(end_of(&asked, 0), "302");
+}
+
+TEST(stop__waits_for_the_turns_that_have_begun)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/last", .method = "park"));
+	UNTIL(parked != NULL);
+	petal_durable_stop(worker->durable);
+	tell("cell/after", "add", "1");
+	assert_false(worker->has_stopped);
+	petal_turn_finish(parked, 0);
+	stop(worker);
+	assert_string_equal(end_of(&asked, 0), "");
+	start_plain(2);
+	assert_string_equal(ask("cell/after", "get", ""), "1");
+}
+
+#ifndef SIMULATED
+TEST(budget__refuses_new_actors_and_lets_the_others_go_on)
+{
+	unsigned count = 0;
+
+	snprintf(small_ring, sizeof(small_ring), "small%s", address);
+	petal_durable_close(members[0].durable);
+	join(&members[0]);
+	start(1, (struct petal_kind){ .state_bytes = 4000 });
+	do {
+		begin(&last, CALL(.to = name_of("cell/", count++),
+				  .method = "add", .bytes = "1"));
+		UNTIL(last.has_ended);
+	} while (last.call.result == 0 && count < 100);
+	assert_outcome(last.call.result, -EDQUOT);
+	assert_non_null(strstr(last.text, "budget"));
+	assert_string_equal(ask("cell/0", "add", "1"), "2");
+	assert_non_null(
+		strstr(run(CALL(.to = "cell/0", .method = "huge"), -EREMOTEIO),
+		       "too long"));
+	for (unsigned i = 0; i < 3; i++)
+		ask(name_of("cell/", i), "delete", "");
+	assert_string_equal(ask("cell/new", "add", "1"), "1");
+}
+#endif
+
+/* A scheduler. */
+
+static int by_type(struct petal_turn *turn)
+{
+	return turn->type == 7 ? act(turn)
+			       : petal_turn_fail(turn, "type %u", turn->type);
+}
+
+static int use_proxy(struct petal_sched *sched, void *ret_durable)
+{
+	const struct petal_kind kind = { .size = sizeof(kind),
+					 .name = "typed",
+					 .handle = by_type,
+					 .state_bytes = sizeof(long) };
+	char text[64] = "";
+	struct petal_sched_reply reply = { text, sizeof(text) - 1, 0, 0 };
+	struct petal_address to, same;
+	struct petal_durable *durable;
+
+	assert_outcome(petal_sched_find(sched, "typed/a@b", &to), -ENOENT);
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_add(durable, &kind));
+	assert_ok(petal_durable_attach(durable, sched));
+	assert_ok(petal_sched_find(sched, "typed/a@b", &to));
+	assert_ok(petal_sched_find(sched, "typed/a@b", &same));
+	assert_true(petal_address_equal(to, same));
+	for (unsigned i = 0; i < 20; i++)
+		assert_ok(petal_sched_send(sched, to, 7, "2", 1));
+	assert_ok(petal_sched_call(sched, to, 7, "2", 1, NEVER, &reply));
+	assert_int_equal(reply.type, 7);
+	assert_string_equal(text, "42");
+	assert_ok(petal_sched_call(sched, to, 8, NULL, 0, NEVER, &reply));
+	assert_int_equal(reply.type, PETAL_DURABLE_FAILED);
+	assert_string_equal(text, "type 8");
+	*(struct petal_durable **)ret_durable = durable;
+	return 0;
+}
+
+TEST(scheduler__reaches_a_durable_actor_by_its_name)
+{
+	struct petal_durable *durable = NULL;
+#ifdef SIMULATED
+	assert_ok(petal_sim_process(sim, "shop@n1", use_proxy, &durable));
+	assert_ok(petal_sim_run(sim, PETAL_S(10)));
+	assert_non_null(durable);
+#else
+	struct petal_sched *sched;
+
+	assert_ok(petal_sched_open(
+		&(struct petal_sched_options){ .threads = 2 }, &sched));
+	use_proxy(sched, &durable);
+	petal_sched_close(sched);
+	petal_durable_close(durable);
+#endif
+}
+
+#ifdef SIMULATED
+/* The main function of examples/30-bank.c. */
+int bank_main(int argc, char **argv);
+
+static unsigned payers_done;
+
+static int pay(struct petal_sched *sched, void *context)
+{
+	struct petal_durable *bank;
+	const void *answer;
+	char text[32];
+
+	(void)sched, (void)context;
+	assert_ok(petal_durable_open(address, NULL, &bank));
+	for (unsigned i = 0; i < 200; i++) {
+		int length = snprintf(text, sizeof(text), "%d account/%d",
+				      1 + i % 9, (int)petal_sim_random(sim, 4));
+		int err = petal_durable_ask(bank, name_of("account/", i % 4),
+					    "pay", text, (size_t)length, NEVER,
+					    &answer);
+
+		assert_true(err >= 0 || err == -EREMOTEIO);
+	}
+	petal_durable_close(bank);
+	payers_done++;
+	return 0;
+}
+
+TEST(example__runs_unchanged_through_crashes_and_cuts)
+{
+	static char name[] = "bank", *argv[] = { name, NULL };
+	long sum = 0;
+
+	assert_ok(petal_sim_program(sim, "bank@n1", bank_main, argv));
+	assert_ok(petal_sim_program(sim, "bank@n2", bank_main, argv));
+	for (unsigned i = 0; i < 4; i++)
+		ask(name_of("account/", i), "deposit", "100");
+	for (unsigned i = 0; i < 3; i++)
+		assert_ok(petal_sim_process(sim, name_of("payer@p", i), pay,
+					    NULL));
+	assert_ok(petal_sim_faults(
+		sim, "crash bank@n1 at 50ms; crash n2 at 200ms;"
+		     "cut n1 at 500ms for 3s; crash bank@n2 at 2400ms"));
+	UNTIL(payers_done == 3);
+	for (unsigned i = 0; i < 4; i++)
+		sum += atol(ask(name_of("account/", i), "balance", ""));
+	assert_int_equal(sum, 400);
+	assert_true(petal_sim_now_ns(sim) > PETAL_S(2));
+	assert_outcome(petal_sim_take(sim, address, "dead", NULL, 0), -ENOENT);
+}
+#endif
+
+#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		CASE(send__needs_no_worker_and_keeps_its_order),
+		CASE(state__outlives_its_worker_until_it_is_deleted),
+		CASE(turn__reaches_other_kinds_and_plain_queues),
+		CASE(turn__with_a_wrong_output_fails_as_a_whole),
+		CASE(error__reaches_the_asker_or_the_dead_letters),
+		CASE(again__is_tried_a_few_times),
+		CASE(actor__asks_another_and_hears_its_answer_or_error),
+		CASE(id__makes_a_repetition_harmless),
+		CASE(names__with_one_key_stay_apart),
+		CASE(list__shows_each_actor_once),
+		CASE(ask__without_a_worker_times_out_or_is_cancelled),
+		CASE(names__that_are_wrong_are_refused),
+		CASE(ask__that_waits_serves_the_kinds_of_its_handle),
+		CASE(timer__fires_once_unless_it_is_replaced_or_cancelled),
+		CASE(timer__that_fails_is_a_dead_letter),
+		CASE(worker__that_hangs_is_replaced_and_fenced),
+		CASE(lease__that_is_stale_spares_the_others_of_its_batch),
+		CASE(turn__that_is_slow_extends_its_lease),
+		CASE(message__that_kills_workers_is_the_only_dead_letter),
+		CASE(version__is_converted_once_and_never_by_an_older_worker),
+		CASE(stop__waits_for_the_turns_that_have_begun),
+		CASE(scheduler__reaches_a_durable_actor_by_its_name),
+#ifdef SIMULATED
+		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
+		CASE(example__runs_unchanged_through_crashes_and_cuts),
+#else
+		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
+#endif
+	};
+
+	if (argc > 1)
+		address = argv[1];
+	if (argc > 2)
+		cmocka_set_test_filter(argv[2]);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

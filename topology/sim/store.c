@@ -1,0 +1,961 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The store of durable actors in memory (actors/durable/store.h). This library comes before
+ * petalith-client, and replaces petal_durable_open(), so a program needs no change.
+ *
+ *    handle --(latency)--> the ring executes the call --(latency)--> done()
+ *
+ * A ring never fails, and is on no node. A node that is cut from all others, by "cut n1", also
+ * loses the ring, and its calls wait. A crashed process returns its messages at once, and a crashed
+ * host when their leases end. A ring has no budget.
+ */
+#include <search.h>
+#include <stdarg.h>
+
+#include "actors/durable/store.h"
+#include "topology/sim/private.h"
+
+#define SLICE_NS PETAL_MS(1) /* the scenario waits in such steps */
+
+TAILQ_HEAD(letters, letter);
+
+struct key {
+	uint64_t key;
+	TAILQ_ENTRY(key) link, ready;
+	bool is_ready;
+	struct letters letters;
+	uint8_t *value;
+	uint32_t value_length;
+	uint64_t expires_ns;
+	uint64_t ordinal; /* for scans */
+
+	/* The lease of the first letter, or its delay. */
+	uint64_t lease;        /* 0: none */
+	struct handle *holder; /* NULL: none that lives */
+	uint64_t until_ns;
+	struct petal_end end; /* at that time */
+};
+
+struct letter {
+	TAILQ_ENTRY(letter) link;
+	struct petal_message message;
+	uint8_t bytes[];
+};
+
+struct queue {
+	struct sim_ring *ring;
+	char name[STORE_QUEUE_BYTES];
+	bool has_state;
+	void *tree;
+	TAILQ_HEAD(, key) keys, ready;
+	struct letters plain;
+};
+
+struct sim_ring {
+	struct sim_ring *next;
+	struct petal_sim *sim;
+	char name[STORE_QUEUE_BYTES];
+	struct queue queues[STORE_QUEUES_MAX];
+	unsigned queue_count;
+	uint64_t serial;
+	struct handle *handles;
+	struct store_calls waiting; /* takes and awaits */
+	struct letters delayed;
+};
+
+/* It stays until the end of the simulation, because events point to it. */
+struct handle {
+	struct store store;
+	struct handle *next;
+	struct sim_ring *ring;
+	struct sim_process *process;   /* NULL: the scenario */
+	struct petal_durable *durable; /* NULL: it is closed */
+	struct store_calls sent, answered, arrived;
+	uint64_t sent_ns, answered_ns; /* of the last call in these lists */
+	uint64_t alarm_ns;
+	bool is_sleeping, is_woken, is_silent;
+};
+
+enum stage { SENT, WAITING, ANSWERED };
+
+/* The private part of a call. */
+struct errand {
+	struct handle *handle;
+	uint64_t at_ns; /* when it arrives at the ring, or back at the handle */
+	bool is_cancelled;
+	int result;
+	char why[160];
+	size_t count;
+	struct store_item *items;
+};
+
+struct receipt {
+	struct queue *queue;
+	uint64_t key, lease;
+};
+
+static uint64_t now_of(const struct sim_ring *ring)
+{
+	return petal_sim_now_ns(ring->sim);
+}
+
+/* A simulation cannot go on without memory. */
+static void *must(void *memory)
+{
+	if (memory == NULL) {
+		sim_lack(sim_current);
+		abort();
+	}
+	return memory;
+}
+
+static void *copy_of(const void *bytes, size_t length)
+{
+	void *copy = must(calloc(1, length + 1));
+
+	return length > 0 ? memcpy(copy, bytes, length) : copy;
+}
+
+static void at(struct sim_ring *ring, uint64_t at_ns, petal_kernel_call *call,
+	       void *arg, const void *bytes, size_t length)
+{
+	if (at_ns != PETAL_CLOCK_NEVER)
+		sim_after(ring->sim,
+			  at_ns > now_of(ring) ? at_ns - now_of(ring) : 0, call,
+			  arg, bytes, length);
+}
+
+/* The way between a handle and its ring. */
+
+static void on_pump(void *arg, const void *bytes, size_t length);
+
+/* Returns when the next message of a way arrives, which keeps their order. */
+static uint64_t travel(struct handle *handle, uint64_t *last_ns)
+{
+	struct sim_ring *ring = handle->ring;
+	const struct petal_sim *sim = ring->sim;
+	uint64_t luck = petal_mix(petal_mix(sim->plan.seed) + ++ring->serial);
+	uint64_t at_ns =
+		now_of(ring) + sim->least_ns + luck % (sim->more_ns + 1);
+
+	if (at_ns > *last_ns) {
+		*last_ns = at_ns;
+		at(ring, at_ns, on_pump, handle, NULL, 0);
+	}
+	return *last_ns;
+}
+
+static bool is_cut(const struct handle *handle)
+{
+	const struct petal_sim *sim = handle->ring->sim;
+
+	for (size_t i = 0; handle->process != NULL && i < sim->cut_count; i++) {
+		if (petal_fault_cuts(&sim->cuts[i], handle->process->node,
+				     "(ring)"))
+			return true;
+	}
+	return false;
+}
+
+static void rouse(struct handle *handle)
+{
+	struct sim_process *process = handle->process;
+
+	handle->is_woken = true;
+	if (handle->store.notify != NULL)
+		handle->store.notify(handle->store.context);
+	if (process == NULL)
+		return;
+	if (handle->is_sleeping)
+		process->boot_ns = now_of(handle->ring);
+	process->has_work = true;
+	sim_serve_after(process, 0);
+}
+
+static void answer(struct store_call *call, int result)
+{
+	struct errand *errand = call->own;
+	struct handle *handle = errand->handle;
+
+	errand->result = result;
+	errand->at_ns = travel(handle, &handle->answered_ns);
+	call->stage = ANSWERED;
+	TAILQ_INSERT_TAIL(&handle->answered, call, link);
+}
+
+PRINTS(3)
+static void refuse(struct store_call *call, int err, const char *format, ...)
+{
+	struct errand *errand = call->own;
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(errand->why, sizeof(errand->why), format, arguments);
+	va_end(arguments);
+	answer(call, err);
+}
+
+static struct store_item *add_item(struct store_call *call, const void *value,
+				   size_t length)
+{
+	struct errand *errand = call->own;
+	struct store_item *item;
+
+	errand->items = must(
+		sim_grow(errand->items, errand->count, sizeof(*errand->items)));
+	item = &errand->items[errand->count++];
+	*item = (struct store_item){
+		.value = value != NULL ? copy_of(value, length) : NULL,
+		.value_length = (uint32_t)length,
+	};
+	return item;
+}
+
+/* Queues and keys. */
+
+static struct queue *queue_find(struct sim_ring *ring, const char *name)
+{
+	for (unsigned i = 0; i < ring->queue_count; i++) {
+		if (strcmp(ring->queues[i].name, name) == 0)
+			return &ring->queues[i];
+	}
+	return NULL;
+}
+
+static struct queue *queue_add(struct sim_ring *ring, const char *name,
+			       bool has_state)
+{
+	struct queue *queue = &ring->queues[ring->queue_count++];
+
+	queue->ring = ring;
+	queue->has_state = has_state;
+	strcpy(queue->name, name);
+	TAILQ_INIT(&queue->keys);
+	TAILQ_INIT(&queue->ready);
+	TAILQ_INIT(&queue->plain);
+	return queue;
+}
+
+/* Finds or creates a queue for a call. NULL: the call is refused. */
+static struct queue *queue_for(struct sim_ring *ring, struct store_call *call,
+			       const char *name, bool has_state)
+{
+	struct queue *queue = queue_find(ring, name);
+
+	if (queue == NULL && call->verb >= STORE_READ)
+		refuse(call, -ENOENT,
+		       "the ring '%s' has no actors of the kind '%s'",
+		       ring->name, name);
+	else if (queue == NULL && ring->queue_count == STORE_QUEUES_MAX)
+		refuse(call, -ENOSPC,
+		       "cannot add '%s', because the ring '%s' has 24 kinds "
+		       "and queues already",
+		       name, ring->name);
+	else if (queue == NULL)
+		return queue_add(ring, name, has_state);
+	else if (queue->has_state != has_state)
+		refuse(call, -EINVAL, "the queue '%s' of the ring '%s' %s",
+		       name, ring->name,
+		       has_state
+			       ? "keeps no states, expected another name for the kind"
+			       : "belongs to actors, expected a plain queue");
+	else
+		return queue;
+	return NULL;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+	uint64_t first = *(const uint64_t *)a, second = *(const uint64_t *)b;
+
+	return (first > second) - (first < second);
+}
+
+static struct key *key_find(struct queue *queue, uint64_t number)
+{
+	struct key **found = tfind(&number, &queue->tree, compare_keys);
+
+	return found != NULL ? *found : NULL;
+}
+
+static struct key *key_get(struct queue *queue, uint64_t number)
+{
+	struct key *key = key_find(queue, number);
+
+	if (key != NULL)
+		return key;
+	key = must(calloc(1, sizeof(*key)));
+	key->key = number;
+	key->ordinal = ++queue->ring->serial;
+	TAILQ_INIT(&key->letters);
+	TAILQ_INSERT_TAIL(&queue->keys, key, link);
+	must(tsearch(key, &queue->tree, compare_keys));
+	return key;
+}
+
+static bool has_value(const struct queue *queue, const struct key *key)
+{
+	return key != NULL && key->value != NULL &&
+	       now_of(queue->ring) < key->expires_ns;
+}
+
+/* After each change of a key: offers its first letter, or frees the key if it is empty. */
+static void key_tidy(struct queue *queue, struct key *key)
+{
+	if (TAILQ_EMPTY(&key->letters) && key->value == NULL) {
+		tdelete(key, &queue->tree, compare_keys);
+		TAILQ_REMOVE(&queue->keys, key, link);
+		free(key);
+	} else if (!TAILQ_EMPTY(&key->letters) && key->lease == 0 &&
+		   !key->is_ready) {
+		key->is_ready = true;
+		TAILQ_INSERT_TAIL(&queue->ready, key, ready);
+	}
+}
+
+static void enqueue(struct queue *queue, struct letter *letter)
+{
+	struct key *key = key_get(queue, letter->message.key);
+
+	TAILQ_INSERT_TAIL(&key->letters, letter, link);
+	key_tidy(queue, key);
+}
+
+/* Leases. */
+
+static void serve_waiting(struct sim_ring *ring);
+
+static struct key *leased(const struct receipt *receipt)
+{
+	struct key *key = key_find(receipt->queue, receipt->key);
+
+	return key != NULL && key->lease == receipt->lease ? key : NULL;
+}
+
+static struct receipt receipt_at(const struct store_call *call, uint32_t i)
+{
+	struct receipt receipt;
+
+	memcpy(&receipt, &call->receipts[i], sizeof(receipt));
+	return receipt;
+}
+
+static void end_lease(struct queue *queue, struct key *key)
+{
+	struct petal_message *message = &TAILQ_FIRST(&key->letters)->message;
+	struct petal_ends *ends = &message->ends;
+	uint16_t *count = key->end.kind == PETAL_END_LATE   ? &ends->late
+			  : key->end.kind == PETAL_END_DIED ? &ends->died
+							    : &ends->returned;
+
+	message->redelivered++;
+	*count += *count < UINT16_MAX;
+	memmove(ends->last + 1, ends->last,
+		sizeof(ends->last) - sizeof(ends->last[0]));
+	ends->last[0] = key->end;
+	key->lease = 0;
+	key_tidy(queue, key);
+}
+
+static void on_lease(void *arg, const void *bytes, size_t length)
+{
+	struct sim_ring *ring = arg;
+	struct receipt receipt;
+	struct key *key;
+
+	memcpy(&receipt, bytes, length);
+	sim_event_begin(ring->sim);
+	key = leased(&receipt);
+	if (key == NULL || key->until_ns > now_of(ring))
+		return;
+	end_lease(receipt.queue, key);
+	serve_waiting(ring);
+}
+
+static struct receipt hold(struct queue *queue, struct key *key,
+			   uint64_t for_ns)
+{
+	const struct receipt receipt = { queue, key->key, key->lease };
+
+	key->until_ns = petal_clock_after_ns(now_of(queue->ring), for_ns);
+	at(queue->ring, key->until_ns, on_lease, queue->ring, &receipt,
+	   sizeof(receipt));
+	return receipt;
+}
+
+static void take(struct queue *queue, struct store_call *call)
+{
+	struct errand *errand = call->own;
+	struct key *key;
+
+	while (errand->count < call->most &&
+	       (key = TAILQ_FIRST(&queue->ready)) != NULL) {
+		const struct letter *letter = TAILQ_FIRST(&key->letters);
+		struct store_item *item = add_item(
+			call, key->value, key->value ? key->value_length : 0);
+		struct receipt receipt;
+
+		TAILQ_REMOVE(&queue->ready, key, ready);
+		key->is_ready = false;
+		key->lease = ++queue->ring->serial;
+		key->holder = errand->handle;
+		key->end = (struct petal_end){ .kind = PETAL_END_LATE };
+		receipt = hold(queue, key, call->for_ns);
+		memcpy(&item->receipt, &receipt, sizeof(receipt));
+		item->message = letter->message;
+		item->message.bytes =
+			copy_of(letter->bytes, letter->message.length);
+	}
+}
+
+static void change(struct sim_ring *ring, struct store_call *call)
+{
+	const struct receipt receipt = receipt_at(call, 0);
+	struct key *key = leased(&receipt);
+
+	if (key == NULL) {
+		refuse(call, -ESTALE, "the lease of a message had ended");
+		return;
+	}
+	if (call->verb == STORE_RELEASE) {
+		key->lease = ++ring->serial;
+		key->holder = NULL;
+		key->end = (struct petal_end){ PETAL_END_RETURNED,
+					       (int16_t)call->reason };
+	}
+	hold(receipt.queue, key, call->for_ns);
+	answer(call, 0);
+}
+
+/* Commits. */
+
+static void on_due(void *arg, const void *bytes, size_t length)
+{
+	struct queue *queue = arg;
+	struct letter *letter;
+
+	memcpy(&letter, bytes, length);
+	sim_event_begin(queue->ring->sim);
+	TAILQ_REMOVE(&queue->ring->delayed, letter, link);
+	enqueue(queue, letter);
+	serve_waiting(queue->ring);
+}
+
+static void put(struct queue *queue, const struct store_output *output)
+{
+	struct sim_ring *ring = queue->ring;
+	struct letter *letter = must(malloc(sizeof(*letter) + output->length));
+
+	letter->message = (struct petal_message){
+		.bytes = letter->bytes,
+		.length = output->length,
+		.queue = (uint32_t)(queue - ring->queues) + 1,
+		.lsn = ++ring->serial,
+		.key = output->key,
+	};
+	memcpy(letter->bytes, output->bytes, output->length);
+	if (!queue->has_state) {
+		TAILQ_INSERT_TAIL(&queue->plain, letter, link);
+	} else if (output->after_ns == 0) {
+		enqueue(queue, letter);
+	} else {
+		TAILQ_INSERT_TAIL(&ring->delayed, letter, link);
+		at(ring, petal_clock_after_ns(now_of(ring), output->after_ns),
+		   on_due, queue, &letter, sizeof(struct letter *));
+	}
+}
+
+static void set(struct queue *queue, const struct store_output *output)
+{
+	struct key *key = key_get(queue, output->key);
+
+	free(key->value);
+	key->value = output->effect == STORE_SET
+			     ? copy_of(output->bytes, output->length)
+			     : NULL;
+	key->value_length = output->length;
+	key->expires_ns = output->expires_ns == 0
+				  ? PETAL_CLOCK_NEVER
+				  : now_of(queue->ring) + output->expires_ns;
+	key_tidy(queue, key);
+}
+
+static void commit(struct sim_ring *ring, struct store_call *call)
+{
+	for (uint32_t i = 0; i < call->output_count; i++) {
+		if (queue_for(ring, call, call->outputs[i].queue,
+			      call->outputs[i].effect != STORE_PUT) == NULL)
+			return;
+	}
+	for (uint32_t i = 0; i < call->receipt_count; i++) {
+		const struct receipt receipt = receipt_at(call, i);
+
+		if (leased(&receipt) == NULL) {
+			refuse(call, -ESTALE,
+			       "the lease of a message had ended");
+			return;
+		}
+	}
+	for (uint32_t i = 0; i < call->receipt_count; i++) {
+		const struct receipt receipt = receipt_at(call, i);
+		struct key *key = leased(&receipt);
+		struct letter *letter = TAILQ_FIRST(&key->letters);
+
+		TAILQ_REMOVE(&key->letters, letter, link);
+		free(letter);
+		key->lease = 0;
+		key_tidy(receipt.queue, key);
+	}
+	for (uint32_t i = 0; i < call->output_count; i++) {
+		const struct store_output *output = &call->outputs[i];
+		struct queue *queue = queue_find(ring, output->queue);
+
+		record_hash(ring->sim, output->length ^ now_of(ring) << 24);
+		if (output->effect >= STORE_SET)
+			set(queue, output);
+		else
+			put(queue, output);
+	}
+	answer(call, 0);
+}
+
+/* Reads. */
+
+static void scan(struct queue *queue, struct store_call *call)
+{
+	const struct errand *errand = call->own;
+	const struct key *key;
+
+	TAILQ_FOREACH (key, &queue->keys, link) {
+		if (key->ordinal < call->key || !has_value(queue, key))
+			continue;
+		if (errand->count == call->most)
+			break;
+		add_item(call, key->value, key->value_length);
+	}
+	call->key = key != NULL ? key->ordinal : 0;
+}
+
+/* Returns false if the call waits on. */
+static bool look(struct queue *queue, struct store_call *call)
+{
+	const struct errand *errand = call->own;
+	const struct key *key;
+
+	if (call->verb == STORE_TAKE)
+		take(queue, call);
+	else if (call->verb == STORE_SCAN)
+		scan(queue, call);
+	else if (has_value(queue, key = key_find(queue, call->key)))
+		add_item(call, key->value, key->value_length);
+	return errand->count > 0 || errand->is_cancelled ||
+	       now_of(queue->ring) >= call->deadline_ns ||
+	       (call->verb != STORE_TAKE && call->verb != STORE_AWAIT);
+}
+
+static void serve_waiting(struct sim_ring *ring)
+{
+	for (struct store_call *call = TAILQ_FIRST(&ring->waiting), *next;
+	     call != NULL; call = next) {
+		const struct errand *errand = call->own;
+
+		next = TAILQ_NEXT(call, link);
+		if (is_cut(errand->handle) ||
+		    !look(queue_find(ring, call->queue), call))
+			continue;
+		TAILQ_REMOVE(&ring->waiting, call, link);
+		answer(call, (int)errand->count);
+	}
+}
+
+static void execute(struct sim_ring *ring, struct store_call *call)
+{
+	const struct errand *errand = call->own;
+	struct queue *queue;
+
+	if (call->verb == STORE_COMMIT) {
+		commit(ring, call);
+	} else if (call->verb == STORE_EXTEND || call->verb == STORE_RELEASE) {
+		change(ring, call);
+	} else if (call->verb == STORE_QUEUES) {
+		for (queue = ring->queues;
+		     queue < ring->queues + ring->queue_count; queue++) {
+			if (queue->has_state)
+				add_item(call, queue->name,
+					 strlen(queue->name));
+		}
+		answer(call, 0);
+	} else if ((queue = queue_for(ring, call, call->queue, true)) == NULL) {
+		return;
+	} else if (look(queue, call)) {
+		answer(call, (int)errand->count);
+	} else {
+		call->stage = WAITING;
+		TAILQ_INSERT_TAIL(&ring->waiting, call, link);
+	}
+}
+
+/* Handles. */
+
+static bool has_arrived(const struct store_call *call, uint64_t now_ns)
+{
+	return call != NULL && ((struct errand *)call->own)->at_ns <= now_ns;
+}
+
+/* During a cut, a call ends at its deadline without the ring's answer. */
+static void expire(struct handle *handle, struct store_calls *calls)
+{
+	for (struct store_call *call = TAILQ_FIRST(calls), *next; call != NULL;
+	     call = next) {
+		struct errand *errand = call->own;
+
+		next = TAILQ_NEXT(call, link);
+		if (errand->handle != handle ||
+		    (!errand->is_cancelled &&
+		     now_of(handle->ring) < call->deadline_ns))
+			continue;
+		TAILQ_REMOVE(calls, call, link);
+		call->stage = ANSWERED;
+		errand->result = -ETIMEDOUT;
+		strcpy(errand->why, "the node is cut off from the ring");
+		TAILQ_INSERT_TAIL(&handle->arrived, call, link);
+	}
+}
+
+static void on_pump(void *arg, const void *bytes, size_t length)
+{
+	struct handle *handle = arg;
+	struct sim_ring *ring = handle->ring;
+	uint64_t now_ns = now_of(ring);
+	struct store_call *call;
+
+	(void)bytes, (void)length;
+	sim_event_begin(ring->sim);
+	if (handle->durable == NULL)
+		return;
+	if (is_cut(handle)) {
+		expire(handle, &handle->sent);
+		expire(handle, &ring->waiting);
+		expire(handle, &handle->answered);
+	} else {
+		while (has_arrived(call = TAILQ_FIRST(&handle->sent), now_ns)) {
+			TAILQ_REMOVE(&handle->sent, call, link);
+			execute(ring, call);
+		}
+		serve_waiting(ring);
+		while (has_arrived(call = TAILQ_FIRST(&handle->answered),
+				   now_ns)) {
+			TAILQ_REMOVE(&handle->answered, call, link);
+			TAILQ_INSERT_TAIL(&handle->arrived, call, link);
+		}
+	}
+	if (!TAILQ_EMPTY(&handle->arrived) || handle->alarm_ns <= now_ns) {
+		handle->alarm_ns = PETAL_CLOCK_NEVER;
+		rouse(handle);
+	}
+}
+
+static struct handle *handle_of(struct store *store)
+{
+	return STORE_OF(store, struct handle, store);
+}
+
+static void handle_start(struct store *store, struct store_call *call)
+{
+	struct handle *handle = handle_of(store);
+	struct errand *errand = must(calloc(1, sizeof(*errand)));
+
+	errand->handle = handle;
+	errand->at_ns = travel(handle, &handle->sent_ns);
+	call->own = errand;
+	call->stage = SENT;
+	TAILQ_INSERT_TAIL(&handle->sent, call, link);
+	at(handle->ring, call->deadline_ns, on_pump, handle, NULL, 0);
+}
+
+static void handle_cancel(struct store *store, struct store_call *call)
+{
+	struct handle *handle = handle_of(store);
+	struct errand *errand = call->own;
+
+	if (!errand->is_cancelled)
+		at(handle->ring, 0, on_pump, handle, NULL, 0);
+	errand->is_cancelled = true;
+}
+
+static void end_arrived(struct handle *handle)
+{
+	struct store_call *call;
+
+	while ((call = TAILQ_FIRST(&handle->arrived)) != NULL) {
+		struct errand *errand = call->own;
+
+		TAILQ_REMOVE(&handle->arrived, call, link);
+		for (size_t i = 0; i < errand->count; i++) {
+			if (errand->result >= 0)
+				call->each(call, &errand->items[i]);
+			free((void *)errand->items[i].value);
+			free((void *)errand->items[i].message.bytes);
+		}
+		call->done(call, errand->result, errand->why);
+		free(errand->items);
+		free(errand);
+	}
+}
+
+static int handle_step(struct store *store, uint64_t deadline_ns)
+{
+	struct handle *handle = handle_of(store);
+	struct petal_sim *sim = handle->ring->sim;
+	uint64_t now_ns = petal_sim_now_ns(sim);
+
+	if (!handle->is_woken && now_ns < deadline_ns) {
+		if (sim->is_running && sim->booting == NULL) {
+			sim_misuse(
+				sim, -EINVAL,
+				"a behaviour has waited for a durable actor: "
+				"expected petal_durable_attach()");
+			abort();
+		}
+		handle->is_sleeping = true;
+		sim_sleep(sim, sim->booting == NULL &&
+					       deadline_ns - now_ns > SLICE_NS
+				       ? SLICE_NS
+				       : deadline_ns - now_ns);
+		handle->is_sleeping = false;
+	}
+	handle->is_woken = false;
+	end_arrived(handle);
+	return 0;
+}
+
+static void handle_alarm(struct store *store, uint64_t at_ns)
+{
+	struct handle *handle = handle_of(store);
+
+	if (at_ns < handle->alarm_ns && store->notify != NULL) {
+		handle->alarm_ns = at_ns;
+		at(handle->ring, at_ns, on_pump, handle, NULL, 0);
+	}
+}
+
+static void handle_wake(struct store *store)
+{
+	rouse(handle_of(store));
+}
+
+static const char *handle_waits(const struct store *store)
+{
+	return is_cut((const struct handle *)(const void *)store)
+		       ? "the node is cut off from the ring"
+		       : NULL;
+}
+
+static void return_messages(struct handle *handle)
+{
+	struct sim_ring *ring = handle->ring;
+	struct key *key;
+
+	for (unsigned i = 0; i < ring->queue_count; i++) {
+		TAILQ_FOREACH (key, &ring->queues[i].keys, link) {
+			if (key->lease == 0 || key->holder != handle)
+				continue;
+			key->end.kind = PETAL_END_DIED;
+			end_lease(&ring->queues[i], key);
+		}
+	}
+	serve_waiting(ring);
+}
+
+/* The calls on their way to the ring are lost. */
+static void handle_close(struct store *store)
+{
+	struct handle *handle = handle_of(store);
+	struct store_calls *waiting = &handle->ring->waiting;
+	struct store_call *call, *next;
+
+	handle->durable = NULL;
+	for (call = TAILQ_FIRST(waiting); call != NULL; call = next) {
+		next = TAILQ_NEXT(call, link);
+		if (((struct errand *)call->own)->handle != handle)
+			continue;
+		TAILQ_REMOVE(waiting, call, link);
+		TAILQ_INSERT_TAIL(&handle->arrived, call, link);
+	}
+	TAILQ_CONCAT(&handle->arrived, &handle->answered, link);
+	TAILQ_CONCAT(&handle->arrived, &handle->sent, link);
+	TAILQ_FOREACH (call, &handle->arrived, link) {
+		struct errand *errand = call->own;
+
+		errand->result = -ECANCELED;
+		strcpy(errand->why, "the client was closed");
+	}
+	end_arrived(handle);
+	if (!handle->is_silent && !is_cut(handle))
+		return_messages(handle);
+}
+
+/* Rings. */
+
+/* The ring's name is the part of an address after its hosts, and before its directories. */
+static struct sim_ring *ring_get(struct petal_sim *sim, const char *address)
+{
+	const char *scheme = address != NULL ? strstr(address, "://") : NULL;
+	const char *name = scheme != NULL ? strchr(scheme + 3, '/') : address;
+	struct sim_ring *ring;
+	size_t length;
+
+	if (name == NULL)
+		return NULL;
+	name += scheme != NULL;
+	length = strcspn(name, "@");
+	if (length == 0 || length >= sizeof(ring->name))
+		return NULL;
+	for (ring = sim->rings; ring != NULL; ring = ring->next) {
+		if (strlen(ring->name) == length &&
+		    memcmp(ring->name, name, length) == 0)
+			return ring;
+	}
+	ring = must(calloc(1, sizeof(*ring)));
+	memcpy(ring->name, name, length);
+	ring->sim = sim;
+	TAILQ_INIT(&ring->waiting);
+	TAILQ_INIT(&ring->delayed);
+	queue_add(ring, STORE_ANSWERS, true);
+	queue_add(ring, STORE_DEAD, false);
+	ring->next = sim->rings;
+	return sim->rings = ring;
+}
+
+/* As in fabric/actors.h, which this layer cannot include. The options are for clusters. */
+struct petal_durable_options;
+int petal_durable_open(const char *address,
+		       const struct petal_durable_options *options,
+		       struct petal_durable **ret_durable);
+
+int petal_durable_open(const char *address,
+		       const struct petal_durable_options *options,
+		       struct petal_durable **ret_durable)
+{
+	static const struct store_operations operations = {
+		.start = handle_start,
+		.cancel = handle_cancel,
+		.step = handle_step,
+		.alarm = handle_alarm,
+		.wake = handle_wake,
+		.waits = handle_waits,
+		.close = handle_close,
+	};
+	struct petal_sim *sim = sim_current;
+	struct sim_ring *ring = sim != NULL ? ring_get(sim, address) : NULL;
+	struct handle *handle;
+	int err;
+
+	(void)options;
+	if (ring == NULL)
+		return petal_durable_make(
+			NULL, -EINVAL,
+			sim != NULL
+				? "the address names no ring of 1 to 31 characters"
+				: "the program has the simulator, but no open simulation",
+			ret_durable);
+	handle = must(malloc(sizeof(*handle)));
+	*handle = (struct handle){
+		.store = { .operations = &operations, .fd = -1 },
+		.next = ring->handles,
+		.ring = ring,
+		.process = sim->running,
+		.sent = TAILQ_HEAD_INITIALIZER(handle->sent),
+		.answered = TAILQ_HEAD_INITIALIZER(handle->answered),
+		.arrived = TAILQ_HEAD_INITIALIZER(handle->arrived),
+		.alarm_ns = PETAL_CLOCK_NEVER,
+	};
+	ring->handles = handle;
+	err = petal_durable_make(&handle->store, 0, NULL, ret_durable);
+	handle->durable = err == 0 ? *ret_durable : NULL;
+	return err;
+}
+
+int petal_sim_take(struct petal_sim *sim, const char *ring, const char *queue,
+		   void *ret_bytes, size_t size)
+{
+	struct sim_ring *own = ring_get(sim, ring);
+	struct queue *plain = own != NULL ? queue_find(own, queue) : NULL;
+	struct letter *letter = plain != NULL ? TAILQ_FIRST(&plain->plain)
+					      : NULL;
+	uint32_t length;
+
+	if (letter == NULL)
+		return -ENOENT;
+	length = letter->message.length;
+	if (length > size)
+		return -EMSGSIZE;
+	memcpy(ret_bytes, letter->bytes, length);
+	TAILQ_REMOVE(&plain->plain, letter, link);
+	free(letter);
+	return (int)length;
+}
+
+void store_lose(struct sim_process *process, bool is_silent)
+{
+	for (struct sim_ring *ring = process->sim->rings; ring != NULL;
+	     ring = ring->next) {
+		for (struct handle *handle = ring->handles; handle != NULL;
+		     handle = handle->next) {
+			if (handle->process != process ||
+			    handle->durable == NULL)
+				continue;
+			handle->is_silent = is_silent;
+			petal_durable_abandon(handle->durable);
+		}
+	}
+}
+
+void store_cut(struct petal_sim *sim)
+{
+	for (struct sim_ring *ring = sim->rings; ring != NULL;
+	     ring = ring->next) {
+		for (struct handle *handle = ring->handles; handle != NULL;
+		     handle = handle->next) {
+			if (handle->durable != NULL)
+				at(ring, 0, on_pump, handle, NULL, 0);
+		}
+	}
+}
+
+static void letters_free(struct letters *letters)
+{
+	for (struct letter *letter = TAILQ_FIRST(letters), *next;
+	     letter != NULL; letter = next) {
+		next = TAILQ_NEXT(letter, link);
+		free(letter);
+	}
+}
+
+static void key_free(void *memory)
+{
+	struct key *key = memory;
+
+	letters_free(&key->letters);
+	free(key->value);
+	free(key);
+}
+
+void store_free(struct petal_sim *sim)
+{
+	for (struct sim_ring *ring; (ring = sim->rings) != NULL; free(ring)) {
+		for (struct handle *handle; (handle = ring->handles) != NULL;
+		     free(handle)) {
+			handle->is_silent = true;
+			if (handle->durable != NULL)
+				petal_durable_abandon(handle->durable);
+			ring->handles = handle->next;
+		}
+		for (unsigned i = 0; i < ring->queue_count; i++) {
+			tdestroy(ring->queues[i].tree, key_free);
+			letters_free(&ring->queues[i].plain);
+		}
+		letters_free(&ring->delayed);
+		sim->rings = ring->next;
+	}
+}
