@@ -778,6 +778,11 @@ static void print_followers(const json_t *ring)
 			printf("  %s follows %s, and hands out the same "
 			       "messages\n",
 			       text(queue, "name"), text(queue, "follows"));
+		if (json_object_get(queue, "states") != NULL)
+			printf("  %s keeps %" PRId64 " states, in %" PRId64
+			       " KiB\n",
+			       text(queue, "name"), number(queue, "states"),
+			       (number(queue, "state_bytes") + 1023) >> 10);
 	}
 }
 

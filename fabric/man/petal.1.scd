@@ -398,6 +398,8 @@ _FILE_
 	- late_bytes (bytes that were written to the ring from the first late message on)
 	- disk_messages (messages of the backlog on disk)
 	- disk_bytes (size of this backlog on the disk of each member)
+	- states, state_bytes (keys that have a state, and the size of these states; only for a
+	  queue that keeps states)
 	- dropped_messages_total (dropped, because the queue knew their id)
 	- oldest_ready_seconds (how long the oldest message has been ready: an estimate, which is
 	  never too high)
@@ -454,6 +456,7 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 
 	A queue may have settings of its own behind its name, which *petal-pipeline*(5) describes:
 	*audit:follows=jobs:slots=64:lease_ms=500:known_ids=0*.
+	With *state=yes*, the queue keeps a value for each key.
 
 *--lease-ms* _MS_
 	How long a worker may keep a message, up to 14 days. Default: 60000.

@@ -764,6 +764,8 @@ Each queue has a _name_, and these numbers of messages:
 :  how long the oldest ready message has been ready: an estimate, which is never too high
 |  _follows_
 :  only if the queue gets all messages of another queue: the name of that other queue
+|  _states_, _state_bytes_
+:  only if the queue keeps states: the keys that have one, and the size of the values
 |  _ids_
 :  only if the queue remembers message ids. _known_: remembered ids; _dropped_: messages that were
    dropped, because their id was known; _early_: ids that were forgotten early, because the ring had
@@ -819,6 +821,8 @@ Only a backup adds _backup_ to a ring:
 	- _follows_: the number of another queue in this list, from 1 on. The new queue also gets
 	  all messages of that other queue. The other queue itself must not follow a queue. Default:
 	  0, the queue follows no other queue.
+	- _state_: *true* if the queue keeps a value for each key. Such a queue neither follows nor
+	  is followed. All nodes must run release 0.4.0, and refuse older nodes from then on.
 
 	_known_ms_ (optional): each queue forgets an id this long after it has accepted the id's
 	message, up to 14 days. After a failover, an id may last a little longer. Default: 0, a

@@ -869,7 +869,8 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	if (shelves_merge(p, now_ns))
 		return 0;
 	s->is_crowded = is_pressed;
-	s->is_full &= backlog >= whole / 8 || s->bytes > s->full_bytes / 2;
+	s->is_full &= primary_waiting_bytes(p) >= whole / 8 ||
+		      s->bytes > s->full_bytes / 2;
 	for (unsigned i = 0; s->live_count > 0 && !is_pressed &&
 			     i < p->log->geometry.queue_count;
 	     i++)

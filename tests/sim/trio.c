@@ -330,6 +330,7 @@ static struct petal_log_geometry geometry_of(const struct trio_options *options)
 		strcpy(geometry.queues[i].name, i == 0 ? "work" : "done");
 	}
 	geometry.queues[0].known_ids = options->known_ids;
+	geometry.queues[0].has_state = options->has_state;
 	geometry.queues[1].follows = options->follows ? 1 : 0;
 	return geometry;
 }

@@ -128,6 +128,7 @@ struct trio_options {
 	uint64_t lease_ns;
 	uint32_t known_ids; /* of the first */
 	bool follows;       /* the second has the messages of the first, too */
+	bool has_state;     /* the first keeps states */
 	bool memos;         /* the members have clocks, and records get tags */
 };
 

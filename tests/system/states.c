@@ -284,6 +284,16 @@ static void play_fill(void)
 	put_many(timer, TIMERS);
 }
 
+/* The nodes have no ring_memory left, so the ring stays at 256 KiB. */
+static void play_limit(void)
+{
+	create(0);
+	for (uint64_t key = 1; key <= 352; key++)
+		EXPECT(put(output(SET(ACTORS), key, 100)), 0);
+	EXPECT(put(output(SET(ACTORS), 353, 100)), -EDQUOT);
+	EXPECT(put(output(SET(ACTORS), 352, 200)), 0);
+}
+
 static void play_check(void)
 {
 	static bool seen[STATES + 1];
@@ -323,6 +333,7 @@ int main(int argc, char **argv)
 	} scenes[] = { { "calls", play_calls },
 		       { "budget", play_budget },
 		       { "fill", play_fill },
+		       { "limit", play_limit },
 		       { "check", play_check } };
 
 	for (size_t i = 0; i < sizeof(filler); i++)
@@ -336,6 +347,6 @@ int main(int argc, char **argv)
 		petal_client_close(client);
 		return 0;
 	}
-	fputs("Usage: states calls|budget|fill|check ADDRESS\n", stderr);
+	fputs("Usage: states calls|budget|fill|limit|check ADDRESS\n", stderr);
 	return 2;
 }

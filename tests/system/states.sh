@@ -32,8 +32,10 @@ done
 play fill "many@$dirs"
 play check many
 ask down
+sed -i '/^journal_bytes/a ring_memory = 1M' petalith/*.conf
 ask up
 play check "many@$dirs"
+play limit small
 ask key backup.key
 ask backup copies many --key backup.key --dir "$dirs"
 ask restore copies many --as again --key backup.key --dir "${nodes[0]}"

@@ -514,6 +514,31 @@ static void switch__needs_all_nodes(void)
 	assert_drains(DEEP);
 }
 
+/* The switch also keeps away the nodes that would lose states. */
+static void states__need_all_nodes_and_set_the_switch(void)
+{
+	static const char add[] =
+		"{'op':'ring-queue','name':'r0','queue':"
+		"{'name':'actors','lease_ns':1000000,'state':true}}";
+
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_run(sim, PETAL_S(2));
+	assert_outcome(sim_ask(sim, first, add), -PETAL_EVERSION);
+	assert_outcome(
+		sim_ask(sim, first,
+			"{'op':'ring-create','name':'r1','data_bytes':65536,"
+			"'queues':[{'name':'actors','lease_ns':1000000,'state':true}]}"),
+		-PETAL_EVERSION);
+	sim_start(sim, last);
+	assert_whole(sim, RING);
+	assert_false(sim->nodes[other].d->spill.needs_shelves);
+	assert_ok(sim_order(sim, first, add));
+	sim_run(sim, PETAL_S(2));
+	assert_true(sim->nodes[other].d->spill.needs_shelves);
+	assert_false(sim->nodes[other].d->spill.is_on);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -544,6 +569,7 @@ int main(int argc, char **argv)
 		SCENE(deleted_ring__leaves_no_packs),
 		SCENE(question__finds_only_waiting_messages),
 		SCENE(switch__needs_all_nodes),
+		SCENE(states__need_all_nodes_and_set_the_switch),
 	};
 
 	if (argc > 1)

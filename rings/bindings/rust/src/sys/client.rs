@@ -108,6 +108,8 @@ interface! {
         ends: petal_ends,
         receipt: petal_receipt,
         originator: *const c_char,
+        state: *const c_void,
+        state_length: u32,
     }
     struct petal_client_call {
         size: usize,

@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The index of states beside a model and beside a writer in another process, and the primary that
+ * keeps the values, in virtual time. tests/sim/clients/states.c has the clients and the faults.
+ */
+#include "fabric/protocol/states.h"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/unit/fabric/heirs.h"
+
+#define KEYS 110u /* of 128 slots, so that runs are long and wrap around */
+#define SET (DUO_WORK | PETAL_STATE_SET)
+#define DELETE (DUO_WORK | PETAL_STATE_DELETE)
+
+static const uint8_t filler[4000] = { 1, 2, 3 };
+
+/* The index. */
+
+static struct petal_states open_index(struct petal_log *log)
+{
+	const struct petal_log_geometry geometry = {
+		.ring = 1,
+		.data_bytes = PETAL_LOG_DATA_BYTES_MIN,
+		.epoch = 1,
+		.queue_count = 1,
+		.queues = { { "q", 1, 1, 2, 1, 0, 0 } },
+	};
+
+	assert_ok(petal_log_open(&geometry, log));
+	return petal_states_of(log);
+}
+
+/* Adds a key, or removes it. Its length and its checksum follow from its position. */
+static bool toggle(const struct petal_states *index, uint64_t key,
+		   uint64_t turn)
+{
+	struct petal_state state;
+	uint64_t slot;
+
+	if (petal_states_find(index, 1, key, &slot, &state) == 0) {
+		petal_states_remove(index, slot, NULL);
+		return false;
+	}
+	state = (struct petal_state){
+		key, 8 * turn, (uint32_t)turn, (uint32_t)(turn + key), 1, false
+	};
+	petal_states_set(index, slot, &state);
+	return true;
+}
+
+/* Counts how often a scan returns each key. */
+static void scan(const struct petal_states *index, unsigned most,
+		 unsigned seen[KEYS + 1])
+{
+	uint64_t cursor = 0, keys[KEYS];
+	int count;
+
+	memset(seen, 0, (KEYS + 1) * sizeof(*seen));
+	do {
+		count = petal_states_scan(index, 1, &cursor, most, keys);
+		for (int i = 0; i < count; i++)
+			seen[keys[i]]++;
+	} while (count < 0 || cursor != 0);
+}
+
+static void index__agrees_with_a_model(void **state)
+{
+	struct petal_log log;
+	const struct petal_states index = open_index(&log);
+	unsigned has[KEYS + 1] = { 0 }, seen[KEYS + 1];
+	uint64_t random = 1;
+
+	(void)state;
+	for (uint64_t turn = 1; turn < 5000; turn++) {
+		uint64_t key = 1 + petal_test_random(&random) % KEYS;
+
+		if (has[key] && petal_test_random(&random) % 8 != 0)
+			continue;
+		has[key] = !has[key];
+		assert_int_equal(toggle(&index, key, turn), has[key]);
+		scan(&index, 1 + turn % KEYS, seen);
+		assert_memory_equal(seen, has, sizeof(has));
+	}
+	petal_log_close(&log);
+}
+
+/* The even keys stay, but move whenever an odd one before them goes. */
+static void reader__misses_no_key_that_moves(void **state)
+{
+	struct petal_log log;
+	const struct petal_states index = open_index(&log);
+	unsigned seen[KEYS + 1], wrong = 0;
+	struct petal_state found;
+	uint64_t slot;
+	pid_t pid;
+
+	(void)state;
+	for (uint64_t key = 1; key <= KEYS; key++)
+		toggle(&index, key, key);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		for (uint64_t turn = KEYS + 1; turn < 1000000; turn++)
+			toggle(&index, 1 + petal_mix(turn) % (KEYS / 2) * 2,
+			       turn);
+		_exit(0);
+	}
+	while (waitpid(pid, NULL, WNOHANG) == 0) {
+		scan(&index, 7, seen);
+		for (uint64_t key = 1; key <= KEYS; key++) {
+			int err = petal_states_find(&index, 1, key, &slot,
+						    &found);
+
+			wrong += key % 2 == 0 &&
+				 (err == -ENOENT || seen[key] != 1);
+			wrong += err == 0 &&
+				 (found.pos != 8 * (uint64_t)found.length ||
+				  found.crc != found.length + key);
+		}
+	}
+	assert_int_equal(wrong, 0);
+	petal_log_close(&log);
+}
+
+/* The primary. */
+
+static int setup_states(void **state)
+{
+	struct fixture *f = *state = calloc(1, sizeof(*f));
+	struct trio_options options = duo_options(LEASE_NS);
+
+	options.memos = options.has_state = true;
+	options.data_bytes = UINT64_C(1) << 18;
+	duo_open(&f->d, &options);
+	f->d.t.now_ns = PETAL_S(5000);
+	f->p = &f->d.t.primary;
+	duo_link(&f->d);
+	return 0;
+}
+
+static uint64_t publish(struct fixture *f, uint32_t queue, uint64_t key,
+			uint32_t length, uint64_t expires_ns)
+{
+	const struct petal_output output = { .queue = queue,
+					     .length = length,
+					     .bytes = filler,
+					     .expires_ns = expires_ns,
+					     .key = key };
+	uint64_t sequence = trio_forward(&f->d.source, NULL, 0, &output, 1);
+
+	assert_true(sequence > 0);
+	return sequence;
+}
+
+/* Returns 0, or the refusal. */
+static int change(struct fixture *f, uint32_t queue, uint64_t key,
+		  uint32_t length, uint64_t expires_ns)
+{
+	uint64_t sequence = publish(f, queue, key, length, expires_ns);
+	int64_t outcome;
+
+	rest(f);
+	outcome = trio_outcome(&f->d.source, sequence);
+	return outcome < 0 ? (int)outcome : 0;
+}
+
+static int look(struct fixture *f, uint64_t key, uint64_t *ret_slot,
+		struct petal_state *ret_state)
+{
+	const struct petal_states index = petal_states_of(f->p->log);
+
+	return petal_states_find(&index, DUO_WORK, key, ret_slot, ret_state);
+}
+
+/* Returns the length of a key's value, or -1. */
+static int length_of(struct fixture *f, uint64_t key)
+{
+	uint8_t bytes[sizeof(filler)];
+	struct petal_state state;
+	uint64_t slot;
+
+	if (look(f, key, &slot, &state) == -ENOENT)
+		return -1;
+	assert_ok(petal_states_copy(f->p->log, &state, bytes));
+	assert_memory_equal(bytes, filler, state.length);
+	return (int)state.length;
+}
+
+static void pass_one(struct fixture *f)
+{
+	rest(f);
+	assert_true(trio_put(&f->d.source, 0, filler, sizeof(filler)) > 0);
+}
+
+static void values__are_carried_and_recovered(void **state)
+{
+	struct fixture *f = *state;
+
+	for (uint32_t key = 1; key <= 200; key++)
+		assert_ok(change(f, SET, key, key % 100, 0));
+	assert_ok(change(f, DELETE, 7, 0, 0));
+	carry_all(f);
+	fail_over(f, PETAL_MS(1));
+	carry_all(f);
+	reboot(f, PETAL_S(1));
+	for (uint32_t key = 1; key <= 200; key++)
+		assert_int_equal(length_of(f, key),
+				 key == 7 ? -1 : (int)key % 100);
+}
+
+/* The changes are published after the primary's look, but before its copies. */
+static void copy__is_dropped_behind_a_change(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_mpsc_claim claim;
+
+	for (uint64_t key = 1; key <= 3; key++)
+		assert_ok(change(f, SET, key, 10, 0));
+	for (unsigned n = 0; n < 2; n++)
+		pass_one(f);
+	rest(f);
+	assert_true(trio_put(&f->d.source, 0, filler, sizeof(filler)) > 0);
+	/* An open claim keeps the two changes from being accepted. */
+	assert_ok(trio_claim(&f->d.worker, 8, &claim));
+	publish(f, SET, 1, 20, 0);
+	publish(f, DELETE, 2, 0, 0);
+	rest(f);
+	assert_true(f->p->carry.end_pos > f->p->accepted.pos);
+	trio_publish(&f->d.worker, &claim, 0, 0, 8);
+	rest(f);
+	for (unsigned epoch = 0; epoch < 2; epoch++) {
+		assert_int_equal(length_of(f, 1), 20);
+		assert_int_equal(length_of(f, 2), -1);
+		assert_int_equal(length_of(f, 3), 10);
+		plan(f);
+	}
+}
+
+static void old_value__stays_until_the_new_one_is_visible(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_ok(change(f, SET, 1, 10, 0));
+	pass_one(f);
+	rest(f);
+	f->d.t.hold[TRIO_WRITE][1] = f->d.t.hold[TRIO_WRITE][2] = true;
+	assert_ok(change(f, SET, 1, 20, 0));
+	run(f, PETAL_S(1));
+	fail_over(f, PETAL_MS(1));
+	assert_int_equal(length_of(f, 1), 10);
+}
+
+static void expiry__keeps_its_time_through_copies_and_epochs(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_ok(change(f, SET, 1, 10, PETAL_S(100)));
+	assert_ok(change(f, SET, 2, 10, PETAL_S(100)));
+	assert_ok(change(f, SET, 2, 10, 0));
+	run(f, PETAL_S(30));
+	fail_over(f, PETAL_S(10));
+	run(f, PETAL_S(20));
+	carry_all(f);
+	run(f, PETAL_S(30));
+	reboot(f, PETAL_S(4));
+	run(f, PETAL_S(4));
+	assert_int_equal(length_of(f, 1), 10);
+	run(f, PETAL_S(4));
+	assert_int_equal(length_of(f, 1), -1);
+	plan(f);
+	assert_int_equal(length_of(f, 1), -1);
+	assert_int_equal(length_of(f, 2), 10);
+}
+
+/* The primary asks for a new epoch, and keeps the record for it. */
+static void assert_damaged(struct fixture *f, uint64_t pos)
+{
+	for (unsigned n = 0; n < 8; n++)
+		pass_one(f);
+	assert_true(f->p->damaged);
+	assert_true(f->p->trim_pos < pos);
+}
+
+static void damaged_value__is_neither_read_nor_copied(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_state found;
+	uint8_t bytes[10];
+	uint64_t slot;
+
+	assert_ok(change(f, SET, 1, 10, 0));
+	assert_ok(look(f, 1, &slot, &found));
+	plan(f);
+	petal_log_at(f->p->log, found.pos)[0] ^= 1;
+	assert_outcome(petal_states_copy(f->p->log, &found, bytes),
+		       -PETAL_ECORRUPT);
+	assert_damaged(f, found.pos);
+}
+
+static void lost_entry__loses_no_value(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_state found;
+	uint64_t slot;
+
+	assert_ok(change(f, SET, 1, 10, 0));
+	assert_ok(look(f, 1, &slot, &found));
+	petal_store(&petal_states_of(f->p->log).slots[slot].word, 0,
+		    PETAL_RELAXED);
+	assert_damaged(f, found.pos);
+	fail_over(f, PETAL_MS(1));
+	assert_int_equal(length_of(f, 1), 10);
+}
+
+static void records__are_refused_if_they_make_no_sense(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t sequence = trio_put(&f->d.source, DUO_WORK, "text", 4);
+
+	assert_outcome(change(f, DUO_WORK, 0, 10, 0), -EINVAL);
+	assert_int_equal(trio_outcome(&f->d.source, sequence), -EINVAL);
+	assert_outcome(change(f, SET, 0, 10, 0), -PETAL_ECORRUPT);
+	assert_outcome(change(f, SET | DELETE, 1, 0, 0), -PETAL_ECORRUPT);
+	assert_outcome(change(f, DELETE, 1, 0, 1), -EINVAL);
+	assert_outcome(change(f, 2 | PETAL_STATE_SET, 1, 10, 0), -EINVAL);
+}
+
+/* The next epoch replays the deleted states, too, which are more than its slots. */
+static void shrink__waits_until_its_index_can_replay_the_log(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_output outputs[120];
+
+	for (unsigned turn = 0; turn < 2; turn++) {
+		for (unsigned i = 0; i < 120; i++)
+			outputs[i] = (struct petal_output){
+				.queue = turn == 0 || i == 0 ? SET : DELETE,
+				.key = 1 + (turn == 1 && i == 0 ? 1 : i),
+			};
+		assert_true(trio_forward(&f->d.source, NULL, 0, outputs, 120) >
+			    0);
+		rest(f);
+		if (turn == 0)
+			assert_int_equal(
+				petal_shrink_look(f->p,
+						  PETAL_LOG_DATA_BYTES_MIN),
+				PETAL_SHRINK_TOO_MANY);
+	}
+	assert_int_equal(petal_shrink_look(f->p, PETAL_LOG_DATA_BYTES_MIN),
+			 PETAL_SHRINK_NOT_YET);
+	rest(f);
+	assert_int_equal(petal_shrink_look(f->p, PETAL_LOG_DATA_BYTES_MIN),
+			 PETAL_SHRINK_FITS);
+	f->data_bytes = PETAL_LOG_DATA_BYTES_MIN;
+	plan(f);
+	assert_int_equal(length_of(f, 1), 0);
+	assert_int_equal(length_of(f, 2), -1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_states, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(index__agrees_with_a_model),
+		cmocka_unit_test(reader__misses_no_key_that_moves),
+		TEST(values__are_carried_and_recovered),
+		TEST(copy__is_dropped_behind_a_change),
+		TEST(old_value__stays_until_the_new_one_is_visible),
+		TEST(expiry__keeps_its_time_through_copies_and_epochs),
+		TEST(damaged_value__is_neither_read_nor_copied),
+		TEST(lost_entry__loses_no_value),
+		TEST(records__are_refused_if_they_make_no_sense),
+		TEST(shrink__waits_until_its_index_can_replay_the_log),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
