@@ -529,8 +529,11 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 {
 	bool is_ours = view->pos >= p->start_pos;
 	struct petal_txn txn;
-	int err = primary_read_txn(p, view, &txn);
+	int err;
 
+	if (p->states != NULL && primary_has_only_states(view))
+		return 0;
+	err = primary_read_txn(p, view, &txn);
 	if (err < 0)
 		return err;
 	if (is_new(p, view))

@@ -560,6 +560,17 @@ void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
  */
 int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos);
 
+/* Whether an accepted TXN is the primary's, and acknowledges nothing. Then it has only states. */
+static inline bool primary_has_only_states(const struct petal_mpsc_view *view)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	const struct petal_txn_head *head = (const void *)(record + 1);
+
+	return record->session == 0 &&
+	       view->length >= PETAL_RECORD_ENVELOPE_BYTES + sizeof(*head) &&
+	       head->ack_count == 0;
+}
+
 /* Whether the n-th message of a TXN is a copy that the primary made. */
 static inline bool primary_is_carried(const struct petal_mpsc_view *view,
 				      const struct petal_txn *txn, uint32_t n)

@@ -256,7 +256,9 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			err = primary_recall_history(p, &view, NULL);
 		if (err < 0)
 			return err;
-		if (view.type != PETAL_RECORD_TYPE_TXN)
+		if (view.type != PETAL_RECORD_TYPE_TXN ||
+		    (!is_first && p->states != NULL &&
+		     primary_has_only_states(&view)))
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
 			return -PETAL_ECORRUPT;

@@ -6,7 +6,8 @@
  * the live values of each part of the ring, and keeps the log from the oldest part that has any.
  * When the finished records behind that part exceed a slack, the primary reads the part, and copies
  * each value that the index still points to. The slack is twice the size of all values, so the
- * primary copies at most one byte for two that programs write, until the values near their budget.
+ * primary copies at most one byte for two that programs write. A failover has to read the slack,
+ * too, so beyond 32 MiB it is only half their size. The budget leaves room for that.
  *
  * A program may replace or delete a value while its copy waits to be accepted. The primary then
  * marks the copy as dropped, so the next epoch can replay the log without any comparison. The
@@ -42,6 +43,7 @@
 #define PARTS (2 * PETAL_PRIMARY_PARTS)
 #define ROUND_BYTES (256u << 10)
 #define ROUND_SCAN_BYTES (2u << 20)
+#define SLACK_BYTES (32u << 20)
 #define CROWDED_SLACK_BYTES (16u << 10)
 #define SWEEP_SLOTS 16384u
 #define SWEEP_NS PETAL_MS(500)
@@ -687,10 +689,12 @@ static void end_round(struct petal_primary *p)
 /* Returns how many bytes of finished records may lie behind the oldest value. */
 static uint64_t slack_bytes(const struct petal_primary *p, uint64_t backlog)
 {
+	uint64_t bytes = p->states->bytes;
 	uint64_t room =
 		share(p, SPAN_SHARE) - MIN(backlog, share(p, SPAN_SHARE));
 	uint64_t slack =
-		MIN(2 * p->states->bytes + share(p, 2), MAX(room, share(p, 2)));
+		MIN(MIN(2 * bytes, MAX(bytes / 2, SLACK_BYTES)) + share(p, 2),
+		    MAX(room, share(p, 2)));
 
 	if (p->quota.stage >= PETAL_QUOTA_CROWDED)
 		slack = MIN(slack, backlog / 4 + CROWDED_SLACK_BYTES);

@@ -152,8 +152,13 @@ static inline uint64_t petal_states_bit(uint64_t hash)
 static inline void petal_states_prefetch(const struct petal_states *states,
 					 uint32_t queue, uint64_t key)
 {
-	__builtin_prefetch(
-		&states->slots[petal_states_hash(queue, key) >> states->shift]);
+	const struct petal_states_slot *home =
+		&states->slots[petal_states_hash(queue, key) >> states->shift];
+
+	/* Most probes end within two lines. GCC drops a function that only prefetches. */
+	__builtin_prefetch(home);
+	__builtin_prefetch((const uint8_t *)home + 64);
+	__asm__ volatile("");
 }
 
 /**

@@ -7,6 +7,8 @@
 #include "shm/crc32c.h"
 #include "shm/error.h"
 
+#define AHEAD_BYTES 1024u
+
 static uint64_t padded(uint32_t length)
 {
 	return ((uint64_t)length + 7) & ~UINT64_C(7);
@@ -217,6 +219,10 @@ int petal_txn_check(const void *payload, uint32_t length, uint32_t queue_count,
 			return -PETAL_ECORRUPT;
 	}
 	for (unsigned i = 0; i < head.put_count; i++) {
+		/* Each put says where the next one is, so the CPU cannot load ahead by itself. */
+		if (length - offset > AHEAD_BYTES)
+			__builtin_prefetch((const uint8_t *)payload + offset +
+					   AHEAD_BYTES);
 		err = check_put(payload, length, &offset, queue_count, i,
 				ret_txn);
 		if (err < 0)
