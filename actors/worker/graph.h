@@ -20,6 +20,8 @@ struct petal_graph {
 	unsigned worker_count;
 	/* For each worker, whether it may close a cycle. NULL: none may. */
 	const bool *cycles;
+	/* For each worker, whether it serves durable actors instead of queues. NULL: none does. */
+	const bool *serves;
 };
 
 uint32_t petal_graph_queue(const struct petal_graph *pipeline,

@@ -156,7 +156,9 @@ static int check_worker(const struct petal_graph *pipeline,
 {
 	int err = 0;
 
-	if (worker->input_count == 0)
+	if (worker->input_count == 0 &&
+	    (pipeline->serves == NULL ||
+	     !pipeline->serves[worker - pipeline->workers]))
 		return fail(error, "worker '%s' takes from no queue",
 			    worker->name);
 	for (unsigned i = 0; i < worker->output_count; i++) {
@@ -375,7 +377,7 @@ int petal_graph_check(const struct petal_graph *pipeline,
 	struct way way = { .pipeline = pipeline, .error = ret_error };
 	int err = 0;
 
-	if (pipeline->queue_count == 0)
+	if (pipeline->queue_count == 0 && pipeline->serves == NULL)
 		return fail(ret_error, "expected at least one queue");
 	for (uint32_t queue = 1; err == 0 && queue <= pipeline->queue_count;
 	     queue++)
@@ -559,7 +561,7 @@ void petal_graph_draw(const struct petal_graph *pipeline,
 	(&(const struct petal_graph){                         \
 		(pipeline)->within_ns, (pipeline)->queues,    \
 		(pipeline)->queue_count, (pipeline)->workers, \
-		(pipeline)->worker_count, NULL })
+		(pipeline)->worker_count, NULL, NULL })
 
 uint32_t petal_pipeline_queue(const struct petal_pipeline *pipeline,
 			      const char *name)

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/client/private.h"
@@ -91,22 +93,51 @@ static int add_dir(struct petal_client *client, const char *dir, size_t length,
 	return 0;
 }
 
+static int add_dirs(struct petal_client *client, const char *list,
+		    struct client_settings *settings)
+{
+	for (;;) {
+		size_t length = strcspn(list, ",");
+		int err = add_dir(client, list, length, settings);
+
+		if (err < 0 || list[length] == '\0')
+			return err;
+		list += length + 1;
+	}
+}
+
+/* The nodes that this user's petal run keeps in the working directory, or else the host's node. */
+static int add_usual_dirs(struct petal_client *client,
+			  struct client_settings *settings)
+{
+	static const char *const endings[] = { ".petals", ".pipeline.petals" };
+	char own[64], dirs[3 * (sizeof(own) + 3)];
+	struct stat found;
+
+	for (unsigned i = 0; settings->ring[0] != '\0' && i < 2; i++) {
+		snprintf(own, sizeof(own), "%s%s", settings->ring, endings[i]);
+		if (getauxval(AT_SECURE) != 0 || lstat(own, &found) < 0 ||
+		    found.st_uid != geteuid())
+			continue;
+		snprintf(dirs, sizeof(dirs), "%s/a,%s/b,%s/c", own, own, own);
+		return add_dirs(client, dirs, settings);
+	}
+	return add_dirs(client, HOST_DIR, settings);
+}
+
 static int read_place(struct petal_client *client, const char *address,
 		      const struct petal_client_options *options,
 		      struct client_settings *settings)
 {
 	size_t length = strcspn(address, "@");
-	const char *url = variable("PETAL_URL");
+	const char *url = variable("PETAL_URL"), *dirs = variable("PETAL_DIRS");
 	int err;
 
 	if (strncmp(address, SCHEME, strlen(SCHEME)) == 0)
 		return read_hosts(client, address, settings);
 	err = read_ring(client, address, length, settings);
-	while (err == 0 && address[length] != '\0') {
-		address += length + 1;
-		length = strcspn(address, ",");
-		err = add_dir(client, address, length, settings);
-	}
+	if (err == 0 && address[length] != '\0')
+		err = add_dirs(client, address + length + 1, settings);
 	if (err < 0 || settings->dir_count > 0)
 		return err;
 	for (unsigned i = 0; err == 0 && i < options->dir_count; i++)
@@ -114,9 +145,9 @@ static int read_place(struct petal_client *client, const char *address,
 			      strlen(options->dirs[i]), settings);
 	if (err < 0 || settings->dir_count > 0)
 		return err;
-	return url != NULL
-		       ? read_hosts(client, url, settings)
-		       : add_dir(client, HOST_DIR, strlen(HOST_DIR), settings);
+	return dirs != NULL  ? add_dirs(client, dirs, settings)
+	       : url != NULL ? read_hosts(client, url, settings)
+			     : add_usual_dirs(client, settings);
 }
 
 int client_settings_read(struct petal_client *client, const char *address,

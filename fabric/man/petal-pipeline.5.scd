@@ -51,7 +51,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 
 *queues* = _NAME_, ...
 	The names of 1 to 23 queues, in any order. This key must come before the sections that name
-	the queues. Required.
+	the queues. Required, unless a worker has *actors*.
 
 	Each pipeline also has the queue _dead_, which contains the messages that the pipeline has
 	given up.
@@ -67,7 +67,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 *least_level* = _LEVEL_
 	The level that each message must reach before a worker gets it, whichever program puts it:
 	_mem2_, _mem3_, _disk2_ or _disk3_. This is *--level* of *petal ring create*, and has no
-	effect on an existing ring. Default: _mem2_.
+	effect on an existing ring. Default: _mem2_; or *level*, if that is higher and a worker has
+	*actors*.
 
 *nodes* = petal://_HOST_[:_PORT_], ...
 	The *clients* addresses of some nodes, for a host without a *petald*: see *NODES OF A
@@ -271,6 +272,16 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	  *petal run* reports the restart. The start of the command counts for the time of its first
 	  answer, so a command that starts slowly needs a longer *timeout_ms*.
 	- If the command hangs between two messages, one try of the next message fails.
+
+*actors* = _KIND_, ... | \*
+	The *command* is a program that serves these kinds of durable actors, or any kinds. It keeps
+	running, and opens the pipeline's ring by its name. *petal run* restarts it, and scales it
+	by the messages of these kinds. If its processes have worked, and then take no waiting
+	message for *silence_ms*, they are killed and started again. After SIGTERM, a process has
+	*timeout_ms* and 10 seconds to end.
+
+	The only other keys of such a worker are *count*, *cpus* and *spared*. The program itself
+	sets the lease and the tries of a turn.
 
 *object* = _FILE_
 	A shared object instead of a command. A relative path begins in the directory of the

@@ -88,7 +88,9 @@ _NAME_=_ADDRESS_++
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] [*--provider* _NAME_]... [*--json*] _ADDRESS_
 
 *petal* *run* [*--until-done*] [*--add-queues*] [*--spans* _OUT_] [*--chaos* _SECONDS_ [*--seed*
-_N_]] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_
+_N_]] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_++
+*petal* *run* [_OPTION_]... [*--ring* _NAME_] [*--count* _COUNT_] [*--memory* _SIZE_] [*--level*
+_LEVEL_] _PROGRAM_ | *--* _COMMAND_...
 
 *petal* *key* [*--add* | *--next* | *--drop*] _FILE_++
 *petal* *key* *--signer* _NAME_ _FILE_++
@@ -1481,6 +1483,23 @@ workers first, and then itself.
 *--url* _URL_, *--patience* _SECONDS_
 	See *NODES OF A PIPELINE*.
 
+*petal run* _PROGRAM_ and *petal run --* _COMMAND_... need no file. They run a program that serves
+durable actors, as a worker with *actors* = \* in *petal-pipeline*(5). A _PROGRAM_ is an executable,
+or a file that ends in _.py_. Without *--url* and *PETAL_URL*, the three nodes are in _RING.petals_
+in the working directory, where *petal ask* and other programs of this user find them.
+
+*--ring* _NAME_
+	The ring that the program serves. Default: the name of the program's file, without its
+	ending.
+
+*--count* _COUNT_
+	The number of processes, such as _2_ or _"1 to 8"_. Default: 1 to the number of CPUs, but at
+	most 16.
+
+*--memory* _SIZE_, *--level* _LEVEL_
+	The size and the least level of a new ring, as the keys of these names. The default level is
+	_disk2_ for nodes of its own, and otherwise _mem2_.
+
 # NODES OF A PIPELINE
 
 *petal run*, *put*, *take* and *graph* also work on a host without a *petald*. They then use the
@@ -1967,6 +1986,10 @@ A record that has reached a level survives these failures:
 *PETAL_URL*, *PETAL_KEY_ID*, *PETAL_KEY_SECRET*, *PETAL_CA_FILE*
 	Nodes of other hosts, a client key, and the certificates to trust in place of the host's:
 	see *NODES OF A PIPELINE*.
+
+*PETAL_DIRS*
+	The directories of nodes on this host, with commas between them, for a client whose address
+	is only the name of a ring. *run* sets it for the programs of durable actors.
 
 *PETAL_ROUTER_SEEDS*
 	The seeds of a router without *--seed*, with commas between them.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/pipeline/crew.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 
 #define PERIOD_NS PETAL_MS(500)
 #define RESTARTS_LEAST 5u
+#define SERVER_RESTARTS 16u
 #define GRACE_NS PETAL_S(10) /* beyond what one message may take */
 #define PARKED_NS PETAL_S(30)
 
@@ -67,7 +69,7 @@ static int start_one(struct cli_crew *crew, const char *const *argv)
 		{ crew->board_fd, CLI_BOARD_FD },
 		{ crew->seen_fd, CLI_SECRETS_FD },
 	};
-	const struct petal_supervisor_spec spec = {
+	struct petal_supervisor_spec spec = {
 		.name = name,
 		.argv = argv,
 		.restart = { .policy = PETAL_RESTART_PERMANENT,
@@ -84,6 +86,13 @@ static int start_one(struct cli_crew *crew, const char *const *argv)
 	};
 	int err;
 
+	/* The program chooses the tries of its messages, and the default of several must fit. */
+	if (crew->serves) {
+		spec.restart.restarts_max = SERVER_RESTARTS;
+		spec.fd_count = 1;
+		spec.silence_ns = 0;
+		spec.sign_to = spec.ping_to = 0;
+	}
 	snprintf(name, sizeof(name), "%u", ++crew->started);
 	err = petal_supervisor_start(crew->supervisor, &spec,
 				     &crew->children[crew->count]);
@@ -165,6 +174,13 @@ int cli_crew_poll(struct cli_crew *crew, uint64_t now_ns)
 bool cli_crew_is_parked(const struct cli_crew *crew)
 {
 	return crew->parked_ns != 0 && crew->count == 0;
+}
+
+void cli_crew_kill(struct cli_crew *crew)
+{
+	for (unsigned i = 0; i < crew->count; i++)
+		petal_supervisor_signal(crew->supervisor, crew->children[i],
+					SIGKILL);
 }
 
 void cli_crew_rest(struct cli_crew *crew)

@@ -43,7 +43,8 @@ struct cli_crew {
 	unsigned ended;     /* processes, ever */
 	uint64_t parked_ns; /* until then; 0: it is not */
 	bool has_doubts;    /* a process has ended with CLI_CREW_DOUBTS */
-	bool is_spared;     /* by chaos.h */
+	bool serves;    /* durable actors (serving.h), so they have no pulse */
+	bool is_spared; /* by chaos.h */
 };
 
 /**
@@ -75,6 +76,9 @@ int cli_crew_poll(struct cli_crew *crew, uint64_t now_ns);
 
 /** cli_crew_is_parked() - whether that leaves nobody who works */
 bool cli_crew_is_parked(const struct cli_crew *crew);
+
+/** cli_crew_kill() - kill all, so that they are started again */
+void cli_crew_kill(struct cli_crew *crew);
 
 /** cli_crew_rest() - ask all to end, until they are needed again */
 void cli_crew_rest(struct cli_crew *crew);

@@ -23,6 +23,8 @@ struct cli_look {
 	uint32_t record_max; /* the most bytes for the parts of one record */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */
+	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
+	uint64_t states[PETAL_LOG_QUEUES_MAX];
 	unsigned queue_count;
 	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];

@@ -72,7 +72,7 @@ static char *next_item(char **list)
 	return item;
 }
 
-static bool is_among(const char *name, const char *names)
+bool cli_plan_is_among(const char *name, const char *names)
 {
 	char list[CLI_PLAN_LIST_BYTES];
 	char *rest = strcpy(list, names), *item;
@@ -160,6 +160,7 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 					   sizeof(plan->nodes));
 	if (strcmp(name, "level") == 0)
 		return read_level(settings, value, &plan->level);
+	plan->has_least_level |= strcmp(name, "least_level") == 0;
 	if (strcmp(name, "least_level") == 0)
 		return (petal_level_parse(value, &plan->least_level) == 0 &&
 			plan->least_level >= PETAL_LEVEL_MEM2) ||
@@ -246,7 +247,7 @@ static int read_queue(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "alarm_age_ms") == 0)
 		return read_ms(settings, name, value, 1,
 			       &plan->alarms[number - 1].age_ns);
-	if (is_among(name, CLI_PLAN_QUEUE_SIM_KEYS))
+	if (cli_plan_is_among(name, CLI_PLAN_QUEUE_SIM_KEYS))
 		return 1;
 	if (strcmp(name, "slots") != 0)
 		return petal_settings_unknown(
@@ -324,6 +325,26 @@ static int read_accepts(struct petal_settings *settings, const char *value,
 			"and commas between them");
 	return petal_settings_text(settings, "accepts", value, worker->accepts,
 				   sizeof(worker->accepts));
+}
+
+static int read_actors(struct petal_settings *settings, const char *value,
+		       struct cli_plan_worker *program)
+{
+	char list[sizeof(program->actors)];
+	char *rest = list, *item;
+
+	if (petal_settings_text(settings, "actors", value, program->actors,
+				sizeof(program->actors)) == 0)
+		return 0;
+	strcpy(list, program->actors);
+	while (strcmp(value, CLI_PLAN_ALL_KINDS) != 0 &&
+	       (item = next_item(&rest)) != NULL) {
+		if (!cli_plan_is_name(item))
+			return petal_settings_complain(
+				settings, "actors", value,
+				"names of kinds with commas between them, or *");
+	}
+	return 1;
 }
 
 static int read_delivery(struct petal_settings *settings, const char *value,
@@ -412,6 +433,8 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "object") == 0)
 		return petal_settings_text(settings, name, value,
 					   program->object, PATH_MAX);
+	if (strcmp(name, "actors") == 0)
+		return read_actors(settings, value, program);
 	if (strcmp(name, "kept") == 0)
 		return read_kept(settings, value, program);
 	if (strcmp(name, "lines") == 0)
@@ -459,12 +482,12 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "sign") == 0)
 		return petal_settings_text(settings, name, value, program->sign,
 					   PATH_MAX);
-	if (is_among(name, CLI_PLAN_WORKER_SIM_KEYS))
+	if (cli_plan_is_among(name, CLI_PLAN_WORKER_SIM_KEYS))
 		return 1;
 	if (strcmp(name, "tries") != 0)
 		return petal_settings_unknown(
 			settings, "a key of [worker]", name,
-			"take, put, command, object, kept, lines, count, tries, "
+			"take, put, command, object, actors, kept, lines, count, tries, "
 			"timeout_ms, retry_ms, silence_ms, done_least, "
 			"delivery, cpus, accepts, by, keep_key, cycle, " CLI_PLAN_WORKER_SIM_KEYS
 			", sign or spared");
@@ -666,12 +689,70 @@ static int name_stranger(const struct cli_plan *plan, const char *worker,
 	return 0;
 }
 
+/* The first key of a worker that has no meaning together with 'actors', or NULL. */
+static const char *find_needless(const struct cli_plan *plan, unsigned i)
+{
+	const struct petal_pipeline_worker *worker = &plan->pipeline.workers[i];
+	const struct cli_plan_worker *program = &plan->workers[i];
+	const struct {
+		const char *name;
+		bool is_set;
+	} keys[] = {
+		{ "take", program->take[0] != '\0' },
+		{ "put", program->put[0] != '\0' },
+		{ "object", program->object[0] != '\0' },
+		{ "sign", program->sign[0] != '\0' },
+		{ "accepts", worker->accepts[0] != '\0' },
+		{ "kept", program->kept != CLI_FILTER_KEPT_NO },
+		{ "lines", program->lines },
+		{ "keep_key", program->keeps_key },
+		{ "delivery", program->once },
+		{ "cycle", plan->pipeline.cycles[i] },
+		{ "by", worker->by != 0 },
+		{ "done_least", worker->done_least != 0 },
+		{ "tries", worker->tries != TRIES },
+		{ "retry_ms", worker->retry_ns != PETAL_MS(RETRY_MS) },
+	};
+
+	for (size_t k = 0; k < sizeof(keys) / sizeof(keys[0]); k++) {
+		if (keys[k].is_set)
+			return keys[k].name;
+	}
+	return NULL;
+}
+
+static int resolve_server(struct cli_plan *plan, unsigned i, char *error)
+{
+	const char *name = plan->pipeline.workers[i].name;
+	const char *needless = find_needless(plan, i);
+
+	plan->pipeline.serves[i] = true;
+	if (plan->reader != NULL)
+		return snprintf(error, PETAL_SETTINGS_ERROR_BYTES,
+				"%s: [worker %s] has 'actors', expected only "
+				"workers of queues for a prediction",
+				plan->called, name);
+	if (needless != NULL)
+		return snprintf(error, PETAL_SETTINGS_ERROR_BYTES,
+				"%s: [worker %s] has 'actors' and '%s', "
+				"expected only one of them",
+				plan->called, name, needless);
+	if (plan->workers[i].command[0] == '\0')
+		return snprintf(
+			error, PETAL_SETTINGS_ERROR_BYTES,
+			"%s: [worker %s] has 'actors', which needs a 'command'",
+			plan->called, name);
+	return 0;
+}
+
 static int resolve_worker(struct cli_plan *plan, unsigned i, char *error)
 {
 	struct petal_pipeline_worker *worker = &plan->pipeline.workers[i];
 	struct cli_plan_worker *program = &plan->workers[i];
 	int shares;
 
+	if (program->actors[0] != '\0')
+		return resolve_server(plan, i, error);
 	if (name_stranger(plan, worker->name, "takes from", program->take,
 			  error) ||
 	    name_stranger(plan, worker->name, "puts into", program->put, error))
@@ -887,7 +968,8 @@ static int find_url(struct cli_plan *plan, const char *url, char *error)
 		source = "nodes";
 		url = cli_plan_is_url(plan->nodes) ? plan->nodes : NULL;
 	} else if (url == NULL || url[0] == '\0') {
-		bool has_run = name_own(plan) == 0 &&
+		/* A program's clients look at the variable first (fabric/client.h). */
+		bool has_run = !plan->is_program && name_own(plan) == 0 &&
 			       access(plan->own, F_OK) == 0;
 
 		plan->own[0] = '\0';
@@ -1003,6 +1085,84 @@ int cli_plan_of_url(const char *url, const char *queue,
 	return 0;
 }
 
+static bool has_actors(const struct cli_plan *plan)
+{
+	for (unsigned i = 0; i < plan->pipeline.worker_count; i++) {
+		if (plan->workers[i].actors[0] != '\0')
+			return true;
+	}
+	return false;
+}
+
+/* Completes a plan whose lines were read. */
+static int resolve(const char *url, struct cli_plan *plan, char *ret_error)
+{
+	if (find_url(plan, url, ret_error) != 0)
+		return -EINVAL;
+	if (plan->ring[0] == '\0')
+		name_ring(plan);
+	if (plan->queues[0] == '\0' && !has_actors(plan)) {
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			 "%s: [pipeline] lacks 'queues'", plan->called);
+		return -EINVAL;
+	}
+	for (unsigned i = 0; i < plan->pipeline.queue_count; i++) {
+		uint32_t *ids = &plan->pipeline.queues[i].known_ids;
+
+		if (*ids == IDS_BY_SIZE)
+			*ids = petal_spec_known_ids(plan->memory_bytes);
+	}
+	for (unsigned i = 0; i < plan->pipeline.worker_count; i++) {
+		if (resolve_worker(plan, i, ret_error) != 0)
+			return -EINVAL;
+	}
+	if (resolve_keys(plan, ret_error) != 0 ||
+	    check_signs(plan, ret_error) != 0 ||
+	    check_alarms(plan, ret_error) != 0 ||
+	    find_nodes(plan, ret_error) != 0)
+		return -EINVAL;
+	/* Petalds of one's own may be killed together. */
+	if (plan->level == PETAL_LEVEL_COUNT)
+		plan->level = plan->own[0] == '\0' ? PETAL_LEVEL_MEM2
+						   : PETAL_LEVEL_DISK2;
+	/* The programs of actors wait for the ring's least level, as their clients do. */
+	if (has_actors(plan) && !plan->has_least_level &&
+	    plan->level > PETAL_LEVEL_MEM2)
+		plan->least_level = plan->level;
+	return cli_plan_check(plan, ret_error);
+}
+
+int cli_plan_of_lines(const char *called, const struct cli_plan_line *lines,
+		      const char *url, struct cli_plan *ret_plan,
+		      char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES] = "";
+	struct petal_settings settings = { .path = "",
+					   .error = error,
+					   .self = ret_plan };
+
+	begin(called, ret_plan);
+	ret_plan->is_program = true;
+	ret_error[0] = '\0';
+	for (; lines->name != NULL; lines++) {
+		if (lines->value == NULL ||
+		    read_line(&settings, lines->section, lines->name,
+			      lines->value))
+			continue;
+		/* The sentence names an option, instead of a file and a line. */
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES, "--%s",
+			 error + strcspn(error, " ") + 1);
+		petal_settings_clean(ret_error);
+		return -EINVAL;
+	}
+	if (find_path(ret_plan, ret_plan->ring) < 0) {
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			 "cannot find the path of the working directory");
+		return -EINVAL;
+	}
+	return resolve(url, ret_plan, ret_error);
+}
+
 static int load(const char *path, const char *url, bool strict,
 		struct cli_plan_reader *reader, struct cli_plan *ret_plan,
 		char ret_error[PETAL_SETTINGS_ERROR_BYTES])
@@ -1024,35 +1184,7 @@ static int load(const char *path, const char *url, bool strict,
 		err = find_path(ret_plan, path);
 	if (err < 0)
 		return err;
-	if (find_url(ret_plan, url, ret_error) != 0)
-		return -EINVAL;
-	if (ret_plan->ring[0] == '\0')
-		name_ring(ret_plan);
-	if (ret_plan->queues[0] == '\0') {
-		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
-			 "%s: [pipeline] lacks 'queues'", path);
-		return -EINVAL;
-	}
-	for (unsigned i = 0; i < ret_plan->pipeline.queue_count; i++) {
-		uint32_t *ids = &ret_plan->pipeline.queues[i].known_ids;
-
-		if (*ids == IDS_BY_SIZE)
-			*ids = petal_spec_known_ids(ret_plan->memory_bytes);
-	}
-	for (unsigned i = 0; i < ret_plan->pipeline.worker_count; i++) {
-		if (resolve_worker(ret_plan, i, ret_error) != 0)
-			return -EINVAL;
-	}
-	if (resolve_keys(ret_plan, ret_error) != 0 ||
-	    check_signs(ret_plan, ret_error) != 0 ||
-	    check_alarms(ret_plan, ret_error) != 0 ||
-	    find_nodes(ret_plan, ret_error) != 0)
-		return -EINVAL;
-	/* Petalds of one's own may be killed together. */
-	if (ret_plan->level == PETAL_LEVEL_COUNT)
-		ret_plan->level = ret_plan->own[0] == '\0' ? PETAL_LEVEL_MEM2
-							   : PETAL_LEVEL_DISK2;
-	return cli_plan_check(ret_plan, ret_error);
+	return resolve(url, ret_plan, ret_error);
 }
 
 /* Nodes that others keep may have its ring. */

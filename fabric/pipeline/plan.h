@@ -42,6 +42,8 @@
 #define CLI_PLAN_WORKERS_MAX 256u                      /* sections */
 #define CLI_PLAN_PROCESSES_MAX 1024u /* of all workers together */
 #define CLI_PLAN_LIST_BYTES 256u /* the queues of a worker, with their shares */
+#define CLI_PLAN_ALL_KINDS "*"
+#define CLI_PLAN_PROGRAM_MOST 16u /* processes of a program without a count */
 #define CLI_PLAN_LINE_BYTES (PETAL_SETTINGS_LINE_MAX + 1)
 
 /* A struct petal_pipeline with room for all queues of a ring, and for more workers. */
@@ -51,6 +53,7 @@ struct cli_pipeline {
 	unsigned queue_count;
 	struct petal_pipeline_worker workers[CLI_PLAN_WORKERS_MAX];
 	bool cycles[CLI_PLAN_WORKERS_MAX]; /* the worker may close a cycle */
+	bool serves[CLI_PLAN_WORKERS_MAX]; /* durable actors: see serving.h */
 	unsigned worker_count;
 };
 
@@ -59,12 +62,14 @@ struct cli_pipeline {
 	(&(const struct petal_graph){                         \
 		(pipeline)->within_ns, (pipeline)->queues,    \
 		(pipeline)->queue_count, (pipeline)->workers, \
-		(pipeline)->worker_count, (pipeline)->cycles })
+		(pipeline)->worker_count, (pipeline)->cycles, \
+		(pipeline)->serves })
 
 struct cli_plan_worker {
 	char take[CLI_PLAN_LIST_BYTES]; /* names, and commas between them */
 	char put[CLI_PLAN_LIST_BYTES];
 	char command[CLI_PLAN_LINE_BYTES];
+	char actors[CLI_PLAN_LIST_BYTES]; /* the kinds that it serves; or "" */
 	char object[PATH_MAX]; /* in its place: see object.h; absolute */
 	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
 	enum cli_filter_kept kept;
@@ -109,6 +114,8 @@ struct cli_plan {
 	/* The level of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
 	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
 	enum petal_level least_level; /* of a new ring */
+	bool has_least_level;
+	bool is_program; /* there is no file: see cli_plan_of_program() */
 	uint64_t memory_bytes;
 	bool has_memory; /* the file states it; otherwise the ring sizes itself */
 	struct cli_pipeline pipeline;
@@ -199,6 +206,43 @@ int cli_plan_sketch(const char *path, struct cli_plan_reader *reader,
 int cli_plan_of_url(const char *url, const char *queue,
 		    struct cli_plan *ret_plan,
 		    char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/* A line of a file that does not exist. Without a value, it is left out. */
+struct cli_plan_line {
+	const char *section, *name, *value;
+};
+
+/**
+ * cli_plan_of_lines() - make a plan as if the working directory had a file with the ring's name
+ * @lines: they name the ring, and end with zeros
+ *
+ * Return: as cli_plan_load().
+ */
+int cli_plan_of_lines(const char *called, const struct cli_plan_line *lines,
+		      const char *url, struct cli_plan *ret_plan,
+		      char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/* The options of petal run for a program, as the keys of these names; NULL: not given. */
+struct cli_plan_program {
+	const char *ring, *count, *memory, *level, *url;
+};
+
+/** cli_plan_is_program() - whether a file is a program, rather than a pipeline */
+bool cli_plan_is_program(const char *path);
+
+/**
+ * cli_plan_of_program() - make a plan for a command that serves durable actors
+ * @words: the command; ends with NULL
+ *
+ * Return: as cli_plan_load().
+ */
+int cli_plan_of_program(char *const *words,
+			const struct cli_plan_program *given,
+			struct cli_plan *ret_plan,
+			char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/** cli_plan_is_among() - whether a list such as "a, b" has a name */
+bool cli_plan_is_among(const char *name, const char *names);
 
 /** cli_plan_is_name() - whether a text has 1 to 31 letters, digits, '-' and '_' */
 bool cli_plan_is_name(const char *text);

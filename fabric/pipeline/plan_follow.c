@@ -95,6 +95,7 @@ static int merge(struct cli_plan *plan, const struct cli_plan *fresh)
 		pipeline->worker_count += at == pipeline->worker_count;
 		pipeline->workers[at] = *worker;
 		pipeline->cycles[at] = fresh->pipeline.cycles[i];
+		pipeline->serves[at] = fresh->pipeline.serves[i];
 		plan->workers[at] = fresh->workers[i];
 	}
 	return 0;
@@ -136,6 +137,7 @@ void cli_plan_free(struct cli_plan *plan, unsigned worker)
 	plan->pipeline.workers[worker] =
 		(struct petal_pipeline_worker){ .leaves = true };
 	plan->pipeline.cycles[worker] = false;
+	plan->pipeline.serves[worker] = false;
 	/* What was refused for its sake may be followed now. */
 	plan->file = (struct stat){ 0 };
 }
@@ -164,7 +166,7 @@ int cli_plan_follow(struct cli_plan *plan,
 	static struct cli_plan fresh, merged;
 	int err;
 
-	if (!has_changed(plan))
+	if (plan->is_program || !has_changed(plan))
 		return 0;
 	err = cli_plan_load_at(plan->path, plan->url, &fresh, ret_error);
 	plan->file = fresh.file;

@@ -5,6 +5,7 @@
  *    petal run --+-- petald a, b, c            unless the file names nodes
  *                +-- crew (crew.h) --+-- petal run-worker FILE NAME --+-- COMMAND
  *                +-- crew ...        +-- ...
+ *                +-- crew -------------- COMMAND, which serves durable actors (serving.h)
  *
  * One loop looks at the queues twice a second, fits the crews to them, and says why
  * the ring does not answer. The workers wait meanwhile. A run on each host is how a pipeline
@@ -46,6 +47,7 @@
 #include "fabric/pipeline/lookup.h"
 #include "fabric/pipeline/remains.h"
 #include "fabric/pipeline/secrets.h"
+#include "fabric/pipeline/serving.h"
 #include "fabric/pipeline/spans.h"
 #include "fabric/pipeline/why.h"
 #include "fabric/program/ask.h"
@@ -68,7 +70,8 @@
 #define FILES_EACH \
 	8u /* descriptors for a crew, and for each of its processes */
 #define FILES_BESIDE 128u
-#define IDLE_LOOKS 4u /* what is between two queues is there by then */
+#define KINDS_NS PETAL_S(10) /* a program has added its kinds by then */
+#define IDLE_LOOKS 4u        /* what is between two queues is there by then */
 
 struct run {
 	struct cli_plan plan;
@@ -92,6 +95,8 @@ struct run {
 	bool was_attached;    /* ever */
 	bool is_made;         /* the ring, perhaps with its primary elsewhere */
 	struct cli_crew crews[CLI_PLAN_WORKERS_MAX];
+	struct cli_serving serving[CLI_PLAN_WORKERS_MAX];
+	uint64_t kinds_ns; /* say then if the ring has no actors; 0: never */
 	unsigned crew_count;
 	unsigned ended;    /* of their processes, when we last looked */
 	uint64_t begin_ns; /* the petalds answer, and can make a ring */
@@ -478,7 +483,17 @@ static int greet(struct run *run)
 	cli_board_post(&run->board, &run->plan);
 	say_ring(run);
 	look_for_programs(run);
-	fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
+	if (run->plan.is_program) {
+		fprintf(stderr,
+			"petal run: '%s' serves the actors of ring '%s': try "
+			"petal actors %s%s\n",
+			run->plan.workers[0].command, run->plan.ring,
+			run->plan.ring,
+			run->plan.own[0] == '\0' ? "" : " in this directory");
+		run->kinds_ns = petal_clock_now_ns() + KINDS_NS;
+	} else {
+		fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
+	}
 	if (run->plan.has_memory && made->data_bytes != run->plan.memory_bytes)
 		fprintf(stderr,
 			"petal run: the ring keeps the %" PRIu64 " KiB of "
@@ -619,6 +634,8 @@ static int open_crews(struct run *run)
 			continue;
 		err = cli_crew_open(&run->crews[i], worker,
 				    run->board.segment.fd);
+		run->crews[i].serves = run->plan.pipeline.serves[i];
+		run->serving[i] = (struct cli_serving){ 0 };
 		run->crews[i].is_spared = run->plan.workers[i].spared;
 		if (run->seen.base != NULL)
 			run->crews[i].seen_fd = run->seen.fd;
@@ -727,6 +744,31 @@ static void let_leave(struct run *run, unsigned i)
 	cli_board_post(&run->board, &run->plan);
 }
 
+/* The counts for the scaler. A program that hangs has no pulse that would show it. */
+static struct petal_queue_counts watch_server(struct run *run, unsigned i,
+					      uint64_t now_ns)
+{
+	struct cli_crew *crew = &run->crews[i];
+	const struct petal_queue_counts counts = cli_serving_counts(
+		&run->serving[i], run->plan.workers[i].actors, &run->link.look,
+		crew->count);
+
+	if (cli_serving_hangs(&run->serving[i], crew, &counts, FIT_NS)) {
+		fail("worker '%s' takes no more messages, and is started again",
+		     crew->worker->name);
+		cli_crew_kill(crew);
+	}
+	if (cli_serving_kinds(CLI_PLAN_ALL_KINDS, &run->link.look) != 0)
+		run->kinds_ns = 0;
+	if (run->kinds_ns != 0 && now_ns >= run->kinds_ns) {
+		fail("ring '%s' has no kind of actors yet: expected that the "
+		     "program serves this ring, or --ring with the name of its ring",
+		     run->plan.ring);
+		run->kinds_ns = 0;
+	}
+	return counts;
+}
+
 static int fit_crews(struct run *run, uint64_t now_ns)
 {
 	const char *argv[] = { run->self, "run-worker",    run->plan.path,
@@ -747,7 +789,8 @@ static int fit_crews(struct run *run, uint64_t now_ns)
 			continue;
 		}
 		argv[3] = crew->worker->name;
-		counts = counts_of(run, crew->worker);
+		counts = crew->serves ? watch_server(run, i, now_ns)
+				      : counts_of(run, crew->worker);
 		counts.leased += run->unseen[i];
 		err = cli_crew_fit(crew, now_ns, &counts, argv);
 		/* There may be a process, or memory, the next time. */
@@ -895,11 +938,32 @@ static bool has_nothing(const struct run *run,
 	return true;
 }
 
+static uint32_t kinds_of(const struct run *run, unsigned worker)
+{
+	return run->crews[worker].serves
+		       ? cli_serving_kinds(run->plan.workers[worker].actors,
+					   &run->link.look)
+		       : 0;
+}
+
+static bool have_nothing(const struct run *run, uint32_t kinds)
+{
+	for (; kinds != 0; kinds &= kinds - 1) {
+		int i = __builtin_ctz(kinds);
+
+		if ((run->link.look.given >> (i + 1) & 1) == 0 ||
+		    waiting(&run->link.look.counts[i]) > 0)
+			return false;
+	}
+	return true;
+}
+
 static bool is_idle(const struct run *run)
 {
 	for (unsigned i = 0; i < run->crew_count; i++) {
 		if (!cli_crew_is_parked(&run->crews[i]) &&
 		    (run->unseen[i] > 0 ||
+		     !have_nothing(run, kinds_of(run, i)) ||
 		     !has_nothing(run, run->crews[i].worker)))
 			return false;
 	}
@@ -917,7 +981,10 @@ static bool is_any_parked(const struct run *run)
 static void show(const struct run *run)
 {
 	const struct cli_pipeline *pipeline = &run->plan.pipeline;
+	const struct cli_look *look = &run->link.look;
 	unsigned dead = petal_graph_dead(CLI_GRAPH(pipeline)) - 1;
+	uint32_t kinds = cli_serving_kinds(CLI_PLAN_ALL_KINDS, look);
+	const char *gap = "";
 
 	if (!isatty(STDERR_FILENO))
 		return;
@@ -927,14 +994,25 @@ static void show(const struct run *run)
 			&run->link.look.counts[i];
 
 		/* The dead, and queues of other files, show only messages. */
-		if ((i == dead || pipeline->queues[i].slots == 0) &&
-		    waiting(counts) == 0)
+		if (((i == dead || pipeline->queues[i].slots == 0) &&
+		     waiting(counts) == 0) ||
+		    (kinds >> i & 1) != 0)
 			continue;
 		fprintf(stderr, "%s%s %" PRIu64 " waiting, %" PRIu64 " done",
-			i == 0 ? "" : " | ",
+			gap,
 			i == dead ? PETAL_PIPELINE_DEAD
 				  : pipeline->queues[i].name,
 			waiting(counts), counts->done);
+		gap = " | ";
+	}
+	for (; kinds != 0; kinds &= kinds - 1, gap = " | ") {
+		int i = __builtin_ctz(kinds);
+
+		fprintf(stderr,
+			"%s%s %" PRIu64 " actors, %" PRIu64 " waiting, %" PRIu64
+			" turns",
+			gap, look->queues[i].name, look->states[i],
+			waiting(&look->counts[i]), look->counts[i].done);
 	}
 	fflush(stderr);
 }
@@ -1166,10 +1244,14 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal run [--until-done] [--add-queues] [--spans OUT]\n"
 	      "                 [--chaos SECONDS [--seed N]] [--url URL]\n"
-	      "                 [--patience SECONDS|forever] FILE\n\n"
+	      "                 [--patience SECONDS|forever] FILE\n"
+	      "       petal run [OPTION]... [--ring NAME] [--count COUNT] [--memory SIZE]\n"
+	      "                 [--level LEVEL] PROGRAM | -- COMMAND...\n\n"
 	      "Runs the pipeline that FILE describes: queues, and workers that take and put\n"
 	      "their messages. Meanwhile, you can use petal put, petal take and petal graph in\n"
 	      "other terminals.\n\n"
+	      "With a PROGRAM, such as bank.py, runs and scales workers for its durable actors.\n"
+	      "Meanwhile, petal ask and programs in this directory reach them.\n\n"
 	      "  --until-done     end when no message waits for a worker\n"
 	      "  --add-queues     if the ring lacks some queues of FILE, add them\n"
 	      "  --spans OUT      append a span to the file OUT for each handled message that\n"
@@ -1180,21 +1262,63 @@ static void usage(FILE *to)
 	      "                   of the kills\n"
 	      "  --url URL        use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
-	      "                   end when the ring has been silent for this time\n",
+	      "                   end when the ring has been silent for this time\n"
+	      "  --ring NAME      the program's ring; default: its name, without an ending\n"
+	      "  --count COUNT    its processes, such as 2 or '1 to 8'; default: 1 to the CPUs\n"
+	      "  --memory SIZE    the memory of its new ring, such as 256M\n"
+	      "  --level LEVEL    the least level of its new ring, such as mem2\n",
 	      to);
+}
+
+/* Returns the exit status after a failure, or -1. */
+static int load_plan(int argc, char **argv,
+		     const struct cli_plan_program *given,
+		     struct cli_plan *plan)
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	const char *first = argv[optind];
+	bool has_dashes = strcmp(argv[optind - 1], "--") == 0;
+	bool is_program = first != NULL &&
+			  (cli_plan_is_program(first) ||
+			   (has_dashes &&
+			    (optind < argc - 1 || access(first, F_OK) < 0)));
+	int err;
+
+	if (!is_program && optind != argc - 1) {
+		usage(stderr);
+		return 2;
+	}
+	if (!is_program && (given->ring != NULL || given->count != NULL ||
+			    given->memory != NULL || given->level != NULL)) {
+		fail("--ring, --count, --memory and --level are for a program: "
+		     "expected the keys of these names in '%s'",
+		     first);
+		return 2;
+	}
+	err = is_program
+		      ? cli_plan_of_program(argv + optind, given, plan, error)
+		      : cli_plan_load_at(first, given->url, plan, error);
+	if (error[0] != '\0')
+		fail("%s", error);
+	return err < 0 ? 2 : -1;
 }
 
 int cli_run(int argc, char **argv)
 {
 	struct run *run = &the_run;
-	const char *seconds = NULL, *seed = NULL, *url = NULL, *patience = NULL;
+	const char *seconds = NULL, *seed = NULL, *patience = NULL;
+	struct cli_plan_program given = { 0 };
 	const struct cli_option options[] = {
 		{ "until-done", .flag = &run->until_done },
 		{ "add-queues", .flag = &run->adds },
 		{ "spans", .text = &run->spans_path },
 		{ "chaos", .text = &seconds },
 		{ "seed", .text = &seed },
-		{ "url", .text = &url },
+		{ "url", .text = &given.url },
+		{ "ring", .text = &given.ring },
+		{ "count", .text = &given.count },
+		{ "memory", .text = &given.memory },
+		{ "level", .text = &given.level },
 		{ "patience", .text = &patience },
 		{ 0 },
 	};
@@ -1206,16 +1330,9 @@ int cli_run(int argc, char **argv)
 	if (!cli_chaos_read(&run->chaos, seconds, seed) ||
 	    !cli_call_read_patience("run", patience, &run->patience_ns))
 		return 2;
-	if (optind != argc - 1) {
-		usage(stderr);
-		return 2;
-	}
-	if (cli_plan_load_at(argv[optind], url, &run->plan, error) < 0) {
-		fail("%s", error);
-		return 2;
-	}
-	if (error[0] != '\0')
-		fail("%s", error);
+	code = load_plan(argc, argv, &given, &run->plan);
+	if (code >= 0)
+		return code;
 	if (cli_secrets_check_all(&run->plan, error) < 0) {
 		fail("%s", error);
 		return 2;

@@ -30,6 +30,7 @@
 #include "fabric/pipeline/pulse.h"
 #include "fabric/pipeline/remains.h"
 #include "fabric/pipeline/secrets.h"
+#include "fabric/pipeline/serving.h"
 #include "fabric/pipeline/spans.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/outlet.h"
@@ -886,6 +887,25 @@ static int attach_seen(struct hand *hand)
 	return err;
 }
 
+static bool serves(const struct cli_plan *plan, const char *name)
+{
+	for (unsigned i = 0; i < plan->pipeline.worker_count; i++) {
+		if (strcmp(plan->pipeline.workers[i].name, name) == 0)
+			return plan->pipeline.serves[i];
+	}
+	return false;
+}
+
+/* Returns only if the worker was told to end before, or its program cannot start. */
+static int become_server(const struct hand *hand)
+{
+	signal(SIGTERM, SIG_DFL);
+	if (is_stopped())
+		return 0;
+	return complain(hand, "cannot start its program",
+			cli_serving_exec(&hand->plan, hand->program->command));
+}
+
 int cli_run_worker(int argc, char **argv)
 {
 	static struct hand hand;
@@ -903,14 +923,15 @@ int cli_run_worker(int argc, char **argv)
 	unsetenv("PETAL_TRY");
 	if (argc != 3 && argc != 4)
 		return 2;
-	petal_outlet_open("petal run: a worker");
-	err = cli_pulse_start(&hand.pulse);
-	if (err == 0)
-		err = cli_board_attach(CLI_BOARD_FD, &hand.board);
+	err = cli_board_attach(CLI_BOARD_FD, &hand.board);
 	if (err == 0)
 		cli_board_read(&hand.board, argv[2], &hand.plan);
-	if (err == 0)
-		err = attach_seen(&hand);
+	if (err == 0 && !serves(&hand.plan, argv[2])) {
+		petal_outlet_open("petal run: a worker");
+		err = cli_pulse_start(&hand.pulse);
+		if (err == 0)
+			err = attach_seen(&hand);
+	}
 	if (err < 0) {
 		fprintf(stderr,
 			"petal run: worker '%s': cannot read the pipeline "
@@ -939,6 +960,8 @@ int cli_run_worker(int argc, char **argv)
 					"cannot run on the CPUs of "
 					"'cpus'",
 					-errno);
+		if (hand.plan.pipeline.serves[i])
+			return become_server(&hand);
 		hand.forward_ns = forward_ns(&hand);
 		err = run(&hand);
 		cli_link_close(&hand.link);

@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The plan for "petal run PROGRAM" and "petal run -- COMMAND": one worker that serves durable
+ * actors, as if the working directory had a file with the ring's name.
+ */
+#include "fabric/pipeline/plan.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+static bool is_python(const char *path)
+{
+	const char *ending = strrchr(path, '.');
+
+	return ending != NULL && strcmp(ending, ".py") == 0;
+}
+
+static bool is_file(const char *path)
+{
+	struct stat file;
+
+	return stat(path, &file) == 0 && S_ISREG(file.st_mode);
+}
+
+/* A pipeline's file may be executable, too, with petal in its first line. */
+bool cli_plan_is_program(const char *path)
+{
+	char head[256] = "";
+	ssize_t length;
+	int fd;
+
+	if (is_python(path))
+		return true;
+	if (!is_file(path) || access(path, X_OK) < 0 ||
+	    (fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
+		return false;
+	length = read(fd, head, sizeof(head) - 1);
+	close(fd);
+	head[strcspn(head, "\n")] = '\0';
+	return length > 4 &&
+	       (memcmp(head, "\177ELF", 4) == 0 ||
+		(memcmp(head, "#!", 2) == 0 && strstr(head, "petal ") == NULL));
+}
+
+static void write_word(FILE *line, const char *word)
+{
+	const char *c = word;
+
+	while (isalnum((unsigned char)*c) ||
+	       (*c != '\0' && strchr("-_./:,+", *c) != NULL))
+		c++;
+	if (*c == '\0' && c != word) {
+		fputs(word, line);
+		return;
+	}
+	fputc('\'', line);
+	for (c = word; *c != '\0'; c++) {
+		if (*c == '\'')
+			fputs("'\\''", line);
+		else
+			fputc(*c, line);
+	}
+	fputc('\'', line);
+}
+
+/* Returns false if the command is too long. */
+static bool write_command(char *const *words, char command[CLI_PLAN_LINE_BYTES])
+{
+	FILE *line = fmemopen(command, CLI_PLAN_LINE_BYTES, "w");
+	bool fits;
+
+	if (line == NULL)
+		return false;
+	if (is_python(words[0]))
+		fputs("python3 ", line);
+	if (is_file(words[0]) && strchr(words[0], '/') == NULL)
+		fputs("./", line);
+	for (char *const *word = words; *word != NULL; word++) {
+		fputs(word == words ? "" : " ", line);
+		write_word(line, *word);
+	}
+	fits = fflush(line) == 0 && ftell(line) < CLI_PLAN_LINE_BYTES - 1;
+	fclose(line);
+	return fits;
+}
+
+/* The name of the first file, without its ending. An interpreter comes before its script. */
+static void name_ring(char *const *words, char ring[PETAL_QUEUE_NAME_BYTES + 1])
+{
+	const char *path = words[0], *base;
+
+	if (words[1] != NULL && is_python(words[1]))
+		path = words[1];
+	for (size_t i = 1; !is_file(path) && words[i] != NULL; i++)
+		path = is_file(words[i]) ? words[i] : path;
+	base = strrchr(path, '/') == NULL ? path : strrchr(path, '/') + 1;
+	snprintf(ring, PETAL_QUEUE_NAME_BYTES + 1, "%.*s",
+		 (int)strcspn(base, "."), base);
+}
+
+static unsigned count_cpus(void)
+{
+	cpu_set_t cpus;
+
+	return sched_getaffinity(0, sizeof(cpus), &cpus) < 0
+		       ? 1
+		       : MIN((unsigned)CPU_COUNT(&cpus), CLI_PLAN_PROGRAM_MOST);
+}
+
+int cli_plan_of_program(char *const *words,
+			const struct cli_plan_program *given,
+			struct cli_plan *ret_plan,
+			char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	char guess[PETAL_QUEUE_NAME_BYTES + 1], section[64], count[32];
+	char command[CLI_PLAN_LINE_BYTES] = "";
+	const char *ring = given->ring == NULL ? guess : given->ring;
+	const struct cli_plan_line lines[] = {
+		{ "pipeline", "ring", ring },
+		{ "pipeline", "memory", given->memory },
+		{ "pipeline", "level", given->level },
+		{ section, "actors", CLI_PLAN_ALL_KINDS },
+		{ section, "command", command },
+		{ section, "count",
+		  given->count == NULL ? count : given->count },
+		{ 0 },
+	};
+
+	name_ring(words, guess);
+	snprintf(section, sizeof(section), "worker %.40s", ring);
+	snprintf(count, sizeof(count), "1 to %u", count_cpus());
+	if (is_python(words[0]) && access(words[0], R_OK) < 0)
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			 "cannot read '%.200s': %s", words[0],
+			 strerrordesc_np(errno));
+	else if (!cli_plan_is_name(ring))
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			 "'%.200s' is not the name of a ring: expected --ring "
+			 "with up to 31 letters, digits, '-' or '_'",
+			 ring);
+	else if (!write_command(words, command))
+		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			 "the command is too long, expected at most %u bytes",
+			 CLI_PLAN_LINE_BYTES - 2);
+	else
+		return cli_plan_of_lines(words[0], lines, given->url, ret_plan,
+					 ret_error);
+	petal_settings_clean(ret_error);
+	return -EINVAL;
+}
