@@ -1,5 +1,5 @@
-# rings/bindings/python builds python.c, because the module belongs into that package.
-install_headers('petalith_queues.hpp', subdir: 'petalith')
+# rings/bindings/python builds python*.c, because the modules belong into that package.
+install_headers('petalith_actors.hpp', 'petalith_queues.hpp', subdir: 'petalith')
 
 client_cpp_dep = declare_dependency(
   dependencies: [client_dep, libpetalith_cpp_dep],

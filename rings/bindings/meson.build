@@ -25,8 +25,10 @@ if with_rust
   rustc_says = run_command(rustc, '--version', check: false).stdout().split()
   with_rust = rustc_says.length() > 1 and rustc_says[1].version_compare('>= 1.63')
 endif
-rust_program = [find_program('rust/program.sh'), rustc, '@OUTPUT@', '@INPUT@', libpetalith_static]
+rust_compile = [find_program('rust/program.sh'), rustc, '@OUTPUT@', '@INPUT@']
+rust_program = [rust_compile, libpetalith_static]
 rust_sources = files(
+  'rust/src/actors.rs',
   'rust/src/channel.rs',
   'rust/src/error.rs',
   'rust/src/lib.rs',
@@ -38,5 +40,6 @@ rust_sources = files(
   'rust/src/snapshot.rs',
   'rust/src/sys.rs',
   'rust/src/sys/client.rs',
+  'rust/src/sys/durable.rs',
   'rust/src/wait_set.rs',
 )

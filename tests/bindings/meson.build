@@ -43,21 +43,28 @@ test('languages', find_program('../apart'),
 if with_petald
   queue_programs = []
   if add_languages('cpp', native: false, required: false)
-    queue_programs += executable('queues-cpp', 'queues.cc',
-      cpp_args: strict,
-      override_options: ['optimization=0', 'cpp_std=c++17'],
-      dependencies: client_cpp_dep)
+    foreach name : ['actors', 'queues']
+      queue_programs += executable(name + '-cpp', name + '.cc',
+        cpp_args: strict,
+        override_options: ['optimization=0', 'cpp_std=c++17'],
+        dependencies: client_cpp_dep)
+    endforeach
   endif
   if with_rust
     client_folder = meson.project_build_root() / 'fabric/client'
-    queue_programs += custom_target('queues-rust',
-      input: 'queues.rs',
-      output: 'queues-rust',
-      command: [rust_program, '--cfg', 'feature="queues"', '-L', 'native=' + client_folder,
-        '-l', 'dylib=petalith-client', '-Clink-arg=-Wl,-rpath,' + client_folder],
-      depends: libpetalith_client,
-      depend_files: rust_sources,
-      build_by_default: true)
+    rust_client_program = [rust_compile, libpetalith, '--cfg', 'feature="queues"',
+      '-L', 'native=' + client_folder, '-l', 'dylib=petalith-client',
+      '-L', 'native=' + meson.project_build_root(),
+      '-Clink-arg=-Wl,-rpath,@0@:@1@'.format(client_folder, meson.project_build_root())]
+    foreach name : ['actors', 'queues']
+      queue_programs += custom_target(name + '-rust',
+        input: name + '.rs',
+        output: name + '-rust',
+        command: rust_client_program,
+        depends: libpetalith_client,
+        depend_files: rust_sources,
+        build_by_default: true)
+    endforeach
   endif
   test('queues-languages', find_program('../apart'),
     args: [files('queues.sh'), petal, queue_programs,

@@ -1,5 +1,6 @@
 #!/bin/bash
-# The durable queues in each language, at the fronts of one cluster. Python also uses directories.
+# Durable queues and actors in each language, at the fronts of one cluster. Python also uses
+# directories.
 #
 #   tests/bindings/queues.sh PETAL [PROGRAM | PYTHON]...
 
@@ -15,7 +16,7 @@ done
 source "$here/../system/sandbox.sh"
 
 cd "$sandbox"
-(inside "$petal" init --journal 32M) >said
+(inside "$petal" init --journal 96M) >said
 (inside "$petal" up) >said 2>&1 || fail "petal up: $(cat said)"
 eval "$(grep -E '^ *export ' said)"
 
@@ -30,6 +31,8 @@ for program in "${programs[@]}"; do
 			(inside "$program" -B -X dev "$here/queues.py" "$address") &
 			jobs+=($!)
 		done
+		(inside "$program" -B -X dev "$here/actors.py") &
+		jobs+=($!)
 	else
 		(inside "$program") &
 		jobs+=($!)

@@ -16,7 +16,7 @@ export CARGO_PROFILE_DEV_DEBUG=false RUSTFLAGS='-D warnings' RUSTDOCFLAGS='-D wa
 crate=(--offline --locked --jobs 1 --manifest-path "$root/rings/bindings/rust/Cargo.toml")
 if [[ -e $build/fabric/client/libpetalith-client.so ]]; then
 	crate+=(--features queues)
-	export LD_LIBRARY_PATH=$build/fabric/client
+	export LD_LIBRARY_PATH=$build/fabric/client:$build
 fi
 
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" "$root/meson.build")

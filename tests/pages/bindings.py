@@ -52,8 +52,9 @@ def native(shell, cpp, rust):
     shell.do(f"cd reader; {rust.inline('cargo run')}", "HELLO\n")
 
     if not has_client():
-        cpp.leave("this build has no fabric", "// shop.cc", "c++ -std=c++17 shop.cc")
-        rust.leave("this build has no fabric", "// A producer")
+        cpp.leave("this build has no fabric", "// shop.cc", "c++ -std=c++17 shop.cc",
+                  "// doors.cc", "c++ -std=c++17 doors.cc")
+        rust.leave("this build has no fabric", "// A producer", "// A durable actor")
         return
     shell.write("shop.cc", cpp.block("// shop.cc"))
     shell.write("reader/src/main.rs", rust.block("// A producer"))
@@ -62,6 +63,10 @@ def native(shell, cpp, rust):
     with cluster(shell) as exports:
         shell.do(exports + cpp.block("c++ -std=c++17 shop.cc"), "one\ntwo\n")
         shell.do(f"{exports}cd reader; cargo run", "one\ntwo\n")
+        shell.write("doors.cc", cpp.block("// doors.cc"))
+        shell.do(exports + cpp.block("c++ -std=c++17 doors.cc"), "1\n2\n")
+        shell.write("reader/src/main.rs", rust.block("// A durable actor"))
+        shell.do(f"{exports}cd reader; cargo run; cargo run", "3 visitors\n", "6 visitors\n")
 
 
 def typed(shell, types):

@@ -41,11 +41,16 @@ def python(shell, python, queues):
     shell.do(inside + "python upper.py", "[b'ONE', b'TWO']")
 
     if not has_client():
-        page.leave("this build has no fabric", "# web.py", "# worker.py")
+        page.leave("this build has no fabric", "# web.py", "# worker.py", "# seats.py",
+                   "# guest.py")
         queues.leave("this build has no fabric", "orders.own(")
         return
-    for file in ("web.py", "worker.py"):
+    for file in ("web.py", "worker.py", "seats.py", "guest.py"):
         shell.write(file, page.block(f"# {file}"))
+    seats = shell.start(inside + page.inline("petal run seats.py")).says(" serves ")
+    shell.do(inside + "python guest.py", "ann has seat 7a\n")
+    shell.do("! " + page.inline("petal ask seats"), "Taken: ann has seat 7a")
+    seats.interrupt()
     shell.write("request.py", REQUEST)
     with cluster(shell) as exports:
         worker = shell.start(exports + inside + "python worker.py")

@@ -6,7 +6,6 @@ use std::process::{exit, Command};
 use std::{env, fs};
 
 const ARCHIVE: &str = "libpetalith.a";
-const CLIENT: &str = "libpetalith-client.so";
 
 fn variable(name: &str) -> Option<PathBuf> {
     println!("cargo:rerun-if-env-changed={name}");
@@ -36,23 +35,20 @@ fn folders_of_pkg_config() -> Result<Vec<PathBuf>, String> {
         .collect())
 }
 
-/// The client needs GnuTLS and jansson, so it stays a shared library.
-fn link_client(folders: &[PathBuf], out: &Path) -> Result<(), String> {
-    // A build folder has it in fabric/client.
+/// The client needs GnuTLS and jansson, so it stays a shared library. Its handles of actors belong
+/// to the shared libpetalith, so the program must use that one, too.
+fn link_shared(name: &str, folders: &[PathBuf], out: &Path) -> Result<(), String> {
+    let file = format!("lib{name}.so");
+    // A build folder has the client in fabric/client.
     let library = folders
         .iter()
-        .flat_map(|folder| {
-            [
-                folder.join(CLIENT),
-                folder.join("fabric/client").join(CLIENT),
-            ]
-        })
+        .flat_map(|folder| [folder.join(&file), folder.join("fabric/client").join(&file)])
         .find(|path| path.is_file())
-        .ok_or_else(|| format!("the feature queues needs {CLIENT}, which is not in {folders:?}"))?;
-    let _ = fs::remove_file(out.join(CLIENT));
-    std::os::unix::fs::symlink(&library, out.join(CLIENT))
+        .ok_or_else(|| format!("the feature queues needs {file}, which is not in {folders:?}"))?;
+    let _ = fs::remove_file(out.join(&file));
+    std::os::unix::fs::symlink(&library, out.join(&file))
         .map_err(|error| format!("cannot link to {}: {error}", library.display()))?;
-    println!("cargo:rustc-link-lib=dylib=petalith-client");
+    println!("cargo:rustc-link-lib=dylib={name}");
     Ok(())
 }
 
@@ -61,22 +57,23 @@ fn link() -> Result<(), String> {
         Some(folder) => vec![folder],
         None => folders_of_pkg_config()?,
     };
+    // A folder of our own keeps the other libraries of those out of the linker's search.
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    println!("cargo:rustc-link-search=native={}", out.display());
+    if env::var_os("CARGO_FEATURE_QUEUES").is_some() {
+        link_shared("petalith-client", &folders, &out)?;
+        return link_shared("petalith", &folders, &out);
+    }
     let archive = folders
         .iter()
         .map(|folder| folder.join(ARCHIVE))
         .find(|path| path.is_file())
         .ok_or_else(|| format!("there is no {ARCHIVE} in {folders:?}"))?;
-    // The copy keeps the other libraries of that folder out of the linker's search.
-    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     fs::read(&archive)
         .and_then(|bytes| fs::write(out.join(ARCHIVE), bytes))
         .map_err(|error| format!("cannot copy {}: {error}", archive.display()))?;
     println!("cargo:rerun-if-changed={}", archive.display());
-    println!("cargo:rustc-link-search=native={}", out.display());
     println!("cargo:rustc-link-lib=static=petalith");
-    if env::var_os("CARGO_FEATURE_QUEUES").is_some() {
-        link_client(&folders, &out)?;
-    }
     Ok(())
 }
 

@@ -1,18 +1,22 @@
 python_sources = [
   '__init__.py',
+  '_actors.pyi',
   '_arrays.py',
   '_channel.py',
   '_core.pyi',
   '_interpreter.py',
   '_look.py',
+  '_messages.py',
   '_queues.pyi',
   '_queuing.py',
   '_record.py',
   '_roles.py',
   '_skipped.py',
   '_threads.py',
+  '_turns.py',
   '_types.py',
   '_wait_set.py',
+  'actors.py',
   'aio.py',
   'py.typed',
   'queues.py',
@@ -70,6 +74,10 @@ python_module = shared_module('_core',
 # The module of a wheel links no library. It gets the installed one when it is imported.
 if is_wheel or with_fabric
   python_queues = shared_module('_queues', files('../../../../fabric/bindings/python.c'),
+    dependencies: is_wheel ? [] : client_dep,
+    install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
+    kwargs: python_extension)
+  python_actors = shared_module('_actors', files('../../../../fabric/bindings/python_actors.c'),
     dependencies: is_wheel ? [] : client_dep,
     install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
     kwargs: python_extension)

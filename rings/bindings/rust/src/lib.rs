@@ -116,6 +116,8 @@
 ))]
 compile_error!("Petalith needs Linux with the GNU C library and the usual error numbers");
 
+#[cfg(feature = "queues")]
+pub mod actors;
 mod channel;
 mod error;
 mod message;

@@ -115,6 +115,38 @@ impl Options {
         self.timeout = Some(timeout);
         self
     }
+
+    pub(crate) fn call_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_secs(60))
+    }
+
+    /// The struct and its texts are valid during `open`.
+    pub(crate) fn with_raw<T>(
+        &self,
+        open: impl FnOnce(&sys::petal_client_options) -> T,
+    ) -> io::Result<T> {
+        let key = self.key.as_ref();
+        let texts = [
+            key.map(|key| c_text(key.0.as_bytes())).transpose()?,
+            key.map(|key| c_text(key.1.as_bytes())).transpose()?,
+            self.ca_file
+                .as_ref()
+                .map(|path| c_text(path.as_os_str().as_bytes()))
+                .transpose()?,
+        ];
+        let pointer = |i: usize| texts[i].as_ref().map_or(ptr::null(), |text| text.as_ptr());
+        let raw = sys::petal_client_options {
+            size: mem::size_of::<sys::petal_client_options>(),
+            key_id: pointer(0),
+            key_secret: pointer(1),
+            ca_file: pointer(2),
+            level: self.level.map_or(0, |level| level as u32),
+            flags: 0,
+            dirs: ptr::null(),
+            dir_count: 0,
+        };
+        Ok(open(&raw))
+    }
 }
 
 /// The secret stays out of logs.
@@ -478,35 +510,16 @@ impl Client {
 
     /// The same, with options.
     pub fn open_with(address: &str, options: &Options) -> io::Result<Self> {
-        let key = options.key.as_ref();
-        let texts = [
-            key.map(|key| c_text(key.0.as_bytes())).transpose()?,
-            key.map(|key| c_text(key.1.as_bytes())).transpose()?,
-            options
-                .ca_file
-                .as_ref()
-                .map(|path| c_text(path.as_os_str().as_bytes()))
-                .transpose()?,
-        ];
-        let pointer = |i: usize| texts[i].as_ref().map_or(ptr::null(), |text| text.as_ptr());
-        let raw_options = sys::petal_client_options {
-            size: mem::size_of::<sys::petal_client_options>(),
-            key_id: pointer(0),
-            key_secret: pointer(1),
-            ca_file: pointer(2),
-            level: options.level.map_or(0, |level| level as u32),
-            flags: 0,
-            dirs: ptr::null(),
-            dir_count: 0,
-        };
         let name = c_text(address.as_bytes())?;
         let mut client = Client {
             raw: ptr::null_mut(),
             address: address.into(),
-            timeout: options.timeout.unwrap_or(Duration::from_secs(60)),
+            timeout: options.call_timeout(),
         };
         // SAFETY: all pointers are valid during the call.
-        match unsafe { sys::petal_client_open(name.as_ptr(), &raw_options, 0, &mut client.raw) } {
+        match options.with_raw(|raw| unsafe {
+            sys::petal_client_open(name.as_ptr(), raw, 0, &mut client.raw)
+        })? {
             0 => Ok(client),
             err if client.raw.is_null() => Err(io::Error::from_raw_os_error(-err)),
             // SAFETY: a failed open also gives a client.

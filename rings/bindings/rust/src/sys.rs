@@ -49,6 +49,8 @@ macro_rules! interface {
 
 #[cfg(feature = "queues")]
 pub mod client;
+#[cfg(feature = "queues")]
+pub mod durable;
 
 #[repr(C)]
 pub struct petal_channel([u8; 0]);

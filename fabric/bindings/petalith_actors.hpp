@@ -1,0 +1,491 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETALITH_ACTORS_HPP
+#define PETALITH_ACTORS_HPP
+
+/**
+ * DOC: petalith_actors.hpp - durable actors for C++17
+ *
+ *    using namespace petalith::actors;
+ *
+ *    struct Counter {
+ *            long count = 0;
+ *            void operator()(Turn &turn) { turn.answer(std::to_string(++count)); }
+ *    };
+ *
+ *    Actors shop("shop");
+ *    shop.add<Counter>("counter");
+ *    shop.serve();                                   // in the workers
+ *    std::cout << shop.ask("counter/door", "add");   // in any program
+ *
+ * actors/turn.h and actors/durable.h describe the guarantees and all errors. A failed call throws
+ * petalith::Error, with the code EREMOTEIO if the actor's handler has failed.
+ *
+ * An exception that leaves a handler fails the turn: its state and messages are dropped, and the
+ * asker gets what(). Retry gets the message again after a pause instead.
+ *
+ * Threads: only one thread at a time may use a handle and its pending calls, except for stop(). A
+ * handler must not wait for its own handle, and gets EDEADLK if it tries. Since 0.4.0.
+ */
+
+#include <petalith_queues.hpp>
+
+#include <functional>
+#include <list>
+
+#include "fabric/actors.h"
+
+namespace petalith::actors
+{
+
+using Options = queues::Options;
+
+/** Thrown by a handler: drop the results, and try the message again. This counts as a try. */
+struct Retry {
+};
+
+/** The settings of a kind. struct petal_kind describes them, and 0 means the default. */
+struct Kind {
+	std::uint32_t version = 0;
+	/* Returns the state for a stored one of an earlier version. */
+	std::function<std::string(std::string_view state, std::uint32_t version)>
+		convert{};
+	Timeout lease = no_wait;
+	std::uint32_t tries = 0;
+	std::uint32_t in_flight = 0;
+};
+
+/** One message for one actor. All its effects are stored together after the handler, or none. */
+class Turn
+{
+public:
+	explicit Turn(petal_turn *raw) noexcept : raw_(raw)
+	{
+	}
+	Turn(const Turn &) = delete;
+	Turn &operator=(const Turn &) = delete;
+
+	/** The other fields, such as from, tries, is_new, and the error and the tag of a reply. */
+	const petal_turn *operator->() const noexcept
+	{
+		return raw_;
+	}
+	/** The NAME of KIND/NAME. */
+	std::string_view name() const noexcept
+	{
+		return raw_->name;
+	}
+	std::string_view method() const noexcept
+	{
+		return raw_->method;
+	}
+	std::string_view text() const noexcept
+	{
+		return { static_cast<const char *>(raw_->bytes), raw_->length };
+	}
+	/** A copy of the message as a value of this type. Throws EBADMSG for another size. */
+	template <class T> T as() const
+	{
+		T value;
+
+		petalith::detail::check_type<T>(raw_->length);
+		std::memcpy(&value, raw_->bytes, sizeof(value));
+		return value;
+	}
+	/** The stored bytes, until the next save(); empty for a new actor. */
+	std::string_view state() const noexcept
+	{
+		return { static_cast<const char *>(raw_->state),
+			 raw_->state_length };
+	}
+
+	/* If the library refuses one of these, the turn fails with its sentence. */
+
+	void save(Bytes state) noexcept
+	{
+		petal_turn_save(raw_, state.data(), state.size());
+	}
+	void answer(Bytes bytes) noexcept
+	{
+		petal_turn_answer(raw_, bytes.data(), bytes.size());
+	}
+	void send(const std::string &to, const std::string &method,
+		  Bytes bytes = "")
+	{
+		petal_turn_send(raw_, c(to), c(method), bytes.data(),
+				bytes.size());
+	}
+	/** As send(). The answer or the error comes in a later turn, with the method @then. */
+	void ask(const std::string &to, const std::string &method, Bytes bytes,
+		 const std::string &then, std::uint64_t tag = 0)
+	{
+		petal_turn_ask(raw_, c(to), c(method), bytes.data(),
+			       bytes.size(), c(then), tag);
+	}
+	/** Puts a message into a plain queue of the ring. */
+	void put(const std::string &queue, Bytes bytes)
+	{
+		petal_turn_put(raw_, c(queue), bytes.data(), bytes.size());
+	}
+	/** Sets or replaces the durable timer of a method. */
+	void timer(const std::string &method, Timeout after, Bytes bytes = "")
+	{
+		petal_turn_timer(raw_, c(method), after.ns(), bytes.data(),
+				 bytes.size());
+	}
+	void cancel(const std::string &method)
+	{
+		timer(method, forever);
+	}
+	/** Deletes the actor's state and timers at the end of the turn. */
+	void remove() noexcept
+	{
+		petal_turn_delete(raw_);
+	}
+	/** Lets the turn take so long from now on. Throws ESTALE if it is too late. */
+	void extend(Timeout lease)
+	{
+		if (const int err = petal_turn_extend(raw_, lease.ns()))
+			throw Error(-err, petal_strerror(err));
+	}
+
+private:
+	static const char *c(const std::string &text)
+	{
+		return petalith::detail::c_text(text);
+	}
+
+	petal_turn *raw_;
+};
+
+namespace detail
+{
+
+struct Open;
+
+struct Handler {
+	Open *open;
+	std::function<void(Turn &)> handle;
+	Kind kind;
+};
+
+struct Open {
+	petal_durable *durable = nullptr;
+	Timeout timeout = forever;
+	std::list<Handler> handlers;
+	bool is_in_handler = false;
+
+	Open() = default;
+	Open(const Open &) = delete;
+	Open &operator=(const Open &) = delete;
+	~Open()
+	{
+		petal_durable_close(durable);
+	}
+	int check(int err) const
+	{
+		if (err < 0 && err != -EINTR)
+			throw Error(-err, petal_durable_why(durable));
+		return err;
+	}
+	petal_durable *for_waiting() const
+	{
+		if (is_in_handler)
+			throw Error(
+				EDEADLK,
+				"a handler must not wait, expected Turn::send() or Turn::ask()");
+		return durable;
+	}
+};
+
+template <bool converts> int run(petal_turn *raw) noexcept
+{
+	Handler &handler = *static_cast<Handler *>(raw->context);
+	Turn turn(raw);
+	int err = 0;
+
+	handler.open->is_in_handler = true;
+	try {
+		if constexpr (converts)
+			turn.save(handler.kind.convert(turn.state(),
+						       raw->version));
+		else
+			handler.handle(turn);
+	} catch (const Retry &) {
+		err = -EAGAIN;
+	} catch (const std::exception &error) {
+		err = petal_turn_fail(raw, "%s", error.what());
+	} catch (...) {
+		err = petal_turn_fail(raw,
+				      "the handler has thrown an exception");
+	}
+	handler.open->is_in_handler = false;
+	return err;
+}
+
+template <class T, class = void> constexpr bool has_save = false;
+template <class T>
+constexpr bool has_save<T, std::void_t<decltype(std::declval<T &>().save())>> =
+	true;
+
+template <class T> void run_class(Turn &turn)
+{
+	const std::string_view stored = turn.state();
+	T actor{};
+
+	if constexpr (has_save<T>) {
+		if (!turn->is_new)
+			actor.load(stored);
+		actor(turn);
+		turn.save(actor.save());
+	} else {
+		static_assert(
+			std::is_trivially_copyable_v<T>,
+			"expected a trivially copyable class, or save() and load()");
+		if (!turn->is_new && stored.size() != sizeof(T))
+			throw Error(EBADMSG,
+				    "the state has " +
+					    std::to_string(stored.size()) +
+					    " bytes, expected " +
+					    std::to_string(sizeof(T)) +
+					    ", or a new version with convert");
+		if (!turn->is_new)
+			std::memcpy(&actor, stored.data(), sizeof(T));
+		actor(turn);
+		turn.save({ &actor, sizeof(T) });
+	}
+}
+
+/* It owns itself while it is in flight. */
+struct Call {
+	petal_durable_call raw{};
+	std::shared_ptr<Call> self;
+	std::string text; /* the answer, a state, or the sentence of a failure */
+	bool lacks_memory = false;
+
+	void keep(const void *bytes, std::size_t size) noexcept
+	{
+		try {
+			if (size > 0)
+				text.assign(static_cast<const char *>(bytes),
+					    size);
+		} catch (const std::bad_alloc &) {
+			lacks_memory = true;
+		}
+	}
+	static void each(petal_durable_call *raw,
+			 const petal_durable_actor *actor) noexcept
+	{
+		static_cast<Call *>(raw->context)
+			->keep(actor->state, actor->state_length);
+	}
+	static void done(petal_durable_call *raw) noexcept
+	{
+		const auto call =
+			std::move(static_cast<Call *>(raw->context)->self);
+		const char *why = raw->why != nullptr
+					  ? raw->why
+					  : petal_strerror(raw->result);
+
+		if (raw->result < 0)
+			call->keep(why, std::strlen(why));
+		else
+			call->keep(raw->answer, raw->answer_length);
+	}
+};
+
+} // namespace detail
+
+/** A call in flight, like a std::future. Its handle sends it at the next wait or step(). */
+class [[nodiscard]] Pending
+{
+public:
+	Pending(std::shared_ptr<detail::Open> open,
+		std::shared_ptr<detail::Call> call) noexcept
+	    : open_(std::move(open)), call_(std::move(call))
+	{
+	}
+	Pending(Pending &&) noexcept = default;
+	Pending &operator=(Pending &&) noexcept = default;
+
+	/** Whether an earlier wait or step has brought the result. */
+	bool ready() const noexcept
+	{
+		return call_ && !call_->self;
+	}
+	/** Waits for the answer, once. Other calls and turns of the handle go on meanwhile. */
+	std::string get()
+	{
+		if (!call_)
+			throw Error(EINVAL, "the result was taken already");
+		while (call_->self) {
+			const int err = petal_durable_step(open_->for_waiting(),
+							   PETAL_CLOCK_NEVER);
+
+			if (call_->self)
+				open_->check(err);
+		}
+		const auto call = std::move(call_);
+
+		if (call->lacks_memory)
+			throw std::bad_alloc();
+		if (call->raw.result < 0)
+			throw Error(-call->raw.result, call->text);
+		return std::move(call->text);
+	}
+
+private:
+	std::shared_ptr<detail::Open> open_;
+	std::shared_ptr<detail::Call> call_;
+};
+
+/** The durable actors of one ring. Copies share the handle. An actor is named KIND/NAME. */
+class Actors
+{
+public:
+	/** Notes where a ring is: petal://HOST,HOST/RING, RING@DIR or RING. It does not wait. */
+	explicit Actors(const std::string &address, const Options &options = {})
+	{
+		using petalith::detail::c_path;
+		petal_client_options client{};
+		petal_durable_options raw{};
+
+		client.size = sizeof(client);
+		client.key_id = c_path(options.key_id);
+		client.key_secret = c_path(options.key_secret);
+		client.ca_file = c_path(options.ca_file);
+		client.level = options.level;
+		raw.size = sizeof(raw);
+		raw.client = &client;
+		open_->timeout = options.timeout;
+		if (const int err = petal_durable_open(
+			    petalith::detail::c_text(address), &raw,
+			    &open_->durable))
+			throw Error(-err,
+				    open_->durable
+					    ? petal_durable_why(open_->durable)
+					    : petal_strerror(err));
+	}
+
+	/** Serves a kind by a function, which uses Turn::state() and Turn::save(). */
+	void add(const std::string &name, std::function<void(Turn &)> handle,
+		 Kind kind = {}) const
+	{
+		petal_kind raw{};
+
+		raw.size = sizeof(raw);
+		raw.name = petalith::detail::c_text(name);
+		raw.handle = detail::run<false>;
+		raw.version = kind.version;
+		raw.convert = kind.convert ? detail::run<true> : nullptr;
+		raw.lease_ns = kind.lease.ns();
+		raw.tries = kind.tries;
+		raw.in_flight = kind.in_flight;
+		open_->handlers.push_back(
+			{ open_.get(), std::move(handle), std::move(kind) });
+		raw.context = &open_->handlers.back();
+		const int err = petal_durable_add(open_->durable, &raw);
+
+		if (err < 0)
+			open_->handlers.pop_back();
+		open_->check(err);
+	}
+	/**
+	 * Serves a kind by a class with operator()(Turn &), whose object is the state. A new actor
+	 * is T{}. It is stored as it is in memory, unless T has save() and load(std::string_view).
+	 */
+	template <class T>
+	void add(const std::string &name, Kind kind = {}) const
+	{
+		add(name, detail::run_class<T>, std::move(kind));
+	}
+	/** Runs turns until stop(), SIGTERM or SIGINT. */
+	void serve() const
+	{
+		open_->check(petal_durable_serve(open_->for_waiting()));
+	}
+	/** For any thread, and for signal handlers. */
+	void stop() const noexcept
+	{
+		petal_durable_stop(open_->durable);
+	}
+
+	/** Waits until the ring has the message. A repeated message with an @id has no effect. */
+	void send(const std::string &to, const std::string &method,
+		  Bytes bytes = "", const std::string &id = {}) const
+	{
+		open_->for_waiting();
+		start_send(to, method, bytes, id).get();
+	}
+	/** Waits for the actor's answer. */
+	std::string ask(const std::string &to, const std::string &method,
+			Bytes bytes = "", const std::string &id = {}) const
+	{
+		open_->for_waiting();
+		return start_ask(to, method, bytes, id).get();
+	}
+	Pending start_send(const std::string &to, const std::string &method,
+			   Bytes bytes = "", const std::string &id = {}) const
+	{
+		return start(PETAL_DURABLE_SEND, to, method, bytes, id);
+	}
+	Pending start_ask(const std::string &to, const std::string &method,
+			  Bytes bytes = "", const std::string &id = {}) const
+	{
+		return start(PETAL_DURABLE_ASK, to, method, bytes, id);
+	}
+	/** The stored state of an actor, without a turn; empty if there is no such actor. */
+	std::optional<std::string> state(const std::string &actor) const
+	{
+		try {
+			return start(PETAL_DURABLE_READ, actor, {}, "", {})
+				.get();
+		} catch (const Error &error) {
+			if (error.code().value() != ENOENT)
+				throw;
+			return std::nullopt;
+		}
+	}
+
+	/** A descriptor for epoll. Call step() when it is readable, and after an add or a start. */
+	int fd() const noexcept
+	{
+		return petal_durable_fd(open_->durable);
+	}
+	/** Does what needs no wait. Returns false after stop(), when all turns are stored. */
+	bool step() const
+	{
+		return open_->check(
+			       petal_durable_step(open_->for_waiting(), 0)) !=
+		       PETAL_DURABLE_STOPPED;
+	}
+
+private:
+	Pending start(petal_durable_verb verb, const std::string &to,
+		      const std::string &method, Bytes bytes,
+		      const std::string &id) const
+	{
+		const auto call = std::make_shared<detail::Call>();
+		petal_durable_call &raw = call->raw;
+
+		raw.size = sizeof(raw);
+		raw.verb = verb;
+		raw.to = petalith::detail::c_text(to);
+		raw.method = petalith::detail::c_text(method);
+		raw.bytes = bytes.data();
+		raw.length = bytes.size();
+		raw.id = petalith::detail::c_path(id);
+		raw.deadline_ns = queues::detail::deadline(open_->timeout);
+		raw.done = detail::Call::done;
+		raw.each = detail::Call::each;
+		raw.context = call.get();
+		open_->check(petal_durable_start(open_->durable, &raw));
+		call->self = call;
+		return { open_, call };
+	}
+
+	std::shared_ptr<detail::Open> open_ = std::make_shared<detail::Open>();
+};
+
+} // namespace petalith::actors
+
+#endif

@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The bytes of durable actors' arguments, answers and errors, which all languages share."""
+
+from __future__ import annotations
+
+import builtins
+import errno
+import functools
+import inspect
+import json
+import sys
+from collections.abc import Callable
+from typing import Any, NamedTuple, cast
+
+from ._queuing import translate
+
+BUFFERS = bytes, bytearray, memoryview
+CONTAINERS = dict, list, tuple
+Arguments = tuple[tuple[Any, ...], dict[str, Any]]
+
+encode_json = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode
+
+
+class ActorError(Exception):
+    """The actor's method has failed, and has changed nothing.
+
+    If it raised a built-in exception, or one of its own module, this is also an instance of that.
+    """
+
+    def __str__(self) -> str:
+        return str(self.args[0]) if self.args else ""
+
+
+class DeadLetterError(OSError):
+    """The message has crashed or hung its workers too often, and is in the queue "dead"."""
+
+
+def check_keys(value: Any) -> None:
+    """JSON would silently turn the key 1 into "1"."""
+    if isinstance(value, dict):
+        for key in value:
+            if not isinstance(key, str):
+                raise TypeError(f"a dict has the key {key!r}, expected only strings, as in JSON")
+        value = value.values()
+    for item in value:
+        if isinstance(item, CONTAINERS):
+            check_keys(item)
+
+
+def dump(value: Any) -> bytes:
+    if type(value) is int:
+        return b"%d" % value
+    data = encode_json(value).encode()
+    if isinstance(value, CONTAINERS):
+        check_keys(value)
+    return data
+
+
+def load(data: bytes, what: str) -> Any:
+    try:
+        return json.loads(data.decode())
+    except ValueError:
+        raise ValueError(f"{what} is {data[:40]!r}, expected JSON") from None
+
+
+def dump_answer(value: Any) -> bytes:
+    return b"" if value is None else bytes(value) if isinstance(value, BUFFERS) else dump(value)
+
+
+def load_answer(data: bytes) -> Any:
+    return load(data, "the answer") if data else None
+
+
+def name_of(annotation: Any) -> str:
+    """Annotations may be texts, which are not evaluated."""
+    return str(getattr(annotation, "__name__", annotation)).rpartition(".")[2]
+
+
+class Method(NamedTuple):
+    function: Callable[..., Any]
+    signature: inspect.Signature  # without self
+    takes: str  # the annotation of its only parameter, or ""
+    gives_bytes: bool
+    is_async: bool
+
+    @staticmethod
+    def of(function: Callable[..., Any]) -> Method:
+        signature = inspect.signature(function)
+        parameters = list(signature.parameters.values())[1:]
+        return Method(function, signature.replace(parameters=parameters),
+                      name_of(parameters[0].annotation) if len(parameters) == 1 else "",
+                      name_of(signature.return_annotation) == "bytes",
+                      inspect.iscoroutinefunction(function))
+
+
+def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[str, Any]) -> bytes:
+    if keywords and method:
+        bound = method.signature.bind(*args, **keywords)
+        args, keywords = (), {}
+        if bound.kwargs:
+            for name, value in bound.arguments.items():
+                kind = method.signature.parameters[name].kind
+                keywords.update(value if kind is inspect.Parameter.VAR_KEYWORD else {name: value})
+        else:
+            args = bound.args
+    if keywords:
+        if args:
+            raise TypeError("expected either positional or keyword arguments for a kind without "
+                            "a class")
+        return dump(keywords)
+    if len(args) != 1:
+        return dump(args) if args else b""
+    if method and (method.takes == "bytes") != isinstance(args[0], BUFFERS):
+        raise TypeError(f"{method.function.__name__}() gets {type(args[0]).__name__}, expected "
+                        "bytes if and only if its only parameter is annotated as bytes")
+    if isinstance(args[0], BUFFERS):
+        return bytes(args[0])
+    return dump(args if isinstance(args[0], CONTAINERS) else args[0])
+
+
+def load_arguments(method: Method, data: bytes) -> Arguments:
+    if method.takes == "bytes":
+        return (data,), {}
+    value = load(data, "the message") if data else []
+    if isinstance(value, dict):
+        return (), value
+    return tuple(value) if isinstance(value, list) else (value,), {}
+
+
+def dump_error(error: BaseException) -> bytes:
+    return f"{type(error).__name__}: {error}".replace("\0", " ").encode(errors="replace")
+
+
+@functools.cache
+def remote_class(original: Any) -> type[Exception]:
+    return type(original.__name__, (ActorError, original), {"__module__": original.__module__})
+
+
+def load_error(code: int, text: bytes, module: str) -> Exception:
+    """No code of the exception's class runs, and nothing is imported."""
+    sentence = text.decode(errors="replace")
+    if code == errno.EOWNERDEAD:
+        return DeadLetterError(code, sentence)
+    if code != errno.EREMOTEIO:
+        return translate(OSError(code, sentence))
+    name, colon, rest = sentence.partition(": ")
+    names = vars(sys.modules.get(module, builtins))
+    original = names.get(name, vars(builtins).get(name)) if colon else None
+    if (isinstance(original, type) and issubclass(original, Exception)
+            and not issubclass(original, ActorError | StopIteration | StopAsyncIteration)):
+        base = OSError if issubclass(original, OSError) else Exception
+        try:
+            error = base.__new__(remote_class(cast(Any, original)))
+        except TypeError:  # a class with a layout of its own
+            return ActorError(sentence)
+        error.args = (rest,)
+        return error
+    return ActorError(sentence)

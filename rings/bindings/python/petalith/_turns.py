@@ -1,0 +1,297 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The class Actor, and one turn of it: from the stored bytes to an object, and back."""
+
+from __future__ import annotations
+
+import copy
+import inspect
+import logging
+from collections.abc import Callable
+from typing import Any, ClassVar, TypeVar, overload
+
+from ._messages import (BUFFERS, Arguments, Method, dump, dump_answer, dump_arguments, dump_error,
+                        load, load_answer, load_arguments, load_error)
+from ._queuing import FOREVER, Data, ns, to_bytes, translate
+# The import above has loaded the library.
+from ._actors import ACTION_ASK, ACTION_DELETE, ACTION_PUT, ACTION_SEND, ACTION_TIMER, Handle
+
+A = TypeVar("A", bound="Actor")
+Name = str | int
+Deliver = Callable[[str, bytes, Method | None], Any]
+
+log = logging.getLogger("petalith.actors")
+
+
+class Retry(Exception):
+    """Raise this in a method to drop its changes, and get the message again after a pause."""
+
+
+class Kind:
+    """The settings and the methods of a subclass of Actor."""
+
+    def __init__(self, cls: type[Actor], name: str, version: int, lease: float, tries: int,
+                 in_flight: int) -> None:
+        for what, number, least in ("version", version, 0), ("tries", tries, 1), \
+                ("in_flight", in_flight, 1):
+            if not least <= number < 2**32:
+                raise ValueError(f"{what} is {number}, expected {least} to {2**32 - 1}")
+        if not lease > 0:
+            raise ValueError(f"lease is {lease}, expected more than 0 seconds")
+        if inspect.getattr_static(cls, "turn") is not vars(Actor)["turn"]:
+            raise TypeError(f"{cls.__name__} defines 'turn', which is the present turn of an actor")
+        self.cls, self.name, self.version = cls, name, version
+        self.lease, self.tries, self.in_flight = lease, tries, in_flight
+        members = {name: inspect.getattr_static(cls, name) for name in dir(cls)}
+        self.methods = {name: Method.of(member) for name, member in members.items()
+                        if not name.startswith("_") and inspect.isfunction(member)}
+        # All actors would share such a default.
+        self.mutable = {name: member for name, member in members.items()
+                        if not name.startswith("__") and not name.isupper()
+                        and isinstance(member, list | dict | set | bytearray)}
+        setter = members.get("__setstate__")
+        self.setter = Method.of(setter) if setter else None
+        self.is_raw = self.setter is not None and self.setter.takes == "bytes"
+
+    def decode(self, state: bytes) -> Any:
+        return state if self.is_raw else load(state, "the stored state") if state else {}
+
+    def restore(self, turn: Turn, state: bytes, version: int) -> Actor:
+        actor = self.cls.__new__(self.cls)
+        actor.turn = turn
+        if self.mutable:
+            vars(actor).update(copy.deepcopy(self.mutable))
+        actor.__init__()  # type: ignore[misc]
+        if turn.is_new:
+            return actor
+        value = self.decode(state)
+        if version < self.version:
+            value = self.cls._convert(value, version)
+        if self.setter:
+            self.setter.function(actor, value)
+        elif isinstance(value, dict):
+            vars(actor).update(value)
+        else:
+            raise TypeError(f"the state is {type(value).__name__}, expected a dict of attributes")
+        return actor
+
+    def store(self, actor: Actor) -> bytes:
+        value = actor.__getstate__()
+        if self.is_raw != isinstance(value, BUFFERS):
+            raise TypeError("expected bytes from __getstate__() if and only if the parameter of "
+                            "__setstate__() is annotated as bytes")
+        return bytes(value) if self.is_raw else dump(value)
+
+
+class Actor:
+    """A kind of durable actors. Its attributes are the state, and its public methods the messages.
+
+        class Account(Actor, version=1):
+            balance = 0
+
+            def deposit(self, amount):
+                self.balance += amount
+                return self.balance
+
+    Each turn gets a fresh object: __init__() runs without arguments, and then the stored attributes
+    are set. They are stored as JSON. __getstate__() and __setstate__() can choose another form.
+
+    kind: the name in KIND/NAME; default: the name of the class in lower case
+    version: the version of the state. _convert() gets the states of earlier versions
+    lease: the seconds that a turn may take, after which another worker gets the message
+    tries: the crashes, hangs and Retrys after which a message becomes a dead letter
+    in_flight: the most turns that one worker has at a time
+    """
+
+    __slots__ = ("turn", "__dict__")
+    turn: Turn
+    _kind: ClassVar[Kind]
+
+    def __init_subclass__(cls, kind: str | None = None, version: int = 0, lease: float = 2,
+                          tries: int = 5, in_flight: int = 128) -> None:
+        super().__init_subclass__()
+        if vars(cls).get("__slots__"):
+            raise TypeError(f"{cls.__name__} has __slots__, expected attributes in its __dict__")
+        cls._kind = Kind(cls, kind or cls.__name__.lower(), version, lease, tries, in_flight)
+
+    def __getstate__(self) -> Any:
+        return vars(self)
+
+    @staticmethod
+    def _convert(state: Any, version: int) -> Any:
+        """Return the attributes for a stored state of an earlier version."""
+        return state
+
+
+class Proxy:
+    """Turns the call of a method into a message. It has no public names of its own."""
+
+    __slots__ = ("_kind", "_deliver")
+
+    def __init__(self, kind: type[Actor] | str, deliver: Deliver) -> None:
+        self._kind = None if isinstance(kind, str) else kind._kind
+        self._deliver = deliver
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        method = self._kind.methods.get(name) if self._kind else None
+        if name.startswith("_") or (self._kind and not method):
+            raise AttributeError(f"the actor has no public method '{name}'")
+        return lambda *args, **keywords: self._deliver(
+            name, dump_arguments(method, args, keywords), method)
+
+
+def kind_name(kind: type[Actor] | str) -> str:
+    if isinstance(kind, str):
+        return kind
+    if not isinstance(kind, type) or not hasattr(kind, "_kind"):
+        raise TypeError(f"the kind is {kind!r}, expected a subclass of Actor, or a name")
+    return kind._kind.name
+
+
+def address(kind: type[Actor] | str, name: Name) -> str:
+    if not isinstance(name, str | int):
+        raise TypeError(f"the actor's name is {name!r}, expected a str or an int")
+    return f"{kind_name(kind)}/{name}"
+
+
+class Reply:
+    """The outcome of Turn.ask(), for a method whose only parameter is annotated as Reply.
+
+    data: the bytes of the answer
+    tag: the number that Turn.ask() was given
+    """
+
+    def __init__(self, data: bytes, code: int, tag: int, module: str) -> None:
+        self.data, self.tag = data, tag
+        self._code, self._module = code, module
+
+    def result(self) -> Any:
+        """Return the answer, or raise the error of the actor that was asked."""
+        if self._code:
+            raise load_error(self._code, self.data, self._module)
+        return load_answer(self.data)
+
+
+class Turn:
+    """An actor's present turn, self.turn. Its effects are stored with the state, or not at all.
+
+    actor: KIND/NAME
+    sender: KIND/NAME of the sending actor; "": a program or a timer
+    is_new: the actor has had no state
+    is_ask: the sender waits for the answer
+    tries: 1, plus the earlier tries of this message that have failed
+    """
+
+    __slots__ = ("actor", "sender", "is_new", "is_ask", "tries", "_kind", "_handle", "_token",
+                 "_actions", "_object", "_state", "_version", "_method", "_on_extend")
+
+    def __init__(self, kind: Kind, handle: Handle, token: int, actor: str, state: bytes,
+                 version: int, is_new: bool, method: str, sender: str, tries: int,
+                 is_ask: bool) -> None:
+        self.actor, self.sender, self.tries = actor, sender, tries
+        self.is_new, self.is_ask = is_new, is_ask
+        self._kind, self._handle, self._token = kind, handle, token
+        self._state, self._version, self._method = state, version, method
+        self._actions: list[tuple[int, str, str, bytes, str, int]] = []
+        self._object: Actor | None = None
+        self._on_extend: Callable[[float], object] | None = None
+
+    @property
+    def name(self) -> str:
+        """The NAME of KIND/NAME."""
+        return self.actor.partition("/")[2]
+
+    def _check(self) -> None:
+        if not self._token:
+            raise RuntimeError(f"this turn of {self.actor} has ended")
+
+    def _add(self, action: int, to: str = "", method: str = "", data: bytes = b"", then: str = "",
+             number: int = 0) -> None:
+        self._check()
+        self._actions.append((action, to, method, data, then, number))
+
+    @overload
+    def send(self, kind: type[A], name: Name) -> A: ...
+    @overload
+    def send(self, kind: str, name: Name) -> Any: ...
+
+    def send(self, kind: type[Actor] | str, name: Name) -> Any:
+        """self.turn.send(Account, "bob").deposit(5) sends a message, and returns None."""
+        to = address(kind, name)
+        return Proxy(kind, lambda method, data, _: self._add(ACTION_SEND, to, method, data))
+
+    @overload
+    def ask(self, kind: type[A], name: Name, *, then: Callable[[Reply], Any],
+            tag: int = 0) -> A: ...
+    @overload
+    def ask(self, kind: str, name: Name, *, then: Callable[[Reply], Any], tag: int = 0) -> Any: ...
+
+    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[Reply], Any],
+            tag: int = 0) -> Any:
+        """As send(), and this actor's method `then` gets a Reply in a later turn."""
+        to, back = address(kind, name), getattr(then, "__name__", "")
+        if back not in self._kind.methods or self._kind.methods[back].takes != "Reply":
+            raise TypeError(f"then is {then!r}, expected a public method of this actor whose only "
+                            "parameter is annotated as Reply")
+        if not 0 <= tag < 2**64:
+            raise ValueError(f"tag is {tag}, expected 0 to {2**64 - 1}")
+        return Proxy(kind,
+                     lambda method, data, _: self._add(ACTION_ASK, to, method, data, back, tag))
+
+    def timer(self, seconds: float) -> Any:
+        """self.turn.timer(60).expire() sets or replaces the durable timer of that method."""
+        after_ns = min(ns(seconds), FOREVER - 1)
+        return Proxy(self._kind.cls, lambda method, data, _: self._add(
+            ACTION_TIMER, "", method, data, "", after_ns))
+
+    def cancel(self, method: Callable[..., Any] | str) -> None:
+        """Cancel the timer of a method, if it is set."""
+        self._add(ACTION_TIMER, method=method if isinstance(method, str) else method.__name__,
+                  number=FOREVER)
+
+    def put(self, queue: str, data: Data) -> None:
+        """Put a message into a plain queue of the ring, for petalith.queues or a pipeline."""
+        self._add(ACTION_PUT, queue, data=to_bytes(data))
+
+    def delete(self) -> None:
+        """Delete the actor's state and timers at the end of this turn."""
+        self._add(ACTION_DELETE)
+
+    def extend(self, seconds: float) -> None:
+        """Let this turn take so long from now on."""
+        self._check()
+        try:
+            self._handle.extend(self._token, ns(seconds))
+        except OSError as error:
+            raise translate(error) from None
+        if self._on_extend:
+            self._on_extend(seconds)
+
+    # For workers.
+
+    def _call(self, data: bytes, code: int, tag: int) -> Any:
+        """Returns the method's result, which may be a coroutine."""
+        kind = self._kind
+        method = kind.methods.get(self._method)
+        if not method:
+            raise AttributeError(f"{kind.name} has no method '{self._method}', expected one of "
+                                 + ", ".join(kind.methods))
+        arguments: Arguments = (((Reply(data, code, tag, kind.cls.__module__),), {})
+                                if method.takes == "Reply" else load_arguments(method, data))
+        self._object = kind.restore(self, self._state, self._version)
+        return method.function(self._object, *arguments[0], **arguments[1])
+
+    def _succeed(self, value: Any) -> object:
+        assert self._object is not None
+        state = self._kind.store(self._object)
+        answer = dump_answer(value) if self.is_ask else b""
+        self._token, self._object = 0, None
+        return None if state == self._state and not self.is_new else state, answer, self._actions
+
+    def _fail(self, error: Exception) -> object:
+        self._token, self._object = 0, None
+        if isinstance(error, Retry):
+            return None
+        log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
+                self._method, "" if self.is_ask else ", and its message is a dead letter",
+                exc_info=error)
+        return dump_error(error)

@@ -1,0 +1,468 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Durable actors: objects whose state survives their process and their host.
+
+    class Account(Actor):
+        balance = 0
+
+        def deposit(self, amount):
+            self.balance += amount
+            return self.balance
+
+    bank = Actors("bank")
+    bank.serve(Account)                         # in the workers: petal run bank.py
+    bank.ask(Account, "ann").deposit(5)         # in any program: 5
+
+A message, the new state, the answer and all further messages are one replicated record, so each
+takes effect once. A method may run again after a failure, so its other effects must be idempotent.
+
+Arguments, answers and states are JSON, so other languages and the shell can call and serve the same
+actors. An only parameter or a result that is annotated as bytes is passed as it is.
+
+Times are in seconds. A call fails as in petalith.queues, or with one of these:
+
+    ActorError          the method has raised an exception, and has changed nothing
+    DeadLetterError     the message has crashed or hung its workers too often
+    TimeoutError        no answer came in time. The message may still take effect
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import select
+import signal
+import sys
+import threading
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+from ._core import ClosedError
+from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
+from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
+from ._turns import Actor, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name
+from ._actors import ASK, LIST, READ, SEND, Handle
+
+# The import of asyncio takes longer than that of this whole package.
+if TYPE_CHECKING:
+    import asyncio
+
+__all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "ClosedError",
+           "DeadLetterError", "Reply", "Retry", "Turn"]
+
+A = TypeVar("A", bound=Actor)
+Stored = list[tuple[str, bytes, int]]
+Ended = list[tuple[int, int, bytes]]
+Spawn = Callable[[Turn, Coroutine[Any, Any, Any]], None]
+
+ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
+POLL_MS = 500  # a signal that comes just before a sleep does not end it
+DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
+
+
+@contextlib.contextmanager
+def translated() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise translate(error) from None
+
+
+def run_turn(kind: Kind, handle: Handle, spawn: Spawn | None, token: int, actor: str, state: bytes,
+             version: int, is_new: bool, method: str, data: bytes, sender: str, tries: int,
+             is_ask: bool, code: int, tag: int) -> object:
+    turn = Turn(kind, handle, token, actor, state, version, is_new, method, sender, tries, is_ask)
+    try:
+        value = turn._call(data, code, tag)
+        if spawn and isinstance(value, Coroutine):
+            spawn(turn, value)
+            return ...
+        return turn._succeed(value)
+    except Exception as error:
+        return turn._fail(error)
+
+
+@contextlib.contextmanager
+def stopped_by_signals(handle: Handle) -> Iterator[None]:
+    """The first SIGTERM or SIGINT stops the worker in good order, and a second one ends it."""
+    before: dict[int, Any] = {}
+
+    def restore() -> None:
+        while before:
+            signal.signal(*before.popitem())
+
+    def stop(*_: object) -> None:
+        restore()
+        handle.stop()
+
+    if threading.current_thread() is threading.main_thread():
+        for number in signal.SIGTERM, signal.SIGINT:
+            if signal.getsignal(number) in DEFAULT_HANDLERS:
+                before[number] = signal.signal(number, stop)
+    try:
+        yield
+    finally:
+        restore()
+
+
+def module_of(kind: type[Actor] | str) -> str:
+    return "builtins" if isinstance(kind, str) else kind.__module__
+
+
+def answer_of(data: bytes, method: Method | None) -> Any:
+    return data if method and method.gives_bytes else load_answer(data)
+
+
+def states_of(kind: type[Actor] | str, stored: Stored) -> dict[str, Any]:
+    decode = load_answer if isinstance(kind, str) else kind._kind.decode
+    return {actor.partition("/")[2]: decode(state) for actor, state, _ in stored}
+
+
+class BaseActors:
+    def __init__(self, address: str, *, key_id: str | None = None, key_secret: str | None = None,
+                 ca_file: Path | None = None, level: str | None = None, size: int = 0,
+                 timeout: float | None = 60) -> None:
+        """Note where a ring is. The first call connects, and creates the ring if necessary.
+
+        The arguments are those of petalith.queues.Client. size is the memory of a new ring in
+        bytes, a power of two; by default it follows the work.
+        """
+        self.address = address
+        self._options = (key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level,
+                         size)
+        self._timeout_ns = ns(timeout)
+        self._is_closed = self._stops = False
+        self._workers: list[Handle] = []
+        self._reset()
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.address}>"
+
+    def _reset(self) -> None:
+        """Also for a child process, which connects for itself."""
+        self._pid = Process.pid
+        self._handle: Handle | None = None
+
+    def _open(self) -> Handle:
+        if self._is_closed:
+            raise ClosedError("the handle is closed")
+        return Handle(os.fsencode(self.address), *self._options)
+
+    @contextlib.contextmanager
+    def _worker(self, kinds: Iterable[type[Actor]], spawn: Spawn | None) -> Iterator[Handle]:
+        """A worker has its own handle, so that no waiting call of another thread runs a turn."""
+        if not kinds or any(isinstance(kind, str) or not kind_name(kind) for kind in kinds):
+            raise TypeError("expected one or more subclasses of Actor")
+        with contextlib.closing(self._open()) as handle:
+            for kind in (cls._kind for cls in kinds):
+                handle.add(kind.name, kind.version, ns(kind.lease), kind.tries, kind.in_flight,
+                           functools.partial(run_turn, kind, handle, spawn))
+            self._workers.append(handle)
+            try:
+                if self._stops:
+                    handle.stop()
+                with stopped_by_signals(handle):
+                    yield handle
+            finally:
+                self._workers.remove(handle)
+
+    def stop(self) -> None:
+        """Let serve() return when its turns are stored, now and in future. For any thread."""
+        self._stops = True
+        for handle in list(self._workers):
+            handle.stop()
+
+    async def _serve_async(self, kinds: Iterable[type[Actor]]) -> None:
+        import asyncio
+        loop, wake = asyncio.get_running_loop(), asyncio.Event()
+        tasks: set[asyncio.Task[None]] = set()
+
+        async def finish(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
+            token, results = turn._token, None
+            try:
+                # After its lease, a turn has no effect, and would only occupy a place.
+                async with asyncio.timeout(turn._kind.lease) as limit:
+                    turn._on_extend = lambda seconds: limit.reschedule(loop.time() + seconds)
+                    results = turn._succeed(await coroutine)
+            except Exception as error:
+                results = turn._fail(Retry() if limit.expired() else error)
+            finally:
+                turn._token = 0
+                if handle in self._workers:
+                    handle.finish(token, results)
+                    wake.set()
+
+        def spawn(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
+            task = loop.create_task(finish(turn, coroutine))
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+            task.add_done_callback(lambda _: coroutine.close())
+
+        try:
+            with self._worker(kinds, spawn) as handle:
+                loop.add_reader(handle.fileno(), wake.set)
+                try:
+                    while not handle.step():
+                        await wake.wait()
+                        wake.clear()
+                finally:
+                    loop.remove_reader(handle.fileno())
+        finally:
+            for task in tasks:
+                task.cancel()
+
+
+class Actors(BaseActors):
+    """The durable actors of one ring. Threads may share it. A `with` block closes it."""
+
+    def _reset(self) -> None:
+        super()._reset()
+        self._changed = threading.Condition()
+        self._poller: Ended | None = None  # of the thread that sleeps on the descriptor
+        self._wake_fd = -1
+        self._serving: set[int] = set()
+
+    def serve(self, *kinds: type[Actor]) -> None:
+        """Run turns until stop(), SIGTERM or SIGINT. Async methods get an event loop."""
+        self._serving.add(threading.get_ident())
+        try:
+            if any(method.is_async for kind in kinds if hasattr(kind, "_kind")
+                   for method in kind._kind.methods.values()):
+                import asyncio
+                return asyncio.run(self._serve_async(kinds))
+            with self._worker(kinds, None) as handle:
+                poll = select.poll()
+                poll.register(handle.fileno(), select.POLLIN)
+                while not handle.step():
+                    poll.poll(POLL_MS)
+        finally:
+            self._serving.discard(threading.get_ident())
+
+    def _step(self, handle: Handle) -> None:
+        handle.step()
+        self._changed.notify_all()
+        if self._poller is not None:
+            os.write(self._wake_fd, ONE)
+
+    def _sleep(self, handle: Handle, ended: Ended) -> None:
+        """One thread polls for all, and the others wait for its steps."""
+        if self._poller is not None:
+            self._changed.wait()
+            return
+        poll = select.poll()
+        poll.register(handle.fileno(), select.POLLIN)
+        poll.register(self._wake_fd, select.POLLIN)
+        self._poller = ended
+        self._changed.release()
+        try:
+            ready = poll.poll(POLL_MS)
+        finally:
+            self._changed.acquire()
+            self._poller = None
+            self._changed.notify_all()
+        if any(fd == self._wake_fd for fd, _ in ready):
+            os.read(self._wake_fd, len(ONE))
+        if not ended:
+            self._step(handle)
+
+    def _run(self, verb: int, to: str, method: str | None = None, data: bytes = b"",
+             id: str | None = None, module: str = "", stored: Stored | None = None) -> bytes:
+        if self._pid != Process.pid:
+            self._reset()
+        if verb in (SEND, ASK) and threading.get_ident() in self._serving:
+            raise RuntimeError("a method must not block its worker, expected self.turn.send() or "
+                               "self.turn.ask()")
+        ended: Ended = []
+        with self._changed, translated():
+            if not self._handle:
+                self._handle = self._open()
+                self._wake_fd = os.eventfd(0)  # type: ignore[attr-defined]
+            handle = self._handle
+            token = handle.start(verb, to, method, data, id, self._timeout_ns, ended,
+                                 [] if stored is None else stored)
+            try:
+                self._step(handle)
+                while not ended:
+                    self._sleep(handle, ended)
+            finally:
+                if not ended:
+                    handle.cancel(token)
+        _, code, answer = ended[0]
+        if code:
+            raise load_error(code, answer, module)
+        return answer
+
+    @overload
+    def ask(self, kind: type[A], name: Name, *, id: str | None = None) -> A: ...
+    @overload
+    def ask(self, kind: str, name: Name, *, id: str | None = None) -> Any: ...
+
+    def ask(self, kind: type[Actor] | str, name: Name, *, id: str | None = None) -> Any:
+        """bank.ask(Account, "ann").deposit(5) waits for the method's result or exception.
+
+        kind: a subclass of Actor, or the name of a kind
+        id: an idempotency id. A repeated message has no effect, and gets the first answer
+        """
+        to = address(kind, name)
+        return Proxy(kind, lambda name, data, method: answer_of(
+            self._run(ASK, to, name, data, id, module_of(kind)), method))
+
+    @overload
+    def send(self, kind: type[A], name: Name, *, id: str | None = None) -> A: ...
+    @overload
+    def send(self, kind: str, name: Name, *, id: str | None = None) -> Any: ...
+
+    def send(self, kind: type[Actor] | str, name: Name, *, id: str | None = None) -> Any:
+        """As ask(), but the call returns None as soon as the ring has the message."""
+        to = address(kind, name)
+        return Proxy(kind, lambda name, data, _: self._run(SEND, to, name, data, id) or None)
+
+    def ask_bytes(self, actor: str, method: str, data: Data = b"", *,
+                  id: str | None = None) -> bytes:
+        """Ask KIND/NAME, without any encoding."""
+        return self._run(ASK, actor, method, to_bytes(data), id)
+
+    def state(self, kind: type[Actor] | str, name: Name) -> Any:
+        """The stored attributes of an actor, without a turn; None if there is no such actor."""
+        stored: Stored = []
+        with contextlib.suppress(FileNotFoundError):
+            self._run(READ, address(kind, name), stored=stored)
+        return states_of(kind, stored).get(str(name))
+
+    def states(self, kind: type[Actor] | str) -> dict[str, Any]:
+        """The stored attributes of all actors of a kind, by name. This is not a snapshot."""
+        stored: Stored = []
+        self._run(LIST, kind_name(kind), stored=stored)
+        return states_of(kind, stored)
+
+    def close(self) -> None:
+        """Stop serving, and end the calls of other threads with ClosedError."""
+        if self._pid != Process.pid:
+            self._reset()
+        self.stop()
+        with self._changed:
+            handle, self._handle, self._is_closed = self._handle, None, True
+            if not handle:
+                return
+            handle.close()
+            os.write(self._wake_fd, ONE)
+            self._changed.notify_all()
+            self._changed.wait_for(lambda: self._poller is None)
+            os.close(self._wake_fd)
+
+    def __del__(self) -> None:
+        if getattr(self, "_handle", None):
+            os.close(self._wake_fd)
+
+    def __enter__(self) -> Actors:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncActors(BaseActors):
+    """As Actors, for the tasks of one event loop. The calls of all tasks are sent together."""
+
+    def _reset(self) -> None:
+        super()._reset()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._futures: dict[int, asyncio.Future[tuple[int, bytes]]] = {}
+        self._ended: Ended = []
+        self._steps_soon = False
+
+    async def serve(self, *kinds: type[Actor]) -> None:
+        """Run turns until stop(), SIGTERM or SIGINT. Async methods of different actors overlap."""
+        await self._serve_async(kinds)
+
+    def _deliver(self) -> None:
+        for token, code, answer in self._ended:
+            future = self._futures.pop(token)
+            if not future.done() and not future.get_loop().is_closed():
+                future.set_result((code, answer))
+        self._ended.clear()
+
+    def _step(self) -> None:
+        self._steps_soon = False
+        try:
+            if self._handle:
+                self._handle.step()
+        finally:
+            self._deliver()
+
+    def _attach(self) -> tuple[Handle, asyncio.AbstractEventLoop]:
+        import asyncio
+        loop = asyncio.get_running_loop()
+        if self._pid != Process.pid:
+            self._reset()
+        handle = self._handle = self._handle or self._open()
+        if loop is not self._loop:
+            if self._loop and not self._loop.is_closed():
+                raise RuntimeError("the handle belongs to another event loop")
+            loop.add_reader(handle.fileno(), self._step)
+            self._loop, self._steps_soon = loop, False
+        if not self._steps_soon:
+            self._steps_soon = True
+            loop.call_soon(self._step)
+        return handle, loop
+
+    async def _run(self, verb: int, to: str, name: str | None = None, data: bytes = b"",
+                   id: str | None = None, module: str = "", stored: Stored | None = None,
+                   convert: Callable[[bytes], Any] = bytes) -> Any:
+        with translated():
+            handle, loop = self._attach()
+            token = handle.start(verb, to, name, data, id, self._timeout_ns, self._ended,
+                                 [] if stored is None else stored)
+        future = self._futures[token] = loop.create_future()
+        try:
+            code, answer = await future
+        finally:
+            if self._futures.get(token) is future:
+                handle.cancel(token)
+                self._step()
+        if code:
+            raise load_error(code, answer, module)
+        return convert(answer)
+
+    def ask(self, kind: type[Actor] | str, name: Name, *, id: str | None = None) -> Any:
+        """await bank.ask(Account, "ann").deposit(5). A cancelled call may still take effect."""
+        to = address(kind, name)
+        return Proxy(kind, lambda name, data, method: self._run(
+            ASK, to, name, data, id, module_of(kind), None, lambda data: answer_of(data, method)))
+
+    def send(self, kind: type[Actor] | str, name: Name, *, id: str | None = None) -> Any:
+        to = address(kind, name)
+        return Proxy(kind, lambda name, data, _: self._run(SEND, to, name, data, id,
+                                                           convert=lambda _: None))
+
+    async def ask_bytes(self, actor: str, method: str, data: Data = b"", *,
+                        id: str | None = None) -> bytes:
+        return bytes(await self._run(ASK, actor, method, to_bytes(data), id))
+
+    async def state(self, kind: type[Actor] | str, name: Name) -> Any:
+        stored: Stored = []
+        with contextlib.suppress(FileNotFoundError):
+            await self._run(READ, address(kind, name), stored=stored)
+        return states_of(kind, stored).get(str(name))
+
+    async def states(self, kind: type[Actor] | str) -> dict[str, Any]:
+        stored: Stored = []
+        await self._run(LIST, kind_name(kind), stored=stored)
+        return states_of(kind, stored)
+
+    async def close(self) -> None:
+        if self._pid != Process.pid:
+            self._reset()
+        self.stop()
+        handle, self._handle, self._is_closed = self._handle, None, True
+        if handle:
+            if self._loop and not self._loop.is_closed():
+                self._loop.remove_reader(handle.fileno())
+            handle.close()
+            self._deliver()
+
+    async def __aenter__(self) -> AsyncActors:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

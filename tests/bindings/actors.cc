@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petalith_actors.hpp, in the cluster of queues.sh. One handle serves and asks. */
+#include <petalith_actors.hpp>
+
+#include <unistd.h>
+
+#include <iostream>
+
+using namespace std::chrono_literals;
+using petalith::actors::Actors;
+using petalith::actors::Turn;
+
+#define CHECK(condition)                                              \
+	do {                                                          \
+		if (!(condition)) {                                   \
+			std::cerr << "actors.cc:" << __LINE__ << ": " \
+				  << #condition << '\n';              \
+			std::exit(1);                                 \
+		}                                                     \
+	} while (0)
+
+struct Counter {
+	long count = 10;
+
+	void operator()(Turn &turn)
+	{
+		const std::string_view method = turn.method();
+
+		if (method == "add")
+			count += turn.as<long>();
+		if (method == "fail" || (method == "retry" && turn->tries == 1))
+			count = -1;
+		if (method == "fail")
+			throw std::runtime_error("100% wrong");
+		if (method == "retry" && turn->tries == 1)
+			throw petalith::actors::Retry{};
+		if (method == "later") {
+			turn.timer("add", 1ms, 5L);
+			turn.timer("fail", 1ms);
+			turn.cancel("fail");
+		}
+		if (method == "fetch")
+			turn.ask("counter/other", "get", "", "fetched", 7);
+		if (method == "fetched" && turn->tag == 7)
+			count = 100 * std::stol(std::string(turn.text()));
+		if (method == "remove")
+			turn.remove();
+		turn.answer(std::to_string(count));
+	}
+};
+
+template <class F> static std::string error_of(int code, F function)
+{
+	try {
+		function();
+	} catch (const petalith::Error &error) {
+		CHECK(error.code().value() == code);
+		return error.what();
+	}
+	CHECK(!"an error");
+}
+
+static void await(const Actors &shop, const std::string &count)
+{
+	while (shop.ask("counter/a", "get") != count)
+		continue;
+}
+
+int main()
+{
+	const std::string ring = "cpp-actors-" + std::to_string(getpid());
+	petalith::actors::Kind second;
+
+	alarm(240);
+	{
+		Actors shop(ring);
+
+		shop.add<Counter>("counter");
+		shop.add("nested",
+			 [&](Turn &) { shop.ask("counter/a", "get"); });
+		CHECK(!shop.state("counter/a"));
+		auto one = shop.start_ask("counter/a", "add", 1L);
+		auto two = shop.start_ask("counter/a", "add", 2L, "once");
+
+		CHECK(two.get() == "13" && one.get() == "11");
+		CHECK(shop.ask("counter/a", "add", 2L, "once") == "13");
+		CHECK(error_of(EREMOTEIO, [&] {
+			      shop.ask("counter/a", "fail");
+		      }) == "100% wrong");
+		error_of(EREMOTEIO, [&] { shop.ask("counter/a", "add", "x"); });
+		error_of(EREMOTEIO, [&] { shop.ask("nested/a", "get"); });
+		error_of(EINVAL, [&] { shop.send("no name", "get"); });
+		CHECK(shop.ask("counter/a", "retry") == "13");
+		shop.send("counter/a", "later");
+		await(shop, "18");
+		shop.send("counter/a", "fetch");
+		await(shop, "1000");
+		CHECK(shop.state("counter/a")->size() == sizeof(Counter));
+		shop.ask("counter/other", "remove");
+		CHECK(!shop.state("counter/other"));
+		shop.stop();
+		shop.serve();
+	}
+	Actors shop(ring);
+
+	second.version = 1;
+	second.convert = [](std::string_view state, std::uint32_t version) {
+		return std::to_string(state.size()) + "v" +
+		       std::to_string(version);
+	};
+	shop.add(
+		"counter", [](Turn &turn) { turn.answer(turn.state()); },
+		second);
+	CHECK(shop.ask("counter/a", "get") == "8v0");
+	CHECK(shop.ask("counter/a", "get") == "8v0");
+}

@@ -1,0 +1,257 @@
+"""petalith.actors, in the cluster of queues.sh. Threads of this process are the workers."""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import dataclasses
+import logging
+import os
+import signal
+import threading
+import unittest
+
+from petalith.actors import Actor, ActorError, Actors, AsyncActors, ClosedError, Reply, Retry
+from petalith.queues import Client
+
+RING = f"python-actors-{os.getpid()}"
+LIMIT_S = 120  # ends a hang only
+shop = Actors(RING, timeout=LIMIT_S)
+
+
+class SoldOut(LookupError):
+    def __init__(self, item, count):
+        super().__init__(f"no {count} of {item}")
+
+
+class Cart(Actor, lease=LIMIT_S):
+    items = []
+    total = 0
+
+    def add(self, item, count=1, *, price=1):
+        self.items.append(item)
+        self.total += count * price
+        return self.total
+
+    def get(self):
+        return self.items
+
+    def echo(self, value):
+        return value
+
+    def reverse(self, data: bytes) -> bytes:
+        return data[::-1]
+
+    def fail(self, how):
+        self.total = -1
+        self.turn.send(Cart, self.turn.name).add("ghost")
+        if how == "own":
+            raise SoldOut("tea", 2)
+        if how == "nested":
+            shop.ask(Cart, "other").get()
+        if how == "name":
+            self.turn.send(Cart, "a\0b").get()
+        self.extra = {"key": {1: 2}, "set": {1}, "nan": float("nan"), "name": 0}[how]
+
+    def retry(self):
+        self.total += 1
+        if self.turn.tries == 1:
+            raise Retry
+        return self.total
+
+    def later(self):
+        self.turn.timer(0.001).add("replaced")
+        self.turn.timer(0.001).add("timer")
+        self.turn.timer(0.001).close()
+        self.turn.cancel(self.close)
+
+    def fetch(self, how):
+        self.turn.ask(Cart, "asked", then=self.fetched, tag=1).echo([1, 2])
+        self.turn.ask(Cart, "asked", then=self.fetched, tag=2).fail(how)
+
+    def fetched(self, reply: Reply):
+        try:
+            self.items.append([reply.tag, reply.result()])
+        except SoldOut as error:
+            self.items.append([reply.tag, str(error)])
+
+    def close(self):
+        self.turn.put("bills", str(self.total))
+        self.turn.delete()
+
+
+class Blob(Actor, lease=LIMIT_S):
+    data = b""
+
+    def __getstate__(self):
+        return self.data
+
+    def __setstate__(self, state: bytes):
+        self.data = state
+
+    def append(self, data: bytes) -> bytes:
+        self.data += data
+        return self.data
+
+
+@contextlib.contextmanager
+def serving(*kinds):
+    with Actors(RING) as worker, concurrent.futures.ThreadPoolExecutor() as pool:
+        served = pool.submit(worker.serve, *kinds)
+        try:
+            yield
+        finally:
+            worker.stop()
+            served.result()
+
+
+def setUpModule():
+    signal.alarm(2 * LIMIT_S)
+    logging.disable()
+    thread = threading.Thread(target=shop.serve, args=(Cart, Blob))
+    thread.start()
+    unittest.addModuleCleanup(thread.join)
+    unittest.addModuleCleanup(shop.close)
+
+
+class Sync(unittest.TestCase):
+    def setUp(self):
+        self.name = self.id()
+        self.cart = shop.ask(Cart, self.name)
+
+    def await_items(self, count):
+        while len(items := self.cart.get()) < count:
+            pass
+        return items
+
+    def test_attributes_are_the_state_of_one_actor(self):
+        self.assertIsNone(shop.state(Cart, self.name))
+        self.assertIsNone(shop.send(Cart, self.name).add("tea"))
+        self.assertEqual(self.cart.add("milk", 2, price=3), 7)
+        self.assertEqual(shop.ask("cart", self.name).add(item="jam"), 8)
+        state = {"items": ["tea", "milk", "jam"], "total": 8}
+        self.assertEqual(shop.state(Cart, self.name), state)
+        self.assertEqual(shop.states("cart")[self.name], state)
+        self.assertEqual((shop.ask(Cart, 7).get(), Cart.items), ([], []))
+
+    def test_values_and_bytes_arrive_unchanged(self):
+        for value in None, True, 2**70, 0.5, "", "grüß\0", [], [[1]], {}, {"value": [1]}:
+            self.assertEqual(self.cart.echo(value), value)
+        self.assertEqual(self.cart.reverse(b"\xff\0["), b"[\0\xff")
+        self.assertEqual(shop.ask_bytes(f"cart/{self.name}", "echo", ' "x" '), b'"x"')
+        shop.send(Blob, 1).append(b"\xff")
+        self.assertEqual(shop.ask(Blob, 1).append(b"\0"), b"\xff\0")
+        self.assertEqual(shop.state(Blob, 1), b"\xff\0")
+
+    def test_failure_reaches_the_asker_and_changes_nothing(self):
+        self.cart.add("tea")
+        for how, kind in {"own": SoldOut, "nested": RuntimeError, "key": TypeError,
+                          "set": TypeError, "nan": ValueError, "name": ValueError,
+                          "unknown": KeyError}.items():
+            with self.subTest(how), self.assertRaises(kind) as caught:
+                self.cart.fail(how)
+            self.assertIsInstance(caught.exception, ActorError)
+        with self.assertRaisesRegex(ActorError, "^SoldOut: no 2 of tea$"):
+            shop.ask("cart", self.name).fail("own")
+        self.assertEqual((self.cart.retry(), self.cart.get()), (2, ["tea"]))
+
+    def test_wrong_calls_are_refused(self):
+        actor = f"cart/{self.name}"
+        for method in "nothing", "__init__", "_convert", "turn":
+            self.assertRaisesRegex(AttributeError, "has no method", shop.ask_bytes, actor, method)
+        self.assertRaisesRegex(ValueError, "expected JSON", shop.ask_bytes, actor, "echo", b"\x80.")
+        self.assertRaises(AttributeError, lambda: self.cart.nothing)
+        self.assertRaises(TypeError, self.cart.reverse, "text")
+        self.assertRaises(TypeError, self.cart.echo, b"bytes")
+        self.assertRaises(TypeError, shop.ask, Cart, None)
+        self.assertRaises(OSError, shop.ask("no kind", 1).get)
+        with Actors(RING, timeout=0.05) as hasty:
+            self.assertRaises(TimeoutError, hasty.ask("unserved", 1).get)
+        self.assertRaises(ClosedError, hasty.ask(Cart, 1).get)
+
+    def test_id_makes_a_repetition_harmless(self):
+        for _ in range(2):
+            self.assertEqual(shop.ask(Cart, self.name, id="first").add("tea"), 1)
+
+    def test_timers_replies_and_deletion(self):
+        self.cart.later()
+        self.await_items(1)
+        self.cart.fetch("own")
+        self.assertEqual(self.await_items(3), ["timer", [1, [1, 2]], [2, "no 2 of tea"]])
+        self.cart.close()
+        self.assertIsNone(shop.state(Cart, self.name))
+        with Client(RING) as client:
+            self.assertEqual(client.queue("bills").take(LIMIT_S).data, b"1")
+
+    def test_threads_share_a_handle(self):
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            self.assertEqual(sorted(pool.map(self.cart.add, range(64))), list(range(1, 65)))
+
+    def test_close_ends_the_waits_of_other_threads(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            with Actors(RING, timeout=None) as other:
+                calls = [pool.submit(other.ask("unserved", 1).get) for _ in range(3)]
+                other.ask(Cart, self.name).get()
+            for call in calls:
+                self.assertRaises(ClosedError, call.result)
+
+    def test_earlier_version_is_converted_once(self):
+        @dataclasses.dataclass
+        class Old(Actor, kind="price"):
+            euros: int = 3
+
+            def get(self):
+                return vars(self)
+
+        class New(Actor, kind="price", version=1):
+            get = Old.get
+
+            @staticmethod
+            def _convert(state, version):
+                return {"cents": 100 * state["euros"] + version}
+
+        for kind, state in (Old, {"euros": 3}), (New, {"cents": 300}), (New, {"cents": 300}):
+            with serving(kind):
+                self.assertEqual(shop.ask(kind, 1).get(), state)
+
+
+class Async(unittest.IsolatedAsyncioTestCase):
+    async def test_turns_overlap_and_await_other_actors(self):
+        everybody = asyncio.Barrier(20)
+
+        class Guest(Actor, lease=LIMIT_S):
+            async def meet(self):
+                await everybody.wait()
+                self.total = await party.ask(Cart, "party").add(self.turn.name)
+                return self.total
+
+            async def fail(self):
+                self.total = 0
+                await asyncio.sleep(0)
+                raise TimeoutError("its own")
+
+        class Sleeper(Actor, lease=0.2, tries=1000):
+            async def nap(self):
+                if self.turn.tries == 1:
+                    await asyncio.Event().wait()
+                self.turn.extend(LIMIT_S)
+                await asyncio.sleep(0.3)
+                return "awake"
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as party:
+            served = asyncio.create_task(party.serve(Guest, Sleeper))
+            totals = await asyncio.gather(*[party.ask(Guest, n).meet() for n in range(20)])
+            self.assertEqual(sorted(totals), list(range(1, 21)))
+            with self.assertRaisesRegex(TimeoutError, "its own"):
+                await party.ask(Guest, 0).fail()
+            self.assertEqual(await party.state(Guest, 0), {"total": totals[0]})
+            self.assertEqual(await party.ask(Sleeper, 1).nap(), "awake")
+            with self.assertRaises(TimeoutError):
+                await asyncio.wait_for(party.ask("unserved", 1).get(), 0.01)
+            waits = asyncio.create_task(party.ask("unserved", 1).get())
+            self.assertIsNone(await party.send(Cart, "party").get())
+        await served
+        with self.assertRaises(ClosedError):
+            await waits
+
+
+unittest.main()

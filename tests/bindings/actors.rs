@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+//! petalith::actors, in the cluster of queues.sh. One handle serves and asks.
+
+use petalith::actors::{has_failed, Actor, Actors, Kind, Result, Retry, Turn};
+use std::time::Duration;
+
+#[derive(Default)]
+struct Counter(i64);
+
+impl Actor for Counter {
+    const KIND: &'static str = "counter";
+
+    fn load(state: &[u8], _version: u32) -> Result<Self> {
+        Ok(Counter(std::str::from_utf8(state)?.parse()?))
+    }
+
+    fn save(&self) -> Result<Vec<u8>> {
+        Ok(self.0.to_string().into())
+    }
+
+    fn handle(&mut self, turn: &mut Turn) -> Result<()> {
+        match turn.method().into_owned().as_str() {
+            "add" => self.0 += turn.text()?.parse::<i64>()?,
+            "panic" => {
+                turn.send("counter/a", "add", "1000");
+                panic!("100% wrong")
+            }
+            "retry" if turn.tries() == 1 => return Err(Retry.into()),
+            "later" => {
+                turn.timer("add", Duration::from_millis(1), "5");
+                turn.timer("delete", Duration::from_millis(1), "");
+                turn.cancel("delete");
+            }
+            "fetch" => turn.ask("counter/other", "add", "x", "fetched", 7),
+            "fetched" if has_failed(&turn.reply().unwrap_err()) => self.0 = turn.tag() as i64,
+            "delete" => turn.delete(),
+            "nul" => turn.send("counter/\0", "add", "1"),
+            _ => {}
+        }
+        turn.answer(self.0.to_string());
+        Ok(())
+    }
+}
+
+fn await_count(shop: &mut Actors, count: &[u8]) -> std::io::Result<()> {
+    while shop.ask("counter/a", "get", "")? != count {}
+    Ok(())
+}
+
+fn main() -> std::io::Result<()> {
+    let ring = format!("rust-actors-{}", std::process::id());
+    let mut shop = Actors::open(&ring)?;
+    shop.add::<Counter>()?;
+    assert_eq!(shop.state("counter/a")?, None);
+    let one = shop.start_ask("counter/a", "add", "1", None)?;
+    let two = shop.start_ask("counter/a", "add", "2", Some("once"))?;
+    assert_eq!(
+        (shop.wait(two)?, shop.wait(one)?),
+        (b"3".into(), b"1".into())
+    );
+    let again = shop.start_ask("counter/a", "add", "2", Some("once"))?;
+    assert_eq!(shop.wait(again)?, b"3");
+
+    let hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(|_| {}));
+    let error = shop.ask("counter/a", "panic", "").unwrap_err();
+    std::panic::set_hook(hook);
+    assert!(has_failed(&error) && error.to_string() == "panic: 100% wrong");
+    assert!(has_failed(&shop.ask("counter/a", "add", "x").unwrap_err()));
+    assert!(shop.ask("counter/a", "nul", "").is_err());
+    assert_eq!(shop.ask("counter/a", "retry", "")?, b"3");
+
+    shop.send("counter/a", "later", "")?;
+    await_count(&mut shop, b"8")?;
+    shop.send("counter/a", "fetch", "")?;
+    await_count(&mut shop, b"7")?;
+    assert_eq!(shop.state("counter/a")?.unwrap(), b"7");
+    shop.ask("counter/b", "add", "1")?;
+    shop.ask("counter/b", "delete", "")?;
+    assert_eq!(shop.state("counter/b")?, None);
+
+    let stopper = shop.stopper();
+    let other = stopper.clone();
+    let thread = std::thread::spawn(move || other.stop());
+    shop.serve()?;
+    thread.join().unwrap();
+    drop(shop);
+    stopper.stop();
+
+    let mut shop = Actors::open(&ring)?;
+    shop.add_fn(Kind::new("counter").version(2), |turn| {
+        let version = turn.state().ok_or("no state")?.1;
+        turn.save("new");
+        turn.answer(version.to_string());
+        Ok(())
+    })?;
+    assert_eq!(shop.ask("counter/a", "get", "")?, b"0");
+    assert_eq!(shop.ask("counter/a", "get", "")?, b"2");
+    Ok(())
+}
