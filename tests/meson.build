@@ -1442,6 +1442,20 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  foreach name, command : {
+    'run_actors-system': [python.full_path(), '-B', files('system/run_actors.py')],
+    'bank-example': files('examples/bank.sh'),
+  }
+    test(name, find_program('apart'),
+      args: [command, petal],
+      env: {'PYTHONPATH': python_path},
+      depends: [petald, python_module, python_queues, python_actors],
+      suite: 'system',
+      priority: 300,
+      timeout: patience * 300)
+  endforeach
+  subdir('proofs/bank')
+
   foreach name, cases : {'sizes': [], 'sizes-budget': ['budget'], 'sizes-idle': ['idle']}
     test(name + '-system', find_program('apart'),
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],

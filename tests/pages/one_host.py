@@ -1,6 +1,8 @@
 """The walks through the pages that need one host."""
 
 import collections
+import os
+import pathlib
 import re
 import shutil
 
@@ -23,9 +25,27 @@ def shows(said, page, words):
     expect(words_of(said) == words_of(shown), f"what {page.name} shows:\n{shown}")
 
 
+def bank(shell, page):
+    program = page.block("# bank.py")
+    expect(program == (ROOT / "tests/examples/bank.py").read_text(), "the example bank.py")
+    run, *asks = page.lines("petal run bank.py")
+    modules = list(pathlib.Path(os.environ["TMPDIR"]).glob("root/**/petalith/_actors*.so"))
+    path = f"PYTHONPATH={modules[0].parents[1]} " if modules else ""
+    if shell.start(f"{path}python3 -c 'import petalith.actors'").wait() != 0:
+        print("README.md: bank.py is left out: python3 has no package petalith")
+        return
+    shell.write("bank.py", program)
+    job = shell.start(path + run).says(" serves ")
+    for ask in asks:
+        expect(shell.do(ask).split() == ask.split()[-1:], "the answer in the comment")
+    job.interrupt()
+
+
 def readme(shell, README):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
+
+    bank(shell, page)
 
     shell.write("receive.c", page.block("/* receive.c"))
     install, compiles = page.lines("cc receive.c")

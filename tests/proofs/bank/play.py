@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+"""One run of the proof bank, in namespaces of its own. The result is one line of JSON."""
+
+import argparse
+import collections
+import itertools
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.with_name("consistency")))
+import audit  # noqa: E402
+import lab as hosts  # noqa: E402
+from failures import Failures  # noqa: E402
+from lab import WORK, Trouble, address, directory, sh, wait  # noqa: E402
+from profiles import PROFILES, Profile  # noqa: E402
+from run import CERTIFICATE, EEXIST, FOR_EVER_S, Run, end_with_input, keep_notes  # noqa: E402
+
+RING = "bank"
+EACH_ONCE = ("kill_client", "stop_client", "isolate_primary", "stop_primary", "power_primary",
+             "blackout")
+PROFILES[RING] = Profile(
+    "durable actors", (*EACH_ONCE, *EACH_ONCE, "kill_primary", "kill_two", "kill_front", "freeze",
+                       "isolate", "pair_oneway", "flap", "power"),
+    survives="disk2", takers="disk2", least="disk2", rings=("front",), hasty=True, overlap=True)
+
+
+class Outages(Failures):
+    """The clients of Failures are the workers. The tellers survive, so each call has an answer."""
+
+    def cut_power(self, *gone):
+        for host in gone:
+            self.lab.cut(self.lab.apart(host))
+        for worker, host in zip(self.clients, self.places):
+            if host in gone:
+                worker.kill()
+        self.lab.kill(*gone)
+
+    def power(self, host, _other):
+        self.cut_power(host)
+
+    power_primary = power
+
+    def blackout(self, _host, _other):
+        self.cut_power(*self.lab.hosts)
+
+    def undo(self, failure=""):
+        super().undo("" if failure.startswith(("power", "blackout")) else failure)
+        self.revive()
+
+
+class Bank(Run):
+    def __init__(self, options):
+        self.ring_bytes = max(16 << 20, 1 << (options.accounts * 1280).bit_length())
+        hosts.JOURNAL = f"{self.ring_bytes >> 18}M"
+        hosts.DISK_BYTES = max(hosts.DISK_BYTES, 8 * self.ring_bytes)
+        super().__init__(argparse.Namespace(**vars(options), profile=RING, schedule="", old=None))
+        self.options, self.names = options, [RING]
+        self.url = "petal://" + ",".join(f"{address(host)}:7301" for host in (1, 2, 3)) + "/bank"
+        built = self.build / "tests/proofs/bank"
+        commands = {
+            "c": (1, [built / "bank-c", f"{RING}@{directory(1)}", *["plant"] * options.plant]),
+            "c++": (2, [built / "bank-cpp", self.url]),
+            "rust": (3, [built / "bank-rust", self.url]),
+            "python": (2, [sys.executable, "-B", HERE / "worker.py", f"{RING}@{directory(2)}"]),
+        }
+        self.commands = {language: each for language, each in commands.items()
+                         if os.path.exists(each[1][0])}
+        self.workers = []
+
+    def start(self, host, command, **more):
+        with (WORK / "clients.log").open("a") as log:
+            return subprocess.Popen([*self.lab.inside(host), *command],
+                                    **{"stdin": subprocess.DEVNULL, "stderr": log, **more})
+
+    def start_teller(self, host, output, *arguments, **more):
+        with (WORK / output).open("w") as file:
+            return self.start(host, [sys.executable, "-B", HERE / "teller.py", self.url,
+                                     str(self.options.accounts), *arguments], stdout=file, **more)
+
+    def finish(self, teller, what):
+        if not wait(lambda: teller.poll() is not None, FOR_EVER_S) or teller.returncode:
+            self.trouble(f"the teller that {what} ends with {teller.returncode}")
+
+    def revive(self):
+        for i, (language, (host, command)) in enumerate(self.commands.items()):
+            if i == len(self.workers):
+                self.workers.append(self.start(host, command))
+            elif self.workers[i].poll() is not None:
+                if self.workers[i].returncode != -signal.SIGKILL:
+                    self.trouble(f"the worker in {language} ends with {self.workers[i].returncode}")
+                self.workers[i] = self.start(host, command)
+
+    def waiting(self, name):
+        """None while the ring has no primary, or not this queue."""
+        for queue in self.lab.led().get(RING, {}).get("queues", []):
+            if queue["name"] == name:
+                return sum(queue[key] for key in ("ready", "leased", "delayed", "behind")) + \
+                    bool(queue.get("late_bytes"))
+        return None
+
+    def drain(self):
+        def is_empty():
+            self.revive()
+            return self.waiting("account") == 0
+
+        # A look may miss a message that is on its way into the queue.
+        if not all(wait(is_empty, FOR_EVER_S) for _ in range(2)):
+            self.trouble(f"{self.waiting('account')} messages wait after {FOR_EVER_S} s")
+
+    def begin(self):
+        lab = self.lab
+        request = {"op": "ring-create", "name": RING, "data_bytes": self.ring_bytes,
+                   "level": "disk2", "queues": [{"name": "dead", "slots": 1024, "lease_ns": 10**9}]}
+        answer = {}
+        lab.up(3)
+        sh(self.build / "fabric/petal", "certificate", CERTIFICATE, *map(address, lab.hosts))
+        lab.start()
+        if not wait(lambda: answer.update(lab.ask(1, request, 10)) or answer.get("ok") or
+                    answer.get("error") == EEXIST, FOR_EVER_S):
+            raise Trouble(f"the ring cannot be made: {answer}")
+        self.make_key()
+        self.revive()
+        self.finish(self.start_teller(1, "opened", "open"), "opens the accounts")
+        self.drain()
+
+    def play(self):
+        self.begin()
+        tellers = [self.start_teller(host, f"{host}.calls", f"{self.seed}.{host}",
+                                     str(self.options.rate), stderr=subprocess.PIPE)
+                   for host in self.lab.hosts]
+        for teller in tellers:
+            if (said := teller.stderr.readline()) != b"ready\n":
+                raise Trouble(f"a teller does not start: {said + teller.stderr.read()}")
+        with (WORK / "events").open("w") as events:
+            self.failures = failures = Outages(self.lab, self.profile, self.names, self.draw,
+                                               self.workers, events)
+            failures.places = [host for host, _ in self.commands.values()]
+            failures.revive = self.revive
+            for failure in EACH_ONCE:
+                time.sleep(0.4)
+                failures.play(failure, time.monotonic() + 0.7)
+            failures.play_all(self.seconds)
+            failures.undo()
+            self.meta["trouble"] += failures.trouble
+            if not wait(lambda: self.lab.are_whole(self.names), FOR_EVER_S):
+                self.trouble("the members of the ring do not come in")
+        for teller in tellers:
+            teller.send_signal(signal.SIGUSR1)
+        for teller in tellers:
+            wait(lambda: self.revive() or teller.poll() is not None, FOR_EVER_S)
+            self.finish(teller, "transfers")
+        self.drain()
+        self.finish(self.start_teller(2, "states", "read"), "reads the states")
+        if dead := self.waiting("dead"):
+            self.trouble(f"{dead} messages are dead letters")
+
+    def conclude(self):
+        accounts = self.options.accounts
+        calls = [audit.Call(*json.loads(line)) for path in WORK.glob("*.calls")
+                 for line in path.read_text().splitlines(True) if line.endswith("\n")]
+        states = json.loads((WORK / "states").read_text() or "{}")
+        languages = collections.Counter(call.language for call in calls)
+        broken = [("error", text) for text in self.meta["trouble"]]
+        broken += itertools.islice(audit.audit(accounts, calls, states), 1000)
+        broken += [("error", f"the worker in {language} has answered no call")
+                   for language in self.commands if not languages[language]]
+        if not broken:
+            broken = [("blind", f"the audit misses a fault against '{rule}'")
+                      for rule in audit.find_missed(accounts, calls, states)]
+        events = [json.loads(line)["what"] for line in (WORK / "events").read_text().splitlines()]
+        return {"calls": len(calls), "transfers": sum(call.moves for call in calls),
+                "languages": languages, "failures": events.count("over"),
+                "longest_s": round(max((call.end - call.begin for call in calls), default=0), 1),
+                "broken": dict(reversed(broken))}
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    for name, kind in (("build", pathlib.Path), ("keep", pathlib.Path), ("seed", int),
+                       ("seconds", float), ("accounts", int), ("rate", int)):
+        parser.add_argument(f"--{name}", type=kind, required=True)
+    parser.add_argument("--plant", action="store_true")
+    options = parser.parse_args()
+    os.environ["PYTHONPATH"] = str(options.build / "rings/bindings/python")
+    sh("mount", "-t", "tmpfs", "bank", "/run")
+    bank = Bank(options)
+    threading.Thread(target=end_with_input, args=[bank.lab], daemon=True).start()
+    try:
+        bank.play()
+        result = bank.conclude()
+    except Trouble as error:
+        result = {"broken": {"lab": str(error)}}
+    finally:
+        bank.lab.release()
+    if result["broken"]:
+        keep_notes(options.keep)
+    print(json.dumps(result), flush=True)
+    # Whatever still runs ends with the namespaces.
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""petal run with durable actors: a program, a command and a pipeline's file.
+
+    tests/apart tests/system/run_actors.py PETAL
+"""
+
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+from petalith.actors import Actors, DeadLetterError
+
+PETAL = os.path.abspath(sys.argv.pop(1))
+LIMIT_S = 120  # ends a hang only
+PROGRAM = """
+import os, sys, time
+from petalith.actors import Actor, Actors
+
+class Counter(Actor, lease=1, tries=2):
+    count = 0
+
+    def add(self, seconds=0):
+        time.sleep(seconds)
+        self.count += 1
+        self.turn.put("notes", str(self.count))
+        return [self.count, os.getpid(), *sys.argv[1:]]
+
+    def crash(self):
+        os._exit(1)
+
+os.chdir("/")
+Actors("shop").serve(Counter)
+"""
+PIPELINE = """
+[pipeline]
+queues = notes, copies
+
+[worker counters]
+actors = counter
+command = python3 shop.py
+silence_ms = 2000
+
+[worker copy]
+take = notes
+put = copies
+command = cat
+"""
+
+
+def until(condition):
+    end = time.monotonic() + LIMIT_S
+    while not condition():
+        assert time.monotonic() < end, pathlib.Path("log").read_text()
+        time.sleep(0.05)
+
+
+def petal(*arguments):
+    return subprocess.run([PETAL, *arguments], capture_output=True, text=True, timeout=LIMIT_S)
+
+
+class Run(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+        pathlib.Path("shop.py").write_text(PROGRAM)
+        self.log = pathlib.Path("log")
+
+    @contextlib.contextmanager
+    def running(self, *arguments):
+        with self.log.open("w") as log, \
+                subprocess.Popen([PETAL, "run", *arguments], stderr=log) as run:
+            try:
+                until(lambda: any(word in self.log.read_text() for word in (" serves ", " runs\n")))
+                with Actors("shop", timeout=LIMIT_S) as shop:
+                    yield shop
+            finally:
+                run.terminate()
+        self.assertEqual(run.returncode, 0, self.log.read_text())
+
+    def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
+        with self.running("--count", "1 to 2", "shop.py") as shop:
+            counter = shop.ask("counter", "a")
+            self.assertEqual(counter.add()[0], 1)
+            self.assertRaises(DeadLetterError, counter.crash)
+            pids = set()
+
+            def has_grown():
+                for name in range(40):
+                    shop.send("counter", name).add(0.02)
+                pids.update(shop.ask("counter", name).add()[1] for name in range(4))
+                return len(pids) > 1
+
+            until(has_grown)
+        with self.running("--", "python3", "shop.py", "it's", "a;b $HOME") as shop:
+            count, pid, *words = shop.ask("counter", "a").add()
+            self.assertEqual((count, words), (2, ["it's", "a;b $HOME"]))
+        self.assertRaises(ProcessLookupError, os.kill, pid, 0)
+
+    def test_pipeline_replaces_its_only_worker_when_that_hangs(self):
+        pathlib.Path("shop.pipeline").write_text(PIPELINE)
+        with self.running("shop.pipeline") as shop:
+            counter = shop.ask("counter", "a")
+            counter.add(0.7)
+            count, pid = counter.add(0.7)
+            os.kill(pid, signal.SIGSTOP)
+            self.assertEqual(counter.add()[0], count + 1)
+            self.assertIn("takes no more messages", self.log.read_text())
+            copies = petal("take", "--follow", "--count", "3", "shop.pipeline", "copies")
+            self.assertEqual(sorted(copies.stdout.split()), ["1", "2", "3"], copies.stderr)
+
+    def test_mistakes_get_a_sentence_and_start_nothing(self):
+        files = {"both": "take = notes\ncommand = cat", "none": "count = 2",
+                 "name": "command = cat\n[worker x]\nactors = a b"}
+        for name, keys in files.items():
+            pathlib.Path(name).write_text(f"[worker w]\nactors = *\n{keys}\n")
+        for arguments, words in {
+            ("--count", "many", "shop.py"): "--count is 'many', expected",
+            ("--memory", "3", "shop.py"): "--memory is '3', expected",
+            ("--level", "high", "shop.py"): "--level is 'high', expected",
+            ("--ring", "a b", "shop.py"): "is not the name of a ring",
+            ("absent.py",): "cannot read 'absent.py'",
+            ("--", "echo", "x" * 100000): "the command is too long",
+            ("--count", "2", "none"): "are for a program",
+            ("both",): "has 'actors' and 'take'",
+            ("none",): "needs a 'command'",
+            ("name",): "expected names of kinds",
+        }.items():
+            done = petal("run", *arguments)
+            self.assertEqual(done.returncode, 2, done.stderr)
+            self.assertIn(words, done.stderr)
+        self.assertEqual(sorted(os.listdir()), sorted(["shop.py", *files]))
+
+
+for variable in "PETAL_URL", "PETAL_DIRS":
+    os.environ.pop(variable, None)
+os.environ["PATH"] = os.path.dirname(sys.executable) + ":" + os.environ["PATH"]
+unittest.main()
