@@ -19,11 +19,14 @@
  *       MERGE    the notes of the new row and of its sources
  *       NOTES    all notes, keys and stamps, with PETAL_NOTES_ALL
  *
- *    a TXN    | copies, as in carry.h | their memo | keys | about 24 | note 120 |
+ *    a TXN    | copies, as in carry.h | their memo | step 48 |
  *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED
  *
  * A note replaces the earlier one of its row, and a key the earlier one of its queue. The functions
  * do no I/O.
+ *
+ * A step changes only the front of a known note, and the copies tell the rest. So the longest
+ * message that a producer can put still fits into a LOAD.
  */
 
 #define PETAL_NOTES_MAGIC UINT32_C(0x32666873) /* "shf2" */
@@ -69,6 +72,15 @@ struct petal_note {
 	uint32_t kind;
 };
 
+/* These fields of a note after a LOAD. */
+struct petal_note_step {
+	uint64_t row;
+	uint64_t taken_count, taken_bytes, due_ns;
+	uint32_t first, offset;
+	uint32_t reserved;
+	uint32_t magic;
+};
+
 /* A key with messages on a behind shelf. Those entries wait that have its tag, from @low on. */
 struct petal_note_key {
 	uint64_t key;
@@ -86,6 +98,7 @@ struct petal_note_stamp {
 };
 
 static_assert(sizeof(struct petal_notes_about) == 24, "layout");
+static_assert(sizeof(struct petal_note_step) == 48, "layout");
 static_assert(sizeof(struct petal_note_key) == 32, "layout");
 static_assert(sizeof(struct petal_note_stamp) == 24, "layout");
 static_assert(sizeof(struct petal_note) == 120, "layout");
@@ -97,6 +110,8 @@ struct petal_notes {
 	const struct petal_note_key *keys;
 	const struct petal_note_stamp *stamps;
 	const uint64_t *names;
+	const struct petal_note_step
+		*step; /* of a LOAD, which has nothing else; or NULL */
 };
 
 static inline bool petal_note_is_live(const struct petal_note *note)
@@ -120,6 +135,16 @@ static inline bool petal_note_is_valid(const struct petal_note *note,
 		note->key < PETAL_NOTES_SHELVES_MAX) &&
 	       note->taken_count <= note->count &&
 	       note->taken_bytes <= note->bytes;
+}
+
+static inline void petal_note_step(struct petal_note *note,
+				   const struct petal_note_step *step)
+{
+	note->taken_count = step->taken_count;
+	note->taken_bytes = step->taken_bytes;
+	note->due_ns = step->due_ns;
+	note->first = step->first;
+	note->offset = step->offset;
 }
 
 static inline bool petal_note_key_is_live(const struct petal_note_key *key)
@@ -154,32 +179,31 @@ static inline bool petal_notes_read(const struct petal_record_durable *record,
 	const struct petal_txn_ack *ack =
 		(const void *)(payload + sizeof(struct petal_txn_head));
 	const struct petal_memo_head *head = (const void *)payload;
-	uint32_t rest = sizeof(ret->about) + sizeof(struct petal_note);
-	bool is_load = record->record.type == PETAL_RECORD_TYPE_TXN;
-	uint64_t keys_bytes;
 
 	if (record->session != 0 ||
-	    length < PETAL_RECORD_ENVELOPE_BYTES + sizeof(*head) + rest ||
+	    length < PETAL_RECORD_ENVELOPE_BYTES + sizeof(*head) +
+			     sizeof(*ret->step) ||
 	    length % 8 != PETAL_RECORD_ENVELOPE_BYTES % 8)
 		return false;
 	length -= PETAL_RECORD_ENVELOPE_BYTES;
-	if (record->record.type == PETAL_RECORD_TYPE_MEMO &&
-	    head->date_count == 0 && head->tries_count == 0)
-		rest = length - (uint32_t)sizeof(*head);
-	else if (!is_load || ack->lease != PETAL_NOTES_LOADED)
+	*ret = (struct petal_notes){ 0 };
+	if (record->record.type == PETAL_RECORD_TYPE_TXN) {
+		ret->step =
+			(const void *)(payload + length - sizeof(*ret->step));
+		return ack->lease == PETAL_NOTES_LOADED &&
+		       ret->step->magic == PETAL_NOTES_MAGIC;
+	}
+	if (record->record.type != PETAL_RECORD_TYPE_MEMO ||
+	    head->date_count != 0 || head->tries_count != 0)
 		return false;
-	ret->about =
-		*(const struct petal_notes_about *)(payload + length - rest);
-	keys_bytes = is_load ? ret->about.key_count * sizeof(*ret->keys) : 0;
+	ret->about = *(const struct petal_notes_about *)(head + 1);
 	if (ret->about.magic != PETAL_NOTES_MAGIC ||
-	    ret->about.note_count == 0 || rest + keys_bytes > length ||
-	    rest + keys_bytes != petal_notes_bytes(&ret->about))
+	    ret->about.note_count == 0 ||
+	    length != sizeof(*head) + petal_notes_bytes(&ret->about))
 		return false;
 	ret->notes =
-		(const void *)(payload + length - rest + sizeof(ret->about));
-	ret->keys =
-		is_load ? (const void *)(payload + length - rest - keys_bytes)
-			: (const void *)(ret->notes + ret->about.note_count);
+		(const void *)(payload + sizeof(*head) + sizeof(ret->about));
+	ret->keys = (const void *)(ret->notes + ret->about.note_count);
 	ret->stamps = (const void *)(ret->keys + ret->about.key_count);
 	ret->names = (const void *)(ret->stamps + ret->about.stamp_count);
 	return true;
@@ -216,6 +240,14 @@ static inline bool petal_notes_list(const struct petal_notes *notes,
 		list->count = 0;
 	for (uint32_t n = 0; fits && n < notes->about.note_count; n++)
 		fits = petal_note_list(&notes->notes[n], list);
+	for (unsigned n = 0; notes->step != NULL && n < list->count; n++) {
+		const struct petal_note note = { .row = notes->step->row,
+						 .first = notes->step->first,
+						 .end = list->rows[n].end };
+
+		if (list->rows[n].row == note.row)
+			return petal_note_list(&note, list);
+	}
 	return fits;
 }
 

@@ -45,8 +45,7 @@ static bool is_due(const struct petal_primary *p, uint64_t now_ns)
 		now_ns < p->carry.compaction.asked_ns);
 }
 
-/* Whether memory may come free as soon as the members and their disks have caught up. */
-static bool waits_for_members(const struct petal_primary *p)
+bool primary_waits_for_members(const struct petal_primary *p)
 {
 	return primary_carry_is_under_way(p) ||
 	       p->dispatched_pos < petal_mpsc_tail(&p->log->ring) ||
@@ -71,9 +70,9 @@ static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 		c->packed_pos = p->accepted.pos;
 		c->end_pos = 0;
 	}
-	if (c->end_pos != 0 &&
-	    (primary_carry_is_under_way(p) ||
-	     (now_ns < c->moved_ns + BLOCKED_NS && waits_for_members(p))))
+	if (c->end_pos != 0 && (primary_carry_is_under_way(p) ||
+				(now_ns < c->moved_ns + BLOCKED_NS &&
+				 primary_waits_for_members(p))))
 		c->moved_ns = now_ns;
 }
 
@@ -90,7 +89,7 @@ static void note_jam(struct petal_primary *p, uint64_t now_ns)
 		c->stuck_ns = now_ns;
 	c->work_pos = p->memos.work_pos;
 	c->is_jammed = now_ns >= c->stuck_ns + JAMMED_NS &&
-		       !waits_for_members(p);
+		       !primary_waits_for_members(p);
 }
 
 void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns)

@@ -400,6 +400,8 @@ uint32_t primary_cost(const struct petal_queue_item *item);
 
 /* Begins and ends a compaction, and tells consumers how much room they have (primary_compact.c). */
 void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
+/* Whether memory may come free as soon as the members and their disks have caught up. */
+bool primary_waits_for_members(const struct petal_primary *p);
 
 /*
  * Each queue has two lists of holds: for messages with a slot, and for messages

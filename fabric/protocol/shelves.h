@@ -39,6 +39,8 @@
  * 6. A load needs no disk space, and has room in the ring that producers cannot take.
  * 7. The number of shelves is fixed, each shelf can be merged into one row, and the last rows are
  *    reserved for merges. So no workload uses up the rows.
+ * 8. Takers get no more messages than the ring has room to acknowledge. So when a member stalls
+ *    the ring, they wait for messages, and not for room while their leases run out.
  *
  * A full disk leaves the pack unfinished, so the ring fills and producers wait. A pack may use the
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.

@@ -7,6 +7,7 @@
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
+#include "shm/error.h"
 
 /* A later row is read so long before its front is due, up to the messages within AHEAD_NS. */
 #define EARLY_NS PETAL_MS(250)
@@ -28,22 +29,67 @@ static bool is_purged(const struct petal_primary *p,
 	return note->low >> 8 <= p->lapse.purged_lsn[note->queue - 1];
 }
 
+/*
+ * Returns how many bytes may be loaded: see fabric/protocol/room.h. A queue whose takers have
+ * nothing may exceed the limits by one message, unless they would add to a backlog.
+ */
+static int64_t room_of(const struct petal_primary *p,
+		       const struct petal_note *note, bool is_early)
+{
+	const struct petal_shelves *s = p->shelves;
+	int64_t whole = (int64_t)p->log->geometry.data_bytes;
+	int64_t backlog = (int64_t)primary_waiting_bytes(p), front = 0, room;
+	unsigned i = note->queue - 1;
+
+	for (unsigned n = 0; n < p->log->geometry.queue_count; n++) {
+		backlog += (int64_t)s->queues[n].load_bytes;
+		front += (int64_t)(p->holds[n].bytes + p->aside[n].holds.bytes -
+				   s->queues[n].parked_bytes +
+				   s->queues[n].load_bytes);
+	}
+	backlog += (int64_t)primary_states_bytes(p);
+	room = MIN(whole / 2 - backlog,
+		   (is_early ? whole / 8 : whole / 8 * 3) - front);
+	if (room >= (int64_t)note->longest)
+		return room - (int64_t)note->longest + 1;
+	return !is_early && backlog <= whole / 16 * 9 &&
+	       petal_queue_foremost(&p->log->queues[i]) == 0 &&
+	       !primary_feeds_backlog(p, i) &&
+	       (note->kind != PETAL_SHELF_READY || front < whole / 8 * 3);
+}
+
+/*
+ * Returns how long before their time the messages of a later row are loaded. Retries that crowd the
+ * ring must not come so early that they spill again.
+ */
+static uint64_t ahead_ns(const struct petal_primary *p,
+			 const struct petal_note *note)
+{
+	if (room_of(p, note, true) <= 0)
+		return 0;
+	return p->memos.now_ns < p->shelves->queues[note->queue - 1].crowded_ns
+		       ? SHELVES_RETRY_NS / 2
+		       : AHEAD_NS;
+}
+
 static bool is_due(struct petal_primary *p, const struct shelves_row *row,
 		   const struct shelves_row *ready, uint64_t now_ns)
 {
 	const struct petal_note *note = &row->note;
-	uint64_t due_ns = shelves_local_ns(p, note->due_ns);
+	uint64_t due_ns = shelves_local_ns(p, note->due_ns),
+		 early_ns = EARLY_NS;
 
 	if (now_ns < row->tries.again_ns) {
 		shelves_wake(p, row->tries.again_ns);
 		return false;
 	}
-	if (note->kind == PETAL_SHELF_LATER) {
-		if (due_ns > now_ns + EARLY_NS)
-			shelves_wake(p, due_ns - EARLY_NS);
-		return due_ns <= now_ns + EARLY_NS || is_purged(p, note);
-	}
-	return row == ready;
+	if (note->kind != PETAL_SHELF_LATER)
+		return row == ready;
+	if (due_ns > now_ns && due_ns <= now_ns + early_ns)
+		early_ns = MIN(early_ns, ahead_ns(p, note) / 2);
+	if (due_ns > now_ns + early_ns)
+		shelves_wake(p, due_ns - early_ns);
+	return due_ns <= now_ns + early_ns || is_purged(p, note);
 }
 
 static bool has_credit(const struct petal_primary *p,
@@ -53,7 +99,7 @@ static bool has_credit(const struct petal_primary *p,
 	int64_t credit = note->kind == PETAL_SHELF_READY ? q->credit
 							 : q->side_credit;
 
-	return credit >= (int64_t)p->shelves->share / 4;
+	return credit >= (q->is_starved ? 1 : (int64_t)p->shelves->share / 4);
 }
 
 static bool is_before(const struct petal_note *a, const struct petal_note *b)
@@ -104,35 +150,6 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 								  : behind;
 }
 
-/*
- * Returns how many bytes may be loaded: see fabric/protocol/room.h. A queue whose takers have
- * nothing may exceed the limits by one message, unless they would add to a backlog.
- */
-static int64_t room_of(const struct petal_primary *p,
-		       const struct petal_note *note, bool is_early)
-{
-	const struct petal_shelves *s = p->shelves;
-	int64_t whole = (int64_t)p->log->geometry.data_bytes;
-	int64_t backlog = (int64_t)primary_waiting_bytes(p), front = 0, room;
-	unsigned i = note->queue - 1;
-
-	for (unsigned n = 0; n < p->log->geometry.queue_count; n++) {
-		backlog += (int64_t)s->queues[n].load_bytes;
-		front += (int64_t)(p->holds[n].bytes + p->aside[n].holds.bytes -
-				   s->queues[n].parked_bytes +
-				   s->queues[n].load_bytes);
-	}
-	backlog += (int64_t)primary_states_bytes(p);
-	room = MIN(whole / 2 - backlog,
-		   (is_early ? whole / 8 : whole / 8 * 3) - front);
-	if (room >= (int64_t)note->longest)
-		return room - (int64_t)note->longest + 1;
-	return !is_early && backlog <= whole / 16 * 9 &&
-	       petal_queue_foremost(&p->log->queues[i]) == 0 &&
-	       !primary_feeds_backlog(p, i) &&
-	       (note->kind != PETAL_SHELF_READY || front < whole / 8 * 3);
-}
-
 /* One record. */
 
 static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
@@ -178,7 +195,7 @@ void shelves_begin_load(const struct petal_primary *p,
 {
 	load->note = *note;
 	load->credit = credit;
-	load->bytes = load->lost = load->count = load->key_count = 0;
+	load->bytes = load->lost = load->count = 0;
 	load->memo.head = primary_memo_head(p);
 	load->memo.secret.magic = 0;
 }
@@ -192,9 +209,7 @@ static bool is_full(const struct petal_primary *p,
 		most = MIN(most, p->shrink.bytes / 64);
 	return load->count == PETAL_TXN_ACKS_MAX ||
 	       (int64_t)load->bytes >= load->credit ||
-	       (load->count > 0 &&
-		load->bytes + load->key_count * sizeof(load->keys[0]) + length >
-			most);
+	       (load->count > 0 && load->bytes + length > most);
 }
 
 bool shelves_add_to_load(const struct petal_primary *p,
@@ -261,9 +276,15 @@ static void gather(const struct petal_primary *p, struct shelves_load *load,
 bool shelves_publish_load(struct petal_primary *p,
 			  const struct shelves_load *load)
 {
-	const struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
-						 .note_count = 1,
-						 .key_count = load->key_count };
+	const struct petal_note_step step = {
+		.row = load->note.row,
+		.taken_count = load->note.taken_count,
+		.taken_bytes = load->note.taken_bytes,
+		.due_ns = load->note.due_ns,
+		.first = load->note.first,
+		.offset = load->note.offset,
+		.magic = PETAL_NOTES_MAGIC,
+	};
 	unsigned i = load->note.queue - 1;
 	struct shelves_queue *q = &p->shelves->queues[i];
 	struct petal_mpsc_claim claim;
@@ -272,8 +293,7 @@ bool shelves_publish_load(struct petal_primary *p,
 
 	petal_txn_bytes(load->count, load->copies, load->count, &txn_bytes);
 	length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + txn_bytes +
-			    petal_memo_length(&load->memo) +
-			    petal_notes_bytes(&about));
+			    petal_memo_length(&load->memo) + sizeof(step));
 	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
 	    0) {
 		/* The primary compacts the ring, as for a consumer's record. */
@@ -285,9 +305,7 @@ bool shelves_publish_load(struct petal_primary *p,
 			0);
 	petal_memo_write(to + txn_bytes, &load->memo);
 	to += txn_bytes + petal_memo_length(&load->memo);
-	to = mempcpy(to, load->keys, load->key_count * sizeof(load->keys[0]));
-	memcpy(mempcpy(to, &about, sizeof(about)), &load->note,
-	       sizeof(load->note));
+	memcpy(to, &step, sizeof(step));
 	shelves_set(p, &load->note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length,
 			!petal_note_is_live(&load->note));
@@ -364,7 +382,7 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	if (row->note.kind == PETAL_SHELF_LATER)
 		credit = room_of(p, &row->note, true);
 	if (credit > 0)
-		until_ns += AHEAD_NS;
+		until_ns += ahead_ns(p, &row->note);
 	else
 		credit = room_of(p, &row->note, false);
 	if (is_purged(p, &row->note))
@@ -386,6 +404,48 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	if (p->shelves->queues[i].bytes == 0)
 		shelves_close_reader(&q->reader);
 	return q->load_pos != 0;
+}
+
+/* A record of an older epoch. */
+
+int shelves_recall_load(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_note_step *step)
+{
+	const struct shelves_row *row = shelves_row(p->shelves, step->row);
+	struct petal_memo memo;
+	struct petal_note note;
+	struct petal_txn txn;
+
+	/* The log begins behind the row's note, so a later record has all notes. */
+	if (row == NULL || !petal_note_is_live(&row->note))
+		return 0;
+	note = row->note;
+	petal_note_step(&note, step);
+	if (!petal_note_is_valid(&note, p->log->geometry.queue_count) ||
+	    primary_read_txn(p, view, &txn) != 0 || txn.put_count == 0 ||
+	    !primary_read_copies_memo(view, &txn, &memo))
+		return -PETAL_ECORRUPT;
+	for (uint32_t n = 0; n < txn.put_count; n++) {
+		uint64_t name =
+			petal_pack_message(txn.acks[n].lsn, txn.acks[n].index);
+		struct shelves_key *key =
+			note.kind == PETAL_SHELF_BEHIND && txn.puts[n].has_terms
+				? shelves_key(
+					  &p->shelves->queues[note.queue - 1],
+					  txn.puts[n].terms.key)
+				: NULL;
+
+		if (key != NULL)
+			key->note.low = name + 1;
+		if (note.kind == PETAL_SHELF_READY) {
+			note.low = name + 1;
+			note.accepted_ns =
+				memo.dates[memo.head.date_count - 1].accepted_ns;
+		}
+	}
+	shelves_set(p, &note);
+	return 0;
 }
 
 /* The record is visible. */

@@ -511,7 +511,8 @@ int primary_recall_notes(struct petal_primary *p,
 			return -ENOMEM;
 	}
 	s->end_pos = p->carry.end_pos = view->end;
-	return shelves_recall_keys(s, notes);
+	return notes->step != NULL ? shelves_recall_load(p, view, notes->step)
+				   : shelves_recall_keys(s, notes);
 }
 
 int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)

@@ -25,6 +25,8 @@
 
 /* A delayed message stays in memory if it is due so soon. */
 #define SHELVES_NEAR_NS PETAL_S(2)
+/* The same for a retry, while waiting messages crowd the ring. */
+#define SHELVES_RETRY_NS PETAL_MS(100)
 #define SHELVES_QUESTIONS 32u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 16u
@@ -81,10 +83,11 @@ struct shelves_queue {
 	struct shelves_reader reader;
 	int64_t credit; /* bytes that the queue may get from the ready shelf, or past it */
 	int64_t side_credit; /* the same from the other shelves */
-	bool is_starved;   /* it has messages, but none that a taker can get */
-	bool is_held_back; /* dispatch has stopped for lack of credit */
-	bool lacks_room;   /* for a load */
-	bool is_reading;   /* for a load that has yet to be published */
+	bool is_starved; /* it has messages, but none that a taker can get */
+	bool is_sated; /* its takers have so much that due messages may spill */
+	bool is_held_back;        /* dispatch has stopped for lack of credit */
+	bool lacks_room;          /* for a load */
+	bool is_reading;          /* for a load that has yet to be published */
 	bool is_merge_in_the_way; /* of a load, at the last search */
 	bool has_ended_key;       /* a key may have no messages in packs */
 	struct shelves_key *keys; /* in ascending order */
@@ -101,8 +104,10 @@ struct shelves_queue {
 	/* The records LOAD that dispatch has yet to reach. */
 	uint64_t load_pos, load_bytes, load_low, load_high, load_count;
 	uint32_t load_kind;
-	uint64_t look_ns; /* the next search for a row to load */
-	bool has_due;     /* that search has found one */
+	uint64_t look_ns;      /* the next search for a row to load */
+	uint64_t lifted_bytes; /* in slots, after the last search for retries */
+	uint64_t crowded_ns; /* until then, retries count as crowding the ring */
+	bool has_due;        /* that search has found one */
 	uint64_t rest_ns[PETAL_SHELF_KINDS]; /* no pack is tried before */
 	uint64_t keys_ns,
 		lift_ns; /* the next search for the largest key, and for retries */
@@ -404,10 +409,9 @@ struct shelves_load {
 	struct petal_note note;
 	int64_t credit;
 	uint64_t bytes, lost;
-	unsigned count, key_count;
+	unsigned count;
 	struct petal_message names[PETAL_TXN_ACKS_MAX];
 	struct petal_output copies[PETAL_TXN_ACKS_MAX];
-	struct petal_note_key keys[PETAL_TXN_ACKS_MAX];
 	struct petal_memo memo;
 };
 
@@ -421,6 +425,10 @@ bool shelves_add_to_load(const struct petal_primary *p,
 /* Returns false if the ring has no room. */
 bool shelves_publish_load(struct petal_primary *p,
 			  const struct shelves_load *load);
+/* Enters an older epoch's LOAD. Returns 0, or -PETAL_ECORRUPT. */
+int shelves_recall_load(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_note_step *step);
 /* Returns whether it has published a record. */
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns);
 

@@ -147,18 +147,6 @@ static void begin(struct scan *scan, uint32_t number)
 	}
 }
 
-/* Returns the key's entry in the record. */
-static struct petal_note_key *noted(struct shelves_load *load,
-				    const struct shelves_key *key)
-{
-	for (unsigned n = load->key_count; n-- > 0;) {
-		if (load->keys[n].key == key->note.key)
-			return &load->keys[n];
-	}
-	load->keys[load->key_count] = key->note;
-	return &load->keys[load->key_count++];
-}
-
 /* Loads an entry, or skips it. Returns false if the record is full. */
 static bool visit(const struct petal_primary *p, struct scan *scan,
 		  const struct petal_pack_entry *entry)
@@ -175,7 +163,6 @@ static bool visit(const struct petal_primary *p, struct scan *scan,
 	}
 	if (!shelves_add_to_load(p, &scan->load, entry))
 		return false;
-	noted(&scan->load, key)->low = entry->name + 1;
 	scan->load.note.due_ns = MAX(entry->due_ns, entry->accepted_ns);
 	key->credit -= (int64_t)(scan->load.bytes - bytes);
 	if (entry->name >= key->note.high)
@@ -241,10 +228,12 @@ static void advance(struct scan *scan)
 
 	for (uint32_t n = 0; n < q->key_count; n++)
 		q->keys[n].at = place_after(scan, &q->keys[n]);
-	for (unsigned n = 0; n < scan->load.key_count; n++) {
-		const struct petal_note_key *note = &scan->load.keys[n];
+	for (unsigned n = 0; n < scan->load.count; n++) {
+		const struct petal_message *m = &scan->load.names[n];
+		struct petal_note_key *note =
+			&shelves_key(q, scan->load.copies[n].key)->note;
 
-		shelves_key(q, note->key)->note = *note;
+		note->low = petal_pack_message(m->lsn, m->index) + 1;
 		q->has_ended_key |= !petal_note_key_is_live(note);
 	}
 }

@@ -12,7 +12,6 @@
 /* Takers that finish a full ring within this time only slow their producers down. */
 #define SPILL_NS PETAL_MS(100)
 #define REST_NS PETAL_MS(50)
-#define RETRY_NS PETAL_MS(100)
 #define OFFER_NS PETAL_MS(250)
 /* Takers wait so long for messages of an unfinished pack, and a pack so long for a third disk. */
 #define ABORT_NS PETAL_MS(250)
@@ -20,7 +19,10 @@
 /* Loads wait so long for the pack of a merge. */
 #define MERGE_NS PETAL_S(1)
 /* The bytes of a record LOAD with one message, besides that message's cost. */
-#define LOAD_BYTES 360u
+#define LOAD_BYTES                                                         \
+	(PETAL_RECORD_ENVELOPE_BYTES + sizeof(struct petal_txn_head) +     \
+	 sizeof(struct petal_memo_head) + sizeof(struct petal_memo_date) + \
+	 sizeof(struct petal_memo_tries) + sizeof(struct petal_note_step))
 /* Stands for the keys without a shelf. */
 #define NEW_KEYS UINT64_MAX
 
@@ -667,7 +669,7 @@ static uint64_t near_ns(const struct petal_primary *p,
 			const struct petal_aside_message *m)
 {
 	return m->history.deliveries > 0 && p->shelves->is_crowded
-		       ? RETRY_NS
+		       ? SHELVES_RETRY_NS
 		       : SHELVES_NEAR_NS;
 }
 
@@ -686,9 +688,8 @@ static uint32_t list_later(const struct petal_primary *p, unsigned i,
 		uint64_t due_ns =
 			shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
 
-		if (m->terms.key != 0 ||
-		    (due_ns <= now_ns + near_ns(p, m) &&
-		     p->shelves->queues[i].side_credit > 0))
+		if (m->terms.key != 0 || (due_ns <= now_ns + near_ns(p, m) &&
+					  !p->shelves->queues[i].is_sated))
 			continue;
 		if (!fits(p, i, m))
 			continue;
@@ -713,6 +714,10 @@ static void park_later(struct petal_primary *p, unsigned i, uint64_t least,
 		qsort(list, count, sizeof(*list), compare_later);
 		for (uint32_t n = 0;
 		     n < count && shelf->bytes < shelves_pack_bytes(p); n++) {
+			if (near_ns(p, &aside->messages[list[n].place]) <
+			    SHELVES_NEAR_NS)
+				p->shelves->queues[i].crowded_ns =
+					now_ns + SHELVES_NEAR_NS;
 			aside->messages[list[n].place].leaves = true;
 			shelves_append(p, shelf, list[n].place);
 		}
@@ -846,6 +851,21 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 	p->shelves->queues[i].rest_ns[group->kind] = now_ns + REST_NS;
 }
 
+/* Retries leave their slots, and so become a part of the later group. A look visits all slots. */
+static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t share = p->shelves->share, bytes = p->holds[i].bytes;
+
+	if (bytes <= share ||
+	    (now_ns < q->lift_ns && bytes < q->lifted_bytes + share))
+		return;
+	p->lift_ns[i] = 0;
+	primary_lift(p, i, now_ns);
+	q->lift_ns = now_ns + REST_NS;
+	q->lifted_bytes = p->holds[i].bytes;
+}
+
 /* A small ring would write many small packs. */
 static bool grows(const struct petal_primary *p)
 {
@@ -879,14 +899,8 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	if (!s->is_on || (!is_pressed && backlog < whole / 8) || grows(p) ||
 	    !shelves_has_disks(p))
 		return 0;
-	/* Retries leave their slots, and so become a part of the later group. */
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->holds[i].bytes > 2 * s->share &&
-		    now_ns >= s->queues[i].lift_ns) {
-			s->queues[i].lift_ns = now_ns + REST_NS;
-			primary_lift(p, i, now_ns);
-		}
-	}
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		lift(p, i, now_ns);
 	least = is_pressed ? whole / 2048
 			   : MIN(whole / 16, shelves_pack_bytes(p));
 	group = choose(p, is_pressed, least, now_ns);

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 
 struct shelf *shelves_tail(const struct petal_primary *p,
@@ -169,7 +170,36 @@ static uint64_t ready_in_slots(const struct petal_primary *p, unsigned i)
 		       : p->holds[i].bytes / undone * (end - oldest);
 }
 
-static void grant(struct petal_primary *p, unsigned i)
+/*
+ * Returns the memory that consumers can still use. A member that has stopped keeps any more from
+ * coming free until it counts as gone, which may take longer than a lease.
+ */
+static int64_t room_for_consumers(const struct petal_primary *p)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+	/* Producers may still fill their part, and the primary writes memos and notes. */
+	uint64_t used =
+		MAX(p->accepted.pos - p->head.pos, whole / 8 * 3) + whole / 128;
+
+	return (int64_t)petal_room_fill(p->log, 0) - (int64_t)used;
+}
+
+/* A message needs room for its load, and twice as much for its result or acknowledgement. */
+static int64_t credit_for(struct petal_primary *p, unsigned i, int64_t room)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+
+	if (room >= (int64_t)p->shelves->share || !q->is_starved ||
+	    (q->bytes == 0 && p->aside[i].count == 0 && p->waiting[i] == 0))
+		return room / 3;
+	/* The primary compacts the ring, as for a consumer's record. */
+	if (p->accepted.pos - p->trim_pos <= p->log->geometry.data_bytes / 2)
+		petal_store(&p->log->marks->lacks_memory, 1, PETAL_RELAXED);
+	return primary_waits_for_members(p) ? room / 3 : MAX(room / 3, 1);
+}
+
+/* @room: the queue's part of the consumers' room */
+static void grant(struct petal_primary *p, unsigned i, int64_t room)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
 	struct petal_aside *aside = &p->aside[i];
@@ -179,12 +209,17 @@ static void grant(struct petal_primary *p, unsigned i)
 	uint64_t ready = p->holds[i].bytes;
 
 	/* Takers write the lines that this look reads, so a short queue does without it. */
-	if (ready + behind >= (uint64_t)share / 2)
+	if (ready + behind >= (uint64_t)share / 2 ||
+	    (ready > 0 && (int64_t)ready > room / 4))
 		ready = ready_in_slots(p, i);
 	ready += aside->ready.bytes + q->load_bytes;
 	q->is_starved = ready == 0;
 	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
 	q->side_credit = 2 * share - (int64_t)ready;
+	q->is_sated = q->side_credit <= 0;
+	room = credit_for(p, i, room - 2 * (int64_t)ready);
+	q->credit = MIN(q->credit, room);
+	q->side_credit = MIN(q->side_credit, room);
 	aside->is_rationed = p->shelves->is_active;
 	aside->ration = q->side_credit;
 }
@@ -201,10 +236,16 @@ void primary_grant(struct petal_primary *p)
 	struct petal_shelves *s = p->shelves;
 	int busy = __builtin_popcount(
 		petal_load(&p->log->marks->with_backlog, PETAL_RELAXED));
+	int64_t room = room_for_consumers(p);
 
+	/* The queues have to share it only while none comes free. */
+	if (busy > 1 &&
+	    (primary_carry_is_under_way(p) ||
+	     p->trim_pos - p->head.pos > p->log->geometry.data_bytes / 4))
+		room /= busy;
 	s->share = p->log->geometry.data_bytes / 16 / (unsigned)MAX(busy, 2);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		grant(p, i);
+		grant(p, i, room);
 }
 
 /* Tails that need no pack. */

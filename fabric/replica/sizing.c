@@ -125,6 +125,21 @@ static bool has_fixed_owner(const struct daemon_ring *ring)
 	       ring->daemon->now_ns < ring->sizing.open_ns;
 }
 
+/* Whether such a program works on a message, which it would lose with the epoch. */
+static bool has_fixed_lease(const struct daemon_ring *ring)
+{
+	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
+		if (!ring->owners[owner].is_open ||
+		    !ring->owners[owner].is_fixed)
+			continue;
+		for (unsigned i = 0; i < ring->config.queue_count; i++) {
+			if (petal_queue_held(&ring->log.queues[i], owner) > 0)
+				return true;
+		}
+	}
+	return false;
+}
+
 /* Growing. */
 
 struct wish {
@@ -159,7 +174,7 @@ static struct wish wish_for_messages(struct daemon_ring *ring,
 	if (need.message > bytes)
 		need.message = MIN(need.message, longest_bytes(ring));
 	if (bytes >= full && need.message <= bytes &&
-	    petal_shelves_are_clogged(&ring->primary) && !has_fixed_owner(ring))
+	    petal_shelves_are_clogged(&ring->primary) && !has_fixed_lease(ring))
 		return (struct wish){ 2 * bytes, 2 * bytes, false, false };
 	if (bytes >= full)
 		return (struct wish){ need.message, need.message, false,

@@ -16,15 +16,16 @@
  *    for a second reason within a second, or when
  *      it is written once through in a second         the full size  yes
  *    for a message that is too long                   what it needs  yes
+ *    for messages that cannot spill                   2 times        yes
  *    for its ids                                      4 times        no
  *    for a program that would notice a new epoch      the full size  no
  *    when a node of an older release appears          the full size  no
  *
  * It shrinks when a smaller size would have been enough for DAEMON_SIZING_QUIET_NS.
  *
- * Always true: only programs that follow a resize by themselves see one. Each other program gets
- * the ring at its full size, which stays while the program has it open. If the ring cannot grow,
- * such a program gets it as it is.
+ * A program that does not follow a resize by itself gets the ring at its full size, which stays
+ * while the program has it open. If the ring cannot grow, such a program gets it as it is. It sees
+ * a resize only if messages that cannot spill stall the ring, and while it has no lease.
  *
  * Older releases cannot read the registry's value of a small ring, because they would keep it
  * small for ever. They read that of a full ring as one with a stated size.

@@ -64,6 +64,39 @@ static void add_put(struct census *c, uint32_t queue, uint64_t name,
 		add(c, SIM_COPY, name, body);
 }
 
+static void note_loaded(struct census *c, uint32_t queue, uint64_t key,
+			uint64_t name)
+{
+	for (size_t n = c->keys.count; n-- > 0;) {
+		if (c->keys.at[n].queue == queue && c->keys.at[n].key == key) {
+			c->keys.at[n].low = name + 1;
+			return;
+		}
+	}
+}
+
+static void read_step(struct census *c,
+		      const struct petal_record_durable *record,
+		      const struct petal_note_step *step)
+{
+	struct petal_note *note = NULL;
+	struct petal_txn txn;
+
+	for (size_t n = 0; n < c->notes.count; n++)
+		note = c->notes.at[n].row == step->row ? &c->notes.at[n] : note;
+	if (note == NULL)
+		return;
+	petal_note_step(note, step);
+	assert_ok(petal_txn_check(
+		record + 1, record->record.length - PETAL_RECORD_ENVELOPE_BYTES,
+		PETAL_LOG_QUEUES_MAX, &txn));
+	for (uint32_t n = 0;
+	     note->kind == PETAL_SHELF_BEHIND && n < txn.put_count; n++)
+		note_loaded(c, note->queue, txn.puts[n].terms.key,
+			    petal_pack_message(txn.acks[n].lsn,
+					       txn.acks[n].index));
+}
+
 static void read_txn(struct census *c,
 		     const struct petal_record_durable *record)
 {
@@ -139,8 +172,11 @@ static struct sim_spot read_log(struct census *c, const struct petal_primary *p,
 			add_put(c, record->queue,
 				petal_pack_message(record->lsn, 0),
 				(const uint8_t *)(record + 1));
-		if (petal_notes_read(record, record->record.length, &notes))
-			read_notes(c, &notes);
+		if (!petal_notes_read(record, record->record.length, &notes))
+			continue;
+		read_notes(c, &notes);
+		if (notes.step != NULL)
+			read_step(c, record, notes.step);
 	}
 	return last;
 }

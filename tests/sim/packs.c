@@ -211,6 +211,24 @@ static void check_new_pack(struct sim_ring *ring,
 		sim_tell(ring->sim, "  keys of r%u share a row", ring->index);
 }
 
+static void note_load(struct sim_ring *ring, struct sim_spot spot,
+		      const struct petal_note_step *step)
+{
+	for (size_t i = ring->notes.count; i-- > 0;) {
+		struct sim_note note = ring->notes.at[i];
+
+		if (note.row != step->row ||
+		    !sim_ledger_holds(ring, spot, note.spot))
+			continue;
+		note.spot = spot;
+		note.first = step->first;
+		*SIM_PUSH(ring->notes) = note;
+		return;
+	}
+	SIM_EXPECT(ring->sim, false, "r%u loads from a row without a note",
+		   ring->index);
+}
+
 void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 		    const struct petal_record_durable *record)
 {
@@ -218,6 +236,11 @@ void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 
 	if (!petal_notes_read(record, record->record.length, &notes))
 		return;
+	if (notes.step != NULL) {
+		note_load(ring, (struct sim_spot){ record->epoch, record->lsn },
+			  notes.step);
+		return;
+	}
 	for (uint32_t n = 0; n < notes.about.note_count; n++)
 		*SIM_PUSH(ring->notes) = (struct sim_note){
 			{ record->epoch, record->lsn },

@@ -165,7 +165,8 @@ static void find(struct sim_program *p)
 	replica_connect(node->d, (unsigned)(client_of(p) - node->d->clients),
 			(int)p->index + 2);
 	if (ask(p, json_pack("{s:s, s:s, s:b}", "op", "ring-open", "name",
-			     ring->config.name, "resizes", 1)) < 0) {
+			     ring->config.name, "resizes",
+			     !ring->shape.is_fixed)) < 0) {
 		replica_bury(node->d, client_of(p));
 		p->node = NULL;
 		return;

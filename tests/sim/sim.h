@@ -76,7 +76,8 @@ struct sim_shape {
 	uint64_t keep_ms, keep_bytes; /* the history of "work"; none */
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */
 	bool has_state; /* both queues keep states, for the programs of clients/states.c */
-	bool has_ids; /* producers put messages twice, with an id */
+	bool is_fixed; /* its programs say that they would notice a resize */
+	bool has_ids;  /* producers put messages twice, with an id */
 	bool is_sparse; /* the ring sleeps when it is idle, and any node may be its first primary */
 };
 

@@ -9,7 +9,6 @@
 #   tests/system/survivor.sh PETAL MAKER CLIENT
 
 set -euo pipefail
-export PETAL_SPILL=off # its leases of 2 s must not wait for a stopped member
 
 petal=${1:?the petal program}
 maker=${2:?the program of system/successor.c}

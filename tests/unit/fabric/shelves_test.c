@@ -10,11 +10,13 @@
 #define DEEP 1500u /* messages, of about three rings */
 #define PURGE "{'op':'queue-purge','name':'r0','queue':'work'}"
 
-static void begin_with(unsigned nodes, struct sim_shape shape)
+static void begin_beating(unsigned nodes, uint64_t heartbeat_ns,
+			  struct sim_shape shape)
 {
 	sim = sim_open(&(struct sim_options){
 		.seed = seed,
 		.nodes = nodes,
+		.heartbeat_ns = heartbeat_ns,
 		.member_out_ns = MEMBER_OUT_NS,
 		.journal_bytes = shape.data_bytes > RING_BYTES
 					 ? 4 * shape.data_bytes
@@ -32,6 +34,11 @@ static void begin_with(unsigned nodes, struct sim_shape shape)
 		if (!is_member(node))
 			spares[0] = node;
 	}
+}
+
+static void begin_with(unsigned nodes, struct sim_shape shape)
+{
+	begin_beating(nodes, 0, shape);
 }
 
 static void begin_deep(unsigned nodes)
@@ -442,6 +449,7 @@ static void long_messages__grow_the_ring_until_they_spill(void)
 {
 	begin_with(3, (struct sim_shape){ .grows = true,
 					  .data_bytes = RING_BYTES / 2,
+					  .is_fixed = seed % 2 == 0,
 					  .is_followed = true,
 					  .has_long_ones = true,
 					  .message_bytes = 14000 });
@@ -449,6 +457,42 @@ static void long_messages__grow_the_ring_until_they_spill(void)
 	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
 	assert_in_range(config()->data_bytes, RING_BYTES, 2 * RING_BYTES);
 	assert_drains(100);
+}
+
+static void longest_messages__spill(void)
+{
+	const uint32_t longest =
+		RING_BYTES / 8 - PETAL_RECORD_DURABLE_BYTES - 256;
+
+	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2,
+					  .has_long_ones = true,
+					  .message_bytes = longest - 7,
+					  .result_percent = 1,
+					  .delay_ns = PETAL_MS(1) });
+	sim_put(sim, RING, 40, PETAL_LEVEL_MEM2);
+	sim_kill(sim, first, SIM_POWER);
+	assert_drains(40);
+}
+
+/* The member counts as gone only after 5 s, and no memory comes free until then. */
+static void stopped_member__leaves_room_for_acknowledgements(void)
+{
+	begin_beating(3, PETAL_S(1),
+		      (struct sim_shape){ .message_bytes = 64
+							   << seed % 3 * 2 });
+	sim_put(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	sim->rings[RING].takes = true;
+	sim_programs_wake(&sim->rings[RING]);
+	sim_run(sim, PETAL_MS(30));
+	sim_suspend(sim, last, true);
+	sim_run(sim, PETAL_S(2));
+	assert_true(petal_shelves_has_packs(primary()));
+	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
+		SIM_EXPECT(sim, sim->rings[RING].programs[i].held_count == 0,
+			   "program %u cannot finish its messages", i);
+	sim_suspend(sim, last, false);
+	assert_drains(3 * DEEP);
 }
 
 static void purge__drops_whole_packs(void)
@@ -565,6 +609,8 @@ int main(int argc, char **argv)
 		SCENE(lost_pack_of_keys__costs_only_its_messages),
 		SCENE(short_retries__let_the_others_pass),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
+		SCENE(longest_messages__spill),
+		SCENE(stopped_member__leaves_room_for_acknowledgements),
 		SCENE(purge__drops_whole_packs),
 		SCENE(deleted_ring__leaves_no_packs),
 		SCENE(question__finds_only_waiting_messages),
