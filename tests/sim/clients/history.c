@@ -854,14 +854,15 @@ static void create_actors(uint64_t seed)
 	struct sim_shape shape = { .has_state = true };
 	unsigned times;
 
-	sim_open(&(struct sim_options){ .seed = seed,
-					.nodes = bits % 4 == 0 ? 4 : 3,
-					.keeps = bits >> 8 & 1,
-					.spills = bits >> 9 & 1,
-					.heartbeat_ns = PETAL_MS(100),
-					.journal_bytes = 4u << 20,
-					.quiet_ns = PETAL_S(3),
-					.service = &petald_service });
+	sim_open(&(struct sim_options){
+		.seed = seed,
+		.nodes = bits % 4 == 0 ? 4 : 3,
+		.keeps = bits >> 8 & 1,
+		.spills = bits >> 9 & 1,
+		.heartbeat_ns = PETAL_MS(100),
+		.journal_bytes = (bits >> 10 & 1 ? 4u : 1u) << 20,
+		.quiet_ns = PETAL_S(3),
+		.service = &petald_service });
 	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
 	times = 1u << os_dice(3);
 	shape.least = os_dice(3) == 0 ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_MEM2;
@@ -873,7 +874,9 @@ static void create_actors(uint64_t seed)
 	sim_create(sim_current, any_node(),
 		   &(struct sim_shape){ .least = shape.least });
 	/* A key has at most 448 bytes, so the states stay just below their budget. */
-	states_begin(16 * times, (shape.grows ? 90 : 30) * times);
+	/* Only the larger journal lets each ring grow beyond its full size. */
+	states_begin(16 * times,
+		     (shape.grows && (bits >> 10 & 1) ? 90 : 30) * times);
 	add_key();
 	faults_supervise();
 }

@@ -10,11 +10,12 @@
 
 #include "tests/unit/fabric/heirs.h"
 
+#define PASSED_BYTES 4000u
 #define KEYS 110u /* of 128 slots, so that runs are long and wrap around */
 #define SET (DUO_WORK | PETAL_STATE_SET)
 #define DELETE (DUO_WORK | PETAL_STATE_DELETE)
 
-static const uint8_t filler[4000] = { 1, 2, 3 };
+static const uint8_t filler[44000] = { 1, 2, 3 };
 
 /* The index. */
 
@@ -191,7 +192,7 @@ static int length_of(struct fixture *f, uint64_t key)
 static void pass_one(struct fixture *f)
 {
 	rest(f);
-	assert_true(trio_put(&f->d.source, 0, filler, sizeof(filler)) > 0);
+	assert_true(trio_put(&f->d.source, 0, filler, PASSED_BYTES) > 0);
 }
 
 static void values__are_carried_and_recovered(void **state)
@@ -210,6 +211,22 @@ static void values__are_carried_and_recovered(void **state)
 				 key == 7 ? -1 : (int)key % 100);
 }
 
+static void longest_value__keeps_the_log_below_the_producers_limit(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_ok(change(f, SET, 1, sizeof(filler), 0));
+	assert_outcome(change(f, SET, 2, 2000, 0), -EDQUOT);
+	for (unsigned n = 0; n < 300; n++) {
+		pass_one(f);
+		rest(f);
+		assert_in_range(f->p->accepted.pos - f->p->trim_pos, 0,
+				f->d.t.data_bytes / 8 * 3);
+	}
+	fail_over(f, PETAL_MS(1));
+	assert_int_equal(length_of(f, 1), sizeof(filler));
+}
+
 /* The changes are published after the primary's look, but before its copies. */
 static void copy__is_dropped_behind_a_change(void **state)
 {
@@ -221,7 +238,7 @@ static void copy__is_dropped_behind_a_change(void **state)
 	for (unsigned n = 0; n < 2; n++)
 		pass_one(f);
 	rest(f);
-	assert_true(trio_put(&f->d.source, 0, filler, sizeof(filler)) > 0);
+	pass_one(f);
 	/* An open claim keeps the two changes from being accepted. */
 	assert_ok(trio_claim(&f->d.worker, 8, &claim));
 	publish(f, SET, 1, 20, 0);
@@ -367,6 +384,7 @@ int main(void)
 		cmocka_unit_test(index__agrees_with_a_model),
 		cmocka_unit_test(reader__misses_no_key_that_moves),
 		TEST(values__are_carried_and_recovered),
+		TEST(longest_value__keeps_the_log_below_the_producers_limit),
 		TEST(copy__is_dropped_behind_a_change),
 		TEST(old_value__stays_until_the_new_one_is_visible),
 		TEST(expiry__keeps_its_time_through_copies_and_epochs),
