@@ -660,6 +660,8 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 		letter = next_letter(t, cell);
 		if (letter == NULL)
 			break;
+		/* The letters of a long inbox have left the cache. */
+		__builtin_prefetch(letter->next);
 		outcome = is_plain(cell, letter) ? handle_plain(t, cell, letter)
 						 : deliver(t, cell, letter);
 		overran = is_long(t, cell, ++done, &since_ns);

@@ -66,7 +66,9 @@
  *              tail, and then loads these bits: it overwrites nothing behind the subscriber's start
  *    [PIN]     a reader sets its bit in a buffer, and then loads the token <-> the writer clears
  *    the
- *              token, and then loads the bits: the buffer stays, or the reader leaves it alone
+ *              token, and then loads the bits: the buffer stays, or the reader leaves it alone.
+ *              A loan's holder sets its bit, and then raises "moves" <-> the lender loads that word
+ *              before and after the bits: it sees a bit, or that the word has changed
  *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the
  *    hand
  *              of the first one

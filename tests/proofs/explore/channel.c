@@ -6,6 +6,7 @@
  */
 #include "tests/proofs/explore/channel_kernel.h"
 
+#include "rings/channel/loans.h"
 #include "rings/channel/private.h"
 #include "rings/channel/type.h"
 
@@ -27,6 +28,7 @@ static struct {
 	uint64_t sent, last;
 	uint32_t deliveries[KERNEL_RESULTS], id;
 	struct petal_channel_message kept;
+	struct channel_entry *lent;
 } * state;
 
 static void begin(void)
@@ -862,6 +864,35 @@ static void visit_seats(void)
 	petal_channel_close(join(PETAL_CHANNEL_SEND, 0));
 }
 
+/* ---- loans ---- */
+
+static void loan_in_flight(void)
+{
+	struct channel_buffer buffer;
+	struct petal_channel *lender;
+
+	begin();
+	lender = join(PETAL_CHANNEL_SEND, 0);
+	explore_check(channel_arena_lend(lender, RECORD, 0, 1024, &buffer) ==
+		      0);
+	state->lent = channel_entry(lender->own, buffer.entry);
+	channel_entry_pin(state->lent, CHANNEL_HOLDERS);
+}
+
+static void collect_the_loan(void)
+{
+	uint64_t bytes;
+
+	explore_check(channel_arena_lent(own(), 0, &bytes) == 1);
+}
+
+/* The new pin lies in an earlier word than the old one. */
+static void accept_the_loan(void)
+{
+	channel_entry_pin(state->lent, 1);
+	channel_set_drop(&state->lent->pins, CHANNEL_HOLDERS);
+}
+
 #define MODEL_WITH(victims, title, start, end, ...)                          \
 	(&(const struct explore_model){ .name = (title),                     \
 					.setup = (start),                    \
@@ -947,6 +978,8 @@ const struct explore_model *const explore_models[] = {
 		   receive_1, deliver_a_stream),
 	MODEL_WITH(1u << 1, "router-death-no-key", router_seated_without_key,
 		   stream_continues, receive_1, deliver_a_stream),
+	MODEL("loan-moves", loan_in_flight, NULL, collect_the_loan,
+	      accept_the_loan),
 	MODEL("gaps", gaps_full, NULL, find_the_gap, note_a_gap),
 	MODEL("rewind", stub_confirmed, NULL, restore_history, send_1),
 	NULL,
