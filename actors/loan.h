@@ -32,8 +32,8 @@ extern "C" {
  *    on another host, or in a simulation       a copy, which it can pass on in place
  *    in a process of release 0.3.0             a copy of up to PETAL_SCHED_LENGTH_MAX bytes
  *
- * A long copy goes in pieces, and later messages between the same two processes wait behind it. It
- * is lost if its sender closes the scheduler before the last piece, so send it as a request then.
+ * A long copy goes in pieces, and later messages between the same two processes wait behind it.
+ * petal_sched_close() sends the rest, unless the receiver takes no piece for two seconds.
  *
  * Memory: the processes whose homes are in one directory share the file "actors.ID" in the folder
  * of channels (rings/channel.h). A process opens it for its first loan, and each has an arena

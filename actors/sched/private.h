@@ -434,6 +434,9 @@ struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
 
+/* transfer.c. Sends the loans that still wait. Call this after all threads have ended. */
+void sched_finish_transfers(struct petal_sched *sched);
+
 /* porter.c */
 int sched_open_gates(struct petal_sched *sched);
 /* Call this after the threads were started. */

@@ -892,6 +892,7 @@ void petal_sched_close(struct petal_sched *sched)
 	if (sched->options.stack_signal != 0)
 		petal_stack_close(sched->options.stack_signal);
 	sched_close_fds(sched);
+	sched_finish_transfers(sched);
 	sched_close_inputs(sched);
 	sched_close_gates(sched);
 	sched_close_loans(sched);

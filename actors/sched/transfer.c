@@ -18,12 +18,16 @@
  * - Either side dies. Then sched_transfers_end() drops all that the gate has.
  */
 #include <errno.h>
+#include <time.h>
 
 #include "actors/sched/buffer.h"
 #include "actors/sched/gate.h"
 
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
+/* A scheduler that closes gives its loans up after this time without progress. */
+#define LINGER_NS PETAL_S(2)
+#define NAP_NS PETAL_US(50)
 
 static struct sched_loans *lock_loans(const struct thread *t)
 {
@@ -223,6 +227,54 @@ void sched_transfers_land(struct thread *t, struct gate *gate)
 
 	if (backlog <= gate->out.pos)
 		land_until(t, gate, gate->out.pos - backlog);
+}
+
+/* ---- closing ---- */
+
+static bool has_loan(const struct petal_letter *last)
+{
+	const struct petal_letter *letter = last;
+
+	while (letter != NULL && !(letter->flags & PETAL_LETTER_LOAN))
+		letter = letter->next == last ? NULL : letter->next;
+	return letter != NULL;
+}
+
+/* Return: whether loans still wait for a process that lives. */
+static bool push(struct thread *t, struct gate *gate, bool *has_moved)
+{
+	uint64_t pos = gate->out.pos;
+	bool waits;
+
+	pthread_mutex_lock(&gate->out_lock);
+	waits = has_loan(gate->waiting) && petal_peer_dead(&gate->peer) != 1;
+	if (waits)
+		sched_gate_flush(t, gate);
+	*has_moved |= gate->out.pos != pos;
+	pthread_mutex_unlock(&gate->out_lock);
+	return waits;
+}
+
+void sched_finish_transfers(struct petal_sched *sched)
+{
+	const struct timespec nap = petal_clock_timespec(NAP_NS);
+	struct sched_gates *gates = sched->gates;
+	uint64_t moved_ns = petal_clock_now_ns();
+	bool waits = gates != NULL && !is_simulated(sched);
+
+	while (waits && petal_clock_now_ns() - moved_ns < LINGER_NS) {
+		bool has_moved = false;
+
+		waits = false;
+		for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED);
+		     i++)
+			waits |= push(&sched->outside, &gates->gates[i],
+				      &has_moved);
+		if (has_moved)
+			moved_ns = petal_clock_now_ns();
+		else if (waits)
+			nanosleep(&nap, NULL);
+	}
 }
 
 /* ---- in, with in_lock ---- */

@@ -35,6 +35,11 @@ enum {
 
 static char *directory, *folder;
 
+#define await(condition)                                                       \
+	for (uint64_t until_ns = petal_clock_now_ns() + LONG_NS; !(condition); \
+	     poll(NULL, 0, 1))                                                 \
+	assert_true(petal_clock_now_ns() < until_ns)
+
 /* ---- messages ---- */
 
 static void fill(uint8_t *bytes, uint32_t length, uint8_t seed)
@@ -54,8 +59,10 @@ static bool is_filled(const uint8_t *bytes, uint32_t length)
 static struct petal_loan *filled(uint32_t length, uint8_t seed)
 {
 	struct petal_loan *loan = NULL;
+	int err;
 
-	assert_ok(petal_sched_loan(sched, length, &loan));
+	await((err = petal_sched_loan(sched, length, &loan)) != -EAGAIN);
+	assert_ok(err);
 	fill(petal_loan_bytes(loan), length, seed);
 	return loan;
 }
@@ -234,11 +241,6 @@ static void suspend(pid_t process)
 	assert_ok(kill(process, SIGSTOP));
 	assert_int_equal(waitpid(process, NULL, WUNTRACED), process);
 }
-
-#define await(condition)                                                       \
-	for (uint64_t until_ns = petal_clock_now_ns() + LONG_NS; !(condition); \
-	     poll(NULL, 0, 1))                                                 \
-	assert_true(petal_clock_now_ns() < until_ns)
 
 static struct petal_address find(const char *name)
 {
@@ -547,6 +549,23 @@ static void call__to_another_folder_is_copied(void **state)
 	petal_sched_close(sched);
 }
 
+static void close__sends_the_rest_of_a_copy(void **state)
+{
+	pid_t second = wake(prepare("second", "other", NULL));
+	struct petal_address clerk;
+
+	(void)state;
+	settle("first", NULL);
+	give(find("clerk@second"), FRAME, filled(16 * MIB, 1));
+	petal_sched_close(sched);
+	settle("third", NULL);
+	clerk = find("clerk@second");
+	await(ask(clerk, SUM).frames == 1);
+	assert_true(ask(clerk, LOOK_KEPT).is_whole);
+	end(second);
+	petal_sched_close(sched);
+}
+
 #define KILLS_MAX 1000u
 
 static void kill__at_random_times_loses_no_buffer(void **state)
@@ -672,6 +691,7 @@ int main(void)
 		cmocka_unit_test(
 			close__of_the_lender_leaves_a_message_in_flight),
 		cmocka_unit_test(call__to_another_folder_is_copied),
+		cmocka_unit_test(close__sends_the_rest_of_a_copy),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(strange_records__are_dropped_and_counted),
 	};
