@@ -24,7 +24,9 @@
 #define PIECE_BYTES (256u << 10)
 #define RESERVE_LEAST (UINT64_C(8) << 20)
 #define RESERVE_MOST (UINT64_C(4) << 30)
-#define LANES 3u
+/* One for each of the first three kinds of jobs, and two for missing packs. */
+#define KIND_LANES 3u
+#define LANES (KIND_LANES + 2)
 
 struct lane {
 	struct daemon_pack_files *files;
@@ -32,18 +34,21 @@ struct lane {
 	pthread_cond_t work;
 	bool has_thread;
 	struct daemon_pack_job *jobs;
+	uint64_t flushed_ring; /* the name of its folder is durable */
 };
 
 struct daemon_pack_files {
 	const char *dir;
 	int event_fd;
-	pthread_mutex_t lock; /* for the lists, and is_closing */
+	pthread_mutex_t lock; /* for the lists, is_closing and writing_bytes */
 	bool is_closing;
 	struct petal_journal **journal;
-	bool is_marked; /* only for the writer, after the start */
+	pthread_mutex_t mark_lock;
+	bool is_marked;
+	uint64_t writing_bytes;
+	unsigned fills; /* so far; only for the loop */
 	struct daemon_pack_job *finished;
 	struct lane lanes[LANES];
-	uint64_t flushed_ring; /* the name of its folder is durable; only for the writer */
 };
 
 /* Without @text, the path is that of the ring's folder; without @ring, that of all rings. */
@@ -116,9 +121,10 @@ static int write_new(const char *path, const struct petal_pack *pack)
 }
 
 /* A survey may remove the ring's folder at any time while it is empty. */
-static int give_name(struct daemon_pack_files *f, const char *from,
+static int give_name(struct lane *lane, const char *from,
 		     const struct daemon_pack_job *job)
 {
+	const struct daemon_pack_files *f = lane->files;
 	char path[PATH_BYTES], text[PETAL_PACK_TEXT_BYTES];
 	int err;
 
@@ -129,45 +135,72 @@ static int give_name(struct daemon_pack_files *f, const char *from,
 		    (mkdir(path_of(f, job->ring, NULL, path), 0700) < 0 &&
 		     errno != EEXIST))
 			return -errno;
-		f->flushed_ring = 0;
+		lane->flushed_ring = 0;
 	}
 	err = flush_dir(path_of(f, job->ring, NULL, path));
-	if (err == 0 && f->flushed_ring != job->ring)
+	if (err == 0 && lane->flushed_ring != job->ring)
 		err = flush_dir(path_of(f, 0, NULL, path));
-	if (err == 0 && f->flushed_ring == 0)
+	if (err == 0 && lane->flushed_ring == 0)
 		err = flush_dir(f->dir);
 	if (err == 0)
-		f->flushed_ring = job->ring;
+		lane->flushed_ring = job->ring;
 	return err;
 }
 
 /* An older release would lose the messages of packs, so it has to refuse this directory. */
 static int mark(struct daemon_pack_files *f)
 {
-	int err = f->is_marked ? 0 : petal_journal_bases_mark(*f->journal);
+	int err;
 
+	pthread_mutex_lock(&f->mark_lock);
+	err = f->is_marked ? 0 : petal_journal_bases_mark(*f->journal);
 	f->is_marked = err == 0;
+	pthread_mutex_unlock(&f->mark_lock);
 	return err;
 }
 
-static int store(struct daemon_pack_files *f, const struct daemon_pack_job *job)
+/* Returns the bytes that all lanes are writing then. */
+static uint64_t count_writing(struct daemon_pack_files *f, int64_t more)
 {
-	char path[PATH_BYTES];
+	uint64_t bytes;
+
+	pthread_mutex_lock(&f->lock);
+	bytes = f->writing_bytes += (uint64_t)more;
+	pthread_mutex_unlock(&f->lock);
+	return bytes;
+}
+
+static int write_pack(struct lane *lane, const struct daemon_pack_job *job)
+{
+	struct daemon_pack_files *f = lane->files;
+	char path[PATH_BYTES], name[16];
+	int err;
+
+	snprintf(name, sizeof(name), "new.%d", (int)(lane - f->lanes));
+	if (mkdir(path_of(f, 0, NULL, path), 0700) < 0 && errno != EEXIST)
+		return -errno;
+	err = write_new(path_of(f, 0, name, path), job->pack);
+	if (err == 0)
+		err = give_name(lane, path, job);
+	if (err < 0)
+		unlink(path);
+	return err == -EDQUOT ? -ENOSPC : err;
+}
+
+static int store(struct lane *lane, const struct daemon_pack_job *job)
+{
+	struct daemon_pack_files *f = lane->files;
+	uint64_t bytes;
 	int err;
 
 	if (mark(f) < 0)
 		return -EAGAIN;
-	if (daemon_pack_files_room(f->dir, job->may_use_reserve) <
-	    job->pack->length)
-		return -ENOSPC;
-	if (mkdir(path_of(f, 0, NULL, path), 0700) < 0 && errno != EEXIST)
-		return -errno;
-	err = write_new(path_of(f, 0, "new", path), job->pack);
-	if (err == 0)
-		err = give_name(f, path, job);
-	if (err < 0)
-		unlink(path);
-	return err == -EDQUOT ? -ENOSPC : err;
+	bytes = count_writing(f, job->pack->length);
+	err = daemon_pack_files_room(f->dir, job->may_use_reserve) < bytes
+		      ? -ENOSPC
+		      : write_pack(lane, job);
+	count_writing(f, -(int64_t)job->pack->length);
+	return err;
 }
 
 static int read_part(int fd, struct daemon_pack_job *job)
@@ -326,10 +359,12 @@ static int list_rings(const struct daemon_pack_files *f,
 	return 0;
 }
 
-static int work(struct daemon_pack_files *f, struct daemon_pack_job *job)
+static int work(struct lane *lane, struct daemon_pack_job *job)
 {
+	const struct daemon_pack_files *f = lane->files;
+
 	if (job->op == DAEMON_PACK_STORE)
-		return store(f, job);
+		return store(lane, job);
 	if (job->op == DAEMON_PACK_READ)
 		return read_pack(f, job);
 	return job->op == DAEMON_PACK_SURVEY ? survey(f, job)
@@ -359,7 +394,7 @@ static void *thread_main(void *arg)
 		}
 		lane->jobs = job->queued;
 		pthread_mutex_unlock(&f->lock);
-		job->err = work(f, job);
+		job->err = work(lane, job);
 		pthread_mutex_lock(&f->lock);
 		append(&f->finished, job);
 		eventfd_write(f->event_fd, 1);
@@ -382,16 +417,25 @@ static bool begin_thread(struct lane *lane)
 	return lane->has_thread;
 }
 
+static struct lane *find_lane(struct daemon_pack_files *f,
+			      const struct daemon_pack_job *job)
+{
+	if (job->op == DAEMON_PACK_STORE && job->is_fill)
+		return &f->lanes[KIND_LANES + f->fills++ % (LANES - KIND_LANES)];
+	return &f->lanes[MIN((unsigned)job->op, KIND_LANES - 1)];
+}
+
 void daemon_pack_files_begin(struct replica *node, struct daemon_pack_job *job)
 {
 	struct daemon_pack_files *f = daemon_of(node)->pack_files;
-	struct lane *lane = &f->lanes[MIN((unsigned)job->op, LANES - 1)];
+	struct lane *lane = find_lane(f, job);
 	/* The list is made once, at the start. So a node without packs has no thread. */
 	bool is_queued = job->op != DAEMON_PACK_LIST &&
 			 (lane->has_thread || begin_thread(lane));
 
 	if (!is_queued)
-		job->err = job->op == DAEMON_PACK_LIST ? work(f, job) : -EAGAIN;
+		job->err = job->op == DAEMON_PACK_LIST ? work(lane, job)
+						       : -EAGAIN;
 	pthread_mutex_lock(&f->lock);
 	append(is_queued ? &lane->jobs : &f->finished, job);
 	pthread_mutex_unlock(&f->lock);
@@ -429,6 +473,7 @@ int daemon_pack_files_open(struct daemon *d)
 	f->dir = d->node.config.dir;
 	f->journal = &d->node.journal;
 	pthread_mutex_init(&f->lock, NULL);
+	pthread_mutex_init(&f->mark_lock, NULL);
 	for (unsigned i = 0; i < LANES; i++) {
 		f->lanes[i].files = f;
 		pthread_cond_init(&f->lanes[i].work, NULL);
@@ -459,6 +504,7 @@ void daemon_pack_files_close(struct daemon *d)
 		pthread_cond_destroy(&f->lanes[i].work);
 	}
 	pthread_mutex_destroy(&f->lock);
+	pthread_mutex_destroy(&f->mark_lock);
 	if (f->event_fd >= 0)
 		close(f->event_fd);
 	free(f);

@@ -8,11 +8,12 @@
  * DOC: pack_files - the jobs of fabric/replica/pack_job.h, on the real disk
  *
  *    DIR/packs/RING/ROW-NUMBER      RING is the ring's id
- *    DIR/packs/new                  the pack that is being written
+ *    DIR/packs/new.N                the pack that a thread is writing
  *
  * One thread writes, one reads, and one surveys. So a hung disk never stops the loop, and a load
- * waits for no flush. A thread begins with its first job. The loop itself waits for the disk once,
- * before the directory's first pack, to give the journal a version that older releases refuse.
+ * waits for no flush. Two more write the packs that a member lacks, so that these hold up no new
+ * pack. A thread begins with its first job. Before the directory's first pack, the journal gets a
+ * version that older releases refuse.
  *
  * Packs leave 1/32 of the file system free, between 8 MiB and 4 GiB, because the registry and new
  * rings need room, too. A pack that may use this reserve leaves half of it.

@@ -32,6 +32,7 @@ struct daemon_pack_job {
 	struct petal_pack_name name;
 	uint32_t offset, length;
 	bool may_use_reserve;
+	bool is_fill; /* a store of a missing pack, which may pass other stores */
 	/* A read for a program sets @fd, of memory with the bytes, in place of @pack. */
 	bool is_for_program;
 	/* A survey also reads each head, and counts a file of another length as missing. */

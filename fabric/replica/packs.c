@@ -543,7 +543,8 @@ static void fill_fetched(struct replica *d, struct daemon_task *task)
 static void fill(struct replica *d, struct daemon_holding *h,
 		 const struct daemon_ring *ring)
 {
-	struct daemon_task task = { .job.ring = h->ring, .done = fill_fetched };
+	struct daemon_task task = { .job = { .ring = h->ring, .is_fill = true },
+				    .done = fill_fetched };
 
 	if (h->survey == NULL)
 		return;
