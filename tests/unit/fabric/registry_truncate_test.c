@@ -15,6 +15,8 @@
 
 static raft_io_snapshot_put_cb snapshot_done;
 static struct raft_io_snapshot_put *snapshot_req;
+static struct raft_buffer keys;
+static const struct raft_snapshot content = { .bufs = &keys, .n_bufs = 1 };
 static int snapshots_heard;
 static raft_index applied;
 
@@ -132,8 +134,8 @@ static void begin_snapshot(struct petal_registry *registry,
 			   struct raft_io_snapshot_put *req)
 {
 	req->data = &snapshots_heard;
-	assert_int_equal(registry->io.snapshot_put(&registry->io, 64, req, NULL,
-						   snapshot_heard),
+	assert_int_equal(registry->io.snapshot_put(&registry->io, 64, req,
+						   &content, snapshot_heard),
 			 0);
 }
 
@@ -171,8 +173,8 @@ static void snapshot__that_does_not_begin_holds_nothing_up(void **state)
 	struct raft_io_snapshot_put req = { 0 };
 	struct raft_message message = entries_after(1);
 
-	assert_int_equal(registry->io.snapshot_put(&registry->io, 0, &req, NULL,
-						   snapshot_heard),
+	assert_int_equal(registry->io.snapshot_put(&registry->io, 0, &req,
+						   &content, snapshot_heard),
 			 RAFT_NOMEM);
 	assert_true(registry_truncate_admits(registry, &message));
 	assert_int_equal(message.append_entries.n_entries, 2);
