@@ -1,4 +1,4 @@
-# A petald that dies while the disk is full, and so cannot be started again before there is room.
+# A petald that dies on a full disk, with all reserves used up, so that it cannot start again.
 # Mounts something.
 # shellcheck shell=bash disable=SC2034,SC2154
 programs=lost
@@ -28,6 +28,7 @@ try_lost() {
 	END
 	start_run inside || complain "no pipeline: $(cat "$sandbox/run.err")"
 	until_true "$LIMIT_S" is_whole || complain 'a petald is missing'
+	truncate -s 0 "$plan".petals/*/reserve
 	cat /dev/zero >"$work/filler" 2>/dev/null || :
 	for file in /proc/[0-9]*/cmdline; do
 		! grep -qsz "$plan.petals/b.conf" "$file" ||

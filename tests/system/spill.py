@@ -1,5 +1,6 @@
 """The cases of spill.sh. Each ring has 1 MiB, and a backlog of many times that."""
 
+import errno
 import os
 import pathlib
 import re
@@ -177,10 +178,11 @@ def full():
 def fill_up(n):
     """A neighbour takes each free byte of the node's disk."""
     with open(f"c/{n}/neighbour", "ab", buffering=0) as neighbour:
-        disk = os.statvfs(f"c/{n}")
-        if disk.f_bavail:
-            os.posix_fallocate(neighbour.fileno(), os.fstat(neighbour.fileno()).st_size,
-                               disk.f_bavail * disk.f_frsize)
+        try:
+            while True:
+                neighbour.write(bytes(1 << 20))
+        except OSError as error:
+            same(error.errno, errno.ENOSPC)
 
 
 def no_room():
