@@ -8,7 +8,7 @@ prepare() {
 }
 
 has_failed() {
-	grep -q 'is full: it is started again' "$sandbox/run.err"
+	grep -qE '(is full|No space left on device): it is started again' "$sandbox/run.err"
 }
 
 is_whole() {
