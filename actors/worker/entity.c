@@ -517,6 +517,11 @@ static int put_first(struct petal_entity *entity)
 	entity->stamp = 1 + petal_clock_now_ns() % STAMP_MAX;
 	entity->awaits_first = true;
 	err = forward(entity, entity->options.level, patience(entity));
+	/* A queue with known_ids = 0 refuses each id. */
+	if (err == -EINVAL) {
+		petal_outputs_last(&entity->batch.outputs)->id = 0;
+		err = forward(entity, entity->options.level, patience(entity));
+	}
 	forget(entity);
 	if (err == 0 || err == -ETIMEDOUT)
 		return err;
