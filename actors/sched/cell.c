@@ -290,6 +290,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->awaited.word = 0;
 		cell->loans = NULL;
 		cell->woken = 0;
+		cell->served = 0;
 	}
 	cell->requests = 0;
 	cell->alarm_ns = 0;
@@ -678,7 +679,7 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	if (t->ticket != NULL)
 		sched_return_ticket(t, cell);
 	if (cell->lives && cell->waiters != NULL)
-		sched_offer_room(t, cell, outcome == PETAL_ACTOR_LATER);
+		sched_offer_room(t, cell, done, outcome == PETAL_ACTOR_LATER);
 	petal_store(&t->cell, 0, PETAL_RELAXED);
 	if (is_left(cell))
 		return leave_alone(t, cell);

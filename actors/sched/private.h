@@ -97,6 +97,7 @@ struct cell {
 			struct petal_address awaited;
 			struct petal_letter *loans; /* its handles: see loan.c */
 			uint32_t woken;             /* tickets that are out */
+			uint32_t served; /* letters since it last offered room */
 		};
 	};
 	struct petal_runq_item item;
@@ -123,7 +124,7 @@ static_assert(PETAL_SCHED_LENGTH_MAX + sizeof(struct petal_trace) ==
 		      PETAL_LETTER_LENGTH_MAX,
 	      "of one letter, with its trace");
 static_assert(sizeof(struct cell) <= CELL_BYTES, "an idle actor is small");
-static_assert(offsetof(struct cell, woken) <
+static_assert(offsetof(struct cell, served) <
 		      offsetof(struct petal_letter, type),
 	      "the pool needs the length of a cell");
 
@@ -645,8 +646,9 @@ int sched_refuse(struct thread *t, struct petal_address by);
 /* Handles the result of petal_inbox_collect(). */
 void sched_hear_tickets(struct thread *t, struct cell *cell,
 			struct petal_letter *tickets);
-/* Wakes waiters after a turn. @is_stuck: the actor could not handle its message. */
-void sched_offer_room(struct thread *t, struct cell *cell, bool is_stuck);
+/* Wakes waiters after a turn of @done letters. @is_stuck: the last one has to come again. */
+void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
+		      bool is_stuck);
 /* Call this after PETAL_ACTOR_LATER. Return: whether a letter will wake the actor. */
 bool sched_await_room(struct thread *t, struct cell *cell);
 /* Call this at the end of a turn, if the thread still has a ticket. */

@@ -98,13 +98,31 @@ static uint32_t room_in(const struct thread *t, const struct cell *cell)
 	return waiting < most ? most - waiting : 0;
 }
 
-void sched_offer_room(struct thread *t, struct cell *cell, bool is_stuck)
+/*
+ * A wake-up costs several messages, and may move both actors to other CPUs. So a quick receiver
+ * first frees a quarter of its inbox, or handles so many messages while others take the room.
+ */
+static bool is_too_soon(const struct thread *t, const struct cell *cell,
+			uint32_t room)
+{
+	uint32_t quarter = t->sched->options.inbox_max / 4;
+
+	return room < quarter && cell->served < quarter &&
+	       cell->inbox.count > 0 && !cell->was_long;
+}
+
+void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
+		      bool is_stuck)
 {
 	uint32_t room = room_in(t, cell);
 	uint32_t most = cell->inbox.count == 0
 				? room
 				: room / ROOM_EACH + (room % ROOM_EACH != 0);
 
+	cell->served += done;
+	if (!is_stuck && is_too_soon(t, cell, room))
+		return;
+	cell->served = 0;
 	if (most > WOKEN_MAX)
 		most = WOKEN_MAX;
 	if (most == 0 && is_stuck)
