@@ -250,6 +250,9 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 	}
 	if ((has_url ? cli_plan_of_url(argv[optind], argv[optind + 1],
 				       &call->plan, error)
+	     : wants_queue && cli_plan_has_no_file(argv[optind])
+		     ? cli_plan_of_ring(argv[optind], call->given.url,
+					argv[optind + 1], &call->plan, error)
 		     : cli_plan_load_at(argv[optind], call->given.url,
 					&call->plan, error)) < 0) {
 		fprintf(stderr, "petal %s: %s\n", call->name, error);

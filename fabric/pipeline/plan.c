@@ -1054,6 +1054,26 @@ static void begin(const char *called, struct cli_plan *ret_plan)
 		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
 }
 
+int cli_plan_adopt(struct cli_plan *plan, const char *queue,
+		   char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	if (!cli_plan_is_name(queue)) {
+		snprintf(
+			ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			"queue is '%.200s', expected a name of letters, digits, '-' or '_'",
+			queue);
+		petal_settings_clean(ret_error);
+		return -EINVAL;
+	}
+	plan->adopts = true;
+	plan->level = PETAL_LEVEL_MEM2;
+	strcpy(plan->queues, queue);
+	strcpy(plan->pipeline.queues[0].name, queue);
+	plan->pipeline.queue_count = 1;
+	plan->pipeline.worker_count = 0;
+	return 0;
+}
+
 int cli_plan_of_url(const char *url, const char *queue,
 		    struct cli_plan *ret_plan,
 		    char ret_error[PETAL_SETTINGS_ERROR_BYTES])
@@ -1063,26 +1083,16 @@ int cli_plan_of_url(const char *url, const char *queue,
 	begin(url, ret_plan);
 	ret_error[0] = '\0';
 	if (!copy_url(url, (size_t)(slash - url), ret_plan) ||
-	    !cli_plan_is_name(slash + 1))
+	    !cli_plan_is_name(slash + 1)) {
 		snprintf(
 			ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			"the address is '%.200s', expected petal://HOST,HOST/RING",
 			url);
-	else if (!cli_plan_is_name(queue))
-		snprintf(
-			ret_error, PETAL_SETTINGS_ERROR_BYTES,
-			"queue is '%.200s', expected a name of letters, digits, '-' or '_'",
-			queue);
-	petal_settings_clean(ret_error);
-	if (ret_error[0] != '\0')
+		petal_settings_clean(ret_error);
 		return -EINVAL;
-	ret_plan->adopts = true;
-	ret_plan->level = PETAL_LEVEL_MEM2;
+	}
 	strcpy(ret_plan->ring, slash + 1);
-	strcpy(ret_plan->queues, queue);
-	strcpy(ret_plan->pipeline.queues[0].name, queue);
-	ret_plan->pipeline.queue_count = 1;
-	return 0;
+	return cli_plan_adopt(ret_plan, queue, ret_error);
 }
 
 static bool has_actors(const struct cli_plan *plan)

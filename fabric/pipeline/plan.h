@@ -241,6 +241,18 @@ int cli_plan_of_program(char *const *words,
 			struct cli_plan *ret_plan,
 			char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
 
+/** cli_plan_has_no_file() - whether a word names a program, or the ring that one has run here */
+bool cli_plan_has_no_file(const char *word);
+
+/** cli_plan_of_ring() - cli_plan_of_url() for the ring that such a word stands for */
+int cli_plan_of_ring(char *word, const char *url, const char *queue,
+		     struct cli_plan *ret_plan,
+		     char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/** cli_plan_adopt() - replace the workers and queues by one queue, until the ring shows its own */
+int cli_plan_adopt(struct cli_plan *plan, const char *queue,
+		   char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
 /** cli_plan_is_among() - whether a list such as "a, b" has a name */
 bool cli_plan_is_among(const char *name, const char *names);
 

@@ -153,3 +153,25 @@ int cli_plan_of_program(char *const *words,
 	petal_settings_clean(ret_error);
 	return -EINVAL;
 }
+
+bool cli_plan_has_no_file(const char *word)
+{
+	char own[PETAL_QUEUE_NAME_BYTES + sizeof(".petals")];
+
+	if (cli_plan_is_program(word))
+		return true;
+	snprintf(own, sizeof(own), "%.31s.petals", word);
+	return cli_plan_is_name(word) && !is_file(word) &&
+	       access(own, F_OK) == 0;
+}
+
+int cli_plan_of_ring(char *word, const char *url, const char *queue,
+		     struct cli_plan *ret_plan,
+		     char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	char *const words[] = { word, NULL };
+	const struct cli_plan_program given = { .url = url };
+	int err = cli_plan_of_program(words, &given, ret_plan, ret_error);
+
+	return err < 0 ? err : cli_plan_adopt(ret_plan, queue, ret_error);
+}

@@ -23,8 +23,9 @@ ask() {
 
 # kill_child TEXT WHAT: kills the children of petal run whose command has this text.
 kill_child() {
-	local pid count=0
-	for pid in $(cat /proc/$run/task/*/children); do
+	local pid children count=0
+	read -ra children <"/proc/$run/task/$run/children" || :
+	for pid in "${children[@]}"; do
 		grep -qF "$1" "/proc/$pid/cmdline" || continue
 		echo "\$ kill -9 $pid    # $2"
 		kill -9 "$pid"

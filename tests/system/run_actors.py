@@ -61,7 +61,8 @@ def until(condition):
 
 
 def petal(*arguments):
-    return subprocess.run([PETAL, *arguments], capture_output=True, text=True, timeout=LIMIT_S)
+    return subprocess.run([PETAL, *arguments], capture_output=True, errors="replace",
+                          timeout=LIMIT_S)
 
 
 class Run(unittest.TestCase):
@@ -87,6 +88,8 @@ class Run(unittest.TestCase):
             counter = shop.ask("counter", "a")
             self.assertEqual(counter.add()[0], 1)
             self.assertRaises(DeadLetterError, counter.crash)
+            self.assertIn("died of it", petal("take", "shop", "dead").stderr)
+            self.assertEqual(petal("take", "shop.py", "notes").stdout, "1\n")
             pids = set()
 
             def has_grown():
