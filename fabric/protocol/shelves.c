@@ -41,6 +41,7 @@ void primary_close_shelves(struct petal_primary *p)
 	shelves_close_merge(s);
 	shelves_close_reader(&s->search.reader);
 	petal_pack_close(s->unfinished.pack);
+	petal_pack_close(s->next.pack);
 	free(s->rows);
 	free(s->stamps);
 	free(s);
@@ -225,7 +226,8 @@ bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 	       shelves_list_fits(bytes, s->key_count,
 				 sizeof(struct petal_note_key)) &&
 	       shelves_list_fits(bytes, s->stamp_count, sizeof(*s->stamps)) &&
-	       s->unfinished.note.longest <= petal_recovery_extent_max(bytes);
+	       MAX(s->unfinished.note.longest, s->next.note.longest) <=
+		       petal_recovery_extent_max(bytes);
 }
 
 /* Counts. */

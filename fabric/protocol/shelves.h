@@ -74,8 +74,9 @@ struct petal_shelves_port {
 /* A member's packs, as the primary knows them. A new connection begins with zeros. */
 struct petal_shelves_member {
 	int stored; /* of the unfinished pack: 1, an error, or 0 without an answer */
-	bool is_slow;   /* no pack waits for it until it has answered again */
-	bool has_packs; /* it has had all of them */
+	int stored_next; /* the same for the pack after it */
+	bool is_slow;    /* no pack waits for it until it has answered again */
+	bool has_packs;  /* it has had all of them */
 	bool told_deletes; /* may_delete of the last list */
 	uint64_t told;     /* serial of that list */
 	uint64_t needs; /* an answer to an older list does not set has_packs */
@@ -107,7 +108,7 @@ bool petal_shelves_need_epoch(const struct petal_primary *primary);
  */
 bool petal_shelves_are_clogged(const struct petal_primary *primary);
 
-/** petal_shelves_pack() - get the unfinished pack if it has this name, or NULL */
+/** petal_shelves_pack() - get an unfinished pack by its name, or NULL */
 struct petal_pack *petal_shelves_pack(const struct petal_primary *primary,
 				      struct petal_pack_name name);
 

@@ -167,6 +167,9 @@ struct petal_shelves {
 	uint64_t safe_pos; /* the records before it have ended the need for unlisted packs */
 
 	struct shelves_unfinished unfinished;
+	/* The pack after it in a ready row, which the members fetch while they flush the first. */
+	struct shelves_unfinished next;
+	unsigned streak; /* of such packs, since another one had its chance */
 	bool is_crowded; /* by waiting messages, when the last pack was chosen */
 	bool is_full;
 	uint64_t full_bytes; /* in packs, when a disk became full */

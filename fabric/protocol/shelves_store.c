@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A ring has one unfinished pack at a time, made of its largest group of waiting messages. These
- * stay in their tail until the record SHELVE is claimed, so giving up a pack loses nothing.
+ * stay in their tail until the record SHELVE is claimed, so giving up a pack loses nothing. While a
+ * ready shelf fills, the next pack of its row is in flight, too.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -16,6 +17,8 @@
 /* Takers wait so long for messages of an unfinished pack, and a pack so long for a third disk. */
 #define ABORT_NS PETAL_MS(250)
 #define PATIENCE_NS PETAL_S(5)
+/* Merges and histories get their turn after so many packs of one row. */
+#define STREAK 8u
 /* Loads wait so long for the pack of a merge. */
 #define MERGE_NS PETAL_S(1)
 /* The bytes of a record LOAD with one message, besides that message's cost. */
@@ -67,6 +70,8 @@ struct petal_pack *petal_shelves_pack(const struct petal_primary *p,
 {
 	const struct shelves_unfinished *u = &p->shelves->unfinished;
 
+	if (!petal_pack_is(name_of(u), name))
+		u = &p->shelves->next;
 	return petal_pack_is(name_of(u), name) ? u->pack : NULL;
 }
 
@@ -74,11 +79,14 @@ void petal_shelves_stored(struct petal_primary *p, unsigned m,
 			  struct petal_pack_name name, int err)
 {
 	struct petal_shelves_member *member = &p->members[m].packs;
+	int *stored = petal_pack_is(name_of(&p->shelves->next), name)
+			      ? &member->stored_next
+			      : &member->stored;
 
 	member->is_slow &= err != 0;
-	if (petal_shelves_pack(p, name) == NULL || member->stored > 0)
+	if (petal_shelves_pack(p, name) == NULL || *stored > 0)
 		return;
-	member->stored = err == 0 ? 1 : err;
+	*stored = err == 0 ? 1 : err;
 	p->shelves->next_ns = 0;
 }
 
@@ -156,8 +164,18 @@ static void end_pack(struct petal_primary *p)
 	if (!petal_note_is_history(&s->unfinished.note))
 		put_back(p, &s->unfinished.note);
 	petal_pack_close(s->unfinished.pack);
-	s->unfinished = (struct shelves_unfinished){ 0 };
+	s->unfinished = s->next;
+	s->next = (struct shelves_unfinished){ 0 };
 	s->serial++;
+	if (s->unfinished.pack == NULL) {
+		s->streak = 0;
+		return;
+	}
+	s->unfinished.begun_ns = p->memos.now_ns;
+	s->queues[s->unfinished.note.queue - 1].ready.packed =
+		(uint32_t)s->unfinished.note.count;
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
+		p->members[m].packs.stored = p->members[m].packs.stored_next;
 }
 
 void shelves_abort(struct petal_primary *p)
@@ -168,6 +186,8 @@ void shelves_abort(struct petal_primary *p)
 	if (row != NULL)
 		row->is_open = false;
 	s->is_moved |= row != NULL;
+	petal_pack_close(s->next.pack);
+	s->next = (struct shelves_unfinished){ 0 };
 	if (s->unfinished.is_merge) {
 		shelves_close_merge(s);
 		s->merge_ns = p->memos.now_ns + MERGE_NS;
@@ -586,8 +606,10 @@ void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
 	offer(p, p->memos.now_ns);
 }
 
-void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
-		   struct petal_note note, struct petal_pack *pack)
+/* Returns the note with the name of the pack. */
+static struct petal_note seal(struct petal_primary *p,
+			      const struct shelves_row *row,
+			      struct petal_note note, struct petal_pack *pack)
 {
 	struct petal_shelves *s = p->shelves;
 	struct petal_pack_head *head = (void *)pack->bytes;
@@ -606,6 +628,13 @@ void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		.accepted_ns = note.accepted_ns,
 	};
 	petal_pack_seal(pack);
+	return note;
+}
+
+void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
+		   struct petal_note note, struct petal_pack *pack)
+{
+	note = seal(p, row, note, pack);
 	shelves_begin(p, pack, &note);
 }
 
@@ -646,6 +675,61 @@ static bool begin(struct petal_primary *p, struct petal_note note)
 	}
 	shelves_offer(p, row, note, pack);
 	return true;
+}
+
+/* Whether the ready tail has a whole pack behind the unfinished one, which is on its way well. */
+static bool wants_next(const struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->shelves;
+	const struct shelves_unfinished *u = &s->unfinished;
+
+	return u->note.kind == PETAL_SHELF_READY && !u->is_merge &&
+	       s->next.pack == NULL && s->streak < STREAK && s->is_on &&
+	       !s->is_full && u->note.end < PETAL_PACK_NUMBER_MAX &&
+	       s->queues[u->note.queue - 1].ready.bytes >=
+		       u->note.bytes + shelves_pack_bytes(p);
+}
+
+static void begin_next(struct petal_primary *p)
+{
+	struct petal_shelves *s = p->shelves;
+	const struct petal_note *first = &s->unfinished.note;
+	const struct shelves_row row = {
+		.note = extend(shelves_row(s, first->row), first)
+	};
+	struct shelf rest = s->queues[first->queue - 1].ready;
+	struct petal_note note = { .low = UINT64_MAX,
+				   .bytes = sizeof(struct petal_pack_head),
+				   .queue = first->queue };
+	struct petal_pack *pack;
+
+	for (; rest.packed > 0; rest.packed--)
+		rest.first = petal_holds_at(&p->aside[rest.queue].holds,
+					    rest.first - 1)
+				     ->behind;
+	measure(p, &rest, &note);
+	pack = note.count > 0 && has_room_for_stamps(p)
+		       ? petal_pack_open(0, (uint32_t)note.bytes)
+		       : NULL;
+	if (pack == NULL ||
+	    write_tail(p, &rest,
+		       pack->bytes + sizeof(struct petal_pack_head)) == NULL) {
+		petal_pack_close(pack);
+		s->streak = STREAK;
+		return;
+	}
+	s->streak++;
+	s->next =
+		(struct shelves_unfinished){ .pack = pack,
+					     .note = seal(p, &row, note, pack),
+					     .offer_ns = p->memos.now_ns +
+							 OFFER_NS };
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		p->members[m].packs.stored_next = 0;
+		if (shelves_disk_works(p, m))
+			p->port.shelves.offer(p->port.self, m,
+					      name_of(&s->next), false);
+	}
 }
 
 /* Delayed messages. */
@@ -884,8 +968,13 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 			  (p->carry.is_wanted && backlog >= whole / 16);
 	struct group group;
 
-	if (s->unfinished.pack != NULL)
-		return go_on(p, now_ns);
+	if (s->unfinished.pack != NULL && go_on(p, now_ns))
+		return 1;
+	if (s->unfinished.pack != NULL) {
+		if (wants_next(p))
+			begin_next(p);
+		return 0;
+	}
 	if (shelves_merge(p, now_ns))
 		return 0;
 	s->is_crowded = is_pressed;

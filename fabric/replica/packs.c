@@ -57,9 +57,11 @@ struct daemon_holding {
 	bool is_gone; /* there is no file, and none will come */
 	uint64_t survey_ns, look_ns;
 	struct message_kept kept; /* head.type 0: it was sent */
-	/* The last pack that the primary has offered. */
-	struct petal_pack_name offered;
-	int stored; /* 1, an error, or 0 while it is under way */
+	/* The last packs that the primary has offered, with an even and with an odd number. */
+	struct offer {
+		struct petal_pack_name name;
+		int stored; /* 1, an error, or 0 while it is under way */
+	} offers[2];
 	/* Damaged files stay until a good copy comes, because most of their entries can be read. */
 	struct petal_pack_name doubts[DOUBTS_MAX];
 	unsigned doubt_count;
@@ -215,15 +217,22 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 
 /* New packs. */
 
+static bool is_storing(const struct daemon_holding *h)
+{
+	return (h->offers[0].name.row != 0 && h->offers[0].stored == 0) ||
+	       (h->offers[1].name.row != 0 && h->offers[1].stored == 0);
+}
+
 static void answer_offer(struct replica *d, const struct daemon_holding *h,
-			 uint32_t node, uint32_t epoch)
+			 const struct offer *offer, uint32_t node,
+			 uint32_t epoch)
 {
 	const struct message_store stored = {
 		.head = head_of(MESSAGE_STORED),
 		.ring = h->ring,
-		.name = h->offered,
+		.name = offer->name,
 		.epoch = epoch,
-		.err = (int16_t)MIN(h->stored, 0),
+		.err = (int16_t)MIN(offer->stored, 0),
 	};
 
 	/* If this fails, the primary offers the pack again. */
@@ -234,14 +243,16 @@ static void offer_stored(struct replica *d, struct daemon_task *task)
 {
 	struct daemon_holding *h = find(d, task->job.ring);
 	const struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
+	struct offer *last = h == NULL ? NULL
+				       : &h->offers[task->job.name.number % 2];
 
 	if (task->job.op == DAEMON_PACK_STORE)
 		note_stored(d, &task->job);
-	if (h == NULL || !petal_pack_is(h->offered, task->job.name))
+	if (last == NULL || !petal_pack_is(last->name, task->job.name))
 		return;
-	h->stored = task->job.err == 0 ? 1 : task->job.err;
+	last->stored = task->job.err == 0 ? 1 : task->job.err;
 	if (ring != NULL)
-		answer_offer(d, h, ring->config.primary, task->epoch);
+		answer_offer(d, h, last, ring->config.primary, task->epoch);
 }
 
 static void offer_fetched(struct replica *d, struct daemon_task *task)
@@ -254,6 +265,7 @@ static void on_store(struct replica *d, struct daemon_ring *ring,
 {
 	struct daemon_holding *h = hold(d, offer->ring);
 	uint32_t primary = ring->config.primary;
+	struct offer *last;
 	struct daemon_task task = {
 		.job = { .ring = offer->ring,
 			 .name = offer->name,
@@ -266,13 +278,13 @@ static void on_store(struct replica *d, struct daemon_ring *ring,
 
 	if (h == NULL)
 		return;
-	if (petal_pack_is(h->offered, offer->name) && h->stored >= 0) {
-		if (h->stored > 0)
-			answer_offer(d, h, primary, offer->epoch);
+	last = &h->offers[offer->name.number % 2];
+	if (petal_pack_is(last->name, offer->name) && last->stored >= 0) {
+		if (last->stored > 0)
+			answer_offer(d, h, last, primary, offer->epoch);
 		return;
 	}
-	h->offered = offer->name;
-	h->stored = 0;
+	*last = (struct offer){ offer->name, 0 };
 	if (ring->role == DAEMON_PRIMARY)
 		task.job.pack = petal_shelves_pack(&ring->primary, offer->name);
 	if (d->now_ns < d->packs.full_ns && !task.job.may_use_reserve)
@@ -642,7 +654,7 @@ static void look(struct replica *d, struct daemon_holding *h,
 		    (ring->role == DAEMON_NOT_MEMBER && !ring->retains)) &&
 		   d->checked && !d->is_behind && !h->is_surveying &&
 		   daemon_tie_of(d, h->ring) != DAEMON_TIE_MEMBER) {
-		h->offered = (struct petal_pack_name){ 0 };
+		memset(h->offers, 0, sizeof(h->offers));
 		memset(h->pins, 0, sizeof(h->pins));
 		begin_survey(d, h, &none);
 		h->is_dropping = h->is_surveying;
@@ -695,7 +707,7 @@ void daemon_packs_step(struct replica *d)
 		uint64_t next_ns = step(d, h);
 
 		if (h->is_gone && !h->is_surveying && h->fill_count == 0 &&
-		    (h->offered.row == 0 || h->stored != 0)) {
+		    !is_storing(h)) {
 			free_holding(at);
 			continue;
 		}

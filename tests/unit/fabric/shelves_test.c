@@ -2,6 +2,7 @@
 /* Backlogs of many times their ring, on simulated disks: see fabric/protocol/shelves.h. */
 #include <errno.h>
 
+#include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
@@ -106,6 +107,27 @@ static void backlog__begins_in_an_older_epoch(void)
 	sim_kill(sim, first, SIM_POWER);
 	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
 	assert_drains(30 + DEEP);
+}
+
+static bool has_two_packs_in_flight(const struct sim *of, unsigned node)
+{
+	return sim_slot(&of->nodes[node], &of->rings[RING])
+		       ->primary.shelves->next.pack != NULL;
+}
+
+static void fill__has_two_packs_in_flight(void)
+{
+	begin_with(3, (struct sim_shape){ 0 });
+	sim_disk(sim, last, SIM_DISK_SLOW);
+	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	assert_true(sim_await(sim, has_two_packs_in_flight, first));
+	sim_disk(sim, last, SIM_DISK_WELL);
+	/* In one run both are finished, in one both are given up, and in one they are orphans. */
+	if (seed % 3 == 1)
+		sim_crowd(sim, last, 0);
+	if (seed % 3 == 2)
+		sim_kill(sim, first, SIM_POWER);
+	assert_drains(DEEP);
 }
 
 static void power_cut__keeps_the_backlog(void)
@@ -588,6 +610,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		SCENE(backlog__is_counted_in_each_epoch),
 		SCENE(backlog__begins_in_an_older_epoch),
+		SCENE(fill__has_two_packs_in_flight),
 		SCENE(power_cut__keeps_the_backlog),
 		SCENE(all_disks__are_replaced_in_turn),
 		SCENE(former_member__keeps_its_packs_for_the_new_one),
