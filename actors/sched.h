@@ -380,6 +380,8 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  * and should return PETAL_ACTOR_LATER to try again. An ordinary thread waits for the answer, for at
  * most a second. The name "stock@till@n2" means the same on the node n2, and may take ten seconds.
  *
+ * After petal_durable_attach(), the name "account/ann" means a durable actor (actors/durable.h).
+ *
  * Return: 0, or one of these:
  *
  *    -ENOENT          no actor has the name, or no process has the name after '@'

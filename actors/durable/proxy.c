@@ -183,7 +183,9 @@ static int pump(struct petal_actor *actor, void *state,
 static struct errand *errand_make(const struct proxy *proxy,
 				  const struct petal_mail *mail)
 {
-	struct errand *errand = malloc(sizeof(*errand) + mail->length);
+	/* petal_durable_start() refuses a longer loan without reading it. */
+	uint32_t length = mail->length < DURABLE_LENGTH_MAX ? mail->length : 0;
+	struct errand *errand = malloc(sizeof(*errand) + length);
 	bool is_ask = mail->request != 0 && !mail->is_answer;
 
 	if (errand == NULL)
@@ -208,8 +210,8 @@ static struct errand *errand_make(const struct proxy *proxy,
 	if (is_ask && mail->deadline_ns != 0)
 		errand->call.deadline_ns = mail->deadline_ns;
 	snprintf(errand->method, sizeof(errand->method), "%u", mail->type);
-	if (mail->length > 0)
-		memcpy(errand->bytes, mail->bytes, mail->length);
+	if (length > 0)
+		memcpy(errand->bytes, mail->bytes, length);
 	return errand;
 }
 

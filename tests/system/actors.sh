@@ -60,6 +60,18 @@ says 0 'actor *account/bob * 8  0x23*' actors "bank@$dirs"
 says 0 '*{"actor":"account/ann","version":0,"timers":0,"bytes":8,"state_hex":"46*' \
 	actors --json "bank@$dirs" account
 
+# A caller of another host needs two rights, and cannot add a kind without a third.
+# shellcheck source=/dev/null
+source <(inside "$petal" client add --dir "$sandbox/1" --put bank/account --put bank/new \
+	--take bank/actor-answers caller)
+export PETAL_KEY_ID PETAL_KEY_SECRET
+url=petal://127.0.0.1:${ports[7]}/bank
+until_true "$LIMIT_S" succeeds inside "$petal" send "$url" account/ann balance ||
+	complain 'the front does not accept the key'
+says 0 70 ask "$url" account/ann balance
+says 1 "*lacks the right 'take'*" actors "$url" account/ann
+says 1 "*lacks the right 'manage'*" send "$url" new/x hello
+
 kill -TERM "$worker"
 wait "$worker" || complain "the worker has ended with $? after SIGTERM"
 serve

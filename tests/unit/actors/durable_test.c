@@ -45,6 +45,16 @@ static const struct petal_durable_options small = { .size = sizeof(small),
 						    .data_bytes = 256 << 10 };
 static char small_ring[4096]; /* its address; "": the test uses the usual ring */
 
+static const char *name_of(const char *prefix, unsigned i)
+{
+	static char names[2][64];
+	static unsigned calls;
+	char *name = names[calls++ % 2];
+
+	snprintf(name, sizeof(names[0]), "%s%u", prefix, i);
+	return name;
+}
+
 /* The two worlds. */
 
 #ifdef SIMULATED
@@ -153,6 +163,10 @@ static int act(struct petal_turn *turn)
 		petal_turn_timer(turn, "fail", 0, "timer", 5);
 	else if (is(turn, "huge"))
 		petal_turn_send(turn, "cell/sink", "get", huge, sizeof(huge));
+	else if (is(turn, "spread"))
+		for (unsigned i = 0; i < 10; i++)
+			petal_turn_send(turn, name_of("cell/leaf", i), "add",
+					"1", 1);
 	else if (is(turn, "flood"))
 		for (long i = 0; i < number; i++)
 			petal_turn_send(turn, "cell/sink", "add", "1", 1);
@@ -348,16 +362,6 @@ static void await_value(const char *actor, const char *value)
 				 value);
 		pass(PETAL_MS(5));
 	}
-}
-
-static const char *name_of(const char *prefix, unsigned i)
-{
-	static char names[2][64];
-	static unsigned calls;
-	char *name = names[calls++ % 2];
-
-	snprintf(name, sizeof(names[0]), "%s%u", prefix, i);
-	return name;
 }
 
 static void expect_dead(const char *to, const char *method, const char *reason)
@@ -812,6 +816,26 @@ TEST(budget__refuses_new_actors_and_lets_the_others_go_on)
 		ask(name_of("cell/", i), "delete", "");
 	assert_string_equal(ask("cell/new", "add", "1"), "1");
 }
+
+TEST(backlog__that_fills_the_ring_drains_although_each_turn_sends_more)
+{
+	static struct asked sent[1000];
+	const unsigned count = sizeof(sent) / sizeof(sent[0]);
+
+	snprintf(small_ring, sizeof(small_ring), "full%s", address);
+	petal_durable_close(members[0].durable);
+	join(&members[0]);
+	for (unsigned i = 0; i < count; i++)
+		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
+				     .to = name_of("cell/", i % 200),
+				     .method = "spread"));
+	end_of(&sent[200], 0);
+	pass(PETAL_MS(200));
+	start_plain(1);
+	for (unsigned i = 0; i < count; i++)
+		end_of(&sent[i], 0);
+	await_value("cell/leaf9", "1000");
+}
 #endif
 
 /* A scheduler. */
@@ -954,6 +978,7 @@ int main(int argc, char **argv)
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
+		CASE(backlog__that_fills_the_ring_drains_although_each_turn_sends_more),
 #endif
 	};
 
