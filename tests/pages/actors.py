@@ -63,7 +63,7 @@ def actors(shell, actors, faults):
 def durable(shell, **pages):
     page = pages["durable-actors"]
     shell.write("counter.c", page.block("/* counter.c"))
-    shell.do(page.block("cc counter.c"), "3\n7\n", "counter/apples")
+    shell.do(page.block("cc counter.c"), "3\n", "\n7\n", "0x0700")
 
 
 def simulator(shell, simulator):
