@@ -203,8 +203,11 @@ static void join(struct member *member)
 				     small_ring[0] != 0 ? &small : NULL,
 				     &member->durable));
 	member->durable->key_mask = key_mask;
-	if (member->kind.name != NULL)
-		assert_ok(petal_durable_add(member->durable, &member->kind));
+	if (member->kind.name == NULL)
+		return;
+	assert_ok(petal_durable_add(member->durable, &member->kind));
+	/* A new worker begins with single messages. This one takes full batches, as an old one. */
+	member->durable->worker.kinds->cost_ns = 0;
 }
 
 static struct member *start(unsigned i, struct petal_kind kind)
