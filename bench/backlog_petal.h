@@ -74,4 +74,8 @@ int backlog_depths(struct petal_row_sink *sink,
 		   const struct petal_options *options, const uint64_t *mibs,
 		   unsigned count, uint64_t delayed);
 
+/* Measures how fast a history of @mibs is read. */
+int backlog_history(struct petal_row_sink *sink,
+		    const struct petal_options *options, uint64_t mibs);
+
 #endif

@@ -361,7 +361,7 @@ if with_bench
       'front': ['queue_front.c', 'queue_ring.c'],
       'crowd': 'queue_front.c',
       'calls': 'queue_front.c',
-      'backlog': ['backlog_depth.c', 'backlog_petal.c', rabbit_sources,
+      'backlog': ['backlog_depth.c', 'backlog_history.c', 'backlog_petal.c', rabbit_sources,
         rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
       'mirror': [],
       'python': rabbit_dep.found() ? rabbit_sources : [],

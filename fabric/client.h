@@ -124,6 +124,8 @@ struct petal_client_message {
 	/* The state of the key, in a queue that keeps states; NULL: none. Since 0.4.0. */
 	const void *state;
 	uint32_t state_length;
+	/* After a read: when the queue got the message, in ns since 1970. Since 0.4.0. */
+	uint64_t time_ns;
 };
 
 enum petal_client_verb {
@@ -165,6 +167,11 @@ enum petal_client_verb {
 	PETAL_CLIENT_OWN = PETAL_CLIENT_ASK + 2,
 	/* As petal_client_disown(), with "queue". Since 0.4.0. */
 	PETAL_CLIENT_DISOWN,
+	/*
+	 * As petal_client_read(), with "queue" and "most". The position is in "lsn", "index" and
+	 * "for_ns", and the call moves it. So the same call can be started again. Since 0.4.0.
+	 */
+	PETAL_CLIENT_READ,
 	/* As petal_client_get(), with "queue", "key" and "until". Since 0.4.0. */
 	PETAL_CLIENT_GET = PETAL_CLIENT_DISOWN + 2,
 	/*
@@ -362,6 +369,65 @@ int petal_client_get(struct petal_client *client, uint32_t queue, uint64_t key,
 		     bool waits, uint64_t deadline_ns,
 		     const struct petal_client_message **ret_message);
 
+/* A place in the history of a queue. All zeros is its start. Since 0.4.0. */
+struct petal_position {
+	uint64_t lsn; /* with index: the first message to read, as in its struct */
+	uint32_t index;
+	uint32_t reserved;
+	uint64_t time_ns; /* if lsn is 0: the first message from this time on, in ns since 1970 */
+};
+
+/**
+ * petal_position_of() - get the position of a message from its name. Since 0.4.0
+ *
+ * Return: 0, or -EINVAL.
+ */
+int petal_position_of(const char *name, struct petal_position *ret_position);
+
+/**
+ * petal_client_read() - read 1 to @most messages of a history again. Since 0.4.0
+ * @queue: a queue that keeps its messages: see petal_client_keep()
+ * @position: is moved behind the messages. It stays valid through failovers, and in any client
+ * @ret_messages: room for @most pointers. The messages are valid until the next take, get or read
+ *
+ * The messages come in the order in which the queue has got them, whether they are done or not.
+ * They have no lease and no receipt. Like a take, a read looks once even after its deadline.
+ *
+ * Return: the number of messages; 0 if the history had no more until the deadline; or:
+ *
+ *    -ERANGE       the message at @position has expired. Read from the start, or from a time
+ *    -EINVAL       the queue keeps no history
+ *    -EIO          no running member has a good copy of the next messages
+ *    -EBADMSG      a sealed message was refused; @position is behind it
+ *    -ETIMEDOUT    the client could not find out whether there are more messages
+ */
+int petal_client_read(struct petal_client *client, uint32_t queue,
+		      struct petal_position *position, unsigned most,
+		      uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_keep() - set for how long a queue keeps its messages. Since 0.4.0
+ * @keep: an age such as "7d", a size such as "100G", both as "7d,100G", or "off"
+ *
+ * A history begins with the next message. "off" deletes it.
+ *
+ * Return: 0; -EINVAL; -EBUSY if a group still needs the history; -PETAL_EVERSION if the cluster
+ * allows older nodes; -EAGAIN if the change was not complete at the deadline; or another error.
+ */
+int petal_client_keep(struct petal_client *client, const char *queue,
+		      const char *keep, uint64_t deadline_ns);
+
+/**
+ * petal_client_add_group() - add a consumer group that begins in a queue's history. Since 0.4.0
+ * @group: the name of a new queue, which follows @queue. If it does so already, nothing changes
+ *
+ * Return: 0; -ERANGE or -EINVAL as for a read; -EEXIST; or as petal_client_keep().
+ */
+int petal_client_add_group(struct petal_client *client, const char *queue,
+			   const char *group, const struct petal_position *from,
+			   uint64_t deadline_ns);
+
 /**
  * petal_client_extend() - let leases last @for_ns from now on
  *
@@ -451,6 +517,7 @@ struct petal_spec {
 	/*
 	 * The names of the queues; none: one with the ring's name. A queue may have settings of its
 	 * own: "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0", or "accounts:state=yes".
+	 * "orders:keep=7d,100G" is as petal_client_keep(), unless the queue has a history already.
 	 */
 	const char *const *queues;
 	uint32_t queue_count;

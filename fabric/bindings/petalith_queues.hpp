@@ -421,6 +421,36 @@ private:
 	detail::Taken taken_;
 };
 
+/** A message of a history. Since 0.4.0. */
+struct Record {
+	std::string data, name;
+	std::chrono::system_clock::time_point time;
+	std::uint64_t key;
+	std::string originator;
+};
+
+/** A place in a history: its start, the name of a message, or a time. Since 0.4.0. */
+struct Position {
+	petal_position raw{};
+
+	Position() = default;
+	explicit Position(const std::string &name)
+	{
+		if (petal_position_of(petalith::detail::c_text(name), &raw) < 0)
+			throw Error(EINVAL,
+				    "'" + name +
+					    "' is not the name of a message");
+	}
+	explicit Position(std::chrono::system_clock::time_point time)
+	{
+		const std::chrono::nanoseconds ns = time.time_since_epoch();
+
+		raw.time_ns = ns.count() < 0
+				      ? 0
+				      : static_cast<std::uint64_t>(ns.count());
+	}
+};
+
 /** A queue of a ring, from Client::queue(). With a lease of zero, the queue's own time counts. */
 class Queue
 {
@@ -512,6 +542,44 @@ public:
 	{
 		Pending<void>(open_, waiting(PETAL_CLIENT_DRAIN, timeout)).get();
 	}
+	/**
+	 * Reads the next messages of the history, and moves @position behind them. Empty if there
+	 * are no more until the timeout; ERANGE if they have expired. See petal_client_read().
+	 */
+	std::vector<Record> read(Position &position,
+				 Timeout timeout = no_wait) const
+	{
+		using Clock = std::chrono::system_clock;
+		const petal_client_message *found[PETAL_CLIENT_TAKE_MAX];
+		const std::uint64_t deadline = detail::deadline(timeout);
+		std::vector<Record> records;
+		int count;
+
+		do
+			count = petal_client_read(open_->client, number_,
+						  &position.raw,
+						  PETAL_CLIENT_TAKE_MAX,
+						  deadline, found);
+		while (count == -EINTR);
+		if (count < 0)
+			throw Error(-count, petal_client_why(open_->client));
+		for (int i = 0; i < count; i++) {
+			const petal_client_message &m = *found[i];
+			const std::chrono::nanoseconds ns(
+				static_cast<std::int64_t>(m.time_ns));
+
+			records.push_back(
+				{ { static_cast<const char *>(m.bytes),
+				    m.length },
+				  m.name,
+				  Clock::time_point(std::chrono::duration_cast<
+						    Clock::duration>(ns)),
+				  m.key,
+				  m.originator == nullptr ? ""
+							  : m.originator });
+		}
+		return records;
+	}
 
 private:
 	std::shared_ptr<detail::Call> waiting(petal_client_verb verb,
@@ -596,6 +664,27 @@ public:
 						  deadline);
 		while (err == -EINTR);
 		if (err < 0)
+			throw Error(-err, petal_client_why(open_->client));
+	}
+	/** Lets a queue keep a history: "7d", "100G", "7d,100G"; "off" deletes it. Since 0.4.0. */
+	void keep(const std::string &queue, const std::string &keep) const
+	{
+		using petalith::detail::c_text;
+
+		if (const int err = petal_client_keep(
+			    open_->client, c_text(queue), c_text(keep),
+			    detail::deadline(open_->timeout)))
+			throw Error(-err, petal_client_why(open_->client));
+	}
+	/** Adds a queue @group that follows @queue, and begins in its history. Since 0.4.0. */
+	void add_group(const std::string &queue, const std::string &group,
+		       const Position &from = {}) const
+	{
+		using petalith::detail::c_text;
+
+		if (const int err = petal_client_add_group(
+			    open_->client, c_text(queue), c_text(group),
+			    &from.raw, detail::deadline(open_->timeout)))
 			throw Error(-err, petal_client_why(open_->client));
 	}
 	/** The settings and the counts of the ring and its queues, as JSON. */

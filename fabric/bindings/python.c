@@ -41,7 +41,7 @@ struct taken {
 	const char *data, *name; /* behind the last struct taken of the call */
 	const char *originator;
 	struct petal_receipt receipt;
-	uint64_t key;
+	uint64_t key, time_ns;
 	uint32_t length, redelivered;
 };
 
@@ -252,7 +252,8 @@ static void copy_messages(struct call *call)
 			 strlen(originator_of(c->messages[i])) + 2;
 	call->taken = call->is_cancelled ? NULL : malloc(bytes);
 	if (call->taken == NULL) {
-		for (size_t i = 0; i < count; i++)
+		for (size_t i = 0; c->verb == PETAL_CLIENT_TAKE && i < count;
+		     i++)
 			give_back(call->handle->client,
 				  &c->messages[i]->receipt);
 		c->result = call->is_cancelled ? 0 : -ENOMEM;
@@ -267,6 +268,7 @@ static void copy_messages(struct call *call)
 			.name = to + message->length,
 			.receipt = message->receipt,
 			.key = message->key,
+			.time_ns = message->time_ns,
 			.length = message->length,
 			.redelivered = message->redelivered,
 		};
@@ -284,7 +286,8 @@ static void done(struct petal_client_call *c)
 	struct handle *handle = call->handle;
 	const char *text;
 
-	if (c->verb == PETAL_CLIENT_TAKE && c->result > 0)
+	if ((c->verb == PETAL_CLIENT_TAKE || c->verb == PETAL_CLIENT_READ) &&
+	    c->result > 0)
 		copy_messages(call);
 	text = c->result >= 0   ? c->answer
 	       : c->why != NULL ? c->why
@@ -435,6 +438,22 @@ static PyObject *call_done(struct call *call, PyObject *unused)
 	return PyBool_FromLong(is_done(call));
 }
 
+static PyObject *record_of(const struct taken *taken)
+{
+	return Py_BuildValue("y#sKKs", taken->data, (Py_ssize_t)taken->length,
+			     taken->name, (unsigned long long)taken->time_ns,
+			     (unsigned long long)taken->key, taken->originator);
+}
+
+static PyObject *call_first(struct call *call, PyObject *unused)
+{
+	(void)unused;
+	return is_done(call)
+		       ? PyLong_FromUnsignedLongLong(call->call.lsn << 8 |
+						     call->call.index)
+		       : refuse(-EINPROGRESS, "the call is still under way");
+}
+
 static PyObject *list_messages(const struct call *call)
 {
 	int count = call->call.result;
@@ -442,12 +461,19 @@ static PyObject *list_messages(const struct call *call)
 
 	for (int i = 0; list != NULL && i < count; i++) {
 		const struct taken *taken = &call->taken[i];
-		PyObject *fields = Py_BuildValue(
-			"y#y#NIKs", taken->data, (Py_ssize_t)taken->length,
-			&taken->receipt, (Py_ssize_t)sizeof(taken->receipt),
-			PyUnicode_DecodeFSDefault(taken->name),
-			taken->redelivered, (unsigned long long)taken->key,
-			taken->originator);
+		PyObject *fields =
+			call->call.verb == PETAL_CLIENT_READ
+				? record_of(taken)
+				: Py_BuildValue(
+					  "y#y#NIKs", taken->data,
+					  (Py_ssize_t)taken->length,
+					  &taken->receipt,
+					  (Py_ssize_t)sizeof(taken->receipt),
+					  PyUnicode_DecodeFSDefault(
+						  taken->name),
+					  taken->redelivered,
+					  (unsigned long long)taken->key,
+					  taken->originator);
 
 		if (fields == NULL || PyList_SetItem(list, i, fields) < 0)
 			Py_CLEAR(list);
@@ -463,7 +489,8 @@ static PyObject *call_result(struct call *call, PyObject *unused)
 	if (call->call.result < 0)
 		return refuse(call->call.result,
 			      call->text == NULL ? "" : call->text);
-	if (call->call.verb == PETAL_CLIENT_TAKE)
+	if (call->call.verb == PETAL_CLIENT_TAKE ||
+	    call->call.verb == PETAL_CLIENT_READ)
 		return list_messages(call);
 	return call->text == NULL ? Py_NewRef(Py_None)
 				  : PyBytes_FromString(call->text);
@@ -502,6 +529,7 @@ static PyMethodDef call_methods[] = {
 	{ "wait", FUNCTION(call_wait), METH_O, NULL },
 	{ "done", FUNCTION(call_done), METH_NOARGS, NULL },
 	{ "result", FUNCTION(call_result), METH_NOARGS, NULL },
+	{ "first", FUNCTION(call_first), METH_NOARGS, NULL },
 	{ "cancel", FUNCTION(call_cancel), METH_NOARGS, NULL },
 	{ 0 },
 };
@@ -561,14 +589,16 @@ static bool read_call(struct call *call, PyObject *arguments)
 {
 	struct petal_client_call *c = &call->call;
 	PyObject *receipts, *outputs, *request;
-	uint64_t timeout_ns;
+	uint64_t timeout_ns, first;
 	int verb;
 
-	if (!PyArg_ParseTuple(arguments, "iO&SO!IIO&SI", &verb, to_u64,
+	if (!PyArg_ParseTuple(arguments, "iO&SO!IIO&SIO&", &verb, to_u64,
 			      &timeout_ns, &receipts, &PyTuple_Type, &outputs,
 			      &c->queue, &c->most, to_u64, &c->for_ns, &request,
-			      &c->flags))
+			      &c->flags, to_u64, &first))
 		return false;
+	c->lsn = first >> 8;
+	c->index = first & UINT8_MAX;
 	call->receipts = Py_NewRef(receipts);
 	call->outputs = Py_NewRef(outputs);
 	call->request = Py_NewRef(request);
@@ -812,6 +842,21 @@ static PyObject *hash(PyObject *module, PyObject *data)
 		petal_keys_hash(bytes, (size_t)length));
 }
 
+static PyObject *position_of(PyObject *module, PyObject *text)
+{
+	struct petal_position position;
+	const char *name;
+
+	(void)module;
+	if (!PyArg_Parse(text, "s", &name))
+		return NULL;
+	if (petal_position_of(name, &position) < 0)
+		return PyErr_Format(
+			PyExc_ValueError,
+			"start is %R, expected the name of a message", text);
+	return PyLong_FromUnsignedLongLong(position.lsn << 8 | position.index);
+}
+
 static PyObject *request_of(struct petal_spec *spec, const char *ring,
 			    PyObject *queues)
 {
@@ -864,6 +909,7 @@ static PyObject *creation(PyObject *module, PyObject *arguments)
 
 static PyMethodDef functions[] = {
 	{ "hash", hash, METH_O, NULL },
+	{ "position_of", position_of, METH_O, NULL },
 	{ "creation", creation, METH_VARARGS, NULL },
 	{ 0 },
 };
@@ -886,6 +932,7 @@ static bool add_constants(PyObject *module)
 		{ "BLOCKING", PETAL_CLIENT_BLOCKING },
 		{ "FORWARD", PETAL_CLIENT_FORWARD },
 		{ "TAKE", PETAL_CLIENT_TAKE },
+		{ "READ", PETAL_CLIENT_READ },
 		{ "EXTEND", PETAL_CLIENT_EXTEND },
 		{ "RELEASE", PETAL_CLIENT_RELEASE },
 		{ "DRAIN", PETAL_CLIENT_DRAIN },

@@ -236,6 +236,13 @@ static const struct family of_queues[] = {
 	  NULL },
 	{ "petal_queue_state_bytes", "Size of these states.", NULL,
 	  "state_bytes", NULL },
+	{ "petal_queue_history_messages", "Messages that the queue keeps.",
+	  "history", "messages", NULL },
+	{ "petal_queue_history_bytes", "Size of the history at each member.",
+	  "history", "bytes", NULL },
+	{ "petal_queue_history_oldest_timestamp_seconds",
+	  "Time of the oldest message of the history; 0 if it has none.",
+	  "history", "oldest_ms", NULL },
 	{ "petal_queue_oldest_ready_seconds",
 	  "Time for which the oldest message has been ready, at least.", NULL,
 	  "oldest_ns", NULL },
@@ -319,6 +326,8 @@ static void print_number(struct cli_metrics *out, const struct family *family,
 		fprintf(out->to, "%d\n",
 			is_served && strcmp(json_string_value(value),
 					    family->is) == 0);
+	else if (strcmp(family->key, "oldest_ms") == 0)
+		fprintf(out->to, "%.3f\n", (double)number / 1e3);
 	else if (ends_in(family->name, "_seconds"))
 		fprintf(out->to, "%.3f\n", (double)number / 1e9);
 	else

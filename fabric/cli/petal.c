@@ -101,6 +101,7 @@ static const struct command commands[] = {
 	  "send a message to a durable actor, and print its answer" },
 	{ "actors", cli_actors,
 	  "list durable actors, or print the state of one" },
+	{ "read", cli_read, "print the messages that a queue has kept" },
 	{ "graph", cli_graph,
 	  "draw a pipeline, and how many messages wait in it" },
 	{ "sim", cli_sim,

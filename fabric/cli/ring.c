@@ -15,10 +15,12 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/keep.h"
 #include "fabric/cli/reshape.h"
 #include "fabric/client.h"
 #include "fabric/config.h"
 #include "fabric/config/quote.h"
+#include "fabric/config/retention.h"
 #include "fabric/pipeline/plan.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
@@ -34,7 +36,7 @@
 #define SIZE_MOST (UINT64_C(64) << 30)
 #define LEASE_MS_MOST (UINT64_C(14) * 24 * 3600 * 1000)
 #define ASK_NS PETAL_S(20)
-#define COMMANDS "create, resize, move, delete or list"
+#define COMMANDS "create, resize, move, keep, follow, delete or list"
 
 struct change {
 	const char *dir;
@@ -44,6 +46,7 @@ struct change {
 	uint64_t slots; /* 0: not given */
 	uint64_t lease_ms, known_ids;
 	const char *level;
+	const char *keep; /* NULL: not given */
 	const char *queues[PETAL_LOG_QUEUES_MAX];
 	/* The values of --queue, which may have settings behind the names. */
 	const char *specs[PETAL_LOG_QUEUES_MAX];
@@ -62,13 +65,18 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal ring create NAME [--size SIZE] [--queue QUEUE]... [--level LEVEL]\n"
 	      "                              [--slots N] [--lease-ms MS] [--known-ids N]\n"
+	      "                              [--keep KEEP]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
+	      "       petal ring keep NAME [--queue QUEUE] KEEP [--yes]\n"
+	      "       petal ring follow NAME [--queue QUEUE] GROUP --from NAME|TIME|start\n"
 	      "       petal ring delete NAME [--yes]\n"
 	      "       petal ring list [--json|--metrics]\n\n"
 	      "  create   create a ring: one or more queues, of which three nodes keep a copy\n"
 	      "  resize   give a ring more or less memory or slots, while programs use it\n"
 	      "  move     move a copy of a ring, or its primary, while programs use it\n"
+	      "  keep     set for how long a queue keeps its messages, for petal read\n"
+	      "  follow   add a consumer group that begins in the history of a queue\n"
 	      "  delete   delete a ring and its messages\n"
 	      "  list     show the rings, as petal rings does\n\n"
 	      "  --size SIZE     memory for the messages of the ring (default 16M)\n"
@@ -78,15 +86,17 @@ static void usage(FILE *to)
 	      "                  with settings of its own: audit:follows=jobs:lease_ms=500\n"
 	      "  --lease-ms MS   how long a worker may keep a message (default 60000)\n"
 	      "  --known-ids N   ids that each queue remembers (default up to 16384)\n"
+	      "  --keep KEEP     keep messages by age or size: 7d, 100G, 7d,100G or off\n"
 	      "  --level LEVEL   level that each message must reach before a worker gets it:\n"
 	      "                  mem2 (default), mem3, disk2 or disk3\n"
-	      "  --from NODE     member that gives up its copy, by name or number\n"
+	      "  --from NODE     member that gives up its copy, by name or number;\n"
+	      "                  for follow: the first message, as for petal read\n"
 	      "  --to NODE       node that gets this copy\n"
 	      "  --primary NODE  member that becomes the primary\n"
-	      "  --yes           delete the ring even if messages wait in it\n"
+	      "  --yes           delete the ring even if messages wait in it, or a history\n"
 	      "  --dir DIR       directory of the node (default " CLI_DIR_DEFAULT
 	      ");\n"
-	      "                  without it, create asks the nodes in $PETAL_URL, if that is set\n",
+	      "                  without it, create, keep and follow use $PETAL_URL, if set\n",
 	      to);
 }
 
@@ -195,6 +205,7 @@ static int read_change(int argc, char **argv, const char *letters,
 		{ "slots", .text = &slots },
 		{ "lease-ms", .text = &lease },
 		{ "known-ids", .text = &ids },
+		{ "keep", .text = &c->keep },
 	};
 	struct cli_option options[CLI_OPTIONS_MAX] = { { "dir",
 							 .text = &c->dir } };
@@ -357,6 +368,53 @@ static int request(struct change *c, json_t *object)
 
 /* Create. */
 
+static struct petal_retention retention_of(const json_t *queue)
+{
+	return (struct petal_retention){
+		(uint64_t)json_integer_value(json_object_get(queue, "keep_ms")),
+		(uint64_t)json_integer_value(
+			json_object_get(queue, "keep_bytes")),
+	};
+}
+
+/* Applies --keep to the queues that follow none, and have no setting of their own. */
+static bool add_keep(const struct change *c, json_t *queues)
+{
+	struct petal_retention retention;
+
+	if (!petal_retention_parse(c->keep, strlen(c->keep), &retention))
+		return !complain("--keep", c->keep, PETAL_RETENTION_EXPECTED);
+	for (unsigned i = 0; i < c->queue_count; i++) {
+		json_t *queue = json_array_get(queues, i);
+
+		if (c->follows[i] == NULL)
+			json_object_update_missing_new(
+				queue, json_pack("{s:I, s:I}", "keep_ms",
+						 (json_int_t)retention.ms,
+						 "keep_bytes",
+						 (json_int_t)retention.bytes));
+	}
+	return true;
+}
+
+/* A node before 0.4.0 ignores the histories of a new ring, but refuses this request. */
+static int confirm_keep(const struct change *c, const json_t *queues)
+{
+	char text[PETAL_RETENTION_TEXT_BYTES];
+
+	for (unsigned i = 0; i < c->queue_count; i++) {
+		struct petal_retention retention =
+			retention_of(json_array_get(queues, i));
+
+		if (petal_retention_is_on(retention) &&
+		    cli_keep_set(c->url != NULL ? NULL : c->dir, c->name,
+				 c->queues[i],
+				 petal_retention_text(retention, text)) != 0)
+			return -EINVAL;
+	}
+	return 0;
+}
+
 /* Returns NULL after a sentence. */
 static json_t *make_request(struct change *c)
 {
@@ -387,7 +445,10 @@ static json_t *make_request(struct change *c)
 
 		c->follows[i] = number == 0 ? NULL : c->queues[number - 1];
 	}
-	return object;
+	if (c->keep == NULL || add_keep(c, json_object_get(object, "queues")))
+		return object;
+	json_decref(object);
+	return NULL;
 }
 
 static bool fits_line(const char *nodes)
@@ -550,7 +611,10 @@ static int create(int argc, char **argv)
 		json_decref(object);
 		return code;
 	}
-	err = request(&c, object);
+	err = request(&c, json_incref(object));
+	if (err == 0)
+		err = confirm_keep(&c, json_object_get(object, "queues"));
+	json_decref(object);
 	if (err == 0)
 		print_made(&c);
 	else if (err == -EEXIST)
@@ -786,6 +850,16 @@ static int move(int argc, char **argv)
 	return 2;
 }
 
+static int keep(int argc, char **argv)
+{
+	return cli_keep(argc, argv, usage);
+}
+
+static int follow(int argc, char **argv)
+{
+	return cli_keep_follow(argc, argv, usage);
+}
+
 /* Which command. */
 
 static int list(int argc, char **argv)
@@ -807,8 +881,10 @@ int cli_ring(int argc, char **argv)
 {
 	static char command[] = "petal ring";
 	static const struct cli_verb verbs[] = {
-		{ "create", create }, { "resize", resize }, { "move", move },
-		{ "delete", delete }, { "list", list },     { NULL, NULL },
+		{ "create", create }, { "resize", resize },
+		{ "move", move },     { "keep", keep },
+		{ "follow", follow }, { "delete", delete },
+		{ "list", list },     { NULL, NULL },
 	};
 	static const struct cli_verbs ring = {
 		.command = command,

@@ -10,6 +10,7 @@
 
 #include <jansson.h>
 
+#include "fabric/backup/chain.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
@@ -19,6 +20,7 @@
 #include "fabric/pipeline/call.h"
 #include "fabric/pipeline/link.h"
 #include "fabric/pipeline/why.h"
+#include "fabric/config/retention.h"
 #include "fabric/program/access.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
@@ -786,6 +788,25 @@ static void print_followers(const json_t *ring)
 	}
 }
 
+static void print_history(const char *queue, const json_t *history)
+{
+	const struct petal_retention retention = {
+		(uint64_t)number(history, "keep_ms"),
+		(uint64_t)number(history, "keep_bytes"),
+	};
+	char keep[PETAL_RETENTION_TEXT_BYTES], time[BACKUP_TIME_BYTES];
+
+	printf("  %s keeps %s, and has a history of %" PRId64 " messages",
+	       queue, petal_retention_text(retention, keep),
+	       number(history, "messages"));
+	if (number(history, "messages") > 0)
+		printf(" in %" PRId64 " MiB, since %s",
+		       (number(history, "bytes") + (1 << 20) - 1) >> 20,
+		       backup_time_text((uint64_t)number(history, "oldest_ms"),
+					time));
+	putchar('\n');
+}
+
 static void print_late(const json_t *ring)
 {
 	json_t *queue, *member;
@@ -794,6 +815,9 @@ static void print_late(const json_t *ring)
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const json_t *disk = json_object_get(queue, "on_disk");
 
+		if (json_object_get(queue, "history") != NULL)
+			print_history(text(queue, "name"),
+				      json_object_get(queue, "history"));
 		if (disk != NULL)
 			printf("  %s has %" PRId64
 			       " messages on disk, in %" PRId64 " MiB\n",

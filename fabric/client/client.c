@@ -744,6 +744,8 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0 &&
 	    client->settings.front == NULL)
 		client->served[call->queue - 1].waiting--;
+	if (call->verb == PETAL_CLIENT_READ && result > 0)
+		client_read_on(call, call->messages[result - 1]);
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
 	client->calls--;
 	state->stage = ENDED;
@@ -788,7 +790,7 @@ bool client_await_epoch(struct petal_client *client,
 	struct client_state *state = client_state(call);
 	unsigned looks = state->late_looks;
 
-	if ((call->verb != PETAL_CLIENT_TAKE && !client_reads_states(call)) ||
+	if ((call->verb != PETAL_CLIENT_TAKE && !client_only_reads(call)) ||
 	    state->is_cancelled || looks == 14)
 		return false;
 	state->late_looks++;
@@ -821,7 +823,7 @@ static const char *fault_of(const struct petal_client *client,
 	if (call->size < sizeof(*call))
 		return "the call's field size is not set";
 	if (call->verb < PETAL_CLIENT_FORWARD ||
-	    (call->verb > PETAL_CLIENT_DISOWN && !client_reads_states(call)))
+	    (call->verb > PETAL_CLIENT_DISOWN && !client_only_reads(call)))
 		return "the call has an unknown verb";
 	if ((call->flags &
 	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
@@ -843,6 +845,10 @@ static const char *fault_of(const struct petal_client *client,
 		return "a list of the call is NULL";
 	if (call->verb == PETAL_CLIENT_TAKE && call->most == 0)
 		return "a take must ask for at least one message";
+	if (call->verb == PETAL_CLIENT_READ && call->most == 0)
+		return "a read must ask for at least one message";
+	if (call->verb == PETAL_CLIENT_READ && !client_has_position(call))
+		return CLIENT_NO_POSITION;
 	if (call->verb == PETAL_CLIENT_SCAN && call->most == 0)
 		return "a scan must ask for at least one state";
 	if (call->verb == PETAL_CLIENT_GET && call->until > PETAL_STATE_EXISTS)

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fabric/client/private.h"
+#include "fabric/config/retention.h"
 #include "shm/clock.h"
 
 /* A node may need a moment to learn of a new ring. */
@@ -45,6 +46,19 @@ static unsigned number_of(const struct petal_spec *spec, const char *name)
 	return 0;
 }
 
+static bool set_keep(const char *value, json_t *queue)
+{
+	struct petal_retention retention;
+
+	return petal_retention_parse(value, strcspn(value, ":"), &retention) &&
+	       json_object_set_new(queue, "keep_ms",
+				   json_integer((json_int_t)retention.ms)) ==
+		       0 &&
+	       json_object_set_new(queue, "keep_bytes",
+				   json_integer((json_int_t)retention.bytes)) ==
+		       0;
+}
+
 /* Applies one KEY=VALUE. The node checks the ranges. */
 static bool set_option(const struct petal_spec *spec, const char *option,
 		       json_t *queue)
@@ -59,6 +73,8 @@ static bool set_option(const struct petal_spec *spec, const char *option,
 		{ "follows=", "follows", 0 },
 	};
 
+	if (strncmp(option, "keep=", 5) == 0)
+		return set_keep(option + 5, queue);
 	if (is_named(option, "state=yes") || is_named(option, "state=no"))
 		return json_object_set_new(queue, "state",
 					   json_boolean(is_named(
@@ -107,7 +123,7 @@ static int add_queue(const struct petal_spec *spec, const char *text,
 				ret_text,
 				"a queue is '%.200s', expected its name, "
 				"and then :slots=N, :lease_ms=N, "
-				":known_ids=N, :state=yes or :follows=QUEUE",
+				":known_ids=N, :state=yes, :keep=7d,100G or :follows=QUEUE",
 				text);
 	}
 	return 0;
@@ -227,15 +243,11 @@ static int await_ring(struct petal_client *client, uint64_t deadline_ns)
 	}
 }
 
-int petal_client_create(struct petal_client *client,
-			const struct petal_spec *spec, uint64_t deadline_ns)
+static int create(struct petal_client *client, const struct petal_spec *spec,
+		  uint64_t deadline_ns)
 {
-	const struct petal_spec usual = PETAL_SPEC_DEFAULTS;
-	int err;
+	int err = create_or_compare(client, spec, deadline_ns);
 
-	if (spec == NULL)
-		spec = &usual;
-	err = create_or_compare(client, spec, deadline_ns);
 	if (err != -EEXIST || (spec->flags & PETAL_SPEC_EXCLUSIVE) != 0)
 		return err < 0 ? err : await_ring(client, deadline_ns);
 	/* Another program was faster, so a second request compares its ring. */
@@ -244,6 +256,30 @@ int petal_client_create(struct petal_client *client,
 		err = create_or_compare(client, spec, deadline_ns);
 	/* Nodes of 0.2.0 compare nothing. */
 	return err == -EEXIST ? 0 : err;
+}
+
+/* The ring may have existed, and nodes before 0.4.0 ignore a history in the request. */
+static int begin_history(struct petal_client *client, const char *queue,
+			 uint64_t deadline_ns)
+{
+	const char *keep = strstr(queue, ":keep=");
+
+	if (keep == NULL || is_named(keep += strlen(":keep="), "off"))
+		return 0;
+	return client_keep(client, queue, keep, strcspn(keep, ":"), true,
+			   deadline_ns);
+}
+
+int petal_client_create(struct petal_client *client,
+			const struct petal_spec *spec, uint64_t deadline_ns)
+{
+	const struct petal_spec usual = PETAL_SPEC_DEFAULTS;
+	int err = create(client, spec == NULL ? &usual : spec, deadline_ns);
+
+	for (unsigned i = 0; err == 0 && spec != NULL && i < spec->queue_count;
+	     i++)
+		err = begin_history(client, spec->queues[i], deadline_ns);
+	return err;
 }
 
 int petal_client_delete(struct petal_client *client, const char *ring,

@@ -221,6 +221,7 @@ const struct frame_call *frame_call_read(const struct frame *frame,
 
 	if (!head || head->verb < PETAL_CLIENT_FORWARD ||
 	    (head->verb > CLIENT_OUTCOME && head->verb != PETAL_CLIENT_GET &&
+	     head->verb != PETAL_CLIENT_READ &&
 	     head->verb != PETAL_CLIENT_SCAN) ||
 	    head->tag >= FRAME_TAGS ||
 	    head->receipt_count > PETAL_CLIENT_RECEIPTS_MAX ||
@@ -369,6 +370,10 @@ static void take_message(struct reader *reader, uint64_t now_ns,
 		.ends = head->ends,
 		.receipt = head->receipt,
 	};
+	if (head->flags & FRAME_HAS_TIME) {
+		ret_message->time_ns = head->left_ns;
+		ret_message->lapse_ns = 0;
+	}
 	ret_message->bytes = take(reader, head->length);
 	if (head->flags & FRAME_HAS_STATE) {
 		const uint64_t *length = take(reader, sizeof(*length));
@@ -425,6 +430,10 @@ void *frame_message_write(void *to, const struct petal_client_message *message,
 			 (message->state ? FRAME_HAS_STATE : 0),
 		.ends = message->ends,
 	};
+	if (message->time_ns != 0) {
+		head->flags |= FRAME_HAS_TIME;
+		head->left_ns = message->time_ns;
+	}
 	if (message->lapse_ns != 0)
 		head->left_ns = message->lapse_ns > now_ns
 					? message->lapse_ns - now_ns

@@ -148,6 +148,8 @@ static inline bool frame_is_named(const struct frame_name *name)
 #define FRAME_HAS_SPAN 4u
 /* A message's bytes are followed by the length of its state, in 8 bytes, and by the state. */
 #define FRAME_HAS_STATE 8u
+/* A message is from a history, and its left_ns is its time. */
+#define FRAME_HAS_TIME 16u
 
 struct frame_output {
 	uint32_t length;
@@ -192,7 +194,7 @@ enum frame_kind {
 	FRAME_PUTS,   /* forwards without receipts */
 	FRAME_PASSES, /* forwards with receipts and outputs */
 	FRAME_ACKS,   /* other calls with receipts */
-	FRAME_WAITS,  /* take, get, scan, await, drain and outcome */
+	FRAME_WAITS,  /* take, read, get, scan, await, drain and outcome */
 	FRAME_ASKS,   /* look and ask */
 	FRAME_KINDS,
 };

@@ -10,6 +10,8 @@ client_sources = files(
   'frame.c',
   'heartbeat.c',
   'held.c',
+  'history.c',
+  'keep.c',
   'inquiry.c',
   'states.c',
   'leases.c',

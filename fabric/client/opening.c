@@ -72,6 +72,11 @@ static bool is_cut_off(const struct opening *opening)
 	       !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
 }
 
+bool opening_is_primary(const struct opening *opening)
+{
+	return !opening->is_lost && !is_cut_off(opening);
+}
+
 /* Questions to petald. */
 
 /* petal_ring_message_name() may use the connection, too, and then drops our answer. */
@@ -437,6 +442,9 @@ static void try_call(struct opening *opening, struct petal_client_call *call)
 		has_ended = look_at_fate(opening, call);
 	else if (call->verb == PETAL_CLIENT_TAKE)
 		has_ended = opening_retake(opening, call);
+	else if (call->verb == PETAL_CLIENT_READ)
+		has_ended =
+			opening_read_history(opening, call, may_ask(opening));
 	else if (client_reads_states(call))
 		has_ended = opening_read(opening, call);
 	else
@@ -471,6 +479,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		return;
 	else if (call->verb == CLIENT_OUTCOME)
 		on_outcome(opening, call, answer);
+	else if (call->verb == PETAL_CLIENT_READ)
+		opening_history_answered(opening, call, answer);
 	else if (call->verb == PETAL_CLIENT_LOOK)
 		opening_cut_read(opening, call, answer);
 	else if (json_is_false(json_object_get(answer->object, "waits")))
@@ -616,7 +626,8 @@ static void opening_start(struct client_backend *backend,
 	} else if (call->verb == CLIENT_OUTCOME) {
 		opening->is_due = true;
 		opening_enter(&opening->outcomes, call);
-	} else if ((is_watch || call->verb == PETAL_CLIENT_TAKE) &&
+	} else if ((is_watch || call->verb == PETAL_CLIENT_TAKE ||
+		    call->verb == PETAL_CLIENT_READ) &&
 		   !opening_has_queue(opening, call->queue)) {
 		opening_refuse(opening, call, call->queue);
 	} else if (call->verb == PETAL_CLIENT_TAKE &&
@@ -755,6 +766,10 @@ static void opening_expire(struct client_backend *backend,
 {
 	struct opening *opening = opening_of(backend);
 
+	if (call->verb == PETAL_CLIENT_READ) {
+		opening_expire_history(opening, call);
+		return;
+	}
 	if (opening->asker == call)
 		opening->asker = NULL;
 	if (postpone(opening, call))
@@ -843,6 +858,7 @@ static void opening_close(struct client_backend *backend,
 	untake_all(opening, &opening->levels[PETAL_LEVEL_MEM2]);
 	for_each_list(opening, calls, client_list_splice);
 	opening_close_states(opening, calls);
+	opening_close_history(opening);
 	client_timer(client, &opening->poll, PETAL_CLOCK_NEVER);
 	client_timer(client, &opening->alive, PETAL_CLOCK_NEVER);
 	client_unwatch(client, &opening->signal);

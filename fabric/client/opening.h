@@ -16,6 +16,7 @@
  *    cut.c        the log, for a backup
  *    leases.c     take, extend and release; receipts
  *    states.c     get and scan; timers
+ *    history.c    read
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
  * (fabric/protocol/wants.h). The backend polls for all else: for room in a full ring, for fates,
@@ -77,7 +78,8 @@ struct opening {
 	struct client_list inquiries; /* named forwards, in their order */
 	bool is_inquiring;            /* the last request was for these */
 
-	struct opening_copy *copy; /* of a long cut; NULL: none */
+	struct opening_copy *copy;       /* of a long cut; NULL: none */
+	struct opening_sources *sources; /* of reads; NULL: there was none */
 
 	struct opening_waiters
 		*waiters;   /* gets that wait for a value; NULL: none did */
@@ -166,6 +168,8 @@ void opening_end(struct opening *opening, struct petal_client_call *call,
 void opening_refuse(struct opening *opening, struct petal_client_call *call,
 		    uint32_t queue);
 void opening_lose(struct opening *opening, const char *why);
+/* Whether no other node can be the primary by now. */
+bool opening_is_primary(const struct opening *opening);
 /* Sends and releases a request that waits for a disk, unless another request is in flight. */
 void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
 		      json_t *request);
@@ -199,6 +203,18 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call);
 void opening_cut_read(struct opening *opening, struct petal_client_call *call,
 		      const struct client_answer *answer);
 void opening_drop_copy(struct opening *opening);
+
+/* history.c */
+
+/* Serves a read. Returns false if the call has to be tried again. */
+bool opening_read_history(struct opening *opening,
+			  struct petal_client_call *call, bool may_ask);
+void opening_history_answered(struct opening *opening,
+			      struct petal_client_call *call,
+			      struct client_answer *answer);
+void opening_expire_history(struct opening *opening,
+			    struct petal_client_call *call);
+void opening_close_history(struct opening *opening);
 
 /* states.c */
 

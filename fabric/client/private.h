@@ -225,6 +225,32 @@ static inline bool client_reads_states(const struct petal_client_call *call)
 	       call->verb == PETAL_CLIENT_SCAN;
 }
 
+/* Whether a call returns messages without leases. */
+static inline bool client_only_reads(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_READ || client_reads_states(call);
+}
+
+static inline bool client_has_position(const struct petal_client_call *call)
+{
+	return call->lsn >> 55 == 0 && call->index <= UINT8_MAX &&
+	       call->for_ns <= INT64_MAX;
+}
+
+#define CLIENT_NO_POSITION \
+	"expected the position of a message, a time, or zeros"
+#define CLIENT_NO_HISTORY \
+	"a node before 0.4.0 serves the ring, and has no histories"
+
+/* Moves the position of a read behind a message. */
+static inline void client_read_on(struct petal_client_call *call,
+				  const struct petal_client_message *message)
+{
+	call->lsn = message->lsn + (message->index >= UINT8_MAX);
+	call->index = (message->index + 1) & UINT8_MAX;
+	call->for_ns = 0;
+}
+
 bool client_receipt_is_detached(const struct petal_receipt *receipt);
 bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
 uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);
@@ -418,6 +444,11 @@ int client_settings_read(struct petal_client *client, const char *address,
 const char *client_settings_path(const struct client_settings *settings,
 				 const char *dir, char *room);
 void client_settings_free(struct client_settings *settings);
+
+/* keep.c. As petal_client_keep(). @is_default: a queue that has a history keeps its setting. */
+int client_keep(struct petal_client *client, const char *queue,
+		const char *keep, size_t length, bool is_default,
+		uint64_t deadline_ns);
 
 /* near.c. Returns 0 or -ENOMEM. */
 int client_near_open(struct petal_client *client,

@@ -860,6 +860,7 @@ static int on_state(struct session *session, const struct frame *frame,
 static bool is_unfinished(const struct petal_client_call *call, int result)
 {
 	if (call->verb == PETAL_CLIENT_TAKE ||
+	    call->verb == PETAL_CLIENT_READ ||
 	    (call->verb == PETAL_CLIENT_GET && call->until != 0))
 		return result == 0 || result == -ETIMEDOUT;
 	if (call->verb == PETAL_CLIENT_AWAIT)
@@ -878,7 +879,8 @@ static bool must_repeat(const struct petal_client *client,
 	return errand_of(call)->kind == FRAME_WAITS &&
 	       is_unfinished(call, result) &&
 	       (now_ns < call->deadline_ns ||
-		(call->verb == PETAL_CLIENT_TAKE &&
+		((call->verb == PETAL_CLIENT_TAKE ||
+		  call->verb == PETAL_CLIENT_READ) &&
 		 errand_of(call)->is_recalled)) &&
 	       !client_state(call)->is_cancelled;
 }
@@ -900,7 +902,7 @@ static bool fits(const struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_TAKE)
 		return answer->message_count == answer->result &&
 		       answer->message_count <= call->most;
-	if (client_reads_states(call))
+	if (client_only_reads(call))
 		return answer->message_count == answer->result &&
 		       answer->message_count <= (call->verb == PETAL_CLIENT_GET
 							 ? 1
@@ -961,7 +963,7 @@ static int on_answer(struct session *session, const struct frame *frame,
 	for (unsigned i = 0; i < answer->message_count; i++)
 		list[i] = &messages[i];
 	session->has_delivered |= answer->message_count > 0 &&
-				  !client_reads_states(call);
+				  !client_only_reads(call);
 	if (call->verb == PETAL_CLIENT_SCAN && answer->result >= 0)
 		call->cursor = answer->lsn;
 	if (call->verb == PETAL_CLIENT_FORWARD ||
@@ -975,7 +977,7 @@ static int on_answer(struct session *session, const struct frame *frame,
 		client_wait_for(client, 0, NULL);
 	}
 	client_state(call)->is_unread =
-		answer->message_count > 0 && !client_reads_states(call) &&
+		answer->message_count > 0 && !client_only_reads(call) &&
 		session->gap_ns > errand_of(call)->sent_ns + CLIENT_UNREAD_NS;
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
@@ -1220,9 +1222,14 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 		session->answer_ns = now_ns;
 	if (now_ns >= remote->small_window_ns)
 		remote->small_window_ns = 0;
-	while ((call = next_call(remote)) != NULL &&
-	       send_call(session, call, now_ns))
-		;
+	while ((call = next_call(remote)) != NULL) {
+		if (call->verb == PETAL_CLIENT_READ &&
+		    !(session->dial.line.theirs.flags & FRAME_SCOUTS))
+			client_end(remote->backend.client, call, -EOPNOTSUPP,
+				   CLIENT_NO_HISTORY);
+		else if (!send_call(session, call, now_ns))
+			break;
+	}
 	if (!session->has_ring && !session->is_reaching &&
 	    remote->book.hello.ring[0] &&
 	    has_calls(remote->waiting, FRAME_KINDS)) {
@@ -1359,8 +1366,7 @@ static void remote_expire(struct client_backend *backend,
 	uint64_t now_ns = petal_clock_now_ns();
 	/* A take looks at its queue once, so it waits a moment for a connection. */
 	bool is_early =
-		(call->verb == PETAL_CLIENT_TAKE ||
-		 client_reads_states(call)) &&
+		(call->verb == PETAL_CLIENT_TAKE || client_only_reads(call)) &&
 		!is_cancelled && remote->failures < remote->book.host_count &&
 		remote->lost == 0 && now_ns < remote->begun_ns + EARLY_NS;
 

@@ -145,7 +145,8 @@ static int open_one(struct petal_client *client, struct petal_secret *secret,
 				  &opened->origin);
 	if (err < 0) {
 		free(opened);
-		refuse(client, &message, &taken->receipt, err);
+		if (taken->time_ns == 0)
+			refuse(client, &message, &taken->receipt, err);
 		client_fail(client, 0, "message %s is refused: %s", taken->name,
 			    petal_secret_reason(err));
 		return -EBADMSG;
@@ -174,6 +175,13 @@ static void on_taken(struct petal_client_call *call)
 		if (err == 0) {
 			messages[count] = &opened[count]->message;
 			count++;
+		} else if (call->verb == PETAL_CLIENT_READ) {
+			/* A reader gets each refusal by itself, after the messages before it. */
+			call->lsn = call->messages[i]->lsn;
+			call->index = call->messages[i]->index;
+			if (count == 0 && err == -EBADMSG)
+				client_read_on(call, call->messages[i]);
+			break;
 		}
 	}
 	if (count > 0) {
@@ -307,7 +315,8 @@ int client_sealing_start(struct petal_client *client,
 
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		return start_forward(client, sealing, call);
-	if (call->verb != PETAL_CLIENT_TAKE ||
+	if ((call->verb != PETAL_CLIENT_TAKE &&
+	     call->verb != PETAL_CLIENT_READ) ||
 	    find(sealing, call->queue) == NULL)
 		return 0;
 	wrap = malloc(sizeof(*wrap));

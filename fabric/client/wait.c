@@ -99,12 +99,16 @@ struct client_copy *client_copy_make(const struct petal_client_message *message)
 
 /* Returns the number of copies. The other messages come again when their leases end. */
 static int keep_messages(struct client_kept *kept,
-			 const struct petal_client_call *call)
+			 struct petal_client_call *call)
 {
 	client_copies_free(&kept->taken);
 	for (int i = 0; i < call->result; i++) {
 		struct client_copy *copy = client_copy_make(call->messages[i]);
 
+		if (copy == NULL && call->verb == PETAL_CLIENT_READ) {
+			call->lsn = call->messages[i]->lsn;
+			call->index = call->messages[i]->index;
+		}
 		if (copy == NULL)
 			return i > 0 ? i : -ENOMEM;
 		client_list_move(&kept->taken, &copy->link);
@@ -118,7 +122,7 @@ static void on_done(struct petal_client_call *call)
 	struct waiter *waiter = call->context;
 	struct client_kept *kept = *client_kept(waiter->client);
 
-	if ((call->verb == PETAL_CLIENT_TAKE || client_reads_states(call)) &&
+	if ((call->verb == PETAL_CLIENT_TAKE || client_only_reads(call)) &&
 	    call->result > 0) {
 		call->result = keep_messages(kept, call);
 		call->messages = kept->messages;
@@ -146,6 +150,7 @@ static bool did_nothing(const struct petal_client_call *call)
 	case PETAL_CLIENT_FORWARD:
 		return call->result == -EAGAIN;
 	case PETAL_CLIENT_TAKE:
+	case PETAL_CLIENT_READ:
 		return call->result == 0 || call->result == -ETIMEDOUT;
 	case PETAL_CLIENT_AWAIT:
 		return call->result >= 0 && call->result < (int)call->until;
@@ -285,6 +290,32 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 
 	for (int i = 0; i < count; i++)
 		ret_messages[i] = call.messages[i];
+	return count;
+}
+
+int petal_client_read(struct petal_client *client, uint32_t queue,
+		      struct petal_position *position, unsigned most,
+		      uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_READ,
+		.deadline_ns = deadline_ns,
+		.queue = queue,
+		.most = most,
+		.for_ns = position->time_ns,
+		.index = position->index,
+		.lsn = position->lsn,
+	};
+	int count = petal_client_run(client, &call);
+
+	for (int i = 0; i < count; i++)
+		ret_messages[i] = call.messages[i];
+	if (count > 0 || count == -EBADMSG)
+		*position = (struct petal_position){ .lsn = call.lsn,
+						     .index = call.index,
+						     .time_ns = call.for_ns };
 	return count;
 }
 

@@ -330,7 +330,7 @@ static void answer(struct native_call *one, int result, const char *text)
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
 	}
-	if (client_reads_states(&one->call) && result > 0) {
+	if (client_only_reads(&one->call) && result > 0) {
 		result = pack_states(one, result, &length);
 		count = result > 0 ? (unsigned)result : 0;
 	}
@@ -554,7 +554,7 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	    !front_backup_allows(caller->native->parts->store,
 				 caller->key->rights, caller->hello.ring))
 		return refuse_backup(caller->key, caller->hello.ring, why);
-	if (call->verb == PETAL_CLIENT_TAKE || client_reads_states(call))
+	if (call->verb == PETAL_CLIENT_TAKE || client_only_reads(call))
 		return check_queue(caller, FRONT_TAKE, call->queue, why);
 	if (call->verb == PETAL_CLIENT_AWAIT ||
 	    call->verb == PETAL_CLIENT_DRAIN)

@@ -161,6 +161,12 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	another queue. If an existing ring has another value, *petal run* refuses the pipeline.
 	Default: the queue follows no other queue.
 
+*keep* = _AGE_ | _SIZE_ | _AGE_,_SIZE_ | off
+	Keep a history of the queue's messages for *petal read*, such as _7d_, _100G_ or _7d,100G_.
+	*petal run* also gives the value to an existing ring, and follows a change of the file.
+	_off_ deletes the history. The queue must not follow another one. Default: a new queue keeps
+	none, and an existing one keeps its setting.
+
 *key* = _FILE_
 	The key file with which the messages of this queue are sealed: see *SEALED QUEUES*. A
 	relative path begins in the directory of the pipeline's file. A queue that follows another
@@ -559,6 +565,9 @@ Both queues share one copy of each message, which stays in the memory until both
 finished the message. So if one group has no running workers, its messages fill the *memory* of all
 queues. A message that is put into _audit_ itself, for example by *petal take --back* _FILE_ _dead_,
 does not go to _orders_.
+
+If _orders_ has *keep*, a group can be added later, and begin in the past: run *petal ring follow*
+(see *petal*(1)), and then add the group to the file.
 
 # VERSIONS
 

@@ -20,10 +20,12 @@ _SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [_DIR_]
 *petal* *ready* [*--dir* _DIR_]
 
 *petal* *ring* *create* [*--size* _SIZE_] [*--queue* _QUEUE_]... [*--level* _LEVEL_] [*--slots*
-_N_] [*--dir* _DIR_] _NAME_++
+_N_] [*--keep* _KEEP_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
 _NAME_++
 *petal* *ring* *move* [*--from* _NODE_ *--to* _NODE_] [*--primary* _NODE_] [*--dir* _DIR_] _NAME_++
+*petal* *ring* *keep* [*--queue* _QUEUE_] [*--yes*] [*--dir* _DIR_] _NAME_ _KEEP_++
+*petal* *ring* *follow* [*--queue* _QUEUE_] *--from* _FROM_ [*--dir* _DIR_] _NAME_ _GROUP_++
 *petal* *ring* *delete* [*--yes*] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *list* [*--dir* _DIR_ | _FILE_] [*--json* | *--metrics*]
 
@@ -104,6 +106,9 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
 *--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
+*petal* *read* *--from* _FROM_ [*--follow*] [*--json*] [*--count* _N_] [*--url* _URL_]
+[*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+
 *petal* *send* [*--id* _ID_] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *ask* [*--id* _ID_] [*--json*] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *actors* [*--json*] [_OPTION_]... _RING_ [_KIND_ | _KIND_/_NAME_]
@@ -173,6 +178,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 :  put lines into a queue
 |  *take*
 :  print the messages of a queue, and remove them from the queue
+|  *read*
+:  print the messages that a queue has kept
 |  *send*, *ask*
 :  send a message to a durable actor, and with *ask* print its answer
 |  *actors*
@@ -400,6 +407,8 @@ _FILE_
 	- late_bytes (bytes that were written to the ring from the first late message on)
 	- disk_messages (messages of the backlog on disk)
 	- disk_bytes (size of this backlog on the disk of each member)
+	- history_messages, history_bytes, history_oldest_timestamp_seconds (the history, and the
+	  time of its oldest message; only for a queue that keeps one)
 	- states, state_bytes (keys that have a state, and the size of these states; only for a
 	  queue that keeps states)
 	- dropped_messages_total (dropped, because the queue knew their id)
@@ -441,8 +450,9 @@ another node of the same domain that is the primary of fewer rings. You do not n
 a pipeline, because the first *petal run* creates the ring of the pipeline. If the ring exists, the
 command changes nothing, prints the pipeline file of that ring, and ends with status 1.
 
-If *PETAL_URL* is set and *--dir* is not given, *create* asks the nodes of this variable. That needs
-a client key with the right _manage_ for the ring. The other commands ask a node of this host.
+If *PETAL_URL* is set and *--dir* is not given, *create*, *keep* and *follow* ask the nodes of this
+variable. That needs a client key with the right _manage_ for the ring. The other commands ask a
+node of this host.
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
@@ -474,6 +484,21 @@ a client key with the right _manage_ for the ring. The other commands ask a node
 *--slots* _N_
 	How many messages of each queue can be leased at a time: a power of two from 2 to 1048576.
 	A slot takes up to 116 bytes on each of the three nodes. Default: 4096.
+
+*--keep* _KEEP_
+	Let each queue that follows no other one keep a history, for *petal read*. _KEEP_ is an age
+	such as _7d_ (with s, m, h or d), a size from _64K_ such as _100G_, both as _7d,100G_, or
+	_off_. A queue may have *keep=*_KEEP_ among its own settings. Default: _off_.
+
+*petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
+the queue with the ring's name. A new history begins with the next message. A lower limit deletes
+the messages beyond it at once. _off_ deletes the history, and needs *--yes*. A history needs a
+cluster in which *petal spill on* has run once.
+
+*petal ring follow* _NAME_ _GROUP_ *--from* _FROM_ adds the queue _GROUP_, which follows the queue
+that *--queue* names, or the queue with the ring's name. The group first gets the messages of the
+history from _FROM_ on (see *READ*), under new names, and then all later ones. The history keeps
+these messages until the group has them. If the group exists, nothing changes.
 
 *petal ring resize* _NAME_ *--slots* _N_ changes this number for each queue of the ring, or for
 the queues that *--queue* names. The members must have the memory.
@@ -1087,7 +1112,7 @@ encrypted in the registry and between the nodes, once all nodes run 0.4.0.
 	Delete the key with this name or this id.
 
 *--put* _PATTERN_, *--take* _PATTERN_, *--manage* _PATTERN_, *--all* _PATTERN_
-	Let the key put messages; take and acknowledge them; create, change, purge and delete
+	Let the key put messages; take, acknowledge and read them; create, change, purge and delete
 	queues; or do all that. A _PATTERN_ is _RING_/_QUEUE_, _RING_ for all its queues, or
 	sqs:_NAME_ for a queue of SQS. In a name, \* stands for any characters. A \* alone
 	stands for all queues.
@@ -1689,6 +1714,31 @@ These messages stay in the queue, unless you use one of these options:
 
 *--remove*
 	Remove the messages.
+
+# READ
+
+*petal read* _FILE_ _QUEUE_ prints the history of a queue in its order, as *petal take* prints
+messages. It takes no lease and removes nothing. The queue needs *keep*: see *RING*. The command
+goes on through failovers. It ends with status 1 if its next message has expired, or if the key of a
+sealed queue does not open a message.
+
+*--from* _FROM_
+	Where to begin: with the message of this name; at a time such as _2027-01-31T12:00Z_, which
+	is local without the Z; at an age such as _2h_; _now_; or at the _start_ of the history.
+
+*--follow*
+	Wait for more messages at the end.
+
+*--json*
+	Print an object on each line, with the _name_, the _time_ and the _key_ of the message. The
+	key is a number in a string, or null. The bytes are in _text_ if they are UTF-8, and
+	otherwise in _base64_. A message may also have a _trace_ and an _originator_.
+
+*--count* _N_
+	Read at most _N_ messages.
+
+*--url* _URL_, *--patience* _SECONDS_
+	See *NODES OF A PIPELINE*.
 
 # SEND, ASK AND ACTORS
 

@@ -737,6 +737,9 @@ Each queue has a _name_, and these numbers of messages:
 :  ready messages that wait for one of the queue's _slots_
 |  _on_disk_
 :  as for the ring. The other counts include these messages
+|  _history_
+:  only if the queue keeps one: its _keep_ms_ and _keep_bytes_, its _messages_, _bytes_ and _packs_,
+   and the time of its oldest message as _oldest_ms_ since 1970
 |  _late_bytes_
 :  bytes that were written to the ring from the first late message on
 |  _leased_
@@ -812,6 +815,7 @@ Only a backup adds _backup_ to a ring:
 	with these keys:
 
 	- _name_: the queue's name, different from those of the ring's other queues.
+	- _keep_ms_, _keep_bytes_: optional, since 0.4.0. See *queue-keep*.
 	- _slots_: how many messages can be ready or leased at a time, a power of two from 2 to
 	  1048576. Default: 4096.
 	- _lease_ns_: how long a taker may keep a message, in nanoseconds, up to 1209600000000000
@@ -924,6 +928,22 @@ Only a backup adds _backup_ to a ring:
 	- ENOMEM: a member has not enough memory for the slots of the queue.
 	- EAGAIN: the ring is being changed, or no other member has all records.
 	- -5009: another node is the primary.
+
+*{"op": "queue-keep", "name": S, "queue": S, "keep_ms": N, "keep_bytes": N}*
+	Set the greatest age and size of a queue's history. 0 is no limit, and two zeros delete the
+	history. With _unless_kept_: true, a queue that has a history keeps its setting. You may
+	send this request to any node. Repeat it while the error is EAGAIN. EBUSY: a group still
+	needs the history.
+
+*{"op": "queue-follow", "name": S, "queue": S, "group": S, "after": N, "from_ns": N}*
+	Add the queue _group_, which follows _queue_ and begins in its history. Its first message is
+	above _after_, which is 256 times an lsn plus an index, and not older than _from_ns_ since
+	1970. Two zeros mean the start. Send and repeat it like *queue-keep*. ERANGE: the message
+	has expired.
+
+*{"op": "history-read", "name": S, "queue": N, "after": N, "from_ns": N}*
+	For the client library, at the primary. The answer has the descriptor of a pack with the
+	next message, or the _end_ of the log if there is none.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. You may send this

@@ -210,6 +210,19 @@ static int read_follows(struct petal_settings *settings, const char *name,
 	return 1;
 }
 
+static int read_keep(struct petal_settings *settings, const char *name,
+		     const char *value,
+		     char ret_keep[PETAL_RETENTION_TEXT_BYTES])
+{
+	struct petal_retention retention;
+
+	if (!petal_retention_parse(value, strlen(value), &retention))
+		return petal_settings_complain(settings, name, value,
+					       PETAL_RETENTION_EXPECTED);
+	petal_retention_text(retention, ret_keep);
+	return 1;
+}
+
 static int read_queue(struct petal_settings *settings, const char *section,
 		      const char *name, const char *value)
 {
@@ -230,6 +243,9 @@ static int read_queue(struct petal_settings *settings, const char *section,
 		return read_ms(settings, name, value, 1, &queue->expires_ns);
 	if (strcmp(name, "known_ids") == 0)
 		return read_known_ids(settings, name, value, queue);
+	if (strcmp(name, "keep") == 0)
+		return read_keep(settings, name, value,
+				 plan->keeps[number - 1]);
 	if (strcmp(name, "follows") == 0)
 		return read_follows(settings, name, value, queue);
 	if (strcmp(name, "level") == 0)
@@ -253,7 +269,7 @@ static int read_queue(struct petal_settings *settings, const char *section,
 		return petal_settings_unknown(
 			settings, "a key of [queue]", name,
 			"level, lease_ms, expire_ms, slots, known_ids, follows, "
-			"key, signers, " CLI_PLAN_QUEUE_SIM_KEYS
+			"keep, key, signers, " CLI_PLAN_QUEUE_SIM_KEYS
 			", alarm_ready or alarm_age_ms");
 	if (petal_settings_number(settings, name, value, 2,
 				  PETAL_QUEUE_SLOTS_MAX, &slots) == 0 ||

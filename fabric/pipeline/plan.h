@@ -12,6 +12,7 @@
 #include "actors/pipeline.h"
 #include "actors/port.h"
 #include "actors/worker/graph.h"
+#include "fabric/config/retention.h"
 #include "fabric/client.h"
 #include "fabric/pipeline/filter.h"
 #include "fabric/ring.h"
@@ -120,6 +121,8 @@ struct cli_plan {
 	bool has_memory; /* the file states it; otherwise the ring sizes itself */
 	struct cli_pipeline pipeline;
 	struct cli_plan_alarm alarms[PETAL_LOG_QUEUES_MAX];
+	/* As for petal_client_keep(); "": the file says nothing. */
+	char keeps[PETAL_LOG_QUEUES_MAX][PETAL_RETENTION_TEXT_BYTES];
 	/* The key file of each queue, absolute; "": its messages are not sealed. */
 	char keys[PETAL_LOG_QUEUES_MAX][PATH_MAX];
 	/* The file of signers of each queue, absolute; "": its messages are not signed. */

@@ -73,6 +73,7 @@ static int merge(struct cli_plan *plan, const struct cli_plan *fresh)
 	struct cli_pipeline *pipeline = &plan->pipeline;
 
 	memcpy(plan->alarms, fresh->alarms, sizeof(plan->alarms));
+	memcpy(plan->keeps, fresh->keeps, sizeof(plan->keeps));
 	for (unsigned i = 0; i < pipeline->worker_count; i++) {
 		struct petal_pipeline_worker *worker = &pipeline->workers[i];
 		unsigned at = place_of(&fresh->pipeline, worker->name);

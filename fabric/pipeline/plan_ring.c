@@ -45,6 +45,7 @@ static void place_queues(const struct cli_plan *plan,
 		to->alarms[i] = (struct cli_plan_alarm){ 0 };
 		to->levels[i] = PETAL_LEVEL_COUNT;
 		to->keys[i][0] = '\0';
+		to->keeps[i][0] = '\0';
 		to->signers[i][0] = '\0';
 		*queue = (struct petal_pipeline_queue){
 			.lease_ns = queues[i].lease_ns,
@@ -57,6 +58,7 @@ static void place_queues(const struct cli_plan *plan,
 		to->alarms[i] = plan->alarms[old - 1];
 		to->levels[i] = plan->levels[old - 1];
 		strcpy(to->keys[i], plan->keys[old - 1]);
+		strcpy(to->keeps[i], plan->keeps[old - 1]);
 		strcpy(to->signers[i], plan->signers[old - 1]);
 	}
 	to->pipeline.queue_count = count;

@@ -322,7 +322,7 @@ static int ask_remote(struct run *run, const char *url, json_t *request)
 static bool is_final(int err)
 {
 	return err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
-	       err == -ENOSPC || err == -EACCES;
+	       err == -ENOSPC || err == -EACCES || err == -PETAL_EVERSION;
 }
 
 /* Only the primary adds a queue, so each host is asked. Returns 0 to look again, or -1. */
@@ -365,6 +365,17 @@ static json_t *make_request(const struct cli_plan *plan)
 	for (uint32_t i = 1; i <= pipeline->queue_count || i == dead; i++)
 		err |= json_array_append_new(
 			list, queue_json(node_queue(queue_at(pipeline, i))));
+	for (unsigned i = 0; i < pipeline->queue_count; i++) {
+		struct petal_retention keep;
+
+		if (petal_retention_parse(plan->keeps[i],
+					  strlen(plan->keeps[i]), &keep))
+			err |= json_object_update_new(
+				json_array_get(list, i),
+				json_pack("{s:I, s:I}", "keep_ms",
+					  (json_int_t)keep.ms, "keep_bytes",
+					  (json_int_t)keep.bytes));
+	}
 	if (err != 0) {
 		json_decref(list);
 		return NULL;
@@ -417,7 +428,7 @@ static int make_ring(struct run *run)
 	petal_node_detach(&node);
 	run->is_made = err == 0 || err == -EEXIST;
 	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
-	    err == -ENOSPC)
+	    err == -ENOSPC || err == -PETAL_EVERSION)
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
 	return 0;
@@ -459,6 +470,30 @@ static void say_ring(const struct run *run)
 			run->plan.ring, run->plan.new_ring);
 }
 
+/* Gives the queues the histories of the file. Returns false if one is refused for good. */
+static bool keep_messages(struct run *run)
+{
+	bool is_possible = true;
+
+	for (unsigned i = 0; i < run->plan.pipeline.queue_count; i++) {
+		const char *queue = run->plan.pipeline.queues[i].name;
+		int err = run->plan.keeps[i][0] == '\0'
+				  ? 0
+				  : petal_client_keep(run->link.client, queue,
+						      run->plan.keeps[i],
+						      petal_clock_now_ns() +
+							      ASK_NS);
+
+		if (err < 0)
+			fprintf(stderr,
+				"petal run: cannot set keep = %s for queue '%s': %s\n",
+				run->plan.keeps[i], queue,
+				petal_client_why(run->link.client));
+		is_possible &= err != -EINVAL && err != -PETAL_EVERSION;
+	}
+	return is_possible;
+}
+
 /* A ring stays as it was made, whatever the file says by now. */
 static int greet(struct run *run)
 {
@@ -480,6 +515,8 @@ static int greet(struct run *run)
 	}
 	if (cli_plan_check(&run->plan, error) < 0)
 		return fail("%s", error);
+	if (!keep_messages(run))
+		return -1;
 	cli_board_post(&run->board, &run->plan);
 	say_ring(run);
 	look_for_programs(run);
@@ -657,6 +694,8 @@ static int follow_file(struct run *run)
 		return 0;
 	cli_board_post(&run->board, &run->plan);
 	expect_messages(run);
+	if (run->attached)
+		keep_messages(run);
 	run->fit_ns = 0;
 	fprintf(stderr, "petal run: '%s' has changed, and was read again\n",
 		run->plan.path);

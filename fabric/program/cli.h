@@ -42,6 +42,7 @@ int cli_ask(int argc, char **argv);
 int cli_actors(int argc, char **argv);
 int cli_put(int argc, char **argv);
 int cli_take(int argc, char **argv);
+int cli_read(int argc, char **argv);
 int cli_graph(int argc, char **argv);
 int cli_sim(int argc, char **argv);
 int cli_sim_figures(int argc, char **argv);

@@ -15,9 +15,8 @@
  * exists once, and each table has a slot for it.
  *
  * A consumer group is a queue that follows another one, and so has all features
- * of a queue. Groups are chosen with the ring, because a later group would need
- * deleted messages. Price: a message takes room until all groups have finished
- * it.
+ * of a queue. A later group begins in a history (history.h). Price: a message
+ * takes room until all groups have finished it.
  *
  * A queue with a full lease table is skipped, and the log is read again for it
  * later. Otherwise the slowest takers would slow down the whole ring. Rejected:

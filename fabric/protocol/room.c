@@ -229,6 +229,9 @@ static uint64_t backlog_limit(struct petal_log *log,
 	from = input_queues(need);
 	full = petal_load(&log->marks->with_backlog, PETAL_RELAXED) &
 	       need->queues & ~from;
+	/* A long record for several groups, or for a history, would not fit after any spill. */
+	if (counted_bytes(word) <= whole / 8)
+		full = 0;
 	own_bytes = petal_room_own_bytes(&log->geometry);
 	if (uncounted > own_bytes ||
 	    (full != 0 && !closes_cycle(log, from, full)))

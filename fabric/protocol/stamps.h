@@ -107,4 +107,28 @@ static inline bool petal_stamps_find(const struct petal_stamps_range *ranges,
 	return true;
 }
 
+#define PETAL_STAMPS_NAME_BYTES (2 * sizeof("18446744073709551615"))
+
+/* Writes the digits before @end, and returns the first. snprintf() costs more than a take. */
+static inline char *petal_stamps_digits(char *end, uint64_t number)
+{
+	do
+		*--end = (char)('0' + number % 10);
+	while ((number /= 10) != 0);
+	return end;
+}
+
+/** petal_stamps_name() - write a message's name at the end of @room, and return it */
+static inline const char *petal_stamps_name(uint64_t lsn, uint32_t index,
+					    uint64_t stamp,
+					    char room[PETAL_STAMPS_NAME_BYTES])
+{
+	char *at = room + PETAL_STAMPS_NAME_BYTES;
+
+	*--at = '\0';
+	at = petal_stamps_digits(at, stamp * PETAL_STAMPS_INDEXES + index);
+	*--at = '.';
+	return petal_stamps_digits(at, lsn);
+}
+
 #endif

@@ -124,6 +124,10 @@ int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
 		err = daemon_retention_allow(ring->daemon, why);
 	if (err < 0)
 		return err;
+	if (json_is_true(json_object_get(request, "unless_kept")) &&
+	    petal_history_is_kept(&ring->primary, (unsigned)i))
+		retention = petal_history_count(&ring->primary, (unsigned)i)
+				    .retention;
 	return explain(ring, (unsigned)i,
 		       petal_history_keep(&ring->primary, (unsigned)i,
 					  retention),

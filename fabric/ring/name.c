@@ -37,21 +37,11 @@ int petal_ring_stamp(struct petal_ring *ring,
 		       : ask(ring, message->lsn, ret_stamp);
 }
 
-/* Writes the digits before @end, and returns the first. snprintf() costs more than a take. */
-static char *write_number(char *end, uint64_t number)
-{
-	do
-		*--end = (char)('0' + number % 10);
-	while ((number /= 10) != 0);
-	return end;
-}
-
 int petal_ring_message_name(struct petal_ring *ring,
 			    const struct petal_message *message,
 			    char ret_name[PETAL_RING_NAME_BYTES])
 {
-	char text[2 * sizeof("18446744073709551615")],
-		*at = text + sizeof(text);
+	char text[PETAL_STAMPS_NAME_BYTES];
 	uint64_t stamp;
 	int err;
 
@@ -62,9 +52,7 @@ int petal_ring_message_name(struct petal_ring *ring,
 		return err;
 	if (stamp > PETAL_STAMPS_MOST)
 		return -PETAL_ECORRUPT;
-	*--at = '\0';
-	at = write_number(at, stamp * PETAL_STAMPS_INDEXES + message->index);
-	*--at = '.';
-	strcpy(ret_name, write_number(at, message->lsn));
+	strcpy(ret_name,
+	       petal_stamps_name(message->lsn, message->index, stamp, text));
 	return 0;
 }

@@ -36,6 +36,7 @@ rust_sources = files(
   'rust/src/options.rs',
   'rust/src/plain.rs',
   'rust/src/queues.rs',
+  'rust/src/queues/history.rs',
   'rust/src/roles.rs',
   'rust/src/snapshot.rs',
   'rust/src/sys.rs',

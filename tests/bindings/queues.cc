@@ -168,6 +168,30 @@ void sealed_and_owned(const Options &options)
 	other.own(limit);
 }
 
+void history_is_read_again(const Options &options)
+{
+	Client client("cpp-history", options);
+	Position position;
+
+	client.create({ { "a" }, 1 << 18 });
+	const Queue a = client.queue("a");
+
+	FAILS(EINVAL, a.read(position));
+	FAILS(EINVAL, client.keep("a", "7"));
+	FAILS(EINVAL, Position("x"));
+	client.keep("a", "1h");
+	a.put("first");
+	a.put("second");
+	const auto all = a.read(position);
+
+	CHECK(all.size() == 2 && all[1].data == "second" &&
+	      a.read(position).empty());
+	position = Position(all[1].time + 1h);
+	CHECK(a.read(position).empty());
+	client.add_group("a", "late", Position(all[1].name));
+	CHECK(client.queue("late").take(limit)->text() == "second");
+}
+
 } // namespace
 
 int main()
@@ -198,6 +222,7 @@ try {
 	child_leaves_the_messages_of_its_parent(client, client.queue("a"));
 	abandoned_messages_reach_another_client(client, a);
 	sealed_and_owned(options);
+	history_is_read_again(options);
 	ring.size = 1 << 16;
 	Client("cpp-disk", options).create(ring);
 	Client("cpp-disk", options).create({ { "a" } });

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The durable queues in Rust, at the fronts of queues.sh: ownership, errors and calls under way.
 
-use petalith::queues::{is_refused, is_stale, Client, Keys, Level, Options, Pending, Ring};
+use petalith::queues::{
+    is_refused, is_stale, Client, Keys, Level, Options, Pending, Position, Ring,
+};
 use petalith::NO_WAIT;
 use std::io::{self, ErrorKind};
 use std::thread;
@@ -27,6 +29,25 @@ fn unfinished_messages_come_again(client: &Client) -> io::Result<()> {
     assert_eq!((last.len(), last.key()), (0, 7));
     assert!(is_stale(&late.ack().unwrap_err()));
     last.ack()
+}
+
+fn history_is_read_again() -> io::Result<()> {
+    let client = Client::open_with("rust-history", Options::new().timeout(LIMIT))?;
+    client.create(&Ring {
+        queues: &["a"],
+        size: 1 << 18,
+        ..Ring::default()
+    })?;
+    client.keep("a", "1h")?;
+    let (a, mut position) = (client.queue("a")?, Position::START);
+    a.start_put(["first", "second"])?.wait()?;
+    let all = a.read(&mut position, NO_WAIT)?;
+    assert_eq!((all.len(), &*all[1].data), (2, &b"second"[..]));
+    assert!(a.read(&mut position, NO_WAIT)?.is_empty());
+    assert_eq!(a.read(&mut Position::at(all[0].time), NO_WAIT)?, all);
+    client.add_group("a", "late", Position::of(&all[1].name)?)?;
+    assert_eq!(&*client.queue("late")?.recv(LIMIT)?.unwrap(), b"second");
+    Ok(())
 }
 
 fn many_calls_are_under_way(client: &Client) -> io::Result<()> {
@@ -153,6 +174,7 @@ fn main() -> io::Result<()> {
     );
     assert!(!format!("{:?}", Options::new().key("id", "hidden")).contains("hidden"));
     sealed_and_owned()?;
+    history_is_read_again()?;
     abandoned_messages_reach_another_client(&client)?;
     unfinished_messages_come_again(&client)?;
     thread::spawn(move || many_calls_are_under_way(&client))

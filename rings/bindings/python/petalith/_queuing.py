@@ -57,11 +57,15 @@ class SealError(OSError):
     """A take got only messages that are forged, damaged, or sealed by an unknown key."""
 
 
+class ExpiredError(OSError):
+    """The history of a queue no longer has the next message of a reader."""
+
+
 def translate(error: OSError) -> Exception:
     if error.errno == errno.ECANCELED:
         return ClosedError("the client is closed")
     kind = {errno.ESTALE: LeaseError, errno.EAGAIN: BusyError,
-            errno.EBADMSG: SealError}.get(error.errno)
+            errno.EBADMSG: SealError, errno.ERANGE: ExpiredError}.get(error.errno)
     return kind(*error.args) if kind else error
 
 
@@ -208,11 +212,11 @@ class BaseClient:
 
     def _start(self, verb: int, *, timeout_ns: int | None = None, receipts: bytes = b"",
                outputs: tuple[Fields, ...] = (), queue: int = 0, most: int = 0, for_ns: int = 0,
-               request: bytes = b"", flags: int = 0) -> Call:
+               request: bytes = b"", flags: int = 0, first: int = 0) -> Call:
         try:
             return (self._handle or self._open()).start(
                 verb, self._timeout_ns if timeout_ns is None else timeout_ns, receipts, outputs,
-                queue, most, for_ns, request, flags)
+                queue, most, for_ns, request, flags, first)
         except OSError as error:
             raise translate(error) from None
 

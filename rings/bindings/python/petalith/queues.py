@@ -19,6 +19,7 @@ Times are in seconds. A failure is an OSError:
     TimeoutError        otherwise: the outcome was not known in time, or a take could not find
                         out whether its queue is empty
     SealError           a take got only messages that the queue's key does not open
+    ExpiredError        the history no longer has the next message of a reader
     PermissionError     the key is wrong, or lacks the right; or another program owns the queue
     FileNotFoundError   there is no such ring or queue
 
@@ -35,16 +36,19 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import ClosedError
-from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, Key, LeaseError,
-                       Output, Path, Process, SealError, check_taker, ns, result_of)
+from ._history import BaseReader, Record, Start, group_request, keep_request, keep_requests
+from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, ExpiredError,
+                       Key, LeaseError, Output, Path, Process, SealError, check_taker, ns,
+                       result_of)
 from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
 
-__all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "BusyError", "Client", "ClosedError",
-           "LeaseError", "Message", "Output", "Pending", "Queue", "SealError"]
+__all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "AsyncReader", "BusyError", "Client",
+           "ClosedError", "ExpiredError", "LeaseError", "Message", "Output", "Pending", "Queue",
+           "Reader", "Record", "SealError"]
 
 T = TypeVar("T")
 
@@ -137,6 +141,30 @@ class Message(BaseMessage["Client"]):
                 self._client._start_leases(RELEASE, [self], RETRY_S)[0].wait(ns(RETRY_S))
 
 
+class Reader(BaseReader):
+    """An iterator over a history, from Queue.read(). It can go on after an exception."""
+
+    def __init__(self, queue: Queue, start: Start, follow: bool) -> None:
+        super().__init__(start, follow)
+        self._queue = queue
+
+    def __iter__(self) -> Reader:
+        return self
+
+    def __next__(self) -> Record:
+        client = self._queue.client
+        with contextlib.suppress(ClosedError):
+            while not self._records:
+                call = self._start(client, client._number(self._queue.name))
+                with contextlib.suppress(SealError):  # _accept() raises it again
+                    client._wait([call])
+                if not self._accept(call):
+                    break
+        if not self._records:
+            raise StopIteration
+        return self._records.popleft()
+
+
 class Queue:
     """A queue of a ring, from Client.queue(). A `for` loop takes one message after the other."""
 
@@ -221,6 +249,22 @@ class Queue:
         client, number = self.client, self.client._number(self.name)
         client._wait([client._start(DRAIN, timeout_ns=ns(timeout), queue=number)])
 
+    def keep(self, keep: str) -> None:
+        """Keep a history by age or size: "7d", "100G", "7d,100G"; "off" deletes it."""
+        self.client._insist(keep_request(self.client._ring(), self.name, keep))
+
+    def read(self, start: Start = None, *, follow: bool = False) -> Reader:
+        """Read the history in order, without leases.
+
+        start: the name of the first message, a time or a datetime; by default the oldest message
+        follow: wait for more messages at the end
+        """
+        return Reader(self, start, follow)
+
+    def add_group(self, name: str, start: Start = None) -> None:
+        """Add a queue that follows this one, and begins in its history. It may exist already."""
+        self.client._insist(group_request(self.client._ring(), self.name, name, start))
+
 
 class Client(BaseClient):
     """A connection to the queues of one ring. The end of a `with` block closes it."""
@@ -252,7 +296,8 @@ class Client(BaseClient):
         difference. It may have further queues, and it keeps its other settings.
 
         A new ring also gets the queue "dead". A queue may have settings of its own, as in
-        "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0".
+        "audit:follows=jobs:slots=64:lease_ms=500:known_ids=0". One with "jobs:keep=7d" gets that
+        history, unless it has one.
 
         size: the ring's memory in bytes, a power of two; by default it follows the work
         lease: how long a worker may keep a message
@@ -268,6 +313,16 @@ class Client(BaseClient):
             except FileExistsError:
                 self._await_ring()
         self._await_ring()
+        for request in keep_requests(requests[0], True):
+            self._insist(request)
+
+    def _insist(self, request: dict[str, Any]) -> None:
+        for _ in range(SPREAD_TRIES):
+            with contextlib.suppress(BusyError):
+                self.ask(request)
+                return
+            time.sleep(SPREAD_S)
+        self.ask(request)
 
     def _create_or_compare(self, new: bytes, existing: bytes) -> None:
         try:
@@ -376,6 +431,30 @@ class AsyncMessage(BaseMessage["AsyncClient"]):
                 self._client._step()
 
 
+class AsyncReader(BaseReader):
+    """As Reader, for `async for`. A cancellation loses no message."""
+
+    def __init__(self, queue: AsyncQueue, start: Start, follow: bool) -> None:
+        super().__init__(start, follow)
+        self._queue = queue
+
+    def __aiter__(self) -> AsyncReader:
+        return self
+
+    async def __anext__(self) -> Record:
+        client = self._queue.client
+        with contextlib.suppress(ClosedError):
+            while not self._records:
+                call = self._start(client, await client._number(self._queue.name))
+                with contextlib.suppress(SealError):  # _accept() raises it again
+                    await client._wait([call])
+                if not self._accept(call):
+                    break
+        if not self._records:
+            raise StopAsyncIteration
+        return self._records.popleft()
+
+
 class AsyncQueue:
     """As Queue, for `async for`. A take that is cancelled gives its messages back."""
 
@@ -426,6 +505,15 @@ class AsyncQueue:
     async def drain(self, timeout: float | None = None) -> None:
         client, number = self.client, await self.client._number(self.name)
         await client._wait([client._start(DRAIN, timeout_ns=ns(timeout), queue=number)])
+
+    async def keep(self, keep: str) -> None:
+        await self.client._insist(keep_request(self.client._ring(), self.name, keep))
+
+    def read(self, start: Start = None, *, follow: bool = False) -> AsyncReader:
+        return AsyncReader(self, start, follow)
+
+    async def add_group(self, name: str, start: Start = None) -> None:
+        await self.client._insist(group_request(self.client._ring(), self.name, name, start))
 
 
 class AsyncClient(BaseClient):
@@ -504,6 +592,17 @@ class AsyncClient(BaseClient):
             except FileExistsError:
                 await self._await_ring()
         await self._await_ring()
+        for request in keep_requests(requests[0], True):
+            await self._insist(request)
+
+    async def _insist(self, request: dict[str, Any]) -> None:
+        import asyncio
+        for _ in range(SPREAD_TRIES):
+            with contextlib.suppress(BusyError):
+                await self.ask(request)
+                return
+            await asyncio.sleep(SPREAD_S)
+        await self.ask(request)
 
     async def _create_or_compare(self, new: bytes, existing: bytes) -> None:
         try:

@@ -23,6 +23,7 @@
 //! | `WouldBlock` | The ring was full or closed until the timeout, and nothing was done. |
 //! | `TimedOut` | The outcome was not known in time, or whether the queue is empty. |
 //! | [`is_refused`] | A take got only messages that the queue's key does not open. |
+//! | [`is_expired`] | The history no longer has the next message of a reader. |
 //! | `PermissionDenied` | The key is wrong, or lacks the right; or the queue has another owner. |
 //! | `NotFound` | There is no such ring or queue. |
 //!
@@ -49,6 +50,9 @@ use std::time::Duration;
 use std::{fmt, io, mem, ops, ptr, slice};
 
 /// The delay of a message that was dropped unfinished.
+mod history;
+pub use history::{is_expired, Position, Record};
+
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Whether an error says that a lease has ended.

@@ -17,6 +17,7 @@ interface! {
     const EAGAIN: c_int = 11;
     const EBUSY: c_int = 16;
     const EINTR: c_int = 4;
+    const ERANGE: c_int = 34;
     const EBADMSG: c_int = 74;
     const ESTALE: c_int = 116;
     const PETAL_CLIENT_FORWARD: u32 = 1;
@@ -110,6 +111,13 @@ interface! {
         originator: *const c_char,
         state: *const c_void,
         state_length: u32,
+        time_ns: u64,
+    }
+    struct petal_position {
+        lsn: u64,
+        index: u32,
+        reserved: u32,
+        time_ns: u64,
     }
     struct petal_client_call {
         size: usize,
@@ -149,6 +157,18 @@ interface! {
     ) -> c_int;
     fn petal_client_seal(
         client: *mut petal_client, queue: u32, keys: *const petal_client_keys
+    ) -> c_int;
+    fn petal_position_of(name: *const c_char, ret_position: *mut petal_position) -> c_int;
+    fn petal_client_read(
+        client: *mut petal_client, queue: u32, position: *mut petal_position, most: u32,
+        deadline_ns: u64, ret_messages: *mut *const petal_client_message
+    ) -> c_int;
+    fn petal_client_keep(
+        client: *mut petal_client, queue: *const c_char, keep: *const c_char, deadline_ns: u64
+    ) -> c_int;
+    fn petal_client_add_group(
+        client: *mut petal_client, queue: *const c_char, group: *const c_char,
+        from: *const petal_position, deadline_ns: u64
     ) -> c_int;
     fn petal_client_queue(client: *mut petal_client, name: *const c_char) -> c_int;
     fn petal_client_start(client: *mut petal_client, call: *mut petal_client_call) -> c_int;

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/keep.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <string.h>
+
+#include "fabric/config/retention.h"
+#include "fabric/pipeline/read.h"
+#include "fabric/program/option.h"
+#include "shm/clock.h"
+
+#define SAY_NS PETAL_S(2)
+#define END_NS PETAL_S(30)
+
+struct wish {
+	const char *dir, *ring, *queue;
+	const char *keep; /* NULL: the wish is for a group */
+	const char *group;
+	struct petal_position from;
+};
+
+static int ask(struct petal_client *client, const struct wish *wish,
+	       uint64_t for_ns)
+{
+	uint64_t deadline_ns = petal_clock_now_ns() + for_ns;
+
+	return wish->keep != NULL
+		       ? petal_client_keep(client, wish->queue, wish->keep,
+					   deadline_ns)
+		       : petal_client_add_group(client, wish->queue,
+						wish->group, &wish->from,
+						deadline_ns);
+}
+
+static int fulfil(const struct wish *wish)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.dirs = &wish->dir,
+		.dir_count = wish->dir != NULL,
+	};
+	struct petal_client *client;
+	int err = petal_client_open(wish->ring, &options, 0, &client);
+
+	if (err == 0)
+		err = ask(client, wish, SAY_NS);
+	if (err == -EAGAIN || err == -ETIMEDOUT) {
+		fprintf(stderr, "petal ring: waits: %s\n",
+			petal_client_why(client));
+		err = ask(client, wish, END_NS);
+	}
+	if (err < 0)
+		fprintf(stderr, "petal: ring '%s': %s\n", wish->ring,
+			petal_client_why(client));
+	petal_client_close(client);
+	return err < 0;
+}
+
+int cli_keep_set(const char *dir, const char *ring, const char *queue,
+		 const char *keep)
+{
+	return fulfil(&(struct wish){
+		.dir = dir, .ring = ring, .queue = queue, .keep = keep });
+}
+
+/* Reads the options, the ring's name, and one more word. Returns -1 to go on, or the exit code. */
+static int read_wish(int argc, char **argv, const struct cli_option *options,
+		     void (*usage)(FILE *to), const char *expected,
+		     struct wish *wish)
+{
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	if (argc - optind != 2) {
+		fprintf(stderr,
+			"petal ring: expected the name of a ring, and %s\n",
+			expected);
+		return 2;
+	}
+	wish->ring = argv[optind];
+	if (wish->queue == NULL)
+		wish->queue = wish->ring;
+	return -1;
+}
+
+int cli_keep(int argc, char **argv, void (*usage)(FILE *to))
+{
+	struct wish wish = { 0 };
+	bool yes = false;
+	const struct cli_option options[] = {
+		{ "dir", .text = &wish.dir },
+		{ "queue", .text = &wish.queue },
+		{ "yes", .flag = &yes },
+		{ 0 },
+	};
+	struct petal_retention retention;
+	int code = read_wish(argc, argv, options, usage,
+			     PETAL_RETENTION_EXPECTED, &wish);
+
+	if (code >= 0)
+		return code;
+	wish.keep = argv[optind + 1];
+	if (!petal_retention_parse(wish.keep, strlen(wish.keep), &retention)) {
+		fprintf(stderr,
+			"petal ring: keep is '%s', expected " PETAL_RETENTION_EXPECTED
+			"\n",
+			wish.keep);
+		return 2;
+	}
+	if (!petal_retention_is_on(retention) && !yes) {
+		fprintf(stderr,
+			"petal ring: off deletes the history of queue '%s', expected --yes\n",
+			wish.queue);
+		return 2;
+	}
+	code = fulfil(&wish);
+	if (code == 0)
+		printf("queue %s of ring %s keeps %s\n", wish.queue, wish.ring,
+		       petal_retention_is_on(retention) ? wish.keep
+							: "no history");
+	return code;
+}
+
+int cli_keep_follow(int argc, char **argv, void (*usage)(FILE *to))
+{
+	struct wish wish = { 0 };
+	const char *from = NULL;
+	const struct cli_option options[] = {
+		{ "dir", .text = &wish.dir },
+		{ "queue", .text = &wish.queue },
+		{ "from", .text = &from },
+		{ 0 },
+	};
+	int code = read_wish(argc, argv, options, usage,
+			     "the name of the new group", &wish);
+
+	if (code >= 0)
+		return code;
+	if (!cli_read_position("petal ring", from, &wish.from))
+		return 2;
+	wish.group = argv[optind + 1];
+	code = fulfil(&wish);
+	if (code == 0)
+		printf("queue %s of ring %s follows queue %s\n", wish.group,
+		       wish.ring, wish.queue);
+	return code;
+}

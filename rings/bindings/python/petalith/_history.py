@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The part of histories that Client and AsyncClient share. It never waits."""
+
+from __future__ import annotations
+
+import json
+from collections import deque
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple, Union
+
+from ._queuing import BaseClient, SealError, ns, result_of
+from ._queues import READ, TAKE_MAX, Call, creation, position_of
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+Start = Union[None, str, float, "datetime"]
+
+
+class Record(NamedTuple):
+    """A message of a history. Its time is in seconds since 1970, as from time.time()."""
+
+    data: bytes
+    name: str
+    time: float
+    key: int
+    originator: str
+
+
+def place_of(start: Start) -> tuple[int, int]:
+    """The number of the first message, or else the first time in ns."""
+    if start is None or isinstance(start, str):
+        return 0 if start in (None, "start") else position_of(start or ""), 0
+    return 0, min(ns(start if isinstance(start, int | float) else start.timestamp()), 2**63 - 1)
+
+
+def keep_requests(creating: bytes, unless_kept: bool) -> Iterator[dict[str, Any]]:
+    request = json.loads(creating)
+    for queue in request["queues"]:
+        if "keep_ms" in queue and (queue["keep_ms"] or queue["keep_bytes"] or not unless_kept):
+            yield {"op": "queue-keep", "name": request["name"], "queue": queue["name"],
+                   "keep_ms": queue["keep_ms"], "keep_bytes": queue["keep_bytes"],
+                   "unless_kept": unless_kept}
+
+
+def keep_request(ring: str, queue: str, keep: str) -> dict[str, Any]:
+    return next(keep_requests(creation(ring, (f"{queue}:keep={keep}",), 0, 2, 1, 0, None, False),
+                              False))
+
+
+def group_request(ring: str, queue: str, group: str, start: Start) -> dict[str, Any]:
+    first, time_ns = place_of(start)
+    return {"op": "queue-follow", "name": ring, "queue": queue, "group": group,
+            "after": max(first - 1, 0), "from_ns": time_ns}
+
+
+class BaseReader:
+    def __init__(self, start: Start, follow: bool) -> None:
+        self._first, self._time_ns = place_of(start)
+        self._follows = follow
+        self._records: deque[Record] = deque()
+
+    def _start(self, client: BaseClient, queue: int) -> Call:
+        return client._start(READ, timeout_ns=ns(None if self._follows else 0), queue=queue,
+                             most=TAKE_MAX, for_ns=self._time_ns, first=self._first)
+
+    def _accept(self, call: Call) -> bool:
+        """Takes the result of a call that has ended. Returns False at the end of the history."""
+        try:
+            found = result_of(call)
+        except SealError:
+            self._first = call.first()
+            raise
+        self._first = call.first()
+        self._records.extend([Record(data, name, time_ns / 1e9, key, originator)
+                              for data, name, time_ns, key, originator in found])
+        return bool(found) or self._follows

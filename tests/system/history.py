@@ -1,0 +1,243 @@
+"""The cases of history.sh. Each ring has 1 MiB, and most have a history of many times that."""
+
+import asyncio
+import base64
+import datetime
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+import cluster  # noqa: E402
+from cluster import LIMIT_S, NODES, until  # noqa: E402
+from petalith.queues import AsyncClient, Client, ExpiredError, SealError  # noqa: E402
+
+PETAL, *chosen = sys.argv[1:]
+DEEP = 3000  # messages of 1 KiB
+DIRS = ",".join(os.path.abspath(f"c/{n}") for n in NODES)
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r:.500}, expected {expected!r:.500}"
+
+
+def fails(kind, call):
+    try:
+        call()
+    except kind as error:
+        return str(error)
+    raise AssertionError(f"expected {kind.__name__}")
+
+
+def petal(*words, status=0):
+    ran = subprocess.run([PETAL, *words], text=True, capture_output=True, timeout=LIMIT_S,
+                         check=False)
+    assert ran.returncode == status, f"{ran!r:.2000}"
+    return ran.stderr if status else ran.stdout
+
+
+def client(ring):
+    return Client(f"{ring}@{DIRS}", timeout=LIMIT_S)
+
+
+def create(ring, keep):
+    one = client(ring)
+    one.create(f"{ring}:keep={keep}", size=1 << 20, level="disk2")
+    return one
+
+
+def plan(ring, more=""):
+    pathlib.Path(f"{ring}.ini").write_text(
+        f"[pipeline]\nring = {ring}\nqueues = {ring}\nnodes = {DIRS}\n{more}")
+    return f"{ring}.ini"
+
+
+def put(queue, numbers):
+    queue.put_many(b"%08d" % n * 128 for n in numbers)
+
+
+def numbers(messages):
+    found = [bytes(each.data) for each in messages]
+    assert all(data == data[:8] * 128 for data in found)
+    return [int(data[:8]) for data in found]
+
+
+def take(one, queue, count):
+    found = []
+    while len(found) < count:
+        messages = one.queue(queue).take_many(min(64, count - len(found)), LIMIT_S)
+        assert messages, f"only {len(found)} of {count} messages came"
+        one.ack(messages)
+        found += messages
+    return found
+
+
+def led(ring):
+    """The ring's status at its primary."""
+    return until("the ring is open", lambda: next(
+        (found for n in nodes.running
+         if (found := nodes.rings(n).get(ring, {})).get("hands_out") and found.get("queues")),
+        None))
+
+
+def packs(n):
+    return sorted(pathlib.Path(f"c/{n}/packs").glob("*/*"))
+
+
+def delete(ring):
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
+    until("the packs are deleted", lambda: not any(packs(n) for n in NODES))
+
+
+def reads():
+    """Done messages are read from each kind of position, with the names that they had."""
+    with create("log", "1d") as one:
+        queue = one.queue("log")
+        same(list(queue.read()), [])
+        put(queue, range(DEEP))
+        taken = take(one, "log", DEEP)
+        middle = time.time()
+        queue.put(b"\xff\0", key=7)
+        *records, last = queue.read()
+        same(numbers(records), list(range(DEEP)))
+        same(sorted(each.name for each in records), sorted(each.name for each in taken))
+        same((last.data, last.key), (b"\xff\0", 7))
+        assert middle <= last.time <= time.time()
+        same(list(queue.read(records[1234].name)), [*records[1234:], last])
+        same(list(queue.read(datetime.datetime.fromtimestamp(middle))), [last])
+        same(list(queue.read(time.time() + 60)), [])
+        fails(ValueError, lambda: queue.read("1.2.3"))
+        assert "keeps no history" in fails(OSError, lambda: list(one.queue("dead").read()))
+    same(petal("read", plan("log"), "log", "--from", "1h", "--count", "300"),
+         "".join(each.data.decode() + "\n" for each in records[:300]))
+    text, other = map(json.loads, petal("read", "log.ini", "log", "--json", "--from",
+                                        records[-1].name).splitlines())
+    same((text["name"], text["key"], text["text"]), (records[-1].name, None, "00002999" * 128))
+    same((other["key"], base64.b64decode(other["base64"])), ("7", last.data))
+    assert other["name"] in petal("read", "log.ini", "log", "--json", "--from", other["time"])
+    assert "expected the name of a message" in petal("read", "log.ini", "log", "--from", "x",
+                                                     status=2)
+    primary = led("log")["primary"]
+    assert f"keeps 1d, and has a history of {DEEP + 1} " in nodes.run(primary, "status").stdout
+    assert (f'_oldest_timestamp_seconds{{ring="log",queue="log"}} {int(records[0].time)}.'
+            in nodes.run(primary, "rings", "--metrics").stdout)
+
+    nodes.must("ring", "follow", "log", "late", "--from", records[1000].name)
+    with client("log") as one:
+        same(sorted(numbers(m for m in take(one, "late", DEEP - 999) if not m.key)),
+             list(range(1000, DEEP)))
+        put(one.queue("log"), [5])
+        same(numbers(take(one, "late", 1)), [5])
+        nodes.must("ring", "keep", "log", "256K")
+        until("the history shrinks",
+              lambda: led("log")["queues"][0]["history"]["bytes"] <= 256 << 10)
+        fails(ExpiredError, lambda: list(one.queue("log").read(records[0].name)))
+    assert "no longer reaches back" in petal("read", "log.ini", "log", "--from", records[0].name,
+                                             status=1)
+    assert "expected --yes" in petal("ring", "keep", "log", "off", "--dir", "c/1", status=2)
+    delete("log")
+
+
+def failovers():
+    """Followers at a node and at a front get each message once. Damaged packs are repaired."""
+    key, secret = nodes.add_key("reader", "--take", "flow/flow")
+    url = "petal://" + ",".join(f"127.0.0.{n}:{nodes.port}" for n in NODES) + "/flow"
+    with create("flow", "1d,1G") as one, open("near", "wb") as near, open("far", "wb") as far:
+        followers = [
+            subprocess.Popen([PETAL, "read", where, "flow", "--from", "start", "--follow",
+                              "--count", str(DEEP)], stdout=to,
+                             env={**os.environ, "PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret})
+            for where, to in ((plan("flow"), near), (url, far))]
+        for begin in range(0, DEEP, 1000):
+            put(one.queue("flow"), range(begin, begin + 500))
+            primary = led("flow")["primary"]
+            nodes.kill(primary)
+            if begin == 1000:
+                shutil.rmtree(f"c/{primary}")
+            nodes.start(primary)
+            put(one.queue("flow"), range(begin + 500, begin + 1000))
+            until("all members are back", nodes.is_whole)
+        same([each.wait(LIMIT_S) for each in followers], [0, 0])
+        for name in "near", "far":
+            same([int(line[:8]) for line in pathlib.Path(name).read_bytes().splitlines()],
+                 list(range(DEEP)))
+        take(one, "flow", DEEP)
+        for path in packs(led("flow")["primary"])[:20:2]:
+            data = bytearray(path.read_bytes())
+            data[len(data) // 2] ^= 1
+            path.write_bytes(data[:None if path.name.endswith("0") else -100])
+        same(numbers(one.queue("flow").read()), list(range(DEEP)))
+    with Client(url, key_id=key, key_secret=secret) as one:
+        fails(PermissionError, lambda: list(one.queue("dead").read()))
+        fails(PermissionError, lambda: one.queue("flow").keep("1s"))
+        fails(PermissionError, lambda: one.queue("flow").add_group("more"))
+        records = list(one.queue("flow").read())
+
+    petal("backup", "folder", "flow", "--dir", DIRS, "--key", "key")
+    delete("flow")
+    petal("restore", "folder", "--dir", "c/1", "--key", "key")
+    with client("flow") as one:
+        same([each[:2] for each in one.queue("flow").read()], [each[:2] for each in records])
+    same(led("flow")["queues"][0]["history"]["keep_bytes"], 1 << 30)
+    delete("flow")
+
+
+async def sealed_tasks():
+    async with AsyncClient(f"secret@{DIRS}", timeout=LIMIT_S) as one:
+        await one.create(size=1 << 20)
+        await one.create("secret:keep=1h", size=1 << 20)
+        queue = one.queue("secret", key_file="key")
+        reader = queue.read(follow=True)
+        first = asyncio.ensure_future(anext(reader))
+        await queue.put("one")
+        same((await first).data, b"one")
+        with client("secret") as forger:
+            forger.queue("secret").put("forged")
+        await queue.put("two")
+        try:
+            await anext(reader)
+            raise AssertionError("a forged message was read")
+        except SealError:
+            same((await anext(reader)).data, b"two")
+
+
+def sealed():
+    """A reader unseals messages, and is told of a forged one. An existing ring gets its history."""
+    asyncio.run(sealed_tasks())
+    file = plan("secret", "[queue secret]\nkey = key\n")
+    same(petal("read", file, "secret", "--from", "start", "--count", "1"), "one\n")
+    assert "is refused" in petal("read", file, "secret", "--from", "start", status=1)
+    delete("secret")
+
+
+def settings():
+    """petal ring create and a pipeline file set a history, and a changed file changes it."""
+    def kept():
+        return led("set")["queues"][0].get("history", {}).get("keep_ms")
+
+    assert "expected an age" in petal("ring", "create", "set", "--keep", "7", status=2)
+    nodes.must("ring", "create", "set", "--size", "1M", "--keep", "2h")
+    same(kept(), 7200000)
+    text = "[queue set]\nkeep = {}\n[worker sink]\ntake = set\ncommand = cat\n"
+    with subprocess.Popen([PETAL, "run", plan("set", text.format("3h"))]) as run:
+        try:
+            until("the file sets the history", lambda: kept() == 10800000)
+            plan("set", text.format("off"))
+            until("the file ends the history", lambda: kept() is None)
+        finally:
+            run.terminate()
+
+
+petal("key", "key")
+os.mkdir("c")
+with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
+    until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
+    for case in chosen or ["reads", "failovers", "sealed", "settings"]:
+        begun = time.monotonic()
+        globals()[case]()
+        print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)

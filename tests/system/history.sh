@@ -1,0 +1,16 @@
+#!/bin/bash
+# Queues that keep their messages, on three real nodes. See history.py.
+#
+#   tests/system/history.sh PETAL PYTHON [CASE]...
+
+set -euo pipefail
+
+petal=$(realpath "${1:?the petal program}")
+python=${2:?the Python for which the module was built}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/system/sandbox.sh
+source "$here/sandbox.sh"
+
+cd "$sandbox"
+(inside "$python" -B "$here/history.py" "$petal" "${@:3}") || fail "history.py ends with $?"
+nothing_left 'the end'
