@@ -6,6 +6,9 @@
  * The asker deletes the value after it has read it, and the value of a dead asker expires. With an
  * id, the key follows from the actor and the id, and the value stays until it expires. It is then
  * both the first answer, and the worker's proof that a message is a repetition.
+ *
+ * A repetition could wait in its queue until that proof has expired. So a call with an id first
+ * looks for the value, and puts nothing if it exists. Later messages wait in line behind it.
  */
 #include "actors/durable/private.h"
 
@@ -19,9 +22,10 @@ struct request {
 	struct petal_durable_call *call;
 	struct store_call put, get;
 	bool is_putting, is_getting;
+	bool is_in_line;
 	bool is_cancelled;
 	bool is_decided; /* the answer or a definite error has come */
-	bool keeps_answer;
+	bool is_ask, keeps_answer;
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
@@ -153,11 +157,46 @@ static void deliver(struct petal_durable *durable, struct request *request)
 	}
 }
 
+/* Ends a call whose message has not been put. It must not be checking its id. */
+static void leave_line(struct request *request, int err)
+{
+	TAILQ_REMOVE(&request->durable->caller.line, request, link);
+	request->is_in_line = false;
+	if (!request->is_decided)
+		set_error(request, err, "the message for '%s' was not sent: %s",
+			  request->to,
+			  err == -EAGAIN ? "the ring has not answered in time"
+					 : "the handle was closed");
+	end_if_over(request);
+}
+
+static void expire_line(struct caller *caller)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (now_ns < caller->line_ns)
+		return;
+	caller->line_ns = PETAL_CLOCK_NEVER;
+	for (struct request *request = TAILQ_FIRST(&caller->line), *next;
+	     request != NULL; request = next) {
+		next = TAILQ_NEXT(request, link);
+		if (request->is_getting)
+			continue;
+		if (now_ns >= request->put.deadline_ns)
+			leave_line(request, -EAGAIN);
+		else
+			caller->line_ns = sooner(caller->line_ns,
+						 request->put.deadline_ns);
+	}
+}
+
 uint64_t caller_step(struct petal_durable *durable)
 {
 	struct caller *caller = &durable->caller;
 	struct request *request;
 
+	if (!TAILQ_EMPTY(&caller->line))
+		expire_line(caller);
 	while ((request = TAILQ_FIRST(&caller->ended)) != NULL) {
 		TAILQ_REMOVE(&caller->ended, request, link);
 		if (!durable->is_abandoned)
@@ -167,7 +206,10 @@ uint64_t caller_step(struct petal_durable *durable)
 	}
 	if (caller->sweep != NULL && petal_clock_now_ns() >= caller->sweep_ns)
 		caller_sweep(durable);
-	return caller->sweep != NULL ? caller->sweep_ns : PETAL_CLOCK_NEVER;
+	return sooner(caller->sweep != NULL ? caller->sweep_ns
+					    : PETAL_CLOCK_NEVER,
+		      TAILQ_EMPTY(&caller->line) ? PETAL_CLOCK_NEVER
+						 : caller->line_ns);
 }
 
 /* Send and ask. */
@@ -194,6 +236,8 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 	struct durable_answer answer;
 
 	request->is_decided = true;
+	if (!request->is_ask)
+		return;
 	if (durable_answer_read(item->value, item->value_length, &answer) < 0)
 		set_error(request, -EBADMSG,
 			  "the answer of '%s' has an unknown format",
@@ -228,12 +272,59 @@ static uint64_t key_of_id(const char *to, const char *id)
 			   (size_t)(stpcpy(stpcpy(both, to) + 1, id) - both));
 }
 
+static void put_message(struct request *request)
+{
+	request->is_putting = true;
+	durable_start(request->durable, &request->put);
+	if (!request->is_ask)
+		return;
+	request->get = (struct store_call){
+		.verb = STORE_AWAIT,
+		.queue = STORE_ANSWERS,
+		.key = request->get.key,
+		.deadline_ns = request->put.deadline_ns,
+		.each = on_answer,
+		.done = on_await,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
+}
+
+/* After a failed check, the message is put, too, and its worker checks again. */
+static void on_check(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	struct petal_durable *durable = request->durable;
+	struct caller *caller = &durable->caller;
+	int err = durable->is_closing ? -ECANCELED : -EAGAIN;
+
+	(void)result;
+	(void)why;
+	request->is_getting = false;
+	durable->is_due = true;
+	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
+	if (request->is_decided || request->is_cancelled)
+		leave_line(request, err);
+	while ((request = TAILQ_FIRST(&caller->line)) != NULL &&
+	       !request->is_getting) {
+		if (durable->is_closing) {
+			leave_line(request, err);
+			continue;
+		}
+		TAILQ_REMOVE(&caller->line, request, link);
+		request->is_in_line = false;
+		put_message(request);
+	}
+}
+
 static void begin_message(struct request *request,
 			  struct durable_message *message)
 {
 	const struct petal_durable_call *call = request->call;
 	struct petal_durable *durable = request->durable;
+	struct caller *caller = &durable->caller;
 
+	request->is_ask = message->role == DURABLE_ASK;
 	request->keeps_answer = message->has_id;
 	if (message->has_id)
 		message->token = key_of_id(call->to, call->id);
@@ -254,20 +345,26 @@ static void begin_message(struct request *request,
 		.output_count = 1,
 		.done = on_put,
 	};
-	request->is_putting = true;
-	durable_start(durable, &request->put);
-	if (message->role != DURABLE_ASK)
-		return;
 	request->get = (struct store_call){
-		.verb = STORE_AWAIT,
+		.verb = STORE_GET,
 		.queue = STORE_ANSWERS,
 		.key = message->token,
 		.deadline_ns = call->deadline_ns,
 		.each = on_answer,
-		.done = on_await,
+		.done = on_check,
 	};
-	request->is_getting = true;
-	durable_start(durable, &request->get);
+	if (!message->has_id && TAILQ_EMPTY(&caller->line)) {
+		put_message(request);
+		return;
+	}
+	TAILQ_INSERT_TAIL(&caller->line, request, link);
+	caller->line_ns = sooner(caller->line_ns, call->deadline_ns);
+	request->is_in_line = true;
+	request->is_getting = message->has_id;
+	if (message->has_id)
+		durable_start(durable, &request->get);
+	else
+		durable->is_due = true;
 }
 
 /* Read and list. */
@@ -474,4 +571,6 @@ void petal_durable_cancel(struct petal_durable *durable,
 		durable_cancel(durable, &request->put);
 	if (request->is_getting)
 		durable_cancel(durable, &request->get);
+	else if (request->is_in_line)
+		leave_line(request, -EAGAIN);
 }

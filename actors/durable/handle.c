@@ -17,6 +17,7 @@ int petal_durable_make(struct store *store, int err, const char *why,
 	if (durable != NULL) {
 		worker_init(&durable->worker);
 		TAILQ_INIT(&durable->caller.ended);
+		TAILQ_INIT(&durable->caller.line);
 		durable->key_mask = UINT64_MAX;
 		durable->next_ns = PETAL_CLOCK_NEVER;
 		if (err == 0 && getrandom(&durable->random,

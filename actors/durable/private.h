@@ -115,6 +115,9 @@ TAILQ_HEAD(requests, request);
 
 struct caller {
 	struct requests ended;
+	struct requests
+		line; /* messages that are not put yet; the first one checks its id */
+	uint64_t line_ns; /* no deadline of the line is earlier */
 	struct petal_durable_call
 		*waited;      /* by petal_durable_run(); NULL: it has ended */
 	struct request *kept; /* of the last such call */

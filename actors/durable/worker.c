@@ -339,6 +339,10 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 			own, 0,
 			"the handler has returned %d, expected 0 or an error",
 			result);
+	else if (result == -EAGAIN && !own->is_failed)
+		turn_spoil(own, 0,
+			   "the handler has not finished it in %u tries",
+			   kind->tries);
 	else if (result < 0 && !own->is_failed)
 		turn_spoil(own, 0, "%s", petal_strerror(result));
 	if (seal(own, error))

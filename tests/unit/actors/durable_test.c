@@ -499,7 +499,7 @@ TEST(again__is_tried_a_few_times)
 	assert_string_equal(ask("cell/again", "again", "3"), "0");
 	run(CALL(.to = "cell/again", .method = "again", .bytes = "4"),
 	    -EOWNERDEAD);
-	expect_dead("cell/again", "again", "");
+	expect_dead("cell/again", "again", "in 3 tries");
 	assert_string_equal(ask("cell/again", "get", ""), "0");
 }
 
@@ -530,6 +530,58 @@ TEST(id__makes_a_repetition_harmless)
 	other.to = "cell/id2";
 	other.bytes = "7";
 	assert_string_equal(run(other, 0), "7");
+}
+
+TEST(id__keeps_the_order_of_a_handle_with_cancelled_calls)
+{
+	static struct asked sent[7];
+
+	for (unsigned i = 0; i < 7; i++)
+		begin(&sent[i],
+		      CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/line",
+			   .method = "digit", .bytes = name_of("", i + 1),
+			   .id = i % 3 == 0 ? name_of("id", i) : NULL));
+	petal_durable_cancel(members[0].durable, &sent[1].call);
+	petal_durable_cancel(members[0].durable, &sent[3].call);
+	for (unsigned i = 0; i < 7; i++)
+		end_of(&sent[i], i == 1 || i == 3 ? -EAGAIN : 0);
+	start_plain(1);
+	assert_string_equal(ask("cell/line", "get", ""), "13567");
+	begin(&sent[0], CALL(.to = "cell/line", .method = "get", .id = "last"));
+	begin(&sent[1], CALL(.to = "cell/line", .method = "get"));
+	petal_durable_close(members[0].durable);
+	members[0].durable = NULL;
+	assert_true(sent[0].has_ended && sent[1].has_ended);
+}
+
+#ifdef SIMULATED
+TEST(id__holds_when_a_repetition_outwaits_the_first_answer)
+{
+	struct petal_durable_call call =
+		CALL(.to = "cell/id", .method = "add", .bytes = "1", .id = "a");
+
+	start_plain(1);
+	assert_string_equal(run(call, 0), "1");
+	stop(&members[1]);
+	assert_string_equal(run(call, 0), "1");
+	call.verb = PETAL_DURABLE_SEND;
+	run(call, 0);
+	assert_ok(petal_sim_run(sim, DURABLE_ANSWER_NS + PETAL_S(10)));
+	start_plain(1);
+	assert_string_equal(ask("cell/id", "get", ""), "1");
+	run(call, 0);
+	assert_string_equal(ask("cell/id", "get", ""), "2");
+}
+#endif
+
+TEST(id__drops_a_repetition_that_was_sent_before_the_turn)
+{
+	for (unsigned i = 0; i < 2; i++)
+		run(CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/early",
+			 .method = "add", .bytes = "1", .id = "a"),
+		    0);
+	start_plain(1);
+	assert_string_equal(ask("cell/early", "get", ""), "1");
 }
 
 TEST(names__with_one_key_stay_apart)
@@ -962,6 +1014,8 @@ int main(int argc, char **argv)
 		CASE(again__is_tried_a_few_times),
 		CASE(actor__asks_another_and_hears_its_answer_or_error),
 		CASE(id__makes_a_repetition_harmless),
+		CASE(id__keeps_the_order_of_a_handle_with_cancelled_calls),
+		CASE(id__drops_a_repetition_that_was_sent_before_the_turn),
 		CASE(names__with_one_key_stay_apart),
 		CASE(list__shows_each_actor_once),
 		CASE(ask__without_a_worker_times_out_or_is_cancelled),
@@ -977,6 +1031,7 @@ int main(int argc, char **argv)
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifdef SIMULATED
+		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
