@@ -1111,7 +1111,7 @@ int cli_plan_of_url(const char *url, const char *queue,
 	return cli_plan_adopt(ret_plan, queue, ret_error);
 }
 
-static bool has_actors(const struct cli_plan *plan)
+bool cli_plan_has_actors(const struct cli_plan *plan)
 {
 	for (unsigned i = 0; i < plan->pipeline.worker_count; i++) {
 		if (plan->workers[i].actors[0] != '\0')
@@ -1127,7 +1127,7 @@ static int resolve(const char *url, struct cli_plan *plan, char *ret_error)
 		return -EINVAL;
 	if (plan->ring[0] == '\0')
 		name_ring(plan);
-	if (plan->queues[0] == '\0' && !has_actors(plan)) {
+	if (plan->queues[0] == '\0' && !cli_plan_has_actors(plan)) {
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s: [pipeline] lacks 'queues'", plan->called);
 		return -EINVAL;
@@ -1152,7 +1152,7 @@ static int resolve(const char *url, struct cli_plan *plan, char *ret_error)
 		plan->level = plan->own[0] == '\0' ? PETAL_LEVEL_MEM2
 						   : PETAL_LEVEL_DISK2;
 	/* The programs of actors wait for the ring's least level, as their clients do. */
-	if (has_actors(plan) && !plan->has_least_level &&
+	if (cli_plan_has_actors(plan) && !plan->has_least_level &&
 	    plan->level > PETAL_LEVEL_MEM2)
 		plan->least_level = plan->level;
 	return cli_plan_check(plan, ret_error);

@@ -256,6 +256,9 @@ int cli_plan_of_ring(char *word, const char *url, const char *queue,
 int cli_plan_adopt(struct cli_plan *plan, const char *queue,
 		   char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
 
+/** cli_plan_has_actors() - whether a worker serves durable actors */
+bool cli_plan_has_actors(const struct cli_plan *plan);
+
 /** cli_plan_is_among() - whether a list such as "a, b" has a name */
 bool cli_plan_is_among(const char *name, const char *names);
 

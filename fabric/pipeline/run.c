@@ -1272,8 +1272,11 @@ static int start(struct run *run)
 	if (mkdir(run->plan.own, 0700) < 0 && errno != EEXIST)
 		return fail("cannot make '%s': %s", run->plan.own,
 			    strerrordesc_np(errno));
+	/* A ring grows with its states, as far as the journals allow. */
 	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
-			       run->plan.memory_bytes,
+			       cli_plan_has_actors(&run->plan)
+				       ? PETAL_LOG_DATA_BYTES_MAX
+				       : run->plan.memory_bytes,
 			       cli_plan_processes(&run->plan) > DIRECT_MOST) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;

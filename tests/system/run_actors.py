@@ -34,6 +34,13 @@ class Counter(Actor, lease=1, tries=2):
     def crash(self):
         os._exit(1)
 
+    def fill(self):
+        self.text = "x" * 500000
+
+    def insist(self, path):
+        os.stat(path)
+        self.count += 1
+
 os.chdir("/")
 Actors("shop").serve(Counter)
 """
@@ -103,6 +110,17 @@ class Run(unittest.TestCase):
             count, pid, *words = shop.ask("counter", "a").add()
             self.assertEqual((count, words), (2, ["it's", "a;b $HOME"]))
         self.assertRaises(ProcessLookupError, os.kill, pid, 0)
+
+    def test_ring_grows_with_its_states_and_gives_dead_letters_back(self):
+        with self.running("--count", "1", "shop.py") as shop:
+            for name in range(8):  # more than the budget of 16 MiB
+                shop.ask("counter", name).fill()
+            shop.send("counter", "a").insist(os.path.abspath("mended"))
+            self.assertEqual(shop.ask("counter", "a").add()[0], 1)
+            pathlib.Path("mended").touch()
+            back = petal("take", "--back", "shop", "dead")
+            self.assertEqual(back.returncode, 0, back.stderr)
+            self.assertEqual(shop.ask("counter", "a").add()[0], 3)
 
     def test_pipeline_replaces_its_only_worker_when_that_hangs(self):
         pathlib.Path("shop.pipeline").write_text(PIPELINE)
