@@ -1,6 +1,7 @@
 """petalith.actors, in the cluster of queues.sh. Threads of this process are the workers."""
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -50,7 +51,8 @@ class Cart(Actor, lease=LIMIT_S):
             shop.ask(Cart, "other").get()
         if how == "name":
             self.turn.send(Cart, "a\0b").get()
-        self.extra = {"key": {1: 2}, "set": {1}, "nan": float("nan"), "name": 0}[how]
+        self.extra = {"key": {1: 2}, "set": {1}, "nan": float("nan"), "name": 0,
+                      "counter": [collections.Counter()]}[how]
 
     def retry(self):
         self.total += 1
@@ -146,7 +148,7 @@ class Sync(unittest.TestCase):
         self.cart.add("tea")
         for how, kind in {"own": SoldOut, "nested": RuntimeError, "key": TypeError,
                           "set": TypeError, "nan": ValueError, "name": ValueError,
-                          "unknown": KeyError}.items():
+                          "unknown": KeyError, "counter": TypeError}.items():
             with self.subTest(how), self.assertRaises(kind) as caught:
                 self.cart.fail(how)
             self.assertIsInstance(caught.exception, ActorError)
@@ -194,6 +196,27 @@ class Sync(unittest.TestCase):
             for call in calls:
                 self.assertRaises(ClosedError, call.result)
 
+    def test_no_container_is_shared_by_the_actors_of_a_class(self):
+        class Feed(Actor, lease=LIMIT_S):
+            recent = collections.deque()
+
+            def add(self):
+                self.recent.append(1)
+
+        with serving(Feed):
+            self.assertRaisesRegex(TypeError, "deque", shop.ask(Feed, 1).add)
+        self.assertFalse(Feed.recent)
+
+    def test_subclass_inherits_the_settings(self):
+        class Base(Actor, version=3, lease=9, tries=7):
+            pass
+
+        class Child(Base, tries=2):
+            pass
+
+        kind = Child._kind
+        self.assertEqual((kind.name, kind.version, kind.lease, kind.tries), ("child", 3, 9, 2))
+
     def test_earlier_version_is_converted_once(self):
         @dataclasses.dataclass
         class Old(Actor, kind="price"):
@@ -215,6 +238,20 @@ class Sync(unittest.TestCase):
 
 
 class Async(unittest.IsolatedAsyncioTestCase):
+    async def test_turns_that_have_timed_out_still_overlap(self):
+        both = asyncio.Barrier(2)
+
+        class Patient(Actor, lease=6, tries=2):
+            async def meet(self):
+                if self.turn.tries == 1:
+                    await asyncio.Event().wait()
+                await both.wait()
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as ward:
+            served = asyncio.create_task(ward.serve(Patient))
+            await asyncio.gather(ward.ask(Patient, 1).meet(), ward.ask(Patient, 2).meet())
+        await served
+
     async def test_turns_overlap_and_await_other_actors(self):
         everybody = asyncio.Barrier(20)
 

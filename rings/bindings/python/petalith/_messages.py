@@ -35,8 +35,11 @@ class DeadLetterError(OSError):
     """The message has crashed or hung its workers too often, and is in the queue "dead"."""
 
 
-def check_keys(value: Any) -> None:
-    """JSON would silently turn the key 1 into "1"."""
+def check_keys(value: Any, is_exact: bool) -> None:
+    """JSON would silently turn the key 1 into "1", and a Counter into a dict."""
+    if is_exact and type(value) not in CONTAINERS:
+        raise TypeError(f"the state has a {type(value).__name__}, which JSON does not restore: "
+                        "expected a plain dict or list, or __setstate__()")
     if isinstance(value, dict):
         for key in value:
             if not isinstance(key, str):
@@ -44,15 +47,15 @@ def check_keys(value: Any) -> None:
         value = value.values()
     for item in value:
         if isinstance(item, CONTAINERS):
-            check_keys(item)
+            check_keys(item, is_exact)
 
 
-def dump(value: Any) -> bytes:
+def dump(value: Any, is_exact: bool = False) -> bytes:
     if type(value) is int:
         return b"%d" % value
     data = encode_json(value).encode()
     if isinstance(value, CONTAINERS):
-        check_keys(value)
+        check_keys(value, is_exact)
     return data
 
 

@@ -6,7 +6,8 @@ from __future__ import annotations
 import copy
 import inspect
 import logging
-from collections.abc import Callable
+import time
+from collections.abc import Callable, MutableMapping, MutableSequence, MutableSet
 from typing import Any, ClassVar, TypeVar, overload
 
 from ._messages import (BUFFERS, Arguments, Method, dump, dump_answer, dump_arguments, dump_error,
@@ -47,7 +48,7 @@ class Kind:
         # All actors would share such a default.
         self.mutable = {name: member for name, member in members.items()
                         if not name.startswith("__") and not name.isupper()
-                        and isinstance(member, list | dict | set | bytearray)}
+                        and isinstance(member, MutableSequence | MutableMapping | MutableSet)}
         setter = members.get("__setstate__")
         self.setter = Method.of(setter) if setter else None
         self.is_raw = self.setter is not None and self.setter.takes == "bytes"
@@ -79,7 +80,7 @@ class Kind:
         if self.is_raw != isinstance(value, BUFFERS):
             raise TypeError("expected bytes from __getstate__() if and only if the parameter of "
                             "__setstate__() is annotated as bytes")
-        return bytes(value) if self.is_raw else dump(value)
+        return bytes(value) if self.is_raw else dump(value, not self.setter)
 
 
 class Actor:
@@ -100,18 +101,26 @@ class Actor:
     lease: the seconds that a turn may take, after which another worker gets the message
     tries: the crashes, hangs and Retrys after which a message becomes a dead letter
     in_flight: the most turns that one worker has at a time
+
+    A subclass inherits all of these but the kind. The defaults are 0, 2, 5 and 128.
     """
 
     __slots__ = ("turn", "__dict__")
     turn: Turn
     _kind: ClassVar[Kind]
 
-    def __init_subclass__(cls, kind: str | None = None, version: int = 0, lease: float = 2,
-                          tries: int = 5, in_flight: int = 128) -> None:
+    def __init_subclass__(cls, kind: str | None = None, version: int | None = None,
+                          lease: float | None = None, tries: int | None = None,
+                          in_flight: int | None = None) -> None:
         super().__init_subclass__()
         if vars(cls).get("__slots__"):
             raise TypeError(f"{cls.__name__} has __slots__, expected attributes in its __dict__")
-        cls._kind = Kind(cls, kind or cls.__name__.lower(), version, lease, tries, in_flight)
+        base = getattr(cls, "_kind", None)
+        cls._kind = Kind(cls, kind or cls.__name__.lower(),
+                         getattr(base, "version", 0) if version is None else version,
+                         getattr(base, "lease", 2) if lease is None else lease,
+                         getattr(base, "tries", 5) if tries is None else tries,
+                         getattr(base, "in_flight", 128) if in_flight is None else in_flight)
 
     def __getstate__(self) -> Any:
         return vars(self)
@@ -182,7 +191,7 @@ class Turn:
     """
 
     __slots__ = ("actor", "sender", "is_new", "is_ask", "tries", "_kind", "_handle", "_token",
-                 "_actions", "_object", "_state", "_version", "_method", "_on_extend")
+                 "_actions", "_object", "_state", "_version", "_method", "_on_extend", "_end")
 
     def __init__(self, kind: Kind, handle: Handle, token: int, actor: str, state: bytes,
                  version: int, is_new: bool, method: str, sender: str, tries: int,
@@ -194,6 +203,7 @@ class Turn:
         self._actions: list[tuple[int, str, str, bytes, str, int]] = []
         self._object: Actor | None = None
         self._on_extend: Callable[[float], object] | None = None
+        self._end = time.monotonic() + kind.lease
 
     @property
     def name(self) -> str:
@@ -263,6 +273,7 @@ class Turn:
             self._handle.extend(self._token, ns(seconds))
         except OSError as error:
             raise translate(error) from None
+        self._end = time.monotonic() + seconds
         if self._on_extend:
             self._on_extend(seconds)
 
@@ -280,8 +291,14 @@ class Turn:
         self._object = kind.restore(self, self._state, self._version)
         return method.function(self._object, *arguments[0], **arguments[1])
 
+    def _report_delay(self) -> None:
+        log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
+                    "self.turn.extend(), or lease= for its class", self.actor, self._method)
+
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
+        if time.monotonic() > self._end:
+            self._report_delay()
         state = self._kind.store(self._object)
         answer = dump_answer(value) if self.is_ask else b""
         self._token, self._object = 0, None

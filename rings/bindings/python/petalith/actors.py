@@ -179,14 +179,33 @@ class BaseActors:
 
         async def finish(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
             token, results = turn._token, None
+            renewal: asyncio.TimerHandle | None = None
+
+            def renew(seconds: float) -> None:
+                with contextlib.suppress(OSError):
+                    handle.extend(token, ns(seconds))
+
+            def allow(seconds: float) -> None:
+                """The lease has to outlast the limit, or a timeout would count as a crash."""
+                nonlocal renewal
+                margin = min(seconds, turn._kind.lease) / 2
+                if renewal:
+                    renewal.cancel()
+                renewal = loop.call_later(seconds - margin, renew, 2 * margin)
+                limit.reschedule(loop.time() + seconds)
+
             try:
-                # After its lease, a turn has no effect, and would only occupy a place.
-                async with asyncio.timeout(turn._kind.lease) as limit:
-                    turn._on_extend = lambda seconds: limit.reschedule(loop.time() + seconds)
+                async with asyncio.timeout(None) as limit:
+                    turn._on_extend = allow
+                    allow(turn._kind.lease)
                     results = turn._succeed(await coroutine)
             except Exception as error:
+                if limit.expired():
+                    turn._report_delay()
                 results = turn._fail(Retry() if limit.expired() else error)
             finally:
+                if renewal:
+                    renewal.cancel()
                 turn._token = 0
                 if handle in self._workers:
                     handle.finish(token, results)
