@@ -41,8 +41,9 @@ extern "C" {
  * 128 processes share the file. A process that cannot open the same file gets copies.
  *
  * Backpressure: a process may have lent up to 512 buffers, with at most @arena_bytes together, and
- * two always fit. The copies that it has received have a second budget of the same size. While that
- * one is used up, all messages of a process that sends another long copy wait.
+ * two always fit. The long copies that it has received have a second budget of the same size. While
+ * that one is used up, all messages of a process that sends another long copy wait. A copy of up to
+ * PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory instead, as a plain message does.
  *
  * Crash: any process may be killed at any instruction. The buffers that it has held come back
  * within a second. A buffer stays valid for its holders when its lender or a forwarder ends, and so
@@ -175,9 +176,10 @@ int petal_sched_answer_loan(struct petal_sched *sched, struct petal_address to,
 /**
  * petal_sched_call_loan() - as petal_sched_call(), without a copy in either direction
  * @ret_type: the type of the answer
- * @ret_answer: the answer, as from petal_sched_keep(), which the caller must release
+ * @ret_answer: the answer, as from petal_sched_keep(), which the caller must release. It comes
+ *	even while the budget is used up
  *
- * Return: as petal_sched_call(), petal_sched_send_loan() and petal_sched_keep().
+ * Return: as petal_sched_call() and petal_sched_send_loan().
  */
 int petal_sched_call_loan(struct petal_sched *sched, struct petal_address to,
 			  uint32_t type, const struct petal_loan *loan,

@@ -24,6 +24,11 @@
 	 PETAL_CHANNEL_FIXED)
 /* Asking for the free memory takes longer than allocating less than this. */
 #define CHECKED_BYTES (1u << 24)
+/* A buffer in a letter begins at its second cache line. */
+#define PAD_BYTES PETAL_LETTER_LENGTH_SHORT
+
+static_assert(PAD_BYTES + PETAL_SCHED_LENGTH_MAX <= PETAL_LETTER_LENGTH_MAX,
+	      "any short copy fits into a letter");
 
 struct sched_heap {
 	struct sched_heap *next, **link;
@@ -178,14 +183,20 @@ static struct petal_letter *letter_around(struct sched_buffer *buffer)
 			offsetof(struct petal_letter, bytes));
 }
 
+static struct petal_letter *take_letter(struct thread *t, uint32_t length)
+{
+	struct petal_letter *letter =
+		petal_letter_take(&t->sched->letters, &t->letters, length);
+
+	return letter != NULL ? letter : sched_find_letter(t, length);
+}
+
 struct sched_buffer *sched_buffer_new(struct thread *t, enum buffer_kind kind)
 {
-	struct petal_letter *letter = petal_letter_take(
-		&t->sched->letters, &t->letters, sizeof(struct sched_buffer));
+	struct petal_letter *letter =
+		take_letter(t, sizeof(struct sched_buffer));
 	struct sched_buffer *buffer;
 
-	if (letter == NULL)
-		letter = sched_find_letter(t, sizeof(struct sched_buffer));
 	if (letter == NULL)
 		return NULL;
 	buffer = (void *)letter->bytes;
@@ -197,6 +208,23 @@ struct sched_buffer *sched_buffer_new(struct thread *t, enum buffer_kind kind)
 void sched_buffer_free(struct thread *t, struct sched_buffer *buffer)
 {
 	drop_letter(t, letter_around(buffer));
+}
+
+struct sched_buffer *sched_buffer_copy(struct thread *t, const void *bytes,
+				       uint32_t length)
+{
+	struct sched_buffer *buffer = sched_buffer_new(t, BUFFER_LETTER);
+
+	if (buffer == NULL)
+		return NULL;
+	buffer->letter = take_letter(t, PAD_BYTES + length);
+	if (buffer->letter == NULL) {
+		sched_buffer_free(t, buffer);
+		return NULL;
+	}
+	buffer->bytes = buffer->letter->bytes + PAD_BYTES;
+	memcpy(buffer->bytes, bytes, length);
+	return buffer;
 }
 
 /* Return: as channel_loans_lend(). */
@@ -312,6 +340,11 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 		send_home(t, buffer);
 		return;
 	}
+	if (buffer->kind == BUFFER_LETTER) {
+		drop_plain(t, buffer->letter);
+		sched_buffer_free(t, buffer);
+		return;
+	}
 	pthread_mutex_lock(&loans->lock);
 	if (buffer->kind == BUFFER_SHARED)
 		channel_loan_drop(loans->store, buffer->shared);
@@ -343,6 +376,18 @@ void sched_show_loan(const struct petal_letter *letter, struct petal_mail *mail)
 	/* A trace still counts, as it does in the length of any letter. */
 	mail->length =
 		(uint32_t)(share.length + letter->length - sizeof(share));
+}
+
+struct petal_mail sched_message_in(const struct petal_letter *letter)
+{
+	struct petal_mail mail = { .bytes = letter->bytes,
+				   .length = letter->length };
+
+	if (letter->flags & PETAL_LETTER_LOAN)
+		sched_show_loan(letter, &mail);
+	if (letter->flags & PETAL_LETTER_TRACED)
+		mail.length -= (uint32_t)sizeof(struct petal_trace);
+	return mail;
 }
 
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate)

@@ -32,6 +32,7 @@ enum buffer_kind {
 	BUFFER_SHARED, /* in an arena of the directory */
 	BUFFER_PRIVATE, /* on the heap: in a simulation, or a copy that no arena takes */
 	BUFFER_INPUT, /* a message of a channel: see input.c */
+	BUFFER_LETTER, /* a short copy, in the scheduler's memory and outside the budgets */
 };
 
 enum buffer_budget { BUDGET_LENT, BUDGET_RECEIVED };
@@ -44,6 +45,7 @@ struct sched_buffer {
 	union {
 		struct channel_loan *shared;
 		struct sched_heap *heap;
+		struct petal_letter *letter;
 		struct {
 			struct petal_address
 				owner; /* gets the buffer's letter back */
@@ -89,16 +91,24 @@ void sched_buffer_free(struct thread *t, struct sched_buffer *buffer);
 int sched_buffer_open(struct thread *t, uint32_t length,
 		      enum buffer_budget budget,
 		      struct sched_buffer **ret_buffer);
+/* Copies up to PETAL_SCHED_LENGTH_MAX bytes. Return: as sched_buffer_new(). */
+struct sched_buffer *sched_buffer_copy(struct thread *t, const void *bytes,
+				       uint32_t length);
 void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer);
+/* The bytes and the length of a letter's message, as a behaviour would get them. */
+struct petal_mail sched_message_in(const struct petal_letter *letter);
 
 /* loan.c */
-/* As petal_sched_keep(), but the handle belongs to no actor. */
-int sched_keep_message(struct thread *t, const struct petal_mail *mail,
-		       struct petal_loan **ret_loan);
-/* Checks a loan for a receiver. An ordinary thread waits here for the other process. */
+/* As petal_sched_keep(), but the handle belongs to no actor, and needs no budget. */
+int sched_keep_answer(struct thread *t, const struct petal_mail *mail,
+		      struct petal_loan **ret_loan);
+/*
+ * Checks a loan for a receiver. An ordinary thread waits here for the other process, for up to a
+ * second, and not beyond @deadline_ns.
+ */
 int sched_share_for(struct petal_sched *sched, struct petal_address to,
 		    const struct petal_loan *loan, uint32_t length,
-		    struct sched_share *ret_share);
+		    uint64_t deadline_ns, struct sched_share *ret_share);
 
 /* gate.c */
 /* Return: 0; -EINPROGRESS: the other process is being asked; or an error of the send. */

@@ -46,7 +46,7 @@ static int take_answer(const struct call *call, const struct petal_mail *mail)
 
 	if (call->loan != NULL) {
 		reply->type = mail->type;
-		return sched_keep_message(sched_thread, mail, call->loan);
+		return sched_keep_answer(sched_thread, mail, call->loan);
 	}
 	if (mail->length > reply->length_max)
 		return -EMSGSIZE;
@@ -310,7 +310,8 @@ int petal_sched_call_loan(struct petal_sched *sched, struct petal_address to,
 	int err = -EINVAL;
 
 	while (sched_thread == NULL) {
-		err = sched_share_for(sched, to, loan, length, &share);
+		err = sched_share_for(sched, to, loan, length, deadline_ns,
+				      &share);
 		if (err != -EAGAIN || petal_clock_now_ns() >= deadline_ns)
 			break;
 	}

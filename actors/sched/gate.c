@@ -673,7 +673,7 @@ static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
 			const uint8_t *bytes, uint32_t length,
 			struct petal_letter **ret_letter)
 {
-	bool is_loan = flags & (GATE_REFERENCE | GATE_LAST);
+	bool is_loan = flags & (GATE_REFERENCE | GATE_WHOLE | GATE_LAST);
 	uint32_t trace =
 		flags & PETAL_LETTER_TRACED ? sizeof(struct petal_trace) : 0;
 	uint32_t size = is_loan ? (uint32_t)sizeof(struct sched_share) + trace

@@ -208,7 +208,7 @@ void sched_transfers_land(struct thread *t, struct gate *gate);
 /* Handles a record of one of the three types of loans. */
 int sched_transfer_hear(struct thread *t, struct gate *gate, uint32_t type,
 			uint32_t flags, const uint8_t *bytes, uint32_t length);
-/* Fills a letter from a record with GATE_REFERENCE or GATE_LAST. */
+/* Fills a letter from a record with GATE_REFERENCE, GATE_WHOLE or GATE_LAST. */
 int sched_transfer_in(struct thread *t, struct gate *gate, uint32_t flags,
 		      const uint8_t *bytes, uint32_t length,
 		      struct petal_letter *letter);

@@ -65,6 +65,7 @@ struct gate_head {
  *    JOIN                        struct gate_join: the receiver should open this file
  *    JOINED                      the same struct; zeros: it cannot
  *    a user's   REFERENCE        struct channel_loan_ref
+ *    a user's   WHOLE            a short copy, which an older scheduler takes as a plain message
  *    PIECE      a serial         struct gate_piece, and its bytes, from GATE_FIRST_BYTES on
  *    a user's   LAST, a serial   the first GATE_FIRST_BYTES of the message
  */
@@ -72,6 +73,7 @@ struct gate_head {
 #define GATE_KNOWS_LOANS 0x40u /* in each record of a scheduler that does */
 #define GATE_REFERENCE 0x80u
 #define GATE_LAST 0x100u
+#define GATE_WHOLE 0x200u
 #define GATE_SERIAL(number) (((number)&63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 

@@ -85,38 +85,55 @@ int petal_sched_loan(struct petal_sched *sched, uint32_t length,
 }
 
 /* A kept message of a channel would hold up that channel, so it is copied, too. */
-int sched_keep_message(struct thread *t, const struct petal_mail *mail,
-		       struct petal_loan **ret_loan)
+static bool may_keep_in_place(const struct petal_letter *letter)
 {
-	struct sched_share share;
+	return letter->flags & PETAL_LETTER_LOAN &&
+	       share_in(letter).buffer->kind != BUFFER_INPUT;
+}
+
+static int keep_in_place(struct thread *t, struct petal_loan **ret_loan)
+{
+	const struct sched_share share = share_in(t->letter);
+
+	return write_handle(t, &share, ret_loan);
+}
+
+/* The waiting thread may hold the whole budget itself. No answer is the buffer of an input. */
+int sched_keep_answer(struct thread *t, const struct petal_mail *mail,
+		      struct petal_loan **ret_loan)
+{
+	struct sched_share share = { .length = mail->length };
 	int err;
 
-	if (t->letter->flags & PETAL_LETTER_LOAN) {
-		share = share_in(t->letter);
-		if (share.buffer->kind != BUFFER_INPUT)
-			return write_handle(t, &share, ret_loan);
-	}
-	err = open_loan(t, mail->length, ret_loan);
-	if (err == 0 && mail->length > 0)
-		memcpy(petal_loan_bytes(*ret_loan), mail->bytes, mail->length);
+	if (t->letter->flags & PETAL_LETTER_LOAN)
+		return keep_in_place(t, ret_loan);
+	share.buffer = sched_buffer_copy(t, mail->bytes, mail->length);
+	if (share.buffer == NULL)
+		return -EAGAIN;
+	err = write_handle(t, &share, ret_loan);
+	sched_buffer_drop(t, share.buffer);
+	return err;
+}
+
+static int keep_copy(struct thread *t, struct petal_loan **ret_loan)
+{
+	const struct petal_mail mail = sched_message_in(t->letter);
+	int err = open_loan(t, mail.length, ret_loan);
+
+	if (err == 0 && mail.length > 0)
+		memcpy(petal_loan_bytes(*ret_loan), mail.bytes, mail.length);
 	return err;
 }
 
 int petal_sched_keep(struct petal_sched *sched, struct petal_loan **ret_loan)
 {
 	struct thread *t = behaving(sched);
-	struct petal_mail mail;
 	int err;
 
 	if (t == NULL || t->letter == NULL)
 		return -EINVAL;
-	mail = (struct petal_mail){ .bytes = t->letter->bytes,
-				    .length = t->letter->length };
-	if (t->letter->flags & PETAL_LETTER_LOAN)
-		sched_show_loan(t->letter, &mail);
-	if (t->letter->flags & PETAL_LETTER_TRACED)
-		mail.length -= (uint32_t)sizeof(struct petal_trace);
-	err = sched_keep_message(t, &mail, ret_loan);
+	err = may_keep_in_place(t->letter) ? keep_in_place(t, ret_loan)
+					   : keep_copy(t, ret_loan);
 	if (err == 0)
 		adopt(t, *ret_loan);
 	return err;
@@ -180,7 +197,7 @@ int sched_may_share(struct thread *t, struct petal_address to,
 
 int sched_share_for(struct petal_sched *sched, struct petal_address to,
 		    const struct petal_loan *loan, uint32_t length,
-		    struct sched_share *ret_share)
+		    uint64_t deadline_ns, struct sched_share *ret_share)
 {
 	const struct timespec nap = petal_clock_timespec(NAP_NS);
 	uint64_t until_ns = 0;
@@ -195,6 +212,8 @@ int sched_share_for(struct petal_sched *sched, struct petal_address to,
 
 		if (err == -EINPROGRESS && until_ns == 0)
 			until_ns = petal_clock_now_ns() + PATIENCE_NS;
+		if (until_ns > deadline_ns)
+			until_ns = deadline_ns;
 		if (err == -EINPROGRESS &&
 		    (sched_thread != NULL || petal_clock_now_ns() > until_ns))
 			err = sched_refuse(t, (struct petal_address){ 0 });
@@ -211,7 +230,8 @@ int petal_sched_send_loan(struct petal_sched *sched, struct petal_address to,
 			  uint32_t length)
 {
 	struct sched_share share;
-	int err = sched_share_for(sched, to, loan, length, &share);
+	int err = sched_share_for(sched, to, loan, length, PETAL_CLOCK_NEVER,
+				  &share);
 
 	return err < 0 ? err
 		       : sched_send(sched, to, type, &share, sizeof(share),
@@ -226,7 +246,8 @@ int petal_sched_ask_loan(struct petal_sched *sched, struct petal_address to,
 	struct thread *t = behaving(sched);
 	struct sched_share share;
 	int err = t == NULL ? -EINVAL
-			    : sched_share_for(sched, to, loan, length, &share);
+			    : sched_share_for(sched, to, loan, length,
+					      PETAL_CLOCK_NEVER, &share);
 
 	return err < 0 ? err
 		       : sched_ask_share(t, to, type, &share, sizeof(share),
@@ -238,7 +259,8 @@ int petal_sched_answer_loan(struct petal_sched *sched, struct petal_address to,
 			    const struct petal_loan *loan, uint32_t length)
 {
 	struct sched_share share;
-	int err = sched_share_for(sched, to, loan, length, &share);
+	int err = sched_share_for(sched, to, loan, length, PETAL_CLOCK_NEVER,
+				  &share);
 
 	return err < 0 ? err
 		       : sched_answer(sched, to, request, type, &share,

@@ -177,7 +177,8 @@ static bool send_copy(struct thread *t, struct gate *gate,
 		return false;
 	memcpy(to, share.buffer->bytes, length);
 	publish_last(gate, letter, length,
-		     is_long ? GATE_LAST | GATE_SERIAL(gate->serial++) : 0);
+		     is_long ? GATE_LAST | GATE_SERIAL(gate->serial++)
+			     : GATE_WHOLE);
 	gate->piece_bytes = 0;
 	loans = lock_loans(t);
 	loans->copied++;
@@ -442,17 +443,29 @@ static int take_copy(struct gate *gate, uint32_t flags, const uint8_t *bytes,
 	return 0;
 }
 
+/* As a plain message, a short copy would lack the alignment of a loan. */
+static int take_whole(struct thread *t, const uint8_t *bytes, uint32_t length,
+		      struct sched_share *ret_share)
+{
+	*ret_share = (struct sched_share){ sched_buffer_copy(t, bytes, length),
+					   length };
+	return ret_share->buffer == NULL ? -EAGAIN : 0;
+}
+
 int sched_transfer_in(struct thread *t, struct gate *gate, uint32_t flags,
 		      const uint8_t *bytes, uint32_t length,
 		      struct petal_letter *letter)
 {
 	uint32_t trace = trace_bytes(flags);
 	struct sched_share share;
-	int err =
-		flags & GATE_REFERENCE
-			? take_reference(t, gate, bytes, length - trace, &share)
-			: take_copy(gate, flags, bytes, length - trace, &share);
+	int err;
 
+	if (flags & GATE_REFERENCE)
+		err = take_reference(t, gate, bytes, length - trace, &share);
+	else if (flags & GATE_LAST)
+		err = take_copy(gate, flags, bytes, length - trace, &share);
+	else
+		err = take_whole(t, bytes, length - trace, &share);
 	if (err < 0)
 		return err;
 	memcpy(letter->bytes, &share, sizeof(share));

@@ -71,14 +71,15 @@ static struct petal_loan *filled(uint32_t length, uint8_t seed)
 struct finding {
 	uint64_t offset; /* in the file of its mapping */
 	uint32_t length, frames, damaged;
-	bool is_whole;
+	bool is_whole, is_aligned;
 	char rights[5];
 };
 
 static struct finding look_at(const void *bytes, uint32_t length)
 {
 	struct finding finding = { .length = length,
-				   .is_whole = is_filled(bytes, length) };
+				   .is_whole = is_filled(bytes, length),
+				   .is_aligned = (uintptr_t)bytes % 64 == 0 };
 	FILE *maps = fopen("/proc/self/maps", "re");
 	unsigned long from, to, offset;
 	char line[512];
@@ -389,6 +390,33 @@ static void loan__has_backpressure_and_the_chosen_memory(void **state)
 	petal_sched_close(sched);
 }
 
+/* The caller itself holds the buffers, so it would wait in vain. */
+static void call__gets_its_answer_when_all_buffers_are_lent(void **state)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .arena_bytes = 2 * MIB };
+
+	(void)state;
+	for (unsigned fixed = 0; fixed < 2; fixed++) {
+		struct petal_loan *loan, *answer = NULL;
+		uint32_t type;
+
+		open_with((struct petal_sched_options){ .threads = 1 });
+		setup.flags = fixed ? PETAL_CHANNEL_FIXED : 0;
+		assert_ok(petal_sched_loan_memory(sched, &setup));
+		filled(MIB, 1);
+		loan = filled(MIB, 2);
+		assert_ok(petal_sched_call_loan(
+			sched, spawn_clerk(), SUM, loan, MIB,
+			petal_clock_now_ns() + PETAL_S(10), &type, &answer));
+		assert_int_equal(petal_loan_length(answer),
+				 sizeof(struct finding));
+		assert_int_equal((uintptr_t)petal_loan_bytes(answer) % 64, 0);
+		assert_ok(petal_sched_release(sched, answer));
+		petal_sched_close(sched);
+	}
+}
+
 static void loan__may_lie_in_huge_pages(void **state)
 {
 	char path[] = "/dev/shm/petal-loans-XXXXXX";
@@ -544,7 +572,41 @@ static void call__to_another_folder_is_copied(void **state)
 		petal_sched_release(sched, loan);
 	}
 	assert_int_equal(loans().copied, 20);
+	for (unsigned i = 0; i < 10; i++) {
+		struct petal_loan *loan = filled(lengths[i % 5], 7);
+		struct finding finding = show(clerk, loan, lengths[i % 5]);
+
+		assert_true(finding.is_whole);
+		assert_true(finding.is_aligned);
+		petal_sched_release(sched, loan);
+	}
 	assert_int_equal(counts().strange, 0);
+	end(second);
+	petal_sched_close(sched);
+}
+
+/* A send waits a second for the first reply of a process, but a call must not. */
+static void call__to_a_suspended_process_keeps_its_deadline(void **state)
+{
+	pid_t second = begin("second");
+	struct petal_loan *loan, *answer;
+	struct petal_address clerk;
+	uint64_t begun_ns;
+	uint32_t type;
+
+	(void)state;
+	settle("first", NULL);
+	clerk = find("clerk@second");
+	loan = filled(100, 1);
+	suspend(second);
+	begun_ns = petal_clock_now_ns();
+	for (unsigned i = 0; i < 10; i++)
+		assert_outcome(petal_sched_call_loan(
+				       sched, clerk, ECHO, loan, 100,
+				       petal_clock_now_ns() + PETAL_MS(1),
+				       &type, &answer),
+			       -EAGAIN);
+	assert_in_range(petal_clock_now_ns() - begun_ns, 0, PETAL_S(9));
 	end(second);
 	petal_sched_close(sched);
 }
@@ -683,6 +745,8 @@ int main(void)
 		cmocka_unit_test(
 			end__of_an_actor_or_a_message_frees_its_buffers),
 		cmocka_unit_test(loan__has_backpressure_and_the_chosen_memory),
+		cmocka_unit_test(
+			call__gets_its_answer_when_all_buffers_are_lent),
 		cmocka_unit_test(loan__may_lie_in_huge_pages),
 		cmocka_unit_test(
 			call__is_read_in_place_and_comes_back_in_place),
@@ -691,6 +755,8 @@ int main(void)
 		cmocka_unit_test(
 			close__of_the_lender_leaves_a_message_in_flight),
 		cmocka_unit_test(call__to_another_folder_is_copied),
+		cmocka_unit_test(
+			call__to_a_suspended_process_keeps_its_deadline),
 		cmocka_unit_test(close__sends_the_rest_of_a_copy),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(strange_records__are_dropped_and_counted),
