@@ -33,7 +33,7 @@ extern "C" {
  * monitors get.
  *
  * Crash: when the input or its process ends, unconfirmed messages and unanswered requests stay in
- * the channel for the next reader.
+ * the channel for the next reader. The actor's end and petal_sched_close() lose no answer.
  *
  * All of this is new in 0.4.0.
  */

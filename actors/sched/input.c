@@ -245,10 +245,14 @@ static void remove_input(struct sched_input *input)
 	free(input);
 }
 
-/* The channel stays open while any letter points into it. */
+/*
+ * The channel stays open while any letter points into it. An actor's last answers may still be in
+ * the inbox, so the input also awaits the news of its end, which comes behind them.
+ */
 static int finish(struct sched_input *input)
 {
-	if (input->out > 0)
+	if (input->out > 0 || (input->monitored.word != 0 &&
+			       !is_there(input->sched, input->monitored)))
 		return 0;
 	own_cell(sched_thread)->reason = input->reason;
 	petal_sched_unwatch(input->sched, input->fd);
@@ -258,13 +262,16 @@ static int finish(struct sched_input *input)
 
 static int go_on(struct sched_input *input, const struct petal_mail *mail)
 {
-	bool is_step = mail->type == STEP && !mail->is_answer;
+	bool is_step = mail->type == STEP && !mail->is_answer &&
+		       petal_address_equal(mail->from, input->self);
 	/* A stray request would keep its deadline, and might never come again. */
 	bool may_become_step = mail->is_answer || mail->request == 0;
 	unsigned sent = 0;
 	int err = input->is_ending ? 0 : step(input, &sent);
 
-	if (err == -EAGAIN && is_step && sent == 0)
+	/* A step waits for room only if that holds up no other message. */
+	if (err == -EAGAIN && is_step && sent == 0 &&
+	    own_cell(sched_thread)->inbox.count == 0)
 		return PETAL_ACTOR_LATER;
 	input->has_step &= !is_step;
 	/* The next step comes behind the answers that wait. */
@@ -400,7 +407,7 @@ void sched_poll_inputs(struct petal_sched *sched)
 	pthread_mutex_unlock(&sched->inputs_lock);
 }
 
-/* A behaviour may have finished a message whose letter is still on its way back. */
+/* A behaviour may have finished or answered a message, and the letter is still on its way back. */
 static void drain(struct sched_input *input, struct cell *cell)
 {
 	struct petal_letter *letter;
@@ -409,8 +416,16 @@ static void drain(struct sched_input *input, struct cell *cell)
 		petal_inbox_collect(&cell->inbox);
 	while ((letter = petal_inbox_take(&cell->inbox)) != NULL) {
 		petal_letter_show(letter);
-		if (letter->type == TYPE_RETURNED && !input->is_server)
+		if (letter->type == TYPE_RETURNED) {
 			hear_return(input, (void *)letter->bytes);
+		} else if (letter->flags &
+			   (PETAL_LETTER_ANSWER | PETAL_LETTER_CLOSED)) {
+			struct petal_mail mail = sched_message_in(letter);
+
+			mail.type = letter->type;
+			mail.request = letter->request;
+			hear_answer(input, &mail);
+		}
 	}
 }
 

@@ -3,8 +3,10 @@
  * A channel as the input of an actor: order, messages in place, requests that are answered at once,
  * later or by another actor, and the end or restart of the actor.
  */
+#include "actors/sched/private.h"
 #include "tests/doubles/one_sched.h"
 
+#include <sched.h>
 #include <semaphore.h>
 
 #include "actors/input.h"
@@ -144,7 +146,7 @@ static void end(struct petal_channel *channel)
 	petal_channel_close(channel);
 }
 
-static void put(struct petal_channel *channel, uint32_t word)
+static void send_word(struct petal_channel *channel, uint32_t word)
 {
 	assert_ok(petal_channel_send(channel, &word, sizeof(word), LONG_NS));
 }
@@ -167,12 +169,12 @@ static void receive__each_message_comes_once_and_in_order(void **state)
 
 	(void)state;
 	seen.posts_at = 30000;
-	put(channel, 0);
+	send_word(channel, 0);
 	listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0));
 	for (uint32_t i = 1; i < seen.posts_at; i++) {
 		if (i % 1000 == 0)
-			put(channel, CRASH);
-		put(channel, i);
+			send_word(channel, CRASH);
+		send_word(channel, i);
 	}
 	await_heard();
 	await_quiet();
@@ -259,9 +261,9 @@ static void end__of_the_actor_leaves_the_rest_in_the_channel(void **state)
 
 	(void)state;
 	watch_end(listen_as(PETAL_CHANNEL_RECEIVE, spawn(serve, NULL, 0)));
-	put(channel, 0);
-	put(channel, STOP);
-	put(channel, 1);
+	send_word(channel, 0);
+	send_word(channel, STOP);
+	send_word(channel, 1);
 	await_heard();
 	assert_int_equal(seen.reason, 0);
 	assert_int_equal(seen.count, 1);
@@ -322,6 +324,119 @@ static void restart__the_successor_gets_the_next_requests(void **state)
 	end(channel);
 }
 
+/* The input's own inbox must never be full, or it could exceed that of the actor. */
+#define HOLDS 64u
+
+enum { QUIT = 10, HOLD };
+
+static sem_t gathered;
+
+static void answer_put_off(void)
+{
+	for (uint64_t i = 0; i < seen.put_off; i++)
+		assert_ok(petal_sched_answer(sched, seen.asker,
+					     seen.requests[i], DATA, &i,
+					     sizeof(i)));
+}
+
+/* Puts off all requests, and answers them at its end. */
+static int gather(struct petal_actor *actor, void *state,
+		  const struct petal_mail *mail)
+{
+	(void)actor, (void)state;
+	if (mail->type == HOLD)
+		return PETAL_ACTOR_LATER;
+	if (mail->type == QUIT) {
+		answer_put_off();
+		/* The input gets no turn before the close has begun. */
+		if (mail->length > 0 && sem_post(&heard) == 0)
+			while (!is_closing(sched))
+				sched_yield();
+		return PETAL_ACTOR_STOP;
+	}
+	seen.asker = mail->from;
+	seen.requests[seen.put_off++] = mail->request;
+	return sem_post(&gathered);
+}
+
+static struct petal_channel *begin_gathering(unsigned requests,
+					     struct petal_address *ret_actor)
+{
+	struct petal_channel *channel = NULL;
+	uint32_t id;
+
+	memset(&seen, 0, sizeof(seen));
+	open_with((struct petal_sched_options){ .threads = 1,
+						.inbox_max = HOLDS });
+	assert_ok(petal_channel_open("in", PETAL_CHANNEL_CALL, NULL, &channel));
+	*ret_actor = spawn(gather, NULL, 0);
+	listen_as(PETAL_CHANNEL_SERVE, *ret_actor);
+	for (unsigned i = 0; i < requests; i++) {
+		assert_ok(petal_channel_ask(channel, NULL, 0, LONG_NS,
+					    PETAL_CHANNEL_FOREVER, &id));
+		assert_ok(sem_wait(&gathered));
+	}
+	await_quiet();
+	return channel;
+}
+
+static void expect_answers(struct petal_channel *channel, unsigned count)
+{
+	struct petal_channel_message result;
+
+	for (unsigned i = 0; i < count; i++) {
+		assert_ok(petal_channel_next(channel, &result, PETAL_S(10)));
+		assert_int_equal(result.length, sizeof(uint64_t));
+	}
+}
+
+static void end__of_the_actor_loses_none_of_its_answers(void **state)
+{
+	struct petal_address actor;
+	struct petal_channel *channel = begin_gathering(5, &actor);
+
+	(void)state;
+	assert_ok(petal_sched_send(sched, actor, QUIT, NULL, 0));
+	expect_answers(channel, 5);
+	end(channel);
+}
+
+static void close__passes_on_the_answers_that_were_given(void **state)
+{
+	struct petal_address actor;
+	struct petal_channel *channel = begin_gathering(5, &actor);
+
+	(void)state;
+	assert_ok(petal_sched_send(sched, actor, QUIT, "", 1));
+	await_heard();
+	petal_sched_close(sched);
+	expect_answers(channel, 5);
+	petal_channel_close(channel);
+}
+
+static void full__inbox_holds_up_neither_answers_nor_the_end(void **state)
+{
+	struct petal_address actor;
+	struct petal_channel *channel = begin_gathering(2, &actor);
+	uint64_t refused;
+	uint32_t id;
+
+	(void)state;
+	watch_end(seen.asker);
+	/* A refusal alone proves nothing, because a letter in transit may count twice. */
+	for (unsigned sent = 0; sent < HOLDS;)
+		sent += petal_sched_send(sched, actor, HOLD, NULL, 0) == 0;
+	refused = counts().refused;
+	assert_ok(petal_channel_ask(channel, NULL, 0, LONG_NS, LONG_NS, &id));
+	while (counts().refused < refused + 3)
+		sched_yield();
+	answer_put_off();
+	expect_answers(channel, 2);
+	assert_ok(petal_sched_end(sched, seen.asker));
+	await_heard();
+	end(channel);
+}
+
 static void listen__refuses_what_cannot_work(void **state)
 {
 	struct petal_channel *channel = begin(PETAL_CHANNEL_RECEIVE);
@@ -353,12 +468,17 @@ int main(void)
 		cmocka_unit_test(
 			end__of_the_actor_leaves_the_rest_in_the_channel),
 		cmocka_unit_test(restart__the_successor_gets_the_next_requests),
+		cmocka_unit_test(end__of_the_actor_loses_none_of_its_answers),
+		cmocka_unit_test(close__passes_on_the_answers_that_were_given),
+		cmocka_unit_test(
+			full__inbox_holds_up_neither_answers_nor_the_end),
 		cmocka_unit_test(listen__refuses_what_cannot_work),
 	};
 	char *folder = petal_test_tmpdir();
 	int failures;
 
 	sem_init(&heard, 0, 0);
+	sem_init(&gathered, 0, 0);
 	setenv("PETAL_CHANNEL_DIR", folder, 1);
 	failures = cmocka_run_group_tests(tests, NULL, NULL);
 	petal_test_tmpdir_remove(folder);
