@@ -99,6 +99,7 @@ void daemon_pack_sources(const struct daemon_ring *ring,
 	task->sources[count++] = config->primary;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		task->sources[count++] = daemon_former_of(config, i);
+	task->asks_all = true;
 }
 
 static struct daemon_transfer *transfer_of(struct replica *d, uint32_t node)
@@ -164,26 +165,33 @@ static void end_fetch(struct replica *d, struct daemon_transfer *t,
 	d->packs.waiting = task;
 }
 
+/* The transfers with a node that a task can still ask, or NULL. */
+static struct daemon_transfer *
+source_of(struct replica *d, const struct daemon_task *task, uint32_t node)
+{
+	if (node == 0 || node == d->config.self || !d->peers[node].up ||
+	    d->peers[node].version < MESSAGE_VERSION_SHELVES ||
+	    (task->asked[node / 8] >> node % 8 & 1) != 0)
+		return NULL;
+	return transfer_of(d, node);
+}
+
 /* Returns whether the task still waits for a source that is busy. */
 static bool begin_fetch(struct replica *d, struct daemon_task *task)
 {
+	const unsigned listed = 2 * PETAL_LOG_MEMBERS;
+	unsigned count = listed + (task->asks_all ? PETAL_WIRE_PEER_MAX : 0);
 	bool waits = false;
 
-	for (unsigned i = 0; i < 2 * PETAL_LOG_MEMBERS; i++) {
-		uint32_t node = task->sources[i];
-		struct daemon_transfer *t =
-			node != 0 && node != d->config.self &&
-					d->peers[node].up &&
-					d->peers[node].version >=
-						MESSAGE_VERSION_SHELVES
-				? transfer_of(d, node)
-				: NULL;
+	for (unsigned i = 0; i < count && !(i == listed && waits); i++) {
+		uint32_t node = i < listed ? task->sources[i] : i - listed;
+		struct daemon_transfer *t = source_of(d, task, node);
 
 		waits |= t != NULL;
 		if (t == NULL || t->in.task != NULL)
 			continue;
 		delist(&d->packs.waiting, task);
-		task->sources[i] = 0;
+		task->asked[node / 8] |= (uint8_t)(1u << node % 8);
 		t->in.task = task;
 		/* An earlier process of this node has used other tickets. */
 		d->world.random(d, &t->in.ticket, sizeof(t->in.ticket));

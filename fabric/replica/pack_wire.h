@@ -13,7 +13,7 @@
  *
  * A node gets one pack at a time from each other node. It asks for at most half of the messages
  * that a connection holds, so that heartbeats pass. It checks the whole pack, and otherwise asks
- * the next member.
+ * the next node.
  *
  * Rejected: one-sided writes, because each pack would need registered memory.
  */
@@ -31,8 +31,9 @@ struct daemon_task {
 	struct daemon_client *client;
 	uint32_t client_generation;
 	struct petal_history_search search;
-	uint32_t sources
-		[2 * PETAL_LOG_MEMBERS]; /* nodes that were not asked yet, or 0 */
+	uint32_t sources[2 * PETAL_LOG_MEMBERS]; /* nodes to ask first, or 0 */
+	bool asks_all; /* after the sources, all other nodes */
+	uint8_t asked[PETAL_WIRE_PEER_MAX / 8]; /* a bit for each node */
 	bool is_urgent;
 	bool is_last; /* a backup needs no further pack */
 };
@@ -43,7 +44,10 @@ bool daemon_pack_run(struct replica *d, const struct daemon_task *task);
 /* Fetches job.name from its sources into job.pack, or sets job.err. False: there is no memory. */
 bool daemon_pack_fetch(struct replica *d, const struct daemon_task *task);
 
-/* Sets a task's sources to the other members and former members. The primary comes last. */
+/*
+ * Sets a task's sources to the backups, the primary, and the former members. If none of them has
+ * the pack, the task asks all other nodes, because any of them may once have been a member.
+ */
 void daemon_pack_sources(const struct daemon_ring *ring,
 			 struct daemon_task *task);
 

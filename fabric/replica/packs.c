@@ -55,6 +55,7 @@ struct daemon_holding {
 	unsigned fill_count;
 	struct daemon_pin pins[PINS_MAX];
 	bool is_gone; /* there is no file, and none will come */
+	uint32_t released_epoch; /* in which the members need none of these files; 0: none */
 	uint64_t survey_ns, look_ns;
 	struct message_kept kept; /* head.type 0: it was sent */
 	/* The last packs that the primary has offered, with an even and with an odd number. */
@@ -373,10 +374,9 @@ static void port_read(void *self, unsigned reader, struct petal_pack_name name,
 		.is_urgent = true,
 	};
 
-	daemon_pack_sources(ring, &task);
 	/* A fetch without sources fails in the next step. */
-	if (!is_far && d->hang.is_hung)
-		memset(task.sources, 0, sizeof(task.sources));
+	if (is_far)
+		daemon_pack_sources(ring, &task);
 	if (is_far || d->hang.is_hung)
 		daemon_pack_fetch(d, &task);
 	else
@@ -626,6 +626,91 @@ static uint64_t scrub(struct replica *d, struct daemon_holding *h)
 	return d->packs.scrub_ns;
 }
 
+/* Files on a node that is no member. */
+
+/*
+ * Whether the members have each pack that a log which can still be recovered may need. A list
+ * that allows no deletion may lack such a pack, so an answer to it proves nothing.
+ */
+static bool members_suffice(const struct petal_primary *p,
+			    const struct petal_pack_list *list)
+{
+	unsigned complete = 0;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_shelves_member *packs = &p->members[i].packs;
+
+		if ((i != p->self && !p->members[i].attached) ||
+		    !packs->told_deletes)
+			continue;
+		if (list->count == 0 && packs->told == list->serial)
+			return true;
+		complete += packs->has_packs && packs->missing == 0;
+	}
+	return complete == PETAL_LOG_MEMBERS;
+}
+
+/* The primary answers only if the node may delete its files. The node asks until then. */
+static void release(struct replica *d, struct daemon_ring *ring, uint32_t node)
+{
+	struct message_keep keep = { .head = head_of(MESSAGE_KEEP) };
+
+	petal_shelves_list(&ring->primary, &keep.list);
+	/* An epoch without packs has no lists until somebody asks for one. */
+	if (keep.list.serial == 0)
+		petal_shelves_surveyed(&ring->primary, ring->self, 0, 0, 0);
+	if (!members_suffice(&ring->primary, &keep.list))
+		return;
+	keep.list.count = 0;
+	tell(d, node, &keep,
+	     (uint32_t)offsetof(struct message_keep, list) +
+		     petal_pack_list_bytes(&keep.list));
+}
+
+static void on_release(struct replica *d, uint32_t peer,
+		       const struct petal_pack_list *list)
+{
+	const struct daemon_ring *ring = daemon_slots_by_id(d, list->ring);
+	struct daemon_holding *h = find(d, list->ring);
+
+	if (h == NULL || ring == NULL || ring->config.primary != peer ||
+	    ring->config.epoch != list->epoch ||
+	    petal_ring_config_member(&ring->config, d->config.self) >= 0)
+		return;
+	h->released_epoch = list->epoch;
+	h->look_ns = d->packs.step_ns = 0;
+}
+
+static struct message_kept question_about(const struct daemon_ring *ring)
+{
+	return (struct message_kept){ .head = head_of(MESSAGE_KEPT),
+				      .ring = ring->config.id,
+				      .epoch = ring->config.epoch };
+}
+
+/* Deletes the files if the ring is gone, or its primary agrees. @ring may be NULL. */
+static void leave(struct replica *d, struct daemon_holding *h,
+		  const struct daemon_ring *ring)
+{
+	static const struct petal_pack_list none = { .next_row = UINT64_MAX,
+						     .may_delete = 1 };
+	enum daemon_tie tie = daemon_tie_of(d, h->ring);
+
+	if (tie == DAEMON_TIE_MEMBER ||
+	    (tie == DAEMON_TIE_LOST && ring == NULL))
+		return;
+	if (tie == DAEMON_TIE_LOST && h->released_epoch != ring->config.epoch) {
+		const struct message_kept question = question_about(ring);
+
+		tell(d, ring->config.primary, &question, sizeof(question));
+		return;
+	}
+	memset(h->offers, 0, sizeof(h->offers));
+	memset(h->pins, 0, sizeof(h->pins));
+	begin_survey(d, h, &none);
+	h->is_dropping = h->is_surveying;
+}
+
 /* The step. */
 
 static bool is_member(const struct daemon_ring *ring)
@@ -638,26 +723,15 @@ static bool is_member(const struct daemon_ring *ring)
 static void look(struct replica *d, struct daemon_holding *h,
 		 const struct daemon_ring *ring)
 {
-	static const struct petal_pack_list none = { .next_row = UINT64_MAX,
-						     .may_delete = 1 };
-
 	h->look_ns = d->now_ns + LOOK_NS;
 	if (is_member(ring)) {
 		first_pinned(d, h);
 		if (h->list == NULL || h->list->epoch != ring->config.epoch)
-			h->kept = (struct message_kept){
-				.head = head_of(MESSAGE_KEPT),
-				.ring = h->ring,
-				.epoch = ring->config.epoch,
-			};
+			h->kept = question_about(ring);
 	} else if ((ring == NULL ||
 		    (ring->role == DAEMON_NOT_MEMBER && !ring->retains)) &&
-		   d->checked && !d->is_behind && !h->is_surveying &&
-		   daemon_tie_of(d, h->ring) != DAEMON_TIE_MEMBER) {
-		memset(h->offers, 0, sizeof(h->offers));
-		memset(h->pins, 0, sizeof(h->pins));
-		begin_survey(d, h, &none);
-		h->is_dropping = h->is_surveying;
+		   d->checked && !d->is_behind && !h->is_surveying) {
+		leave(d, h, ring);
 	}
 }
 
@@ -798,6 +872,8 @@ static bool hear_kept(struct replica *d, uint32_t peer, const void *bytes,
 	if (i >= 0)
 		petal_shelves_surveyed(&ring->primary, (unsigned)i, m.serial,
 				       m.missing, m.free_bytes);
+	else if (ring != NULL)
+		release(d, ring, peer);
 	return true;
 }
 
@@ -818,5 +894,7 @@ bool daemon_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
 		return false;
 	if (followed(d, peer, list.ring, list.epoch) != NULL)
 		on_keep(d, &list);
+	else
+		on_release(d, peer, &list);
 	return true;
 }

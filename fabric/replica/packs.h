@@ -16,8 +16,12 @@
  * The primary is a member, too. A member reads no notes (fabric/protocol/shelves.h). The same
  * survey fills a new member, deletes the orphans of a crash, and repairs what the scrubber finds.
  *
- * Always true: a member deletes a pack only by a list that allows it, or because the registry no
- * longer has it in that ring. Nothing but the files outlives the process.
+ * A node that has left a ring may have the last good copy of a pack, so members can fetch from any
+ * node. Such a node sends KEPT once a second. The primary answers with an empty KEEP when all
+ * members have all packs.
+ *
+ * Always true: a node deletes a pack only by a list that allows it, after that answer, or because
+ * the ring is gone. Nothing but the files outlives the process.
  */
 
 extern const struct petal_shelves_port daemon_packs_port;

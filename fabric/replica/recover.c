@@ -509,8 +509,7 @@ static int forgo_packs(struct replica *d, struct daemon_ring *ring, unsigned i,
 			 "node %" PRIu32 " still lacks files of the backlog: "
 			 "start all members and the replaced node %" PRIu32
 			 ", and wait for the copy; if a file is lost for good, "
-			 "petal recover --accept-loss opens the ring, and that "
-			 "node drops its copy",
+			 "petal recover --accept-loss opens the ring",
 			 ring->config.members[i], former);
 		return -PETAL_EDATALOSS;
 	}

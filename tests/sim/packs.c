@@ -252,6 +252,17 @@ void sim_packs_note(struct sim_ring *ring, const struct daemon_ring *slot,
 	check_new_pack(ring, slot, &notes);
 }
 
+static bool is_at_a_member(const struct sim_ring *ring,
+			   struct petal_pack_name name)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (sim_packs_find(&ring->sim->nodes[ring->config.members[i]],
+				   ring, name) != NULL)
+			return true;
+	}
+	return false;
+}
+
 static void check_delete(struct sim_node *node, const struct sim_pack *file,
 			 const struct petal_pack_list *list)
 {
@@ -268,6 +279,14 @@ static void check_delete(struct sim_node *node, const struct sim_pack *file,
 				node->view.revision > node->drive.job_revision,
 			"n%u deletes all packs of r%u, and is a member",
 			node->id, ring->index);
+		SIM_EXPECT(node->sim,
+			   ring->accepts_loss || file->is_damaged ||
+				   !is_needed(ring, file->name) ||
+				   is_at_a_member(ring, file->name),
+			   "n%u deletes pack %" PRIx64
+			   "-%u, which no member of r%u has",
+			   node->id, file->name.row, file->name.number,
+			   ring->index);
 		return;
 	}
 	/* A loss may bring a log back that is older than the list. */

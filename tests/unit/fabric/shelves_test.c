@@ -233,6 +233,90 @@ static void new_member_without_packs__lets_consumers_go_on(void)
 	assert_drains(DEEP);
 }
 
+/* The new member has fetched some packs, and is away. The former one has never had any. */
+static void begin_with_last_copies_at_new_member(void)
+{
+	begin_with(4, (struct sim_shape){ 0 });
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	sim_crowd(sim, spares[0], RING_BYTES);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, PETAL_S(2));
+	assert_true(is_member(spares[0]));
+	assert_true(sim_pack_bytes(sim, spares[0]) > RING_BYTES / 2);
+	sim_kill(sim, spares[0], SIM_PROCESS);
+	assert_int_equal(sim_rot(sim, first, 3, false), 3);
+	assert_int_equal(sim_rot(sim, other, 3, false), 3);
+	sim_start(sim, last);
+	sim_run(sim, PETAL_S(1));
+}
+
+static void assert_packs_come_from_outside(void)
+{
+	uint64_t bytes = sim_pack_bytes(sim, spares[0]);
+
+	sim_run(sim, PETAL_S(3));
+	assert_false(is_member(spares[0]));
+	sim_crowd(sim, last, 0);
+	sim_start(sim, spares[0]);
+	sim_run(sim, PETAL_S(5));
+	assert_int_equal(sim_pack_bytes(sim, spares[0]), bytes);
+	sim_crowd(sim, last, UINT64_MAX);
+	assert_whole(sim, RING);
+	assert_true(sim_await(sim, has_no_packs, spares[0]));
+	assert_drains(DEEP);
+}
+
+static void new_member__keeps_its_packs_after_a_move_back(void)
+{
+	begin_with_last_copies_at_new_member();
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		spares[0], last);
+	assert_packs_come_from_outside();
+}
+
+static void new_member__keeps_its_packs_when_the_former_one_returns(void)
+{
+	begin_with_last_copies_at_new_member();
+	sim_kill(sim, first, SIM_PROCESS);
+	sim_run(sim, PETAL_S(3));
+	sim_start(sim, first);
+	assert_packs_come_from_outside();
+}
+
+static void outsider__drops_the_packs_of_a_drained_ring(void)
+{
+	begin_deep(4);
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, PETAL_S(2));
+	assert_whole(sim, RING);
+	assert_drains(DEEP);
+	sim_kill(sim, first, SIM_PROCESS);
+	sim_start(sim, last);
+	assert_no_packs();
+}
+
+static void restored_member__catches_up_until_it_has_its_packs(void)
+{
+	begin_with(3, (struct sim_shape){ 0 });
+	sim_backup(sim, last);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK3);
+	sim_kill(sim, last, SIM_POWER);
+	sim_restore_files(sim, last);
+	sim_crowd(sim, last, RING_BYTES);
+	sim_start(sim, last);
+	for (unsigned n = 0; n < 500; n++) {
+		sim_run(sim, PETAL_MS(10));
+		assert_false(sim_is_whole(sim, RING));
+	}
+	sim_crowd(sim, last, UINT64_MAX);
+	assert_whole(sim, RING);
+	assert_drains(DEEP);
+}
+
 static bool is_repaired(const struct sim *of, unsigned node)
 {
 	return sim_rotten(of, node) == 0;
@@ -617,6 +701,10 @@ int main(int argc, char **argv)
 		SCENE(former_member__keeps_its_packs_through_a_second_fault),
 		SCENE(former_member__keeps_its_packs_for_a_closed_ring),
 		SCENE(new_member_without_packs__lets_consumers_go_on),
+		SCENE(new_member__keeps_its_packs_after_a_move_back),
+		SCENE(new_member__keeps_its_packs_when_the_former_one_returns),
+		SCENE(outsider__drops_the_packs_of_a_drained_ring),
+		SCENE(restored_member__catches_up_until_it_has_its_packs),
 		SCENE(damaged_packs__are_repaired),
 		SCENE(lost_pack__waits_for_the_operator),
 		SCENE(lost_pack__does_not_close_a_moved_ring_for_good),
