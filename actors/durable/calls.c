@@ -15,6 +15,7 @@
 #define SWEEP_KEYS 128u
 #define SWEEP_NS PETAL_MS(20)
 #define SCAN_MOST 256u
+#define SPARE_S 5u /* by so much an answer outlasts its ask's deadline */
 
 struct request {
 	TAILQ_ENTRY(request) link;
@@ -272,6 +273,15 @@ static uint64_t key_of_id(const char *to, const char *id)
 			   (size_t)(stpcpy(stpcpy(both, to) + 1, id) - both));
 }
 
+/* Answers that nobody reads share the budget of the states, so they should go soon. */
+static int answer_seconds(uint64_t deadline_ns)
+{
+	uint64_t left_ns =
+		deadline_ns - sooner(deadline_ns, petal_clock_now_ns());
+
+	return (int)(sooner(left_ns, DURABLE_ANSWER_NS) / PETAL_S(1) + SPARE_S);
+}
+
 static void put_message(struct request *request)
 {
 	request->is_putting = true;
@@ -326,10 +336,12 @@ static void begin_message(struct request *request,
 
 	request->is_ask = message->role == DURABLE_ASK;
 	request->keeps_answer = message->has_id;
-	if (message->has_id)
+	if (message->has_id) {
 		message->token = key_of_id(call->to, call->id);
-	else if (message->role == DURABLE_ASK)
+	} else if (message->role == DURABLE_ASK) {
 		message->token = durable_token(durable);
+		message->answer_s = answer_seconds(call->deadline_ns);
+	}
 	durable_message_write(message, request->bytes);
 	request->output = (struct store_output){
 		.queue = request->kind,

@@ -96,7 +96,8 @@ void durable_message_write(const struct durable_message *message, uint8_t *to)
 		.format = FORMAT,
 		.role = (uint8_t)message->role,
 		.has_id = message->has_id,
-		.error = message->error,
+		.error = message->error < 0 ? message->error
+					    : message->answer_s,
 		.token = message->token,
 	};
 
@@ -119,7 +120,8 @@ int durable_message_read(const void *bytes, size_t length,
 	if (err < 0)
 		return err;
 	if (!get(&reader, &head, sizeof(head)) || head.role < DURABLE_SEND ||
-	    head.role > DURABLE_ALARM || head.error > 0 ||
+	    head.role > DURABLE_ALARM ||
+	    (head.error > 0 && head.role != DURABLE_ASK) ||
 	    head.has_id > (head.role <= DURABLE_ASK) ||
 	    ((head.has_id || head.role == DURABLE_ASK) && head.token == 0) ||
 	    !get_text(&reader, &message.to) ||
@@ -129,7 +131,8 @@ int durable_message_read(const void *bytes, size_t length,
 		return -EBADMSG;
 	message.role = head.role;
 	message.has_id = head.has_id;
-	message.error = head.error;
+	message.error = head.error < 0 ? head.error : 0;
+	message.answer_s = head.error - message.error;
 	message.token = head.token;
 	message.bytes = reader.at;
 	message.length = reader.left;

@@ -19,6 +19,8 @@
  *    entry     version:4 | state length:4 | length of timers:4 | NAME | state | timer ...
  *    timer     token:8 | armed:8 | due:8 | length:4 | name | bytes
  *
+ * A positive error of an ask is the lifetime of its answer, in seconds.
+ *
  * The functions that read return 0, -EBADMSG, or -EPROTO for the format of a later release.
  */
 
@@ -36,6 +38,7 @@ struct durable_message {
 	enum durable_role role;
 	bool has_id;
 	int error;
+	int answer_s; /* of an ask without an error; 0: the longest */
 	uint64_t token;
 	const char *to, *method, *from, *then; /* for writing, NULL is "" */
 	const void *bytes;

@@ -33,7 +33,7 @@
 #define DURABLE_TEXT_BYTES 1024u
 #define DURABLE_NO_MEMORY "there is no memory for durable actors"
 
-/* So long an answer waits for its asker. That is also the time for which an id is known. */
+/* So long an answer waits for its asker at most. That is also the time for which an id is known. */
 #define DURABLE_ANSWER_NS PETAL_S(300)
 
 struct kind {

@@ -227,6 +227,13 @@ static bool is_answered(const struct durable_message *message)
 	       message->has_id;
 }
 
+static uint64_t lifetime_ns(const struct durable_message *asked)
+{
+	return asked->answer_s == 0 ? DURABLE_ANSWER_NS
+				    : sooner(PETAL_S((uint64_t)asked->answer_s),
+					     DURABLE_ANSWER_NS);
+}
+
 static bool set_answer(struct turn *turn, struct durable_answer answer)
 {
 	const struct durable_message *asked = &turn->message;
@@ -250,7 +257,7 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 		output = output_make(STORE_ANSWERS, STORE_SET, asked->token,
 				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
 		if (output != NULL) {
-			output->store.expires_ns = DURABLE_ANSWER_NS;
+			output->store.expires_ns = lifetime_ns(asked);
 			durable_answer_write(&answer, output->bytes);
 		}
 	}

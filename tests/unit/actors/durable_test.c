@@ -572,6 +572,48 @@ TEST(id__holds_when_a_repetition_outwaits_the_first_answer)
 	run(call, 0);
 	assert_string_equal(ask("cell/id", "get", ""), "2");
 }
+
+static void on_item(struct store_call *call, const struct store_item *item)
+{
+	(void)call, (void)item;
+}
+
+static void on_found(struct store_call *call, int result, const char *why)
+{
+	(void)call, (void)why;
+	last.call.result = result;
+	last.has_ended = true;
+}
+
+static void expect_answers(uint64_t token, int count)
+{
+	struct store_call get = { .verb = STORE_GET,
+				  .queue = STORE_ANSWERS,
+				  .key = token,
+				  .deadline_ns = NEVER,
+				  .each = on_item,
+				  .done = on_found };
+
+	last.has_ended = false;
+	durable_start(members[0].durable, &get);
+	end_of(&last, count);
+}
+
+TEST(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout)
+{
+	uint64_t token;
+
+	run(CALL(.to = "cell/late", .method = "add", .bytes = "1",
+		 .deadline_ns = petal_clock_now_ns() + PETAL_S(10)),
+	    -ETIMEDOUT);
+	token = petal_mix(members[0].durable->random);
+	start_plain(1);
+	pass(PETAL_S(11));
+	expect_answers(token, 1);
+	pass(PETAL_S(5));
+	expect_answers(token, 0);
+	assert_string_equal(ask("cell/late", "get", ""), "1");
+}
 #endif
 
 TEST(id__drops_a_repetition_that_was_sent_before_the_turn)
@@ -1032,6 +1074,7 @@ int main(int argc, char **argv)
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifdef SIMULATED
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
+		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
