@@ -46,6 +46,7 @@ struct kind {
 	uint32_t held;     /* turns */
 	uint64_t cost_ns;  /* moving average of the handler's time */
 	uint64_t pause_ns; /* no take begins before this time */
+	uint64_t busy_ns;  /* that of the worker at the start of the take */
 };
 
 struct output {
@@ -108,7 +109,9 @@ struct worker {
 	struct turn *suspect; /* runs when it is the only turn */
 	unsigned releases;    /* in flight */
 	uint64_t keep_ns;     /* when a waiting turn needs an extension */
+	uint64_t busy_ns;     /* the time of all handlers */
 	bool is_in_handler;
+	bool is_urgent; /* a change of a lease has to leave before the next handler */
 };
 
 TAILQ_HEAD(requests, request);

@@ -8,7 +8,8 @@
  * - The store refuses a commit, for example because of one stale lease. Each turn is then sent
  *   alone. That is also safe after an unknown outcome, because a receipt works only once.
  * - A handler is slow. A take gets only about 10 ms of work, and a message that has waited for a
- *   quarter of its lease goes back. The leases of turns that wait for the store are extended.
+ *   quarter of its lease goes back. The leases of turns that wait for the store are extended, as
+ *   are those that a front may have begun while a handler kept the thread.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the worker has no other message.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
@@ -139,6 +140,7 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 		.receipt = turn->receipt,
 	};
 	durable->worker.releases += verb == STORE_RELEASE;
+	durable->worker.is_urgent = true;
 	durable_start(durable, &change->call);
 	return 0;
 }
@@ -452,6 +454,9 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	turn->until_ns = petal_clock_now_ns() + kind->settings.lease_ns;
 	TAILQ_INSERT_TAIL(&kind->durable->worker.held, turn, held);
 	kind->held++;
+	if (kind->durable->worker.busy_ns - kind->busy_ns >
+	    kind->settings.lease_ns / 8)
+		extend(turn, petal_clock_now_ns(), kind->settings.lease_ns);
 	switch (turn_open(turn)) {
 	case TURN_NEEDS_HANDLER:
 		begin(turn);
@@ -496,6 +501,7 @@ static void take(struct kind *kind)
 		.done = on_take,
 	};
 	kind->is_taking = true;
+	kind->busy_ns = kind->durable->worker.busy_ns;
 	durable_start(kind->durable, &kind->take);
 }
 
@@ -567,6 +573,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 		petal_turn_finish(&turn->public, result);
 	worker->is_in_handler = false;
 	end_ns = petal_clock_now_ns();
+	worker->busy_ns += end_ns - now_ns;
 	kind->cost_ns = (7 * kind->cost_ns + (end_ns - now_ns)) / 8;
 	return end_ns;
 }
@@ -576,23 +583,44 @@ static bool takes_turns(const struct petal_durable *durable)
 	return !durable->is_stopping && durable->failure == 0;
 }
 
+/* The next handler may be slow, too, so changes of leases have to leave before it begins. */
+static void return_stale(struct petal_durable *durable, uint64_t now_ns)
+{
+	struct worker *worker = &durable->worker;
+
+	for (struct turn *turn = TAILQ_FIRST(&worker->ready), *next;
+	     turn != NULL; turn = next) {
+		next = TAILQ_NEXT(turn, link);
+		if (now_ns <= renewal_ns(turn))
+			continue;
+		TAILQ_REMOVE(&worker->ready, turn, link);
+		give_back(turn, 1, -ECANCELED);
+	}
+	/* The others wait for the store, and cannot go back. */
+	if (now_ns >= worker->keep_ns)
+		keep_leases(worker, now_ns);
+	while (worker->is_urgent && !TAILQ_EMPTY(&worker->ready)) {
+		worker->is_urgent = false;
+		durable_poll(durable, 0);
+	}
+}
+
 static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 {
 	struct worker *worker = &durable->worker;
 	uint64_t flush_ns = now_ns + FLUSH_NS;
 	struct turn *turn;
 
+	return_stale(durable, now_ns);
 	while (takes_turns(durable) && worker->suspect == NULL &&
 	       (turn = TAILQ_FIRST(&worker->ready)) != NULL) {
 		TAILQ_REMOVE(&worker->ready, turn, link);
-		if (now_ns > renewal_ns(turn))
-			give_back(turn, 1, -ECANCELED);
-		else
-			now_ns = run(turn, now_ns);
+		now_ns = run(turn, now_ns);
 		if (now_ns < flush_ns || TAILQ_EMPTY(&worker->ready))
 			continue;
 		commit_finished(worker);
 		durable_poll(durable, 0);
+		return_stale(durable, now_ns);
 		flush_ns = now_ns + FLUSH_NS;
 	}
 	return now_ns;

@@ -820,6 +820,36 @@ TEST(turn__that_is_slow_extends_its_lease)
 	assert_string_equal(end_of(&asked, 0), "late");
 }
 
+#ifdef SIMULATED
+static int dawdle(struct petal_turn *turn)
+{
+	if (is(turn, "slow"))
+		assert_ok(petal_sim_run(sim, PETAL_MS(1400)));
+	return petal_turn_answerf(turn, "%u", turn->tries);
+}
+
+TEST(turn__that_is_slow_costs_the_waiting_ones_no_lease)
+{
+	static const char *const kinds[] = { "cell/", "other/" };
+	struct member *worker =
+		start(1, (struct petal_kind){ .handle = dawdle,
+					      .lease_ns = PETAL_S(2) });
+	struct petal_kind other = worker->kind;
+	static struct asked asked[12];
+
+	other.name = "other";
+	assert_ok(petal_durable_add(worker->durable, &other));
+	for (unsigned i = 0; i < 100; i++)
+		ask(name_of(kinds[i % 2], 0), "quick", "");
+	for (unsigned i = 0; i < 12; i++)
+		begin(&asked[i],
+		      CALL(.to = name_of(kinds[i % 2], i), .method = "slow",
+			   .id = i % 3 == 1 ? "x" : NULL));
+	for (unsigned i = 0; i < 12; i++)
+		assert_string_equal(end_of(&asked[i], 0), "1");
+}
+#endif
+
 TEST(message__that_kills_workers_is_the_only_dead_letter)
 {
 	static struct asked asked[40], poison;
@@ -1075,6 +1105,7 @@ int main(int argc, char **argv)
 #ifdef SIMULATED
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
+		CASE(turn__that_is_slow_costs_the_waiting_ones_no_lease),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
