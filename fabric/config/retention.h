@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_CONFIG_RETENTION_H
 #define PETAL_FABRIC_CONFIG_RETENTION_H
 
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -103,9 +104,8 @@ petal_retention_text(struct petal_retention retention,
 			length += snprintf(
 				ret_text + length,
 				PETAL_RETENTION_TEXT_BYTES - (size_t)length,
-				"%s%llu%c", length > 0 ? "," : "",
-				(unsigned long long)((value - 1) / unit + 1),
-				*letter);
+				"%s%" PRIu64 "%c", length > 0 ? "," : "",
+				(value - 1) / unit + 1, *letter);
 	}
 	return ret_text;
 }
