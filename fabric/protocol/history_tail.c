@@ -275,8 +275,8 @@ static void recall(const struct petal_primary *p, struct recalled *list,
 		    history_newest(&p->history->at[queue - 1]))
 		return;
 	if (list->count == list->room) {
-		void *at = reallocarray(list->at, 2 * list->room + FIRST_SLOTS,
-					sizeof(*list->at));
+		void *at = realloc(list->at, (2 * list->room + FIRST_SLOTS) *
+						     sizeof(*list->at));
 
 		list->is_short |= at == NULL;
 		if (at == NULL)
