@@ -182,6 +182,7 @@ static void submit(struct replica *d, struct daemon_client *client,
 		   const struct petal_retention *retentions)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	bool has_history = false;
 	struct daemon_swap *swap = NULL;
 	json_t *object = NULL;
 	char *text = NULL;
@@ -190,10 +191,11 @@ static void submit(struct replica *d, struct daemon_client *client,
 	if (kind == DAEMON_SWAP_CREATE) {
 		object = petal_ring_config_json(config);
 		daemon_retention_write(object, retentions);
+		has_history = json_object_get(object, "history") != NULL;
 		text = json_dumps(object, JSON_COMPACT);
 		json_decref(object);
 	}
-	if (text != NULL && strstr(text, "\"history\":") != NULL &&
+	if (text != NULL && has_history &&
 	    strlen(text) > PETAL_REGISTRY_VALUE_MAX - LATER_BYTES) {
 		free(text);
 		daemon_clients_refuse(

@@ -120,7 +120,11 @@ static const char *find(struct replica *d, const char *key,
 				  &version) != 0)
 		return NULL;
 	value[length] = '\0';
-	return strstr(value, KEY);
+	for (const char *at = value; (at = strchr(at, ',')) != NULL; at++) {
+		if (strncmp(at, KEY, strlen(KEY)) == 0)
+			return at;
+	}
+	return NULL;
 }
 
 void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap)
@@ -159,7 +163,8 @@ int daemon_retention_inherit(struct daemon_ring *ring)
 	end = find(ring->daemon, key, value);
 	if (end == NULL)
 		return 0;
-	list = json_loads(end + strlen(KEY), JSON_DISABLE_EOF_CHECK, NULL);
+	list = json_loadb(end + strlen(KEY), strlen(end) - strlen(KEY),
+			  JSON_DISABLE_EOF_CHECK, NULL);
 	for (size_t i = 0; err == 0 && i < json_array_size(list); i++) {
 		const json_t *one = json_array_get(list, i);
 		const struct petal_retention retention = { number_at(one, 1),
