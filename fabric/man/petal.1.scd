@@ -106,8 +106,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
 *--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
-*petal* *read* *--from* _FROM_ [*--follow*] [*--json*] [*--count* _N_] [*--url* _URL_]
-[*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+*petal* *read* *--from* _FROM_ [*--follow*] [*--json*] [*--count* _N_] [*--url*
+_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 
 *petal* *send* [*--id* _ID_] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *ask* [*--id* _ID_] [*--json*] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++

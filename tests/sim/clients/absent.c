@@ -41,8 +41,6 @@ void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 			   const json_t *request) { NEVER; }
 struct daemon_swap *daemon_vault_create(struct daemon *d,
 	void (*done)(struct replica *, const struct daemon_swap *, int)) { NEVER; }
-int daemon_pack_files_fd(const struct daemon *d, uint64_t ring,
-			 struct petal_pack_name name) { NEVER; }
 bool daemon_journal_is_held(const struct daemon *d) { NEVER; }
 OS_WRAP(int, petal_relay_run, const struct petal_relay_options *options, int calls_fd,
 	int front_fd, struct petal_relay_counts *counts) { NEVER; }
