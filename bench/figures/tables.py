@@ -248,6 +248,51 @@ def requests(sheet: Sheet) -> Lines:
 
 
 @table
+def loans(sheet: Sheet) -> Lines:
+    yield ["request", "round trip, us", "x the copy"]
+    for title, impl, length in (("a copy of 64 B", "petal-copy", 64),
+                                ("a loan of 64 B", "petal-loan", 64),
+                                ("a loan of 1 MiB", "petal-loan", 1 << 20),
+                                ("a loan of 64 MiB", "petal-loan", 64 << 20)):
+        time, ratio = sheet.cells([US, noted(r"([\d.]+) x")], "loan", impl=impl, bytes=length)
+        yield [title, time, ratio if impl == "petal-loan" else ""]
+
+
+@table
+def inbox(sheet: Sheet) -> Lines:
+    ms = scaled("p50_ns", 1e6, " ms")
+    yield ["scheduler", "2,000 senders", "20,000 senders", "ratio"]
+    for case in ("1 thread", "2 threads"):
+        yield [case, sheet.cell(ms, "inbox", case=case, producers=2000),
+               *sheet.cells([ms, noted(r"([\d.]+) x")], "inbox", case=case, producers=20_000)]
+
+
+@table
+def turns(sheet: Sheet) -> Lines:
+    gain = noted(r"against redis-script: rate x ([\d.]+ \([^)]*\))")
+    yield ["", "a second", "x a plain queue", "x Redis", "a node's memory for each actor"]
+    yield ["a plain queue: put, take and acknowledge",
+           sheet.cell(RATE, "turns", impl="petal-local"), "", "", ""]
+    for title, impl in (("send, 10,000 actors", "petal-send"), ("ask, 10,000 actors", "petal-ask")):
+        yield [title, *sheet.cells([RATE, SHARE, gain], "turns", impl=impl), ""]
+    yield ["send, a million actors",
+           *sheet.cells([RATE, SHARE, gain, noted(r"([\d.]+ KiB) each")], "turns",
+                        impl="petal-million")]
+    yield ["Redis: a stream, a script and `WAIT`", sheet.cell(RATE, "turns", impl="redis-script"),
+           "", "", ""]
+
+
+@table
+def takeover(sheet: Sheet) -> Lines:
+    shows = [scaled("p50_ns", 1e9, " s"), scaled("max_ns", 1e9, " s"), lambda row: str(row["n"])]
+    yield ["failure", "median", "longest", "failures"]
+    yield ["the host of the primary and of a worker falls silent; 10,000 actors",
+           *sheet.cells(shows, "takeover", case="primary")]
+    yield ["the primary is killed; a million actors",
+           *sheet.cells(shows, "takeover-million", case="million")]
+
+
+@table
 def simulator(sheet: Sheet) -> Lines:
     yield ["simulated hosts", "million events a second", "memory of a host at its start"]
     for hosts in (4, 64, 1000):
@@ -519,6 +564,14 @@ def backlog_depths(sheet: Sheet) -> Lines:
 @table
 def backlog_delays(sheet: Sheet) -> Lines:
     return depths(sheet, "backlog-delayed", {"delayed": "delayed"})
+
+
+@table
+def backlog_history(sheet: Sheet) -> Lines:
+    run, rate = "backlog-history", noted(r"(\d+ MB/s)")
+    yield ["reader", "rate", "x `cat`"]
+    yield ["the client", *sheet.cells([rate, ratio_to("the rate")], run, impl="petal")]
+    yield ["`cat` of the same files", sheet.cell(rate, run, impl="cat"), ""]
 
 
 @table
