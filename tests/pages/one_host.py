@@ -37,7 +37,7 @@ def bank(shell, page):
     shell.write("bank.py", program)
     job = shell.start(path + run).says(" serves ")
     for ask in asks:
-        expect(shell.do(ask).split() == ask.split()[-1:], "the answer in the comment")
+        expect(shell.do(ask).splitlines()[-1:] == ask.split()[-1:], "the answer in the comment")
     job.interrupt()
 
 

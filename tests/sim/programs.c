@@ -30,7 +30,7 @@ static uint32_t write_body(const struct sim_ring *ring, uint32_t number,
 	uint32_t length = 8 + (uint32_t)(dice % (dice >> 60 ? most / 4 : most));
 
 	if (ring->shape.has_long_ones)
-		length = 8 + (number % 2 == 0 ? most - 1 : most / 4);
+		length = 8 + (number % 2 == 0 ? most - 1 : most / 3);
 	if (queue == SIM_DONE && ring->shape.result_percent != 0) {
 		uint64_t scaled =
 			8 + (uint64_t)length * ring->shape.result_percent / 100;

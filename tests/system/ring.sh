@@ -85,7 +85,8 @@ ring 1 delete wide --yes || complain "not deleted: $(cat "$sandbox/said")"
 
 # Mistakes.
 refused 1 "there is no command 'crate'; did you mean 'create'?" crate jobs
-refused 1 "there is no command 'jobs'; expected create, resize, move, delete or list" jobs
+refused 1 \
+	"no command 'jobs'; expected create, resize, move, keep, follow, delete or list" jobs
 refused 1 'expected the name of a ring' create
 refused 1 "'more' is not expected" create jobs more
 refused 1 "--size is '3M', expected a power of two" create jobs --size 3M

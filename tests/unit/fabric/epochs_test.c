@@ -485,6 +485,8 @@ static void survivor__has_all_unless_there_was_a_loss_before(void **state)
 		char *said;
 
 		config->source = PETAL_RING_CONFIG_SURVIVOR;
+		config->level.least = PETAL_LEVEL_MEM3;
+		config->level.epoch = 1;
 		config->loss.epoch = epochs[i].loss;
 		daemon_epochs_reconcile(f->d);
 		ring = daemon_slots_by_id(f->d, RING);

@@ -88,6 +88,43 @@ static void unregister(struct petal_wire_region *region)
 
 /* ---- the registry ---- */
 
+/* The caller frees the text. */
+static char *value_of(const struct lone *lone,
+		      const struct petal_ring_config *config)
+{
+	json_t *object = petal_ring_config_json(config);
+	char *text = lone->value != NULL ? strdup(lone->value)
+					 : json_dumps(object, JSON_COMPACT);
+
+	json_decref(object);
+	return text;
+}
+
+static int get(struct petal_registry *registry, const char *key, void *value,
+	       uint32_t size, uint32_t *ret_length, uint64_t *ret_version)
+{
+	const size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
+	struct lone *lone = lone_of(registry);
+
+	if (strncmp(key, PETAL_RING_CONFIG_PREFIX, prefix) != 0)
+		return -ENOENT;
+	for (unsigned i = 0; i < LONE_RINGS; i++) {
+		const struct petal_ring_config *config = &lone->rings[i];
+		char *text;
+
+		if (config->id == 0 || strcmp(key + prefix, config->name) != 0)
+			continue;
+		text = value_of(lone, config);
+		*ret_length = (uint32_t)strlen(text);
+		*ret_version = config->version;
+		assert_true(*ret_length <= size);
+		memcpy(value, text, *ret_length);
+		free(text);
+		return 0;
+	}
+	return -ENOENT;
+}
+
 static int each(struct petal_registry *registry, const char *prefix,
 		petal_registry_visit visit, void *arg)
 {
@@ -96,18 +133,14 @@ static int each(struct petal_registry *registry, const char *prefix,
 	for (unsigned i = 0; i < LONE_RINGS; i++) {
 		const struct petal_ring_config *config = &lone->rings[i];
 		char key[PETAL_REGISTRY_KEY_MAX + 1];
-		json_t *object;
 		char *text;
 
 		if (config->id == 0)
 			continue;
 		snprintf(key, sizeof(key), "%s%s", prefix, config->name);
-		object = petal_ring_config_json(config);
-		text = lone->value != NULL ? strdup(lone->value)
-					   : json_dumps(object, JSON_COMPACT);
+		text = value_of(lone, config);
 		visit(arg, key, text, (uint32_t)strlen(text), config->version);
 		free(text);
-		json_decref(object);
 	}
 	if (lone->next_revision != 0)
 		lone->revision = lone->next_revision;
@@ -281,6 +314,7 @@ static const struct replica_world world = {
 		.unregister = unregister,
 	},
 	.registry = {
+		.get = get,
 		.each = each,
 		.status = status,
 		.leader = leader,
