@@ -182,7 +182,8 @@ static void keep_leases(struct worker *worker, uint64_t now_ns)
 	struct turn *turn;
 
 	worker->keep_ns = PETAL_CLOCK_NEVER;
-	TAILQ_FOREACH (turn, &worker->held, held) {
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
 		if (turn->stage == TURN_RUNNING)
 			continue;
 		if (renewal_ns(turn) <= now_ns)

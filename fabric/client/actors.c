@@ -501,7 +501,8 @@ static uint64_t due_ns(const struct cluster *cluster)
 	uint64_t at_ns = PETAL_CLOCK_NEVER;
 	const struct store_call *call;
 
-	TAILQ_FOREACH (call, &cluster->waiting, link) {
+	TAILQ_FOREACH(call, &cluster->waiting, link)
+	{
 		if (call->stage == CANCELLED)
 			return 0;
 		if (call->deadline_ns < at_ns)

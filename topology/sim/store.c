@@ -526,7 +526,8 @@ static void scan(struct queue *queue, struct store_call *call)
 	const struct errand *errand = call->own;
 	const struct key *key;
 
-	TAILQ_FOREACH (key, &queue->keys, link) {
+	TAILQ_FOREACH(key, &queue->keys, link)
+	{
 		if (key->ordinal < call->key || !has_value(queue, key))
 			continue;
 		if (errand->count == call->most)
@@ -757,7 +758,8 @@ static void return_messages(struct handle *handle)
 	struct key *key;
 
 	for (unsigned i = 0; i < ring->queue_count; i++) {
-		TAILQ_FOREACH (key, &ring->queues[i].keys, link) {
+		TAILQ_FOREACH(key, &ring->queues[i].keys, link)
+		{
 			if (key->lease == 0 || key->holder != handle)
 				continue;
 			key->end.kind = PETAL_END_DIED;
@@ -784,7 +786,8 @@ static void handle_close(struct store *store)
 	}
 	TAILQ_CONCAT(&handle->arrived, &handle->answered, link);
 	TAILQ_CONCAT(&handle->arrived, &handle->sent, link);
-	TAILQ_FOREACH (call, &handle->arrived, link) {
+	TAILQ_FOREACH(call, &handle->arrived, link)
+	{
 		struct errand *errand = call->own;
 
 		errand->result = -ECANCELED;

@@ -131,7 +131,7 @@ def sim(root):
             "fabric/daemon/promise_file.c",
             "fabric/replica/had.c", "fabric/replica/space.c", "fabric/replica/tie.c",
             "fabric/replica/former.c", "fabric/daemon/keeper.c", "fabric/replica/promise.c",
-            "fabric/config/ring_config.c",
+            "fabric/config/ring_config.c", "fabric/config/reserve.c",
             "fabric/config/local.c", "topology/member.c", "topology/sim/kernel.c",
             *(f"tests/disk/{part}.c"
               for part in ("create", "life", "platter", "recorder")),
