@@ -67,7 +67,7 @@ static void await(const Actors &shop, const std::string &count)
 }
 
 int main()
-{
+try {
 	const std::string ring = "cpp-actors-" + std::to_string(getpid());
 	petalith::actors::Kind second;
 
@@ -113,4 +113,7 @@ int main()
 		second);
 	CHECK(shop.ask("counter/a", "get") == "8v0");
 	CHECK(shop.ask("counter/a", "get") == "8v0");
+} catch (const std::exception &error) {
+	std::cerr << "actors.cc: " << error.what() << '\n';
+	return 1;
 }
