@@ -1906,10 +1906,10 @@ ring. The demo takes about half a minute, and removes all its processes and file
 *petal bench* _NAME_ runs a program that measures one aspect of Petalith in several rounds. For
 comparison, the program also measures other products, and the limit of the machine. Without a name,
 the command lists the programs: _rtt_, _load_, _stream_, _fanin_, _fanout_, _actors_, _reach_,
-_wake_, _bell_, _errands_, _gather_, _queue_, _front_, _sqs_, _crowd_, _python_,
-_simulate_, _pullers_, _ladder_, _entity_, _replicate_, _polls_,
-_distance_, _afar_, _backlog_, _mirror_, _engines_, _failover_, _idle_, _many_, _seal_, _rpc_,
-_hosts_ and _rpc_grpc_.
+_loan_, _inbox_, _wake_, _bell_, _errands_, _gather_, _queue_, _front_, _sqs_, _crowd_, _python_,
+_simulate_, _pullers_, _ladder_, _entity_, _turns_, _takeover_, _replicate_, _polls_, _distance_,
+_afar_, _backlog_, _mirror_, _engines_, _failover_, _idle_, _many_, _seal_, _rpc_, _hosts_ and
+_rpc_grpc_.
 
 *petal bench rpc* compares a channel with a Unix socket, TCP and gRPC on this host.
 *petal bench rpc --listen* _ADDRESS_ on one host, and *petal bench rpc --to* _ADDRESS_ on another

@@ -25,6 +25,9 @@ static const struct cli_bench_program programs[] = {
 	{ "fanout", "one publisher to many readers", false },
 	{ "actors", "programs with many actors in one process", false },
 	{ "reach", "messages to an actor in another process", false },
+	{ "loan", "zero-copy requests of up to 64 MiB to such an actor",
+	  false },
+	{ "inbox", "20,000 actors that send to one full inbox", false },
 	{ "wake", "how long it takes to wake a receiver that sleeps", false },
 	{ "bell",
 	  "what a doorbell costs the sender while the receiver is "
