@@ -704,6 +704,8 @@ def needs(name: str, runs: list[str]) -> set[str]:
 def origin(sheet: Sheet) -> str:
     """The table `machine` does not describe a table that was measured alone."""
     own = Sheet(sheet.used, sheet.disk)
+    if not machines(own):
+        return ""
     is_busy = any(host["busy"] for host in machines(own).values())
     host = all_of(own, "{cpus} CPUs of {cpu} on {date:.10}, at commit {commit}")
     warning = " **Other programs used the CPUs, so do not quote these figures.**" if is_busy else ""
