@@ -88,9 +88,9 @@ static void forget_answer(struct petal_durable *durable, uint64_t key)
 static void set_result(struct request *request, int result, const void *bytes,
 		       size_t length)
 {
-	uint8_t *copy = malloc(length + 1);
+	uint8_t *copy = blocks_get(&request->durable->blocks, length + 1);
 
-	free(request->text.bytes);
+	blocks_put(request->text.bytes);
 	request->text = (struct buffer){ copy, length };
 	request->result = copy == NULL ? -ENOMEM : result;
 	if (copy == NULL)
@@ -123,8 +123,8 @@ static void end_if_over(struct request *request)
 static void request_free(struct request *request)
 {
 	if (request != NULL)
-		free(request->text.bytes);
-	free(request);
+		blocks_put(request->text.bytes);
+	blocks_put(request);
 }
 
 void caller_forget(struct caller *caller)
@@ -553,11 +553,12 @@ int petal_durable_start(struct petal_durable *durable,
 		.bytes = call->bytes,
 		.length = call->length,
 	};
-	request = malloc(
-		sizeof(*request) +
-		(call->verb <= PETAL_DURABLE_ASK
-			 ? durable_message_bytes(&message)
-			 : (size_t)STORE_QUEUES_MAX * STORE_QUEUE_BYTES));
+	request = blocks_get(&durable->blocks,
+			     sizeof(*request) +
+				     (call->verb <= PETAL_DURABLE_ASK
+					      ? durable_message_bytes(&message)
+					      : (size_t)STORE_QUEUES_MAX *
+							STORE_QUEUE_BYTES));
 	if (request == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*request = (struct request){ .durable = durable, .call = call };

@@ -55,6 +55,7 @@ void petal_durable_close(struct petal_durable *durable)
 	worker_fini(&durable->worker);
 	if (durable->proxies != NULL)
 		durable->proxies->free(durable->proxies);
+	blocks_fini(&durable->blocks);
 	free(durable);
 }
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/durable/blocks.h"
 #include "actors/durable/format.h"
 #include "actors/durable/store.h"
 #include "shm/atomic.h"
@@ -133,6 +134,7 @@ struct petal_durable {
 	struct worker worker;
 	struct caller caller;
 	struct proxies *proxies; /* NULL: none */
+	struct blocks blocks;
 	uint64_t random;
 	uint64_t key_mask; /* tests clear bits, so that keys collide */
 	petal_flag is_stopping;

@@ -64,10 +64,16 @@ static int check_length(struct turn *turn, const char *what, size_t length)
 
 /* Outputs. */
 
-static struct output *output_make(const char *queue, enum store_effect effect,
-				  uint64_t key, size_t length)
+static void *allocate(const struct turn *turn, size_t bytes)
 {
-	struct output *output = malloc(sizeof(*output) + length);
+	return blocks_get(&turn->kind->durable->blocks, bytes);
+}
+
+static struct output *output_make(const struct turn *turn, const char *queue,
+				  enum store_effect effect, uint64_t key,
+				  size_t length)
+{
+	struct output *output = allocate(turn, sizeof(*output) + length);
 
 	if (output == NULL)
 		return NULL;
@@ -97,12 +103,12 @@ static struct output *output_add(struct turn *turn, struct output *output)
 static void drop_outputs(struct turn *turn)
 {
 	for (struct output *output; (output = turn->outputs) != NULL;
-	     free(output))
+	     blocks_put(output))
 		turn->outputs = output->next;
 	turn->end = &turn->outputs;
 	turn->output_count = 0;
 	turn->output_bytes = 0;
-	free(turn->answer);
+	blocks_put(turn->answer);
 	turn->answer = NULL;
 }
 
@@ -119,7 +125,7 @@ static struct output *letter_make(const struct turn *turn, const char *kind,
 				  const struct durable_message *message)
 {
 	struct output *output =
-		output_make(kind, STORE_SEND,
+		output_make(turn, kind, STORE_SEND,
 			    durable_key_of(turn->kind->durable, message->to),
 			    durable_message_bytes(message));
 
@@ -210,8 +216,8 @@ int petal_turn_put(struct petal_turn *turn, const char *queue,
 				  queue != NULL ? queue : "", fault);
 	if (err < 0)
 		return err;
-	output = output_add(own, output_make(queue, STORE_PUT, own->taken.key,
-					     length));
+	output = output_add(own, output_make(own, queue, STORE_PUT,
+					     own->taken.key, length));
 	if (output == NULL)
 		return lack(own);
 	if (length > 0)
@@ -254,14 +260,15 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 					     .length = answer.length,
 				     });
 	} else {
-		output = output_make(STORE_ANSWERS, STORE_SET, asked->token,
+		output = output_make(turn, STORE_ANSWERS, STORE_SET,
+				     asked->token,
 				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
 		if (output != NULL) {
 			output->store.expires_ns = lifetime_ns(asked);
 			durable_answer_write(&answer, output->bytes);
 		}
 	}
-	free(turn->answer);
+	blocks_put(turn->answer);
 	turn->answer = output;
 	return output != NULL;
 }
@@ -297,27 +304,19 @@ int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
 /* States. */
 
 /* Copies @bytes, and adds zeros up to @least bytes, and one more. */
-static bool buffer_set(struct buffer *buffer, const void *bytes, size_t length,
-		       size_t least)
-{
-	size_t all = length < least ? least : length;
-	uint8_t *copy = malloc(all + 1);
-
-	if (copy == NULL)
-		return false;
-	if (length > 0)
-		memcpy(copy, bytes, length);
-	memset(copy + length, 0, all - length + 1);
-	free(buffer->bytes);
-	*buffer = (struct buffer){ copy, all };
-	return true;
-}
-
 static int set_state(struct turn *turn, const void *bytes, size_t length,
 		     size_t least)
 {
-	if (!buffer_set(&turn->state, bytes, length, least))
+	size_t all = length < least ? least : length;
+	uint8_t *copy = allocate(turn, all + 1);
+
+	if (copy == NULL)
 		return lack(turn);
+	if (length > 0)
+		memcpy(copy, bytes, length);
+	memset(copy + length, 0, all - length + 1);
+	blocks_put(turn->state.bytes);
+	turn->state = (struct buffer){ copy, all };
 	turn->public.state = turn->state.bytes;
 	turn->public.state_length = (uint32_t)turn->state.length;
 	return 0;
@@ -338,10 +337,18 @@ void petal_turn_delete(struct petal_turn *turn)
 /* Begins again with the stored timers. */
 static bool load_timers(struct turn *turn)
 {
+	const struct durable_reader *stored = &turn->entry.timers;
+	uint8_t *copy;
+
 	turn->timers.length = 0;
-	return turn->entry.timers.left == 0 ||
-	       buffer_set(&turn->timers, turn->entry.timers.at,
-			  turn->entry.timers.left, 0);
+	if (stored->left == 0)
+		return true;
+	copy = realloc(turn->timers.bytes, stored->left);
+	if (copy == NULL)
+		return false;
+	memcpy(copy, stored->at, stored->left);
+	turn->timers = (struct buffer){ copy, stored->left };
+	return true;
 }
 
 /* Replaces the actor's entry in the value by @own, or removes it. An equal value is not written. */
@@ -357,10 +364,11 @@ static bool add_value(struct turn *turn, const struct durable_entry *own)
 	length += own != NULL ? durable_entry_bytes(own) : 0;
 	if (length == DURABLE_VALUE_HEAD_BYTES)
 		return !turn->has_entry ||
-		       output_add(turn,
-				  output_make(turn->kind->name, STORE_DELETE,
-					      turn->taken.key, 0)) != NULL;
-	output = output_make(turn->kind->name, STORE_SET, turn->taken.key,
+		       output_add(turn, output_make(turn, turn->kind->name,
+						    STORE_DELETE,
+						    turn->taken.key, 0)) !=
+			       NULL;
+	output = output_make(turn, turn->kind->name, STORE_SET, turn->taken.key,
 			     length);
 	if (output == NULL)
 		return false;
@@ -373,7 +381,7 @@ static bool add_value(struct turn *turn, const struct durable_entry *own)
 		durable_entry_write(own, at);
 	if (length == turn->value_length &&
 	    memcmp(output->bytes, turn->value, length) == 0)
-		free(output);
+		blocks_put(output);
 	else
 		output_add(turn, output);
 	return true;
@@ -402,8 +410,9 @@ static bool add_dead_letter(struct turn *turn, const char *reason)
 {
 	size_t length =
 		PETAL_DEADLETTER_HEAD_BYTES + (size_t)turn->taken.length;
-	struct output *output = output_add(
-		turn, output_make(STORE_DEAD, STORE_PUT, 0, length + ALIGN));
+	struct output *output =
+		output_add(turn, output_make(turn, STORE_DEAD, STORE_PUT, 0,
+					     length + ALIGN));
 	struct petal_outputs letter;
 	uint8_t *at;
 
@@ -431,7 +440,7 @@ static bool seal_failure(struct turn *turn, int error)
 	const struct durable_answer answer = { error, text, strlen(text) };
 
 	drop_outputs(turn);
-	free(turn->state.bytes);
+	blocks_put(turn->state.bytes);
 	turn->state.bytes = NULL;
 	turn->is_deleted = false;
 	if (turn->fired != NULL) {
@@ -464,7 +473,7 @@ bool turn_seal(struct turn *turn, int error)
 /* Gives the turn memory for a message of @length bytes, whose byte @offset is aligned. */
 static uint8_t *make_room(struct turn *turn, size_t length, size_t offset)
 {
-	uint8_t *memory = malloc(ALIGN + length + 1), *at;
+	uint8_t *memory = allocate(turn, ALIGN + length + 1), *at;
 
 	if (memory == NULL)
 		return NULL;
@@ -512,7 +521,7 @@ bool turn_adopt(struct turn *turn, const struct durable_message *message)
 	if (at == NULL)
 		return false;
 	durable_message_write(message, at);
-	free(old);
+	blocks_put(old);
 	durable_message_read(at, length, &turn->message);
 	show_message(turn);
 	return true;
@@ -521,7 +530,8 @@ bool turn_adopt(struct turn *turn, const struct durable_message *message)
 struct turn *turn_make(struct kind *kind, const struct store_item *item)
 {
 	const struct petal_message *taken = &item->message;
-	struct turn *turn = malloc(sizeof(*turn) + item->value_length);
+	struct turn *turn = blocks_get(&kind->durable->blocks,
+				       sizeof(*turn) + item->value_length);
 	struct durable_message message = { 0 };
 	uint8_t *at;
 
@@ -541,7 +551,7 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 	durable_message_read(taken->bytes, taken->length, &message);
 	at = make_room(turn, taken->length, taken->length - message.length);
 	if (at == NULL) {
-		free(turn);
+		blocks_put(turn);
 		return NULL;
 	}
 	if (taken->length > 0)
@@ -552,11 +562,11 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 void turn_free(struct turn *turn)
 {
 	drop_outputs(turn);
-	free(turn->state.bytes);
+	blocks_put(turn->state.bytes);
 	free(turn->timers.bytes);
 	free(turn->text);
-	free(turn->memory);
-	free(turn);
+	blocks_put(turn->memory);
+	blocks_put(turn);
 }
 
 /* Any program can put anything into the queue. */

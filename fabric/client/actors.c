@@ -21,6 +21,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
 #include "fabric/client/private.h"
 #include "shm/error.h"
@@ -50,6 +51,7 @@ struct cluster {
 	struct client_watch bell;
 	bool has_news; /* a call has ended, or the bell has rung */
 
+	struct blocks errands;
 	struct store_calls waiting, refused;
 	struct queue queues[STORE_QUEUES_MAX];
 	unsigned queue_count; /* 0: there is no ring, or none is known */
@@ -139,7 +141,7 @@ static void on_done(struct petal_client_call *own)
 	if (call->verb == STORE_SCAN)
 		call->key = own->cursor;
 	call->done(call, own->result, own->why);
-	free(errand);
+	blocks_put(errand);
 }
 
 /* Returns the number of a queue; 0 if it is missing, or -1 if it is of the other sort. */
@@ -196,7 +198,9 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		.most = call->verb == STORE_READ ? 0 : call->most,
 		.reason = call->reason,
 		.for_ns = call->for_ns,
-		.until = call->verb == STORE_AWAIT ? PETAL_STATE_EXISTS : 0,
+		.until = call->verb == STORE_AWAIT  ? PETAL_STATE_EXISTS
+			 : call->verb == STORE_TAKE ? CLIENT_NO_NOTE
+						    : 0,
 		.key = call->key,
 	};
 	for (uint32_t i = 0; number > 0 && i < call->output_count; i++) {
@@ -221,8 +225,9 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		 struct queue *ret_lacked)
 {
 	struct errand *errand =
-		malloc(sizeof(*errand) +
-		       call->output_count * sizeof(*errand->outputs));
+		blocks_get(&cluster->errands,
+			   sizeof(*errand) + call->output_count *
+						     sizeof(*errand->outputs));
 	int number, err;
 
 	if (errand == NULL) {
@@ -238,7 +243,7 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		call->stage = STARTED;
 		return true;
 	}
-	free(errand);
+	blocks_put(errand);
 	if (number > 0)
 		refuse(cluster, call, err, "%s",
 		       petal_client_why(cluster->client));
@@ -603,6 +608,7 @@ static void cluster_close(struct store *store)
 	end_refused(cluster);
 	if (cluster->bell.fd >= 0)
 		close(cluster->bell.fd);
+	blocks_fini(&cluster->errands);
 	free(cluster->request);
 	free(cluster);
 }

@@ -263,7 +263,9 @@ static bool needs_note(struct opening *opening,
 {
 	struct petal_queue_found found;
 
-	return opening_lease(opening, call, receipt, ret_message) == 0 &&
+	return !(call->verb == PETAL_CLIENT_TAKE &&
+		 call->until == CLIENT_NO_NOTE) &&
+	       opening_lease(opening, call, receipt, ret_message) == 0 &&
 	       petal_queue_look(
 		       &opening->ring.log.queues[ret_message->queue - 1],
 		       ret_message->ordinal, &found) != -ENOENT &&

@@ -192,6 +192,13 @@ static inline bool client_wants_certainty(const struct petal_client_call *call)
 #define CLIENT_ANY_LEASE 0x55u
 
 /*
+ * The "until" of a take whose consumer has all its effects in the forward that ends the lease. Such
+ * a take does not wait for a note (fabric/protocol/lasting.h), which saves a round of replication.
+ * A failover may then lose a young lease, and the next primary refuses that forward.
+ */
+#define CLIENT_NO_NOTE 0x56u
+
+/*
  * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a
  * take on its way to the primary answers CLIENT_TAKE_LOST, and the client repeats it.
  */

@@ -166,13 +166,14 @@ static int look(struct opening *opening, struct petal_client_call *call)
 {
 	bool is_scan = call->verb == PETAL_CLIENT_SCAN;
 	struct opening_values *values =
-		calloc(1, sizeof(*values) + (is_scan ? call->most : 1) *
-						    sizeof(struct value *));
+		malloc(sizeof(*values) +
+		       (is_scan ? call->most : 1) * sizeof(struct value *));
 	uint64_t bytes = 0;
 	int err;
 
 	if (values == NULL)
 		return -ENOMEM;
+	values->count = 0;
 	/* Nothing of an older epoch counts before this epoch's first record (I7). */
 	opening_record(call)->ticket.end_pos = 1;
 	err = is_scan ? scan(opening, call, values)
@@ -316,6 +317,14 @@ static void wake(struct opening *opening, uint32_t hash, bool all,
 	}
 }
 
+static void prefetch(const struct opening *opening,
+		     const struct petal_client_call *call)
+{
+	const struct petal_states states = petal_states_of(&opening->ring.log);
+
+	petal_states_prefetch(&states, call->queue, call->key);
+}
+
 void opening_watch_states(struct opening *opening)
 {
 	struct opening_waiters *waiters = opening->waiters;
@@ -347,6 +356,9 @@ void opening_watch_states(struct opening *opening)
 	}
 	/* Calls that wait again must not make the table look new, or it would skip changes. */
 	from = waiters->changes;
+	for (struct client_list *link = woken.next; link != &woken;
+	     link = link->next)
+		prefetch(opening, client_call_of(link));
 	while ((call = client_list_first(&woken)) != NULL) {
 		if (!opening_read(opening, call))
 			opening_enter(&opening->polled, call);

@@ -30,6 +30,7 @@
  *   visible. A note is a record MEMO that names slots. The primary fills in their tries.
  * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
  * - When its front dies or its connection breaks, the holder becomes ABSENT as in a new epoch.
+ * Durable actors take without a note, because only the forward of the present lease has any effect.
  *
  * A new epoch does not restart the grace time of a holder that was silent already. Fronts report
  * silent hosts in notes, and the primary sees absent holders itself. It then writes since when, as

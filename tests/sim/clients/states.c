@@ -11,6 +11,7 @@
  */
 #include "tests/sim/clients/private.h"
 
+#include "fabric/client/private.h"
 #include "shm/mix.h"
 
 #define ACTORS 1u /* the two queues */
@@ -474,6 +475,7 @@ void states_work(struct program *p)
 		take.queue = ACTORS;
 		take.most = 1 + (uint32_t)os_dice(HELD_MAX);
 		take.for_ns = p->lease_ns;
+		take.until = p->is_careless ? CLIENT_NO_NOTE : 0;
 		if (run(p, &take) > 0)
 			serve(p, &take, begun_ns);
 		else
