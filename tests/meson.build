@@ -358,7 +358,7 @@ unit_link_args = {
   ],
   'carrier': '-Wl,--wrap=petal_clock_realtime_ns',
   'journal_file': '-Wl,--wrap=fsync',
-  'say': '-Wl,--wrap=poll',
+  'say': '-Wl,--wrap=poll,--wrap=write',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
 }
 

@@ -53,8 +53,9 @@ static struct daemon the_daemon;
 
 /* The loop. */
 
-static void reopen_log(const char *name)
+static void reopen_log(int number)
 {
+	const char *name = sigabbrev_np(number);
 	int outcome = petal_service_reopen();
 
 	if (outcome < 0)
@@ -77,7 +78,7 @@ static void on_signal(struct daemon *d)
 	if (read(d->signal_fd, &info, sizeof(info)) != sizeof(info))
 		return;
 	if (!petal_service_ends((int)info.ssi_signo)) {
-		reopen_log(sigabbrev_np((int)info.ssi_signo));
+		daemon_say_reopen(reopen_log, (int)info.ssi_signo);
 		daemon_front_reload(d);
 		return;
 	}
@@ -375,6 +376,7 @@ int main(int argc, char **argv)
 		return 1;
 	}
 	prctl(PR_SET_DUMPABLE, 0);
+	daemon_say_open();
 	err = daemon_start_open(d, &call);
 	if (err == 0)
 		err = say_ready(call.ready_fd);
@@ -394,5 +396,6 @@ int main(int argc, char **argv)
 		code = DAEMON_NOTIFY_MISCONFIGURED;
 	if (d->node.counts.loops > 0)
 		daemon_say(DAEMON_INFO, "end: status %d", code);
+	daemon_say_flush();
 	return code;
 }

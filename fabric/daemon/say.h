@@ -16,13 +16,36 @@
  * level from "<6>" (see sd-daemon(3)). JOURNAL_STREAM tells whether standard
  * error goes there.
  *
- * A line is written whole, by one write(2), and control characters are
- * replaced. The loop waits for no reader: while a pipe is full, lines are
- * dropped, and the next line says how many. If another process fills a shared
- * pipe at the same moment, SIGALRM ends the write after 5 ms.
+ * A line is written whole, by one write(2), and control characters are replaced. The log never
+ * blocks the node. A thread writes it, because a write to a file on a hung disk cannot be
+ * interrupted. While a pipe or the thread's queue is full, lines are dropped, and a later line
+ * says how many.
+ *
+ * A caller waits for its line, so that the log is complete if petald crashes right afterwards. But
+ * all callers together wait for at most 5 ms in each second.
  *
  * Threads: the loop's thread, processes that it has forked, and the thread of stopwatch.h.
  */
+
+/**
+ * daemon_say_open() - let a thread write the log, from the next line on
+ *
+ * Before this call, in a forked process, and if the kernel refuses the thread, callers write their
+ * lines themselves. They do not wait for a pipe either (fabric/program/outlet.h).
+ */
+void daemon_say_open(void);
+
+/**
+ * daemon_say_flush() - wait until the queued lines are written, for at most a second
+ */
+void daemon_say_flush(void);
+
+/**
+ * daemon_say_reopen() - let the log's thread call @reopen, after the queued lines
+ *
+ * @reopen may wait for the disk, and may log. Its argument is @number.
+ */
+void daemon_say_reopen(void (*reopen)(int number), int number);
 
 /**
  * daemon_say() - log a line; @format has no newline

@@ -53,6 +53,7 @@ static void give_up(void)
 			"stop: cannot close the files in '%.900s', because %s",
 			the_watch.node->config.dir, why);
 	daemon_say(DAEMON_INFO, "end: status 1");
+	daemon_say_flush();
 	_exit(1);
 }
 

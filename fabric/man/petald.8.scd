@@ -158,8 +158,8 @@ The severity is _error_, _warning_, _notice_ or _info_. If standard error goes t
 systemd, the lines have no time and no name, because systemd adds both. *journalctl -p warning*
 selects lines by their severity.
 
-If the program that reads the standard error of *petald* is too slow, *petald* does not wait, but
-drops lines. The next line that *petald* can write says how many lines are missing.
+If the program that reads the standard error of *petald* is too slow, or the disk of the log file
+hangs, *petald* does not wait, but drops lines. A later line says how many lines are missing.
 
 These are the most important lines:
 
