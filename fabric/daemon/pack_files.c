@@ -90,17 +90,21 @@ static int flush_dir(const char *path)
 	return err;
 }
 
-static int write_pieces(int fd, const struct petal_pack *pack)
+static int write_pieces(int fd, const struct daemon_pack_job *job)
 {
+	const struct petal_pack *pack = job->pack;
+	uint32_t piece = job->yield_bytes != 0 ? job->yield_bytes : PIECE_BYTES;
+	uint32_t ahead = job->yield_bytes != 0 ? 0 : PIECE_BYTES;
+
 	for (uint32_t at = 0; at < pack->length;) {
 		ssize_t count = write(fd, pack->bytes + at,
-				      MIN(pack->length - at, PIECE_BYTES));
+				      MIN(pack->length - at, piece));
 
 		if (count <= 0)
 			return count == 0 ? -ENOSPC : -errno;
-		/* This waits for the pieces before the last one. Only the flush decides. */
-		if (at > PIECE_BYTES)
-			sync_file_range(fd, 0, at - PIECE_BYTES,
+		/* This waits for earlier pieces. Only the flush decides. */
+		if (at > ahead)
+			sync_file_range(fd, 0, at - ahead,
 					SYNC_FILE_RANGE_WAIT_BEFORE);
 		sync_file_range(fd, at, count, SYNC_FILE_RANGE_WRITE);
 		at += (uint32_t)count;
@@ -108,10 +112,10 @@ static int write_pieces(int fd, const struct petal_pack *pack)
 	return 0;
 }
 
-static int write_new(const char *path, const struct petal_pack *pack)
+static int write_new(const char *path, const struct daemon_pack_job *job)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	int err = fd < 0 ? -errno : write_pieces(fd, pack);
+	int err = fd < 0 ? -errno : write_pieces(fd, job);
 
 	if (err == 0 && fdatasync(fd) < 0)
 		err = -errno;
@@ -179,7 +183,7 @@ static int write_pack(struct lane *lane, const struct daemon_pack_job *job)
 	snprintf(name, sizeof(name), "new.%d", (int)(lane - f->lanes));
 	if (mkdir(path_of(f, 0, NULL, path), 0700) < 0 && errno != EEXIST)
 		return -errno;
-	err = write_new(path_of(f, 0, name, path), job->pack);
+	err = write_new(path_of(f, 0, name, path), job);
 	if (err == 0)
 		err = give_name(lane, path, job);
 	if (err < 0)

@@ -5,10 +5,18 @@
 #include "fabric/log.h"
 
 /**
- * DOC: pace - the size of a batch for a slow disk
+ * DOC: pace - the size of a batch for a slow or shared disk
  *
  * A disk shows progress only when a write ends. A slow disk with a large batch would look like a
  * disk that hangs. So the size of a batch follows the speed of the disk.
+ *
+ * A disk also serves writes in order, so a put at disk2 waits for each write before it, and a busy
+ * ring at mem2 would write megabytes at a time. So while one ring of a node waits for the disk, the
+ * other rings and the backlog yield: they write short pieces, one at a time. A piece is longer
+ * only if the writer would otherwise fall below PETAL_PACE_YIELD_RATE.
+ *
+ * Rejected: pieces that follow the disk's latency. Nodes that share a disk take each other's pieces
+ * for latency, and outbid each other.
  *
  * The functions do no I/O.
  */
@@ -16,6 +24,8 @@
 #define PETAL_PACE_BYTES_MIN (UINT64_C(64) << 10)
 #define PETAL_PACE_BYTES_FIRST (UINT64_C(256) << 10)
 #define PETAL_PACE_NS UINT64_C(1500000000) /* the longest time for a batch */
+#define PETAL_PACE_YIELD_NS UINT64_C(1000000000)   /* after a ring has waited */
+#define PETAL_PACE_YIELD_RATE (UINT64_C(32) << 20) /* bytes a second */
 
 /**
  * petal_pace_next() - adapt the size of batches after writes have ended
@@ -35,6 +45,22 @@ static inline uint64_t petal_pace_next(uint64_t bytes, uint64_t ended_bytes,
 		bytes = bytes / 2 < fits ? bytes / 2 : fits;
 	else if (fits > bytes)
 		bytes = fits;
+	if (bytes < PETAL_PACE_BYTES_MIN)
+		return PETAL_PACE_BYTES_MIN;
+	return bytes < PETAL_LOG_BATCH_BYTES ? bytes : PETAL_LOG_BATCH_BYTES;
+}
+
+/**
+ * petal_pace_piece() - adapt the length of pieces, after one has taken @took_ns
+ *
+ * The steps are small, so that a single slow write changes little.
+ */
+static inline uint64_t petal_pace_piece(uint64_t bytes, uint64_t took_ns)
+{
+	if (took_ns > bytes * UINT64_C(1000000000) / PETAL_PACE_YIELD_RATE)
+		bytes += bytes / 8;
+	else
+		bytes -= bytes / 8;
 	if (bytes < PETAL_PACE_BYTES_MIN)
 		return PETAL_PACE_BYTES_MIN;
 	return bytes < PETAL_LOG_BATCH_BYTES ? bytes : PETAL_LOG_BATCH_BYTES;

@@ -34,8 +34,10 @@ static void measure(struct replica *d)
 
 	if (gap_ns > GAP_NS_MAX)
 		gap_ns = GAP_NS_MAX;
-	if (h->batch_bytes == 0)
+	if (h->batch_bytes == 0) {
 		h->batch_bytes = PETAL_PACE_BYTES_FIRST;
+		h->piece_bytes = PETAL_PACE_BYTES_MIN;
+	}
 	if (h->journal_waits)
 		h->journal_wait_ns += gap_ns;
 	if (ended_bytes != h->ended_bytes) {
@@ -90,18 +92,32 @@ static bool is_sound(const struct replica *d)
 	return !stats.frozen && d->promise.failed == 0;
 }
 
-static void tell_primary(const struct replica *d, struct petal_primary *p)
+static uint64_t limit_batch(const struct replica *d, struct daemon_ring *ring)
 {
-	p->batch_bytes = d->hang.batch_bytes;
+	const struct daemon_hang *h = &d->hang;
+
+	ring->yields = d->now_ns < h->awaited_ns &&
+		       d->now_ns >= ring->awaited_ns &&
+		       h->piece_bytes < h->batch_bytes;
+	return ring->yields ? h->piece_bytes : h->batch_bytes;
+}
+
+static void tell_primary(const struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_primary *p = &ring->primary;
+
+	p->batch_bytes = limit_batch(d, ring);
 	if (d->hang.is_hung)
 		p->journal_frozen = true;
 	else if (p->journal_frozen && is_sound(d))
 		petal_primary_thaw(p);
 }
 
-static void tell_backup(const struct replica *d, struct petal_backup *b)
+static void tell_backup(const struct replica *d, struct daemon_ring *ring)
 {
-	b->batch_bytes = d->hang.batch_bytes;
+	struct petal_backup *b = &ring->backup;
+
+	b->batch_bytes = limit_batch(d, ring);
 	if (d->hang.is_hung)
 		b->journal_frozen = true;
 	else if (b->journal_frozen && is_sound(d))
@@ -132,14 +148,22 @@ bool daemon_hang_step(struct replica *d)
 			continue;
 		ring = daemon_slots_journaled(ring);
 		if (ring != NULL && ring->role == DAEMON_PRIMARY)
-			tell_primary(d, &ring->primary);
+			tell_primary(d, ring);
 		else if (ring != NULL && ring->role == DAEMON_BACKUP)
-			tell_backup(d, &ring->backup);
+			tell_backup(d, ring);
 	}
 	/* A flush that has given up may have left promises unwritten. */
 	if (has_changed && !is_hung)
 		petal_promise_try(&d->promise);
 	return has_changed;
+}
+
+uint32_t daemon_hang_yield_bytes(const struct replica *d)
+{
+	return d->now_ns < d->hang.awaited_ns
+		       ? (uint32_t)d->hang.piece_bytes &
+				 ~(PETAL_JOURNAL_BLOCK_BYTES - 1u)
+		       : 0;
 }
 
 uint64_t daemon_hang_next_ns(const struct replica *d)

@@ -35,6 +35,8 @@ struct daemon_hang {
 	uint64_t promise_wait_ns;
 	uint64_t since_ns;    /* the last progress before the disk hung */
 	uint64_t batch_bytes; /* see fabric/protocol/pace.h; 0: not set yet */
+	uint64_t awaited_ns;  /* background writes yield until then */
+	uint64_t piece_bytes; /* the length of their pieces */
 };
 
 /*
@@ -42,6 +44,9 @@ struct daemon_hang {
  * Returns whether they have to be stepped again.
  */
 bool daemon_hang_step(struct replica *d);
+
+/* The length of the pieces of a pack, or 0 if no ring waits for the disk. */
+uint32_t daemon_hang_yield_bytes(const struct replica *d);
 
 /* When the disk counts as hung, unless a write ends; or PETAL_CLOCK_NEVER. */
 uint64_t daemon_hang_next_ns(const struct replica *d);

@@ -32,6 +32,7 @@ struct daemon_pack_job {
 	struct petal_pack_name name;
 	uint32_t offset, length;
 	bool may_use_reserve;
+	uint32_t yield_bytes; /* a store writes only so much at a time; 0: no limit */
 	bool is_fill; /* a store of a missing pack, which may pass other stores */
 	/* A read for a program sets @fd, of memory with the bytes, in place of @pack. */
 	bool is_for_program;

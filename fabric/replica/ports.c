@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "fabric/config/shape.h"
+#include "fabric/protocol/pace.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
@@ -220,6 +221,18 @@ static int port_acknowledge(void *self)
 			ring->self * sizeof(*ring->log.acks));
 }
 
+/* Whether a record from @from on waits for a disk. */
+static bool is_awaited(const struct daemon_ring *ring,
+		       const struct petal_record_cursor *from)
+{
+	uint64_t hurry_pos = ring->role == DAEMON_PRIMARY
+				     ? ring->primary.hurry_pos
+				     : ring->backup.hurry_pos;
+
+	return hurry_pos > from->pos ||
+	       ring->config.level.least >= PETAL_LEVEL_DISK2;
+}
+
 /*
  * Whether the batch waits for more records. A batch for each record would cost
  * each node a write and two context switches, and an acknowledgement that wakes
@@ -231,14 +244,10 @@ static bool lingers(struct daemon_ring *ring,
 {
 	uint64_t now_ns = ring->daemon->now_ns;
 	uint64_t most = ring->config.data_bytes / 16;
-	uint64_t hurry_pos = ring->role == DAEMON_PRIMARY
-				     ? ring->primary.hurry_pos
-				     : ring->backup.hurry_pos;
 
 	if (most > LINGER_BYTES)
 		most = LINGER_BYTES;
-	if (hurry_pos > from->pos || to->pos - from->pos >= most ||
-	    ring->config.level.least >= PETAL_LEVEL_DISK2)
+	if (is_awaited(ring, from) || to->pos - from->pos >= most)
 		return false;
 	if (ring->linger_pos != from->pos) {
 		ring->linger_pos = from->pos;
@@ -256,12 +265,20 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 					: ring->backup.whole_pos;
 	uint64_t renewed_pos = is_primary ? ring->primary.renewal.end_pos
 					  : ring->backup.renewal.end_pos;
+	uint64_t end_pos = is_primary ? ring->primary.accepted.pos
+				      : ring->backup.cursor.pos;
+	bool is_piece = ring->yields && to->pos < end_pos;
+	struct replica *d = ring->daemon;
 
 	/* Fabric/protocol/runs.h decides what the journal may forget. */
 	(void)trim_pos;
-	if (lingers(ring, from, to))
+	if (!is_piece && lingers(ring, from, to))
 		return -EAGAIN;
 	ring->linger_ns = 0;
+	ring->piece_ns = is_piece ? d->now_ns : 0;
+	if (is_awaited(ring, from))
+		d->hang.awaited_ns = ring->awaited_ns =
+			d->now_ns + PETAL_PACE_YIELD_NS;
 	return daemon_disks_journal(ring, from, to,
 				    renewed_pos > whole_pos ? renewed_pos
 							    : whole_pos);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "fabric/protocol/pace.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
@@ -248,6 +249,9 @@ void daemon_rings_journaled(struct replica *d,
 	daemon_disks_durable(d, done);
 	if (ring == NULL)
 		return;
+	if (ring->piece_ns != 0)
+		d->hang.piece_bytes = petal_pace_piece(
+			d->hang.piece_bytes, d->now_ns - ring->piece_ns);
 	if (ring->role == DAEMON_PRIMARY)
 		petal_primary_journaled(&ring->primary, done->to_pos,
 					done->status);

@@ -381,8 +381,12 @@ struct daemon_ring {
 	/* A batch for the journal begins here, and waits for more records. */
 	uint64_t linger_pos;
 	uint64_t linger_ns; /* it waits until then; 0: no batch waits */
-	uint64_t offer_ns;  /* a backup sends its next OFFER then */
-	uint64_t start_ns;  /* when a backup got its last START */
+	/* See fabric/protocol/pace.h. */
+	uint64_t awaited_ns; /* it counts as waiting for the disk until then */
+	uint64_t piece_ns;   /* when its batch began, if that is a full piece */
+	bool yields;
+	uint64_t offer_ns; /* a backup sends its next OFFER then */
+	uint64_t start_ns; /* when a backup got its last START */
 	/* The producer that stalls the ring lacks a CPU: it has until then. */
 	uint64_t spared_ns;
 	uint64_t sessions; /* number given out in this epoch */

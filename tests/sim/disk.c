@@ -258,7 +258,17 @@ static void engine_submit(struct petal_journal_io *io,
 		is_again ? drive->directory.epochs[write.offset / BLOCK]
 			 : last_epoch(drive->journal, what->pieces[0].iov_base);
 	drive->writes[drive->write_count++] = write;
+	if (write.length > drive->longest_write)
+		drive->longest_write = write.length;
 	spin(node);
+}
+
+uint64_t sim_longest_write(struct sim *sim, uint32_t node)
+{
+	uint64_t bytes = sim->nodes[node].drive.longest_write;
+
+	sim->nodes[node].drive.longest_write = 0;
+	return bytes;
 }
 
 static unsigned engine_reap(struct petal_journal_io *io,

@@ -174,6 +174,7 @@ struct sim_drive {
 	struct petal_journal *journal;
 	struct sim_write writes[SIM_WRITES];
 	unsigned write_count, ended_count;
+	uint64_t longest_write;
 	struct {
 		uint64_t cookie;
 		int status;

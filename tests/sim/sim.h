@@ -196,6 +196,8 @@ uint32_t sim_member(const struct sim *sim, unsigned ring, unsigned i);
 uint32_t sim_primary(const struct sim *sim, unsigned ring);
 /* Whether the ring is open, and all three members have it in memory and on disk. */
 bool sim_is_whole(const struct sim *sim, unsigned ring);
+/* The longest write of a node's journal since the last call. */
+uint64_t sim_longest_write(struct sim *sim, uint32_t node);
 /* The bytes of a node's packs, and how many of these files are damaged. */
 uint64_t sim_pack_bytes(const struct sim *sim, uint32_t node);
 unsigned sim_rotten(const struct sim *sim, uint32_t node);

@@ -496,6 +496,41 @@ static void long_backlog__does_not_fail_the_disk(void)
 	assert_int_equal(daemon_slots_disk(d, config()->id)->runs.run, 1);
 }
 
+/* The longest write of any journal during a burst at mem2. */
+static uint64_t burst_writes(unsigned ring)
+{
+	uint64_t longest = 0;
+
+	sim_put(sim, ring, 80, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_MS(100));
+	for (uint32_t node = 1; node <= 3; node++) {
+		uint64_t bytes = sim_longest_write(sim, node);
+
+		longest = bytes > longest ? bytes : longest;
+	}
+	return longest;
+}
+
+static void burst__yields_to_a_ring_that_waits_for_the_disk(void)
+{
+	unsigned busy;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 32 << 20 });
+	sim_create(sim, 1, &(struct sim_shape){ 0 });
+	busy = sim_create(sim, 1,
+			  &(struct sim_shape){ .data_bytes = 8 << 20,
+					       .slots = 256,
+					       .message_bytes = 16000,
+					       .has_long_ones = true });
+	sim_run(sim, PETAL_S(2));
+	assert_true(burst_writes(busy) > 88 << 10);
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK2);
+	assert_true(burst_writes(busy) <= 88 << 10);
+	sim_run(sim, PETAL_S(2));
+	assert_true(burst_writes(busy) > 88 << 10);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -514,6 +549,7 @@ int main(void)
 		SCENE(past_epoch__hides_no_log_of_a_closed_ring),
 		SCENE(sleeping_ring__gives_up_its_turn),
 		SCENE(burst__stops_no_taker),
+		SCENE(burst__yields_to_a_ring_that_waits_for_the_disk),
 		SCENE(long_backlog__does_not_fail_the_disk),
 	};
 

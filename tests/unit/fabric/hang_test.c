@@ -183,6 +183,28 @@ static void pace__follows_the_speed_of_the_disk(void **state)
 	assert_int_equal(petal_pace_next(most / 4, 4096, 0), most / 4);
 }
 
+static uint64_t piece_for(uint64_t latency_ns, uint64_t bytes_a_second)
+{
+	uint64_t bytes = PETAL_LOG_BATCH_BYTES;
+
+	for (unsigned i = 0; i < 100; i++)
+		bytes = petal_pace_piece(bytes,
+					 latency_ns + bytes * PETAL_S(1) /
+							      bytes_a_second);
+	return bytes;
+}
+
+static void piece__is_as_short_as_its_rate_allows(void **state)
+{
+	(void)state;
+	assert_int_equal(piece_for(PETAL_US(200), 300 << 20),
+			 PETAL_PACE_BYTES_MIN);
+	/* 10 ms of latency and 2.7 ms for the bytes, at 32 MiB a second. */
+	assert_in_range(piece_for(PETAL_MS(10), 150 << 20), 350 << 10,
+			470 << 10);
+	assert_int_equal(piece_for(0, 20 << 20), PETAL_LOG_BATCH_BYTES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -193,6 +215,7 @@ int main(void)
 		TEST(thaw__waits_for_the_batch_in_flight),
 		TEST(acked__ignores_a_late_report_of_the_hang),
 		cmocka_unit_test(pace__follows_the_speed_of_the_disk),
+		cmocka_unit_test(piece__is_as_short_as_its_rate_allows),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
