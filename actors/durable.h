@@ -75,6 +75,8 @@ void petal_durable_stop(struct petal_durable *durable);
  *    -EINVAL       a name is wrong
  *    -EAGAIN       the ring was full or away until the deadline, so nothing was sent
  *    -ETIMEDOUT    the outcome was unknown at the deadline
+ *    -EDQUOT       the ring's budget has no room for a new actor, or for the call's id
+ *    -ENOSPC       the kind is new, and the ring has no place for another one
  *    -EINTR        a signal handler has ended the wait, and the outcome is unknown
  *    another       an error of petal_client_forward()
  */
@@ -91,6 +93,7 @@ int petal_durable_send(struct petal_durable *durable, const char *to,
  *    -EREMOTEIO     the handler has failed, and petal_durable_why() is its text
  *    -EOWNERDEAD    the message has used up its tries, and is a dead letter
  *    -EDQUOT        the ring's budget for states has no room for the actor
+ *    -ENODATA       the answer has expired unread, or the message was deleted with its kind
  *    -ETIMEDOUT     no answer came before the deadline. The message may still take effect
  */
 int petal_durable_ask(struct petal_durable *durable, const char *to,
@@ -104,6 +107,13 @@ enum petal_durable_verb {
 	PETAL_DURABLE_READ,
 	/* Call each() for all actors of the kind "to", in any order. "": of all kinds. */
 	PETAL_DURABLE_LIST,
+	/* Give -ESRCH, and name the other kinds, if no worker has ever served the kind "to". */
+	PETAL_DURABLE_CHECK_KIND,
+	/*
+	 * Delete the kind "to" with its waiting messages, so that another kind can have its place.
+	 * A kind that has actors gives -ENOTEMPTY. A caller or a worker adds it again.
+	 */
+	PETAL_DURABLE_DELETE_KIND,
 };
 
 /* A stored actor. The library owns this struct. */

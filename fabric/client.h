@@ -184,6 +184,8 @@ enum petal_client_verb {
 
 /* The "until" of a get that waits for a value. */
 #define PETAL_STATE_EXISTS 1u
+/* With this one, a missing value gives -ENOBUFS while values with an expiry crowd the budget. */
+#define PETAL_STATE_ROOM 2u
 
 /*
  * For a take: the leases outlive their client and failovers, and any client of the ring that has
@@ -323,6 +325,8 @@ int petal_client_fd(const struct petal_client *client);
  *    -EAGAIN       the ring was full or closed until the deadline, so nothing was done
  *    -ETIMEDOUT    the outcome was unknown at the deadline
  *    -EDQUOT       the ring's states have used up their budget, so nothing was done
+ *    -ENOBUFS      the same, until other states have expired
+ *    -ENXIO        a queue with states was deleted
  *    -EMSGSIZE     an output is longer than petal_client_length_max()
  *    -EINVAL       a queue does not exist, or a list is too long
  *    -EACCES       the client's key lacks the right, or was revoked

@@ -9,6 +9,12 @@
  *
  * A repetition could wait in its queue until that proof has expired. So a call with an id first
  * looks for the value, and puts nothing if it exists. Later messages wait in line behind it.
+ *
+ * An asker that is suspended or cut off may miss its answer, and a message may be deleted. So an
+ * ask interrupts its wait now and then. If its message is done, it looks one last time:
+ *
+ *    await --> is the message done? --> await ...
+ *                                   --> yes: get
  */
 #include "actors/durable/private.h"
 
@@ -16,6 +22,9 @@
 #define SWEEP_NS PETAL_MS(20)
 #define SCAN_MOST 256u
 #define SPARE_S 5u /* by so much an answer outlasts its ask's deadline */
+#define FIRST_WAIT_NS PETAL_S(1)
+#define WAIT_NS PETAL_S(10)
+#define FATE_NS PETAL_MS(50)
 
 struct request {
 	TAILQ_ENTRY(request) link;
@@ -26,7 +35,8 @@ struct request {
 	bool is_in_line;
 	bool is_cancelled;
 	bool is_decided; /* the answer or a definite error has come */
-	bool is_ask, keeps_answer;
+	bool is_ask, keeps_answer, has_waited;
+	uint64_t token; /* the key of the answer */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
@@ -239,6 +249,7 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 	request->is_decided = true;
 	if (!request->is_ask)
 		return;
+	request->durable->caller.unserved[0] = 0;
 	if (durable_answer_read(item->value, item->value_length, &answer) < 0)
 		set_error(request, -EBADMSG,
 			  "the answer of '%s' has an unknown format",
@@ -249,20 +260,150 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 		forget_answer(request->durable, call->key);
 }
 
-static void on_await(struct store_call *call, int result, const char *why)
+static void on_await(struct store_call *call, int result, const char *why);
+
+static void await_answer(struct request *request, enum store_verb verb,
+			 uint64_t until_ns)
 {
-	struct request *request = STORE_OF(call, struct request, get);
+	request->get = (struct store_call){
+		.verb = verb,
+		.queue = STORE_ANSWERS,
+		.key = request->token,
+		.deadline_ns = sooner(until_ns, request->put.deadline_ns),
+		.each = on_answer,
+		.done = on_await,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
+}
+
+static void end_ask(struct request *request, int result, const char *why)
+{
+	const struct caller *caller = &request->durable->caller;
 
 	request->is_getting = false;
-	if (result < 0 && !request->is_decided)
+	if (request->is_decided) {
+		end_if_over(request);
+		return;
+	}
+	if ((result == 0 || result == -ETIMEDOUT) &&
+	    strcmp(caller->unserved, request->kind) == 0)
+		set_error(request, -ETIMEDOUT,
+			  "'%s' has not answered in time: %s", request->to,
+			  caller->unserved_why);
+	else if (result < 0)
 		set_error(request, result == -EAGAIN ? -ETIMEDOUT : result,
 			  "%s", why);
-	else if (!request->is_decided)
+	else
 		set_error(request, -ETIMEDOUT,
 			  "'%s' has not answered in time: does a worker serve "
 			  "the kind '%s'?",
 			  request->to, request->kind);
 	end_if_over(request);
+}
+
+static bool waits_on(const struct request *request)
+{
+	return !request->is_decided && !request->is_cancelled &&
+	       !request->durable->is_closing;
+}
+
+static void on_fate(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (!waits_on(request))
+		end_ask(request, request->durable->is_closing ? -ECANCELED : 0,
+			why);
+	else if (result > 0 || result == -ENOENT)
+		await_answer(request, STORE_GET,
+			     petal_clock_now_ns() + WAIT_NS);
+	else
+		await_answer(request, STORE_AWAIT,
+			     petal_clock_now_ns() + WAIT_NS);
+}
+
+static void ask_fate(struct request *request, uint64_t now_ns)
+{
+	request->get = (struct store_call){
+		.verb = STORE_FATE,
+		.queue = request->kind,
+		.key = request->output.key,
+		.lsn = request->put.lsn,
+		.index = request->put.index,
+		.deadline_ns =
+			sooner(now_ns + FATE_NS, request->put.deadline_ns),
+		.done = on_fate,
+	};
+	/* After a failover, only a message that is done has no lsn. */
+	if (request->put.lsn == 0)
+		await_answer(request, STORE_GET, now_ns + WAIT_NS);
+	else
+		durable_start(request->durable, &request->get);
+}
+
+static void on_kind_checked(struct petal_durable_call *call)
+{
+	struct caller *caller = STORE_OF(call, struct caller, check);
+	const struct request *request = call->context;
+
+	call->context = NULL;
+	caller->unserved[0] = 0;
+	if (call->result != -ESRCH)
+		return;
+	strcpy(caller->unserved, request->kind);
+	snprintf(caller->unserved_why, sizeof(caller->unserved_why), "%s",
+		 call->why);
+}
+
+/* A handle makes one such check at a time, however many of its asks are slow. */
+static void check_kind(struct request *request, uint64_t now_ns)
+{
+	struct petal_durable_call *check = &request->durable->caller.check;
+
+	if (check->context != NULL)
+		return;
+	*check = (struct petal_durable_call){
+		.size = sizeof(*check),
+		.verb = PETAL_DURABLE_CHECK_KIND,
+		.to = request->kind,
+		.deadline_ns = now_ns + WAIT_NS,
+		.done = on_kind_checked,
+	};
+	if (petal_durable_start(request->durable, check) == 0)
+		check->context = check->private_word;
+}
+
+static void on_await(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	bool is_first = !request->has_waited;
+	uint64_t now_ns;
+
+	if (result == 0 && call->verb == STORE_GET && !request->is_cancelled) {
+		end_ask(request, -ENODATA,
+			"the answer has expired before this program could read "
+			"it, or the message was deleted");
+		return;
+	}
+	if (!waits_on(request) || (result != 0 && result != -ETIMEDOUT) ||
+	    call->deadline_ns == request->put.deadline_ns) {
+		end_ask(request, result, why);
+		return;
+	}
+	now_ns = petal_clock_now_ns();
+	request->has_waited = true;
+	if (result == 0)
+		check_kind(request, now_ns);
+	/* The ring has forgotten whether it has the message, so no answer need ever come. */
+	request->is_decided = request->result == -ENODATA && !is_first;
+	if (request->is_decided)
+		end_ask(request, 0, why);
+	else if (is_first || result < 0 || request->is_putting ||
+		 request->result < 0)
+		await_answer(request, STORE_AWAIT, now_ns + WAIT_NS);
+	else
+		ask_fate(request, now_ns);
 }
 
 static uint64_t key_of_id(const char *to, const char *id)
@@ -284,20 +425,17 @@ static int answer_seconds(uint64_t deadline_ns)
 
 static void put_message(struct request *request)
 {
+	uint64_t now_ns, left_ns;
+
 	request->is_putting = true;
 	durable_start(request->durable, &request->put);
 	if (!request->is_ask)
 		return;
-	request->get = (struct store_call){
-		.verb = STORE_AWAIT,
-		.queue = STORE_ANSWERS,
-		.key = request->get.key,
-		.deadline_ns = request->put.deadline_ns,
-		.each = on_answer,
-		.done = on_await,
-	};
-	request->is_getting = true;
-	durable_start(request->durable, &request->get);
+	now_ns = petal_clock_now_ns();
+	left_ns = request->put.deadline_ns -
+		  sooner(request->put.deadline_ns, now_ns);
+	await_answer(request, STORE_AWAIT,
+		     now_ns + sooner(FIRST_WAIT_NS, left_ns / 2));
 }
 
 /* After a failed check, the message is put, too, and its worker checks again. */
@@ -308,10 +446,18 @@ static void on_check(struct store_call *call, int result, const char *why)
 	struct caller *caller = &durable->caller;
 	int err = durable->is_closing ? -ECANCELED : -EAGAIN;
 
-	(void)result;
 	(void)why;
 	request->is_getting = false;
 	durable->is_due = true;
+	if (result == -ENOBUFS) {
+		request->is_decided = true;
+		set_error(request, -EDQUOT,
+			  "the message for '%s' was not sent, because the ring "
+			  "has no room for more ids: it keeps each for five "
+			  "minutes. Try again later, or give the ring more "
+			  "memory",
+			  request->to);
+	}
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
 	if (request->is_decided || request->is_cancelled)
 		leave_line(request, err);
@@ -342,6 +488,7 @@ static void begin_message(struct request *request,
 		message->token = durable_token(durable);
 		message->answer_s = answer_seconds(call->deadline_ns);
 	}
+	request->token = message->token;
 	durable_message_write(message, request->bytes);
 	request->output = (struct store_output){
 		.queue = request->kind,
@@ -361,6 +508,7 @@ static void begin_message(struct request *request,
 		.verb = STORE_GET,
 		.queue = STORE_ANSWERS,
 		.key = message->token,
+		.needs_room = true,
 		.deadline_ns = call->deadline_ns,
 		.each = on_answer,
 		.done = on_check,
@@ -493,6 +641,68 @@ static void begin_look(struct request *request)
 	durable_start(request->durable, &request->get);
 }
 
+/* Kinds. */
+
+static void on_ended(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (result < 0)
+		set_error(request, result, "%s", why);
+	request->is_getting = false;
+	end_if_over(request);
+}
+
+static void on_others(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	char others[STORE_QUEUES_MAX * (STORE_QUEUE_BYTES + 1)], *end = others;
+
+	*end = 0;
+	for (unsigned i = 0; i < request->kind_count; i++) {
+		if (strcmp(kind_at(request, i), request->kind) != 0)
+			end = stpcpy(stpcpy(end, end == others ? "" : ", "),
+				     kind_at(request, i));
+	}
+	set_error(
+		request, -ESRCH, "no worker has ever served the kind '%s'%s%s",
+		request->kind,
+		end == others ? "" : "; the ring's other kinds are: ", others);
+	on_ended(call, result, why);
+}
+
+static void on_served(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (result != 0 || request->durable->is_closing) {
+		on_ended(call, result, why);
+		return;
+	}
+	call->verb = STORE_QUEUES;
+	call->each = on_kind;
+	call->done = on_others;
+	durable_start(request->durable, call);
+	if (request->is_cancelled)
+		durable_cancel(request->durable, call);
+}
+
+static void begin_kind(struct request *request)
+{
+	bool is_check = request->call->verb == PETAL_DURABLE_CHECK_KIND;
+
+	request->get = (struct store_call){
+		.verb = is_check ? STORE_READ : STORE_DROP,
+		.queue = is_check ? STORE_ANSWERS : request->kind,
+		.key = durable_served_key(request->kind),
+		.deadline_ns = request->call->deadline_ns,
+		.each = on_answer,
+		.done = is_check ? on_served : on_ended,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
+}
+
 /* Starting. */
 
 static int check_call(struct petal_durable *durable,
@@ -502,21 +712,24 @@ static int check_call(struct petal_durable *durable,
 	const char *fault = NULL;
 
 	if (call->size < sizeof(*call) || call->to == NULL ||
-	    call->verb < PETAL_DURABLE_SEND || call->verb > PETAL_DURABLE_LIST)
+	    call->verb < PETAL_DURABLE_SEND ||
+	    call->verb > PETAL_DURABLE_DELETE_KIND)
 		return durable_fail(
 			durable, -EINVAL,
 			"a call needs its size, a verb and an actor");
 	if (durable->is_closing || durable->store == NULL)
 		return durable_fail(durable, -EINVAL, "the handle is not open");
-	if (call->verb != PETAL_DURABLE_LIST)
+	if (call->verb < PETAL_DURABLE_LIST)
 		fault = durable_actor_fault(call->to, ret_kind);
-	else if (call->to[0] != 0 &&
+	else if ((call->to[0] != 0 || call->verb != PETAL_DURABLE_LIST) &&
 		 (fault = durable_kind_fault(call->to)) == NULL)
 		strcpy(ret_kind, call->to);
 	if (fault != NULL)
-		return durable_fail(durable, -EINVAL,
-				    "'%.255s' names no actor, expected %s",
-				    call->to, fault);
+		return durable_fail(
+			durable, -EINVAL, "'%.255s' names no %s, expected %s",
+			call->to,
+			call->verb < PETAL_DURABLE_LIST ? "actor" : "kind",
+			fault);
 	if (call->verb > PETAL_DURABLE_ASK)
 		return 0;
 	if ((fault = durable_method_fault(call->method)) != NULL)
@@ -567,8 +780,10 @@ int petal_durable_start(struct petal_durable *durable,
 	call->private_word = request;
 	if (call->verb <= PETAL_DURABLE_ASK)
 		begin_message(request, &message);
-	else
+	else if (call->verb <= PETAL_DURABLE_LIST)
 		begin_look(request);
+	else
+		begin_kind(request);
 	return 0;
 }
 

@@ -93,6 +93,9 @@ static int begin_steps(struct petal_durable *durable)
 			durable, -EINVAL,
 			"a handler or done() must not step or wait");
 	durable->is_stepping = true;
+	if (durable->worker.left_ns != 0)
+		durable->worker.busy_ns +=
+			petal_clock_now_ns() - durable->worker.left_ns;
 	return 0;
 }
 
@@ -126,6 +129,8 @@ static void end_steps(struct petal_durable *durable)
 	durable->store->operations->alarm(
 		durable->store,
 		durable->is_due || durable->is_unsent ? 0 : durable->next_ns);
+	if (durable->worker.kinds != NULL)
+		durable->worker.left_ns = petal_clock_now_ns();
 	durable->is_stepping = false;
 }
 

@@ -34,15 +34,18 @@
 #define DURABLE_TEXT_BYTES 1024u
 #define DURABLE_NO_MEMORY "there is no memory for durable actors"
 
-/* So long an answer waits for its asker at most. That is also the time for which an id is known. */
+/* So long an answer waits for its asker at most. */
 #define DURABLE_ANSWER_NS PETAL_S(300)
+/* So long an id is known. It is longer, so that ids cannot take a ring's room for other answers. */
+#define DURABLE_ID_NS PETAL_S(301)
 
 struct kind {
 	struct petal_kind settings;
 	char name[STORE_QUEUE_BYTES];
 	struct petal_durable *durable;
 	struct kind *next;
-	struct store_call take;
+	struct store_call take, mark;
+	struct store_output served; /* the output of @mark */
 	bool is_taking;
 	uint32_t held;     /* turns */
 	uint64_t cost_ns;  /* moving average of the handler's time */
@@ -110,7 +113,9 @@ struct worker {
 	struct turn *suspect; /* runs when it is the only turn */
 	unsigned releases;    /* in flight */
 	uint64_t keep_ns;     /* when a waiting turn needs an extension */
-	uint64_t busy_ns;     /* the time of all handlers */
+	uint64_t busy_ns;     /* the time of all handlers, and between steps */
+	uint64_t left_ns;     /* the end of the last step */
+	uint64_t ids_ns;      /* no turn with an id begins before this time */
 	bool is_in_handler;
 	bool is_urgent; /* a change of a lease has to leave before the next handler */
 };
@@ -127,6 +132,10 @@ struct caller {
 	struct request *kept; /* of the last such call */
 	struct sweep *sweep;  /* answers to delete; NULL: none */
 	uint64_t sweep_ns;    /* when that has to be sent */
+	/* Finds out whether the kind of a slow ask has ever had a worker. */
+	struct petal_durable_call check;
+	char unserved[STORE_QUEUE_BYTES]; /* the kind that has not; "": none */
+	char unserved_why[DURABLE_TEXT_BYTES];
 };
 
 struct petal_durable {
@@ -167,6 +176,12 @@ static inline uint64_t durable_key_of(const struct petal_durable *durable,
 	uint64_t key = durable_key(actor, strlen(actor)) & durable->key_mask;
 
 	return key == 0 ? 1 : key;
+}
+
+/* A kind that a worker has served has an empty value under this key, among the answers. */
+static inline uint64_t durable_served_key(const char *kind)
+{
+	return durable_key(kind, strlen(kind));
 }
 
 static inline void durable_start(struct petal_durable *durable,
@@ -218,6 +233,7 @@ void turn_free(struct turn *turn);
 enum turn_need {
 	TURN_NEEDS_HANDLER,
 	TURN_NEEDS_COMMIT,
+	TURN_NEEDS_ITS_KIND, /* it is a message for another kind */
 	TURN_NEEDS_OTHER, /* a newer worker, or one with memory; the handle has the sentence */
 };
 

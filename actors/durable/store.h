@@ -28,6 +28,11 @@
 #define STORE_ANSWERS "actor-answers"
 #define STORE_DEAD "dead"
 
+/* The sentence for -ENOSPC, with the names of the queue and the ring. */
+#define STORE_NO_PLACE                                                             \
+	"cannot add '%s', because the ring '%s' has 24 kinds and queues already: " \
+	"petal actors --delete removes a kind without actors"
+
 #define STORE_LEASE_NS PETAL_S(2)
 
 enum store_effect {
@@ -59,16 +64,18 @@ struct store_item {
 };
 
 enum store_verb {
-	STORE_TAKE,    /* queue, most, for_ns */
-	STORE_COMMIT,  /* receipts, outputs */
+	STORE_TAKE, /* queue, most, for_ns */
+	STORE_COMMIT, /* receipts, outputs; it sets lsn and index, for the first output */
 	STORE_EXTEND,  /* receipts, for_ns */
 	STORE_RELEASE, /* receipts, for_ns, reason */
-	STORE_GET,     /* queue, key */
+	STORE_GET,     /* queue, key, needs_room */
 	STORE_AWAIT,   /* as STORE_GET, but it waits for a value */
-	/* These three create nothing, and give -ENOENT instead. */
+	/* These create nothing, and give -ENOENT instead. */
 	STORE_READ, /* as STORE_GET */
 	STORE_SCAN, /* queue, most; key is a cursor, and is 0 again at the end */
 	STORE_QUEUES, /* an item for each state queue, with the name as its value */
+	STORE_FATE, /* queue, key, lsn, index; the result is 1 if that message is done */
+	STORE_DROP, /* deletes the state queue and its messages, or gives -ENOTEMPTY */
 };
 
 struct store_call {
@@ -79,7 +86,10 @@ struct store_call {
 	const struct store_receipt *receipts;
 	const struct store_output *outputs;
 	uint32_t receipt_count, output_count;
+	uint64_t lsn;
+	uint32_t index;
 	int reason;
+	bool needs_room; /* a missing value gives -ENOBUFS if the budget has no room for ids */
 	/* Called for each item, before done(). */
 	void (*each)(struct store_call *call, const struct store_item *item);
 	/* @result: the number of items, or an error that @why explains. */

@@ -235,6 +235,8 @@ static bool is_answered(const struct durable_message *message)
 
 static uint64_t lifetime_ns(const struct durable_message *asked)
 {
+	if (asked->has_id)
+		return DURABLE_ID_NS;
 	return asked->answer_s == 0 ? DURABLE_ANSWER_NS
 				    : sooner(PETAL_S((uint64_t)asked->answer_s),
 					     DURABLE_ANSWER_NS);
@@ -582,9 +584,10 @@ static int read_message(struct turn *turn)
 	if ((message.role == DURABLE_CALL &&
 	     durable_actor_fault(message.from, kind) != NULL) ||
 	    durable_actor_fault(message.to, kind) != NULL ||
-	    strcmp(kind, turn->kind->name) != 0 ||
 	    durable_key_of(turn->kind->durable, message.to) != turn->taken.key)
 		return -EBADMSG;
+	if (strcmp(kind, turn->kind->name) != 0)
+		return -EXDEV;
 	turn->message = message;
 	show_message(turn);
 	return 0;
@@ -606,6 +609,16 @@ static int read_value(struct turn *turn)
 	return err;
 }
 
+/* Whether workers have given the message back again and again, because it is not of their kind. */
+static bool is_stray(const struct turn *turn)
+{
+	for (unsigned i = 0; i < PETAL_ENDS_KEPT; i++) {
+		if (turn->taken.ends.last[i].reason != -EXDEV)
+			return false;
+	}
+	return true;
+}
+
 enum turn_need turn_open(struct turn *turn)
 {
 	struct petal_durable *durable = turn->kind->durable;
@@ -614,6 +627,9 @@ enum turn_need turn_open(struct turn *turn)
 
 	if (err == 0)
 		err = read_value(turn);
+	/* This worker's kind may have been deleted, and another kind may have its queue. */
+	if (err == -EXDEV && !is_stray(turn))
+		return TURN_NEEDS_ITS_KIND;
 	if (err == -EPROTO) {
 		durable_fail(
 			durable, 0,
@@ -625,7 +641,8 @@ enum turn_need turn_open(struct turn *turn)
 	if (err < 0) {
 		turn_spoil(
 			turn, 0, "%s",
-			turn->message.to == NULL
+			err == -EXDEV ? "it is a message for another kind"
+			: turn->message.to == NULL
 				? "it is no message for a durable actor"
 				: "the stored value is no state of a durable actor");
 		return turn_seal(turn, -EOWNERDEAD) ? TURN_NEEDS_COMMIT

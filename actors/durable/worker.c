@@ -9,11 +9,15 @@
  *   alone. That is also safe after an unknown outcome, because a receipt works only once.
  * - A handler is slow. A take gets only about 10 ms of work, and a message that has waited for a
  *   quarter of its lease goes back. The leases of turns that wait for the store are extended, as
- *   are those that a front may have begun while a handler kept the thread.
+ *   are those that may have begun while the program kept the thread.
+ * - The ring has no room for an id. Messages with ids go back for a while, and the others go on.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the worker has no other message.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
  *   the others go on at full speed.
+ *
+ * A handler gets the whole lease of its kind. So the ring's lease is longer by two margins: one for
+ * the wait before the handler, after which the lease is renewed, and one for the network.
  *
  * A front returns the messages of a dead client as if it had released them at once. So a worker
  * always releases with a delay, which the ring counts, and each other delivery is a lost lease.
@@ -24,6 +28,8 @@
 #define IN_FLIGHT 128u
 #define LEASE_MIN_NS PETAL_MS(10)
 #define LEASE_MAX_NS PETAL_S(14 * 86400)
+#define MARGIN_NS PETAL_MS(100)
+#define IDS_PAUSE_NS PETAL_S(1)
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
@@ -99,10 +105,21 @@ static uint64_t backoff_ns(const struct turn *turn)
 
 /* Leases. */
 
+static uint64_t with_margins(uint64_t lease_ns)
+{
+	return sooner(lease_ns + 2 * MARGIN_NS, LEASE_MAX_NS);
+}
+
 static uint64_t renewal_ns(const struct turn *turn)
 {
 	return turn->until_ns -
 	       sooner(turn->until_ns, turn->kind->settings.lease_ns / 4 * 3);
+}
+
+/* Whether the turn's handler would get less than its lease. */
+static bool is_short(const struct turn *turn, uint64_t now_ns)
+{
+	return turn->until_ns < now_ns + turn->kind->settings.lease_ns;
 }
 
 static void on_change(struct store_call *call, int result, const char *why)
@@ -147,8 +164,8 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 
 static int extend(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 {
-	turn->until_ns = now_ns + for_ns;
-	return change_lease(turn, STORE_EXTEND, for_ns, 0);
+	turn->until_ns = now_ns + for_ns + MARGIN_NS;
+	return change_lease(turn, STORE_EXTEND, with_margins(for_ns), 0);
 }
 
 /* The turn must be in none of the lists that use its link. */
@@ -223,7 +240,7 @@ static void commit_alone(struct turn *turn)
 static bool is_passing(int err)
 {
 	return err == -EAGAIN || err == -ETIMEDOUT || err == -ENODATA ||
-	       err == -ENOMEM;
+	       err == -ENOMEM || err == -ENOBUFS;
 }
 
 /* The store has refused one turn. The turn fails, so that its actor goes on. */
@@ -247,6 +264,9 @@ static void refuse(struct turn *turn, int err, const char *why)
 		durable_fail(durable, 0, "cannot store a turn: %s", why);
 		if (!is_passing(err))
 			durable->failure = err;
+		if (err == -ENOBUFS && turn->message.has_id)
+			durable->worker.ids_ns =
+				petal_clock_now_ns() + IDS_PAUSE_NS;
 		give_back(turn, backoff_ns(turn), -ECANCELED);
 	}
 }
@@ -383,7 +403,10 @@ static void on_check(struct store_call *call, int result, const char *why)
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
 	turn->kind->durable->is_due = true;
-	if (result == 0) {
+	if (result == 0 &&
+	    petal_clock_now_ns() < turn->kind->durable->worker.ids_ns) {
+		give_back(turn, backoff_ns(turn), -ECANCELED);
+	} else if (result == 0) {
 		admit(turn);
 	} else if (result > 0) {
 		finish(turn);
@@ -452,11 +475,11 @@ static void on_message(struct store_call *call, const struct store_item *item)
 
 	if (turn == NULL)
 		return;
-	turn->until_ns = petal_clock_now_ns() + kind->settings.lease_ns;
+	turn->until_ns =
+		petal_clock_now_ns() + kind->settings.lease_ns + MARGIN_NS;
 	TAILQ_INSERT_TAIL(&kind->durable->worker.held, turn, held);
 	kind->held++;
-	if (kind->durable->worker.busy_ns - kind->busy_ns >
-	    kind->settings.lease_ns / 8)
+	if (kind->durable->worker.busy_ns - kind->busy_ns > MARGIN_NS / 2)
 		extend(turn, petal_clock_now_ns(), kind->settings.lease_ns);
 	switch (turn_open(turn)) {
 	case TURN_NEEDS_HANDLER:
@@ -464,6 +487,9 @@ static void on_message(struct store_call *call, const struct store_item *item)
 		break;
 	case TURN_NEEDS_COMMIT:
 		finish(turn);
+		break;
+	case TURN_NEEDS_ITS_KIND:
+		give_back(turn, backoff_ns(turn), -EXDEV);
 		break;
 	case TURN_NEEDS_OTHER:
 		pass_on(turn);
@@ -487,6 +513,32 @@ static void on_take(struct store_call *call, int result, const char *why)
 		durable->failure = result;
 }
 
+static void on_mark(struct store_call *call, int result, const char *why)
+{
+	(void)call;
+	(void)result;
+	(void)why;
+}
+
+/* Tells callers that the kind is no typing error. */
+static void mark(struct kind *kind)
+{
+	kind->served = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.bytes = "",
+		.key = durable_served_key(kind->name),
+	};
+	kind->mark = (struct store_call){
+		.verb = STORE_COMMIT,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.outputs = &kind->served,
+		.output_count = 1,
+		.done = on_mark,
+	};
+	durable_start(kind->durable, &kind->mark);
+}
+
 static void take(struct kind *kind)
 {
 	uint64_t most = sooner(TAKE_NS / (kind->cost_ns + 1) + 1,
@@ -496,7 +548,7 @@ static void take(struct kind *kind)
 		.verb = STORE_TAKE,
 		.queue = kind->name,
 		.most = (uint32_t)sooner(most, STORE_RECEIPTS_MAX),
-		.for_ns = kind->settings.lease_ns,
+		.for_ns = with_margins(kind->settings.lease_ns),
 		.deadline_ns = PETAL_CLOCK_NEVER,
 		.each = on_message,
 		.done = on_take,
@@ -504,6 +556,8 @@ static void take(struct kind *kind)
 	kind->is_taking = true;
 	kind->busy_ns = kind->durable->worker.busy_ns;
 	durable_start(kind->durable, &kind->take);
+	if (kind->mark.done == NULL)
+		mark(kind);
 }
 
 /* Returns when the next take may begin. */
@@ -559,6 +613,21 @@ bool worker_is_idle(const struct worker *worker)
 
 /* Handlers. */
 
+/* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */
+static void renew(struct turn *first, uint64_t now_ns)
+{
+	struct petal_durable *durable = first->kind->durable;
+	struct turn *turn;
+
+	extend(first, now_ns, first->kind->settings.lease_ns);
+	TAILQ_FOREACH(turn, &durable->worker.ready, link)
+	{
+		if (is_short(turn, now_ns))
+			extend(turn, now_ns, turn->kind->settings.lease_ns);
+	}
+	durable_poll(durable, 0);
+}
+
 /* Returns the time after the handler. */
 static uint64_t run(struct turn *turn, uint64_t now_ns)
 {
@@ -568,6 +637,8 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	int result;
 
 	turn->stage = TURN_RUNNING;
+	if (is_short(turn, now_ns))
+		renew(turn, now_ns);
 	worker->is_in_handler = true;
 	result = turn_run(turn);
 	if (result != PETAL_TURN_LATER)
@@ -671,7 +742,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	struct turn *own = turn_of(turn);
 	struct petal_durable *durable = own->kind->durable;
 	uint64_t now_ns = petal_clock_now_ns();
-	bool is_late = now_ns > own->until_ns;
+	bool is_late = now_ns > own->until_ns + MARGIN_NS;
 	int err = extend(own, now_ns,
 			 sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 

@@ -31,7 +31,7 @@ struct command {
 	struct petal_durable_call call;
 	struct cli_texts dirs;
 	const char *timeout;
-	bool is_json, has_ended;
+	bool is_json, deletes, has_ended;
 	uint64_t shown; /* actors */
 };
 
@@ -191,6 +191,25 @@ static void await_end(struct command *command, struct petal_durable *durable)
 	}
 }
 
+/* The message is safe, so any other outcome needs no word. */
+static void warn_if_unserved(const struct command *command,
+			     struct petal_durable *durable)
+{
+	char kind[PETAL_KIND_NAME_MAX + 1];
+	struct petal_durable_call check = {
+		.size = sizeof(check),
+		.verb = PETAL_DURABLE_CHECK_KIND,
+		.to = kind,
+		.deadline_ns = petal_clock_now_ns() + SILENCE_NS,
+	};
+
+	snprintf(kind, sizeof(kind), "%.*s",
+		 (int)strcspn(command->call.to, "/"), command->call.to);
+	if (petal_durable_run(durable, &check) == -ESRCH)
+		fprintf(stderr, "petal send: the message waits: %s\n",
+			check.why);
+}
+
 static bool read_timeout(struct command *command)
 {
 	const char *text = command->timeout != NULL ? command->timeout
@@ -239,6 +258,9 @@ static int run(struct command *command, const char *address)
 	else
 		fprintf(stderr, "petal %s: %s\n", command->name,
 			petal_durable_why(durable));
+	if (err == 0 && command->call.verb == PETAL_DURABLE_SEND &&
+	    command->call.result == 0)
+		warn_if_unserved(command, durable);
 	petal_durable_close(durable);
 	return err == -EINVAL ? 2 : err < 0 || command->call.result < 0;
 }
@@ -332,8 +354,10 @@ int cli_ask(int argc, char **argv)
 
 static void usage_actors(FILE *to)
 {
-	fputs("Usage: petal actors [OPTION]... RING [KIND | KIND/NAME]\n\n"
+	fputs("Usage: petal actors [OPTION]... RING [KIND | KIND/NAME]\n"
+	      "       petal actors --delete [OPTION]... RING KIND\n\n"
 	      "Lists the durable actors of a ring or a kind, or prints one state.\n" USAGE_RING
+	      "  --delete    delete a kind that has no actors, with its waiting messages\n"
 	      "  --json      print a JSON object for each actor, one on each line\n" USAGE_OPTIONS,
 	      to);
 }
@@ -342,6 +366,7 @@ int cli_actors(int argc, char **argv)
 {
 	struct command command = { .name = "actors" };
 	const struct cli_option options[] = {
+		{ "delete", .flag = &command.deletes },
 		{ "json", .flag = &command.is_json },
 		{ "timeout", .text = &command.timeout },
 		{ "dir", .texts = &command.dirs },
@@ -357,7 +382,8 @@ int cli_actors(int argc, char **argv)
 		return 2;
 	}
 	command.call.to = optind + 1 < argc ? argv[optind + 1] : "";
-	command.call.verb = strchr(command.call.to, '/') != NULL
+	command.call.verb = command.deletes ? PETAL_DURABLE_DELETE_KIND
+			    : strchr(command.call.to, '/') != NULL
 				    ? PETAL_DURABLE_READ
 				    : PETAL_DURABLE_LIST;
 	return run(&command, argv[optind]);

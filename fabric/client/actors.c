@@ -8,6 +8,10 @@
  *    look --> start the calls that can go --> create what the first other one lacks --> look ...
  *
  * Other programs do the same at the same time, so a refusal counts only if it persists.
+ *
+ * A kind may be deleted, and another one may get its number. The store then forgets the name, and
+ * cancels its takes. The ring refuses outputs for a deleted queue, so their calls wait again. If a
+ * call is so late that it meets the next kind, the worker notices it by the name in the message.
  */
 #include "fabric/actors.h"
 
@@ -24,6 +28,7 @@
 #include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
 #include "fabric/client/private.h"
+#include "fabric/protocol/states.h"
 #include "shm/error.h"
 
 #define PAUSE_NS PETAL_MS(40)
@@ -39,7 +44,7 @@ static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 enum stage { WAITING, CANCELLED, STARTED, REFUSED };
 
 struct queue {
-	char name[STORE_QUEUE_BYTES];
+	char name[STORE_QUEUE_BYTES]; /* "": it was deleted */
 	bool has_state;
 };
 
@@ -52,24 +57,28 @@ struct cluster {
 	bool has_news; /* a call has ended, or the bell has rung */
 
 	struct blocks errands;
-	struct store_calls waiting, refused;
+	struct store_calls waiting, refused, takes;
 	struct queue queues[STORE_QUEUES_MAX];
 	unsigned queue_count; /* 0: there is no ring, or none is known */
+	uint32_t epoch;       /* of these queues */
+	unsigned deletions;   /* that were noticed */
 
 	struct petal_client_call setup;
 	bool is_setting_up;
 	uint64_t looks;    /* that have begun */
 	uint64_t pause_ns; /* no setup begins before this time */
 	char *request;
-	struct queue wanted; /* by the request */
-	unsigned refusals;   /* in a row */
-	int refusal;         /* the last one */
-	char why[512];       /* of the last refusal; "": none */
+	struct store_call *drop; /* that the request is for; NULL: none */
+	struct queue wanted;     /* by the request */
+	unsigned refusals;       /* in a row */
+	int refusal;             /* the last one */
+	char why[512];           /* of the last refusal; "": none */
 };
 
 struct errand {
 	struct petal_client_call call;
 	struct cluster *cluster;
+	unsigned deletions; /* at its start */
 	struct petal_output outputs[];
 };
 
@@ -93,6 +102,8 @@ refuse(struct cluster *cluster, struct store_call *call, int result,
 	va_end(arguments);
 	call->word = (uint64_t)-result;
 	call->stage = REFUSED;
+	if (call == cluster->drop)
+		cluster->drop = NULL;
 	TAILQ_INSERT_TAIL(&cluster->refused, call, link);
 }
 
@@ -112,13 +123,91 @@ static void end_refused(struct cluster *cluster)
 	}
 }
 
+/* Deleted queues. */
+
+static void forget_queue(struct cluster *cluster, unsigned i)
+{
+	struct store_call *call;
+
+	if (cluster->queues[i].name[0] == 0)
+		return;
+	cluster->queues[i].name[0] = 0;
+	cluster->deletions++;
+	TAILQ_FOREACH(call, &cluster->takes, link)
+	{
+		struct errand *errand = call->own;
+
+		if (errand->call.queue == i + 1)
+			petal_client_cancel(cluster->client, &errand->call);
+	}
+}
+
+static void follow_epoch(struct cluster *cluster)
+{
+	const struct client_ring *ring = client_ring(cluster->client);
+
+	if (ring == NULL || ring->epoch <= cluster->epoch)
+		return;
+	cluster->epoch = ring->epoch;
+	for (unsigned i = 0; i < cluster->queue_count; i++) {
+		if (strcmp(cluster->queues[i].name, ring->names[i]) != 0)
+			forget_queue(cluster, i);
+	}
+}
+
+/* The call is older than those that have never left the list. */
+static void wait_again(struct cluster *cluster, struct store_call *call,
+		       bool is_cancelled)
+{
+	struct store_call *next = TAILQ_FIRST(&cluster->waiting);
+
+	while (next != NULL && next->own == cluster)
+		next = TAILQ_NEXT(next, link);
+	call->own = cluster;
+	call->stage = is_cancelled ? CANCELLED : WAITING;
+	call->word = cluster->looks;
+	if (next != NULL)
+		TAILQ_INSERT_BEFORE(next, call, link);
+	else
+		TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
+}
+
+/* Whether a program's message may have gone to the successor of its kind. */
+static bool has_strayed(const struct errand *errand,
+			const struct store_call *call)
+{
+	const struct cluster *cluster = errand->cluster;
+
+	return errand->deletions != cluster->deletions &&
+	       call->verb == STORE_COMMIT && call->receipt_count == 0 &&
+	       strcmp(call->outputs[0].queue,
+		      cluster->queues[petal_output_queue(errand->outputs) - 1]
+			      .name) != 0;
+}
+
+/* Answers. */
+
 static void on_done(struct petal_client_call *own)
 {
 	struct errand *errand = CLIENT_OF(own, struct errand, call);
+	struct cluster *cluster = errand->cluster;
 	struct store_call *call = own->context;
 
-	errand->cluster->has_news = true;
-	for (int i = 0; i < own->result; i++) {
+	cluster->has_news = true;
+	if (call->verb == STORE_TAKE)
+		TAILQ_REMOVE(&cluster->takes, call, link);
+	follow_epoch(cluster);
+	if (own->result == -ENXIO) {
+		wait_again(cluster, call, client_state(own)->is_cancelled);
+		blocks_put(errand);
+		return;
+	}
+	if (own->result == 0 && has_strayed(errand, call)) {
+		own->result = -ENXIO;
+		own->why =
+			"the kind was deleted while the message was in flight";
+	}
+	for (int i = 0; call->verb != STORE_FATE && i < own->result; i++) {
 		const struct petal_client_message *message = own->messages[i];
 		struct store_item item = {
 			.message = {
@@ -140,6 +229,12 @@ static void on_done(struct petal_client_call *own)
 	}
 	if (call->verb == STORE_SCAN)
 		call->key = own->cursor;
+	if (call->verb == STORE_FATE && own->result > 0)
+		own->result = own->result == PETAL_FATE_DONE;
+	if (call->verb == STORE_COMMIT) {
+		call->lsn = own->lsn;
+		call->index = own->index;
+	}
 	call->done(call, own->result, own->why);
 	blocks_put(errand);
 }
@@ -176,6 +271,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		[STORE_AWAIT] = PETAL_CLIENT_GET,
 		[STORE_READ] = PETAL_CLIENT_GET,
 		[STORE_SCAN] = PETAL_CLIENT_SCAN,
+		[STORE_FATE] = PETAL_CLIENT_AWAIT,
 	};
 	static const uint32_t effects[] = {
 		[STORE_SET] = PETAL_STATE_SET, [STORE_DELETE] = PETAL_STATE_DELETE
@@ -200,8 +296,11 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		.for_ns = call->for_ns,
 		.until = call->verb == STORE_AWAIT  ? PETAL_STATE_EXISTS
 			 : call->verb == STORE_TAKE ? CLIENT_NO_NOTE
+			 : call->verb == STORE_FATE ? PETAL_FATE_DONE
+			 : call->needs_room         ? PETAL_STATE_ROOM
 						    : 0,
-		.key = call->key,
+		.index = call->verb == STORE_FATE ? call->index : 0,
+		.key = call->verb == STORE_FATE ? call->lsn : call->key,
 	};
 	for (uint32_t i = 0; number > 0 && i < call->output_count; i++) {
 		const struct store_output *output = &call->outputs[i];
@@ -235,12 +334,15 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		return true;
 	}
 	errand->cluster = cluster;
+	errand->deletions = cluster->deletions;
 	number = translate(cluster, call, errand, ret_lacked);
 	err = number > 0 ? petal_client_start(cluster->client, &errand->call)
 			 : -EINVAL;
 	if (err == 0) {
 		call->own = errand;
 		call->stage = STARTED;
+		if (call->verb == STORE_TAKE)
+			TAILQ_INSERT_TAIL(&cluster->takes, call, link);
 		return true;
 	}
 	blocks_put(errand);
@@ -256,13 +358,20 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 	return number != 0;
 }
 
+/* The others need a look, or a request. */
+static bool is_for_client(const struct store_call *call)
+{
+	return call->verb != STORE_QUEUES && call->verb != STORE_DROP;
+}
+
 static void cluster_start(struct store *store, struct store_call *call)
 {
 	struct cluster *cluster = cluster_of(store);
 	struct queue lacked;
 
-	if (call->verb != STORE_QUEUES && pass(cluster, call, &lacked))
+	if (is_for_client(call) && pass(cluster, call, &lacked))
 		return;
+	call->own = NULL;
 	call->stage = WAITING;
 	call->word = cluster->looks;
 	TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
@@ -302,13 +411,20 @@ static bool is_passing(int err)
 static void list_queues(struct cluster *cluster, struct store_call *call)
 {
 	for (unsigned i = 0; i < cluster->queue_count; i++) {
-		if (cluster->queues[i].has_state)
+		if (cluster->queues[i].has_state &&
+		    cluster->queues[i].name[0] != 0)
 			call->each(call,
 				   &(struct store_item){
 					   .value = cluster->queues[i].name,
 				   });
 	}
 	refuse(cluster, call, 0, "%s", "");
+}
+
+static bool has_place(const struct cluster *cluster, struct queue queue)
+{
+	return cluster->queue_count < STORE_QUEUES_MAX ||
+	       (queue.has_state && number_of(cluster, "", true, &queue) > 0);
 }
 
 /* Passes a call on after a look, or ends it. Returns false if it waits on. */
@@ -318,13 +434,26 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 	const char *ring = petal_client_ring(cluster->client);
 	bool is_seen = call->word < cluster->looks;
 
-	if (call->verb != STORE_QUEUES && pass(cluster, call, ret_lacked))
+	if (is_for_client(call) && pass(cluster, call, ret_lacked))
 		return true;
+	if (call->verb == STORE_DROP) {
+		int number = number_of(cluster, call->queue, true, ret_lacked);
+
+		/* A worker may have added the kind again, in the epoch after its deletion. */
+		if (call->lsn != 0 &&
+		    (number <= 0 || cluster->epoch > call->index + 1)) {
+			refuse(cluster, call, 0, "%s", "");
+			return true;
+		}
+		if (number > 0) {
+			call->index = cluster->epoch;
+			cluster->drop = call;
+			return false;
+		}
+	}
 	if (call->verb < STORE_READ) {
-		if (cluster->queue_count == STORE_QUEUES_MAX)
-			refuse(cluster, call, -ENOSPC,
-			       "cannot add '%s', because the ring '%s' has 24 "
-			       "kinds and queues already",
+		if (!has_place(cluster, *ret_lacked))
+			refuse(cluster, call, -ENOSPC, STORE_NO_PLACE,
 			       ret_lacked->name, ring);
 		else if (cluster->refusals >= REFUSALS_MAX &&
 			 strcmp(ret_lacked->name, cluster->wanted.name) == 0)
@@ -432,6 +561,47 @@ static void begin_setup(struct cluster *cluster, const char *request,
 		fail_waiting(cluster, err, petal_client_why(cluster->client));
 }
 
+/* The next look shows whether the queue is gone. */
+static void on_dropped(struct petal_client_call *setup)
+{
+	struct cluster *cluster = setup->context;
+	struct store_call *call = cluster->drop;
+	json_t *answer;
+
+	cluster->is_setting_up = false;
+	cluster->drop = NULL;
+	cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
+	if (call == NULL)
+		return;
+	if (setup->result >= 0) {
+		answer = json_loads(setup->answer, 0, NULL);
+		call->lsn = (uint64_t)json_integer_value(
+			json_object_get(answer, "lsn"));
+		json_decref(answer);
+		return;
+	}
+	snprintf(cluster->why, sizeof(cluster->why),
+		 "cannot delete the kind '%s': %s", call->queue, setup->why);
+	if (is_passing(setup->result))
+		return;
+	TAILQ_REMOVE(&cluster->waiting, call, link);
+	refuse(cluster, call, setup->result, "%s", cluster->why);
+}
+
+static char *make_drop(const struct cluster *cluster)
+{
+	const struct store_call *call = cluster->drop;
+	json_t *request = json_pack(
+		"{s:s, s:s, s:s, s:b, s:o*}", "op", "queue-purge", "name",
+		petal_client_ring(cluster->client), "queue", call->queue,
+		"delete", 1, "lsn",
+		call->lsn == 0 ? NULL : json_integer((json_int_t)call->lsn));
+	char *text = json_dumps(request, JSON_COMPACT);
+
+	json_decref(request);
+	return text;
+}
+
 static void read_look(struct cluster *cluster, const char *text)
 {
 	json_t *look = json_loads(text, 0, NULL), *queue;
@@ -443,12 +613,18 @@ static void read_look(struct cluster *cluster, const char *text)
 
 		if (name == NULL || i == STORE_QUEUES_MAX)
 			break;
-		snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES, "%s",
-			 name);
+		if (strcmp(cluster->queues[i].name, name) != 0)
+			forget_queue(cluster, (unsigned)i);
 		cluster->queues[i].has_state =
 			json_is_true(json_object_get(queue, "state"));
+		if (!cluster->queues[i].has_state ||
+		    !petal_states_is_unused(name))
+			snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES,
+				 "%s", name);
 		cluster->queue_count = (unsigned)i + 1;
 	}
+	cluster->epoch =
+		(uint32_t)json_integer_value(json_object_get(look, "epoch"));
 	json_decref(look);
 }
 
@@ -482,10 +658,13 @@ static void on_look(struct petal_client_call *setup)
 		cluster->refusals = 0;
 	cluster->wanted = wanted;
 	free(cluster->request);
-	cluster->request = wanted.name[0] != 0 ? make_request(cluster) : NULL;
+	cluster->request = cluster->drop != NULL ? make_drop(cluster)
+			   : wanted.name[0] != 0 ? make_request(cluster)
+						 : NULL;
 	if (cluster->request != NULL)
-		begin_setup(cluster, cluster->request, on_created);
-	else if (wanted.name[0] != 0)
+		begin_setup(cluster, cluster->request,
+			    cluster->drop != NULL ? on_dropped : on_created);
+	else if (cluster->drop != NULL || wanted.name[0] != 0)
 		cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
 }
 
@@ -546,6 +725,7 @@ static int work(struct cluster *cluster)
 
 	tend(cluster);
 	err = petal_client_step(cluster->client, 0);
+	follow_epoch(cluster);
 	end_refused(cluster);
 	return err < 0 ? err : 0;
 }
@@ -669,6 +849,7 @@ int petal_durable_open(const char *address,
 	cluster->bell = (struct client_watch){ .ready = on_bell, .fd = -1 };
 	TAILQ_INIT(&cluster->waiting);
 	TAILQ_INIT(&cluster->refused);
+	TAILQ_INIT(&cluster->takes);
 	err = open_client(cluster, address, options);
 	return petal_durable_make(&cluster->store, err,
 				  petal_client_why(cluster->client),

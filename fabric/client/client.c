@@ -645,6 +645,12 @@ const char *client_words(int err)
 	case -EDQUOT:
 		return "the ring's states have used up their budget: "
 		       "delete states, or give the ring more memory";
+	case -ENOBUFS:
+		return "states with an expiry, such as the ids of durable actors, "
+		       "fill the ring's budget: wait until they expire, or give "
+		       "the ring more memory";
+	case -ENXIO:
+		return "the queue was deleted";
 	case -EPERM:
 		return "another program is the only taker of this queue";
 	default:
@@ -851,8 +857,9 @@ static const char *fault_of(const struct petal_client *client,
 		return CLIENT_NO_POSITION;
 	if (call->verb == PETAL_CLIENT_SCAN && call->most == 0)
 		return "a scan must ask for at least one state";
-	if (call->verb == PETAL_CLIENT_GET && call->until > PETAL_STATE_EXISTS)
-		return "a get has an unknown until, expected 0 or PETAL_STATE_EXISTS";
+	if (call->verb == PETAL_CLIENT_GET && call->until > PETAL_STATE_ROOM)
+		return "a get has an unknown until, expected 0, PETAL_STATE_EXISTS or "
+		       "PETAL_STATE_ROOM";
 	if (call->verb == PETAL_CLIENT_AWAIT &&
 	    (call->lsn == 0 || call->until > PETAL_FATE_DONE))
 		return "an await needs the lsn of a message, and a fate";

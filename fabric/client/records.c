@@ -596,8 +596,13 @@ static void send_both(struct opening *opening)
 }
 
 /* A far ring has no marks here. */
-static const char *why_full(const struct petal_ring *ring)
+static const char *why_full(const struct opening *opening)
 {
+	const struct petal_ring *ring = &opening->ring;
+	struct petal_client_call *call =
+		client_list_first(client_list_is_empty(&opening->held_acks)
+					  ? &opening->held_puts
+					  : &opening->held_acks);
 	uint32_t limit =
 		petal_ring_is_far(ring)
 			? PETAL_SIZE_FREE
@@ -607,6 +612,9 @@ static const char *why_full(const struct petal_ring *ring)
 	if (!petal_ring_is_far(ring) && petal_room_is_disk_full(&ring->log))
 		return "a node's disk is full: take waiting messages, or free "
 		       "space on that disk";
+	if (call != NULL && opening_record(call)->is_refused)
+		return "the ring's states fill their budget until some expire, or "
+		       "the ring grows: give the ring more memory";
 	if (limit == PETAL_SIZE_BUDGET)
 		return "the ring is full, and cannot grow because a node has used "
 		       "up its ring_memory: take waiting messages, or raise that";
@@ -637,7 +645,7 @@ void opening_send(struct opening *opening)
 	opening->wants_poll |= is_full;
 	if (is_full != (petal_client_waits(client) == -EAGAIN) ||
 	    (is_full &&
-	     strcmp(petal_client_why(client), why_full(&opening->ring)) != 0))
+	     strcmp(petal_client_why(client), why_full(opening)) != 0))
 		client_wait_for(client, is_full ? -EAGAIN : 0,
-				is_full ? why_full(&opening->ring) : NULL);
+				is_full ? why_full(opening) : NULL);
 }

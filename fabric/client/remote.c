@@ -861,7 +861,8 @@ static bool is_unfinished(const struct petal_client_call *call, int result)
 {
 	if (call->verb == PETAL_CLIENT_TAKE ||
 	    call->verb == PETAL_CLIENT_READ ||
-	    (call->verb == PETAL_CLIENT_GET && call->until != 0))
+	    (call->verb == PETAL_CLIENT_GET &&
+	     call->until == PETAL_STATE_EXISTS))
 		return result == 0 || result == -ETIMEDOUT;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		return result >= 0 && (uint32_t)result < call->until;

@@ -292,6 +292,12 @@ bool opening_read(struct opening *opening, struct petal_client_call *call)
 	} else if (waits && record->values->count == 0) {
 		opening_drop_values(call);
 		begin_wait(opening, call);
+	} else if (call->until == PETAL_STATE_ROOM &&
+		   record->values->count == 0 &&
+		   petal_load(&petal_states_of(log).head->is_crowded,
+			      PETAL_RELAXED) != 0) {
+		opening_drop_values(call);
+		opening_end(opening, call, -ENOBUFS, NULL);
 	} else if (petal_load(&log->marks->level_pos[PETAL_LEVEL_MEM2],
 			      PETAL_RELAXED) >= record->ticket.end_pos) {
 		opening_deliver_values(opening, call);
@@ -425,6 +431,10 @@ bool opening_check_state(struct opening *opening,
 
 	if (!petal_states_has(&opening->ring.log, queue)) {
 		opening_refuse_state(opening, call, queue);
+		return false;
+	}
+	if (petal_states_is_unused(opening->ring.log.queues[queue - 1].name)) {
+		opening_end(opening, call, -ENXIO, NULL);
 		return false;
 	}
 	if (output->key == 0)

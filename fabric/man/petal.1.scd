@@ -113,6 +113,8 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 *petal* *ask* [*--id* _ID_] [*--json*] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *actors* [*--json*] [_OPTION_]... _RING_ [_KIND_ | _KIND_/_NAME_]
 
+*petal* *actors* *--delete* [_OPTION_]... _RING_ _KIND_
+
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
 *petal* *sim* [*--json*] [*--page* _OUT_ | *--no-page*] [*--seed* _N_] _FILE_++
@@ -1749,7 +1751,8 @@ name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is l
 *petal send* sends a message to the actor _KIND_/_NAME_, and ends when the ring has the message. No
 worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
 _MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
-with a dash. The ring and the queue of the kind are created if they do not exist.
+with a dash. The ring and the queue of the kind are created if they do not exist. If no worker has
+ever served the kind, the command says so on standard error, and names the other kinds.
 
 *petal ask* does the same, waits for the actor's turn, and prints the answer. An answer that is text
 gets a newline. If the handler fails, the command prints its text on standard error, and ends with
@@ -1759,6 +1762,10 @@ gets a newline. If the handler fails, the command prints its text on standard er
 the version of the state, the number of timers, and the length and the start of the state. With
 _KIND_/_NAME_, the command prints the whole state of that actor. A state that is no text is printed
 as hexadecimal digits.
+
+*--delete*
+	Delete _KIND_ with its waiting messages, for example after a typing error. The next new kind
+	gets its place in the ring. A kind that has actors is refused.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with

@@ -951,9 +951,14 @@ Only a backup adds _backup_ to a ring:
 	record, and later messages stay. _done_ is true when no failover can bring a purged message
 	back. Until then, you may repeat the request with this _lsn_.
 
+	With _delete_: true, the queue must have _state_: true and no states, and is deleted after
+	the purge. Repeat the request until the error is ENOENT. The queue keeps its number under
+	the name unused-queue-_N_, until *ring-queue* gives it to another queue with states.
+
 	Errors:
 
 	- ENOENT: there is no such ring, or no such queue.
+	- ENOTEMPTY: the queue to delete has states.
 	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
 	- EAGAIN: the ring is getting another primary or epoch.
 

@@ -9,6 +9,7 @@
 
 #include "actors/durable/store.h"
 #include "fabric/pipeline/remains.h"
+#include "fabric/protocol/states.h"
 
 uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
 {
@@ -19,6 +20,7 @@ uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
 
 		if ((look->has_states >> i & 1) != 0 &&
 		    strcmp(name, STORE_ANSWERS) != 0 &&
+		    !petal_states_is_unused(name) &&
 		    (strcmp(actors, CLI_PLAN_ALL_KINDS) == 0 ||
 		     cli_plan_is_among(name, actors)))
 			kinds |= UINT32_C(1) << i;

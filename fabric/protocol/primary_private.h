@@ -753,7 +753,7 @@ void primary_close_states(struct petal_primary *p);
 int primary_recall_states(struct petal_primary *p,
 			  const struct petal_mpsc_view *view,
 			  const struct petal_txn *txn);
-/* Checks a program's TXN. Returns 0, -EINVAL, -EDQUOT, or -EAGAIN if room may come. */
+/* Checks a program's TXN. Returns 0, -EINVAL, -EDQUOT, -ENOBUFS, or -EAGAIN if room may come. */
 int primary_check_states(struct petal_primary *p, const struct petal_txn *txn);
 void primary_accept_states(struct petal_primary *p,
 			   const struct petal_mpsc_view *view,

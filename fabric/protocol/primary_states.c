@@ -341,8 +341,8 @@ static bool is_valid(const struct petal_primary *p, const struct petal_txn *txn,
 /* At least what a record adds to the charges. */
 struct growth {
 	uint64_t all, lasting;
-	uint64_t longest; /* the charge of its longest value that expires */
-	bool adds_key;    /* that does not expire */
+	bool adds_key; /* that does not expire */
+	bool lingers;  /* a value expires, but not soon */
 };
 
 static struct growth growth_of(const struct petal_primary *p,
@@ -362,7 +362,9 @@ static struct growth growth_of(const struct petal_primary *p,
 			had = charge(old.length, old.expires);
 		growth.all += bytes - MIN(had, bytes);
 		if (expires) {
-			growth.longest = MAX(growth.longest, bytes);
+			growth.lingers |= bytes > had &&
+					  txn->puts[n].expires_ns >
+						  PETAL_STATES_BRIEF_NS;
 			continue;
 		}
 		had = had != 0 && old.expires ? 0 : had;
@@ -370,6 +372,21 @@ static struct growth growth_of(const struct petal_primary *p,
 		growth.adds_key |= had == 0;
 	}
 	return growth;
+}
+
+/* Whether a record would take the room of the values that expire soon. */
+static bool takes_reserve(const struct petal_primary *p,
+			  const struct growth *growth)
+{
+	const struct primary_states *s = p->states;
+	const uint64_t half = share(p, 1) / 2;
+
+	if (growth->lasting > 0 &&
+	    s->bytes + growth->lasting > share(p, ALL_SHARE) - half)
+		return true;
+	/* A ring that is full of lasting values still has room for a few that linger. */
+	return growth->lingers && s->bytes - s->lasting_bytes > half / 2 * 3 &&
+	       s->bytes + growth->all > share(p, LONGER_SHARE) - half;
 }
 
 static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
@@ -381,6 +398,8 @@ static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
 		s->lasting_bytes + growth.lasting >
 			share(p, growth.adds_key ? NEW_SHARE : LONGER_SHARE);
 
+	if (!is_over && takes_reserve(p, &growth) && !can_grow(p))
+		return -ENOBUFS;
 	if (!is_over &&
 	    (growth.all == 0 || s->bytes + growth.all <= share(p, ALL_SHARE)))
 		return 0;
@@ -484,7 +503,7 @@ void primary_tell_states(struct petal_primary *p)
 {
 	struct primary_states *s = p->states;
 	struct petal_states_head *head;
-	bool is_full;
+	bool is_full, is_crowded;
 
 	if (s == NULL)
 		return;
@@ -493,7 +512,13 @@ void primary_tell_states(struct petal_primary *p)
 		s->count > s->expiring && !can_grow(p) &&
 		s->lasting_bytes + s->lasting_bytes / (s->count - s->expiring) >
 			share(p, NEW_SHARE);
+	/* Before takes_reserve() applies, so that most accepted work can still be finished. */
+	is_crowded = s->bytes > share(p, NEW_SHARE) &&
+		     s->bytes - s->lasting_bytes > share(p, 1) / 2 &&
+		     !can_grow(p);
 	s->changed = 0;
+	if (petal_load(&head->is_crowded, PETAL_RELAXED) != is_crowded)
+		petal_store(&head->is_crowded, is_crowded, PETAL_RELAXED);
 	if (petal_load(&head->is_full, PETAL_RELAXED) != is_full)
 		petal_store(&head->is_full, is_full, PETAL_RELAXED);
 	if (petal_load(&head->visible_pos, PETAL_RELAXED) != p->dispatched_pos)

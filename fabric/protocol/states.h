@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "fabric/log.h"
 #include "shm/mix.h"
@@ -31,6 +32,9 @@
  *    a longer value for such a key     13/64, likewise
  *    all values                        14/64; a record waits until others have expired
  *
+ * Values that expire within five minutes, such as answers, must always find room soon. So a ring
+ * that cannot grow keeps the last part of the budget for them, and refuses others with -ENOBUFS.
+ *
  * Threads: the ring's replicator writes, and any process reads.
  *
  * Ordering:
@@ -46,6 +50,7 @@
 
 #define PETAL_STATES_CHARGE_MIN 128u
 #define PETAL_STATES_SLOT_PER_BYTES 512u
+#define PETAL_STATES_BRIEF_NS UINT64_C(300000000000)
 #define PETAL_STATES_CHANGES 2048u
 #define PETAL_STATES_HEAD_BYTES 12288u
 
@@ -65,6 +70,7 @@ struct petal_states_head {
 	alignas(64) struct petal_u64 visible_pos;
 	struct petal_u32
 		is_full; /* not 0: the budget has no room for a new key */
+	struct petal_u32 is_crowded; /* not 0: see PETAL_STATE_ROOM */
 
 	alignas(64) struct {
 		struct petal_u64 count, bytes; /* of the values themselves */
@@ -112,6 +118,24 @@ static inline bool petal_states_has(const struct petal_log *log, uint32_t queue)
 {
 	return queue - 1 < log->geometry.queue_count &&
 	       log->geometry.queues[queue - 1].has_state != 0;
+}
+
+/* A deleted queue has this name and its number, until another queue with states gets its place. */
+#define PETAL_STATES_UNUSED "unused-queue-"
+
+/** petal_states_is_unused() - whether a queue with states and this name has been deleted */
+static inline bool petal_states_is_unused(const char *name)
+{
+	return name[0] == PETAL_STATES_UNUSED[0] &&
+	       strncmp(name, PETAL_STATES_UNUSED,
+		       strlen(PETAL_STATES_UNUSED)) == 0;
+}
+
+/** petal_states_count() - how many values a queue with states has; @i: its index */
+static inline uint64_t petal_states_count(const struct petal_states *states,
+					  unsigned i)
+{
+	return petal_load(&states->head->queues[i].count, PETAL_RELAXED);
 }
 
 /** petal_states_bytes() - the size of the index, a multiple of 4 KiB */

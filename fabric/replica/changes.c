@@ -631,7 +631,8 @@ static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
 	daemon_swaps_await(swap, client);
 	replica_say(ring->daemon, DAEMON_INFO,
 		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
-		    config.queues[config.queue_count - 1].name, config.epoch);
+		    json_string_value(json_object_get(queue, "name")),
+		    config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_space_ask(ring->daemon, swap, &config);
 	return 0;

@@ -80,9 +80,12 @@ static int reshape(struct replica *d, struct daemon_ring *ring,
 
 static json_t *purge(struct daemon_ring *ring, const json_t *request)
 {
-	const char *why;
-	uint64_t lsn;
-	int outcome = daemon_queues_purge(ring, request, &lsn, &why);
+	char text[DAEMON_RESHAPE_WHY_BYTES];
+	const char *why = text;
+	uint64_t lsn = 0;
+	int outcome = json_is_true(json_object_get(request, "delete"))
+			      ? daemon_reshape_delete(ring, request, &lsn, text)
+			      : daemon_queues_purge(ring, request, &lsn, &why);
 
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",

@@ -5,6 +5,9 @@
  * tables of all queues from the log, as after a failover. The new queue is
  * empty.
  *
+ * The numbers of queues never change. So a deleted queue (reshape.c) keeps its place under another
+ * name, and the next queue with states gets that place.
+ *
  * A purge needs no epoch: the primary lets the queue's messages expire.
  *
  * Failures:
@@ -18,6 +21,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/protocol/states.h"
 #include "fabric/replica/slots.h"
 #include "shm/error.h"
 
@@ -33,13 +37,26 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
-/* Adds a queue behind the others. Return: 0, or -EINVAL. */
+/* Adds a queue in the place of a deleted one, or behind the others. Return: 0, or -EINVAL. */
 static int append(struct petal_ring_config *config, const json_t *queue)
 {
-	json_t *object = petal_ring_config_json(config);
-	json_t *queues = json_object_get(object, "queues");
-	int err = json_array_append(queues, (json_t *)queue);
+	const char *name = json_string_value(json_object_get(queue, "name"));
+	bool has_state = json_is_true(json_object_get(queue, "state"));
+	unsigned i = has_state ? 0 : config->queue_count;
+	json_t *object, *queues;
+	int err;
 
+	if (name != NULL && petal_states_is_unused(name))
+		return -EINVAL;
+	while (i < config->queue_count &&
+	       !(config->queues[i].has_state &&
+		 petal_states_is_unused(config->queues[i].name)))
+		i++;
+	object = petal_ring_config_json(config);
+	queues = json_object_get(object, "queues");
+	err = i < config->queue_count
+		      ? json_array_set(queues, i, (json_t *)queue)
+		      : json_array_append(queues, (json_t *)queue);
 	if (err == 0)
 		err = petal_ring_config_shape(object, config);
 	json_decref(object);

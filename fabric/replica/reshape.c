@@ -33,6 +33,7 @@
 
 #include "fabric/client.h"
 #include "fabric/config/shape.h"
+#include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/intake.h"
@@ -497,6 +498,83 @@ int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 
 	config.data_bytes = data_bytes;
 	return err < 0 ? err : change_size(ring, &config, ret_why);
+}
+
+static int check_stateless(const struct daemon_ring *ring, unsigned i,
+			   char *ret_why)
+{
+	struct petal_states states;
+
+	if (!ring->config.queues[i].has_state)
+		return refuse(ret_why, -EINVAL,
+			      "only a queue with state=yes can be deleted");
+	states = petal_states_of(ring->primary.log);
+	if (petal_states_count(&states, i) == 0)
+		return 0;
+	return refuse(ret_why, -ENOTEMPTY,
+		      "'%s' still has %" PRIu64 " states, expected none",
+		      ring->config.queues[i].name,
+		      petal_states_count(&states, i));
+}
+
+static void deletion_decided(struct replica *d, const struct daemon_swap *swap,
+			     int status)
+{
+	struct daemon_ring *ring = ring_of(swap);
+
+	if (ring != NULL && status != 0)
+		daemon_intake_open(ring);
+	daemon_propose_swapped(d, swap, status);
+}
+
+static int propose_deletion(struct daemon_ring *ring, unsigned i, char *ret_why)
+{
+	struct petal_ring_config config = ring->config;
+	struct daemon_swap *swap;
+
+	snprintf(config.queues[i].name, sizeof(config.queues[i].name),
+		 PETAL_STATES_UNUSED "%u", i + 1);
+	config.epoch++;
+	config.recovering = true;
+	swap = daemon_propose_draft(ring, &config);
+	if (swap == NULL)
+		return refuse(ret_why, -EAGAIN,
+			      "too many changes are under way");
+	swap->done = deletion_decided;
+	replica_say(ring->daemon, DAEMON_INFO,
+		    "ring '%s' deletes queue '%s' in epoch %" PRIu32,
+		    config.name, ring->config.queues[i].name, config.epoch);
+	daemon_space_ask(ring->daemon, swap, &config);
+	return 1;
+}
+
+int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
+			  uint64_t *ret_lsn,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	int i = daemon_queues_find(&ring->config, request);
+	int err = check_open(ring, ret_why);
+	const char *why = "";
+
+	if (i < 0)
+		return refuse(ret_why, -ENOENT, "the ring has no such queue");
+	if (err == 0)
+		err = check_stateless(ring, (unsigned)i, ret_why);
+	if (err == 0)
+		err = check_members(ring, ring->config.data_bytes, ret_why);
+	if (err < 0)
+		return err;
+	err = daemon_queues_purge(ring, request, ret_lsn, &why);
+	if (err != 0)
+		return refuse(ret_why, err, "%s", why);
+	/* No worker may write a state between the last check and the next epoch. */
+	pause_ring(ring);
+	err = check_stateless(ring, (unsigned)i, ret_why);
+	if (err == 0)
+		err = propose_deletion(ring, (unsigned)i, ret_why);
+	if (err < 0)
+		daemon_intake_open(ring);
+	return err;
 }
 
 /*

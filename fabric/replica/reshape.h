@@ -35,6 +35,14 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 			  char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
+/*
+ * Serves "queue-purge" with "delete": purges a queue that could keep states but has none, and then
+ * deletes it. It returns 1 during both steps, and -ENOENT when the queue is gone.
+ */
+int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
+			  uint64_t *ret_lsn,
+			  char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
 /* Hands the ring to the member @node. */
 int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 			   char ret_why[DAEMON_RESHAPE_WHY_BYTES]);

@@ -44,7 +44,7 @@ struct letter {
 
 struct queue {
 	struct sim_ring *ring;
-	char name[STORE_QUEUE_BYTES];
+	char name[STORE_QUEUE_BYTES]; /* "": it was deleted */
 	bool has_state;
 	void *tree;
 	TAILQ_HEAD(, key) keys, ready;
@@ -84,7 +84,7 @@ struct errand {
 	uint64_t at_ns; /* when it arrives at the ring, or back at the handle */
 	bool is_cancelled;
 	int result;
-	char why[160];
+	char why[200];
 	size_t count;
 	struct store_item *items;
 };
@@ -225,8 +225,10 @@ static struct queue *queue_find(struct sim_ring *ring, const char *name)
 static struct queue *queue_add(struct sim_ring *ring, const char *name,
 			       bool has_state)
 {
-	struct queue *queue = &ring->queues[ring->queue_count++];
+	struct queue *queue = has_state ? queue_find(ring, "") : NULL;
 
+	if (queue == NULL)
+		queue = &ring->queues[ring->queue_count++];
 	queue->ring = ring;
 	queue->has_state = has_state;
 	strcpy(queue->name, name);
@@ -246,11 +248,9 @@ static struct queue *queue_for(struct sim_ring *ring, struct store_call *call,
 		refuse(call, -ENOENT,
 		       "the ring '%s' has no actors of the kind '%s'",
 		       ring->name, name);
-	else if (queue == NULL && ring->queue_count == STORE_QUEUES_MAX)
-		refuse(call, -ENOSPC,
-		       "cannot add '%s', because the ring '%s' has 24 kinds "
-		       "and queues already",
-		       name, ring->name);
+	else if (queue == NULL && ring->queue_count == STORE_QUEUES_MAX &&
+		 !(has_state && queue_find(ring, "") != NULL))
+		refuse(call, -ENOSPC, STORE_NO_PLACE, name, ring->name);
 	else if (queue == NULL)
 		return queue_add(ring, name, has_state);
 	else if (queue->has_state != has_state)
@@ -437,7 +437,10 @@ static void on_due(void *arg, const void *bytes, size_t length)
 	memcpy(&letter, bytes, length);
 	sim_event_begin(queue->ring->sim);
 	TAILQ_REMOVE(&queue->ring->delayed, letter, link);
-	enqueue(queue, letter);
+	if (letter->message.queue == 0)
+		free(letter);
+	else
+		enqueue(queue, letter);
 	serve_waiting(queue->ring);
 }
 
@@ -506,6 +509,7 @@ static void commit(struct sim_ring *ring, struct store_call *call)
 		key->lease = 0;
 		key_tidy(receipt.queue, key);
 	}
+	call->lsn = ring->serial + 1;
 	for (uint32_t i = 0; i < call->output_count; i++) {
 		const struct store_output *output = &call->outputs[i];
 		struct queue *queue = queue_find(ring, output->queue);
@@ -519,7 +523,61 @@ static void commit(struct sim_ring *ring, struct store_call *call)
 	answer(call, 0);
 }
 
+static void letters_free(struct letters *letters)
+{
+	for (struct letter *letter = TAILQ_FIRST(letters), *next;
+	     letter != NULL; letter = next) {
+		next = TAILQ_NEXT(letter, link);
+		free(letter);
+	}
+}
+
+static void key_free(void *memory)
+{
+	struct key *key = memory;
+
+	letters_free(&key->letters);
+	free(key->value);
+	free(key);
+}
+
+static void drop(struct queue *queue, struct store_call *call)
+{
+	struct sim_ring *ring = queue->ring;
+	struct letter *letter;
+	struct key *key;
+
+	TAILQ_FOREACH(key, &queue->keys, link)
+	{
+		if (key->value == NULL)
+			continue;
+		refuse(call, -ENOTEMPTY,
+		       "cannot delete the kind '%s': it still has states",
+		       queue->name);
+		return;
+	}
+	TAILQ_FOREACH(letter, &ring->delayed, link)
+	{
+		if (letter->message.queue == queue - ring->queues + 1)
+			letter->message.queue = 0;
+	}
+	tdestroy(queue->tree, key_free);
+	queue->tree = NULL;
+	queue->name[0] = 0;
+	TAILQ_INIT(&queue->keys);
+	TAILQ_INIT(&queue->ready);
+	answer(call, 0);
+}
+
 /* Reads. */
+
+static bool is_done(struct queue *queue, const struct store_call *call)
+{
+	const struct key *key = key_find(queue, call->key);
+
+	return key == NULL || TAILQ_EMPTY(&key->letters) ||
+	       TAILQ_FIRST(&key->letters)->message.lsn > call->lsn;
+}
 
 static void scan(struct queue *queue, struct store_call *call)
 {
@@ -559,10 +617,11 @@ static void serve_waiting(struct sim_ring *ring)
 	for (struct store_call *call = TAILQ_FIRST(&ring->waiting), *next;
 	     call != NULL; call = next) {
 		const struct errand *errand = call->own;
+		struct queue *queue = queue_find(ring, call->queue);
 
 		next = TAILQ_NEXT(call, link);
 		if (is_cut(errand->handle) ||
-		    !look(queue_find(ring, call->queue), call))
+		    (queue != NULL && !look(queue, call)))
 			continue;
 		TAILQ_REMOVE(&ring->waiting, call, link);
 		answer(call, (int)errand->count);
@@ -581,13 +640,17 @@ static void execute(struct sim_ring *ring, struct store_call *call)
 	} else if (call->verb == STORE_QUEUES) {
 		for (queue = ring->queues;
 		     queue < ring->queues + ring->queue_count; queue++) {
-			if (queue->has_state)
+			if (queue->has_state && queue->name[0] != 0)
 				add_item(call, queue->name,
 					 strlen(queue->name));
 		}
 		answer(call, 0);
 	} else if ((queue = queue_for(ring, call, call->queue, true)) == NULL) {
 		return;
+	} else if (call->verb == STORE_FATE) {
+		answer(call, is_done(queue, call));
+	} else if (call->verb == STORE_DROP) {
+		drop(queue, call);
 	} else if (look(queue, call)) {
 		answer(call, (int)errand->count);
 	} else {
@@ -924,24 +987,6 @@ void store_cut(struct petal_sim *sim)
 				at(ring, 0, on_pump, handle, NULL, 0);
 		}
 	}
-}
-
-static void letters_free(struct letters *letters)
-{
-	for (struct letter *letter = TAILQ_FIRST(letters), *next;
-	     letter != NULL; letter = next) {
-		next = TAILQ_NEXT(letter, link);
-		free(letter);
-	}
-}
-
-static void key_free(void *memory)
-{
-	struct key *key = memory;
-
-	letters_free(&key->letters);
-	free(key->value);
-	free(key);
 }
 
 void store_free(struct petal_sim *sim)

@@ -614,6 +614,40 @@ TEST(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout)
 	expect_answers(token, 0);
 	assert_string_equal(ask("cell/late", "get", ""), "1");
 }
+
+static int ask_for_ever(struct petal_sched *sched, void *context)
+{
+	struct asked *asked = context;
+	struct petal_durable *bank;
+	const void *answer;
+
+	(void)sched;
+	assert_ok(petal_durable_open(address, NULL, &bank));
+	asked->call.result = petal_durable_ask(bank, asked->call.to, "add", "2",
+					       1, NEVER, &answer);
+	asked->has_ended = true;
+	strcpy(asked->text,
+	       asked->call.result < 0 ? petal_durable_why(bank) : answer);
+	petal_durable_close(bank);
+	return 0;
+}
+
+TEST(ask__that_misses_its_answer_gets_an_error)
+{
+	static struct asked missed = { .call.to = "cell/x" };
+	static struct asked waiting = { .call.to = "other/x" };
+
+	assert_ok(petal_sim_process(sim, "a@n1", ask_for_ever, &missed));
+	assert_ok(petal_sim_process(sim, "b@n1", ask_for_ever, &waiting));
+	assert_ok(petal_sim_faults(sim, "cut n1 at 100ms for 320s"));
+	pass(PETAL_MS(200));
+	start_plain(1);
+	await_value("cell/x", "2");
+	assert_ok(petal_sim_run(sim, PETAL_S(360)));
+	assert_non_null(strstr(end_of(&missed, -ENODATA), "expired"));
+	start(2, (struct petal_kind){ .name = "other" });
+	assert_string_equal(end_of(&waiting, 1), "2");
+}
 #endif
 
 TEST(id__drops_a_repetition_that_was_sent_before_the_turn)
@@ -675,6 +709,88 @@ TEST(ask__without_a_worker_times_out_or_is_cancelled)
 	petal_durable_close(members[0].durable);
 	members[0].durable = NULL;
 	assert_outcome(last.call.result, -ECANCELED);
+}
+
+static void use_ring(const char *prefix)
+{
+	snprintf(small_ring, sizeof(small_ring), "%s%s", prefix, address);
+	petal_durable_close(members[0].durable);
+	join(&members[0]);
+}
+
+#define CHECK(kind) CALL(.verb = PETAL_DURABLE_CHECK_KIND, .to = (kind))
+#define DELETE(kind) CALL(.verb = PETAL_DURABLE_DELETE_KIND, .to = (kind))
+
+TEST(kind__that_no_worker_has_served_is_named_with_the_others)
+{
+	static const char sentence[] =
+		"no worker has ever served the kind 'sell'; "
+		"the ring's other kinds are: cell";
+	static struct asked asked;
+
+	use_ring("typo");
+	start_plain(1);
+	ask("cell/x", "get", "");
+	begin(&asked, CALL(.to = "sell/x", .method = "get"));
+	UNTIL(strcmp(members[0].durable->why, sentence) == 0);
+	petal_durable_cancel(members[0].durable, &asked.call);
+	assert_non_null(strstr(end_of(&asked, -ETIMEDOUT), sentence));
+	assert_string_equal(run(CHECK("sell"), -ESRCH), sentence);
+	stop(&members[1]);
+	run(CHECK("cell"), 0);
+}
+
+TEST(kind__that_is_deleted_gives_its_place_to_the_next)
+{
+	static struct asked asked;
+	unsigned count = 0;
+
+	use_ring("kinds");
+	start_plain(1);
+	ask("cell/x", "add", "1");
+	do {
+		begin(&last,
+		      CALL(.verb = PETAL_DURABLE_SEND,
+			   .to = strcat((char *)name_of("typo", count++), "/x"),
+			   .method = "add", .bytes = "5"));
+		UNTIL(last.has_ended);
+	} while (last.call.result == 0);
+	assert_int_equal(count, 22);
+	assert_non_null(strstr(end_of(&last, -ENOSPC), "--delete"));
+	run(DELETE("cell"), -ENOTEMPTY);
+	run(DELETE("none"), -ENOENT);
+	begin(&asked, CALL(.to = "typo3/x", .method = "get"));
+	tell("typo3/y", "get", "");
+	run(DELETE("typo3"), 0);
+	assert_null(strstr(run(CHECK("none"), -ESRCH), "typo3"));
+	start(2, (struct petal_kind){ .name = "next" });
+	assert_string_equal(ask("next/x", "new", ""), "0 new");
+	assert_string_equal(ask("cell/x", "get", ""), "1");
+	end_of(&asked, -ENODATA);
+}
+
+TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
+{
+	use_ring("again");
+	tell("cell/x", "add", "5");
+	join(&members[3]);
+	members[0].is_frozen = true;
+	last = (struct asked){ .call = DELETE("cell") };
+	last.call.size = sizeof(last.call);
+	last.call.deadline_ns = NEVER;
+	assert_ok(petal_durable_run(members[3].durable, &last.call));
+	members[0].is_frozen = false;
+	tell("cell/x", "add", "1");
+	start_plain(1);
+	assert_string_equal(ask("cell/x", "delete", ""), "1");
+	members[1].is_frozen = true;
+	run(DELETE("cell"), 0);
+	tell("next/x", "add", "2");
+	tell("next/x", "digit", "3");
+	members[1].is_frozen = false;
+	assert_string_equal(ask("cell/x", "new", ""), "0 new");
+	start(2, (struct petal_kind){ .name = "next" });
+	assert_string_equal(ask("next/x", "get", ""), "23");
 }
 
 TEST(names__that_are_wrong_are_refused)
@@ -825,7 +941,24 @@ static int dawdle(struct petal_turn *turn)
 {
 	if (is(turn, "slow"))
 		assert_ok(petal_sim_run(sim, PETAL_MS(1400)));
+	if (is(turn, "sleep"))
+		assert_ok(petal_sim_run(sim, PETAL_MS(atol(turn->bytes))));
 	return petal_turn_answerf(turn, "%u", turn->tries);
+}
+
+TEST(turn__gets_its_whole_lease_after_a_wait)
+{
+	static const char *const sleeps[] = { "80", "400", "2000", "2000" };
+	static struct asked asked[4];
+
+	for (unsigned i = 0; i < 4; i++)
+		begin(&asked[i], CALL(.to = name_of("cell/", i),
+				      .method = "sleep", .bytes = sleeps[i]));
+	pass(PETAL_MS(100));
+	start(1,
+	      (struct petal_kind){ .handle = dawdle, .lease_ns = PETAL_S(2) });
+	for (unsigned i = 0; i < 4; i++)
+		assert_string_equal(end_of(&asked[i], 0), "1");
 }
 
 TEST(turn__that_is_slow_costs_the_waiting_ones_no_lease)
@@ -924,9 +1057,7 @@ TEST(budget__refuses_new_actors_and_lets_the_others_go_on)
 {
 	unsigned count = 0;
 
-	snprintf(small_ring, sizeof(small_ring), "small%s", address);
-	petal_durable_close(members[0].durable);
-	join(&members[0]);
+	use_ring("small");
 	start(1, (struct petal_kind){ .state_bytes = 4000 });
 	do {
 		begin(&last, CALL(.to = name_of("cell/", count++),
@@ -944,14 +1075,41 @@ TEST(budget__refuses_new_actors_and_lets_the_others_go_on)
 	assert_string_equal(ask("cell/new", "add", "1"), "1");
 }
 
+TEST(budget__refuses_more_ids_and_lets_other_calls_go_on)
+{
+	static struct asked sent[600];
+	const unsigned count = sizeof(sent) / sizeof(sent[0]);
+	struct petal_durable_call call =
+		CALL(.to = "cell/id", .method = "add", .bytes = "1", .id = "a");
+
+	use_ring("ids");
+	start_plain(1);
+	assert_string_equal(run(call, 0), "1");
+	stop(&members[1]);
+	/* The answers of this backlog exceed the budget, which has room for 448. */
+	for (unsigned i = 0; i < count; i++)
+		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
+				     .to = name_of("cell/", i % 20),
+				     .method = "get", .id = name_of("", i)));
+	for (unsigned i = 0; i < count; i++)
+		end_of(&sent[i], 0);
+	start(1, (struct petal_kind){ .in_flight = 8 });
+	UNTIL(strstr(members[1].durable->why, "expire") != NULL);
+	for (unsigned i = 0; i < 20; i++)
+		assert_string_equal(ask(name_of("cell/new", i), "add", "1"),
+				    "1");
+	assert_string_equal(run(call, 0), "1");
+	call.id = "b";
+	assert_non_null(strstr(run(call, -EDQUOT), "no room for more ids"));
+	assert_string_equal(ask("cell/id", "get", ""), "1");
+}
+
 TEST(backlog__that_fills_the_ring_drains_although_each_turn_sends_more)
 {
 	static struct asked sent[1000];
 	const unsigned count = sizeof(sent) / sizeof(sent[0]);
 
-	snprintf(small_ring, sizeof(small_ring), "full%s", address);
-	petal_durable_close(members[0].durable);
-	join(&members[0]);
+	use_ring("full");
 	for (unsigned i = 0; i < count; i++)
 		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
 				     .to = name_of("cell/", i % 200),
@@ -1091,6 +1249,9 @@ int main(int argc, char **argv)
 		CASE(names__with_one_key_stay_apart),
 		CASE(list__shows_each_actor_once),
 		CASE(ask__without_a_worker_times_out_or_is_cancelled),
+		CASE(kind__that_no_worker_has_served_is_named_with_the_others),
+		CASE(kind__that_is_deleted_gives_its_place_to_the_next),
+		CASE(kind__that_is_deleted_comes_back_for_its_callers_and_workers),
 		CASE(names__that_are_wrong_are_refused),
 		CASE(ask__that_waits_serves_the_kinds_of_its_handle),
 		CASE(timer__fires_once_unless_it_is_replaced_or_cancelled),
@@ -1105,11 +1266,14 @@ int main(int argc, char **argv)
 #ifdef SIMULATED
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
+		CASE(ask__that_misses_its_answer_gets_an_error),
+		CASE(turn__gets_its_whole_lease_after_a_wait),
 		CASE(turn__that_is_slow_costs_the_waiting_ones_no_lease),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
+		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(backlog__that_fills_the_ring_drains_although_each_turn_sends_more),
 #endif
 	};
