@@ -152,7 +152,9 @@ static bool is_soon(const struct petal_primary *p, unsigned i,
 	if (petal_queue_lease_owner(&found->lease) != 0)
 		return found->due_ns + SOON_NS > now_ns + lease_ns &&
 		       found->due_ns < now_ns + lease_ns + SOON_NS;
-	return found->due_ns != 0 && found->due_ns <= now_ns + SOON_NS;
+	/* A message that is long overdue waits for consumers, who may be away. */
+	return found->due_ns != 0 && found->due_ns <= now_ns + SOON_NS &&
+	       found->due_ns + SOON_NS > now_ns;
 }
 
 /*

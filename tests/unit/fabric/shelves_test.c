@@ -402,6 +402,21 @@ static void delays__spill_and_keep_their_time(void)
 	assert_drains(4 * DEEP);
 }
 
+/* A due message that finds no slot keeps its record, so it has to be carried. */
+static void overdue_messages__do_not_stop_producers(void)
+{
+	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_S(8),
+					  .delays_all = true });
+	for (unsigned n = 0; n < 8; n++) {
+		for (unsigned i = 0; i < 150; i++) {
+			sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+			sim_run(sim, PETAL_MS(2));
+		}
+		sim_run(sim, PETAL_S(3 + n));
+	}
+	assert_drains(8 * 150);
+}
+
 static void stuck_key__lets_the_others_pass(void)
 {
 	begin_with(3, (struct sim_shape){ .delay_ns = PETAL_MS(1),
@@ -711,6 +726,7 @@ int main(int argc, char **argv)
 		SCENE(full_disk__stops_only_producers),
 		SCENE(disk_without_any_room__drains),
 		SCENE(delays__spill_and_keep_their_time),
+		SCENE(overdue_messages__do_not_stop_producers),
 		SCENE(stuck_key__lets_the_others_pass),
 		SCENE(random_delays__do_not_use_up_the_rows),
 		SCENE(many_epochs__do_not_use_up_the_rows),
