@@ -663,14 +663,24 @@ static int bury_dead(struct petal_primary *p, uint64_t now_ns)
 
 /* The step. */
 
+/* A history's times must not be before the puts, and petald may have been stopped in this step. */
+static int accept_and_date(struct petal_primary *p, uint64_t now_ns)
+{
+	int count = accept_published(p, now_ns);
+
+	if (count > 0 && p->history != NULL)
+		p->memos.now_ns = p->port.now_ns(p->port.self);
+	return count;
+}
+
 /* A memo goes to the backups and to the journal together with its messages. */
 static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
 {
-	int count = accept_published(p, now_ns), more;
+	int count = accept_and_date(p, now_ns), more;
 
 	if (count < 0 || primary_memo_rests(p) || !primary_memo(p))
 		return count;
-	more = accept_published(p, now_ns);
+	more = accept_and_date(p, now_ns);
 	primary_memo_puts(p);
 	return more < 0 || more > count ? more : count;
 }
@@ -706,7 +716,7 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	if (p->memos.now_ns > now_ns)
 		now_ns = p->memos.now_ns;
 	primary_since_note(p, now_ns);
-	petal_times_accepted(p->times, p->accepted.lsn);
+	petal_times_accepted(p->times, p->accepted.lsn, now_ns);
 	free_buried(p);
 	primary_send_all(p);
 	journal(p);

@@ -168,11 +168,14 @@ static void add_to_memo(const struct petal_primary *p,
 	uint64_t accepted_ns = MIN(entry->accepted_ns, memo->head.clock_ns);
 	uint64_t stamp = petal_primary_stamp(p, entry->name >> 8);
 
+	/* A shared date is that of its newest message, so no message looks older than it is. */
 	if (date > memo->dates &&
 	    date[-1].which % PETAL_MEMO_ONE_COPY == stamp &&
-	    accepted_ns <= date[-1].accepted_ns + DATE_NS &&
-	    accepted_ns >= date[-1].accepted_ns)
-		date[-1].which += PETAL_MEMO_ONE_COPY;
+	    accepted_ns / DATE_NS == date[-1].accepted_ns / DATE_NS)
+		date[-1] = (struct petal_memo_date){
+			date[-1].which + PETAL_MEMO_ONE_COPY,
+			MAX(date[-1].accepted_ns, accepted_ns)
+		};
 	else
 		memo->dates[memo->head.date_count++] =
 			(struct petal_memo_date){ PETAL_MEMO_ONE_COPY | stamp,

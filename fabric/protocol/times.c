@@ -124,14 +124,15 @@ static bool replaces(struct level *level, const struct note *note,
 	       note->ns - note_at(level, level->count - 2)->ns < part_ns;
 }
 
-void petal_times_accepted(struct petal_times *times, uint64_t lsn)
+void petal_times_accepted(struct petal_times *times, uint64_t lsn,
+			  uint64_t now_ns)
 {
 	struct note note = { lsn, 0 }, evicted;
 	struct level *level;
 
 	if (times == NULL)
 		return;
-	note.ns = times->now_ns;
+	note.ns = times->now_ns = now_ns;
 	level = &times->levels[0];
 	if (level->count > 0 && note_at(level, level->count - 1)->lsn == lsn)
 		return;

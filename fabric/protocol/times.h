@@ -69,8 +69,9 @@ void petal_times_step(struct petal_times *times,
 		      const struct petal_queue *queues, unsigned queue_count,
 		      uint64_t now_ns);
 
-/** petal_times_accepted() - note that all records up to @lsn are accepted */
-void petal_times_accepted(struct petal_times *times, uint64_t lsn);
+/** petal_times_accepted() - note that all records up to @lsn are accepted by @now_ns */
+void petal_times_accepted(struct petal_times *times, uint64_t lsn,
+			  uint64_t now_ns);
 
 /** petal_times_accepted_ns() - by when a record was accepted; @times is not NULL */
 uint64_t petal_times_accepted_ns(struct petal_times *times, uint64_t lsn);

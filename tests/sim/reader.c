@@ -13,8 +13,6 @@
 
 #define AGAIN_NS PETAL_MS(100)
 #define PATIENCE_NS PETAL_S(2)
-/* A new primary dates the tail by the ring's clock, which it knows up to a message's transit. */
-#define SKEW_NS PETAL_MS(50)
 
 static struct daemon_client *client_of(const struct sim_ring *ring,
 				       struct replica *d)
@@ -81,12 +79,13 @@ static void check_entry(struct sim_ring *ring, uint32_t epoch,
 			   record->stamp,
 		   "message %u of r%u has another name in the history", number,
 		   ring->index);
+	/* All hosts have the same time of day, so the bounds are exact. */
 	SIM_EXPECT(ring->sim,
-		   entry->accepted_ns + SKEW_NS >=
+		   entry->accepted_ns >=
 				   SIM_DAY_NS +
 					   ring->messages.at[number].put_ns &&
 			   entry->accepted_ns <=
-				   SIM_DAY_NS + sim_now_ns(ring->sim) + SKEW_NS,
+				   SIM_DAY_NS + sim_now_ns(ring->sim),
 		   "message %u of r%u has an impossible time: %" PRId64
 		   " ns after its put",
 		   number, ring->index,

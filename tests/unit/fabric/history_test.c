@@ -132,6 +132,47 @@ static void read__begins_at_a_name_or_a_time(void)
 	assert_int_equal(sim_read(sim, RING, 0, time_ns + PETAL_S(3600)), 0);
 }
 
+/* A new primary dates the tail by memos, also by those of loads from a backlog. */
+static void time__is_not_before_the_put_after_a_load(void)
+{
+	unsigned count = 0;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .message_bytes = 700,
+				       .has_long_ones = true,
+				       .result_percent = 1 });
+	for (unsigned n = 30; n < 70; n += 2) {
+		for (unsigned i = 0; i < n; i++, count++) {
+			sim_put(sim, RING, 1, PETAL_LEVEL_DISK2);
+			sim_run(sim, PETAL_MS(2));
+		}
+		sim_run(sim, PETAL_MS(200));
+		sim_take(sim, RING);
+		fail_over(SIM_PROCESS);
+		assert_int_equal(sim_read(sim, RING, 0, 0), count);
+	}
+	assert_marked(sim, "begins a ready row");
+}
+
+/* The loop reads its clock, and is stopped. The put comes before the step. */
+static void time__is_not_before_the_put_after_a_stop(void)
+{
+	struct petal_primary *p;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS });
+	flow(1);
+	sim_run(sim, PETAL_S(2));
+	p = primary();
+	sim_offer(sim, RING, 1, PETAL_LEVEL_DISK2);
+	while (petal_mpsc_tail(&p->log->ring) == p->accepted.pos)
+		petal_kernel_step(sim->kernel, UINT64_MAX);
+	sim->local = &sim->nodes[first];
+	petal_primary_step(p, p->memos.now_ns);
+	sim_run(sim, PETAL_S(2));
+	fail_over(SIM_PROCESS);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 2);
+}
+
 static void age__expires_packs_and_the_tail(void)
 {
 	uint64_t after;
@@ -377,6 +418,8 @@ int main(int argc, char **argv)
 		SCENE(history__outlives_its_consumers_and_all_disks),
 		SCENE(follower__goes_through_failovers),
 		SCENE(read__begins_at_a_name_or_a_time),
+		SCENE(time__is_not_before_the_put_after_a_load),
+		SCENE(time__is_not_before_the_put_after_a_stop),
 		SCENE(age__expires_packs_and_the_tail),
 		SCENE(size__is_kept_and_can_be_changed),
 		SCENE(rows__outlast_many_epochs),

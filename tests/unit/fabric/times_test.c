@@ -58,7 +58,7 @@ static void step(struct fixture *f, uint64_t after_ns, unsigned records)
 	f->now_ns += after_ns;
 	petal_times_step(f->times, &f->queue, 1, f->now_ns);
 	f->lsn += records;
-	petal_times_accepted(f->times, f->lsn);
+	petal_times_accepted(f->times, f->lsn, f->now_ns);
 }
 
 /* Steps for some time, as the loop of petald does while nothing happens. */
@@ -238,7 +238,7 @@ static void done__without_memory_nothing_is_counted(void **state)
 	struct petal_times_summary summary;
 
 	petal_times_step(NULL, &f->queue, 1, f->now_ns);
-	petal_times_accepted(NULL, 1);
+	petal_times_accepted(NULL, 1, 1);
 	petal_times_done(NULL, &f->queue, 0, &lease, 1);
 	petal_times_read(NULL, 0, PETAL_TIMES_WAITING, f->now_ns, &summary);
 	assert_int_equal(summary.count, 0);
