@@ -7,7 +7,8 @@
  *              64 messages in a call. JetStream does not flush before it confirms, so it stands
  *              beside mem2. RabbitMQ does, and stands beside disk2
  *    beside    p99 of single puts at disk2: alone, beside a queue that is busy in memory, and
- *              beside one that spills. Both neighbours run at their full speed
+ *              beside one that spills. Both neighbours run at their full speed. As a control, two
+ *              threads only spin, which shows what busy CPUs do to this machine's disk
  *    depth     memory, failover, restart and a new member: see backlog_depth.c
  *    delayed   the same with delayed messages
  *    history   read a history again, beside cat of its files: see backlog_history.c
@@ -242,7 +243,7 @@ static int measure_rates(struct petal_row_sink *sink,
 
 /* A queue beside another one. */
 
-enum { ALONE, BUSY, SPILLS, LEGS };
+enum { ALONE, SPINS, BUSY, SPILLS, LEGS };
 
 static struct leg {
 	const char *name;
@@ -252,8 +253,18 @@ static struct leg {
 	atomic_bool is_over;
 	int err;
 } legs[LEGS] = { { .name = "alone" },
+		 { .name = "spins" },
 		 { .name = "busy" },
 		 { .name = "spills" } };
+
+static void *spin(void *arg)
+{
+	const struct leg *leg = arg;
+
+	while (!atomic_load(&leg->is_over))
+		continue;
+	return NULL;
+}
 
 static void *run_neighbour(void *arg)
 {
@@ -309,18 +320,24 @@ static int time_puts(struct leg *leg)
 
 static int run_leg(struct leg *leg)
 {
-	pthread_t thread;
-	int err;
+	bool spins = leg == &legs[SPINS];
+	pthread_t threads[2];
+	unsigned count = 0;
+	int err = 0;
 
 	if (leg == &legs[ALONE])
 		return time_puts(leg);
 	atomic_store(&leg->is_over, false);
-	err = -pthread_create(&thread, NULL, run_neighbour, leg);
-	if (err < 0)
-		return err;
-	err = time_puts(leg);
+	while (err == 0 && count < (spins ? 2 : 1)) {
+		err = -pthread_create(&threads[count], NULL,
+				      spins ? spin : run_neighbour, leg);
+		count += err == 0;
+	}
+	if (err == 0)
+		err = time_puts(leg);
 	atomic_store(&leg->is_over, true);
-	pthread_join(thread, NULL);
+	while (count > 0)
+		pthread_join(threads[--count], NULL);
 	/* The next round begins when the last packs are written. */
 	poll(NULL, 0, 200);
 	return err < 0 ? err : leg->err;

@@ -529,8 +529,10 @@ def backlog_rates(sheet: Sheet) -> Lines:
 
 @table
 def backlog_beside(sheet: Sheet) -> Lines:
-    yield ["the other queue", "p50, us", "p99, us", "x the p99 alone"]
-    for title, impl in (("is idle", "alone"), ("is busy in memory", "busy"), ("spills", "spills")):
+    yield ["beside", "p50, us", "p99, us", "x the p99 alone"]
+    for title, impl in (("nothing", "alone"), ("two threads that only spin", "spins"),
+                        ("a queue that is busy in memory", "busy"),
+                        ("a queue that spills", "spills")):
         yield [title, *sheet.cells([US, P99_US], "backlog-beside", impl=impl),
                sheet.cell(ratio_to("the p99"), "backlog-beside", impl=impl)
                if impl != "alone" else ""]
