@@ -40,9 +40,9 @@ extern "C" {
  * - inbox_max limits each inbox. memory_bytes limits the memory for all messages and states.
  * - A send to a full inbox returns -EAGAIN. The sender's behaviour should then return
  *   PETAL_ACTOR_LATER, so that it gets its present message again later, and can repeat the send.
- *   The actor uses no CPU until that inbox has room, its receiver ends, or a new message comes.
- * - Actors that wait for an inbox get its room in order. Each may then send one message even if
- *   others were faster, so they can exceed the limit by up to 16 messages.
+ * - Actors that wait for an inbox are woken in order when it has room, which is reserved for them.
+ *   While it stays full, they still run again about once a millisecond (at most 256 of them in that
+ *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - While the scheduler's memory is full, an actor that is handling a message may still send one
  *   message of the same size.

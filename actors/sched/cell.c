@@ -13,15 +13,6 @@
 #define CELL_TRIES 4u
 
 /*
- * Generation of the first actor that had this inbox, if the inbox is kept. It
- * lies in a word that the pool does not need here.
- */
-static uint32_t *oldest_of(struct cell *cell)
-{
-	return &((struct petal_letter *)cell)->generation;
-}
-
-/*
  * Takes a free cell. A late letter may have given it a turn just now. Then try
  * another one. Return: -EAGAIN: that was true of all cells that were tried.
  */
@@ -284,12 +275,11 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	cell->is_slow = false;
 	cell->keeps_inbox = keeps_inbox;
 	if (keeps_inbox && is_new)
-		*oldest_of(cell) = petal_load(&cell->generation, PETAL_RELAXED);
+		cell->oldest = petal_load(&cell->generation, PETAL_RELAXED);
 	if (is_new) {
 		cell->waiters = NULL;
-		cell->awaited.word = 0;
+		cell->wait = NULL;
 		cell->loans = NULL;
-		cell->woken = 0;
 		cell->served = 0;
 	}
 	cell->requests = 0;
@@ -428,7 +418,7 @@ __attribute__((noinline)) bool sched_inherits(const struct petal_sched *sched,
 	const unsigned own = PETAL_LETTER_PERSONAL | PETAL_LETTER_ANSWER |
 			     PETAL_LETTER_CLOSED | PETAL_LETTER_URGENT;
 
-	return cell->keeps_inbox && letter->generation >= *oldest_of(cell) &&
+	return cell->keeps_inbox && letter->generation >= cell->oldest &&
 	       (letter->type < PETAL_RECORD_TYPE_OURS ||
 		letter->type == TYPE_MONITOR) &&
 	       (letter->flags & own) == 0 &&
@@ -675,7 +665,10 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	note_length(cell, overran && now_of(t) - since_ns > done * LETTER_NS);
 	if (cell->lives && cell->actor.stopped)
 		end(t, cell);
-	waits = outcome == PETAL_ACTOR_LATER && sched_await_room(t, cell);
+	waits = outcome == PETAL_ACTOR_LATER && cell->lives &&
+		sched_await_room(t, cell);
+	if (!waits && cell->is_waiting)
+		sched_stop_waiting(t, cell);
 	if (t->ticket != NULL)
 		sched_return_ticket(t, cell);
 	if (cell->lives && cell->waiters != NULL)

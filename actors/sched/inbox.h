@@ -76,6 +76,10 @@ static inline bool petal_inbox_put_two(struct petal_inbox *inbox,
 				       struct petal_letter *first,
 				       struct petal_letter *second);
 
+/** petal_inbox_put_ticket() - put a letter with PETAL_LETTER_TICKET, which takes no room */
+static inline bool petal_inbox_put_ticket(struct petal_inbox *inbox,
+					  struct petal_letter *ticket);
+
 /**
  * petal_inbox_collect() - move the news into the lists
  *

@@ -70,6 +70,12 @@ static inline bool petal_inbox_put(struct petal_inbox *inbox,
 	return petal_inbox_put_all(inbox, letter, letter, 1);
 }
 
+static inline bool petal_inbox_put_ticket(struct petal_inbox *inbox,
+					  struct petal_letter *ticket)
+{
+	return petal_inbox_put_all(inbox, ticket, ticket, 0);
+}
+
 static inline bool petal_inbox_put_two(struct petal_inbox *inbox,
 				       struct petal_letter *first,
 				       struct petal_letter *second)

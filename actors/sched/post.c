@@ -16,9 +16,16 @@
 
 #define CALL_NS PETAL_MS(1) /* how often others are woken for memory */
 
+static bool has_room(const struct petal_sched *sched, const struct cell *cell,
+		     uint32_t reserved)
+{
+	return petal_inbox_waiting(&cell->inbox) + reserved <
+	       sched->options.inbox_max;
+}
+
 bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
 {
-	return petal_inbox_waiting(&cell->inbox) >= sched->options.inbox_max;
+	return !has_room(sched, cell, petal_load(&cell->woken, PETAL_RELAXED));
 }
 
 /*
@@ -27,7 +34,7 @@ bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
  */
 bool sched_may_go_beyond(const struct thread *t)
 {
-	return own_cell(t) != NULL && sched_is_full(t->sched, own_cell(t));
+	return own_cell(t) != NULL && !has_room(t->sched, own_cell(t), 0);
 }
 
 int sched_may_put(struct thread *t, struct petal_address to,
@@ -39,7 +46,7 @@ int sched_may_put(struct thread *t, struct petal_address to,
 		return sched_absent(t->sched, to) == -ESRCH
 			       ? -ESRCH
 			       : sched_refuse(t, (struct petal_address){ 0 });
-	if (petal_address_equal(t->pass, to)) {
+	if (petal_address_equal(t->pass, to) && has_room(t->sched, cell, 0)) {
 		t->pass.word = 0;
 		return 0;
 	}

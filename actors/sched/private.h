@@ -84,6 +84,7 @@
 #define TYPE_USED (TYPE_INSIDE + 9)
 
 #define TURN_NS PETAL_US(100)  /* longest turn, if others wait */
+#define LATER_MAX 16u          /* actors that are polled together */
 #define LETTER_NS PETAL_US(20) /* a slow actor takes longer for a letter */
 
 struct cell {
@@ -93,11 +94,14 @@ struct cell {
 			uint8_t letter[sizeof(struct petal_letter)];
 		struct {
 			struct petal_letter *waiters; /* tickets, in a circle */
-			/* the actor that has this one's newest ticket; 0: none */
-			struct petal_address awaited;
+			struct sched_wait *wait;    /* see room.c; NULL: none */
 			struct petal_letter *loans; /* its handles: see loan.c */
-			uint32_t woken;             /* tickets that are out */
 			uint32_t served; /* letters since it last offered room */
+			uint32_t pools[3]; /* has the pool's field "length" */
+			/* the generation of the first actor that had a kept inbox */
+			uint32_t oldest;
+			/* tickets that are out; senders read this, and the pool never writes it */
+			struct petal_u32 woken;
 		};
 	};
 	struct petal_runq_item item;
@@ -112,6 +116,7 @@ struct cell {
 	bool was_long : 1;    /* last turn, without many letters */
 	bool is_slow : 1;     /* the turn before was long, too */
 	bool keeps_inbox : 1; /* for its successor */
+	bool is_waiting : 1;  /* in the list of struct sched_waits */
 	struct petal_actor actor;
 	struct petal_letter *state;
 	struct petal_address supervisor;
@@ -124,9 +129,21 @@ static_assert(PETAL_SCHED_LENGTH_MAX + sizeof(struct petal_trace) ==
 		      PETAL_LETTER_LENGTH_MAX,
 	      "of one letter, with its trace");
 static_assert(sizeof(struct cell) <= CELL_BYTES, "an idle actor is small");
-static_assert(offsetof(struct cell, served) <
-		      offsetof(struct petal_letter, type),
+static_assert(offsetof(struct cell, oldest) ==
+			      offsetof(struct petal_letter, generation) &&
+		      offsetof(struct cell, woken) ==
+			      offsetof(struct petal_letter, waiting),
 	      "the pool needs the length of a cell");
+
+/* All actors that wait for room: see room.c. */
+struct sched_waits {
+	struct petal_u64 poll_ns; /* PETAL_CLOCK_NEVER: no actor waits */
+	pthread_mutex_t lock;
+	struct sched_wait *first; /* in a circle; the next one to poll */
+	uint32_t count;
+	bool has_moved;    /* a wait has ended since the last poll */
+	uint64_t pause_ns; /* before poll_ns */
+};
 
 struct thread_counts {
 	struct petal_u64 handled, turns, spawned, ended, stolen, sleeps, late,
@@ -171,7 +188,7 @@ struct thread {
 	uint64_t refused_at;
 	struct petal_address refuser;
 	struct petal_letter *ticket; /* that has woken the actor of this turn */
-	struct petal_address pass;   /* takes one message even if it is full */
+	struct petal_address pass;   /* has reserved room for one message */
 	/* actors that found no room, and are polled */
 	struct petal_runq_item *later, **later_end;
 	uint64_t later_ns; /* when they try again */
@@ -193,6 +210,7 @@ struct thread {
 	struct petal_trace cause;
 	uint64_t traced;          /* number of letters that could get a trace */
 	struct petal_stack stack; /* for the watchdog */
+	struct petal_letter_shelf tickets;
 };
 
 struct petal_sched {
@@ -235,6 +253,8 @@ struct petal_sched {
 	struct petal_u64 chores_ns;   /* when they are due */
 	struct sched_gates *gates;    /* NULL: no other processes */
 	pthread_mutex_t outside_lock; /* for threads of the program */
+	struct petal_letter_pool tickets;
+	_Alignas(64) struct sched_waits waits;
 	struct thread outside;
 	struct thread threads[];
 };
@@ -651,10 +671,24 @@ void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 		      bool is_stuck);
 /* Call this after PETAL_ACTOR_LATER. Return: whether a letter will wake the actor. */
 bool sched_await_room(struct thread *t, struct cell *cell);
+/* Call this after any other turn of an actor that is waiting. */
+void sched_stop_waiting(struct thread *t, struct cell *cell);
+/* Puts some waiters into this thread's line, if that is due. */
+void sched_poll_waiters(struct thread *t);
 /* Call this at the end of a turn, if the thread still has a ticket. */
 void sched_return_ticket(struct thread *t, struct cell *cell);
 /* Wakes all waiters, because the actor's address is not valid any more. */
 void sched_end_waits(struct thread *t, struct cell *cell);
+
+static inline uint64_t sched_poll_ns(const struct petal_sched *sched)
+{
+	return petal_load(&sched->waits.poll_ns, PETAL_RELAXED);
+}
+
+static inline bool has_waiters(const struct petal_sched *sched)
+{
+	return sched_poll_ns(sched) != PETAL_CLOCK_NEVER;
+}
 
 /* timers.c */
 /* Keeps a letter until its deadline_ns, and then sends it. */

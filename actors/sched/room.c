@@ -7,18 +7,22 @@
  *    sender <-- ROOM --- receiver     after a turn that has made room, oldest waiter first
  *    sender --- USED --> receiver     after the sender's turn; WAIT, if it was refused again
  *
- * Tickets are letters, so the inboxes order all of this, and it needs no atomic of its own.
+ * Tickets are letters, so the inboxes order all of this. They have a pool of their own, and do not
+ * count in an inbox, so a wait takes nothing away from messages.
  *
  * Always true: an actor with waiters has a turn coming, or has a ticket out, whose return gives it
  * one. A ticket returns even if its sender has ended. So no wake-up is lost. At most WOKEN_MAX
  * tickets are out, so the retries grow with the messages, and not with the waiters.
  *
- * Fairness: a woken actor may send one message even if another sender has taken the room.
+ * Fairness: each ticket that is out reserves room for one message, up to half of the inbox.
  *
- * Some actors cannot wait for one inbox, and sched.c polls them: those that were refused by several
- * receivers, by another process or for lack of memory, and those whose message may expire. A
- * behaviour may also choose another receiver in its next try. So a receiver that makes no progress
- * itself wakes its waiters one by one.
+ * A behaviour may do something else in its next try, such as choosing another receiver or giving
+ * up, and the receiver may never make room. So all waiters are also in one list of the scheduler,
+ * and its threads run them again in turn, at a rate that does not grow with their number.
+ *
+ * Some actors cannot wait for one inbox, and sched.c polls them more often: those that were refused
+ * by several receivers, by another process or for lack of memory, and those whose message may
+ * expire.
  */
 #include <errno.h>
 
@@ -27,12 +31,33 @@
 #define WOKEN_MAX 16u
 /* While letters wait, one actor is woken for so much room, because it may send many messages. */
 #define ROOM_EACH 64u
+/* The pause between two polls doubles, until another actor begins to wait. */
+#define PAUSE_MIN_NS PETAL_US(128)
+#define PAUSE_MAX_NS PETAL_US(1024)
+#define POLL_EACH_NS PETAL_US(4) /* of a pause, for each waiter that it runs */
 
-/* The field "request" of a ticket. */
-enum {
-	WAS_WOKEN = 1, /* WAIT: the receiver counts this ticket as out */
-	HAS_ROOM = 2,  /* ROOM: the actor gets a pass */
+/* The field "request" of a WAIT: the receiver counts this ticket as out. */
+#define WAS_WOKEN 1u
+
+/* Lies in a letter of the tickets' pool, while its actor waits or has a ticket at a receiver. */
+struct sched_wait {
+	struct sched_wait *next, *previous; /* in the circle of all waiters */
+	struct cell *cell;
+	struct petal_address receiver; /* that has the ticket; 0: none */
 };
+
+static_assert(sizeof(struct sched_wait) <= offsetof(struct petal_letter, type),
+	      "the pool needs the length of a letter");
+
+static void *take_ticket(struct thread *t)
+{
+	return petal_letter_take(&t->sched->tickets, &t->tickets, 0);
+}
+
+static void drop_ticket(struct thread *t, void *ticket)
+{
+	petal_letter_give(&t->sched->tickets, &t->tickets, ticket);
+}
 
 int sched_refuse(struct thread *t, struct petal_address by)
 {
@@ -54,13 +79,15 @@ static bool send_ticket(struct thread *t, struct petal_letter *ticket,
 	struct cell *cell = cell_of(t->sched, to);
 
 	if (cell == NULL) {
-		drop_letter(t, ticket);
+		drop_ticket(t, ticket);
 		return false;
 	}
 	ticket->from = from;
 	ticket->type = type;
 	ticket->request = note;
-	put(t, cell, to, ticket);
+	ticket->generation = petal_address_generation(to);
+	if (petal_inbox_put_ticket(&cell->inbox, ticket))
+		ready(t, cell);
 	return true;
 }
 
@@ -78,15 +105,86 @@ static void give_back(struct thread *t, const struct cell *cell,
 	send_ticket(t, ticket, addressee(t, cell, ticket), TYPE_USED, 0);
 }
 
+/* ---- the list of all waiters ---- */
+
+static void enlist(struct thread *t, struct sched_wait *wait)
+{
+	struct sched_waits *waits = &t->sched->waits;
+
+	pthread_mutex_lock(&waits->lock);
+	if (waits->count++ == 0)
+		waits->first = wait->previous = wait;
+	wait->next = waits->first;
+	wait->previous = waits->first->previous;
+	wait->previous->next = wait->next->previous = wait;
+	if (waits->count == 1 || waits->pause_ns > PAUSE_MIN_NS) {
+		uint64_t poll_ns = now_of(t) + PAUSE_MIN_NS;
+
+		waits->pause_ns = PAUSE_MIN_NS;
+		if (poll_ns < sched_poll_ns(t->sched))
+			petal_store(&waits->poll_ns, poll_ns, PETAL_RELAXED);
+	}
+	pthread_mutex_unlock(&waits->lock);
+	wait->cell->is_waiting = true;
+}
+
+static void delist(struct thread *t, struct sched_wait *wait)
+{
+	struct sched_waits *waits = &t->sched->waits;
+
+	pthread_mutex_lock(&waits->lock);
+	wait->previous->next = wait->next;
+	wait->next->previous = wait->previous;
+	if (waits->first == wait)
+		waits->first = wait->next;
+	waits->has_moved = true;
+	if (--waits->count == 0)
+		petal_store(&waits->poll_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
+	pthread_mutex_unlock(&waits->lock);
+	wait->cell->is_waiting = false;
+}
+
+/* Without threads the clock stands still, so there is no pause. */
+void sched_poll_waiters(struct thread *t)
+{
+	struct sched_waits *waits = &t->sched->waits;
+	bool has_threads = t->sched->options.threads > 0;
+	uint64_t now_ns = now_of(t), most;
+
+	if ((has_threads && now_ns < sched_poll_ns(t->sched)) ||
+	    pthread_mutex_trylock(&waits->lock) != 0)
+		return;
+	most = has_threads ? waits->pause_ns / POLL_EACH_NS : LATER_MAX;
+	/* While waits end, most polls would only disturb the order of the tickets. */
+	if (has_threads && waits->has_moved)
+		most /= 8;
+	waits->has_moved = false;
+	for (uint32_t i = 0; i < most && i < waits->count; i++) {
+		if (petal_inbox_wake(&waits->first->cell->inbox))
+			stand_in_line(t, waits->first->cell);
+		waits->first = waits->first->next;
+	}
+	if (waits->pause_ns < PAUSE_MAX_NS)
+		waits->pause_ns *= 2;
+	if (waits->count > 0)
+		petal_store(&waits->poll_ns, now_ns + waits->pause_ns,
+			    PETAL_RELAXED);
+	pthread_mutex_unlock(&waits->lock);
+}
+
 /* ---- the receiver ---- */
 
-static bool wake_first(struct thread *t, struct cell *cell, uint32_t note)
+static uint32_t woken_of(const struct cell *cell)
+{
+	return petal_load(&cell->woken, PETAL_RELAXED);
+}
+
+static bool wake_first(struct thread *t, struct cell *cell)
 {
 	struct petal_letter *ticket =
 		petal_letter_unchain(&cell->waiters, cell->waiters);
 
-	return send_ticket(t, ticket, addressee(t, cell, ticket), TYPE_ROOM,
-			   note);
+	return send_ticket(t, ticket, addressee(t, cell, ticket), TYPE_ROOM, 0);
 }
 
 /* The room after a turn. Other threads do not see this room yet. */
@@ -125,32 +223,48 @@ void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 	cell->served = 0;
 	if (most > WOKEN_MAX)
 		most = WOKEN_MAX;
-	if (most == 0 && is_stuck)
-		most = 1;
+	/* The other half is for senders that cannot wait, such as ordinary threads. */
+	if (most > t->sched->options.inbox_max / 2)
+		most = t->sched->options.inbox_max / 2;
 	petal_inbox_show_count(&cell->inbox);
-	while (cell->waiters != NULL && cell->woken < most)
-		cell->woken += wake_first(t, cell, room > 0 ? HAS_ROOM : 0);
+	for (uint32_t woken = woken_of(cell);
+	     cell->waiters != NULL && woken < most;) {
+		woken += wake_first(t, cell);
+		petal_store(&cell->woken, woken, PETAL_RELAXED);
+	}
 }
 
 void sched_end_waits(struct thread *t, struct cell *cell)
 {
 	while (cell->waiters != NULL)
-		wake_first(t, cell, 0);
-	cell->woken = 0;
-	cell->awaited.word = 0;
+		wake_first(t, cell);
+	petal_store(&cell->woken, 0, PETAL_RELAXED);
+	if (cell->wait != NULL) {
+		cell->wait->receiver.word = 0;
+		sched_stop_waiting(t, cell);
+	}
 }
 
 /* ---- the sender ---- */
 
+void sched_stop_waiting(struct thread *t, struct cell *cell)
+{
+	if (cell->is_waiting)
+		delist(t, cell->wait);
+	if (cell->wait->receiver.word != 0)
+		return;
+	drop_ticket(t, cell->wait);
+	cell->wait = NULL;
+}
+
 static void hear_room(struct thread *t, struct cell *cell,
 		      struct petal_letter *ticket)
 {
-	if (petal_address_equal(cell->awaited, ticket->from))
-		cell->awaited.word = 0;
-	if (t->ticket != NULL)
-		give_back(t, cell, t->ticket);
+	cell->wait->receiver.word = 0;
+	if (!cell->is_waiting)
+		sched_stop_waiting(t, cell);
 	t->ticket = ticket;
-	t->pass.word = ticket->request == HAS_ROOM ? ticket->from.word : 0;
+	t->pass = ticket->from;
 }
 
 void sched_hear_tickets(struct thread *t, struct cell *cell,
@@ -172,11 +286,12 @@ void sched_hear_tickets(struct thread *t, struct cell *cell,
 				give_back(t, cell, ticket);
 			continue;
 		}
-		if (is_current)
-			cell->woken -= ticket->type == TYPE_USED ||
-				       ticket->request == WAS_WOKEN;
+		if (is_current &&
+		    (ticket->type == TYPE_USED || ticket->request == WAS_WOKEN))
+			petal_store(&cell->woken, woken_of(cell) - 1,
+				    PETAL_RELAXED);
 		if (ticket->type == TYPE_USED)
-			drop_letter(t, ticket);
+			drop_ticket(t, ticket);
 		else if (is_current)
 			petal_letter_chain(&cell->waiters, ticket);
 		else
@@ -209,29 +324,47 @@ static bool may_wait(const struct thread *t, const struct cell *cell)
 	       room_in(t, cell) > 0;
 }
 
-bool sched_await_room(struct thread *t, struct cell *cell)
+/* Return: false: there is no memory, or the receiver has ended. */
+static bool send_wait(struct thread *t, struct cell *cell)
 {
 	struct petal_letter *ticket = t->ticket;
 	uint32_t note = WAS_WOKEN;
 
-	if (!may_wait(t, cell))
-		return false;
-	if (petal_address_equal(cell->awaited, t->refuser))
-		return true;
 	if (ticket != NULL && petal_address_equal(ticket->from, t->refuser)) {
 		t->ticket = NULL;
 		t->pass.word = 0;
 	} else {
-		ticket = petal_letter_take(&t->sched->letters, &t->letters, 0);
+		ticket = take_ticket(t);
 		if (ticket == NULL)
 			return false;
 		ticket->flags = PETAL_LETTER_TICKET;
 		ticket->from = t->refuser;
 		note = 0;
 	}
-	if (!send_ticket(t, ticket, address_of(t->sched, cell), TYPE_WAIT,
-			 note))
+	return send_ticket(t, ticket, address_of(t->sched, cell), TYPE_WAIT,
+			   note);
+}
+
+/* An actor has one ticket at most, or those at a stuck receiver would pile up. */
+bool sched_await_room(struct thread *t, struct cell *cell)
+{
+	struct sched_wait *wait = cell->wait;
+
+	if (!may_wait(t, cell))
 		return false;
-	cell->awaited = t->refuser;
+	if (wait == NULL) {
+		wait = cell->wait = take_ticket(t);
+		if (wait == NULL)
+			return false;
+		*wait = (struct sched_wait){ .cell = cell };
+	}
+	if (wait->receiver.word == 0 && send_wait(t, cell))
+		wait->receiver = t->refuser;
+	if (!petal_address_equal(wait->receiver, t->refuser)) {
+		sched_stop_waiting(t, cell);
+		return false;
+	}
+	if (!cell->is_waiting)
+		enlist(t, wait);
 	return true;
 }

@@ -42,7 +42,6 @@
  */
 #define LOOK_EACH 61u
 #define LATER_NS PETAL_US(10)
-#define LATER_MAX 16u        /* actors that are polled together */
 #define RETRY_NS PETAL_MS(1) /* the same in a simulation */
 /*
  * How long actors may wait in a thread's line before other threads take them.
@@ -198,13 +197,16 @@ static uint64_t living(const struct thread *t)
 static inline bool have_all_tried(const struct thread *t)
 {
 	const struct petal_sched *sched = t->sched;
+	uint64_t actors = sched->options.actors_max;
 
 	if (t->in_vain == 0)
 		return false;
-	if (!is_simulated(sched))
-		return t->in_vain > sched->options.actors_max;
 	/* Its actors often wait for other processes, so count only the living ones. */
-	return t->in_vain > living(t) + living(&sched->outside);
+	if (is_simulated(sched))
+		actors = living(t) + living(&sched->outside);
+	/* The shorter of two lists is polled several times meanwhile. */
+	return t->in_vain >
+	       (t->later != NULL && has_waiters(sched) ? 2 * actors : actors);
 }
 
 static void pause_later(struct thread *t)
@@ -218,6 +220,8 @@ static void pause_later(struct thread *t)
  */
 static void bring_later(struct thread *t)
 {
+	if (has_waiters(t->sched) && !have_all_tried(t))
+		sched_poll_waiters(t);
 	if (t->later == NULL || have_all_tried(t) ||
 	    (t->sched->lines > 1 && now_of(t) < t->later_ns))
 		return;
@@ -416,7 +420,7 @@ static RARE void hand_over(struct thread *t)
 
 	if (next != NULL)
 		line_up(t, next);
-	if (t->later != NULL) {
+	if (t->later != NULL || has_waiters(t->sched)) {
 		line_up_later(t, UINT32_MAX);
 		petal_doorbell_ring(t->sched->bell, 1);
 	}
@@ -445,10 +449,12 @@ static ALWAYS_INLINE enum turn give_turn(struct thread *t, struct cell *cell)
 /* When this thread has work even if no letter comes; or never. */
 static uint64_t next_ns(const struct thread *t)
 {
-	uint64_t timer_ns = petal_load(&t->due_ns, PETAL_RELAXED);
+	uint64_t at_ns = petal_load(&t->due_ns, PETAL_RELAXED);
+	uint64_t poll_ns = sched_poll_ns(t->sched);
 
-	return t->later != NULL && t->later_ns < timer_ns ? t->later_ns
-							  : timer_ns;
+	if (poll_ns < at_ns)
+		at_ns = poll_ns;
+	return t->later != NULL && t->later_ns < at_ns ? t->later_ns : at_ns;
 }
 
 /* The scheduler's own doorbell, and the one that other processes ring. */
@@ -607,16 +613,16 @@ uint64_t petal_sched_run(struct petal_sched *sched, uint64_t now_ns)
 	       (cell = find(t)) != NULL) {
 		enum turn turn = give_turn(t, cell);
 
-		if (turn == TURN_LATER)
-			t->in_vain++;
-		else if (turn != TURN_WAITS)
-			t->in_vain = 0;
+		t->in_vain = turn == TURN_LATER || turn == TURN_WAITS
+				     ? t->in_vain + 1
+				     : 0;
 	}
 	sched_thread = before;
 	due_ns = petal_load(&t->due_ns, PETAL_RELAXED);
 	if (!is_simulated(sched))
 		return due_ns;
-	if (t->later != NULL && now_ns + RETRY_NS < due_ns)
+	if ((t->later != NULL || has_waiters(sched)) &&
+	    now_ns + RETRY_NS < due_ns)
 		due_ns = now_ns + RETRY_NS;
 	return sched_gates_until(sched, due_ns);
 }
@@ -714,6 +720,8 @@ static int open_pools(struct petal_sched *sched)
 			 (options->threads + 2) * 2 * PETAL_LETTER_MAGAZINE;
 	uint64_t bytes = ROUND_UP(options->memory_bytes);
 	uint64_t kept_bytes = ROUND_UP(sched->lines * KEPT_BYTES);
+	/* A waiting actor has two letters. */
+	uint64_t ticket_bytes = ROUND_UP(cells * 2 * PETAL_LETTER_BYTES_MIN);
 	int err;
 
 	if (cells > UINT64_C(1) << PETAL_ADDRESS_INDEX_BITS)
@@ -726,9 +734,22 @@ static int open_pools(struct petal_sched *sched)
 	keep_letters(sched);
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
 				     cells * CELL_BYTES, false, &sched->cells);
+	if (err == 0) {
+		err = petal_letter_pool_open(ticket_bytes, ticket_bytes, false,
+					     &sched->tickets);
+		if (err < 0)
+			petal_letter_pool_close(&sched->cells);
+	}
 	if (err < 0)
 		petal_letter_pool_close(&sched->letters);
 	return err;
+}
+
+static void close_pools(struct petal_sched *sched)
+{
+	petal_letter_pool_close(&sched->tickets);
+	petal_letter_pool_close(&sched->cells);
+	petal_letter_pool_close(&sched->letters);
 }
 
 static int open_memory(struct petal_sched *sched)
@@ -738,10 +759,8 @@ static int open_memory(struct petal_sched *sched)
 	if (err < 0)
 		return err;
 	err = sched_open_names(sched);
-	if (err < 0) {
-		petal_letter_pool_close(&sched->cells);
-		petal_letter_pool_close(&sched->letters);
-	}
+	if (err < 0)
+		close_pools(sched);
 	return err;
 }
 
@@ -844,6 +863,8 @@ int petal_sched_open(const struct petal_sched_options *options,
 	}
 	petal_store(&sched->guard_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
 	petal_store(&sched->chores_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
+	petal_store(&sched->waits.poll_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
+	pthread_mutex_init(&sched->waits.lock, NULL);
 	petal_runq_common_init(&sched->common);
 	petal_runq_common_init(&sched->slow);
 	petal_width_init(&sched->width, lines);
@@ -902,11 +923,11 @@ void petal_sched_close(struct petal_sched *sched)
 	pthread_mutex_destroy(&sched->outside.wheel_lock);
 	pthread_mutex_destroy(&sched->outside_lock);
 	pthread_mutex_destroy(&sched->calls_lock);
+	pthread_mutex_destroy(&sched->waits.lock);
 	petal_runq_common_fini(&sched->slow);
 	petal_runq_common_fini(&sched->common);
 	sched_close_names(sched);
-	petal_letter_pool_close(&sched->cells);
-	petal_letter_pool_close(&sched->letters);
+	close_pools(sched);
 	free(sched);
 }
 

@@ -26,6 +26,7 @@ static struct sink {
 
 static struct sender {
 	uint32_t number, left;
+	uint32_t type; /* 0: DATA */
 	uint64_t tries;
 	int err;
 	struct petal_address address;
@@ -59,7 +60,9 @@ static int flood(struct petal_actor *actor, void *state,
 
 	(void)actor, (void)mail;
 	for (; self->left > 0; self->left--) {
-		self->err = petal_sched_send(sched, to, DATA, &self->number,
+		self->err = petal_sched_send(sched, to,
+					     self->type ? self->type : DATA,
+					     &self->number,
 					     sizeof(self->number));
 		if (self->err != 0)
 			return self->err == -EAGAIN ? PETAL_ACTOR_LATER : 0;
@@ -156,36 +159,136 @@ static int block(struct petal_actor *actor, void *state,
 	return sem_wait(&released);
 }
 
-static int signal_turn(struct petal_actor *actor, void *state,
-		       const struct petal_mail *mail)
+/* Opens a scheduler whose sink has a full inbox, and blocks its thread until "released". */
+static void begin_blocked(void)
 {
-	int *left = state;
-
-	(void)actor, (void)mail;
-	return --*left > 0
-		       ? petal_sched_after(sched, PETAL_MS(1), START, NULL, 0)
-		       : sem_post(&entered);
-}
-
-static void full__a_waiter_is_not_polled(void **state)
-{
-	const int ticks = 20;
-
-	(void)state;
 	begin((struct petal_sched_options){ .threads = 2, .inbox_max = 8 });
 	sink.address = spawn(block, NULL, 0);
 	assert_ok(petal_sched_send(sched, sink.address, START, NULL, 0));
 	assert_ok(sem_wait(&entered));
 	fill(sink.address);
-	start(0, 1, 1);
-	assert_ok(petal_sched_send(sched,
-				   spawn(signal_turn, &ticks, sizeof(ticks)),
+}
+
+static void await_entered(void)
+{
+	struct timespec until;
+
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += 30;
+	assert_ok(sem_timedwait(&entered, &until));
+}
+
+static int give_up(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	int *left = state;
+
+	(void)actor, (void)mail;
+	if (petal_sched_send(sched, sink.address, DATA, NULL, 0) != -EAGAIN)
+		return -EIO;
+	return --*left > 0 ? PETAL_ACTOR_LATER : sem_post(&entered);
+}
+
+static void start_giving_up(int tries)
+{
+	assert_ok(petal_sched_send(sched, spawn(give_up, &tries, sizeof(tries)),
 				   START, NULL, 0));
-	assert_ok(sem_wait(&entered));
+}
+
+static void blocked__waiters_run_again_but_do_not_spin(void **state)
+{
+	uint64_t begun_ns = petal_clock_now_ns();
+
+	(void)state;
+	begin_blocked();
+	start(0, 1000, 1);
+	start_giving_up(20);
+	await_entered();
+	/* Each poll retries at most 256 of the 1001 waiters, and most come a millisecond apart. */
+	assert_true(petal_clock_now_ns() - begun_ns > PETAL_MS(20));
 	sem_post(&released);
 	await_quiet();
-	assert_int_equal(sink.from[0], 1);
-	assert_in_range(senders[0].tries, 1, 2);
+	assert_int_equal(sink.handled, 1000 + 7);
+	petal_sched_close(sched);
+}
+
+static void blocked__a_waiter_may_choose_another_receiver(void **state)
+{
+	(void)state;
+	begin_blocked();
+	senders[0].other = spawn(block, NULL, 0);
+	senders[0].type = START;
+	start(0, 1, 1);
+	await_entered();
+	sem_post(&released);
+	sem_post(&released);
+	await_quiet();
+	petal_sched_close(sched);
+}
+
+/* The most messages that were sent to the sink and not yet handled. */
+static uint64_t most_waiting;
+
+static int measure(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	uint64_t sent = 0;
+
+	for (uint32_t i = 0; i < 40; i++)
+		sent += 50 - senders[i].left;
+	if (sent - sink.handled > most_waiting)
+		most_waiting = sent - sink.handled;
+	return take(actor, state, mail);
+}
+
+static void full__no_sender_exceeds_the_limit(void **state)
+{
+	(void)state;
+	for (uint32_t seed = 0; seed < 40; seed++) {
+		begin((struct petal_sched_options){ .inbox_max = 2 + seed / 2,
+						    .turn_max = 1 + seed % 7,
+						    .seed = seed });
+		sink.address = spawn(measure, NULL, 0);
+		most_waiting = 0;
+		start(0, 40, 50);
+		run_all();
+		assert_int_equal(sink.handled, 40 * 50);
+		assert_int_equal(most_waiting, 2 + seed / 2);
+		petal_sched_close(sched);
+	}
+}
+
+static int report(struct petal_actor *actor, void *state,
+		  const struct petal_mail *mail)
+{
+	static const char line[30000];
+
+	if (sink.is_stuck ||
+	    petal_sched_send(sched, *(struct petal_address *)state, DATA, line,
+			     sizeof(line)) < 0)
+		return PETAL_ACTOR_LATER;
+	return take(actor, state, mail);
+}
+
+/* The states and the senders' first messages leave just enough memory for a report. */
+static void full__waits_take_no_memory_from_messages(void **state)
+{
+	static const char filler[400];
+	struct petal_address log;
+
+	(void)state;
+	begin((struct petal_sched_options){ .memory_bytes = 1 << 20,
+					    .inbox_max = 4 });
+	log = spawn(idle, NULL, 0);
+	for (unsigned i = 0; i < 1280; i++)
+		spawn(idle, filler, sizeof(filler));
+	sink.address = spawn(report, &log, sizeof(log));
+	sink.is_stuck = true;
+	start(0, SENDERS_MAX, 1);
+	petal_sched_run(sched, 0);
+	sink.is_stuck = false;
+	run_all();
+	assert_int_equal(sink.handled, SENDERS_MAX);
 	petal_sched_close(sched);
 }
 
@@ -235,7 +338,7 @@ static void full__a_waiter_may_choose_another_receiver(void **state)
 	petal_sched_close(sched);
 }
 
-static void restart__the_successor_gets_the_waiters(void **state)
+static void begin_supervised(void)
 {
 	static const struct petal_troupe_child child = {
 		.name = "sink",
@@ -253,12 +356,32 @@ static void restart__the_successor_gets_the_waiters(void **state)
 	};
 	struct petal_address supervisor;
 
-	(void)state;
 	begin((struct petal_sched_options){ .inbox_max = 4 });
 	assert_ok(petal_troupe_spawn(sched, &troupe, &supervisor));
 	petal_sched_run(sched, 0);
 	assert_ok(petal_sched_find(sched, "sink", &sink.address));
 	assert_ok(petal_sched_send(sched, sink.address, CRASH, NULL, 0));
+}
+
+/* The receiver has no turns, and the clock stands still. */
+static void restart__a_waiter_may_give_up_meanwhile(void **state)
+{
+	(void)state;
+	begin_supervised();
+	fill(sink.address);
+	petal_sched_run(sched, 0);
+	assert_ok(petal_sched_find(sched, "sink", &sink.address));
+	fill(sink.address);
+	start_giving_up(1000);
+	petal_sched_run(sched, 0);
+	assert_ok(sem_trywait(&entered));
+	petal_sched_close(sched);
+}
+
+static void restart__the_successor_gets_the_waiters(void **state)
+{
+	(void)state;
+	begin_supervised();
 	start(0, 100, 10);
 	run_all();
 	assert_int_equal(sink.handled, 1000);
@@ -296,10 +419,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(full__retries_do_not_grow_with_the_senders),
 		cmocka_unit_test(full__a_greedy_sender_starves_no_waiter),
-		cmocka_unit_test(full__a_waiter_is_not_polled),
+		cmocka_unit_test(full__no_sender_exceeds_the_limit),
+		cmocka_unit_test(full__waits_take_no_memory_from_messages),
+		cmocka_unit_test(blocked__waiters_run_again_but_do_not_spin),
+		cmocka_unit_test(blocked__a_waiter_may_choose_another_receiver),
 		cmocka_unit_test(end__of_the_receiver_wakes_all_waiters),
 		cmocka_unit_test(end__of_waiters_holds_up_no_other),
 		cmocka_unit_test(full__a_waiter_may_choose_another_receiver),
+		cmocka_unit_test(restart__a_waiter_may_give_up_meanwhile),
 		cmocka_unit_test(restart__the_successor_gets_the_waiters),
 		cmocka_unit_test(threads__no_wake_up_is_lost),
 	};
