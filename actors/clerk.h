@@ -47,8 +47,8 @@ extern "C" {
  *
  * Crash: the next clerk of the queue gets all messages that were not acknowledged.
  *
- * Failover: on petal_client_port (fabric/client.h), the clerk goes on by itself. If it hangs, a
- * standby can take over after one lease, and the old clerk then gets -EPERM.
+ * Failover: if the clerk hangs, a standby can take over after one lease, and the old clerk then
+ * gets -EPERM. On petal_client_port (fabric/client.h), it follows a new primary by itself.
  *
  * Failure: if apply() returns an error, the clerk acknowledges the earlier messages, and gives the
  * failed message back to the queue. petal_clerk_run() then returns the error.

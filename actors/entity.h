@@ -88,9 +88,9 @@ extern "C" {
  *
  * Crash: to continue, another process can make an entity with the same two queues.
  *
- * Failover: on petal_client_port (fabric/client.h), the entity goes on by itself. If it hangs, a
- * standby can take over after one lease, and the old entity then gets -EPERM. petal_ring_port
- * returns -PETAL_EUNKNOWN instead: the caller must find the ring again, and make a new entity.
+ * Failover: if the entity hangs, a standby can take over after one lease, and the old entity then
+ * gets -EPERM. On petal_client_port (fabric/client.h), it follows a new primary by itself. After
+ * -PETAL_EUNKNOWN from petal_ring_port, the caller must find the ring again, and make a new entity.
  */
 
 #define PETAL_ENTITY_LOG_MAX 1024u

@@ -17,6 +17,7 @@ actors_sources = files(
   'queue/route.c',
   'queue/scaler.c',
   'queue/seen.c',
+  'queue/takeover.c',
   'queue/tenancy.c',
   'queue/trace.c',
   'sched/actor.c',

@@ -46,6 +46,7 @@ node_sources = files(
   'ring/look.c',
   'ring/name.c',
   'ring/node.c',
+  'ring/owner.c',
   'ring/remote.c',
   'ring/remote_line.c',
   'ring/ring.c',

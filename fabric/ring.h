@@ -121,6 +121,7 @@ struct petal_ring {
 	 * next record of this opening to disk at once.
 	 */
 	enum petal_level waits_for;
+	uint32_t owned; /* bit n: this opening has become the owner of queue n + 1 */
 };
 
 /*
@@ -675,6 +676,11 @@ int petal_ring_depths(struct petal_ring *ring,
  * With this table of functions, workers (actors/worker.h) and clerks (actors/clerk.h) can use a
  * ring: see actors/port.h. The argument self of each function is a struct petal_ring. The function
  * forward() returns 0 if petal_ring_forward() returns PETAL_RING_DEGRADED.
+ *
+ * The function own() differs from petal_ring_own() in one way, since 0.4.0. If the owner neither
+ * takes nor waits in a call for one lease of the queue (at least a second), another program can
+ * become the owner. The old owner's leases then end, and its takes fail with -EPERM until it owns
+ * the queue again. A program that must never be replaced calls petal_ring_own() first.
  */
 extern const struct petal_port petal_ring_port;
 

@@ -448,6 +448,7 @@ clients_node = {
   'sender': ['outage', 'sender'],
   'shop': ['shards'],
   'survivor': ['successor', 'outage'],
+  'takeover': ['takeover'],
   'users': ['users'],
   'whole': ['successor'],
 }
@@ -501,6 +502,7 @@ system_tests = {
   'service': 180,
   'surroundings': 600,
   'survivor': 300,
+  'takeover': 240,
   'tight': 180,
   'full': 600,
   'turns': 300,
@@ -1266,6 +1268,7 @@ if with_tests and with_petald
     'sender',
     'shards',
     'successor',
+    'takeover',
     'users',
   ]
     clients += {name: executable(name, 'system' / name + '.c',

@@ -25,6 +25,10 @@
 
 #define NOBODY 0u /* owner of messages that are delayed or BEHIND */
 #define OWNER_BITS 12
+/* Flags in the owner of a queue: see takeover.h. */
+#define OWNER_EVICTABLE 0x2000u
+#define OWNER_EVICTED 0x4000u
+#define OWNER_FLAGS (OWNER_EVICTABLE | OWNER_EVICTED)
 #define GENERATION_SHIFT 16
 /*
  * A bit in a slot's offset: the message has a trace. Offsets are smaller than
@@ -113,6 +117,7 @@ struct petal_queue_shared {
 	/* Written by takers, and by the keeper when a message comes back. */
 	alignas(64) struct petal_u64 hint; /* version << 48 | ordinal */
 	struct petal_u64 released;
+	struct petal_u64 heartbeat_ns; /* of the owner: see takeover.h */
 
 	alignas(64) struct petal_doorbell bell;
 

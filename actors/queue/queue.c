@@ -264,7 +264,8 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		     uint32_t *ret_redelivered)
 {
 	struct petal_queue_shared *shared = queue->shared;
-	uint32_t clerk = petal_load(&shared->owner, PETAL_RELAXED);
+	uint32_t clerk = petal_load(&shared->owner, PETAL_RELAXED) &
+			 ~OWNER_EVICTABLE;
 	uint64_t hint, at, low, end, word = 0;
 	struct petal_queue_slot *slot;
 
@@ -591,7 +592,11 @@ int petal_queue_own(struct petal_queue *queue, uint32_t owner)
 		      PETAL_ACQUIRE(HEIR)) ||
 	    nobody == owner)
 		return 0;
-	return -EBUSY;
+	return nobody == (owner | OWNER_EVICTABLE) &&
+			       petal_cas(&queue->shared->owner, &nobody, owner,
+					 PETAL_RELAXED)
+		       ? 0
+		       : -EBUSY;
 }
 
 /*
@@ -1114,7 +1119,8 @@ unsigned petal_queue_reclaim(struct petal_queue *queue, uint32_t owner)
 	struct petal_queue_shared *shared = queue->shared;
 	uint64_t low = petal_load(&shared->low, PETAL_RELAXED);
 	uint64_t end = end_of(queue, low);
-	uint32_t clerk = owner;
+	uint32_t clerk = owner | (petal_load(&shared->owner, PETAL_RELAXED) &
+				  OWNER_FLAGS);
 	unsigned count = 0;
 
 	for (; low < end; low++) {

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "actors/queue/private.h"
+#include "actors/queue/takeover.h"
 #include "shm/clock.h"
 
 /* Deadlines that have always passed. */
@@ -55,6 +56,7 @@ int petal_queue_apply(struct petal_queue *queue, uint32_t taker,
 	if (petal_queue_renew(queue, wanted.tenant, now_ns, wanted.term_ns) ==
 	    0)
 		return 0;
+	petal_queue_evict(queue, now_ns);
 	if (petal_load(&shared->owner, PETAL_RELAXED) != 0 || has_leases(queue))
 		return -EBUSY;
 	/* [HEIR] Acquire: as in petal_queue_own(). The death of the taker undoes this swap. */

@@ -472,7 +472,10 @@ static int serve_ask(struct visit *v, const struct petal_far_frame *frame)
 		return answer(v, petal_ring_extend(&v->ring, &message,
 						   ask.for_ns));
 	case PETAL_FAR_OWN:
-		return answer(v, petal_ring_own(&v->ring, ask.queue));
+		return answer(v,
+			      ask.level != 0
+				      ? petal_ring_occupy(&v->ring, ask.queue)
+				      : petal_ring_own(&v->ring, ask.queue));
 	case PETAL_FAR_AWAIT:
 		return serve_await(v, &ask);
 	case PETAL_FAR_OUTCOME:
@@ -495,6 +498,7 @@ static int serve_frames(struct visit *v)
 	int err;
 
 	while ((err = petal_far_line_next(&v->line, &frame)) == 0) {
+		petal_ring_heartbeat(&v->ring);
 		err = frame.type == PETAL_FAR_PUBLISH ||
 				      frame.type == PETAL_FAR_PASS
 			      ? serve_put(v, &frame)

@@ -11,6 +11,7 @@
  *    held.c        decide whether a record is held before the primary accepts it
  *    remote.c      do the same with a ring of another host
  *    take.c        take, forward and release messages, and count them
+ *    owner.c       own queues
  *    fate.c        wait until other programs have taken or finished a message
  *    copies.c      copy messages, because a taker may keep them for long
  *    look.c        look for a moment before a sleep
@@ -49,7 +50,7 @@ struct ring_operations {
 		       int reason);
 	int (*extend)(struct petal_ring *ring,
 		      const struct petal_message *message, uint64_t for_ns);
-	int (*own)(struct petal_ring *ring, uint32_t queue);
+	int (*own)(struct petal_ring *ring, uint32_t queue, bool is_evictable);
 	int (*depths)(struct petal_ring *ring,
 		      struct petal_ring_depths *ret_depths,
 		      struct petal_queue_counts *ret_counts);
@@ -110,10 +111,20 @@ int ring_local_release(struct petal_ring *ring,
 		       int reason);
 int ring_local_extend(struct petal_ring *ring,
 		      const struct petal_message *message, uint64_t for_ns);
-int ring_local_own(struct petal_ring *ring, uint32_t queue);
+int ring_local_own(struct petal_ring *ring, uint32_t queue, bool is_evictable);
 int ring_local_depths(struct petal_ring *ring,
 		      struct petal_ring_depths *ret_depths,
 		      struct petal_queue_counts *ret_counts);
+
+/* Whether this opening has become the owner of a queue. It may have lost the queue since. */
+static inline bool ring_has_owned(const struct petal_ring *ring, uint32_t queue)
+{
+	return (ring->owned >> (queue - 1) & 1) != 0;
+}
+
+/* As petal_ring_lease(), for such a queue. */
+int ring_lease_as_owner(struct petal_ring *ring, uint32_t queue,
+			struct petal_message *ret_message);
 
 /*
  * Whether no planned end of the epoch can lose the published records before

@@ -233,6 +233,12 @@ static void catch_up(const struct petal_ring *ring)
 		lose(ring);
 }
 
+/* Each request is a heartbeat for owned queues, whose term may be only a second. */
+static uint64_t word_ns(const struct petal_far *far)
+{
+	return far->owned != 0 ? PETAL_FAR_WORD_NS / 4 : PETAL_FAR_WORD_NS;
+}
+
 /*
  * Says which level the other side has to report. Also asks for a sign of life,
  * once a second.
@@ -243,7 +249,7 @@ static int want_level(const struct petal_ring *ring, enum petal_level level)
 	struct petal_far *far = ring->far;
 	uint64_t now_ns = petal_clock_now_ns();
 
-	if (far->told == level && now_ns < far->asked_ns + PETAL_FAR_WORD_NS)
+	if (far->told == level && now_ns < far->asked_ns + word_ns(far))
 		return 0;
 	far->told = level;
 	far->asked_ns = now_ns;
@@ -371,7 +377,7 @@ static int hear(struct petal_ring *ring, enum petal_level level,
 		uint64_t deadline_ns)
 {
 	uint64_t until_ns =
-		earlier(deadline_ns, petal_clock_now_ns() + PETAL_FAR_WORD_NS);
+		earlier(deadline_ns, petal_clock_now_ns() + word_ns(ring->far));
 	struct petal_far_frame frame;
 	int err = want_level(ring, level);
 
@@ -1015,9 +1021,9 @@ static int far_extend(struct petal_ring *ring,
 	return err;
 }
 
-static int far_own(struct petal_ring *ring, uint32_t queue)
+static int far_own(struct petal_ring *ring, uint32_t queue, bool is_evictable)
 {
-	struct petal_far_ask wish = { .queue = queue };
+	struct petal_far_ask wish = { .queue = queue, .level = is_evictable };
 	struct petal_far_frame more;
 	int err = ask(ring, PETAL_FAR_OWN, &wish, &more, NULL);
 

@@ -42,6 +42,12 @@
 int petal_ring_open_here(struct petal_node *node, const char *name,
 			 struct petal_ring *ret_ring);
 
+/** petal_ring_occupy() - the function own() of petal_ring_port */
+int petal_ring_occupy(struct petal_ring *ring, uint32_t queue);
+
+/** petal_ring_heartbeat() - keep the queues that an opening of this host has occupied */
+void petal_ring_heartbeat(struct petal_ring *ring);
+
 /* A wait that can be made in several parts, while messages are put. */
 struct petal_ring_watch {
 	uint32_t queue;

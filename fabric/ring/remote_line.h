@@ -118,7 +118,7 @@ struct petal_far_ask {
 	uint64_t for_ns;
 	uint64_t session; /* with sequence: names a record */
 	uint64_t sequence;
-	uint32_t level; /* for AWAIT a petal_fate */
+	uint32_t level; /* for AWAIT a petal_fate; for OWN, 1: evictable */
 	int32_t reason; /* for RELEASE */
 };
 

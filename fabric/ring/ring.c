@@ -347,6 +347,7 @@ static int local_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
 		return -ETIMEDOUT;
 	if (until_ns > deadline_ns)
 		until_ns = deadline_ns;
+	petal_ring_heartbeat(ring);
 	is_late = petal_doorbell_wait(bell, seen, until_ns) == 1;
 	/*
 	 * Without membarrier(2), each sleep ends early for another look, and

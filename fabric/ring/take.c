@@ -179,7 +179,10 @@ int petal_ring_follow(struct petal_ring *ring,
 static int take_now(struct petal_ring *ring, uint32_t queue,
 		    struct petal_message *ret_message)
 {
-	int err = petal_ring_lease(ring, queue, ring->owner, ret_message);
+	int err = ring_has_owned(ring, queue)
+			  ? ring_lease_as_owner(ring, queue, ret_message)
+			  : petal_ring_lease(ring, queue, ring->owner,
+					     ret_message);
 
 	if (err == 0)
 		ring_copy(ring, ret_message);
@@ -294,18 +297,6 @@ int petal_ring_extend(struct petal_ring *ring,
 	return ring_operations(ring)->extend(ring, message, for_ns);
 }
 
-int ring_local_own(struct petal_ring *ring, uint32_t queue)
-{
-	return petal_queue_own(&ring->log.queues[queue - 1], ring->owner);
-}
-
-int petal_ring_own(struct petal_ring *ring, uint32_t queue)
-{
-	if (queue == 0 || queue > ring->log.geometry.queue_count)
-		return -EINVAL;
-	return ring_operations(ring)->own(ring, queue);
-}
-
 int ring_local_depths(struct petal_ring *ring,
 		      struct petal_ring_depths *ret_depths,
 		      struct petal_queue_counts *ret_counts)
@@ -377,7 +368,7 @@ static int port_release(void *self, const struct petal_message *message,
 
 static int port_own(void *self, uint32_t queue)
 {
-	return petal_ring_own(self, queue);
+	return petal_ring_occupy(self, queue);
 }
 
 const struct petal_port petal_ring_port = {

@@ -65,6 +65,7 @@ struct shared {
 	_Atomic pid_t clerk;         /* at work */
 	_Atomic uint64_t refused;    /* others, who would be it */
 	_Atomic uint64_t late;       /* records of who had been it: refused */
+	_Atomic uint64_t fenced;     /* clerks that have lost their queues */
 	_Atomic enum stop stop;
 };
 
@@ -73,7 +74,9 @@ static struct shared *shared;
 /* It is found again; what else ends somebody's work has to be seen. */
 static void leave(struct petal_node *node, struct petal_ring *ring, int err)
 {
-	if (err != -PETAL_EUNKNOWN)
+	if (err == -EPERM)
+		atomic_fetch_add(&shared->fenced, 1);
+	else if (err != -PETAL_EUNKNOWN)
 		fprintf(stderr, "clerks: begins again: %s\n",
 			petal_strerror(err));
 	petal_ring_close(ring);
@@ -339,48 +342,20 @@ static pid_t stop(enum stop where)
 	return pid;
 }
 
-/* Of the clerk's queue. */
-static struct petal_queue_counts look(struct petal_ring *ring)
+/* A standby follows after one lease of the events, and the old clerk's messages count once. */
+static void clerk_that_is_stopped_is_followed(void)
 {
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
-	struct petal_ring_depths depths;
+	pid_t first = stop(WITH_MESSAGES);
 
-	must("cannot look", petal_ring_depths(ring, &depths, counts));
-	return counts[OPERATIONS - 1];
-}
-
-/*
- * Its leases have ended by the time that it goes on, so what comes of them is
- * refused; but nobody else has become the clerk.
- */
-static void clerk_that_is_stopped_stays_it(void)
-{
-	uint64_t end_ns = after(WAIT_NS);
-	struct petal_queue_counts before;
-	struct petal_node node;
-	struct petal_ring ring;
-	pid_t first;
-
-	find(RING, &node, &ring);
-	before = look(&ring);
-	first = stop(WITH_MESSAGES);
-	while (look(&ring).expired == before.expired) {
-		must("its leases do not end",
-		     petal_clock_now_ns() < end_ns ? 0 : -ETIMEDOUT);
-		poll(NULL, 0, 10);
-	}
-	refuse_others();
-	kill(first, SIGCONT);
 	go_on(STEP);
+	kill(first, SIGCONT);
+	await("it is not fenced", &shared->fenced, 1);
 	refuse_others();
-	must("another one is the clerk",
-	     atomic_load(&shared->clerk) == first ? 0 : -EPROTO);
-	must("its acknowledgement is not refused",
-	     look(&ring).stale > before.stale ? 0 : -EPROTO);
-	printf("stopped with messages: nobody follows, what came of them is "
-	       "refused\n");
-	petal_ring_close(&ring);
-	petal_node_detach(&node);
+	go_on(STEP);
+	must("it is the clerk again",
+	     atomic_load(&shared->clerk) != first ? 0 : -EPROTO);
+	printf("stopped with messages: another one follows, the old one is "
+	       "fenced\n");
 }
 
 /* The ring goes on without it, in another epoch, where another one is the clerk. */
@@ -509,7 +484,7 @@ int main(int argc, char **argv)
 		workers[i] = start(work);
 	customer = start(order);
 	go_on(STEP);
-	clerk_that_is_stopped_stays_it();
+	clerk_that_is_stopped_is_followed();
 	clerk_that_holds_all_back_is_followed();
 	last_ones_go_on(workers);
 	must("waitpid", waitpid(customer, &status, 0) < 0 ? -errno : 0);
