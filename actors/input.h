@@ -29,11 +29,16 @@ extern "C" {
  *
  * The input ends with its actor, or after petal_sched_end() for its own address. If the actor has a
  * name in a supervision tree, the input outlives restarts, and repeats the messages that were not
- * handled. An error of the channel, such as -EIDRM, also ends it, and is the reason that its
- * monitors get.
+ * handled, in their order. An error of the channel, such as -EIDRM, also ends it, and is the reason
+ * that its monitors get.
+ *
+ * Backpressure: while callers have not taken so many long answers that the channel has no room for
+ * another (-ENOBUFS), the input keeps that answer until there is room, or until its deadline. Short
+ * answers go on meanwhile, and the wait takes no CPU.
  *
  * Crash: when the input or its process ends, unconfirmed messages and unanswered requests stay in
- * the channel for the next reader. The actor's end and petal_sched_close() lose no answer.
+ * the channel for the next reader. The actor's end and petal_sched_close() lose no answer, except
+ * that the close leaves a request unanswered if the channel has no room for its answer.
  *
  * All of this is new in 0.4.0.
  */

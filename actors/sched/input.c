@@ -6,6 +6,11 @@
  *
  * Any message makes it take a step. While the channel is empty, it waits for the descriptor. No
  * descriptor reports a dead writer, so the scheduler's chores also send it a message.
+ *
+ * Order: a restarted actor first gets what has come back from its predecessor, oldest first.
+ *
+ * An answer for which the channel has no room stays in its letter, and the input goes on with
+ * others. The descriptor also reports room.
  */
 #include "actors/input.h"
 
@@ -15,20 +20,25 @@
 
 #include "actors/sched/buffer.h"
 #include "rings/channel/far.h"
+#include "rings/channel/serve.h"
 
 #define REQUESTS_MAX 1024u
 #define STEP_MESSAGES 64u
+#define TICK_NS PETAL_MS(1) /* between two looks for a successor */
 
 /* Only a STEP may wait for room, because handling it twice does no harm. */
-enum { STEP = 1, READY };
+enum { CHORE, STEP, READY, TICK };
 
 /* A message that is not finished in the channel. */
 struct sched_item {
 	struct petal_channel_message message;
+	uint64_t number; /* in the order of arrival */
+	const struct sched_buffer
+		*out;     /* letters still have its bytes; NULL: none */
 	uint32_t request; /* whose answer is awaited; 0: none */
 	bool is_used;
-	bool is_out; /* letters still have its bytes */
-	bool is_due; /* it has to be sent */
+	bool is_parked; /* its answer waits for room */
+	bool is_due;    /* it has to be sent */
 };
 
 struct sched_input {
@@ -38,9 +48,15 @@ struct sched_input {
 	int fd;
 	struct petal_address self, to;
 	struct petal_address monitored; /* 0: no actor */
+	struct petal_address last;      /* has got the latest message */
+	/* Answers in a circle. Each has the index of its item in "request". */
+	struct petal_letter *parked;
+	uint64_t arrived;
 	uint32_t type;
 	bool is_server;
+	bool has_tick;    /* in a timer */
 	bool is_watching; /* its descriptor */
+	bool is_armed;    /* this step has found the channel empty */
 	bool has_step;    /* in its inbox */
 	bool is_ending;
 	int reason;
@@ -54,7 +70,8 @@ struct sched_input {
 
 static void settle(struct sched_input *input, struct sched_item *item)
 {
-	if (item->is_out || item->is_due || item->request != 0)
+	if (item->out != NULL || item->is_due || item->is_parked ||
+	    item->request != 0)
 		return;
 	petal_channel_release(input->channel, item->message.id);
 	item->is_used = false;
@@ -75,35 +92,84 @@ static void hear_return(struct sched_input *input,
 	uint32_t fates = petal_load(&buffer->fates, PETAL_RELAXED);
 	struct sched_item *item = buffer->input.item;
 
-	item->is_out = false;
+	item->out = NULL;
 	input->out--;
 	if (fates & FATE_UNDELIVERED &&
 	    (!input->is_server || item->request != 0)) {
 		item->is_due = true;
 		input->due++;
 	}
-	if (fates != 0)
+	if (fates & (FATE_UNDELIVERED | FATE_FAILED))
 		give_up(input, item);
 	settle(input, item);
 }
 
-/* Return: 0, or PETAL_ACTOR_LATER until callers have taken some long answers. */
-static int hear_answer(struct sched_input *input, const struct petal_mail *mail)
+/* Return: false: the channel has no room for the answer at the moment. */
+static bool try_answer(struct sched_input *input, const struct sched_item *item,
+		       const struct petal_letter *answer)
+{
+	const struct petal_mail mail = sched_message_in(answer);
+
+	return petal_channel_answer_kept(input->channel, item->message.id,
+					 mail.bytes, mail.length) != -ENOBUFS;
+}
+
+/* Return: whether the input keeps the letter. */
+static bool hear_answer(struct sched_input *input, struct petal_letter *answer)
 {
 	struct sched_item *item = input->items;
 
 	while (item < input->items + input->top &&
-	       item->request != mail->request)
+	       item->request != answer->request)
 		item++;
 	if (item == input->items + input->top)
-		return 0;
-	if (mail->type != PETAL_SCHED_TIMEOUT &&
-	    petal_channel_answer_kept(input->channel, item->message.id,
-				      mail->bytes, mail->length) == -ENOBUFS)
-		return PETAL_ACTOR_LATER;
+		return false;
 	item->request = 0;
-	settle(input, item);
-	return 0;
+	item->is_parked = answer->type != PETAL_SCHED_TIMEOUT &&
+			  !try_answer(input, item, answer);
+	if (!item->is_parked) {
+		settle(input, item);
+		return false;
+	}
+	answer->request = (uint32_t)(item - input->items);
+	petal_letter_chain(&input->parked, answer);
+	return true;
+}
+
+static bool has_expired(const struct sched_input *input,
+			const struct sched_item *item)
+{
+	return petal_far_time_left_ns(input->channel, item->message.id) == 0;
+}
+
+/*
+ * Passes on the oldest parked answers, as far as there is room. @is_thorough: also drop the expired
+ * ones behind them. Return: whether any has left.
+ */
+static bool unpark(struct thread *t, struct sched_input *input,
+		   bool is_thorough)
+{
+	struct petal_letter *before = input->parked, *newest = before;
+	bool is_full = false, has_left = false;
+
+	for (bool is_last = before == NULL;
+	     !is_last && (!is_full || is_thorough);) {
+		struct petal_letter *answer = before->next;
+		struct sched_item *item = &input->items[answer->request];
+
+		is_last = answer == newest;
+		if (!has_expired(input, item) &&
+		    (is_full || !try_answer(input, item, answer))) {
+			is_full = true;
+			before = answer;
+			continue;
+		}
+		drop_letter(t, petal_letter_unchain(&input->parked, before));
+		item->is_parked = false;
+		settle(input, item);
+		has_left = true;
+	}
+	return has_left;
 }
 
 static bool is_gone(const struct sched_input *input)
@@ -121,7 +187,7 @@ static void hear_end(struct sched_input *input)
 	for (uint32_t i = input->top; i-- > 0 && !is_gone(input);) {
 		struct sched_item *item = &input->items[i];
 
-		if (item->request != 0 && !item->is_out) {
+		if (item->request != 0 && item->out == NULL) {
 			give_up(input, item);
 			settle(input, item);
 		}
@@ -129,6 +195,32 @@ static void hear_end(struct sched_input *input)
 }
 
 /* ---- steps ---- */
+
+/* Whether an earlier actor's inbox still has messages, which may come back. */
+static bool awaits_returns(const struct sched_input *input)
+{
+	for (uint32_t i = 0; i < input->top; i++) {
+		const struct sched_buffer *out = input->items[i].out;
+
+		if (out != NULL &&
+		    !(petal_load(&out->fates, PETAL_RELAXED) & FATE_FORWARDED))
+			return true;
+	}
+	return false;
+}
+
+/* Return: 0; -ESRCH: the actor has ended for good; -EINPROGRESS: it is restarting. */
+static int find_actor(struct sched_input *input)
+{
+	struct petal_address to = input->to;
+
+	if (reach(input->sched, &to) == NULL)
+		return is_gone(input) ? -ESRCH : -EINPROGRESS;
+	if (!petal_address_equal(to, input->last) && awaits_returns(input))
+		return -EINPROGRESS;
+	input->last = to;
+	return 0;
+}
 
 static int send_item(struct sched_input *input, struct sched_item *item)
 {
@@ -144,23 +236,38 @@ static int send_item(struct sched_input *input, struct sched_item *item)
 	share.buffer->input.item = item;
 	err = input->is_server
 		      ? sched_ask_share(
-				t, input->to, input->type, &share,
+				t, input->last, input->type, &share,
 				sizeof(share),
 				petal_far_time_left_ns(input->channel,
 						       item->message.id),
 				&item->request)
-		      : sched_send(input->sched, input->to, input->type, &share,
-				   sizeof(share), true);
+		      : sched_send(input->sched, input->last, input->type,
+				   &share, sizeof(share), true);
 	if (err < 0) {
 		sched_buffer_free(t, share.buffer);
-		return err;
+		return err == -ESRCH ? -EAGAIN : err;
 	}
 	item->is_due = false;
-	item->is_out = true;
+	item->out = share.buffer;
 	input->due--;
 	input->out++;
 	sched_buffer_drop(t, share.buffer);
 	return 0;
+}
+
+static struct sched_item *oldest_due(struct sched_input *input)
+{
+	struct sched_item *oldest = NULL;
+
+	for (uint32_t i = 0, left = input->due; left > 0; i++) {
+		struct sched_item *item = &input->items[i];
+
+		left -= item->is_due;
+		if (item->is_due &&
+		    (oldest == NULL || item->number < oldest->number))
+			oldest = item;
+	}
+	return oldest;
 }
 
 /* Return: 0; -ETIMEDOUT: the channel is empty; -EBUSY: all items are used; or its error. */
@@ -169,20 +276,22 @@ static int next_item(struct sched_input *input, struct sched_item **ret_item)
 	struct sched_item *item = input->items;
 	int err;
 
-	while (item < input->items + input->top &&
-	       (input->due > 0 ? !item->is_due : item->is_used))
+	if (input->due > 0) {
+		*ret_item = oldest_due(input);
+		return 0;
+	}
+	while (item < input->items + input->top && item->is_used)
 		item++;
 	if (item == input->items + input->most)
 		return -EBUSY;
 	*ret_item = item;
-	if (input->due > 0)
-		return 0;
 	err = petal_channel_next(input->channel, &item->message, 0);
 	if (err == 0 && input->is_server)
 		err = petal_channel_keep(input->channel, &item->message);
 	if (err < 0)
 		return err;
 	item->is_used = item->is_due = true;
+	item->number = input->arrived++;
 	input->due++;
 	input->top += item == input->items + input->top;
 	return 0;
@@ -196,6 +305,16 @@ static int await_channel(struct sched_input *input)
 					      READY);
 
 	input->is_watching = err == 0;
+	return err;
+}
+
+static int await_tick(struct sched_input *input)
+{
+	int err = input->has_tick ? 0
+				  : petal_sched_after(input->sched, TICK_NS,
+						      TICK, NULL, 0);
+
+	input->has_tick = err == 0;
 	return err;
 }
 
@@ -215,20 +334,41 @@ static int monitor(struct sched_input *input)
 /* Return: 0: nothing is left to do; -EAGAIN: take another step; or why the input ends. */
 static int step(struct sched_input *input, unsigned *sent)
 {
-	int err = is_gone(input) ? -ESRCH : monitor(input);
 	struct sched_item *item = NULL;
+	int err = find_actor(input);
 
+	if (err == -EINPROGRESS)
+		return await_tick(input);
+	if (err == 0)
+		err = monitor(input);
 	for (; err == 0 && *sent < STEP_MESSAGES; *sent += err == 0) {
 		err = next_item(input, &item);
 		if (err == 0)
 			err = send_item(input, item);
 	}
-	if (err == -ETIMEDOUT)
+	input->is_armed = err == -ETIMEDOUT;
+	if (input->is_armed)
 		return await_channel(input);
 	/* The chores repeat a step that has found no memory. */
 	if (err == -EBUSY || err == -ENOMEM)
 		return 0;
 	return err == 0 ? -EAGAIN : err;
+}
+
+/* Arming uses up wake-ups, so this comes last. Return: whether a free item allows another step. */
+static bool await_room(struct sched_input *input, bool is_thorough)
+{
+	bool has_left;
+
+	channel_server_want_room(input->channel, true);
+	if (!input->is_armed)
+		channel_server_arm(input->channel);
+	has_left = unpark(sched_thread, input, is_thorough);
+	if (input->parked == NULL)
+		channel_server_want_room(input->channel, false);
+	else
+		await_channel(input);
+	return has_left && !input->is_armed && !input->is_ending;
 }
 
 static void remove_input(struct sched_input *input)
@@ -247,13 +387,19 @@ static void remove_input(struct sched_input *input)
 
 /*
  * The channel stays open while any letter points into it. An actor's last answers may still be in
- * the inbox, so the input also awaits the news of its end, which comes behind them.
+ * the inbox, so the input also awaits the news of its end, which comes behind them, and room for
+ * them. If only the input ends, the next server gets the requests of parked answers.
  */
 static int finish(struct sched_input *input)
 {
 	if (input->out > 0 || (input->monitored.word != 0 &&
 			       !is_there(input->sched, input->monitored)))
 		return 0;
+	if (input->parked != NULL && input->reason == 0 && is_gone(input))
+		return 0;
+	while (input->parked != NULL)
+		drop_letter(sched_thread, petal_letter_unchain(&input->parked,
+							       input->parked));
 	own_cell(sched_thread)->reason = input->reason;
 	petal_sched_unwatch(input->sched, input->fd);
 	remove_input(input);
@@ -269,6 +415,10 @@ static int go_on(struct sched_input *input, const struct petal_mail *mail)
 	unsigned sent = 0;
 	int err = input->is_ending ? 0 : step(input, &sent);
 
+	if (input->parked != NULL && await_room(input, mail->type == CHORE) &&
+	    err == 0)
+		err = -EAGAIN;
+	input->is_armed = false;
 	/* A step waits for room only if that holds up no other message. */
 	if (err == -EAGAIN && is_step && sent == 0 &&
 	    own_cell(sched_thread)->inbox.count == 0)
@@ -278,6 +428,8 @@ static int go_on(struct sched_input *input, const struct petal_mail *mail)
 	if (err == -EAGAIN && !input->has_step && may_become_step)
 		input->has_step = petal_sched_forward(input->sched, input->self,
 						      STEP) == 0;
+	if (err == -EAGAIN && !input->has_step)
+		await_tick(input);
 	if (err < 0 && err != -EAGAIN) {
 		input->is_ending = true;
 		input->reason = err == -ESRCH ? 0 : err;
@@ -289,12 +441,13 @@ static int behave(struct petal_actor *actor, void *state,
 		  const struct petal_mail *mail)
 {
 	struct sched_input *input = state;
+	struct thread *t = sched_thread;
 
 	(void)actor;
 	petal_sched_until(input->sched, 0);
 	if (mail->is_answer) {
-		if (hear_answer(input, mail) != 0)
-			return PETAL_ACTOR_LATER;
+		if (hear_answer(input, t->letter))
+			t->letter = NULL;
 	} else if (mail->type == TYPE_RETURNED) {
 		hear_return(input, mail->bytes);
 	} else if (mail->type == PETAL_SCHED_END) {
@@ -304,9 +457,11 @@ static int behave(struct petal_actor *actor, void *state,
 			hear_end(input);
 	} else if (mail->type == READY) {
 		input->is_watching = false;
+	} else if (mail->type == TICK) {
+		input->has_tick = false;
 	}
 	/* The messages of a channel belong to no trace. */
-	sched_thread->traces = false;
+	t->traces = false;
 	return go_on(input, mail);
 }
 
@@ -403,7 +558,7 @@ void sched_poll_inputs(struct petal_sched *sched)
 	pthread_mutex_lock(&sched->inputs_lock);
 	for (const struct sched_input *input = sched->inputs; input != NULL;
 	     input = input->next)
-		petal_sched_send(sched, input->self, 0, NULL, 0);
+		petal_sched_send(sched, input->self, CHORE, NULL, 0);
 	pthread_mutex_unlock(&sched->inputs_lock);
 }
 
@@ -420,13 +575,10 @@ static void drain(struct sched_input *input, struct cell *cell)
 			hear_return(input, (void *)letter->bytes);
 		} else if (letter->flags &
 			   (PETAL_LETTER_ANSWER | PETAL_LETTER_CLOSED)) {
-			struct petal_mail mail = sched_message_in(letter);
-
-			mail.type = letter->type;
-			mail.request = letter->request;
-			hear_answer(input, &mail);
+			hear_answer(input, letter);
 		}
 	}
+	unpark(&input->sched->outside, input, false);
 }
 
 void sched_close_inputs(struct petal_sched *sched)

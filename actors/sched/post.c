@@ -268,6 +268,8 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 		return err;
 	letter = t->letter;
 	t->letter = NULL;
+	if (letter->flags & PETAL_LETTER_LOAN && cell != own_cell(t))
+		sched_note_fate(letter, FATE_FORWARDED);
 	/*
 	 * Hide the letter until it is delivered. For another process it was
 	 * copied at once.

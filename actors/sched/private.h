@@ -503,8 +503,10 @@ void sched_show_loan(const struct petal_letter *letter,
 enum sched_fate {
 	FATE_UNDELIVERED = 1, /* its receiver had ended */
 	FATE_FAILED = 2,      /* its last try has crashed */
+	FATE_FORWARDED =
+		4, /* it has left its first receiver's inbox for another */
 };
-/* Tells an input why no behaviour has handled a letter, which may be any letter. */
+/* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
 /* loan.c */

@@ -45,13 +45,28 @@ uint32_t channel_caller_id(uint64_t ticket)
 	return id_of(ticket);
 }
 
+/* A server that waits for room says so in its seat: see serve.h. */
+static void buffer_free(struct petal_channel *channel, uint32_t index)
+{
+	struct channel_slot *slot = channel_slot(channel->own, index);
+	uint32_t server = (petal_load(&slot->answer_kind, PETAL_RELAXED) >> 8) %
+			  CHANNEL_SEATS;
+
+	petal_store(&slot->deadline_ns, CHANNEL_UNWANTED, PETAL_RELEASE(DRAIN));
+	petal_compiler_fence(PETAL_SEQ_CST(POLL));
+	if (channel_set_has(&channel_shared(channel)->made[CHANNEL_READERS],
+			    server) &&
+	    petal_load(&channel_seat(channel, CHANNEL_READERS, server)->full_ns,
+		       PETAL_RELAXED))
+		channel_wake(channel, &channel_shared(channel)->news, true);
+}
+
 static inline void slot_free(struct petal_channel *channel, uint32_t index)
 {
 	struct channel_caller *caller = channel->caller;
 
 	if (unlikely(caller->slots[index].has_buffer))
-		petal_store(&channel_slot(channel->own, index)->deadline_ns,
-			    CHANNEL_UNWANTED, PETAL_RELEASE(DRAIN));
+		buffer_free(channel, index);
 	caller->slots[index].has_buffer = false;
 	caller->slots[index].state = SLOT_FREE;
 	caller->used--;

@@ -221,7 +221,7 @@ struct channel_seat {
 	struct petal_u64 again;
 	struct petal_u64 expired;
 	struct petal_u64
-		full_ns; /* since when the writer finds the channel full */
+		full_ns; /* since when a writer, or a server, finds no room */
 	struct petal_u64
 		full_pos; /* how far the readers had come at its last try */
 	/* A later writer's messages follow the records before this position: see order.c. */

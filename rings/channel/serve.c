@@ -7,6 +7,9 @@
 
 #include <stdlib.h>
 
+#include "rings/channel/serve.h"
+#include "shm/barrier.h"
+
 #define IS_ANSWERED UINT64_C(1)
 
 /* | 1 | lap of the ticket, 15 bits | caller's seat, 8 bits | slot, 8 bits | */
@@ -84,6 +87,28 @@ static int buffer_claim(struct petal_channel *channel, uint32_t length)
 		err = channel_arena_claim(channel, length);
 	}
 	return err == -EAGAIN ? -ENOBUFS : err;
+}
+
+void channel_server_want_room(struct petal_channel *channel, bool wants)
+{
+	struct petal_u64 *word = &channel->seat->full_ns;
+
+	if (!wants) {
+		petal_store(word, 0, PETAL_RELAXED);
+		return;
+	}
+	if (!petal_load(word, PETAL_RELAXED)) {
+		petal_store(word,
+			    channel_coarse_ns() - channel->clock_offset_ns,
+			    PETAL_RELAXED);
+		/* Callers free a buffer and then read this word, without a fence. */
+		petal_barrier_heavy();
+	}
+}
+
+void channel_server_arm(struct petal_channel *channel)
+{
+	channel_fd_arm(channel);
 }
 
 int channel_server_claim(struct petal_channel *channel, uint32_t length,
@@ -225,19 +250,35 @@ static inline int request_give(struct petal_channel *channel,
 	return 0;
 }
 
+/* Return: the word in "takes" of the oldest orphan; 0: there is none. */
+static uint64_t orphan_find(const struct channel_way *way)
+{
+	uint64_t oldest = 0;
+
+	for (uint32_t i = 0; i < CHANNEL_SLOTS; i++) {
+		uint64_t word = petal_load(channel_take(way, i), PETAL_RELAXED);
+		uint64_t ticket = CHANNEL_TAKE_TICKET(word);
+
+		if (CHANNEL_TAKEN_BY(word) == CHANNEL_BY_NOBODY &&
+		    ticket >= CHANNEL_SLOTS && ticket % CHANNEL_SLOTS == i &&
+		    (!oldest || ticket < CHANNEL_TAKE_TICKET(oldest)))
+			oldest = word;
+	}
+	return oldest;
+}
+
 static int orphan_take(struct petal_channel *channel, struct channel_way *way,
 		       struct petal_channel_message *ret_request)
 {
 	int err = -EAGAIN;
 
 	for (uint32_t i = 0; i < CHANNEL_SLOTS && err == -EAGAIN; i++) {
-		struct petal_u64 *take = channel_take(way, way->pos + i);
-		uint64_t word = petal_load(take, PETAL_RELAXED),
+		uint64_t word = orphan_find(way),
 			 ticket = CHANNEL_TAKE_TICKET(word);
 
-		if (CHANNEL_TAKEN_BY(word) == CHANNEL_BY_NOBODY &&
-		    ticket >= CHANNEL_SLOTS &&
-		    petal_cas(take, &word,
+		if (!word)
+			break;
+		if (petal_cas(channel_take(way, ticket), &word,
 			      CHANNEL_TAKE(ticket, channel->index + 1),
 			      PETAL_ACQUIRE(TAKE)))
 			err = request_give(channel, way, ticket, true,

@@ -324,6 +324,165 @@ static void restart__the_successor_gets_the_next_requests(void **state)
 	end(channel);
 }
 
+#define ORDERED 200u
+
+static uint32_t order[ORDERED];
+
+/* The first message of each life waits, so that later ones pile up behind it. */
+static int note_order(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	uint32_t word, *tries = state;
+
+	(void)actor;
+	if (++*tries < 20)
+		return PETAL_ACTOR_LATER;
+	memcpy(&word, mail->bytes, sizeof(word));
+	order[seen.count++] = word;
+	return word % 10 == 9 ? -EIO : answer(mail, word);
+}
+
+static void restart__repeats_requests_in_their_order(void **state)
+{
+	static struct petal_troupe_child child = {
+		.name = "server",
+		.actor = { .behave = note_order,
+			   .state_bytes = sizeof(uint32_t) },
+		.restart = { .restarts_max = ORDERED / 10,
+			     .window_ns = PETAL_S(60),
+			     .backoff_ns = PETAL_MS(1),
+			     .backoff_max_ns = PETAL_MS(1) },
+	};
+	static const struct petal_troupe_options troupe = {
+		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
+		.child_count = 1,
+		.children = &child,
+	};
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
+	struct petal_channel_message result;
+	struct petal_address address;
+	uint32_t id;
+
+	(void)state;
+	assert_ok(petal_troupe_spawn(sched, &troupe, &address));
+	await_quiet();
+	assert_ok(petal_sched_find(sched, "server", &address));
+	for (uint32_t i = 0; i < ORDERED; i++)
+		assert_ok(petal_channel_ask(channel, &i, sizeof(i), LONG_NS,
+					    PETAL_CHANNEL_FOREVER, &id));
+	listen_as(PETAL_CHANNEL_SERVE, address);
+	for (uint32_t i = 0; i < ORDERED; i++)
+		assert_true(petal_channel_next(channel, &result, LONG_NS) !=
+			    -ETIMEDOUT);
+	for (uint32_t i = 0; i < ORDERED; i++)
+		assert_int_equal(order[i], i);
+	end(channel);
+}
+
+/* The requests lie at the end and at the beginning of the caller's slots. */
+static void end__leaves_the_requests_to_the_next_input_in_order(void **state)
+{
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL), *server;
+	struct petal_channel_message message;
+	uint32_t id, first = PETAL_CHANNEL_REQUESTS_MAX - 4;
+
+	(void)state;
+	assert_ok(petal_channel_open("in", PETAL_CHANNEL_SERVE, NULL, &server));
+	for (uint32_t i = 0; i < first + 8; i++) {
+		assert_ok(petal_channel_ask(channel, &i, sizeof(i), LONG_NS,
+					    PETAL_CHANNEL_FOREVER, &id));
+		assert_ok(petal_channel_next(server, &message, LONG_NS));
+		if (i >= first) {
+			assert_ok(petal_channel_keep(server, &message));
+			continue;
+		}
+		assert_ok(petal_channel_reply(server, message.id, "", 0));
+		assert_ok(petal_channel_next(channel, &message, LONG_NS));
+	}
+	petal_channel_abort(server);
+	seen.count = first;
+	listen_as(PETAL_CHANNEL_SERVE, spawn(serve, NULL, 0));
+	for (uint32_t i = 0; i < 8; i++)
+		assert_ok(petal_channel_next(channel, &message, LONG_NS));
+	assert_int_equal(seen.wrong, 0);
+	end(channel);
+}
+
+#define LONG_BYTES 40000u
+
+static int answer_as_long_as_asked(struct petal_actor *actor, void *state,
+				   const struct petal_mail *mail)
+{
+	static const char bytes[LONG_BYTES];
+	uint32_t length;
+
+	(void)actor, (void)state;
+	memcpy(&length, mail->bytes, sizeof(length));
+	assert_ok(petal_sched_answer(sched, mail->from, mail->request, DATA,
+				     bytes, length));
+	return sem_post(&heard);
+}
+
+/* The server's arena has room for one long answer, and the caller takes none yet. */
+static struct petal_channel *begin_crowded(uint32_t count,
+					   struct petal_address *ret_input)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .flags = PETAL_CHANNEL_FIXED,
+						   .arena_bytes = 65536 };
+	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
+	uint32_t length = LONG_BYTES, id;
+
+	assert_ok(petal_sched_listen(sched, "in", PETAL_CHANNEL_SERVE, &setup,
+				     spawn(answer_as_long_as_asked, NULL, 0),
+				     DATA, ret_input));
+	for (uint32_t i = 0; i < count; i++) {
+		assert_ok(petal_channel_ask(channel, &length, sizeof(length),
+					    LONG_NS, PETAL_CHANNEL_FOREVER,
+					    &id));
+		await_heard();
+	}
+	return channel;
+}
+
+static void full__arena_lets_the_input_sleep_and_others_go_on(void **state)
+{
+	struct petal_channel *channel = begin_crowded(200, NULL), *other;
+	struct petal_channel_message result;
+	uint64_t got, begun_ns;
+
+	(void)state;
+	assert_ok(petal_sched_wait(sched, petal_clock_now_ns() + PETAL_S(10)));
+	assert_ok(petal_channel_open("in", PETAL_CHANNEL_CALL, NULL, &other));
+	assert_ok(call(other, sizeof(got), &got));
+	await_heard();
+	/* If only the chores woke the input, this would take 100 s. */
+	begun_ns = petal_clock_now_ns();
+	for (uint32_t i = 0; i < 200; i++) {
+		assert_ok(petal_channel_next(channel, &result, LONG_NS));
+		assert_int_equal(result.length, LONG_BYTES);
+	}
+	assert_in_range(petal_clock_now_ns() - begun_ns, 0, PETAL_S(40));
+	petal_channel_close(other);
+	end(channel);
+}
+
+static void full__arena_does_not_hold_up_the_end(void **state)
+{
+	struct petal_address input;
+	struct petal_channel *channel = begin_crowded(3, &input);
+	struct petal_channel_message result;
+
+	(void)state;
+	watch_end(input);
+	assert_ok(petal_sched_end(sched, input));
+	await_heard();
+	listen_as(PETAL_CHANNEL_SERVE, spawn(work, NULL, 0));
+	for (uint32_t i = 0; i < 3; i++)
+		assert_ok(petal_channel_next(channel, &result, LONG_NS));
+	end(channel);
+}
+
 /* The input's own inbox must never be full, or it could exceed that of the actor. */
 #define HOLDS 64u
 
@@ -468,6 +627,12 @@ int main(void)
 		cmocka_unit_test(
 			end__of_the_actor_leaves_the_rest_in_the_channel),
 		cmocka_unit_test(restart__the_successor_gets_the_next_requests),
+		cmocka_unit_test(restart__repeats_requests_in_their_order),
+		cmocka_unit_test(
+			end__leaves_the_requests_to_the_next_input_in_order),
+		cmocka_unit_test(
+			full__arena_lets_the_input_sleep_and_others_go_on),
+		cmocka_unit_test(full__arena_does_not_hold_up_the_end),
 		cmocka_unit_test(end__of_the_actor_loses_none_of_its_answers),
 		cmocka_unit_test(close__passes_on_the_answers_that_were_given),
 		cmocka_unit_test(
