@@ -177,7 +177,7 @@ static void follow(struct daemon *d)
 	if (looked || !petal_poll_is_on(&d->poll))
 		return;
 	d->node.counts.looks++;
-	petal_turn_begin(&d->turn, us == PETAL_CONFIG_POLL_AUTO);
+	petal_yield_begin(&d->yield, us == PETAL_CONFIG_POLL_AUTO);
 }
 
 /*
@@ -194,7 +194,7 @@ static int look_out(struct daemon *d)
 
 	/* The time has to be asked in each round, or the look-out never ends. */
 	while (petal_poll_goes_on(&d->poll, d->node.config.poll_us,
-				  d->node.now_ns, petal_turn_yield(&d->turn)) &&
+				  d->node.now_ns, petal_yield_cpu(&d->yield)) &&
 	       !more && heard < 2 && count == 0 && d->node.now_ns < end_ns) {
 		d->node.now_ns = petal_clock_now_ns();
 		heard = daemon_messages_poll(&d->node);

@@ -8,7 +8,7 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
-#include "fabric/config/turn.h"
+#include "fabric/config/yield.h"
 #include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
 #include "fabric/front/seed.h"
@@ -174,7 +174,7 @@ struct daemon {
 	int spare_fd;          /* closed when no other descriptor is left */
 	unsigned programs_max; /* as many as the descriptors allow */
 	struct petal_poll poll;
-	struct petal_turn turn;
+	struct petal_yield yield;
 	uint64_t progress; /* of all rings, at the last look */
 	struct daemon_stock stock;
 	struct petal_segment trail; /* of the journal; the keeper has it */

@@ -20,7 +20,7 @@
  * poll_us of petald.conf(5) says for how long. With a number the thread always looks for that
  * time. By default, auto, it looks only where that pays:
  *
- *  - The look-out ends at once when another thread wants the CPU (fabric/config/turn.h).
+ *  - The look-out ends at once when another thread wants the CPU (fabric/config/yield.h).
  *  - After a look-out without an event, or one that ended for others, there is a pause. The
  *    thread sleeps at once until the pause is over. Each such look-out doubles the pause, up
  *    to PETAL_POLL_PAUSE_MAX_NS, and each look-out with an event halves it.

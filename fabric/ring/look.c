@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/config/turn.h"
+#include "fabric/config/yield.h"
 #include "fabric/protocol/poll.h"
 #include "fabric/ring/private.h"
 
 /* A thread has one for all its rings, because it has one CPU. */
 static _Thread_local struct {
 	struct petal_poll poll;
-	struct petal_turn turn;
+	struct petal_yield yield;
 } own;
 
 /*
@@ -28,7 +28,7 @@ void ring_look_begin(const struct petal_ring *ring)
 
 	petal_poll_begin(&own.poll, us, us == 0 ? 0 : petal_clock_now_ns());
 	if (petal_poll_is_on(&own.poll))
-		petal_turn_begin(&own.turn, us == PETAL_CONFIG_POLL_AUTO);
+		petal_yield_begin(&own.yield, us == PETAL_CONFIG_POLL_AUTO);
 }
 
 bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
@@ -38,7 +38,7 @@ bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
 
 	if (!petal_poll_is_on(&own.poll))
 		return false;
-	is_wanted = petal_turn_yield(&own.turn);
+	is_wanted = petal_yield_cpu(&own.yield);
 	now_ns = petal_clock_now_ns();
 	return now_ns < deadline_ns &&
 	       petal_poll_goes_on(&own.poll, poll_us(ring), now_ns, is_wanted);

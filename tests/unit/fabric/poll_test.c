@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How long a thread looks for its next event before it sleeps, by fabric/protocol/poll.h; and
- * how it learns that others want its CPU, by fabric/config/turn.h. With real petalds:
+ * how it learns that others want its CPU, by fabric/config/yield.h. With real petalds:
  * system/polls.sh.
  */
 #include <pthread.h>
 #include <sched.h>
 
-#include "fabric/config/turn.h"
+#include "fabric/config/yield.h"
 #include "fabric/protocol/poll.h"
 #include "shm/atomic.h"
 #include "tests/check.h"
@@ -151,10 +151,10 @@ static void *stay(void *arg)
 	return NULL;
 }
 
-static void turn__knows_of_a_thread_on_the_same_cpu(void **state)
+static void yield__knows_of_a_thread_on_the_same_cpu(void **state)
 {
 	struct neighbour neighbour = { 0 };
-	struct petal_turn turn;
+	struct petal_yield yield;
 	unsigned taken = 0;
 	cpu_set_t before, one;
 
@@ -165,20 +165,20 @@ static void turn__knows_of_a_thread_on_the_same_cpu(void **state)
 	assert_int_equal(sched_setaffinity(0, sizeof(one), &one), 0);
 	assert_int_equal(
 		pthread_create(&neighbour.thread, NULL, stay, &neighbour), 0);
-	petal_turn_begin(&turn, true);
+	petal_yield_begin(&yield, true);
 	for (unsigned i = 0; i < 1000; i++)
-		taken += petal_turn_yield(&turn);
+		taken += petal_yield_cpu(&yield);
 	petal_store(&neighbour.ends, 1, PETAL_RELAXED);
 	assert_int_equal(pthread_join(neighbour.thread, NULL), 0);
 	assert_in_range(taken, 100, 1000);
 	/* Now there may be others, but not each time. */
 	taken = 0;
-	petal_turn_begin(&turn, true);
+	petal_yield_begin(&yield, true);
 	for (unsigned i = 0; i < 10000; i++)
-		taken += petal_turn_yield(&turn);
+		taken += petal_yield_cpu(&yield);
 	assert_in_range(taken, 0, 9999);
-	petal_turn_begin(&turn, false);
-	assert_false(petal_turn_yield(&turn));
+	petal_yield_begin(&yield, false);
+	assert_false(petal_yield_cpu(&yield));
 	assert_int_equal(sched_setaffinity(0, sizeof(before), &before), 0);
 }
 
@@ -192,7 +192,7 @@ int main(void)
 		cmocka_unit_test(auto__goes_on_while_events_follow_each_other),
 		cmocka_unit_test(auto__soon_sleeps_where_looking_is_in_vain),
 		cmocka_unit_test(auto__looks_again_once_it_pays),
-		cmocka_unit_test(turn__knows_of_a_thread_on_the_same_cpu),
+		cmocka_unit_test(yield__knows_of_a_thread_on_the_same_cpu),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
