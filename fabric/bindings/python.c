@@ -12,8 +12,7 @@
  * Invariant: the holder of a lock calls no function of Python. So a thread may keep the GIL while
  * it waits for a lock.
  */
-#define PY_SSIZE_T_CLEAN
-#include <Python.h>
+#include "fabric/bindings/python_module.h"
 
 #include <errno.h>
 #include <linux/futex.h>
@@ -34,8 +33,6 @@
 /* For the main thread: a signal that comes just before a sleep does not end it. */
 #define SLEEP_NS PETAL_MS(500)
 #define GIVE_BACK_NS PETAL_S(10)
-
-#define FUNCTION(function) ((PyCFunction)(void (*)(void))(function))
 
 struct taken {
 	const char *data, *name; /* behind the last struct taken of the call */
@@ -107,26 +104,6 @@ static void lock(struct handle *handle)
 static void unlock(struct handle *handle)
 {
 	pthread_mutex_unlock(&handle->lock);
-}
-
-static void free_object(void *object)
-{
-	PyObject *type = (PyObject *)Py_TYPE((PyObject *)object);
-
-	PyObject_Free(object);
-	Py_DECREF(type);
-}
-
-/* The package turns this into its own exceptions. */
-static PyObject *refuse(int err, const char *why)
-{
-	PyObject *arguments =
-		Py_BuildValue("iN", -err, PyUnicode_DecodeFSDefault(why));
-
-	if (arguments != NULL)
-		PyErr_SetObject(PyExc_OSError, arguments);
-	Py_XDECREF(arguments);
-	return NULL;
 }
 
 static PyObject *refuse_closed(void)
@@ -772,11 +749,8 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 	if (!PyArg_ParseTuple(arguments, "yzzzz", &address, &options.key_id,
 			      &options.key_secret, &options.ca_file, &level))
 		return NULL;
-	if (level != NULL && petal_level_parse(level, &options.level) < 0)
-		return PyErr_Format(
-			PyExc_ValueError,
-			"the level is '%s', expected local, mem2, mem3, disk2 or disk3",
-			level);
+	if (!read_level(level, &options.level))
+		return NULL;
 	handle = (struct handle *)PyType_GenericAlloc(type, 0);
 	if (handle == NULL)
 		return NULL;
@@ -923,34 +897,23 @@ static struct PyModuleDef definition = {
 	.m_methods = functions,
 };
 
-static bool add_constants(PyObject *module)
-{
-	static const struct {
-		const char *name;
-		long value;
-	} constants[] = {
-		{ "BLOCKING", PETAL_CLIENT_BLOCKING },
-		{ "FORWARD", PETAL_CLIENT_FORWARD },
-		{ "TAKE", PETAL_CLIENT_TAKE },
-		{ "READ", PETAL_CLIENT_READ },
-		{ "EXTEND", PETAL_CLIENT_EXTEND },
-		{ "RELEASE", PETAL_CLIENT_RELEASE },
-		{ "DRAIN", PETAL_CLIENT_DRAIN },
-		{ "LOOK", PETAL_CLIENT_LOOK },
-		{ "ASK", PETAL_CLIENT_ASK },
-		{ "OWN", PETAL_CLIENT_OWN },
-		{ "DISOWN", PETAL_CLIENT_DISOWN },
-		{ "RECEIPTS_MAX", PETAL_CLIENT_RECEIPTS_MAX },
-		{ "OUTPUTS_MAX", PETAL_CLIENT_OUTPUTS_MAX },
-		{ "TAKE_MAX", PETAL_CLIENT_TAKE_MAX },
-	};
-
-	for (size_t i = 0; i < sizeof(constants) / sizeof(constants[0]); i++)
-		if (PyModule_AddIntConstant(module, constants[i].name,
-					    constants[i].value))
-			return false;
-	return true;
-}
+static const struct constant constants[] = {
+	{ "BLOCKING", PETAL_CLIENT_BLOCKING },
+	{ "FORWARD", PETAL_CLIENT_FORWARD },
+	{ "TAKE", PETAL_CLIENT_TAKE },
+	{ "READ", PETAL_CLIENT_READ },
+	{ "EXTEND", PETAL_CLIENT_EXTEND },
+	{ "RELEASE", PETAL_CLIENT_RELEASE },
+	{ "DRAIN", PETAL_CLIENT_DRAIN },
+	{ "LOOK", PETAL_CLIENT_LOOK },
+	{ "ASK", PETAL_CLIENT_ASK },
+	{ "OWN", PETAL_CLIENT_OWN },
+	{ "DISOWN", PETAL_CLIENT_DISOWN },
+	{ "RECEIPTS_MAX", PETAL_CLIENT_RECEIPTS_MAX },
+	{ "OUTPUTS_MAX", PETAL_CLIENT_OUTPUTS_MAX },
+	{ "TAKE_MAX", PETAL_CLIENT_TAKE_MAX },
+	{ 0 },
+};
 
 static void watch_process(void)
 {
@@ -963,16 +926,13 @@ PyMODINIT_FUNC PyInit__queues(void);
 PyMODINIT_FUNC PyInit__queues(void)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	PyObject *module = PyModule_Create(&definition);
-	PyObject *handle_type = PyType_FromSpec(&handle_spec);
+	PyObject *module = make_module(&definition, &handle_spec, constants);
 
+	if (module == NULL)
+		return NULL;
 	pthread_once(&once, watch_process);
 	call_type = (PyTypeObject *)PyType_FromSpec(&call_spec);
-	if (module == NULL || handle_type == NULL || call_type == NULL ||
-	    !add_constants(module) ||
-	    PyModule_AddType(module, (PyTypeObject *)handle_type) ||
-	    PyModule_AddType(module, call_type))
+	if (call_type == NULL || PyModule_AddType(module, call_type))
 		Py_CLEAR(module);
-	Py_XDECREF(handle_type);
 	return module;
 }

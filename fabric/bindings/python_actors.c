@@ -6,8 +6,7 @@
  * lets one thread at a time use a handle. A turn's results arrive as one tuple when its method has
  * returned, so a failed method has left nothing behind.
  */
-#define PY_SSIZE_T_CLEAN
-#include <Python.h>
+#include "fabric/bindings/python_module.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -16,8 +15,6 @@
 
 #include "fabric/actors.h"
 #include "shm/error.h"
-
-#define FUNCTION(function) ((PyCFunction)(void (*)(void))(function))
 
 enum action {
 	ACTION_SEND,
@@ -39,25 +36,9 @@ struct call {
 	PyObject *done, *each;
 };
 
-static PyObject *text_of(const char *text)
-{
-	return PyUnicode_DecodeUTF8(text, (Py_ssize_t)strlen(text), "replace");
-}
-
 static PyObject *bytes_of(const void *bytes, uint32_t length)
 {
 	return PyBytes_FromStringAndSize(length == 0 ? "" : bytes, length);
-}
-
-/* The package turns this into its own exceptions. */
-static PyObject *refuse(int err, const char *why)
-{
-	PyObject *arguments = Py_BuildValue("iN", -err, text_of(why));
-
-	if (arguments != NULL)
-		PyErr_SetObject(PyExc_OSError, arguments);
-	Py_XDECREF(arguments);
-	return NULL;
 }
 
 static bool is_open(const struct handle *handle)
@@ -361,11 +342,8 @@ static PyObject *handle_close(struct handle *handle, PyObject *unused)
 
 static void handle_free(struct handle *handle)
 {
-	PyObject *type = (PyObject *)Py_TYPE((PyObject *)handle);
-
 	release(handle);
-	PyObject_Free(handle);
-	Py_DECREF(type);
+	free_object(handle);
 }
 
 static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
@@ -384,11 +362,8 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 			      &client.key_secret, &client.ca_file, &level,
 			      &data_bytes))
 		return NULL;
-	if (level != NULL && petal_level_parse(level, &client.level) < 0)
-		return PyErr_Format(
-			PyExc_ValueError,
-			"the level is '%s', expected local, mem2, mem3, disk2 or disk3",
-			level);
+	if (!read_level(level, &client.level))
+		return NULL;
 	options.data_bytes = data_bytes;
 	handle = (struct handle *)PyType_GenericAlloc(type, 0);
 	if (handle == NULL || (handle->handlers = PyList_New(0)) == NULL) {
@@ -440,40 +415,22 @@ static struct PyModuleDef definition = {
 	.m_size = -1,
 };
 
-static bool add_constants(PyObject *module)
-{
-	static const struct {
-		const char *name;
-		long value;
-	} constants[] = {
-		{ "SEND", PETAL_DURABLE_SEND },
-		{ "ASK", PETAL_DURABLE_ASK },
-		{ "READ", PETAL_DURABLE_READ },
-		{ "LIST", PETAL_DURABLE_LIST },
-		{ "ACTION_SEND", ACTION_SEND },
-		{ "ACTION_ASK", ACTION_ASK },
-		{ "ACTION_PUT", ACTION_PUT },
-		{ "ACTION_TIMER", ACTION_TIMER },
-		{ "ACTION_DELETE", ACTION_DELETE },
-	};
-
-	for (size_t i = 0; i < sizeof(constants) / sizeof(constants[0]); i++)
-		if (PyModule_AddIntConstant(module, constants[i].name,
-					    constants[i].value))
-			return false;
-	return true;
-}
+static const struct constant constants[] = {
+	{ "SEND", PETAL_DURABLE_SEND },
+	{ "ASK", PETAL_DURABLE_ASK },
+	{ "READ", PETAL_DURABLE_READ },
+	{ "LIST", PETAL_DURABLE_LIST },
+	{ "ACTION_SEND", ACTION_SEND },
+	{ "ACTION_ASK", ACTION_ASK },
+	{ "ACTION_PUT", ACTION_PUT },
+	{ "ACTION_TIMER", ACTION_TIMER },
+	{ "ACTION_DELETE", ACTION_DELETE },
+	{ 0 },
+};
 
 PyMODINIT_FUNC PyInit__actors(void);
 
 PyMODINIT_FUNC PyInit__actors(void)
 {
-	PyObject *module = PyModule_Create(&definition);
-	PyObject *handle_type = PyType_FromSpec(&handle_spec);
-
-	if (module == NULL || handle_type == NULL || !add_constants(module) ||
-	    PyModule_AddType(module, (PyTypeObject *)handle_type))
-		Py_CLEAR(module);
-	Py_XDECREF(handle_type);
-	return module;
+	return make_module(&definition, &handle_spec, constants);
 }
