@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/txn.h"
 #include "shm/crc32c.h"
@@ -146,14 +147,18 @@ int petal_states_scan(const struct petal_states *states, uint32_t queue,
 
 	while (at < states->slot_count && at < end && found.count < most) {
 		uint64_t moves = moves_of(states);
-		int64_t empty = scan_run(states, at, *cursor, &found);
+		const unsigned before = found.count;
+		/* A key of an earlier run that lies here is new, and may be left out. */
+		const uint64_t least = MAX(*cursor, at << states->shift);
+		int64_t empty = scan_run(states, at, least, &found);
 
-		/* The run is visited again, whether or not the list is full. */
+		/* The run may be shorter now. Keys behind it would make the cursor skip others. */
 		while (empty >= 0 && moves_of(states) != moves) {
 			if (++tries == TRIES)
 				return -EAGAIN;
+			found.count = before;
 			moves = moves_of(states);
-			empty = scan_run(states, at, *cursor, &found);
+			empty = scan_run(states, at, least, &found);
 		}
 		if (empty < 0)
 			return -EAGAIN;
