@@ -9,6 +9,7 @@ import logging
 import os
 import signal
 import threading
+import time
 import unittest
 
 from petalith.actors import Actor, ActorError, Actors, AsyncActors, ClosedError, Reply, Retry
@@ -251,6 +252,23 @@ class Async(unittest.IsolatedAsyncioTestCase):
             served = asyncio.create_task(ward.serve(Patient))
             await asyncio.gather(ward.ask(Patient, 1).meet(), ward.ask(Patient, 2).meet())
         await served
+
+    async def test_turn_that_blocks_the_loop_costs_the_waiting_ones_no_lease(self):
+        runs = []
+
+        class Miller(Actor, lease=3):
+            async def grind(self, seconds):
+                runs.append(self.turn.name)
+                time.sleep(seconds)
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as mill:
+            served = asyncio.create_task(mill.serve(Miller))
+            for _ in range(50):  # after quick turns, a worker takes many at once
+                await mill.ask(Miller, "quick").grind(0)
+            runs.clear()
+            await asyncio.gather(*(mill.ask(Miller, n).grind(0.2) for n in range(30)))
+        await served
+        self.assertEqual(len(runs), 30)
 
     async def test_turns_overlap_and_await_other_actors(self):
         everybody = asyncio.Barrier(20)

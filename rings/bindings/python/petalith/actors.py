@@ -57,6 +57,7 @@ Spawn = Callable[[Turn, Coroutine[Any, Any, Any]], None]
 
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
 POLL_MS = 500  # a signal that comes just before a sleep does not end it
+STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
 
 
@@ -176,6 +177,22 @@ class BaseActors:
         import asyncio
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
         tasks: set[asyncio.Task[None]] = set()
+        waiting: set[Turn] = set()  # whose tasks have not begun
+        stepped = loop.time()
+
+        def step() -> bool:
+            nonlocal stepped
+            has_stopped = handle.step()
+            stepped = loop.time()
+            return has_stopped
+
+        def catch_up() -> None:
+            """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
+            with contextlib.suppress(OSError):
+                step()
+            for turn in waiting:
+                with contextlib.suppress(OSError):
+                    turn.extend(turn._kind.lease)
 
         async def finish(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
             token, results = turn._token, None
@@ -196,7 +213,10 @@ class BaseActors:
 
             try:
                 async with asyncio.timeout(None) as limit:
+                    if loop.time() - stepped > STALL_S:
+                        catch_up()
                     turn._on_extend = allow
+                    waiting.remove(turn)
                     allow(turn._kind.lease)
                     results = turn._succeed(await coroutine)
             except Exception as error:
@@ -212,6 +232,7 @@ class BaseActors:
                     wake.set()
 
         def spawn(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
+            waiting.add(turn)
             task = loop.create_task(finish(turn, coroutine))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
@@ -221,7 +242,7 @@ class BaseActors:
             with self._worker(kinds, spawn) as handle:
                 loop.add_reader(handle.fileno(), wake.set)
                 try:
-                    while not handle.step():
+                    while not step():
                         await wake.wait()
                         wake.clear()
                 finally:
