@@ -62,7 +62,8 @@ int petal_durable_serve(struct petal_durable *durable);
 /**
  * petal_durable_stop() - begin no more turns, and give waiting messages back to other workers
  *
- * Any thread and any signal handler may make this call.
+ * Turns that have begun get their leases. If they are not stored 10 s later, the steps give
+ * -ETIMEDOUT. Any thread and any signal handler may make this call.
  */
 void petal_durable_stop(struct petal_durable *durable);
 
@@ -209,6 +210,9 @@ int petal_durable_fd(const struct petal_durable *durable);
  * petal_sched_ask() and petal_sched_call(). The scheduler steps the handle, and the caller may only
  * close it, after petal_sched_close(). An answer has the type of its request. An error has the type
  * PETAL_DURABLE_FAILED, and its text as bytes.
+ *
+ * Each name that was found has a proxy, which is an actor of the scheduler. petal_sched_end() frees
+ * the proxy after its waiting messages, and leaves the durable actor alone.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

@@ -5,7 +5,7 @@
 
 #include "actors/durable/private.h"
 
-/* So long petal_durable_serve() tries to store its last turns. */
+/* So long a worker that stops tries to store its last turns. */
 #define STOP_NS PETAL_S(10)
 
 int petal_durable_make(struct store *store, int err, const char *why,
@@ -99,6 +99,31 @@ static int begin_steps(struct petal_durable *durable)
 	return 0;
 }
 
+static bool has_stopped(const struct petal_durable *durable)
+{
+	return durable->is_stopping && worker_is_idle(&durable->worker);
+}
+
+/* A turn that has begun gets its lease, also during a stop. Returns when to look again. */
+static uint64_t follow_stop(struct petal_durable *durable)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t running_ns = worker_running_ns(&durable->worker);
+
+	if (running_ns > now_ns || has_stopped(durable)) {
+		durable->stop_ns = 0;
+		return running_ns > now_ns ? running_ns : PETAL_CLOCK_NEVER;
+	}
+	if (durable->stop_ns == 0)
+		durable->stop_ns = now_ns + STOP_NS;
+	if (now_ns < durable->stop_ns)
+		return durable->stop_ns;
+	durable->failure = durable_fail(
+		durable, -ETIMEDOUT,
+		"the last turns were not stored within 10 s, and may run again");
+	return PETAL_CLOCK_NEVER;
+}
+
 /* Leaves the calls that it starts to the next round, or to end_steps(). */
 static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
 {
@@ -117,6 +142,8 @@ static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
 	caller_step(durable);
 	durable->is_due = false;
 	next_ns = worker_step(durable);
+	if (durable->is_stopping && durable->failure == 0)
+		next_ns = sooner(next_ns, follow_stop(durable));
 	durable->next_ns = sooner(next_ns, caller_step(durable));
 	return err;
 }
@@ -132,11 +159,6 @@ static void end_steps(struct petal_durable *durable)
 	if (durable->worker.kinds != NULL)
 		durable->worker.left_ns = petal_clock_now_ns();
 	durable->is_stepping = false;
-}
-
-static bool has_stopped(const struct petal_durable *durable)
-{
-	return durable->is_stopping && worker_is_idle(&durable->worker);
 }
 
 int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns)
@@ -195,24 +217,16 @@ static void swap_actions(void (*from)(int), void (*to)(int))
 
 static int serve(struct petal_durable *durable, uint64_t look_ns)
 {
-	uint64_t end_ns = PETAL_CLOCK_NEVER;
 	uint64_t seen = petal_load(&signals, PETAL_RELAXED);
+	bool has_noticed = false; /* the stop */
 
 	while (durable->failure == 0 && !has_stopped(durable)) {
-		uint64_t now_ns = petal_clock_now_ns();
-
 		if (petal_load(&signals, PETAL_RELAXED) != seen)
 			petal_durable_stop(durable);
-		if (durable->is_stopping && end_ns == PETAL_CLOCK_NEVER) {
-			end_ns = now_ns + STOP_NS;
-			durable->is_due = true;
-		}
-		if (now_ns >= end_ns)
-			return durable_fail(durable, -ETIMEDOUT,
-					    "the last turns were not stored "
-					    "within 10 s, and may run again");
+		if (durable->is_stopping && !has_noticed)
+			has_noticed = durable->is_due = true;
 		round_of(durable,
-			 sooner(end_ns, petal_clock_after_ns(now_ns, look_ns)));
+			 petal_clock_after_ns(petal_clock_now_ns(), look_ns));
 	}
 	return durable->failure;
 }

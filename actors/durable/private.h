@@ -111,6 +111,7 @@ struct worker {
 	struct turns held; /* all turns */
 	struct turns ready, finished;
 	struct turn *suspect; /* runs when it is the only turn */
+	uint64_t suspect_ns;  /* or at this time */
 	unsigned releases;    /* in flight */
 	uint64_t keep_ns;     /* when a waiting turn needs an extension */
 	uint64_t busy_ns;     /* the time of all handlers, and between steps */
@@ -153,6 +154,7 @@ struct petal_durable {
 	bool is_unsent;   /* a call was started since the store's last step */
 	bool has_news;    /* @why is newer than the last step's wait */
 	uint64_t next_ns; /* when the next step is due */
+	uint64_t stop_ns; /* when a stop gives up; 0: none waits for the store */
 	int failure;      /* keeps the handle from serving */
 	char why[DURABLE_TEXT_BYTES];
 };
@@ -267,6 +269,8 @@ void worker_fini(struct worker *worker);
 /* Runs handlers, and starts commits and takes. Returns when it needs the next call. */
 uint64_t worker_step(struct petal_durable *durable);
 bool worker_is_idle(const struct worker *worker);
+/* The end of the last lease of a turn that has begun, and is not finished; or 0. */
+uint64_t worker_running_ns(const struct worker *worker);
 
 /* calls.c */
 

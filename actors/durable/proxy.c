@@ -6,7 +6,8 @@
  *    sender --> proxy of KIND/NAME --> list --> pump --> petal_durable_start() ... done()
  *       ^-------------------------------------- pump <-----------------------------+
  *
- * A full list keeps messages in the inboxes of the proxies, so senders feel the backpressure.
+ * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
+ * proxies, so their senders feel the backpressure, and other kinds go on.
  */
 #include <poll.h>
 #include <pthread.h>
@@ -15,12 +16,19 @@
 #include "actors/durable/private.h"
 #include "actors/sched/finder.h"
 
-#define ERRANDS_MAX 4096u
+#define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
 
 enum { POKE = 1, READY, TICK };
 
+struct tally {
+	struct tally *next;
+	unsigned count; /* of errands */
+	char kind[STORE_QUEUE_BYTES];
+};
+
 struct errand {
+	struct tally *tally;
 	TAILQ_ENTRY(errand) link;
 	struct bridge *bridge;
 	struct petal_durable_call call;
@@ -28,7 +36,7 @@ struct errand {
 	uint32_t request, type;
 	struct buffer reply;
 	char method[sizeof("4294967295")];
-	uint8_t bytes[];
+	uint8_t bytes[]; /* and then the name */
 };
 
 TAILQ_HEAD(errands, errand);
@@ -45,7 +53,7 @@ struct bridge {
 	pthread_mutex_t lock; /* for all below */
 	void *names;          /* a tree of struct name */
 	struct errands fresh;
-	unsigned count; /* of errands */
+	struct tally *tallies;
 };
 
 struct name {
@@ -55,7 +63,8 @@ struct name {
 
 struct proxy {
 	struct bridge *bridge;
-	const struct name *name;
+	struct name *name;
+	struct tally *tally;
 };
 
 /* The pump. */
@@ -138,7 +147,7 @@ static void errand_free(struct errand *errand)
 
 static void reply_to_all(struct bridge *bridge)
 {
-	unsigned count = 0;
+	struct errands replied = TAILQ_HEAD_INITIALIZER(replied);
 
 	for (struct errand *errand = TAILQ_FIRST(&bridge->ended), *next;
 	     errand != NULL; errand = next) {
@@ -146,11 +155,15 @@ static void reply_to_all(struct bridge *bridge)
 		if (reply(bridge, errand) == -EAGAIN)
 			continue;
 		TAILQ_REMOVE(&bridge->ended, errand, link);
-		errand_free(errand);
-		count++;
+		TAILQ_INSERT_TAIL(&replied, errand, link);
 	}
 	pthread_mutex_lock(&bridge->lock);
-	bridge->count -= count;
+	for (struct errand *errand = TAILQ_FIRST(&replied), *next;
+	     errand != NULL; errand = next) {
+		next = TAILQ_NEXT(errand, link);
+		errand->tally->count--;
+		errand_free(errand);
+	}
 	pthread_mutex_unlock(&bridge->lock);
 }
 
@@ -185,17 +198,18 @@ static struct errand *errand_make(const struct proxy *proxy,
 {
 	/* petal_durable_start() refuses a longer loan without reading it. */
 	uint32_t length = mail->length < DURABLE_LENGTH_MAX ? mail->length : 0;
-	struct errand *errand = malloc(sizeof(*errand) + length);
+	struct errand *errand = malloc(sizeof(*errand) + length +
+				       strlen(proxy->name->text) + 1);
 	bool is_ask = mail->request != 0 && !mail->is_answer;
 
 	if (errand == NULL)
 		return NULL;
 	*errand = (struct errand){
+		.tally = proxy->tally,
 		.bridge = proxy->bridge,
 		.call = {
 			.size = sizeof(errand->call),
 			.verb = is_ask ? PETAL_DURABLE_ASK : PETAL_DURABLE_SEND,
-			.to = proxy->name->text,
 			.method = errand->method,
 			.bytes = errand->bytes,
 			.length = mail->length,
@@ -207,12 +221,29 @@ static struct errand *errand_make(const struct proxy *proxy,
 		.request = is_ask ? mail->request : 0,
 		.type = mail->type,
 	};
+	errand->call.to =
+		strcpy((char *)errand->bytes + length, proxy->name->text);
 	if (is_ask && mail->deadline_ns != 0)
 		errand->call.deadline_ns = mail->deadline_ns;
 	snprintf(errand->method, sizeof(errand->method), "%u", mail->type);
 	if (length > 0)
 		memcpy(errand->bytes, mail->bytes, length);
 	return errand;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(((const struct name *)a)->text,
+		      ((const struct name *)b)->text);
+}
+
+static int end_proxy(const struct proxy *proxy)
+{
+	pthread_mutex_lock(&proxy->bridge->lock);
+	tdelete(proxy->name, &proxy->bridge->names, compare_names);
+	pthread_mutex_unlock(&proxy->bridge->lock);
+	free(proxy->name);
+	return PETAL_ACTOR_STOP;
 }
 
 static int relay(struct petal_actor *actor, void *state,
@@ -223,35 +254,43 @@ static int relay(struct petal_actor *actor, void *state,
 	struct errand *errand = NULL;
 
 	(void)actor;
+	if (mail->type == PETAL_SCHED_END)
+		return end_proxy(proxy);
 	if (mail->type >= PETAL_DURABLE_FAILED)
 		return 0;
 	pthread_mutex_lock(&bridge->lock);
 	/* The pump takes the list only after this call has unlocked it. */
-	if (bridge->count < ERRANDS_MAX &&
+	if (proxy->tally->count < ERRANDS_MAX &&
 	    (!TAILQ_EMPTY(&bridge->fresh) ||
 	     petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0) == 0))
 		errand = errand_make(proxy, mail);
 	if (errand != NULL) {
 		TAILQ_INSERT_TAIL(&bridge->fresh, errand, link);
-		bridge->count++;
+		proxy->tally->count++;
 	}
 	pthread_mutex_unlock(&bridge->lock);
 	return errand == NULL ? PETAL_ACTOR_LATER : 0;
 }
 
-static int compare_names(const void *a, const void *b)
+/* NULL: there is no memory. */
+static struct tally *tally_of(struct bridge *bridge, const char *kind)
 {
-	return strcmp(((const struct name *)a)->text,
-		      ((const struct name *)b)->text);
+	struct tally **place = &bridge->tallies;
+
+	while (*place != NULL && strcmp((*place)->kind, kind) != 0)
+		place = &(*place)->next;
+	if (*place == NULL && (*place = calloc(1, sizeof(**place))) != NULL)
+		strcpy((*place)->kind, kind);
+	return *place;
 }
 
-/* Like the durable actor, its proxy outlives petal_sched_end(). */
+/* The proxy traps exits, so that it outlives linked actors, and can free its name. */
 static int add_proxy(struct bridge *bridge, const struct name *wanted,
-		     struct petal_address *ret_address)
+		     const char *kind, struct petal_address *ret_address)
 {
 	size_t bytes = offsetof(struct name, text) + strlen(wanted->text) + 1;
 	struct name *name = malloc(bytes);
-	const struct proxy proxy = { bridge, name };
+	const struct proxy proxy = { bridge, name, tally_of(bridge, kind) };
 	const struct petal_sched_spec spec = {
 		.behave = relay,
 		.state = &proxy,
@@ -263,7 +302,8 @@ static int add_proxy(struct bridge *bridge, const struct name *wanted,
 	if (name == NULL)
 		return err;
 	memcpy(name, wanted, bytes);
-	if (tsearch(name, &bridge->names, compare_names) != NULL)
+	if (proxy.tally != NULL &&
+	    tsearch(name, &bridge->names, compare_names) != NULL)
 		err = petal_sched_spawn(bridge->sched, &spec, &name->proxy);
 	if (err == 0) {
 		*ret_address = name->proxy;
@@ -290,7 +330,7 @@ static int find(struct sched_finder *finder, const char *text,
 	if (found != NULL)
 		*ret_address = (*found)->proxy;
 	else
-		err = add_proxy(bridge, &wanted, ret_address);
+		err = add_proxy(bridge, &wanted, kind, ret_address);
 	pthread_mutex_unlock(&bridge->lock);
 	return err;
 }
@@ -308,6 +348,9 @@ static void bridge_free(struct proxies *proxies)
 		next = TAILQ_NEXT(errand, link);
 		errand_free(errand);
 	}
+	for (struct tally *tally; (tally = bridge->tallies) != NULL;
+	     free(tally))
+		bridge->tallies = tally->next;
 	tdestroy(bridge->names, free);
 	pthread_mutex_destroy(&bridge->lock);
 	free(bridge);

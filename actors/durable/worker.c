@@ -14,7 +14,8 @@
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the worker has no other message.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
- *   the others go on at full speed.
+ *   the others go on at full speed. A suspect waits one lease at most for long turns. They are no
+ *   suspects, so they can afford one more loss.
  *
  * A handler gets the whole lease of its kind. So the ring's lease is longer by two margins: one for
  * the wait before the handler, after which the lease is renewed, and one for the network.
@@ -253,6 +254,13 @@ static void refuse(struct turn *turn, int err, const char *why)
 		turn_spoil(turn, 0, "%s", why);
 		if (seal(turn, err == -EDQUOT ? err : -EREMOTEIO))
 			commit_alone(turn);
+	} else if (turn->refusals == 2 && !is_passing(err) &&
+		   turn->message.role == DURABLE_CALL) {
+		/* Not even its error can reach the asker, whose kind may have been deleted. */
+		turn->message.role = DURABLE_SEND;
+		turn->refusals = 1;
+		if (seal(turn, -EOWNERDEAD))
+			commit_alone(turn);
 	} else if (turn->refusals == 2 && err == -EMSGSIZE &&
 		   turn->taken.length > CUT_BYTES) {
 		/* Its dead letter is too long. Without its first byte, no worker accepts it. */
@@ -430,6 +438,7 @@ static void begin(struct turn *turn)
 			return;
 		}
 		durable->worker.suspect = turn;
+		durable->worker.suspect_ns = turn->until_ns;
 		keep(turn);
 	}
 	if (!turn->message.has_id) {
@@ -611,6 +620,19 @@ bool worker_is_idle(const struct worker *worker)
 	return TAILQ_EMPTY(&worker->held) && is_settled(worker);
 }
 
+uint64_t worker_running_ns(const struct worker *worker)
+{
+	const struct turn *turn;
+	uint64_t last_ns = 0;
+
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		if (turn->stage == TURN_RUNNING && turn->until_ns > last_ns)
+			last_ns = turn->until_ns;
+	}
+	return last_ns;
+}
+
 /* Handlers. */
 
 /* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */
@@ -703,19 +725,33 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 	struct worker *worker = &durable->worker;
 	struct turn *turn = worker->suspect;
 
+	/* Another worker may have the message by now. */
+	if (turn != NULL && turn->stage == TURN_RUNNING &&
+	    now_ns >= turn->until_ns)
+		worker->suspect = NULL;
 	if (turn == NULL || turn->stage != TURN_READY)
 		return now_ns;
 	if (!takes_turns(durable)) {
 		give_back(turn, 1, -ECANCELED);
 		return now_ns;
 	}
-	if (!is_settled(worker) || TAILQ_FIRST(&worker->held) != turn ||
-	    TAILQ_NEXT(turn, held) != NULL)
+	if (!is_settled(worker) || (now_ns < worker->suspect_ns &&
+				    (TAILQ_FIRST(&worker->held) != turn ||
+				     TAILQ_NEXT(turn, held) != NULL)))
 		return now_ns;
 	/* Its extension has to leave before the handler begins. */
 	if (durable->is_unsent)
 		durable_poll(durable, 0);
 	return run(turn, now_ns);
+}
+
+/* When the suspect needs attention, if nothing else happens. */
+static uint64_t suspect_ns(const struct worker *worker, uint64_t now_ns)
+{
+	if (worker->suspect->stage == TURN_RUNNING)
+		return worker->suspect->until_ns;
+	return worker->suspect_ns > now_ns ? worker->suspect_ns
+					   : PETAL_CLOCK_NEVER;
 }
 
 uint64_t worker_step(struct petal_durable *durable)
@@ -732,7 +768,9 @@ uint64_t worker_step(struct petal_durable *durable)
 		give_way(durable);
 	now_ns = run_suspect(durable, now_ns);
 	commit_finished(worker);
-	if (worker->suspect != NULL || !takes_turns(durable))
+	if (worker->suspect != NULL)
+		return sooner(suspect_ns(worker, now_ns), worker->keep_ns);
+	if (!takes_turns(durable))
 		return worker->keep_ns;
 	return sooner(take_more(durable, now_ns), worker->keep_ns);
 }

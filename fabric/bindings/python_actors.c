@@ -416,16 +416,11 @@ static struct PyModuleDef definition = {
 };
 
 static const struct constant constants[] = {
-	{ "SEND", PETAL_DURABLE_SEND },
-	{ "ASK", PETAL_DURABLE_ASK },
-	{ "READ", PETAL_DURABLE_READ },
-	{ "LIST", PETAL_DURABLE_LIST },
-	{ "ACTION_SEND", ACTION_SEND },
-	{ "ACTION_ASK", ACTION_ASK },
-	{ "ACTION_PUT", ACTION_PUT },
-	{ "ACTION_TIMER", ACTION_TIMER },
-	{ "ACTION_DELETE", ACTION_DELETE },
-	{ 0 },
+	{ "SEND", PETAL_DURABLE_SEND },     { "ASK", PETAL_DURABLE_ASK },
+	{ "READ", PETAL_DURABLE_READ },     { "LIST", PETAL_DURABLE_LIST },
+	{ "ACTION_SEND", ACTION_SEND },     { "ACTION_ASK", ACTION_ASK },
+	{ "ACTION_PUT", ACTION_PUT },       { "ACTION_TIMER", ACTION_TIMER },
+	{ "ACTION_DELETE", ACTION_DELETE }, { 0 },
 };
 
 PyMODINIT_FUNC PyInit__actors(void);

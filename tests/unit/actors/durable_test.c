@@ -1004,6 +1004,84 @@ TEST(message__that_kills_workers_is_the_only_dead_letter)
 	expect_dead("cell/near1", "kill", "workers died");
 }
 
+#ifdef SIMULATED
+/* Leaves a message that has lost two leases, and so has to run alone. */
+static void make_suspect(struct asked *asked)
+{
+	begin(asked, CALL(.to = "cell/suspect", .method = "get"));
+	for (unsigned i = 0; i < 2; i++) {
+		start_plain(2)->is_hung = true;
+		UNTIL(members[2].held_count > 0);
+		petal_durable_abandon(members[2].durable);
+		members[2].durable = NULL;
+	}
+}
+
+TEST(suspect__waits_one_lease_at_most_for_a_long_turn)
+{
+	static struct asked asked;
+	struct member *worker =
+		start(1, (struct petal_kind){ .name = "other",
+					      .lease_ns = PETAL_S(2) });
+	struct petal_kind cell = worker->kind;
+
+	tell("other/long", "park", "");
+	UNTIL(parked != NULL);
+	assert_ok(petal_turn_extend(parked, PETAL_S(3600)));
+	make_suspect(&asked);
+	cell.name = "cell";
+	assert_ok(petal_durable_add(worker->durable, &cell));
+	assert_string_equal(end_of(&asked, 0), "0");
+	assert_string_equal(ask("other/next", "add", "1"), "1");
+}
+
+static int park_suspect(struct petal_turn *turn)
+{
+	return turn->tries == 3 ? PETAL_TURN_LATER : handle(turn);
+}
+
+TEST(suspect__that_is_never_finished_stops_its_worker_for_one_lease)
+{
+	static struct asked asked;
+
+	make_suspect(&asked);
+	start(1, (struct petal_kind){ .handle = park_suspect,
+				      .lease_ns = PETAL_S(2) });
+	assert_string_equal(end_of(&asked, 0), "0");
+}
+
+TEST(stop__ends_with_an_error_when_a_turn_is_never_finished)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .lease_ns = PETAL_S(30) });
+	uint64_t start_ns = petal_clock_now_ns();
+	int outcome;
+
+	tell("cell/last", "park", "");
+	UNTIL(parked != NULL);
+	petal_durable_stop(worker->durable);
+	do
+		outcome = petal_durable_step(worker->durable, NEVER);
+	while (outcome == 0 && petal_clock_now_ns() < start_ns + PETAL_S(60));
+	assert_outcome(outcome, -ETIMEDOUT);
+	assert_true(petal_clock_now_ns() > start_ns + PETAL_S(30));
+}
+
+TEST(reply__for_a_kind_without_a_place_makes_a_dead_letter)
+{
+	start(2, (struct petal_kind){ .name = "other" });
+	ask("other/pupil", "consult", "add");
+	ask("other/pupil", "delete", "");
+	stop(&members[2]);
+	run(DELETE("other"), 0);
+	for (unsigned i = 0; i < 21; i++)
+		tell(strcat((char *)name_of("typo", i), "/x"), "get", "");
+	start_plain(1);
+	assert_string_equal(ask("cell/oracle", "get", ""), "0");
+	expect_dead("cell/oracle", "add", "cannot add 'other'");
+}
+#endif
+
 static int to_cents(struct petal_turn *turn)
 {
 	const long state[2] = { 100 * *(long *)turn->state, 0 };
@@ -1131,6 +1209,44 @@ static int by_type(struct petal_turn *turn)
 			       : petal_turn_fail(turn, "type %u", turn->type);
 }
 
+#ifndef SIMULATED
+struct crowd {
+	struct petal_sched *sched;
+	struct petal_address to;
+	unsigned left;
+};
+
+static int ask_often(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	struct crowd *crowd = state;
+	uint32_t request;
+
+	(void)actor;
+	for (; crowd->left > 0; crowd->left--) {
+		if (petal_sched_ask(crowd->sched, crowd->to, 1, NULL, 0, NEVER,
+				    &request) != 0)
+			return PETAL_ACTOR_LATER;
+	}
+	return petal_sched_answer(crowd->sched, mail->from, mail->request, 1,
+				  NULL, 0);
+}
+
+/* Asks as often as a proxy has calls in flight, and nearly fills its inbox, too. */
+static void crowd(struct petal_sched *sched, struct petal_address to)
+{
+	static struct crowd state;
+	const struct petal_sched_spec spec = { .behave = ask_often,
+					       .state = &state };
+	struct petal_sched_reply reply = { 0 };
+	struct petal_address asker;
+
+	state = (struct crowd){ sched, to, 4096 + 1000 };
+	assert_ok(petal_sched_spawn(sched, &spec, &asker));
+	assert_ok(petal_sched_call(sched, asker, 1, NULL, 0, NEVER, &reply));
+}
+#endif
+
 static int use_proxy(struct petal_sched *sched, void *ret_durable)
 {
 	const struct petal_kind kind = { .size = sizeof(kind),
@@ -1157,6 +1273,22 @@ static int use_proxy(struct petal_sched *sched, void *ret_durable)
 	assert_ok(petal_sched_call(sched, to, 8, NULL, 0, NEVER, &reply));
 	assert_int_equal(reply.type, PETAL_DURABLE_FAILED);
 	assert_string_equal(text, "type 8");
+#ifndef SIMULATED
+	/* Asks that wait for one kind leave room for those of another. */
+	assert_ok(petal_sched_find(sched, "absent/x", &same));
+	crowd(sched, same);
+	assert_ok(petal_sched_call(sched, to, 7, "0", 1,
+				   petal_clock_now_ns() + PETAL_S(60), &reply));
+#endif
+	/* A proxy sends its last messages before it ends. */
+	assert_ok(petal_sched_send(sched, to, 7, "8", 1));
+	assert_ok(petal_sched_end(sched, to));
+	assert_outcome(petal_sched_call(sched, to, 7, "0", 1, NEVER, &reply),
+		       -ESRCH);
+	assert_ok(petal_sched_find(sched, "typed/a@b", &to));
+	memset(text, 0, sizeof(text));
+	assert_ok(petal_sched_call(sched, to, 7, "0", 1, NEVER, &reply));
+	assert_string_equal(text, "50");
 	*(struct petal_durable **)ret_durable = durable;
 	return 0;
 }
@@ -1266,6 +1398,10 @@ int main(int argc, char **argv)
 #ifdef SIMULATED
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
+		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
+		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
+		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),
+		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
 		CASE(turn__that_is_slow_costs_the_waiting_ones_no_lease),
