@@ -12,6 +12,8 @@
  * - The registry does not answer. The change is tried again.
  * - Too few members have a log that counts. The heir waits for more, and petal
  *   rings shows its role.
+ * - The heir cannot open the ring, or the primary is halted, while its heartbeats go on. No backup
+ *   misses it, so it gives the ring up itself.
  * - Another member was faster. Its epoch is higher, and this node hears of it.
  */
 #include "fabric/replica/failover.h"
@@ -47,7 +49,11 @@
 #define READ_NS PETAL_US(100) /* between steps through the journal */
 #define LOST_SAID_NS PETAL_S(2)
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
-#define OWN_NS PETAL_S(1)   /* an heir waits so long for its own promise */
+#define RESIGN_FAILURES 2u  /* of such tries */
+#define ABSTAIN_NS PETAL_S(2)
+#define HALTED_NS \
+	PETAL_S(1) /* a halted primary waits so long for a backup to take over */
+#define OWN_NS PETAL_S(1) /* an heir waits so long for its own promise */
 /* The members get so long to recover a ring without its former member. */
 #define FORMER_NS (PETAL_FAILOVER_COLD_NS + PETAL_S(1))
 /*
@@ -496,6 +502,9 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 	if (speaker == NULL &&
 	    (ring->config.epoch < answer->epoch || ring->unread))
 		return;
+	if (speaker != NULL && d->now_ns < speaker->abstain_ns &&
+	    answer->peer != d->config.self)
+		return;
 	/*
 	 * This member has joined that epoch, so the heir has all answers that
 	 * it needs.
@@ -673,6 +682,35 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 }
 
 /*
+ * This heir cannot open the ring, but both backups have their memory. So the better one goes on, as
+ * if this node had died. For a while, this log gives no answer, because the best log would get the
+ * ring back (I11). The two others have every acknowledged record, or else they wait for the answer.
+ */
+static void resign(struct replica *d, struct daemon_ring *ring)
+{
+	const struct petal_failover_member *members = ring->failover.members;
+	int best = -1;
+
+	for (int i = 0; i < (int)PETAL_LOG_MEMBERS; i++) {
+		if (i == (int)ring->self)
+			continue;
+		if ((ring->offers >> i & 1) == 0 || !members[i].answered ||
+		    members[i].speaks < ring->failover.least ||
+		    !d->peers[ring->config.members[i]].up)
+			return;
+		if (best < 0 ||
+		    petal_failover_better(&members[i].end, &members[best].end))
+			best = i;
+	}
+	replica_say(d, DAEMON_NOTICE,
+		    "ring '%s' gets another primary, because this node cannot "
+		    "open it",
+		    ring->config.name);
+	ring->older->abstain_ns = d->now_ns + ABSTAIN_NS;
+	propose_epoch(ring, ring->config.members[best]);
+}
+
+/*
  * F4: makes the heir the primary. It calls the other members first, so that all
  * open their new memory at the same time.
  */
@@ -709,10 +747,17 @@ static void inherit(struct replica *d, struct daemon_ring *ring)
 		daemon_mend_begin(ring);
 	if (ring->mend.active)
 		return;
-	if (!take_size_back(ring, err))
+	if (!take_size_back(ring, err)) {
 		replica_say(d, DAEMON_ERROR,
 			    "cannot take over as the primary of ring '%s': %s",
 			    ring->config.name, petal_strerror(err));
+		/* The third member may have come since this heir had its answers. */
+		ring->tell_ns = 0;
+		tell_fence(d, ring);
+		if (++ring->inherit_failures >= RESIGN_FAILURES &&
+		    !ring->swapping)
+			resign(d, ring);
+	}
 	ring->tell_ns = d->now_ns + RETRY_NS;
 	ring->inherit_ns = ring->tell_ns;
 }
@@ -923,8 +968,11 @@ static bool may_follow_itself(const struct daemon_ring *ring)
  * The memory of this primary makes no sense, because a process has overwritten
  * it. The backups have only records that were checked before they were sent. So
  * the backup with the most records becomes the primary.
+ *
+ * No backup can catch up with a halted primary, and no epoch opens there. So if none can take over,
+ * this node becomes an heir without a log, which finds the best log as after any failure.
  */
-static void hand_over(struct daemon_ring *ring)
+static void hand_over(struct replica *d, struct daemon_ring *ring)
 {
 	const struct petal_primary_member *members = ring->primary.members;
 	int best = -1;
@@ -937,8 +985,14 @@ static void hand_over(struct daemon_ring *ring)
 		    members[i].memory_pos > members[best].memory_pos)
 			best = i;
 	}
-	if (best >= 0 && !ring->config.recovering && !ring->swapping)
+	if (ring->halted_ns == 0)
+		ring->halted_ns = d->now_ns;
+	if (ring->swapping)
+		return;
+	if (best >= 0 && !ring->config.recovering)
 		propose_epoch(ring, ring->config.members[best]);
+	else if (d->now_ns >= ring->halted_ns + HALTED_NS)
+		propose_epoch(ring, d->config.self);
 }
 
 /*
@@ -1030,7 +1084,7 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 	if (ring->primary.deposed)
 		return;
 	if (ring->primary.halted) {
-		hand_over(ring);
+		hand_over(d, ring);
 		return;
 	}
 	if (!ring->swapping && may_admit_disks(ring))

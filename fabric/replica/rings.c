@@ -56,10 +56,13 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 	bool voter, exact;
 	int i;
 
-	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
-	    ring->config.epoch != offer->epoch)
+	if (ring == NULL || ring->config.epoch != offer->epoch)
 		return;
 	i = petal_ring_config_member(&ring->config, peer);
+	if (ring->role == DAEMON_HEIR && i >= 0)
+		ring->offers |= 1u << i;
+	if (ring->role != DAEMON_PRIMARY)
+		return;
 	if (i < 0 || d->peers[peer].inc[0] == '\0' ||
 	    offer->keys.data.bytes < ring->config.data_bytes ||
 	    offer->keys.lines.bytes < DAEMON_LINES_BYTES) {

@@ -322,6 +322,15 @@ struct daemon_sizing {
 	bool said_refusal;
 };
 
+/* The notes by which a primary gives a ring back: see failback.h. */
+struct daemon_failback_ring {
+	bool is_due, has_looked;
+	uint64_t begun_ns; /* start of the present try; 0: none */
+	uint64_t retry_ns;
+	uint32_t leases
+		[PETAL_LOG_QUEUES_MAX]; /* the oldest ones, at the last look */
+};
+
 /* The program that is one owner of a ring. */
 struct daemon_owner {
 	int pid; /* may be 0, in another PID namespace */
@@ -395,6 +404,10 @@ struct daemon_ring {
 	uint64_t remind_ns; /* a backup calls its heir then; 0: never */
 	/* An heir that had no memory for the new log tries again then. */
 	uint64_t inherit_ns;
+	unsigned inherit_failures;
+	unsigned offers; /* a bit for each backup that has offered its memory to this heir */
+	uint64_t abstain_ns; /* until then, this log answers no other heir: see resign() */
+	uint64_t halted_ns; /* since when this primary is halted; 0: it is not */
 	/* Records that may be lost with the heir's log: petal_failover_lost(). */
 	uint64_t lost;
 	bool has_all;   /* its epoch began with every acknowledged record */
@@ -407,6 +420,9 @@ struct daemon_ring {
 	uint64_t replace_cookie; /* of the open question for disk space; 0: none */
 	struct daemon_reshape reshape;
 	struct daemon_sizing sizing;
+	struct daemon_failback_ring failback;
+	uint64_t cleared_pos; /* a sparse backup has freed its pages before this position */
+	uint64_t pages_end_pos; /* see daemon_pages_limit() */
 	struct daemon_out out[PETAL_LOG_MEMBERS];
 	uint64_t out_again_ns; /* the next search for a spare node */
 	bool said_no_spare;
@@ -622,8 +638,16 @@ struct daemon_kin {
 	bool is_barred; /* as our registry was told */
 };
 
+/* See failback.h. */
+struct daemon_health {
+	uint64_t since_ns; /* since when the node is up, and its disk works; 0: it is not */
+	unsigned relapses; /* failures in a row, each soon after a ring could return */
+};
+
 struct daemon_peer {
 	bool up;
+	struct daemon_health health;
+	bool is_short, told_short; /* of pages, it and this node: see pages.h */
 	struct daemon_kin lineage;
 	uint64_t changed_ns; /* when "up" has changed; 0: never */
 	/* Its identity was checked at least once since petald started. */
@@ -808,6 +832,29 @@ struct daemon_spill {
 	bool was_empty; /* the first check has found no ring */
 };
 
+/* See failback.h. */
+struct daemon_failback {
+	uint64_t wait_ns; /* failback_ms; 0: no ring returns */
+	uint64_t look_ns;
+	unsigned slot; /* of the ring that returns now */
+	bool is_busy;
+};
+
+/* See pages.h. */
+struct daemon_pages {
+	bool is_short;
+	uint32_t generation; /* next_generation at the last look */
+	uint64_t step_bytes; /* 0: the rings cannot exceed the budget */
+	uint64_t look_ns, say_ns;
+};
+
+/* Rings whose deletion our own registry lacks: see tie.h. */
+struct daemon_deleted {
+	uint64_t revision; /* a registry of this revision has all these deletions */
+	unsigned count;
+	uint64_t ids[DAEMON_RINGS_MAX];
+};
+
 /* A node. */
 struct replica {
 	struct replica_world world;
@@ -935,6 +982,9 @@ struct replica {
 	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */
 	struct daemon_packs packs;
 	struct daemon_spill spill;
+	struct daemon_failback failback;
+	struct daemon_pages pages;
+	struct daemon_deleted deleted;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;
