@@ -29,6 +29,7 @@
 #include "fabric/replica/space.h"
 #include "fabric/replica/spill.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tie.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -62,7 +63,8 @@ static bool is_registered(struct replica *d, const char *name,
 	return d->world.registry.get(d->registry, key, value, sizeof(value),
 				     &length, &version) == 0 &&
 	       petal_ring_config_parse(name, value, length, version,
-				       ret_config) == 0;
+				       ret_config) == 0 &&
+	       !daemon_tie_is_deleted(d, ret_config->id);
 }
 
 /* Whether this node is the primary of the ring that has the key. */
@@ -123,6 +125,11 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 	    d->peers[swap->ring_primary].up)
 		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
 				  swap->ring_epoch + 1);
+	if (swap->kind == DAEMON_SWAP_DELETE && status == 0 &&
+	    daemon_swaps_revision(d) < swap->revision) {
+		daemon_tie_note_deleted(d, swap->ring_id, swap->revision);
+		daemon_epochs_reconcile(d);
+	}
 	if (client == NULL)
 		return;
 	daemon_epochs_reconcile(d);
@@ -557,8 +564,10 @@ static int find_unopened(struct replica *d, const char *name,
 			 struct petal_ring_config *config)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	struct petal_ring_config stale = { 0 };
 
-	if (petal_ring_config_name_check(name) < 0)
+	if (petal_ring_config_name_check(name) < 0 ||
+	    (!is_registered(d, name, &stale) && stale.id != 0))
 		return -ENOENT;
 	strcpy(config->name, name);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);

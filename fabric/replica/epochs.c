@@ -975,7 +975,7 @@ void daemon_epochs_learn(struct replica *d,
 {
 	struct daemon_ring *ring = daemon_slots_by_id(d, config->id);
 
-	if (is_forgetful(d))
+	if (is_forgetful(d) || daemon_tie_is_deleted(d, config->id))
 		return;
 	if (ring == NULL) {
 		open_ring(d, config, NULL, false);
@@ -1076,8 +1076,9 @@ void daemon_epochs_reconcile(struct replica *d)
 		 * If another node has sent a newer configuration, our registry
 		 * is only behind, and the ring still exists.
 		 */
-		if (!daemon_slots_is_current(ring) || ring->seen ||
-		    ring->config.version > revision)
+		if (!daemon_slots_is_current(ring) ||
+		    ((ring->seen || ring->config.version > revision) &&
+		     !daemon_tie_is_deleted(d, ring->config.id)))
 			continue;
 		petal_promise_forget(&d->promise, ring->config.id);
 		daemon_keep_forget(d, ring->config.id);

@@ -253,7 +253,6 @@ static void answer_swap(struct replica *d, const struct daemon_swap *swap,
 	 * A slot with no newer value may be that of a ring that is just deleted.
 	 */
 	if (status == -PETAL_ECONFLICT && swap->expected != 0 &&
-	    swap->length != 0 &&
 	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) == 0)
 		ring = daemon_slots_find(d, swap->key + prefix);
 	if (ring != NULL && ring->config.version > swap->expected)

@@ -113,8 +113,11 @@ static bool is_done(struct replica *d, struct daemon_swap *swap)
 
 	err = d->world.registry.get(d->registry, swap->key, value,
 				    sizeof(value), &length, &swap->version);
+	/* A registry that is behind may never have had the key. */
 	if (swap->length == 0)
-		return err == -ENOENT;
+		return err == -ENOENT &&
+		       (swap->expected == UINT64_MAX ||
+			daemon_swaps_revision(d) >= swap->expected);
 	return err == 0 && length == swap->length &&
 	       memcmp(value, swap->value, length) == 0;
 }
@@ -122,11 +125,13 @@ static bool is_done(struct replica *d, struct daemon_swap *swap)
 /*
  * Our registry may name an earlier leader, or none: its disk may hang or fail, or it may be cut off
  * from the leader. A ring must not wait for that. So the nodes are tried in turn for its next
- * epoch, if the first tries bring no answer. A node that cannot help says so at once.
+ * epoch or its deletion, if the first tries bring no answer. A node that cannot help says so at
+ * once.
  */
 static uint32_t find_leader(struct replica *d, struct daemon_swap *swap)
 {
-	bool is_late = swap->kind == DAEMON_SWAP_EPOCH &&
+	bool is_late = (swap->kind == DAEMON_SWAP_EPOCH ||
+			swap->kind == DAEMON_SWAP_DELETE) &&
 		       d->now_ns + GIVE_UP_NS >= swap->give_up_ns + LATE_NS;
 
 	if ((!d->hang.is_hung && !is_late) ||
@@ -223,6 +228,15 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 	}
 }
 
+/* Whether the caller finds the change here. A deletion does not wait long for that: see tie.h. */
+static bool has_arrived(const struct replica *d, const struct daemon_swap *swap)
+{
+	return daemon_swaps_revision(d) >= swap->revision ||
+	       (swap->kind == DAEMON_SWAP_DELETE && swap->ring_id != 0 &&
+		(d->hang.is_hung ||
+		 d->now_ns + GIVE_UP_NS >= swap->give_up_ns + LOST_NS));
+}
+
 void daemon_swaps_step(struct replica *d)
 {
 	while (d->swaps_end > 0 && !d->swaps[d->swaps_end - 1].used)
@@ -239,7 +253,7 @@ void daemon_swaps_step(struct replica *d)
 		if (d->now_ns < swap->give_up_ns) {
 			if (!swap->applied)
 				submit(d, swap);
-			else if (daemon_swaps_revision(d) >= swap->revision)
+			else if (has_arrived(d, swap))
 				finish(d, swap, 0);
 			else
 				swap->retry_ns = d->now_ns + RETRY_NS;
@@ -281,18 +295,26 @@ uint64_t daemon_swaps_next_ns(const struct replica *d)
 
 /*
  * A ring's value gets another version whenever a member has come back. If it is
- * still the same ring, the deletion is tried with the new version.
+ * still the same ring, the deletion is tried with the new version. If our registry stands still,
+ * the leader's call brings that version to the ring's slot (messages.c).
  */
 static bool may_follow(struct replica *d, struct daemon_swap *swap)
 {
 	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
 	uint8_t value[PETAL_REGISTRY_VALUE_MAX];
+	const struct daemon_ring *ring;
 	struct petal_ring_config config;
 	uint64_t version;
 	uint32_t length;
 
-	if (swap->kind != DAEMON_SWAP_DELETE ||
-	    d->world.registry.get(d->registry, swap->key, value, sizeof(value),
+	if (swap->kind != DAEMON_SWAP_DELETE)
+		return false;
+	ring = daemon_slots_by_id(d, swap->ring_id);
+	if (ring != NULL && ring->config.version > daemon_swaps_revision(d)) {
+		swap->expected = ring->config.version;
+		return true;
+	}
+	if (d->world.registry.get(d->registry, swap->key, value, sizeof(value),
 				  &length, &version) < 0 ||
 	    petal_ring_config_parse(name, value, length, version, &config) <
 		    0 ||
@@ -325,7 +347,9 @@ void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
 		swap->revision = revision;
 		if (status == -PETAL_ECONFLICT &&
 		    (swap->kind == DAEMON_SWAP_BARRIER ||
-		     swap->kind == DAEMON_SWAP_PROBE || is_done(d, swap)))
+		     swap->kind == DAEMON_SWAP_PROBE ||
+		     (swap->kind == DAEMON_SWAP_DELETE && version == 0) ||
+		     is_done(d, swap)))
 			status = 0;
 		if (is_to_repeat(d, swap, status)) {
 			swap->submitted = false;

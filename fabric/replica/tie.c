@@ -51,6 +51,37 @@ static int visit_config(void *arg, const char *key, const void *value,
 	return search->tie == DAEMON_TIE_MEMBER;
 }
 
+static uint64_t own_revision(const struct replica *d)
+{
+	struct petal_registry_status status;
+
+	d->world.registry.status(d->registry, &status);
+	return status.revision;
+}
+
+void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision)
+{
+	struct daemon_deleted *deleted = &d->deleted;
+
+	if (own_revision(d) >= deleted->revision)
+		deleted->count = 0;
+	if (own_revision(d) >= revision || daemon_tie_is_deleted(d, id) ||
+	    deleted->count == DAEMON_RINGS_MAX)
+		return;
+	deleted->ids[deleted->count++] = id;
+	if (revision > deleted->revision)
+		deleted->revision = revision;
+}
+
+bool daemon_tie_is_deleted(const struct replica *d, uint64_t id)
+{
+	for (unsigned i = 0; i < d->deleted.count; i++) {
+		if (d->deleted.ids[i] == id)
+			return own_revision(d) < d->deleted.revision;
+	}
+	return false;
+}
+
 enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 {
 	struct search search = { .daemon = d,
@@ -59,6 +90,8 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 
+	if (daemon_tie_is_deleted(d, id))
+		return DAEMON_TIE_NONE;
 	if (ring != NULL) {
 		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
 			 ring->config.name);
@@ -73,10 +106,8 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 bool daemon_tie_is_back(const struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
-	struct petal_registry_status status;
 
-	d->world.registry.status(d->registry, &status);
-	return ring->config.version < status.revision &&
+	return ring->config.version < own_revision(d) &&
 	       daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER;
 }
 

@@ -23,4 +23,11 @@ bool daemon_tie_is_back(const struct daemon_ring *ring);
 bool daemon_tie_find(struct replica *d, uint32_t node,
 		     struct petal_ring_config *ret_config);
 
+/*
+ * The registry's leader has deleted a ring by @revision. Our own registry may stand still, because
+ * its disk hangs or has failed. Until it has that revision, its value of the ring does not count.
+ */
+void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision);
+bool daemon_tie_is_deleted(const struct replica *d, uint64_t id);
+
 #endif

@@ -118,12 +118,83 @@ static void primary__stops_for_a_deletion_that_it_does_not_hear(void)
 	assert_gone_with_a_disk();
 }
 
-/* This primary still has the ring, so it must not answer that the ring is deleted. */
-static void primary__confirms_no_deletion_that_it_does_not_hear(void)
+static bool has_dropped_the_ring(const struct sim *self, unsigned node)
+{
+	return daemon_slots_rings(self->nodes[node].d) == 0 &&
+	       daemon_slots_disk(self->nodes[node].d,
+				 self->rings[RING].config.id) == NULL;
+}
+
+/* The node's registry keeps the ring, but the node knows better. */
+static void assert_deletes(uint32_t node)
+{
+	assert_ok(sim_ask(sim, node, DELETE));
+	assert_null(config());
+	assert_true(is_gone_at(sim, node));
+	assert_outcome(sim_ask(sim, node, DELETE), -ENOENT);
+	sim_run(sim, LONG_NS);
+	assert_true(is_gone_at(sim, node));
+	sim_disk(sim, node, SIM_DISK_WELL);
+	assert_true(sim_await(sim, has_dropped_the_ring, node));
+}
+
+static void deaf_primary__deletes_its_ring(void)
 {
 	begin_at_rest(3);
-	assert_outcome(delete_unheard(first), -PETAL_EUNKNOWN);
-	assert_gone_with_a_disk();
+	sim_disk(sim, first, SIM_DISK_HUNG);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_run(sim, PETAL_S(4));
+	assert_deletes(first);
+}
+
+/* An idle node has not noticed its disk's fault, and may lead the registry. */
+static void deaf_node__deletes_a_ring_before_it_knows_of_its_disk(void)
+{
+	for (uint32_t node = 1; node <= 3; node++) {
+		if (node > 1)
+			sim_close(sim);
+		begin_at_rest(3);
+		sim_disk(sim, node, seed % 2 ? SIM_DISK_HUNG : SIM_DISK_FAILS);
+		assert_deletes(node);
+	}
+}
+
+/* The node's version of the ring is old, so its first try has a conflict. */
+static void deaf_node__deletes_a_ring_that_has_changed(void)
+{
+	begin_at_rest(5);
+	sim_disk(sim, spares[0], SIM_DISK_HUNG);
+	assert_ok(sim_order(sim, first, HAND_OVER, other));
+	assert_deletes(spares[0]);
+}
+
+/* The node has the ring from a call. That its registry lacks the ring proves no deletion. */
+static void deaf_node__deletes_a_ring_that_its_registry_never_had(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_run(sim, PETAL_S(2));
+	sim_disk(sim, 3, SIM_DISK_HUNG);
+	sim_run(sim, PETAL_S(2));
+	sim_errand_create(sim, 1, &(struct sim_shape){ 0 });
+	sim_run(sim, PETAL_S(5));
+	assert_ok(sim_order(sim, 1, HAND_OVER, 2));
+	sim_isolate(sim, 3, true);
+	sim_run(sim, PETAL_S(1));
+	sim_errand_begin(sim, 2, PETAL_S(2), HAND_OVER, 1);
+	sim_run(sim, PETAL_S(1));
+	sim_errand_begin(sim, 3, 0, DELETE);
+	sim_run(sim, PETAL_S(1));
+	sim_isolate(sim, 3, false);
+	sim_run(sim, LONG_NS);
+	assert_ok(sim->errand.status);
+	assert_null(config());
+}
+
+static void deaf_node__deletes_a_ring_that_is_gone(void)
+{
+	begin_at_rest(3);
+	assert_ok(delete_unheard(other));
+	assert_deletes(first);
 }
 
 static bool exists(const struct sim *self, unsigned ring)
@@ -275,7 +346,11 @@ int main(void)
 		SCENE(primary__loses_its_disk_as_it_resizes),
 		SCENE(heir__is_cut_off_from_the_leader),
 		SCENE(primary__stops_for_a_deletion_that_it_does_not_hear),
-		SCENE(primary__confirms_no_deletion_that_it_does_not_hear),
+		SCENE(deaf_primary__deletes_its_ring),
+		SCENE(deaf_node__deletes_a_ring_before_it_knows_of_its_disk),
+		SCENE(deaf_node__deletes_a_ring_that_has_changed),
+		SCENE(deaf_node__deletes_a_ring_that_its_registry_never_had),
+		SCENE(deaf_node__deletes_a_ring_that_is_gone),
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
 		SCENE(learner__votes_by_its_disk),
