@@ -319,6 +319,7 @@ replica_sources = files(
   'replica/nodes.c',
   'replica/opens.c',
   'replica/out.c',
+  'replica/pages.c',
   'replica/peers.c',
   'replica/place.c',
   'replica/ports.c',

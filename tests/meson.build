@@ -993,6 +993,7 @@ if with_tests and with_petald
     'shelves',
     'sim',
     'sizes',
+    'sparse',
     'standstill',
     'survivor',
   ]

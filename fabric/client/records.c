@@ -615,6 +615,11 @@ static const char *why_full(const struct opening *opening)
 	if (call != NULL && opening_record(call)->is_refused)
 		return "the ring's states fill their budget until some expire, or "
 		       "the ring grows: give the ring more memory";
+	if (!petal_ring_is_far(ring) &&
+	    petal_load(&petal_size_marks(&ring->log)->is_short_of_pages,
+		       PETAL_RELAXED) != 0)
+		return "a node has used up its ring_memory: take waiting "
+		       "messages, or raise that";
 	if (limit == PETAL_SIZE_BUDGET)
 		return "the ring is full, and cannot grow because a node has used "
 		       "up its ring_memory: take waiting messages, or raise that";

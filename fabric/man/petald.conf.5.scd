@@ -280,6 +280,9 @@ Each section consists of lines _key_ = _value_, with these rules:
 	ids, and programs that need a ring at its full size may exceed it. Memory for a failover is
 	not counted. Default: half of the memory that is free when *petald* starts.
 
+	The pages of sparse rings count, too, whether their size is stated or not. Above the limit,
+	their producers wait until pages are free again.
+
 *keep_memory_ms* = _N_
 	How long the memory of this node's rings is kept after *petald* has ended, up to 86400000
 	milliseconds (a day). Default: 0, the memory is freed when *petald* ends.

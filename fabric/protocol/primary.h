@@ -374,6 +374,7 @@ struct petal_primary {
 	struct petal_shrink shrink;
 	struct petal_size size;
 	struct petal_quota quota; /* the lowest of all members */
+	bool is_short_of_pages;   /* a member is: see fabric/replica/pages.h */
 	/* Published records wait, because petald is about to end this epoch. */
 	bool is_paused;
 	struct petal_primary_since since;

@@ -35,7 +35,7 @@
 
 static bool is_crowded(const struct petal_primary *p)
 {
-	return p->quota.stage >= PETAL_QUOTA_CROWDED;
+	return p->quota.stage >= PETAL_QUOTA_CROWDED || p->is_short_of_pages;
 }
 
 static bool is_overfull(const struct petal_primary *p)

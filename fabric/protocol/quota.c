@@ -97,7 +97,7 @@ static bool limit_long(struct petal_primary *p, bool has_turn)
 
 void petal_primary_limit(struct petal_primary *p,
 			 const struct petal_quota quotas[PETAL_LOG_MEMBERS],
-			 bool has_turn)
+			 bool has_turn, uint64_t most_pos)
 {
 	struct petal_log_marks *marks = p->log->marks;
 	uint64_t before_pos = petal_load(&marks->window_pos, PETAL_RELAXED);
@@ -116,6 +116,8 @@ void petal_primary_limit(struct petal_primary *p,
 		if (end_pos == 0 || window_pos(p, i) + bytes < end_pos)
 			end_pos = window_pos(p, i) + bytes;
 	}
+	if (most_pos != 0 && (end_pos == 0 || most_pos < end_pos))
+		end_pos = most_pos;
 	if (least.stage != p->quota.stage)
 		p->carry.look_ns = 0;
 	p->quota = least;

@@ -85,12 +85,13 @@ struct petal_primary;
  * @quotas: by the index of the member. The quota of a member that is away, or whose disk has
  *	failed, does not count
  * @has_turn: the ring may get long messages
+ * @most_pos: the window ends here at the latest, for the sake of memory; 0: no such limit
  *
  * Call it after each step, because the windows move with the logs.
  */
 void petal_primary_limit(struct petal_primary *primary,
 			 const struct petal_quota quotas[PETAL_LOG_MEMBERS],
-			 bool has_turn);
+			 bool has_turn, uint64_t most_pos);
 
 /** petal_primary_wants_turn() - whether a long message waits only for its ring's turn */
 bool petal_primary_wants_turn(const struct petal_primary *primary);

@@ -53,6 +53,8 @@ struct petal_size_marks {
 	/* For each queue: its slots and known_ids at the full size. */
 	struct petal_u32 full_slots[PETAL_LOG_QUEUES_MAX];
 	struct petal_u32 full_ids[PETAL_LOG_QUEUES_MAX];
+	/* A member of this sparse ring is above its ring_memory, so producers may have to wait. */
+	struct petal_u32 is_short_of_pages;
 };
 
 static_assert(sizeof(struct petal_size_marks) <= PETAL_SIZE_MARKS_BACK,

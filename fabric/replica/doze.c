@@ -56,13 +56,17 @@ void daemon_doze_ask(struct daemon_ring *ring)
 }
 
 /* Frees the memory outside the kept records, unless the journal still has to read there. */
-static void give_back(const struct petal_backup *b)
+static void give_back(struct daemon_ring *ring)
 {
+	const struct petal_backup *b = &ring->backup;
+
 	if (b->started && petal_log_is_sparse(b->log) && !b->journal_busy &&
 	    !b->journal_frozen && !petal_renewal_goes_on(&b->renewal) &&
-	    b->disk_pos == b->cursor.pos && b->told_trim_pos == b->trim_pos)
+	    b->disk_pos == b->cursor.pos && b->told_trim_pos == b->trim_pos) {
 		petal_log_clear(b->log, b->cursor.pos,
 				b->trim_pos + b->log->geometry.data_bytes);
+		ring->cleared_pos = b->trim_pos;
+	}
 }
 
 void daemon_doze_answer(struct daemon_ring *ring)
@@ -71,7 +75,7 @@ void daemon_doze_answer(struct daemon_ring *ring)
 
 	if (ring->members[primary].doze != DAEMON_DOZE_ASKED)
 		return;
-	give_back(&ring->backup);
+	give_back(ring);
 	if (tell(ring, primary, MESSAGE_REST) == 0)
 		ring->members[primary].doze = DAEMON_DOZE_AGREED;
 }

@@ -56,6 +56,7 @@ enum message_type {
 	MESSAGE_KEPT,
 	MESSAGE_WANT,
 	MESSAGE_PIECE,
+	MESSAGE_PAGES,
 };
 
 struct message_head {
@@ -127,6 +128,12 @@ struct message_tunnel {
 struct message_quota {
 	struct message_head head;
 	struct petal_quota quota;
+};
+
+/* Whether the sender's rings exceed its ring_memory: see pages.h. */
+struct message_pages {
+	struct message_head head;
+	uint64_t is_short;
 };
 
 /* REST and WAKE: see doze.h. */

@@ -17,6 +17,7 @@
 #include "fabric/replica/message.h"
 #include "fabric/replica/pack_wire.h"
 #include "fabric/replica/packs.h"
+#include "fabric/replica/pages.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/quota.h"
@@ -73,6 +74,7 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(hello.address, message.address, sizeof(hello.address));
 	hello.host = message.host;
 	daemon_quota_greeted(d, peer, message.knows & MESSAGE_KNOWS_QUOTA);
+	daemon_pages_greeted(d, peer);
 	hello.answers_room = message.answers_room != 0;
 	hello.answers_members = message.knows & MESSAGE_KNOWS_MEMBERS;
 	hello.reshapes = message.knows & MESSAGE_KNOWS_RESHAPE;
@@ -483,6 +485,9 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 					  event->length);
 	case MESSAGE_QUOTA:
 		return daemon_quota_heard(d, event->peer, event->bytes,
+					  event->length);
+	case MESSAGE_PAGES:
+		return daemon_pages_heard(d, event->peer, event->bytes,
 					  event->length);
 	case MESSAGE_REST:
 	case MESSAGE_WAKE:

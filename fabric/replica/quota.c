@@ -5,6 +5,7 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/pages.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 
@@ -101,6 +102,7 @@ static void pass_turn(struct replica *d)
 void daemon_quota_step(struct replica *d)
 {
 	look(d);
+	daemon_pages_step(d);
 	if (d->is_quota_due)
 		tell_peers(d);
 	if (d->now_ns >= d->turn_ns + TURN_NS)
@@ -114,7 +116,8 @@ void daemon_quota_step(struct replica *d)
 			continue;
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
 			quotas[n] = quota_of(d, ring->config.members[n]);
-		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot);
+		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot,
+				    daemon_pages_limit(ring));
 		/* The next step may have to carry messages. */
 		if (ring->primary.quota.stage != stage)
 			daemon_awake_ring(ring);

@@ -65,6 +65,7 @@
  *    rests.c      where the logs ended of which the journal has no batch any more
  *    space.c      shares the journal's space among the rings
  *    hang.c       treats a disk without progress as failed, until it is back
+ *    pages.c      keeps the pages of sparse rings within ring_memory
  *    quota.c      tells primaries how much new work the journal takes
  *    disks.c      the log of each ring in the journal
  *    doubts.c     rings of which this disk may lack acknowledged records

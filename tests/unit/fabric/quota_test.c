@@ -66,7 +66,7 @@ static void limit_turn(struct programs *f, unsigned member,
 	quotas[member] = (struct petal_quota){ .window_bytes = WINDOW_BYTES,
 					       .stage = stage };
 	for (unsigned i = 0; i < 2; i++) {
-		petal_primary_limit(&f->duo.t.primary, quotas, has_turn);
+		petal_primary_limit(&f->duo.t.primary, quotas, has_turn, 0);
 		programs_tick(f);
 	}
 }
