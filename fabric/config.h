@@ -192,6 +192,18 @@ int petal_config_ring_memory(const char *path, uint64_t *ret_bytes,
 			     char ret_error[PETAL_CONFIG_ERROR_BYTES]);
 
 /**
+ * petal_config_failback_ns() - read the key "failback_ms" of a configuration file. Since 0.4.0
+ * @ret_ns: the time, or the default if the file does not have the key; 0: no failback
+ * @ret_error: after a failure, one sentence
+ *
+ * As for petal_config_group(), the caller must first check the file by petal_config_load().
+ *
+ * Return: the result of petal_config_load().
+ */
+int petal_config_failback_ns(const char *path, uint64_t *ret_ns,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES]);
+
+/**
  * petal_config_numa_node() - read the key "numa_node" of a configuration file
  * @ret_node: the number of the NUMA node, or -1 if the file does not have the key
  * @ret_error: after a failure, one sentence

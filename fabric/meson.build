@@ -298,6 +298,7 @@ replica_sources = files(
   'replica/end.c',
   'replica/enrol.c',
   'replica/epochs.c',
+  'replica/failback.c',
   'replica/failover.c',
   'replica/former.c',
   'replica/had.c',

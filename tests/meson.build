@@ -982,6 +982,7 @@ if with_tests and with_petald
     'damage',
     'deaf',
     'doubts',
+    'failback',
     'history',
     'losses',
     'lostdir',

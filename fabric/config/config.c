@@ -22,6 +22,8 @@
 #include "topology/place.h"
 
 /* Four of the longest records fit, so it limits no ring. */
+#define FAILBACK_MS 60000u
+#define FAILBACK_MS_MAX 86400000u
 #define JOURNAL_BYTES_DEFAULT (UINT64_C(80) << 20)
 #define DIAL_NS_DEFAULT PETAL_S(1)
 #define STALL_NS_DEFAULT PETAL_S(1)
@@ -339,6 +341,9 @@ static int read_petal(struct petal_settings *settings, const char *name,
 					     UINT16_MAX, &number);
 	if (strcmp(name, "ring_memory") == 0) /* petal_config_ring_memory() */
 		return read_ring_memory(settings, name, value, &number);
+	if (strcmp(name, "failback_ms") == 0) /* petal_config_failback_ns() */
+		return petal_settings_number(settings, name, value, 0,
+					     FAILBACK_MS_MAX, &number);
 	if (strcmp(name, "numa_node") == 0) /* petal_config_numa_node() */
 		return petal_settings_number(settings, name, value, 0,
 					     PETAL_NUMA_NODES_MAX - 1, &number);
@@ -351,6 +356,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"sqs_strict, cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
+		"failback_ms, "
 		"keep_memory_ms, ring_memory, numa_node, relay_port, group or allow_same_host");
 }
 
@@ -779,6 +785,17 @@ int petal_config_relay_port(const char *path, uint16_t *ret_port,
 
 	if (err == 0)
 		*ret_port = (uint16_t)port.number;
+	return err;
+}
+
+int petal_config_failback_ns(const char *path, uint64_t *ret_ns,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES])
+{
+	struct wanted ms = { "failback_ms", FAILBACK_MS_MAX, FAILBACK_MS };
+	int err = read_number(path, &ms, ret_error);
+
+	if (err == 0)
+		*ret_ns = PETAL_MS(ms.number);
 	return err;
 }
 

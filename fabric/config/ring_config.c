@@ -519,6 +519,11 @@ static int parse_object(const json_t *object, struct petal_ring_config *config)
 		    json_string_value(json_object_get(object, "when_out")),
 		    &config->when_out) < 0)
 		return -EINVAL;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (json_integer_value(json_object_get(object, "home")) ==
+		    config->members[i])
+			config->home = (i + 1) & 3;
+	}
 	return petal_ring_config_shape(object, config);
 }
 
@@ -617,7 +622,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
 		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, "
-		"s:o*, s:o*, s:o*, s:o*}",
+		"s:o*, s:o*, s:o*, s:o*, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -633,7 +638,11 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		config->is_restoring ? json_true() : NULL, "grows_to",
 		config->full_order == 0
 			? NULL
-			: json_integer((json_int_t)petal_shape_full(config)));
+			: json_integer((json_int_t)petal_shape_full(config)),
+		"home",
+		config->home == 0
+			? NULL
+			: json_integer(config->members[config->home - 1]));
 }
 
 struct petal_log_geometry

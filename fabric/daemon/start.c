@@ -425,6 +425,9 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 			 d->node.config.self, d->own.member.name,
 			 d->node.config.cluster, d->node.config.dir);
 	err = petal_config_hosts(&d->node.config, call->config, error);
+	if (err == 0)
+		err = petal_config_failback_ns(
+			call->config, &d->node.failback.wait_ns, error);
 	if (err < 0) {
 		d->node.misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s", error);

@@ -267,6 +267,13 @@ Each section consists of lines _key_ = _value_, with these rules:
 	primary is this node. The time should be longer than a restart of *petald*. Otherwise each
 	restart makes the rings replace the node, or continue with two members. Default: 30000.
 
+*failback_ms* = _N_
+	How long a node must be healthy before it gets back the rings that it led until it failed or
+	restarted, up to 86400000 milliseconds. The time doubles for a node that fails again soon.
+	A ring stays while a lease is older than a second, and after *petal ring move* has chosen
+	its primary. This key applies to rings whose primary is this node. 0: no ring returns.
+	Default: 60000.
+
 *stall_ms* = _N_
 	How long a suspended program may block a ring whose primary is this node, from 10 to 60000
 	milliseconds. A program blocks the ring if it is suspended (SIGSTOP) while it writes a

@@ -936,6 +936,7 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	ring->config.loss_back = config->loss_back;
 	ring->config.is_loss_confirmed = config->is_loss_confirmed;
 	ring->config.is_restoring = config->is_restoring;
+	ring->config.home = config->home;
 	ring->config.degraded = config->degraded;
 	ring->config.level = config->level;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {

@@ -146,6 +146,9 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 
 	if (daemon_swaps_are_busy(ring->daemon))
 		return;
+	if (!config.recovering && ring->role != DAEMON_PRIMARY &&
+	    daemon_voices_misses_primary(ring->daemon, ring))
+		daemon_propose_home(&config);
 	daemon_propose_next(&config);
 	config.primary = primary;
 	config.recovering = true;

@@ -86,6 +86,14 @@ void daemon_propose_next(struct petal_ring_config *config)
 		daemon_loss_suspect(config, lsn);
 }
 
+void daemon_propose_home(struct petal_ring_config *config)
+{
+	int i = petal_ring_config_member(config, config->primary);
+
+	if (config->home == 0)
+		config->home = (unsigned)(i + 1) & 3;
+}
+
 static void former_swapped(struct replica *d, const struct daemon_swap *swap,
 			   int status)
 {
@@ -128,4 +136,6 @@ void daemon_propose_settle(const struct daemon_ring *ring,
 	if (has_lost)
 		daemon_loss_add(config, ring->sealed.lsn + 1, ring->lost);
 	config->source = PETAL_RING_CONFIG_MEMORY;
+	if (config->home == ring->self + 1)
+		config->home = 0;
 }

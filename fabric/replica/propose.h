@@ -34,4 +34,7 @@ void daemon_propose_swapped(struct replica *d, const struct daemon_swap *swap,
 void daemon_propose_settle(const struct daemon_ring *ring,
 			   struct petal_ring_config *config);
 
+/* A failure takes the ring from the primary of @config, which gets it back: see failback.h. */
+void daemon_propose_home(struct petal_ring_config *config);
+
 #endif

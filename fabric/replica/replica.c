@@ -12,6 +12,7 @@
 #include "fabric/replica/end.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/failback.h"
 #include "fabric/replica/failover.h"
 #include "fabric/replica/idle.h"
 #include "fabric/replica/intake.h"
@@ -271,6 +272,7 @@ bool replica_step(struct replica *d)
 	daemon_proxy_step(d);
 	daemon_opens_vouch(d);
 	daemon_packs_step(d);
+	daemon_failback_step(d);
 	if (d->held > 0)
 		daemon_requests_release(d);
 	more |= step_rings(d);

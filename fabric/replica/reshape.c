@@ -741,6 +741,18 @@ static int check_heir(const struct daemon_ring *ring, unsigned heir,
 	return err;
 }
 
+/* An operator has chosen the present primary, so the ring does not return to an earlier one. */
+static int stay(struct daemon_ring *ring, char *ret_why)
+{
+	struct petal_ring_config config = ring->config;
+
+	if (config.home == 0)
+		return check_joined(ring, ret_why);
+	config.home = 0;
+	daemon_propose(ring, &config);
+	return refuse(ret_why, -EAGAIN, "the ring is being changed");
+}
+
 int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
@@ -757,7 +769,7 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 			      "there first",
 			      name_of(ring->daemon, node));
 	if (err == 0 && i == (int)ring->self)
-		return check_joined(ring, ret_why);
+		return stay(ring, ret_why);
 	if (err == 0)
 		err = check_copy(ring, (unsigned)i, ret_why);
 	if (err == 0 && ring->primary.journal_frozen)
@@ -840,6 +852,10 @@ static void propose_heir(struct replica *d, struct daemon_ring *ring)
 	if (ring->swapping || d->now_ns < ring->reshape.propose_ns ||
 	    !is_closed(d, ring))
 		return;
+	if (ring->primary.journal_frozen)
+		daemon_propose_home(&config);
+	else
+		config.home = 0;
 	config.epoch++;
 	config.primary = ring->reshape.heir;
 	config.recovering = true;

@@ -92,6 +92,7 @@
  *    history.c    requests that change and read histories
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
+ *    failback.c   gives a ring back to the primary that it had before a failure
  *    sizing.c     lets a ring without a stated size grow and shrink
  *    import.c     gives a ring that is being restored the log of a backup
  *    out.c        applies when_out to a member that stays away

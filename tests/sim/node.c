@@ -492,6 +492,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
 	SERVICE(node, prepare(node, &world));
+	d->failback.wait_ns = sim->options.failback_ns;
 	d->budget_bytes = sim->options.budget_bytes;
 	assert_ok(replica_init(d, &world));
 	if (sim->options.quiet_ns != 0)

@@ -51,6 +51,7 @@ struct sim_options {
 	uint64_t journal_bytes; /* 1 MiB */
 	uint64_t quiet_ns;      /* after which a ring shrinks; 30 s */
 	uint64_t budget_bytes;  /* ring_memory; no limit */
+	uint64_t failback_ns;   /* no ring returns */
 	bool spills;            /* backlogs spill to disk */
 	const struct sim_service *service; /* none */
 };

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_FAILBACK_H
+#define PETAL_FABRIC_REPLICA_FAILBACK_H
+
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: failback - a ring returns to the member that a failure has taken it from
+ *
+ * A failover notes the old primary as the ring's home (fabric/ring_config.h). When that node has
+ * been healthy for failback_ms, the present primary hands the ring over, as for an operator
+ * (reshape.h). Each planned handover erases the note, so an operator's choice stays. A node that
+ * replaces the home as a member inherits it.
+ *
+ * Always true: a ring moves back at most once for each failure of a primary. A node that fails
+ * again and again has to be healthy twice as long each time.
+ *
+ * A ring waits while a lease is older than a second, because a new primary may hand that message
+ * out again (fabric/protocol/lasting.h).
+ *
+ * Rejected: equal numbers of primaries on all nodes. A ring's programs often run on the host where
+ * it was created, and would lose their shared memory.
+ */
+
+void daemon_failback_step(struct replica *d);
+
+#endif
