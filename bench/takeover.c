@@ -2,12 +2,14 @@
 /*
  * takeover - how long durable actors do not answer after a failure
  *
- * Nodes 1 and 2 each have a worker. A program at node 3 keeps 64 asks in flight, and a sample is
- * the longest of them around a failure. Each round has a new cluster, with the default heartbeats.
+ * The primary's node and the next one each have a worker. A program at the third node keeps 64 asks
+ * in flight, and a sample is the longest of them around a failure. Each round has a new cluster,
+ * with the default heartbeats.
  *
  * A host falls silent by SIGSTOP of its node, its front and its worker, so no connection ends.
  */
 #include <errno.h>
+#include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,13 +18,14 @@
 #include "bench/cells.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "fabric/node.h"
 
 #define WINDOW 64u
 #define WARM_NS PETAL_S(1)
 
 struct failure {
 	const char *question, *note;
-	unsigned node;
+	unsigned node; /* 1: that of the primary */
 	bool is_silent, has_many;
 };
 
@@ -62,33 +65,65 @@ static void signal_host(const struct petal_nest *nest, unsigned node,
 	kill(-nest->children[cells.trio.first + node - 1], number);
 }
 
+/* Returns the index of the primary's node. Making a large ring can cause a first failover. */
+static int find_primary(void)
+{
+	int found = -EBUSY;
+
+	for (int i = 0; i < (int)PETAL_TRIO; i++) {
+		const char *role = "";
+		struct petal_node node;
+		json_t *answer = NULL;
+
+		if (petal_node_attach(cells.trio.dirs[i], &node) < 0)
+			continue;
+		if (petal_ring_list(&node, &answer) == 0)
+			json_unpack(answer, "{s:[{s:s}]}", "rings", "role",
+				    &role);
+		if (strcmp(role, "primary") == 0)
+			found = i;
+		json_decref(answer);
+		petal_node_detach(&node);
+	}
+	return found;
+}
+
 static int measure(struct petal_nest *nest, const struct failure *failure)
 {
-	static char nodes[2][2] = { "1", "2" };
+	static char nodes[PETAL_TRIO][2];
 	int err = cells_start(&cells, nest);
+	int first = err < 0 ? err : find_primary();
+	unsigned node;
 
 	cells_close(&cells);
+	if (first < 0)
+		return first;
+	for (unsigned i = 0; i < PETAL_TRIO; i++)
+		nodes[i][0] = (char)('1' + ((unsigned)first + i) % PETAL_TRIO);
+	node = (unsigned)(nodes[failure->node - 1][0] - '0');
 	/* The worker of a dead petald has nothing to do. */
 	for (unsigned i = 0; err == 0 && i < 2; i++)
 		err = petal_nest_fork(nest, work,
 				      nodes[failure->is_silent ? i : 1]);
 	if (err == 0)
-		err = cells_open(&cells, "3", false);
+		err = cells_open(&cells, nodes[2], false);
 	if (err < 0 || ask_for(WARM_NS) < 0)
 		return err < 0 ? err : cells.err;
 	while (cells.ended < cells.begun && cells_step(&cells) == 0)
 		continue;
+	if (find_primary() != first)
+		return -EBUSY;
 	cells.longest_ns = 0;
 	ask_for(PETAL_MS(100));
 	if (failure->is_silent)
-		signal_host(nest, failure->node, SIGSTOP);
+		signal_host(nest, node, SIGSTOP);
 	else
-		petal_trio_kill(&cells.trio, failure->node);
+		petal_trio_kill(&cells.trio, node);
 	ask_for(PETAL_MS(100));
 	while (cells.ended < cells.begun && cells_step(&cells) == 0)
 		continue;
 	if (failure->is_silent)
-		signal_host(nest, failure->node, SIGKILL);
+		signal_host(nest, node, SIGKILL);
 	return cells.err;
 }
 
