@@ -3,10 +3,11 @@
 
 #include "actors/durable/private.h"
 #include "bench/method/steady.h"
+#include "fabric/protocol/states.h"
 
 #define RING "cells"
 #define STRIDE 2654435761u /* a prime */
-#define ACTOR_BYTES 1024u  /* of the ring, for each actor */
+#define ACTOR_BYTES 512u   /* of the ring, for each actor */
 #define RING_BYTES_MIN (UINT64_C(16) << 20)
 
 unsigned cells_many(void)
@@ -21,7 +22,8 @@ static uint64_t ring_bytes(const struct cells *cells)
 {
 	uint64_t bytes = RING_BYTES_MIN;
 
-	while (bytes < (uint64_t)cells->count * ACTOR_BYTES)
+	while (bytes < (uint64_t)cells->count * ACTOR_BYTES *
+			       (bytes < PETAL_STATES_LARGE_BYTES ? 2 : 1))
 		bytes *= 2;
 	return bytes;
 }
@@ -150,7 +152,7 @@ int cells_start(struct cells *cells, struct petal_nest *nest)
 		cells->idle = &cells->calls[i];
 	}
 	snprintf(journal, sizeof(journal), "%uM",
-		 (unsigned)(ring_bytes(cells) >> 19) + 128);
+		 (unsigned)(ring_bytes(cells) >> 20) + 128);
 	cells->trio.journal_bytes = journal;
 	err = petal_trio_start(&cells->trio, nest);
 	if (note(cells, err, "cannot start petald") == 0)

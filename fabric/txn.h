@@ -48,7 +48,7 @@ extern "C" {
  * its producer has repeated a call.
  *
  * A put with PETAL_STATE_SET or PETAL_STATE_DELETE (actors/port.h) in its field queue changes the
- * state of its key, and no taker gets it.
+ * state of its key, and no taker gets it. In the place of the terms, it has only the key.
  */
 
 #define PETAL_TXN_ACKS_MAX 64u

@@ -46,6 +46,7 @@
 #include "shm/error.h"
 #include "shm/kernel/calls.h"
 #include "shm/kernel/descriptor.h"
+#include "shm/kernel/rotate.h"
 #include "shm/numa.h"
 #include "shm/segment_check.h"
 #include "shm/text.h"
@@ -784,6 +785,28 @@ void petal_segment_clear(const struct petal_segment *segment, void *at,
 	}
 	memset(at, 0, head);
 	memset(pages + whole, 0, bytes - head - whole);
+}
+
+int petal_segment_rotate(const struct petal_segment *segment, uint64_t bytes,
+			 uint64_t by)
+{
+	int protection = PROT_READ | (segment->writable ? PROT_WRITE : 0);
+	int flags = MAP_SHARED | MAP_FIXED | MAP_NORESERVE;
+	uint64_t offset = segment->total_bytes - bytes;
+	unsigned char *at;
+
+	if (by == 0)
+		return 0;
+	if (bytes > segment->total_bytes - segment->fixed_bytes ||
+	    by >= bytes || (offset | by) % page_bytes(segment->pages) != 0)
+		return -EINVAL;
+	at = (unsigned char *)segment->base + offset;
+	if (mmap(at + by, bytes - by, protection, flags, segment->fd,
+		 (off_t)offset) == MAP_FAILED ||
+	    mmap(at, by, protection, flags, segment->fd,
+		 (off_t)(offset + bytes - by)) == MAP_FAILED)
+		return -errno;
+	return 0;
 }
 
 void *petal_segment_body(const struct petal_segment *segment)

@@ -203,19 +203,32 @@ int durable_value_read(const void *bytes, size_t length,
 	return 0;
 }
 
-size_t durable_entry_bytes(const struct durable_entry *entry)
+/* Returns the first byte of an entry. */
+static uint8_t form_of(const struct durable_entry *entry, bool is_last)
 {
-	return sizeof(struct entry_head) + text_bytes(entry->name) +
-	       entry->state.left + entry->timers.left;
+	return is_last && entry->timers.left == 0 && entry->version < UINT8_MAX
+		       ? (uint8_t)(entry->version + 1)
+		       : 0;
 }
 
-uint8_t *durable_entry_write(const struct durable_entry *entry, uint8_t *to)
+size_t durable_entry_bytes(const struct durable_entry *entry, bool is_last)
+{
+	return 1 +
+	       (form_of(entry, is_last) == 0 ? sizeof(struct entry_head) : 0) +
+	       text_bytes(entry->name) + entry->state.left + entry->timers.left;
+}
+
+uint8_t *durable_entry_write(const struct durable_entry *entry, bool is_last,
+			     uint8_t *to)
 {
 	const struct entry_head head = { entry->version,
 					 (uint32_t)entry->state.left,
 					 (uint32_t)entry->timers.left };
 
-	to = put_text(put(to, &head, sizeof(head)), entry->name);
+	*to++ = form_of(entry, is_last);
+	if (to[-1] == 0)
+		to = put(to, &head, sizeof(head));
+	to = put_text(to, entry->name);
 	to = put(to, entry->state.at, entry->state.left);
 	return put(to, entry->timers.at, entry->timers.left);
 }
@@ -223,13 +236,16 @@ uint8_t *durable_entry_write(const struct durable_entry *entry, uint8_t *to)
 bool durable_entry_next(struct durable_reader *entries,
 			struct durable_entry *ret_entry)
 {
-	struct entry_head head;
+	struct entry_head head = { 0 };
+	uint8_t form;
 
-	if (!get(entries, &head, sizeof(head)))
+	if (!get(entries, &form, sizeof(form)) ||
+	    (form == 0 && !get(entries, &head, sizeof(head))) ||
+	    !get_text(entries, &ret_entry->name))
 		return false;
-	ret_entry->version = head.version;
-	return get_text(entries, &ret_entry->name) &&
-	       cut(entries, head.state_length, &ret_entry->state) &&
+	ret_entry->version = form == 0 ? head.version : form - 1u;
+	return cut(entries, form == 0 ? head.state_length : entries->left,
+		   &ret_entry->state) &&
 	       cut(entries, head.timers_length, &ret_entry->timers);
 }
 

@@ -16,7 +16,8 @@
  *              bytes
  *    answer    0xd6 | format | error:4 | bytes, or the error's text
  *    value     0xd7 | format | entry ...
- *    entry     version:4 | state length:4 | length of timers:4 | NAME | state | timer ...
+ *    entry     0 | version:4 | state length:4 | length of timers:4 | NAME | state | timer ...
+ *              version + 1 | NAME | state      the short form of a last entry without timers
  *    timer     token:8 | armed:8 | due:8 | length:4 | name | bytes
  *
  * A positive error of an ask is the lifetime of its answer, in seconds.
@@ -81,8 +82,9 @@ uint8_t *durable_value_write(uint8_t *to);
 /* Checks a whole value. NULL is a value without entries. */
 int durable_value_read(const void *bytes, size_t length,
 		       struct durable_reader *ret_entries);
-size_t durable_entry_bytes(const struct durable_entry *entry);
-uint8_t *durable_entry_write(const struct durable_entry *entry, uint8_t *to);
+size_t durable_entry_bytes(const struct durable_entry *entry, bool is_last);
+uint8_t *durable_entry_write(const struct durable_entry *entry, bool is_last,
+			     uint8_t *to);
 bool durable_entry_next(struct durable_reader *entries,
 			struct durable_entry *ret_entry);
 

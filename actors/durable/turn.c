@@ -353,17 +353,29 @@ static bool load_timers(struct turn *turn)
 	return true;
 }
 
+/* Finds the next entry of another actor with the same key. */
+static bool next_other(const struct turn *turn, struct durable_reader *entries,
+		       struct durable_entry *ret_entry)
+{
+	while (entries->left > 0 && durable_entry_next(entries, ret_entry)) {
+		if (strcmp(ret_entry->name, turn->public.name) != 0)
+			return true;
+	}
+	return false;
+}
+
 /* Replaces the actor's entry in the value by @own, or removes it. An equal value is not written. */
 static bool add_value(struct turn *turn, const struct durable_entry *own)
 {
 	struct durable_reader others = turn->entries;
-	size_t length = DURABLE_VALUE_HEAD_BYTES + others.left;
+	size_t length = DURABLE_VALUE_HEAD_BYTES;
 	struct durable_entry entry;
 	struct output *output;
 	uint8_t *at;
 
-	length -= turn->has_entry ? durable_entry_bytes(&turn->entry) : 0;
-	length += own != NULL ? durable_entry_bytes(own) : 0;
+	while (next_other(turn, &others, &entry))
+		length += durable_entry_bytes(&entry, false);
+	length += own != NULL ? durable_entry_bytes(own, true) : 0;
 	if (length == DURABLE_VALUE_HEAD_BYTES)
 		return !turn->has_entry ||
 		       output_add(turn, output_make(turn, turn->kind->name,
@@ -375,12 +387,11 @@ static bool add_value(struct turn *turn, const struct durable_entry *own)
 	if (output == NULL)
 		return false;
 	at = durable_value_write(output->bytes);
-	while (durable_entry_next(&others, &entry)) {
-		if (strcmp(entry.name, turn->public.name) != 0)
-			at = durable_entry_write(&entry, at);
-	}
+	others = turn->entries;
+	while (next_other(turn, &others, &entry))
+		at = durable_entry_write(&entry, false, at);
 	if (own != NULL)
-		durable_entry_write(own, at);
+		durable_entry_write(own, true, at);
 	if (length == turn->value_length &&
 	    memcmp(output->bytes, turn->value, length) == 0)
 		blocks_put(output);

@@ -11,19 +11,26 @@
 #include "fabric/daemon/stock.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "fabric/config/shape.h"
 #include "fabric/daemon/say.h"
+#include "fabric/protocol/states.h"
 #include "fabric/replica/slots.h"
 #include "shm/atomic.h"
 #include "shm/clock.h"
+#include "shm/kernel/calls.h"
+#include "shm/kernel/rotate.h"
 
-#define UNMAP_BYTES (UINT64_C(8) << 20)
+#define STEP_BYTES (UINT64_C(8) << 20) /* of one system call */
 
 /* The loop makes so much by itself, well within the silence that others allow. */
 #define AT_ONCE_BYTES (UINT64_C(32) << 20)
@@ -52,6 +59,10 @@ struct daemon_piece {
 	 */
 	uint64_t until_ns;
 	struct petal_segment segment;
+	/* For a half piece: the bytes that get pages, and a mapping of them. 0: it is whole. */
+	uint64_t half_bytes;
+	uint8_t *half;
+	int present_fd; /* of the ring's present log, for the thread that makes a half piece */
 	struct petal_wire *wire; /* NULL: only the loop may register memory */
 	struct petal_wire_region *region;
 	pthread_t thread;
@@ -59,6 +70,77 @@ struct daemon_piece {
 };
 
 /* The work of the threads. */
+
+/* One long munmap() would hold up each mmap() of the loop. */
+static void drop_pages(uint8_t *base, uint64_t bytes)
+{
+	for (uint64_t at = 0; at + STEP_BYTES <= bytes; at += STEP_BYTES)
+		madvise(base + at, STEP_BYTES, MADV_DONTNEED);
+}
+
+static void drop_half(struct daemon_piece *piece)
+{
+	if (piece->half == NULL)
+		return;
+	drop_pages(piece->half, piece->half_bytes);
+	munmap(piece->half, piece->half_bytes);
+	piece->half = NULL;
+}
+
+/* Returns how many bytes of a log's file have no pages. */
+static uint64_t missing_bytes(int fd)
+{
+	struct stat file;
+
+	return fstat(fd, &file) < 0
+		       ? 0
+		       : (uint64_t)MAX(file.st_size - 512 * file.st_blocks, 0);
+}
+
+/* After a failure, the ring gets its remaining pages at their first use. */
+static void complete(int fd)
+{
+	struct stat file;
+
+	for (off_t at = 0; missing_bytes(fd) > 0 && fstat(fd, &file) == 0 &&
+			   at < file.st_size;
+	     at += STEP_BYTES) {
+		if (fallocate(fd, FALLOC_FL_KEEP_SIZE, at,
+			      MIN((off_t)STEP_BYTES, file.st_size - at)) < 0)
+			return;
+	}
+}
+
+static int open_half(struct daemon_piece *piece)
+{
+	const struct petal_segment_options options = {
+		.name = "petalith-log",
+		.huge = PETAL_SEGMENT_HUGE_OFF,
+		.body_bytes = piece->bytes - piece->data_bytes,
+		.reserve_bytes = piece->bytes,
+		.extent_bytes = piece->data_bytes,
+	};
+	void *half;
+	int err;
+
+	complete(piece->present_fd);
+	close(piece->present_fd);
+	err = petal_segment_open(&options, &piece->segment);
+	if (err < 0)
+		return err;
+	half = mmap(NULL, piece->half_bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
+		    piece->segment.fd, (off_t)piece->segment.fixed_bytes);
+	if (half == MAP_FAILED) {
+		petal_segment_close(&piece->segment);
+		return -ENOMEM;
+	}
+	piece->half = half;
+	madvise(half, piece->half_bytes, MADV_HUGEPAGE);
+	/* Kernels before 5.14 refuse that, and the failover then gets the pages. */
+	for (uint64_t at = 0; at < piece->half_bytes; at += STEP_BYTES)
+		madvise(piece->half + at, STEP_BYTES, MADV_POPULATE_WRITE);
+	return 0;
+}
 
 static void *make(void *arg)
 {
@@ -69,7 +151,10 @@ static void *make(void *arg)
 	 * A registration that fails is repeated by the loop. A backup needs the
 	 * key, for which an adapter would register the memory once more.
 	 */
-	if (petal_log_segment_open(piece->bytes, &piece->segment) == 0 &&
+	if ((piece->half_bytes != 0
+		     ? open_half(piece)
+		     : petal_log_segment_open(piece->bytes, &piece->segment)) ==
+		    0 &&
 	    piece->wire != NULL &&
 	    petal_wire_register(piece->wire,
 				(uint8_t *)petal_segment_body(&piece->segment) +
@@ -92,12 +177,9 @@ static void *unmake(void *arg)
 		petal_wire_await_ends(piece->wire);
 	petal_wire_unregister(piece->region);
 	piece->region = NULL;
-	/* One long munmap() would hold up each mmap() of the loop. */
-	for (uint64_t at = 0; piece->segment.extent_bytes == 0 &&
-			      at + UNMAP_BYTES <= piece->segment.total_bytes;
-	     at += UNMAP_BYTES)
-		madvise((uint8_t *)piece->segment.base + at, UNMAP_BYTES,
-			MADV_DONTNEED);
+	drop_half(piece);
+	if (piece->segment.extent_bytes == 0)
+		drop_pages(piece->segment.base, piece->segment.total_bytes);
 	petal_segment_close(&piece->segment);
 	piece->is_over = true;
 	return NULL;
@@ -177,6 +259,19 @@ static bool gets_piece(const struct daemon *d,
 	return !is_sparse(d, config) && !petal_shape_is_small(config);
 }
 
+/* Returns the bytes of data that the ring's next piece leaves without pages. */
+static uint64_t half_of(const struct daemon *d, const struct daemon_ring *ring)
+{
+	const struct petal_log *log = &ring->log;
+
+	if (d->locks_memory || log->marks == NULL ||
+	    log->segment.pages != PETAL_SEGMENT_PAGES_PLAIN ||
+	    getpagesize() != 4096 || petal_states_queues(&log->geometry) == 0 ||
+	    ring->config.data_bytes < PETAL_STATES_LARGE_BYTES)
+		return 0;
+	return ring->config.data_bytes / 2;
+}
+
 static bool suits(const struct daemon_piece *piece,
 		  const struct petal_ring_config *config)
 {
@@ -215,14 +310,20 @@ static bool has_room(const struct daemon *d, uint64_t bytes)
 {
 	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
 	     piece = piece->next)
-		bytes += piece->stage == MAKING ? piece->bytes : 0;
+		bytes += piece->stage == MAKING
+				 ? piece->bytes - piece->half_bytes
+				 : 0;
 	return petal_segment_room(bytes) == 0;
 }
 
-/* Starts to make a piece if @room_bytes are free. Else the piece is LACKING. */
+/*
+ * Starts to make a piece if @room_bytes are free. Else the piece is LACKING.
+ * @present: the ring's log, if half a piece is enough; or NULL
+ */
 static struct daemon_piece *order(struct daemon *d,
 				  const struct petal_ring_config *config,
-				  uint64_t room_bytes)
+				  uint64_t room_bytes,
+				  const struct petal_log *present)
 {
 	struct daemon_piece *piece = piece_of(d, config->id);
 
@@ -234,8 +335,16 @@ static struct daemon_piece *order(struct daemon *d,
 	piece->ring = config->id;
 	piece->bytes = bytes_of(config);
 	piece->data_bytes = config->data_bytes;
-	if (!has_room(d, room_bytes) || !start(piece, MAKING))
-		piece->until_ns = d->node.now_ns + ROOM_NS;
+	piece->present_fd = present == NULL
+				    ? -1
+				    : fcntl(present->segment.fd,
+					    F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+	piece->half_bytes = present == NULL ? 0 : config->data_bytes / 2;
+	if (has_room(d, room_bytes) && start(piece, MAKING))
+		return piece;
+	if (piece->present_fd >= 0)
+		close(piece->present_fd);
+	piece->until_ns = d->node.now_ns + ROOM_NS;
 	return piece;
 }
 
@@ -255,7 +364,7 @@ bool daemon_stock_is_coming(struct daemon *d,
 	/* A thread that has just failed is not started again. */
 	if (!suits(piece, config) ||
 	    (piece->stage == LACKING && !piece->is_over))
-		piece = order(d, config, bytes_of(config));
+		piece = order(d, config, bytes_of(config), NULL);
 	if (piece == NULL || piece->stage != MAKING)
 		return false;
 	piece->until_ns = d->node.now_ns + WANTED_NS;
@@ -268,6 +377,35 @@ static void unregister(struct daemon_ring *ring)
 	petal_wire_unregister(ring->lines_region);
 	ring->data_region = NULL;
 	ring->lines_region = NULL;
+}
+
+/* Maps the pages of a half piece where the log's records begin. */
+static int place_half(struct daemon_piece *piece, struct petal_log *log)
+{
+	const uint64_t whole = piece->data_bytes, half = piece->half_bytes;
+	const uint64_t by =
+		log->geometry.start_pos % whole / STEP_BYTES * STEP_BYTES;
+	const uint64_t first = MIN(half, whole - by);
+	const int flags = MREMAP_MAYMOVE | MREMAP_FIXED;
+	int err = petal_segment_rotate(&log->segment, whole, by);
+
+	if (err < 0)
+		return err;
+	/* The page tables move, too, so the copy of the log has no faults. */
+	if (mremap(piece->half, first, first, flags, log->data + by) ==
+	    MAP_FAILED)
+		return -errno;
+	piece->half += first;
+	piece->half_bytes -= first;
+	if (first < half && mremap(piece->half, half - first, half - first,
+				   flags, log->data) == MAP_FAILED)
+		return -errno;
+	madvise(log->data, whole, MADV_HUGEPAGE);
+	petal_store(&petal_states_of(log).head->rotation, by, PETAL_RELAXED);
+	/* The log is not sparse, because it never gives pages back. */
+	log->segment.extent_bytes = 0;
+	log->segment.fixed_bytes = log->segment.total_bytes;
+	return 0;
 }
 
 static int open_log(struct daemon_ring *ring,
@@ -286,8 +424,13 @@ static int open_log(struct daemon_ring *ring,
 		return petal_log_open(geometry, &ring->log);
 	}
 	err = petal_log_open_in(geometry, &piece->segment, &ring->log);
-	if (err < 0)
+	if (err == 0 && piece->half != NULL)
+		err = place_half(piece, &ring->log);
+	/* The caller clears the stock, and tries again. */
+	if (err < 0) {
+		ring->log = (struct petal_log){ 0 };
 		return err;
+	}
 	ring->data_region = piece->region;
 	forget(d, piece);
 	return 0;
@@ -438,9 +581,14 @@ static void order_next(struct daemon *d, struct daemon_ring *ring)
 {
 	/* The other members may be on this host, and ask at the same time. */
 	unsigned times = d->node.config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
-	const struct daemon_piece *piece = order(
-		d, &ring->config, times * bytes_of(&ring->config) + LEFT_BYTES);
+	uint64_t half = half_of(d, ring),
+		 bytes = bytes_of(&ring->config) - half;
+	const struct daemon_piece *piece;
 
+	if (half != 0)
+		bytes += missing_bytes(ring->log.segment.fd);
+	bytes = times * bytes + LEFT_BYTES;
+	piece = order(d, &ring->config, bytes, half != 0 ? &ring->log : NULL);
 	if (piece == NULL || piece->stage != LACKING || ring->lacks_stock)
 		return;
 	ring->lacks_stock = true;
@@ -448,8 +596,7 @@ static void order_next(struct daemon *d, struct daemon_ring *ring)
 		   "ring '%s' has no memory ready for a failover, which is "
 		   "slow then, or waits for memory: expected %" PRIu64
 		   " MiB free",
-		   ring->config.name,
-		   (times * piece->bytes + LEFT_BYTES) >> 20);
+		   ring->config.name, bytes >> 20);
 }
 
 void daemon_stock_step(struct daemon *d)
@@ -517,9 +664,9 @@ uint64_t daemon_stock_bytes(const struct daemon *d)
 	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
 	     piece = piece->next) {
 		if (piece->stage == READY || piece->stage == USED)
-			bytes += piece->segment.fixed_bytes;
+			bytes += piece->segment.fixed_bytes + piece->half_bytes;
 		else if (piece->stage == MAKING)
-			bytes += piece->bytes;
+			bytes += piece->bytes - piece->half_bytes;
 	}
 	return bytes;
 }

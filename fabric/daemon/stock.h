@@ -16,6 +16,17 @@
  * Always true: a ring has one piece in stock at most. Its next piece is made only when the memory
  * of its last epoch is freed. So a node needs twice the size of its rings, as without a stock.
  *
+ * A large ring with states is mostly free, and a failover copies less than half of it. So its piece
+ * has pages for only half of the data. They have to be where the kept records are, which nobody
+ * knows in advance. So all processes map that epoch's data rotated, by the position of its first
+ * record:
+ *
+ *    the file        | pages           | none            |
+ *    the mapping     | ..ges | none            | pa..    |
+ *                                              ^ start_pos
+ *
+ * The thread that makes the next piece first allocates the other half.
+ *
  * Sparse and small rings get no piece: their memory is made at once. At most 64 others get one.
  *
  * The stock is never the reason why something does not fit. It is made only if memory is left

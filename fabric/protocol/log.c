@@ -9,6 +9,7 @@
 #include "fabric/protocol/states.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/kernel/rotate.h"
 
 #define LOG_MAGIC UINT64_C(0x31676f6c6c617465)
 #define LOG_VERSION 9u
@@ -348,6 +349,10 @@ int petal_log_attach(int fd, uint32_t owner, struct petal_log *ret_log)
 		point(&log, &places);
 		err = attach_parts(&log, &places, owner);
 	}
+	if (err == 0)
+		err = petal_segment_rotate(&log.segment,
+					   log.geometry.data_bytes,
+					   petal_states_rotation(&log));
 	if (err < 0) {
 		petal_segment_close(&log.segment);
 		return err;

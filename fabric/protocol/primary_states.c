@@ -32,12 +32,13 @@
 #include "shm/error.h"
 
 /* Limits in 64ths of the ring: see fabric/protocol/states.h. */
-#define GROW_SHARE 10u /* a ring that sizes itself grows from here on */
-#define NEW_SHARE 11u
-#define LONGER_SHARE 13u
-#define ALL_SHARE 14u
-#define SPAN_SHARE \
-	22u /* copies keep the log below the 24 at which producers wait */
+#define GROW_LIMIT 10u /* a ring that sizes itself grows from here on */
+#define NEW_LIMIT 11u
+#define LONGER_LIMIT 13u
+#define ALL_LIMIT 14u
+#define LARGE_SHARE 6u /* added to each of them in a large ring */
+/* Copies keep the log below the 24 at which producers wait. */
+#define SPAN_SHARE 22u
 
 /* The log may begin and end in the same part of the ring. */
 #define PARTS (2 * PETAL_PRIMARY_PARTS)
@@ -93,10 +94,16 @@ static uint64_t share(const struct petal_primary *p, unsigned parts)
 	return p->log->geometry.data_bytes / 64 * parts;
 }
 
+static uint64_t budget(const struct petal_primary *p, unsigned limit)
+{
+	return share(p, p->log->geometry.data_bytes < PETAL_STATES_LARGE_BYTES
+				? limit
+				: limit + LARGE_SHARE);
+}
+
 static uint64_t charge(uint32_t length, bool expires)
 {
-	uint64_t bytes = sizeof(struct petal_txn_put) +
-			 sizeof(struct petal_txn_terms) +
+	uint64_t bytes = sizeof(struct petal_txn_put) + sizeof(uint64_t) +
 			 (expires ? sizeof(uint64_t) : 0) +
 			 ((length + UINT64_C(7)) & ~UINT64_C(7));
 
@@ -144,9 +151,13 @@ uint64_t primary_states_bytes(const struct petal_primary *p)
 
 uint64_t primary_states_need(const struct petal_primary *p)
 {
+	uint64_t bytes;
+
 	if (p->states == NULL)
 		return 0;
-	return MAX(p->states->bytes, p->states->wanted_bytes) * 64 / GROW_SHARE;
+	bytes = MAX(p->states->bytes, p->states->wanted_bytes) * 64;
+	return MIN(bytes / GROW_LIMIT, MAX(bytes / (GROW_LIMIT + LARGE_SHARE),
+					   PETAL_STATES_LARGE_BYTES));
 }
 
 bool primary_states_expire(const struct petal_primary *p)
@@ -328,8 +339,7 @@ static bool is_valid(const struct petal_primary *p, const struct petal_txn *txn,
 	if (!txn->puts[n].has_terms)
 		return false;
 	if (txn->puts[n].state != 0)
-		return terms->key != 0 && terms->after_ns == 0 &&
-		       txn->puts[n].id == 0 && !txn->puts[n].is_traced &&
+		return txn->puts[n].id == 0 && !txn->puts[n].is_traced &&
 		       (txn->puts[n].state == PETAL_TXN_SETS ||
 			txn->puts[n].expires_ns == 0);
 	return terms->key != 0
@@ -382,11 +392,11 @@ static bool takes_reserve(const struct petal_primary *p,
 	const uint64_t half = share(p, 1) / 2;
 
 	if (growth->lasting > 0 &&
-	    s->bytes + growth->lasting > share(p, ALL_SHARE) - half)
+	    s->bytes + growth->lasting > budget(p, ALL_LIMIT) - half)
 		return true;
 	/* A ring that is full of lasting values still has room for a few that linger. */
 	return growth->lingers && s->bytes - s->lasting_bytes > half / 2 * 3 &&
-	       s->bytes + growth->all > share(p, LONGER_SHARE) - half;
+	       s->bytes + growth->all > budget(p, LONGER_LIMIT) - half;
 }
 
 static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
@@ -396,15 +406,15 @@ static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
 	bool is_over =
 		growth.lasting > 0 &&
 		s->lasting_bytes + growth.lasting >
-			share(p, growth.adds_key ? NEW_SHARE : LONGER_SHARE);
+			budget(p, growth.adds_key ? NEW_LIMIT : LONGER_LIMIT);
 
 	if (!is_over && takes_reserve(p, &growth) && !can_grow(p))
 		return -ENOBUFS;
 	if (!is_over &&
-	    (growth.all == 0 || s->bytes + growth.all <= share(p, ALL_SHARE)))
+	    (growth.all == 0 || s->bytes + growth.all <= budget(p, ALL_LIMIT)))
 		return 0;
 	s->wanted_bytes = MAX(s->wanted_bytes, s->bytes + growth.all);
-	is_over |= s->lasting_bytes + growth.all > share(p, ALL_SHARE);
+	is_over |= s->lasting_bytes + growth.all > budget(p, ALL_LIMIT);
 	return is_over && !can_grow(p) ? -EDQUOT : -EAGAIN;
 }
 
@@ -421,7 +431,7 @@ int primary_check_states(struct petal_primary *p, const struct petal_txn *txn)
 	if (most == 0)
 		return 0;
 	prefetch(p, txn);
-	return p->states->bytes + most <= share(p, NEW_SHARE)
+	return p->states->bytes + most <= budget(p, NEW_LIMIT)
 		       ? 0
 		       : check_budget(p, txn);
 }
@@ -511,9 +521,9 @@ void primary_tell_states(struct petal_primary *p)
 	is_full =
 		s->count > s->expiring && !can_grow(p) &&
 		s->lasting_bytes + s->lasting_bytes / (s->count - s->expiring) >
-			share(p, NEW_SHARE);
+			budget(p, NEW_LIMIT);
 	/* Before takes_reserve() applies, so that most accepted work can still be finished. */
-	is_crowded = s->bytes > share(p, NEW_SHARE) &&
+	is_crowded = s->bytes > budget(p, NEW_LIMIT) &&
 		     s->bytes - s->lasting_bytes > share(p, 1) / 2 &&
 		     !can_grow(p);
 	s->changed = 0;

@@ -260,5 +260,5 @@ bool petal_states_fit(const struct petal_log *log, uint64_t from_pos,
 		for (unsigned n = 0; n < txn.put_count; n++)
 			count += txn.puts[n].state == PETAL_TXN_SETS;
 	}
-	return count < bytes / PETAL_STATES_SLOT_PER_BYTES / 8 * 7;
+	return count < petal_states_slots(bytes) / 8 * 7;
 }

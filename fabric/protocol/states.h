@@ -35,6 +35,8 @@
  * Values that expire within five minutes, such as answers, must always find room soon. So a ring
  * that cannot grow keeps the last part of the budget for them, and refuses others with -ENOBUFS.
  *
+ * A large ring needs less room for its longest record, so each of its limits is 6/64 higher.
+ *
  * Threads: the ring's replicator writes, and any process reads.
  *
  * Ordering:
@@ -49,8 +51,8 @@
  */
 
 #define PETAL_STATES_CHARGE_MIN 128u
-#define PETAL_STATES_SLOT_PER_BYTES 512u
 #define PETAL_STATES_BRIEF_NS UINT64_C(300000000000)
+#define PETAL_STATES_LARGE_BYTES (16 * PETAL_LOG_RECORD_BYTES_MAX)
 #define PETAL_STATES_CHANGES 2048u
 #define PETAL_STATES_HEAD_BYTES 12288u
 
@@ -65,6 +67,7 @@ struct petal_states_head {
 	struct petal_u64 written_pos, deleted_pos;
 	struct petal_u64 moves;
 	struct petal_u64 changes;
+	struct petal_u64 rotation; /* bytes: see petal_states_rotation() */
 
 	/* The end of a record, up to which the log is visible. */
 	alignas(64) struct petal_u64 visible_pos;
@@ -138,10 +141,15 @@ static inline uint64_t petal_states_count(const struct petal_states *states,
 	return petal_load(&states->head->queues[i].count, PETAL_RELAXED);
 }
 
+static inline uint64_t petal_states_slots(uint64_t data_bytes)
+{
+	return data_bytes / (data_bytes < PETAL_STATES_LARGE_BYTES ? 512 : 256);
+}
+
 /** petal_states_bytes() - the size of the index, a multiple of 4 KiB */
 static inline uint64_t petal_states_bytes(uint64_t data_bytes)
 {
-	uint64_t bytes = data_bytes / PETAL_STATES_SLOT_PER_BYTES *
+	uint64_t bytes = petal_states_slots(data_bytes) *
 			 sizeof(struct petal_states_slot);
 
 	return PETAL_STATES_HEAD_BYTES + ((bytes + 4095) & ~UINT64_C(4095));
@@ -151,7 +159,7 @@ static inline uint64_t petal_states_bytes(uint64_t data_bytes)
 static inline struct petal_states petal_states_of(const struct petal_log *log)
 {
 	uint8_t *at = log->data - petal_states_bytes(log->geometry.data_bytes);
-	uint64_t count = log->geometry.data_bytes / PETAL_STATES_SLOT_PER_BYTES;
+	uint64_t count = petal_states_slots(log->geometry.data_bytes);
 
 	return (struct petal_states){
 		.head = (void *)at,
@@ -159,6 +167,19 @@ static inline struct petal_states petal_states_of(const struct petal_log *log)
 		.slot_count = count,
 		.shift = 64u - (unsigned)__builtin_ctzll(count),
 	};
+}
+
+/**
+ * petal_states_rotation() - by how much each process has to rotate its mapping of the log's data
+ *
+ * petald sets it before it shares the log: see fabric/daemon/stock.h.
+ */
+static inline uint64_t petal_states_rotation(const struct petal_log *log)
+{
+	return petal_states_queues(&log->geometry) == 0
+		       ? 0
+		       : petal_load(&petal_states_of(log).head->rotation,
+				    PETAL_RELAXED);
 }
 
 /* The keys of one queue have different hashes. A scan returns them in that order. */

@@ -8,15 +8,21 @@
 #include "shm/error.h"
 
 #define AHEAD_BYTES 1024u
+#define STATE_BITS (PETAL_STATE_SET | PETAL_STATE_DELETE)
 
 static uint64_t padded(uint32_t length)
 {
 	return ((uint64_t)length + 7) & ~UINT64_C(7);
 }
 
+/* A state has only its key. With a delay, it gets terms, and the primary refuses it. */
 static uint32_t bits_of(const struct petal_output *output)
 {
-	return (petal_txn_has_terms(output) ? PETAL_TXN_TERMS : 0) |
+	const uint32_t state = output->queue & STATE_BITS;
+	const bool has_terms = state != 0 ? output->after_ns != 0
+					  : petal_txn_has_terms(output);
+
+	return state | (has_terms ? PETAL_TXN_TERMS : 0) |
 	       (output->id != 0 ? PETAL_TXN_ID : 0) |
 	       (output->expires_ns != 0 ? PETAL_TXN_EXPIRES : 0) |
 	       (output->trace != NULL ? PETAL_TXN_TRACED : 0);
@@ -29,6 +35,7 @@ static uint32_t head_bytes(uint32_t bits)
 			  (bits & PETAL_TXN_TERMS
 				   ? sizeof(struct petal_txn_terms)
 				   : 0) +
+			  (bits & STATE_BITS ? sizeof(uint64_t) : 0) +
 			  (bits & PETAL_TXN_ID ? sizeof(uint64_t) : 0) +
 			  (bits & PETAL_TXN_EXPIRES ? sizeof(uint64_t) : 0) +
 			  (bits & PETAL_TXN_TRACED ? sizeof(struct petal_trace)
@@ -88,6 +95,8 @@ static uint8_t *write_put(uint8_t *at, const struct petal_output *output,
 	at = write_part(at, &put, sizeof(put));
 	if (bits & PETAL_TXN_TERMS)
 		at = write_part(at, &terms, sizeof(terms));
+	if (bits & STATE_BITS)
+		at = write_part(at, &output->key, sizeof(output->key));
 	if (bits & PETAL_TXN_ID)
 		at = write_part(at, &output->id, sizeof(output->id));
 	if (bits & PETAL_TXN_EXPIRES)
@@ -150,6 +159,17 @@ static int check_trace(const uint8_t *payload, uint32_t length,
 	return 0;
 }
 
+static int check_key(const uint8_t *payload, uint32_t length, uint64_t *offset,
+		     struct petal_txn_terms *ret_terms)
+{
+	ret_terms->after_ns = 0;
+	if (check_part(payload, length, offset, &ret_terms->key,
+		       sizeof(ret_terms->key)) < 0 ||
+	    ret_terms->key == 0)
+		return -PETAL_ECORRUPT;
+	return 0;
+}
+
 static int check_put(const uint8_t *payload, uint32_t length, uint64_t *offset,
 		     uint32_t queue_count, unsigned i, struct petal_txn *txn)
 {
@@ -167,6 +187,12 @@ static int check_put(const uint8_t *payload, uint32_t length, uint64_t *offset,
 	    check_part(payload, length, offset, &txn->puts[i].terms,
 		       sizeof(txn->puts[i].terms)) < 0)
 		return -PETAL_ECORRUPT;
+	state = put.queue & STATE_BITS;
+	if (state != 0 &&
+	    (state == STATE_BITS || txn->puts[i].has_terms ||
+	     check_key(payload, length, offset, &txn->puts[i].terms) < 0))
+		return -PETAL_ECORRUPT;
+	txn->puts[i].has_terms |= state != 0;
 	if ((put.queue & PETAL_TXN_ID) != 0 &&
 	    check_part(payload, length, offset, &txn->puts[i].id,
 		       sizeof(txn->puts[i].id)) < 0)
@@ -178,14 +204,12 @@ static int check_put(const uint8_t *payload, uint32_t length, uint64_t *offset,
 		return -PETAL_ECORRUPT;
 	if (txn->puts[i].is_traced && check_trace(payload, length, offset) < 0)
 		return -PETAL_ECORRUPT;
-	state = put.queue & (PETAL_STATE_SET | PETAL_STATE_DELETE);
 	txn->puts[i].state = txn->puts[i].is_dropped ? 0
 						     : (uint8_t)(state >> 8);
 	txn->puts[i].is_dropped |= state != 0;
 	put.queue &= ~(PETAL_TXN_BITS | state);
-	if (state == (PETAL_STATE_SET | PETAL_STATE_DELETE) ||
-	    (state != 0 && !txn->puts[i].has_terms) || put.queue == 0 ||
-	    put.queue > queue_count || padded(put.length) > length - *offset)
+	if (put.queue == 0 || put.queue > queue_count ||
+	    padded(put.length) > length - *offset)
 		return -PETAL_ECORRUPT;
 	txn->puts[i].queue = put.queue;
 	txn->puts[i].offset = (uint32_t)*offset;
@@ -256,13 +280,14 @@ uint32_t petal_txn_drop(void *payload, uint32_t length,
 			const struct petal_txn *txn, unsigned i, uint32_t crc)
 {
 	const uint32_t change = PETAL_TXN_DROPPED;
-	uint32_t bits = PETAL_TXN_DROPPED |
-			(txn->puts[i].id != 0 ? PETAL_TXN_ID : 0) |
-			(txn->puts[i].has_terms ? PETAL_TXN_TERMS : 0) |
-			(txn->puts[i].expires_ns != 0 ? PETAL_TXN_EXPIRES : 0) |
-			(txn->puts[i].is_traced ? PETAL_TXN_TRACED : 0);
-	uint32_t queue = txn->puts[i].queue | bits |
-			 (uint32_t)txn->puts[i].state << 8;
+	const uint32_t state = (uint32_t)txn->puts[i].state << 8;
+	uint32_t bits =
+		PETAL_TXN_DROPPED | state |
+		(txn->puts[i].id != 0 ? PETAL_TXN_ID : 0) |
+		(txn->puts[i].has_terms && state == 0 ? PETAL_TXN_TERMS : 0) |
+		(txn->puts[i].expires_ns != 0 ? PETAL_TXN_EXPIRES : 0) |
+		(txn->puts[i].is_traced ? PETAL_TXN_TRACED : 0);
+	uint32_t queue = txn->puts[i].queue | bits;
 	uint32_t offset = txn->puts[i].offset - head_bytes(bits);
 
 	memcpy((uint8_t *)payload + offset, &queue, sizeof(queue));

@@ -22,6 +22,7 @@
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/kernel/rotate.h"
 
 static_assert(PETAL_BATCH_MAX <= PETAL_TXN_ACKS_MAX &&
 		      PETAL_OUTPUTS_MAX <= PETAL_TXN_PUTS_MAX,
@@ -52,6 +53,13 @@ static int map_memory(struct petal_ring *ring, int fd)
 		return err;
 	err = petal_segment_attach_first(fd, false, PETAL_LOG_MAPPED_BYTES,
 					 &ring->shown);
+	if (err == 0) {
+		err = petal_segment_rotate(&ring->shown,
+					   ring->log.geometry.data_bytes,
+					   petal_states_rotation(&ring->log));
+		if (err < 0)
+			petal_segment_close(&ring->shown);
+	}
 	if (err < 0)
 		petal_log_close(&ring->log);
 	else

@@ -48,6 +48,7 @@ KERNEL = {
     "petal_doorbell_wake": "it wakes takers and producers; it waits for nobody",
     "petal_segment_open": "log.c makes the memory of a ring, before any step",
     "petal_segment_attach_first": "the same",
+    "petal_segment_rotate": "the same",
     "petal_segment_close": "the same, after all steps",
     "petal_segment_clear": "it gives pages back, and waits for nobody",
     "petal_segment_body": "it adds to a pointer",

@@ -127,18 +127,28 @@ static void reader__misses_no_key_that_moves(void **state)
 
 /* The primary. */
 
-static int setup_states(void **state)
+static int setup_sized(void **state, uint64_t data_bytes)
 {
 	struct fixture *f = *state = calloc(1, sizeof(*f));
 	struct trio_options options = duo_options(LEASE_NS);
 
 	options.memos = options.has_state = true;
-	options.data_bytes = UINT64_C(1) << 18;
+	options.data_bytes = data_bytes;
 	duo_open(&f->d, &options);
 	f->d.t.now_ns = PETAL_S(5000);
 	f->p = &f->d.t.primary;
 	duo_link(&f->d);
 	return 0;
+}
+
+static int setup_states(void **state)
+{
+	return setup_sized(state, UINT64_C(1) << 18);
+}
+
+static int setup_large(void **state)
+{
+	return setup_sized(state, PETAL_STATES_LARGE_BYTES);
 }
 
 static uint64_t publish(struct fixture *f, uint32_t queue, uint64_t key,
@@ -225,6 +235,33 @@ static void longest_value__keeps_the_log_below_the_producers_limit(void **state)
 	}
 	fail_over(f, PETAL_MS(1));
 	assert_int_equal(length_of(f, 1), sizeof(filler));
+}
+
+/* Each rest compares the members' logs, so it comes only after many records. */
+static void large_ring__has_more_budget_below_the_same_limit(void **state)
+{
+	const uint64_t part = PETAL_STATES_LARGE_BYTES / 64;
+	const uint64_t count = 17 * part / (16 + sizeof(filler));
+	struct fixture *f = *state;
+	uint64_t first_pos;
+
+	for (uint64_t key = 1; key <= count; key++) {
+		publish(f, SET, key, sizeof(filler), 0);
+		if (key % 50 == 0)
+			rest(f);
+	}
+	assert_outcome(change(f, SET, count + 1, sizeof(filler), 0), -EDQUOT);
+	/* Until each value has been copied. */
+	for (first_pos = f->p->accepted.pos; f->p->trim_pos < first_pos;) {
+		for (unsigned n = 0; n < 50; n++)
+			assert_true(trio_put(&f->d.source, 0, filler,
+					     sizeof(filler)) > 0);
+		rest(f);
+		assert_in_range(f->p->accepted.pos - f->p->trim_pos, 0,
+				23 * part);
+	}
+	for (uint64_t key = 1; key <= count; key++)
+		assert_int_equal(length_of(f, key), sizeof(filler));
 }
 
 /* The changes are published after the primary's look, but before its copies. */
@@ -385,6 +422,9 @@ int main(void)
 		cmocka_unit_test(reader__misses_no_key_that_moves),
 		TEST(values__are_carried_and_recovered),
 		TEST(longest_value__keeps_the_log_below_the_producers_limit),
+		cmocka_unit_test_setup_teardown(
+			large_ring__has_more_budget_below_the_same_limit,
+			setup_large, teardown),
 		TEST(copy__is_dropped_behind_a_change),
 		TEST(old_value__stays_until_the_new_one_is_visible),
 		TEST(expiry__keeps_its_time_through_copies_and_epochs),

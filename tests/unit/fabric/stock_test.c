@@ -8,8 +8,10 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/stat.h>
 
 #include "fabric/daemon/stock.h"
+#include "fabric/protocol/states.h"
 #include "fabric/replica/room.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -149,7 +151,7 @@ static void step(struct replica *d)
 }
 
 #define STEP_UNTIL(d, condition)                                   \
-	for (uint64_t end_ns = petal_clock_now_ns() + PETAL_S(10); \
+	for (uint64_t end_ns = petal_clock_now_ns() + PETAL_S(60); \
 	     step(d), !(condition); poll(NULL, 0, 1))              \
 	assert_true(petal_clock_now_ns() < end_ns)
 
@@ -191,6 +193,57 @@ static void epochs__take_their_memory_from_the_stock(void **state)
 	assert_int_equal(loop_makes, 1);
 	assert_int_equal(loop_registers, 1);
 	assert_int_equal(thread_makes, 3);
+}
+
+static uint64_t allocated_bytes(const struct petal_log *log)
+{
+	struct stat file;
+
+	assert_ok(fstat(log->segment.fd, &file));
+	return 512 * (uint64_t)file.st_blocks;
+}
+
+/* The records begin near the end of the ring, so the pages have to wrap around. */
+static void ring_with_states__gets_half_its_pages_ahead(void **state)
+{
+	const uint64_t whole = PETAL_STATES_LARGE_BYTES;
+	const uint64_t start_pos = 4 * whole - 21 * MIB;
+	struct fixture *f = *state;
+	struct petal_ring_config *config = say_ring(f, RING, 1, 2);
+	struct daemon_ring *ring;
+	struct petal_log program;
+	uint64_t before;
+
+	if (getpagesize() != 4096)
+		skip();
+	config->data_bytes = whole;
+	config->queue_count = 1;
+	config->queues[0] =
+		(struct petal_queue_geometry){ "q", 1, 1, 2, 1, 0, 0 };
+	daemon_epochs_reconcile(f->d);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	ring = daemon_slots_by_id(f->d, RING);
+	if (ring->log.segment.pages != PETAL_SEGMENT_PAGES_PLAIN)
+		skip();
+	assert_in_range(daemon_stock_bytes(daemon_of(f->d)), whole / 2,
+			whole / 8 * 5);
+	daemon_stock_drop(ring);
+	assert_ok(daemon_stock_take(ring, start_pos));
+	assert_false(petal_log_is_sparse(&ring->log));
+	before = allocated_bytes(&ring->log);
+	assert_in_range(before, whole / 2, whole / 8 * 5);
+	assert_ok(petal_log_attach(ring->log.segment.fd, 1, &program));
+	for (uint64_t pos = start_pos; pos < start_pos + whole / 64 * 30;
+	     pos += MIB) {
+		memcpy(petal_log_at(&ring->log, pos), &pos, sizeof(pos));
+		assert_memory_equal(petal_log_at(&program, pos), &pos,
+				    sizeof(pos));
+	}
+	assert_int_equal(allocated_bytes(&ring->log), before);
+	petal_log_close(&program);
+	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
+	assert_true(allocated_bytes(&ring->log) >=
+		    ring->log.segment.total_bytes);
 }
 
 static void backup__stays_fenced_while_a_thread_makes_its_memory(void **state)
@@ -339,6 +392,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(epochs__take_their_memory_from_the_stock),
+		TEST(ring_with_states__gets_half_its_pages_ahead),
 		TEST(backup__stays_fenced_while_a_thread_makes_its_memory),
 		TEST(heir__waits_while_a_thread_makes_its_memory),
 		TEST(old_memory__stays_until_the_adapter_has_let_go),
