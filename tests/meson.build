@@ -1462,7 +1462,11 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   endforeach
   subdir('proofs/bank')
 
-  foreach name, cases : {'sizes': [], 'sizes-budget': ['budget'], 'sizes-idle': ['idle']}
+  foreach name, cases : {
+    'sizes': [],
+    'sizes-budget': ['budget', 'pages', 'failback'],
+    'sizes-idle': ['idle'],
+  }
     test(name + '-system', find_program('apart'),
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],
       env: {'PYTHONPATH': python_path},

@@ -147,6 +147,53 @@ def budget():
         until("the error names the budget", is_refused)
 
 
+def shared_mib(n):
+    status = pathlib.Path(f"/proc/{nodes.running[n].pid}/status").read_text()
+    return int(status.split("RssShmem:")[1].split()[0]) >> 10
+
+
+def pages():
+    """The same nodes keep few pages of a sparse ring that could take 64 MiB."""
+    answer = nodes.ask(1, op="ring-create", name="pages", data_bytes=64 << 20, sparse=True,
+                       queues=[{"name": "pages", "slots": 256, "lease_ns": 10**11}])
+    assert answer["ok"], answer
+    text, count = b"a" * 100_000, 0
+    with client("pages") as one, client("pages", timeout=1) as hasty:
+        one.queue().put(text)
+        same(drain(one), [text])
+        before = [shared_mib(n) for n in cluster.NODES]
+
+        def is_refused():
+            nonlocal count
+            try:
+                for count in range(count, 200):
+                    hasty.queue().put(text)
+            except OSError as error:
+                return "ring_memory" in str(error) and count > 5
+            raise AssertionError("20 MB have passed")
+
+        until("the error names the budget", is_refused)
+        for n, mib in zip(cluster.NODES, before):
+            assert shared_mib(n) < mib + 16, f"node {n} has {shared_mib(n)} MiB, after {mib}"
+        same(len(drain(one)), count)
+        one.queue().put(text)
+        same(drain(one), [text])
+
+
+def failback():
+    """The nodes of this case have a failback_ms of a second."""
+    with client("failback") as one:
+        one.create()
+        home = nodes.rings(1)["failback"]["primary"]
+        until("the ring is whole", nodes.is_whole)
+        nodes.kill(home)
+        one.queue().put("away")
+        nodes.start(home)
+        until("the ring has returned",
+              lambda: nodes.rings(home % 3 + 1)["failback"]["primary"] == home)
+        same(drain(one), [b"away"])
+
+
 def idle():
     """A worker that computes keeps its lease through a resize, and an idle ring shrinks."""
     with client("idle") as worker, client("idle") as one:
@@ -162,7 +209,10 @@ def idle():
         message.ack()
 
 
-with cluster.Cluster(PETAL, os.getcwd(), "ring_memory = 1M" * (chosen == ["budget"])) as nodes:
+IS_TIGHT = not {"budget", "pages", "failback"}.isdisjoint(chosen)
+SETTINGS = "ring_memory = 1M\nfailback_ms = 1000" if IS_TIGHT else ""
+
+with cluster.Cluster(PETAL, os.getcwd(), SETTINGS) as nodes:
     for case in chosen or ["backlog", "long", "ids", "polls", "stated", "node_down"]:
         print(case, flush=True)
         globals()[case]()
