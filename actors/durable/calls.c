@@ -35,8 +35,9 @@ struct request {
 	bool is_in_line;
 	bool is_cancelled;
 	bool is_decided; /* the answer or a definite error has come */
-	bool is_ask, keeps_answer, has_waited;
-	uint64_t token; /* the key of the answer */
+	bool is_ask, keeps_answer;
+	bool has_waited; /* the ring has said that it has no answer yet */
+	uint64_t token;  /* the key of the answer */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
@@ -392,7 +393,7 @@ static void on_await(struct store_call *call, int result, const char *why)
 		return;
 	}
 	now_ns = petal_clock_now_ns();
-	request->has_waited = true;
+	request->has_waited |= result == 0;
 	if (result == 0)
 		check_kind(request, now_ns);
 	/* The ring has forgotten whether it has the message, so no answer need ever come. */
@@ -401,7 +402,9 @@ static void on_await(struct store_call *call, int result, const char *why)
 		end_ask(request, 0, why);
 	else if (is_first || result < 0 || request->is_putting ||
 		 request->result < 0)
-		await_answer(request, STORE_AWAIT, now_ns + WAIT_NS);
+		await_answer(request, STORE_AWAIT,
+			     now_ns + (request->has_waited ? WAIT_NS
+							   : FIRST_WAIT_NS));
 	else
 		ask_fate(request, now_ns);
 }

@@ -34,10 +34,8 @@
 #define DURABLE_TEXT_BYTES 1024u
 #define DURABLE_NO_MEMORY "there is no memory for durable actors"
 
-/* So long an answer waits for its asker at most. */
+/* So long an answer waits for its asker at most. That is also the time for which an id is known. */
 #define DURABLE_ANSWER_NS PETAL_S(300)
-/* So long an id is known. It is longer, so that ids cannot take a ring's room for other answers. */
-#define DURABLE_ID_NS PETAL_S(301)
 
 struct kind {
 	struct petal_kind settings;
@@ -116,7 +114,8 @@ struct worker {
 	uint64_t keep_ns;     /* when a waiting turn needs an extension */
 	uint64_t busy_ns;     /* the time of all handlers, and between steps */
 	uint64_t left_ns;     /* the end of the last step */
-	uint64_t ids_ns;      /* no turn with an id begins before this time */
+	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
+	uint64_t crowded_ns;
 	bool is_in_handler;
 	bool is_urgent; /* a change of a lease has to leave before the next handler */
 };
@@ -247,6 +246,8 @@ int turn_run(struct turn *turn);
  * are dropped. Returns false if there is no memory.
  */
 bool turn_seal(struct turn *turn, int error);
+/* Gives a sealed answer without an id a brief lifetime. Returns whether that has changed it. */
+bool turn_hurry(struct turn *turn);
 /* Marks the turn as failed, and returns @err. */
 int turn_spoil(struct turn *turn, int err, const char *format, ...) PRINTS(3);
 /* Adds a message for an actor. Returns as petal_turn_send(). */

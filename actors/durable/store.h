@@ -33,6 +33,9 @@
 	"cannot add '%s', because the ring '%s' has 24 kinds and queues already: " \
 	"petal actors --delete removes a kind without actors"
 
+/* A value with at most this lifetime is never refused with -ENOBUFS. */
+#define STORE_BRIEF_NS PETAL_S(10)
+
 #define STORE_LEASE_NS PETAL_S(2)
 
 enum store_effect {

@@ -235,8 +235,6 @@ static bool is_answered(const struct durable_message *message)
 
 static uint64_t lifetime_ns(const struct durable_message *asked)
 {
-	if (asked->has_id)
-		return DURABLE_ID_NS;
 	return asked->answer_s == 0 ? DURABLE_ANSWER_NS
 				    : sooner(PETAL_S((uint64_t)asked->answer_s),
 					     DURABLE_ANSWER_NS);
@@ -479,6 +477,17 @@ bool turn_seal(struct turn *turn, int error)
 	output_add(turn, turn->answer);
 	turn->answer = NULL;
 	return true;
+}
+
+bool turn_hurry(struct turn *turn)
+{
+	struct output *output = turn->message.has_id ? NULL : turn->outputs;
+
+	while (output != NULL && output->store.expires_ns <= STORE_BRIEF_NS)
+		output = output->next;
+	if (output != NULL)
+		output->store.expires_ns = STORE_BRIEF_NS;
+	return output != NULL;
 }
 
 /* The beginning. */

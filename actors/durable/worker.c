@@ -10,7 +10,8 @@
  * - A handler is slow. A take gets only about 10 ms of work, and a message that has waited for a
  *   quarter of its lease goes back. The leases of turns that wait for the store are extended, as
  *   are those that may have begun while the program kept the thread.
- * - The ring has no room for an id. Messages with ids go back for a while, and the others go on.
+ * - Ids and unread answers crowd the ring's budget. Messages with ids go back for a while. The
+ *   others go on, with answers that expire soon.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the worker has no other message.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
@@ -30,7 +31,7 @@
 #define LEASE_MIN_NS PETAL_MS(10)
 #define LEASE_MAX_NS PETAL_S(14 * 86400)
 #define MARGIN_NS PETAL_MS(100)
-#define IDS_PAUSE_NS PETAL_S(1)
+#define CROWDED_NS PETAL_S(1)
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
@@ -212,8 +213,18 @@ static void keep_leases(struct worker *worker, uint64_t now_ns)
 
 /* Commits. */
 
+static bool is_crowded(struct worker *worker)
+{
+	if (worker->crowded_ns != 0 &&
+	    petal_clock_now_ns() >= worker->crowded_ns)
+		worker->crowded_ns = 0;
+	return worker->crowded_ns != 0;
+}
+
 static void finish(struct turn *turn)
 {
+	if (is_crowded(&turn->kind->durable->worker))
+		turn_hurry(turn);
 	turn->stage = TURN_FINISHED;
 	TAILQ_INSERT_TAIL(&turn->kind->durable->worker.finished, turn, link);
 	keep(turn);
@@ -250,7 +261,11 @@ static void refuse(struct turn *turn, int err, const char *why)
 	struct petal_durable *durable = turn->kind->durable;
 
 	turn->refusals += !is_passing(err);
-	if (turn->refusals == 1 && !is_passing(err)) {
+	if (err == -ENOBUFS)
+		durable->worker.crowded_ns = petal_clock_now_ns() + CROWDED_NS;
+	if (err == -ENOBUFS && turn_hurry(turn)) {
+		commit_alone(turn);
+	} else if (turn->refusals == 1 && !is_passing(err)) {
 		turn_spoil(turn, 0, "%s", why);
 		if (seal(turn, err == -EDQUOT ? err : -EREMOTEIO))
 			commit_alone(turn);
@@ -272,9 +287,6 @@ static void refuse(struct turn *turn, int err, const char *why)
 		durable_fail(durable, 0, "cannot store a turn: %s", why);
 		if (!is_passing(err))
 			durable->failure = err;
-		if (err == -ENOBUFS && turn->message.has_id)
-			durable->worker.ids_ns =
-				petal_clock_now_ns() + IDS_PAUSE_NS;
 		give_back(turn, backoff_ns(turn), -ECANCELED);
 	}
 }
@@ -411,8 +423,7 @@ static void on_check(struct store_call *call, int result, const char *why)
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
 	turn->kind->durable->is_due = true;
-	if (result == 0 &&
-	    petal_clock_now_ns() < turn->kind->durable->worker.ids_ns) {
+	if (result == 0 && is_crowded(&turn->kind->durable->worker)) {
 		give_back(turn, backoff_ns(turn), -ECANCELED);
 	} else if (result == 0) {
 		admit(turn);

@@ -32,7 +32,7 @@
  *    a longer value for such a key     13/64, likewise
  *    all values                        14/64; a record waits until others have expired
  *
- * Values that expire within five minutes, such as answers, must always find room soon. So a ring
+ * Values that expire within ten seconds, such as answers, must always find room soon. So a ring
  * that cannot grow keeps the last part of the budget for them, and refuses others with -ENOBUFS.
  *
  * A large ring needs less room for its longest record, so each of its limits is 6/64 higher.
@@ -51,7 +51,7 @@
  */
 
 #define PETAL_STATES_CHARGE_MIN 128u
-#define PETAL_STATES_BRIEF_NS UINT64_C(300000000000)
+#define PETAL_STATES_BRIEF_NS UINT64_C(10000000000)
 #define PETAL_STATES_LARGE_BYTES (16 * PETAL_LOG_RECORD_BYTES_MAX)
 #define PETAL_STATES_CHANGES 2048u
 #define PETAL_STATES_HEAD_BYTES 12288u

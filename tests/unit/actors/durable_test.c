@@ -1182,6 +1182,25 @@ TEST(budget__refuses_more_ids_and_lets_other_calls_go_on)
 	assert_string_equal(ask("cell/id", "get", ""), "1");
 }
 
+TEST(budget__is_not_held_by_answers_that_nobody_reads)
+{
+	static struct asked asked[460]; /* the budget has room for 448 */
+	const unsigned count = sizeof(asked) / sizeof(asked[0]);
+
+	use_ring("unread");
+	for (unsigned i = 0; i < count; i++)
+		begin(&asked[i],
+		      CALL(.to = name_of("cell/", i % 4), .method = "get"));
+	tell("cell/0", "get", "");
+	petal_durable_close(members[0].durable);
+	join(&members[0]);
+	start_plain(1);
+	for (unsigned i = 0; i < 4; i++)
+		run(CALL(.to = name_of("cell/", i), .method = "get",
+			 .deadline_ns = petal_clock_now_ns() + PETAL_S(100)),
+		    0);
+}
+
 TEST(backlog__that_fills_the_ring_drains_although_each_turn_sends_more)
 {
 	static struct asked sent[1000];
@@ -1410,6 +1429,7 @@ int main(int argc, char **argv)
 #else
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
+		CASE(budget__is_not_held_by_answers_that_nobody_reads),
 		CASE(backlog__that_fills_the_ring_drains_although_each_turn_sends_more),
 #endif
 	};
