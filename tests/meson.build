@@ -188,6 +188,7 @@ unit_fabric = {
     'recovery': 60,
     'registry': 300,
     'registry_alone': 60,
+    'registry_crash': 120,
     'registry_fsm': 60,
     'registry_generation': 180,
     'registry_join': 30,
@@ -1028,6 +1029,7 @@ if with_tests and with_petald
   unit_c_args = {
     'registry_outage':
       craft_args + ['-DSNAPSHOT_THRESHOLD=20', '-DSNAPSHOT_TRAILING=5'],
+    'registry_crash': craft_args,
     'registry_truncate': craft_args,
   }
   test('network',

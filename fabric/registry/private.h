@@ -4,7 +4,7 @@
  *
  *    registry.c          the calls: open, close, cas, get, each, poll, status
  *    store.c             the directory: its lock, its identity, an unfinished log
- *    segment.c           the files of the log, after a kill during a truncation
+ *    segment.c           the files of the log, after a kill or a power cut
  *    ask.c               how a voter without a log gets its vote
  *    generation.c        how the registry gets other members
  *    queues.c            requests to the loop, and events from it
@@ -165,6 +165,10 @@ struct petal_registry {
 	unsigned truncations;
 	unsigned truncations_done;
 	unsigned snapshots_writing;
+	unsigned cuts;         /* truncations, and snapshots of a leader */
+	raft_index last_index; /* of the files, when all writes have ended */
+	raft_index confirmed;  /* as in the file "confirmed" */
+	bool is_cutting;       /* that file may announce a cut */
 	/* See lend_segments() in raft.c. */
 	struct petal_reserve *reserve;
 	unsigned segments_due;
@@ -389,6 +393,9 @@ void registry_linger_end(struct petal_registry *registry);
 
 /* In raft.c. */
 
+/* Stops the registry if a write has ended with this error of C-Raft. */
+void registry_raft_note_disk(struct petal_registry *registry, int raft_err);
+
 /*
  * Starts an election if @leader leads, as if it had given up its place. If
  * nobody is elected, another election follows after @again_ms.
@@ -450,6 +457,10 @@ void registry_ticks_look(struct petal_registry *registry);
 
 /* Watches C-Raft's truncations and snapshots. Call it before raft_start(). */
 void registry_truncate_watch(struct petal_registry *registry);
+
+/* The files have all entries up to @index, as they were after so many @cuts. */
+void registry_truncate_stored(struct petal_registry *registry, unsigned cuts,
+			      raft_index index);
 
 /* Whether C-Raft still has to truncate its files. */
 bool registry_truncate_is_pending(const struct petal_registry *registry);

@@ -164,11 +164,13 @@ struct registry_append {
 	struct registry_append *next; /* the failed append before this one */
 	raft_term term;               /* of the last entry; 0: there is none */
 	raft_index index;
-	unsigned truncations; /* those that C-Raft makes before it */
+	raft_index last_index; /* of this write */
+	unsigned truncations;  /* those that C-Raft makes before it */
+	unsigned cuts;         /* the same, with the leader's snapshots */
 	int status;
 };
 
-static void note_disk(struct petal_registry *registry, int raft_err)
+void registry_raft_note_disk(struct petal_registry *registry, int raft_err)
 {
 	if (raft_err == 0 || raft_err == RAFT_CANCELED)
 		return;
@@ -200,6 +202,8 @@ static void append_cb(struct raft_io_append *ours, int status)
 	append->status = status;
 	if (status == 0) {
 		registry->truncations_done = append->truncations;
+		registry_truncate_stored(registry, append->cuts,
+					 append->last_index);
 		if (append->term != 0) {
 			registry->stored_term = append->term;
 			registry_ask_stored(registry, append->term,
@@ -208,7 +212,7 @@ static void append_cb(struct raft_io_append *ours, int status)
 		append_tell(append);
 		return;
 	}
-	note_disk(registry, status);
+	registry_raft_note_disk(registry, status);
 	append->next = registry->failed_appends;
 	registry->failed_appends = append;
 }
@@ -261,22 +265,26 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->cb = cb;
 	append->registry = registry;
 	append->truncations = registry->truncations;
+	append->cuts = registry->cuts;
+	append->last_index = registry->last_index + n;
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);
 	lend_segments(registry, entries, n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
 	if (err == 0 && registry->appends++ == 0)
 		registry->appended_ms = uv_now(&registry->loop);
-	if (err != 0)
+	if (err != 0) {
 		free(append);
-	else if (n > 0)
+	} else if (n > 0) {
 		registry->last_term = entries[n - 1].term;
+		registry->last_index += n;
+	}
 	/*
 	 * If memory is missing, C-Raft takes the entries back, and can be asked
 	 * again.
 	 */
 	if (err != RAFT_NOMEM)
-		note_disk(registry, err);
+		registry_raft_note_disk(registry, err);
 	return err;
 }
 

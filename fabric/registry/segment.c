@@ -16,7 +16,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +35,7 @@
 #define FILE_BYTES_MAX (64 << 20)
 #define COPY_MAGIC UINT64_C(0x7365746f76746570) /* "petvotes" */
 #define COPY_VERSION 1u
+#define CONFIRMED_MAGIC UINT64_C(0x6d7269666e6f6370) /* "pconfirm" */
 
 /* A file in memory, and the place of its next entry. */
 struct reader {
@@ -199,8 +199,13 @@ static bool lacks_sector(const struct reader *reader, size_t at, size_t end)
 	return at < end;
 }
 
-/* Whether anything else than an unfinished write follows the whole batches. */
-static bool is_damaged(const struct reader *reader)
+/*
+ * Whether anything else than an unfinished write follows the whole batches.
+ *
+ * @last: the index before the file's first entry; moves on to its last whole one
+ */
+static bool is_damaged(const struct reader *reader, uint64_t confirmed,
+		       uint64_t *last)
 {
 	size_t at = WORD_BYTES, end;
 
@@ -209,10 +214,12 @@ static bool is_damaged(const struct reader *reader)
 			return false;
 		if (!is_whole(*reader, at, &end))
 			break;
+		*last += word_at(reader, at + WORD_BYTES);
 	}
 	if (!lacks_sector(reader, at, end))
 		return true;
-	for (at += WORD_BYTES; at + 2 * WORD_BYTES <= reader->size;
+	for (at += WORD_BYTES;
+	     *last < confirmed && at + 2 * WORD_BYTES <= reader->size;
 	     at += WORD_BYTES) {
 		if (is_whole(*reader, at, &end))
 			return true;
@@ -223,26 +230,6 @@ static bool is_damaged(const struct reader *reader)
 static int is_open(const struct dirent *entry)
 {
 	return strncmp(entry->d_name, "open-", strlen("open-")) == 0;
-}
-
-static int check_open(int log_fd)
-{
-	struct dirent **names = NULL;
-	int count = scandirat(log_fd, ".", &names, is_open, alphasort);
-	int err = count < 0 ? -errno : 0;
-
-	for (int i = 0; i < count; i++) {
-		struct reader reader = { 0 };
-
-		/* C-Raft judges a file without a version. */
-		if (reader_open(&reader, log_fd, names[i]->d_name) &&
-		    is_damaged(&reader))
-			err = -PETAL_ECORRUPT;
-		free(reader.bytes);
-		free(names[i]);
-	}
-	free(names);
-	return err;
 }
 
 /* The term and the vote. */
@@ -275,6 +262,8 @@ static int read_small(int log_fd, const char *name, void *bytes, size_t length)
 
 	if (fd < 0)
 		return errno == ENOENT ? 0 : -errno;
+	/* After a failed flush, the page cache may have bytes that the disk lacks. */
+	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	err = read(fd, bytes, length) < 0 ? -PETAL_EDISK : 0;
 	close(fd);
 	return err;
@@ -359,17 +348,76 @@ int registry_segments_copy_vote(int dir_fd, const char *name)
 	return err;
 }
 
-int registry_segments_check(int dir_fd, const char *name)
+/* C-Raft refuses this file with zeros, which a power cut leaves while it is created. */
+static void mend_vote(int log_fd)
 {
-	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int err;
+	static const struct vote zeros;
+	struct vote first = { 0 }, second = { .serial = 1 };
 
-	if (log_fd < 0)
+	if (read_small(log_fd, "metadata1", &first, sizeof(first)) == 0 &&
+	    read_small(log_fd, "metadata2", &second, sizeof(second)) == 0 &&
+	    le64toh(first.serial) == 1 &&
+	    memcmp(&second, &zeros, sizeof(zeros)) == 0)
+		unlinkat(log_fd, "metadata2", 0);
+}
+
+/* The file "confirmed". */
+
+struct confirmed_file {
+	uint64_t magic;
+	uint32_t version;
+	uint32_t crc;
+	struct registry_confirmed says;
+};
+
+static_assert(sizeof(struct confirmed_file) == 40, "layout");
+
+static struct confirmed_file file_of(const struct registry_confirmed *says)
+{
+	struct confirmed_file file = {
+		.magic = htole64(CONFIRMED_MAGIC),
+		.version = htole32(COPY_VERSION),
+		.says = { htole64(says->index), htole64(says->cut_end),
+			  htole64(says->snapshot) },
+	};
+
+	file.crc = htole32(crc_of((const uint8_t *)&file.says, sizeof(*says)));
+	return file;
+}
+
+/* Without an intact file, any entry may have been confirmed. */
+static struct registry_confirmed read_confirmed(int log_fd)
+{
+	struct confirmed_file file = { 0 }, intact;
+	struct registry_confirmed says;
+
+	(void)read_small(log_fd, REGISTRY_CONFIRMED_FILE, &file, sizeof(file));
+	says = (struct registry_confirmed){ le64toh(file.says.index),
+					    le64toh(file.says.cut_end),
+					    le64toh(file.says.snapshot) };
+	intact = file_of(&says);
+	return memcmp(&file, &intact, sizeof(file)) == 0
+		       ? says
+		       : (struct registry_confirmed){ .index = UINT64_MAX };
+}
+
+int registry_segments_confirm(int dir_fd, const char *name,
+			      const struct registry_confirmed *confirmed,
+			      bool flushes)
+{
+	struct confirmed_file file = file_of(confirmed);
+	char path[NAME_MAX + sizeof("/" REGISTRY_CONFIRMED_FILE)];
+	int fd, err = 0;
+
+	snprintf(path, sizeof(path), "%s/" REGISTRY_CONFIRMED_FILE, name);
+	fd = openat(dir_fd, path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
+		    0600);
+	if (fd < 0)
 		return -errno;
-	err = check_vote(log_fd);
-	if (err == 0)
-		err = check_open(log_fd);
-	close(log_fd);
+	/* C-Raft flushes the directory before it writes an entry. */
+	if (write(fd, &file, sizeof(file)) < 0 || (flushes && fsync(fd) < 0))
+		err = -errno;
+	close(fd);
 	return err;
 }
 
@@ -490,7 +538,8 @@ static bool is_used(int log_fd, const char *name)
 }
 
 /* Whether a snapshot replaces the log, whose last closed file is @last. */
-static bool is_overtaken(int log_fd, const char *last)
+static bool is_overtaken(int log_fd, const char *last,
+			 const struct registry_confirmed *confirmed)
 {
 	struct dirent **names = NULL;
 	int count = scandirat(log_fd, ".", &names, NULL, NULL);
@@ -499,7 +548,9 @@ static bool is_overtaken(int log_fd, const char *last)
 
 	for (int i = 0; i < count; i++)
 		if (read_snapshot(log_fd, names[i]->d_name, &snapshot) &&
-		    replaces(&snapshot, &log))
+		    (replaces(&snapshot, &log) ||
+		     (snapshot.index == confirmed->snapshot &&
+		      log.index == confirmed->cut_end)))
 			is_behind = true;
 	for (int i = 0; i < count; i++) {
 		if (is_behind && is_open(names[i]) &&
@@ -519,15 +570,111 @@ static int remove_files(int log_fd, struct dirent **names, int count)
 	return fsync(log_fd) < 0 ? -PETAL_EDISK : 0;
 }
 
-static int mend(int log_fd, struct dirent **names, int count)
+/* Returns the place of the first file behind the gap of an announced cut, or @count. */
+static int find_gap(struct dirent **names, int count,
+		    const struct registry_confirmed *confirmed)
 {
+	uint64_t last = confirmed->index;
+	struct range range = { 0 };
+
+	for (int i = 0; i < count && confirmed->cut_end != 0; i++) {
+		read_range(names[i]->d_name, &range);
+		if (range.first > last + 1 && confirmed->snapshot == 0)
+			return i;
+		if (range.last > last)
+			last = range.last;
+	}
+	return count;
+}
+
+static int mend_closed(int log_fd, struct dirent **names, int count)
+{
+	struct registry_confirmed confirmed = read_confirmed(log_fd);
 	int copy = find_copy(log_fd, names, count);
+	int gap = find_gap(names, count, &confirmed);
+	int err = 0;
 
 	if (copy < 0)
 		return copy;
-	if (count > 0 && is_overtaken(log_fd, names[count - 1]->d_name))
+	if (count > 0 &&
+	    is_overtaken(log_fd, names[count - 1]->d_name, &confirmed))
 		return remove_files(log_fd, names, count);
-	return copy == count ? 0 : remove_files(log_fd, names + copy, 1);
+	if (gap < count)
+		err = remove_files(log_fd, names + gap, count - gap);
+	return err < 0 || copy >= gap ? err
+				      : remove_files(log_fd, names + copy, 1);
+}
+
+/* The whole log. */
+
+/* The index of the last entry in closed files and snapshots. */
+static uint64_t find_closed_end(int log_fd, struct dirent **names, int count)
+{
+	struct last_entry snapshot;
+	struct range range;
+	uint64_t last = 0;
+
+	for (int i = 0; i < count; i++) {
+		if (read_range(names[i]->d_name, &range) && range.last > last)
+			last = range.last;
+		if (read_snapshot(log_fd, names[i]->d_name, &snapshot) &&
+		    snapshot.index > last)
+			last = snapshot.index;
+	}
+	return last;
+}
+
+/* Whether a file has bytes, but not the sector with its version. */
+static bool lacks_version(const struct reader *reader)
+{
+	return reader->bytes != NULL && reader->size > SECTOR_BYTES &&
+	       lacks_sector(reader, 0, 1) &&
+	       memcmp(reader->bytes, reader->bytes + 1, reader->size - 1) != 0;
+}
+
+/* @mends: removes a file whose first write is unfinished, because C-Raft would refuse it */
+static int check_open(int log_fd, bool mends)
+{
+	struct dirent **names = NULL, **torn = NULL;
+	int count = scandirat(log_fd, ".", &names, NULL, versionsort);
+	int err = count < 0 ? -errno : 0;
+	uint64_t confirmed = read_confirmed(log_fd).index;
+	uint64_t last = find_closed_end(log_fd, names, count);
+
+	for (int i = 0; i < count && err == 0; i++) {
+		struct reader reader = { 0 };
+
+		if (!is_open(names[i]))
+			continue;
+		if (reader_open(&reader, log_fd, names[i]->d_name)) {
+			torn = NULL;
+			if (is_damaged(&reader, confirmed, &last))
+				err = -PETAL_ECORRUPT;
+		} else if (last >= confirmed && lacks_version(&reader)) {
+			torn = names + i;
+		}
+		free(reader.bytes);
+	}
+	if (err == 0 && mends && torn != NULL)
+		err = remove_files(log_fd, torn, 1);
+	for (int i = 0; i < count; i++)
+		free(names[i]);
+	free(names);
+	return err;
+}
+
+int registry_segments_check(int dir_fd, const char *name)
+{
+	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int err;
+
+	if (log_fd < 0)
+		return -errno;
+	err = check_vote(log_fd);
+	if (err == 0)
+		err = check_open(log_fd, false);
+	close(log_fd);
+	return err;
 }
 
 int registry_segments_mend(int dir_fd, const char *name)
@@ -539,7 +686,10 @@ int registry_segments_mend(int dir_fd, const char *name)
 	if (log_fd < 0)
 		return -errno;
 	count = scandirat(log_fd, ".", &names, is_range, alphasort);
-	err = count < 0 ? -errno : mend(log_fd, names, count);
+	err = count < 0 ? -errno : mend_closed(log_fd, names, count);
+	if (err == 0)
+		err = check_open(log_fd, true);
+	mend_vote(log_fd);
 	for (int i = 0; i < count; i++)
 		free(names[i]);
 	free(names);

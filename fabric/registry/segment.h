@@ -2,6 +2,9 @@
 #ifndef PETAL_FABRIC_REGISTRY_SEGMENT_H
 #define PETAL_FABRIC_REGISTRY_SEGMENT_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 /**
  * DOC: registry_segment - checks the files of C-Raft's log before C-Raft reads them
  *
@@ -18,31 +21,46 @@
  * then asks for the truncation again. A file counts as a copy only if the longer file begins with
  * the same entries, byte by byte. So no entry is lost, whatever has left the two files.
  *
- * Limit: C-Raft then removes the later files, the oldest one first, so a kill may leave a gap. The
- * loss of a file with confirmed entries leaves the same gap. So C-Raft refuses such a log, and an
- * operator has to rename the node's directory (docs/operations.md).
+ * C-Raft then removes the later files, the oldest one first, so a kill may leave a gap. The loss of
+ * a file with confirmed entries leaves the same gap. The file "confirmed" tells them apart: it
+ * announces each cut before C-Raft begins it, until the next entry is confirmed. Files behind an
+ * announced gap are removed, and any other gap is refused.
  *
  * A member that gets its leader's snapshot writes it, and then removes its closed files. A kill
  * between these steps leaves closed files that end before the snapshot. C-Raft would number the
  * entries of a later open file from their end, and so refuse the log or apply the wrong entries.
  * The snapshot has all that those files have, so they are removed while no open file has an entry.
- * The same holds for longer files that end in an earlier term than the snapshot. They come from a
- * deposed leader, and C-Raft would send their entries to other members.
+ * The same holds for longer files that end in an earlier term than the snapshot, or whose removal
+ * was announced. They come from a deposed leader, and C-Raft would send their entries to others.
  *
  * C-Raft cuts an open file at the first batch with a wrong checksum. This is right only if the
  * write of that batch was not finished. An open file is made of zeros, and a disk writes whole
- * sectors. So an unfinished batch has a sector of zeros, and no whole batch follows it. Any other
- * wrong batch may have been confirmed, and the log is refused.
+ * sectors. So an unfinished batch has a sector of zeros. One write may have several batches, so
+ * whole ones may follow it, but only beyond the index in "confirmed". Any other wrong batch may
+ * have been confirmed, and the log is refused.
  *
  * C-Raft stores its term and its vote without a checksum, so a flipped bit could let a member vote
  * twice. The file "vote" has a copy with a checksum, and C-Raft's state must equal or follow it.
  * A copy that is missing or damaged is written again.
  *
- * Limit: the copy is not flushed, because that would double the flushes of an election. So after a
- * power cut it may be behind, and then gives only a lower bound.
+ * Neither "vote" nor a rising index in "confirmed" is flushed, because that would double the
+ * flushes. So after a power cut they may be behind, and then give only a lower bound. Releases
+ * before 0.4.0 ignore "confirmed".
  */
 
 #define REGISTRY_VOTE_FILE "vote"
+#define REGISTRY_CONFIRMED_FILE "confirmed"
+
+struct registry_confirmed {
+	uint64_t index; /* this member has confirmed no later entry */
+	uint64_t cut_end; /* the last entry of a log that is being cut; 0: no cut */
+	uint64_t snapshot; /* the index of the leader's snapshot that causes the cut; or 0 */
+};
+
+/** registry_segments_confirm() - write the file "confirmed"; returns 0 or -errno */
+int registry_segments_confirm(int dir_fd, const char *name,
+			      const struct registry_confirmed *confirmed,
+			      bool flushes);
 
 /** registry_segments_copy_vote() - copy what C-Raft has flushed; returns 0 or an error */
 int registry_segments_copy_vote(int dir_fd, const char *name);
@@ -56,7 +74,7 @@ int registry_segments_copy_vote(int dir_fd, const char *name);
 int registry_segments_check(int dir_fd, const char *name);
 
 /**
- * registry_segments_mend() - remove what an unfinished truncation or snapshot has left in a log
+ * registry_segments_mend() - remove what an unfinished truncation, snapshot or write has left
  * @dir_fd: the registry's directory
  * @name: the log's directory in it
  *

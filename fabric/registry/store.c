@@ -313,7 +313,7 @@ static bool is_unborn(const char *name)
 	return strcmp(name, "metadata1") == 0 ||
 	       strcmp(name, "metadata2") == 0 ||
 	       strcmp(name, REGISTRY_VOTE_FILE) == 0 ||
-	       strncmp(name, "tmp-", 4) == 0 ||
+	       strcmp(name, ".probe") == 0 || strncmp(name, "tmp-", 4) == 0 ||
 	       strcmp(name, "0000000000000001-0000000000000001") == 0;
 }
 

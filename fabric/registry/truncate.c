@@ -19,14 +19,19 @@
  *
  * A truncation is over when the next write to the log is, because C-Raft writes
  * in order.
+ *
+ * This file also keeps the file "confirmed" up to date, by which the next start
+ * finishes a cut that a kill has interrupted: see segment.h.
  */
 #include "fabric/registry/private.h"
 
+#include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fabric/registry/craft.h"
+#include "fabric/registry/segment.h"
 
 /* A snapshot's request: ours, and the one of C-Raft that it replaces. */
 struct registry_snapshot {
@@ -34,6 +39,8 @@ struct registry_snapshot {
 	struct raft_io_snapshot_put *theirs;
 	raft_io_snapshot_put_cb cb;
 	struct petal_registry *registry;
+	raft_index index;
+	unsigned cuts; /* a leader's snapshot: its number among the cuts; otherwise 0 */
 };
 
 static struct petal_registry *registry_of(struct raft_io *io)
@@ -41,10 +48,62 @@ static struct petal_registry *registry_of(struct raft_io *io)
 	return (void *)((char *)io - offsetof(struct petal_registry, io));
 }
 
+static int write_confirmed(struct petal_registry *registry,
+			   const struct registry_confirmed *confirmed,
+			   bool flushes)
+{
+	char name[REGISTRY_LOG_BYTES];
+	int err;
+
+	registry_store_name_log(registry, name);
+	err = registry_segments_confirm(registry->dir_fd, name, confirmed,
+					flushes);
+	registry->confirmed = confirmed->index;
+	registry->is_cutting = err < 0 || confirmed->cut_end != 0;
+	if (err == 0)
+		return 0;
+	return err == -ENOSPC || err == -EDQUOT ? RAFT_NOSPACE : RAFT_IOERR;
+}
+
+/* The log will end at @last. Returns an error of C-Raft. */
+static int announce_cut(struct petal_registry *registry, raft_index last,
+			bool is_snapshot)
+{
+	const struct registry_confirmed confirmed = {
+		.index = last < registry->confirmed ? last
+						    : registry->confirmed,
+		.cut_end = registry->last_index,
+		.snapshot = is_snapshot ? last : 0,
+	};
+	int err = write_confirmed(registry, &confirmed, true);
+
+	registry->cuts++;
+	registry->last_index = last;
+	registry_raft_note_disk(registry, err);
+	return err;
+}
+
+/* After a failure, the file only says less. */
+void registry_truncate_stored(struct petal_registry *registry, unsigned cuts,
+			      raft_index index)
+{
+	if (cuts == registry->cuts)
+		write_confirmed(registry,
+				&(struct registry_confirmed){ .index = index },
+				registry->is_cutting);
+}
+
 static int truncate_watched(struct raft_io *io, raft_index index)
 {
 	struct petal_registry *registry = registry_of(io);
+	int err;
 
+	/* C-Raft 0.22 calls this before each write. */
+	if (index > registry->last_index)
+		return registry->truncate(io, index);
+	err = announce_cut(registry, index - 1, false);
+	if (err != 0)
+		return err;
 	registry->truncations++;
 	registry_note_barrier(registry, REGISTRY_SEGMENT_BYTES);
 	return registry->truncate(io, index);
@@ -52,7 +111,7 @@ static int truncate_watched(struct raft_io *io, raft_index index)
 
 bool registry_truncate_is_pending(const struct petal_registry *registry)
 {
-	/* C-Raft 0.22 forgets no truncation, and truncates before each write. */
+	/* C-Raft 0.22 forgets no truncation. */
 	return !craft_keeps_to_raft() &&
 	       registry->truncations != registry->truncations_done;
 }
@@ -62,6 +121,12 @@ static void snapshot_cb(struct raft_io_snapshot_put *ours, int status)
 	struct registry_snapshot *snapshot = ours->data;
 
 	snapshot->registry->snapshots_writing--;
+	if (snapshot->cuts != 0 && status == 0)
+		registry_truncate_stored(snapshot->registry, snapshot->cuts,
+					 snapshot->index);
+	/* The log's files no longer fit the entries in memory. */
+	else if (snapshot->cuts != 0)
+		registry_raft_note_disk(snapshot->registry, status);
 	snapshot->cb(snapshot->theirs, status);
 	free(snapshot);
 }
@@ -73,7 +138,7 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 {
 	struct petal_registry *registry = registry_of(io);
 	struct registry_snapshot *snapshot = calloc(1, sizeof(*snapshot));
-	int err;
+	int err = 0;
 
 	if (snapshot == NULL)
 		return RAFT_NOMEM;
@@ -83,8 +148,14 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	snapshot->registry = registry;
 	registry->snapshots_writing++;
 	registry_note_barrier(registry, content->bufs[0].len);
-	err = registry->snapshot_put(io, trailing, &snapshot->ours, content,
-				     snapshot_cb);
+	if (trailing == 0) {
+		err = announce_cut(registry, content->index, true);
+		snapshot->cuts = registry->cuts;
+		snapshot->index = content->index;
+	}
+	if (err == 0)
+		err = registry->snapshot_put(io, trailing, &snapshot->ours,
+					     content, snapshot_cb);
 	if (err != 0) {
 		registry->snapshots_writing--;
 		free(snapshot);
@@ -101,10 +172,17 @@ static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
 			   struct raft_snapshot **snapshot, raft_index *start,
 			   struct raft_entry *entries[], size_t *count)
 {
-	int err = registry_of(io)->load(io, term, vote, snapshot, start,
-					entries, count);
+	struct petal_registry *registry = registry_of(io);
+	int err =
+		registry->load(io, term, vote, snapshot, start, entries, count);
 
-	for (size_t i = 0; err == 0 && i < *count; i++) {
+	if (err != 0)
+		return err;
+	registry->last_index = *start + *count - 1;
+	registry->is_cutting = true;
+	registry_truncate_stored(registry, registry->cuts,
+				 registry->last_index);
+	for (size_t i = 0; i < *count; i++) {
 		struct raft_entry *entry = &(*entries)[i];
 		void *copy = raft_malloc(entry->buf.len + 1);
 
@@ -116,7 +194,7 @@ static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
 			raft_free(entry->batch);
 		entry->batch = entry->buf.base = copy;
 	}
-	return err;
+	return 0;
 }
 
 void registry_truncate_watch(struct petal_registry *registry)

@@ -835,7 +835,7 @@ static void open__takes_back_a_truncation_that_was_killed(void **state)
 	assert_int_equal(access(copy, F_OK), -1);
 }
 
-/* A kill late in a truncation leaves the same files as the loss of a file. */
+/* No truncation has announced this gap. */
 static void open__refuses_a_gap_instead_of_forgetting(void **state)
 {
 	struct alone *a = *state;

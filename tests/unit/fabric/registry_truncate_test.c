@@ -5,8 +5,10 @@
  */
 #include "tests/check.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "fabric/registry/craft.h"
 #include "fabric/registry/private.h"
@@ -19,6 +21,7 @@ static struct raft_buffer keys;
 static const struct raft_snapshot content = { .bufs = &keys, .n_bufs = 1 };
 static int snapshots_heard;
 static raft_index applied;
+static char *dir;
 
 /* Is called instead of C-Raft's. */
 raft_index raft_last_index(struct raft *raft)
@@ -84,6 +87,11 @@ static int setup(void **state)
 {
 	struct petal_registry *registry = calloc(1, sizeof(*registry));
 
+	dir = petal_test_tmpdir();
+	registry->dir_fd = open(dir, O_RDONLY | O_CLOEXEC);
+	assert_ok(mkdirat(registry->dir_fd, "log", 0700));
+	registry->generation = 1;
+	registry->last_index = LAST_INDEX;
 	registry->io.load = load_two_files;
 	registry->io.truncate = truncate_now;
 	registry->io.snapshot_put = snapshot_begin;
@@ -94,6 +102,8 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
+	close(((struct petal_registry *)*state)->dir_fd);
+	petal_test_tmpdir_remove(dir);
 	free(*state);
 	return 0;
 }
