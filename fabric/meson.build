@@ -187,6 +187,7 @@ registry_sources = files(
   'registry/queues.c',
   'registry/raft.c',
   'registry/registry.c',
+  'registry/resume.c',
   'registry/segment.c',
   'registry/store.c',
   'registry/thread.c',

@@ -154,15 +154,18 @@ struct petal_registry_options {
  * @PETAL_REGISTRY_LEADER: the leader has changed. The field node is the new leader, or 0 if this
  *	member knows no leader. If the leader changes several times between two polls, the caller
  *	gets one event.
- * @PETAL_REGISTRY_FAILED: this member has stopped, and works again only after the program has
- *	closed and opened it. The field status is -PETAL_EDISK, -ENOSPC, -PETAL_ECORRUPT,
- *	-PETAL_EVERSION or -EMEDIUMTYPE.
+ * @PETAL_REGISTRY_FAILED: this member has stopped, and its keys stay as they are. The field status
+ *	is -PETAL_EDISK, -ENOSPC, -PETAL_ECORRUPT, -PETAL_EVERSION or -EMEDIUMTYPE. After the first
+ *	two, the member tests its disk once a second. After the others, it works again only when
+ *	the program has closed and opened it.
+ * @PETAL_REGISTRY_RESUMED: the disk works again, and so does this member. Since 0.4.0.
  */
 enum petal_registry_event_type {
 	PETAL_REGISTRY_APPLIED,
 	PETAL_REGISTRY_CHANGED,
 	PETAL_REGISTRY_LEADER,
 	PETAL_REGISTRY_FAILED,
+	PETAL_REGISTRY_RESUMED,
 };
 
 /* An event. The list of types above says which fields are valid. */
@@ -220,7 +223,8 @@ struct petal_registry_status {
  * @options: copied
  *
  * The call returns when this member has read its log and listens at its address. The registry may
- * have no leader yet: the event PETAL_REGISTRY_LEADER reports the leader.
+ * have no leader yet: the event PETAL_REGISTRY_LEADER reports the leader. If the disk is too full
+ * to open an existing log, the call succeeds, and the event PETAL_REGISTRY_FAILED follows.
  *
  * Return: 0, or one of these:
  *

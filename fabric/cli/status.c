@@ -582,9 +582,13 @@ static void print_registry(const json_t *answer)
 	size_t i;
 
 	if (has_stopped(registry)) {
-		printf("registry STOPPED on this node: %s; repair that, and start "
-		       "petald again\n",
-		       petal_strerror((int)number(registry, "failed")));
+		int err = (int)number(registry, "failed");
+
+		printf("registry STOPPED on this node: %s; %s\n",
+		       petal_strerror(err),
+		       err == -ENOSPC || err == -PETAL_EDISK
+			       ? "it goes on when the disk takes its writes"
+			       : "repair that, and start petald again");
 	} else if (json_array_size(awaited) > 0) {
 		printf("registry this node has NO VOTE until it has heard from");
 		json_array_foreach (awaited, i, node)

@@ -19,8 +19,8 @@
  *
  * Threads: any. Failure: a reserve that is short or missing changes nothing else.
  *
- * Price: another program may take lent space before the writer does. Rejected: handing over
- * allocated files, because C-Raft cannot use a file that exists.
+ * Another program may take lent space before the writer does. The writer then tries again later
+ * (fabric/registry/resume.c). C-Raft cannot use a file that exists, so none is handed over.
  */
 
 #define PETAL_RESERVE_FILE "reserve"

@@ -180,7 +180,13 @@ static int begin(struct petal_registry *registry,
 {
 	int err = registry_raft_begin(registry, options);
 
-	return err == 0 ? registry_raft_run(registry, options) : err;
+	if (err == 0)
+		err = registry_raft_run(registry, options);
+	/* C-Raft has one error for many causes. */
+	if (err == -PETAL_EDISK &&
+	    registry_resume_test_disk(registry) == -ENOSPC)
+		err = -ENOSPC;
+	return err;
 }
 
 static void ask_all(struct petal_registry *registry)
@@ -198,6 +204,7 @@ static void ask_or_begin(struct petal_registry *registry)
 {
 	uint64_t floor = 0;
 	enum registry_verdict verdict = decide(registry, &floor);
+	bool asking;
 	int err;
 
 	if (verdict == REGISTRY_WAIT ||
@@ -208,7 +215,6 @@ static void ask_or_begin(struct petal_registry *registry)
 	err = verdict == REGISTRY_JOIN
 		      ? registry_store_floor_write(registry, floor)
 		      : registry_store_floor_clear(registry);
-	set_floor(registry, floor);
 	registry->ask_rounds = 0;
 	if (err == 0)
 		err = registry_store_note_forgetful(
@@ -217,10 +223,14 @@ static void ask_or_begin(struct petal_registry *registry)
 				registry_join_is_blind(
 					registry_ask_count_voters(registry),
 					registry->reports));
-	if (err == 0)
+	/* No log may begin without these notes, so a later try asks again. */
+	asking = err < 0;
+	if (err == 0) {
+		set_floor(registry, floor);
 		err = begin(registry, &registry->begin);
+	}
 	registry_lock(registry);
-	registry->asking = false;
+	registry->asking = asking;
 	if (err < 0)
 		registry_note_failed(registry, err);
 	registry_unlock(registry);
@@ -295,7 +305,8 @@ static void ask_cb(uv_timer_t *timer)
 	bool asking, trusted;
 
 	registry_lock(registry);
-	asking = registry->asking && !registry->closing;
+	asking = registry->asking && !registry->closing &&
+		 registry->failed == 0;
 	trusted = registry->trusted;
 	registry_unlock(registry);
 	/* The answers belong to a list of members that is over. */
@@ -377,6 +388,10 @@ int registry_ask_open(struct petal_registry *registry,
 		registry->began |= registry->floor != 0;
 		if (err == 0)
 			err = begin(registry, options);
+		if (err == -ENOSPC && found != REGISTRY_STORE_UNBORN) {
+			registry_note_failed(registry, err);
+			return 0;
+		}
 	}
 	if (err == 0 && (registry->asking || registry->floor != 0))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
@@ -387,13 +402,12 @@ int registry_ask_next(struct petal_registry *registry, bool may_vote)
 {
 	int err;
 
-	if (may_vote)
-		return begin(registry, &registry->begin);
 	registry_lock(registry);
-	registry->asking = true;
+	registry->asking |= !may_vote;
 	registry_unlock(registry);
-	err = petal_registry_transport_listen(&registry->transport);
-	if (err == 0)
+	err = may_vote ? begin(registry, &registry->begin)
+		       : petal_registry_transport_listen(&registry->transport);
+	if (err == 0 && (!may_vote || registry->floor != 0))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
 	return err;
 }

@@ -13,7 +13,7 @@
  *   leader, and the members of the next generation call it.
  * - This process is killed. The next one finds the old identity, and reads the
  *   same list again, or is called.
- * - The disk fails. The registry stops, as always.
+ * - The disk fails. The registry stops, and tries again later (resume.c).
  * - The new list does not have this member. The registry stops with -EIDRM.
  */
 #include "fabric/registry/generation.h"
@@ -278,8 +278,7 @@ static int write_base(struct petal_registry *registry, uint32_t generation)
 	return err;
 }
 
-/* Puts the closed log aside, and forgets what belongs to it. */
-static int retire(struct petal_registry *registry)
+int registry_generation_retire(struct petal_registry *registry)
 {
 	struct registry_retired *retired;
 
@@ -295,6 +294,8 @@ static int retire(struct petal_registry *registry)
 	memset(&registry->io, 0, sizeof(registry->io));
 	memset(&registry->raft, 0, sizeof(registry->raft));
 	memset(&registry->match, 0, sizeof(registry->match));
+	free(registry->replay);
+	registry->replay = NULL;
 	registry->raft_closing = false;
 	registry->recv = NULL;
 	registry->is_led = false;
@@ -344,7 +345,7 @@ static int begin_next(struct petal_registry *registry,
 		return -EIDRM;
 	err = write_base(registry, list->generation);
 	if (err == 0)
-		err = retire(registry);
+		err = registry_generation_retire(registry);
 	if (err < 0)
 		return err;
 	take_members(registry, list);

@@ -83,7 +83,10 @@ bool registry_generation_ends(struct petal_registry *registry);
 /* Begins the next generation, if C-Raft has stopped. Called by the loop. */
 void registry_generation_next(struct petal_registry *registry);
 
-/* Frees what is left of earlier logs, when the loop has ended. */
+/* Puts a log aside that C-Raft has closed, and forgets what belongs to it. Called by the loop. */
+int registry_generation_retire(struct petal_registry *registry);
+
+/* Frees what is left of the logs that were put aside in earlier turns of the loop. */
 void registry_generation_close(struct petal_registry *registry);
 
 #endif

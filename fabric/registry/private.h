@@ -10,6 +10,7 @@
  *    queues.c            requests to the loop, and events from it
  *    thread.c            the loop: its thread, requests, leadership, its end
  *    raft.c              C-Raft: its start, its state machine, its disk
+ *    resume.c            another start of C-Raft, after a full disk
  *    linger.c            a process that lets our descriptors close at once
  *
  * This goes from one thread to the other. The lock protects it:
@@ -190,6 +191,10 @@ struct petal_registry {
 	/* The term of the last entry that was submitted for writing. */
 	unsigned long long last_term;
 
+	/* Loop: see resume.c. */
+	uv_timer_t again;
+	struct petal_registry_fsm *replay; /* NULL: the log has reached fsm */
+
 	/* Loop: the change to the next generation. */
 	bool begins_next;   /* the identity still names an earlier one */
 	uint64_t leave_ms;  /* when C-Raft may stop; 0: not known yet */
@@ -369,8 +374,8 @@ int registry_ask_open(struct petal_registry *registry,
 void registry_ask_init(struct petal_registry *registry);
 
 /*
- * Begins the log of the next generation: at once if this member may vote there,
- * or after the others have answered. Called by the loop.
+ * Begins the log of the next generation, or the same one again: at once if this
+ * member may vote there, or after the others have answered. Called by the loop.
  */
 int registry_ask_next(struct petal_registry *registry, bool may_vote);
 
@@ -432,6 +437,7 @@ void registry_note_changed(struct petal_registry *registry, const char *key);
 void registry_note_all_changed(struct petal_registry *registry);
 void registry_note_leader(struct petal_registry *registry, uint32_t leader);
 void registry_note_failed(struct petal_registry *registry, int failed);
+void registry_note_resumed(struct petal_registry *registry);
 void registry_note_done(struct petal_registry *registry,
 			struct registry_request *request, int status,
 			uint64_t version);
@@ -440,6 +446,21 @@ void registry_note_done(struct petal_registry *registry,
 unsigned registry_events_take(struct petal_registry *registry,
 			      struct petal_registry_event *events,
 			      unsigned max);
+
+/* In resume.c. Called by the loop. */
+
+/* Whether a member that has stopped with this error tries again. */
+bool registry_resume_may_follow(int failed);
+
+/* Returns 0 if the disk takes a segment; -ENOSPC; or another error. */
+int registry_resume_test_disk(struct petal_registry *registry);
+
+/* Plans the next try, if C-Raft has closed after such an error. Call it before each sleep. */
+void registry_resume_look(struct petal_registry *registry);
+
+/* The keys at the last entry that C-Raft has applied: fsm, or older ones. */
+struct petal_registry_fsm *
+registry_resume_keys(struct petal_registry *registry);
 
 /* In ticks.c. Called by the loop. */
 

@@ -151,6 +151,13 @@ void registry_note_failed(struct petal_registry *registry, int failed)
 	signal_events(registry);
 }
 
+void registry_note_resumed(struct petal_registry *registry)
+{
+	registry->failed = 0;
+	registry->failed_changed = true;
+	signal_events(registry);
+}
+
 void registry_note_done(struct petal_registry *registry,
 			struct registry_request *request, int status,
 			uint64_t version)
@@ -195,7 +202,8 @@ static bool event_take(struct petal_registry *registry,
 	*event = (struct petal_registry_event){ 0 };
 	if (registry->failed_changed) {
 		registry->failed_changed = false;
-		event->type = PETAL_REGISTRY_FAILED;
+		event->type = registry->failed != 0 ? PETAL_REGISTRY_FAILED
+						    : PETAL_REGISTRY_RESUMED;
 		event->status = registry->failed;
 	} else if (registry->leader_changed) {
 		registry->leader_changed = false;

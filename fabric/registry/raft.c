@@ -66,6 +66,7 @@ static int fsm_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 	struct petal_registry *registry = raft_fsm->data;
 	struct petal_registry_outcome *outcome =
 		&registry->outcomes[registry->outcome_next];
+	struct petal_registry_fsm *keys = registry_resume_keys(registry);
 	int err;
 
 	registry_lock(registry);
@@ -75,11 +76,11 @@ static int fsm_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 		.status = -PETAL_ENOTLEADER,
 	};
 	if (err == 0 && !registry->sealed)
-		err = petal_registry_fsm_apply(&registry->fsm, buf->base,
-					       buf->len, outcome);
+		err = petal_registry_fsm_apply(keys, buf->base, buf->len,
+					       outcome);
 	if (err < 0)
 		registry_note_failed(registry, err);
-	else if (outcome->status == 0)
+	else if (outcome->status == 0 && keys == &registry->fsm)
 		registry_note_changed(registry, outcome->key);
 	if (err == 0 && strcmp(outcome->key, PETAL_NODES_KEY) == 0)
 		registry_generation_look(registry);
@@ -97,6 +98,7 @@ static int fsm_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 			unsigned *n_bufs)
 {
 	struct petal_registry *registry = raft_fsm->data;
+	const struct petal_registry_fsm *keys = registry_resume_keys(registry);
 	struct raft_buffer *buf;
 
 	if (registry_truncate_is_pending(registry))
@@ -105,10 +107,10 @@ static int fsm_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 	if (buf == NULL)
 		return RAFT_NOMEM;
 	registry_lock(registry);
-	buf->len = petal_registry_fsm_snapshot_bytes(&registry->fsm);
+	buf->len = petal_registry_fsm_snapshot_bytes(keys);
 	buf->base = raft_malloc(buf->len);
 	if (buf->base != NULL) {
-		petal_registry_fsm_snapshot(&registry->fsm, buf->base);
+		petal_registry_fsm_snapshot(keys, buf->base);
 		registry->snapshots_taken++;
 	}
 	registry_unlock(registry);
@@ -126,9 +128,13 @@ static int fsm_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 	struct petal_registry *registry = raft_fsm->data;
 	int err = 0;
 
+	if (registry_resume_keys(registry) != &registry->fsm)
+		err = petal_registry_fsm_restore(registry->replay, buf->base,
+						 buf->len);
 	registry_lock(registry);
-	/* The keys of the next generation are there already. */
-	if (!registry->sealed)
+	/* The keys of the next generation, or later ones of this one, may be there already. */
+	if (err == 0 && !registry->sealed &&
+	    registry_resume_keys(registry) == &registry->fsm)
 		err = registry_generation_restore(registry, buf->base,
 						  buf->len);
 	if (err < 0) {

@@ -94,6 +94,7 @@ static void memory_free(struct petal_registry *registry)
 	if (registry->dir_fd >= 0)
 		close(registry->dir_fd);
 	free(registry->begin_dir);
+	free(registry->replay);
 	petal_keyring_fini(&registry->transport.keyring);
 	pthread_cond_destroy(&registry->ended_cond);
 	pthread_mutex_destroy(&registry->lock);

@@ -12,7 +12,8 @@
  * - This member loses the leadership. Requests that C-Raft had end with
  *   -PETAL_EUNKNOWN, and all others with -PETAL_ENOTLEADER.
  * - The disk fails, or a command or a snapshot cannot be read. watch() stops
- *   C-Raft. The thread goes on until close, to answer requests.
+ *   C-Raft. The thread goes on until close, to answer requests. After a failure
+ *   of the disk, resume.c starts C-Raft again.
  * - The thread hangs in the disk while the registry is closed. After CLOSE_S
  *   the caller goes on without it.
  *
@@ -250,6 +251,7 @@ static void handles_close(struct petal_registry *registry)
 	uv_close((uv_handle_t *)&registry->patience, NULL);
 	uv_close((uv_handle_t *)&registry->ticks, NULL);
 	uv_close((uv_handle_t *)&registry->ask, NULL);
+	uv_close((uv_handle_t *)&registry->again, NULL);
 }
 
 static void watch(uv_prepare_t *prepare)
@@ -270,12 +272,17 @@ static void watch(uv_prepare_t *prepare)
 	registry_note_leader(registry, failed || closing ? 0 : leader);
 	registry_unlock(registry);
 
+	/* Its key is needed again. */
+	registry->transport.goes_on |=
+		!closing && registry_resume_may_follow(registry->failed);
 	if (failed || closing || registry_generation_ends(registry))
 		raft_stop(registry);
 	if (closing && !registry->raft_open)
 		handles_close(registry);
 	else if (!closing)
 		registry_generation_next(registry);
+	if (!closing)
+		registry_resume_look(registry);
 }
 
 /* The loop. */
@@ -294,6 +301,8 @@ int registry_loop_open(struct petal_registry *registry,
 	}
 	uv_timer_init(&registry->loop, &registry->patience);
 	registry->patience.data = registry;
+	uv_timer_init(&registry->loop, &registry->again);
+	registry->again.data = registry;
 	uv_timer_init(&registry->loop, &registry->ticks);
 	registry->ticks.data = registry;
 	uv_prepare_init(&registry->loop, &registry->prepare);

@@ -186,6 +186,10 @@ void replica_poll_registry(struct replica *d)
 		else if (events[i].type == PETAL_REGISTRY_FAILED)
 			replica_say(d, DAEMON_ERROR, "the registry stopped: %s",
 				    daemon_join_strerror(events[i].status));
+		else if (events[i].type == PETAL_REGISTRY_RESUMED)
+			replica_say(d, DAEMON_NOTICE,
+				    "the registry goes on, because the disk "
+				    "takes its writes again");
 	}
 	if (changed) {
 		daemon_nodes_look(d);

@@ -333,7 +333,6 @@ static void disk_error__stops_the_voter_and_says_so(void **state)
 			failed = true;
 		}
 	}
-	disk_fail(false);
 	assert_outcome(petal_registry_cas(a->registry, "k", 1, "w", 1, 8),
 		       -PETAL_EDISK);
 	while (petal_registry_leader(a->registry) != 0)
@@ -342,8 +341,51 @@ static void disk_error__stops_the_voter_and_says_so(void **state)
 
 	/* What was acknowledged is there when the disk is. */
 	petal_registry_close(a->registry);
+	disk_fail(false);
 	alone_start(a);
 	assert_ok(petal_registry_get(a->registry, "k", NULL, 0, NULL, NULL));
+}
+
+static uint64_t revision_of(struct petal_registry *registry)
+{
+	struct petal_registry_status status;
+
+	petal_registry_status(registry, &status);
+	return status.revision;
+}
+
+/* The log is applied again, also from a snapshot. That must neither undo nor repeat a change. */
+static void disk_error__ends_when_the_disk_works_again(void **state)
+{
+	struct alone *a = *state;
+
+	alone_start(a);
+	for (unsigned changes = 3; changes <= 300; changes *= 100) {
+		uint64_t revision;
+
+		/* Applied to later keys, the first of these would succeed again. */
+		assert_ok(
+			petal_registry_cas(a->registry, "gone", 0, "v", 1, 1));
+		revision =
+			event_await(a->registry, PETAL_REGISTRY_APPLIED).version;
+		assert_ok(petal_registry_cas(a->registry, "gone", revision, "",
+					     0, 1));
+		assert_ok(
+			event_await(a->registry, PETAL_REGISTRY_APPLIED).status);
+		for (unsigned i = 0; i < changes; i++)
+			put_and_wait(a, "k");
+		revision = revision_of(a->registry);
+		disk_fail(true);
+		put_until_refused(a, 1);
+		event_await(a->registry, PETAL_REGISTRY_FAILED);
+		event_await(a->registry, PETAL_REGISTRY_APPLIED);
+		disk_fail(false);
+		event_await(a->registry, PETAL_REGISTRY_RESUMED);
+		while (petal_registry_leader(a->registry) == 0)
+			assert_int_equal(revision_of(a->registry), revision);
+		put_and_wait(a, "k");
+		assert_int_equal(revision_of(a->registry), revision + 1);
+	}
 }
 
 static void open__says_that_anything_may_have_changed(void **state)
@@ -1038,6 +1080,7 @@ int main(void)
 		ALONE(get__says_what_is_missing_or_too_small),
 		ALONE(close__ends_well_with_changes_under_way),
 		ALONE(disk_error__stops_the_voter_and_says_so),
+		ALONE(disk_error__ends_when_the_disk_works_again),
 		ALONE(open__says_that_anything_may_have_changed),
 		ALONE(each__visits_a_prefix_in_order),
 		ALONE(fd__is_readable_while_and_only_while_events_wait),
