@@ -48,7 +48,7 @@ extern "C" {
  * example, the file has the batches with the sequence numbers s to s + 9. "Old laps" and "older
  * laps" are batches from earlier passes through the file, which no ring needs any more. "Try out"
  * is the block that petal_journal_open() writes and reads as a test. In the block after it,
- * petal_journal_close() notes the newest durable batch.
+ * petal_journal_close() notes the newest durable batch. The two blocks around these are for petald.
  *
  * A batch is durable when this batch and all earlier batches are on disk. The header of a batch
  * says which earlier batch was the last durable one, and which was the oldest that a ring still

@@ -1,6 +1,7 @@
 # The journal has two engines and chooses one when it is opened. The proofs link
 # one of their own, hence the list of what all have in common.
 journal_sources = files(
+  'journal/base_list.c',
   'journal/bases.c',
   'journal/batch.c',
   'journal/file.c',

@@ -10,10 +10,12 @@
 #include <unistd.h>
 
 #include "fabric/replica/hang.h"
+#include "shm/atomic.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define TRY_NS PETAL_MS(20) /* other nodes do not miss this one meanwhile */
+#define FULL_NS PETAL_MS(200)
 
 /* The two semaphores hand the block, its offset and the result over. */
 struct daemon_scribe {
@@ -22,13 +24,36 @@ struct daemon_scribe {
 	sem_t done;
 	int fd;
 	bool closing;
-	bool busy; /* only the loop uses it */
+	struct petal_u32 gives_up; /* on a full disk */
+	bool busy;                 /* only the loop uses it */
 	uint64_t begun_ns;
 	int64_t offset; /* -1: no block was written yet */
 	int result;
 	size_t length;
 	uint8_t block[PETAL_PROMISE_WIDE_BYTES];
 };
+
+/* A copy-on-write file system may have no room for the block. That looks like a hung disk. */
+static int write_block(struct daemon_scribe *s)
+{
+	struct timespec pause = petal_clock_timespec(FULL_NS);
+
+	for (size_t done = 0; done < s->length;) {
+		ssize_t put = pwrite(s->fd, s->block + done, s->length - done,
+				     s->offset + (int64_t)done);
+
+		if (put > 0) {
+			done += (size_t)put;
+			continue;
+		}
+		if (put == 0 || (errno != ENOSPC && errno != EDQUOT) ||
+		    petal_load(&s->gives_up, PETAL_RELAXED))
+			return -PETAL_EDISK;
+		done = 0;
+		nanosleep(&pause, NULL);
+	}
+	return 0;
+}
 
 static void *thread_main(void *arg)
 {
@@ -39,8 +64,7 @@ static void *thread_main(void *arg)
 			continue;
 		if (s->closing)
 			return NULL;
-		if (pwrite(s->fd, s->block, s->length, s->offset) !=
-		    (ssize_t)s->length)
+		if (write_block(s) < 0)
 			s->result = -PETAL_EDISK;
 		sem_post(&s->done);
 	}
@@ -120,6 +144,7 @@ void daemon_scribe_close(struct daemon_scribe *s)
 {
 	if (s == NULL)
 		return;
+	petal_store(&s->gives_up, 1, PETAL_RELAXED);
 	while (s->busy && sem_wait(&s->done) != 0)
 		continue;
 	s->closing = true;

@@ -498,6 +498,11 @@ static void pass_end(struct petal_journal *journal)
 
 	bases->is_passing = false;
 	bases->stuck = 0;
+	if (bases->pass.table && journal_is_no_room(bases->pass.status)) {
+		bases->stuck = journal->durable + 1;
+		pass_free(&bases->pass);
+		return;
+	}
 	if (bases->is_awaited)
 		journal->ended_bytes += bases->pass.moved_bytes + BLOCK;
 	bases->is_awaited = false;
@@ -531,7 +536,7 @@ static bool plan_next(struct petal_journal *journal)
 static bool may_start(const struct petal_journal *journal)
 {
 	return journal->bases.is_enabled && !journal->bases.is_passing &&
-	       journal->ready && !journal->frozen;
+	       journal->ready && !journal->frozen && !journal->bases.is_missing;
 }
 
 static void pass_start(struct petal_journal *journal)
@@ -566,6 +571,7 @@ void petal_journal_bases_look(struct petal_journal *journal)
 {
 	struct journal_bases *bases = &journal->bases;
 
+	petal_journal_slots_retry(journal);
 	bases->is_stale = bases->is_torn;
 	bases->refusal = 0;
 	bases->stuck = 0;

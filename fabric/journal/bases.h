@@ -31,9 +31,12 @@
  * Space: the caller says how much the file shall reserve. If the disk has no room for that, the
  * file grows with its contents, as far as it can.
  *
+ * A copy-on-write file system needs new space for each write. A batch or a pass for which it has
+ * none waits, like on a hung disk, and petal_journal_bases_look() tries it again.
+ *
  * Failure: if a pass cannot read or write, the journal is frozen. If a replay cannot read a moved
- * batch, only that ring is lost. The table has two copies. If a replay can read neither, it reports
- * damage of the journal, because nobody knows which rings have lost records.
+ * batch, only that ring is lost. The table has two copies. If a replay can read neither, the rings
+ * that had a base are lost, which journal.0 lists. If that list is damaged, too, so is the journal.
  *
  * A scrubber reads the file while no other pass runs. It lets the next pass replace a damaged copy
  * of the table, and reports damaged bases to the caller.
@@ -50,6 +53,7 @@ struct petal_journal_bases_stats {
 	uint64_t moved_bytes; /* since the journal was opened */
 	/* The reserve and the offer: 0: both are allocated; -EINPROGRESS; or why they are not. */
 	int offer_status;
+	bool is_refused; /* a write waits, because the disk is full */
 };
 
 /* Lets the journal reserve space, and move batches. A replay reads bases in any case. */
@@ -68,7 +72,8 @@ void petal_journal_bases_reserve(struct petal_journal *journal, uint64_t bytes,
 
 /*
  * Returns the least ring above @after whose base is damaged, and that is not detached; 0: none.
- * If the replay has found that, the caller must discard the batches that it has visited.
+ * If the replay has found that, the caller must discard the batches that it has visited. It must
+ * note the loss durably before it detaches the ring, because a later replay may find a part of it.
  */
 uint64_t petal_journal_bases_lost(const struct petal_journal *journal,
 				  uint64_t after);

@@ -59,6 +59,14 @@ static int file_write(int fd, const void *bytes, uint64_t length,
 	return (uint64_t)put == length ? 0 : -EIO;
 }
 
+int petal_journal_file_put(struct petal_journal *journal, const void *block,
+			   uint64_t offset)
+{
+	int err = file_write(journal->fd, block, BLOCK, offset);
+
+	return !err && fdatasync(journal->fd) ? -errno : err;
+}
+
 /*
  * Goes on without O_DIRECT. Some file systems accept the flag at open, and then
  * refuse to read or write.

@@ -2,9 +2,11 @@
 #ifndef PETAL_FABRIC_JOURNAL_IO_H
 #define PETAL_FABRIC_JOURNAL_IO_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <sys/statvfs.h>
 #include <sys/uio.h>
 
 /**
@@ -138,5 +140,16 @@ struct petal_journal_io_engine {
 extern const struct petal_journal_io_engine petal_journal_uring;
 /* posix.c */
 extern const struct petal_journal_io_engine petal_journal_posix;
+
+/* The error of a short write, of which the kernel does not tell the reason. */
+static inline int petal_journal_io_short(int fd)
+{
+	struct statvfs disk;
+
+	return !fstatvfs(fd, &disk) && disk.f_blocks &&
+			       disk.f_bavail * disk.f_frsize < 1 << 20
+		       ? -ENOSPC
+		       : -EIO;
+}
 
 #endif

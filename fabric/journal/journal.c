@@ -228,7 +228,7 @@ int petal_journal_fd(const struct petal_journal *journal)
 
 static bool ring_known(const struct journal_ring *ring)
 {
-	return ring->attached || ring->batches || ring->base;
+	return ring->attached || ring->batches || ring->base || ring->is_lost;
 }
 
 static struct journal_ring *ring_find(struct petal_journal *journal,
@@ -570,6 +570,12 @@ int petal_journal_detach(struct petal_journal *journal, uint64_t ring_id)
 	ring->trim_pos = 0;
 	ring->is_lost = false;
 	ring->freed_below = journal->next_sequence;
+	if (journal->bases.is_missing &&
+	    !petal_journal_bases_lost(journal, 0)) {
+		journal->bases.is_missing = false;
+		journal->bases.root = (struct base_root){ 0 };
+		journal->bases.is_note_due = true;
+	}
 	/* A detached ring keeps its entry until its batches are freed. */
 	journal->bases.is_short |= journal->rings_used >=
 				   PETAL_JOURNAL_RINGS_MAX / 4 * 3;
@@ -637,6 +643,8 @@ void petal_journal_flight_wait(struct petal_journal *journal)
 {
 	struct petal_journal_done done;
 
+	journal->is_impatient = true;
+	petal_journal_slots_retry(journal);
 	/* After a stall, a slot may need two writes. */
 	for (unsigned int i = 0; i < 2 * SLOTS && journal->slots_used; i++) {
 		completions_take(journal, true);
@@ -644,6 +652,7 @@ void petal_journal_flight_wait(struct petal_journal *journal)
 		while (report_due(journal))
 			entry_report(journal, &done);
 	}
+	journal->is_impatient = false;
 	petal_journal_oldest_advance(journal);
 }
 

@@ -129,6 +129,8 @@ static int moves_write(struct petal_journal *journal, struct base_pass *pass)
 	for (unsigned int i = 0; !err && i < pass->move_count; i++)
 		err = move_write(journal, pass->reader, &pass->moves[i]);
 	if (!err)
+		err = petal_journal_base_list_write(journal, pass->table);
+	if (!err)
 		err = table_write(journal, pass);
 	return err ? err : petal_journal_pool_flush(journal);
 }
@@ -225,11 +227,17 @@ int petal_journal_table_load(struct petal_journal *journal,
 	err = table && chunks ? table_read(journal, root, table, chunks)
 			      : -ENOMEM;
 	journal->bases.is_torn = err == 1;
-	if (err == 0 || err == 1)
+	if (err == 0 || err == 1) {
+		/* After a failure, the next pass writes the list. */
+		journal->bases.is_torn |=
+			petal_journal_base_list_write(journal, table) != 0;
 		return petal_journal_bases_adopt(journal, table, chunks, root);
+	}
 	free(table);
 	free(chunks);
-	return err < 0 ? err : -ENODATA;
+	journal->bases.is_missing = true;
+	journal->bases.root = root;
+	return err < 0 ? err : petal_journal_base_list_lose(journal);
 }
 
 static bool batch_is_valid(const struct petal_journal *journal,

@@ -109,7 +109,10 @@ struct journal_bases {
 	bool is_short;    /* room is missing, so all batches shall go */
 	bool is_stale;    /* a base has chunks that nobody needs */
 	bool is_torn;     /* one copy of the table is damaged */
-	bool is_awaited;  /* an append has found no room since the last pass */
+	/* Both copies are damaged. The root stays until the lost rings are detached. */
+	bool is_missing;
+	bool is_list_doubted; /* its last write has failed; a pass owns this */
+	bool is_awaited; /* an append has found no room since the last pass */
 	/* No pass was possible when the journal's "durable" was this one less. */
 	uint64_t stuck;
 	uint64_t moved_below;
@@ -173,6 +176,12 @@ int petal_journal_base_visit(struct petal_journal *journal,
 			     const struct base *base, uint64_t after_pos,
 			     uint8_t *bytes, petal_journal_visit visit,
 			     void *arg);
+
+/* In base_list.c: makes the list equal to the rings of @table, durably. */
+int petal_journal_base_list_write(struct petal_journal *journal,
+				  const struct base_table *table);
+/* Marks the listed rings as lost. Return: 0, -ENODATA if the list is damaged, or an error. */
+int petal_journal_base_list_lose(struct petal_journal *journal);
 
 /*
  * In pool.c, which has all system calls. Tests may link another file instead.

@@ -113,7 +113,9 @@ int petal_journal_pool_write(struct petal_journal *journal, const void *bytes,
 
 	if (put < 0)
 		return -errno;
-	return (uint64_t)put == length ? 0 : -EIO;
+	return (uint64_t)put == length
+		       ? 0
+		       : petal_journal_io_short(journal->bases.file->fd);
 }
 
 int petal_journal_pool_flush(struct petal_journal *journal)

@@ -76,7 +76,7 @@ static int write_pieces(int fd, const struct petal_journal_write *write)
 			  (off_t)write->offset);
 	if (written < 0)
 		return -errno;
-	return (uint64_t)written == bytes ? 0 : -EIO;
+	return (uint64_t)written == bytes ? 0 : petal_journal_io_short(fd);
 }
 
 /* Writes the next @count, and flushes them together. */

@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_JOURNAL_PRIVATE_H
 
 #include <assert.h>
+#include <errno.h>
 #include <stddef.h>
 
 #include <sys/mman.h>
@@ -27,6 +28,7 @@
  *    trail.c    notes where each batch is
  *    bases.c    plans the passes that move old batches out of the file
  *    pass.c     writes and reads these batches
+ *    base_list.c  lists the rings that have such batches
  *    pool.c     has their file, and the thread of a pass
  *
  * This header has the format of the file, and the state in memory. A change of
@@ -149,6 +151,7 @@ enum journal_source {
 struct journal_slot {
 	bool used;
 	bool written;
+	bool is_refused; /* by a full disk; no write is in flight */
 	int status;
 	enum journal_source source;
 	uint64_t to_lsn;
@@ -167,6 +170,7 @@ struct petal_journal {
 	bool damaged;
 	bool frozen;
 	bool stalled;
+	bool is_impatient; /* a write fails if the disk is full */
 	int frozen_status;
 	uint64_t ended_bytes; /* of all writes that have ended */
 	const struct petal_journal_io_engine *engine;
@@ -289,6 +293,10 @@ uint64_t petal_journal_file_marked(struct petal_journal *journal);
 int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 			    uint64_t offset);
 
+/* Overwrites a block before the batches, durably. */
+int petal_journal_file_put(struct petal_journal *journal, const void *block,
+			   uint64_t offset);
+
 /* Gives the superblock the version SUPERBLOCK_BASES_VERSION, durably. */
 int petal_journal_file_mark_bases(struct petal_journal *journal);
 /* For both files: their limit, the room of the disk, and overwriting in place. */
@@ -314,6 +322,13 @@ void petal_journal_flight_wait(struct petal_journal *journal);
 /* In stall.c: the engine has ended the write of a slot. */
 void petal_journal_slot_end(struct petal_journal *journal,
 			    struct journal_slot *slot, int status);
+/* Repeats the writes that a full disk has refused. */
+void petal_journal_slots_retry(struct petal_journal *journal);
+
+static inline bool journal_is_no_room(int status)
+{
+	return status == -ENOSPC || status == -EDQUOT;
+}
 
 /* In space.c: adds the batch of @header at "end". */
 void petal_journal_entry_add(struct petal_journal *journal,

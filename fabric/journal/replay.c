@@ -671,6 +671,8 @@ static int bases_visit(struct replay *replay, petal_journal_visit visit,
 
 	if (err == -ENODATA)
 		return damage_found(journal, journal->last_sequence, 0, NULL);
+	if (journal->bases.is_missing)
+		return err;
 	for (unsigned int i = 0; !err && i < journal->rings_used; i++) {
 		struct journal_ring *ring = &journal->rings[i];
 

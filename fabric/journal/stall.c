@@ -12,6 +12,9 @@
  * Crash: no header calls the batch durable before the second write has ended.
  * So a replay finds the batch either whole or torn, like any batch in flight.
  *
+ * A write that a full disk refuses is repeated once a second, so it looks like one
+ * that hangs. That needs petal_journal_bases_look(). Other callers get a failure.
+ *
  * Rejected: a copy of each batch, which costs each write; and ending petald,
  * whose memory is still a good copy. Price: a ring that is full waits for 3 s.
  */
@@ -78,6 +81,12 @@ void petal_journal_slot_end(struct petal_journal *journal,
 {
 	const struct petal_journal_write *write = &slot->write;
 
+	if (journal_is_no_room(status) && journal->bases.is_enabled &&
+	    !journal->is_impatient) {
+		slot->is_refused = journal->bases.stats.is_refused = true;
+		return;
+	}
+	journal->bases.stats.is_refused = false;
 	for (unsigned int i = 0; i < write->piece_count; i++)
 		journal->ended_bytes += write->pieces[i].iov_len;
 	/* The status says nothing, because the area may have been unmapped. */
@@ -91,4 +100,18 @@ void petal_journal_slot_end(struct petal_journal *journal,
 					 write->pieces[1].iov_len);
 	slot->written = true;
 	slot->status = status;
+}
+
+void petal_journal_slots_retry(struct petal_journal *journal)
+{
+	for (unsigned int i = 0; i < SLOTS; i++) {
+		struct journal_slot *slot = &journal->slots[i];
+
+		if (!slot->is_refused)
+			continue;
+		slot->is_refused = false;
+		if (slot->source == SOURCE_DOUBTED)
+			slot->source = SOURCE_COPY;
+		journal->engine->submit(journal->io, &slot->write);
+	}
 }

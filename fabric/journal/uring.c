@@ -398,7 +398,7 @@ static void write_now(struct petal_journal_io *io, struct uring_write *write,
 	if (written < 0)
 		write->status = -errno;
 	else if ((uint64_t)written != bytes)
-		write->status = -EIO;
+		write->status = petal_journal_io_short(io->fd);
 	eventfd_write(io->event_fd, 1);
 }
 
@@ -439,7 +439,7 @@ static void completion_take(struct petal_journal_io *io,
 	if (cqe->res < 0)
 		write->status = cqe->res;
 	else if ((uint64_t)cqe->res != bytes && !write->status)
-		write->status = -EIO;
+		write->status = petal_journal_io_short(io->fd);
 	write->entries_left--;
 }
 

@@ -65,6 +65,7 @@ static uint64_t wait_ns(const struct daemon_hang *h)
 
 static void say_change(struct replica *d)
 {
+	struct petal_journal_bases_stats bases;
 	struct daemon_hang *h = &d->hang;
 
 	if (!h->is_hung) {
@@ -76,11 +77,12 @@ static void say_change(struct replica *d)
 		return;
 	}
 	h->since_ns = d->now_ns - wait_ns(h);
-	replica_say(
-		d, DAEMON_ERROR,
-		"the disk of '%.900s' hangs: no write has ended for %" PRIu64
-		" s, so the rings go on without it, and level disk3 waits",
-		d->config.dir, wait_ns(h) / PETAL_S(1));
+	d->world.journal.bases_stats(d->journal, &bases);
+	replica_say(d, DAEMON_ERROR,
+		    "the disk of '%.900s' %s: no write has ended for %" PRIu64
+		    " s, so the rings go on without it, and level disk3 waits",
+		    d->config.dir, bases.is_refused ? "is full" : "hangs",
+		    wait_ns(h) / PETAL_S(1));
 }
 
 /* Whether no write has returned an error. */

@@ -268,7 +268,7 @@ static int silence_lost(struct replica *d)
 		replica_say(
 			d, DAEMON_WARNING,
 			"'%.900s/bases.0' has damaged records of ring id %" PRIu64
-			": this disk does not count for that ring until the "
+			", or is missing: this disk does not count for that ring until the "
 			"other members have sent its log again",
 			d->config.dir, PETAL_RUNS_KEY_RING(key));
 	}

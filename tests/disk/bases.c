@@ -8,7 +8,8 @@
  * Rings append, trim and leave at random, with more waiting records than the journal has room for.
  * The power is cut at writes and flushes of a pass, and between acts. A cut copies both files,
  * with any sectors of what was not flushed. It is replayed, and some cuts live on. With "damage",
- * the bases of each cut are damaged, too. Then the replay may fail or lose a ring, but must say so.
+ * the bases of each cut are damaged, too. Then the replay may lose rings, but must say so.
+ * It may fail only if the cut has also torn the list of bases in journal.0.
  *
  * The process gets no thread, so a pass does its I/O at once, and is committed by a later call.
  */
@@ -61,7 +62,7 @@ static struct place places[2], *live = places, *other = places + 1;
 static struct unflushed unflushed[UNFLUSHED_MAX];
 static unsigned int unflushed_count;
 static _Alignas(BLOCK) uint8_t data[RINGS][DATA_BYTES];
-static uint64_t seed, state, next_key, tried, found, lost, moved_bytes;
+static uint64_t seed, state, next_key, tried, lost, moved_bytes;
 static bool is_watched, is_disk_full, damages, lives_on;
 
 static void fail(const char *what, int line)
@@ -218,6 +219,16 @@ static void copy_files(void)
 	close(to);
 }
 
+static bool is_list_unflushed(void)
+{
+	for (unsigned int i = 0; i < unflushed_count; i++) {
+		if (!unflushed[i].is_base &&
+		    unflushed[i].offset >= SUPERBLOCK_COPIES * BLOCK)
+			return true;
+	}
+	return false;
+}
+
 static void cut(unsigned int one_of)
 {
 	struct petal_journal_damage where;
@@ -230,9 +241,9 @@ static void cut(unsigned int one_of)
 	copy_files();
 	memcpy(other->rings, live->rings, sizeof(live->rings));
 	err = place_open(other);
-	EXPECT(!err || (damages && err == -PETAL_ECORRUPT &&
-			!petal_journal_damage(other->journal, &where)));
-	found += err != 0;
+	EXPECT(!err ||
+	       (damages && is_list_unflushed() && err == -PETAL_ECORRUPT &&
+		!petal_journal_damage(other->journal, &where)));
 	EXPECT(!other->journal->bases.root.bytes ||
 	       !other->journal->stats.superblocks_repaired);
 	EXPECT(!other->journal->bases.root.bytes ||
@@ -467,8 +478,7 @@ int main(int argc, char **argv)
 		go_on();
 	}
 	moved_bytes += live->journal->bases.stats.moved_bytes;
-	EXPECT(moved_bytes > BYTES && (found > 0) == damages &&
-	       (lost > 0) == damages);
+	EXPECT(moved_bytes > BYTES && (lost > 0) == damages);
 	printf("{\"tried\": %" PRIu64 ", \"failed\": 0}\n", tried);
 	return 0;
 }

@@ -385,6 +385,15 @@ int petal_journal_file_read(int fd, void *bytes, uint64_t length,
 	return 0;
 }
 
+int petal_journal_file_put(struct petal_journal *journal, const void *block,
+			   uint64_t offset)
+{
+	struct sim_drive *drive = &node_of(journal->io)->drive;
+
+	memcpy(drive->directory.journal + offset, block, BLOCK);
+	return 0;
+}
+
 /* The file of the bases. */
 
 int64_t petal_journal_pool_open(struct petal_journal *journal)
@@ -816,6 +825,18 @@ void sim_flip(struct sim *sim, uint32_t id, enum sim_flip where)
 	note_owed(&sim->nodes[id]);
 	sim->nodes[id].drive.flip = where;
 	sim_check(sim, NULL);
+}
+
+void sim_start_without_bases(struct sim *sim, uint32_t id)
+{
+	struct sim_drive *drive = &sim->nodes[id].drive;
+
+	assert_false(sim_is_up(sim, id));
+	sim_tell(sim, "* n%u loses its file bases.0", id);
+	note_owed(&sim->nodes[id]);
+	drive->directory.pool_bytes = 0;
+	drive->is_read = false;
+	sim_start(sim, id);
 }
 
 static void copy_directory(struct sim *sim, struct sim_directory *to,

@@ -124,6 +124,8 @@ void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
 void sim_lose_journal(struct sim *sim, uint32_t node);
 /* Flips a bit in the journal of a node that is down. */
 void sim_flip(struct sim *sim, uint32_t node, enum sim_flip where);
+/* Deletes bases.0 of a node that is down, and starts it. */
+void sim_start_without_bases(struct sim *sim, uint32_t node);
 /* A neighbour leaves so much of the disk for more packs; UINT64_MAX: it goes away. */
 void sim_crowd(struct sim *sim, uint32_t node, uint64_t left_bytes);
 /* Damages up to @count packs, and returns their number. @spares_one: good copy of each. */

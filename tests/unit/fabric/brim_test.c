@@ -162,6 +162,35 @@ static void damaged_table__costs_nothing(void)
 	assert_room_again();
 }
 
+/* Ring 0 has no base, so this disk and one more recover it. The others need the third disk. */
+static void missing_bases__cost_only_their_runs(void)
+{
+	uint32_t node = 1 + seed % 3, third = 1 + node % 3;
+	unsigned bases;
+
+	fill();
+	assert_int_equal(sim_take(sim, RING), BATCH);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_run(sim, PETAL_S(3));
+	bases = bases_of(node)->table->base_count;
+	for (uint32_t n = 1; n <= 3; n++)
+		sim_kill(sim, n, SIM_POWER);
+	sim_start_without_bases(sim, node);
+	/* The loss must outlast the file's return. */
+	sim_run(sim, PETAL_MS(300) * (seed % 4));
+	cut_power(node);
+	sim_start(sim, 1 + third % 3);
+	assert_int_equal(sim_marks(sim, "damaged records of ring id"), bases);
+	assert_open(sim, RING);
+	assert_closed(sim, 1);
+	sim_start(sim, third);
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++) {
+		assert_whole(sim, ring);
+		assert_int_equal(sim_take(sim, ring),
+				 ring == RING ? 2 * BATCH : MANY);
+	}
+}
+
 static void full_disk__refuses_a_new_or_larger_ring(void)
 {
 	const char *create = "{'op':'ring-create','name':'more',"
@@ -541,6 +570,7 @@ int main(void)
 		SCENE(reserve__outlasts_a_full_disk),
 		SCENE(scrubber__has_damaged_bases_written_again),
 		SCENE(damaged_table__costs_nothing),
+		SCENE(missing_bases__cost_only_their_runs),
 		SCENE(full_disk__refuses_a_new_or_larger_ring),
 		SCENE(full_disk__refuses_a_ring_that_moves),
 		SCENE(full_table__stops_no_ring),

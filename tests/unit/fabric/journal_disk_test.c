@@ -12,6 +12,8 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 
+#include "fabric/journal/bases.h"
+
 enum { NOBODY = 65534 };
 
 /* In a name space of its own, which goes with the child. */
@@ -209,7 +211,7 @@ static void failing_flush_eio(struct fixture *f)
 }
 
 /* Holes in the file, and no room to fill them. */
-static void failing_enospc(struct fixture *f)
+static void fill_with_holes(struct fixture *f)
 {
 	char *path = path_of(f->dir, "journal.0");
 	char *filler = path_of(f->dir, "filler");
@@ -228,11 +230,53 @@ static void failing_enospc(struct fixture *f)
 	while (write(filler_fd, bytes, BLOCK) == BLOCK)
 		;
 	child_assert(errno == ENOSPC);
-	failing_append(f, -ENOSPC);
 	close(fd);
 	close(filler_fd);
 	free(path);
 	free(filler);
+}
+
+static void failing_enospc(struct fixture *f)
+{
+	fill_with_holes(f);
+	failing_append(f, -ENOSPC);
+}
+
+/* The caller takes its memory back, as from a hung disk. */
+static void waiting_for_room(struct fixture *f)
+{
+	struct petal_journal_bases_stats bases = { 0 };
+	struct petal_journal_done done;
+	char *filler = path_of(f->dir, "filler");
+	uint64_t before, after;
+
+	fill_with_holes(f);
+	petal_journal_bases_enable(f->journal);
+	petal_journal_progress(f->journal, &before);
+	child_assert(append(f, &f->rings[0], 20000) == 0);
+	while (!bases.is_refused) {
+		wait_readable(petal_journal_fd(f->journal));
+		child_assert(petal_journal_poll(f->journal, &done, 1) == 0);
+		petal_journal_bases_stats(f->journal, &bases);
+	}
+	child_assert(petal_journal_progress(f->journal, &after));
+	child_assert(after == before && !stats(f).frozen);
+	child_assert_ok(petal_journal_stall(f->journal));
+	child_assert_ok(unlink(filler));
+	petal_journal_bases_look(f->journal);
+	child_poll(f, &done, 1);
+	child_assert(done.status == 0 && !petal_journal_is_stalled(f->journal));
+	petal_journal_close(f->journal);
+	child_assert_ok(journal_open(f));
+	child_assert_ok(replay(f));
+	child_assert(f->visited == 3 && !f->visit_bad);
+	petal_journal_close(f->journal);
+	free(filler);
+}
+
+static void append__full_disk_delays_a_journal_with_bases(void **state)
+{
+	in_child(waiting_for_room, *state);
 }
 
 static void append__full_disk_freezes_the_journal(void **state)
@@ -404,6 +448,8 @@ int main(int argc, char **argv)
 		journal_unit_test(append__io_error_freezes_the_journal),
 		journal_unit_test(append__failed_flush_freezes_the_journal),
 		journal_unit_test(append__full_disk_freezes_the_journal),
+		journal_unit_test(
+			append__full_disk_delays_a_journal_with_bases),
 		journal_unit_test(
 			attach__without_locked_memory_works_unregistered),
 	};
