@@ -46,6 +46,7 @@ struct order {
 	uint16_t ports[PORTS]; /* 0: no ports were named */
 	uint16_t relay_port;   /* 0: that of the node that is asked */
 	bool leaves;           /* the node is to be removed */
+	bool accepts_loss;     /* of packs that only this node has */
 	bool was_there;        /* the cluster had the node before its removal */
 	struct petal_node node;
 };
@@ -57,7 +58,7 @@ static void usage(FILE *to)
 	      "       petal node role NAME ROLE\n"
 	      "       petal node move NAME=ADDRESS [--ports F,R,C]\n"
 	      "       petal node move --stopped [NAME=ADDRESS,...] [--config FILE]\n"
-	      "       petal node remove NAME\n\n"
+	      "       petal node remove NAME [--accept-loss]\n\n"
 	      "Changes the nodes of a running cluster. Run the command on any host of the\n"
 	      "cluster. ADDRESS is an IP address or a host name.\n\n"
 	      "  add      add a node, and print its petald.conf\n"
@@ -69,6 +70,7 @@ static void usage(FILE *to)
 	      "                   (default: 7101,7201,7301; for move: the same ports as before)\n"
 	      "  --role ROLE      role of the new node: server (default) or client\n"
 	      "  --numa-node N    NUMA node for the memory of the new node's rings\n"
+	      "  --accept-loss    remove a node although it may have the last copy of a pack\n"
 	      "  --stopped        move nodes without a majority: end all nodes, and run the\n"
 	      "                   command on each host. Without NAME=ADDRESS, the addresses\n"
 	      "                   come from the configuration\n"
@@ -157,6 +159,7 @@ static int read_order(int argc, char **argv, enum operands operands,
 		{ "ports", .text = &ports },
 		{ "role", .text = &order->role },
 		{ "numa-node", .text = &order->numa_node },
+		{ "accept-loss", .flag = &order->accepts_loss },
 		{ "dir", .text = &order->dir },
 		{ 0 },
 	};
@@ -566,8 +569,9 @@ static int leave(struct order *order)
 	if (cli_pairs_look(order->dir, &has_pairs) != 0)
 		return 1;
 	order->leaves = true;
-	answer = ask(order, json_pack("{s:s, s:s}", "op", "node-remove", "name",
-				      order->place.name));
+	answer = ask(order, json_pack("{s:s, s:s, s:b}", "op", "node-remove",
+				      "name", order->place.name, "accept_loss",
+				      (int)order->accepts_loss));
 	if (answer == NULL)
 		return 1;
 	node = number_of(answer);
@@ -644,6 +648,11 @@ static int run(int argc, char **argv, enum operands operands,
 	if (carry_out != add && carry_out != change_role && order.role != NULL)
 		return complain("--role", order.role,
 				"it only for a new node: see petal node role");
+	if (carry_out != leave && order.accepts_loss) {
+		fputs("petal node: expected --accept-loss only with remove\n",
+		      stderr);
+		return 2;
+	}
 	return carry_out(&order);
 }
 

@@ -61,7 +61,7 @@ _ADDRESS_]
 _NAME_=_ADDRESS_++
 *petal* *node* *move* [*--ports* _F_,_R_,_C_] [*--dir* _DIR_] _NAME_=_ADDRESS_++
 *petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
-*petal* *node* *remove* [*--dir* _DIR_] _NAME_
+*petal* *node* *remove* [*--accept-loss*] [*--dir* _DIR_] _NAME_
 
 *petal* *client* *add* [*--put*|*--take*|*--manage*|*--all*|*--backup* _PATTERN_]... [*--json*]
 \[*--dir* _DIR_] _NAME_++
@@ -1078,6 +1078,10 @@ again. _ADDRESS_ is an IP address or a host name.
 	get the number of the removed node. If the removed node has a key pair, the command also
 	revokes this pair. If the command is interrupted between the removal and the revocation, run
 	*petal key --revoke* yourself.
+
+*--accept-loss*
+	With *remove*: do not wait until the members of each ring have all packs of its backlog. The
+	node may have the last good copy of a pack, so use this only if the node is lost for good.
 
 *--domain* _DOMAIN_
 	The failure domain of the new node. Default: the name of the node.

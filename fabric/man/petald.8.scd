@@ -1060,10 +1060,11 @@ Only a backup adds _backup_ to a ring:
 *{"op": "ring-bury"}*
 	End all openings of this connection, as if its process had died.
 
-*{"op": "node-remove", "name": S}*
+*{"op": "node-remove", "name": S, "accept_loss": B}*
 	*petal node remove* sends this request. The answer and the errors are those of *node-add*.
 	EBUSY: the node is up. The error is also EAGAIN if the node is a member of a ring, and the
-	ring's primary was asked to replace the node. ENOENT: the cluster has no such node.
+	ring's primary was asked to replace the node. Without _accept_loss_, it is EAGAIN while the
+	members of any ring lack a pack. ENOENT: the cluster has no such node.
 
 *{"op": "ring-recover", "name": S, "accept_loss": B}*
 	*petal recover* sends this request. If _accept_loss_ is true, the ring continues with the

@@ -28,8 +28,12 @@
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
+#include "fabric/replica/views.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+
+/* A removal also uses the primaries' answers to its last try. */
+#define VIEWS_NS PETAL_S(2)
 
 /* The answer. */
 
@@ -417,7 +421,8 @@ static const char *say_obstacle(struct replica *d,
 				const struct daemon_ring *ring, uint32_t node)
 {
 	if (daemon_former_find(&ring->config, node) >= 0)
-		return "its copy is needed until the new member has the log on its disk";
+		return "its copy is needed until the new member has the log and the "
+		       "packs on its disk; if that lasts, start the node again";
 	if (daemon_place_spare(d, &ring->config, node) == 0)
 		return "no other node is up in a failure domain of its own: "
 		       "start one, or add one";
@@ -455,13 +460,58 @@ static void refuse_closed(struct replica *d, struct daemon_client *client,
 	daemon_clients_refuse(d, client, -EAGAIN, why);
 }
 
+/*
+ * Any node may have been a member of a ring, and may keep its packs (packs.h). So a removal waits
+ * while the members of a ring lack some. Returns whether it has told the client so.
+ */
+static bool awaits_packs(struct replica *d, struct daemon_client *client,
+			 uint32_t node, uint64_t asked_ns)
+{
+	const char *name = NULL;
+	int told = d->reopen_ns == 0 ? 1 : -EAGAIN;
+	char why[400];
+
+	asked_ns -= asked_ns < VIEWS_NS ? asked_ns : VIEWS_NS;
+	for (unsigned i = 0; told == 1 && i < d->slots_end; i++) {
+		if (!daemon_slots_is_current(&d->rings[i]))
+			continue;
+		name = d->rings[i].config.name;
+		told = daemon_views_told_packs(d, &d->rings[i], asked_ns);
+	}
+	if (told == 1)
+		return false;
+	if (name == NULL)
+		strcpy(why,
+		       "a ring is closed at this node; if that lasts, run this at another node");
+	else
+		snprintf(
+			why, sizeof(why),
+			"node %" PRIu32
+			" may have the last good copy of a pack "
+			"of ring '%s', whose %s: if that lasts, start the node "
+			"until petal rings ends with 0, or add --accept-loss",
+			node, name,
+			told == 0 ? "members lack some packs"
+				  : "primary has not answered");
+	daemon_clients_refuse(d, client, -EAGAIN, why);
+	return true;
+}
+
+/* The state of a removal while its registry catches up. */
+struct removal {
+	uint64_t asked_ns;
+	bool needs_packs;
+};
+
+/* @removal: NULL until the registry has caught up */
 static void try_removal(struct replica *d, struct daemon_client *client,
-			const json_t *request, bool is_current);
+			const json_t *request, const struct removal *removal);
 
 static void caught_up(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
+	struct removal removal;
 	json_t *request;
 
 	if (client == NULL)
@@ -474,14 +524,21 @@ static void caught_up(struct replica *d, const struct daemon_swap *swap,
 		return;
 	}
 	request = json_pack("{s:i}", "node", (int)swap->member);
-	try_removal(d, client, request, true);
+	memcpy(&removal, swap->value, sizeof(removal));
+	try_removal(d, client, request, &removal);
 	json_decref(request);
 }
 
 /* Our registry may be behind, and lack a ring that has the node as a member. */
 static void catch_up(struct replica *d, struct daemon_client *client,
-		     uint32_t node)
+		     const json_t *request, uint32_t node)
 {
+	const struct removal removal = {
+		.asked_ns = d->now_ns,
+		.needs_packs =
+			d->spill.needs_shelves &&
+			!json_is_true(json_object_get(request, "accept_loss")),
+	};
 	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
 						    caught_up, "barrier",
 						    UINT64_MAX, "", 0);
@@ -490,12 +547,16 @@ static void catch_up(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EAGAIN, say_failure(-EAGAIN));
 		return;
 	}
+	/* The length of the value is 0, so these bytes are not sent. */
+	memcpy(swap->value, &removal, sizeof(removal));
 	swap->member = node;
 	daemon_swaps_await(swap, client);
+	if (removal.needs_packs)
+		daemon_views_ask(d);
 }
 
 static void try_removal(struct replica *d, struct daemon_client *client,
-			const json_t *request, bool is_current)
+			const json_t *request, const struct removal *removal)
 {
 	const struct daemon_ring *ring;
 	struct petal_ring_config config;
@@ -530,16 +591,17 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 		leave_rings(d, client, ring, number);
 	else if (ring == NULL && daemon_tie_find(d, number, &config))
 		refuse_closed(d, client, config.name, number);
-	else if (!is_current)
-		catch_up(d, client, number);
-	else
+	else if (removal == NULL)
+		catch_up(d, client, request, number);
+	else if (!removal->needs_packs ||
+		 !awaits_packs(d, client, number, removal->asked_ns))
 		propose(d, client, &list, version, number);
 }
 
 void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
 			 const json_t *request)
 {
-	try_removal(d, client, request, false);
+	try_removal(d, client, request, NULL);
 }
 
 /*

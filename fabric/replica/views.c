@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/replica/views.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "fabric/replica/awake.h"
@@ -9,6 +10,9 @@
 #include "fabric/replica/slots.h"
 
 #define DISK_BITS 2u /* of each member, in struct daemon_views */
+
+/* Above those: the members have all packs. */
+#define HAS_PACKS (1u << PETAL_LOG_MEMBERS * DISK_BITS)
 
 /* Whether the registry names the present journal of a member. */
 static bool is_disk_named(const struct replica *d,
@@ -68,6 +72,23 @@ enum daemon_view daemon_views_see(const struct replica *d,
 	return daemon_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_CATCHING_UP
 		       ? DAEMON_VIEW_CATCHING_UP
 		       : DAEMON_VIEW_IN;
+}
+
+/* Whether the members of a ring that this node leads need no pack of another node. */
+static bool has_packs(const struct daemon_ring *ring)
+{
+	const struct petal_primary *p = &ring->primary;
+	bool has_all = !ring->config.recovering;
+
+	if (p->shelves == NULL)
+		return has_all;
+	for (unsigned i = 0; has_all && i < PETAL_LOG_MEMBERS; i++)
+		has_all = !petal_shelves_lacks(p, i) &&
+			  (p->members[i].packs.missing == 0 ||
+			   (i != ring->self && !p->members[i].attached));
+	for (unsigned i = 0; has_all && i < ring->config.queue_count; i++)
+		has_all = !petal_shelves_count(p, i).is_missing;
+	return has_all;
 }
 
 const char *daemon_views_name(enum daemon_view view)
@@ -182,6 +203,17 @@ enum daemon_view daemon_views_told(const struct replica *d,
 	return view;
 }
 
+int daemon_views_told_packs(const struct replica *d,
+			    const struct daemon_ring *ring, uint64_t asked_ns)
+{
+	if (ring->role == DAEMON_PRIMARY)
+		return has_packs(ring);
+	if (ring->config.primary == d->config.self || ring->views_ns == 0 ||
+	    ring->views_ns < asked_ns)
+		return -EAGAIN;
+	return (ring->views_disks & HAS_PACKS) != 0;
+}
+
 /* Answers. */
 
 void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
@@ -195,9 +227,11 @@ void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 		if (!daemon_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY)
 			continue;
-		views[count] =
-			(struct daemon_views){ .ring = ring->config.id,
-					       .epoch = ring->config.epoch };
+		views[count] = (struct daemon_views){
+			.ring = ring->config.id,
+			.epoch = ring->config.epoch,
+			.disks = has_packs(ring) ? HAS_PACKS : 0
+		};
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
 			views[count].of[n] =
 				(uint8_t)daemon_views_see(d, ring, n);

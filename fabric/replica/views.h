@@ -59,6 +59,13 @@ enum daemon_view_disk daemon_views_told_disk(const struct replica *d,
 					     const struct daemon_ring *ring,
 					     unsigned i, uint64_t asked_ns);
 
+/*
+ * Whether all members have all packs, so that they need none of a node that has left the ring.
+ * Return: 1; 0; -EAGAIN: the primary has not answered a question of that time or later.
+ */
+int daemon_views_told_packs(const struct replica *d,
+			    const struct daemon_ring *ring, uint64_t asked_ns);
+
 /* "in", "catching up" or "away"; NULL: nobody has said. */
 const char *daemon_views_name(enum daemon_view view);
 

@@ -285,6 +285,37 @@ static void new_member__keeps_its_packs_when_the_former_one_returns(void)
 	assert_packs_come_from_outside();
 }
 
+#define REMOVE "{'op':'node-remove','name':'n%u','accept_loss':%s}"
+
+/* The primary or another node is asked. In some runs, the operator gives the packs up. */
+static void outsider__is_not_removed_with_the_last_copy(void)
+{
+	uint32_t asked;
+
+	begin_with_last_copies_at_new_member();
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		spares[0], last);
+	sim_run(sim, PETAL_S(3));
+	assert_false(is_member(spares[0]));
+	asked = seed % 2 == 0 ? first : other;
+	for (unsigned n = 0; n < 3; n++) {
+		assert_outcome(sim_ask(sim, asked, REMOVE, spares[0], "false"),
+			       -EAGAIN);
+		sim_run(sim, PETAL_MS(500));
+	}
+	assert_marked(sim, "whose members lack some packs");
+	if (seed % 3 == 0) {
+		assert_ok(sim_order(sim, asked, REMOVE, spares[0], "true"));
+		return;
+	}
+	sim_start(sim, spares[0]);
+	assert_whole(sim, RING);
+	sim_kill(sim, spares[0], SIM_PROCESS);
+	sim_run(sim, PETAL_S(1));
+	assert_ok(sim_order(sim, asked, REMOVE, spares[0], "false"));
+	assert_int_equal(sim_take(sim, RING), DEEP);
+}
+
 static void outsider__drops_the_packs_of_a_drained_ring(void)
 {
 	begin_deep(4);
@@ -718,6 +749,7 @@ int main(int argc, char **argv)
 		SCENE(new_member_without_packs__lets_consumers_go_on),
 		SCENE(new_member__keeps_its_packs_after_a_move_back),
 		SCENE(new_member__keeps_its_packs_when_the_former_one_returns),
+		SCENE(outsider__is_not_removed_with_the_last_copy),
 		SCENE(outsider__drops_the_packs_of_a_drained_ring),
 		SCENE(restored_member__catches_up_until_it_has_its_packs),
 		SCENE(damaged_packs__are_repaired),
