@@ -525,6 +525,8 @@ static void print_journal(const json_t *answer)
 		printf(", FROZEN after a write error");
 	if (is_true(journal, "damaged_kept"))
 		printf("; a DAMAGED journal is kept as journal.damaged");
+	else if (is_true(journal, "was_damaged"))
+		printf("; was damaged, and is whole again: check the disk");
 	putchar('\n');
 	if (is_true(journal, "full") || is_true(journal, "refuses"))
 		print_remedy(answer, journal);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Opens the journal, or says why it cannot. A damaged journal is set aside
- * whole, and the other members fill a new one.
+ * whole, and is deleted when the other members have filled a new one.
  *
  * A node with a damaged journal begins a new one. If it refused to start, the
  * cluster would lack its vote and its copies. Price: it must get each whole log
@@ -10,10 +10,11 @@
 #include "fabric/daemon/journal.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -28,12 +29,16 @@
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/trail.h"
 #include "fabric/program/holder.h"
+#include "fabric/replica/doubts.h"
+#include "fabric/replica/loss.h"
 #include "fabric/replica/replica.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/tidy.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define DAMAGE_BYTES 1400u
+#define PATH_BYTES (PATH_MAX + 32)
 #define LONG_BYTES (UINT64_C(1) << 30) /* such a journal may take seconds */
 #define LOCK_TRIES 100 /* of 20 ms, for the last writes of a dead petald */
 
@@ -133,43 +138,102 @@ static void describe(const struct daemon *d,
 			 range->from_pos, range->to_pos);
 }
 
-/* The new journal would overwrite the older records of the damaged one. */
-static void set_bases_aside(const struct daemon *d)
-{
-	char from[PATH_MAX + 16], to[PATH_MAX + 16];
+/* The last name is deleted last, because it says that there is a damaged journal. */
+static const char *const damaged_names[][2] = {
+	{ "bases.damaged.2", DAEMON_JOURNAL_DAMAGED ".2" },
+	{ "bases.damaged", DAEMON_JOURNAL_DAMAGED },
+};
 
-	snprintf(from, sizeof(from), "%s/bases.0", d->node.config.dir);
-	snprintf(to, sizeof(to), "%s/bases.damaged", d->node.config.dir);
-	if (petal_journal_bases_are_marked(d->node.journal))
-		rename(from, to);
+static const char *path_of(const char *dir, const char *name,
+			   char path[PATH_BYTES])
+{
+	snprintf(path, PATH_BYTES, "%s/%s", dir, name);
+	return path;
+}
+
+static bool keeps_damaged(const char *dir)
+{
+	char path[PATH_BYTES];
+
+	return access(path_of(dir, DAEMON_JOURNAL_DAMAGED, path), F_OK) == 0;
 }
 
 /*
  * The damaged file is kept as it is, because nobody knows yet which records the
  * other members have. They fill a new journal, which has no vote until then.
+ * The first damaged journal and the latest one are kept.
  */
 static int set_aside(struct daemon *d,
 		     const struct petal_journal_damage *damage)
 {
-	char from[PATH_MAX + 16], to[PATH_MAX + 32], text[DAMAGE_BYTES];
+	const char *dir = d->node.config.dir;
+	const char *const *names = damaged_names[!keeps_damaged(dir)];
+	char from[PATH_BYTES], to[PATH_BYTES], text[DAMAGE_BYTES];
 
 	describe(d, damage, text);
-	snprintf(from, sizeof(from), "%s/journal.0", d->node.config.dir);
-	snprintf(to, sizeof(to), "%s/" DAEMON_JOURNAL_DAMAGED,
-		 d->node.config.dir);
-	if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0) {
-		set_bases_aside(d);
-		daemon_say(DAEMON_WARNING,
-			   "%s; nothing was written: it is kept as '%s', and "
-			   "the other members fill a new one",
-			   text, to);
-		return 0;
+	if (rename(path_of(dir, "journal.0", from),
+		   path_of(dir, names[1], to)) < 0) {
+		daemon_say(DAEMON_ERROR,
+			   "%s; nothing was written, and it cannot be kept as "
+			   "'%s' (%s): move it away, and start again",
+			   text, to, strerrordesc_np(errno));
+		return -PETAL_ECORRUPT;
 	}
-	daemon_say(DAEMON_ERROR,
-		   "%s; nothing was written, and it cannot be kept as '%s' "
-		   "(%s): move it away, and start again",
-		   text, to, strerrordesc_np(errno));
-	return -PETAL_ECORRUPT;
+	daemon_say(DAEMON_WARNING,
+		   "%s; nothing was written: it is kept as '%s' until the "
+		   "other members have filled a new one",
+		   text, to);
+	/* The new journal would overwrite the older records of the damaged one. */
+	if (petal_journal_bases_are_marked(d->node.journal))
+		rename(path_of(dir, "bases.0", from),
+		       path_of(dir, names[0], to));
+	return 0;
+}
+
+/* Runs in a thread, because the loop must not wait for the disk. */
+static void *delete_damaged(void *dir)
+{
+	char path[PATH_BYTES];
+
+	for (unsigned i = 0; i < 4; i++)
+		unlink(path_of(dir, damaged_names[i / 2][i % 2], path));
+	free(dir);
+	return NULL;
+}
+
+/* The damaged journal may have records that a ring has lost. */
+static bool has_loss(const struct replica *node)
+{
+	for (unsigned i = 0; i < node->slots_end; i++) {
+		if (daemon_slots_is_current(&node->rings[i]) &&
+		    daemon_loss_is_unconfirmed(&node->rings[i].config))
+			return true;
+	}
+	return false;
+}
+
+void daemon_journal_step(struct daemon *d)
+{
+	pthread_t thread;
+	char *dir;
+
+	if (!d->damaged.is_kept || d->node.now_ns < d->damaged.look_ns)
+		return;
+	d->damaged.look_ns = d->node.now_ns + PETAL_S(1);
+	if (!daemon_doubts_has_all(&d->node) || has_loss(&d->node) ||
+	    (dir = strdup(d->node.config.dir)) == NULL)
+		return;
+	if (pthread_create(&thread, NULL, delete_damaged, dir) != 0) {
+		free(dir);
+		return;
+	}
+	pthread_detach(thread);
+	d->damaged.is_kept = false;
+	daemon_say(
+		DAEMON_NOTICE,
+		"the new journal has all rings, so '%.900s/" DAEMON_JOURNAL_DAMAGED
+		"' is deleted: check the disk",
+		d->node.config.dir);
 }
 
 static int open_file(struct daemon *d,
@@ -351,6 +415,7 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
 		return say_journal(d, err);
 	if (merges)
 		return merge(d, &options);
+	d->damaged.is_kept = d->damaged.was_kept = keeps_damaged(options.dir);
 	d->scribe = daemon_scribe_open(&d->node.promise);
 	say_engine(d);
 	return 0;

@@ -12,6 +12,9 @@
 int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
 			bool merges);
 
+/* Deletes a damaged journal when no ring can need it any more. */
+void daemon_journal_step(struct daemon *d);
+
 /*
  * Whether another petald has this directory. If so, logs which process that is.
  */

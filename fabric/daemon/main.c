@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "fabric/daemon/front.h"
+#include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/notify.h"
 #include "fabric/daemon/pack_files.h"
@@ -158,6 +159,7 @@ static bool step_all(struct daemon *d)
 	daemon_front_step(d);
 	daemon_store_step(d, false);
 	daemon_stock_step(d);
+	daemon_journal_step(d);
 	daemon_keys_step(d);
 	return replica_step(&d->node);
 }

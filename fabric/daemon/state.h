@@ -168,6 +168,10 @@ struct daemon {
 	char journal_why[PETAL_JOURNAL_WHY_BYTES];
 	/* journal_bytes as configured. node.config has the size that the file got. */
 	uint64_t journal_wanted_bytes;
+	struct {
+		bool is_kept, was_kept; /* now, and at the start */
+		uint64_t look_ns;
+	} damaged; /* DAEMON_JOURNAL_DAMAGED */
 	int epoll_fd;
 	int signal_fd;
 	int listen_fd;

@@ -615,16 +615,6 @@ static json_t *members_json(const struct daemon *d)
 			 (json_int_t)c->stalls);
 }
 
-/* Whether there is a damaged journal that nobody has moved away yet. */
-static bool keeps_damaged(const struct daemon *d)
-{
-	char path[PATH_MAX + 32];
-
-	snprintf(path, sizeof(path), "%s/" DAEMON_JOURNAL_DAMAGED,
-		 d->node.config.dir);
-	return access(path, F_OK) == 0;
-}
-
 /* The disk space that is missing for a journal of a raised journal_bytes. */
 static uint64_t disk_lacks(const struct daemon *d)
 {
@@ -658,7 +648,7 @@ static json_t *journal_json(const struct daemon *d)
 				       : 0;
 	return json_pack(
 		"{s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:s, s:s, s:I, s:I, s:I, s:I, s:I}",
+		"s:b, s:b, s:b, s:b, s:b, s:I, s:b, s:b, s:s, s:s, s:I, s:I, s:I, s:I, s:I}",
 		"engine", stats.engine, "direct", stats.direct, "memory_only",
 		stats.memory_only, "refused_full",
 		(json_int_t)stats.refused_full, "capacity_bytes",
@@ -671,8 +661,9 @@ static json_t *journal_json(const struct daemon *d)
 		"refuses", daemon_quota_refuses(&d->node, d->node.config.self),
 		"full", d->node.journal_full, "frozen", stats.frozen, "hung",
 		d->node.hang.is_hung, "hung_ns", (json_int_t)hung_ns,
-		"damaged_kept", keeps_damaged(d), "engine_reason",
-		d->journal_why, "oldest_ring", daemon_space_oldest(&d->node),
+		"damaged_kept", d->damaged.is_kept, "was_damaged",
+		d->damaged.was_kept, "engine_reason", d->journal_why,
+		"oldest_ring", daemon_space_oldest(&d->node),
 		"disk_lacks_bytes", (json_int_t)disk_lacks(d), "bases_bytes",
 		(json_int_t)bases.file_bytes, "bases_used_bytes",
 		(json_int_t)bases.used_bytes, "bases_lack_bytes",

@@ -685,6 +685,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - journal_capacity_bytes
 - journal_full (1 if the journal has no room, so that no record reaches disk2 or disk3)
 - journal_refuses (1 if new messages wait until takers have made room in the journal)
+- journal_was_damaged (1 if *petald* has found a damaged journal at its start)
 - journal_hung (1 if the disk of the journal finishes no write)
 - journal_frozen (1 if a write to the journal has failed, so that *petald* writes nothing more to
   it)
@@ -2006,7 +2007,7 @@ A record that has reached a level survives these failures:
 	- *status*: any line _FAULT_. Besides the problems above: a node is away. A ring is full, or
 	  hands out no messages. A ring or a node refuses further programs. The registry has no
 	  leader, or has stopped on a node. The _petald.conf_ of a node has another address than the
-	  cluster's list of nodes. The file _journal.damaged_ exists. Programs of other hosts cannot
+	  cluster's list of nodes. A damaged journal is not refilled. Programs of other hosts cannot
 	  connect to a node. Messages that wait for a worker are no fault.
 	- *ready*: the node is not ready.
 	- *down*: a node has not ended, or could not write everything to its disk.

@@ -125,8 +125,9 @@ records. So a single member continues alone when the other members have been awa
 If the journal is damaged, *petald* renames it to _journal.damaged_, and reports the place of the
 damage. *petald* continues with a new journal, and the other members send all records again. Until
 the other members have sent all records, no ring can be recovered from this journal after a power
-cut. *petal status* ends with status 1 until you move the damaged file away. If the new journal is
-damaged, too, while _journal.damaged_ exists, *petald* does not start.
+cut, and *petal status* ends with status 1. Then *petald* deletes the damaged file, unless a ring
+has a loss that is not confirmed. If the new journal is damaged, too, while _journal.damaged_
+exists, it is kept as _journal.damaged.2_.
 
 *petald* starts a second process, _petal-memory_, which ends shortly after *petald*. This process
 lets the other nodes notice sooner that *petald* was killed. _petal-memory_ also stores the number
@@ -439,7 +440,9 @@ _journal_:
 |  _hung_ns_
 :  for how long the disk has hung; 0 if it does not hang
 |  _damaged_kept_
-:  whether the file _journal.damaged_ exists
+:  whether a ring may still need the file _journal.damaged_
+|  _was_damaged_
+:  since 0.4.0: whether that file existed when this *petald* had started
 
 _memory_:
 

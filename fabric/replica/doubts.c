@@ -184,6 +184,19 @@ static bool is_over(struct replica *d, uint64_t id)
 	       daemon_disks_goes_on(ring, &ring->backup.journaled_to);
 }
 
+bool daemon_doubts_has_all(struct replica *d)
+{
+	bool has_all = d->checked && !d->is_sweep_due && d->reopen_ns == 0;
+
+	for (unsigned i = 0; has_all && i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		has_all = !daemon_slots_is_current(ring) ||
+			  is_over(d, ring->config.id);
+	}
+	return has_all;
+}
+
 /* Gives each ring a doubt of its own, so that later rings have none. */
 static void spread(struct replica *d)
 {

@@ -51,6 +51,8 @@ int daemon_doubts_open(struct replica *d);
 void daemon_doubts_restored(struct replica *d);
 /* The doubt of the log by which this member speaks: see petal_failover_doubt(). */
 uint32_t daemon_doubts_of(const struct daemon_ring *speaker);
+/* Whether this disk has the whole log of each of its rings. */
+bool daemon_doubts_has_all(struct replica *d);
 /* Ends the doubts of the rings that the disk has again. */
 void daemon_doubts_step(struct replica *d);
 

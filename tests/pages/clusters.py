@@ -113,9 +113,8 @@ def lose_files(hosts, page):
     a.do("systemctl stop petald\njournal=/var/lib/petalith/journal.0\n"
          "for at in $(head -c 16M $journal | grep -abo damaged-on-a | cut -d: -f1); do\n"
          "    printf X | dd of=$journal bs=1 seek=$at conv=notrunc status=none\ndone\n"
-         "systemctl start petald\npetal", "DAMAGED", status=1)
-    a.until("petal rings")
-    a.do(page.block("journal.damaged"))
+         "systemctl start petald")
+    a.until("petal | grep 'was damaged, and is whole again'")
     settle(hosts)
     b.do("systemctl stop petald\n" + page.block("petalith.old") + "systemctl start petald")
     settle(hosts)

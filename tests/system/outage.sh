@@ -132,7 +132,7 @@ END
 }
 
 damaged_journal_is_named_and_filled_anew() {
-	local sequence at
+	local sequence at file
 	load bad
 	power_off
 	read -r sequence at < <(damage "$sandbox/2")
@@ -148,24 +148,28 @@ damaged_journal_is_named_and_filled_anew() {
 	until_true "$READY_S" says_of_recovery bad 1 'two disks are needed' ||
 		complain "petal recover says: $(cat "$sandbox/answer")"
 	((status == 1)) || complain 'petal recover found nothing wrong'
-	start 3
-	drain bad 1 2 3
-	judge bad
-	all_are_in bad
-	# While one is kept, another one is not put over it.
-	killed 2
-	mv "$sandbox/before" "$sandbox/2/journal.0"
-	! launch 2 || complain 'a second damaged journal is put away'
-	wait "${pid_of[2]}" 2>/dev/null || :
-	grep -q "cannot be kept as .*journal.damaged' (File exists)" \
-		"$sandbox/2.log" || complain 'why is not said'
-	rm "$sandbox/2/journal.damaged"
-	start 2
-	all_are_in bad
 	(inside timeout "$LOOK_S" "$petal" status --dir "$sandbox/2") \
 		>"$sandbox/answer" && complain 'nothing is said to be wrong'
 	grep -q 'a DAMAGED journal is kept' "$sandbox/answer" ||
 		complain "petal status says: $(cat "$sandbox/answer")"
+	# While one is kept, another one is not put over it.
+	killed 2
+	cp "$sandbox/before" "$sandbox/2/journal.0"
+	start 2
+	for file in journal.damaged journal.damaged.2; do
+		cmp -i 32768 "$sandbox/before" "$sandbox/2/$file" || complain "$file is not kept"
+	done
+	start 3
+	drain bad 1 2 3
+	judge bad
+	all_are_in bad
+	# The rings have lost messages below disk2, which the damaged journal may have.
+	[[ -e $sandbox/2/journal.damaged ]] || complain 'it is deleted before the loss is confirmed'
+	(inside timeout "$LOOK_S" "$petal" recover --confirm-loss --dir "$sandbox/2") \
+		>"$sandbox/answer"
+	until_true "$READY_S" test ! -e "$sandbox/2/journal.damaged" ||
+		complain 'it is kept for ever'
+	[[ ! -e $sandbox/2/journal.damaged.2 ]] || complain 'the second one is kept for ever'
 	# Now it has a say: with it and one more the next outage is over.
 	load filled
 	power_off
