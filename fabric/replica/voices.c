@@ -120,10 +120,17 @@ int daemon_voices_third(const struct daemon_ring *ring)
 
 /*
  * If the ring acknowledges nothing before two disks have it, any two disks
- * without doubt have every acknowledged record, and nothing is lost.
+ * without doubt have every acknowledged record, and nothing is lost. So have all
+ * three members, if one of them still has its memory.
  */
 uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 {
+	struct tally tally = count_logs(ring);
+
+	if (ring->config.source == PETAL_RING_CONFIG_MEMORY &&
+	    ring->config.level.least >= PETAL_LEVEL_DISK2 &&
+	    tally.logs == PETAL_LOG_MEMBERS && tally.copies == 0)
+		return 0;
 	return ring->config.source == PETAL_RING_CONFIG_DISKS &&
 			       ring->config.level.least >= PETAL_LEVEL_DISK2 &&
 			       !daemon_voices_are_doubted(ring) &&

@@ -120,6 +120,20 @@ static void registry_without_a_majority__lets_nothing_recover(void)
 	assert_all_there(3);
 }
 
+/* The third member keeps its memory, so the ring is not recovered from disks alone. */
+static void two_power_cuts__lose_nothing_at_disk2(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_DISK2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_kill(sim, first, SIM_POWER);
+	sim_kill(sim, seed % 2 == 0 ? other : last, SIM_POWER);
+	sim_start(sim, first);
+	sim_start(sim, seed % 2 == 0 ? other : last);
+	assert_whole(sim, RING);
+	assert_int_equal(config()->loss.epoch, 0);
+	assert_int_equal(sim_take(sim, RING), BATCH);
+}
+
 static void one_disk__is_enough_at_disk3(void)
 {
 	begin(5, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_DISK3);
@@ -168,6 +182,7 @@ int main(void)
 		SCENE(member_that_was_out__does_not_go_on),
 		SCENE(member_that_came_back__goes_on),
 		SCENE(registry_without_a_majority__lets_nothing_recover),
+		SCENE(two_power_cuts__lose_nothing_at_disk2),
 		SCENE(one_disk__is_enough_at_disk3),
 		SCENE(one_disk_that_dropped_its_newest_batch__waits),
 	};
