@@ -1,8 +1,10 @@
 """The cases of spill.sh. Each ring has 1 MiB, and a backlog of many times that."""
 
+import contextlib
 import errno
 import os
 import pathlib
+import random
 import re
 import shutil
 import signal
@@ -12,9 +14,11 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "disk"))
 import cluster  # noqa: E402
 from cluster import LIMIT_S, NODES, until  # noqa: E402
-from petalith.queues import Client  # noqa: E402
+from petalith.queues import Client, LeaseError  # noqa: E402
+from power import Disk  # noqa: E402
 
 PETAL, *chosen = sys.argv[1:]
 DEEP = 12000  # messages of 1 KiB
@@ -185,6 +189,22 @@ def fill_up(n):
             same(error.errno, errno.ENOSPC)
 
 
+@contextlib.contextmanager
+def filling(n):
+    """The same, again and again."""
+    def fill():
+        while not ends.wait(0.001):
+            fill_up(n)
+
+    ends, thread = threading.Event(), threading.Thread(target=fill)
+    thread.start()
+    try:
+        yield
+    finally:
+        ends.set()
+        thread.join()
+
+
 def no_room():
     """Node 3 has no free byte. It restarts, votes in the registry, and serves consumers."""
     def change_registry(count):
@@ -211,7 +231,27 @@ def no_room():
     with client("tight") as one:
         same(take(one, "tight", 4000), list(range(4000)))
     nodes.start(2)
-    os.unlink("c/3/neighbour")
+    # The neighbour takes all that the reserve frees, also across a start.
+    for restarts in False, True:
+        if restarts:
+            nodes.kill(3)
+            for path in pathlib.Path("c/3/registry/log").glob("open-*"):
+                if not any(path.read_bytes()):
+                    path.unlink()
+            os.truncate("c/3/reserve", 0)
+            fill_up(3)
+            nodes.start(3)
+        while nodes.ask(3, op="status")["registry"]["failed"] == 0:
+            os.truncate("c/3/reserve", 0)
+            with filling(3):
+                for _ in range(130):
+                    nodes.ask(1, op="store-swap", key="k", version=2**40, value={})
+        assert "goes on when the disk" in shown(3, "status")
+        os.unlink("c/3/neighbour")
+        until("the registry goes on", lambda: nodes.ask(3, op="status")["registry"]["failed"] == 0)
+        nodes.kill(2)
+        change_registry(1)
+        nodes.start(2)
     all_packs_go()
     until("the reserve is whole again", lambda: os.stat("c/3/reserve").st_size >= 12 << 20)
     nodes.must("ring", "delete", "tight", "--yes")
@@ -303,17 +343,91 @@ def overtaken():
     all_packs_go()
 
 
-def cut_power():
-    """Kills each process of the nodes at once, also those that keep memory or leave a note."""
-    pids = [process.pid for process in nodes.running.values()]
+def cut_power(*hosts):
+    """Kills each process of the nodes at once, and drops what their disks have not flushed."""
+    hosts = hosts or NODES
+    pids = [nodes.running[n].pid for n in hosts]
     for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-        for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
-            pids += map(int, children.read_text().split())
+        try:
+            os.kill(pid, signal.SIGSTOP)
+            for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
+                pids += map(int, children.read_text().split())
+        except (ProcessLookupError, FileNotFoundError):
+            pass
+    for n in set(hosts) & set(disks):
+        disks[n].cut()
     for pid in reversed(pids):
-        os.kill(pid, signal.SIGKILL)
-    for n in NODES:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    for n in hosts:
         nodes.kill(n)
+    for n in set(hosts) & set(disks):
+        disks[n].boot()
+
+
+def power():
+    """Power cuts of any nodes, while packs are written, loaded and deleted, and batches move.
+
+    No confirmed put is lost, and no confirmed acknowledgement. PETAL_TEST_ROUNDS: the cuts.
+    """
+    def produce():
+        with client("cut") as producer:
+            while not ends.wait(0.01):
+                put(producer.queue("cut"), range(done[0], done[0] + 40))
+                done[0] += 40
+
+    def consume_some(one, timeout):
+        messages = one.queue("cut").take_many(32, timeout)
+        numbers = {int(bytes(each.data[:8])) for each in messages}
+        same(numbers & finished, set())
+        seen.update(numbers)
+        with contextlib.suppress(LeaseError):
+            one.ack(messages)
+            finished.update(numbers)
+
+    def consume():
+        with client("cut") as consumer:
+            while not ends.wait(0.012):
+                consume_some(consumer, LIMIT_S)
+
+    def await_progress():
+        before = done[0], len(seen)
+        until("both programs go on", lambda: (done[0] > before[0] + 80 and len(seen) > before[1])
+              or not all(thread.is_alive() for thread in threads))
+        assert all(thread.is_alive() for thread in threads)
+
+    done, seen, finished, ends = [3000], set(), set(), threading.Event()
+    threads = [threading.Thread(target=each, daemon=True) for each in (produce, consume)]
+    dice = random.Random(os.environ.get("SEED", "1"))
+    with create("idle") as idle, create("cut") as one:
+        put(idle.queue("idle"), range(50))
+        put(one.queue("cut"), range(done[0]))
+    for thread in threads:
+        thread.start()
+    for turn in range(int(os.environ.get("PETAL_TEST_ROUNDS", 8))):
+        # Some cuts meet the recovery from the one before.
+        if turn % 4 != 3:
+            await_progress()
+        time.sleep(dice.uniform(0, 0.5))
+        hosts = dice.sample(NODES, dice.choice((1, 2, 3, 3, 3)))
+        cut_power(*hosts)
+        nodes.start(*hosts)
+    await_progress()
+    ends.set()
+    for thread in threads:
+        thread.join()
+    assert packs(1) and nodes.ask(1, op="status")["journal"]["bases_used_bytes"]
+    with client("idle") as idle, client("cut") as one:
+        same(take(idle, "idle", 50), list(range(50)))
+        while len(seen) < done[0] or count("cut", "leased") or count("cut", "ready"):
+            before = len(seen)
+            consume_some(one, 1 if before == done[0] else LIMIT_S)
+            assert len(seen) > before or before == done[0], sorted(set(range(done[0])) - seen)[:9]
+    for n in NODES:
+        log = pathlib.Path(f"c/{n}.log").read_text()
+        same(re.findall(r".*(?:is damaged|damaged records|was restored|or damaged on).*", log), [])
+    same([led(ring).get("loss") for ring in ("idle", "cut")], [None, None])
+    all_packs_go()
 
 
 def disasters():
@@ -456,11 +570,22 @@ def mirrored():
 
 subprocess.run([PETAL, "key", "key"], check=True, capture_output=True)
 os.makedirs("c/3", 0o700)
-# The third disk is small. It is wiped by emptying it.
-has_small_disk = subprocess.run("mount -t tmpfs -o size=250M,mode=700 small c/3".split(),
-                                capture_output=True, check=False).returncode == 0
+disks = {}
 try:
-    with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
+    for each in NODES if {"disasters", "power"} & set(chosen) else ():
+        disks[each] = Disk(f"{each}.img", f"c/{each}", 250 << 20)
+except OSError as refusal:
+    print(f"the power cuts are only kills, because there is no loop device: {refusal}")
+# Otherwise the third disk is small. A disk is wiped by emptying it.
+has_small_disk = not disks and subprocess.run(
+    "mount -t tmpfs -o size=250M,mode=700 small c/3".split(),
+    capture_output=True, check=False).returncode == 0
+try:
+    nodes = cluster.Cluster(PETAL, os.path.abspath("c"))
+    # A small journal moves its batches into bases.0.
+    for config in pathlib.Path("c").glob("*.conf") if disks or "power" in chosen else ():
+        config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
+    with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
                                "overtaken", "full"]:
@@ -473,3 +598,5 @@ try:
 finally:
     if has_small_disk:
         subprocess.run(["umount", "--lazy", "c/3"], check=True)
+    for disk in disks.values():
+        disk.close()

@@ -15,10 +15,12 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.with_name("consistency")))
+sys.path.append(str(HERE.parents[1] / "disk"))
 import audit  # noqa: E402
 import lab as hosts  # noqa: E402
 from failures import Failures  # noqa: E402
 from lab import WORK, Trouble, address, directory, sh, wait  # noqa: E402
+from power import Disk  # noqa: E402
 from profiles import PROFILES, Profile  # noqa: E402
 from run import CERTIFICATE, EEXIST, FOR_EVER_S, Run, end_with_input, keep_notes  # noqa: E402
 
@@ -31,6 +33,35 @@ PROFILES[RING] = Profile(
     survives="disk2", takers="disk2", least="disk2", rings=("front",), hasty=True, overlap=True)
 
 
+class Hosts(hosts.Lab):
+    """Their disks lose what is not flushed."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.disk_at = {}
+
+    def mount_disk(self, image, mount):
+        self.disk_at[mount] = Disk(image, mount, hosts.DISK_BYTES)
+
+    def switch_off(self, *gone):
+        disks = [self.disk_at[directory(host).parent] for host in gone]
+        self.mend_disks()
+        for host in gone:
+            self.signal_petald(signal.SIGSTOP, host)
+        for disk in disks:
+            disk.cut()
+        for host in gone:
+            self.signal_petald(signal.SIGKILL, host)
+        self.kill(*gone)
+        for host, disk in zip(gone, disks):
+            disk.boot()
+            self.loops[host] = sh("findmnt", "-n", "-o", "SOURCE", disk.folder).stdout.strip()
+
+    def signal_petald(self, number, host):
+        for name in ("petald", "petal-memory", "petal-front"):
+            self.signal_host(number, host, name)
+
+
 class Outages(Failures):
     """The clients of Failures are the workers. The tellers survive, so each call has an answer."""
 
@@ -40,7 +71,7 @@ class Outages(Failures):
         for worker, host in zip(self.clients, self.places):
             if host in gone:
                 worker.kill()
-        self.lab.kill(*gone)
+        self.lab.switch_off(*gone)
 
     def power(self, host, _other):
         self.cut_power(host)
@@ -56,6 +87,8 @@ class Outages(Failures):
 
 
 class Bank(Run):
+    lab_kind = Hosts
+
     def __init__(self, options):
         self.ring_bytes = max(16 << 20, 1 << (options.accounts * 1280).bit_length())
         hosts.JOURNAL = f"{self.ring_bytes >> 18}M"

@@ -195,13 +195,16 @@ class Lab:
 
     # The disks.
 
-    def make_disk(self, host: int) -> None:
-        image, mount = WORK / f"disk{host}.img", WORK / f"disk{host}"
+    def mount_disk(self, image: pathlib.Path, mount: pathlib.Path) -> None:
         mount.mkdir()
         with image.open("wb") as file:
             file.truncate(DISK_BYTES)
         sh("mkfs.ext4", "-q", "-O", "^has_journal", "-m", "0", image)
         sh("mount", "-o", "loop", image, mount)
+
+    def make_disk(self, host: int) -> None:
+        mount = WORK / f"disk{host}"
+        self.mount_disk(WORK / f"disk{host}.img", mount)
         self.loops[host] = sh("findmnt", "-n", "-o", "SOURCE",
                               mount).stdout.strip()
         # A run that was killed may have left its limit.

@@ -40,13 +40,15 @@ CERTIFICATE = WORK / "front.pem"
 
 
 class Run:
+    lab_kind = Lab
+
     def __init__(self, options: argparse.Namespace) -> None:
         self.schedule = schedules.find(options.schedule)
         self.profile = PROFILES[options.profile]
         self.seed, self.seconds = options.seed, options.seconds
         self.build = options.build
         self.draw = random.Random(f"{options.profile} {options.seed}")
-        self.lab = Lab(options.build, self.profile.nodes, options.seed, [
+        self.lab = self.lab_kind(options.build, self.profile.nodes, options.seed, [
             f"keep_memory_ms = {self.profile.keep_memory_ms}",
             f"member_out_ms = {self.profile.member_out_ms}",
             *([f"tls_certificate = {CERTIFICATE}"] if "front" in self.profile.rings else [])],
