@@ -378,7 +378,11 @@ struct petal_position {
 	uint64_t lsn; /* with index: the first message to read, as in its struct */
 	uint32_t index;
 	uint32_t reserved;
-	uint64_t time_ns; /* if lsn is 0: the first message from this time on, in ns since 1970 */
+	/*
+	 * If lsn is 0: the first message from this time on, in ns since 1970. Otherwise the library
+	 * keeps the random part of the name here; with 0, the name is not checked.
+	 */
+	uint64_t time_ns;
 };
 
 /**
@@ -399,7 +403,8 @@ int petal_position_of(const char *name, struct petal_position *ret_position);
  *
  * Return: the number of messages; 0 if the history had no more until the deadline; or:
  *
- *    -ERANGE       the message at @position has expired. Read from the start, or from a time
+ *    -ERANGE       the message at @position has expired, or is not of this history, as after a
+ *                  restore. Read from the start, or from a time
  *    -EINVAL       the queue keeps no history
  *    -EIO          no running member has a good copy of the next messages
  *    -EBADMSG      a sealed message was refused; @position is behind it

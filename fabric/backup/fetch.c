@@ -560,7 +560,8 @@ static void skip_point(struct source *s)
 	    s->packed_ns + MIN(s->fetch->order->timeout_ns, ANSWER_NS)) {
 		s->packed_ns = 0;
 		fail(s,
-		     "its primary cannot read a pack of the backlog: see petal status");
+		     "its primary cannot read a pack of the backlog or history: "
+		     "see petal status");
 		return;
 	}
 	if (now_ns > s->packed_ns + RETRY_NS)

@@ -426,8 +426,11 @@ static PyObject *call_first(struct call *call, PyObject *unused)
 {
 	(void)unused;
 	return is_done(call)
-		       ? PyLong_FromUnsignedLongLong(call->call.lsn << 8 |
-						     call->call.index)
+		       ? Py_BuildValue("KK",
+				       (unsigned long long)(call->call.lsn
+								    << 8 |
+							    call->call.index),
+				       (unsigned long long)call->call.for_ns)
 		       : refuse(-EINPROGRESS, "the call is still under way");
 }
 
@@ -828,7 +831,9 @@ static PyObject *position_of(PyObject *module, PyObject *text)
 		return PyErr_Format(
 			PyExc_ValueError,
 			"start is %R, expected the name of a message", text);
-	return PyLong_FromUnsignedLongLong(position.lsn << 8 | position.index);
+	return Py_BuildValue(
+		"KK", (unsigned long long)(position.lsn << 8 | position.index),
+		(unsigned long long)position.time_ns);
 }
 
 static PyObject *request_of(struct petal_spec *spec, const char *ring,

@@ -195,8 +195,8 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    name, cli_ask_text(primary, "name"));
 	if (is_true(json_object_get(led, "on_disk"), "unreadable"))
 		say(v, CLI_FAULTS_OTHER,
-		    "ring %s cannot read a part of its backlog on any running "
-		    "member: see petal recover at its primary",
+		    "ring %s cannot read a part of its backlog or history on any "
+		    "running member: see petal recover at its primary",
 		    name);
 	if (is_true(led, "full") && is_true(led, "disk_full"))
 		say(v, CLI_FAULTS_CROWD,

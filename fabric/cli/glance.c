@@ -349,6 +349,7 @@ static json_t *see_queue(const json_t *answer, const json_t *ring,
 				 "told_ns", (json_int_t)told_ns);
 
 	json_object_set(seen, "on_disk", json_object_get(queue, "on_disk"));
+	json_object_set(seen, "history", json_object_get(queue, "history"));
 	before = find(json_object_get(before, "queues"), "name", name, "ring",
 		      cli_ask_text(ring, "name"));
 	if (number(before, "epoch") != number(ring, "epoch"))

@@ -161,7 +161,7 @@ static const struct family of_rings[] = {
 	  "1 if a member's disk has no room for the backlog, otherwise 0.",
 	  NULL, "disk_full", NULL },
 	{ "petal_ring_backlog_unreadable",
-	  "1 if no running member can read a part of the backlog, otherwise 0.",
+	  "1 if no running member can read a part of the backlog or history, otherwise 0.",
 	  "on_disk", "unreadable", NULL },
 	{ "petal_ring_programs", "Programs that have the ring open.",
 	  "programs", "open", NULL },

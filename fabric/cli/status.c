@@ -810,6 +810,9 @@ static void print_history(const char *queue, const json_t *history)
 		       (number(history, "bytes") + (1 << 20) - 1) >> 20,
 		       backup_time_text((uint64_t)number(history, "oldest_ms"),
 					time));
+	if (number(history, "lost_packs") > 0)
+		printf("; no running node has %" PRId64 " of its packs",
+		       number(history, "lost_packs"));
 	putchar('\n');
 }
 

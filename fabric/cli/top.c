@@ -69,6 +69,7 @@ static const struct column columns[] = {
 	{ 'a', "OLDEST", "oldest_s", 8 },
 };
 
+#define LEASED 2u
 #define COLUMNS (sizeof(columns) / sizeof(columns[0]))
 
 struct top {
@@ -85,7 +86,8 @@ struct top {
 	bool is_once;
 	bool is_over;
 	bool has_backlog; /* a queue has one on disk */
-	unsigned sort;    /* the column */
+	bool has_history;
+	unsigned sort; /* the column */
 	json_t *glance;
 	struct cli_view view;
 	json_t *picture;     /* of the channels */
@@ -450,10 +452,18 @@ static int compare(const void *a, const void *b)
 				   cli_ask_text(other, "name"));
 }
 
-/* The column ON DISK takes its room from the names, so that 80 columns are enough. */
+/* With both ON DISK and HISTORY, 80 columns have no room for the leases. */
+static bool shows_leased(const struct top *top)
+{
+	return !top->has_backlog || !top->has_history;
+}
+
+/* These two columns also take room from the names. */
 static int name_width(const struct top *top)
 {
-	return -columns[0].width - (top->has_backlog ? DISK_WIDTH : 0);
+	return -columns[0].width -
+	       DISK_WIDTH * (top->has_backlog + top->has_history) +
+	       (shows_leased(top) ? 0 : columns[LEASED].width);
 }
 
 static void draw_queue(struct top *top, const json_t *queue)
@@ -463,21 +473,31 @@ static void draw_queue(struct top *top, const json_t *queue)
 	char out[CLI_GLANCE_BYTES], oldest[CLI_GLANCE_BYTES];
 	double oldest_s = json_real_value(json_object_get(queue, "oldest_s"));
 	const json_t *disk = json_object_get(queue, "on_disk");
-	char size[CLI_SIZE_BYTES] = "";
+	const json_t *history = json_object_get(queue, "history");
+	char size[CLI_SIZE_BYTES] = "", kept[CLI_SIZE_BYTES] = "";
 
 	if (disk != NULL)
 		cli_size_text(number(disk, "bytes"), size);
+	if (history != NULL)
+		cli_size_text(number(history, "bytes"), kept);
 	snprintf(name, sizeof(name), "%s/%s", cli_ask_text(queue, "ring"),
 		 cli_ask_text(queue, "name"));
 	fit(top, name, (size_t)name_width(top));
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-			"%-*s%11s%8s%9s%8s%8s%8s%*s", name_width(top), name,
+			"%-*s%11s%*s%9s%8s%8s%8s%*s%*s", name_width(top), name,
 			cli_glance_count(number(queue, "ready"), ready),
-			cli_glance_count(number(queue, "leased"), leased),
+			shows_leased(top) ? columns[LEASED].width : 0,
+			shows_leased(top)
+				? cli_glance_count(number(queue, "leased"),
+						   leased)
+				: "",
 			cli_glance_count(number(queue, "delayed"), delayed),
 			rate(queue, "in_s", in), rate(queue, "out_s", out),
 			oldest_s < 1 ? "-" : cli_glance_time(oldest_s, oldest),
-			disk != NULL ? DISK_WIDTH : 0, size);
+			disk != NULL || (history != NULL && top->has_backlog)
+				? DISK_WIDTH
+				: 0,
+			size, history != NULL ? DISK_WIDTH : 0, kept);
 }
 
 static void draw_queue_head(struct top *top)
@@ -487,14 +507,17 @@ static void draw_queue_head(struct top *top)
 	for (unsigned i = 0; i < COLUMNS; i++) {
 		size_t used = strlen(line);
 
+		if (i == LEASED && !shows_leased(top))
+			continue;
 		snprintf(name, sizeof(name), "%s%s",
 			 top->screen.is_terminal && i == top->sort ? "*" : "",
 			 columns[i].name);
 		snprintf(line + used, sizeof(line) - used, "%*s",
 			 i == 0 ? -name_width(top) : columns[i].width, name);
 	}
-	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE, "%s%s", line,
-			top->has_backlog ? "   ON DISK" : "");
+	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE, "%s%s%s", line,
+			top->has_backlog ? "   ON DISK" : "",
+			top->has_history ? "   HISTORY" : "");
 }
 
 /* Draws as many rows as there is room for, and says how many there are besides. */
@@ -553,10 +576,13 @@ static void draw_queues(struct top *top)
 	size_t count = json_array_size(queues);
 	json_t **rows = rows_of(queues);
 
-	top->has_backlog = false;
-	for (size_t i = 0; i < count; i++)
-		top->has_backlog |= json_object_get(json_array_get(queues, i),
-						    "on_disk") != NULL;
+	top->has_backlog = top->has_history = false;
+	for (size_t i = 0; i < count; i++) {
+		const json_t *queue = json_array_get(queues, i);
+
+		top->has_backlog |= json_object_get(queue, "on_disk") != NULL;
+		top->has_history |= json_object_get(queue, "history") != NULL;
+	}
 	draw_queue_head(top);
 	if (rows != NULL) {
 		sort_by = top->sort;

@@ -27,7 +27,7 @@
 #define LATE_NS PETAL_S(2)
 
 struct position {
-	uint64_t after, from_ns;
+	uint64_t after, from_ns, stamp;
 	uint32_t queue; /* 0: the source is unused */
 };
 
@@ -37,6 +37,7 @@ struct source {
 	struct petal_pack_name name;
 	int fd; /* -1: the name is the guess for the next request */
 	bool is_damaged;
+	bool is_checked; /* petald has found the position's stamp */
 	uint32_t offset, bytes;
 	uint32_t room; /* of the part */
 	struct petal_pack *part;
@@ -67,10 +68,10 @@ static uint64_t visible_pos(const struct opening *opening)
 static struct position position_of(const struct petal_client_call *call)
 {
 	return call->lsn == 0
-		       ? (struct position){ 0, call->for_ns, call->queue }
+		       ? (struct position){ 0, call->for_ns, 0, call->queue }
 		       : (struct position){
 				 petal_pack_message(call->lsn, call->index) - 1,
-				 0, call->queue
+				 0, call->for_ns, call->queue
 			 };
 }
 
@@ -121,7 +122,7 @@ static struct source *source_of(struct opening *opening,
 		struct source *one = &opening->sources->at[n];
 
 		if (one->at.queue == at.queue && one->at.after == at.after &&
-		    one->at.from_ns == at.from_ns)
+		    one->at.from_ns == at.from_ns && one->at.stamp == at.stamp)
 			source = one;
 		else if (one->used_ns < oldest->used_ns)
 			oldest = one;
@@ -185,6 +186,11 @@ static int fill(struct source *source, uint32_t least)
 	return got >= (ssize_t)least ? 0 : may_block ? -EIO : -EAGAIN;
 }
 
+static uint64_t stamp_of(const struct petal_pack_entry *entry)
+{
+	return *(const uint64_t *)(const void *)(entry + 1);
+}
+
 static bool describe(struct opening_sources *sources, unsigned n,
 		     uint32_t queue, const struct petal_pack_entry *entry)
 {
@@ -239,6 +245,7 @@ static int gather(struct opening_sources *sources, struct source *source,
 				count++;
 				source->at.after = entry->name;
 				source->at.from_ns = 0;
+				source->at.stamp = stamp_of(entry);
 			} else {
 				err = -EIO;
 			}
@@ -259,16 +266,18 @@ static void ask(struct opening *opening, struct petal_client_call *call,
 		const struct source *source)
 {
 	opening->asked_id = 0;
-	opening_ask_disk(opening, call,
-			 json_pack("{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:b}",
-				   "op", "history-read", "name",
-				   opening->ring.name, "queue",
-				   (int)call->queue, "after",
-				   (json_int_t)source->at.after, "from_ns",
-				   (json_int_t)source->at.from_ns, "row",
-				   (json_int_t)source->name.row, "number",
-				   (json_int_t)source->name.number, "damaged",
-				   source->is_damaged));
+	opening_ask_disk(
+		opening, call,
+		json_pack("{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:b, s:I}", "op",
+			  "history-read", "name", opening->ring.name, "queue",
+			  (int)call->queue, "after",
+			  (json_int_t)source->at.after, "from_ns",
+			  (json_int_t)source->at.from_ns, "row",
+			  (json_int_t)source->name.row, "number",
+			  (json_int_t)source->name.number, "damaged",
+			  source->is_damaged, "stamp",
+			  (json_int_t)(source->is_checked ? 0
+							  : source->at.stamp)));
 }
 
 /* Whether the history had no further message at some moment of the call. */
@@ -325,7 +334,7 @@ void opening_history_answered(struct opening *opening,
 			    opening->link.node.error);
 	if (answer->err < 0 || source == NULL || source->fd >= 0)
 		return;
-	opening->is_due = true;
+	opening->is_due = source->is_checked = true;
 	if (json_object_get(answer->object, "end") != NULL) {
 		source->end_pos = number_of(answer->object, "end") + 1;
 	} else if (fstat(answer->fds[0], &file) < 0) {

@@ -94,8 +94,8 @@ int petal_client_add_group(struct petal_client *client, const char *queue,
 								from->lsn,
 								from->index) -
 								1),
-			  "from_ns",
-			  (json_int_t)(from->lsn == 0 ? from->time_ns : 0)),
+			  from->lsn == 0 ? "from_ns" : "stamp",
+			  (json_int_t)from->time_ns),
 		deadline_ns);
 }
 
@@ -106,16 +106,32 @@ int petal_position_of(const char *name, struct petal_position *ret_position)
 	size_t second = name[first] == '.' ? strspn(name + first + 1, digits)
 					   : 0;
 	struct petal_client_call call = { 0 };
+	uint64_t rest;
 
 	if (first == 0 || second == 0 || name[first + 1 + second] != '\0')
 		return -EINVAL;
 	errno = 0;
 	call.lsn = strtoull(name, NULL, 10);
-	call.index = (uint32_t)(strtoull(name + first + 1, NULL, 10) %
-				PETAL_STAMPS_INDEXES);
+	rest = strtoull(name + first + 1, NULL, 10);
+	call.index = (uint32_t)(rest % PETAL_STAMPS_INDEXES);
 	if (errno != 0 || call.lsn == 0 || !client_has_position(&call))
 		return -EINVAL;
 	*ret_position =
-		(struct petal_position){ .lsn = call.lsn, .index = call.index };
+		(struct petal_position){ .lsn = call.lsn,
+					 .index = call.index,
+					 .time_ns =
+						 rest / PETAL_STAMPS_INDEXES };
 	return 0;
+}
+
+void client_read_at(struct petal_client_call *call,
+		    const struct petal_client_message *message)
+{
+	const char *dot = strchr(message->name, '.');
+
+	call->lsn = message->lsn;
+	call->index = message->index;
+	call->for_ns = dot == NULL ? 0
+				   : strtoull(dot + 1, NULL, 10) /
+					     PETAL_STAMPS_INDEXES;
 }

@@ -249,13 +249,18 @@ static inline bool client_has_position(const struct petal_client_call *call)
 #define CLIENT_NO_HISTORY \
 	"a node before 0.4.0 serves the ring, and has no histories"
 
-/* Moves the position of a read behind a message. */
+/* Moves the position of a read to a message. Beside an lsn, "for_ns" is the record's stamp. */
+void client_read_at(struct petal_client_call *call,
+		    const struct petal_client_message *message);
+
+/* Moves it behind a message. */
 static inline void client_read_on(struct petal_client_call *call,
 				  const struct petal_client_message *message)
 {
-	call->lsn = message->lsn + (message->index >= UINT8_MAX);
+	client_read_at(call, message);
 	call->index = (message->index + 1) & UINT8_MAX;
-	call->for_ns = 0;
+	call->lsn += call->index == 0;
+	call->for_ns = call->index == 0 ? 0 : call->for_ns;
 }
 
 bool client_receipt_is_detached(const struct petal_receipt *receipt);

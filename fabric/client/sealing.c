@@ -177,8 +177,7 @@ static void on_taken(struct petal_client_call *call)
 			count++;
 		} else if (call->verb == PETAL_CLIENT_READ) {
 			/* A reader gets each refusal by itself, after the messages before it. */
-			call->lsn = call->messages[i]->lsn;
-			call->index = call->messages[i]->index;
+			client_read_at(call, call->messages[i]);
 			if (count == 0 && err == -EBADMSG)
 				client_read_on(call, call->messages[i]);
 			break;

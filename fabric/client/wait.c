@@ -105,10 +105,8 @@ static int keep_messages(struct client_kept *kept,
 	for (int i = 0; i < call->result; i++) {
 		struct client_copy *copy = client_copy_make(call->messages[i]);
 
-		if (copy == NULL && call->verb == PETAL_CLIENT_READ) {
-			call->lsn = call->messages[i]->lsn;
-			call->index = call->messages[i]->index;
-		}
+		if (copy == NULL && call->verb == PETAL_CLIENT_READ)
+			client_read_at(call, call->messages[i]);
 		if (copy == NULL)
 			return i > 0 ? i : -ENOMEM;
 		client_list_move(&kept->taken, &copy->link);

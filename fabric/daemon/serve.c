@@ -194,9 +194,11 @@ static void on_pack_read(struct replica *node, struct daemon_client *client,
 	if (ring == NULL || task.job.name.row == 0 || node->hang.is_hung ||
 	    !daemon_pack_run(node, &task))
 		refuse_pack(node, client);
-	else
-		daemon_packs_pin(node, task.job.ring, task.reader,
-				 task.job.name, false);
+	/* A backup begins a pack again if it has found it damaged or missing. */
+	else if (daemon_packs_pin(node, task.job.ring, task.reader,
+				  task.job.name, false) &&
+		 task.job.offset == 0)
+		daemon_packs_suspect(node, task.job.ring, task.job.name);
 }
 
 static void on_times(struct daemon *d, struct daemon_client *client,

@@ -27,6 +27,7 @@
 #include "fabric/replica/quota.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/gaps.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -61,22 +62,25 @@ static json_t *on_disk_json(const struct petal_shelves_counts *disk)
 			 disk->is_missing);
 }
 
-static json_t *history_json(const struct petal_primary *primary, unsigned i)
+static json_t *history_json(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_history_counts counts =
-		petal_history_count(primary, i);
+		petal_history_count(&ring->primary, i);
 
-	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I}", "keep_ms",
+	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "keep_ms",
 			 (json_int_t)counts.retention.ms, "keep_bytes",
 			 (json_int_t)counts.retention.bytes, "messages",
 			 (json_int_t)counts.messages, "bytes",
 			 (json_int_t)counts.bytes, "packs",
 			 (json_int_t)counts.packs, "oldest_ms",
-			 (json_int_t)(counts.oldest_ns / PETAL_MS(1)));
+			 (json_int_t)(counts.oldest_ns / PETAL_MS(1)),
+			 "lost_packs",
+			 (json_int_t)daemon_gaps_count(ring, (int)i));
 }
 
-static json_t *queue_json(const struct petal_primary *primary, unsigned i)
+static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 {
+	const struct petal_primary *primary = &ring->primary;
 	const struct petal_queue *queue = &primary->log->queues[i];
 	const struct petal_known *known = primary->known[i];
 	uint32_t follows = primary->log->geometry.queues[i].follows;
@@ -115,8 +119,7 @@ static json_t *queue_json(const struct petal_primary *primary, unsigned i)
 	if (disk.packs > 0)
 		json_object_set_new(object, "on_disk", on_disk_json(&disk));
 	if (petal_history_is_kept(primary, i))
-		json_object_set_new(object, "history",
-				    history_json(primary, i));
+		json_object_set_new(object, "history", history_json(ring, i));
 	if (follows != 0)
 		json_object_set_new(
 			object, "follows",
@@ -284,7 +287,7 @@ static json_t *queues_json(struct daemon_ring *ring)
 	if (ring->role != DAEMON_PRIMARY)
 		return queues;
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
-		json_t *queue = queue_json(&ring->primary, i);
+		json_t *queue = queue_json(ring, i);
 
 		json_object_set_new(
 			queue, "oldest_ns",
@@ -342,7 +345,8 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 		json_object_set_new(object, "disk_full", json_true());
 	if (sum.packs + history_packs == 0)
 		return;
-	if (sum.packs > 0)
+	sum.is_missing |= daemon_gaps_count(ring, -1) > 0;
+	if (sum.packs > 0 || sum.is_missing)
 		json_object_set_new(object, "on_disk", on_disk_json(&sum));
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *packs =

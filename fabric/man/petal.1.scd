@@ -609,6 +609,7 @@ and _MIRROR_ the lag of a mirror. Below are these tables:
 |  queues
 :  how many messages of each queue are ready, leased and delayed, and how many are put and finished
    per second. Also: how long the oldest message has been ready, and the size of a backlog on disk
+   and of a history. With both, the leased messages are left out
 
 One node is enough, because it asks the others. *petal top* names a primary that has not told its
 queues below the tables.
@@ -1209,7 +1210,8 @@ node.
 	Print the ring as one JSON object, in the form of *petal rings --json*.
 
 If no running member can read a file of an open ring's backlog, the command names that file on the
-primary's host. With *--accept-loss*, the queue goes on without the messages of this file. Otherwise
+primary's host. With *--accept-loss*, the queue goes on without the messages of this file. For lost
+files of a history, it names the number, the times and the records of their messages. Otherwise
 the command changes nothing in a ring that has a primary, and ends with status 0.
 
 # SPILL

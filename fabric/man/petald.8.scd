@@ -742,7 +742,8 @@ Each queue has a _name_, and these numbers of messages:
 :  as for the ring. The other counts include these messages
 |  _history_
 :  only if the queue keeps one: its _keep_ms_ and _keep_bytes_, its _messages_, _bytes_ and _packs_,
-   and the time of its oldest message as _oldest_ms_ since 1970
+   and the time of its oldest message as _oldest_ms_ since 1970. No running node has
+   _lost_packs_ of its files
 |  _late_bytes_
 :  bytes that were written to the ring from the first late message on
 |  _leased_
@@ -941,12 +942,14 @@ Only a backup adds _backup_ to a ring:
 *{"op": "queue-follow", "name": S, "queue": S, "group": S, "after": N, "from_ns": N}*
 	Add the queue _group_, which follows _queue_ and begins in its history. Its first message is
 	above _after_, which is 256 times an lsn plus an index, and not older than _from_ns_ since
-	1970. Two zeros mean the start. Send and repeat it like *queue-keep*. ERANGE: the message
-	has expired.
+	1970. Two zeros mean the start. Send and repeat it like *queue-keep*.
+	An optional _stamp_ is the second number of the
+	first message's name, divided by 1000. ERANGE: the message has expired, or the history
+	has no record with this stamp. EINVAL: the start is in the future.
 
 *{"op": "history-read", "name": S, "queue": N, "after": N, "from_ns": N}*
 	For the client library, at the primary. The answer has the descriptor of a pack with the
-	next message, or the _end_ of the log if there is none.
+	next message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. You may send this

@@ -12,6 +12,9 @@
 
 #define SLACK_BYTES (32u << 10)
 #define ROOM_NS PETAL_MS(10)
+#define CLAIM_NS PETAL_MS(500)
+/* A client's clock may be so far ahead. */
+#define SKEW_NS PETAL_S(60)
 
 static struct petal_history *open_history(struct petal_primary *p)
 {
@@ -240,23 +243,57 @@ int petal_history_keep(struct petal_primary *p, unsigned i,
 	return settle(p, entry);
 }
 
-int petal_history_prepare(struct petal_primary *p, unsigned leader,
-			  uint64_t after, uint64_t from_ns)
+int petal_history_prepare(struct petal_primary *p,
+			  const struct petal_history_start *start)
 {
-	if (!petal_history_is_kept(p, leader))
+	struct history_claim *claim;
+	bool is_new;
+
+	if (!petal_history_is_kept(p, (unsigned)start->leader))
 		return -ENOENT;
 	if (p->dispatched_pos < p->start_pos)
 		return 1;
-	if (after != 0 && after < petal_history_floor(p, leader))
+	if (start->after != 0 &&
+	    start->after < petal_history_floor(p, (unsigned)start->leader))
 		return -ERANGE;
-	if (after >> 8 > p->accepted.lsn)
+	if (start->after >> 8 > p->accepted.lsn ||
+	    start->from_ns > history_day_ns(p) + SKEW_NS)
 		return -EINVAL;
+	claim = &p->history->claim;
+	is_new = memcmp(start, &claim->start, sizeof(*start)) != 0;
+	if (is_new && claim->checked >= 0 && p->memos.now_ns < claim->end_ns)
+		return 1;
+	claim->end_ns = p->memos.now_ns + CLAIM_NS;
+	if (is_new || claim->checked == -EAGAIN) {
+		claim->start = *start;
+		claim->checked = start->stamp != 0;
+		if (start->stamp != 0)
+			return PETAL_HISTORY_CHECK;
+	}
+	if (claim->checked != 0)
+		return claim->checked;
 	return settle(p, (struct petal_history_entry){
 				 .queue = p->log->geometry.queue_count + 1,
 				 .flags = PETAL_HISTORY_GROUP,
-				 .after = after,
-				 .from_ns = from_ns,
+				 .after = start->after,
+				 .from_ns = start->from_ns,
 			 });
+}
+
+void petal_history_checked(struct petal_primary *p,
+			   const struct petal_history_start *start, int err)
+{
+	if (memcmp(start, &p->history->claim.start, sizeof(*start)) == 0)
+		p->history->claim.checked = err;
+}
+
+bool petal_history_has_passed(const struct petal_primary *p, uint64_t lsn)
+{
+	const struct petal_record_durable *next =
+		(void *)petal_log_at(p->log, p->dispatched_pos);
+
+	return p->dispatched_pos < p->accepted.pos ? lsn < next->lsn
+						   : lsn <= p->accepted.lsn;
 }
 
 /* Counts. */
@@ -305,6 +342,7 @@ struct petal_history_counts petal_history_count(const struct petal_primary *p,
 		counts.bytes += row->note.bytes - row->note.taken_bytes;
 		counts.packs += row->note.end - row->note.first;
 		counts.rows++;
+		counts.longest = MAX(counts.longest, row->note.longest);
 	}
 	row = history_row(p, i, 0, 0);
 	if (row != NULL)

@@ -35,8 +35,14 @@
  * group goes live. Rejected: the old names for the copies, because takers find a stamp by its lsn
  * in a table that only grows at its end.
  *
+ * A pack that all members have lost can be replaced by a stub: a pack of the same name with the
+ * count 0, the lost range in its head, and one entry with the name 0. Searches pass it, and all
+ * other code treats it like any pack. A good copy that comes back later does no harm. Rejected:
+ * holes in a note, which each list of packs and each backup would need, too.
+ *
  * Always true:
- * 1. In each prefix of the log, each message above the floor is in a record or in a listed pack.
+ * 1. In each prefix of the log, each message above the floor is in a record or in a listed pack,
+ *    or the ring's warning covers it.
  * 2. Names and times never decrease along a history.
  * 3. The floor does not pass the cursor of a group.
  *
@@ -76,6 +82,7 @@ struct petal_history_counts {
 	struct petal_retention retention;
 	uint64_t messages, bytes, packs, rows;
 	uint64_t oldest_ns; /* a time of day; 0: there is no message */
+	uint32_t longest; /* the most bytes that a copy for a group needs in the ring */
 };
 
 /* A search for the pack with the first message above @after, and from @from_ns on. */
@@ -85,6 +92,23 @@ struct petal_history_search {
 	struct petal_pack_name name; /* at first a guess, or zeros */
 	uint32_t low, high;          /* the wanted pack is one of these */
 	uint32_t bad; /* the first of the unreadable packs before @name, + 1 */
+};
+
+/* Where a new group begins. */
+struct petal_history_start {
+	uint64_t after, from_ns; /* as in a search */
+	uint64_t stamp; /* of the record of the name @after + 1; 0: any */
+	uint64_t leader;
+};
+
+/* The packs of a row from @first to @end. Their names are above @after, up to @high. */
+struct petal_history_gap {
+	unsigned queue;
+	uint32_t first, end;
+	uint64_t row;
+	uint64_t after, high;
+	uint64_t from_ns, until_ns;
+	uint64_t count_before, count_end, bytes_end; /* in the row */
 };
 
 enum petal_history_found {
@@ -113,14 +137,26 @@ int petal_history_keep(struct petal_primary *primary, unsigned queue,
 		       struct petal_retention retention);
 
 /**
- * petal_history_prepare() - let the ring's next queue begin in the past, if it follows @leader
- * @after: as in struct petal_history_search
+ * petal_history_prepare() - let the ring's next queue begin in the past, if it follows the leader
  *
- * Return: 0 if the log has this for good; 1: ask again; -ENOENT: @leader has no history; -ERANGE:
- * the history does not reach back to @after; -EINVAL: @after is in the future; or -ENOMEM.
+ * Another start has to wait while this one is asked for again and again.
+ *
+ * Return: 0 if the log has this for good; 1: ask again; PETAL_HISTORY_CHECK: the same, after
+ * petal_history_checked(); that function's error; -ENOENT: the leader has no history; -ERANGE: it
+ * does not reach back to the start; -EINVAL: the start is in the future; or -ENOMEM.
  */
-int petal_history_prepare(struct petal_primary *primary, unsigned leader,
-			  uint64_t after, uint64_t from_ns);
+int petal_history_prepare(struct petal_primary *primary,
+			  const struct petal_history_start *start);
+
+#define PETAL_HISTORY_CHECK 2
+
+/** petal_history_checked() - @err: 0 if the history has the stamp; -EAGAIN: check it again */
+void petal_history_checked(struct petal_primary *primary,
+			   const struct petal_history_start *start, int err);
+
+/** petal_history_has_passed() - whether a record's messages have entered their histories */
+bool petal_history_has_passed(const struct petal_primary *primary,
+			      uint64_t lsn);
 
 bool petal_history_is_kept(const struct petal_primary *primary, unsigned queue);
 
@@ -160,5 +196,23 @@ int petal_history_search_on(const struct petal_primary *primary, unsigned queue,
 int petal_history_tail(struct petal_primary *primary, unsigned queue,
 		       const struct petal_history_search *search, uint64_t most,
 		       struct petal_pack **ret_pack);
+
+/** petal_history_gap() - get the whole row of a pack; false: no history has this pack */
+bool petal_history_gap(const struct petal_primary *primary,
+		       struct petal_pack_name name,
+		       struct petal_history_gap *ret_gap);
+
+/**
+ * petal_history_gap_narrow() - let a gap begin behind a pack of its row, or end before one
+ *
+ * Return: false if @part lacks a good head.
+ */
+bool petal_history_gap_narrow(struct petal_history_gap *gap,
+			      const struct petal_pack *part,
+			      struct petal_pack_name name, bool is_before);
+
+/** petal_history_stub() - make the stub for a pack of a gap; NULL: there is no memory */
+struct petal_pack *petal_history_stub(const struct petal_history_gap *gap,
+				      uint32_t number);
 
 #endif

@@ -12,6 +12,7 @@
  *    history_tail.c     the messages in the ring, and their recovery
  *    history_rows.c     writes, merges and searches packs
  *    history_expiry.c   moves the floor
+ *    history_gaps.c     makes stubs for lost packs
  *    history_groups.c   feeds groups that begin in the past
  *
  * Threads: the ring's replicator.
@@ -79,6 +80,13 @@ struct history_merge {
 	struct shelves_tries tries;
 };
 
+/* The ring's next queue has one entry, so requests for groups take turns. */
+struct history_claim {
+	struct petal_history_start start;
+	uint64_t end_ns;
+	int checked; /* 0: its name is right; 1: not known yet; or an error */
+};
+
 struct petal_history {
 	uint64_t pos;          /* the log is kept from here on */
 	uint64_t end_pos;      /* of the last record with all entries */
@@ -87,6 +95,7 @@ struct petal_history {
 	bool has_begun;        /* the tails have the messages of older epochs */
 	uint32_t kept, groups; /* a bit for each queue */
 	struct history_merge merge;
+	struct history_claim claim;
 	struct history at[PETAL_LOG_QUEUES_MAX];
 };
 

@@ -116,7 +116,11 @@ int petal_history_search_on(const struct petal_primary *p, unsigned i,
 		search->low = number + 1;
 	} else if (head != NULL &&
 		   (number == search->low || head->after <= after)) {
-		return PETAL_HISTORY_IN_PACK;
+		if (head->count > 0)
+			return PETAL_HISTORY_IN_PACK;
+		search->after = head->high;
+		search->name.number++;
+		return petal_history_search(p, i, search);
 	} else if (search->bad == search->low + 1) {
 		return -EIO;
 	} else {

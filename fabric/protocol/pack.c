@@ -231,12 +231,29 @@ petal_pack_survey_open(const struct petal_pack_list *list)
 	return survey;
 }
 
+static uint64_t bit_of(const struct petal_pack_survey *survey,
+		       struct petal_pack_name name)
+{
+	unsigned i = find_row(&survey->list, name.row);
+
+	return survey->starts[i] + name.number - survey->list.rows[i].first;
+}
+
+bool petal_pack_survey_lacks(const struct petal_pack_survey *survey,
+			     struct petal_pack_name name)
+{
+	uint64_t at;
+
+	if (!petal_pack_list_has(&survey->list, name))
+		return false;
+	at = bit_of(survey, name);
+	return (survey->has[at / 8] >> at % 8 & 1) == 0;
+}
+
 static void set_has(struct petal_pack_survey *survey,
 		    struct petal_pack_name name, bool has)
 {
-	unsigned i = find_row(&survey->list, name.row);
-	uint64_t at =
-		survey->starts[i] + name.number - survey->list.rows[i].first;
+	uint64_t at = bit_of(survey, name);
 
 	if ((survey->has[at / 8] >> at % 8 & 1) == has)
 		return;

@@ -21,7 +21,8 @@
  * id of a row begins with its epoch, and its packs are numbered from 0 on.
  *
  * Always true: one name has one content, on all members and for ever. A primary that gives up a
- * pack ends its row.
+ * pack ends its row. Only a history's pack that is lost on all members may be replaced, by a stub
+ * (history.h).
  *
  * Each CRC-32C also covers the pack's name and the offset. So a reader checks just the entries that
  * it needs, and notices bytes from another place. Rejected: one hash of the whole file, because a
@@ -205,6 +206,10 @@ bool petal_pack_survey_keeps(struct petal_pack_survey *survey,
 
 /** petal_pack_survey_doubt() - count a pack as missing, although it has a file */
 void petal_pack_survey_doubt(struct petal_pack_survey *survey,
+			     struct petal_pack_name name);
+
+/** petal_pack_survey_lacks() - whether a pack is listed and missing */
+bool petal_pack_survey_lacks(const struct petal_pack_survey *survey,
 			     struct petal_pack_name name);
 
 /** petal_pack_survey_next() - find the next missing pack; false: there is none */

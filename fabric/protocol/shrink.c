@@ -47,6 +47,11 @@ static enum petal_shrink_outcome look(struct petal_primary *p)
 {
 	struct petal_shrink *s = &p->shrink;
 
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (petal_history_count(p, i).longest >
+		    petal_recovery_extent_max(s->bytes))
+			return PETAL_SHRINK_TOO_LONG;
+	}
 	if (primary_waiting_bytes(p) + primary_states_bytes(p) > s->bytes / 4 ||
 	    primary_states_need(p) > s->bytes)
 		return PETAL_SHRINK_TOO_MANY;

@@ -64,6 +64,7 @@ static int explain(const struct daemon_ring *ring, unsigned i, int err,
 	case 0:
 		return 0;
 	case 1:
+	case PETAL_HISTORY_CHECK:
 	case -EAGAIN:
 		return refuse(why, -EAGAIN,
 			      "the ring's members do not have the change yet");
@@ -78,7 +79,14 @@ static int explain(const struct daemon_ring *ring, unsigned i, int err,
 			"the history of queue '%s' no longer reaches back to this message",
 			queue->name);
 	case -EINVAL:
-		return refuse(why, err, "the ring has no such message yet");
+		return refuse(why, err,
+			      "the ring has no such message or time yet");
+	case -ESTALE:
+		return refuse(
+			why, -ERANGE,
+			"the history of queue '%s' has no message of this name, which is "
+			"from another queue, or from before a restore or a loss",
+			queue->name);
 	case -EBUSY:
 		return refuse(
 			why, err,
@@ -89,7 +97,8 @@ static int explain(const struct daemon_ring *ring, unsigned i, int err,
 		return refuse(
 			why, err,
 			"no running member has a good copy of this part of the "
-			"history of queue '%s': start all members, or read from a later time",
+			"history of queue '%s': start all members, read from a later time, "
+			"or see petal recover",
 			queue->name);
 	default:
 		return refuse(why, err, "%s", petal_strerror(err));
@@ -158,6 +167,27 @@ static int draft(const struct daemon_ring *ring, unsigned i, const char *name,
 	return err;
 }
 
+static struct petal_history_start start_of(const json_t *request, unsigned i)
+{
+	return (struct petal_history_start){ number_of(request, "after"),
+					     number_of(request, "from_ns"),
+					     number_of(request, "stamp"), i };
+}
+
+static void begin(struct replica *d, struct daemon_ring *ring,
+		  struct daemon_task task);
+
+static int prepare(struct daemon_ring *ring, unsigned i, const json_t *request)
+{
+	const struct petal_history_start start = start_of(request, i);
+	int err = petal_history_prepare(&ring->primary, &start);
+
+	if (err == PETAL_HISTORY_CHECK)
+		begin(ring->daemon, ring,
+		      (struct daemon_task){ .reader = i, .start = start });
+	return err;
+}
+
 int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
 			  char why[PETAL_SHAPE_WHY])
 {
@@ -179,12 +209,8 @@ int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
 	}
 	err = draft(ring, (unsigned)i, name != NULL ? name : "", &config, why);
 	if (err == 0)
-		err = explain(
-			ring, (unsigned)i,
-			petal_history_prepare(&ring->primary, (unsigned)i,
-					      number_of(request, "after"),
-					      number_of(request, "from_ns")),
-			why);
+		err = explain(ring, (unsigned)i,
+			      prepare(ring, (unsigned)i, request), why);
 	swap = err == 0 ? daemon_propose_draft(ring, &config) : NULL;
 	if (swap == NULL)
 		return err < 0 ? err
@@ -200,7 +226,10 @@ int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
 		"the members have yet to open the ring with its new group");
 }
 
-/* Reads. A task has the queue in "reader", and the request's id in "ticket". */
+/*
+ * Reads. A task has the queue in "reader", and the request's id in "ticket". If its start has a
+ * stamp, it first searches for that record. A task without a client only does this, for a group.
+ */
 
 static void answer(struct replica *d, const struct daemon_ring *ring,
 		   const struct daemon_task *task,
@@ -288,16 +317,110 @@ static int read_head(struct replica *d, const struct daemon_ring *ring,
 		       : -ENOMEM;
 }
 
-static void fail(struct replica *d, const struct daemon_ring *ring,
+static void fail(struct replica *d, struct daemon_ring *ring,
 		 const struct daemon_task *task, int err)
 {
 	char why[PETAL_SHAPE_WHY];
 
-	if (err < 0)
+	if (err < 0 && task->client == NULL)
+		petal_history_checked(&ring->primary, &task->start, err);
+	else if (err < 0)
 		daemon_clients_refuse(d, task->client,
 				      explain(ring, task->reader, err, why),
 				      why);
 }
+
+/* The check of a name. An lsn alone is used again in other rings, and after a restore or a loss. */
+
+static uint64_t lsn_of(const struct daemon_task *task)
+{
+	return (task->start.after + 1) >> 8;
+}
+
+/* The name before the record's messages. */
+static uint64_t before_record(const struct daemon_task *task)
+{
+	return petal_pack_message(lsn_of(task), 0) - 1;
+}
+
+static void end_check(struct replica *d, struct daemon_ring *ring,
+		      struct daemon_task task, int err)
+{
+	if (err < 0) {
+		fail(d, ring, &task, err);
+	} else if (task.client == NULL) {
+		petal_history_checked(&ring->primary, &task.start, 0);
+	} else {
+		task.start.stamp = 0;
+		begin(d, ring, task);
+	}
+}
+
+/* Returns -ESTALE if the pack shows that the name is wrong. A reader reports any damage itself. */
+static int judge(const struct daemon_task *task, const struct petal_pack *pack,
+		 struct petal_pack_name name)
+{
+	const struct petal_pack_entry *entry;
+
+	for (uint32_t at = sizeof(struct petal_pack_head);
+	     petal_pack_entry(pack, name, at, &entry) == 0;
+	     at +=
+	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length)) {
+		const uint64_t *stamp = (const void *)(entry + 1);
+
+		if (entry->name > before_record(task))
+			return entry->name >> 8 == lsn_of(task) &&
+					       *stamp == task->start.stamp
+				       ? 0
+				       : -ESTALE;
+	}
+	return 0;
+}
+
+static int check_tail(struct daemon_ring *ring, const struct daemon_task *task)
+{
+	struct petal_primary *p = &ring->primary;
+	struct petal_pack *pack;
+	int err = petal_history_tail(p, task->reader, &task->search, 1, &pack);
+
+	if (pack != NULL)
+		err = judge(task, pack, (struct petal_pack_name){ 0 });
+	else if (err == 0)
+		err = lsn_of(task) > p->accepted.lsn ||
+				      petal_history_has_passed(p, lsn_of(task))
+			      ? -ESTALE
+			      : -EAGAIN;
+	petal_pack_close(pack);
+	return err;
+}
+
+static void was_scanned(struct replica *d, struct daemon_task *task);
+
+/* An expired or lost record cannot be checked. */
+static void check(struct replica *d, struct daemon_ring *ring,
+		  const struct daemon_task *of, int found)
+{
+	struct daemon_task task = *of;
+
+	if (found < 0 || task.search.after != before_record(&task) ||
+	    (found == PETAL_HISTORY_IN_PACK && d->hang.is_hung)) {
+		end_check(d, ring, task, 0);
+	} else if (found == PETAL_HISTORY_IN_TAIL) {
+		end_check(d, ring, task, check_tail(ring, &task));
+	} else {
+		task.job = (struct daemon_pack_job){
+			.op = DAEMON_PACK_READ,
+			.ring = ring->config.id,
+			.name = task.search.name,
+			.length = PETAL_PACK_BYTES_MAX,
+		};
+		task.done = was_scanned;
+		if (!daemon_pack_run(d, &task))
+			fail(d, ring, &task, -EAGAIN);
+	}
+}
+
+/* The search. */
 
 /* Acts on the outcome of a search. */
 static void go_on(struct replica *d, struct daemon_ring *ring,
@@ -305,8 +428,12 @@ static void go_on(struct replica *d, struct daemon_ring *ring,
 {
 	int err = found;
 
+	if (found != PETAL_HISTORY_READ && task->start.stamp != 0) {
+		check(d, ring, task, found);
+		return;
+	}
 	if (found == PETAL_HISTORY_READ)
-		err = read_head(d, ring, task, is_far || d->hang.is_hung);
+		err = read_head(d, ring, task, d->hang.is_hung);
 	else if (found == PETAL_HISTORY_IN_TAIL)
 		err = answer_tail(d, ring, task);
 	else if (found == PETAL_HISTORY_IN_PACK && is_far)
@@ -316,59 +443,96 @@ static void go_on(struct replica *d, struct daemon_ring *ring,
 	fail(d, ring, task, err);
 }
 
+static void begin(struct replica *d, struct daemon_ring *ring,
+		  struct daemon_task task)
+{
+	if (lsn_of(&task) == 0)
+		task.start.stamp = 0;
+	task.epoch = ring->config.epoch;
+	task.search.after = task.start.stamp != 0 ? before_record(&task)
+						  : task.start.after;
+	task.search.from_ns = task.start.stamp != 0 ? 0 : task.start.from_ns;
+	go_on(d, ring, &task,
+	      petal_history_search(&ring->primary, task.reader, &task.search),
+	      false);
+}
+
 /* Returns the ring if a read can go on. Otherwise its program has the answer, or is gone. */
 static struct daemon_ring *resume(struct replica *d,
 				  const struct daemon_task *task)
 {
 	struct daemon_ring *ring = daemon_awake_find(d, task->job.ring);
-	struct daemon_client *client = task->client;
+	bool is_same = ring != NULL && ring->role == DAEMON_PRIMARY &&
+		       ring->config.epoch == task->epoch;
 
-	if (!client->used || client->gone ||
-	    client->generation != task->client_generation)
+	if (task->client != NULL && daemon_task_client(task) == NULL)
 		return NULL;
-	client->request_id = (json_int_t)task->ticket;
-	if (ring != NULL && ring->config.epoch == task->epoch &&
-	    is_open(ring) &&
+	if (is_same && is_open(ring) &&
 	    petal_history_is_kept(&ring->primary, task->reader))
 		return ring;
-	daemon_clients_refuse(d, client, -EAGAIN,
-			      "the ring has changed during the read");
+	if (task->client != NULL)
+		daemon_clients_refuse(d, task->client, -EAGAIN,
+				      "the ring has changed during the read");
+	else if (is_same)
+		fail(d, ring, task, -EAGAIN);
 	return NULL;
 }
 
-static void use_head(struct replica *d, struct daemon_task *task, bool is_far)
+static void use_head(struct replica *d, struct daemon_ring *ring,
+		     struct daemon_task *task, bool is_far)
 {
-	/* The program may have made another request meanwhile, whose answer is still due. */
-	json_int_t request_id = task->client->request_id;
-	struct daemon_ring *ring = resume(d, task);
 	const struct petal_pack_head *head =
 		task->job.err < 0
 			? NULL
 			: petal_pack_head(task->job.pack, task->job.name);
-	int found;
 
-	if (ring != NULL && head == NULL && !is_far) {
+	if (!is_far &&
+	    (head == NULL ||
+	     (head->count > 0 && petal_pack_is(task->job.name, task->damaged))))
 		fail(d, ring, task, read_head(d, ring, task, true));
-	} else if (ring != NULL) {
-		found = petal_history_search_on(&ring->primary, task->reader,
-						&task->search, head);
-		go_on(d, ring, task, found,
-		      is_far && found == PETAL_HISTORY_IN_PACK);
-	}
-	task->client->request_id = request_id;
+	else
+		go_on(d, ring, task,
+		      petal_history_search_on(&ring->primary, task->reader,
+					      &task->search, head),
+		      is_far);
+}
+
+static void go_on_after_job(struct replica *d, struct daemon_task *task)
+{
+	/* The program may have made another request meanwhile, whose answer is still due. */
+	json_int_t request_id = task->client != NULL ? task->client->request_id
+						     : 0;
+	struct daemon_ring *ring = resume(d, task);
+
+	if (ring != NULL && task->done == was_scanned)
+		end_check(d, ring, *task,
+			  task->job.err < 0 ? 0
+					    : judge(task, task->job.pack,
+						    task->job.name));
+	else if (ring != NULL)
+		use_head(d, ring, task, task->done == was_fetched);
+	if (task->client != NULL)
+		task->client->request_id = request_id;
+}
+
+static void was_scanned(struct replica *d, struct daemon_task *task)
+{
+	go_on_after_job(d, task);
 }
 
 static void was_read(struct replica *d, struct daemon_task *task)
 {
-	use_head(d, task, false);
+	go_on_after_job(d, task);
 	if (task->job.fd >= 0)
 		d->world.programs.close(d, task->job.fd);
 }
 
 static void was_fetched(struct replica *d, struct daemon_task *task)
 {
-	use_head(d, task, true);
-	if (task->job.err == 0 && !d->hang.is_hung)
+	go_on_after_job(d, task);
+	if (task->job.err < 0)
+		daemon_packs_suspect(d, task->job.ring, task->job.name);
+	else if (!d->hang.is_hung)
 		daemon_packs_repair(d, task);
 }
 
@@ -379,17 +543,18 @@ void daemon_history_read(struct replica *d, struct daemon_client *client,
 		.row = number_of(request, "row"),
 		.number = (uint32_t)number_of(request, "number"),
 	};
+	unsigned i = (unsigned)number_of(request, "queue") - 1;
 	struct daemon_task task = {
-		.search = { .after = number_of(request, "after"),
-			    .from_ns = number_of(request, "from_ns"),
-			    .name = guess },
+		.search.name = guess,
+		.start = start_of(request, i),
 		.ticket = (uint64_t)client->request_id,
-		.reader = (unsigned)number_of(request, "queue") - 1,
+		.reader = i,
 		.client = client,
 		.client_generation = client->generation,
 	};
-	int found;
 
+	if (json_is_true(json_object_get(request, "damaged")))
+		task.damaged = guess;
 	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
 		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
 				      "this node is not the ring's primary");
@@ -400,15 +565,9 @@ void daemon_history_read(struct replica *d, struct daemon_client *client,
 	} else if (!is_open(ring)) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "the ring is getting another epoch");
+	} else if (!petal_history_is_kept(&ring->primary, i)) {
+		fail(d, ring, &task, -ENOENT);
 	} else {
-		task.epoch = ring->config.epoch;
-		found = petal_history_is_kept(&ring->primary, task.reader)
-				? petal_history_search(&ring->primary,
-						       task.reader,
-						       &task.search)
-				: -ENOENT;
-		go_on(d, ring, &task, found,
-		      json_is_true(json_object_get(request, "damaged")) &&
-			      petal_pack_is(guess, task.search.name));
+		begin(d, ring, task);
 	}
 }

@@ -66,8 +66,8 @@ void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 	config->is_loss_confirmed = false;
 }
 
-static void refuse_change(struct replica *d, struct daemon_client *client,
-			  int status)
+void daemon_loss_refuse(struct replica *d, struct daemon_client *client,
+			int status)
 {
 	if (status == -PETAL_ECONFLICT)
 		daemon_clients_refuse(d, client, -EAGAIN,
@@ -92,7 +92,7 @@ static void confirmed(struct replica *d, const struct daemon_swap *swap,
 	if (status == 0)
 		daemon_clients_agree(d, client);
 	else
-		refuse_change(d, client, status);
+		daemon_loss_refuse(d, client, status);
 }
 
 static void submit(struct replica *d, struct daemon_client *client,
@@ -156,6 +156,40 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 
 #define WHAT_BYTES 200u
 
+void daemon_loss_warn(struct replica *d, struct daemon_client *client,
+		      const struct daemon_ring *ring, uint64_t lsn,
+		      uint64_t most,
+		      void (*done)(struct replica *, const struct daemon_swap *,
+				   int))
+{
+	struct petal_ring_config config = ring->config;
+
+	daemon_loss_add(&config, lsn, most);
+	submit(d, client, &config, done);
+}
+
+void daemon_loss_answer(struct replica *d, struct daemon_client *client,
+			const char *what, bool is_given_up)
+{
+	char message[512]; /* as in struct petal_node */
+
+	if (is_given_up) {
+		snprintf(message, sizeof(message), "it goes on without %s",
+			 what);
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:s, s:b}", "ok", 1,
+						"message", message, "is_open",
+						1),
+				      NULL, 0);
+		return;
+	}
+	snprintf(message, sizeof(message),
+		 "no running member has a good copy of %s: start all members, "
+		 "or accept the loss by petal recover --accept-loss",
+		 what);
+	daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
+}
+
 bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
 {
 	return ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
@@ -183,7 +217,7 @@ static void warned(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
-	char what[WHAT_BYTES], message[WHAT_BYTES + 32];
+	char what[WHAT_BYTES];
 	struct daemon_ring *ring;
 
 	daemon_epochs_reconcile(d);
@@ -198,34 +232,21 @@ static void warned(struct replica *d, const struct daemon_swap *swap,
 		replica_say(d, DAEMON_WARNING,
 			    "ring '%s': an operator gives up %s",
 			    ring->config.name, what);
-	if (client == NULL)
-		return;
-	if (status != 0) {
-		refuse_change(d, client, status);
-		return;
-	}
-	snprintf(message, sizeof(message), "it goes on without %s", what);
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:s, s:b}", "ok", 1, "message",
-					message, "is_open", 1),
-			      NULL, 0);
+	if (client != NULL && status != 0)
+		daemon_loss_refuse(d, client, status);
+	else if (client != NULL)
+		daemon_loss_answer(d, client, what, true);
 }
 
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss)
 {
-	struct petal_ring_config config = ring->config;
-	char what[WHAT_BYTES], message[2 * WHAT_BYTES];
+	char what[WHAT_BYTES];
 	uint64_t lsn = describe_pack(ring, what);
 
-	if (accept_loss) {
-		daemon_loss_add(&config, lsn, PETAL_FAILOVER_UNKNOWN);
-		submit(d, client, &config, warned);
-		return;
-	}
-	snprintf(message, sizeof(message),
-		 "no running member has a good copy of %s: start all members, "
-		 "or go on without it by petal recover --accept-loss",
-		 what);
-	daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
+	if (accept_loss)
+		daemon_loss_warn(d, client, ring, lsn, PETAL_FAILOVER_UNKNOWN,
+				 warned);
+	else
+		daemon_loss_answer(d, client, what, false);
 }

@@ -26,6 +26,18 @@ bool daemon_loss_is_unconfirmed(const struct petal_ring_config *config);
 /* Serves the request "ring-confirm-loss". */
 void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 			 const char *name, const json_t *request);
+/* Adds such a loss to an open ring's value in the registry. @done has to answer the client. */
+void daemon_loss_warn(struct replica *d, struct daemon_client *client,
+		      const struct daemon_ring *ring, uint64_t lsn,
+		      uint64_t most,
+		      void (*done)(struct replica *, const struct daemon_swap *,
+				   int));
+/* Answers after that change has failed with @status. */
+void daemon_loss_refuse(struct replica *d, struct daemon_client *client,
+			int status);
+/* Answers "ring-recover" for lost packs, which have @what. */
+void daemon_loss_answer(struct replica *d, struct daemon_client *client,
+			const char *what, bool is_given_up);
 /* Whether this node leads the open ring, and no running member has a pack that a queue needs. */
 bool daemon_loss_lacks_pack(const struct daemon_ring *ring);
 /* Serves "ring-recover" for such a ring. The registry gets the warning first. */

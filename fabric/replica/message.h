@@ -180,7 +180,7 @@ struct message_want {
 	uint64_t ring;
 	struct petal_pack_name name;
 	uint32_t until;
-	uint32_t reserved;
+	uint32_t is_damaged; /* no request: the copy that has come is damaged */
 };
 
 /* The pack's bytes from @offset on follow. */

@@ -32,6 +32,10 @@ struct daemon_transfer {
 		uint32_t sent, until;
 		bool lacks; /* the answer is that there is no such pack */
 	} out;
+	struct {
+		uint64_t ring; /* 0: none */
+		struct petal_pack_name name;
+	} complaint;
 };
 
 /* Tasks. */
@@ -126,16 +130,23 @@ static void wake(struct replica *d, uint64_t ns)
 
 /* Fetching. */
 
-static void ask(struct replica *d, struct daemon_transfer *t)
+static struct message_want want_of(const struct daemon_transfer *t)
 {
 	const struct daemon_pack_job *job = &t->in.task->job;
-	const struct message_want want = {
+
+	return (struct message_want){
 		.head = { MESSAGE_MAGIC, MESSAGE_VERSION, MESSAGE_WANT },
 		.ticket = t->in.ticket,
 		.ring = job->ring,
 		.name = job->name,
 		.until = t->in.got + WINDOW_BYTES,
 	};
+}
+
+static void ask(struct replica *d, struct daemon_transfer *t)
+{
+	const struct daemon_pack_job *job = &t->in.task->job;
+	const struct message_want want = want_of(t);
 
 	wake(d, t->in.end_ns);
 	if (t->in.asked > t->in.got + WINDOW_BYTES / 2 ||
@@ -218,6 +229,17 @@ static void begin_fetches(struct replica *d, bool are_urgent)
 	}
 }
 
+static void end_pack(struct replica *d, struct daemon_transfer *t)
+{
+	const struct daemon_pack_job *job = &t->in.task->job;
+	struct message_want want = want_of(t);
+
+	want.is_damaged = !petal_pack_is_whole(job->pack, job->name);
+	if (want.is_damaged)
+		d->world.wire.send(d->wire, t->node, &want, sizeof(want));
+	end_fetch(d, t, !want.is_damaged);
+}
+
 static bool on_piece(struct replica *d, struct daemon_transfer *t,
 		     const uint8_t *bytes, uint32_t length)
 {
@@ -247,7 +269,7 @@ static bool on_piece(struct replica *d, struct daemon_transfer *t,
 	if (t->in.got < piece.bytes)
 		ask(d, t);
 	else
-		end_fetch(d, t, petal_pack_is_whole(job->pack, job->name));
+		end_pack(d, t);
 	return true;
 }
 
@@ -295,6 +317,28 @@ static void answer(struct replica *d, struct daemon_transfer *t)
 		wake(d, t->out.end_ns);
 }
 
+static void complain(struct daemon_transfer *t, uint64_t ring,
+		     struct petal_pack_name name)
+{
+	t->complaint.ring = ring;
+	t->complaint.name = name;
+}
+
+bool daemon_pack_wire_complaint(struct replica *d, uint64_t *ret_ring,
+				struct petal_pack_name *ret_name)
+{
+	struct daemon_transfer *t = d->packs.transfers;
+
+	while (t != NULL && t->complaint.ring == 0)
+		t = t->next;
+	if (t == NULL)
+		return false;
+	*ret_ring = t->complaint.ring;
+	*ret_name = t->complaint.name;
+	t->complaint.ring = 0;
+	return true;
+}
+
 static void was_read(struct replica *d, struct daemon_task *task)
 {
 	struct daemon_transfer *t = transfer_of(d, task->node);
@@ -302,7 +346,9 @@ static void was_read(struct replica *d, struct daemon_task *task)
 	if (t == NULL || t->out.ticket != task->ticket)
 		return;
 	t->out.lacks = task->job.err < 0 || task->job.pack->length == 0;
-	if (!t->out.lacks)
+	if (t->out.lacks)
+		complain(t, task->job.ring, task->job.name);
+	else
 		t->out.pack = petal_pack_share(task->job.pack);
 	answer(d, t);
 }
@@ -317,6 +363,10 @@ static bool on_want(struct replica *d, struct daemon_transfer *t,
 	if (length != sizeof(want))
 		return false;
 	memcpy(&want, bytes, sizeof(want));
+	if (want.is_damaged) {
+		complain(t, want.ring, want.name);
+		return true;
+	}
 	t->out.until = want.until;
 	t->out.end_ns = d->now_ns + 2 * SILENCE_NS;
 	if (want.ticket == t->out.ticket) {

@@ -30,15 +30,21 @@
 /* Two members send a pack each, while the disk writes the ones before. */
 #define RING_FILLS_MAX 4u
 #define FILLS_MAX 6u
+#define CHECKS_MAX 4u
 #define PINS_MAX 8u
 #define PIN_NS PETAL_S(30)
-#define DOUBTS_MAX 8u
 
 /* A backup has yet to read this pack, and the later ones. */
 struct daemon_pin {
 	struct petal_pack_name name;
 	uint64_t reader;
 	uint64_t end_ns; /* 0: free */
+};
+
+/* A set of packs, in their order. */
+struct names {
+	struct petal_pack_name *at;
+	size_t count;
 };
 
 /* The packs of one ring on this node. */
@@ -64,11 +70,75 @@ struct daemon_holding {
 		int stored; /* 1, an error, or 0 while it is under way */
 	} offers[2];
 	/* Damaged files stay until a good copy comes, because most of their entries can be read. */
-	struct petal_pack_name doubts[DOUBTS_MAX];
-	unsigned doubt_count;
+	struct names doubts;
+	struct names lost;
+	uint64_t retry_ns; /* a survey from then on asks for the lost packs again */
+	bool retries;
+	unsigned checks; /* of suspected packs, in flight */
 	struct petal_pack_name scrubbed;
 	uint64_t scrub_ns;
 };
+
+/* The place of the first name that is not before @name. */
+static size_t place_of(const struct names *set, struct petal_pack_name name)
+{
+	size_t from = 0, to = set->count;
+
+	while (from < to) {
+		size_t middle = from + (to - from) / 2;
+
+		if (daemon_pack_is_before(set->at[middle], name))
+			from = middle + 1;
+		else
+			to = middle;
+	}
+	return from;
+}
+
+static bool has_name(const struct names *set, struct petal_pack_name name)
+{
+	size_t n = place_of(set, name);
+
+	return n < set->count && petal_pack_is(set->at[n], name);
+}
+
+/* Returns false if the set has the name already, or there is no memory. */
+static bool add_name(struct names *set, struct petal_pack_name name)
+{
+	size_t n = place_of(set, name);
+	struct petal_pack_name *at =
+		has_name(set, name)
+			? NULL
+			: realloc(set->at, (set->count + 1) * sizeof(name));
+
+	if (at == NULL)
+		return false;
+	memmove(at + n + 1, at + n, (set->count++ - n) * sizeof(name));
+	at[n] = name;
+	set->at = at;
+	return true;
+}
+
+static void remove_name(struct names *set, struct petal_pack_name name)
+{
+	size_t n = place_of(set, name);
+
+	if (has_name(set, name))
+		memmove(set->at + n, set->at + n + 1,
+			(--set->count - n) * sizeof(name));
+}
+
+static void keep_missing(struct names *set,
+			 const struct petal_pack_survey *survey)
+{
+	size_t left = 0;
+
+	for (size_t n = 0; n < set->count; n++) {
+		if (petal_pack_survey_lacks(survey, set->at[n]))
+			set->at[left++] = set->at[n];
+	}
+	set->count = left;
+}
 
 static struct daemon_holding *find(const struct replica *d, uint64_t ring)
 {
@@ -134,10 +204,13 @@ static int tell(struct replica *d, uint32_t node, const void *bytes,
 
 /* Writing. */
 
-static void note_stored(struct replica *d, const struct daemon_pack_job *job)
+void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job)
 {
-	struct daemon_holding *h = hold(d, job->ring);
+	struct daemon_holding *h;
 
+	if (job->op != DAEMON_PACK_STORE)
+		return;
+	h = hold(d, job->ring);
 	if (job->err == -ENOSPC && !job->may_use_reserve)
 		d->packs.full_ns = d->now_ns + FULL_NS;
 	if (job->err < 0 && d->now_ns >= d->packs.say_ns) {
@@ -154,15 +227,12 @@ static void note_stored(struct replica *d, const struct daemon_pack_job *job)
 	if (h == NULL || job->err < 0)
 		return;
 	h->is_dirty |= h->fill_count == 0;
-	for (unsigned n = 0; n < h->doubt_count; n++) {
-		if (petal_pack_is(h->doubts[n], job->name))
-			h->doubts[n] = h->doubts[--h->doubt_count];
-	}
+	remove_name(&h->doubts, job->name);
+	remove_name(&h->lost, job->name);
 }
 
-/* Writes the pack that a task has, and calls @done at some time. */
-static void store(struct replica *d, const struct daemon_task *of,
-		  void (*done)(struct replica *, struct daemon_task *))
+void daemon_packs_store(struct replica *d, const struct daemon_task *of,
+			void (*done)(struct replica *, struct daemon_task *))
 {
 	const struct daemon_holding *h = find(d, of->job.ring);
 	struct daemon_task task = *of;
@@ -184,14 +254,11 @@ static void store(struct replica *d, const struct daemon_task *of,
 
 static void imported(struct replica *d, struct daemon_task *task)
 {
-	struct daemon_client *client = task->client;
+	struct daemon_client *client = daemon_task_client(task);
 
-	if (task->job.op == DAEMON_PACK_STORE)
-		note_stored(d, &task->job);
-	if (!client->used || client->gone ||
-	    client->generation != task->client_generation)
+	daemon_packs_stored(d, &task->job);
+	if (client == NULL)
 		return;
-	client->request_id = (json_int_t)task->ticket;
 	if (task->job.err == 0)
 		daemon_clients_agree(d, client);
 	else
@@ -213,7 +280,7 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 		.client_generation = client->generation,
 	};
 
-	store(d, &task, imported);
+	daemon_packs_store(d, &task, imported);
 }
 
 /* New packs. */
@@ -247,8 +314,7 @@ static void offer_stored(struct replica *d, struct daemon_task *task)
 	struct offer *last = h == NULL ? NULL
 				       : &h->offers[task->job.name.number % 2];
 
-	if (task->job.op == DAEMON_PACK_STORE)
-		note_stored(d, &task->job);
+	daemon_packs_stored(d, &task->job);
 	if (last == NULL || !petal_pack_is(last->name, task->job.name))
 		return;
 	last->stored = task->job.err == 0 ? 1 : task->job.err;
@@ -258,7 +324,7 @@ static void offer_stored(struct replica *d, struct daemon_task *task)
 
 static void offer_fetched(struct replica *d, struct daemon_task *task)
 {
-	store(d, task, offer_stored);
+	daemon_packs_store(d, task, offer_stored);
 }
 
 static void on_store(struct replica *d, struct daemon_ring *ring,
@@ -294,7 +360,7 @@ static void on_store(struct replica *d, struct daemon_ring *ring,
 		return;
 	else if (task.job.pack == NULL)
 		task.job.err = -ENOMEM;
-	store(d, &task, offer_stored);
+	daemon_packs_store(d, &task, offer_stored);
 }
 
 static void port_offer(void *self, unsigned member, struct petal_pack_name name,
@@ -325,13 +391,12 @@ static void was_read(struct replica *d, struct daemon_task *task)
 
 static void repaired(struct replica *d, struct daemon_task *task)
 {
-	if (task->job.op == DAEMON_PACK_STORE)
-		note_stored(d, &task->job);
+	daemon_packs_stored(d, &task->job);
 }
 
 void daemon_packs_repair(struct replica *d, const struct daemon_task *task)
 {
-	store(d, task, repaired);
+	daemon_packs_store(d, task, repaired);
 }
 
 static void was_fetched(struct replica *d, struct daemon_task *task)
@@ -340,6 +405,8 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 	char text[PETAL_PACK_TEXT_BYTES];
 
 	was_read(d, task);
+	if (task->job.err < 0)
+		daemon_packs_suspect(d, task->job.ring, task->job.name);
 	if (d->now_ns >= d->packs.say_read_ns &&
 	    (task->job.err < 0 || h == NULL || h->survey == NULL)) {
 		d->packs.say_read_ns = d->now_ns + SAY_NS;
@@ -354,7 +421,7 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 				  "messages wait: see petal recover"
 				: "so another member's copy replaces it");
 	}
-	store(d, task, repaired);
+	daemon_packs_store(d, task, repaired);
 }
 
 static void port_read(void *self, unsigned reader, struct petal_pack_name name,
@@ -441,11 +508,11 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 		     (is_dropping || !h->is_dirty);
 	if (is_dropping)
 		return;
-	for (unsigned n = h->doubt_count; n-- > 0;) {
-		petal_pack_survey_doubt(survey, h->doubts[n]);
-		if (!petal_pack_list_has(&survey->list, h->doubts[n]))
-			h->doubts[n] = h->doubts[--h->doubt_count];
-	}
+	for (size_t n = 0; n < h->doubts.count; n++)
+		petal_pack_survey_doubt(survey, h->doubts.at[n]);
+	keep_missing(&h->doubts, survey);
+	keep_missing(&h->lost, survey);
+	h->retries = d->now_ns >= h->retry_ns;
 	h->kept = (struct message_kept){
 		.head = head_of(MESSAGE_KEPT),
 		.ring = h->ring,
@@ -461,11 +528,12 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 		task->job.survey = NULL;
 }
 
-void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
+bool daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
 		      struct petal_pack_name name, bool is_done)
 {
 	struct daemon_holding *h = find(d, ring);
 	struct daemon_pin *pin = h == NULL ? NULL : h->pins;
+	bool is_again;
 
 	for (unsigned n = 0; h != NULL && n < PINS_MAX; n++) {
 		if (h->pins[n].reader == reader) {
@@ -476,11 +544,13 @@ void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
 			pin = &h->pins[n];
 	}
 	if (pin == NULL)
-		return;
+		return false;
+	is_again = pin->reader == reader && petal_pack_is(pin->name, name);
 	h->is_dirty |= is_done || !petal_pack_is(pin->name, name);
 	d->packs.step_ns = 0;
 	*pin = (struct daemon_pin){ name, reader,
 				    is_done ? 0 : d->now_ns + PIN_NS };
+	return is_again;
 }
 
 /* Ends the pins that have expired, and returns the first pack that stays pinned. */
@@ -537,11 +607,14 @@ static void fill_stored(struct replica *d, struct daemon_task *task)
 	struct daemon_holding *h = hold(d, task->job.ring);
 	unsigned place = find_fill(h, task->job.name);
 
-	if (task->job.op == DAEMON_PACK_STORE)
-		note_stored(d, &task->job);
+	daemon_packs_stored(d, &task->job);
 	d->packs.fills--;
 	h->fills[place] = h->fills[--h->fill_count];
 	h->has_filled |= task->job.err == 0;
+	if (task->job.err == -ENOENT && task->job.op != DAEMON_PACK_STORE) {
+		add_name(&h->lost, task->job.name);
+		h->retry_ns = d->now_ns + LOOK_NS;
+	}
 	/* Only a pack that nobody has is worth going on. */
 	if (task->job.err < 0 && task->job.err != -ENOENT && h->survey != NULL)
 		h->survey->next = UINT64_MAX;
@@ -549,7 +622,7 @@ static void fill_stored(struct replica *d, struct daemon_task *task)
 
 static void fill_fetched(struct replica *d, struct daemon_task *task)
 {
-	store(d, task, fill_stored);
+	daemon_packs_store(d, task, fill_stored);
 }
 
 static void fill(struct replica *d, struct daemon_holding *h,
@@ -564,6 +637,7 @@ static void fill(struct replica *d, struct daemon_holding *h,
 	while (h->fill_count < RING_FILLS_MAX && d->packs.fills < FILLS_MAX &&
 	       petal_pack_survey_next(h->survey, &task.job.name)) {
 		if (!petal_pack_list_has(h->list, task.job.name) ||
+		    (!h->retries && has_name(&h->lost, task.job.name)) ||
 		    find_fill(h, task.job.name) < h->fill_count ||
 		    !daemon_pack_fetch(d, &task))
 			continue;
@@ -577,31 +651,77 @@ static void fill(struct replica *d, struct daemon_holding *h,
 	h->is_dirty = true;
 }
 
+bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
+			    struct petal_pack_name *name)
+{
+	const struct daemon_holding *h = find(d, ring);
+	size_t n;
+
+	if (h == NULL)
+		return false;
+	n = place_of(&h->lost, *name) + has_name(&h->lost, *name);
+	if (n < h->lost.count)
+		*name = h->lost.at[n];
+	return n < h->lost.count;
+}
+
 /* The scrubber. */
 
-static void scrubbed(struct replica *d, struct daemon_task *task)
+static void judge(struct replica *d, const struct daemon_pack_job *job)
 {
-	const struct daemon_pack_job *job = &task->job;
 	struct daemon_holding *h = find(d, job->ring);
 	char text[PETAL_PACK_TEXT_BYTES];
 
 	d->packs.step_ns = 0;
-	d->packs.scrub_ns = d->now_ns + PETAL_MS(10) +
-			    (job->err < 0 ? 0
-					  : (uint64_t)job->pack->length *
-						    SCRUB_NS_PER_BYTE);
 	if (h == NULL || job->err == -ENOMEM ||
 	    (job->err == 0 && petal_pack_is_whole(job->pack, job->name)))
 		return;
 	h->is_dirty = true;
-	if (job->err == -ENOENT || h->doubt_count == DOUBTS_MAX)
+	if (job->err == -ENOENT || !add_name(&h->doubts, job->name))
 		return;
-	h->doubts[h->doubt_count++] = job->name;
 	d->counts.damaged_packs++;
 	replica_say(d, DAEMON_WARNING,
 		    "ring '%s': the pack %s is damaged on this disk, so this "
 		    "node fetches it from another member",
 		    name_of(d, job->ring), petal_pack_text(job->name, text));
+}
+
+static void scrubbed(struct replica *d, struct daemon_task *task)
+{
+	const struct daemon_pack_job *job = &task->job;
+
+	d->packs.scrub_ns = d->now_ns + PETAL_MS(10) +
+			    (job->err < 0 ? 0
+					  : (uint64_t)job->pack->length *
+						    SCRUB_NS_PER_BYTE);
+	judge(d, job);
+}
+
+static void checked(struct replica *d, struct daemon_task *task)
+{
+	find(d, task->job.ring)->checks--;
+	judge(d, &task->job);
+}
+
+void daemon_packs_suspect(struct replica *d, uint64_t ring,
+			  struct petal_pack_name name)
+{
+	const struct daemon_task task = {
+		.job = { .op = DAEMON_PACK_READ,
+			 .ring = ring,
+			 .name = name,
+			 .length = PETAL_PACK_BYTES_MAX },
+		.done = checked
+	};
+	struct daemon_holding *h = find(d, ring);
+
+	/* Others ask again if they still lack the pack. */
+	if (h == NULL || h->list == NULL || h->checks == CHECKS_MAX ||
+	    d->hang.is_hung || !petal_pack_list_has(h->list, name) ||
+	    has_name(&h->doubts, name) ||
+	    (h->survey != NULL && petal_pack_survey_lacks(h->survey, name)))
+		return;
+	h->checks += daemon_pack_run(d, &task);
 }
 
 /* Returns when to call it again. */
@@ -612,7 +732,7 @@ static uint64_t scrub(struct replica *d, struct daemon_holding *h)
 					     .length = PETAL_PACK_BYTES_MAX },
 				    .done = scrubbed };
 
-	if (h->list->count == 0 || h->doubt_count == DOUBTS_MAX)
+	if (h->list->count == 0)
 		return PETAL_CLOCK_NEVER;
 	if (d->now_ns < MAX(h->scrub_ns, d->packs.scrub_ns))
 		return MAX(h->scrub_ns, d->packs.scrub_ns);
@@ -767,12 +887,19 @@ static void free_holding(struct daemon_holding **at)
 	*at = h->next;
 	free(h->list);
 	free(h->survey);
+	free(h->doubts.at);
+	free(h->lost.at);
 	free(h);
 }
 
 void daemon_packs_step(struct replica *d)
 {
+	struct petal_pack_name name;
+	uint64_t ring;
+
 	daemon_pack_wire_step(d);
+	while (daemon_pack_wire_complaint(d, &ring, &name))
+		daemon_packs_suspect(d, ring, name);
 	if (d->now_ns < d->packs.step_ns)
 		return;
 	d->packs.step_ns = PETAL_CLOCK_NEVER;
@@ -781,7 +908,7 @@ void daemon_packs_step(struct replica *d)
 		uint64_t next_ns = step(d, h);
 
 		if (h->is_gone && !h->is_surveying && h->fill_count == 0 &&
-		    !is_storing(h)) {
+		    h->checks == 0 && !is_storing(h)) {
 			free_holding(at);
 			continue;
 		}

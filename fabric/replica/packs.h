@@ -16,6 +16,9 @@
  * The primary is a member, too. A member reads no notes (fabric/protocol/shelves.h). The same
  * survey fills a new member, deletes the orphans of a crash, and repairs what the scrubber finds.
  *
+ * The scrubber checks a file at once if a reader, a backup or another node could not use it. A
+ * missing pack that no node can supply counts as lost, and is asked for again once a second.
+ *
  * A node that has left a ring may have the last good copy of a pack, so members can fetch from any
  * node. Such a node sends KEPT once a second. The primary answers with an empty KEEP when all
  * members have all packs.
@@ -43,13 +46,27 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 /*
  * Keeps the files from @name on, for a backup that reads them in their order. The pin of a @reader
  * moves with each call. It ends with @is_done, after 30 s without a call, or on a full disk.
+ * Returns whether the reader's last call had the same pack.
  */
-void daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
+bool daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
 		      struct petal_pack_name name, bool is_done);
 
 /* Replaces this node's copy of a pack by the one that a task has fetched. */
 struct daemon_task;
 void daemon_packs_repair(struct replica *d, const struct daemon_task *task);
+
+/* Writes a task's pack, unless its job has an error. @done has to call daemon_packs_stored(). */
+void daemon_packs_store(struct replica *d, const struct daemon_task *task,
+			void (*done)(struct replica *, struct daemon_task *));
+void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job);
+
+/* Checks this node's copy of a listed pack, and fetches another one if it is bad. */
+void daemon_packs_suspect(struct replica *d, uint64_t ring,
+			  struct petal_pack_name name);
+
+/* Moves @name, which is zeros at first, to the next lost pack. False: there is none. */
+bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
+			    struct petal_pack_name *name);
 
 /* Frees everything. The world must not work on a job any more. */
 void daemon_packs_free(struct replica *d);

@@ -16,6 +16,7 @@
 #include "fabric/replica/clients.h"
 #include "fabric/replica/enrol.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/gaps.h"
 #include "fabric/replica/history.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/opens.h"
@@ -224,6 +225,10 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 	}
 	if (daemon_loss_lacks_pack(ring)) {
 		daemon_loss_skip_pack(d, client, ring, accept_loss);
+		return;
+	}
+	if (daemon_gaps_count(ring, -1) > 0) {
+		daemon_gaps_recover(d, client, ring, accept_loss);
 		return;
 	}
 	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));

@@ -272,11 +272,12 @@ static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 			      "them first, or choose a larger size",
 			      data_bytes >> 10);
 	case PETAL_SHRINK_TOO_LONG:
-		return refuse(ret_why, -EMSGSIZE,
-			      "a waiting message is too long for a ring of "
-			      "%" PRIu64 " KiB: let a worker take it first, or "
-			      "choose a larger size",
-			      data_bytes >> 10);
+		return refuse(
+			ret_why, -EMSGSIZE,
+			"a waiting message is too long for a ring of "
+			"%" PRIu64 " KiB: let a worker take it first, and "
+			"let it expire from any history, or choose a larger size",
+			data_bytes >> 10);
 	case PETAL_SHRINK_NOT_YET:
 		break;
 	}

@@ -160,6 +160,50 @@ struct sim_written *sim_written(const struct sim_ring *ring,
 	return NULL;
 }
 
+static const struct petal_pack_head *head_of(const struct petal_pack *pack)
+{
+	return (const void *)pack->bytes;
+}
+
+static bool has_good(const struct sim *sim, uint32_t node,
+		     const struct sim_pack *file);
+
+/* A stub needs the ring's warning, and no running node may have had the pack. */
+static void check_stub(struct sim_ring *ring, struct sim_written *written)
+{
+	const struct petal_ring_config_loss *loss = &ring->config.loss;
+	const struct sim_pack file = { .ring = ring->config.id,
+				       .name = written->name };
+	const struct petal_pack_head *head = head_of(written->pack);
+
+	if (written->is_given_up)
+		return;
+	written->is_given_up = true;
+	SIM_EXPECT(ring->sim,
+		   loss->epoch != 0 && loss->lsn <= head->low >> 8 &&
+			   (loss->most == 0 ||
+			    head->high >> 8 < loss->lsn + loss->most),
+		   "r%u gives up a pack without a warning", ring->index);
+	for (uint32_t id = 1; id <= ring->sim->options.nodes; id++)
+		SIM_EXPECT(ring->sim,
+			   !sim_is_up(ring->sim, id) ||
+				   !has_good(ring->sim, id, &file),
+			   "r%u gives up a pack that n%u has", ring->index, id);
+}
+
+bool sim_is_given_up(const struct sim_ring *ring, uint64_t lsn)
+{
+	for (size_t i = 0; i < ring->written.count; i++) {
+		const struct sim_written *written = &ring->written.at[i];
+
+		if (written->is_given_up &&
+		    lsn >= head_of(written->pack)->low >> 8 &&
+		    lsn <= head_of(written->pack)->high >> 8)
+			return true;
+	}
+	return false;
+}
+
 static void check_store(struct sim_node *node,
 			const struct daemon_pack_job *job)
 {
@@ -176,6 +220,11 @@ static void check_store(struct sim_node *node,
 			.name = job->name,
 			.pack = copy_of(job->pack, 0, job->pack->length)
 		};
+	if (head_of(job->pack)->count == 0 &&
+	    head_of(written->pack)->count > 0) {
+		check_stub(ring, written);
+		return;
+	}
 	SIM_EXPECT(node->sim,
 		   written->pack->length == job->pack->length &&
 			   memcmp(written->pack->bytes, job->pack->bytes,

@@ -361,7 +361,8 @@ struct sim_note {
 struct sim_written {
 	struct petal_pack_name name;
 	struct petal_pack *pack;
-	unsigned nodes; /* a bit for each node that has ever stored it */
+	unsigned nodes;   /* a bit for each node that has ever stored it */
+	bool is_given_up; /* a stub has replaced it */
 	bool is_noted;
 };
 
@@ -530,6 +531,7 @@ sim_disk_lineages(const struct sim_directory *directory);
 extern const struct replica_packs sim_packs;
 void sim_packs_close(struct sim_node *node, bool has_power);
 /* NULL: no node has ever stored that pack. */
+bool sim_is_given_up(const struct sim_ring *ring, uint64_t lsn);
 struct sim_written *sim_written(const struct sim_ring *ring,
 				struct petal_pack_name name);
 void sim_packs_wipe(struct sim_directory *directory);

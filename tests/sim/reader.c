@@ -54,7 +54,8 @@ static void check_gap(const struct sim_ring *ring, uint32_t epoch,
 	     record->end_pos <= pos;
 	     at++)
 		SIM_EXPECT(ring->sim,
-			   put_of(record) == 0 || ring->loss_epoch != 0,
+			   put_of(record) == 0 || ring->loss_epoch != 0 ||
+				   sim_is_given_up(ring, at),
 			   "the history of r%u lacks message %u", ring->index,
 			   put_of(record));
 }

@@ -6,6 +6,7 @@ import datetime
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -187,6 +188,64 @@ def failovers():
     delete("flow")
 
 
+def names():
+    """A name from a ring that was deleted is refused, and does not skip messages."""
+    with create("again", "1d") as one:
+        put(one.queue("again"), range(300))
+        old = [each.name for each in one.queue("again").read()]
+    delete("again")
+    with create("again", "1d") as one:
+        queue = one.queue("again")
+        for count in 0, 300:  # beyond the log's end; in a pack, and in the tail
+            put(queue, range(count))
+            for name in old[0], old[-1]:
+                assert "no message of this name" in fails(ExpiredError,
+                                                          lambda: list(queue.read(name)))
+        fails(ExpiredError, lambda: queue.add_group("late", old[0]))
+    assert "before a restore" in petal("read", plan("again"), "again", "--from", old[9], status=1)
+    delete("again")
+
+
+def losses():
+    """A backup gets a damaged pack repaired. All go on behind one that the operator gives up."""
+    with create("gap", "1d") as one:
+        put(one.queue("gap"), range(1000))
+        take(one, "gap", 1000)
+        records = list(one.queue("gap").read())
+    primary = led("gap")["primary"]
+    until("only the history has packs", lambda: all(
+        len(packs(n)) == led("gap")["queues"][0]["history"]["packs"] for n in NODES))
+    path = packs(primary)[-1]
+    path.write_bytes(path.read_bytes()[:-1] + b"x")
+    petal("backup", "before", "gap", "--dir", DIRS, "--key", "key")
+    for n in NODES:
+        packs(n)[3].unlink()
+    assert "petal recover" in petal("read", plan("gap"), "gap", "--from", "start", status=1)
+    until("the status has the fault",
+          lambda: "no running node has 1 of its packs" in nodes.run(primary, "status").stdout)
+    same(nodes.run(primary, "status").returncode, 1)
+    at = "--dir", f"c/{primary}"
+    what = re.search(r"(\d+) messages .* between (\S+) and (\S+) .*\)",
+                     petal("recover", "gap", *at, status=1))
+    assert what[0] in petal("recover", "gap", "--accept-loss", *at)
+    with client("gap") as one:
+        left = list(one.queue("gap").read())
+        one.queue("gap").add_group("late")
+    lost = [each for each in records if each not in left]
+    same(len(lost), int(what[1]))
+    begin, end = (datetime.datetime.fromisoformat(time).timestamp() for time in what.groups()[1:])
+    assert records[0].time - 1 < begin <= lost[0].time <= lost[-1].time <= end < time.time()
+    assert re.search(r" HISTORY$.*^gap/gap .* KiB$", nodes.run(primary, "top", "--once").stdout,
+                     re.S | re.M)
+    petal("backup", "after", "gap", "--dir", DIRS, "--key", "key")
+    delete("gap")
+    petal("restore", "after", "--dir", "c/1", "--key", "key")
+    with client("gap") as one:
+        same(numbers(one.queue("gap").read()), numbers(left))
+        same(sorted(numbers(take(one, "late", len(left)))), numbers(left))
+    delete("gap")
+
+
 async def sealed_tasks():
     async with AsyncClient(f"secret@{DIRS}", timeout=LIMIT_S) as one:
         await one.create(size=1 << 20)
@@ -237,7 +296,7 @@ petal("key", "key")
 os.mkdir("c")
 with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
     until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-    for case in chosen or ["reads", "failovers", "sealed", "settings"]:
+    for case in chosen or ["reads", "failovers", "names", "losses", "sealed", "settings"]:
         begun = time.monotonic()
         globals()[case]()
         print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)

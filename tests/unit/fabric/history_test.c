@@ -308,6 +308,90 @@ static void lost_pack__is_reported_and_expires(void)
 	assert_no_packs();
 }
 
+/* Returns the number of its messages. */
+static unsigned lose_pack(uint32_t number)
+{
+	const struct sim_note *note = &ring->notes.at[ring->notes.count - 1];
+	const struct petal_pack_head *head;
+
+	while (note->kind != PETAL_SHELF_HISTORY)
+		note--;
+	sim_lose_pack(sim, RING, PETAL_SHELF_HISTORY, number);
+	head = (const void *)sim_written(
+		       ring, (struct petal_pack_name){ note->row, number, 0 })
+		       ->pack->bytes;
+	return head->count;
+}
+
+static void accept_loss(unsigned count)
+{
+	char words[96];
+
+	sim_run(sim, PETAL_S(5));
+	snprintf(words, sizeof(words), " %u messages of the history of", count);
+	assert_outcome(sim_ask(sim, sim_primary(sim, RING), RECOVER),
+		       -PETAL_EDATALOSS);
+	assert_marked(sim, words);
+	assert_int_equal(config()->loss.epoch, 0);
+	assert_ok(sim_ask(sim, sim_primary(sim, RING), ACCEPT_LOSS));
+	assert_int_equal(config()->loss.epoch, config()->epoch);
+	assert_outcome(sim_ask(sim, sim_primary(sim, RING), RECOVER),
+		       -EALREADY);
+}
+
+static void replace_disk(uint32_t node)
+{
+	sim_kill(sim, node, SIM_DISK);
+	sim_start(sim, node);
+	sim_run(sim, PETAL_S(5));
+}
+
+/* The first pack, a run of more than a few, a single one, and the last one. */
+static void lost_packs__are_given_up_by_the_operator(void)
+{
+	unsigned lost = 0, packs;
+
+	begin_deep();
+	packs = (unsigned)counts().packs;
+	for (unsigned n = 0; n < packs; n++) {
+		if (n == 0 || (n >= 2 && n < 14) || n == 16 || n == packs - 1)
+			lost += lose_pack(n);
+	}
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	/* Only a new member has asked for them all. */
+	replace_disk(last);
+	assert_false(sim_is_whole(sim, RING));
+	accept_loss(lost);
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP - lost);
+	assert_whole(sim, RING);
+	replace_disk(first);
+	assert_whole(sim, RING);
+	flow(DEEP);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 2 * DEEP - lost);
+	assert_ok(sim_order(sim, other, KEEP ",'keep_bytes':65536}"));
+	assert_int_equal(sim_read(sim, RING, 0, 0), counts().messages);
+}
+
+static void stubs__are_merged_like_packs(void)
+{
+	unsigned lost;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .data_bytes = 64 << 10 });
+	flow(100);
+	lost = lose_pack((uint32_t)counts().packs - 1);
+	lost += lose_pack((uint32_t)counts().packs - 2);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	accept_loss(lost);
+	for (unsigned n = 0; n < 30; n++) {
+		flow(100);
+		fail_over(SIM_PROCESS);
+	}
+	/* The first row is gone, and only a copy's count leaves the lost messages out. */
+	assert_int_equal(counts().messages, 3100 - lost);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 3100 - lost);
+}
+
 static uint64_t waiting(unsigned queue)
 {
 	struct petal_queue_counts all;
@@ -364,6 +448,77 @@ static void group__begins_at_a_name_and_holds_the_history(void)
 		sim_run(sim, PETAL_MS(10));
 	assert_int_equal(waiting(SIM_COPY), 0);
 	assert_no_packs();
+}
+
+static void group__passes_a_lost_pack(void)
+{
+	const struct petal_pack_head *head;
+	unsigned lost;
+
+	begin_deep();
+	head = (const void *)ring->written.at[0].pack->bytes;
+	lost = lose_pack(1);
+	assert_ok(sim_order(sim, other, FOLLOW ",'after':%" PRIu64 "}",
+			    head->high - 1));
+	accept_loss(lost);
+	sim_run(sim, PETAL_S(2));
+	assert_int_equal(waiting(SIM_COPY), DEEP - head->count + 1 - lost);
+}
+
+static void group__needs_a_name_of_this_history(void)
+{
+	const struct petal_pack_entry *entry;
+	uint64_t stamp;
+
+	begin_deep();
+	entry = (const void *)(ring->written.at[0].pack->bytes +
+			       sizeof(struct petal_pack_head));
+	stamp = *(const uint64_t *)(const void *)(entry + 1);
+	for (unsigned n = 0; n < 2; n++)
+		assert_outcome(
+			sim_order(sim, other,
+				  FOLLOW ",'after':%" PRIu64 ",'stamp':%" PRIu64
+					 "}",
+				  n == 0 ? entry->name - 1
+					 : (primary()->accepted.lsn << 8) - 1,
+				  stamp + 1),
+			-ERANGE);
+	assert_outcome(sim_order(sim, other, FOLLOW ",'from_ns':%" PRIu64 "}",
+				 SIM_DAY_NS + PETAL_S(86400)),
+		       -EINVAL);
+	assert_ok(sim_order(sim, other,
+			    FOLLOW ",'after':%" PRIu64 ",'stamp':%" PRIu64 "}",
+			    entry->name - 1, stamp));
+	assert_int_equal(waiting(SIM_COPY), DEEP);
+}
+
+/* Two programs ask in turns, and each request would undo the other one. */
+static void groups__take_turns(void)
+{
+	begin_deep();
+	for (unsigned n = 0; n < 100 && config()->queue_count == 2; n++) {
+		sim_ask(sim, first, FOLLOW "}");
+		sim_ask(sim, first,
+			"{'op':'queue-follow','name':'r0','queue':'work',"
+			"'group':'other','from_ns':%" PRIu64 "}",
+			SIM_DAY_NS + PETAL_S(50));
+		sim_run(sim, PETAL_MS(10));
+	}
+	assert_int_equal(config()->queue_count, 3);
+	assert_int_equal(waiting(SIM_COPY), DEEP);
+}
+
+static void shrink__names_a_long_message_of_the_history(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .data_bytes = 256 << 10,
+				       .message_bytes = 16376,
+				       .has_long_ones = true });
+	flow(4);
+	assert_outcome(
+		sim_order(sim, first,
+			  "{'op':'ring-resize','name':'r0','data_bytes':65536}"),
+		-EMSGSIZE);
 }
 
 static void history__needs_a_cluster_without_old_nodes(void)
@@ -427,8 +582,14 @@ int main(int argc, char **argv)
 		SCENE(full_disk__stops_producers_until_history_expires),
 		SCENE(damaged_packs__are_read_from_other_members),
 		SCENE(lost_pack__is_reported_and_expires),
+		SCENE(lost_packs__are_given_up_by_the_operator),
+		SCENE(stubs__are_merged_like_packs),
 		SCENE(group__gets_the_past_and_then_goes_live),
 		SCENE(group__begins_at_a_name_and_holds_the_history),
+		SCENE(group__passes_a_lost_pack),
+		SCENE(group__needs_a_name_of_this_history),
+		SCENE(groups__take_turns),
+		SCENE(shrink__names_a_long_message_of_the_history),
 		SCENE(history__needs_a_cluster_without_old_nodes),
 	};
 

@@ -28,9 +28,9 @@ class Record(NamedTuple):
 
 
 def place_of(start: Start) -> tuple[int, int]:
-    """The number of the first message, or else the first time in ns."""
+    """The number of the first message and its stamp, or else 0 and the first time in ns."""
     if start is None or isinstance(start, str):
-        return 0 if start in (None, "start") else position_of(start or ""), 0
+        return (0, 0) if start in (None, "start") else position_of(start or "")
     return 0, min(ns(start if isinstance(start, int | float) else start.timestamp()), 2**63 - 1)
 
 
@@ -51,7 +51,7 @@ def keep_request(ring: str, queue: str, keep: str) -> dict[str, Any]:
 def group_request(ring: str, queue: str, group: str, start: Start) -> dict[str, Any]:
     first, time_ns = place_of(start)
     return {"op": "queue-follow", "name": ring, "queue": queue, "group": group,
-            "after": max(first - 1, 0), "from_ns": time_ns}
+            "after": max(first - 1, 0), "stamp" if first else "from_ns": time_ns}
 
 
 class BaseReader:
@@ -69,9 +69,9 @@ class BaseReader:
         try:
             found = result_of(call)
         except SealError:
-            self._first = call.first()
+            self._first, self._time_ns = call.first()
             raise
-        self._first = call.first()
+        self._first, self._time_ns = call.first()
         self._records.extend([Record(data, name, time_ns / 1e9, key, originator)
                               for data, name, time_ns, key, originator in found])
         return bool(found) or self._follows

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The stubs that take the place of lost packs: see fabric/protocol/history.h. */
+#include <string.h>
+
+#include "fabric/protocol/history_private.h"
+
+bool petal_history_gap(const struct petal_primary *p,
+		       struct petal_pack_name name,
+		       struct petal_history_gap *ret_gap)
+{
+	const struct shelves_row *row = shelves_row(p->shelves, name.row);
+
+	if (row == NULL || !petal_note_is_history(&row->note) ||
+	    name.number < row->note.first || name.number >= row->note.end ||
+	    !petal_history_is_kept(p, row->note.queue - 1))
+		return false;
+	*ret_gap = (struct petal_history_gap){
+		.queue = row->note.queue - 1,
+		.row = name.row,
+		.first = row->note.first,
+		.end = row->note.end,
+		.after = row->note.low - 1,
+		.high = row->note.high,
+		.from_ns = row->note.accepted_ns,
+		.until_ns = row->note.last_due_ns,
+		.count_before = row->note.taken_count,
+		.count_end = row->note.count,
+		.bytes_end = row->note.bytes,
+	};
+	return true;
+}
+
+bool petal_history_gap_narrow(struct petal_history_gap *gap,
+			      const struct petal_pack *part,
+			      struct petal_pack_name name, bool is_before)
+{
+	const struct petal_pack_head *head = petal_pack_head(part, name);
+	const struct petal_pack_entry *entry;
+
+	if (head != NULL && is_before) {
+		gap->first = name.number + 1;
+		gap->after = head->high;
+		gap->from_ns = head->accepted_ns;
+		gap->count_before = head->count_before + head->count;
+	} else if (head != NULL) {
+		gap->end = name.number;
+		gap->high = head->after;
+		gap->until_ns =
+			petal_pack_entry(part, name, sizeof(*head), &entry) == 0
+				? entry->accepted_ns
+				: head->accepted_ns;
+		gap->count_end = head->count_before;
+		gap->bytes_end = head->bytes_before;
+	}
+	return head != NULL;
+}
+
+/* Searches and merges need a name for each pack, so the first stub leaves one to each other. */
+struct petal_pack *petal_history_stub(const struct petal_history_gap *gap,
+				      uint32_t number)
+{
+	const struct petal_pack_entry entry = { .accepted_ns = gap->until_ns,
+						.flags = PETAL_PACK_STAMPED };
+	uint32_t bytes = (uint32_t)(sizeof(struct petal_pack_head) +
+				    petal_pack_entry_bytes(entry.flags, 0));
+	uint64_t high = gap->high - (gap->end - 1 - number);
+	uint64_t after = number == gap->first ? gap->after : high - 1;
+	const struct petal_pack_head head = {
+		.name = { gap->row, number, 0 },
+		.low = after + 1,
+		.high = high,
+		.count_before = gap->count_end,
+		.bytes_before = gap->bytes_end - MIN(bytes, gap->bytes_end),
+		.accepted_ns = gap->until_ns,
+		.after = after,
+	};
+	struct petal_pack *pack = petal_pack_open(0, bytes);
+
+	if (pack == NULL)
+		return NULL;
+	memset(pack->bytes, 0, bytes);
+	memcpy(mempcpy(pack->bytes, &head, sizeof(head)), &entry,
+	       sizeof(entry));
+	petal_pack_seal(pack);
+	return pack;
+}
