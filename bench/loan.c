@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "actors/loan.h"
+#include "bench/method/homes.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 
@@ -50,22 +51,6 @@ static struct {
 	int err;
 	sem_t over;
 } leg;
-
-static int settle(const char *name, petal_actor_behave *behave,
-		  struct petal_address *ret_actor)
-{
-	char home[64];
-	const struct petal_sched_options options = { .threads = 1,
-						     .home = home };
-	const struct petal_sched_spec spec = { .behave = behave };
-	int err;
-
-	snprintf(home, sizeof(home), "%s/%s", homes, name);
-	err = petal_sched_open(&options, &sched);
-	if (err == 0)
-		err = petal_sched_spawn(sched, &spec, ret_actor);
-	return err < 0 ? err : petal_sched_name(sched, *ret_actor, name);
-}
 
 static int serve(struct petal_actor *actor, void *state,
 		 const struct petal_mail *mail)
@@ -177,16 +162,12 @@ static int print(struct petal_row_sink *sink, const struct way *way,
 
 static int measure(struct petal_row_sink *sink, unsigned rounds)
 {
-	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	const struct petal_sched_spec spec = { .behave = play };
 	struct petal_address player;
-	int err = settle("caller", play, &player);
+	int err = petal_homes_settle(homes, "caller", &spec, &sched, &player);
 
-	if (err < 0)
-		return err;
-	while ((err = petal_sched_find(sched, "server@server", &leg.server)) <
-		       0 &&
-	       petal_clock_now_ns() < until_ns)
-		usleep(1000);
+	if (err == 0)
+		err = petal_homes_find(sched, &leg.server);
 	sem_init(&leg.over, 0, 0);
 	for (unsigned i = 0; i < WAYS; i++)
 		petal_histogram_init(&ways[i].samples);
@@ -203,6 +184,7 @@ static int measure(struct petal_row_sink *sink, unsigned rounds)
 static int run_all(struct petal_row_sink *sink,
 		   const struct petal_options *options)
 {
+	const struct petal_sched_spec spec = { .behave = serve };
 	struct petal_address server;
 	int ends[2], err;
 	pid_t child;
@@ -213,7 +195,8 @@ static int run_all(struct petal_row_sink *sink,
 	close(ends[child == 0]);
 	if (child > 0)
 		err = measure(sink, options->rounds);
-	else if ((err = settle("server", serve, &server)) == 0)
+	else if ((err = petal_homes_settle(homes, "server", &spec, &sched,
+					   &server)) == 0)
 		err = (int)read(ends[0], &byte, 1);
 	if (sched != NULL)
 		petal_sched_close(sched);

@@ -10,6 +10,7 @@ bench_support_sources = files(
   'method/duplex.c',
   'method/flow.c',
   'method/flow_leg.c',
+  'method/homes.c',
   'method/limit.c',
   'method/machine.c',
   'method/median.c',

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "actors/sched.h"
+#include "bench/method/homes.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 #include "bench/peers/erl.h"
@@ -57,18 +58,6 @@ static int later(int err)
 	return err == -EAGAIN ? PETAL_ACTOR_LATER : err;
 }
 
-static int settle(const char *name)
-{
-	char path[96];
-	const struct petal_sched_options options = {
-		.threads = 1,
-		.home = path,
-	};
-
-	snprintf(path, sizeof(path), "%s/%s", home, name);
-	return petal_sched_open(&options, &sched);
-}
-
 /* How many have come; the answer to whoever asks. */
 static int count(struct petal_actor *actor, void *state,
 		 const struct petal_mail *mail)
@@ -93,9 +82,8 @@ static _Noreturn void serve(pid_t parent)
 	struct petal_address counter;
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (getppid() != parent || settle("server") < 0 ||
-	    petal_sched_spawn(sched, &spec, &counter) < 0 ||
-	    petal_sched_name(sched, counter, "counter") < 0)
+	if (getppid() != parent ||
+	    petal_homes_settle(home, "server", &spec, &sched, &counter) < 0)
 		_exit(1);
 	for (;;)
 		pause();
@@ -169,17 +157,6 @@ static int play(struct petal_actor *actor, void *state,
 								  : -EBADMSG);
 }
 
-static int find_server(void)
-{
-	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
-	int err;
-
-	do
-		err = petal_sched_find(sched, "counter@server", &caller.server);
-	while (err < 0 && petal_clock_now_ns() < until_ns);
-	return err;
-}
-
 static struct petal_address player;
 
 static int open_petal(void)
@@ -192,10 +169,9 @@ static int open_petal(void)
 		serve(parent);
 	sem_init(&caller.over, 0, 0);
 	if (err == 0)
-		err = settle("caller");
-	if (err == 0)
-		err = find_server();
-	return err < 0 ? err : petal_sched_spawn(sched, &spec, &player);
+		err = petal_homes_settle(home, "caller", &spec, &sched,
+					 &player);
+	return err < 0 ? err : petal_homes_find(sched, &caller.server);
 }
 
 static int run_petal(enum question question, uint64_t *ret_ns)
