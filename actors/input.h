@@ -25,7 +25,8 @@ extern "C" {
  *
  * The bytes are copied only by petal_sched_keep(), and for another process. An answer is copied
  * into the channel, and its type is dropped. If the behaviour crashes in its last try, the message
- * counts as done, and a caller gets -ENODATA.
+ * counts as done, and a caller gets -ENODATA. A message that is forwarded to another process counts
+ * as done once it has left this one.
  *
  * The input ends with its actor, or after petal_sched_end() for its own address. If the actor has a
  * name in a supervision tree, the input outlives restarts, and repeats the messages that were not

@@ -634,6 +634,17 @@ if with_tests
     endforeach
   endforeach
 
+  loan_memory = executable('sched_loan_memory_test', 'unit/actors/sched_loan_test.c',
+    'doubles/dax.c',
+    link_args: ['-Wl,--wrap=petal_dax_look', '-Wl,--wrap=petal_dax_open'],
+    dependencies: [core_static_dep, cmocka_dep])
+  foreach memory : ['dax', 'hugetlbfs', 'large', 'numa']
+    test('sched_loan-' + memory, loan_memory,
+      args: memory,
+      suite: memory == 'large' ? 'long' : 'unit',
+      timeout: patience * 300)
+  endforeach
+
   # A sanitizer's runtime must be the first library, and the preloaded one comes before it.
   test('socket',
     executable('socket_test', 'unit/rings/socket_test.c',

@@ -38,6 +38,7 @@ struct channel_arena {
 	uint64_t peak;    /* end of the highest buffer since the last trim */
 	uint64_t trim_ns; /* the next trim */
 	int refusal; /* why the arena could not grow since the last patrol, or 0 */
+	uint64_t refused_end; /* the size to which it could not grow */
 	struct {
 		uint32_t count;
 		uint64_t bytes;
@@ -253,10 +254,12 @@ static int grow(struct petal_channel *channel, uint64_t end)
 
 	end = channel_round_up(end, LARGE_BYTES);
 	/* A failed allocation may take long, so a waiting writer repeats it seldom. */
-	if (!arena->refusal || !waits)
+	if (!arena->refusal || !waits || end < arena->refused_end) {
 		arena->refusal = channel_view_allocate(
 			channel, view, view->ready,
 			end < view->bytes ? end : view->bytes);
+		arena->refused_end = end;
+	}
 	return arena->refusal && waits ? -EAGAIN : arena->refusal;
 }
 
@@ -328,6 +331,23 @@ static bool fits(const struct channel_arena *arena, const struct buffer *buffer,
 			budget_bytes);
 }
 
+/*
+ * A lender may keep other buffers for good. So it waits only for one that would fit alone.
+ * Return: -EAGAIN, or why the arena cannot grow so far.
+ */
+static int wait_or_fail(struct petal_channel *channel,
+			const struct buffer *buffer)
+{
+	struct channel_view *view = &channel->own->arena;
+	uint64_t end = CHANNEL_ENTRIES_BYTES + buffer->bytes;
+	int err =
+		channel->arena->refusal && end > view->ready
+			? channel_view_allocate(channel, view, view->ready, end)
+			: 0;
+
+	return err ? err : -EAGAIN;
+}
+
 int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 		       uint32_t budget, uint64_t budget_bytes,
 		       struct channel_buffer *ret_buffer)
@@ -347,7 +367,7 @@ int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 			      : -ENOBUFS;
 	}
 	if (err)
-		return err;
+		return err == -EAGAIN ? wait_or_fail(channel, &buffer) : err;
 	arena->lent[buffer.budget].count++;
 	arena->lent[buffer.budget].bytes += buffer.bytes;
 	petal_store(&entry_of(channel, &buffer)->offset, buffer.offset,

@@ -3,17 +3,29 @@
  * Loans between actors: in one process, between three processes, as copies, through kills, and
  * beside hostile records. channel_loans_test.c has the kills at each instruction.
  *
+ * With an argument, the tests between processes run in other memory, or exit with 77:
+ *
+ *    hugetlbfs    needs root, and 80 free huge pages of 2 MiB
+ *    numa         needs root; on a node without CPUs, such as CXL memory, or else on node 0
+ *    dax          overwrites the device PETAL_TEST_DAX, or uses a file (doubles/dax.c)
+ *    large        loans of 1 GiB, in plain memory; needs root and 6 GiB
+ *
  * Harder: PETAL_TEST_HARDER=100 for a hundred times as many kills and records.
  */
 #include "tests/check.h"
 
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
+#include <sys/statfs.h>
 #include <sys/wait.h>
 
 #include "actors/sched/buffer.h"
 #include "actors/sched/gate.h"
+#include "shm/numa.h"
+#include "shm/segment.h"
 #include "tests/doubles/one_sched.h"
 
 #define LONG_NS PETAL_S(100)
@@ -30,10 +42,16 @@ enum {
 	CRASH,
 	SUM,
 	FRAME,
-	SPOIL
+	SPOIL,
+	LEND,
+	SCRIBBLE,
+	HAND_BACK,
+	FORK
 };
 
 static char *directory, *folder;
+static struct petal_channel_setup memory = { .size = sizeof(memory) };
+static uint32_t pages = PETAL_CHANNEL_PAGES_PLAIN;
 
 #define await(condition)                                                       \
 	for (uint64_t until_ns = petal_clock_now_ns() + LONG_NS; !(condition); \
@@ -70,7 +88,9 @@ static struct petal_loan *filled(uint32_t length, uint8_t seed)
 /* The result of a look at a message. */
 struct finding {
 	uint64_t offset; /* in the file of its mapping */
-	uint32_t length, frames, damaged;
+	uint32_t length, frames, damaged, passed, lent;
+	pid_t child;
+	uint8_t seed;
 	bool is_whole, is_aligned;
 	char rights[5];
 };
@@ -92,6 +112,7 @@ static struct finding look_at(const void *bytes, uint32_t length)
 			break;
 	}
 	fclose(maps);
+	finding.seed = length > 0 ? *(const uint8_t *)bytes : 0;
 	return finding;
 }
 
@@ -99,10 +120,11 @@ static struct finding look_at(const void *bytes, uint32_t length)
 
 struct clerk {
 	struct petal_loan *kept;
-	uint32_t frames, damaged;
+	uint32_t frames, damaged, passed;
 };
 
 static void spoil(void);
+static struct petal_loan_counts loans(void);
 
 static int echo(const struct petal_mail *mail)
 {
@@ -116,15 +138,56 @@ static int echo(const struct petal_mail *mail)
 	return outcome_of(err);
 }
 
+/* A search needs the other process, which may be suspended. */
+static int find_once(const char *name, struct petal_address *known)
+{
+	return petal_sched_distance(sched, *known) == PETAL_SCHED_BESIDE
+		       ? 0
+		       : petal_sched_find(sched, name, known);
+}
+
 /* The third process may be dead or starting, and then the message is dropped. */
 static int pass_on(uint32_t type)
 {
-	struct petal_address third;
-	int err = petal_sched_find(sched, "clerk@third", &third);
+	static struct petal_address third;
+	int err = find_once("clerk@third", &third);
 
 	if (err == 0)
 		err = petal_sched_forward(sched, third, type);
 	return err == -EAGAIN ? PETAL_ACTOR_LATER : 0;
+}
+
+/* Each process uses only one name. */
+static int send_to(const char *name, uint32_t type,
+		   const struct petal_loan *loan)
+{
+	static struct petal_address to;
+	int err = find_once(name, &to);
+
+	if (err == 0)
+		err = petal_sched_send_loan(sched, to, type, loan,
+					    petal_loan_length(loan));
+	return err == -EAGAIN ? PETAL_ACTOR_LATER : 0;
+}
+
+static int lend(uint8_t seed)
+{
+	struct petal_loan *loan = filled(MIB, seed);
+	int outcome = send_to("clerk@second", PASS, loan);
+
+	petal_sched_release(sched, loan);
+	return outcome;
+}
+
+/* Overwrites the buffers that this process takes for free. */
+static void scribble(void)
+{
+	struct petal_loan *all[3];
+
+	for (unsigned i = 0; i < 3; i++)
+		memset(petal_loan_bytes(all[i] = filled(MIB, 0)), 0, MIB);
+	for (unsigned i = 0; i < 3; i++)
+		petal_sched_release(sched, all[i]);
 }
 
 static int serve(struct petal_actor *actor, void *state,
@@ -144,7 +207,26 @@ static int serve(struct petal_actor *actor, void *state,
 		clerk->kept = NULL;
 		return outcome_of(petal_sched_keep(sched, &clerk->kept));
 	case PASS:
-		return pass_on(FRAME);
+		if (pass_on(FRAME) != 0)
+			return PETAL_ACTOR_LATER;
+		clerk->passed++;
+		return 0;
+	case LEND:
+		if (lend(*(const uint8_t *)mail->bytes) != 0)
+			return PETAL_ACTOR_LATER;
+		break;
+	case HAND_BACK:
+		if (send_to("clerk@first", FRAME, clerk->kept) != 0)
+			return PETAL_ACTOR_LATER;
+		break;
+	case SCRIBBLE:
+		scribble();
+		break;
+	case FORK:
+		finding.child = fork();
+		if (finding.child == 0)
+			_exit((int)sleep(200));
+		break;
 	case ECHO:
 		return echo(mail);
 	case LEAVE:
@@ -169,6 +251,8 @@ static int serve(struct petal_actor *actor, void *state,
 	}
 	finding.frames = clerk->frames;
 	finding.damaged = clerk->damaged;
+	finding.passed = clerk->passed;
+	finding.lent = loans().lent;
 	return outcome_of(petal_sched_answer(sched, mail->from, mail->request,
 					     mail->type, &finding,
 					     sizeof(finding)));
@@ -192,6 +276,9 @@ static void settle(const char *name, const char *subfolder)
 	if (subfolder) {
 		snprintf(path, sizeof(path), "%s/%s", folder, subfolder);
 		assert_ok(petal_sched_loan_memory(sched, &setup));
+	} else if (memory.folder != NULL) {
+		assert_ok(petal_sched_loan_memory(sched, &memory));
+		assert_int_equal(loans().memory.pages, pages);
 	}
 	assert_ok(petal_sched_name(sched, spawn_clerk(), "clerk"));
 }
@@ -251,14 +338,20 @@ static struct petal_address find(const char *name)
 	return found;
 }
 
-static struct finding ask(struct petal_address to, uint32_t type)
+static struct finding ask_with(struct petal_address to, uint32_t type,
+			       uint8_t seed)
 {
 	struct finding finding;
 	struct petal_sched_reply reply = { &finding, sizeof(finding), 0, 0 };
 
-	assert_ok(petal_sched_call(sched, to, type, NULL, 0,
+	assert_ok(petal_sched_call(sched, to, type, &seed, 1,
 				   petal_clock_now_ns() + LONG_NS, &reply));
 	return finding;
+}
+
+static struct finding ask(struct petal_address to, uint32_t type)
+{
+	return ask_with(to, type, 0);
 }
 
 static struct petal_loan *call(struct petal_address to, uint32_t type,
@@ -314,7 +407,7 @@ static uint64_t offset_of(const struct petal_loan *loan)
 
 static void send__one_buffer_reaches_many_in_place(void **state)
 {
-	struct petal_address clerks[3];
+	struct petal_address keepers[3];
 	struct petal_loan *loan;
 	uint64_t offset;
 
@@ -324,21 +417,21 @@ static void send__one_buffer_reaches_many_in_place(void **state)
 	loan = filled(MIB, 1);
 	offset = offset_of(loan);
 	for (unsigned i = 0; i < 3; i++) {
-		clerks[i] = spawn_clerk();
-		assert_ok(petal_sched_send_loan(sched, clerks[i], KEEP, loan,
+		keepers[i] = spawn_clerk();
+		assert_ok(petal_sched_send_loan(sched, keepers[i], KEEP, loan,
 						MIB >> i));
 	}
-	assert_outcome(petal_sched_send_loan(sched, clerks[0], KEEP, loan,
+	assert_outcome(petal_sched_send_loan(sched, keepers[0], KEEP, loan,
 					     MIB + 1),
 		       -EMSGSIZE);
 	assert_ok(petal_sched_release(sched, loan));
 	for (unsigned i = 0; i < 3; i++) {
-		struct finding kept = ask(clerks[i], LOOK_KEPT);
+		struct finding kept = ask(keepers[i], LOOK_KEPT);
 
 		assert_int_equal(kept.offset, offset);
 		assert_int_equal(kept.length, MIB >> i);
 		assert_int_equal(loans().lent, 1);
-		ask(clerks[i], DROP);
+		ask(keepers[i], DROP);
 	}
 	assert_int_equal(loans().lent, 0);
 	assert_outcome(petal_sched_loan(sched, PETAL_LOAN_LENGTH_MAX + 1,
@@ -664,6 +757,337 @@ static void kill__at_random_times_loses_no_buffer(void **state)
 	petal_sched_close(sched);
 }
 
+/* The lender, the forwarder and the keeper of a buffer. */
+enum { FIRST, SECOND, THIRD, ROLES };
+
+static const char *const names[ROLES] = { "first", "second", "third" };
+static pid_t chain[ROLES];
+static struct petal_address clerks[ROLES];
+
+static void enlist(unsigned role, pid_t process)
+{
+	char name[32];
+
+	chain[role] = process;
+	snprintf(name, sizeof(name), "clerk@%s", names[role]);
+	clerks[role] = find(name);
+}
+
+static void begin_chain(void)
+{
+	pid_t processes[ROLES];
+
+	for (unsigned i = 0; i < ROLES; i++)
+		processes[i] = begin(names[i]);
+	settle("observer", NULL);
+	for (unsigned i = 0; i < ROLES; i++)
+		enlist(i, processes[i]);
+}
+
+static void replace(unsigned role, pid_t spare)
+{
+	end(chain[role]);
+	await(petal_sched_distance(sched, clerks[role]) < 0);
+	enlist(role, wake(spare));
+}
+
+static void end_chain(void)
+{
+	for (unsigned i = 0; i < ROLES; i++)
+		end(chain[i]);
+	petal_sched_close(sched);
+}
+
+static bool has_kept(unsigned role, uint8_t seed)
+{
+	struct finding kept = ask(clerks[role], LOOK_KEPT);
+
+	assert_true(kept.length == 0 || kept.is_whole);
+	return kept.seed == seed;
+}
+
+/* The first messages to a new process may be lost. */
+static void await_chain(uint8_t seed)
+{
+	await((ask_with(clerks[FIRST], LEND, seed), has_kept(THIRD, seed)));
+	ask_with(clerks[FIRST], LEND, seed + 1);
+	await(has_kept(THIRD, seed + 1));
+}
+
+/* The buffer waits in the ring of the suspended process; ROLES: it has reached its keeper. */
+static void kill_at(unsigned victim, unsigned suspended, pid_t spare,
+		    uint8_t seed)
+{
+	uint32_t passed = ask(clerks[SECOND], SUM).passed;
+
+	if (suspended != ROLES)
+		suspend(chain[suspended]);
+	ask_with(clerks[FIRST], LEND, seed);
+	if (suspended == THIRD)
+		await(ask(clerks[SECOND], SUM).passed > passed);
+	if (suspended == ROLES)
+		await(has_kept(THIRD, seed));
+	replace(victim, spare);
+	for (unsigned i = 0; i < ROLES; i++)
+		if (i != suspended || i == victim)
+			ask(clerks[i], SCRIBBLE);
+	if (suspended != ROLES)
+		wake(chain[suspended]);
+	if (victim != THIRD && victim != suspended)
+		await(has_kept(THIRD, seed));
+	/* A new keeper may still get the buffer. */
+	await((ask(clerks[THIRD], DROP), ask(clerks[FIRST], SUM).lent == 0));
+}
+
+static void kill__of_each_holder_at_each_step_spares_the_others(void **state)
+{
+	pid_t spares[3 * ROLES];
+
+	(void)state;
+	for (unsigned i = 0; i < 3 * ROLES; i++)
+		spares[i] = prepare(names[i % ROLES], NULL, NULL);
+	begin_chain();
+	for (uint8_t i = 0; i < 3 * ROLES; i++) {
+		await_chain(3 * i + 1);
+		kill_at(i % ROLES, SECOND + i / ROLES, spares[i], 3 * i + 3);
+	}
+	end_chain();
+}
+
+/* The new process has taken over the arena in which the buffer lies, and has lent nothing yet. */
+static void restart__the_lenders_successor_gets_its_buffer(void **state)
+{
+	pid_t spare = prepare("first", NULL, NULL);
+
+	(void)state;
+	begin_chain();
+	await_chain(1);
+	replace(FIRST, spare);
+	ask(clerks[THIRD], HAND_BACK);
+	await(has_kept(FIRST, 2));
+	ask(clerks[THIRD], DROP);
+	ask(clerks[FIRST], SCRIBBLE);
+	assert_true(has_kept(FIRST, 2));
+	end_chain();
+}
+
+static void fork__a_child_keeps_no_buffer_of_its_dead_parent(void **state)
+{
+	pid_t spare = prepare("fourth", NULL, NULL), child;
+
+	(void)state;
+	begin_chain();
+	await_chain(1);
+	child = ask(clerks[THIRD], FORK).child;
+	assert_true(child > 0);
+	assert_true(has_kept(THIRD, 2));
+	suspend(chain[THIRD]);
+	ask_with(clerks[FIRST], LEND, 3);
+	end(chain[THIRD]);
+	chain[THIRD] = spare;
+	await(ask(clerks[FIRST], SUM).lent == 0);
+	kill(child, SIGKILL);
+	end_chain();
+}
+
+/* ---- other memory ---- */
+
+static uint64_t used_bytes(void)
+{
+	struct statfs system;
+
+	if (pages == PETAL_CHANNEL_PAGES_DEVICE)
+		return 0;
+	assert_ok(statfs(folder, &system));
+	return (system.f_blocks - system.f_bfree) * (uint64_t)system.f_bsize;
+}
+
+/* The file system has 160 MiB, and an arena on a device has 64. */
+static void full__memory_refuses_loans_and_still_takes_messages(void **state)
+{
+	pid_t second = begin("second"), third = prepare("third", "other", NULL);
+	struct petal_loan *all[CHANNEL_BUDGET_BUFFERS], *answer;
+	struct petal_address stranger;
+	unsigned count = 0;
+	int err;
+
+	(void)state;
+	settle("first", NULL);
+	wake(third);
+	stranger = find("clerk@third");
+	all[count++] = filled(MIB, 1);
+	/* No wait can help this loan, and it must not hold up smaller ones. */
+	assert_outcome(petal_sched_loan(sched, 200 * MIB, &answer),
+		       pages == PETAL_CHANNEL_PAGES_DEVICE ? -EMSGSIZE
+		       : pages == PETAL_CHANNEL_PAGES_RESERVED
+			       ? -PETAL_EHUGEPAGES
+			       : -ENOSPC);
+	while ((err = petal_sched_loan(sched, MIB, &all[count])) == 0)
+		fill(petal_loan_bytes(all[count++]), MIB, 1);
+	assert_outcome(err, -EAGAIN);
+	assert_in_range(count, 60, 160);
+	assert_true(show(find("clerk@second"), all[count - 1], MIB).is_whole);
+	answer = call(stranger, ECHO, all[0], MIB);
+	assert_true(is_filled(petal_loan_bytes(answer), MIB));
+	assert_ok(petal_sched_release(sched, all[1]));
+	filled(MIB, 2);
+	end(second);
+	end(third);
+	petal_sched_close(sched);
+}
+
+static void lend_much(void)
+{
+	give(find("clerk@first"), FRAME, filled(MIB, 1));
+	filled(50 * MIB, 1);
+	raise(SIGSTOP);
+}
+
+static void kill__of_a_lender_gives_its_memory_back(void **state)
+{
+	pid_t second = prepare("second", NULL, lend_much);
+
+	(void)state;
+	settle("first", NULL);
+	assert_int_equal(waitpid(wake(second), NULL, WUNTRACED), second);
+	assert_true(pages == PETAL_CHANNEL_PAGES_DEVICE ||
+		    used_bytes() > 50 * MIB);
+	end(second);
+	await(used_bytes() < 30 * MIB);
+	await(ask(find("clerk"), LOOK_KEPT).length == MIB);
+	assert_true(ask(find("clerk"), LOOK_KEPT).is_whole);
+	petal_sched_close(sched);
+}
+
+static void large__passes_three_processes_and_is_copied(void **state)
+{
+	pid_t second = begin("second"), third = begin("third");
+	pid_t fourth = wake(prepare("fourth", "other", NULL));
+	struct petal_loan *loan, *other, *answer;
+	struct finding finding;
+
+	(void)state;
+	settle("first", NULL);
+	find("clerk@third");
+	loan = filled(PETAL_LOAN_LENGTH_MAX, 1);
+	assert_ok(petal_sched_loan(sched, PETAL_LOAN_LENGTH_MAX, &other));
+	assert_outcome(petal_sched_loan(sched, 1, &answer), -EAGAIN);
+	answer = call(find("clerk@fourth"), ECHO, loan, PETAL_LOAN_LENGTH_MAX);
+	assert_int_equal(petal_loan_length(answer), PETAL_LOAN_LENGTH_MAX);
+	assert_ok(memcmp(petal_loan_bytes(answer), petal_loan_bytes(loan),
+			 PETAL_LOAN_LENGTH_MAX));
+	give(find("clerk@second"), PASS, loan);
+	await((finding = ask(find("clerk@third"), LOOK_KEPT)).length > 0);
+	assert_int_equal(finding.length, PETAL_LOAN_LENGTH_MAX);
+	assert_true(finding.is_whole);
+	assert_int_equal(loans().shared, 1);
+	end(second);
+	end(third);
+	end(fourth);
+	await(loans().lent == 1);
+	petal_sched_close(sched);
+}
+
+static bool has_huge_pages(void)
+{
+	FILE *file = fopen(
+		"/sys/kernel/mm/hugepages/hugepages-2048kB/free_hugepages",
+		"re");
+	unsigned count = 0;
+	bool has = file && fscanf(file, "%u", &count) == 1 && count >= 80;
+
+	if (file)
+		fclose(file);
+	return has;
+}
+
+static const char *mount_folder(const char *kind, const char *options)
+{
+	return unshare(CLONE_NEWNS) != 0 ||
+			       mount("none", "/", NULL, MS_REC | MS_PRIVATE,
+				     NULL) != 0 ||
+			       mount(kind, folder, kind, 0, options) != 0
+		       ? "the right to mount a file system"
+		       : NULL;
+}
+
+static const char *choose_device(void)
+{
+	static char path[256];
+	int fd;
+
+	pages = PETAL_CHANNEL_PAGES_DEVICE;
+	memory.device = getenv("PETAL_TEST_DAX");
+	if (memory.device != NULL)
+		return NULL;
+	snprintf(path, sizeof(path), "%s/device", directory);
+	memory.device = path;
+	fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	return fd < 0 || ftruncate(fd, (off_t)500 * MIB) != 0 || close(fd) != 0
+		       ? "a file for the device"
+		       : NULL;
+}
+
+/* Return: what the machine lacks, or NULL. */
+static const char *choose_memory(const char *kind)
+{
+	uint64_t slow;
+
+	memory.folder = folder;
+	if (strcmp(kind, "dax") == 0)
+		return choose_device();
+	if (strcmp(kind, "large") == 0)
+		return petal_segment_room(UINT64_C(6) << 30) < 0
+			       ? "6 GiB of free memory"
+			       : mount_folder("tmpfs", "mode=700,size=6G");
+	if (strcmp(kind, "hugetlbfs") == 0) {
+		pages = PETAL_CHANNEL_PAGES_RESERVED;
+		return has_huge_pages()
+			       ? mount_folder("hugetlbfs",
+					      "mode=700,pagesize=2M,size=160M")
+			       : "80 free huge pages";
+	}
+	if (petal_numa_slow(&slow) == 0)
+		memory.flags = PETAL_CHANNEL_SLOW_TIER;
+	else if (petal_numa_nodes(&slow) == 0 && slow & 1)
+		memory.nodes = 1;
+	else
+		return "NUMA nodes";
+	return mount_folder("tmpfs", "mode=700,size=160M");
+}
+
+static int run_in(const char *kind)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			call__is_read_in_place_and_comes_back_in_place),
+		cmocka_unit_test(
+			close__of_the_lender_leaves_a_message_in_flight),
+		cmocka_unit_test(
+			kill__of_each_holder_at_each_step_spares_the_others),
+		cmocka_unit_test(
+			restart__the_lenders_successor_gets_its_buffer),
+		cmocka_unit_test(
+			full__memory_refuses_loans_and_still_takes_messages),
+		cmocka_unit_test(kill__of_a_lender_gives_its_memory_back),
+	};
+	const struct CMUnitTest large[] = {
+		cmocka_unit_test(large__passes_three_processes_and_is_copied),
+	};
+	const char *lacks = choose_memory(kind);
+	int failures;
+
+	if (lacks != NULL) {
+		printf("sched_loan: this machine lacks %s\n", lacks);
+		return 77;
+	}
+	failures = strcmp(kind, "large") == 0
+			   ? cmocka_run_group_tests(large, NULL, NULL)
+			   : cmocka_run_group_tests(tests, NULL, NULL);
+	umount2(folder, MNT_DETACH);
+	return failures;
+}
+
 /* ---- hostile records ---- */
 
 static uint64_t odd_word(uint64_t *seed)
@@ -738,7 +1162,7 @@ static void strange_records__are_dropped_and_counted(void **state)
 	petal_sched_close(sched);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(send__one_buffer_reaches_many_in_place),
@@ -759,6 +1183,12 @@ int main(void)
 			call__to_a_suspended_process_keeps_its_deadline),
 		cmocka_unit_test(close__sends_the_rest_of_a_copy),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
+		cmocka_unit_test(
+			kill__of_each_holder_at_each_step_spares_the_others),
+		cmocka_unit_test(
+			restart__the_lenders_successor_gets_its_buffer),
+		cmocka_unit_test(
+			fork__a_child_keeps_no_buffer_of_its_dead_parent),
 		cmocka_unit_test(strange_records__are_dropped_and_counted),
 	};
 	int failures;
@@ -766,7 +1196,8 @@ int main(void)
 	directory = petal_test_tmpdir();
 	folder = petal_test_tmpdir();
 	setenv("PETAL_CHANNEL_DIR", folder, 1);
-	failures = cmocka_run_group_tests(tests, NULL, NULL);
+	failures = argc > 1 ? run_in(argv[1])
+			    : cmocka_run_group_tests(tests, NULL, NULL);
 	petal_test_tmpdir_remove(folder);
 	petal_test_tmpdir_remove(directory);
 	return failures;
