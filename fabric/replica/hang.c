@@ -160,14 +160,6 @@ bool daemon_hang_step(struct replica *d)
 	return has_changed;
 }
 
-uint32_t daemon_hang_yield_bytes(const struct replica *d)
-{
-	return d->now_ns < d->hang.awaited_ns
-		       ? (uint32_t)d->hang.piece_bytes &
-				 ~(PETAL_JOURNAL_BLOCK_BYTES - 1u)
-		       : 0;
-}
-
 uint64_t daemon_hang_next_ns(const struct replica *d)
 {
 	const struct daemon_hang *h = &d->hang;

@@ -46,7 +46,12 @@ struct daemon_hang {
 bool daemon_hang_step(struct replica *d);
 
 /* The length of the pieces of a pack, or 0 if no ring waits for the disk. */
-uint32_t daemon_hang_yield_bytes(const struct replica *d);
+static inline uint32_t daemon_hang_yield_bytes(const struct daemon_hang *h,
+					       uint64_t now_ns)
+{
+	return now_ns < h->awaited_ns ? (uint32_t)h->piece_bytes / 4096 * 4096
+				      : 0;
+}
 
 /* When the disk counts as hung, unless a write ends; or PETAL_CLOCK_NEVER. */
 uint64_t daemon_hang_next_ns(const struct replica *d);

@@ -75,7 +75,8 @@ bool daemon_pack_run(struct replica *d, const struct daemon_task *task)
 	struct daemon_task *copy = enlist(d, &d->packs.running, task);
 
 	if (copy != NULL) {
-		copy->job.yield_bytes = daemon_hang_yield_bytes(d);
+		copy->job.yield_bytes =
+			daemon_hang_yield_bytes(&d->hang, d->now_ns);
 		d->world.packs.begin(d, &copy->job);
 		return true;
 	}
