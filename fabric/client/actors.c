@@ -247,7 +247,8 @@ static int number_of(const struct cluster *cluster, const char *name,
 	int number = 0;
 
 	for (unsigned i = 0; number == 0 && i < cluster->queue_count; i++) {
-		if (strcmp(cluster->queues[i].name, name) == 0)
+		if (cluster->queues[i].name[0] == name[0] &&
+		    strcmp(cluster->queues[i].name, name) == 0)
 			number = cluster->queues[i].has_state == has_state
 					 ? (int)i + 1
 					 : -1;
@@ -257,6 +258,18 @@ static int number_of(const struct cluster *cluster, const char *name,
 		ret_lacked->has_state = has_state;
 	}
 	return number;
+}
+
+/* A take with the queue's own lease time needs no extension of each message. */
+static uint64_t time_of(const struct cluster *cluster,
+			const struct store_call *call, int number)
+{
+	const struct client_ring *ring = client_ring(cluster->client);
+
+	return call->verb == STORE_TAKE && number > 0 && ring != NULL &&
+			       ring->lease_ns[number - 1] == call->for_ns
+		       ? 0
+		       : call->for_ns;
 }
 
 /* Returns as number_of(), for all queues of the call. */
@@ -294,7 +307,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		.queue = call->queue == NULL ? 0 : (uint32_t)number,
 		.most = call->verb == STORE_READ ? 0 : call->most,
 		.reason = call->reason,
-		.for_ns = call->for_ns,
+		.for_ns = time_of(cluster, call, number),
 		.until = call->verb == STORE_AWAIT  ? PETAL_STATE_EXISTS
 			 : call->verb == STORE_TAKE ? CLIENT_NO_NOTE
 			 : call->verb == STORE_FATE ? PETAL_FATE_DONE

@@ -373,9 +373,9 @@ static bool goes_alone(struct petal_client_call *call)
 }
 
 static bool fits(const struct opening *opening, const struct pack *pack,
-		 struct petal_client_call *call)
+		 struct petal_client_call *call, uint64_t call_bytes)
 {
-	uint64_t bytes = pack->bytes + bytes_of(call);
+	uint64_t bytes = pack->bytes + call_bytes;
 
 	return opening_is_named(opening, call) ==
 		       (pack->trailer.head.count > 0) &&
@@ -405,7 +405,7 @@ static void add_name(struct pack *pack, struct petal_client_call *call)
 
 /* Returns 0, -EMSGSIZE, -EDQUOT, or an error of opening_lease(). */
 static int add(struct opening *opening, struct pack *pack,
-	       struct petal_client_call *call)
+	       struct petal_client_call *call, uint64_t call_bytes)
 {
 	if (opening_record(call)->is_refused &&
 	    petal_clock_now_ns() < opening_record(call)->retry_ns)
@@ -431,7 +431,7 @@ static int add(struct opening *opening, struct pack *pack,
 	for (unsigned i = 0; i < call->output_count; i++)
 		pack->outputs[pack->output_count++] =
 			client_output(opening->backend.client, call, i);
-	pack->bytes += bytes_of(call);
+	pack->bytes += call_bytes;
 	pack->call_count++;
 	if (opening_is_named(opening, call))
 		add_name(pack, call);
@@ -454,13 +454,15 @@ static void gather(struct opening *opening, struct client_list *list,
 	pack->level = PETAL_LEVEL_LOCAL;
 	while (link != list && pack->call_count < most) {
 		struct petal_client_call *call = client_call_of(link);
+		uint64_t bytes = bytes_of(call);
 		int err;
 
 		link = link->next;
-		if (pack->call_count > 0 && !fits(opening, pack, call))
+		if (pack->call_count > 0 && !fits(opening, pack, call, bytes))
 			return;
-		err = is_behind(opening, call) ? -EAGAIN
-					       : add(opening, pack, call);
+		err = is_behind(opening, call)
+			      ? -EAGAIN
+			      : add(opening, pack, call, bytes);
 		if (err == -EAGAIN)
 			hold(opening, call);
 		else if (err == -EMSGSIZE)

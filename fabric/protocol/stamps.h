@@ -90,6 +90,9 @@ static inline bool petal_stamps_find(const struct petal_stamps_range *ranges,
 {
 	uint32_t from = 0, to = count;
 
+	/* Most tables have only a few ranges. */
+	if (count > 3 && petal_load(&ranges[3].lsn, PETAL_RELAXED) - 1 >= lsn)
+		to = 3;
 	while (from < to) {
 		uint32_t middle = from + (to - from) / 2;
 

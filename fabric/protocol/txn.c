@@ -16,7 +16,7 @@ static uint64_t padded(uint32_t length)
 }
 
 /* A state has only its key. With a delay, it gets terms, and the primary refuses it. */
-static uint32_t bits_of(const struct petal_output *output)
+static inline uint32_t bits_of(const struct petal_output *output)
 {
 	const uint32_t state = output->queue & STATE_BITS;
 	const bool has_terms = state != 0 ? output->after_ns != 0
