@@ -12,8 +12,8 @@
  * - The registry does not answer. The change is tried again.
  * - Too few members have a log that counts. The heir waits for more, and petal
  *   rings shows its role.
- * - The heir cannot open the ring, or the primary is halted, while its heartbeats go on. No backup
- *   misses it, so it gives the ring up itself.
+ * - The heir cannot open the ring, while its heartbeats go on. No backup misses it, so it gives the
+ *   ring up itself.
  * - Another member was faster. Its epoch is higher, and this node hears of it.
  */
 #include "fabric/replica/failover.h"
@@ -51,8 +51,6 @@
 #define RETRY_NS PETAL_S(1) /* for an heir without memory for the ring */
 #define RESIGN_FAILURES 2u  /* of such tries */
 #define ABSTAIN_NS PETAL_S(2)
-#define HALTED_NS \
-	PETAL_S(1) /* a halted primary waits so long for a backup to take over */
 #define OWN_NS PETAL_S(1) /* an heir waits so long for its own promise */
 /* The members get so long to recover a ring without its former member. */
 #define FORMER_NS (PETAL_FAILOVER_COLD_NS + PETAL_S(1))
@@ -970,12 +968,10 @@ static bool may_follow_itself(const struct daemon_ring *ring)
 /*
  * The memory of this primary makes no sense, because a process has overwritten
  * it. The backups have only records that were checked before they were sent. So
- * the backup with the most records becomes the primary.
- *
- * No backup can catch up with a halted primary, and no epoch opens there. So if none can take over,
- * this node becomes an heir without a log, which finds the best log as after any failure.
+ * the backup with the most records becomes the primary. If none can take over, recover.c does
+ * what a restart would do.
  */
-static void hand_over(struct replica *d, struct daemon_ring *ring)
+static void hand_over(struct daemon_ring *ring)
 {
 	const struct petal_primary_member *members = ring->primary.members;
 	int best = -1;
@@ -988,14 +984,8 @@ static void hand_over(struct replica *d, struct daemon_ring *ring)
 		    members[i].memory_pos > members[best].memory_pos)
 			best = i;
 	}
-	if (ring->halted_ns == 0)
-		ring->halted_ns = d->now_ns;
-	if (ring->swapping)
-		return;
-	if (best >= 0 && !ring->config.recovering)
+	if (best >= 0 && !ring->config.recovering && !ring->swapping)
 		propose_epoch(ring, ring->config.members[best]);
-	else if (d->now_ns >= ring->halted_ns + HALTED_NS)
-		propose_epoch(ring, d->config.self);
 }
 
 /*
@@ -1087,7 +1077,7 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 	if (ring->primary.deposed)
 		return;
 	if (ring->primary.halted) {
-		hand_over(d, ring);
+		hand_over(ring);
 		return;
 	}
 	if (!ring->swapping && may_admit_disks(ring))

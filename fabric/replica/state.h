@@ -410,7 +410,6 @@ struct daemon_ring {
 	unsigned inherit_failures;
 	unsigned offers; /* a bit for each backup that has offered its memory to this heir */
 	uint64_t abstain_ns; /* until then, this log answers no other heir: see resign() */
-	uint64_t halted_ns; /* since when this primary is halted; 0: it is not */
 	/* Records that may be lost with the heir's log: petal_failover_lost(). */
 	uint64_t lost;
 	bool has_all;   /* its epoch began with every acknowledged record */
