@@ -57,14 +57,14 @@
  *    doze.c       members agree that they need not watch the memory of an idle ring
  *    memos.c      clocks and random numbers for the protocol
  *    spill.c      the switch that lets backlogs spill to disk
+ *    promise.c    epochs that this node has promised not to go below
+ *    hang.c       treats a disk without progress as failed, until it is back
  *    pack_wire.c  gets packs from other nodes; pack_job.h has the jobs for the disk
  *    packs.c      keeps the pack files equal to the primaries' lists
  *
- *    promise.c    epochs that this node has promised not to go below
  *    had.c        how far the memory of each ring had come before the last end
  *    rests.c      where the logs ended of which the journal has no batch any more
  *    space.c      shares the journal's space among the rings
- *    hang.c       treats a disk without progress as failed, until it is back
  *    pages.c      keeps the pages of sparse rings within ring_memory
  *    quota.c      tells primaries how much new work the journal takes
  *    disks.c      the log of each ring in the journal
