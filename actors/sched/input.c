@@ -24,7 +24,8 @@
 
 #define REQUESTS_MAX 1024u
 #define STEP_MESSAGES 64u
-#define TICK_NS PETAL_MS(1) /* between two looks for a successor */
+/* Between two looks for a successor, and before the second look for room. */
+#define TICK_NS PETAL_MS(1)
 
 /* Only a STEP may wait for room, because handling it twice does no harm. */
 enum { CHORE, STEP, READY, TICK };
@@ -360,7 +361,8 @@ static bool await_room(struct sched_input *input, bool is_thorough)
 {
 	bool has_left;
 
-	channel_server_want_room(input->channel, true);
+	if (channel_server_want_room(input->channel, true))
+		await_tick(input);
 	if (!input->is_armed)
 		channel_server_arm(input->channel);
 	has_left = unpark(sched_thread, input, is_thorough);

@@ -53,7 +53,6 @@ static void buffer_free(struct petal_channel *channel, uint32_t index)
 			  CHANNEL_SEATS;
 
 	petal_store(&slot->deadline_ns, CHANNEL_UNWANTED, PETAL_RELEASE(DRAIN));
-	petal_compiler_fence(PETAL_SEQ_CST(POLL));
 	if (channel_set_has(&channel_shared(channel)->made[CHANNEL_READERS],
 			    server) &&
 	    petal_load(&channel_seat(channel, CHANNEL_READERS, server)->full_ns,

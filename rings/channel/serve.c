@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "rings/channel/serve.h"
-#include "shm/barrier.h"
 
 #define IS_ANSWERED UINT64_C(1)
 
@@ -89,21 +88,16 @@ static int buffer_claim(struct petal_channel *channel, uint32_t length)
 	return err == -EAGAIN ? -ENOBUFS : err;
 }
 
-void channel_server_want_room(struct petal_channel *channel, bool wants)
+bool channel_server_want_room(struct petal_channel *channel, bool wants)
 {
 	struct petal_u64 *word = &channel->seat->full_ns;
 
-	if (!wants) {
-		petal_store(word, 0, PETAL_RELAXED);
-		return;
-	}
-	if (!petal_load(word, PETAL_RELAXED)) {
-		petal_store(word,
-			    channel_coarse_ns() - channel->clock_offset_ns,
-			    PETAL_RELAXED);
-		/* Callers free a buffer and then read this word, without a fence. */
-		petal_barrier_heavy();
-	}
+	if (wants == (petal_load(word, PETAL_RELAXED) != 0))
+		return false;
+	petal_store(word,
+		    wants ? channel_coarse_ns() - channel->clock_offset_ns : 0,
+		    PETAL_RELAXED);
+	return true;
 }
 
 void channel_server_arm(struct petal_channel *channel)

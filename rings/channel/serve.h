@@ -9,8 +9,11 @@
  * descriptor also becomes readable when a caller frees an answer. Try the answer again after this
  * call, and after each petal_channel_next() that has returned -ETIMEDOUT. Dead callers and those of
  * release 0.3.0 wake nobody, so also try twice a second.
+ *
+ * Return: whether the wish has changed. Callers read it without a fence, so one may miss a new
+ * wish. The server should therefore try once more a moment later.
  */
-void channel_server_want_room(struct petal_channel *channel, bool wants);
+bool channel_server_want_room(struct petal_channel *channel, bool wants);
 
 /* Prepares the descriptor as -ETIMEDOUT does, for a server that takes no request at the moment. */
 void channel_server_arm(struct petal_channel *channel);

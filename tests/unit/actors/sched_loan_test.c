@@ -847,7 +847,7 @@ static void kill__of_each_holder_at_each_step_spares_the_others(void **state)
 	for (unsigned i = 0; i < 3 * ROLES; i++)
 		spares[i] = prepare(names[i % ROLES], NULL, NULL);
 	begin_chain();
-	for (uint8_t i = 0; i < 3 * ROLES; i++) {
+	for (unsigned i = 0; i < 3 * ROLES; i++) {
 		await_chain(3 * i + 1);
 		kill_at(i % ROLES, SECOND + i / ROLES, spares[i], 3 * i + 3);
 	}
