@@ -12,6 +12,7 @@
  *    depth     memory, failover, restart and a new member: see backlog_depth.c
  *    delayed   the same with delayed messages
  *    history   read a history again, beside cat of its files: see backlog_history.c
+ *    retries   a backlog in which each message fails: see backlog_retries.c
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -438,10 +439,11 @@ static int run(struct petal_row_sink *sink, const struct petal_options *options)
 			exit(2);
 	}
 	if (!has_depth && !has_delays && !wants(options, "rates") &&
-	    !wants(options, "beside") && !wants(options, "history")) {
+	    !wants(options, "beside") && !wants(options, "history") &&
+	    !wants(options, "retries")) {
 		fprintf(stderr,
 			"backlog: --case is '%s', "
-			"expected rates, beside, history, depth or delayed\n",
+			"expected rates, beside, history, retries, depth or delayed\n",
 			options->question);
 		exit(2);
 	}
@@ -451,6 +453,8 @@ static int run(struct petal_row_sink *sink, const struct petal_options *options)
 		err = in_nest(measure_beside, sink, options);
 	if (err == 0 && wants(options, "history"))
 		err = backlog_history(sink, options, numbers[FILL_MIB][0]);
+	if (err == 0 && wants(options, "retries"))
+		err = backlog_retries(sink, options, numbers[FILL_MIB][0]);
 	if (err == 0 && (has_depth || has_delays))
 		err = backlog_depths(sink, options, numbers[DEPTH_MIB],
 				     has_depth ? depth_count : 0,
@@ -465,7 +469,8 @@ int main(int argc, char **argv)
 		.quick_rounds = 3,
 		.stores = true,
 		.cases = true,
-		.cases_help = "only rates, beside, history, depth or delayed",
+		.cases_help =
+			"only rates, beside, history, retries, depth or delayed",
 		.extras = extras,
 		.extra_values = given,
 	};

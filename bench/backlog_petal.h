@@ -78,4 +78,8 @@ int backlog_depths(struct petal_row_sink *sink,
 int backlog_history(struct petal_row_sink *sink,
 		    const struct petal_options *options, uint64_t mibs);
 
+/* Measures how fast a backlog of @mibs becomes dead letters, if each try fails. */
+int backlog_retries(struct petal_row_sink *sink,
+		    const struct petal_options *options, uint64_t mibs);
+
 #endif

@@ -27,6 +27,7 @@ for step in fill drain; do
 done
 expect beside spills 'x the p99 alone'
 expect history petal 'x the rate of cat'
+expect retries first-try
 expect load full-ring '; 0 MiB on disk'
 expect load 20MiB '"20480 messages; [12][0-9] MiB on disk'
 expect load delayed '; [1-9] MiB on disk'
