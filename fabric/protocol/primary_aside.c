@@ -2,7 +2,7 @@
 /* Puts messages aside that need no slot yet: see fabric/protocol/aside.h. */
 #include <errno.h>
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/shelves_private.h"
 #include "shm/clock.h"
 
 #define FIRST_PLACES 256u
@@ -11,6 +11,11 @@
  * a result, the next one waits as long.
  */
 #define SOON_NS PETAL_MS(100)
+/*
+ * The same after takers have given back a quarter of the slots, which also ends that wait.
+ * Otherwise a queue whose messages all fail would hand out only one table of them in SOON_NS.
+ */
+#define AT_ONCE_NS PETAL_MS(5)
 
 int primary_make_place(struct petal_aside *aside)
 {
@@ -125,10 +130,16 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	uint64_t end = petal_queue_end(table);
+	uint64_t *released = &p->shelves->queues[i].released;
+	uint64_t until_ns = now_ns + SOON_NS;
 	unsigned count = 0;
 
-	if (now_ns < p->lift_ns[i])
+	if (petal_queue_released(table) - *released > table->slot_count / 4) {
+		*released = petal_queue_released(table);
+		until_ns = now_ns + AT_ONCE_NS;
+	} else if (now_ns < p->lift_ns[i]) {
 		return false;
+	}
 	/*
 	 * A program may watch a message that loses its slot here. Until the
 	 * exact number of messages aside is stored, it has to ask the primary
@@ -138,7 +149,7 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		    primary_count_aside(p, i) + table->slot_count,
 		    PETAL_RELAXED);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++)
-		count += lift(p, i, at, now_ns + SOON_NS);
+		count += lift(p, i, at, until_ns);
 	if (count == 0)
 		p->lift_ns[i] = now_ns + SOON_NS;
 	return count > 0;

@@ -757,7 +757,7 @@ static int carry_for_gain(struct petal_primary *p, uint64_t now_ns)
 
 int primary_carry(struct petal_primary *p, uint64_t now_ns)
 {
-	int moved;
+	int moved = 0;
 
 	note_wanted(p, now_ns);
 	primary_plan_compaction(p, now_ns);
@@ -766,8 +766,12 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 	    p->dispatched_pos < p->carry.end_pos)
 		return 0;
 	p->carry.is_busy = true;
-	moved = p->carry.compaction.end_pos != 0 ? compact(p, now_ns)
-						 : carry_for_gain(p, now_ns);
+	if (primary_spills_oldest(p, now_ns))
+		p->carry.compaction.moved_ns = now_ns;
+	else if (p->carry.compaction.end_pos != 0)
+		moved = compact(p, now_ns);
+	else
+		moved = carry_for_gain(p, now_ns);
 	if (moved != 0)
 		return moved;
 	p->carry.is_busy = false;

@@ -695,6 +695,8 @@ uint64_t primary_shelves_pos(const struct petal_primary *p);
 bool primary_has_shelves(const struct petal_primary *p);
 bool primary_has_ready_packs(const struct petal_primary *p, unsigned i);
 bool primary_may_shelve(const struct petal_primary *p);
+/* Whether a pack will soon free the oldest record, so that nothing needs to be carried. */
+bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns);
 /* Whether a record may have notes, so that it must not become padding for its damage. */
 bool primary_needs_record(const struct petal_primary *p,
 			  const struct petal_mpsc_view *view);

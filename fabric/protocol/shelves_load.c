@@ -17,7 +17,7 @@
 #define FEW_ROWS 16u
 #define DATE_NS PETAL_S(1)
 #define READY_BYTES (512u << 10)
-#define SIDE_BYTES (64u << 10)
+#define SIDE_BYTES (16u << 10)
 /* A record stays below PETAL_LOG_LONG_BYTES, with its memo. */
 #define RECORD_BYTES (56u << 10)
 
@@ -332,6 +332,20 @@ bool shelves_publish_load(struct petal_primary *p,
 	return true;
 }
 
+/* Estimates what a later row has until a time. Most rows of random delays have little that is due. */
+static uint32_t bytes_until(const struct petal_note *note, uint64_t until_ns)
+{
+	double bytes = (double)(note->bytes - note->taken_bytes);
+
+	if (until_ns < note->last_due_ns)
+		bytes *= until_ns <= note->due_ns
+				 ? 0
+				 : (double)(until_ns - note->due_ns) /
+					   (double)(note->last_due_ns -
+						    note->due_ns);
+	return (uint32_t)MIN(bytes + SIDE_BYTES, READY_BYTES);
+}
+
 /* Returns the bytes that it has loaded. */
 static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 			  int64_t credit, uint64_t until_ns)
@@ -343,7 +357,10 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 	const struct petal_pack_head *head = NULL;
 	const struct petal_pack_entry *entry = shelves_entry(
 		p, i, &row->tries, name, row->note.offset,
-		row->note.kind == PETAL_SHELF_READY ? READY_BYTES : SIDE_BYTES,
+		row->note.kind == PETAL_SHELF_READY
+			? READY_BYTES
+			: (uint32_t)MIN(bytes_until(&row->note, until_ns),
+					credit + SIDE_BYTES),
 		&head);
 	struct shelves_load load;
 

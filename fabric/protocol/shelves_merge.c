@@ -9,7 +9,7 @@
  * loaded entries of a behind shelf, which a stuck key would keep on disk for good.
  *
  * The choice is the one that copies the fewest bytes for each row that it frees. So rows of similar
- * size are merged, and a message is copied once more each time that the backlog grows sixteenfold.
+ * size are merged, and a message is copied once more each time that the backlog grows 32-fold.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -77,6 +77,11 @@ bool shelves_is_merging(const struct petal_shelves *s,
 			return true;
 	}
 	return false;
+}
+
+bool shelves_is_building(const struct petal_shelves *s)
+{
+	return s->merge != NULL && s->merge->begun_ns != 0;
 }
 
 void shelves_drop_step(struct petal_shelves *s)
@@ -495,5 +500,5 @@ bool shelves_merge(struct petal_primary *p, uint64_t now_ns)
 	}
 	if (s->merge == NULL && s->merged_pos != s->end_pos)
 		shelves_wake(p, s->merge_ns);
-	return s->merge != NULL && s->merge->begun_ns != 0;
+	return shelves_is_building(s);
 }

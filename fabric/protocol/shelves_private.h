@@ -29,7 +29,7 @@
 #define SHELVES_RETRY_NS PETAL_MS(100)
 #define SHELVES_QUESTIONS 32u
 /* The rows that one merge reads, and the number of its first reader. */
-#define SHELVES_SOURCES 16u
+#define SHELVES_SOURCES 32u
 #define SHELVES_MERGE_READER 64u
 
 /* The tries of a read. They alternate between our disk and the other members. */
@@ -106,6 +106,7 @@ struct shelves_queue {
 	uint32_t load_kind;
 	uint64_t look_ns;      /* the next search for a row to load */
 	uint64_t lifted_bytes; /* in slots, after the last search for retries */
+	uint64_t released; /* the takers' count at the last such search that it has caused */
 	uint64_t crowded_ns; /* until then, retries count as crowding the ring */
 	bool has_due;        /* that search has found one */
 	uint64_t rest_ns[PETAL_SHELF_KINDS]; /* no pack is tried before */
@@ -451,6 +452,8 @@ bool shelves_merge(struct petal_primary *p, uint64_t now_ns);
 /* Whether a row's front must not move at the moment. */
 bool shelves_is_merging(const struct petal_shelves *s,
 			const struct shelves_row *row);
+/* Whether a merge is filling its next pack. */
+bool shelves_is_building(const struct petal_shelves *s);
 /* Lets the fronts move again, because another pack has come first. */
 void shelves_drop_step(struct petal_shelves *s);
 /* Whether a merge extends this row. */

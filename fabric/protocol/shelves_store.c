@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "fabric/protocol/shelves_private.h"
+#include "shm/mix.h"
 
 /* Takers that finish a full ring within this time only slow their producers down. */
 #define SPILL_NS PETAL_MS(100)
@@ -238,6 +239,8 @@ void shelves_end(struct petal_primary *p, bool is_first)
 		member->needs = p->shelves->serial + 1;
 	}
 	p->shelves->is_full &= p->shelves->unfinished.uses_reserve;
+	/* Other messages are the oldest ones now. */
+	p->carry.look_ns = 0;
 	end_pack(p);
 }
 
@@ -341,6 +344,10 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 		extend_key(shelves_key_of(tail), pack, *first);
 		*keys++ = shelves_key_of(tail)->note;
 	}
+	/* Takers that were fast may have left, and their messages in slots need to be carried. */
+	if (pack->kind == PETAL_SHELF_READY)
+		p->carry.flow[pack->queue - 1] =
+			p->carry.done[pack->queue - 1] = 0;
 	shelves_set(p, note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	return true;
@@ -571,15 +578,41 @@ static uint8_t *write_entry(const struct petal_primary *p,
 	return end;
 }
 
+/* The records of a pack whose checksums are good. Its messages may come from them in any order. */
+struct checked {
+	uint64_t mask;
+	uint64_t positions[]; /* a hash table; UINT64_MAX: free */
+};
+
+static struct checked *open_checked(uint64_t count)
+{
+	uint64_t size = UINT64_C(2) << (64 - __builtin_clzll(count));
+	struct checked *set = malloc(sizeof(*set) + size * sizeof(uint64_t));
+
+	if (set == NULL)
+		return NULL;
+	set->mask = size - 1;
+	memset(set->positions, 0xff, size * sizeof(uint64_t));
+	return set;
+}
+
+static uint64_t *find_checked(struct checked *set, uint64_t pos)
+{
+	uint64_t at = petal_mix(pos) & set->mask;
+
+	while (set->positions[at] != pos && set->positions[at] != UINT64_MAX)
+		at = (at + 1) & set->mask;
+	return &set->positions[at];
+}
+
 /* Returns the end of the entries; NULL: a record is damaged in this memory. */
 static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
-			   uint8_t *to)
+			   struct checked *checked, uint8_t *to)
 {
 	const struct petal_aside *aside = &p->aside[tail->queue];
 	uint32_t tag = tail->kind == PETAL_SHELF_BEHIND
 			       ? shelves_key_of(tail)->note.tag
 			       : 0;
-	uint64_t whole_pos = UINT64_MAX;
 	uint32_t at = tail->first;
 
 	for (uint32_t n = 0; n < tail->packed; n++) {
@@ -587,12 +620,37 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 			petal_holds_at(&aside->holds, at - 1);
 
 		if (!primary_is_whole(p, &aside->messages[at - 1].item,
-				      hold->pos, &whole_pos))
+				      hold->pos,
+				      find_checked(checked, hold->pos)))
 			return NULL;
 		to = write_entry(p, &aside->messages[at - 1], tag, to);
 		at = hold->behind;
 	}
 	return to;
+}
+
+/* Copies the measured messages of @only, or else of all tails of a shelf. Returns NULL, or a pack. */
+static struct petal_pack *build(struct petal_primary *p,
+				const struct petal_note *note,
+				struct shelf *only)
+{
+	struct petal_pack *pack = petal_pack_open(0, (uint32_t)note->bytes);
+	struct checked *checked = open_checked(note->count);
+	struct shelf *tail = only != NULL ? only : shelves_tail(p, note, NULL);
+	uint8_t *to = pack == NULL || checked == NULL
+			      ? NULL
+			      : pack->bytes + sizeof(struct petal_pack_head);
+
+	while (to != NULL && tail != NULL) {
+		to = write_tail(p, tail, checked, to);
+		p->damaged |= to == NULL;
+		tail = shelves_tail(p, note, tail);
+	}
+	free(checked);
+	if (to != NULL)
+		return pack;
+	petal_pack_close(pack);
+	return NULL;
 }
 
 void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
@@ -654,7 +712,6 @@ static bool begin(struct petal_primary *p, struct petal_note note)
 	const struct shelves_row *row;
 	struct shelf *tail = NULL;
 	struct petal_pack *pack;
-	uint8_t *to;
 
 	while ((tail = shelves_tail(p, &note, tail)) != NULL)
 		measure(p, tail, &note);
@@ -662,17 +719,9 @@ static bool begin(struct petal_primary *p, struct petal_note note)
 	if (note.count == 0 || (row == NULL && !has_free_row(p, note.kind)) ||
 	    !has_room_for_stamps(p))
 		return false;
-	pack = petal_pack_open(0, (uint32_t)note.bytes);
+	pack = build(p, &note, NULL);
 	if (pack == NULL)
 		return false;
-	to = pack->bytes + sizeof(struct petal_pack_head);
-	while (to != NULL && (tail = shelves_tail(p, &note, tail)) != NULL)
-		to = write_tail(p, tail, to);
-	if (to == NULL) {
-		p->damaged = true;
-		petal_pack_close(pack);
-		return false;
-	}
 	shelves_offer(p, row, note, pack);
 	return true;
 }
@@ -708,13 +757,9 @@ static void begin_next(struct petal_primary *p)
 					    rest.first - 1)
 				     ->behind;
 	measure(p, &rest, &note);
-	pack = note.count > 0 && has_room_for_stamps(p)
-		       ? petal_pack_open(0, (uint32_t)note.bytes)
-		       : NULL;
-	if (pack == NULL ||
-	    write_tail(p, &rest,
-		       pack->bytes + sizeof(struct petal_pack_head)) == NULL) {
-		petal_pack_close(pack);
+	pack = note.count > 0 && has_room_for_stamps(p) ? build(p, &note, &rest)
+							: NULL;
+	if (pack == NULL) {
 		s->streak = STREAK;
 		return;
 	}
@@ -735,7 +780,7 @@ static void begin_next(struct petal_primary *p)
 /* Delayed messages. */
 
 struct later {
-	uint64_t due_ns, name;
+	uint64_t due_ns, name, pos;
 	uint32_t place;
 };
 
@@ -748,6 +793,14 @@ static int compare_later(const void *a, const void *b)
 	return (x->name > y->name) - (x->name < y->name);
 }
 
+static int compare_positions(const void *a, const void *b)
+{
+	const struct later *x = a, *y = b;
+
+	return x->pos != y->pos ? (x->pos > y->pos) - (x->pos < y->pos)
+				: compare_later(a, b);
+}
+
 /* Retries come before other messages, so a ring that is full of them would serve only these. */
 static uint64_t near_ns(const struct petal_primary *p,
 			const struct petal_aside_message *m)
@@ -757,7 +810,16 @@ static uint64_t near_ns(const struct petal_primary *p,
 		       : SHELVES_NEAR_NS;
 }
 
-/* Lists the messages that takers will not get soon. */
+/* Whether takers will not get a delayed message soon. */
+static bool is_for_later(const struct petal_primary *p, unsigned i,
+			 const struct petal_aside_message *m, uint64_t now_ns)
+{
+	return m->terms.key == 0 && fits(p, i, m) &&
+	       (p->shelves->queues[i].is_sated ||
+		shelves_moment(m->terms.due_ns, m->terms.lapse_ns) >
+			now_ns + near_ns(p, m));
+}
+
 static uint32_t list_later(const struct petal_primary *p, unsigned i,
 			   uint64_t now_ns, struct later *list,
 			   uint64_t *ret_bytes)
@@ -772,14 +834,36 @@ static uint32_t list_later(const struct petal_primary *p, unsigned i,
 		uint64_t due_ns =
 			shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
 
-		if (m->terms.key != 0 || (due_ns <= now_ns + near_ns(p, m) &&
-					  !p->shelves->queues[i].is_sated))
+		if (!is_for_later(p, i, m, now_ns))
 			continue;
-		if (!fits(p, i, m))
-			continue;
-		list[count++] =
-			(struct later){ due_ns, shelves_name(&m->item), place };
+		list[count++] = (struct later){
+			due_ns,
+			shelves_name(&m->item),
+			petal_holds_at(&aside->holds, place)->pos,
+			place,
+		};
 		*ret_bytes += primary_cost(&m->item);
+	}
+	return count;
+}
+
+/*
+ * Keeps the oldest messages of the log that fit into a pack, and returns their number. A choice by
+ * due time would leave some messages in each record, and the primary would have to carry these.
+ */
+static uint32_t keep_oldest(const struct petal_primary *p, unsigned i,
+			    struct later *list, uint32_t count)
+{
+	uint64_t bytes = sizeof(struct petal_pack_head);
+
+	qsort(list, count, sizeof(*list), compare_positions);
+	for (uint32_t n = 0; n < count; n++) {
+		const struct petal_aside_message *m =
+			&p->aside[i].messages[list[n].place];
+
+		bytes += petal_pack_entry_bytes(flags_of(m), m->item.length);
+		if (n > 0 && bytes > shelves_pack_bytes(p))
+			return n;
 	}
 	return count;
 }
@@ -795,9 +879,9 @@ static void park_later(struct petal_primary *p, unsigned i, uint64_t least,
 				      : list_later(p, i, now_ns, list, &bytes);
 
 	if (count > 0 && bytes >= least) {
+		count = keep_oldest(p, i, list, count);
 		qsort(list, count, sizeof(*list), compare_later);
-		for (uint32_t n = 0;
-		     n < count && shelf->bytes < shelves_pack_bytes(p); n++) {
+		for (uint32_t n = 0; n < count; n++) {
 			if (near_ns(p, &aside->messages[list[n].place]) <
 			    SHELVES_NEAR_NS)
 				p->shelves->queues[i].crowded_ns =
@@ -851,6 +935,70 @@ static void consider(struct petal_primary *p, struct group *best,
 		shelves_wake(p, rest_ns);
 	else
 		*best = group;
+}
+
+/* Returns the group of the oldest message aside. It has no bytes if that message cannot spill. */
+static struct group group_aside(struct petal_primary *p, unsigned i,
+				uint64_t now_ns)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside_message *m;
+	const struct shelves_key *key;
+	struct petal_holds_walk walk;
+	uint32_t place;
+
+	petal_holds_begin(&aside->holds, &walk);
+	petal_holds_peek(&aside->holds, &walk, &place);
+	m = &aside->messages[place];
+	key = shelves_key(q, m->terms.key);
+	if (m->terms.due_ns != 0 && is_for_later(p, i, m, now_ns))
+		return (struct group){ i, PETAL_SHELF_LATER,
+				       aside->later.bytes + q->later.bytes, 0 };
+	if (q->ready.first != 0 &&
+	    shelves_name(&m->item) >= name_at(p, i, q->ready.first - 1))
+		return (struct group){ i, PETAL_SHELF_READY,
+				       ready_bytes(p, i, now_ns), 0 };
+	if (key != NULL && shelves_name(&m->item) > key->note.high)
+		return (struct group){ i, PETAL_SHELF_BEHIND,
+				       q->behind_bytes[key->note.shelf],
+				       key->note.shelf };
+	return (struct group){ 0 };
+}
+
+/*
+ * Returns the group that keeps the oldest record of a ring that is short of room. Its pack frees
+ * that memory, whereas a copy in the ring would write the messages once more. The group has no
+ * bytes if it is too small for a pack.
+ */
+static struct group oldest_group(struct petal_primary *p, uint64_t now_ns)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+	uint64_t pos = MIN(primary_held_pos(p), primary_all_given_pos(p));
+	struct group best = { .bytes = whole / 64 };
+
+	if (!petal_carry_is_short(whole, p->accepted.pos - pos))
+		return (struct group){ 0 };
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (petal_holds_pos(&p->aside[i].holds) == pos)
+			consider(p, &best, group_aside(p, i, now_ns));
+		else if (primary_given_pos(p, i) == pos)
+			consider(p, &best,
+				 (struct group){ i, PETAL_SHELF_READY,
+						 ready_bytes(p, i, now_ns),
+						 0 });
+	}
+	return best.bytes > whole / 64 ? best : (struct group){ 0 };
+}
+
+bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns)
+{
+	const struct petal_shelves *s = p->shelves;
+
+	return (s->unfinished.pack != NULL
+			? now_ns < s->unfinished.begun_ns + ABORT_NS
+			: shelves_is_building(s)) &&
+	       primary_may_shelve(p) && oldest_group(p, now_ns).bytes > 0;
 }
 
 static struct group choose(struct petal_primary *p, bool is_pressed,
@@ -985,14 +1133,20 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	     i++)
 		is_pressed = is_left_behind(p, i) || (s->queues[i].lacks_room &&
 						      s->queues[i].bytes > 0);
-	if (!s->is_on || (!is_pressed && backlog < whole / 8) || grows(p) ||
-	    !shelves_has_disks(p))
+	if (!s->is_on || grows(p) || !shelves_has_disks(p) ||
+	    (!is_pressed && backlog < whole / 8 &&
+	     (!petal_shelves_has_packs(p) ||
+	      oldest_group(p, now_ns).bytes == 0)))
 		return 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		lift(p, i, now_ns);
 	least = is_pressed ? whole / 2048
 			   : MIN(whole / 16, shelves_pack_bytes(p));
-	group = choose(p, is_pressed, least, now_ns);
+	group = oldest_group(p, now_ns);
+	if (group.bytes > 0)
+		least = MIN(least, whole / 64);
+	else
+		group = choose(p, is_pressed, least, now_ns);
 	if (group.bytes < least)
 		return 0;
 	if (group.kind == PETAL_SHELF_READY &&

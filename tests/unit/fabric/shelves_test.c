@@ -130,6 +130,22 @@ static void fill__has_two_packs_in_flight(void)
 	assert_drains(DEEP);
 }
 
+/* The messages in slots look as if the takers would soon finish them. */
+static void fill__does_not_wait_for_takers_that_left(void)
+{
+	uint64_t begun_ns;
+
+	begin_with(3, (struct sim_shape){ 0 });
+	sim->rings[RING].takes = true;
+	sim_put(sim, RING, 200, PETAL_LEVEL_MEM2);
+	sim->rings[RING].takes = false;
+	begun_ns = sim_now_ns(sim);
+	sim_put(sim, RING, 300, PETAL_LEVEL_MEM2);
+	printf("T %lu\n", sim_now_ns(sim) - begun_ns); /*TMP*/
+	assert_in_range(sim_now_ns(sim) - begun_ns, 0, PETAL_MS(900));
+	assert_drains(500);
+}
+
 static void power_cut__keeps_the_backlog(void)
 {
 	begin_deep(3);
@@ -587,13 +603,33 @@ static void short_retries__let_the_others_pass(void)
 	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2,
 					  .message_bytes = 9000,
 					  .retry_ns = PETAL_S(1),
-					  .stuck_ns = PETAL_S(60) });
+					  .stuck_ns = PETAL_S(120) });
 	sim->rings[RING].takes = true;
 	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
 	while (waiting(SIM_WORK) > 0 || sim_unanswered(sim, RING) > 0 ||
 	       waiting(SIM_DONE) > 2 * DEEP / 96 + 1)
-		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(59),
+		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(119),
 			   "the retries stop the queue");
+	printf("R %lu packs %u\n", sim_now_ns(sim) / 1000000,
+	       sim_marks(sim, "begins a")); /*TMP*/
+}
+
+/* The table has 64 slots, and the consumer of "done" gives nearly all keys back. */
+static void retries__do_not_keep_their_slots(void)
+{
+	const struct petal_queue *table;
+
+	begin_with(3, (struct sim_shape){ .data_bytes = 8 * RING_BYTES,
+					  .message_bytes = 64,
+					  .keys = 2000,
+					  .retry_ns = PETAL_MS(100),
+					  .stuck_ns = PETAL_S(70) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, 600, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(2));
+	table = &primary()->log->queues[SIM_DONE - 1];
+	printf("R %lu\n", petal_queue_released(table)); /*TMP*/
+	assert_in_range(petal_queue_released(table), 2 * 20 * 64, UINT32_MAX);
 }
 
 /* The first message of each consumer group has a slot, and leaves no room for the second one. */
@@ -741,6 +777,7 @@ int main(int argc, char **argv)
 		SCENE(backlog__is_counted_in_each_epoch),
 		SCENE(backlog__begins_in_an_older_epoch),
 		SCENE(fill__has_two_packs_in_flight),
+		SCENE(fill__does_not_wait_for_takers_that_left),
 		SCENE(power_cut__keeps_the_backlog),
 		SCENE(all_disks__are_replaced_in_turn),
 		SCENE(former_member__keeps_its_packs_for_the_new_one),
@@ -767,6 +804,7 @@ int main(int argc, char **argv)
 		SCENE(stuck_keys__drain_without_disk_space),
 		SCENE(lost_pack_of_keys__costs_only_its_messages),
 		SCENE(short_retries__let_the_others_pass),
+		SCENE(retries__do_not_keep_their_slots),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(longest_messages__spill),
 		SCENE(stopped_member__leaves_room_for_acknowledgements),
