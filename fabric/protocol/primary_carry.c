@@ -119,6 +119,12 @@ static uint64_t end_of_way(const struct petal_primary *p)
 	return best_pos;
 }
 
+void primary_forget_speeds(struct petal_primary *p)
+{
+	memset(p->carry.flow, 0, sizeof(p->carry.flow));
+	memset(p->carry.done, 0, sizeof(p->carry.done));
+}
+
 void primary_count_done(struct petal_primary *p, unsigned i)
 {
 	struct petal_carry *carry = &p->carry;
@@ -551,10 +557,8 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 		carry->is_tried = false;
 	}
 	/* The fast takers may have ended, so the speeds are measured again. */
-	if (now_ns >= carry->trim_ns + JAM_NS) {
-		memset(carry->flow, 0, sizeof(carry->flow));
-		memset(carry->done, 0, sizeof(carry->done));
-	}
+	if (now_ns >= carry->trim_ns + JAM_NS)
+		primary_forget_speeds(p);
 	if (p->trim_pos < petal_shrink_clear_pos(p))
 		return petal_shrink_clear_pos(p);
 	if (p->accepted.pos - p->trim_pos < p->log->geometry.data_bytes / 8 * 3)

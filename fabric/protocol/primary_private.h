@@ -504,6 +504,8 @@ uint64_t primary_waiting_bytes(const struct petal_primary *p);
 
 /* Counts a finished message of the n-th queue, from 0 on. */
 void primary_count_done(struct petal_primary *p, unsigned n);
+/* Begins these counts again. */
+void primary_forget_speeds(struct petal_primary *p);
 
 /*
  * Carries messages forward: see fabric/protocol/carry.h. Returns 1 if there is

@@ -346,8 +346,9 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	}
 	/* Takers that were fast may have left, and their messages in slots need to be carried. */
 	if (pack->kind == PETAL_SHELF_READY)
-		p->carry.flow[pack->queue - 1] =
-			p->carry.done[pack->queue - 1] = 0;
+		primary_forget_speeds(p);
+	/* These messages may have been copies, so that carrying wins something again. */
+	p->carry.work_pos = claim.end;
 	shelves_set(p, note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	return true;

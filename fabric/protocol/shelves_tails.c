@@ -177,10 +177,13 @@ static uint64_t ready_in_slots(const struct petal_primary *p, unsigned i)
 static int64_t room_for_consumers(const struct petal_primary *p)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
-	/* Producers may still fill their part, and the primary writes memos and notes. */
-	uint64_t used =
-		MAX(p->accepted.pos - p->head.pos, whole / 8 * 3) + whole / 128;
+	uint64_t used = p->accepted.pos - p->head.pos;
 
+	/* A ring that spills stays near its limit, where leased messages need room, too. */
+	if (petal_shelves_has_packs(p))
+		used += whole / 32;
+	/* Producers may still fill their part, and the primary writes memos and notes. */
+	used = MAX(used, whole / 8 * 3) + whole / 128;
 	return (int64_t)petal_room_fill(p->log, 0) - (int64_t)used;
 }
 
