@@ -709,8 +709,13 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	batch.copy_count = 0;
 	if (end_pos > 0)
 		gather(p, end_pos, jammed, now_ns, &batch);
-	return batch.count > 0 &&
-	       primary_put_batch(p, &batch, &p->carry.end_pos) == 0;
+	if (batch.count == 0 ||
+	    primary_put_batch(p, &batch, &p->carry.end_pos) != 0)
+		return false;
+	/* The oldest message stays, so the old copies behind it are left for a later pass. */
+	if (!jammed && batch.from_pos > p->trim_pos)
+		p->carry.work_pos = p->carry.end_pos;
+	return true;
 }
 
 /*

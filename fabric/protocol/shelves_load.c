@@ -332,7 +332,7 @@ bool shelves_publish_load(struct petal_primary *p,
 	return true;
 }
 
-/* Estimates what a later row has until a time. Most rows of random delays have little that is due. */
+/* Estimates what a later row has until a time. A row of random delays has little that is due. */
 static uint32_t bytes_until(const struct petal_note *note, uint64_t until_ns)
 {
 	double bytes = (double)(note->bytes - note->taken_bytes);

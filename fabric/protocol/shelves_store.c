@@ -630,7 +630,7 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 	return to;
 }
 
-/* Copies the measured messages of @only, or else of all tails of a shelf. Returns NULL, or a pack. */
+/* Copies the measured messages of @only, or else of all tails of a shelf. NULL: that failed. */
 static struct petal_pack *build(struct petal_primary *p,
 				const struct petal_note *note,
 				struct shelf *only)
