@@ -387,8 +387,9 @@ def power():
 
     def consume():
         with client("cut") as consumer:
-            while not ends.wait(0.012):
-                consume_some(consumer, LIMIT_S)
+            while not ends.wait(0.005):
+                if done[0] - len(seen) > 2500:  # a backlog stays on disk
+                    consume_some(consumer, LIMIT_S)
 
     def await_progress():
         before = done[0], len(seen)
@@ -402,6 +403,7 @@ def power():
     with create("idle") as idle, create("cut") as one:
         put(idle.queue("idle"), range(50))
         put(one.queue("cut"), range(done[0]))
+    until("batches have moved", lambda: nodes.ask(1, op="status")["journal"]["moved_bytes"])
     for thread in threads:
         thread.start()
     for turn in range(int(os.environ.get("PETAL_TEST_ROUNDS", 8))):
@@ -416,7 +418,6 @@ def power():
     ends.set()
     for thread in threads:
         thread.join()
-    assert packs(1) and nodes.ask(1, op="status")["journal"]["bases_used_bytes"]
     with client("idle") as idle, client("cut") as one:
         same(take(idle, "idle", 50), list(range(50)))
         while len(seen) < done[0] or count("cut", "leased") or count("cut", "ready"):
