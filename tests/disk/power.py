@@ -2,8 +2,8 @@
 
 The disk is an ext4 on a loop device. A cut shuts the file system down without a commit of its
 journal, so the page cache and the open transaction are lost. ext4 commits only when a process asks
-for it, and writes no data with a commit or a rename. Direct writes that have reached the device
-stay, even without a flush: prove/power drops those, too.
+for it, and writes no data with a commit or a rename. But a flush of any file commits all names, and
+writes that have reached the device stay, even without a flush: prove/power drops those, too.
 
 It needs root, and a mount namespace that ends with the test (tests/apart).
 """
