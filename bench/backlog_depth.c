@@ -8,6 +8,7 @@
  *    restart   kill -9 of all nodes and their start, until the same. The page cache stays warm
  *    member    the start of a member with an empty directory, until it has all packs. The floor is
  *              cp of these packs and a flush of the copy, on the same disk
+ *    transfer  the same from the arrival of its first pack, so without the making of its journal
  *
  * The program fails if the queue then counts fewer messages than it should have.
  */
@@ -253,10 +254,24 @@ static int time_copy(struct depth *depth, struct backlog_series *rates)
 		       : run_program((const char *[]){ "rm", "-r", to, NULL });
 }
 
-static int time_member(struct depth *depth, struct backlog_series *rates)
+/* The first file appears when a pack has arrived, and before it is written. */
+static int await_pack(const struct depth *depth, unsigned node)
+{
+	uint64_t end_ns = petal_clock_now_ns() + BACKLOG_PATIENCE_NS;
+	char path[PETAL_NEST_PATH + 8];
+	int err = 0;
+
+	snprintf(path, sizeof(path), "%s/packs", depth->trio.dirs[node]);
+	while (err == 0 && access(path, F_OK) < 0)
+		err = backlog_pause(end_ns);
+	return err;
+}
+
+static int time_member(struct depth *depth, struct backlog_series *rates,
+		       struct backlog_series *transfers)
 {
 	unsigned node = (depth->primary + 1) % PETAL_TRIO;
-	uint64_t start_ns = petal_clock_now_ns();
+	uint64_t start_ns = petal_clock_now_ns(), first_ns;
 	int err = 0;
 
 	petal_trio_kill(&depth->trio, node + 1);
@@ -269,35 +284,49 @@ static int time_member(struct depth *depth, struct backlog_series *rates)
 	if (err == 0)
 		err = petal_trio_restart(&depth->trio, node + 1);
 	if (err == 0)
+		err = await_pack(depth, node);
+	first_ns = petal_clock_now_ns();
+	if (err == 0)
 		err = await_whole(depth);
+	backlog_add(transfers,
+		    (double)depth->disk_bytes /
+			    (double)(petal_clock_now_ns() - first_ns));
 	backlog_add(rates, (double)depth->disk_bytes /
 				   (double)(petal_clock_now_ns() - start_ns));
 	return err < 0 ? err : settle(depth);
 }
 
+static int print_member(const struct depth *depth, const char *question,
+			const struct backlog_series *rates,
+			const struct backlog_series *copies)
+{
+	char note[128] = "";
+	struct petal_row row = backlog_row(
+		question, depth->name, PETAL_LEVEL_MEM2, rates->count, note);
+
+	snprintf(note, sizeof(note), "%.0f MB/s", backlog_median(rates) * 1e3);
+	row.floor_ratio = 1 / backlog_compare(rates, copies, "the rate of cp",
+					      note, sizeof(note));
+	row.p50_ns =
+		(uint64_t)((double)depth->disk_bytes / backlog_median(rates));
+	return petal_row_print(sink, &row);
+}
+
 static int measure_member(struct depth *depth, unsigned rounds)
 {
 	struct backlog_series copies = { .count = 0 }, members = { .count = 0 };
-	char note[128] = "";
-	struct petal_row row = backlog_row("member", depth->name,
-					   PETAL_LEVEL_MEM2, rounds, note);
+	struct backlog_series transfers = { .count = 0 };
 	int err = 0;
 
 	for (unsigned i = 0; i < rounds && err == 0; i++) {
 		err = time_copy(depth, &copies);
 		if (err == 0)
-			err = time_member(depth, &members);
+			err = time_member(depth, &members, &transfers);
 	}
-	if (err < 0)
-		return err;
-	snprintf(note, sizeof(note), "%.0f MB/s",
-		 backlog_median(&members) * 1e3);
-	row.floor_ratio = 1 / backlog_compare(&members, &copies,
-					      "the rate of cp", note,
-					      sizeof(note));
-	row.p50_ns = (uint64_t)((double)depth->disk_bytes /
-				backlog_median(&members));
-	return petal_row_print(sink, &row);
+	if (err == 0)
+		err = print_member(depth, "member", &members, &copies);
+	return err < 0 ? err
+		       : print_member(depth, "transfer", &transfers, &copies);
 }
 
 /* A new primary needs a moment to count. */

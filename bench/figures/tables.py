@@ -557,10 +557,11 @@ def depths(sheet: Sheet, run: str, titles: dict[str, str]) -> Lines:
 def backlog_depths(sheet: Sheet) -> Lines:
     titles = {"200MiB": "200 MiB", "2048MiB": "2 GiB"}
     heading, floor, *lines = depths(sheet, "backlog-depth", titles)
-    yield [*heading, "a new member, x the rate of `cp`"]
-    yield [*floor, ""]
+    yield [*heading, "a new member, x the rate of `cp`", "its transfer alone"]
+    yield [*floor, "", ""]
     for line, impl in zip(lines, titles):
-        yield [*line, sheet.cell(ratio_to("the rate"), "backlog-depth", case="member", impl=impl)]
+        yield [*line, *(sheet.cell(ratio_to("the rate"), "backlog-depth", case=case, impl=impl)
+                        for case in ("member", "transfer"))]
 
 
 @table

@@ -5,8 +5,8 @@
  * The loop asks all other voters again and again, until their reports are
  * enough for a decision. Then it begins the log, and C-Raft takes over. If the
  * cluster has run before, a floor is written first: a term below which this
- * voter has no vote. The leader is shown that term, and steps down. The first
- * entry of the next leader gives this voter its vote.
+ * voter has no vote. The leader is shown that term, steps down, and stands
+ * again. The first entry of the next leader gives this voter its vote.
  *
  * These things can go wrong:
  *
@@ -122,12 +122,25 @@ static bool admits(void *owner, uint32_t node)
 	return is_admitted;
 }
 
+static enum registry_verdict decide(struct petal_registry *registry,
+				    uint64_t *ret_floor);
+static void ask_cb(uv_timer_t *timer);
+
+/* Begins the next round now. */
+static void hurry(struct petal_registry *registry)
+{
+	if (uv_is_active((uv_handle_t *)&registry->ask))
+		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
+}
+
 static void heard(void *owner, uint32_t node,
 		  const struct registry_report *report)
 {
 	struct petal_registry *registry = owner;
 	const char *address =
 		petal_registry_transport_address(&registry->transport, node);
+	uint64_t floor;
+	bool is_asking;
 
 	if (report->generation > registry->generation && address != NULL)
 		registry_generation_follow(registry, node, address);
@@ -137,7 +150,10 @@ static void heard(void *owner, uint32_t node,
 	for (unsigned i = 0; voter_at(registry, i) != 0; i++)
 		if (voter_at(registry, i) == node)
 			registry->reports[i] = *report;
+	is_asking = registry->asking;
 	registry_unlock(registry);
+	if (is_asking && decide(registry, &floor) == REGISTRY_JOIN)
+		hurry(registry);
 }
 
 static enum registry_verdict decide(struct petal_registry *registry,
@@ -340,6 +356,14 @@ void registry_ask_stored(struct petal_registry *registry, uint64_t term,
 		return;
 	if (registry->floor_index == 0 || index < registry->floor_index)
 		registry->floor_index = index;
+}
+
+void registry_ask_led(struct petal_registry *registry)
+{
+	if (registry->raft.current_term < registry->floor ||
+	    (registry->floor_index != 0 &&
+	     raft_last_applied(&registry->raft) >= registry->floor_index))
+		hurry(registry);
 }
 
 void registry_ask_init(struct petal_registry *registry)

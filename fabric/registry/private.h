@@ -383,6 +383,9 @@ int registry_ask_next(struct petal_registry *registry, bool may_vote);
 bool registry_ask_has_vote(const struct petal_registry *registry);
 unsigned registry_ask_count_voters(const struct petal_registry *registry);
 
+/* A voter without a vote has heard a leader, so it may be able to go on at once. */
+void registry_ask_led(struct petal_registry *registry);
+
 /*
  * Notes that an entry of @term was stored, because it may give this voter its
  * vote.

@@ -356,6 +356,20 @@ static void close_watched(struct raft_io *io, raft_io_close_cb cb)
 }
 
 /*
+ * A leader that was shown a floor (join.h) is in good health. So it stands again at once, and the
+ * cluster does not wait for an election timeout. C-Raft takes that order only from its leader.
+ */
+static void stand_again(struct petal_registry *registry, uint32_t from)
+{
+	if (raft_state(&registry->raft) != RAFT_FOLLOWER)
+		return;
+	registry->raft.follower_state.current_leader.id = from;
+	registry_raft_succeed(registry, from, registry->raft.election_timeout);
+	if (raft_state(&registry->raft) == RAFT_FOLLOWER)
+		registry->raft.follower_state.current_leader.id = 0;
+}
+
+/*
  * Handles the answer to entries that we have sent. A leader must not commit an
  * entry of an earlier term before one of its own term (Ongaro's thesis, 3.6.2).
  * C-Raft 0.15 does so, because it counts the entries that it has stored itself.
@@ -370,12 +384,18 @@ static void recv_result(struct petal_registry *registry,
 	bool is_early = !craft_keeps_to_raft() &&
 			raft_state(raft) == RAFT_LEADER &&
 			registry->stored_term != raft->current_term;
+	bool is_floor = raft_state(raft) == RAFT_LEADER &&
+			message->append_entries_result.term >=
+				raft->current_term + REGISTRY_JOIN_MARGIN;
+	uint32_t from = (uint32_t)message->server_id;
 
 	if (is_early)
 		raft->last_stored = 0;
 	registry->recv(&registry->io, message);
 	if (is_early)
 		raft->last_stored = stored;
+	if (is_floor)
+		stand_again(registry, from);
 }
 
 /*
@@ -496,6 +516,8 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	registry_match_handled(match);
 	if (term != 0)
 		registry_ticks_heard(registry, term);
+	if (term != 0 && registry->floor != 0)
+		registry_ask_led(registry);
 }
 
 /*
@@ -600,6 +622,8 @@ void registry_raft_succeed(struct petal_registry *registry, uint32_t leader,
 		    &message.server_address);
 	if (message.server_id != leader || has_voted_since(registry))
 		return;
+	if (message.server_address == NULL)
+		message.server_address = "";
 	registry->recv(&registry->io, &message);
 	/*
 	 * On a slow disk, two candidates may share the votes. C-Raft would then

@@ -36,6 +36,7 @@ for depth in 20MiB delayed; do
 	expect restart "$depth" 'x a full ring'
 done
 expect member 20MiB 'x the rate of cp'
+expect transfer 20MiB 'x the rate of cp'
 
 for wrong in --case=other --delayed=0 --depth-mib=1,,2 --fill-mib=1,2; do
 	status=0

@@ -109,6 +109,23 @@ static void lost_log__comes_back_with_a_vote(void **state)
 	}
 }
 
+static void lost_log__does_not_wait_for_an_election_timeout(void **state)
+{
+	struct cluster *c = *state;
+	unsigned lost = (leader_await(c, 0) + 1) % VOTERS;
+	uint64_t begun_ns;
+
+	cas_surely(c, "before", "1");
+	kill_hard(c, lost);
+	lose_log(c, lost);
+	start(c, lost);
+	assert_awaited(c, lost, 0);
+	begun_ns = petal_clock_now_ns();
+	vote_await(c, lost);
+	assert_in_range(petal_clock_now_ns() - begun_ns, 0,
+			PETAL_MS(SLOW_ELECTION_MS));
+}
+
 /* The next leader, who would give it its vote, cannot come: an operator decides. */
 static void lost_log__gets_its_vote_by_word(void **state)
 {
@@ -266,6 +283,9 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		THREE(lost_log__elects_nobody_who_lacks_a_change),
 		THREE(lost_log__comes_back_with_a_vote),
+		cmocka_unit_test_setup_teardown(
+			lost_log__does_not_wait_for_an_election_timeout,
+			setup_slow, teardown),
 		THREE(lost_log__gets_its_vote_by_word),
 		THREE(lost_log__survives_kills_while_it_joins),
 		THREE(lost_log__survives_a_kill_while_it_asks),
