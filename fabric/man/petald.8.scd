@@ -964,7 +964,7 @@ Only a backup adds _backup_ to a ring:
 	Errors:
 
 	- ENOENT: there is no such ring, or no such queue.
-	- ENOTEMPTY: the queue to delete has states.
+	- ENOTEMPTY: the queue to delete has states, or keeps a history.
 	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
 	- EAGAIN: the ring is getting another primary or epoch.
 

@@ -33,6 +33,7 @@
 
 #include "fabric/client.h"
 #include "fabric/config/shape.h"
+#include "fabric/protocol/history.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
@@ -509,6 +510,11 @@ static int check_stateless(const struct daemon_ring *ring, unsigned i,
 	if (!ring->config.queues[i].has_state)
 		return refuse(ret_why, -EINVAL,
 			      "only a queue with state=yes can be deleted");
+	/* The next queue in its place would inherit the history. */
+	if (petal_history_is_kept(&ring->primary, i))
+		return refuse(ret_why, -ENOTEMPTY,
+			      "'%s' keeps a history: see petal ring keep",
+			      ring->config.queues[i].name);
 	states = petal_states_of(ring->primary.log);
 	if (petal_states_count(&states, i) == 0)
 		return 0;

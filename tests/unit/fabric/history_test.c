@@ -521,6 +521,16 @@ static void shrink__names_a_long_message_of_the_history(void)
 		-EMSGSIZE);
 }
 
+static void deletion__leaves_no_history_to_the_next_queue(void)
+{
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS, .has_state = true });
+	assert_outcome(sim_order(sim, first,
+				 "{'op':'queue-purge','name':'r0',"
+				 "'queue':'work','delete':true}"),
+		       -ENOTEMPTY);
+	assert_marked(sim, "keeps a history");
+}
+
 static void history__needs_a_cluster_without_old_nodes(void)
 {
 	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
@@ -590,6 +600,7 @@ int main(int argc, char **argv)
 		SCENE(group__needs_a_name_of_this_history),
 		SCENE(groups__take_turns),
 		SCENE(shrink__names_a_long_message_of_the_history),
+		SCENE(deletion__leaves_no_history_to_the_next_queue),
 		SCENE(history__needs_a_cluster_without_old_nodes),
 	};
 
