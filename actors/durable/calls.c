@@ -610,6 +610,12 @@ static void on_look(struct store_call *call, int result, const char *why)
 {
 	struct request *request = STORE_OF(call, struct request, get);
 
+	/* A list of all kinds goes on without one that was just deleted. */
+	if (result == -ENOENT && call->verb == STORE_SCAN &&
+	    request->to[0] == 0) {
+		call->key = 0;
+		result = 0;
+	}
 	if (result < 0)
 		set_error(request, result, "%s", why);
 	else if (request->result == 0 && call->verb != STORE_READ &&

@@ -10,8 +10,8 @@
  * Other programs do the same at the same time, so a refusal counts only if it persists.
  *
  * A kind may be deleted, and another one may get its number. The store then forgets the name, and
- * cancels its takes. The ring refuses outputs for a deleted queue, so their calls wait again. If a
- * call is so late that it meets the next kind, the worker notices it by the name in the message.
+ * cancels its takes. The ring refuses outputs and reads for a deleted queue (tags.h), so their
+ * calls wait again. If a late take meets the next kind, the worker notices the name in the message.
  */
 #include "fabric/actors.h"
 
@@ -28,6 +28,7 @@
 #include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
 #include "fabric/client/private.h"
+#include "fabric/client/tags.h"
 #include "fabric/protocol/states.h"
 #include "shm/error.h"
 
@@ -47,6 +48,7 @@ enum stage { WAITING, CANCELLED, STARTED, REFUSED };
 struct queue {
 	char name[STORE_QUEUE_BYTES]; /* "": it was deleted */
 	bool has_state;
+	uint32_t tag;
 };
 
 struct cluster {
@@ -173,17 +175,12 @@ static void wait_again(struct cluster *cluster, struct store_call *call,
 		TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
 }
 
-/* Whether a program's message may have gone to the successor of its kind. */
-static bool has_strayed(const struct errand *errand,
-			const struct store_call *call)
+/* A front checks the rights before the tags, and so for the name that a number has now. */
+static bool has_missed_deletion(const struct errand *errand)
 {
-	const struct cluster *cluster = errand->cluster;
-
-	return errand->deletions != cluster->deletions &&
-	       call->verb == STORE_COMMIT && call->receipt_count == 0 &&
-	       strcmp(call->outputs[0].queue,
-		      cluster->queues[petal_output_queue(errand->outputs) - 1]
-			      .name) != 0;
+	return errand->call.result == -ENXIO ||
+	       (errand->call.result == -EACCES &&
+		errand->deletions != errand->cluster->deletions);
 }
 
 /* Answers. */
@@ -198,15 +195,10 @@ static void on_done(struct petal_client_call *own)
 	if (call->verb == STORE_TAKE)
 		TAILQ_REMOVE(&cluster->takes, call, link);
 	follow_epoch(cluster);
-	if (own->result == -ENXIO) {
+	if (has_missed_deletion(errand)) {
 		wait_again(cluster, call, client_state(own)->is_cancelled);
 		blocks_put(errand);
 		return;
-	}
-	if (own->result == 0 && has_strayed(errand, call)) {
-		own->result = -ENXIO;
-		own->why =
-			"the kind was deleted while the message was in flight";
 	}
 	for (int i = 0; call->verb != STORE_FATE && i < own->result; i++) {
 		const struct petal_client_message *message = own->messages[i];
@@ -272,6 +264,11 @@ static uint64_t time_of(const struct cluster *cluster,
 		       : call->for_ns;
 }
 
+static uint32_t tag_of(const struct cluster *cluster, int number)
+{
+	return number > 0 ? cluster->queues[number - 1].tag : 0;
+}
+
 /* Returns as number_of(), for all queues of the call. */
 static int translate(const struct cluster *cluster, struct store_call *call,
 		     struct errand *errand, struct queue *ret_lacked)
@@ -293,6 +290,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 	int number = call->queue == NULL ? 1
 					 : number_of(cluster, call->queue, true,
 						     ret_lacked);
+	uint32_t tags = call->queue == NULL ? 0 : tag_of(cluster, number);
 
 	errand->call = (struct petal_client_call){
 		.size = sizeof(errand->call),
@@ -329,6 +327,11 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 			.expires_ns = output->expires_ns,
 			.key = output->key,
 		};
+		tags += tag_of(cluster, number);
+	}
+	if (client_may_have_tags(&errand->call)) {
+		errand->call.flags = CLIENT_TAGGED;
+		errand->call.reason = (int)tags;
 	}
 	return number;
 }
@@ -635,6 +638,7 @@ static void read_look(struct cluster *cluster, const char *text)
 		    !petal_states_is_unused(name))
 			snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES,
 				 "%s", name);
+		cluster->queues[i].tag = client_tag((uint32_t)i + 1, name);
 		cluster->queue_count = (unsigned)i + 1;
 	}
 	cluster->epoch =
@@ -646,7 +650,7 @@ static void on_look(struct petal_client_call *setup)
 {
 	struct store_calls calls = TAILQ_HEAD_INITIALIZER(calls);
 	struct cluster *cluster = setup->context;
-	struct queue lacked, wanted = { "", false };
+	struct queue lacked, wanted = { .name = "" };
 	struct store_call *call;
 
 	cluster->is_setting_up = false;

@@ -27,6 +27,7 @@
 #include "fabric/client/asks.h"
 #include "fabric/client/confirm.h"
 #include "fabric/client/cut.h"
+#include "fabric/client/tags.h"
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/names.h"
 #include "fabric/client/remote.h"
@@ -835,6 +836,7 @@ static const char *fault_of(const struct petal_client *client,
 	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
 	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
 	       CLIENT_UNSIGNED | CLIENT_FIFO |
+	       (client_may_have_tags(call) ? CLIENT_TAGGED : 0) |
 	       (call->verb == PETAL_CLIENT_LOOK ? CLIENT_CUT : 0))) != 0)
 		return "the call has an unknown flag";
 	if ((call->flags & PETAL_CLIENT_BLOCKING) != 0 &&

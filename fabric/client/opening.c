@@ -9,6 +9,7 @@
 
 #include "actors/queue/batch.h"
 #include "fabric/client/cut.h"
+#include "fabric/client/tags.h"
 #include "fabric/client/remote.h"
 #include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
@@ -888,6 +889,7 @@ static int describe(struct opening *opening)
 	for (unsigned i = 0; i < ring.queue_count; i++) {
 		memcpy(ring.names[i], log->queues[i].name,
 		       sizeof(ring.names[i]));
+		opening->tags[i] = client_tag(i + 1, ring.names[i]);
 		ring.lease_ns[i] = log->queues[i].lease_ns;
 		if (log->geometry.queues[i].known_ids != 0)
 			ring.with_ids |= UINT32_C(1) << i;

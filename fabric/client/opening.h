@@ -82,7 +82,8 @@ struct opening {
 	struct opening_sources *sources; /* of reads; NULL: there was none */
 
 	struct opening_waiters
-		*waiters;   /* gets that wait for a value; NULL: none did */
+		*waiters; /* gets that wait for a value; NULL: none did */
+	uint32_t tags[PETAL_LOG_QUEUES_MAX]; /* see tags.h */
 	uint64_t fired_pos; /* the end of the last record that has fired timers */
 };
 
@@ -238,6 +239,9 @@ void opening_close_states(struct opening *opening, struct client_list *calls);
 /* Ends a call, because its queue keeps no states. */
 void opening_refuse_state(struct opening *opening,
 			  struct petal_client_call *call, uint32_t queue);
+/* Whether a call is meant for a queue that was deleted (tags.h). */
+bool opening_has_old_tags(const struct opening *opening,
+			  const struct petal_client_call *call);
 /* Checks a state, or a message for a queue with states. Returns false if the call has ended. */
 bool opening_check_state(struct opening *opening,
 			 struct petal_client_call *call,

@@ -118,31 +118,6 @@ static bool check_output(struct opening *opening,
 	return false;
 }
 
-void opening_forward(struct opening *opening, struct petal_client_call *call)
-{
-	struct petal_client *client = opening->backend.client;
-
-	for (unsigned i = 0; i < call->output_count; i++) {
-		if (!check_output(opening, call, &call->outputs[i]))
-			return;
-	}
-	opening_record(call)->was_repeated = call->for_ns != 0;
-	/* The table of sessions is not on disk, so only a name outlasts a restart of all nodes. */
-	if (client_settings(client)->front == NULL &&
-	    (client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) != 0)
-		client_name_give(client, call);
-	if (call->output_count == 0 && call->receipt_count == 0)
-		opening_end(opening, call, 0, NULL);
-	else if (opening_is_named(opening, call) && call->for_ns != 0)
-		opening_inquire(opening, call, 0);
-	else if (!client_list_is_empty(&opening->inquiries))
-		opening_enter(&opening->inquiries, call);
-	else
-		opening_enter(call->output_count > 0 ? &opening->puts
-						     : &opening->acks,
-			      call);
-}
-
 /* Ends a forward that this opening cannot execute, unless another copy of it has run. */
 static void fail(struct opening *opening, struct petal_client_call *call,
 		 int err)
@@ -153,6 +128,34 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 				err == -EALREADY ? -ETIMEDOUT : err);
 	else
 		opening_end(opening, call, err, NULL);
+}
+
+void opening_forward(struct opening *opening, struct petal_client_call *call)
+{
+	struct petal_client *client = opening->backend.client;
+	bool has_old_tags = opening_has_old_tags(opening, call);
+
+	for (unsigned i = 0; !has_old_tags && i < call->output_count; i++) {
+		if (!check_output(opening, call, &call->outputs[i]))
+			return;
+	}
+	opening_record(call)->was_repeated = call->for_ns != 0;
+	/* The table of sessions is not on disk, so only a name outlasts a restart of all nodes. */
+	if (client_settings(client)->front == NULL &&
+	    (client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) != 0)
+		client_name_give(client, call);
+	if (has_old_tags)
+		fail(opening, call, -ENXIO);
+	else if (call->output_count == 0 && call->receipt_count == 0)
+		opening_end(opening, call, 0, NULL);
+	else if (opening_is_named(opening, call) && call->for_ns != 0)
+		opening_inquire(opening, call, 0);
+	else if (!client_list_is_empty(&opening->inquiries))
+		opening_enter(&opening->inquiries, call);
+	else
+		opening_enter(call->output_count > 0 ? &opening->puts
+						     : &opening->acks,
+			      call);
 }
 
 /* Levels. */

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "fabric/client/opening.h"
+#include "fabric/client/tags.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
 #include "shm/clock.h"
@@ -269,6 +270,25 @@ static void end_wait(struct opening *opening, struct petal_client_call *call)
 		waiters->wanted &= ~petal_states_bit(hash);
 }
 
+static uint32_t tag_of(const struct opening *opening, uint32_t queue)
+{
+	return queue - 1 < PETAL_LOG_QUEUES_MAX ? opening->tags[queue - 1] : 0;
+}
+
+bool opening_has_old_tags(const struct opening *opening,
+			  const struct petal_client_call *call)
+{
+	uint32_t sum = 0;
+
+	if ((call->flags & CLIENT_TAGGED) == 0)
+		return false;
+	if (call->verb != PETAL_CLIENT_FORWARD)
+		return (uint32_t)call->reason != tag_of(opening, call->queue);
+	for (unsigned i = 0; i < call->output_count; i++)
+		sum += tag_of(opening, petal_output_queue(&call->outputs[i]));
+	return (uint32_t)call->reason != sum;
+}
+
 bool opening_read(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
@@ -277,6 +297,10 @@ bool opening_read(struct opening *opening, struct petal_client_call *call)
 		     call->until == PETAL_STATE_EXISTS && !record->is_late;
 	int err;
 
+	if (opening_has_old_tags(opening, call)) {
+		opening_end(opening, call, -ENXIO, NULL);
+		return true;
+	}
 	if (!petal_states_has(log, call->queue)) {
 		opening_refuse_state(opening, call, call->queue);
 		return true;

@@ -550,7 +550,8 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	}
 	if (call->verb == PETAL_CLIENT_ASK)
 		return check_request(one, why);
-	if ((call->flags & CLIENT_CUT) != 0 &&
+	if (call->verb == PETAL_CLIENT_LOOK &&
+	    (call->flags & CLIENT_CUT) != 0 &&
 	    !front_backup_allows(caller->native->parts->store,
 				 caller->key->rights, caller->hello.ring))
 		return refuse_backup(caller->key, caller->hello.ring, why);

@@ -793,6 +793,71 @@ TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 	assert_string_equal(ask("next/x", "get", ""), "23");
 }
 
+/* Another handle deletes the kind "old", and the kind "next" gets its place. */
+static void replace_kind(struct member *unaware)
+{
+	struct petal_durable_call call = DELETE("old");
+	struct petal_durable *other;
+
+	call.size = sizeof(call);
+	call.deadline_ns = NEVER;
+	unaware->is_frozen = true;
+	join(&members[3]);
+	other = members[3].durable;
+	assert_ok(petal_durable_run(other, &call));
+	assert_ok(petal_durable_send(other, "next/x", "add", "7", 1, NEVER));
+	start(2, (struct petal_kind){ .name = "next" });
+	UNTIL(members[2].turns == 1);
+	stop(&members[2]);
+	unaware->is_frozen = false;
+}
+
+TEST(kind__that_was_replaced_gets_the_messages_of_an_idle_caller)
+{
+	static const char *const digits[] = { "1", "2", "3" };
+	static struct asked sent[3];
+
+	use_ring("idle");
+	tell("old/x", "add", "5");
+	replace_kind(&members[0]);
+	for (unsigned i = 0; i < 3; i++)
+		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND, .to = "old/x",
+				     .method = "digit", .bytes = digits[i]));
+	for (unsigned i = 0; i < 3; i++)
+		end_of(&sent[i], 0);
+	start(1, (struct petal_kind){ .name = "old" });
+	assert_string_equal(ask("old/x", "get", ""), "123");
+}
+
+TEST(kind__that_was_replaced_gets_the_messages_of_a_running_turn)
+{
+	struct member *worker;
+
+	use_ring("running");
+	worker = start_plain(1);
+	ask("cell/x", "tell", "old/x");
+	worker->is_hung = true;
+	tell("cell/x", "tell", "old/x");
+	UNTIL(worker->held_count == 1);
+	replace_kind(worker);
+	petal_turn_finish(worker->held[0], 0);
+	worker->held_count = 0;
+	worker->is_hung = false;
+	assert_string_equal(ask("cell/x", "get", ""), "2");
+	start(2, (struct petal_kind){ .name = "old" });
+	assert_string_equal(ask("old/x", "get", ""), "1");
+}
+
+TEST(kind__that_was_replaced_does_not_show_the_actors_of_its_successor)
+{
+	use_ring("shown");
+	tell("old/x", "add", "5");
+	replace_kind(&members[0]);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "old"), -ENOENT);
+	assert_int_equal(last.count, 0);
+	assert_string_equal(state_of("next/x"), "next/x=7 v0 t0");
+}
+
 TEST(names__that_are_wrong_are_refused)
 {
 	static const char *const names[] = {
@@ -1403,6 +1468,9 @@ int main(int argc, char **argv)
 		CASE(kind__that_no_worker_has_served_is_named_with_the_others),
 		CASE(kind__that_is_deleted_gives_its_place_to_the_next),
 		CASE(kind__that_is_deleted_comes_back_for_its_callers_and_workers),
+		CASE(kind__that_was_replaced_gets_the_messages_of_an_idle_caller),
+		CASE(kind__that_was_replaced_gets_the_messages_of_a_running_turn),
+		CASE(kind__that_was_replaced_does_not_show_the_actors_of_its_successor),
 		CASE(names__that_are_wrong_are_refused),
 		CASE(ask__that_waits_serves_the_kinds_of_its_handle),
 		CASE(timer__fires_once_unless_it_is_replaced_or_cancelled),
