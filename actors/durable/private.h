@@ -44,6 +44,7 @@ struct kind {
 	struct kind *next;
 	struct store_call take, mark;
 	struct store_output served; /* the output of @mark */
+	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
 	bool is_taking;
 	uint32_t held;     /* turns */
 	uint64_t cost_ns;  /* moving average of the handler's time */

@@ -12,6 +12,8 @@
  *   are those that may have begun while the program kept the thread.
  * - Ids and unread answers crowd the ring's budget. Messages with ids go back for a while. The
  *   others go on, with answers that expire soon.
+ * - Values that expire leave no room for a state. The message goes back, too. But ids stay for
+ *   minutes, so an asker without an id soon gets -EDQUOT, as if states had filled the budget.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the worker has no other message.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
@@ -32,6 +34,8 @@
 #define LEASE_MAX_NS PETAL_S(14 * 86400)
 #define MARGIN_NS PETAL_MS(100)
 #define CROWDED_NS PETAL_S(1)
+#define MARK_NS PETAL_S(1) /* the pause after a refused mark */
+#define ROOM_TRIES 6u /* of an ask whose state finds no room; about 1.3 s */
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
@@ -255,17 +259,31 @@ static bool is_passing(int err)
 	       err == -ENOMEM || err == -ENOBUFS;
 }
 
+static bool has_waited_for_room(const struct turn *turn)
+{
+	const struct petal_ends *ends = &turn->taken.ends;
+
+	return turn->public.is_ask && !turn->message.has_id &&
+	       !turn->is_failed && ends->returned >= ROOM_TRIES &&
+	       ends->last[0].reason == -ENOBUFS;
+}
+
 /* The store has refused one turn. The turn fails, so that its actor goes on. */
 static void refuse(struct turn *turn, int err, const char *why)
 {
 	struct petal_durable *durable = turn->kind->durable;
 
-	turn->refusals += !is_passing(err);
-	if (err == -ENOBUFS)
+	if (err == -ENOBUFS) {
 		durable->worker.crowded_ns = petal_clock_now_ns() + CROWDED_NS;
-	if (err == -ENOBUFS && turn_hurry(turn)) {
-		commit_alone(turn);
-	} else if (turn->refusals == 1 && !is_passing(err)) {
+		if (turn_hurry(turn)) {
+			commit_alone(turn);
+			return;
+		}
+		if (has_waited_for_room(turn))
+			err = -EDQUOT;
+	}
+	turn->refusals += !is_passing(err);
+	if (turn->refusals == 1 && !is_passing(err)) {
 		turn_spoil(turn, 0, "%s", why);
 		if (seal(turn, err == -EDQUOT ? err : -EREMOTEIO))
 			commit_alone(turn);
@@ -287,7 +305,8 @@ static void refuse(struct turn *turn, int err, const char *why)
 		durable_fail(durable, 0, "cannot store a turn: %s", why);
 		if (!is_passing(err))
 			durable->failure = err;
-		give_back(turn, backoff_ns(turn), -ECANCELED);
+		give_back(turn, backoff_ns(turn),
+			  err == -ENOBUFS ? err : -ECANCELED);
 	}
 }
 
@@ -535,9 +554,13 @@ static void on_take(struct store_call *call, int result, const char *why)
 
 static void on_mark(struct store_call *call, int result, const char *why)
 {
-	(void)call;
-	(void)result;
+	struct kind *kind = STORE_OF(call, struct kind, mark);
+
 	(void)why;
+	if (result == 0)
+		return;
+	kind->mark_ns = petal_clock_now_ns() + MARK_NS;
+	kind->durable->is_due = true;
 }
 
 /* Tells callers that the kind is no typing error. */
@@ -556,6 +579,7 @@ static void mark(struct kind *kind)
 		.output_count = 1,
 		.done = on_mark,
 	};
+	kind->mark_ns = PETAL_CLOCK_NEVER;
 	durable_start(kind->durable, &kind->mark);
 }
 
@@ -576,23 +600,24 @@ static void take(struct kind *kind)
 	kind->is_taking = true;
 	kind->busy_ns = kind->durable->worker.busy_ns;
 	durable_start(kind->durable, &kind->take);
-	if (kind->mark.done == NULL)
-		mark(kind);
 }
 
-/* Returns when the next take may begin. */
+/* Returns when the next take or mark may begin. */
 static uint64_t take_more(struct petal_durable *durable, uint64_t now_ns)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
 	for (struct kind *kind = durable->worker.kinds; kind != NULL;
 	     kind = kind->next) {
-		if (kind->is_taking || kind->held >= kind->settings.in_flight)
-			continue;
-		if (now_ns >= kind->pause_ns)
-			take(kind);
-		else
-			next_ns = sooner(next_ns, kind->pause_ns);
+		if (!kind->is_taking && kind->held < kind->settings.in_flight) {
+			if (now_ns >= kind->pause_ns)
+				take(kind);
+			else
+				next_ns = sooner(next_ns, kind->pause_ns);
+		}
+		if (now_ns >= kind->mark_ns)
+			mark(kind);
+		next_ns = sooner(next_ns, kind->mark_ns);
 	}
 	return next_ns;
 }

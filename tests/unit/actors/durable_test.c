@@ -1247,6 +1247,46 @@ TEST(budget__refuses_more_ids_and_lets_other_calls_go_on)
 	assert_string_equal(ask("cell/id", "get", ""), "1");
 }
 
+/* Asks one actor with new ids, or new actors, until that fails. Returns the error. */
+static int fill(const char *prefix, bool with_ids)
+{
+	unsigned count = 0;
+
+	do {
+		begin(&last,
+		      CALL(.to = with_ids ? prefix : name_of(prefix, count),
+			   .method = "get",
+			   .id = with_ids ? name_of("", count) : NULL,
+			   .deadline_ns = petal_clock_now_ns() + PETAL_S(60)));
+		UNTIL(last.has_ended);
+	} while (last.call.result == 0 && ++count < 1000);
+	return last.call.result;
+}
+
+TEST(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later)
+{
+	struct petal_durable_call check = CHECK("late");
+
+	use_ring("shared");
+	start_plain(1);
+	assert_outcome(fill("cell/id", true), -EDQUOT);
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	assert_non_null(strstr(last.text, "expire"));
+	assert_string_equal(ask("cell/0", "add", "1"), "1");
+	/* Nor is there room for the note that the kind has a worker. */
+	start(2, (struct petal_kind){ .name = "late" });
+	UNTIL(members[2].durable->worker.kinds->mark_ns != NEVER);
+	for (unsigned i = 0; i < 4; i++)
+		ask(name_of("cell/", i), "delete", "");
+	check.deadline_ns = petal_clock_now_ns() + PETAL_S(60);
+	do {
+		pass(PETAL_MS(50));
+		begin(&last, check);
+		UNTIL(last.has_ended);
+	} while (last.call.result == -ESRCH);
+	assert_ok(last.call.result);
+}
+
 TEST(budget__is_not_held_by_answers_that_nobody_reads)
 {
 	static struct asked asked[460]; /* the budget has room for 448 */
@@ -1497,6 +1537,7 @@ int main(int argc, char **argv)
 #else
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
+		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
 		CASE(budget__is_not_held_by_answers_that_nobody_reads),
 		CASE(backlog__that_fills_the_ring_drains_although_each_turn_sends_more),
 #endif
