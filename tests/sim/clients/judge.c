@@ -82,6 +82,16 @@ static bool is_before(uint64_t event_ns, uint64_t begun_ns)
 
 /* Calls. */
 
+/* Such a call may find the budget full. The caller checks that a refusal has no effect. */
+static bool sets_state(const struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < call->output_count; i++) {
+		if (call->outputs[i].queue & PETAL_STATE_SET)
+			return true;
+	}
+	return false;
+}
+
 void judge_call(const struct program *p, const struct petal_client_call *call,
 		uint64_t begun_ns)
 {
@@ -90,6 +100,7 @@ void judge_call(const struct program *p, const struct petal_client_call *call,
 
 	judge(result >= 0 || result == -ETIMEDOUT || result == -EAGAIN ||
 		      (result == -ESTALE && call->receipt_count > 0) ||
+		      (result == -ENOBUFS && sets_state(call)) ||
 		      (result == -EACCES && revoked_ns != 0),
 	      "error", "a call of %s with verb %d ends with %d: %s", p->name,
 	      call->verb, result, petal_client_why(p->client));
