@@ -1111,8 +1111,28 @@ void daemon_epochs_fetch(struct replica *d, const char *name)
 		daemon_epochs_learn(d, &config);
 }
 
+/* Without a link to the leader, our registry does not get the admissions that it has accepted. */
+static void learn_admissions(struct replica *d)
+{
+	for (unsigned i = 0; i < d->swaps_end; i++) {
+		const struct daemon_swap *swap = &d->swaps[i];
+		struct petal_ring_config config;
+
+		if (swap->used && swap->applied &&
+		    swap->kind == DAEMON_SWAP_ADMIT &&
+		    d->world.registry.leader(d->registry) == 0 &&
+		    petal_ring_config_parse(
+			    swap->key + strlen(PETAL_RING_CONFIG_PREFIX),
+			    swap->value, swap->length, swap->version,
+			    &config) == 0 &&
+		    daemon_slots_by_id(d, config.id) != NULL)
+			daemon_epochs_learn(d, &config);
+	}
+}
+
 void daemon_epochs_reopen(struct replica *d)
 {
+	learn_admissions(d);
 	if (d->reopen_ns == 0 || d->now_ns < d->reopen_ns)
 		return;
 	d->reopen_ns = 0;

@@ -125,12 +125,13 @@ static bool is_done(struct replica *d, struct daemon_swap *swap)
 /*
  * Our registry may name an earlier leader, or none: its disk may hang or fail, or it may be cut off
  * from the leader. A ring must not wait for that. So the nodes are tried in turn for its next
- * epoch or its deletion, if the first tries bring no answer. A node that cannot help says so at
- * once.
+ * epoch, a member's admission or its deletion, if the first tries bring no answer. A node that
+ * cannot help says so at once.
  */
 static uint32_t find_leader(struct replica *d, struct daemon_swap *swap)
 {
 	bool is_late = (swap->kind == DAEMON_SWAP_EPOCH ||
+			swap->kind == DAEMON_SWAP_ADMIT ||
 			swap->kind == DAEMON_SWAP_DELETE) &&
 		       d->now_ns + GIVE_UP_NS >= swap->give_up_ns + LATE_NS;
 

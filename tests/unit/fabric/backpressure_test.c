@@ -128,6 +128,28 @@ static void jammed_ring__grows_without_a_link_to_the_leader(void **state)
 	sim_close(sim);
 }
 
+/* The ring could not grow while a member was catching up, and it never caught up. */
+static void member__comes_back_without_a_link_to_the_leader(void **state)
+{
+	struct sim *sim = sim_open(&(struct sim_options){ .nodes = 5 });
+	unsigned index = 0, i = 0;
+
+	(void)state;
+	do
+		index = sim_create(sim, 1, &(struct sim_shape){ 0 });
+	while (petal_ring_config_member(sim_config(sim, index), sim->leader) >=
+	       0);
+	while (sim_member(sim, index, i) == sim_primary(sim, index))
+		i++;
+	sim_cut(sim, sim_primary(sim, index), sim->leader, true);
+	sim_run(sim, PETAL_S(5));
+	sim_kill(sim, sim_member(sim, index, i), SIM_POWER);
+	sim_start(sim, sim_member(sim, index, i));
+	sim_put(sim, index, 10, PETAL_LEVEL_MEM3);
+	assert_whole(sim, index);
+	sim_close(sim);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -139,6 +161,8 @@ int main(void)
 		cmocka_unit_test(jammed_ring__grows_by_itself),
 		cmocka_unit_test(
 			jammed_ring__grows_without_a_link_to_the_leader),
+		cmocka_unit_test(
+			member__comes_back_without_a_link_to_the_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
