@@ -1521,7 +1521,8 @@ workers first, and then itself.
 durable actors, as a worker with *actors* = \* in *petal-pipeline*(5). A _PROGRAM_ is an executable,
 or a file that ends in _.py_. Without *--url* and *PETAL_URL*, the three nodes are in _RING.petals_
 in the working directory, where *petal ask* and other programs of this user find them.
-*petal put* and *petal take* accept the _PROGRAM_, or that _RING_, in place of a _FILE_.
+*petal put* and *petal take* accept the _PROGRAM_, or that _RING_, in place of a _FILE_. For the
+nodes of any cluster on this host, they accept _RING_@_DIR_,... there.
 
 *--ring* _NAME_
 	The ring that the program serves. Default: the name of the program's file, without its

@@ -154,11 +154,56 @@ int cli_plan_of_program(char *const *words,
 	return -EINVAL;
 }
 
+/* NAME@DIR,... as in the address of a client. */
+static bool has_dirs(const char *word)
+{
+	const char *at = word + strcspn(word, "@/");
+
+	return *at == '@' && !is_file(word);
+}
+
+static int plan_of_dirs(const char *word, const char *url,
+			struct cli_plan *ret_plan,
+			char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	char ring[PETAL_QUEUE_NAME_BYTES + 1];
+	char *const words[] = { ring, NULL };
+	const struct cli_plan_program given = { .ring = ring };
+	const char *rest = strchr(word, '@');
+	bool is_valid;
+
+	snprintf(ring, sizeof(ring), "%.*s", (int)(rest - word), word);
+	is_valid = url == NULL && cli_plan_is_name(ring);
+	if (is_valid &&
+	    cli_plan_of_program(words, &given, ret_plan, ret_error) < 0)
+		return -EINVAL;
+	ret_plan->called = word;
+	ret_plan->url[0] = ret_plan->own[0] = '\0';
+	for (ret_plan->dir_count = 0; is_valid && *rest != '\0';) {
+		size_t length = strcspn(++rest, ",");
+
+		is_valid = length > 0 && length < PATH_MAX &&
+			   ret_plan->dir_count < CLI_PLAN_NODES_MAX;
+		if (is_valid)
+			snprintf(ret_plan->dirs[ret_plan->dir_count++],
+				 PATH_MAX, "%.*s", (int)length, rest);
+		rest += length;
+	}
+	if (is_valid)
+		return 0;
+	snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
+		 "the address is '%.200s', expected RING@DIR,... with up to 8 "
+		 "directories, and no --url",
+		 word);
+	petal_settings_clean(ret_error);
+	return -EINVAL;
+}
+
 bool cli_plan_has_no_file(const char *word)
 {
 	char own[PETAL_QUEUE_NAME_BYTES + sizeof(".petals")];
 
-	if (cli_plan_is_program(word))
+	if (cli_plan_is_program(word) || has_dirs(word))
 		return true;
 	snprintf(own, sizeof(own), "%.31s.petals", word);
 	return cli_plan_is_name(word) && !is_file(word) &&
@@ -171,7 +216,9 @@ int cli_plan_of_ring(char *word, const char *url, const char *queue,
 {
 	char *const words[] = { word, NULL };
 	const struct cli_plan_program given = { .url = url };
-	int err = cli_plan_of_program(words, &given, ret_plan, ret_error);
+	int err = has_dirs(word) ? plan_of_dirs(word, url, ret_plan, ret_error)
+				 : cli_plan_of_program(words, &given, ret_plan,
+						       ret_error);
 
 	return err < 0 ? err : cli_plan_adopt(ret_plan, queue, ret_error);
 }

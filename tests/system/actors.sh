@@ -66,6 +66,18 @@ says 0 'actor *account/bob * 8  0x23*' actors "bank@$dirs"
 says 0 '*{"actor":"account/ann","version":0,"timers":0,"bytes":8,"state_hex":"46*' \
 	actors --json "bank@$dirs" account
 
+# The dead letters have the address of the actors.
+says 0 '' send "bank@$dirs" account/bob pay '36 a/b'
+says 0 35 ask "bank@$dirs" account/bob balance
+[[ $(inside "$petal" take "bank@$dirs" dead 2>&1 | tr -d '\0') == *'only 35 left'* ]] ||
+	complain 'petal take shows no dead letter'
+says 0 36 ask "bank@$dirs" account/bob deposit 1
+(inside "$petal" take --back "bank@$dirs" dead) >/dev/null 2>&1 ||
+	complain 'petal take --back has failed'
+says 0 0 ask "bank@$dirs" account/bob balance
+[[ $(inside "$petal" take bank@ dead 2>&1) == *'expected RING@DIR'* ]] ||
+	complain 'petal take accepts an address without a directory'
+
 # A caller of another host needs two rights, and cannot add a kind without a third.
 # shellcheck source=/dev/null
 source <(inside "$petal" client add --dir "$sandbox/1" --put bank/account --put bank/new \
