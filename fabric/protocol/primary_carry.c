@@ -712,8 +712,12 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	if (batch.count == 0 ||
 	    primary_put_batch(p, &batch, &p->carry.end_pos) != 0)
 		return false;
-	/* The oldest message stays, so the old copies behind it are left for a later pass. */
-	if (!jammed && batch.from_pos > p->trim_pos)
+	/*
+	 * The oldest message stays, so the old copies behind it are left for a later pass. Only a
+	 * program's record earns that pass, or passes would follow each other for ever.
+	 */
+	if (!jammed && batch.from_pos > p->trim_pos &&
+	    p->trim_pos < p->memos.work_pos)
 		p->carry.work_pos = p->carry.end_pos;
 	return true;
 }
