@@ -374,7 +374,7 @@ static void lost_packs__are_given_up_by_the_operator(void)
 
 static void stubs__are_merged_like_packs(void)
 {
-	unsigned lost;
+	unsigned lost, count = 100;
 
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
 				       .data_bytes = 64 << 10 });
@@ -383,13 +383,15 @@ static void stubs__are_merged_like_packs(void)
 	lost += lose_pack((uint32_t)counts().packs - 2);
 	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
 	accept_loss(lost);
+	/* Each failover begins a row, and the smallest similar neighbours are merged first. */
 	for (unsigned n = 0; n < 30; n++) {
-		flow(100);
 		fail_over(SIM_PROCESS);
+		flow(n == 0 ? 100 : 200);
+		count += n == 0 ? 100 : 200;
 	}
 	/* The first row is gone, and only a copy's count leaves the lost messages out. */
-	assert_int_equal(counts().messages, 3100 - lost);
-	assert_int_equal(sim_read(sim, RING, 0, 0), 3100 - lost);
+	assert_int_equal(counts().messages, count - lost);
+	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
 
 static uint64_t waiting(unsigned queue)

@@ -677,16 +677,6 @@ static void stopped_member__leaves_room_for_acknowledgements(void)
 	sim_suspend(sim, last, true);
 	sim_run(sim, PETAL_S(2));
 	assert_true(petal_shelves_has_packs(primary()));
-	if (getenv("CNT")) {
-		int n = 0;
-		for (unsigned i = 0; i < SIM_PROGRAMS; i++)
-			n += sim->rings[RING].programs[i].held_count;
-		printf("H %d\n", n);
-		if (n)
-			printf("U seed %lu used %lu\n", seed,
-			       primary()->accepted.pos - primary()->head.pos);
-		return;
-	} /*TMP*/
 	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
 		SIM_EXPECT(sim, sim->rings[RING].programs[i].held_count == 0,
 			   "program %u cannot finish its messages", i);
