@@ -157,7 +157,8 @@ def gateway():
     """What a process of another host speaks to, and with."""
     parts = ("config/host", "config/yield", "ring/control",
              "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/name", "ring/node",
-             "ring/remote", "ring/remote_line", "ring/ring", "ring/take", "ring/verify")
+             "ring/owner", "ring/remote", "ring/remote_line", "ring/ring", "ring/take",
+             "ring/verify")
     return [*keyring(), *(f"fabric/{part}.c" for part in parts)]
 
 
