@@ -296,10 +296,20 @@ static bool is_of_queue(char c)
 	       (c >= '0' && c <= '9') || c == '-' || c == '_';
 }
 
+#define RESERVED "a name that does not begin with '" STORE_UNUSED "'"
+
+static bool is_reserved(const char *name)
+{
+	return name != NULL && name[0] == STORE_UNUSED[0] &&
+	       strncmp(name, STORE_UNUSED, strlen(STORE_UNUSED)) == 0;
+}
+
 const char *durable_queue_fault(const char *name)
 {
 	size_t length = 0;
 
+	if (is_reserved(name))
+		return RESERVED;
 	while (name != NULL && is_of_queue(name[length]))
 		length++;
 	return length == 0 || length > PETAL_KIND_NAME_MAX || name[length] != 0
@@ -310,7 +320,9 @@ const char *durable_queue_fault(const char *name)
 const char *durable_kind_fault(const char *name)
 {
 	if (durable_queue_fault(name) != NULL)
-		return "a kind of 1 to 31 letters, digits, '-' or '_'";
+		return is_reserved(name)
+			       ? RESERVED
+			       : "a kind of 1 to 31 letters, digits, '-' or '_'";
 	return strcmp(name, STORE_DEAD) == 0 || strcmp(name, STORE_ANSWERS) == 0
 		       ? "another kind than '" STORE_DEAD
 			 "' and '" STORE_ANSWERS "'"

@@ -28,6 +28,9 @@
 #define STORE_ANSWERS "actor-answers"
 #define STORE_DEAD "dead"
 
+/* A cluster gives deleted queues names with this prefix. */
+#define STORE_UNUSED "unused-queue-"
+
 /* The sentence for -ENOSPC, with the names of the queue and the ring. */
 #define STORE_NO_PLACE                                                             \
 	"cannot add '%s', because the ring '%s' has 24 kinds and queues already: " \

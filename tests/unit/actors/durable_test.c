@@ -876,6 +876,21 @@ TEST(names__that_are_wrong_are_refused)
 		       -EINVAL);
 }
 
+TEST(names__of_deleted_queues_are_reserved)
+{
+	assert_outcome(petal_durable_send(members[0].durable,
+					  "unused-queue-4/x", "m", NULL, 0,
+					  NEVER),
+		       -EINVAL);
+	assert_non_null(strstr(petal_durable_why(members[0].durable),
+			       "does not begin with 'unused-queue-'"));
+	start_plain(1);
+	assert_non_null(strstr(run(CALL(.to = "cell/wrong", .method = "put",
+					.bytes = "unused-queue-4"),
+				   -EREMOTEIO),
+			       "does not begin with 'unused-queue-'"));
+}
+
 static int block(struct petal_turn *turn)
 {
 	petal_turn_extend(turn, PETAL_S(100));
@@ -1512,6 +1527,7 @@ int main(int argc, char **argv)
 		CASE(kind__that_was_replaced_gets_the_messages_of_a_running_turn),
 		CASE(kind__that_was_replaced_does_not_show_the_actors_of_its_successor),
 		CASE(names__that_are_wrong_are_refused),
+		CASE(names__of_deleted_queues_are_reserved),
 		CASE(ask__that_waits_serves_the_kinds_of_its_handle),
 		CASE(timer__fires_once_unless_it_is_replaced_or_cancelled),
 		CASE(timer__that_fails_is_a_dead_letter),
