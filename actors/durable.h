@@ -112,7 +112,8 @@ enum petal_durable_verb {
 	PETAL_DURABLE_CHECK_KIND,
 	/*
 	 * Delete the kind "to" with its waiting messages, so that another kind can have its place.
-	 * A kind that has actors gives -ENOTEMPTY. A caller or a worker adds it again.
+	 * Their askers get -ENODATA. A kind that has actors gives -ENOTEMPTY. A caller or a worker
+	 * adds it again.
 	 */
 	PETAL_DURABLE_DELETE_KIND,
 };

@@ -1,5 +1,6 @@
 actors_sources = files(
   'durable/calls.c',
+  'durable/deletion.c',
   'durable/format.c',
   'durable/handle.c',
   'durable/proxy.c',

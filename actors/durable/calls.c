@@ -709,7 +709,10 @@ static void begin_kind(struct request *request)
 		.done = is_check ? on_served : on_ended,
 	};
 	request->is_getting = true;
-	durable_start(request->durable, &request->get);
+	if (is_check)
+		durable_start(request->durable, &request->get);
+	else
+		deletion_start(request->durable, &request->get);
 }
 
 /* Starting. */
@@ -806,7 +809,9 @@ void petal_durable_cancel(struct petal_durable *durable,
 	request->is_cancelled = true;
 	if (request->is_putting)
 		durable_cancel(durable, &request->put);
-	if (request->is_getting)
+	if (request->is_getting && request->get.verb == STORE_DROP)
+		deletion_cancel(&request->get);
+	else if (request->is_getting)
 		durable_cancel(durable, &request->get);
 	else if (request->is_in_line)
 		leave_line(request, -EAGAIN);

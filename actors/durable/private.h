@@ -23,6 +23,7 @@
  *    timers.c    the timers of a turn
  *    worker.c    takes, leases, batches, and the search for a message that kills workers
  *    calls.c     send, ask, read and list
+ *    deletion.c  the deletion of a kind, with errors for its askers
  *    handle.c    the step, and the functions that wait
  *    proxy.c     the actors of a scheduler
  *
@@ -281,6 +282,12 @@ uint64_t caller_step(struct petal_durable *durable);
 /* Starts the deletion of the answers that have been read. */
 void caller_sweep(struct petal_durable *durable);
 void caller_forget(struct caller *caller);
+
+/* deletion.c */
+
+/* As durable_start() and durable_cancel(), for a STORE_DROP whose queue may have messages. */
+void deletion_start(struct petal_durable *durable, struct store_call *call);
+void deletion_cancel(struct store_call *call);
 
 /* proxy.c sets this struct, and petal_durable_close() calls its function at the end. */
 struct proxies {

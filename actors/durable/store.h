@@ -2,6 +2,7 @@
 #ifndef PETAL_ACTORS_DURABLE_STORE_H
 #define PETAL_ACTORS_DURABLE_STORE_H
 
+#include <errno.h>
 #include <sys/queue.h>
 
 #include "actors/durable.h"
@@ -81,8 +82,14 @@ enum store_verb {
 	STORE_SCAN, /* queue, most; key is a cursor, and is 0 again at the end */
 	STORE_QUEUES, /* an item for each state queue, with the name as its value */
 	STORE_FATE, /* queue, key, lsn, index; the result is 1 if that message is done */
-	STORE_DROP, /* deletes the state queue and its messages, or gives -ENOTEMPTY */
+	/*
+	 * Deletes the state queue and its delayed messages, as soon as no message is leased. It
+	 * gives -ENOTEMPTY if the queue has values, and STORE_HAS_MESSAGES if other messages wait.
+	 */
+	STORE_DROP,
 };
+
+#define STORE_HAS_MESSAGES (-EMLINK)
 
 struct store_call {
 	enum store_verb verb;

@@ -188,6 +188,10 @@ static void await_end(struct command *command, struct petal_durable *durable)
 			fprintf(stderr,
 				"petal ask: waits for a worker's answer from %s\n",
 				command->call.to);
+		else if (command->deletes)
+			fprintf(stderr,
+				"petal actors: waits: deletes the messages of '%s' one by one\n",
+				command->call.to);
 	}
 }
 

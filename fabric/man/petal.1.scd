@@ -1773,7 +1773,8 @@ as hexadecimal digits.
 
 *--delete*
 	Delete _KIND_ with its waiting messages, for example after a typing error. The next new kind
-	gets its place in the ring. A kind that has actors is refused.
+	gets its place in the ring. A kind that has actors is refused. The command waits for
+	running turns, and the askers of the deleted messages get an error.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with

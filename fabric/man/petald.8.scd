@@ -957,16 +957,18 @@ Only a backup adds _backup_ to a ring:
 	record, and later messages stay. _done_ is true when no failover can bring a purged message
 	back. Until then, you may repeat the request with this _lsn_.
 
-	With _delete_: true, the queue must have _state_: true and no states, and is deleted after
-	the purge. Repeat the request until the error is ENOENT. The queue keeps its number under
-	the name unused-queue-_N_, until *ring-queue* gives it to another queue with states.
+	With _delete_: true, the queue must have _state_: true, no states, and no messages but
+	timers. It is deleted after the purge. Repeat the request with the _lsn_ of the latest
+	answer, until the error is ENOENT. The queue keeps its number under the name
+	unused-queue-_N_, until *ring-queue* gives it to another queue with states.
 
 	Errors:
 
 	- ENOENT: there is no such ring, or no such queue.
 	- ENOTEMPTY: the queue to delete has states, or keeps a history.
+	- EMLINK: messages wait in the queue to delete. Take or purge them first.
 	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
-	- EAGAIN: the ring is getting another primary or epoch.
+	- EAGAIN: the ring is getting another primary or epoch, or the queue to delete is in use.
 
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
 	For *petal restore* only. The first answer has a descriptor of memory for a log. The second

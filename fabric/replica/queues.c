@@ -23,6 +23,7 @@
 
 #include "fabric/protocol/states.h"
 #include "fabric/replica/slots.h"
+#include "fabric/txn.h"
 #include "shm/error.h"
 
 static bool has_company(const struct daemon_ring *ring)
@@ -140,4 +141,80 @@ int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 		return -EINVAL;
 	}
 	return petal_primary_purge(primary, (unsigned)i, *ret_lsn) ? 0 : 1;
+}
+
+static bool is_for_queue(const struct petal_primary *primary,
+			 const struct petal_mpsc_view *view, uint32_t queue)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	struct petal_txn txn;
+	bool is_for = false;
+
+	if (view->type != PETAL_RECORD_TYPE_TXN)
+		return view->type < PETAL_RECORD_TYPE_OURS &&
+		       record->queue == queue;
+	if (petal_txn_check((const uint8_t *)record +
+				    PETAL_RECORD_DURABLE_BYTES,
+			    view->length - PETAL_RECORD_ENVELOPE_BYTES,
+			    primary->log->geometry.queue_count, &txn) != 0)
+		return false;
+	for (uint32_t n = 0; n < txn.ack_count; n++)
+		is_for |= txn.acks[n].queue == queue;
+	for (uint32_t n = 0; n < txn.put_count; n++)
+		is_for |= txn.puts[n].queue == queue;
+	return is_for;
+}
+
+/* A ring with other busy queues always has records that the lease tables do not show yet. */
+static bool has_unseen(const struct petal_primary *primary, uint32_t queue)
+{
+	struct petal_mpsc_view view;
+
+	if (primary->dispatched_pos < primary->start_pos)
+		return true;
+	for (uint64_t pos = primary->dispatched_pos;
+	     pos < primary->accepted.pos; pos = view.end) {
+		if (petal_mpsc_peek(&primary->log->ring, pos, &view) != 0 ||
+		    view.length < PETAL_RECORD_ENVELOPE_BYTES ||
+		    is_for_queue(primary, &view, queue))
+			return true;
+	}
+	return false;
+}
+
+/* A message that was released with a delay counts as delayed, as a timer does. */
+static bool has_keyed(const struct petal_primary *primary, unsigned i)
+{
+	const struct petal_queue *table = &primary->log->queues[i];
+	const struct petal_aside *aside = &primary->aside[i];
+	uint64_t end = petal_queue_end(table);
+	struct petal_queue_found found;
+
+	for (uint64_t n = petal_queue_used(table); n > 0; n--) {
+		if (petal_queue_look(table, end - n, &found) != -ENOENT &&
+		    found.key != 0)
+			return true;
+	}
+	for (uint32_t n = 0; n < aside->end; n++) {
+		if (aside->messages[n].item.lsn != 0 &&
+		    aside->messages[n].terms.key != 0)
+			return true;
+	}
+	return false;
+}
+
+enum daemon_queues_rest daemon_queues_rest(const struct petal_primary *primary,
+					   unsigned i)
+{
+	struct petal_queue_counts counts;
+
+	petal_queue_counts(&primary->log->queues[i], &counts);
+	petal_queue_add_outside(&primary->log->queues[i], &counts);
+	if (counts.leased > 0)
+		return DAEMON_QUEUES_LEASES;
+	if (counts.ready + counts.behind > 0 || has_keyed(primary, i))
+		return DAEMON_QUEUES_MESSAGES;
+	if (has_unseen(primary, i + 1))
+		return DAEMON_QUEUES_UNSEEN;
+	return counts.delayed > 0 ? DAEMON_QUEUES_TIMERS : DAEMON_QUEUES_EMPTY;
 }

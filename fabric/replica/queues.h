@@ -24,4 +24,17 @@ int daemon_queues_find(const struct petal_ring_config *config,
 int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 			uint64_t *ret_lsn, const char **ret_why);
 
+/* The remaining work of a queue with states. Each case hides those before it. */
+enum daemon_queues_rest {
+	DAEMON_QUEUES_EMPTY,
+	DAEMON_QUEUES_TIMERS, /* messages without a key */
+	DAEMON_QUEUES_UNSEEN, /* accepted records for it, which are not visible yet */
+	DAEMON_QUEUES_MESSAGES, /* others that wait */
+	DAEMON_QUEUES_LEASES,
+};
+
+/* @i: the index of the queue */
+enum daemon_queues_rest daemon_queues_rest(const struct petal_primary *primary,
+					   unsigned i);
+
 #endif

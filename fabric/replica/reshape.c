@@ -524,6 +524,22 @@ static int check_stateless(const struct daemon_ring *ring, unsigned i,
 		      petal_states_count(&states, i));
 }
 
+/* Returns 1 if the queue has only timers. Only a client can answer the askers of other messages. */
+static int check_drained(const struct daemon_ring *ring, unsigned i,
+			 char *ret_why)
+{
+	enum daemon_queues_rest rest = daemon_queues_rest(&ring->primary, i);
+
+	if (rest <= DAEMON_QUEUES_TIMERS)
+		return rest == DAEMON_QUEUES_TIMERS;
+	return refuse(ret_why,
+		      rest == DAEMON_QUEUES_MESSAGES ? -EMLINK : -EAGAIN,
+		      rest == DAEMON_QUEUES_LEASES
+			      ? "a worker still has a message of '%s'"
+			      : "'%s' still has messages, expected none",
+		      ring->config.queues[i].name);
+}
+
 static void deletion_decided(struct replica *d, const struct daemon_swap *swap,
 			     int status)
 {
@@ -569,18 +585,24 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 		err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_members(ring, ring->config.data_bytes, ret_why);
+	if (err == 0)
+		err = check_drained(ring, (unsigned)i, ret_why);
 	if (err < 0)
 		return err;
 	err = daemon_queues_purge(ring, request, ret_lsn, &why);
 	if (err != 0)
 		return refuse(ret_why, err, "%s", why);
-	/* No worker may write a state between the last check and the next epoch. */
+	/* No state and no message may arrive between the last check and the next epoch. */
 	pause_ring(ring);
 	err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
-		err = propose_deletion(ring, (unsigned)i, ret_why);
-	if (err < 0)
-		daemon_intake_open(ring);
+		err = check_drained(ring, (unsigned)i, ret_why);
+	if (err == 0 &&
+	    (err = propose_deletion(ring, (unsigned)i, ret_why)) > 0)
+		return err;
+	/* The next request also purges the timers that have arrived since the first one. */
+	*ret_lsn = ring->primary.accepted.lsn;
+	daemon_intake_open(ring);
 	return err;
 }
 

@@ -59,7 +59,7 @@ struct sim_ring {
 	unsigned queue_count;
 	uint64_t serial;
 	struct handle *handles;
-	struct store_calls waiting; /* takes and awaits */
+	struct store_calls waiting; /* takes, awaits and drops */
 	struct letters delayed;
 };
 
@@ -541,19 +541,42 @@ static void key_free(void *memory)
 	free(key);
 }
 
+static bool has_lease(const struct queue *queue)
+{
+	const struct key *key;
+
+	TAILQ_FOREACH(key, &queue->keys, link)
+	{
+		if (key->lease != 0 && key->end.kind != PETAL_END_RETURNED)
+			return true;
+	}
+	return false;
+}
+
+static bool has_values(const struct queue *queue)
+{
+	const struct key *key;
+
+	TAILQ_FOREACH(key, &queue->keys, link)
+	{
+		if (key->value != NULL)
+			return true;
+	}
+	return false;
+}
+
 static void drop(struct queue *queue, struct store_call *call)
 {
 	struct sim_ring *ring = queue->ring;
 	struct letter *letter;
-	struct key *key;
 
-	TAILQ_FOREACH(key, &queue->keys, link)
-	{
-		if (key->value == NULL)
-			continue;
-		refuse(call, -ENOTEMPTY,
-		       "cannot delete the kind '%s': it still has states",
-		       queue->name);
+	if (!TAILQ_EMPTY(&queue->keys)) {
+		refuse(call,
+		       has_values(queue)  ? -ENOTEMPTY
+		       : has_lease(queue) ? -ETIMEDOUT
+					  : STORE_HAS_MESSAGES,
+		       "cannot delete the kind '%s': it still has %s",
+		       queue->name, has_values(queue) ? "states" : "messages");
 		return;
 	}
 	TAILQ_FOREACH(letter, &ring->delayed, link)
@@ -561,11 +584,7 @@ static void drop(struct queue *queue, struct store_call *call)
 		if (letter->message.queue == queue - ring->queues + 1)
 			letter->message.queue = 0;
 	}
-	tdestroy(queue->tree, key_free);
-	queue->tree = NULL;
 	queue->name[0] = 0;
-	TAILQ_INIT(&queue->keys);
-	TAILQ_INIT(&queue->ready);
 	answer(call, 0);
 }
 
@@ -600,16 +619,29 @@ static bool look(struct queue *queue, struct store_call *call)
 {
 	const struct errand *errand = call->own;
 	const struct key *key;
+	bool waits = call->verb == STORE_TAKE || call->verb == STORE_AWAIT;
 
-	if (call->verb == STORE_TAKE)
+	if (call->verb == STORE_DROP)
+		waits = has_lease(queue) && !has_values(queue);
+	else if (call->verb == STORE_TAKE)
 		take(queue, call);
 	else if (call->verb == STORE_SCAN)
 		scan(queue, call);
 	else if (has_value(queue, key = key_find(queue, call->key)))
 		add_item(call, key->value, key->value_length);
 	return errand->count > 0 || errand->is_cancelled ||
-	       now_of(queue->ring) >= call->deadline_ns ||
-	       (call->verb != STORE_TAKE && call->verb != STORE_AWAIT);
+	       now_of(queue->ring) >= call->deadline_ns || !waits;
+}
+
+/* @queue: NULL if it was deleted while the call waited */
+static void end_look(struct queue *queue, struct store_call *call)
+{
+	const struct errand *errand = call->own;
+
+	if (call->verb == STORE_DROP && queue != NULL)
+		drop(queue, call);
+	else
+		answer(call, (int)errand->count);
 }
 
 static void serve_waiting(struct sim_ring *ring)
@@ -624,13 +656,12 @@ static void serve_waiting(struct sim_ring *ring)
 		    (queue != NULL && !look(queue, call)))
 			continue;
 		TAILQ_REMOVE(&ring->waiting, call, link);
-		answer(call, (int)errand->count);
+		end_look(queue, call);
 	}
 }
 
 static void execute(struct sim_ring *ring, struct store_call *call)
 {
-	const struct errand *errand = call->own;
 	struct queue *queue;
 
 	if (call->verb == STORE_COMMIT) {
@@ -649,10 +680,8 @@ static void execute(struct sim_ring *ring, struct store_call *call)
 		return;
 	} else if (call->verb == STORE_FATE) {
 		answer(call, is_done(queue, call));
-	} else if (call->verb == STORE_DROP) {
-		drop(queue, call);
 	} else if (look(queue, call)) {
-		answer(call, (int)errand->count);
+		end_look(queue, call);
 	} else {
 		call->stage = WAITING;
 		TAILQ_INSERT_TAIL(&ring->waiting, call, link);

@@ -55,6 +55,11 @@ static const char *name_of(const char *prefix, unsigned i)
 	return name;
 }
 
+static const char *ring_address(void)
+{
+	return small_ring[0] != 0 ? small_ring : address;
+}
+
 /* The two worlds. */
 
 #ifdef SIMULATED
@@ -69,7 +74,7 @@ static void await_event(uint64_t until_ns)
 
 static uint32_t take_plain(const char *queue, void *bytes, size_t size)
 {
-	int length = petal_sim_take(sim, address, queue, bytes, size);
+	int length = petal_sim_take(sim, ring_address(), queue, bytes, size);
 
 	assert_true(length >= 0);
 	return (uint32_t)length;
@@ -101,7 +106,7 @@ static uint32_t take_plain(const char *queue, void *bytes, size_t size)
 	struct petal_client *client;
 	uint32_t length;
 
-	assert_ok(petal_client_open(address, NULL, NEVER, &client));
+	assert_ok(petal_client_open(ring_address(), NULL, NEVER, &client));
 	assert_outcome(petal_client_take(
 			       client,
 			       (uint32_t)petal_client_queue(client, queue), 1,
@@ -199,7 +204,7 @@ static int handle(struct petal_turn *turn)
 
 static void join(struct member *member)
 {
-	assert_ok(petal_durable_open(small_ring[0] != 0 ? small_ring : address,
+	assert_ok(petal_durable_open(ring_address(),
 				     small_ring[0] != 0 ? &small : NULL,
 				     &member->durable));
 	member->durable->key_mask = key_mask;
@@ -791,6 +796,65 @@ TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 	assert_string_equal(ask("cell/x", "new", ""), "0 new");
 	start(2, (struct petal_kind){ .name = "next" });
 	assert_string_equal(ask("next/x", "get", ""), "23");
+}
+
+TEST(kind__that_is_deleted_gives_each_asker_an_error)
+{
+	use_ring("askers");
+	start(1, (struct petal_kind){ .name = "other" });
+	tell("cell/oracle", "add", "1");
+	for (unsigned i = 0; i < 3; i++)
+		ask(name_of("other/", i), "consult", "add");
+	run(DELETE("cell"), 0);
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(atol(ask(name_of("other/", i), "get", "")),
+				 -ENODATA);
+}
+
+TEST(kind__in_its_first_turn_is_not_deleted_and_loses_nothing)
+{
+	static struct asked deletion;
+
+	use_ring("first");
+	start_plain(1);
+	tell("cell/x", "park", "");
+	UNTIL(parked != NULL);
+	tell("cell/x", "add", "3");
+	begin(&deletion, DELETE("cell"));
+	pass(PETAL_MS(300));
+	petal_durable_cancel(members[0].durable, &deletion.call);
+	end_of(&deletion, -ETIMEDOUT);
+	begin(&deletion, DELETE("cell"));
+	petal_turn_finish(parked, 0);
+	end_of(&deletion, -ENOTEMPTY);
+	assert_string_equal(ask("cell/x", "get", ""), "3");
+	/* The timer of a deleted actor is no obstacle. */
+	ask("cell/x", "arm", "10000000");
+	ask("cell/x", "delete", "");
+	run(DELETE("cell"), 0);
+}
+
+TEST(kind__that_is_deleted_among_sends_leaves_none_to_its_successor)
+{
+	static struct asked deletion;
+
+	use_ring("among");
+	members[0].durable->key_mask = key_mask = 0;
+	/* The kind "old" comes back in this place, and so leaves its own to "next". */
+	tell("spare/x", "get", "");
+	tell("old/x", "get", "");
+	run(DELETE("spare"), 0);
+	begin(&deletion, DELETE("old"));
+	for (unsigned i = 0; i < 20 && !deletion.has_ended; i++) {
+		tell("old/x", "get", "");
+		pass(PETAL_MS(10));
+	}
+	end_of(&deletion, 0);
+	tell("old/x", "get", "");
+	start(1, (struct petal_kind){ .name = "next" });
+	tell("next/x", "fail", "other");
+	ask("next/x", "get", "");
+	expect_dead("next/x", "fail", "no other");
 }
 
 /* Another handle deletes the kind "old", and the kind "next" gets its place. */
@@ -1523,6 +1587,9 @@ int main(int argc, char **argv)
 		CASE(kind__that_no_worker_has_served_is_named_with_the_others),
 		CASE(kind__that_is_deleted_gives_its_place_to_the_next),
 		CASE(kind__that_is_deleted_comes_back_for_its_callers_and_workers),
+		CASE(kind__that_is_deleted_gives_each_asker_an_error),
+		CASE(kind__in_its_first_turn_is_not_deleted_and_loses_nothing),
+		CASE(kind__that_is_deleted_among_sends_leaves_none_to_its_successor),
 		CASE(kind__that_was_replaced_gets_the_messages_of_an_idle_caller),
 		CASE(kind__that_was_replaced_gets_the_messages_of_a_running_turn),
 		CASE(kind__that_was_replaced_does_not_show_the_actors_of_its_successor),
