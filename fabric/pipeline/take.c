@@ -343,6 +343,17 @@ static uint32_t queue_again(const struct cli_call *call, uint32_t queue)
 					   queue);
 }
 
+/* Keeps a letter that cannot go back out of the way, until the client is closed. */
+static int pass_over(struct cli_call *call, const struct petal_receipt *receipt)
+{
+	fputs("petal take: this message stays in 'dead', because its kind was "
+	      "deleted\n",
+	      stderr);
+	call->refused = true;
+	return petal_client_extend(call->link.client, receipt, 1,
+				   PETAL_S(86400), PETAL_CLOCK_NEVER);
+}
+
 /* A message that cannot be shown is not removed. */
 static int handle(struct cli_call *call,
 		  const struct petal_client_message *const *taken,
@@ -395,6 +406,8 @@ static int handle(struct cli_call *call,
 		return 0;
 	}
 	err = kept == 0 ? 0 : settle(call, receipts, kept, outputs, back);
+	if (err == -ENXIO && back > 0)
+		err = pass_over(call, &receipts[0]);
 	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
 		err = give_up(call, &refused[i]);
 	return err;

@@ -78,6 +78,21 @@ says 0 0 ask "bank@$dirs" account/bob balance
 [[ $(inside "$petal" take bank@ dead 2>&1) == *'expected RING@DIR'* ]] ||
 	complain 'petal take accepts an address without a directory'
 
+# The dead letters of a deleted kind stay, and do not keep --back from the later ones.
+(inside "$example" "gone@$dirs") 2>>"$sandbox/errors.gone" &
+other=$!
+says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '1 a/b'
+says 0 '*' send "gone@$dirs" account/eve pay '1 a/b'
+says 0 '*' send "gone@$dirs" account/eve pay '2 a/b'
+says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '3 a/b'
+kill -TERM "$other"
+wait "$other" || complain "the second worker has ended with $? after SIGTERM"
+says 0 '' actors --delete "gone@$dirs" account
+[[ $(inside "$petal" take --back "gone@$dirs" dead 2>&1) == *'was deleted'*'was deleted'* ]] ||
+	complain 'petal take --back stops at the letter of a deleted kind'
+[[ $(inside "$petal" take "gone@$dirs" dead 2>&1 | tr -d '\0') == *'only 0'*'only 0'* ]] ||
+	complain 'the letters of a deleted kind are lost'
+
 # A caller of another host needs two rights, and cannot add a kind without a third.
 # shellcheck source=/dev/null
 source <(inside "$petal" client add --dir "$sandbox/1" --put bank/account --put bank/new \
