@@ -390,11 +390,18 @@ static json_t *make_request(const struct cli_plan *plan)
 			: json_integer((json_int_t)plan->memory_bytes));
 }
 
+/* A ring with the name of release 0.1.0 may yet turn out to be another pipeline's. */
+static void note_made(struct run *run, int err)
+{
+	run->is_made = err == 0 ||
+		       (err == -EEXIST && run->plan.new_ring[0] == '\0');
+}
+
 static int make_remote(struct run *run)
 {
 	int err = ask_remote(run, run->plan.url, make_request(&run->plan));
 
-	run->is_made = err == 0 || err == -EEXIST;
+	note_made(run, err);
 	return is_final(err) ? fail("cannot make ring '%s': %s", run->plan.ring,
 				    run->link.why)
 			     : 0;
@@ -426,7 +433,7 @@ static int make_ring(struct run *run)
 	json_decref(request);
 	json_decref(answer);
 	petal_node_detach(&node);
-	run->is_made = err == 0 || err == -EEXIST;
+	note_made(run, err);
 	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
 	    err == -ENOSPC || err == -PETAL_EVERSION)
 		return fail("cannot make ring '%s': %s", run->plan.ring,

@@ -1,4 +1,4 @@
-# A petald that dies on a full disk, with all reserves used up, so that it cannot start again.
+# A petald that dies on a full disk, and has no room for the new journal that its start needs.
 # Mounts something.
 # shellcheck shell=bash disable=SC2034,SC2154
 programs=lost
@@ -29,6 +29,7 @@ try_lost() {
 	start_run inside || complain "no pipeline: $(cat "$sandbox/run.err")"
 	until_true "$LIMIT_S" is_whole || complain 'a petald is missing'
 	truncate -s 0 "$plan".petals/*/reserve
+	mv "$plan.petals/b/journal.0" "$work/journal"
 	cat /dev/zero >"$work/filler" 2>/dev/null || :
 	for file in /proc/[0-9]*/cmdline; do
 		! grep -qsz "$plan.petals/b.conf" "$file" ||
