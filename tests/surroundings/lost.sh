@@ -8,7 +8,7 @@ prepare() {
 }
 
 has_failed() {
-	grep -qE '(is full|No space left on device): it is started again' "$sandbox/run.err"
+	grep -qE '(is full|No space left on device).*: it is started again' "$sandbox/run.err"
 }
 
 is_whole() {
@@ -40,7 +40,7 @@ try_lost() {
 		<<<word 2>/dev/null || complain 'two petalds do not go on'
 	[[ $(inside timeout "$LIMIT_S" "$petal" take "$plan" out) == word ]] ||
 		complain 'a message is lost'
-	rm "$work/filler"
+	rm "$work/filler" "$work/journal"
 	until_true "$LIMIT_S" is_whole || complain 'petald does not come back'
 	kill -TERM "$run_pid"
 	ended "$run_pid" || status=$?
