@@ -17,8 +17,10 @@ is_whole() {
 
 try_lost() {
 	local file status=0
+	# A ring that grows could hold disk space during the fill, and free it afterwards.
 	cat >"$plan" <<-'END'
 		[pipeline]
+		memory = 1M
 		queues = in, out
 
 		[worker pass]
