@@ -19,7 +19,7 @@
 #include "shm/clock.h"
 #include "topology/place.h"
 
-#define MEET_NS PETAL_S(2) /* nodes that start together have met by then */
+#define MEET_NS PETAL_S(2) /* nodes that are running have met by then */
 
 static bool is_there(const struct replica *d, uint32_t node)
 {
@@ -101,15 +101,23 @@ static void put_self_first(const struct replica *d,
 	config->members[0] = d->config.self;
 }
 
-bool daemon_place_is_early(const struct replica *d)
+bool daemon_place_is_early(const struct replica *d, bool is_new)
 {
+	uint64_t changed_ns = 0;
 	unsigned count = 0;
 
 	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
 		uint32_t node = petal_member_at(&d->members, i)->node;
 
-		count += !daemon_nodes_is_client(d, node) && is_there(d, node);
+		if (daemon_nodes_is_client(d, node))
+			continue;
+		count += is_there(d, node);
+		if (d->peers[node].changed_ns > changed_ns)
+			changed_ns = d->peers[node].changed_ns;
 	}
+	if (is_new && count < PETAL_LOG_MEMBERS - 1 &&
+	    d->now_ns < changed_ns + MEET_NS)
+		return true;
 	return count < PETAL_LOG_MEMBERS && d->now_ns < d->started_ns + MEET_NS;
 }
 

@@ -4,8 +4,12 @@
 
 #include "fabric/replica/state.h"
 
-/* Whether this node has just started, and a new ring should wait a moment for a third member. */
-bool daemon_place_is_early(const struct replica *d);
+/*
+ * Whether a request to create a ring should wait a moment: for a third member, because this node
+ * has just started, or for a second one, because the others have just fallen silent.
+ * @is_new: this node has no ring of that name.
+ */
+bool daemon_place_is_early(const struct replica *d, bool is_new);
 /*
  * Chooses the id and the members of a new ring. One backup may be away.
  *

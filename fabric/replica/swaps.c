@@ -108,11 +108,19 @@ bool daemon_swaps_end_again(struct replica *d, const struct daemon_swap *done,
 static bool is_done(struct replica *d, struct daemon_swap *swap)
 {
 	uint8_t value[PETAL_REGISTRY_VALUE_MAX];
+	struct petal_ring_config config;
 	uint32_t length;
 	int err;
 
 	err = d->world.registry.get(d->registry, swap->key, value,
 				    sizeof(value), &length, &swap->version);
+	/* A new ring may have changed its value since. */
+	if (swap->kind == DAEMON_SWAP_CREATE)
+		return err == 0 &&
+		       petal_ring_config_parse(
+			       swap->key + strlen(PETAL_RING_CONFIG_PREFIX),
+			       value, length, swap->version, &config) == 0 &&
+		       config.id == swap->ring_id;
 	/* A registry that is behind may never have had the key. */
 	if (swap->length == 0)
 		return err == -ENOENT &&
@@ -255,7 +263,10 @@ void daemon_swaps_step(struct replica *d)
 			if (!swap->applied)
 				submit(d, swap);
 			else if (has_arrived(d, swap))
-				finish(d, swap, 0);
+				finish(d, swap,
+				       swap->status < 0 && !is_done(d, swap)
+					       ? swap->status
+					       : 0);
 			else
 				swap->retry_ns = d->now_ns + RETRY_NS;
 			continue;
@@ -335,6 +346,17 @@ static bool is_to_repeat(struct replica *d, struct daemon_swap *swap,
 	return status == -PETAL_ENOTLEADER || status == -PETAL_EUNKNOWN;
 }
 
+/* A program's swap may be in conflict with its own first copy, which our registry lacks yet. */
+static bool is_in_doubt(const struct replica *d, const struct daemon_swap *swap,
+			int status)
+{
+	return status == -PETAL_ECONFLICT &&
+	       (swap->kind == DAEMON_SWAP_CREATE ||
+		swap->kind == DAEMON_SWAP_NODES ||
+		swap->kind == DAEMON_SWAP_VALUE) &&
+	       daemon_swaps_revision(d) < swap->revision;
+}
+
 void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
 			  int status, uint64_t version, uint64_t revision)
 {
@@ -357,14 +379,16 @@ void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
 			swap->retry_ns = d->now_ns + RETRY_NS;
 			return;
 		}
-		if (status == 0 && swap->kind != DAEMON_SWAP_FORWARDED &&
-		    swap->kind != DAEMON_SWAP_EPOCH &&
-		    swap->kind != DAEMON_SWAP_PROBE) {
+		if (is_in_doubt(d, swap, status) ||
+		    (status == 0 && swap->kind != DAEMON_SWAP_FORWARDED &&
+		     swap->kind != DAEMON_SWAP_EPOCH &&
+		     swap->kind != DAEMON_SWAP_PROBE)) {
 			/*
 			 * The caller has to find the change in our own
 			 * registry, so the swap waits until it is there.
 			 */
 			swap->applied = true;
+			swap->status = status;
 			swap->retry_ns = d->now_ns;
 			return;
 		}

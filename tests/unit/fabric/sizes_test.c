@@ -118,6 +118,52 @@ static void restarted_nodes__create_and_grow_a_sparse_ring(void)
 	assert_ok(sim_order(sim, 1, RESIZE, 128 << 10));
 }
 
+static int answer_to_create(void)
+{
+	while (sim->errand.request != NULL)
+		sim_run(sim, PETAL_MS(10));
+	return sim->errand.status;
+}
+
+/* On a busy host, a node loses both others for a moment. */
+static void short_silence__delays_a_new_ring(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_run(sim, PETAL_S(5));
+	sim_isolate(sim, 1, true);
+	sim_run(sim, PETAL_MS(300));
+	sim_errand_create(sim, 1, &(struct sim_shape){ 0 });
+	sim_run(sim, PETAL_MS(300));
+	sim_isolate(sim, 1, false);
+	assert_ok(answer_to_create());
+
+	sim_isolate(sim, 1, true);
+	sim_run(sim, PETAL_S(2));
+	sim_errand_create(sim, 1, &(struct sim_shape){ 0 });
+	assert_outcome(answer_to_create(), -PETAL_ENOQUORUM);
+}
+
+/* The node repeats its swap, and the leader then has the first one. */
+static void lost_answer__does_not_say_that_a_new_ring_existed(void)
+{
+	for (uint32_t node = 1; node <= 3; node++) {
+		size_t entries;
+
+		if (node > 1)
+			sim_close(sim);
+		sim = sim_open(&(struct sim_options){ .seed = seed });
+		sim_run(sim, PETAL_S(5));
+		entries = sim->entries.count;
+		sim_errand_create(sim, node, &(struct sim_shape){ 0 });
+		while (sim->entries.count == entries)
+			sim_run(sim, PETAL_US(5));
+		sim_isolate(sim, node, true);
+		sim_run(sim, PETAL_MS(300));
+		sim_isolate(sim, node, false);
+		assert_ok(answer_to_create());
+	}
+}
+
 static void ring_without_a_member__grows(void)
 {
 	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
@@ -285,6 +331,8 @@ int main(void)
 		SCENE(ring_of_two_nodes__waits_for_the_last_memory_at_mem2),
 		SCENE(ring_of_two_nodes__confirms_nothing_at_mem3),
 		SCENE(restarted_nodes__create_and_grow_a_sparse_ring),
+		SCENE(short_silence__delays_a_new_ring),
+		SCENE(lost_answer__does_not_say_that_a_new_ring_existed),
 		SCENE(ring_without_a_member__grows),
 		SCENE(backlog__grows_the_ring_until_it_is_taken),
 		SCENE(backlog__grows_the_ring_while_a_node_is_down),
