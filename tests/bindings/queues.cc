@@ -182,10 +182,14 @@ void history_is_read_again(const Options &options)
 	client.keep("a", "1h");
 	a.put("first");
 	a.put("second");
-	const auto all = a.read(position);
+	auto all = a.read(position);
 
-	CHECK(all.size() == 2 && all[1].data == "second" &&
-	      a.read(position).empty());
+	/* Like a take, a read may return only a part of what is there. */
+	CHECK(!all.empty() && all[0].data == "first");
+	if (all.size() == 1)
+		all.push_back(a.read(position).at(0));
+	CHECK(all.size() == 2 && all[1].data == "second");
+	CHECK(a.read(position).empty());
 	position = Position(all[1].time + 1h);
 	CHECK(a.read(position).empty());
 	client.add_group("a", "late", Position(all[1].name));

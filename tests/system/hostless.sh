@@ -82,9 +82,11 @@ echo c >&4
 echo d >&5
 exec 4>&- 5>&-
 refused 1 'gives up' take --patience 1 jobs.pipeline jobs
-for file in errors errors.far errors.near errors.take; do
+for file in errors errors.far errors.near; do
 	says "$file" 'waits: '
 done
+# petal take prints a message before it acknowledges it.
+says errors.take 'waits( for its acknowledgement)?: '
 must up >/dev/null
 for pid in "${pids[@]}"; do
 	wait "$pid" || fail "petal put ends with $?: $(tail errors*)"
