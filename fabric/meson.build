@@ -147,6 +147,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/shelves_merge.c',
   'protocol/shelves_notes.c',
   'protocol/shelves_read.c',
+  'protocol/shelves_reserve.c',
   'protocol/shelves_scan.c',
   'protocol/shelves_stamps.c',
   'protocol/shelves_store.c',

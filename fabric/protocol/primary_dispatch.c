@@ -173,6 +173,9 @@ static int find_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	if (reserved_slots(p, i) > 0 && !is_kept(e) && !e->is_returning &&
 	    petal_queue_used(table) + reserved_slots(p, i) >= table->slot_count)
 		return -EAGAIN;
+	if (!primary_reserve(p, i, primary_cost(e->item),
+			     is_kept(e) || e->is_returning))
+		return -EAGAIN;
 	err = put_into(table, e);
 	while (err == -EAGAIN && !turn->is_corrupt) {
 		petal_queue_collect(table, primary_visible_pos(p));

@@ -705,6 +705,14 @@ bool primary_needs_record(const struct petal_primary *p,
 /* Both renew the credits of all queues. */
 void primary_begin_dispatch(struct petal_primary *p);
 void primary_grant(struct petal_primary *p);
+/*
+ * Reserves the room to finish a message (room.h). Returns false if it has to wait for its slot.
+ * @is_leased: an older epoch has handed it out, so it cannot wait
+ */
+bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
+		     bool is_leased);
+/* Returns the bytes that the primary's own records have to leave free at the moment. */
+uint64_t primary_reserved(const struct petal_primary *p);
 /* Whether further messages that no taker can get should go aside. */
 bool primary_has_enough_slots(const struct petal_primary *p, unsigned i);
 /*

@@ -229,8 +229,10 @@ int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
 	uint64_t to_end = petal_mpsc_to_end(ring, tail);
 	uint64_t extent = petal_record_extent(length);
 	uint64_t padding = extent > to_end ? to_end : 0;
-	uint64_t end_max = p->head.pos + MIN(fill + padding, most);
+	uint64_t end_max;
 
+	most -= MIN(primary_reserved(p), most);
+	end_max = p->head.pos + MIN(fill + padding, most);
 	if (tail + padding + extent > end_max)
 		return -EAGAIN;
 	return petal_mpsc_claim_upto(ring, length, end_max, ret_claim);

@@ -239,6 +239,17 @@ static uint64_t backlog_limit(struct petal_log *log,
 	return used + own_bytes - uncounted + extent;
 }
 
+/* Returns the fill at which records without a part in the consumers' reserve have to end. */
+static uint64_t before_reserve(const struct petal_log *log)
+{
+	uint64_t most = log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES;
+	uint64_t bytes = petal_load(&petal_room_marks(log)->reserved_bytes,
+				    PETAL_RELAXED);
+
+	return bytes == 0 ? most
+			  : most - MIN(bytes + petal_room_spare(log), most);
+}
+
 /* Trimmed records do not count, because their memory comes free without further records. */
 uint64_t petal_room_fill(const struct petal_log *log, uint32_t length)
 {
@@ -252,8 +263,24 @@ uint64_t petal_room_fill(const struct petal_log *log, uint32_t length)
 	if (fill < whole / 32 * 15)
 		fill = whole / 32 * 15;
 	if (trim_pos > head)
-		fill += trim_pos - head;
+		fill = MAX(fill,
+			   MIN(fill + trim_pos - head, before_reserve(log)));
 	return fill < most ? fill : most;
+}
+
+/* Whether a record takes no more than the reserve has for its inputs, and that is open. */
+static bool is_reserved(const struct petal_log *log,
+			const struct petal_room_need *need)
+{
+	/* The inputs' bytes include the header, and the record may need padding to its line. */
+	uint64_t more = PETAL_ROOM_FINISH_BYTES - PETAL_RECORD_DURABLE_BYTES -
+			PETAL_RECORD_ALIGN;
+
+	return petal_load(&petal_room_marks(log)->is_reserve_open,
+			  PETAL_RELAXED) != 0 &&
+	       !need->is_note &&
+	       need->length <=
+		       input_bytes(log, need) + need->input_count * more;
 }
 
 static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
@@ -261,6 +288,8 @@ static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 {
 	uint64_t fill = 0, share = 0;
 
+	if (is_reserved(log, need))
+		return log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES;
 	/* An older primary does not compact a ring for its consumers. */
 	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
 		fill = petal_room_fill(

@@ -7,6 +7,7 @@
 
 #include "actors/port.h"
 #include "fabric/log.h"
+#include "fabric/protocol/size.h"
 
 /**
  * DOC: room - backpressure: how full a ring may be for each kind of record
@@ -28,6 +29,13 @@
  *
  * A consumer's record may exceed its fill while the ring is compact, which means that compaction
  * would free at most 1/16 of the ring. Otherwise it waits for that compaction.
+ *
+ * A member that has stopped keeps all memory from coming free until it counts as gone, which may
+ * take longer than a lease. So a ring that spills has a reserve for its consumers, at the end of
+ * its free memory. Always true: a message gets a slot only when the reserve has room for one record
+ * that acknowledges it, with a result of its own length. No other record takes that room. The
+ * reserve opens when the slowest member has stood still for 50 ms. If it cannot grow although no
+ * member is behind, the ring is too small, and an idle queue gets one message at a time.
  *
  * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
  * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each
@@ -82,6 +90,32 @@
  * Threads: any.
  */
 
+/* With the envelope, an acknowledgement and its result take at most so much more than a copy. */
+#define PETAL_ROOM_FINISH_BYTES 224u
+
+/* These marks lie between those of size.h and the log's others. Older releases leave them 0. */
+struct petal_room_marks {
+	alignas(64) struct petal_u64 reserved_bytes; /* 0: no reserve */
+	struct petal_u32 is_reserve_open;
+};
+
+static_assert(sizeof(struct petal_size_marks) +
+			      sizeof(struct petal_room_marks) <=
+		      PETAL_SIZE_MARKS_BACK,
+	      "layout");
+
+static inline struct petal_room_marks *
+petal_room_marks(const struct petal_log *log)
+{
+	return (struct petal_room_marks *)log->marks - 1;
+}
+
+/** petal_room_spare() - the bytes beside the consumers' reserve for the primary's own records */
+static inline uint64_t petal_room_spare(const struct petal_log *log)
+{
+	return log->geometry.data_bytes / 8;
+}
+
 /**
  * petal_room_own_bytes() - the bytes of each queue's own part; 0: no queue
  */
@@ -111,6 +145,7 @@ struct petal_room_need {
 	const struct petal_message *inputs; /* their leases were checked */
 	unsigned input_count;
 	bool has_states;
+	bool is_note; /* the record does not finish its inputs: see lasting.h */
 };
 
 /**

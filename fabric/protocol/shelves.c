@@ -372,8 +372,9 @@ static bool waits_for_backlog(const struct petal_primary *p)
 	bool waits = p->carry.is_wanted;
 
 	for (unsigned i = 0; i < s->queue_count; i++)
-		waits |= s->queues[i].lacks_room && s->queues[i].is_starved &&
-			 s->queues[i].bytes > 0;
+		waits |= (s->queues[i].lacks_room && s->queues[i].is_starved &&
+			  s->queues[i].bytes > 0) ||
+			 shelves_lacks_reserve(p, i);
 	/* A ring is also full while a member or a journal is slow. */
 	return waits && s->unfinished.pack == NULL && primary_may_shelve(p) &&
 	       petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0 &&
@@ -414,7 +415,8 @@ bool petal_shelves_are_clogged(const struct petal_primary *p)
 static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
-	bool more = (q->is_held_back && q->credit > 0) ||
+	bool more = shelves_ends_refusal(p, i) ||
+		    (q->is_held_back && q->credit > 0) ||
 		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
 
 	if ((p->late >> i & 1) != 0 &&
@@ -446,6 +448,7 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 	if (s->is_active) {
 		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
 		primary_grant(p);
+		shelves_watch_members(p, now_ns);
 		for (unsigned i = 0;
 		     i < p->log->geometry.queue_count && err >= 0; i++) {
 			err = step_queue(p, i, now_ns);

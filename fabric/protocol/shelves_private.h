@@ -11,6 +11,7 @@
  *
  *    shelves_notes.c   the rows: their records, their recovery, and their end
  *    shelves_tails.c   which messages a queue gets, and which wait behind a shelf
+ *    shelves_reserve.c room to finish the messages that have a slot
  *    shelves_keys.c    which keys are on the behind shelves
  *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
@@ -85,8 +86,9 @@ struct shelves_queue {
 	int64_t side_credit; /* the same from the other shelves */
 	bool is_starved; /* it has messages, but none that a taker can get */
 	bool is_sated; /* its takers have so much that due messages may spill */
-	bool is_held_back;        /* dispatch has stopped for lack of credit */
-	bool lacks_room;          /* for a load */
+	bool is_held_back; /* dispatch has stopped for lack of credit */
+	bool lacks_room;   /* for a load */
+	uint32_t refused; /* the cost of a message that the reserve had no room for; or 0 */
 	bool is_reading;          /* for a load that has yet to be published */
 	bool is_merge_in_the_way; /* of a load, at the last search */
 	bool has_ended_key;       /* a key may have no messages in packs */
@@ -123,6 +125,16 @@ struct shelves_unfinished {
 	bool is_merge;
 };
 
+/* The consumers' reserve, in bytes: see room.h. */
+struct shelves_reserve {
+	uint64_t owed; /* at least what the messages in slots need */
+	uint64_t told; /* the value of the mark */
+	int64_t most;
+	/* The slowest member's position, and when the reserve opens if it stays there; or 0. */
+	uint64_t pos, open_ns;
+	bool is_open;
+};
+
 struct shelves_question {
 	uint64_t low, high; /* is any of these names in a pack? */
 	uint64_t asked_ns;
@@ -141,6 +153,7 @@ struct petal_shelves {
 	bool is_active;  /* it is on, or there are rows or tails */
 	uint64_t share;  /* bytes of ready messages that a queue should have */
 	uint64_t next_ns;
+	struct shelves_reserve reserve;
 
 	struct shelves_row
 		*rows; /* by id, also ended ones whose packs are kept */
@@ -345,6 +358,16 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 bool shelves_is_busy(const struct petal_primary *p, unsigned i);
 /* Gives a queue the tails of shelves without packs. Returns whether it got any message. */
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns);
+
+/* shelves_reserve.c */
+
+void shelves_count_reserve(struct petal_primary *p);
+/* Returns whether a message that primary_reserve() has refused would pass now. */
+bool shelves_ends_refusal(struct petal_primary *p, unsigned i);
+/* Whether a queue's takers find nothing only because the reserve cannot grow. */
+bool shelves_lacks_reserve(const struct petal_primary *p, unsigned i);
+/* Opens and closes the reserve. */
+void shelves_watch_members(struct petal_primary *p, uint64_t now_ns);
 
 /* shelves_keys.c */
 

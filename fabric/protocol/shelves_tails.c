@@ -170,18 +170,12 @@ static uint64_t ready_in_slots(const struct petal_primary *p, unsigned i)
 		       : p->holds[i].bytes / undone * (end - oldest);
 }
 
-/*
- * Returns the memory that consumers can still use. A member that has stopped keeps any more from
- * coming free until it counts as gone, which may take longer than a lease.
- */
+/* Returns the memory that loads and results can use before they have to wait for a compaction. */
 static int64_t room_for_consumers(const struct petal_primary *p)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
 	uint64_t used = p->accepted.pos - p->head.pos;
 
-	/* A ring that spills stays near its limit, where leased messages need room, too. */
-	if (petal_shelves_has_packs(p))
-		used += whole / 32;
 	/* Producers may still fill their part, and the primary writes memos and notes. */
 	used = MAX(used, whole / 8 * 3) + whole / 128;
 	return (int64_t)petal_room_fill(p->log, 0) - (int64_t)used;
@@ -229,8 +223,10 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 
 void primary_begin_dispatch(struct petal_primary *p)
 {
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		p->shelves->queues[i].is_held_back = false;
+		p->shelves->queues[i].refused = 0;
+	}
 	primary_grant(p);
 }
 
@@ -246,6 +242,7 @@ void primary_grant(struct petal_primary *p)
 	    (primary_carry_is_under_way(p) ||
 	     p->trim_pos - p->head.pos > p->log->geometry.data_bytes / 4))
 		room /= busy;
+	shelves_count_reserve(p);
 	s->share = p->log->geometry.data_bytes / 16 / (unsigned)MAX(busy, 2);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		grant(p, i, room);

@@ -841,6 +841,7 @@ int petal_ring_note(struct petal_ring *ring,
 		.inputs = messages,
 		.input_count =
 			messages[0].index == PETAL_LASTING_TENANT ? 0 : count,
+		.is_note = true,
 	};
 	struct petal_mpsc_claim room;
 	int err = claim_for(ring, &need, &room);

@@ -4,6 +4,7 @@
 
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
+#include "shm/mix.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -141,7 +142,6 @@ static void fill__does_not_wait_for_takers_that_left(void)
 	sim->rings[RING].takes = false;
 	begun_ns = sim_now_ns(sim);
 	sim_put(sim, RING, 300, PETAL_LEVEL_MEM2);
-	printf("T %lu\n", sim_now_ns(sim) - begun_ns); /*TMP*/
 	assert_in_range(sim_now_ns(sim) - begun_ns, 0, PETAL_MS(900));
 	assert_drains(500);
 }
@@ -610,9 +610,6 @@ static void short_retries__let_the_others_pass(void)
 	       waiting(SIM_DONE) > 2 * DEEP / 96 + 1)
 		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(119),
 			   "the retries stop the queue");
-	printf("R %lu\n", sim_now_ns(sim) / 1000000); /*TMP*/
-	printf("R %lu packs %u\n", sim_now_ns(sim) / 1000000,
-	       sim_marks(sim, "begins a")); /*TMP*/
 }
 
 /* The table has 64 slots, and the consumer of "done" gives nearly all keys back. */
@@ -629,7 +626,6 @@ static void retries__do_not_keep_their_slots(void)
 	sim_offer(sim, RING, 600, PETAL_LEVEL_MEM2);
 	sim_run(sim, PETAL_S(2));
 	table = &primary()->log->queues[SIM_DONE - 1];
-	printf("R %lu\n", petal_queue_released(table)); /*TMP*/
 	assert_in_range(petal_queue_released(table), 2 * 20 * 64, UINT32_MAX);
 }
 
@@ -664,24 +660,59 @@ static void longest_messages__spill(void)
 }
 
 /* The member counts as gone only after 5 s, and no memory comes free until then. */
-static void stopped_member__leaves_room_for_acknowledgements(void)
+static void stop_member(struct sim_shape shape, uint64_t after_ns, bool is_disk)
 {
-	begin_beating(3, PETAL_S(1),
-		      (struct sim_shape){ .message_bytes = 64
-							   << seed % 3 * 2 });
+	begin_beating(3, PETAL_S(1), shape);
 	sim_put(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
 	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
 	sim->rings[RING].takes = true;
 	sim_programs_wake(&sim->rings[RING]);
-	sim_run(sim, PETAL_MS(30));
-	sim_suspend(sim, last, true);
+	sim_run(sim, after_ns);
+	if (is_disk)
+		sim_disk(sim, last, SIM_DISK_HUNG);
+	else
+		sim_suspend(sim, last, true);
 	sim_run(sim, PETAL_S(2));
 	assert_true(petal_shelves_has_packs(primary()));
 	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
 		SIM_EXPECT(sim, sim->rings[RING].programs[i].held_count == 0,
 			   "program %u cannot finish its messages", i);
-	sim_suspend(sim, last, false);
+	if (is_disk)
+		sim_disk(sim, last, SIM_DISK_WELL);
+	else
+		sim_suspend(sim, last, false);
 	assert_drains(3 * DEEP);
+}
+
+static void stopped_member__leaves_room_for_acknowledgements(void)
+{
+	stop_member((struct sim_shape){ .message_bytes = 64 << seed % 3 * 2 },
+		    PETAL_MS(30), false);
+}
+
+/* An estimate of the reserve was too small for these seeds. */
+static void stopped_member__leaves_room_in_rare_orders(void **state)
+{
+	static const uint64_t seeds[] = { 18, 24, 50, 60, 62, 63, 113 };
+
+	(void)state;
+	for (size_t n = 0; n < sizeof(seeds) / sizeof(seeds[0]); n++) {
+		seed = seeds[n];
+		stopped_member__leaves_room_for_acknowledgements();
+		sim_close(sim);
+	}
+}
+
+/* The followers of a key need no credit, and a hung disk lets the trim go on without the head. */
+static void stopped_member__leaves_room_in_any_ring(void)
+{
+	uint64_t dice = petal_mix(seed);
+
+	stop_member((struct sim_shape){ .message_bytes = 64 << dice % 4 * 2,
+					.slots = dice & 4 ? 64 : 1024,
+					.keys = dice & 8 ? 0 : 16,
+					.is_followed = (dice & 16) != 0 },
+		    PETAL_MS(1 + (dice >> 8) % 40), seed % 2 == 0);
 }
 
 static void purge__drops_whole_packs(void)
@@ -809,6 +840,8 @@ int main(int argc, char **argv)
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(longest_messages__spill),
 		SCENE(stopped_member__leaves_room_for_acknowledgements),
+		cmocka_unit_test(stopped_member__leaves_room_in_rare_orders),
+		SCENE(stopped_member__leaves_room_in_any_ring),
 		SCENE(purge__drops_whole_packs),
 		SCENE(deleted_ring__leaves_no_packs),
 		SCENE(question__finds_only_waiting_messages),

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps the consumers' reserve (fabric/protocol/room.h). Each message reaches its slot through
+ * primary_reserve(), so the reserve covers all that a taker can get, whatever brought it there.
+ *
+ * The reserve lies in the half of the ring that compaction needs for a long message. So it opens
+ * only while a member stands still, when compaction cannot go on either.
+ */
+#include <limits.h>
+
+#include "fabric/protocol/room.h"
+#include "fabric/protocol/shelves_private.h"
+
+#define STALL_NS PETAL_MS(50)
+/* The mark changes in such parts of the ring, because each record reads it. */
+#define MARK_PARTS 32u
+
+static uint64_t owed_for(uint64_t bytes, uint64_t count)
+{
+	return bytes + count * PETAL_ROOM_FINISH_BYTES;
+}
+
+static uint64_t count_owed(const struct petal_primary *p)
+{
+	uint64_t bytes = 0, count = 0;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (p->holds[i].bytes == 0)
+			continue;
+		bytes += p->holds[i].bytes;
+		for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++)
+			count += p->holds[i].counts[run];
+	}
+	return owed_for(bytes, count);
+}
+
+/* Whether trimmed memory waits for a member or a journal. */
+static bool head_lags(const struct petal_primary *p)
+{
+	return p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
+}
+
+/* Returns how large the reserve may be. Other records may still take the ring to its usual fill. */
+static int64_t most_owed(const struct petal_primary *p)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+	uint64_t used = head_lags(p) ? petal_mpsc_used(&p->log->ring)
+				     : p->accepted.pos - p->head.pos;
+
+	return (int64_t)(whole - PETAL_LOG_RESERVE_BYTES -
+			 petal_room_spare(p->log)) -
+	       (int64_t)MAX(used, whole / 32 * 15);
+}
+
+static void tell_owed(struct petal_primary *p)
+{
+	struct shelves_reserve *r = &p->shelves->reserve;
+	uint64_t part = p->log->geometry.data_bytes / MARK_PARTS;
+	uint64_t bytes = (r->owed | (part - 1)) + 1;
+
+	if (bytes == r->told)
+		return;
+	r->told = bytes;
+	petal_store(&petal_room_marks(p->log)->reserved_bytes, bytes,
+		    PETAL_RELAXED);
+}
+
+void shelves_count_reserve(struct petal_primary *p)
+{
+	p->shelves->reserve.owed = count_owed(p);
+	p->shelves->reserve.most = most_owed(p);
+	tell_owed(p);
+}
+
+static bool fits(const struct shelves_reserve *r, uint32_t cost)
+{
+	return (int64_t)(r->owed + owed_for(cost, 1)) <= r->most;
+}
+
+/* Whether memory comes free without further records, as soon as the members have caught up. */
+static bool waits(const struct petal_primary *p)
+{
+	return p->shelves->reserve.is_open || head_lags(p) ||
+	       primary_carry_is_under_way(p);
+}
+
+/* A ring that is too small for the reserve still gives an idle queue one message at a time. */
+static bool is_exempt(struct petal_primary *p, unsigned i)
+{
+	return !waits(p) && petal_queue_foremost(&p->log->queues[i]) == 0;
+}
+
+bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
+		     bool is_leased)
+{
+	struct shelves_reserve *r = &p->shelves->reserve;
+
+	if (!p->shelves->is_active)
+		return true;
+	if (!fits(r, cost))
+		shelves_count_reserve(p);
+	if (!fits(r, cost) && !is_leased && !is_exempt(p, i)) {
+		p->shelves->queues[i].refused = cost;
+		return false;
+	}
+	r->owed += owed_for(cost, 1);
+	if (r->owed >= r->told)
+		tell_owed(p);
+	return true;
+}
+
+uint64_t primary_reserved(const struct petal_primary *p)
+{
+	return p->shelves->is_active && waits(p) ? p->shelves->reserve.owed : 0;
+}
+
+bool shelves_ends_refusal(struct petal_primary *p, unsigned i)
+{
+	uint32_t cost = p->shelves->queues[i].refused;
+
+	return cost != 0 &&
+	       (fits(&p->shelves->reserve, cost) || is_exempt(p, i));
+}
+
+bool shelves_lacks_reserve(const struct petal_primary *p, unsigned i)
+{
+	uint64_t oldest, end;
+
+	if (p->shelves->queues[i].refused == 0 || p->shelves->reserve.is_open)
+		return false;
+	oldest = petal_queue_oldest(&p->log->queues[i], &end);
+	return oldest == end;
+}
+
+/* Returns the position at which the slowest member or journal holds up the ring. */
+static uint64_t slowest_pos(const struct petal_primary *p)
+{
+	uint64_t pos = primary_visible_pos(p);
+
+	if (head_lags(p))
+		return p->head.pos;
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		if (p->members[m].attached)
+			pos = MIN(pos, p->members[m].memory_pos);
+	}
+	return pos;
+}
+
+void shelves_watch_members(struct petal_primary *p, uint64_t now_ns)
+{
+	struct shelves_reserve *r = &p->shelves->reserve;
+	uint64_t pos = slowest_pos(p);
+	/* An emptier ring has room for all records. */
+	bool is_behind = pos < p->accepted.pos &&
+			 p->accepted.pos - p->head.pos >
+				 p->log->geometry.data_bytes / 8;
+	bool is_open;
+
+	if (!is_behind)
+		r->open_ns = 0;
+	else if (r->open_ns == 0 || pos != r->pos)
+		r->open_ns = now_ns + STALL_NS;
+	r->pos = pos;
+	is_open = is_behind && now_ns >= r->open_ns;
+	if (is_behind && !is_open)
+		shelves_wake(p, r->open_ns);
+	if (is_open == r->is_open)
+		return;
+	r->is_open = is_open;
+	petal_store(&petal_room_marks(p->log)->is_reserve_open, is_open,
+		    PETAL_RELAXED);
+	petal_doorbell_ring(&p->log->marks->bell, INT_MAX);
+}
