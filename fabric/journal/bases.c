@@ -470,6 +470,13 @@ static void moving_end(struct petal_journal *journal)
 				  pass->root);
 	pass->table = NULL;
 	pass->table_chunks = NULL;
+	for (unsigned int i = 0; i < pass->move_count; i++) {
+		const struct base_move *move = &pass->moves[i];
+		struct journal_ring *ring = &journal->rings[move->ring];
+
+		ring->is_lost |= move->is_damaged &&
+				 move->sequence >= ring->freed_below;
+	}
 	bases->is_torn = false;
 	bases->moved_below = pass->below;
 	bases->stats.moved_bytes += pass->moved_bytes;

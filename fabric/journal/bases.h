@@ -34,9 +34,10 @@
  * A copy-on-write file system needs new space for each write. A batch or a pass for which it has
  * none waits, like on a hung disk, and petal_journal_bases_look() tries it again.
  *
- * Failure: if a pass cannot read or write, the journal is frozen. If a replay cannot read a moved
- * batch, only that ring is lost. The table has two copies. If a replay can read neither, the rings
- * that had a base are lost, which journal.0 lists. If that list is damaged, too, so is the journal.
+ * Failure: if a pass cannot write, the journal is frozen. If it cannot read a batch, that ring's
+ * base counts as damaged. If a replay cannot read a moved batch, only that ring is lost. The table
+ * has two copies. If a replay can read neither, the rings that had a base are lost, which journal.0
+ * lists. If that list is damaged, too, so is the journal.
  *
  * A scrubber reads the file while no other pass runs. It lets the next pass replace a damaged copy
  * of the table, and reports damaged bases to the caller.

@@ -16,7 +16,6 @@
 
 #include "fabric/journal/private.h"
 #include "shm/crc32c.h"
-#include "shm/error.h"
 
 static uint32_t crc_of(const struct petal_journal *journal, const void *bytes,
 		       uint64_t length)
@@ -77,8 +76,9 @@ static int base_read(struct petal_journal *journal,
 
 /* Writing. */
 
+/* A damaged batch moves as a head with a wrong checksum, so no reader can overlook the gap. */
 static int move_write(struct petal_journal *journal, struct replay *reader,
-		      const struct base_move *move)
+		      struct base_move *move)
 {
 	struct base_table *table = journal->bases.pass.table;
 	const struct base_chunk *chunks =
@@ -91,13 +91,15 @@ static int move_write(struct petal_journal *journal, struct replay *reader,
 	err = petal_journal_reader_get(reader, move->offset, &batch, &bytes);
 	if (!err && batch.range.to_pos - batch.range.from_pos != move->length)
 		err = -ENODATA;
-	if (err)
-		return err == -ENODATA ? -PETAL_ECORRUPT : err;
-	batch.crc = batch_crc(journal, &batch);
+	move->is_damaged = err == -ENODATA;
+	if (err && !move->is_damaged)
+		return err;
+	batch.crc = batch_crc(journal, &batch) + move->is_damaged;
 	err = base_write(journal, chunks, move->at, &batch, sizeof(batch));
-	return err ? err
-		   : base_write(journal, chunks, move->at + sizeof(batch),
-				bytes, move->length);
+	if (err || move->is_damaged)
+		return err;
+	return base_write(journal, chunks, move->at + sizeof(batch), bytes,
+			  move->length);
 }
 
 static int table_write(struct petal_journal *journal, struct base_pass *pass)

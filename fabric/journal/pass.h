@@ -74,8 +74,9 @@ struct base_move {
 	uint64_t at;     /* in the base */
 	uint64_t to_pos;
 	uint32_t length;
-	uint16_t ring; /* its index in the journal */
-	uint16_t base; /* its index in the new table */
+	uint16_t ring;   /* its index in the journal */
+	uint16_t base;   /* its index in the new table */
+	bool is_damaged; /* as the pass has found */
 };
 
 /* How far the scrubber has come: the tables, and then the bases by the ids of their rings. */

@@ -48,10 +48,11 @@ static void replace_run(struct replica *d, uint64_t key)
 	disk->bad_run = disk->runs.run;
 	daemon_awake_ring(ring)->damaged = true;
 	ring->mended = true;
-	replica_say(d, DAEMON_WARNING,
-		    "ring '%s': '%.900s/bases.0' has damaged records, so the "
-		    "next epoch writes them again from memory: check the disk",
-		    ring->config.name, d->config.dir);
+	replica_say(
+		d, DAEMON_WARNING,
+		"ring '%s': the journal in '%.900s' has damaged records, so "
+		"the next epoch writes them again from memory: check the disk",
+		ring->config.name, d->config.dir);
 }
 
 void daemon_disks_repair(struct replica *d)

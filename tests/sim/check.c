@@ -136,6 +136,8 @@ static struct sim_copy disk_of(struct sim_ring *ring, unsigned i)
 	copy = drive->copies[ring->index];
 	if (drive->owed[ring->index].lsn != 0 &&
 	    (copy.state != SIM_SPEAKS ||
+	     drive->rotten == PETAL_RUNS_KEY(ring->config.id,
+					     drive->runs[ring->index]) ||
 	     is_better(drive->owed[ring->index], copy.end)))
 		return (struct sim_copy){ .state = SIM_LOST };
 	drive->owed[ring->index].lsn = 0;

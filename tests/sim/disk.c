@@ -827,6 +827,21 @@ void sim_flip(struct sim *sim, uint32_t id, enum sim_flip where)
 	sim_check(sim, NULL);
 }
 
+void sim_rot_batch(struct sim *sim, uint32_t id, bool is_header)
+{
+	struct sim_drive *drive = &sim->nodes[id].drive;
+	uint64_t offset = drive->directory.newest;
+
+	sim_tell(sim, "* a bit flips in the journal of n%u", id);
+	note_owed(&sim->nodes[id]);
+	drive->rotten = header_at(&drive->directory, offset).ring;
+	assert_int_not_equal(drive->rotten, 0);
+	/* The header ends with its checksum, which the checker does not read. */
+	drive->directory
+		.journal[offset + sizeof(struct journal_header) - is_header] ^=
+		1;
+}
+
 void sim_start_without_bases(struct sim *sim, uint32_t id)
 {
 	struct sim_drive *drive = &sim->nodes[id].drive;
@@ -931,6 +946,8 @@ static struct sim_log run_of_base(const struct sim_directory *directory,
 		read_base(directory, chunks, at, &batch, sizeof(batch));
 		at += sizeof(batch);
 		length = batch.range.to_pos - batch.range.from_pos;
+		if (batch.range.ring != base->ring)
+			break;
 		if (run.end_pos != batch.range.from_pos) {
 			run.first_pos = batch.range.from_pos;
 			run.is_whole = false;

@@ -201,6 +201,7 @@ struct sim_drive {
 	enum sim_flip flip;       /* the next start finds it */
 	/* The logs went so far before a flip or a restore, and are lost until they do again. */
 	struct sim_spot owed[SIM_RINGS];
+	uint64_t rotten; /* the key of the run that sim_rot_batch() has destroyed */
 	bool has_part; /* a later run is not complete */
 	struct daemon_pack_job *jobs[DAEMON_PACK_LIST], *ended_jobs;
 	uint64_t job_life;

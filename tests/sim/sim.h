@@ -124,6 +124,8 @@ void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
 void sim_lose_journal(struct sim *sim, uint32_t node);
 /* Flips a bit in the journal of a node that is down. */
 void sim_flip(struct sim *sim, uint32_t node, enum sim_flip where);
+/* Flips a bit in the newest batch of a running node: in its header, or in its records. */
+void sim_rot_batch(struct sim *sim, uint32_t node, bool is_header);
 /* Deletes bases.0 of a node that is down, and starts it. */
 void sim_start_without_bases(struct sim *sim, uint32_t node);
 /* A neighbour leaves so much of the disk for more packs; UINT64_MAX: it goes away. */

@@ -132,6 +132,53 @@ static void scrubber__has_damaged_bases_written_again(void)
 		assert_int_equal(sim_take(sim, ring), MANY);
 }
 
+static void damaged_batch__is_written_again_after_its_move(void)
+{
+	uint32_t node = 1 + seed % 3;
+	struct petal_journal_stats stats;
+
+	begin_rings(SIM_RINGS);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_rot_batch(sim, node, seed % 2 == 0);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		sim_offer(sim, ring, MANY, PETAL_LEVEL_DISK3);
+	sim_run(sim, LONG_NS);
+	petal_journal_stats(sim->nodes[node].d->journal, &stats);
+	assert_false(stats.frozen);
+	assert_int_equal(unanswered(), 0);
+	assert_int_equal(sim_marks(sim, "the next epoch writes them again"), 1);
+	assert_int_equal(
+		petal_journal_bases_lost(sim->nodes[node].d->journal, 0), 0);
+	/* The recovery needs this disk. */
+	for (uint32_t n = 1; n <= 3; n++)
+		sim_kill(sim, n, SIM_POWER);
+	sim_start(sim, node);
+	sim_start(sim, 1 + node % 3);
+	for (unsigned ring = 0; ring < SIM_RINGS; ring++) {
+		assert_open(sim, ring);
+		assert_int_equal(sim_take(sim, ring),
+				 ring == RING ? BATCH : MANY);
+	}
+}
+
+/* The node ends before it has repaired the ring, so the other members send that again. */
+static void damaged_batch__costs_only_its_run_after_a_power_cut(void)
+{
+	uint32_t node = 1 + seed % 3;
+
+	begin_rings(SIM_RINGS);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_rot_batch(sim, node, seed % 2 == 0);
+	sim->nodes[node].d->journal_look_ns = PETAL_CLOCK_NEVER;
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		sim_put(sim, ring, MANY, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim_marks(sim, "the next epoch writes them again"), 0);
+	cut_power(node);
+	assert_int_equal(sim_marks(sim, "damaged records of ring id"), 1);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim_take(sim, RING), 2 * BATCH);
+}
+
 static const uint8_t *table_at(uint32_t chunk)
 {
 	return sim->nodes[1].drive.directory.pool + chunk * BASE_CHUNK +
@@ -569,6 +616,8 @@ int main(void)
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
 		SCENE(reserve__outlasts_a_full_disk),
 		SCENE(scrubber__has_damaged_bases_written_again),
+		SCENE(damaged_batch__is_written_again_after_its_move),
+		SCENE(damaged_batch__costs_only_its_run_after_a_power_cut),
 		SCENE(damaged_table__costs_nothing),
 		SCENE(missing_bases__cost_only_their_runs),
 		SCENE(full_disk__refuses_a_new_or_larger_ring),
