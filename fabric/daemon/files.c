@@ -3,12 +3,24 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fabric/config/replace.h"
 
 #define PATH_BYTES sizeof(((struct daemon_files *)NULL)->jot_path)
+
+struct daemon_change {
+	struct daemon_change *next;
+	struct replica *node;
+	daemon_files_work *work;
+	pthread_t thread;
+	int err;
+	char name[NAME_MAX + 1];
+	size_t length;
+	uint8_t bytes[];
+};
 
 /* It takes no lock of the C library. The names are short literals. */
 static const char *path_of(const struct replica *node, const char *name,
@@ -53,8 +65,8 @@ static int write_file(const struct replica *node, const char *name,
 		       : petal_file_replace(path, bytes, length);
 }
 
-int daemon_files_replace(struct replica *node, const char *name,
-			 const void *bytes, size_t length)
+static int replace_file(struct replica *node, const char *name,
+			const void *bytes, size_t length)
 {
 	int err = write_file(node, name, bytes, length);
 
@@ -71,39 +83,123 @@ bool daemon_files_are_overwritten(const struct replica *node)
 	return petal_file_is_copy(path_of(node, DAEMON_LINEAGE_FILE, path));
 }
 
-static void *replace(void *node)
+static int remove_file(struct replica *node, const char *name,
+		       const void *bytes, size_t length)
 {
-	struct daemon_files *files = &daemon_of(node)->files;
+	char path[PATH_BYTES];
 
-	files->err = daemon_files_replace(node, files->name, files->bytes,
-					  files->length);
+	(void)bytes;
+	(void)length;
+	return unlink(path_of(node, name, path)) < 0 ? -errno : sync_dir(node);
+}
+
+static void *thread_main(void *arg)
+{
+	struct daemon_change *c = arg;
+
+	c->err = c->work(c->node, c->name, c->bytes, c->length);
 	return NULL;
+}
+
+/* The bytes may be a secret. */
+static void free_change(struct daemon_change **at)
+{
+	struct daemon_change *c = *at;
+
+	*at = c->next;
+	explicit_bzero(c->bytes, c->length);
+	free(c);
+}
+
+static int change_in_thread(struct replica *node, daemon_files_work *work,
+			    const char *name, const void *bytes, size_t length)
+{
+	struct daemon_change **at = &daemon_of(node)->files.changes, *c;
+	int err;
+
+	while (*at != NULL && strcmp((*at)->name, name) != 0)
+		at = &(*at)->next;
+	if (*at != NULL) {
+		bool is_same = (*at)->work == work && (*at)->length == length &&
+			       memcmp((*at)->bytes, bytes, length) == 0;
+
+		if (pthread_tryjoin_np((*at)->thread, NULL) != 0)
+			return -EINPROGRESS;
+		err = (*at)->err;
+		free_change(at);
+		if (is_same)
+			return err;
+	}
+	c = malloc(sizeof(*c) + length);
+	if (c == NULL)
+		return -ENOMEM;
+	*c = (struct daemon_change){
+		.next = *at, .node = node, .work = work, .length = length
+	};
+	memccpy(c->name, name, '\0', NAME_MAX);
+	memcpy(c->bytes, bytes, length);
+	*at = c;
+	err = pthread_create(&c->thread, NULL, thread_main, c);
+	if (err == 0)
+		return -EINPROGRESS;
+	free_change(at);
+	return -err;
+}
+
+int daemon_files_change(struct replica *node, daemon_files_work *work,
+			const char *name, const void *bytes, size_t length)
+{
+	return node->counts.loops == 0
+		       ? work(node, name, bytes, length)
+		       : change_in_thread(node, work, name, bytes, length);
+}
+
+void daemon_files_close(struct daemon *d)
+{
+	for (struct daemon_change **at = &d->files.changes; *at != NULL;) {
+		if (d->files.name != NULL &&
+		    strcmp((*at)->name, d->files.name) == 0) {
+			at = &(*at)->next;
+			continue;
+		}
+		pthread_join((*at)->thread, NULL);
+		free_change(at);
+	}
+}
+
+int daemon_files_replace(struct replica *node, const char *name,
+			 const void *bytes, size_t length)
+{
+	return daemon_files_change(node, replace_file, name, bytes, length);
+}
+
+int daemon_files_remove(struct replica *node, const char *name)
+{
+	return daemon_files_change(node, remove_file, name, "", 0);
 }
 
 int daemon_files_begin(struct replica *node, const char *name,
 		       const void *bytes, size_t length)
 {
 	struct daemon_files *files = &daemon_of(node)->files;
+	int err;
 
 	files->name = name;
 	files->bytes = bytes;
 	files->length = length;
-	return -pthread_create(&files->writer, NULL, replace, node);
+	err = daemon_files_end(node);
+	return err == -EINPROGRESS ? 0 : err;
 }
 
 int daemon_files_end(struct replica *node)
 {
 	struct daemon_files *files = &daemon_of(node)->files;
+	int err = change_in_thread(node, replace_file, files->name,
+				   files->bytes, files->length);
 
-	return pthread_tryjoin_np(files->writer, NULL) != 0 ? -EINPROGRESS
-							    : files->err;
-}
-
-int daemon_files_remove(struct replica *node, const char *name)
-{
-	char path[PATH_BYTES];
-
-	return unlink(path_of(node, name, path)) < 0 ? -errno : sync_dir(node);
+	if (err != -EINPROGRESS)
+		files->name = NULL;
+	return err;
 }
 
 /*

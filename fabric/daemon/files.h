@@ -4,6 +4,27 @@
 
 #include "fabric/daemon/state.h"
 
+/**
+ * DOC: files - the small files of the node's directory
+ *
+ * A write to a hung disk or a frozen file system blocks. So once the loop runs, a thread makes each
+ * change, and the call returns -EINPROGRESS. The caller repeats it until it gets the result. A call
+ * with other bytes begins a new change when the one before has ended.
+ *
+ * Threads: the loop's thread calls these functions.
+ */
+
+/* Changes a file, and waits for the disk. It may run in any thread. */
+typedef int daemon_files_work(struct replica *node, const char *name,
+			      const void *bytes, size_t length);
+
+/* Calls @work with a copy of the bytes. Return: -EINPROGRESS, or its result. */
+int daemon_files_change(struct replica *node, daemon_files_work *work,
+			const char *name, const void *bytes, size_t length);
+
+/* Waits for all changes but that of daemon_files_begin(), whose caller has its own limit. */
+void daemon_files_close(struct daemon *d);
+
 /* struct replica_files of fabric/replica/world.h, for the node's directory. */
 int daemon_files_read(struct replica *node, const char *name, void *bytes,
 		      size_t room);

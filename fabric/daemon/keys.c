@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fabric/daemon/files.h"
 #include "fabric/daemon/say.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/peers.h"
@@ -24,6 +25,7 @@
 #define REGISTRY_KEY "revoked"
 #define REVOKED_MAX (PETAL_REGISTRY_VALUE_MAX / PETAL_SEAL_KEY_BYTES)
 #define LOOK_NS PETAL_S(1)
+#define WRITE_LOOK_NS PETAL_MS(10)
 
 /* The value in the registry, with the oldest key first. */
 struct revoked {
@@ -97,20 +99,33 @@ static void read_revoked(struct daemon *d, struct revoked *ret_revoked)
 	ret_revoked->count = length / PETAL_SEAL_KEY_BYTES;
 }
 
+static int write_revoked(struct replica *node, const char *name,
+			 const void *bytes, size_t length)
+{
+	const uint8_t *keys = bytes;
+	int err = 0;
+
+	(void)name;
+	for (size_t at = 0; err == 0 && at < length;
+	     at += PETAL_SEAL_KEY_BYTES) {
+		if (!petal_keyring_is_revoked(node->config.dir, keys + at))
+			err = petal_keyring_revoke(node->config.dir, keys + at);
+	}
+	return err;
+}
+
+/* Returns -EINPROGRESS while a thread writes the file. */
 static int store_revoked(struct daemon *d, char *error)
 {
 	struct revoked revoked;
-	int err = 0;
+	int err;
 
 	read_revoked(d, &revoked);
 	if (revoked.version == d->keys.revoked_version)
 		return 0;
-	for (unsigned i = 0; err == 0 && i < revoked.count; i++) {
-		if (!petal_keyring_is_revoked(d->node.config.dir,
-					      revoked.keys[i]))
-			err = petal_keyring_revoke(d->node.config.dir,
-						   revoked.keys[i]);
-	}
+	err = daemon_files_change(&d->node, write_revoked,
+				  PETAL_KEYRING_REVOKED, revoked.keys,
+				  revoked.count * sizeof(revoked.keys[0]));
 	if (err == 0)
 		d->keys.revoked_version = revoked.version;
 	else
@@ -142,12 +157,30 @@ static void look_at_node(struct daemon *d, const struct petal_member_node *node)
 	*is_missed = pin->node == 0;
 }
 
+static void answer_revokers(struct daemon *d, int err, const char *error)
+{
+	while (d->keys.revoker_count > 0) {
+		const struct daemon_revoker *one =
+			&d->keys.revokers[--d->keys.revoker_count];
+		struct daemon_client *client = one->client;
+
+		if (!client->used || client->gone ||
+		    client->generation != one->generation)
+			continue;
+		client->request_id = one->request_id;
+		if (err == 0)
+			daemon_clients_agree(&d->node, client);
+		else
+			daemon_clients_refuse(&d->node, client, err, error);
+	}
+}
+
 static void look(struct daemon *d)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
 	int stored = store_revoked(d, error);
 	bool is_bad = petal_keyring_follow(&d->tokens.keyring, error) < 0 ||
-		      stored < 0;
+		      (stored == -EINPROGRESS ? d->keys.is_bad : stored < 0);
 
 	if (is_bad && !d->keys.is_bad)
 		daemon_say(DAEMON_WARNING,
@@ -156,6 +189,10 @@ static void look(struct daemon *d)
 	d->keys.is_bad = is_bad;
 	for (unsigned i = 0; i < d->node.config.node_count; i++)
 		look_at_node(d, &d->node.config.nodes[i].member);
+	if (stored == -EINPROGRESS)
+		d->keys.look_ns = d->node.now_ns + WRITE_LOOK_NS;
+	else
+		answer_revokers(d, stored, error);
 }
 
 void daemon_keys_step(struct daemon *d)
@@ -187,8 +224,19 @@ void daemon_keys_tell(struct daemon *d, struct daemon_client *client)
 /* The caller may rely on the revocation at this node as soon as it has the answer. */
 static void agree(struct daemon *d, struct daemon_client *client)
 {
+	struct daemon_keys *keys = &d->keys;
+
+	if (keys->revoker_count ==
+	    sizeof(keys->revokers) / sizeof(keys->revokers[0])) {
+		daemon_clients_refuse(
+			&d->node, client, -EAGAIN,
+			"this node has yet to write earlier revocations to its disk");
+		return;
+	}
+	keys->revokers[keys->revoker_count++] =
+		(struct daemon_revoker){ client, client->generation,
+					 client->request_id };
 	look(d);
-	daemon_clients_agree(&d->node, client);
 }
 
 static void decided(struct replica *node, const struct daemon_swap *swap,

@@ -26,6 +26,7 @@
 #include "fabric/config/host.h"
 #include "fabric/daemon/access.h"
 #include "fabric/daemon/flush.h"
+#include "fabric/daemon/files.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/journal.h"
@@ -473,6 +474,7 @@ void daemon_start_close(struct daemon *d)
 	petal_journal_close(d->node.journal);
 	d->node.journal = NULL;
 	daemon_scribe_close(d->scribe);
+	daemon_files_close(d);
 	petal_reserve_close(&d->reserve);
 	daemon_stop_end();
 	petal_segment_close(&d->trail);

@@ -87,11 +87,10 @@ struct daemon_connection {
 
 /* See files.c. */
 struct daemon_files {
-	pthread_t writer;
-	const char *name; /* of the file that the thread writes */
+	struct daemon_change *changes; /* at most one for each file */
+	const char *name; /* of daemon_files_begin(), until its end; or NULL */
 	const void *bytes;
 	size_t length;
-	int err;
 	char jot_path[PATH_MAX + 32];
 };
 
@@ -130,6 +129,13 @@ struct daemon_keys {
 	struct petal_keyring_files files;
 	uint64_t look_ns;
 	uint64_t revoked_version; /* of the registry's key, when it was stored */
+	/* Requests whose revoked key is not on the disk yet. */
+	struct daemon_revoker {
+		struct daemon_client *client;
+		uint32_t generation;
+		json_int_t request_id;
+	} revokers[8];
+	unsigned revoker_count;
 	bool is_bad; /* a file cannot be used, and the log says so */
 	/* For each node: its public key, and whether the log says that it has none. */
 	struct petal_keyring_pin pins[PETAL_MEMBER_NODE_MAX + 1];

@@ -158,7 +158,7 @@ struct replica_files {
 	/* Return: the number of bytes, at most @room; -ENOENT; or another error. */
 	int (*read)(struct replica *d, const char *name, void *bytes,
 		    size_t room);
-	/* Replaces a file as a whole, and waits for the disk. */
+	/* Replaces a file as a whole. -EINPROGRESS: a running node has to ask again later. */
 	int (*replace)(struct replica *d, const char *name, const void *bytes,
 		       size_t length);
 	/* The same without waiting, for one file at a time. @bytes stay until it ends. */
@@ -166,7 +166,7 @@ struct replica_files {
 			     const void *bytes, size_t length);
 	/* Return: -EINPROGRESS; or, once, the result of begin_replace. */
 	int (*end_replace)(struct replica *d);
-	/* Removes a file, and waits for the disk. Return: 0; -ENOENT; or another error. */
+	/* Removes a file, and waits as replace does. Return: 0; -ENOENT; or another error. */
 	int (*remove)(struct replica *d, const char *name);
 	/*
 	 * Overwrites a file, so a crash may leave a part of it. registry.last_word

@@ -8,15 +8,18 @@ writes that have reached the device stay, even without a flush: prove/power drop
 It needs root, and a mount namespace that ends with the test (tests/apart).
 """
 
+import contextlib
 import fcntl
 import os
 import pathlib
+import signal
 import struct
 import subprocess
 import time
 
 SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN
 NO_LOG_FLUSH = 2
+FREEZE, THAW = 0xC0045877, 0xC0045878  # FIFREEZE, FITHAW
 OPTIONS = "loop,data=writeback,commit=3600,noauto_da_alloc,noinit_itable"
 LIMIT_S = 120  # only ends a hang
 
@@ -68,6 +71,19 @@ class Disk:
         finally:
             os.close(root)
         self.is_cut = True
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """As fsfreeze. A writer cannot even be killed meanwhile, so SIGTERM has to thaw, too."""
+        root = self.open_root()
+        before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+        try:
+            fcntl.ioctl(root, FREEZE, 0)
+            yield
+        finally:
+            fcntl.ioctl(root, THAW, 0)
+            os.close(root)
+            signal.signal(signal.SIGTERM, before)
 
     def unmount(self):
         """The kernel holds the files of a killed process for a moment."""

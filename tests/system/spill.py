@@ -479,6 +479,39 @@ def disasters():
     all_packs_go()
 
 
+def frozen():
+    """A node on a frozen file system goes on like one with a hung disk, whatever it has to write."""
+    def answers(n):
+        return nodes.ask(n, op="status")
+
+    with create("cold") as one:
+        put(one.queue("cold"), range(2000))
+    sick = led("cold")["primary"]
+    other = sick % 3 + 1
+    # A folder takes the place of a small file, so the node keeps trying to write that.
+    nodes.kill(sick)
+    doubts = pathlib.Path(f"c/{sick}/doubts")
+    doubts.unlink(missing_ok=True)
+    doubts.mkdir()
+    nodes.start(sick)
+    until("the ring is whole", nodes.is_whole)
+    until("the node leads again", lambda: led("cold")["primary"] == sick or not nodes.run(
+        led("cold")["primary"], "ring", "move", "cold", "--primary", f"n{sick}"))
+    with client("cold") as one, disks[sick].frozen():
+        put(one.queue("cold"), range(2000, 4000))
+        until("the disk counts as hung", lambda: answers(sick)["journal"]["hung"])
+        same(take(one, "cold", 3000), list(range(3000)))
+        create("later").close()
+        until("the others show a hung disk", lambda: "HUNG" in shown(other, "status"))
+        assert answers(sick)["journal"]["hung"] and "SILENT" not in shown(other, "status")
+    doubts.rmdir()
+    until("the file is written", doubts.exists)
+    until("the disk counts again", lambda: not answers(sick)["journal"]["hung"] and nodes.is_whole())
+    with client("cold") as one:
+        same(take(one, "cold", 1000), list(range(3000, 4000)))
+    all_packs_go()
+
+
 def shown(n, *words):
     return nodes.run(n, *words).stdout
 
@@ -573,9 +606,12 @@ subprocess.run([PETAL, "key", "key"], check=True, capture_output=True)
 os.makedirs("c/3", 0o700)
 disks = {}
 try:
-    for each in NODES if {"disasters", "power"} & set(chosen) else ():
+    for each in NODES if {"disasters", "frozen", "power"} & set(chosen) else ():
         disks[each] = Disk(f"{each}.img", f"c/{each}", 250 << 20)
 except OSError as refusal:
+    if chosen == ["frozen"]:
+        print(f"frozen: skipped, because there is no loop device: {refusal}")
+        sys.exit(77)
     print(f"the power cuts are only kills, because there is no loop device: {refusal}")
 # Otherwise the third disk is small. A disk is wiped by emptying it.
 has_small_disk = not disks and subprocess.run(

@@ -12,5 +12,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/sandbox.sh"
 
 cd "$sandbox"
-(inside "$python" -B "$here/spill.py" "$petal" "${@:3}") || fail "spill.py ends with $?"
+status=0
+(inside "$python" -B "$here/spill.py" "$petal" "${@:3}") || status=$?
+((status != 77)) || exit 77
+((status == 0)) || fail "spill.py ends with $status"
 nothing_left 'the end'
