@@ -370,28 +370,31 @@ static int make_folder(const char *folder)
 		       : flush_folder(folder, "..");
 }
 
-/* Returns the length of the path of the pack's folder. */
+/* Returns the length of the path of the pack's folder. @kind: BACKUP_PACK or BACKUP_LOST. */
 static int name_pack(const struct backup_chain *chain, const uint8_t *reader,
-		     struct petal_pack_name name, char path[PATH_MAX])
+		     struct petal_pack_name name, uint32_t kind,
+		     char path[PATH_MAX])
 {
 	char key[9], text[PETAL_PACK_TEXT_BYTES];
 
 	sodium_bin2hex(key, sizeof(key), reader, 4);
-	snprintf(path, PATH_MAX, "%s/packs-%s/%s" SUFFIX, chain->path, key,
-		 petal_pack_text(name, text));
+	snprintf(path, PATH_MAX, "%s/packs-%s/%s%s" SUFFIX, chain->path, key,
+		 petal_pack_text(name, text),
+		 kind == BACKUP_LOST ? ".lost" : "");
 	return (int)(strrchr(path, '/') - path);
 }
 
 static int read_pack(const struct backup_chain *chain, const uint8_t *reader,
-		     struct petal_pack_name name, struct backup_head *ret_head,
-		     uint8_t **ret_body, char *why)
+		     struct petal_pack_name name, uint32_t kind,
+		     struct backup_head *ret_head, uint8_t **ret_body,
+		     char *why)
 {
 	char path[PATH_MAX];
 
-	name_pack(chain, reader, name, path);
+	name_pack(chain, reader, name, kind, path);
 	if (backup_chain_read_path(chain, path, 0, ret_head, ret_body, why) < 0)
 		return -1;
-	if ((ret_head->flags & BACKUP_PACK) != 0 &&
+	if (ret_head->flags == kind &&
 	    memcmp(ret_head->previous, &name, sizeof(name)) == 0 &&
 	    memcmp(ret_head->reader, reader, sizeof(ret_head->reader)) == 0)
 		return 0;
@@ -401,14 +404,19 @@ static int read_pack(const struct backup_chain *chain, const uint8_t *reader,
 	return blame_path(path, why);
 }
 
-bool backup_chain_has_pack(const struct backup_chain *chain,
-			   struct petal_pack_name name)
+static bool has_file(const struct backup_chain *chain, const uint8_t *reader,
+		     struct petal_pack_name name, uint32_t kind)
 {
 	char why[BACKUP_WHY_BYTES];
 	struct backup_head head;
 
-	return read_pack(chain, chain->keys->reader, name, &head, NULL, why) ==
-	       0;
+	return read_pack(chain, reader, name, kind, &head, NULL, why) == 0;
+}
+
+bool backup_chain_has_pack(const struct backup_chain *chain,
+			   struct petal_pack_name name)
+{
+	return has_file(chain, chain->keys->reader, name, BACKUP_PACK);
 }
 
 int backup_chain_add_pack(const struct backup_chain *chain,
@@ -416,11 +424,17 @@ int backup_chain_add_pack(const struct backup_chain *chain,
 			  const struct petal_pack *pack,
 			  char why[BACKUP_WHY_BYTES])
 {
-	struct backup_head head = { .flags = BACKUP_PACK,
+	struct backup_head head = { .flags = pack == NULL ? BACKUP_LOST
+							  : BACKUP_PACK,
 				    .time_ms = backup_now_ms() };
 	char path[PATH_MAX], folder[PATH_MAX];
-	int length = name_pack(chain, chain->keys->reader, name, path), err;
+	int length = name_pack(chain, chain->keys->reader, name, head.flags,
+			       path),
+	    err;
 
+	if (pack == NULL &&
+	    has_file(chain, chain->keys->reader, name, BACKUP_LOST))
+		return 0;
 	snprintf(folder, sizeof(folder), "%.*s", length, path);
 	memcpy(head.name, chain->name, sizeof(head.name));
 	memcpy(head.previous, &name, sizeof(name));
@@ -429,9 +443,10 @@ int backup_chain_add_pack(const struct backup_chain *chain,
 		err = make_folder(folder);
 	if (err == 0)
 		err = put_file(folder, path, &head,
-			       backup_file_seal(chain->keys, &head, "",
-						pack->bytes, pack->length,
-						NULL));
+			       backup_file_seal(
+				       chain->keys, &head, "",
+				       pack == NULL ? NULL : pack->bytes,
+				       pack == NULL ? 0 : pack->length, NULL));
 	if (err == EEXIST)
 		return backup_fail(
 			why, "'%s' is damaged: remove it, and back up again",
@@ -466,7 +481,13 @@ int backup_chain_pack(const struct backup_chain *chain,
 	uint8_t *body, *plain = NULL;
 	char path[PATH_MAX];
 
-	if (read_pack(chain, point->reader, name, &head, &body, why) < 0)
+	name_pack(chain, point->reader, name, BACKUP_PACK, path);
+	*ret_length = 0;
+	if (access(path, F_OK) < 0 && errno == ENOENT &&
+	    has_file(chain, point->reader, name, BACKUP_LOST))
+		return 1;
+	if (read_pack(chain, point->reader, name, BACKUP_PACK, &head, &body,
+		      why) < 0)
 		return -1;
 	*ret_length = head.body_bytes;
 	if (to != NULL)
@@ -477,7 +498,6 @@ int backup_chain_pack(const struct backup_chain *chain,
 		backup_fail(why, "is too long for a pack");
 	else if (plain != NULL)
 		memcpy(to, plain, *ret_length);
-	name_pack(chain, point->reader, name, path);
 	if (to != NULL &&
 	    (plain == NULL || *ret_length > PETAL_PACK_BYTES_MAX)) {
 		free(plain);
@@ -494,16 +514,20 @@ static int verify_packs(const struct backup_chain *chain,
 	struct petal_pack_name name = { 0 };
 	struct petal_pack_list packs;
 	size_t length;
+	int lost = 0;
 
 	if (backup_chain_packs(chain, point, &packs, why) < 0)
 		return -1;
 	while (petal_pack_list_after(&packs, &name)) {
-		if (backup_chain_pack(chain, point, name, NULL, &length, why) <
-		    0)
+		int outcome = backup_chain_pack(chain, point, name, NULL,
+						&length, why);
+
+		if (outcome < 0)
 			return -1;
+		lost += outcome;
 		progress(length);
 	}
-	return 0;
+	return lost;
 }
 
 int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
@@ -580,7 +604,7 @@ bool backup_chain_is_usable(const struct backup_chain *chain,
 		return false;
 	part.first = base.number;
 	part.last = point.number;
-	return backup_chain_verify(&part, progress, &point, why) == 0;
+	return backup_chain_verify(&part, progress, &point, why) >= 0;
 }
 
 static uint8_t *open_file(const struct backup_chain *chain, uint64_t number,

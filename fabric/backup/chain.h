@@ -19,6 +19,10 @@
  *
  *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
  *
+ * If the cluster has lost a pack, ROW-NUMBER.lost.petal says so, and points do without it. That file
+ * is signed, so a pack that was removed from the folder is still an error. If the pack comes back, a
+ * later backup adds it, which also completes the earlier points.
+ *
  * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
  * killed backup leaves at most files without a point, which the next one continues. Only
  * prune.h deletes files.
@@ -88,6 +92,7 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 bool backup_chain_has_pack(const struct backup_chain *chain,
 			   struct petal_pack_name name);
 
+/* With @pack NULL, it notes that the cluster has lost the pack. */
 int backup_chain_add_pack(const struct backup_chain *chain,
 			  struct petal_pack_name name,
 			  const struct petal_pack *pack,
@@ -99,13 +104,16 @@ int backup_chain_packs(const struct backup_chain *chain,
 		       struct petal_pack_list *ret_packs,
 		       char why[BACKUP_WHY_BYTES]);
 
-/* Checks a pack of a point. With @to, it also decrypts it into PETAL_PACK_BYTES_MAX bytes. */
+/*
+ * Checks a pack of a point. With @to, it also decrypts it into PETAL_PACK_BYTES_MAX bytes.
+ * Returns 1 if the cluster had lost the pack.
+ */
 int backup_chain_pack(const struct backup_chain *chain,
 		      const struct backup_head *point,
 		      struct petal_pack_name name, uint8_t *to,
 		      size_t *ret_length, char why[BACKUP_WHY_BYTES]);
 
-/* Checks all files, and that the last point has all that it needs. */
+/* Checks all files, and that the last point has what it needs. Returns how many packs were lost. */
 int backup_chain_verify(const struct backup_chain *chain,
 			void (*progress)(uint64_t bytes),
 			struct backup_head *ret_point,

@@ -90,9 +90,10 @@ static int verify(const struct backup_order *order,
 {
 	char time[BACKUP_TIME_BYTES];
 	struct backup_head point;
+	int lost = backup_chain_verify(chain, backup_progress, &point, why);
 
 	(void)order;
-	if (backup_chain_verify(chain, backup_progress, &point, why) < 0) {
+	if (lost < 0) {
 		size_t length = strlen(why);
 
 		if (backup_chain_is_usable(chain, backup_progress))
@@ -104,7 +105,13 @@ static int verify(const struct backup_order *order,
 	       " are intact; last point %s\n",
 	       chain->name, chain->first, chain->last,
 	       backup_time_text(point.time_ms, time));
-	return 0;
+	return lost == 0
+		       ? 0
+		       : backup_fail(
+				 why,
+				 "%s: the last point lacks %d pack%s that the cluster "
+				 "had lost: see the files *.lost.petal",
+				 chain->name, lost, lost == 1 ? "" : "s");
 }
 
 /* The oldest file that a point needs, among the @count files that begin at these positions. */

@@ -26,6 +26,7 @@
 #include "fabric/program/signals.h"
 #include "fabric/program/size.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define TICK_MS 25
 #define LIST_NS PETAL_S(2)
@@ -36,7 +37,10 @@
 #define TELL_LEAST_NS PETAL_S(1)
 #define TELL_MOST_NS PETAL_S(5)
 #define ANSWER_NS PETAL_S(20)
-#define OPEN_MAX 16u /* rings that a backup reads at a time */
+#define LOST_NS \
+	PETAL_S(5) /* between two requests for a pack that the cluster has lost */
+#define LOST_LINES 10u /* name such packs of one ring */
+#define OPEN_MAX 16u   /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
 #define UNITS_FIRST 32u
 #define UNITS_MOST PETAL_CLIENT_TAKE_MAX
@@ -55,6 +59,7 @@ struct piece {
 	uint32_t got;
 	struct petal_pack_name next; /* the wanted one after it; row 0: none */
 	bool wants_pack, lacks_pack;
+	bool retries; /* the lost packs */
 };
 
 struct source {
@@ -76,6 +81,9 @@ struct source {
 	struct piece piece;
 	struct petal_pack_list *packs; /* of the last point of this run */
 	uint64_t end_pos;              /* of the cut under way; 0: none */
+	json_t *lost; /* an object whose keys are the packs that the cluster has lost */
+	size_t said_lost; /* their number in the last line */
+	uint64_t lost_ns; /* they are not asked for again before */
 
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
@@ -355,6 +363,7 @@ static void on_answer(struct petal_client_call *call)
 		fail(s, "the answer is malformed, or does not fit into memory");
 	} else if (check_records(s, &s->piece)) {
 		s->piece.came_ns = s->progress_ns = now_ns;
+		s->piece.retries = now_ns >= s->lost_ns;
 		adapt(s, now_ns - s->asked_ns);
 	} else if (s->begins) {
 		fail(s, "the answer has damaged records");
@@ -389,11 +398,47 @@ static bool read_part(struct piece *piece, const char *text)
 	return fits;
 }
 
+static bool is_lost(const struct source *s, struct petal_pack_name name)
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	return json_object_size(s->lost) > 0 &&
+	       json_object_get(s->lost, petal_pack_text(name, text)) != NULL;
+}
+
+/* Writes the piece's pack, or notes its loss if there is a @loss to tell. */
+static int add_pack(struct source *s, const char *loss, char *why)
+{
+	const struct piece *piece = &s->piece;
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	if (backup_chain_add_pack(&s->chain, piece->name,
+				  loss == NULL ? piece->pack : NULL, why) < 0)
+		return -1;
+	s->progress_ns = s->packed_ns = petal_clock_now_ns();
+	petal_pack_text(piece->name, text);
+	if (loss == NULL) {
+		json_object_del(s->lost, text);
+		s->bytes += piece->got;
+		if (!is_mirror(s->fetch))
+			backup_progress(piece->got);
+		return 0;
+	}
+	if (json_object_size(s->lost) < LOST_LINES)
+		fprintf(stderr, "petal backup: %s: %s\n", s->name, loss);
+	if (s->lost == NULL)
+		s->lost = json_object();
+	return json_object_set_new(s->lost, text, json_true()) == 0
+		       ? 0
+		       : backup_fail(why, "there is no memory");
+}
+
 static void on_pack(struct petal_client_call *call)
 {
 	struct source *s = call->context;
 	struct piece *piece = &s->piece;
 	uint64_t now_ns = petal_clock_now_ns();
+	const char *loss = call->result == -PETAL_EDATALOSS ? call->why : NULL;
 	char why[BACKUP_WHY_BYTES];
 	bool is_good;
 
@@ -401,30 +446,24 @@ static void on_pack(struct petal_client_call *call)
 	if (call->result == -ECANCELED || piece->settings == NULL)
 		return;
 	if (call->result < 0 && call->result != -ENODATA &&
-	    call->result != -ETIMEDOUT) {
+	    call->result != -ETIMEDOUT && loss == NULL) {
 		fail(s, call->why);
 		return;
 	}
 	is_good = call->result == 0 && read_part(piece, call->answer);
-	if (call->result != -ENODATA)
+	if (call->result != -ENODATA && loss == NULL)
 		adapt(s, now_ns - s->asked_ns);
 	if (call->result == -ETIMEDOUT)
 		return;
 	if (is_good && piece->got < piece->pack->length)
 		return;
 	is_good = is_good && petal_pack_is_whole(piece->pack, piece->name);
-	if (is_good && backup_chain_add_pack(&s->chain, piece->name,
-					     piece->pack, why) < 0) {
+	if ((is_good || (loss != NULL && !is_lost(s, piece->name))) &&
+	    add_pack(s, loss, why) < 0) {
 		fail(s, why);
 		return;
 	}
-	if (is_good) {
-		s->progress_ns = s->packed_ns = now_ns;
-		s->bytes += piece->got;
-	}
-	if (is_good && !is_mirror(s->fetch))
-		backup_progress(piece->got);
-	piece->lacks_pack |= !is_good;
+	piece->lacks_pack |= !is_good && !is_lost(s, piece->name);
 	piece->wants_pack = false;
 	petal_pack_close(piece->pack);
 	piece->pack = NULL;
@@ -436,9 +475,11 @@ static struct petal_pack_name find_wanted(const struct source *s,
 					  struct petal_pack_name name)
 {
 	while (petal_pack_list_after(s->piece.packs, &name)) {
-		if ((s->packs == NULL ||
-		     !petal_pack_list_has(s->packs, name)) &&
-		    !backup_chain_has_pack(&s->chain, name))
+		if (is_lost(s, name)
+			    ? s->piece.retries
+			    : (s->packs == NULL ||
+			       !petal_pack_list_has(s->packs, name)) &&
+				      !backup_chain_has_pack(&s->chain, name))
 			return name;
 	}
 	return (struct petal_pack_name){ 0 };
@@ -570,6 +611,38 @@ static void skip_point(struct source *s)
 	drop_piece(s);
 }
 
+/* Says how many lost packs the new point needs, if that has changed. */
+static void report_lost(struct source *s)
+{
+	struct petal_pack_name name;
+	const char *text;
+	json_t *value;
+	size_t count;
+	void *next;
+
+	json_object_foreach_safe(s->lost, next, text, value)
+	{
+		if (s->packs == NULL || !petal_pack_parse(text, &name) ||
+		    !petal_pack_list_has(s->packs, name))
+			json_object_del(s->lost, text);
+	}
+	if (s->piece.retries)
+		s->lost_ns = petal_clock_now_ns() + LOST_NS;
+	count = json_object_size(s->lost);
+	if (count == s->said_lost)
+		return;
+	s->said_lost = count;
+	s->fetch->code |= count > 0 && !is_mirror(s->fetch);
+	if (count == 0)
+		fprintf(stderr, "petal backup: %s lacks no pack any more\n",
+			s->name);
+	else
+		fprintf(stderr,
+			"petal backup: %s: the point lacks %zu pack%s of up to 4 MiB, and has all "
+			"other messages: start all nodes, or see petal recover\n",
+			s->name, count, count == 1 ? "" : "s");
+}
+
 static void store(struct source *s)
 {
 	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
@@ -593,6 +666,7 @@ static void store(struct source *s)
 		s->packs = s->piece.packs;
 		s->piece.packs = NULL;
 		s->packed_ns = 0;
+		report_lost(s);
 	}
 	drop_piece(s);
 	if (!is_point)
@@ -672,6 +746,7 @@ static void free_source(struct source *s)
 	close_source(s);
 	drop_piece(s);
 	json_decref(s->settings);
+	json_decref(s->lost);
 	free(s->packs);
 	free(s);
 }

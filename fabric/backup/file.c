@@ -11,7 +11,8 @@
 #include "fabric/ring_config.h"
 
 #define SIGNED_BYTES offsetof(struct backup_head, signature)
-#define FLAGS (BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE | BACKUP_PACK)
+#define FLAGS \
+	(BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE | BACKUP_PACK | BACKUP_LOST)
 #define SQS_CHARS                                              \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \
 	"0123456789-_."

@@ -47,6 +47,8 @@
 #define BACKUP_GONE 4u
 /* The file has a pack in place of records, and "previous" has the pack's name. */
 #define BACKUP_PACK 8u
+/* The file only notes that the cluster had lost the pack that "previous" names. */
+#define BACKUP_LOST 16u
 
 struct backup_head {
 	char magic[8];

@@ -178,7 +178,7 @@ int backup_prune(const struct backup_chain *chain, uint64_t time_ms,
 	oldest.first = p.base.number;
 	oldest.last = point.number;
 	err = backup_chain_verify(&oldest, progress, &point, why);
-	if (err == 0)
+	if (err >= 0)
 		err = find_kept(&p, progress, why);
 	if (err == 0)
 		err = delete_old(&p, why);

@@ -37,7 +37,8 @@ struct restore {
 	const char *folder, *dir, *as;
 	uint64_t at_ms;
 	struct petal_node node;
-	json_t *notes; /* keys of the store, to be removed at the end */
+	json_int_t lost; /* packs that the point of the present ring lacks */
+	json_t *notes;   /* keys of the store, to be removed at the end */
 	char why[BACKUP_WHY_BYTES];
 };
 
@@ -306,6 +307,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 	size_t length;
 	uint8_t *to;
 
+	r->lost = 0;
 	if (err < 0 || packs.count == 0)
 		return err;
 	to = mmap(NULL, PETAL_PACK_BYTES_MAX, PROT_READ | PROT_WRITE,
@@ -313,11 +315,12 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 	if (to == MAP_FAILED)
 		return backup_fail(r->why, "cannot map its memory: %s",
 				   strerror(errno));
-	while (err == 0 && petal_pack_list_after(&packs, &name)) {
+	while (err >= 0 && petal_pack_list_after(&packs, &name)) {
 		err = backup_chain_pack(&t->chain, &t->point, name, to, &length,
 					r->why);
-		if (err < 0)
-			break;
+		r->lost += err > 0;
+		if (err != 0)
+			continue;
 		err = ask(r,
 			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I}", "op",
 				    "restore-pack", "name", t->ring, "ring", id,
@@ -328,6 +331,12 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 		backup_progress(length);
 	}
 	munmap(to, PETAL_PACK_BYTES_MAX);
+	if (err >= 0 && r->lost > 0)
+		fprintf(stderr,
+			"petal restore: warning: %s lacks %jd pack%s that its cluster had lost: "
+			"consumers and readers stop there until petal recover --accept-loss %s\n",
+			t->name, (intmax_t)r->lost, r->lost == 1 ? "" : "s",
+			t->ring);
 	return err;
 }
 
@@ -364,15 +373,16 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 	int err = 0;
 
 	while (err == 0 && !is_done) {
-		err = ask(r,
-			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I}",
-				    "op", "restore-step", "name", t->ring,
-				    "ring", id, "trim", (json_int_t)trim_pos,
-				    "pos", (json_int_t)end_pos, "lsn",
-				    (json_int_t)to->lsn, "epoch",
-				    (json_int_t)to->epoch, "crc",
-				    (json_int_t)to->crc),
-			  NULL, &answer);
+		err = ask(
+			r,
+			json_pack(
+				"{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+				"op", "restore-step", "name", t->ring, "ring",
+				id, "trim", (json_int_t)trim_pos, "pos",
+				(json_int_t)end_pos, "lsn", (json_int_t)to->lsn,
+				"epoch", (json_int_t)to->epoch, "crc",
+				(json_int_t)to->crc, "lost", r->lost),
+			NULL, &answer);
 		is_done = json_is_true(json_object_get(answer, "done"));
 		json_decref(answer);
 		if (err == 0 && !is_done)

@@ -259,13 +259,19 @@ static json_t *pack_request(const struct opening *opening,
 void opening_cut_read(struct opening *opening, struct petal_client_call *call,
 		      const struct client_answer *answer)
 {
-	uint8_t *bytes = answer->err < 0 ? NULL : malloc(room_of(call));
-	ssize_t length =
-		bytes == NULL ? -1
-			      : pread(answer->fds[0], bytes, room_of(call), 0);
-	char *text = length < 0 ? NULL
-				: malloc(64 + client_cut_room((size_t)length));
+	uint8_t *bytes;
+	ssize_t length;
+	char *text;
 
+	if (answer->err == -PETAL_EDATALOSS) {
+		opening_end(opening, call, answer->err,
+			    opening->link.node.error);
+		return;
+	}
+	bytes = answer->err < 0 ? NULL : malloc(room_of(call));
+	length = bytes == NULL ? -1
+			       : pread(answer->fds[0], bytes, room_of(call), 0);
+	text = length < 0 ? NULL : malloc(64 + client_cut_room((size_t)length));
 	if (text != NULL)
 		client_cut_stuff(
 			bytes, (size_t)length,

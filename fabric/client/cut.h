@@ -45,6 +45,7 @@
  * Each such call pins that pack and all later ones for 30 s, so consumers may overtake a backup.
  * The call ends with -ENODATA if they had finished the pack before. Then the caller takes a later
  * cut, whose packs the failed call has pinned. Rejected: hard links, which a crash would leave.
+ * The call ends with -PETAL_EDATALOSS if the primary has found that no running node has the pack.
  *
  * Rejected: a cut at disk2, which would stop backups just when two disks have failed. If the ring
  * loses records that a backup has, the next answer does not continue.

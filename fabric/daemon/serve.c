@@ -169,6 +169,30 @@ static uint64_t number_of(const json_t *request, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(request, key));
 }
 
+/* Returns false unless the primary knows that no running node has the pack. */
+static bool refuse_lost(struct replica *node, const struct daemon_ring *ring,
+			const struct daemon_task *task)
+{
+	const struct petal_pack_name name = task->job.name;
+	char text[PETAL_PACK_TEXT_BYTES], why[256];
+	const struct petal_note *note;
+
+	if (ring->role != DAEMON_PRIMARY || ring->primary.shelves == NULL ||
+	    !daemon_packs_is_lost(node, task->job.ring, name) ||
+	    (note = petal_history_note(&ring->primary, name.row)) == NULL)
+		return false;
+	snprintf(why, sizeof(why),
+		 "no running node has a good copy of the pack %s, with "
+		 "messages of the %s of queue '%s'",
+		 petal_pack_text(name, text),
+		 petal_note_is_history(note) ? "history" : "backlog",
+		 ring->config.queues[note->queue - 1].name);
+	daemon_packs_pin(node, task->job.ring, task->reader, name,
+			 task->is_last);
+	daemon_clients_refuse(node, task->client, -PETAL_EDATALOSS, why);
+	return true;
+}
+
 /* For a backup: see fabric/client/cut.h. */
 static void on_pack_read(struct replica *node, struct daemon_client *client,
 			 const struct daemon_ring *ring, const json_t *request)
@@ -191,6 +215,8 @@ static void on_pack_read(struct replica *node, struct daemon_client *client,
 		.is_last = json_is_true(json_object_get(request, "last")),
 	};
 
+	if (ring != NULL && refuse_lost(node, ring, &task))
+		return;
 	if (ring == NULL || task.job.name.row == 0 || node->hang.is_hung ||
 	    !daemon_pack_run(node, &task))
 		refuse_pack(node, client);

@@ -153,7 +153,7 @@ void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 	} else if (d->stage != NULL && d->stage->client == client) {
 		outcome = daemon_import_step(ring, &d->stage->log,
 					     number_of(request, "trim"), &end,
-					     &why);
+					     number_of(request, "lost"), &why);
 	}
 	if (outcome < 0)
 		daemon_clients_refuse(&d->node, client, outcome, why);

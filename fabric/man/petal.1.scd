@@ -1229,7 +1229,7 @@ older releases.
 Add a restore point of each _RING_, or of all rings, to _FOLDER_, while the cluster runs. A _RING_
 may be sqs:_QUEUE_, which includes its dead-letter queue. The command copies only the records that
 _FOLDER_ lacks, and never changes or removes a file. The exit status is 1 if a ring has got no
-point.
+point, or if its point lacks a pack that no running node has.
 
 *--key* _FILE_
 	A file of *petal key*. Its first key signs the files, and can decrypt them.

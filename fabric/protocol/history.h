@@ -197,6 +197,10 @@ int petal_history_tail(struct petal_primary *primary, unsigned queue,
 		       const struct petal_history_search *search, uint64_t most,
 		       struct petal_pack **ret_pack);
 
+/** petal_history_note() - the note of a row, of a history or a backlog; NULL: there is none */
+const struct petal_note *petal_history_note(const struct petal_primary *primary,
+					    uint64_t row);
+
 /** petal_history_gap() - get the whole row of a pack; false: no history has this pack */
 bool petal_history_gap(const struct petal_primary *primary,
 		       struct petal_pack_name name,

@@ -4,6 +4,14 @@
 
 #include "fabric/protocol/history_private.h"
 
+const struct petal_note *petal_history_note(const struct petal_primary *p,
+					    uint64_t id)
+{
+	const struct shelves_row *row = shelves_row(p->shelves, id);
+
+	return row == NULL ? NULL : &row->note;
+}
+
 bool petal_history_gap(const struct petal_primary *p,
 		       struct petal_pack_name name,
 		       struct petal_history_gap *ret_gap)

@@ -29,12 +29,17 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
-static bool has_packs(const struct daemon_ring *ring)
+/* Whether two members have all packs of the backup. The primary has got them before the log. */
+static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 {
+	const struct petal_primary *p = &ring->primary;
+	uint64_t missing = p->members[p->self].packs.missing;
 	unsigned count = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		count += !petal_shelves_lacks(&ring->primary, i);
+		count += !petal_shelves_lacks(p, i) ||
+			 (missing > 0 && missing <= lost &&
+			  p->members[i].packs.missing == missing);
 	return count >= 2;
 }
 
@@ -62,7 +67,7 @@ static int begin(struct daemon_ring *ring, const struct petal_log *log,
 
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       const char **ret_why)
+		       uint64_t lost, const char **ret_why)
 {
 	const struct daemon_import *import = &ring->daemon->import;
 	struct petal_ring_config config = ring->config;
@@ -82,7 +87,7 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	if (!has_begun && trim_pos != end->pos)
 		return has_company(ring) ? begin(ring, log, trim_pos, end) : 1;
 	config.is_restoring = false;
-	if (has_packs(ring) &&
+	if (has_packs(ring, lost) &&
 	    petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
 		       PETAL_RELAXED) >= ring->primary.start_pos)
 		daemon_propose(ring, &config);

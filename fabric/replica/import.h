@@ -29,12 +29,13 @@ bool daemon_import_is_known(const struct replica *d);
  * Does the next step, if it is due. Call it until the result is not 1.
  * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
  *	until daemon_import_end()
+ * @lost: how many of the log's packs the backup lacks. The ring opens without them
  *
  * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; or -EINVAL.
  */
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       const char **ret_why);
+		       uint64_t lost, const char **ret_why);
 
 void daemon_import_end(struct replica *d);
 

@@ -651,6 +651,14 @@ static void fill(struct replica *d, struct daemon_holding *h,
 	h->is_dirty = true;
 }
 
+bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
+			  struct petal_pack_name name)
+{
+	const struct daemon_holding *h = find(d, ring);
+
+	return h != NULL && has_name(&h->lost, name);
+}
+
 bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
 			    struct petal_pack_name *name)
 {

@@ -64,6 +64,9 @@ void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job);
 void daemon_packs_suspect(struct replica *d, uint64_t ring,
 			  struct petal_pack_name name);
 
+bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
+			  struct petal_pack_name name);
+
 /* Moves @name, which is zeros at first, to the next lost pack. False: there is none. */
 bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
 			    struct petal_pack_name *name);

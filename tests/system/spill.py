@@ -343,6 +343,58 @@ def overtaken():
     all_packs_go()
 
 
+def gaps():
+    """All members have lost two packs behind the front. Backups go on, and name them."""
+    def names(said):
+        return sorted(re.findall(r"the pack (\w{16}-\w{8})", said))
+
+    def numbers(data):
+        return {int(each) for each in re.findall(rb"(\d{8})\1{127}", data)}
+
+    source = ("--dir", ",".join(f"c/{n}" for n in NODES))
+    with create("holed") as one:
+        put(one.queue("holed"), range(3000))
+    until("all members have the same packs", have_same_packs)
+    deleted, damaged = packs(1)[-6], packs(1)[-3]
+    saved = {path: path.read_bytes() for path in (deleted, damaged)}
+    for n in NODES:
+        pathlib.Path(f"c/{n}", *deleted.parts[2:]).unlink()
+        pathlib.Path(f"c/{n}", *damaged.parts[2:]).write_bytes(saved[damaged][:-1] + b"x")
+    said = petal("backup", "holes", "holed", *source, status=1)
+    assert "holed: point" in said and "lacks 2 packs" in said and "queue 'holed'" in said, said
+    same(names(said), [deleted.name, damaged.name])
+    assert "lacks 2 packs" in petal("backup", "holes", "--verify", status=1)
+
+    # A mirror goes on, too. It fetches a pack that comes back, which completes earlier points.
+    key, secret = nodes.add_key("healer", "--backup", "*")
+    with subprocess.Popen([PETAL, "backup", "holes", "holed", "--follow", "--key", "key", "--url",
+                           f"petal://127.0.0.1:{nodes.port}"], stdout=subprocess.DEVNULL,
+                          env=os.environ | {"PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret},
+                          stderr=subprocess.PIPE, text=True) as mirror:
+        try:
+            assert any("lacks 2 packs" in line for line in mirror.stderr)
+            deleted.write_bytes(saved[deleted])
+            assert any("lacks 1 pack " in line for line in mirror.stderr)
+        finally:
+            mirror.terminate()
+    petal("backup", "holes", "--prune", "0d")
+    nodes.must("ring", "delete", "holed", "--yes")
+    all_packs_go()
+    note, = pathlib.Path("holes").glob(f"*/*/{damaged.name}*")
+    note.rename("away")
+    assert "is missing" in petal("restore", "holes", "--dir", "c/1", status=1)
+    pathlib.Path("away").rename(note)
+    assert "lacks 1 pack " in petal("restore", "holes", "--dir", "c/1")
+    lost = numbers(saved[damaged])
+    with client("holed") as one:
+        same(take(one, "holed", min(lost)), list(range(min(lost))))
+        until("the operator gives the pack up", lambda: damaged.name in nodes.run(
+            led("holed")["primary"], "recover", "holed", "--accept-loss").stdout)
+        same(take(one, "holed", 2999 - max(lost)), list(range(max(lost) + 1, 3000)))
+    nodes.must("ring", "delete", "holed", "--yes")
+    all_packs_go()
+
+
 def cut_power(*hosts):
     """Kills each process of the nodes at once, and drops what their disks have not flushed."""
     hosts = hosts or NODES
@@ -625,7 +677,7 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "overtaken", "full"]:
+                               "overtaken", "gaps", "full"]:
             begun = time.monotonic()
             if case in ("full", "no_room") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
