@@ -335,18 +335,28 @@ static void say_lost(const struct replica *d, struct daemon_ring *ring)
 /*
  * An heir hears of its epoch from its registry, or from the node that has proposed it. Both can
  * fail while its heartbeats go on, for example if its disk fails. So its backups tell it, too.
- * Their last call says that the epoch is open.
+ * Their last call says that the epoch is open. The first primary of a ring is told in the same way,
+ * until it answers an offer.
  */
 static void remind_heir(struct replica *d, struct daemon_ring *ring)
 {
+	bool is_first = ring->config.epoch == 1 && !ring->config.recovering;
+
+	if (is_first && (ring->role != DAEMON_BACKUP || ring->start_ns != 0)) {
+		ring->remind_ns = 0;
+		return;
+	}
 	if (d->now_ns < ring->remind_ns)
 		return;
 	if (ring->remind_ns != 0)
 		daemon_send_call(d, ring->config.primary, ring);
-	ring->remind_ns =
-		ring->config.recovering
-			? daemon_send_again_ns(ring, REMIND_NS, SELDOM_NS)
-			: 0;
+	if (is_first)
+		ring->remind_ns = d->now_ns + SELDOM_NS;
+	else
+		ring->remind_ns = ring->config.recovering
+					  ? daemon_send_again_ns(
+						    ring, REMIND_NS, SELDOM_NS)
+					  : 0;
 }
 
 /* Steps a backup, or a former primary that has lost its memory. */

@@ -237,13 +237,21 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 	}
 }
 
-/* Whether the caller finds the change here. A deletion does not wait long for that: see tie.h. */
-static bool has_arrived(const struct replica *d, const struct daemon_swap *swap)
+/*
+ * Whether the caller finds the change here. A deletion does not wait long for that: see tie.h. Nor
+ * does a new ring of which another member has told this node.
+ */
+static bool has_arrived(struct replica *d, const struct daemon_swap *swap)
 {
-	return daemon_swaps_revision(d) >= swap->revision ||
-	       (swap->kind == DAEMON_SWAP_DELETE && swap->ring_id != 0 &&
-		(d->hang.is_hung ||
-		 d->now_ns + GIVE_UP_NS >= swap->give_up_ns + LOST_NS));
+	if (daemon_swaps_revision(d) >= swap->revision)
+		return true;
+	if (!d->hang.is_hung &&
+	    d->now_ns + GIVE_UP_NS < swap->give_up_ns + LOST_NS)
+		return false;
+	if (swap->kind == DAEMON_SWAP_CREATE)
+		return swap->status == 0 &&
+		       daemon_slots_by_id(d, swap->ring_id) != NULL;
+	return swap->kind == DAEMON_SWAP_DELETE && swap->ring_id != 0;
 }
 
 void daemon_swaps_step(struct replica *d)

@@ -225,6 +225,22 @@ static void new_ring__loses_its_primary_at_once(void)
 	assert_all_there(1);
 }
 
+/* The creator is the primary, and its registry never gets the ring. */
+static void new_ring__opens_at_a_deaf_primary(void)
+{
+	uint32_t node;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_run(sim, PETAL_S(2));
+	node = 1 + sim->leader % 3;
+	sim_disk(sim, node, seed % 3 ? SIM_DISK_HUNG : SIM_DISK_FAILS);
+	sim_errand_create(sim, node, &(struct sim_shape){ 0 });
+	sim_run(sim, PETAL_S(10));
+	assert_ok(sim->errand.status);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	assert_all_there(1);
+}
+
 static void removed(struct replica *d, const struct daemon_swap *swap,
 		    int status)
 {
@@ -351,6 +367,7 @@ int main(void)
 		SCENE(deaf_node__deletes_a_ring_that_has_changed),
 		SCENE(deaf_node__deletes_a_ring_that_its_registry_never_had),
 		SCENE(deaf_node__deletes_a_ring_that_is_gone),
+		SCENE(new_ring__opens_at_a_deaf_primary),
 		SCENE(new_ring__loses_its_primary_at_once),
 		SCENE(new_ring__replaces_a_removed_member),
 		SCENE(learner__votes_by_its_disk),
