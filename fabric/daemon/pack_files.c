@@ -75,7 +75,8 @@ uint64_t daemon_pack_files_room(const char *dir, bool may_use_reserve)
 		return INT64_MAX;
 	reserve = (uint64_t)disk.f_blocks * disk.f_frsize / 32;
 	reserve = MIN(MAX(reserve, RESERVE_LEAST), RESERVE_MOST);
-	reserve /= may_use_reserve ? 2 : 1;
+	if (may_use_reserve)
+		reserve = 0;
 	left = (uint64_t)disk.f_bavail * disk.f_frsize;
 	return left > reserve ? left - reserve : 0;
 }

@@ -16,7 +16,8 @@
  * version that older releases refuse.
  *
  * Packs leave 1/32 of the file system free, between 8 MiB and 4 GiB, because the registry and new
- * rings need room, too. A pack that may use this reserve leaves half of it.
+ * rings need room, too. A pack that may use this reserve only takes space that its ring has
+ * freed. It leaves nothing, or consumers would stall on a disk that other programs have filled.
  */
 
 #define DAEMON_PACKS_DIR "packs"

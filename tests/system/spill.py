@@ -205,6 +205,24 @@ def filling(n):
         thread.join()
 
 
+def passed():
+    """Other keys pass a stuck one on a disk without a free byte, in the space that they free."""
+    with create("passed") as one:
+        queue = one.queue("passed")
+        for first in range(0, 4000, 100):
+            put(queue, range(first, first + 50), key="stuck")
+            put(queue, range(first + 50, first + 100))
+        until("all members have the same packs", have_same_packs)
+        fill_up(3)
+        with client("passed") as holder:
+            assert holder.queue("passed").take(LIMIT_S, lease=3600)
+            same(take(one, "passed", 2000), [n for n in range(4000) if n % 100 >= 50])
+    os.unlink("c/3/neighbour")
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "passed", "--yes").returncode == 0)
+    all_packs_go()
+
+
 def no_room():
     """Node 3 has no free byte. It restarts, votes in the registry, and serves consumers."""
     def change_registry(count):
@@ -676,9 +694,9 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "overtaken", "gaps", "full"]:
+                               "overtaken", "rotten", "gaps", "full", "passed"]:
             begun = time.monotonic()
-            if case in ("full", "no_room") and not has_small_disk:
+            if case in ("full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
                 continue
             globals()[case]()
