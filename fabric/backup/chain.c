@@ -16,6 +16,7 @@
 
 #define DIGITS 12
 #define SUFFIX ".petal"
+#define COPIES_MAX 10u  /* of a pack, each with one digit */
 #define SKIPS_MAX 1000u /* bad files in a row, in a search for a good one */
 
 void backup_chain_name_file(const struct backup_chain *chain, uint64_t number,
@@ -370,53 +371,92 @@ static int make_folder(const char *folder)
 		       : flush_folder(folder, "..");
 }
 
-/* Returns the length of the path of the pack's folder. @kind: BACKUP_PACK or BACKUP_LOST. */
-static int name_pack(const struct backup_chain *chain, const uint8_t *reader,
-		     struct petal_pack_name name, uint32_t kind,
-		     char path[PATH_MAX])
-{
-	char key[9], text[PETAL_PACK_TEXT_BYTES];
+/* One of the files of a pack. */
+struct pack_file {
+	const struct backup_chain *chain;
+	const uint8_t *reader;
+	struct petal_pack_name name;
+	uint32_t kind; /* BACKUP_PACK or BACKUP_LOST */
+	unsigned copy;
+	char path[PATH_MAX];
+};
 
-	sodium_bin2hex(key, sizeof(key), reader, 4);
-	snprintf(path, PATH_MAX, "%s/packs-%s/%s%s" SUFFIX, chain->path, key,
-		 petal_pack_text(name, text),
-		 kind == BACKUP_LOST ? ".lost" : "");
-	return (int)(strrchr(path, '/') - path);
+static const char *name_pack(struct pack_file *file)
+{
+	char key[9], text[PETAL_PACK_TEXT_BYTES], copy[16] = "";
+
+	sodium_bin2hex(key, sizeof(key), file->reader, 4);
+	if (file->copy > 0)
+		snprintf(copy, sizeof(copy), ".%c", '0' + file->copy);
+	snprintf(file->path, PATH_MAX, "%s/packs-%s/%s%s%.2s" SUFFIX,
+		 file->chain->path, key, petal_pack_text(file->name, text),
+		 file->kind == BACKUP_LOST ? ".lost" : "", copy);
+	return file->path;
 }
 
-static int read_pack(const struct backup_chain *chain, const uint8_t *reader,
-		     struct petal_pack_name name, uint32_t kind,
-		     struct backup_head *ret_head, uint8_t **ret_body,
-		     char *why)
+/* Moves on to the next copy that exists. */
+static bool find_copy(struct pack_file *file)
 {
-	char path[PATH_MAX];
+	while (file->copy < COPIES_MAX && access(name_pack(file), F_OK) < 0 &&
+	       errno == ENOENT)
+		file->copy++;
+	return file->copy < COPIES_MAX;
+}
 
-	name_pack(chain, reader, name, kind, path);
-	if (backup_chain_read_path(chain, path, 0, ret_head, ret_body, why) < 0)
+static int read_copy(struct pack_file *file, struct backup_head *ret_head,
+		     uint8_t **ret_body, char *why)
+{
+	if (backup_chain_read_path(file->chain, name_pack(file), 0, ret_head,
+				   ret_body, why) < 0)
 		return -1;
-	if (ret_head->flags == kind &&
-	    memcmp(ret_head->previous, &name, sizeof(name)) == 0 &&
-	    memcmp(ret_head->reader, reader, sizeof(ret_head->reader)) == 0)
+	if (ret_head->flags == file->kind &&
+	    memcmp(ret_head->previous, &file->name, sizeof(file->name)) == 0 &&
+	    memcmp(ret_head->reader, file->reader, sizeof(ret_head->reader)) ==
+		    0)
 		return 0;
 	if (ret_body != NULL)
 		free(*ret_body);
 	backup_fail(why, "was renamed: it has another pack");
-	return blame_path(path, why);
+	return blame_path(file->path, why);
 }
 
-static bool has_file(const struct backup_chain *chain, const uint8_t *reader,
-		     struct petal_pack_name name, uint32_t kind)
+/* Reads the first good copy. */
+static int read_pack(struct pack_file *file, struct backup_head *ret_head,
+		     uint8_t **ret_body, char *why)
+{
+	file->copy = 0;
+	while (read_copy(file, ret_head, ret_body, why) < 0) {
+		file->copy++;
+		if (!find_copy(file))
+			return -1;
+	}
+	return 0;
+}
+
+static bool has_file(struct pack_file *file, enum backup_check check)
 {
 	char why[BACKUP_WHY_BYTES];
 	struct backup_head head;
+	uint8_t *body = NULL;
 
-	return read_pack(chain, reader, name, kind, &head, NULL, why) == 0;
+	if (check == BACKUP_CHECK_NAME)
+		return find_copy(file);
+	if (read_pack(file, &head, check == BACKUP_CHECK_ALL ? &body : NULL,
+		      why) < 0)
+		return false;
+	free(body);
+	return true;
 }
 
 bool backup_chain_has_pack(const struct backup_chain *chain,
-			   struct petal_pack_name name)
+			   struct petal_pack_name name, enum backup_check check)
 {
-	return has_file(chain, chain->keys->reader, name, BACKUP_PACK);
+	struct pack_file file = { .chain = chain,
+				  .reader = chain->keys->reader,
+				  .name = name,
+				  .kind = BACKUP_PACK };
+
+	return has_file(&file, check);
 }
 
 int backup_chain_add_pack(const struct backup_chain *chain,
@@ -424,36 +464,55 @@ int backup_chain_add_pack(const struct backup_chain *chain,
 			  const struct petal_pack *pack,
 			  char why[BACKUP_WHY_BYTES])
 {
-	struct backup_head head = { .flags = pack == NULL ? BACKUP_LOST
-							  : BACKUP_PACK,
+	struct pack_file file = { .chain = chain,
+				  .reader = chain->keys->reader,
+				  .name = name,
+				  .kind = pack == NULL ? BACKUP_LOST
+						       : BACKUP_PACK };
+	struct backup_head head = { .flags = file.kind,
 				    .time_ms = backup_now_ms() };
-	char path[PATH_MAX], folder[PATH_MAX];
-	int length = name_pack(chain, chain->keys->reader, name, head.flags,
-			       path),
-	    err;
+	char folder[PATH_MAX];
+	int err;
 
-	if (pack == NULL &&
-	    has_file(chain, chain->keys->reader, name, BACKUP_LOST))
+	if (pack == NULL && has_file(&file, BACKUP_CHECK_ALL))
 		return 0;
-	snprintf(folder, sizeof(folder), "%.*s", length, path);
+	for (file.copy = 0; access(name_pack(&file), F_OK) == 0; file.copy++) {
+		if (file.copy == COPIES_MAX - 1)
+			return backup_fail(
+				why,
+				"'%s' and its earlier copies are damaged: remove them",
+				file.path);
+	}
+	*strrchr(strcpy(folder, file.path), '/') = '\0';
 	memcpy(head.name, chain->name, sizeof(head.name));
 	memcpy(head.previous, &name, sizeof(name));
 	err = make_folder(chain->path);
 	if (err == 0)
 		err = make_folder(folder);
 	if (err == 0)
-		err = put_file(folder, path, &head,
+		err = put_file(folder, file.path, &head,
 			       backup_file_seal(
 				       chain->keys, &head, "",
 				       pack == NULL ? NULL : pack->bytes,
 				       pack == NULL ? 0 : pack->length, NULL));
-	if (err == EEXIST)
-		return backup_fail(
-			why, "'%s' is damaged: remove it, and back up again",
-			path);
 	return err == 0 ? 0
-			: backup_fail(why, "cannot write '%s': %s", path,
+			: backup_fail(why, "cannot write '%s': %s", file.path,
 				      strerror(err));
+}
+
+static bool is_lost(const struct backup_chain *chain,
+		    const struct backup_head *point,
+		    struct petal_pack_name name)
+{
+	struct pack_file file = { .chain = chain,
+				  .reader = point->reader,
+				  .name = name,
+				  .kind = BACKUP_PACK };
+
+	if (has_file(&file, BACKUP_CHECK_NAME))
+		return false;
+	file.kind = BACKUP_LOST;
+	return has_file(&file, BACKUP_CHECK_HEAD);
 }
 
 int backup_chain_packs(const struct backup_chain *chain,
@@ -477,17 +536,17 @@ int backup_chain_pack(const struct backup_chain *chain,
 		      struct petal_pack_name name, uint8_t *to,
 		      size_t *ret_length, char why[BACKUP_WHY_BYTES])
 {
+	struct pack_file file = { .chain = chain,
+				  .reader = point->reader,
+				  .name = name,
+				  .kind = BACKUP_PACK };
 	struct backup_head head;
 	uint8_t *body, *plain = NULL;
-	char path[PATH_MAX];
 
-	name_pack(chain, point->reader, name, BACKUP_PACK, path);
 	*ret_length = 0;
-	if (access(path, F_OK) < 0 && errno == ENOENT &&
-	    has_file(chain, point->reader, name, BACKUP_LOST))
+	if (is_lost(chain, point, name))
 		return 1;
-	if (read_pack(chain, point->reader, name, BACKUP_PACK, &head, &body,
-		      why) < 0)
+	if (read_pack(&file, &head, &body, why) < 0)
 		return -1;
 	*ret_length = head.body_bytes;
 	if (to != NULL)
@@ -501,33 +560,40 @@ int backup_chain_pack(const struct backup_chain *chain,
 	if (to != NULL &&
 	    (plain == NULL || *ret_length > PETAL_PACK_BYTES_MAX)) {
 		free(plain);
-		return blame_path(path, why);
+		return blame_path(file.path, why);
 	}
 	free(plain);
 	return 0;
 }
 
+/* Checks the packs of a point that @checked lacks, and then makes that the point's list. */
 static int verify_packs(const struct backup_chain *chain,
 			const struct backup_head *point,
+			struct petal_pack_list *checked,
 			void (*progress)(uint64_t bytes), char *why)
 {
+	const struct petal_pack_span *known = checked->rows,
+				     *end = known + checked->count;
 	struct petal_pack_name name = { 0 };
 	struct petal_pack_list packs;
 	size_t length;
-	int lost = 0;
 
 	if (backup_chain_packs(chain, point, &packs, why) < 0)
 		return -1;
 	while (petal_pack_list_after(&packs, &name)) {
-		int outcome = backup_chain_pack(chain, point, name, NULL,
-						&length, why);
-
-		if (outcome < 0)
+		while (known < end && known->row < name.row)
+			known++;
+		/* A mirror has many points with nearly the same packs. */
+		if (petal_pack_list_has(checked, name))
+			name.number = (known->end & ~PETAL_PACK_OPEN) - 1;
+		else if (backup_chain_pack(chain, point, name, NULL, &length,
+					   why) < 0)
 			return -1;
-		lost += outcome;
-		progress(length);
+		else
+			progress(length);
 	}
-	return lost;
+	memcpy(checked, &packs, petal_pack_list_bytes(&packs));
+	return 0;
 }
 
 int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
@@ -561,13 +627,16 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 	return 0;
 }
 
-int backup_chain_verify(const struct backup_chain *chain,
-			void (*progress)(uint64_t bytes),
-			struct backup_head *ret_point,
-			char why[BACKUP_WHY_BYTES])
+/* Returns as backup_chain_verify(). Only the points from the file @first_point on need packs. */
+static int verify(const struct backup_chain *chain, uint64_t first_point,
+		  void (*progress)(uint64_t bytes),
+		  struct backup_head *ret_point, char *why)
 {
 	struct backup_head head, previous = { 0 };
+	struct petal_pack_list checked = { 0 };
+	struct petal_pack_name name = { 0 };
 	uint8_t *body;
+	int lost = 0;
 
 	*ret_point = previous;
 	for (uint64_t n = chain->first; n != 0 && n <= chain->last; n++) {
@@ -577,34 +646,62 @@ int backup_chain_verify(const struct backup_chain *chain,
 		if (n > chain->first &&
 		    backup_head_follows(&previous, &head, why) < 0)
 			return blame(chain, n, why);
-		if ((head.flags & BACKUP_POINT) != 0)
-			*ret_point = head;
 		progress(sizeof(head) + head.body_bytes);
 		previous = head;
+		if ((head.flags & BACKUP_POINT) == 0)
+			continue;
+		if (head.row_count == 0 ||
+		    memcmp(head.reader, ret_point->reader,
+			   sizeof(head.reader)) != 0)
+			checked.count = 0;
+		*ret_point = head;
+		if (n >= first_point && head.row_count > 0 &&
+		    verify_packs(chain, &head, &checked, progress, why) < 0)
+			return -1;
 	}
 	if (ret_point->number == 0)
 		return backup_fail(why, "'%s' has no finished backup",
 				   chain->path);
-	if (backup_chain_base(chain, ret_point, &head, why) < 0)
+	while (petal_pack_list_after(&checked, &name))
+		lost += is_lost(chain, ret_point, name);
+	return backup_chain_base(chain, ret_point, &head, why) < 0 ? -1 : lost;
+}
+
+int backup_chain_verify(const struct backup_chain *chain,
+			void (*progress)(uint64_t bytes),
+			struct backup_head *ret_point,
+			char why[BACKUP_WHY_BYTES])
+{
+	return verify(chain, 0, progress, ret_point, why);
+}
+
+int backup_chain_verify_point(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      void (*progress)(uint64_t bytes),
+			      struct backup_head *ret_base,
+			      char why[BACKUP_WHY_BYTES])
+{
+	struct backup_chain part = *chain;
+	struct backup_head same;
+
+	if (backup_chain_base(chain, point, ret_base, why) < 0)
 		return -1;
-	return verify_packs(chain, ret_point, progress, why);
+	part.first = ret_base->number;
+	part.last = point->number;
+	return verify(&part, part.last, progress, &same, why) < 0 ? -1 : 0;
 }
 
 bool backup_chain_is_usable(const struct backup_chain *chain,
 			    void (*progress)(uint64_t bytes))
 {
-	struct backup_chain part = *chain;
 	struct backup_head point, base;
 	char why[BACKUP_WHY_BYTES];
 
-	if (backup_chain_find(chain, UINT64_MAX, BACKUP_POINT, &point, why) <
-		    0 ||
-	    point.number == 0 ||
-	    backup_chain_base(chain, &point, &base, why) < 0)
-		return false;
-	part.first = base.number;
-	part.last = point.number;
-	return backup_chain_verify(&part, progress, &point, why) >= 0;
+	return backup_chain_find(chain, UINT64_MAX, BACKUP_POINT, &point,
+				 why) == 0 &&
+	       point.number != 0 &&
+	       backup_chain_verify_point(chain, &point, progress, &base, why) ==
+		       0;
 }
 
 static uint8_t *open_file(const struct backup_chain *chain, uint64_t number,

@@ -19,9 +19,12 @@
  *
  *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
  *
- * If the cluster has lost a pack, ROW-NUMBER.lost.petal says so, and points do without it. That file
- * is signed, so a pack that was removed from the folder is still an error. If the pack comes back, a
- * later backup adds it, which also completes the earlier points.
+ * A damaged file cannot always be deleted, so further copies are ROW-NUMBER.1.petal and so on. Any
+ * good copy will do.
+ *
+ * If the cluster has lost a pack, ROW-NUMBER.lost.petal says so, and points do without it. That
+ * file is signed, so a pack that was removed from the folder is still an error. If the pack comes
+ * back, a later backup adds it, which also completes the earlier points.
  *
  * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
  * killed backup leaves at most files without a point, which the next one continues. Only
@@ -88,9 +91,12 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 		     const struct petal_pack_list *packs,
 		     char why[BACKUP_WHY_BYTES]);
 
-/* Whether a pack has a file for the present reader. Only the head and the length are checked. */
+enum backup_check { BACKUP_CHECK_NAME, BACKUP_CHECK_HEAD, BACKUP_CHECK_ALL };
+
+/* Whether a pack has a file for the present reader that passes this check. */
 bool backup_chain_has_pack(const struct backup_chain *chain,
-			   struct petal_pack_name name);
+			   struct petal_pack_name name,
+			   enum backup_check check);
 
 /* With @pack NULL, it notes that the cluster has lost the pack. */
 int backup_chain_add_pack(const struct backup_chain *chain,
@@ -113,11 +119,21 @@ int backup_chain_pack(const struct backup_chain *chain,
 		      struct petal_pack_name name, uint8_t *to,
 		      size_t *ret_length, char why[BACKUP_WHY_BYTES]);
 
-/* Checks all files, and that the last point has what it needs. Returns how many packs were lost. */
+/*
+ * Checks all files, the packs of all points, and that the last point has its records. Returns how
+ * many packs of that point the cluster had lost.
+ */
 int backup_chain_verify(const struct backup_chain *chain,
 			void (*progress)(uint64_t bytes),
 			struct backup_head *ret_point,
 			char why[BACKUP_WHY_BYTES]);
+
+/* Checks only the files that one point needs, the oldest of which is @ret_base. */
+int backup_chain_verify_point(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      void (*progress)(uint64_t bytes),
+			      struct backup_head *ret_base,
+			      char why[BACKUP_WHY_BYTES]);
 
 /* Whether there is a point, and all files that the last one needs are intact. */
 bool backup_chain_is_usable(const struct backup_chain *chain,

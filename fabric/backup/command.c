@@ -35,7 +35,7 @@ static void usage(FILE *to)
 	      "A RING may be sqs:QUEUE. Without one, the command takes all.\n\n"
 	      "  --key FILE        key of petal key that signs the files, and can read them\n"
 	      "  --to FILE         encrypt for this line of petal key --signer instead\n"
-	      "  --full            copy everything, even if FOLDER has a part of it\n"
+	      "  --full            copy all records, and each pack that is damaged in FOLDER\n"
 	      "  --timeout-s N     give a ring up after N seconds without progress (default 60)\n"
 	      "  --follow          keep copying, as a mirror, and show the lag\n"
 	      "  --interval-ms MS  time between the points of a mirror (default 250)\n"
@@ -96,9 +96,11 @@ static int verify(const struct backup_order *order,
 	if (lost < 0) {
 		size_t length = strlen(why);
 
-		if (backup_chain_is_usable(chain, backup_progress))
-			snprintf(why + length, BACKUP_WHY_BYTES - length,
-				 "; the last point is intact");
+		snprintf(
+			why + length, BACKUP_WHY_BYTES - length, "%s",
+			backup_chain_is_usable(chain, backup_progress)
+				? "; the last point is intact"
+				: "; petal backup --full adds an intact point");
 		return -1;
 	}
 	printf("%s: files %" PRIu64 " to %" PRIu64

@@ -40,7 +40,9 @@
 #define LOST_NS \
 	PETAL_S(5) /* between two requests for a pack that the cluster has lost */
 #define LOST_LINES 10u /* name such packs of one ring */
-#define OPEN_MAX 16u   /* rings that a backup reads at a time */
+#define AUDIT_PACKS \
+	16u /* for each point, a mirror looks whether so many are still there */
+#define OPEN_MAX 16u /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
 #define UNITS_FIRST 32u
 #define UNITS_MOST PETAL_CLIENT_TAKE_MAX
@@ -81,6 +83,9 @@ struct source {
 	struct piece piece;
 	struct petal_pack_list *packs; /* of the last point of this run */
 	uint64_t end_pos;              /* of the cut under way; 0: none */
+	struct petal_pack_name
+		audited; /* the last of these that was looked for again */
+	json_t *intact; /* an object whose keys are the packs that --full has read */
 	json_t *lost; /* an object whose keys are the packs that the cluster has lost */
 	size_t said_lost; /* their number in the last line */
 	uint64_t lost_ns; /* they are not asked for again before */
@@ -201,6 +206,15 @@ static void fail(struct source *s, const char *why)
 	s->fetch->code = 1;
 }
 
+/* The folder may have changed behind this program's back. */
+static void forget_packs(struct source *s)
+{
+	free(s->packs);
+	s->packs = NULL;
+	json_object_clear(s->intact);
+	json_object_clear(s->lost);
+}
+
 static int scan(struct source *s, char *why)
 {
 	const struct backup_order *order = s->fetch->order;
@@ -208,6 +222,7 @@ static int scan(struct source *s, char *why)
 	uint8_t *body = NULL;
 	int damage;
 
+	forget_packs(s);
 	if (backup_chain_scan(&s->chain, order->keys, order->folder, s->name,
 			      why) < 0 ||
 	    (damage = backup_chain_last(&s->chain, &s->last, why)) < 0)
@@ -470,16 +485,36 @@ static void on_pack(struct petal_client_call *call)
 	piece->got = 0;
 }
 
+/* The first point of --full reads each pack. No ring may time out for that. */
+static bool has_pack(struct source *s, struct petal_pack_name name)
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+	struct source *each;
+	bool is_intact;
+
+	if (s->packs != NULL && petal_pack_list_has(s->packs, name))
+		return true;
+	if (!s->fetch->order->is_full || s->safe_ns != 0)
+		return backup_chain_has_pack(&s->chain, name,
+					     BACKUP_CHECK_HEAD);
+	if (json_object_get(s->intact, petal_pack_text(name, text)) != NULL)
+		return true;
+	is_intact = backup_chain_has_pack(&s->chain, name, BACKUP_CHECK_ALL);
+	if (s->intact == NULL)
+		s->intact = json_object();
+	if (is_intact)
+		json_object_set_new(s->intact, text, json_true());
+	TAILQ_FOREACH(each, &s->fetch->sources, link)
+	each->progress_ns = petal_clock_now_ns();
+	return is_intact;
+}
+
 /* Finds the next pack that the point needs, and that the folder lacks. Row 0: there is none. */
-static struct petal_pack_name find_wanted(const struct source *s,
+static struct petal_pack_name find_wanted(struct source *s,
 					  struct petal_pack_name name)
 {
 	while (petal_pack_list_after(s->piece.packs, &name)) {
-		if (is_lost(s, name)
-			    ? s->piece.retries
-			    : (s->packs == NULL ||
-			       !petal_pack_list_has(s->packs, name)) &&
-				      !backup_chain_has_pack(&s->chain, name))
+		if (is_lost(s, name) ? s->piece.retries : !has_pack(s, name))
 			return name;
 	}
 	return (struct petal_pack_name){ 0 };
@@ -643,6 +678,36 @@ static void report_lost(struct source *s)
 			s->name, count, count == 1 ? "" : "s");
 }
 
+/* Looks for some packs of the last point in turn. If one is gone, the next point checks all. */
+static void audit_packs(struct source *s)
+{
+	for (unsigned n = 0; n < AUDIT_PACKS && s->packs != NULL; n++) {
+		if (!petal_pack_list_after(s->packs, &s->audited)) {
+			s->audited = (struct petal_pack_name){ 0 };
+			return;
+		}
+		if (!is_lost(s, s->audited) &&
+		    !backup_chain_has_pack(&s->chain, s->audited,
+					   BACKUP_CHECK_NAME))
+			forget_packs(s);
+	}
+}
+
+/* Fails if the folder was emptied, or replaced by an older copy, also while the ring is idle. */
+static int check_folder(struct source *s)
+{
+	char path[PATH_MAX], why[BACKUP_WHY_BYTES];
+
+	backup_chain_name_file(&s->chain, s->last.number, path);
+	if (s->last.number == 0 || access(path, F_OK) == 0)
+		return 0;
+	backup_fail(why, "cannot find its newest file '%s': %s", path,
+		    strerror(errno));
+	s->is_scanned = false;
+	fail(s, why);
+	return -1;
+}
+
 static void store(struct source *s)
 {
 	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
@@ -659,7 +724,7 @@ static void store(struct source *s)
 			dead->wanted_ns = s->piece.came_ns;
 		return;
 	}
-	if (has_news && write_piece(s) < 0)
+	if (check_folder(s) < 0 || (has_news && write_piece(s) < 0))
 		return;
 	if (is_point) {
 		free(s->packs);
@@ -667,6 +732,7 @@ static void store(struct source *s)
 		s->piece.packs = NULL;
 		s->packed_ns = 0;
 		report_lost(s);
+		audit_packs(s);
 	}
 	drop_piece(s);
 	if (!is_point)
@@ -746,6 +812,7 @@ static void free_source(struct source *s)
 	close_source(s);
 	drop_piece(s);
 	json_decref(s->settings);
+	json_decref(s->intact);
 	json_decref(s->lost);
 	free(s->packs);
 	free(s);

@@ -163,7 +163,6 @@ int backup_prune(const struct backup_chain *chain, uint64_t time_ms,
 		 struct backup_pruned *ret_pruned, char why[BACKUP_WHY_BYTES])
 {
 	struct prune p = { .chain = chain };
-	struct backup_chain oldest = *chain;
 	struct backup_head point;
 	int err;
 
@@ -173,12 +172,8 @@ int backup_prune(const struct backup_chain *chain, uint64_t time_ms,
 	if (point.number == 0)
 		return 0;
 	p.pruned.time_ms = point.time_ms;
-	if (backup_chain_base(chain, &point, &p.base, why) < 0)
-		return -1;
-	oldest.first = p.base.number;
-	oldest.last = point.number;
-	err = backup_chain_verify(&oldest, progress, &point, why);
-	if (err >= 0)
+	err = backup_chain_verify_point(chain, &point, progress, &p.base, why);
+	if (err == 0)
 		err = find_kept(&p, progress, why);
 	if (err == 0)
 		err = delete_old(&p, why);

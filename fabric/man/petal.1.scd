@@ -1242,8 +1242,10 @@ point, or if its point lacks a pack that no running node has.
 	Lines of *petal key --signer*, whose signatures are accepted beside those of *--key*.
 
 *--full*
-	Copy everything again, so that the new points need no older file. Use it if *--verify* finds
-	damage. If a ring's newest file is damaged, the next backup does this by itself.
+	Copy all records again, so that the new points need no older numbered file. Read each pack
+	that they share with older points, and add another copy if it is damaged. Use it if
+	*--verify* finds damage. If a ring's newest file is damaged, the next backup copies all
+	records by itself.
 
 *--timeout-s* _N_
 	Give a ring up after _N_ seconds without progress. Default: 60.
@@ -1269,8 +1271,9 @@ point, or if its point lacks a pack that no running node has.
 	Remove a mirror that has ended from the status and the metrics. Run it on a node's host.
 
 *--verify*
-	Check the signature, hash and order of all files, and that the last point has its files. It
-	needs no secret and no cluster. Only the printed time shows whether newer files are missing.
+	Check the signature, hash and order of all files, that each point has its packs, and that
+	the last one has its records. It needs no secret and no cluster. Only the printed time shows
+	whether newer files are missing.
 
 *--list*
 	Show each point with its time, its size and the files that it needs.

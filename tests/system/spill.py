@@ -361,6 +361,53 @@ def overtaken():
     all_packs_go()
 
 
+def rotten():
+    """Packs rot or vanish in the backup's folder, and a mirror's folder is emptied."""
+    def saved():
+        return sorted(pathlib.Path("rot").glob("*/p*/*"))
+
+    def flip(path):
+        data = bytearray(path.read_bytes())
+        data[-1] ^= 1
+        path.write_bytes(data)
+
+    def is_intact():
+        return subprocess.run([PETAL, "backup", "rot", "--verify", "--key", "key"], check=False,
+                              capture_output=True).returncode == 0
+
+    source = ("rot", "aged", "--dir", ",".join(f"c/{n}" for n in NODES))
+    with create("aged") as one:
+        put(one.queue("aged"), range(2000))
+        petal("backup", *source)
+        flip(saved()[-2])
+        assert "--full adds" in petal("backup", "rot", "--verify", status=1)
+        before = saved()
+        petal("backup", *source, "--full")
+        assert set(before) < set(saved()) and is_intact()
+        same(take(one, "aged", 1000), list(range(1000)))
+    petal("backup", *source)
+    flip(saved()[1])  # only the older points need it
+    assert "the last point is intact" in petal("backup", "rot", "--verify", status=1)
+    with subprocess.Popen([PETAL, "backup", *source, "--follow", "--key", "key"],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as mirror:
+        try:
+            files = len(list(pathlib.Path("rot/aged").glob("*.petal")))
+            until("the mirror has a point",
+                  lambda: len(list(pathlib.Path("rot/aged").glob("*.petal"))) > files)
+            os.rename("rot/aged", "replaced")
+            until("the idle mirror has filled the folder again", is_intact)
+            saved()[-1].unlink()
+            until("the mirror has fetched the pack again", is_intact)
+        finally:
+            mirror.terminate()
+    nodes.must("ring", "delete", "aged", "--yes")
+    all_packs_go()
+    petal("restore", "rot", "--dir", "c/1")
+    with client("aged") as one:
+        same(take(one, "aged", 1000), list(range(1000, 2000)))
+    all_packs_go()
+
+
 def gaps():
     """All members have lost two packs behind the front. Backups go on, and name them."""
     def names(said):
@@ -550,7 +597,7 @@ def disasters():
 
 
 def frozen():
-    """A node on a frozen file system goes on like one with a hung disk, whatever it has to write."""
+    """A node on a frozen file system goes on like one with a hung disk, whatever it writes."""
     def answers(n):
         return nodes.ask(n, op="status")
 
@@ -575,7 +622,8 @@ def frozen():
         assert "HUNG" in shown(sick, "status") and "SILENT" not in shown(other, "status")
     doubts.rmdir()
     until("the file is written", doubts.exists)
-    until("the disk counts again", lambda: not answers(sick)["journal"]["hung"] and nodes.is_whole())
+    until("the disk counts again",
+          lambda: not answers(sick)["journal"]["hung"] and nodes.is_whole())
     with client("cold") as one:
         same(take(one, "cold", 1000), list(range(3000, 4000)))
     all_packs_go()
