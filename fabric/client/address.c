@@ -14,6 +14,8 @@
 
 #define SCHEME "petal://"
 #define HOST_DIR "/var/lib/petalith"
+#define OWN_BYTES 64u
+#define OWN_DIRS_BYTES (CLIENT_OWN_DIRS * (OWN_BYTES + 3))
 #define NAME_LETTERS                 \
 	"abcdefghijklmnopqrstuvwxyz" \
 	"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -106,23 +108,56 @@ static int add_dirs(struct petal_client *client, const char *list,
 	}
 }
 
-/* The nodes that this user's petal run keeps in the working directory, or else the host's node. */
-static int add_usual_dirs(struct petal_client *client,
-			  struct client_settings *settings)
+/* Finds the nodes that this user's petal run keeps in the working directory. */
+static bool find_own_dirs(const struct client_settings *settings,
+			  char ret_dirs[OWN_DIRS_BYTES])
 {
 	static const char *const endings[] = { ".petals", ".pipeline.petals" };
-	char own[64], dirs[3 * (sizeof(own) + 3)];
+	char own[OWN_BYTES], room[PATH_MAX];
 	struct stat found;
 
 	for (unsigned i = 0; settings->ring[0] != '\0' && i < 2; i++) {
 		snprintf(own, sizeof(own), "%s%s", settings->ring, endings[i]);
-		if (getauxval(AT_SECURE) != 0 || lstat(own, &found) < 0 ||
+		if (getauxval(AT_SECURE) != 0 ||
+		    lstat(client_settings_path(settings, own, room), &found) <
+			    0 ||
 		    found.st_uid != geteuid())
 			continue;
-		snprintf(dirs, sizeof(dirs), "%s/a,%s/b,%s/c", own, own, own);
-		return add_dirs(client, dirs, settings);
+		snprintf(ret_dirs, OWN_DIRS_BYTES, "%s/a,%s/b,%s/c", own, own,
+			 own);
+		return true;
 	}
-	return add_dirs(client, HOST_DIR, settings);
+	return false;
+}
+
+/* Those nodes, or else the host's node. */
+static int add_usual_dirs(struct petal_client *client,
+			  struct client_settings *settings)
+{
+	char dirs[OWN_DIRS_BYTES];
+
+	if (settings->cwd == NULL)
+		settings->cwd = getcwd(NULL, 0);
+	settings->is_fallback = !find_own_dirs(settings, dirs);
+	return add_dirs(client, settings->is_fallback ? HOST_DIR : dirs,
+			settings);
+}
+
+bool client_settings_revise(struct petal_client *client,
+			    struct client_settings *settings)
+{
+	char dirs[OWN_DIRS_BYTES];
+
+	if (!settings->is_fallback || !find_own_dirs(settings, dirs))
+		return false;
+	settings->is_fallback = false;
+	add_dirs(client, dirs, settings);
+	if (settings->dir_count > 1) {
+		free(settings->dirs[0]);
+		memmove(settings->dirs, settings->dirs + 1,
+			--settings->dir_count * sizeof(*settings->dirs));
+	}
+	return true;
 }
 
 static int read_place(struct petal_client *client, const char *address,

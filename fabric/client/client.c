@@ -331,6 +331,12 @@ const struct client_settings *client_settings(const struct petal_client *client)
 	return &client->settings;
 }
 
+bool client_revise_dirs(struct petal_client *client)
+{
+	return client->ring.id == 0 &&
+	       client_settings_revise(client, &client->settings);
+}
+
 const struct client_ring *client_ring(const struct petal_client *client)
 {
 	return client->ring.id == 0 ? NULL : &client->ring;

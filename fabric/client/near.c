@@ -777,6 +777,10 @@ static void near_flush(struct client_backend *backend)
 {
 	struct near *near = near_of(backend);
 
+	if (near->inner == NULL && client_revise_dirs(backend->client)) {
+		end_round(near);
+		near->probe_count = settings_of(near)->dir_count;
+	}
 	if (near->asks != NULL)
 		near->asks->operations->flush(near->asks);
 	for (;;) {
@@ -900,9 +904,10 @@ int client_near_open(struct petal_client *client,
 		.close = near_close,
 	};
 	const struct client_settings *settings = client_settings(client);
+	unsigned most = settings->is_fallback ? CLIENT_OWN_DIRS
+					      : settings->dir_count;
 	struct near *near =
-		calloc(1, sizeof(*near) + settings->dir_count *
-						  sizeof(near->probes[0]));
+		calloc(1, sizeof(*near) + most * sizeof(near->probes[0]));
 
 	if (near == NULL)
 		return -ENOMEM;
@@ -914,7 +919,7 @@ int client_near_open(struct petal_client *client,
 	near->probe_count = settings->dir_count;
 	client_list_init(&near->waiting);
 	client_list_init(&near->doubted);
-	for (unsigned i = 0; i < near->probe_count; i++) {
+	for (unsigned i = 0; i < most; i++) {
 		near->probes[i].near = near;
 		near->probes[i].link.answer = on_answer;
 	}

@@ -319,8 +319,9 @@ struct client_settings {
 	char *hosts; /* "HOST[:PORT],..." of petal://; NULL: there are directories */
 	char **dirs;
 	unsigned dir_count;
+	bool is_fallback; /* the address names no place, and there is no RING.petals yet */
 	char *key_id, *key_secret, *ca_file;
-	char *cwd; /* at the opening, if a directory is relative */
+	char *cwd; /* at the opening, if a directory is or may become relative */
 	void *trust; /* the certificates of ca_file; the first client that loads them owns them */
 	enum petal_level level;
 	uint32_t flags;
@@ -347,6 +348,13 @@ void client_share_trust(struct petal_client *client, void *trust);
 
 const struct client_settings *
 client_settings(const struct petal_client *client);
+
+/*
+ * A program may start before the first petal run of its directory. Returns true if the client has
+ * just exchanged the host's directory for those of that cluster, which are at most CLIENT_OWN_DIRS.
+ */
+bool client_revise_dirs(struct petal_client *client);
+#define CLIENT_OWN_DIRS 3u
 
 /* Returns NULL until a backend has reached the ring. */
 const struct client_ring *client_ring(const struct petal_client *client);
@@ -452,6 +460,8 @@ void client_kept_free(struct client_kept *kept);
 int client_settings_read(struct petal_client *client, const char *address,
 			 const struct petal_client_options *options,
 			 struct client_settings *settings);
+bool client_settings_revise(struct petal_client *client,
+			    struct client_settings *settings);
 /* Returns a path for @dir that is right after chdir(), too. @room has PATH_MAX bytes. */
 const char *client_settings_path(const struct client_settings *settings,
 				 const char *dir, char *room);

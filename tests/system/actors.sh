@@ -92,6 +92,43 @@ says 0 '' actors --delete "gone@$dirs" account
 	complain 'petal take --back stops at the letter of a deleted kind'
 [[ $(inside "$petal" take "gone@$dirs" dead 2>&1 | tr -d '\0') == *'only 0'*'only 0'* ]] ||
 	complain 'the letters of a deleted kind are lost'
+# They are not for the kind that gets the place, but for their own when it comes back in another.
+says 0 '*' send "gone@$dirs" heir/x get
+said=$(inside "$petal" take --back "gone@$dirs" dead 2>&1) &&
+	complain "petal take --back gives the letters of a deleted kind to its successor: $said"
+[[ $said == *'from account'*"'account' was deleted"*'from account'*"'account' was deleted"* ]] ||
+	complain "petal take --back does not name the deleted kind: $said"
+(inside "$example" "gone@$dirs") 2>>"$sandbox/errors.gone" &
+other=$!
+says 0 10 ask "gone@$dirs" account/eve deposit 10
+(inside "$petal" take --back "gone@$dirs" dead) >/dev/null 2>&1 ||
+	complain 'petal take --back does not find a kind in its new place'
+says 0 7 ask "gone@$dirs" account/eve balance
+kill -TERM "$other"
+wait "$other" || complain "the third worker has ended with $? after SIGTERM"
+
+# A caller starts before the first petal run of its directory. It gets an empty /var/lib of its own,
+# so that it cannot meet a petald of this host.
+apart=(unshare --map-current-user --keep-caps --mount
+	sh -c 'mount -t tmpfs none /var/lib && exec "$@"' -)
+if "${apart[@]}" true 2>/dev/null; then
+	(
+		cd "$sandbox"
+		inside "${apart[@]}" "$petal" ask --timeout "$LIMIT_S" bank account/ann balance
+	) >"$sandbox/early" 2>&1 &
+	other=$!
+	until_true "$LIMIT_S" grep -q 'no petald runs' "$sandbox/early" ||
+		complain 'a caller without a cluster does not say why it waits'
+	mkdir "$sandbox/later"
+	ln -s ../1 "$sandbox/later/a"
+	ln -s ../2 "$sandbox/later/b"
+	ln -s ../3 "$sandbox/later/c"
+	mv "$sandbox/later" "$sandbox/bank.petals"
+	wait "$other" ||
+		complain "an early caller has not found its cluster: $(cat "$sandbox/early")"
+else
+	echo 'actors: skips the early caller, which needs a mount namespace'
+fi
 
 # A caller of another host needs two rights, and cannot add a kind without a third.
 # shellcheck source=/dev/null
