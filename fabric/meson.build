@@ -516,6 +516,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'local/ports.c',
   'local/up.c',
   'local/welcome.c',
+  '../actors/durable/format.c',
   'pipeline/alarm.c',
   'pipeline/board.c',
   'pipeline/call.c',

@@ -1723,7 +1723,8 @@ These messages stay in the queue, unless you use one of these options:
 	worker takes, and the present shares decide where the message goes. If a message fails again
 	while the command runs, it stays in _dead_. With *--follow*, the command puts the message
 	back each time that it fails. A sealed message always goes back into the queue in which it
-	failed. A message for a deleted kind of actors stays in _dead_.
+	failed. A message for a durable actor goes to the kind of that name. If the kind was
+	deleted, the message stays in _dead_.
 
 *--remove*
 	Remove the messages.

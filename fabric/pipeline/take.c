@@ -10,7 +10,10 @@
 #include <time.h>
 
 #include "actors/deadletter.h"
+#include "actors/durable/format.h"
+#include "actors/durable/store.h"
 #include "actors/trace.h"
+#include "fabric/client/tags.h"
 #include "fabric/pipeline/call.h"
 #include "fabric/pipeline/secrets.h"
 #include "fabric/pipeline/why.h"
@@ -78,12 +81,25 @@ static void print_ends(const struct petal_ends *ends)
 	}
 }
 
+/* Whether the message of a dead letter is for a durable actor. */
+static bool has_kind(const struct petal_output *output,
+		     char ret_kind[STORE_QUEUE_BYTES])
+{
+	struct durable_message message;
+
+	return durable_message_read(output->bytes, output->length, &message) ==
+		       0 &&
+	       durable_key(message.to, strlen(message.to)) == output->key &&
+	       durable_actor_fault(message.to, ret_kind) == NULL;
+}
+
 static void print_dead(const struct cli_call *call,
 		       const struct petal_deadletter *head,
+		       const struct petal_output *output,
 		       const struct petal_trace *trace)
 {
 	time_t seconds = (time_t)(head->time_ns / PETAL_S(1));
-	char when[32], others[64] = "";
+	char when[32], others[64] = "", kind[STORE_QUEUE_BYTES];
 	struct tm tm;
 
 	strftime(when, sizeof(when), "%F %T", localtime_r(&seconds, &tm));
@@ -92,7 +108,8 @@ static void print_dead(const struct cli_call *call,
 			 ", %u lost to dead workers, %u to ended leases",
 			 head->ends.died, head->ends.late);
 	fprintf(stderr, "%s, from %s, %" PRIu32 " %s%s%s: %s", when,
-		head->queue <= call->plan.pipeline.queue_count
+		has_kind(output, kind) ? kind
+		: head->queue <= call->plan.pipeline.queue_count
 			? call->plan.pipeline.queues[head->queue - 1].name
 			: "?",
 		head->tries, head->tries == 1 ? "try" : "tries", others,
@@ -239,15 +256,20 @@ static int await_level(struct cli_call *call, struct settling *settling)
 	return is_patient(call, settling->moved_ns) ? 0 : -ETIMEDOUT;
 }
 
-/* Acknowledges messages, and puts those that go back. */
+/*
+ * Acknowledges messages, and puts those that go back.
+ * @kind: NULL; or the name that the queue of the only output must have
+ */
 static int settle(struct cli_call *call, const struct petal_receipt *receipts,
 		  unsigned count, const struct petal_output *outputs,
-		  unsigned back)
+		  unsigned back, const char *kind)
 {
 	struct petal_client *client = call->link.client;
 	struct settling settling = {
 		.call = { .size = sizeof(settling.call),
 			  .verb = PETAL_CLIENT_FORWARD,
+			  .flags = kind != NULL ? CLIENT_TAGGED : 0,
+			  .reason = kind != NULL ? (int)client_tag(outputs->queue, kind) : 0,
 			  .deadline_ns = PETAL_CLOCK_NEVER,
 			  .done = has_settled,
 			  .context = &settling,
@@ -306,8 +328,8 @@ static int give_up(struct cli_call *call, const struct refused *refused)
 		&outputs, petal_graph_dead(CLI_GRAPH(&call->plan.pipeline)),
 		&message, petal_clock_realtime_ns(), reason);
 	if (err == 0)
-		err = settle(call, &refused->taken->receipt, 1, outputs.list,
-			     1);
+		err = settle(call, &refused->taken->receipt, 1, outputs.list, 1,
+			     NULL);
 	free(memory);
 	if (err < 0)
 		return err;
@@ -344,14 +366,55 @@ static uint32_t queue_again(const struct cli_call *call, uint32_t queue)
 }
 
 /* Keeps a letter that cannot go back out of the way, until the client is closed. */
-static int pass_over(struct cli_call *call, const struct petal_receipt *receipt)
+static int pass_over(struct cli_call *call, const struct petal_receipt *receipt,
+		     const char *kind)
 {
-	fputs("petal take: this message stays in 'dead', because its kind was "
-	      "deleted\n",
-	      stderr);
+	if (kind != NULL)
+		fprintf(stderr,
+			"petal take: this message stays in 'dead', because its kind '%s' was "
+			"deleted: start a worker for that kind, or use --remove\n",
+			kind);
+	else
+		fputs("petal take: this message stays in 'dead', because its queue was deleted\n",
+		      stderr);
 	call->refused = true;
 	return petal_client_extend(call->link.client, receipt, 1,
 				   PETAL_S(86400), PETAL_CLOCK_NEVER);
+}
+
+/* Returns the number of a kind's queue; 0: there is none. */
+static uint32_t queue_of_kind(const struct cli_look *seen, const char *kind)
+{
+	for (unsigned i = 0; i < seen->queue_count; i++) {
+		if ((seen->has_states >> i & 1) != 0 &&
+		    strcmp(seen->queues[i].name, kind) == 0)
+			return i + 1;
+	}
+	return 0;
+}
+
+/* A message for an actor goes by the name of its kind, because another kind may have the number. */
+static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
+		    struct petal_output *output)
+{
+	char kind[STORE_QUEUE_BYTES];
+	int err;
+
+	if (!has_kind(output, kind)) {
+		err = settle(call, receipt, 1, output, 1, NULL);
+		return err == -ENXIO ? pass_over(call, receipt, NULL) : err;
+	}
+	for (bool has_looked = false;; has_looked = true) {
+		output->queue = queue_of_kind(&call->link.look, kind);
+		if (output->queue == 0 && has_looked)
+			return pass_over(call, receipt, kind);
+		err = output->queue == 0
+			      ? -ENXIO
+			      : settle(call, receipt, 1, output, 1, kind);
+		if (err != -ENXIO ||
+		    (err = look(call, petal_clock_now_ns())) < 0)
+			return err;
+	}
 }
 
 /* A message that cannot be shown is not removed. */
@@ -388,7 +451,7 @@ static int handle(struct cli_call *call,
 			return 0;
 		}
 		if (is_letter)
-			print_dead(call, &head, message.trace);
+			print_dead(call, &head, output, message.trace);
 		else if (call->back)
 			return -PETAL_ECORRUPT;
 		if (is_letter && !call->back)
@@ -405,9 +468,9 @@ static int handle(struct cli_call *call,
 		call->count -= count;
 		return 0;
 	}
-	err = kept == 0 ? 0 : settle(call, receipts, kept, outputs, back);
-	if (err == -ENXIO && back > 0)
-		err = pass_over(call, &receipts[0]);
+	err = back > 0   ? put_back(call, receipts, outputs)
+	      : kept > 0 ? settle(call, receipts, kept, NULL, 0, NULL)
+			 : 0;
 	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
 		err = give_up(call, &refused[i]);
 	return err;
