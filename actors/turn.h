@@ -59,6 +59,7 @@ struct petal_turn {
 	const char *from; /* the sending actor; "": a program or a timer */
 	uint32_t tries;   /* 1, plus the earlier tries that have failed */
 	bool is_ask;      /* the sender waits for an answer */
+	bool has_id; /* the answer is kept for an ask that repeats the message, also after a send */
 
 	/* For an answer to petal_turn_ask(). After an error, @bytes is its text. */
 	int error; /* 0, or as for petal_durable_ask() */

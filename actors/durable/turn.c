@@ -530,6 +530,7 @@ static void show_message(struct turn *turn)
 	public->from = message->from;
 	public->is_ask = message->role == DURABLE_ASK ||
 			 message->role == DURABLE_CALL;
+	public->has_id = message->has_id;
 	public->error = message->error;
 	public->tag = message->role == DURABLE_REPLY ? message->token : 0;
 }

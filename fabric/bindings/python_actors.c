@@ -127,12 +127,13 @@ static int handle_turn(struct petal_turn *turn)
 	if (PyErr_Occurred())
 		return PETAL_TURN_LATER;
 	results = PyObject_CallFunction(
-		turn->context, "NNNINNNNINiK", PyLong_FromVoidPtr(turn),
+		turn->context, "NNNINNNNINNiK", PyLong_FromVoidPtr(turn),
 		text_of(turn->actor), bytes_of(turn->state, turn->state_length),
 		turn->version, PyBool_FromLong(turn->is_new),
 		text_of(turn->method), bytes_of(turn->bytes, turn->length),
 		text_of(turn->from), turn->tries, PyBool_FromLong(turn->is_ask),
-		-turn->error, (unsigned long long)turn->tag);
+		PyBool_FromLong(turn->has_id), -turn->error,
+		(unsigned long long)turn->tag);
 	if (results == NULL)
 		return PETAL_TURN_LATER;
 	err = results == Py_Ellipsis ? PETAL_TURN_LATER

@@ -5,6 +5,9 @@ import collections
 import concurrent.futures
 import contextlib
 import dataclasses
+import errno
+import functools
+import json
 import logging
 import os
 import signal
@@ -174,6 +177,107 @@ class Sync(unittest.TestCase):
     def test_id_makes_a_repetition_harmless(self):
         for _ in range(2):
             self.assertEqual(shop.ask(Cart, self.name, id="first").add("tea"), 1)
+
+    def test_ask_gets_the_answer_of_a_send_with_its_id(self):
+        shop.send(Cart, self.name, id="first").add("tea", 5)
+        self.assertEqual(shop.ask(Cart, self.name, id="first").add("tea", 5), 5)
+
+    def test_result_agrees_with_its_annotation(self):
+        class Vague(Actor, lease=LIMIT_S):
+            calls = 0
+
+            def maybe(self) -> bytes | None:
+                self.calls += 1
+                return b"123"
+
+            def text(self) -> bytes:
+                return "123"
+
+        with serving(Vague):
+            for method in shop.ask(Vague, 1).maybe, shop.ask(Vague, 1).text:
+                self.assertRaisesRegex(TypeError, "annotated as just bytes", method)
+            shop.send(Vague, 1, id="a").maybe()
+            self.assertRaisesRegex(ValueError, "maybe", shop.ask(Vague, 1, id="a").maybe)
+        self.assertEqual(shop.state(Vague, 1), {"calls": 1})
+
+    def test_reply_follows_the_class_that_was_asked(self):
+        class Parser(Actor, lease=LIMIT_S):
+            __module__ = "json"
+
+            def parse(self):
+                json.loads("")
+
+            def read(self):
+                open("/nonexistent")
+
+        class Asker(Actor, lease=LIMIT_S):
+            def begin(self):
+                self.turn.ask(Cart, 1, then=self.got).reverse(b"321")
+                self.turn.ask(Parser, 1, then=self.got).parse()
+
+            def got(self, reply: Reply):
+                try:
+                    text = repr(reply.result())
+                except json.JSONDecodeError:
+                    text = "no JSON"
+                except ActorError:
+                    text = "unknown"
+                self.turn.send(Cart, self.turn.name).add(text)
+
+        with serving(Parser, Asker):
+            shop.ask(Asker, self.name).begin()
+            self.assertEqual(sorted(self.await_items(2)), ["b'123'", "no JSON"])
+            with self.assertRaises(FileNotFoundError) as caught:
+                shop.ask(Parser, 1).read()
+        self.assertEqual(caught.exception.errno, errno.ENOENT)
+
+    def test_method_that_has_not_run_is_not_acknowledged(self):
+        def plain(function):
+            return functools.wraps(function)(lambda self: function(self))
+
+        def forgetful(function):
+            async def wrapper(self):
+                return function(self)
+            return wrapper
+
+        class Hidden(Actor, lease=LIMIT_S):
+            count = 0
+
+            @plain
+            async def add(self):
+                await asyncio.sleep(0)
+                self.count += 1
+
+            add_twice_hidden = plain(forgetful(add))
+
+            def produce(self):
+                yield
+
+            async def produce_later(self):
+                yield
+
+            def get(self):
+                return self.count
+
+        with serving(Hidden):
+            for name in "produce", "produce_later":
+                getattr(shop.send(Hidden, 1, id=name), name)()
+                self.assertRaisesRegex(TypeError, "generator", shop.ask(Hidden, 1, id=name).get)
+            shop.send(Hidden, 1).add()
+            shop.send(Hidden, 1).add_twice_hidden()
+            self.assertEqual(shop.ask(Hidden, 1).get(), 2)
+
+    def test_arguments_that_no_message_can_carry_are_refused_by_the_sender(self):
+        class Mixed(Actor):
+            def only(self, a, /, *, b):
+                pass
+
+            def star(self, *a, b=0):
+                pass
+
+        for method in shop.send(Mixed, 1).only, shop.send(Mixed, 1).star:
+            self.assertRaisesRegex(TypeError, "only by position", method, 1, b=2)
+        self.assertEqual(shop.states(Mixed), {})
 
     def test_timers_replies_and_deletion(self):
         self.cart.later()

@@ -8,6 +8,7 @@ import errno
 import functools
 import inspect
 import json
+import re
 import sys
 from collections.abc import Callable
 from typing import Any, NamedTuple, cast
@@ -66,8 +67,12 @@ def load(data: bytes, what: str) -> Any:
         raise ValueError(f"{what} is {data[:40]!r}, expected JSON") from None
 
 
-def dump_answer(value: Any) -> bytes:
-    return b"" if value is None else bytes(value) if isinstance(value, BUFFERS) else dump(value)
+def dump_answer(method: Method, value: Any) -> bytes:
+    """The asker has only the annotation to tell bytes from JSON."""
+    if method.gives_bytes != isinstance(value, BUFFERS):
+        raise TypeError(f"{method.function.__name__}() returns {type(value).__name__}, expected "
+                        "bytes if and only if its result is annotated as just bytes")
+    return bytes(value) if method.gives_bytes else b"" if value is None else dump(value)
 
 
 def load_answer(data: bytes) -> Any:
@@ -103,6 +108,9 @@ def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[
         if bound.kwargs:
             for name, value in bound.arguments.items():
                 kind = method.signature.parameters[name].kind
+                if kind in (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.VAR_POSITIONAL):
+                    raise TypeError(f"{method.function.__name__}() gets '{name}' only by position, "
+                                    "and others only by keyword: expected one or the other")
                 keywords.update(value if kind is inspect.Parameter.VAR_KEYWORD else {name: value})
         else:
             args = bound.args
@@ -157,5 +165,7 @@ def load_error(code: int, text: bytes, module: str) -> Exception:
         except TypeError:  # a class with a layout of its own
             return ActorError(sentence)
         error.args = (rest,)
+        if isinstance(error, OSError) and (found := re.match(r"\[Errno (\d{1,9})\] (.*)", rest)):
+            error.errno, error.strerror = int(found[1]), found[2]
         return error
     return ActorError(sentence)

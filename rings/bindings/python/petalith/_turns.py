@@ -8,6 +8,7 @@ import inspect
 import logging
 import time
 from collections.abc import Callable, MutableMapping, MutableSequence, MutableSet
+from types import AsyncGeneratorType, GeneratorType
 from typing import Any, ClassVar, TypeVar, overload
 
 from ._messages import (BUFFERS, Arguments, Method, dump, dump_answer, dump_arguments, dump_error,
@@ -20,6 +21,10 @@ A = TypeVar("A", bound="Actor")
 Name = str | int
 Deliver = Callable[[str, bytes, Method | None], Any]
 
+GENERATORS = GeneratorType, AsyncGeneratorType
+RAW = ":bytes"  # follows the method of a reply whose answer is no JSON
+
+modules: dict[str, str] = {}  # of the classes of this process, by kind
 log = logging.getLogger("petalith.actors")
 
 
@@ -121,6 +126,7 @@ class Actor:
                          getattr(base, "lease", 2) if lease is None else lease,
                          getattr(base, "tries", 5) if tries is None else tries,
                          getattr(base, "in_flight", 128) if in_flight is None else in_flight)
+        modules[cls._kind.name] = cls.__module__
 
     def __getstate__(self) -> Any:
         return vars(self)
@@ -169,15 +175,15 @@ class Reply:
     tag: the number that Turn.ask() was given
     """
 
-    def __init__(self, data: bytes, code: int, tag: int, module: str) -> None:
+    def __init__(self, data: bytes, code: int, tag: int, module: str, is_raw: bool) -> None:
         self.data, self.tag = data, tag
-        self._code, self._module = code, module
+        self._code, self._module, self._is_raw = code, module, is_raw
 
     def result(self) -> Any:
         """Return the answer, or raise the error of the actor that was asked."""
         if self._code:
             raise load_error(self._code, self.data, self._module)
-        return load_answer(self.data)
+        return self.data if self._is_raw else load_answer(self.data)
 
 
 class Turn:
@@ -191,13 +197,14 @@ class Turn:
     """
 
     __slots__ = ("actor", "sender", "is_new", "is_ask", "tries", "_kind", "_handle", "_token",
-                 "_actions", "_object", "_state", "_version", "_method", "_on_extend", "_end")
+                 "_actions", "_object", "_state", "_version", "_method", "_on_extend", "_end",
+                 "_has_id")
 
     def __init__(self, kind: Kind, handle: Handle, token: int, actor: str, state: bytes,
                  version: int, is_new: bool, method: str, sender: str, tries: int,
-                 is_ask: bool) -> None:
+                 is_ask: bool, has_id: bool) -> None:
         self.actor, self.sender, self.tries = actor, sender, tries
-        self.is_new, self.is_ask = is_new, is_ask
+        self.is_new, self.is_ask, self._has_id = is_new, is_ask, has_id
         self._kind, self._handle, self._token = kind, handle, token
         self._state, self._version, self._method = state, version, method
         self._actions: list[tuple[int, str, str, bytes, str, int]] = []
@@ -244,8 +251,8 @@ class Turn:
                             "parameter is annotated as Reply")
         if not 0 <= tag < 2**64:
             raise ValueError(f"tag is {tag}, expected 0 to {2**64 - 1}")
-        return Proxy(kind,
-                     lambda method, data, _: self._add(ACTION_ASK, to, method, data, back, tag))
+        return Proxy(kind, lambda name, data, method: self._add(
+            ACTION_ASK, to, name, data, back + RAW if method and method.gives_bytes else back, tag))
 
     def timer(self, seconds: float) -> Any:
         """self.turn.timer(60).expire() sets or replaces the durable timer of that method."""
@@ -280,14 +287,18 @@ class Turn:
     # For workers.
 
     def _call(self, data: bytes, code: int, tag: int) -> Any:
-        """Returns the method's result, which may be a coroutine."""
-        kind = self._kind
+        """Returns the method's result, which may be awaitable."""
+        kind, is_raw = self._kind, self._method.endswith(RAW)
+        self._method = self._method.removesuffix(RAW)
         method = kind.methods.get(self._method)
         if not method:
             raise AttributeError(f"{kind.name} has no method '{self._method}', expected one of "
                                  + ", ".join(kind.methods))
-        arguments: Arguments = (((Reply(data, code, tag, kind.cls.__module__),), {})
-                                if method.takes == "Reply" else load_arguments(method, data))
+        if method.takes == "Reply":
+            module = modules.get(self.sender.partition("/")[0], kind.cls.__module__)
+            arguments: Arguments = (Reply(data, code, tag, module, is_raw),), {}
+        else:
+            arguments = load_arguments(method, data)
         self._object = kind.restore(self, self._state, self._version)
         return method.function(self._object, *arguments[0], **arguments[1])
 
@@ -295,12 +306,23 @@ class Turn:
         log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
                     "self.turn.extend(), or lease= for its class", self.actor, self._method)
 
+    def _answer(self, value: Any) -> bytes:
+        try:
+            return dump_answer(self._kind.methods[self._method], value)
+        except (TypeError, ValueError) as error:
+            if self.is_ask:
+                raise
+            return dump_error(error)  # The send succeeds, and an ask with its id finds no JSON.
+
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
+        if isinstance(value, GENERATORS):
+            raise TypeError(f"{self._method}() returns a generator, expected a method that runs to "
+                            "its end")
         if time.monotonic() > self._end:
             self._report_delay()
         state = self._kind.store(self._object)
-        answer = dump_answer(value) if self.is_ask else b""
+        answer = self._answer(value) if self.is_ask or self._has_id else b""
         self._token, self._object = 0, None
         return None if state == self._state and not self.is_new else state, answer, self._actions
 

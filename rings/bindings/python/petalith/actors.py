@@ -34,7 +34,7 @@ import select
 import signal
 import sys
 import threading
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._core import ClosedError
@@ -53,7 +53,7 @@ __all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "ClosedE
 A = TypeVar("A", bound=Actor)
 Stored = list[tuple[str, bytes, int]]
 Ended = list[tuple[int, int, bytes]]
-Spawn = Callable[[Turn, Coroutine[Any, Any, Any]], None]
+Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
 
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
 POLL_MS = 500  # a signal that comes just before a sleep does not end it
@@ -69,14 +69,15 @@ def translated() -> Iterator[None]:
         raise translate(error) from None
 
 
-def run_turn(kind: Kind, handle: Handle, spawn: Spawn | None, token: int, actor: str, state: bytes,
+def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, state: bytes,
              version: int, is_new: bool, method: str, data: bytes, sender: str, tries: int,
-             is_ask: bool, code: int, tag: int) -> object:
-    turn = Turn(kind, handle, token, actor, state, version, is_new, method, sender, tries, is_ask)
+             is_ask: bool, has_id: bool, code: int, tag: int) -> object:
+    turn = Turn(kind, handle, token, actor, state, version, is_new, method, sender, tries, is_ask,
+                has_id)
     try:
         value = turn._call(data, code, tag)
-        if spawn and isinstance(value, Coroutine):
-            spawn(turn, value)
+        if isinstance(value, Awaitable):
+            begun.append((turn, value))
             return ...
         return turn._succeed(value)
     except Exception as error:
@@ -150,14 +151,14 @@ class BaseActors:
         return Handle(os.fsencode(self.address), *self._options)
 
     @contextlib.contextmanager
-    def _worker(self, kinds: Iterable[type[Actor]], spawn: Spawn | None) -> Iterator[Handle]:
+    def _worker(self, kinds: Iterable[type[Actor]], begun: Begun) -> Iterator[Handle]:
         """A worker has its own handle, so that no waiting call of another thread runs a turn."""
         if not kinds or any(isinstance(kind, str) or not kind_name(kind) for kind in kinds):
             raise TypeError("expected one or more subclasses of Actor")
         with contextlib.closing(self._open()) as handle:
             for kind in (cls._kind for cls in kinds):
                 handle.add(kind.name, kind.version, ns(kind.lease), kind.tries, kind.in_flight,
-                           functools.partial(run_turn, kind, handle, spawn))
+                           functools.partial(run_turn, kind, handle, begun))
             self._workers.append(handle)
             try:
                 if self._stops:
@@ -173,18 +174,22 @@ class BaseActors:
         for handle in list(self._workers):
             handle.stop()
 
-    async def _serve_async(self, kinds: Iterable[type[Actor]]) -> None:
+    async def _serve_async(self, handle: Handle, begun: Begun) -> None:
         import asyncio
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
         tasks: set[asyncio.Task[None]] = set()
         waiting: set[Turn] = set()  # whose tasks have not begun
-        stepped = loop.time()
+        stepped, is_serving = loop.time(), True
 
         def step() -> bool:
             nonlocal stepped
-            has_stopped = handle.step()
-            stepped = loop.time()
-            return has_stopped
+            try:
+                return handle.step()
+            finally:
+                stepped = loop.time()
+                for turn, value in begun:
+                    spawn(turn, value)
+                begun.clear()
 
         def catch_up() -> None:
             """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
@@ -194,7 +199,7 @@ class BaseActors:
                 with contextlib.suppress(OSError):
                     turn.extend(turn._kind.lease)
 
-        async def finish(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
+        async def finish(turn: Turn, value: Any) -> None:
             token, results = turn._token, None
             renewal: asyncio.TimerHandle | None = None
 
@@ -218,7 +223,9 @@ class BaseActors:
                     turn._on_extend = allow
                     waiting.remove(turn)
                     allow(turn._kind.lease)
-                    results = turn._succeed(await coroutine)
+                    while isinstance(value, Awaitable):
+                        value = await value
+                    results = turn._succeed(value)
             except Exception as error:
                 if limit.expired():
                     turn._report_delay()
@@ -227,27 +234,27 @@ class BaseActors:
                 if renewal:
                     renewal.cancel()
                 turn._token = 0
-                if handle in self._workers:
+                if is_serving:
                     handle.finish(token, results)
                     wake.set()
 
-        def spawn(turn: Turn, coroutine: Coroutine[Any, Any, Any]) -> None:
+        def spawn(turn: Turn, value: Awaitable[Any]) -> None:
             waiting.add(turn)
-            task = loop.create_task(finish(turn, coroutine))
+            task = loop.create_task(finish(turn, value))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
-            task.add_done_callback(lambda _: coroutine.close())
+            if isinstance(value, Coroutine):
+                close = value.close
+                task.add_done_callback(lambda _: close())
 
+        loop.add_reader(handle.fileno(), wake.set)
         try:
-            with self._worker(kinds, spawn) as handle:
-                loop.add_reader(handle.fileno(), wake.set)
-                try:
-                    while not step():
-                        await wake.wait()
-                        wake.clear()
-                finally:
-                    loop.remove_reader(handle.fileno())
+            while not step():
+                await wake.wait()
+                wake.clear()
         finally:
+            is_serving = False
+            loop.remove_reader(handle.fileno())
             for task in tasks:
                 task.cancel()
 
@@ -266,15 +273,20 @@ class Actors(BaseActors):
         """Run turns until stop(), SIGTERM or SIGINT. Async methods get an event loop."""
         self._serving.add(threading.get_ident())
         try:
-            if any(method.is_async for kind in kinds if hasattr(kind, "_kind")
-                   for method in kind._kind.methods.values()):
-                import asyncio
-                return asyncio.run(self._serve_async(kinds))
-            with self._worker(kinds, None) as handle:
+            begun: Begun = []
+            with self._worker(kinds, begun) as handle:
+                needs_loop = any(method.is_async for kind in kinds
+                                 for method in kind._kind.methods.values())
                 poll = select.poll()
                 poll.register(handle.fileno(), select.POLLIN)
-                while not handle.step():
-                    poll.poll(POLL_MS)
+                while not needs_loop:
+                    if handle.step():
+                        return
+                    # A decorator can hide an async method until it is called.
+                    if not (needs_loop := bool(begun)):
+                        poll.poll(POLL_MS)
+                import asyncio
+                asyncio.run(self._serve_async(handle, begun))
         finally:
             self._serving.discard(threading.get_ident())
 
@@ -372,7 +384,8 @@ class Actors(BaseActors):
     def states(self, kind: type[Actor] | str) -> dict[str, Any]:
         """The stored attributes of all actors of a kind, by name. This is not a snapshot."""
         stored: Stored = []
-        self._run(LIST, kind_name(kind), stored=stored)
+        with contextlib.suppress(FileNotFoundError):
+            self._run(LIST, kind_name(kind), stored=stored)
         return states_of(kind, stored)
 
     def close(self) -> None:
@@ -413,7 +426,9 @@ class AsyncActors(BaseActors):
 
     async def serve(self, *kinds: type[Actor]) -> None:
         """Run turns until stop(), SIGTERM or SIGINT. Async methods of different actors overlap."""
-        await self._serve_async(kinds)
+        begun: Begun = []
+        with self._worker(kinds, begun) as handle:
+            await self._serve_async(handle, begun)
 
     def _deliver(self) -> None:
         for token, code, answer in self._ended:
@@ -487,7 +502,8 @@ class AsyncActors(BaseActors):
 
     async def states(self, kind: type[Actor] | str) -> dict[str, Any]:
         stored: Stored = []
-        await self._run(LIST, kind_name(kind), stored=stored)
+        with contextlib.suppress(FileNotFoundError):
+            await self._run(LIST, kind_name(kind), stored=stored)
         return states_of(kind, stored)
 
     async def close(self) -> None:

@@ -46,6 +46,7 @@ interface! {
         from: *const c_char,
         tries: u32,
         is_ask: bool,
+        has_id: bool,
         error: c_int,
         tag: u64,
     }
