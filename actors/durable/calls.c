@@ -11,7 +11,8 @@
  * looks for the value, and puts nothing if it exists. Later messages wait in line behind it.
  *
  * An asker that is suspended or cut off may miss its answer, and a message may be deleted. So an
- * ask interrupts its wait now and then. If its message is done, it looks one last time:
+ * ask interrupts its wait at growing intervals, and just before its deadline. If its message is
+ * done, it looks one last time:
  *
  *    await --> is the message done? --> await ...
  *                                   --> yes: get
@@ -25,6 +26,7 @@
 #define FIRST_WAIT_NS PETAL_S(1)
 #define WAIT_NS PETAL_S(10)
 #define FATE_NS PETAL_MS(50)
+#define LAST_NS (4 * FATE_NS) /* from the last interruption to the deadline */
 
 struct request {
 	TAILQ_ENTRY(request) link;
@@ -38,6 +40,7 @@ struct request {
 	bool is_ask, keeps_answer;
 	bool has_waited; /* the ring has said that it has no answer yet */
 	uint64_t token;  /* the key of the answer */
+	uint64_t put_ns; /* when the message of an ask was put */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
@@ -309,6 +312,22 @@ static bool waits_on(const struct request *request)
 	       !request->durable->is_closing;
 }
 
+/* Waits as long as the ask has waited already, within limits. */
+static void await_again(struct request *request, uint64_t now_ns)
+{
+	uint64_t last_ns = request->put.deadline_ns -
+			   sooner(LAST_NS, request->put.deadline_ns);
+	uint64_t for_ns = sooner(now_ns - request->put_ns, WAIT_NS);
+
+	if (for_ns < FIRST_WAIT_NS || !request->has_waited)
+		for_ns = FIRST_WAIT_NS;
+	if (request->has_waited && request->result < 0)
+		for_ns = WAIT_NS;
+	else if (now_ns < last_ns)
+		for_ns = sooner(for_ns, last_ns - now_ns);
+	await_answer(request, STORE_AWAIT, now_ns + for_ns);
+}
+
 static void on_fate(struct store_call *call, int result, const char *why)
 {
 	struct request *request = STORE_OF(call, struct request, get);
@@ -320,8 +339,7 @@ static void on_fate(struct store_call *call, int result, const char *why)
 		await_answer(request, STORE_GET,
 			     petal_clock_now_ns() + WAIT_NS);
 	else
-		await_answer(request, STORE_AWAIT,
-			     petal_clock_now_ns() + WAIT_NS);
+		await_again(request, petal_clock_now_ns());
 }
 
 static void ask_fate(struct request *request, uint64_t now_ns)
@@ -402,9 +420,7 @@ static void on_await(struct store_call *call, int result, const char *why)
 		end_ask(request, 0, why);
 	else if (is_first || result < 0 || request->is_putting ||
 		 request->result < 0)
-		await_answer(request, STORE_AWAIT,
-			     now_ns + (request->has_waited ? WAIT_NS
-							   : FIRST_WAIT_NS));
+		await_again(request, now_ns);
 	else
 		ask_fate(request, now_ns);
 }
@@ -434,7 +450,7 @@ static void put_message(struct request *request)
 	durable_start(request->durable, &request->put);
 	if (!request->is_ask)
 		return;
-	now_ns = petal_clock_now_ns();
+	request->put_ns = now_ns = petal_clock_now_ns();
 	left_ns = request->put.deadline_ns -
 		  sooner(request->put.deadline_ns, now_ns);
 	await_answer(request, STORE_AWAIT,

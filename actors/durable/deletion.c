@@ -4,17 +4,20 @@
  * an ask is. So the store deletes only a queue without waiting messages, and this file removes them
  * as a worker would, with the error -ENODATA for each asker:
  *
- *    drop --> messages wait --> take --> a commit for each message --> take ... --> drop
+ *    drop --> messages wait --> take --> commit each message, and take ... --> drop --> unmark
+ *
+ * The next messages of a key are ready only after a round trip, so a take gets runs of them.
  *
  * Each commit is atomic, so a deletion that is interrupted leaves no asker without an answer. A
- * worker may start meanwhile and create an actor, so the store is asked again now and then.
+ * drop keeps the workers away only for a moment, so it is repeated now and then.
  */
 #include "actors/durable/private.h"
 
 #define DRAIN_NS PETAL_MS(100) /* between two drops */
 
 struct deletion {
-	struct kind kind; /* of the turns; its take is also the drop */
+	struct kind
+		kind; /* of the turns; its take is also each other call of a round */
 	struct store_call *outer;
 	unsigned pending; /* calls of the store */
 	uint64_t drop_ns; /* when the next drop is due */
@@ -90,8 +93,6 @@ static int prepare(struct deletion *deletion, struct turn *turn)
 	if (turn->value_length > 0)
 		return -ECANCELED;
 	need = turn_open(turn);
-	if (need == TURN_NEEDS_ITS_KIND)
-		return -EXDEV;
 	if (need == TURN_NEEDS_OTHER) {
 		fail(deletion, -EPROTO, "a message is of a later release");
 		return -ECANCELED;
@@ -140,12 +141,45 @@ static void on_message(struct store_call *call, const struct store_item *item)
 
 /* Rounds. */
 
+/* A mark that stays only costs a warning. */
+static void on_unmarked(struct store_call *call, int result, const char *why)
+{
+	(void)result;
+	end(STORE_OF(call, struct deletion, kind.take), 0, why);
+}
+
+/* The next kind of this name has had no worker. One that still runs sets the mark again. */
+static void unmark(struct deletion *deletion)
+{
+	struct kind *kind = &deletion->kind;
+
+	kind->served = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_DELETE,
+		.key = durable_served_key(kind->name),
+	};
+	kind->take = (struct store_call){
+		.verb = STORE_COMMIT,
+		.deadline_ns = deletion->outer->deadline_ns,
+		.outputs = &kind->served,
+		.output_count = 1,
+		.done = on_unmarked,
+	};
+	kind->is_taking = true;
+	start(deletion, &kind->take);
+}
+
 static void on_round(struct store_call *call, int result, const char *why)
 {
 	struct deletion *deletion = STORE_OF(call, struct deletion, kind.take);
 
 	deletion->pending--;
 	deletion->kind.is_taking = false;
+	if (call->verb == STORE_DROP && result == 0 &&
+	    !deletion->kind.durable->is_closing) {
+		unmark(deletion);
+		return;
+	}
 	if (call->verb == STORE_DROP && result != STORE_HAS_MESSAGES) {
 		end(deletion, result, why);
 		return;
@@ -172,6 +206,7 @@ static void start_round(struct deletion *deletion, uint64_t now_ns)
 		call->verb = STORE_TAKE;
 		call->most = STORE_RECEIPTS_MAX;
 		call->for_ns = STORE_LEASE_NS;
+		call->wants_runs = true;
 		call->deadline_ns =
 			sooner(call->deadline_ns, now_ns + DRAIN_NS);
 	}
@@ -183,12 +218,16 @@ static void go_on(struct deletion *deletion)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 
-	if (deletion->pending > 0)
+	if (deletion->kind.is_taking)
 		return;
 	if (deletion->kind.durable->is_closing)
 		fail(deletion, -ECANCELED, "the handle was closed");
 	if (now_ns >= deletion->outer->deadline_ns)
 		fail(deletion, -ETIMEDOUT, "messages still wait for it");
+	/* Only a take may overlap with commits. */
+	if (deletion->pending > 0 &&
+	    (deletion->failure != 0 || now_ns >= deletion->drop_ns))
+		return;
 	if (deletion->failure != 0)
 		end(deletion, deletion->failure, deletion->why);
 	else

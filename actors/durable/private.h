@@ -46,7 +46,7 @@ struct kind {
 	struct store_call take, mark;
 	struct store_output served; /* the output of @mark */
 	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
-	bool is_taking;
+	bool is_taking, is_marking;
 	uint32_t held;     /* turns */
 	uint64_t cost_ns;  /* moving average of the handler's time */
 	uint64_t pause_ns; /* no take begins before this time */
@@ -236,7 +236,6 @@ void turn_free(struct turn *turn);
 enum turn_need {
 	TURN_NEEDS_HANDLER,
 	TURN_NEEDS_COMMIT,
-	TURN_NEEDS_ITS_KIND, /* it is a message for another kind */
 	TURN_NEEDS_OTHER, /* a newer worker, or one with memory; the handle has the sentence */
 };
 

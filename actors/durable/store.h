@@ -32,10 +32,17 @@
 /* A cluster gives deleted queues names with this prefix. */
 #define STORE_UNUSED "unused-queue-"
 
-/* The sentence for -ENOSPC, with the names of the queue and the ring. */
-#define STORE_NO_PLACE                                                             \
-	"cannot add '%s', because the ring '%s' has 24 kinds and queues already: " \
-	"petal actors --delete removes a kind without actors"
+/* The sentence for -ENOSPC, with the names of the queue and the ring, and store_remedy(). */
+#define STORE_NO_PLACE \
+	"cannot add '%s', because the ring '%s' has 24 kinds and queues: %s"
+
+static inline const char *store_remedy(bool has_state)
+{
+	return has_state
+		       ? "petal actors --delete removes a kind without actors"
+		       : "use one of its plain queues, or send to an actor, because only "
+			 "a kind can take the place of a deleted kind";
+}
 
 /* A value with at most this lifetime is never refused with -ENOBUFS. */
 #define STORE_BRIEF_NS PETAL_S(10)
@@ -71,7 +78,7 @@ struct store_item {
 };
 
 enum store_verb {
-	STORE_TAKE, /* queue, most, for_ns */
+	STORE_TAKE, /* queue, most, for_ns, wants_runs */
 	STORE_COMMIT, /* receipts, outputs; it sets lsn and index, for the first output */
 	STORE_EXTEND,  /* receipts, for_ns */
 	STORE_RELEASE, /* receipts, for_ns, reason */
@@ -85,6 +92,7 @@ enum store_verb {
 	/*
 	 * Deletes the state queue and its delayed messages, as soon as no message is leased. It
 	 * gives -ENOTEMPTY if the queue has values, and STORE_HAS_MESSAGES if other messages wait.
+	 * Meanwhile, and for a second afterwards, only takes with wants_runs get messages.
 	 */
 	STORE_DROP,
 };
@@ -103,6 +111,7 @@ struct store_call {
 	uint32_t index;
 	int reason;
 	bool needs_room; /* a missing value gives -ENOBUFS if the budget has no room for ids */
+	bool wants_runs; /* a take may get several messages of one key, all with the same value */
 	/* Called for each item, before done(). */
 	void (*each)(struct store_call *call, const struct store_item *item);
 	/* @result: the number of items, or an error that @why explains. */

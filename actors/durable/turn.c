@@ -630,16 +630,6 @@ static int read_value(struct turn *turn)
 	return err;
 }
 
-/* Whether workers have given the message back again and again, because it is not of their kind. */
-static bool is_stray(const struct turn *turn)
-{
-	for (unsigned i = 0; i < PETAL_ENDS_KEPT; i++) {
-		if (turn->taken.ends.last[i].reason != -EXDEV)
-			return false;
-	}
-	return true;
-}
-
 enum turn_need turn_open(struct turn *turn)
 {
 	struct petal_durable *durable = turn->kind->durable;
@@ -648,9 +638,6 @@ enum turn_need turn_open(struct turn *turn)
 
 	if (err == 0)
 		err = read_value(turn);
-	/* This worker's kind may have been deleted, and another kind may have its queue. */
-	if (err == -EXDEV && !is_stray(turn))
-		return TURN_NEEDS_ITS_KIND;
 	if (err == -EPROTO) {
 		durable_fail(
 			durable, 0,

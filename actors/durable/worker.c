@@ -34,7 +34,7 @@
 #define LEASE_MAX_NS PETAL_S(14 * 86400)
 #define MARGIN_NS PETAL_MS(100)
 #define CROWDED_NS PETAL_S(1)
-#define MARK_NS PETAL_S(1) /* the pause after a refused mark */
+#define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
 #define ROOM_TRIES 6u /* of an ask whose state finds no room; about 1.3 s */
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
@@ -413,6 +413,13 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 
 /* Takes. */
 
+/* After a refusal, or when the kind may have been deleted with its mark. */
+static void mark_again(struct kind *kind)
+{
+	if (kind->mark_ns == PETAL_CLOCK_NEVER)
+		kind->mark_ns = petal_clock_now_ns() + MARK_NS;
+}
+
 static void admit(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
@@ -459,6 +466,8 @@ static void begin(struct turn *turn)
 {
 	struct petal_durable *durable = turn->kind->durable;
 
+	if (!turn->has_entry)
+		mark_again(turn->kind);
 	turn->public.tries = 1 + losses_of(turn) + retries_of(turn);
 	if (is_suspect(turn) && !is_guilty(turn)) {
 		/* More suspects are likely to follow, so the next takes get one message each. */
@@ -527,9 +536,6 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	case TURN_NEEDS_COMMIT:
 		finish(turn);
 		break;
-	case TURN_NEEDS_ITS_KIND:
-		give_back(turn, backoff_ns(turn), -EXDEV);
-		break;
 	case TURN_NEEDS_OTHER:
 		pass_on(turn);
 		break;
@@ -543,6 +549,8 @@ static void on_take(struct store_call *call, int result, const char *why)
 
 	kind->is_taking = false;
 	durable->is_due = true;
+	if (result == 0)
+		mark_again(kind);
 	if (result >= 0)
 		return;
 	durable_fail(durable, 0, "cannot serve the kind '%s': %s", kind->name,
@@ -557,10 +565,10 @@ static void on_mark(struct store_call *call, int result, const char *why)
 	struct kind *kind = STORE_OF(call, struct kind, mark);
 
 	(void)why;
-	if (result == 0)
-		return;
-	kind->mark_ns = petal_clock_now_ns() + MARK_NS;
-	kind->durable->is_due = true;
+	kind->is_marking = false;
+	if (result < 0)
+		mark_again(kind);
+	kind->durable->is_due |= kind->mark_ns != PETAL_CLOCK_NEVER;
 }
 
 /* Tells callers that the kind is no typing error. */
@@ -580,6 +588,7 @@ static void mark(struct kind *kind)
 		.done = on_mark,
 	};
 	kind->mark_ns = PETAL_CLOCK_NEVER;
+	kind->is_marking = true;
 	durable_start(kind->durable, &kind->mark);
 }
 
@@ -615,6 +624,8 @@ static uint64_t take_more(struct petal_durable *durable, uint64_t now_ns)
 			else
 				next_ns = sooner(next_ns, kind->pause_ns);
 		}
+		if (kind->is_marking)
+			continue;
 		if (now_ns >= kind->mark_ns)
 			mark(kind);
 		next_ns = sooner(next_ns, kind->mark_ns);

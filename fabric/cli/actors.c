@@ -190,7 +190,7 @@ static void await_end(struct command *command, struct petal_durable *durable)
 				command->call.to);
 		else if (command->deletes)
 			fprintf(stderr,
-				"petal actors: waits: deletes the messages of '%s' one by one\n",
+				"petal actors: waits: deletes the messages of '%s'\n",
 				command->call.to);
 	}
 }

@@ -10,8 +10,8 @@
  * Other programs do the same at the same time, so a refusal counts only if it persists.
  *
  * A kind may be deleted, and another one may get its number. The store then forgets the name, and
- * cancels its takes. The ring refuses outputs and reads for a deleted queue (tags.h), so their
- * calls wait again. If a late take meets the next kind, the worker notices the name in the message.
+ * cancels its takes. The ring refuses late calls for a deleted queue (tags.h). Such a take ends as
+ * if it had been cancelled, and the others wait again.
  */
 #include "fabric/actors.h"
 
@@ -195,6 +195,12 @@ static void on_done(struct petal_client_call *own)
 	if (call->verb == STORE_TAKE)
 		TAILQ_REMOVE(&cluster->takes, call, link);
 	follow_epoch(cluster);
+	if (call->verb == STORE_TAKE && own->result == -ENXIO) {
+		if (cluster->queues[own->queue - 1].tag ==
+		    (uint32_t)own->reason)
+			forget_queue(cluster, own->queue - 1);
+		own->result = 0;
+	}
 	if (has_missed_deletion(errand)) {
 		wait_again(cluster, call, client_state(own)->is_cancelled);
 		blocks_put(errand);
@@ -295,6 +301,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 	errand->call = (struct petal_client_call){
 		.size = sizeof(errand->call),
 		.verb = verbs[call->verb],
+		.flags = call->wants_runs ? CLIENT_FIFO : 0,
 		.deadline_ns = call->deadline_ns,
 		.done = on_done,
 		.context = call,
@@ -330,7 +337,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		tags += tag_of(cluster, number);
 	}
 	if (client_may_have_tags(&errand->call)) {
-		errand->call.flags = CLIENT_TAGGED;
+		errand->call.flags |= CLIENT_TAGGED;
 		errand->call.reason = (int)tags;
 	}
 	return number;
@@ -388,6 +395,12 @@ static void cluster_start(struct store *store, struct store_call *call)
 
 	if (is_for_client(call) && pass(cluster, call, &lacked))
 		return;
+	/* The queue of a message that this store has put is missing only after its deletion. */
+	if (call->verb == STORE_FATE) {
+		refuse(cluster, call, -ENOENT, "the kind '%s' was deleted",
+		       call->queue);
+		return;
+	}
 	call->own = NULL;
 	call->stage = WAITING;
 	call->word = cluster->looks;
@@ -456,14 +469,11 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 	if (call->verb == STORE_DROP) {
 		int number = number_of(cluster, call->queue, true, ret_lacked);
 
-		/* A worker may have added the kind again, in the epoch after its deletion. */
-		if (call->lsn != 0 &&
-		    (number <= 0 || cluster->epoch > call->index + 1)) {
+		if (call->lsn != 0 && number <= 0) {
 			refuse(cluster, call, 0, "%s", "");
 			return true;
 		}
 		if (number > 0) {
-			call->index = cluster->epoch;
 			cluster->drop = call;
 			return false;
 		}
@@ -471,7 +481,8 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 	if (call->verb < STORE_READ) {
 		if (!has_place(cluster, *ret_lacked))
 			refuse(cluster, call, -ENOSPC, STORE_NO_PLACE,
-			       ret_lacked->name, ring);
+			       ret_lacked->name, ring,
+			       store_remedy(ret_lacked->has_state));
 		else if (cluster->refusals >= REFUSALS_MAX &&
 			 strcmp(ret_lacked->name, cluster->wanted.name) == 0)
 			refuse(cluster, call, cluster->refusal, "%s",
@@ -578,7 +589,7 @@ static void begin_setup(struct cluster *cluster, const char *request,
 		fail_waiting(cluster, err, petal_client_why(cluster->client));
 }
 
-/* The next look shows whether the queue is gone. */
+/* The next look shows whether the queue is gone. If its name is back, only the primary can tell. */
 static void on_dropped(struct petal_client_call *setup)
 {
 	struct cluster *cluster = setup->context;
@@ -588,7 +599,12 @@ static void on_dropped(struct petal_client_call *setup)
 	cluster->is_setting_up = false;
 	cluster->drop = NULL;
 	cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
-	if (call == NULL)
+	cluster->why[0] = 0;
+	if (call != NULL && setup->result == -ENOENT && call->lsn != 0) {
+		TAILQ_REMOVE(&cluster->waiting, call, link);
+		refuse(cluster, call, 0, "%s", "");
+	}
+	if (call == NULL || setup->result == -ENOENT)
 		return;
 	if (setup->result >= 0) {
 		answer = json_loads(setup->answer, 0, NULL);
@@ -603,15 +619,16 @@ static void on_dropped(struct petal_client_call *setup)
 		return;
 	TAILQ_REMOVE(&cluster->waiting, call, link);
 	refuse(cluster, call, setup->result, "%s", cluster->why);
+	cluster->why[0] = 0;
 }
 
 static char *make_drop(const struct cluster *cluster)
 {
 	const struct store_call *call = cluster->drop;
 	json_t *request = json_pack(
-		"{s:s, s:s, s:s, s:b, s:o*}", "op", "queue-purge", "name",
+		"{s:s, s:s, s:s, s:b, s:b, s:o*}", "op", "queue-purge", "name",
 		petal_client_ring(cluster->client), "queue", call->queue,
-		"delete", 1, "lsn",
+		"delete", 1, "drain", 1, "lsn",
 		call->lsn == 0 ? NULL : json_integer((json_int_t)call->lsn));
 	char *text = json_dumps(request, JSON_COMPACT);
 

@@ -612,7 +612,7 @@ static void begin_as_server(struct petal_client *client,
 
 static bool has_keys(const struct petal_client_call *call, int result)
 {
-	for (int i = 0; i < result && call->flags == 0; i++) {
+	for (int i = 0; i < result && client_is_usual_take(call); i++) {
 		if (call->messages[i]->key != 0)
 			return true;
 	}

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/client/tags.h"
 #include "fabric/protocol/lasting.h"
 #include "shm/crc32c.h"
 
@@ -139,7 +140,8 @@ void client_held_take(struct client_held *held,
 	lease.until_ns = end_ns(for_ns, now_ns);
 	if ((call->flags & CLIENT_OWN) != 0
 		    ? for_ns > PETAL_LASTING_GRACE_NS
-		    : call->flags == 0 && call->messages[i]->key != 0) {
+		    : client_is_usual_take(call) &&
+			      call->messages[i]->key != 0) {
 		lease.vouched_ns = now_ns;
 		held->needs_heartbeats = true;
 	}

@@ -915,11 +915,33 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+/* Whether the take has to leave the messages to a client that deletes its queue. */
+static bool gives_way(const struct opening *opening,
+		      const struct petal_client_call *call)
+{
+	const struct petal_log *log = &opening->ring.log;
+	uint64_t until_ns;
+
+	if ((call->flags & CLIENT_FIFO) != 0 ||
+	    petal_ring_is_far(&opening->ring) ||
+	    !petal_states_has(log, call->queue))
+		return false;
+	until_ns = petal_load(
+		&petal_states_of(log).head->drain_ns[call->queue - 1],
+		PETAL_RELAXED);
+	return until_ns != 0 &&
+	       until_ns - petal_clock_now_ns() <= PETAL_STATES_DRAIN_NS;
+}
+
 /* A front serves its takes only after the records of the step, so that petald can begin. */
 void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 {
 	struct client_list *takes = &opening->takes[call->queue - 1];
 
+	if (opening_has_old_tags(opening, call)) {
+		opening_end(opening, call, -ENXIO, NULL);
+		return;
+	}
 	if (!opening->is_lost && is_fenced(opening, call)) {
 		opening_end(opening, call, -EPERM, NULL);
 		return;
@@ -927,7 +949,7 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 	if (!opening->is_lost && client_list_is_empty(takes) &&
 	    !petal_ring_is_far(&opening->ring) &&
 	    client_settings(opening->backend.client)->front == NULL &&
-	    serve(opening, call))
+	    !gives_way(opening, call) && serve(opening, call))
 		return;
 	/* A take of the earlier round may wait in front of this one. */
 	if (!opening->is_lost)
@@ -937,29 +959,50 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 	opening_enter(takes, call);
 }
 
-static void serve_all(struct opening *opening)
+/* Returns the oldest take that may get a message, or NULL. The others are polled. */
+static struct petal_client_call *next_take(struct opening *opening,
+					   struct client_list *takes)
 {
+	for (struct client_list *link = takes->next; link != takes;
+	     link = link->next) {
+		if (!gives_way(opening, client_call_of(link)))
+			return client_call_of(link);
+		opening->wants_poll = true;
+	}
+	return NULL;
+}
+
+/* Returns a bit for each queue whose next message would serve a take. */
+static uint32_t serve_all(struct opening *opening)
+{
+	uint32_t unwished = 0;
+
 	for (uint32_t left = opening->wanted; left != 0; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 		struct petal_client_call *call;
 
-		while ((call = client_list_first(&opening->takes[i])) != NULL &&
+		while ((call = next_take(opening, &opening->takes[i])) !=
+			       NULL &&
 		       serve(opening, call))
 			;
-		if (call == NULL)
+		if (client_list_is_empty(&opening->takes[i]))
 			opening->wanted &= ~(UINT32_C(1) << i);
+		else if (call == NULL)
+			unwished |= UINT32_C(1) << i;
 	}
+	return opening->wanted & ~unwished;
 }
 
 void opening_take(struct opening *opening)
 {
 	struct petal_ring *ring = &opening->ring;
 	struct petal_log_owner *line;
+	uint32_t wished;
 
 	if (opening->is_lost)
 		return;
-	serve_all(opening);
-	if (opening->wanted == 0)
+	wished = serve_all(opening);
+	if (wished == 0)
 		return;
 	line = petal_ring_is_far(ring) ? NULL : &ring->log.owners[ring->owner];
 	/* With a wish, a paused primary would signal again and again. */
@@ -968,6 +1011,6 @@ void opening_take(struct opening *opening)
 	    petal_load(&line->hears_wants, PETAL_RELAXED) == 0 ||
 	    !petal_log_hands_out(&ring->log, petal_clock_now_ns()))
 		opening->wants_poll = true;
-	else if (petal_wants_ask(line, opening->wanted))
+	else if (petal_wants_ask(line, wished))
 		serve_all(opening);
 }

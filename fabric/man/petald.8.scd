@@ -960,7 +960,9 @@ Only a backup adds _backup_ to a ring:
 	With _delete_: true, the queue must have _state_: true, no states, and no messages but
 	timers. It is deleted after the purge. Repeat the request with the _lsn_ of the latest
 	answer, until the error is ENOENT. The queue keeps its number under the name
-	unused-queue-_N_, until *ring-queue* gives it to another queue with states.
+	unused-queue-_N_, until *ring-queue* gives it to another queue with states. With
+	_drain_: true, which *petal actors --delete* sets, workers get no message of a queue without
+	states for the next second.
 
 	Errors:
 

@@ -53,6 +53,7 @@
 #define PETAL_STATES_CHARGE_MIN 128u
 #define PETAL_STATES_BRIEF_NS UINT64_C(10000000000)
 #define PETAL_STATES_LARGE_BYTES (16 * PETAL_LOG_RECORD_BYTES_MAX)
+#define PETAL_STATES_DRAIN_NS UINT64_C(1000000000)
 #define PETAL_STATES_CHANGES 2048u
 #define PETAL_STATES_HEAD_BYTES 12288u
 
@@ -81,6 +82,12 @@ struct petal_states_head {
 
 	/* The low bits of the hash of change n are at n % PETAL_STATES_CHANGES. */
 	struct petal_u32 changed[PETAL_STATES_CHANGES];
+
+	/*
+	 * Until this time, only the client that deletes the queue takes from it. Otherwise workers
+	 * that give their messages back could win them again and again.
+	 */
+	struct petal_u64 drain_ns[PETAL_LOG_QUEUES_MAX];
 };
 
 static_assert(sizeof(struct petal_states_slot) == 24, "layout");

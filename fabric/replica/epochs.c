@@ -43,6 +43,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/former.h"
@@ -534,6 +535,11 @@ static struct daemon_ring *begin_slot(struct replica *d,
 	ring->bell_fd = -1;
 	ring->moved_fd = -1;
 	ring->older = older;
+	if (older != NULL) {
+		ring->deletion = older->deletion;
+		ring->deletion.is_decided |= petal_states_is_unused(
+			config->queues[ring->deletion.index].name);
+	}
 	ring->role = role_of(d, config);
 	if (ring->role != DAEMON_NOT_MEMBER)
 		ring->self = (unsigned)petal_ring_config_member(config,

@@ -6,7 +6,8 @@
  * empty.
  *
  * The numbers of queues never change. So a deleted queue (reshape.c) keeps its place under another
- * name, and the next queue with states gets that place.
+ * name, and the next queue with states gets that place. A plain queue cannot, because the log
+ * may still have states with that number, and dead letters name their queue only by it.
  *
  * A purge needs no epoch: the primary lets the queue's messages expire.
  *
@@ -38,21 +39,34 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
+/* Returns the index of the first deleted queue, or the number of queues. */
+static unsigned first_unused(const struct petal_ring_config *config)
+{
+	unsigned i = 0;
+
+	while (i < config->queue_count &&
+	       !(config->queues[i].has_state &&
+		 petal_states_is_unused(config->queues[i].name)))
+		i++;
+	return i;
+}
+
+static bool wants_states(const json_t *queue)
+{
+	return json_is_true(json_object_get(queue, "state"));
+}
+
 /* Adds a queue in the place of a deleted one, or behind the others. Return: 0, or -EINVAL. */
 static int append(struct petal_ring_config *config, const json_t *queue)
 {
 	const char *name = json_string_value(json_object_get(queue, "name"));
-	bool has_state = json_is_true(json_object_get(queue, "state"));
-	unsigned i = has_state ? 0 : config->queue_count;
+	unsigned i = wants_states(queue) ? first_unused(config)
+					 : config->queue_count;
 	json_t *object, *queues;
 	int err;
 
 	if (name != NULL && petal_states_is_unused(name))
 		return -EINVAL;
-	while (i < config->queue_count &&
-	       !(config->queues[i].has_state &&
-		 petal_states_is_unused(config->queues[i].name)))
-		i++;
 	object = petal_ring_config_json(config);
 	queues = json_object_get(object, "queues");
 	err = i < config->queue_count
@@ -79,6 +93,14 @@ int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
 	    json_object_get(queue, "keep_bytes") != NULL) {
 		*ret_why =
 			"expected a queue without a history, and then the request queue-keep";
+		return -EINVAL;
+	}
+	if (config.queue_count == PETAL_LOG_QUEUES_MAX &&
+	    !wants_states(queue) &&
+	    first_unused(&config) < config.queue_count) {
+		*ret_why =
+			"the ring has 24 queues, and only a queue with state=yes can take the "
+			"place of a deleted one: add this queue to another ring";
 		return -EINVAL;
 	}
 	/* A queue that follows another one would get old messages again: see history.c. */

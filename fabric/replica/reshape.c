@@ -564,11 +564,33 @@ static int propose_deletion(struct daemon_ring *ring, unsigned i, char *ret_why)
 		return refuse(ret_why, -EAGAIN,
 			      "too many changes are under way");
 	swap->done = deletion_decided;
+	strcpy(ring->deletion.name, ring->config.queues[i].name);
+	ring->deletion.lsn = ring->primary.accepted.lsn;
+	ring->deletion.index = i;
+	ring->deletion.is_decided = false;
 	replica_say(ring->daemon, DAEMON_INFO,
 		    "ring '%s' deletes queue '%s' in epoch %" PRIu32,
 		    config.name, ring->config.queues[i].name, config.epoch);
 	daemon_space_ask(ring->daemon, swap, &config);
 	return 1;
+}
+
+/* Whether a repeated request is for a deleted queue. A worker may have added its name again. */
+static bool was_deleted(const struct daemon_ring *ring, unsigned i,
+			const json_t *request)
+{
+	const json_t *lsn = json_object_get(request, "lsn");
+
+	return lsn != NULL && ring->deletion.is_decided &&
+	       (uint64_t)json_integer_value(lsn) <= ring->deletion.lsn &&
+	       strcmp(ring->deletion.name, ring->config.queues[i].name) == 0;
+}
+
+static void drain(struct daemon_ring *ring, unsigned i)
+{
+	petal_store(&petal_states_of(ring->primary.log).head->drain_ns[i],
+		    ring->daemon->now_ns + PETAL_STATES_DRAIN_NS,
+		    PETAL_RELAXED);
 }
 
 int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
@@ -579,12 +601,14 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	int err = check_open(ring, ret_why);
 	const char *why = "";
 
-	if (i < 0)
+	if (i < 0 || was_deleted(ring, (unsigned)i, request))
 		return refuse(ret_why, -ENOENT, "the ring has no such queue");
 	if (err == 0)
 		err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_members(ring, ring->config.data_bytes, ret_why);
+	if (err == 0 && json_is_true(json_object_get(request, "drain")))
+		drain(ring, (unsigned)i);
 	if (err == 0)
 		err = check_drained(ring, (unsigned)i, ret_why);
 	if (err < 0)

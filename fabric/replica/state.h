@@ -417,6 +417,13 @@ struct daemon_ring {
 	bool swapping;  /* our change of its epoch or state is under way */
 	/* The member that leaves, and the node that follows it; 0: none. */
 	uint32_t replace_from, replace_to;
+	/* The last queue whose deletion we have proposed, and the last record before that. */
+	struct {
+		char name[PETAL_QUEUE_NAME_BYTES];
+		uint64_t lsn;
+		unsigned index;
+		bool is_decided;
+	} deletion;
 	uint64_t replace_ns;     /* when that was asked for */
 	uint64_t replace_pos;    /* end of the record that tests the disks */
 	uint64_t replace_cookie; /* of the open question for disk space; 0: none */

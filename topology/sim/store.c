@@ -49,6 +49,7 @@ struct queue {
 	void *tree;
 	TAILQ_HEAD(, key) keys, ready;
 	struct letters plain;
+	uint64_t drain_ns; /* until then, only a deletion gets messages */
 };
 
 struct sim_ring {
@@ -231,6 +232,7 @@ static struct queue *queue_add(struct sim_ring *ring, const char *name,
 		queue = &ring->queues[ring->queue_count++];
 	queue->ring = ring;
 	queue->has_state = has_state;
+	queue->drain_ns = 0;
 	strcpy(queue->name, name);
 	TAILQ_INIT(&queue->keys);
 	TAILQ_INIT(&queue->ready);
@@ -250,7 +252,8 @@ static struct queue *queue_for(struct sim_ring *ring, struct store_call *call,
 		       ring->name, name);
 	else if (queue == NULL && ring->queue_count == STORE_QUEUES_MAX &&
 		 !(has_state && queue_find(ring, "") != NULL))
-		refuse(call, -ENOSPC, STORE_NO_PLACE, name, ring->name);
+		refuse(call, -ENOSPC, STORE_NO_PLACE, name, ring->name,
+		       store_remedy(has_state));
 	else if (queue == NULL)
 		return queue_add(ring, name, has_state);
 	else if (queue->has_state != has_state)
@@ -565,12 +568,36 @@ static bool has_values(const struct queue *queue)
 	return false;
 }
 
+static void on_drained(void *arg, const void *bytes, size_t length)
+{
+	struct sim_ring *ring = arg;
+
+	(void)bytes, (void)length;
+	sim_event_begin(ring->sim);
+	serve_waiting(ring);
+}
+
+static bool is_draining(struct queue *queue)
+{
+	const struct store_call *call;
+	bool is = now_of(queue->ring) < queue->drain_ns;
+
+	TAILQ_FOREACH(call, &queue->ring->waiting, link)
+	{
+		is |= call->verb == STORE_DROP &&
+		      strcmp(call->queue, queue->name) == 0;
+	}
+	return is && !has_values(queue);
+}
+
 static void drop(struct queue *queue, struct store_call *call)
 {
 	struct sim_ring *ring = queue->ring;
 	struct letter *letter;
 
 	if (!TAILQ_EMPTY(&queue->keys)) {
+		queue->drain_ns = now_of(ring) + PETAL_S(1);
+		at(ring, queue->drain_ns, on_drained, ring, NULL, 0);
 		refuse(call,
 		       has_values(queue)  ? -ENOTEMPTY
 		       : has_lease(queue) ? -ETIMEDOUT
@@ -623,11 +650,13 @@ static bool look(struct queue *queue, struct store_call *call)
 
 	if (call->verb == STORE_DROP)
 		waits = has_lease(queue) && !has_values(queue);
-	else if (call->verb == STORE_TAKE)
+	else if (call->verb == STORE_TAKE && !TAILQ_EMPTY(&queue->ready) &&
+		 (call->wants_runs || !is_draining(queue)))
 		take(queue, call);
 	else if (call->verb == STORE_SCAN)
 		scan(queue, call);
-	else if (has_value(queue, key = key_find(queue, call->key)))
+	else if (call->verb != STORE_TAKE &&
+		 has_value(queue, key = key_find(queue, call->key)))
 		add_item(call, key->value, key->value_length);
 	return errand->count > 0 || errand->is_cancelled ||
 	       now_of(queue->ring) >= call->deadline_ns || !waits;

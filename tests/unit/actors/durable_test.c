@@ -63,6 +63,8 @@ static const char *ring_address(void)
 /* The two worlds. */
 
 #ifdef SIMULATED
+#define ID_TIMEOUT_NS PETAL_MS(900)
+
 static struct petal_sim *sim;
 
 static void await_event(uint64_t until_ns)
@@ -80,6 +82,8 @@ static uint32_t take_plain(const char *queue, void *bytes, size_t size)
 	return (uint32_t)length;
 }
 #else
+#define ID_TIMEOUT_NS PETAL_S(120)
+
 static void await_event(uint64_t until_ns)
 {
 	uint64_t now_ns = petal_clock_now_ns();
@@ -177,7 +181,8 @@ static int act(struct petal_turn *turn)
 			petal_turn_send(turn, "cell/sink", "add", "1", 1);
 	if (is(turn, "cancel"))
 		petal_turn_timer(turn, "add", NEVER, NULL, 0);
-	if (is(turn, "delete"))
+	/* Unlike "delete", it leaves no alarm that a frozen worker could hold. */
+	if (is(turn, "delete") || is(turn, "vanish"))
 		petal_turn_delete(turn);
 	return petal_turn_answerf(turn, "%ld%s", *value,
 				  is(turn, "new") && turn->is_new ? " new"
@@ -768,6 +773,10 @@ TEST(kind__that_is_deleted_gives_its_place_to_the_next)
 	tell("typo3/y", "get", "");
 	run(DELETE("typo3"), 0);
 	assert_null(strstr(run(CHECK("none"), -ESRCH), "typo3"));
+	assert_non_null(strstr(
+		run(CALL(.to = "cell/x", .method = "put", .bytes = "audit"),
+		    -EREMOTEIO),
+		"use one of its plain queues"));
 	start(2, (struct petal_kind){ .name = "next" });
 	assert_string_equal(ask("next/x", "new", ""), "0 new");
 	assert_string_equal(ask("cell/x", "get", ""), "1");
@@ -787,7 +796,7 @@ TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 	members[0].is_frozen = false;
 	tell("cell/x", "add", "1");
 	start_plain(1);
-	assert_string_equal(ask("cell/x", "delete", ""), "1");
+	assert_string_equal(ask("cell/x", "vanish", ""), "1");
 	members[1].is_frozen = true;
 	run(DELETE("cell"), 0);
 	tell("next/x", "add", "2");
@@ -810,6 +819,150 @@ TEST(kind__that_is_deleted_gives_each_asker_an_error)
 		assert_int_equal(atol(ask(name_of("other/", i), "get", "")),
 				 -ENODATA);
 }
+
+TEST(kind__that_is_deleted_ends_an_ask_with_an_id_before_its_deadline)
+{
+	static struct asked asked;
+
+	use_ring("withid");
+	begin(&asked,
+	      CALL(.to = "cell/x", .method = "add", .bytes = "4", .id = "a",
+		   .deadline_ns = petal_clock_now_ns() + ID_TIMEOUT_NS));
+	tell("cell/x", "get", "");
+	run(DELETE("cell"), 0);
+	end_of(&asked, -ENODATA);
+	start_plain(1);
+	assert_string_equal(run(CALL(.to = "cell/x", .method = "add",
+				     .bytes = "4", .id = "a"),
+				0),
+			    "4");
+}
+
+TEST(kind__whose_messages_are_retried_is_deleted_beside_its_workers)
+{
+	unsigned turns;
+
+	use_ring("retried");
+	for (unsigned i = 1; i < HANDLES; i++)
+		start(i, (struct petal_kind){ .tries = 1000 });
+	for (unsigned i = 0; i < 30; i++)
+		tell(name_of("cell/", i % 3), "again", "1000");
+	pass(PETAL_MS(700));
+	turns = members[1].turns + members[2].turns + members[3].turns;
+	run(DELETE("cell"), 0);
+	assert_in_range(members[1].turns + members[2].turns + members[3].turns -
+				turns,
+			0, 9);
+	assert_string_equal(ask("cell/0", "new", ""), "0 new");
+}
+
+static void await_mark(const char *kind)
+{
+	do {
+		pass(PETAL_MS(20));
+		begin(&last, CHECK(kind));
+		UNTIL(last.has_ended);
+	} while (last.call.result == -ESRCH);
+	assert_ok(last.call.result);
+}
+
+TEST(kind__that_is_deleted_counts_as_served_only_while_its_worker_runs)
+{
+	use_ring("marks");
+	start_plain(1);
+	ask("cell/x", "vanish", "");
+	members[1].is_frozen = true;
+	run(DELETE("cell"), 0);
+	run(CHECK("cell"), -ESRCH);
+	members[1].is_frozen = false;
+	await_mark("cell");
+	/* This time, the kind is back in its place before the worker notices anything. */
+	members[1].is_frozen = true;
+	run(DELETE("cell"), 0);
+	tell("cell/x", "get", "");
+	members[1].is_frozen = false;
+	await_mark("cell");
+}
+
+#ifndef SIMULATED
+static const struct store_operations *uncounted;
+static unsigned fruitful_takes;
+static const struct store_call *last_drop;
+static void (*end_take)(struct store_call *call, int result, const char *why);
+
+static void count_take(struct store_call *call, int result, const char *why)
+{
+	fruitful_takes += result > 0;
+	end_take(call, result, why);
+}
+
+static void start_counted(struct store *store, struct store_call *call)
+{
+	if (call->verb == STORE_TAKE) {
+		end_take = call->done;
+		call->done = count_take;
+	}
+	if (call->verb == STORE_DROP)
+		last_drop = call;
+	uncounted->start(store, call);
+}
+
+static void watch_store(void)
+{
+	static struct store_operations counted;
+	struct store *store = members[0].durable->store;
+
+	uncounted = store->operations;
+	counted = *uncounted;
+	counted.start = start_counted;
+	store->operations = &counted;
+	fruitful_takes = 0;
+	last_drop = NULL;
+}
+
+TEST(kind__that_outlasts_other_epochs_is_still_deleted)
+{
+	static struct asked deletion;
+
+	use_ring("epochs");
+	start_plain(1);
+	ask("cell/x", "arm", "10000000");
+	ask("cell/x", "delete", "");
+	stop(&members[1]);
+	join(&members[3]);
+	watch_store();
+	begin(&deletion, DELETE("cell"));
+	/* The ring has only begun to purge the timer. */
+	UNTIL(last_drop != NULL && last_drop->lsn != 0);
+	assert_ok(petal_durable_send(members[3].durable, "a/x", "get", "", 0,
+				     NEVER));
+	assert_ok(petal_durable_send(members[3].durable, "b/x", "get", "", 0,
+				     NEVER));
+	end_of(&deletion, 0);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "cell"), -ENOENT);
+}
+
+TEST(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips)
+{
+	enum { MESSAGES = 5000, WINDOW = 250 };
+	static struct asked sent[WINDOW], asked;
+
+	for (unsigned n = 0; n < MESSAGES; n += WINDOW) {
+		for (unsigned i = 0; i < WINDOW; i++)
+			begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
+					     .to = "old/x", .method = "get"));
+		UNTIL(sent[WINDOW - 1].has_ended);
+		for (unsigned i = 0; i < WINDOW; i++)
+			end_of(&sent[i], 0);
+	}
+	begin(&asked, CALL(.to = "old/x", .method = "get"));
+	tell("old/x", "get", "");
+	watch_store();
+	run(DELETE("old"), 0);
+	assert_in_range(fruitful_takes, 1, MESSAGES / 8);
+	end_of(&asked, -ENODATA);
+}
+#endif
 
 TEST(kind__in_its_first_turn_is_not_deleted_and_loses_nothing)
 {
@@ -910,6 +1063,33 @@ TEST(kind__that_was_replaced_gets_the_messages_of_a_running_turn)
 	assert_string_equal(ask("cell/x", "get", ""), "2");
 	start(2, (struct petal_kind){ .name = "old" });
 	assert_string_equal(ask("old/x", "get", ""), "1");
+}
+
+static unsigned redeliveries;
+
+static int note_redeliveries(struct petal_turn *turn)
+{
+	redeliveries += turn_of(turn)->taken.redelivered;
+	return act(turn);
+}
+
+TEST(kind__that_was_replaced_takes_no_message_of_its_successor)
+{
+	struct member *late;
+
+	use_ring("late");
+	late = start(1, (struct petal_kind){ .name = "old" });
+	ask("old/x", "vanish", "");
+	late->is_frozen = true;
+	run(DELETE("old"), 0);
+	tell("next/x", "add", "5");
+	late->is_frozen = false;
+	assert_string_equal(ask("old/x", "new", ""), "0 new");
+	redeliveries = 0;
+	start(2, (struct petal_kind){ .name = "next",
+				      .handle = note_redeliveries });
+	assert_string_equal(ask("next/x", "get", ""), "5");
+	assert_int_equal(redeliveries, 0);
 }
 
 TEST(kind__that_was_replaced_does_not_show_the_actors_of_its_successor)
@@ -1588,11 +1768,15 @@ int main(int argc, char **argv)
 		CASE(kind__that_is_deleted_gives_its_place_to_the_next),
 		CASE(kind__that_is_deleted_comes_back_for_its_callers_and_workers),
 		CASE(kind__that_is_deleted_gives_each_asker_an_error),
+		CASE(kind__that_is_deleted_ends_an_ask_with_an_id_before_its_deadline),
+		CASE(kind__that_is_deleted_counts_as_served_only_while_its_worker_runs),
+		CASE(kind__whose_messages_are_retried_is_deleted_beside_its_workers),
 		CASE(kind__in_its_first_turn_is_not_deleted_and_loses_nothing),
 		CASE(kind__that_is_deleted_among_sends_leaves_none_to_its_successor),
 		CASE(kind__that_was_replaced_gets_the_messages_of_an_idle_caller),
 		CASE(kind__that_was_replaced_gets_the_messages_of_a_running_turn),
 		CASE(kind__that_was_replaced_does_not_show_the_actors_of_its_successor),
+		CASE(kind__that_was_replaced_takes_no_message_of_its_successor),
 		CASE(names__that_are_wrong_are_refused),
 		CASE(names__of_deleted_queues_are_reserved),
 		CASE(ask__that_waits_serves_the_kinds_of_its_handle),
@@ -1618,6 +1802,8 @@ int main(int argc, char **argv)
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
+		CASE(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips),
+		CASE(kind__that_outlasts_other_epochs_is_still_deleted),
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
