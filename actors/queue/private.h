@@ -299,6 +299,9 @@ static inline bool is_absent(const struct petal_queue *queue, uint64_t word)
 	       is_lasting(queue, word);
 }
 
+/* queue.c. Lets takers search from the oldest slot on. */
+void queue_rewind(struct petal_queue *queue);
+
 /* queue.c. Gives a lease this deadline, whether it has one or not. */
 void queue_set_deadline(struct petal_queue *queue,
 			const struct petal_queue_lease *lease,

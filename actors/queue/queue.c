@@ -134,6 +134,11 @@ static void lower_hint(struct petal_queue *queue, uint64_t ordinal)
 	} while (!petal_cas(&shared->hint, &seen, next, PETAL_RELEASE(HINT)));
 }
 
+void queue_rewind(struct petal_queue *queue)
+{
+	lower_hint(queue, petal_load(&queue->shared->low, PETAL_RELAXED));
+}
+
 static void raise_hint(struct petal_queue *queue, uint64_t seen,
 		       uint64_t ordinal)
 {

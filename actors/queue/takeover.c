@@ -66,6 +66,8 @@ void petal_queue_evict(struct petal_queue *queue, uint64_t now_ns)
 		if (owner_of(lease.word) == (evicted & ~OWNER_FLAGS))
 			petal_queue_release(queue, &lease);
 	}
+	/* Another taker may have stopped in the middle of a release, before it moved the hint. */
+	queue_rewind(queue);
 	/* [HEIR] Release: the next owner finds the messages of this one. */
 	petal_cas(&shared->owner, &evicted, 0, PETAL_RELEASE(HEIR));
 }

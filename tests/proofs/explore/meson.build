@@ -61,6 +61,7 @@ explored = {
     '../../../actors/queue/queue.c',
     '../../../actors/queue/marks.c',
     '../../../actors/queue/room.c',
+    '../../../actors/queue/takeover.c',
     '../../../rings/doorbell.c',
     '../../../shm/barrier.c',
     '../../../shm/clock.c',

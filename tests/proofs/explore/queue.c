@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "actors/queue/takeover.h"
 #include "shm/barrier.h"
 #include "tests/proofs/explore/explore.h"
 
@@ -44,6 +45,7 @@ static struct {
 	uint8_t found[MESSAGES]; /* in the end */
 	bool has_delayed;
 	bool has_put;
+	unsigned occupants; /* that got the queue */
 	struct petal_queue_lease lease;
 	uint64_t next_ns;
 } state;
@@ -283,6 +285,78 @@ static void inherit(void)
 {
 	if (petal_queue_own(&state.queue, 1 + explore_self()) == 0)
 		take_both();
+}
+
+/* --- takeover ------------------------------------------------------------- */
+
+#define SILENT \
+	(2 *   \
+	 PETAL_QUEUE_TERM_MIN_NS) /* a time at which the first owner's term is over */
+
+static void make_occupied(void)
+{
+	make(2, LONG);
+	put(1);
+	explore_check(petal_queue_occupy(&state.queue, 1, 0) == 0);
+}
+
+static int take_as(uint32_t owner, struct petal_queue_lease *ret_lease)
+{
+	struct petal_queue_item item;
+	uint32_t again;
+
+	return petal_queue_take(&state.queue, owner, 0, &item, ret_lease,
+				&again);
+}
+
+static void take_as_occupant(void)
+{
+	struct petal_queue_lease lease;
+
+	if (take_as(1, &lease) == 0 &&
+	    !petal_queue_stayed_owner(&state.queue, 1))
+		petal_queue_release(&state.queue, &lease);
+}
+
+static void occupy(void)
+{
+	int err = petal_queue_occupy(&state.queue, 1 + explore_self(), SILENT);
+
+	explore_check(err == 0 || err == -EBUSY);
+	state.occupants += err == 0;
+}
+
+/* One of the two has ended the lease of the evicted owner. */
+static void finish_evicted(void)
+{
+	explore_check(state.occupants == 1);
+	explore_check(take_as(2, &state.lease) == 0);
+}
+
+static void make_hung(void)
+{
+	make_occupied();
+	explore_check(take_as(1, &state.lease) == 0);
+}
+
+static void evict(void)
+{
+	petal_queue_evict(&state.queue, SILENT);
+}
+
+/* For this taker the term is not over, but it finishes an eviction that has begun. */
+static void succeed(void)
+{
+	struct petal_queue_lease lease;
+
+	if (petal_queue_occupy(&state.queue, 2, 0) == 0)
+		explore_check(take_as(2, &lease) == 0);
+}
+
+/* A new owner does not look silent. */
+static void finish_occupied(void)
+{
+	explore_check(state.occupants == 1);
 }
 
 /* --- expire --------------------------------------------------------------- */
@@ -651,6 +725,19 @@ static const struct explore_model owner_dies =
 	MODEL(.name = "owner-dies", .setup = make_owned,
 	      .threads = { take_both, inherit, bury_0 }, .mortal = 1u << 0);
 
+static const struct explore_model evicted =
+	MODEL(.name = "evict", .setup = make_occupied,
+	      .threads = { take_as_occupant, occupy },
+	      .finish = finish_evicted);
+
+static const struct explore_model succeeded =
+	MODEL(.name = "succeed", .setup = make_hung,
+	      .threads = { evict, succeed });
+
+static const struct explore_model occupied =
+	MODEL(.name = "occupy", .setup = make_two,
+	      .threads = { occupy, occupy }, .finish = finish_occupied);
+
 static const struct explore_model ended =
 	MODEL(.name = "expire", .setup = make_short,
 	      .threads = { take_slowly, end_and_put }, .finish = finish);
@@ -704,9 +791,10 @@ static const struct explore_model counted =
 	      .threads = { turn, count_two });
 
 const struct explore_model *const explore_models[] = {
-	&carried,   &laps,     &returned, &taker_dies,     &owner_dies, &ended,
-	&put_later, &extended, &delayed,  &delayed_longer, &keyed,      &lapsed,
-	&moved,     &left,     &turned,   &counted,        NULL,
+	&carried, &laps,      &returned,  &taker_dies, &owner_dies,
+	&ended,   &put_later, &extended,  &delayed,    &delayed_longer,
+	&keyed,   &lapsed,    &moved,     &left,       &turned,
+	&counted, &evicted,   &succeeded, &occupied,   NULL,
 };
 
 const struct explore_excuse explore_excuses[] = {
