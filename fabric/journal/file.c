@@ -365,6 +365,16 @@ bool petal_journal_disk_lacks(int fd, uint64_t bytes)
 		       bytes;
 }
 
+void petal_journal_file_fill_holes(int fd)
+{
+	struct stat file;
+
+	if (!fstat(fd, &file) && file.st_blocks * 512 < file.st_size &&
+	    !petal_journal_disk_lacks(
+		    fd, (uint64_t)(file.st_size - file.st_blocks * 512)))
+		fallocate(fd, 0, 0, file.st_size);
+}
+
 /*
  * On btrfs, each write needs new blocks, so a full disk would freeze the
  * journal. Only an empty file can be told to overwrite in place.
@@ -546,8 +556,10 @@ int petal_journal_file_open(struct petal_journal *journal,
 		err = file_create_anew(journal, options);
 	else if (!err)
 		err = file_find(journal, options);
-	if (!err && !journal->fresh)
+	if (!err && !journal->fresh) {
+		petal_journal_file_fill_holes(journal->fd);
 		err = file_tryout(journal);
+	}
 	if (!err)
 		journal->memory_only = file_in_memory(journal->fd);
 	return err;

@@ -51,11 +51,7 @@ int64_t petal_journal_pool_open(struct petal_journal *journal)
 		return -errno;
 	posix_fadvise(file->fd, 0, 0, POSIX_FADV_DONTNEED);
 	file->bytes = (uint64_t)status.st_size;
-	/* A copy of the directory may have holes. On a full disk, they have to stay. */
-	if ((uint64_t)status.st_blocks * 512 < file->bytes &&
-	    !petal_journal_disk_lacks(
-		    file->fd, file->bytes - (uint64_t)status.st_blocks * 512))
-		fallocate(file->fd, 0, 0, status.st_size);
+	petal_journal_file_fill_holes(file->fd);
 	return status.st_size;
 }
 

@@ -303,6 +303,8 @@ int petal_journal_file_mark_bases(struct petal_journal *journal);
 int petal_journal_file_limit_check(uint64_t bytes);
 bool petal_journal_disk_lacks(int fd, uint64_t bytes);
 void petal_journal_file_keep_blocks(int fd);
+/* A copy of the directory may have holes. On a full disk, they have to stay. */
+void petal_journal_file_fill_holes(int fd);
 
 /* In replay.c: reads single batches, in any thread. NULL: no memory is left. */
 struct replay *petal_journal_reader_alloc(struct petal_journal *journal);

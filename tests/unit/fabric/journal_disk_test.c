@@ -236,6 +236,30 @@ static void fill_with_holes(struct fixture *f)
 	free(filler);
 }
 
+static void copied_with_holes(struct fixture *f)
+{
+	char *path = path_of(f->dir, "journal.0");
+	struct stat file;
+	int fd;
+
+	small_disk_mount(f);
+	two_good_ones(f);
+	petal_journal_close(f->journal);
+	fd = open(path, O_WRONLY | O_CLOEXEC);
+	child_assert(!fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+				AREA_OFFSET + 64 * BLOCK, 64 * BLOCK));
+	child_assert_ok(journal_open(f));
+	child_assert(!fstat(fd, &file) && file.st_blocks * 512 >= file.st_size);
+	petal_journal_close(f->journal);
+	close(fd);
+	free(path);
+}
+
+static void open__allocates_the_holes_of_a_copy(void **state)
+{
+	in_child(copied_with_holes, *state);
+}
+
 static void failing_enospc(struct fixture *f)
 {
 	fill_with_holes(f);
@@ -440,6 +464,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		journal_unit_test(stall__writes_the_batch_again_from_a_copy),
 		journal_unit_test(open__full_disk_leaves_no_file),
+		journal_unit_test(open__allocates_the_holes_of_a_copy),
 		journal_unit_test(
 			open__beyond_the_limit_of_file_size_is_refused),
 		journal_unit_test(append__refused_write_freezes_the_journal),
