@@ -416,12 +416,15 @@ static bool plan_growth(struct petal_journal *journal)
 	return true;
 }
 
-/* A plan takes the lowest free chunks, so the end of the file becomes free in time. */
+/*
+ * A plan takes the lowest free chunks, so the end of the file becomes free in time. The file then
+ * has at most one and a half times the wanted size.
+ */
 static bool plan_shrinking(struct petal_journal *journal)
 {
 	struct journal_bases *bases = &journal->bases;
 	uint64_t wanted =
-		chunks_of(wanted_bytes(journal, bases->offer_bytes)) * 2;
+		chunks_of(wanted_bytes(journal, bases->offer_bytes)) * 9 / 8;
 	uint64_t count = bases->chunk_count;
 
 	while (count > wanted && is_free(journal, count - 1))

@@ -347,6 +347,21 @@ static void deleted_rings__give_their_room_back(void)
 	assert_room_again();
 }
 
+static void deleted_rings__give_their_reserve_back(void)
+{
+	uint64_t bytes;
+
+	begin_rings(1);
+	bytes = bases_of(1)->stats.file_bytes;
+	add_rings(SIM_RINGS - 1);
+	assert_true(bases_of(1)->stats.file_bytes > 2 * bytes);
+	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
+		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
+				    ring));
+	sim_run(sim, LONG_NS);
+	assert_in_range(bases_of(1)->stats.file_bytes, 0, bytes / 2 * 3);
+}
+
 static void full_journals__let_rings_open_after_a_failover(void)
 {
 	fill();
@@ -612,6 +627,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		SCENE(taken_messages__give_their_room_back),
 		SCENE(deleted_rings__give_their_room_back),
+		SCENE(deleted_rings__give_their_reserve_back),
 		SCENE(full_journals__let_rings_open_after_a_failover),
 		SCENE(waiting_messages__keep_no_room_of_another_ring),
 		SCENE(reserve__outlasts_a_full_disk),
