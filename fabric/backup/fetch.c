@@ -139,6 +139,9 @@ static int open_client(struct fetch *f, const char *ring,
 		       struct petal_client **ret_client, char *why)
 {
 	const struct backup_order *order = f->order;
+	const struct petal_client_options options = {
+		.size = sizeof(options), .flags = CLIENT_CUT_READER
+	};
 	char address[PATH_MAX + 64];
 	struct epoll_event event = { .events = EPOLLIN };
 	int err;
@@ -147,7 +150,7 @@ static int open_client(struct fetch *f, const char *ring,
 		snprintf(address, sizeof(address), "%s/%s", order->url, ring);
 	else
 		snprintf(address, sizeof(address), "%s@%s", ring, order->dirs);
-	err = petal_client_open(address, NULL, 0, ret_client);
+	err = petal_client_open(address, &options, 0, ret_client);
 	event.data.ptr = *ret_client;
 	if (err == 0 && epoll_ctl(f->epoll_fd, EPOLL_CTL_ADD,
 				  petal_client_fd(*ret_client), &event) == 0)

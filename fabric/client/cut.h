@@ -54,6 +54,9 @@
 #define CLIENT_CUT 0x08u
 #define CLIENT_CUT_UNIT (32u << 10)
 
+/* A flag of petal_client_open(): like a front, this client keeps nobody from deleting the ring. */
+#define CLIENT_CUT_READER (UINT32_C(1) << 30)
+
 #define CLIENT_CUT_LAST (UINT64_C(1) << 31)
 
 /*

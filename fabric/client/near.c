@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "fabric/client/asks.h"
+#include "fabric/client/cut.h"
 #include "fabric/client/opening.h"
 #include "fabric/client/remote.h"
 #include "fabric/ring/attach.h"
@@ -466,13 +467,15 @@ static json_t *make_request(const struct near *near)
 {
 	const char *ring = settings_of(near)->ring;
 	bool is_front = settings_of(near)->front != NULL;
+	bool is_reader = (settings_of(near)->flags & CLIENT_CUT_READER) != 0;
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
 	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
 			 "ring-open", "name", ring, "resizes", 1, "far", 1,
 			 "relay", !is_front || goes_far(near), "patient", 1,
-			 "front", is_front, "unreached", near->is_unreached);
+			 "front", is_front || is_reader, "unreached",
+			 near->is_unreached);
 }
 
 /* Releases @request. */

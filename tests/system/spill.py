@@ -398,11 +398,12 @@ def rotten():
             until("the idle mirror has filled the folder again", is_intact)
             saved()[-1].unlink()
             until("the mirror has fetched the pack again", is_intact)
+            deleted = nodes.run(led("aged")["primary"], "ring", "delete", "aged", "--yes")
+            same(deleted.stderr, "")
         finally:
             mirror.terminate()
-    nodes.must("ring", "delete", "aged", "--yes")
     all_packs_go()
-    petal("restore", "rot", "--dir", "c/1")
+    petal("restore", "rot", "aged", "--dir", "c/1")
     with client("aged") as one:
         same(take(one, "aged", 1000), list(range(1000, 2000)))
     all_packs_go()
