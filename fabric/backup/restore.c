@@ -37,8 +37,9 @@ struct restore {
 	const char *folder, *dir, *as;
 	uint64_t at_ms;
 	struct petal_node node;
-	json_int_t lost; /* packs that the point of the present ring lacks */
-	json_t *notes;   /* keys of the store, to be removed at the end */
+	/* The packs of the present ring: how many its point lacks, and the others. */
+	json_int_t lost, packs, pack_bytes;
+	json_t *notes; /* keys of the store, to be removed at the end */
 	char why[BACKUP_WHY_BYTES];
 };
 
@@ -307,7 +308,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 	size_t length;
 	uint8_t *to;
 
-	r->lost = 0;
+	r->lost = r->packs = r->pack_bytes = 0;
 	if (err < 0 || packs.count == 0)
 		return err;
 	to = mmap(NULL, PETAL_PACK_BYTES_MAX, PROT_READ | PROT_WRITE,
@@ -329,6 +330,8 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 				    (json_int_t)length),
 			  NULL, NULL);
 		backup_progress(length);
+		r->packs++;
+		r->pack_bytes += (json_int_t)length;
 	}
 	munmap(to, PETAL_PACK_BYTES_MAX);
 	if (err >= 0 && r->lost > 0)
@@ -376,19 +379,21 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 		err = ask(
 			r,
 			json_pack(
-				"{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+				"{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
 				"op", "restore-step", "name", t->ring, "ring",
 				id, "trim", (json_int_t)trim_pos, "pos",
 				(json_int_t)end_pos, "lsn", (json_int_t)to->lsn,
 				"epoch", (json_int_t)to->epoch, "crc",
-				(json_int_t)to->crc, "lost", r->lost),
+				(json_int_t)to->crc, "lost", r->lost,
+				"pack_bytes",
+				r->packs == 0 ? 0 : r->pack_bytes / r->packs),
 			NULL, &answer);
 		is_done = json_is_true(json_object_get(answer, "done"));
 		json_decref(answer);
 		if (err == 0 && !is_done)
 			say_wait(begun_ns, &has_said,
 				 "two members have yet to get the ring "
-				 "onto their disks: see petal rings");
+				 "onto their disks: see petal status");
 	}
 	return err;
 }
@@ -441,7 +446,17 @@ static int restore_ring(struct restore *r, const struct target *t)
 		err = send_packs(r, t, id, fd);
 	if (fd >= 0)
 		close(fd);
-	return err < 0 ? err : import(r, t, id);
+	if (err >= 0)
+		err = import(r, t, id);
+	/* Its packs would keep the disks full, and so stop the producers of other rings. */
+	if (err == -ENOSPC && id != 0) {
+		char why[BACKUP_WHY_BYTES];
+
+		strcpy(why, r->why);
+		clear_way(r, t);
+		strcpy(r->why, why);
+	}
+	return err;
 }
 
 /* Returns 0 if the store lacks the queue, 1 if an earlier run has added it, or an error. */

@@ -144,6 +144,9 @@ void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 		(uint32_t)number_of(request, "epoch"),
 		(uint32_t)number_of(request, "crc"),
 	};
+	const struct daemon_import_packs packs = {
+		number_of(request, "pack_bytes"), number_of(request, "lost")
+	};
 	const char *why = "expected restore-open first";
 	int outcome = -EINVAL;
 
@@ -153,7 +156,7 @@ void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 	} else if (d->stage != NULL && d->stage->client == client) {
 		outcome = daemon_import_step(ring, &d->stage->log,
 					     number_of(request, "trim"), &end,
-					     number_of(request, "lost"), &why);
+					     packs, &why);
 	}
 	if (outcome < 0)
 		daemon_clients_refuse(&d->node, client, outcome, why);

@@ -43,6 +43,27 @@ static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 	return count >= 2;
 }
 
+/* Whether all other members that are connected lack the disk space for their missing packs. */
+static bool lacks_room(const struct petal_primary *p,
+		       struct daemon_import_packs packs)
+{
+	bool lacks = false;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_shelves_member *member =
+			&p->members[i].packs;
+
+		if (i == p->self || !p->members[i].attached)
+			continue;
+		if (member->missing <= packs.lost ||
+		    member->free_bytes / (member->missing - packs.lost) >=
+			    packs.mean_bytes)
+			return false;
+		lacks = true;
+	}
+	return lacks;
+}
+
 static int begin(struct daemon_ring *ring, const struct petal_log *log,
 		 uint64_t trim_pos, const struct petal_record_cursor *end)
 {
@@ -67,7 +88,7 @@ static int begin(struct daemon_ring *ring, const struct petal_log *log,
 
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       uint64_t lost, const char **ret_why)
+		       struct daemon_import_packs packs, const char **ret_why)
 {
 	const struct daemon_import *import = &ring->daemon->import;
 	struct petal_ring_config config = ring->config;
@@ -86,8 +107,12 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		"expected a log that fits into the ring, and begins with a valid record";
 	if (!has_begun && trim_pos != end->pos)
 		return has_company(ring) ? begin(ring, log, trim_pos, end) : 1;
+	*ret_why =
+		"the disks of the other members are too full for its backlog";
+	if (lacks_room(&ring->primary, packs))
+		return -ENOSPC;
 	config.is_restoring = false;
-	if (has_packs(ring, lost) &&
+	if (has_packs(ring, packs.lost) &&
 	    petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
 		       PETAL_RELAXED) >= ring->primary.start_pos)
 		daemon_propose(ring, &config);

@@ -22,6 +22,12 @@
 #define DAEMON_IMPORT_OLD \
 	"a restore needs release 0.4.0 on all nodes: upgrade or start the others"
 
+/* The packs that a restore has given to the primary before the log. */
+struct daemon_import_packs {
+	uint64_t mean_bytes;
+	uint64_t lost; /* packs that the backup lacks; the ring opens without them */
+};
+
 /* Whether all nodes keep the mark, and refuse programs while it is there. */
 bool daemon_import_is_known(const struct replica *d);
 
@@ -29,13 +35,13 @@ bool daemon_import_is_known(const struct replica *d);
  * Does the next step, if it is due. Call it until the result is not 1.
  * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
  *	until daemon_import_end()
- * @lost: how many of the log's packs the backup lacks. The ring opens without them
  *
- * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; or -EINVAL.
+ * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; -ENOSPC: no second
+ * member has room for its packs; or -EINVAL.
  */
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       uint64_t lost, const char **ret_why);
+		       struct daemon_import_packs packs, const char **ret_why);
 
 void daemon_import_end(struct replica *d);
 

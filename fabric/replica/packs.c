@@ -408,7 +408,8 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 	if (task->job.err < 0)
 		daemon_packs_suspect(d, task->job.ring, task->job.name);
 	if (d->now_ns >= d->packs.say_read_ns &&
-	    (task->job.err < 0 || h == NULL || h->survey == NULL)) {
+	    (task->job.err < 0 ||
+	     (!d->hang.is_hung && (h == NULL || h->survey == NULL)))) {
 		d->packs.say_read_ns = d->now_ns + SAY_NS;
 		replica_say(
 			d, task->job.err < 0 ? DAEMON_ERROR : DAEMON_WARNING,

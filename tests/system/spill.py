@@ -223,6 +223,26 @@ def passed():
     all_packs_go()
 
 
+def cramped():
+    """A restore fails at once if no second member has room for it, and leaves nothing behind."""
+    with create("wide") as one:
+        put(one.queue("wide"), range(DEEP))
+    petal("backup", "wide", "wide", "--dir", ",".join(f"c/{n}" for n in NODES))
+    nodes.kill(2)
+    disk = os.statvfs("c/3")
+    with open("c/3/neighbour", "wb") as neighbour:
+        os.posix_fallocate(neighbour.fileno(), 0, disk.f_bavail * disk.f_frsize - (18 << 20))
+    words = "restore", "wide", "wide", "--as", "again", "--dir", "c/1"
+    assert "too full for its backlog" in petal(*words, status=1)
+    assert "again" not in nodes.rings(1)
+    os.unlink("c/3/neighbour")
+    petal(*words)
+    nodes.start(2)
+    for ring in "wide", "again":
+        nodes.must("ring", "delete", ring, "--yes")
+    all_packs_go()
+
+
 def no_room():
     """Node 3 has no free byte. It restarts, votes in the registry, and serves consumers."""
     def change_registry(count):
@@ -743,9 +763,9 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "overtaken", "rotten", "gaps", "full", "passed"]:
+                               "overtaken", "rotten", "gaps", "full", "passed", "cramped"]:
             begun = time.monotonic()
-            if case in ("full", "no_room", "passed") and not has_small_disk:
+            if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
                 continue
             globals()[case]()
