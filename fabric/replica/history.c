@@ -490,6 +490,8 @@ static void use_head(struct replica *d, struct daemon_ring *ring,
 	    (head == NULL ||
 	     (head->count > 0 && petal_pack_is(task->job.name, task->damaged))))
 		fail(d, ring, task, read_head(d, ring, task, true));
+	else if (task->job.err == -EBUSY)
+		fail(d, ring, task, -EAGAIN);
 	else
 		go_on(d, ring, task,
 		      petal_history_search_on(&ring->primary, task->reader,

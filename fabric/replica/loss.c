@@ -9,6 +9,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
@@ -213,6 +214,16 @@ static uint64_t describe_pack(const struct daemon_ring *ring,
 	return note->low >> 8;
 }
 
+/* The shelves only know that their reads fail, as they do while disks hang. */
+static bool is_lost(const struct daemon_ring *ring)
+{
+	const struct petal_note *note = petal_shelves_missing(&ring->primary);
+
+	return daemon_packs_is_lost(ring->daemon, ring->config.id,
+				    (struct petal_pack_name){ note->row,
+							      note->first, 0 });
+}
+
 static void warned(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
@@ -224,7 +235,7 @@ static void warned(struct replica *d, const struct daemon_swap *swap,
 	ring = daemon_slots_find(d,
 				 swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
 	if (status == 0 &&
-	    (ring == NULL || !daemon_loss_lacks_pack(ring) ||
+	    (ring == NULL || !daemon_loss_lacks_pack(ring) || !is_lost(ring) ||
 	     describe_pack(ring, what) < ring->config.loss.lsn ||
 	     petal_shelves_give_up(&daemon_awake_ring(ring)->primary) < 0))
 		status = -PETAL_ECONFLICT;
@@ -244,7 +255,12 @@ void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 	char what[WHAT_BYTES];
 	uint64_t lsn = describe_pack(ring, what);
 
-	if (accept_loss)
+	if (!is_lost(ring))
+		daemon_clients_refuse(
+			d, client, -EINPROGRESS,
+			"a node may still have the pack that the ring waits for, but its "
+			"disk has not answered: repair that disk, or stop its node");
+	else if (accept_loss)
 		daemon_loss_warn(d, client, ring, lsn, PETAL_FAILOVER_UNKNOWN,
 				 warned);
 	else

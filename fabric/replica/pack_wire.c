@@ -30,7 +30,7 @@ struct daemon_transfer {
 		struct petal_pack *pack;
 		uint64_t ticket, end_ns;
 		uint32_t sent, until;
-		bool lacks; /* the answer is that there is no such pack */
+		int err; /* the answer: -EBUSY; another error: there is no good copy; or 0 */
 	} out;
 	struct {
 		uint64_t ring; /* 0: none */
@@ -216,7 +216,7 @@ static bool begin_fetch(struct replica *d, struct daemon_task *task)
 	if (waits)
 		return true;
 	delist(&d->packs.waiting, task);
-	task->job.err = -ENOENT;
+	task->job.err = task->is_unsure || d->hang.is_hung ? -EBUSY : -ENOENT;
 	task->done(d, task);
 	free_task(task);
 	return false;
@@ -261,6 +261,7 @@ static bool on_piece(struct replica *d, struct daemon_transfer *t,
 		job->pack = petal_pack_open(0, piece.bytes);
 	if (job->pack == NULL || job->pack->length != piece.bytes ||
 	    piece.offset != t->in.got) {
+		t->in.task->is_unsure |= piece.bytes != 0;
 		end_fetch(d, t, false);
 		return true;
 	}
@@ -280,7 +281,7 @@ static void end_answer(struct daemon_transfer *t)
 {
 	petal_pack_close(t->out.pack);
 	t->out.pack = NULL;
-	t->out.lacks = false;
+	t->out.err = 0;
 }
 
 static void answer(struct replica *d, struct daemon_transfer *t)
@@ -292,13 +293,13 @@ static void answer(struct replica *d, struct daemon_transfer *t)
 	const struct petal_pack *pack = t->out.pack;
 	uint32_t total = pack == NULL ? 0 : pack->length;
 
-	while (t->out.lacks || t->out.sent < MIN(t->out.until, total)) {
+	while (t->out.err != 0 || t->out.sent < MIN(t->out.until, total)) {
 		uint32_t length = MIN(total - t->out.sent, PIECE_BYTES);
 
 		piece.head = (struct message_piece){
 			{ MESSAGE_MAGIC, MESSAGE_VERSION, MESSAGE_PIECE },
 			t->out.ticket,
-			total,
+			t->out.err == -EBUSY ? 1 : total,
 			t->out.sent,
 		};
 		if (length > 0)
@@ -310,7 +311,7 @@ static void answer(struct replica *d, struct daemon_transfer *t)
 			return;
 		}
 		t->out.sent += length;
-		t->out.lacks = false;
+		t->out.err = 0;
 	}
 	if (t->out.sent == total)
 		end_answer(t);
@@ -346,11 +347,14 @@ static void was_read(struct replica *d, struct daemon_task *task)
 
 	if (t == NULL || t->out.ticket != task->ticket)
 		return;
-	t->out.lacks = task->job.err < 0 || task->job.pack->length == 0;
-	if (t->out.lacks)
+	if (daemon_pack_job_lacks_resources(&task->job)) {
+		t->out.err = -EBUSY;
+	} else if (task->job.err < 0 || task->job.pack->length == 0) {
+		t->out.err = -ENOENT;
 		complain(t, task->job.ring, task->job.name);
-	else
+	} else {
 		t->out.pack = petal_pack_share(task->job.pack);
+	}
 	answer(d, t);
 }
 
@@ -386,8 +390,8 @@ static bool on_want(struct replica *d, struct daemon_transfer *t,
 					     .length = PETAL_PACK_BYTES_MAX };
 	if (t->out.pack != NULL)
 		petal_pack_share(t->out.pack);
-	else
-		t->out.lacks = d->hang.is_hung || !daemon_pack_run(d, &task);
+	else if (d->hang.is_hung || !daemon_pack_run(d, &task))
+		t->out.err = -EBUSY;
 	answer(d, t);
 	return true;
 }
@@ -421,13 +425,16 @@ void daemon_pack_wire_step(struct replica *d)
 	     t = t->next) {
 		bool is_up = d->peers[t->node].up;
 
-		if (t->in.task != NULL && (!is_up || d->now_ns >= t->in.end_ns))
+		if (t->in.task != NULL &&
+		    (!is_up || d->now_ns >= t->in.end_ns)) {
+			t->in.task->is_unsure |= is_up;
 			end_fetch(d, t, false);
+		}
 		if (t->in.task != NULL)
 			ask(d, t);
 		if (!is_up || d->now_ns >= t->out.end_ns)
 			end_answer(t);
-		if (t->out.pack != NULL || t->out.lacks)
+		if (t->out.pack != NULL || t->out.err != 0)
 			answer(d, t);
 	}
 	begin_fetches(d, true);

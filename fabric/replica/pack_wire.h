@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_REPLICA_PACK_WIRE_H
 #define PETAL_FABRIC_REPLICA_PACK_WIRE_H
 
+#include <errno.h>
+
 #include "fabric/protocol/history.h"
 #include "fabric/replica/state.h"
 
@@ -14,6 +16,9 @@
  * A node gets one pack at a time from each other node. It asks for at most half of the messages
  * that a connection holds, so that heartbeats pass. It checks the whole pack. If that is damaged,
  * it tells the sender, and asks the next node.
+ *
+ * A node whose disk hangs answers with one PIECE without bytes, too, but names a length of 1. Like
+ * silence, that is no proof that the node lacks the pack.
  *
  * Rejected: one-sided writes, because each pack would need registered memory.
  */
@@ -59,6 +64,7 @@ struct daemon_task {
 	uint32_t sources[2 * PETAL_LOG_MEMBERS]; /* nodes to ask first, or 0 */
 	bool asks_all; /* after the sources, all other nodes */
 	uint8_t asked[PETAL_WIRE_PEER_MAX / 8]; /* a bit for each node */
+	bool is_unsure; /* one of these may have the pack, but has not sent it */
 	bool is_urgent;
 	bool is_last; /* a backup needs no further pack */
 };
@@ -76,10 +82,21 @@ daemon_task_client(const struct daemon_task *task)
 	return client;
 }
 
+/* Whether a read has failed for a reason that says nothing about the file. */
+static inline bool
+daemon_pack_job_lacks_resources(const struct daemon_pack_job *job)
+{
+	return job->err == -ENOMEM || job->err == -EAGAIN ||
+	       job->err == -EMFILE || job->err == -ENFILE;
+}
+
 /* Gives a copy of a task to the world. Return: false without memory; then it frees the pack. */
 bool daemon_pack_run(struct replica *d, const struct daemon_task *task);
 
-/* Fetches job.name from its sources into job.pack, or sets job.err. False: there is no memory. */
+/*
+ * Fetches job.name from its sources into job.pack, or sets job.err: to -ENOENT if all have said
+ * that they lack a good copy, and otherwise to -EBUSY. False: there is no memory.
+ */
 bool daemon_pack_fetch(struct replica *d, const struct daemon_task *task);
 
 /*

@@ -407,7 +407,7 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 	was_read(d, task);
 	if (task->job.err < 0)
 		daemon_packs_suspect(d, task->job.ring, task->job.name);
-	if (d->now_ns >= d->packs.say_read_ns &&
+	if (d->now_ns >= d->packs.say_read_ns && task->job.err != -EBUSY &&
 	    (task->job.err < 0 ||
 	     (!d->hang.is_hung && (h == NULL || h->survey == NULL)))) {
 		d->packs.say_read_ns = d->now_ns + SAY_NS;
@@ -615,9 +615,12 @@ static void fill_stored(struct replica *d, struct daemon_task *task)
 	if (task->job.err == -ENOENT && task->job.op != DAEMON_PACK_STORE) {
 		add_name(&h->lost, task->job.name);
 		h->retry_ns = d->now_ns + LOOK_NS;
+	} else {
+		remove_name(&h->lost, task->job.name);
 	}
-	/* Only a pack that nobody has is worth going on. */
-	if (task->job.err < 0 && task->job.err != -ENOENT && h->survey != NULL)
+	/* Only a pack that nobody has sent is worth going on. */
+	if (task->job.err < 0 && task->job.err != -ENOENT &&
+	    task->job.err != -EBUSY && h->survey != NULL)
 		h->survey->next = UINT64_MAX;
 }
 
@@ -657,7 +660,7 @@ bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
 {
 	const struct daemon_holding *h = find(d, ring);
 
-	return h != NULL && has_name(&h->lost, name);
+	return h != NULL && !d->hang.is_hung && has_name(&h->lost, name);
 }
 
 bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
@@ -682,7 +685,7 @@ static void judge(struct replica *d, const struct daemon_pack_job *job)
 	char text[PETAL_PACK_TEXT_BYTES];
 
 	d->packs.step_ns = 0;
-	if (h == NULL || job->err == -ENOMEM ||
+	if (h == NULL || daemon_pack_job_lacks_resources(job) ||
 	    (job->err == 0 && petal_pack_is_whole(job->pack, job->name)))
 		return;
 	h->is_dirty = true;

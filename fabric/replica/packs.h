@@ -17,7 +17,8 @@
  * survey fills a new member, deletes the orphans of a crash, and repairs what the scrubber finds.
  *
  * The scrubber checks a file at once if a reader, a backup or another node could not use it. A
- * missing pack that no node can supply counts as lost, and is asked for again once a second.
+ * missing pack counts as lost if each running node has said that it has no good copy. It is asked
+ * for again once a second.
  *
  * A node that has left a ring may have the last good copy of a pack, so members can fetch from any
  * node. Such a node sends KEPT once a second. The primary answers with an empty KEEP when all

@@ -395,6 +395,31 @@ static void lost_pack__waits_for_the_operator(void)
 	assert_no_packs();
 }
 
+/* Only the last member has the packs, and its disk hangs. In some seeds, all disks do. */
+static void hung_disk__makes_no_pack_count_as_lost(void)
+{
+	begin_deep(3);
+	if (seed % 3 != 0) {
+		sim_rot(sim, first, DEEP, false);
+		sim_rot(sim, other, DEEP, false);
+	}
+	for (uint32_t node = 1; node <= 3; node++) {
+		if (node == last || seed % 3 == 0)
+			sim_disk(sim, node, SIM_DISK_HUNG);
+	}
+	sim->rings[RING].takes = true;
+	sim_programs_wake(&sim->rings[RING]);
+	sim_run(sim, PETAL_S(15));
+	assert_non_null(petal_shelves_missing(primary()));
+	assert_outcome(sim_ask(sim, first, RECOVER), -EINPROGRESS);
+	assert_outcome(sim_ask(sim, first, ACCEPT_LOSS), -EINPROGRESS);
+	assert_int_equal(sim_marks(sim, "no running member has a good copy"),
+			 0);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_disk(sim, node, SIM_DISK_WELL);
+	assert_drains(DEEP);
+}
+
 static void lost_pack__does_not_close_a_moved_ring_for_good(void)
 {
 	begin_with(4, (struct sim_shape){ .least = PETAL_LEVEL_DISK3 });
@@ -823,6 +848,7 @@ int main(int argc, char **argv)
 		SCENE(restored_member__catches_up_until_it_has_its_packs),
 		SCENE(damaged_packs__are_repaired),
 		SCENE(lost_pack__waits_for_the_operator),
+		SCENE(hung_disk__makes_no_pack_count_as_lost),
 		SCENE(lost_pack__does_not_close_a_moved_ring_for_good),
 		SCENE(full_disk__stops_only_producers),
 		SCENE(disk_without_any_room__drains),
