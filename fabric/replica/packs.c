@@ -634,11 +634,15 @@ static void fill(struct replica *d, struct daemon_holding *h,
 {
 	struct daemon_task task = { .job = { .ring = h->ring, .is_fill = true },
 				    .done = fill_fetched };
+	/* Like all background writes, it yields to other rings that wait for the disk. */
+	bool yields = d->now_ns < d->hang.awaited_ns &&
+		      d->now_ns >= ring->awaited_ns;
+	unsigned most = yields ? 1 : FILLS_MAX;
 
 	if (h->survey == NULL)
 		return;
 	daemon_pack_sources(ring, &task);
-	while (h->fill_count < RING_FILLS_MAX && d->packs.fills < FILLS_MAX &&
+	while (h->fill_count < RING_FILLS_MAX && d->packs.fills < most &&
 	       petal_pack_survey_next(h->survey, &task.job.name)) {
 		if (!petal_pack_list_has(h->list, task.job.name) ||
 		    (!h->retries && has_name(&h->lost, task.job.name)) ||
@@ -648,7 +652,7 @@ static void fill(struct replica *d, struct daemon_holding *h,
 		h->fills[h->fill_count++] = task.job.name;
 		d->packs.fills++;
 	}
-	if (h->fill_count > 0 || d->packs.fills == FILLS_MAX)
+	if (h->fill_count > 0 || d->packs.fills >= most)
 		return;
 	if (!h->has_filled && !h->is_dirty)
 		h->survey_ns = MAX(h->survey_ns, d->now_ns + LOOK_NS);

@@ -249,6 +249,32 @@ static void new_member_without_packs__lets_consumers_go_on(void)
 	assert_drains(DEEP);
 }
 
+static unsigned most_fills;
+
+static bool has_filled(const struct sim *self, unsigned node)
+{
+	most_fills = MAX(most_fills, self->nodes[node].d->packs.fills);
+	return sim_pack_bytes(self, node) >= sim_pack_bytes(self, first);
+}
+
+static void new_member__yields_to_a_ring_that_waits_for_the_disk(void)
+{
+	bool is_awaited = seed % 2 == 1;
+
+	begin_deep(4);
+	sim_crowd(sim, spares[0], RING_BYTES);
+	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+		last, spares[0]);
+	sim_run(sim, PETAL_MS(3500));
+	/* As if a producer of another ring kept waiting for that disk. */
+	if (is_awaited)
+		sim->nodes[spares[0]].d->hang.awaited_ns = PETAL_CLOCK_NEVER;
+	most_fills = 0;
+	sim_crowd(sim, spares[0], UINT64_MAX);
+	assert_true(sim_await(sim, has_filled, spares[0]));
+	assert_int_equal(most_fills == 1, is_awaited);
+}
+
 /* The new member has fetched some packs, and is away. The former one has never had any. */
 static void begin_with_last_copies_at_new_member(void)
 {
@@ -840,6 +866,7 @@ int main(int argc, char **argv)
 		SCENE(former_member__keeps_its_packs_for_the_new_one),
 		SCENE(former_member__keeps_its_packs_through_a_second_fault),
 		SCENE(former_member__keeps_its_packs_for_a_closed_ring),
+		SCENE(new_member__yields_to_a_ring_that_waits_for_the_disk),
 		SCENE(new_member_without_packs__lets_consumers_go_on),
 		SCENE(new_member__keeps_its_packs_after_a_move_back),
 		SCENE(new_member__keeps_its_packs_when_the_former_one_returns),
