@@ -35,9 +35,9 @@ static void on_released(struct petal_client_call *call)
 	free(CLIENT_OF(call, struct release, call));
 }
 
-/* Without memory, the lease runs out. */
-static void release(struct petal_client *client,
-		    const struct petal_receipt *receipt)
+void client_release_later(struct petal_client *client,
+			  const struct petal_receipt *receipt,
+			  uint64_t deadline_ns)
 {
 	struct release *one = malloc(sizeof(*one));
 
@@ -47,13 +47,19 @@ static void release(struct petal_client *client,
 	one->call = (struct petal_client_call){
 		.size = sizeof(one->call),
 		.verb = PETAL_CLIENT_RELEASE,
-		.deadline_ns = PETAL_CLOCK_NEVER,
+		.deadline_ns = deadline_ns,
 		.done = on_released,
 		.receipts = &one->receipt,
 		.receipt_count = 1,
 	};
 	if (petal_client_start(client, &one->call) < 0)
 		free(one);
+}
+
+static void release(struct petal_client *client,
+		    const struct petal_receipt *receipt)
+{
+	client_release_later(client, receipt, PETAL_CLOCK_NEVER);
 }
 
 static void end(struct confirmation *all, bool has_passes)

@@ -5,7 +5,7 @@
  * receipts. The hash at the end ties a receipt to its ring and its message's stamp
  * (fabric/protocol/stamps.h). Nodes of 0.3.0 check only the hash, and ignore the MAC.
  *
- * A take or an extension with keyed messages ends when its note is visible
+ * A take, an extension or a release with keyed messages ends when its note is visible
  * (fabric/protocol/lasting.h).
  */
 #include <errno.h>
@@ -353,6 +353,20 @@ static void give_back(struct opening *opening, struct copy *const *copies,
 	}
 }
 
+/* The next primary may know these leases, and would keep their keys for the grace time. */
+static void give_back_later(struct opening *opening,
+			    const struct opening_taken *taken)
+{
+	struct petal_client *client = opening->backend.client;
+
+	if (client_is_closing(client) || client_is_inherited(client))
+		return;
+	for (unsigned i = 0; i < taken->count; i++)
+		client_release_later(client, &taken->copies[i]->message.receipt,
+				     petal_clock_now_ns() +
+					     PETAL_LASTING_GRACE_NS);
+}
+
 void opening_untake(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
@@ -361,6 +375,9 @@ void opening_untake(struct opening *opening, struct petal_client_call *call)
 		opening_drop_values(call);
 	if (call->verb != PETAL_CLIENT_TAKE || record->taken == NULL)
 		return;
+	if (!opening_is_primary(opening) ||
+	    petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) != 0)
+		give_back_later(opening, record->taken);
 	give_back(opening, record->taken->copies, record->taken->count);
 	free(record->taken);
 	record->taken = NULL;
@@ -528,9 +545,46 @@ static int vouch(struct opening *opening, const struct petal_client_call *call,
 	return -ESRCH;
 }
 
+/* The keyed messages that a call has released. */
+struct released {
+	unsigned count;
+	struct petal_message messages[PETAL_CLIENT_RECEIPTS_MAX];
+};
+
+static_assert(PETAL_CLIENT_RECEIPTS_MAX <= PETAL_MEMO_ENTRIES_MAX, "one note");
+
+static int release(struct opening *opening,
+		   const struct petal_client_call *call,
+		   const struct petal_message *message,
+		   struct released *released)
+{
+	bool has_key =
+		opening->has_dedup && (call->flags & CLIENT_FOR_HOLDER) == 0 &&
+		petal_queue_key(&opening->ring.log.queues[message->queue - 1],
+				message->ordinal) != 0;
+	int err = petal_ring_release(&opening->ring, message, call->for_ns,
+				     is_for_absent(call) ? 0 : call->reason);
+
+	if (err == 0 && has_key)
+		released->messages[released->count++] = *message;
+	return err;
+}
+
+/* Without room or a majority, the release still takes effect, and a later memo notes it. */
+static void note_released(struct opening *opening,
+			  struct petal_client_call *call,
+			  const struct released *released)
+{
+	if (released->count > 0 && opening_is_primary(opening))
+		petal_ring_note(&opening->ring, released->messages,
+				released->count, 0,
+				&opening_record(call)->ticket.end_pos);
+}
+
 static int change_one(struct opening *opening,
 		      const struct petal_client_call *call,
-		      const struct petal_receipt *receipt)
+		      const struct petal_receipt *receipt,
+		      struct released *released)
 {
 	bool is_for_holder = (call->flags & CLIENT_FOR_HOLDER) != 0;
 	uint32_t epoch = opening->ring.log.geometry.epoch;
@@ -558,9 +612,7 @@ static int change_one(struct opening *opening,
 		return 0;
 	}
 	if (call->verb == PETAL_CLIENT_RELEASE)
-		return petal_ring_release(
-			&opening->ring, &message, call->for_ns,
-			is_for_absent(call) ? 0 : call->reason);
+		return release(opening, call, &message, released);
 	if (!is_for_holder)
 		err = petal_ring_extend(&opening->ring, &message, call->for_ns);
 	if (err == 0)
@@ -651,6 +703,7 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 {
 	/* A call that is tried again goes on where it has stopped. */
 	uint32_t *next = &opening_record(call)->next;
+	struct released released;
 
 	if (client_is_heartbeat(call) && call->reason == CLIENT_HOLDER_SILENT) {
 		if (opening->has_dedup)
@@ -660,23 +713,33 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	}
 	if (*next == 0)
 		call->result = 0;
-	for (; *next < call->receipt_count; ++*next) {
-		int err = change_one(opening, call, &call->receipts[*next]);
+	for (released.count = 0; *next < call->receipt_count; ++*next) {
+		int err = change_one(opening, call, &call->receipts[*next],
+				     &released);
 
 		if (err == -EAGAIN || err == -PETAL_EUNKNOWN)
-			return false;
+			break;
 		if (err < 0)
 			call->result = err;
 		else
 			note_change(opening, petal_receipt_queue(
 						     &call->receipts[*next]));
 	}
+	note_released(opening, call, &released);
+	if (*next < call->receipt_count)
+		return false;
 	if (opening->has_dedup && call->verb == PETAL_CLIENT_EXTEND &&
 	    (call->flags & CLIENT_FOR_HOLDER) == 0)
 		return note_leases(opening, call);
 	if (is_returning(opening, call))
 		return false;
-	opening_end(opening, call, call->result, NULL);
+	if (opening_record(call)->ticket.end_pos == 0) {
+		opening_end(opening, call, call->result, NULL);
+		return true;
+	}
+	opening_record(call)->after = opening->ring.sequence;
+	opening_record(call)->noted = (uint16_t)call->receipt_count;
+	opening_enter(&opening->levels[PETAL_LEVEL_MEM2], call);
 	return true;
 }
 

@@ -777,6 +777,9 @@ static void opening_expire(struct client_backend *backend,
 		return;
 	if (call->verb == PETAL_CLIENT_AWAIT)
 		client_end(backend->client, call, call->result, NULL);
+	else if (call->verb == PETAL_CLIENT_RELEASE &&
+		 opening_record(call)->noted > 0)
+		client_end(backend->client, call, call->result, NULL);
 	else if (call->verb == PETAL_CLIENT_TAKE)
 		expire_take(opening, call);
 	else if (call->verb == PETAL_CLIENT_LOOK)

@@ -221,7 +221,8 @@ static void collect_level(struct opening *opening, struct client_list *list,
 		if (err == 0)
 			opening->stuck_ns[level] = 0;
 		if (call->verb == PETAL_CLIENT_TAKE ||
-		    call->verb == PETAL_CLIENT_EXTEND) {
+		    call->verb == PETAL_CLIENT_EXTEND ||
+		    call->verb == PETAL_CLIENT_RELEASE) {
 			opening_deliver(opening, call);
 			continue;
 		}

@@ -28,6 +28,7 @@
  * A key must never have two workers, so the lease of a keyed message gets more care:
  * - Before it is delivered or extended, its opening publishes a note, and waits until that is
  *   visible. A note is a record MEMO that names slots. The primary fills in their tries.
+ * - A release does the same. Otherwise the next primary would wait for a holder that has let go.
  * - A holder that is too busy to resume it sends heartbeats (fabric/client/heartbeat.h).
  * - When its front dies or its connection breaks, the holder becomes ABSENT as in a new epoch.
  * Durable actors take without a note, because only the forward of the present lease has any effect.

@@ -453,6 +453,17 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	return true;
 }
 
+static void mark_noted(struct petal_primary_slot *slot,
+		       const struct petal_queue_item *item, uint64_t due_ns,
+		       const struct petal_queue_history *history)
+{
+	slot->noted = hash_of(item, history);
+	if (history->holder != 0)
+		slot->noted += petal_mix(due_ns);
+	else if (due_ns != 0 && due_ns <= INT64_MAX)
+		slot->ready_ns = (int64_t)due_ns;
+}
+
 int primary_accept_note(struct petal_primary *p,
 			const struct petal_mpsc_view *view)
 {
@@ -487,12 +498,10 @@ int primary_accept_note(struct petal_primary *p,
 			continue;
 		slot_of(p, i, at)->suspected = stamp;
 		slot_of(p, i, at)->deliveries = history.deliveries;
-		if (!tries_of(p, i, at, &history, &due_ns) ||
-		    history.holder == 0)
+		if (!tries_of(p, i, at, &history, &due_ns))
 			continue;
 		add_tries(p, &memo, i, &found.item, due_ns, &history);
-		slot_of(p, i, at)->noted =
-			hash_of(&found.item, &history) + petal_mix(due_ns);
+		mark_noted(slot_of(p, i, at), &found.item, due_ns, &history);
 	}
 	memset(record + 1, 0, length);
 	petal_memo_write(record + 1, &memo);

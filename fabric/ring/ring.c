@@ -418,7 +418,8 @@ static int claim_for(struct petal_ring *ring,
 {
 	uint32_t with_new_work = need->input_count == 0 ? need->queues : 0;
 	uint32_t length = need->length + PETAL_RECORD_ENVELOPE_BYTES;
-	int err = ring_check_leases(ring, need->inputs, need->input_count);
+	int err = ring_check_leases(ring, need->inputs,
+				    need->is_note ? 0 : need->input_count);
 	uint64_t limit;
 
 	if (err == 0)

@@ -518,6 +518,51 @@ static bool try_own_node(void)
 	return finish_trial(TASKS);
 }
 
+/*
+ * The primary fails while a worker tries a keyed message again and again. The worker has either just
+ * released it, or shares the primary's memory and is anywhere in a call.
+ */
+static bool try_retry(void)
+{
+	const struct fault *fault = find_fault(
+		os_dice(3) == 0 ? "planned move" : "SIGKILL for petald");
+	struct program *holder;
+	uint64_t end_ns;
+	uint32_t node;
+
+	/* The last trial may have left the queue with an owner. */
+	if (programs[HOLDER].is_owner || programs[RIVAL].is_owner)
+		sim_run(sim_current, DEAD_HOST_NS);
+	node = sim_primary(sim_current, 1);
+	holder = hire(HOLDER, node);
+	holder->work = program_retry;
+	holder->compute_ns = PETAL_MS(300);
+	if (os_dice(2) == 0) {
+		holder->address = BY_DIRECTORY;
+		holder->node = node;
+		holder->compute_ns = 0;
+	}
+	feed(TASKS, 1, 0);
+	if (!judge(await_delivery(holder, DEAD_HOST_NS), "stall",
+		   "a task is not handed out"))
+		return false;
+	end_ns = os_now_ns() + FAILOVER_NS;
+	while (holder->held_count > 0 &&
+	       petal_kernel_step(sim_current->kernel, end_ns))
+		continue;
+	if (holder->compute_ns == 0)
+		sim_run(sim_current, os_dice(PETAL_MS(10)));
+	fault_set(fault, node, true);
+	await_failover(node);
+	fault_set(fault, node, false);
+	judge(await_delivery(holder, PETAL_LASTING_GRACE_NS / 2), "retry",
+	      "a key waits for a lease that nobody has, after '%s' at n%u",
+	      fault->name, node);
+	holder->is_ending = true;
+	hire(RIVAL, 0);
+	return finish_trial(TASKS);
+}
+
 /* The only node of a worker's address stays away during a long job. */
 static bool try_lost_node(void)
 {
@@ -1028,6 +1073,8 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_proxy();
 	else if (!judge_has_failed() && await_health())
 		try_batch();
+	if (!judge_has_failed() && await_health())
+		try_retry();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

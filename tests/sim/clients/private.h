@@ -118,6 +118,8 @@ void program_produce(struct program *p);
 void program_consume(struct program *p);
 /* Ends the leases of its first take at once, and computes only for the last one. */
 void program_keep_last(struct program *p);
+/* Gives each message back, and pauses for compute_ns. */
+void program_retry(struct program *p);
 /* Takes messages, and lets their leases expire. */
 void program_sample(struct program *p);
 /* Owns an empty queue, with lease_ns as the term. */

@@ -352,6 +352,20 @@ void program_keep_last(struct program *p)
 	program_consume(p);
 }
 
+void program_retry(struct program *p)
+{
+	while (!p->is_ending) {
+		take(p);
+		if (p->held_count == 0) {
+			os_sleep(PETAL_MS(10));
+			continue;
+		}
+		release(p);
+		p->held_count = 0;
+		os_sleep(p->compute_ns);
+	}
+}
+
 void program_sample(struct program *p)
 {
 	while (!p->is_ending) {
