@@ -190,8 +190,7 @@ static const struct family of_queues[] = {
 	{ "petal_queue_put_messages_total", "Messages put.", NULL, "enqueued",
 	  NULL },
 	{ "petal_queue_done_messages_total",
-	  "Messages that were acknowledged, or expired before anybody took "
-	  "them.",
+	  "Messages that were acknowledged, have expired, or were given up.",
 	  NULL, "done", NULL },
 	{ "petal_queue_lapsed_messages_total",
 	  "Messages that expired before anybody took them.", NULL, "lapsed",

@@ -756,6 +756,10 @@ static void print_lapsed(const json_t *ring)
 			       " messages that expired before anybody took "
 			       "them\n",
 			       text(queue, "name"), number(queue, "lapsed"));
+		if (number(queue, "lost") > 0)
+			printf("  %s has lost %" PRId64
+			       " messages whose files were given up\n",
+			       text(queue, "name"), number(queue, "lost"));
 	}
 }
 

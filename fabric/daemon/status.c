@@ -95,9 +95,9 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 
 	petal_queue_counts(queue, &counts);
 	counts.enqueued += outside.ready + outside.delayed + outside.behind +
-			   disk.dropped - aside->lifted;
-	counts.done += disk.dropped - aside->lifted;
-	counts.lapsed += disk.dropped;
+			   disk.purged + disk.lost - aside->lifted;
+	counts.done += disk.purged + disk.lost - aside->lifted;
+	counts.lapsed += disk.purged;
 	counts.ready += late;
 	counts.delayed += outside.delayed;
 	counts.behind += outside.behind;
@@ -116,6 +116,9 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 		"carried", (json_int_t)primary->carry.counts[i], "late_bytes",
 		(json_int_t)(primary->dispatched_pos -
 			     first_late_pos(primary, i)));
+	if (disk.lost > 0)
+		json_object_set_new(object, "lost",
+				    json_integer((json_int_t)disk.lost));
 	if (disk.packs > 0)
 		json_object_set_new(object, "on_disk", on_disk_json(&disk));
 	if (petal_history_is_kept(primary, i))

@@ -4,6 +4,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+#include "fabric/protocol/pack.h"
 
 int petal_aside_open(struct petal_aside *aside, uint32_t capacity)
 {
@@ -99,8 +102,7 @@ static bool is_before(const struct petal_aside *aside,
 
 	if (heap == &aside->later)
 		return moment_of(x) < moment_of(y);
-	return x->item.lsn != y->item.lsn ? x->item.lsn < y->item.lsn
-					  : x->item.index < y->item.index;
+	return x->rank != y->rank ? x->rank < y->rank : x->turn < y->turn;
 }
 
 static void heap_put(const struct petal_aside *aside,
@@ -195,15 +197,41 @@ int petal_aside_put(struct petal_aside *aside,
 	return 0;
 }
 
+static void put_by_name(struct petal_aside *aside, uint32_t place)
+{
+	struct petal_aside_message *message = &aside->messages[place];
+
+	message->rank =
+		petal_pack_message(message->item.lsn, message->item.index);
+	message->turn = 0;
+	aside->rank = MAX(aside->rank, message->rank);
+	heap_put(aside, &aside->ready, place);
+}
+
+/* By its name, a retry would pass the messages from a backlog again and again. */
+static void put_due(struct petal_aside *aside, uint32_t place)
+{
+	if (!aside->is_rationed) {
+		put_by_name(aside, place);
+		return;
+	}
+	aside->messages[place].rank = aside->rank;
+	aside->messages[place].turn = ++aside->turn;
+	heap_put(aside, &aside->ready, place);
+}
+
 void petal_aside_let(struct petal_aside *aside, uint32_t place)
 {
-	const struct petal_aside_message *message = &aside->messages[place];
+	struct petal_aside_message *message = &aside->messages[place];
 
-	heap_put(aside,
-		 message->terms.due_ns == 0 || message->history.holder != 0
-			 ? &aside->ready
-			 : &aside->later,
-		 place);
+	if (message->terms.due_ns == 0 || message->history.holder != 0) {
+		put_by_name(aside, place);
+	} else if (message->terms.due_ns == PETAL_ASIDE_AGAIN_NS) {
+		message->terms.due_ns = 0;
+		put_due(aside, place);
+	} else {
+		heap_put(aside, &aside->later, place);
+	}
 }
 
 uint64_t petal_aside_ready_pos(const struct petal_aside *aside)
@@ -282,7 +310,7 @@ bool petal_aside_first(struct petal_aside *aside, uint64_t now_ns,
 		uint32_t place = heap_take(aside, &aside->later);
 
 		aside->ration -= petal_aside_cost(&aside->messages[place].item);
-		heap_put(aside, &aside->ready, place);
+		put_due(aside, place);
 	}
 	if (aside->ready.count == 0)
 		return false;

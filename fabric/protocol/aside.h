@@ -20,24 +20,30 @@
  *    behind   another message of its key comes first
  *    later    it is not due yet. Messages that were given back for later come
  *             here, too, if they would take all slots
- *    ready    it gets the next free slot. The message with the oldest name is first
+ *    ready    it gets the next free slot. The message with the oldest name is first. In a ring
+ *             that spills, one whose delay has ended comes after those that were ready by then
  *    parked   it is in the tail of a shelf (fabric/protocol/shelves.h)
  *
  * Always true: a message is behind all messages of its key that were put before
  * it.
  *
  * The table doubles when it is full, so only the ring limits the number of these
- * messages. A place takes 148 bytes.
+ * messages. A place takes 164 bytes.
  *
  * Threads: the ring's replicator. Crash: the next primary reads the messages
  * from the log.
  */
 
+/* As due_ns: the message is ready, and has had its turn before. */
+#define PETAL_ASIDE_AGAIN_NS 1u
+
 struct petal_aside_message {
 	struct petal_queue_item item; /* lsn 0: the place is free */
 	struct petal_queue_terms terms;
 	struct petal_queue_history history;
-	bool had_slot;   /* for petal_queue_lift() */
+	uint64_t rank,
+		turn;  /* its order in "ready": a name, and 0 or a later turn */
+	bool had_slot; /* for petal_queue_lift() */
 	bool lacks_memo; /* the log does not have its history yet */
 	bool leaves;     /* for petal_aside_sift() */
 };
@@ -53,8 +59,9 @@ struct petal_aside {
 	struct petal_aside_message *messages; /* NULL: never opened */
 	struct petal_holds holds;             /* one for each place */
 	struct petal_keys keys;               /* one for each place, too */
-	struct petal_aside_heap ready;        /* the oldest name is on top */
+	struct petal_aside_heap ready;        /* the lowest rank is on top */
 	struct petal_aside_heap later; /* the next one that is due is on top */
+	uint64_t rank, turn;           /* the highest ones so far */
 	uint32_t capacity;
 	uint32_t count;
 	/* They had a slot, and the table counts them as done. */

@@ -126,20 +126,12 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	return true;
 }
 
-bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
+bool primary_lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	uint64_t end = petal_queue_end(table);
-	uint64_t *released = &p->shelves->queues[i].released;
-	uint64_t until_ns = now_ns + SOON_NS;
 	unsigned count = 0;
 
-	if (petal_queue_released(table) - *released > table->slot_count / 4) {
-		*released = petal_queue_released(table);
-		until_ns = now_ns + AT_ONCE_NS;
-	} else if (now_ns < p->lift_ns[i]) {
-		return false;
-	}
 	/*
 	 * A program may watch a message that loses its slot here. Until the
 	 * exact number of messages aside is stored, it has to ask the primary
@@ -150,9 +142,25 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		    PETAL_RELAXED);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++)
 		count += lift(p, i, at, until_ns);
-	if (count == 0)
-		p->lift_ns[i] = now_ns + SOON_NS;
 	return count > 0;
+}
+
+bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t *released = &p->shelves->queues[i].released;
+	uint64_t until_ns = now_ns + SOON_NS;
+
+	if (petal_queue_released(table) - *released > table->slot_count / 4) {
+		*released = petal_queue_released(table);
+		until_ns = now_ns + AT_ONCE_NS;
+	} else if (now_ns < p->lift_ns[i]) {
+		return false;
+	}
+	if (primary_lift_after(p, i, until_ns))
+		return true;
+	p->lift_ns[i] = now_ns + SOON_NS;
+	return false;
 }
 
 uint32_t primary_take_aside(struct petal_primary *p, unsigned i,

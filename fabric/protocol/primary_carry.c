@@ -15,6 +15,8 @@
 
 /* A message that is due or done within this time frees its room by itself. */
 #define SOON_NS PETAL_MS(100)
+/* After so many deliveries, a message will probably fail again. */
+#define TRIES_MAX 4u
 /* The shortest pause after a look that found nothing. */
 #define LOOK_NS PETAL_MS(1)
 /* How many messages that will soon be done one look may skip. */
@@ -138,19 +140,40 @@ void primary_count_done(struct petal_primary *p, unsigned i)
 	carry->done[i]++;
 }
 
+/* @at: as for primary_holds_at() */
+static uint32_t count_tries(const struct petal_primary *p, unsigned at,
+			    const struct petal_queue_found *found)
+{
+	struct petal_queue_history history = { 0 };
+	uint64_t due_ns;
+
+	if (primary_holds_are_history(p, at))
+		return 0;
+	if (at % 2 == 1)
+		return p->aside[at / 2]
+			.messages[found->lease.ordinal]
+			.history.deliveries;
+	petal_queue_tries(&p->log->queues[at / 2], found->lease.ordinal,
+			  &history, &due_ns);
+	return history.deliveries;
+}
+
 /*
  * Whether a message will soon be done, and so will free its room by itself.
  * There are three such cases: takers reach it soon at the queue's present
  * speed, it is due soon, or it was taken just now. A lease that ends later than
  * usual was extended, so its message is not new.
  */
-static bool is_soon(const struct petal_primary *p, unsigned i,
+static bool is_soon(const struct petal_primary *p, unsigned at,
 		    const struct petal_queue_found *found, uint64_t now_ns,
 		    uint64_t *passed)
 {
+	unsigned i = primary_holds_queue(p, at);
 	uint64_t lease_ns = p->log->queues[i].lease_ns;
 	enum petal_queue_state state = petal_queue_state(&found->lease);
 
+	if (count_tries(p, at, found) >= TRIES_MAX)
+		return false;
 	if (state == PETAL_QUEUE_READY)
 		return (*passed)++ < p->carry.flow[i] + p->carry.done[i];
 	if (state != PETAL_QUEUE_LEASED && state != PETAL_QUEUE_FREE)
@@ -330,7 +353,7 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 
 		if (err == -ENOENT ||
 		    (err == 0 && !jammed &&
-		     is_soon(p, queue, &found, now_ns, &ready[queue]))) {
+		     is_soon(p, (unsigned)i, &found, now_ns, &ready[queue]))) {
 			passed++;
 			continue;
 		}
@@ -621,8 +644,7 @@ static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 		    petal_queue_state(&found.lease) == PETAL_QUEUE_READY ||
 		    (at % 2 == 1 && !primary_holds_are_history(p, at) &&
 		     found.due_ns <= now_ns) ||
-		    (!is_stuck && is_soon(p, primary_holds_queue(p, at), &found,
-					  now_ns, &passed)))
+		    (!is_stuck && is_soon(p, at, &found, now_ns, &passed)))
 			break;
 		cost += hold->bytes;
 	}

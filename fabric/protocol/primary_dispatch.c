@@ -331,6 +331,9 @@ bool primary_give(struct petal_primary *p, unsigned i,
 	if (message->had_slot || petal_aside_has(aside, terms.key) ||
 	    primary_needs_no_slot(p, i, &terms, now_ns) ||
 	    !put_ready(p, i, &turn) || !put_slot(p, i, &turn, &e)) {
+		if (terms.due_ns == 0 && e.history != NULL &&
+		    e.history->holder == 0)
+			terms.due_ns = PETAL_ASIDE_AGAIN_NS;
 		err = primary_put_aside(p, i, e.item, &terms, e.history);
 		if (err == 0)
 			aside->messages[aside->newest].had_slot =

@@ -478,6 +478,8 @@ int primary_put_aside(struct petal_primary *p, unsigned n,
  * false if there is none.
  */
 bool primary_lift(struct petal_primary *p, unsigned n, uint64_t now_ns);
+/* The same at once, for all that are due after @until_ns. */
+bool primary_lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns);
 /*
  * Removes the first ready message, which has a slot. Returns the message that
  * follows it, + 1, or 0.

@@ -207,6 +207,23 @@ void petal_room_stalls(struct petal_log *log, uint32_t queues,
 	}
 }
 
+/*
+ * A long record for several groups, or for a history, would not fit after any spill. So it may pass
+ * when little is left beside the messages in slots, which cannot spill.
+ */
+static bool has_spilled(const struct petal_log *log,
+			const struct petal_room_need *need, uint64_t backlog)
+{
+	uint64_t whole = log->geometry.data_bytes;
+	uint64_t in_slots = petal_load(&petal_room_marks(log)->reserved_bytes,
+				       PETAL_RELAXED);
+
+	return backlog <= whole / 8 ||
+	       (backlog <= MIN(whole / 8 + in_slots, whole / 8 * 3) &&
+		added_bytes(log, need) > need->put_bytes &&
+		!petal_room_is_disk_full(log));
+}
+
 /* Returns the fill that the backlog allows for a record: all, none, or room for this one alone. */
 static uint64_t backlog_limit(struct petal_log *log,
 			      const struct petal_room_need *need)
@@ -229,8 +246,7 @@ static uint64_t backlog_limit(struct petal_log *log,
 	from = input_queues(need);
 	full = petal_load(&log->marks->with_backlog, PETAL_RELAXED) &
 	       need->queues & ~from;
-	/* A long record for several groups, or for a history, would not fit after any spill. */
-	if (counted_bytes(word) <= whole / 8)
+	if (has_spilled(log, need, counted_bytes(word)))
 		full = 0;
 	own_bytes = petal_room_own_bytes(&log->geometry);
 	if (uncounted > own_bytes ||

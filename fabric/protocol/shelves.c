@@ -308,7 +308,8 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 	const struct petal_shelves *s = p->shelves;
 	const struct shelves_queue *q = &s->queues[i];
 	struct petal_shelves_counts counts = { .bytes = q->bytes,
-					       .dropped = q->dropped };
+					       .purged = q->purged,
+					       .lost = q->lost };
 
 	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
 		counts.messages += q->counts[kind];
@@ -419,6 +420,7 @@ static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		    (q->is_held_back && q->credit > 0) ||
 		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
 
+	more |= shelves_take_turns(p, i, now_ns);
 	if ((p->late >> i & 1) != 0 &&
 	    (shelves_is_busy(p, i) ||
 	     (q->bytes > 0 && !shelves_is_given(p, i)))) {

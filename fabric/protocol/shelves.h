@@ -87,7 +87,8 @@ struct petal_shelves_member {
 /* A queue's part of the packs. */
 struct petal_shelves_counts {
 	uint64_t messages, bytes, packs;
-	uint64_t dropped; /* messages of packs that were purged or given up in this epoch */
+	uint64_t purged,
+		lost; /* messages of packs that were purged, or given up, in this epoch */
 	bool is_missing; /* a pack that the queue needs now can be read nowhere */
 };
 

@@ -102,10 +102,24 @@ static bool has_credit(const struct petal_primary *p,
 	return credit >= (q->is_starved ? 1 : (int64_t)p->shelves->share / 4);
 }
 
-static bool is_before(const struct petal_note *a, const struct petal_note *b)
+static bool is_before(const struct shelves_queue *q, const struct petal_note *a,
+		      const struct petal_note *b)
 {
-	return a->kind != b->kind ? a->kind == PETAL_SHELF_LATER
-				  : a->due_ns < b->due_ns;
+	if (a->kind == b->kind)
+		return a->due_ns < b->due_ns;
+	return a->kind == (q->has_turn ? PETAL_SHELF_READY : PETAL_SHELF_LATER);
+}
+
+static void note_due(struct petal_primary *p, const struct shelves_row *row,
+		     uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[row->note.queue - 1];
+	bool is_later = row->note.kind == PETAL_SHELF_LATER;
+	uint64_t due_ns = is_later ? shelves_local_ns(p, row->note.due_ns) : 1;
+
+	if ((is_later || q->has_turn) && row->tries.failures == 0 &&
+	    due_ns <= now_ns && (q->first_ns == 0 || due_ns < q->first_ns))
+		q->first_ns = due_ns;
 }
 
 /* A read that was begun keeps its turn, or two rows could take the reader from each other. */
@@ -119,6 +133,7 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 	struct shelves_row *best = NULL, *behind;
 
 	q->is_merge_in_the_way = false;
+	q->first_ns = 0;
 	behind = shelves_choose_key(p, i, now_ns);
 	q->has_due = behind != NULL;
 	if (behind != NULL && !has_credit(p, &behind->note))
@@ -135,6 +150,7 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 		    !is_due(p, row, ready, now_ns))
 			continue;
 		q->has_due = true;
+		note_due(p, row, now_ns);
 		if (!has_credit(p, &row->note))
 			continue;
 		if (shelves_is_merging(s, row)) {
@@ -143,11 +159,16 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 		}
 		if (row->note.row == q->reader.name.row && q->is_reading)
 			return row;
-		if (best == NULL || is_before(&row->note, &best->note))
+		if (best == NULL || is_before(q, &row->note, &best->note))
 			best = row;
 	}
-	return behind == NULL || (q->scan_yields && best != NULL) ? best
-								  : behind;
+	if (behind == NULL || best == NULL)
+		return behind != NULL ? behind : best;
+	/* Many free keys could keep the reader for good. */
+	return q->scan_yields || (q->load_kind == PETAL_SHELF_BEHIND &&
+				  q->first_ns != 0)
+		       ? best
+		       : behind;
 }
 
 /* One record. */
@@ -318,9 +339,11 @@ bool shelves_publish_load(struct petal_primary *p,
 	}
 	q->load_pos = claim.end;
 	q->load_kind = load->note.kind;
+	if (load->note.kind == PETAL_SHELF_READY)
+		q->retried = 0;
 	q->load_bytes += load->bytes;
 	q->load_count += load->count;
-	q->dropped += load->lost;
+	q->lost += load->lost;
 	for (unsigned n = 0; n < load->count; n++) {
 		uint64_t name = petal_pack_message(load->names[n].lsn,
 						   load->names[n].index);

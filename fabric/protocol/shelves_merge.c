@@ -402,7 +402,7 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 	for (unsigned n = 0; n < m->count; n++) {
 		if (!m->sources[n].has_moved)
 			continue;
-		s->queues[m->note.queue - 1].dropped += m->sources[n].lost;
+		s->queues[m->note.queue - 1].lost += m->sources[n].lost;
 		shelves_set(p, &m->sources[n].note);
 		*to++ = m->sources[n].note;
 	}

@@ -257,6 +257,13 @@ static void stop_merge(struct petal_primary *p)
 	shelves_close_merge(p->shelves);
 }
 
+static bool is_purged(const struct petal_primary *p,
+		      const struct petal_note *note)
+{
+	return !petal_note_is_history(note) &&
+	       note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+}
+
 /*
  * Writes all notes. @change may alter each of them first, and is only called if the ring has room.
  * Returns whether it had.
@@ -289,9 +296,11 @@ static bool write_all(struct petal_primary *p,
 		if (change != NULL)
 			change(p, row, &note);
 		if (note.first != row->note.first) {
+			struct shelves_queue *q = &s->queues[note.queue - 1];
+
 			if (shelves_is_merging(s, row))
 				stop_merge(p);
-			s->queues[note.queue - 1].dropped +=
+			*(is_purged(p, &note) ? &q->purged : &q->lost) +=
 				note.taken_count - row->note.taken_count;
 			shelves_ask_again(p, note.queue - 1);
 			shelves_set(p, &note);
@@ -326,13 +335,6 @@ bool shelves_repeat(struct petal_primary *p)
 }
 
 /* Purges and losses. */
-
-static bool is_purged(const struct petal_primary *p,
-		      const struct petal_note *note)
-{
-	return !petal_note_is_history(note) &&
-	       note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
-}
 
 static void purge_row(const struct petal_primary *p,
 		      const struct shelves_row *row, struct petal_note *note)

@@ -86,6 +86,7 @@ struct shelves_queue {
 	int64_t side_credit; /* the same from the other shelves */
 	bool is_starved; /* it has messages, but none that a taker can get */
 	bool is_sated; /* its takers have so much that due messages may spill */
+	bool has_turn; /* its backlog, after a round of retries */
 	bool is_held_back; /* dispatch has stopped for lack of credit */
 	bool lacks_room;   /* for a load */
 	uint32_t refused; /* the cost of a message that the reserve had no room for; or 0 */
@@ -100,7 +101,7 @@ struct shelves_queue {
 	uint64_t behind_bytes[PETAL_NOTES_SHELVES_MAX]; /* of the keys' tails */
 	uint64_t parked[PETAL_SHELF_KINDS], parked_bytes;
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
-	uint64_t dropped;
+	uint64_t purged, lost;
 	uint64_t overdue, overdue_rows; /* due messages, aside and in packs */
 	uint64_t early_rows; /* messages in packs of other kinds that are not due */
 	/* The records LOAD that dispatch has yet to reach. */
@@ -109,6 +110,10 @@ struct shelves_queue {
 	uint64_t look_ns;      /* the next search for a row to load */
 	uint64_t lifted_bytes; /* in slots, after the last search for retries */
 	uint64_t released; /* the takers' count at the last such search that it has caused */
+	/* The next look at retries that keep the takers busy, and the takers' count at the last. */
+	uint64_t turn_ns, turn_released;
+	uint64_t retried; /* messages given back since the queue has got a new one */
+	uint64_t first_ns; /* since when a row waits for its load; 0: none does */
 	uint64_t crowded_ns; /* until then, retries count as crowding the ring */
 	bool has_due;        /* that search has found one */
 	uint64_t rest_ns[PETAL_SHELF_KINDS]; /* no pack is tried before */
@@ -354,6 +359,8 @@ void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place);
 /* Gives a queue the first message of a tail. */
 void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 			uint64_t now_ns);
+/* Sends retries to the end of a busy queue. Returns whether there is more to do at once. */
+bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /* Whether new messages have to wait for the ready shelf. */
 bool shelves_is_busy(const struct petal_primary *p, unsigned i);
 /* Gives a queue the tails of shelves without packs. Returns whether it got any message. */

@@ -3,12 +3,18 @@
  * A message in a slot cannot leave the ring. So a queue has a credit, and gets only as many
  * messages as its takers need. The others wait in the log, like those of any late queue
  * (primary_dispatch.c). They enter the tail only when the queue begins to spill.
+ *
+ * Messages whose delay has ended come before the backlog, in the order in which they were due. But
+ * retries could keep the takers busy for good. So a retry of a busy queue goes to the end of the
+ * slots, and the backlog gets some credit after each round of retries.
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
+
+#define TURN_NS PETAL_MS(50)
 
 struct shelf *shelves_tail(const struct petal_primary *p,
 			   const struct petal_note *of, struct shelf *tail)
@@ -140,6 +146,7 @@ int primary_park(struct petal_primary *p, unsigned i,
 		return primary_park_keyed(p, i, item, terms, history);
 	if (!is_busy && q->credit > 0) {
 		q->credit -= primary_cost(item);
+		q->retried = 0;
 		return primary_park_keyed(p, i, item, terms, history);
 	}
 	if (!is_busy && may_wait) {
@@ -195,6 +202,25 @@ static int64_t credit_for(struct petal_primary *p, unsigned i, int64_t room)
 	return primary_waits_for_members(p) ? room / 3 : MAX(room / 3, 1);
 }
 
+static bool has_had_a_round(const struct petal_primary *p, unsigned i)
+{
+	uint64_t retried = p->shelves->queues[i].retried;
+
+	return retried > 0 && retried >= petal_queue_undone(&p->log->queues[i]);
+}
+
+/* Whether a load is due before the delayed messages aside, which would use up its credit. */
+static bool is_disk_first(const struct petal_primary *p, unsigned i)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+
+	return q->bytes > 0 && q->first_ns != 0 && !q->lacks_room &&
+	       aside->later.count > 0 &&
+	       q->first_ns <
+		       aside->messages[aside->later.places[0]].terms.due_ns;
+}
+
 /* @room: the queue's part of the consumers' room */
 static void grant(struct petal_primary *p, unsigned i, int64_t room)
 {
@@ -214,11 +240,17 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
 	q->side_credit = 2 * share - (int64_t)ready;
 	q->is_sated = q->side_credit <= 0;
+	q->has_turn = has_had_a_round(p, i);
+	if (q->has_turn)
+		q->credit = MAX(q->credit,
+				MIN(q->side_credit + share / 2, share / 2));
 	room = credit_for(p, i, room - 2 * (int64_t)ready);
 	q->credit = MIN(q->credit, room);
 	q->side_credit = MIN(q->side_credit, room);
 	aside->is_rationed = p->shelves->is_active;
 	aside->ration = q->side_credit;
+	if (is_disk_first(p, i))
+		aside->ration -= share / 2;
 }
 
 void primary_begin_dispatch(struct petal_primary *p)
@@ -248,6 +280,26 @@ void primary_grant(struct petal_primary *p)
 		grant(p, i, room);
 }
 
+bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t released, oldest, end;
+
+	if (now_ns < q->turn_ns || p->holds[i].bytes == 0)
+		return false;
+	q->turn_ns = now_ns + TURN_NS;
+	released = petal_queue_released(table) - q->turn_released;
+	if (released == 0)
+		return false;
+	q->turn_released += released;
+	q->retried += released;
+	oldest = petal_queue_oldest(table, &end);
+	if (oldest != end)
+		primary_lift_after(p, i, now_ns);
+	return true;
+}
+
 /* Tails that need no pack. */
 
 void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
@@ -275,6 +327,7 @@ bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 			petal_holds_at(&p->aside[i].holds, q->ready.first - 1)
 				->bytes;
 		shelves_give_first(p, &q->ready, now_ns);
+		q->retried = 0;
 		has_given = true;
 	}
 	return has_given;

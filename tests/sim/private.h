@@ -311,6 +311,7 @@ struct sim_epoch {
 
 struct sim_message {
 	uint64_t put_ns; /* of the first try */
+	uint64_t due_ns; /* the end of its result's delay or pause; 0: it has none */
 	uint64_t end_pos;
 	/* The latest record that puts it, and those that acknowledge it in each queue. */
 	struct sim_spot spots[SIM_QUEUES + 1];
@@ -403,6 +404,7 @@ struct sim_ring {
 	SIM_LIST(struct sim_epoch) epochs;
 	SIM_LIST(struct sim_note) notes;
 	SIM_LIST(struct sim_written) written;
+	uint64_t latest_ns; /* the longest time from such an end to the take, without a key */
 	uint64_t finished; /* acknowledgements that takers have published */
 	uint32_t epoch; /* the latest one whose first record has reached mem2 */
 	struct sim_spot acked[PETAL_LEVEL_COUNT];

@@ -439,6 +439,22 @@ static uint32_t read_body(struct sim_program *p, const struct petal_message *m)
 	return number;
 }
 
+static void note_delay(struct sim_ring *ring, uint32_t number, uint64_t for_ns)
+{
+	ring->messages.at[number].due_ns =
+		for_ns == 0 ? 0 : sim_now_ns(ring->sim) + for_ns;
+}
+
+static void note_lateness(struct sim_ring *ring, uint32_t number)
+{
+	uint64_t due_ns = ring->messages.at[number].due_ns;
+
+	if (due_ns != 0 && sim_message_key(ring, number) == 0 &&
+	    sim_now_ns(ring->sim) > due_ns + ring->latest_ns)
+		ring->latest_ns = sim_now_ns(ring->sim) - due_ns;
+	note_delay(ring, number, 0);
+}
+
 static void drop_held(struct sim_program *p, unsigned count)
 {
 	p->held_count -= count;
@@ -452,7 +468,9 @@ static bool is_stuck(const struct sim_program *p, uint32_t number)
 {
 	const struct sim_ring *ring = p->ring;
 	uint64_t key = sim_message_key(ring, number);
-	uint64_t for_ns = number % 96 == 9 ? ring->shape.stuck_ns : 0;
+	uint32_t one_in =
+		ring->shape.stuck_one_in != 0 ? ring->shape.stuck_one_in : 96;
+	uint64_t for_ns = number % one_in == 9 ? ring->shape.stuck_ns : 0;
 
 	/* These keys become free one by one, and some only after many others have come and gone. */
 	if (ring->shape.keys != 0)
@@ -473,7 +491,8 @@ static bool finish(struct sim_program *p)
 	struct petal_message first = p->held[0];
 	int err;
 
-	if (count == 2 && p->ring->shape.keys != 0 &&
+	if (count == 2 &&
+	    (p->ring->shape.keys != 0 || p->ring->shape.stuck_one_in != 0) &&
 	    is_stuck(p, p->numbers[1]))
 		count = 1;
 	for (unsigned i = 0; i < count; i++) {
@@ -489,6 +508,8 @@ static bool finish(struct sim_program *p)
 			      p->queue == SIM_WORK ? count : 0, 0, &ticket);
 	if (err == 0)
 		note_deed(p, deed);
+	for (unsigned i = 0; err == 0 && p->queue == SIM_WORK && i < count; i++)
+		note_delay(p->ring, p->numbers[i], outputs[i].after_ns);
 	p->ring->finished += err == 0;
 	drop_held(p, err == 0 ? count : 1);
 	/* There may be room only for another one of its messages. */
@@ -509,6 +530,8 @@ static bool consume(struct sim_program *p)
 			       &p->held[p->held_count]) == 0) {
 		p->numbers[p->held_count] =
 			read_body(p, &p->held[p->held_count]);
+		if (p->queue == SIM_DONE)
+			note_lateness(p->ring, p->numbers[p->held_count]);
 		p->held_count++;
 	}
 	/* A taker that has found damage rings the bell, too. */
@@ -529,9 +552,9 @@ static bool consume(struct sim_program *p)
 		if (is_stuck(p, p->numbers[0])) {
 			uint64_t retry_ns = p->ring->shape.retry_ns;
 
-			petal_ring_release(
-				&p->handle, p->held,
-				retry_ns != 0 ? retry_ns : SIM_LEASE_NS, 0);
+			retry_ns = retry_ns != 0 ? retry_ns : SIM_LEASE_NS;
+			petal_ring_release(&p->handle, p->held, retry_ns, 0);
+			note_delay(p->ring, p->numbers[0], retry_ns);
 			drop_held(p, 1);
 		} else if (!finish(p)) {
 			break;

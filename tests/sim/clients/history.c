@@ -519,7 +519,7 @@ static bool try_own_node(void)
 }
 
 /*
- * The primary fails while a worker tries a keyed message again and again. The worker has either just
+ * The primary fails while a worker tries a keyed message again and again. The worker has just
  * released it, or shares the primary's memory and is anywhere in a call.
  */
 static bool try_retry(void)

@@ -417,7 +417,7 @@ static void lost_pack__waits_for_the_operator(void)
 	assert_int_equal(config()->loss.epoch, config()->epoch);
 	assert_in_range(config()->loss.lsn, 1, DEEP);
 	assert_true(sim_programs_drain(&sim->rings[RING]));
-	assert_in_range(petal_shelves_count(primary(), 0).dropped, 1, DEEP / 8);
+	assert_in_range(petal_shelves_count(primary(), 0).lost, 1, DEEP / 8);
 	assert_no_packs();
 }
 
@@ -463,7 +463,7 @@ static void lost_pack__does_not_close_a_moved_ring_for_good(void)
 	assert_false(sim_programs_drain(&sim->rings[RING]));
 	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
 	assert_true(sim_programs_drain(&sim->rings[RING]));
-	assert_in_range(petal_shelves_count(primary(), 0).dropped, 1, DEEP / 8);
+	assert_in_range(petal_shelves_count(primary(), 0).lost, 1, DEEP / 8);
 	assert_whole(sim, RING);
 }
 
@@ -644,7 +644,7 @@ static void lost_pack_of_keys__costs_only_its_messages(void)
 	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
 	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
 	assert_true(sim_programs_drain(&sim->rings[RING]));
-	assert_in_range(petal_shelves_count(primary(), 1).dropped, 1, DEEP / 8);
+	assert_in_range(petal_shelves_count(primary(), 1).lost, 1, DEEP / 8);
 	assert_no_packs();
 }
 
@@ -653,14 +653,43 @@ static void short_retries__let_the_others_pass(void)
 {
 	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2,
 					  .message_bytes = 9000,
+					  .result_percent = 100,
+					  .stuck_one_in = 96,
 					  .retry_ns = PETAL_S(1),
-					  .stuck_ns = PETAL_S(120) });
+					  .stuck_ns = PETAL_S(60) });
 	sim->rings[RING].takes = true;
 	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
 	while (waiting(SIM_WORK) > 0 || sim_unanswered(sim, RING) > 0 ||
 	       waiting(SIM_DONE) > 2 * DEEP / 96 + 1)
-		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(119),
+		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(15),
 			   "the retries stop the queue");
+}
+
+/* The retries alone are more than the consumer can do, and all other messages wait on disk. */
+static void busy_retries__take_turns_with_the_others(void)
+{
+	const uint64_t *counts;
+	uint64_t backlog;
+
+	begin_with(3, (struct sim_shape){ .data_bytes = 2 * RING_BYTES,
+					  .slots = seed % 2 == 0 ? 64 : 1024,
+					  .message_bytes = 200 << seed % 3,
+					  .result_percent = 100,
+					  .delay_ns = PETAL_S(32),
+					  .consumer_ns = PETAL_MS(1),
+					  .stuck_one_in = 16,
+					  .retry_ns = PETAL_MS(20),
+					  .stuck_ns = PETAL_S(60) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(6));
+	assert_int_equal(sim_unanswered(sim, RING), 0);
+	counts = primary()->shelves->queues[SIM_DONE - 1].counts;
+	backlog = counts[PETAL_SHELF_READY];
+	sim_run(sim, PETAL_S(6));
+	assert_in_range(counts[PETAL_SHELF_READY] + 100, 0, backlog);
+	/* All retries together are half a second's work. */
+	assert_in_range(sim->rings[RING].latest_ns, 0, PETAL_S(1));
 }
 
 /* The table has 64 slots, and the consumer of "done" gives nearly all keys back. */
@@ -688,7 +717,7 @@ static void long_messages__grow_the_ring_until_they_spill(void)
 					  .is_fixed = seed % 2 == 0,
 					  .is_followed = true,
 					  .has_long_ones = true,
-					  .message_bytes = 14000 });
+					  .message_bytes = 15000 });
 	sim_put(sim, RING, 100, PETAL_LEVEL_MEM2);
 	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
 	assert_in_range(config()->data_bytes, RING_BYTES, 2 * RING_BYTES);
@@ -708,6 +737,19 @@ static void longest_messages__spill(void)
 	sim_put(sim, RING, 40, PETAL_LEVEL_MEM2);
 	sim_kill(sim, first, SIM_POWER);
 	assert_drains(40);
+}
+
+/* The next messages of all groups keep their slots, and a long call counts once for each. */
+static void long_messages__spill_in_a_ring_of_a_stated_size(void)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2,
+					  .is_followed = true,
+					  .keep_ms = seed % 2 * 3600000,
+					  .has_long_ones = true,
+					  .message_bytes = 13000 });
+	sim_put(sim, RING, 60, PETAL_LEVEL_MEM2);
+	assert_int_equal(config()->data_bytes, RING_BYTES / 2);
+	assert_int_equal(sim_take(sim, RING), 60);
 }
 
 /* The member counts as gone only after 5 s, and no memory comes free until then. */
@@ -770,6 +812,8 @@ static void purge__drops_whole_packs(void)
 {
 	begin_deep(3);
 	assert_ok(sim_order(sim, first, PURGE));
+	assert_true(petal_shelves_count(primary(), 0).purged > 0);
+	assert_int_equal(petal_shelves_count(primary(), 0).lost, 0);
 	sim_kill(sim, first, SIM_POWER);
 	assert_int_equal(waiting(SIM_WORK), 0);
 	assert_no_packs();
@@ -889,9 +933,11 @@ int main(int argc, char **argv)
 		SCENE(stuck_keys__drain_without_disk_space),
 		SCENE(lost_pack_of_keys__costs_only_its_messages),
 		SCENE(short_retries__let_the_others_pass),
+		SCENE(busy_retries__take_turns_with_the_others),
 		SCENE(retries__do_not_keep_their_slots),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(longest_messages__spill),
+		SCENE(long_messages__spill_in_a_ring_of_a_stated_size),
 		SCENE(stopped_member__leaves_room_for_acknowledgements),
 		cmocka_unit_test(stopped_member__leaves_room_in_rare_orders),
 		SCENE(stopped_member__leaves_room_in_any_ring),
