@@ -5,9 +5,9 @@
  * A value holds its record like a waiting message, but has no slot and no hold. The primary counts
  * the live values of each part of the ring, and keeps the log from the oldest part that has any.
  * When the finished records behind that part exceed a slack, the primary reads the part, and copies
- * each value that the index still points to. The slack is twice the size of all values, so the
- * primary copies at most one byte for two that programs write. A failover has to read the slack,
- * too, so beyond 32 MiB it is only half their size. The budget leaves room for that.
+ * each value that the index still points to. The slack is four times the size of all values, if
+ * the ring has room, so the primary copies one byte for four that programs write. A failover has to
+ * read the slack, too, so beyond 32 MiB it is only half their size. The budget has room for that.
  *
  * A program may replace or delete a value while its copy waits to be accepted. The primary then
  * marks the copy as dropped, so the next epoch can replay the log without any comparison. The
@@ -44,6 +44,7 @@
 #define PARTS (2 * PETAL_PRIMARY_PARTS)
 #define ROUND_BYTES (256u << 10)
 #define ROUND_SCAN_BYTES (2u << 20)
+#define SLACK_TIMES 4u
 #define SLACK_BYTES (32u << 20)
 #define CROWDED_SLACK_BYTES (16u << 10)
 #define SWEEP_SLOTS 16384u
@@ -728,7 +729,8 @@ static uint64_t slack_bytes(const struct petal_primary *p, uint64_t backlog)
 	uint64_t room =
 		share(p, SPAN_SHARE) - MIN(backlog, share(p, SPAN_SHARE));
 	uint64_t slack =
-		MIN(MIN(2 * bytes, MAX(bytes / 2, SLACK_BYTES)) + share(p, 2),
+		MIN(MIN(SLACK_TIMES * bytes, MAX(bytes / 2, SLACK_BYTES)) +
+			    share(p, 2),
 		    MAX(room, share(p, 2)));
 
 	if (p->quota.stage >= PETAL_QUOTA_CROWDED)
