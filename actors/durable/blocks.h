@@ -3,6 +3,7 @@
 #define PETAL_ACTORS_DURABLE_BLOCKS_H
 
 #include <stdalign.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 
@@ -36,6 +37,7 @@ struct blocks {
 		struct block *first;
 		unsigned count;
 	} lists[BLOCKS_SIZES];
+	bool keeps_none; /* for a process that has many of these */
 };
 
 /* As malloc(). */
@@ -47,7 +49,7 @@ static inline void *blocks_get(struct blocks *blocks, size_t bytes)
 
 	while (i < BLOCKS_SIZES && bytes > BLOCKS_LEAST_BYTES << i)
 		i++;
-	if (i < BLOCKS_SIZES && BLOCKS_KEPT != 0) {
+	if (i < BLOCKS_SIZES && BLOCKS_KEPT != 0 && !blocks->keeps_none) {
 		list = &blocks->lists[i];
 		block = list->first;
 		bytes = BLOCKS_LEAST_BYTES << i;

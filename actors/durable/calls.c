@@ -44,10 +44,10 @@ struct request {
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
-	char to[PETAL_TURN_NAME_MAX + 1];
+	const char *to; /* in @bytes */
 	char kind[STORE_QUEUE_BYTES];
 	unsigned kind_count; /* of a list: in @bytes, and not scanned yet */
-	uint8_t bytes[];     /* the message, or names of kinds */
+	uint8_t bytes[];     /* the message, or names of kinds and then @to */
 };
 
 struct sweep {
@@ -493,7 +493,7 @@ static void on_check(struct store_call *call, int result, const char *why)
 }
 
 static void begin_message(struct request *request,
-			  struct durable_message *message)
+			  struct durable_message *message, size_t length)
 {
 	const struct petal_durable_call *call = request->call;
 	struct petal_durable *durable = request->durable;
@@ -509,10 +509,11 @@ static void begin_message(struct request *request,
 	}
 	request->token = message->token;
 	durable_message_write(message, request->bytes);
+	request->to = (const char *)request->bytes + DURABLE_MESSAGE_HEAD_BYTES;
 	request->output = (struct store_output){
 		.queue = request->kind,
 		.effect = STORE_SEND,
-		.length = (uint32_t)durable_message_bytes(message),
+		.length = (uint32_t)length,
 		.bytes = request->bytes,
 		.key = durable_key_of(durable, call->to),
 	};
@@ -523,6 +524,10 @@ static void begin_message(struct request *request,
 		.output_count = 1,
 		.done = on_put,
 	};
+	if (!message->has_id && TAILQ_EMPTY(&caller->line)) {
+		put_message(request);
+		return;
+	}
 	request->get = (struct store_call){
 		.verb = STORE_GET,
 		.queue = STORE_ANSWERS,
@@ -532,10 +537,6 @@ static void begin_message(struct request *request,
 		.each = on_answer,
 		.done = on_check,
 	};
-	if (!message->has_id && TAILQ_EMPTY(&caller->line)) {
-		put_message(request);
-		return;
-	}
 	TAILQ_INSERT_TAIL(&caller->line, request, link);
 	caller->line_ns = sooner(caller->line_ns, call->deadline_ns);
 	request->is_in_line = true;
@@ -782,6 +783,7 @@ int petal_durable_start(struct petal_durable *durable,
 	int err = check_call(durable, call, kind);
 	struct durable_message message;
 	struct request *request;
+	size_t length;
 
 	if (err < 0)
 		return err;
@@ -794,21 +796,22 @@ int petal_durable_start(struct petal_durable *durable,
 		.bytes = call->bytes,
 		.length = call->length,
 	};
-	request = blocks_get(&durable->blocks,
-			     sizeof(*request) +
-				     (call->verb <= PETAL_DURABLE_ASK
-					      ? durable_message_bytes(&message)
-					      : (size_t)STORE_QUEUES_MAX *
-							STORE_QUEUE_BYTES));
+	length = call->verb <= PETAL_DURABLE_ASK
+			 ? durable_message_bytes(&message)
+			 : (size_t)STORE_QUEUES_MAX * STORE_QUEUE_BYTES +
+				   strlen(call->to) + 1;
+	request = blocks_get(&durable->blocks, sizeof(*request) + length);
 	if (request == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*request = (struct request){ .durable = durable, .call = call };
-	strcpy(request->to, call->to);
-	strcpy(request->kind, kind);
+	memcpy(request->kind, kind, sizeof(kind));
 	call->private_word = request;
-	if (call->verb <= PETAL_DURABLE_ASK)
-		begin_message(request, &message);
-	else if (call->verb <= PETAL_DURABLE_LIST)
+	if (call->verb <= PETAL_DURABLE_ASK) {
+		begin_message(request, &message, length);
+		return 0;
+	}
+	request->to = strcpy(kind_at(request, STORE_QUEUES_MAX), call->to);
+	if (call->verb <= PETAL_DURABLE_LIST)
 		begin_look(request);
 	else
 		begin_kind(request);

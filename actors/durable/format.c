@@ -19,6 +19,9 @@ struct message_head {
 	uint64_t token;
 };
 
+static_assert(sizeof(struct message_head) == DURABLE_MESSAGE_HEAD_BYTES,
+	      "layout");
+
 struct entry_head {
 	uint32_t version, state_length, timers_length;
 };
@@ -176,11 +179,13 @@ uint8_t *durable_value_write(uint8_t *to)
 		   DURABLE_VALUE_HEAD_BYTES);
 }
 
-int durable_value_read(const void *bytes, size_t length,
+int durable_value_find(const void *bytes, size_t length, const char *name,
+		       struct durable_entry *ret_entry,
 		       struct durable_reader *ret_entries)
 {
 	struct durable_reader all = { 0 }, rest;
-	struct durable_entry entry;
+	struct durable_entry entry, own = { 0 };
+	bool has_others = false;
 	struct durable_timer timer;
 
 	if (bytes != NULL) {
@@ -194,13 +199,27 @@ int durable_value_read(const void *bytes, size_t length,
 	for (rest = all; rest.left > 0;) {
 		if (!durable_entry_next(&rest, &entry))
 			return -EBADMSG;
+		if (name != NULL && own.name == NULL &&
+		    strcmp(entry.name, name) == 0)
+			own = entry;
+		else
+			has_others = true;
 		while (entry.timers.left > 0) {
 			if (!durable_timer_next(&entry.timers, &timer))
 				return -EBADMSG;
 		}
 	}
-	*ret_entries = all;
+	*ret_entry = own;
+	*ret_entries = has_others ? all : (struct durable_reader){ 0 };
 	return 0;
+}
+
+int durable_value_read(const void *bytes, size_t length,
+		       struct durable_reader *ret_entries)
+{
+	struct durable_entry none;
+
+	return durable_value_find(bytes, length, NULL, &none, ret_entries);
 }
 
 /* Returns the first byte of an entry. */

@@ -46,6 +46,8 @@ struct durable_message {
 	size_t length;
 };
 
+#define DURABLE_MESSAGE_HEAD_BYTES 16u /* before "to" */
+
 size_t durable_message_bytes(const struct durable_message *message);
 void durable_message_write(const struct durable_message *message, uint8_t *to);
 int durable_message_read(const void *bytes, size_t length,
@@ -81,6 +83,13 @@ struct durable_entry {
 uint8_t *durable_value_write(uint8_t *to);
 /* Checks a whole value. NULL is a value without entries. */
 int durable_value_read(const void *bytes, size_t length,
+		       struct durable_reader *ret_entries);
+/*
+ * As durable_value_read(), and finds the entry of @name; if there is none, its name is NULL.
+ * @ret_entries is empty unless another actor has an entry.
+ */
+int durable_value_find(const void *bytes, size_t length, const char *name,
+		       struct durable_entry *ret_entry,
 		       struct durable_reader *ret_entries);
 size_t durable_entry_bytes(const struct durable_entry *entry, bool is_last);
 uint8_t *durable_entry_write(const struct durable_entry *entry, bool is_last,

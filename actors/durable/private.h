@@ -50,6 +50,7 @@ struct kind {
 	uint32_t held;     /* turns */
 	uint64_t cost_ns;  /* moving average of the handler's time */
 	uint64_t pause_ns; /* no take begins before this time */
+	uint64_t taken_ns; /* when the take's messages came; 0: not yet */
 	uint64_t busy_ns;  /* that of the worker at the start of the take */
 };
 
@@ -87,10 +88,12 @@ struct turn {
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
 	uint8_t *memory;
+	int fault;                  /* of durable_message_read() */
 	bool has_entry;             /* the value is sound, and has the actor */
 	struct durable_entry entry; /* in @value */
-	struct durable_reader entries; /* all of @value */
-	const char *fired;             /* the timer that has caused this turn */
+	struct durable_reader
+		others; /* all entries of @value, if any is of another actor */
+	const char *fired; /* the timer that has caused this turn */
 
 	struct buffer state, timers;
 	struct output *outputs, **end, *answer;

@@ -365,7 +365,7 @@ static bool next_other(const struct turn *turn, struct durable_reader *entries,
 /* Replaces the actor's entry in the value by @own, or removes it. An equal value is not written. */
 static bool add_value(struct turn *turn, const struct durable_entry *own)
 {
-	struct durable_reader others = turn->entries;
+	struct durable_reader others = turn->others;
 	size_t length = DURABLE_VALUE_HEAD_BYTES;
 	struct durable_entry entry;
 	struct output *output;
@@ -385,7 +385,7 @@ static bool add_value(struct turn *turn, const struct durable_entry *own)
 	if (output == NULL)
 		return false;
 	at = durable_value_write(output->bytes);
-	others = turn->entries;
+	others = turn->others;
 	while (next_other(turn, &others, &entry))
 		at = durable_entry_write(&entry, false, at);
 	if (own != NULL)
@@ -516,13 +516,21 @@ static uint32_t type_of(const char *method)
 	return *method == 0 && type <= UINT32_MAX ? (uint32_t)type : 0;
 }
 
+/* Returns what follows "KIND/", or NULL. */
+static const char *name_in(const char *actor, const char *kind)
+{
+	for (; *kind != 0 && *actor == *kind; kind++)
+		actor++;
+	return *kind == 0 && *actor == '/' ? actor + 1 : NULL;
+}
+
 static void show_message(struct turn *turn)
 {
 	const struct durable_message *message = &turn->message;
 	struct petal_turn *public = &turn->public;
 
 	public->actor = message->to;
-	public->name = message->to + strlen(turn->kind->name) + 1;
+	public->name = name_in(message->to, turn->kind->name);
 	public->method = message->method;
 	public->bytes = message->bytes;
 	public->length = (uint32_t)message->length;
@@ -550,6 +558,20 @@ bool turn_adopt(struct turn *turn, const struct durable_message *message)
 	return true;
 }
 
+/* Returns a message that was read at @from, as if it had been read in its copy at @to. */
+static struct durable_message moved(struct durable_message message,
+				    const void *from, const void *to)
+{
+	const char *old = from, *copy = to;
+
+	message.to = copy + (message.to - old);
+	message.method = copy + (message.method - old);
+	message.from = copy + (message.from - old);
+	message.then = copy + (message.then - old);
+	message.bytes = copy + ((const char *)message.bytes - old);
+	return message;
+}
+
 struct turn *turn_make(struct kind *kind, const struct store_item *item)
 {
 	const struct petal_message *taken = &item->message;
@@ -571,7 +593,8 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 	};
 	if (item->value_length > 0)
 		memcpy(turn->value, item->value, item->value_length);
-	durable_message_read(taken->bytes, taken->length, &message);
+	turn->fault =
+		durable_message_read(taken->bytes, taken->length, &message);
 	at = make_room(turn, taken->length, taken->length - message.length);
 	if (at == NULL) {
 		blocks_put(turn);
@@ -579,6 +602,8 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 	}
 	if (taken->length > 0)
 		memcpy(at, taken->bytes, taken->length);
+	if (turn->fault == 0)
+		turn->message = moved(message, taken->bytes, at);
 	return turn;
 }
 
@@ -592,52 +617,56 @@ void turn_free(struct turn *turn)
 	blocks_put(turn);
 }
 
-/* Any program can put anything into the queue. */
-static int read_message(struct turn *turn)
+static int read_value(struct turn *turn, const char *name)
 {
-	char kind[STORE_QUEUE_BYTES];
-	struct durable_message message;
-	int err = durable_message_read(turn->taken.bytes, turn->taken.length,
-				       &message);
+	int err = durable_value_find(
+		turn->value_length > 0 ? turn->value : NULL, turn->value_length,
+		name, &turn->entry, &turn->others);
 
-	if (err < 0)
-		return err;
-	if ((message.role == DURABLE_CALL &&
-	     durable_actor_fault(message.from, kind) != NULL) ||
-	    durable_actor_fault(message.to, kind) != NULL ||
-	    durable_key_of(turn->kind->durable, message.to) != turn->taken.key)
-		return -EBADMSG;
-	if (strcmp(kind, turn->kind->name) != 0)
-		return -EXDEV;
-	turn->message = message;
-	show_message(turn);
-	return 0;
+	turn->has_entry = turn->entry.name != NULL;
+	return err;
 }
 
-static int read_value(struct turn *turn)
+/* Any program can put anything into the queue. The name of a stored actor was checked before. */
+static int check_message(const struct turn *turn)
 {
-	int err =
-		durable_value_read(turn->value_length > 0 ? turn->value : NULL,
-				   turn->value_length, &turn->entries);
-	struct durable_reader entries = turn->entries;
-	struct durable_entry entry;
+	const struct durable_message *message = &turn->message;
+	char kind[STORE_QUEUE_BYTES];
 
-	while (!turn->has_entry && durable_entry_next(&entries, &entry)) {
-		turn->has_entry = strcmp(entry.name, turn->public.name) == 0;
-		if (turn->has_entry)
-			turn->entry = entry;
+	if (message->role == DURABLE_CALL &&
+	    durable_actor_fault(message->from, kind) != NULL)
+		return -EBADMSG;
+	if (turn->has_entry)
+		return 0;
+	if (durable_actor_fault(message->to, kind) != NULL ||
+	    durable_key_of(turn->kind->durable, message->to) != turn->taken.key)
+		return -EBADMSG;
+	return strcmp(kind, turn->kind->name) == 0 ? 0 : -EXDEV;
+}
+
+/* A faulty message is left without fields. */
+static int read_turn(struct turn *turn)
+{
+	const char *name = turn->fault == 0
+				   ? name_in(turn->message.to, turn->kind->name)
+				   : NULL;
+	int of_value = name != NULL ? read_value(turn, name) : 0;
+	int err = turn->fault < 0 ? turn->fault : check_message(turn);
+
+	if (err < 0) {
+		turn->message = (struct durable_message){ 0 };
+		return err;
 	}
-	return err;
+	show_message(turn);
+	return of_value;
 }
 
 enum turn_need turn_open(struct turn *turn)
 {
 	struct petal_durable *durable = turn->kind->durable;
 	uint32_t version = turn->kind->settings.version;
-	int err = read_message(turn);
+	int err = read_turn(turn);
 
-	if (err == 0)
-		err = read_value(turn);
 	if (err == -EPROTO) {
 		durable_fail(
 			durable, 0,

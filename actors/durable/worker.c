@@ -32,7 +32,7 @@
 #define IN_FLIGHT 128u
 #define LEASE_MIN_NS PETAL_MS(10)
 #define LEASE_MAX_NS PETAL_S(14 * 86400)
-#define MARGIN_NS PETAL_MS(100)
+#define MARGIN_NS STORE_MARGIN_NS
 #define CROWDED_NS PETAL_S(1)
 #define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
 #define ROOM_TRIES 6u /* of an ask whose state finds no room; about 1.3 s */
@@ -523,8 +523,9 @@ static void on_message(struct store_call *call, const struct store_item *item)
 
 	if (turn == NULL)
 		return;
-	turn->until_ns =
-		petal_clock_now_ns() + kind->settings.lease_ns + MARGIN_NS;
+	if (kind->taken_ns == 0)
+		kind->taken_ns = petal_clock_now_ns();
+	turn->until_ns = kind->taken_ns + kind->settings.lease_ns + MARGIN_NS;
 	TAILQ_INSERT_TAIL(&kind->durable->worker.held, turn, held);
 	kind->held++;
 	if (kind->durable->worker.busy_ns - kind->busy_ns > MARGIN_NS / 2)
@@ -607,6 +608,7 @@ static void take(struct kind *kind)
 		.done = on_take,
 	};
 	kind->is_taking = true;
+	kind->taken_ns = 0;
 	kind->busy_ns = kind->durable->worker.busy_ns;
 	durable_start(kind->durable, &kind->take);
 }

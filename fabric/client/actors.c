@@ -35,6 +35,10 @@
 #define PAUSE_NS PETAL_MS(40)
 #define REQUEST_NS PETAL_S(10)
 #define REFUSALS_MAX 5u
+#define LEASE_MS "2200"
+
+static_assert(PETAL_MS(2200) == STORE_LEASE_NS + 2 * STORE_MARGIN_NS,
+	      "the takes of a usual worker have the lease of their queue");
 
 static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 		      STORE_RECEIPTS_MAX == PETAL_CLIENT_RECEIPTS_MAX &&
@@ -536,7 +540,8 @@ static char *make_request(const struct cluster *cluster)
 	json_t *create, *add;
 
 	snprintf(first, sizeof(first), "%s%s", name,
-		 cluster->wanted.has_state ? ":state=yes:lease_ms=2000" : "");
+		 cluster->wanted.has_state ? ":state=yes:lease_ms=" LEASE_MS
+					   : "");
 	spec.data_bytes = cluster->data_bytes;
 	spec.level = client_settings(cluster->client)->level;
 	spec.known_ids = 0;

@@ -28,6 +28,7 @@
 
 /* A take ends early when it has so many bytes. */
 #define TAKE_BYTES (4u << 20)
+#define AHEAD 2u /* messages */
 /* The flags of a take that its receipts keep. The other bits belong to the MAC. */
 #define KEPT_FLAGS (PETAL_CLIENT_DETACHED | CLIENT_OWN)
 /* A lease has the number of its epoch modulo this. */
@@ -321,7 +322,7 @@ static void end_with(struct opening *opening, struct petal_client_call *call,
 	call->messages = count > 0 ? messages : NULL;
 	opening_end(opening, call, call->result, NULL);
 	while (count > 0)
-		free(copies[--count]);
+		blocks_put(copies[--count]);
 }
 
 void opening_deliver(struct opening *opening, struct petal_client_call *call)
@@ -349,7 +350,7 @@ static void give_back(struct opening *opening, struct copy *const *copies,
 		    read_receipt(opening, &copies[i]->message.receipt,
 				 &message))
 			petal_ring_release(&opening->ring, &message, 0, 0);
-		free(copies[i]);
+		blocks_put(copies[i]);
 	}
 }
 
@@ -808,7 +809,10 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 		.ends = message->ends,
 	};
 	write_receipt(opening, message, call->flags, &copy->message.receipt);
-	err = petal_ring_message_name(ring, message, copy->name);
+	copy->name[0] = '\0';
+	err = call->until == CLIENT_NO_NOTE
+		      ? 0
+		      : petal_ring_message_name(ring, message, copy->name);
 	if (err == 0 && call->for_ns != 0)
 		err = petal_ring_extend(ring, message, call->for_ns);
 	/* This process may have been suspended since its first check. */
@@ -866,6 +870,20 @@ static int lease_message(struct opening *opening,
 	}
 }
 
+/* The next takes most likely get the next slots, and the index is too large for the cache. */
+static void prefetch_state(const struct opening *opening,
+			   const struct petal_message *message)
+{
+	const struct petal_log *log = &opening->ring.log;
+	const struct petal_queue *queue = &log->queues[message->queue - 1];
+	const struct petal_states states = petal_states_of(log);
+
+	if (message->ordinal + AHEAD < petal_queue_end(queue))
+		petal_states_prefetch(
+			&states, message->queue,
+			petal_queue_key(queue, message->ordinal + AHEAD));
+}
+
 /* Makes the copy of a message, with its key's state. Returns as fill(). */
 static int make_copy(struct opening *opening,
 		     const struct petal_client_call *call,
@@ -879,18 +897,20 @@ static int make_copy(struct opening *opening,
 	int err = -ENOENT;
 	bool has_state;
 
-	if (petal_states_has(&opening->ring.log, call->queue))
+	if (petal_states_has(&opening->ring.log, call->queue)) {
+		prefetch_state(opening, message);
 		err = opening_read_state(opening, call->queue, message->key,
 					 offset, &memory, &length,
 					 &batch->visible_pos);
+	}
 	if (err == -EAGAIN)
 		return -PETAL_EUNKNOWN;
 	has_state = err == 0;
 	if (err == -ENOENT)
-		memory = malloc(offset);
+		memory = blocks_get(&opening->blocks, offset);
 	err = memory == NULL ? -ENOMEM : fill(opening, call, message, memory);
 	if (err != 0) {
-		free(memory);
+		blocks_put(memory);
 		return err;
 	}
 	*ret_copy = memory;

@@ -870,6 +870,7 @@ static void opening_close(struct client_backend *backend,
 	opening_drop_copy(opening);
 	close_ring(opening);
 	client_link_close(client, &opening->link);
+	blocks_fini(&opening->blocks);
 	free(opening);
 }
 
@@ -957,6 +958,8 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 			.context = context,
 			.poll.fire = on_poll,
 			.pause_ns = PAUSE_MIN_NS,
+			.blocks.keeps_none = client_settings(client)->front !=
+					     NULL,
 		};
 		for_each_list(opening, NULL, init_list);
 		err = enter(opening, link, answer);

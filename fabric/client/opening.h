@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_CLIENT_OPENING_H
 #define PETAL_FABRIC_CLIENT_OPENING_H
 
+#include "actors/durable/blocks.h"
 #include "fabric/client/link.h"
 #include "fabric/client/names.h"
 #include "fabric/protocol/size.h"
@@ -85,6 +86,7 @@ struct opening {
 		*waiters; /* gets that wait for a value; NULL: none did */
 	uint32_t tags[PETAL_LOG_QUEUES_MAX]; /* see tags.h */
 	uint64_t fired_pos; /* the end of the last record that has fired timers */
+	struct blocks blocks; /* for the copies of messages and states */
 };
 
 /* The words of a call that waits for a level. */
@@ -220,7 +222,7 @@ void opening_close_history(struct opening *opening);
 /* states.c */
 
 /*
- * Copies a key's state behind the first @offset bytes of new memory, which the caller frees.
+ * Copies a key's state behind the first @offset bytes of one of the opening's blocks.
  * Returns 0, -ENOENT, -ENOMEM, or -EAGAIN if the caller has to try again later.
  * @visible_pos: raised to the position that has to be visible before the result is certain
  */

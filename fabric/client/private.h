@@ -194,7 +194,8 @@ static inline bool client_wants_certainty(const struct petal_client_call *call)
 /*
  * The "until" of a take whose consumer has all its effects in the forward that ends the lease. Such
  * a take does not wait for a note (fabric/protocol/lasting.h), which saves a round of replication.
- * A failover may then lose a young lease, and the next primary refuses that forward.
+ * A failover may then lose a young lease, and the next primary refuses that forward. Such a
+ * consumer needs no names for idempotency either, so its messages have none.
  */
 #define CLIENT_NO_NOTE 0x56u
 

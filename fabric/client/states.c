@@ -81,12 +81,12 @@ int opening_read_state(struct opening *opening, uint32_t queue, uint64_t key,
 		err = -PETAL_ECORRUPT;
 		if (state.length > log->ring.length_max)
 			break;
-		memory = malloc(offset + state.length);
+		memory = blocks_get(&opening->blocks, offset + state.length);
 		if (memory == NULL)
 			return -ENOMEM;
 		err = petal_states_copy(log, &state, memory + offset);
 		if (err < 0)
-			free(memory);
+			blocks_put(memory);
 		else
 			*ret_memory = memory;
 	}
@@ -106,8 +106,8 @@ int opening_read_state(struct opening *opening, uint32_t queue, uint64_t key,
 static void free_values(struct opening_values *values)
 {
 	for (unsigned i = 0; values != NULL && i < values->count; i++)
-		free((void *)values->messages[i]);
-	free(values);
+		blocks_put((void *)values->messages[i]);
+	blocks_put(values);
 }
 
 /* Returns 0, also if the key has no value; -EAGAIN; or -ENOMEM. */
@@ -167,8 +167,9 @@ static int look(struct opening *opening, struct petal_client_call *call)
 {
 	bool is_scan = call->verb == PETAL_CLIENT_SCAN;
 	struct opening_values *values =
-		malloc(sizeof(*values) +
-		       (is_scan ? call->most : 1) * sizeof(struct value *));
+		blocks_get(&opening->blocks,
+			   sizeof(*values) + (is_scan ? call->most : 1) *
+						     sizeof(struct value *));
 	uint64_t bytes = 0;
 	int err;
 
