@@ -212,8 +212,12 @@ int petal_durable_fd(const struct petal_durable *durable);
  * close it, after petal_sched_close(). An answer has the type of its request. An error has the type
  * PETAL_DURABLE_FAILED, and its text as bytes.
  *
- * Each name that was found has a proxy, which is an actor of the scheduler. petal_sched_end() frees
- * the proxy after its waiting messages, and leaves the durable actor alone.
+ * Each name that was found has a proxy, which is an actor of the scheduler. It is freed after its
+ * waiting messages, when petal_sched_end() has been called once for each find of the name. The
+ * durable actor stays.
+ *
+ * petal_sched_close() drops the messages that are still on their way to the ring. An answer shows
+ * that the earlier messages for that actor have arrived.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

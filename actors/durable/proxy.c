@@ -6,6 +6,9 @@
  *    sender --> proxy of KIND/NAME --> list --> pump --> petal_durable_start() ... done()
  *       ^-------------------------------------- pump <-----------------------------+
  *
+ * Users of one name share its proxy without knowing of each other, and an end waits in the inbox.
+ * So a proxy counts its finds, and stops only when it has got as many ends.
+ *
  * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
  * proxies, so their senders feel the backpressure, and other kinds go on.
  */
@@ -58,6 +61,7 @@ struct bridge {
 
 struct name {
 	struct petal_address proxy;
+	uint64_t finds; /* without an end */
 	char text[PETAL_TURN_NAME_MAX + 1];
 };
 
@@ -239,9 +243,15 @@ static int compare_names(const void *a, const void *b)
 
 static int end_proxy(const struct proxy *proxy)
 {
+	bool is_last;
+
 	pthread_mutex_lock(&proxy->bridge->lock);
-	tdelete(proxy->name, &proxy->bridge->names, compare_names);
+	is_last = --proxy->name->finds == 0;
+	if (is_last)
+		tdelete(proxy->name, &proxy->bridge->names, compare_names);
 	pthread_mutex_unlock(&proxy->bridge->lock);
+	if (!is_last)
+		return 0;
 	free(proxy->name);
 	return PETAL_ACTOR_STOP;
 }
@@ -319,7 +329,7 @@ static int find(struct sched_finder *finder, const char *text,
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
 	char kind[STORE_QUEUE_BYTES];
-	struct name wanted = { 0 }, **found;
+	struct name wanted = { .finds = 1 }, **found;
 	int err = 0;
 
 	if (durable_actor_fault(text, kind) != NULL)
@@ -327,10 +337,12 @@ static int find(struct sched_finder *finder, const char *text,
 	strcpy(wanted.text, text);
 	pthread_mutex_lock(&bridge->lock);
 	found = tfind(&wanted, &bridge->names, compare_names);
-	if (found != NULL)
+	if (found != NULL) {
+		(*found)->finds++;
 		*ret_address = (*found)->proxy;
-	else
+	} else {
 		err = add_proxy(bridge, &wanted, kind, ret_address);
+	}
 	pthread_mutex_unlock(&bridge->lock);
 	return err;
 }

@@ -1663,6 +1663,17 @@ static int use_proxy(struct petal_sched *sched, void *ret_durable)
 	assert_ok(petal_sched_call(sched, to, 7, "0", 1,
 				   petal_clock_now_ns() + PETAL_S(60), &reply));
 #endif
+	/* An end gives up one find, also when the next find has overtaken it. */
+	assert_ok(petal_sched_end(sched, to));
+	for (unsigned i = 0; i < 200; i++) {
+		assert_ok(petal_sched_find(sched, "typed/c", &same));
+		assert_ok(i % 10 == 9
+				  ? petal_sched_call(sched, same, 7, "1", 1,
+						     NEVER, &reply)
+				  : petal_sched_send(sched, same, 7, "1", 1));
+		assert_ok(petal_sched_end(sched, same));
+	}
+	assert_memory_equal(text, "200", 3);
 	/* A proxy sends its last messages before it ends. */
 	assert_ok(petal_sched_send(sched, to, 7, "8", 1));
 	assert_ok(petal_sched_end(sched, to));
