@@ -196,8 +196,10 @@ class Sync(unittest.TestCase):
         with serving(Vague):
             for method in shop.ask(Vague, 1).maybe, shop.ask(Vague, 1).text:
                 self.assertRaisesRegex(TypeError, "annotated as just bytes", method)
-            shop.send(Vague, 1, id="a").maybe()
-            self.assertRaisesRegex(ValueError, "maybe", shop.ask(Vague, 1, id="a").maybe)
+            shop.send(Vague, 1).maybe()
+            for name in "maybe", "text":
+                getattr(shop.send(Vague, 1, id=name), name)()
+                self.assertRaises(TypeError, getattr(shop.ask(Vague, 1, id=name), name))
         self.assertEqual(shop.state(Vague, 1), {"calls": 1})
 
     def test_reply_follows_the_class_that_was_asked(self):

@@ -306,14 +306,6 @@ class Turn:
         log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
                     "self.turn.extend(), or lease= for its class", self.actor, self._method)
 
-    def _answer(self, value: Any) -> bytes:
-        try:
-            return dump_answer(self._kind.methods[self._method], value)
-        except (TypeError, ValueError) as error:
-            if self.is_ask:
-                raise
-            return dump_error(error)  # The send succeeds, and an ask with its id finds no JSON.
-
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
         if isinstance(value, GENERATORS):
@@ -322,7 +314,8 @@ class Turn:
         if time.monotonic() > self._end:
             self._report_delay()
         state = self._kind.store(self._object)
-        answer = self._answer(value) if self.is_ask or self._has_id else b""
+        answer = (dump_answer(self._kind.methods[self._method], value)
+                  if self.is_ask or self._has_id else b"")
         self._token, self._object = 0, None
         return None if state == self._state and not self.is_new else state, answer, self._actions
 
