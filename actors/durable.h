@@ -34,7 +34,12 @@ extern "C" {
 struct petal_durable;
 struct petal_sched;
 
-/** petal_durable_close() - end all calls with -ECANCELED, and free the handle; it may be NULL */
+/**
+ * petal_durable_close() - end all calls with -ECANCELED, and free the handle; it may be NULL
+ *
+ * A worker first stores its finished turns, and gives its other messages back, for a second at
+ * most. Only a turn that has begun and is not finished counts as a failed try.
+ */
 void petal_durable_close(struct petal_durable *durable);
 
 /** petal_durable_why() - explain the last error or the present wait, in one sentence */

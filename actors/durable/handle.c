@@ -7,6 +7,8 @@
 
 /* So long a worker that stops tries to store its last turns. */
 #define STOP_NS PETAL_S(10)
+/* So long a close tries to give the worker's messages back. */
+#define LEAVE_NS PETAL_S(1)
 
 int petal_durable_make(struct store *store, int err, const char *why,
 		       struct petal_durable **ret_durable)
@@ -36,12 +38,33 @@ int petal_durable_make(struct store *store, int err, const char *why,
 	return durable == NULL ? -ENOMEM : err;
 }
 
+/* The ring counts a lease that ends with its client as the death of a worker. */
+static void leave(struct petal_durable *durable)
+{
+	uint64_t end_ns = petal_clock_now_ns() + LEAVE_NS;
+	int err = 0;
+
+	durable->is_stopping = durable->is_stepping = true;
+	durable->store->notify = NULL;
+	durable->store->is_leaving = true;
+	while (err == 0 || err == -EINTR) {
+		worker_step(durable);
+		if (worker_has_left(&durable->worker) ||
+		    petal_clock_now_ns() >= end_ns)
+			return;
+		err = durable_poll(durable, end_ns);
+	}
+}
+
 void petal_durable_close(struct petal_durable *durable)
 {
 	if (durable == NULL)
 		return;
-	if (durable->store != NULL && !durable->is_abandoned)
+	if (durable->store != NULL && !durable->is_abandoned) {
 		caller_sweep(durable);
+		if (durable->worker.kinds != NULL)
+			leave(durable);
+	}
 	durable->is_closing = durable->is_stepping = true;
 	if (durable->is_unsent && !durable->is_abandoned)
 		durable_poll(durable, 0);

@@ -84,6 +84,7 @@ struct turn {
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals; /* by the store */
+	bool is_late;      /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
@@ -274,6 +275,8 @@ void worker_fini(struct worker *worker);
 /* Runs handlers, and starts commits and takes. Returns when it needs the next call. */
 uint64_t worker_step(struct petal_durable *durable);
 bool worker_is_idle(const struct worker *worker);
+/* The same, apart from turns whose handlers have not finished. */
+bool worker_has_left(const struct worker *worker);
 /* The end of the last lease of a turn that has begun, and is not finished; or 0. */
 uint64_t worker_running_ns(const struct worker *worker);
 

@@ -151,6 +151,7 @@ struct store {
 	int fd; /* readable when a step has work; -1: the store calls notify() instead */
 	void (*notify)(void *context); /* NULL: none */
 	void *context;
+	bool is_leaving; /* a step in a place that must not wait gives -EDEADLK */
 };
 
 #define STORE_OF(pointer, type, field) \

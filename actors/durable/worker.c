@@ -390,6 +390,11 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 
 	assert(own->stage == TURN_RUNNING);
 	own->kind->durable->is_due |= !own->kind->durable->worker.is_in_handler;
+	/* The ring may not have ended the lease yet, and would store the handler's error. */
+	if (own->is_late) {
+		drop(own);
+		return;
+	}
 	if (result == -EAGAIN && retries_of(own) + 1 < kind->tries) {
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
@@ -669,6 +674,18 @@ bool worker_is_idle(const struct worker *worker)
 	return TAILQ_EMPTY(&worker->held) && is_settled(worker);
 }
 
+bool worker_has_left(const struct worker *worker)
+{
+	const struct turn *turn;
+
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		if (turn->stage != TURN_RUNNING)
+			return false;
+	}
+	return is_settled(worker);
+}
+
 uint64_t worker_running_ns(const struct worker *worker)
 {
 	const struct turn *turn;
@@ -829,10 +846,12 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	struct turn *own = turn_of(turn);
 	struct petal_durable *durable = own->kind->durable;
 	uint64_t now_ns = petal_clock_now_ns();
-	bool is_late = now_ns > own->until_ns + MARGIN_NS;
-	int err = extend(own, now_ns,
-			 sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
+	int err = 0;
 
+	own->is_late |= now_ns > own->until_ns + MARGIN_NS;
+	if (!own->is_late)
+		err = extend(own, now_ns,
+			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 	if (err < 0)
 		return err;
 	/* The handler keeps the thread, so the other messages must not wait for it. */
@@ -845,7 +864,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	durable_poll(durable, 0);
 	if (durable->is_due)
 		durable->store->operations->alarm(durable->store, 0);
-	return is_late ? -ESTALE : 0;
+	return own->is_late ? -ESTALE : 0;
 }
 
 /* Kinds. */

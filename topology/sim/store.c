@@ -833,6 +833,8 @@ static int handle_step(struct store *store, uint64_t deadline_ns)
 
 	if (!handle->is_woken && now_ns < deadline_ns) {
 		if (sim->is_running && sim->booting == NULL) {
+			if (store->is_leaving)
+				return -EDEADLK;
 			sim_misuse(
 				sim, -EINVAL,
 				"a behaviour has waited for a durable actor: "

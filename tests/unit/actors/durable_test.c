@@ -1437,6 +1437,46 @@ TEST(version__is_converted_once_and_never_by_an_older_worker)
 	assert_string_equal(end_of(&asked, 0), "302");
 }
 
+static int note_tries(struct petal_turn *turn)
+{
+	return petal_turn_answerf(turn, "%u", turn->tries);
+}
+
+TEST(close__of_a_worker_costs_no_message_a_try)
+{
+	static struct asked asked;
+
+	use_ring("close");
+	start(1, (struct petal_kind){ .handle = note_tries });
+	ask("cell/x", "get", "");
+	/* Its take gets the message while the program does not step. */
+	members[1].is_frozen = true;
+	begin(&asked, CALL(.to = "cell/y", .method = "get"));
+	tell("cell/y", "get", "");
+	pass(PETAL_MS(20));
+	petal_durable_close(members[1].durable);
+	start(1, (struct petal_kind){ .handle = note_tries });
+	assert_string_equal(end_of(&asked, 0), "1");
+}
+
+/* In the first try, the ring is slow to end the lease. */
+static int extend_late(struct petal_turn *turn)
+{
+	if (turn->tries > 1)
+		return act(turn);
+	turn_of(turn)->until_ns = petal_clock_now_ns() - PETAL_MS(101);
+	return petal_turn_extend(turn, PETAL_S(100));
+}
+
+TEST(turn__that_extends_too_late_has_no_effect_and_runs_again)
+{
+	pass(PETAL_MS(101));
+	start(1, (struct petal_kind){ .handle = extend_late,
+				      .lease_ns = PETAL_MS(300),
+				      .tries = 1000 });
+	assert_string_equal(ask("cell/tardy", "add", "2"), "2");
+}
+
 TEST(stop__waits_for_the_turns_that_have_begun)
 {
 	struct member *worker = start_plain(1);
@@ -1798,6 +1838,8 @@ int main(int argc, char **argv)
 		CASE(turn__that_is_slow_extends_its_lease),
 		CASE(message__that_kills_workers_is_the_only_dead_letter),
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
+		CASE(close__of_a_worker_costs_no_message_a_try),
+		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifdef SIMULATED
