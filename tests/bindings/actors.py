@@ -15,7 +15,8 @@ import threading
 import time
 import unittest
 
-from petalith.actors import Actor, ActorError, Actors, AsyncActors, ClosedError, Reply, Retry
+from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError, Reply,
+                             Retry)
 from petalith.queues import Client
 
 RING = f"python-actors-{os.getpid()}"
@@ -214,8 +215,14 @@ class Sync(unittest.TestCase):
 
         class Asker(Actor, lease=LIMIT_S):
             def begin(self):
-                self.turn.ask(Cart, 1, then=self.got).reverse(b"321")
+                self.turn.ask(Cart, 1, then=self.got_bytes).reverse(b"321")
                 self.turn.ask(Parser, 1, then=self.got).parse()
+
+            def confuse(self):
+                self.turn.ask(Cart, 1, then=self.got).reverse(b"321")
+
+            def got_bytes(self, reply: BytesReply):
+                self.got(reply)
 
             def got(self, reply: Reply):
                 try:
@@ -227,6 +234,7 @@ class Sync(unittest.TestCase):
                 self.turn.send(Cart, self.turn.name).add(text)
 
         with serving(Parser, Asker):
+            self.assertRaisesRegex(TypeError, "BytesReply", shop.ask(Asker, self.name).confuse)
             shop.ask(Asker, self.name).begin()
             self.assertEqual(sorted(self.await_items(2)), ["b'123'", "no JSON"])
             with self.assertRaises(FileNotFoundError) as caught:

@@ -18,11 +18,11 @@ from ._queuing import FOREVER, Data, ns, to_bytes, translate
 from ._actors import ACTION_ASK, ACTION_DELETE, ACTION_PUT, ACTION_SEND, ACTION_TIMER, Handle
 
 A = TypeVar("A", bound="Actor")
+R = TypeVar("R", bound="Reply")
 Name = str | int
 Deliver = Callable[[str, bytes, Method | None], Any]
 
 GENERATORS = GeneratorType, AsyncGeneratorType
-RAW = ":bytes"  # follows the method of a reply whose answer is no JSON
 
 modules: dict[str, str] = {}  # of the classes of this process, by kind
 log = logging.getLogger("petalith.actors")
@@ -175,15 +175,22 @@ class Reply:
     tag: the number that Turn.ask() was given
     """
 
-    def __init__(self, data: bytes, code: int, tag: int, module: str, is_raw: bool) -> None:
+    def __init__(self, data: bytes, code: int, tag: int, module: str) -> None:
         self.data, self.tag = data, tag
-        self._code, self._module, self._is_raw = code, module, is_raw
+        self._code, self._module = code, module
 
     def result(self) -> Any:
         """Return the answer, or raise the error of the actor that was asked."""
         if self._code:
             raise load_error(self._code, self.data, self._module)
-        return self.data if self._is_raw else load_answer(self.data)
+        return self.data if isinstance(self, BytesReply) else load_answer(self.data)
+
+
+class BytesReply(Reply):
+    """The Reply of a method that returns bytes. Its result() is those bytes."""
+
+
+REPLIES = {"Reply": Reply, "BytesReply": BytesReply}
 
 
 class Turn:
@@ -237,22 +244,28 @@ class Turn:
         return Proxy(kind, lambda method, data, _: self._add(ACTION_SEND, to, method, data))
 
     @overload
-    def ask(self, kind: type[A], name: Name, *, then: Callable[[Reply], Any],
+    def ask(self, kind: type[A], name: Name, *, then: Callable[[R], Any],
             tag: int = 0) -> A: ...
     @overload
-    def ask(self, kind: str, name: Name, *, then: Callable[[Reply], Any], tag: int = 0) -> Any: ...
+    def ask(self, kind: str, name: Name, *, then: Callable[[R], Any], tag: int = 0) -> Any: ...
 
-    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[Reply], Any],
+    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[R], Any],
             tag: int = 0) -> Any:
         """As send(), and this actor's method `then` gets a Reply in a later turn."""
         to, back = address(kind, name), getattr(then, "__name__", "")
-        if back not in self._kind.methods or self._kind.methods[back].takes != "Reply":
+        if back not in self._kind.methods or self._kind.methods[back].takes not in REPLIES:
             raise TypeError(f"then is {then!r}, expected a public method of this actor whose only "
                             "parameter is annotated as Reply")
         if not 0 <= tag < 2**64:
             raise ValueError(f"tag is {tag}, expected 0 to {2**64 - 1}")
-        return Proxy(kind, lambda name, data, method: self._add(
-            ACTION_ASK, to, name, data, back + RAW if method and method.gives_bytes else back, tag))
+
+        def deliver(name: str, data: bytes, method: Method | None) -> None:
+            if method and method.gives_bytes != (self._kind.methods[back].takes == "BytesReply"):
+                raise TypeError(f"{back}() gets the answer of {name}(), expected the annotation "
+                                "BytesReply if and only if that answer is bytes")
+            self._add(ACTION_ASK, to, name, data, back, tag)
+
+        return Proxy(kind, deliver)
 
     def timer(self, seconds: float) -> Any:
         """self.turn.timer(60).expire() sets or replaces the durable timer of that method."""
@@ -288,15 +301,14 @@ class Turn:
 
     def _call(self, data: bytes, code: int, tag: int) -> Any:
         """Returns the method's result, which may be awaitable."""
-        kind, is_raw = self._kind, self._method.endswith(RAW)
-        self._method = self._method.removesuffix(RAW)
+        kind = self._kind
         method = kind.methods.get(self._method)
         if not method:
             raise AttributeError(f"{kind.name} has no method '{self._method}', expected one of "
                                  + ", ".join(kind.methods))
-        if method.takes == "Reply":
+        if method.takes in REPLIES:
             module = modules.get(self.sender.partition("/")[0], kind.cls.__module__)
-            arguments: Arguments = (Reply(data, code, tag, module, is_raw),), {}
+            arguments: Arguments = (REPLIES[method.takes](data, code, tag, module),), {}
         else:
             arguments = load_arguments(method, data)
         self._object = kind.restore(self, self._state, self._version)

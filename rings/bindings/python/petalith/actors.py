@@ -40,15 +40,15 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from ._core import ClosedError
 from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
 from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
-from ._turns import Actor, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name
+from ._turns import Actor, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name
 from ._actors import ASK, LIST, READ, SEND, Handle
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
 
-__all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "ClosedError",
-           "DeadLetterError", "Reply", "Retry", "Turn"]
+__all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesReply",
+           "ClosedError", "DeadLetterError", "Reply", "Retry", "Turn"]
 
 A = TypeVar("A", bound=Actor)
 Stored = list[tuple[str, bytes, int]]
