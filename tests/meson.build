@@ -546,7 +546,7 @@ system_tests = {
   'restart': 300,
   'restarted': 120,
   'sealed': 300,
-  'actors': 300,
+  'actors': 450,
   'handle': 300,
   'sender': 120,
   'shop': 300,

@@ -6,7 +6,7 @@
 
 set -euo pipefail
 
-petal=${1:?the petal program}
+petal=$(realpath "${1:?the petal program}")
 example=${2:?the program of examples/30-bank.c}
 durable_test=${3:?the program of unit/actors/durable_test.c}
 NODES_CLIENTS=yes
