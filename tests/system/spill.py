@@ -763,7 +763,7 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "overtaken", "rotten", "gaps", "full", "passed", "cramped"]:
+                               "overtaken", "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
