@@ -92,8 +92,9 @@ int petal_sim_process(struct petal_sim *sim, const char *name,
  * petal_sim_program() - add a process that runs the main function of a program
  * @argv: ends with NULL, and must stay valid
  *
- * The program runs again after each crash. A status other than 0 fails the run. Its durable actors
- * (fabric/actors.h) use rings in the simulator's memory. Since 0.4.0.
+ * The program runs again after each crash. It may return or call exit(3), and a status other than 0
+ * fails the run. Its durable actors (fabric/actors.h) use rings in the simulator's memory. Since
+ * 0.4.0.
  *
  * Return: as petal_sim_process().
  */

@@ -22,6 +22,7 @@ struct deletion {
 	unsigned pending; /* calls of the store */
 	uint64_t drop_ns; /* when the next drop is due */
 	uint64_t removed; /* messages */
+	bool has_doubt;   /* some of them may still exist */
 	int failure;
 	char why[DURABLE_TEXT_BYTES];
 };
@@ -42,8 +43,9 @@ static void end(struct deletion *deletion, int result, const char *why)
 
 	if (result < 0 && deletion->removed > 0) {
 		snprintf(text, sizeof(text),
-			 "%.900s; %llu of its messages were deleted already",
-			 why, (unsigned long long)deletion->removed);
+			 "%.900s; %s%llu of its messages were deleted already",
+			 why, deletion->has_doubt ? "up to " : "",
+			 (unsigned long long)deletion->removed);
 		why = text;
 	}
 	deletion->outer->done(deletion->outer, result, why);
@@ -73,6 +75,11 @@ static void on_removed(struct store_call *call, int result, const char *why)
 		call->output_count = 0;
 		start(deletion, call);
 		return;
+	}
+	if (call->verb == STORE_COMMIT &&
+	    (result == -ETIMEDOUT || result == -ENODATA)) {
+		deletion->removed++;
+		deletion->has_doubt = true;
 	}
 	if (result == 0 && call->verb == STORE_COMMIT)
 		deletion->removed++;

@@ -4,6 +4,9 @@
  * replaces its calls for time, sleep and random bytes. A thread without a simulation gets the
  * system call.
  */
+#include <dlfcn.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -105,6 +108,25 @@ ssize_t getrandom(void *ret_bytes, size_t length, unsigned flags)
 		((uint8_t *)ret_bytes)[i] =
 			(uint8_t)petal_sim_random(sim_current, 0);
 	return (ssize_t)length;
+}
+
+/* A simulated program ends as if its main function had returned. */
+void exit(int status)
+{
+	struct sim_process *process = sim_current && sim_current->booting
+					      ? sim_current->running
+					      : NULL;
+	void (*next)(int status);
+	void *symbol;
+
+	if (process && process->program) {
+		process->status = status & 0xff;
+		longjmp(*process->exit_to, 1);
+	}
+	symbol = dlsym(RTLD_NEXT, "exit");
+	memcpy(&next, &symbol, sizeof(next));
+	next(status);
+	abort();
 }
 
 /* NOLINTEND(readability-inconsistent-declaration-parameter-name) */

@@ -2,6 +2,7 @@
 #ifndef PETAL_TOPOLOGY_SIM_PRIVATE_H
 #define PETAL_TOPOLOGY_SIM_PRIVATE_H
 
+#include <setjmp.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -131,6 +132,8 @@ struct sim_process {
 	void *context;
 	int (*program)(int argc,
 		       char **argv); /* NULL: none; @context is its argv */
+	jmp_buf *exit_to;            /* on the stack of the running program */
+	int status;                  /* of its end */
 	struct petal_sched_options options;
 	struct petal_sched *sched; /* NULL: the process is down */
 	struct petal_address porter;

@@ -387,19 +387,28 @@ int petal_sim_process(struct petal_sim *sim, const char *name,
 	return 0;
 }
 
+static int count_words(char *const *argv)
+{
+	int count = 0;
+
+	while (argv[count])
+		count++;
+	return count;
+}
+
 static int boot_program(struct petal_sched *sched, void *context)
 {
-	const struct sim_process *process = sim_current->running;
-	char **argv = context;
-	int argc = 0, status;
+	struct sim_process *const process = sim_current->running;
+	jmp_buf exit_to;
 
 	(void)sched;
-	while (argv[argc])
-		argc++;
-	status = process->program(argc, argv);
-	if (status != 0)
+	process->exit_to = &exit_to;
+	if (setjmp(exit_to) == 0)
+		process->status =
+			process->program(count_words(context), context);
+	if (process->status != 0)
 		petal_sim_fail(process->sim, "%s has ended with the status %d",
-			       process->name, status);
+			       process->name, process->status);
 	return 0;
 }
 

@@ -1773,6 +1773,71 @@ static int pay(struct petal_sched *sched, void *context)
 	return 0;
 }
 
+static int send_and_exit(int argc, char **argv)
+{
+	struct petal_durable *durable;
+
+	(void)argc;
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_send(durable, "cell/x", "add", "1", 1, NEVER));
+	petal_durable_close(durable);
+	exit(atoi(argv[0]));
+}
+
+TEST(program__that_exits_with_an_error_fails_the_run)
+{
+	static char status[] = "3", *argv[] = { status, NULL };
+
+	assert_ok(petal_sim_program(sim, "bad@n1", send_and_exit, argv));
+	petal_sim_run(sim, PETAL_S(1));
+	assert_non_null(strstr(petal_sim_failure(sim),
+			       "bad@n1 has ended with the status 3"));
+}
+
+TEST(program__that_exits_ends_only_its_process)
+{
+	static char status[] = "0", *argv[] = { status, NULL };
+
+	start_plain(1);
+	assert_ok(petal_sim_program(sim, "good@n1", send_and_exit, argv));
+	await_value("cell/x", "1");
+	pass(PETAL_MS(10));
+	assert_null(petal_sim_failure(sim));
+}
+
+static const struct store_operations *certain;
+static void (*end_commit)(struct store_call *call, int result, const char *why);
+
+static void doubt_commit(struct store_call *call, int result, const char *why)
+{
+	(void)result;
+	petal_durable_cancel(members[0].durable, &last.call);
+	end_commit(call, -ETIMEDOUT, why);
+}
+
+static void start_doubted(struct store *store, struct store_call *call)
+{
+	if (call->verb == STORE_COMMIT) {
+		end_commit = call->done;
+		call->done = doubt_commit;
+	}
+	certain->start(store, call);
+}
+
+TEST(deletion__that_fails_names_the_messages_whose_fate_is_unknown)
+{
+	static struct store_operations doubting;
+	struct store *store = members[0].durable->store;
+
+	tell("cell/x", "get", "");
+	certain = store->operations;
+	doubting = *certain;
+	doubting.start = start_doubted;
+	store->operations = &doubting;
+	assert_non_null(strstr(run(DELETE("cell"), -ETIMEDOUT),
+			       "up to 1 of its messages"));
+}
+
 TEST(example__runs_unchanged_through_crashes_and_cuts)
 {
 	static char name[] = "bank", *argv[] = { name, NULL };
@@ -1853,6 +1918,9 @@ int main(int argc, char **argv)
 		CASE(turn__gets_its_whole_lease_after_a_wait),
 		CASE(turn__that_is_slow_costs_the_waiting_ones_no_lease),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
+		CASE(program__that_exits_with_an_error_fails_the_run),
+		CASE(program__that_exits_ends_only_its_process),
+		CASE(deletion__that_fails_names_the_messages_whose_fate_is_unknown),
 		CASE(example__runs_unchanged_through_crashes_and_cuts),
 #else
 		CASE(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips),
