@@ -221,8 +221,9 @@ int petal_durable_fd(const struct petal_durable *durable);
  * waiting messages, when petal_sched_end() has been called once for each find of the name. The
  * durable actor stays.
  *
- * petal_sched_close() drops the messages that are still on their way to the ring. An answer shows
- * that the earlier messages for that actor have arrived.
+ * With threads, petal_sched_close() waits up to 10 s until the ring has the sends that the proxies
+ * have accepted. Without threads, it drops those on their way. An answer shows that the earlier
+ * messages for that actor have arrived.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

@@ -9,6 +9,9 @@
  * Users of one name share its proxy without knowing of each other, and an end waits in the inbox.
  * So a proxy counts its finds, and stops only when it has got as many ends.
  *
+ * Always true: an orderly end loses no send that was accepted. The close of a scheduler sends each
+ * proxy a mark, and waits until the ring has the sends before the marks. No limit holds those up.
+ *
  * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
  * proxies, so their senders feel the backpressure, and other kinds go on.
  */
@@ -21,8 +24,14 @@
 
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
+#define DRAIN_NS \
+	PETAL_S(10) /* the longest wait of a close, as for a worker that stops */
 
 enum { POKE = 1, READY, TICK };
+
+#define MARK PETAL_DURABLE_FAILED /* the type, which no user sends */
+
+enum mark { NO_MARK, MARK_UNSENT, MARK_SENT };
 
 struct tally {
 	struct tally *next;
@@ -37,6 +46,7 @@ struct errand {
 	struct petal_durable_call call;
 	struct petal_address from;
 	uint32_t request, type;
+	bool is_owed; /* a close waits for it */
 	struct buffer reply;
 	char method[sizeof("4294967295")];
 	uint8_t bytes[]; /* and then the name */
@@ -55,12 +65,17 @@ struct bridge {
 
 	pthread_mutex_t lock; /* for all below */
 	void *names;          /* a tree of struct name */
+	LIST_HEAD(, name) all_names;
+	uint64_t owed, paid; /* sends and marks, ever */
+	bool is_draining;
 	struct errands fresh;
 	struct tally *tallies;
 };
 
 struct name {
 	struct petal_address proxy;
+	LIST_ENTRY(name) link;
+	enum mark mark;
 	uint64_t finds; /* without an end */
 	char text[PETAL_TURN_NAME_MAX + 1];
 };
@@ -166,6 +181,7 @@ static void reply_to_all(struct bridge *bridge)
 	     errand != NULL; errand = next) {
 		next = TAILQ_NEXT(errand, link);
 		errand->tally->count--;
+		bridge->paid += errand->is_owed;
 		errand_free(errand);
 	}
 	pthread_mutex_unlock(&bridge->lock);
@@ -224,6 +240,7 @@ static struct errand *errand_make(const struct proxy *proxy,
 		.from = mail->from,
 		.request = is_ask ? mail->request : 0,
 		.type = mail->type,
+		.is_owed = !is_ask && (!proxy->bridge->is_draining || proxy->name->mark != NO_MARK),
 	};
 	errand->call.to =
 		strcpy((char *)errand->bytes + length, proxy->name->text);
@@ -241,14 +258,24 @@ static int compare_names(const void *a, const void *b)
 		      ((const struct name *)b)->text);
 }
 
+/* The caller has the lock. */
+static void pass_mark(struct bridge *bridge, struct name *name)
+{
+	bridge->paid += name->mark != NO_MARK;
+	name->mark = NO_MARK;
+}
+
 static int end_proxy(const struct proxy *proxy)
 {
 	bool is_last;
 
 	pthread_mutex_lock(&proxy->bridge->lock);
 	is_last = --proxy->name->finds == 0;
-	if (is_last)
+	if (is_last) {
+		pass_mark(proxy->bridge, proxy->name);
+		LIST_REMOVE(proxy->name, link);
 		tdelete(proxy->name, &proxy->bridge->names, compare_names);
+	}
 	pthread_mutex_unlock(&proxy->bridge->lock);
 	if (!is_last)
 		return 0;
@@ -266,17 +293,25 @@ static int relay(struct petal_actor *actor, void *state,
 	(void)actor;
 	if (mail->type == PETAL_SCHED_END)
 		return end_proxy(proxy);
-	if (mail->type >= PETAL_DURABLE_FAILED)
+	if (mail->type > MARK)
 		return 0;
 	pthread_mutex_lock(&bridge->lock);
+	if (mail->type == MARK) {
+		if (proxy->name->mark == MARK_SENT)
+			pass_mark(bridge, proxy->name);
+		pthread_mutex_unlock(&bridge->lock);
+		return 0;
+	}
 	/* The pump takes the list only after this call has unlocked it. */
-	if (proxy->tally->count < ERRANDS_MAX &&
+	if ((proxy->tally->count < ERRANDS_MAX ||
+	     proxy->name->mark != NO_MARK) &&
 	    (!TAILQ_EMPTY(&bridge->fresh) ||
 	     petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0) == 0))
 		errand = errand_make(proxy, mail);
 	if (errand != NULL) {
 		TAILQ_INSERT_TAIL(&bridge->fresh, errand, link);
 		proxy->tally->count++;
+		bridge->owed += errand->is_owed;
 	}
 	pthread_mutex_unlock(&bridge->lock);
 	return errand == NULL ? PETAL_ACTOR_LATER : 0;
@@ -316,6 +351,7 @@ static int add_proxy(struct bridge *bridge, const struct name *wanted,
 	    tsearch(name, &bridge->names, compare_names) != NULL)
 		err = petal_sched_spawn(bridge->sched, &spec, &name->proxy);
 	if (err == 0) {
+		LIST_INSERT_HEAD(&bridge->all_names, name, link);
 		*ret_address = name->proxy;
 		return 0;
 	}
@@ -348,6 +384,45 @@ static int find(struct sched_finder *finder, const char *text,
 }
 
 /* The bridge. */
+
+/* Returns whether a full inbox has refused a mark. The caller has the lock. */
+static bool send_marks(struct bridge *bridge)
+{
+	bool is_refused = false;
+	struct name *name;
+
+	LIST_FOREACH(name, &bridge->all_names, link)
+	{
+		if (!bridge->is_draining) {
+			name->mark = MARK_UNSENT;
+			bridge->owed++;
+		}
+		if (name->mark == MARK_UNSENT &&
+		    petal_sched_send(bridge->sched, name->proxy, MARK, NULL,
+				     0) == 0)
+			name->mark = MARK_SENT;
+		is_refused |= name->mark == MARK_UNSENT;
+	}
+	bridge->is_draining = true;
+	return is_refused;
+}
+
+static void drain(struct sched_finder *finder)
+{
+	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	const uint64_t end_ns = petal_clock_now_ns() + DRAIN_NS;
+	bool lacks_marks = true, is_paid = false;
+
+	while (!is_paid && petal_clock_now_ns() < end_ns) {
+		pthread_mutex_lock(&bridge->lock);
+		lacks_marks = lacks_marks && send_marks(bridge);
+		is_paid = bridge->paid == bridge->owed;
+		pthread_mutex_unlock(&bridge->lock);
+		if (!is_paid)
+			nanosleep(&pause, NULL);
+	}
+}
 
 static void bridge_free(struct proxies *proxies)
 {
@@ -384,7 +459,7 @@ int petal_durable_attach(struct petal_durable *durable,
 	if (bridge == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*bridge = (struct bridge){
-		.finder.find = find,
+		.finder = { find, drain },
 		.proxies.free = bridge_free,
 		.durable = durable,
 		.sched = sched,

@@ -8,6 +8,8 @@
 struct sched_finder {
 	int (*find)(struct sched_finder *finder, const char *name,
 		    struct petal_address *ret_address);
+	/* Begins the close of a scheduler with threads, which still run. */
+	void (*drain)(struct sched_finder *finder);
 };
 
 /* Return: 0, or -EEXIST if the scheduler has a finder. */

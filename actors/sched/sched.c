@@ -26,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/sched/finder.h"
 #include "actors/sched/private.h"
 #include "rings/waiter.h"
 #include "shm/barrier.h"
@@ -897,6 +898,8 @@ int petal_sched_open(const struct petal_sched_options *options,
 
 void petal_sched_close(struct petal_sched *sched)
 {
+	if (sched->finder != NULL && sched->started > 0)
+		sched->finder->drain(sched->finder);
 	petal_store(&sched->closing, 1, PETAL_RELAXED);
 	/*
 	 * End the watchdog first, because it sends signals to the other

@@ -1740,8 +1740,21 @@ TEST(scheduler__reaches_a_durable_actor_by_its_name)
 	assert_ok(petal_sched_open(
 		&(struct petal_sched_options){ .threads = 2 }, &sched));
 	use_proxy(sched, &durable);
+	/* A close stores the accepted sends, with or without an end of their proxy. */
+	for (unsigned i = 0; i < 300; i++) {
+		struct petal_address to;
+
+		assert_ok(
+			petal_sched_find(sched, name_of("last/", i % 3), &to));
+		assert_ok(petal_sched_send(sched, to, 7, "1", 1));
+		if (i % 3 == 0)
+			assert_ok(petal_sched_end(sched, to));
+	}
 	petal_sched_close(sched);
 	petal_durable_close(durable);
+	start(1, (struct petal_kind){ .name = "last" });
+	for (unsigned i = 0; i < 3; i++)
+		assert_string_equal(ask(name_of("last/", i), "get", ""), "100");
 #endif
 }
 
