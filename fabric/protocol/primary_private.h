@@ -715,6 +715,8 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		     bool is_leased);
 /* Returns the bytes that the primary's own records have to leave free at the moment. */
 uint64_t primary_reserved(const struct petal_primary *p);
+/* Whether the retries in a queue's slots have to wait, because others have their turn. */
+bool primary_holds_retries(const struct petal_primary *p, unsigned i);
 /* Whether further messages that no taker can get should go aside. */
 bool primary_has_enough_slots(const struct petal_primary *p, unsigned i);
 /*

@@ -99,7 +99,9 @@ static bool has_credit(const struct petal_primary *p,
 	int64_t credit = note->kind == PETAL_SHELF_READY ? q->credit
 							 : q->side_credit;
 
-	return credit >= (q->is_starved ? 1 : (int64_t)p->shelves->share / 4);
+	return credit >= (q->is_starved || q->has_turn
+				  ? 1
+				  : (int64_t)p->shelves->share / 4);
 }
 
 static bool is_before(const struct shelves_queue *q, const struct petal_note *a,

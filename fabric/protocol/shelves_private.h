@@ -112,6 +112,8 @@ struct shelves_queue {
 	uint64_t released; /* the takers' count at the last such search that it has caused */
 	/* The next look at retries that keep the takers busy, and the takers' count at the last. */
 	uint64_t turn_ns, turn_released;
+	/* No delay in a slot ends until takers have passed this slot or this time; 0: none. */
+	uint64_t round_end, round_ns;
 	uint64_t retried; /* messages given back since the queue has got a new one */
 	uint64_t first_ns; /* since when a row waits for its load; 0: none does */
 	uint64_t crowded_ns; /* until then, retries count as crowding the ring */

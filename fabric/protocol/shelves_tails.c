@@ -6,7 +6,8 @@
  *
  * Messages whose delay has ended come before the backlog, in the order in which they were due. But
  * retries could keep the takers busy for good. So a retry of a busy queue goes to the end of the
- * slots, and the backlog gets some credit after each round of retries.
+ * slots, and the backlog gets some credit after each round of retries. A retry cannot leave its
+ * slot while the next message of its key has one. It then waits until takers have had the others.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "fabric/protocol/shelves_private.h"
 
 #define TURN_NS PETAL_MS(50)
+#define ROUND_NS PETAL_S(1)
 
 struct shelf *shelves_tail(const struct petal_primary *p,
 			   const struct petal_note *of, struct shelf *tail)
@@ -280,12 +282,42 @@ void primary_grant(struct petal_primary *p)
 		grant(p, i, room);
 }
 
+/* Retries. */
+
+static bool has_delays(const struct petal_queue *table)
+{
+	struct petal_queue_counts counts;
+
+	petal_queue_counts(table, &counts);
+	return counts.delayed > 0;
+}
+
+bool primary_holds_retries(const struct petal_primary *p, unsigned i)
+{
+	return p->shelves->queues[i].round_ns != 0;
+}
+
+static bool end_round(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t end;
+
+	if (now_ns < q->round_ns &&
+	    petal_queue_oldest(&p->log->queues[i], &end) < q->round_end)
+		return false;
+	q->round_ns = 0;
+	q->turn_ns = now_ns + TURN_NS;
+	return true;
+}
+
 bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	struct shelves_queue *q = &p->shelves->queues[i];
 	uint64_t released, oldest, end;
 
+	if (q->round_ns != 0)
+		return end_round(p, i, now_ns);
 	if (now_ns < q->turn_ns || p->holds[i].bytes == 0)
 		return false;
 	q->turn_ns = now_ns + TURN_NS;
@@ -295,8 +327,15 @@ bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	q->turn_released += released;
 	q->retried += released;
 	oldest = petal_queue_oldest(table, &end);
-	if (oldest != end)
-		primary_lift_after(p, i, now_ns);
+	if (oldest == end)
+		return true;
+	primary_lift_after(p, i, now_ns);
+	/* Leases wait, too, so they get a look between two rounds. */
+	if (has_had_a_round(p, i) && p->expired_ns + TURN_NS > now_ns &&
+	    has_delays(table)) {
+		q->round_end = end;
+		q->round_ns = now_ns + ROUND_NS;
+	}
 	return true;
 }
 

@@ -692,6 +692,25 @@ static void busy_retries__take_turns_with_the_others(void)
 	assert_in_range(sim->rings[RING].latest_ns, 0, PETAL_S(1));
 }
 
+/* These retries cannot leave their slots, because the next messages of their keys have slots. */
+static void busy_keys__take_turns_with_the_others(void)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = 4 * RING_BYTES,
+					  .slots = seed % 2 == 0 ? 256 : 1024,
+					  .message_bytes = 64 << seed % 3,
+					  .result_percent = 100,
+					  .keys = 64,
+					  .consumer_ns = PETAL_MS(1),
+					  .retry_ns = PETAL_MS(20),
+					  .stuck_ns = PETAL_S(700) });
+	sim->rings[RING].takes = true;
+	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	while (waiting(SIM_WORK) > 0 || sim_unanswered(sim, RING) > 0 ||
+	       waiting(SIM_DONE) > count_blocked())
+		SIM_EXPECT(sim, sim_now_ns(sim) < PETAL_S(30),
+			   "the retries stop the other keys");
+}
+
 /* The table has 64 slots, and the consumer of "done" gives nearly all keys back. */
 static void retries__do_not_keep_their_slots(void)
 {
@@ -934,6 +953,7 @@ int main(int argc, char **argv)
 		SCENE(lost_pack_of_keys__costs_only_its_messages),
 		SCENE(short_retries__let_the_others_pass),
 		SCENE(busy_retries__take_turns_with_the_others),
+		SCENE(busy_keys__take_turns_with_the_others),
 		SCENE(retries__do_not_keep_their_slots),
 		SCENE(long_messages__grow_the_ring_until_they_spill),
 		SCENE(longest_messages__spill),
