@@ -34,8 +34,9 @@
  * take longer than a lease. So a ring that spills has a reserve for its consumers, at the end of
  * its free memory. Always true: a message gets a slot only when the reserve has room for one record
  * that acknowledges it, with a result of its own length. No other record takes that room. The
- * reserve opens when the slowest member has stood still for 50 ms. If it cannot grow although no
- * member is behind, the ring is too small, and an idle queue gets one message at a time.
+ * reserve opens when the slowest member has stood still for 50 ms. It may take 26/64 of the ring.
+ * If takers lease more, the ring grows. Only a ring that cannot grow exceeds that limit, for takers
+ * that find nothing while no member is behind.
  *
  * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
  * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each

@@ -340,7 +340,7 @@ static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct shelves_queue *q = &p->shelves->queues[i];
 
-	if (q->load_pos != 0 || q->is_held_back ||
+	if (q->load_pos != 0 || q->is_held_back || q->refused != 0 ||
 	    petal_history_left(p, i) > 0 ||
 	    (q->credit <= 0 && p->waiting[i] > 0) ||
 	    petal_aside_is_held_back(&p->aside[i], now_ns))

@@ -12,6 +12,8 @@
 #include "fabric/protocol/shelves_private.h"
 
 #define STALL_NS PETAL_MS(50)
+/* A clogged ring that can grow has done so after this time. */
+#define GROWN_NS PETAL_S(1)
 /* The mark changes in such parts of the ring, because each record reads it. */
 #define MARK_PARTS 32u
 
@@ -84,10 +86,27 @@ static bool waits(const struct petal_primary *p)
 	       primary_carry_is_under_way(p);
 }
 
-/* A ring that is too small for the reserve still gives an idle queue one message at a time. */
-static bool is_exempt(struct petal_primary *p, unsigned i)
+static bool has_ready(const struct petal_primary *p, unsigned i)
 {
-	return !waits(p) && petal_queue_foremost(&p->log->queues[i]) == 0;
+	uint64_t end, oldest = petal_queue_oldest(&p->log->queues[i], &end);
+
+	return oldest != end;
+}
+
+static bool stays_small(const struct petal_primary *p)
+{
+	uint64_t clog_ns = p->shelves->clog_ns;
+
+	return petal_size_full(p->log) == 0 ||
+	       (clog_ns != 0 && p->memos.now_ns >= clog_ns + GROWN_NS);
+}
+
+/* A consumer may need more leases before it finishes any, so a small ring must not refuse them. */
+static bool is_exempt(const struct petal_primary *p, unsigned i)
+{
+	return !waits(p) && !has_ready(p, i) &&
+	       (stays_small(p) ||
+		petal_queue_foremost(&p->log->queues[i]) == 0);
 }
 
 bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
@@ -99,9 +118,12 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		return true;
 	if (!fits(r, cost))
 		shelves_count_reserve(p);
-	if (!fits(r, cost) && !is_leased && !is_exempt(p, i)) {
-		p->shelves->queues[i].refused = cost;
-		return false;
+	if (!fits(r, cost) && !is_leased) {
+		if (!is_exempt(p, i)) {
+			p->shelves->queues[i].refused = cost;
+			return false;
+		}
+		r->most = (int64_t)(r->owed + p->shelves->share);
 	}
 	r->owed += owed_for(cost, 1);
 	if (r->owed >= r->told)
@@ -124,12 +146,8 @@ bool shelves_ends_refusal(struct petal_primary *p, unsigned i)
 
 bool shelves_lacks_reserve(const struct petal_primary *p, unsigned i)
 {
-	uint64_t oldest, end;
-
-	if (p->shelves->queues[i].refused == 0 || p->shelves->reserve.is_open)
-		return false;
-	oldest = petal_queue_oldest(&p->log->queues[i], &end);
-	return oldest == end;
+	return p->shelves->queues[i].refused != 0 &&
+	       !p->shelves->reserve.is_open && !has_ready(p, i);
 }
 
 /* Returns the position at which the slowest member or journal holds up the ring. */

@@ -2,6 +2,7 @@
 /* Backlogs of many times their ring, on simulated disks: see fabric/protocol/shelves.h. */
 #include <errno.h>
 
+#include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
 #include "shm/mix.h"
@@ -827,6 +828,27 @@ static void stopped_member__leaves_room_in_any_ring(void)
 		    PETAL_MS(1 + (dice >> 8) % 40), seed % 2 == 0);
 }
 
+/* The reserve of this ring is for about 160 messages. */
+static void many_leases__may_exceed_the_reserve_of_a_stated_size(void)
+{
+	struct petal_queue_lease lease;
+	struct petal_queue_item item;
+	uint32_t redelivered;
+	unsigned count = 0;
+
+	begin_with(3, (struct sim_shape){ .message_bytes = 8, .slots = 1024 });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	for (unsigned n = 0; n < 100 && count < 250; n++) {
+		while (petal_queue_take(&primary()->log->queues[SIM_WORK - 1],
+					9, PETAL_S(3600), &item, &lease,
+					&redelivered) == 0)
+			count++;
+		assert_true(petal_room_has_more(primary()->log, SIM_WORK));
+		sim_run(sim, PETAL_MS(200));
+	}
+	assert_in_range(count, 250, DEEP);
+}
+
 static void purge__drops_whole_packs(void)
 {
 	begin_deep(3);
@@ -961,6 +983,7 @@ int main(int argc, char **argv)
 		SCENE(stopped_member__leaves_room_for_acknowledgements),
 		cmocka_unit_test(stopped_member__leaves_room_in_rare_orders),
 		SCENE(stopped_member__leaves_room_in_any_ring),
+		SCENE(many_leases__may_exceed_the_reserve_of_a_stated_size),
 		SCENE(purge__drops_whole_packs),
 		SCENE(deleted_ring__leaves_no_packs),
 		SCENE(question__finds_only_waiting_messages),
