@@ -245,7 +245,8 @@ static struct errand *errand_make(const struct proxy *proxy,
 	errand->call.to =
 		strcpy((char *)errand->bytes + length, proxy->name->text);
 	if (is_ask && mail->deadline_ns != 0)
-		errand->call.deadline_ns = mail->deadline_ns;
+		errand->call.deadline_ns = sched_monotonic_ns(
+			proxy->bridge->sched, mail->deadline_ns);
 	snprintf(errand->method, sizeof(errand->method), "%u", mail->type);
 	if (length > 0)
 		memcpy(errand->bytes, mail->bytes, length);

@@ -204,6 +204,15 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
 				 : -ESRCH;
 }
 
+uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns)
+{
+	if (sched->options.threads != 0 || at_ns == PETAL_CLOCK_NEVER)
+		return at_ns;
+	return petal_clock_after_ns(
+		petal_clock_now_ns(),
+		at_ns > sched->now_ns ? at_ns - sched->now_ns : 0);
+}
+
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
 {
 	int err = -EEXIST;
