@@ -367,6 +367,40 @@ class Async(unittest.IsolatedAsyncioTestCase):
             await asyncio.gather(ward.ask(Patient, 1).meet(), ward.ask(Patient, 2).meet())
         await served
 
+    async def test_cancelled_worker_costs_its_turns_no_try(self):
+        began = asyncio.Queue()
+
+        class Dreamer(Actor, lease=LIMIT_S, tries=1):
+            async def dream(self):
+                began.put_nowait((self.turn.tries, asyncio.current_task()))
+                await asyncio.Event().wait()
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as inn:
+            await inn.send(Dreamer, 1).dream()
+            for is_shutdown in False, True, False:
+                served = asyncio.create_task(inn.serve(Dreamer))
+                tries, turn = await began.get()
+                self.assertEqual(tries, 1)
+                if is_shutdown:  # asyncio.run() cancels all tasks, in any order
+                    turn.cancel()
+                served.cancel()
+                await asyncio.wait([served, turn])
+
+    async def test_signal_stops_each_worker_of_the_loop(self):
+        class Left(Actor, lease=LIMIT_S):
+            def get(self):
+                pass
+
+        class Right(Left):
+            pass
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as pair:
+            served = asyncio.gather(pair.serve(Left), pair.serve(Right))
+            await asyncio.gather(pair.ask(Left, 1).get(), pair.ask(Right, 1).get())
+            signal.raise_signal(signal.SIGTERM)
+            await served
+        self.assertEqual(signal.getsignal(signal.SIGTERM), signal.SIG_DFL)
+
     async def test_turn_that_blocks_the_loop_costs_the_waiting_ones_no_lease(self):
         runs = []
 

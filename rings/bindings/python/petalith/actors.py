@@ -84,27 +84,37 @@ def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, s
         return turn._fail(error)
 
 
-@contextlib.contextmanager
-def stopped_by_signals(handle: Handle) -> Iterator[None]:
-    """The first SIGTERM or SIGINT stops the worker in good order, and a second one ends it."""
-    before: dict[int, Any] = {}
+signalled: list[Handle] = []  # the workers of the main thread
+replaced: dict[int, Any] = {}  # the handlers of the signals before the first of them
 
-    def restore() -> None:
-        while before:
-            signal.signal(*before.popitem())
 
-    def stop(*_: object) -> None:
-        restore()
+def restore_signals() -> None:
+    while replaced:
+        signal.signal(*replaced.popitem())
+
+
+def stop_signalled(*_: object) -> None:
+    restore_signals()
+    for handle in signalled:
         handle.stop()
 
-    if threading.current_thread() is threading.main_thread():
+
+@contextlib.contextmanager
+def stopped_by_signals(handle: Handle) -> Iterator[None]:
+    """The first SIGTERM or SIGINT stops the workers in good order, and a second one ends them."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    signalled.append(handle)
+    try:
         for number in signal.SIGTERM, signal.SIGINT:
             if signal.getsignal(number) in DEFAULT_HANDLERS:
-                before[number] = signal.signal(number, stop)
-    try:
+                replaced[number] = signal.signal(number, stop_signalled)
         yield
     finally:
-        restore()
+        signalled.remove(handle)
+        if not signalled:
+            restore_signals()
 
 
 def module_of(kind: type[Actor] | str) -> str:
@@ -177,9 +187,12 @@ class BaseActors:
     async def _serve_async(self, handle: Handle, begun: Begun) -> None:
         import asyncio
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
-        tasks: set[asyncio.Task[None]] = set()
+        tasks: dict[Turn, asyncio.Task[None]] = {}
         waiting: set[Turn] = set()  # whose tasks have not begun
-        stepped, is_serving = loop.time(), True
+        tokens: set[int] = set()  # of the turns that the library waits for
+        stepped, server = loop.time(), asyncio.current_task()
+        assert server
+        cancels = server.cancelling()
 
         def step() -> bool:
             nonlocal stepped
@@ -205,7 +218,8 @@ class BaseActors:
 
             def renew(seconds: float) -> None:
                 with contextlib.suppress(OSError):
-                    handle.extend(token, ns(seconds))
+                    if token in tokens:
+                        handle.extend(token, ns(seconds))
 
             def allow(seconds: float) -> None:
                 """The lease has to outlast the limit, or a timeout would count as a crash."""
@@ -234,15 +248,18 @@ class BaseActors:
                 if renewal:
                     renewal.cancel()
                 turn._token = 0
-                if is_serving:
+                if token in tokens:
+                    tokens.remove(token)
+                    if server.cancelling() > cancels:
+                        handle.stop()
                     handle.finish(token, results)
                     wake.set()
 
         def spawn(turn: Turn, value: Awaitable[Any]) -> None:
             waiting.add(turn)
-            task = loop.create_task(finish(turn, value))
-            tasks.add(task)
-            task.add_done_callback(tasks.discard)
+            tokens.add(turn._token)
+            task = tasks[turn] = loop.create_task(finish(turn, value))
+            task.add_done_callback(lambda _: tasks.pop(turn))
             if isinstance(value, Coroutine):
                 close = value.close
                 task.add_done_callback(lambda _: close())
@@ -252,10 +269,16 @@ class BaseActors:
             while not step():
                 await wake.wait()
                 wake.clear()
+        except asyncio.CancelledError:
+            handle.stop()  # so that the turns go back, and use up no try
+            for token in tokens:
+                handle.finish(token, None)
+            raise
         finally:
-            is_serving = False
+            tokens.clear()
             loop.remove_reader(handle.fileno())
-            for task in tasks:
+            for turn, task in tasks.items():
+                turn._token = 0
                 task.cancel()
 
 
