@@ -6,6 +6,7 @@ actors_sources = files(
   'durable/proxy.c',
   'durable/timers.c',
   'durable/turn.c',
+  'durable/watch.c',
   'durable/worker.c',
   'queue/age.c',
   'queue/fate.c',

@@ -11,6 +11,7 @@
 #include "actors/durable/blocks.h"
 #include "actors/durable/format.h"
 #include "actors/durable/store.h"
+#include "actors/durable/watch.h"
 #include "shm/atomic.h"
 #include "shm/error.h"
 #include "shm/mix.h"
@@ -22,6 +23,7 @@
  *    turn.c      one message: from the stored bytes to its handler, and from the results to outputs
  *    timers.c    the timers of a turn
  *    worker.c    takes, leases, batches, and the search for a message that kills workers
+ *    watch.c     the slot in which a supervisor sees the leases
  *    calls.c     send, ask, read and list
  *    deletion.c  the deletion of a kind, with errors for its askers
  *    handle.c    the step, and the functions that wait
@@ -67,7 +69,7 @@ struct buffer {
 };
 
 enum turn_stage {
-	TURN_CHECKING, /* the store looks for its id */
+	TURN_CHECKING, /* the store looks for its id, or counts its runs */
 	TURN_READY,
 	TURN_RUNNING,
 	TURN_FINISHED, /* its outputs are complete */
@@ -84,6 +86,7 @@ struct turn {
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals; /* by the store */
+	bool has_runs;     /* the store has a count under turn_runs_key() */
 	bool is_late;      /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
@@ -112,14 +115,19 @@ TAILQ_HEAD(turns, turn);
 
 struct worker {
 	struct kind *kinds;
-	struct turns held; /* all turns */
+	struct durable_watch *watch; /* NULL: none */
+	struct turns held;           /* all turns */
 	struct turns ready, finished;
 	struct turn *suspect; /* runs when it is the only turn */
 	uint64_t suspect_ns;  /* or at this time */
-	unsigned releases;    /* in flight */
-	uint64_t keep_ns;     /* when a waiting turn needs an extension */
-	uint64_t busy_ns;     /* the time of all handlers, and between steps */
-	uint64_t left_ns;     /* the end of the last step */
+	/* How often the suspect's handler has begun alone, little-endian, and the output that stores it. */
+	uint32_t runs;
+	struct store_output runs_output;
+	bool has_counted;  /* its present run */
+	unsigned releases; /* in flight */
+	uint64_t keep_ns;  /* when a waiting turn needs an extension */
+	uint64_t busy_ns;  /* the time of all handlers, and between steps */
+	uint64_t left_ns;  /* the end of the last step */
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
 	bool is_in_handler;
@@ -231,6 +239,14 @@ static inline int durable_fail(struct petal_durable *durable, int err,
 static inline struct turn *turn_of(struct petal_turn *public)
 {
 	return STORE_OF(public, struct turn, public);
+}
+
+/* Where a suspect has its count of runs, among the answers. */
+static inline uint64_t turn_runs_key(const struct turn *turn)
+{
+	const struct petal_message *taken = &turn->taken;
+
+	return petal_mix(petal_mix(taken->key + taken->lsn) + taken->index) | 1;
 }
 
 /* Copies the item. NULL: there is no memory. */

@@ -476,7 +476,9 @@ bool turn_seal(struct turn *turn, int error)
 		return false;
 	output_add(turn, turn->answer);
 	turn->answer = NULL;
-	return true;
+	return !turn->has_runs ||
+	       output_add(turn, output_make(turn, STORE_ANSWERS, STORE_DELETE,
+					    turn_runs_key(turn), 0)) != NULL;
 }
 
 bool turn_hurry(struct turn *turn)

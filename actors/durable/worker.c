@@ -19,6 +19,10 @@
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
  *   the others go on at full speed. A suspect waits one lease at most for long turns. They are no
  *   suspects, so they can afford one more loss.
+ * - A worker that is suspended, cut off or busy loses the lease of whatever its take gets. So a lost
+ *   lease proves nothing. Only the runs of a suspect's handler do, and the store counts them:
+ *
+ *      read the count -> ready and alone -> renew the lease -> raise the count -> running
  *
  * A handler gets the whole lease of its kind. So the ring's lease is longer by two margins: one for
  * the wait before the handler, after which the lease is renewed, and one for the network.
@@ -26,6 +30,8 @@
  * A front returns the messages of a dead client as if it had released them at once. So a worker
  * always releases with a delay, which the ring counts, and each other delivery is a lost lease.
  */
+#include <endian.h>
+
 #include "actors/durable/private.h"
 
 #define TRIES 5u
@@ -95,10 +101,19 @@ static bool is_suspect(const struct turn *turn)
 	return losses_of(turn) >= shared_losses(turn->kind);
 }
 
+/* The lost leases that the worker's suspect may have caused. */
+static uint32_t blame_of(const struct turn *turn)
+{
+	return (uint32_t)sooner(
+		losses_of(turn),
+		(uint64_t)shared_losses(turn->kind) +
+			le32toh(turn->kind->durable->worker.runs));
+}
+
 static bool is_guilty(const struct turn *turn)
 {
-	return losses_of(turn) > shared_losses(turn->kind) &&
-	       losses_of(turn) >= turn->kind->settings.tries;
+	return blame_of(turn) > shared_losses(turn->kind) &&
+	       blame_of(turn) >= turn->kind->settings.tries;
 }
 
 /* 20 ms, 40 ms, and so on, up to 1.3 s. */
@@ -395,6 +410,11 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		drop(own);
 		return;
 	}
+	if ((result == -EAGAIN || result == -EINTR) &&
+	    own->kind->durable->is_stopping) {
+		give_back(own, 1, -ECANCELED);
+		return;
+	}
 	if (result == -EAGAIN && retries_of(own) + 1 < kind->tries) {
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
@@ -425,21 +445,138 @@ static void mark_again(struct kind *kind)
 		kind->mark_ns = petal_clock_now_ns() + MARK_NS;
 }
 
+static void start_check(struct turn *turn, struct store_call call)
+{
+	turn->check = call;
+	turn->check.deadline_ns = PETAL_CLOCK_NEVER;
+	turn->stage = TURN_CHECKING;
+	keep(turn);
+	durable_start(turn->kind->durable, &turn->check);
+}
+
+/* Returns the suspect of a call that has succeeded. Otherwise the message goes back. */
+static struct turn *suspect_of(struct store_call *call, int result,
+			       const char *why)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	turn->kind->durable->is_due = true;
+	if (result >= 0)
+		return turn;
+	if (result != -ESTALE)
+		durable_fail(turn->kind->durable, 0,
+			     "cannot count the tries of a message: %s", why);
+	give_back(turn, backoff_ns(turn), -ECANCELED);
+	return NULL;
+}
+
+static void on_runs(struct store_call *call, const struct store_item *item)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+	struct worker *worker = &turn->kind->durable->worker;
+
+	turn->has_runs = item->value_length == sizeof(worker->runs);
+	if (turn->has_runs)
+		memcpy(&worker->runs, item->value, sizeof(worker->runs));
+}
+
+static void judge(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = suspect_of(call, result, why);
+
+	if (turn == NULL)
+		return;
+	if (!is_guilty(turn)) {
+		turn->public.tries = 1 + blame_of(turn) + retries_of(turn);
+		turn->stage = TURN_READY;
+		return;
+	}
+	turn_spoil(turn, 0, "%u workers died of it, or exceeded their lease",
+		   blame_of(turn));
+	if (seal(turn, -EOWNERDEAD))
+		finish(turn);
+}
+
+static void on_counted(struct store_call *call, int result, const char *why);
+
+static void store_runs(struct turn *turn, uint64_t expires_ns)
+{
+	struct worker *worker = &turn->kind->durable->worker;
+
+	worker->runs_output = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.length = sizeof(worker->runs),
+		.bytes = &worker->runs,
+		.key = turn_runs_key(turn),
+		.expires_ns = expires_ns,
+	};
+	start_check(turn, (struct store_call){ .verb = STORE_COMMIT,
+					       .outputs = &worker->runs_output,
+					       .output_count = 1,
+					       .done = on_counted });
+}
+
+/* A full budget must not stop the message. */
+static void on_counted(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+	struct worker *worker = &turn->kind->durable->worker;
+
+	if ((result == -ENOBUFS || result == -EDQUOT) &&
+	    worker->runs_output.expires_ns > STORE_BRIEF_NS) {
+		store_runs(turn, STORE_BRIEF_NS);
+	} else if (suspect_of(call, result, why) != NULL) {
+		turn->has_runs = worker->has_counted = true;
+		turn->stage = TURN_READY;
+	}
+}
+
+static void on_renewed(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = suspect_of(call, result, why);
+	struct worker *worker;
+
+	if (turn == NULL)
+		return;
+	worker = &turn->kind->durable->worker;
+	if (turn->kind->durable->is_stopping) {
+		give_back(turn, 1, -ECANCELED);
+		return;
+	}
+	worker->runs = htole32(le32toh(worker->runs) + 1);
+	store_runs(turn, LEASE_MAX_NS);
+}
+
+/* A worker whose lease has ended while it slept must not count. */
+static void count_run(struct turn *turn, uint64_t now_ns)
+{
+	uint64_t lease_ns = turn->kind->settings.lease_ns;
+
+	turn->until_ns = now_ns + lease_ns + MARGIN_NS;
+	start_check(turn, (struct store_call){ .verb = STORE_EXTEND,
+					       .for_ns = with_margins(lease_ns),
+					       .receipts = &turn->receipt,
+					       .receipt_count = 1,
+					       .done = on_renewed });
+}
+
 static void admit(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 
-	if (is_guilty(turn)) {
-		turn_spoil(turn, 0,
-			   "%u workers died of it, or exceeded their lease",
-			   losses_of(turn));
-		if (seal(turn, -EOWNERDEAD))
-			finish(turn);
+	if (turn != worker->suspect) {
+		turn->stage = TURN_READY;
+		TAILQ_INSERT_TAIL(&worker->ready, turn, link);
 		return;
 	}
-	turn->stage = TURN_READY;
-	if (turn != worker->suspect)
-		TAILQ_INSERT_TAIL(&worker->ready, turn, link);
+	worker->runs = 0;
+	worker->has_counted = false;
+	start_check(turn, (struct store_call){ .verb = STORE_GET,
+					       .queue = STORE_ANSWERS,
+					       .key = turn_runs_key(turn),
+					       .each = on_runs,
+					       .done = judge });
 }
 
 static void on_nothing(struct store_call *call, const struct store_item *item)
@@ -474,7 +611,7 @@ static void begin(struct turn *turn)
 	if (!turn->has_entry)
 		mark_again(turn->kind);
 	turn->public.tries = 1 + losses_of(turn) + retries_of(turn);
-	if (is_suspect(turn) && !is_guilty(turn)) {
+	if (is_suspect(turn)) {
 		/* More suspects are likely to follow, so the next takes get one message each. */
 		turn->kind->cost_ns = 2 * TAKE_NS;
 		if (durable->worker.suspect != NULL) {
@@ -483,22 +620,16 @@ static void begin(struct turn *turn)
 		}
 		durable->worker.suspect = turn;
 		durable->worker.suspect_ns = turn->until_ns;
-		keep(turn);
 	}
 	if (!turn->message.has_id) {
 		admit(turn);
 		return;
 	}
-	turn->check = (struct store_call){
-		.verb = STORE_GET,
-		.queue = STORE_ANSWERS,
-		.key = turn->message.token,
-		.deadline_ns = PETAL_CLOCK_NEVER,
-		.each = on_nothing,
-		.done = on_check,
-	};
-	keep(turn);
-	durable_start(durable, &turn->check);
+	start_check(turn, (struct store_call){ .verb = STORE_GET,
+					       .queue = STORE_ANSWERS,
+					       .key = turn->message.token,
+					       .each = on_nothing,
+					       .done = on_check });
 }
 
 /*
@@ -701,6 +832,29 @@ uint64_t worker_running_ns(const struct worker *worker)
 
 /* Handlers. */
 
+/* Tells the supervisor that the next step may be as late as the end of this lease. */
+static void show_lease(const struct turn *turn)
+{
+	struct durable_watch *watch = turn->kind->durable->worker.watch;
+
+	if (watch != NULL &&
+	    petal_load(&watch->due_ns, PETAL_RELAXED) < turn->until_ns)
+		petal_store(&watch->due_ns, turn->until_ns, PETAL_RELAXED);
+}
+
+/* Returns when a step has to show that the worker outlives its unfinished turns. */
+static uint64_t show_step(const struct worker *worker, uint64_t now_ns)
+{
+	uint64_t due_ns;
+
+	if (worker->watch == NULL)
+		return PETAL_CLOCK_NEVER;
+	due_ns = worker_running_ns(worker);
+	petal_store(&worker->watch->due_ns, due_ns > now_ns ? due_ns : 0,
+		    PETAL_RELAXED);
+	return due_ns > now_ns ? due_ns : PETAL_CLOCK_NEVER;
+}
+
 /* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */
 static void renew(struct turn *first, uint64_t now_ns)
 {
@@ -727,6 +881,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	turn->stage = TURN_RUNNING;
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
+	show_lease(turn);
 	worker->is_in_handler = true;
 	result = turn_run(turn);
 	if (result != PETAL_TURN_LATER)
@@ -805,6 +960,10 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 				    (TAILQ_FIRST(&worker->held) != turn ||
 				     TAILQ_NEXT(turn, held) != NULL)))
 		return now_ns;
+	if (!worker->has_counted) {
+		count_run(turn, now_ns);
+		return now_ns;
+	}
 	/* Its extension has to leave before the handler begins. */
 	if (durable->is_unsent)
 		durable_poll(durable, 0);
@@ -823,7 +982,7 @@ static uint64_t suspect_ns(const struct worker *worker, uint64_t now_ns)
 uint64_t worker_step(struct petal_durable *durable)
 {
 	struct worker *worker = &durable->worker;
-	uint64_t now_ns;
+	uint64_t now_ns, next_ns;
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
@@ -834,11 +993,12 @@ uint64_t worker_step(struct petal_durable *durable)
 		give_way(durable);
 	now_ns = run_suspect(durable, now_ns);
 	commit_finished(worker);
+	next_ns = show_step(worker, now_ns);
 	if (worker->suspect != NULL)
-		return sooner(suspect_ns(worker, now_ns), worker->keep_ns);
-	if (!takes_turns(durable))
-		return worker->keep_ns;
-	return sooner(take_more(durable, now_ns), worker->keep_ns);
+		next_ns = sooner(next_ns, suspect_ns(worker, now_ns));
+	else if (takes_turns(durable))
+		next_ns = sooner(next_ns, take_more(durable, now_ns));
+	return sooner(next_ns, worker->keep_ns);
 }
 
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
@@ -854,6 +1014,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 	if (err < 0)
 		return err;
+	show_lease(own);
 	/* The handler keeps the thread, so the other messages must not wait for it. */
 	if (durable->worker.is_in_handler) {
 		give_way(durable);
@@ -910,6 +1071,9 @@ int petal_durable_add(struct petal_durable *durable,
 		own->settings.tries = TRIES;
 	if (kind->in_flight == 0)
 		own->settings.in_flight = IN_FLIGHT;
+	/* A simulated process has no supervisor. */
+	if (durable->worker.kinds == NULL && petal_durable_fd(durable) >= 0)
+		durable->worker.watch = durable_watch_open();
 	*end = own;
 	durable->is_due = true;
 	return 0;
@@ -932,4 +1096,5 @@ void worker_fini(struct worker *worker)
 	}
 	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind))
 		worker->kinds = kind->next;
+	durable_watch_close(worker->watch);
 }

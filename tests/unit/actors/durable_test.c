@@ -1328,7 +1328,77 @@ TEST(message__that_kills_workers_is_the_only_dead_letter)
 	expect_dead("cell/near1", "kill", "workers died");
 }
 
+/* A worker dies between its take and its handler. */
+TEST(message__that_no_handler_has_seen_is_no_dead_letter)
+{
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/unseen", .method = "add", .bytes = "1"));
+	for (unsigned i = 0; i < 7; i++) {
+		struct member *worker = start_plain(1);
+		struct petal_durable *durable = worker->durable;
+
+		assert_ok(petal_durable_step(durable, 0));
+		while (durable->worker.kinds->held == 0) {
+			step(&members[0]);
+			durable_poll(durable, 0);
+			await_event(petal_clock_now_ns() + PETAL_MS(1));
+		}
+		petal_durable_abandon(durable);
+		worker->durable = NULL;
+	}
+	start_plain(1);
+	assert_string_equal(end_of(&asked, 0), "1");
+}
+
+TEST(turn__that_a_stop_interrupts_uses_up_no_try)
+{
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/interrupted", .method = "park"));
+	for (unsigned i = 0; i < 4; i++) {
+		struct member *worker =
+			start(1, (struct petal_kind){ .tries = 1 });
+
+		parked = NULL;
+		UNTIL(parked != NULL || asked.has_ended);
+		assert_false(asked.has_ended);
+		assert_int_equal(parked->tries, 1);
+		petal_durable_stop(worker->durable);
+		petal_turn_finish(parked, i % 2 == 0 ? -EAGAIN : -EINTR);
+		stop(worker);
+	}
+	start_plain(1);
+	assert_string_equal(end_of(&asked, 0), "0");
+}
+
 #ifdef SIMULATED
+/* Each sleeper has a take in flight, and later finds a message whose lease has ended. */
+TEST(message__that_sleeping_workers_have_had_is_no_dead_letter)
+{
+	const struct petal_kind kind = { sizeof(kind), "cell", act,
+					 .state_bytes = sizeof(long) };
+	struct petal_durable *sleepers[12];
+	static struct asked asked;
+
+	for (unsigned i = 0; i < 12; i++) {
+		assert_ok(petal_durable_open(address, NULL, &sleepers[i]));
+		assert_ok(petal_durable_add(sleepers[i], &kind));
+		assert_ok(petal_durable_step(sleepers[i], 0));
+	}
+	begin(&asked, CALL(.to = "cell/a", .method = "add", .bytes = "1"));
+	pass(PETAL_S(30));
+	for (unsigned i = 0; i < 12; i++) {
+		for (unsigned k = 0; k < 50; k++) {
+			assert_ok(petal_durable_step(sleepers[i], 0));
+			pass(PETAL_MS(1));
+		}
+		petal_durable_close(sleepers[i]);
+	}
+	start_plain(1);
+	assert_string_equal(end_of(&asked, 0), "1");
+}
+
 /* Leaves a message that has lost two leases, and so has to run alone. */
 static void make_suspect(struct asked *asked)
 {
@@ -1758,6 +1828,50 @@ TEST(scheduler__reaches_a_durable_actor_by_its_name)
 #endif
 }
 
+#ifndef SIMULATED
+static struct {
+	struct petal_sched *sched;
+	struct petal_address to;
+	uint32_t type; /* of the answer */
+} bare;
+
+static int ask_once(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	uint32_t request;
+
+	(void)actor, (void)state;
+	if (mail->is_answer)
+		bare.type = mail->type;
+	else
+		assert_ok(petal_sched_ask(bare.sched, bare.to, 7, "1", 1,
+					  PETAL_S(60), &request));
+	return 0;
+}
+
+TEST(scheduler__without_threads_may_have_a_clock_of_its_own)
+{
+	const struct petal_sched_spec spec = { .behave = ask_once };
+	uint64_t start_ns = petal_clock_now_ns();
+	struct petal_durable *durable;
+	struct petal_address asker;
+
+	start_plain(1);
+	assert_ok(petal_sched_open(&(struct petal_sched_options){ 0 },
+				   &bare.sched));
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_attach(durable, bare.sched));
+	assert_ok(petal_sched_find(bare.sched, "cell/bare", &bare.to));
+	assert_ok(petal_sched_spawn(bare.sched, &spec, &asker));
+	assert_ok(petal_sched_send(bare.sched, asker, 1, NULL, 0));
+	for (bare.type = 0; bare.type == 0; pass(PETAL_MS(1)))
+		petal_sched_run(bare.sched, petal_clock_now_ns() - start_ns);
+	assert_int_equal(bare.type, 7);
+	petal_sched_close(bare.sched);
+	petal_durable_close(durable);
+}
+#endif
+
 #ifdef SIMULATED
 /* The main function of examples/30-bank.c. */
 int bank_main(int argc, char **argv);
@@ -1915,12 +2029,18 @@ int main(int argc, char **argv)
 		CASE(lease__that_is_stale_spares_the_others_of_its_batch),
 		CASE(turn__that_is_slow_extends_its_lease),
 		CASE(message__that_kills_workers_is_the_only_dead_letter),
+		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
+		CASE(turn__that_a_stop_interrupts_uses_up_no_try),
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
 		CASE(close__of_a_worker_costs_no_message_a_try),
 		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
+#ifndef SIMULATED
+		CASE(scheduler__without_threads_may_have_a_clock_of_its_own),
+#endif
 #ifdef SIMULATED
+		CASE(message__that_sleeping_workers_have_had_is_no_dead_letter),
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),

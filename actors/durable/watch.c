@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "actors/durable/watch.h"
+
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+static struct durable_watch *claim(int fd)
+{
+	struct durable_watch *slots;
+
+	if (fcntl(fd, F_GET_SEALS) != DURABLE_WATCH_SEALS ||
+	    lseek(fd, 0, SEEK_END) != (off_t)DURABLE_WATCH_BYTES)
+		return NULL;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		struct flock lock = durable_watch_lock(i);
+
+		if (fcntl(fd, F_OFD_SETLK, &lock) < 0)
+			continue;
+		slots = mmap(NULL, DURABLE_WATCH_BYTES, PROT_READ | PROT_WRITE,
+			     MAP_SHARED, fd, 0);
+		if (slots == MAP_FAILED)
+			return NULL;
+		petal_store(&slots[i].due_ns, 0, PETAL_RELAXED);
+		return &slots[i];
+	}
+	return NULL;
+}
+
+/* The mapping keeps the lock. */
+struct durable_watch *durable_watch_open(void)
+{
+	const char *path = secure_getenv(DURABLE_WATCH_VARIABLE);
+	int fd = path == NULL ? -1
+			      : open(path, O_RDWR | O_CLOEXEC | O_NONBLOCK |
+						   O_NOCTTY);
+	struct durable_watch *watch;
+
+	if (fd < 0)
+		return NULL;
+	watch = claim(fd);
+	close(fd);
+	return watch;
+}
+
+void durable_watch_close(struct durable_watch *watch)
+{
+	if (watch == NULL)
+		return;
+	petal_store(&watch->due_ns, 0, PETAL_RELAXED);
+	munmap((char *)watch - (uintptr_t)watch % DURABLE_WATCH_BYTES,
+	       DURABLE_WATCH_BYTES);
+}

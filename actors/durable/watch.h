@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_ACTORS_DURABLE_WATCH_H
+#define PETAL_ACTORS_DURABLE_WATCH_H
+
+#include <fcntl.h>
+
+#include "shm/atomic.h"
+
+/**
+ * DOC: watch - how a worker's supervisor tells a long turn from a hang
+ *
+ * The supervisor makes a sealed file of slots, and names it in the environment. Each handle that
+ * serves claims a slot by a lock on its first byte, which the kernel releases after a crash.
+ */
+
+#define DURABLE_WATCH_VARIABLE "PETAL_WATCH"
+#define DURABLE_WATCH_SLOTS 64u
+#define DURABLE_WATCH_SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
+#define DURABLE_WATCH_BYTES (DURABLE_WATCH_SLOTS * sizeof(struct durable_watch))
+
+struct durable_watch {
+	/* The end of the last lease of the turns that have begun, in monotonic time; 0: none has. */
+	_Alignas(64) struct petal_u64 due_ns;
+};
+
+static inline struct flock durable_watch_lock(unsigned slot)
+{
+	return (struct flock){
+		.l_type = F_WRLCK,
+		.l_start = (off_t)(slot * sizeof(struct durable_watch)),
+		.l_len = 1,
+	};
+}
+
+/* Returns a slot; NULL: nobody watches the process, or no slot is free. */
+struct durable_watch *durable_watch_open(void);
+void durable_watch_close(struct durable_watch *watch);
+
+#endif
