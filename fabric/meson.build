@@ -543,6 +543,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'pipeline/serving.c',
   'pipeline/spans.c',
   'pipeline/take.c',
+  'pipeline/warden.c',
   'pipeline/teller.c',
   'pipeline/why.c',
   'pipeline/window.c',

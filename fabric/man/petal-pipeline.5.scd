@@ -282,9 +282,12 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 *actors* = _KIND_, ... | \*
 	The *command* is a program that serves these kinds of durable actors, or any kinds. It keeps
 	running, and opens the pipeline's ring by its name. *petal run* restarts it, and scales it
-	by the messages of these kinds. If its processes have worked, and then take no waiting
-	message for *silence_ms*, they are killed and started again. After SIGTERM, a process has
-	*timeout_ms* and 10 seconds to end.
+	by the messages of these kinds. A process whose turn outlasts its lease by *silence_ms* is
+	killed and started again. So are all processes if they have worked, and then take no waiting
+	message for that time.
+
+	After SIGTERM, a process may finish its turns within their leases, and then has *timeout_ms*
+	and 10 seconds to end. A program under a script gets the signal when that script has ended.
 
 	The only other keys of such a worker are *count*, *cpus* and *spared*. The program itself
 	sets the lease and the tries of a turn.

@@ -2062,6 +2062,9 @@ A record that has reached a level survives these failures:
 	The directories of nodes on this host, with commas between them, for a client whose address
 	is only the name of a ring. *run* sets it for the programs of durable actors.
 
+*PETAL_WATCH*
+	*run* sets it for the programs of durable actors, which show their leases in that file.
+
 *PETAL_ROUTER_SEEDS*
 	The seeds of a router without *--seed*, with commas between them.
 

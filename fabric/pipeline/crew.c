@@ -16,9 +16,15 @@
 #define GRACE_NS PETAL_S(10) /* beyond what one message may take */
 #define PARKED_NS PETAL_S(30)
 
-static uint64_t grace_of(const struct petal_pipeline_worker *worker)
+uint64_t cli_crew_grace_ns(const struct petal_pipeline_worker *worker)
 {
 	return petal_clock_after_ns(worker->timeout_ns, GRACE_NS);
+}
+
+/* Only the warden of a server knows the leases of its turns. */
+static uint64_t grace_of(const struct cli_crew *crew, uint64_t usual_ns)
+{
+	return crew->serves ? PETAL_CLOCK_NEVER : usual_ns;
 }
 
 int cli_crew_open(struct cli_crew *crew,
@@ -32,7 +38,7 @@ int cli_crew_open(struct cli_crew *crew,
 	const struct petal_supervisor_options keep = {
 		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
 		.children_max = CLI_CREW_MAX,
-		.grace_ns = grace_of(worker),
+		.grace_ns = cli_crew_grace_ns(worker),
 	};
 	int err;
 
@@ -48,8 +54,9 @@ int cli_crew_open(struct cli_crew *crew,
 static void end_from(struct cli_crew *crew, unsigned first)
 {
 	for (unsigned i = first; i < crew->count; i++)
-		petal_supervisor_stop_child(crew->supervisor, crew->children[i],
-					    grace_of(crew->worker));
+		petal_supervisor_stop_child(
+			crew->supervisor, crew->children[i],
+			grace_of(crew, cli_crew_grace_ns(crew->worker)));
 }
 
 /* A message that ends its worker is given up before the worker is. */
@@ -191,7 +198,8 @@ void cli_crew_rest(struct cli_crew *crew)
 void cli_crew_stop(struct cli_crew *crew, uint64_t grace_ns)
 {
 	if (crew->supervisor != NULL)
-		petal_supervisor_stop(crew->supervisor, grace_ns);
+		petal_supervisor_stop(crew->supervisor,
+				      grace_of(crew, grace_ns));
 }
 
 void cli_crew_close(struct cli_crew *crew)

@@ -47,6 +47,9 @@ struct cli_crew {
 	bool is_spared; /* by chaos.h */
 };
 
+/** cli_crew_grace_ns() - how long a process may take to end; a server's last turns come on top */
+uint64_t cli_crew_grace_ns(const struct petal_pipeline_worker *worker);
+
 /**
  * cli_crew_open() - nobody works yet
  * @worker: read for as long as the crew is open
@@ -83,7 +86,7 @@ void cli_crew_kill(struct cli_crew *crew);
 /** cli_crew_rest() - ask all to end, until they are needed again */
 void cli_crew_rest(struct cli_crew *crew);
 
-/** cli_crew_stop() - ask all to end; poll until its count is 0 */
+/** cli_crew_stop() - ask all to end; poll until its count is 0. Servers have their own grace */
 void cli_crew_stop(struct cli_crew *crew, uint64_t grace_ns);
 
 /** cli_crew_close() - kill who is left; nobody is polled or stopped after that */

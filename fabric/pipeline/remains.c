@@ -28,6 +28,7 @@
 #define ROOM_LEAST ((size_t)8 << 10)
 
 enum {
+	STAT_PARENT = 4,
 	STAT_VSIZE = 23,
 	STAT_START_CODE = 26,
 	STAT_ENV_START = 50,
@@ -206,6 +207,34 @@ static bool is_meant(const struct mark *mark, enum cli_remains whose,
 	       !read_mark(mark->worker, end_ns, &worker) || worker.worker != 0;
 }
 
+/* Returns the next process of /proc, or 0. */
+static int next_process(DIR *all)
+{
+	for (struct dirent *entry;
+	     all != NULL && (entry = readdir(all)) != NULL;) {
+		if (isdigit((unsigned char)entry->d_name[0]))
+			return atoi(entry->d_name);
+	}
+	return 0;
+}
+
+unsigned cli_remains_children(pid_t *ret_pids, unsigned most)
+{
+	DIR *all = opendir("/proc");
+	char path[32], *stat;
+	unsigned count = 0;
+
+	for (int pid; count < most && (pid = next_process(all)) != 0;) {
+		snprintf(path, sizeof(path), "/proc/%d/stat", pid);
+		if (read_file(path, &stat) > 0 &&
+		    field_of(stat, STAT_PARENT) == (uint64_t)getpid())
+			ret_pids[count++] = pid;
+	}
+	if (all != NULL)
+		closedir(all);
+	return count;
+}
+
 /* ---- ending ---- */
 
 /* By its pidfd: the number may have gone to another process since we looked. */
@@ -230,17 +259,11 @@ static void end_one(int pid, const struct mark *expected, uint64_t end_ns)
 static unsigned end_all(enum cli_remains whose, unsigned start, uint64_t end_ns)
 {
 	DIR *all = opendir("/proc");
-	struct dirent *entry;
 	struct mark mark;
 	unsigned count = 0;
 
-	while (all != NULL && (entry = readdir(all)) != NULL) {
-		int pid = isdigit((unsigned char)entry->d_name[0])
-				  ? atoi(entry->d_name)
-				  : 0;
-
-		if (pid == 0 || pid == getpid() ||
-		    !read_mark(pid, end_ns, &mark) ||
+	for (int pid; (pid = next_process(all)) != 0;) {
+		if (pid == getpid() || !read_mark(pid, end_ns, &mark) ||
 		    !is_meant(&mark, whose, start, end_ns))
 			continue;
 		end_one(pid, &mark, end_ns);

@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_PIPELINE_REMAINS_H
 #define PETAL_FABRIC_PIPELINE_REMAINS_H
 
+#include <sys/types.h>
+
 /**
  * DOC: remains - ends the processes that a pipeline's programs have started
  *
@@ -59,6 +61,9 @@ enum cli_remains {
  * It returns after a second at most: a process may hang in the kernel.
  */
 void cli_remains_end(enum cli_remains whose, unsigned start);
+
+/** cli_remains_children() - find up to @most children of this process; returns their number */
+unsigned cli_remains_children(pid_t *ret_pids, unsigned most);
 
 /** cli_run_rest() - the program that a worker becomes: see cli_remains_watch() */
 int cli_run_rest(int argc, char **argv);

@@ -790,7 +790,7 @@ static void let_leave(struct run *run, unsigned i)
 	cli_board_post(&run->board, &run->plan);
 }
 
-/* The counts for the scaler. A program that hangs has no pulse that would show it. */
+/* The counts for the scaler. A program that hangs outside a turn shows it only here. */
 static struct petal_queue_counts watch_server(struct run *run, unsigned i,
 					      uint64_t now_ns)
 {
@@ -862,6 +862,45 @@ static uint64_t grace_of(const struct run *run)
 	return GRACE_NS + longest_ns;
 }
 
+static bool is_told_to_end(struct run *run, uint64_t wait_ns)
+{
+	struct pollfd wait = { .fd = run->signal_fd, .events = POLLIN };
+	struct timespec timeout = petal_clock_timespec(wait_ns);
+	struct signalfd_siginfo info;
+
+	return ppoll(&wait, 1, &timeout, NULL) == 1 &&
+	       read(run->signal_fd, &info, sizeof(info)) == sizeof(info);
+}
+
+static bool has_servers(const struct run *run)
+{
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		if (run->crews[i].serves && run->crews[i].count > 0)
+			return true;
+	}
+	return false;
+}
+
+/* A turn may take its whole lease. A signal that comes at once repeats the first one. */
+static void await_servers(struct run *run)
+{
+	uint64_t say_ns = petal_clock_now_ns() + CLI_WHY_NS;
+
+	while (poll_crews(run) > 0 && has_servers(run)) {
+		if (is_told_to_end(run, PETAL_MS(20)) &&
+		    say_ns == PETAL_CLOCK_NEVER)
+			break;
+		if (petal_clock_now_ns() < say_ns)
+			continue;
+		fail("waits for the last turns; Ctrl-C or SIGTERM kills their workers");
+		say_ns = PETAL_CLOCK_NEVER;
+	}
+	for (unsigned i = 0; i < run->crew_count; i++) {
+		if (run->crews[i].serves)
+			cli_crew_close(&run->crews[i]);
+	}
+}
+
 static void stop_crews(struct run *run)
 {
 	uint64_t grace_ns = grace_of(run);
@@ -870,6 +909,7 @@ static void stop_crews(struct run *run)
 
 	for (unsigned i = 0; i < run->crew_count; i++)
 		cli_crew_stop(&run->crews[i], grace_ns);
+	await_servers(run);
 	while (poll_crews(run) > 0 && petal_clock_now_ns() < end_ns)
 		nanosleep(&pause, NULL);
 	for (unsigned i = 0; i < run->crew_count; i++)
@@ -1063,16 +1103,6 @@ static void show(const struct run *run)
 	fflush(stderr);
 }
 
-static bool is_told_to_end(struct run *run)
-{
-	struct pollfd wait = { .fd = run->signal_fd, .events = POLLIN };
-	struct timespec timeout = petal_clock_timespec(LOOK_NS);
-	struct signalfd_siginfo info;
-
-	return ppoll(&wait, 1, &timeout, NULL) == 1 &&
-	       read(run->signal_fd, &info, sizeof(info)) == sizeof(info);
-}
-
 /* One that ends by itself is a failure of the start; after that the others go on. */
 static int look_at_petals(struct run *run, uint64_t now_ns)
 {
@@ -1198,7 +1228,7 @@ static int work(struct run *run)
 
 	run->begin_ns = run->seen_ns = petal_clock_now_ns();
 	while (err == 0 && !(run->until_done && run->idle >= IDLE_LOOKS) &&
-	       !is_told_to_end(run))
+	       !is_told_to_end(run, LOOK_NS))
 		err = turn(run);
 	is_parked = is_any_parked(run);
 	stop_crews(run);

@@ -896,14 +896,19 @@ static bool serves(const struct cli_plan *plan, const char *name)
 	return false;
 }
 
-/* Returns only if the worker was told to end before, or its program cannot start. */
-static int become_server(const struct hand *hand)
+static int run_server(const struct hand *hand)
 {
-	signal(SIGTERM, SIG_DFL);
+	sigset_t term;
+	int err;
+
+	sigemptyset(&term);
+	sigaddset(&term, SIGTERM);
+	pthread_sigmask(SIG_BLOCK, &term, NULL);
 	if (is_stopped())
 		return 0;
-	return complain(hand, "cannot start its program",
-			cli_serving_exec(&hand->plan, hand->program->command));
+	err = cli_serving_run(&hand->plan, hand->worker,
+			      hand->program->command);
+	return err < 0 ? complain(hand, "cannot start its program", err) : err;
 }
 
 int cli_run_worker(int argc, char **argv)
@@ -961,7 +966,7 @@ int cli_run_worker(int argc, char **argv)
 					"'cpus'",
 					-errno);
 		if (hand.plan.pipeline.serves[i])
-			return become_server(&hand);
+			return run_server(&hand);
 		hand.forward_ns = forward_ns(&hand);
 		err = run(&hand);
 		cli_link_close(&hand.link);

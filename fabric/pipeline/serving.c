@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/pipeline/serving.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "actors/durable/store.h"
-#include "fabric/pipeline/remains.h"
+#include "fabric/pipeline/warden.h"
 #include "fabric/protocol/states.h"
 
 uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
@@ -95,7 +94,7 @@ static int tell_place(const struct cli_plan *plan)
 	return setenv("PETAL_DIRS", dirs, 1);
 }
 
-/* The shell must not stay between the supervisor and the program, or it would get the signals. */
+/* A shell that stays would hide the signal by which the program ends. */
 static bool is_one_command(const char *command)
 {
 	bool is_quoted = false;
@@ -116,16 +115,13 @@ static bool is_one_command(const char *command)
 	return strncmp(command, "exec ", strlen("exec ")) != 0;
 }
 
-int cli_serving_exec(const struct cli_plan *plan, const char *command)
+int cli_serving_run(const struct cli_plan *plan,
+		    const struct petal_pipeline_worker *worker,
+		    const char *command)
 {
 	static char line[sizeof("exec ") + CLI_PLAN_LINE_BYTES];
 
 	snprintf(line, sizeof(line), "%s%s",
 		 is_one_command(command) ? "exec " : "", command);
-	cli_remains_mark(1);
-	/* SIGINT stays ignored: after Ctrl-C, petal run ends its workers by SIGTERM. */
-	signal(SIGPIPE, SIG_DFL);
-	if (tell_place(plan) == 0)
-		execl("/bin/sh", "sh", "-c", line, (char *)NULL);
-	return -errno;
+	return tell_place(plan) < 0 ? -errno : cli_warden_run(worker, line);
 }

@@ -12,7 +12,7 @@
  * DOC: serving - the workers of a pipeline that serve durable actors
  *
  * Such a worker is a program with its own handle (fabric/actors.h), so petal run-worker only gives
- * it the ring's location, and becomes that program. petal run sees its work in the counts of the
+ * it the ring's location, and watches it (warden.h). petal run sees its work in the counts of the
  * queues that have states: each of them is a kind.
  */
 
@@ -49,7 +49,9 @@ bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
 		       const struct petal_queue_counts *counts,
 		       uint64_t period_ns);
 
-/** cli_serving_exec() - become the program of a worker; returns -errno if that fails */
-int cli_serving_exec(const struct cli_plan *plan, const char *command);
+/** cli_serving_run() - run the program of a worker, as cli_warden_run() */
+int cli_serving_run(const struct cli_plan *plan,
+		    const struct petal_pipeline_worker *worker,
+		    const char *command);
 
 #endif

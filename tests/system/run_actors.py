@@ -22,6 +22,9 @@ PROGRAM = """
 import os, sys, time
 from petalith.actors import Actor, Actors
 
+HOME = os.getcwd()
+open(f"started-{os.getpid()}", "w").close()
+
 class Counter(Actor, lease=1, tries=2):
     count = 0
 
@@ -34,6 +37,12 @@ class Counter(Actor, lease=1, tries=2):
     def crash(self):
         os._exit(1)
 
+    def hang(self):
+        if not os.path.exists(HOME + "/hung"):
+            with open(HOME + "/hung", "w") as hung:
+                print(os.getpid(), file=hung)
+            time.sleep(1000)
+
     def fill(self):
         self.text = "x" * 500000
 
@@ -41,8 +50,15 @@ class Counter(Actor, lease=1, tries=2):
         os.stat(path)
         self.count += 1
 
+class Toiler(Actor, lease=1000):
+    def toil(self):
+        open(HOME + "/began", "w").close()
+        while not os.path.exists(HOME + "/enough"):
+            time.sleep(0.05)
+        self.tries = self.turn.tries
+
 os.chdir("/")
-Actors("shop").serve(Counter)
+Actors("shop").serve(Counter, Toiler)
 """
 PIPELINE = """
 [pipeline]
@@ -82,6 +98,7 @@ class Run(unittest.TestCase):
     def running(self, *arguments):
         with self.log.open("w") as log, \
                 subprocess.Popen([PETAL, "run", *arguments], stderr=log) as run:
+            self.process = run
             try:
                 until(lambda: any(word in self.log.read_text() for word in (" serves ", " runs\n")))
                 with Actors("shop", timeout=LIMIT_S) as shop:
@@ -133,6 +150,34 @@ class Run(unittest.TestCase):
             self.assertIn("takes no more messages", self.log.read_text())
             copies = petal("take", "--follow", "--count", "3", "shop.pipeline", "copies")
             self.assertEqual(sorted(copies.stdout.split()), ["1", "2", "3"], copies.stderr)
+
+    def test_only_the_process_that_hangs_is_replaced(self):
+        def started():
+            return {int(path.name[8:]) for path in pathlib.Path().glob("started-*")}
+
+        pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "2000\ncount = 2"))
+        with self.running("shop.pipeline") as shop:
+            until(lambda: len(started()) == 2)
+            first = started()
+            shop.ask("counter", "a").hang()
+            until(lambda: len(started()) > 2)
+            self.assertIn("has not ended a turn", self.log.read_text())
+            shop.ask("counter", "a").add()
+            self.assertEqual({pid for pid in first if not os.path.exists(f"/proc/{pid}")},
+                             {int(pathlib.Path("hung").read_text())})
+
+    def test_stop_waits_for_the_turn_of_a_program_under_a_script(self):
+        pathlib.Path("start").write_text("python3 shop.py\necho never")
+        with self.running("--ring", "shop", "--count", "1", "--", "sh", "start") as shop:
+            shop.send("toiler", "a").toil()
+            until(pathlib.Path("began").exists)
+            self.process.terminate()
+            until(lambda: self.process.poll() is not None or "last turns" in self.log.read_text())
+            self.assertIsNone(self.process.poll())
+            pathlib.Path("enough").touch()
+            self.process.wait()
+        with self.running("shop.py") as shop:
+            self.assertEqual(shop.state("toiler", "a"), {"tries": 1})
 
     def test_mistakes_get_a_sentence_and_start_nothing(self):
         files = {"both": "take = notes\ncommand = cat", "none": "count = 2",
