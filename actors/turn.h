@@ -101,8 +101,8 @@ struct petal_kind {
 	/* The time for a turn, after which another worker gets the message; default 2 s. */
 	uint64_t lease_ns;
 	/*
-	 * The crashes, hangs and -EAGAINs after which a message is a dead letter; default 5. After a
-	 * stop, -EAGAIN and -EINTR leave the message to another worker, and do not count.
+	 * The crashes, hangs and -EAGAINs after which a message is a dead letter; default 5. After
+	 * a stop, -EAGAIN and -EINTR leave the message to another worker, and do not count.
 	 */
 	uint32_t tries;
 	uint32_t in_flight; /* the most turns that this worker has at once; default 128 */

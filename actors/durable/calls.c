@@ -753,12 +753,17 @@ static int check_call(struct petal_durable *durable,
 	else if ((call->to[0] != 0 || call->verb != PETAL_DURABLE_LIST) &&
 		 (fault = durable_kind_fault(call->to)) == NULL)
 		strcpy(ret_kind, call->to);
-	if (fault != NULL)
-		return durable_fail(
-			durable, -EINVAL, "'%.255s' names no %s, expected %s",
-			call->to,
-			call->verb < PETAL_DURABLE_LIST ? "actor" : "kind",
-			fault);
+	if (fault != NULL) {
+		durable_fail(durable, 0, "'%.255s' names no %s, expected %s",
+			     call->to,
+			     call->verb < PETAL_DURABLE_LIST ? "actor" : "kind",
+			     fault);
+		for (char *c = durable->why; *c != '\0'; c++) {
+			if ((unsigned char)*c < ' ' || *c == 0x7f)
+				*c = '?';
+		}
+		return -EINVAL;
+	}
 	if (call->verb > PETAL_DURABLE_ASK)
 		return 0;
 	if ((fault = durable_method_fault(call->method)) != NULL)

@@ -120,7 +120,7 @@ struct worker {
 	struct turns ready, finished;
 	struct turn *suspect; /* runs when it is the only turn */
 	uint64_t suspect_ns;  /* or at this time */
-	/* How often the suspect's handler has begun alone, little-endian, and the output that stores it. */
+	/* The suspect's runs alone, little-endian, and the output that stores them. */
 	uint32_t runs;
 	struct store_output runs_output;
 	bool has_counted;  /* its present run */

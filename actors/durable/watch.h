@@ -19,7 +19,7 @@
 #define DURABLE_WATCH_BYTES (DURABLE_WATCH_SLOTS * sizeof(struct durable_watch))
 
 struct durable_watch {
-	/* The end of the last lease of the turns that have begun, in monotonic time; 0: none has. */
+	/* The end of the last lease of a running turn, in monotonic time; 0: none runs. */
 	_Alignas(64) struct petal_u64 due_ns;
 };
 

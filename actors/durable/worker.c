@@ -19,8 +19,8 @@
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
  *   the others go on at full speed. A suspect waits one lease at most for long turns. They are no
  *   suspects, so they can afford one more loss.
- * - A worker that is suspended, cut off or busy loses the lease of whatever its take gets. So a lost
- *   lease proves nothing. Only the runs of a suspect's handler do, and the store counts them:
+ * - A worker that is suspended, cut off or busy loses the lease of whatever its take gets. That
+ *   proves nothing. Only the runs of a suspect's handler do, and the store counts them:
  *
  *      read the count -> ready and alone -> renew the lease -> raise the count -> running
  *

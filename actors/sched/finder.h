@@ -15,7 +15,7 @@ struct sched_finder {
 /* Return: 0, or -EEXIST if the scheduler has a finder. */
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
 
-/* For a behaviour: the monotonic time of a deadline. A scheduler without threads has its own clock. */
+/* For a behaviour: a deadline in monotonic time. A scheduler without threads has its own clock. */
 uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns);
 
 #endif

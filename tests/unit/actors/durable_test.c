@@ -1111,10 +1111,12 @@ TEST(names__that_are_wrong_are_refused)
 		"cell/\n", "a-kind-of-more-than-31-characters/x",
 	};
 
-	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		assert_outcome(petal_durable_send(members[0].durable, names[i],
 						  "m", NULL, 0, NEVER),
 			       -EINVAL);
+		assert_null(strchr(members[0].durable->why, '\n'));
+	}
 	assert_outcome(petal_durable_send(members[0].durable, "cell/x", NULL,
 					  NULL, 0, NEVER),
 		       -EINVAL);

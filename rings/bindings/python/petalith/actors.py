@@ -191,8 +191,7 @@ class BaseActors:
         waiting: set[Turn] = set()  # whose tasks have not begun
         tokens: set[int] = set()  # of the turns that the library waits for
         stepped, server = loop.time(), asyncio.current_task()
-        assert server
-        cancels = server.cancelling()
+        cancels = server.cancelling() if server else 0
 
         def step() -> bool:
             nonlocal stepped
@@ -250,7 +249,7 @@ class BaseActors:
                 turn._token = 0
                 if token in tokens:
                     tokens.remove(token)
-                    if server.cancelling() > cancels:
+                    if server and server.cancelling() > cancels:
                         handle.stop()
                     handle.finish(token, results)
                     wake.set()
