@@ -265,7 +265,8 @@ static int fetch(const struct backup_order *order)
 	}
 	if (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
 		fprintf(stderr,
-			"petal backup: another backup is writing into '%s'\n",
+			"petal backup: another backup is writing into '%s': "
+			"wait for its end, or stop it first\n",
 			order->folder);
 		code = 1;
 	} else {

@@ -42,7 +42,9 @@
 #define LOST_LINES 10u /* name such packs of one ring */
 #define AUDIT_PACKS \
 	16u /* for each point, a mirror looks whether so many are still there */
-#define OPEN_MAX 16u /* rings that a backup reads at a time */
+#define AUDIT_NS \
+	PETAL_MS(500) /* between two older files whose heads it reads */
+#define OPEN_MAX 16u  /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
 #define UNITS_FIRST 32u
 #define UNITS_MOST PETAL_CLIENT_TAKE_MAX
@@ -85,6 +87,8 @@ struct source {
 	uint64_t end_pos;              /* of the cut under way; 0: none */
 	struct petal_pack_name
 		audited; /* the last of these that was looked for again */
+	/* The last older file that was read again, where its records begin, and the next time. */
+	uint64_t audited_file, audited_pos, audit_ns;
 	json_t *intact; /* an object whose keys are the packs that --full has read */
 	json_t *lost; /* an object whose keys are the packs that the cluster has lost */
 	size_t said_lost; /* their number in the last line */
@@ -231,6 +235,7 @@ static int scan(struct source *s, char *why)
 	    (damage = backup_chain_last(&s->chain, &s->last, why)) < 0)
 		return -1;
 	s->is_scanned = true;
+	s->audited_pos = 0;
 	/* One key must be able to read all files of a point. */
 	s->begins = order->is_full || s->last.to.lsn == 0 ||
 		    memcmp(s->last.reader, order->keys->reader,
@@ -621,6 +626,8 @@ static int write_piece(struct source *s)
 		return -1;
 	}
 	s->last = piece->head;
+	if ((s->last.flags & BACKUP_BEGINS) != 0)
+		s->audited_pos = 0;
 	s->begins = s->last.to.lsn == 0;
 	s->bytes += sizeof(s->last) + s->last.body_bytes;
 	if (!is_mirror(s->fetch))
@@ -696,16 +703,41 @@ static void audit_packs(struct source *s)
 	}
 }
 
-/* Fails if the folder was emptied, or replaced by an older copy, also while the ring is idle. */
+/* Reads the heads of the older files that the last point needs in turn, from the newest on. */
+static int audit_files(struct source *s, char *why)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	struct backup_head head;
+
+	if (s->begins || now_ns < s->audit_ns)
+		return 0;
+	s->audit_ns = now_ns + AUDIT_NS;
+	if (s->audited_pos <= s->last.trim_pos) {
+		s->audited_file = s->last.number;
+		s->audited_pos = s->last.from_pos;
+	}
+	if (s->audited_pos <= s->last.trim_pos)
+		return 0;
+	if (backup_chain_read(&s->chain, --s->audited_file, &head, NULL, why) <
+	    0)
+		return -1;
+	s->audited_pos = head.from_pos;
+	return 0;
+}
+
+/* Fails if the folder has lost files that the next point needs, also while the ring is idle. */
 static int check_folder(struct source *s)
 {
 	char path[PATH_MAX], why[BACKUP_WHY_BYTES];
 
-	backup_chain_name_file(&s->chain, s->last.number, path);
-	if (s->last.number == 0 || access(path, F_OK) == 0)
+	if (s->last.number == 0)
 		return 0;
-	backup_fail(why, "cannot find its newest file '%s': %s", path,
-		    strerror(errno));
+	backup_chain_name_file(&s->chain, s->last.number, path);
+	if (access(path, F_OK) < 0)
+		backup_fail(why, "cannot find its newest file '%s': %s", path,
+			    strerror(errno));
+	else if (!is_mirror(s->fetch) || audit_files(s, why) == 0)
+		return 0;
 	s->is_scanned = false;
 	fail(s, why);
 	return -1;

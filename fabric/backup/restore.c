@@ -39,7 +39,8 @@ struct restore {
 	struct petal_node node;
 	/* The packs of the present ring: how many its point lacks, and the others. */
 	json_int_t lost, packs, pack_bytes;
-	json_t *notes; /* keys of the store, to be removed at the end */
+	bool is_sealed; /* its log or its packs have sealed messages */
+	json_t *notes;  /* keys of the store, to be removed at the end */
 	char why[BACKUP_WHY_BYTES];
 };
 
@@ -258,6 +259,35 @@ static bool has_sealed(const struct target *t, const uint8_t *data)
 	return false;
 }
 
+static bool pack_has_sealed(const uint8_t *pack, size_t length)
+{
+	for (uint64_t at = sizeof(struct petal_pack_head);
+	     at + sizeof(struct petal_pack_entry) <= length;) {
+		const struct petal_pack_entry *entry =
+			(const void *)(pack + at);
+
+		at += petal_pack_entry_bytes(entry->flags, entry->length);
+		if (at <= length &&
+		    is_sealed(petal_pack_payload(entry), entry->length))
+			return true;
+	}
+	return false;
+}
+
+static void warn_of_seals(const struct target *t)
+{
+	if (t->queue_key[0] != '\0')
+		fprintf(stderr,
+			"petal restore: %s has encrypted messages: the file sqs_key of "
+			"each node needs the keys of the cluster that stored them\n",
+			t->name);
+	else if (strcmp(t->name, t->chain.name) != 0)
+		fprintf(stderr,
+			"petal restore: warning: %s has sealed messages, which consumers "
+			"can only open in a ring with the name '%s'\n",
+			t->name, t->chain.name);
+}
+
 static int stage(struct restore *r, const struct target *t, int *ret_fd)
 {
 	uint8_t *data;
@@ -281,17 +311,7 @@ static int stage(struct restore *r, const struct target *t, int *ret_fd)
 		      : backup_chain_load(&t->chain, &t->point, data,
 					  t->data_bytes, backup_progress,
 					  r->why);
-	if (err == 0 && t->queue_key[0] != '\0' && has_sealed(t, data))
-		fprintf(stderr,
-			"petal restore: %s has encrypted messages: the file sqs_key of "
-			"each node needs the keys of the cluster that stored them\n",
-			t->name);
-	else if (err == 0 && strcmp(t->name, t->chain.name) != 0 &&
-		 has_sealed(t, data))
-		fprintf(stderr,
-			"petal restore: warning: %s has sealed messages, which consumers "
-			"can only open in a ring with the name '%s'\n",
-			t->name, t->chain.name);
+	r->is_sealed = err == 0 && has_sealed(t, data);
 	if (data != MAP_FAILED)
 		munmap(data, t->data_bytes);
 	*ret_fd = fd;
@@ -322,6 +342,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 		r->lost += err > 0;
 		if (err != 0)
 			continue;
+		r->is_sealed = r->is_sealed || pack_has_sealed(to, length);
 		err = ask(r,
 			  json_pack("{s:s, s:s, s:I, s:I, s:I, s:I}", "op",
 				    "restore-pack", "name", t->ring, "ring", id,
@@ -446,10 +467,12 @@ static int restore_ring(struct restore *r, const struct target *t)
 		err = send_packs(r, t, id, fd);
 	if (fd >= 0)
 		close(fd);
+	if (err >= 0 && r->is_sealed)
+		warn_of_seals(t);
 	if (err >= 0)
 		err = import(r, t, id);
-	/* Its packs would keep the disks full, and so stop the producers of other rings. */
-	if (err == -ENOSPC && id != 0) {
+	/* Half a ring is of no use, and its packs could stop the producers of other rings. */
+	if (err < 0 && err != -ESTALE && err != -PETAL_EUNKNOWN && id != 0) {
 		char why[BACKUP_WHY_BYTES];
 
 		strcpy(why, r->why);

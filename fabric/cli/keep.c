@@ -50,9 +50,15 @@ static int fulfil(const struct wish *wish)
 			petal_client_why(client));
 		err = ask(client, wish, END_NS);
 	}
+	/* The default fails for the rings of pipelines and of SQS. */
 	if (err < 0)
-		fprintf(stderr, "petal: ring '%s': %s\n", wish->ring,
-			petal_client_why(client));
+		fprintf(stderr, "petal: ring '%s': %s%s\n", wish->ring,
+			petal_client_why(client),
+			wish->queue == wish->ring &&
+					strstr(petal_client_why(client),
+					       "no such queue") != NULL
+				? ": expected --queue with a name from petal rings"
+				: "");
 	petal_client_close(client);
 	return err < 0;
 }

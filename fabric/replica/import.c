@@ -43,25 +43,31 @@ static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 	return count >= 2;
 }
 
-/* Whether all other members that are connected lack the disk space for their missing packs. */
-static bool lacks_room(const struct petal_primary *p,
-		       struct daemon_import_packs packs)
+/*
+ * A full disk stops the producers of all rings, so each member with a working disk needs room for
+ * its missing packs. Returns 0, 1 until all of these have said what they lack, or -ENOSPC.
+ */
+static int check_room(const struct daemon_ring *ring,
+		      struct daemon_import_packs packs)
 {
-	bool lacks = false;
+	const struct petal_primary *p = &ring->primary;
+	int outcome = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *member =
 			&p->members[i].packs;
 
-		if (i == p->self || !p->members[i].attached)
+		if (i == p->self || !p->members[i].attached ||
+		    p->members[i].disk_failed || !petal_shelves_lacks(p, i))
 			continue;
-		if (member->missing <= packs.lost ||
-		    member->free_bytes / (member->missing - packs.lost) >=
-			    packs.mean_bytes)
-			return false;
-		lacks = true;
+		if (member->missing == 0)
+			outcome = 1;
+		else if (member->missing > packs.lost &&
+			 member->free_bytes / (member->missing - packs.lost) <
+				 packs.mean_bytes)
+			return -ENOSPC;
 	}
-	return lacks;
+	return outcome;
 }
 
 static int begin(struct daemon_ring *ring, const struct petal_log *log,
@@ -92,6 +98,7 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 {
 	const struct daemon_import *import = &ring->daemon->import;
 	struct petal_ring_config config = ring->config;
+	int room;
 	bool has_begun = import->ring == config.id &&
 			 config.epoch >= import->epoch;
 
@@ -108,9 +115,10 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	if (!has_begun && trim_pos != end->pos)
 		return has_company(ring) ? begin(ring, log, trim_pos, end) : 1;
 	*ret_why =
-		"the disks of the other members are too full for its backlog";
-	if (lacks_room(&ring->primary, packs))
-		return -ENOSPC;
+		"a member's disk is too full for its backlog: free space there, or stop that node";
+	room = check_room(ring, packs);
+	if (room != 0)
+		return room;
 	config.is_restoring = false;
 	if (has_packs(ring, packs.lost) &&
 	    petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],

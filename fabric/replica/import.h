@@ -36,8 +36,8 @@ bool daemon_import_is_known(const struct replica *d);
  * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
  *	until daemon_import_end()
  *
- * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; -ENOSPC: no second
- * member has room for its packs; or -EINVAL.
+ * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; -ENOSPC: a member
+ * has no room for its packs; or -EINVAL.
  */
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,

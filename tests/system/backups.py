@@ -101,6 +101,7 @@ def state():
     assert not any(b"tomorrow" in data or b"audit" in data for data in after.values())
     assert len(list(after.values())[-1]) < 2000, "the second backup is not incremental"
 
+    assert "expected --queue" in petal("ring", "keep", "shop", "1h", "--dir", "old/1", status=1)
     assert "sealed messages" not in restore("state")
     assert "exists already" in restore("state", status=1)
     restore("state", "shop", "--as", "before", "--at", first)
@@ -187,6 +188,22 @@ def sqs():
     same(there("ListQueueTags"), {"Tags": {"team": "blue"}})
 
 
+def renamed():
+    """A restore under another name warns of sealed messages, also if only packs have them."""
+    petal("key", "renamed.key")
+    with client(old, "past") as one:
+        one.create("past:keep=1h", size=1 << 20)
+        one.queue("past", key_file="renamed.key").put("whisper")
+    with client(old, "past") as one:
+        for _ in range(12):
+            one.queue("past").put_many([b"x" * 1000] * 100)
+            drain(one, "past")
+    backup("renamed", "past")
+    ran = subprocess.run([PETAL, "restore", "renamed", "past", "--as", "present", "--key", "key",
+                          "--dir", "new/1"], text=True, capture_output=True, check=True)
+    assert "has sealed messages" in ran.stderr, ran
+
+
 def killed():
     """A cut of several files. Killed backups and restores are run again, and a deletion counts."""
     messages = [b"%06d" % n * 2000 for n in range(400)]
@@ -266,6 +283,33 @@ def damaged():
         if path <= newest:
             path.unlink()
     petal("backup", "hurt", "--verify", "--key", "key")
+
+
+def holed():
+    """A mirror notices that an older file is gone, which its last point needs."""
+    def is_usable():
+        return "the last point is intact" in petal("backup", "holed", "--verify", "--key", "key",
+                                                   status=1)
+
+    with client(old, "holed") as one:
+        one.create(size=1 << 19)
+        one.queue().put("zero")
+    backup("holed", "holed")
+    with client(old, "holed") as one, subprocess.Popen(
+            [PETAL, "backup", "holed", "holed", "--follow", "--key", "key", "--dir", dirs(old)],
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as job:
+        try:
+            for text in "first", "second", "third":
+                count = len(files("holed"))
+                one.queue().put(text)
+                until("the mirror has a point", lambda count=count: len(files("holed")) > count)
+            sorted(files("holed"))[1].unlink()
+            until("the idle mirror has copied the ring again", is_usable)
+        finally:
+            job.terminate()
+    restore("holed")
+    with client(new, "holed") as one:
+        same(texts(one, "holed"), [b"zero", b"first", b"second", b"third"])
 
 
 def crowd():
@@ -390,6 +434,7 @@ for each in "old", "new":
 petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
-    for case in chosen or ["state", "keys", "sqs", "killed", "damaged", "crowd", "failover"]:
+    for case in chosen or ["state", "keys", "sqs", "renamed", "killed", "damaged", "holed",
+                           "crowd", "failover"]:
         print(case, flush=True)
         globals()[case]()

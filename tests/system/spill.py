@@ -224,20 +224,20 @@ def passed():
 
 
 def cramped():
-    """A restore fails at once if no second member has room for it, and leaves nothing behind."""
+    """A restore fails at once if a running member has no room for it, and leaves nothing behind."""
     with create("wide") as one:
         put(one.queue("wide"), range(DEEP))
     petal("backup", "wide", "wide", "--dir", ",".join(f"c/{n}" for n in NODES))
-    nodes.kill(2)
     disk = os.statvfs("c/3")
     with open("c/3/neighbour", "wb") as neighbour:
         os.posix_fallocate(neighbour.fileno(), 0, disk.f_bavail * disk.f_frsize - (18 << 20))
     words = "restore", "wide", "wide", "--as", "again", "--dir", "c/1"
     assert "too full for its backlog" in petal(*words, status=1)
     assert "again" not in nodes.rings(1)
-    os.unlink("c/3/neighbour")
+    nodes.kill(3)
     petal(*words)
-    nodes.start(2)
+    os.unlink("c/3/neighbour")
+    nodes.start(3)
     for ring in "wide", "again":
         nodes.must("ring", "delete", ring, "--yes")
     all_packs_go()
@@ -401,6 +401,9 @@ def rotten():
         petal("backup", *source)
         flip(saved()[-2])
         assert "--full adds" in petal("backup", "rot", "--verify", status=1)
+        assert "is damaged" in petal("restore", "rot", "aged", "--as", "part", "--dir", "c/1",
+                                     status=1)
+        assert "part" not in nodes.rings(1)
         before = saved()
         petal("backup", *source, "--full")
         assert set(before) < set(saved()) and is_intact()
@@ -418,6 +421,7 @@ def rotten():
             until("the idle mirror has filled the folder again", is_intact)
             saved()[-1].unlink()
             until("the mirror has fetched the pack again", is_intact)
+            assert "stop it first" in petal("backup", *source, "--full", status=1)
             deleted = nodes.run(led("aged")["primary"], "ring", "delete", "aged", "--yes")
             same(deleted.stderr, "")
         finally:
