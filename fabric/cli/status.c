@@ -837,7 +837,7 @@ static void print_late(const json_t *ring)
 			       text(queue, "name"), number(disk, "messages"),
 			       (number(disk, "bytes") + (1 << 20) - 1) >> 20);
 		else if (number(queue, "late") > 0)
-			printf("  %s has no free slot for %" PRId64
+			printf("  %s has given no slot yet to %" PRId64
 			       " messages, which wait in the last %" PRId64
 			       " KiB of the ring\n",
 			       text(queue, "name"), number(queue, "late"),

@@ -29,7 +29,7 @@ END
 
 # told: how many KiB petal rings names at the primary, whichever that is.
 told() {
-	local waiting="left has no free slot for $((MESSAGES - SLOTS)) messages"
+	local waiting="left has given no slot yet to $((MESSAGES - SLOTS)) messages"
 	{ (inside timeout "$LIMIT_S" "$petal" rings "$sandbox/plan") || :; } |
 		sed -n "s/.* $waiting, which wait in the last \([0-9]*\) KiB.*/\1/p"
 }
