@@ -86,8 +86,11 @@ struct turn {
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals; /* by the store */
-	bool has_runs;     /* the store has a count under turn_runs_key() */
-	bool is_late;      /* its handler was told that the lease has ended */
+	/* Its releases before the present retries, as stored under turn_waits_key(). */
+	uint16_t waits;
+	bool has_waits;
+	bool has_runs; /* the store has a count under turn_runs_key() */
+	bool is_late;  /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
@@ -247,6 +250,11 @@ static inline uint64_t turn_runs_key(const struct turn *turn)
 	const struct petal_message *taken = &turn->taken;
 
 	return petal_mix(petal_mix(taken->key + taken->lsn) + taken->index) | 1;
+}
+
+static inline uint64_t turn_waits_key(const struct turn *turn)
+{
+	return turn_runs_key(turn) ^ 2;
 }
 
 /* Copies the item. NULL: there is no memory. */

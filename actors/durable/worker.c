@@ -66,6 +66,12 @@ struct change {
 	struct store_receipt receipt;
 };
 
+struct note {
+	struct store_call call;
+	struct store_output output;
+	uint16_t waits;
+};
+
 /* Counts. */
 
 static uint32_t losses_of(const struct turn *turn)
@@ -78,8 +84,7 @@ static uint32_t losses_of(const struct turn *turn)
 	return taken->redelivered - taken->ends.returned;
 }
 
-/* How often the handler has returned -EAGAIN. The ring counts all releases together. */
-static uint32_t retries_of(const struct turn *turn)
+static uint32_t recent_retries(const struct turn *turn)
 {
 	const struct petal_ends *ends = &turn->taken.ends;
 	uint32_t recent = 0;
@@ -87,7 +92,17 @@ static uint32_t retries_of(const struct turn *turn)
 	for (unsigned i = 0; i < PETAL_ENDS_KEPT; i++)
 		recent += ends->last[i].kind == PETAL_END_RETURNED &&
 			  ends->last[i].reason == -EAGAIN;
-	return recent == PETAL_ENDS_KEPT ? ends->returned : recent;
+	return recent;
+}
+
+/* How often the handler has returned -EAGAIN. The ring counts all releases together. */
+static uint32_t retries_of(const struct turn *turn)
+{
+	uint32_t recent = recent_retries(turn), all = turn->taken.ends.returned;
+
+	return recent == PETAL_ENDS_KEPT && all >= recent + turn->waits
+		       ? all - turn->waits
+		       : recent;
 }
 
 /* The lost leases that an innocent message may have. */
@@ -397,6 +412,45 @@ static void commit_finished(struct worker *worker)
 		commit(&worker->finished, STORE_RECEIPTS_MAX);
 }
 
+static void on_note(struct store_call *call, int result, const char *why)
+{
+	(void)result;
+	(void)why;
+	free(STORE_OF(call, struct note, call));
+}
+
+/* Stores the number of other releases, before a retry hides the last of them. */
+static void note_waits(const struct turn *turn)
+{
+	const struct petal_ends *ends = &turn->taken.ends;
+	uint32_t recent = recent_retries(turn);
+	struct note *note;
+
+	if (recent != PETAL_ENDS_KEPT - 1 || ends->returned <= recent ||
+	    ends->last[recent].reason == -EAGAIN ||
+	    (note = malloc(sizeof(*note))) == NULL)
+		return;
+	*note = (struct note){
+		.call = {
+			.verb = STORE_COMMIT,
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.outputs = &note->output,
+			.output_count = 1,
+			.done = on_note,
+		},
+		.output = {
+			.queue = STORE_ANSWERS,
+			.effect = STORE_SET,
+			.length = sizeof(note->waits),
+			.bytes = &note->waits,
+			.key = turn_waits_key(turn),
+			.expires_ns = LEASE_MAX_NS,
+		},
+		.waits = htole16((uint16_t)(ends->returned - recent)),
+	};
+	durable_start(turn->kind->durable, &note->call);
+}
+
 void petal_turn_finish(struct petal_turn *turn, int result)
 {
 	struct turn *own = turn_of(turn);
@@ -416,6 +470,7 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		return;
 	}
 	if (result == -EAGAIN && retries_of(own) + 1 < kind->tries) {
+		note_waits(own);
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
 	}
@@ -454,9 +509,9 @@ static void start_check(struct turn *turn, struct store_call call)
 	durable_start(turn->kind->durable, &turn->check);
 }
 
-/* Returns the suspect of a call that has succeeded. Otherwise the message goes back. */
-static struct turn *suspect_of(struct store_call *call, int result,
-			       const char *why)
+/* Returns the turn of a call that has succeeded. Otherwise the message goes back. */
+static struct turn *counted_turn(struct store_call *call, int result,
+				 const char *why)
 {
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
@@ -482,7 +537,7 @@ static void on_runs(struct store_call *call, const struct store_item *item)
 
 static void judge(struct store_call *call, int result, const char *why)
 {
-	struct turn *turn = suspect_of(call, result, why);
+	struct turn *turn = counted_turn(call, result, why);
 
 	if (turn == NULL)
 		return;
@@ -526,7 +581,7 @@ static void on_counted(struct store_call *call, int result, const char *why)
 	if ((result == -ENOBUFS || result == -EDQUOT) &&
 	    worker->runs_output.expires_ns > STORE_BRIEF_NS) {
 		store_runs(turn, STORE_BRIEF_NS);
-	} else if (suspect_of(call, result, why) != NULL) {
+	} else if (counted_turn(call, result, why) != NULL) {
 		turn->has_runs = worker->has_counted = true;
 		turn->stage = TURN_READY;
 	}
@@ -534,7 +589,7 @@ static void on_counted(struct store_call *call, int result, const char *why)
 
 static void on_renewed(struct store_call *call, int result, const char *why)
 {
-	struct turn *turn = suspect_of(call, result, why);
+	struct turn *turn = counted_turn(call, result, why);
 	struct worker *worker;
 
 	if (turn == NULL)
@@ -561,7 +616,7 @@ static void count_run(struct turn *turn, uint64_t now_ns)
 					       .done = on_renewed });
 }
 
-static void admit(struct turn *turn)
+static void line_up(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 
@@ -577,6 +632,39 @@ static void admit(struct turn *turn)
 					       .key = turn_runs_key(turn),
 					       .each = on_runs,
 					       .done = judge });
+}
+
+static void on_waits(struct store_call *call, const struct store_item *item)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	turn->has_waits = item->value_length == sizeof(turn->waits);
+	if (turn->has_waits)
+		memcpy(&turn->waits, item->value, sizeof(turn->waits));
+	turn->waits = le16toh(turn->waits);
+}
+
+static void on_waits_read(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = counted_turn(call, result, why);
+
+	if (turn == NULL)
+		return;
+	turn->public.tries = 1 + losses_of(turn) + retries_of(turn);
+	line_up(turn);
+}
+
+static void admit(struct turn *turn)
+{
+	if (recent_retries(turn) < PETAL_ENDS_KEPT)
+		line_up(turn);
+	else
+		start_check(turn,
+			    (struct store_call){ .verb = STORE_GET,
+						 .queue = STORE_ANSWERS,
+						 .key = turn_waits_key(turn),
+						 .each = on_waits,
+						 .done = on_waits_read });
 }
 
 static void on_nothing(struct store_call *call, const struct store_item *item)

@@ -1375,6 +1375,23 @@ TEST(turn__that_a_stop_interrupts_uses_up_no_try)
 }
 
 #ifdef SIMULATED
+TEST(again__keeps_its_tries_after_a_wait_for_a_newer_worker)
+{
+	const struct petal_kind newer = { .version = 1, .tries = 8 };
+	static struct asked asked;
+
+	start(1, newer);
+	ask("cell/a", "add", "1");
+	stop(&members[1]);
+	start_plain(2);
+	begin(&asked, CALL(.to = "cell/a", .method = "again", .bytes = "99"));
+	pass(PETAL_S(10));
+	stop(&members[2]);
+	start(1, newer);
+	end_of(&asked, -EOWNERDEAD);
+	assert_int_equal(members[1].turns, 8);
+}
+
 /* Each sleeper has a take in flight, and later finds a message whose lease has ended. */
 TEST(message__that_sleeping_workers_have_had_is_no_dead_letter)
 {
@@ -2042,6 +2059,7 @@ int main(int argc, char **argv)
 		CASE(scheduler__without_threads_may_have_a_clock_of_its_own),
 #endif
 #ifdef SIMULATED
+		CASE(again__keeps_its_tries_after_a_wait_for_a_newer_worker),
 		CASE(message__that_sleeping_workers_have_had_is_no_dead_letter),
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
