@@ -21,12 +21,23 @@ ask() {
 	[[ $answer == "$1" ]] || { echo "bank: expected $1" >&2; exit 1; }
 }
 
-# kill_child TEXT WHAT: kills the children of petal run whose command has this text.
-kill_child() {
-	local pid children count=0
-	read -ra children <"/proc/$run/task/$run/children" || :
+# find_under PID TEXT: prints the highest processes under PID whose command has this text.
+find_under() {
+	local pid children=()
+	read -ra children <"/proc/$1/task/$1/children" || :
 	for pid in "${children[@]}"; do
-		grep -qF "$1" "/proc/$pid/cmdline" || continue
+		if grep -qF "$2" "/proc/$pid/cmdline"; then
+			echo "$pid"
+		else
+			find_under "$pid" "$2"
+		fi
+	done
+}
+
+# kill_child TEXT WHAT: kills those processes of petal run.
+kill_child() {
+	local pid count=0
+	for pid in $(find_under "$run" "$1"); do
 		echo "\$ kill -9 $pid    # $2"
 		kill -9 "$pid"
 		count=$((count + 1))

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import contextlib
 import datetime
 import json
 import os
@@ -168,10 +169,16 @@ def failovers():
             same([int(line[:8]) for line in pathlib.Path(name).read_bytes().splitlines()],
                  list(range(DEEP)))
         take(one, "flow", DEEP)
+        damaged = 0
         for path in packs(led("flow")["primary"])[:20:2]:
-            data = bytearray(path.read_bytes())
-            data[len(data) // 2] ^= 1
-            path.write_bytes(data[:None if path.name.endswith("0") else -100])
+            # The node may still be deleting the packs of the backlog.
+            with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:
+                data = bytearray(file.read())
+                data[len(data) // 2] ^= 1
+                os.pwrite(file.fileno(), data, 0)
+                file.truncate(len(data) - (0 if path.name.endswith("0") else 100))
+                damaged += path.exists()
+        assert damaged > 0
         same(numbers(one.queue("flow").read()), list(range(DEEP)))
     with Client(url, key_id=key, key_secret=secret) as one:
         fails(PermissionError, lambda: list(one.queue("dead").read()))
