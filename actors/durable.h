@@ -58,7 +58,7 @@ int petal_durable_add(struct petal_durable *durable,
  * petal_durable_serve() - run turns until petal_durable_stop(), SIGTERM or SIGINT
  *
  * During the call, the library handles those of the two signals that have their default action. A
- * second signal ends the process.
+ * second SIGINT ends the process, and a second SIGTERM changes nothing.
  *
  * Return: 0 when all begun turns are stored; or an error of petal_durable_step().
  */

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The step of a handle, and the functions that wait by stepping. */
+#include <pthread.h>
 #include <signal.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "actors/durable/private.h"
 
@@ -201,6 +203,10 @@ int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns)
 
 /* A signal stops the first handle that serves. Those of other threads look at the count. */
 static struct petal_u64 signals, first;
+/* The signals are handled while any handle serves. A child of a fork has none at first. */
+static pthread_mutex_t servers_lock = PTHREAD_MUTEX_INITIALIZER;
+static unsigned servers;
+static struct petal_u32 servers_pid;
 static const int numbers[2] = { SIGTERM, SIGINT };
 
 void petal_durable_stop(struct petal_durable *durable)
@@ -215,27 +221,62 @@ static void on_signal(int number)
 	uintptr_t durable = petal_load(&first, PETAL_RELAXED);
 	int saved = errno;
 
-	(void)number;
+	if (petal_load(&servers_pid, PETAL_RELAXED) != (uint32_t)getpid()) {
+		signal(number, SIG_DFL);
+		raise(number);
+		return;
+	}
 	petal_add(&signals, 1, PETAL_RELAXED);
 	if (durable != 0) /* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 		petal_durable_stop((struct petal_durable *)durable);
 	errno = saved;
 }
 
-/* Replaces the action @from of both signals by @to. */
+/*
+ * Replaces the action @from of both signals by @to. A second Ctrl-C ends the process. A second
+ * SIGTERM does not, because scripts and service managers send one each for the same stop.
+ */
 static void swap_actions(void (*from)(int), void (*to)(int))
 {
-	const struct sigaction action = {
-		.sa_handler = to,
-		.sa_flags = (int)(SA_RESETHAND | SA_RESTART),
-	};
-	struct sigaction old;
+	struct sigaction action = { .sa_handler = to }, old;
 
 	for (unsigned i = 0; i < 2; i++) {
+		action.sa_flags = numbers[i] == SIGINT
+					  ? (int)(SA_RESETHAND | SA_RESTART)
+					  : SA_RESTART;
 		if (sigaction(numbers[i], NULL, &old) == 0 &&
 		    old.sa_handler == from)
 			sigaction(numbers[i], &action, NULL);
 	}
+}
+
+/* Returns whether a signal wakes this handle. */
+static bool add_server(struct petal_durable *durable)
+{
+	uint32_t pid = (uint32_t)getpid();
+	bool is_first;
+
+	pthread_mutex_lock(&servers_lock);
+	if (petal_load(&servers_pid, PETAL_RELAXED) != pid)
+		servers = 0;
+	is_first = servers++ == 0;
+	if (is_first) {
+		petal_store(&first, (uintptr_t)durable, PETAL_RELAXED);
+		petal_store(&servers_pid, pid, PETAL_RELAXED);
+		swap_actions(SIG_DFL, on_signal);
+	}
+	pthread_mutex_unlock(&servers_lock);
+	return is_first;
+}
+
+static void remove_server(bool is_first)
+{
+	pthread_mutex_lock(&servers_lock);
+	if (--servers == 0)
+		swap_actions(on_signal, SIG_DFL);
+	if (is_first)
+		petal_store(&first, 0, PETAL_RELAXED);
+	pthread_mutex_unlock(&servers_lock);
 }
 
 static int serve(struct petal_durable *durable, uint64_t look_ns)
@@ -256,7 +297,6 @@ static int serve(struct petal_durable *durable, uint64_t look_ns)
 
 int petal_durable_serve(struct petal_durable *durable)
 {
-	uint64_t none = 0;
 	int err = begin_steps(durable);
 	bool is_first;
 
@@ -266,16 +306,10 @@ int petal_durable_serve(struct petal_durable *durable)
 	if (durable->store->fd < 0) {
 		err = serve(durable, PETAL_CLOCK_NEVER);
 	} else {
-		is_first = petal_cas(&first, &none, (uintptr_t)durable,
-				     PETAL_RELAXED);
-		if (is_first)
-			swap_actions(SIG_DFL, on_signal);
+		is_first = add_server(durable);
 		err = serve(durable,
 			    is_first ? PETAL_CLOCK_NEVER : PETAL_MS(200));
-		if (is_first) {
-			swap_actions(on_signal, SIG_DFL);
-			petal_store(&first, 0, PETAL_RELAXED);
-		}
+		remove_server(is_first);
 	}
 	end_steps(durable);
 	return err;

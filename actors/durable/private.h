@@ -121,6 +121,8 @@ struct worker {
 	struct durable_watch *watch; /* NULL: none */
 	struct turns held;           /* all turns */
 	struct turns ready, finished;
+	const struct turn
+		*current;     /* its handler has the thread, or had it last */
 	struct turn *suspect; /* runs when it is the only turn */
 	uint64_t suspect_ns;  /* or at this time */
 	/* The suspect's runs alone, little-endian, and the output that stores them. */

@@ -22,6 +22,8 @@ static struct durable_watch *claim(int fd)
 		if (slots == MAP_FAILED)
 			return NULL;
 		petal_store(&slots[i].due_ns, 0, PETAL_RELAXED);
+		petal_store(&slots[i].is_busy, 0, PETAL_RELAXED);
+		petal_store(&slots[i].pid, (uint32_t)getpid(), PETAL_RELAXED);
 		return &slots[i];
 	}
 	return NULL;
@@ -47,7 +49,11 @@ void durable_watch_close(struct durable_watch *watch)
 {
 	if (watch == NULL)
 		return;
-	petal_store(&watch->due_ns, 0, PETAL_RELAXED);
+	/* After a fork, the slot stays the parent's. */
+	if (petal_load(&watch->pid, PETAL_RELAXED) == (uint32_t)getpid()) {
+		petal_store(&watch->due_ns, 0, PETAL_RELAXED);
+		petal_store(&watch->pid, 0, PETAL_RELAXED);
+	}
 	munmap((char *)watch - (uintptr_t)watch % DURABLE_WATCH_BYTES,
 	       DURABLE_WATCH_BYTES);
 }

@@ -7,10 +7,13 @@
 #include "shm/atomic.h"
 
 /**
- * DOC: watch - how a worker's supervisor tells a long turn from a hang
+ * DOC: watch - how a worker's supervisor tells a long turn from a hang, and drains the worker
  *
  * The supervisor makes a sealed file of slots, and names it in the environment. Each handle that
  * serves claims a slot by a lock on its first byte, which the kernel releases after a crash.
+ *
+ *    [DRAIN]  a worker sets is_busy, then loads is_draining <-> the supervisor sets is_draining,
+ *             then loads is_busy: a worker that was not seen busy begins no more turns
  */
 
 #define DURABLE_WATCH_VARIABLE "PETAL_WATCH"
@@ -19,8 +22,13 @@
 #define DURABLE_WATCH_BYTES (DURABLE_WATCH_SLOTS * sizeof(struct durable_watch))
 
 struct durable_watch {
-	/* The end of the last lease of a running turn, in monotonic time; 0: none runs. */
+	/* The end of the lease by which the worker has to step, in monotonic time; 0: none. */
 	_Alignas(64) struct petal_u64 due_ns;
+	struct petal_u32 pid;
+	struct petal_u32
+		is_busy; /* it has messages that its end would cost a try */
+	struct petal_u32
+		is_draining; /* from the supervisor: begin no more turns */
 };
 
 static inline struct flock durable_watch_lock(unsigned slot)

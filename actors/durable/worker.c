@@ -920,27 +920,45 @@ uint64_t worker_running_ns(const struct worker *worker)
 
 /* Handlers. */
 
-/* Tells the supervisor that the next step may be as late as the end of this lease. */
-static void show_lease(const struct turn *turn)
+/*
+ * Tells the supervisor when the worker counts as hung: after the lease of the handler that has the
+ * thread, or else after the first lease of an unfinished turn. Returns when to show the next.
+ */
+static uint64_t show_lease(const struct worker *worker, uint64_t now_ns)
 {
-	struct durable_watch *watch = turn->kind->durable->worker.watch;
-
-	if (watch != NULL &&
-	    petal_load(&watch->due_ns, PETAL_RELAXED) < turn->until_ns)
-		petal_store(&watch->due_ns, turn->until_ns, PETAL_RELAXED);
-}
-
-/* Returns when a step has to show that the worker outlives its unfinished turns. */
-static uint64_t show_step(const struct worker *worker, uint64_t now_ns)
-{
-	uint64_t due_ns;
+	uint64_t due_ns = PETAL_CLOCK_NEVER;
+	const struct turn *turn;
 
 	if (worker->watch == NULL)
-		return PETAL_CLOCK_NEVER;
-	due_ns = worker_running_ns(worker);
-	petal_store(&worker->watch->due_ns, due_ns > now_ns ? due_ns : 0,
-		    PETAL_RELAXED);
-	return due_ns > now_ns ? due_ns : PETAL_CLOCK_NEVER;
+		return due_ns;
+	if (worker->is_in_handler) {
+		due_ns = worker->current->until_ns;
+	} else {
+		TAILQ_FOREACH(turn, &worker->held, held)
+		{
+			if (turn->stage == TURN_RUNNING &&
+			    turn->until_ns > now_ns)
+				due_ns = sooner(due_ns, turn->until_ns);
+		}
+	}
+	petal_store(&worker->watch->due_ns,
+		    due_ns == PETAL_CLOCK_NEVER ? 0 : due_ns, PETAL_RELAXED);
+	return due_ns;
+}
+
+static bool is_draining(const struct worker *worker)
+{
+	return worker->watch != NULL && petal_load(&worker->watch->is_draining,
+						   PETAL_SEQ_CST(DRAIN)) != 0;
+}
+
+static void show_work(const struct worker *worker)
+{
+	if (worker->watch != NULL)
+		petal_store(&worker->watch->is_busy,
+			    is_draining(worker) ? !worker_is_idle(worker)
+						: !TAILQ_EMPTY(&worker->held),
+			    PETAL_SEQ_CST(DRAIN));
 }
 
 /* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */
@@ -969,8 +987,9 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	turn->stage = TURN_RUNNING;
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
-	show_lease(turn);
+	worker->current = turn;
 	worker->is_in_handler = true;
+	show_lease(worker, now_ns);
 	result = turn_run(turn);
 	if (result != PETAL_TURN_LATER)
 		petal_turn_finish(&turn->public, result);
@@ -983,7 +1002,8 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 
 static bool takes_turns(const struct petal_durable *durable)
 {
-	return !durable->is_stopping && durable->failure == 0;
+	return !durable->is_stopping && durable->failure == 0 &&
+	       !is_draining(&durable->worker);
 }
 
 /* The next handler may be slow, too, so changes of leases have to leave before it begins. */
@@ -1074,6 +1094,7 @@ uint64_t worker_step(struct petal_durable *durable)
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
+	show_work(worker);
 	now_ns = run_ready(durable, petal_clock_now_ns());
 	if (now_ns >= worker->keep_ns)
 		keep_leases(worker, now_ns);
@@ -1081,7 +1102,8 @@ uint64_t worker_step(struct petal_durable *durable)
 		give_way(durable);
 	now_ns = run_suspect(durable, now_ns);
 	commit_finished(worker);
-	next_ns = show_step(worker, now_ns);
+	show_work(worker);
+	next_ns = show_lease(worker, now_ns);
 	if (worker->suspect != NULL)
 		next_ns = sooner(next_ns, suspect_ns(worker, now_ns));
 	else if (takes_turns(durable))
@@ -1102,7 +1124,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 	if (err < 0)
 		return err;
-	show_lease(own);
+	show_lease(&durable->worker, now_ns);
 	/* The handler keeps the thread, so the other messages must not wait for it. */
 	if (durable->worker.is_in_handler) {
 		give_way(durable);

@@ -117,7 +117,7 @@ static int conclude(struct petal_turn *turn, PyObject *results)
 
 /*
  * An exception that leaves the handler, such as SystemExit, ends the worker. The step raises it,
- * and the turns that stay unfinished go to other workers.
+ * and the turns that stay unfinished go to other workers. It costs a try, except in a stop.
  */
 static int handle_turn(struct petal_turn *turn)
 {
@@ -135,7 +135,7 @@ static int handle_turn(struct petal_turn *turn)
 		PyBool_FromLong(turn->has_id), -turn->error,
 		(unsigned long long)turn->tag);
 	if (results == NULL)
-		return PETAL_TURN_LATER;
+		return -EAGAIN;
 	err = results == Py_Ellipsis ? PETAL_TURN_LATER
 				     : conclude(turn, results);
 	Py_DECREF(results);

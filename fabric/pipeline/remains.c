@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
@@ -233,6 +234,27 @@ unsigned cli_remains_children(pid_t *ret_pids, unsigned most)
 	if (all != NULL)
 		closedir(all);
 	return count;
+}
+
+bool cli_remains_is_descendant(pid_t pid)
+{
+	char path[32], *stat;
+
+	for (pid_t at = pid; at > 1;) {
+		snprintf(path, sizeof(path), "/proc/%d/stat", at);
+		if (read_file(path, &stat) == 0) {
+			if (at == pid || kill(at, 0) == 0 || errno != ESRCH)
+				return false;
+			at = pid; /* an ancestor has just ended */
+			continue;
+		}
+		if (at == pid && field_of(stat, STAT_VSIZE) == 0)
+			return false;
+		at = (pid_t)field_of(stat, STAT_PARENT);
+		if (at == getpid())
+			return true;
+	}
+	return false;
 }
 
 /* ---- ending ---- */

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PIPELINE_REMAINS_H
 #define PETAL_FABRIC_PIPELINE_REMAINS_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 /**
@@ -64,6 +65,9 @@ void cli_remains_end(enum cli_remains whose, unsigned start);
 
 /** cli_remains_children() - find up to @most children of this process; returns their number */
 unsigned cli_remains_children(pid_t *ret_pids, unsigned most);
+
+/** cli_remains_is_descendant() - whether @pid is below this process, and has not ended */
+bool cli_remains_is_descendant(pid_t pid);
 
 /** cli_run_rest() - the program that a worker becomes: see cli_remains_watch() */
 int cli_run_rest(int argc, char **argv);

@@ -17,7 +17,14 @@
 
 /* Limits are counted in ticks, so that a pause of the whole host does not count. */
 #define TICK_NS PETAL_MS(250)
+#define STOP_LOOK_NS PETAL_MS(20)
+#define FOLLOW_NS PETAL_S(1) /* for the rest of the tree, after the servers */
 #define ASKED_MAX 256u
+
+struct server {
+	pid_t pid;
+	bool is_asked; /* to end */
+};
 
 struct warden {
 	const struct petal_pipeline_worker *worker;
@@ -28,8 +35,14 @@ struct warden {
 	pid_t child;
 	int status; /* of the child */
 	bool is_stopping;
-	pid_t awaited[ASKED_MAX]; /* the child, or the orphans that have got SIGTERM */
+	struct server servers
+		[DURABLE_WATCH_SLOTS]; /* that a stop has seen, and that live */
+	unsigned server_count;
+	uint64_t follow_ns; /* what is left of FOLLOW_NS */
+	bool has_seen_server;
+	pid_t awaited[ASKED_MAX]; /* the child; after its end in a stop, the orphans */
 	unsigned awaited_count;
+	bool has_asked_awaited;
 };
 
 static int open_watch(struct warden *warden)
@@ -41,8 +54,8 @@ static int open_watch(struct warden *warden)
 	    fcntl(fd, F_ADD_SEALS, DURABLE_WATCH_SEALS) < 0)
 		return -errno;
 	warden->watch_fd = fd;
-	warden->slots =
-		mmap(NULL, DURABLE_WATCH_BYTES, PROT_READ, MAP_SHARED, fd, 0);
+	warden->slots = mmap(NULL, DURABLE_WATCH_BYTES, PROT_READ | PROT_WRITE,
+			     MAP_SHARED, fd, 0);
 	if (warden->slots == MAP_FAILED)
 		return -errno;
 	snprintf(path, sizeof(path), "/proc/%d/fd/%d", getpid(), fd);
@@ -77,6 +90,8 @@ static bool is_claimed(const struct warden *warden, unsigned slot)
 static const char *tick(struct warden *warden, uint64_t now_ns)
 {
 	warden->idle_ns += warden->is_stopping ? TICK_NS : 0;
+	if (warden->server_count == 0 && warden->follow_ns > 0)
+		warden->follow_ns -= TICK_NS;
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
 		uint64_t due_ns =
 			petal_load(&warden->slots[i].due_ns, PETAL_RELAXED);
@@ -95,8 +110,72 @@ static const char *tick(struct warden *warden, uint64_t now_ns)
 		       : NULL;
 }
 
-static void ask_to_end(const struct warden *warden)
+static void drain(struct warden *warden)
 {
+	warden->is_stopping = true;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
+		petal_store(&warden->slots[i].is_draining, 1,
+			    PETAL_SEQ_CST(DRAIN));
+}
+
+/* Returns the process that has a slot, or NULL. It stays a server until it ends. */
+static struct server *server_at(struct warden *warden, unsigned slot)
+{
+	pid_t pid = (pid_t)petal_load(&warden->slots[slot].pid, PETAL_RELAXED);
+
+	if (pid == 0 || !is_claimed(warden, slot))
+		return NULL;
+	for (unsigned i = 0; i < warden->server_count; i++) {
+		if (warden->servers[i].pid == pid)
+			return &warden->servers[i];
+	}
+	if (warden->server_count == DURABLE_WATCH_SLOTS ||
+	    !cli_remains_is_descendant(pid))
+		return NULL;
+	if (!warden->has_seen_server)
+		warden->follow_ns = FOLLOW_NS;
+	warden->has_seen_server = true;
+	warden->servers[warden->server_count] = (struct server){ .pid = pid };
+	return &warden->servers[warden->server_count++];
+}
+
+static void end_servers(struct warden *warden)
+{
+	struct server *servers[DURABLE_WATCH_SLOTS];
+	bool is_busy = false;
+
+	for (unsigned i = warden->server_count; i-- > 0;) {
+		if (!cli_remains_is_descendant(warden->servers[i].pid))
+			warden->servers[i] =
+				warden->servers[--warden->server_count];
+	}
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		bool has_work = petal_load(&warden->slots[i].is_busy,
+					   PETAL_SEQ_CST(DRAIN)) != 0;
+
+		servers[i] = server_at(warden, i);
+		is_busy |= has_work && servers[i] != NULL;
+	}
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS && !is_busy; i++) {
+		if (servers[i] == NULL || servers[i]->is_asked)
+			continue;
+		servers[i]->is_asked = true;
+		kill(servers[i]->pid, SIGTERM);
+	}
+}
+
+static void stop(struct warden *warden)
+{
+	end_servers(warden);
+	if (warden->awaited_count == 0) {
+		warden->awaited_count =
+			cli_remains_children(warden->awaited, ASKED_MAX);
+		warden->has_asked_awaited = false;
+	}
+	if (warden->server_count > 0 || warden->follow_ns > 0 ||
+	    warden->has_asked_awaited)
+		return;
+	warden->has_asked_awaited = true;
 	for (unsigned i = 0; i < warden->awaited_count; i++)
 		kill(warden->awaited[i], SIGTERM);
 }
@@ -114,27 +193,23 @@ static void reap(struct warden *warden)
 					warden->awaited[--warden->awaited_count];
 		}
 	}
-	if (warden->awaited_count > 0 || !warden->is_stopping)
-		return;
-	warden->awaited_count =
-		cli_remains_children(warden->awaited, ASKED_MAX);
-	ask_to_end(warden);
 }
 
 /* Returns as tick(). */
 static const char *await_end(struct warden *warden, const sigset_t *signals)
 {
-	const struct timespec pause = petal_clock_timespec(TICK_NS);
 	uint64_t tick_ns = petal_clock_now_ns() + TICK_NS, now_ns;
 	const char *why = NULL;
 
 	while (warden->awaited_count > 0 && why == NULL) {
-		if (sigtimedwait(signals, NULL, &pause) == SIGTERM &&
-		    !warden->is_stopping) {
-			warden->is_stopping = true;
-			ask_to_end(warden);
-		}
+		const struct timespec pause = petal_clock_timespec(
+			warden->is_stopping ? STOP_LOOK_NS : TICK_NS);
+
+		if (sigtimedwait(signals, NULL, &pause) == SIGTERM)
+			drain(warden);
 		reap(warden);
+		if (warden->is_stopping)
+			stop(warden);
 		now_ns = petal_clock_now_ns();
 		if (now_ns < tick_ns)
 			continue;

@@ -8,10 +8,14 @@
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
  *
  * The program shows the leases of its turns (actors/durable/watch.h). So the warden kills it when a
- * turn outlasts its lease by silence_ms, and lets it finish its turns after SIGTERM.
+ * turn outlasts its lease by silence_ms.
  *
- * SIGTERM goes down the tree one level at a time: a process gets it when its parent has ended. So
- * it reaches a program under a script, and spares the subprocesses of a turn.
+ * After its own SIGTERM, the warden signals no process while a turn runs:
+ *
+ * 1. It drains the servers, which are the processes with a slot, through their shared page.
+ * 2. When none is busy, each server gets one SIGTERM, wherever it is in the tree.
+ * 3. When they have ended, scripts and pipes get a second to follow. Then each child of the warden
+ *    gets SIGTERM, and after them their orphans.
  */
 
 /**

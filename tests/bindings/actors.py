@@ -21,7 +21,7 @@ from petalith.queues import Client
 
 RING = f"python-actors-{os.getpid()}"
 LIMIT_S = 120  # ends a hang only
-shop = Actors(RING, timeout=LIMIT_S)
+shop = None  # of the running class of tests
 
 
 class SoldOut(LookupError):
@@ -114,13 +114,20 @@ def serving(*kinds):
 def setUpModule():
     signal.alarm(2 * LIMIT_S)
     logging.disable()
-    thread = threading.Thread(target=shop.serve, args=(Cart, Blob))
-    thread.start()
-    unittest.addModuleCleanup(thread.join)
-    unittest.addModuleCleanup(shop.close)
 
 
-class Sync(unittest.TestCase):
+class WithShop:
+    @classmethod
+    def setUpClass(cls):
+        global shop
+        shop = Actors(RING, timeout=LIMIT_S)
+        thread = threading.Thread(target=shop.serve, args=(Cart, Blob))
+        thread.start()
+        cls.addClassCleanup(thread.join)
+        cls.addClassCleanup(shop.close)
+
+
+class Sync(WithShop, unittest.TestCase):
     def setUp(self):
         self.name = self.id()
         self.cart = shop.ask(Cart, self.name)
@@ -352,7 +359,7 @@ class Sync(unittest.TestCase):
                 self.assertEqual(shop.ask(kind, 1).get(), state)
 
 
-class Async(unittest.IsolatedAsyncioTestCase):
+class Async(WithShop, unittest.IsolatedAsyncioTestCase):
     async def test_turns_that_have_timed_out_still_overlap(self):
         both = asyncio.Barrier(2)
 
@@ -385,21 +392,6 @@ class Async(unittest.IsolatedAsyncioTestCase):
                     turn.cancel()
                 served.cancel()
                 await asyncio.wait([served, turn])
-
-    async def test_signal_stops_each_worker_of_the_loop(self):
-        class Left(Actor, lease=LIMIT_S):
-            def get(self):
-                pass
-
-        class Right(Left):
-            pass
-
-        async with AsyncActors(RING, timeout=LIMIT_S) as pair:
-            served = asyncio.gather(pair.serve(Left), pair.serve(Right))
-            await asyncio.gather(pair.ask(Left, 1).get(), pair.ask(Right, 1).get())
-            signal.raise_signal(signal.SIGTERM)
-            await served
-        self.assertEqual(signal.getsignal(signal.SIGTERM), signal.SIG_DFL)
 
     async def test_turn_that_blocks_the_loop_costs_the_waiting_ones_no_lease(self):
         runs = []
@@ -455,6 +447,78 @@ class Async(unittest.IsolatedAsyncioTestCase):
         await served
         with self.assertRaises(ClosedError):
             await waits
+
+
+class Signals(unittest.IsolatedAsyncioTestCase):
+    """A signal stops all workers of the process, so the shop has none here."""
+
+    def setUp(self):
+        global shop
+        shop = self.enterContext(Actors(RING, timeout=LIMIT_S))
+
+    async def test_signal_stops_each_worker_of_the_loop(self):
+        class Left(Actor, lease=LIMIT_S):
+            def get(self):
+                pass
+
+        class Right(Left):
+            pass
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as pair:
+            served = asyncio.gather(pair.serve(Left), pair.serve(Right))
+            await asyncio.gather(pair.ask(Left, 1).get(), pair.ask(Right, 1).get())
+            signal.raise_signal(signal.SIGTERM)
+            await served
+        self.assertEqual(signal.getsignal(signal.SIGTERM), signal.SIG_DFL)
+
+    async def test_repeated_sigterm_stops_the_workers_of_all_threads_after_their_turns(self):
+        began, go = threading.Event(), threading.Event()
+
+        class Far(Actor, lease=LIMIT_S):
+            def work(self):
+                began.set()
+                self.tries = go.wait(LIMIT_S) and self.turn.tries
+
+        class Near(Actor, lease=LIMIT_S):
+            def work(self):
+                signal.raise_signal(signal.SIGTERM)
+                signal.raise_signal(signal.SIGTERM)
+                self.tries = self.turn.tries
+
+        self.addCleanup(signal.signal, signal.SIGTERM, signal.SIG_DFL)
+        with Actors(RING) as far:
+            served = asyncio.get_running_loop().run_in_executor(None, far.serve, Far)
+            shop.send(Far, 1).work()
+            self.assertTrue(began.wait(LIMIT_S))
+            shop.send(Near, 1).work()
+            async with AsyncActors(RING) as near:
+                await near.serve(Near)
+            signal.raise_signal(signal.SIGTERM)
+            go.set()
+            await asyncio.wait_for(served, LIMIT_S)
+        self.assertEqual([shop.state(Far, 1), shop.state(Near, 1)], [{"tries": 1}] * 2)
+
+    async def test_only_an_exit_by_the_method_itself_uses_up_a_try(self):
+        tries = []
+
+        class Quitter(Actor, lease=LIMIT_S):
+            def work(self):
+                tries.append(self.turn.tries)
+                if not is_signal:
+                    raise error
+                signal.raise_signal(signal.SIGTERM)
+
+        def leave(*_):
+            raise error
+
+        self.addCleanup(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, leave))
+        shop.send(Quitter, 1).work()
+        for is_signal, error in ((True, SystemExit()), (True, LookupError()), (False, SystemExit()),
+                                 (True, SystemExit())):
+            with Actors(RING) as worker, self.assertRaises(type(error)):
+                worker.serve(Quitter)
+            self.assertIs(signal.getsignal(signal.SIGTERM), leave)
+        self.assertEqual(tries, [1, 1, 1, 2])
 
 
 unittest.main()

@@ -50,16 +50,46 @@ class Counter(Actor, lease=1, tries=2):
         os.stat(path)
         self.count += 1
 
-class Toiler(Actor, lease=1000):
-    def toil(self):
+class Dreamer(Actor, lease=1000):
+    async def dream(self):
+        import asyncio
         open(HOME + "/began", "w").close()
         while not os.path.exists(HOME + "/enough"):
-            time.sleep(0.05)
-        self.tries = self.turn.tries
+            await asyncio.sleep(0.05)
 
 os.chdir("/")
-Actors("shop").serve(Counter, Toiler)
+Actors("shop").serve(Counter, *[Dreamer] * ("dreams" in sys.argv))
 """
+TOILER = """
+import os, sys, threading, time
+from petalith.actors import Actor, Actors
+
+NAME = sys.argv[1]
+
+class Toiler(Actor, kind=NAME, lease=1000):
+    def toil(self):
+        open(f"began-{NAME}", "w").close()
+        while not os.path.exists("enough"):
+            time.sleep(0.05)
+        print("toiled", flush=True)
+        self.tries = self.turn.tries
+
+    def follow(self):
+        open(f"followed-{NAME}", "w").close()
+
+if NAME == "thread":
+    threading.Thread(target=Actors("shop").serve, args=[Toiler]).start()
+else:
+    Actors("shop").serve(Toiler)
+"""
+SCRIPTS = {
+    "under": "PROGRAM\necho ended",
+    "loop": "while :; do PROGRAM; done",
+    "pipe": "PROGRAM | tee printed",
+    "forward": "PROGRAM &\ntrap 'kill $!' TERM\nwait",
+    "trap": "trap 'echo cleanup' TERM\nPROGRAM",
+    "thread": "exec PROGRAM",
+}
 PIPELINE = """
 [pipeline]
 queues = notes, copies
@@ -166,18 +196,41 @@ class Run(unittest.TestCase):
             self.assertEqual({pid for pid in first if not os.path.exists(f"/proc/{pid}")},
                              {int(pathlib.Path("hung").read_text())})
 
-    def test_stop_waits_for_the_turn_of_a_program_under_a_script(self):
-        pathlib.Path("start").write_text("python3 shop.py\necho never")
-        with self.running("--ring", "shop", "--count", "1", "--", "sh", "start") as shop:
-            shop.send("toiler", "a").toil()
+    def test_long_lease_of_another_turn_does_not_hide_a_hang(self):
+        pathlib.Path("shop.pipeline").write_text(
+            PIPELINE.replace("shop.py", "shop.py dreams\ncount = 1").replace("= counter", "= *"))
+        with self.running("shop.pipeline") as shop:
+            shop.send("dreamer", "a").dream()
             until(pathlib.Path("began").exists)
+            shop.send("counter", "a").hang()
+            try:
+                until(lambda: "has not ended a turn" in self.log.read_text())
+            finally:
+                pathlib.Path("enough").touch()
+
+    def test_stop_finishes_the_running_turn_and_begins_none_under_any_script(self):
+        pathlib.Path("toiler.py").write_text(TOILER)
+        for name, script in SCRIPTS.items():
+            pathlib.Path(name).write_text(script.replace("PROGRAM", f"python3 toiler.py {name}"))
+        pathlib.Path("shop.pipeline").write_text("".join(
+            f"[worker {name}]\nactors = {name}\ncommand = sh {name}\ncount = 1\n"
+            for name in SCRIPTS))
+        with self.running("shop.pipeline") as shop:
+            for name in SCRIPTS:
+                shop.send(name, "a").toil()
+                shop.send(name, "a").follow()
+            until(lambda: len(list(pathlib.Path().glob("began-*"))) == len(SCRIPTS))
             self.process.terminate()
             until(lambda: self.process.poll() is not None or "last turns" in self.log.read_text())
             self.assertIsNone(self.process.poll())
             pathlib.Path("enough").touch()
-            self.process.wait()
-        with self.running("shop.py") as shop:
-            self.assertEqual(shop.state("toiler", "a"), {"tries": 1})
+            self.process.wait(LIMIT_S)
+        self.assertEqual(list(pathlib.Path().glob("followed-*")), [])
+        self.assertNotIn("is killed", self.log.read_text())
+        self.assertEqual(pathlib.Path("printed").read_text().split()[0], "toiled")
+        with self.running("shop.pipeline") as shop:
+            self.assertEqual({name: shop.state(name, "a") for name in SCRIPTS},
+                             dict.fromkeys(SCRIPTS, {"tries": 1}))
 
     def test_mistakes_get_a_sentence_and_start_nothing(self):
         files = {"both": "take = notes\ncommand = cat", "none": "count = 2",

@@ -9,6 +9,7 @@
 #include "tests/check.h"
 
 #include <poll.h>
+#include <signal.h>
 
 #include "actors/deadletter.h"
 #include "actors/durable/private.h"
@@ -1722,6 +1723,33 @@ static int by_type(struct petal_turn *turn)
 }
 
 #ifndef SIMULATED
+static int act_after_two_sigterms(struct petal_turn *turn)
+{
+	raise(SIGTERM);
+	raise(SIGTERM);
+	return act(turn);
+}
+
+TEST(sigterm__that_is_repeated_lets_the_turn_finish)
+{
+	const struct petal_kind kind = { .size = sizeof(kind),
+					 .name = "signalled",
+					 .handle = act_after_two_sigterms,
+					 .lease_ns = PETAL_S(120),
+					 .state_bytes = sizeof(long) };
+	struct petal_durable *durable;
+
+	assert_true(signal(SIGTERM, SIG_DFL) != SIG_ERR);
+	tell("signalled/a", "add", "3");
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_add(durable, &kind));
+	assert_ok(petal_durable_serve(durable));
+	petal_durable_close(durable);
+	assert_true(signal(SIGTERM, SIG_DFL) == SIG_DFL);
+	start(1, (struct petal_kind){ .name = "signalled" });
+	assert_string_equal(ask("signalled/a", "get", ""), "3");
+}
+
 struct crowd {
 	struct petal_sched *sched;
 	struct petal_address to;
@@ -2057,6 +2085,7 @@ int main(int argc, char **argv)
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifndef SIMULATED
 		CASE(scheduler__without_threads_may_have_a_clock_of_its_own),
+		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED
 		CASE(again__keeps_its_tries_after_a_wait_for_a_newer_worker),

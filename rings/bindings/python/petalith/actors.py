@@ -81,40 +81,78 @@ def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, s
             return ...
         return turn._succeed(value)
     except Exception as error:
+        if error is signals.raised:
+            raise
         return turn._fail(error)
 
 
-signalled: list[Handle] = []  # the workers of the main thread
-replaced: dict[int, Any] = {}  # the handlers of the signals before the first of them
+class Signals:
+    """While the main thread serves, SIGTERM and SIGINT stop the workers of all threads.
+
+    A second SIGINT ends the process. A second SIGTERM does not, because scripts and service
+    managers send one each for the same stop. A handler of the program stays in charge. If it raises
+    an exception, the turn that it interrupts uses up no try.
+    """
+
+    def __init__(self) -> None:
+        self.workers: dict[Handle, bool] = {}  # true for those of the main thread
+        self.replaced: dict[int, Any] = {}
+        self.has_stopped = False
+        self.raised: BaseException | None = None  # by a handler of the program
+        os.register_at_fork(after_in_child=self.forget)
+
+    def forget(self) -> None:
+        self.workers.clear()
+        self.restore(*self.replaced)
+
+    def restore(self, *numbers: int) -> None:
+        for number in numbers:
+            handler = self.replaced.pop(number, None)
+            if handler is not None and signal.getsignal(number) == self.handle:
+                signal.signal(number, handler)
+
+    def stop(self) -> None:
+        self.has_stopped = True
+        for handle in list(self.workers):
+            handle.stop()
+
+    def handle(self, number: int, frame: object) -> None:
+        handler = self.replaced.get(number, signal.SIG_DFL)
+        if handler not in DEFAULT_HANDLERS:
+            try:
+                handler(number, frame)
+            except BaseException as error:
+                self.raised = error
+                self.stop()
+                raise
+        elif self.workers:
+            self.stop()
+            self.restore(signal.SIGINT)
+        else:  # the last worker was of another thread, which cannot restore a handler
+            signal.signal(number, self.replaced.pop(number, handler))
+            signal.raise_signal(number)
+
+    @contextlib.contextmanager
+    def stopping(self, handle: Handle) -> Iterator[None]:
+        is_main = self.workers[handle] = threading.current_thread() is threading.main_thread()
+        try:
+            for number in (signal.SIGTERM, signal.SIGINT) if is_main else ():
+                handler = signal.getsignal(number)
+                self.has_stopped = False
+                # A handler that has replaced ours may call it.
+                is_new = callable(handler) and number not in self.replaced
+                if is_new or handler in DEFAULT_HANDLERS:
+                    self.replaced[number] = handler
+                    signal.signal(number, self.handle)
+            yield
+        finally:
+            self.workers.pop(handle, None)
+            others = list(self.workers.values())
+            if is_main and not any(others) and not (others and self.has_stopped):
+                self.restore(*self.replaced)
 
 
-def restore_signals() -> None:
-    while replaced:
-        signal.signal(*replaced.popitem())
-
-
-def stop_signalled(*_: object) -> None:
-    restore_signals()
-    for handle in signalled:
-        handle.stop()
-
-
-@contextlib.contextmanager
-def stopped_by_signals(handle: Handle) -> Iterator[None]:
-    """The first SIGTERM or SIGINT stops the workers in good order, and a second one ends them."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    signalled.append(handle)
-    try:
-        for number in signal.SIGTERM, signal.SIGINT:
-            if signal.getsignal(number) in DEFAULT_HANDLERS:
-                replaced[number] = signal.signal(number, stop_signalled)
-        yield
-    finally:
-        signalled.remove(handle)
-        if not signalled:
-            restore_signals()
+signals = Signals()
 
 
 def module_of(kind: type[Actor] | str) -> str:
@@ -173,7 +211,7 @@ class BaseActors:
             try:
                 if self._stops:
                     handle.stop()
-                with stopped_by_signals(handle):
+                with signals.stopping(handle):
                     yield handle
             finally:
                 self._workers.remove(handle)
@@ -242,7 +280,8 @@ class BaseActors:
             except Exception as error:
                 if limit.expired():
                     turn._report_delay()
-                results = turn._fail(Retry() if limit.expired() else error)
+                is_cut = limit.expired() or error is signals.raised
+                results = turn._fail(Retry() if is_cut else error)
             finally:
                 if renewal:
                     renewal.cancel()
@@ -268,7 +307,7 @@ class BaseActors:
             while not step():
                 await wake.wait()
                 wake.clear()
-        except asyncio.CancelledError:
+        except BaseException:
             handle.stop()  # so that the turns go back, and use up no try
             for token in tokens:
                 handle.finish(token, None)
