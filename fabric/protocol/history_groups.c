@@ -185,6 +185,8 @@ static bool publish(struct petal_primary *p, unsigned g,
 	h->entry = entry;
 	h->group.in_flight = copies->count;
 	h->group.end_pos = claim.end;
+	/* The delays of the copies begin now, so they need a date like a producer's record. */
+	p->memos.work_pos = claim.end;
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length, false);
 	return true;
 }

@@ -427,6 +427,24 @@ static void group__gets_the_past_and_then_goes_live(void)
 	assert_int_equal(sim_take(sim, RING), DEEP + 350);
 }
 
+/* The ledger checks that no message comes early. No program writes while the copies are made. */
+static void group__keeps_the_delays_of_its_copies_through_a_failover(void)
+{
+	uint64_t due_ns;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .message_bytes = 64,
+				       .delays_all = true,
+				       .delay_ns = PETAL_S(20) });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	due_ns = sim_now_ns(sim) + PETAL_S(20);
+	assert_ok(sim_order(sim, other, FOLLOW "}"));
+	sim_run(sim, PETAL_S(8));
+	fail_over(SIM_POWER);
+	assert_int_equal(sim_take(sim, RING), DEEP);
+	assert_true(sim_now_ns(sim) < due_ns + PETAL_S(3));
+}
+
 static void group__begins_at_a_name_and_holds_the_history(void)
 {
 	uint64_t after;
@@ -597,6 +615,7 @@ int main(int argc, char **argv)
 		SCENE(lost_packs__are_given_up_by_the_operator),
 		SCENE(stubs__are_merged_like_packs),
 		SCENE(group__gets_the_past_and_then_goes_live),
+		SCENE(group__keeps_the_delays_of_its_copies_through_a_failover),
 		SCENE(group__begins_at_a_name_and_holds_the_history),
 		SCENE(group__passes_a_lost_pack),
 		SCENE(group__needs_a_name_of_this_history),
