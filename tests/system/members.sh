@@ -156,12 +156,13 @@ start 1
 see 'n["up"]' 5 1 2 3 4
 see 'n["votes"]' 5 1 2 3 4 5
 
-# Three of five votes are left, and the new nodes take the places of the lost ones.
+# Three of five votes are left, and the new nodes take the places of the lost ones. A ring survives
+# one loss at a time: a member that is still catching up has no vote in a failover.
+await_primary whole
 killed 3
-await 2 '3 not in state and len(state) == 3 and r["state"] == "open"'
+await_primary 'whole and 3 not in state'
 killed 1
-await 2 '1 not in state and len(state) == 3 and r["state"] == "open"'
-await 2 'sorted(state) == [2, 4, 5]'
+await_primary 'whole and sorted(state) == [2, 4, 5]'
 
 # One comes back elsewhere, with its directory and its old list of nodes.
 # shellcheck disable=SC2046 # words
