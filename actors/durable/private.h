@@ -46,7 +46,9 @@ struct kind {
 	struct petal_durable *durable;
 	struct kind *next;
 	struct store_call take, mark;
-	struct store_output served; /* the output of @mark */
+	struct store_output served[2]; /* the outputs of @mark */
+	uint64_t token;  /* tells this worker from the others of the kind */
+	bool has_joined; /* @token has been stored under durable_newest_key() */
 	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
 	bool is_taking, is_marking;
 	uint32_t held;     /* turns */
@@ -69,10 +71,19 @@ struct buffer {
 };
 
 enum turn_stage {
-	TURN_CHECKING, /* the store looks for its id, or counts its runs */
+	TURN_CHECKING, /* the store looks for its id, or reads or writes its tally */
 	TURN_READY,
 	TURN_RUNNING,
 	TURN_FINISHED, /* its outputs are complete */
+};
+
+/* What the handlers have done with a message so far. It is stored little-endian. */
+struct turn_tally {
+	uint32_t runs; /* that were counted before they began, and have not ended */
+	uint32_t retries;   /* -EAGAIN */
+	uint32_t passes;    /* -ENOSYS */
+	uint32_t waited_ms; /* after those, at least */
+	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
 };
 
 struct turn {
@@ -86,11 +97,12 @@ struct turn {
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals; /* by the store */
-	/* Its releases before the present retries, as stored under turn_waits_key(). */
-	uint16_t waits;
-	bool has_waits;
-	bool has_runs; /* the store has a count under turn_runs_key() */
-	bool is_late;  /* its handler was told that the lease has ended */
+	struct turn_tally tally;
+	bool has_tally;  /* the store has one under turn_tally_key() */
+	bool is_counted; /* the present run is in the tally */
+	bool has_newer;  /* another worker of the kind has started later */
+	bool has_begun;  /* its handler */
+	bool is_late;    /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
@@ -116,23 +128,30 @@ struct turn {
 
 TAILQ_HEAD(turns, turn);
 
+/* The workers of a process die together. */
+struct process {
+	struct petal_u64
+		alone_ns;      /* until this time, a suspect has the process */
+	struct petal_u64 busy; /* workers with turns that have begun */
+};
+
 struct worker {
+	struct process *process, simulated;
+	uint64_t alone_ns; /* what this worker has last put into @process */
+	unsigned begun;    /* turns */
 	struct kind *kinds;
 	struct durable_watch *watch; /* NULL: none */
 	struct turns held;           /* all turns */
 	struct turns ready, finished;
 	const struct turn
-		*current;     /* its handler has the thread, or had it last */
-	struct turn *suspect; /* runs when it is the only turn */
-	uint64_t suspect_ns;  /* or at this time */
-	/* The suspect's runs alone, little-endian, and the output that stores them. */
-	uint32_t runs;
-	struct store_output runs_output;
-	bool has_counted;  /* its present run */
-	unsigned releases; /* in flight */
-	uint64_t keep_ns;  /* when a waiting turn needs an extension */
-	uint64_t busy_ns;  /* the time of all handlers, and between steps */
-	uint64_t left_ns;  /* the end of the last step */
+		*current;      /* its handler has the thread, or had it last */
+	struct turn *suspect;  /* runs when it is the only turn */
+	uint64_t suspect_ns;   /* or at this time */
+	struct turn *counting; /* no handler begins before this one */
+	unsigned releases;     /* in flight */
+	uint64_t keep_ns;      /* when a waiting turn needs an extension */
+	uint64_t busy_ns;      /* the time of all handlers, and between steps */
+	uint64_t left_ns;      /* the end of the last step */
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
 	bool is_in_handler;
@@ -204,6 +223,12 @@ static inline uint64_t durable_served_key(const char *kind)
 	return durable_key(kind, strlen(kind));
 }
 
+/* The token of the kind's worker that has started last is under this one. */
+static inline uint64_t durable_newest_key(const char *kind)
+{
+	return petal_mix(durable_served_key(kind)) | 1;
+}
+
 static inline void durable_start(struct petal_durable *durable,
 				 struct store_call *call)
 {
@@ -246,17 +271,12 @@ static inline struct turn *turn_of(struct petal_turn *public)
 	return STORE_OF(public, struct turn, public);
 }
 
-/* Where a suspect has its count of runs, among the answers. */
-static inline uint64_t turn_runs_key(const struct turn *turn)
+/* Where a message has its tally, among the answers. */
+static inline uint64_t turn_tally_key(const struct turn *turn)
 {
 	const struct petal_message *taken = &turn->taken;
 
 	return petal_mix(petal_mix(taken->key + taken->lsn) + taken->index) | 1;
-}
-
-static inline uint64_t turn_waits_key(const struct turn *turn)
-{
-	return turn_runs_key(turn) ^ 2;
 }
 
 /* Copies the item. NULL: there is no memory. */

@@ -467,12 +467,6 @@ static bool seal_failure(struct turn *turn, int error)
 	       add_dead_letter(turn, text);
 }
 
-static bool delete_count(struct turn *turn, uint64_t key)
-{
-	return output_add(turn, output_make(turn, STORE_ANSWERS, STORE_DELETE,
-					    key, 0)) != NULL;
-}
-
 bool turn_seal(struct turn *turn, int error)
 {
 	if (error < 0 ? !seal_failure(turn, error) : !add_state(turn))
@@ -482,8 +476,9 @@ bool turn_seal(struct turn *turn, int error)
 		return false;
 	output_add(turn, turn->answer);
 	turn->answer = NULL;
-	return (!turn->has_runs || delete_count(turn, turn_runs_key(turn))) &&
-	       (!turn->has_waits || delete_count(turn, turn_waits_key(turn)));
+	return !turn->has_tally ||
+	       output_add(turn, output_make(turn, STORE_ANSWERS, STORE_DELETE,
+					    turn_tally_key(turn), 0)) != NULL;
 }
 
 bool turn_hurry(struct turn *turn)

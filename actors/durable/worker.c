@@ -15,14 +15,21 @@
  * - Values that expire leave no room for a state. The message goes back, too. But ids stay for
  *   minutes, so an asker without an id soon gets -EDQUOT, as if states had filled the budget.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
- *   A message with two of them is a suspect, and runs only while the worker has no other message.
+ *   A message with two of them is a suspect, and runs only while the process has no other turn.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
  *   the others go on at full speed. A suspect waits one lease at most for long turns. They are no
  *   suspects, so they can afford one more loss.
  * - A worker that is suspended, cut off or busy loses the lease of whatever its take gets. That
  *   proves nothing. Only the runs of a suspect's handler do, and the store counts them:
  *
- *      read the count -> ready and alone -> renew the lease -> raise the count -> running
+ *      read the tally -> ready and alone -> renew the lease -> raise the tally -> running
+ *
+ *   A kind with one try has no second run to find the cause, so each of its runs is counted.
+ * - A handler does not know a message. It goes to the other workers, which may have newer code. The
+ *   worker that has started last soon fails it. The others do so only if that one seems to be gone.
+ *
+ * The ring's count of releases says nothing about handlers. What they have done is in the message's
+ * tally, which is stored before each release that changes it, and read after each redelivery.
  *
  * A handler gets the whole lease of its kind. So the ring's lease is longer by two margins: one for
  * the wait before the handler, after which the lease is renewed, and one for the network.
@@ -46,6 +53,13 @@
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
 #define ABSTAIN_NS PETAL_MS(20)
+#define LOOK_NS \
+	PETAL_MS(10) /* between looks at the other workers of the process */
+/* An unknown message goes back so often at least, and so often with the short pause. */
+#define PASSES_MIN 24u
+#define PASSES_QUICK 128u
+#define NEWEST_NS \
+	PETAL_S(30) /* so long, plus a lease, the newest worker may be away */
 #define BATCH_BYTES (32u << 10)
 #define BATCH_NS \
 	PETAL_S(1) /* so long a batch waits for room before it is split */
@@ -66,11 +80,18 @@ struct change {
 	struct store_receipt receipt;
 };
 
+/* Stores a tally. then() follows with its outcome, and gets @after_ns and @reason of a release. */
 struct note {
 	struct store_call call;
 	struct store_output output;
-	uint16_t waits;
+	struct turn_tally stored;
+	struct turn *turn;
+	void (*then)(const struct note *note, int result, const char *why);
+	uint64_t after_ns;
+	int reason;
 };
+
+static struct process this_process;
 
 /* Counts. */
 
@@ -84,51 +105,33 @@ static uint32_t losses_of(const struct turn *turn)
 	return taken->redelivered - taken->ends.returned;
 }
 
-static uint32_t recent_retries(const struct turn *turn)
-{
-	const struct petal_ends *ends = &turn->taken.ends;
-	uint32_t recent = 0;
-
-	for (unsigned i = 0; i < PETAL_ENDS_KEPT; i++)
-		recent += ends->last[i].kind == PETAL_END_RETURNED &&
-			  ends->last[i].reason == -EAGAIN;
-	return recent;
-}
-
-/* How often the handler has returned -EAGAIN. The ring counts all releases together. */
-static uint32_t retries_of(const struct turn *turn)
-{
-	uint32_t recent = recent_retries(turn), all = turn->taken.ends.returned;
-
-	return recent == PETAL_ENDS_KEPT && all >= recent + turn->waits
-		       ? all - turn->waits
-		       : recent;
-}
-
-/* The lost leases that an innocent message may have. */
+/* The lost leases that a message may have before its runs are counted. */
 static uint32_t shared_losses(const struct kind *kind)
 {
-	return kind->settings.tries > 2 ? 2 : 1;
+	return (uint32_t)sooner(2, kind->settings.tries - 1);
 }
 
 static bool is_suspect(const struct turn *turn)
 {
-	return losses_of(turn) >= shared_losses(turn->kind);
+	return losses_of(turn) >= shared_losses(turn->kind) &&
+	       losses_of(turn) > turn->tally.cleared;
 }
 
-/* The lost leases that the worker's suspect may have caused. */
+/* The lost leases that the message may have caused. */
 static uint32_t blame_of(const struct turn *turn)
 {
-	return (uint32_t)sooner(
-		losses_of(turn),
-		(uint64_t)shared_losses(turn->kind) +
-			le32toh(turn->kind->durable->worker.runs));
+	return (uint32_t)sooner(losses_of(turn),
+				(uint64_t)shared_losses(turn->kind) +
+					turn->tally.runs);
 }
 
-static bool is_guilty(const struct turn *turn)
+/* To or from the stored form. */
+static struct turn_tally swapped(struct turn_tally tally)
 {
-	return blame_of(turn) > shared_losses(turn->kind) &&
-	       blame_of(turn) >= turn->kind->settings.tries;
+	return (struct turn_tally){ htole32(tally.runs), htole32(tally.retries),
+				    htole32(tally.passes),
+				    htole32(tally.waited_ms),
+				    htole32(tally.cleared) };
 }
 
 /* 20 ms, 40 ms, and so on, up to 1.3 s. */
@@ -137,6 +140,38 @@ static uint64_t backoff_ns(const struct turn *turn)
 	unsigned returned = turn->taken.ends.returned;
 
 	return PETAL_MS(20) << (returned < 6 ? returned : 6);
+}
+
+/* The process. */
+
+/* Whether the suspect of another worker has the process. */
+static bool is_held_up(const struct worker *worker, uint64_t now_ns)
+{
+	uint64_t alone_ns =
+		petal_load(&worker->process->alone_ns, PETAL_RELAXED);
+
+	return alone_ns > now_ns && alone_ns != worker->alone_ns;
+}
+
+/* Gets or keeps the process for the suspect's lease. A worker that hangs thus loses it. */
+static bool claim_process(struct worker *worker, uint64_t now_ns)
+{
+	uint64_t old_ns = petal_load(&worker->process->alone_ns, PETAL_RELAXED);
+
+	if ((old_ns > now_ns && old_ns != worker->alone_ns) ||
+	    !petal_cas(&worker->process->alone_ns, &old_ns,
+		       worker->suspect->until_ns, PETAL_RELAXED))
+		return false;
+	worker->alone_ns = worker->suspect->until_ns;
+	return true;
+}
+
+static void dismiss_suspect(struct worker *worker)
+{
+	petal_cas(&worker->process->alone_ns, &worker->alone_ns, 0,
+		  PETAL_RELAXED);
+	worker->alone_ns = 0;
+	worker->suspect = NULL;
 }
 
 /* Leases. */
@@ -210,13 +245,17 @@ static void drop(struct turn *turn)
 	struct worker *worker = &turn->kind->durable->worker;
 
 	if (worker->suspect == turn)
-		worker->suspect = NULL;
+		dismiss_suspect(worker);
+	if (worker->counting == turn)
+		worker->counting = NULL;
+	if (turn->has_begun && --worker->begun == 0)
+		petal_add(&worker->process->busy, UINT64_MAX, PETAL_RELAXED);
 	TAILQ_REMOVE(&worker->held, turn, held);
 	turn->kind->held--;
 	turn_free(turn);
 }
 
-static void give_back(struct turn *turn, uint64_t after_ns, int reason)
+static void release(struct turn *turn, uint64_t after_ns, int reason)
 {
 	change_lease(turn, STORE_RELEASE, after_ns, reason);
 	drop(turn);
@@ -243,6 +282,117 @@ static void keep_leases(struct worker *worker, uint64_t now_ns)
 			extend(turn, now_ns, turn->kind->settings.lease_ns);
 		keep(turn);
 	}
+}
+
+/* Tallies. */
+
+static void on_note(struct store_call *call, int result, const char *why)
+{
+	struct note *note = STORE_OF(call, struct note, call);
+	struct petal_durable *durable = note->turn->kind->durable;
+
+	/* A full budget must not stop the message. */
+	if ((result == -ENOBUFS || result == -EDQUOT) &&
+	    note->output.expires_ns > STORE_BRIEF_NS) {
+		note->output.expires_ns = STORE_BRIEF_NS;
+		note->call = (struct store_call){
+			.verb = STORE_COMMIT,
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.outputs = &note->output,
+			.output_count = 1,
+			.done = on_note,
+		};
+		durable_start(durable, &note->call);
+		return;
+	}
+	durable->is_due = true;
+	note->turn->has_tally |= result >= 0;
+	note->then(note, result, why);
+	free(note);
+}
+
+/* After the end of the lease, the tally belongs to another worker. */
+static void store_tally(struct turn *turn, struct note sequel)
+{
+	struct petal_durable *durable = turn->kind->durable;
+	bool is_late = durable->is_closing ||
+		       petal_clock_now_ns() > turn->until_ns + MARGIN_NS;
+	struct note *note = is_late ? NULL : malloc(sizeof(*note));
+
+	sequel.turn = turn;
+	if (note == NULL) {
+		sequel.then(&sequel, is_late ? -ESTALE : -ENOMEM,
+			    DURABLE_NO_MEMORY);
+		return;
+	}
+	*note = sequel;
+	note->stored = swapped(turn->tally);
+	note->output = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.length = sizeof(note->stored),
+		.bytes = &note->stored,
+		.key = turn_tally_key(turn),
+		.expires_ns = LEASE_MAX_NS,
+	};
+	note->call = (struct store_call){
+		.verb = STORE_COMMIT,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.outputs = &note->output,
+		.output_count = 1,
+		.done = on_note,
+	};
+	turn->stage = TURN_CHECKING;
+	keep(turn);
+	durable_start(durable, &note->call);
+}
+
+static void on_noted(const struct note *note, int result, const char *why)
+{
+	(void)result;
+	(void)why;
+	release(note->turn, note->after_ns, note->reason);
+}
+
+/* The worker has outlived the run. */
+static void uncount(struct turn *turn)
+{
+	turn->tally.runs -= turn->is_counted;
+	turn->is_counted = false;
+}
+
+static void give_back(struct turn *turn, uint64_t after_ns, int reason)
+{
+	if (!turn->is_counted && reason != -EAGAIN) {
+		release(turn, after_ns, reason);
+		return;
+	}
+	uncount(turn);
+	store_tally(turn, (struct note){ .then = on_noted,
+					 .after_ns = after_ns,
+					 .reason = reason });
+}
+
+static void start_check(struct turn *turn, struct store_call call)
+{
+	turn->check = call;
+	turn->check.deadline_ns = PETAL_CLOCK_NEVER;
+	turn->stage = TURN_CHECKING;
+	keep(turn);
+	durable_start(turn->kind->durable, &turn->check);
+}
+
+/* Returns whether a call for the turn has succeeded. Otherwise the message goes back. */
+static bool has_checked(struct turn *turn, int result, const char *why)
+{
+	turn->kind->durable->is_due = true;
+	if (result >= 0)
+		return true;
+	if (result != -ESTALE)
+		durable_fail(turn->kind->durable, 0,
+			     "cannot count the tries of a message: %s", why);
+	give_back(turn, backoff_ns(turn), -ECANCELED);
+	return false;
 }
 
 /* Commits. */
@@ -412,43 +562,110 @@ static void commit_finished(struct worker *worker)
 		commit(&worker->finished, STORE_RECEIPTS_MAX);
 }
 
-static void on_note(struct store_call *call, int result, const char *why)
+/* Messages for newer workers. */
+
+/* A quick old worker could win each race for such a message, so it takes nothing for a moment. */
+static void abstain(struct turn *turn, uint64_t for_ns)
 {
-	(void)result;
-	(void)why;
-	free(STORE_OF(call, struct note, call));
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (now_ns >= turn->kind->pause_ns)
+		turn->kind->pause_ns = now_ns + for_ns;
+	release(turn, 1, -EPROTO);
 }
 
-/* Stores the number of other releases, before a retry hides the last of them. */
-static void note_waits(const struct turn *turn)
+/* If no other worker has wanted the message, it comes back, and then waits. */
+static bool has_abstained(const struct kind *kind)
 {
-	const struct petal_ends *ends = &turn->taken.ends;
-	uint32_t recent = recent_retries(turn);
-	struct note *note;
+	uint64_t now_ns = petal_clock_now_ns();
 
-	if (recent != PETAL_ENDS_KEPT - 1 || ends->returned <= recent ||
-	    ends->last[recent].reason == -EAGAIN ||
-	    (note = malloc(sizeof(*note))) == NULL)
+	return now_ns >= kind->pause_ns && now_ns < kind->pause_ns + PAUSE_NS;
+}
+
+/* For a message that may wait for ever. */
+static void pass_on(struct turn *turn)
+{
+	if (turn->taken.ends.last[0].reason == -EPROTO ||
+	    has_abstained(turn->kind))
+		release(turn, backoff_ns(turn), -ECANCELED);
+	else
+		abstain(turn, ABSTAIN_NS);
+}
+
+static void on_passed(const struct note *note, int result, const char *why)
+{
+	struct kind *kind = note->turn->kind;
+
+	(void)result;
+	(void)why;
+	if (kind->is_taking && !kind->durable->is_closing)
+		durable_cancel(kind->durable, &kind->take);
+	abstain(note->turn, note->after_ns);
+}
+
+/* All old workers abstain, one after the other, so the message reaches a new one. */
+static void pass_unknown(struct turn *turn)
+{
+	uint64_t step_ns =
+		ABSTAIN_NS * (++turn->tally.passes < PASSES_QUICK ? 1 : 10);
+	struct note sequel = { .then = on_passed, .after_ns = step_ns };
+
+	if (has_abstained(turn->kind)) {
+		sequel = (struct note){ .then = on_noted,
+					.after_ns = 2 * step_ns,
+					.reason = -ECANCELED };
+		turn->tally.waited_ms += sequel.after_ns / PETAL_MS(1);
+	}
+	turn->tally.waited_ms++;
+	uncount(turn);
+	store_tally(turn, sequel);
+}
+
+static void on_newest(struct store_call *call, const struct store_item *item)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	turn->has_newer = item->value_length == sizeof(turn->kind->token) &&
+			  memcmp(item->value, &turn->kind->token,
+				 item->value_length) != 0;
+}
+
+static void judge_unknown(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+	struct kind *kind = turn->kind;
+
+	if (!has_checked(turn, result, why))
 		return;
-	*note = (struct note){
-		.call = {
-			.verb = STORE_COMMIT,
-			.deadline_ns = PETAL_CLOCK_NEVER,
-			.outputs = &note->output,
-			.output_count = 1,
-			.done = on_note,
-		},
-		.output = {
-			.queue = STORE_ANSWERS,
-			.effect = STORE_SET,
-			.length = sizeof(note->waits),
-			.bytes = &note->waits,
-			.key = turn_waits_key(turn),
-			.expires_ns = LEASE_MAX_NS,
-		},
-		.waits = htole16((uint16_t)(ends->returned - recent)),
-	};
-	durable_start(turn->kind->durable, &note->call);
+	if (turn->has_newer && PETAL_MS((uint64_t)turn->tally.waited_ms) <
+				       NEWEST_NS + kind->settings.lease_ns) {
+		pass_unknown(turn);
+		return;
+	}
+	/* The newest worker is gone, so this one takes its place. */
+	if (turn->has_newer && !kind->is_marking) {
+		kind->has_joined = false;
+		kind->mark_ns = 0;
+	}
+	if (seal(turn, -EREMOTEIO))
+		finish(turn);
+}
+
+static void finish_unknown(struct turn *turn)
+{
+	if (!turn->is_failed)
+		turn_spoil(turn, 0, "no worker knows the method '%s'",
+			   turn->public.method);
+	if (turn->tally.passes < PASSES_MIN)
+		pass_unknown(turn);
+	else
+		start_check(turn,
+			    (struct store_call){
+				    .verb = STORE_GET,
+				    .queue = STORE_ANSWERS,
+				    .key = durable_newest_key(turn->kind->name),
+				    .each = on_newest,
+				    .done = judge_unknown });
 }
 
 void petal_turn_finish(struct petal_turn *turn, int result)
@@ -464,13 +681,19 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		drop(own);
 		return;
 	}
-	if ((result == -EAGAIN || result == -EINTR) &&
+	if ((result == -EAGAIN || result == -EINTR || result == -ENOSYS) &&
 	    own->kind->durable->is_stopping) {
 		give_back(own, 1, -ECANCELED);
 		return;
 	}
-	if (result == -EAGAIN && retries_of(own) + 1 < kind->tries) {
-		note_waits(own);
+	/* Perhaps it has waited in vain for another actor of this process. */
+	if (own->is_counted)
+		own->tally.cleared = losses_of(own);
+	if (result == -ENOSYS) {
+		finish_unknown(own);
+		return;
+	}
+	if (result == -EAGAIN && ++own->tally.retries < kind->tries) {
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
 	}
@@ -500,107 +723,33 @@ static void mark_again(struct kind *kind)
 		kind->mark_ns = petal_clock_now_ns() + MARK_NS;
 }
 
-static void start_check(struct turn *turn, struct store_call call)
+static void on_counted(const struct note *note, int result, const char *why)
 {
-	turn->check = call;
-	turn->check.deadline_ns = PETAL_CLOCK_NEVER;
-	turn->stage = TURN_CHECKING;
-	keep(turn);
-	durable_start(turn->kind->durable, &turn->check);
-}
-
-/* Returns the turn of a call that has succeeded. Otherwise the message goes back. */
-static struct turn *counted_turn(struct store_call *call, int result,
-				 const char *why)
-{
-	struct turn *turn = STORE_OF(call, struct turn, check);
-
-	turn->kind->durable->is_due = true;
-	if (result >= 0)
-		return turn;
-	if (result != -ESTALE)
-		durable_fail(turn->kind->durable, 0,
-			     "cannot count the tries of a message: %s", why);
-	give_back(turn, backoff_ns(turn), -ECANCELED);
-	return NULL;
-}
-
-static void on_runs(struct store_call *call, const struct store_item *item)
-{
-	struct turn *turn = STORE_OF(call, struct turn, check);
+	struct turn *turn = note->turn;
 	struct worker *worker = &turn->kind->durable->worker;
 
-	turn->has_runs = item->value_length == sizeof(worker->runs);
-	if (turn->has_runs)
-		memcpy(&worker->runs, item->value, sizeof(worker->runs));
-}
-
-static void judge(struct store_call *call, int result, const char *why)
-{
-	struct turn *turn = counted_turn(call, result, why);
-
-	if (turn == NULL)
+	if (!has_checked(turn, result, why))
 		return;
-	if (!is_guilty(turn)) {
-		turn->public.tries = 1 + blame_of(turn) + retries_of(turn);
-		turn->stage = TURN_READY;
-		return;
-	}
-	turn_spoil(turn, 0, "%u workers died of it, or exceeded their lease",
-		   blame_of(turn));
-	if (seal(turn, -EOWNERDEAD))
-		finish(turn);
-}
-
-static void on_counted(struct store_call *call, int result, const char *why);
-
-static void store_runs(struct turn *turn, uint64_t expires_ns)
-{
-	struct worker *worker = &turn->kind->durable->worker;
-
-	worker->runs_output = (struct store_output){
-		.queue = STORE_ANSWERS,
-		.effect = STORE_SET,
-		.length = sizeof(worker->runs),
-		.bytes = &worker->runs,
-		.key = turn_runs_key(turn),
-		.expires_ns = expires_ns,
-	};
-	start_check(turn, (struct store_call){ .verb = STORE_COMMIT,
-					       .outputs = &worker->runs_output,
-					       .output_count = 1,
-					       .done = on_counted });
-}
-
-/* A full budget must not stop the message. */
-static void on_counted(struct store_call *call, int result, const char *why)
-{
-	struct turn *turn = STORE_OF(call, struct turn, check);
-	struct worker *worker = &turn->kind->durable->worker;
-
-	if ((result == -ENOBUFS || result == -EDQUOT) &&
-	    worker->runs_output.expires_ns > STORE_BRIEF_NS) {
-		store_runs(turn, STORE_BRIEF_NS);
-	} else if (counted_turn(call, result, why) != NULL) {
-		turn->has_runs = worker->has_counted = true;
-		turn->stage = TURN_READY;
+	turn->is_counted = true;
+	turn->stage = TURN_READY;
+	if (turn == worker->counting) {
+		worker->counting = NULL;
+		TAILQ_INSERT_HEAD(&worker->ready, turn, link);
 	}
 }
 
 static void on_renewed(struct store_call *call, int result, const char *why)
 {
-	struct turn *turn = counted_turn(call, result, why);
-	struct worker *worker;
+	struct turn *turn = STORE_OF(call, struct turn, check);
 
-	if (turn == NULL)
+	if (!has_checked(turn, result, why))
 		return;
-	worker = &turn->kind->durable->worker;
 	if (turn->kind->durable->is_stopping) {
 		give_back(turn, 1, -ECANCELED);
 		return;
 	}
-	worker->runs = htole32(le32toh(worker->runs) + 1);
-	store_runs(turn, LEASE_MAX_NS);
+	turn->tally.runs++;
+	store_tally(turn, (struct note){ .then = on_counted });
 }
 
 /* A worker whose lease has ended while it slept must not count. */
@@ -619,52 +768,61 @@ static void count_run(struct turn *turn, uint64_t now_ns)
 static void line_up(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
+	uint32_t blame = blame_of(turn);
 
-	if (turn != worker->suspect) {
-		turn->stage = TURN_READY;
+	turn->public.tries = 1 + blame + turn->tally.retries;
+	turn->stage = TURN_READY;
+	if (blame >= turn->kind->settings.tries) {
+		turn_spoil(turn, 0,
+			   "%u workers died of it, or exceeded their lease",
+			   blame);
+		if (seal(turn, -EOWNERDEAD))
+			finish(turn);
+		return;
+	}
+	if (!is_suspect(turn)) {
 		TAILQ_INSERT_TAIL(&worker->ready, turn, link);
 		return;
 	}
-	worker->runs = 0;
-	worker->has_counted = false;
-	start_check(turn, (struct store_call){ .verb = STORE_GET,
-					       .queue = STORE_ANSWERS,
-					       .key = turn_runs_key(turn),
-					       .each = on_runs,
-					       .done = judge });
+	/* More suspects are likely to follow, so the next takes get one message each. */
+	turn->kind->cost_ns = 2 * TAKE_NS;
+	if (worker->suspect != NULL) {
+		give_back(turn, 1, -ECANCELED);
+		return;
+	}
+	worker->suspect = turn;
+	worker->suspect_ns = turn->until_ns;
 }
 
-static void on_waits(struct store_call *call, const struct store_item *item)
+static void on_tally(struct store_call *call, const struct store_item *item)
 {
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
-	turn->has_waits = item->value_length == sizeof(turn->waits);
-	if (turn->has_waits)
-		memcpy(&turn->waits, item->value, sizeof(turn->waits));
-	turn->waits = le16toh(turn->waits);
+	turn->has_tally = true;
+	if (item->value_length == sizeof(turn->tally))
+		memcpy(&turn->tally, item->value, sizeof(turn->tally));
+	turn->tally = swapped(turn->tally);
 }
 
-static void on_waits_read(struct store_call *call, int result, const char *why)
+static void on_tally_read(struct store_call *call, int result, const char *why)
 {
-	struct turn *turn = counted_turn(call, result, why);
+	struct turn *turn = STORE_OF(call, struct turn, check);
 
-	if (turn == NULL)
-		return;
-	turn->public.tries = 1 + losses_of(turn) + retries_of(turn);
-	line_up(turn);
+	if (has_checked(turn, result, why))
+		line_up(turn);
 }
 
 static void admit(struct turn *turn)
 {
-	if (recent_retries(turn) < PETAL_ENDS_KEPT)
+	if (turn->taken.redelivered == 0)
 		line_up(turn);
 	else
 		start_check(turn,
 			    (struct store_call){ .verb = STORE_GET,
 						 .queue = STORE_ANSWERS,
-						 .key = turn_waits_key(turn),
-						 .each = on_waits,
-						 .done = on_waits_read });
+						 .key = turn_tally_key(turn),
+						 .each = on_tally,
+						 .done = on_tally_read });
 }
 
 static void on_nothing(struct store_call *call, const struct store_item *item)
@@ -694,21 +852,8 @@ static void on_check(struct store_call *call, int result, const char *why)
 
 static void begin(struct turn *turn)
 {
-	struct petal_durable *durable = turn->kind->durable;
-
 	if (!turn->has_entry)
 		mark_again(turn->kind);
-	turn->public.tries = 1 + losses_of(turn) + retries_of(turn);
-	if (is_suspect(turn)) {
-		/* More suspects are likely to follow, so the next takes get one message each. */
-		turn->kind->cost_ns = 2 * TAKE_NS;
-		if (durable->worker.suspect != NULL) {
-			give_back(turn, 1, -ECANCELED);
-			return;
-		}
-		durable->worker.suspect = turn;
-		durable->worker.suspect_ns = turn->until_ns;
-	}
 	if (!turn->message.has_id) {
 		admit(turn);
 		return;
@@ -718,25 +863,6 @@ static void begin(struct turn *turn)
 					       .key = turn->message.token,
 					       .each = on_nothing,
 					       .done = on_check });
-}
-
-/*
- * Leaves a message to a newer worker. A quick old one could win each race for it, so it takes
- * nothing for a moment. If no other worker wants the message, it comes back, and then waits.
- */
-static void pass_on(struct turn *turn)
-{
-	uint64_t now_ns = petal_clock_now_ns();
-	struct kind *kind = turn->kind;
-
-	if (turn->taken.ends.last[0].reason == -EPROTO ||
-	    (now_ns >= kind->pause_ns && now_ns < kind->pause_ns + PAUSE_NS)) {
-		give_back(turn, backoff_ns(turn), -ECANCELED);
-		return;
-	}
-	if (now_ns >= kind->pause_ns)
-		kind->pause_ns = now_ns + ABSTAIN_NS;
-	give_back(turn, 1, -EPROTO);
 }
 
 static void on_message(struct store_call *call, const struct store_item *item)
@@ -791,25 +917,33 @@ static void on_mark(struct store_call *call, int result, const char *why)
 
 	(void)why;
 	kind->is_marking = false;
+	kind->has_joined |= result >= 0;
 	if (result < 0)
 		mark_again(kind);
 	kind->durable->is_due |= kind->mark_ns != PETAL_CLOCK_NEVER;
 }
 
-/* Tells callers that the kind is no typing error. */
+/* Tells callers that the kind is no typing error, and once tells workers which is the newest. */
 static void mark(struct kind *kind)
 {
-	kind->served = (struct store_output){
+	kind->served[0] = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_SET,
 		.bytes = "",
 		.key = durable_served_key(kind->name),
 	};
+	kind->served[1] = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.length = sizeof(kind->token),
+		.bytes = &kind->token,
+		.key = durable_newest_key(kind->name),
+	};
 	kind->mark = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = PETAL_CLOCK_NEVER,
-		.outputs = &kind->served,
-		.output_count = 1,
+		.outputs = kind->served,
+		.output_count = kind->has_joined ? 1 : 2,
 		.done = on_mark,
 	};
 	kind->mark_ns = PETAL_CLOCK_NEVER;
@@ -985,6 +1119,9 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	int result;
 
 	turn->stage = TURN_RUNNING;
+	turn->has_begun = true;
+	if (worker->begun++ == 0)
+		petal_add(&worker->process->busy, 1, PETAL_RELAXED);
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
 	worker->current = turn;
@@ -1036,8 +1173,14 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 
 	return_stale(durable, now_ns);
 	while (takes_turns(durable) && worker->suspect == NULL &&
+	       worker->counting == NULL && !is_held_up(worker, now_ns) &&
 	       (turn = TAILQ_FIRST(&worker->ready)) != NULL) {
 		TAILQ_REMOVE(&worker->ready, turn, link);
+		if (shared_losses(turn->kind) == 0 && !turn->is_counted) {
+			worker->counting = turn;
+			count_run(turn, now_ns);
+			break;
+		}
 		now_ns = run(turn, now_ns);
 		if (now_ns < flush_ns || TAILQ_EMPTY(&worker->ready))
 			continue;
@@ -1049,26 +1192,34 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	return now_ns;
 }
 
+static bool is_only_turn(const struct worker *worker)
+{
+	return TAILQ_FIRST(&worker->held) == worker->suspect &&
+	       TAILQ_NEXT(worker->suspect, held) == NULL &&
+	       petal_load(&worker->process->busy, PETAL_RELAXED) == 0;
+}
+
 static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 {
 	struct worker *worker = &durable->worker;
 	struct turn *turn = worker->suspect;
 
-	/* Another worker may have the message by now. */
-	if (turn != NULL && turn->stage == TURN_RUNNING &&
-	    now_ns >= turn->until_ns)
-		worker->suspect = NULL;
-	if (turn == NULL || turn->stage != TURN_READY)
+	if (turn == NULL)
 		return now_ns;
-	if (!takes_turns(durable)) {
+	/* Another worker may have the message by now. */
+	if (turn->stage == TURN_RUNNING && now_ns >= turn->until_ns) {
+		dismiss_suspect(worker);
+		return now_ns;
+	}
+	if (turn->stage == TURN_READY && !takes_turns(durable)) {
 		give_back(turn, 1, -ECANCELED);
 		return now_ns;
 	}
-	if (!is_settled(worker) || (now_ns < worker->suspect_ns &&
-				    (TAILQ_FIRST(&worker->held) != turn ||
-				     TAILQ_NEXT(turn, held) != NULL)))
+	if (!claim_process(worker, now_ns) || turn->stage != TURN_READY ||
+	    !is_settled(worker) || worker->counting != NULL ||
+	    (now_ns < worker->suspect_ns && !is_only_turn(worker)))
 		return now_ns;
-	if (!worker->has_counted) {
+	if (!turn->is_counted) {
 		count_run(turn, now_ns);
 		return now_ns;
 	}
@@ -1083,6 +1234,8 @@ static uint64_t suspect_ns(const struct worker *worker, uint64_t now_ns)
 {
 	if (worker->suspect->stage == TURN_RUNNING)
 		return worker->suspect->until_ns;
+	if (worker->process == &this_process)
+		return now_ns + LOOK_NS;
 	return worker->suspect_ns > now_ns ? worker->suspect_ns
 					   : PETAL_CLOCK_NEVER;
 }
@@ -1091,6 +1244,7 @@ uint64_t worker_step(struct petal_durable *durable)
 {
 	struct worker *worker = &durable->worker;
 	uint64_t now_ns, next_ns;
+	bool must_wait;
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
@@ -1098,7 +1252,8 @@ uint64_t worker_step(struct petal_durable *durable)
 	now_ns = run_ready(durable, petal_clock_now_ns());
 	if (now_ns >= worker->keep_ns)
 		keep_leases(worker, now_ns);
-	if (worker->suspect != NULL || !takes_turns(durable))
+	must_wait = is_held_up(worker, now_ns);
+	if (worker->suspect != NULL || must_wait || !takes_turns(durable))
 		give_way(durable);
 	now_ns = run_suspect(durable, now_ns);
 	commit_finished(worker);
@@ -1106,6 +1261,9 @@ uint64_t worker_step(struct petal_durable *durable)
 	next_ns = show_lease(worker, now_ns);
 	if (worker->suspect != NULL)
 		next_ns = sooner(next_ns, suspect_ns(worker, now_ns));
+	else if (must_wait ||
+		 (worker->counting == NULL && !TAILQ_EMPTY(&worker->ready)))
+		next_ns = sooner(next_ns, now_ns + LOOK_NS);
 	else if (takes_turns(durable))
 		next_ns = sooner(next_ns, take_more(durable, now_ns));
 	return sooner(next_ns, worker->keep_ns);
@@ -1124,6 +1282,8 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 	if (err < 0)
 		return err;
+	if (own == durable->worker.suspect)
+		claim_process(&durable->worker, now_ns);
 	show_lease(&durable->worker, now_ns);
 	/* The handler keeps the thread, so the other messages must not wait for it. */
 	if (durable->worker.is_in_handler) {
@@ -1173,6 +1333,7 @@ int petal_durable_add(struct petal_durable *durable,
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*own = (struct kind){ .settings = *kind,
 			      .durable = durable,
+			      .token = durable_token(durable),
 			      .cost_ns = TAKE_NS };
 	own->settings.name = strcpy(own->name, kind->name);
 	if (kind->lease_ns == 0)
@@ -1184,6 +1345,8 @@ int petal_durable_add(struct petal_durable *durable,
 	/* A simulated process has no supervisor. */
 	if (durable->worker.kinds == NULL && petal_durable_fd(durable) >= 0)
 		durable->worker.watch = durable_watch_open();
+	if (petal_durable_fd(durable) >= 0)
+		durable->worker.process = &this_process;
 	*end = own;
 	durable->is_due = true;
 	return 0;
@@ -1195,6 +1358,7 @@ void worker_init(struct worker *worker)
 	TAILQ_INIT(&worker->ready);
 	TAILQ_INIT(&worker->finished);
 	worker->keep_ns = PETAL_CLOCK_NEVER;
+	worker->process = &worker->simulated;
 }
 
 void worker_fini(struct worker *worker)
@@ -1202,7 +1366,7 @@ void worker_fini(struct worker *worker)
 	for (struct turn *turn = TAILQ_FIRST(&worker->held), *next;
 	     turn != NULL; turn = next) {
 		next = TAILQ_NEXT(turn, held);
-		turn_free(turn);
+		drop(turn);
 	}
 	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind))
 		worker->kinds = kind->next;

@@ -43,6 +43,10 @@ using Options = queues::Options;
 struct Retry {
 };
 
+/** Thrown by a handler: offer the message to workers with newer code. It fails if none takes it. */
+struct UnknownMethod {
+};
+
 /** The settings of a kind. struct petal_kind describes them, and 0 means the default. */
 struct Kind {
 	std::uint32_t version = 0;
@@ -212,6 +216,8 @@ template <bool converts> int run(petal_turn *raw) noexcept
 			handler.handle(turn);
 	} catch (const Retry &) {
 		err = -EAGAIN;
+	} catch (const UnknownMethod &) {
+		err = -ENOSYS;
 	} catch (const std::exception &error) {
 		err = petal_turn_fail(raw, "%s", error.what());
 	} catch (...) {

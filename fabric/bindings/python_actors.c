@@ -101,6 +101,10 @@ static int conclude(struct petal_turn *turn, PyObject *results)
 		return -EAGAIN;
 	if (PyBytes_Check(results))
 		return petal_turn_fail(turn, "%s", PyBytes_AsString(results));
+	if (PyByteArray_Check(results)) {
+		petal_turn_fail(turn, "%s", PyByteArray_AsString(results));
+		return -ENOSYS;
+	}
 	if (!PyArg_ParseTuple(results, "z#y#O!", &state, &state_length, &answer,
 			      &answer_length, &PyList_Type, &actions))
 		return fail_by_exception(turn);

@@ -34,6 +34,8 @@ struct Counter {
 			throw std::runtime_error("100% wrong");
 		if (method == "retry" && turn->tries == 1)
 			throw petalith::actors::Retry{};
+		if (method == "typo")
+			throw petalith::actors::UnknownMethod{};
 		if (method == "later") {
 			turn.timer("add", 1ms, 5L);
 			turn.timer("fail", 1ms);
@@ -89,6 +91,9 @@ try {
 		      }) == "100% wrong");
 		error_of(EREMOTEIO, [&] { shop.ask("counter/a", "add", "x"); });
 		error_of(EREMOTEIO, [&] { shop.ask("nested/a", "get"); });
+		CHECK(error_of(EREMOTEIO, [&] {
+			      shop.ask("counter/a", "typo");
+		      }) == "no worker knows the method 'typo'");
 		error_of(EINVAL, [&] { shop.send("no name", "get"); });
 		CHECK(shop.ask("counter/a", "retry") == "13");
 		shop.send("counter/a", "later");

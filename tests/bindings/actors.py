@@ -318,6 +318,67 @@ class Sync(WithShop, unittest.TestCase):
             for call in calls:
                 self.assertRaises(ClosedError, call.result)
 
+    def test_close_lets_running_methods_make_their_calls(self):
+        began, closed = threading.Event(), threading.Event()
+
+        class Closer(Actor, lease=LIMIT_S):
+            def work(self):
+                if self.turn.name == "inside":
+                    own.close()
+                began.set()
+                closed.wait()
+                self.seen = own.state(Closer, "nobody")
+
+        for name in "beside", "inside":
+            began.clear()
+            closed.clear()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                with Actors(RING, timeout=LIMIT_S) as own:
+                    served = pool.submit(own.serve, Closer)
+                    shop.send(Closer, name).work()
+                    began.wait()
+                closed.set()
+                served.result()
+            self.assertEqual(shop.state(Closer, name), {"seen": None})
+            self.assertRaises(ClosedError, own.state, Closer, name)
+
+    def test_message_for_newer_code_is_left_to_its_worker(self):
+        runs = []
+
+        def logged(function):
+            return functools.wraps(function)(lambda *args, **keywords: function(*args, **keywords))
+
+        class Old(Actor, kind="deployed", lease=LIMIT_S):
+            def plain(self):
+                pass
+
+            @logged
+            async def wrapped(self):
+                pass
+
+            def broken(self):
+                runs.append(1)
+                len(1)
+
+        class New(Old, kind="deployed"):
+            def plain(self, number):
+                return number
+
+            wrapped = added = plain
+
+        with serving(Old):
+            self.assertRaises(TypeError, shop.ask(Old, 1).broken)
+            self.assertEqual(runs, [1])
+            with serving(New):
+                while True:  # until the new worker is there
+                    with contextlib.suppress(AttributeError):
+                        shop.ask(New, 1).added(0)
+                        break
+                for number in range(4):
+                    for name in "added", "plain", "wrapped":
+                        self.assertEqual(getattr(shop.ask(New, 1), name)(number), number)
+            self.assertEqual(runs, [1])
+
     def test_no_container_is_shared_by_the_actors_of_a_class(self):
         class Feed(Actor, lease=LIMIT_S):
             recent = collections.deque()
@@ -392,6 +453,25 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
                     turn.cancel()
                 served.cancel()
                 await asyncio.wait([served, turn])
+
+    async def test_close_lets_running_methods_make_their_calls(self):
+        began, closed = asyncio.Event(), asyncio.Event()
+
+        class Porter(Actor, lease=LIMIT_S):
+            async def work(self):
+                began.set()
+                await closed.wait()
+                self.total = await own.ask(Cart, "porter", id="once").add("bag")
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as own:
+            served = asyncio.create_task(own.serve(Porter))
+            await own.send(Porter, 1).work()
+            await began.wait()
+        closed.set()
+        await served
+        self.assertEqual(shop.state(Porter, 1), {"total": 1})
+        with self.assertRaises(ClosedError):
+            await own.state(Porter, 1)
 
     async def test_turn_that_blocks_the_loop_costs_the_waiting_ones_no_lease(self):
         runs = []

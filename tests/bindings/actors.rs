@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! petalith::actors, in the cluster of queues.sh. One handle serves and asks.
 
-use petalith::actors::{has_failed, Actor, Actors, Kind, Result, Retry, Turn};
+use petalith::actors::{has_failed, Actor, Actors, Kind, Result, Retry, Turn, UnknownMethod};
 use std::time::Duration;
 
 #[derive(Default)]
@@ -26,6 +26,7 @@ impl Actor for Counter {
                 panic!("100% wrong")
             }
             "retry" if turn.tries() == 1 => return Err(Retry.into()),
+            "typo" => return Err(UnknownMethod.into()),
             "later" => {
                 turn.timer("add", Duration::from_millis(1), "5");
                 turn.timer("delete", Duration::from_millis(1), "");
@@ -67,6 +68,8 @@ fn main() -> std::io::Result<()> {
     std::panic::set_hook(hook);
     assert!(has_failed(&error) && error.to_string() == "panic: 100% wrong");
     assert!(has_failed(&shop.ask("counter/a", "add", "x").unwrap_err()));
+    let error = shop.ask("counter/a", "typo", "").unwrap_err();
+    assert_eq!(error.to_string(), "no worker knows the method 'typo'");
     assert!(shop.ask("counter/a", "nul", "").is_err());
     assert_eq!(shop.ask("counter/a", "retry", "")?, b"3");
 

@@ -8,6 +8,7 @@
  *    petal ask bank@petalith/a account/ann pay '30 account/bob'
  *    petal ask bank@petalith/a account/bob balance
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,7 +33,7 @@ static int account(struct petal_turn *turn)
 		petal_turn_send(turn, rest + strspn(rest, " "), "deposit",
 				turn->bytes, turn->length);
 	} else if (strcmp(turn->method, "balance") != 0) {
-		return petal_turn_fail(turn, "no method '%s'", turn->method);
+		return -ENOSYS; /* a newer worker may know the method */
 	}
 	return petal_turn_answerf(turn, "%ld", *balance);
 }

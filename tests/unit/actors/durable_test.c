@@ -1354,6 +1354,156 @@ TEST(message__that_no_handler_has_seen_is_no_dead_letter)
 	assert_string_equal(end_of(&asked, 0), "1");
 }
 
+/* Leaves a message that has lost two leases, and so has to run alone. */
+static void make_suspect(struct asked *asked)
+{
+	begin(asked, CALL(.to = "cell/suspect", .method = "get"));
+	for (unsigned i = 0; i < 2; i++) {
+		start_plain(2)->is_hung = true;
+		UNTIL(members[2].held_count > 0);
+		petal_durable_abandon(members[2].durable);
+		members[2].durable = NULL;
+	}
+}
+
+#ifndef SIMULATED
+TEST(suspect__runs_alone_among_the_handles_of_its_process)
+{
+	static struct asked suspect, other;
+
+	use_ring("process");
+	make_suspect(&suspect);
+	start(1, (struct petal_kind){ .name = "other" });
+	tell("other/long", "park", "");
+	UNTIL(parked != NULL);
+	start_plain(2)->is_hung = true;
+	UNTIL(members[2].durable->worker.suspect != NULL);
+	for (unsigned i = 0; i < 8; i++)
+		tell("idle/x", "get", "");
+	assert_int_equal(members[2].turns, 0);
+	petal_turn_finish(parked, 0);
+	UNTIL(members[2].turns == 1);
+	begin(&other, CALL(.to = "other/next", .method = "get"));
+	for (unsigned i = 0; i < 8; i++)
+		tell("idle/x", "get", "");
+	assert_int_equal(members[1].turns, 1);
+	members[2].is_hung = false;
+	end_of(&suspect, 0);
+	end_of(&other, 0);
+}
+#endif
+
+TEST(suspect__that_has_done_no_harm_runs_beside_others_again)
+{
+	static struct asked asked;
+	struct member *worker;
+
+	use_ring("cleared");
+	make_suspect(&asked);
+	worker = start_plain(1);
+	worker->is_hung = true;
+	UNTIL(worker->held_count == 1);
+	worker->held_count = 0;
+	petal_turn_finish(worker->held[0], -EAGAIN);
+	UNTIL(worker->held_count == 1);
+	assert_null(worker->durable->worker.suspect);
+	worker->is_hung = false;
+	end_of(&asked, 0);
+}
+
+TEST(message__with_one_try_kills_one_worker)
+{
+	static struct asked asked;
+	struct member *worker = start(1, (struct petal_kind){ .tries = 1 });
+
+	assert_string_equal(ask("cell/once", "add", "1"), "1");
+	begin(&asked, CALL(.to = "cell/once", .method = "kill"));
+	end_of(&asked, -EOWNERDEAD);
+	assert_int_equal(worker->deaths, 1);
+	expect_dead("cell/once", "kill", "workers died");
+}
+
+static int know_nothing(struct petal_turn *turn)
+{
+	((struct member *)turn->context)->turns++;
+	return -ENOSYS;
+}
+
+static int note_tries(struct petal_turn *turn)
+{
+	return petal_turn_answerf(turn, "%u", turn->tries);
+}
+
+TEST(method__that_only_a_newer_worker_knows_waits_for_it)
+{
+	const struct petal_kind old = { .handle = know_nothing, .tries = 1 };
+	static struct asked asked[8];
+
+	use_ring("deploy");
+	start(1, old);
+	assert_string_equal(run(CALL(.to = "cell/x", .method = "typo"),
+				-EREMOTEIO),
+			    "no worker knows the method 'typo'");
+	start(2, old);
+	UNTIL(members[2].durable->worker.kinds->has_joined);
+	start(3, (struct petal_kind){ .handle = note_tries, .in_flight = 1 });
+	UNTIL(members[3].durable->worker.kinds->has_joined);
+	members[3].is_frozen = true;
+	members[1].turns = 0;
+	for (unsigned i = 0; i < 8; i++)
+		begin(&asked[i],
+		      CALL(.to = name_of("cell/", i % 2), .method = "new"));
+	UNTIL(members[1].turns + members[2].turns > 40);
+	members[3].is_frozen = false;
+	for (unsigned i = 0; i < 8; i++)
+		assert_string_equal(end_of(&asked[i], 0), "1");
+}
+
+#ifdef SIMULATED
+TEST(method__that_nobody_knows_waits_once_for_a_worker_that_is_gone)
+{
+	uint64_t start_ns;
+
+	start(1, (struct petal_kind){ .handle = know_nothing,
+				      .lease_ns = PETAL_S(2) });
+	pass(PETAL_MS(100));
+	start_plain(2);
+	pass(PETAL_MS(100));
+	stop(&members[2]);
+	start_ns = petal_clock_now_ns();
+	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
+	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_S(32),
+			PETAL_S(70));
+	start_ns = petal_clock_now_ns();
+	tell("cell/x", "typo", "");
+	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
+	assert_true(petal_clock_now_ns() - start_ns < PETAL_S(4));
+	expect_dead("cell/x", "typo", "no worker knows");
+}
+
+TEST(again__keeps_its_tries_whatever_comes_between_them)
+{
+	const struct petal_kind newer = { .version = 1, .tries = 7 };
+	static struct asked asked;
+
+	start(1, newer);
+	ask("cell/a", "add", "1");
+	begin(&asked, CALL(.to = "cell/a", .method = "park"));
+	for (unsigned tries = 1; tries <= 7; tries++) {
+		UNTIL(parked != NULL);
+		assert_int_equal(parked->tries, tries);
+		petal_turn_finish(parked, -EAGAIN);
+		stop(&members[1]);
+		parked = NULL;
+		start_plain(2);
+		pass(PETAL_S(5));
+		stop(&members[2]);
+		start(1, newer);
+	}
+	end_of(&asked, -EOWNERDEAD);
+}
+#endif
+
 TEST(turn__that_a_stop_interrupts_uses_up_no_try)
 {
 	static struct asked asked;
@@ -1417,18 +1567,6 @@ TEST(message__that_sleeping_workers_have_had_is_no_dead_letter)
 	}
 	start_plain(1);
 	assert_string_equal(end_of(&asked, 0), "1");
-}
-
-/* Leaves a message that has lost two leases, and so has to run alone. */
-static void make_suspect(struct asked *asked)
-{
-	begin(asked, CALL(.to = "cell/suspect", .method = "get"));
-	for (unsigned i = 0; i < 2; i++) {
-		start_plain(2)->is_hung = true;
-		UNTIL(members[2].held_count > 0);
-		petal_durable_abandon(members[2].durable);
-		members[2].durable = NULL;
-	}
 }
 
 TEST(suspect__waits_one_lease_at_most_for_a_long_turn)
@@ -1525,11 +1663,6 @@ TEST(version__is_converted_once_and_never_by_an_older_worker)
 	assert_string_equal(state_of("cell/version"), "cell/version=301 v2 t0");
 	start(2, newer);
 	assert_string_equal(end_of(&asked, 0), "302");
-}
-
-static int note_tries(struct petal_turn *turn)
-{
-	return petal_turn_answerf(turn, "%u", turn->tries);
 }
 
 TEST(close__of_a_worker_costs_no_message_a_try)
@@ -2077,6 +2210,9 @@ int main(int argc, char **argv)
 		CASE(turn__that_is_slow_extends_its_lease),
 		CASE(message__that_kills_workers_is_the_only_dead_letter),
 		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
+		CASE(suspect__that_has_done_no_harm_runs_beside_others_again),
+		CASE(message__with_one_try_kills_one_worker),
+		CASE(method__that_only_a_newer_worker_knows_waits_for_it),
 		CASE(turn__that_a_stop_interrupts_uses_up_no_try),
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
 		CASE(close__of_a_worker_costs_no_message_a_try),
@@ -2093,6 +2229,8 @@ int main(int argc, char **argv)
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
+		CASE(method__that_nobody_knows_waits_once_for_a_worker_that_is_gone),
+		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
 		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
@@ -2107,6 +2245,7 @@ int main(int argc, char **argv)
 #else
 		CASE(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips),
 		CASE(kind__that_outlasts_other_epochs_is_still_deleted),
+		CASE(suspect__runs_alone_among_the_handles_of_its_process),
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),

@@ -4,9 +4,11 @@
 from __future__ import annotations
 
 import copy
+import functools
 import inspect
 import logging
 import time
+import traceback
 from collections.abc import Callable, MutableMapping, MutableSequence, MutableSet
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, ClassVar, TypeVar, overload
@@ -30,6 +32,22 @@ log = logging.getLogger("petalith.actors")
 
 class Retry(Exception):
     """Raise this in a method to drop its changes, and get the message again after a pause."""
+
+
+@functools.lru_cache(256)
+def report_unknown(kind: str, text: str) -> None:
+    log.warning("a message for %s is left to newer workers, and fails if there is none: %s", kind,
+                text)
+
+
+def has_refused(method: Method, arguments: Arguments, error: TypeError) -> bool:
+    """Whether the error comes from the method's signature, and not from its body."""
+    try:
+        method.signature.bind(*arguments[0], **arguments[1])
+    except TypeError:
+        body = getattr(inspect.unwrap(method.function), "__code__", None)
+        return all(frame.f_code is not body for frame, _ in traceback.walk_tb(error.__traceback__))
+    return False
 
 
 class Kind:
@@ -205,7 +223,7 @@ class Turn:
 
     __slots__ = ("actor", "sender", "is_new", "is_ask", "tries", "_kind", "_handle", "_token",
                  "_actions", "_object", "_state", "_version", "_method", "_on_extend", "_end",
-                 "_has_id")
+                 "_has_id", "_arguments")
 
     def __init__(self, kind: Kind, handle: Handle, token: int, actor: str, state: bytes,
                  version: int, is_new: bool, method: str, sender: str, tries: int,
@@ -216,6 +234,7 @@ class Turn:
         self._state, self._version, self._method = state, version, method
         self._actions: list[tuple[int, str, str, bytes, str, int]] = []
         self._object: Actor | None = None
+        self._arguments: Arguments | None = None
         self._on_extend: Callable[[float], object] | None = None
         self._end = time.monotonic() + kind.lease
 
@@ -312,6 +331,7 @@ class Turn:
         else:
             arguments = load_arguments(method, data)
         self._object = kind.restore(self, self._state, self._version)
+        self._arguments = arguments
         return method.function(self._object, *arguments[0], **arguments[1])
 
     def _report_delay(self) -> None:
@@ -335,6 +355,11 @@ class Turn:
         self._token, self._object = 0, None
         if isinstance(error, Retry):
             return None
+        method = self._kind.methods.get(self._method)
+        if not method or (isinstance(error, TypeError) and self._arguments
+                          and has_refused(method, self._arguments, error)):
+            report_unknown(self._kind.name, str(error))
+            return bytearray(dump_error(error))
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
                 self._method, "" if self.is_ask else ", and its message is a dead letter",
                 exc_info=error)

@@ -181,7 +181,7 @@ class BaseActors:
         self._options = (key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level,
                          size)
         self._timeout_ns = ns(timeout)
-        self._is_closed = self._stops = False
+        self._is_closed = self._closes = self._stops = False
         self._workers: list[Handle] = []
         self._reset()
 
@@ -215,6 +215,20 @@ class BaseActors:
                     yield handle
             finally:
                 self._workers.remove(handle)
+                if self._closes and not self._workers:
+                    self._disconnect()
+
+    def _disconnect(self) -> None:
+        raise NotImplementedError
+
+    def _close(self) -> None:
+        """Running methods may still make calls, so the last worker disconnects."""
+        if self._pid != Process.pid:
+            self._reset()
+        self._closes = True
+        self.stop()
+        if not self._workers:
+            self._disconnect()
 
     def stop(self) -> None:
         """Let serve() return when its turns are stored, now and in future. For any thread."""
@@ -450,10 +464,13 @@ class Actors(BaseActors):
         return states_of(kind, stored)
 
     def close(self) -> None:
-        """Stop serving, and end the calls of other threads with ClosedError."""
-        if self._pid != Process.pid:
-            self._reset()
-        self.stop()
+        """Stop serving, and end the calls of other threads with ClosedError.
+
+        While turns are running, calls go on until serve() returns. A method may call this, too.
+        """
+        self._close()
+
+    def _disconnect(self) -> None:
         with self._changed:
             handle, self._handle, self._is_closed = self._handle, None, True
             if not handle:
@@ -568,9 +585,9 @@ class AsyncActors(BaseActors):
         return states_of(kind, stored)
 
     async def close(self) -> None:
-        if self._pid != Process.pid:
-            self._reset()
-        self.stop()
+        self._close()
+
+    def _disconnect(self) -> None:
         handle, self._handle, self._is_closed = self._handle, None, True
         if handle:
             if self._loop and not self._loop.is_closed():

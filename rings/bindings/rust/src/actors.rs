@@ -77,6 +77,18 @@ impl fmt::Display for Retry {
 
 impl std::error::Error for Retry {}
 
+/// An error for a handler: offer the message to workers with newer code. It fails if none takes it.
+#[derive(Clone, Copy, Debug)]
+pub struct UnknownMethod;
+
+impl fmt::Display for UnknownMethod {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("the actor does not know the method")
+    }
+}
+
+impl std::error::Error for UnknownMethod {}
+
 fn has_code(error: &io::Error, code: c_int) -> bool {
     crate::Error::of(error).map_or(false, |error| error.code() == code)
 }
@@ -325,13 +337,16 @@ unsafe extern "C" fn run(raw: *mut petal_turn) -> c_int {
     let version = (*raw).version;
     // The error's own code, which prints and drops it, may panic, too.
     let failure = catch_unwind(AssertUnwindSafe(|| {
-        handler(&mut Turn { raw, version })
-            .map_err(|error| (!error.is::<Retry>()).then(|| error.to_string()))
+        match handler(&mut Turn { raw, version }) {
+            Ok(()) => Ok(0),
+            Err(error) if error.is::<Retry>() => Ok(-EAGAIN),
+            Err(error) if error.is::<UnknownMethod>() => Ok(-sys::ENOSYS),
+            Err(error) => Err(error.to_string()),
+        }
     }));
     let sentence = match failure {
-        Ok(Ok(())) => return 0,
-        Ok(Err(None)) => return -EAGAIN,
-        Ok(Err(Some(sentence))) => sentence,
+        Ok(Ok(result)) => return result,
+        Ok(Err(sentence)) => sentence,
         Err(panic) => {
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref::<&str>().copied());

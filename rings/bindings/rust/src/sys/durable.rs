@@ -18,6 +18,7 @@ extern "C" {
 }
 
 interface! {
+    const ENOSYS: c_int = 38;
     const EREMOTEIO: c_int = 121;
     const EOWNERDEAD: c_int = 130;
     const PETAL_DURABLE_SEND: u32 = 1;
