@@ -42,6 +42,7 @@ static const char *address = "bank";
 static struct member members[HANDLES]; /* the first one only calls */
 static struct petal_turn *parked;
 static uint64_t key_mask;
+static bool is_one_process; /* otherwise each member stands for a process */
 static const struct petal_durable_options small = { .size = sizeof(small),
 						    .data_bytes = 256 << 10 };
 static char small_ring[4096]; /* its address; "": the test uses the usual ring */
@@ -217,6 +218,9 @@ static void join(struct member *member)
 	if (member->kind.name == NULL)
 		return;
 	assert_ok(petal_durable_add(member->durable, &member->kind));
+	if (!is_one_process)
+		member->durable->worker.process =
+			&member->durable->worker.simulated;
 	/* A new worker begins with single messages. This one takes full batches, as an old one. */
 	member->durable->worker.kinds->cost_ns = 0;
 }
@@ -404,6 +408,7 @@ static int set_up(void **state)
 #endif
 	memset(members, 0, sizeof(members));
 	parked = NULL;
+	is_one_process = false;
 	small_ring[0] = 0;
 	key_mask = UINT64_MAX;
 	join(&members[0]);
@@ -1371,6 +1376,7 @@ TEST(suspect__runs_alone_among_the_handles_of_its_process)
 {
 	static struct asked suspect, other;
 
+	is_one_process = true;
 	use_ring("process");
 	make_suspect(&suspect);
 	start(1, (struct petal_kind){ .name = "other" });
