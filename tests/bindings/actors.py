@@ -19,9 +19,8 @@ from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply,
                              Retry)
 from petalith.queues import Client
 
-RING = f"python-actors-{os.getpid()}"
 LIMIT_S = 120  # ends a hang only
-shop = None  # of the running class of tests
+RING = shop = None  # of the running class of tests
 
 
 class SoldOut(LookupError):
@@ -119,7 +118,8 @@ def setUpModule():
 class WithShop:
     @classmethod
     def setUpClass(cls):
-        global shop
+        global RING, shop
+        RING = f"python-{cls.__name__.lower()}-{os.getpid()}"  # a ring has room for 22 kinds
         shop = Actors(RING, timeout=LIMIT_S)
         thread = threading.Thread(target=shop.serve, args=(Cart, Blob))
         thread.start()
@@ -533,7 +533,8 @@ class Signals(unittest.IsolatedAsyncioTestCase):
     """A signal stops all workers of the process, so the shop has none here."""
 
     def setUp(self):
-        global shop
+        global RING, shop
+        RING = f"python-signals-{os.getpid()}"
         shop = self.enterContext(Actors(RING, timeout=LIMIT_S))
 
     async def test_signal_stops_each_worker_of_the_loop(self):
