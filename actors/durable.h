@@ -113,7 +113,10 @@ enum petal_durable_verb {
 	PETAL_DURABLE_READ,
 	/* Call each() for all actors of the kind "to", in any order. "": of all kinds. */
 	PETAL_DURABLE_LIST,
-	/* Give -ESRCH, and name the other kinds, if no worker has ever served the kind "to". */
+	/*
+	 * Give -ESRCH, and name the other kinds, if no worker has ever served the kind "to". With
+	 * KIND/NAME, also give -ENOSYS if that actor waits for a worker that knows its next message.
+	 */
 	PETAL_DURABLE_CHECK_KIND,
 	/*
 	 * Delete the kind "to" with its waiting messages, so that another kind can have its place.
@@ -121,6 +124,11 @@ enum petal_durable_verb {
 	 * adds it again.
 	 */
 	PETAL_DURABLE_DELETE_KIND,
+	/*
+	 * For one minute, let each message with "method" fail for which a handler of the kind "to"
+	 * returns -ENOSYS, so that its actor goes on. Without an asker, it becomes a dead letter.
+	 */
+	PETAL_DURABLE_REJECT,
 };
 
 /* A stored actor. The library owns this struct. */
@@ -221,9 +229,8 @@ int petal_durable_fd(const struct petal_durable *durable);
  * waiting messages, when petal_sched_end() has been called once for each find of the name. The
  * durable actor stays.
  *
- * With threads, petal_sched_close() waits up to 10 s until the ring has the sends that the proxies
- * have accepted. Without threads, it drops those on their way. An answer shows that the earlier
- * messages for that actor have arrived.
+ * petal_sched_close() lets the actors run for up to 10 s, until the ring has the sends that the
+ * proxies have accepted. An answer shows that the earlier messages for that actor have arrived.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

@@ -77,10 +77,11 @@ struct petal_turn {
  *    0                   store the results. An asker without an answer gets an empty one
  *    PETAL_TURN_LATER    petal_turn_finish() will give the result. Other actors go on meanwhile
  *    -EAGAIN             drop the results, and try again after a pause. This counts as a try
- *    -ENOSYS             this code does not know the message, so offer it to workers with newer code.
- *                        If none takes it, it fails, with the text of petal_turn_fail() if any
+ *    -ENOSYS             this code does not know the message, so it waits for a worker that does.
+ *                        This is no try. Only a program that asks gets an error instead, after
+ *                        3 s, with the text of petal_turn_fail() if any
  *    another error       drop the results. The asker gets the error; without an asker, the message
- *                        becomes a dead letter
+ *                        becomes a dead letter, or goes to another worker if this one is stopping
  */
 typedef int petal_turn_handler(struct petal_turn *turn);
 
@@ -104,9 +105,9 @@ struct petal_kind {
 	uint64_t lease_ns;
 	/*
 	 * The crashes, hangs and -EAGAINs after which a message is a dead letter; default 5. After
-	 * a stop, -EAGAIN and -EINTR leave the message to another worker, and do not count. With 1, each
-	 * run is recorded before it begins, which costs two round trips, and each turn that is running
-	 * when its worker dies becomes a dead letter.
+	 * a stop, -EAGAIN and -EINTR leave the message to another worker, and do not count.
+	 * With 1, each run is recorded before it begins, which costs two round trips, and each
+	 * turn that is running when its worker dies becomes a dead letter.
 	 */
 	uint32_t tries;
 	uint32_t in_flight; /* the most turns that this worker has at once; default 128 */

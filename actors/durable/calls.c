@@ -25,6 +25,7 @@
 #define SPARE_S 5u /* by so much an answer outlasts its ask's deadline */
 #define FIRST_WAIT_NS PETAL_S(1)
 #define WAIT_NS PETAL_S(10)
+#define REJECT_NS PETAL_S(60)
 #define FATE_NS PETAL_MS(50)
 #define LAST_NS (4 * FATE_NS) /* from the last interruption to the deadline */
 
@@ -245,6 +246,14 @@ static void on_put(struct store_call *call, int result, const char *why)
 	end_if_over(request);
 }
 
+static bool is_unserved(const struct request *request)
+{
+	const char *unserved = request->durable->caller.unserved;
+
+	return strcmp(unserved, request->kind) == 0 ||
+	       strcmp(unserved, request->to) == 0;
+}
+
 static void on_answer(struct store_call *call, const struct store_item *item)
 {
 	struct request *request = STORE_OF(call, struct request, get);
@@ -253,7 +262,8 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 	request->is_decided = true;
 	if (!request->is_ask)
 		return;
-	request->durable->caller.unserved[0] = 0;
+	if (request->durable->caller.unserved[0] != 0 && is_unserved(request))
+		request->durable->caller.unserved[0] = 0;
 	if (durable_answer_read(item->value, item->value_length, &answer) < 0)
 		set_error(request, -EBADMSG,
 			  "the answer of '%s' has an unknown format",
@@ -290,8 +300,7 @@ static void end_ask(struct request *request, int result, const char *why)
 		end_if_over(request);
 		return;
 	}
-	if ((result == 0 || result == -ETIMEDOUT) &&
-	    strcmp(caller->unserved, request->kind) == 0)
+	if ((result == 0 || result == -ETIMEDOUT) && is_unserved(request))
 		set_error(request, -ETIMEDOUT,
 			  "'%s' has not answered in time: %s", request->to,
 			  caller->unserved_why);
@@ -368,9 +377,10 @@ static void on_kind_checked(struct petal_durable_call *call)
 
 	call->context = NULL;
 	caller->unserved[0] = 0;
-	if (call->result != -ESRCH)
+	if (call->result != -ESRCH && call->result != -ENOSYS)
 		return;
-	strcpy(caller->unserved, request->kind);
+	strcpy(caller->unserved,
+	       call->result == -ESRCH ? request->kind : request->to);
 	snprintf(caller->unserved_why, sizeof(caller->unserved_why), "%s",
 		 call->why);
 }
@@ -385,7 +395,7 @@ static void check_kind(struct request *request, uint64_t now_ns)
 	*check = (struct petal_durable_call){
 		.size = sizeof(*check),
 		.verb = PETAL_DURABLE_CHECK_KIND,
-		.to = request->kind,
+		.to = request->to,
 		.deadline_ns = now_ns + WAIT_NS,
 		.done = on_kind_checked,
 	};
@@ -697,20 +707,82 @@ static void on_others(struct store_call *call, int result, const char *why)
 	on_ended(call, result, why);
 }
 
+static void on_waiting(struct store_call *call, const struct store_item *item)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+	char method[PETAL_TURN_NAME_MAX + 1] = "";
+
+	if (item->value_length > 0 && item->value_length < sizeof(method))
+		memcpy(method, item->value, item->value_length);
+	if (durable_method_fault(method) == NULL)
+		set_error(request, -ENOSYS,
+			  "'%s' waits for a worker that accepts its message "
+			  "'%s': start one, or see petal actors --reject",
+			  request->to, method);
+}
+
 static void on_served(struct store_call *call, int result, const char *why)
 {
 	struct request *request = STORE_OF(call, struct request, get);
 
-	if (result != 0 || request->durable->is_closing) {
+	if (result < 0 || request->durable->is_closing ||
+	    (result > 0 && strchr(request->to, '/') == NULL)) {
 		on_ended(call, result, why);
 		return;
 	}
-	call->verb = STORE_QUEUES;
-	call->each = on_kind;
-	call->done = on_others;
+	if (result > 0) {
+		call->key = durable_waiting_key(request->to);
+		call->each = on_waiting;
+		call->done = on_ended;
+	} else {
+		call->verb = STORE_QUEUES;
+		call->each = on_kind;
+		call->done = on_others;
+	}
 	durable_start(request->durable, call);
 	if (request->is_cancelled)
 		durable_cancel(request->durable, call);
+}
+
+/* The read of the kind's queue has shown that its name is no typing error. */
+static void reject(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (result < 0 || request->durable->is_closing) {
+		on_ended(call, result < 0 ? result : -ECANCELED, why);
+		return;
+	}
+	*call = (struct store_call){
+		.verb = STORE_COMMIT,
+		.deadline_ns = request->is_cancelled ? 0 : call->deadline_ns,
+		.outputs = &request->output,
+		.output_count = 1,
+		.done = on_ended,
+	};
+	durable_start(request->durable, call);
+}
+
+static void begin_rejection(struct request *request)
+{
+	request->output = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.bytes = "",
+		.key = durable_rejected_key(request->kind,
+					    request->call->method),
+		.expires_ns = REJECT_NS,
+	};
+	request->get = (struct store_call){
+		.verb = STORE_READ,
+		.queue = request->kind,
+		.key = request->output.key,
+		.deadline_ns = request->call->deadline_ns,
+		.each = on_answer,
+		.done = reject,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
 }
 
 static void begin_kind(struct request *request)
@@ -739,32 +811,35 @@ static int check_call(struct petal_durable *durable,
 		      char ret_kind[STORE_QUEUE_BYTES])
 {
 	const char *fault = NULL;
+	bool is_actor;
 
 	if (call->size < sizeof(*call) || call->to == NULL ||
 	    call->verb < PETAL_DURABLE_SEND ||
-	    call->verb > PETAL_DURABLE_DELETE_KIND)
+	    call->verb > PETAL_DURABLE_REJECT)
 		return durable_fail(
 			durable, -EINVAL,
 			"a call needs its size, a verb and an actor");
 	if (durable->is_closing || durable->store == NULL)
 		return durable_fail(durable, -EINVAL, "the handle is not open");
-	if (call->verb < PETAL_DURABLE_LIST)
+	is_actor = call->verb < PETAL_DURABLE_LIST ||
+		   (call->verb == PETAL_DURABLE_CHECK_KIND &&
+		    strchr(call->to, '/') != NULL);
+	if (is_actor)
 		fault = durable_actor_fault(call->to, ret_kind);
 	else if ((call->to[0] != 0 || call->verb != PETAL_DURABLE_LIST) &&
 		 (fault = durable_kind_fault(call->to)) == NULL)
 		strcpy(ret_kind, call->to);
 	if (fault != NULL) {
 		durable_fail(durable, 0, "'%.255s' names no %s, expected %s",
-			     call->to,
-			     call->verb < PETAL_DURABLE_LIST ? "actor" : "kind",
-			     fault);
+			     call->to, is_actor ? "actor" : "kind", fault);
 		for (char *c = durable->why; *c != '\0'; c++) {
 			if ((unsigned char)*c < ' ' || *c == 0x7f)
 				*c = '?';
 		}
 		return -EINVAL;
 	}
-	if (call->verb > PETAL_DURABLE_ASK)
+	if (call->verb > PETAL_DURABLE_ASK &&
+	    call->verb != PETAL_DURABLE_REJECT)
 		return 0;
 	if ((fault = durable_method_fault(call->method)) != NULL)
 		return durable_fail(durable, -EINVAL,
@@ -818,6 +893,8 @@ int petal_durable_start(struct petal_durable *durable,
 	request->to = strcpy(kind_at(request, STORE_QUEUES_MAX), call->to);
 	if (call->verb <= PETAL_DURABLE_LIST)
 		begin_look(request);
+	else if (call->verb == PETAL_DURABLE_REJECT)
+		begin_rejection(request);
 	else
 		begin_kind(request);
 	return 0;

@@ -160,18 +160,16 @@ static void unmark(struct deletion *deletion)
 {
 	struct kind *kind = &deletion->kind;
 
-	kind->served[0] = (struct store_output){
+	kind->served = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_DELETE,
 		.key = durable_served_key(kind->name),
 	};
-	kind->served[1] = kind->served[0];
-	kind->served[1].key = durable_newest_key(kind->name);
 	kind->take = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = deletion->outer->deadline_ns,
-		.outputs = kind->served,
-		.output_count = 2,
+		.outputs = &kind->served,
+		.output_count = 1,
 		.done = on_unmarked,
 	};
 	kind->is_taking = true;

@@ -46,9 +46,7 @@ struct kind {
 	struct petal_durable *durable;
 	struct kind *next;
 	struct store_call take, mark;
-	struct store_output served[2]; /* the outputs of @mark */
-	uint64_t token;  /* tells this worker from the others of the kind */
-	bool has_joined; /* @token has been stored under durable_newest_key() */
+	struct store_output served; /* the output of @mark */
 	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
 	bool is_taking, is_marking;
 	uint32_t held;     /* turns */
@@ -77,12 +75,12 @@ enum turn_stage {
 	TURN_FINISHED, /* its outputs are complete */
 };
 
-/* What the handlers have done with a message so far. It is stored little-endian. */
+/* The runs of a message's handlers so far. It is stored little-endian. */
 struct turn_tally {
 	uint32_t runs; /* that were counted before they began, and have not ended */
 	uint32_t retries;   /* -EAGAIN */
 	uint32_t passes;    /* -ENOSYS */
-	uint32_t waited_ms; /* after those, at least */
+	uint32_t passed_ms; /* the time of day of the first one; low bits */
 	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
 };
 
@@ -100,7 +98,7 @@ struct turn {
 	struct turn_tally tally;
 	bool has_tally;  /* the store has one under turn_tally_key() */
 	bool is_counted; /* the present run is in the tally */
-	bool has_newer;  /* another worker of the kind has started later */
+	bool is_unknown; /* its handler has returned -ENOSYS */
 	bool has_begun;  /* its handler */
 	bool is_late;    /* its handler was told that the lease has ended */
 
@@ -120,7 +118,8 @@ struct turn {
 	size_t output_bytes;
 	bool is_deleted;
 	bool is_failed;
-	char *text; /* of the failure; NULL: there was no memory */
+	bool lacks_memory; /* which is not the fault of the message */
+	char *text;        /* of the failure; NULL: there was no memory */
 
 	uint32_t value_length;
 	uint8_t value[];
@@ -170,9 +169,10 @@ struct caller {
 	struct request *kept; /* of the last such call */
 	struct sweep *sweep;  /* answers to delete; NULL: none */
 	uint64_t sweep_ns;    /* when that has to be sent */
-	/* Finds out whether the kind of a slow ask has ever had a worker. */
+	/* Finds out whether a slow ask lacks a worker for its kind, or for a method. */
 	struct petal_durable_call check;
-	char unserved[STORE_QUEUE_BYTES]; /* the kind that has not; "": none */
+	char unserved[PETAL_TURN_NAME_MAX +
+		      1]; /* the kind or the actor; "": none */
 	char unserved_why[DURABLE_TEXT_BYTES];
 };
 
@@ -223,10 +223,19 @@ static inline uint64_t durable_served_key(const char *kind)
 	return durable_key(kind, strlen(kind));
 }
 
-/* The token of the kind's worker that has started last is under this one. */
-static inline uint64_t durable_newest_key(const char *kind)
+/* An actor whose next message no worker knows has that method under this one. */
+static inline uint64_t durable_waiting_key(const char *actor)
 {
-	return petal_mix(durable_served_key(kind)) | 1;
+	return petal_mix(durable_key(actor, strlen(actor))) | 1;
+}
+
+/* A method that an operator has rejected has an empty value under this one. */
+static inline uint64_t durable_rejected_key(const char *kind,
+					    const char *method)
+{
+	return petal_mix(petal_mix(durable_served_key(kind)) +
+			 durable_key(method, strlen(method))) |
+	       1;
 }
 
 static inline void durable_start(struct petal_durable *durable,
@@ -301,6 +310,8 @@ bool turn_seal(struct turn *turn, int error);
 bool turn_hurry(struct turn *turn);
 /* Marks the turn as failed, and returns @err. */
 int turn_spoil(struct turn *turn, int err, const char *format, ...) PRINTS(3);
+/* The same for a lack of memory, after which the message goes back. */
+int turn_lack(struct turn *turn);
 /* Adds a message for an actor. Returns as petal_turn_send(). */
 int turn_post(struct turn *turn, const struct durable_message *message,
 	      uint64_t after_ns);

@@ -408,7 +408,7 @@ static bool send_marks(struct bridge *bridge)
 	return is_refused;
 }
 
-static void drain(struct sched_finder *finder)
+static void drain(struct sched_finder *finder, bool has_threads)
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
@@ -416,6 +416,11 @@ static void drain(struct sched_finder *finder)
 	bool lacks_marks = true, is_paid = false;
 
 	while (!is_paid && petal_clock_now_ns() < end_ns) {
+		/* Without threads, the scheduler's clock stands still, so the pump gets no tick. */
+		if (!has_threads) {
+			poke(bridge);
+			sched_run_again(bridge->sched);
+		}
 		pthread_mutex_lock(&bridge->lock);
 		lacks_marks = lacks_marks && send_marks(bridge);
 		is_paid = bridge->paid == bridge->owed;

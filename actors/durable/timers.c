@@ -55,7 +55,7 @@ static int replace(struct turn *turn, const struct durable_timer *timer)
 			"the timers of an actor may have less than 16 MiB");
 	list = realloc(turn->timers.bytes, turn->timers.length + length);
 	if (list == NULL)
-		return turn_spoil(turn, -ENOMEM, DURABLE_NO_MEMORY);
+		return turn_lack(turn);
 	durable_timer_write(timer, list + turn->timers.length);
 	turn->timers = (struct buffer){ list, turn->timers.length + length };
 	return 0;

@@ -47,8 +47,9 @@ int petal_turn_fail(struct petal_turn *turn, const char *format, ...)
 	return -EREMOTEIO;
 }
 
-static int lack(struct turn *turn)
+int turn_lack(struct turn *turn)
 {
+	turn->lacks_memory = true;
 	return turn_spoil(turn, -ENOMEM, DURABLE_NO_MEMORY);
 }
 
@@ -163,7 +164,7 @@ int turn_post(struct turn *turn, const struct durable_message *message,
 		return err;
 	output = output_add(turn, letter_make(turn, kind, message));
 	if (output == NULL)
-		return lack(turn);
+		return turn_lack(turn);
 	output->store.after_ns = after_ns;
 	return 0;
 }
@@ -219,7 +220,7 @@ int petal_turn_put(struct petal_turn *turn, const char *queue,
 	output = output_add(own, output_make(own, queue, STORE_PUT,
 					     own->taken.key, length));
 	if (output == NULL)
-		return lack(own);
+		return turn_lack(own);
 	if (length > 0)
 		memcpy(output->bytes, bytes, length);
 	return 0;
@@ -282,7 +283,7 @@ int petal_turn_answer(struct petal_turn *turn, const void *bytes, size_t length)
 		return err;
 	return set_answer(own, (struct durable_answer){ 0, bytes, length })
 		       ? 0
-		       : lack(own);
+		       : turn_lack(own);
 }
 
 int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
@@ -295,7 +296,7 @@ int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
 	length = vasprintf(&text, format, arguments);
 	va_end(arguments);
 	if (length < 0)
-		return lack(turn_of(turn));
+		return turn_lack(turn_of(turn));
 	err = petal_turn_answer(turn, text, (size_t)length);
 	free(text);
 	return err;
@@ -311,7 +312,7 @@ static int set_state(struct turn *turn, const void *bytes, size_t length,
 	uint8_t *copy = allocate(turn, all + 1);
 
 	if (copy == NULL)
-		return lack(turn);
+		return turn_lack(turn);
 	if (length > 0)
 		memcpy(copy, bytes, length);
 	memset(copy + length, 0, all - length + 1);
@@ -467,6 +468,12 @@ static bool seal_failure(struct turn *turn, int error)
 	       add_dead_letter(turn, text);
 }
 
+static bool add_deletion(struct turn *turn, uint64_t key)
+{
+	return output_add(turn, output_make(turn, STORE_ANSWERS, STORE_DELETE,
+					    key, 0)) != NULL;
+}
+
 bool turn_seal(struct turn *turn, int error)
 {
 	if (error < 0 ? !seal_failure(turn, error) : !add_state(turn))
@@ -476,9 +483,9 @@ bool turn_seal(struct turn *turn, int error)
 		return false;
 	output_add(turn, turn->answer);
 	turn->answer = NULL;
-	return !turn->has_tally ||
-	       output_add(turn, output_make(turn, STORE_ANSWERS, STORE_DELETE,
-					    turn_tally_key(turn), 0)) != NULL;
+	return (!turn->has_tally || add_deletion(turn, turn_tally_key(turn))) &&
+	       (turn->tally.passes == 0 ||
+		add_deletion(turn, durable_waiting_key(turn->public.actor)));
 }
 
 bool turn_hurry(struct turn *turn)

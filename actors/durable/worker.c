@@ -4,6 +4,9 @@
  *
  *    take -> (check the id) -> ready -> running -> finished -> commit
  *
+ * Always true: only what a message's own handler has done with it makes it a dead letter. So each
+ * path that ends a turn without its handler's verdict gives the message back.
+ *
  * Failures:
  * - The store refuses a commit, for example because of one stale lease. Each turn is then sent
  *   alone. That is also safe after an unknown outcome, because a receipt works only once.
@@ -25,10 +28,11 @@
  *      read the tally -> ready and alone -> renew the lease -> raise the tally -> running
  *
  *   A kind with one try has no second run to find the cause, so each of its runs is counted.
- * - A handler does not know a message. It goes to the other workers, which may have newer code. The
- *   worker that has started last soon fails it. The others do so only if that one seems to be gone.
+ * - A handler does not know a message. It waits in its place, and is offered to the other workers,
+ *   which may have newer code. Only a program that waits for the answer gets an error instead.
+ * - A handler fails while its worker stops. The stop may be the cause, so the message goes back.
  *
- * The ring's count of releases says nothing about handlers. What they have done is in the message's
+ * The ring's count of releases says nothing about handlers. Their runs are in the message's
  * tally, which is stored before each release that changes it, and read after each redelivery.
  *
  * A handler gets the whole lease of its kind. So the ring's lease is longer by two margins: one for
@@ -55,11 +59,10 @@
 #define ABSTAIN_NS PETAL_MS(20)
 #define LOOK_NS \
 	PETAL_MS(10) /* between looks at the other workers of the process */
-/* An unknown message goes back so often at least, and so often with the short pause. */
-#define PASSES_MIN 24u
-#define PASSES_QUICK 128u
-#define NEWEST_NS \
-	PETAL_S(30) /* so long, plus a lease, the newest worker may be away */
+/* So long and so often an unknown message is offered before the program that asks gets an error. */
+#define OFFER_MS 3000u
+#define OFFERS_MIN 24u
+#define OFFERS_IN_A_ROW 8u
 #define BATCH_BYTES (32u << 10)
 #define BATCH_NS \
 	PETAL_S(1) /* so long a batch waits for room before it is split */
@@ -83,7 +86,8 @@ struct change {
 /* Stores a tally. then() follows with its outcome, and gets @after_ns and @reason of a release. */
 struct note {
 	struct store_call call;
-	struct store_output output;
+	struct store_output outputs
+		[2]; /* the tally, and the method for which the actor waits */
 	struct turn_tally stored;
 	struct turn *turn;
 	void (*then)(const struct note *note, int result, const char *why);
@@ -130,7 +134,7 @@ static struct turn_tally swapped(struct turn_tally tally)
 {
 	return (struct turn_tally){ htole32(tally.runs), htole32(tally.retries),
 				    htole32(tally.passes),
-				    htole32(tally.waited_ms),
+				    htole32(tally.passed_ms),
 				    htole32(tally.cleared) };
 }
 
@@ -293,12 +297,12 @@ static void on_note(struct store_call *call, int result, const char *why)
 
 	/* A full budget must not stop the message. */
 	if ((result == -ENOBUFS || result == -EDQUOT) &&
-	    note->output.expires_ns > STORE_BRIEF_NS) {
-		note->output.expires_ns = STORE_BRIEF_NS;
+	    note->outputs[0].expires_ns > STORE_BRIEF_NS) {
+		note->outputs[0].expires_ns = STORE_BRIEF_NS;
 		note->call = (struct store_call){
 			.verb = STORE_COMMIT,
 			.deadline_ns = PETAL_CLOCK_NEVER,
-			.outputs = &note->output,
+			.outputs = note->outputs,
 			.output_count = 1,
 			.done = on_note,
 		};
@@ -327,7 +331,7 @@ static void store_tally(struct turn *turn, struct note sequel)
 	}
 	*note = sequel;
 	note->stored = swapped(turn->tally);
-	note->output = (struct store_output){
+	note->outputs[0] = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_SET,
 		.length = sizeof(note->stored),
@@ -335,11 +339,19 @@ static void store_tally(struct turn *turn, struct note sequel)
 		.key = turn_tally_key(turn),
 		.expires_ns = LEASE_MAX_NS,
 	};
+	note->outputs[1] = (struct store_output){
+		.queue = STORE_ANSWERS,
+		.effect = STORE_SET,
+		.length = (uint32_t)strlen(turn->public.method),
+		.bytes = turn->public.method,
+		.key = durable_waiting_key(turn->public.actor),
+		.expires_ns = STORE_BRIEF_NS,
+	};
 	note->call = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = PETAL_CLOCK_NEVER,
-		.outputs = &note->output,
-		.output_count = 1,
+		.outputs = note->outputs,
+		.output_count = turn->is_unknown ? 2 : 1,
 		.done = on_note,
 	};
 	turn->stage = TURN_CHECKING;
@@ -565,12 +577,12 @@ static void commit_finished(struct worker *worker)
 /* Messages for newer workers. */
 
 /* A quick old worker could win each race for such a message, so it takes nothing for a moment. */
-static void abstain(struct turn *turn, uint64_t for_ns)
+static void abstain(struct turn *turn)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 
 	if (now_ns >= turn->kind->pause_ns)
-		turn->kind->pause_ns = now_ns + for_ns;
+		turn->kind->pause_ns = now_ns + ABSTAIN_NS;
 	release(turn, 1, -EPROTO);
 }
 
@@ -582,14 +594,14 @@ static bool has_abstained(const struct kind *kind)
 	return now_ns >= kind->pause_ns && now_ns < kind->pause_ns + PAUSE_NS;
 }
 
-/* For a message that may wait for ever. */
+/* For a message or a state of a later version. */
 static void pass_on(struct turn *turn)
 {
 	if (turn->taken.ends.last[0].reason == -EPROTO ||
 	    has_abstained(turn->kind))
 		release(turn, backoff_ns(turn), -ECANCELED);
 	else
-		abstain(turn, ABSTAIN_NS);
+		abstain(turn);
 }
 
 static void on_passed(const struct note *note, int result, const char *why)
@@ -600,54 +612,58 @@ static void on_passed(const struct note *note, int result, const char *why)
 	(void)why;
 	if (kind->is_taking && !kind->durable->is_closing)
 		durable_cancel(kind->durable, &kind->take);
-	abstain(note->turn, note->after_ns);
+	abstain(note->turn);
+}
+
+/* The first offer may have been on another host. A wrong clock only moves an error or a pause. */
+static uint32_t offered_ms(struct turn *turn)
+{
+	uint32_t now_ms = (uint32_t)(petal_clock_realtime_ns() / PETAL_MS(1));
+
+	if (turn->tally.passes == 0)
+		turn->tally.passed_ms = now_ms;
+	return now_ms - turn->tally.passed_ms;
 }
 
 /* All old workers abstain, one after the other, so the message reaches a new one. */
 static void pass_unknown(struct turn *turn)
 {
-	uint64_t step_ns =
-		ABSTAIN_NS * (++turn->tally.passes < PASSES_QUICK ? 1 : 10);
-	struct note sequel = { .then = on_passed, .after_ns = step_ns };
+	uint64_t pause_ns = turn->message.role == DURABLE_ASK
+				    ? 0
+				    : PETAL_MS((uint64_t)offered_ms(turn)) / 8;
+	struct note sequel = { .then = on_passed };
 
-	if (has_abstained(turn->kind)) {
-		sequel = (struct note){ .then = on_noted,
-					.after_ns = 2 * step_ns,
-					.reason = -ECANCELED };
-		turn->tally.waited_ms += sequel.after_ns / PETAL_MS(1);
-	}
-	turn->tally.waited_ms++;
+	if (++turn->tally.passes % OFFERS_IN_A_ROW == 0 ||
+	    has_abstained(turn->kind))
+		sequel = (struct note){
+			.then = on_noted,
+			.after_ns =
+				2 * ABSTAIN_NS + sooner(pause_ns, PETAL_S(1)),
+			.reason = -ECANCELED,
+		};
+	turn->is_unknown = true;
 	uncount(turn);
 	store_tally(turn, sequel);
 }
 
-static void on_newest(struct store_call *call, const struct store_item *item)
+static void on_nothing(struct store_call *call, const struct store_item *item)
 {
-	struct turn *turn = STORE_OF(call, struct turn, check);
-
-	turn->has_newer = item->value_length == sizeof(turn->kind->token) &&
-			  memcmp(item->value, &turn->kind->token,
-				 item->value_length) != 0;
+	(void)call;
+	(void)item;
 }
 
+/* A value shows that an operator has rejected the method. */
 static void judge_unknown(struct store_call *call, int result, const char *why)
 {
 	struct turn *turn = STORE_OF(call, struct turn, check);
-	struct kind *kind = turn->kind;
 
 	if (!has_checked(turn, result, why))
 		return;
-	if (turn->has_newer && PETAL_MS((uint64_t)turn->tally.waited_ms) <
-				       NEWEST_NS + kind->settings.lease_ns) {
+	if (result == 0 &&
+	    (offered_ms(turn) < OFFER_MS || turn->tally.passes < OFFERS_MIN ||
+	     turn->message.role != DURABLE_ASK))
 		pass_unknown(turn);
-		return;
-	}
-	/* The newest worker is gone, so this one takes its place. */
-	if (turn->has_newer && !kind->is_marking) {
-		kind->has_joined = false;
-		kind->mark_ns = 0;
-	}
-	if (seal(turn, -EREMOTEIO))
+	else if (seal(turn, -EREMOTEIO))
 		finish(turn);
 }
 
@@ -656,16 +672,24 @@ static void finish_unknown(struct turn *turn)
 	if (!turn->is_failed)
 		turn_spoil(turn, 0, "no worker knows the method '%s'",
 			   turn->public.method);
-	if (turn->tally.passes < PASSES_MIN)
-		pass_unknown(turn);
-	else
-		start_check(turn,
-			    (struct store_call){
-				    .verb = STORE_GET,
-				    .queue = STORE_ANSWERS,
-				    .key = durable_newest_key(turn->kind->name),
-				    .each = on_newest,
-				    .done = judge_unknown });
+	start_check(turn, (struct store_call){ .verb = STORE_GET,
+					       .queue = STORE_ANSWERS,
+					       .key = durable_rejected_key(
+						       turn->kind->name,
+						       turn->public.method),
+					       .each = on_nothing,
+					       .done = judge_unknown });
+}
+
+/* A program that stops closes what its handlers need. With one try, no run may be repeated. */
+static bool is_cut_short(const struct turn *turn, int result)
+{
+	if (!turn->kind->durable->is_stopping)
+		return false;
+	if (result == -EAGAIN || result == -EINTR || result == -ENOSYS)
+		return true;
+	return (result != 0 || turn->is_failed) && !turn->public.is_ask &&
+	       turn->kind->settings.tries > 1;
 }
 
 void petal_turn_finish(struct petal_turn *turn, int result)
@@ -681,9 +705,13 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		drop(own);
 		return;
 	}
-	if ((result == -EAGAIN || result == -EINTR || result == -ENOSYS) &&
-	    own->kind->durable->is_stopping) {
+	if (is_cut_short(own, result)) {
 		give_back(own, 1, -ECANCELED);
+		return;
+	}
+	if (own->lacks_memory) {
+		durable_fail(own->kind->durable, 0, DURABLE_NO_MEMORY);
+		give_back(own, backoff_ns(own), -ENOMEM);
 		return;
 	}
 	/* Perhaps it has waited in vain for another actor of this process. */
@@ -825,12 +853,6 @@ static void admit(struct turn *turn)
 						 .done = on_tally_read });
 }
 
-static void on_nothing(struct store_call *call, const struct store_item *item)
-{
-	(void)call;
-	(void)item;
-}
-
 /* An answer under the message's id shows that an earlier copy has had its turn. */
 static void on_check(struct store_call *call, int result, const char *why)
 {
@@ -917,33 +939,25 @@ static void on_mark(struct store_call *call, int result, const char *why)
 
 	(void)why;
 	kind->is_marking = false;
-	kind->has_joined |= result >= 0;
 	if (result < 0)
 		mark_again(kind);
 	kind->durable->is_due |= kind->mark_ns != PETAL_CLOCK_NEVER;
 }
 
-/* Tells callers that the kind is no typing error, and once tells workers which is the newest. */
+/* Tells callers that the kind is no typing error. */
 static void mark(struct kind *kind)
 {
-	kind->served[0] = (struct store_output){
+	kind->served = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_SET,
 		.bytes = "",
 		.key = durable_served_key(kind->name),
 	};
-	kind->served[1] = (struct store_output){
-		.queue = STORE_ANSWERS,
-		.effect = STORE_SET,
-		.length = sizeof(kind->token),
-		.bytes = &kind->token,
-		.key = durable_newest_key(kind->name),
-	};
 	kind->mark = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = PETAL_CLOCK_NEVER,
-		.outputs = kind->served,
-		.output_count = kind->has_joined ? 1 : 2,
+		.outputs = &kind->served,
+		.output_count = 1,
 		.done = on_mark,
 	};
 	kind->mark_ns = PETAL_CLOCK_NEVER;
@@ -1333,7 +1347,6 @@ int petal_durable_add(struct petal_durable *durable,
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*own = (struct kind){ .settings = *kind,
 			      .durable = durable,
-			      .token = durable_token(durable),
 			      .cost_ns = TAKE_NS };
 	own->settings.name = strcpy(own->name, kind->name);
 	if (kind->lease_ns == 0)

@@ -8,12 +8,15 @@
 struct sched_finder {
 	int (*find)(struct sched_finder *finder, const char *name,
 		    struct petal_address *ret_address);
-	/* Begins the close of a scheduler with threads, which still run. */
-	void (*drain)(struct sched_finder *finder);
+	/* Begins the close of a scheduler, whose actors can still run. */
+	void (*drain)(struct sched_finder *finder, bool has_threads);
 };
 
 /* Return: 0, or -EEXIST if the scheduler has a finder. */
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
+
+/* For drain() without threads: petal_sched_run() at the time of the last run. */
+void sched_run_again(struct petal_sched *sched);
 
 /* For a behaviour: a deadline in monotonic time. A scheduler without threads has its own clock. */
 uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns);

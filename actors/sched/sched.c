@@ -898,8 +898,8 @@ int petal_sched_open(const struct petal_sched_options *options,
 
 void petal_sched_close(struct petal_sched *sched)
 {
-	if (sched->finder != NULL && sched->started > 0)
-		sched->finder->drain(sched->finder);
+	if (sched->finder != NULL && !is_simulated(sched))
+		sched->finder->drain(sched->finder, sched->started > 0);
 	petal_store(&sched->closing, 1, PETAL_RELAXED);
 	/*
 	 * End the watchdog first, because it sends signals to the other

@@ -43,7 +43,7 @@ using Options = queues::Options;
 struct Retry {
 };
 
-/** Thrown by a handler: offer the message to workers with newer code. It fails if none takes it. */
+/** Thrown by a handler: the message waits for a worker with newer code, as after -ENOSYS. */
 struct UnknownMethod {
 };
 

@@ -9,9 +9,11 @@
 #include "fabric/bindings/python_module.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fabric/actors.h"
 #include "shm/error.h"
@@ -28,7 +30,7 @@ struct handle {
 	PyObject ob_base;
 	struct petal_durable *durable; /* NULL: closed */
 	PyObject *handlers;            /* a list, which keeps them alive */
-	bool is_stepping;
+	bool is_stepping, is_stopping;
 };
 
 struct call {
@@ -314,9 +316,16 @@ static PyObject *handle_step(struct handle *handle, PyObject *unused)
 static PyObject *handle_stop(struct handle *handle, PyObject *unused)
 {
 	(void)unused;
+	handle->is_stopping = true;
 	if (handle->durable != NULL)
 		petal_durable_stop(handle->durable);
 	Py_RETURN_NONE;
+}
+
+static PyObject *handle_is_stopping(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return PyBool_FromLong(handle->is_stopping);
 }
 
 static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
@@ -393,6 +402,7 @@ static PyMethodDef handle_methods[] = {
 	{ "cancel", FUNCTION(handle_cancel), METH_O, NULL },
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
+	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
 	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },
 	{ 0 },
@@ -412,12 +422,71 @@ static PyType_Spec handle_spec = {
 	.slots = handle_slots,
 };
 
+/* SIGTERM. Python lets only the main thread set a handler, and runs it only there. */
+
+static volatile sig_atomic_t holder_pid, has_sigterm;
+
+/* A child of a fork has no workers. */
+static void on_sigterm(int number)
+{
+	if (getpid() == holder_pid) {
+		has_sigterm = 1;
+		return;
+	}
+	signal(number, SIG_DFL);
+	raise(number);
+}
+
+static void swap_sigterm(void (*from)(int), void (*to)(int))
+{
+	struct sigaction action = { .sa_handler = to, .sa_flags = SA_RESTART };
+	struct sigaction old;
+
+	if (sigaction(SIGTERM, NULL, &old) == 0 && old.sa_handler == from)
+		sigaction(SIGTERM, &action, NULL);
+}
+
+static PyObject *hold_sigterm(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	if (holder_pid != getpid())
+		has_sigterm = 0;
+	holder_pid = getpid();
+	swap_sigterm(SIG_DFL, on_sigterm);
+	Py_RETURN_NONE;
+}
+
+static PyObject *is_sigterm_held(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	return PyBool_FromLong(has_sigterm && holder_pid == getpid());
+}
+
+static PyObject *release_sigterm(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	swap_sigterm(on_sigterm, SIG_DFL);
+	if (has_sigterm && holder_pid == getpid()) {
+		has_sigterm = 0;
+		kill(getpid(), SIGTERM);
+	}
+	Py_RETURN_NONE;
+}
+
+static PyMethodDef functions[] = {
+	{ "hold_sigterm", hold_sigterm, METH_NOARGS, NULL },
+	{ "is_sigterm_held", is_sigterm_held, METH_NOARGS, NULL },
+	{ "release_sigterm", release_sigterm, METH_NOARGS, NULL },
+	{ 0 },
+};
+
 static struct PyModuleDef definition = {
 	PyModuleDef_HEAD_INIT,
 	.m_name = "petalith._actors",
 	.m_doc =
 		"The private part of petalith.actors that calls the C library.",
 	.m_size = -1,
+	.m_methods = functions,
 };
 
 static const struct constant constants[] = {

@@ -199,17 +199,15 @@ static void await_end(struct command *command, struct petal_durable *durable)
 static void warn_if_unserved(const struct command *command,
 			     struct petal_durable *durable)
 {
-	char kind[PETAL_KIND_NAME_MAX + 1];
 	struct petal_durable_call check = {
 		.size = sizeof(check),
 		.verb = PETAL_DURABLE_CHECK_KIND,
-		.to = kind,
+		.to = command->call.to,
 		.deadline_ns = petal_clock_now_ns() + SILENCE_NS,
 	};
+	int err = petal_durable_run(durable, &check);
 
-	snprintf(kind, sizeof(kind), "%.*s",
-		 (int)strcspn(command->call.to, "/"), command->call.to);
-	if (petal_durable_run(durable, &check) == -ESRCH)
+	if (err == -ESRCH || err == -ENOSYS)
 		fprintf(stderr, "petal send: the message waits: %s\n",
 			check.why);
 }
@@ -359,9 +357,12 @@ int cli_ask(int argc, char **argv)
 static void usage_actors(FILE *to)
 {
 	fputs("Usage: petal actors [OPTION]... RING [KIND | KIND/NAME]\n"
-	      "       petal actors --delete [OPTION]... RING KIND\n\n"
+	      "       petal actors --delete [OPTION]... RING KIND\n"
+	      "       petal actors --reject METHOD [OPTION]... RING KIND\n\n"
 	      "Lists the durable actors of a ring or a kind, or prints one state.\n" USAGE_RING
 	      "  --delete    delete a kind that has no actors, with its waiting messages\n"
+	      "  --reject METHOD\n"
+	      "              fail the messages that wait for a worker with this method\n"
 	      "  --json      print a JSON object for each actor, one on each line\n" USAGE_OPTIONS,
 	      to);
 }
@@ -371,6 +372,7 @@ int cli_actors(int argc, char **argv)
 	struct command command = { .name = "actors" };
 	const struct cli_option options[] = {
 		{ "delete", .flag = &command.deletes },
+		{ "reject", .text = &command.call.method },
 		{ "json", .flag = &command.is_json },
 		{ "timeout", .text = &command.timeout },
 		{ "dir", .texts = &command.dirs },
@@ -385,8 +387,14 @@ int cli_actors(int argc, char **argv)
 		      stderr);
 		return 2;
 	}
+	if (command.deletes && command.call.method != NULL) {
+		fputs("petal actors: expected --delete or --reject, not both\n",
+		      stderr);
+		return 2;
+	}
 	command.call.to = optind + 1 < argc ? argv[optind + 1] : "";
 	command.call.verb = command.deletes ? PETAL_DURABLE_DELETE_KIND
+			    : command.call.method != NULL ? PETAL_DURABLE_REJECT
 			    : strchr(command.call.to, '/') != NULL
 				    ? PETAL_DURABLE_READ
 				    : PETAL_DURABLE_LIST;

@@ -1764,7 +1764,8 @@ name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is l
 worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
 _MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
 with a dash. The ring and the queue of the kind are created if they do not exist. If no worker has
-ever served the kind, the command says so on standard error, and names the other kinds.
+ever served the kind, the command says so on standard error, and names the other kinds. It also
+says if the actor waits for a worker that knows an earlier message.
 
 *petal ask* does the same, waits for the actor's turn, and prints the answer. An answer that is text
 gets a newline. If the handler fails, the command prints its text on standard error, and ends with
@@ -1779,6 +1780,11 @@ as hexadecimal digits.
 	Delete _KIND_ with its waiting messages, for example after a typing error. The next new kind
 	gets its place in the ring. A kind that has actors is refused. The command waits for
 	running turns, and the askers of the deleted messages get an error.
+
+*--reject* _METHOD_
+	For one minute, let each message of _KIND_ with this method fail if its worker does not know
+	it. Such a message otherwise waits for a newer worker, and holds up its actor. Without an
+	asker, it becomes a dead letter.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with

@@ -11,6 +11,8 @@ import json
 import logging
 import os
 import signal
+import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -170,8 +172,10 @@ class Sync(WithShop, unittest.TestCase):
 
     def test_wrong_calls_are_refused(self):
         actor = f"cart/{self.name}"
-        for method in "nothing", "__init__", "_convert", "turn":
-            self.assertRaisesRegex(AttributeError, "has no method", shop.ask_bytes, actor, method)
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            for call in [pool.submit(shop.ask_bytes, actor + method, method)
+                         for method in ("nothing", "__init__", "_convert", "turn")]:
+                self.assertRaisesRegex(AttributeError, "has no method", call.result)
         self.assertRaisesRegex(ValueError, "expected JSON", shop.ask_bytes, actor, "echo", b"\x80.")
         self.assertRaises(AttributeError, lambda: self.cart.nothing)
         self.assertRaises(TypeError, self.cart.reverse, "text")
@@ -361,22 +365,24 @@ class Sync(WithShop, unittest.TestCase):
                 len(1)
 
         class New(Old, kind="deployed"):
+            numbers = []
+
             def plain(self, number):
-                return number
+                self.numbers.append(number)
 
             wrapped = added = plain
 
         with serving(Old):
             self.assertRaises(TypeError, shop.ask(Old, 1).broken)
             self.assertEqual(runs, [1])
+            for number in range(4):
+                for name in "added", "plain", "wrapped":
+                    getattr(shop.send(New, 1), name)(number)
+            self.assertRaisesRegex(TypeError, "argument", shop.ask(New, 2).plain, 0)
             with serving(New):
-                while True:  # until the new worker is there
-                    with contextlib.suppress(AttributeError):
-                        shop.ask(New, 1).added(0)
-                        break
-                for number in range(4):
-                    for name in "added", "plain", "wrapped":
-                        self.assertEqual(getattr(shop.ask(New, 1), name)(number), number)
+                while len(shop.states(New).get("1", {}).get("numbers", [])) < 12:
+                    pass
+            self.assertEqual(shop.state(New, 1), {"numbers": sorted(3 * [0, 1, 2, 3])})
             self.assertEqual(runs, [1])
 
     def test_no_container_is_shared_by_the_actors_of_a_class(self):
@@ -472,6 +478,20 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(shop.state(Porter, 1), {"total": 1})
         with self.assertRaises(ClosedError):
             await own.state(Porter, 1)
+
+    async def test_plain_method_may_run_a_loop_of_its_own(self):
+        class Hybrid(Actor, lease=LIMIT_S):
+            def plain(self):
+                return asyncio.run(self.other()), threading.get_ident()
+
+            async def other(self):
+                return await asyncio.sleep(0, 7)
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as both:
+            served = asyncio.create_task(both.serve(Hybrid))
+            self.assertEqual(await both.ask(Hybrid, 1).plain(), [7, threading.get_ident()])
+            self.assertEqual(await both.ask(Hybrid, 1).other(), 7)
+        await served
 
     async def test_turn_that_blocks_the_loop_costs_the_waiting_ones_no_lease(self):
         runs = []
@@ -578,6 +598,29 @@ class Signals(unittest.IsolatedAsyncioTestCase):
             go.set()
             await asyncio.wait_for(served, LIMIT_S)
         self.assertEqual([shop.state(Far, 1), shop.state(Near, 1)], [{"tries": 1}] * 2)
+
+    async def test_sigterm_ends_a_program_after_the_turns_of_its_other_threads(self):
+        program = f"""if True:
+            import os, signal, threading
+            from petalith.actors import Actor, Actors
+
+            class Aside(Actor, lease={LIMIT_S}):
+                def work(self):
+                    os.kill(os.getpid(), signal.SIGTERM)
+                    self.tries = self.turn.tries
+
+            class Idle(Actor):
+                async def work(self):
+                    pass
+
+            for kind in Idle, Aside:
+                threading.Thread(target=Actors({RING!r}).serve, args=[kind]).start()
+            threading.Event().wait()
+            """
+        shop.send("aside", 1).work()
+        ended = subprocess.run([sys.executable, "-B", "-c", program], timeout=LIMIT_S)
+        self.assertEqual(ended.returncode, -signal.SIGTERM)
+        self.assertEqual(shop.state("aside", 1), {"tries": 1})
 
     async def test_only_an_exit_by_the_method_itself_uses_up_a_try(self):
         tries = []

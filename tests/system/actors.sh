@@ -54,6 +54,12 @@ says 0 '' actors --delete "bank@$dirs" acount
 says 1 "*has no actors of the kind 'acount'" actors --delete "bank@$dirs" acount
 says 1 "*cannot delete the kind 'account': *states*" actors --delete "bank@$dirs" account
 says 2 '*names no kind*' actors --delete "bank@$dirs"
+says 0 '*' send "bank@$dirs" account/ann blance
+says 1 "*'account/ann' waits for a worker that accepts its message 'blance'*" \
+	ask --timeout 8 "bank@$dirs" account/ann balance
+says 1 "*has no actors of the kind 'acount'" actors --reject blance "bank@$dirs" acount
+says 0 '' actors --reject blance "bank@$dirs" account
+says 0 70 ask "bank@$dirs" account/ann balance
 says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - <<<5
 says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
 says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 a/b'

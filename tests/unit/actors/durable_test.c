@@ -1443,7 +1443,6 @@ static int note_tries(struct petal_turn *turn)
 TEST(method__that_only_a_newer_worker_knows_waits_for_it)
 {
 	const struct petal_kind old = { .handle = know_nothing, .tries = 1 };
-	static struct asked asked[8];
 
 	use_ring("deploy");
 	start(1, old);
@@ -1451,40 +1450,104 @@ TEST(method__that_only_a_newer_worker_knows_waits_for_it)
 				-EREMOTEIO),
 			    "no worker knows the method 'typo'");
 	start(2, old);
-	UNTIL(members[2].durable->worker.kinds->has_joined);
-	start(3, (struct petal_kind){ .handle = note_tries, .in_flight = 1 });
-	UNTIL(members[3].durable->worker.kinds->has_joined);
-	members[3].is_frozen = true;
 	members[1].turns = 0;
 	for (unsigned i = 0; i < 8; i++)
-		begin(&asked[i],
-		      CALL(.to = name_of("cell/", i % 2), .method = "new"));
-	UNTIL(members[1].turns + members[2].turns > 40);
-	members[3].is_frozen = false;
-	for (unsigned i = 0; i < 8; i++)
-		assert_string_equal(end_of(&asked[i], 0), "1");
+		run(CALL(.verb = PETAL_DURABLE_SEND,
+			 .to = name_of("cell/", i % 2), .method = "digit",
+			 .bytes = name_of("", i + 1)),
+		    0);
+	UNTIL(members[1].turns + members[2].turns > 80);
+	assert_non_null(strstr(
+		run(CALL(.verb = PETAL_DURABLE_CHECK_KIND, .to = "cell/0"),
+		    -ENOSYS),
+		"its message 'digit'"));
+	start(3, (struct petal_kind){ .tries = 1 });
+	UNTIL(members[3].turns == 8);
+	stop(&members[1]);
+	stop(&members[2]);
+	assert_string_equal(ask("cell/0", "get", ""), "1357");
+	assert_string_equal(ask("cell/1", "get", ""), "2468");
+	run(CALL(.verb = PETAL_DURABLE_CHECK_KIND, .to = "cell/0"), 0);
+}
+
+#ifndef SIMULATED
+static int know_no_digit(struct petal_turn *turn)
+{
+	return is(turn, "digit") ? know_nothing(turn) : act(turn);
+}
+
+TEST(method__that_waits_does_not_fill_the_ring)
+{
+	static char text[8000];
+
+	use_ring("waiting");
+	memset(text, ' ', sizeof(text) - 1);
+	start(1, (struct petal_kind){ .handle = know_no_digit });
+	tell("cell/x", "digit", "1");
+	tell("cell/x", "add", "2");
+	for (unsigned i = 0; i < 4 * small.data_bytes / sizeof(text); i++)
+		ask("cell/other", "get", text);
+	stop(&members[1]);
+	start_plain(2);
+	assert_string_equal(ask("cell/x", "get", ""), "3");
+}
+#endif
+
+TEST(failure__during_a_stop_makes_no_dead_letter)
+{
+	use_ring("stopping");
+	start_plain(1);
+	tell("cell/x", "park", "");
+	UNTIL(parked != NULL);
+	petal_durable_stop(members[1].durable);
+	petal_turn_finish(parked, -EPIPE);
+	stop(&members[1]);
+	parked = NULL;
+	start_plain(2);
+	ask("cell/y", "get", "");
+	UNTIL(parked != NULL);
+	assert_int_equal(parked->tries, 1);
+	petal_turn_finish(parked, 0);
 }
 
 #ifdef SIMULATED
-TEST(method__that_nobody_knows_waits_once_for_a_worker_that_is_gone)
+static int know_no_typo(struct petal_turn *turn)
+{
+	return is(turn, "typo") ? know_nothing(turn) : act(turn);
+}
+
+TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 {
 	uint64_t start_ns;
 
-	start(1, (struct petal_kind){ .handle = know_nothing,
-				      .lease_ns = PETAL_S(2) });
-	pass(PETAL_MS(100));
-	start_plain(2);
-	pass(PETAL_MS(100));
-	stop(&members[2]);
-	start_ns = petal_clock_now_ns();
-	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
-	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_S(32),
-			PETAL_S(70));
-	start_ns = petal_clock_now_ns();
+	start(1, (struct petal_kind){ .handle = know_no_typo });
+	start(2, (struct petal_kind){ .handle = know_no_typo });
 	tell("cell/x", "typo", "");
-	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
-	assert_true(petal_clock_now_ns() - start_ns < PETAL_S(4));
+	tell("cell/x", "add", "1");
+	pass(PETAL_S(200));
+	assert_in_range(members[1].turns + members[2].turns, 200, 1000);
+	start_ns = petal_clock_now_ns();
+	for (unsigned i = 0; i < 100; i++)
+		ask("cell/other", "get", "");
+	assert_true(petal_clock_now_ns() - start_ns < PETAL_S(1));
+	assert_non_null(strstr(
+		run(CALL(.to = "cell/x", .method = "get",
+			 .deadline_ns = petal_clock_now_ns() + PETAL_S(3)),
+		    -ETIMEDOUT),
+		"waits for a worker that accepts its message 'typo'"));
+	run(CALL(.verb = PETAL_DURABLE_REJECT, .to = "cell", .method = "add"),
+	    0);
+	pass(PETAL_S(5));
+	assert_outcome(petal_sim_take(sim, address, "dead", NULL, 0), -ENOENT);
+	run(CALL(.verb = PETAL_DURABLE_REJECT, .to = "cell", .method = "typo"),
+	    0);
+	assert_string_equal(ask("cell/x", "get", ""), "1");
 	expect_dead("cell/x", "typo", "no worker knows");
+	pass(PETAL_S(61));
+	start_ns = petal_clock_now_ns();
+	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
+	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_MS(2990),
+			PETAL_S(4));
 }
 
 TEST(again__keeps_its_tries_whatever_comes_between_them)
@@ -2053,8 +2116,16 @@ TEST(scheduler__without_threads_may_have_a_clock_of_its_own)
 	for (bare.type = 0; bare.type == 0; pass(PETAL_MS(1)))
 		petal_sched_run(bare.sched, petal_clock_now_ns() - start_ns);
 	assert_int_equal(bare.type, 7);
+	/* A close stores the accepted sends. */
+	for (unsigned i = 0; i < 20; i++) {
+		if (i == 10)
+			petal_sched_run(bare.sched,
+					petal_clock_now_ns() - start_ns);
+		assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+	}
 	petal_sched_close(bare.sched);
 	petal_durable_close(durable);
+	assert_string_equal(ask("cell/bare", "get", ""), "21");
 }
 #endif
 
@@ -2219,6 +2290,7 @@ int main(int argc, char **argv)
 		CASE(suspect__that_has_done_no_harm_runs_beside_others_again),
 		CASE(message__with_one_try_kills_one_worker),
 		CASE(method__that_only_a_newer_worker_knows_waits_for_it),
+		CASE(failure__during_a_stop_makes_no_dead_letter),
 		CASE(turn__that_a_stop_interrupts_uses_up_no_try),
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
 		CASE(close__of_a_worker_costs_no_message_a_try),
@@ -2235,7 +2307,7 @@ int main(int argc, char **argv)
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
-		CASE(method__that_nobody_knows_waits_once_for_a_worker_that_is_gone),
+		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
 		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),
@@ -2251,6 +2323,7 @@ int main(int argc, char **argv)
 #else
 		CASE(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips),
 		CASE(kind__that_outlasts_other_epochs_is_still_deleted),
+		CASE(method__that_waits_does_not_fill_the_ring),
 		CASE(suspect__runs_alone_among_the_handles_of_its_process),
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),

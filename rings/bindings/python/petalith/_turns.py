@@ -36,7 +36,7 @@ class Retry(Exception):
 
 @functools.lru_cache(256)
 def report_unknown(kind: str, text: str) -> None:
-    log.warning("a message for %s is left to newer workers, and fails if there is none: %s", kind,
+    log.warning("a message for %s waits for a newer worker, or for petal actors --reject: %s", kind,
                 text)
 
 
@@ -360,7 +360,9 @@ class Turn:
                           and has_refused(method, self._arguments, error)):
             report_unknown(self._kind.name, str(error))
             return bytearray(dump_error(error))
+        fate = ("" if self.is_ask else " during a stop, and will run again"
+                if self._handle.is_stopping() and self._kind.tries > 1
+                else ", and its message is a dead letter")
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
-                self._method, "" if self.is_ask else ", and its message is a dead letter",
-                exc_info=error)
+                self._method, fate, exc_info=error)
         return dump_error(error)

@@ -41,7 +41,7 @@ from ._core import ClosedError
 from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
 from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
 from ._turns import Actor, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name
-from ._actors import ASK, LIST, READ, SEND, Handle
+from ._actors import ASK, LIST, READ, SEND, Handle, hold_sigterm, is_sigterm_held, release_sigterm
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
@@ -92,6 +92,8 @@ class Signals:
     A second SIGINT ends the process. A second SIGTERM does not, because scripts and service
     managers send one each for the same stop. A handler of the program stays in charge. If it raises
     an exception, the turn that it interrupts uses up no try.
+
+    If only other threads serve, SIGTERM stops their workers, and then ends the process.
     """
 
     def __init__(self) -> None:
@@ -115,6 +117,11 @@ class Signals:
         self.has_stopped = True
         for handle in list(self.workers):
             handle.stop()
+
+    def step(self, handle: Handle) -> bool:
+        if is_sigterm_held() and not handle.is_stopping():
+            self.stop()
+        return handle.step()
 
     def handle(self, number: int, frame: object) -> None:
         handler = self.replaced.get(number, signal.SIG_DFL)
@@ -144,15 +151,39 @@ class Signals:
                 if is_new or handler in DEFAULT_HANDLERS:
                     self.replaced[number] = handler
                     signal.signal(number, self.handle)
+            hold_sigterm()
             yield
         finally:
             self.workers.pop(handle, None)
             others = list(self.workers.values())
             if is_main and not any(others) and not (others and self.has_stopped):
                 self.restore(*self.replaced)
+            if self.workers:
+                hold_sigterm()
+            else:
+                release_sigterm()
 
 
 signals = Signals()
+
+
+@contextlib.contextmanager
+def outside(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+    """Plain methods find no running loop, as in any other worker, and so can call asyncio.run().
+
+    Another thread would do that, too, but would cut them off from objects that belong to this one.
+    """
+    import asyncio
+    task = asyncio.current_task()
+    if task:
+        asyncio._leave_task(loop, task)
+    asyncio._set_running_loop(None)
+    try:
+        yield
+    finally:
+        asyncio._set_running_loop(loop)
+        if task:
+            asyncio._enter_task(loop, task)
 
 
 def module_of(kind: type[Actor] | str) -> str:
@@ -248,7 +279,8 @@ class BaseActors:
         def step() -> bool:
             nonlocal stepped
             try:
-                return handle.step()
+                with outside(loop):
+                    return signals.step(handle)
             finally:
                 stepped = loop.time()
                 for turn, value in begun:
@@ -316,6 +348,13 @@ class BaseActors:
                 close = value.close
                 task.add_done_callback(lambda _: close())
 
+        def look() -> None:
+            nonlocal next_look
+            if is_sigterm_held():
+                wake.set()
+            next_look = loop.call_later(POLL_MS / 1000, look)
+
+        next_look = loop.call_soon(look)
         loop.add_reader(handle.fileno(), wake.set)
         try:
             while not step():
@@ -327,6 +366,7 @@ class BaseActors:
                 handle.finish(token, None)
             raise
         finally:
+            next_look.cancel()
             tokens.clear()
             loop.remove_reader(handle.fileno())
             for turn, task in tasks.items():
@@ -355,7 +395,7 @@ class Actors(BaseActors):
                 poll = select.poll()
                 poll.register(handle.fileno(), select.POLLIN)
                 while not needs_loop:
-                    if handle.step():
+                    if signals.step(handle):
                         return
                     # A decorator can hide an async method until it is called.
                     if not (needs_loop := bool(begun)):

@@ -77,7 +77,7 @@ impl fmt::Display for Retry {
 
 impl std::error::Error for Retry {}
 
-/// An error for a handler: offer the message to workers with newer code. It fails if none takes it.
+/// An error for a handler: the message waits for a worker with newer code, as after `-ENOSYS`.
 #[derive(Clone, Copy, Debug)]
 pub struct UnknownMethod;
 
