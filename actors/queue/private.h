@@ -118,6 +118,8 @@ struct petal_queue_shared {
 	alignas(64) struct petal_u64 hint; /* version << 48 | ordinal */
 	struct petal_u64 released;
 	struct petal_u64 heartbeat_ns; /* of the owner: see takeover.h */
+	struct petal_u64
+		evicted[2]; /* a bit for each taker that has lost the queue */
 
 	alignas(64) struct petal_doorbell bell;
 
@@ -278,6 +280,29 @@ static inline uint32_t taker_of(const struct petal_queue *queue, uint32_t owner)
 	return owner > PETAL_QUEUE_TAKER && allows_lasting(queue)
 		       ? owner & PETAL_QUEUE_TAKER
 		       : owner;
+}
+
+static inline bool was_evicted(const struct petal_queue *queue, uint32_t owner)
+{
+	return owner <= PETAL_QUEUE_TAKER &&
+	       (petal_load(&queue->shared->evicted[owner / 64],
+			   PETAL_RELAXED) >>
+			owner % 64 &
+		1) != 0;
+}
+
+static inline void set_evicted(struct petal_queue *queue, uint32_t owner,
+			       bool is_evicted)
+{
+	while (owner <= PETAL_QUEUE_TAKER) {
+		struct petal_u64 *bits = &queue->shared->evicted[owner / 64];
+		uint64_t seen = petal_load(bits, PETAL_RELAXED);
+		uint64_t bit = UINT64_C(1) << owner % 64;
+
+		if (((seen & bit) != 0) == is_evicted ||
+		    petal_cas(bits, &seen, seen ^ bit, PETAL_RELAXED))
+			return;
+	}
 }
 
 static inline bool is_lasting(const struct petal_queue *queue, uint64_t word)

@@ -263,6 +263,28 @@ static bool describe(struct petal_queue_slot *slot, uint64_t word,
 	return true;
 }
 
+/* As lease_slot(), for an owner. It also gets a message that its evicted predecessor has leased. */
+static bool seize_slot(struct petal_queue *queue, uint64_t at, uint32_t owner,
+		       uint64_t *ret_word)
+{
+	struct petal_queue_slot *slot = slot_at(queue, at);
+
+	do {
+		const struct petal_queue_lease lease = {
+			at, petal_load(&slot->word, PETAL_RELAXED)
+		};
+		uint32_t holder = owner_of(lease.word);
+
+		if (state_of(lease.word) == PETAL_QUEUE_READY)
+			continue;
+		if (state_of(lease.word) != PETAL_QUEUE_LEASED ||
+		    holder == owner || !was_evicted(queue, holder))
+			return false;
+		petal_queue_release(queue, &lease);
+	} while (!lease_slot(slot, owner, ret_word));
+	return true;
+}
+
 int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		     struct petal_queue_item *ret_item,
 		     struct petal_queue_lease *ret_lease,
@@ -279,6 +301,9 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		return -EPERM;
 	owner &= ~PETAL_QUEUE_TENANT;
 	hint = petal_load(&shared->hint, PETAL_ACQUIRE(HINT));
+	/* With a wrong version, an evicted owner cannot move the hint past its lease. */
+	if (was_evicted(queue, owner))
+		hint ^= UINT64_C(1) << 63;
 	/* [OFFER] Acquire: all slots before end are filled. */
 	end = petal_load(&shared->end, PETAL_ACQUIRE(OFFER));
 	low = petal_load(&shared->low, PETAL_RELAXED);
@@ -287,7 +312,8 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		at = low; /* a taker may have died before it moved the hint */
 	for (uint64_t n = 0; at < end && n < queue->slot_count; at++, n++) {
 		slot = slot_at(queue, at);
-		if (!lease_slot(slot, owner, &word) ||
+		if ((!lease_slot(slot, owner, &word) &&
+		     (clerk == 0 || !seize_slot(queue, at, owner, &word))) ||
 		    leave_lapsed(queue, at, word, now_ns))
 			continue;
 		/*
@@ -1135,6 +1161,7 @@ unsigned petal_queue_reclaim(struct petal_queue *queue, uint32_t owner)
 		if (ends_with(queue, low, word, owner))
 			count += end_lease(queue, low, word, PETAL_END_DIED);
 	}
+	set_evicted(queue, owner, false);
 	find_stray(queue);
 	/* [HEIR] Release: the next owner finds all of these messages. */
 	petal_cas(&shared->owner, &clerk, 0, PETAL_RELEASE(HEIR));

@@ -53,6 +53,7 @@ void petal_queue_evict(struct petal_queue *queue, uint64_t now_ns)
 	     (!is_silent(queue, now_ns) ||
 	      !petal_cas(&shared->owner, &seen, evicted, PETAL_RELAXED))))
 		return;
+	set_evicted(queue, evicted & ~OWNER_FLAGS, true);
 	/* [EVICT] The mark comes before the loads of the slots. */
 	petal_fence(PETAL_SEQ_CST(EVICT));
 	low = petal_load(&shared->low, PETAL_RELAXED);
@@ -83,6 +84,7 @@ int petal_queue_occupy(struct petal_queue *queue, uint32_t owner,
 		if (seen != 0)
 			return -EBUSY;
 	}
+	set_evicted(queue, owner, false);
 	petal_queue_heartbeat(queue, now_ns);
 	/* [HEIR] Acquire: as in petal_queue_own(). Release: the heartbeat comes first. */
 	return seen != 0 || petal_cas(&queue->shared->owner, &seen,

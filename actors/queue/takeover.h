@@ -17,6 +17,9 @@
  * The term is the queue's lease, but at least PETAL_QUEUE_TERM_MIN_NS. Any taker can finish an
  * eviction, so a stop in the middle of one holds up nobody.
  *
+ * An evicted owner that wakes inside a take may still lease one message. It cannot move the hint,
+ * so the next owner meets that lease and ends it, and gets the messages in order.
+ *
  * Ordering:
  *    [EVICT]  evict marks the owner, fence, then loads the slots <-> the owner leases a slot,
  *             fence, then loads the mark. So one of the two ends that lease

@@ -329,7 +329,10 @@ static void occupy(void)
 /* One of the two has ended the lease of the evicted owner. */
 static void finish_evicted(void)
 {
-	explore_check(state.occupants == 1);
+	struct petal_queue_counts counts;
+
+	petal_queue_counts(&state.queue, &counts);
+	explore_check(state.occupants == 1 && counts.leased == 0);
 	explore_check(take_as(2, &state.lease) == 0);
 }
 

@@ -8,6 +8,7 @@
 #define PETAL_ATOMIC_HOOKS "tests/unit/step.h"
 #include "actors/queue/marks.c"
 #include "actors/queue/queue.c"
+#include "actors/queue/takeover.h"
 
 enum { SLOTS = 8, DEAD = 1, HEIR = 2 };
 enum { LEASE_NS = 1000000, LATER_NS = 2 * LEASE_NS };
@@ -231,10 +232,51 @@ static void delay__who_was_stopped_marks_no_other_message(void **state)
 	}
 }
 
+static uint64_t heirs_next;
+
+static void take_in_order(void)
+{
+	assert_int_equal(take(HEIR, 0).ordinal, heirs_next++);
+}
+
+static void succeed(struct step step)
+{
+	(void)step;
+	if (steps_left == 0 || --steps_left > 0)
+		return;
+	assert_ok(
+		petal_queue_occupy(&queue, HEIR, 2 * PETAL_QUEUE_TERM_MIN_NS));
+	take_in_order();
+}
+
+/* The old owner wakes inside its take, and is stopped again before it can return the message. */
+static void evict__heir_keeps_the_order_beside_a_late_take(void **state)
+{
+	struct petal_queue_lease lease;
+	struct petal_queue_item item;
+	uint32_t redelivered;
+
+	(void)state;
+	for (unsigned step = 1; steps_left == 0; step++) {
+		open_full();
+		assert_ok(petal_queue_occupy(&queue, DEAD, 0));
+		heirs_next = 0;
+		steps_left = step;
+		step_before = succeed;
+		petal_queue_take(&queue, DEAD, 0, &item, &lease, &redelivered);
+		step_before = NULL;
+		while (steps_left == 0 && heirs_next < SLOTS)
+			take_in_order();
+	}
+	steps_left = 0;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(own__heir_finds_all_that_the_dead_held),
+		cmocka_unit_test(
+			evict__heir_keeps_the_order_beside_a_late_take),
 		cmocka_unit_test(
 			counts__each_message_is_counted_once_while_they_go_on),
 		cmocka_unit_test(take__looks_once_at_what_nobody_can_have),
