@@ -38,7 +38,7 @@ struct petal_sched;
  * petal_durable_close() - end all calls with -ECANCELED, and free the handle; it may be NULL
  *
  * A worker first stores its finished turns, and gives its other messages back, for a second at
- * most. Only a turn that has begun and is not finished counts as a failed try.
+ * most. That uses up no try, even for a turn that has begun.
  */
 void petal_durable_close(struct petal_durable *durable);
 
@@ -115,7 +115,7 @@ enum petal_durable_verb {
 	PETAL_DURABLE_LIST,
 	/*
 	 * Give -ESRCH, and name the other kinds, if no worker has ever served the kind "to". With
-	 * KIND/NAME, also give -ENOSYS if that actor waits for a worker that knows its next message.
+	 * KIND/NAME, also give -ENOSYS if no worker knows the next message of that actor.
 	 */
 	PETAL_DURABLE_CHECK_KIND,
 	/*

@@ -49,9 +49,10 @@ static void leave(struct petal_durable *durable)
 	durable->is_stopping = durable->is_stepping = true;
 	durable->store->notify = NULL;
 	durable->store->is_leaving = true;
+	worker_leave(&durable->worker);
 	while (err == 0 || err == -EINTR) {
 		worker_step(durable);
-		if (worker_has_left(&durable->worker) ||
+		if (worker_is_idle(&durable->worker) ||
 		    petal_clock_now_ns() >= end_ns)
 			return;
 		err = durable_poll(durable, end_ns);

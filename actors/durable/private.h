@@ -80,7 +80,7 @@ struct turn_tally {
 	uint32_t runs; /* that were counted before they began, and have not ended */
 	uint32_t retries;   /* -EAGAIN */
 	uint32_t passes;    /* -ENOSYS */
-	uint32_t passed_ms; /* the time of day of the first one; low bits */
+	uint32_t waited_ms; /* the pauses after those, up to a limit */
 	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
 };
 
@@ -332,8 +332,8 @@ void worker_fini(struct worker *worker);
 /* Runs handlers, and starts commits and takes. Returns when it needs the next call. */
 uint64_t worker_step(struct petal_durable *durable);
 bool worker_is_idle(const struct worker *worker);
-/* The same, apart from turns whose handlers have not finished. */
-bool worker_has_left(const struct worker *worker);
+/* Gives back the turns whose handlers have not finished, unless their leases have ended. */
+void worker_leave(struct worker *worker);
 /* The end of the last lease of a turn that has begun, and is not finished; or 0. */
 uint64_t worker_running_ns(const struct worker *worker);
 

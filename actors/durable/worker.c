@@ -59,10 +59,10 @@
 #define ABSTAIN_NS PETAL_MS(20)
 #define LOOK_NS \
 	PETAL_MS(10) /* between looks at the other workers of the process */
-/* So long and so often an unknown message is offered before the program that asks gets an error. */
-#define OFFER_MS 3000u
-#define OFFERS_MIN 24u
+#define OFFER_MS \
+	3000u /* so long a program's ask waits for a worker that knows it */
 #define OFFERS_IN_A_ROW 8u
+#define WAITED_MAX_MS 8000u /* an eighth of it is the longest pause */
 #define BATCH_BYTES (32u << 10)
 #define BATCH_NS \
 	PETAL_S(1) /* so long a batch waits for room before it is split */
@@ -134,7 +134,7 @@ static struct turn_tally swapped(struct turn_tally tally)
 {
 	return (struct turn_tally){ htole32(tally.runs), htole32(tally.retries),
 				    htole32(tally.passes),
-				    htole32(tally.passed_ms),
+				    htole32(tally.waited_ms),
 				    htole32(tally.cleared) };
 }
 
@@ -615,32 +615,27 @@ static void on_passed(const struct note *note, int result, const char *why)
 	abstain(note->turn);
 }
 
-/* The first offer may have been on another host. A wrong clock only moves an error or a pause. */
-static uint32_t offered_ms(struct turn *turn)
-{
-	uint32_t now_ms = (uint32_t)(petal_clock_realtime_ns() / PETAL_MS(1));
-
-	if (turn->tally.passes == 0)
-		turn->tally.passed_ms = now_ms;
-	return now_ms - turn->tally.passed_ms;
-}
-
-/* All old workers abstain, one after the other, so the message reaches a new one. */
+/*
+ * All old workers abstain, one after the other, so the message reaches a new one. The pause between
+ * such rounds grows, unless a program waits.
+ */
 static void pass_unknown(struct turn *turn)
 {
-	uint64_t pause_ns = turn->message.role == DURABLE_ASK
-				    ? 0
-				    : PETAL_MS((uint64_t)offered_ms(turn)) / 8;
+	struct turn_tally *tally = &turn->tally;
 	struct note sequel = { .then = on_passed };
 
-	if (++turn->tally.passes % OFFERS_IN_A_ROW == 0 ||
-	    has_abstained(turn->kind))
-		sequel = (struct note){
-			.then = on_noted,
-			.after_ns =
-				2 * ABSTAIN_NS + sooner(pause_ns, PETAL_S(1)),
-			.reason = -ECANCELED,
-		};
+	if (++tally->passes % OFFERS_IN_A_ROW == 0 ||
+	    has_abstained(turn->kind)) {
+		sequel = (struct note){ .then = on_noted,
+					.after_ns = 2 * ABSTAIN_NS,
+					.reason = -ECANCELED };
+		if (turn->message.role != DURABLE_ASK)
+			sequel.after_ns +=
+				PETAL_MS((uint64_t)tally->waited_ms) / 8;
+		tally->waited_ms = (uint32_t)sooner(
+			tally->waited_ms + sequel.after_ns / PETAL_MS(1),
+			WAITED_MAX_MS);
+	}
 	turn->is_unknown = true;
 	uncount(turn);
 	store_tally(turn, sequel);
@@ -659,9 +654,8 @@ static void judge_unknown(struct store_call *call, int result, const char *why)
 
 	if (!has_checked(turn, result, why))
 		return;
-	if (result == 0 &&
-	    (offered_ms(turn) < OFFER_MS || turn->tally.passes < OFFERS_MIN ||
-	     turn->message.role != DURABLE_ASK))
+	if (result == 0 && (turn->message.role != DURABLE_ASK ||
+			    turn->tally.waited_ms < OFFER_MS))
 		pass_unknown(turn);
 	else if (seal(turn, -EREMOTEIO))
 		finish(turn);
@@ -1041,16 +1035,20 @@ bool worker_is_idle(const struct worker *worker)
 	return TAILQ_EMPTY(&worker->held) && is_settled(worker);
 }
 
-bool worker_has_left(const struct worker *worker)
+void worker_leave(struct worker *worker)
 {
-	const struct turn *turn;
+	uint64_t now_ns = petal_clock_now_ns();
 
-	TAILQ_FOREACH(turn, &worker->held, held)
-	{
+	for (struct turn *turn = TAILQ_FIRST(&worker->held), *next;
+	     turn != NULL; turn = next) {
+		next = TAILQ_NEXT(turn, held);
 		if (turn->stage != TURN_RUNNING)
-			return false;
+			continue;
+		if (now_ns < turn->until_ns)
+			give_back(turn, 1, -ECANCELED);
+		else
+			drop(turn);
 	}
-	return is_settled(worker);
 }
 
 uint64_t worker_running_ns(const struct worker *worker)

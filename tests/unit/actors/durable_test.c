@@ -1546,8 +1546,8 @@ TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 	pass(PETAL_S(61));
 	start_ns = petal_clock_now_ns();
 	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
-	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_MS(2990),
-			PETAL_S(4));
+	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_S(3),
+			PETAL_S(5));
 }
 
 TEST(again__keeps_its_tries_whatever_comes_between_them)
@@ -1749,6 +1749,16 @@ TEST(close__of_a_worker_costs_no_message_a_try)
 	petal_durable_close(members[1].durable);
 	start(1, (struct petal_kind){ .handle = note_tries });
 	assert_string_equal(end_of(&asked, 0), "1");
+	/* The same holds for a turn that has begun. */
+	tell("long/x", "park", "");
+	for (unsigned i = 0; i < 3; i++) {
+		parked = NULL;
+		start(2, (struct petal_kind){ .name = "long", .tries = 1 });
+		UNTIL(parked != NULL);
+		assert_int_equal(parked->tries, 1);
+		petal_durable_close(members[2].durable);
+		members[2].durable = NULL;
+	}
 }
 
 /* In the first try, the ring is slow to end the lease. */

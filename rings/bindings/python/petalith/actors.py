@@ -348,13 +348,15 @@ class BaseActors:
                 close = value.close
                 task.add_done_callback(lambda _: close())
 
+        next_look: asyncio.TimerHandle
+
         def look() -> None:
             nonlocal next_look
             if is_sigterm_held():
                 wake.set()
             next_look = loop.call_later(POLL_MS / 1000, look)
 
-        next_look = loop.call_soon(look)
+        look()
         loop.add_reader(handle.fileno(), wake.set)
         try:
             while not step():
