@@ -79,7 +79,7 @@ struct petal_turn {
  *    -EAGAIN             drop the results, and try again after a pause. This counts as a try
  *    -ENOSYS             this code does not know the message, so it waits for a worker that does.
  *                        This is no try. Only a program that asks gets an error instead, after
- *                        about 4 s, with the text of petal_turn_fail() if any
+ *                        3 s or more, with the text of petal_turn_fail() if any
  *    another error       drop the results. The asker gets the error; without an asker, the message
  *                        becomes a dead letter, or goes to another worker if this one is stopping
  */

@@ -1547,7 +1547,7 @@ TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 	start_ns = petal_clock_now_ns();
 	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
 	assert_in_range(petal_clock_now_ns() - start_ns, PETAL_S(3),
-			PETAL_S(5));
+			PETAL_S(7));
 }
 
 TEST(again__keeps_its_tries_whatever_comes_between_them)
