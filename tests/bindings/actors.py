@@ -298,7 +298,11 @@ class Sync(WithShop, unittest.TestCase):
 
         for method in shop.send(Mixed, 1).only, shop.send(Mixed, 1).star:
             self.assertRaisesRegex(TypeError, "only by position", method, 1, b=2)
-        self.assertEqual(shop.states(Mixed), {})
+        for count in 0, 1, 2:
+            self.assertRaises(TypeError, shop.send(Mixed, 1).only, *range(count))
+        for count in 0, 3:
+            self.assertRaises(TypeError, shop.send(Cart, self.name).add, *range(count))
+        self.assertEqual((shop.states(Mixed), self.cart.get()), ({}, []))
 
     def test_timers_replies_and_deletion(self):
         self.cart.later()

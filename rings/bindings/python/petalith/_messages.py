@@ -84,12 +84,26 @@ def name_of(annotation: Any) -> str:
     return str(getattr(annotation, "__name__", annotation)).rpartition(".")[2]
 
 
+def counts_of(function: Callable[..., Any]) -> range:
+    """A decorator may add arguments, so only its own signature counts. self does not."""
+    least = most = -1
+    for each in inspect.signature(function, follow_wrapped=False).parameters.values():
+        if each.kind is each.VAR_POSITIONAL:
+            most = sys.maxsize - 1
+        elif each.kind in (each.POSITIONAL_ONLY, each.POSITIONAL_OR_KEYWORD):
+            least, most = least + (each.default is each.empty), most + 1
+        elif each.kind is each.KEYWORD_ONLY and each.default is each.empty:
+            return range(0)
+    return range(least, most + 1)
+
+
 class Method(NamedTuple):
     function: Callable[..., Any]
     signature: inspect.Signature  # without self
     takes: str  # the annotation of its only parameter, or ""
     gives_bytes: bool
     is_async: bool
+    counts: range  # of the arguments that it takes, if all come by position
 
     @staticmethod
     def of(function: Callable[..., Any]) -> Method:
@@ -98,11 +112,12 @@ class Method(NamedTuple):
         return Method(function, signature.replace(parameters=parameters),
                       name_of(parameters[0].annotation) if len(parameters) == 1 else "",
                       name_of(signature.return_annotation) == "bytes",
-                      inspect.iscoroutinefunction(function))
+                      inspect.iscoroutinefunction(function), counts_of(function))
 
 
 def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[str, Any]) -> bytes:
-    if keywords and method:
+    # A message that fits no method would wait for a newer worker, so bind() refuses it here.
+    if method and (keywords or len(args) not in method.counts):
         bound = method.signature.bind(*args, **keywords)
         args, keywords = (), {}
         if bound.kwargs:
