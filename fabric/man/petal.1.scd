@@ -1210,9 +1210,10 @@ node.
 	Print the ring as one JSON object, in the form of *petal rings --json*.
 
 If no running member can read a file of an open ring's backlog, the command names that file on the
-primary's host. With *--accept-loss*, the queue goes on without the messages of this file. For lost
-files of a history, it names the number, the times and the records of their messages. Otherwise
-the command changes nothing in a ring that has a primary, and ends with status 0.
+primary's host, with the greatest possible number of its messages. With *--accept-loss*, the queue
+goes on without the messages of this one file. For lost files of a history, it names the number, the
+times and the records of their messages. Otherwise the command changes nothing in a ring that has a
+primary, and ends with status 0.
 
 # SPILL
 

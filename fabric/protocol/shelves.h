@@ -158,7 +158,7 @@ petal_shelves_outside(const struct petal_primary *primary, unsigned queue);
 const struct petal_note *
 petal_shelves_missing(const struct petal_primary *primary);
 
-/** petal_shelves_give_up() - go on behind these packs. Return: 0; -EAGAIN: the ring has no room */
+/** petal_shelves_give_up() - go on behind that pack. Return: 0; -EAGAIN: the ring has no room */
 int petal_shelves_give_up(struct petal_primary *primary);
 
 /** petal_shelves_fit() - whether a ring of @bytes could load all messages, and hold the notes */

@@ -394,16 +394,18 @@ const struct petal_note *petal_shelves_missing(const struct petal_primary *p)
 static void skip_pack(const struct petal_primary *p,
 		      const struct shelves_row *row, struct petal_note *note)
 {
-	(void)p;
-	if (shelves_is_missing(row))
+	if (row->note.row == p->shelves->given_up_row)
 		shelves_leave_pack(note);
 }
 
 int petal_shelves_give_up(struct petal_primary *p)
 {
-	return petal_shelves_missing(p) == NULL || write_all(p, skip_pack)
-		       ? 0
-		       : -EAGAIN;
+	const struct petal_note *note = petal_shelves_missing(p);
+
+	if (note == NULL)
+		return 0;
+	p->shelves->given_up_row = note->row;
+	return write_all(p, skip_pack) ? 0 : -EAGAIN;
 }
 
 static void drop_orphan(const struct petal_primary *p,

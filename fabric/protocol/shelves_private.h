@@ -176,9 +176,10 @@ struct petal_shelves {
 	uint64_t merge_ns;           /* the next search for rows to merge */
 	uint64_t merged_pos; /* end_pos at the last search; 0: another one is due */
 
-	uint64_t pos;       /* the log is kept from here on */
-	uint64_t end_pos;   /* of the last record with notes */
-	uint64_t purge_pos; /* of the last one for a purge */
+	uint64_t pos;          /* the log is kept from here on */
+	uint64_t end_pos;      /* of the last record with notes */
+	uint64_t purge_pos;    /* of the last one for a purge */
+	uint64_t given_up_row; /* whose front petal_shelves_give_up() skips */
 	bool is_corrupt;
 
 	uint64_t serial;   /* of the list; 0: no member needs one */

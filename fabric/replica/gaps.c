@@ -221,10 +221,8 @@ static void write_stub(struct replica *d, struct daemon_task task,
 static bool is_covered(const struct daemon_ring *ring,
 		       const struct petal_history_gap *gap)
 {
-	const struct petal_ring_config_loss *loss = &ring->config.loss;
-
-	return loss->epoch != 0 && loss->lsn <= (gap->after + 1) >> 8 &&
-	       (loss->most == 0 || gap->high >> 8 < loss->lsn + loss->most);
+	return daemon_loss_covers(&ring->config, (gap->after + 1) >> 8,
+				  gap->high >> 8);
 }
 
 static void was_read(struct replica *d, struct daemon_task *task);

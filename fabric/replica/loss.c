@@ -5,10 +5,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/pack_wire.h"
 #include "fabric/replica/packs.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -155,7 +157,8 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 
 /* Lost packs. */
 
-#define WHAT_BYTES 200u
+#define WHAT_BYTES 256u
+#define HEAD_BYTES 4096u
 
 void daemon_loss_warn(struct replica *d, struct daemon_client *client,
 		      const struct daemon_ring *ring, uint64_t lsn,
@@ -198,71 +201,180 @@ bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
 	       petal_shelves_missing(&ring->primary) != NULL;
 }
 
-/* Returns the first record whose messages the pack may have. */
-static uint64_t describe_pack(const struct daemon_ring *ring,
-			      char what[WHAT_BYTES])
-{
-	const struct petal_note *note = petal_shelves_missing(&ring->primary);
-	const struct petal_pack_name name = { note->row, note->first, 0 };
-	char text[PETAL_PACK_TEXT_BYTES];
+/*
+ * The note of the missing pack's row has bounds for all its remaining packs. The head of the next
+ * readable pack narrows them, so a request first looks for that. With "accept_loss", the registry
+ * then gets the warning, and a second look gives the pack up if the warning covers it.
+ */
 
-	snprintf(what, WHAT_BYTES,
-		 "the pack %s, with messages of queue '%s' from record %" PRIu64
-		 " on",
-		 petal_pack_text(name, text),
-		 ring->config.queues[note->queue - 1].name, note->low >> 8);
-	return note->low >> 8;
+static struct petal_pack_name front_of(const struct petal_note *note)
+{
+	return (struct petal_pack_name){ note->row, note->first, 0 };
 }
 
 /* The shelves only know that their reads fail, as they do while disks hang. */
 static bool is_lost(const struct daemon_ring *ring)
 {
-	const struct petal_note *note = petal_shelves_missing(&ring->primary);
-
-	return daemon_packs_is_lost(ring->daemon, ring->config.id,
-				    (struct petal_pack_name){ note->row,
-							      note->first, 0 });
+	return daemon_packs_is_lost(
+		ring->daemon, ring->config.id,
+		front_of(petal_shelves_missing(&ring->primary)));
 }
+
+/* @next: the head of a later pack of the row; or NULL */
+static struct daemon_gaps_sum measure(const struct petal_note *note,
+				      const struct petal_pack_head *next)
+{
+	uint64_t end = next == NULL ? note->count
+				    : MIN(next->count_before, note->count);
+	/* Only ready messages lie in the order of their names. */
+	uint64_t high = next != NULL && note->kind == PETAL_SHELF_READY
+				? MIN(next->low, note->high)
+				: note->high;
+
+	return (struct daemon_gaps_sum){
+		.messages = end - MIN(note->taken_count, end),
+		.first_lsn = note->low >> 8,
+		.last_lsn = MAX(high, note->low) >> 8,
+	};
+}
+
+static const char *describe(const struct daemon_ring *ring,
+			    const struct petal_note *note,
+			    const struct daemon_gaps_sum *sum,
+			    char what[WHAT_BYTES])
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	snprintf(what, WHAT_BYTES,
+		 "the pack %s, with up to %" PRIu64 " messages of queue '%s' "
+		 "(among the records %" PRIu64 " to %" PRIu64 ")",
+		 petal_pack_text(front_of(note), text), sum->messages,
+		 ring->config.queues[note->queue - 1].name, sum->first_lsn,
+		 sum->last_lsn);
+	return what;
+}
+
+bool daemon_loss_covers(const struct petal_ring_config *config,
+			uint64_t first_lsn, uint64_t last_lsn)
+{
+	const struct petal_ring_config_loss *loss = &config->loss;
+
+	return loss->epoch != 0 && loss->lsn <= first_lsn &&
+	       (loss->most == 0 || last_lsn < loss->lsn + loss->most);
+}
+
+static void look(struct replica *d, struct daemon_client *client,
+		 struct daemon_ring *ring, enum daemon_gaps_aim aim);
 
 static void warned(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
-	char what[WHAT_BYTES];
 	struct daemon_ring *ring;
 
 	daemon_epochs_reconcile(d);
 	ring = daemon_slots_find(d,
 				 swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
-	if (status == 0 &&
-	    (ring == NULL || !daemon_loss_lacks_pack(ring) || !is_lost(ring) ||
-	     describe_pack(ring, what) < ring->config.loss.lsn ||
-	     petal_shelves_give_up(&daemon_awake_ring(ring)->primary) < 0))
+	if (status == 0 && (ring == NULL || !daemon_loss_lacks_pack(ring)))
 		status = -PETAL_ECONFLICT;
-	if (status == 0)
-		replica_say(d, DAEMON_WARNING,
-			    "ring '%s': an operator gives up %s",
-			    ring->config.name, what);
 	if (client != NULL && status != 0)
 		daemon_loss_refuse(d, client, status);
 	else if (client != NULL)
+		look(d, client, ring, DAEMON_GAPS_GIVE_UP);
+}
+
+static void conclude(struct replica *d, struct daemon_client *client,
+		     struct daemon_ring *ring, enum daemon_gaps_aim aim,
+		     const struct petal_pack_head *next)
+{
+	const struct petal_note *note = petal_shelves_missing(&ring->primary);
+	const struct daemon_gaps_sum sum = measure(note, next);
+	char what[WHAT_BYTES];
+
+	describe(ring, note, &sum, what);
+	if (!is_lost(ring)) {
+		daemon_clients_refuse(
+			d, client, -EINPROGRESS,
+			"a node may still have the pack that the ring waits for, but its "
+			"disk has not answered: repair that disk, or stop its node");
+	} else if (aim == DAEMON_GAPS_NAME) {
+		daemon_loss_answer(d, client, what, false);
+	} else if (aim == DAEMON_GAPS_WARN) {
+		daemon_loss_warn(d, client, ring, sum.first_lsn,
+				 sum.last_lsn - sum.first_lsn + 1, warned);
+	} else if (!daemon_loss_covers(&ring->config, sum.first_lsn,
+				       sum.last_lsn) ||
+		   petal_shelves_give_up(&daemon_awake_ring(ring)->primary) <
+			   0) {
+		daemon_loss_refuse(d, client, -PETAL_ECONFLICT);
+	} else {
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s': an operator gives up %s",
+			    ring->config.name, what);
 		daemon_loss_answer(d, client, what, true);
+	}
+}
+
+static void was_read(struct replica *d, struct daemon_task *task);
+
+/* Begins to read the head of the pack after @name. Returns false if it does not. */
+static bool read_after(struct replica *d, struct daemon_task task,
+		       const struct petal_note *note,
+		       struct petal_pack_name name)
+{
+	task.job = (struct daemon_pack_job){
+		.op = DAEMON_PACK_READ,
+		.ring = task.job.ring,
+		.name = { name.row, name.number + 1, 0 },
+		.length = HEAD_BYTES,
+	};
+	task.done = was_read;
+	/* The entries of blocked keys are taken in any order, so a head does not count them. */
+	return note->kind != PETAL_SHELF_BEHIND &&
+	       task.job.name.number < note->end && !d->hang.is_hung &&
+	       daemon_pack_run(d, &task);
+}
+
+static void was_read(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
+	struct daemon_client *client = daemon_task_client(task);
+	const struct daemon_pack_job *job = &task->job;
+	const struct petal_pack_head *head =
+		job->err < 0 ? NULL : petal_pack_head(job->pack, job->name);
+	const struct petal_note *note =
+		ring != NULL && daemon_loss_lacks_pack(ring)
+			? petal_shelves_missing(&ring->primary)
+			: NULL;
+
+	if (client == NULL)
+		return;
+	if (note == NULL || note->row != job->name.row ||
+	    note->first >= job->name.number)
+		daemon_loss_refuse(d, client, -PETAL_ECONFLICT);
+	else if (head != NULL || !read_after(d, *task, note, job->name))
+		conclude(d, client, ring, task->gaps.aim, head);
+}
+
+static void look(struct replica *d, struct daemon_client *client,
+		 struct daemon_ring *ring, enum daemon_gaps_aim aim)
+{
+	const struct petal_note *note = petal_shelves_missing(&ring->primary);
+	const struct daemon_task task = {
+		.job.ring = ring->config.id,
+		.ticket = (uint64_t)client->request_id,
+		.client = client,
+		.client_generation = client->generation,
+		.gaps.aim = aim,
+	};
+
+	if (!is_lost(ring) || !read_after(d, task, note, front_of(note)))
+		conclude(d, client, ring, aim, NULL);
 }
 
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss)
 {
-	char what[WHAT_BYTES];
-	uint64_t lsn = describe_pack(ring, what);
-
-	if (!is_lost(ring))
-		daemon_clients_refuse(
-			d, client, -EINPROGRESS,
-			"a node may still have the pack that the ring waits for, but its "
-			"disk has not answered: repair that disk, or stop its node");
-	else if (accept_loss)
-		daemon_loss_warn(d, client, ring, lsn, PETAL_FAILOVER_UNKNOWN,
-				 warned);
-	else
-		daemon_loss_answer(d, client, what, false);
+	look(d, client, ring,
+	     accept_loss ? DAEMON_GAPS_WARN : DAEMON_GAPS_NAME);
 }

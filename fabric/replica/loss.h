@@ -23,6 +23,9 @@ void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 		     uint64_t most);
 /* Whether the ring has a warning that an operator has yet to confirm. */
 bool daemon_loss_is_unconfirmed(const struct petal_ring_config *config);
+/* Whether the ring's warning includes these records. */
+bool daemon_loss_covers(const struct petal_ring_config *config,
+			uint64_t first_lsn, uint64_t last_lsn);
 /* Serves the request "ring-confirm-loss". */
 void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 			 const char *name, const json_t *request);
@@ -40,7 +43,7 @@ void daemon_loss_answer(struct replica *d, struct daemon_client *client,
 			const char *what, bool is_given_up);
 /* Whether this node leads the open ring, and no running member has a pack that a queue needs. */
 bool daemon_loss_lacks_pack(const struct daemon_ring *ring);
-/* Serves "ring-recover" for such a ring. The registry gets the warning first. */
+/* Serves "ring-recover" for such a ring. The answer may come later. */
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss);
 

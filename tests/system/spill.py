@@ -433,6 +433,46 @@ def rotten():
     all_packs_go()
 
 
+def counted():
+    """The operator gives up one pack at a time, and learns how much it had."""
+    def give_up(queue):
+        said = []
+        until("the pack counts as lost", lambda: said.append(
+            nodes.run(primary, "recover", "tally").stderr) or "good copy" in said[-1])
+        what = re.search(rf"the pack .* up to (\d+) messages of queue '{queue}'.*\)", said[-1])
+        assert what, said[-1]
+        assert what[0] in nodes.run(primary, "recover", "tally", "--accept-loss").stdout
+        return int(what[1])
+
+    with client("tally") as one:
+        one.create("one", "two", size=1 << 20)
+        put(one.queue("one"), range(1000))
+        put(one.queue("two"), range(1000, 2000))
+        until("all members have the same packs", have_same_packs)
+        primary = led("tally")["primary"]
+        has = {path: sorted(int(n) for n in re.findall(rb"(\d{8})\1{127}", path.read_bytes()))
+               for path in packs(primary)}
+        # One pack has a successor, and the other one is the last of its queue.
+        inner = next(path for path in has if 500 in has[path])
+        last = max(has, key=has.get)
+        for n in NODES:
+            for path in inner, last:
+                pathlib.Path(f"c/{n}", *path.parts[2:]).unlink()
+        same(take(one, "one", has[inner][0]), list(range(has[inner][0])))
+        same(take(one, "two", has[last][0] - 1000), list(range(1000, has[last][0])))
+        same(one.queue("two").take_many(1, 1), [])
+
+        same(give_up("one"), len(has[inner]))
+        loss = led("tally")["loss"]
+        assert 0 < loss["most"] <= len(has[inner]) + 1, loss
+        assert "nobody knows" not in nodes.run(primary, "status").stdout
+        same(take(one, "one", 999 - has[inner][-1]), list(range(has[inner][-1] + 1, 1000)))
+        same(give_up("two"), len(has[last]))
+        assert led("tally")["loss"]["most"] > loss["most"]
+    nodes.must("ring", "delete", "tally", "--yes")
+    all_packs_go()
+
+
 def gaps():
     """All members have lost two packs behind the front. Backups go on, and name them."""
     def names(said):
