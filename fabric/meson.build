@@ -452,6 +452,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'backup/file.c',
   'backup/prune.c',
   'backup/restore.c',
+  'backup/scrub.c',
   'cli/actors.c',
   'cli/channel.c',
   'cli/channel_child.c',

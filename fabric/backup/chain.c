@@ -169,6 +169,8 @@ int backup_chain_read_path(const struct backup_chain *chain, const char *path,
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), err = -1;
 
 	if (fd >= 0) {
+		if (chain->is_uncached)
+			posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 		err = read_file(chain, fd, number, ret_head, ret_body, why);
 		close(fd);
 	} else if (errno == ENOENT) {
@@ -839,6 +841,7 @@ bool backup_time_parse(const char *text, uint64_t *ret_ms)
 {
 	struct tm fields = { .tm_isdst = -1 };
 	const char *at = strptime(text, "%F", &fields);
+	int month = fields.tm_mon;
 	unsigned ms = 0;
 	time_t seconds;
 
@@ -855,7 +858,8 @@ bool backup_time_parse(const char *text, uint64_t *ret_ms)
 	if (at == NULL || (*at != '\0' && strcmp(at, "Z") != 0))
 		return false;
 	seconds = *at == 'Z' ? timegm(&fields) : mktime(&fields);
-	if (seconds < 0)
+	/* Both turn February 31 into a day of March. */
+	if (seconds < 0 || fields.tm_mon != month)
 		return false;
 	*ret_ms = (uint64_t)seconds * 1000 + ms;
 	return true;

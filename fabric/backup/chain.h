@@ -40,6 +40,7 @@ struct backup_chain {
 	char name[BACKUP_NAME_BYTES];
 	char path[PATH_MAX - 64];
 	uint64_t first, last; /* the numbers of its files; 0: it has none */
+	bool is_uncached; /* reads get what the disk has, not the page cache */
 };
 
 /* Returns the sorted names of the rings in a folder; or NULL. */

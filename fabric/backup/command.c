@@ -188,6 +188,7 @@ static int prune(const struct backup_order *order,
 {
 	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES];
 	struct backup_pruned pruned;
+	struct backup_head last;
 
 	if (backup_prune(chain, order->prune_ms, backup_progress, &pruned,
 			 why) < 0)
@@ -200,7 +201,13 @@ static int prune(const struct backup_order *order,
 		       chain->name, pruned.files,
 		       cli_size_text((int64_t)pruned.bytes, size),
 		       backup_time_text(pruned.time_ms, time));
-	return 0;
+	if (backup_chain_read(chain, chain->last, &last, NULL, why) == 0 &&
+	    (last.flags & BACKUP_GONE) != 0 && last.time_ms <= order->prune_ms)
+		printf("%s: gone since %s; its last point stays until you remove '%s'\n",
+		       chain->name, backup_time_text(last.time_ms, time),
+		       chain->path);
+	return pruned.damage[0] == '\0' ? 0
+					: backup_fail(why, "%s", pruned.damage);
 }
 
 static int inspect(const struct backup_order *order,

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "fabric/backup/catalog.h"
+#include "fabric/backup/scrub.h"
 #include "fabric/client/cut.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/signals.h"
@@ -94,6 +95,11 @@ struct source {
 	size_t said_lost; /* their number in the last line */
 	uint64_t lost_ns; /* they are not asked for again before */
 
+	struct backup_scrub scrub;
+	json_t *rotten; /* an object whose keys are the packs that it has found damaged */
+	bool has_rotten_file;   /* so the chain has to begin again */
+	uint64_t damaged_files; /* that it has found in this run */
+
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
 	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
@@ -123,7 +129,7 @@ struct fetch {
 	int epoll_fd;
 	unsigned open_count;
 	uint16_t reader; /* see client_cut_part() */
-	uint64_t start_ns, list_ns, report_ns, line_ns;
+	uint64_t start_ns, list_ns, report_ns, line_ns, scrub_ns;
 	uint64_t lag_ns; /* the highest since the last line */
 	bool has_list, has_said, has_said_metrics;
 	int code;
@@ -222,11 +228,35 @@ static void forget_packs(struct source *s)
 	json_object_clear(s->lost);
 }
 
+/* No ring may time out because the folder was read. */
+static void excuse_pause(struct fetch *f)
+{
+	struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	s->progress_ns = petal_clock_now_ns();
+}
+
+/* Checks the numbered files that the next point will need. A mirror scrubs the older ones later. */
+static int check_files(struct source *s, char *why)
+{
+	struct backup_head head;
+	uint8_t *body;
+
+	if (backup_chain_base(&s->chain, &s->last, &head, why) < 0)
+		return -1;
+	for (uint64_t n = is_mirror(s->fetch) ? s->last.number : head.number;
+	     n <= s->last.number; n++) {
+		if (backup_chain_read(&s->chain, n, &head, &body, why) < 0)
+			return -1;
+		free(body);
+	}
+	return 0;
+}
+
 static int scan(struct source *s, char *why)
 {
 	const struct backup_order *order = s->fetch->order;
-	struct backup_head base;
-	uint8_t *body = NULL;
 	int damage;
 
 	forget_packs(s);
@@ -236,6 +266,7 @@ static int scan(struct source *s, char *why)
 		return -1;
 	s->is_scanned = true;
 	s->audited_pos = 0;
+	backup_scrub_skip_files(&s->scrub);
 	/* One key must be able to read all files of a point. */
 	s->begins = order->is_full || s->last.to.lsn == 0 ||
 		    memcmp(s->last.reader, order->keys->reader,
@@ -245,11 +276,9 @@ static int scan(struct source *s, char *why)
 		s->age_ns = PETAL_MS(backup_now_ms() - s->last.time_ms);
 	if (s->begins && damage == 0)
 		return 0;
-	s->begins = damage > 0 ||
-		    backup_chain_read(&s->chain, s->chain.last, &base, &body,
-				      why) < 0 ||
-		    backup_chain_base(&s->chain, &s->last, &base, why) < 0;
-	free(body);
+	s->begins = damage > 0 || check_files(s, why) < 0;
+	if (!is_mirror(s->fetch))
+		excuse_pause(s->fetch);
 	if (s->begins)
 		fprintf(stderr,
 			"petal backup: %s is copied in full, because %s\n",
@@ -421,12 +450,44 @@ static bool read_part(struct piece *piece, const char *text)
 	return fits;
 }
 
-static bool is_lost(const struct source *s, struct petal_pack_name name)
+/* A set of packs is an object with their names as keys, or NULL. */
+static bool is_in(const json_t *set, struct petal_pack_name name)
 {
 	char text[PETAL_PACK_TEXT_BYTES];
 
-	return json_object_size(s->lost) > 0 &&
-	       json_object_get(s->lost, petal_pack_text(name, text)) != NULL;
+	return json_object_size(set) > 0 &&
+	       json_object_get(set, petal_pack_text(name, text)) != NULL;
+}
+
+/* Returns false without memory. */
+static bool add_to(json_t **set, struct petal_pack_name name)
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	if (*set == NULL)
+		*set = json_object();
+	return json_object_set_new(*set, petal_pack_text(name, text),
+				   json_true()) == 0;
+}
+
+static void keep_listed(json_t *set, const struct petal_pack_list *packs)
+{
+	struct petal_pack_name name;
+	const char *text;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe(set, next, text, value)
+	{
+		if (packs == NULL || !petal_pack_parse(text, &name) ||
+		    !petal_pack_list_has(packs, name))
+			json_object_del(set, text);
+	}
+}
+
+static bool is_lost(const struct source *s, struct petal_pack_name name)
+{
+	return is_in(s->lost, name);
 }
 
 /* Writes the piece's pack, or notes its loss if there is a @loss to tell. */
@@ -442,6 +503,10 @@ static int add_pack(struct source *s, const char *loss, char *why)
 	petal_pack_text(piece->name, text);
 	if (loss == NULL) {
 		json_object_del(s->lost, text);
+		if (json_object_del(s->rotten, text) == 0)
+			fprintf(stderr,
+				"petal backup: %s has a good copy of the pack %s again\n",
+				s->name, text);
 		s->bytes += piece->got;
 		if (!is_mirror(s->fetch))
 			backup_progress(piece->got);
@@ -449,9 +514,7 @@ static int add_pack(struct source *s, const char *loss, char *why)
 	}
 	if (json_object_size(s->lost) < LOST_LINES)
 		fprintf(stderr, "petal backup: %s: %s\n", s->name, loss);
-	if (s->lost == NULL)
-		s->lost = json_object();
-	return json_object_set_new(s->lost, text, json_true()) == 0
+	return add_to(&s->lost, piece->name)
 		       ? 0
 		       : backup_fail(why, "there is no memory");
 }
@@ -493,27 +556,24 @@ static void on_pack(struct petal_client_call *call)
 	piece->got = 0;
 }
 
-/* The first point of --full reads each pack. No ring may time out for that. */
+/* The first point of --full reads each pack. */
 static bool has_pack(struct source *s, struct petal_pack_name name)
 {
-	char text[PETAL_PACK_TEXT_BYTES];
-	struct source *each;
 	bool is_intact;
 
+	if (is_in(s->rotten, name))
+		return false;
 	if (s->packs != NULL && petal_pack_list_has(s->packs, name))
 		return true;
 	if (!s->fetch->order->is_full || s->safe_ns != 0)
 		return backup_chain_has_pack(&s->chain, name,
 					     BACKUP_CHECK_HEAD);
-	if (json_object_get(s->intact, petal_pack_text(name, text)) != NULL)
+	if (is_in(s->intact, name))
 		return true;
 	is_intact = backup_chain_has_pack(&s->chain, name, BACKUP_CHECK_ALL);
-	if (s->intact == NULL)
-		s->intact = json_object();
 	if (is_intact)
-		json_object_set_new(s->intact, text, json_true());
-	TAILQ_FOREACH(each, &s->fetch->sources, link)
-	each->progress_ns = petal_clock_now_ns();
+		add_to(&s->intact, name);
+	excuse_pause(s->fetch);
 	return is_intact;
 }
 
@@ -560,6 +620,7 @@ static void ask(struct source *s, uint64_t now_ns)
 		s->fetch->open_count++;
 		s->progress_ns = now_ns;
 	}
+	s->begins |= s->has_rotten_file;
 	s->call = (struct petal_client_call){
 		.size = sizeof(s->call),
 		.verb = PETAL_CLIENT_LOOK,
@@ -596,7 +657,7 @@ static bool is_news(const struct source *s)
 	if (!is_mirror(s->fetch) || s->safe_ns == 0 || piece->length > 0 ||
 	    (s->last.flags & BACKUP_POINT) == 0 ||
 	    ((piece->head.flags & BACKUP_BEGINS) != 0 &&
-	     s->last.trim_pos != s->last.to.pos))
+	     (s->last.trim_pos != s->last.to.pos || s->has_rotten_file)))
 		return true;
 	backup_hash_settings(s->chain.keys, piece->settings, hash);
 	return memcmp(hash, s->last.settings, sizeof(hash)) != 0;
@@ -626,8 +687,11 @@ static int write_piece(struct source *s)
 		return -1;
 	}
 	s->last = piece->head;
-	if ((s->last.flags & BACKUP_BEGINS) != 0)
+	if ((s->last.flags & BACKUP_BEGINS) != 0) {
 		s->audited_pos = 0;
+		s->has_rotten_file = false;
+		backup_scrub_skip_files(&s->scrub);
+	}
 	s->begins = s->last.to.lsn == 0;
 	s->bytes += sizeof(s->last) + s->last.body_bytes;
 	if (!is_mirror(s->fetch))
@@ -659,18 +723,9 @@ static void skip_point(struct source *s)
 /* Says how many lost packs the new point needs, if that has changed. */
 static void report_lost(struct source *s)
 {
-	struct petal_pack_name name;
-	const char *text;
-	json_t *value;
 	size_t count;
-	void *next;
 
-	json_object_foreach_safe(s->lost, next, text, value)
-	{
-		if (s->packs == NULL || !petal_pack_parse(text, &name) ||
-		    !petal_pack_list_has(s->packs, name))
-			json_object_del(s->lost, text);
-	}
+	keep_listed(s->lost, s->packs);
 	if (s->piece.retries)
 		s->lost_ns = petal_clock_now_ns() + LOST_NS;
 	count = json_object_size(s->lost);
@@ -766,6 +821,7 @@ static void store(struct source *s)
 		s->packs = s->piece.packs;
 		s->piece.packs = NULL;
 		s->packed_ns = 0;
+		keep_listed(s->rotten, s->packs);
 		report_lost(s);
 		audit_packs(s);
 	}
@@ -827,6 +883,48 @@ static bool step_source(struct source *s)
 	return true;
 }
 
+/* Notes damage, which the next point repairs. */
+static void scrub(struct source *s)
+{
+	char why[BACKUP_WHY_BYTES];
+	enum backup_scrub_outcome outcome =
+		backup_scrub_step(&s->scrub, &s->chain, &s->last, s->packs,
+				  &s->fetch->scrub_ns, why);
+
+	if (outcome == BACKUP_SCRUB_BAD_FILE && !s->has_rotten_file) {
+		s->has_rotten_file = true;
+		s->damaged_files++;
+		fprintf(stderr,
+			"petal backup: %s is copied in full, because %s\n",
+			s->name, why);
+	} else if (outcome == BACKUP_SCRUB_BAD_PACK &&
+		   !is_in(s->rotten, s->scrub.pack)) {
+		add_to(&s->rotten, s->scrub.pack);
+		s->damaged_files++;
+		fprintf(stderr,
+			"petal backup: %s fetches a pack again, because %s\n",
+			s->name, why);
+	}
+}
+
+/* All rings share one pace, and take turns. */
+static void step_scrub(struct fetch *f, uint64_t now_ns)
+{
+	struct source *s, *next = NULL;
+
+	if (now_ns < f->scrub_ns)
+		return;
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (s->is_scanned && s->safe_ns != 0 &&
+		    s->scrub.due_ns <= now_ns &&
+		    (next == NULL || s->scrub.due_ns < next->scrub.due_ns))
+			next = s;
+	}
+	if (next != NULL)
+		scrub(next);
+}
+
 /* The list of rings. */
 
 static struct source *find_source(const struct fetch *f, const char *name)
@@ -849,6 +947,8 @@ static void free_source(struct source *s)
 	json_decref(s->settings);
 	json_decref(s->intact);
 	json_decref(s->lost);
+	json_decref(s->rotten);
+	backup_scrub_fini(&s->scrub);
 	free(s->packs);
 	free(s);
 }
@@ -1031,6 +1131,13 @@ static void print_metrics(const struct fetch *f, FILE *to)
 	fprintf(to,
 		"petal_mirror_written_bytes_total{ring=\"%s\"} %" PRIu64 "\n",
 		s->name, s->bytes);
+	fputs("# HELP petal_mirror_damaged_files_total Files that the scrubber has found damaged.\n"
+	      "# TYPE petal_mirror_damaged_files_total counter\n",
+	      to);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to,
+		"petal_mirror_damaged_files_total{ring=\"%s\"} %" PRIu64 "\n",
+		s->name, s->damaged_files);
 }
 
 static void write_metrics(struct fetch *f)
@@ -1169,8 +1276,10 @@ static void run(struct fetch *f)
 			TAILQ_FOREACH(s, &f->sources, link)
 			has_work |= step_source(s);
 		}
-		if (is_mirror(f))
+		if (is_mirror(f)) {
+			step_scrub(f, petal_clock_now_ns());
 			report_lag(f, petal_clock_now_ns());
+		}
 		if (!has_work) {
 			report_points(f);
 			return;

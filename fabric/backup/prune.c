@@ -67,6 +67,7 @@ static bool is_kept(const struct prune *p, struct petal_pack_name name)
 	       name.number >= p->rows[i].first && name.number < p->rows[i].end;
 }
 
+/* The point of a bad file cannot be restored, so it needs no pack. */
 static int find_kept(struct prune *p, void (*progress)(uint64_t bytes),
 		     char *why)
 {
@@ -74,8 +75,10 @@ static int find_kept(struct prune *p, void (*progress)(uint64_t bytes),
 		const struct backup_head file = { .number = n };
 		struct petal_pack_list packs;
 
-		if (backup_chain_packs(p->chain, &file, &packs, why) < 0)
-			return -1;
+		if (backup_chain_packs(p->chain, &file, &packs, why) < 0) {
+			strcpy(p->pruned.damage, why);
+			continue;
+		}
 		for (unsigned i = 0; i < packs.count; i++) {
 			if (!keep_span(p, packs.rows[i]))
 				return backup_fail(

@@ -11,7 +11,8 @@
  *    '- deleted -'^------------- kept -------
  *
  * Always true: a restore to that time or a later one gives the same result as before. Nothing is
- * deleted unless all that the oldest such restore needs is intact, and all later files are.
+ * deleted unless all that the oldest such restore needs is intact. A damaged later file is
+ * reported, but does not stop the work, or the folder would grow until that file is old enough.
  *
  * A pack goes if no kept point names it, and it is older than the kept files. So a mirror may run
  * meanwhile, whose newest packs have no point yet.
@@ -22,6 +23,7 @@
 struct backup_pruned {
 	uint64_t files, bytes; /* that were deleted */
 	uint64_t time_ms; /* of the point for the given time; 0: there is none */
+	char damage[BACKUP_WHY_BYTES]; /* a sentence about a kept file; or "" */
 };
 
 /* Return: 0, or -1 with a sentence. */

@@ -36,6 +36,7 @@ struct restore {
 	struct backup_keys keys;
 	const char *folder, *dir, *as;
 	uint64_t at_ms;
+	bool accepts_loss;
 	struct petal_node node;
 	/* The packs of the present ring: how many its point lacks, and the others. */
 	json_int_t lost, packs, pack_bytes;
@@ -68,6 +69,7 @@ static void usage(FILE *to)
 	      "  --at TIME       the last point up to this time, such as 2027-01-31T12:00:00Z\n"
 	      "                  (default: the last point; petal backup --list shows all)\n"
 	      "  --as NAME       another name for the one RING\n"
+	      "  --accept-loss   go on without packs that are damaged or missing in FOLDER\n"
 	      "  --dir DIR       directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n",
 	      to);
@@ -76,6 +78,22 @@ static void usage(FILE *to)
 static json_int_t number_of(const json_t *object, const char *key)
 {
 	return json_integer_value(json_object_get(object, key));
+}
+
+static int advise(struct restore *r, const char *advice)
+{
+	size_t length = strlen(r->why);
+
+	snprintf(r->why + length, sizeof(r->why) - length, "; %s", advice);
+	return -1;
+}
+
+/* Only the numbered files have no substitute. */
+static int advise_other_point(struct restore *r)
+{
+	return advise(
+		r,
+		"give --at a time of petal backup --list that does not need this file");
 }
 
 /* Requests. */
@@ -305,17 +323,33 @@ static int stage(struct restore *r, const struct target *t, int *ret_fd)
 		return err;
 	data = mmap(NULL, t->data_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
 		    0);
-	err = data == MAP_FAILED
-		      ? backup_fail(r->why, "cannot map its memory: %s",
-				    strerror(errno))
-		      : backup_chain_load(&t->chain, &t->point, data,
-					  t->data_bytes, backup_progress,
-					  r->why);
+	if (data == MAP_FAILED)
+		err = backup_fail(r->why, "cannot map its memory: %s",
+				  strerror(errno));
+	else if (backup_chain_load(&t->chain, &t->point, data, t->data_bytes,
+				   backup_progress, r->why) < 0)
+		err = advise_other_point(r);
 	r->is_sealed = err == 0 && has_sealed(t, data);
 	if (data != MAP_FAILED)
 		munmap(data, t->data_bytes);
 	*ret_fd = fd;
 	return err;
+}
+
+/* Returns as backup_chain_pack(), but 1 for a bad pack whose loss the operator accepts. */
+static int read_pack(struct restore *r, const struct target *t,
+		     struct petal_pack_name name, uint8_t *to,
+		     size_t *ret_length)
+{
+	int err = backup_chain_pack(&t->chain, &t->point, name, to, ret_length,
+				    r->why);
+
+	if (err >= 0)
+		return err;
+	if (!r->accepts_loss)
+		return advise(r, "--accept-loss restores all other messages");
+	fprintf(stderr, "petal restore: warning: %s\n", r->why);
+	return 1;
 }
 
 /* The stage has room for one pack behind the log. */
@@ -337,8 +371,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 		return backup_fail(r->why, "cannot map its memory: %s",
 				   strerror(errno));
 	while (err >= 0 && petal_pack_list_after(&packs, &name)) {
-		err = backup_chain_pack(&t->chain, &t->point, name, to, &length,
-					r->why);
+		err = read_pack(r, t, name, to, &length);
 		r->lost += err > 0;
 		if (err != 0)
 			continue;
@@ -357,7 +390,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 	munmap(to, PETAL_PACK_BYTES_MAX);
 	if (err >= 0 && r->lost > 0)
 		fprintf(stderr,
-			"petal restore: warning: %s lacks %jd pack%s that its cluster had lost: "
+			"petal restore: warning: %s lacks %jd pack%s of up to 4 MiB: "
 			"consumers and readers stop there until petal recover --accept-loss %s\n",
 			t->name, (intmax_t)r->lost, r->lost == 1 ? "" : "s",
 			t->ring);
@@ -392,6 +425,7 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 	uint64_t trim_pos = t->point.trim_pos + t->data_bytes;
 	uint64_t begun_ns = petal_clock_now_ns();
 	bool has_said = false, is_done = false;
+	const char *level = cli_ask_text(t->settings, "level");
 	json_t *answer;
 	uint64_t end_pos = to->pos + t->data_bytes;
 	int err = 0;
@@ -412,9 +446,13 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 		is_done = json_is_true(json_object_get(answer, "done"));
 		json_decref(answer);
 		if (err == 0 && !is_done)
-			say_wait(begun_ns, &has_said,
-				 "two members have yet to get the ring "
-				 "onto their disks: see petal status");
+			say_wait(
+				begun_ns, &has_said,
+				strchr(level, '3') != NULL
+					? "the ring's level needs all three members, "
+					  "and one has yet to get it: see petal status"
+					: "two members have yet to get the ring "
+					  "onto their disks: see petal status");
 	}
 	return err;
 }
@@ -536,19 +574,16 @@ static int choose_point(struct restore *r, struct target *t, const char *name,
 {
 	char time[BACKUP_TIME_BYTES];
 	struct petal_ring_config config = { 0 };
+	struct backup_head head;
+	uint8_t *body;
 
 	if (backup_chain_scan(&t->chain, &r->keys, r->folder, name, r->why) < 0)
 		return -1;
 	if (backup_chain_find(&t->chain, r->at_ms,
 			      BACKUP_POINT | (is_named ? 0 : BACKUP_GONE),
-			      &t->point, r->why) < 0) {
-		size_t length = strlen(r->why);
-
-		if (!backup_head_is_whole(&t->point))
-			snprintf(r->why + length, sizeof(r->why) - length,
-				 "; give --at a time of petal backup --list");
-		return -1;
-	}
+			      &t->point, r->why) < 0)
+		return backup_head_is_whole(&t->point) ? -1
+						       : advise_other_point(r);
 	if (!is_named && t->chain.last == 0)
 		return 1;
 	if (t->point.number == 0 && (is_named || r->at_ms == UINT64_MAX))
@@ -565,6 +600,10 @@ static int choose_point(struct restore *r, struct target *t, const char *name,
 			       name, backup_time_text(t->point.time_ms, time));
 		return 1;
 	}
+	if (backup_chain_read(&t->chain, t->point.number, &head, &body,
+			      r->why) < 0)
+		return advise_other_point(r);
+	free(body);
 	t->settings = backup_chain_settings(&t->chain, &t->point, r->why);
 	if (t->settings == NULL)
 		return -1;
@@ -676,9 +715,13 @@ int cli_restore(int argc, char **argv)
 				    .at_ms = UINT64_MAX };
 	const char *key = NULL, *signers = NULL, *at = NULL;
 	const struct cli_option options[] = {
-		{ "key", .text = &key },   { "signers", .text = &signers },
-		{ "at", .text = &at },     { "as", .text = &r.as },
-		{ "dir", .text = &r.dir }, { 0 },
+		{ "key", .text = &key },
+		{ "signers", .text = &signers },
+		{ "at", .text = &at },
+		{ "as", .text = &r.as },
+		{ "dir", .text = &r.dir },
+		{ "accept-loss", .flag = &r.accepts_loss },
+		{ 0 },
 	};
 	int code = cli_option_read(argc, argv, options, usage);
 	json_t *names;

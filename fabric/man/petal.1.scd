@@ -1245,23 +1245,25 @@ point, or if its point lacks a pack that no running node has.
 *--full*
 	Copy all records again, so that the new points need no older numbered file. Read each pack
 	that they share with older points, and add another copy if it is damaged. Use it if
-	*--verify* finds damage. If a ring's newest file is damaged, the next backup copies all
-	records by itself.
+	*--verify* finds damage. If a numbered file that the next point needs is damaged, a backup
+	copies all records by itself.
 
 *--timeout-s* _N_
 	Give a ring up after _N_ seconds without progress. Default: 60.
 
 *--follow*
 	Keep running as a mirror, and try again after any error. Print the highest lag each minute,
-	or each second on a terminal. The lag is the age of the state in a ring's last point.
+	or each second on a terminal. The lag is the age of the state in a ring's last point. A
+	mirror also reads the files of its last points again, at 2 MB/s and with pauses that grow to
+	a day. It names a damaged one, and adds a good copy from the cluster.
 
 *--interval-ms* _MS_
 	The time between two points of a mirror. Each point is a file, and an idle ring gets none.
 	Default: 250.
 
 *--metrics* _FILE_
-	Replace _FILE_ each second with the mirror's lag and written bytes for each ring, and the
-	present time, in the text format of Prometheus.
+	Replace _FILE_ each second with the mirror's lag, written bytes and damaged files for each
+	ring, and the present time, in the text format of Prometheus.
 
 *--name* _NAME_
 	The name under which the mirror reports its lag to the cluster: 1 to 50 letters, digits,
@@ -1282,8 +1284,9 @@ point, or if its point lacks a pack that no running node has.
 *--prune* _TIME_
 	Delete the files and packs that only a restore to before _TIME_ needs. _TIME_ is as for
 	*petal restore --at*, or an age such as _30d_ or _12h_. The last point up to then stays,
-	with all later ones, and nothing is deleted unless it is intact. It needs no secret and no
-	cluster, and a mirror may run meanwhile.
+	with all later ones, and nothing is deleted unless it is intact. A damaged later file is
+	named, and makes the exit status 1. A deleted ring keeps its last point until you remove its
+	folder. It needs no secret and no cluster, and a mirror may run meanwhile.
 
 *--url* _URL_, *--dir* _DIR_[,_DIR_]...
 	The fronts of the cluster, or the directories of nodes on this host. Default: _PETAL_URL_,
@@ -1304,6 +1307,10 @@ it is whole and on two disks. After a failure or a kill, run the command again.
 
 *--as* _NAME_
 	Another name for the one _RING_. Consumers can open sealed messages only under the old name.
+
+*--accept-loss*
+	Go on without the packs that are damaged or missing in _FOLDER_, and name them. Consumers
+	and readers stop at such a gap until *petal recover --accept-loss* skips it.
 
 *--dir* _DIR_
 	The directory of the node. Default: _/var/lib/petalith_.

@@ -285,6 +285,40 @@ def damaged():
     petal("backup", "hurt", "--verify", "--key", "key")
 
 
+def decayed():
+    """The records of an older file rot. Backups, restores and prunes notice that, and go on."""
+    def flip(path):
+        data = path.read_bytes()
+        path.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
+
+    def point():
+        return re.search(r"point (\S+),", backup("decay", "decay"))[1]
+
+    def prune(time, **options):
+        return petal("backup", "decay", "--key", "key", "--prune", time, **options)
+
+    with client(old, "decay") as one:
+        one.create(size=1 << 19)
+        for text in "first", "second":
+            one.queue().put(text)
+            point()
+    flip(min(files("decay")))
+    assert "--at" in restore("decay", status=1)
+    whole = point()
+    restore("decay")
+    with client(new, "decay") as one:
+        same(texts(one, "decay"), [b"first", b"second"])
+
+    point()
+    flip(max(files("decay")))
+    point()
+    assert "is damaged" in prune(whole, status=1)
+    same([int(path.stem) for path in files("decay")], [3, 4, 5])
+    assert old.ask(1, op="ring-delete", name="decay", force=True)["ok"]
+    backup("decay")
+    assert "until you remove 'decay/decay'" in prune("0d")
+
+
 def holed():
     """A mirror notices that an older file is gone, which its last point needs."""
     def is_usable():
@@ -434,7 +468,7 @@ for each in "old", "new":
 petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
-    for case in chosen or ["state", "keys", "sqs", "renamed", "killed", "damaged", "holed",
-                           "crowd", "failover"]:
+    for case in chosen or ["state", "keys", "sqs", "renamed", "killed", "damaged", "decayed",
+                           "holed", "crowd", "failover"]:
         print(case, flush=True)
         globals()[case]()

@@ -381,15 +381,17 @@ def overtaken():
     all_packs_go()
 
 
+def flip(path):
+    with path.open("r+b") as file:
+        last = file.read()[-1]
+        file.seek(-1, os.SEEK_END)
+        file.write(bytes([last ^ 1]))
+
+
 def rotten():
     """Packs rot or vanish in the backup's folder, and a mirror's folder is emptied."""
     def saved():
         return sorted(pathlib.Path("rot").glob("*/p*/*"))
-
-    def flip(path):
-        data = bytearray(path.read_bytes())
-        data[-1] ^= 1
-        path.write_bytes(data)
 
     def is_intact():
         return subprocess.run([PETAL, "backup", "rot", "--verify", "--key", "key"], check=False,
@@ -430,6 +432,63 @@ def rotten():
     petal("restore", "rot", "aged", "--dir", "c/1")
     with client("aged") as one:
         same(take(one, "aged", 1000), list(range(1000, 2000)))
+    all_packs_go()
+
+
+def scrubbed():
+    """A running mirror replaces files that rot. Without a cluster, a restore saves the rest."""
+    def is_usable():
+        said = subprocess.run([PETAL, "backup", "scrub", "--verify", "--key", "key"], check=False,
+                              capture_output=True, text=True)
+        return said.returncode == 0 or "the last point is intact" in said.stderr
+
+    def await_line(words):
+        assert any(words in line for line in mirror.stderr), words
+
+    source = ("scrub", "worn", "--dir", ",".join(f"c/{n}" for n in NODES))
+    with create("worn") as one:
+        put(one.queue("worn"), range(1000))
+    until("all members have the same packs", have_same_packs)
+    petal("backup", *source)
+    pack = sorted(pathlib.Path("scrub").glob("*/p*/*"))[2]
+    first = pathlib.Path("scrub/worn/000000000001.petal")
+    with subprocess.Popen(["timeout", str(LIMIT_S), PETAL, "backup", *source, "--follow", "--key",
+                           "key", "--metrics", "scrub.prom"],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as mirror:
+        try:
+            until("the mirror runs", lambda: os.path.exists("scrub.prom"))
+            flip(pack)
+            await_line(f"{pack.name}' is damaged")
+            until("the pack has a good copy", is_usable)
+            flip(max(first.parent.glob("*.petal")))
+            await_line("is copied in full")
+            until("the log has a good copy", is_usable)
+            until("the metrics have both", lambda: 'damaged_files_total{ring="worn"} 2\n'
+                  in pathlib.Path("scrub.prom").read_text())
+        finally:
+            mirror.terminate()
+    nodes.must("ring", "delete", "worn", "--yes")
+    all_packs_go()
+
+    copy, = pack.parent.glob(pack.stem + ".1.petal")
+    flip(copy)
+    assert "--accept-loss" in petal("restore", "scrub", "--dir", "c/1", status=1)
+    said = petal("restore", "scrub", "--dir", "c/1", "--accept-loss")
+    assert f"{pack.stem}" in said and "lacks 1 pack" in said, said
+    with client("worn") as one:
+        found = []
+
+        def has_the_last():
+            messages = one.queue("worn").take_many(256, 0)
+            found.extend(int(bytes(each.data)[:8]) for each in messages)
+            one.ack(messages)
+            nodes.run(led("worn")["primary"], "recover", "worn", "--accept-loss")
+            return 999 in found
+
+        until("the consumer has passed the gap", has_the_last)
+    gap = sorted(set(range(1000)) - set(found))
+    assert found == sorted(set(found)) and 0 < len(gap) == gap[-1] - gap[0] + 1 < 300, gap
+    nodes.must("ring", "delete", "worn", "--yes")
     all_packs_go()
 
 

@@ -299,6 +299,9 @@ static void texts__of_names_and_times_are_checked(void **state)
 		assert_true(i == 6 || !backup_is_name(bad[i]));
 		assert_false(backup_time_parse(bad[i], &ms));
 	}
+	assert_false(backup_time_parse("2027-02-29T12:00Z", &ms));
+	assert_false(backup_time_parse("2027-04-31T12:00", &ms));
+	assert_true(backup_time_parse("2028-02-29T12:00Z", &ms));
 	assert_true(backup_is_name("sqs:a.fifo"));
 	assert_true(backup_time_parse("2027-01-31 12:00:01.25Z", &ms));
 	assert_string_equal(backup_time_text(ms, text),
