@@ -89,16 +89,41 @@ static bool write_command(char *const *words, char command[CLI_PLAN_LINE_BYTES])
 	return fits;
 }
 
-/* The name of the first file, without its ending. An interpreter comes before its script. */
+static const char *base_of(const char *path)
+{
+	return strrchr(path, '/') == NULL ? path : strrchr(path, '/') + 1;
+}
+
+static bool is_interpreter(const char *word)
+{
+	const char *base = base_of(word);
+	size_t length = strlen("python");
+
+	return strncmp(base, "python", length) == 0 &&
+	       base[length + strspn(base + length, "0123456789.")] == '\0';
+}
+
+/* The script or module of a Python interpreter, or else the first file. */
+static const char *program_among(char *const *words)
+{
+	const char *path = words[0];
+	bool has_interpreter = false;
+
+	for (size_t i = 1; words[i] != NULL; i++) {
+		has_interpreter |= is_interpreter(words[i - 1]);
+		if (((i == 1 || has_interpreter) && is_python(words[i])) ||
+		    (has_interpreter && strcmp(words[i - 1], "-m") == 0))
+			return words[i];
+		if (!is_file(path) && is_file(words[i]))
+			path = words[i];
+	}
+	return path;
+}
+
 static void name_ring(char *const *words, char ring[PETAL_QUEUE_NAME_BYTES + 1])
 {
-	const char *path = words[0], *base;
+	const char *base = base_of(program_among(words));
 
-	if (words[1] != NULL && is_python(words[1]))
-		path = words[1];
-	for (size_t i = 1; !is_file(path) && words[i] != NULL; i++)
-		path = is_file(words[i]) ? words[i] : path;
-	base = strrchr(path, '/') == NULL ? path : strrchr(path, '/') + 1;
 	snprintf(ring, PETAL_QUEUE_NAME_BYTES + 1, "%.*s",
 		 (int)strcspn(base, "."), base);
 }

@@ -23,6 +23,8 @@
 
 struct server {
 	pid_t pid;
+	int tie[2];    /* a pipe whose end kills it; -1: none */
+	bool is_late;  /* it came after the drain, so it never has a turn */
 	bool is_asked; /* to end */
 };
 
@@ -30,17 +32,19 @@ struct warden {
 	const struct petal_pipeline_worker *worker;
 	int watch_fd;
 	struct durable_watch *slots;
+	struct server *owners[DURABLE_WATCH_SLOTS]; /* of the slots; NULL: none */
 	uint64_t late_ns[DURABLE_WATCH_SLOTS];
-	uint64_t idle_ns; /* after SIGTERM, since the last turn */
+	struct server servers[DURABLE_WATCH_SLOTS]; /* that live */
+	unsigned server_count;
 	pid_t child;
 	int status; /* of the child */
 	bool is_stopping;
-	struct server servers
-		[DURABLE_WATCH_SLOTS]; /* that a stop has seen, and that live */
-	unsigned server_count;
-	uint64_t follow_ns; /* what is left of FOLLOW_NS */
-	bool has_seen_server;
-	pid_t awaited[ASKED_MAX]; /* the child; after its end in a stop, the orphans */
+	bool is_drained; /* all servers that may have a turn are known */
+	bool has_failed; /* the stop began with a hang, or with the child's end */
+	bool has_killed;
+	uint64_t idle_ns;         /* in a stop, since the last turn */
+	uint64_t follow_ns;       /* what is left of FOLLOW_NS */
+	pid_t awaited[ASKED_MAX]; /* the child; after its end, the orphans */
 	unsigned awaited_count;
 	bool has_asked_awaited;
 };
@@ -86,98 +90,168 @@ static bool is_claimed(const struct warden *warden, unsigned slot)
 	       lock.l_type != F_UNLCK;
 }
 
-/* Returns why the program has to be killed, or NULL. */
-static const char *tick(struct warden *warden, uint64_t now_ns)
+/*
+ * Lets the kernel kill the server when the warden ends in any way. cli_remains_end() would miss one
+ * that has overwritten its environment for a title. Either end of the pipe may close first.
+ */
+static void tie(struct server *server)
 {
+	if (pipe2(server->tie, O_CLOEXEC) < 0) {
+		server->tie[0] = server->tie[1] = -1;
+		return;
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		if (fcntl(server->tie[i], F_SETOWN, server->pid) == 0 &&
+		    fcntl(server->tie[i], F_SETSIG, SIGKILL) == 0)
+			fcntl(server->tie[i], F_SETFL, O_ASYNC);
+	}
+}
+
+static void untie(const struct server *server)
+{
+	for (unsigned i = 0; i < 2 && server->tie[i] >= 0; i++)
+		fcntl(server->tie[i], F_SETFL, 0);
+	for (unsigned i = 0; i < 2 && server->tie[i] >= 0; i++)
+		close(server->tie[i]);
+}
+
+/* Returns the living process that has a slot, or NULL. A fork keeps the lock of a dead one. */
+static struct server *server_at(struct warden *warden, unsigned slot)
+{
+	pid_t pid = (pid_t)petal_load(&warden->slots[slot].pid, PETAL_RELAXED);
+	struct server *server = warden->servers;
+
+	if (pid == 0 || !is_claimed(warden, slot))
+		return NULL;
+	for (; server < warden->servers + warden->server_count; server++) {
+		if (server->pid == pid)
+			return server;
+	}
+	if (warden->server_count == DURABLE_WATCH_SLOTS ||
+	    !cli_remains_is_descendant(pid))
+		return NULL;
+	warden->server_count++;
+	*server = (struct server){ .pid = pid, .is_late = warden->is_drained };
+	tie(server);
+	return server;
+}
+
+/* A process stays a server until it ends. Returns whether any is busy. */
+static bool find_servers(struct warden *warden)
+{
+	bool is_busy = false;
+
+	for (unsigned i = warden->server_count; i-- > 0;) {
+		if (cli_remains_is_descendant(warden->servers[i].pid))
+			continue;
+		untie(&warden->servers[i]);
+		warden->servers[i] = warden->servers[--warden->server_count];
+	}
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		bool has_work = petal_load(&warden->slots[i].is_busy,
+					   PETAL_SEQ_CST(DRAIN)) != 0;
+
+		warden->owners[i] = server_at(warden, i);
+		is_busy |= has_work && warden->owners[i] != NULL;
+	}
+	return is_busy;
+}
+
+static bool awaits_servers(const struct warden *warden)
+{
+	for (unsigned i = 0; i < warden->server_count; i++) {
+		if (!warden->servers[i].is_late)
+			return true;
+	}
+	return false;
+}
+
+static void drain(struct warden *warden, bool has_failed)
+{
+	if (warden->is_stopping)
+		return;
+	warden->is_stopping = true;
+	warden->has_failed = has_failed;
+	if (has_failed)
+		warden->follow_ns = FOLLOW_NS;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
+		petal_store(&warden->slots[i].is_draining, 1,
+			    PETAL_SEQ_CST(DRAIN));
+}
+
+static void kill_hung(struct warden *warden, const struct server *server)
+{
+	fprintf(stderr,
+		"petal run: process %d of worker '%s' has not ended a turn long "
+		"after its lease, and is killed\n",
+		server->pid, warden->worker->name);
+	drain(warden, true);
+	warden->has_killed = true;
+	kill(server->pid, SIGKILL);
+}
+
+static void tick(struct warden *warden, uint64_t now_ns)
+{
+	find_servers(warden);
 	warden->idle_ns += warden->is_stopping ? TICK_NS : 0;
-	if (warden->server_count == 0 && warden->follow_ns > 0)
+	if (!awaits_servers(warden) && warden->follow_ns > 0)
 		warden->follow_ns -= TICK_NS;
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
 		uint64_t due_ns =
 			petal_load(&warden->slots[i].due_ns, PETAL_RELAXED);
-		bool has_turn = due_ns != 0 && is_claimed(warden, i);
+		bool has_turn = due_ns != 0 && warden->owners[i] != NULL;
 
 		if (has_turn && now_ns < due_ns)
 			warden->idle_ns = 0;
 		warden->late_ns[i] = has_turn && now_ns >= due_ns
 					     ? warden->late_ns[i] + TICK_NS
 					     : 0;
-		if (warden->late_ns[i] > warden->worker->silence_ns)
-			return "has not ended a turn long after its lease";
-	}
-	return warden->idle_ns > cli_crew_grace_ns(warden->worker)
-		       ? "has not ended after SIGTERM"
-		       : NULL;
-}
-
-static void drain(struct warden *warden)
-{
-	warden->is_stopping = true;
-	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
-		petal_store(&warden->slots[i].is_draining, 1,
-			    PETAL_SEQ_CST(DRAIN));
-}
-
-/* Returns the process that has a slot, or NULL. It stays a server until it ends. */
-static struct server *server_at(struct warden *warden, unsigned slot)
-{
-	pid_t pid = (pid_t)petal_load(&warden->slots[slot].pid, PETAL_RELAXED);
-
-	if (pid == 0 || !is_claimed(warden, slot))
-		return NULL;
-	for (unsigned i = 0; i < warden->server_count; i++) {
-		if (warden->servers[i].pid == pid)
-			return &warden->servers[i];
-	}
-	if (warden->server_count == DURABLE_WATCH_SLOTS ||
-	    !cli_remains_is_descendant(pid))
-		return NULL;
-	if (!warden->has_seen_server)
-		warden->follow_ns = FOLLOW_NS;
-	warden->has_seen_server = true;
-	warden->servers[warden->server_count] = (struct server){ .pid = pid };
-	return &warden->servers[warden->server_count++];
-}
-
-static void end_servers(struct warden *warden)
-{
-	struct server *servers[DURABLE_WATCH_SLOTS];
-	bool is_busy = false;
-
-	for (unsigned i = warden->server_count; i-- > 0;) {
-		if (!cli_remains_is_descendant(warden->servers[i].pid))
-			warden->servers[i] =
-				warden->servers[--warden->server_count];
-	}
-	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
-		bool has_work = petal_load(&warden->slots[i].is_busy,
-					   PETAL_SEQ_CST(DRAIN)) != 0;
-
-		servers[i] = server_at(warden, i);
-		is_busy |= has_work && servers[i] != NULL;
-	}
-	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS && !is_busy; i++) {
-		if (servers[i] == NULL || servers[i]->is_asked)
+		if (!has_turn ||
+		    warden->late_ns[i] <= warden->worker->silence_ns)
 			continue;
-		servers[i]->is_asked = true;
-		kill(servers[i]->pid, SIGTERM);
+		warden->late_ns[i] = 0;
+		kill_hung(warden, warden->owners[i]);
 	}
 }
 
-static void stop(struct warden *warden)
+/* A late server is spared as long as its parent, which might only start another one. */
+static void ask_servers(struct warden *warden, bool also_late)
 {
-	end_servers(warden);
+	for (unsigned i = 0; i < warden->server_count; i++) {
+		struct server *server = &warden->servers[i];
+
+		if (server->is_asked || (server->is_late && !also_late))
+			continue;
+		server->is_asked = true;
+		kill(server->pid, SIGTERM);
+	}
+}
+
+/* Returns whether the stop is over. */
+static bool stop(struct warden *warden)
+{
+	bool is_busy = find_servers(warden);
+
+	warden->is_drained = true;
+	if (awaits_servers(warden))
+		warden->follow_ns = FOLLOW_NS;
 	if (warden->awaited_count == 0) {
 		warden->awaited_count =
 			cli_remains_children(warden->awaited, ASKED_MAX);
 		warden->has_asked_awaited = false;
 	}
-	if (warden->server_count > 0 || warden->follow_ns > 0 ||
-	    warden->has_asked_awaited)
-		return;
-	warden->has_asked_awaited = true;
-	for (unsigned i = 0; i < warden->awaited_count; i++)
+	if (!is_busy)
+		ask_servers(warden, warden->follow_ns == 0);
+	if (warden->follow_ns > 0)
+		return warden->awaited_count == 0;
+	/* The successor of a failed command must not wait for what ignores SIGTERM. */
+	if (warden->has_failed)
+		return true;
+	for (unsigned i = 0;
+	     i < warden->awaited_count && !warden->has_asked_awaited; i++)
 		kill(warden->awaited[i], SIGTERM);
+	warden->has_asked_awaited = true;
+	return warden->awaited_count == 0;
 }
 
 static void reap(struct warden *warden)
@@ -195,28 +269,31 @@ static void reap(struct warden *warden)
 	}
 }
 
-/* Returns as tick(). */
-static const char *await_end(struct warden *warden, const sigset_t *signals)
+static void await_end(struct warden *warden, const sigset_t *signals)
 {
 	uint64_t tick_ns = petal_clock_now_ns() + TICK_NS, now_ns;
-	const char *why = NULL;
 
-	while (warden->awaited_count > 0 && why == NULL) {
+	while (warden->idle_ns <= cli_crew_grace_ns(warden->worker)) {
 		const struct timespec pause = petal_clock_timespec(
 			warden->is_stopping ? STOP_LOOK_NS : TICK_NS);
 
 		if (sigtimedwait(signals, NULL, &pause) == SIGTERM)
-			drain(warden);
+			drain(warden, false);
 		reap(warden);
-		if (warden->is_stopping)
-			stop(warden);
+		if (warden->awaited_count == 0)
+			drain(warden, true);
+		if (warden->is_stopping && stop(warden))
+			return;
 		now_ns = petal_clock_now_ns();
 		if (now_ns < tick_ns)
 			continue;
 		tick_ns = now_ns + TICK_NS;
-		why = tick(warden, now_ns);
+		tick(warden, now_ns);
 	}
-	return why;
+	fprintf(stderr,
+		"petal run: worker '%s' has not ended after SIGTERM, and is killed\n",
+		warden->worker->name);
+	warden->has_killed = true;
 }
 
 static void end_by(int number)
@@ -236,7 +313,6 @@ int cli_warden_run(const struct petal_pipeline_worker *worker, const char *line)
 	int err = open_watch(&warden);
 	pid_t self = getpid();
 	sigset_t signals;
-	const char *why;
 
 	if (err < 0)
 		return err;
@@ -252,13 +328,10 @@ int cli_warden_run(const struct petal_pipeline_worker *worker, const char *line)
 		return -errno;
 	if (warden.child == 0)
 		become(line, self);
-	why = await_end(&warden, &signals);
+	await_end(&warden, &signals);
 	cli_remains_end(CLI_REMAINS_WORKER, 0);
-	if (why != NULL) {
-		fprintf(stderr, "petal run: worker '%s' %s, and is killed\n",
-			worker->name, why);
+	if (warden.has_killed)
 		return 1;
-	}
 	if (!WIFSIGNALED(warden.status))
 		return WEXITSTATUS(warden.status);
 	end_by(WTERMSIG(warden.status));

@@ -7,15 +7,17 @@
 /**
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
  *
- * The program shows the leases of its turns (actors/durable/watch.h). So the warden kills it when a
- * turn outlasts its lease by silence_ms.
+ * The servers are the processes of the command that show the leases of their turns
+ * (actors/durable/watch.h). The warden kills one whose turn outlasts its lease by silence_ms, and
+ * signals no other process while a turn runs. Such a kill, the end of the command, and the warden's
+ * own SIGTERM all begin the same stop:
  *
- * After its own SIGTERM, the warden signals no process while a turn runs:
- *
- * 1. It drains the servers, which are the processes with a slot, through their shared page.
+ * 1. It drains the servers through their shared page.
  * 2. When none is busy, each server gets one SIGTERM, wherever it is in the tree.
- * 3. When they have ended, scripts and pipes get a second to follow. Then each child of the warden
- *    gets SIGTERM, and after them their orphans.
+ * 3. When they have ended, scripts and pipes get a second to follow. After a failure, the rest is
+ *    then killed. Otherwise each child of the warden gets SIGTERM, and after them their orphans.
+ *
+ * A server that the warden has seen does not outlive it.
  */
 
 /**

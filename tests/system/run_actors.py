@@ -90,6 +90,36 @@ SCRIPTS = {
     "trap": "trap 'echo cleanup' TERM\nPROGRAM",
     "thread": "exec PROGRAM",
 }
+ROGUE = """
+import ctypes, os, sys, time
+from petalith.actors import Actor, Actors
+
+class Rogue(Actor, lease=1):
+    def fail(self, how):
+        if self.turn.tries > 1:
+            return
+        with open("rogue", "w") as rogue:
+            print(os.getpid(), file=rogue)
+        if how == "fork" and os.fork() == 0:
+            time.sleep(1000)
+        if how != "hang":
+            os.write(1, b"last words")
+            os._exit(3)
+        time.sleep(1000)
+
+    def pid(self):
+        return os.getpid()
+
+if "title" in sys.argv:  # as setproctitle does
+    kept = dict(os.environ)
+    start, end = map(int, open("/proc/self/stat").read().rpartition(")")[2].split()[47:49])
+    ctypes.CDLL(None).clearenv()
+    os.environ.update(kept)
+    ctypes.memset(start, 0, end - start)
+while "respawn" in sys.argv and os.fork() != 0:
+    open(f"spawned-{os.wait()[0]}", "w").close()
+Actors("shop").serve(Rogue)
+"""
 PIPELINE = """
 [pipeline]
 queues = notes, copies
@@ -111,6 +141,21 @@ def until(condition):
     while not condition():
         assert time.monotonic() < end, pathlib.Path("log").read_text()
         time.sleep(0.05)
+
+
+def has_ended(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+
+
+def rogue_pid():
+    path = pathlib.Path("rogue")
+    until(lambda: path.exists() and path.read_text())
+    pid = int(path.read_text())
+    path.unlink()
+    return pid
 
 
 def petal(*arguments):
@@ -136,6 +181,14 @@ class Run(unittest.TestCase):
             finally:
                 run.terminate()
         self.assertEqual(run.returncode, 0, self.log.read_text())
+
+    def running_script(self, script):
+        pathlib.Path("toiler.py").write_text(TOILER)
+        pathlib.Path("rogue.py").write_text(ROGUE)
+        pathlib.Path("script").write_text(script)
+        pathlib.Path("shop.pipeline").write_text(
+            "[worker w]\nactors = *\ncommand = bash script\ncount = 1\nsilence_ms = 2000\n")
+        return self.running("shop.pipeline")
 
     def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
         with self.running("--count", "1 to 2", "shop.py") as shop:
@@ -231,6 +284,62 @@ class Run(unittest.TestCase):
         with self.running("shop.pipeline") as shop:
             self.assertEqual({name: shop.state(name, "a") for name in SCRIPTS},
                              dict.fromkeys(SCRIPTS, {"tries": 1}))
+
+    def test_process_that_hangs_or_dies_costs_the_others_of_its_command_no_try(self):
+        with self.running_script("python3 toiler.py toiler &\npython3 rogue.py") as shop:
+            for how in "hang", "die":
+                shop.send("toiler", how).toil()
+                until(pathlib.Path("began-toiler").exists)
+                shop.send("rogue", how).fail(how)
+                rogue = rogue_pid()
+                until(lambda: has_ended(rogue))
+                pathlib.Path("enough").touch()
+                until(lambda: shop.state("toiler", how))
+                self.assertEqual(shop.state("toiler", how), {"tries": 1})
+                shop.ask("rogue", how).pid()
+                os.unlink("enough")
+                os.unlink("began-toiler")
+
+    def test_lease_of_a_dead_process_does_not_count_although_its_fork_lives(self):
+        with self.running_script("while :; do python3 rogue.py; done") as shop:
+            shop.ask("rogue", "a").fail("fork")
+            rogue_pid()
+            # This later lease is the clock.
+            shop.send("rogue", "a").fail("hang")
+            hung = rogue_pid()
+            until(lambda: has_ended(hung))
+            until(lambda: "has not ended a turn" in self.log.read_text())
+            self.assertIn(f"process {hung} ", self.log.read_text())
+
+    def test_server_without_its_environment_does_not_outlive_its_warden(self):
+        def parent(pid):
+            return int(pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+
+        with self.running_script("python3 rogue.py title &\npython3 rogue.py title\nwait") as shop:
+            shop.send("rogue", "a").fail("hang")
+            hung = rogue_pid()
+            other = shop.ask("rogue", "b").pid()
+            os.kill(other, signal.SIGSTOP)
+            warden = parent(parent(other))
+            until(lambda: has_ended(hung))
+            os.kill(warden, signal.SIGKILL)
+            until(lambda: has_ended(other))
+
+    def test_reader_of_a_pipe_gets_the_last_words_of_a_crash(self):
+        script = 'exec > >(words=$(cat); /bin/echo "$words" >>words)\nexec python3 rogue.py'
+        with self.running_script(script) as shop:
+            shop.ask("rogue", "a").fail("die")
+            self.assertEqual(pathlib.Path("words").read_text(), "last words\n")
+
+    def test_stop_does_not_race_a_parent_that_respawns_its_servers(self):
+        with self.running_script("exec python3 rogue.py respawn") as shop:
+            shop.ask("rogue", "a").pid()
+        self.assertLessEqual(len(list(pathlib.Path().glob("spawned-*"))), 3)
+
+    def test_ring_is_named_after_the_program_and_not_its_interpreter(self):
+        for words in ("-u", "shop.py"), ("-m", "shop"):
+            with self.running("--", sys.executable, *words):
+                self.assertIn("of ring 'shop'", self.log.read_text())
 
     def test_mistakes_get_a_sentence_and_start_nothing(self):
         files = {"both": "take = notes\ncommand = cat", "none": "count = 2",
