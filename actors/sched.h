@@ -311,8 +311,9 @@ int petal_sched_open(const struct petal_sched_options *options,
 /**
  * petal_sched_close() - end all threads and actors
  *
- * The actors do not handle the messages that still wait. A behaviour must not make this call, and
- * no other thread may use the scheduler during the call.
+ * The actors do not handle the messages that still wait. Messages that were sent to another process
+ * still leave, unless that process takes none for two seconds. A behaviour must not make this call,
+ * and no other thread may use the scheduler during the call.
  */
 void petal_sched_close(struct petal_sched *sched);
 

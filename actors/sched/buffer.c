@@ -227,17 +227,11 @@ struct sched_buffer *sched_buffer_copy(struct thread *t, const void *bytes,
 	return buffer;
 }
 
-/* Return: as channel_loans_lend(). */
-static int take_heap(struct sched_loans *loans, uint32_t length,
-		     enum buffer_budget budget, struct sched_buffer *buffer)
+static int allocate(struct sched_loans *loans, uint32_t length,
+		    enum buffer_budget budget, struct sched_buffer *buffer)
 {
-	uint32_t count = loans->on_heap[budget].count;
 	struct sched_heap *heap;
 
-	if (count == CHANNEL_BUDGET_BUFFERS ||
-	    (count >= 2 &&
-	     loans->on_heap[budget].bytes + length > loans->budget_bytes))
-		return -ENOBUFS;
 	if (length >= CHECKED_BYTES && petal_segment_room(length) < 0)
 		return -ENOMEM;
 	heap = aligned_alloc(64, sizeof(*heap) + ((length + 63) & ~63u));
@@ -254,6 +248,19 @@ static int take_heap(struct sched_loans *loans, uint32_t length,
 	buffer->heap = heap;
 	buffer->bytes = heap->bytes;
 	return 0;
+}
+
+/* Return: as channel_loans_lend(). */
+static int take_heap(struct sched_loans *loans, uint32_t length,
+		     enum buffer_budget budget, struct sched_buffer *buffer)
+{
+	uint32_t count = loans->on_heap[budget].count;
+
+	if (count >= CHANNEL_BUDGET_BUFFERS ||
+	    (count >= 2 &&
+	     loans->on_heap[budget].bytes + length > loans->budget_bytes))
+		return -ENOBUFS;
+	return allocate(loans, length, budget, buffer);
 }
 
 static void give_heap(struct sched_loans *loans, struct sched_heap *heap)
@@ -314,6 +321,25 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 	else
 		*ret_buffer = buffer;
 	return err == -ENOBUFS ? -EAGAIN : err;
+}
+
+int sched_buffer_overdraw(struct thread *t, uint32_t length,
+			  struct sched_buffer **ret_buffer)
+{
+	struct sched_buffer *buffer = sched_buffer_new(t, BUFFER_PRIVATE);
+	struct sched_loans *loans = t->sched->loans;
+	int err;
+
+	if (buffer == NULL)
+		return -EAGAIN;
+	pthread_mutex_lock(&loans->lock);
+	err = allocate(loans, length, BUDGET_RECEIVED, buffer);
+	pthread_mutex_unlock(&loans->lock);
+	if (err < 0)
+		sched_buffer_free(t, buffer);
+	else
+		*ret_buffer = buffer;
+	return err;
 }
 
 /* The buffer's own letter tells the owner of the channel, so this needs no memory. */

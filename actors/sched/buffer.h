@@ -91,6 +91,9 @@ void sched_buffer_free(struct thread *t, struct sched_buffer *buffer);
 int sched_buffer_open(struct thread *t, uint32_t length,
 		      enum buffer_budget budget,
 		      struct sched_buffer **ret_buffer);
+/* As sched_buffer_open() for a received copy, but on the heap, and beyond the budget. */
+int sched_buffer_overdraw(struct thread *t, uint32_t length,
+			  struct sched_buffer **ret_buffer);
 /* Copies up to PETAL_SCHED_LENGTH_MAX bytes. Return: as sched_buffer_new(). */
 struct sched_buffer *sched_buffer_copy(struct thread *t, const void *bytes,
 				       uint32_t length);

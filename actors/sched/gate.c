@@ -921,8 +921,10 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
 
 	pthread_mutex_lock(&gate->in_lock);
+	gate->is_ending = true;
 	while (left > 0 && take_in(t, gate))
 		left--;
+	gate->is_ending = false;
 	pthread_mutex_lock(&gate->out_lock);
 	petal_store(&gate->is_open, 0, PETAL_RELAXED);
 	while (gate->waiting != NULL)

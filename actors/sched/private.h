@@ -143,6 +143,9 @@ struct sched_waits {
 	uint32_t count;
 	bool has_moved;    /* a wait has ended since the last poll */
 	uint64_t pause_ns; /* before poll_ns */
+	/* Polled actors that a thread has left to any other: see sched.c. */
+	struct petal_runq_item *handed, **handed_end;
+	struct petal_u32 has_handed;
 };
 
 struct thread_counts {

@@ -175,9 +175,9 @@ static struct cell *cell_of_item(struct petal_runq_item *item)
 				       __builtin_offsetof(struct cell, item));
 }
 
-static void line_up_later(struct thread *t, uint32_t most)
+static void line_up_later(struct thread *t)
 {
-	for (; t->later != NULL && most > 0; most--) {
+	for (unsigned i = 0; t->later != NULL && i < LATER_MAX; i++) {
 		struct petal_runq_item *item = t->later;
 
 		t->later = item->next;
@@ -216,17 +216,54 @@ static void pause_later(struct thread *t)
 }
 
 /*
+ * Leaves the polled actors to the next thread that polls. In a line, they would
+ * take nearly all turns from a slow actor for which they wait.
+ */
+static void hand_later(struct thread *t)
+{
+	struct sched_waits *waits = &t->sched->waits;
+
+	if (t->later == NULL || t->sched->lines < 2)
+		return;
+	pthread_mutex_lock(&waits->lock);
+	*(waits->handed == NULL ? &waits->handed : waits->handed_end) =
+		t->later;
+	waits->handed_end = t->later_end;
+	petal_store(&waits->has_handed, 1, PETAL_RELAXED);
+	pthread_mutex_unlock(&waits->lock);
+	t->later = NULL;
+}
+
+static RARE void adopt_later(struct thread *t)
+{
+	struct sched_waits *waits = &t->sched->waits;
+
+	pthread_mutex_lock(&waits->lock);
+	if (waits->handed != NULL) {
+		if (t->later == NULL)
+			t->later_ns = 0;
+		*(t->later == NULL ? &t->later : t->later_end) = waits->handed;
+		t->later_end = waits->handed_end;
+	}
+	waits->handed = NULL;
+	petal_store(&waits->has_handed, 0, PETAL_RELAXED);
+	pthread_mutex_unlock(&waits->lock);
+}
+
+/*
  * Polls the actors that have waited longest. Polling all of them each time
  * would take quadratic time.
  */
 static void bring_later(struct thread *t)
 {
+	if (petal_load(&t->sched->waits.has_handed, PETAL_RELAXED) != 0)
+		adopt_later(t);
 	if (has_waiters(t->sched) && !have_all_tried(t))
 		sched_poll_waiters(t);
 	if (t->later == NULL || have_all_tried(t) ||
 	    (t->sched->lines > 1 && now_of(t) < t->later_ns))
 		return;
-	line_up_later(t, LATER_MAX);
+	line_up_later(t);
 	if (t->later != NULL)
 		pause_later(t);
 }
@@ -320,7 +357,7 @@ static void rest(struct thread *t)
 	struct cell *next = take_next(t);
 	struct petal_runq_item *item;
 
-	line_up_later(t, UINT32_MAX);
+	hand_later(t);
 	if (next != NULL)
 		stand_in_line(t, next);
 	while ((item = petal_runq_take(&t->runq)) != NULL)
@@ -413,7 +450,7 @@ static void go_on(struct thread *t, struct cell *cell)
 
 /*
  * Before a turn that may take long, puts all actors that wait for this thread
- * into lines, where others find them.
+ * where others find them.
  */
 static RARE void hand_over(struct thread *t)
 {
@@ -422,7 +459,7 @@ static RARE void hand_over(struct thread *t)
 	if (next != NULL)
 		line_up(t, next);
 	if (t->later != NULL || has_waiters(t->sched)) {
-		line_up_later(t, UINT32_MAX);
+		hand_later(t);
 		petal_doorbell_ring(t->sched->bell, 1);
 	}
 	sched_go_away(t);

@@ -13,11 +13,13 @@
  * the receiver keeps a few complete buffers whose last records are late.
  *
  * These things can go wrong:
- * - The receiver has no memory, or no budget. Then the record stays in the ring.
+ * - The receiver has no memory, or no budget. Then the record stays in the ring. A gate that ends
+ *   cannot wait, so the copies that are complete in its ring may exceed the budget.
  * - A record is not what it should be. Then it is dropped and counted.
  * - Either side dies. Then sched_transfers_end() drops all that the gate has.
  */
 #include <errno.h>
+#include <poll.h>
 #include <time.h>
 
 #include "actors/sched/buffer.h"
@@ -25,7 +27,7 @@
 
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
-/* A scheduler that closes gives its loans up after this time without progress. */
+/* A scheduler that closes gives its waiting letters up after this time without progress. */
 #define LINGER_NS PETAL_S(2)
 #define NAP_NS PETAL_US(50)
 
@@ -232,23 +234,16 @@ void sched_transfers_land(struct thread *t, struct gate *gate)
 
 /* ---- closing ---- */
 
-static bool has_loan(const struct petal_letter *last)
-{
-	const struct petal_letter *letter = last;
-
-	while (letter != NULL && !(letter->flags & PETAL_LETTER_LOAN))
-		letter = letter->next == last ? NULL : letter->next;
-	return letter != NULL;
-}
-
-/* Return: whether loans still wait for a process that lives. */
+/* Return: whether letters still wait for a scheduler that is open. */
 static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 {
+	struct pollfd end = { .fd = gate->socket, .events = POLLRDHUP };
 	uint64_t pos = gate->out.pos;
 	bool waits;
 
 	pthread_mutex_lock(&gate->out_lock);
-	waits = has_loan(gate->waiting) && petal_peer_dead(&gate->peer) != 1;
+	waits = gate->waiting != NULL && petal_peer_dead(&gate->peer) != 1 &&
+		poll(&end, 1, 0) != 1;
 	if (waits)
 		sched_gate_flush(t, gate);
 	*has_moved |= gate->out.pos != pos;
@@ -351,7 +346,9 @@ static int begin_copy(struct thread *t, struct gate *gate, uint32_t flags,
 	if (total <= PETAL_SCHED_LENGTH_MAX || total > PETAL_LOAN_LENGTH_MAX)
 		return -PETAL_ECORRUPT;
 	drop_copies(t, copy, 1);
-	if (sched_buffer_open(t, total, BUDGET_RECEIVED, &copy->buffer) < 0) {
+	if (sched_buffer_open(t, total, BUDGET_RECEIVED, &copy->buffer) < 0 &&
+	    (!gate->is_ending || total > GATE_RING_BYTES ||
+	     sched_buffer_overdraw(t, total, &copy->buffer) < 0)) {
 		/* Their last records may never come. */
 		drop_copies(t, gate->copies, GATE_COPIES);
 		return -EAGAIN;

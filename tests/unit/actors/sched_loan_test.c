@@ -405,6 +405,57 @@ static uint64_t offset_of(const struct petal_loan *loan)
 
 /* ---- one process ---- */
 
+#define LENDERS 6000u
+
+static struct petal_u32 frames_read;
+
+static int read_slowly(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PETAL_US(120);
+
+	(void)actor, (void)state, (void)mail;
+	while (!petal_clock_has_come(until_ns))
+		continue;
+	petal_add(&frames_read, 1, PETAL_RELAXED);
+	return 0;
+}
+
+static int lend_once(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	struct petal_loan *loan = NULL;
+	int err = petal_sched_loan(sched, 64, &loan);
+
+	(void)actor, (void)mail;
+	if (err == 0)
+		err = petal_sched_send_loan(
+			sched, *(struct petal_address *)state, FRAME, loan, 64);
+	petal_sched_release(sched, loan);
+	return outcome_of(err);
+}
+
+/*
+ * A thread polls 16 lenders after a slow turn. With all of them in its line, it would poll 60. An
+ * idle thread polls in proportion to the time, so there is only one.
+ */
+static void loan__waiting_lenders_do_not_crowd_out_a_slow_reader(void **state)
+{
+	struct petal_address reader;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .threads = 1 });
+	reader = spawn(read_slowly, NULL, 0);
+	for (unsigned i = 0; i < LENDERS; i++)
+		assert_ok(petal_sched_send(
+			sched, spawn(lend_once, &reader, sizeof(reader)), LEND,
+			NULL, 0));
+	await(petal_load(&frames_read, PETAL_RELAXED) == LENDERS ||
+	      counts().refused > 35 * LENDERS);
+	assert_in_range(counts().refused, 0, 35 * LENDERS);
+	petal_sched_close(sched);
+}
+
 static void send__one_buffer_reaches_many_in_place(void **state)
 {
 	struct petal_address keepers[3];
@@ -718,6 +769,101 @@ static void close__sends_the_rest_of_a_copy(void **state)
 	await(ask(clerk, SUM).frames == 1);
 	assert_true(ask(clerk, LOOK_KEPT).is_whole);
 	end(second);
+	petal_sched_close(sched);
+}
+
+static pid_t sleeper;
+
+/* The close ends the threads first, and only then waits for other processes. */
+static void *wake_in_close(void *scheduler_thread)
+{
+	while (kill(*(pid_t *)scheduler_thread, 0) == 0)
+		poll(NULL, 0, 1);
+	wake(sleeper);
+	return NULL;
+}
+
+static int tell_thread(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	pid_t thread = gettid();
+
+	(void)actor, (void)state;
+	return outcome_of(petal_sched_answer(sched, mail->from, mail->request,
+					     SUM, &thread, sizeof(thread)));
+}
+
+static void close_and_wake(pid_t process)
+{
+	pid_t thread;
+	struct petal_sched_reply reply = { &thread, sizeof(thread), 0, 0 };
+	pthread_t waker;
+
+	assert_ok(petal_sched_call(sched, spawn(tell_thread, NULL, 0), SUM,
+				   NULL, 0, PETAL_CLOCK_NEVER, &reply));
+	sleeper = process;
+	assert_int_equal(pthread_create(&waker, NULL, wake_in_close, &thread),
+			 0);
+	petal_sched_close(sched);
+	assert_int_equal(pthread_join(waker, NULL), 0);
+}
+
+static void close__sends_the_message_that_found_the_ring_full(void **state)
+{
+	static uint8_t bytes[60000];
+	pid_t second = begin("second");
+	struct petal_address clerk;
+	uint32_t sent = 0;
+
+	(void)state;
+	settle("first", NULL);
+	clerk = find("clerk@second");
+	suspend(second);
+	while (petal_sched_send(sched, clerk, FRAME, bytes, sizeof(bytes)) == 0)
+		sent++;
+	close_and_wake(second);
+	settle("third", NULL);
+	clerk = find("clerk@second");
+	await(ask(clerk, SUM).frames == sent);
+	end(second);
+	petal_sched_close(sched);
+}
+
+static int hoard(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct petal_loan *loan;
+
+	(void)actor;
+	if (mail->type == FRAME && is_filled(mail->bytes, mail->length) &&
+	    petal_sched_keep(sched, &loan) == 0)
+		petal_add((struct petal_u32 *)state, 1, PETAL_RELAXED);
+	return 0;
+}
+
+static void give_four_and_leave(void)
+{
+	struct petal_address hoarder = find("hoarder@first");
+
+	for (uint8_t i = 0; i < 4; i++)
+		give(hoarder, FRAME, filled(70000, i));
+	petal_sched_close(sched);
+	_exit(0);
+}
+
+static void close__of_the_sender_leaves_copies_beyond_the_budget(void **state)
+{
+	const struct petal_channel_setup small = { .size = sizeof(small),
+						   .arena_bytes = 65536 };
+	pid_t second = prepare("second", "other", give_four_and_leave);
+	struct petal_u32 kept = { 0 };
+
+	(void)state;
+	settle("first", NULL);
+	assert_ok(petal_sched_loan_memory(sched, &small));
+	assert_ok(petal_sched_name(sched, spawn(hoard, &kept, 0), "hoarder"));
+	assert_int_equal(waitpid(wake(second), NULL, 0), second);
+	await(petal_load(&kept, PETAL_RELAXED) == 4);
 	petal_sched_close(sched);
 }
 
@@ -1165,6 +1311,8 @@ static void strange_records__are_dropped_and_counted(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(
+			loan__waiting_lenders_do_not_crowd_out_a_slow_reader),
 		cmocka_unit_test(send__one_buffer_reaches_many_in_place),
 		cmocka_unit_test(
 			end__of_an_actor_or_a_message_frees_its_buffers),
@@ -1182,6 +1330,10 @@ int main(int argc, char **argv)
 		cmocka_unit_test(
 			call__to_a_suspended_process_keeps_its_deadline),
 		cmocka_unit_test(close__sends_the_rest_of_a_copy),
+		cmocka_unit_test(
+			close__sends_the_message_that_found_the_ring_full),
+		cmocka_unit_test(
+			close__of_the_sender_leaves_copies_beyond_the_budget),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(
 			kill__of_each_holder_at_each_step_spares_the_others),
