@@ -58,14 +58,22 @@ ask() {
 		2>"$sandbox/errors"
 }
 
-# run FILE: until it has its ring.
-run() {
+launch_run() {
 	# The shell in the background may be late to empty what the run before has said.
 	: >"$sandbox/run"
 	(inside "$petal" run "$sandbox/$1") 2>"$sandbox/run" &
 	run_pid=$!
+}
+
+await_run() {
 	until_true "$LIMIT_S" grep -q "' runs$" "$sandbox/run" ||
 		complain "$1 does not run: $(cat "$sandbox/run")"
+}
+
+# run FILE: until it has its ring.
+run() {
+	launch_run "$1"
+	await_run "$1"
 }
 
 end_run() {
@@ -135,5 +143,23 @@ run mails.v2.conf
 end_run
 [[ $(rings) == 'jobs mails mails-v2-'???? ]] ||
 	complain "two pipelines share a ring: $(rings)"
+
+# The same holds if the first looks at the other ring time out, while the registry answers.
+leader=$(status_of 1 's["registry"]["leader"]')
+slow=$((leader % 3 + 1))
+plan news.conf in out
+sed -i "/^nodes/s#=.*#= $sandbox/$slow#" "$sandbox/news.conf"
+run news.conf
+end_run
+plan news.v2.conf in out
+sed -i "/^nodes/s#=.*#= $sandbox/$leader, $sandbox/$slow#" "$sandbox/news.v2.conf"
+kill -STOP "${pid_of[$slow]}"
+launch_run news.v2.conf
+until_true "$LIMIT_S" grep -q "waits: \|' runs$" "$sandbox/run" || :
+kill -CONT "${pid_of[$slow]}"
+await_run news.v2.conf
+end_run
+[[ $(rings) == *'news news-v2-'???? ]] ||
+	complain "a pipeline has no ring of its own: $(rings)"
 end 1 2 3
 echo 'upgraded: configurations and rings of release 1 go on'
