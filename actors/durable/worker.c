@@ -675,10 +675,18 @@ static void finish_unknown(struct turn *turn)
 					       .done = judge_unknown });
 }
 
+static bool is_draining(const struct worker *worker)
+{
+	return worker->watch != NULL && petal_load(&worker->watch->is_draining,
+						   PETAL_SEQ_CST(DRAIN)) != 0;
+}
+
 /* A program that stops closes what its handlers need. With one try, no run may be repeated. */
 static bool is_cut_short(const struct turn *turn, int result)
 {
-	if (!turn->kind->durable->is_stopping)
+	const struct petal_durable *durable = turn->kind->durable;
+
+	if (!durable->is_stopping && !is_draining(&durable->worker))
 		return false;
 	if (result == -EAGAIN || result == -EINTR || result == -ENOSYS)
 		return true;
@@ -1090,12 +1098,6 @@ static uint64_t show_lease(const struct worker *worker, uint64_t now_ns)
 	petal_store(&worker->watch->due_ns,
 		    due_ns == PETAL_CLOCK_NEVER ? 0 : due_ns, PETAL_RELAXED);
 	return due_ns;
-}
-
-static bool is_draining(const struct worker *worker)
-{
-	return worker->watch != NULL && petal_load(&worker->watch->is_draining,
-						   PETAL_SEQ_CST(DRAIN)) != 0;
 }
 
 static void show_work(const struct worker *worker)

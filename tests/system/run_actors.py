@@ -60,7 +60,17 @@ class Dreamer(Actor, lease=1000):
 os.chdir("/")
 Actors("shop").serve(Counter, *[Dreamer] * ("dreams" in sys.argv))
 """
-TOILER = """
+TITLE = """
+import ctypes, os, sys
+
+if "title" in sys.argv:  # as setproctitle does
+    kept = dict(os.environ)
+    start, end = map(int, open("/proc/self/stat").read().rpartition(")")[2].split()[47:49])
+    ctypes.CDLL(None).clearenv()
+    os.environ.update(kept)
+    ctypes.memset(start, 0, end - start)
+"""
+TOILER = TITLE + """
 import os, sys, threading, time
 from petalith.actors import Actor, Actors
 
@@ -73,6 +83,13 @@ class Toiler(Actor, kind=NAME, lease=1000):
             time.sleep(0.05)
         print("toiled", flush=True)
         self.tries = self.turn.tries
+
+    def need(self):
+        self.toil()
+        os.stat("successor")
+
+    def pid(self):
+        return os.getpid()
 
     def follow(self):
         open(f"followed-{NAME}", "w").close()
@@ -90,8 +107,8 @@ SCRIPTS = {
     "trap": "trap 'echo cleanup' TERM\nPROGRAM",
     "thread": "exec PROGRAM",
 }
-ROGUE = """
-import ctypes, os, sys, time
+ROGUE = TITLE + """
+import os, sys, time
 from petalith.actors import Actor, Actors
 
 class Rogue(Actor, lease=1):
@@ -110,12 +127,6 @@ class Rogue(Actor, lease=1):
     def pid(self):
         return os.getpid()
 
-if "title" in sys.argv:  # as setproctitle does
-    kept = dict(os.environ)
-    start, end = map(int, open("/proc/self/stat").read().rpartition(")")[2].split()[47:49])
-    ctypes.CDLL(None).clearenv()
-    os.environ.update(kept)
-    ctypes.memset(start, 0, end - start)
 while "respawn" in sys.argv and os.fork() != 0:
     open(f"spawned-{os.wait()[0]}", "w").close()
 Actors("shop").serve(Rogue)
@@ -156,6 +167,17 @@ def rogue_pid():
     pid = int(path.read_text())
     path.unlink()
     return pid
+
+
+@contextlib.contextmanager
+def toiling(shop):
+    """While a turn runs, petal run leaves all hangs to the warden."""
+    shop.send("toiler", "a").toil()
+    try:
+        until(pathlib.Path("began-toiler").exists)
+        yield
+    finally:
+        pathlib.Path("enough").touch()
 
 
 def petal(*arguments):
@@ -301,13 +323,13 @@ class Run(unittest.TestCase):
                 os.unlink("began-toiler")
 
     def test_lease_of_a_dead_process_does_not_count_although_its_fork_lives(self):
-        with self.running_script("while :; do python3 rogue.py; done") as shop:
+        script = "python3 toiler.py toiler &\nwhile :; do python3 rogue.py; done"
+        with self.running_script(script) as shop, toiling(shop):
             shop.ask("rogue", "a").fail("fork")
             rogue_pid()
             # This later lease is the clock.
             shop.send("rogue", "a").fail("hang")
             hung = rogue_pid()
-            until(lambda: has_ended(hung))
             until(lambda: "has not ended a turn" in self.log.read_text())
             self.assertIn(f"process {hung} ", self.log.read_text())
 
@@ -315,15 +337,29 @@ class Run(unittest.TestCase):
         def parent(pid):
             return int(pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
 
-        with self.running_script("python3 rogue.py title &\npython3 rogue.py title\nwait") as shop:
-            shop.send("rogue", "a").fail("hang")
-            hung = rogue_pid()
-            other = shop.ask("rogue", "b").pid()
-            os.kill(other, signal.SIGSTOP)
-            warden = parent(parent(other))
-            until(lambda: has_ended(hung))
-            os.kill(warden, signal.SIGKILL)
-            until(lambda: has_ended(other))
+        script = "python3 toiler.py toiler title &\npython3 rogue.py title\nwait"
+        with self.running_script(script) as shop:
+            toiler = shop.ask("toiler", "a").pid()
+            warden = parent(parent(toiler))
+            with toiling(shop):
+                shop.send("rogue", "a").fail("hang")
+                hung = rogue_pid()
+                until(lambda: has_ended(hung))
+                os.kill(warden, signal.SIGKILL)
+                until(lambda: has_ended(toiler))
+
+    def test_send_that_fails_during_the_drain_is_no_dead_letter(self):
+        with self.running_script("exec python3 toiler.py toiler") as shop:
+            shop.send("toiler", "a").need()
+            until(pathlib.Path("began-toiler").exists)
+            self.process.terminate()
+            until(lambda: "last turns" in self.log.read_text())
+            pathlib.Path("enough").touch()
+            self.process.wait(LIMIT_S)
+        pathlib.Path("successor").touch()
+        with self.running("shop.pipeline") as shop:
+            shop.ask("toiler", "a").pid()
+            self.assertEqual(shop.state("toiler", "a"), {"tries": 1})
 
     def test_reader_of_a_pipe_gets_the_last_words_of_a_crash(self):
         script = 'exec > >(words=$(cat); /bin/echo "$words" >>words)\nexec python3 rogue.py'
