@@ -83,12 +83,16 @@ static uint64_t bytes_of(const struct petal_client_call *call)
 static void refuse_length(struct opening *opening,
 			  struct petal_client_call *call)
 {
-	char why[160];
+	const struct petal_ring *ring = &opening->ring;
+	char why[240];
 
 	snprintf(why, sizeof(why),
 		 "the messages of the call are too long: the ring '%s' accepts "
-		 "%u bytes at once",
-		 opening->ring.name, opening_length_max(opening));
+		 "%u bytes at once%s",
+		 ring->name, opening_length_max(opening),
+		 !petal_ring_is_far(ring) && petal_size_is_cut(&ring->log)
+			 ? ", because a member's journal_bytes is below 65M"
+			 : "");
 	opening_end(opening, call, -EMSGSIZE, why);
 }
 

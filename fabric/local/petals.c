@@ -25,7 +25,8 @@
 #define RESTARTS 30u
 #define AGAIN_NS PETAL_S(10) /* after that */
 #define JOURNAL_BYTES_LEAST (UINT64_C(64) << 20)
-/* This journal limits no ring. The smaller one takes rings of less than half its size. */
+/* These journals limit no ring. The smaller one takes rings of less than half its size. */
+#define JOURNAL_BYTES_GROWING (UINT64_C(65) << 20)
 #define JOURNAL_BYTES_MOST (UINT64_C(80) << 20)
 
 int cli_petals_fail(struct cli_petals *petals, const char *format, ...)
@@ -93,7 +94,10 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 		.journal_bytes = ring_bytes < JOURNAL_BYTES_LEAST / 2
 					 ? JOURNAL_BYTES_LEAST
 					 : JOURNAL_BYTES_MOST,
+		.keeps_journals = ring_bytes == 0,
 	};
+	if (ring_bytes == 0)
+		petals->journal_bytes = JOURNAL_BYTES_GROWING;
 	/* petald goes there first, and so needs the path from / on. */
 	if (dir[0] != '/' && realpath(dir, petals->dir) == NULL)
 		return cli_petals_fail(petals, "cannot find '%s': %s", dir,

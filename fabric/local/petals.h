@@ -30,6 +30,7 @@ struct cli_petals {
 	const char *provider;
 	const char *address;    /* see cli_petals_open() */
 	uint64_t journal_bytes; /* of each */
+	bool keeps_journals; /* existing ones are not enlarged to that size */
 	bool has_fronts;
 	char petald[PATH_MAX];
 	struct petal_supervisor *supervisor;
@@ -43,7 +44,8 @@ struct cli_petals {
  * @dir: there, and writable
  * @provider: libfabric's name of it
  * @address: where they listen from the first start on, IPv4; NULL: a loopback address
- * @ring_bytes: the memory of their ring, for which their journals are made or enlarged
+ * @ring_bytes: the memory of their ring, for which their journals are made or enlarged;
+ *	0: the ring sizes itself
  * @has_fronts: the nodes get addresses for clients, if they have none yet
  *
  * Return: 0; -1 with petals->error. Either way cli_petals_close().

@@ -218,7 +218,8 @@ static int look_at_configs(struct cli_petals *petals)
 	}
 	is_stale |= petals->has_fronts && first.nodes[0].clients[0] == '\0';
 	petals->has_fronts |= first.nodes[0].clients[0] != '\0';
-	if (petals->journal_bytes > first.journal_bytes)
+	if (petals->journal_bytes > first.journal_bytes &&
+	    !petals->keeps_journals)
 		return check_room(petals) < 0 ? -1 : 1;
 	petals->journal_bytes = first.journal_bytes;
 	return is_stale || is_any_taken(&first);

@@ -1309,11 +1309,12 @@ static int start(struct run *run)
 	if (mkdir(run->plan.own, 0700) < 0 && errno != EEXIST)
 		return fail("cannot make '%s': %s", run->plan.own,
 			    strerrordesc_np(errno));
-	/* A ring grows with its states, as far as the journals allow. */
+	/* A ring grows with its messages and states, as far as the journals allow. */
 	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
 			       cli_plan_has_actors(&run->plan)
 				       ? PETAL_LOG_DATA_BYTES_MAX
-				       : run->plan.memory_bytes,
+			       : run->plan.has_memory ? run->plan.memory_bytes
+						      : 0,
 			       cli_plan_processes(&run->plan) > DIRECT_MOST) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;

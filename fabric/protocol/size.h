@@ -116,6 +116,16 @@ static inline uint32_t petal_size_more(const struct petal_log *log)
 	return (uint32_t)((bytes - log->geometry.data_bytes) / 4);
 }
 
+/** petal_size_is_cut() - whether a small journal keeps the ring from its longest messages */
+static inline bool petal_size_is_cut(const struct petal_log *log)
+{
+	uint64_t bytes = petal_load(&petal_size_marks(log)->longest_bytes,
+				    PETAL_RELAXED);
+
+	return bytes < PETAL_SIZE_LONGEST_TIMES * petal_size_full(log) &&
+	       bytes < 4 * PETAL_LOG_RECORD_BYTES_MAX;
+}
+
 /**
  * petal_size_ask() - ask for a ring whose longest record has at least @more bytes more
  *

@@ -254,7 +254,12 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 	/* Programs wait with their states until the ring has grown, or cannot. */
 	if (wish->is_for_states && bytes <= ring->config.data_bytes)
 		note_refusal(d, ring, wish, -ENOSPC,
-			     "its states need a larger journal on each member");
+			     "its states need a larger journal on each member, "
+			     "so set journal_bytes to 65M or more");
+	else if (bytes <= ring->config.data_bytes &&
+		 within_journals(ring, 2 * bytes) == bytes)
+		note_refusal(d, ring, wish, -ENOSPC,
+			     "a member's journal_bytes is below 65M");
 	else if (wish->is_for_states && has_fixed_owner(ring))
 		note_refusal(
 			d, ring, wish, -EBUSY,

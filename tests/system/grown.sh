@@ -61,4 +61,11 @@ must take p.pipeline jobs
 journals_have 80 || fail 'the journals shrink below the ring'
 end_run
 nothing_left 'the end'
+# Without a stated memory, the journals allow the longest message.
+rm -r p.pipeline.petals
+printf '[pipeline]\nqueues = jobs\n' >p.pipeline
+begin_run log p.pipeline
+head -c 9000000 /dev/zero | tr '\0' x | must put p.pipeline jobs
+end_run
+
 echo 'grown: the journals follow the memory'

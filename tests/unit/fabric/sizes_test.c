@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rings that size themselves, and rings that are created or resized while a node is down. */
+#include "fabric/replica/sizing.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -259,6 +260,19 @@ static void waiting_producer__grows_the_ring(void)
 	assert_int_equal(sim_take(sim, RING), 2);
 }
 
+static void small_journal__is_named_as_the_limit(void)
+{
+	struct daemon_ring *ring;
+
+	begin_small(0);
+	ring = (struct daemon_ring *)sim_slot(&sim->nodes[first],
+					      &sim->rings[RING]);
+	assert_false(petal_size_is_cut(&ring->log));
+	sim->nodes[first].d->peers[last].journal_kib = 4 * FULL >> 10;
+	daemon_sizing_tell(ring);
+	assert_true(petal_size_is_cut(&ring->log));
+}
+
 /* The budget is that of a backup, so the primary has to ask. */
 static void used_budget__stops_producers_and_says_so(void)
 {
@@ -338,6 +352,7 @@ int main(void)
 		SCENE(backlog__grows_the_ring_while_a_node_is_down),
 		SCENE(long_message__grows_the_ring_beyond_its_full_size),
 		SCENE(waiting_producer__grows_the_ring),
+		SCENE(small_journal__is_named_as_the_limit),
 		SCENE(used_budget__stops_producers_and_says_so),
 		SCENE(program_that_would_notice__gets_the_full_size),
 		SCENE(program_that_would_notice__gets_a_ring_that_cannot_grow),
