@@ -1004,6 +1004,7 @@ if with_tests and with_petald
     'reshape',
     'roles',
     'shelves',
+    'shelves_memory',
     'sim',
     'sizes',
     'sparse',

@@ -227,10 +227,7 @@ struct petal_ends petal_queue_ends(const struct petal_queue *queue,
 	return all;
 }
 
-/*
- * Marks an expired message as LAPSED. Return: false: a taker has it, or it is
- * BEHIND.
- */
+/* Marks an expired message as LAPSED, also one that is BEHIND. Return: false: a taker has it. */
 static bool make_lapsed(struct petal_queue_slot *slot, uint64_t *word)
 {
 	enum petal_queue_state state = state_of(*word);
@@ -239,35 +236,13 @@ static bool make_lapsed(struct petal_queue_slot *slot, uint64_t *word)
 
 	if (state == PETAL_QUEUE_LAPSED)
 		return true;
-	if ((state != PETAL_QUEUE_READY && state != PETAL_QUEUE_LEASED) ||
+	if ((state != PETAL_QUEUE_READY && state != PETAL_QUEUE_LEASED &&
+	     state != PETAL_QUEUE_BEHIND) ||
 	    owner_of(*word) != NOBODY ||
 	    !petal_cas(&slot->word, word, lapsed, PETAL_RELAXED))
 		return false;
 	*word = lapsed;
 	return true;
-}
-
-/*
- * If the next message of the key has expired, too, it need not wait for its
- * turn.
- */
-static void lapse_behind(struct petal_queue *queue, uint64_t ordinal,
-			 uint64_t now_ns)
-{
-	uint64_t word, lapse_ns;
-	uint32_t next;
-
-	if (petal_load(&queue->shared->keyed, PETAL_RELAXED) == 0 ||
-	    !petal_keys_next(&queue->keys, (uint32_t)ordinal, &next))
-		return;
-	lapse_ns = lapse_of(queue, next);
-	word = petal_load(&slot_at(queue, next)->word, PETAL_RELAXED);
-	if (state_of(word) == PETAL_QUEUE_BEHIND && lapse_ns != 0 &&
-	    lapse_ns <= now_ns)
-		petal_cas(&slot_at(queue, next)->word, &word,
-			  word_of(PETAL_QUEUE_LAPSED, NOBODY,
-				  generation_of(word)),
-			  PETAL_RELAXED);
 }
 
 int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,
@@ -288,7 +263,6 @@ int petal_queue_lapse(struct petal_queue *queue, uint64_t ordinal,
 			*next_ns = lapse_ns;
 		if (lapse_ns > now_ns || !make_lapsed(slot, &word))
 			continue;
-		lapse_behind(queue, low, now_ns);
 		*ret_found = (struct petal_queue_found){
 			.item = item_of(slot),
 			.lease = { low, word },

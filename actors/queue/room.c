@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "actors/queue/private.h"
+#include "actors/queue/withdraw.h"
 
 /* Whether no taker can get the message now, perhaps because one has it. */
 static bool waits(uint64_t word)
@@ -136,6 +137,42 @@ int petal_queue_lift(struct petal_queue *queue, uint64_t ordinal,
 		    word_of(PETAL_QUEUE_SETTLED, NOBODY, generation),
 		    PETAL_RELEASE(CARRY));
 	*ret_found = found;
+	return 0;
+}
+
+int petal_queue_withdraw(struct petal_queue *queue, uint64_t ordinal,
+			 struct petal_queue_found *ret_found,
+			 struct petal_queue_history *ret_history)
+{
+	struct petal_queue_slot *slot = slot_at(queue, ordinal);
+	struct petal_queue_history history = { 0 };
+	struct petal_queue_found found;
+	uint64_t word, due_ns;
+	uint32_t next;
+
+	if (petal_queue_look(queue, ordinal, &found) != 0 ||
+	    (found.key != 0 &&
+	     petal_keys_next(&queue->keys, (uint32_t)ordinal, &next)))
+		return -ENOENT;
+	word = found.lease.word;
+	if (state_of(word) != PETAL_QUEUE_READY &&
+	    state_of(word) != PETAL_QUEUE_BEHIND)
+		return -ENOENT;
+	petal_queue_tries(queue, ordinal, &history, &due_ns);
+	/* [CARRY] Release: as in petal_queue_lift(). */
+	if (!petal_cas(&slot->word, &word,
+		       word_of(PETAL_QUEUE_SETTLED, NOBODY,
+			       generation_of(word)),
+		       PETAL_RELEASE(CARRY)))
+		return -ENOENT;
+	if (found.key != 0)
+		petal_keys_remove(&queue->keys, (uint32_t)ordinal, &next);
+	petal_store(&queue->shared->settled,
+		    petal_load(&queue->shared->settled, PETAL_RELAXED) + 1,
+		    PETAL_RELAXED);
+	petal_store(&slot->settled_pos, 0, PETAL_RELAXED);
+	*ret_found = found;
+	*ret_history = history;
 	return 0;
 }
 

@@ -311,6 +311,27 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 	return true;
 }
 
+/* As in SQS, a message in flight blocks its FIFO group only until it expires. */
+static int extend(struct opening *opening, const struct petal_client_call *call,
+		  const struct petal_message *message)
+{
+	const struct petal_queue_lease lease = { message->ordinal,
+						 message->lease };
+	uint64_t for_ns = call->for_ns, lapse_ns = 0, now_ns;
+
+	if ((call->flags & CLIENT_FIFO) != 0 && opening->has_dedup &&
+	    (petal_queue_lease_owner(&lease) & PETAL_QUEUE_DETACHED) != 0)
+		lapse_ns = petal_queue_lapses(
+			&opening->ring.log.queues[message->queue - 1],
+			message->ordinal);
+	if (lapse_ns != 0) {
+		now_ns = petal_clock_now_ns();
+		if (lapse_ns < petal_clock_after_ns(now_ns, for_ns))
+			for_ns = lapse_ns > now_ns ? lapse_ns - now_ns : 1;
+	}
+	return petal_ring_extend(&opening->ring, message, for_ns);
+}
+
 /* Ends a call with its result, and frees the copies. */
 static void end_with(struct opening *opening, struct petal_client_call *call,
 		     struct copy *const *copies, unsigned count)
@@ -615,7 +636,7 @@ static int change_one(struct opening *opening,
 	if (call->verb == PETAL_CLIENT_RELEASE)
 		return release(opening, call, &message, released);
 	if (!is_for_holder)
-		err = petal_ring_extend(&opening->ring, &message, call->for_ns);
+		err = extend(opening, call, &message);
 	if (err == 0)
 		client_lease_until(opening->backend.client,
 				   petal_clock_after_ns(petal_clock_now_ns(),
@@ -814,7 +835,7 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 		      ? 0
 		      : petal_ring_message_name(ring, message, copy->name);
 	if (err == 0 && call->for_ns != 0)
-		err = petal_ring_extend(ring, message, call->for_ns);
+		err = extend(opening, call, message);
 	/* This process may have been suspended since its first check. */
 	return err == 0 && (call->flags & CLIENT_AS_OWNER) != 0 &&
 			       is_fenced(opening, call)

@@ -79,6 +79,9 @@ int petal_aside_grow(struct petal_aside *aside)
 #define RECOUNT_NS UINT64_C(1000000000)
 /* A shorter delay would count for much longer than it lasts. */
 #define SOON_NS (RECOUNT_NS / 10)
+#define SWEEP_NS (RECOUNT_NS / 2)
+/* A sweep passes so many messages of a key that stay, because each removal walks through them. */
+#define SWEEP_PASSES 256u
 
 /*
  * Returns when the message needs a slot: when it is due, or when it expires
@@ -184,8 +187,10 @@ int petal_aside_put(struct petal_aside *aside,
 		aside->end++;
 	aside->count++;
 	aside->messages[place] = (struct petal_aside_message){ .item = *item };
-	if (terms != NULL)
+	if (terms != NULL) {
 		aside->messages[place].terms = *terms;
+		petal_aside_expect(aside, terms);
+	}
 	if (terms != NULL && terms->key != 0 &&
 	    !petal_keys_add(&aside->keys, place, terms->key))
 		is_behind = true;
@@ -232,6 +237,139 @@ void petal_aside_let(struct petal_aside *aside, uint32_t place)
 	} else {
 		heap_put(aside, &aside->later, place);
 	}
+}
+
+void petal_aside_expect(struct petal_aside *aside,
+			const struct petal_queue_terms *terms)
+{
+	if (terms->key != 0 && terms->lapse_ns != 0 &&
+	    (aside->lapse_ns == 0 || terms->lapse_ns < aside->lapse_ns))
+		aside->lapse_ns = terms->lapse_ns;
+}
+
+uint64_t petal_aside_sweep_ns(const struct petal_aside *aside)
+{
+	return aside->lapse_ns == 0
+		       ? UINT64_MAX
+		       : MAX(aside->lapse_ns, aside->swept_ns + SWEEP_NS);
+}
+
+bool petal_aside_expire(struct petal_queue_terms *terms,
+			const struct petal_queue_history *history,
+			uint64_t now_ns)
+{
+	if (terms->lapse_ns == 0 || terms->lapse_ns > now_ns ||
+	    history->holder != 0)
+		return false;
+	*terms = (struct petal_queue_terms){ .lapse_ns = 1 };
+	return true;
+}
+
+/* Makes a message that is behind ready, if it has expired. */
+static bool sweep_one(struct petal_aside *aside, uint32_t place)
+{
+	struct petal_aside_message *message = &aside->messages[place];
+	uint32_t oldest;
+
+	if (!petal_aside_expire(&message->terms, &message->history,
+				aside->swept_ns))
+		return false;
+	petal_keys_remove(&aside->keys, place, &oldest);
+	put_by_name(aside, place);
+	return true;
+}
+
+/* Sweeps the first followers of a hold. Returns whether it has lost all of them. */
+static bool sweep_behind(struct petal_aside *aside, struct petal_holds *holds,
+			 uint32_t slot)
+{
+	uint32_t first, next;
+
+	while ((first = petal_holds_at(holds, slot)->behind) != 0) {
+		bool has_next = petal_keys_next(&aside->keys, first - 1, &next);
+
+		if (!sweep_one(aside, first - 1))
+			return false;
+		petal_holds_follow(holds, slot, has_next ? next + 1 : 0);
+		if (!has_next)
+			return true;
+	}
+	return false;
+}
+
+/* A message that has lost its slot is in the table of keys only while it has no followers. */
+static void sweep_lifted(struct petal_aside *aside)
+{
+	for (uint32_t at = 0; at < aside->later.count; at++) {
+		uint32_t place = aside->later.places[at];
+
+		if (sweep_behind(aside, &aside->holds, place))
+			petal_keys_add(&aside->keys, place,
+				       aside->messages[place].terms.key);
+	}
+}
+
+static void sweep_key(struct petal_aside *aside, uint64_t key)
+{
+	uint32_t at = petal_keys_oldest(&aside->keys, key) - 1, next;
+
+	for (uint32_t passed = 0; passed < SWEEP_PASSES &&
+				  petal_keys_next(&aside->keys, at, &next);) {
+		if (sweep_one(aside, next))
+			continue;
+		at = next;
+		passed++;
+	}
+}
+
+void petal_aside_sweep(struct petal_aside *aside, struct petal_holds *slots,
+		       uint64_t now_ns)
+{
+	aside->swept_ns = now_ns;
+	aside->lapse_ns = 0;
+	for (uint32_t slot = 0; slot < slots->slot_count; slot++) {
+		if (petal_holds_at(slots, slot)->bytes != 0)
+			sweep_behind(aside, slots, slot);
+	}
+	sweep_lifted(aside);
+	for (uint32_t place = 0; place < aside->end; place++) {
+		bool is_newest;
+		uint64_t key = petal_keys_of(&aside->keys, place, &is_newest);
+
+		if (key != 0 && is_newest)
+			sweep_key(aside, key);
+	}
+	for (uint32_t place = 0; place < aside->end; place++)
+		petal_aside_expect(aside, &aside->messages[place].terms);
+}
+
+uint32_t petal_aside_last(struct petal_aside *aside)
+{
+	struct petal_aside_heap *heap = &aside->ready;
+	uint32_t last = heap->count - 1, at = last, place;
+
+	for (uint32_t leaf = heap->count / 2; leaf < last; leaf++) {
+		if (is_before(aside, heap, heap->places[at],
+			      heap->places[leaf]))
+			at = leaf;
+	}
+	/* The last one changes places with the end of the heap, which may have to rise. */
+	place = heap->places[at];
+	for (; at > 0 && at != last &&
+	       is_before(aside, heap, heap->places[last],
+			 heap->places[(at - 1) / 2]);
+	     at = (at - 1) / 2)
+		heap->places[at] = heap->places[(at - 1) / 2];
+	heap->places[at] = heap->places[last];
+	return heap->places[last] = place;
+}
+
+void petal_aside_park_last(struct petal_aside *aside)
+{
+	uint32_t place = aside->ready.places[--aside->ready.count], oldest;
+
+	aside->ready.bytes -= petal_aside_cost(&aside->messages[place].item);
+	petal_keys_remove(&aside->keys, place, &oldest);
 }
 
 uint64_t petal_aside_ready_pos(const struct petal_aside *aside)

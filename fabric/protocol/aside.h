@@ -75,6 +75,8 @@ struct petal_aside {
 	/* For petal_aside_delayed_behind(): the count, the last call, and the next recount. */
 	uint32_t delayed_behind;
 	uint64_t asked_ns, recount_ns;
+	/* No message with a key expires before this time, unless it is 0; and the last sweep. */
+	uint64_t lapse_ns, swept_ns;
 };
 
 /**
@@ -134,12 +136,49 @@ int petal_aside_put(struct petal_aside *aside,
 void petal_aside_let(struct petal_aside *aside, uint32_t place);
 
 /**
+ * petal_aside_expect() - plan a sweep for the expiry of a message that may be behind its key
+ */
+void petal_aside_expect(struct petal_aside *aside,
+			const struct petal_queue_terms *terms);
+
+/**
+ * petal_aside_sweep_ns() - when the next sweep is due; UINT64_MAX: never
+ */
+uint64_t petal_aside_sweep_ns(const struct petal_aside *aside);
+
+/**
+ * petal_aside_sweep() - make the expired messages ready that are behind their key
+ * @slots: the holds of the lease table, which name the first follower of each slot
+ */
+void petal_aside_sweep(struct petal_aside *aside, struct petal_holds *slots,
+		       uint64_t now_ns);
+
+/**
+ * petal_aside_expire() - take key and delay from a message that has expired, or return false
+ *
+ * No taker gets such a message any more, whatever its clock says.
+ */
+bool petal_aside_expire(struct petal_queue_terms *terms,
+			const struct petal_queue_history *history,
+			uint64_t now_ns);
+
+/**
  * petal_aside_first() - find the oldest message that is ready
  *
  * Return: whether there is one.
  */
 bool petal_aside_first(struct petal_aside *aside, uint64_t now_ns,
 		       uint32_t *ret_place);
+
+/**
+ * petal_aside_last() - find the ready message that would get its slot last; there has to be one
+ */
+uint32_t petal_aside_last(struct petal_aside *aside);
+
+/**
+ * petal_aside_park_last() - park the message that this function has just found
+ */
+void petal_aside_park_last(struct petal_aside *aside);
 
 /**
  * petal_aside_ready_pos() - find the first record that a ready message needs

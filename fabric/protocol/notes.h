@@ -52,7 +52,8 @@ struct petal_notes_about {
 
 struct petal_note {
 	uint64_t row;
-	uint64_t key;  /* for PETAL_SHELF_BEHIND: the number of the shelf */
+	/* For PETAL_SHELF_BEHIND: the number of the shelf. Also see petal_note_is_withdrawn(). */
+	uint64_t key;
 	uint64_t base; /* this plus taken_count orders the rows of a shelf */
 	uint64_t low,
 		high; /* the names of the waiting messages lie between these */
@@ -122,6 +123,12 @@ static inline bool petal_note_is_live(const struct petal_note *note)
 static inline bool petal_note_is_history(const struct petal_note *note)
 {
 	return note->kind == PETAL_SHELF_HISTORY;
+}
+
+/* Such a row has names in place of its due times: see shelves_withdraw.c. */
+static inline bool petal_note_is_withdrawn(const struct petal_note *note)
+{
+	return note->kind == PETAL_SHELF_LATER && note->key != 0;
 }
 
 static inline bool petal_note_is_valid(const struct petal_note *note,

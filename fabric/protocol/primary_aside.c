@@ -83,11 +83,36 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	return 0;
 }
 
+/* The hold says which record the message needs, because the slot may have another position. */
+void primary_leave_slot(struct petal_primary *p, unsigned i,
+			const struct petal_queue_found *found,
+			const struct petal_queue_history *history,
+			uint32_t place)
+{
+	uint64_t ordinal = found->lease.ordinal;
+	const struct petal_hold hold = *petal_holds_at(&p->holds[i], ordinal);
+	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside_message *message = &aside->messages[place];
+
+	message->terms = (struct petal_queue_terms){
+		.due_ns = found->due_ns,
+		.lapse_ns = found->lapse_ns,
+		.key = found->key,
+	};
+	message->history = *history;
+	message->had_slot = true;
+	aside->lifted++;
+	primary_memo_lifted(p, i, ordinal, message);
+	petal_holds_follow(&p->holds[i], ordinal, 0);
+	primary_unhold(p, i, ordinal);
+	primary_hold(p, &aside->holds, place, hold.pos, hold.bytes);
+	petal_holds_follow(&aside->holds, place, hold.behind);
+}
+
 /*
  * Puts a message aside that waits in a slot. Other messages of its key may be
  * aside already. The first of these keeps waiting until this message has had
- * its next slot. The hold says which record the message needs, because the slot
- * may have another position.
+ * its next slot.
  */
 static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		 uint64_t until_ns)
@@ -114,15 +139,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	};
 	/* This cannot fail, because a free place was checked above. */
 	petal_aside_put(aside, &found.item, &terms, false, &place);
-	aside->messages[place].terms.key = found.key;
-	aside->messages[place].history = history;
-	aside->messages[place].had_slot = true;
-	aside->lifted++;
-	primary_memo_lifted(p, i, ordinal, &aside->messages[place]);
-	petal_holds_follow(&p->holds[i], ordinal, 0);
-	primary_unhold(p, i, ordinal);
-	primary_hold(p, &aside->holds, place, hold.pos, hold.bytes);
-	petal_holds_follow(&aside->holds, place, hold.behind);
+	primary_leave_slot(p, i, &found, &history, place);
 	return true;
 }
 
@@ -176,6 +193,16 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 	return petal_aside_take(aside, &next) ? next + 1 : behind;
 }
 
+void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns)
+{
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (now_ns < petal_aside_sweep_ns(&p->aside[i]))
+			continue;
+		shelves_sweep_tails(p, i, now_ns);
+		petal_aside_sweep(&p->aside[i], &p->holds[i], now_ns);
+	}
+}
+
 uint64_t primary_aside_ns(const struct petal_primary *p)
 {
 	uint64_t next_ns = UINT64_MAX;
@@ -183,6 +210,7 @@ uint64_t primary_aside_ns(const struct petal_primary *p)
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if (petal_aside_due_ns(&p->aside[i]) < next_ns)
 			next_ns = petal_aside_due_ns(&p->aside[i]);
+		next_ns = MIN(next_ns, petal_aside_sweep_ns(&p->aside[i]));
 	}
 	return next_ns;
 }

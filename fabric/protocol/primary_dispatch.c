@@ -325,6 +325,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		terms.due_ns = 0;
 	if (e.item->lsn <= p->lapse.purged_lsn[i])
 		purge(&e, &terms);
+	petal_aside_expire(&terms, &message->history, now_ns);
 	err = primary_park_keyed(p, i, e.item, &terms, e.history);
 	if (err != 0)
 		return err > 0;
@@ -766,6 +767,7 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 
 	if (p->dispatched_pos < p->start_pos)
 		p->since.start_ns = now_ns;
+	primary_sweep_aside(p, now_ns);
 	if (primary_has_shelves(p))
 		primary_begin_dispatch(p);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {

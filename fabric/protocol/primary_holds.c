@@ -5,6 +5,8 @@
  */
 #include "fabric/protocol/primary_private.h"
 
+#include "actors/queue/batch.h"
+
 uint32_t primary_cost(const struct petal_queue_item *item)
 {
 	return petal_aside_cost(item);
@@ -26,11 +28,21 @@ void primary_forget_part(struct petal_primary *p,
 
 void primary_unhold(struct petal_primary *p, unsigned i, uint64_t slot)
 {
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t key, older;
 	uint32_t behind;
 
 	primary_forget_part(p, &p->holds[i], slot);
 	behind = petal_holds_end(&p->holds[i], slot);
-	if (behind != 0)
+	if (behind == 0)
+		return;
+	/* The message may have expired before older ones of its key. */
+	key = p->aside[i].messages[behind - 1].terms.key;
+	if (petal_queue_newest(table, key, &older) &&
+	    petal_holds_at(&p->holds[i], older)->bytes != 0 &&
+	    !petal_queue_wants_more(table, key))
+		petal_holds_follow(&p->holds[i], older, behind);
+	else
 		petal_aside_let(&p->aside[i], behind - 1);
 }
 

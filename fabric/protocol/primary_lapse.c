@@ -3,7 +3,8 @@
  * Acknowledges messages that expired before a taker came. The primary does it
  * by a TXN of its own, so that all members and the next primary know. A search
  * through all queues may need several TXNs. It skips messages that a taker has,
- * or that wait for another one of their key, and finds them later.
+ * and finds them later. An expired message without a slot loses its key, and so
+ * gets a slot although that key is blocked.
  *
  * If the ring has no room for the TXN, the next search takes only the first
  * expired message of each queue. One of them is the oldest message of the ring,

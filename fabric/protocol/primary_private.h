@@ -488,6 +488,13 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned n,
 			    uint64_t *ret_pos);
 /* Returns when the next message aside becomes ready. */
 uint64_t primary_aside_ns(const struct petal_primary *p);
+/* Lets expired messages pass the blocked ones of their keys, on their way to a slot. */
+void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns);
+/* Hands a message that has just lost its slot over to its @place aside. */
+void primary_leave_slot(struct petal_primary *p, unsigned i,
+			const struct petal_queue_found *found,
+			const struct petal_queue_history *history,
+			uint32_t place);
 /*
  * Puts some of the messages aside that a late queue has yet to be given.
  * Returns 1 if there are more, 0, or -PETAL_ECORRUPT.

@@ -299,13 +299,24 @@ static bool is_reserved(const struct petal_log *log,
 		       input_bytes(log, need) + need->input_count * more;
 }
 
+/* Returns the fill at which such a record has to end. */
+static uint64_t reserved_limit(const struct petal_log *log,
+			       const struct petal_room_need *need)
+{
+	uint64_t most = log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES;
+	uint64_t acks =
+		petal_load(&petal_room_marks(log)->ack_bytes, PETAL_RELAXED);
+
+	if (acks == 0 || (need->queues == 0 && !need->has_states))
+		return most;
+	return most - MIN(acks + petal_room_spare(log), most);
+}
+
 static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 			       const struct petal_room_need *need)
 {
 	uint64_t fill = 0, share = 0;
 
-	if (is_reserved(log, need))
-		return log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES;
 	/* An older primary does not compact a ring for its consumers. */
 	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
 		fill = petal_room_fill(
@@ -315,7 +326,9 @@ static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 	if (petal_load(&log->marks->keeps_reserve, PETAL_RELAXED) == 0)
 		share = petal_room_share(log, owner, need->inputs,
 					 need->input_count);
-	return share > fill ? share : fill;
+	if (is_reserved(log, need))
+		fill = MAX(fill, reserved_limit(log, need));
+	return MAX(share, fill);
 }
 
 uint64_t petal_room_limit(struct petal_log *log, uint32_t owner,

@@ -35,8 +35,9 @@
  * its free memory. Always true: a message gets a slot only when the reserve has room for one record
  * that acknowledges it, with a result of its own length. No other record takes that room. The
  * reserve opens when the slowest member has stood still for 50 ms. It may take 26/64 of the ring.
- * If takers lease more, the ring grows. Only a ring that cannot grow exceeds that limit, for takers
- * that find nothing while no member is behind.
+ * If takers lease more, the ring grows. A ring that cannot grow goes on to hand out messages, to
+ * takers that find nothing while no member is behind, as long as the reserve has room for each
+ * acknowledgement alone. Results then get only the room that these do not need.
  *
  * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
  * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each
@@ -93,11 +94,17 @@
 
 /* With the envelope, an acknowledgement and its result take at most so much more than a copy. */
 #define PETAL_ROOM_FINISH_BYTES 224u
+/* The record of one acknowledgement without a result. */
+#define PETAL_ROOM_ACK_BYTES 128u
 
 /* These marks lie between those of size.h and the log's others. Older releases leave them 0. */
 struct petal_room_marks {
 	alignas(64) struct petal_u64 reserved_bytes; /* 0: no reserve */
 	struct petal_u32 is_reserve_open;
+	/* If the reserve is too small for all results: its part for acknowledgements; else 0. */
+	struct petal_u64 ack_bytes;
+	/* A taker has found nothing since the primary last withdrew messages of this queue. */
+	struct petal_u32 has_taker[PETAL_LOG_QUEUES_MAX];
 };
 
 static_assert(sizeof(struct petal_size_marks) +
@@ -109,6 +116,13 @@ static inline struct petal_room_marks *
 petal_room_marks(const struct petal_log *log)
 {
 	return (struct petal_room_marks *)log->marks - 1;
+}
+
+/** petal_room_spills() - whether the primary keeps a reserve, as it does in a ring that spills */
+static inline bool petal_room_spills(const struct petal_log *log)
+{
+	return petal_load(&petal_room_marks(log)->reserved_bytes,
+			  PETAL_RELAXED) != 0;
 }
 
 /** petal_room_spare() - the bytes beside the consumers' reserve for the primary's own records */
@@ -229,6 +243,15 @@ static inline bool petal_room_has_more(const struct petal_log *log,
 	return (petal_load(&log->marks->with_more, PETAL_ACQUIRE(GIVEN)) >>
 			(queue - 1) &
 		1) != 0;
+}
+
+/** petal_room_note_taker() - tell the primary that a taker of a queue (from 1 on) finds nothing */
+static inline void petal_room_note_taker(struct petal_log *log, uint32_t queue)
+{
+	struct petal_u32 *mark = &petal_room_marks(log)->has_taker[queue - 1];
+
+	if (petal_load(mark, PETAL_RELAXED) == 0)
+		petal_store(mark, 1, PETAL_RELAXED);
 }
 
 static inline bool petal_room_is_disk_full(const struct petal_log *log)

@@ -7,7 +7,6 @@
 
 #define LIST_NS PETAL_MS(50)
 #define CLOGGED_NS PETAL_S(1)
-#define GROW_NS PETAL_MS(500)
 #define COUNT_NS PETAL_MS(100)
 
 int primary_open_shelves(struct petal_primary *p)
@@ -260,7 +259,8 @@ static void count_overdue(struct petal_primary *p, uint64_t now_ns)
 		struct shelves_queue *q = &s->queues[note->queue - 1];
 		uint64_t due = overdue_of(note, shelves_ring_ns(p, now_ns));
 
-		if (petal_note_is_history(note))
+		if (petal_note_is_history(note) ||
+		    petal_note_is_withdrawn(note))
 			continue;
 		if (note->kind != PETAL_SHELF_LATER)
 			q->early_rows += note->count - note->taken_count - due;
@@ -285,8 +285,12 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 	const struct shelves_queue *q = &p->shelves->queues[i];
 	const struct petal_aside *aside = &p->aside[i];
 	uint64_t later = count_of(q, PETAL_SHELF_LATER);
-	uint64_t overdue = MIN(q->overdue, aside->later.count) +
-			   MIN(q->overdue_rows, later);
+	uint64_t withdrawn =
+		q->withdrawn + (q->loads_withdrawn ? q->load_count : 0);
+	uint64_t overdue =
+		MIN(q->overdue, aside->later.count) +
+		MIN(q->overdue_rows + withdrawn, later) +
+		(q->is_withdrawing ? q->parked[PETAL_SHELF_LATER] : 0);
 
 	return (struct petal_queue_counts){
 		.ready = petal_history_left(p, i) + p->waiting[i] +
@@ -341,7 +345,7 @@ static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 	const struct shelves_queue *q = &p->shelves->queues[i];
 
 	if (q->load_pos != 0 || q->is_held_back || q->refused != 0 ||
-	    petal_history_left(p, i) > 0 ||
+	    shelves_has_withdrawn(q) || petal_history_left(p, i) > 0 ||
 	    (q->credit <= 0 && p->waiting[i] > 0) ||
 	    petal_aside_is_held_back(&p->aside[i], now_ns))
 		return true;
@@ -367,15 +371,21 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 
 /* Messages that cannot spill. */
 
+bool shelves_lacks_memory(const struct petal_primary *p, unsigned i)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+
+	return (q->lacks_room && q->is_starved && q->bytes > 0) ||
+	       shelves_lacks_reserve(p, i);
+}
+
 static bool waits_for_backlog(const struct petal_primary *p)
 {
 	const struct petal_shelves *s = p->shelves;
 	bool waits = p->carry.is_wanted;
 
 	for (unsigned i = 0; i < s->queue_count; i++)
-		waits |= (s->queues[i].lacks_room && s->queues[i].is_starved &&
-			  s->queues[i].bytes > 0) ||
-			 shelves_lacks_reserve(p, i);
+		waits |= shelves_lacks_memory(p, i);
 	/* A ring is also full while a member or a journal is slow. */
 	return waits && s->unfinished.pack == NULL && primary_may_shelve(p) &&
 	       petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0 &&
@@ -397,7 +407,7 @@ static void watch_clog(struct petal_primary *p, uint64_t now_ns)
 	/* Takers that finish a whole ring meanwhile only slow their producers down. */
 	if (s->clog_ns == 0 ||
 	    p->memos.work_pos > s->clog_pos + p->log->geometry.data_bytes) {
-		s->clog_ns = now_ns + GROW_NS;
+		s->clog_ns = now_ns + SHELVES_GROW_NS;
 		s->clog_pos = p->accepted.pos;
 	}
 	if (now_ns < s->clog_ns)
@@ -451,6 +461,7 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
 		primary_grant(p);
 		shelves_watch_members(p, now_ns);
+		shelves_watch_takers(p, now_ns);
 		for (unsigned i = 0;
 		     i < p->log->geometry.queue_count && err >= 0; i++) {
 			err = step_queue(p, i, now_ns);

@@ -18,6 +18,7 @@
  *    a later shelf      for delays and retries without a key
  *    behind shelves     up to 32, shared by the keys whose followers would keep other keys from
  *                       the takers
+ *    a withdrawn shelf  for messages in slots that nobody takes, while others wait for their memory
  *
  * Shelve: the primary builds a pack, and the members fetch and store it. Then one record names the
  * messages that leave the log, and has the row's new note (notes.h). Load: one record puts the

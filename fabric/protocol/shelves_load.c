@@ -55,7 +55,8 @@ static int64_t room_of(const struct petal_primary *p,
 	return !is_early && backlog <= whole / 16 * 9 &&
 	       petal_queue_foremost(&p->log->queues[i]) == 0 &&
 	       !primary_feeds_backlog(p, i) &&
-	       (note->kind != PETAL_SHELF_READY || front < whole / 8 * 3);
+	       (front < whole / 8 * 3 || (note->kind != PETAL_SHELF_READY &&
+					  !petal_note_is_withdrawn(note)));
 }
 
 /*
@@ -124,6 +125,40 @@ static void note_due(struct petal_primary *p, const struct shelves_row *row,
 		q->first_ns = due_ns;
 }
 
+/* Returns the withdrawn row with the lowest name, apart from @other; or NULL. */
+static struct shelves_row *first_withdrawn(const struct petal_shelves *s,
+					   unsigned i,
+					   const struct shelves_row *other)
+{
+	struct shelves_row *best = NULL;
+
+	for (struct shelves_row *row = s->rows; row < s->rows + s->row_count;
+	     row++) {
+		if (row != other && row->note.queue == i + 1 &&
+		    petal_note_is_live(&row->note) &&
+		    petal_note_is_withdrawn(&row->note) &&
+		    (best == NULL || row->note.due_ns < best->note.due_ns))
+			best = row;
+	}
+	return best;
+}
+
+static struct shelves_row *choose_withdrawn(struct petal_primary *p, unsigned i,
+					    uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_row *row = first_withdrawn(p->shelves, i, NULL);
+
+	if (row == NULL || q->is_withdrawing || !has_credit(p, &row->note))
+		return NULL;
+	if (now_ns < row->tries.again_ns) {
+		shelves_wake(p, row->tries.again_ns);
+		return NULL;
+	}
+	q->is_merge_in_the_way = shelves_is_merging(p->shelves, row);
+	return q->is_merge_in_the_way ? NULL : row;
+}
+
 /* A read that was begun keeps its turn, or two rows could take the reader from each other. */
 static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 				  uint64_t now_ns)
@@ -136,6 +171,8 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 
 	q->is_merge_in_the_way = false;
 	q->first_ns = 0;
+	if (shelves_has_withdrawn(q))
+		return choose_withdrawn(p, i, now_ns);
 	behind = shelves_choose_key(p, i, now_ns);
 	q->has_due = behind != NULL;
 	if (behind != NULL && !has_credit(p, &behind->note))
@@ -286,10 +323,9 @@ static void gather(const struct petal_primary *p, struct shelves_load *load,
 	bool is_later = note->kind == PETAL_SHELF_LATER;
 
 	do {
-		note->due_ns =
-			is_later
-				? shelves_moment(entry->due_ns, entry->lapse_ns)
-				: MAX(entry->due_ns, entry->accepted_ns);
+		note->due_ns = is_later
+				       ? shelves_order(note, entry)
+				       : MAX(entry->due_ns, entry->accepted_ns);
 		if ((is_later && note->due_ns > until_ns) ||
 		    !shelves_add_to_load(p, load, entry))
 			return;
@@ -341,6 +377,7 @@ bool shelves_publish_load(struct petal_primary *p,
 	}
 	q->load_pos = claim.end;
 	q->load_kind = load->note.kind;
+	q->loads_withdrawn = petal_note_is_withdrawn(&load->note);
 	if (load->note.kind == PETAL_SHELF_READY)
 		q->retried = 0;
 	q->load_bytes += load->bytes;
@@ -432,6 +469,12 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		credit = room_of(p, &row->note, false);
 	if (is_purged(p, &row->note))
 		until_ns = UINT64_MAX;
+	if (petal_note_is_withdrawn(&row->note)) {
+		const struct shelves_row *next =
+			first_withdrawn(p->shelves, i, row);
+
+		until_ns = next == NULL ? UINT64_MAX : next->note.due_ns;
+	}
 	credit = MIN(credit, row->note.kind == PETAL_SHELF_READY
 				     ? q->credit
 				     : q->side_credit);

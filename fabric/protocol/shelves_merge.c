@@ -202,7 +202,8 @@ static void choose(struct petal_primary *p)
 			list[count++] = (struct candidate){
 				&s->rows[n],
 				(uint64_t)note->queue << 40 |
-					(uint64_t)note->kind << 32 | note->key,
+					(uint64_t)note->kind << 32 |
+					MIN(note->key, UINT8_MAX),
 				note->kind == PETAL_SHELF_LATER
 					? bytes_of(note)
 					: shelves_rank(note),
@@ -254,11 +255,6 @@ static bool begin_step(const struct petal_shelves *s, struct shelves_merge *m)
 	return has_any;
 }
 
-static uint64_t moment_of(const struct petal_pack_entry *entry)
-{
-	return shelves_moment(entry->due_ns, entry->lapse_ns);
-}
-
 /* Returns the source of the next entry. NULL: there is none, or @ret_waits for a read. */
 static struct source *next_source(struct petal_primary *p,
 				  struct shelves_merge *m, bool *ret_waits)
@@ -286,7 +282,8 @@ static struct source *next_source(struct petal_primary *p,
 		if (source->entry == NULL)
 			*ret_waits = true;
 		else if (best == NULL ||
-			 moment_of(source->entry) < moment_of(best->entry))
+			 shelves_order(note, source->entry) <
+				 shelves_order(note, best->entry))
 			best = source;
 		if (!is_later)
 			break;
@@ -313,7 +310,7 @@ static bool copy(const struct petal_primary *p, struct shelves_merge *m,
 			petal_pack_open(0, (uint32_t)MAX(shelves_pack_bytes(p),
 							 note->bytes + bytes));
 		note->due_ns = is_later
-				       ? moment_of(entry)
+				       ? shelves_order(note, entry)
 				       : MAX(entry->due_ns, entry->accepted_ns);
 	}
 	if (m->pack == NULL || note->bytes + bytes > m->pack->length)
@@ -327,8 +324,9 @@ static bool copy(const struct petal_primary *p, struct shelves_merge *m,
 	note->low = MIN(note->low, entry->name);
 	note->high = MAX(note->high, entry->name);
 	note->longest = MAX(note->longest, primary_cost(&item));
-	note->last_due_ns = MAX(note->last_due_ns,
-				is_later ? moment_of(entry) : entry->due_ns);
+	note->last_due_ns =
+		MAX(note->last_due_ns,
+		    is_later ? shelves_order(note, entry) : entry->due_ns);
 	return true;
 }
 
@@ -353,7 +351,7 @@ static bool build(struct petal_primary *p, struct shelves_merge *m)
 		if (stays)
 			shelves_take(note, source->entry);
 		if (note->kind == PETAL_SHELF_LATER)
-			note->due_ns = moment_of(source->entry);
+			note->due_ns = shelves_order(note, source->entry);
 		left = note->count - note->taken_count;
 		shelves_pass(note, source->entry);
 		source->lost += petal_note_is_live(note) ? 0 : left;

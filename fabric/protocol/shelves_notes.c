@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
 
@@ -93,6 +94,10 @@ static void count(struct petal_shelves *s, const struct petal_note *note,
 	if (petal_note_is_history(note)) {
 		s->history_count += (unsigned)sign;
 		return;
+	}
+	if (petal_note_is_withdrawn(note)) {
+		q->withdrawn += sign * (note->count - note->taken_count);
+		q->passed = note->key;
 	}
 	q->rows[note->kind] += sign;
 	q->counts[note->kind] += sign * (note->count - note->taken_count);
@@ -372,6 +377,9 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 	if (has_whole && write_all(p, purge_row))
 		s->purge_pos = s->end_pos;
 	s->queues[i].look_ns = 0;
+	/* The rest of a row has to be loaded. */
+	if (has_any)
+		petal_room_note_taker(p->log, i + 1);
 	return !has_any && (q->load_pos == 0 || q->load_low >> 8 > lsn) &&
 	       primary_visible_pos(p) >= s->purge_pos;
 }
@@ -547,6 +555,8 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 		/* Older messages have passed the ready shelf, and must not enter it again. */
 		if (note->kind != PETAL_SHELF_LATER)
 			q->ready.high = MAX(q->ready.high, note->high);
+		if (petal_note_is_withdrawn(note))
+			q->ready.high = MAX(q->ready.high, note->key);
 		q->has_ended_key |= note->kind == PETAL_SHELF_BEHIND;
 	}
 	for (unsigned i = 0; i < s->queue_count; i++)

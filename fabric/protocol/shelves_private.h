@@ -12,6 +12,7 @@
  *    shelves_notes.c   the rows: their records, their recovery, and their end
  *    shelves_tails.c   which messages a queue gets, and which wait behind a shelf
  *    shelves_reserve.c room to finish the messages that have a slot
+ *    shelves_withdraw.c takes back the messages in slots that nobody takes
  *    shelves_keys.c    which keys are on the behind shelves
  *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
@@ -28,6 +29,8 @@
 #define SHELVES_NEAR_NS PETAL_S(2)
 /* The same for a retry, while waiting messages crowd the ring. */
 #define SHELVES_RETRY_NS PETAL_MS(100)
+/* A ring counts as clogged after this time. */
+#define SHELVES_GROW_NS PETAL_MS(500)
 #define SHELVES_QUESTIONS 32u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
@@ -66,6 +69,9 @@ struct shelves_key {
 	struct shelf tail;
 	/* No message of the key waits before this place of a live row. Row 0: the shelf's front. */
 	uint64_t row, at;
+	/* Then a scan looks for expired messages, although the key is blocked. */
+	uint64_t lapse_ns;
+	bool is_blocked; /* for one scan */
 	/* For one scan: bytes that the key may get, and its first entry that stays, or 0. */
 	int64_t credit;
 	uint64_t stop;
@@ -121,6 +127,13 @@ struct shelves_queue {
 	uint64_t rest_ns[PETAL_SHELF_KINDS]; /* no pack is tried before */
 	uint64_t keys_ns,
 		lift_ns; /* the next search for the largest key, and for retries */
+	/* Withdrawn messages: their number in packs, and the key of their shelf. */
+	uint64_t withdrawn, passed;
+	bool is_withdrawing;  /* the later tail has such messages */
+	bool loads_withdrawn; /* the last LOAD has */
+	uint64_t offer_ns;    /* they come back then, also without a taker */
+	/* The oldest ready slot, and from when on it counts as idle; 0: there is none. */
+	uint64_t idle_ordinal, idle_ns;
 };
 
 /* The pack that the members are storing. Its messages begin some tails, or some rows. */
@@ -134,8 +147,10 @@ struct shelves_unfinished {
 
 /* The consumers' reserve, in bytes: see room.h. */
 struct shelves_reserve {
-	uint64_t owed; /* at least what the messages in slots need */
-	uint64_t told; /* the value of the mark */
+	uint64_t owed;            /* at least what the messages in slots need */
+	uint64_t acks;            /* the same without results */
+	uint64_t told, told_acks; /* the values of the marks */
+	bool is_overdrawn;
 	int64_t most;
 	/* The slowest member's position, and when the reserve opens if it stays there; or 0. */
 	uint64_t pos, open_ns;
@@ -199,6 +214,13 @@ struct petal_shelves {
 
 	/* When the ring counts as clogged, or 0; and the log's end when the wait began. */
 	uint64_t clog_ns, clog_pos;
+	uint64_t wanted_ns; /* since when producers wait; 0: they do not */
+	/* The same without a pack in flight, and without a record after this position. */
+	uint64_t halted_ns, halted_pos;
+	/* The same in an overfull ring whose trim stays at this position. */
+	uint64_t stuck_ns, stuck_pos;
+	/* The next search for messages to withdraw, and the last one that found enough. */
+	uint64_t withdraw_ns, withdrawn_ns;
 
 	struct shelves_question questions[SHELVES_QUESTIONS];
 	unsigned question_count;
@@ -243,6 +265,22 @@ static inline uint64_t shelves_local_ns(const struct petal_primary *p,
 static inline uint64_t shelves_moment(uint64_t due_ns, uint64_t lapse_ns)
 {
 	return lapse_ns != 0 && lapse_ns < due_ns ? lapse_ns : due_ns;
+}
+
+/* Returns what orders the entries of a later row. */
+static inline uint64_t shelves_order(const struct petal_note *note,
+				     const struct petal_pack_entry *entry)
+{
+	return petal_note_is_withdrawn(note)
+		       ? entry->name
+		       : shelves_moment(entry->due_ns, entry->lapse_ns);
+}
+
+/* Whether all other messages of the queue have to wait for withdrawn ones. */
+static inline bool shelves_has_withdrawn(const struct shelves_queue *q)
+{
+	return q->withdrawn > 0 || q->is_withdrawing ||
+	       (q->load_pos != 0 && q->loads_withdrawn);
 }
 
 static inline bool shelves_is_of(const struct petal_note *note, unsigned i,
@@ -295,6 +333,8 @@ static inline bool shelves_is_given(const struct petal_primary *p, unsigned i)
 
 /* Returns the id for a new row. */
 uint64_t shelves_new_row(struct petal_primary *p);
+/* Whether a queue's takers find nothing, because the ring has no room for its messages. */
+bool shelves_lacks_memory(const struct petal_primary *p, unsigned i);
 
 /* The histories: fabric/protocol/history.h. */
 
@@ -366,6 +406,8 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /* Whether new messages have to wait for the ready shelf. */
 bool shelves_is_busy(const struct petal_primary *p, unsigned i);
+/* Makes the expired messages ready that begin the tails of keys. */
+void shelves_sweep_tails(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /* Gives a queue the tails of shelves without packs. Returns whether it got any message. */
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns);
 
@@ -376,8 +418,19 @@ void shelves_count_reserve(struct petal_primary *p);
 bool shelves_ends_refusal(struct petal_primary *p, unsigned i);
 /* Whether a queue's takers find nothing only because the reserve cannot grow. */
 bool shelves_lacks_reserve(const struct petal_primary *p, unsigned i);
+/* Whether a clogged ring will not grow. */
+bool shelves_stay_small(const struct petal_primary *p);
 /* Opens and closes the reserve. */
 void shelves_watch_members(struct petal_primary *p, uint64_t now_ns);
+
+/* shelves_withdraw.c */
+
+/* Notes which queues have a ready message that nobody takes. */
+void shelves_watch_takers(struct petal_primary *p, uint64_t now_ns);
+/* Withdraws messages for one pack, if others wait for their memory. Returns their queue, or -1. */
+int shelves_withdraw(struct petal_primary *p, uint64_t now_ns);
+/* Whether a queue's withdrawn messages stay on disk for now. */
+bool shelves_rests(struct petal_primary *p, unsigned i);
 
 /* shelves_keys.c */
 
@@ -471,7 +524,10 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns);
 
 /* shelves_scan.c */
 
-/* Gives the turn to a free key, and returns the row in which its scan goes on; or NULL. */
+/* Plans the look at a blocked key's next entry. @lapse_ns: its expiry on the ring's clock, or 0. */
+void shelves_expect(const struct petal_primary *p, struct shelves_key *key,
+		    uint64_t lapse_ns);
+/* Gives the turn to a key that may get messages. Returns the row of its scan, or NULL. */
 struct shelves_row *shelves_choose_key(struct petal_primary *p, unsigned i,
 				       uint64_t now_ns);
 /* Loads messages of that key and of its neighbours, as far as one read reaches. */
@@ -507,6 +563,9 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns);
 /* Names and seals a pack that extends @row, or begins a row, and lets the members store it. */
 void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		   struct petal_note note, struct petal_pack *pack);
+/* Whether a message may be in a pack. */
+bool shelves_may_pack(const struct petal_primary *p, unsigned i,
+		      const struct petal_aside_message *message);
 /* Gives up the unfinished pack. */
 void shelves_abort(struct petal_primary *p);
 /* Lets the members store a pack, whose note is @note. The shelves take the pack over. */

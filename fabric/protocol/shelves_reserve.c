@@ -5,6 +5,10 @@
  *
  * The reserve lies in the half of the ring that compaction needs for a long message. So it opens
  * only while a member stands still, when compaction cannot go on either.
+ *
+ * A consumer may need many leases before it finishes any, so a ring that cannot grow overdraws the
+ * reserve. It then still has room for all acknowledgements, and results stop before that room. So
+ * the primary's spare is left for the compaction that follows a stall.
  */
 #include <limits.h>
 
@@ -22,7 +26,7 @@ static uint64_t owed_for(uint64_t bytes, uint64_t count)
 	return bytes + count * PETAL_ROOM_FINISH_BYTES;
 }
 
-static uint64_t count_owed(const struct petal_primary *p)
+static void count_owed(const struct petal_primary *p, struct shelves_reserve *r)
 {
 	uint64_t bytes = 0, count = 0;
 
@@ -33,7 +37,8 @@ static uint64_t count_owed(const struct petal_primary *p)
 		for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++)
 			count += p->holds[i].counts[run];
 	}
-	return owed_for(bytes, count);
+	r->owed = owed_for(bytes, count);
+	r->acks = count * PETAL_ROOM_ACK_BYTES;
 }
 
 /* Whether trimmed memory waits for a member or a journal. */
@@ -59,7 +64,12 @@ static void tell_owed(struct petal_primary *p)
 	struct shelves_reserve *r = &p->shelves->reserve;
 	uint64_t part = p->log->geometry.data_bytes / MARK_PARTS;
 	uint64_t bytes = (r->owed | (part - 1)) + 1;
+	uint64_t acks = r->is_overdrawn ? (r->acks | (part - 1)) + 1 : 0;
 
+	if (acks != r->told_acks)
+		petal_store(&petal_room_marks(p->log)->ack_bytes, acks,
+			    PETAL_RELAXED);
+	r->told_acks = acks;
 	if (bytes == r->told)
 		return;
 	r->told = bytes;
@@ -69,8 +79,11 @@ static void tell_owed(struct petal_primary *p)
 
 void shelves_count_reserve(struct petal_primary *p)
 {
-	p->shelves->reserve.owed = count_owed(p);
-	p->shelves->reserve.most = most_owed(p);
+	struct shelves_reserve *r = &p->shelves->reserve;
+
+	count_owed(p, r);
+	r->most = most_owed(p);
+	r->is_overdrawn &= (int64_t)r->owed > r->most;
 	tell_owed(p);
 }
 
@@ -93,7 +106,7 @@ static bool has_ready(const struct petal_primary *p, unsigned i)
 	return oldest != end;
 }
 
-static bool stays_small(const struct petal_primary *p)
+bool shelves_stay_small(const struct petal_primary *p)
 {
 	uint64_t clog_ns = p->shelves->clog_ns;
 
@@ -101,11 +114,18 @@ static bool stays_small(const struct petal_primary *p)
 	       (clog_ns != 0 && p->memos.now_ns >= clog_ns + GROWN_NS);
 }
 
-/* A consumer may need more leases before it finishes any, so a small ring must not refuse them. */
+/* Returns the part of the reserve that is left after one more acknowledgement. */
+static int64_t left_for_acks(const struct petal_primary *p)
+{
+	return most_owed(p) -
+	       (int64_t)(p->shelves->reserve.acks + PETAL_ROOM_ACK_BYTES);
+}
+
+/* Whether a queue may overdraw the reserve. Its only message may, so that each queue goes on. */
 static bool is_exempt(const struct petal_primary *p, unsigned i)
 {
 	return !waits(p) && !has_ready(p, i) &&
-	       (stays_small(p) ||
+	       ((shelves_stay_small(p) && left_for_acks(p) >= 0) ||
 		petal_queue_foremost(&p->log->queues[i]) == 0);
 }
 
@@ -118,15 +138,20 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		return true;
 	if (!fits(r, cost))
 		shelves_count_reserve(p);
-	if (!fits(r, cost) && !is_leased) {
-		if (!is_exempt(p, i)) {
+	if (!fits(r, cost)) {
+		if (!is_leased && !is_exempt(p, i)) {
 			p->shelves->queues[i].refused = cost;
 			return false;
 		}
-		r->most = (int64_t)(r->owed + p->shelves->share);
+		r->is_overdrawn = true;
+		if (!is_leased)
+			r->most = (int64_t)r->owed +
+				  MIN((int64_t)p->shelves->share,
+				      left_for_acks(p));
 	}
 	r->owed += owed_for(cost, 1);
-	if (r->owed >= r->told)
+	r->acks += PETAL_ROOM_ACK_BYTES;
+	if (r->owed >= r->told || r->is_overdrawn)
 		tell_owed(p);
 	return true;
 }

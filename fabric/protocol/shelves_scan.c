@@ -4,6 +4,8 @@
  * on from there, and all other keys in that part of the pack move along. So keys that become free
  * together read each pack together. The row's front follows the last of them.
  *
+ * A blocked key takes part when its next message has expired, and gets only such messages.
+ *
  * These places are not in the log: the next primary begins at the front.
  */
 #include "fabric/protocol/shelves_private.h"
@@ -14,6 +16,8 @@
 #define FEW_KEYS 16u
 /* The pause after a search without a result, for each key. */
 #define KEY_NS PETAL_US(1)
+/* Expired messages wait so long, so that one scan finds several. */
+#define LAPSE_NS PETAL_MS(500)
 
 static uint64_t front_of(const struct petal_note *note)
 {
@@ -51,6 +55,24 @@ static struct shelves_tries *tries_at(struct shelves_row *row, uint64_t at)
 						: &row->inner_tries;
 }
 
+void shelves_expect(const struct petal_primary *p, struct shelves_key *key,
+		    uint64_t lapse_ns)
+{
+	key->lapse_ns =
+		lapse_ns == 0
+			? PETAL_CLOCK_NEVER
+			: petal_clock_after_ns(shelves_local_ns(p, lapse_ns),
+					       LAPSE_NS);
+}
+
+static bool may_get_some(struct petal_primary *p, const struct shelves_key *key)
+{
+	if (p->memos.now_ns >= key->lapse_ns)
+		return true;
+	shelves_wake(p, key->lapse_ns);
+	return shelves_key_is_free(p, key->tail.queue, key->note.key);
+}
+
 struct shelves_row *shelves_choose_key(struct petal_primary *p, unsigned i,
 				       uint64_t now_ns)
 {
@@ -66,7 +88,7 @@ struct shelves_row *shelves_choose_key(struct petal_primary *p, unsigned i,
 		struct shelves_row *row;
 
 		if (!petal_note_key_is_live(&key->note) ||
-		    !shelves_key_is_free(p, i, key->note.key))
+		    !may_get_some(p, key))
 			continue;
 		row = locate(s, key);
 		if (row == NULL) {
@@ -119,8 +141,10 @@ static uint32_t grant(struct petal_primary *p, struct shelves_queue *q,
 		count++;
 		if (key->row == 0 || key->row == note->row)
 			locate(p->shelves, key);
+		key->is_blocked =
+			!shelves_key_is_free(p, note->queue - 1, key->note.key);
 		key->credit =
-			shelves_key_is_free(p, note->queue - 1, key->note.key)
+			!key->is_blocked || p->memos.now_ns >= key->lapse_ns
 				? (int64_t)(p->shelves->share / q->key_count +
 					    1)
 				: 0;
@@ -157,12 +181,20 @@ static bool visit(const struct petal_primary *p, struct scan *scan,
 	if (key == NULL || key->stop != 0 || !takes_part(scan, key) ||
 	    !shelves_entry_waits(p->shelves, &scan->row->note, entry))
 		return true;
-	if (key->credit <= 0) {
+	if (key->credit <= 0 ||
+	    (key->is_blocked &&
+	     entry->lapse_ns - 1 >= scan->load.memo.head.clock_ns)) {
+		if (key->credit > 0 || key->lapse_ns != 0)
+			shelves_expect(p, key, entry->lapse_ns);
+		scan->wanted -= key->credit > 0;
+		key->credit = 0;
 		key->stop = scan->at;
 		return true;
 	}
 	if (!shelves_add_to_load(p, &scan->load, entry))
 		return false;
+	/* The expiry of the next entry is not known yet. */
+	key->lapse_ns = key->is_blocked ? 0 : p->memos.now_ns + LAPSE_NS;
 	scan->load.note.due_ns = MAX(entry->due_ns, entry->accepted_ns);
 	key->credit -= (int64_t)(scan->load.bytes - bytes);
 	if (entry->name >= key->note.high)

@@ -153,6 +153,9 @@ static void put_back(struct petal_primary *p, const struct petal_note *of)
 	     tail = shelves_tail(p, of, tail))
 		tail->packed = 0;
 	q->has_ended_key |= of->kind == PETAL_SHELF_BEHIND;
+	while (q->is_withdrawing && q->later.first != 0)
+		shelves_give_first(p, &q->later, p->memos.now_ns);
+	q->is_withdrawing = false;
 	while (q->later.first != 0)
 		petal_aside_let(&p->aside[of->queue - 1],
 				shelves_pop(p, &q->later));
@@ -306,6 +309,16 @@ static void extend_key(struct shelves_key *key, const struct petal_note *pack,
 	key->note.high = key->tail.high;
 }
 
+static void expect_first(struct petal_primary *p, struct shelf *tail)
+{
+	const struct petal_aside_message *m =
+		&p->aside[tail->queue].messages[tail->first - 1];
+	struct shelves_key *key = shelves_key_of(tail);
+
+	if (!petal_note_key_is_live(&key->note))
+		shelves_expect(p, key, shelves_ring_ns(p, m->terms.lapse_ns));
+}
+
 /* Publishes the record SHELVE. Returns false if there is no room for it. */
 static bool shelve(struct petal_primary *p, const struct petal_note *note)
 {
@@ -338,6 +351,8 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	while ((tail = shelves_tail(p, pack, tail)) != NULL) {
 		const uint64_t *first = names;
 
+		if (pack->kind == PETAL_SHELF_BEHIND && tail->packed > 0)
+			expect_first(p, tail);
 		names = shelve_tail(p, tail, names);
 		if (pack->kind != PETAL_SHELF_BEHIND || names == first)
 			continue;
@@ -379,6 +394,8 @@ static bool is_wanted(const struct petal_primary *p, uint64_t now_ns)
 	unsigned i = note->queue - 1;
 	const struct shelves_queue *q = &p->shelves->queues[i];
 
+	if (petal_note_is_withdrawn(note))
+		return q->side_credit > 0;
 	if (note->kind == PETAL_SHELF_LATER)
 		return q->side_credit > 0 &&
 		       shelves_local_ns(p, note->due_ns) <= now_ns;
@@ -438,9 +455,8 @@ static uint32_t flags_of(const struct petal_aside_message *message)
 	       (message->had_slot ? PETAL_PACK_HAD_SLOT : 0);
 }
 
-/* Whether a message may be in a pack. */
-static bool fits(const struct petal_primary *p, unsigned i,
-		 const struct petal_aside_message *message)
+bool shelves_may_pack(const struct petal_primary *p, unsigned i,
+		      const struct petal_aside_message *message)
 {
 	return message->history.holder == 0 &&
 	       message->item.lsn > p->lapse.purged_lsn[i] &&
@@ -448,9 +464,13 @@ static bool fits(const struct petal_primary *p, unsigned i,
 		       p->log->ring.length_max;
 }
 
+/* Returns the same as shelves_order() for the message's entry. */
 static uint64_t due_of(const struct petal_primary *p,
+		       const struct petal_note *note,
 		       const struct petal_aside_message *message)
 {
+	if (petal_note_is_withdrawn(note))
+		return shelves_name(&message->item);
 	return shelves_ring_ns(p, shelves_moment(message->terms.due_ns,
 						 message->terms.lapse_ns));
 }
@@ -468,14 +488,14 @@ static void measure(const struct petal_primary *p, struct shelf *tail,
 			petal_pack_entry_bytes(flags_of(m), m->item.length);
 		bool is_later = note->kind == PETAL_SHELF_LATER;
 
-		if (!fits(p, tail->queue, m) ||
+		if (!shelves_may_pack(p, tail->queue, m) ||
 		    (note->count > 0 &&
 		     note->bytes + bytes > shelves_pack_bytes(p)))
 			break;
 		if (note->count == 0)
 			note->due_ns =
 				is_later
-					? due_of(p, m)
+					? due_of(p, note, m)
 					: shelves_ring_ns(p,
 							  MAX(m->terms.due_ns,
 							      p->memos.now_ns));
@@ -487,7 +507,7 @@ static void measure(const struct petal_primary *p, struct shelf *tail,
 		note->longest = MAX(note->longest, primary_cost(&m->item));
 		note->last_due_ns =
 			MAX(note->last_due_ns,
-			    is_later ? due_of(p, m)
+			    is_later ? due_of(p, note, m)
 				     : shelves_ring_ns(p, m->terms.due_ns));
 	}
 }
@@ -815,7 +835,7 @@ static uint64_t near_ns(const struct petal_primary *p,
 static bool is_for_later(const struct petal_primary *p, unsigned i,
 			 const struct petal_aside_message *m, uint64_t now_ns)
 {
-	return m->terms.key == 0 && fits(p, i, m) &&
+	return m->terms.key == 0 && shelves_may_pack(p, i, m) &&
 	       (p->shelves->queues[i].is_sated ||
 		shelves_moment(m->terms.due_ns, m->terms.lapse_ns) >
 			now_ns + near_ns(p, m));
@@ -1076,7 +1096,7 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 		.kind = group->kind,
 	};
 
-	if (group->kind == PETAL_SHELF_LATER)
+	if (group->kind == PETAL_SHELF_LATER && group->key == 0)
 		park_later(p, i, least, now_ns);
 	if (begin(p, note))
 		return;
@@ -1116,6 +1136,7 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	bool is_pressed = backlog >= whole / 4 ||
 			  (p->carry.is_wanted && backlog >= whole / 16);
 	struct group group;
+	int idle;
 
 	if (s->unfinished.pack != NULL && go_on(p, now_ns))
 		return 1;
@@ -1126,6 +1147,13 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	}
 	if (shelves_merge(p, now_ns))
 		return 0;
+	idle = shelves_withdraw(p, now_ns);
+	if (idle >= 0) {
+		group = (struct group){ (unsigned)idle, PETAL_SHELF_LATER, 0,
+					s->queues[idle].passed };
+		begin_group(p, &group, 0, now_ns);
+		return 1;
+	}
 	s->is_crowded = is_pressed;
 	s->is_full &= primary_waiting_bytes(p) >= whole / 8 ||
 		      s->bytes > s->full_bytes / 2;

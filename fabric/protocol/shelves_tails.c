@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A message in a slot cannot leave the ring. So a queue has a credit, and gets only as many
+ * A message in a slot normally stays in the ring. So a queue has a credit, and gets only as many
  * messages as its takers need. The others wait in the log, like those of any late queue
  * (primary_dispatch.c). They enter the tail only when the queue begins to spill.
  *
@@ -94,6 +94,8 @@ static bool park(struct petal_primary *p, struct shelf *shelf,
 				 terms->due_ns != 0;
 	if (terms != NULL)
 		aside->messages[place].terms = *terms;
+	if (shelf->kind == PETAL_SHELF_BEHIND)
+		petal_aside_expect(aside, terms);
 	if (history != NULL)
 		aside->messages[place].history = *history;
 	primary_hold(p, &aside->holds, place, item->pos, primary_cost(item));
@@ -106,7 +108,8 @@ bool shelves_is_busy(const struct petal_primary *p, unsigned i)
 	const struct shelves_queue *q = &p->shelves->queues[i];
 
 	return q->ready.first != 0 || q->rows[PETAL_SHELF_READY] > 0 ||
-	       (q->load_pos != 0 && q->load_kind == PETAL_SHELF_READY);
+	       (q->load_pos != 0 && q->load_kind == PETAL_SHELF_READY) ||
+	       shelves_has_withdrawn(q);
 }
 
 /* A message without a key has no order to keep while it is delayed. */
@@ -240,7 +243,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	ready += aside->ready.bytes + q->load_bytes;
 	q->is_starved = ready == 0;
 	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
-	q->side_credit = 2 * share - (int64_t)ready;
+	q->side_credit = shelves_rests(p, i) ? 0 : 2 * share - (int64_t)ready;
 	q->is_sated = q->side_credit <= 0;
 	q->has_turn = has_had_a_round(p, i);
 	if (q->has_turn)
@@ -354,11 +357,33 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 		!primary_give(p, shelf->queue, &message, now_ns);
 }
 
+void shelves_sweep_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct petal_aside *aside = &p->aside[i];
+
+	for (uint32_t n = 0; n < q->key_count; n++) {
+		struct shelf *tail = &q->keys[n].tail;
+
+		while (tail->first != 0 && tail->packed == 0) {
+			struct petal_aside_message *m =
+				&aside->messages[tail->first - 1];
+
+			if (!petal_aside_expire(&m->terms, &m->history, now_ns))
+				break;
+			petal_aside_let(aside, shelves_pop(p, tail));
+		}
+	}
+}
+
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
-	bool has_given = q->has_ended_key && shelves_end_keys(p, i, now_ns);
+	bool has_given;
 
+	if (shelves_has_withdrawn(q))
+		return false;
+	has_given = q->has_ended_key && shelves_end_keys(p, i, now_ns);
 	if (q->rows[PETAL_SHELF_READY] > 0 || q->ready.packed > 0)
 		return has_given;
 	while (q->ready.first != 0 && q->credit > 0) {

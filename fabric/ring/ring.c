@@ -445,9 +445,11 @@ static int claim_for(struct petal_ring *ring,
 	limit = ring->promised
 			? ring->log.geometry.data_bytes
 			: petal_room_limit(&ring->log, ring->owner, need);
-	/* A ring that sizes itself also grows for a result. */
+	/* A ring also grows for a result, or spills for it. */
 	if (need->input_count > 0 && limit == 0 &&
-	    petal_size_full(&ring->log) != 0 && petal_room_want(&ring->log))
+	    (petal_size_full(&ring->log) != 0 ||
+	     petal_room_spills(&ring->log)) &&
+	    petal_room_want(&ring->log))
 		ring_wake_node(ring);
 	if (need->input_count > 0)
 		return claim_or_ask(ring, need, limit, claim);

@@ -162,7 +162,7 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 {
 	struct sim_ring *ring = &sim->rings[sim->ring_count];
 	struct sim_shape *s = &ring->shape;
-	char sizes[96], copy[128] = "", grows[64] = "";
+	char sizes[96], copy[512] = "", grows[64] = "";
 
 	assert_in_range(sim->ring_count, 0, SIM_RINGS - 1);
 	ring->sim = sim;
@@ -179,6 +179,9 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	if (s->is_followed)
 		snprintf(copy, sizeof(copy), ",{'name':'copy','follows':1,%s}",
 			 sizes);
+	for (uint32_t n = 0; n < s->more_groups; n++)
+		snprintf(copy + strlen(copy), sizeof(copy) - strlen(copy),
+			 ",{'name':'g%u','follows':1,%s}", n, sizes);
 	if (s->grows)
 		snprintf(grows, sizeof(grows), "'grows_to':%" PRIu64 ",",
 			 s->data_bytes);

@@ -573,6 +573,9 @@ void sim_programs_close(struct sim_ring *ring);
 void sim_programs_wake(struct sim_ring *ring);
 /* Lets the takers work, and returns whether the ring becomes empty. */
 bool sim_programs_drain(struct sim_ring *ring);
+/* For a scene that makes a program's calls itself, outside the ledger. NULL: the ring is closed. */
+struct petal_ring *sim_program_handle(struct sim_program *p);
+void sim_program_acted(struct sim_program *p, bool has_published);
 bool sim_message_expires(const struct sim_ring *ring, uint32_t number,
 			 uint32_t queue);
 uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,

@@ -665,6 +665,31 @@ void sim_programs_close(struct sim_ring *ring)
 
 /* For scenes. */
 
+struct petal_ring *sim_program_handle(struct sim_program *p)
+{
+	if (p->node != NULL &&
+	    (!has_node(p) || petal_load(&p->handle.log.marks->state,
+					PETAL_RELAXED) != PETAL_LOG_OPEN))
+		leave(p);
+	if (p->node == NULL)
+		find(p);
+	if (p->node == NULL)
+		return NULL;
+	p->ring->sim->local = p->node;
+	return &p->handle;
+}
+
+void sim_program_acted(struct sim_program *p, bool has_published)
+{
+	const struct daemon_ring *slot = sim_slot(p->node, p->ring);
+
+	if (has_published)
+		note_deed(p, (struct sim_deed){ 0 });
+	if (slot != NULL)
+		replica_rang(p->node->d, (unsigned)(slot - p->node->d->rings));
+	sim_node_wake(p->node);
+}
+
 void sim_offer(struct sim *sim, unsigned ring, unsigned count,
 	       enum petal_level level)
 {

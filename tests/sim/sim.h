@@ -71,6 +71,7 @@ struct sim_shape {
 	uint32_t stuck_one_in; /* of the messages; 96 */
 	uint64_t retry_ns;     /* each time with this delay; 200 ms */
 	bool is_followed;      /* the queue "copy" follows "work" */
+	uint32_t more_groups; /* further queues that follow it, for which there are no programs */
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
 	bool delays_all; /* most messages have a random delay, of at least half that time */

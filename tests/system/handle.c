@@ -18,6 +18,7 @@
 
 #include "actors/queue.h"
 #include "fabric/client.h"
+#include "fabric/client/private.h"
 #include "shm/clock.h"
 
 #define NEVER PETAL_CLOCK_NEVER
@@ -474,6 +475,32 @@ static void check_lasting_leases(void)
 	work_off(client, PLAIN, 0, 0);
 }
 
+/* A receive of SQS blocks its FIFO group only until the message expires. */
+static void check_expiry_in_flight(void)
+{
+	struct petal_output output = { .queue = PLAIN,
+				       .length = sizeof(errands[0].number),
+				       .bytes = &errands[1].number,
+				       .key = 7,
+				       .expires_ns = PETAL_S(2) };
+	struct petal_client_call *call;
+
+	/* On a slow host, the first message expires before a take. The second one ends the wait. */
+	for (unsigned n = 0; n < 2; n++, output.expires_ns = 0) {
+		errands[1].number = n;
+		IS(petal_client_put(client, &output, 1, NEVER), 0);
+	}
+	do {
+		call = prepare(0, PETAL_CLIENT_TAKE);
+		call->queue = PLAIN;
+		call->most = 1;
+		call->flags = PETAL_CLIENT_DETACHED | CLIENT_FIFO;
+		call->for_ns = PETAL_S(3600);
+		IS(petal_client_run(client, call), 1);
+	} while (errands[0].number == 0);
+	IS(petal_client_ack(client, &errands[0].receipt, 1, NEVER), 0);
+}
+
 /* Node 2 is a backup, so its client goes through the front of node 1. So does the 91st client. */
 static void check_fronts(void)
 {
@@ -540,6 +567,7 @@ int main(int argc, char **argv)
 	check_full_ring();
 	check_failover();
 	check_lasting_leases();
+	check_expiry_in_flight();
 	check_fronts();
 	check_restart();
 	petal_client_close(client);

@@ -229,10 +229,10 @@ static void key__goes_on(void **state)
 	put_for(f, WORK, "c", 7, 0);
 	put_for(f, WORK, "d", 7, EXPIRES_NS);
 	pass(f, EXPIRES_NS);
-	assert_int_equal(counts_of(f, WORK).lapsed, 2);
+	assert_int_equal(counts_of(f, WORK).lapsed, 3);
 	take(&f->worker, WORK, "c");
 	assert_none(&f->worker, WORK);
-	assert_int_equal(counts_of(f, WORK).behind, 1);
+	assert_int_equal(counts_of(f, WORK).behind, 0);
 }
 
 static void key__waits_for_who_has_the_one_before(void **state)
@@ -245,12 +245,11 @@ static void key__waits_for_who_has_the_one_before(void **state)
 	put_for(f, WORK, "c", 7, 0);
 	message = take(&f->worker, WORK, "a");
 	pass(f, 2 * EXPIRES_NS);
-	assert_int_equal(counts_of(f, WORK).behind, 2);
+	assert_int_equal(counts_of(f, WORK).behind, 1);
+	assert_int_equal(counts_of(f, WORK).lapsed, 1);
+	assert_none(&f->worker, WORK);
 	assert_true(forward(f, &message, 0, NULL) > 0);
 	trio_rest(&f->t);
-	assert_none(&f->worker, WORK);
-	pass(f, PETAL_MS(10));
-	assert_int_equal(counts_of(f, WORK).lapsed, 1);
 	take(&f->worker, WORK, "c");
 }
 

@@ -1,0 +1,401 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Messages that take the memory of a ring with a stated size: ready ones that nobody takes, leased
+ * ones, and expired ones behind a blocked key. The scenes make their program's calls themselves.
+ */
+#include <errno.h>
+
+#include "fabric/protocol/room.h"
+#include "fabric/protocol/shelves_private.h"
+#include "shm/mix.h"
+#include "tests/sim/private.h"
+#include "tests/unit/fabric/scene.h"
+
+#define RING_BYTES (128u << 10)
+#define PATIENCE_NS PETAL_S(2)
+#define KEY 7u
+
+static struct sim_program *program;
+static uint32_t queue_count, longest_bytes;
+
+/* The queues from the third on follow "work". */
+static void begin_with(unsigned groups, uint32_t slots, uint64_t heartbeat_ns)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = 3,
+					      .heartbeat_ns = heartbeat_ns,
+					      .spills = true });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .data_bytes = RING_BYTES,
+					.slots = slots,
+					.more_groups = groups,
+					.result_percent = 100 });
+	queue_count = 2 + groups;
+	first = sim_primary(sim, RING);
+	last = first % 3 + 1;
+	program = &sim->rings[RING].programs[0];
+	longest_bytes = petal_ring_length_max(sim_program_handle(program));
+}
+
+static struct petal_ring *ring(void)
+{
+	while (sim_program_handle(program) == NULL) {
+		sim_run(sim, PETAL_MS(10));
+		assert_open(sim, RING);
+	}
+	return &program->handle;
+}
+
+static struct petal_primary *primary(void)
+{
+	return &sim_slot(&sim->nodes[sim_primary(sim, RING)], &sim->rings[RING])
+			->primary;
+}
+
+static void fail_over(void)
+{
+	uint32_t node = sim_primary(sim, RING);
+
+	sim_run(sim, PETAL_MS(50));
+	sim_kill(sim, node, SIM_POWER);
+	sim_run(sim, PETAL_S(1));
+	sim_start(sim, node);
+	assert_whole(sim, RING);
+}
+
+static int pass_within(const struct petal_message *input,
+		       const struct petal_output *output, uint64_t for_ns)
+{
+	uint64_t end_ns = sim_now_ns(sim) + for_ns;
+	struct petal_ring_ticket ticket;
+	int err;
+
+	do {
+		err = input == NULL
+			      ? petal_ring_put(ring(), output, 0, &ticket)
+			      : petal_ring_pass(ring(), input, 1, output,
+						output != NULL, 0, &ticket);
+		sim_program_acted(program, err == 0);
+		sim_run(sim, err == 0 ? PETAL_US(100) : PETAL_MS(5));
+	} while (err == -EAGAIN && sim_now_ns(sim) < end_ns);
+	return err;
+}
+
+static void put(uint32_t number, struct petal_output output)
+{
+	static uint32_t words[RING_BYTES / 16];
+
+	words[0] = number;
+	output.bytes = words;
+	SIM_EXPECT(sim, pass_within(NULL, &output, PATIENCE_NS) == 0,
+		   "message %u of %u bytes finds no room", number,
+		   output.length);
+}
+
+static bool take_within(uint32_t queue, uint64_t for_ns,
+			struct petal_message *ret_message)
+{
+	uint64_t end_ns = sim_now_ns(sim) + for_ns;
+
+	while (petal_ring_take(ring(), queue, 0, ret_message) != 0) {
+		sim_program_acted(program, false);
+		if (sim_now_ns(sim) >= end_ns)
+			return false;
+		sim_run(sim, PETAL_MS(2));
+	}
+	assert_ok(petal_ring_extend(ring(), ret_message, PETAL_S(3600)));
+	return true;
+}
+
+static struct petal_message take(uint32_t queue, uint32_t number)
+{
+	struct petal_message message;
+
+	SIM_EXPECT(sim, take_within(queue, PATIENCE_NS, &message),
+		   "queue %u does not hand out message %u", queue, number);
+	SIM_EXPECT(sim, *(const uint32_t *)message.bytes == number,
+		   "queue %u hands out message %u before %u", queue,
+		   *(const uint32_t *)message.bytes, number);
+	return message;
+}
+
+static void finish(uint32_t queue, uint32_t number)
+{
+	struct petal_message message = take(queue, number);
+
+	assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+}
+
+static struct petal_queue_counts counts_of(uint32_t queue)
+{
+	const struct petal_queue *table = &primary()->log->queues[queue - 1];
+	struct petal_queue_counts counts;
+
+	sim_run(sim, PETAL_MS(200));
+	petal_queue_counts(table, &counts);
+	petal_queue_add_outside(table, &counts);
+	return counts;
+}
+
+static uint64_t waiting(uint32_t queue)
+{
+	struct petal_queue_counts counts = counts_of(queue);
+
+	return counts.ready + counts.delayed + counts.behind + counts.leased;
+}
+
+static void assert_empty(void)
+{
+	for (uint32_t queue = 1; queue <= queue_count; queue++)
+		assert_int_equal(waiting(queue), 0);
+	assert_false(petal_shelves_has_packs(primary()));
+}
+
+/* Ready messages. */
+
+static struct petal_output longest(uint32_t queue, uint64_t key)
+{
+	return (struct petal_output){ .queue = queue,
+				      .length = longest_bytes,
+				      .key = key };
+}
+
+static void longest_messages__are_accepted_again_and_again(void)
+{
+	begin_with(0, 64, 0);
+	for (uint32_t n = 0; n < 12; n++) {
+		put(n, longest(SIM_WORK, seed % 2 * KEY));
+		assert_int_equal(counts_of(SIM_WORK).delayed, 0);
+		assert_int_equal(waiting(SIM_WORK), n + 1);
+		sim_run(sim, PETAL_S(n % 4 * 2));
+	}
+	for (uint32_t n = 0; n < 12; n++)
+		finish(SIM_WORK, n);
+	assert_empty();
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+/* The groups come back in turn, so the absent ones must not keep the memory. */
+static void longest_messages__reach_each_of_many_groups(void)
+{
+	begin_with(4, 64, 0);
+	for (uint32_t n = 0; n < 6; n++)
+		put(n, longest(SIM_WORK, seed % 2 * KEY));
+	if (seed % 3 == 0)
+		fail_over();
+	sim_run(sim, PETAL_S(10));
+	for (uint32_t queue = queue_count; queue > 0; queue--) {
+		for (uint32_t n = 0; queue != SIM_DONE && n < 6; n++)
+			finish(queue, n);
+	}
+	assert_empty();
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+static void longest_results__are_accepted_again_and_again(void)
+{
+	static uint32_t words[RING_BYTES / 16];
+
+	begin_with(2, 64, 0);
+	for (uint32_t n = 0; n < 6; n++)
+		put(n, (struct petal_output){ .queue = SIM_DONE, .length = 4 });
+	for (uint32_t n = 0; n < 6; n++) {
+		struct petal_message message = take(SIM_DONE, n);
+		struct petal_output output = longest(SIM_WORK, 0);
+
+		output.bytes = words;
+		assert_ok(pass_within(&message, &output, PATIENCE_NS));
+	}
+	assert_int_equal(waiting(SIM_WORK), 6);
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+/* Consumers come, die and leave at random. Each queue has one key or none, and keeps its order. */
+static void any_lengths__keep_their_order_while_consumers_come_and_go(void)
+{
+	uint32_t puts[2] = { 0 }, takes[4] = { 0 };
+
+	begin_with(seed % 3, 64, 0);
+	for (unsigned step = 0; step < 150; step++) {
+		uint64_t dice = petal_mix(seed << 16 | step);
+		uint32_t i = (uint32_t)(dice >> 8) % queue_count, to = i == 1;
+		struct petal_output output = longest(1 + to, seed / 3 % 2 + to);
+		struct petal_message message;
+
+		output.length >>= (dice >> 16) % 3 * ((dice >> 24) % 5);
+		if (dice % 32 < 18) {
+			put(puts[to]++, output);
+		} else if (dice % 32 < 26 && takes[i] < puts[to]) {
+			finish(i + 1, takes[i]++);
+		} else if (dice % 32 < 30 && takes[i] < puts[to] &&
+			   output.key != 0) {
+			message = take(i + 1, takes[i]);
+			sim_run(sim, PETAL_MS(300));
+			assert_ok(petal_ring_release(ring(), &message, 0, 0));
+		} else if (dice % 32 == 30) {
+			fail_over();
+		} else {
+			sim_run(sim, PETAL_MS((dice >> 32) % 6000));
+		}
+	}
+	for (uint32_t i = 0; i < queue_count; i++) {
+		assert_int_equal(waiting(i + 1), puts[i == 1] - takes[i]);
+		while (takes[i] < puts[i == 1])
+			finish(i + 1, takes[i]++);
+	}
+	assert_empty();
+}
+
+static void withdrawn_messages__come_back_from_a_full_disk(void)
+{
+	struct petal_output output;
+
+	begin_with(0, 64, 0);
+	output = longest(SIM_WORK, seed % 2 * KEY);
+	put(0, output);
+	sim_crowd(sim, last, 0);
+	output.bytes = calloc(1, output.length);
+	assert_outcome(pass_within(NULL, &output, PETAL_S(1)), -EAGAIN);
+	free((void *)output.bytes);
+	assert_true(petal_room_is_disk_full(primary()->log));
+	finish(SIM_WORK, 0);
+	assert_empty();
+}
+
+static void withdrawn_messages__expire_or_are_purged(void)
+{
+	struct petal_output output;
+
+	begin_with(0, 64, 0);
+	output = longest(SIM_WORK, 0);
+	output.expires_ns = seed % 2 * PETAL_S(8);
+	for (uint32_t n = 0; n < 4; n++)
+		put(n, output);
+	if (output.expires_ns == 0)
+		assert_ok(sim_order(
+			sim, first,
+			"{'op':'queue-purge','name':'r0','queue':'work'}"));
+	sim_run(sim, output.expires_ns + PETAL_S(1));
+	assert_empty();
+}
+
+/* Leased messages. */
+
+/* The member counts as gone only after 5 s. The oldest message is the last one to be finished. */
+static void leases_beyond_the_reserve__can_be_acknowledged(void)
+{
+	static struct petal_message held[1024];
+	const struct petal_output result = { .queue = SIM_DONE,
+					     .length = 8u << seed % 3 * 2,
+					     .bytes = held };
+	unsigned count = 0;
+
+	begin_with(0, 1024, PETAL_S(1));
+	for (uint32_t n = 0; n < 1024; n++)
+		put(n, (struct petal_output){ .queue = SIM_WORK,
+					      .length = result.length });
+	while (count < 1024 && take_within(SIM_WORK, PETAL_S(1), &held[count]))
+		count++;
+	assert_true(count * (result.length + 288) > RING_BYTES / 2);
+	sim_suspend(sim, last, true);
+	while (count > 1 &&
+	       pass_within(&held[count - 1], &result, PETAL_MS(100)) == 0)
+		count--;
+	while (count > 0)
+		SIM_EXPECT(sim,
+			   pass_within(&held[--count], NULL, PETAL_MS(100)) ==
+				   0,
+			   "%u leases cannot be acknowledged", count + 1);
+	assert_in_range(petal_mpsc_used(&primary()->log->ring), 0,
+			RING_BYTES - petal_room_spare(primary()->log));
+	sim_suspend(sim, last, false);
+	assert_true(take_within(SIM_WORK, PATIENCE_NS, held));
+}
+
+/* Expired messages. */
+
+static void expire_behind_a_key(uint32_t count, uint32_t slots, bool is_delayed)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 500,
+				       .key = KEY };
+	uint64_t end_ns;
+	struct petal_message head;
+
+	begin_with(0, slots, 0);
+	end_ns = sim_now_ns(sim) + PETAL_S(40);
+	put(0, output);
+	head = take(SIM_WORK, 0);
+	if (is_delayed)
+		assert_ok(petal_ring_release(ring(), &head, PETAL_S(40), 0));
+	output.expires_ns = PETAL_S(15);
+	for (uint32_t n = 1; n <= count; n++)
+		put(n, output);
+	output.expires_ns = 0;
+	if (seed % 2 == 0)
+		put(++count, output);
+	sim_run(sim, PETAL_S(2));
+	if (is_delayed && seed % 3 == 0)
+		fail_over();
+	assert_int_equal(waiting(SIM_WORK), 1 + count);
+	sim_run(sim, PETAL_S(15));
+	SIM_EXPECT(sim, waiting(SIM_WORK) == 1 + (seed % 2 == 0),
+		   "expired messages still wait");
+	assert_in_range(petal_shelves_count(primary(), 0).packs, 0,
+			seed % 2 == 0);
+
+	/* The key is still blocked, and keeps its order. */
+	put(count + 1, output);
+	assert_false(take_within(SIM_WORK, PETAL_MS(500),
+				 &(struct petal_message){ 0 }));
+	if (is_delayed) {
+		sim_run(sim, end_ns - sim_now_ns(sim));
+		head = take(SIM_WORK, 0);
+	}
+	assert_ok(pass_within(&head, NULL, PATIENCE_NS));
+	if (seed % 2 == 0)
+		finish(SIM_WORK, count);
+	finish(SIM_WORK, count + 1);
+	assert_empty();
+}
+
+static void expiry__reaches_the_slots_behind_a_key(void)
+{
+	expire_behind_a_key(3, 64, seed % 3 == 0);
+}
+
+static void expiry__reaches_the_messages_aside_behind_a_key(void)
+{
+	expire_behind_a_key(20, seed % 3 == 1 ? 2 : 8, seed % 3 != 2);
+}
+
+static void expiry__reaches_the_packs_behind_a_lease(void)
+{
+	expire_behind_a_key(600, 64, false);
+}
+
+static void expiry__reaches_the_packs_behind_a_retry(void)
+{
+	expire_behind_a_key(600, 2 << seed % 3 * 2, true);
+}
+
+int main(int argc, char **argv)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(longest_messages__are_accepted_again_and_again),
+		SCENE(longest_messages__reach_each_of_many_groups),
+		SCENE(longest_results__are_accepted_again_and_again),
+		SCENE(any_lengths__keep_their_order_while_consumers_come_and_go),
+		SCENE(withdrawn_messages__come_back_from_a_full_disk),
+		SCENE(withdrawn_messages__expire_or_are_purged),
+		SCENE(leases_beyond_the_reserve__can_be_acknowledged),
+		SCENE(expiry__reaches_the_slots_behind_a_key),
+		SCENE(expiry__reaches_the_messages_aside_behind_a_key),
+		SCENE(expiry__reaches_the_packs_behind_a_lease),
+		SCENE(expiry__reaches_the_packs_behind_a_retry),
+	};
+
+	if (argc > 1)
+		cmocka_set_test_filter(argv[1]);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
