@@ -514,6 +514,23 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         await served
         self.assertEqual(len(runs), 30)
 
+    @unittest.skipIf(sys.version_info < (3, 12), "eager tasks need Python 3.12")
+    async def test_task_that_starts_eagerly_runs_its_turn_once(self):
+        class Baker(Actor, lease=LIMIT_S):
+            async def knead(self, seconds):
+                time.sleep(seconds)
+                await asyncio.sleep(0)
+                return self.turn.name
+
+        asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
+        async with AsyncActors(RING, timeout=LIMIT_S) as bakery:
+            served = asyncio.create_task(bakery.serve(Baker))
+            for _ in range(50):  # after quick turns, a worker takes many at once
+                await bakery.ask(Baker, "quick").knead(0)
+            names = await asyncio.gather(*(bakery.ask(Baker, n).knead(0.06) for n in range(8)))
+        await served
+        self.assertEqual(names, list("01234567"))
+
     async def test_turns_overlap_and_await_other_actors(self):
         everybody = asyncio.Barrier(20)
 

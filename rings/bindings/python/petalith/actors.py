@@ -296,6 +296,8 @@ class BaseActors:
                     turn.extend(turn._kind.lease)
 
         async def finish(turn: Turn, value: Any) -> None:
+            if turn not in tasks:  # an eager task factory has started it inside step()
+                await asyncio.sleep(0)
             token, results = turn._token, None
             renewal: asyncio.TimerHandle | None = None
 
