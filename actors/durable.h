@@ -127,6 +127,7 @@ enum petal_durable_verb {
 	/*
 	 * For one minute, let each message with "method" fail for which a handler of the kind "to"
 	 * returns -ENOSYS, so that its actor goes on. Without an asker, it becomes a dead letter.
+	 * Each one that had been waiting begins the minute again.
 	 */
 	PETAL_DURABLE_REJECT,
 };

@@ -40,6 +40,8 @@
 /* So long an answer waits for its asker at most. That is also the time for which an id is known. */
 #define DURABLE_ANSWER_NS PETAL_S(300)
 
+TAILQ_HEAD(turns, turn);
+
 struct kind {
 	struct petal_kind settings;
 	char name[STORE_QUEUE_BYTES];
@@ -54,6 +56,12 @@ struct kind {
 	uint64_t pause_ns; /* no take begins before this time */
 	uint64_t taken_ns; /* when the take's messages came; 0: not yet */
 	uint64_t busy_ns;  /* that of the worker at the start of the take */
+	/* When the last message comes back that was left to others: no ask, and a program's ask. */
+	uint64_t offer_ns[2];
+	struct petal_durable_call rejection; /* renews that of an operator */
+	/* Counted runs that have ended in time, but whose end the store has not accepted. */
+	struct turns orphans;
+	uint32_t orphan_count;
 };
 
 struct output {
@@ -82,6 +90,8 @@ struct turn_tally {
 	uint32_t passes;    /* -ENOSYS */
 	uint32_t waited_ms; /* the pauses after those, up to a limit */
 	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
+	uint32_t run; /* a token of the last counted run; 0: it has ended */
+	uint32_t sought_ms; /* the pauses of the search for that run's worker */
 };
 
 struct turn {
@@ -96,6 +106,8 @@ struct turn {
 	struct store_call check;
 	unsigned refusals; /* by the store */
 	struct turn_tally tally;
+	uint32_t run; /* the token of its counted run; 0: none, or it was late */
+	uint64_t count_ns, counted_ns; /* the start and the end of that count */
 	bool has_tally;  /* the store has one under turn_tally_key() */
 	bool is_counted; /* the present run is in the tally */
 	bool is_unknown; /* its handler has returned -ENOSYS */
@@ -124,8 +136,6 @@ struct turn {
 	uint32_t value_length;
 	uint8_t value[];
 };
-
-TAILQ_HEAD(turns, turn);
 
 /* The workers of a process die together. */
 struct process {

@@ -28,8 +28,13 @@
  *      read the tally -> ready and alone -> renew the lease -> raise the tally -> running
  *
  *   A kind with one try has no second run to find the cause, so each of its runs is counted.
+ * - The ring is away for longer than the lease of a counted run. Only its worker knows that the
+ *   handler was not the cause, and keeps the turn as an orphan. So before a lost lease makes a dead
+ *   letter, the message is offered to all workers. With its new receipt, the orphan ends as usual.
+ *   A counted run that extends its lease may outlast that search, so it leaves a sign of life.
  * - A handler does not know a message. It waits in its place, and is offered to the other workers,
  *   which may have newer code. Only a program that waits for the answer gets an error instead.
+ *   The more messages wait, the longer are their pauses, so their cost has a limit.
  * - A handler fails while its worker stops. The stop may be the cause, so the message goes back.
  *
  * The ring's count of releases says nothing about handlers. Their runs are in the message's
@@ -59,8 +64,12 @@
 #define ABSTAIN_NS PETAL_MS(20)
 #define LOOK_NS \
 	PETAL_MS(10) /* between looks at the other workers of the process */
-#define OFFER_MS \
-	3000u /* so long a program's ask waits for a worker that knows it */
+/* So long the workers are searched: for one that knows a program's ask, or that has an orphan. */
+#define OFFER_MS 3000u
+/* Between the returns of waiting messages, on average. They come back in groups. */
+#define SPACING_NS PETAL_MS(1)
+#define SPACING_MAX_NS PETAL_MS(100)
+#define GROUP_NS PETAL_MS(50)
 #define OFFERS_IN_A_ROW 8u
 #define WAITED_MAX_MS 8000u /* an eighth of it is the longest pause */
 #define BATCH_BYTES (32u << 10)
@@ -76,11 +85,13 @@ struct batch {
 	struct store_output outputs[];
 };
 
-/* An extension or a release. */
+/* An extension, a release, or a sign of life. */
 struct change {
 	struct store_call call;
 	struct petal_durable *durable;
 	struct store_receipt receipt;
+	struct store_output sign;
+	struct turn *orphan; /* if the release fails; NULL: none */
 };
 
 /* Stores a tally. then() follows with its outcome, and gets @after_ns and @reason of a release. */
@@ -132,10 +143,12 @@ static uint32_t blame_of(const struct turn *turn)
 /* To or from the stored form. */
 static struct turn_tally swapped(struct turn_tally tally)
 {
-	return (struct turn_tally){ htole32(tally.runs), htole32(tally.retries),
-				    htole32(tally.passes),
-				    htole32(tally.waited_ms),
-				    htole32(tally.cleared) };
+	return (struct turn_tally){
+		htole32(tally.runs),     htole32(tally.retries),
+		htole32(tally.passes),   htole32(tally.waited_ms),
+		htole32(tally.cleared),  htole32(tally.run),
+		htole32(tally.sought_ms)
+	};
 }
 
 /* 20 ms, 40 ms, and so on, up to 1.3 s. */
@@ -178,6 +191,50 @@ static void dismiss_suspect(struct worker *worker)
 	worker->suspect = NULL;
 }
 
+/* Orphans. */
+
+static void remove_orphan(struct turn *turn)
+{
+	TAILQ_REMOVE(&turn->kind->orphans, turn, held);
+	turn->kind->orphan_count--;
+}
+
+static void trim_orphans(struct kind *kind, uint32_t most)
+{
+	while (kind->orphan_count > most) {
+		struct turn *turn = TAILQ_FIRST(&kind->orphans);
+
+		remove_orphan(turn);
+		turn_free(turn);
+	}
+}
+
+/* The turn must be detached. Its message may never come back, so the oldest one makes room. */
+static void add_orphan(struct turn *turn)
+{
+	struct kind *kind = turn->kind;
+
+	TAILQ_INSERT_TAIL(&kind->orphans, turn, held);
+	kind->orphan_count++;
+	trim_orphans(kind, kind->settings.in_flight);
+}
+
+/* Its results hold only for the value that it has seen. */
+static struct turn *find_orphan(const struct turn *turn)
+{
+	struct turn *orphan;
+
+	TAILQ_FOREACH(orphan, &turn->kind->orphans, held)
+	{
+		if (orphan->run == turn->tally.run &&
+		    turn_tally_key(orphan) == turn_tally_key(turn) &&
+		    orphan->value_length == turn->value_length &&
+		    memcmp(orphan->value, turn->value, turn->value_length) == 0)
+			break;
+	}
+	return orphan;
+}
+
 /* Leases. */
 
 static uint64_t with_margins(uint64_t lease_ns)
@@ -201,8 +258,11 @@ static void on_change(struct store_call *call, int result, const char *why)
 {
 	struct change *change = STORE_OF(call, struct change, call);
 
-	(void)result;
 	(void)why;
+	if (change->orphan != NULL && result < 0)
+		add_orphan(change->orphan);
+	else if (change->orphan != NULL)
+		turn_free(change->orphan);
 	change->durable->worker.releases -= call->verb == STORE_RELEASE;
 	change->durable->is_due = true;
 	free(change);
@@ -230,6 +290,7 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 		},
 		.durable = durable,
 		.receipt = turn->receipt,
+		.orphan = verb == STORE_RELEASE && turn->run != 0 ? turn : NULL,
 	};
 	durable->worker.releases += verb == STORE_RELEASE;
 	durable->worker.is_urgent = true;
@@ -243,8 +304,41 @@ static int extend(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 	return change_lease(turn, STORE_EXTEND, with_margins(for_ns), 0);
 }
 
+static uint64_t sign_key(const struct turn *turn)
+{
+	return petal_mix(turn_tally_key(turn) + turn->tally.run) | 1;
+}
+
+/* Unlike an extension, this value also arrives after an outage. */
+static void show_life(const struct turn *turn, uint64_t for_ns)
+{
+	struct petal_durable *durable = turn->kind->durable;
+	struct change *change = malloc(sizeof(*change));
+
+	if (change == NULL)
+		return;
+	*change = (struct change){
+		.call = {
+			.verb = STORE_COMMIT,
+			.deadline_ns = turn->until_ns,
+			.outputs = &change->sign,
+			.output_count = 1,
+			.done = on_change,
+		},
+		.durable = durable,
+		.sign = {
+			.queue = STORE_ANSWERS,
+			.effect = STORE_SET,
+			.bytes = "",
+			.key = sign_key(turn),
+			.expires_ns = with_margins(for_ns),
+		},
+	};
+	durable_start(durable, &change->call);
+}
+
 /* The turn must be in none of the lists that use its link. */
-static void drop(struct turn *turn)
+static void detach(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 
@@ -254,15 +348,24 @@ static void drop(struct turn *turn)
 		worker->counting = NULL;
 	if (turn->has_begun && --worker->begun == 0)
 		petal_add(&worker->process->busy, UINT64_MAX, PETAL_RELAXED);
+	turn->has_begun = false;
 	TAILQ_REMOVE(&worker->held, turn, held);
 	turn->kind->held--;
+}
+
+static void drop(struct turn *turn)
+{
+	detach(turn);
 	turn_free(turn);
 }
 
 static void release(struct turn *turn, uint64_t after_ns, int reason)
 {
-	change_lease(turn, STORE_RELEASE, after_ns, reason);
-	drop(turn);
+	if (change_lease(turn, STORE_RELEASE, after_ns, reason) == 0 &&
+	    turn->run != 0)
+		detach(turn);
+	else
+		drop(turn);
 }
 
 static void keep(struct turn *turn)
@@ -345,7 +448,9 @@ static void store_tally(struct turn *turn, struct note sequel)
 		.length = (uint32_t)strlen(turn->public.method),
 		.bytes = turn->public.method,
 		.key = durable_waiting_key(turn->public.actor),
-		.expires_ns = STORE_BRIEF_NS,
+		.expires_ns = sequel.after_ns < STORE_BRIEF_NS / 2
+				      ? STORE_BRIEF_NS
+				      : sequel.after_ns + STORE_BRIEF_NS,
 	};
 	note->call = (struct store_call){
 		.verb = STORE_COMMIT,
@@ -369,7 +474,10 @@ static void on_noted(const struct note *note, int result, const char *why)
 /* The worker has outlived the run. */
 static void uncount(struct turn *turn)
 {
-	turn->tally.runs -= turn->is_counted;
+	if (!turn->is_counted)
+		return;
+	turn->tally.runs--;
+	turn->tally.run = 0;
 	turn->is_counted = false;
 }
 
@@ -512,13 +620,17 @@ static void on_commit(struct store_call *call, int result, const char *why)
 	for (struct turn *turn = TAILQ_FIRST(&batch->turns), *next;
 	     turn != NULL; turn = next) {
 		next = TAILQ_NEXT(turn, link);
-		if (result == 0 || durable->is_closing ||
-		    (is_alone && result == -ESTALE))
+		if (is_alone && result == -ESTALE && turn->run != 0) {
+			detach(turn);
+			add_orphan(turn);
+		} else if (result == 0 || durable->is_closing ||
+			   (is_alone && result == -ESTALE)) {
 			drop(turn);
-		else if (is_alone)
+		} else if (is_alone) {
 			refuse(turn, result, why);
-		else
+		} else {
 			commit_alone(turn);
+		}
 	}
 	free(batch);
 }
@@ -574,7 +686,25 @@ static void commit_finished(struct worker *worker)
 		commit(&worker->finished, STORE_RECEIPTS_MAX);
 }
 
-/* Messages for newer workers. */
+/* Messages for other workers. */
+
+/*
+ * Returns @pause_ns, or more if other messages come back until then. Asks have their own line.
+ * No handler begins during the count of a run, so such counts get a quarter of the time.
+ */
+static uint64_t spaced(const struct turn *turn, uint64_t pause_ns)
+{
+	struct kind *kind = turn->kind;
+	uint64_t *last_ns = &kind->offer_ns[turn->message.role == DURABLE_ASK];
+	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t due_ns;
+
+	*last_ns = (*last_ns > now_ns ? *last_ns : now_ns) +
+		   sooner(SPACING_NS + 4 * (turn->counted_ns - turn->count_ns),
+			  SPACING_MAX_NS);
+	due_ns = *last_ns - *last_ns % GROUP_NS;
+	return due_ns > now_ns + pause_ns ? due_ns - now_ns : pause_ns;
+}
 
 /* A quick old worker could win each race for such a message, so it takes nothing for a moment. */
 static void abstain(struct turn *turn)
@@ -599,7 +729,7 @@ static void pass_on(struct turn *turn)
 {
 	if (turn->taken.ends.last[0].reason == -EPROTO ||
 	    has_abstained(turn->kind))
-		release(turn, backoff_ns(turn), -ECANCELED);
+		release(turn, spaced(turn, backoff_ns(turn)), -ECANCELED);
 	else
 		abstain(turn);
 }
@@ -616,29 +746,45 @@ static void on_passed(const struct note *note, int result, const char *why)
 }
 
 /*
- * All old workers abstain, one after the other, so the message reaches a new one. The pause between
- * such rounds grows, unless a program waits.
+ * The workers abstain, one after the other, so the message reaches the one that wants it. The pause
+ * between such rounds is added to @sum_ms. That for an unknown one grows, unless a program waits.
  */
-static void pass_unknown(struct turn *turn)
+static void offer(struct turn *turn, uint32_t *sum_ms)
 {
-	struct turn_tally *tally = &turn->tally;
 	struct note sequel = { .then = on_passed };
+	uint64_t pause_ns = 2 * ABSTAIN_NS;
 
-	if (++tally->passes % OFFERS_IN_A_ROW == 0 ||
+	if (turn->is_unknown && turn->message.role != DURABLE_ASK)
+		pause_ns += PETAL_MS((uint64_t)*sum_ms) / 8;
+	if (turn->is_unknown)
+		pause_ns = spaced(turn, pause_ns);
+	if (++turn->tally.passes % OFFERS_IN_A_ROW == 0 ||
 	    has_abstained(turn->kind)) {
 		sequel = (struct note){ .then = on_noted,
-					.after_ns = 2 * ABSTAIN_NS,
+					.after_ns = pause_ns,
 					.reason = -ECANCELED };
-		if (turn->message.role != DURABLE_ASK)
-			sequel.after_ns +=
-				PETAL_MS((uint64_t)tally->waited_ms) / 8;
-		tally->waited_ms = (uint32_t)sooner(
-			tally->waited_ms + sequel.after_ns / PETAL_MS(1),
-			WAITED_MAX_MS);
+		*sum_ms = (uint32_t)sooner(*sum_ms + pause_ns / PETAL_MS(1),
+					   WAITED_MAX_MS);
 	}
-	turn->is_unknown = true;
 	uncount(turn);
 	store_tally(turn, sequel);
+}
+
+/* Messages that have waited may need more than the rejection's minute to come back. */
+static void renew_rejection(const struct turn *turn)
+{
+	struct kind *kind = turn->kind;
+
+	if (turn->tally.passes == 0 || kind->rejection.private_word != NULL)
+		return;
+	kind->rejection = (struct petal_durable_call){
+		.size = sizeof(kind->rejection),
+		.verb = PETAL_DURABLE_REJECT,
+		.to = kind->name,
+		.method = turn->public.method,
+		.deadline_ns = petal_clock_now_ns() + STORE_BRIEF_NS,
+	};
+	petal_durable_start(kind->durable, &kind->rejection);
 }
 
 static void on_nothing(struct store_call *call, const struct store_item *item)
@@ -654,9 +800,12 @@ static void judge_unknown(struct store_call *call, int result, const char *why)
 
 	if (!has_checked(turn, result, why))
 		return;
-	if (result == 0 && (turn->message.role != DURABLE_ASK ||
-			    turn->tally.waited_ms < OFFER_MS))
-		pass_unknown(turn);
+	if (result > 0)
+		renew_rejection(turn);
+	turn->is_unknown = result == 0 && (turn->message.role != DURABLE_ASK ||
+					   turn->tally.waited_ms < OFFER_MS);
+	if (turn->is_unknown)
+		offer(turn, &turn->tally.waited_ms);
 	else if (seal(turn, -EREMOTEIO))
 		finish(turn);
 }
@@ -707,6 +856,8 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		drop(own);
 		return;
 	}
+	if (own->run != 0 && petal_clock_now_ns() > own->until_ns + MARGIN_NS)
+		own->run = 0;
 	if (is_cut_short(own, result)) {
 		give_back(own, 1, -ECANCELED);
 		return;
@@ -761,6 +912,14 @@ static void on_counted(const struct note *note, int result, const char *why)
 	if (!has_checked(turn, result, why))
 		return;
 	turn->is_counted = true;
+	turn->run = turn->tally.run;
+	turn->counted_ns = petal_clock_now_ns();
+	/* The ring has been away, and the lease may have ended meanwhile. */
+	if (turn->counted_ns - turn->count_ns >
+	    with_margins(turn->kind->settings.lease_ns)) {
+		give_back(turn, 1, -ECANCELED);
+		return;
+	}
 	turn->stage = TURN_READY;
 	if (turn == worker->counting) {
 		worker->counting = NULL;
@@ -779,6 +938,8 @@ static void on_renewed(struct store_call *call, int result, const char *why)
 		return;
 	}
 	turn->tally.runs++;
+	turn->tally.run = (uint32_t)durable_token(turn->kind->durable) | 1;
+	turn->tally.sought_ms = 0;
 	store_tally(turn, (struct note){ .then = on_counted });
 }
 
@@ -787,6 +948,7 @@ static void count_run(struct turn *turn, uint64_t now_ns)
 {
 	uint64_t lease_ns = turn->kind->settings.lease_ns;
 
+	turn->count_ns = now_ns;
 	turn->until_ns = now_ns + lease_ns + MARGIN_NS;
 	start_check(turn, (struct store_call){ .verb = STORE_EXTEND,
 					       .for_ns = with_margins(lease_ns),
@@ -795,13 +957,69 @@ static void count_run(struct turn *turn, uint64_t now_ns)
 					       .done = on_renewed });
 }
 
+/* Gives the lease to the orphan of the message, if any, which repeats its commit or its release. */
+static bool resume(struct turn *turn)
+{
+	struct turn *orphan = turn->tally.run != 0 ? find_orphan(turn) : NULL;
+
+	if (orphan == NULL)
+		return false;
+	remove_orphan(orphan);
+	orphan->receipt = turn->receipt;
+	orphan->until_ns = turn->until_ns;
+	TAILQ_INSERT_TAIL(&turn->kind->durable->worker.held, orphan, held);
+	turn->kind->held++;
+	drop(turn);
+	if (orphan->is_counted)
+		finish(orphan);
+	else
+		store_tally(orphan, (struct note){ .then = on_noted,
+						   .after_ns = 1,
+						   .reason = -ECANCELED });
+	return true;
+}
+
+/* Whether another worker may have an orphan for the message. */
+static bool is_sought(const struct turn *turn)
+{
+	return turn->tally.run != 0 && turn->tally.sought_ms < OFFER_MS &&
+	       turn->taken.ends.last[0].kind != PETAL_END_DIED;
+}
+
+/* The search begins again after the last sign of life. */
+static void seek(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	if (!has_checked(turn, result, why))
+		return;
+	if (result == 0) {
+		offer(turn, &turn->tally.sought_ms);
+		return;
+	}
+	turn->tally.sought_ms = 0;
+	store_tally(turn, (struct note){ .then = on_noted,
+					 .after_ns = PETAL_S(1),
+					 .reason = -ECANCELED });
+}
+
 static void line_up(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 	uint32_t blame = blame_of(turn);
 
+	if (resume(turn))
+		return;
 	turn->public.tries = 1 + blame + turn->tally.retries;
 	turn->stage = TURN_READY;
+	if (blame >= turn->kind->settings.tries && is_sought(turn)) {
+		start_check(turn, (struct store_call){ .verb = STORE_GET,
+						       .queue = STORE_ANSWERS,
+						       .key = sign_key(turn),
+						       .each = on_nothing,
+						       .done = seek });
+		return;
+	}
 	if (blame >= turn->kind->settings.tries) {
 		turn_spoil(turn, 0,
 			   "%u workers died of it, or exceeded their lease",
@@ -1296,6 +1514,8 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
 	if (err < 0)
 		return err;
+	if (own->run != 0 && !own->is_late)
+		show_life(own, sooner(for_ns, LEASE_MAX_NS));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
 	show_lease(&durable->worker, now_ns);
@@ -1348,6 +1568,7 @@ int petal_durable_add(struct petal_durable *durable,
 	*own = (struct kind){ .settings = *kind,
 			      .durable = durable,
 			      .cost_ns = TAKE_NS };
+	TAILQ_INIT(&own->orphans);
 	own->settings.name = strcpy(own->name, kind->name);
 	if (kind->lease_ns == 0)
 		own->settings.lease_ns = STORE_LEASE_NS;
@@ -1381,7 +1602,9 @@ void worker_fini(struct worker *worker)
 		next = TAILQ_NEXT(turn, held);
 		drop(turn);
 	}
-	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind))
+	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind)) {
+		trim_orphans(kind, 0);
 		worker->kinds = kind->next;
+	}
 	durable_watch_close(worker->watch);
 }

@@ -1792,7 +1792,7 @@ as hexadecimal digits.
 *--reject* _METHOD_
 	For one minute, let each message of _KIND_ with this method fail if its worker does not know
 	it. Such a message otherwise waits for a newer worker, and holds up its actor. Without an
-	asker, it becomes a dead letter.
+	asker, it becomes a dead letter. Each one that had been waiting begins the minute again.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with

@@ -10,6 +10,7 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <unistd.h>
 
 #include "actors/deadletter.h"
 #include "actors/durable/private.h"
@@ -1550,6 +1551,148 @@ TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 			PETAL_S(7));
 }
 
+static void tell_many(unsigned count, const char *method)
+{
+	for (unsigned i = 0; i < count; i++)
+		tell(name_of("cell/", i), method, "");
+}
+
+TEST(messages__that_wait_cost_the_same_however_many_they_are)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .handle = know_no_typo });
+
+	tell_many(4000, "typo");
+	pass(PETAL_S(10));
+	worker->turns = 0;
+	pass(PETAL_S(10));
+	assert_in_range(worker->turns, 4000, 12000);
+	stop(worker);
+	worker = start_plain(2);
+	pass(PETAL_S(6));
+	assert_int_equal(worker->turns, 4000);
+}
+
+/* Their pauses outlast the minute of a rejection. */
+TEST(messages__that_wait_long_are_still_named_and_rejected)
+{
+	char letter[1024];
+
+	start(1, (struct petal_kind){ .handle = know_no_typo, .tries = 1 });
+	tell_many(3000, "typo");
+	pass(PETAL_S(100));
+	for (unsigned i = 0; i < 3000; i += 100)
+		run(CALL(.verb = PETAL_DURABLE_CHECK_KIND,
+			 .to = name_of("cell/", i)),
+		    -ENOSYS);
+	run(CALL(.verb = PETAL_DURABLE_REJECT, .to = "cell", .method = "typo"),
+	    0);
+	pass(PETAL_S(150));
+	for (unsigned i = 0; i < 3000; i++)
+		take_plain("dead", letter, sizeof(letter));
+}
+
+static unsigned adds;
+
+static int count_adds(struct petal_turn *turn)
+{
+	adds += is(turn, "add");
+	for (unsigned i = 0; is(turn, "slow") && i < 20; i++) {
+		assert_ok(petal_turn_extend(turn, PETAL_S(2)));
+		sleep(1);
+	}
+	return is(turn, "typo") ? -ENOSYS : act(turn);
+}
+
+static int serve_one_try(int argc, char **argv)
+{
+	const struct petal_kind kind = { sizeof(kind), "cell", count_adds,
+					 .state_bytes = sizeof(long),
+					 .tries = 1 };
+	struct petal_durable *durable;
+
+	(void)argc, (void)argv;
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_add(durable, &kind));
+	return petal_durable_serve(durable);
+}
+
+/* The cut of all workers stands for a restart of all nodes. Each one hits another stage. */
+TEST(outage__that_outlasts_the_lease_makes_no_dead_letter_and_repeats_no_run)
+{
+	static char name[] = "cell", *argv[] = { name, NULL };
+	static struct asked asked[8];
+	char rules[4096], *end = rules;
+	unsigned rounds = 0;
+
+	for (unsigned i = 0; i < 3; i++)
+		assert_ok(petal_sim_program(
+			sim, (const char *[]){ "a@n1", "b@n1", "c@n1" }[i],
+			serve_one_try, argv));
+	for (unsigned i = 0; i < 60; i++)
+		end += sprintf(end, "%scut n1 at %uus for 3s", i > 0 ? ";" : "",
+			       500000 + i * 3400037);
+	assert_ok(petal_sim_faults(sim, rules));
+	tell_many(300, "typo");
+	while (petal_sim_now_ns(sim) < PETAL_S(205)) {
+		for (unsigned i = 0; i < 8; i++)
+			begin(&asked[i], CALL(.to = name_of("cell/well", i),
+					      .method = "add", .bytes = "1"));
+		rounds++;
+		for (unsigned i = 0; i < 8; i++)
+			assert_int_equal(atol(end_of(&asked[i], 0)), rounds);
+	}
+	pass(PETAL_S(10));
+	assert_int_equal(adds, 8 * rounds);
+	assert_outcome(petal_sim_take(sim, address, "dead", NULL, 0), -ENOENT);
+}
+
+TEST(outage__spares_a_turn_with_one_try_that_extends_its_lease)
+{
+	static char name[] = "cell", *argv[] = { name, NULL };
+
+	assert_ok(petal_sim_program(sim, "a@n1", serve_one_try, argv));
+	assert_ok(petal_sim_program(sim, "b@n1", serve_one_try, argv));
+	assert_ok(petal_sim_faults(sim, "cut n1 at 2s for 4s"));
+	assert_string_equal(ask("cell/x", "slow", ""), "0");
+	assert_in_range(petal_sim_now_ns(sim), PETAL_S(20), PETAL_S(23));
+}
+
+TEST(message__that_waits_survives_a_lease_that_ends_after_its_handler)
+{
+	const struct petal_kind old = { .handle = know_nothing,
+					.tries = 1,
+					.lease_ns = PETAL_S(2) };
+
+	tell("cell/x", "add", "1");
+	start(1, old);
+	UNTIL(members[1].turns == 1);
+	members[1].is_frozen = true;
+	start(2, old);
+	pass(PETAL_S(3));
+	members[1].is_frozen = false;
+	pass(PETAL_S(10));
+	stop(&members[1]);
+	stop(&members[2]);
+	start_plain(1);
+	assert_string_equal(ask("cell/x", "get", ""), "1");
+}
+
+TEST(message__with_one_try_that_hangs_its_worker_does_not_run_again)
+{
+	const struct petal_kind kind = { .tries = 1, .lease_ns = PETAL_S(2) };
+	static struct asked asked;
+
+	start(1, kind);
+	begin(&asked, CALL(.to = "cell/x", .method = "park"));
+	UNTIL(parked != NULL);
+	start(2, kind);
+	pass(PETAL_S(3));
+	petal_turn_finish(parked, 0);
+	end_of(&asked, -EOWNERDEAD);
+	assert_int_equal(members[1].turns + members[2].turns, 1);
+}
+
 TEST(again__keeps_its_tries_whatever_comes_between_them)
 {
 	const struct petal_kind newer = { .version = 1, .tries = 7 };
@@ -2318,6 +2461,12 @@ int main(int argc, char **argv)
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
 		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
+		CASE(messages__that_wait_cost_the_same_however_many_they_are),
+		CASE(messages__that_wait_long_are_still_named_and_rejected),
+		CASE(outage__that_outlasts_the_lease_makes_no_dead_letter_and_repeats_no_run),
+		CASE(outage__spares_a_turn_with_one_try_that_extends_its_lease),
+		CASE(message__that_waits_survives_a_lease_that_ends_after_its_handler),
+		CASE(message__with_one_try_that_hangs_its_worker_does_not_run_again),
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
 		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),
