@@ -33,7 +33,7 @@ extern "C" {
  *    in a process of release 0.3.0             a copy of up to PETAL_SCHED_LENGTH_MAX bytes
  *
  * A long copy goes in pieces, and later messages between the same two processes wait behind it.
- * petal_sched_close() sends the rest, unless the receiver takes no piece for two seconds.
+ * petal_sched_close() sends the rest, unless the receiver takes no piece for 20 seconds.
  *
  * Memory: the processes whose homes are in one directory share the file "actors.ID" in the folder
  * of channels (rings/channel.h). A process opens it for its first loan, and each has an arena
@@ -44,6 +44,9 @@ extern "C" {
  * two always fit. The long copies that it has received have a second budget of the same size. While
  * that one is used up, all messages of a process that sends another long copy wait. A copy of up to
  * PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory instead, as a plain message does.
+ *
+ * An actor that gets no loan and returns PETAL_ACTOR_LATER sleeps until a buffer comes back. Each
+ * millisecond, up to four such actors run again in turn, so a behaviour can also give up.
  *
  * Crash: any process may be killed at any instruction. The buffers that it has held come back
  * within a second. A buffer stays valid for its holders when its lender or a forwarder ends, and so

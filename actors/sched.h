@@ -73,6 +73,8 @@ extern "C" {
  * - If an ordinary thread sends a message, the sender's address only identifies the thread's
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
+ * - The last 256 KiB of a process that has ended arrive even if they exceed memory_bytes. While
+ *   such messages take more than 8 MiB, further processes cannot connect, and get -ETIMEDOUT.
  *
  * A scheduler can connect to up to 127 other processes, which must all belong to the same user, and
  * must trust each other.
@@ -312,7 +314,7 @@ int petal_sched_open(const struct petal_sched_options *options,
  * petal_sched_close() - end all threads and actors
  *
  * The actors do not handle the messages that still wait. Messages that were sent to another process
- * still leave, unless that process takes none for two seconds. A behaviour must not make this call,
+ * still leave, unless that process takes none for 20 seconds. A behaviour must not make this call,
  * and no other thread may use the scheduler during the call.
  */
 void petal_sched_close(struct petal_sched *sched);

@@ -320,7 +320,7 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 		sched_buffer_free(t, buffer);
 	else
 		*ret_buffer = buffer;
-	return err == -ENOBUFS ? -EAGAIN : err;
+	return err == -EAGAIN ? -ENOBUFS : err;
 }
 
 int sched_buffer_overdraw(struct thread *t, uint32_t length,
@@ -378,6 +378,7 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 		give_heap(loans, buffer->heap);
 	pthread_mutex_unlock(&loans->lock);
 	sched_buffer_free(t, buffer);
+	sched_wake_lender(t);
 }
 
 /* ---- letters ---- */

@@ -87,7 +87,7 @@ int sched_open_store(struct petal_sched *sched);
 struct sched_buffer *sched_buffer_new(struct thread *t, enum buffer_kind kind);
 /* Frees a buffer that has got no bytes. */
 void sched_buffer_free(struct thread *t, struct sched_buffer *buffer);
-/* Allocates a buffer with one user. Return: as petal_sched_loan(). */
+/* Allocates a buffer with one user. Return: as petal_sched_loan(); -ENOBUFS: one must come back. */
 int sched_buffer_open(struct thread *t, uint32_t length,
 		      enum buffer_budget budget,
 		      struct sched_buffer **ret_buffer);

@@ -10,6 +10,8 @@
  * - The ring cannot be read any further. Then the gate ends, too.
  * - The ring is full, or there is no memory for the letters in it. Then they
  *   stay where they are, and are tried again within a millisecond.
+ * - The gate ends meanwhile. Then they overdraw the memory. The end cannot wait
+ *   for them, because its watchers may be the ones that free that memory.
  *
  * An actor that waits for the end of an actor there also has a letter here, for
  * the end of that process. The letter has a number, which comes back with the
@@ -921,10 +923,10 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
 
 	pthread_mutex_lock(&gate->in_lock);
-	gate->is_ending = true;
+	t->overdraws = true;
 	while (left > 0 && take_in(t, gate))
 		left--;
-	gate->is_ending = false;
+	t->overdraws = false;
 	pthread_mutex_lock(&gate->out_lock);
 	petal_store(&gate->is_open, 0, PETAL_RELAXED);
 	while (gate->waiting != NULL)

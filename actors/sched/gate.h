@@ -131,7 +131,6 @@ struct gate {
 	uint64_t raised;         /* a bit for each row that may have flags */
 	struct petal_u32 newest; /* newest generation seen from there */
 	bool holds_in;           /* letters are left in the ring */
-	bool is_ending;          /* this is the last look at the ring */
 	bool is_broken;          /* the ring cannot be read any further */
 };
 

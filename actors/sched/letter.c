@@ -31,8 +31,8 @@ static int show(struct petal_letter_pool *pool)
 static void unmap(const struct petal_letter_pool *pool)
 {
 	if (pool->shown != pool->memory)
-		munmap(pool->shown, pool->bytes);
-	munmap(pool->memory, pool->bytes);
+		munmap(pool->shown, pool->bytes + pool->reserve_bytes);
+	munmap(pool->memory, pool->bytes + pool->reserve_bytes);
 }
 
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
@@ -70,6 +70,8 @@ void petal_letter_pool_close(struct petal_letter_pool *pool)
 #if defined(__SANITIZE_ADDRESS__)
 	/* Other memory may get these addresses later. */
 	ASAN_UNPOISON_MEMORY_REGION(pool->memory, pool->used);
+	ASAN_UNPOISON_MEMORY_REGION(pool->memory + pool->bytes,
+				    pool->reserve_used);
 #endif
 	unmap(pool);
 }
@@ -115,16 +117,44 @@ static void shelve(struct petal_letter_pool *pool, unsigned size,
 	*magazine = (struct petal_letter_magazine){ 0 };
 }
 
-static struct petal_letter_magazine unshelve(struct petal_letter_pool *pool,
-					     unsigned size)
+static struct petal_letter_magazine take_full(struct petal_letter_pool *pool,
+					      unsigned size)
 {
 	struct petal_letter_magazine magazine = { .first = pool->full[size] };
-	uint32_t lacking = petal_load(&pool->lacking, PETAL_RELAXED);
 
 	if (magazine.first != NULL) {
 		magazine.count = magazine.first->request;
 		pool->full[size] = (void *)(uintptr_t)magazine.first->from.word;
-	} else {
+	}
+	return magazine;
+}
+
+static void repay(struct petal_letter_pool *pool, unsigned size)
+{
+	while (pool->owed[size] > 0 && pool->full[size] != NULL) {
+		struct petal_letter_magazine magazine = take_full(pool, size);
+
+		for (; magazine.count > 0 && pool->owed[size] > 0;
+		     magazine.count--, pool->owed[size]--) {
+			struct petal_letter *letter = magazine.first;
+
+			magazine.first = letter->next;
+			letter->next = pool->reserve[size];
+			pool->reserve[size] = letter;
+		}
+		shelve(pool, size, &magazine);
+	}
+}
+
+static struct petal_letter_magazine unshelve(struct petal_letter_pool *pool,
+					     unsigned size)
+{
+	uint32_t lacking = petal_load(&pool->lacking, PETAL_RELAXED);
+	struct petal_letter_magazine magazine;
+
+	repay(pool, size);
+	magazine = take_full(pool, size);
+	if (magazine.first == NULL) {
 		magazine.first = cut(pool, size);
 		if (magazine.first != NULL)
 			magazine.count = petal_letter_magazine_count(size);
@@ -180,4 +210,47 @@ void petal_letter_share(struct petal_letter_pool *pool,
 		shelve(pool, size, &shelf->spare[size]);
 	}
 	pthread_mutex_unlock(&pool->lock);
+}
+
+void petal_letter_pool_reserve(struct petal_letter_pool *pool, uint64_t bytes)
+{
+	pool->bytes -= bytes;
+	pool->reserve_bytes = bytes;
+}
+
+struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
+					   uint32_t length)
+{
+	unsigned size = petal_letter_size(length);
+	uint64_t bytes = (uint64_t)PETAL_LETTER_BYTES_MIN << size;
+	struct petal_letter *letter;
+
+	pthread_mutex_lock(&pool->lock);
+	letter = pool->reserve[size];
+	if (letter != NULL) {
+		pool->reserve[size] = letter->next;
+	} else if (pool->reserve_bytes - pool->reserve_used >= bytes) {
+		letter = (void *)(pool->memory + pool->bytes +
+				  pool->reserve_used);
+		pool->reserve_used += bytes;
+	}
+	pool->owed[size] += letter != NULL;
+	pthread_mutex_unlock(&pool->lock);
+	if (letter != NULL)
+		petal_letter_begin(letter, length);
+	return letter;
+}
+
+uint64_t petal_letter_overdraft(struct petal_letter_pool *pool)
+{
+	uint64_t bytes = 0;
+
+	pthread_mutex_lock(&pool->lock);
+	for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++) {
+		repay(pool, size);
+		bytes += (uint64_t)pool->owed[size] * PETAL_LETTER_BYTES_MIN
+			 << size;
+	}
+	pthread_mutex_unlock(&pool->lock);
+	return bytes;
 }

@@ -63,10 +63,13 @@ static int open_loan(struct thread *t, uint32_t length,
 	struct sched_share share = { .length = length };
 	int err = sched_buffer_open(t, length, BUDGET_LENT, &share.buffer);
 
+	if (err == -ENOBUFS)
+		return sched_refuse_loan(t);
 	if (err == -EAGAIN)
 		sched_refuse(t, (struct petal_address){ 0 });
 	if (err < 0)
 		return err;
+	sched_note_loan(t);
 	err = write_handle(t, &share, ret_loan);
 	sched_buffer_drop(t, share.buffer);
 	return err;

@@ -44,7 +44,7 @@
 /* The holder of the directory's lock creates a file, which takes seconds on a busy disk. */
 #define LOCK_PATIENCE_NS PETAL_S(10)
 #define NAP_NS PETAL_US(100)
-#define BREATHER_NS PETAL_MS(10) /* pause when there are no file descriptors */
+#define BREATHER_NS PETAL_MS(10) /* without descriptors or memory */
 
 /* Types of messages to the porter. Only WHO may come from another process. */
 enum { READY = 1, SEEK, WHO };
@@ -544,10 +544,13 @@ static int hear(struct petal_sched *sched, struct gate *gate)
  */
 static bool let_in(struct petal_sched *sched)
 {
-	int fd = accept4(sched->gates->listener, NULL, NULL,
-			 SOCK_CLOEXEC | SOCK_NONBLOCK);
 	struct gate *gate;
+	int fd;
 
+	if (petal_letter_overdraft(&sched->letters) > OVERDRAFT_BYTES)
+		return false;
+	fd = accept4(sched->gates->listener, NULL, NULL,
+		     SOCK_CLOEXEC | SOCK_NONBLOCK);
 	if (fd >= 0)
 		take_place(sched, fd, GATE_CALLED, &gate);
 	return fd >= 0 || errno == EAGAIN || errno == ECONNABORTED;

@@ -94,7 +94,9 @@ static void call_for_letters(struct thread *t)
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 {
-	struct petal_letter *letter = lend(t, length);
+	struct petal_letter *letter =
+		t->overdraws ? petal_letter_overdraw(&t->sched->letters, length)
+			     : lend(t, length);
 
 	if (letter == NULL)
 		call_for_letters(t);

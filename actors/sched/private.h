@@ -65,6 +65,13 @@
 #define RARE __attribute__((noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 
+/*
+ * Above this overdraft of the letters' pool, no new process may connect. The reserve is only
+ * address space, and also has room for the rings of all those that are connected already.
+ */
+#define OVERDRAFT_BYTES (UINT64_C(8) << 20)
+#define RESERVE_BYTES (UINT64_C(512) << 20)
+
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
@@ -116,7 +123,8 @@ struct cell {
 	bool was_long : 1;    /* last turn, without many letters */
 	bool is_slow : 1;     /* the turn before was long, too */
 	bool keeps_inbox : 1; /* for its successor */
-	bool is_waiting : 1;  /* in the list of struct sched_waits */
+	bool is_waiting : 1;  /* in a list of struct sched_waits */
+	bool is_lender : 1;   /* that list is the one for loans */
 	struct petal_actor actor;
 	struct petal_letter *state;
 	struct petal_address supervisor;
@@ -135,13 +143,17 @@ static_assert(offsetof(struct cell, oldest) ==
 			      offsetof(struct petal_letter, waiting),
 	      "the pool needs the length of a cell");
 
-/* All actors that wait for room: see room.c. */
+struct sched_wait_list {
+	struct sched_wait *first; /* in a circle; the next one to poll */
+	struct petal_u32 count;
+};
+
+/* All actors that wait for room, or for a loan: see room.c. */
 struct sched_waits {
 	struct petal_u64 poll_ns; /* PETAL_CLOCK_NEVER: no actor waits */
 	pthread_mutex_t lock;
-	struct sched_wait *first; /* in a circle; the next one to poll */
-	uint32_t count;
-	bool has_moved;    /* a wait has ended since the last poll */
+	struct sched_wait_list senders, lenders;
+	bool has_moved;    /* a sender's wait has ended since the last poll */
 	uint64_t pause_ns; /* before poll_ns */
 	/* Polled actors that a thread has left to any other: see sched.c. */
 	struct petal_runq_item *handed, **handed_end;
@@ -205,6 +217,7 @@ struct thread {
 	 */
 	struct petal_letter *kept[PETAL_LETTER_CLASSES];
 	uint32_t lent;      /* a bit for each of them that is in use */
+	bool overdraws;     /* it empties the ring of a gate that ends */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
 	pthread_t id;
@@ -668,6 +681,12 @@ void sched_forget(struct thread *t, struct cell *cell);
 /* room.c */
 /* Counts a refused send. @by: the actor whose inbox is full, or 0. Return: -EAGAIN. */
 int sched_refuse(struct thread *t, struct petal_address by);
+/* As sched_refuse(), when no buffer is free for a loan. */
+int sched_refuse_loan(struct thread *t);
+/* Call this when a loan was granted. */
+void sched_note_loan(struct thread *t);
+/* Call this when a buffer may have become free. */
+void sched_wake_lender(struct thread *t);
 /* Handles the result of petal_inbox_collect(). */
 void sched_hear_tickets(struct thread *t, struct cell *cell,
 			struct petal_letter *tickets);

@@ -20,6 +20,10 @@
  * up, and the receiver may never make room. So all waiters are also in one list of the scheduler,
  * and its threads run them again in turn, at a rate that does not grow with their number.
  *
+ * Actors that get no buffer for a loan sleep in a second list, without tickets. A buffer that this
+ * process releases wakes one of them, and each one that stops waiting wakes the next. Other
+ * processes release buffers without a signal, or die, so each poll also runs a few lenders.
+ *
  * Some actors cannot wait for one inbox, and sched.c polls them more often: those that were refused
  * by several receivers, by another process or for lack of memory, and those whose message may
  * expire.
@@ -35,6 +39,10 @@
 #define PAUSE_MIN_NS PETAL_US(128)
 #define PAUSE_MAX_NS PETAL_US(1024)
 #define POLL_EACH_NS PETAL_US(4) /* of a pause, for each waiter that it runs */
+
+#define LENDERS_POLLED 4u
+/* The refuser of a loan. No actor has this address. */
+#define LOAN_BUDGET UINT64_MAX
 
 /* The field "request" of a WAIT: the receiver counts this ticket as out. */
 #define WAS_WOKEN 1u
@@ -105,25 +113,46 @@ static void give_back(struct thread *t, const struct cell *cell,
 	send_ticket(t, ticket, addressee(t, cell, ticket), TYPE_USED, 0);
 }
 
-/* ---- the list of all waiters ---- */
+/* ---- the lists of all waiters ---- */
 
-static void enlist(struct thread *t, struct sched_wait *wait)
+static uint32_t length_of(const struct sched_wait_list *list)
+{
+	return petal_load(&list->count, PETAL_RELAXED);
+}
+
+static struct sched_wait_list *list_of(struct sched_waits *waits,
+				       const struct cell *cell)
+{
+	return cell->is_lender ? &waits->lenders : &waits->senders;
+}
+
+/* Call this with the lock. */
+static void poll_soon(struct thread *t)
 {
 	struct sched_waits *waits = &t->sched->waits;
 
-	pthread_mutex_lock(&waits->lock);
-	if (waits->count++ == 0)
-		waits->first = wait->previous = wait;
-	wait->next = waits->first;
-	wait->previous = waits->first->previous;
-	wait->previous->next = wait->next->previous = wait;
-	if (waits->count == 1 || waits->pause_ns > PAUSE_MIN_NS) {
+	if (!has_waiters(t->sched) || waits->pause_ns > PAUSE_MIN_NS) {
 		uint64_t poll_ns = now_of(t) + PAUSE_MIN_NS;
 
 		waits->pause_ns = PAUSE_MIN_NS;
 		if (poll_ns < sched_poll_ns(t->sched))
 			petal_store(&waits->poll_ns, poll_ns, PETAL_RELAXED);
 	}
+}
+
+static void enlist(struct thread *t, struct sched_wait *wait)
+{
+	struct sched_waits *waits = &t->sched->waits;
+	struct sched_wait_list *list = list_of(waits, wait->cell);
+
+	pthread_mutex_lock(&waits->lock);
+	if (length_of(list) == 0)
+		list->first = wait->previous = wait;
+	petal_store(&list->count, length_of(list) + 1, PETAL_RELAXED);
+	wait->next = list->first;
+	wait->previous = list->first->previous;
+	wait->previous->next = wait->next->previous = wait;
+	poll_soon(t);
 	pthread_mutex_unlock(&waits->lock);
 	wait->cell->is_waiting = true;
 }
@@ -131,17 +160,42 @@ static void enlist(struct thread *t, struct sched_wait *wait)
 static void delist(struct thread *t, struct sched_wait *wait)
 {
 	struct sched_waits *waits = &t->sched->waits;
+	struct cell *cell = wait->cell;
+	struct sched_wait_list *list = list_of(waits, cell);
 
 	pthread_mutex_lock(&waits->lock);
 	wait->previous->next = wait->next;
 	wait->next->previous = wait->previous;
-	if (waits->first == wait)
-		waits->first = wait->next;
-	waits->has_moved = true;
-	if (--waits->count == 0)
+	if (list->first == wait)
+		list->first = wait->next;
+	waits->has_moved |= !cell->is_lender;
+	petal_store(&list->count, length_of(list) - 1, PETAL_RELAXED);
+	if (length_of(&waits->senders) + length_of(&waits->lenders) == 0)
 		petal_store(&waits->poll_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
 	pthread_mutex_unlock(&waits->lock);
-	wait->cell->is_waiting = false;
+	cell->is_waiting = false;
+	if (cell->is_lender)
+		sched_wake_lender(t);
+}
+
+/* Call this with the lock. Return: the next waiter, which needs a turn; NULL: it has one coming. */
+static struct cell *wake_next(struct sched_wait_list *list)
+{
+	struct cell *cell = list->first->cell;
+
+	list->first = list->first->next;
+	return petal_inbox_wake(&cell->inbox) ? cell : NULL;
+}
+
+static void poll_list(struct thread *t, struct sched_wait_list *list,
+		      uint64_t most)
+{
+	for (uint32_t i = 0; i < most && i < length_of(list); i++) {
+		struct cell *cell = wake_next(list);
+
+		if (cell != NULL)
+			stand_in_line(t, cell);
+	}
 }
 
 /* Without threads the clock stands still, so there is no pause. */
@@ -159,17 +213,55 @@ void sched_poll_waiters(struct thread *t)
 	if (has_threads && waits->has_moved)
 		most /= 8;
 	waits->has_moved = false;
-	for (uint32_t i = 0; i < most && i < waits->count; i++) {
-		if (petal_inbox_wake(&waits->first->cell->inbox))
-			stand_in_line(t, waits->first->cell);
-		waits->first = waits->first->next;
-	}
+	poll_list(t, &waits->senders, most);
+	poll_list(t, &waits->lenders, LENDERS_POLLED);
 	if (waits->pause_ns < PAUSE_MAX_NS)
 		waits->pause_ns *= 2;
-	if (waits->count > 0)
+	if (has_waiters(t->sched))
 		petal_store(&waits->poll_ns, now_ns + waits->pause_ns,
 			    PETAL_RELAXED);
 	pthread_mutex_unlock(&waits->lock);
+}
+
+/* ---- lenders ---- */
+
+/* A scheduler without threads cannot sleep, so it polls its lenders. */
+int sched_refuse_loan(struct thread *t)
+{
+	return sched_refuse(
+		t, (struct petal_address){
+			   t->sched->options.threads > 0 ? LOAN_BUDGET : 0 });
+}
+
+static bool is_waiting_lender(const struct cell *cell)
+{
+	return cell != NULL && cell->is_waiting && cell->is_lender;
+}
+
+/* Buffers come back, although this actor may need more, and then stays in the list. */
+void sched_note_loan(struct thread *t)
+{
+	if (!is_waiting_lender(own_cell(t)))
+		return;
+	pthread_mutex_lock(&t->sched->waits.lock);
+	poll_soon(t);
+	pthread_mutex_unlock(&t->sched->waits.lock);
+}
+
+/* Lenders that get only one of two buffers, and release it, must not wake each other for ever. */
+void sched_wake_lender(struct thread *t)
+{
+	struct sched_waits *waits = &t->sched->waits;
+	struct cell *cell = NULL;
+
+	if (length_of(&waits->lenders) == 0 || is_waiting_lender(own_cell(t)))
+		return;
+	pthread_mutex_lock(&waits->lock);
+	if (length_of(&waits->lenders) > 0)
+		cell = wake_next(&waits->lenders);
+	pthread_mutex_unlock(&waits->lock);
+	if (cell != NULL)
+		ready(t, cell);
 }
 
 /* ---- the receiver ---- */
@@ -315,10 +407,12 @@ static bool may_wait(const struct thread *t, const struct cell *cell)
 						  ? cell->inbox.urgent
 						  : cell->inbox.first;
 
-	return t->refuser.word != 0 &&
-	       t->refused_at == petal_load(&t->counts.handled, PETAL_RELAXED) &&
-	       next != NULL &&
-	       (next->deadline_ns == 0 ||
+	if (t->refuser.word == 0 || next == NULL ||
+	    t->refused_at != petal_load(&t->counts.handled, PETAL_RELAXED))
+		return false;
+	if (t->refuser.word == LOAN_BUDGET)
+		return true;
+	return (next->deadline_ns == 0 ||
 		next->deadline_ns == PETAL_CLOCK_NEVER ||
 		next->flags & PETAL_LETTER_CLOSED) &&
 	       room_in(t, cell) > 0;
@@ -348,6 +442,7 @@ static bool send_wait(struct thread *t, struct cell *cell)
 /* An actor has one ticket at most, or those at a stuck receiver would pile up. */
 bool sched_await_room(struct thread *t, struct cell *cell)
 {
+	bool is_lender = t->refuser.word == LOAN_BUDGET;
 	struct sched_wait *wait = cell->wait;
 
 	if (!may_wait(t, cell))
@@ -358,12 +453,15 @@ bool sched_await_room(struct thread *t, struct cell *cell)
 			return false;
 		*wait = (struct sched_wait){ .cell = cell };
 	}
-	if (wait->receiver.word == 0 && send_wait(t, cell))
+	if (!is_lender && wait->receiver.word == 0 && send_wait(t, cell))
 		wait->receiver = t->refuser;
-	if (!petal_address_equal(wait->receiver, t->refuser)) {
+	if (!is_lender && !petal_address_equal(wait->receiver, t->refuser)) {
 		sched_stop_waiting(t, cell);
 		return false;
 	}
+	if (cell->is_waiting && cell->is_lender != is_lender)
+		delist(t, wait);
+	cell->is_lender = is_lender;
 	if (!cell->is_waiting)
 		enlist(t, wait);
 	return true;

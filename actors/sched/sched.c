@@ -9,10 +9,11 @@
  *
  * A thread that finds no work looks again for a moment, and then sleeps.
  *
- * An actor that finds an inbox full waits for room (room.c). All other actors
- * that return PETAL_ACTOR_LATER are polled, a few at a time, when their thread
- * has nothing else to do. If there are other threads, they wait for a moment
- * first, because they would only disturb them.
+ * An actor that finds an inbox full waits for room, and one that gets no loan
+ * waits for a buffer (room.c). All other actors that return PETAL_ACTOR_LATER
+ * are polled, a few at a time, when their thread has nothing else to do. If
+ * there are other threads, they wait for a moment first, because they would
+ * only disturb them.
  *
  * A turn ends after 64 messages, or after 0.1 ms for a slow actor. The clock is
  * not read after each short message, because that takes as long as the message.
@@ -760,14 +761,20 @@ static int open_pools(struct petal_sched *sched)
 	uint64_t kept_bytes = ROUND_UP(sched->lines * KEPT_BYTES);
 	/* A waiting actor has two letters. */
 	uint64_t ticket_bytes = ROUND_UP(cells * 2 * PETAL_LETTER_BYTES_MIN);
+	/* A scheduler without threads gets gates if it is simulated. */
+	uint64_t reserve_bytes = options->home != NULL || options->threads == 0
+					 ? RESERVE_BYTES
+					 : 0;
 	int err;
 
 	if (cells > UINT64_C(1) << PETAL_ADDRESS_INDEX_BITS)
 		return -EINVAL;
-	err = petal_letter_pool_open(bytes + kept_bytes, bytes / 4 * 3,
-				     options->read_only, &sched->letters);
+	err = petal_letter_pool_open(bytes + kept_bytes + reserve_bytes,
+				     bytes / 4 * 3, options->read_only,
+				     &sched->letters);
 	if (err < 0)
 		return err;
+	petal_letter_pool_reserve(&sched->letters, reserve_bytes);
 	sched->letters.used = kept_bytes;
 	keep_letters(sched);
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),

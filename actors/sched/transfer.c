@@ -27,8 +27,11 @@
 
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
-/* A scheduler that closes gives its waiting letters up after this time without progress. */
-#define LINGER_NS PETAL_S(2)
+/*
+ * A scheduler that closes gives its waiting letters up after this time without progress. That
+ * outlasts a link which falls silent, and returns within the routers' default patience.
+ */
+#define LINGER_NS PETAL_S(20)
 #define NAP_NS PETAL_US(50)
 
 static struct sched_loans *lock_loans(const struct thread *t)
@@ -234,6 +237,18 @@ void sched_transfers_land(struct thread *t, struct gate *gate)
 
 /* ---- closing ---- */
 
+/* No actor will read these records, and the other scheduler may be closing, too. */
+static void discard_input(struct gate *gate)
+{
+	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
+	struct petal_pipe_view view;
+
+	while (left-- > 0 &&
+	       petal_pipe_peek(&gate->in, petal_pipe_pos(&gate->in), &view) ==
+		       PETAL_RING_FOUND)
+		petal_pipe_release(&gate->in, view.end);
+}
+
 /* Return: whether letters still wait for a scheduler that is open. */
 static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 {
@@ -248,6 +263,8 @@ static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 		sched_gate_flush(t, gate);
 	*has_moved |= gate->out.pos != pos;
 	pthread_mutex_unlock(&gate->out_lock);
+	if (waits)
+		discard_input(gate);
 	return waits;
 }
 
@@ -347,7 +364,7 @@ static int begin_copy(struct thread *t, struct gate *gate, uint32_t flags,
 		return -PETAL_ECORRUPT;
 	drop_copies(t, copy, 1);
 	if (sched_buffer_open(t, total, BUDGET_RECEIVED, &copy->buffer) < 0 &&
-	    (!gate->is_ending || total > GATE_RING_BYTES ||
+	    (!t->overdraws || total > GATE_RING_BYTES ||
 	     sched_buffer_overdraw(t, total, &copy->buffer) < 0)) {
 		/* Their last records may never come. */
 		drop_copies(t, gate->copies, GATE_COPIES);

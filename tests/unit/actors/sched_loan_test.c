@@ -456,6 +456,68 @@ static void loan__waiting_lenders_do_not_crowd_out_a_slow_reader(void **state)
 	petal_sched_close(sched);
 }
 
+static struct petal_u32 lenders_done;
+
+static int lend_and_count(struct petal_actor *actor, void *state,
+			  const struct petal_mail *mail)
+{
+	int outcome = lend_once(actor, state, mail);
+
+	petal_add(&lenders_done, outcome == 0, PETAL_RELAXED);
+	return outcome;
+}
+
+/* Every other lender handles a request with a deadline. */
+static int start_lenders(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	uint32_t request;
+
+	(void)actor;
+	for (unsigned i = 0; mail->type == LEND && i < LENDERS / 10; i++) {
+		struct petal_address lender = spawn(
+			lend_and_count, state, sizeof(struct petal_address));
+
+		assert_ok(i % 2 ? petal_sched_send(sched, lender, LEND, NULL, 0)
+				: petal_sched_ask(sched, lender, LEND, NULL, 0,
+						  LONG_NS, &request));
+	}
+	return 0;
+}
+
+/* The budget is used up. Load only lowers the rate of the retries. */
+static void assert_lenders_sleep(struct petal_address reader)
+{
+	uint64_t refused = counts().refused, since_ns;
+
+	petal_store(&lenders_done, 0, PETAL_RELAXED);
+	assert_ok(petal_sched_send(
+		sched, spawn(start_lenders, &reader, sizeof(reader)), LEND,
+		NULL, 0));
+	await(counts().refused > refused + LENDERS / 5);
+	since_ns = petal_clock_now_ns();
+	refused = counts().refused;
+	await(counts().refused > refused + 2000);
+	refused = counts().refused - refused;
+	assert_in_range(refused, 0,
+			LENDERS / 10 + (petal_clock_now_ns() - since_ns) /
+					       PETAL_US(100));
+}
+
+static void loan__lenders_sleep_until_a_buffer_comes_back(void **state)
+{
+	struct petal_loan *last = NULL;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .threads = 2 });
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS; i++)
+		last = filled(64, 1);
+	assert_lenders_sleep(spawn(idle, NULL, 0));
+	assert_ok(petal_sched_release(sched, last));
+	await(petal_load(&lenders_done, PETAL_RELAXED) == LENDERS / 10);
+	petal_sched_close(sched);
+}
+
 static void send__one_buffer_reaches_many_in_place(void **state)
 {
 	struct petal_address keepers[3];
@@ -779,6 +841,8 @@ static void *wake_in_close(void *scheduler_thread)
 {
 	while (kill(*(pid_t *)scheduler_thread, 0) == 0)
 		poll(NULL, 0, 1);
+	/* A short pause of the receiver is no reason to give up. */
+	poll(NULL, 0, 2500);
 	wake(sleeper);
 	return NULL;
 }
@@ -865,6 +929,165 @@ static void close__of_the_sender_leaves_copies_beyond_the_budget(void **state)
 	assert_int_equal(waitpid(wake(second), NULL, 0), second);
 	await(petal_load(&kept, PETAL_RELAXED) == 4);
 	petal_sched_close(sched);
+}
+
+static void loan__lenders_wake_when_another_process_is_done(void **state)
+{
+	pid_t second = begin("second");
+	struct petal_address clerk;
+
+	(void)state;
+	settle("first", NULL);
+	clerk = find("clerk@second");
+	give(clerk, DROP, filled(64, 1));
+	await(loans().lent == 0);
+	suspend(second);
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS; i++)
+		give(clerk, FRAME, filled(64, 1));
+	assert_lenders_sleep(clerk);
+	wake(second);
+	await(petal_load(&lenders_done, PETAL_RELAXED) == LENDERS / 10);
+	end(second);
+	petal_sched_close(sched);
+}
+
+/* ---- a receiver whose memory is full ---- */
+
+#define LONG_LETTERS 12u /* fit into a scheduler of 1 MiB */
+
+static struct petal_u32 is_stuck;
+
+static int count_frames(struct petal_actor *actor, void *state,
+			const struct petal_mail *mail)
+{
+	(void)actor;
+	if (petal_load(&is_stuck, PETAL_RELAXED) != 0)
+		return PETAL_ACTOR_LATER;
+	petal_add((struct petal_u32 *)state,
+		  is_filled(mail->bytes, mail->length), PETAL_RELAXED);
+	return 0;
+}
+
+static struct petal_sched *open_at(const char *name)
+{
+	struct petal_sched *opened = NULL;
+	char home[108];
+
+	snprintf(home, sizeof(home), "%s/%s", directory, name);
+	assert_ok(petal_sched_open(
+		&(struct petal_sched_options){
+			.threads = 1, .home = home, .memory_bytes = MIB },
+		&opened));
+	return opened;
+}
+
+static uint32_t fill_memory(struct petal_address counter)
+{
+	static uint8_t bytes[60000];
+	uint32_t sent = 0;
+
+	fill(bytes, sizeof(bytes), 1);
+	petal_store(&is_stuck, 1, PETAL_RELAXED);
+	while (petal_sched_send(sched, counter, FRAME, bytes, sizeof(bytes)) ==
+	       0)
+		sent++;
+	return sent;
+}
+
+/* Sends two plain messages and a short copy, and waits until the receiver has seen the end. */
+static void send_three_and_close(void)
+{
+	struct petal_sched *receiver = sched;
+	struct petal_address counter, sender = { 0 };
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+	struct petal_loan *loan;
+	char path[256];
+
+	sched = open_at("second");
+	snprintf(path, sizeof(path), "%s/other", folder);
+	setup.folder = path;
+	assert_ok(petal_sched_loan_memory(sched, &setup));
+	assert_ok(petal_sched_name(sched, spawn(idle, NULL, 0), "idle"));
+	counter = find("counter@first");
+	await(petal_sched_find(receiver, "idle@second", &sender) == 0);
+	loan = filled(60000, 1);
+	await(petal_sched_send_loan(sched, counter, FRAME, loan, 60000) == 0);
+	for (unsigned i = 0; i < 2; i++)
+		assert_ok(petal_sched_send(sched, counter, FRAME,
+					   petal_loan_bytes(loan), 60000));
+	petal_sched_close(sched);
+	sched = receiver;
+	await(petal_sched_distance(sched, sender) < 0);
+}
+
+/* 43 senders leave more than 8 MiB. */
+static void close__of_senders_leaves_messages_beyond_the_memory(void **state)
+{
+	struct petal_address counter, found;
+	struct petal_u32 frames = { 0 };
+	struct petal_sched *late;
+	uint32_t sent;
+
+	(void)state;
+	sched = open_at("first");
+	counter = spawn(count_frames, &frames, 0);
+	assert_ok(petal_sched_name(sched, counter, "counter"));
+	sent = fill_memory(counter);
+	assert_int_equal(sent, LONG_LETTERS);
+	for (unsigned i = 0; i < 43; i++, sent += 3)
+		send_three_and_close();
+	late = open_at("third");
+	assert_outcome(petal_sched_find(late, "counter@first", &found),
+		       -ETIMEDOUT);
+	petal_store(&is_stuck, 0, PETAL_RELAXED);
+	await(petal_load(&frames, PETAL_RELAXED) == sent);
+	await(petal_sched_find(late, "counter@first", &found) == 0);
+	petal_sched_close(late);
+	assert_in_range(fill_memory(counter), 1, LONG_LETTERS);
+	petal_sched_close(sched);
+}
+
+static void *close_other(void *other)
+{
+	petal_sched_close(other);
+	return NULL;
+}
+
+/* Each has a copy that is far longer than the ring. */
+static void close__of_both_sides_waits_for_neither(void **state)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+	struct petal_sched *both[2] = { open_at("first"), open_at("second") };
+	struct petal_address others[2];
+	struct petal_loan *copies[2];
+	uint64_t begun_ns;
+	pthread_t closer;
+	char path[256];
+
+	(void)state;
+	snprintf(path, sizeof(path), "%s/other", folder);
+	setup.folder = path;
+	assert_ok(petal_sched_loan_memory(both[1], &setup));
+	for (unsigned i = 0; i < 2; i++) {
+		sched = both[i];
+		assert_ok(petal_sched_name(sched, spawn_clerk(), "clerk"));
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		sched = both[i];
+		others[i] = find(i == 0 ? "clerk@second" : "clerk@first");
+		copies[i] = filled(16 * MIB, 1);
+		give(others[i], CRASH, filled(1, 1));
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		sched = both[i];
+		give(others[i], CRASH, copies[i]);
+	}
+	begun_ns = petal_clock_now_ns();
+	assert_int_equal(pthread_create(&closer, NULL, close_other, both[0]),
+			 0);
+	petal_sched_close(both[1]);
+	assert_int_equal(pthread_join(closer, NULL), 0);
+	assert_in_range(petal_clock_now_ns() - begun_ns, 0, PETAL_S(19));
 }
 
 #define KILLS_MAX 1000u
@@ -1313,6 +1536,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			loan__waiting_lenders_do_not_crowd_out_a_slow_reader),
+		cmocka_unit_test(loan__lenders_sleep_until_a_buffer_comes_back),
 		cmocka_unit_test(send__one_buffer_reaches_many_in_place),
 		cmocka_unit_test(
 			end__of_an_actor_or_a_message_frees_its_buffers),
@@ -1334,6 +1558,11 @@ int main(int argc, char **argv)
 			close__sends_the_message_that_found_the_ring_full),
 		cmocka_unit_test(
 			close__of_the_sender_leaves_copies_beyond_the_budget),
+		cmocka_unit_test(
+			loan__lenders_wake_when_another_process_is_done),
+		cmocka_unit_test(
+			close__of_senders_leaves_messages_beyond_the_memory),
+		cmocka_unit_test(close__of_both_sides_waits_for_neither),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(
 			kill__of_each_holder_at_each_step_spares_the_others),
