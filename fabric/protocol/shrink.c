@@ -43,15 +43,25 @@ static void walk_on(struct petal_primary *p)
 	s->walked_pos = p->accepted.pos;
 }
 
+uint64_t petal_shrink_least(const struct petal_primary *p)
+{
+	uint64_t bytes = PETAL_LOG_DATA_BYTES_MIN;
+
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		uint64_t longest = petal_history_count(p, i).longest;
+
+		while (longest > petal_recovery_extent_max(bytes))
+			bytes *= 2;
+	}
+	return bytes;
+}
+
 static enum petal_shrink_outcome look(struct petal_primary *p)
 {
 	struct petal_shrink *s = &p->shrink;
 
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (petal_history_count(p, i).longest >
-		    petal_recovery_extent_max(s->bytes))
-			return PETAL_SHRINK_TOO_LONG;
-	}
+	if (s->bytes < petal_shrink_least(p))
+		return PETAL_SHRINK_TOO_LONG;
 	if (primary_waiting_bytes(p) + primary_states_bytes(p) > s->bytes / 4 ||
 	    primary_states_need(p) > s->bytes)
 		return PETAL_SHRINK_TOO_MANY;

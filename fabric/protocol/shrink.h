@@ -51,6 +51,14 @@ enum petal_shrink_outcome {
 enum petal_shrink_outcome petal_shrink_look(struct petal_primary *primary,
 					    uint64_t bytes);
 
+/**
+ * petal_shrink_least() - the smallest size that can take each message of the histories again
+ *
+ * A new group needs that for its copies. It could not count on a smaller ring to grow, because any
+ * member may lack the memory by then.
+ */
+uint64_t petal_shrink_least(const struct petal_primary *primary);
+
 void petal_shrink_end(struct petal_primary *primary);
 
 /**

@@ -302,6 +302,7 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 	if (written > 0)
 		bytes = MAX(bytes, need.producers);
 	bytes = MAX(bytes, need.states);
+	bytes = MAX(bytes, petal_shrink_least(&ring->primary));
 	/* Neither ids nor a backlog make a ring larger than its full size. */
 	bytes = MAX(bytes, MIN(need.ids, petal_shape_full(&ring->config)));
 	return MAX(MAX(bytes, need.message), least_bytes(&ring->config));

@@ -541,6 +541,28 @@ static void shrink__names_a_long_message_of_the_history(void)
 		-EMSGSIZE);
 }
 
+/* A later group needs a ring into which the copy of each message fits. */
+static void idle_ring__shrinks_as_far_as_its_history_allows(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .journal_bytes = 4 << 20,
+					      .quiet_ns = PETAL_S(2),
+					      .spills = true });
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .keep_ms = DAY_MS,
+					.grows = true,
+					.data_bytes = 1 << 20,
+					.message_bytes = 16376,
+					.has_long_ones = true });
+	ring = &sim->rings[RING];
+	assert_true(petal_size_ask(primary()->log, 128 << 10));
+	sim_run(sim, PETAL_MS(500));
+	flow(BATCH);
+	assert_in_range(config()->data_bytes, 256 << 10, 1 << 20);
+	sim_run(sim, PETAL_S(60));
+	assert_int_equal(config()->data_bytes, 128 << 10);
+}
+
 static void deletion__leaves_no_history_to_the_next_queue(void)
 {
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS, .has_state = true });
@@ -621,6 +643,7 @@ int main(int argc, char **argv)
 		SCENE(group__needs_a_name_of_this_history),
 		SCENE(groups__take_turns),
 		SCENE(shrink__names_a_long_message_of_the_history),
+		SCENE(idle_ring__shrinks_as_far_as_its_history_allows),
 		SCENE(deletion__leaves_no_history_to_the_next_queue),
 		SCENE(history__needs_a_cluster_without_old_nodes),
 	};
