@@ -293,7 +293,8 @@ int petal_queue_attach(void *memory, uint64_t bytes,
  *	place is inside the ring
  * @ret_redelivered: number of earlier leases of this message
  *
- * If a queue has several takers, messages that must stay in order need a key.
+ * A message that has had three tries takes turns with the other ready ones. Messages that must stay
+ * in order need a key, or a taker that owns the queue.
  *
  * Return: one of these:
  *
@@ -520,7 +521,8 @@ bool petal_queue_finish(struct petal_queue *queue,
  * must remember which records are still needed. The keeper must also call petal_queue_finish()
  * instead of petal_queue_pass(), because a lease may have an older ordinal than its slot.
  *
- * Return: true, or false when the oldest message is ready, or when the turn would free no slot.
+ * Return: true, or false when the oldest message is ready and comes first (see petal_queue_take()),
+ * or when the turn would free no slot.
  */
 bool petal_queue_turn(struct petal_queue *queue);
 

@@ -1002,6 +1002,7 @@ if with_tests and with_petald
     'outage',
     'replace',
     'reshape',
+    'retries',
     'roles',
     'shelves',
     'shelves_memory',

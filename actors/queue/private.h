@@ -9,6 +9,7 @@
 #include "actors/queue.h"
 #include "actors/queue/batch.h"
 #include "actors/queue/lasting.h"
+#include "actors/queue/rounds.h"
 #include "actors/queue/tenancy.h"
 #include "shm/atomic.h"
 
@@ -120,6 +121,9 @@ struct petal_queue_shared {
 	struct petal_u64 heartbeat_ns; /* of the owner: see takeover.h */
 	struct petal_u64
 		evicted[2]; /* a bit for each taker that has lost the queue */
+	/* See rounds.h. The low bits of two ordinals: end << 32 | next. */
+	struct petal_u64 retry_round;
+	struct petal_u32 retry_rounds;
 
 	alignas(64) struct petal_doorbell bell;
 

@@ -150,11 +150,10 @@ static void raise_hint(struct petal_queue *queue, uint64_t seen,
 	petal_cas(&queue->shared->hint, &seen, next, PETAL_RELAXED);
 }
 
-/* Return: whether the slot is now leased to @owner. */
-static bool lease_slot(struct petal_queue_slot *slot, uint32_t owner,
-		       uint64_t *ret_word)
+/* Return: whether the slot, which had this @word, is now leased to @owner. */
+static bool lease_word(struct petal_queue_slot *slot, uint64_t word,
+		       uint32_t owner, uint64_t *ret_word)
 {
-	uint64_t word = petal_load(&slot->word, PETAL_RELAXED);
 	uint64_t leased;
 
 	if (state_of(word) != PETAL_QUEUE_READY)
@@ -168,6 +167,13 @@ static bool lease_slot(struct petal_queue_slot *slot, uint32_t owner,
 		return false;
 	*ret_word = leased;
 	return true;
+}
+
+static bool lease_slot(struct petal_queue_slot *slot, uint32_t owner,
+		       uint64_t *ret_word)
+{
+	return lease_word(slot, petal_load(&slot->word, PETAL_RELAXED), owner,
+			  ret_word);
 }
 
 /*
@@ -285,6 +291,105 @@ static bool seize_slot(struct petal_queue *queue, uint64_t at, uint32_t owner,
 	return true;
 }
 
+static bool has_had_first_tries(const struct petal_queue_slot *slot,
+				uint64_t word)
+{
+	return state_of(word) == PETAL_QUEUE_READY &&
+	       (uint32_t)generation_of(word) - petal_load(&slot->put_generation,
+							  PETAL_RELAXED) >=
+		       PETAL_QUEUE_FIRST_TRIES;
+}
+
+static bool is_owned(const struct petal_queue *queue)
+{
+	return petal_load(&queue->shared->owner, PETAL_RELAXED) != 0;
+}
+
+bool petal_queue_is_repeater(const struct petal_queue *queue, uint64_t ordinal)
+{
+	const struct petal_queue_slot *slot = slot_at(queue, ordinal);
+
+	return has_had_first_tries(slot,
+				   petal_load(&slot->word, PETAL_RELAXED)) &&
+	       (!is_owned(queue) || petal_queue_key(queue, ordinal) != 0 ||
+		petal_queue_ends(queue, ordinal).returned >=
+			PETAL_QUEUE_FIRST_TRIES);
+}
+
+struct petal_queue_rounds petal_queue_rounds(const struct petal_queue *queue)
+{
+	return (struct petal_queue_rounds){
+		petal_load(&queue->shared->retry_rounds, PETAL_RELAXED),
+		(uint32_t)petal_load(&queue->shared->retry_round,
+				     PETAL_RELAXED),
+	};
+}
+
+/* Fails if another taker has moved the round meanwhile. */
+static bool move_round(struct petal_queue *queue, uint64_t seen, uint64_t next,
+		       uint64_t end)
+{
+	return petal_cas(&queue->shared->retry_round, &seen,
+			 end << 32 | (uint32_t)next, PETAL_RELAXED);
+}
+
+/*
+ * Leases the message whose turn it is, if the oldest ready one has had its try in this round.
+ * Returns the word of that lease; or 0 if the caller should take the oldest one.
+ */
+static uint64_t lease_in_turn(struct petal_queue *queue, uint64_t oldest,
+			      uint64_t end, uint32_t owner, uint64_t now_ns,
+			      uint64_t *ret_at)
+{
+	uint64_t seen = petal_load(&queue->shared->retry_round, PETAL_RELAXED);
+	uint64_t next = oldest + (uint32_t)(seen - oldest);
+	uint64_t round_end = oldest + (uint32_t)((seen >> 32) - oldest), word;
+	bool keeps_order = is_owned(queue);
+
+	if (!petal_queue_is_repeater(queue, oldest))
+		return 0;
+	if (round_end - oldest > queue->slot_count)
+		round_end = oldest;
+	if (round_end > oldest && (next == oldest || next > round_end)) {
+		move_round(queue, seen, oldest + 1, round_end);
+		return 0;
+	}
+	for (uint64_t at = keeps_order ? oldest + 1 : next;
+	     at < round_end && at < end; at++) {
+		if ((at < next && petal_queue_is_repeater(queue, at)) ||
+		    (!lease_slot(slot_at(queue, at), owner, &word) &&
+		     (!keeps_order || !seize_slot(queue, at, owner, &word))) ||
+		    leave_lapsed(queue, at, word, now_ns))
+			continue;
+		if (at >= next)
+			move_round(queue, seen, at + 1, round_end);
+		*ret_at = at;
+		return word;
+	}
+	if (move_round(queue, seen, oldest + 1, end))
+		petal_add(&queue->shared->retry_rounds, 1, PETAL_RELAXED);
+	return 0;
+}
+
+/* Returns whether the taker has got another message than the oldest ready one. */
+__attribute__((noinline, cold)) static bool
+take_in_turn(struct petal_queue *queue, uint64_t oldest, uint64_t end,
+	     uint32_t owner, uint64_t now_ns, struct petal_queue_item *ret_item,
+	     struct petal_queue_lease *ret_lease, uint32_t *ret_redelivered)
+{
+	uint64_t at;
+	uint64_t word = lease_in_turn(queue, oldest, end, owner, now_ns, &at);
+
+	if (word == 0)
+		return false;
+	deadline_set(slot_at(queue, at), word, now_ns + queue->lease_ns);
+	if (!describe(slot_at(queue, at), word, ret_item, &ret_lease->ordinal,
+		      ret_redelivered))
+		return false;
+	ret_lease->word = word;
+	return true;
+}
+
 int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		     struct petal_queue_item *ret_item,
 		     struct petal_queue_lease *ret_lease,
@@ -312,7 +417,15 @@ int petal_queue_take(struct petal_queue *queue, uint32_t owner, uint64_t now_ns,
 		at = low; /* a taker may have died before it moved the hint */
 	for (uint64_t n = 0; at < end && n < queue->slot_count; at++, n++) {
 		slot = slot_at(queue, at);
-		if ((!lease_slot(slot, owner, &word) &&
+		word = petal_load(&slot->word, PETAL_RELAXED);
+		if (has_had_first_tries(slot, word) &&
+		    take_in_turn(queue, at, end, owner, now_ns, ret_item,
+				 ret_lease, ret_redelivered)) {
+			if (n > 0)
+				raise_hint(queue, hint, at);
+			return 0;
+		}
+		if ((!lease_word(slot, word, owner, &word) &&
 		     (clerk == 0 || !seize_slot(queue, at, owner, &word))) ||
 		    leave_lapsed(queue, at, word, now_ns))
 			continue;

@@ -30,10 +30,13 @@ bool petal_queue_turn(struct petal_queue *queue)
 	uint64_t end = petal_load(&shared->end, PETAL_RELAXED);
 	uint64_t settled = petal_load(&shared->settled, PETAL_RELAXED);
 	struct petal_queue_slot *slot = slot_at(queue, low);
+	bool is_ready;
 
 	if (end - low != queue->slot_count ||
-	    end - settled >= queue->slot_count ||
-	    !waits(petal_load(&slot->word, PETAL_RELAXED)))
+	    end - settled >= queue->slot_count)
+		return false;
+	is_ready = !waits(petal_load(&slot->word, PETAL_RELAXED));
+	if (is_ready && !petal_queue_is_repeater(queue, low))
 		return false;
 	/* The counts change as if it were settled and put again. */
 	petal_add(&shared->lifted, 1, PETAL_RELAXED);
@@ -42,6 +45,9 @@ bool petal_queue_turn(struct petal_queue *queue)
 	petal_store(&shared->end, end + 1, PETAL_RELEASE(OFFER));
 	petal_add(&shared->carried, 1, PETAL_RELEASE(CARRY));
 	petal_store(&shared->low, low + 1, PETAL_RELEASE(CARRY));
+	/* A taker may have seen the old end and the new low. */
+	if (is_ready)
+		petal_doorbell_ring(&shared->bell, 1);
 	return true;
 }
 

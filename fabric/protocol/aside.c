@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "actors/queue/rounds.h"
 #include "fabric/protocol/pack.h"
 
 int petal_aside_open(struct petal_aside *aside, uint32_t capacity)
@@ -216,7 +217,8 @@ static void put_by_name(struct petal_aside *aside, uint32_t place)
 /* By its name, a retry would pass the messages from a backlog again and again. */
 static void put_due(struct petal_aside *aside, uint32_t place)
 {
-	if (!aside->is_rationed) {
+	if (!aside->is_rationed && aside->messages[place].history.deliveries <
+					   PETAL_QUEUE_FIRST_TRIES) {
 		put_by_name(aside, place);
 		return;
 	}

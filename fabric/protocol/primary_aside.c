@@ -2,6 +2,7 @@
 /* Puts messages aside that need no slot yet: see fabric/protocol/aside.h. */
 #include <errno.h>
 
+#include "actors/queue/withdraw.h"
 #include "fabric/protocol/shelves_private.h"
 #include "shm/clock.h"
 
@@ -45,6 +46,20 @@ bool primary_needs_no_slot(const struct petal_primary *p, unsigned i,
 	       (petal_queue_undone(table) >= table->slot_count / 2 ||
 		primary_has_enough_slots(p, i)) &&
 	       (terms->due_ns > now_ns || is_behind(p, i, terms, &ordinal));
+}
+
+/* A ready retry counts as due at @until_ns, so that it comes after those that were due before. */
+static int vacate(struct petal_queue *table, uint64_t ordinal,
+		  uint64_t until_ns, struct petal_queue_found *ret_found,
+		  struct petal_queue_history *ret_history)
+{
+	if (!petal_queue_is_repeater(table, ordinal))
+		return petal_queue_lift(table, ordinal, until_ns, ret_found,
+					ret_history);
+	if (petal_queue_withdraw(table, ordinal, ret_found, ret_history) < 0)
+		return -ENOENT;
+	ret_found->due_ns = until_ns;
+	return 0;
 }
 
 int primary_put_aside(struct petal_primary *p, unsigned i,
@@ -125,8 +140,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	uint32_t place;
 
 	if (primary_make_place(aside) < 0 ||
-	    petal_queue_lift(&p->log->queues[i], ordinal, until_ns, &found,
-			     &history) < 0)
+	    vacate(&p->log->queues[i], ordinal, until_ns, &found, &history) < 0)
 		return false;
 	/*
 	 * With its key, the message would come behind those others. So it has
@@ -143,9 +157,12 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	return true;
 }
 
-bool primary_lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns)
+/* @lifts_ready: also retries that have had their try in the takers' round */
+static bool lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns,
+		       bool lifts_ready)
 {
 	const struct petal_queue *table = &p->log->queues[i];
+	uint32_t next = petal_queue_rounds(table).next;
 	uint64_t end = petal_queue_end(table);
 	unsigned count = 0;
 
@@ -157,9 +174,17 @@ bool primary_lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns)
 	petal_store(&p->log->marks->aside[i],
 		    primary_count_aside(p, i) + table->slot_count,
 		    PETAL_RELAXED);
-	for (uint64_t at = end - petal_queue_used(table); at < end; at++)
-		count += lift(p, i, at, until_ns);
+	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
+		if (!petal_queue_is_repeater(table, at) ||
+		    (lifts_ready && (int32_t)(next - at) > 0))
+			count += lift(p, i, at, until_ns);
+	}
 	return count > 0;
+}
+
+void primary_lift_retries(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	lift_after(p, i, now_ns, true);
 }
 
 bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
@@ -174,7 +199,7 @@ bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	} else if (now_ns < p->lift_ns[i]) {
 		return false;
 	}
-	if (primary_lift_after(p, i, until_ns))
+	if (lift_after(p, i, until_ns, false))
 		return true;
 	p->lift_ns[i] = now_ns + SOON_NS;
 	return false;

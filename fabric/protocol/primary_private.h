@@ -478,8 +478,8 @@ int primary_put_aside(struct petal_primary *p, unsigned n,
  * false if there is none.
  */
 bool primary_lift(struct petal_primary *p, unsigned n, uint64_t now_ns);
-/* The same at once, for all that are due after @until_ns. */
-bool primary_lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns);
+/* Puts the retries aside that are delayed, or have had their try in the takers' round. */
+void primary_lift_retries(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /*
  * Removes the first ready message, which has a slot. Returns the message that
  * follows it, + 1, or 0.
@@ -722,8 +722,6 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		     bool is_leased);
 /* Returns the bytes that the primary's own records have to leave free at the moment. */
 uint64_t primary_reserved(const struct petal_primary *p);
-/* Whether the retries in a queue's slots have to wait, because others have their turn. */
-bool primary_holds_retries(const struct petal_primary *p, unsigned i);
 /* Whether further messages that no taker can get should go aside. */
 bool primary_has_enough_slots(const struct petal_primary *p, unsigned i);
 /*

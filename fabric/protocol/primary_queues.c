@@ -192,10 +192,7 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns)
 
 		if (petal_queue_has_orphans(queue) || had_absent)
 			expire_absent(p, i, now_ns);
-		if (primary_holds_retries(p, i))
-			queue_next_ns = now_ns;
-		else
-			petal_queue_expire(queue, now_ns, &queue_next_ns);
+		petal_queue_expire(queue, now_ns, &queue_next_ns);
 		if (least_ns < queue->slot_count * EXPIRE_SLOT_NS)
 			least_ns = queue->slot_count * EXPIRE_SLOT_NS;
 		/*

@@ -477,6 +477,9 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 			count_overdue(p, now_ns);
 		tell_takers(p, now_ns);
 		watch_clog(p, now_ns);
+	} else {
+		for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+			more |= shelves_take_turns(p, i, now_ns);
 	}
 	if (s->serial != 0)
 		tell_members(p, now_ns);

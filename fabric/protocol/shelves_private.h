@@ -4,6 +4,7 @@
 
 #include <sys/param.h>
 
+#include "actors/queue/rounds.h"
 #include "fabric/protocol/primary_private.h"
 
 /**
@@ -93,6 +94,8 @@ struct shelves_queue {
 	bool is_starved; /* it has messages, but none that a taker can get */
 	bool is_sated; /* its takers have so much that due messages may spill */
 	bool has_turn; /* its backlog, after a round of retries */
+	bool has_side_turn; /* the same for its other shelves */
+	bool fills_turn; /* the backlog has yet to give takers enough ready messages */
 	bool is_held_back; /* dispatch has stopped for lack of credit */
 	bool lacks_room;   /* for a load */
 	uint32_t refused; /* the cost of a message that the reserve had no room for; or 0 */
@@ -116,11 +119,10 @@ struct shelves_queue {
 	uint64_t look_ns;      /* the next search for a row to load */
 	uint64_t lifted_bytes; /* in slots, after the last search for retries */
 	uint64_t released; /* the takers' count at the last such search that it has caused */
-	/* The next look at retries that keep the takers busy, and the takers' count at the last. */
+	/* The next look at the takers' rounds of retries, and what the last one has seen. */
 	uint64_t turn_ns, turn_released;
-	/* No delay in a slot ends until takers have passed this slot or this time; 0: none. */
-	uint64_t round_end, round_ns;
-	uint64_t retried; /* messages given back since the queue has got a new one */
+	struct petal_queue_rounds rounds;
+	uint64_t retried; /* rounds since the queue has got a new message */
 	uint64_t first_ns; /* since when a row waits for its load; 0: none does */
 	uint64_t crowded_ns; /* until then, retries count as crowding the ring */
 	bool has_due;        /* that search has found one */

@@ -1060,8 +1060,9 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 			continue;
 		}
 		bytes = shelves_measure_keys(p, i);
-		/* The search visits all messages aside. */
-		if (bytes <= best.bytes)
+		/* The search visits all messages aside. Delayed ones with keys make no pack. */
+		if (bytes < least ||
+		    (bytes <= best.bytes && best.kind != PETAL_SHELF_LATER))
 			q->keys_ns = now_ns + REST_NS;
 		consider(p, &best,
 			 (struct group){ i, PETAL_SHELF_BEHIND, bytes,

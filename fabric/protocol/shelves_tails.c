@@ -5,18 +5,16 @@
  * (primary_dispatch.c). They enter the tail only when the queue begins to spill.
  *
  * Messages whose delay has ended come before the backlog, in the order in which they were due. But
- * retries could keep the takers busy for good. So a retry of a busy queue goes to the end of the
- * slots, and the backlog gets some credit after each round of retries. A retry cannot leave its
- * slot while the next message of its key has one. It then waits until takers have had the others.
+ * retries could keep the takers busy for good. Within the table, takers give each message its turn
+ * (actors/queue/rounds.h). While others wait for a slot, a retry that has had its turn goes aside,
+ * behind them. After each round, the backlog gets a credit of half a share. None of this depends on
+ * the time that a round takes.
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
-
-#define TURN_NS PETAL_MS(50)
-#define ROUND_NS PETAL_S(1)
 
 struct shelf *shelves_tail(const struct petal_primary *p,
 			   const struct petal_note *of, struct shelf *tail)
@@ -207,23 +205,33 @@ static int64_t credit_for(struct petal_primary *p, unsigned i, int64_t room)
 	return primary_waits_for_members(p) ? room / 3 : MAX(room / 3, 1);
 }
 
-static bool has_had_a_round(const struct petal_primary *p, unsigned i)
-{
-	uint64_t retried = p->shelves->queues[i].retried;
-
-	return retried > 0 && retried >= petal_queue_undone(&p->log->queues[i]);
-}
-
 /* Whether a load is due before the delayed messages aside, which would use up its credit. */
 static bool is_disk_first(const struct petal_primary *p, unsigned i)
 {
 	const struct shelves_queue *q = &p->shelves->queues[i];
 	const struct petal_aside *aside = &p->aside[i];
 
+	if (q->rows[PETAL_SHELF_BEHIND] > 0 && q->has_due)
+		return !q->lacks_room;
 	return q->bytes > 0 && q->first_ns != 0 && !q->lacks_room &&
 	       aside->later.count > 0 &&
 	       q->first_ns <
 		       aside->messages[aside->later.places[0]].terms.due_ns;
+}
+
+/* Retries that cannot leave their slots may use up all credit and room, round after round. */
+static void grant_turns(const struct petal_primary *p, struct shelves_queue *q)
+{
+	int64_t least = (int64_t)p->shelves->share / 4;
+
+	q->has_side_turn &= q->bytes > 0 && (q->load_pos == 0 ||
+					     q->load_kind == PETAL_SHELF_READY);
+	if (primary_waits_for_members(p))
+		return;
+	if (q->has_turn)
+		q->credit = MAX(q->credit, least);
+	if (q->has_side_turn)
+		q->side_credit = MAX(q->side_credit, least);
 }
 
 /* @room: the queue's part of the consumers' room */
@@ -245,8 +253,11 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
 	q->side_credit = shelves_rests(p, i) ? 0 : 2 * share - (int64_t)ready;
 	q->is_sated = q->side_credit <= 0;
-	q->has_turn = has_had_a_round(p, i);
-	if (q->has_turn)
+	q->has_turn = q->retried > 0;
+	/* Messages that only wait behind their keys do not use up a turn. */
+	q->fills_turn = q->has_turn || (q->fills_turn && behind > 0 &&
+					q->side_credit > -share / 4);
+	if (q->fills_turn)
 		q->credit = MAX(q->credit,
 				MIN(q->side_credit + share / 2, share / 2));
 	room = credit_for(p, i, room - 2 * (int64_t)ready);
@@ -256,6 +267,12 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	aside->ration = q->side_credit;
 	if (is_disk_first(p, i))
 		aside->ration -= share / 2;
+	/* Retries that wait for their turn must not fill the ring. */
+	q->is_sated |= aside->lifted > 0 &&
+		       aside->later.bytes > 2 * (uint64_t)share &&
+		       petal_aside_is_held_back(aside, p->memos.now_ns);
+	if (q->has_turn || q->has_side_turn)
+		grant_turns(p, q);
 }
 
 void primary_begin_dispatch(struct petal_primary *p)
@@ -287,58 +304,57 @@ void primary_grant(struct petal_primary *p)
 
 /* Retries. */
 
-static bool has_delays(const struct petal_queue *table)
+static bool others_wait(const struct petal_primary *p, unsigned i)
 {
-	struct petal_queue_counts counts;
-
-	petal_queue_counts(table, &counts);
-	return counts.delayed > 0;
+	return p->waiting[i] > 0 || p->aside[i].ready.count > 0 ||
+	       (petal_load(&p->log->marks->with_more, PETAL_RELAXED) >> i &
+		1) != 0;
 }
 
-bool primary_holds_retries(const struct petal_primary *p, unsigned i)
-{
-	return p->shelves->queues[i].round_ns != 0;
-}
-
-static bool end_round(struct petal_primary *p, unsigned i, uint64_t now_ns)
+/* Lets messages in from each place where they may wait. */
+static void end_round(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t end;
+	struct petal_aside *aside = &p->aside[i];
+	uint32_t place;
 
-	if (now_ns < q->round_ns &&
-	    petal_queue_oldest(&p->log->queues[i], &end) < q->round_end)
-		return false;
-	q->round_ns = 0;
-	q->turn_ns = now_ns + TURN_NS;
-	return true;
+	q->retried++;
+	q->has_side_turn = true;
+	/* The log waits for a free slot, and retries aside would get each one. */
+	if ((p->late >> i & 1) != 0)
+		p->shelves->is_corrupt |= primary_put_late_aside(p, i, now_ns) <
+					  0;
+	if (aside->ready.count == 0 &&
+	    petal_aside_is_held_back(aside, now_ns)) {
+		aside->ration = (int64_t)p->shelves->share / 4;
+		petal_aside_first(aside, now_ns, &place);
+	}
 }
 
 bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t released, oldest, end;
+	struct petal_queue_rounds rounds;
+	uint64_t released, end;
 
-	if (q->round_ns != 0)
-		return end_round(p, i, now_ns);
-	if (now_ns < q->turn_ns || p->holds[i].bytes == 0)
+	if (now_ns < q->turn_ns || !others_wait(p, i))
 		return false;
-	q->turn_ns = now_ns + TURN_NS;
-	released = petal_queue_released(table) - q->turn_released;
-	if (released == 0)
+	/* A look costs as much as one at the leases. */
+	q->turn_ns = now_ns + p->expire_gap_ns;
+	rounds = petal_queue_rounds(table);
+	released = petal_queue_released(table);
+	if (rounds.count == q->rounds.count && rounds.next == q->rounds.next &&
+	    released == q->turn_released)
 		return false;
-	q->turn_released += released;
-	q->retried += released;
-	oldest = petal_queue_oldest(table, &end);
-	if (oldest == end)
-		return true;
-	primary_lift_after(p, i, now_ns);
-	/* Leases wait, too, so they get a look between two rounds. */
-	if (has_had_a_round(p, i) && p->expired_ns + TURN_NS > now_ns &&
-	    has_delays(table)) {
-		q->round_end = end;
-		q->round_ns = now_ns + ROUND_NS;
-	}
+	/* A release without a delay does not wake the primary. */
+	shelves_wake(p, q->turn_ns);
+	if (rounds.count != q->rounds.count)
+		end_round(p, i, now_ns);
+	q->rounds = rounds;
+	q->turn_released = released;
+	if (petal_queue_oldest(table, &end) != end)
+		primary_lift_retries(p, i, now_ns);
 	return true;
 }
 

@@ -415,9 +415,69 @@ static void lapse__is_of_one_message(void **state)
 	}
 }
 
+static void fail_at_once(struct fixture *f, uint64_t lsn)
+{
+	struct petal_queue_lease lease = take(f, 1, lsn);
+
+	assert_ok(petal_queue_release(&f->queue, &lease));
+}
+
+static void take__gives_repeaters_one_try_in_each_round(void **state)
+{
+	static const uint64_t order[] = { 1, 1, 1, 1, 2, 3, 1, 2, 3 };
+	struct fixture *f = *state;
+
+	for (uint64_t lsn = 1; lsn <= 3; lsn++)
+		put(f, lsn);
+	for (size_t n = 0; n < sizeof(order) / sizeof(order[0]); n++)
+		fail_at_once(f, order[n]);
+	fail_at_once(f, 1);
+	put(f, 4);
+	for (uint64_t lsn = 2; lsn <= 3; lsn++)
+		fail_at_once(f, lsn);
+	for (uint64_t lsn = 1; lsn <= 4; lsn++)
+		take(f, 1, lsn);
+	assert_none(f, 1);
+}
+
+static void take__keeps_the_order_for_an_owner(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_ok(petal_queue_own(&f->queue, 1));
+	put(f, 1);
+	put(f, 2);
+	for (unsigned n = 0; n < 10; n++)
+		fail_at_once(f, 1);
+}
+
+static void take__passes_the_delayed_retries_of_an_owner(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_ok(petal_queue_own(&f->queue, 1));
+	put(f, 1);
+	put(f, 2);
+	put(f, 3);
+	for (unsigned n = 0; n < 4; n++) {
+		struct petal_queue_lease lease = take(f, 1, 1);
+
+		assert_ok(petal_queue_delay(&f->queue, &lease, 1000, 0));
+		assert_int_equal(expire(f, 2000), 1);
+	}
+	for (unsigned n = 0; n < 10; n++)
+		fail_at_once(f, 2);
+	take(f, 1, 2);
+	take(f, 1, 3);
+	take(f, 1, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		with_queue(take__gives_repeaters_one_try_in_each_round),
+		with_queue(take__keeps_the_order_for_an_owner),
+		with_queue(take__passes_the_delayed_retries_of_an_owner),
 		with_queue(expire__returns_at_the_deadline_and_not_before),
 		with_queue(
 			expire__sets_the_deadline_of_a_taker_that_stopped_before),

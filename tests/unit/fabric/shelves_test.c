@@ -688,9 +688,9 @@ static void busy_retries__take_turns_with_the_others(void)
 	counts = primary()->shelves->queues[SIM_DONE - 1].counts;
 	backlog = counts[PETAL_SHELF_READY];
 	sim_run(sim, PETAL_S(6));
-	assert_in_range(counts[PETAL_SHELF_READY] + 100, 0, backlog);
-	/* All retries together are half a second's work. */
-	assert_in_range(sim->rings[RING].latest_ns, 0, PETAL_S(1));
+	assert_in_range(counts[PETAL_SHELF_READY] + 100, 0, MAX(backlog, 100));
+	/* All retries together are half a second's work, and the backlog joins each round. */
+	assert_in_range(sim->rings[RING].latest_ns, 0, PETAL_S(2));
 }
 
 /* These retries cannot leave their slots, because the next messages of their keys have slots. */
