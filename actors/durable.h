@@ -2,6 +2,7 @@
 #ifndef PETAL_ACTORS_DURABLE_H
 #define PETAL_ACTORS_DURABLE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -71,6 +72,14 @@ int petal_durable_serve(struct petal_durable *durable);
  * -ETIMEDOUT. Any thread and any signal handler may make this call.
  */
 void petal_durable_stop(struct petal_durable *durable);
+
+/**
+ * petal_durable_is_draining() - whether the handle only finishes the turns that have begun
+ *
+ * That is so after petal_durable_stop(), and while petal run prepares the end of the process. A
+ * sent message whose turn fails then runs again later, if its kind has several tries.
+ */
+bool petal_durable_is_draining(const struct petal_durable *durable);
 
 /**
  * petal_durable_send() - send a message, and wait until the ring has it

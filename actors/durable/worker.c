@@ -830,12 +830,15 @@ static bool is_draining(const struct worker *worker)
 						   PETAL_SEQ_CST(DRAIN)) != 0;
 }
 
+bool petal_durable_is_draining(const struct petal_durable *durable)
+{
+	return durable->is_stopping || is_draining(&durable->worker);
+}
+
 /* A program that stops closes what its handlers need. With one try, no run may be repeated. */
 static bool is_cut_short(const struct turn *turn, int result)
 {
-	const struct petal_durable *durable = turn->kind->durable;
-
-	if (!durable->is_stopping && !is_draining(&durable->worker))
+	if (!petal_durable_is_draining(turn->kind->durable))
 		return false;
 	if (result == -EAGAIN || result == -EINTR || result == -ENOSYS)
 		return true;

@@ -328,6 +328,15 @@ static PyObject *handle_is_stopping(struct handle *handle, PyObject *unused)
 	return PyBool_FromLong(handle->is_stopping);
 }
 
+static PyObject *handle_is_draining(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return PyBool_FromLong(
+		handle->durable == NULL
+			? handle->is_stopping
+			: petal_durable_is_draining(handle->durable));
+}
+
 static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
 {
 	(void)unused;
@@ -403,6 +412,7 @@ static PyMethodDef handle_methods[] = {
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
 	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
+	{ "is_draining", FUNCTION(handle_is_draining), METH_NOARGS, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
 	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },
 	{ 0 },

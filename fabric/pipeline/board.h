@@ -19,6 +19,7 @@
  *
  * Of a message that its worker has acknowledged first, no queue says that it is worked on.
  * So who does that locks a byte of the board: the kernel forgets it with its process.
+ * A warden (warden.h) takes that lock while it only finishes the turns of a failed command.
  *
  * Ordering:
  *    [POST]  post stores count (release) -> read loads count (acquire)

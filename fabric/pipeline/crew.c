@@ -111,11 +111,13 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 		 const struct petal_queue_counts *counts,
 		 const char *const *argv)
 {
+	unsigned failed = crew->failed < crew->count ? crew->failed
+						     : crew->count;
 	const struct petal_scaler_sample sample = {
 		.ready = counts->ready,
 		.leased = counts->leased,
 		.done = counts->done,
-		.workers = crew->count,
+		.workers = crew->count - failed,
 	};
 	unsigned wanted;
 	int err = 0;
@@ -127,6 +129,8 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 	/* The others' places at the ring are for those that are new. */
 	if (crew->worker->leaves && wanted > 1)
 		wanted = 1;
+	wanted = wanted + failed < CLI_CREW_MAX ? wanted + failed
+						: CLI_CREW_MAX;
 	while (err == 0 && crew->count < wanted)
 		err = start_one(crew, argv);
 	/* The youngest go; an end that is told takes them off the list. */

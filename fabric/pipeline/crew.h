@@ -34,6 +34,7 @@ struct cli_crew {
 	struct petal_scaler scaler;
 	uint32_t children[CLI_CREW_MAX]; /* ids, oldest first */
 	unsigned count;
+	unsigned failed; /* of these, those that only finish their turns, and need stand-ins */
 	unsigned started; /* ever */
 	unsigned silent;  /* killed for that, ever */
 	unsigned slow;    /* asked to end for that, ever */

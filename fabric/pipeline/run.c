@@ -799,6 +799,7 @@ static struct petal_queue_counts watch_server(struct run *run, unsigned i,
 		&run->serving[i], run->plan.workers[i].actors, &run->link.look,
 		crew->count);
 
+	crew->failed = cli_board_busy(&run->board, i);
 	if (cli_serving_hangs(&run->serving[i], crew, &counts, FIT_NS)) {
 		fail("worker '%s' takes no more messages, and is started again",
 		     crew->worker->name);

@@ -906,7 +906,7 @@ static int run_server(const struct hand *hand)
 	pthread_sigmask(SIG_BLOCK, &term, NULL);
 	if (is_stopped())
 		return 0;
-	err = cli_serving_run(&hand->plan, hand->worker,
+	err = cli_serving_run(&hand->plan, &hand->board, hand->worker,
 			      hand->program->command);
 	return err < 0 ? complain(hand, "cannot start its program", err) : err;
 }

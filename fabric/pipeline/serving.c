@@ -115,13 +115,16 @@ static bool is_one_command(const char *command)
 	return strncmp(command, "exec ", strlen("exec ")) != 0;
 }
 
-int cli_serving_run(const struct cli_plan *plan,
+int cli_serving_run(const struct cli_plan *plan, const struct cli_board *board,
 		    const struct petal_pipeline_worker *worker,
 		    const char *command)
 {
+	unsigned place = (unsigned)(worker - plan->pipeline.workers);
 	static char line[sizeof("exec ") + CLI_PLAN_LINE_BYTES];
 
 	snprintf(line, sizeof(line), "%s%s",
 		 is_one_command(command) ? "exec " : "", command);
-	return tell_place(plan) < 0 ? -errno : cli_warden_run(worker, line);
+	return tell_place(plan) < 0
+		       ? -errno
+		       : cli_warden_run(worker, board, place, line);
 }

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fabric/pipeline/board.h"
 #include "fabric/pipeline/crew.h"
 #include "fabric/pipeline/link.h"
 
@@ -50,7 +51,7 @@ bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
 		       uint64_t period_ns);
 
 /** cli_serving_run() - run the program of a worker, as cli_warden_run() */
-int cli_serving_run(const struct cli_plan *plan,
+int cli_serving_run(const struct cli_plan *plan, const struct cli_board *board,
 		    const struct petal_pipeline_worker *worker,
 		    const char *command);
 

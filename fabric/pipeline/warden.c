@@ -30,6 +30,8 @@ struct server {
 
 struct warden {
 	const struct petal_pipeline_worker *worker;
+	const struct cli_board *board;
+	unsigned place;
 	int watch_fd;
 	struct durable_watch *slots;
 	struct server *owners[DURABLE_WATCH_SLOTS]; /* of the slots; NULL: none */
@@ -240,6 +242,8 @@ static bool stop(struct warden *warden)
 			cli_remains_children(warden->awaited, ASKED_MAX);
 		warden->has_asked_awaited = false;
 	}
+	if (is_busy && warden->has_failed)
+		cli_board_say_busy(warden->board, warden->place, true);
 	if (!is_busy)
 		ask_servers(warden, warden->follow_ns == 0);
 	if (warden->follow_ns > 0)
@@ -307,9 +311,14 @@ static void end_by(int number)
 	raise(number);
 }
 
-int cli_warden_run(const struct petal_pipeline_worker *worker, const char *line)
+int cli_warden_run(const struct petal_pipeline_worker *worker,
+		   const struct cli_board *board, unsigned place,
+		   const char *line)
 {
-	struct warden warden = { .worker = worker, .awaited_count = 1 };
+	struct warden warden = { .worker = worker,
+				 .board = board,
+				 .place = place,
+				 .awaited_count = 1 };
 	int err = open_watch(&warden);
 	pid_t self = getpid();
 	sigset_t signals;

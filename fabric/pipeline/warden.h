@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_PIPELINE_WARDEN_H
 
 #include "actors/pipeline.h"
+#include "fabric/pipeline/board.h"
 
 /**
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
@@ -17,16 +18,21 @@
  * 3. When they have ended, scripts and pipes get a second to follow. After a failure, the rest is
  *    then killed. Otherwise each child of the warden gets SIGTERM, and after them their orphans.
  *
+ * A turn may be long, and may even wait for the process that has failed. So a warden that drains
+ * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile.
+ *
  * A server that the warden has seen does not outlive it.
  */
 
 /**
  * cli_warden_run() - run a line of the shell; SIGTERM must be blocked
+ * @place: of the worker in the plan
  *
  * Return: its exit status, or -errno if it cannot start. If a signal ends the line, the same signal
  * ends the caller.
  */
 int cli_warden_run(const struct petal_pipeline_worker *worker,
+		   const struct cli_board *board, unsigned place,
 		   const char *line);
 
 #endif

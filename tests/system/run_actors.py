@@ -322,6 +322,14 @@ class Run(unittest.TestCase):
                 os.unlink("enough")
                 os.unlink("began-toiler")
 
+    def test_command_that_fails_is_replaced_while_its_other_turns_run(self):
+        for how in "hang", "die":
+            with self.running_script("python3 toiler.py toiler &\npython3 rogue.py") as shop, \
+                    toiling(shop):
+                shop.ask("rogue", how).fail(how)
+            os.unlink("enough")
+            os.unlink("began-toiler")
+
     def test_lease_of_a_dead_process_does_not_count_although_its_fork_lives(self):
         script = "python3 toiler.py toiler &\nwhile :; do python3 rogue.py; done"
         with self.running_script(script) as shop, toiling(shop):
@@ -356,6 +364,7 @@ class Run(unittest.TestCase):
             until(lambda: "last turns" in self.log.read_text())
             pathlib.Path("enough").touch()
             self.process.wait(LIMIT_S)
+        self.assertIn("during a stop, and will run again", self.log.read_text())
         pathlib.Path("successor").touch()
         with self.running("shop.pipeline") as shop:
             shop.ask("toiler", "a").pid()

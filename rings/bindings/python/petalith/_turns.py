@@ -361,7 +361,7 @@ class Turn:
             report_unknown(self._kind.name, str(error))
             return bytearray(dump_error(error))
         fate = ("" if self.is_ask else " during a stop, and will run again"
-                if self._handle.is_stopping() and self._kind.tries > 1
+                if self._handle.is_draining() and self._kind.tries > 1
                 else ", and its message is a dead letter")
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
                 self._method, fate, exc_info=error)
