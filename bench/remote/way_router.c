@@ -59,7 +59,7 @@ static int router_open(struct rpc_end *end, const char *node,
 	if (carrier == CXL && !end->device)
 		return rpc_fail(end, -ENODEV, "the option --cxl is missing");
 	if (carrier == RDMA)
-		petal_provider_prepare(leg->provider ? leg->provider : "verbs");
+		petal_provider_prepare(leg->provider);
 	if (carrier == CXL)
 		snprintf(address, sizeof(address), "cxl://%s%s",
 			 is_server ? "near" : "far", end->device);

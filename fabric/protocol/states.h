@@ -118,7 +118,8 @@ petal_states_queues(const struct petal_log_geometry *geometry)
 {
 	uint32_t queues = 0;
 
-	for (unsigned i = 0; i < geometry->queue_count; i++)
+	for (unsigned i = 0;
+	     i < geometry->queue_count && i < PETAL_LOG_QUEUES_MAX; i++)
 		queues |= (uint32_t)(geometry->queues[i].has_state != 0) << i;
 	return queues;
 }
