@@ -320,6 +320,17 @@ int petal_sched_open(const struct petal_sched_options *options,
 void petal_sched_close(struct petal_sched *sched);
 
 /**
+ * petal_sched_close_within() - as petal_sched_close(), with a timeout and a result (since 0.4.0)
+ * @timeout_ns: how long to wait for another process that takes no message. 0: do not wait.
+ *	PETAL_CLOCK_NEVER: wait until it takes all of them, or ends
+ *
+ * During the wait, the processes that already have all their messages see this one end.
+ *
+ * Return: 0, or -ETIMEDOUT if messages were given up. The scheduler is closed in either case.
+ */
+int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns);
+
+/**
  * petal_sched_spawn() - create an actor, which waits for its first message
  *
  * Return: 0, or one of these:

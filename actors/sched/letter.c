@@ -10,9 +10,13 @@
 #include "actors/sched/letter.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sys/mman.h>
 
 #define POOL_ALIGN (UINT64_C(1) << 20)
+/* The reserve grows in chunks, each of which begins with a link to the one before. */
+#define CHUNK_BYTES POOL_ALIGN
+#define CHUNKS_MAX 512u /* enough for the rings of all gates */
 
 /*
  * Maps the memory a second time. With an old size of 0, mremap(2) does that for
@@ -28,11 +32,18 @@ static int show(struct petal_letter_pool *pool)
 	return mprotect(shown, pool->bytes, PROT_READ) < 0 ? -errno : 0;
 }
 
-static void unmap(const struct petal_letter_pool *pool)
+static uint8_t *view_of(const struct petal_letter_pool *pool, uint8_t *memory)
+{
+	return (void *)((uintptr_t)memory + (uintptr_t)pool->shown -
+			(uintptr_t)pool->memory);
+}
+
+static void unmap(const struct petal_letter_pool *pool, uint8_t *memory,
+		  uint64_t bytes)
 {
 	if (pool->shown != pool->memory)
-		munmap(pool->shown, pool->bytes + pool->reserve_bytes);
-	munmap(pool->memory, pool->bytes + pool->reserve_bytes);
+		munmap(view_of(pool, memory), bytes);
+	munmap(memory, bytes);
 }
 
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
@@ -50,7 +61,7 @@ int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 	pool.shown = pool.memory;
 	err = twice ? show(&pool) : 0;
 	if (err < 0) {
-		unmap(&pool);
+		unmap(&pool, pool.memory, bytes);
 		return err;
 	}
 	/*
@@ -70,10 +81,15 @@ void petal_letter_pool_close(struct petal_letter_pool *pool)
 #if defined(__SANITIZE_ADDRESS__)
 	/* Other memory may get these addresses later. */
 	ASAN_UNPOISON_MEMORY_REGION(pool->memory, pool->used);
-	ASAN_UNPOISON_MEMORY_REGION(pool->memory + pool->bytes,
-				    pool->reserve_used);
 #endif
-	unmap(pool);
+	unmap(pool, pool->memory, pool->bytes);
+	for (uint8_t *chunk; (chunk = pool->chunk) != NULL;) {
+		memcpy(&pool->chunk, chunk, sizeof(pool->chunk));
+#if defined(__SANITIZE_ADDRESS__)
+		ASAN_UNPOISON_MEMORY_REGION(chunk, CHUNK_BYTES);
+#endif
+		unmap(pool, chunk, CHUNK_BYTES);
+	}
 }
 
 /*
@@ -212,10 +228,47 @@ void petal_letter_share(struct petal_letter_pool *pool,
 	pthread_mutex_unlock(&pool->lock);
 }
 
-void petal_letter_pool_reserve(struct petal_letter_pool *pool, uint64_t bytes)
+/* All letters have their read-only views at the same distance. Return: as mmap(2). */
+static void *map_twice(const struct petal_letter_pool *pool)
 {
-	pool->bytes -= bytes;
-	pool->reserve_bytes = bytes;
+	uintptr_t own = (uintptr_t)pool->memory, shown = (uintptr_t)pool->shown;
+	uint64_t gap = own < shown ? shown - own : own - shown;
+	uint8_t *span = mmap(NULL, gap + CHUNK_BYTES, PROT_NONE,
+			     MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	uint8_t *chunk;
+
+	if (span == MAP_FAILED)
+		return MAP_FAILED;
+	chunk = own < shown ? span : span + gap;
+	if (mmap(chunk, CHUNK_BYTES, PROT_READ | PROT_WRITE,
+		 MAP_SHARED | MAP_ANONYMOUS | MAP_FIXED, -1, 0) == MAP_FAILED ||
+	    mremap(chunk, 0, CHUNK_BYTES, MREMAP_MAYMOVE | MREMAP_FIXED,
+		   view_of(pool, chunk)) == MAP_FAILED ||
+	    mprotect(view_of(pool, chunk), CHUNK_BYTES, PROT_READ) < 0) {
+		munmap(span, gap + CHUNK_BYTES);
+		return MAP_FAILED;
+	}
+	munmap(span + CHUNK_BYTES, gap - CHUNK_BYTES);
+	return chunk;
+}
+
+static bool grow_reserve(struct petal_letter_pool *pool)
+{
+	uint8_t *chunk;
+
+	if (pool->chunk_count == CHUNKS_MAX)
+		return false;
+	chunk = pool->shown != pool->memory
+			? map_twice(pool)
+			: mmap(NULL, CHUNK_BYTES, PROT_READ | PROT_WRITE,
+			       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	if (chunk == MAP_FAILED)
+		return false;
+	memcpy(chunk, &pool->chunk, sizeof(pool->chunk));
+	pool->chunk = chunk;
+	pool->chunk_count++;
+	pool->chunk_left = CHUNK_BYTES - PETAL_LETTER_BYTES_MIN;
+	return true;
 }
 
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
@@ -229,10 +282,9 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 	letter = pool->reserve[size];
 	if (letter != NULL) {
 		pool->reserve[size] = letter->next;
-	} else if (pool->reserve_bytes - pool->reserve_used >= bytes) {
-		letter = (void *)(pool->memory + pool->bytes +
-				  pool->reserve_used);
-		pool->reserve_used += bytes;
+	} else if (pool->chunk_left >= bytes || grow_reserve(pool)) {
+		letter = (void *)(pool->chunk + CHUNK_BYTES - pool->chunk_left);
+		pool->chunk_left -= bytes;
 	}
 	pool->owed[size] += letter != NULL;
 	pthread_mutex_unlock(&pool->lock);

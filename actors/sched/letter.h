@@ -33,9 +33,10 @@
  * given back, although it may have another message. Memory that was cut into
  * letters of one size keeps that size, so each size has a limit.
  *
- * A pool may have a reserve, for messages that can neither wait nor be refused.
- * Its letters are used like all others. But the pool hands out no letters of
- * their size until it has put as many back into the reserve.
+ * A pool has a reserve, for messages that can neither wait nor be refused. It
+ * is mapped on demand, because address space may be limited or locked. Its
+ * letters are used like all others. But the pool hands out no letters of their
+ * size until it has put as many back into the reserve.
  *
  * Always true: a message belongs to one actor at a time. An actor that has sent
  * a letter on, or is done with it, must not look at it any more. Under
@@ -116,8 +117,9 @@ struct petal_letter_pool {
 	/* full magazines, linked */
 	struct petal_letter *full[PETAL_LETTER_CLASSES];
 	struct petal_u32 lacking; /* a bit for each size without free letters */
-	uint64_t reserve_bytes;   /* behind the others */
-	uint64_t reserve_used;
+	uint32_t chunk_count;     /* of the reserve */
+	uint8_t *chunk;           /* the newest of them */
+	uint64_t chunk_left;      /* its bytes that are not cut yet */
 	struct petal_letter *reserve[PETAL_LETTER_CLASSES]; /* free, linked */
 	uint32_t owed[PETAL_LETTER_CLASSES]; /* letters, to the reserve */
 };
@@ -206,9 +208,6 @@ void petal_letter_relieve(struct petal_letter_pool *pool,
  */
 void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf);
-
-/** petal_letter_pool_reserve() - set the last @bytes of a new pool aside as its reserve */
-void petal_letter_pool_reserve(struct petal_letter_pool *pool, uint64_t bytes);
 
 /** petal_letter_overdraw() - as petal_letter_take(), from the reserve */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,

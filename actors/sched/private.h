@@ -65,12 +65,8 @@
 #define RARE __attribute__((noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 
-/*
- * Above this overdraft of the letters' pool, no new process may connect. The reserve is only
- * address space, and also has room for the rings of all those that are connected already.
- */
+/* Above this overdraft of the letters' pool, no new process may connect. */
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
-#define RESERVE_BYTES (UINT64_C(512) << 20)
 
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
@@ -471,8 +467,11 @@ struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
 
-/* transfer.c. Sends the loans that still wait. Call this after all threads have ended. */
-void sched_finish_transfers(struct petal_sched *sched);
+/*
+ * transfer.c. Sends the letters that still wait. Call this after all threads have ended.
+ * Return: as petal_sched_close_within().
+ */
+int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns);
 
 /* porter.c */
 int sched_open_gates(struct petal_sched *sched);

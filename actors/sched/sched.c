@@ -57,6 +57,8 @@
 #define ANSWER_NS PETAL_US(100)
 #define NAP_NS PETAL_US(100)
 #define NAPS_MAX 10u /* after these, it takes work from others anyway */
+/* Outlasts a link that falls silent, and returns within the routers' default patience. */
+#define LINGER_NS PETAL_S(20)
 
 _Thread_local struct thread *sched_thread
 	__attribute__((tls_model("initial-exec")));
@@ -761,20 +763,14 @@ static int open_pools(struct petal_sched *sched)
 	uint64_t kept_bytes = ROUND_UP(sched->lines * KEPT_BYTES);
 	/* A waiting actor has two letters. */
 	uint64_t ticket_bytes = ROUND_UP(cells * 2 * PETAL_LETTER_BYTES_MIN);
-	/* A scheduler without threads gets gates if it is simulated. */
-	uint64_t reserve_bytes = options->home != NULL || options->threads == 0
-					 ? RESERVE_BYTES
-					 : 0;
 	int err;
 
 	if (cells > UINT64_C(1) << PETAL_ADDRESS_INDEX_BITS)
 		return -EINVAL;
-	err = petal_letter_pool_open(bytes + kept_bytes + reserve_bytes,
-				     bytes / 4 * 3, options->read_only,
-				     &sched->letters);
+	err = petal_letter_pool_open(bytes + kept_bytes, bytes / 4 * 3,
+				     options->read_only, &sched->letters);
 	if (err < 0)
 		return err;
-	petal_letter_pool_reserve(&sched->letters, reserve_bytes);
 	sched->letters.used = kept_bytes;
 	keep_letters(sched);
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
@@ -942,6 +938,13 @@ int petal_sched_open(const struct petal_sched_options *options,
 
 void petal_sched_close(struct petal_sched *sched)
 {
+	petal_sched_close_within(sched, LINGER_NS);
+}
+
+int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns)
+{
+	int err;
+
 	if (sched->finder != NULL && !is_simulated(sched))
 		sched->finder->drain(sched->finder, sched->started > 0);
 	petal_store(&sched->closing, 1, PETAL_RELAXED);
@@ -960,7 +963,7 @@ void petal_sched_close(struct petal_sched *sched)
 	if (sched->options.stack_signal != 0)
 		petal_stack_close(sched->options.stack_signal);
 	sched_close_fds(sched);
-	sched_finish_transfers(sched);
+	err = sched_finish_transfers(sched, timeout_ns);
 	sched_close_inputs(sched);
 	sched_close_gates(sched);
 	sched_close_loans(sched);
@@ -976,6 +979,7 @@ void petal_sched_close(struct petal_sched *sched)
 	sched_close_names(sched);
 	close_pools(sched);
 	free(sched);
+	return err;
 }
 
 static void add_counts(const struct thread *t, struct petal_sched_counts *sum)

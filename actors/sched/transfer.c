@@ -20,6 +20,7 @@
  */
 #include <errno.h>
 #include <poll.h>
+#include <sys/socket.h>
 #include <time.h>
 
 #include "actors/sched/buffer.h"
@@ -27,12 +28,10 @@
 
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
-/*
- * A scheduler that closes gives its waiting letters up after this time without progress. That
- * outlasts a link which falls silent, and returns within the routers' default patience.
- */
-#define LINGER_NS PETAL_S(20)
+/* A close that makes no progress for this time expects a long wait. */
+#define STALL_NS PETAL_MS(100)
 #define NAP_NS PETAL_US(50)
+#define STALLED_NAP_NS PETAL_MS(5)
 
 static struct sched_loans *lock_loans(const struct thread *t)
 {
@@ -268,25 +267,47 @@ static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 	return waits;
 }
 
-void sched_finish_transfers(struct petal_sched *sched)
+/* These processes need not wait with us, and we may even be waiting for them through a third one. */
+static void dismiss_others(const struct sched_gates *gates)
 {
-	const struct timespec nap = petal_clock_timespec(NAP_NS);
+	for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED); i++) {
+		const struct gate *gate = &gates->gates[i];
+
+		if (gate->state == GATE_OPEN && gate->waiting == NULL)
+			shutdown(gate->socket, SHUT_RDWR);
+	}
+}
+
+int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns)
+{
 	struct sched_gates *gates = sched->gates;
 	uint64_t moved_ns = petal_clock_now_ns();
-	bool waits = gates != NULL && !is_simulated(sched);
 
-	while (waits && petal_clock_now_ns() - moved_ns < LINGER_NS) {
-		bool has_moved = false;
+	if (gates == NULL || is_simulated(sched))
+		return 0;
+	for (;;) {
+		bool waits = false, has_moved = false;
+		struct timespec nap;
+		uint64_t still_ns;
 
-		waits = false;
 		for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED);
 		     i++)
 			waits |= push(&sched->outside, &gates->gates[i],
 				      &has_moved);
-		if (has_moved)
+		if (!waits)
+			return 0;
+		if (has_moved) {
 			moved_ns = petal_clock_now_ns();
-		else if (waits)
-			nanosleep(&nap, NULL);
+			continue;
+		}
+		still_ns = petal_clock_now_ns() - moved_ns;
+		if (still_ns >= timeout_ns)
+			return -ETIMEDOUT;
+		if (still_ns >= STALL_NS)
+			dismiss_others(gates);
+		nap = petal_clock_timespec(
+			still_ns < STALL_NS ? NAP_NS : STALLED_NAP_NS);
+		nanosleep(&nap, NULL);
 	}
 }
 

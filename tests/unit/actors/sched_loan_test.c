@@ -956,6 +956,7 @@ static void loan__lenders_wake_when_another_process_is_done(void **state)
 #define LONG_LETTERS 12u /* fit into a scheduler of 1 MiB */
 
 static struct petal_u32 is_stuck;
+static bool is_read_only;
 
 static int count_frames(struct petal_actor *actor, void *state,
 			const struct petal_mail *mail)
@@ -975,8 +976,10 @@ static struct petal_sched *open_at(const char *name)
 
 	snprintf(home, sizeof(home), "%s/%s", directory, name);
 	assert_ok(petal_sched_open(
-		&(struct petal_sched_options){
-			.threads = 1, .home = home, .memory_bytes = MIB },
+		&(struct petal_sched_options){ .threads = 1,
+					       .home = home,
+					       .memory_bytes = MIB,
+					       .read_only = is_read_only },
 		&opened));
 	return opened;
 }
@@ -1047,47 +1050,151 @@ static void close__of_senders_leaves_messages_beyond_the_memory(void **state)
 	petal_sched_close(sched);
 }
 
-static void *close_other(void *other)
+static void close__of_a_sender_leaves_read_only_messages(void **state)
 {
-	petal_sched_close(other);
-	return NULL;
-}
-
-/* Each has a copy that is far longer than the ring. */
-static void close__of_both_sides_waits_for_neither(void **state)
-{
-	struct petal_channel_setup setup = { .size = sizeof(setup) };
-	struct petal_sched *both[2] = { open_at("first"), open_at("second") };
-	struct petal_address others[2];
-	struct petal_loan *copies[2];
-	uint64_t begun_ns;
-	pthread_t closer;
-	char path[256];
+	struct petal_u32 frames = { 0 };
+	struct petal_address counter;
+	uint32_t sent;
 
 	(void)state;
-	snprintf(path, sizeof(path), "%s/other", folder);
-	setup.folder = path;
-	assert_ok(petal_sched_loan_memory(both[1], &setup));
-	for (unsigned i = 0; i < 2; i++) {
-		sched = both[i];
-		assert_ok(petal_sched_name(sched, spawn_clerk(), "clerk"));
+	is_read_only = true;
+	sched = open_at("first");
+	is_read_only = false;
+	counter = spawn(count_frames, &frames, 0);
+	assert_ok(petal_sched_name(sched, counter, "counter"));
+	sent = fill_memory(counter);
+	for (unsigned i = 0; i < 7; i++, sent += 3)
+		send_three_and_close();
+	petal_store(&is_stuck, 0, PETAL_RELAXED);
+	await(petal_load(&frames, PETAL_RELAXED) == sent);
+	petal_sched_close(sched);
+}
+
+static uint64_t mapped_bytes(void)
+{
+	FILE *statm = fopen("/proc/self/statm", "re");
+	char line[128];
+
+	assert_non_null(fgets(line, sizeof(line), statm));
+	fclose(statm);
+	return strtoull(line, NULL, 10) * (uint64_t)getpagesize();
+}
+
+/* Address space counts for RLIMIT_AS, for strict overcommit, and for mlockall(2). */
+static void open__maps_nothing_for_an_overdraft(void **state)
+{
+	uint64_t before = mapped_bytes();
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	assert_in_range(mapped_bytes(), 0, before + 64 * MIB);
+	petal_sched_close(sched);
+}
+
+/* ---- closes that wait ---- */
+
+#define CYCLE_MAX 3u
+
+static void *close_other(void *other)
+{
+	return petal_sched_close_within(other, LONG_NS) == 0 ? NULL : other;
+}
+
+/* Each has a copy for the next one that is far longer than the ring. */
+static void close_cycle(unsigned count)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+	struct petal_sched *all[CYCLE_MAX];
+	struct petal_address others[CYCLE_MAX];
+	struct petal_loan *copies[CYCLE_MAX];
+	pthread_t closers[CYCLE_MAX];
+	char name[256];
+
+	for (unsigned i = 0; i < count; i++) {
+		snprintf(name, sizeof(name), "p%u", i);
+		sched = all[i] = open_at(name);
+		snprintf(name, sizeof(name), "%s/p%u", folder, i);
+		setup.folder = name;
+		assert_ok(petal_sched_loan_memory(sched, &setup));
+		assert_ok(
+			petal_sched_name(sched, spawn(idle, NULL, 0), "idle"));
 	}
-	for (unsigned i = 0; i < 2; i++) {
-		sched = both[i];
-		others[i] = find(i == 0 ? "clerk@second" : "clerk@first");
+	for (unsigned i = 0; i < count; i++) {
+		sched = all[i];
+		snprintf(name, sizeof(name), "idle@p%u", (i + 1) % count);
+		others[i] = find(name);
 		copies[i] = filled(16 * MIB, 1);
-		give(others[i], CRASH, filled(1, 1));
+		give(others[i], FRAME, filled(1, 1));
 	}
-	for (unsigned i = 0; i < 2; i++) {
-		sched = both[i];
-		give(others[i], CRASH, copies[i]);
+	for (unsigned i = 0; i < count; i++) {
+		sched = all[i];
+		give(others[i], FRAME, copies[i]);
 	}
-	begun_ns = petal_clock_now_ns();
-	assert_int_equal(pthread_create(&closer, NULL, close_other, both[0]),
-			 0);
-	petal_sched_close(both[1]);
-	assert_int_equal(pthread_join(closer, NULL), 0);
-	assert_in_range(petal_clock_now_ns() - begun_ns, 0, PETAL_S(19));
+	for (unsigned i = 0; i < count; i++)
+		assert_int_equal(pthread_create(&closers[i], NULL, close_other,
+						all[i]),
+				 0);
+	for (unsigned i = 0; i < count; i++) {
+		void *timed_out;
+
+		assert_int_equal(pthread_join(closers[i], &timed_out), 0);
+		assert_null(timed_out);
+	}
+}
+
+static void close__of_a_whole_cycle_waits_for_nobody(void **state)
+{
+	(void)state;
+	close_cycle(2);
+	close_cycle(CYCLE_MAX);
+}
+
+static void fill_ring_of(pid_t process)
+{
+	static uint8_t bytes[60000];
+	struct petal_address clerk = find("clerk@second");
+
+	suspend(process);
+	while (petal_sched_send(sched, clerk, FRAME, bytes, sizeof(bytes)) == 0)
+		continue;
+}
+
+static void close__tells_other_processes_while_it_waits_for_one(void **state)
+{
+	pid_t second = begin("second");
+	struct petal_address closing = { 0 };
+	struct petal_sched *third = open_at("third");
+	pthread_t closer;
+	void *timed_out;
+
+	(void)state;
+	sched = open_at("first");
+	assert_ok(petal_sched_name(sched, spawn(idle, NULL, 0), "idle"));
+	await(petal_sched_find(third, "idle@first", &closing) == 0);
+	fill_ring_of(second);
+	assert_int_equal(pthread_create(&closer, NULL, close_other, sched), 0);
+	await(petal_sched_distance(third, closing) < 0);
+	wake(second);
+	assert_int_equal(pthread_join(closer, &timed_out), 0);
+	assert_null(timed_out);
+	sched = third;
+	end(second);
+	petal_sched_close(sched);
+}
+
+static void close_within__reports_the_messages_that_it_gives_up(void **state)
+{
+	pid_t second = begin("second");
+
+	(void)state;
+	settle("first", NULL);
+	fill_ring_of(second);
+	assert_outcome(petal_sched_close_within(sched, 0), -ETIMEDOUT);
+	wake(second);
+	settle("third", NULL);
+	end(second);
+	assert_ok(petal_sched_close_within(sched, 0));
 }
 
 #define KILLS_MAX 1000u
@@ -1562,7 +1669,13 @@ int main(int argc, char **argv)
 			loan__lenders_wake_when_another_process_is_done),
 		cmocka_unit_test(
 			close__of_senders_leaves_messages_beyond_the_memory),
-		cmocka_unit_test(close__of_both_sides_waits_for_neither),
+		cmocka_unit_test(close__of_a_sender_leaves_read_only_messages),
+		cmocka_unit_test(open__maps_nothing_for_an_overdraft),
+		cmocka_unit_test(close__of_a_whole_cycle_waits_for_nobody),
+		cmocka_unit_test(
+			close__tells_other_processes_while_it_waits_for_one),
+		cmocka_unit_test(
+			close_within__reports_the_messages_that_it_gives_up),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(
 			kill__of_each_holder_at_each_step_spares_the_others),
