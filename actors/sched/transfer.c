@@ -267,7 +267,7 @@ static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 	return waits;
 }
 
-/* These processes need not wait with us, and we may even be waiting for them through a third one. */
+/* These processes need not wait with us, and we may be waiting for them through a third one. */
 static void dismiss_others(const struct sched_gates *gates)
 {
 	for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED); i++) {

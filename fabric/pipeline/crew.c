@@ -129,8 +129,10 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 	/* The others' places at the ring are for those that are new. */
 	if (crew->worker->leaves && wanted > 1)
 		wanted = 1;
-	wanted = wanted + failed < CLI_CREW_MAX ? wanted + failed
-						: CLI_CREW_MAX;
+	/* The limit also holds for stand-ins, because each copy may need a port or a device. */
+	wanted += failed;
+	if (wanted > crew->scaler.options.most)
+		wanted = crew->scaler.options.most;
 	while (err == 0 && crew->count < wanted)
 		err = start_one(crew, argv);
 	/* The youngest go; an end that is told takes them off the list. */

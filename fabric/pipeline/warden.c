@@ -19,6 +19,7 @@
 #define TICK_NS PETAL_MS(250)
 #define STOP_LOOK_NS PETAL_MS(20)
 #define FOLLOW_NS PETAL_S(1) /* for the rest of the tree, after the servers */
+#define SAY_NS PETAL_S(2)
 #define ASKED_MAX 256u
 
 struct server {
@@ -45,6 +46,7 @@ struct warden {
 	bool has_failed; /* the stop began with a hang, or with the child's end */
 	bool has_killed;
 	uint64_t idle_ns;         /* in a stop, since the last turn */
+	uint64_t busy_ns;         /* with turns after a failure */
 	uint64_t follow_ns;       /* what is left of FOLLOW_NS */
 	pid_t awaited[ASKED_MAX]; /* the child; after its end, the orphans */
 	unsigned awaited_count;
@@ -194,7 +196,12 @@ static void kill_hung(struct warden *warden, const struct server *server)
 
 static void tick(struct warden *warden, uint64_t now_ns)
 {
-	find_servers(warden);
+	if (find_servers(warden) && warden->has_failed &&
+	    (warden->busy_ns += TICK_NS) == SAY_NS)
+		fprintf(stderr,
+			"petal run: a command of worker '%s' has failed, and is started "
+			"again when its other processes have finished their turns\n",
+			warden->worker->name);
 	warden->idle_ns += warden->is_stopping ? TICK_NS : 0;
 	if (!awaits_servers(warden) && warden->follow_ns > 0)
 		warden->follow_ns -= TICK_NS;

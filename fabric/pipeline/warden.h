@@ -19,7 +19,8 @@
  *    then killed. Otherwise each child of the warden gets SIGTERM, and after them their orphans.
  *
  * A turn may be long, and may even wait for the process that has failed. So a warden that drains
- * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile.
+ * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile,
+ * if the worker's count allows it.
  *
  * A server that the warden has seen does not outlive it.
  */

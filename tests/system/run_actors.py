@@ -204,12 +204,12 @@ class Run(unittest.TestCase):
                 run.terminate()
         self.assertEqual(run.returncode, 0, self.log.read_text())
 
-    def running_script(self, script):
+    def running_script(self, script, count="1"):
         pathlib.Path("toiler.py").write_text(TOILER)
         pathlib.Path("rogue.py").write_text(ROGUE)
         pathlib.Path("script").write_text(script)
         pathlib.Path("shop.pipeline").write_text(
-            "[worker w]\nactors = *\ncommand = bash script\ncount = 1\nsilence_ms = 2000\n")
+            f"[worker w]\nactors = *\ncommand = bash script\ncount = {count}\nsilence_ms = 2000\n")
         return self.running("shop.pipeline")
 
     def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
@@ -323,12 +323,21 @@ class Run(unittest.TestCase):
                 os.unlink("began-toiler")
 
     def test_command_that_fails_is_replaced_while_its_other_turns_run(self):
+        script = "python3 toiler.py toiler &\npython3 rogue.py"
         for how in "hang", "die":
-            with self.running_script("python3 toiler.py toiler &\npython3 rogue.py") as shop, \
-                    toiling(shop):
+            with self.running_script(script, "1 to 2") as shop, toiling(shop):
                 shop.ask("rogue", how).fail(how)
             os.unlink("enough")
             os.unlink("began-toiler")
+
+    def test_command_that_fails_never_runs_more_often_than_its_count(self):
+        script = "echo >>starts\npython3 toiler.py toiler &\npython3 rogue.py"
+        with self.running_script(script) as shop:
+            with toiling(shop):
+                shop.send("rogue", "a").fail("die")
+                until(lambda: "when its other processes have finished" in self.log.read_text())
+                self.assertEqual(pathlib.Path("starts").read_text(), "\n")
+            shop.ask("rogue", "a").pid()
 
     def test_lease_of_a_dead_process_does_not_count_although_its_fork_lives(self):
         script = "python3 toiler.py toiler &\nwhile :; do python3 rogue.py; done"
