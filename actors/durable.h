@@ -39,7 +39,8 @@ struct petal_sched;
  * petal_durable_close() - end all calls with -ECANCELED, and free the handle; it may be NULL
  *
  * A worker first stores its finished turns, and gives its other messages back, for a second at
- * most. That uses up no try, even for a turn that has begun.
+ * most. That uses up no try, even for a turn that has begun. But if its kind has one try, such a
+ * turn becomes a dead letter.
  */
 void petal_durable_close(struct petal_durable *durable);
 

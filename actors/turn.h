@@ -106,11 +106,17 @@ struct petal_kind {
 	/*
 	 * The crashes, hangs and -EAGAINs after which a message is a dead letter; default 5. After
 	 * a stop, -EAGAIN and -EINTR leave the message to another worker, and do not count.
-	 * With 1, each run is recorded before it begins, which costs two round trips, and each
-	 * turn that is running when its worker dies becomes a dead letter.
+	 * 1 means at most once: only -ENOSYS allows another run, also after a stop. Each run is
+	 * recorded first, which costs two round trips. If its result is lost, it is a dead letter.
 	 */
 	uint32_t tries;
 	uint32_t in_flight; /* the most turns that this worker has at once; default 128 */
+	/*
+	 * Sees each message, without the state, before its run is recorded. It returns 0, or
+	 * -ENOSYS in place of handle(). With one try, a worker that dies while it only looks at an
+	 * unknown message then makes no dead letter of it.
+	 */
+	petal_turn_handler *check;
 };
 
 /**

@@ -51,11 +51,12 @@ struct kind {
 	struct store_output served; /* the output of @mark */
 	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
 	bool is_taking, is_marking;
-	uint32_t held;     /* turns */
-	uint64_t cost_ns;  /* moving average of the handler's time */
-	uint64_t pause_ns; /* no take begins before this time */
-	uint64_t taken_ns; /* when the take's messages came; 0: not yet */
-	uint64_t busy_ns;  /* that of the worker at the start of the take */
+	uint32_t held;      /* turns, without the postponed ones */
+	uint32_t postponed; /* turns whose only run waits for room */
+	uint64_t cost_ns;   /* moving average of the handler's time */
+	uint64_t pause_ns;  /* no take begins before this time */
+	uint64_t taken_ns;  /* when the take's messages came; 0: not yet */
+	uint64_t busy_ns;   /* that of the worker at the start of the take */
 	/* When the last message comes back that was left to others: no ask, and a program's ask. */
 	uint64_t offer_ns[2];
 	struct petal_durable_call rejection; /* renews that of an operator */
@@ -101,10 +102,11 @@ struct turn {
 	/* For worker.c. */
 	TAILQ_ENTRY(turn) link, held;
 	enum turn_stage stage;
-	uint64_t until_ns; /* the end of the lease */
+	uint64_t until_ns; /* the end of the lease; for an orphan, of the wait for its message */
 	struct store_receipt receipt;
 	struct store_call check;
-	unsigned refusals; /* by the store */
+	unsigned refusals;      /* by the store */
+	unsigned postponements; /* of its commit */
 	struct turn_tally tally;
 	uint32_t run; /* the token of its counted run; 0: none, or it was late */
 	uint64_t count_ns, counted_ns; /* the start and the end of that count */
@@ -112,6 +114,7 @@ struct turn {
 	bool is_counted; /* the present run is in the tally */
 	bool is_unknown; /* its handler has returned -ENOSYS */
 	bool has_begun;  /* its handler */
+	bool is_spent;   /* the only run that its kind allows has begun */
 	bool is_late;    /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
@@ -152,6 +155,8 @@ struct worker {
 	struct durable_watch *watch; /* NULL: none */
 	struct turns held;           /* all turns */
 	struct turns ready, finished;
+	struct turns postponed; /* their commits are repeated */
+	uint64_t postponed_ns;  /* at this time */
 	const struct turn
 		*current;      /* its handler has the thread, or had it last */
 	struct turn *suspect;  /* runs when it is the only turn */
@@ -248,6 +253,12 @@ static inline uint64_t durable_rejected_key(const char *kind,
 	       1;
 }
 
+/* So has one that some worker has just accepted, after others did not know it. */
+static inline uint64_t durable_known_key(const char *kind, const char *method)
+{
+	return petal_mix(durable_rejected_key(kind, method)) | 1;
+}
+
 static inline void durable_start(struct petal_durable *durable,
 				 struct store_call *call)
 {
@@ -309,6 +320,8 @@ enum turn_need {
 };
 
 enum turn_need turn_open(struct turn *turn);
+/* Asks the kind's check(). */
+bool turn_is_known(struct turn *turn);
 /* Returns the handler's result. */
 int turn_run(struct turn *turn);
 /*
@@ -342,7 +355,7 @@ void worker_fini(struct worker *worker);
 /* Runs handlers, and starts commits and takes. Returns when it needs the next call. */
 uint64_t worker_step(struct petal_durable *durable);
 bool worker_is_idle(const struct worker *worker);
-/* Gives back the turns whose handlers have not finished, unless their leases have ended. */
+/* Gives back the unfinished turns, or fails those with one try, unless their leases have ended. */
 void worker_leave(struct worker *worker);
 /* The end of the last lease of a turn that has begun, and is not finished; or 0. */
 uint64_t worker_running_ns(const struct worker *worker);

@@ -418,8 +418,28 @@ static bool add_state(struct turn *turn)
 
 /* The end. */
 
+/* The ring counts each delivery, but most releases of a worker are no tries. */
+static struct petal_message with_tries(const struct turn *turn)
+{
+	const struct petal_end *ends = turn->taken.ends.last;
+	struct petal_message message = turn->taken;
+	unsigned count = 0;
+
+	message.redelivered = turn->public.tries - (turn->public.tries > 0);
+	message.ends.returned =
+		(uint16_t)sooner(turn->tally.retries, message.redelivered);
+	memset(message.ends.last, 0, sizeof(message.ends.last));
+	for (unsigned i = 0; i < PETAL_ENDS_KEPT; i++) {
+		if (ends[i].kind != PETAL_END_RETURNED ||
+		    ends[i].reason == -EAGAIN)
+			message.ends.last[count++] = ends[i];
+	}
+	return message;
+}
+
 static bool add_dead_letter(struct turn *turn, const char *reason)
 {
+	const struct petal_message message = with_tries(turn);
 	size_t length =
 		PETAL_DEADLETTER_HEAD_BYTES + (size_t)turn->taken.length;
 	struct output *output =
@@ -432,8 +452,8 @@ static bool add_dead_letter(struct turn *turn, const char *reason)
 		return false;
 	at = output->bytes + -(uintptr_t)output->bytes % 8;
 	petal_outputs_init(&letter, at, (uint32_t)length + 8);
-	petal_deadletter_put(&letter, 1, &turn->taken,
-			     petal_clock_realtime_ns(), reason);
+	petal_deadletter_put(&letter, 1, &message, petal_clock_realtime_ns(),
+			     reason);
 	output->store.bytes = at;
 	output->store.length = (uint32_t)length;
 	/* With its id, the message would be dropped when an operator puts it back. */
@@ -707,6 +727,13 @@ enum turn_need turn_open(struct turn *turn)
 						   : TURN_NEEDS_HANDLER;
 }
 
+bool turn_is_known(struct turn *turn)
+{
+	petal_turn_handler *check = turn->kind->settings.check;
+
+	return check == NULL || check(&turn->public) != -ENOSYS;
+}
+
 int turn_run(struct turn *turn)
 {
 	const struct petal_kind *kind = &turn->kind->settings;
@@ -714,6 +741,9 @@ int turn_run(struct turn *turn)
 	bool converts;
 	int err;
 
+	/* A counted run was checked before its count. */
+	if (!turn->is_counted && !turn_is_known(turn))
+		return -ENOSYS;
 	public->is_new = !turn->has_entry;
 	public->version = public->is_new ? kind->version : turn->entry.version;
 	converts = public->version < kind->version && kind->convert != NULL;

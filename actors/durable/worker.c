@@ -5,7 +5,8 @@
  *    take -> (check the id) -> ready -> running -> finished -> commit
  *
  * Always true: only what a message's own handler has done with it makes it a dead letter. So each
- * path that ends a turn without its handler's verdict gives the message back.
+ * path that ends a turn without its handler's verdict gives the message back. The exception is a
+ * spent turn, whose kind has one try: once its handler has begun, only -ENOSYS lets it run again.
  *
  * Failures:
  * - The store refuses a commit, for example because of one stale lease. Each turn is then sent
@@ -17,6 +18,7 @@
  *   others go on, with answers that expire soon.
  * - Values that expire leave no room for a state. The message goes back, too. But ids stay for
  *   minutes, so an asker without an id soon gets -EDQUOT, as if states had filled the budget.
+ *   A spent turn keeps its lease instead, and repeats its commit.
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the process has no other turn.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
@@ -32,9 +34,11 @@
  *   handler was not the cause, and keeps the turn as an orphan. So before a lost lease makes a dead
  *   letter, the message is offered to all workers. With its new receipt, the orphan ends as usual.
  *   A counted run that extends its lease may outlast that search, so it leaves a sign of life.
+ *   The orphan's worker must not miss it either, so it neither begins a turn nor stops meanwhile.
  * - A handler does not know a message. It waits in its place, and is offered to the other workers,
  *   which may have newer code. Only a program that waits for the answer gets an error instead.
- *   The more messages wait, the longer are their pauses, so their cost has a limit.
+ *   The more messages wait, the longer are their pauses, so their cost has a limit. An ask then
+ *   gets few offers in its time, so it goes on waiting while others of its method are accepted.
  * - A handler fails while its worker stops. The stop may be the cause, so the message goes back.
  *
  * The ring's count of releases says nothing about handlers. Their runs are in the message's
@@ -58,6 +62,8 @@
 #define CROWDED_NS PETAL_S(1)
 #define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
 #define ROOM_TRIES 6u /* of an ask whose state finds no room; about 1.3 s */
+#define ROOM_NS \
+	PETAL_MS(200) /* between the commits of a spent turn that finds none */
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
@@ -66,6 +72,12 @@
 	PETAL_MS(10) /* between looks at the other workers of the process */
 /* So long the workers are searched: for one that knows a program's ask, or that has an orphan. */
 #define OFFER_MS 3000u
+#define ORPHAN_NS   \
+	PETAL_MS(   \
+		2 * \
+		OFFER_MS) /* so long a worker waits for its orphan's message */
+#define PASSES_MAX \
+	256u /* of an ask whose method some worker accepts, perhaps with other arguments */
 /* Between the returns of waiting messages, on average. They come back in groups. */
 #define SPACING_NS PETAL_MS(1)
 #define SPACING_MAX_NS PETAL_MS(100)
@@ -85,7 +97,7 @@ struct batch {
 	struct store_output outputs[];
 };
 
-/* An extension, a release, or a sign of life. */
+/* An extension, a release, or a sign for other workers. */
 struct change {
 	struct store_call call;
 	struct petal_durable *durable;
@@ -104,6 +116,14 @@ struct note {
 	void (*then)(const struct note *note, int result, const char *why);
 	uint64_t after_ns;
 	int reason;
+};
+
+/* Finds out whether the tally of a message still names the run of an orphan. */
+struct inquiry {
+	struct store_call call;
+	struct kind *kind;
+	uint32_t run;
+	bool is_named;
 };
 
 static struct process this_process;
@@ -209,14 +229,96 @@ static void trim_orphans(struct kind *kind, uint32_t most)
 	}
 }
 
+static void on_inquiry_item(struct store_call *call,
+			    const struct store_item *item)
+{
+	struct inquiry *inquiry = STORE_OF(call, struct inquiry, call);
+	struct turn_tally tally = { 0 };
+
+	if (item->value_length == sizeof(tally))
+		memcpy(&tally, item->value, sizeof(tally));
+	inquiry->is_named = swapped(tally).run == inquiry->run;
+}
+
+static void on_inquiry(struct store_call *call, int result, const char *why)
+{
+	struct inquiry *inquiry = STORE_OF(call, struct inquiry, call);
+	struct turn *orphan;
+
+	(void)why;
+	TAILQ_FOREACH(orphan, &inquiry->kind->orphans, held)
+	{
+		if (orphan->run == inquiry->run &&
+		    turn_tally_key(orphan) == call->key)
+			break;
+	}
+	if (orphan != NULL && result >= 0 && !inquiry->is_named) {
+		remove_orphan(orphan);
+		turn_free(orphan);
+	}
+	inquiry->kind->durable->is_due = true;
+	free(inquiry);
+}
+
+/* The message may have ended already, also by the orphan's own commit. */
+static void inquire(const struct turn *orphan)
+{
+	struct petal_durable *durable = orphan->kind->durable;
+	struct inquiry *inquiry =
+		durable->is_closing ? NULL : malloc(sizeof(*inquiry));
+
+	if (inquiry == NULL)
+		return;
+	*inquiry = (struct inquiry){
+		.call = {
+			.verb = STORE_GET,
+			.queue = STORE_ANSWERS,
+			.key = turn_tally_key(orphan),
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.each = on_inquiry_item,
+			.done = on_inquiry,
+		},
+		.kind = orphan->kind,
+		.run = orphan->run,
+	};
+	durable_start(durable, &inquiry->call);
+}
+
 /* The turn must be detached. Its message may never come back, so the oldest one makes room. */
 static void add_orphan(struct turn *turn)
 {
 	struct kind *kind = turn->kind;
+	uint32_t runs = turn->tally.runs + !turn->is_counted;
 
+	/* Before the last try, another worker can just run the message again. */
+	turn->until_ns = shared_losses(kind) + runs >= kind->settings.tries
+				 ? petal_clock_now_ns() + ORPHAN_NS
+				 : 0;
+	inquire(turn);
 	TAILQ_INSERT_TAIL(&kind->orphans, turn, held);
 	kind->orphan_count++;
 	trim_orphans(kind, kind->settings.in_flight);
+}
+
+static bool awaits_orphan(const struct kind *kind)
+{
+	const struct turn *orphan;
+
+	TAILQ_FOREACH(orphan, &kind->orphans, held)
+	{
+		if (orphan->until_ns > petal_clock_now_ns())
+			return true;
+	}
+	return false;
+}
+
+static bool awaits_orphans(const struct worker *worker)
+{
+	const struct kind *kind = worker->kinds;
+
+	while (kind != NULL && !awaits_orphan(kind))
+		kind = kind->next;
+	return kind != NULL;
 }
 
 /* Its results hold only for the value that it has seen. */
@@ -309,8 +411,8 @@ static uint64_t sign_key(const struct turn *turn)
 	return petal_mix(turn_tally_key(turn) + turn->tally.run) | 1;
 }
 
-/* Unlike an extension, this value also arrives after an outage. */
-static void show_life(const struct turn *turn, uint64_t for_ns)
+/* Stores an empty value. Unlike an extension, it also arrives after an outage. */
+static void leave_sign(const struct turn *turn, uint64_t key, uint64_t for_ns)
 {
 	struct petal_durable *durable = turn->kind->durable;
 	struct change *change = malloc(sizeof(*change));
@@ -330,8 +432,8 @@ static void show_life(const struct turn *turn, uint64_t for_ns)
 			.queue = STORE_ANSWERS,
 			.effect = STORE_SET,
 			.bytes = "",
-			.key = sign_key(turn),
-			.expires_ns = with_margins(for_ns),
+			.key = key,
+			.expires_ns = for_ns,
 		},
 	};
 	durable_start(durable, &change->call);
@@ -350,7 +452,11 @@ static void detach(struct turn *turn)
 		petal_add(&worker->process->busy, UINT64_MAX, PETAL_RELAXED);
 	turn->has_begun = false;
 	TAILQ_REMOVE(&worker->held, turn, held);
-	turn->kind->held--;
+	if (turn->postponements > 0)
+		turn->kind->postponed--;
+	else
+		turn->kind->held--;
+	turn->postponements = 0;
 }
 
 static void drop(struct turn *turn)
@@ -464,11 +570,21 @@ static void store_tally(struct turn *turn, struct note sequel)
 	durable_start(durable, &note->call);
 }
 
+/* After a late note, a release might still succeed, and leave the run in the tally. */
+static bool is_orphaned(struct turn *turn, int result)
+{
+	if (result != -ESTALE || turn->run == 0)
+		return false;
+	detach(turn);
+	add_orphan(turn);
+	return true;
+}
+
 static void on_noted(const struct note *note, int result, const char *why)
 {
-	(void)result;
 	(void)why;
-	release(note->turn, note->after_ns, note->reason);
+	if (!is_orphaned(note->turn, result))
+		release(note->turn, note->after_ns, note->reason);
 }
 
 /* The worker has outlived the run. */
@@ -483,6 +599,11 @@ static void uncount(struct turn *turn)
 
 static void give_back(struct turn *turn, uint64_t after_ns, int reason)
 {
+	/* The end of its lease will make it a dead letter. */
+	if (turn->is_spent) {
+		drop(turn);
+		return;
+	}
 	if (!turn->is_counted && reason != -EAGAIN) {
 		release(turn, after_ns, reason);
 		return;
@@ -564,8 +685,30 @@ static bool has_waited_for_room(const struct turn *turn)
 	const struct petal_ends *ends = &turn->taken.ends;
 
 	return turn->public.is_ask && !turn->message.has_id &&
-	       !turn->is_failed && ends->returned >= ROOM_TRIES &&
-	       ends->last[0].reason == -ENOBUFS;
+	       !turn->is_failed &&
+	       (turn->postponements >= ROOM_TRIES ||
+		(ends->returned >= ROOM_TRIES &&
+		 ends->last[0].reason == -ENOBUFS));
+}
+
+/* Such turns have a limit of their own, so that the other actors go on. */
+static bool has_place_to_wait(const struct turn *turn)
+{
+	return !turn->is_spent || turn->is_failed || turn->postponements > 0 ||
+	       turn->kind->postponed < turn->kind->settings.in_flight;
+}
+
+static void postpone(struct turn *turn)
+{
+	struct worker *worker = &turn->kind->durable->worker;
+
+	if (turn->postponements++ == 0) {
+		turn->kind->held--;
+		turn->kind->postponed++;
+	}
+	if (TAILQ_EMPTY(&worker->postponed))
+		worker->postponed_ns = petal_clock_now_ns() + ROOM_NS;
+	TAILQ_INSERT_TAIL(&worker->postponed, turn, link);
 }
 
 /* The store has refused one turn. The turn fails, so that its actor goes on. */
@@ -579,7 +722,7 @@ static void refuse(struct turn *turn, int err, const char *why)
 			commit_alone(turn);
 			return;
 		}
-		if (has_waited_for_room(turn))
+		if (has_waited_for_room(turn) || !has_place_to_wait(turn))
 			err = -EDQUOT;
 	}
 	turn->refusals += !is_passing(err);
@@ -605,8 +748,11 @@ static void refuse(struct turn *turn, int err, const char *why)
 		durable_fail(durable, 0, "cannot store a turn: %s", why);
 		if (!is_passing(err))
 			durable->failure = err;
-		give_back(turn, backoff_ns(turn),
-			  err == -ENOBUFS ? err : -ECANCELED);
+		if (turn->is_spent && is_passing(err))
+			postpone(turn);
+		else
+			give_back(turn, backoff_ns(turn),
+				  err == -ENOBUFS ? err : -ECANCELED);
 	}
 }
 
@@ -620,17 +766,15 @@ static void on_commit(struct store_call *call, int result, const char *why)
 	for (struct turn *turn = TAILQ_FIRST(&batch->turns), *next;
 	     turn != NULL; turn = next) {
 		next = TAILQ_NEXT(turn, link);
-		if (is_alone && result == -ESTALE && turn->run != 0) {
-			detach(turn);
-			add_orphan(turn);
-		} else if (result == 0 || durable->is_closing ||
-			   (is_alone && result == -ESTALE)) {
+		if (is_alone && is_orphaned(turn, result))
+			continue;
+		if (result == 0 || durable->is_closing ||
+		    (is_alone && result == -ESTALE))
 			drop(turn);
-		} else if (is_alone) {
+		else if (is_alone)
 			refuse(turn, result, why);
-		} else {
+		else
 			commit_alone(turn);
-		}
 	}
 	free(batch);
 }
@@ -738,8 +882,9 @@ static void on_passed(const struct note *note, int result, const char *why)
 {
 	struct kind *kind = note->turn->kind;
 
-	(void)result;
 	(void)why;
+	if (is_orphaned(note->turn, result))
+		return;
 	if (kind->is_taking && !kind->durable->is_closing)
 		durable_cancel(kind->durable, &kind->take);
 	abstain(note->turn);
@@ -793,6 +938,25 @@ static void on_nothing(struct store_call *call, const struct store_item *item)
 	(void)item;
 }
 
+static void settle_unknown(struct turn *turn, bool waits)
+{
+	turn->is_unknown = waits;
+	if (waits)
+		offer(turn, &turn->tally.waited_ms);
+	else if (seal(turn, -EREMOTEIO))
+		finish(turn);
+}
+
+/* A value shows that another worker knows the method. */
+static void judge_ask(struct store_call *call, int result, const char *why)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	if (has_checked(turn, result, why))
+		settle_unknown(turn,
+			       result > 0 && turn->tally.passes < PASSES_MAX);
+}
+
 /* A value shows that an operator has rejected the method. */
 static void judge_unknown(struct store_call *call, int result, const char *why)
 {
@@ -802,12 +966,18 @@ static void judge_unknown(struct store_call *call, int result, const char *why)
 		return;
 	if (result > 0)
 		renew_rejection(turn);
-	turn->is_unknown = result == 0 && (turn->message.role != DURABLE_ASK ||
-					   turn->tally.waited_ms < OFFER_MS);
-	if (turn->is_unknown)
-		offer(turn, &turn->tally.waited_ms);
-	else if (seal(turn, -EREMOTEIO))
-		finish(turn);
+	if (result > 0 || turn->message.role != DURABLE_ASK ||
+	    turn->tally.waited_ms < OFFER_MS) {
+		settle_unknown(turn, result == 0);
+		return;
+	}
+	start_check(turn, (struct store_call){
+				  .verb = STORE_GET,
+				  .queue = STORE_ANSWERS,
+				  .key = durable_known_key(turn->kind->name,
+							   turn->public.method),
+				  .each = on_nothing,
+				  .done = judge_ask });
 }
 
 static void finish_unknown(struct turn *turn)
@@ -838,12 +1008,11 @@ bool petal_durable_is_draining(const struct petal_durable *durable)
 /* A program that stops closes what its handlers need. With one try, no run may be repeated. */
 static bool is_cut_short(const struct turn *turn, int result)
 {
-	if (!petal_durable_is_draining(turn->kind->durable))
+	if (turn->is_spent || !petal_durable_is_draining(turn->kind->durable))
 		return false;
 	if (result == -EAGAIN || result == -EINTR || result == -ENOSYS)
 		return true;
-	return (result != 0 || turn->is_failed) && !turn->public.is_ask &&
-	       turn->kind->settings.tries > 1;
+	return (result != 0 || turn->is_failed) && !turn->public.is_ask;
 }
 
 void petal_turn_finish(struct petal_turn *turn, int result)
@@ -861,11 +1030,12 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 	}
 	if (own->run != 0 && petal_clock_now_ns() > own->until_ns + MARGIN_NS)
 		own->run = 0;
+	own->is_spent &= result != -ENOSYS;
 	if (is_cut_short(own, result)) {
 		give_back(own, 1, -ECANCELED);
 		return;
 	}
-	if (own->lacks_memory) {
+	if (own->lacks_memory && !own->is_spent) {
 		durable_fail(own->kind->durable, 0, DURABLE_NO_MEMORY);
 		give_back(own, backoff_ns(own), -ENOMEM);
 		return;
@@ -877,6 +1047,9 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 		finish_unknown(own);
 		return;
 	}
+	if (own->tally.passes > 0 && own->message.role == DURABLE_ASK)
+		leave_sign(own, durable_known_key(kind->name, turn->method),
+			   STORE_BRIEF_NS);
 	if (result == -EAGAIN && ++own->tally.retries < kind->tries) {
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
@@ -889,9 +1062,8 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 			"the handler has returned %d, expected 0 or an error",
 			result);
 	else if (result == -EAGAIN && !own->is_failed)
-		turn_spoil(own, 0,
-			   "the handler has not finished it in %u tries",
-			   kind->tries);
+		turn_spoil(own, 0, "the handler has not finished it in %u %s",
+			   kind->tries, kind->tries == 1 ? "try" : "tries");
 	else if (result < 0 && !own->is_failed)
 		turn_spoil(own, 0, "%s", petal_strerror(result));
 	if (seal(own, error))
@@ -946,11 +1118,16 @@ static void on_renewed(struct store_call *call, int result, const char *why)
 	store_tally(turn, (struct note){ .then = on_counted });
 }
 
-/* A worker whose lease has ended while it slept must not count. */
-static void count_run(struct turn *turn, uint64_t now_ns)
+/* Returns whether the count has begun. A worker that has slept through its lease must not count. */
+static bool count_run(struct turn *turn, uint64_t now_ns)
 {
 	uint64_t lease_ns = turn->kind->settings.lease_ns;
 
+	if (!turn_is_known(turn)) {
+		turn->tally.cleared = losses_of(turn);
+		finish_unknown(turn);
+		return false;
+	}
 	turn->count_ns = now_ns;
 	turn->until_ns = now_ns + lease_ns + MARGIN_NS;
 	start_check(turn, (struct store_call){ .verb = STORE_EXTEND,
@@ -958,6 +1135,7 @@ static void count_run(struct turn *turn, uint64_t now_ns)
 					       .receipts = &turn->receipt,
 					       .receipt_count = 1,
 					       .done = on_renewed });
+	return true;
 }
 
 /* Gives the lease to the orphan of the message, if any, which repeats its commit or its release. */
@@ -982,11 +1160,12 @@ static bool resume(struct turn *turn)
 	return true;
 }
 
-/* Whether another worker may have an orphan for the message. */
+/* Whether another worker may have an orphan. A death after the run's own loss proves nothing. */
 static bool is_sought(const struct turn *turn)
 {
 	return turn->tally.run != 0 && turn->tally.sought_ms < OFFER_MS &&
-	       turn->taken.ends.last[0].kind != PETAL_END_DIED;
+	       (turn->taken.ends.last[0].kind != PETAL_END_DIED ||
+		losses_of(turn) > blame_of(turn));
 }
 
 /* The search begins again after the last sign of life. */
@@ -1024,11 +1203,23 @@ static void line_up(struct turn *turn)
 		return;
 	}
 	if (blame >= turn->kind->settings.tries) {
-		turn_spoil(turn, 0,
-			   "%u workers died of it, or exceeded their lease",
-			   blame);
+		turn->public.tries--;
+		if (blame == 1)
+			turn_spoil(
+				turn, 0,
+				"its worker died, was cut off, or exceeded its lease");
+		else
+			turn_spoil(
+				turn, 0,
+				"%u workers died of it, or exceeded their lease",
+				blame);
 		if (seal(turn, -EOWNERDEAD))
 			finish(turn);
+		return;
+	}
+	/* The delay lets the next take reach the messages behind it. */
+	if (awaits_orphans(worker)) {
+		give_back(turn, PAUSE_NS, -ECANCELED);
 		return;
 	}
 	if (!is_suspect(turn)) {
@@ -1230,6 +1421,16 @@ static uint64_t take_more(struct petal_durable *durable, uint64_t now_ns)
 	return next_ns;
 }
 
+static void take_for_orphans(struct worker *worker, uint64_t now_ns)
+{
+	for (struct kind *kind = worker->kinds; kind != NULL;
+	     kind = kind->next) {
+		if (!kind->is_taking && kind->held < kind->settings.in_flight &&
+		    now_ns >= kind->pause_ns && awaits_orphan(kind))
+			take(kind);
+	}
+}
+
 /* Leaves all messages whose turns have not begun to other workers. */
 static void give_way(struct petal_durable *durable)
 {
@@ -1237,7 +1438,8 @@ static void give_way(struct petal_durable *durable)
 
 	for (struct kind *kind = worker->kinds; kind != NULL;
 	     kind = kind->next) {
-		if (kind->is_taking)
+		if (kind->is_taking &&
+		    (worker->is_in_handler || !awaits_orphan(kind)))
 			durable_cancel(durable, &kind->take);
 	}
 	for (struct turn *turn = TAILQ_FIRST(&worker->ready), *next;
@@ -1261,7 +1463,8 @@ static bool is_settled(const struct worker *worker)
 
 bool worker_is_idle(const struct worker *worker)
 {
-	return TAILQ_EMPTY(&worker->held) && is_settled(worker);
+	return TAILQ_EMPTY(&worker->held) && is_settled(worker) &&
+	       !awaits_orphans(worker);
 }
 
 void worker_leave(struct worker *worker)
@@ -1273,10 +1476,16 @@ void worker_leave(struct worker *worker)
 		next = TAILQ_NEXT(turn, held);
 		if (turn->stage != TURN_RUNNING)
 			continue;
-		if (now_ns < turn->until_ns)
-			give_back(turn, 1, -ECANCELED);
-		else
+		if (now_ns >= turn->until_ns) {
 			drop(turn);
+		} else if (turn->is_spent) {
+			turn_spoil(turn, 0,
+				   "its worker was closed during its only try");
+			if (seal(turn, -EOWNERDEAD))
+				finish(turn);
+		} else {
+			give_back(turn, 1, -ECANCELED);
+		}
 	}
 }
 
@@ -1355,6 +1564,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 
 	turn->stage = TURN_RUNNING;
 	turn->has_begun = true;
+	turn->is_spent = kind->settings.tries == 1;
 	if (worker->begun++ == 0)
 		petal_add(&worker->process->busy, 1, PETAL_RELAXED);
 	if (is_short(turn, now_ns))
@@ -1375,7 +1585,8 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 static bool takes_turns(const struct petal_durable *durable)
 {
 	return !durable->is_stopping && durable->failure == 0 &&
-	       !is_draining(&durable->worker);
+	       !is_draining(&durable->worker) &&
+	       !awaits_orphans(&durable->worker);
 }
 
 /* The next handler may be slow, too, so changes of leases have to leave before it begins. */
@@ -1412,9 +1623,9 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	       (turn = TAILQ_FIRST(&worker->ready)) != NULL) {
 		TAILQ_REMOVE(&worker->ready, turn, link);
 		if (shared_losses(turn->kind) == 0 && !turn->is_counted) {
-			worker->counting = turn;
-			count_run(turn, now_ns);
-			break;
+			if (count_run(turn, now_ns))
+				worker->counting = turn;
+			continue;
 		}
 		now_ns = run(turn, now_ns);
 		if (now_ns < flush_ns || TAILQ_EMPTY(&worker->ready))
@@ -1479,7 +1690,7 @@ uint64_t worker_step(struct petal_durable *durable)
 {
 	struct worker *worker = &durable->worker;
 	uint64_t now_ns, next_ns;
-	bool must_wait;
+	bool must_wait, is_awaiting;
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
@@ -1488,15 +1699,22 @@ uint64_t worker_step(struct petal_durable *durable)
 	if (now_ns >= worker->keep_ns)
 		keep_leases(worker, now_ns);
 	must_wait = is_held_up(worker, now_ns);
+	is_awaiting = awaits_orphans(worker);
 	if (worker->suspect != NULL || must_wait || !takes_turns(durable))
 		give_way(durable);
 	now_ns = run_suspect(durable, now_ns);
+	if (now_ns >= worker->postponed_ns)
+		TAILQ_CONCAT(&worker->finished, &worker->postponed, link);
 	commit_finished(worker);
 	show_work(worker);
 	next_ns = show_lease(worker, now_ns);
+	if (!TAILQ_EMPTY(&worker->postponed))
+		next_ns = sooner(next_ns, worker->postponed_ns);
+	if (is_awaiting)
+		take_for_orphans(worker, now_ns);
 	if (worker->suspect != NULL)
 		next_ns = sooner(next_ns, suspect_ns(worker, now_ns));
-	else if (must_wait ||
+	else if (must_wait || is_awaiting ||
 		 (worker->counting == NULL && !TAILQ_EMPTY(&worker->ready)))
 		next_ns = sooner(next_ns, now_ns + LOOK_NS);
 	else if (takes_turns(durable))
@@ -1518,7 +1736,8 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	if (err < 0)
 		return err;
 	if (own->run != 0 && !own->is_late)
-		show_life(own, sooner(for_ns, LEASE_MAX_NS));
+		leave_sign(own, sign_key(own),
+			   with_margins(sooner(for_ns, LEASE_MAX_NS)));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
 	show_lease(&durable->worker, now_ns);
@@ -1594,6 +1813,7 @@ void worker_init(struct worker *worker)
 	TAILQ_INIT(&worker->held);
 	TAILQ_INIT(&worker->ready);
 	TAILQ_INIT(&worker->finished);
+	TAILQ_INIT(&worker->postponed);
 	worker->keep_ns = PETAL_CLOCK_NEVER;
 	worker->process = &worker->simulated;
 }

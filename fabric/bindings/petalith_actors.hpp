@@ -31,6 +31,7 @@
 
 #include <functional>
 #include <list>
+#include <vector>
 
 #include "fabric/actors.h"
 
@@ -56,6 +57,8 @@ struct Kind {
 	Timeout lease = no_wait;
 	std::uint32_t tries = 0;
 	std::uint32_t in_flight = 0;
+	/* If there are any, messages with other methods wait for newer workers, without a run. */
+	std::vector<std::string> methods{};
 };
 
 /** One message for one actor. All its effects are stored together after the handler, or none. */
@@ -228,6 +231,16 @@ template <bool converts> int run(petal_turn *raw) noexcept
 	return err;
 }
 
+inline int check_method(petal_turn *raw) noexcept
+{
+	for (const auto &method :
+	     static_cast<Handler *>(raw->context)->kind.methods) {
+		if (method == raw->method)
+			return 0;
+	}
+	return -ENOSYS;
+}
+
 template <class T, class = void> constexpr bool has_save = false;
 template <class T>
 constexpr bool has_save<T, std::void_t<decltype(std::declval<T &>().save())>> =
@@ -386,6 +399,8 @@ public:
 		raw.lease_ns = kind.lease.ns();
 		raw.tries = kind.tries;
 		raw.in_flight = kind.in_flight;
+		raw.check = kind.methods.empty() ? nullptr
+						 : detail::check_method;
 		open_->handlers.push_back(
 			{ open_.get(), std::move(handle), std::move(kind) });
 		raw.context = &open_->handlers.back();

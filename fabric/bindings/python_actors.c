@@ -133,11 +133,12 @@ static int handle_turn(struct petal_turn *turn)
 	if (PyErr_Occurred())
 		return PETAL_TURN_LATER;
 	results = PyObject_CallFunction(
-		turn->context, "NNNINNNNINNiK", PyLong_FromVoidPtr(turn),
-		text_of(turn->actor), bytes_of(turn->state, turn->state_length),
-		turn->version, PyBool_FromLong(turn->is_new),
-		text_of(turn->method), bytes_of(turn->bytes, turn->length),
-		text_of(turn->from), turn->tries, PyBool_FromLong(turn->is_ask),
+		PyTuple_GetItem(turn->context, 0), "NNNINNNNINNiK",
+		PyLong_FromVoidPtr(turn), text_of(turn->actor),
+		bytes_of(turn->state, turn->state_length), turn->version,
+		PyBool_FromLong(turn->is_new), text_of(turn->method),
+		bytes_of(turn->bytes, turn->length), text_of(turn->from),
+		turn->tries, PyBool_FromLong(turn->is_ask),
 		PyBool_FromLong(turn->has_id), -turn->error,
 		(unsigned long long)turn->tag);
 	if (results == NULL)
@@ -148,6 +149,23 @@ static int handle_turn(struct petal_turn *turn)
 	return err;
 }
 
+static int check_turn(struct petal_turn *turn)
+{
+	PyObject *text;
+	int err;
+
+	if (PyErr_Occurred())
+		return 0;
+	text = PyObject_CallFunction(PyTuple_GetItem(turn->context, 1), "NN",
+				     text_of(turn->method),
+				     bytes_of(turn->bytes, turn->length));
+	if (text == NULL)
+		return 0;
+	err = text == Py_None ? 0 : conclude(turn, text);
+	Py_DECREF(text);
+	return err;
+}
+
 static PyObject *handle_add(struct handle *handle, PyObject *arguments)
 {
 	struct petal_kind kind = { .size = sizeof(kind),
@@ -155,13 +173,14 @@ static PyObject *handle_add(struct handle *handle, PyObject *arguments)
 	unsigned long long lease_ns;
 	PyObject *handler;
 
-	if (!PyArg_ParseTuple(arguments, "sIKIIO", &kind.name, &kind.version,
+	if (!PyArg_ParseTuple(arguments, "sIKIIO!", &kind.name, &kind.version,
 			      &lease_ns, &kind.tries, &kind.in_flight,
-			      &handler) ||
+			      &PyTuple_Type, &handler) ||
 	    !is_open(handle) || PyList_Append(handle->handlers, handler) < 0)
 		return NULL;
 	kind.lease_ns = lease_ns;
 	kind.context = handler;
+	kind.check = kind.tries == 1 ? check_turn : NULL;
 	return outcome(handle, petal_durable_add(handle->durable, &kind));
 }
 

@@ -78,8 +78,15 @@ try {
 		Actors shop(ring);
 
 		shop.add<Counter>("counter");
-		shop.add("nested",
-			 [&](Turn &) { shop.ask("counter/a", "get"); });
+		petalith::actors::Kind listed;
+
+		listed.methods = { "put", "get" };
+		shop.add(
+			"nested", [&](Turn &) { shop.ask("counter/a", "get"); },
+			listed);
+		CHECK(error_of(EREMOTEIO, [&] {
+			      shop.ask("nested/a", "other");
+		      }) == "no worker knows the method 'other'");
 		CHECK(!shop.state("counter/a"));
 		auto one = shop.start_ask("counter/a", "add", 1L);
 		auto two = shop.start_ask("counter/a", "add", 2L, "once");

@@ -389,6 +389,24 @@ class Sync(WithShop, unittest.TestCase):
             self.assertEqual(shop.state(New, 1), {"numbers": sorted(3 * [0, 1, 2, 3])})
             self.assertEqual(runs, [1])
 
+    def test_message_for_newer_code_begins_no_run_with_one_try(self):
+        class Old(Actor, kind="deployed", lease=LIMIT_S, tries=1):
+            def __init__(self):
+                objects.append(self)
+
+            def plain(self, *, old=0):
+                return old
+
+        class New(Old, kind="deployed"):
+            def plain(self, *, new):
+                pass
+
+        objects = []
+        with serving(Old):
+            self.assertRaisesRegex(TypeError, "'new'", shop.ask(New, "once").plain, new=1)
+            self.assertEqual(objects, [])
+            self.assertEqual(shop.ask(Old, "once").plain(old=1), 1)
+
     def test_no_container_is_shared_by_the_actors_of_a_class(self):
         class Feed(Actor, lease=LIMIT_S):
             recent = collections.deque()
@@ -448,7 +466,7 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
     async def test_cancelled_worker_costs_its_turns_no_try(self):
         began = asyncio.Queue()
 
-        class Dreamer(Actor, lease=LIMIT_S, tries=1):
+        class Dreamer(Actor, lease=LIMIT_S, tries=2):
             async def dream(self):
                 began.put_nowait((self.turn.tries, asyncio.current_task()))
                 await asyncio.Event().wait()

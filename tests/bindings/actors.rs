@@ -91,7 +91,8 @@ fn main() -> std::io::Result<()> {
     stopper.stop();
 
     let mut shop = Actors::open(&ring)?;
-    shop.add_fn(Kind::new("counter").version(2), |turn| {
+    let kind = Kind::new("counter").version(2).methods(&["put", "get"]);
+    shop.add_fn(kind, |turn| {
         let version = turn.state().ok_or("no state")?.1;
         turn.save("new");
         turn.answer(version.to_string());
@@ -99,5 +100,6 @@ fn main() -> std::io::Result<()> {
     })?;
     assert_eq!(shop.ask("counter/a", "get", "")?, b"0");
     assert_eq!(shop.ask("counter/a", "get", "")?, b"2");
+    assert!(has_failed(&shop.ask("counter/a", "other", "").unwrap_err()));
     Ok(())
 }

@@ -383,7 +383,8 @@ static void await_value(const char *actor, const char *value)
 	}
 }
 
-static void expect_dead(const char *to, const char *method, const char *reason)
+static struct petal_deadletter expect_dead(const char *to, const char *method,
+					   const char *reason)
 {
 	static uint8_t bytes[4096];
 	const struct petal_message letter = {
@@ -399,6 +400,7 @@ static void expect_dead(const char *to, const char *method, const char *reason)
 	assert_non_null(
 		memmem(inner.bytes, inner.length, method, strlen(method) + 1));
 	assert_int_not_equal(inner.key, 0);
+	return head;
 }
 
 static int set_up(void **state)
@@ -516,7 +518,8 @@ TEST(again__is_tried_a_few_times)
 	assert_string_equal(ask("cell/again", "again", "3"), "0");
 	run(CALL(.to = "cell/again", .method = "again", .bytes = "4"),
 	    -EOWNERDEAD);
-	expect_dead("cell/again", "again", "in 3 tries");
+	assert_int_equal(expect_dead("cell/again", "again", "in 3 tries").tries,
+			 3);
 	assert_string_equal(ask("cell/again", "get", ""), "0");
 }
 
@@ -1427,7 +1430,32 @@ TEST(message__with_one_try_kills_one_worker)
 	begin(&asked, CALL(.to = "cell/once", .method = "kill"));
 	end_of(&asked, -EOWNERDEAD);
 	assert_int_equal(worker->deaths, 1);
-	expect_dead("cell/once", "kill", "workers died");
+	assert_int_equal(
+		expect_dead("cell/once", "kill", "its worker died").tries, 1);
+}
+
+TEST(turn__with_one_try_that_is_cut_short_does_not_run_again)
+{
+	static const int results[] = { -EAGAIN, -EINTR, PETAL_TURN_LATER };
+
+	use_ring("cut-short");
+	for (unsigned i = 0; i < 3; i++) {
+		struct member *worker =
+			start(1, (struct petal_kind){ .tries = 1 });
+
+		parked = NULL;
+		tell("cell/x", "park", "");
+		UNTIL(parked != NULL);
+		petal_durable_stop(worker->durable);
+		if (results[i] != PETAL_TURN_LATER)
+			petal_turn_finish(parked, results[i]);
+		petal_durable_close(worker->durable);
+		start_plain(1);
+		ask("cell/x", "get", "");
+		assert_int_equal(worker->turns, 1);
+		expect_dead("cell/x", "park", "");
+		stop(worker);
+	}
 }
 
 static int know_nothing(struct petal_turn *turn)
@@ -1519,6 +1547,7 @@ static int know_no_typo(struct petal_turn *turn)
 
 TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 {
+	struct petal_deadletter head;
 	uint64_t start_ns;
 
 	start(1, (struct petal_kind){ .handle = know_no_typo });
@@ -1543,7 +1572,9 @@ TEST(method__that_nobody_knows_waits_until_it_is_rejected)
 	run(CALL(.verb = PETAL_DURABLE_REJECT, .to = "cell", .method = "typo"),
 	    0);
 	assert_string_equal(ask("cell/x", "get", ""), "1");
-	expect_dead("cell/x", "typo", "no worker knows");
+	head = expect_dead("cell/x", "typo", "no worker knows");
+	assert_int_equal(head.tries, 1);
+	assert_int_equal(head.ends.last[0].kind, PETAL_END_NONE);
 	pass(PETAL_S(61));
 	start_ns = petal_clock_now_ns();
 	run(CALL(.to = "cell/x", .method = "typo"), -EREMOTEIO);
@@ -1678,6 +1709,118 @@ TEST(message__that_waits_survives_a_lease_that_ends_after_its_handler)
 	assert_string_equal(ask("cell/x", "get", ""), "1");
 }
 
+static int act_at_once(struct petal_turn *turn)
+{
+	return act(turn);
+}
+
+/* Each ask gets only a few offers in its 3 s. */
+TEST(asks__of_a_new_method_all_reach_the_one_worker_that_knows_it)
+{
+	static struct asked asked[600];
+	static char names[600][16];
+
+	start(1, (struct petal_kind){ .handle = know_nothing, .tries = 1 });
+	start(2, (struct petal_kind){ .handle = know_nothing, .tries = 1 });
+	for (unsigned i = 0; i < 600; i++) {
+		snprintf(names[i], sizeof(names[i]), "cell/%u", i);
+		begin(&asked[i], CALL(.to = names[i], .method = "get"));
+	}
+	pass(PETAL_S(1));
+	start(3, (struct petal_kind){ .handle = act_at_once, .tries = 1 });
+	for (unsigned i = 0; i < 600; i++)
+		end_of(&asked[i], 0);
+	for (unsigned i = 0; i < 3; i++)
+		stop(&members[i + 1]);
+	start(1, (struct petal_kind){ .handle = know_nothing });
+	run(CALL(.to = "cell/0", .method = "get",
+		 .deadline_ns = petal_clock_now_ns() + PETAL_S(15)),
+	    -EREMOTEIO);
+}
+
+TEST(message__that_check_refuses_survives_the_death_of_its_workers)
+{
+	const struct petal_kind old = { .check = know_nothing, .tries = 1 };
+
+	tell("cell/x", "add", "1");
+	for (unsigned i = 0; i < 5; i++) {
+		struct member *worker = start(1, old);
+
+		UNTIL(worker->turns > 0);
+		assert_int_equal(worker->held_count, 0);
+		petal_durable_abandon(worker->durable);
+	}
+	start(1, (struct petal_kind){ .tries = 1 });
+	assert_string_equal(ask("cell/x", "get", ""), "1");
+}
+
+/* The worker finishes in time, and its commit comes when another one has the message. */
+static struct member *make_orphan(struct asked *asked)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .tries = 1,
+					      .lease_ns = PETAL_S(2),
+					      .in_flight = 1 });
+
+	parked = NULL;
+	begin(asked, CALL(.to = "cell/x", .method = "park"));
+	UNTIL(parked != NULL);
+	petal_turn_answerf(parked, "kept");
+	petal_turn_finish(parked, 0);
+	worker->is_frozen = true;
+	start(2, (struct petal_kind){
+			 .tries = 1, .lease_ns = PETAL_S(1), .in_flight = 1 });
+	UNTIL(members[2].durable->worker.kinds->held > 0);
+	return worker;
+}
+
+TEST(result__whose_lease_has_ended_is_stored_before_its_worker_stops)
+{
+	static struct asked asked;
+	struct member *worker = make_orphan(&asked);
+
+	stop(&members[2]);
+	tell_many(200, "add");
+	worker->is_frozen = false;
+	stop(worker);
+	start(2, (struct petal_kind){ .handle = act_at_once, .tries = 1 });
+	assert_string_equal(end_of(&asked, 0), "kept");
+}
+
+TEST(result__whose_lease_has_ended_is_stored_before_another_turn_begins)
+{
+	static struct asked asked;
+	struct member *worker = make_orphan(&asked), *other = &members[2];
+
+	other->is_frozen = true;
+	tell("cell/y", "add", "1");
+	worker->is_frozen = false;
+	pass(PETAL_MS(500));
+	assert_int_equal(worker->turns, 1);
+	/* Its death is not that of the run. */
+	petal_durable_abandon(other->durable);
+	worker->is_frozen = true;
+	start(2, other->kind);
+	pass(PETAL_MS(500));
+	worker->is_frozen = false;
+	assert_string_equal(end_of(&asked, 0), "kept");
+}
+
+TEST(result__whose_message_is_gone_is_freed_and_delays_no_stop)
+{
+	static struct asked asked;
+	struct member *worker = make_orphan(&asked);
+	uint64_t start_ns;
+
+	end_of(&asked, -EOWNERDEAD);
+	worker->is_frozen = false;
+	start_ns = petal_clock_now_ns();
+	petal_durable_stop(worker->durable);
+	UNTIL(worker->has_stopped);
+	assert_true(petal_clock_now_ns() - start_ns < PETAL_MS(100));
+	assert_int_equal(worker->durable->worker.kinds->orphan_count, 0);
+}
+
 TEST(message__with_one_try_that_hangs_its_worker_does_not_run_again)
 {
 	const struct petal_kind kind = { .tries = 1, .lease_ns = PETAL_S(2) };
@@ -1723,7 +1866,7 @@ TEST(turn__that_a_stop_interrupts_uses_up_no_try)
 	begin(&asked, CALL(.to = "cell/interrupted", .method = "park"));
 	for (unsigned i = 0; i < 4; i++) {
 		struct member *worker =
-			start(1, (struct petal_kind){ .tries = 1 });
+			start(1, (struct petal_kind){ .tries = 2 });
 
 		parked = NULL;
 		UNTIL(parked != NULL || asked.has_ended);
@@ -1896,7 +2039,7 @@ TEST(close__of_a_worker_costs_no_message_a_try)
 	tell("long/x", "park", "");
 	for (unsigned i = 0; i < 3; i++) {
 		parked = NULL;
-		start(2, (struct petal_kind){ .name = "long", .tries = 1 });
+		start(2, (struct petal_kind){ .name = "long", .tries = 2 });
 		UNTIL(parked != NULL);
 		assert_int_equal(parked->tries, 1);
 		petal_durable_close(members[2].durable);
@@ -2029,6 +2172,26 @@ TEST(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later)
 		UNTIL(last.has_ended);
 	} while (last.call.result == -ESRCH);
 	assert_ok(last.call.result);
+}
+
+TEST(budget__that_has_no_room_for_a_result_repeats_no_run_with_one_try)
+{
+	struct member *worker;
+
+	use_ring("room");
+	start_plain(1);
+	assert_outcome(fill("cell/id", true), -EDQUOT);
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	stop(&members[1]);
+	worker = start(1, (struct petal_kind){ .tries = 1, .in_flight = 1 });
+	run(CALL(.to = "cell/refused", .method = "get"), -EDQUOT);
+	assert_int_equal(worker->turns, 1);
+	tell("cell/waits", "add", "1");
+	UNTIL(worker->turns == 2);
+	for (unsigned i = 0; i < 4; i++)
+		ask(name_of("cell/", i), "delete", "");
+	assert_string_equal(ask("cell/waits", "get", ""), "1");
+	assert_int_equal(worker->turns, 7);
 }
 
 TEST(budget__is_not_held_by_answers_that_nobody_reads)
@@ -2442,6 +2605,7 @@ int main(int argc, char **argv)
 		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
 		CASE(suspect__that_has_done_no_harm_runs_beside_others_again),
 		CASE(message__with_one_try_kills_one_worker),
+		CASE(turn__with_one_try_that_is_cut_short_does_not_run_again),
 		CASE(method__that_only_a_newer_worker_knows_waits_for_it),
 		CASE(failure__during_a_stop_makes_no_dead_letter),
 		CASE(turn__that_a_stop_interrupts_uses_up_no_try),
@@ -2466,6 +2630,11 @@ int main(int argc, char **argv)
 		CASE(outage__that_outlasts_the_lease_makes_no_dead_letter_and_repeats_no_run),
 		CASE(outage__spares_a_turn_with_one_try_that_extends_its_lease),
 		CASE(message__that_waits_survives_a_lease_that_ends_after_its_handler),
+		CASE(asks__of_a_new_method_all_reach_the_one_worker_that_knows_it),
+		CASE(message__that_check_refuses_survives_the_death_of_its_workers),
+		CASE(result__whose_lease_has_ended_is_stored_before_its_worker_stops),
+		CASE(result__whose_lease_has_ended_is_stored_before_another_turn_begins),
+		CASE(result__whose_message_is_gone_is_freed_and_delays_no_stop),
 		CASE(message__with_one_try_that_hangs_its_worker_does_not_run_again),
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
@@ -2487,6 +2656,7 @@ int main(int argc, char **argv)
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
+		CASE(budget__that_has_no_room_for_a_result_repeats_no_run_with_one_try),
 		CASE(budget__is_not_held_by_answers_that_nobody_reads),
 		CASE(backlog__that_fills_the_ring_drains_although_each_turn_sends_more),
 #endif

@@ -26,7 +26,8 @@ class Handle:
     # The handler gets (token, actor, state, version, is_new, method, data, sender, tries, is_ask,
     # errno, tag). It returns the results as for finish(), or Ellipsis: finish() will have them.
     def add(self, kind: str, version: int, lease_ns: int, tries: int, in_flight: int,
-            handler: Callable[..., Any], /) -> None: ...
+            handle_and_check: tuple[Callable[..., Any], Callable[[str, bytes], bytearray | None]],
+            /) -> None: ...
     # The results are (state or None, answer, actions); the text of a failure; or None: try again.
     # A text in a bytearray leaves the message to newer workers.
     # An action is (ACTION_*, to, method, data, then, tag or delay_ns). The token ends here.

@@ -40,6 +40,11 @@ def report_unknown(kind: str, text: str) -> None:
                 text)
 
 
+def refusal(kind: str, error: Exception) -> bytearray:
+    report_unknown(kind, str(error))
+    return bytearray(dump_error(error))
+
+
 def has_refused(method: Method, arguments: Arguments, error: TypeError) -> bool:
     """Whether the error comes from the method's signature, and not from its body."""
     try:
@@ -75,6 +80,31 @@ class Kind:
         setter = members.get("__setstate__")
         self.setter = Method.of(setter) if setter else None
         self.is_raw = self.setter is not None and self.setter.takes == "bytes"
+
+    def method(self, name: str) -> Method:
+        if name not in self.methods:
+            raise AttributeError(f"{self.name} has no method '{name}', expected one of "
+                                 + ", ".join(self.methods))
+        return self.methods[name]
+
+    def check(self, name: str, data: bytes) -> bytearray | None:
+        """The error for a message that is for newer code, if that shows without a run."""
+        try:
+            method = self.method(name)
+        except AttributeError as error:
+            return refusal(self.name, error)
+        try:
+            args, keywords = load_arguments(method, data)
+        except Exception:  # the run reports it
+            return None
+        if method.takes in REPLIES or (not keywords and len(args) in method.counts):
+            return None
+        try:
+            # A decorator may add arguments, so only its own signature counts.
+            inspect.signature(method.function, follow_wrapped=False).bind(None, *args, **keywords)
+        except TypeError as error:
+            return refusal(self.name, TypeError(f"{name}(): {error}"))
+        return None
 
     def decode(self, state: bytes) -> Any:
         return state if self.is_raw else load(state, "the stored state") if state else {}
@@ -321,10 +351,7 @@ class Turn:
     def _call(self, data: bytes, code: int, tag: int) -> Any:
         """Returns the method's result, which may be awaitable."""
         kind = self._kind
-        method = kind.methods.get(self._method)
-        if not method:
-            raise AttributeError(f"{kind.name} has no method '{self._method}', expected one of "
-                                 + ", ".join(kind.methods))
+        method = kind.method(self._method)
         if method.takes in REPLIES:
             module = modules.get(self.sender.partition("/")[0], kind.cls.__module__)
             arguments: Arguments = (REPLIES[method.takes](data, code, tag, module),), {}
@@ -358,8 +385,7 @@ class Turn:
         method = self._kind.methods.get(self._method)
         if not method or (isinstance(error, TypeError) and self._arguments
                           and has_refused(method, self._arguments, error)):
-            report_unknown(self._kind.name, str(error))
-            return bytearray(dump_error(error))
+            return refusal(self._kind.name, error)
         fate = ("" if self.is_ask else " during a stop, and will run again"
                 if self._handle.is_draining() and self._kind.tries > 1
                 else ", and its message is a dead letter")

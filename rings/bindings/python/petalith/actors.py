@@ -237,7 +237,7 @@ class BaseActors:
         with contextlib.closing(self._open()) as handle:
             for kind in (cls._kind for cls in kinds):
                 handle.add(kind.name, kind.version, ns(kind.lease), kind.tries, kind.in_flight,
-                           functools.partial(run_turn, kind, handle, begun))
+                           (functools.partial(run_turn, kind, handle, begun), kind.check))
             self._workers.append(handle)
             try:
                 if self._stops:

@@ -131,6 +131,7 @@ pub struct Kind {
     lease: Duration,
     tries: u32,
     in_flight: u32,
+    methods: Vec<String>,
 }
 
 impl Kind {
@@ -160,6 +161,12 @@ impl Kind {
     /// The most turns that this worker has at a time. Default: 128.
     pub fn in_flight(self, in_flight: u32) -> Self {
         Self { in_flight, ..self }
+    }
+
+    /// Messages with other methods wait for newer workers, without a run. Default: all methods.
+    pub fn methods(self, methods: &[&str]) -> Self {
+        let methods = methods.iter().map(|&method| method.into()).collect();
+        Self { methods, ..self }
     }
 }
 
@@ -330,10 +337,25 @@ impl Turn {
     }
 }
 
-type Handler = Box<dyn FnMut(&mut Turn) -> Result<()>>;
+type Handle = dyn FnMut(&mut Turn) -> Result<()>;
+
+struct Handler {
+    handle: Box<Handle>,
+    methods: Vec<String>,
+}
+
+unsafe extern "C" fn check_method(raw: *mut petal_turn) -> c_int {
+    let methods = &(*((*raw).context as *const Handler)).methods;
+    let name = CStr::from_ptr((*raw).method).to_bytes();
+    if methods.is_empty() || methods.iter().any(|method| method.as_bytes() == name) {
+        0
+    } else {
+        -sys::ENOSYS
+    }
+}
 
 unsafe extern "C" fn run(raw: *mut petal_turn) -> c_int {
-    let handler = &mut *((*raw).context as *mut Handler);
+    let handler = &mut (*((*raw).context as *mut Handler)).handle;
     let version = (*raw).version;
     // The error's own code, which prints and drops it, may panic, too.
     let failure = catch_unwind(AssertUnwindSafe(|| {
@@ -493,7 +515,10 @@ impl Actors {
         handler: impl FnMut(&mut Turn) -> Result<()> + 'static,
     ) -> io::Result<()> {
         let name = c_text(kind.name.as_bytes())?;
-        let context: *mut Handler = Box::into_raw(Box::new(Box::new(handler)));
+        let context = Box::into_raw(Box::new(Handler {
+            handle: Box::new(handler),
+            methods: kind.methods,
+        }));
         self.handlers.push(context);
         let raw = sys::petal_kind {
             size: mem::size_of::<sys::petal_kind>(),
@@ -506,6 +531,7 @@ impl Actors {
             lease_ns: ns(kind.lease),
             tries: kind.tries,
             in_flight: kind.in_flight,
+            check: Some(check_method),
         };
         self.check(unsafe { sys::petal_durable_add(self.raw, &raw) })
             .map(drop)

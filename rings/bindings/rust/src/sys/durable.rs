@@ -62,6 +62,7 @@ interface! {
         lease_ns: u64,
         tries: u32,
         in_flight: u32,
+        check: Handler,
     }
     struct petal_durable_actor {
         size: usize,
