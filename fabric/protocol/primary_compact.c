@@ -9,6 +9,7 @@
  */
 #include "fabric/protocol/primary_private.h"
 
+#include <errno.h>
 #include <limits.h>
 
 #include "fabric/protocol/room.h"
@@ -52,6 +53,38 @@ bool primary_waits_for_members(const struct petal_primary *p)
 	       p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
 }
 
+static bool is_oldest_read_in_place(const struct petal_primary *p, unsigned i)
+{
+	const struct petal_holds *holds = &p->holds[i];
+	struct petal_queue_found found;
+	struct petal_holds_walk walk;
+	uint32_t slot;
+
+	petal_holds_begin(holds, &walk);
+	while (petal_holds_peek(holds, &walk, &slot) <= p->trim_pos) {
+		if (petal_queue_look(&p->log->queues[i], slot, &found) ==
+		    -EBUSY)
+			return true;
+		petal_holds_step(holds, &walk, slot);
+	}
+	return false;
+}
+
+/* A consumer that reads the oldest record in place needs the reserve before its lease ends. */
+static bool is_blocked(const struct petal_primary *p, uint64_t now_ns)
+{
+	uint64_t moved_ns = p->carry.compaction.moved_ns;
+
+	if (now_ns >= moved_ns + BLOCKED_NS)
+		return true;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (now_ns >= moved_ns + p->log->queues[i].lease_ns / 4 &&
+		    is_oldest_read_in_place(p, i))
+			return true;
+	}
+	return false;
+}
+
 static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_compaction *c = &p->carry.compaction;
@@ -70,9 +103,9 @@ static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 		c->packed_pos = p->accepted.pos;
 		c->end_pos = 0;
 	}
-	if (c->end_pos != 0 && (primary_carry_is_under_way(p) ||
-				(now_ns < c->moved_ns + BLOCKED_NS &&
-				 primary_waits_for_members(p))))
+	if (c->end_pos != 0 &&
+	    (primary_carry_is_under_way(p) ||
+	     (!is_blocked(p, now_ns) && primary_waits_for_members(p))))
 		c->moved_ns = now_ns;
 }
 
@@ -111,7 +144,7 @@ void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns)
 		c->asked_ns = now_ns + ASKED_NS;
 	plan_pass(p, now_ns);
 	note_jam(p, now_ns);
-	keeps = c->end_pos == 0 || now_ns < c->moved_ns + BLOCKED_NS;
+	keeps = c->end_pos == 0 || !is_blocked(p, now_ns);
 	if (petal_load(&marks->keeps_reserve, PETAL_RELAXED) != keeps)
 		petal_store(&marks->keeps_reserve, keeps, PETAL_RELAXED);
 	if (petal_load(&marks->compact_bytes, PETAL_RELAXED) !=
