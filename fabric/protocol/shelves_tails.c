@@ -211,6 +211,10 @@ static bool is_disk_first(const struct petal_primary *p, unsigned i)
 	const struct shelves_queue *q = &p->shelves->queues[i];
 	const struct petal_aside *aside = &p->aside[i];
 
+	/* Nothing may wait for a load that needs its memory. From a slot, it can be withdrawn. */
+	if (p->shelves->stuck_ns != 0 &&
+	    petal_holds_pos(&aside->holds) <= p->trim_pos)
+		return false;
 	if (q->rows[PETAL_SHELF_BEHIND] > 0 && q->has_due)
 		return !q->lacks_room;
 	return q->bytes > 0 && q->first_ns != 0 && !q->lacks_room &&
@@ -338,7 +342,9 @@ bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	struct petal_queue_rounds rounds;
 	uint64_t released, end;
 
-	if (now_ns < q->turn_ns || !others_wait(p, i))
+	/* Right after the look at the leases, takers do not have the expired ones again. */
+	if ((now_ns < q->turn_ns && p->expired_ns != now_ns) ||
+	    !others_wait(p, i))
 		return false;
 	/* A look costs as much as one at the leases. */
 	q->turn_ns = now_ns + p->expire_gap_ns;

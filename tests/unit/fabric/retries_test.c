@@ -30,6 +30,7 @@ struct storm {
 	uint32_t length, consumers, slots;
 	uint64_t try_ns, data_bytes;
 	bool spills;
+	bool in_place; /* consumers have no memory for copies of their messages */
 };
 
 struct body {
@@ -156,7 +157,9 @@ static void begin_storm(void)
 		.spills = storm.spills });
 	sim_create(sim, 1,
 		   &(struct sim_shape){ .data_bytes = storm.data_bytes,
-					.slots = storm.slots });
+					.slots = storm.slots,
+					.result_percent =
+						storm.in_place ? 0 : 100 });
 	program = &sim->rings[RING].programs[0];
 	memset(finished, 0, sizeof(finished));
 	good_left = left = held_count = 0;
@@ -269,8 +272,32 @@ static void any_storm__lets_the_others_pass(void **state)
 	(void)state;
 	for (seed = 1; seed <= petal_test_rounds(STORMS); seed++) {
 		draw_storm();
+		storm.in_place = false;
 		play_storm();
 	}
+}
+
+static void play_seed(uint64_t number, bool in_place)
+{
+	seed = number;
+	draw_storm();
+	storm.in_place = in_place;
+	play_storm();
+}
+
+/* In the first storm, only the last few retries in the table can leave their slots. */
+static void busy_retries__keep_neither_slots_nor_memory(void **state)
+{
+	(void)state;
+	play_seed(131, false);
+	play_seed(189, false);
+}
+
+/* Only these consumers can free the ring, and their leases are short. */
+static void readers_in_place__get_room_within_their_lease(void **state)
+{
+	(void)state;
+	play_seed(189, true);
 }
 
 int main(int argc, char **argv)
@@ -278,6 +305,8 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(slow_consumer__gets_past_failing_keys),
 		cmocka_unit_test(any_storm__lets_the_others_pass),
+		cmocka_unit_test(busy_retries__keep_neither_slots_nor_memory),
+		cmocka_unit_test(readers_in_place__get_room_within_their_lease),
 	};
 
 	if (argc > 1)

@@ -244,6 +244,16 @@ static void any_lengths__keep_their_order_while_consumers_come_and_go(void)
 			finish(i + 1, takes[i]++);
 	}
 	assert_empty();
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+/* With this seed, a long retry keeps the memory that the load before it needs. */
+static void long_retry__does_not_wait_for_a_load_without_room(void **state)
+{
+	(void)state;
+	seed = 69;
+	any_lengths__keep_their_order_while_consumers_come_and_go();
+	sim_close(sim);
 }
 
 static void withdrawn_messages__come_back_from_a_full_disk(void)
@@ -386,6 +396,8 @@ int main(int argc, char **argv)
 		SCENE(longest_messages__reach_each_of_many_groups),
 		SCENE(longest_results__are_accepted_again_and_again),
 		SCENE(any_lengths__keep_their_order_while_consumers_come_and_go),
+		cmocka_unit_test(
+			long_retry__does_not_wait_for_a_load_without_room),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(leases_beyond_the_reserve__can_be_acknowledged),

@@ -636,7 +636,26 @@ static void stuck_keys__drain_without_disk_space(void)
 	assert_drains(2 * DEEP);
 }
 
-/* Only the pack at a row's front can be given up, but keys read behind it. */
+static unsigned count_unfinished(void)
+{
+	const struct sim_ring *ring = &sim->rings[RING];
+	const struct sim_epoch *epoch = &ring->epochs.at[ring->epoch];
+	struct sim_tally *tallies = sim_ledger_count(
+		ring,
+		(struct sim_spot){ ring->epoch,
+				   epoch->base.lsn + epoch->records.count });
+	unsigned count = 0;
+
+	for (uint32_t n = 1; n < ring->messages.count; n++)
+		count += tallies[n].counts[SIM_DONE] == 0;
+	free(tallies);
+	return count;
+}
+
+/*
+ * Only the pack at a row's front can be given up, but keys read behind it. That costs nothing if
+ * all of its messages were loaded before.
+ */
 static void lost_pack_of_keys__costs_only_its_messages(void)
 {
 	block_keys(RING_BYTES, 16, 2 * DEEP);
@@ -645,7 +664,9 @@ static void lost_pack_of_keys__costs_only_its_messages(void)
 	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
 	assert_ok(sim_ask(sim, first, ACCEPT_LOSS));
 	assert_true(sim_programs_drain(&sim->rings[RING]));
-	assert_in_range(petal_shelves_count(primary(), 1).lost, 1, DEEP / 8);
+	assert_int_equal(petal_shelves_count(primary(), 1).lost,
+			 count_unfinished());
+	assert_in_range(count_unfinished(), 0, DEEP / 8);
 	assert_no_packs();
 }
 
@@ -839,10 +860,13 @@ static void many_leases__may_exceed_the_reserve_of_a_stated_size(void)
 	begin_with(3, (struct sim_shape){ .message_bytes = 8, .slots = 1024 });
 	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
 	for (unsigned n = 0; n < 100 && count < 250; n++) {
-		while (petal_queue_take(&primary()->log->queues[SIM_WORK - 1],
-					9, PETAL_S(3600), &item, &lease,
+		struct petal_queue *table =
+			&primary()->log->queues[SIM_WORK - 1];
+
+		/* A library copies each message. A reader in place would keep all later records. */
+		while (petal_queue_take(table, 9, PETAL_S(3600), &item, &lease,
 					&redelivered) == 0)
-			count++;
+			count += petal_queue_leave(table, &lease);
 		assert_true(petal_room_has_more(primary()->log, SIM_WORK));
 		sim_run(sim, PETAL_MS(200));
 	}
@@ -939,6 +963,26 @@ static void states__need_all_nodes_and_set_the_switch(void)
 	assert_false(sim->nodes[other].d->spill.is_on);
 }
 
+/* Seeds that have shown a fault, or a case that the first ones lack. */
+static void chosen_seeds__pass(void **state)
+{
+	static const struct {
+		void (*scene)(void);
+		uint64_t seed;
+	} list[] = {
+		{ overdue_messages__do_not_stop_producers, 5 },
+		{ lost_pack_of_keys__costs_only_its_messages, 4 },
+		{ many_leases__may_exceed_the_reserve_of_a_stated_size, 15 },
+	};
+
+	(void)state;
+	for (size_t n = 0; n < sizeof(list) / sizeof(list[0]); n++) {
+		seed = list[n].seed;
+		list[n].scene();
+		sim_close(sim);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -989,6 +1033,7 @@ int main(int argc, char **argv)
 		SCENE(question__finds_only_waiting_messages),
 		SCENE(switch__needs_all_nodes),
 		SCENE(states__need_all_nodes_and_set_the_switch),
+		cmocka_unit_test(chosen_seeds__pass),
 	};
 
 	if (argc > 1)
