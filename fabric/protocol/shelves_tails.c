@@ -238,6 +238,23 @@ static void grant_turns(const struct petal_primary *p, struct shelves_queue *q)
 		q->side_credit = MAX(q->side_credit, least);
 }
 
+/*
+ * Retries that wait for their turn must not fill the ring. A ration for a few of them does not end
+ * that state, or each try to spill them could meet such a moment.
+ */
+static bool are_retries_piled_up(const struct petal_primary *p, unsigned i,
+				 bool was_sated)
+{
+	const struct petal_aside *aside = &p->aside[i];
+	uint64_t now_ns = p->memos.now_ns;
+
+	if (aside->lifted == 0 || aside->later.bytes <= 2 * p->shelves->share)
+		return false;
+	return petal_aside_is_held_back(aside, now_ns) ||
+	       (was_sated &&
+		aside->messages[aside->later.places[0]].terms.due_ns <= now_ns);
+}
+
 /* @room: the queue's part of the consumers' room */
 static void grant(struct petal_primary *p, unsigned i, int64_t room)
 {
@@ -247,6 +264,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	uint64_t behind = aside->holds.bytes - q->parked_bytes -
 			  aside->ready.bytes - aside->later.bytes;
 	uint64_t ready = p->holds[i].bytes;
+	bool was_sated = q->is_sated;
 
 	/* Takers write the lines that this look reads, so a short queue does without it. */
 	if (ready + behind >= (uint64_t)share / 2 ||
@@ -271,10 +289,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	aside->ration = q->side_credit;
 	if (is_disk_first(p, i))
 		aside->ration -= share / 2;
-	/* Retries that wait for their turn must not fill the ring. */
-	q->is_sated |= aside->lifted > 0 &&
-		       aside->later.bytes > 2 * (uint64_t)share &&
-		       petal_aside_is_held_back(aside, p->memos.now_ns);
+	q->is_sated |= are_retries_piled_up(p, i, was_sated);
 	if (q->has_turn || q->has_side_turn)
 		grant_turns(p, q);
 }

@@ -290,6 +290,7 @@ static void busy_retries__keep_neither_slots_nor_memory(void **state)
 {
 	(void)state;
 	play_seed(131, false);
+	play_seed(169, false);
 	play_seed(189, false);
 }
 
