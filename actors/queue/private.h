@@ -25,6 +25,7 @@
  */
 
 #define NOBODY 0u /* owner of messages that are delayed or BEHIND */
+#define HINT_ORDINAL_MASK ((UINT64_C(1) << 48) - 1)
 #define OWNER_BITS 12
 /* Flags in the owner of a queue: see takeover.h. */
 #define OWNER_EVICTABLE 0x2000u

@@ -37,7 +37,6 @@
 
 #define QUEUE_MAGIC UINT64_C(0x31657565754c5450)
 #define QUEUE_VERSION 9u
-#define HINT_ORDINAL_MASK ((UINT64_C(1) << 48) - 1)
 
 static bool slot_count_is_good(uint32_t slot_count)
 {

@@ -182,6 +182,16 @@ int petal_queue_withdraw(struct petal_queue *queue, uint64_t ordinal,
 	return 0;
 }
 
+uint64_t petal_queue_stamp(const struct petal_queue *queue)
+{
+	return petal_load(&queue->shared->hint, PETAL_RELAXED);
+}
+
+uint64_t petal_queue_searched(const struct petal_queue *queue)
+{
+	return petal_queue_stamp(queue) & HINT_ORDINAL_MASK;
+}
+
 uint64_t petal_queue_foremost(const struct petal_queue *queue)
 {
 	uint64_t low = petal_load(&queue->shared->low, PETAL_RELAXED);

@@ -16,4 +16,15 @@ int petal_queue_withdraw(struct petal_queue *queue, uint64_t ordinal,
 			 struct petal_queue_found *ret_found,
 			 struct petal_queue_history *ret_history);
 
+/**
+ * petal_queue_searched() - the ordinal up to which takers have searched the table
+ *
+ * A take that finds nothing moves it to the table's end, in the libraries of all releases. A
+ * message that becomes ready again moves it back.
+ */
+uint64_t petal_queue_searched(const struct petal_queue *queue);
+
+/** petal_queue_stamp() - a number that changes with that ordinal, and when a message comes back */
+uint64_t petal_queue_stamp(const struct petal_queue *queue);
+
 #endif

@@ -345,6 +345,29 @@ void petal_aside_sweep(struct petal_aside *aside, struct petal_holds *slots,
 		petal_aside_expect(aside, &aside->messages[place].terms);
 }
 
+uint64_t petal_aside_due_bytes(const struct petal_aside *aside, uint64_t now_ns)
+{
+	uint64_t bytes = 0;
+
+	for (uint32_t at = 0; at < aside->later.count; at++) {
+		const struct petal_aside_message *message =
+			&aside->messages[aside->later.places[at]];
+
+		if (moment_of(message) <= now_ns)
+			bytes += petal_aside_cost(&message->item);
+	}
+	return bytes;
+}
+
+bool petal_aside_promote(struct petal_aside *aside, uint64_t now_ns)
+{
+	if (aside->later.count == 0 ||
+	    moment_of(&aside->messages[aside->later.places[0]]) > now_ns)
+		return false;
+	put_due(aside, heap_take(aside, &aside->later));
+	return true;
+}
+
 uint32_t petal_aside_last(struct petal_aside *aside)
 {
 	struct petal_aside_heap *heap = &aside->ready;

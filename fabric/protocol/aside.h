@@ -171,6 +171,17 @@ bool petal_aside_first(struct petal_aside *aside, uint64_t now_ns,
 		       uint32_t *ret_place);
 
 /**
+ * petal_aside_due_bytes() - the cost of the delayed messages that are due, but not ready yet
+ */
+uint64_t petal_aside_due_bytes(const struct petal_aside *aside,
+			       uint64_t now_ns);
+
+/**
+ * petal_aside_promote() - make the first of these ready, beyond the ration; false: there is none
+ */
+bool petal_aside_promote(struct petal_aside *aside, uint64_t now_ns);
+
+/**
  * petal_aside_last() - find the ready message that would get its slot last; there has to be one
  */
 uint32_t petal_aside_last(struct petal_aside *aside);

@@ -103,8 +103,6 @@ struct petal_room_marks {
 	struct petal_u32 is_reserve_open;
 	/* If the reserve is too small for all results: its part for acknowledgements; else 0. */
 	struct petal_u64 ack_bytes;
-	/* A taker has found nothing since the primary last withdrew messages of this queue. */
-	struct petal_u32 has_taker[PETAL_LOG_QUEUES_MAX];
 };
 
 static_assert(sizeof(struct petal_size_marks) +
@@ -243,15 +241,6 @@ static inline bool petal_room_has_more(const struct petal_log *log,
 	return (petal_load(&log->marks->with_more, PETAL_ACQUIRE(GIVEN)) >>
 			(queue - 1) &
 		1) != 0;
-}
-
-/** petal_room_note_taker() - tell the primary that a taker of a queue (from 1 on) finds nothing */
-static inline void petal_room_note_taker(struct petal_log *log, uint32_t queue)
-{
-	struct petal_u32 *mark = &petal_room_marks(log)->has_taker[queue - 1];
-
-	if (petal_load(mark, PETAL_RELAXED) == 0)
-		petal_store(mark, 1, PETAL_RELAXED);
 }
 
 static inline bool petal_room_is_disk_full(const struct petal_log *log)

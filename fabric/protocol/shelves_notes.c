@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
 
@@ -379,7 +378,7 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 	s->queues[i].look_ns = 0;
 	/* The rest of a row has to be loaded. */
 	if (has_any)
-		petal_room_note_taker(p->log, i + 1);
+		s->queues[i].offer_ns = 0;
 	return !has_any && (q->load_pos == 0 || q->load_low >> 8 > lsn) &&
 	       primary_visible_pos(p) >= s->purge_pos;
 }

@@ -131,11 +131,17 @@ struct shelves_queue {
 		lift_ns; /* the next search for the largest key, and for retries */
 	/* Withdrawn messages: their number in packs, and the key of their shelf. */
 	uint64_t withdrawn, passed;
-	bool is_withdrawing;  /* the later tail has such messages */
-	bool loads_withdrawn; /* the last LOAD has */
-	uint64_t offer_ns;    /* they come back then, also without a taker */
-	/* The oldest ready slot, and from when on it counts as idle; 0: there is none. */
+	bool is_withdrawing;    /* the later tail has such messages */
+	bool loads_withdrawn;   /* the last LOAD has */
+	uint64_t offer_ns;      /* they come back then, also without a taker */
+	uint64_t withdrawn_end; /* the table's end at the last withdrawal */
+	bool looks_empty;       /* so the next take finds nothing */
+	/* When a taker last missed them, or 0; and until when they stay for its next poll. */
+	uint64_t asked_ns, keep_ns;
+	uint64_t asked_stamp; /* of the table at that time */
+	/* The oldest ready slot, and from when on the queue is idle; 0: no message is due. */
 	uint64_t idle_ordinal, idle_ns;
+	uint64_t idle_released; /* a retry keeps its slot, but changes this count */
 };
 
 /* The pack that the members are storing. Its messages begin some tails, or some rows. */

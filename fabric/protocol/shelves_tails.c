@@ -273,7 +273,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	ready += aside->ready.bytes + q->load_bytes;
 	q->is_starved = ready == 0;
 	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
-	q->side_credit = shelves_rests(p, i) ? 0 : 2 * share - (int64_t)ready;
+	q->side_credit = 2 * share - (int64_t)ready;
 	q->is_sated = q->side_credit <= 0;
 	q->has_turn = q->retried > 0;
 	/* Messages that only wait behind their keys do not use up a turn. */
@@ -292,6 +292,11 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	q->is_sated |= are_retries_piled_up(p, i, was_sated);
 	if (q->has_turn || q->has_side_turn)
 		grant_turns(p, q);
+	/* Messages that become due keep their ration, so that they can be withdrawn, too. */
+	if (shelves_rests(p, i)) {
+		q->side_credit = MIN(q->side_credit, 0);
+		q->is_sated = true;
+	}
 }
 
 void primary_begin_dispatch(struct petal_primary *p)

@@ -2,7 +2,10 @@
 /*
  * A queue's next messages wait in slots, and a few long ones can keep all others out of the ring.
  * So when others wait for that memory, the primary withdraws the messages that nobody takes. They
- * come back when a taker finds nothing, or after a rest, because older libraries do not say so.
+ * come back when a taker finds nothing, which shows in the table whatever its release. They also
+ * come back after a rest, for their expiry and for takers that look only once.
+ *
+ * A taker that polls may miss them again. They then stay until its next poll, and producers wait.
  *
  * They go to a later shelf of their own, which is in the order of the names. The newest messages
  * of a key leave first, and the queue gets nothing from elsewhere until that shelf is empty. So
@@ -20,27 +23,44 @@
 /* A long message may wait although short ones pass, and so keep the ring from looking clogged. */
 #define WANTED_NS PETAL_S(1)
 #define REST_NS PETAL_S(5)
+/* The pause between two looks for takers, because older libraries do not wake the primary. */
+#define LOOK_NS PETAL_MS(10)
+/* The longest wait for a taker that polls. */
+#define KEEP_NS PETAL_S(20)
 
 /* When to withdraw. */
 
+/* Whether a taker has searched all slots that the queue had at its last withdrawal. */
 static bool has_taker(const struct petal_primary *p, unsigned i)
 {
-	return petal_load(&petal_room_marks(p->log)->has_taker[i],
-			  PETAL_RELAXED) != 0;
+	return petal_queue_searched(&p->log->queues[i]) >=
+	       p->shelves->queues[i].withdrawn_end;
+}
+
+/* Whether a taker has come back since it found nothing. */
+static bool is_served(const struct petal_primary *p, unsigned i)
+{
+	return petal_queue_stamp(&p->log->queues[i]) !=
+	       p->shelves->queues[i].asked_stamp;
 }
 
 bool shelves_rests(struct petal_primary *p, unsigned i)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
+	uint64_t now_ns = p->memos.now_ns;
 
-	if (!shelves_has_withdrawn(q) || p->memos.now_ns >= q->offer_ns)
+	if (!shelves_has_withdrawn(q) || now_ns >= q->offer_ns)
 		return false;
-	if (has_taker(p, i)) {
-		q->offer_ns = 0;
-		return false;
+	if (!has_taker(p, i)) {
+		shelves_wake(p, MIN(q->offer_ns, now_ns + LOOK_NS));
+		return true;
 	}
-	shelves_wake(p, q->offer_ns);
-	return true;
+	if (q->asked_ns != 0 && q->looks_empty)
+		q->keep_ns = now_ns + MIN(2 * (now_ns - q->asked_ns), KEEP_NS);
+	q->asked_ns = q->looks_empty ? now_ns : 0;
+	q->asked_stamp = petal_queue_stamp(&p->log->queues[i]);
+	q->offer_ns = 0;
+	return false;
 }
 
 /* Whether records find no memory, and none comes free. A long message may be too long to carry. */
@@ -111,12 +131,16 @@ void shelves_watch_takers(struct petal_primary *p, uint64_t now_ns)
 		struct shelves_queue *q = &s->queues[i];
 		uint64_t end,
 			oldest = petal_queue_oldest(&p->log->queues[i], &end);
+		uint64_t released = petal_queue_released(&p->log->queues[i]);
 
-		if (oldest == end)
+		if (oldest == end &&
+		    !petal_aside_is_held_back(&p->aside[i], now_ns))
 			q->idle_ns = 0;
-		else if (q->idle_ns == 0 || oldest != q->idle_ordinal)
+		else if (q->idle_ns == 0 || oldest != q->idle_ordinal ||
+			 released != q->idle_released)
 			q->idle_ns = now_ns + IDLE_NS;
 		q->idle_ordinal = oldest;
+		q->idle_released = released;
 	}
 }
 
@@ -160,8 +184,10 @@ static uint64_t idle_bytes(const struct petal_primary *p, unsigned i,
 	struct petal_queue_found found;
 
 	if (q->idle_ns == 0 || now_ns < q->idle_ns || q->load_pos != 0 ||
-	    !shelves_is_given(p, i))
+	    !shelves_is_given(p, i) ||
+	    (now_ns < q->keep_ns && !is_served(p, i)))
 		return 0;
+	bytes += petal_aside_due_bytes(aside, now_ns);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
 		const struct petal_hold *hold =
 			petal_holds_at(&p->holds[i], at);
@@ -330,15 +356,19 @@ static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		return false;
 	c->queue = i;
 	c->bytes = sizeof(struct petal_pack_head);
+	if (is_served(p, i))
+		q->asked_ns = q->keep_ns = 0;
+	q->withdrawn_end = end;
 	/* Programs must take the queue neither for empty, nor a message without a slot for done. */
-	petal_store(&petal_room_marks(p->log)->has_taker[i], 0, PETAL_RELAXED);
 	petal_store(&marks->with_more,
 		    petal_load(&marks->with_more, PETAL_RELAXED) | 1u << i,
 		    PETAL_RELAXED);
 	petal_store(&marks->aside[i],
 		    primary_count_aside(p, i) + table->slot_count,
 		    PETAL_RELAXED);
-	while (p->aside[i].ready.count > 0 && add_ready(p, c))
+	while ((p->aside[i].ready.count > 0 ||
+		petal_aside_promote(&p->aside[i], now_ns)) &&
+	       add_ready(p, c))
 		;
 	for (uint64_t n = 1; n <= used && !c->is_full; n++)
 		add_slot(p, c, end - n);
@@ -347,6 +377,8 @@ static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		shelves_append(p, &q->later, c->list[n].place);
 	if (q->withdrawn == 0)
 		q->passed = passed_name(p, i);
+	q->looks_empty = petal_queue_oldest(table, &end) == q->withdrawn_end &&
+			 !has_taker(p, i);
 	q->is_withdrawing = c->count > 0;
 	q->offer_ns = now_ns + REST_NS;
 	free(c);
@@ -372,7 +404,8 @@ int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 
 		/* In a stuck ring, even a short message may find no room for its copy. */
 		if (bytes > 0 && is_stuck(p, now_ns) &&
-		    petal_holds_pos(&p->holds[i]) <= p->trim_pos)
+		    MIN(petal_holds_pos(&p->holds[i]),
+			petal_holds_pos(&p->aside[i].holds)) <= p->trim_pos)
 			bytes += p->log->geometry.data_bytes;
 		sum += bytes;
 		best = bytes > most ? i : best;

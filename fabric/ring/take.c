@@ -142,11 +142,8 @@ static int lease_intact(struct petal_ring *ring, uint32_t queue,
 	else
 		err = petal_queue_follow(table, older, now_ns, &item, &lease,
 					 &redelivered);
-	if (err == 1 && older == NULL) {
-		petal_room_note_taker(&ring->log, queue);
-		if (petal_room_has_more(&ring->log, queue))
-			ring_wake_node(ring);
-	}
+	if (err == 1 && older == NULL && petal_room_has_more(&ring->log, queue))
+		ring_wake_node(ring);
 	if (err == 0)
 		err = message_of(ring, queue, &item, &lease, redelivered,
 				 &message);

@@ -256,6 +256,102 @@ static void long_retry__does_not_wait_for_a_load_without_room(void **state)
 	sim_close(sim);
 }
 
+/* The first message, if it is short, keeps its slot and so uses up the queue's credit. */
+static void due_messages__are_withdrawn_without_a_slot(void)
+{
+	struct petal_output output;
+
+	begin_with(1, 64, 0);
+	output = longest(SIM_WORK, KEY + 1);
+	output.after_ns = PETAL_S(1);
+	output.length /= 64;
+	if (seed % 2 == 1)
+		put(0, output);
+	put(1, longest(SIM_WORK, KEY + 2));
+	output = longest(SIM_WORK, KEY);
+	output.after_ns = PETAL_S(1);
+	for (uint32_t n = 2; n < 6; n++)
+		put(n, output);
+	assert_int_equal(waiting(SIM_WORK), 5 + seed % 2);
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+#define MIXED_KEYS 6u
+#define MIXED_STEPS 200u
+
+/* Finishes or retries a message, whose key must be in order. Returns the time of its retry. */
+static uint64_t work_on(const struct petal_message *message, uint32_t *next,
+			uint64_t retry_ns)
+{
+	uint32_t number = *(const uint32_t *)message->bytes;
+
+	SIM_EXPECT(sim, message->key == 0 || number == next[message->key],
+		   "message %u of a key is out of order", number);
+	if (retry_ns != 0) {
+		assert_ok(petal_ring_release(ring(), message, retry_ns, 0));
+		return sim_now_ns(sim) + retry_ns;
+	}
+	next[message->key]++;
+	SIM_EXPECT(sim, pass_within(message, NULL, PATIENCE_NS) == 0,
+		   "message %u cannot be acknowledged", number);
+	return 0;
+}
+
+/* Only the first message of a delayed key may hold up a producer, and only until it is due. */
+static void many_keys__hold_up_no_producer_beyond_their_delays(void)
+{
+	static uint32_t words[RING_BYTES / 16];
+	uint32_t puts[MIXED_KEYS] = { 0 }, takes[4][MIXED_KEYS] = { 0 };
+	struct petal_message message;
+	uint64_t due_ns = 0;
+
+	begin_with(seed % 3, 64, 0);
+	for (unsigned step = 0; step < MIXED_STEPS; step++) {
+		uint64_t dice = petal_mix(seed << 16 | step);
+		uint64_t now_ns = sim_now_ns(sim);
+		uint64_t delay_ns = (dice >> 40) % 4 == 0 ? PETAL_S(1) : 0;
+		uint32_t i = (uint32_t)(dice >> 8) % queue_count;
+		struct petal_output output =
+			longest(SIM_WORK, (dice >> 32) % MIXED_KEYS);
+
+		output.length >>= (dice >> 16) % 3 * ((dice >> 24) % 4);
+		/* A delayed key's first message stays in memory for each group, and has to fit. */
+		if (output.key != 0)
+			output.length /= queue_count - 1;
+		output.bytes = words;
+		output.after_ns = delay_ns;
+		if (dice % 64 < 36) {
+			words[0] = puts[output.key]++;
+			SIM_EXPECT(sim,
+				   pass_within(NULL, &output,
+					       MAX(due_ns, now_ns) - now_ns +
+						       PATIENCE_NS) == 0,
+				   "the put of step %u finds no room", step);
+			due_ns = MAX(due_ns, sim_now_ns(sim) + delay_ns);
+		} else if (dice % 64 == 36) {
+			fail_over();
+		} else if (dice % 64 < 42) {
+			sim_run(sim, PETAL_MS((dice >> 48) % 600));
+		} else if (memcmp(takes[i], puts, sizeof(puts)) != 0 &&
+			   i + 1 != SIM_DONE &&
+			   take_within(i + 1, PATIENCE_NS, &message)) {
+			delay_ns = work_on(&message, takes[i], delay_ns);
+			due_ns = MAX(due_ns, delay_ns);
+		}
+	}
+	for (uint32_t i = 0; i < queue_count; i++) {
+		while (i + 1 != SIM_DONE &&
+		       memcmp(takes[i], puts, sizeof(puts)) != 0) {
+			SIM_EXPECT(sim,
+				   take_within(i + 1, 2 * PATIENCE_NS,
+					       &message),
+				   "queue %u withholds messages", i + 1);
+			work_on(&message, takes[i], 0);
+		}
+	}
+	assert_empty();
+}
+
 static void withdrawn_messages__come_back_from_a_full_disk(void)
 {
 	struct petal_output output;
@@ -287,6 +383,68 @@ static void withdrawn_messages__expire_or_are_purged(void)
 			"{'op':'queue-purge','name':'r0','queue':'work'}"));
 	sim_run(sim, output.expires_ns + PETAL_S(1));
 	assert_empty();
+}
+
+/* Takes as a library of 0.3.0 does, which tells the primary nothing when it finds no message. */
+static bool take_silently(uint32_t queue, uint32_t number)
+{
+	struct petal_queue *table = &ring()->log.queues[queue - 1];
+	struct petal_queue_lease lease;
+	struct petal_queue_item item;
+	uint32_t redelivered;
+
+	if (petal_queue_take(table, ring()->owner, sim_now_ns(sim), &item,
+			     &lease, &redelivered) != 0)
+		return false;
+	assert_ok(petal_queue_release(table, &lease));
+	finish(queue, number);
+	return true;
+}
+
+static void old_consumers__get_withdrawn_messages_at_once(void)
+{
+	begin_with(seed % 3 * 2, 64, 0);
+	for (uint32_t n = 0; n < 6; n++)
+		put(n, longest(SIM_WORK, seed % 2 * KEY));
+	for (uint32_t queue = queue_count; queue > 0; queue--) {
+		for (uint32_t n = 0; queue != SIM_DONE && n < 6; n++) {
+			uint64_t end_ns = sim_now_ns(sim) + PETAL_S(1);
+
+			while (!take_silently(queue, n)) {
+				SIM_EXPECT(sim, sim_now_ns(sim) < end_ns,
+					   "queue %u withholds message %u",
+					   queue, n);
+				sim_run(sim, PETAL_MS(20));
+			}
+		}
+	}
+	assert_empty();
+}
+
+/* The consumer never waits in a take, and the producer wants the memory all the time. */
+static void polling_consumers__are_not_starved_by_producers(void)
+{
+	static uint32_t words[RING_BYTES / 16];
+	uint64_t poll_ns = PETAL_MS(300) << seed % 3 * 2;
+	uint32_t puts = 0, takes = 0;
+	struct petal_output output;
+
+	begin_with(0, 64, 0);
+	output = longest(SIM_WORK, 0);
+	output.bytes = words;
+	for (unsigned poll = 1; poll <= 9; poll++) {
+		uint64_t end_ns = sim_now_ns(sim) + poll_ns;
+
+		while (sim_now_ns(sim) < end_ns) {
+			words[0] = puts;
+			puts += pass_within(NULL, &output, 0) == 0;
+			sim_run(sim, poll_ns / 16);
+		}
+		takes += take_silently(SIM_WORK, takes);
+		SIM_EXPECT(sim, takes >= poll / 3,
+			   "%u polls have found %u of %u messages", poll, takes,
+			   puts);
+	}
 }
 
 /* Leased messages. */
@@ -398,8 +556,12 @@ int main(int argc, char **argv)
 		SCENE(any_lengths__keep_their_order_while_consumers_come_and_go),
 		cmocka_unit_test(
 			long_retry__does_not_wait_for_a_load_without_room),
+		SCENE(due_messages__are_withdrawn_without_a_slot),
+		SCENE(many_keys__hold_up_no_producer_beyond_their_delays),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
+		SCENE(old_consumers__get_withdrawn_messages_at_once),
+		SCENE(polling_consumers__are_not_starved_by_producers),
 		SCENE(leases_beyond_the_reserve__can_be_acknowledged),
 		SCENE(expiry__reaches_the_slots_behind_a_key),
 		SCENE(expiry__reaches_the_messages_aside_behind_a_key),
