@@ -89,7 +89,7 @@ struct turn_tally {
 	uint32_t runs; /* that were counted before they began, and have not ended */
 	uint32_t retries;   /* -EAGAIN */
 	uint32_t passes;    /* -ENOSYS */
-	uint32_t waited_ms; /* the pauses after those, up to a limit */
+	uint32_t waited_ms; /* the pauses after those */
 	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
 	uint32_t run; /* a token of the last counted run; 0: it has ended */
 	uint32_t sought_ms; /* the pauses of the search for that run's worker */
@@ -320,6 +320,8 @@ enum turn_need {
 };
 
 enum turn_need turn_open(struct turn *turn);
+/* How long an unread answer is kept, which is a little longer than its asker waits. */
+uint64_t durable_answer_ns(const struct durable_message *asked);
 /* Asks the kind's check(). */
 bool turn_is_known(struct turn *turn);
 /* Returns the handler's result. */

@@ -234,7 +234,7 @@ static bool is_answered(const struct durable_message *message)
 	       message->has_id;
 }
 
-static uint64_t lifetime_ns(const struct durable_message *asked)
+uint64_t durable_answer_ns(const struct durable_message *asked)
 {
 	return asked->answer_s == 0 ? DURABLE_ANSWER_NS
 				    : sooner(PETAL_S((uint64_t)asked->answer_s),
@@ -265,7 +265,7 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 				     asked->token,
 				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
 		if (output != NULL) {
-			output->store.expires_ns = lifetime_ns(asked);
+			output->store.expires_ns = durable_answer_ns(asked);
 			durable_answer_write(&answer, output->bytes);
 		}
 	}

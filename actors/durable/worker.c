@@ -76,8 +76,6 @@
 	PETAL_MS(   \
 		2 * \
 		OFFER_MS) /* so long a worker waits for its orphan's message */
-#define PASSES_MAX \
-	256u /* of an ask whose method some worker accepts, perhaps with other arguments */
 /* Between the returns of waiting messages, on average. They come back in groups. */
 #define SPACING_NS PETAL_MS(1)
 #define SPACING_MAX_NS PETAL_MS(100)
@@ -900,7 +898,7 @@ static void offer(struct turn *turn, uint32_t *sum_ms)
 	uint64_t pause_ns = 2 * ABSTAIN_NS;
 
 	if (turn->is_unknown && turn->message.role != DURABLE_ASK)
-		pause_ns += PETAL_MS((uint64_t)*sum_ms) / 8;
+		pause_ns += PETAL_MS(sooner(*sum_ms, WAITED_MAX_MS)) / 8;
 	if (turn->is_unknown)
 		pause_ns = spaced(turn, pause_ns);
 	if (++turn->tally.passes % OFFERS_IN_A_ROW == 0 ||
@@ -909,7 +907,7 @@ static void offer(struct turn *turn, uint32_t *sum_ms)
 					.after_ns = pause_ns,
 					.reason = -ECANCELED };
 		*sum_ms = (uint32_t)sooner(*sum_ms + pause_ns / PETAL_MS(1),
-					   WAITED_MAX_MS);
+					   UINT32_MAX);
 	}
 	uncount(turn);
 	store_tally(turn, sequel);
@@ -947,14 +945,15 @@ static void settle_unknown(struct turn *turn, bool waits)
 		finish(turn);
 }
 
-/* A value shows that another worker knows the method. */
+/* A value shows that another worker knows the method, though perhaps not with these arguments. */
 static void judge_ask(struct store_call *call, int result, const char *why)
 {
 	struct turn *turn = STORE_OF(call, struct turn, check);
+	bool has_time = PETAL_MS((uint64_t)turn->tally.waited_ms) <
+			durable_answer_ns(&turn->message);
 
 	if (has_checked(turn, result, why))
-		settle_unknown(turn,
-			       result > 0 && turn->tally.passes < PASSES_MAX);
+		settle_unknown(turn, result > 0 && has_time);
 }
 
 /* A value shows that an operator has rejected the method. */

@@ -1714,6 +1714,11 @@ static int act_at_once(struct petal_turn *turn)
 	return act(turn);
 }
 
+static int know_no_arguments(struct petal_turn *turn)
+{
+	return turn->length > 0 ? -ENOSYS : act(turn);
+}
+
 /* Each ask gets only a few offers in its 3 s. */
 TEST(asks__of_a_new_method_all_reach_the_one_worker_that_knows_it)
 {
@@ -1736,6 +1741,43 @@ TEST(asks__of_a_new_method_all_reach_the_one_worker_that_knows_it)
 	run(CALL(.to = "cell/0", .method = "get",
 		 .deadline_ns = petal_clock_now_ns() + PETAL_S(15)),
 	    -EREMOTEIO);
+}
+
+/* It gets one ask every two seconds, and the old worker gets all other offers. */
+TEST(asks__of_a_new_method_wait_for_a_slow_worker_until_their_timeout)
+{
+	const uint64_t end_ns = petal_clock_now_ns() + PETAL_S(60);
+	static struct asked asked[20], wrong;
+	static char names[20][16];
+	struct member *slow;
+
+	start(1, (struct petal_kind){ .handle = know_nothing });
+	for (unsigned i = 0; i < 20; i++) {
+		snprintf(names[i], sizeof(names[i]), "cell/%u", i);
+		begin(&asked[i], CALL(.to = names[i], .method = "get",
+				      .deadline_ns = end_ns));
+	}
+	for (unsigned i = 0; i < 20; i++) {
+		pass(PETAL_S(2));
+		slow = start(2, (struct petal_kind){ .in_flight = 1 });
+		UNTIL(slow->turns > 0 || petal_clock_now_ns() > end_ns);
+		stop(slow);
+	}
+	for (unsigned i = 0; i < 20; i++)
+		end_of(&asked[i], 0);
+
+	/* One with wrong arguments must not block its actor for as long as others are accepted. */
+	start(2, (struct petal_kind){ .handle = know_no_arguments });
+	begin(&wrong, CALL(.to = "cell/x", .method = "get", .bytes = "1",
+			   .deadline_ns = petal_clock_now_ns() + PETAL_S(5)));
+	begin(&asked[0], CALL(.to = "cell/x", .method = "get"));
+	while (!asked[0].has_ended) {
+		ask("cell/y", "get", "");
+		pass(PETAL_MS(100));
+		assert_true(petal_clock_now_ns() < end_ns + PETAL_S(30));
+	}
+	end_of(&wrong, -ETIMEDOUT);
+	end_of(&asked[0], 0);
 }
 
 TEST(message__that_check_refuses_survives_the_death_of_its_workers)
@@ -2631,6 +2673,7 @@ int main(int argc, char **argv)
 		CASE(outage__spares_a_turn_with_one_try_that_extends_its_lease),
 		CASE(message__that_waits_survives_a_lease_that_ends_after_its_handler),
 		CASE(asks__of_a_new_method_all_reach_the_one_worker_that_knows_it),
+		CASE(asks__of_a_new_method_wait_for_a_slow_worker_until_their_timeout),
 		CASE(message__that_check_refuses_survives_the_death_of_its_workers),
 		CASE(result__whose_lease_has_ended_is_stored_before_its_worker_stops),
 		CASE(result__whose_lease_has_ended_is_stored_before_another_turn_begins),
