@@ -18,6 +18,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <search.h>
+#include <stdio.h>
 
 #include "actors/durable/private.h"
 #include "actors/sched/finder.h"
@@ -25,7 +26,7 @@
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
 #define DRAIN_NS \
-	PETAL_S(10) /* the longest wait of a close, as for a worker that stops */
+	PETAL_S(10) /* the longest wait of a plain close, as for a worker that stops */
 
 enum { POKE = 1, READY, TICK };
 
@@ -67,6 +68,7 @@ struct bridge {
 	void *names;          /* a tree of struct name */
 	LIST_HEAD(, name) all_names;
 	uint64_t owed, paid; /* sends and marks, ever */
+	uint64_t marks;      /* owed, and not paid */
 	bool is_draining;
 	struct errands fresh;
 	struct tally *tallies;
@@ -263,6 +265,7 @@ static int compare_names(const void *a, const void *b)
 static void pass_mark(struct bridge *bridge, struct name *name)
 {
 	bridge->paid += name->mark != NO_MARK;
+	bridge->marks -= name->mark != NO_MARK;
 	name->mark = NO_MARK;
 }
 
@@ -397,6 +400,7 @@ static bool send_marks(struct bridge *bridge)
 		if (!bridge->is_draining) {
 			name->mark = MARK_UNSENT;
 			bridge->owed++;
+			bridge->marks++;
 		}
 		if (name->mark == MARK_UNSENT &&
 		    petal_sched_send(bridge->sched, name->proxy, MARK, NULL,
@@ -408,14 +412,21 @@ static bool send_marks(struct bridge *bridge)
 	return is_refused;
 }
 
-static void drain(struct sched_finder *finder, bool has_threads)
+/* Only its mark shows that a proxy has no sends, so the marks get DRAIN_NS with any timeout. */
+static int drain(struct sched_finder *finder, bool has_threads,
+		 uint64_t timeout_ns, bool prints)
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
-	const uint64_t end_ns = petal_clock_now_ns() + DRAIN_NS;
-	bool lacks_marks = true, is_paid = false;
+	const uint64_t start_ns = petal_clock_now_ns();
+	bool lacks_marks = true, has_said = false;
 
-	while (!is_paid && petal_clock_now_ns() < end_ns) {
+	if (prints)
+		timeout_ns = sooner(timeout_ns, DRAIN_NS);
+	for (;;) {
+		uint64_t waited_ns = petal_clock_now_ns() - start_ns;
+		bool is_paid, has_sends;
+
 		/* Without threads, the scheduler's clock stands still, so the pump gets no tick. */
 		if (!has_threads) {
 			poke(bridge);
@@ -424,10 +435,26 @@ static void drain(struct sched_finder *finder, bool has_threads)
 		pthread_mutex_lock(&bridge->lock);
 		lacks_marks = lacks_marks && send_marks(bridge);
 		is_paid = bridge->paid == bridge->owed;
+		has_sends = bridge->owed - bridge->paid > bridge->marks;
 		pthread_mutex_unlock(&bridge->lock);
-		if (!is_paid)
-			nanosleep(&pause, NULL);
+		if (is_paid)
+			return 0;
+		if (waited_ns >= timeout_ns &&
+		    (has_sends || waited_ns >= DRAIN_NS))
+			break;
+		if (prints && !has_said && waited_ns >= SCHED_SAY_NS) {
+			has_said = true;
+			fputs("petal_sched_close: waiting for the ring to store the last "
+			      "messages for durable actors\n",
+			      stderr);
+		}
+		nanosleep(&pause, NULL);
 	}
+	if (prints)
+		fputs("petal_sched_close: the ring has not confirmed the last messages for "
+		      "durable actors, so they may be lost\n",
+		      stderr);
+	return -ETIMEDOUT;
 }
 
 static void bridge_free(struct proxies *proxies)

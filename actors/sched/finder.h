@@ -4,12 +4,16 @@
 
 #include "actors/sched.h"
 
+/* A close that may print says after this time what it waits for. */
+#define SCHED_SAY_NS PETAL_S(2)
+
 /* For actors/durable/proxy.c: finds the names KIND/NAME that no actor of the scheduler has. */
 struct sched_finder {
 	int (*find)(struct sched_finder *finder, const char *name,
 		    struct petal_address *ret_address);
-	/* Begins the close of a scheduler, whose actors can still run. */
-	void (*drain)(struct sched_finder *finder, bool has_threads);
+	/* Begins the close of a scheduler, whose actors can still run. As sched_close(). */
+	int (*drain)(struct sched_finder *finder, bool has_threads,
+		     uint64_t timeout_ns, bool prints);
 };
 
 /* Return: 0, or -EEXIST if the scheduler has a finder. */

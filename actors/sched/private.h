@@ -467,11 +467,12 @@ struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
 
-/*
- * transfer.c. Sends the letters that still wait. Call this after all threads have ended.
- * Return: as petal_sched_close_within().
- */
-int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns);
+/* sched.c. As petal_sched_close_within(). @prints: a long wait and a loss go to stderr. */
+int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints);
+
+/* transfer.c. Sends the letters that still wait, for sched_close(). All threads have ended. */
+int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns,
+			   bool prints);
 
 /* porter.c */
 int sched_open_gates(struct petal_sched *sched);

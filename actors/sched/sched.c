@@ -938,15 +938,21 @@ int petal_sched_open(const struct petal_sched_options *options,
 
 void petal_sched_close(struct petal_sched *sched)
 {
-	petal_sched_close_within(sched, LINGER_NS);
+	sched_close(sched, LINGER_NS, true);
 }
 
 int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns)
 {
-	int err;
+	return sched_close(sched, timeout_ns, false);
+}
+
+int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints)
+{
+	int err = 0;
 
 	if (sched->finder != NULL && !is_simulated(sched))
-		sched->finder->drain(sched->finder, sched->started > 0);
+		err = sched->finder->drain(sched->finder, sched->started > 0,
+					   timeout_ns, prints);
 	petal_store(&sched->closing, 1, PETAL_RELAXED);
 	/*
 	 * End the watchdog first, because it sends signals to the other
@@ -963,7 +969,8 @@ int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns)
 	if (sched->options.stack_signal != 0)
 		petal_stack_close(sched->options.stack_signal);
 	sched_close_fds(sched);
-	err = sched_finish_transfers(sched, timeout_ns);
+	if (sched_finish_transfers(sched, timeout_ns, prints) < 0)
+		err = -ETIMEDOUT;
 	sched_close_inputs(sched);
 	sched_close_gates(sched);
 	sched_close_loans(sched);

@@ -20,10 +20,12 @@
  */
 #include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <time.h>
 
 #include "actors/sched/buffer.h"
+#include "actors/sched/finder.h"
 #include "actors/sched/gate.h"
 
 /* After a piece, the sender polls a full ring more often for this time. */
@@ -248,16 +250,23 @@ static void discard_input(struct gate *gate)
 		petal_pipe_release(&gate->in, view.end);
 }
 
-/* Return: whether letters still wait for a scheduler that is open. */
-static bool push(struct thread *t, struct gate *gate, bool *has_moved)
+/* Whether letters wait for a scheduler that is open. */
+static bool is_owed(struct gate *gate)
 {
 	struct pollfd end = { .fd = gate->socket, .events = POLLRDHUP };
+
+	return gate->waiting != NULL && petal_peer_dead(&gate->peer) != 1 &&
+	       poll(&end, 1, 0) != 1;
+}
+
+/* Return: whether letters were waiting. */
+static bool push(struct thread *t, struct gate *gate, bool *has_moved)
+{
 	uint64_t pos = gate->out.pos;
 	bool waits;
 
 	pthread_mutex_lock(&gate->out_lock);
-	waits = gate->waiting != NULL && petal_peer_dead(&gate->peer) != 1 &&
-		poll(&end, 1, 0) != 1;
+	waits = is_owed(gate);
 	if (waits)
 		sched_gate_flush(t, gate);
 	*has_moved |= gate->out.pos != pos;
@@ -278,10 +287,34 @@ static void dismiss_others(const struct sched_gates *gates)
 	}
 }
 
-int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns)
+static void print_owed(struct sched_gates *gates, bool gives_up,
+		       uint64_t timeout_ns)
+{
+	for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED); i++) {
+		struct gate *gate = &gates->gates[i];
+
+		if (!is_owed(gate))
+			continue;
+		if (gives_up)
+			fprintf(stderr,
+				"petal_sched_close: dropped the last messages for the process "
+				"'%s', which has taken none for %u s\n",
+				gate->name,
+				(unsigned)(timeout_ns / PETAL_S(1)));
+		else
+			fprintf(stderr,
+				"petal_sched_close: waiting for the process '%s' to take its "
+				"last messages\n",
+				gate->name);
+	}
+}
+
+int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns,
+			   bool prints)
 {
 	struct sched_gates *gates = sched->gates;
 	uint64_t moved_ns = petal_clock_now_ns();
+	uint64_t say_ns = prints ? moved_ns + SCHED_SAY_NS : PETAL_CLOCK_NEVER;
 
 	if (gates == NULL || is_simulated(sched))
 		return 0;
@@ -296,13 +329,20 @@ int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns)
 				      &has_moved);
 		if (!waits)
 			return 0;
+		if (petal_clock_now_ns() >= say_ns) {
+			say_ns = PETAL_CLOCK_NEVER;
+			print_owed(gates, false, timeout_ns);
+		}
 		if (has_moved) {
 			moved_ns = petal_clock_now_ns();
 			continue;
 		}
 		still_ns = petal_clock_now_ns() - moved_ns;
-		if (still_ns >= timeout_ns)
+		if (still_ns >= timeout_ns) {
+			if (prints)
+				print_owed(gates, true, timeout_ns);
 			return -ETIMEDOUT;
+		}
 		if (still_ns >= STALL_NS)
 			dismiss_others(gates);
 		nap = petal_clock_timespec(

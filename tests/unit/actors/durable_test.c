@@ -2485,6 +2485,42 @@ TEST(scheduler__without_threads_may_have_a_clock_of_its_own)
 	petal_durable_close(durable);
 	assert_string_equal(ask("cell/bare", "get", ""), "21");
 }
+
+static int close_after_sends(const char *ring, unsigned count,
+			     uint64_t timeout_ns)
+{
+	struct petal_durable *durable;
+	struct petal_sched *sched;
+	struct petal_address to;
+	int err;
+
+	assert_ok(petal_sched_open(
+		&(struct petal_sched_options){ .threads = 1 }, &sched));
+	assert_ok(petal_durable_open(ring, NULL, &durable));
+	assert_ok(petal_durable_attach(durable, sched));
+	assert_ok(petal_sched_find(sched, "cell/closed", &to));
+	for (unsigned i = 0; i < count; i++)
+		assert_ok(petal_sched_send(sched, to, 7, "1", 1));
+	err = petal_sched_close_within(sched, timeout_ns);
+	petal_durable_close(durable);
+	return err;
+}
+
+TEST(scheduler__that_closes_reports_the_sends_that_the_ring_lacks)
+{
+	char folder[] = "/tmp/durable-XXXXXX", away[64];
+	uint64_t start_ns = petal_clock_now_ns();
+
+	assert_non_null(mkdtemp(folder));
+	snprintf(away, sizeof(away), "away@%s", folder);
+	assert_outcome(close_after_sends(away, 3, 0), -ETIMEDOUT);
+	assert_ok(close_after_sends(away, 0, 0));
+	assert_true(petal_clock_now_ns() - start_ns < PETAL_S(9));
+	assert_ok(rmdir(folder));
+	assert_ok(close_after_sends(address, 3, NEVER));
+	start_plain(1);
+	assert_string_equal(ask("cell/closed", "get", ""), "3");
+}
 #endif
 
 #ifdef SIMULATED
@@ -2658,6 +2694,7 @@ int main(int argc, char **argv)
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifndef SIMULATED
 		CASE(scheduler__without_threads_may_have_a_clock_of_its_own),
+		CASE(scheduler__that_closes_reports_the_sends_that_the_ring_lacks),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED

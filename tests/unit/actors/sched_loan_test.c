@@ -1197,6 +1197,56 @@ static void close_within__reports_the_messages_that_it_gives_up(void **state)
 	assert_ok(petal_sched_close_within(sched, 0));
 }
 
+static void *close_plainly(void *other)
+{
+	petal_sched_close(other);
+	return NULL;
+}
+
+/* Points stderr at @fd, and returns the earlier one. */
+static int swap_stderr(int fd)
+{
+	int old = dup(STDERR_FILENO);
+
+	dup2(fd, STDERR_FILENO);
+	close(fd);
+	return old;
+}
+
+static void close__says_for_whom_it_waits_and_what_it_drops(void **state)
+{
+	pid_t second = begin("second");
+	char text[1024] = "";
+	pthread_t closer;
+	int ends[2], old;
+
+	(void)state;
+	assert_ok(pipe(ends));
+	settle("first", NULL);
+	fill_ring_of(second);
+	old = swap_stderr(ends[1]);
+	pthread_create(&closer, NULL, close_plainly, sched);
+	poll(&(struct pollfd){ ends[0], POLLIN, 0 }, 1, 19000);
+	wake(second);
+	pthread_join(closer, NULL);
+
+	settle("third", NULL);
+	fill_ring_of(second);
+	sched_close(sched, 0, true);
+	close(swap_stderr(old));
+	assert_true(read(ends[0], text, sizeof(text) - 1) >= 0);
+	close(ends[0]);
+	wake(second);
+	settle("fourth", NULL);
+	end(second);
+	petal_sched_close(sched);
+	assert_string_equal(
+		text,
+		"petal_sched_close: waiting for the process 'second' to take its last messages\n"
+		"petal_sched_close: dropped the last messages for the process 'second', "
+		"which has taken none for 0 s\n");
+}
+
 #define KILLS_MAX 1000u
 
 static void kill__at_random_times_loses_no_buffer(void **state)
@@ -1676,6 +1726,8 @@ int main(int argc, char **argv)
 			close__tells_other_processes_while_it_waits_for_one),
 		cmocka_unit_test(
 			close_within__reports_the_messages_that_it_gives_up),
+		cmocka_unit_test(
+			close__says_for_whom_it_waits_and_what_it_drops),
 		cmocka_unit_test(kill__at_random_times_loses_no_buffer),
 		cmocka_unit_test(
 			kill__of_each_holder_at_each_step_spares_the_others),
