@@ -20,7 +20,7 @@ int petal_behave(void *state, const struct petal_message *message,
 int petal_behave(void *state, const struct petal_message *message,
 		 struct petal_outputs *outputs)
 {
-	static char zeros[16 << 20];
+	static char zeros[32 << 20];
 	struct petal_outputs_mark mark = petal_outputs_mark(outputs);
 	unsigned long count, bytes;
 	char text[64], *end;
