@@ -240,8 +240,10 @@ int petal_durable_fd(const struct petal_durable *durable);
  * waiting messages, when petal_sched_end() has been called once for each find of the name. The
  * durable actor stays.
  *
- * petal_sched_close() lets the actors run for up to 10 s, until the ring has the sends that the
- * proxies have accepted. An answer shows that the earlier messages for that actor have arrived.
+ * petal_sched_close() waits until the ring has the sends that the proxies have accepted, and gives
+ * up after 10 s without progress. It reports on stderr a wait of 2 s, a loss, and a failed send of
+ * which no actor was told. petal_sched_close_within() has its own timeout, and returns an error
+ * instead. An answer shows that the earlier messages for that actor have arrived.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

@@ -314,19 +314,23 @@ int petal_sched_open(const struct petal_sched_options *options,
  * petal_sched_close() - end all threads and actors
  *
  * The actors do not handle the messages that still wait. Messages that were sent to another process
- * still leave, unless that process takes none for 20 seconds. A behaviour must not make this call,
- * and no other thread may use the scheduler during the call.
+ * still leave, unless that process takes none for 20 seconds. So do sends for durable actors,
+ * unless the ring confirms none for 10 seconds. A wait of 2 seconds and a loss go to stderr.
+ * A behaviour must not make this call, and no other thread may use the scheduler during the call.
  */
 void petal_sched_close(struct petal_sched *sched);
 
 /**
  * petal_sched_close_within() - as petal_sched_close(), with a timeout and a result (since 0.4.0)
- * @timeout_ns: how long to wait for another process that takes no message. 0: do not wait.
- *	PETAL_CLOCK_NEVER: wait until it takes all of them, or ends
+ * @timeout_ns: how long to wait for another process that takes no message, and likewise for a ring
+ *	that confirms no send for a durable actor. 0: do not wait. PETAL_CLOCK_NEVER: wait until it
+ *	takes all of them, or the process ends
  *
- * During the wait, the processes that already have all their messages see this one end.
+ * It prints nothing. During the wait for a process, those that already have all their messages see
+ * this one end.
  *
- * Return: 0, or -ETIMEDOUT if messages were given up. The scheduler is closed in either case.
+ * Return: 0; -ETIMEDOUT if messages were given up; or the error of a failed send for a durable
+ * actor, if no actor was told of it. The scheduler is closed in any case.
  */
 int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns);
 

@@ -511,12 +511,12 @@ static void begin_message(struct request *request,
 
 	request->is_ask = message->role == DURABLE_ASK;
 	request->keeps_answer = message->has_id;
-	if (message->has_id) {
+	if (message->has_id)
 		message->token = key_of_id(call->to, call->id);
-	} else if (message->role == DURABLE_ASK) {
+	else if (request->is_ask)
 		message->token = durable_token(durable);
+	if (request->is_ask)
 		message->answer_s = answer_seconds(call->deadline_ns);
-	}
 	request->token = message->token;
 	durable_message_write(message, request->bytes);
 	request->to = (const char *)request->bytes + DURABLE_MESSAGE_HEAD_BYTES;

@@ -320,7 +320,7 @@ enum turn_need {
 };
 
 enum turn_need turn_open(struct turn *turn);
-/* How long an unread answer is kept, which is a little longer than its asker waits. */
+/* A little longer than the asker waits. So long an unread answer without an id is kept. */
 uint64_t durable_answer_ns(const struct durable_message *asked);
 /* Asks the kind's check(). */
 bool turn_is_known(struct turn *turn);

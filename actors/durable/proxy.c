@@ -9,8 +9,8 @@
  * Users of one name share its proxy without knowing of each other, and an end waits in the inbox.
  * So a proxy counts its finds, and stops only when it has got as many ends.
  *
- * Always true: an orderly end loses no send that was accepted. The close of a scheduler sends each
- * proxy a mark, and waits until the ring has the sends before the marks. No limit holds those up.
+ * Always true: an orderly end loses no send that was accepted, or reports it. When no actor can
+ * send any more, the closing thread empties the proxies, and takes the place of the pump.
  *
  * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
  * proxies, so their senders feel the backpressure, and other kinds go on.
@@ -25,14 +25,9 @@
 
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
-#define DRAIN_NS \
-	PETAL_S(10) /* the longest wait of a plain close, as for a worker that stops */
+#define DRAIN_NS PETAL_S(10) /* so long a plain close waits without progress */
 
 enum { POKE = 1, READY, TICK };
-
-#define MARK PETAL_DURABLE_FAILED /* the type, which no user sends */
-
-enum mark { NO_MARK, MARK_UNSENT, MARK_SENT };
 
 struct tally {
 	struct tally *next;
@@ -47,7 +42,6 @@ struct errand {
 	struct petal_durable_call call;
 	struct petal_address from;
 	uint32_t request, type;
-	bool is_owed; /* a close waits for it */
 	struct buffer reply;
 	char method[sizeof("4294967295")];
 	uint8_t bytes[]; /* and then the name */
@@ -63,13 +57,14 @@ struct bridge {
 	struct petal_address pump;
 	bool is_watching, is_ticking;
 	struct errands started, ended;
+	uint64_t sends; /* among the started errands */
+	int refusal; /* the error of the first failed send that no actor is told of; 0: none */
+	char refusal_why[DURABLE_TEXT_BYTES];
+	bool is_draining;
 
 	pthread_mutex_t lock; /* for all below */
 	void *names;          /* a tree of struct name */
 	LIST_HEAD(, name) all_names;
-	uint64_t owed, paid; /* sends and marks, ever */
-	uint64_t marks;      /* owed, and not paid */
-	bool is_draining;
 	struct errands fresh;
 	struct tally *tallies;
 };
@@ -77,7 +72,6 @@ struct bridge {
 struct name {
 	struct petal_address proxy;
 	LIST_ENTRY(name) link;
-	enum mark mark;
 	uint64_t finds; /* without an end */
 	char text[PETAL_TURN_NAME_MAX + 1];
 };
@@ -113,6 +107,7 @@ static void end_errand(struct errand *errand, bool is_failed, const void *bytes,
 	}
 	if (is_failed || errand->reply.length != length)
 		errand->type = PETAL_DURABLE_FAILED;
+	errand->bridge->sends -= errand->request == 0;
 	TAILQ_REMOVE(&errand->bridge->started, errand, link);
 	TAILQ_INSERT_TAIL(&errand->bridge->ended, errand, link);
 }
@@ -130,6 +125,7 @@ static void start_fresh(struct bridge *bridge)
 {
 	struct errands fresh = TAILQ_HEAD_INITIALIZER(fresh);
 	struct errand *errand;
+	int err;
 
 	pthread_mutex_lock(&bridge->lock);
 	TAILQ_CONCAT(&fresh, &bridge->fresh, link);
@@ -137,16 +133,33 @@ static void start_fresh(struct bridge *bridge)
 	while ((errand = TAILQ_FIRST(&fresh)) != NULL) {
 		TAILQ_REMOVE(&fresh, errand, link);
 		TAILQ_INSERT_TAIL(&bridge->started, errand, link);
-		if (petal_durable_start(bridge->durable, &errand->call) < 0)
+		bridge->sends += errand->request == 0;
+		err = petal_durable_start(bridge->durable, &errand->call);
+		if (err < 0) {
+			errand->call.result = err;
 			end_errand(errand, true, bridge->durable->why,
 				   strlen(bridge->durable->why));
+		}
 	}
+}
+
+static void note_refusal(struct bridge *bridge, const struct errand *errand)
+{
+	if (errand->request != 0 || errand->call.result >= 0 ||
+	    bridge->refusal < 0)
+		return;
+	bridge->refusal = errand->call.result;
+	snprintf(bridge->refusal_why, sizeof(bridge->refusal_why), "'%s': %.*s",
+		 errand->call.to, (int)errand->reply.length,
+		 errand->reply.bytes != NULL ? (const char *)errand->reply.bytes
+					     : "");
 }
 
 /* The scheduler reports a timeout by itself. */
 static int reply(struct bridge *bridge, const struct errand *errand)
 {
 	uint32_t length = (uint32_t)errand->reply.length;
+	int err = -ESRCH;
 
 	if (errand->call.result == -ETIMEDOUT && errand->request != 0)
 		return 0;
@@ -154,10 +167,15 @@ static int reply(struct bridge *bridge, const struct errand *errand)
 		return petal_sched_answer(bridge->sched, errand->from,
 					  errand->request, errand->type,
 					  errand->reply.bytes, length);
-	if (errand->type != PETAL_DURABLE_FAILED || errand->from.word == 0)
+	if (errand->type != PETAL_DURABLE_FAILED)
 		return 0;
-	return petal_sched_send(bridge->sched, errand->from, errand->type,
-				errand->reply.bytes, length);
+	if (errand->from.word != 0)
+		err = petal_sched_send(bridge->sched, errand->from,
+				       errand->type, errand->reply.bytes,
+				       length);
+	if (err < 0 && err != -EAGAIN)
+		note_refusal(bridge, errand);
+	return err;
 }
 
 static void errand_free(struct errand *errand)
@@ -183,7 +201,6 @@ static void reply_to_all(struct bridge *bridge)
 	     errand != NULL; errand = next) {
 		next = TAILQ_NEXT(errand, link);
 		errand->tally->count--;
-		bridge->paid += errand->is_owed;
 		errand_free(errand);
 	}
 	pthread_mutex_unlock(&bridge->lock);
@@ -242,7 +259,6 @@ static struct errand *errand_make(const struct proxy *proxy,
 		.from = mail->from,
 		.request = is_ask ? mail->request : 0,
 		.type = mail->type,
-		.is_owed = !is_ask && (!proxy->bridge->is_draining || proxy->name->mark != NO_MARK),
 	};
 	errand->call.to =
 		strcpy((char *)errand->bytes + length, proxy->name->text);
@@ -261,14 +277,6 @@ static int compare_names(const void *a, const void *b)
 		      ((const struct name *)b)->text);
 }
 
-/* The caller has the lock. */
-static void pass_mark(struct bridge *bridge, struct name *name)
-{
-	bridge->paid += name->mark != NO_MARK;
-	bridge->marks -= name->mark != NO_MARK;
-	name->mark = NO_MARK;
-}
-
 static int end_proxy(const struct proxy *proxy)
 {
 	bool is_last;
@@ -276,7 +284,6 @@ static int end_proxy(const struct proxy *proxy)
 	pthread_mutex_lock(&proxy->bridge->lock);
 	is_last = --proxy->name->finds == 0;
 	if (is_last) {
-		pass_mark(proxy->bridge, proxy->name);
 		LIST_REMOVE(proxy->name, link);
 		tdelete(proxy->name, &proxy->bridge->names, compare_names);
 	}
@@ -297,25 +304,19 @@ static int relay(struct petal_actor *actor, void *state,
 	(void)actor;
 	if (mail->type == PETAL_SCHED_END)
 		return end_proxy(proxy);
-	if (mail->type > MARK)
+	if (mail->type >= PETAL_DURABLE_FAILED)
 		return 0;
 	pthread_mutex_lock(&bridge->lock);
-	if (mail->type == MARK) {
-		if (proxy->name->mark == MARK_SENT)
-			pass_mark(bridge, proxy->name);
-		pthread_mutex_unlock(&bridge->lock);
-		return 0;
-	}
 	/* The pump takes the list only after this call has unlocked it. */
-	if ((proxy->tally->count < ERRANDS_MAX ||
-	     proxy->name->mark != NO_MARK) &&
-	    (!TAILQ_EMPTY(&bridge->fresh) ||
-	     petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0) == 0))
+	if (bridge->is_draining ||
+	    (proxy->tally->count < ERRANDS_MAX &&
+	     (!TAILQ_EMPTY(&bridge->fresh) ||
+	      petal_sched_send(bridge->sched, bridge->pump, POKE, NULL, 0) ==
+		      0)))
 		errand = errand_make(proxy, mail);
 	if (errand != NULL) {
 		TAILQ_INSERT_TAIL(&bridge->fresh, errand, link);
 		proxy->tally->count++;
-		bridge->owed += errand->is_owed;
 	}
 	pthread_mutex_unlock(&bridge->lock);
 	return errand == NULL ? PETAL_ACTOR_LATER : 0;
@@ -389,72 +390,60 @@ static int find(struct sched_finder *finder, const char *text,
 
 /* The bridge. */
 
-/* Returns whether a full inbox has refused a mark. The caller has the lock. */
-static bool send_marks(struct bridge *bridge)
+/* Gives up after @timeout_ns in which the ring has confirmed no send. */
+static void await_sends(struct bridge *bridge, uint64_t timeout_ns, bool prints)
 {
-	bool is_refused = false;
-	struct name *name;
+	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t end_ns = petal_clock_after_ns(now_ns, timeout_ns);
+	uint64_t say_ns = prints ? now_ns + SCHED_SAY_NS : PETAL_CLOCK_NEVER;
 
-	LIST_FOREACH(name, &bridge->all_names, link)
-	{
-		if (!bridge->is_draining) {
-			name->mark = MARK_UNSENT;
-			bridge->owed++;
-			bridge->marks++;
-		}
-		if (name->mark == MARK_UNSENT &&
-		    petal_sched_send(bridge->sched, name->proxy, MARK, NULL,
-				     0) == 0)
-			name->mark = MARK_SENT;
-		is_refused |= name->mark == MARK_UNSENT;
-	}
-	bridge->is_draining = true;
-	return is_refused;
-}
-
-/* Only its mark shows that a proxy has no sends, so the marks get DRAIN_NS with any timeout. */
-static int drain(struct sched_finder *finder, bool has_threads,
-		 uint64_t timeout_ns, bool prints)
-{
-	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
-	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
-	const uint64_t start_ns = petal_clock_now_ns();
-	bool lacks_marks = true, has_said = false;
-
-	if (prints)
-		timeout_ns = sooner(timeout_ns, DRAIN_NS);
-	for (;;) {
-		uint64_t waited_ns = petal_clock_now_ns() - start_ns;
-		bool is_paid, has_sends;
-
-		/* Without threads, the scheduler's clock stands still, so the pump gets no tick. */
-		if (!has_threads) {
-			poke(bridge);
-			sched_run_again(bridge->sched);
-		}
-		pthread_mutex_lock(&bridge->lock);
-		lacks_marks = lacks_marks && send_marks(bridge);
-		is_paid = bridge->paid == bridge->owed;
-		has_sends = bridge->owed - bridge->paid > bridge->marks;
-		pthread_mutex_unlock(&bridge->lock);
-		if (is_paid)
-			return 0;
-		if (waited_ns >= timeout_ns &&
-		    (has_sends || waited_ns >= DRAIN_NS))
-			break;
-		if (prints && !has_said && waited_ns >= SCHED_SAY_NS) {
-			has_said = true;
+	for (uint64_t before; (before = bridge->sends) > 0;) {
+		petal_durable_step(bridge->durable, sooner(end_ns, say_ns));
+		now_ns = petal_clock_now_ns();
+		if (bridge->sends < before)
+			end_ns = petal_clock_after_ns(now_ns, timeout_ns);
+		if (now_ns >= end_ns)
+			return;
+		if (now_ns >= say_ns) {
+			say_ns = PETAL_CLOCK_NEVER;
 			fputs("petal_sched_close: waiting for the ring to store the last "
 			      "messages for durable actors\n",
 			      stderr);
 		}
-		nanosleep(&pause, NULL);
 	}
-	if (prints)
+}
+
+static int drain(struct sched_finder *finder, uint64_t timeout_ns, bool prints)
+{
+	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
+	const struct errand *errand;
+	int err = 0;
+
+	bridge->is_draining = true;
+	/* The handler of a turn could send more, or wait for an actor. */
+	bridge->durable->is_stopping = true;
+	for (struct name *name = LIST_FIRST(&bridge->all_names), *next;
+	     name != NULL; name = next) {
+		next = LIST_NEXT(name, link);
+		if (!sched_empty_inbox(bridge->sched, name->proxy))
+			err = -ETIMEDOUT;
+	}
+	start_fresh(bridge);
+	await_sends(bridge, prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,
+		    prints);
+	TAILQ_FOREACH(errand, &bridge->ended, link)
+	note_refusal(bridge, errand);
+	if (bridge->sends > 0)
+		err = -ETIMEDOUT;
+	if (prints && bridge->refusal < 0)
+		fprintf(stderr,
+			"petal_sched_close: a send has failed, to the durable actor %s\n",
+			bridge->refusal_why);
+	if (prints && err < 0)
 		fputs("petal_sched_close: the ring has not confirmed the last messages for "
 		      "durable actors, so they may be lost\n",
 		      stderr);
-	return -ETIMEDOUT;
+	return err < 0 ? err : bridge->refusal;
 }
 
 static void bridge_free(struct proxies *proxies)

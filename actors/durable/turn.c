@@ -265,7 +265,9 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 				     asked->token,
 				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
 		if (output != NULL) {
-			output->store.expires_ns = durable_answer_ns(asked);
+			output->store.expires_ns =
+				asked->has_id ? DURABLE_ANSWER_NS
+					      : durable_answer_ns(asked);
 			durable_answer_write(&answer, output->bytes);
 		}
 	}

@@ -80,6 +80,8 @@
 #define SPACING_NS PETAL_MS(1)
 #define SPACING_MAX_NS PETAL_MS(100)
 #define GROUP_NS PETAL_MS(50)
+/* A message for a later version is passed on so often before it is paced; about 6 s. */
+#define FREE_PASSES 10u
 #define OFFERS_IN_A_ROW 8u
 #define WAITED_MAX_MS 8000u /* an eighth of it is the longest pause */
 #define BATCH_BYTES (32u << 10)
@@ -869,11 +871,17 @@ static bool has_abstained(const struct kind *kind)
 /* For a message or a state of a later version. */
 static void pass_on(struct turn *turn)
 {
-	if (turn->taken.ends.last[0].reason == -EPROTO ||
-	    has_abstained(turn->kind))
-		release(turn, spaced(turn, backoff_ns(turn)), -ECANCELED);
-	else
+	uint64_t pause_ns = backoff_ns(turn);
+
+	if (turn->taken.ends.last[0].reason != -EPROTO &&
+	    !has_abstained(turn->kind)) {
 		abstain(turn);
+		return;
+	}
+	/* The line would also hold up a burst that newer workers are taking. */
+	if (turn->taken.ends.returned >= FREE_PASSES)
+		pause_ns = spaced(turn, pause_ns);
+	release(turn, pause_ns, -ECANCELED);
 }
 
 static void on_passed(const struct note *note, int result, const char *why)

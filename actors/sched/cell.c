@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "actors/sched/finder.h"
 #include "actors/sched/private.h"
 #include "actors/sched/try.h"
 
@@ -606,6 +607,26 @@ static struct petal_letter *next_letter(struct thread *t, struct cell *cell)
 		return letter;
 	collect(t, cell);
 	return petal_inbox_take(&cell->inbox);
+}
+
+/* The actor may be idle, or stand in a line. It gets no turn after this, so it stays there. */
+bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor)
+{
+	struct thread *t = &sched->threads[0], *before = sched_thread;
+	struct cell *cell = cell_of(sched, actor);
+	struct petal_letter *letter;
+	int outcome = 0;
+
+	if (cell == NULL)
+		return true;
+	petal_inbox_wake(&cell->inbox);
+	sched_thread = t;
+	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
+	while (outcome == 0 && (letter = next_letter(t, cell)) != NULL)
+		outcome = deliver(t, cell, letter);
+	petal_store(&t->cell, 0, PETAL_RELAXED);
+	sched_thread = before;
+	return outcome != PETAL_ACTOR_LATER;
 }
 
 /*

@@ -11,16 +11,16 @@
 struct sched_finder {
 	int (*find)(struct sched_finder *finder, const char *name,
 		    struct petal_address *ret_address);
-	/* Begins the close of a scheduler, whose actors can still run. As sched_close(). */
-	int (*drain)(struct sched_finder *finder, bool has_threads,
-		     uint64_t timeout_ns, bool prints);
+	/* Part of sched_close(), with its arguments and result. All threads have ended. */
+	int (*drain)(struct sched_finder *finder, uint64_t timeout_ns,
+		     bool prints);
 };
 
 /* Return: 0, or -EEXIST if the scheduler has a finder. */
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
 
-/* For drain() without threads: petal_sched_run() at the time of the last run. */
-void sched_run_again(struct petal_sched *sched);
+/* For drain(): lets one actor handle its messages. Return: false if it has put one off. */
+bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor);
 
 /* For a behaviour: a deadline in monotonic time. A scheduler without threads has its own clock. */
 uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns);

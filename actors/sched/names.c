@@ -213,11 +213,6 @@ uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns)
 		at_ns > sched->now_ns ? at_ns - sched->now_ns : 0);
 }
 
-void sched_run_again(struct petal_sched *sched)
-{
-	petal_sched_run(sched, sched->now_ns);
-}
-
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
 {
 	int err = -EEXIST;

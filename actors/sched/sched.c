@@ -950,9 +950,6 @@ int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints)
 {
 	int err = 0;
 
-	if (sched->finder != NULL && !is_simulated(sched))
-		err = sched->finder->drain(sched->finder, sched->started > 0,
-					   timeout_ns, prints);
 	petal_store(&sched->closing, 1, PETAL_RELAXED);
 	/*
 	 * End the watchdog first, because it sends signals to the other
@@ -969,6 +966,8 @@ int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints)
 	if (sched->options.stack_signal != 0)
 		petal_stack_close(sched->options.stack_signal);
 	sched_close_fds(sched);
+	if (sched->finder != NULL && !is_simulated(sched))
+		err = sched->finder->drain(sched->finder, timeout_ns, prints);
 	if (sched_finish_transfers(sched, timeout_ns, prints) < 0)
 		err = -ETIMEDOUT;
 	sched_close_inputs(sched);

@@ -1604,6 +1604,23 @@ TEST(messages__that_wait_cost_the_same_however_many_they_are)
 	assert_int_equal(worker->turns, 4000);
 }
 
+TEST(burst__that_an_older_worker_passes_on_is_not_paced)
+{
+	const struct petal_kind newer = { .version = 1 };
+	struct member *worker = start(2, newer);
+
+	tell_many(4000, "get");
+	UNTIL(worker->turns == 4000);
+	stop(worker);
+	tell_many(4000, "get");
+	worker = start_plain(1);
+	pass(PETAL_MS(500));
+	stop(worker);
+	worker = start(2, newer);
+	pass(PETAL_S(2));
+	assert_int_equal(worker->turns, 4000);
+}
+
 /* Their pauses outlast the minute of a rejection. */
 TEST(messages__that_wait_long_are_still_named_and_rejected)
 {
@@ -1768,16 +1785,22 @@ TEST(asks__of_a_new_method_wait_for_a_slow_worker_until_their_timeout)
 
 	/* One with wrong arguments must not block its actor for as long as others are accepted. */
 	start(2, (struct petal_kind){ .handle = know_no_arguments });
-	begin(&wrong, CALL(.to = "cell/x", .method = "get", .bytes = "1",
+	for (unsigned i = 0; i < 2; i++) {
+		const uint64_t limit_ns = petal_clock_now_ns() + PETAL_S(40);
+
+		begin(&wrong,
+		      CALL(.to = "cell/x", .method = "get", .bytes = "1",
+			   .id = i == 0 ? NULL : "wrong",
 			   .deadline_ns = petal_clock_now_ns() + PETAL_S(5)));
-	begin(&asked[0], CALL(.to = "cell/x", .method = "get"));
-	while (!asked[0].has_ended) {
-		ask("cell/y", "get", "");
-		pass(PETAL_MS(100));
-		assert_true(petal_clock_now_ns() < end_ns + PETAL_S(30));
+		begin(&asked[0], CALL(.to = "cell/x", .method = "get"));
+		while (!asked[0].has_ended) {
+			ask("cell/y", "get", "");
+			pass(PETAL_MS(100));
+			assert_true(petal_clock_now_ns() < limit_ns);
+		}
+		end_of(&wrong, -ETIMEDOUT);
+		end_of(&asked[0], 0);
 	}
-	end_of(&wrong, -ETIMEDOUT);
-	end_of(&asked[0], 0);
 }
 
 TEST(message__that_check_refuses_survives_the_death_of_its_workers)
@@ -2521,6 +2544,61 @@ TEST(scheduler__that_closes_reports_the_sends_that_the_ring_lacks)
 	start_plain(1);
 	assert_string_equal(ask("cell/closed", "get", ""), "3");
 }
+
+static struct petal_u32 has_begun;
+
+static int send_late(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	(void)actor, (void)state, (void)mail;
+	petal_store(&has_begun, 1, PETAL_RELAXED);
+	usleep(300000);
+	assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+	return 0;
+}
+
+static struct petal_durable *attach_bare(const char *name)
+{
+	struct petal_durable *durable;
+
+	assert_ok(petal_sched_open(
+		&(struct petal_sched_options){ .threads = 2 }, &bare.sched));
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_attach(durable, bare.sched));
+	assert_ok(petal_sched_find(bare.sched, name, &bare.to));
+	return durable;
+}
+
+TEST(scheduler__that_closes_stores_the_sends_of_a_busy_actor)
+{
+	const struct petal_sched_spec spec = { .behave = send_late,
+					       .first.type = 1 };
+	struct petal_durable *durable = attach_bare("cell/busy");
+	struct petal_address sender;
+
+	assert_ok(petal_sched_spawn(bare.sched, &spec, &sender));
+	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
+		pass(PETAL_MS(1));
+	assert_ok(petal_sched_close_within(bare.sched, NEVER));
+	petal_durable_close(durable);
+	start_plain(1);
+	assert_string_equal(ask("cell/busy", "get", ""), "1");
+}
+
+/* A ring has no room for so many kinds. */
+TEST(scheduler__that_closes_reports_a_refused_send_without_a_sender)
+{
+	struct petal_durable *durable = attach_bare("cell/a");
+	char name[16];
+
+	for (unsigned i = 0; i < 24; i++) {
+		snprintf(name, sizeof(name), "k%u/a", i);
+		assert_ok(petal_sched_find(bare.sched, name, &bare.to));
+		assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+	}
+	assert_true(petal_sched_close_within(bare.sched, NEVER) < 0);
+	petal_durable_close(durable);
+}
 #endif
 
 #ifdef SIMULATED
@@ -2695,6 +2773,8 @@ int main(int argc, char **argv)
 #ifndef SIMULATED
 		CASE(scheduler__without_threads_may_have_a_clock_of_its_own),
 		CASE(scheduler__that_closes_reports_the_sends_that_the_ring_lacks),
+		CASE(scheduler__that_closes_stores_the_sends_of_a_busy_actor),
+		CASE(scheduler__that_closes_reports_a_refused_send_without_a_sender),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED
@@ -2705,6 +2785,7 @@ int main(int argc, char **argv)
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
 		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
 		CASE(messages__that_wait_cost_the_same_however_many_they_are),
+		CASE(burst__that_an_older_worker_passes_on_is_not_paced),
 		CASE(messages__that_wait_long_are_still_named_and_rejected),
 		CASE(outage__that_outlasts_the_lease_makes_no_dead_letter_and_repeats_no_run),
 		CASE(outage__spares_a_turn_with_one_try_that_extends_its_lease),
