@@ -7,11 +7,16 @@
  *
  * A taker that polls may miss them again. They then stay until its next poll, and producers wait.
  *
+ * Always true: a message that no taker can get needs no room in the ring to leave the oldest record.
+ * If compaction cannot copy it, it is withdrawn with the newer ones of its key, even if it is
+ * delayed. Its next load then takes the place of that copy.
+ *
  * They go to a later shelf of their own, which is in the order of the names. The newest messages
  * of a key leave first, and the queue gets nothing from elsewhere until that shelf is empty. So
  * each key keeps its order. The key of the shelf is the last name that had passed the ready shelf,
  * by which the next primary tells the messages before the shelf from those behind it.
  */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "actors/queue/withdraw.h"
@@ -257,11 +262,10 @@ static uint32_t add_followers(struct petal_primary *p, struct choice *c,
 	return oldest;
 }
 
-/* Adds the messages aside that follow a slot. Returns whether its key has none left. */
-static bool add_behind(struct petal_primary *p, struct choice *c, uint64_t slot,
-		       uint64_t key)
+/* Adds the messages aside that follow a hold. Returns whether its key has none left. */
+static bool add_behind(struct petal_primary *p, struct choice *c,
+		       struct petal_holds *holds, uint64_t slot, uint64_t key)
 {
-	struct petal_holds *holds = &p->holds[c->queue];
 	struct petal_aside *aside = &p->aside[c->queue];
 	uint32_t place = petal_holds_at(holds, slot)->behind - 1, oldest;
 
@@ -294,26 +298,100 @@ static bool add_ready(struct petal_primary *p, struct choice *c)
 	return true;
 }
 
+/* Adds a delayed message aside, after its followers. petal_aside_sift() has to follow. */
+static void add_delayed(struct petal_primary *p, struct choice *c,
+			uint32_t place)
+{
+	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside_message *m = &aside->messages[place];
+	uint32_t oldest;
+
+	/* A message that has lost its slot is in the table of keys only without followers. */
+	if (petal_holds_at(&aside->holds, place)->behind != 0) {
+		if (!add_behind(p, c, &aside->holds, place, m->terms.key))
+			return;
+		petal_keys_add(&aside->keys, place, m->terms.key);
+	}
+	if ((m->terms.key != 0 && add_followers(p, c, m->terms.key) != place) ||
+	    !has_room(p, c, m))
+		return;
+	petal_keys_remove(&aside->keys, place, &oldest);
+	m->leaves = true;
+	add(p, c, place);
+}
+
 static void add_slot(struct petal_primary *p, struct choice *c,
-		     uint64_t ordinal)
+		     struct petal_queue_found found)
 {
 	unsigned i = c->queue;
+	struct petal_queue *table = &p->log->queues[i];
 	struct petal_aside *aside = &p->aside[i];
+	uint64_t ordinal = found.lease.ordinal;
 	struct petal_queue_history history;
-	struct petal_queue_found found;
 	uint32_t place;
 
-	if (!is_idle(p, i, ordinal, &found) ||
-	    !add_behind(p, c, ordinal, found.key) ||
+	if (!add_behind(p, c, &p->holds[i], ordinal, found.key) ||
 	    !has_room(p, c,
 		      &(struct petal_aside_message){ .item = found.item }) ||
 	    primary_make_place(aside) < 0 ||
-	    petal_queue_withdraw(&p->log->queues[i], ordinal, &found,
-				 &history) < 0)
+	    (petal_queue_withdraw(table, ordinal, &found, &history) < 0 &&
+	     petal_queue_lift(table, ordinal, p->memos.now_ns, &found,
+			      &history) < 0))
 		return;
 	petal_aside_put(aside, &found.item, NULL, true, &place);
 	primary_leave_slot(p, i, &found, &history, place);
 	add(p, c, place);
+}
+
+static void add_idle(struct petal_primary *p, struct choice *c)
+{
+	const struct petal_queue *table = &p->log->queues[c->queue];
+	struct petal_aside *aside = &p->aside[c->queue];
+	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
+	struct petal_queue_found found;
+
+	while ((aside->ready.count > 0 ||
+		petal_aside_promote(aside, p->memos.now_ns)) &&
+	       add_ready(p, c))
+		;
+	for (uint64_t n = 1; n <= used && !c->is_full; n++) {
+		if (is_idle(p, c->queue, end - n, &found))
+			add_slot(p, c, found);
+	}
+}
+
+/* A message that keeps the oldest record, and that no taker can get. */
+struct blocker {
+	uint64_t name, key;
+};
+
+static bool goes_with(const struct blocker *b,
+		      const struct petal_queue_item *item, uint64_t key)
+{
+	return b->key != 0 ? key == b->key : shelves_name(item) == b->name;
+}
+
+static void add_blocker(struct petal_primary *p, struct choice *c,
+			const struct blocker *b)
+{
+	const struct petal_queue *table = &p->log->queues[c->queue];
+	struct petal_aside *aside = &p->aside[c->queue];
+	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
+	struct petal_queue_found found;
+
+	for (uint32_t n = 0; n < aside->later.count; n++) {
+		uint32_t place = aside->later.places[n];
+		const struct petal_aside_message *m = &aside->messages[place];
+
+		if (goes_with(b, &m->item, m->terms.key))
+			add_delayed(p, c, place);
+	}
+	petal_aside_sift(aside);
+	for (uint64_t n = 1; n <= used && !c->is_full; n++) {
+		if (petal_queue_look(table, end - n, &found) != -ENOENT &&
+		    goes_with(b, &found.item, found.key))
+			add_slot(p, c, found);
+	}
 }
 
 static int compare(const void *a, const void *b)
@@ -342,8 +420,12 @@ static uint64_t passed_name(const struct petal_primary *p, unsigned i)
 	       (is_late ? p->places[i].had_puts : 0) - 1;
 }
 
-/* Moves idle messages of a queue to the tail of its later shelf. Returns whether there are any. */
-static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
+/*
+ * Moves messages of a queue to the tail of its later shelf. Returns whether there are any.
+ * @blocker: NULL: the idle ones
+ */
+static bool withdraw(struct petal_primary *p, unsigned i,
+		     const struct blocker *blocker, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	struct shelves_queue *q = &p->shelves->queues[i];
@@ -351,14 +433,12 @@ static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
 	struct choice *c = calloc(1, sizeof(*c) + (used + p->aside[i].count) *
 							  sizeof(c->list[0]));
+	bool was_served = is_served(p, i);
 
 	if (c == NULL)
 		return false;
 	c->queue = i;
 	c->bytes = sizeof(struct petal_pack_head);
-	if (is_served(p, i))
-		q->asked_ns = q->keep_ns = 0;
-	q->withdrawn_end = end;
 	/* Programs must take the queue neither for empty, nor a message without a slot for done. */
 	petal_store(&marks->with_more,
 		    petal_load(&marks->with_more, PETAL_RELAXED) | 1u << i,
@@ -366,12 +446,17 @@ static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	petal_store(&marks->aside[i],
 		    primary_count_aside(p, i) + table->slot_count,
 		    PETAL_RELAXED);
-	while ((p->aside[i].ready.count > 0 ||
-		petal_aside_promote(&p->aside[i], now_ns)) &&
-	       add_ready(p, c))
-		;
-	for (uint64_t n = 1; n <= used && !c->is_full; n++)
-		add_slot(p, c, end - n);
+	if (blocker != NULL)
+		add_blocker(p, c, blocker);
+	else
+		add_idle(p, c);
+	if (blocker != NULL && c->count == 0) {
+		free(c);
+		return false;
+	}
+	if (was_served)
+		q->asked_ns = q->keep_ns = 0;
+	q->withdrawn_end = end;
 	qsort(c->list, c->count, sizeof(c->list[0]), compare);
 	for (uint32_t n = 0; n < c->count; n++)
 		shelves_append(p, &q->later, c->list[n].place);
@@ -385,13 +470,67 @@ static bool withdraw(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	return q->is_withdrawing;
 }
 
+/* The oldest record. */
+
+static bool find_blocker(const struct petal_primary *p, unsigned i,
+			 struct blocker *ret_blocker)
+{
+	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside_message *m;
+	struct petal_queue_found found;
+	struct petal_holds_walk walk;
+	uint32_t at;
+
+	petal_holds_begin(&p->holds[i], &walk);
+	if (petal_holds_peek(&p->holds[i], &walk, &at) <= p->trim_pos &&
+	    petal_queue_look(&p->log->queues[i], at, &found) == 0 &&
+	    petal_queue_state(&found.lease) != PETAL_QUEUE_READY &&
+	    petal_queue_lease_owner(&found.lease) == 0) {
+		*ret_blocker = (struct blocker){ shelves_name(&found.item),
+						 found.key };
+		return true;
+	}
+	petal_holds_begin(&aside->holds, &walk);
+	if (petal_holds_peek(&aside->holds, &walk, &at) > p->trim_pos)
+		return false;
+	m = &aside->messages[at];
+	*ret_blocker = (struct blocker){ shelves_name(&m->item), m->terms.key };
+	return true;
+}
+
+/* Whether records wait for a compaction that cannot go on. */
+static bool is_blocked(const struct petal_primary *p, uint64_t now_ns)
+{
+	return (p->carry.is_wanted || now_ns < p->carry.compaction.asked_ns) &&
+	       petal_load(&p->log->marks->keeps_reserve, PETAL_RELAXED) == 0 &&
+	       primary_may_shelve(p) && !primary_waits_for_members(p);
+}
+
+static int withdraw_blocker(struct petal_primary *p, uint64_t now_ns)
+{
+	struct blocker blocker;
+
+	for (unsigned i = 0; i < p->shelves->queue_count; i++) {
+		if (p->shelves->queues[i].load_pos != 0 ||
+		    !shelves_is_given(p, i) || !find_blocker(p, i, &blocker) ||
+		    has_loose_tail(p, i, blocker.key) ||
+		    !withdraw(p, i, &blocker, now_ns))
+			continue;
+		/* The ring is not jammed while this goes on. */
+		p->carry.compaction.stuck_ns = now_ns;
+		return (int)i;
+	}
+	return -1;
+}
+
 int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_shelves *s = p->shelves;
 	uint64_t least = bytes_in_the_way(p, now_ns), sum = 0, most = 0;
 	unsigned best = 0;
+	int queue;
 
-	if (least == UINT64_MAX)
+	if (least == UINT64_MAX && !is_blocked(p, now_ns))
 		return -1;
 	if (now_ns < s->withdraw_ns) {
 		shelves_wake(p, s->withdraw_ns);
@@ -399,6 +538,9 @@ int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 	}
 	s->withdraw_ns = now_ns + IDLE_NS / 4;
 	shelves_wake(p, s->withdraw_ns);
+	queue = is_blocked(p, now_ns) ? withdraw_blocker(p, now_ns) : -1;
+	if (queue >= 0 || least == UINT64_MAX)
+		return queue;
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		uint64_t bytes = idle_bytes(p, i, now_ns);
 
@@ -414,7 +556,7 @@ int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 	if (sum < least)
 		return -1;
 	s->withdrawn_ns = now_ns;
-	if (withdraw(p, best, now_ns))
+	if (withdraw(p, best, NULL, now_ns))
 		return (int)best;
 	/* Another queue has the next try. */
 	s->queues[best].idle_ns = now_ns + 2 * IDLE_NS;

@@ -315,9 +315,6 @@ static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 			longest(SIM_WORK, (dice >> 32) % MIXED_KEYS);
 
 		output.length >>= (dice >> 16) % 3 * ((dice >> 24) % 4);
-		/* A delayed key's first message stays in memory for each group, and has to fit. */
-		if (output.key != 0)
-			output.length /= queue_count - 1;
 		output.bytes = words;
 		output.after_ns = delay_ns;
 		if (dice % 64 < 36) {
@@ -350,6 +347,20 @@ static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 		}
 	}
 	assert_empty();
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+/* With these seeds, a delayed message keeps the oldest record, and has no room for its copy. */
+static void delayed_message__leaves_a_full_ring_through_the_disk(void **state)
+{
+	static const uint64_t seeds[] = { 6, 7, 11, 23, 44 };
+
+	(void)state;
+	for (size_t n = 0; n < sizeof(seeds) / sizeof(seeds[0]); n++) {
+		seed = seeds[n];
+		many_keys__hold_up_no_producer_beyond_their_delays();
+		sim_close(sim);
+	}
 }
 
 static void withdrawn_messages__come_back_from_a_full_disk(void)
@@ -558,6 +569,8 @@ int main(int argc, char **argv)
 			long_retry__does_not_wait_for_a_load_without_room),
 		SCENE(due_messages__are_withdrawn_without_a_slot),
 		SCENE(many_keys__hold_up_no_producer_beyond_their_delays),
+		cmocka_unit_test(
+			delayed_message__leaves_a_full_ring_through_the_disk),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(old_consumers__get_withdrawn_messages_at_once),
