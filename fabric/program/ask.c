@@ -124,10 +124,15 @@ void cli_ask_loss(const struct json_t *ring, char ret_words[CLI_ASK_LOSS_BYTES])
 
 	if (loss == NULL)
 		snprintf(ret_words, CLI_ASK_LOSS_BYTES, "nothing was lost");
+	else if (most == 1)
+		snprintf(
+			ret_words, CLI_ASK_LOSS_BYTES,
+			"data may have been lost in 1 record, lsn %" JSON_INTEGER_FORMAT,
+			lsn);
 	else if (most > 0)
 		snprintf(ret_words, CLI_ASK_LOSS_BYTES,
-			 "up to %" JSON_INTEGER_FORMAT
-			 " records were lost, lsn "
+			 "data may have been lost in %" JSON_INTEGER_FORMAT
+			 " records, lsn "
 			 "%" JSON_INTEGER_FORMAT " to %" JSON_INTEGER_FORMAT,
 			 most, lsn, lsn + most - 1);
 	else

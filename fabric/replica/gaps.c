@@ -66,19 +66,20 @@ static const char *describe(const struct daemon_ring *ring,
 			    char what[WHAT_BYTES])
 {
 	char from[TIME_BYTES], until[TIME_BYTES], gaps[32] = "";
+	char range[DAEMON_LOSS_RANGE_BYTES];
 
 	if (sum->gaps > 1)
 		snprintf(gaps, sizeof(gaps), " in %" PRIu32 " ranges",
 			 sum->gaps);
 	snprintf(what, WHAT_BYTES,
-		 "%" PRIu64 " messages of the history of queue '%s'%s,%s"
-		 " between %s and %s (records %" PRIu64 " to %" PRIu64 ")",
-		 sum->messages,
+		 "%" PRIu64 " message%s of the history of queue '%s'%s,%s"
+		 " between %s and %s (%s)",
+		 sum->messages, sum->messages == 1 ? "" : "s",
 		 ring->config.queues[__builtin_ctz(sum->queues)].name,
 		 (sum->queues & (sum->queues - 1)) != 0 ? " and others" : "",
 		 gaps, time_text(sum->from_ns / PETAL_MS(1), from),
 		 time_text(sum->until_ns / PETAL_MS(1) + 1, until),
-		 sum->first_lsn, sum->last_lsn);
+		 daemon_loss_range(sum, range));
 	return what;
 }
 

@@ -226,9 +226,11 @@ static struct daemon_gaps_sum measure(const struct petal_note *note,
 {
 	uint64_t end = next == NULL ? note->count
 				    : MIN(next->count_before, note->count);
-	/* Only ready messages lie in the order of their names. */
-	uint64_t high = next != NULL && note->kind == PETAL_SHELF_READY
-				? MIN(next->low, note->high)
+	/* Only ready and withdrawn messages lie in the order of their names. */
+	bool is_sorted = note->kind == PETAL_SHELF_READY ||
+			 petal_note_is_withdrawn(note);
+	uint64_t high = next != NULL && is_sorted
+				? MIN(next->low - 1, note->high)
 				: note->high;
 
 	return (struct daemon_gaps_sum){
@@ -238,19 +240,34 @@ static struct daemon_gaps_sum measure(const struct petal_note *note,
 	};
 }
 
+const char *daemon_loss_range(const struct daemon_gaps_sum *sum,
+			      char text[DAEMON_LOSS_RANGE_BYTES])
+{
+	if (sum->last_lsn == sum->first_lsn)
+		snprintf(text, DAEMON_LOSS_RANGE_BYTES,
+			 "in 1 record, lsn %" PRIu64, sum->first_lsn);
+	else
+		snprintf(text, DAEMON_LOSS_RANGE_BYTES,
+			 "in %" PRIu64 " records, lsn %" PRIu64 " to %" PRIu64,
+			 sum->last_lsn - sum->first_lsn + 1, sum->first_lsn,
+			 sum->last_lsn);
+	return text;
+}
+
 static const char *describe(const struct daemon_ring *ring,
 			    const struct petal_note *note,
 			    const struct daemon_gaps_sum *sum,
 			    char what[WHAT_BYTES])
 {
-	char text[PETAL_PACK_TEXT_BYTES];
+	char text[PETAL_PACK_TEXT_BYTES], range[DAEMON_LOSS_RANGE_BYTES];
 
 	snprintf(what, WHAT_BYTES,
-		 "the pack %s, with up to %" PRIu64 " messages of queue '%s' "
-		 "(among the records %" PRIu64 " to %" PRIu64 ")",
+		 "the pack %s, with up to %" PRIu64
+		 " message%s of queue '%s' (%s)",
 		 petal_pack_text(front_of(note), text), sum->messages,
-		 ring->config.queues[note->queue - 1].name, sum->first_lsn,
-		 sum->last_lsn);
+		 sum->messages == 1 ? "" : "s",
+		 ring->config.queues[note->queue - 1].name,
+		 daemon_loss_range(sum, range));
 	return what;
 }
 

@@ -47,4 +47,12 @@ bool daemon_loss_lacks_pack(const struct daemon_ring *ring);
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss);
 
+#define DAEMON_LOSS_RANGE_BYTES 88u
+
+struct daemon_gaps_sum;
+
+/* Names the records of a loss in the words of the ring's warning. Returns @text. */
+const char *daemon_loss_range(const struct daemon_gaps_sum *sum,
+			      char text[DAEMON_LOSS_RANGE_BYTES]);
+
 #endif

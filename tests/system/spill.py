@@ -498,9 +498,13 @@ def counted():
         said = []
         until("the pack counts as lost", lambda: said.append(
             nodes.run(primary, "recover", "tally").stderr) or "good copy" in said[-1])
-        what = re.search(rf"the pack .* up to (\d+) messages of queue '{queue}'.*\)", said[-1])
+        what = re.search(rf"the pack .* up to (\d+) messages of queue '{queue}' "
+                         r"\(in (\d+ records, lsn \d+ to \d+)\)", said[-1])
         assert what, said[-1]
-        assert what[0] in nodes.run(primary, "recover", "tally", "--accept-loss").stdout
+        answer = nodes.run(primary, "recover", "tally", "--accept-loss").stdout
+        assert what[0] in answer, answer
+        # The warning is about the same records, unless it has an earlier loss, too.
+        assert queue != "one" or f"data may have been lost in {what[2]}\n" in answer, answer
         return int(what[1])
 
     with client("tally") as one:
