@@ -10,7 +10,8 @@
  * So a proxy counts its finds, and stops only when it has got as many ends.
  *
  * Always true: an orderly end loses no send that was accepted, or reports it. When no actor can
- * send any more, the closing thread empties the proxies, and takes the place of the pump.
+ * send any more, the closing thread stops the senders of other processes, empties the proxies, and
+ * takes the place of the pump.
  *
  * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
  * proxies, so their senders feel the backpressure, and other kinds go on.
@@ -26,6 +27,9 @@
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
 #define DRAIN_NS PETAL_S(10) /* so long a plain close waits without progress */
+#define DRAIN_ROUNDS 3u
+
+static_assert(PETAL_DURABLE_FAILED == SCHED_FAILED, "the scheduler knows it");
 
 enum { POKE = 1, READY, TICK };
 
@@ -49,6 +53,11 @@ struct errand {
 
 TAILQ_HEAD(errands, errand);
 
+struct refusal {
+	int err; /* 0: none */
+	char why[DURABLE_TEXT_BYTES];
+};
+
 struct bridge {
 	struct sched_finder finder;
 	struct proxies proxies;
@@ -58,8 +67,9 @@ struct bridge {
 	bool is_watching, is_ticking;
 	struct errands started, ended;
 	uint64_t sends; /* among the started errands */
-	int refusal; /* the error of the first failed send that no actor is told of; 0: none */
-	char refusal_why[DURABLE_TEXT_BYTES];
+	struct refusal
+		untold; /* the first failed send that no actor is told of */
+	struct refusal told; /* the last one whose sender has got a message */
 	bool is_draining;
 
 	pthread_mutex_t lock; /* for all below */
@@ -143,13 +153,16 @@ static void start_fresh(struct bridge *bridge)
 	}
 }
 
-static void note_refusal(struct bridge *bridge, const struct errand *errand)
+static void note_refusal(struct bridge *bridge, const struct errand *errand,
+			 bool is_told)
 {
+	struct refusal *refusal = is_told ? &bridge->told : &bridge->untold;
+
 	if (errand->request != 0 || errand->call.result >= 0 ||
-	    bridge->refusal < 0)
+	    bridge->untold.err < 0)
 		return;
-	bridge->refusal = errand->call.result;
-	snprintf(bridge->refusal_why, sizeof(bridge->refusal_why), "'%s': %.*s",
+	refusal->err = errand->call.result;
+	snprintf(refusal->why, sizeof(refusal->why), "'%s': %.*s",
 		 errand->call.to, (int)errand->reply.length,
 		 errand->reply.bytes != NULL ? (const char *)errand->reply.bytes
 					     : "");
@@ -173,8 +186,10 @@ static int reply(struct bridge *bridge, const struct errand *errand)
 		err = petal_sched_send(bridge->sched, errand->from,
 				       errand->type, errand->reply.bytes,
 				       length);
-	if (err < 0 && err != -EAGAIN)
-		note_refusal(bridge, errand);
+	/* An actor of another process may have ended, and nothing here would show that. */
+	if (err != -EAGAIN)
+		note_refusal(bridge, errand,
+			     err == 0 && sched_is_local(errand->from));
 	return err;
 }
 
@@ -413,37 +428,61 @@ static void await_sends(struct bridge *bridge, uint64_t timeout_ns, bool prints)
 	}
 }
 
+/* Starts all that was sent to the proxies so far. Return: false if there is no memory. */
+static bool empty_proxies(struct bridge *bridge)
+{
+	bool are_empty = true;
+
+	sched_gates_take_in(bridge->sched);
+	for (struct name *name = LIST_FIRST(&bridge->all_names), *next;
+	     name != NULL; name = next) {
+		next = LIST_NEXT(name, link);
+		are_empty &= sched_empty_inbox(bridge->sched, name->proxy);
+	}
+	start_fresh(bridge);
+	return are_empty;
+}
+
 static int drain(struct sched_finder *finder, uint64_t timeout_ns, bool prints)
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
 	const struct errand *errand;
+	const struct name *name;
 	int err = 0;
 
 	bridge->is_draining = true;
 	/* The handler of a turn could send more, or wait for an actor. */
 	bridge->durable->is_stopping = true;
-	for (struct name *name = LIST_FIRST(&bridge->all_names), *next;
-	     name != NULL; name = next) {
-		next = LIST_NEXT(name, link);
-		if (!sched_empty_inbox(bridge->sched, name->proxy))
-			err = -ETIMEDOUT;
+	bridge->durable->store->notify = NULL;
+	LIST_FOREACH(name, &bridge->all_names, link)
+	sched_gates_refuse(bridge->sched, name->proxy);
+	/* Sends of other processes may be in flight, and an actor with a full inbox is not refused. */
+	for (unsigned round = 0;; round++) {
+		err = empty_proxies(bridge) ? 0 : -ETIMEDOUT;
+		if (bridge->sends == 0 || round == DRAIN_ROUNDS)
+			break;
+		await_sends(bridge,
+			    prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,
+			    prints);
+		if (bridge->sends > 0)
+			break;
 	}
-	start_fresh(bridge);
-	await_sends(bridge, prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,
-		    prints);
 	TAILQ_FOREACH(errand, &bridge->ended, link)
-	note_refusal(bridge, errand);
+	note_refusal(bridge, errand, false);
+	if (bridge->untold.err == 0 && bridge->told.err < 0 &&
+	    sched_has_unread_failure(bridge->sched))
+		bridge->untold = bridge->told;
 	if (bridge->sends > 0)
 		err = -ETIMEDOUT;
-	if (prints && bridge->refusal < 0)
+	if (prints && bridge->untold.err < 0)
 		fprintf(stderr,
 			"petal_sched_close: a send has failed, to the durable actor %s\n",
-			bridge->refusal_why);
+			bridge->untold.why);
 	if (prints && err < 0)
 		fputs("petal_sched_close: the ring has not confirmed the last messages for "
 		      "durable actors, so they may be lost\n",
 		      stderr);
-	return err < 0 ? err : bridge->refusal;
+	return err < 0 ? err : bridge->untold.err;
 }
 
 static void bridge_free(struct proxies *proxies)
@@ -481,7 +520,7 @@ int petal_durable_attach(struct petal_durable *durable,
 	if (bridge == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*bridge = (struct bridge){
-		.finder = { find, drain },
+		.finder = { .find = find, .drain = drain },
 		.proxies.free = bridge_free,
 		.durable = durable,
 		.sched = sched,

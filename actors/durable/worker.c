@@ -960,8 +960,15 @@ static void judge_ask(struct store_call *call, int result, const char *why)
 	bool has_time = PETAL_MS((uint64_t)turn->tally.waited_ms) <
 			durable_answer_ns(&turn->message);
 
-	if (has_checked(turn, result, why))
-		settle_unknown(turn, result > 0 && has_time);
+	if (!has_checked(turn, result, why))
+		return;
+	/* Its asker has given up, and an error under its id would also answer a repetition. */
+	if (result > 0 && !has_time && turn->message.has_id &&
+	    durable_answer_ns(&turn->message) < DURABLE_ANSWER_NS) {
+		turn->message.role = DURABLE_SEND;
+		turn->message.has_id = false;
+	}
+	settle_unknown(turn, result > 0 && has_time);
 }
 
 /* A value shows that an operator has rejected the method. */

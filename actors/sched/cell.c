@@ -427,6 +427,11 @@ __attribute__((noinline)) bool sched_inherits(const struct petal_sched *sched,
 		!has_lived_in(sched, cell, letter->from));
 }
 
+static bool is_failure(const struct petal_letter *letter)
+{
+	return letter->type == SCHED_FAILED && letter->request == 0;
+}
+
 static bool is_for(struct thread *t, struct cell *cell,
 		   const struct petal_letter *letter)
 {
@@ -435,6 +440,9 @@ static bool is_for(struct thread *t, struct cell *cell,
 			    sched_inherits(t->sched, cell, letter)))
 		return true;
 	count(&t->counts.dead);
+	if (is_failure(letter) && t->sched->finder != NULL)
+		petal_store(&t->sched->finder->has_missed_failure, 1,
+			    PETAL_RELAXED);
 	return false;
 }
 
@@ -627,6 +635,24 @@ bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor)
 	petal_store(&t->cell, 0, PETAL_RELAXED);
 	sched_thread = before;
 	return outcome != PETAL_ACTOR_LATER;
+}
+
+bool sched_has_unread_failure(struct petal_sched *sched)
+{
+	for (uint64_t at = 0; at < sched->cells.used; at += CELL_BYTES) {
+		struct cell *cell = (void *)(sched->cells.memory + at);
+
+		if (petal_load(&cell->generation, PETAL_RELAXED) == 0)
+			continue;
+		petal_inbox_wake(&cell->inbox);
+		petal_inbox_collect(&cell->inbox);
+		for (const struct petal_letter *letter = cell->inbox.first;
+		     letter != NULL; letter = letter->next) {
+			if (is_failure(letter))
+				return true;
+		}
+	}
+	return petal_load(&sched->finder->has_missed_failure, PETAL_RELAXED);
 }
 
 /*

@@ -3,6 +3,7 @@
 #define PETAL_ACTORS_SCHED_FINDER_H
 
 #include "actors/sched.h"
+#include "shm/atomic.h"
 
 /* A close that may print says after this time what it waits for. */
 #define SCHED_SAY_NS PETAL_S(2)
@@ -14,13 +15,30 @@ struct sched_finder {
 	/* Part of sched_close(), with its arguments and result. All threads have ended. */
 	int (*drain)(struct sched_finder *finder, uint64_t timeout_ns,
 		     bool prints);
+	/* A message of the type SCHED_FAILED has come after the end of its actor. */
+	struct petal_u32 has_missed_failure;
 };
+
+/* The type with which a finder tells a sender of a failure. */
+#define SCHED_FAILED UINT32_C(0xfffeffff)
 
 /* Return: 0, or -EEXIST if the scheduler has a finder. */
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
 
 /* For drain(): lets one actor handle its messages. Return: false if it has put one off. */
 bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor);
+
+/* For drain(): from now on, the sends of other processes to @actor get -EAGAIN. */
+void sched_gates_refuse(struct petal_sched *sched, struct petal_address actor);
+
+/* For drain(): puts the messages that other processes have sent into their inboxes. */
+void sched_gates_take_in(struct petal_sched *sched);
+
+/* For drain(): whether an actor has not got a message of the type SCHED_FAILED that is no answer. */
+bool sched_has_unread_failure(struct petal_sched *sched);
+
+/* Whether the address is that of an actor of this scheduler, which may have ended. */
+bool sched_is_local(struct petal_address address);
 
 /* For a behaviour: a deadline in monotonic time. A scheduler without threads has its own clock. */
 uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns);

@@ -24,6 +24,7 @@
 #include <sys/socket.h>
 
 #include "actors/sched/buffer.h"
+#include "actors/sched/finder.h"
 
 #define GENERATIONS ((1u << PETAL_ADDRESS_GENERATION_BITS) - 1)
 /*
@@ -853,6 +854,40 @@ void sched_gates_look(struct thread *t)
 			look_at(t, &gates->gates[i]);
 }
 
+/* A ring's worth at most, even without memory. */
+static void take_all_in(struct thread *t, struct gate *gate)
+{
+	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
+
+	t->overdraws = true;
+	while (left > 0 && take_in(t, gate))
+		left--;
+	t->overdraws = false;
+}
+
+/* ---- for a close, when all threads have ended ---- */
+
+static uint32_t gate_count(const struct petal_sched *sched)
+{
+	return sched->gates == NULL
+		       ? 0
+		       : petal_load(&sched->gates->top, PETAL_RELAXED);
+}
+
+void sched_gates_refuse(struct petal_sched *sched, struct petal_address actor)
+{
+	for (uint32_t i = 0; i < gate_count(sched); i++)
+		if (is_open(&sched->gates->gates[i]))
+			raise_flag(&sched->gates->gates[i], actor);
+}
+
+void sched_gates_take_in(struct petal_sched *sched)
+{
+	for (uint32_t i = 0; i < gate_count(sched); i++)
+		if (is_open(&sched->gates->gates[i]))
+			take_all_in(&sched->outside, &sched->gates->gates[i]);
+}
+
 /* ---- for the porter ---- */
 
 int sched_gate_begin(struct gate *gate, unsigned side)
@@ -920,13 +955,9 @@ static void tell_of_end(struct thread *t, struct petal_letter *circle,
 void sched_gate_end(struct thread *t, struct gate *gate)
 {
 	struct petal_letter *watchers[GATE_CIRCLES];
-	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
 
 	pthread_mutex_lock(&gate->in_lock);
-	t->overdraws = true;
-	while (left > 0 && take_in(t, gate))
-		left--;
-	t->overdraws = false;
+	take_all_in(t, gate);
 	pthread_mutex_lock(&gate->out_lock);
 	petal_store(&gate->is_open, 0, PETAL_RELAXED);
 	while (gate->waiting != NULL)

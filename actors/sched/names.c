@@ -213,6 +213,11 @@ uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns)
 		at_ns > sched->now_ns ? at_ns - sched->now_ns : 0);
 }
 
+bool sched_is_local(struct petal_address address)
+{
+	return !is_outside(address);
+}
+
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
 {
 	int err = -EEXIST;

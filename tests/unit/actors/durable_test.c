@@ -1803,6 +1803,31 @@ TEST(asks__of_a_new_method_wait_for_a_slow_worker_until_their_timeout)
 	}
 }
 
+static int know_only_y(struct petal_turn *turn)
+{
+	return strcmp(turn->name, "y") == 0 ? act(turn) : -ENOSYS;
+}
+
+/* Other asks of its method are accepted, while this one misses the new worker each time. */
+TEST(ask__that_is_repeated_outlasts_the_timeout_of_its_first_try)
+{
+	static struct asked first, again;
+
+	start(1, (struct petal_kind){ .handle = know_nothing });
+	begin(&first, CALL(.to = "cell/x", .method = "get", .id = "once",
+			   .deadline_ns = petal_clock_now_ns() + PETAL_S(1)));
+	end_of(&first, -ETIMEDOUT);
+	begin(&again, CALL(.to = "cell/x", .method = "get", .id = "once",
+			   .deadline_ns = petal_clock_now_ns() + PETAL_S(60)));
+	start(2, (struct petal_kind){ .handle = know_only_y });
+	for (unsigned i = 0; i < 250; i++) {
+		ask("cell/y", "get", "");
+		pass(PETAL_MS(100));
+	}
+	start_plain(3);
+	end_of(&again, 0);
+}
+
 TEST(message__that_check_refuses_survives_the_death_of_its_workers)
 {
 	const struct petal_kind old = { .check = know_nothing, .tries = 1 };
@@ -2563,7 +2588,7 @@ static struct petal_durable *attach_bare(const char *name)
 
 	assert_ok(petal_sched_open(
 		&(struct petal_sched_options){ .threads = 2 }, &bare.sched));
-	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_open(ring_address(), NULL, &durable));
 	assert_ok(petal_durable_attach(durable, bare.sched));
 	assert_ok(petal_sched_find(bare.sched, name, &bare.to));
 	return durable;
@@ -2585,23 +2610,184 @@ TEST(scheduler__that_closes_stores_the_sends_of_a_busy_actor)
 	assert_string_equal(ask("cell/busy", "get", ""), "1");
 }
 
-/* A ring has no room for so many kinds. */
+/* Then the test has a ring that refuses the kind "full". */
+static void fill_ring(void)
+{
+	use_ring("crowded");
+	for (unsigned i = 0; i < 22; i++) {
+		char name[16];
+
+		snprintf(name, sizeof(name), "k%u/a", i);
+		assert_ok(petal_durable_send(members[0].durable, name, "7", "1",
+					     1, NEVER));
+	}
+}
+
 TEST(scheduler__that_closes_reports_a_refused_send_without_a_sender)
 {
-	struct petal_durable *durable = attach_bare("cell/a");
-	char name[16];
+	struct petal_durable *durable;
 
-	for (unsigned i = 0; i < 24; i++) {
-		snprintf(name, sizeof(name), "k%u/a", i);
-		assert_ok(petal_sched_find(bare.sched, name, &bare.to));
-		assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
-	}
-	assert_true(petal_sched_close_within(bare.sched, NEVER) < 0);
+	fill_ring();
+	durable = attach_bare("full/a");
+	assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+	assert_outcome(petal_sched_close_within(bare.sched, NEVER), -ENOSPC);
 	petal_durable_close(durable);
+}
+
+enum listener { LISTENS, IS_STUCK, ENDS };
+
+static int send_once(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	const enum listener *listener = state;
+
+	(void)actor;
+	if (mail->type == 1) {
+		assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+		return petal_sched_send(
+			bare.sched, petal_sched_self(bare.sched), 2, NULL, 0);
+	}
+	if (mail->type == 2 && *listener == ENDS && bare.type != 0)
+		return PETAL_ACTOR_STOP;
+	return *listener == LISTENS ? 0 : PETAL_ACTOR_LATER;
+}
+
+TEST(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read)
+{
+	fill_ring();
+	for (enum listener listener = LISTENS; listener <= ENDS; listener++) {
+		const struct petal_sched_spec spec = { .behave = send_once,
+						       .state = &listener,
+						       .first.type = 1 };
+		struct petal_sched_spec asker = { .behave = ask_once,
+						  .first.type = 1 };
+		uint64_t start_ns = petal_clock_now_ns();
+		struct petal_durable *durable;
+		struct petal_address who;
+
+		bare.type = 0;
+		assert_ok(petal_sched_open(&(struct petal_sched_options){ 0 },
+					   &bare.sched));
+		assert_ok(petal_durable_open(ring_address(), NULL, &durable));
+		assert_ok(petal_durable_attach(durable, bare.sched));
+		assert_ok(petal_sched_find(bare.sched, "full/a", &bare.to));
+		assert_ok(petal_sched_spawn(bare.sched, &spec, &who));
+		petal_sched_run(bare.sched, 0);
+		/* This ask is refused after the send. */
+		assert_ok(petal_sched_spawn(bare.sched, &asker, &who));
+		for (; bare.type == 0; pass(PETAL_MS(1)))
+			petal_sched_run(bare.sched,
+					petal_clock_now_ns() - start_ns);
+		petal_sched_run(bare.sched, petal_clock_now_ns() - start_ns);
+		assert_outcome(petal_sched_close_within(bare.sched, NEVER),
+			       listener == LISTENS ? 0 : -ENOSPC);
+		petal_durable_close(durable);
+	}
+}
+
+/* The sender reaches the proxy as it would from another process. */
+static struct {
+	char folder[32];
+	struct petal_sched *sender;
+	struct petal_durable *durable;
+	struct petal_address to;
+} pair;
+
+static void open_pair(const char *name)
+{
+	char home[64];
+
+	assert_non_null(mkdtemp(strcpy(pair.folder, "/tmp/durable-XXXXXX")));
+	for (unsigned i = 0; i < 2; i++) {
+		snprintf(home, sizeof(home), "%s/p%u", pair.folder, i);
+		assert_ok(petal_sched_open(
+			&(struct petal_sched_options){ .threads = 1,
+						       .home = home },
+			i == 0 ? &bare.sched : &pair.sender));
+	}
+	assert_ok(petal_durable_open(ring_address(), NULL, &pair.durable));
+	assert_ok(petal_durable_attach(pair.durable, bare.sched));
+	assert_ok(petal_sched_find(pair.sender, name, &pair.to));
+}
+
+static int close_pair(void)
+{
+	int err = petal_sched_close_within(bare.sched, NEVER);
+
+	petal_durable_close(pair.durable);
+	petal_sched_close(pair.sender);
+	assert_ok(rmdir(pair.folder));
+	return err;
+}
+
+TEST(scheduler__that_closes_stores_the_sends_of_another_process)
+{
+	const struct petal_sched_spec spec = { .behave = send_late,
+					       .first.type = 1 };
+	struct petal_address busy;
+
+	open_pair("cell/far@p0");
+	assert_ok(petal_sched_find(bare.sched, "cell/far", &bare.to));
+	petal_store(&has_begun, 0, PETAL_RELAXED);
+	assert_ok(petal_sched_spawn(bare.sched, &spec, &busy));
+	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
+		pass(PETAL_MS(1));
+	for (unsigned i = 0; i < 100; i++)
+		assert_ok(petal_sched_send(pair.sender, pair.to, 7, "1", 1));
+	assert_ok(close_pair());
+	start_plain(1);
+	assert_string_equal(ask("cell/far", "get", ""), "101");
+}
+
+static int send_and_end(struct petal_actor *actor, void *state,
+			const struct petal_mail *mail)
+{
+	(void)actor, (void)state;
+	assert_ok(petal_sched_send(pair.sender, pair.to, 7, "1", 1));
+	assert_ok(petal_sched_answer(pair.sender, mail->from, mail->request, 1,
+				     NULL, 0));
+	return PETAL_ACTOR_STOP;
+}
+
+TEST(scheduler__that_closes_reports_a_refused_send_of_another_process)
+{
+	const struct petal_sched_spec spec = { .behave = send_and_end };
+	struct petal_address sender;
+	char text[512];
+	struct petal_sched_reply reply = { text, sizeof(text), 0, 0 };
+
+	fill_ring();
+	open_pair("full/a@p0");
+	assert_ok(petal_sched_spawn(pair.sender, &spec, &sender));
+	assert_ok(petal_sched_call(pair.sender, sender, 1, NULL, 0, NEVER,
+				   &reply));
+	/* This ask is refused after the send. */
+	assert_ok(petal_sched_call(pair.sender, pair.to, 7, NULL, 0, NEVER,
+				   &reply));
+	assert_int_equal(reply.type, PETAL_DURABLE_FAILED);
+	assert_outcome(close_pair(), -ENOSPC);
 }
 #endif
 
 #ifdef SIMULATED
+TEST(scheduler__that_has_closed_gets_no_news_of_its_handle)
+{
+	struct petal_durable *durable;
+	struct petal_sched *sched;
+	struct petal_address to;
+
+	assert_ok(petal_sched_open(&(struct petal_sched_options){ 0 }, &sched));
+	assert_ok(petal_durable_open(address, NULL, &durable));
+	assert_ok(petal_durable_attach(durable, sched));
+	assert_ok(petal_sched_find(sched, "cell/own", &to));
+	assert_ok(petal_sched_send(sched, to, 7, "1", 1));
+	assert_outcome(petal_sched_close_within(sched, 0), -ETIMEDOUT);
+	/* The ring's confirmation comes now, and must not touch the freed scheduler. */
+	pass(PETAL_S(1));
+	assert_null(durable->store->notify);
+	petal_durable_close(durable);
+}
+
 /* The main function of examples/30-bank.c. */
 int bank_main(int argc, char **argv);
 
@@ -2775,6 +2961,9 @@ int main(int argc, char **argv)
 		CASE(scheduler__that_closes_reports_the_sends_that_the_ring_lacks),
 		CASE(scheduler__that_closes_stores_the_sends_of_a_busy_actor),
 		CASE(scheduler__that_closes_reports_a_refused_send_without_a_sender),
+		CASE(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read),
+		CASE(scheduler__that_closes_stores_the_sends_of_another_process),
+		CASE(scheduler__that_closes_reports_a_refused_send_of_another_process),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED
@@ -2785,6 +2974,8 @@ int main(int argc, char **argv)
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
 		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
 		CASE(messages__that_wait_cost_the_same_however_many_they_are),
+		CASE(ask__that_is_repeated_outlasts_the_timeout_of_its_first_try),
+		CASE(scheduler__that_has_closed_gets_no_news_of_its_handle),
 		CASE(burst__that_an_older_worker_passes_on_is_not_paced),
 		CASE(messages__that_wait_long_are_still_named_and_rejected),
 		CASE(outage__that_outlasts_the_lease_makes_no_dead_letter_and_repeats_no_run),
