@@ -234,16 +234,19 @@ int petal_durable_fd(const struct petal_durable *durable);
  * petal_sched_find() then accepts KIND/NAME, and gives an address for petal_sched_send(),
  * petal_sched_ask() and petal_sched_call(). The scheduler steps the handle, and the caller may only
  * close it, after petal_sched_close(). An answer has the type of its request. An error has the type
- * PETAL_DURABLE_FAILED, and its text as bytes.
+ * PETAL_DURABLE_FAILED, and its text as bytes. A proxy refuses that type: an ask gets an error, and
+ * a send makes the close report -EINVAL.
  *
  * Each name that was found has a proxy, which is an actor of the scheduler. It is freed after its
  * waiting messages, when petal_sched_end() has been called once for each find of the name. The
  * durable actor stays.
  *
  * petal_sched_close() waits until the ring has the sends that the proxies have accepted, and gives
- * up after 10 s without progress. It reports on stderr a wait of 2 s, a loss, and a failed send of
- * which no actor was told. petal_sched_close_within() has its own timeout, and returns an error
- * instead. An answer shows that the earlier messages for that actor have arrived.
+ * up after 10 s without progress. It reports on stderr a wait of 2 s, a loss, and a failed send,
+ * unless its sender is an actor of this scheduler and has read the error. So a failed send from
+ * another process is always reported. petal_sched_close_within() has its own timeout, and returns
+ * an error instead. A send of another process that arrives too late is lost without a report. An
+ * answer shows that the earlier messages for that actor have arrived, unless they have failed.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

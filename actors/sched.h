@@ -330,7 +330,8 @@ void petal_sched_close(struct petal_sched *sched);
  * this one end.
  *
  * Return: 0; -ETIMEDOUT if messages were given up; or the error of a failed send for a durable
- * actor, if no actor was told of it. The scheduler is closed in any case.
+ * actor, unless its sender is an actor of this scheduler and has read that error. So a failed send
+ * from another process is always reported. The scheduler is closed in any case.
  */
 int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns);
 

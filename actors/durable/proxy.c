@@ -27,7 +27,9 @@
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
 #define DRAIN_NS PETAL_S(10) /* so long a plain close waits without progress */
-#define DRAIN_ROUNDS 3u
+/* A close takes in further sends of other processes for so many rounds, and so long, at least. */
+#define LATE_ROUNDS 8u
+#define LATE_NS PETAL_S(1)
 
 static_assert(PETAL_DURABLE_FAILED == SCHED_FAILED, "the scheduler knows it");
 
@@ -131,6 +133,18 @@ static void on_done(struct petal_durable_call *call)
 			   call->answer_length);
 }
 
+static int start_errand(struct bridge *bridge, struct errand *errand)
+{
+	if (errand->type != PETAL_DURABLE_FAILED)
+		return petal_durable_start(bridge->durable, &errand->call);
+	/* A sender that passes on all its messages would pass on this error, too, for ever. */
+	if (errand->request == 0)
+		errand->from.word = 0;
+	return durable_fail(
+		bridge->durable, -EINVAL,
+		"the type PETAL_DURABLE_FAILED is for errors only: expected a lower one");
+}
+
 static void start_fresh(struct bridge *bridge)
 {
 	struct errands fresh = TAILQ_HEAD_INITIALIZER(fresh);
@@ -144,7 +158,7 @@ static void start_fresh(struct bridge *bridge)
 		TAILQ_REMOVE(&fresh, errand, link);
 		TAILQ_INSERT_TAIL(&bridge->started, errand, link);
 		bridge->sends += errand->request == 0;
-		err = petal_durable_start(bridge->durable, &errand->call);
+		err = start_errand(bridge, errand);
 		if (err < 0) {
 			errand->call.result = err;
 			end_errand(errand, true, bridge->durable->why,
@@ -319,7 +333,7 @@ static int relay(struct petal_actor *actor, void *state,
 	(void)actor;
 	if (mail->type == PETAL_SCHED_END)
 		return end_proxy(proxy);
-	if (mail->type >= PETAL_DURABLE_FAILED)
+	if (mail->type > PETAL_DURABLE_FAILED)
 		return 0;
 	pthread_mutex_lock(&bridge->lock);
 	/* The pump takes the list only after this call has unlocked it. */
@@ -446,6 +460,7 @@ static bool empty_proxies(struct bridge *bridge)
 static int drain(struct sched_finder *finder, uint64_t timeout_ns, bool prints)
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
+	const uint64_t late_ns = petal_clock_now_ns() + LATE_NS;
 	const struct errand *errand;
 	const struct name *name;
 	int err = 0;
@@ -456,10 +471,11 @@ static int drain(struct sched_finder *finder, uint64_t timeout_ns, bool prints)
 	bridge->durable->store->notify = NULL;
 	LIST_FOREACH(name, &bridge->all_names, link)
 	sched_gates_refuse(bridge->sched, name->proxy);
-	/* Sends of other processes may be in flight, and an actor with a full inbox is not refused. */
+	/* Sends may be in flight, and a sender with a full inbox is not refused. */
 	for (unsigned round = 0;; round++) {
 		err = empty_proxies(bridge) ? 0 : -ETIMEDOUT;
-		if (bridge->sends == 0 || round == DRAIN_ROUNDS)
+		if (bridge->sends == 0 ||
+		    (round >= LATE_ROUNDS && petal_clock_now_ns() >= late_ns))
 			break;
 		await_sends(bridge,
 			    prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,

@@ -34,7 +34,7 @@ void sched_gates_refuse(struct petal_sched *sched, struct petal_address actor);
 /* For drain(): puts the messages that other processes have sent into their inboxes. */
 void sched_gates_take_in(struct petal_sched *sched);
 
-/* For drain(): whether an actor has not got a message of the type SCHED_FAILED that is no answer. */
+/* For drain(): whether an actor has missed a message of the type SCHED_FAILED that is no answer. */
 bool sched_has_unread_failure(struct petal_sched *sched);
 
 /* Whether the address is that of an actor of this scheduler, which may have ended. */

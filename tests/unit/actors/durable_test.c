@@ -2749,6 +2749,84 @@ static int send_and_end(struct petal_actor *actor, void *state,
 	return PETAL_ACTOR_STOP;
 }
 
+/* Its own inbox is full, so a close cannot refuse it. It stands in for a router's delay. */
+static int send_beyond(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	for (unsigned i = 0; i < 1024; i++)
+		assert_ok(petal_sched_send(pair.sender,
+					   petal_sched_self(pair.sender), 2,
+					   NULL, 0));
+	return send_and_end(actor, state, mail);
+}
+
+static struct {
+	struct store_operations operations;
+	void (*start)(struct store *store, struct store_call *call);
+	unsigned sent;
+} trickle;
+
+/* While the close waits for one send, the next one arrives. */
+static void start_and_send(struct store *store, struct store_call *call)
+{
+	const struct petal_sched_spec spec = { .behave = send_beyond };
+	struct petal_sched_reply reply = { 0 };
+	struct petal_address sender;
+
+	if (pair.durable->is_stopping && call->verb == STORE_COMMIT &&
+	    trickle.sent < 6) {
+		trickle.sent++;
+		assert_ok(petal_sched_spawn(pair.sender, &spec, &sender));
+		assert_ok(petal_sched_call(pair.sender, sender, 1, NULL, 0,
+					   NEVER, &reply));
+	}
+	trickle.start(store, call);
+}
+
+static int begin_trickle(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	trickle.operations = *pair.durable->store->operations;
+	trickle.start = trickle.operations.start;
+	trickle.operations.start = start_and_send;
+	pair.durable->store->operations = &trickle.operations;
+	return send_late(actor, state, mail);
+}
+
+TEST(scheduler__that_closes_stores_the_sends_that_trickle_in)
+{
+	const struct petal_sched_spec spec = { .behave = begin_trickle,
+					       .first.type = 1 };
+	struct petal_address busy;
+
+	open_pair("cell/trickle@p0");
+	assert_ok(petal_sched_find(bare.sched, "cell/trickle", &bare.to));
+	petal_store(&has_begun, 0, PETAL_RELAXED);
+	assert_ok(petal_sched_spawn(bare.sched, &spec, &busy));
+	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
+		pass(PETAL_MS(1));
+	assert_ok(close_pair());
+	start_plain(1);
+	assert_int_equal(strtol(ask("cell/trickle", "get", ""), NULL, 10),
+			 1 + trickle.sent);
+}
+
+TEST(proxy__refuses_the_type_of_its_own_errors)
+{
+	struct petal_durable *durable = attach_bare("cell/typed");
+	char text[512];
+	struct petal_sched_reply reply = { text, sizeof(text), 0, 0 };
+
+	assert_ok(petal_sched_send(bare.sched, bare.to, PETAL_DURABLE_FAILED,
+				   "1", 1));
+	assert_ok(petal_sched_call(bare.sched, bare.to, PETAL_DURABLE_FAILED,
+				   "1", 1, petal_clock_now_ns() + PETAL_S(30),
+				   &reply));
+	assert_int_equal(reply.type, PETAL_DURABLE_FAILED);
+	assert_outcome(petal_sched_close_within(bare.sched, NEVER), -EINVAL);
+	petal_durable_close(durable);
+}
+
 TEST(scheduler__that_closes_reports_a_refused_send_of_another_process)
 {
 	const struct petal_sched_spec spec = { .behave = send_and_end };
@@ -2963,6 +3041,8 @@ int main(int argc, char **argv)
 		CASE(scheduler__that_closes_reports_a_refused_send_without_a_sender),
 		CASE(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read),
 		CASE(scheduler__that_closes_stores_the_sends_of_another_process),
+		CASE(scheduler__that_closes_stores_the_sends_that_trickle_in),
+		CASE(proxy__refuses_the_type_of_its_own_errors),
 		CASE(scheduler__that_closes_reports_a_refused_send_of_another_process),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
