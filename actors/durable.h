@@ -243,10 +243,14 @@ int petal_durable_fd(const struct petal_durable *durable);
  *
  * petal_sched_close() waits until the ring has the sends that the proxies have accepted, and gives
  * up after 10 s without progress. It reports on stderr a wait of 2 s, a loss, and a failed send,
- * unless its sender is an actor of this scheduler and has read the error. So a failed send from
- * another process is always reported. petal_sched_close_within() has its own timeout, and returns
- * an error instead. A send of another process that arrives too late is lost without a report. An
- * answer shows that the earlier messages for that actor have arrived, unless they have failed.
+ * unless its sender is an actor that has read the error. petal_sched_close_within() has its own
+ * timeout, and returns an error instead. An answer shows that the earlier messages for that actor
+ * have arrived, unless they have failed.
+ *
+ * A proxy serves only its own process: each process attaches its own handle, and finds the name.
+ * Another process gets -EXDEV if it searches for a proxy. Its messages to a proxy's address have no
+ * effect: its actors get PETAL_DURABLE_FAILED for a send or an ask, petal_sched_call() returns
+ * -ESRCH, and a monitor fires at once. A local actor may forward such messages to a proxy.
  *
  * Return: 0, -EEXIST if the scheduler has a handle already, or an error of petal_sched_spawn().
  */

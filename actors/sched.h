@@ -330,8 +330,8 @@ void petal_sched_close(struct petal_sched *sched);
  * this one end.
  *
  * Return: 0; -ETIMEDOUT if messages were given up; or the error of a failed send for a durable
- * actor, unless its sender is an actor of this scheduler and has read that error. So a failed send
- * from another process is always reported. The scheduler is closed in any case.
+ * actor, unless its sender is an actor that has read that error. The scheduler is closed in any
+ * case.
  */
 int petal_sched_close_within(struct petal_sched *sched, uint64_t timeout_ns);
 
@@ -404,6 +404,8 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  * Return: 0, or one of these:
  *
  *    -ENOENT          no actor has the name, or no process has the name after '@'
+ *    -EXDEV           in the other process, the name means a durable actor. Each process reaches
+ *                     those through its own handle
  *    -EAGAIN          the scheduler is asking the other process
  *    -ETIMEDOUT       the other process does not answer
  *    -ENOSPC          the scheduler is already connected to 127 other processes

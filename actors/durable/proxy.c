@@ -9,9 +9,9 @@
  * Users of one name share its proxy without knowing of each other, and an end waits in the inbox.
  * So a proxy counts its finds, and stops only when it has got as many ends.
  *
- * Always true: an orderly end loses no send that was accepted, or reports it. When no actor can
- * send any more, the closing thread stops the senders of other processes, empties the proxies, and
- * takes the place of the pump.
+ * Always true: an orderly end loses no send that was accepted, or reports it. A proxy serves only
+ * its own process, so no message for it is ever in transit. When no actor can send any more, the
+ * closing thread empties the proxies, and takes the place of the pump.
  *
  * Each kind has a limit for its calls in flight. Beyond it, messages stay in the inboxes of the
  * proxies, so their senders feel the backpressure, and other kinds go on.
@@ -27,9 +27,6 @@
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
 #define DRAIN_NS PETAL_S(10) /* so long a plain close waits without progress */
-/* A close takes in further sends of other processes for so many rounds, and so long, at least. */
-#define LATE_ROUNDS 8u
-#define LATE_NS PETAL_S(1)
 
 static_assert(PETAL_DURABLE_FAILED == SCHED_FAILED, "the scheduler knows it");
 
@@ -200,10 +197,8 @@ static int reply(struct bridge *bridge, const struct errand *errand)
 		err = petal_sched_send(bridge->sched, errand->from,
 				       errand->type, errand->reply.bytes,
 				       length);
-	/* An actor of another process may have ended, and nothing here would show that. */
 	if (err != -EAGAIN)
-		note_refusal(bridge, errand,
-			     err == 0 && sched_is_local(errand->from));
+		note_refusal(bridge, errand, err == 0);
 	return err;
 }
 
@@ -385,6 +380,7 @@ static int add_proxy(struct bridge *bridge, const struct name *wanted,
 	    tsearch(name, &bridge->names, compare_names) != NULL)
 		err = petal_sched_spawn(bridge->sched, &spec, &name->proxy);
 	if (err == 0) {
+		sched_keep_local(bridge->sched, name->proxy);
 		LIST_INSERT_HEAD(&bridge->all_names, name, link);
 		*ret_address = name->proxy;
 		return 0;
@@ -442,47 +438,25 @@ static void await_sends(struct bridge *bridge, uint64_t timeout_ns, bool prints)
 	}
 }
 
-/* Starts all that was sent to the proxies so far. Return: false if there is no memory. */
-static bool empty_proxies(struct bridge *bridge)
-{
-	bool are_empty = true;
-
-	sched_gates_take_in(bridge->sched);
-	for (struct name *name = LIST_FIRST(&bridge->all_names), *next;
-	     name != NULL; name = next) {
-		next = LIST_NEXT(name, link);
-		are_empty &= sched_empty_inbox(bridge->sched, name->proxy);
-	}
-	start_fresh(bridge);
-	return are_empty;
-}
-
 static int drain(struct sched_finder *finder, uint64_t timeout_ns, bool prints)
 {
 	struct bridge *bridge = STORE_OF(finder, struct bridge, finder);
-	const uint64_t late_ns = petal_clock_now_ns() + LATE_NS;
 	const struct errand *errand;
-	const struct name *name;
 	int err = 0;
 
 	bridge->is_draining = true;
 	/* The handler of a turn could send more, or wait for an actor. */
 	bridge->durable->is_stopping = true;
 	bridge->durable->store->notify = NULL;
-	LIST_FOREACH(name, &bridge->all_names, link)
-	sched_gates_refuse(bridge->sched, name->proxy);
-	/* Sends may be in flight, and a sender with a full inbox is not refused. */
-	for (unsigned round = 0;; round++) {
-		err = empty_proxies(bridge) ? 0 : -ETIMEDOUT;
-		if (bridge->sends == 0 ||
-		    (round >= LATE_ROUNDS && petal_clock_now_ns() >= late_ns))
-			break;
-		await_sends(bridge,
-			    prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,
-			    prints);
-		if (bridge->sends > 0)
-			break;
+	for (struct name *name = LIST_FIRST(&bridge->all_names), *next;
+	     name != NULL; name = next) {
+		next = LIST_NEXT(name, link);
+		if (!sched_empty_inbox(bridge->sched, name->proxy))
+			err = -ETIMEDOUT;
 	}
+	start_fresh(bridge);
+	await_sends(bridge, prints ? sooner(timeout_ns, DRAIN_NS) : timeout_ns,
+		    prints);
 	TAILQ_FOREACH(errand, &bridge->ended, link)
 	note_refusal(bridge, errand, false);
 	if (bridge->untold.err == 0 && bridge->told.err < 0 &&
@@ -557,6 +531,7 @@ int petal_durable_attach(struct petal_durable *durable,
 			"cannot attach the handle to the scheduler: %s",
 			petal_strerror(err));
 	}
+	sched_keep_local(sched, bridge->pump);
 	durable->store->notify = poke;
 	durable->store->context = bridge;
 	poke(bridge);

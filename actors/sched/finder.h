@@ -28,17 +28,14 @@ int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder);
 /* For drain(): lets one actor handle its messages. Return: false if it has put one off. */
 bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor);
 
-/* For drain(): from now on, the sends of other processes to @actor get -EAGAIN. */
-void sched_gates_refuse(struct petal_sched *sched, struct petal_address actor);
-
-/* For drain(): puts the messages that other processes have sent into their inboxes. */
-void sched_gates_take_in(struct petal_sched *sched);
-
 /* For drain(): whether an actor has missed a message of the type SCHED_FAILED that is no answer. */
 bool sched_has_unread_failure(struct petal_sched *sched);
 
-/* Whether the address is that of an actor of this scheduler, which may have ended. */
-bool sched_is_local(struct petal_address address);
+/*
+ * Keeps other processes away from a new actor, whose address nobody else has yet. They cannot find
+ * it, their messages get SCHED_FAILED, and their monitors report it as ended.
+ */
+void sched_keep_local(struct petal_sched *sched, struct petal_address actor);
 
 /* For a behaviour: a deadline in monotonic time. A scheduler without threads has its own clock. */
 uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns);

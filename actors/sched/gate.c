@@ -200,6 +200,20 @@ int petal_sched_distance(const struct petal_sched *sched,
 	return is_afar(gate) ? PETAL_SCHED_AFAR : PETAL_SCHED_BESIDE;
 }
 
+void sched_keep_local(struct petal_sched *sched, struct petal_address actor)
+{
+	if (sched->gates != NULL)
+		petal_store(&sched->gates->locals[petal_address_index(actor)],
+			    petal_address_generation(actor), PETAL_RELAXED);
+}
+
+bool sched_is_kept_local(struct petal_sched *sched, struct petal_address who)
+{
+	return reach(sched, &who) != NULL &&
+	       petal_load(&sched->gates->locals[petal_address_index(who)],
+			  PETAL_RELAXED) == petal_address_generation(who);
+}
+
 /* ---- letters that wait, here or there ---- */
 
 static void hold(struct petal_sched *sched, bool *is_held, bool holds)
@@ -636,6 +650,39 @@ static bool is_message(const struct petal_letter *letter)
 	return letter->type < PETAL_RECORD_TYPE_OURS;
 }
 
+/* Tells the sender of a message that its receiver is kept local. An error gets no error. */
+static RARE void send_refusal(struct thread *t, struct petal_address receiver,
+			      const struct petal_letter *letter)
+{
+	static const char why[] =
+		"the address is that of another process's proxy: "
+		"expected petal_durable_attach() and petal_sched_find() in this process";
+	struct petal_letter *refusal;
+
+	if (!is_message(letter) || letter->flags & PETAL_LETTER_ANSWER ||
+	    (letter->type == SCHED_FAILED && letter->request == 0) ||
+	    !is_there(t->sched, letter->from) ||
+	    sched_write(t, SCHED_FAILED, why, sizeof(why) - 1, &refusal) < 0)
+		return;
+	refusal->from = receiver;
+	refusal->request = letter->request;
+	refusal->flags = letter->request != 0 ? PETAL_LETTER_ANSWER : 0;
+	post(t, cell_of(t->sched, letter->from), letter->from, refusal);
+}
+
+/* For other processes, an actor that is kept local has ended. */
+static RARE void turn_away(struct thread *t, struct petal_address to,
+			   struct petal_letter *letter)
+{
+	if (letter->type == TYPE_MONITOR) {
+		sched_tell(t, to, letter);
+		return;
+	}
+	send_refusal(t, to, letter);
+	count(&t->counts.dead);
+	drop_letter(t, letter);
+}
+
 static void deliver(struct thread *t, struct gate *gate,
 		    struct petal_address to, struct petal_letter *letter)
 {
@@ -816,7 +863,9 @@ static bool take_in(struct thread *t, struct gate *gate)
 		count(&t->counts.strange);
 	if (letter == NULL)
 		return true;
-	if (is_awaited(t, gate, to, letter))
+	if (sched_is_kept_local(t->sched, to))
+		turn_away(t, to, letter);
+	else if (is_awaited(t, gate, to, letter))
 		deliver(t, gate, to, letter);
 	else
 		drop_letter(t, letter);
@@ -852,40 +901,6 @@ void sched_gates_look(struct thread *t)
 	for (uint32_t i = 0; i < top; i++)
 		if (is_open(&gates->gates[i]))
 			look_at(t, &gates->gates[i]);
-}
-
-/* A ring's worth at most, even without memory. */
-static void take_all_in(struct thread *t, struct gate *gate)
-{
-	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
-
-	t->overdraws = true;
-	while (left > 0 && take_in(t, gate))
-		left--;
-	t->overdraws = false;
-}
-
-/* ---- for a close, when all threads have ended ---- */
-
-static uint32_t gate_count(const struct petal_sched *sched)
-{
-	return sched->gates == NULL
-		       ? 0
-		       : petal_load(&sched->gates->top, PETAL_RELAXED);
-}
-
-void sched_gates_refuse(struct petal_sched *sched, struct petal_address actor)
-{
-	for (uint32_t i = 0; i < gate_count(sched); i++)
-		if (is_open(&sched->gates->gates[i]))
-			raise_flag(&sched->gates->gates[i], actor);
-}
-
-void sched_gates_take_in(struct petal_sched *sched)
-{
-	for (uint32_t i = 0; i < gate_count(sched); i++)
-		if (is_open(&sched->gates->gates[i]))
-			take_all_in(&sched->outside, &sched->gates->gates[i]);
 }
 
 /* ---- for the porter ---- */
@@ -955,9 +970,13 @@ static void tell_of_end(struct thread *t, struct petal_letter *circle,
 void sched_gate_end(struct thread *t, struct gate *gate)
 {
 	struct petal_letter *watchers[GATE_CIRCLES];
+	uint64_t left = GATE_RING_BYTES / PETAL_PIPE_ALIGN;
 
 	pthread_mutex_lock(&gate->in_lock);
-	take_all_in(t, gate);
+	t->overdraws = true;
+	while (left > 0 && take_in(t, gate))
+		left--;
+	t->overdraws = false;
 	pthread_mutex_lock(&gate->out_lock);
 	petal_store(&gate->is_open, 0, PETAL_RELAXED);
 	while (gate->waiting != NULL)

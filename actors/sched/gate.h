@@ -147,6 +147,8 @@ struct question {
 #define QUESTIONS_MAX 64u
 
 struct sched_gates {
+	/* For each cell: the generation of its last actor that was kept local. */
+	struct petal_u32 *locals;
 	char home[108];   /* as long as a socket's address may be */
 	const char *name; /* its last part */
 	ino_t socket;     /* inode of our socket there; 0: none */

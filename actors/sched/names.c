@@ -213,11 +213,6 @@ uint64_t sched_monotonic_ns(const struct petal_sched *sched, uint64_t at_ns)
 		at_ns > sched->now_ns ? at_ns - sched->now_ns : 0);
 }
 
-bool sched_is_local(struct petal_address address)
-{
-	return !is_outside(address);
-}
-
 int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
 {
 	int err = -EEXIST;
@@ -231,8 +226,8 @@ int sched_add_finder(struct petal_sched *sched, struct sched_finder *finder)
 	return err;
 }
 
-int petal_sched_find(struct petal_sched *sched, const char *name,
-		     struct petal_address *ret_address)
+static int find(struct petal_sched *sched, const char *name, bool is_for_other,
+		struct petal_address *ret_address)
 {
 	const struct sched_name *found;
 	struct sched_finder *finder;
@@ -252,10 +247,26 @@ int petal_sched_find(struct petal_sched *sched, const char *name,
 	pthread_mutex_unlock(&sched->names_lock);
 	if (err == -ENOENT && finder != NULL &&
 	    name[strcspn(name, "/@")] == '/')
-		return finder->find(finder, name, ret_address);
+		return is_for_other ? -EXDEV
+				    : finder->find(finder, name, ret_address);
 	return err == -ENOENT && sched->gates != NULL
 		       ? sched_find_out(sched, name, ret_address)
 		       : err;
+}
+
+int petal_sched_find(struct petal_sched *sched, const char *name,
+		     struct petal_address *ret_address)
+{
+	return find(sched, name, false, ret_address);
+}
+
+int sched_find_for_other(struct petal_sched *sched, const char *name,
+			 struct petal_address *ret_address)
+{
+	int err = find(sched, name, true, ret_address);
+
+	return err == 0 && sched_is_kept_local(sched, *ret_address) ? -EXDEV
+								    : err;
 }
 
 /* ---- for supervisors ---- */

@@ -28,6 +28,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -627,8 +628,8 @@ static int say_who(struct petal_sched *sched, const struct petal_mail *mail)
 	if (mail->length < sizeof(name)) {
 		memcpy(name, mail->bytes, mail->length);
 		if (strchr(name, '@') == NULL)
-			found.outcome =
-				petal_sched_find(sched, name, &found.address);
+			found.outcome = sched_find_for_other(sched, name,
+							     &found.address);
 	}
 	err = petal_sched_answer(sched, mail->from, mail->request, WHO, &found,
 				 sizeof(found));
@@ -808,13 +809,26 @@ static int open_bells(struct petal_sched *sched)
 	return err;
 }
 
+static size_t locals_bytes(const struct petal_sched *sched)
+{
+	return sched->cells.bytes / CELL_BYTES * sizeof(*sched->gates->locals);
+}
+
 static int make_gates(struct petal_sched *sched, const char *home)
 {
+	void *locals;
+
 	sched->gates = calloc(1, sizeof(*sched->gates));
 	if (sched->gates == NULL)
 		return -ENOMEM;
 	sched->gates->listener = -1;
 	pthread_mutex_init(&sched->gates->questions_lock, NULL);
+	/* Without proxies, none of these pages is ever written. */
+	locals = mmap(NULL, locals_bytes(sched), PROT_READ | PROT_WRITE,
+		      MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+	if (locals == MAP_FAILED)
+		return -ENOMEM;
+	sched->gates->locals = locals;
 	return set_home(sched->gates, home);
 }
 
@@ -871,6 +885,8 @@ void sched_close_gates(struct petal_sched *sched)
 	sched->bell = &sched->own_bell;
 	petal_segment_close(&gates->bells);
 	pthread_mutex_destroy(&gates->questions_lock);
+	if (gates->locals != NULL)
+		munmap(gates->locals, locals_bytes(sched));
 	free(gates);
 }
 

@@ -392,6 +392,9 @@ static inline void ready(struct thread *t, struct cell *cell)
 /* names.c */
 int sched_open_names(struct petal_sched *sched);
 void sched_close_names(struct petal_sched *sched);
+/* As petal_sched_find(), if another process asks. Return: -EXDEV: it may not use that actor. */
+int sched_find_for_other(struct petal_sched *sched, const char *name,
+			 struct petal_address *ret_address);
 /* As reach(), for the address of a name. */
 struct cell *sched_by_name(struct petal_sched *sched, struct petal_address *to);
 /*
@@ -450,6 +453,8 @@ static inline bool is_outside(struct petal_address address)
 /* Whether that actor's process is connected. */
 bool sched_gate_is_open(const struct petal_sched *sched,
 			struct petal_address who);
+/* Whether the address reaches an actor of sched_keep_local(). The scheduler has gates. */
+bool sched_is_kept_local(struct petal_sched *sched, struct petal_address who);
 /* As sched_may_put(). */
 int sched_gate_may(struct thread *t, struct petal_address to);
 /* As put(). The caller must not use the letter any more. */

@@ -2685,132 +2685,6 @@ TEST(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read)
 	}
 }
 
-/* The sender reaches the proxy as it would from another process. */
-static struct {
-	char folder[32];
-	struct petal_sched *sender;
-	struct petal_durable *durable;
-	struct petal_address to;
-} pair;
-
-static void open_pair(const char *name)
-{
-	char home[64];
-
-	assert_non_null(mkdtemp(strcpy(pair.folder, "/tmp/durable-XXXXXX")));
-	for (unsigned i = 0; i < 2; i++) {
-		snprintf(home, sizeof(home), "%s/p%u", pair.folder, i);
-		assert_ok(petal_sched_open(
-			&(struct petal_sched_options){ .threads = 1,
-						       .home = home },
-			i == 0 ? &bare.sched : &pair.sender));
-	}
-	assert_ok(petal_durable_open(ring_address(), NULL, &pair.durable));
-	assert_ok(petal_durable_attach(pair.durable, bare.sched));
-	assert_ok(petal_sched_find(pair.sender, name, &pair.to));
-}
-
-static int close_pair(void)
-{
-	int err = petal_sched_close_within(bare.sched, NEVER);
-
-	petal_durable_close(pair.durable);
-	petal_sched_close(pair.sender);
-	assert_ok(rmdir(pair.folder));
-	return err;
-}
-
-TEST(scheduler__that_closes_stores_the_sends_of_another_process)
-{
-	const struct petal_sched_spec spec = { .behave = send_late,
-					       .first.type = 1 };
-	struct petal_address busy;
-
-	open_pair("cell/far@p0");
-	assert_ok(petal_sched_find(bare.sched, "cell/far", &bare.to));
-	petal_store(&has_begun, 0, PETAL_RELAXED);
-	assert_ok(petal_sched_spawn(bare.sched, &spec, &busy));
-	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
-		pass(PETAL_MS(1));
-	for (unsigned i = 0; i < 100; i++)
-		assert_ok(petal_sched_send(pair.sender, pair.to, 7, "1", 1));
-	assert_ok(close_pair());
-	start_plain(1);
-	assert_string_equal(ask("cell/far", "get", ""), "101");
-}
-
-static int send_and_end(struct petal_actor *actor, void *state,
-			const struct petal_mail *mail)
-{
-	(void)actor, (void)state;
-	assert_ok(petal_sched_send(pair.sender, pair.to, 7, "1", 1));
-	assert_ok(petal_sched_answer(pair.sender, mail->from, mail->request, 1,
-				     NULL, 0));
-	return PETAL_ACTOR_STOP;
-}
-
-/* Its own inbox is full, so a close cannot refuse it. It stands in for a router's delay. */
-static int send_beyond(struct petal_actor *actor, void *state,
-		       const struct petal_mail *mail)
-{
-	for (unsigned i = 0; i < 1024; i++)
-		assert_ok(petal_sched_send(pair.sender,
-					   petal_sched_self(pair.sender), 2,
-					   NULL, 0));
-	return send_and_end(actor, state, mail);
-}
-
-static struct {
-	struct store_operations operations;
-	void (*start)(struct store *store, struct store_call *call);
-	unsigned sent;
-} trickle;
-
-/* While the close waits for one send, the next one arrives. */
-static void start_and_send(struct store *store, struct store_call *call)
-{
-	const struct petal_sched_spec spec = { .behave = send_beyond };
-	struct petal_sched_reply reply = { 0 };
-	struct petal_address sender;
-
-	if (pair.durable->is_stopping && call->verb == STORE_COMMIT &&
-	    trickle.sent < 6) {
-		trickle.sent++;
-		assert_ok(petal_sched_spawn(pair.sender, &spec, &sender));
-		assert_ok(petal_sched_call(pair.sender, sender, 1, NULL, 0,
-					   NEVER, &reply));
-	}
-	trickle.start(store, call);
-}
-
-static int begin_trickle(struct petal_actor *actor, void *state,
-			 const struct petal_mail *mail)
-{
-	trickle.operations = *pair.durable->store->operations;
-	trickle.start = trickle.operations.start;
-	trickle.operations.start = start_and_send;
-	pair.durable->store->operations = &trickle.operations;
-	return send_late(actor, state, mail);
-}
-
-TEST(scheduler__that_closes_stores_the_sends_that_trickle_in)
-{
-	const struct petal_sched_spec spec = { .behave = begin_trickle,
-					       .first.type = 1 };
-	struct petal_address busy;
-
-	open_pair("cell/trickle@p0");
-	assert_ok(petal_sched_find(bare.sched, "cell/trickle", &bare.to));
-	petal_store(&has_begun, 0, PETAL_RELAXED);
-	assert_ok(petal_sched_spawn(bare.sched, &spec, &busy));
-	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
-		pass(PETAL_MS(1));
-	assert_ok(close_pair());
-	start_plain(1);
-	assert_int_equal(strtol(ask("cell/trickle", "get", ""), NULL, 10),
-			 1 + trickle.sent);
-}
-
 TEST(proxy__refuses_the_type_of_its_own_errors)
 {
 	struct petal_durable *durable = attach_bare("cell/typed");
@@ -2827,23 +2701,137 @@ TEST(proxy__refuses_the_type_of_its_own_errors)
 	petal_durable_close(durable);
 }
 
-TEST(scheduler__that_closes_reports_a_refused_send_of_another_process)
-{
-	const struct petal_sched_spec spec = { .behave = send_and_end };
-	struct petal_address sender;
-	char text[512];
-	struct petal_sched_reply reply = { text, sizeof(text), 0, 0 };
+/* A second scheduler stands for another process. The first has a handle, and a front actor. */
+static struct {
+	char folder[32];
+	struct petal_sched *other;
+	struct petal_durable *durable;
+	struct petal_address front;
+	struct petal_address proxy; /* as the other process sees it */
+	struct petal_u32 failed_sends, failed_asks, ends;
+} pair;
 
-	fill_ring();
-	open_pair("full/a@p0");
-	assert_ok(petal_sched_spawn(pair.sender, &spec, &sender));
-	assert_ok(petal_sched_call(pair.sender, sender, 1, NULL, 0, NEVER,
+static int forward_to_proxy(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	(void)actor, (void)state;
+	return petal_sched_forward(bare.sched, bare.to, mail->type);
+}
+
+static void open_pair(const char *name, const struct petal_kind *kind)
+{
+	const struct petal_sched_spec spec = { .behave = forward_to_proxy };
+	char home[64];
+
+	assert_non_null(mkdtemp(strcpy(pair.folder, "/tmp/durable-XXXXXX")));
+	for (unsigned i = 0; i < 2; i++) {
+		snprintf(home, sizeof(home), "%s/p%u", pair.folder, i);
+		assert_ok(petal_sched_open(
+			&(struct petal_sched_options){ .threads = 1,
+						       .home = home },
+			i == 0 ? &bare.sched : &pair.other));
+	}
+	assert_ok(petal_durable_open(ring_address(), NULL, &pair.durable));
+	if (kind != NULL)
+		assert_ok(petal_durable_add(pair.durable, kind));
+	assert_ok(petal_durable_attach(pair.durable, bare.sched));
+	assert_ok(petal_sched_find(bare.sched, name, &bare.to));
+	assert_ok(petal_sched_spawn(bare.sched, &spec, &pair.front));
+	/* An ordinary name may have a slash, too. */
+	assert_ok(petal_sched_name(bare.sched, pair.front, "the/front"));
+	assert_ok(petal_sched_find(pair.other, "the/front@p0", &pair.front));
+	pair.proxy = petal_sched_translate(pair.other, pair.front, bare.to);
+}
+
+static void close_pair(void)
+{
+	assert_ok(petal_sched_close_within(bare.sched, NEVER));
+	petal_durable_close(pair.durable);
+	petal_sched_close(pair.other);
+	assert_ok(rmdir(pair.folder));
+}
+
+TEST(proxy__is_not_found_by_another_process)
+{
+	struct petal_address to;
+
+	open_pair("cell/known", NULL);
+	assert_ok(petal_sched_name(bare.sched, bare.to, "alias"));
+	assert_outcome(petal_sched_find(pair.other, "cell/known@p0", &to),
+		       -EXDEV);
+	assert_outcome(petal_sched_find(pair.other, "cell/new@p0", &to),
+		       -EXDEV);
+	assert_outcome(petal_sched_find(pair.other, "alias@p0", &to), -EXDEV);
+	assert_outcome(petal_sched_find(pair.other, "nobody@p0", &to), -ENOENT);
+	close_pair();
+}
+
+static int use_foreign_proxy(struct petal_actor *actor, void *state,
+			     const struct petal_mail *mail)
+{
+	uint32_t request;
+
+	(void)actor, (void)state;
+	if (mail->type == PETAL_DURABLE_FAILED)
+		petal_add(mail->is_answer ? &pair.failed_asks
+					  : &pair.failed_sends,
+			  1, PETAL_RELAXED);
+	if (mail->type == PETAL_SCHED_STOPPED)
+		petal_add(&pair.ends, 1, PETAL_RELAXED);
+	if (mail->type != 1)
+		return 0;
+	/* This one gets no error, which a forwarder would send again. */
+	assert_ok(petal_sched_send(pair.other, pair.proxy, PETAL_DURABLE_FAILED,
+				   NULL, 0));
+	assert_ok(petal_sched_send(pair.other, pair.proxy, 7, "100", 3));
+	assert_ok(petal_sched_ask(pair.other, pair.proxy, 7, "100", 3, NEVER,
+				  &request));
+	assert_ok(petal_sched_end(pair.other, pair.proxy));
+	assert_ok(petal_sched_monitor(pair.other, pair.proxy));
+	return 0;
+}
+
+TEST(proxy__refuses_all_that_another_process_sends_to_its_address)
+{
+	const struct petal_sched_spec spec = { .behave = use_foreign_proxy,
+					       .first.type = 1 };
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(20);
+	struct petal_sched_reply reply = { 0 };
+	struct petal_address user;
+
+	open_pair("cell/near", NULL);
+	assert_ok(petal_sched_spawn(pair.other, &spec, &user));
+	while (petal_load(&pair.ends, PETAL_RELAXED) == 0 &&
+	       petal_clock_now_ns() < end_ns)
+		pass(PETAL_MS(1));
+	assert_int_equal(petal_load(&pair.failed_sends, PETAL_RELAXED), 1);
+	assert_int_equal(petal_load(&pair.failed_asks, PETAL_RELAXED), 1);
+	assert_int_equal(petal_load(&pair.ends, PETAL_RELAXED), 1);
+	assert_ok(petal_sched_send(pair.other, pair.proxy, 7, "100", 3));
+	assert_outcome(petal_sched_call(pair.other, pair.proxy, 7, "100", 3,
+					NEVER, &reply),
+		       -ESRCH);
+	assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
+	close_pair();
+	start_plain(1);
+	assert_string_equal(ask("cell/near", "get", ""), "1");
+}
+
+TEST(proxy__takes_what_a_local_actor_forwards_for_another_process)
+{
+	const struct petal_kind kind = { .size = sizeof(kind),
+					 .name = "typed",
+					 .handle = by_type,
+					 .state_bytes = sizeof(long) };
+	char text[64] = "";
+	struct petal_sched_reply reply = { text, sizeof(text) - 1, 0, 0 };
+
+	open_pair("typed/behind", &kind);
+	assert_ok(petal_sched_send(pair.other, pair.front, 7, "40", 2));
+	assert_ok(petal_sched_call(pair.other, pair.front, 7, "2", 1, NEVER,
 				   &reply));
-	/* This ask is refused after the send. */
-	assert_ok(petal_sched_call(pair.sender, pair.to, 7, NULL, 0, NEVER,
-				   &reply));
-	assert_int_equal(reply.type, PETAL_DURABLE_FAILED);
-	assert_outcome(close_pair(), -ENOSPC);
+	assert_string_equal(text, "42");
+	close_pair();
 }
 #endif
 
@@ -3040,10 +3028,10 @@ int main(int argc, char **argv)
 		CASE(scheduler__that_closes_stores_the_sends_of_a_busy_actor),
 		CASE(scheduler__that_closes_reports_a_refused_send_without_a_sender),
 		CASE(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read),
-		CASE(scheduler__that_closes_stores_the_sends_of_another_process),
-		CASE(scheduler__that_closes_stores_the_sends_that_trickle_in),
 		CASE(proxy__refuses_the_type_of_its_own_errors),
-		CASE(scheduler__that_closes_reports_a_refused_send_of_another_process),
+		CASE(proxy__is_not_found_by_another_process),
+		CASE(proxy__refuses_all_that_another_process_sends_to_its_address),
+		CASE(proxy__takes_what_a_local_actor_forwards_for_another_process),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED
