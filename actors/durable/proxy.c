@@ -139,7 +139,9 @@ static int start_errand(struct bridge *bridge, struct errand *errand)
 		errand->from.word = 0;
 	return durable_fail(
 		bridge->durable, -EINVAL,
-		"the type PETAL_DURABLE_FAILED is for errors only: expected a lower one");
+		"the type PETAL_DURABLE_FAILED is for errors only: expected a lower one%s%s",
+		bridge->told.err < 0 ? ". The last such error was for " : "",
+		bridge->told.why);
 }
 
 static void start_fresh(struct bridge *bridge)

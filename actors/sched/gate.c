@@ -650,35 +650,41 @@ static bool is_message(const struct petal_letter *letter)
 	return letter->type < PETAL_RECORD_TYPE_OURS;
 }
 
-/* Tells the sender of a message that its receiver is kept local. An error gets no error. */
-static RARE void send_refusal(struct thread *t, struct petal_address receiver,
-			      const struct petal_letter *letter)
+/*
+ * Writes the error for a message whose receiver is kept local. An answer or an error gets none.
+ * Return: 0, or -EAGAIN: there is no memory at the moment.
+ */
+static RARE int write_refusal(struct thread *t, const struct gate_head *head,
+			      uint32_t flags, struct petal_letter **ret_refusal)
 {
 	static const char why[] =
 		"the address is that of another process's proxy: "
 		"expected petal_durable_attach() and petal_sched_find() in this process";
-	struct petal_letter *refusal;
 
-	if (!is_message(letter) || letter->flags & PETAL_LETTER_ANSWER ||
-	    (letter->type == SCHED_FAILED && letter->request == 0) ||
-	    !is_there(t->sched, letter->from) ||
-	    sched_write(t, SCHED_FAILED, why, sizeof(why) - 1, &refusal) < 0)
-		return;
-	refusal->from = receiver;
-	refusal->request = letter->request;
-	refusal->flags = letter->request != 0 ? PETAL_LETTER_ANSWER : 0;
-	post(t, cell_of(t->sched, letter->from), letter->from, refusal);
+	if (head->type >= PETAL_RECORD_TYPE_OURS ||
+	    flags & PETAL_LETTER_ANSWER ||
+	    (head->type == SCHED_FAILED && head->request == 0))
+		return 0;
+	return sched_write(t, SCHED_FAILED, why, sizeof(why) - 1, ret_refusal);
 }
 
-/* For other processes, an actor that is kept local has ended. */
+/* For other processes, an actor that is kept local has ended. @refusal: may be NULL. */
 static RARE void turn_away(struct thread *t, struct petal_address to,
-			   struct petal_letter *letter)
+			   struct petal_letter *letter,
+			   struct petal_letter *refusal)
 {
 	if (letter->type == TYPE_MONITOR) {
 		sched_tell(t, to, letter);
 		return;
 	}
-	send_refusal(t, to, letter);
+	if (refusal != NULL && is_there(t->sched, letter->from)) {
+		refusal->from = to;
+		refusal->request = letter->request;
+		refusal->flags = letter->request != 0 ? PETAL_LETTER_ANSWER : 0;
+		post(t, cell_of(t->sched, letter->from), letter->from, refusal);
+	} else if (refusal != NULL) {
+		drop_letter(t, refusal);
+	}
 	count(&t->counts.dead);
 	drop_letter(t, letter);
 }
@@ -749,12 +755,14 @@ static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
 
 /*
  * Copies a letter from the ring, and checks it. A record about loans gives no
- * letter. Return: -EAGAIN: there is no memory at the moment.
+ * letter. A message stays in the ring until there is memory for its refusal, too, if it needs one.
+ * @ret_refusal may also be set after an error. Return: -EAGAIN: there is no memory at the moment.
  */
 static int copy_in(struct thread *t, struct gate *gate,
 		   const struct petal_pipe_view *view,
 		   struct petal_address *ret_to,
-		   struct petal_letter **ret_letter)
+		   struct petal_letter **ret_letter,
+		   struct petal_letter **ret_refusal)
 {
 	uint32_t length = view->length - (uint32_t)sizeof(struct gate_head);
 	const uint8_t *bytes =
@@ -778,6 +786,9 @@ static int copy_in(struct thread *t, struct gate *gate,
 	from = sender_of(gate, &head);
 	if (from.word == 0)
 		return -PETAL_ECORRUPT;
+	if (sched_is_kept_local(t->sched, *ret_to) &&
+	    write_refusal(t, &head, view->type, ret_refusal) < 0)
+		return -EAGAIN;
 	err = copy_message(t, gate,
 			   head.type < PETAL_RECORD_TYPE_OURS ? view->type : 0,
 			   bytes, length, &letter);
@@ -829,7 +840,7 @@ static void break_off(struct thread *t, struct gate *gate)
 /* Takes one letter from the ring. Return: whether there was one. */
 static bool take_in(struct thread *t, struct gate *gate)
 {
-	struct petal_letter *letter = NULL;
+	struct petal_letter *letter = NULL, *refusal = NULL;
 	struct petal_pipe_view view;
 	struct petal_address to;
 	int err;
@@ -851,7 +862,9 @@ static bool take_in(struct thread *t, struct gate *gate)
 	if (view.type & GATE_KNOWS_LOANS &&
 	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
 		petal_store(&gate->knows_loans, 1, PETAL_RELAXED);
-	err = copy_in(t, gate, &view, &to, &letter);
+	err = copy_in(t, gate, &view, &to, &letter, &refusal);
+	if (letter == NULL && refusal != NULL)
+		drop_letter(t, refusal);
 	hold(t->sched, &gate->holds_in, err == -EAGAIN);
 	if (err == -EAGAIN)
 		return false;
@@ -863,8 +876,8 @@ static bool take_in(struct thread *t, struct gate *gate)
 		count(&t->counts.strange);
 	if (letter == NULL)
 		return true;
-	if (sched_is_kept_local(t->sched, to))
-		turn_away(t, to, letter);
+	if (refusal != NULL || sched_is_kept_local(t->sched, to))
+		turn_away(t, to, letter, refusal);
 	else if (is_awaited(t, gate, to, letter))
 		deliver(t, gate, to, letter);
 	else

@@ -2708,7 +2708,8 @@ static struct {
 	struct petal_durable *durable;
 	struct petal_address front;
 	struct petal_address proxy; /* as the other process sees it */
-	struct petal_u32 failed_sends, failed_asks, ends;
+	struct petal_u32 failed_sends, failed_asks, ends, asks;
+	uint64_t memory_bytes; /* of the first scheduler */
 } pair;
 
 static int forward_to_proxy(struct petal_actor *actor, void *state,
@@ -2727,8 +2728,11 @@ static void open_pair(const char *name, const struct petal_kind *kind)
 	for (unsigned i = 0; i < 2; i++) {
 		snprintf(home, sizeof(home), "%s/p%u", pair.folder, i);
 		assert_ok(petal_sched_open(
-			&(struct petal_sched_options){ .threads = 1,
-						       .home = home },
+			&(struct petal_sched_options){
+				.threads = 1,
+				.home = home,
+				.memory_bytes = i == 0 ? pair.memory_bytes
+						       : 0 },
 			i == 0 ? &bare.sched : &pair.other));
 	}
 	assert_ok(petal_durable_open(ring_address(), NULL, &pair.durable));
@@ -2743,12 +2747,18 @@ static void open_pair(const char *name, const struct petal_kind *kind)
 	pair.proxy = petal_sched_translate(pair.other, pair.front, bare.to);
 }
 
-static void close_pair(void)
+static void close_pair_with(int outcome)
 {
-	assert_ok(petal_sched_close_within(bare.sched, NEVER));
+	assert_outcome(petal_sched_close_within(bare.sched, NEVER), outcome);
 	petal_durable_close(pair.durable);
 	petal_sched_close(pair.other);
 	assert_ok(rmdir(pair.folder));
+	memset(&pair, 0, sizeof(pair));
+}
+
+static void close_pair(void)
+{
+	close_pair_with(0);
 }
 
 TEST(proxy__is_not_found_by_another_process)
@@ -2815,6 +2825,60 @@ TEST(proxy__refuses_all_that_another_process_sends_to_its_address)
 	close_pair();
 	start_plain(1);
 	assert_string_equal(ask("cell/near", "get", ""), "1");
+}
+
+/* This one turn reads no refusal, so they fill the memory of the proxy's process. */
+static int flood_foreign_proxy(struct petal_actor *actor, void *state,
+			       const struct petal_mail *mail)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(500);
+	uint32_t asks = 0, request;
+
+	if (mail->type != 1)
+		return use_foreign_proxy(actor, state, mail);
+	while (asks < 30000 && petal_clock_now_ns() < end_ns)
+		asks += petal_sched_ask(pair.other, pair.proxy, 7, "1", 1,
+					NEVER, &request) == 0;
+	petal_store(&pair.asks, asks, PETAL_RELAXED);
+	assert_ok(petal_sched_monitor(pair.other, pair.proxy));
+	return 0;
+}
+
+TEST(proxy__refuses_each_ask_of_another_process_when_memory_is_full)
+{
+	const struct petal_sched_spec spec = { .behave = flood_foreign_proxy,
+					       .first.type = 1 };
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(20);
+	struct petal_address user;
+
+	pair.memory_bytes = 1 << 20;
+	open_pair("cell/flooded", NULL);
+	assert_ok(petal_sched_spawn(pair.other, &spec, &user));
+	while (petal_load(&pair.ends, PETAL_RELAXED) == 0 &&
+	       petal_clock_now_ns() < end_ns)
+		pass(PETAL_MS(1));
+	assert_int_equal(petal_load(&pair.ends, PETAL_RELAXED), 1);
+	assert_int_equal(petal_load(&pair.failed_asks, PETAL_RELAXED),
+			 petal_load(&pair.asks, PETAL_RELAXED));
+	close_pair();
+}
+
+TEST(proxy__names_the_cause_of_an_error_that_is_forwarded_to_it)
+{
+	char text[1024] = "";
+	struct petal_sched_reply reply = { text, sizeof(text) - 1, 0, 0 };
+
+	fill_ring();
+	open_pair("full/a", NULL);
+	assert_ok(petal_sched_send(pair.other, pair.front, 7, "1", 1));
+	/* This ask is refused after the send. */
+	assert_ok(petal_sched_call(pair.other, pair.front, 7, "1", 1, NEVER,
+				   &reply));
+	memset(text, 0, sizeof(text));
+	assert_ok(petal_sched_call(pair.other, pair.front, PETAL_DURABLE_FAILED,
+				   "1", 1, NEVER, &reply));
+	close_pair_with(-EINVAL);
+	assert_non_null(strstr(text, "'full/a': "));
 }
 
 TEST(proxy__takes_what_a_local_actor_forwards_for_another_process)
@@ -3032,6 +3096,8 @@ int main(int argc, char **argv)
 		CASE(proxy__is_not_found_by_another_process),
 		CASE(proxy__refuses_all_that_another_process_sends_to_its_address),
 		CASE(proxy__takes_what_a_local_actor_forwards_for_another_process),
+		CASE(proxy__refuses_each_ask_of_another_process_when_memory_is_full),
+		CASE(proxy__names_the_cause_of_an_error_that_is_forwarded_to_it),
 		CASE(sigterm__that_is_repeated_lets_the_turn_finish),
 #endif
 #ifdef SIMULATED
