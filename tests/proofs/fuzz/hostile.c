@@ -36,7 +36,11 @@
 
 #define CALLS_PER_CASE 24u /* or 4, or 16 times as many */
 #define VISIT_NS UINT64_C(1000000)
-#define EVENT_NS 150u /* what the fuzzer itself takes for a change */
+/*
+ * An upper bound of the fuzzer's own time for a change, which is about 100 ns. A close estimate
+ * would not do: a call can have thousands of changes, and the speed of a virtual CPU varies.
+ */
+#define EVENT_NS 1000u
 #define REPLAYS 5
 #define TOLD_MAX 5u /* failures told with all that the sanitizer says */
 #define FAILED_MAX 50u
