@@ -37,7 +37,9 @@ extern "C" {
  *
  * Always true:
  * - If one actor sends several messages to another, they arrive once and in order.
- * - inbox_max limits each inbox. memory_bytes limits the memory for all messages and states.
+ * - inbox_max limits each inbox. memory_bytes limits the memory for all messages and states. Their
+ *   sizes are rounded up to powers of two. One size gets at most three quarters of the memory, and
+ *   its first 64 KiB may exceed the limit.
  * - A send to a full inbox returns -EAGAIN. The sender's behaviour should then return
  *   PETAL_ACTOR_LATER, so that it gets its present message again later, and can repeat the send.
  * - Actors that wait for an inbox are woken in order when it has room, which is reserved for them.
@@ -73,8 +75,9 @@ extern "C" {
  * - If an ordinary thread sends a message, the sender's address only identifies the thread's
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
- * - The last 256 KiB of a process that has ended arrive even if they exceed memory_bytes. While
- *   such messages take more than 8 MiB, further processes cannot connect, and get -ETIMEDOUT.
+ * - Messages may exceed memory_bytes, so that full processes do not wait for each other: by 2 MiB,
+ *   and 2 MiB for each peer. The last 256 KiB of a process that has ended always arrive. While the
+ *   excess is more than 8 MiB, further processes cannot connect, and get -ETIMEDOUT.
  *
  * A scheduler can connect to up to 127 other processes, which must all belong to the same user, and
  * must trust each other.

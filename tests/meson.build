@@ -87,6 +87,7 @@ unit_core = {
     'sched_gate': 120,
     'sched_input': 120,
     'sched_loan': 180,
+    'sched_memory': 120,
     'sched_names': 60,
     'sched_random': 120,
     'sched_room': 120,

@@ -10,6 +10,11 @@
  * - The ring cannot be read any further. Then the gate ends, too.
  * - The ring is full, or there is no memory for the letters in it. Then they
  *   stay where they are, and are tried again within a millisecond.
+ * - The memory is full of letters that wait for a peer, whose memory may be full of letters for
+ *   this process. So while any letters wait to go out, those that come in overdraw the memory, up
+ *   to a few rings. That is enough, because a peer whose letters wait sends no new requests.
+ * - The memory is full of states, which only a message may end. So one letter of each size can
+ *   always come in.
  * - The gate ends meanwhile. Then they overdraw the memory. The end cannot wait
  *   for them, because its watchers may be the ones that free that memory.
  *
@@ -33,6 +38,8 @@
  */
 #define YOURS 1u
 #define LETTERS_MAX 64u /* taken in one look */
+/* The overdraft for each gate: its rings and its routers', in letters that are half empty. */
+#define CREDIT_BYTES (8 * GATE_RING_BYTES)
 #define HELD_NS PETAL_MS(1)
 #define STREAMING_NS \
 	PETAL_US(20) /* the same, while a long copy makes progress */
@@ -223,6 +230,23 @@ static void hold(struct petal_sched *sched, bool *is_held, bool holds)
 	*is_held = holds;
 }
 
+static void hold_out(struct petal_sched *sched, struct gate *gate, bool holds)
+{
+	if (gate->holds_out != holds)
+		petal_add(&sched->gates->held_out, holds ? 1 : -1,
+			  PETAL_RELAXED);
+	hold(sched, &gate->holds_out, holds);
+}
+
+uint64_t sched_gates_credit(const struct petal_sched *sched)
+{
+	const struct sched_gates *gates = sched->gates;
+
+	if (petal_load(&gates->held_out, PETAL_RELAXED) == 0)
+		return 0;
+	return (petal_load(&gates->top, PETAL_RELAXED) + 1) * CREDIT_BYTES;
+}
+
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns)
 {
 	uint64_t soon_ns;
@@ -309,8 +333,8 @@ void sched_gate_flush(struct thread *t, struct gate *gate)
 	while (gate->waiting != NULL && copy_out(t, gate))
 		continue;
 	has_sent = gate->out.pos != pos;
-	hold(t->sched, &gate->holds_out,
-	     gate->waiting != NULL || gate->flights != NULL);
+	hold_out(t->sched, gate,
+		 gate->waiting != NULL || gate->flights != NULL);
 	/*
 	 * All threads may be asleep without a limit. So wake one, which tries
 	 * these letters again soon. Loans in flight can wait for this thread.
@@ -787,6 +811,7 @@ static int copy_in(struct thread *t, struct gate *gate,
 	if (from.word == 0)
 		return -PETAL_ECORRUPT;
 	if (sched_is_kept_local(t->sched, *ret_to) &&
+	    is_there(t->sched, from) &&
 	    write_refusal(t, &head, view->type, ret_refusal) < 0)
 		return -EAGAIN;
 	err = copy_message(t, gate,
@@ -890,8 +915,10 @@ static void look_at(struct thread *t, struct gate *gate)
 	unsigned left = LETTERS_MAX;
 
 	if (pthread_mutex_trylock(&gate->in_lock) == 0) {
+		t->receives = true;
 		while (left > 0 && is_open(gate) && take_in(t, gate))
 			left--;
+		t->receives = false;
 		if (is_open(gate))
 			lower_flags(t->sched, gate);
 		if (left == 0)
@@ -998,7 +1025,7 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	sched_transfers_end(t, gate);
 	memcpy(watchers, gate->watchers, sizeof(watchers));
 	memset(gate->watchers, 0, sizeof(gate->watchers));
-	hold(t->sched, &gate->holds_out, false);
+	hold_out(t->sched, gate, false);
 	hold(t->sched, &gate->holds_in, false);
 	move_on(gate);
 	pthread_mutex_unlock(&gate->out_lock);

@@ -160,6 +160,7 @@ struct sched_gates {
 	struct petal_address porter;
 	struct petal_u32 top;  /* number of the last gate that was ever used */
 	struct petal_u32 held; /* number of ring ends where letters wait */
+	struct petal_u32 held_out; /* of these, the ends of outgoing rings */
 	struct petal_u64
 		streams_ns; /* until then, full rings are polled more often */
 	pthread_mutex_t questions_lock;

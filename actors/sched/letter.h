@@ -29,9 +29,13 @@
  * each thread gives back what it has at hand. Otherwise a sleeping thread could
  * keep all of them.
  *
- * Memory of the pool stays in the pool. So a letter can be read after it was
- * given back, although it may have another message. Memory that was cut into
- * letters of one size keeps that size, so each size has a limit.
+ * Memory of the pool stays in the pool. So the head of a letter can be read after it was given
+ * back, although it may have any bytes then.
+ *
+ * Memory is cut into letters on demand, and one size gets only a share of it. When all is cut, the
+ * pool reclaims the pages whose letters are all free, and cuts them again. It leaves each size a
+ * small part, because an actor may need a short letter to get rid of a long one. The first magazine
+ * of a size is never refused, even if it exceeds the pool.
  *
  * A pool has a reserve, for messages that can neither wait nor be refused. It
  * is mapped on demand, because address space may be limited or locked. Its
@@ -116,6 +120,13 @@ struct petal_letter_pool {
 	uint64_t cut[PETAL_LETTER_CLASSES]; /* of these, for each size */
 	/* full magazines, linked */
 	struct petal_letter *full[PETAL_LETTER_CLASSES];
+	uint64_t free[PETAL_LETTER_CLASSES]; /* letters in these */
+	/* the least of "free" since the size was last searched for free pages */
+	uint64_t searched[PETAL_LETTER_CLASSES];
+	uint64_t fixed; /* bytes at the start, which the owner has cut itself */
+	uint8_t *pages; /* a byte for each page; NULL until one is reclaimed */
+	uint64_t vacant; /* reclaimed pages that are not cut again yet */
+	uint64_t cursor; /* the search for one of them goes on at this page */
 	struct petal_u32 lacking; /* a bit for each size without free letters */
 	uint32_t chunk_count;     /* of the reserve */
 	uint8_t *chunk;           /* the newest of them */
@@ -209,9 +220,12 @@ void petal_letter_relieve(struct petal_letter_pool *pool,
 void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf);
 
-/** petal_letter_overdraw() - as petal_letter_take(), from the reserve */
+/**
+ * petal_letter_overdraw() - as petal_letter_take(), from the reserve
+ * @limit: refuse from this overdraft on, in bytes, unless no letter of this size is owed
+ */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length);
+					   uint32_t length, uint64_t limit);
 
 /** petal_letter_overdraft() - the bytes that have not come back to the reserve */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);

@@ -94,10 +94,16 @@ static void call_for_letters(struct thread *t)
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 {
-	struct petal_letter *letter =
-		t->overdraws ? petal_letter_overdraw(&t->sched->letters, length)
-			     : lend(t, length);
+	struct petal_letter_pool *pool = &t->sched->letters;
+	struct petal_letter *letter;
 
+	if (t->overdraws)
+		letter = petal_letter_overdraw(pool, length, UINT64_MAX);
+	else if (t->receives)
+		letter = petal_letter_overdraw(pool, length,
+					       sched_gates_credit(t->sched));
+	else
+		letter = lend(t, length);
 	if (letter == NULL)
 		call_for_letters(t);
 	return letter;

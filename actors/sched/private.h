@@ -214,6 +214,7 @@ struct thread {
 	struct petal_letter *kept[PETAL_LETTER_CLASSES];
 	uint32_t lent;      /* a bit for each of them that is in use */
 	bool overdraws;     /* it empties the ring of a gate that ends */
+	bool receives;      /* it reads the ring of an open gate */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
 	pthread_t id;
@@ -471,6 +472,8 @@ void sched_gates_look(struct thread *t);
 struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
+/* How far the letters that come in may overdraw the memory at the moment, in bytes. */
+uint64_t sched_gates_credit(const struct petal_sched *sched);
 
 /* sched.c. As petal_sched_close_within(). @prints: a long wait and a loss go to stderr. */
 int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints);

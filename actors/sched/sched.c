@@ -772,6 +772,7 @@ static int open_pools(struct petal_sched *sched)
 	if (err < 0)
 		return err;
 	sched->letters.used = kept_bytes;
+	sched->letters.fixed = kept_bytes;
 	keep_letters(sched);
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
 				     cells * CELL_BYTES, false, &sched->cells);

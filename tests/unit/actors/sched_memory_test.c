@@ -1,0 +1,324 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A scheduler whose memory is or was full goes on, and so do its peers. */
+#include "tests/doubles/one_sched.h"
+
+#include <pthread.h>
+#include <semaphore.h>
+
+#define MIB (UINT64_C(1) << 20)
+#define SIZES 11u
+#define ASKS 8192u
+
+enum { START = 1, ECHO, ECHOED };
+
+static uint8_t bytes[PETAL_SCHED_LENGTH_MAX];
+static uint64_t arrived;
+static sem_t done;
+static char *directory;
+
+static uint32_t length_of(unsigned size)
+{
+	return (64u << size) * 7 / 8 - 48;
+}
+
+/* Each byte of a message is its type, so two messages in the same memory would show. */
+static int check(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	const uint8_t *got = mail->bytes;
+
+	(void)actor;
+	(void)state;
+	assert_int_equal(got[0], mail->type);
+	assert_memory_equal(got, got + 1, mail->length - 1);
+	arrived++;
+	return 0;
+}
+
+static int send_marked(struct petal_address to, uint64_t number, unsigned size)
+{
+	uint8_t mark = 1 + number % 251;
+
+	memset(bytes, mark, length_of(size));
+	return petal_sched_send(sched, to, mark, bytes, length_of(size));
+}
+
+/* Returns the number of messages that fit. */
+static uint64_t fill(struct petal_address to, unsigned size)
+{
+	uint64_t sent = 0;
+
+	while (send_marked(to, sent, size) == 0)
+		sent++;
+	return sent;
+}
+
+static void overload__leaves_the_memory_to_any_size(void **state)
+{
+	struct petal_address to;
+	uint64_t sent = 0;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = 8 * MIB,
+						.inbox_max = UINT32_MAX });
+	to = spawn(check, NULL, 0);
+	for (unsigned round = 0; round < 2 * SIZES; round++) {
+		unsigned size = round * 3 % SIZES;
+		uint64_t count = fill(to, size);
+
+		assert_in_range(count * (64u << size), 4 * MIB, 6 * MIB);
+		sent += count + fill(to, (size + 1) % SIZES);
+		run_all();
+		assert_int_equal(arrived, sent);
+	}
+	petal_sched_close(sched);
+}
+
+/* Stops at a message, and checks its state before. */
+static int check_state(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	const uint8_t *own = state;
+
+	(void)actor;
+	assert_int_equal(own[0], 0x5a);
+	assert_memory_equal(own, own + 1, length_of(mail->type - 1) - 1);
+	arrived++;
+	return PETAL_ACTOR_STOP;
+}
+
+static int spawn_marked(struct petal_sched *in, unsigned size,
+			struct petal_address *ret_address)
+{
+	const struct petal_sched_spec spec = {
+		.behave = check_state,
+		.state = memset(bytes, 0x5a, length_of(size)),
+		.state_bytes = length_of(size),
+	};
+
+	return petal_sched_spawn(in, &spec, ret_address);
+}
+
+static void overload__keeps_the_states_between_its_messages(void **state)
+{
+	static struct {
+		struct petal_address address;
+		unsigned size;
+	} living[4096];
+	uint64_t seed = 1, sent = 0;
+	struct petal_address to;
+	unsigned count = 0;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = 4 * MIB,
+						.inbox_max = UINT32_MAX });
+	to = spawn(check, NULL, 0);
+	for (unsigned round = 0; round < 200; round++) {
+		unsigned size = (unsigned)(petal_test_random(&seed) % SIZES);
+
+		assert_ok(send_marked(to, ++sent, size));
+		for (; send_marked(to, sent, size) == 0; sent++) {
+			if (size > 6 || count == 4096 ||
+			    petal_test_random(&seed) % 1000 != 0)
+				continue;
+			living[count].size = size;
+			count += spawn_marked(sched, size,
+					      &living[count].address) == 0;
+		}
+		run_all();
+	}
+	assert_true(count > 100);
+	for (unsigned i = 0; i < count; i++, sent++) {
+		assert_ok(petal_sched_send(sched, living[i].address,
+					   living[i].size + 1, NULL, 0));
+		run_all();
+	}
+	assert_int_equal(arrived, sent);
+	petal_sched_close(sched);
+}
+
+static void fill_with_states(struct petal_sched *in, unsigned size)
+{
+	struct petal_address address;
+
+	while (spawn_marked(in, size, &address) == 0)
+		continue;
+}
+
+static void states__leave_some_memory_to_each_other_size(void **state)
+{
+	struct petal_address to;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB });
+	to = spawn(check, NULL, 0);
+	fill_with_states(sched, 1);
+	fill_with_states(sched, 0);
+	for (unsigned size = 2; size < SIZES; size++)
+		assert_ok(send_marked(to, size, size));
+	run_all();
+	assert_int_equal(arrived, SIZES - 2);
+	petal_sched_close(sched);
+}
+
+/* ---- several schedulers ---- */
+
+static struct side {
+	struct petal_sched *sched;
+	struct petal_address next; /* the echo of the next scheduler */
+	uint32_t asked, answered;
+} sides[3];
+
+static int echo(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	static const uint8_t answer[150];
+	const struct side *side = state;
+
+	(void)actor;
+	return outcome_of(petal_sched_answer(side->sched, mail->from,
+					     mail->request, ECHOED, answer,
+					     sizeof(answer)));
+}
+
+static void open_sides(unsigned count)
+{
+	char text[108];
+
+	for (unsigned i = 0; i < count; i++) {
+		const struct petal_sched_spec spec = { .behave = echo,
+						       .state = &sides[i] };
+		struct petal_address address;
+
+		snprintf(text, sizeof(text), "%s/p%u", directory, i);
+		open_with((struct petal_sched_options){ .threads = 1,
+							.memory_bytes = MIB,
+							.inbox_max = ASKS,
+							.home = text });
+		sides[i] = (struct side){ .sched = sched };
+		assert_ok(petal_sched_spawn(sched, &spec, &address));
+		assert_ok(petal_sched_name(sched, address, "echo"));
+	}
+	for (unsigned i = 0; i < count; i++) {
+		snprintf(text, sizeof(text), "echo@p%u", (i + 1) % count);
+		assert_ok(
+			petal_sched_find(sides[i].sched, text, &sides[i].next));
+	}
+}
+
+static void await_done(void)
+{
+	struct timespec until;
+
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += 30;
+	assert_int_equal(sem_timedwait(&done, &until), 0);
+}
+
+static int count_down(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)mail;
+	if (--*(unsigned *)state == 0)
+		sem_post(&done);
+	return 0;
+}
+
+static void states__do_not_block_messages_of_another_process(void **state)
+{
+	const unsigned count = 200;
+	struct petal_address to;
+
+	(void)state;
+	open_sides(2);
+	assert_ok(petal_sched_name(
+		sched, spawn(count_down, &count, sizeof(count)), "counter"));
+	assert_ok(petal_sched_find(sides[0].sched, "counter@p1", &to));
+	fill_with_states(sched, 2);
+	for (unsigned i = 0; i < count; i++)
+		assert_ok(petal_sched_send(sides[0].sched, to, 1, bytes,
+					   length_of(2)));
+	await_done();
+	petal_sched_close(sides[0].sched);
+	petal_sched_close(sides[1].sched);
+}
+
+static pthread_barrier_t all_asked;
+
+/* Asks all that the gate takes, before any scheduler reads a request. */
+static int ask_many(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	struct side *side = state;
+	uint32_t request;
+
+	(void)actor;
+	if (mail->type == ECHOED) {
+		if (++side->answered == side->asked)
+			sem_post(&done);
+		return 0;
+	}
+	pthread_barrier_wait(&all_asked);
+	while (side->asked < ASKS &&
+	       petal_sched_ask(side->sched, side->next, ECHO, "?", 1,
+			       PETAL_CLOCK_NEVER, &request) == 0)
+		side->asked++;
+	assert_true(side->asked > 4000);
+	pthread_barrier_wait(&all_asked);
+	return 0;
+}
+
+/* The answers need more than the memory that the states leave, and more than the rings hold. */
+static void ask_in_a_circle(unsigned count)
+{
+	struct petal_address address;
+
+	open_sides(count);
+	pthread_barrier_init(&all_asked, NULL, count);
+	for (unsigned i = 0; i < count; i++)
+		for (unsigned n = 0; n < 2500; n++)
+			assert_ok(spawn_marked(sides[i].sched, 2, &address));
+	for (unsigned i = 0; i < count; i++) {
+		const struct petal_sched_spec spec = { .behave = ask_many,
+						       .state = &sides[i],
+						       .first.type = START };
+
+		assert_ok(petal_sched_spawn(sides[i].sched, &spec, &address));
+	}
+	for (unsigned i = 0; i < count; i++)
+		await_done();
+	for (unsigned i = 0; i < count; i++)
+		petal_sched_close(sides[i].sched);
+	pthread_barrier_destroy(&all_asked);
+}
+
+static void answers__that_fill_the_memory_of_peers_arrive(void **state)
+{
+	(void)state;
+	ask_in_a_circle(2);
+	ask_in_a_circle(3);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(overload__leaves_the_memory_to_any_size),
+		cmocka_unit_test(
+			overload__keeps_the_states_between_its_messages),
+		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
+		cmocka_unit_test(
+			states__do_not_block_messages_of_another_process),
+		cmocka_unit_test(answers__that_fill_the_memory_of_peers_arrive),
+	};
+	int failures;
+
+	sem_init(&done, 0, 0);
+	directory = petal_test_tmpdir();
+	failures = cmocka_run_group_tests(tests, NULL, NULL);
+	petal_test_tmpdir_remove(directory);
+	return failures;
+}
