@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "actors/queue/private.h"
+#include "actors/queue/readers.h"
 #include "actors/queue/withdraw.h"
 
 /* Whether no taker can get the message now, perhaps because one has it. */
@@ -242,6 +243,35 @@ int petal_queue_move(struct petal_queue *queue, uint64_t ordinal, uint64_t pos,
 		return 0;
 	petal_store(&slot->pos, old_pos, PETAL_RELEASE(REUSE));
 	return -EBUSY;
+}
+
+int petal_queue_redirect(struct petal_queue *queue, uint64_t ordinal,
+			 uint64_t pos, uint64_t before,
+			 struct petal_queue_lease *ret_lease)
+{
+	struct petal_queue_slot *slot = slot_at(queue, ordinal);
+	uint32_t offset = petal_load(&slot->offset, PETAL_RELAXED) & ~TRACED;
+
+	if (!is_undone(petal_load(&slot->word, PETAL_RELAXED)))
+		return -ENOENT;
+	if (offset > before)
+		return -ERANGE;
+	petal_store(&slot->pos, pos - offset, PETAL_RELEASE(REUSE));
+	ret_lease->ordinal = ordinal;
+	/* [OFFER] Release: each lease after this word finds the new place. */
+	ret_lease->word = petal_add(&slot->word, 0, PETAL_RELEASE(OFFER));
+	return 0;
+}
+
+bool petal_queue_is_read(const struct petal_queue *queue,
+			 const struct petal_queue_lease *lease)
+{
+	const struct petal_queue_slot *slot = slot_at(queue, lease->ordinal);
+	/* [BACK] Acquire: a holder that has given the message back has finished its reads. */
+	uint64_t word = petal_load(&slot->word, PETAL_ACQUIRE(BACK));
+
+	return generation_of(word) == generation_of(lease->word) &&
+	       is_read_in_place(slot, word) && !is_absent(queue, word);
 }
 
 /* Observers keep the cache line while the count stays the same. */

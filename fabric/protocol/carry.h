@@ -65,7 +65,9 @@
  * after them:
  *
  * - A taker that got no memory for a copy reads its message in place
- *   (fabric/ring/copies.c).
+ *   (fabric/ring/copies.c). A message that keeps failing may always have such
+ *   a taker, so it is carried all the same. Only the present lease then keeps
+ *   the old record (actors/queue/readers.h).
  * - A late queue has yet to be given its messages, unless they are put aside
  *   (fabric/protocol/aside.h).
  *
@@ -90,6 +92,17 @@
  */
 #define PETAL_PRIMARY_PARTS 256u
 
+/* So many old records wait for their readers at a time. Other messages are carried again. */
+#define PETAL_CARRY_READERS 32u
+
+/* A lease that may read a carried message in its old record. */
+struct petal_carry_reader {
+	struct petal_queue_lease lease;
+	uint64_t lsn;   /* of the message */
+	uint64_t pos;   /* of the old record */
+	unsigned queue; /* from 0 on */
+};
+
 struct petal_compaction {
 	uint64_t end_pos; /* all messages before it are being carried; 0: none */
 	uint64_t packed_pos; /* the log's end after the last pass that nothing disturbed */
@@ -102,6 +115,8 @@ struct petal_compaction {
 
 struct petal_carry {
 	struct petal_compaction compaction;
+	struct petal_carry_reader readers[PETAL_CARRY_READERS];
+	unsigned reader_count;
 	/*
 	 * The end of the last carrying TXN; the next one waits until that is
 	 * visible.

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "actors/queue/readers.h"
 #include "fabric/protocol/room.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -241,6 +242,16 @@ static int next(const struct petal_primary *p, struct walk *walk,
 	return chosen;
 }
 
+/* Whether a slot's message is carried even while a taker reads it in place. */
+static bool passes_readers(const struct petal_primary *p, unsigned i,
+			   uint64_t ordinal)
+{
+	const struct petal_queue_found found = { .lease.ordinal = ordinal };
+
+	return p->carry.reader_count < PETAL_CARRY_READERS &&
+	       count_tries(p, 2 * i, &found) >= TRIES_MAX;
+}
+
 /*
  * Does the same as petal_queue_look(), also for messages that are aside. These
  * have no lease, and a place instead of a slot.
@@ -255,9 +266,13 @@ static int look(const struct petal_primary *p, unsigned at, uint32_t slot,
 						  slot);
 		return 0;
 	}
-	if (at % 2 == 0)
-		return petal_queue_look(&p->log->queues[at / 2], slot,
-					ret_found);
+	if (at % 2 == 0) {
+		int err = petal_queue_look(&p->log->queues[at / 2], slot,
+					   ret_found);
+
+		return err == -EBUSY && passes_readers(p, at / 2, slot) ? 0
+									: err;
+	}
 	message = &p->aside[at / 2].messages[slot];
 	*ret_found = (struct petal_queue_found){
 		.item = message->item,
@@ -488,6 +503,58 @@ int primary_check_carried(const struct petal_primary *p,
 	return 0;
 }
 
+/* Points a slot to its message's copy at @pos. Returns 0, or an error of petal_queue_move(). */
+static int move_slot(struct petal_primary *p, const struct petal_txn_ack *ack,
+		     uint64_t pos)
+{
+	unsigned i = ack->queue - 1;
+	uint64_t before = pos & (p->log->geometry.data_bytes - 1);
+	struct petal_queue *table = &p->log->queues[i];
+	struct petal_carry_reader reader = {
+		.lsn = ack->lsn,
+		.pos = petal_holds_at(&p->holds[i], ack->ordinal)->pos,
+		.queue = i,
+	};
+	int err = petal_queue_move(table, ack->ordinal, pos, before);
+
+	if (err != -EBUSY || !passes_readers(p, i, ack->ordinal))
+		return err;
+	err = petal_queue_redirect(table, ack->ordinal, pos, before,
+				   &reader.lease);
+	if (err == 0)
+		p->carry.readers[p->carry.reader_count++] = reader;
+	return err;
+}
+
+uint64_t primary_trim_readers(struct petal_primary *p)
+{
+	struct petal_carry *carry = &p->carry;
+	uint64_t pos = UINT64_MAX;
+	unsigned left = 0;
+
+	for (unsigned n = 0; n < carry->reader_count; n++) {
+		const struct petal_carry_reader reader = carry->readers[n];
+
+		if (!petal_queue_is_read(&p->log->queues[reader.queue],
+					 &reader.lease))
+			continue;
+		carry->readers[left++] = reader;
+		pos = reader.pos < pos ? reader.pos : pos;
+	}
+	carry->reader_count = left;
+	return pos;
+}
+
+const struct petal_carry_reader *
+primary_oldest_reader(const struct petal_primary *p)
+{
+	for (unsigned n = 0; n < p->carry.reader_count; n++) {
+		if (p->carry.readers[n].pos <= p->trim_pos)
+			return &p->carry.readers[n];
+	}
+	return NULL;
+}
+
 void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 		  const struct petal_txn *txn, unsigned n)
 {
@@ -512,9 +579,7 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 	} else {
 		if (!petal_queue_has(&p->log->queues[i], ack->ordinal, ack->lsn,
 				     ack->index) ||
-		    petal_queue_move(&p->log->queues[i], ack->ordinal, pos,
-				     pos & (p->log->geometry.data_bytes - 1)) <
-			    0)
+		    move_slot(p, ack, pos) < 0)
 			return;
 		primary_move_hold(p, &p->holds[i], ack->ordinal, view->pos);
 	}
@@ -801,7 +866,10 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 	    p->dispatched_pos < p->carry.end_pos)
 		return 0;
 	p->carry.is_busy = true;
-	if (primary_spills_oldest(p, now_ns))
+	/* Copies would only take the room that this reader may need. */
+	if (primary_oldest_reader(p) != NULL)
+		moved = 0;
+	else if (primary_spills_oldest(p, now_ns))
 		p->carry.compaction.moved_ns = now_ns;
 	else if (p->carry.compaction.end_pos != 0)
 		moved = compact(p, now_ns);

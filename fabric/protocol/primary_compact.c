@@ -55,11 +55,14 @@ bool primary_waits_for_members(const struct petal_primary *p)
 
 static bool is_oldest_read_in_place(const struct petal_primary *p, unsigned i)
 {
+	const struct petal_carry_reader *reader = primary_oldest_reader(p);
 	const struct petal_holds *holds = &p->holds[i];
 	struct petal_queue_found found;
 	struct petal_holds_walk walk;
 	uint32_t slot;
 
+	if (reader != NULL && reader->queue == i)
+		return true;
 	petal_holds_begin(holds, &walk);
 	while (petal_holds_peek(holds, &walk, &slot) <= p->trim_pos) {
 		if (petal_queue_look(&p->log->queues[i], slot, &found) ==
@@ -97,6 +100,7 @@ static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 	} else if (p->memos.work_pos > c->end_pos) {
 		c->end_pos = p->accepted.pos;
 	} else if (!primary_carry_is_under_way(p) &&
+		   p->carry.reader_count == 0 &&
 		   primary_held_pos(p) >= c->end_pos &&
 		   primary_states_pos(p) >= c->end_pos &&
 		   primary_all_given_pos(p) >= c->end_pos) {

@@ -522,6 +522,11 @@ void primary_forget_speeds(struct petal_primary *p);
  */
 int primary_carry(struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_carry_ns(const struct petal_primary *p);
+/* Forgets finished readers. Returns the oldest record of the others, or UINT64_MAX. */
+uint64_t primary_trim_readers(struct petal_primary *p);
+/* Returns a lease that reads a carried message in the ring's oldest record, or NULL. */
+const struct petal_carry_reader *
+primary_oldest_reader(const struct petal_primary *p);
 
 /*
  * Notes each accepted record. If the log has only copies, carrying them again

@@ -281,8 +281,14 @@ static uint64_t taken_lsn(const struct petal_primary *p, unsigned i,
  */
 static uint64_t foremost_lsn(const struct petal_primary *p, uint32_t *ret_owner)
 {
+	const struct petal_carry_reader *reader = primary_oldest_reader(p);
 	uint64_t lsn = 0;
 
+	if (reader != NULL) {
+		*ret_owner = petal_queue_taker(&p->log->queues[reader->queue],
+					       &reader->lease);
+		return reader->lsn;
+	}
 	for (unsigned i = 0; i < p->log->geometry.queue_count && lsn == 0; i++)
 		lsn = taken_lsn(p, i, ret_owner);
 	if (lsn == 0 && p->turn.lsn != 0 && holds_oldest(p, p->turn.queue))
@@ -370,6 +376,7 @@ int primary_trim(struct petal_primary *p)
 	trim_pos = lower(trim_pos,
 			 lower(primary_trim_dedup(p), primary_tenants_pos(p)));
 	trim_pos = lower(trim_pos, primary_shelves_pos(p));
+	trim_pos = lower(trim_pos, primary_trim_readers(p));
 	trim_pos = lower(trim_pos, primary_trim_states(p));
 	if (p->history != NULL)
 		trim_pos = lower(trim_pos, primary_history_pos(p));

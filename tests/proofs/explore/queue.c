@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "actors/queue/readers.h"
 #include "actors/queue/takeover.h"
 #include "shm/barrier.h"
 #include "tests/proofs/explore/explore.h"
@@ -639,6 +640,26 @@ static void move(void)
 		explore_write(&shared.bytes[0], 8);
 }
 
+static void read_twice(void)
+{
+	struct petal_queue_lease lease;
+
+	if (take_and_read(&lease))
+		explore_check(petal_queue_release(&state.queue, &lease) == 0);
+	take_and_read(&lease);
+}
+
+static void redirect(void)
+{
+	struct petal_queue_lease reader;
+
+	explore_write(&shared.bytes[1], 7);
+	explore_check(petal_queue_redirect(&state.queue, 0, 1, 1, &reader) ==
+		      0);
+	if (!petal_queue_is_read(&state.queue, &reader))
+		explore_write(&shared.bytes[0], 8);
+}
+
 /* --- turn ----------------------------------------------------------------- */
 
 /* A full table: thread 0 has the first message, and the second is done. */
@@ -784,6 +805,10 @@ static const struct explore_model left =
 	MODEL(.name = "leave", .setup = make_movable,
 	      .threads = { read_and_leave, move });
 
+static const struct explore_model redirected =
+	MODEL(.name = "redirect", .setup = make_movable,
+	      .threads = { read_twice, redirect });
+
 static const struct explore_model turned =
 	MODEL(.name = "turn", .setup = make_full,
 	      .threads = { return_first, turn, take_lsn },
@@ -794,10 +819,11 @@ static const struct explore_model counted =
 	      .threads = { turn, count_two });
 
 const struct explore_model *const explore_models[] = {
-	&carried, &laps,      &returned,  &taker_dies, &owner_dies,
-	&ended,   &put_later, &extended,  &delayed,    &delayed_longer,
-	&keyed,   &lapsed,    &moved,     &left,       &turned,
-	&counted, &evicted,   &succeeded, &occupied,   NULL,
+	&carried, &laps,      &returned, &taker_dies, &owner_dies,
+	&ended,   &put_later, &extended, &delayed,    &delayed_longer,
+	&keyed,   &lapsed,    &moved,    &left,       &redirected,
+	&turned,  &counted,   &evicted,  &succeeded,  &occupied,
+	NULL,
 };
 
 const struct explore_excuse explore_excuses[] = {

@@ -5,7 +5,7 @@
  */
 #include <errno.h>
 
-#include "fabric/protocol/history.h"
+#include "fabric/protocol/history_private.h"
 #include "shm/error.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
@@ -372,9 +372,21 @@ static void lost_packs__are_given_up_by_the_operator(void)
 	assert_int_equal(sim_read(sim, RING, 0, 0), counts().messages);
 }
 
+static void finish_merges(void)
+{
+	uint64_t end_ns = sim_now_ns(sim) + LONG_NS;
+
+	do {
+		sim_run(sim, PETAL_MS(50));
+		assert_true(sim_now_ns(sim) < end_ns);
+	} while (primary()->history->merge.until != 0);
+}
+
+/* A failover ends a merge, whose rest may then stay for a long time. So each merge may finish. */
 static void stubs__are_merged_like_packs(void)
 {
 	unsigned lost, count = 100;
+	uint64_t row;
 
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
 				       .data_bytes = 64 << 10 });
@@ -383,13 +395,16 @@ static void stubs__are_merged_like_packs(void)
 	lost += lose_pack((uint32_t)counts().packs - 2);
 	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
 	accept_loss(lost);
+	row = history_row(primary(), 0, 0, 0)->note.row;
 	/* Each failover begins a row, and the smallest similar neighbours are merged first. */
 	for (unsigned n = 0; n < 30; n++) {
 		fail_over(SIM_PROCESS);
 		flow(n == 0 ? 100 : 200);
 		count += n == 0 ? 100 : 200;
+		finish_merges();
 	}
-	/* The first row is gone, and only a copy's count leaves the lost messages out. */
+	assert_null(petal_history_note(primary(), row));
+	/* Only a copy's count leaves the lost messages out. */
 	assert_int_equal(counts().messages, count - lost);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }

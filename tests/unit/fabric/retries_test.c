@@ -62,6 +62,8 @@ static struct petal_ring *ring(void)
 	return &program->handle;
 }
 
+static void work(void);
+
 static void put(struct body body, uint64_t key, uint64_t after_ns)
 {
 	static struct body bytes[256];
@@ -76,7 +78,11 @@ static void put(struct body body, uint64_t key, uint64_t after_ns)
 	bytes[0] = body;
 	while (petal_ring_put(ring(), &output, 0, &ticket) != 0) {
 		sim_program_acted(program, false);
-		sim_run(sim, PETAL_MS(1));
+		/* Consumers that have begun go on, or the primary would withdraw their messages. */
+		if (all_tries > 0)
+			work();
+		else
+			sim_run(sim, PETAL_MS(1));
 		EXPECT(sim_now_ns(sim) < end_ns, "a producer waits");
 	}
 	sim_program_acted(program, true);
@@ -198,8 +204,8 @@ static void play_storm(void)
 	while (all_tries < 4 * storm.failing)
 		work();
 	for (unsigned n = 0; n < 3; n++) {
-		count_anew();
 		put_good(n);
+		count_anew();
 		while (good_left > 0) {
 			work();
 			EXPECT(all_tries <= TRIES_MAX * storm.failing + slack(),
@@ -301,6 +307,13 @@ static void readers_in_place__get_room_within_their_lease(void **state)
 	play_seed(189, true);
 }
 
+/* The oldest message is leased again as soon as a lease has ended. */
+static void readers_in_place__keep_a_record_only_for_one_lease(void **state)
+{
+	(void)state;
+	play_seed(131, true);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -308,6 +321,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(any_storm__lets_the_others_pass),
 		cmocka_unit_test(busy_retries__keep_neither_slots_nor_memory),
 		cmocka_unit_test(readers_in_place__get_room_within_their_lease),
+		cmocka_unit_test(
+			readers_in_place__keep_a_record_only_for_one_lease),
 	};
 
 	if (argc > 1)
