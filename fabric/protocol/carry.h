@@ -123,6 +123,8 @@ struct petal_carry {
 	 */
 	uint64_t end_pos;
 	uint64_t work_pos; /* the end of the last record that carries nothing */
+	/* The log's end when the primary last left padding, or a copy that nobody needs. */
+	uint64_t waste_pos;
 	/* Messages carried, for each queue. */
 	uint64_t counts[PETAL_LOG_QUEUES_MAX];
 	uint64_t look_ns;    /* the next look is not before this time */

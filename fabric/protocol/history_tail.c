@@ -86,6 +86,7 @@ void history_drop(struct petal_primary *p, struct history_tail *tail,
 			&history_message(tail, tail->first)->item);
 		primary_forget_part(p, &tail->holds, tail->first);
 		petal_holds_end(&tail->holds, tail->first);
+		p->carry.waste_pos = p->accepted.pos;
 	}
 }
 
@@ -161,8 +162,10 @@ void primary_history_move(struct petal_primary *p,
 	uint64_t name = petal_pack_message(ack->lsn, ack->index & UINT8_MAX);
 	uint64_t at = history_find(tail, name - 1, 0);
 
-	if (at == tail->end || name_at(tail, at) != name)
+	if (at == tail->end || name_at(tail, at) != name) {
+		p->carry.waste_pos = p->accepted.pos;
 		return;
+	}
 	history_message(tail, at)->item.pos = pos;
 	history_message(tail, at)->item.offset = offset;
 	primary_move_hold(p, &tail->holds, at, pos);

@@ -72,6 +72,18 @@ void primary_carry_note(struct petal_primary *p,
 	    (view->type != PETAL_RECORD_TYPE_PADDING &&
 	     view->end != p->carry.end_pos && !primary_copies_states(p, view)))
 		p->carry.work_pos = view->end;
+	if (view->type == PETAL_RECORD_TYPE_PADDING)
+		p->carry.waste_pos = view->end;
+}
+
+/*
+ * Whether each record in the ring would have to be written again. The memos between the copies
+ * would look like a gain, but they follow each copy.
+ */
+static bool is_packed(const struct petal_primary *p)
+{
+	return p->trim_pos >= p->carry.work_pos &&
+	       p->trim_pos >= p->carry.waste_pos;
 }
 
 /*
@@ -105,7 +117,7 @@ static uint64_t end_of_way(const struct petal_primary *p)
 	uint64_t end_pos = (primary_part_of(p, p->trim_pos) + 1) * part_bytes;
 	uint64_t cost = 0, most = 0, best_pos = 0;
 
-	if (primary_held_pos(p) > p->trim_pos ||
+	if (primary_held_pos(p) > p->trim_pos || is_packed(p) ||
 	    ((is_full(p) || is_crowded(p)) && p->trim_pos >= p->carry.work_pos))
 		return 0;
 	for (; end_pos <= limit_pos; end_pos += part_bytes) {
@@ -570,8 +582,10 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 	if (ack->lease == 0) {
 		struct petal_queue_item *item = item_aside(p, ack);
 
-		if (item == NULL)
+		if (item == NULL) {
+			p->carry.waste_pos = p->accepted.pos;
 			return;
+		}
 		item->pos = view->pos;
 		item->offset = offset;
 		primary_move_hold(p, &p->aside[i].holds, ack->ordinal,
@@ -579,8 +593,10 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 	} else {
 		if (!petal_queue_has(&p->log->queues[i], ack->ordinal, ack->lsn,
 				     ack->index) ||
-		    move_slot(p, ack, pos) < 0)
+		    move_slot(p, ack, pos) < 0) {
+			p->carry.waste_pos = p->accepted.pos;
 			return;
+		}
 		primary_move_hold(p, &p->holds[i], ack->ordinal, view->pos);
 	}
 	p->carry.counts[i]++;
@@ -686,7 +702,8 @@ static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 	struct walk walk;
 	uint32_t slot;
 
-	if (!p->carry.is_wanted || primary_held_pos(p) > p->trim_pos)
+	if (!p->carry.is_wanted || primary_held_pos(p) > p->trim_pos ||
+	    is_packed(p))
 		return 0;
 	begin(p, &walk);
 	for (unsigned n = 0; n < SLOW_MAX; n++) {

@@ -350,6 +350,30 @@ static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 	assert_int_equal(config()->data_bytes, RING_BYTES);
 }
 
+/* The notes of the packs follow each copy, and must not look like memory that it would free. */
+static void delayed_message__is_not_copied_again_and_again(void)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 5500 + seed % 3 * 500,
+				       .after_ns = PETAL_S(60),
+				       .key = KEY };
+	uint64_t copies;
+
+	begin_with(2, 64, 0);
+	for (uint32_t n = 0; n < 3; n++)
+		put(n, longest(SIM_WORK, 0));
+	output.queue = SIM_DONE;
+	put(0, output);
+	copies = primary()->carry.counts[SIM_DONE - 1];
+	for (unsigned n = 0; n < 400; n++) {
+		/* As a producer does that finds no room. */
+		petal_store(&ring()->log.marks->is_wanted, 1, PETAL_RELAXED);
+		sim_program_acted(program, false);
+		sim_run(sim, PETAL_MS(5));
+	}
+	assert_in_range(primary()->carry.counts[SIM_DONE - 1] - copies, 0, 20);
+}
+
 /* With these seeds, a delayed message keeps the oldest record, and has no room for its copy. */
 static void delayed_message__leaves_a_full_ring_through_the_disk(void **state)
 {
@@ -571,6 +595,7 @@ int main(int argc, char **argv)
 		SCENE(many_keys__hold_up_no_producer_beyond_their_delays),
 		cmocka_unit_test(
 			delayed_message__leaves_a_full_ring_through_the_disk),
+		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(old_consumers__get_withdrawn_messages_at_once),
