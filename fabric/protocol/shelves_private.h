@@ -136,9 +136,10 @@ struct shelves_queue {
 	uint64_t offer_ns;      /* they come back then, also without a taker */
 	uint64_t withdrawn_end; /* the table's end at the last withdrawal */
 	bool looks_empty;       /* so the next take finds nothing */
-	/* When a taker last missed them, or 0; and until when they stay for its next poll. */
-	uint64_t asked_ns, keep_ns;
-	uint64_t asked_stamp; /* of the table at that time */
+	uint64_t asked_ns;      /* when a taker last missed them, or 0 */
+	uint64_t asked_stamp;   /* of the table at that time */
+	/* When its next poll is expected, and until when they are kept for it; 0: they are not. */
+	uint64_t poll_ns, keep_ns;
 	/* The oldest ready slot, and from when on the queue is idle; 0: no message is due. */
 	uint64_t idle_ordinal, idle_ns;
 	uint64_t idle_released; /* a retry keeps its slot, but changes this count */
@@ -229,6 +230,8 @@ struct petal_shelves {
 	uint64_t stuck_ns, stuck_pos;
 	/* The next search for messages to withdraw, and the last one that found enough. */
 	uint64_t withdraw_ns, withdrawn_ns;
+	/* The end of the producers' last turn, when messages that are kept for polls come back. */
+	uint64_t back_ns;
 
 	struct shelves_question questions[SHELVES_QUESTIONS];
 	unsigned question_count;

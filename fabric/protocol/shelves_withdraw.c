@@ -5,7 +5,9 @@
  * come back when a taker finds nothing, which shows in the table whatever its release. They also
  * come back after a rest, for their expiry and for takers that look only once.
  *
- * A taker that polls may miss them again. They then stay until its next poll, and producers wait.
+ * A taker that polls may miss them again. They are then kept for its next poll: they take turns
+ * with the producers, and stay around the time at which that poll is expected. All queues have the
+ * same turns, because a producer may need the memory of each.
  *
  * Always true: a message that no taker can get needs no room in the ring to leave the oldest
  * record. If compaction cannot copy it, it is withdrawn with the newer ones of its key, even if it
@@ -30,8 +32,13 @@
 #define REST_NS PETAL_S(5)
 /* The pause between two looks for takers, because older libraries do not wake the primary. */
 #define LOOK_NS PETAL_MS(10)
-/* The longest wait for a taker that polls. */
-#define KEEP_NS PETAL_S(20)
+/* Messages are kept for so long before and after an expected poll, at most. */
+#define KEEP_NS PETAL_S(10)
+/* The turn of these messages, and that of the producers. */
+#define STAY_NS PETAL_MS(500)
+#define AWAY_NS PETAL_MS(200)
+/* Expected polls make their turn longer, but those of several queues must not add up. */
+#define STAY_MAX_NS (2 * STAY_NS + AWAY_NS)
 
 /* When to withdraw. */
 
@@ -49,21 +56,65 @@ static bool is_served(const struct petal_primary *p, unsigned i)
 	       p->shelves->queues[i].asked_stamp;
 }
 
+static bool is_kept(const struct shelves_queue *q, uint64_t now_ns)
+{
+	return now_ns < q->keep_ns && now_ns + KEEP_NS >= q->poll_ns;
+}
+
+static bool stays_for_poll(const struct petal_primary *p, unsigned i,
+			   uint64_t now_ns)
+{
+	const struct petal_shelves *s = p->shelves;
+	const struct shelves_queue *q = &s->queues[i];
+
+	if (!is_kept(q, now_ns) || is_served(p, i) || now_ns < s->back_ns)
+		return false;
+	return now_ns < s->back_ns + STAY_NS ||
+	       (now_ns + STAY_NS >= q->poll_ns &&
+		now_ns < q->poll_ns + AWAY_NS &&
+		now_ns < MAX(s->back_ns, s->wanted_ns) + STAY_MAX_NS);
+}
+
+/* A taker has searched the table. It has found something if a message has got a slot since. */
+static void note_poll(struct petal_primary *p, unsigned i, uint64_t now_ns)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	struct shelves_queue *q = &p->shelves->queues[i];
+	bool has_missed = q->looks_empty &&
+			  petal_queue_end(table) == q->withdrawn_end;
+
+	q->keep_ns = 0;
+	if (has_missed && q->asked_ns != 0) {
+		uint64_t pace_ns = now_ns - q->asked_ns;
+
+		q->poll_ns = now_ns + pace_ns;
+		q->keep_ns = q->poll_ns + MIN(pace_ns, KEEP_NS);
+		if (now_ns >= p->shelves->back_ns + STAY_MAX_NS)
+			p->shelves->back_ns = now_ns;
+	}
+	q->asked_ns = has_missed ? now_ns : 0;
+	q->asked_stamp = petal_queue_stamp(table);
+}
+
 bool shelves_rests(struct petal_primary *p, unsigned i)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
 	uint64_t now_ns = p->memos.now_ns;
 
-	if (!shelves_has_withdrawn(q) || now_ns >= q->offer_ns)
+	if (!shelves_has_withdrawn(q) || q->offer_ns == 0)
 		return false;
-	if (!has_taker(p, i)) {
+	if (is_kept(q, now_ns)) {
+		/* The producers get their memory only when the pack is stored. */
+		if (q->is_withdrawing)
+			p->shelves->back_ns = now_ns + AWAY_NS;
+		q->offer_ns = p->shelves->back_ns;
+	}
+	if (now_ns < q->offer_ns && (is_kept(q, now_ns) || !has_taker(p, i))) {
 		shelves_wake(p, MIN(q->offer_ns, now_ns + LOOK_NS));
 		return true;
 	}
-	if (q->asked_ns != 0 && q->looks_empty)
-		q->keep_ns = now_ns + MIN(2 * (now_ns - q->asked_ns), KEEP_NS);
-	q->asked_ns = q->looks_empty ? now_ns : 0;
-	q->asked_stamp = petal_queue_stamp(&p->log->queues[i]);
+	if (has_taker(p, i))
+		note_poll(p, i, now_ns);
 	q->offer_ns = 0;
 	return false;
 }
@@ -189,8 +240,7 @@ static uint64_t idle_bytes(const struct petal_primary *p, unsigned i,
 	struct petal_queue_found found;
 
 	if (q->idle_ns == 0 || now_ns < q->idle_ns || q->load_pos != 0 ||
-	    !shelves_is_given(p, i) ||
-	    (now_ns < q->keep_ns && !is_served(p, i)))
+	    !shelves_is_given(p, i) || stays_for_poll(p, i, now_ns))
 		return 0;
 	bytes += petal_aside_due_bytes(aside, now_ns);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
@@ -466,6 +516,8 @@ static bool withdraw(struct petal_primary *p, unsigned i,
 			 !has_taker(p, i);
 	q->is_withdrawing = c->count > 0;
 	q->offer_ns = now_ns + REST_NS;
+	if (q->is_withdrawing && is_kept(q, now_ns))
+		p->shelves->back_ns = now_ns + AWAY_NS;
 	free(c);
 	return q->is_withdrawing;
 }

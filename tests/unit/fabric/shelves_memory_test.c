@@ -482,6 +482,49 @@ static void polling_consumers__are_not_starved_by_producers(void)
 	}
 }
 
+/* Each group polls at its own pace, and the slowest one for six times. */
+static void polling_consumers__hold_up_no_producer_for_long(void)
+{
+	static const uint64_t paces_ms[3][3] = { { 30000 },
+						 { 4700 },
+						 { 6100, 2300, 900 } };
+	static uint32_t words[RING_BYTES / 16];
+	const uint64_t *pace_ms = paces_ms[seed % 3];
+	uint32_t groups = pace_ms[1] == 0 ? 1 : 3, puts = 0;
+	uint32_t polls[3] = { 0 }, takes[3] = { 0 };
+	uint64_t begin_ns, put_ns;
+	struct petal_output output;
+
+	begin_with(groups - 1, 64, 0);
+	output = longest(SIM_WORK, 0);
+	output.bytes = words;
+	begin_ns = put_ns = sim_now_ns(sim);
+	while (polls[0] < 6) {
+		words[0] = puts;
+		if (sim_now_ns(sim) < put_ns) {
+			sim_run(sim, PETAL_MS(5));
+		} else if (pass_within(NULL, &output, 0) == 0) {
+			puts++;
+			put_ns = sim_now_ns(sim) + PETAL_MS(pace_ms[0]) / 64;
+		}
+		SIM_EXPECT(sim, sim_now_ns(sim) < put_ns + PATIENCE_NS,
+			   "message %u finds no room", puts);
+		for (uint32_t g = 0; g < groups; g++) {
+			if (sim_now_ns(sim) <
+			    begin_ns + (polls[g] + 1) * PETAL_MS(pace_ms[g]))
+				continue;
+			polls[g]++;
+			takes[g] += take_silently(g == 0 ? SIM_WORK : g + 2,
+						  takes[g]);
+		}
+	}
+	/* A poll may fall into a turn of the producer, if other groups have used up theirs. */
+	for (uint32_t g = 0; g < groups; g++)
+		SIM_EXPECT(sim, takes[g] >= polls[g] / (groups == 1 ? 3 : 6),
+			   "%u polls of group %u have found %u messages",
+			   polls[g], g, takes[g]);
+}
+
 /* Leased messages. */
 
 /* The member counts as gone only after 5 s. The oldest message is the last one to be finished. */
@@ -600,6 +643,7 @@ int main(int argc, char **argv)
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(old_consumers__get_withdrawn_messages_at_once),
 		SCENE(polling_consumers__are_not_starved_by_producers),
+		SCENE(polling_consumers__hold_up_no_producer_for_long),
 		SCENE(leases_beyond_the_reserve__can_be_acknowledged),
 		SCENE(expiry__reaches_the_slots_behind_a_key),
 		SCENE(expiry__reaches_the_messages_aside_behind_a_key),
