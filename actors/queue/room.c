@@ -125,7 +125,7 @@ int petal_queue_lift(struct petal_queue *queue, uint64_t ordinal,
 
 	if (state_of(word) != PETAL_QUEUE_LEASED || owner_of(word) != NOBODY ||
 	    petal_queue_look(queue, ordinal, &found) != 0 ||
-	    found.due_ns <= until_ns || is_batched(queue, ordinal) ||
+	    found.due_ns <= until_ns ||
 	    (found.lapse_ns != 0 && found.lapse_ns <= until_ns) ||
 	    petal_keys_next(&queue->keys, (uint32_t)ordinal, &next))
 		return -ENOENT;

@@ -414,7 +414,8 @@ void history_store(struct petal_primary *p)
 	    store_tail(p))
 		return;
 	/* Producers that wait go first, unless they wait for a row. */
-	if (p->shelves->is_full || (p->carry.is_wanted && free_rows(p) > 4))
+	if (p->shelves->is_full || (p->carry.is_wanted && free_rows(p) > 4) ||
+	    shelves_merges_pause(p))
 		return;
 	if (merge->until == 0 && merge->seen_pos != p->shelves->end_pos)
 		choose_rows(p);

@@ -125,6 +125,23 @@ void primary_leave_slot(struct petal_primary *p, unsigned i,
 }
 
 /*
+ * Whether a slot's message would still be the first of its key aside. In a batch, a newer message
+ * may be delayed, too, or be on its way to a slot (actors/queue/batch.h).
+ */
+static bool stays_first(const struct petal_primary *p, unsigned i,
+			uint64_t ordinal)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t key = petal_queue_key(table, ordinal);
+
+	return key == 0 ||
+	       (petal_keys_oldest(&table->keys, key) - 1 ==
+			(ordinal & (table->slot_count - 1)) &&
+		(petal_holds_at(&p->holds[i], ordinal)->behind != 0 ||
+		 !petal_aside_has(&p->aside[i], key)));
+}
+
+/*
  * Puts a message aside that waits in a slot. Other messages of its key may be
  * aside already. The first of these keeps waiting until this message has had
  * its next slot.
@@ -139,7 +156,7 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	struct petal_queue_terms terms;
 	uint32_t place;
 
-	if (primary_make_place(aside) < 0 ||
+	if (!stays_first(p, i, ordinal) || primary_make_place(aside) < 0 ||
 	    vacate(&p->log->queues[i], ordinal, until_ns, &found, &history) < 0)
 		return false;
 	/*

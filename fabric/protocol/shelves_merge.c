@@ -472,6 +472,19 @@ static bool go_on(struct petal_primary *p, struct shelves_merge *m,
 	return true;
 }
 
+bool shelves_merges_pause(struct petal_primary *p)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+
+	if (p->carry.compaction.end_pos == 0 ||
+	    p->accepted.pos - p->trim_pos <= whole / 2 ||
+	    p->shelves->row_count >=
+		    shelves_rows_max(p->shelves, whole) / 4 * 3)
+		return false;
+	shelves_wake(p, p->memos.now_ns + LOOK_NS);
+	return true;
+}
+
 bool shelves_merge(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_shelves *s = p->shelves;
@@ -480,6 +493,8 @@ bool shelves_merge(struct petal_primary *p, uint64_t now_ns)
 		shelves_close_merge(s);
 		return false;
 	}
+	if (!shelves_is_building(s) && shelves_merges_pause(p))
+		return false;
 	if (s->merge == NULL && now_ns >= s->merge_ns) {
 		s->merge_ns = now_ns + LOOK_NS;
 		s->merged_pos = s->end_pos;

@@ -549,6 +549,11 @@ void shelves_scan(struct petal_primary *p, struct shelves_row *row,
 
 /* Goes on with a merge, or begins one. Returns whether other packs have to wait. */
 bool shelves_merge(struct petal_primary *p, uint64_t now_ns);
+/*
+ * Whether merges pause for a compaction, unless the ring needs their rows. Their records would take
+ * its last room, and would look like its progress.
+ */
+bool shelves_merges_pause(struct petal_primary *p);
 /* Whether a row's front must not move at the moment. */
 bool shelves_is_merging(const struct petal_shelves *s,
 			const struct shelves_row *row);

@@ -7,6 +7,7 @@
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
+#include "fabric/ring/private.h"
 #include "shm/mix.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
@@ -297,8 +298,17 @@ static uint64_t work_on(const struct petal_message *message, uint32_t *next,
 	return 0;
 }
 
+/* Takes the next message of the key, too, as SQS does, and gives it back. */
+static void follow(const struct petal_message *older, uint64_t retry_ns)
+{
+	struct petal_message message;
+
+	if (older->key != 0 && petal_ring_follow(ring(), older, &message) == 0)
+		assert_ok(petal_ring_release(ring(), &message, retry_ns, 0));
+}
+
 /* Only the first message of a delayed key may hold up a producer, and only until it is due. */
-static void many_keys__hold_up_no_producer_beyond_their_delays(void)
+static void mix_keys(bool has_batches)
 {
 	static uint32_t words[RING_BYTES / 16];
 	uint32_t puts[MIXED_KEYS] = { 0 }, takes[4][MIXED_KEYS] = { 0 };
@@ -332,6 +342,8 @@ static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 		} else if (memcmp(takes[i], puts, sizeof(puts)) != 0 &&
 			   i + 1 != SIM_DONE &&
 			   take_within(i + 1, PATIENCE_NS, &message)) {
+			if (has_batches)
+				follow(&message, (dice >> 56) % 2 * delay_ns);
 			delay_ns = work_on(&message, takes[i], delay_ns);
 			due_ns = MAX(due_ns, delay_ns);
 		}
@@ -348,6 +360,41 @@ static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 	}
 	assert_empty();
 	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+static void many_keys__hold_up_no_producer_beyond_their_delays(void)
+{
+	mix_keys(false);
+}
+
+static void many_batches__hold_up_no_producer_beyond_their_delays(void)
+{
+	mix_keys(true);
+}
+
+/* Each key fails once, and the table has fewer slots than there are keys. */
+static void delayed_batches__leave_their_slots_to_other_keys(void)
+{
+	const uint32_t keys = 100, each = (uint32_t)seed % 3 + 1;
+	uint32_t next[101] = { 0 };
+	struct petal_message message;
+
+	begin_with(0, 64, 0);
+	for (uint32_t n = 0; n < keys * each; n++)
+		put(n / keys, (struct petal_output){ .queue = SIM_WORK,
+						     .length = 4,
+						     .key = n % keys + 1 });
+	for (uint32_t n = 0; n < keys; n++) {
+		SIM_EXPECT(sim, take_within(SIM_WORK, PATIENCE_NS, &message),
+			   "%u delayed keys hold up the others", n);
+		follow(&message, n % 2 * PETAL_S(30));
+		work_on(&message, next, PETAL_S(30));
+	}
+	for (uint32_t n = 0; n < keys * each; n++) {
+		assert_true(take_within(SIM_WORK, PETAL_S(31), &message));
+		work_on(&message, next, 0);
+	}
+	assert_empty();
 }
 
 /* The notes of the packs follow each copy, and must not look like memory that it would free. */
@@ -374,17 +421,28 @@ static void delayed_message__is_not_copied_again_and_again(void)
 	assert_in_range(primary()->carry.counts[SIM_DONE - 1] - copies, 0, 20);
 }
 
+/* @seeds: ends with 0 */
+static void mix_keys_with(const uint64_t *seeds, bool has_batches)
+{
+	while ((seed = *seeds++) != 0) {
+		mix_keys(has_batches);
+		sim_close(sim);
+	}
+}
+
 /* With these seeds, a delayed message keeps the oldest record, and has no room for its copy. */
 static void delayed_message__leaves_a_full_ring_through_the_disk(void **state)
 {
-	static const uint64_t seeds[] = { 6, 7, 11, 23, 44 };
-
 	(void)state;
-	for (size_t n = 0; n < sizeof(seeds) / sizeof(seeds[0]); n++) {
-		seed = seeds[n];
-		many_keys__hold_up_no_producer_beyond_their_delays();
-		sim_close(sim);
-	}
+	mix_keys_with((const uint64_t[]){ 6, 7, 11, 23, 44, 0 }, false);
+	mix_keys_with((const uint64_t[]){ 6, 11, 13, 0 }, true);
+}
+
+/* With this seed, a merge begins meanwhile. */
+static void merge__leaves_the_last_room_to_a_withdrawal(void **state)
+{
+	(void)state;
+	mix_keys_with((const uint64_t[]){ 106, 0 }, true);
 }
 
 static void withdrawn_messages__come_back_from_a_full_disk(void)
@@ -525,6 +583,13 @@ static void polling_consumers__hold_up_no_producer_for_long(void)
 			   polls[g], g, takes[g]);
 }
 
+/* With these seeds, a consumer that has just got a message counted as one that starves. */
+static void served_consumers__keep_no_memory(void **state)
+{
+	(void)state;
+	mix_keys_with((const uint64_t[]){ 254, 298, 0 }, false);
+}
+
 /* Leased messages. */
 
 /* The member counts as gone only after 5 s. The oldest message is the last one to be finished. */
@@ -638,12 +703,16 @@ int main(int argc, char **argv)
 		SCENE(many_keys__hold_up_no_producer_beyond_their_delays),
 		cmocka_unit_test(
 			delayed_message__leaves_a_full_ring_through_the_disk),
+		cmocka_unit_test(merge__leaves_the_last_room_to_a_withdrawal),
+		SCENE(many_batches__hold_up_no_producer_beyond_their_delays),
+		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(old_consumers__get_withdrawn_messages_at_once),
 		SCENE(polling_consumers__are_not_starved_by_producers),
 		SCENE(polling_consumers__hold_up_no_producer_for_long),
+		cmocka_unit_test(served_consumers__keep_no_memory),
 		SCENE(leases_beyond_the_reserve__can_be_acknowledged),
 		SCENE(expiry__reaches_the_slots_behind_a_key),
 		SCENE(expiry__reaches_the_messages_aside_behind_a_key),
