@@ -236,6 +236,8 @@ static bool finish(struct petal_primary *p)
 	if (!history_note(p, notes, merge->source != 0 ? 2 : 1))
 		return false;
 	shelves_row(p->shelves, pack->row)->is_open = true;
+	/* Later notes replace this one, so carrying wins something again. */
+	p->carry.work_pos = p->shelves->end_pos;
 	if (merge->source != 0) {
 		merge->row = pack->row;
 		merge->copied = pack->high;
@@ -336,20 +338,36 @@ static bool may_merge(const struct petal_primary *p,
 	       row->note.row != p->history->merge.bad_row;
 }
 
-/* Chooses the neighbours whose sizes differ least, and the smaller ones of equal pairs. */
+/*
+ * A merge that a failover ends may leave one more row. So merges may exceed the limit of the other
+ * rows, or a few failovers could leave none for the merge that would free some.
+ */
+static bool has_row_for_merge(const struct petal_primary *p)
+{
+	unsigned most =
+		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
+
+	return p->shelves->row_count < MIN(2 * most, PETAL_PACK_ROWS_MAX);
+}
+
+/*
+ * Chooses the neighbours whose sizes differ least, and the smaller ones of equal pairs. When rows
+ * are scarce, it chooses the shortest merge, which is the least likely to meet a failover.
+ */
 static void choose_rows(struct petal_primary *p)
 {
 	const struct petal_shelves *s = p->shelves;
 	struct history_merge *merge = &p->history->merge;
 	uint64_t best = UINT64_MAX;
+	unsigned most = shelves_rows_max(s, p->log->geometry.data_bytes);
+	bool are_scarce = free_rows(p) <= most / 4;
 	unsigned count = 0;
 
 	merge->seen_pos = s->end_pos;
 	for (unsigned n = 0; n < s->row_count; n++)
 		count +=
 			history_has_row(&s->rows[n], s->rows[n].note.queue - 1);
-	if (count < shelves_rows_max(s, p->log->geometry.data_bytes) / 8 * 3 &&
-	    free_rows(p) > 3)
+	if (count < most / 8 * 3 && free_rows(p) > 3)
 		return;
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct shelves_row *row = &s->rows[n], *next;
@@ -362,7 +380,7 @@ static void choose_rows(struct petal_primary *p)
 		if (!may_merge(p, next))
 			continue;
 		b = next->note.end - next->note.first;
-		cost = MAX(a, b) / MIN(a, b) << 32 | (a + b);
+		cost = (are_scarce ? 0 : MAX(a, b) / MIN(a, b) << 32) | (a + b);
 		if (cost >= best || a + b > PETAL_PACK_NUMBER_MAX)
 			continue;
 		best = cost;
@@ -385,7 +403,7 @@ static void copy_pack(struct petal_primary *p)
 	if (row != NULL && merge->tries.failures >= 2)
 		merge->bad_row = row->note.row;
 	if (!may_merge(p, row) || row->note.high > merge->until ||
-	    (target == NULL && (merge->row != 0 || free_rows(p) == 0))) {
+	    (target == NULL && (merge->row != 0 || !has_row_for_merge(p)))) {
 		end_merge(p);
 		return;
 	}

@@ -78,12 +78,15 @@ void primary_carry_note(struct petal_primary *p,
 
 /*
  * Whether each record in the ring would have to be written again. The memos between the copies
- * would look like a gain, but they follow each copy.
+ * would look like a gain, but they follow each copy. Only outdated ones take much of the ring.
  */
 static bool is_packed(const struct petal_primary *p)
 {
 	return p->trim_pos >= p->carry.work_pos &&
-	       p->trim_pos >= p->carry.waste_pos;
+	       p->trim_pos >= p->carry.waste_pos &&
+	       p->accepted.pos - p->trim_pos <=
+		       primary_waiting_bytes(p) + primary_states_bytes(p) +
+			       p->log->geometry.data_bytes / 8;
 }
 
 /*

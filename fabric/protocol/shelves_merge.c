@@ -404,6 +404,8 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 		shelves_set(p, &m->sources[n].note);
 		*to++ = m->sources[n].note;
 	}
+	/* The next step replaces these notes, so carrying wins something again. */
+	p->carry.work_pos = claim.end;
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	m->begun_ns = 0;
 	m->steps++;

@@ -409,6 +409,38 @@ static void stubs__are_merged_like_packs(void)
 	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
 
+/* Each of these failovers may split a row. Then merges fill the idle ring with their records. */
+static void interrupted_merges__hold_up_no_producer(void)
+{
+	unsigned count = 0;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .data_bytes = 64 << 10 });
+	for (unsigned n = 0; n < 60 && primary()->shelves->row_count < 30;
+	     n++) {
+		fail_over(SIM_PROCESS);
+		flow(200);
+		count += 200;
+	}
+	for (unsigned n = 0; n < 30; n++) {
+		sim_run(sim, PETAL_MS(n % 8));
+		fail_over(SIM_PROCESS);
+	}
+	sim_run(sim, PETAL_S(10));
+	assert_in_range(primary()->shelves->row_count, 1, 12);
+	flow(200);
+	assert_int_equal(sim_read(sim, RING, 0, 0), count + 200);
+}
+
+/* With this seed, the notes of the merges pile up behind a copy of the tail. */
+static void notes_of_merges__do_not_fill_an_idle_ring(void **state)
+{
+	(void)state;
+	seed = 6;
+	interrupted_merges__hold_up_no_producer();
+	sim_close(sim);
+}
+
 static uint64_t waiting(unsigned queue)
 {
 	struct petal_queue_counts all;
@@ -651,6 +683,8 @@ int main(int argc, char **argv)
 		SCENE(lost_pack__is_reported_and_expires),
 		SCENE(lost_packs__are_given_up_by_the_operator),
 		SCENE(stubs__are_merged_like_packs),
+		SCENE(interrupted_merges__hold_up_no_producer),
+		cmocka_unit_test(notes_of_merges__do_not_fill_an_idle_ring),
 		SCENE(group__gets_the_past_and_then_goes_live),
 		SCENE(group__keeps_the_delays_of_its_copies_through_a_failover),
 		SCENE(group__begins_at_a_name_and_holds_the_history),
