@@ -40,6 +40,7 @@ actors_sources = files(
   'sched/room.c',
   'sched/runq.c',
   'sched/sched.c',
+  'sched/slab.c',
   'sched/stack.c',
   'sched/timers.c',
   'sched/trace.c',

@@ -38,8 +38,8 @@ extern "C" {
  * Always true:
  * - If one actor sends several messages to another, they arrive once and in order.
  * - inbox_max limits each inbox. memory_bytes limits the memory for all messages and states. Their
- *   sizes are rounded up to powers of two. One size gets at most three quarters of the memory, and
- *   its first 64 KiB may exceed the limit.
+ *   sizes are rounded up to powers of two, and one size gets at most three quarters of the memory.
+ *   A block of 64 KiB holds one size at a time, and can take another when it is empty.
  * - A send to a full inbox returns -EAGAIN. The sender's behaviour should then return
  *   PETAL_ACTOR_LATER, so that it gets its present message again later, and can repeat the send.
  * - Actors that wait for an inbox are woken in order when it has room, which is reserved for them.
@@ -47,7 +47,8 @@ extern "C" {
  *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - While the scheduler's memory is full, an actor that is handling a message may still send one
- *   message of the same size.
+ *   message of the same size. A few answers, and the first 64 KiB of each size, may exceed the
+ *   limit, too: by less than 2 MiB, and 128 KiB for each thread.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not
@@ -75,9 +76,10 @@ extern "C" {
  * - If an ordinary thread sends a message, the sender's address only identifies the thread's
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
- * - Messages may exceed memory_bytes, so that full processes do not wait for each other: by 2 MiB,
- *   and 2 MiB for each peer. The last 256 KiB of a process that has ended always arrive. While the
- *   excess is more than 8 MiB, further processes cannot connect, and get -ETIMEDOUT.
+ * - Their messages may exceed memory_bytes, so that full processes do not wait for each other: by
+ *   2 MiB, and 2 MiB times the largest number of peers so far. The last 256 KiB of a process that
+ *   has ended always arrive. While the excess is more than 8 MiB, further processes cannot connect,
+ *   and get -ETIMEDOUT.
  *
  * A scheduler can connect to up to 127 other processes, which must all belong to the same user, and
  * must trust each other.

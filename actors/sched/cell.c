@@ -186,10 +186,11 @@ static int give_state(struct thread *t, const struct petal_sched_spec *spec,
 	if (spec->state_bytes > 0) {
 		state = petal_letter_take(&t->sched->letters, &t->letters,
 					  spec->state_bytes);
-		if (state == NULL)
-			state = sched_find_letter(t, spec->state_bytes);
-		if (state == NULL)
+		/* A state borrows nothing, because it may never give it back. */
+		if (state == NULL) {
+			sched_call_for_letters(t);
 			return -EAGAIN;
+		}
 		if (spec->state != NULL)
 			memcpy(state->bytes, spec->state, spec->state_bytes);
 		else
@@ -639,8 +640,8 @@ bool sched_empty_inbox(struct petal_sched *sched, struct petal_address actor)
 
 bool sched_has_unread_failure(struct petal_sched *sched)
 {
-	for (uint64_t at = 0; at < sched->cells.used; at += CELL_BYTES) {
-		struct cell *cell = (void *)(sched->cells.memory + at);
+	for (uint64_t at = 0; at < sched->cells.slabs.used; at += CELL_BYTES) {
+		struct cell *cell = (void *)(sched->cells.slabs.memory + at);
 
 		if (petal_load(&cell->generation, PETAL_RELAXED) == 0)
 			continue;

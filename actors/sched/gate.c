@@ -13,8 +13,8 @@
  * - The memory is full of letters that wait for a peer, whose memory may be full of letters for
  *   this process. So while any letters wait to go out, those that come in overdraw the memory, up
  *   to a few rings. That is enough, because a peer whose letters wait sends no new requests.
- * - The memory is full of states, which only a message may end. So one letter of each size can
- *   always come in.
+ * - The memory is full of states, which only a message may end. So a few letters of each size
+ *   can always come in.
  * - The gate ends meanwhile. Then they overdraw the memory. The end cannot wait
  *   for them, because its watchers may be the ones that free that memory.
  *
@@ -684,12 +684,16 @@ static RARE int write_refusal(struct thread *t, const struct gate_head *head,
 	static const char why[] =
 		"the address is that of another process's proxy: "
 		"expected petal_durable_attach() and petal_sched_find() in this process";
+	int err;
 
 	if (head->type >= PETAL_RECORD_TYPE_OURS ||
 	    flags & PETAL_LETTER_ANSWER ||
 	    (head->type == SCHED_FAILED && head->request == 0))
 		return 0;
-	return sched_write(t, SCHED_FAILED, why, sizeof(why) - 1, ret_refusal);
+	t->answers = true;
+	err = sched_write(t, SCHED_FAILED, why, sizeof(why) - 1, ret_refusal);
+	t->answers = false;
+	return err;
 }
 
 /* For other processes, an actor that is kept local has ended. @refusal: may be NULL. */

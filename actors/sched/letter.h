@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "actors/address.h"
+#include "actors/sched/slab.h"
 #include "shm/atomic.h"
 
 /**
@@ -29,18 +30,16 @@
  * each thread gives back what it has at hand. Otherwise a sleeping thread could
  * keep all of them.
  *
- * Memory of the pool stays in the pool. So the head of a letter can be read after it was given
- * back, although it may have any bytes then.
+ * Memory of the pool stays in the pool (slab.h). So the head of a letter can be read after it was
+ * given back, although it may have any bytes then.
  *
- * Memory is cut into letters on demand, and one size gets only a share of it. When all is cut, the
- * pool reclaims the pages whose letters are all free, and cuts them again. It leaves each size a
- * small part, because an actor may need a short letter to get rid of a long one. The first magazine
- * of a size is never refused, even if it exceeds the pool.
+ * Each size has a quota of slabs, which grows and shrinks with its use, up to its share. The quotas
+ * together fit into the pool. But the first slab of a size is never refused, because an actor may
+ * need a short letter to get rid of a long one.
  *
- * A pool has a reserve, for messages that can neither wait nor be refused. It
- * is mapped on demand, because address space may be limited or locked. Its
- * letters are used like all others. But the pool hands out no letters of their
- * size until it has put as many back into the reserve.
+ * Answers, and letters from other processes, may overdraw a quota, since they may be what frees the
+ * memory. While a size is overdrawn, its letters go straight back to the pool, and not to a shelf.
+ * So no state can take over an overdrawn letter, and each one that is freed can be borrowed again.
  *
  * Always true: a message belongs to one actor at a time. An actor that has sent
  * a letter on, or is done with it, must not look at it any more. Under
@@ -54,8 +53,8 @@
  * Source: the magazines of Bonwick and Adams, USENIX 2001.
  */
 
-#define PETAL_LETTER_BYTES_MIN 64u
-#define PETAL_LETTER_CLASSES 11u
+#define PETAL_LETTER_BYTES_MIN PETAL_SLAB_BLOCK_BYTES_MIN
+#define PETAL_LETTER_CLASSES PETAL_SLAB_SIZES
 /* letters in a magazine; fewer if they are long */
 #define PETAL_LETTER_MAGAZINE 64u
 
@@ -108,36 +107,30 @@ struct petal_letter_shelf {
 	struct petal_letter_magazine open[PETAL_LETTER_CLASSES];
 	struct petal_letter_magazine
 		spare[PETAL_LETTER_CLASSES]; /* full or empty */
+	uint64_t reclaims; /* of the pool, when it last gave back all */
 };
 
 struct petal_letter_pool {
-	uint8_t *memory;
-	uint8_t *shown; /* the same memory; or its read-only view */
-	uint64_t bytes;
+	/* A bit for each size without free letters. Each give reads it: keep it off the lock. */
+	struct petal_u32 lacking;
 	uint64_t share;
+	struct petal_slabs slabs;
 	pthread_mutex_t lock;
-	uint64_t used; /* bytes that were ever cut into letters */
-	uint64_t cut[PETAL_LETTER_CLASSES]; /* of these, for each size */
 	/* full magazines, linked */
 	struct petal_letter *full[PETAL_LETTER_CLASSES];
-	uint64_t free[PETAL_LETTER_CLASSES]; /* letters in these */
-	/* the least of "free" since the size was last searched for free pages */
-	uint64_t searched[PETAL_LETTER_CLASSES];
-	uint64_t fixed; /* bytes at the start, which the owner has cut itself */
-	uint8_t *pages; /* a byte for each page; NULL until one is reclaimed */
-	uint64_t vacant; /* reclaimed pages that are not cut again yet */
-	uint64_t cursor; /* the search for one of them goes on at this page */
-	struct petal_u32 lacking; /* a bit for each size without free letters */
-	uint32_t chunk_count;     /* of the reserve */
-	uint8_t *chunk;           /* the newest of them */
-	uint64_t chunk_left;      /* its bytes that are not cut yet */
-	struct petal_letter *reserve[PETAL_LETTER_CLASSES]; /* free, linked */
-	uint32_t owed[PETAL_LETTER_CLASSES]; /* letters, to the reserve */
+	uint64_t cached[PETAL_LETTER_CLASSES]; /* bytes in these */
+	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
+	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
+	uint64_t quotas;                      /* their sum */
+	uint64_t reclaims; /* times that the quotas had no room to grow */
+	/* overdrawn letters, up to the few that need no credit */
+	uint8_t owed_answers[PETAL_LETTER_CLASSES];
+	uint8_t owed_arrivals[PETAL_LETTER_CLASSES];
 };
 
 /**
  * petal_letter_pool_open() - make a pool for the letters of a process
- * @bytes: the most memory that is ever touched, a multiple of 1 MiB. The kernel
+ * @bytes: the sum of the quotas, a multiple of 1 MiB. The kernel
  *	allocates 2 MiB at a time, if it has huge pages
  * @share: the most of it for letters of one size
  * @twice: also map the memory read-only. Then there are no huge pages, and a
@@ -212,6 +205,14 @@ bool petal_letter_refill(struct petal_letter_pool *pool,
 void petal_letter_relieve(struct petal_letter_pool *pool,
 			  struct petal_letter_shelf *shelf, unsigned size);
 
+/** petal_letter_lacks() - whether the pool has run out of letters of a size */
+static inline bool petal_letter_lacks(const struct petal_letter_pool *pool,
+				      unsigned size);
+
+/** petal_letter_repay() - give back a letter of a size that the pool lacks, for give */
+void petal_letter_repay(struct petal_letter_pool *pool, unsigned size,
+			struct petal_letter *letter);
+
 /**
  * petal_letter_share() - give back all letters of the sizes that others lack
  *
@@ -221,14 +222,24 @@ void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf);
 
 /**
- * petal_letter_overdraw() - as petal_letter_take(), from the reserve
- * @limit: refuse from this overdraft on, in bytes, unless no letter of this size is owed
+ * petal_letter_overdraw() - get a letter that petal_letter_take() has refused
+ * @is_answer: false: it comes from another process. Each kind gets a few letters of each size
+ * @credit: beyond those, go on until the overdraft has this many bytes
  */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length, uint64_t limit);
+					   uint32_t length, bool is_answer,
+					   uint64_t credit);
 
-/** petal_letter_overdraft() - the bytes that have not come back to the reserve */
+/** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);
+
+/**
+ * petal_letter_take_extra() - get a letter that no quota counts, and whose head is not set
+ *
+ * The caller may swap it for another one of that size, but keeps one until the close.
+ */
+struct petal_letter *petal_letter_take_extra(struct petal_letter_pool *pool,
+					     unsigned size);
 
 #include "actors/sched/letter_inl.h"
 

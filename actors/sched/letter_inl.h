@@ -87,6 +87,12 @@ petal_letter_take(struct petal_letter_pool *pool,
 	return petal_letter_pop(open, length);
 }
 
+static inline bool petal_letter_lacks(const struct petal_letter_pool *pool,
+				      unsigned size)
+{
+	return petal_load(&pool->lacking, PETAL_RELAXED) >> size & 1;
+}
+
 static inline void petal_letter_give(struct petal_letter_pool *pool,
 				     struct petal_letter_shelf *shelf,
 				     struct petal_letter *letter)
@@ -94,6 +100,10 @@ static inline void petal_letter_give(struct petal_letter_pool *pool,
 	unsigned size = petal_letter_size(letter->length);
 	struct petal_letter_magazine *open = &shelf->open[size];
 
+	if (petal_letter_lacks(pool, size)) {
+		petal_letter_repay(pool, size, letter);
+		return;
+	}
 	if (open->count == petal_letter_magazine_count(size))
 		petal_letter_relieve(pool, shelf, size);
 	letter->next = open->first;

@@ -811,7 +811,8 @@ static int open_bells(struct petal_sched *sched)
 
 static size_t locals_bytes(const struct petal_sched *sched)
 {
-	return sched->cells.bytes / CELL_BYTES * sizeof(*sched->gates->locals);
+	return sched->cells.slabs.bytes / CELL_BYTES *
+	       sizeof(*sched->gates->locals);
 }
 
 static int make_gates(struct petal_sched *sched, const char *home)

@@ -67,6 +67,11 @@ static struct petal_letter *lend(struct thread *t, uint32_t length)
 	if (t->letter == NULL || petal_letter_size(t->letter->length) != size ||
 	    (t->lent >> size & 1))
 		return NULL;
+	if (t->kept[size] == NULL)
+		t->kept[size] =
+			petal_letter_take_extra(&t->sched->letters, size);
+	if (t->kept[size] == NULL)
+		return NULL;
 	t->lent |= 1u << size;
 	petal_letter_begin(t->kept[size], length);
 	return t->kept[size];
@@ -76,7 +81,7 @@ static struct petal_letter *lend(struct thread *t, uint32_t length)
  * Gets free letters back from other threads, even from sleeping ones, and from
  * those of the program.
  */
-static void call_for_letters(struct thread *t)
+void sched_call_for_letters(struct thread *t)
 {
 	struct petal_sched *sched = t->sched;
 	uint64_t now_ns = now_of(t);
@@ -95,17 +100,16 @@ static void call_for_letters(struct thread *t)
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 {
 	struct petal_letter_pool *pool = &t->sched->letters;
-	struct petal_letter *letter;
+	struct petal_letter *letter = lend(t, length);
 
-	if (t->overdraws)
-		letter = petal_letter_overdraw(pool, length, UINT64_MAX);
-	else if (t->receives)
-		letter = petal_letter_overdraw(pool, length,
-					       sched_gates_credit(t->sched));
-	else
-		letter = lend(t, length);
+	if (letter == NULL && t->overdraws)
+		letter = petal_letter_overdraw(pool, length, false, UINT64_MAX);
+	else if (letter == NULL && (t->receives || t->answers))
+		letter = petal_letter_overdraw(
+			pool, length, t->answers,
+			t->receives ? sched_gates_credit(t->sched) : 0);
 	if (letter == NULL)
-		call_for_letters(t);
+		sched_call_for_letters(t);
 	return letter;
 }
 
@@ -493,7 +497,9 @@ int sched_answer(struct petal_sched *sched, struct petal_address to,
 	if (err < 0 || !is_there(sched, to))
 		return err < 0 ? err : -ESRCH;
 	t = enter(sched);
+	t->answers = true;
 	err = write_content(t, type, bytes, length, is_loan, &letter);
+	t->answers = false;
 	if (err == 0) {
 		letter->request = request;
 		letter->flags |= PETAL_LETTER_ANSWER;

@@ -209,12 +209,13 @@ struct thread {
 	struct petal_letter_shelf cells;
 	/*
 	 * One letter of each size, for times when the memory is full: see
-	 * lend() in post.c.
+	 * lend() in post.c. NULL: not needed yet.
 	 */
 	struct petal_letter *kept[PETAL_LETTER_CLASSES];
 	uint32_t lent;      /* a bit for each of them that is in use */
 	bool overdraws;     /* it empties the ring of a gate that ends */
 	bool receives;      /* it reads the ring of an open gate */
+	bool answers;       /* it writes an answer or a refusal */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
 	pthread_t id;
@@ -421,10 +422,10 @@ static inline struct cell *cell_of(struct petal_sched *sched,
 				   struct petal_address to)
 {
 	uint64_t offset = (uint64_t)petal_address_index(to) * CELL_BYTES;
-	struct cell *cell = (void *)(sched->cells.memory + offset);
+	struct cell *cell = (void *)(sched->cells.slabs.memory + offset);
 
 	if (to.word >> 56 != 0 || petal_address_generation(to) == 0 ||
-	    offset >= sched->cells.bytes ||
+	    offset >= sched->cells.slabs.bytes ||
 	    petal_load(&cell->generation, PETAL_RELAXED) !=
 		    petal_address_generation(to))
 		return NULL;
@@ -502,7 +503,7 @@ static inline struct petal_address address_of(const struct petal_sched *sched,
 					      const struct cell *cell)
 {
 	uint64_t offset =
-		(uint64_t)((const uint8_t *)cell - sched->cells.memory);
+		(uint64_t)((const uint8_t *)cell - sched->cells.slabs.memory);
 
 	return petal_address_of((uint32_t)(offset / CELL_BYTES),
 				petal_load(&cell->generation, PETAL_RELAXED));
@@ -656,6 +657,7 @@ int sched_write(struct thread *t, uint32_t type, const void *bytes,
  * is none.
  */
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length);
+void sched_call_for_letters(struct thread *t);
 /* The same, with a trace at the end of the letter. */
 int sched_write_with(struct thread *t, const struct petal_trace *trace,
 		     uint32_t type, const void *bytes, uint32_t length,

@@ -33,9 +33,6 @@
 #include "shm/barrier.h"
 
 #define ROUND_UP(bytes) (((bytes) + (1u << 20) - 1) >> 20 << 20)
-/* One letter of each size. */
-#define KEPT_BYTES \
-	((uint64_t)PETAL_LETTER_BYTES_MIN * ((1u << PETAL_LETTER_CLASSES) - 1))
 /* Turns in a row for actors that were written to last. */
 #define NEXT_MAX 16u
 /*
@@ -738,19 +735,6 @@ static void set_defaults(struct petal_sched_options *options)
 		options->names_max = 4096;
 }
 
-/* The kept letters lie at the beginning of the pool. */
-static void keep_letters(struct petal_sched *sched)
-{
-	uint8_t *memory = sched->letters.memory;
-
-	for (unsigned i = 0; i < sched->lines; i++) {
-		for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++) {
-			sched->threads[i].kept[size] = (void *)memory;
-			memory += PETAL_LETTER_BYTES_MIN << size;
-		}
-	}
-}
-
 static int open_pools(struct petal_sched *sched)
 {
 	const struct petal_sched_options *options = &sched->options;
@@ -760,20 +744,16 @@ static int open_pools(struct petal_sched *sched)
 	uint64_t cells = (uint64_t)options->actors_max +
 			 (options->threads + 2) * 2 * PETAL_LETTER_MAGAZINE;
 	uint64_t bytes = ROUND_UP(options->memory_bytes);
-	uint64_t kept_bytes = ROUND_UP(sched->lines * KEPT_BYTES);
 	/* A waiting actor has two letters. */
 	uint64_t ticket_bytes = ROUND_UP(cells * 2 * PETAL_LETTER_BYTES_MIN);
 	int err;
 
 	if (cells > UINT64_C(1) << PETAL_ADDRESS_INDEX_BITS)
 		return -EINVAL;
-	err = petal_letter_pool_open(bytes + kept_bytes, bytes / 4 * 3,
-				     options->read_only, &sched->letters);
+	err = petal_letter_pool_open(bytes, bytes / 4 * 3, options->read_only,
+				     &sched->letters);
 	if (err < 0)
 		return err;
-	sched->letters.used = kept_bytes;
-	sched->letters.fixed = kept_bytes;
-	keep_letters(sched);
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
 				     cells * CELL_BYTES, false, &sched->cells);
 	if (err == 0) {
@@ -810,8 +790,8 @@ static void open_thread(struct petal_sched *sched, struct thread *t,
 			uint64_t seed)
 {
 	t->sched = sched;
-	t->shown = (uintptr_t)sched->letters.shown -
-		   (uintptr_t)sched->letters.memory;
+	t->shown = (uintptr_t)sched->letters.slabs.shown -
+		   (uintptr_t)sched->letters.slabs.memory;
 	t->random = seed == 0 ? 1 : seed;
 	petal_wheel_init(&t->wheel, sched->options.threads == 0
 					    ? 0

@@ -164,6 +164,76 @@ static void states__leave_some_memory_to_each_other_size(void **state)
 	petal_sched_close(sched);
 }
 
+/* A tenth of the messages stay until a size has been refused, and pin all the memory till then. */
+static void overload__that_ends_in_two_steps_leaves_all_memory(void **state)
+{
+	static struct petal_address living[1u << 16];
+	unsigned count = 0;
+	struct petal_address to;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = 4 * MIB,
+						.inbox_max = UINT32_MAX });
+	to = spawn(check, NULL, 0);
+	for (unsigned size = 1; size <= 2; size++)
+		while (spawn_marked(sched, size, &living[count]) == 0)
+			count++;
+	for (unsigned step = 0; step < 2; step++) {
+		for (unsigned i = 0; i < count; i++) {
+			if ((i % 16 == 0) == (step == 1))
+				assert_ok(petal_sched_end(sched, living[i]));
+			run_all();
+		}
+		fill(to, 4);
+		run_all();
+	}
+	assert_in_range(fill(to, 4), 2 * 1024, 3 * 1024);
+	petal_sched_close(sched);
+}
+
+static uint32_t asked, answered;
+
+/* A short request gets a long answer, and a long request a short one. */
+static int answer_inversely(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)state;
+	return outcome_of(petal_sched_answer(sched, mail->from, mail->request,
+					     ECHOED, bytes,
+					     mail->length == 1 ? 40000 : 1));
+}
+
+static int ask_both_sizes(struct petal_actor *actor, void *state,
+			  const struct petal_mail *mail)
+{
+	const struct petal_address *server = state;
+	uint32_t request;
+
+	(void)actor;
+	answered += mail->type == ECHOED;
+	while (asked < 300 && petal_sched_ask(sched, *server, ECHO, bytes,
+					      asked % 2 ? 40000 : 1,
+					      PETAL_CLOCK_NEVER, &request) == 0)
+		asked++;
+	return 0;
+}
+
+static void requests__leave_memory_for_an_answer(void **state)
+{
+	struct petal_address server;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB });
+	server = spawn(answer_inversely, NULL, 0);
+	assert_ok(petal_sched_send(
+		sched, spawn(ask_both_sizes, &server, sizeof(server)), START,
+		NULL, 0));
+	petal_sched_run(sched, 0);
+	assert_int_equal(answered, 300);
+	petal_sched_close(sched);
+}
+
 /* ---- several schedulers ---- */
 
 static struct side {
@@ -218,11 +288,17 @@ static void await_done(void)
 	assert_int_equal(sem_timedwait(&done, &until), 0);
 }
 
+/* Also tries to turn the memory of each message into a state. */
 static int count_down(struct petal_actor *actor, void *state,
 		      const struct petal_mail *mail)
 {
+	const struct petal_sched_spec spec = { .behave = idle,
+					       .state_bytes = mail->length };
+	struct petal_address address;
+
 	(void)actor;
-	(void)mail;
+	while (petal_sched_spawn(sched, &spec, &address) == 0)
+		continue;
 	if (--*(unsigned *)state == 0)
 		sem_post(&done);
 	return 0;
@@ -309,6 +385,9 @@ int main(void)
 		cmocka_unit_test(overload__leaves_the_memory_to_any_size),
 		cmocka_unit_test(
 			overload__keeps_the_states_between_its_messages),
+		cmocka_unit_test(
+			overload__that_ends_in_two_steps_leaves_all_memory),
+		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
 			states__do_not_block_messages_of_another_process),

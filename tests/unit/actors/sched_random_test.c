@@ -157,20 +157,20 @@ static void assert_all_back(const struct petal_letter_pool *pool, size_t shelf)
 
 			back += own->open[size].count + own->spare[size].count;
 		}
-		assert_int_equal(back * bytes, pool->cut[size]);
+		assert_int_equal(back * bytes, pool->out[size]);
 	}
 }
 
 static void end_all(void)
 {
-	uint64_t count = sched->cells.used / CELL_BYTES, living = 0;
+	uint64_t count = sched->cells.slabs.used / CELL_BYTES, living = 0;
 	struct petal_address *addresses = calloc(count + 1, sizeof(*addresses));
 
 	assert_non_null(addresses);
 	/* The first end wakes the threads, so all cells are read before it. */
 	for (uint64_t i = 0; i < count; i++) {
 		const struct cell *cell =
-			(void *)(sched->cells.memory + i * CELL_BYTES);
+			(void *)(sched->cells.slabs.memory + i * CELL_BYTES);
 
 		assert_null(cell->asked);
 		if (cell->lives)
