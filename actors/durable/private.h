@@ -93,6 +93,7 @@ struct turn_tally {
 	uint32_t cleared; /* its lost leases when it last ran alone and did no harm */
 	uint32_t run; /* a token of the last counted run; 0: it has ended */
 	uint32_t sought_ms; /* the pauses of the search for that run's worker */
+	uint32_t shared; /* as @runs, but beside other turns, so they prove nothing */
 };
 
 struct turn {
@@ -112,6 +113,7 @@ struct turn {
 	uint64_t count_ns, counted_ns; /* the start and the end of that count */
 	bool has_tally;  /* the store has one under turn_tally_key() */
 	bool is_counted; /* the present run is in the tally */
+	bool is_shared;  /* as a shared one */
 	bool is_unknown; /* its handler has returned -ENOSYS */
 	bool has_begun;  /* its handler */
 	bool is_spent;   /* the only run that its kind allows has begun */

@@ -22,8 +22,11 @@
  * - A handler kills or hangs its worker. All messages of that worker then have one more lost lease.
  *   A message with two of them is a suspect, and runs only while the process has no other turn.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
- *   the others go on at full speed. A suspect waits one lease at most for long turns. They are no
- *   suspects, so they can afford one more loss.
+ *   the others go on at full speed.
+ * - A long turn keeps a suspect from being alone. After one lease, the suspect runs beside it. A
+ *   death in such a shared run is not held against the suspect, but doubles its next wait. The
+ *   worker begins no turn meanwhile, so the wait finally outlasts the long turns. A shared run that
+ *   exceeds its lease does count, if its worker is awake to see that.
  * - A worker that is suspended, cut off or busy loses the lease of whatever its take gets. That
  *   proves nothing. Only the runs of a suspect's handler do, and the store counts them:
  *
@@ -88,6 +91,8 @@
 #define BATCH_NS \
 	PETAL_S(1) /* so long a batch waits for room before it is split */
 #define CUT_BYTES 4096u
+#define DOUBLINGS_MAX \
+	13u /* of a suspect's wait; LEASE_MAX_NS must not overflow */
 
 struct batch {
 	struct store_call call;
@@ -103,7 +108,8 @@ struct change {
 	struct petal_durable *durable;
 	struct store_receipt receipt;
 	struct store_output sign;
-	struct turn *orphan; /* if the release fails; NULL: none */
+	struct turn_tally stored; /* the sign's bytes, if it has any */
+	struct turn *orphan;      /* if the release fails; NULL: none */
 };
 
 /* Stores a tally. then() follows with its outcome, and gets @after_ns and @reason of a release. */
@@ -164,10 +170,10 @@ static uint32_t blame_of(const struct turn *turn)
 static struct turn_tally swapped(struct turn_tally tally)
 {
 	return (struct turn_tally){
-		htole32(tally.runs),     htole32(tally.retries),
-		htole32(tally.passes),   htole32(tally.waited_ms),
-		htole32(tally.cleared),  htole32(tally.run),
-		htole32(tally.sought_ms)
+		htole32(tally.runs),      htole32(tally.retries),
+		htole32(tally.passes),    htole32(tally.waited_ms),
+		htole32(tally.cleared),   htole32(tally.run),
+		htole32(tally.sought_ms), htole32(tally.shared)
 	};
 }
 
@@ -288,7 +294,8 @@ static void inquire(const struct turn *orphan)
 static void add_orphan(struct turn *turn)
 {
 	struct kind *kind = turn->kind;
-	uint32_t runs = turn->tally.runs + !turn->is_counted;
+	uint32_t runs =
+		turn->tally.runs + (!turn->is_counted && !turn->is_shared);
 
 	/* Before the last try, another worker can just run the message again. */
 	turn->until_ns = shared_losses(kind) + runs >= kind->settings.tries
@@ -411,8 +418,9 @@ static uint64_t sign_key(const struct turn *turn)
 	return petal_mix(turn_tally_key(turn) + turn->tally.run) | 1;
 }
 
-/* Stores an empty value. Unlike an extension, it also arrives after an outage. */
-static void leave_sign(const struct turn *turn, uint64_t key, uint64_t for_ns)
+/* Stores @tally, or an empty value. Unlike an extension, it also arrives after an outage. */
+static void leave_sign(const struct turn *turn, uint64_t key,
+		       const struct turn_tally *tally, uint64_t for_ns)
 {
 	struct petal_durable *durable = turn->kind->durable;
 	struct change *change = malloc(sizeof(*change));
@@ -422,7 +430,7 @@ static void leave_sign(const struct turn *turn, uint64_t key, uint64_t for_ns)
 	*change = (struct change){
 		.call = {
 			.verb = STORE_COMMIT,
-			.deadline_ns = turn->until_ns,
+			.deadline_ns = turn->until_ns + MARGIN_NS,
 			.outputs = &change->sign,
 			.output_count = 1,
 			.done = on_change,
@@ -431,11 +439,14 @@ static void leave_sign(const struct turn *turn, uint64_t key, uint64_t for_ns)
 		.sign = {
 			.queue = STORE_ANSWERS,
 			.effect = STORE_SET,
-			.bytes = "",
+			.length = tally != NULL ? sizeof(*tally) : 0,
+			.bytes = &change->stored,
 			.key = key,
 			.expires_ns = for_ns,
 		},
 	};
+	if (tally != NULL)
+		change->stored = swapped(*tally);
 	durable_start(durable, &change->call);
 }
 
@@ -587,12 +598,17 @@ static void on_noted(const struct note *note, int result, const char *why)
 		release(note->turn, note->after_ns, note->reason);
 }
 
+static uint32_t *runs_of(struct turn *turn)
+{
+	return turn->is_shared ? &turn->tally.shared : &turn->tally.runs;
+}
+
 /* The worker has outlived the run. */
 static void uncount(struct turn *turn)
 {
 	if (!turn->is_counted)
 		return;
-	turn->tally.runs--;
+	--*runs_of(turn);
 	turn->tally.run = 0;
 	turn->is_counted = false;
 }
@@ -1063,7 +1079,7 @@ void petal_turn_finish(struct petal_turn *turn, int result)
 	}
 	if (own->tally.passes > 0 && own->message.role == DURABLE_ASK)
 		leave_sign(own, durable_known_key(kind->name, turn->method),
-			   STORE_BRIEF_NS);
+			   NULL, STORE_BRIEF_NS);
 	if (result == -EAGAIN && ++own->tally.retries < kind->tries) {
 		give_back(own, backoff_ns(own), -EAGAIN);
 		return;
@@ -1126,7 +1142,7 @@ static void on_renewed(struct store_call *call, int result, const char *why)
 		give_back(turn, 1, -ECANCELED);
 		return;
 	}
-	turn->tally.runs++;
+	++*runs_of(turn);
 	turn->tally.run = (uint32_t)durable_token(turn->kind->durable) | 1;
 	turn->tally.sought_ms = 0;
 	store_tally(turn, (struct note){ .then = on_counted });
@@ -1179,7 +1195,7 @@ static bool is_sought(const struct turn *turn)
 {
 	return turn->tally.run != 0 && turn->tally.sought_ms < OFFER_MS &&
 	       (turn->taken.ends.last[0].kind != PETAL_END_DIED ||
-		losses_of(turn) > blame_of(turn));
+		losses_of(turn) > blame_of(turn) + turn->tally.shared);
 }
 
 /* The search begins again after the last sign of life. */
@@ -1197,6 +1213,14 @@ static void seek(struct store_call *call, int result, const char *why)
 	store_tally(turn, (struct note){ .then = on_noted,
 					 .after_ns = PETAL_S(1),
 					 .reason = -ECANCELED });
+}
+
+/* How much longer than one lease a suspect waits to be alone. */
+static uint64_t patience_ns(const struct turn *turn)
+{
+	uint64_t doublings = sooner(turn->tally.shared, DOUBLINGS_MAX);
+
+	return turn->kind->settings.lease_ns * ((UINT64_C(1) << doublings) - 1);
 }
 
 static void line_up(struct turn *turn)
@@ -1247,7 +1271,7 @@ static void line_up(struct turn *turn)
 		return;
 	}
 	worker->suspect = turn;
-	worker->suspect_ns = turn->until_ns;
+	worker->suspect_ns = turn->until_ns + patience_ns(turn);
 }
 
 static void on_tally(struct store_call *call, const struct store_item *item)
@@ -1659,15 +1683,28 @@ static bool is_only_turn(const struct worker *worker)
 	       petal_load(&worker->process->busy, PETAL_RELAXED) == 0;
 }
 
+/* A worker that is awake at the end of the lease knows that no other turn has stopped it. */
+static void blame_overrun(struct turn *turn, uint64_t now_ns)
+{
+	if (!turn->is_shared || now_ns > turn->until_ns + MARGIN_NS)
+		return;
+	turn->is_shared = false;
+	turn->tally.shared--;
+	turn->tally.runs++;
+	leave_sign(turn, turn_tally_key(turn), &turn->tally, LEASE_MAX_NS);
+}
+
 static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 {
 	struct worker *worker = &durable->worker;
 	struct turn *turn = worker->suspect;
+	bool is_shared;
 
 	if (turn == NULL)
 		return now_ns;
 	/* Another worker may have the message by now. */
 	if (turn->stage == TURN_RUNNING && now_ns >= turn->until_ns) {
+		blame_overrun(turn, now_ns);
 		dismiss_suspect(worker);
 		return now_ns;
 	}
@@ -1679,8 +1716,16 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 	    !is_settled(worker) || worker->counting != NULL ||
 	    (now_ns < worker->suspect_ns && !is_only_turn(worker)))
 		return now_ns;
+	/* With one try, each run counts, because none may be repeated. */
+	is_shared = turn->kind->settings.tries > 1 && !is_only_turn(worker);
 	if (!turn->is_counted) {
+		turn->is_shared = is_shared;
 		count_run(turn, now_ns);
+		return now_ns;
+	}
+	/* Another worker of the process has begun a turn during the count. */
+	if (is_shared && !turn->is_shared) {
+		give_back(turn, 1, -ECANCELED);
 		return now_ns;
 	}
 	/* Its extension has to leave before the handler begins. */
@@ -1750,7 +1795,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	if (err < 0)
 		return err;
 	if (own->run != 0 && !own->is_late)
-		leave_sign(own, sign_key(own),
+		leave_sign(own, sign_key(own), NULL,
 			   with_margins(sooner(for_ns, LEASE_MAX_NS)));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
