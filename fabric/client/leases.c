@@ -1037,6 +1037,12 @@ static bool gives_way(const struct opening *opening,
 	       until_ns - petal_clock_now_ns() <= PETAL_STATES_DRAIN_NS;
 }
 
+/* A cancelled take waits for its timer. A lease would cost a message a try that nobody sees. */
+static bool is_cancelled(struct petal_client_call *call)
+{
+	return client_state(call)->is_cancelled;
+}
+
 /* A front serves its takes only after the records of the step, so that petald can begin. */
 void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 {
@@ -1053,7 +1059,8 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 	if (!opening->is_lost && client_list_is_empty(takes) &&
 	    !petal_ring_is_far(&opening->ring) &&
 	    client_settings(opening->backend.client)->front == NULL &&
-	    !gives_way(opening, call) && serve(opening, call))
+	    !is_cancelled(call) && !gives_way(opening, call) &&
+	    serve(opening, call))
 		return;
 	/* A take of the earlier round may wait in front of this one. */
 	if (!opening->is_lost)
@@ -1069,6 +1076,8 @@ static struct petal_client_call *next_take(struct opening *opening,
 {
 	for (struct client_list *link = takes->next; link != takes;
 	     link = link->next) {
+		if (is_cancelled(client_call_of(link)))
+			continue;
 		if (!gives_way(opening, client_call_of(link)))
 			return client_call_of(link);
 		opening->wants_poll = true;

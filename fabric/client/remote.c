@@ -1210,10 +1210,23 @@ static struct petal_client_call *next_call(const struct remote *remote)
 	return next;
 }
 
+/* Their timers would recall them only after the flush. */
+static void recall_cancelled(struct session *session)
+{
+	struct client_list *waits = &session->sent[FRAME_WAITS];
+
+	for (struct client_list *link = waits->next; link != waits;
+	     link = link->next) {
+		if (client_state(client_call_of(link))->is_cancelled)
+			recall(client_call_of(link));
+	}
+}
+
 static void send_calls(struct remote *remote, uint64_t now_ns)
 {
 	struct session *session = remote->current;
 	struct petal_client_call *call;
+	bool has_recalled = false;
 
 	if (!has_calls(session->sent, FRAME_KINDS) && !session->is_reaching &&
 	    (has_calls(remote->waiting, FRAME_KINDS) ||
@@ -1224,6 +1237,11 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 	if (now_ns >= remote->small_window_ns)
 		remote->small_window_ns = 0;
 	while ((call = next_call(remote)) != NULL) {
+		/* A cancelled take must not get the released messages. */
+		if (call->verb == PETAL_CLIENT_RELEASE && !has_recalled) {
+			recall_cancelled(session);
+			has_recalled = true;
+		}
 		if (call->verb == PETAL_CLIENT_READ &&
 		    !(session->dial.line.theirs.flags & FRAME_SCOUTS))
 			client_end(remote->backend.client, call, -EOPNOTSUPP,

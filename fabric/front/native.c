@@ -21,6 +21,11 @@
 #define PACE_BYTES 16384u
 /* After a connection's end, its forwards go on for so long, because the client may come back. */
 #define LINGER_NS PETAL_S(30)
+/*
+ * The connections of a killed process end one after the other. The leases of the first one wait so
+ * long, or the takes of the others would get its messages, and cost them more tries.
+ */
+#define DYING_NS PETAL_MS(20)
 #define REACH_NS PETAL_S(2)
 /* Strangers must not make the registry write all the time. */
 #define SYNC_REST_NS PETAL_MS(200)
@@ -68,6 +73,7 @@ static void caller_lose(struct native_caller *caller, int err)
 		caller->absence = CLIENT_HOLDER_SILENT;
 	else if (!is_gone && (caller->line.theirs.flags & FRAME_SCOUTS))
 		caller->absence = CLIENT_HOLDER_ABSENT;
+	caller->release_ns = front_now_ns(caller->native->front) + DYING_NS;
 	caller_close(caller);
 }
 

@@ -32,6 +32,7 @@ struct native_call {
 struct give_back {
 	struct petal_client_call call;
 	struct native_caller *caller;
+	struct front_timer timer;
 	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 };
 
@@ -127,14 +128,30 @@ static void given_back(struct petal_client_call *call)
 	free(back);
 }
 
+static void send_back_late(struct front_timer *timer)
+{
+	struct give_back *back = FRONT_OF(timer, struct give_back, timer);
+
+	if (front_ring_start(back->caller->ring, &back->call) < 0)
+		given_back(&back->call);
+}
+
 static void send_back(struct give_back *back)
 {
+	struct native_caller *caller;
+
 	if (!back)
 		return;
-	if (front_ring_start(back->caller->ring, &back->call) == 0)
-		back->caller->holds++;
-	else
+	caller = back->caller;
+	if (now_of(caller) < caller->release_ns) {
+		back->timer = (struct front_timer){ .fire = send_back_late };
+		front_timer(caller->native->front, &back->timer,
+			    caller->release_ns);
+	} else if (front_ring_start(caller->ring, &back->call) < 0) {
 		free(back);
+		return;
+	}
+	caller->holds++;
 }
 
 /* Adds a receipt to @back, which is NULL at first, for a call that is like @model. */

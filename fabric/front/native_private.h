@@ -70,6 +70,7 @@ struct native_caller {
 	size_t call_bytes; /* memory of the calls, also of answered ones */
 	struct front_account account;
 	struct client_held leases;
+	uint64_t release_ns; /* after a loss: no lease goes back before this time */
 	int absence; /* after the end: 0, or a CLIENT_HOLDER_* if the program may still work */
 };
 

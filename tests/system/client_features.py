@@ -134,6 +134,27 @@ class Creation(Case):
 
 
 class Taking(Case):
+    def fronts(self):
+        """The ring's address at each node, of which one is its primary."""
+        return [f"{self.ring}@{place}" for place in DIRS] + [self.ring]
+
+    def test_a_death_costs_one_try_although_takes_wait(self):
+        client = self.client()
+        client.create("a", size=SIZE, lease=10 * LIMIT_S)
+        for address in self.fronts():
+            client.queue("a").put("x")
+            worker = self.start(sys.executable, "-uBc", f"""if True:
+                import signal
+                from petalith.queues import Client
+                queue = Client({address!r}).queue("a")
+                held, waiting = queue.take(), queue.start_take(1)
+                print(queue.take(0))
+                signal.pause()""")
+            self.assertEqual(worker.stdout.readline(), "None\n")
+            worker.kill()
+            worker.wait()
+            self.assertEqual(self.take(client.queue("a")).redelivered, 1, address)
+
     def test_take_finds_a_confirmed_put(self):
         self.client().create("a", size=SIZE)
         for address in self.ring, f"{self.ring}@{','.join(DIRS)}":

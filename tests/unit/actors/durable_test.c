@@ -1363,6 +1363,30 @@ TEST(message__that_no_handler_has_seen_is_no_dead_letter)
 	assert_string_equal(end_of(&asked, 0), "1");
 }
 
+/* The worker's next take is waiting when its leases end. */
+TEST(death__costs_a_message_one_try)
+{
+	static struct asked asked;
+
+	use_ring("death");
+	begin(&asked, CALL(.to = "cell/a", .method = "get"));
+	for (unsigned tries = 1; tries <= 2; tries++) {
+		struct member *worker = start_plain(1);
+
+		worker->is_hung = true;
+		UNTIL(worker->held_count == 1);
+		assert_int_equal(worker->held[0]->tries, tries);
+		assert_int_equal(turn_of(worker->held[0])->taken.redelivered,
+				 tries - 1);
+		tell("idle/x", "get", "");
+		assert_true(worker->durable->worker.kinds->is_taking);
+		petal_durable_abandon(worker->durable);
+		worker->durable = NULL;
+	}
+	start_plain(1);
+	end_of(&asked, 0);
+}
+
 /* Leaves a message that has lost two leases, and so has to run alone. */
 static void make_suspect(struct asked *asked)
 {
@@ -2030,6 +2054,81 @@ TEST(suspect__waits_one_lease_at_most_for_a_long_turn)
 	assert_ok(petal_durable_add(worker->durable, &cell));
 	assert_string_equal(end_of(&asked, 0), "0");
 	assert_string_equal(ask("other/next", "add", "1"), "1");
+}
+
+/* Starts a worker of the kind "cell" that is in a turn of @other, which may take an hour. */
+static struct member *start_busy(const char *other)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .name = other,
+					      .lease_ns = PETAL_S(2) });
+	struct petal_kind cell = worker->kind;
+	char actor[64];
+
+	parked = NULL;
+	snprintf(actor, sizeof(actor), "%s/long", other);
+	tell(actor, "park", "");
+	UNTIL(parked != NULL);
+	assert_ok(petal_turn_extend(parked, PETAL_S(3600)));
+	cell.name = "cell";
+	assert_ok(petal_durable_add(worker->durable, &cell));
+	worker->is_hung = true;
+	return worker;
+}
+
+TEST(suspect__is_not_blamed_for_deaths_beside_a_long_turn)
+{
+	static struct asked asked;
+
+	make_suspect(&asked);
+	for (unsigned i = 0; i < 5; i++) {
+		struct member *worker = start_busy(name_of("other", i));
+
+		UNTIL(worker->held_count == 1 || asked.has_ended);
+		assert_false(asked.has_ended);
+		petal_durable_abandon(worker->durable);
+		worker->durable = NULL;
+	}
+	start_plain(1);
+	assert_string_equal(end_of(&asked, 0), "0");
+}
+
+/* Each worker is in a turn of 10 s when it gets the suspect. */
+TEST(suspect__that_kills_busy_workers_gets_to_run_alone)
+{
+	static struct asked asked;
+	unsigned deaths = 0, alone = 0;
+
+	make_suspect(&asked);
+	while (!asked.has_ended) {
+		struct member *worker = start_busy(name_of("other", deaths));
+		uint64_t end_ns = petal_clock_now_ns() + PETAL_S(10);
+
+		UNTIL(worker->held_count == 1 || asked.has_ended ||
+		      petal_clock_now_ns() >= end_ns);
+		if (worker->held_count == 0) {
+			petal_turn_finish(parked, 0);
+			UNTIL(worker->held_count == 1 || asked.has_ended);
+			alone += worker->held_count;
+		}
+		deaths += worker->held_count;
+		assert_true(deaths <= 6);
+		petal_durable_abandon(worker->durable);
+		worker->durable = NULL;
+	}
+	end_of(&asked, -EOWNERDEAD);
+	assert_int_equal(alone, 3);
+}
+
+TEST(suspect__that_is_never_finished_beside_a_long_turn_is_a_dead_letter)
+{
+	static struct asked asked;
+	struct member *worker;
+
+	make_suspect(&asked);
+	worker = start_busy("other");
+	end_of(&asked, -EOWNERDEAD);
+	assert_int_equal(worker->held_count, 3);
 }
 
 static int park_suspect(struct petal_turn *turn)
@@ -3075,6 +3174,7 @@ int main(int argc, char **argv)
 		CASE(turn__that_is_slow_extends_its_lease),
 		CASE(message__that_kills_workers_is_the_only_dead_letter),
 		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
+		CASE(death__costs_a_message_one_try),
 		CASE(suspect__that_has_done_no_harm_runs_beside_others_again),
 		CASE(message__with_one_try_kills_one_worker),
 		CASE(turn__with_one_try_that_is_cut_short_does_not_run_again),
@@ -3106,6 +3206,9 @@ int main(int argc, char **argv)
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
+		CASE(suspect__is_not_blamed_for_deaths_beside_a_long_turn),
+		CASE(suspect__that_kills_busy_workers_gets_to_run_alone),
+		CASE(suspect__that_is_never_finished_beside_a_long_turn_is_a_dead_letter),
 		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
 		CASE(messages__that_wait_cost_the_same_however_many_they_are),
 		CASE(ask__that_is_repeated_outlasts_the_timeout_of_its_first_try),
