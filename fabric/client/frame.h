@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_CLIENT_FRAME_H
 
 #include <assert.h>
+#include <errno.h>
 
 #include "fabric/client/private.h"
 #include "fabric/config/host.h"
@@ -48,6 +49,8 @@
 #define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
 /* From 0.4.0 on: this end knows FRONTS, ENDS and LEAVE, and a take may end with -ETIMEDOUT. */
 #define FRAME_SCOUTS 4u
+/* Such a client repeats a take with this result, also after its deadline. */
+#define FRAME_TAKE_AGAIN (-ERESTART)
 
 /* The same in all versions, so that each side can say that the versions differ. */
 struct frame_preamble {

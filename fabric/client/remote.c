@@ -939,6 +939,14 @@ static int on_answer(struct session *session, const struct frame *frame,
 		return dial_lose(&session->dial, -EBADMSG);
 	free_slot(session, errand_of(call));
 	session->answer_ns = now_ns;
+	if (call->verb == PETAL_CLIENT_TAKE &&
+	    answer->result == FRAME_TAKE_AGAIN) {
+		if (client_state(call)->is_cancelled)
+			client_give_up(client, call);
+		else
+			let_wait(remote, call);
+		return 0;
+	}
 	if ((answer->result == CLIENT_TAKE_LOST && begin_round(client, call)) ||
 	    must_repeat(client, call, answer->result, now_ns)) {
 		let_wait(remote, call);

@@ -574,6 +574,12 @@ static void check_host(struct native_caller *caller, uint64_t now_ns)
 		native_calls_report(caller, silent_ns);
 }
 
+static void check_holder(struct native_caller *caller, uint64_t now_ns)
+{
+	native_calls_challenge(caller, PATROL_NS + PATROL_NS / 2);
+	check_host(caller, now_ns);
+}
+
 static void patrol(struct front_timer *timer)
 {
 	struct native *native = FRONT_OF(timer, struct native, patrol);
@@ -585,7 +591,7 @@ static void patrol(struct front_timer *timer)
 		if (caller->call_bytes > 0 && native_is_unconfirmed(caller))
 			refuse_unconfirmed(caller);
 		else if (caller->leases.count > 0)
-			check_host(caller, now_ns);
+			check_holder(caller, now_ns);
 	}
 	if (native->open_count > 0)
 		front_timer(native->front, timer, now_ns + PATROL_NS);

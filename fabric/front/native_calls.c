@@ -25,6 +25,7 @@ struct native_call {
 	char *look;
 	uint32_t tag, cost, bytes;
 	enum frame_kind kind;
+	bool is_challenged; /* a take that its client has to repeat */
 	struct petal_output outputs[];
 };
 
@@ -222,6 +223,34 @@ void native_calls_report(struct native_caller *caller, uint64_t silent_ns)
 	send_back(back);
 }
 
+void native_calls_challenge(struct native_caller *caller, uint64_t within_ns)
+{
+	const struct client_held *leases = &caller->leases;
+	uint64_t from_ns = now_of(caller) + CLIENT_HELD_SLACK_NS;
+	uint64_t queues = 0;
+
+	if (!(caller->line.theirs.flags & FRAME_SCOUTS))
+		return;
+	for (uint32_t i = 0; i < leases->room; i++) {
+		const struct client_lease *lease = &leases->places[i];
+
+		if (lease->until_ns > from_ns &&
+		    lease->until_ns <= from_ns + within_ns)
+			queues |= UINT64_C(1)
+				  << petal_receipt_queue(&lease->receipt) % 64;
+	}
+	for (uint32_t tag = 0; queues != 0 && tag < caller->tags; tag++) {
+		struct native_call *one = caller->calls[tag];
+
+		if (one && one->call.verb == PETAL_CLIENT_TAKE &&
+		    !(one->call.flags & (CLIENT_OWN | CLIENT_AS_OWNER)) &&
+		    (queues >> one->call.queue % 64 & 1)) {
+			one->is_challenged = true;
+			front_ring_cancel(one->ring, &one->call);
+		}
+	}
+}
+
 static bool ends_leases(const struct petal_client_call *call)
 {
 	return call->verb == PETAL_CLIENT_FORWARD ||
@@ -354,7 +383,7 @@ static void answer(struct native_call *one, int result, const char *text)
 	/* A take that was cut short says nothing about its queue. */
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == 0 &&
 	    client_state(&one->call)->is_cancelled)
-		result = -ETIMEDOUT;
+		result = one->is_challenged ? FRAME_TAKE_AGAIN : -ETIMEDOUT;
 	/* Programs of 0.3.0 expect no error from a take during a failover. STATE tells them. */
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == -ETIMEDOUT &&
 	    !(caller->line.theirs.flags & FRAME_SCOUTS))

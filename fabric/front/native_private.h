@@ -88,6 +88,11 @@ void native_call_cancel(struct native_caller *caller, uint32_t tag);
 void native_calls_cancel(struct native_caller *caller, bool only_waits);
 /* Tells the primary for how long the host of the connection's leases has been silent. */
 void native_calls_report(struct native_caller *caller, uint64_t silent_ns);
+/*
+ * Lets the client repeat its takes from the queues in which one of its leases is about to end. A
+ * client that is suspended, or whose host is lost, then does not get the same messages again.
+ */
+void native_calls_challenge(struct native_caller *caller, uint64_t within_ns);
 /* Makes all leases of a client that has closed those of its connection. Return: 0 or -EBADMSG. */
 int native_calls_inherit(struct native_caller *caller,
 			 const struct frame *leave);

@@ -138,6 +138,17 @@ class Taking(Case):
         """The ring's address at each node, of which one is its primary."""
         return [f"{self.ring}@{place}" for place in DIRS] + [self.ring]
 
+    def test_a_hang_costs_one_try_although_a_take_waits(self):
+        client = self.client()
+        client.create("a", size=SIZE, lease=10 * LIMIT_S)
+        client.queue("a").put("x")
+        hung = self.client().queue("a")
+        held, waiting = hung.take(LIMIT_S, lease=3), hung.start_take(1, lease=1)
+        self.assertIsNone(hung.take(0))
+        self.assertEqual(self.take(client.queue("a")).redelivered, held.redelivered + 1)
+        client.queue("a").put("y")
+        self.assertEqual(waiting.result()[0].data, b"y")
+
     def test_a_death_costs_one_try_although_takes_wait(self):
         client = self.client()
         client.create("a", size=SIZE, lease=10 * LIMIT_S)
