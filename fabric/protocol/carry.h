@@ -66,8 +66,9 @@
  *
  * - A taker that got no memory for a copy reads its message in place
  *   (fabric/ring/copies.c). A message that keeps failing may always have such
- *   a taker, so it is carried all the same. Only the present lease then keeps
- *   the old record (actors/queue/readers.h).
+ *   a taker, so it is carried all the same. So is one that gets such a taker
+ *   while its copy is in flight. Only the present lease then keeps the old
+ *   record (actors/queue/readers.h).
  * - A late queue has yet to be given its messages, unless they are put aside
  *   (fabric/protocol/aside.h).
  *

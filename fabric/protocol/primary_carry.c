@@ -518,7 +518,10 @@ int primary_check_carried(const struct petal_primary *p,
 	return 0;
 }
 
-/* Points a slot to its message's copy at @pos. Returns 0, or an error of petal_queue_move(). */
+/*
+ * Points a slot to its message's copy at @pos, also if a reader has come since the copy was made.
+ * Unused copies would fill the ring. Returns 0, or an error of petal_queue_move().
+ */
 static int move_slot(struct petal_primary *p, const struct petal_txn_ack *ack,
 		     uint64_t pos)
 {
@@ -532,7 +535,7 @@ static int move_slot(struct petal_primary *p, const struct petal_txn_ack *ack,
 	};
 	int err = petal_queue_move(table, ack->ordinal, pos, before);
 
-	if (err != -EBUSY || !passes_readers(p, i, ack->ordinal))
+	if (err != -EBUSY || p->carry.reader_count == PETAL_CARRY_READERS)
 		return err;
 	err = petal_queue_redirect(table, ack->ordinal, pos, before,
 				   &reader.lease);

@@ -1336,6 +1336,37 @@ static void stay__what_is_read_in_place(void **state)
 	assert_memory_equal(message.bytes, "stays", 5);
 }
 
+/* Without the copy, each such race would take room that the message's result may need. */
+static void copy__counts_if_a_reader_comes_meanwhile(void **state)
+{
+	static const uint8_t bytes[1000];
+	struct duo *f = *state;
+	struct petal_message message;
+	uint64_t pos;
+
+	put(f, LATER, "moves");
+	trio_rest(&f->t);
+	for (unsigned i = 0; f->t.primary.carry.end_pos == 0; i++) {
+		assert_in_range(i, 0, 100);
+		trio_rest(&f->t);
+		f->t.now_ns += PETAL_MS(1);
+		trio_put(&f->source, 0, bytes, sizeof(bytes));
+		trio_step(&f->t);
+	}
+	assert_int_equal(carried(f, LATER), 0);
+	message = take(&f->worker, LATER, "moves");
+	pos = f->t.primary.carry.end_pos;
+	trio_rest(&f->t);
+	assert_int_equal(f->t.primary.trim_pos, message.pos);
+	assert_ok(petal_queue_release(
+		&f->worker.log.queues[LATER - 1],
+		&(struct petal_queue_lease){ message.ordinal, message.lease }));
+	assert_true(take(&f->worker, LATER, "moves").pos > message.pos);
+	trio_rest(&f->t);
+	assert_true(f->t.primary.trim_pos > message.pos);
+	assert_int_equal(f->t.primary.carry.end_pos, pos);
+}
+
 /* The library has no memory for a copy, and the lease lasts for days. */
 static void stay__long_lease_without_a_copy(void **state)
 {
@@ -1454,6 +1485,7 @@ int main(void)
 		cmocka_unit_test(hour__changes_neither_room_nor_rate),
 		cmocka_unit_test(backlog__waits_and_is_worked_off),
 		TEST(stay__what_is_read_in_place),
+		TEST(copy__counts_if_a_reader_comes_meanwhile),
 		TEST(stay__long_lease_without_a_copy),
 		TEST(stay__bytes_that_went_bad),
 		cmocka_unit_test(
