@@ -24,6 +24,10 @@
  * neighbours of similar size into one, a pack at a time. So a pack is copied about once for each
  * doubling of its row.
  *
+ * The note of the new row has the last name to copy, and that fixes the content of each further
+ * pack. So this row stays open after a failover, a full disk or an unreadable pack, and any primary
+ * can finish it. Rejected: undoing such a merge, for which the disks would have to keep both rows.
+ *
  * The settings and the floor are in the log, in a MEMO that the primary repeats before the trim
  * passes it:
  *
@@ -45,6 +49,8 @@
  *    or the ring's warning covers it.
  * 2. Names and times never decrease along a history.
  * 3. The floor does not pass the cursor of a group.
+ * 4. A merge needs a free row only to begin, and gives it back at its end. New messages leave the
+ *    last rows to merges.
  *
  * Rejected: a hidden consumer group, which each list of queues would have to hide.
  *

@@ -74,8 +74,8 @@ struct history_merge {
 	uint64_t copied; /* the name before the next pack to copy */
 	uint64_t row;    /* of the copies; 0: there are none yet */
 	uint64_t source; /* the row of the unfinished pack's original; 0: it is no copy */
-	uint64_t bad_row; /* has a pack that cannot be read */
 	uint64_t seen_pos; /* the last search for rows had the notes up to here */
+	uint64_t rest_ns; /* it left out a row that rests until then; 0: none */
 	struct shelves_reader reader;
 	struct shelves_tries tries;
 };

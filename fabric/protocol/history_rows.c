@@ -10,6 +10,8 @@
 
 /* A ring that can grow does so, rather than write a small pack more often. */
 #define SMALL_NS PETAL_S(60)
+/* Merges leave a row with an unreadable pack alone for so long. */
+#define REST_NS PETAL_S(10)
 
 struct shelves_row *history_row(const struct petal_primary *p, unsigned i,
 				uint64_t after, uint64_t from_ns)
@@ -151,6 +153,21 @@ static unsigned free_rows(const struct petal_primary *p)
 	return most - MIN(p->shelves->row_count, most);
 }
 
+/* The last free rows are for merges. */
+static bool has_row_for_tail(const struct petal_primary *p)
+{
+	return free_rows(p) > 2;
+}
+
+/*
+ * A merge can wait for a full disk, but the ring's other packs cannot. If these have no row, only
+ * the merge can find out that the disk has room again.
+ */
+static bool yields_to_disk(const struct petal_primary *p)
+{
+	return p->shelves->is_full && has_row_for_tail(p);
+}
+
 /* Names a pack as the next one of @row, or as the first of a new row, and offers it. */
 static void begin(struct petal_primary *p, unsigned i,
 		  const struct shelves_row *row, struct petal_pack *pack)
@@ -159,6 +176,8 @@ static void begin(struct petal_primary *p, unsigned i,
 	const struct petal_pack_entry *entry = (const void *)(head + 1);
 	struct petal_note note = {
 		.row = row != NULL ? row->note.row : shelves_new_row(p),
+		.base = p->history->merge.source != 0 ? p->history->merge.until
+						      : 0,
 		.low = head->low,
 		.high = head->high,
 		.count = head->count,
@@ -212,12 +231,9 @@ static struct petal_note extend(const struct shelves_row *row,
 static void end_merge(struct petal_primary *p)
 {
 	struct history_merge *merge = &p->history->merge;
-	struct shelves_row *row = shelves_row(p->shelves, merge->row);
 
-	if (row != NULL)
-		row->is_open = false;
 	shelves_close_reader(&merge->reader);
-	*merge = (struct history_merge){ .bad_row = merge->bad_row };
+	*merge = (struct history_merge){ 0 };
 }
 
 static bool finish(struct petal_primary *p)
@@ -235,7 +251,8 @@ static bool finish(struct petal_primary *p)
 			(const void *)merge->reader.part->bytes);
 	if (!history_note(p, notes, merge->source != 0 ? 2 : 1))
 		return false;
-	shelves_row(p->shelves, pack->row)->is_open = true;
+	shelves_row(p->shelves, pack->row)->is_open =
+		merge->source == 0 || petal_note_is_merging(pack);
 	/* Later notes replace this one, so carrying wins something again. */
 	p->carry.work_pos = p->shelves->end_pos;
 	if (merge->source != 0) {
@@ -261,10 +278,9 @@ bool primary_finish_history(struct petal_primary *p, bool is_stored)
 	const struct shelves_row *source =
 		shelves_row(p->shelves, merge->source);
 
-	/* A copy can wait for a full disk, but the ring's other packs cannot. */
 	if (pack->high > petal_history_floor(p, pack->queue - 1) &&
 	    (merge->source == 0 ||
-	     (!p->shelves->is_full && source != NULL &&
+	     (!yields_to_disk(p) && source != NULL &&
 	      source->note.first == merge->reader.name.number)))
 		return is_stored && finish(p);
 	if (merge->source != 0)
@@ -312,10 +328,9 @@ static bool store_tail(struct petal_primary *p)
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		all_bytes += at[i].tail.holds.bytes;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		/* The last free rows are for merges. */
 		if (at[i].tail.bytes > (best == NULL ? 0 : best->tail.bytes) &&
 		    is_due(p, &at[i], all_bytes) &&
-		    (free_rows(p) > 2 || open_row(p, at[i].row) != NULL))
+		    (has_row_for_tail(p) || open_row(p, at[i].row) != NULL))
 			best = &at[i];
 	}
 	if (best == NULL)
@@ -331,28 +346,54 @@ static bool store_tail(struct petal_primary *p)
 
 /* Merges. */
 
-static bool may_merge(const struct petal_primary *p,
-		      const struct shelves_row *row)
+static bool rests(struct petal_primary *p, const struct shelves_row *row)
 {
-	return row != NULL && !row->is_open &&
-	       row->note.row != p->history->merge.bad_row;
+	struct history_merge *merge = &p->history->merge;
+
+	if (p->memos.now_ns >= row->rest_ns)
+		return false;
+	if (merge->rest_ns == 0 || row->rest_ns < merge->rest_ns)
+		merge->rest_ns = row->rest_ns;
+	return true;
+}
+
+static uint64_t packs_of(const struct shelves_row *row)
+{
+	return row->note.end - row->note.first;
+}
+
+/* Counts the packs that an interrupted merge has yet to copy. */
+static uint64_t packs_left(const struct petal_shelves *s,
+			   const struct petal_note *target)
+{
+	uint64_t count = 0;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct shelves_row *row = &s->rows[n];
+
+		if (history_has_row(row, target->queue - 1) &&
+		    row->note.high > target->high &&
+		    row->note.low <= target->base)
+			count += packs_of(row);
+	}
+	return count;
+}
+
+/* Returns how much the sizes of two neighbours differ; 0: their merge cannot begin. */
+static uint64_t ratio_of(struct petal_primary *p, const struct shelves_row *row,
+			 const struct shelves_row *next)
+{
+	uint64_t a = packs_of(row), b = packs_of(next);
+
+	if (free_rows(p) == 0 || row->is_open || next->is_open ||
+	    a + b > PETAL_PACK_NUMBER_MAX || rests(p, row))
+		return 0;
+	return MAX(a, b) / MIN(a, b);
 }
 
 /*
- * A merge that a failover ends may leave one more row. So merges may exceed the limit of the other
- * rows, or a few failovers could leave none for the merge that would free some.
- */
-static bool has_row_for_merge(const struct petal_primary *p)
-{
-	unsigned most =
-		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
-
-	return p->shelves->row_count < MIN(2 * most, PETAL_PACK_ROWS_MAX);
-}
-
-/*
- * Chooses the neighbours whose sizes differ least, and the smaller ones of equal pairs. When rows
- * are scarce, it chooses the shortest merge, which is the least likely to meet a failover.
+ * Chooses an interrupted merge, or else the neighbours whose sizes differ least, and the smaller
+ * ones of equal pairs. When rows are scarce, it chooses the shortest merge of either kind.
  */
 static void choose_rows(struct petal_primary *p)
 {
@@ -361,39 +402,54 @@ static void choose_rows(struct petal_primary *p)
 	uint64_t best = UINT64_MAX;
 	unsigned most = shelves_rows_max(s, p->log->geometry.data_bytes);
 	bool are_scarce = free_rows(p) <= most / 4;
-	unsigned count = 0;
+	bool are_many = s->history_count >= most / 8 * 3 || free_rows(p) <= 3;
 
 	merge->seen_pos = s->end_pos;
-	for (unsigned n = 0; n < s->row_count; n++)
-		count +=
-			history_has_row(&s->rows[n], s->rows[n].note.queue - 1);
-	if (count < most / 8 * 3 && free_rows(p) > 3)
-		return;
+	merge->rest_ns = 0;
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct shelves_row *row = &s->rows[n], *next;
+		bool goes_on = petal_note_is_merging(&row->note);
 		unsigned i = row->note.queue - 1;
-		uint64_t a = row->note.end - row->note.first, b, cost;
+		uint64_t ratio, cost;
 
-		if (!history_has_row(row, i) || !may_merge(p, row))
+		if (!history_has_row(row, i) || (!goes_on && !are_many))
 			continue;
 		next = history_row(p, i, row->note.high, 0);
-		if (!may_merge(p, next))
+		if (next == NULL || rests(p, next))
 			continue;
-		b = next->note.end - next->note.first;
-		cost = (are_scarce ? 0 : MAX(a, b) / MIN(a, b) << 32) | (a + b);
-		if (cost >= best || a + b > PETAL_PACK_NUMBER_MAX)
+		ratio = ratio_of(p, row, next);
+		cost = goes_on ? packs_left(s, &row->note)
+			       : (are_scarce ? 0 : ratio << 32) |
+					 (packs_of(row) + packs_of(next));
+		if ((goes_on ? cost : ratio) == 0 || cost >= best)
 			continue;
 		best = cost;
 		merge->queue = i;
-		merge->copied = row->note.low - 1;
-		merge->until = next->note.high;
+		merge->row = goes_on ? row->note.row : 0;
+		merge->copied = goes_on ? row->note.high : row->note.low - 1;
+		merge->until = goes_on ? row->note.base : next->note.high;
 	}
+}
+
+/* Once the copies have expired, the next pack may not be the one that their name stands for. */
+static bool may_copy(const struct petal_primary *p,
+		     const struct shelves_row *source,
+		     const struct shelves_row *target)
+{
+	const struct history_merge *merge = &p->history->merge;
+
+	if (source == NULL || source->note.low > merge->until ||
+	    p->memos.now_ns < source->rest_ns)
+		return false;
+	return merge->row == 0
+		       ? free_rows(p) > 0
+		       : target != NULL && petal_note_is_live(&target->note);
 }
 
 static void copy_pack(struct petal_primary *p)
 {
 	struct history_merge *merge = &p->history->merge;
-	const struct shelves_row *row =
+	struct shelves_row *row =
 		history_row(p, merge->queue, merge->copied, 0);
 	const struct shelves_row *target = open_row(p, merge->row);
 	const struct petal_pack_head *head;
@@ -401,10 +457,10 @@ static void copy_pack(struct petal_primary *p)
 	struct petal_pack *copy;
 
 	if (row != NULL && merge->tries.failures >= 2)
-		merge->bad_row = row->note.row;
-	if (!may_merge(p, row) || row->note.high > merge->until ||
-	    (target == NULL && (merge->row != 0 || !has_row_for_merge(p)))) {
+		row->rest_ns = p->memos.now_ns + REST_NS;
+	if (!may_copy(p, row, target)) {
 		end_merge(p);
+		shelves_wake(p, p->memos.now_ns);
 		return;
 	}
 	name = (struct petal_pack_name){ row->note.row, row->note.first, 0 };
@@ -432,11 +488,15 @@ void history_store(struct petal_primary *p)
 	    store_tail(p))
 		return;
 	/* Producers that wait go first, unless they wait for a row. */
-	if (p->shelves->is_full || (p->carry.is_wanted && free_rows(p) > 4) ||
+	if (yields_to_disk(p) || (p->carry.is_wanted && free_rows(p) > 4) ||
 	    shelves_merges_pause(p))
 		return;
-	if (merge->until == 0 && merge->seen_pos != p->shelves->end_pos)
+	if (merge->until == 0 &&
+	    (merge->seen_pos != p->shelves->end_pos ||
+	     (merge->rest_ns != 0 && p->memos.now_ns >= merge->rest_ns)))
 		choose_rows(p);
 	if (merge->until != 0)
 		copy_pack(p);
+	else if (merge->rest_ns != 0)
+		shelves_wake(p, merge->rest_ns);
 }

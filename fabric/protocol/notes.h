@@ -54,7 +54,8 @@ struct petal_note {
 	uint64_t row;
 	/* For PETAL_SHELF_BEHIND: the number of the shelf. Also see petal_note_is_withdrawn(). */
 	uint64_t key;
-	uint64_t base; /* this plus taken_count orders the rows of a shelf */
+	/* This plus taken_count orders the rows of a shelf. Also see petal_note_is_merging(). */
+	uint64_t base;
 	uint64_t low,
 		high; /* the names of the waiting messages lie between these */
 	uint64_t count, bytes;             /* of all its packs */
@@ -123,6 +124,12 @@ static inline bool petal_note_is_live(const struct petal_note *note)
 static inline bool petal_note_is_history(const struct petal_note *note)
 {
 	return note->kind == PETAL_SHELF_HISTORY;
+}
+
+/* Such a row gets copies of the history's next packs, up to the name @base: see history.h. */
+static inline bool petal_note_is_merging(const struct petal_note *note)
+{
+	return petal_note_is_history(note) && note->high < note->base;
 }
 
 /* Such a row has names in place of its due times: see shelves_withdraw.c. */

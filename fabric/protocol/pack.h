@@ -21,8 +21,8 @@
  * id of a row begins with its epoch, and its packs are numbered from 0 on.
  *
  * Always true: one name has one content, on all members and for ever. A primary that gives up a
- * pack ends its row. Only a history's pack that is lost on all members may be replaced, by a stub
- * (history.h).
+ * pack ends its row, unless a history's merge has fixed the next packs. Only a history's pack that
+ * is lost on all members may be replaced, by a stub (history.h).
  *
  * Each CRC-32C also covers the pack's name and the offset. So a reader checks just the entries that
  * it needs, and notices bytes from another place. Rejected: one hash of the whole file, because a

@@ -548,6 +548,7 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 		const struct petal_note *note = &s->rows[n].note;
 		struct shelves_queue *q = &s->queues[note->queue - 1];
 
+		s->rows[n].is_open = petal_note_is_merging(note);
 		if (petal_note_is_history(note))
 			continue;
 		petal_past_date(&p->past, note->low >> 8, note->accepted_ns);

@@ -188,7 +188,7 @@ void shelves_abort(struct petal_primary *p)
 	struct shelves_row *row = shelves_row(s, s->unfinished.note.row);
 
 	if (row != NULL)
-		row->is_open = false;
+		row->is_open = petal_note_is_merging(&row->note);
 	s->is_moved |= row != NULL;
 	petal_pack_close(s->next.pack);
 	s->next = (struct shelves_unfinished){ 0 };

@@ -68,6 +68,7 @@ struct daemon_holding {
 	struct offer {
 		struct petal_pack_name name;
 		int stored; /* 1, an error, or 0 while it is under way */
+		uint32_t epoch; /* a later one may offer the pack of a merge again */
 	} offers[2];
 	/* Damaged files stay until a good copy comes, because most of their entries can be read. */
 	struct names doubts;
@@ -315,7 +316,8 @@ static void offer_stored(struct replica *d, struct daemon_task *task)
 				       : &h->offers[task->job.name.number % 2];
 
 	daemon_packs_stored(d, &task->job);
-	if (last == NULL || !petal_pack_is(last->name, task->job.name))
+	if (last == NULL || !petal_pack_is(last->name, task->job.name) ||
+	    last->epoch != task->epoch)
 		return;
 	last->stored = task->job.err == 0 ? 1 : task->job.err;
 	if (ring != NULL)
@@ -346,12 +348,13 @@ static void on_store(struct replica *d, struct daemon_ring *ring,
 	if (h == NULL)
 		return;
 	last = &h->offers[offer->name.number % 2];
-	if (petal_pack_is(last->name, offer->name) && last->stored >= 0) {
+	if (petal_pack_is(last->name, offer->name) &&
+	    last->epoch == offer->epoch && last->stored >= 0) {
 		if (last->stored > 0)
 			answer_offer(d, h, last, primary, offer->epoch);
 		return;
 	}
-	*last = (struct offer){ offer->name, 0 };
+	*last = (struct offer){ offer->name, 0, offer->epoch };
 	if (ring->role == DAEMON_PRIMARY)
 		task.job.pack = petal_shelves_pack(&ring->primary, offer->name);
 	if (d->now_ns < d->packs.full_ns && !task.job.may_use_reserve)

@@ -231,6 +231,7 @@ static void check_store(struct sim_node *node,
 				  job->pack->length) == 0,
 		   "two packs of r%u have one name", ring->index);
 	written->nodes |= 1u << node->id;
+	written->epoch = ring->config.epoch;
 }
 
 /* The first note of a record names a new pack, if any does. */
@@ -365,6 +366,7 @@ static bool is_spare(struct sim *sim, uint32_t node,
 		     const struct sim_pack *file)
 {
 	const struct sim_ring *ring = ring_of(sim, file->ring);
+	const struct sim_written *written;
 	unsigned copies = 0;
 
 	if (ring == NULL || !ring->exists || file->is_deleted)
@@ -375,8 +377,11 @@ static bool is_spare(struct sim *sim, uint32_t node,
 		copies += other != node && has_good(sim, other, file) &&
 			  petal_nodes_find(&sim->list, other) != NULL;
 	}
-	/* A pack may be on its way to a note. */
+	/* A pack may be on its way to a note, also in the older row of a merge. */
+	written = sim_written(ring, file->name);
 	return copies > 0 || (file->name.row >> 32 < ring->epoch &&
+			      (written == NULL || written->is_noted ||
+			       written->epoch < ring->epoch) &&
 			      !is_needed(ring, file->name));
 }
 
@@ -435,6 +440,14 @@ void sim_lose_pack(struct sim *sim, unsigned index, uint32_t kind,
 		most = ring->notes.at[i].end;
 		name.row = ring->notes.at[i].row;
 	}
+	sim_lose_named(sim, index, name);
+}
+
+void sim_lose_named(struct sim *sim, unsigned index,
+		    struct petal_pack_name name)
+{
+	const struct sim_ring *ring = &sim->rings[index];
+
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		struct sim_pack *file = find(
 			&sim->nodes[ring->config.members[i]].drive.directory,

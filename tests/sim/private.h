@@ -364,6 +364,7 @@ struct sim_written {
 	struct petal_pack_name name;
 	struct petal_pack *pack;
 	unsigned nodes;   /* a bit for each node that has ever stored it */
+	uint32_t epoch;   /* of the last store */
 	bool is_given_up; /* a stub has replaced it */
 	bool is_noted;
 };
@@ -537,6 +538,9 @@ void sim_packs_close(struct sim_node *node, bool has_power);
 bool sim_is_given_up(const struct sim_ring *ring, uint64_t lsn);
 struct sim_written *sim_written(const struct sim_ring *ring,
 				struct petal_pack_name name);
+/* Damages all copies of a pack. */
+void sim_lose_named(struct sim *sim, unsigned ring,
+		    struct petal_pack_name name);
 void sim_packs_wipe(struct sim_directory *directory);
 void sim_packs_copy(struct sim_directory *to, const struct sim_directory *from);
 /* Notes and checks a record that a primary has accepted. */

@@ -372,17 +372,6 @@ static void lost_packs__are_given_up_by_the_operator(void)
 	assert_int_equal(sim_read(sim, RING, 0, 0), counts().messages);
 }
 
-static void finish_merges(void)
-{
-	uint64_t end_ns = sim_now_ns(sim) + LONG_NS;
-
-	do {
-		sim_run(sim, PETAL_MS(50));
-		assert_true(sim_now_ns(sim) < end_ns);
-	} while (primary()->history->merge.until != 0);
-}
-
-/* A failover ends a merge, whose rest may then stay for a long time. So each merge may finish. */
 static void stubs__are_merged_like_packs(void)
 {
 	unsigned lost, count = 100;
@@ -401,27 +390,57 @@ static void stubs__are_merged_like_packs(void)
 		fail_over(SIM_PROCESS);
 		flow(n == 0 ? 100 : 200);
 		count += n == 0 ? 100 : 200;
-		finish_merges();
 	}
+	sim_run(sim, PETAL_S(1));
 	assert_null(petal_history_note(primary(), row));
 	/* Only a copy's count leaves the lost messages out. */
 	assert_int_equal(counts().messages, count - lost);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
 
-/* Each of these failovers may split a row. Then merges fill the idle ring with their records. */
-static void interrupted_merges__hold_up_no_producer(void)
+/* Returns the number of messages. Without merges, only their reserved rows are left. */
+static unsigned use_up_rows(bool has_merges)
 {
 	unsigned count = 0;
 
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
 				       .data_bytes = 64 << 10 });
-	for (unsigned n = 0; n < 60 && primary()->shelves->row_count < 30;
-	     n++) {
+	for (; count < 60 * 200; count += 200) {
+		struct petal_primary *p;
+
 		fail_over(SIM_PROCESS);
+		p = primary();
+		for (unsigned n = 0; !has_merges && n < p->shelves->row_count;
+		     n++)
+			p->shelves->rows[n].rest_ns =
+				p->memos.now_ns + PETAL_S(5);
+		if (p->shelves->row_count >= 30)
+			break;
 		flow(200);
-		count += 200;
 	}
+	return count;
+}
+
+/* No new pack can find out that the disk has room again. */
+static void full_disk__leaves_no_history_without_a_row(void)
+{
+	unsigned count = use_up_rows(false);
+	uint32_t node = sim_member(sim, RING, 2);
+
+	sim_disk(sim, node, SIM_DISK_FULL);
+	sim_run(sim, PETAL_S(7));
+	assert_in_range(primary()->shelves->row_count, 30, 32);
+	assert_true(primary()->shelves->is_full);
+	sim_disk(sim, node, SIM_DISK_WELL);
+	flow(200);
+	assert_int_equal(sim_read(sim, RING, 0, 0), count + 200);
+}
+
+/* Afterwards, merges fill the idle ring with their records. */
+static void interrupted_merges__hold_up_no_producer(void)
+{
+	unsigned count = use_up_rows(true);
+
 	for (unsigned n = 0; n < 30; n++) {
 		sim_run(sim, PETAL_MS(n % 8));
 		fail_over(SIM_PROCESS);
@@ -430,6 +449,98 @@ static void interrupted_merges__hold_up_no_producer(void)
 	assert_in_range(primary()->shelves->row_count, 1, 12);
 	flow(200);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count + 200);
+}
+
+/* Runs until a merge has moved a pack, and is about to move another one. False: none comes. */
+static bool await_merge(void)
+{
+	uint64_t end_ns = sim_now_ns(sim) + PETAL_S(2);
+
+	while (primary()->history->merge.row == 0 ||
+	       primary()->history->merge.source == 0) {
+		if (sim_now_ns(sim) >= end_ns)
+			return false;
+		sim_run(sim, PETAL_US(200));
+	}
+	return true;
+}
+
+/* Returns the number of messages in long rows, which are about to be merged. */
+static unsigned begin_with_long_rows(void)
+{
+	unsigned count = 0;
+
+	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
+				       .data_bytes = 64 << 10 });
+	for (unsigned n = 0; n < 11; n++, count += 400) {
+		flow(400);
+		fail_over(SIM_PROCESS);
+	}
+	sim_offer(sim, RING, 20, PETAL_LEVEL_DISK2);
+	assert_true(await_merge());
+	return count + 20;
+}
+
+static void interrupt_merges(bool by_full_disk)
+{
+	unsigned count = begin_with_long_rows(), times = 0;
+	uint64_t rows = petal_history_count(primary(), 0).rows;
+
+	do {
+		uint32_t node = sim_primary(sim, RING);
+
+		if (by_full_disk) {
+			sim_disk(sim, node, SIM_DISK_FULL);
+			sim_run(sim, PETAL_S(1));
+			sim_disk(sim, node, SIM_DISK_WELL);
+			sim_offer(sim, RING, 20, PETAL_LEVEL_DISK2);
+			count += 20;
+		} else {
+			sim_kill(sim, node,
+				 times % 2 ? SIM_POWER : SIM_PROCESS);
+			sim_start(sim, node);
+			sim_run(sim, PETAL_MS(1));
+		}
+		/* The last messages may get a row, too. */
+		assert_in_range(petal_history_count(primary(), 0).rows, 1,
+				rows + 1);
+	} while (++times < 12 && await_merge());
+	assert_in_range(times, 3, 12);
+	sim_take(sim, RING);
+	assert_in_range(counts().rows, 1, rows);
+	assert_int_equal(sim_read(sim, RING, 0, 0), count);
+}
+
+static void merge__goes_on_in_its_row_after_failovers(void)
+{
+	interrupt_merges(false);
+}
+
+static void merge__goes_on_in_its_row_after_a_full_disk(void)
+{
+	interrupt_merges(true);
+}
+
+static void merge__goes_on_in_its_row_after_a_lost_pack(void)
+{
+	unsigned count = begin_with_long_rows(), lost;
+	uint64_t id = primary()->history->merge.row;
+	struct petal_note note = *petal_history_note(primary(), id);
+	const struct petal_note *source =
+		&history_row(primary(), 0, note.base - 1, 0)->note;
+	const struct petal_pack_name name = { source->row, source->end - 1, 0 };
+
+	lost = ((const struct petal_pack_head *)sim_written(ring, name)
+			->pack->bytes)
+		       ->count;
+	sim_lose_named(sim, RING, name);
+	sim_take(sim, RING);
+	sim_run(sim, PETAL_S(15));
+	assert_true(petal_note_is_merging(petal_history_note(primary(), id)));
+	accept_loss(lost);
+	sim_run(sim, PETAL_S(15));
+	assert_false(petal_note_is_merging(petal_history_note(primary(), id)));
+	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
 
 /* With this seed, the notes of the merges pile up behind a copy of the tail. */
@@ -683,7 +794,11 @@ int main(int argc, char **argv)
 		SCENE(lost_pack__is_reported_and_expires),
 		SCENE(lost_packs__are_given_up_by_the_operator),
 		SCENE(stubs__are_merged_like_packs),
+		SCENE(full_disk__leaves_no_history_without_a_row),
 		SCENE(interrupted_merges__hold_up_no_producer),
+		SCENE(merge__goes_on_in_its_row_after_failovers),
+		SCENE(merge__goes_on_in_its_row_after_a_full_disk),
+		SCENE(merge__goes_on_in_its_row_after_a_lost_pack),
 		cmocka_unit_test(notes_of_merges__do_not_fill_an_idle_ring),
 		SCENE(group__gets_the_past_and_then_goes_live),
 		SCENE(group__keeps_the_delays_of_its_copies_through_a_failover),
