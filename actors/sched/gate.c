@@ -13,8 +13,8 @@
  * - The memory is full of letters that wait for a peer, whose memory may be full of letters for
  *   this process. So while any letters wait to go out, those that come in overdraw the memory, up
  *   to a few rings. That is enough, because a peer whose letters wait sends no new requests.
- * - The memory is full of states, which only a message may end. So a few letters of each size
- *   can always come in.
+ * - The memory is full of states, which only a message may end. So the letters that come in
+ *   may always overdraw their size a little.
  * - The gate ends meanwhile. Then they overdraw the memory. The end cannot wait
  *   for them, because its watchers may be the ones that free that memory.
  *

@@ -4,8 +4,10 @@
 
 /* Full magazines of one size have at most this part of its share. Further letters go back. */
 #define CACHED_PART 48u
-/* So many letters of one size may be owed for one purpose. A loan arrives in up to three. */
-#define OWED_MAX 4u
+/* So many answers of one size may be owed. */
+#define ANSWERS_MAX 4u
+/* Arrivals overdraw a size by a slab, or by so many letters: more than the answers and a loan. */
+#define ARRIVALS_MIN 8
 
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool)
@@ -49,8 +51,7 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 	petal_store(&pool->lacking,
 		    petal_load(&pool->lacking, PETAL_RELAXED) ^ 1u << size,
 		    PETAL_RELAXED);
-	pool->owed_answers[size] = 0;
-	pool->owed_arrivals[size] = 0;
+	pool->owed[size] = 0;
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
@@ -65,12 +66,10 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 	}
 	if (!petal_letter_lacks(pool, size))
 		return;
-	if (room_of(pool, size) > 0 || pool->out[size] <= 0)
+	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
-	else if (pool->owed_answers[size] > 0)
-		pool->owed_answers[size]--;
-	else if (pool->owed_arrivals[size] > 0)
-		pool->owed_arrivals[size]--;
+	else if (pool->owed[size] > 0)
+		pool->owed[size]--;
 }
 
 static void settle_all(struct petal_letter_pool *pool, unsigned size,
@@ -120,7 +119,7 @@ static struct petal_letter_magazine take_full(struct petal_letter_pool *pool,
 /* Takes back the free letters of all sizes, and asks the threads for theirs. */
 static void reclaim(struct petal_letter_pool *pool)
 {
-	pool->reclaims++;
+	petal_add(&pool->reclaims, 1, PETAL_RELAXED);
 	for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++)
 		while (pool->full[size] != NULL)
 			settle_all(pool, size, take_full(pool, size));
@@ -161,6 +160,29 @@ static struct petal_letter_magazine fill(struct petal_letter_pool *pool,
 	return magazine;
 }
 
+static void clear(struct petal_letter_pool *pool,
+		  struct petal_letter_shelf *shelf, unsigned size)
+{
+	shelve(pool, size, &shelf->open[size]);
+	shelve(pool, size, &shelf->spare[size]);
+}
+
+static struct petal_letter_magazine unshelve(struct petal_letter_pool *pool,
+					     struct petal_letter_shelf *shelf,
+					     unsigned size)
+{
+	struct petal_letter_magazine magazine = take_full(pool, size);
+
+	if (magazine.count == 0)
+		magazine = fill(pool, size);
+	if (magazine.count > 0 || pool->quota[size] >= pool->share)
+		return magazine;
+	/* The caller's own letters of other sizes may keep a slab from being vacant. */
+	for (unsigned other = 0; other < PETAL_LETTER_CLASSES; other++)
+		clear(pool, shelf, other);
+	return fill(pool, size);
+}
+
 bool petal_letter_refill(struct petal_letter_pool *pool,
 			 struct petal_letter_shelf *shelf, unsigned size)
 {
@@ -168,8 +190,7 @@ bool petal_letter_refill(struct petal_letter_pool *pool,
 
 	if (spare->count == 0) {
 		pthread_mutex_lock(&pool->lock);
-		*spare = pool->full[size] != NULL ? take_full(pool, size)
-						  : fill(pool, size);
+		*spare = unshelve(pool, shelf, size);
 		pthread_mutex_unlock(&pool->lock);
 		if (spare->count == 0)
 			return false;
@@ -204,16 +225,18 @@ void petal_letter_repay(struct petal_letter_pool *pool, unsigned size,
 void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf)
 {
+	uint32_t reclaims = petal_load(&pool->reclaims, PETAL_RELAXED);
+
+	if (shelf->reclaims == reclaims &&
+	    petal_load(&pool->lacking, PETAL_RELAXED) == 0)
+		return;
 	pthread_mutex_lock(&pool->lock);
-	for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++) {
-		if (shelf->reclaims == pool->reclaims &&
-		    !petal_letter_lacks(pool, size))
-			continue;
-		shelve(pool, size, &shelf->open[size]);
-		shelve(pool, size, &shelf->spare[size]);
-	}
-	shelf->reclaims = pool->reclaims;
+	for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++)
+		if (shelf->reclaims != reclaims ||
+		    petal_letter_lacks(pool, size))
+			clear(pool, shelf, size);
 	pthread_mutex_unlock(&pool->lock);
+	shelf->reclaims = reclaims;
 }
 
 static uint64_t overdraft_of(const struct petal_letter_pool *pool)
@@ -226,17 +249,28 @@ static uint64_t overdraft_of(const struct petal_letter_pool *pool)
 	return bytes;
 }
 
+static bool may_overdraw(const struct petal_letter_pool *pool, unsigned size,
+			 enum petal_letter_need need)
+{
+	int64_t excess = -room_of(pool, size);
+
+	if (need == PETAL_LETTER_TO_RECEIVE)
+		return excess < (int64_t)PETAL_SLAB_BYTES ||
+		       excess < ARRIVALS_MIN * bytes_of(size);
+	return need == PETAL_LETTER_TO_PASS_ON ||
+	       pool->owed[size] < ANSWERS_MAX;
+}
+
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length, bool is_answer,
+					   uint32_t length,
+					   enum petal_letter_need need,
 					   uint64_t credit)
 {
 	unsigned size = petal_letter_size(length);
-	uint8_t *owed = is_answer ? &pool->owed_answers[size]
-				  : &pool->owed_arrivals[size];
 	struct petal_letter *letter = NULL;
 
 	pthread_mutex_lock(&pool->lock);
-	if (*owed < OWED_MAX || overdraft_of(pool) < credit)
+	if (may_overdraw(pool, size, need) || overdraft_of(pool) < credit)
 		letter = petal_slabs_take(&pool->slabs, size);
 	if (letter != NULL)
 		pool->out[size] += bytes_of(size);
@@ -245,7 +279,9 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 		while (pool->full[size] != NULL)
 			settle_all(pool, size, take_full(pool, size));
 		set_lacking(pool, size, true);
-		*owed += *owed < OWED_MAX;
+		pool->owed[size] += need == PETAL_LETTER_TO_PASS_ON ||
+				    (need == PETAL_LETTER_TO_ANSWER &&
+				     pool->owed[size] < ANSWERS_MAX);
 	}
 	pthread_mutex_unlock(&pool->lock);
 	if (letter != NULL)
@@ -261,15 +297,4 @@ uint64_t petal_letter_overdraft(struct petal_letter_pool *pool)
 	bytes = overdraft_of(pool);
 	pthread_mutex_unlock(&pool->lock);
 	return bytes;
-}
-
-struct petal_letter *petal_letter_take_extra(struct petal_letter_pool *pool,
-					     unsigned size)
-{
-	struct petal_letter *letter;
-
-	pthread_mutex_lock(&pool->lock);
-	letter = petal_slabs_take(&pool->slabs, size);
-	pthread_mutex_unlock(&pool->lock);
-	return letter;
 }

@@ -37,8 +37,8 @@
  * together fit into the pool. But the first slab of a size is never refused, because an actor may
  * need a short letter to get rid of a long one.
  *
- * Answers, and letters from other processes, may overdraw a quota, since they may be what frees the
- * memory. While a size is overdrawn, its letters go straight back to the pool, and not to a shelf.
+ * Some letters may overdraw a quota, because they may be what frees the memory.
+ * While a size is overdrawn, its letters go straight back to the pool, and not to a shelf.
  * So no state can take over an overdrawn letter, and each one that is freed can be borrowed again.
  *
  * Always true: a message belongs to one actor at a time. An actor that has sent
@@ -107,12 +107,13 @@ struct petal_letter_shelf {
 	struct petal_letter_magazine open[PETAL_LETTER_CLASSES];
 	struct petal_letter_magazine
 		spare[PETAL_LETTER_CLASSES]; /* full or empty */
-	uint64_t reclaims; /* of the pool, when it last gave back all */
+	uint32_t reclaims; /* of the pool, when it last gave back all */
 };
 
 struct petal_letter_pool {
 	/* A bit for each size without free letters. Each give reads it: keep it off the lock. */
 	struct petal_u32 lacking;
+	struct petal_u32 reclaims; /* times that the quotas had no room to grow */
 	uint64_t share;
 	struct petal_slabs slabs;
 	pthread_mutex_t lock;
@@ -122,10 +123,8 @@ struct petal_letter_pool {
 	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
 	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
 	uint64_t quotas;                      /* their sum */
-	uint64_t reclaims; /* times that the quotas had no room to grow */
-	/* overdrawn letters, up to the few that need no credit */
-	uint8_t owed_answers[PETAL_LETTER_CLASSES];
-	uint8_t owed_arrivals[PETAL_LETTER_CLASSES];
+	/* overdrawn answers and messages that were passed on, less the letters freed since */
+	uint32_t owed[PETAL_LETTER_CLASSES];
 };
 
 /**
@@ -214,32 +213,31 @@ void petal_letter_repay(struct petal_letter_pool *pool, unsigned size,
 			struct petal_letter *letter);
 
 /**
- * petal_letter_share() - give back all letters of the sizes that others lack
+ * petal_letter_share() - give back all letters that others need
  *
- * Call this if pool->lacking is not 0.
+ * Call this often. It takes the lock only if the pool has run out of something.
  */
 void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf);
 
+/* Why a letter may overdraw the quota of its size, and how far. */
+enum petal_letter_need {
+	PETAL_LETTER_TO_RECEIVE, /* from another process: by about a slab */
+	PETAL_LETTER_TO_ANSWER, /* a few, and one more for each letter that is freed */
+	PETAL_LETTER_TO_PASS_ON, /* always: the caller frees one of that size soon */
+};
+
 /**
  * petal_letter_overdraw() - get a letter that petal_letter_take() has refused
- * @is_answer: false: it comes from another process. Each kind gets a few letters of each size
- * @credit: beyond those, go on until the overdraft has this many bytes
+ * @credit: whatever the need, go on until the overdraft of all sizes has this many bytes
  */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length, bool is_answer,
+					   uint32_t length,
+					   enum petal_letter_need need,
 					   uint64_t credit);
 
 /** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);
-
-/**
- * petal_letter_take_extra() - get a letter that no quota counts, and whose head is not set
- *
- * The caller may swap it for another one of that size, but keeps one until the close.
- */
-struct petal_letter *petal_letter_take_extra(struct petal_letter_pool *pool,
-					     unsigned size);
 
 #include "actors/sched/letter_inl.h"
 

@@ -63,18 +63,15 @@ int sched_may_put(struct thread *t, struct petal_address to,
 static struct petal_letter *lend(struct thread *t, uint32_t length)
 {
 	unsigned size = petal_letter_size(length);
+	struct petal_letter *letter;
 
 	if (t->letter == NULL || petal_letter_size(t->letter->length) != size ||
 	    (t->lent >> size & 1))
 		return NULL;
-	if (t->kept[size] == NULL)
-		t->kept[size] =
-			petal_letter_take_extra(&t->sched->letters, size);
-	if (t->kept[size] == NULL)
-		return NULL;
-	t->lent |= 1u << size;
-	petal_letter_begin(t->kept[size], length);
-	return t->kept[size];
+	letter = petal_letter_overdraw(&t->sched->letters, length,
+				       PETAL_LETTER_TO_PASS_ON, 0);
+	t->lent |= (uint32_t)(letter != NULL) << size;
+	return letter;
 }
 
 /*
@@ -103,26 +100,17 @@ struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 	struct petal_letter *letter = lend(t, length);
 
 	if (letter == NULL && t->overdraws)
-		letter = petal_letter_overdraw(pool, length, false, UINT64_MAX);
+		letter = petal_letter_overdraw(
+			pool, length, PETAL_LETTER_TO_RECEIVE, UINT64_MAX);
 	else if (letter == NULL && (t->receives || t->answers))
 		letter = petal_letter_overdraw(
-			pool, length, t->answers,
+			pool, length,
+			t->answers ? PETAL_LETTER_TO_ANSWER
+				   : PETAL_LETTER_TO_RECEIVE,
 			t->receives ? sched_gates_credit(t->sched) : 0);
 	if (letter == NULL)
 		sched_call_for_letters(t);
 	return letter;
-}
-
-bool sched_take_back(struct thread *t, struct petal_letter *letter)
-{
-	unsigned size = petal_letter_size(letter->length);
-
-	if (!(t->lent >> size & 1))
-		return false;
-	petal_letter_hide(letter);
-	t->kept[size] = letter;
-	t->lent &= ~(1u << size);
-	return true;
 }
 
 /* @more: additional bytes at the end. */

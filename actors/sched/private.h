@@ -207,12 +207,7 @@ struct thread {
 	unsigned in_vain;
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
-	/*
-	 * One letter of each size, for times when the memory is full: see
-	 * lend() in post.c. NULL: not needed yet.
-	 */
-	struct petal_letter *kept[PETAL_LETTER_CLASSES];
-	uint32_t lent;      /* a bit for each of them that is in use */
+	uint32_t lent; /* a bit for each size that it has borrowed: see lend() in post.c */
 	bool overdraws;     /* it empties the ring of a gate that ends */
 	bool receives;      /* it reads the ring of an open gate */
 	bool answers;       /* it writes an answer or a refusal */
@@ -509,12 +504,6 @@ static inline struct petal_address address_of(const struct petal_sched *sched,
 				petal_load(&cell->generation, PETAL_RELAXED));
 }
 
-/*
- * post.c. If a letter of this size was lent, the dropped one takes its place.
- * Return: whether it did.
- */
-bool sched_take_back(struct thread *t, struct petal_letter *letter);
-
 /* buffer.c */
 int sched_open_loans(struct petal_sched *sched);
 void sched_close_loans(struct petal_sched *sched);
@@ -552,8 +541,8 @@ void sched_do_chores(struct petal_sched *sched, uint64_t due_ns);
 /* Drops a letter without PETAL_LETTER_LOAN. */
 static inline void drop_plain(struct thread *t, struct petal_letter *letter)
 {
-	if (t->lent != 0 && sched_take_back(t, letter))
-		return;
+	if (t->lent != 0)
+		t->lent &= ~(1u << petal_letter_size(letter->length));
 	petal_letter_hide(letter);
 	petal_letter_give(&t->sched->letters, &t->letters, letter);
 }

@@ -342,8 +342,7 @@ static void look_outside(struct thread *t)
 	sched_timers(t);
 	if (chores_ns != PETAL_CLOCK_NEVER)
 		sched_do_chores(t->sched, chores_ns);
-	if (petal_load(&t->sched->letters.lacking, PETAL_RELAXED) != 0)
-		petal_letter_share(&t->sched->letters, &t->letters);
+	petal_letter_share(&t->sched->letters, &t->letters);
 	if (t->sched->gates != NULL)
 		sched_gates_look(t);
 }

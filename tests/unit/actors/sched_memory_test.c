@@ -191,6 +191,24 @@ static void overload__that_ends_in_two_steps_leaves_all_memory(void **state)
 	petal_sched_close(sched);
 }
 
+static void ordinary_thread__gives_back_the_letters_at_its_hand(void **state)
+{
+	struct petal_address to;
+	uint64_t count;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB });
+	to = spawn(check, NULL, 0);
+	for (unsigned size = 0; size < SIZES - 1; size++)
+		assert_ok(send_marked(to, size, size));
+	run_all();
+	count = fill(to, SIZES - 1);
+	petal_sched_run(sched, 0);
+	assert_in_range(count, 1, 12);
+	assert_int_equal(fill(to, SIZES - 1), 12);
+	petal_sched_close(sched);
+}
+
 static uint32_t asked, answered;
 
 /* A short request gets a long answer, and a long request a short one. */
@@ -323,6 +341,62 @@ static void states__do_not_block_messages_of_another_process(void **state)
 	petal_sched_close(sides[1].sched);
 }
 
+static int watch(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	(void)actor;
+	if (mail->type == START) {
+		assert_ok(petal_sched_monitor(sides[0].sched,
+					      *(struct petal_address *)state));
+		sem_post(&done);
+	}
+	return 0;
+}
+
+static int never_read(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	uint32_t request;
+
+	(void)actor;
+	for (unsigned i = 0; mail->type == START && i < 8; i++)
+		assert_ok(petal_sched_ask(sched, *(struct petal_address *)state,
+					  ECHO, NULL, 0, PETAL_CLOCK_NEVER,
+					  &request));
+	return mail->type == START ? 0 : PETAL_ACTOR_LATER;
+}
+
+/* Monitors and unread answers stay, in sizes that the states have filled. */
+static void overdrawn_letters__that_stay_leave_room_for_messages(void **state)
+{
+	struct petal_address to, echo_here, asker, watcher;
+	const struct petal_sched_spec spec = { .behave = watch,
+					       .state = &to,
+					       .first.type = START };
+	const unsigned count = 200;
+
+	(void)state;
+	open_sides(2);
+	assert_ok(petal_sched_name(
+		sched, spawn(count_down, &count, sizeof(count)), "counter"));
+	assert_ok(petal_sched_find(sides[0].sched, "counter@p1", &to));
+	assert_ok(petal_sched_find(sched, "echo", &echo_here));
+	asker = spawn(never_read, &echo_here, sizeof(echo_here));
+	fill_with_states(sched, 1);
+	fill_with_states(sched, 2);
+	assert_ok(petal_sched_send(sched, asker, START, NULL, 0));
+	for (unsigned i = 0; i < 16; i++) {
+		assert_ok(petal_sched_spawn(sides[0].sched, &spec, &watcher));
+		await_done();
+	}
+	for (unsigned i = 0; i < count; i++)
+		assert_ok(petal_sched_send(sides[0].sched, to, 1, bytes,
+					   length_of(1 + i % 2)));
+	await_done();
+	petal_sched_close(sides[0].sched);
+	petal_sched_close(sides[1].sched);
+}
+
 static pthread_barrier_t all_asked;
 
 /* Asks all that the gate takes, before any scheduler reads a request. */
@@ -387,10 +461,14 @@ int main(void)
 			overload__keeps_the_states_between_its_messages),
 		cmocka_unit_test(
 			overload__that_ends_in_two_steps_leaves_all_memory),
+		cmocka_unit_test(
+			ordinary_thread__gives_back_the_letters_at_its_hand),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
 			states__do_not_block_messages_of_another_process),
+		cmocka_unit_test(
+			overdrawn_letters__that_stay_leave_room_for_messages),
 		cmocka_unit_test(answers__that_fill_the_memory_of_peers_arrive),
 	};
 	int failures;

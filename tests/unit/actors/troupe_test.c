@@ -549,6 +549,13 @@ static void places__that_are_all_taken_are_no_failure_of_a_child(void **state)
 	petal_sched_close(sched);
 }
 
+/* The second message takes the memory that the first one leaves. */
+static void begin_to_hoard(struct petal_address hoarder)
+{
+	for (unsigned i = 0; i < 2; i++)
+		assert_ok(petal_sched_send(sched, hoarder, BEGIN, NULL, 0));
+}
+
 static void memory__that_is_full_is_no_failure_of_a_child(void **state)
 {
 	struct petal_troupe_options options = troupe_of(four, 1);
@@ -560,13 +567,13 @@ static void memory__that_is_full_is_no_failure_of_a_child(void **state)
 	open_with((struct petal_sched_options){ .memory_bytes = 2 << 20,
 						.actors_max = 100 });
 	hoarder = spawn(hoard, NULL, 0);
-	assert_ok(petal_sched_send(sched, hoarder, BEGIN, NULL, 0));
+	begin_to_hoard(hoarder);
 	assert_ok(petal_troupe_spawn(sched, &options, &supervisor));
 	run_until(1500);
 	assert_text("[ 1000] a\n");
 	tell("a", FAIL);
 	run_until(1550);
-	assert_ok(petal_sched_send(sched, hoarder, BEGIN, NULL, 0));
+	begin_to_hoard(hoarder);
 	run_until(3000);
 	assert_text("[ 1500] a ends\n"
 		    "[ 2550] a\n");
