@@ -142,17 +142,25 @@ struct turn {
 	uint8_t value[];
 };
 
+#define BUSY_MAX 64u
+
 /* The workers of a process die together. */
 struct process {
 	struct petal_u64
-		alone_ns;      /* until this time, a suspect has the process */
-	struct petal_u64 busy; /* workers with turns that have begun */
+		alone_ns; /* until this time, a suspect has the process */
+	/*
+	 * For each worker with turns that have begun, the end of their last lease. The place of a
+	 * worker that hangs is free after that time.
+	 */
+	struct petal_u64 busy_ns[BUSY_MAX];
 };
 
 struct worker {
 	struct process *process, simulated;
 	uint64_t alone_ns; /* what this worker has last put into @process */
 	unsigned begun;    /* turns */
+	unsigned place;    /* in the busy_ns of @process */
+	uint64_t shown_ns; /* what this worker has put there; 0: nothing */
 	struct kind *kinds;
 	struct durable_watch *watch; /* NULL: none */
 	struct turns held;           /* all turns */

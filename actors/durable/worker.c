@@ -217,6 +217,41 @@ static void dismiss_suspect(struct worker *worker)
 	worker->suspect = NULL;
 }
 
+/* Shows the other workers that a turn runs until then. If all places are taken, they know it. */
+static void show_busy(struct worker *worker, uint64_t now_ns, uint64_t until_ns)
+{
+	if (until_ns <= worker->shown_ns)
+		return;
+	for (unsigned i = 0; i < BUSY_MAX; i++) {
+		unsigned place = (worker->place + i) % BUSY_MAX;
+		struct petal_u64 *word = &worker->process->busy_ns[place];
+		uint64_t old_ns = petal_load(word, PETAL_RELAXED);
+
+		if ((old_ns <= now_ns ||
+		     (i == 0 && old_ns == worker->shown_ns)) &&
+		    petal_cas(word, &old_ns, until_ns, PETAL_RELAXED)) {
+			worker->place = place;
+			worker->shown_ns = until_ns;
+			return;
+		}
+	}
+}
+
+static void show_idle(struct worker *worker)
+{
+	petal_cas(&worker->process->busy_ns[worker->place], &worker->shown_ns,
+		  0, PETAL_RELAXED);
+	worker->shown_ns = 0;
+}
+
+static bool is_busy(const struct process *process, uint64_t now_ns)
+{
+	for (unsigned i = 0; i < BUSY_MAX; i++)
+		if (petal_load(&process->busy_ns[i], PETAL_RELAXED) > now_ns)
+			return true;
+	return false;
+}
+
 /* Orphans. */
 
 static void remove_orphan(struct turn *turn)
@@ -410,6 +445,8 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 static int extend(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 {
 	turn->until_ns = now_ns + for_ns + MARGIN_NS;
+	if (turn->has_begun)
+		show_busy(&turn->kind->durable->worker, now_ns, turn->until_ns);
 	return change_lease(turn, STORE_EXTEND, with_margins(for_ns), 0);
 }
 
@@ -460,7 +497,7 @@ static void detach(struct turn *turn)
 	if (worker->counting == turn)
 		worker->counting = NULL;
 	if (turn->has_begun && --worker->begun == 0)
-		petal_add(&worker->process->busy, UINT64_MAX, PETAL_RELAXED);
+		show_idle(worker);
 	turn->has_begun = false;
 	TAILQ_REMOVE(&worker->held, turn, held);
 	if (turn->postponements > 0)
@@ -1603,8 +1640,8 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	turn->stage = TURN_RUNNING;
 	turn->has_begun = true;
 	turn->is_spent = kind->settings.tries == 1;
-	if (worker->begun++ == 0)
-		petal_add(&worker->process->busy, 1, PETAL_RELAXED);
+	worker->begun++;
+	show_busy(worker, now_ns, turn->until_ns);
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
 	worker->current = turn;
@@ -1676,11 +1713,11 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	return now_ns;
 }
 
-static bool is_only_turn(const struct worker *worker)
+static bool is_only_turn(const struct worker *worker, uint64_t now_ns)
 {
 	return TAILQ_FIRST(&worker->held) == worker->suspect &&
 	       TAILQ_NEXT(worker->suspect, held) == NULL &&
-	       petal_load(&worker->process->busy, PETAL_RELAXED) == 0;
+	       !is_busy(worker->process, now_ns);
 }
 
 /* A worker that is awake at the end of the lease knows that no other turn has stopped it. */
@@ -1714,10 +1751,11 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 	}
 	if (!claim_process(worker, now_ns) || turn->stage != TURN_READY ||
 	    !is_settled(worker) || worker->counting != NULL ||
-	    (now_ns < worker->suspect_ns && !is_only_turn(worker)))
+	    (now_ns < worker->suspect_ns && !is_only_turn(worker, now_ns)))
 		return now_ns;
 	/* With one try, each run counts, because none may be repeated. */
-	is_shared = turn->kind->settings.tries > 1 && !is_only_turn(worker);
+	is_shared = turn->kind->settings.tries > 1 &&
+		    !is_only_turn(worker, now_ns);
 	if (!turn->is_counted) {
 		turn->is_shared = is_shared;
 		count_run(turn, now_ns);

@@ -2131,6 +2131,28 @@ TEST(suspect__that_is_never_finished_beside_a_long_turn_is_a_dead_letter)
 	assert_int_equal(worker->held_count, 3);
 }
 
+/* Each run hangs one more thread of the process, which then takes no further step. */
+TEST(suspect__that_hangs_the_threads_of_a_process_is_a_dead_letter)
+{
+	static struct asked asked;
+	static struct process process;
+
+	make_suspect(&asked);
+	for (unsigned i = 1; i <= 3; i++) {
+		struct member *worker = start_plain(i);
+
+		worker->durable->worker.process = &process;
+		worker->is_hung = true;
+		UNTIL(worker->held_count == 1 || asked.has_ended);
+		assert_false(asked.has_ended);
+		worker->is_frozen = true;
+	}
+	petal_durable_abandon(members[1].durable);
+	members[1].durable = NULL;
+	start_plain(1);
+	end_of(&asked, -EOWNERDEAD);
+}
+
 static int park_suspect(struct petal_turn *turn)
 {
 	return turn->tries == 3 ? PETAL_TURN_LATER : handle(turn);
@@ -3207,6 +3229,7 @@ int main(int argc, char **argv)
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
 		CASE(suspect__is_not_blamed_for_deaths_beside_a_long_turn),
+		CASE(suspect__that_hangs_the_threads_of_a_process_is_a_dead_letter),
 		CASE(suspect__that_kills_busy_workers_gets_to_run_alone),
 		CASE(suspect__that_is_never_finished_beside_a_long_turn_is_a_dead_letter),
 		CASE(method__that_nobody_knows_waits_until_it_is_rejected),
