@@ -22,6 +22,7 @@
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/quota.h"
 #include "fabric/replica/replace.h"
+#include "fabric/replica/retention.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/room.h"
 #include "fabric/replica/say.h"
@@ -353,6 +354,11 @@ static bool on_call(struct replica *d, const uint8_t *bytes, uint32_t length)
 	/* A late call must not open a deleted ring again. */
 	if (config.version <= daemon_swaps_revision(d) &&
 	    daemon_tie_of(d, config.id) == DAEMON_TIE_NONE)
+		return true;
+	if (config.version > daemon_swaps_revision(d) &&
+	    daemon_slots_by_id(d, config.id) == NULL &&
+	    !daemon_retention_is_known(d, message.name, bytes + sizeof(message),
+				       message.length))
 		return true;
 	daemon_epochs_learn(d, &config);
 	daemon_rings_called(d, config.id, config.epoch, message.has_all == 1);

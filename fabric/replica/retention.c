@@ -108,7 +108,17 @@ void daemon_retention_write(json_t *value,
 	json_decref(list);
 }
 
-/* Returns the end of a ring's present value from KEY on, or NULL. */
+/* Returns the end of a value from KEY on, or NULL. */
+static const char *end_of(const char *value, size_t length)
+{
+	for (size_t n = 0; n + strlen(KEY) <= length; n++) {
+		if (value[n] == ',' && memcmp(value + n, KEY, strlen(KEY)) == 0)
+			return value + n;
+	}
+	return NULL;
+}
+
+/* The same for a ring's present value, as a string. */
 static const char *find(struct replica *d, const char *key,
 			char value[PETAL_REGISTRY_VALUE_MAX + 1])
 {
@@ -120,29 +130,62 @@ static const char *find(struct replica *d, const char *key,
 				  &version) != 0)
 		return NULL;
 	value[length] = '\0';
-	for (const char *at = value; (at = strchr(at, ',')) != NULL; at++) {
-		if (strncmp(at, KEY, strlen(KEY)) == 0)
-			return at;
-	}
-	return NULL;
+	return end_of(value, length);
+}
+
+static const char *find_ring(struct replica *d, const char *name,
+			     char value[PETAL_REGISTRY_VALUE_MAX + 1])
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
+	return find(d, key, value);
+}
+
+/* Puts @end, which may be NULL, in the place of a value's last brace. Returns the new length. */
+static size_t append(void *value, size_t length, size_t size, const char *end)
+{
+	/* Only further queues make the value too long, and the log has the settings by then. */
+	if (end == NULL || length - 1 + strlen(end) > size)
+		return length;
+	memcpy((char *)value + length - 1, end, strlen(end));
+	return length - 1 + strlen(end);
+}
+
+size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
+			       size_t length, size_t size)
+{
+	char own[PETAL_REGISTRY_VALUE_MAX + 1];
+
+	return append(value, length, size,
+		      find_ring(ring->daemon, ring->config.name, own));
+}
+
+bool daemon_retention_is_known(struct replica *d, const char *name,
+			       const void *value, size_t length)
+{
+	char own[PETAL_REGISTRY_VALUE_MAX + 1];
+	const char *end = find_ring(d, name, own);
+	const char *at = end_of(value, length);
+
+	if (at == NULL || end == NULL)
+		return at == NULL && end == NULL;
+	return (size_t)((const char *)value + length - at) == strlen(end) &&
+	       memcmp(at, end, strlen(end)) == 0;
 }
 
 void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX + 1];
-	const char *end;
 
 	if (swap->kind == DAEMON_SWAP_CREATE ||
 	    swap->kind == DAEMON_SWAP_FORWARDED || swap->length == 0 ||
 	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX,
 		    strlen(PETAL_RING_CONFIG_PREFIX)) != 0)
 		return;
-	end = find(d, swap->key, value);
-	/* Only further queues make the value too long, and the log has the settings by then. */
-	if (end == NULL || swap->length - 1 + strlen(end) > sizeof(swap->value))
-		return;
-	memcpy(swap->value + swap->length - 1, end, strlen(end));
-	swap->length += (uint32_t)strlen(end) - 1;
+	swap->length = (uint32_t)append(swap->value, swap->length,
+					sizeof(swap->value),
+					find(d, swap->key, value));
 }
 
 static uint64_t number_at(const json_t *list, size_t i)
@@ -152,15 +195,11 @@ static uint64_t number_at(const json_t *list, size_t i)
 
 int daemon_retention_inherit(struct daemon_ring *ring)
 {
-	char key[PETAL_REGISTRY_KEY_MAX + 1],
-		value[PETAL_REGISTRY_VALUE_MAX + 1];
-	const char *end;
+	char value[PETAL_REGISTRY_VALUE_MAX + 1];
+	const char *end = find_ring(ring->daemon, ring->config.name, value);
 	json_t *list;
 	int err = 0;
 
-	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
-		 ring->config.name);
-	end = find(ring->daemon, key, value);
 	if (end == NULL)
 		return 0;
 	list = json_loadb(end + strlen(KEY), strlen(end) - strlen(KEY),

@@ -15,7 +15,9 @@
  *    ,"history":[[QUEUE, MS, BYTES], ...]}
  *
  * Each later value repeats this text, and each primary uses it for the queues that its log does not
- * name. The text never changes, so even a registry that lags has it.
+ * name. The text never changes, so even a registry that lags has it, once it has the ring. A node
+ * may hear of a ring earlier, by a CALL. So that has the text, too, and the node opens the ring
+ * only if its registry has the same.
  *
  * Rejected: fields in struct petal_ring_config, whose size programs have compiled in.
  */
@@ -43,6 +45,14 @@ void daemon_retention_write(json_t *value,
 
 /* Adds them to the value of a swap, if that changes a ring. */
 void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap);
+
+/* Adds the text to a ring's value in a buffer of @size bytes. Return: the new length. */
+size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
+			       size_t length, size_t size);
+
+/* Whether this node's registry has the same text as a value from a peer, or both have none. */
+bool daemon_retention_is_known(struct replica *d, const char *name,
+			       const void *value, size_t length);
 
 /* Gives them to a new primary. Return: 0, or -ENOMEM. */
 int daemon_retention_inherit(struct daemon_ring *ring);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fabric/replica/message.h"
+#include "fabric/replica/retention.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
@@ -394,6 +395,8 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 		return -ESTALE;
 	if (length == 0 || length > sizeof(bytes) - sizeof(message))
 		return -EMSGSIZE;
+	length = daemon_retention_append(ring, bytes + sizeof(message), length,
+					 sizeof(bytes) - sizeof(message));
 	message.length = (uint32_t)length;
 	strcpy(message.name, config->name);
 	memcpy(bytes, &message, sizeof(message));

@@ -50,8 +50,8 @@
  *    former.c     the registry's note of a replaced member that keeps its log
  *    tie.c        whether the registry names this node as a member of a ring
  *    opens.c      rings that programs of this host have open
- *    send.c       control messages to other nodes; message.h has their format
  *    retention.c  the histories with which a ring is created
+ *    send.c       control messages to other nodes; message.h has their format
  *    swaps.c      compare-and-swaps under way in the registry
  *    views.c      how primaries on other nodes see the members of their rings
  *    doze.c       members agree that they need not watch the memory of an idle ring

@@ -97,6 +97,24 @@ static void history__outlives_its_consumers_and_all_disks(void)
 	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP + 30);
 }
 
+/* Its registry lags behind the hung disk, so the primary hears of its ring from the backups. */
+static void history__begins_although_the_registry_lags(void)
+{
+	uint32_t node = (uint32_t)seed % 3 + 1;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed, .spills = true });
+	sim_run(sim, PETAL_S(3));
+	sim_disk(sim, node, SIM_DISK_HUNG);
+	sim_run(sim, PETAL_MS(500));
+	sim_errand_create(sim, node, &(struct sim_shape){ .keep_ms = DAY_MS });
+	sim_run(sim, PETAL_S(3));
+	sim_disk(sim, node, SIM_DISK_WELL);
+	sim_run(sim, PETAL_S(3));
+	assert_whole(sim, RING);
+	flow(100);
+	assert_int_equal(sim_read(sim, RING, 0, 0), 100);
+}
+
 static void follower__goes_through_failovers(void)
 {
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS,
@@ -781,6 +799,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(retention__is_parsed_and_printed),
 		SCENE(history__outlives_its_consumers_and_all_disks),
+		SCENE(history__begins_although_the_registry_lags),
 		SCENE(follower__goes_through_failovers),
 		SCENE(read__begins_at_a_name_or_a_time),
 		SCENE(time__is_not_before_the_put_after_a_load),
