@@ -14,7 +14,7 @@
  *   this process. So while any letters wait to go out, those that come in overdraw the memory, up
  *   to a few rings. That is enough, because a peer whose letters wait sends no new requests.
  * - The memory is full of states, which only a message may end. So the letters that come in
- *   may always overdraw their size a little.
+ *   may always overdraw it by the credit of one gate.
  * - The gate ends meanwhile. Then they overdraw the memory. The end cannot wait
  *   for them, because its watchers may be the ones that free that memory.
  *
@@ -243,8 +243,8 @@ uint64_t sched_gates_credit(const struct petal_sched *sched)
 	const struct sched_gates *gates = sched->gates;
 
 	if (petal_load(&gates->held_out, PETAL_RELAXED) == 0)
-		return 0;
-	return (petal_load(&gates->top, PETAL_RELAXED) + 1) * CREDIT_BYTES;
+		return CREDIT_BYTES;
+	return (petal_load(&gates->top, PETAL_RELAXED) + 2) * CREDIT_BYTES;
 }
 
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns)

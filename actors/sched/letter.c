@@ -4,10 +4,8 @@
 
 /* Full magazines of one size have at most this part of its share. Further letters go back. */
 #define CACHED_PART 48u
-/* So many answers of one size may be owed. */
+/* So many answers of one size may be owed, besides the letter that each thread passes on. */
 #define ANSWERS_MAX 4u
-/* Arrivals overdraw a size by a slab, or by so many letters: more than the answers and a loan. */
-#define ARRIVALS_MIN 8
 
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool)
@@ -249,18 +247,6 @@ static uint64_t overdraft_of(const struct petal_letter_pool *pool)
 	return bytes;
 }
 
-static bool may_overdraw(const struct petal_letter_pool *pool, unsigned size,
-			 enum petal_letter_need need)
-{
-	int64_t excess = -room_of(pool, size);
-
-	if (need == PETAL_LETTER_TO_RECEIVE)
-		return excess < (int64_t)PETAL_SLAB_BYTES ||
-		       excess < ARRIVALS_MIN * bytes_of(size);
-	return need == PETAL_LETTER_TO_PASS_ON ||
-	       pool->owed[size] < ANSWERS_MAX;
-}
-
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 					   uint32_t length,
 					   enum petal_letter_need need,
@@ -268,9 +254,13 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 {
 	unsigned size = petal_letter_size(length);
 	struct petal_letter *letter = NULL;
+	bool is_owed;
 
 	pthread_mutex_lock(&pool->lock);
-	if (may_overdraw(pool, size, need) || overdraft_of(pool) < credit)
+	is_owed = need == PETAL_LETTER_TO_PASS_ON ||
+		  (need == PETAL_LETTER_TO_ANSWER &&
+		   pool->owed[size] < ANSWERS_MAX + pool->threads);
+	if (is_owed || overdraft_of(pool) < credit)
 		letter = petal_slabs_take(&pool->slabs, size);
 	if (letter != NULL)
 		pool->out[size] += bytes_of(size);
@@ -279,9 +269,7 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 		while (pool->full[size] != NULL)
 			settle_all(pool, size, take_full(pool, size));
 		set_lacking(pool, size, true);
-		pool->owed[size] += need == PETAL_LETTER_TO_PASS_ON ||
-				    (need == PETAL_LETTER_TO_ANSWER &&
-				     pool->owed[size] < ANSWERS_MAX);
+		pool->owed[size] += is_owed;
 	}
 	pthread_mutex_unlock(&pool->lock);
 	if (letter != NULL)

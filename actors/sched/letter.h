@@ -115,6 +115,7 @@ struct petal_letter_pool {
 	struct petal_u32 lacking;
 	struct petal_u32 reclaims; /* times that the quotas had no room to grow */
 	uint64_t share;
+	unsigned threads; /* that may pass letters on; the owner sets it */
 	struct petal_slabs slabs;
 	pthread_mutex_t lock;
 	/* full magazines, linked */
@@ -222,7 +223,7 @@ void petal_letter_share(struct petal_letter_pool *pool,
 
 /* Why a letter may overdraw the quota of its size, and how far. */
 enum petal_letter_need {
-	PETAL_LETTER_TO_RECEIVE, /* from another process: by about a slab */
+	PETAL_LETTER_TO_RECEIVE, /* from another process: only by the credit */
 	PETAL_LETTER_TO_ANSWER, /* a few, and one more for each letter that is freed */
 	PETAL_LETTER_TO_PASS_ON, /* always: the caller frees one of that size soon */
 };

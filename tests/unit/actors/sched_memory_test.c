@@ -359,7 +359,7 @@ static int never_read(struct petal_actor *actor, void *state,
 	uint32_t request;
 
 	(void)actor;
-	for (unsigned i = 0; mail->type == START && i < 8; i++)
+	for (unsigned i = 0; mail->type == START && i < 400; i++)
 		assert_ok(petal_sched_ask(sched, *(struct petal_address *)state,
 					  ECHO, NULL, 0, PETAL_CLOCK_NEVER,
 					  &request));
@@ -385,7 +385,7 @@ static void overdrawn_letters__that_stay_leave_room_for_messages(void **state)
 	fill_with_states(sched, 1);
 	fill_with_states(sched, 2);
 	assert_ok(petal_sched_send(sched, asker, START, NULL, 0));
-	for (unsigned i = 0; i < 16; i++) {
+	for (unsigned i = 0; i < 600; i++) {
 		assert_ok(petal_sched_spawn(sides[0].sched, &spec, &watcher));
 		await_done();
 	}
