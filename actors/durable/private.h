@@ -149,8 +149,8 @@ struct process {
 	struct petal_u64
 		alone_ns; /* until this time, a suspect has the process */
 	/*
-	 * For each worker with turns that have begun, the end of their last lease. The place of a
-	 * worker that hangs is free after that time.
+	 * For each worker with turns that have begun, when it counts as hung. Its place
+	 * is free from then on.
 	 */
 	struct petal_u64 busy_ns[BUSY_MAX];
 };

@@ -220,7 +220,7 @@ static void dismiss_suspect(struct worker *worker)
 /* Shows the other workers that a turn runs until then. If all places are taken, they know it. */
 static void show_busy(struct worker *worker, uint64_t now_ns, uint64_t until_ns)
 {
-	if (until_ns <= worker->shown_ns)
+	if (until_ns == worker->shown_ns)
 		return;
 	for (unsigned i = 0; i < BUSY_MAX; i++) {
 		unsigned place = (worker->place + i) % BUSY_MAX;
@@ -445,8 +445,6 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 static int extend(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 {
 	turn->until_ns = now_ns + for_ns + MARGIN_NS;
-	if (turn->has_begun)
-		show_busy(&turn->kind->durable->worker, now_ns, turn->until_ns);
 	return change_lease(turn, STORE_EXTEND, with_margins(for_ns), 0);
 }
 
@@ -1580,15 +1578,16 @@ uint64_t worker_running_ns(const struct worker *worker)
 /* Handlers. */
 
 /*
- * Tells the supervisor when the worker counts as hung: after the lease of the handler that has the
- * thread, or else after the first lease of an unfinished turn. Returns when to show the next.
+ * Tells the supervisor and the other workers when this one counts as hung: after the lease of the
+ * handler that has the thread, or else after the first lease of an unfinished turn. Returns when to
+ * show the next.
  */
-static uint64_t show_lease(const struct worker *worker, uint64_t now_ns)
+static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 {
 	uint64_t due_ns = PETAL_CLOCK_NEVER;
 	const struct turn *turn;
 
-	if (worker->watch == NULL)
+	if (worker->watch == NULL && worker->process == &worker->simulated)
 		return due_ns;
 	if (worker->is_in_handler) {
 		due_ns = worker->current->until_ns;
@@ -1600,8 +1599,15 @@ static uint64_t show_lease(const struct worker *worker, uint64_t now_ns)
 				due_ns = sooner(due_ns, turn->until_ns);
 		}
 	}
-	petal_store(&worker->watch->due_ns,
-		    due_ns == PETAL_CLOCK_NEVER ? 0 : due_ns, PETAL_RELAXED);
+	/* A finished turn keeps the worker busy until its commit, which comes soon. */
+	if (due_ns != PETAL_CLOCK_NEVER)
+		show_busy(worker, now_ns, due_ns);
+	else if (worker->begun > 0)
+		show_busy(worker, now_ns, now_ns + MARGIN_NS);
+	if (worker->watch != NULL)
+		petal_store(&worker->watch->due_ns,
+			    due_ns == PETAL_CLOCK_NEVER ? 0 : due_ns,
+			    PETAL_RELAXED);
 	return due_ns;
 }
 
@@ -1641,7 +1647,6 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	turn->has_begun = true;
 	turn->is_spent = kind->settings.tries == 1;
 	worker->begun++;
-	show_busy(worker, now_ns, turn->until_ns);
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
 	worker->current = turn;

@@ -2145,6 +2145,9 @@ TEST(suspect__that_hangs_the_threads_of_a_process_is_a_dead_letter)
 		worker->is_hung = true;
 		UNTIL(worker->held_count == 1 || asked.has_ended);
 		assert_false(asked.has_ended);
+		/* Only the present lease keeps the process busy. */
+		assert_ok(petal_turn_extend(worker->held[0], PETAL_S(3600)));
+		assert_ok(petal_turn_extend(worker->held[0], PETAL_S(2)));
 		worker->is_frozen = true;
 	}
 	petal_durable_abandon(members[1].durable);
