@@ -48,7 +48,7 @@ extern "C" {
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - While the scheduler's memory is full, an actor that is handling a message may still send one
  *   message of the same size. A few answers, and the first 64 KiB of each size, may exceed the
- *   limit, too: by less than 2 MiB, and 256 KiB for each thread.
+ *   limit, too: by less than 2 MiB, and 384 KiB for each thread.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not
@@ -76,8 +76,8 @@ extern "C" {
  * - If an ordinary thread sends a message, the sender's address only identifies the thread's
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
- * - Their messages and monitors may exceed memory_bytes by 2 MiB. Beyond that, all messages of the
- *   sender's process wait until memory is freed.
+ * - The messages and monitors of all peers together may exceed memory_bytes by a further 2 MiB.
+ *   Beyond that, a message that finds no memory waits, and so do the later ones of its process.
  * - So that full processes do not wait for each other, the excess may grow while messages wait to
  *   go out: to 4 MiB, and 2 MiB times the largest number of peers so far. The last 256 KiB of a
  *   process that has ended always arrive. While the excess is more than 8 MiB, further processes

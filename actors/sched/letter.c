@@ -2,10 +2,10 @@
 /* The magazines of a pool, and its limits. All static functions need the pool's lock. */
 #include "actors/sched/letter.h"
 
+#include <string.h>
+
 /* Full magazines of one size have at most this part of its share. Further letters go back. */
 #define CACHED_PART 48u
-/* So many answers of one size may be owed, besides the letter that each thread passes on. */
-#define ANSWERS_MAX 4u
 
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool)
@@ -49,13 +49,26 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 	petal_store(&pool->lacking,
 		    petal_load(&pool->lacking, PETAL_RELAXED) ^ 1u << size,
 		    PETAL_RELAXED);
-	pool->owed[size] = 0;
+	memset(pool->answers[size], 0, sizeof(pool->answers[size]));
+}
+
+/* Finds the place of an overdrawn answer, or a free place for NULL. Return: NULL: there is none. */
+static struct petal_letter **find_answer(struct petal_letter_pool *pool,
+					 unsigned size,
+					 const struct petal_letter *letter)
+{
+	for (unsigned i = 0; i < PETAL_LETTER_ANSWERS; i++)
+		if (pool->answers[size][i] == letter)
+			return &pool->answers[size][i];
+	return NULL;
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
 static void settle(struct petal_letter_pool *pool, unsigned size,
 		   struct petal_letter *letter)
 {
+	struct petal_letter **answer;
+
 	petal_slabs_give(&pool->slabs, size, letter);
 	pool->out[size] -= bytes_of(size);
 	if (pool->quota[size] > pool->slabs.count[size] * PETAL_SLAB_BYTES) {
@@ -66,8 +79,8 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 		return;
 	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
-	else if (pool->owed[size] > 0)
-		pool->owed[size]--;
+	else if ((answer = find_answer(pool, size, letter)) != NULL)
+		*answer = NULL;
 }
 
 static void settle_all(struct petal_letter_pool *pool, unsigned size,
@@ -248,19 +261,15 @@ static uint64_t overdraft_of(const struct petal_letter_pool *pool)
 }
 
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length,
-					   enum petal_letter_need need,
-					   uint64_t credit)
+					   uint32_t length, bool is_answer,
+					   uint64_t limit)
 {
 	unsigned size = petal_letter_size(length);
-	struct petal_letter *letter = NULL;
-	bool is_owed;
+	struct petal_letter *letter = NULL, **place;
 
 	pthread_mutex_lock(&pool->lock);
-	is_owed = need == PETAL_LETTER_TO_PASS_ON ||
-		  (need == PETAL_LETTER_TO_ANSWER &&
-		   pool->owed[size] < ANSWERS_MAX + pool->threads);
-	if (is_owed || overdraft_of(pool) < credit)
+	place = is_answer ? find_answer(pool, size, NULL) : NULL;
+	if ((!is_answer || place != NULL) && overdraft_of(pool) < limit)
 		letter = petal_slabs_take(&pool->slabs, size);
 	if (letter != NULL)
 		pool->out[size] += bytes_of(size);
@@ -269,7 +278,8 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 		while (pool->full[size] != NULL)
 			settle_all(pool, size, take_full(pool, size));
 		set_lacking(pool, size, true);
-		pool->owed[size] += is_owed;
+		if (place != NULL)
+			*place = letter;
 	}
 	pthread_mutex_unlock(&pool->lock);
 	if (letter != NULL)

@@ -57,6 +57,7 @@
 #define PETAL_LETTER_CLASSES PETAL_SLAB_SIZES
 /* letters in a magazine; fewer if they are long */
 #define PETAL_LETTER_MAGAZINE 64u
+#define PETAL_LETTER_ANSWERS 4u /* of one size, that overdraw its quota */
 
 struct petal_letter {
 	struct petal_letter *next;
@@ -115,7 +116,6 @@ struct petal_letter_pool {
 	struct petal_u32 lacking;
 	struct petal_u32 reclaims; /* times that the quotas had no room to grow */
 	uint64_t share;
-	unsigned threads; /* that may pass letters on; the owner sets it */
 	struct petal_slabs slabs;
 	pthread_mutex_t lock;
 	/* full magazines, linked */
@@ -124,8 +124,8 @@ struct petal_letter_pool {
 	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
 	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
 	uint64_t quotas;                      /* their sum */
-	/* overdrawn answers and messages that were passed on, less the letters freed since */
-	uint32_t owed[PETAL_LETTER_CLASSES];
+	/* overdrawn answers; NULL: a free place */
+	struct petal_letter *answers[PETAL_LETTER_CLASSES][PETAL_LETTER_ANSWERS];
 };
 
 /**
@@ -221,21 +221,14 @@ void petal_letter_repay(struct petal_letter_pool *pool, unsigned size,
 void petal_letter_share(struct petal_letter_pool *pool,
 			struct petal_letter_shelf *shelf);
 
-/* Why a letter may overdraw the quota of its size, and how far. */
-enum petal_letter_need {
-	PETAL_LETTER_TO_RECEIVE, /* from another process: only by the credit */
-	PETAL_LETTER_TO_ANSWER, /* a few, and one more for each letter that is freed */
-	PETAL_LETTER_TO_PASS_ON, /* always: the caller frees one of that size soon */
-};
-
 /**
  * petal_letter_overdraw() - get a letter that petal_letter_take() has refused
- * @credit: whatever the need, go on until the overdraft of all sizes has this many bytes
+ * @is_answer: refuse if PETAL_LETTER_ANSWERS such letters of this size have not come back
+ * @limit: refuse if the overdraft of all sizes has this many bytes
  */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length,
-					   enum petal_letter_need need,
-					   uint64_t credit);
+					   uint32_t length, bool is_answer,
+					   uint64_t limit);
 
 /** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);

@@ -15,6 +15,7 @@
 #include "actors/sched/private.h"
 
 #define CALL_NS PETAL_MS(1) /* how often others are woken for memory */
+#define EACH_SIZE_BYTES (2 * PETAL_SLAB_BYTES) /* one letter of each size */
 
 static bool has_room(const struct petal_sched *sched, const struct cell *cell,
 		     uint32_t reserved)
@@ -68,8 +69,8 @@ static struct petal_letter *lend(struct thread *t, uint32_t length)
 	if (t->letter == NULL || petal_letter_size(t->letter->length) != size ||
 	    (t->lent >> size & 1))
 		return NULL;
-	letter = petal_letter_overdraw(&t->sched->letters, length,
-				       PETAL_LETTER_TO_PASS_ON, 0);
+	letter = petal_letter_overdraw(&t->sched->letters, length, false,
+				       UINT64_MAX);
 	t->lent |= (uint32_t)(letter != NULL) << size;
 	return letter;
 }
@@ -94,20 +95,37 @@ void sched_call_for_letters(struct thread *t)
 	petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 }
 
+/*
+ * Each kind of overdraft has a limit above all that the other kinds can hold, so none starves
+ * another. Only answers and borrowed letters have a bound of their own.
+ */
+static struct petal_letter *overdraw(struct thread *t, uint32_t length)
+{
+	struct petal_sched *sched = t->sched;
+	uint64_t bounded =
+		(PETAL_LETTER_ANSWERS + sched->lines) * EACH_SIZE_BYTES;
+	struct petal_letter *letter = NULL;
+
+	if (t->overdraws)
+		return petal_letter_overdraw(&sched->letters, length, false,
+					     UINT64_MAX);
+	if (t->receives)
+		letter = petal_letter_overdraw(
+			&sched->letters, length, false,
+			bounded + sched_gates_credit(sched, false));
+	if (letter == NULL && t->answers)
+		letter = petal_letter_overdraw(
+			&sched->letters, length, true,
+			2 * bounded + sched_gates_credit(sched, true));
+	return letter;
+}
+
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 {
-	struct petal_letter_pool *pool = &t->sched->letters;
 	struct petal_letter *letter = lend(t, length);
 
-	if (letter == NULL && t->overdraws)
-		letter = petal_letter_overdraw(
-			pool, length, PETAL_LETTER_TO_RECEIVE, UINT64_MAX);
-	else if (letter == NULL && (t->receives || t->answers))
-		letter = petal_letter_overdraw(
-			pool, length,
-			t->answers ? PETAL_LETTER_TO_ANSWER
-				   : PETAL_LETTER_TO_RECEIVE,
-			t->receives ? sched_gates_credit(t->sched) : 0);
+	if (letter == NULL)
+		letter = overdraw(t, length);
 	if (letter == NULL)
 		sched_call_for_letters(t);
 	return letter;

@@ -468,8 +468,8 @@ void sched_gates_look(struct thread *t);
 struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
-/* How far the letters that come in may overdraw the memory at the moment, in bytes. */
-uint64_t sched_gates_credit(const struct petal_sched *sched);
+/* How far the letters that come in may overdraw the memory, in bytes: now, or @at_most. */
+uint64_t sched_gates_credit(const struct petal_sched *sched, bool at_most);
 
 /* sched.c. As petal_sched_close_within(). @prints: a long wait and a loss go to stderr. */
 int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints);

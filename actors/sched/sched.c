@@ -753,7 +753,6 @@ static int open_pools(struct petal_sched *sched)
 				     &sched->letters);
 	if (err < 0)
 		return err;
-	sched->letters.threads = sched->lines;
 	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
 				     cells * CELL_BYTES, false, &sched->cells);
 	if (err == 0) {

@@ -263,13 +263,13 @@ static struct side {
 static int echo(struct petal_actor *actor, void *state,
 		const struct petal_mail *mail)
 {
-	static const uint8_t answer[150];
+	static const uint8_t answer[30000];
 	const struct side *side = state;
 
 	(void)actor;
-	return outcome_of(petal_sched_answer(side->sched, mail->from,
-					     mail->request, ECHOED, answer,
-					     sizeof(answer)));
+	return outcome_of(petal_sched_answer(
+		side->sched, mail->from, mail->request, ECHOED, answer,
+		mail->length == 0 ? sizeof(answer) : 150));
 }
 
 static void open_sides(unsigned count)
@@ -382,16 +382,20 @@ static void overdrawn_letters__that_stay_leave_room_for_messages(void **state)
 	assert_ok(petal_sched_find(sides[0].sched, "counter@p1", &to));
 	assert_ok(petal_sched_find(sched, "echo", &echo_here));
 	asker = spawn(never_read, &echo_here, sizeof(echo_here));
+	fill_with_states(sched, 9);
 	fill_with_states(sched, 1);
-	fill_with_states(sched, 2);
 	assert_ok(petal_sched_send(sched, asker, START, NULL, 0));
 	for (unsigned i = 0; i < 600; i++) {
 		assert_ok(petal_sched_spawn(sides[0].sched, &spec, &watcher));
 		await_done();
 	}
-	for (unsigned i = 0; i < count; i++)
-		assert_ok(petal_sched_send(sides[0].sched, to, 1, bytes,
-					   length_of(1 + i % 2)));
+	for (unsigned i = 0; i < count; i++) {
+		uint64_t end_ns = petal_clock_now_ns() + PETAL_S(30);
+
+		while (petal_sched_send(sides[0].sched, to, 1, bytes,
+					length_of(i % 2 ? 9 : 1)) == -EAGAIN)
+			assert_true(petal_clock_now_ns() < end_ns);
+	}
 	await_done();
 	petal_sched_close(sides[0].sched);
 	petal_sched_close(sides[1].sched);
