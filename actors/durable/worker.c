@@ -1585,6 +1585,7 @@ uint64_t worker_running_ns(const struct worker *worker)
 static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 {
 	uint64_t due_ns = PETAL_CLOCK_NEVER;
+	bool has_finished = false;
 	const struct turn *turn;
 
 	if (worker->watch == NULL && worker->process == &worker->simulated)
@@ -1594,15 +1595,16 @@ static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 	} else {
 		TAILQ_FOREACH(turn, &worker->held, held)
 		{
-			if (turn->stage == TURN_RUNNING &&
-			    turn->until_ns > now_ns)
+			if (turn->stage != TURN_RUNNING)
+				has_finished |= turn->has_begun;
+			else if (turn->until_ns > now_ns)
 				due_ns = sooner(due_ns, turn->until_ns);
 		}
 	}
 	/* A finished turn keeps the worker busy until its commit, which comes soon. */
 	if (due_ns != PETAL_CLOCK_NEVER)
 		show_busy(worker, now_ns, due_ns);
-	else if (worker->begun > 0)
+	else if (has_finished)
 		show_busy(worker, now_ns, now_ns + MARGIN_NS);
 	if (worker->watch != NULL)
 		petal_store(&worker->watch->due_ns,
