@@ -49,26 +49,24 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 	petal_store(&pool->lacking,
 		    petal_load(&pool->lacking, PETAL_RELAXED) ^ 1u << size,
 		    PETAL_RELAXED);
-	memset(pool->answers[size], 0, sizeof(pool->answers[size]));
+	memset(pool->debts[size], 0, sizeof(pool->debts[size]));
 }
 
-/* Finds the place of an overdrawn answer, or a free place for NULL. Return: NULL: there is none. */
-static struct petal_letter **find_answer(struct petal_letter_pool *pool,
-					 unsigned size,
-					 const struct petal_letter *letter)
+static void end_debts(struct petal_letter_pool *pool, unsigned size,
+		      const struct petal_letter *freed)
 {
-	for (unsigned i = 0; i < PETAL_LETTER_ANSWERS; i++)
-		if (pool->answers[size][i] == letter)
-			return &pool->answers[size][i];
-	return NULL;
+	for (unsigned i = 0; i < PETAL_LETTER_DEBTS; i++) {
+		struct petal_letter_debt *debt = &pool->debts[size][i];
+
+		if (debt->letter == freed || debt->pledge == freed)
+			*debt = (struct petal_letter_debt){ 0 };
+	}
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
 static void settle(struct petal_letter_pool *pool, unsigned size,
 		   struct petal_letter *letter)
 {
-	struct petal_letter **answer;
-
 	petal_slabs_give(&pool->slabs, size, letter);
 	pool->out[size] -= bytes_of(size);
 	if (pool->quota[size] > pool->slabs.count[size] * PETAL_SLAB_BYTES) {
@@ -79,8 +77,8 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 		return;
 	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
-	else if ((answer = find_answer(pool, size, letter)) != NULL)
-		*answer = NULL;
+	else
+		end_debts(pool, size, letter);
 }
 
 static void settle_all(struct petal_letter_pool *pool, unsigned size,
@@ -260,30 +258,68 @@ static uint64_t overdraft_of(const struct petal_letter_pool *pool)
 	return bytes;
 }
 
-struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length, bool is_answer,
-					   uint64_t limit)
+static struct petal_letter *take_beyond(struct petal_letter_pool *pool,
+					uint32_t length)
 {
 	unsigned size = petal_letter_size(length);
-	struct petal_letter *letter = NULL, **place;
+	struct petal_letter *letter = petal_slabs_take(&pool->slabs, size);
+
+	if (letter == NULL)
+		return NULL;
+	pool->out[size] += bytes_of(size);
+	/* Another thread may have made room since the caller was refused. */
+	while (pool->full[size] != NULL)
+		settle_all(pool, size, take_full(pool, size));
+	set_lacking(pool, size, room_of(pool, size) < 0);
+	petal_letter_begin(letter, length);
+	return letter;
+}
+
+struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
+					   uint32_t length, uint64_t limit)
+{
+	struct petal_letter *letter = NULL;
 
 	pthread_mutex_lock(&pool->lock);
-	place = is_answer ? find_answer(pool, size, NULL) : NULL;
-	if ((!is_answer || place != NULL) && overdraft_of(pool) < limit)
-		letter = petal_slabs_take(&pool->slabs, size);
-	if (letter != NULL)
-		pool->out[size] += bytes_of(size);
-	/* Another thread may have made room since the caller was refused. */
-	if (letter != NULL && room_of(pool, size) < 0) {
-		while (pool->full[size] != NULL)
-			settle_all(pool, size, take_full(pool, size));
-		set_lacking(pool, size, true);
-		if (place != NULL)
-			*place = letter;
-	}
+	if (overdraft_of(pool) < limit)
+		letter = take_beyond(pool, length);
 	pthread_mutex_unlock(&pool->lock);
-	if (letter != NULL)
-		petal_letter_begin(letter, length);
+	return letter;
+}
+
+/* Answers have the first half of the places. Return: NULL: none is free, or @pledge has one. */
+static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
+					    unsigned size,
+					    const struct petal_letter *pledge)
+{
+	struct petal_letter_debt *debts = pool->debts[size], *place = NULL;
+
+	debts += pledge == NULL ? 0 : PETAL_LETTER_DEBTS / 2;
+	for (unsigned i = 0; i < PETAL_LETTER_DEBTS / 2; i++) {
+		if (debts[i].letter == NULL)
+			place = &debts[i];
+		else if (pledge != NULL && debts[i].pledge == pledge)
+			return NULL;
+	}
+	return place;
+}
+
+struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
+					 uint32_t length,
+					 const struct petal_letter *pledge,
+					 uint64_t limit)
+{
+	unsigned size = petal_letter_size(length);
+	struct petal_letter *letter = NULL;
+	struct petal_letter_debt *place;
+
+	pthread_mutex_lock(&pool->lock);
+	place = find_place(pool, size, pledge);
+	if (place != NULL && overdraft_of(pool) < limit)
+		letter = take_beyond(pool, length);
+	if (letter != NULL && petal_letter_lacks(pool, size))
+		*place = (struct petal_letter_debt){ letter, pledge };
+	pthread_mutex_unlock(&pool->lock);
 	return letter;
 }
 

@@ -57,7 +57,7 @@
 #define PETAL_LETTER_CLASSES PETAL_SLAB_SIZES
 /* letters in a magazine; fewer if they are long */
 #define PETAL_LETTER_MAGAZINE 64u
-#define PETAL_LETTER_ANSWERS 4u /* of one size, that overdraw its quota */
+#define PETAL_LETTER_DEBTS 8u /* borrowed letters of one size */
 
 struct petal_letter {
 	struct petal_letter *next;
@@ -111,6 +111,12 @@ struct petal_letter_shelf {
 	uint32_t reclaims; /* of the pool, when it last gave back all */
 };
 
+/* A borrowed letter. The debt ends when either letter is freed. */
+struct petal_letter_debt {
+	const struct petal_letter *letter; /* NULL: a free place */
+	const struct petal_letter *pledge;
+};
+
 struct petal_letter_pool {
 	/* A bit for each size without free letters. Each give reads it: keep it off the lock. */
 	struct petal_u32 lacking;
@@ -124,8 +130,7 @@ struct petal_letter_pool {
 	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
 	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
 	uint64_t quotas;                      /* their sum */
-	/* overdrawn answers; NULL: a free place */
-	struct petal_letter *answers[PETAL_LETTER_CLASSES][PETAL_LETTER_ANSWERS];
+	struct petal_letter_debt debts[PETAL_LETTER_CLASSES][PETAL_LETTER_DEBTS];
 };
 
 /**
@@ -223,12 +228,20 @@ void petal_letter_share(struct petal_letter_pool *pool,
 
 /**
  * petal_letter_overdraw() - get a letter that petal_letter_take() has refused
- * @is_answer: refuse if PETAL_LETTER_ANSWERS such letters of this size have not come back
  * @limit: refuse if the overdraft of all sizes has this many bytes
  */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
-					   uint32_t length, bool is_answer,
-					   uint64_t limit);
+					   uint32_t length, uint64_t limit);
+
+/**
+ * petal_letter_borrow() - as petal_letter_overdraw(), for a few letters of each size at a time
+ * @pledge: a letter of that size which the caller will free soon, and which borrows only once.
+ *	NULL: the new letter is an answer. Each kind has half of PETAL_LETTER_DEBTS
+ */
+struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
+					 uint32_t length,
+					 const struct petal_letter *pledge,
+					 uint64_t limit);
 
 /** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);

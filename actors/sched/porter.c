@@ -545,10 +545,12 @@ static int hear(struct petal_sched *sched, struct gate *gate)
  */
 static bool let_in(struct petal_sched *sched)
 {
+	uint64_t overdraft = petal_letter_overdraft(&sched->letters);
 	struct gate *gate;
 	int fd;
 
-	if (petal_letter_overdraft(&sched->letters) > OVERDRAFT_BYTES)
+	if (overdraft > OVERDRAFT_BYTES &&
+	    overdraft > 3 * DEBTS_BYTES + sched_gates_credit(sched, false))
 		return false;
 	fd = accept4(sched->gates->listener, NULL, NULL,
 		     SOCK_CLOEXEC | SOCK_NONBLOCK);

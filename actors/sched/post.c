@@ -15,7 +15,6 @@
 #include "actors/sched/private.h"
 
 #define CALL_NS PETAL_MS(1) /* how often others are woken for memory */
-#define EACH_SIZE_BYTES (2 * PETAL_SLAB_BYTES) /* one letter of each size */
 
 static bool has_room(const struct petal_sched *sched, const struct cell *cell,
 		     uint32_t reserved)
@@ -63,16 +62,11 @@ int sched_may_put(struct thread *t, struct petal_address to,
  */
 static struct petal_letter *lend(struct thread *t, uint32_t length)
 {
-	unsigned size = petal_letter_size(length);
-	struct petal_letter *letter;
-
-	if (t->letter == NULL || petal_letter_size(t->letter->length) != size ||
-	    (t->lent >> size & 1))
+	if (t->letter == NULL ||
+	    petal_letter_size(t->letter->length) != petal_letter_size(length))
 		return NULL;
-	letter = petal_letter_overdraw(&t->sched->letters, length, false,
-				       UINT64_MAX);
-	t->lent |= (uint32_t)(letter != NULL) << size;
-	return letter;
+	return petal_letter_borrow(&t->sched->letters, length, t->letter,
+				   UINT64_MAX);
 }
 
 /*
@@ -96,27 +90,26 @@ void sched_call_for_letters(struct thread *t)
 }
 
 /*
- * Each kind of overdraft has a limit above all that the other kinds can hold, so none starves
- * another. Only answers and borrowed letters have a bound of their own.
+ * Each limit lies above all that the other kinds of overdraft can hold, so none starves another.
+ * Answers need a limit, too, because their receivers can pass them on.
  */
 static struct petal_letter *overdraw(struct thread *t, uint32_t length)
 {
 	struct petal_sched *sched = t->sched;
-	uint64_t bounded =
-		(PETAL_LETTER_ANSWERS + sched->lines) * EACH_SIZE_BYTES;
 	struct petal_letter *letter = NULL;
 
 	if (t->overdraws)
-		return petal_letter_overdraw(&sched->letters, length, false,
+		return petal_letter_overdraw(&sched->letters, length,
 					     UINT64_MAX);
 	if (t->receives)
 		letter = petal_letter_overdraw(
-			&sched->letters, length, false,
-			bounded + sched_gates_credit(sched, false));
+			&sched->letters, length,
+			DEBTS_BYTES + sched_gates_credit(sched, false));
+	/* The gates that have ended can hold OVERDRAFT_BYTES, which is less than two credits. */
 	if (letter == NULL && t->answers)
-		letter = petal_letter_overdraw(
-			&sched->letters, length, true,
-			2 * bounded + sched_gates_credit(sched, true));
+		letter = petal_letter_borrow(
+			&sched->letters, length, NULL,
+			2 * DEBTS_BYTES + 3 * sched_gates_credit(sched, true));
 	return letter;
 }
 

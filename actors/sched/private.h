@@ -65,8 +65,10 @@
 #define RARE __attribute__((noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 
-/* Above this overdraft of the letters' pool, no new process may connect. */
+/* If ended processes bring the overdraft of letters above this, no new process may connect. */
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
+/* The most that borrowed letters of all sizes can have. */
+#define DEBTS_BYTES (PETAL_LETTER_DEBTS * 2 * PETAL_SLAB_BYTES)
 
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
@@ -207,7 +209,6 @@ struct thread {
 	unsigned in_vain;
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
-	uint32_t lent; /* a bit for each size that it has borrowed: see lend() in post.c */
 	bool overdraws;     /* it empties the ring of a gate that ends */
 	bool receives;      /* it reads the ring of an open gate */
 	bool answers;       /* it writes an answer or a refusal */
@@ -541,8 +542,6 @@ void sched_do_chores(struct petal_sched *sched, uint64_t due_ns);
 /* Drops a letter without PETAL_LETTER_LOAN. */
 static inline void drop_plain(struct thread *t, struct petal_letter *letter)
 {
-	if (t->lent != 0)
-		t->lent &= ~(1u << petal_letter_size(letter->length));
 	petal_letter_hide(letter);
 	petal_letter_give(&t->sched->letters, &t->letters, letter);
 }

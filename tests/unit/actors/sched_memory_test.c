@@ -209,6 +209,43 @@ static void ordinary_thread__gives_back_the_letters_at_its_hand(void **state)
 	petal_sched_close(sched);
 }
 
+/* Sends copies of its message for as long as it gets memory, and keeps the message. */
+static int copy_for_ever(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	uint64_t *copies = state;
+
+	(void)actor;
+	while (petal_sched_after(sched, PETAL_S(60), ECHO, mail->bytes,
+				 mail->length) == 0)
+		++*copies;
+	return PETAL_ACTOR_LATER;
+}
+
+static void message__borrows_only_one_letter(void **state)
+{
+	struct petal_address living[8];
+	uint64_t copies = 0;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	for (unsigned i = 0; i < 8; i++)
+		assert_ok(spawn_marked(sched, 9, &living[i]));
+	assert_ok(send_marked(spawn(copy_for_ever, &copies, 0), 0, 9));
+	fill_with_states(sched, 9);
+	petal_sched_run(sched, 0);
+	assert_int_equal(copies, 1);
+	/* Each state that ends makes room for one copy, and for no further debt. */
+	for (unsigned i = 0; i < 8; i++) {
+		assert_ok(petal_sched_end(sched, living[i]));
+		petal_sched_run(sched, 0);
+		petal_sched_run(sched, 0);
+	}
+	assert_int_equal(copies, 9);
+	petal_sched_close(sched);
+}
+
 static uint32_t asked, answered;
 
 /* A short request gets a long answer, and a long request a short one. */
@@ -467,6 +504,7 @@ int main(void)
 			overload__that_ends_in_two_steps_leaves_all_memory),
 		cmocka_unit_test(
 			ordinary_thread__gives_back_the_letters_at_its_hand),
+		cmocka_unit_test(message__borrows_only_one_letter),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
