@@ -238,13 +238,11 @@ static void hold_out(struct petal_sched *sched, struct gate *gate, bool holds)
 	hold(sched, &gate->holds_out, holds);
 }
 
-uint64_t sched_gates_credit(const struct petal_sched *sched, bool at_most)
+uint64_t sched_gates_credit(const struct petal_sched *sched)
 {
 	const struct sched_gates *gates = sched->gates;
 
-	if (gates == NULL)
-		return 0;
-	if (!at_most && petal_load(&gates->held_out, PETAL_RELAXED) == 0)
+	if (petal_load(&gates->held_out, PETAL_RELAXED) == 0)
 		return CREDIT_BYTES;
 	return (petal_load(&gates->top, PETAL_RELAXED) + 2) * CREDIT_BYTES;
 }

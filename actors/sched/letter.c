@@ -2,7 +2,8 @@
 /* The magazines of a pool, and its limits. All static functions need the pool's lock. */
 #include "actors/sched/letter.h"
 
-#include <string.h>
+#include <errno.h>
+#include <stdlib.h>
 
 /* Full magazines of one size have at most this part of its share. Further letters go back. */
 #define CACHED_PART 48u
@@ -25,6 +26,23 @@ void petal_letter_pool_close(struct petal_letter_pool *pool)
 {
 	pthread_mutex_destroy(&pool->lock);
 	petal_slabs_close(&pool->slabs);
+	free(pool->debts);
+}
+
+int petal_letter_allow_debts(struct petal_letter_pool *pool, unsigned places)
+{
+	pool->debts = calloc((size_t)places * PETAL_LETTER_CLASSES,
+			     sizeof(*pool->debts));
+	if (pool->debts == NULL)
+		return -ENOMEM;
+	pool->places = places;
+	return 0;
+}
+
+static struct petal_letter_debt *debt_at(const struct petal_letter_pool *pool,
+					 unsigned size, unsigned place)
+{
+	return &pool->debts[size * pool->places + place];
 }
 
 static int64_t bytes_of(unsigned size)
@@ -49,18 +67,33 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 	petal_store(&pool->lacking,
 		    petal_load(&pool->lacking, PETAL_RELAXED) ^ 1u << size,
 		    PETAL_RELAXED);
-	memset(pool->debts[size], 0, sizeof(pool->debts[size]));
+	for (unsigned i = 0; i < pool->places; i++)
+		*debt_at(pool, size, i) = (struct petal_letter_debt){ 0 };
 }
 
+/*
+ * A pledge pays the debt of its copy, unless it was borrowed itself. Then the copy stays a debt, in
+ * its own place, so that it does not hold up answers.
+ */
 static void end_debts(struct petal_letter_pool *pool, unsigned size,
 		      const struct petal_letter *freed)
 {
-	for (unsigned i = 0; i < PETAL_LETTER_DEBTS; i++) {
-		struct petal_letter_debt *debt = &pool->debts[size][i];
+	struct petal_letter_debt *own = NULL, *copy = NULL;
 
-		if (debt->letter == freed || debt->pledge == freed)
-			*debt = (struct petal_letter_debt){ 0 };
+	for (unsigned i = 0; i < pool->places; i++) {
+		struct petal_letter_debt *debt = debt_at(pool, size, i);
+
+		if (debt->letter == freed)
+			own = debt;
+		if (debt->pledge == freed)
+			copy = debt;
 	}
+	if (copy != NULL && own != NULL)
+		copy->pledge = own->pledge;
+	else if (copy != NULL)
+		*copy = (struct petal_letter_debt){ 0 };
+	if (own != NULL)
+		*own = (struct petal_letter_debt){ 0 };
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
@@ -287,18 +320,21 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 	return letter;
 }
 
-/* Answers have the first half of the places. Return: NULL: none is free, or @pledge has one. */
+/* Answers have the first places. Return: NULL: none is free, or @pledge has one. */
 static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
 					    unsigned size,
 					    const struct petal_letter *pledge)
 {
-	struct petal_letter_debt *debts = pool->debts[size], *place = NULL;
+	unsigned end = pledge == NULL ? PETAL_LETTER_ANSWERS : pool->places;
+	struct petal_letter_debt *place = NULL;
 
-	debts += pledge == NULL ? 0 : PETAL_LETTER_DEBTS / 2;
-	for (unsigned i = 0; i < PETAL_LETTER_DEBTS / 2; i++) {
-		if (debts[i].letter == NULL)
-			place = &debts[i];
-		else if (pledge != NULL && debts[i].pledge == pledge)
+	for (unsigned i = pledge == NULL ? 0 : PETAL_LETTER_ANSWERS; i < end;
+	     i++) {
+		struct petal_letter_debt *debt = debt_at(pool, size, i);
+
+		if (debt->letter == NULL)
+			place = debt;
+		else if (pledge != NULL && debt->pledge == pledge)
 			return NULL;
 	}
 	return place;
@@ -306,8 +342,7 @@ static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
 
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
 					 uint32_t length,
-					 const struct petal_letter *pledge,
-					 uint64_t limit)
+					 const struct petal_letter *pledge)
 {
 	unsigned size = petal_letter_size(length);
 	struct petal_letter *letter = NULL;
@@ -315,7 +350,7 @@ struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
 
 	pthread_mutex_lock(&pool->lock);
 	place = find_place(pool, size, pledge);
-	if (place != NULL && overdraft_of(pool) < limit)
+	if (place != NULL)
 		letter = take_beyond(pool, length);
 	if (letter != NULL && petal_letter_lacks(pool, size))
 		*place = (struct petal_letter_debt){ letter, pledge };

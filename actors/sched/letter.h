@@ -57,7 +57,7 @@
 #define PETAL_LETTER_CLASSES PETAL_SLAB_SIZES
 /* letters in a magazine; fewer if they are long */
 #define PETAL_LETTER_MAGAZINE 64u
-#define PETAL_LETTER_DEBTS 8u /* borrowed letters of one size */
+#define PETAL_LETTER_ANSWERS 4u /* borrowed answers of one size */
 
 struct petal_letter {
 	struct petal_letter *next;
@@ -130,7 +130,8 @@ struct petal_letter_pool {
 	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
 	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
 	uint64_t quotas;                      /* their sum */
-	struct petal_letter_debt debts[PETAL_LETTER_CLASSES][PETAL_LETTER_DEBTS];
+	struct petal_letter_debt *debts;
+	unsigned places; /* for debts, of each size */
 };
 
 /**
@@ -146,6 +147,21 @@ struct petal_letter_pool {
 int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool);
 void petal_letter_pool_close(struct petal_letter_pool *pool);
+
+/**
+ * petal_letter_allow_debts() - prepare petal_letter_borrow()
+ * @places: borrowed letters of one size, with the PETAL_LETTER_ANSWERS answers
+ *
+ * Return: 0 or -ENOMEM.
+ */
+int petal_letter_allow_debts(struct petal_letter_pool *pool, unsigned places);
+
+/** petal_letter_debts_bytes() - the most that all borrowed letters can have */
+static inline uint64_t
+petal_letter_debts_bytes(const struct petal_letter_pool *pool)
+{
+	return 2 * PETAL_SLAB_BYTES * pool->places;
+}
 
 /**
  * petal_letter_begin() - prepare a letter as petal_letter_take() does
@@ -236,12 +252,11 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 /**
  * petal_letter_borrow() - as petal_letter_overdraw(), for a few letters of each size at a time
  * @pledge: a letter of that size which the caller will free soon, and which borrows only once.
- *	NULL: the new letter is an answer. Each kind has half of PETAL_LETTER_DEBTS
+ *	NULL: the new letter is an answer
  */
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
 					 uint32_t length,
-					 const struct petal_letter *pledge,
-					 uint64_t limit);
+					 const struct petal_letter *pledge);
 
 /** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);

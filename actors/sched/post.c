@@ -65,8 +65,7 @@ static struct petal_letter *lend(struct thread *t, uint32_t length)
 	if (t->letter == NULL ||
 	    petal_letter_size(t->letter->length) != petal_letter_size(length))
 		return NULL;
-	return petal_letter_borrow(&t->sched->letters, length, t->letter,
-				   UINT64_MAX);
+	return petal_letter_borrow(&t->sched->letters, length, t->letter);
 }
 
 /*
@@ -89,27 +88,21 @@ void sched_call_for_letters(struct thread *t)
 	petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 }
 
-/*
- * Each limit lies above all that the other kinds of overdraft can hold, so none starves another.
- * Answers need a limit, too, because their receivers can pass them on.
- */
+/* The limit of arrivals lies above all that debts can hold, so neither starves the other. */
 static struct petal_letter *overdraw(struct thread *t, uint32_t length)
 {
-	struct petal_sched *sched = t->sched;
+	struct petal_letter_pool *pool = &t->sched->letters;
 	struct petal_letter *letter = NULL;
 
 	if (t->overdraws)
-		return petal_letter_overdraw(&sched->letters, length,
-					     UINT64_MAX);
+		return petal_letter_overdraw(pool, length, UINT64_MAX);
 	if (t->receives)
 		letter = petal_letter_overdraw(
-			&sched->letters, length,
-			DEBTS_BYTES + sched_gates_credit(sched, false));
-	/* The gates that have ended can hold OVERDRAFT_BYTES, which is less than two credits. */
+			pool, length,
+			petal_letter_debts_bytes(pool) +
+				sched_gates_credit(t->sched));
 	if (letter == NULL && t->answers)
-		letter = petal_letter_borrow(
-			&sched->letters, length, NULL,
-			2 * DEBTS_BYTES + 3 * sched_gates_credit(sched, true));
+		letter = petal_letter_borrow(pool, length, NULL);
 	return letter;
 }
 

@@ -67,8 +67,6 @@
 
 /* If ended processes bring the overdraft of letters above this, no new process may connect. */
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
-/* The most that borrowed letters of all sizes can have. */
-#define DEBTS_BYTES (PETAL_LETTER_DEBTS * 2 * PETAL_SLAB_BYTES)
 
 #define CELL_BYTES 256u
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
@@ -469,8 +467,8 @@ void sched_gates_look(struct thread *t);
 struct petal_doorbell *sched_gates_bell(const struct petal_sched *sched);
 /* Shortens a sleep if letters wait for room. */
 uint64_t sched_gates_until(const struct petal_sched *sched, uint64_t until_ns);
-/* How far the letters that come in may overdraw the memory, in bytes: now, or @at_most. */
-uint64_t sched_gates_credit(const struct petal_sched *sched, bool at_most);
+/* How far the letters that come in may overdraw the memory at the moment, in bytes. */
+uint64_t sched_gates_credit(const struct petal_sched *sched);
 
 /* sched.c. As petal_sched_close_within(). @prints: a long wait and a loss go to stderr. */
 int sched_close(struct petal_sched *sched, uint64_t timeout_ns, bool prints);

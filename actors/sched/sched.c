@@ -753,8 +753,13 @@ static int open_pools(struct petal_sched *sched)
 				     &sched->letters);
 	if (err < 0)
 		return err;
-	err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
-				     cells * CELL_BYTES, false, &sched->cells);
+	/* Each thread can pass a message on, and a few can wait meanwhile. */
+	err = petal_letter_allow_debts(&sched->letters,
+				       PETAL_LETTER_ANSWERS + 3 + sched->lines);
+	if (err == 0)
+		err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
+					     cells * CELL_BYTES, false,
+					     &sched->cells);
 	if (err == 0) {
 		err = petal_letter_pool_open(ticket_bytes, ticket_bytes, false,
 					     &sched->tickets);

@@ -246,6 +246,41 @@ static void message__borrows_only_one_letter(void **state)
 	petal_sched_close(sched);
 }
 
+static int relay(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	(void)actor;
+	++*(uint64_t *)state;
+	return outcome_of(petal_sched_after(sched, PETAL_S(60), ECHO,
+					    mail->bytes, mail->length));
+}
+
+static int send_for_ever(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	(void)actor;
+	petal_sched_send(sched, *(struct petal_address *)state, ECHO,
+			 mail->bytes, mail->length);
+	return PETAL_ACTOR_LATER;
+}
+
+static void borrowed_letter__that_is_passed_on_stays_a_debt(void **state)
+{
+	struct petal_address to;
+	uint64_t copies = 0;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	to = spawn(relay, &copies, 0);
+	assert_ok(send_marked(spawn(send_for_ever, &to, sizeof(to)), 0, 9));
+	fill_with_states(sched, 9);
+	for (unsigned i = 0; i < 8; i++)
+		petal_sched_run(sched, 0);
+	assert_int_equal(copies, 1);
+	petal_sched_close(sched);
+}
+
 static uint32_t asked, answered;
 
 /* A short request gets a long answer, and a long request a short one. */
@@ -505,6 +540,8 @@ int main(void)
 		cmocka_unit_test(
 			ordinary_thread__gives_back_the_letters_at_its_hand),
 		cmocka_unit_test(message__borrows_only_one_letter),
+		cmocka_unit_test(
+			borrowed_letter__that_is_passed_on_stays_a_debt),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
