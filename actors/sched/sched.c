@@ -240,10 +240,13 @@ static RARE void adopt_later(struct thread *t)
 
 	pthread_mutex_lock(&waits->lock);
 	if (waits->handed != NULL) {
-		if (t->later == NULL)
+		if (t->later == NULL) {
 			t->later_ns = 0;
-		*(t->later == NULL ? &t->later : t->later_end) = waits->handed;
-		t->later_end = waits->handed_end;
+			t->later_end = waits->handed_end;
+		}
+		/* They go first, because they have waited longer. */
+		*waits->handed_end = t->later;
+		t->later = waits->handed;
 	}
 	waits->handed = NULL;
 	petal_store(&waits->has_handed, 0, PETAL_RELAXED);

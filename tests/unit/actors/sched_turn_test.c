@@ -573,6 +573,40 @@ static void help__with_many_timers_loses_nobody(void **state)
 	petal_sched_close(sched);
 }
 
+#define POLLERS 100u
+
+static _Atomic unsigned polled_often;
+
+static int poll_slowly(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	unsigned *tries = state;
+
+	(void)actor;
+	(void)mail;
+	polled_often += ++*tries == 5;
+	spin(PETAL_US(300));
+	return PETAL_ACTOR_LATER;
+}
+
+/* Each slow turn hands the list of these actors to another thread. */
+static void later__comes_for_each_of_many_slow_actors(void **state)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(20);
+	const struct timespec pause = { .tv_nsec = 1000000 };
+
+	(void)state;
+	open_with((struct petal_sched_options){ .threads = 2 });
+	for (unsigned i = 0; i < POLLERS; i++)
+		assert_ok(petal_sched_send(
+			sched, spawn(poll_slowly, NULL, sizeof(unsigned)), 1,
+			NULL, 0));
+	while (polled_often < POLLERS && petal_clock_now_ns() < end_ns)
+		nanosleep(&pause, NULL);
+	petal_sched_close(sched);
+	assert_int_equal(polled_often, POLLERS);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -585,6 +619,7 @@ int main(void)
 		cmocka_unit_test(turn__that_is_long_holds_back_no_timer),
 		cmocka_unit_test(
 			turn__that_the_watchdog_finds_holds_back_no_timer),
+		cmocka_unit_test(later__comes_for_each_of_many_slow_actors),
 		cmocka_unit_test(help__those_who_always_have_work_are_spread),
 		cmocka_unit_test(help__who_blocks_holds_up_nobody_in_its_line),
 		cmocka_unit_test(help__comes_also_from_who_has_slow_work_only),
