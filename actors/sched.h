@@ -49,7 +49,7 @@ extern "C" {
  * - While the scheduler's memory is full, an actor that is handling a message may still send one
  *   message of the same size, or an answer. For each size, four such answers may be unread, and
  *   three such messages more than there are threads. With the first 64 KiB of each size, they
- *   exceed the limit by less than 2 MiB, and 128 KiB for each thread.
+ *   exceed the limit by less than 3 MiB, and 128 KiB for each thread.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not
@@ -77,12 +77,13 @@ extern "C" {
  * - If an ordinary thread sends a message, the sender's address only identifies the thread's
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
- * - The messages and monitors of all peers together may add 2 MiB to that excess. Beyond that, a
- *   message that finds no memory waits, and so do the later ones of its process.
- * - So that full processes do not wait for each other, they may add more while messages wait to
- *   go out: 4 MiB, and 2 MiB times the largest number of peers so far.
+ * - The messages and monitors of all peers together may exceed memory_bytes by a further 2 MiB
+ *   to 4 MiB, and 128 KiB for each thread. Beyond that, a message that finds no memory waits, and
+ *   so do the later ones of its process.
+ * - So that full processes do not wait for each other, they may add more while messages wait to go
+ *   out: 2 MiB, and 2 MiB times the largest number of peers so far.
  * - The last 256 KiB of a process that has ended always arrive. While they bring the excess above
- *   8 MiB, further processes cannot connect, and get -ETIMEDOUT.
+ *   8 MiB and above all that living peers can add, further processes get -ETIMEDOUT.
  *
  * A scheduler can connect to up to 127 other processes, which must all belong to the same user, and
  * must trust each other.

@@ -72,8 +72,8 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 }
 
 /*
- * A pledge pays the debt of its copy, unless it was borrowed itself. Then the copy stays a debt, in
- * its own place, so that it does not hold up answers.
+ * A pledge pays the debt of its copy, unless it was borrowed itself. Then the copy takes over its
+ * place. But the copy of an answer keeps its own place, so that it does not hold up answers.
  */
 static void end_debts(struct petal_letter_pool *pool, unsigned size,
 		      const struct petal_letter *freed)
@@ -88,12 +88,17 @@ static void end_debts(struct petal_letter_pool *pool, unsigned size,
 		if (debt->pledge == freed)
 			copy = debt;
 	}
-	if (copy != NULL && own != NULL)
-		copy->pledge = own->pledge;
-	else if (copy != NULL)
-		*copy = (struct petal_letter_debt){ 0 };
-	if (own != NULL)
+	if (own != NULL && copy != NULL &&
+	    own < debt_at(pool, size, PETAL_LETTER_ANSWERS)) {
+		copy->pledge = NULL;
+		copy = NULL;
+	}
+	if (own != NULL && copy != NULL)
+		own->letter = copy->letter;
+	else if (own != NULL)
 		*own = (struct petal_letter_debt){ 0 };
+	if (copy != NULL)
+		*copy = (struct petal_letter_debt){ 0 };
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
@@ -320,16 +325,23 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 	return letter;
 }
 
-/* Answers have the first places. Return: NULL: none is free, or @pledge has one. */
+/*
+ * Answers have the first places, their copies as many, and other copies the rest.
+ * Return: NULL: none is free, or @pledge has one.
+ */
 static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
 					    unsigned size,
 					    const struct petal_letter *pledge)
 {
-	unsigned end = pledge == NULL ? PETAL_LETTER_ANSWERS : pool->places;
+	unsigned first = pledge == NULL ? 0 : 2 * PETAL_LETTER_ANSWERS, end;
 	struct petal_letter_debt *place = NULL;
 
-	for (unsigned i = pledge == NULL ? 0 : PETAL_LETTER_ANSWERS; i < end;
-	     i++) {
+	for (unsigned i = 0; pledge != NULL && i < PETAL_LETTER_ANSWERS; i++)
+		if (debt_at(pool, size, i)->letter == pledge)
+			first = PETAL_LETTER_ANSWERS;
+	end = first < 2 * PETAL_LETTER_ANSWERS ? first + PETAL_LETTER_ANSWERS
+					       : pool->places;
+	for (unsigned i = first; i < end; i++) {
 		struct petal_letter_debt *debt = debt_at(pool, size, i);
 
 		if (debt->letter == NULL)
