@@ -142,6 +142,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/runs.c',
   'protocol/sessions.c',
   'protocol/shelves.c',
+  'protocol/shelves_gates.c',
   'protocol/shelves_keys.c',
   'protocol/shelves_load.c',
   'protocol/shelves_merge.c',

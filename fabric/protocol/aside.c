@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "actors/queue/keys.h"
 #include "actors/queue/rounds.h"
 #include "fabric/protocol/pack.h"
 
@@ -38,22 +39,6 @@ void petal_aside_close(struct petal_aside *aside)
 	*aside = (struct petal_aside){ 0 };
 }
 
-/* Enters the newest message of each key again, because the buckets depend on the capacity. */
-static void copy_keys(const struct petal_aside *from, struct petal_aside *to)
-{
-	for (uint32_t place = 0; place < from->end; place++) {
-		const struct petal_keys_link *link = &from->keys.links[place];
-		bool is_newest;
-
-		if (petal_keys_of(&from->keys, place, &is_newest) == 0)
-			continue;
-		if (is_newest)
-			petal_keys_add(&to->keys, place, link->key);
-		to->keys.links[place].key = link->key;
-		to->keys.links[place].newer = link->newer;
-	}
-}
-
 int petal_aside_grow(struct petal_aside *aside)
 {
 	struct petal_aside more, grown = *aside;
@@ -61,7 +46,7 @@ int petal_aside_grow(struct petal_aside *aside)
 	if (aside->capacity > UINT32_MAX / 2 ||
 	    petal_aside_open(&more, 2 * aside->capacity) < 0)
 		return -ENOMEM;
-	copy_keys(aside, &more);
+	petal_keys_copy(&aside->keys, aside->end, &more.keys);
 	grown.messages = memcpy(more.messages, aside->messages,
 				aside->end * sizeof(*more.messages));
 	grown.holds.slots = memcpy(more.holds.slots, aside->holds.slots,
@@ -203,12 +188,36 @@ int petal_aside_put(struct petal_aside *aside,
 	return 0;
 }
 
+static uint64_t name_at(const struct petal_aside *aside, uint32_t place)
+{
+	return petal_pack_message(aside->messages[place].item.lsn,
+				  aside->messages[place].item.index);
+}
+
+void petal_aside_link(struct petal_aside *aside, uint32_t place)
+{
+	const struct petal_queue_terms *terms = &aside->messages[place].terms;
+	uint64_t name = name_at(aside, place);
+	uint32_t older, next;
+
+	if (terms->key == 0)
+		return;
+	older = petal_keys_find(&aside->keys, terms->key);
+	if (older != 0 && name_at(aside, older - 1) > name) {
+		next = petal_keys_oldest(&aside->keys, terms->key) - 1;
+		for (older = 0; name_at(aside, next) < name;
+		     petal_keys_next(&aside->keys, next, &next))
+			older = next + 1;
+	}
+	petal_keys_insert(&aside->keys, place, terms->key, older);
+	petal_aside_expect(aside, terms);
+}
+
 static void put_by_name(struct petal_aside *aside, uint32_t place)
 {
 	struct petal_aside_message *message = &aside->messages[place];
 
-	message->rank =
-		petal_pack_message(message->item.lsn, message->item.index);
+	message->rank = name_at(aside, place);
 	message->turn = 0;
 	aside->rank = MAX(aside->rank, message->rank);
 	heap_put(aside, &aside->ready, place);
@@ -276,13 +285,15 @@ static bool sweep_one(struct petal_aside *aside, uint32_t place)
 	if (!petal_aside_expire(&message->terms, &message->history,
 				aside->swept_ns))
 		return false;
-	petal_keys_remove(&aside->keys, place, &oldest);
+	if (petal_keys_remove(&aside->keys, place, &oldest))
+		aside->messages[oldest].is_gated |= message->is_gated;
+	message->is_gated = false;
 	put_by_name(aside, place);
 	return true;
 }
 
-/* Sweeps the first followers of a hold. Returns whether it has lost all of them. */
-static bool sweep_behind(struct petal_aside *aside, struct petal_holds *holds,
+/* Sweeps the first followers of a hold. */
+static void sweep_behind(struct petal_aside *aside, struct petal_holds *holds,
 			 uint32_t slot)
 {
 	uint32_t first, next;
@@ -291,23 +302,8 @@ static bool sweep_behind(struct petal_aside *aside, struct petal_holds *holds,
 		bool has_next = petal_keys_next(&aside->keys, first - 1, &next);
 
 		if (!sweep_one(aside, first - 1))
-			return false;
+			return;
 		petal_holds_follow(holds, slot, has_next ? next + 1 : 0);
-		if (!has_next)
-			return true;
-	}
-	return false;
-}
-
-/* A message that has lost its slot is in the table of keys only while it has no followers. */
-static void sweep_lifted(struct petal_aside *aside)
-{
-	for (uint32_t at = 0; at < aside->later.count; at++) {
-		uint32_t place = aside->later.places[at];
-
-		if (sweep_behind(aside, &aside->holds, place))
-			petal_keys_add(&aside->keys, place,
-				       aside->messages[place].terms.key);
 	}
 }
 
@@ -322,6 +318,10 @@ static void sweep_key(struct petal_aside *aside, uint64_t key)
 		at = next;
 		passed++;
 	}
+	do
+		at = petal_keys_oldest(&aside->keys, key);
+	while (at != 0 && aside->messages[at - 1].is_gated &&
+	       sweep_one(aside, at - 1));
 }
 
 void petal_aside_sweep(struct petal_aside *aside, struct petal_holds *slots,
@@ -333,7 +333,6 @@ void petal_aside_sweep(struct petal_aside *aside, struct petal_holds *slots,
 		if (petal_holds_at(slots, slot)->bytes != 0)
 			sweep_behind(aside, slots, slot);
 	}
-	sweep_lifted(aside);
 	for (uint32_t place = 0; place < aside->end; place++) {
 		bool is_newest;
 		uint64_t key = petal_keys_of(&aside->keys, place, &is_newest);

@@ -22,6 +22,7 @@
  *             here, too, if they would take all slots
  *    ready    it gets the next free slot. The message with the oldest name is first. In a ring
  *             that spills, one whose delay has ended comes after those that were ready by then
+ *    gated    it is the first of its key here, but an older one is on disk (shelves_gates.c)
  *    parked   it is in the tail of a shelf (fabric/protocol/shelves.h)
  *
  * Always true: a message is behind all messages of its key that were put before
@@ -46,6 +47,7 @@ struct petal_aside_message {
 	bool had_slot; /* for petal_queue_lift() */
 	bool lacks_memo; /* the log does not have its history yet */
 	bool leaves;     /* for petal_aside_sift() */
+	bool is_gated;
 };
 
 /* A heap of message places. */
@@ -129,6 +131,13 @@ int petal_aside_put(struct petal_aside *aside,
 		    const struct petal_queue_item *item,
 		    const struct petal_queue_terms *terms, bool is_behind,
 		    uint32_t *ret_place);
+
+/**
+ * petal_aside_link() - enter a message among those of its key, in the order of their names
+ *
+ * It was put without that key, or has left it.
+ */
+void petal_aside_link(struct petal_aside *aside, uint32_t place);
 
 /**
  * petal_aside_let() - say that the message before this one is done

@@ -22,8 +22,8 @@
  *    a TXN    | copies, as in carry.h | their memo | step 48 |
  *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED
  *
- * A note replaces the earlier one of its row, and a key the earlier one of its queue. The functions
- * do no I/O.
+ * A note replaces the earlier one of its row, and a key the earlier one of its queue. A gate lasts
+ * until the LOAD of its message. The functions do no I/O.
  *
  * A step changes only the front of a known note, and the copies tell the rest. So the longest
  * message that a producer can put still fits into a LOAD.
@@ -34,6 +34,8 @@
 #define PETAL_NOTES_LOADED UINT64_MAX
 /* The behind shelves of a queue. */
 #define PETAL_NOTES_SHELVES_MAX 32u
+/* As the shelf of a key: see struct petal_note_key. */
+#define PETAL_NOTES_GATE UINT16_MAX
 
 enum petal_shelf_kind {
 	PETAL_SHELF_READY,  /* by name */
@@ -83,11 +85,17 @@ struct petal_note_step {
 	uint32_t magic;
 };
 
-/* A key with messages on a behind shelf. Those entries wait that have its tag, from @low on. */
+/*
+ * A key with messages on a behind shelf. Those entries wait that have its tag, from @low on.
+ * With PETAL_NOTES_GATE, the message @low of this key is in a later row: see shelves_gates.c.
+ */
 struct petal_note_key {
 	uint64_t key;
-	uint64_t low,
-		high;   /* names; no message waits if high is less than low */
+	uint64_t low; /* a name */
+	union {
+		uint64_t high; /* a name; no message waits if it is less than low */
+		uint64_t due_ns; /* of a gate: what orders its message in the row */
+	};
 	uint32_t tag;   /* differs each time that the key joins a shelf */
 	uint16_t queue; /* from 1 on */
 	uint16_t shelf;

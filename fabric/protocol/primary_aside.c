@@ -69,6 +69,8 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 {
 	uint64_t ordinal;
 	bool behind = is_behind(p, i, terms, &ordinal);
+	bool is_gated = !behind && primary_is_gated(p, i, item, terms) &&
+			!petal_aside_has(&p->aside[i], terms->key);
 	struct petal_queue_history tried = { 0 };
 	struct petal_queue_terms at_once;
 	uint32_t place;
@@ -84,13 +86,14 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 		at_once.due_ns = 0;
 	}
 	err = petal_aside_put(&p->aside[i], item,
-			      tried.holder != 0 ? &at_once : terms, behind,
-			      &place);
+			      tried.holder != 0 ? &at_once : terms,
+			      behind || is_gated, &place);
 	if (err != 0)
 		return err;
 	if (tried.holder != 0)
 		p->aside[i].messages[place].terms = *terms;
 	p->aside[i].messages[place].history = tried;
+	p->aside[i].messages[place].is_gated = is_gated;
 	primary_hold(p, &p->aside[i].holds, place, item->pos,
 		     primary_cost(item));
 	if (behind)
@@ -121,7 +124,6 @@ void primary_leave_slot(struct petal_primary *p, unsigned i,
 	petal_holds_follow(&p->holds[i], ordinal, 0);
 	primary_unhold(p, i, ordinal);
 	primary_hold(p, &aside->holds, place, hold.pos, hold.bytes);
-	petal_holds_follow(&aside->holds, place, hold.behind);
 }
 
 /*
@@ -141,15 +143,10 @@ static bool stays_first(const struct petal_primary *p, unsigned i,
 		 !petal_aside_has(&p->aside[i], key)));
 }
 
-/*
- * Puts a message aside that waits in a slot. Other messages of its key may be
- * aside already. The first of these keeps waiting until this message has had
- * its next slot.
- */
+/* Puts a message aside that waits in a slot. It comes before those of its key that are there. */
 static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		 uint64_t until_ns)
 {
-	const struct petal_hold hold = *petal_holds_at(&p->holds[i], ordinal);
 	struct petal_aside *aside = &p->aside[i];
 	struct petal_queue_history history;
 	struct petal_queue_found found;
@@ -159,19 +156,76 @@ static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	if (!stays_first(p, i, ordinal) || primary_make_place(aside) < 0 ||
 	    vacate(&p->log->queues[i], ordinal, until_ns, &found, &history) < 0)
 		return false;
-	/*
-	 * With its key, the message would come behind those others. So it has
-	 * no key while it is added.
-	 */
-	terms = (struct petal_queue_terms){
-		.due_ns = found.due_ns,
-		.lapse_ns = found.lapse_ns,
-		.key = hold.behind == 0 ? found.key : 0,
-	};
+	/* With its key, the message would come behind those others. */
+	terms = (struct petal_queue_terms){ .due_ns = found.due_ns,
+					    .lapse_ns = found.lapse_ns };
 	/* This cannot fail, because a free place was checked above. */
 	petal_aside_put(aside, &found.item, &terms, false, &place);
 	primary_leave_slot(p, i, &found, &history, place);
+	petal_aside_link(aside, place);
 	return true;
+}
+
+/*
+ * A program may watch a message that loses its slot. Until the exact number of messages aside is
+ * stored, it has to ask the primary about every message.
+ */
+static void warn_watchers(struct petal_primary *p, unsigned i)
+{
+	petal_store(&p->log->marks->aside[i],
+		    primary_count_aside(p, i) + p->log->queues[i].slot_count,
+		    PETAL_RELAXED);
+}
+
+/* Does the same for the newest message of a key in the table, unless that is in @head. */
+static bool lift_follower(struct petal_primary *p, unsigned i, uint64_t key,
+			  uint64_t head)
+{
+	struct petal_queue *table = &p->log->queues[i];
+	struct petal_aside *aside = &p->aside[i];
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+	uint64_t ordinal;
+	uint32_t place;
+
+	if (!petal_queue_newest(table, key, &ordinal) || ordinal == head ||
+	    (petal_holds_at(&p->holds[i], ordinal)->behind == 0 &&
+	     petal_aside_has(aside, key)) ||
+	    primary_make_place(aside) < 0)
+		return false;
+	warn_watchers(p, i);
+	if (petal_queue_withdraw(table, ordinal, &found, &history) < 0 &&
+	    petal_queue_lift(table, ordinal, p->memos.now_ns, &found,
+			     &history) < 0)
+		return false;
+	petal_aside_put(aside, &found.item, NULL, true, &place);
+	primary_leave_slot(p, i, &found, &history, place);
+	petal_aside_link(aside, place);
+	petal_queue_newest(table, key, &ordinal);
+	petal_holds_follow(&p->holds[i], ordinal, place + 1);
+	return true;
+}
+
+void primary_lift_followers(struct petal_primary *p, unsigned i,
+			    uint64_t until_ns)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	uint64_t end = petal_queue_end(table);
+	struct petal_queue_found head;
+
+	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
+		uint64_t key = petal_queue_key(table, at);
+
+		if (key == 0 ||
+		    petal_keys_oldest(&table->keys, key) - 1 !=
+			    (at & (table->slot_count - 1)) ||
+		    petal_queue_look(table, at, &head) != 0 ||
+		    petal_queue_lease_owner(&head.lease) != 0 ||
+		    shelves_moment(head.due_ns, head.lapse_ns) <= until_ns)
+			continue;
+		while (lift_follower(p, i, key, head.lease.ordinal))
+			;
+	}
 }
 
 /* @lifts_ready: also retries that have had their try in the takers' round */
@@ -183,14 +237,7 @@ static bool lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns,
 	uint64_t end = petal_queue_end(table);
 	unsigned count = 0;
 
-	/*
-	 * A program may watch a message that loses its slot here. Until the
-	 * exact number of messages aside is stored, it has to ask the primary
-	 * about every message.
-	 */
-	petal_store(&p->log->marks->aside[i],
-		    primary_count_aside(p, i) + table->slot_count,
-		    PETAL_RELAXED);
+	warn_watchers(p, i);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
 		if (!petal_queue_is_repeater(table, at) ||
 		    (lifts_ready && (int32_t)(next - at) > 0))
@@ -227,12 +274,11 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 {
 	struct petal_aside *aside = &p->aside[i];
 	uint32_t place = aside->ready.places[0], next;
-	uint32_t behind = petal_holds_at(&aside->holds, place)->behind;
 
 	*ret_pos = petal_holds_at(&aside->holds, place)->pos;
 	aside->lifted -= aside->messages[place].had_slot;
 	primary_forget_part(p, &aside->holds, place);
-	return petal_aside_take(aside, &next) ? next + 1 : behind;
+	return petal_aside_take(aside, &next) ? next + 1 : 0;
 }
 
 void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns)

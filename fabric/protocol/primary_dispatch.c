@@ -209,11 +209,9 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	slot = petal_queue_end(&p->log->queues[i]) - 1;
 	primary_unhold(p, i, slot);
 	primary_hold(p, &p->holds[i], slot, pos, primary_cost(item));
-	if (behind != 0 &&
-	    petal_queue_wants_more(&p->log->queues[i], e->terms->key))
-		petal_aside_let(&p->aside[i], behind - 1);
-	else
-		petal_holds_follow(&p->holds[i], slot, behind);
+	petal_holds_follow(&p->holds[i], slot, 0);
+	if (behind != 0)
+		primary_let(p, i, behind - 1);
 	turn->woken[i] += err == 0;
 	if (e->terms != NULL)
 		primary_lapse_at(p, e->terms->lapse_ns);
@@ -330,6 +328,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 	if (err != 0)
 		return err > 0;
 	if (message->had_slot || petal_aside_has(aside, terms.key) ||
+	    primary_is_gated(p, i, e.item, &terms) ||
 	    primary_needs_no_slot(p, i, &terms, now_ns) ||
 	    !put_ready(p, i, &turn) || !put_slot(p, i, &turn, &e)) {
 		if (terms.due_ns == 0 && e.history != NULL &&
@@ -352,7 +351,8 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 	struct entry e = { .item = item, .terms = terms };
 	struct petal_queue_terms resumed;
 	bool is_behind = terms != NULL &&
-			 petal_aside_has(&p->aside[i], terms->key);
+			 (petal_aside_has(&p->aside[i], terms->key) ||
+			  primary_is_gated(p, i, item, terms));
 	bool has_to = turn->to_aside || is_behind;
 
 	if (item->lsn < p->first_lsn)

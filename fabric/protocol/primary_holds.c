@@ -26,24 +26,32 @@ void primary_forget_part(struct petal_primary *p,
 		p->carry.parts[part_of(p, hold->pos)] -= hold->bytes;
 }
 
-void primary_unhold(struct petal_primary *p, unsigned i, uint64_t slot)
+void primary_let(struct petal_primary *p, unsigned i, uint32_t place)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	uint64_t key, older;
+	struct petal_aside_message *m = &p->aside[i].messages[place];
+	bool is_gated = primary_is_gated(p, i, &m->item, &m->terms);
+	uint64_t older;
+
+	/* The message before it may have expired before older ones of its key. */
+	if (petal_queue_newest(table, m->terms.key, &older) &&
+	    petal_holds_at(&p->holds[i], older)->bytes != 0 &&
+	    (is_gated || !petal_queue_wants_more(table, m->terms.key)))
+		petal_holds_follow(&p->holds[i], older, place + 1);
+	else if (is_gated)
+		m->is_gated = true;
+	else
+		petal_aside_let(&p->aside[i], place);
+}
+
+void primary_unhold(struct petal_primary *p, unsigned i, uint64_t slot)
+{
 	uint32_t behind;
 
 	primary_forget_part(p, &p->holds[i], slot);
 	behind = petal_holds_end(&p->holds[i], slot);
-	if (behind == 0)
-		return;
-	/* The message may have expired before older ones of its key. */
-	key = p->aside[i].messages[behind - 1].terms.key;
-	if (petal_queue_newest(table, key, &older) &&
-	    petal_holds_at(&p->holds[i], older)->bytes != 0 &&
-	    !petal_queue_wants_more(table, key))
-		petal_holds_follow(&p->holds[i], older, behind);
-	else
-		petal_aside_let(&p->aside[i], behind - 1);
+	if (behind != 0)
+		primary_let(p, i, behind - 1);
 }
 
 void primary_hold(struct petal_primary *p, struct petal_holds *holds,

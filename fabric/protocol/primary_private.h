@@ -455,6 +455,12 @@ void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
  * @n: the queue, from 0 on
  */
 void primary_unhold(struct petal_primary *p, unsigned n, uint64_t slot);
+/* Lets a key's first message aside go on, unless it has to wait for a slot or a gate of that key. */
+void primary_let(struct petal_primary *p, unsigned i, uint32_t place);
+/* Whether an older message of the key is in a later row. @terms may be NULL. */
+bool primary_is_gated(const struct petal_primary *p, unsigned i,
+		      const struct petal_queue_item *item,
+		      const struct petal_queue_terms *terms);
 
 void primary_forget_part(struct petal_primary *p,
 			 const struct petal_holds *holds, uint64_t slot);
@@ -478,6 +484,9 @@ int primary_put_aside(struct petal_primary *p, unsigned n,
  * false if there is none.
  */
 bool primary_lift(struct petal_primary *p, unsigned n, uint64_t now_ns);
+/* Puts the messages aside that have a slot behind one that is delayed beyond @until_ns. */
+void primary_lift_followers(struct petal_primary *p, unsigned i,
+			    uint64_t until_ns);
 /* Puts the retries aside that are delayed, or have had their try in the takers' round. */
 void primary_lift_retries(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /*

@@ -35,6 +35,7 @@ void primary_close_shelves(struct petal_primary *p)
 		return;
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		shelves_close_reader(&s->queues[i].reader);
+		shelves_close_gates(s, i);
 		free(s->queues[i].keys);
 	}
 	shelves_close_merge(s);
@@ -222,7 +223,7 @@ bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 			return false;
 	}
 	return s->row_count < shelves_rows_max(s, bytes) &&
-	       shelves_list_fits(bytes, s->key_count,
+	       shelves_list_fits(bytes, MAX(s->key_count, s->gate_count),
 				 sizeof(struct petal_note_key)) &&
 	       shelves_list_fits(bytes, s->stamp_count, sizeof(*s->stamps)) &&
 	       MAX(s->unfinished.note.longest, s->next.note.longest) <=
@@ -431,6 +432,7 @@ static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
 
 	more |= shelves_take_turns(p, i, now_ns);
+	more |= shelves_sweep_gates(p, i, now_ns);
 	if ((p->late >> i & 1) != 0 &&
 	    (shelves_is_busy(p, i) ||
 	     (q->bytes > 0 && !shelves_is_given(p, i)))) {

@@ -15,7 +15,7 @@
  * that wait for the next pack. The tail is parked in the table of aside.h. A queue has:
  *
  *    a ready shelf      for all that comes while takers have enough to take
- *    a later shelf      for delays and retries without a key
+ *    a later shelf      for delays and retries; one with a key leaves a gate, which blocks that key
  *    behind shelves     up to 32, shared by the keys whose followers would keep other keys from
  *                       the takers
  *    a withdrawn shelf  for messages in slots that nobody takes, while others wait for their memory
@@ -46,10 +46,10 @@
  * A full disk leaves the pack unfinished, so the ring fills and producers wait. A pack may use the
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.
  *
- * The ring still bounds: messages with a lease, the oldest message of each blocked key, and delays
- * of less than two seconds. It also has 32 bytes for each key on a behind shelf, and 24 for each
- * epoch with messages on disk. Each list may take 1/32 of it. A ring that sizes itself grows for
- * all of these.
+ * The ring still bounds: messages with a lease, the next ones of their keys, and delays of less
+ * than two seconds. It also has 32 bytes for each key on a behind shelf, 32 for each gate, and 24
+ * for each epoch with messages on disk. Each list may take 1/32 of it. A ring that sizes itself
+ * grows for all of these.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */

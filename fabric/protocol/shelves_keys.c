@@ -83,6 +83,7 @@ bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
 	uint64_t ordinal;
 
 	return !petal_aside_has(&p->aside[i], key) &&
+	       shelves_first_gate(&p->shelves->queues[i], key) == NULL &&
 	       !petal_queue_newest(&p->log->queues[i], key, &ordinal);
 }
 
@@ -126,7 +127,18 @@ static uint32_t shelf_count(const struct petal_primary *p)
 	return MIN(rows / s->queue_count, PETAL_NOTES_SHELVES_MAX);
 }
 
-/* Lists the keys without a shelf that have followers behind their first message aside. */
+/* Whether a message aside cannot join its key's shelf. @is_first: of its key aside */
+static bool stays(const struct petal_primary *p, unsigned i, uint32_t place,
+		  bool is_first)
+{
+	const struct petal_aside_message *m = &p->aside[i].messages[place];
+
+	return (is_first && !m->is_gated) ||
+	       shelves_name(&m->item) <
+		       shelves_last_gate(&p->shelves->queues[i], m->terms.key);
+}
+
+/* Lists the keys without a shelf that have messages for one. */
 static uint32_t list_keys(const struct petal_primary *p, unsigned i,
 			  bool *follows, struct candidate *list)
 {
@@ -141,8 +153,11 @@ static uint32_t list_keys(const struct petal_primary *p, unsigned i,
 		uint64_t bytes = 0;
 		bool is_leased = false;
 
-		for (next = at; !follows[at] &&
-				petal_keys_next(&aside->keys, next, &next);) {
+		next = at;
+		for (bool has = !follows[at] && aside->keys.links[at].key != 0;
+		     has; has = petal_keys_next(&aside->keys, next, &next)) {
+			if (stays(p, i, next, next == at))
+				continue;
 			bytes += petal_holds_at(&aside->holds, next)->bytes;
 			is_leased |= aside->messages[next].history.holder != 0;
 		}
@@ -160,7 +175,7 @@ static struct candidate *choose(const struct petal_primary *p, unsigned i,
 {
 	const struct petal_shelves *s = p->shelves;
 	bool *follows = calloc(p->aside[i].end + 1, sizeof(*follows));
-	struct candidate *list = calloc(p->aside[i].end / 2 + 1, sizeof(*list));
+	struct candidate *list = calloc(p->aside[i].end + 1, sizeof(*list));
 	uint32_t count = follows == NULL || list == NULL
 				 ? 0
 				 : list_keys(p, i, follows, list);
@@ -173,7 +188,7 @@ static struct candidate *choose(const struct petal_primary *p, unsigned i,
 	*ret_bytes = 0;
 	for (; n < MIN(count, MAX(most, 1)) &&
 	       *ret_bytes < shelves_pack_bytes(p) &&
-	       list[n].bytes >= list[0].bytes / 8 &&
+	       list[n].bytes >= list[0].bytes / 8 && n < shelves_keys_room(p) &&
 	       shelves_list_fits(p->log->geometry.data_bytes,
 				 s->key_count + n + 1,
 				 sizeof(struct petal_note_key));
@@ -204,6 +219,25 @@ static uint32_t emptiest_shelf(const struct petal_primary *p, unsigned i)
 	return best;
 }
 
+/* Each message leaves the front of the key's list, and those that stay join its end again. */
+static void park_followers(struct petal_primary *p, struct shelves_key *key,
+			   uint32_t first)
+{
+	const struct petal_keys *keys = &p->aside[key->tail.queue].keys;
+	uint32_t last = petal_keys_find(keys, key->note.key) - 1, at;
+
+	do {
+		uint32_t next;
+
+		at = petal_keys_oldest(keys, key->note.key) - 1;
+		petal_keys_remove(keys, at, &next);
+		if (stays(p, key->tail.queue, at, at == first))
+			petal_keys_add(keys, at, key->note.key);
+		else
+			shelves_append(p, &key->tail, at);
+	} while (at != last);
+}
+
 uint32_t shelves_park_keys(struct petal_primary *p, unsigned i)
 {
 	const struct petal_keys *keys = &p->aside[i].keys;
@@ -223,10 +257,7 @@ uint32_t shelves_park_keys(struct petal_primary *p, unsigned i)
 		key = enter(p->shelves, &note);
 		if (key == NULL)
 			break;
-		for (uint32_t at = list[n].first;
-		     petal_keys_remove(keys, at, &at);)
-			shelves_append(p, &key->tail, at);
-		petal_keys_add(keys, list[n].first, note.key);
+		park_followers(p, key, list[n].first);
 	}
 	free(list);
 	return note.shelf;
@@ -312,17 +343,26 @@ int shelves_recall_keys(struct petal_shelves *s,
 			const struct petal_notes *notes)
 {
 	if ((notes->about.flags & PETAL_NOTES_ALL) != 0) {
-		for (unsigned i = 0; i < s->queue_count; i++)
+		for (unsigned i = 0; i < s->queue_count; i++) {
 			s->queues[i].key_count = 0;
+			shelves_close_gates(s, i);
+		}
 		s->key_count = 0;
 	}
 	for (uint32_t n = 0; n < notes->about.key_count; n++) {
 		const struct petal_note_key *key = &notes->keys[n];
+		bool is_gate = key->shelf == PETAL_NOTES_GATE;
 
 		if (key->queue - 1u >= s->queue_count ||
-		    key->shelf >= PETAL_NOTES_SHELVES_MAX)
+		    (is_gate ? key->key == 0
+			     : key->shelf >= PETAL_NOTES_SHELVES_MAX))
 			return -PETAL_ECORRUPT;
-		if (enter(s, key) == NULL)
+		if (is_gate ? !shelves_add_gate(s, key->queue - 1u, key->key,
+						(struct shelves_gate){
+							.name = key->low,
+							.due_ns = key->due_ns,
+							.is_stored = true })
+			    : enter(s, key) == NULL)
 			return -ENOMEM;
 	}
 	return 0;

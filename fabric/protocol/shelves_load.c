@@ -386,7 +386,11 @@ bool shelves_publish_load(struct petal_primary *p,
 	for (unsigned n = 0; n < load->count; n++) {
 		uint64_t name = petal_pack_message(load->names[n].lsn,
 						   load->names[n].index);
+		struct shelves_gate *gate =
+			shelves_gate(q, load->copies[n].key, name);
 
+		if (gate != NULL)
+			gate->is_stored = false;
 		q->load_low = MIN(q->load_low, name);
 		q->load_high = MAX(q->load_high, name);
 		shelves_answer(p, i, name, false);
@@ -435,8 +439,10 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 		load.lost = shelves_pass_head(&load.note, head);
 	gather(p, &load, entry, &q->reader, until_ns);
 	/* The note knew only that the front is not due before the last load. */
-	if (load.count == 0)
+	if (load.count == 0) {
 		row->note.due_ns = load.note.due_ns;
+		q->has_moved_later = true;
+	}
 	if (load.count > 0 && shelves_publish_load(p, &load))
 		return load.bytes;
 	shelves_wake(p, p->memos.now_ns + LOOK_NS);
@@ -517,13 +523,15 @@ int shelves_recall_load(struct petal_primary *p,
 	for (uint32_t n = 0; n < txn.put_count; n++) {
 		uint64_t name =
 			petal_pack_message(txn.acks[n].lsn, txn.acks[n].index);
-		struct shelves_key *key =
-			note.kind == PETAL_SHELF_BEHIND && txn.puts[n].has_terms
-				? shelves_key(
-					  &p->shelves->queues[note.queue - 1],
-					  txn.puts[n].terms.key)
-				: NULL;
+		struct shelves_queue *q = &p->shelves->queues[note.queue - 1];
+		uint64_t id = txn.puts[n].has_terms ? txn.puts[n].terms.key : 0;
+		struct shelves_key *key = note.kind == PETAL_SHELF_BEHIND
+						  ? shelves_key(q, id)
+						  : NULL;
+		struct shelves_gate *gate = shelves_gate(q, id, name);
 
+		if (gate != NULL)
+			shelves_drop_gate(p->shelves, note.queue - 1, gate);
 		if (key != NULL)
 			key->note.low = name + 1;
 		if (note.kind == PETAL_SHELF_READY) {
@@ -590,7 +598,11 @@ void primary_give_loaded(struct petal_primary *p,
 		}
 		q->load_bytes -= primary_cost(&message.item);
 		q->load_count--;
-		p->shelves->is_corrupt |= !primary_give(p, i, &message, now_ns);
+		p->shelves->is_corrupt |=
+			shelves_gate(q, message.terms.key,
+				     shelves_name(&message.item)) != NULL
+				? !shelves_give_gated(p, i, &message)
+				: !primary_give(p, i, &message, now_ns);
 	}
 	if (view->end == q->load_pos)
 		q->load_pos = 0;

@@ -132,6 +132,8 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 				  next == NULL ? 0 : next->note.row, 0);
 		s->queues[note->queue - 1].has_ended_key = true;
 	}
+	s->queues[note->queue - 1].has_moved_later |= note->kind ==
+						      PETAL_SHELF_LATER;
 	row->note = *note;
 	count(s, note, 1);
 	return row;
@@ -230,7 +232,7 @@ void shelves_publish(struct petal_primary *p,
 
 static uint32_t count_live_keys(const struct petal_shelves *s)
 {
-	uint32_t count = 0;
+	uint32_t count = shelves_list_gates(s, NULL);
 
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		for (uint32_t n = 0; n < s->queues[i].key_count; n++)
@@ -251,7 +253,8 @@ static uint8_t *write_live_keys(const struct petal_shelves *s, uint8_t *to)
 				to = mempcpy(to, key, sizeof(*key));
 		}
 	}
-	return to;
+	return to + shelves_list_gates(s, (void *)to) *
+			    sizeof(struct petal_note_key);
 }
 
 static void stop_merge(struct petal_primary *p)
@@ -306,6 +309,7 @@ static bool write_all(struct petal_primary *p,
 				stop_merge(p);
 			*(is_purged(p, &note) ? &q->purged : &q->lost) +=
 				note.taken_count - row->note.taken_count;
+			q->gates_ns = 0;
 			shelves_ask_again(p, note.queue - 1);
 			shelves_set(p, &note);
 		}
@@ -327,7 +331,8 @@ bool shelves_repeat(struct petal_primary *p)
 {
 	const struct petal_shelves *s = p->shelves;
 	const struct petal_notes_about all = { .note_count = s->live_count,
-					       .key_count = s->key_count,
+					       .key_count = s->key_count +
+							    s->gate_count,
 					       .stamp_count = s->stamp_count };
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
 			2 * petal_notes_bytes(&all);
@@ -559,7 +564,14 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 			q->ready.high = MAX(q->ready.high, note->key);
 		q->has_ended_key |= note->kind == PETAL_SHELF_BEHIND;
 	}
-	for (unsigned i = 0; i < s->queue_count; i++)
+	for (unsigned i = 0; i < s->queue_count; i++) {
+		struct shelves_queue *q = &s->queues[i];
+
 		shelves_forget_keys(s, i);
+		shelves_open_gates(p, i);
+		for (uint32_t at = 0; at < q->gates.end; at++)
+			q->ready.high =
+				MAX(q->ready.high, q->gates.at[at].name);
+	}
 	return 0;
 }

@@ -15,6 +15,7 @@
  *    shelves_reserve.c room to finish the messages that have a slot
  *    shelves_withdraw.c takes back the messages in slots that nobody takes
  *    shelves_keys.c    which keys are on the behind shelves
+ *    shelves_gates.c   which keys wait for a message on the later shelf
  *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
  *    shelves_load.c    brings messages back into the ring
@@ -78,6 +79,23 @@ struct shelves_key {
 	uint64_t stop;
 };
 
+/* A message with a key that is on the later shelf. */
+struct shelves_gate {
+	uint64_t name;
+	uint64_t due_ns;    /* shelves_order() of its entry */
+	uint32_t next_free; /* of a free place: the next one, + 1 */
+	bool is_stored; /* false: the message is in the tail, or in a LOAD */
+};
+
+/* Zeros are an empty table. */
+struct shelves_gates {
+	struct shelves_gate *at;
+	struct petal_keys
+		keys; /* one link for each place; a key's gates are in name order */
+	uint32_t count;
+	uint32_t end, free; /* as in struct petal_aside */
+};
+
 struct shelves_reader {
 	struct petal_pack_name name;
 	struct petal_pack *part; /* NULL: there is none */
@@ -104,9 +122,12 @@ struct shelves_queue {
 	bool has_ended_key;       /* a key may have no messages in packs */
 	struct shelves_key *keys; /* in ascending order */
 	uint32_t key_count;
-	uint32_t turn;    /* the key with which the next scan begins */
-	bool scan_yields; /* the last scan has loaded nothing */
-	uint64_t scan_ns; /* the next search for a free key */
+	struct shelves_gates gates;
+	bool has_moved_later; /* a later row has changed, so a gate may have no message */
+	uint64_t gates_ns; /* the next search for such gates */
+	uint32_t turn;     /* the key with which the next scan begins */
+	bool scan_yields;  /* the last scan has loaded nothing */
+	uint64_t scan_ns;  /* the next search for a free key */
 	uint64_t behind_bytes[PETAL_NOTES_SHELVES_MAX]; /* of the keys' tails */
 	uint64_t parked[PETAL_SHELF_KINDS], parked_bytes;
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
@@ -192,7 +213,7 @@ struct petal_shelves {
 	unsigned history_count; /* of the live rows */
 	uint64_t next_row;
 	uint64_t bytes;
-	uint32_t key_count;
+	uint32_t key_count, gate_count;
 	struct petal_note_stamp *stamps; /* by lsn */
 	uint32_t stamp_count;
 
@@ -322,11 +343,25 @@ static inline uint64_t shelves_pack_bytes(const struct petal_primary *p)
 	return MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
 }
 
-/* Whether a ring of @bytes can repeat so many keys or stamps with its notes. */
+/* How many keys, gates or stamps a ring of @bytes can repeat with its notes. */
+static inline uint64_t shelves_list_max(uint64_t bytes, size_t each)
+{
+	return bytes / 32 / each;
+}
+
 static inline bool shelves_list_fits(uint64_t bytes, uint64_t count,
 				     size_t each)
 {
-	return count * each <= bytes / 32;
+	return count <= shelves_list_max(bytes, each);
+}
+
+/* How many more keys or gates fit into the one record with all notes. */
+static inline uint64_t shelves_keys_room(const struct petal_primary *p)
+{
+	uint64_t most =
+		p->log->ring.length_max / 4 * 3 / sizeof(struct petal_note_key);
+
+	return most - MIN(p->shelves->key_count + p->shelves->gate_count, most);
 }
 
 static inline bool shelves_is_missing(const struct shelves_row *row)
@@ -471,6 +506,45 @@ void shelves_forget_keys(struct petal_shelves *s, unsigned i);
 /* Enters the keys of an older epoch's record. Returns 0, or an error. */
 int shelves_recall_keys(struct petal_shelves *s,
 			const struct petal_notes *notes);
+
+/* shelves_gates.c */
+
+void shelves_close_gates(struct petal_shelves *s, unsigned i);
+/* NULL: the message has no gate. */
+struct shelves_gate *shelves_gate(const struct shelves_queue *q, uint64_t key,
+				  uint64_t name);
+/* NULL: the key has no gate. */
+const struct shelves_gate *shelves_first_gate(const struct shelves_queue *q,
+					      uint64_t key);
+/* Returns the name of a key's newest gate, or 0. */
+uint64_t shelves_last_gate(const struct shelves_queue *q, uint64_t key);
+/* Counts the gates of a key, up to @most. */
+uint32_t shelves_count_gates(const struct shelves_queue *q, uint64_t key,
+			     uint32_t most);
+/* Returns false if there is no memory. The call may move other gates. */
+bool shelves_add_gate(struct petal_shelves *s, unsigned i, uint64_t key,
+		      struct shelves_gate gate);
+void shelves_drop_gate(struct petal_shelves *s, unsigned i,
+		       struct shelves_gate *gate);
+/* How many more gates the ring can list. */
+uint32_t shelves_gates_room(const struct petal_primary *p);
+struct petal_note_key shelves_note_gate(const struct shelves_queue *q,
+					const struct shelves_gate *gate);
+/* Counts the gates that the log has to list, and writes them unless @to is NULL. */
+uint32_t shelves_list_gates(const struct petal_shelves *s,
+			    struct petal_note_key *to);
+/* Replaces a message aside by a gate among those of its key. Returns false without memory. */
+bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
+		       uint64_t due_ns);
+/* Undoes that. */
+void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place);
+/* Gives a queue a loaded message that has a gate. Returns false if there is no memory. */
+bool shelves_give_gated(struct petal_primary *p, unsigned i,
+			const struct petal_aside_message *message);
+/* Drops the gates whose message can be in no row. Returns whether there were any. */
+bool shelves_open_gates(struct petal_primary *p, unsigned i);
+/* Does that from time to time. */
+bool shelves_sweep_gates(struct petal_primary *p, unsigned i, uint64_t now_ns);
 
 /* shelves_stamps.c */
 

@@ -27,6 +27,8 @@
 	(PETAL_RECORD_ENVELOPE_BYTES + sizeof(struct petal_txn_head) +     \
 	 sizeof(struct petal_memo_head) + sizeof(struct petal_memo_date) + \
 	 sizeof(struct petal_memo_tries) + sizeof(struct petal_note_step))
+/* A key with more messages gets a behind shelf, and not a gate for each. */
+#define KEY_GATES 4u
 /* Stands for the keys without a shelf. */
 #define NEW_KEYS UINT64_MAX
 
@@ -156,9 +158,15 @@ static void put_back(struct petal_primary *p, const struct petal_note *of)
 	while (q->is_withdrawing && q->later.first != 0)
 		shelves_give_first(p, &q->later, p->memos.now_ns);
 	q->is_withdrawing = false;
-	while (q->later.first != 0)
-		petal_aside_let(&p->aside[of->queue - 1],
-				shelves_pop(p, &q->later));
+	while (q->later.first != 0) {
+		struct petal_aside *aside = &p->aside[of->queue - 1];
+		uint32_t place = shelves_pop(p, &q->later);
+
+		if (aside->messages[place].terms.key != 0)
+			shelves_join_key(p, of->queue - 1, place);
+		else
+			petal_aside_let(aside, place);
+	}
 }
 
 static void end_pack(struct petal_primary *p)
@@ -319,6 +327,29 @@ static void expect_first(struct petal_primary *p, struct shelf *tail)
 		shelves_expect(p, key, shelves_ring_ns(p, m->terms.lapse_ns));
 }
 
+/* Counts the gates of the later tail's packed messages. With @to, it also stores them there. */
+static uint32_t store_gates(struct petal_primary *p, unsigned i,
+			    struct petal_note_key *to)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+	uint32_t count = 0, at = q->later.first;
+
+	for (uint32_t n = 0; n < q->later.packed; n++) {
+		struct shelves_gate *gate =
+			shelves_gate(q, aside->messages[at - 1].terms.key,
+				     name_at(p, i, at - 1));
+
+		if (gate != NULL && to != NULL) {
+			gate->is_stored = true;
+			to[count] = shelves_note_gate(q, gate);
+		}
+		count += gate != NULL;
+		at = petal_holds_at(&aside->holds, at - 1)->behind;
+	}
+	return count;
+}
+
 /* Publishes the record SHELVE. Returns false if there is no room for it. */
 static bool shelve(struct petal_primary *p, const struct petal_note *note)
 {
@@ -342,12 +373,14 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	while ((tail = shelves_tail(p, pack, tail)) != NULL)
 		about.key_count += pack->kind == PETAL_SHELF_BEHIND &&
 				   tail->packed > 0;
+	about.key_count += store_gates(p, pack->queue - 1, NULL);
 	to = shelves_claim(p, &about, &claim, &length);
 	if (to == NULL)
 		return false;
 	keys = mempcpy(to, note, sizeof(*note));
 	names = mempcpy(keys + about.key_count, stamps,
 			about.stamp_count * sizeof(*stamps));
+	keys += store_gates(p, pack->queue - 1, keys);
 	while ((tail = shelves_tail(p, pack, tail)) != NULL) {
 		const uint64_t *first = names;
 
@@ -802,6 +835,7 @@ static void begin_next(struct petal_primary *p)
 
 struct later {
 	uint64_t due_ns, name, pos;
+	uint64_t after_ns; /* a follower is not due before; or 0 */
 	uint32_t place;
 };
 
@@ -831,41 +865,115 @@ static uint64_t near_ns(const struct petal_primary *p,
 		       : SHELVES_NEAR_NS;
 }
 
-/* Whether takers will not get a delayed message soon. */
+/* Whether takers will not get a message soon that waits until @moment_ns. */
 static bool is_for_later(const struct petal_primary *p, unsigned i,
-			 const struct petal_aside_message *m, uint64_t now_ns)
+			 const struct petal_aside_message *m,
+			 uint64_t moment_ns)
 {
-	return m->terms.key == 0 && shelves_may_pack(p, i, m) &&
-	       (p->shelves->queues[i].is_sated ||
-		shelves_moment(m->terms.due_ns, m->terms.lapse_ns) >
-			now_ns + near_ns(p, m));
+	const struct shelves_queue *q = &p->shelves->queues[i];
+
+	return q->is_sated || moment_ns > p->memos.now_ns + near_ns(p, m) ||
+	       (m->is_gated && q->lacks_room);
 }
 
-static uint32_t list_later(const struct petal_primary *p, unsigned i,
-			   uint64_t now_ns, struct later *list,
-			   uint64_t *ret_bytes)
+static uint64_t moment_of(const struct petal_aside_message *m)
 {
-	const struct petal_aside *aside = &p->aside[i];
-	uint32_t count = 0;
+	return shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
+}
 
-	*ret_bytes = 0;
-	for (uint32_t n = 0; n < aside->later.count; n++) {
-		uint32_t place = aside->later.places[n];
-		const struct petal_aside_message *m = &aside->messages[place];
-		uint64_t due_ns =
-			shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
+/* The messages of a queue that may go to the later shelf. */
+struct laters {
+	unsigned queue;
+	uint32_t count;
+	uint32_t gates; /* that the ring can still list */
+	uint64_t bytes;
+	struct later *list; /* NULL: they are only counted */
+};
 
-		if (!is_for_later(p, i, m, now_ns))
-			continue;
-		list[count++] = (struct later){
-			due_ns,
+static void add_later(const struct petal_primary *p, struct laters *l,
+		      uint32_t place, uint64_t after_ns)
+{
+	const struct petal_aside *aside = &p->aside[l->queue];
+	const struct petal_aside_message *m = &aside->messages[place];
+
+	if (!shelves_may_pack(p, l->queue, m) ||
+	    (m->terms.key != 0 && l->gates == 0))
+		return;
+	if (l->list != NULL)
+		l->list[l->count] = (struct later){
+			shelves_moment(MAX(m->terms.due_ns, after_ns),
+				       m->terms.lapse_ns),
 			shelves_name(&m->item),
 			petal_holds_at(&aside->holds, place)->pos,
+			after_ns,
 			place,
 		};
-		*ret_bytes += primary_cost(&m->item);
+	l->count++;
+	l->gates -= m->terms.key != 0;
+	l->bytes += primary_cost(&m->item);
+}
+
+/* Adds the messages of a key from @place on, which wait for an older one until @moment_ns. */
+static void add_followers(const struct petal_primary *p, struct laters *l,
+			  uint32_t place, uint64_t moment_ns)
+{
+	const struct shelves_queue *q = &p->shelves->queues[l->queue];
+	const struct petal_aside *aside = &p->aside[l->queue];
+	uint64_t key = aside->messages[place].terms.key, until = UINT64_MAX;
+	uint32_t count = shelves_count_gates(q, key, KEY_GATES) + 1;
+
+	for (uint32_t at = place;
+	     count <= KEY_GATES && petal_keys_next(&aside->keys, at, &at);)
+		count++;
+	/* Messages before a gate or a shelf of their key cannot join a shelf. */
+	if (count > KEY_GATES && shelves_key(q, key) == NULL)
+		until = shelves_last_gate(q, key);
+	while (name_at(p, l->queue, place) < until) {
+		add_later(p, l, place, moment_ns + 1);
+		if (!petal_keys_next(&aside->keys, place, &place))
+			return;
 	}
-	return count;
+}
+
+static void add_gated(const struct petal_primary *p, struct laters *l,
+		      uint32_t place)
+{
+	const struct petal_aside_message *m =
+		&p->aside[l->queue].messages[place];
+	const struct shelves_gate *gate =
+		shelves_first_gate(&p->shelves->queues[l->queue], m->terms.key);
+	uint64_t moment_ns = shelves_local_ns(p, gate->due_ns);
+
+	if (gate->name >> 8 > p->lapse.purged_lsn[l->queue] &&
+	    is_for_later(p, l->queue, m, moment_ns))
+		add_followers(p, l, place, moment_ns);
+}
+
+static struct laters list_later(const struct petal_primary *p, unsigned i,
+				struct later *list)
+{
+	const struct petal_aside *aside = &p->aside[i];
+	struct laters l = { .queue = i,
+			    .gates = shelves_gates_room(p),
+			    .list = list };
+
+	for (uint32_t n = 0; n < aside->later.count; n++) {
+		uint32_t place = aside->later.places[n], next;
+		const struct petal_aside_message *m = &aside->messages[place];
+
+		if (!is_for_later(p, i, m, moment_of(m)))
+			continue;
+		add_later(p, &l, place, 0);
+		if (petal_keys_next(&aside->keys, place, &next))
+			add_followers(p, &l, next, moment_of(m));
+	}
+	for (uint32_t place = 0;
+	     p->shelves->queues[i].gates.count > 0 && place < aside->end;
+	     place++) {
+		if (aside->messages[place].is_gated)
+			add_gated(p, &l, place);
+	}
+	return l;
 }
 
 /*
@@ -889,28 +997,36 @@ static uint32_t keep_oldest(const struct petal_primary *p, unsigned i,
 	return count;
 }
 
-static void park_later(struct petal_primary *p, unsigned i, uint64_t least,
-		       uint64_t now_ns)
+static void park_one(struct petal_primary *p, unsigned i,
+		     const struct later *later)
 {
-	struct shelf *shelf = &p->shelves->queues[i].later;
-	struct petal_aside *aside = &p->aside[i];
-	struct later *list = calloc(aside->later.count, sizeof(*list));
-	uint64_t bytes = 0;
-	uint32_t count = list == NULL ? 0
-				      : list_later(p, i, now_ns, list, &bytes);
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct petal_aside_message *m = &p->aside[i].messages[later->place];
 
-	if (count > 0 && bytes >= least) {
-		count = keep_oldest(p, i, list, count);
-		qsort(list, count, sizeof(*list), compare_later);
-		for (uint32_t n = 0; n < count; n++) {
-			if (near_ns(p, &aside->messages[list[n].place]) <
-			    SHELVES_NEAR_NS)
-				p->shelves->queues[i].crowded_ns =
-					now_ns + SHELVES_NEAR_NS;
-			aside->messages[list[n].place].leaves = true;
-			shelves_append(p, shelf, list[n].place);
-		}
-		petal_aside_sift(aside);
+	if (m->terms.key != 0 &&
+	    !shelves_leave_key(p, i, later->place, later->due_ns))
+		return;
+	if (near_ns(p, m) < SHELVES_NEAR_NS)
+		q->crowded_ns = p->memos.now_ns + SHELVES_NEAR_NS;
+	m->terms.due_ns = MAX(m->terms.due_ns, later->after_ns);
+	m->leaves = later->after_ns == 0;
+	shelves_append(p, &q->later, later->place);
+}
+
+static void park_later(struct petal_primary *p, unsigned i, uint64_t least)
+{
+	struct later *list = calloc(p->aside[i].count + 1, sizeof(*list));
+	struct laters l;
+
+	if (list == NULL)
+		return;
+	l = list_later(p, i, list);
+	if (l.count > 0 && l.bytes >= least) {
+		l.count = keep_oldest(p, i, list, l.count);
+		qsort(list, l.count, sizeof(*list), compare_later);
+		for (uint32_t n = 0; n < l.count; n++)
+			park_one(p, i, &list[n]);
+		petal_aside_sift(&p->aside[i]);
 	}
 	free(list);
 }
@@ -958,6 +1074,23 @@ static void consider(struct petal_primary *p, struct group *best,
 		*best = group;
 }
 
+/* Whether a message aside is in the later tail, or waits only for its time and may go there. */
+static bool goes_later(const struct petal_primary *p, unsigned i,
+		       uint32_t place)
+{
+	const struct petal_aside_message *m = &p->aside[i].messages[place];
+	uint64_t key = m->terms.key, ordinal;
+
+	if (shelves_gate(&p->shelves->queues[i], key, name_at(p, i, place)))
+		return true;
+	return m->terms.due_ns != 0 && shelves_may_pack(p, i, m) &&
+	       is_for_later(p, i, m, moment_of(m)) &&
+	       (key == 0 ||
+		(petal_keys_oldest(&p->aside[i].keys, key) == place + 1 &&
+		 !m->is_gated && shelves_gates_room(p) > 0 &&
+		 !petal_queue_newest(&p->log->queues[i], key, &ordinal)));
+}
+
 /* Returns the group of the oldest message aside. It has no bytes if that message cannot spill. */
 static struct group group_aside(struct petal_primary *p, unsigned i,
 				uint64_t now_ns)
@@ -973,7 +1106,7 @@ static struct group group_aside(struct petal_primary *p, unsigned i,
 	petal_holds_peek(&aside->holds, &walk, &place);
 	m = &aside->messages[place];
 	key = shelves_key(q, m->terms.key);
-	if (m->terms.due_ns != 0 && is_for_later(p, i, m, now_ns))
+	if (goes_later(p, i, place))
 		return (struct group){ i, PETAL_SHELF_LATER,
 				       aside->later.bytes + q->later.bytes, 0 };
 	if (q->ready.first != 0 &&
@@ -1048,7 +1181,7 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		const struct petal_aside *aside = &p->aside[i];
 		struct shelves_queue *q = &p->shelves->queues[i];
-		uint64_t bytes;
+		uint64_t bytes, later;
 
 		if ((!is_pressed && !q->is_starved) ||
 		    aside->holds.bytes - q->parked_bytes - aside->ready.bytes -
@@ -1059,11 +1192,15 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 			shelves_wake(p, q->keys_ns);
 			continue;
 		}
+		/* These searches visit all messages aside. Delays that end soon make no pack. */
+		later = list_later(p, i, NULL).bytes;
 		bytes = shelves_measure_keys(p, i);
-		/* The search visits all messages aside. Delayed ones with keys make no pack. */
-		if (bytes < least ||
-		    (bytes <= best.bytes && best.kind != PETAL_SHELF_LATER))
+		if (MAX(bytes, later) < least ||
+		    (MAX(bytes, later) <= best.bytes &&
+		     best.kind != PETAL_SHELF_LATER))
 			q->keys_ns = now_ns + REST_NS;
+		consider(p, &best,
+			 (struct group){ i, PETAL_SHELF_LATER, later, 0 });
 		consider(p, &best,
 			 (struct group){ i, PETAL_SHELF_BEHIND, bytes,
 					 NEW_KEYS });
@@ -1098,7 +1235,7 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 	};
 
 	if (group->kind == PETAL_SHELF_LATER && group->key == 0)
-		park_later(p, i, least, now_ns);
+		park_later(p, i, least);
 	if (begin(p, note))
 		return;
 	put_back(p, &note);
@@ -1115,6 +1252,7 @@ static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	    (now_ns < q->lift_ns && bytes < q->lifted_bytes + share))
 		return;
 	p->lift_ns[i] = 0;
+	primary_lift_followers(p, i, now_ns + SHELVES_NEAR_NS);
 	primary_lift(p, i, now_ns);
 	q->lift_ns = now_ns + REST_NS;
 	q->lifted_bytes = p->holds[i].bytes;

@@ -40,6 +40,7 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 	struct shelves_queue *q = &p->shelves->queues[shelf->queue];
 	struct petal_holds *holds = &p->aside[shelf->queue].holds;
 
+	p->aside[shelf->queue].messages[place].is_gated = false;
 	petal_holds_follow(holds, place, 0);
 	if (shelf->first != 0)
 		petal_holds_follow(holds, shelf->last - 1, place + 1);

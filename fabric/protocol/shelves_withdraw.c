@@ -338,8 +338,7 @@ static bool add_ready(struct petal_primary *p, struct choice *c)
 	uint64_t key = aside->messages[place].terms.key;
 	bool is_alone = key == 0;
 
-	if (key != 0 && !has_loose_tail(p, c->queue, key) &&
-	    petal_holds_at(&aside->holds, place)->behind == 0)
+	if (key != 0 && !has_loose_tail(p, c->queue, key))
 		is_alone = add_followers(p, c, key) == place;
 	if (!is_alone || !has_room(p, c, &aside->messages[place]))
 		return false;
@@ -348,7 +347,7 @@ static bool add_ready(struct petal_primary *p, struct choice *c)
 	return true;
 }
 
-/* Adds a delayed message aside, after its followers. petal_aside_sift() has to follow. */
+/* Adds a delayed or gated message aside, after its followers. petal_aside_sift() has to follow. */
 static void add_delayed(struct petal_primary *p, struct choice *c,
 			uint32_t place)
 {
@@ -356,17 +355,11 @@ static void add_delayed(struct petal_primary *p, struct choice *c,
 	struct petal_aside_message *m = &aside->messages[place];
 	uint32_t oldest;
 
-	/* A message that has lost its slot is in the table of keys only without followers. */
-	if (petal_holds_at(&aside->holds, place)->behind != 0) {
-		if (!add_behind(p, c, &aside->holds, place, m->terms.key))
-			return;
-		petal_keys_add(&aside->keys, place, m->terms.key);
-	}
 	if ((m->terms.key != 0 && add_followers(p, c, m->terms.key) != place) ||
 	    !has_room(p, c, m))
 		return;
 	petal_keys_remove(&aside->keys, place, &oldest);
-	m->leaves = true;
+	m->leaves = !m->is_gated;
 	add(p, c, place);
 }
 
@@ -437,6 +430,12 @@ static void add_blocker(struct petal_primary *p, struct choice *c,
 			add_delayed(p, c, place);
 	}
 	petal_aside_sift(aside);
+	if (petal_aside_has(aside, b->key)) {
+		uint32_t place = petal_keys_oldest(&aside->keys, b->key) - 1;
+
+		if (aside->messages[place].is_gated)
+			add_delayed(p, c, place);
+	}
 	for (uint64_t n = 1; n <= used && !c->is_full; n++) {
 		if (petal_queue_look(table, end - n, &found) != -ENOENT &&
 		    goes_with(b, &found.item, found.key))

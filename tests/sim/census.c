@@ -68,7 +68,8 @@ static void note_loaded(struct census *c, uint32_t queue, uint64_t key,
 			uint64_t name)
 {
 	for (size_t n = c->keys.count; n-- > 0;) {
-		if (c->keys.at[n].queue == queue && c->keys.at[n].key == key) {
+		if (c->keys.at[n].queue == queue && c->keys.at[n].key == key &&
+		    c->keys.at[n].shelf != PETAL_NOTES_GATE) {
 			c->keys.at[n].low = name + 1;
 			return;
 		}
@@ -218,12 +219,31 @@ static bool waits(const struct census *c, const struct petal_note *note,
 	     note->kind == PETAL_SHELF_BEHIND && n-- > 0;) {
 		const struct petal_note_key *key = &c->keys.at[n];
 
-		if (key->queue == note->queue && key->key == entry->key)
+		if (key->queue == note->queue && key->key == entry->key &&
+		    key->shelf != PETAL_NOTES_GATE)
 			return key->tag == entry->tag &&
 			       key->low <= entry->name &&
 			       entry->name <= key->high;
 	}
 	return note->kind != PETAL_SHELF_BEHIND;
+}
+
+/* Without a gate, the next primary would let newer messages of the key pass. */
+static bool lacks_gate(const struct census *c, const struct petal_note *note,
+		       const struct petal_pack_entry *entry)
+{
+	if (note->kind != PETAL_SHELF_LATER || petal_note_is_withdrawn(note) ||
+	    entry->key == 0)
+		return false;
+	for (size_t n = c->keys.count; n-- > 0;) {
+		const struct petal_note_key *key = &c->keys.at[n];
+
+		if (key->shelf == PETAL_NOTES_GATE &&
+		    key->queue == note->queue && key->low == entry->name)
+			return key->key != entry->key ||
+			       key->due_ns < note->due_ns;
+	}
+	return true;
 }
 
 static void count_pack(struct census *c, const struct petal_note *note,
@@ -249,6 +269,9 @@ static void count_pack(struct census *c, const struct petal_note *note,
 			   entry->name >= note->low &&
 				   entry->name <= note->high,
 			   "a note of r%u does not cover its messages",
+			   c->ring->index);
+		SIM_EXPECT(c->ring->sim, !lacks_gate(c, note, entry),
+			   "%s of r%u does not block a delayed key", c->what,
 			   c->ring->index);
 		c->found[number_of(c, petal_pack_payload(entry))]
 			.counts[note->queue]++;

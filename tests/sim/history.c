@@ -49,6 +49,7 @@ const struct history_mark history_marks[] = {
 	{ "behind_rows", "begins a behind row" },
 	{ "later_rows", "begins a later row" },
 	{ "shared_rows", "share a row" },
+	{ "delayed_keys", "spills delayed keys" },
 	{ "later_merges", "merges into a later row" },
 	{ "behind_merges", "merges into a behind row" },
 	{ "full_disks", "the disk is full, so producers wait" },

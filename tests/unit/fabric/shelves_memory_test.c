@@ -307,8 +307,8 @@ static void follow(const struct petal_message *older, uint64_t retry_ns)
 		assert_ok(petal_ring_release(ring(), &message, retry_ns, 0));
 }
 
-/* Only the first message of a delayed key may hold up a producer, and only until it is due. */
-static void mix_keys(bool has_batches)
+/* Only a message that is due within two seconds may hold up a producer. */
+static void mix_keys(bool has_batches, uint64_t longest_ns)
 {
 	static uint32_t words[RING_BYTES / 16];
 	uint32_t puts[MIXED_KEYS] = { 0 }, takes[4][MIXED_KEYS] = { 0 };
@@ -324,6 +324,9 @@ static void mix_keys(bool has_batches)
 		struct petal_output output =
 			longest(SIM_WORK, (dice >> 32) % MIXED_KEYS);
 
+		if ((dice >> 42) % 4 != 0 && delay_ns != 0)
+			delay_ns = longest_ns >>
+				   (dice >> 44) % 2 * (longest_ns > delay_ns);
 		output.length >>= (dice >> 16) % 3 * ((dice >> 24) % 4);
 		output.bytes = words;
 		output.after_ns = delay_ns;
@@ -331,7 +334,8 @@ static void mix_keys(bool has_batches)
 			words[0] = puts[output.key]++;
 			SIM_EXPECT(sim,
 				   pass_within(NULL, &output,
-					       MAX(due_ns, now_ns) - now_ns +
+					       MIN(MAX(due_ns, now_ns) - now_ns,
+						   SHELVES_NEAR_NS) +
 						       PATIENCE_NS) == 0,
 				   "the put of step %u finds no room", step);
 			due_ns = MAX(due_ns, sim_now_ns(sim) + delay_ns);
@@ -352,7 +356,8 @@ static void mix_keys(bool has_batches)
 		while (i + 1 != SIM_DONE &&
 		       memcmp(takes[i], puts, sizeof(puts)) != 0) {
 			SIM_EXPECT(sim,
-				   take_within(i + 1, 2 * PATIENCE_NS,
+				   take_within(i + 1,
+					       longest_ns + 2 * PATIENCE_NS,
 					       &message),
 				   "queue %u withholds messages", i + 1);
 			work_on(&message, takes[i], 0);
@@ -364,12 +369,122 @@ static void mix_keys(bool has_batches)
 
 static void many_keys__hold_up_no_producer_beyond_their_delays(void)
 {
-	mix_keys(false);
+	mix_keys(false, PETAL_S(1));
 }
 
 static void many_batches__hold_up_no_producer_beyond_their_delays(void)
 {
-	mix_keys(true);
+	mix_keys(true, PETAL_S(1));
+}
+
+static void long_delays__hold_up_no_producer(void)
+{
+	mix_keys(false, PETAL_S(30));
+}
+
+static void long_delays_in_batches__hold_up_no_producer(void)
+{
+	mix_keys(true, PETAL_S(30));
+}
+
+#define REMINDERS 100u
+
+/* Three rings of delayed messages with a key each. Each fifth key has another one without a delay. */
+static void put_reminders(uint64_t expires_ns)
+{
+	begin_with(0, 64, 0);
+	for (uint32_t n = 0; n < REMINDERS; n++)
+		put(0, (struct petal_output){
+			       .queue = SIM_WORK,
+			       .length = 4000,
+			       .key = n + 1,
+			       .after_ns = PETAL_S(60) - PETAL_MS(n * 37 % 100),
+			       .expires_ns = expires_ns });
+	if (seed % 3 == 1)
+		fail_over();
+	for (uint32_t n = 0; n < REMINDERS; n += 5)
+		put(1, (struct petal_output){ .queue = SIM_WORK,
+					      .length = 4000,
+					      .key = n + 1 });
+	if (seed % 3 == 2)
+		fail_over();
+	assert_int_equal(waiting(SIM_WORK), REMINDERS + REMINDERS / 5);
+}
+
+/* Finishes so many messages. Those of a key have the numbers from @number on. */
+static void finish_reminders(uint32_t count, uint32_t number, uint64_t for_ns)
+{
+	uint32_t next[REMINDERS + 1];
+	struct petal_message message;
+
+	for (uint32_t n = 0; n <= REMINDERS; n++)
+		next[n] = number;
+	while (count-- > 0) {
+		assert_true(take_within(SIM_WORK, for_ns, &message));
+		work_on(&message, next, 0);
+	}
+	assert_empty();
+}
+
+static void delayed_keys__spill_and_stay_blocked(void)
+{
+	struct petal_message message;
+
+	put_reminders(0);
+	put(7, longest(SIM_WORK, REMINDERS + 1));
+	finish(SIM_WORK, 7);
+	assert_false(
+		take_within(SIM_WORK, PETAL_S(59) - sim_now_ns(sim), &message));
+	finish_reminders(REMINDERS + REMINDERS / 5, 0, PETAL_S(10));
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+static void delayed_keys__are_free_after_their_expiry(void)
+{
+	put_reminders(PETAL_S(20));
+	finish_reminders(REMINDERS / 5, 1, PETAL_S(21));
+	assert_true(sim_now_ns(sim) < PETAL_S(40));
+}
+
+static void delayed_keys__are_free_after_a_purge(void)
+{
+	put_reminders(0);
+	assert_ok(sim_order(sim, sim_primary(sim, RING),
+			    "{'op':'queue-purge','name':'r0','queue':'work'}"));
+	for (uint32_t n = 0; n < 20; n++)
+		put(0, (struct petal_output){ .queue = SIM_WORK,
+					      .length = 4000,
+					      .after_ns = PETAL_S(20) });
+	if (seed % 2 == 0)
+		fail_over();
+	for (uint32_t n = 0; n < REMINDERS; n++) {
+		put(2, (struct petal_output){
+			       .queue = SIM_WORK, .length = 4, .key = n + 1 });
+		finish(SIM_WORK, 2);
+	}
+	finish_reminders(20, 0, PETAL_S(21));
+}
+
+static void delayed_keys__are_free_after_a_lost_pack(void)
+{
+	const struct petal_note *note;
+	struct petal_message message;
+
+	put_reminders(0);
+	sim_run(sim, PETAL_S(5));
+	note = &primary()->shelves->rows[0].note;
+	sim_lose_named(sim, RING,
+		       (struct petal_pack_name){ note->row, note->first, 0 });
+	sim_run(sim, PETAL_S(62) - sim_now_ns(sim));
+	while (take_within(SIM_WORK, PETAL_S(3), &message))
+		assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+	assert_ok(sim_ask(sim, sim_primary(sim, RING), ACCEPT_LOSS));
+	for (uint32_t n = 0; n < REMINDERS; n++)
+		put(2, (struct petal_output){
+			       .queue = SIM_WORK, .length = 4, .key = n + 1 });
+	while (take_within(SIM_WORK, PETAL_S(3), &message))
+		assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+	assert_empty();
 }
 
 /* Each key fails once, and the table has fewer slots than there are keys. */
@@ -425,7 +540,7 @@ static void delayed_message__is_not_copied_again_and_again(void)
 static void mix_keys_with(const uint64_t *seeds, bool has_batches)
 {
 	while ((seed = *seeds++) != 0) {
-		mix_keys(has_batches);
+		mix_keys(has_batches, PETAL_S(1));
 		sim_close(sim);
 	}
 }
@@ -705,6 +820,12 @@ int main(int argc, char **argv)
 			delayed_message__leaves_a_full_ring_through_the_disk),
 		cmocka_unit_test(merge__leaves_the_last_room_to_a_withdrawal),
 		SCENE(many_batches__hold_up_no_producer_beyond_their_delays),
+		SCENE(long_delays__hold_up_no_producer),
+		SCENE(long_delays_in_batches__hold_up_no_producer),
+		SCENE(delayed_keys__spill_and_stay_blocked),
+		SCENE(delayed_keys__are_free_after_their_expiry),
+		SCENE(delayed_keys__are_free_after_a_purge),
+		SCENE(delayed_keys__are_free_after_a_lost_pack),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
