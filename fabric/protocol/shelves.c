@@ -130,6 +130,8 @@ void petal_shelves_list(const struct petal_primary *p,
 		s->unfinished.pack != NULL && pack->first == 0
 			? pack->row
 			: MAX(s->next_row, (uint64_t)list->epoch << 32);
+	if (shelves_held_row(s) != NULL)
+		list->next_row = shelves_held_row(s)->note.row;
 	list->count = (uint16_t)s->row_count;
 	list->may_delete = list->reserved = 0;
 	for (unsigned n = 0; n < s->row_count; n++)

@@ -39,7 +39,8 @@
  *    member's own disk.
  * 6. A load needs no disk space, and has room in the ring that producers cannot take.
  * 7. The number of shelves is fixed, each shelf can be merged into one row, and the last rows are
- *    reserved for merges. So no workload uses up the rows.
+ *    reserved for merges. A merge gets one of the last two only by a record that ends another row.
+ *    So neither a workload nor interrupted merges use up the rows.
  * 8. Takers get no more messages than the ring has room to acknowledge. So when a member stalls
  *    the ring, they wait for messages, and not for room while their leases run out.
  *
@@ -76,6 +77,7 @@ struct petal_shelves_port {
 struct petal_shelves_member {
 	int stored; /* of the unfinished pack: 1, an error, or 0 without an answer */
 	int stored_next; /* the same for the pack after it */
+	bool has_step;   /* it has stored each pack of a merge's step so far */
 	bool is_slow;    /* no pack waits for it until it has answered again */
 	bool has_packs;  /* it has had all of them */
 	bool told_deletes; /* may_delete of the last list */

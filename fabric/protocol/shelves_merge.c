@@ -5,6 +5,11 @@
  * these fronts. So a merge may end after any step, and the next primary needs to know nothing of
  * it. Loads from the sources wait during a step.
  *
+ * A merge that ends early leaves one more row. So when rows are scarce, its first step goes on until
+ * a source has ended, however many packs that takes. These are orphans until the record names them.
+ * Rejected: going on in the same row, as a history does. Loads move the fronts, so the next try
+ * would give another content to the name of the interrupted pack.
+ *
  * Later rows are merged by due time, and others are joined in their order. A merge also drops the
  * loaded entries of a behind shelf, which a stuck key would keep on disk for good.
  *
@@ -26,6 +31,8 @@
 /* A front that has stood so long will not free the loaded entries behind it. */
 #define STUCK_NS PETAL_S(10)
 #define READ_BYTES (64u << 10)
+/* The last free rows: one for a step that ends a source, and one for a history's merge. */
+#define SCARCE_ROWS 2u
 
 struct source {
 	struct petal_note note; /* after this step */
@@ -42,7 +49,9 @@ struct shelves_merge {
 	unsigned steps;
 	uint64_t begun_ns; /* of this step; 0: it has moved no front */
 	struct petal_pack *pack;
-	struct petal_note note; /* of that pack */
+	struct petal_note note;  /* of that pack */
+	struct shelves_row held; /* the step's earlier packs; not live: none */
+	bool goes_on;            /* the step, after the pack in flight */
 	unsigned count;
 	struct source sources[SHELVES_SOURCES];
 };
@@ -53,6 +62,7 @@ void shelves_close_merge(struct petal_shelves *s)
 		return;
 	for (unsigned n = 0; n < s->merge->count; n++)
 		shelves_close_reader(&s->merge->sources[n].reader);
+	s->serial += shelves_held_row(s) != NULL;
 	petal_pack_close(s->merge->pack);
 	free(s->merge);
 	s->merge = NULL;
@@ -86,8 +96,26 @@ bool shelves_is_building(const struct petal_shelves *s)
 
 void shelves_drop_step(struct petal_shelves *s)
 {
-	if (s->merge != NULL)
+	if (s->merge != NULL && shelves_held_row(s) == NULL)
 		s->merge->begun_ns = 0;
+}
+
+const struct shelves_row *shelves_held_row(const struct petal_shelves *s)
+{
+	return s->merge != NULL && petal_note_is_live(&s->merge->held.note)
+		       ? &s->merge->held
+		       : NULL;
+}
+
+bool shelves_step_goes_on(const struct petal_shelves *s)
+{
+	return s->merge != NULL && s->merge->goes_on;
+}
+
+static bool are_scarce(const struct petal_primary *p)
+{
+	return p->shelves->row_count + SCARCE_ROWS >=
+	       shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
 }
 
 bool shelves_is_target(const struct petal_shelves *s,
@@ -137,14 +165,15 @@ static unsigned choose_many(struct petal_primary *p, struct candidate *list,
 			    unsigned count, unsigned *ret_first)
 {
 	uint64_t least = UINT64_MAX;
-	unsigned best = 0;
+	/* Of many later rows, the first one may end only with the last. */
+	unsigned most = are_scarce(p) ? 2 : SHELVES_SOURCES, best = 0;
 
 	qsort(list, count, sizeof(*list), compare);
 	for (unsigned first = 0; first < count; first++) {
 		uint64_t bytes = 0;
 
 		for (unsigned n = 0;
-		     n < SHELVES_SOURCES && first + n < count &&
+		     n < most && first + n < count &&
 		     list[first + n].shelf == list[first].shelf &&
 		     !rests(p, list[first + n].row);
 		     n++) {
@@ -214,13 +243,24 @@ static void choose(struct petal_primary *p)
 	for (unsigned n = 0; chosen == 0 && n < count; n++) {
 		first = n;
 		chosen = (list[n].row->is_torn ||
-			  (s->is_on && is_wasteful(p, list[n].row))) &&
+			  (s->is_on && !are_scarce(p) &&
+			   is_wasteful(p, list[n].row))) &&
 			 !rests(p, list[n].row);
 	}
 	open_merge(s, list + first, chosen);
 }
 
 /* Building a pack. */
+
+static void begin_pack(struct shelves_merge *m, const struct petal_note *of)
+{
+	m->note = (struct petal_note){ .key = of->key,
+				       .base = shelves_rank(of),
+				       .low = UINT64_MAX,
+				       .bytes = sizeof(struct petal_pack_head),
+				       .queue = of->queue,
+				       .kind = of->kind };
+}
 
 /* Loads may have moved the fronts since the last step. Returns false if all sources have ended. */
 static bool begin_step(const struct petal_shelves *s, struct shelves_merge *m)
@@ -244,13 +284,7 @@ static bool begin_step(const struct petal_shelves *s, struct shelves_merge *m)
 		}
 		has_any = true;
 		source->note = row->note;
-		m->note = (struct petal_note){ .key = row->note.key,
-					       .base = shelves_rank(&row->note),
-					       .low = UINT64_MAX,
-					       .bytes = sizeof(
-						       struct petal_pack_head),
-					       .queue = row->note.queue,
-					       .kind = row->note.kind };
+		begin_pack(m, &row->note);
 	}
 	return has_any;
 }
@@ -361,16 +395,25 @@ static bool build(struct petal_primary *p, struct shelves_merge *m)
 	return waits;
 }
 
+void shelves_hold_pack(struct petal_shelves *s, const struct petal_note *note)
+{
+	s->merge->held.note = *note;
+	begin_pack(s->merge, note);
+}
+
 /* The record. */
 
 static void move_keys(struct petal_shelves *s, const struct petal_note *source,
 		      const struct petal_note *target)
 {
-	shelves_move_keys(s, source,
-			  petal_note_is_live(source)
-				  ? shelves_place(source->first, source->offset)
-				  : UINT64_MAX,
-			  target->row, shelves_place(target->end - 1, 0));
+	shelves_move_keys(
+		s, source,
+		petal_note_is_live(source)
+			? shelves_place(source->first, source->offset)
+			: UINT64_MAX,
+		target->row,
+		shelves_place(shelves_held_row(s) != NULL ? 0 : target->end - 1,
+			      0));
 }
 
 bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
@@ -407,12 +450,36 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 	/* The next step replaces these notes, so carrying wins something again. */
 	p->carry.work_pos = claim.end;
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
+	m->held.note.end = 0;
 	m->begun_ns = 0;
 	m->steps++;
 	return true;
 }
 
 /* The step. */
+
+static bool frees_row(const struct shelves_merge *m)
+{
+	for (unsigned n = 0; n < m->count; n++) {
+		if (m->sources[n].has_moved &&
+		    !petal_note_is_live(&m->sources[n].note))
+			return true;
+	}
+	return false;
+}
+
+/* Ends a step with held packs. Other rows get the next try. */
+static bool give_way(struct petal_primary *p, const struct shelves_merge *m)
+{
+	for (unsigned n = 0; n < m->count; n++) {
+		struct shelves_row *row =
+			shelves_row(p->shelves, m->sources[n].note.row);
+
+		if (row != NULL)
+			row->rest_ns = p->memos.now_ns + REST_NS;
+	}
+	return false;
+}
 
 /* Returns false if the ring has no row or no room for it. */
 static bool end_step(struct petal_primary *p, struct shelves_merge *m)
@@ -421,6 +488,8 @@ static bool end_step(struct petal_primary *p, struct shelves_merge *m)
 	const struct shelves_row *target = shelves_row(s, m->target);
 	struct petal_pack *pack = m->pack;
 
+	if (pack == NULL && shelves_held_row(s) != NULL)
+		return give_way(p, m);
 	if (pack == NULL) {
 		shelves_wake(p, p->memos.now_ns);
 		return shelves_merged(p, NULL);
@@ -433,10 +502,14 @@ static bool end_step(struct petal_primary *p, struct shelves_merge *m)
 	pack->length = (uint32_t)m->note.bytes;
 	m->pack = NULL;
 	s->unfinished.is_merge = true;
+	/* A single source is one whose lost pack has to reach its front. */
+	m->goes_on = target == NULL && m->count > 1 && are_scarce(p) &&
+		     !frees_row(m);
 	/* A merge in order frees a pack for each one that it writes. */
-	s->unfinished.uses_reserve = s->is_full &&
+	s->unfinished.uses_reserve = s->is_full && !m->goes_on &&
 				     m->note.kind != PETAL_SHELF_LATER;
-	shelves_offer(p, target, m->note, pack);
+	shelves_offer(p, target != NULL ? target : shelves_held_row(s), m->note,
+		      pack);
 	return true;
 }
 
@@ -461,12 +534,15 @@ static bool has_failed(struct petal_primary *p, const struct shelves_merge *m)
 static bool go_on(struct petal_primary *p, struct shelves_merge *m,
 		  uint64_t now_ns)
 {
-	bool waits;
+	bool holds = shelves_held_row(p->shelves) != NULL, waits;
 
 	if (m->begun_ns == 0 && !begin_step(p->shelves, m))
 		return false;
+	if (holds && now_ns >= m->begun_ns + SHELVES_MERGE_NS &&
+	    p->shelves->queues[m->note.queue - 1].is_merge_in_the_way)
+		return give_way(p, m);
 	waits = build(p, m);
-	if (m->begun_ns == 0)
+	if (m->begun_ns == 0 || (holds && waits))
 		return waits && !has_failed(p, m);
 	if (!waits || now_ns >= m->begun_ns + STEP_NS)
 		return end_step(p, m);
@@ -515,5 +591,7 @@ bool shelves_merge(struct petal_primary *p, uint64_t now_ns)
 	}
 	if (s->merge == NULL && s->merged_pos != s->end_pos)
 		shelves_wake(p, s->merge_ns);
-	return shelves_is_building(s);
+	/* Other packs use the time in which a long step reads. */
+	return shelves_is_building(s) &&
+	       (shelves_held_row(s) == NULL || s->unfinished.pack != NULL);
 }

@@ -33,6 +33,8 @@
 #define SHELVES_RETRY_NS PETAL_MS(100)
 /* A ring counts as clogged after this time. */
 #define SHELVES_GROW_NS PETAL_MS(500)
+/* Loads wait so long for the step of a merge. */
+#define SHELVES_MERGE_NS PETAL_S(1)
 #define SHELVES_QUESTIONS 32u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
@@ -638,6 +640,12 @@ void shelves_drop_step(struct petal_shelves *s);
 /* Whether a merge extends this row. */
 bool shelves_is_target(const struct petal_shelves *s,
 		       const struct shelves_row *row);
+/* Returns the stored packs of this step that no record names yet, as a row; or NULL. */
+const struct shelves_row *shelves_held_row(const struct petal_shelves *s);
+/* Whether the step goes on after its present pack, because it has to end a source. */
+bool shelves_step_goes_on(const struct petal_shelves *s);
+/* Lets it go on. @note: the target with that pack */
+void shelves_hold_pack(struct petal_shelves *s, const struct petal_note *note);
 /* Publishes the record MERGE. @target may be NULL. Returns false if the ring has no room. */
 bool shelves_merged(struct petal_primary *p, const struct petal_note *target);
 /* Frees the merge, if there is one. Its pack must not be unfinished. */

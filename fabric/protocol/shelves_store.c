@@ -20,8 +20,6 @@
 #define PATIENCE_NS PETAL_S(5)
 /* Merges and histories get their turn after so many packs of one row. */
 #define STREAK 8u
-/* Loads wait so long for the pack of a merge. */
-#define MERGE_NS PETAL_S(1)
 /* The bytes of a record LOAD with one message, besides that message's cost. */
 #define LOAD_BYTES                                                         \
 	(PETAL_RECORD_ENVELOPE_BYTES + sizeof(struct petal_txn_head) +     \
@@ -96,6 +94,7 @@ void petal_shelves_stored(struct petal_primary *p, unsigned m,
 static bool may_use_reserve(const struct petal_shelves *s)
 {
 	return s->is_full &&
+	       !(s->unfinished.is_merge && shelves_step_goes_on(s)) &&
 	       s->bytes + s->unfinished.note.bytes <= s->full_bytes;
 }
 
@@ -202,7 +201,7 @@ void shelves_abort(struct petal_primary *p)
 	s->next = (struct shelves_unfinished){ 0 };
 	if (s->unfinished.is_merge) {
 		shelves_close_merge(s);
-		s->merge_ns = p->memos.now_ns + MERGE_NS;
+		s->merge_ns = p->memos.now_ns + SHELVES_MERGE_NS;
 		s->merged_pos = 0;
 	} else if (!petal_note_is_history(&s->unfinished.note)) {
 		s->queues[s->unfinished.note.queue - 1]
@@ -402,17 +401,47 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	return true;
 }
 
+/* Whether enough members have all packs of a merge's step. One that came back may have none. */
+static bool has_whole_step(struct petal_primary *p)
+{
+	bool is_first = shelves_held_row(p->shelves) == NULL;
+	unsigned copies = 0;
+
+	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+		struct petal_shelves_member *member = &p->members[m].packs;
+
+		member->has_step = member->stored > 0 &&
+				   (is_first || member->has_step);
+		copies += member->has_step && copy_counts(p, m);
+	}
+	return copies >= copies_needed(p);
+}
+
 static bool finish(struct petal_primary *p)
 {
 	struct petal_shelves *s = p->shelves;
 	const struct petal_note *pack = &s->unfinished.note;
-	const struct petal_note note = extend(shelves_row(s, pack->row), pack);
-	bool is_first = s->live_count == 0;
+	bool is_first = s->live_count == 0, is_merge = s->unfinished.is_merge;
+	const struct petal_note note =
+		extend(is_merge && shelves_held_row(s) != NULL
+			       ? shelves_held_row(s)
+			       : shelves_row(s, pack->row),
+		       pack);
 
+	if (is_merge && !has_whole_step(p)) {
+		shelves_abort(p);
+		return true;
+	}
+	if (is_merge && shelves_step_goes_on(s)) {
+		shelves_hold_pack(s, &note);
+		end_pack(p);
+		return true;
+	}
 	if (!shelves_reserve_row(s) ||
-	    !(s->unfinished.is_merge ? shelves_merged(p, &note)
-				     : shelve(p, &note)))
+	    !(is_merge ? shelves_merged(p, &note) : shelve(p, &note)))
 		return false;
+	for (unsigned m = 0; is_merge && m < PETAL_LOG_MEMBERS; m++)
+		p->members[m].packs.stored = p->members[m].packs.has_step;
 	shelves_row(s, note.row)->is_open = true;
 	s->queues[note.queue - 1].look_ns = s->queues[note.queue - 1].scan_ns =
 		0;
@@ -457,7 +486,7 @@ static bool is_in_the_way(const struct petal_primary *p, uint64_t now_ns)
 		    shelves_disk_works(p, m))
 			return true;
 	}
-	return now_ns >= u->begun_ns + MERGE_NS &&
+	return now_ns >= u->begun_ns + SHELVES_MERGE_NS &&
 	       (p->shelves->queues[u->note.queue - 1].is_merge_in_the_way ||
 		!shelves_has_disks(p));
 }

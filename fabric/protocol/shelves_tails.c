@@ -393,7 +393,12 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 	uint32_t place = shelves_pop(p, shelf);
 	struct petal_aside_message message =
 		p->aside[shelf->queue].messages[place];
+	uint64_t pos =
+		petal_holds_at(&p->aside[shelf->queue].holds, place)->pos;
 
+	/* A message from a slot may have a position inside the record of its copy. */
+	message.item.offset += (uint32_t)(message.item.pos - pos);
+	message.item.pos = pos;
 	/* The free place keeps this from failing. */
 	shelves_drop(p, shelf->queue, place);
 	p->shelves->is_corrupt |=

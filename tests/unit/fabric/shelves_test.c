@@ -577,6 +577,73 @@ static void many_epochs__do_not_use_up_the_rows(void)
 	assert_drains(4000);
 }
 
+/* Ends the present rows after each few packs, as failovers would. Returns the number of messages. */
+static unsigned use_up_rows(struct petal_shelves *s)
+{
+	unsigned count = 0;
+
+	s->merge_ns = PETAL_CLOCK_NEVER;
+	for (; s->row_count < 28; count += 150) {
+		for (unsigned n = 0; n < s->row_count; n++)
+			s->rows[n].is_open = false;
+		sim_put(sim, RING, 150, PETAL_LEVEL_MEM2);
+		sim_run(sim, PETAL_MS(200));
+	}
+	s->merge_ns = s->merged_pos = s->next_ns = 0;
+	return count;
+}
+
+/* Runs until a merge offers its second pack. Returns false if none does. */
+static bool await_merge(const struct petal_shelves *s)
+{
+	const struct shelves_unfinished *u = &s->unfinished;
+	uint64_t end_ns = sim_now_ns(sim) + PETAL_S(3);
+
+	sim_node_wake(&sim->nodes[sim_primary(sim, RING)]);
+	while (!(u->is_merge && u->note.first == 1) && sim_now_ns(sim) < end_ns)
+		sim_run(sim, PETAL_US(100));
+	return u->is_merge;
+}
+
+/* The short rows that a merge leaves have to rest, so that each merge splits another long row. */
+static void interrupted_merges__do_not_use_up_the_rows(void)
+{
+	struct petal_shelves *s;
+	unsigned count, times = 0;
+
+	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2 });
+	s = primary()->shelves;
+	count = use_up_rows(s);
+	for (; times < 6 && await_merge(s); times++) {
+		sim_disk(sim, last, SIM_DISK_FULL);
+		sim_run(sim, PETAL_MS(500));
+		for (unsigned n = 0; n < s->row_count; n++) {
+			const struct petal_note *note = &s->rows[n].note;
+
+			if (note->end - note->first < 3)
+				s->rows[n].rest_ns = PETAL_CLOCK_NEVER;
+		}
+		sim_disk(sim, last, SIM_DISK_WELL);
+		sim_census(sim, RING);
+	}
+	assert_in_range(times, 4, 6);
+	/* The last merge loses a member, or the primary, or nothing. */
+	if (await_merge(s) && seed % 3 != 0) {
+		uint32_t node = seed % 3 == 1 ? last : first;
+
+		sim_kill(sim, node, SIM_DISK);
+		sim_start(sim, node);
+	}
+	sim_offer(sim, RING, 300, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(10));
+	SIM_EXPECT(sim, sim_unanswered(sim, RING) == 0,
+		   "producers wait with %u rows",
+		   primary()->shelves->row_count);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_pack_bytes(sim, first), sim_pack_bytes(sim, last));
+	assert_drains(count + 300);
+}
+
 static void block_keys(uint64_t data_bytes, uint32_t keys, unsigned count)
 {
 	begin_with(3, (struct sim_shape){ .data_bytes = data_bytes,
@@ -1013,6 +1080,7 @@ int main(int argc, char **argv)
 		SCENE(stuck_key__lets_the_others_pass),
 		SCENE(random_delays__do_not_use_up_the_rows),
 		SCENE(many_epochs__do_not_use_up_the_rows),
+		SCENE(interrupted_merges__do_not_use_up_the_rows),
 		SCENE(many_stuck_keys__let_the_others_pass),
 		SCENE(stuck_key__does_not_keep_the_space_of_others),
 		SCENE(stuck_keys__drain_without_disk_space),
