@@ -455,7 +455,7 @@ void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
  * @n: the queue, from 0 on
  */
 void primary_unhold(struct petal_primary *p, unsigned n, uint64_t slot);
-/* Lets a key's first message aside go on, unless it has to wait for a slot or a gate of that key. */
+/* Lets a key's first message aside go on, unless a slot or a gate of that key comes first. */
 void primary_let(struct petal_primary *p, unsigned i, uint32_t place);
 /* Whether an older message of the key is in a later row. @terms may be NULL. */
 bool primary_is_gated(const struct petal_primary *p, unsigned i,
@@ -716,6 +716,8 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_shelves_ns(const struct petal_primary *p);
 /* Returns from where on the log is kept for notes, or UINT64_MAX. */
 uint64_t primary_shelves_pos(const struct petal_primary *p);
+/* The free bytes that a repeat of the notes needs, besides those of older records. */
+uint64_t primary_shelves_need(const struct petal_primary *p);
 /* Whether queues have credits. */
 bool primary_has_shelves(const struct petal_primary *p);
 bool primary_has_ready_packs(const struct petal_primary *p, unsigned i);

@@ -231,10 +231,10 @@ int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
 	uint64_t padding = extent > to_end ? to_end : 0;
 	uint64_t end_max;
 
-	/* A copy or a load behind padding must leave room for the record that shelves it. */
+	/* A copy or a load behind padding must leave room to shelve it and to repeat the notes. */
 	if (primary_has_shelves(p) && fill < ring->data_bytes &&
-	    tail - p->trim_pos > ring->data_bytes / 2)
-		most -= PETAL_LOG_RESERVE_BYTES / 2;
+	    tail + padding - p->trim_pos > ring->data_bytes / 2)
+		most -= PETAL_LOG_RESERVE_BYTES / 2 + primary_shelves_need(p);
 	most -= MIN(primary_reserved(p), most);
 	end_max = p->head.pos + MIN(fill + padding, most);
 	if (tail + padding + extent > end_max)

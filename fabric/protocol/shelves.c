@@ -454,7 +454,7 @@ static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_shelves *s = p->shelves;
-	int more = 0, err = 0;
+	int more = 0, err = 0, repeated;
 
 	s->next_ns = PETAL_CLOCK_NEVER;
 	if (!s->is_on)
@@ -464,6 +464,9 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 	if (s->is_active) {
 		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
 		primary_grant(p);
+		repeated = p->is_paused ? 0 : shelves_repeat(p);
+		s->owes_repeat = repeated < 0;
+		more |= repeated > 0;
 		shelves_watch_members(p, now_ns);
 		shelves_watch_takers(p, now_ns);
 		for (unsigned i = 0;
@@ -473,7 +476,7 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 		}
 		if (err >= 0 && !p->is_paused) {
 			err = shelves_store(p, now_ns);
-			more |= (err > 0) | shelves_repeat(p);
+			more |= err > 0;
 		}
 		more |= shelves_search(p);
 		shelves_release(p);

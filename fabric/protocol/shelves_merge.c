@@ -5,7 +5,7 @@
  * these fronts. So a merge may end after any step, and the next primary needs to know nothing of
  * it. Loads from the sources wait during a step.
  *
- * A merge that ends early leaves one more row. So when rows are scarce, its first step goes on until
+ * A merge that ends early leaves one more row. So when rows are scarce, its first step lasts until
  * a source has ended, however many packs that takes. These are orphans until the record names them.
  * Rejected: going on in the same row, as a history does. Loads move the fronts, so the next try
  * would give another content to the name of the interrupted pack.
@@ -165,7 +165,7 @@ static unsigned choose_many(struct petal_primary *p, struct candidate *list,
 			    unsigned count, unsigned *ret_first)
 {
 	uint64_t least = UINT64_MAX;
-	/* Of many later rows, the first one may end only with the last. */
+	/* Many later rows may all end in the last pack. */
 	unsigned most = are_scarce(p) ? 2 : SHELVES_SOURCES, best = 0;
 
 	qsort(list, count, sizeof(*list), compare);

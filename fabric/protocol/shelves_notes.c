@@ -198,6 +198,8 @@ void *shelves_claim(struct petal_primary *p,
 
 	*ret_length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
 				 petal_notes_bytes(about));
+	if (p->shelves->owes_repeat && (about->flags & PETAL_NOTES_ALL) == 0)
+		return NULL;
 	if (primary_claim(p, *ret_length, p->log->geometry.data_bytes,
 			  ret_claim) != 0)
 		return NULL;
@@ -327,20 +329,33 @@ uint64_t primary_shelves_pos(const struct petal_primary *p)
 	return p->shelves->live_count > 0 ? p->shelves->pos : UINT64_MAX;
 }
 
-bool shelves_repeat(struct petal_primary *p)
+static uint64_t repeat_bytes(const struct petal_shelves *s)
 {
-	const struct petal_shelves *s = p->shelves;
 	const struct petal_notes_about all = { .note_count = s->live_count,
 					       .key_count = s->key_count +
 							    s->gate_count,
 					       .stamp_count = s->stamp_count };
-	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
-			2 * petal_notes_bytes(&all);
 
-	return primary_shelves_pos(p) <= p->trim_pos &&
-	       (p->accepted.pos - p->trim_pos > most ||
-		p->trim_pos < petal_shrink_clear_pos(p)) &&
-	       write_all(p, NULL);
+	return petal_notes_bytes(&all);
+}
+
+uint64_t primary_shelves_need(const struct petal_primary *p)
+{
+	uint64_t bytes = repeat_bytes(p->shelves);
+
+	return bytes - MIN(primary_shelves_pos(p) - p->trim_pos, bytes);
+}
+
+int shelves_repeat(struct petal_primary *p)
+{
+	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
+			2 * repeat_bytes(p->shelves);
+
+	if (primary_shelves_pos(p) > p->trim_pos ||
+	    (p->accepted.pos - p->trim_pos <= most &&
+	     p->trim_pos >= petal_shrink_clear_pos(p)))
+		return 0;
+	return write_all(p, NULL) ? 1 : -EAGAIN;
 }
 
 /* Purges and losses. */

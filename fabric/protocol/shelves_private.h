@@ -139,8 +139,8 @@ struct shelves_queue {
 	/* The records LOAD that dispatch has yet to reach. */
 	uint64_t load_pos, load_bytes, load_low, load_high, load_count;
 	uint32_t load_kind;
-	uint64_t look_ns;      /* the next search for a row to load */
-	uint64_t lifted_bytes; /* in slots, after the last search for retries */
+	uint64_t look_ns; /* the next search for a row to load */
+	uint64_t lifted_bytes; /* in slots and behind them, after the last search for retries */
 	uint64_t released; /* the takers' count at the last such search that it has caused */
 	/* The next look at the takers' rounds of retries, and what the last one has seen. */
 	uint64_t turn_ns, turn_released;
@@ -228,6 +228,7 @@ struct petal_shelves {
 	uint64_t purge_pos;    /* of the last one for a purge */
 	uint64_t given_up_row; /* whose front petal_shelves_give_up() skips */
 	bool is_corrupt;
+	bool owes_repeat; /* the notes hold up the trim, so no other record may take their room */
 
 	uint64_t serial;   /* of the list; 0: no member needs one */
 	uint64_t list_ns;  /* the next list is not sent before */
@@ -315,6 +316,16 @@ static inline bool shelves_has_withdrawn(const struct shelves_queue *q)
 {
 	return q->withdrawn > 0 || q->is_withdrawing ||
 	       (q->load_pos != 0 && q->loads_withdrawn);
+}
+
+/* The bytes of the messages aside that wait for an older one of their key, and are in no tail. */
+static inline uint64_t shelves_behind_bytes(const struct petal_primary *p,
+					    unsigned i)
+{
+	const struct petal_aside *aside = &p->aside[i];
+
+	return aside->holds.bytes - p->shelves->queues[i].parked_bytes -
+	       aside->ready.bytes - aside->later.bytes;
 }
 
 static inline bool shelves_is_of(const struct petal_note *note, unsigned i,
@@ -430,8 +441,8 @@ void shelves_publish(struct petal_primary *p,
 void *shelves_claim(struct petal_primary *p,
 		    const struct petal_notes_about *about,
 		    struct petal_mpsc_claim *ret_claim, uint32_t *ret_length);
-/* Repeats the notes if they hold up the trim. Returns whether it did. */
-bool shelves_repeat(struct petal_primary *p);
+/* Repeats the notes if they hold up the trim. Returns 1 if it did, 0, or -EAGAIN. */
+int shelves_repeat(struct petal_primary *p);
 /* Lets the members delete packs that no log needs any more. */
 void shelves_release(struct petal_primary *p);
 

@@ -894,20 +894,17 @@ static uint64_t near_ns(const struct petal_primary *p,
 		       : SHELVES_NEAR_NS;
 }
 
-/* Whether takers will not get a message soon that waits until @moment_ns. */
-static bool is_for_later(const struct petal_primary *p, unsigned i,
-			 const struct petal_aside_message *m,
-			 uint64_t moment_ns)
-{
-	const struct shelves_queue *q = &p->shelves->queues[i];
-
-	return q->is_sated || moment_ns > p->memos.now_ns + near_ns(p, m) ||
-	       (m->is_gated && q->lacks_room);
-}
-
 static uint64_t moment_of(const struct petal_aside_message *m)
 {
 	return shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
+}
+
+/* Whether takers will not get a delayed message soon. */
+static bool is_for_later(const struct petal_primary *p, unsigned i,
+			 const struct petal_aside_message *m)
+{
+	return p->shelves->queues[i].is_sated ||
+	       moment_of(m) > p->memos.now_ns + near_ns(p, m);
 }
 
 /* The messages of a queue that may go to the later shelf. */
@@ -964,18 +961,16 @@ static void add_followers(const struct petal_primary *p, struct laters *l,
 	}
 }
 
+/* Even if the older message is due, because its load may need this memory. */
 static void add_gated(const struct petal_primary *p, struct laters *l,
 		      uint32_t place)
 {
-	const struct petal_aside_message *m =
-		&p->aside[l->queue].messages[place];
-	const struct shelves_gate *gate =
-		shelves_first_gate(&p->shelves->queues[l->queue], m->terms.key);
-	uint64_t moment_ns = shelves_local_ns(p, gate->due_ns);
+	const struct shelves_gate *gate = shelves_first_gate(
+		&p->shelves->queues[l->queue],
+		p->aside[l->queue].messages[place].terms.key);
 
-	if (gate->name >> 8 > p->lapse.purged_lsn[l->queue] &&
-	    is_for_later(p, l->queue, m, moment_ns))
-		add_followers(p, l, place, moment_ns);
+	if (gate->name >> 8 > p->lapse.purged_lsn[l->queue])
+		add_followers(p, l, place, shelves_local_ns(p, gate->due_ns));
 }
 
 static struct laters list_later(const struct petal_primary *p, unsigned i,
@@ -990,7 +985,7 @@ static struct laters list_later(const struct petal_primary *p, unsigned i,
 		uint32_t place = aside->later.places[n], next;
 		const struct petal_aside_message *m = &aside->messages[place];
 
-		if (!is_for_later(p, i, m, moment_of(m)))
+		if (!is_for_later(p, i, m))
 			continue;
 		add_later(p, &l, place, 0);
 		if (petal_keys_next(&aside->keys, place, &next))
@@ -1113,7 +1108,7 @@ static bool goes_later(const struct petal_primary *p, unsigned i,
 	if (shelves_gate(&p->shelves->queues[i], key, name_at(p, i, place)))
 		return true;
 	return m->terms.due_ns != 0 && shelves_may_pack(p, i, m) &&
-	       is_for_later(p, i, m, moment_of(m)) &&
+	       is_for_later(p, i, m) &&
 	       (key == 0 ||
 		(petal_keys_oldest(&p->aside[i].keys, key) == place + 1 &&
 		 !m->is_gated && shelves_gates_room(p) > 0 &&
@@ -1208,14 +1203,11 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 						 n });
 	}
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		const struct petal_aside *aside = &p->aside[i];
 		struct shelves_queue *q = &p->shelves->queues[i];
 		uint64_t bytes, later;
 
 		if ((!is_pressed && !q->is_starved) ||
-		    aside->holds.bytes - q->parked_bytes - aside->ready.bytes -
-				    aside->later.bytes <=
-			    best.bytes)
+		    shelves_behind_bytes(p, i) <= best.bytes)
 			continue;
 		if (now_ns < q->keys_ns) {
 			shelves_wake(p, q->keys_ns);
@@ -1271,11 +1263,17 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 	p->shelves->queues[i].rest_ns[group->kind] = now_ns + REST_NS;
 }
 
+/* A short retry may keep long followers in memory. */
+static uint64_t liftable_bytes(const struct petal_primary *p, unsigned i)
+{
+	return p->holds[i].bytes + shelves_behind_bytes(p, i);
+}
+
 /* Retries leave their slots, and so become a part of the later group. A look visits all slots. */
 static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t share = p->shelves->share, bytes = p->holds[i].bytes;
+	uint64_t share = p->shelves->share, bytes = liftable_bytes(p, i);
 
 	if (bytes <= share ||
 	    (now_ns < q->lift_ns && bytes < q->lifted_bytes + share))
@@ -1284,7 +1282,7 @@ static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	primary_lift_followers(p, i, now_ns + SHELVES_NEAR_NS);
 	primary_lift(p, i, now_ns);
 	q->lift_ns = now_ns + REST_NS;
-	q->lifted_bytes = p->holds[i].bytes;
+	q->lifted_bytes = liftable_bytes(p, i);
 }
 
 /* A small ring would write many small packs. */
@@ -1293,6 +1291,15 @@ static bool grows(const struct petal_primary *p)
 	return p->size.is_small &&
 	       petal_load(&petal_size_marks(p->log)->cannot_grow,
 			  PETAL_RELAXED) == PETAL_SIZE_FREE;
+}
+
+/* A load behind padding may leave room for few records. They are for the ring's oldest messages. */
+static bool takes_last_room(const struct petal_primary *p, unsigned i)
+{
+	return p->accepted.pos - p->trim_pos >
+		       p->log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES &&
+	       MIN(petal_holds_pos(&p->aside[i].holds),
+		   primary_given_pos(p, i)) > p->trim_pos;
 }
 
 int shelves_store(struct petal_primary *p, uint64_t now_ns)
@@ -1344,7 +1351,7 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 		least = MIN(least, whole / 64);
 	else
 		group = choose(p, is_pressed, least, now_ns);
-	if (group.bytes < least)
+	if (group.bytes < least || takes_last_room(p, group.queue))
 		return 0;
 	if (group.kind == PETAL_SHELF_READY &&
 	    (p->late >> group.queue & 1) != 0 &&

@@ -262,8 +262,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	struct shelves_queue *q = &p->shelves->queues[i];
 	struct petal_aside *aside = &p->aside[i];
 	int64_t share = (int64_t)p->shelves->share;
-	uint64_t behind = aside->holds.bytes - q->parked_bytes -
-			  aside->ready.bytes - aside->later.bytes;
+	uint64_t behind = shelves_behind_bytes(p, i);
 	uint64_t ready = p->holds[i].bytes;
 	bool was_sated = q->is_sated;
 

@@ -387,9 +387,22 @@ static void long_delays_in_batches__hold_up_no_producer(void)
 	mix_keys(true, PETAL_S(30));
 }
 
+/* With these seeds, followers stayed in memory, or the record that frees the ring had no room. */
+static void long_delays__need_no_larger_ring(void **state)
+{
+	static const uint64_t seeds[] = { 56, 59, 77, 101 };
+
+	(void)state;
+	for (size_t n = 0; n < sizeof(seeds) / sizeof(seeds[0]); n++) {
+		seed = seeds[n];
+		mix_keys(seed == 56, PETAL_S(30));
+		sim_close(sim);
+	}
+}
+
 #define REMINDERS 100u
 
-/* Three rings of delayed messages with a key each. Each fifth key has another one without a delay. */
+/* Three rings of delayed messages with a key each. Each fifth key also has a follower. */
 static void put_reminders(uint64_t expires_ns)
 {
 	begin_with(0, 64, 0);
@@ -822,6 +835,7 @@ int main(int argc, char **argv)
 		SCENE(many_batches__hold_up_no_producer_beyond_their_delays),
 		SCENE(long_delays__hold_up_no_producer),
 		SCENE(long_delays_in_batches__hold_up_no_producer),
+		cmocka_unit_test(long_delays__need_no_larger_ring),
 		SCENE(delayed_keys__spill_and_stay_blocked),
 		SCENE(delayed_keys__are_free_after_their_expiry),
 		SCENE(delayed_keys__are_free_after_a_purge),

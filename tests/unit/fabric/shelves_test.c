@@ -577,7 +577,7 @@ static void many_epochs__do_not_use_up_the_rows(void)
 	assert_drains(4000);
 }
 
-/* Ends the present rows after each few packs, as failovers would. Returns the number of messages. */
+/* Closes each row after a few packs, as failovers would. Returns the number of messages. */
 static unsigned use_up_rows(struct petal_shelves *s)
 {
 	unsigned count = 0;
