@@ -326,20 +326,23 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 }
 
 /*
- * Answers have the first places, their copies as many, and other copies the rest.
+ * Answers have the first places. Their copies have as many, and so have the copies of those. The
+ * rest is for other copies, so that borrowed answers never hold these up.
  * Return: NULL: none is free, or @pledge has one.
  */
 static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
 					    unsigned size,
 					    const struct petal_letter *pledge)
 {
-	unsigned first = pledge == NULL ? 0 : 2 * PETAL_LETTER_ANSWERS, end;
+	unsigned first = pledge == NULL ? 0 : 3 * PETAL_LETTER_ANSWERS, end;
 	struct petal_letter_debt *place = NULL;
 
-	for (unsigned i = 0; pledge != NULL && i < PETAL_LETTER_ANSWERS; i++)
+	for (unsigned i = 0; pledge != NULL && i < 3 * PETAL_LETTER_ANSWERS;
+	     i++)
 		if (debt_at(pool, size, i)->letter == pledge)
-			first = PETAL_LETTER_ANSWERS;
-	end = first < 2 * PETAL_LETTER_ANSWERS ? first + PETAL_LETTER_ANSWERS
+			first = (i < PETAL_LETTER_ANSWERS ? 1 : 2) *
+				PETAL_LETTER_ANSWERS;
+	end = first < 3 * PETAL_LETTER_ANSWERS ? first + PETAL_LETTER_ANSWERS
 					       : pool->places;
 	for (unsigned i = first; i < end; i++) {
 		struct petal_letter_debt *debt = debt_at(pool, size, i);

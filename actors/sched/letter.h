@@ -150,7 +150,7 @@ void petal_letter_pool_close(struct petal_letter_pool *pool);
 
 /**
  * petal_letter_allow_debts() - prepare petal_letter_borrow()
- * @places: borrowed letters of one size, of which answers have 2 * PETAL_LETTER_ANSWERS
+ * @places: borrowed letters of one size, of which answers have 3 * PETAL_LETTER_ANSWERS
  *
  * Return: 0 or -ENOMEM.
  */
