@@ -333,7 +333,7 @@ int petal_ring_publish(struct petal_ring *ring, uint32_t queue,
  * -EINVAL.
  *
  * All queues of a ring together remember at most one id for each PETAL_LOG_ID_BYTES of its memory.
- * docs/guarantees.md says when a queue forgets its oldest ids early.
+ * docs/reference/guarantees.md says when a queue forgets its oldest ids early.
  *
  * Return: 0, or an error of petal_ring_claim() or petal_ring_commit().
  */

@@ -48,7 +48,7 @@ extern "C" {
  *           certainly has all acknowledged records (see "level" below).
  *
  * sealed    the last record of the earlier epochs. The primary sets this field once in each epoch,
- *           when the state becomes "open" (rule I9 in docs/protocol.md).
+ *           when the state becomes "open" (rule I9 in docs/internals/protocol.md).
  *
  * loss      epoch: the last epoch that began after a possible loss of acknowledged records; 0:
  *           never. Records of earlier epochs may be missing if their lsn is "lsn" or higher.

@@ -23,8 +23,8 @@ extern "C" {
  *    petal_router_open_channel(router, "quotes@n2", PETAL_CHANNEL_CALL, NULL, &channel);
  *    petal_channel_call(channel, "price?", 6, PETAL_S(1), &answer);
  *
- * A folder of channels has at most one router. docs/hosts.md is the manual, and
- * docs/networks.md says how routers find each other from seeds.
+ * A folder of channels has at most one router. docs/guides/hosts.md is the manual, and
+ * docs/operating/networks.md says how routers find each other from seeds.
  *
  * Addresses: HOST:PORT is TCP, and so is tcp://HOST:PORT. Another prefix chooses another carrier.
  * HOST is a name, an IPv4 address, or an IPv6 address in brackets. The default port is 7601.

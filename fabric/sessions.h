@@ -18,7 +18,7 @@ extern "C" {
  * Each time that a producer opens the ring, a new session begins. The records of a session are
  * numbered from 1. For each session, the table knows which of the last PETAL_SESSION_WINDOW records
  * are in the log. So after a failover, a producer can ask which of its last records are in the log,
- * and send the missing records again (rule I13 in docs/protocol.md).
+ * and send the missing records again (rule I13 in docs/internals/protocol.md).
  *
  * Every member of a ring has such a table for its own copy of the log.
  *

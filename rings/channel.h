@@ -72,7 +72,7 @@ extern "C" {
  * Other hosts: a sender, publisher, caller or subscriber may open NAME@NODE, which is the channel
  * NAME of the router NODE (fabric/router.h). Its options and its memory concern only this host.
  * While the link is broken, such a publisher waits as a sender does. The publishers and subscribers
- * of NAME@* meet across all nodes, with messages of at most 64 KiB (docs/networks.md).
+ * of NAME@* meet across all nodes, with messages of at most 64 KiB (docs/operating/networks.md).
  *
  * Concurrency: only one thread at a time may use a struct petal_channel, except for
  * petal_channel_interrupt(). Each thread may open the channel for itself, and takes a seat then.

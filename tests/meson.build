@@ -748,6 +748,11 @@ if with_tests
     suite: 'system',
     timeout: patience * 60)
 
+  test('links', find_program('source/links.py'),
+    args: [meson.project_source_root()],
+    suite: 'system',
+    timeout: patience * 60)
+
   if with_reference
     test('reference', find_program('source/reference.py'),
       args: [meson.project_source_root(), reference, reference_headers],

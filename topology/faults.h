@@ -9,7 +9,7 @@
 /**
  * DOC: faults - rules for failures on demand, and the messages that they pick
  *
- * The simulator and live routers read the same rules. docs/faults.md is their manual. No function
+ * The simulator and live routers read the same rules. docs/reference/fault-injection.md is their manual. No function
  * here reads a clock, allocates, or does any I/O. This header is not installed.
  *
  *    drop | repeat | damage   \

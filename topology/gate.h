@@ -20,7 +20,7 @@
  * (topology/sim.h) each have one. This header is not installed.
  *
  * A gate outlives its connection. Its frames have the mirror GATE_MIRROR, and
- * its key as their value. docs/formats.md has the bytes. A step checks the
+ * its key as their value. docs/internals/formats.md has the bytes. A step checks the
  * size, the order and the amount of letters. The receiving scheduler checks
  * their contents, as it does for a process of its own host.
  *

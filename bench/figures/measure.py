@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures all figures, and writes them into docs/performance.md and README.md.
+"""Measures all figures, and writes them into docs/reference/performance.md and README.md.
 
 A page marks the place of a table with the lines <!-- figures: NAME --> and <!-- end -->. The exit
 status is 1 if a program has failed, and the tables then say so. Another system that cannot start is
@@ -18,7 +18,7 @@ from pathlib import Path
 import runs
 import tables
 
-PAGES = ("docs/performance.md", "README.md")
+PAGES = ("docs/reference/performance.md", "README.md")
 PLACE = re.compile(r"^(<!-- figures: (\S+) -->\n).*?^(<!-- end -->)$", re.M | re.S)
 MISSES_S = 50
 

@@ -12,7 +12,7 @@
  * DOC: router_view - the links of routers, for tables, JSON and metrics
  *
  * A router's object is an entry of "routers" in `petal router status --json`, and in a picture of
- * channel_view.h. docs/hosts.md describes its keys.
+ * channel_view.h. docs/guides/hosts.md describes its keys.
  */
 
 #define CLI_ROUTER_LINE_BYTES 640u

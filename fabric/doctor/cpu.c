@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * CPUs. Petalith works with any of these settings, so most findings are advice
- * on latency: docs/latency.md explains them.
+ * on latency: docs/guides/latency.md explains them.
  */
 #include "fabric/doctor/check.h"
 

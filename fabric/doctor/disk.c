@@ -17,7 +17,7 @@
 #include "fabric/seal.h"
 #include "shm/error.h"
 
-#define REGISTRY_BYTES (UINT64_C(16) << 20) /* docs/operations.md */
+#define REGISTRY_BYTES (UINT64_C(16) << 20) /* docs/operating/recovery.md */
 
 /* The node's directory, or the first folder above it that exists. */
 static int find_dir(const struct doctor_host *host, char path[PATH_MAX],

@@ -919,13 +919,13 @@ on standard error, and then ends with status 1.
 *petald*. A router that is killed and starts again loses and repeats no message. *petal router key*
 makes the key, of which each host needs a copy. *petal router status* shows the links, and ends with
 the status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json* are
-as for *petal channels*. The page docs/hosts.md describes its columns and keys.
+as for *petal channels*. The page docs/guides/hosts.md describes its columns and keys.
 
 *petal router neighbours* changes that option of a running router.
 SIGUSR1 makes a router reload its key file, and *export* and *neighbours* from its *--config*.
 SIGHUP does the same, but ends a router without *--config*. A key file may have up to eight keys,
 one on each line: the router dials with the first and accepts all. Publishers and
-subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has the rules.
+subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks.md has the rules.
 
 *--key* _FILE_
 	The key. It is required, and so is *--listen*, a seed, or *--peer*.
@@ -959,7 +959,7 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/networks.md has th
 
 *--homes* _DIR_
 	Carry actors, too, for the schedulers of this user that have their home in _DIR_. *--export*
-	then also names their processes. The page docs/actors.md has an example.
+	then also names their processes. The page docs/guides/actors.md has an example.
 
 *--connections* _N_
 	Connections to each peer for channels with messages above 64 KiB, up to 64. Default: 4.
@@ -998,7 +998,7 @@ drops, repeats, reorders or damages the messages that arrive there, cuts a link,
 Examples are "drop 5% to orders@n2 for 30s", "cut n1 n2 at 2s for 1s" and "crash till@n2". A rule
 ends after a minute, or after its own time of at most an hour. *petal fault list* shows the rules,
 and *petal fault clear* ends one or all. *--folder*, *--all* and *--json* are as for
-*petal channels*. The page docs/faults.md describes the rules.
+*petal channels*. The page docs/reference/fault-injection.md describes the rules.
 
 # EXEC
 
@@ -1764,7 +1764,7 @@ sealed queue does not open a message.
 
 # SEND, ASK AND ACTORS
 
-These commands reach durable actors, which the page docs/durable-actors.md describes. _RING_ is the
+These commands reach durable actors, which the page docs/guides/durable-actors.md describes. _RING_ is the
 name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is looked for as in
 *petalith-client*(3).
 

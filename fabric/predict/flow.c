@@ -23,7 +23,7 @@
 #define OUTSIDE PETAL_LOG_QUEUES_MAX /* as the queue of a job */
 #define JITTER 0.2
 
-/* The medians of docs/performance.md for a put at each level. */
+/* The medians of docs/reference/performance.md for a put at each level. */
 static const uint64_t commit_ns[PETAL_LEVEL_COUNT] = {
 	[PETAL_LEVEL_NONE] = 210,     [PETAL_LEVEL_LOCAL] = 77100,
 	[PETAL_LEVEL_MEM2] = 130000,  [PETAL_LEVEL_MEM3] = 174000,
@@ -418,7 +418,7 @@ static void plan_job(struct run *run, unsigned at)
 static int next_job(struct run *run)
 {
 	bool is_saturated = run->options.kind == CLI_FLOW_SATURATED;
-	/* docs/pipelines.md, "How much memory a backlog needs" */
+	/* docs/guides/pipelines.md, "How much memory a backlog needs" */
 	bool is_full = run->used_bytes >=
 		       run->model->plan.memory_bytes / 16 * 3;
 	int at = -1;

@@ -16,7 +16,7 @@
 #define BYTES 64u
 #define FOR_NS PETAL_S(60)
 #define MESSAGES_LEAST 1000 /* in a run whose length the file leaves open */
-#define FAILOVER_NS PETAL_MS(15) /* docs/performance.md, "Failover" */
+#define FAILOVER_NS PETAL_MS(15) /* docs/reference/performance.md, "Failover" */
 #define RESTART_NS PETAL_MS(10)  /* as in fabric/pipeline/crew.c */
 
 /* Each eat function passes over blanks and one thing, and returns whether the thing was there. */

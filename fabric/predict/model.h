@@ -10,7 +10,7 @@
  *
  *    FILE --> model.h --> flow.h (one run) --> forecast.h (all runs, as JSON) --> table, page
  *
- * The parser of plan.h reads the file, and shows each line to the model. docs/predict.md describes
+ * The parser of plan.h reads the file, and shows each line to the model. docs/reference/predict.md describes
  * the keys.
  */
 

@@ -62,7 +62,7 @@
  * Threads: one, the ring's replicator. Shared memory is read and written as
  * fabric/log.h says.
  *
- * Source: docs/protocol.md describes the protocol. It has the shape of PacificA
+ * Source: docs/internals/protocol.md describes the protocol. It has the shape of PacificA
  * (Lin et al., MSR-TR-2008-25): a log with one primary, which a
  * compare-and-swap elsewhere has chosen for an epoch.
  */

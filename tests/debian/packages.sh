@@ -92,7 +92,7 @@ missing_configuration_is_one_sentence() {
 	((status == never)) || fail "systemd would start it again after status $status"
 }
 
-# As docs/install.md has it, in a network whose loopback has the node's address.
+# As docs/start/install.md has it, in a network whose loopback has the node's address.
 example_configuration_works() {
 	local pid
 	cp $conf.example $conf

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# Follows docs/install.md, clusters.md and operations.md on three virtual hosts that run systemd.
+# Follows docs/start/install.md, clusters.md and operations.md on three virtual hosts that run systemd.
 #
 #   tests/debian/systemd.py ROOT
 #
@@ -146,8 +146,8 @@ class Trial:
     def __init__(self, hosts: list[Host]) -> None:
         self.hosts = hosts
         self.a, self.b, self.c = hosts
-        self.packages = (HERE.parents[1] / "docs/install.md").read_text()
-        self.restarts = section("operations.md", "End and start a node")
+        self.packages = (HERE.parents[1] / "docs/start/install.md").read_text()
+        self.restarts = section("operating/recovery.md", "End and start a node")
         self.count = 0
 
     def await_copies(self) -> None:
@@ -181,15 +181,15 @@ class Trial:
         together(self.hosts, install)
 
     def files_are_written_and_copied(self) -> None:
-        self.a.do(block(section("clusters.md", "2. Write"), "petal init"))
+        self.a.do(block(section("operating/clusters.md", "2. Write"), "petal init"))
         self.a.do(f"sed -i 's/^journal_bytes = .*/journal_bytes = 64M\\n{PATIENCE}/' orders/*.conf")
-        self.a.do(block(section("clusters.md", "3. Copy"), "scp"))
-        rules = block(section("clusters.md", "4. Open"), "nft")
+        self.a.do(block(section("operating/clusters.md", "3. Copy"), "scp"))
+        rules = block(section("operating/clusters.md", "4. Open"), "nft")
         together(self.hosts, lambda host: host.do(rules))
 
     def nodes_start(self) -> None:
         """Host c has the unit for an installation from the sources."""
-        start = section("clusters.md", "5. Start")
+        start = section("operating/clusters.md", "5. Start")
         self.c.do("ln -s /usr/bin/petald /usr/local/bin; rmdir /var/lib/petalith")
         self.c.write(UNIT, block(start, "[Service]"))
 
@@ -206,7 +206,7 @@ class Trial:
         self.a.until("petal >/dev/null")
 
     def first_ring_works(self) -> None:
-        first = section("clusters.md", "6. Make")
+        first = section("operating/clusters.md", "6. Make")
         for host in self.hosts:
             host.write("orders.pipeline", block(first, "[pipeline]"))
         self.a.do(f"{block(first, 'petal run')} 2>said &\n"
@@ -216,7 +216,7 @@ class Trial:
         self.b.do(put)
         expect("hello" in self.c.do(take).splitlines(), "the message")
         self.await_copies()
-        self.a.do(block(section("clusters.md", "7. Look"), "petal"))
+        self.a.do(block(section("operating/clusters.md", "7. Look"), "petal"))
 
     def bad_configuration_is_not_tried_again(self) -> None:
         for host in self.b, self.c:
@@ -289,7 +289,7 @@ class Trial:
                      "memory = 1M\n[worker shout]\ntake = orders\nput = loud\ncommand = tr a-z A-Z")
         self.b.do("systemctl stop petald")
         self.b.do(inline(self.packages, "enable --now petal-run@"))
-        self.b.do(inline(section("operations.md", "Prometheus"), "enable --now petal-metrics"))
+        self.b.do(inline(section("operating/recovery.md", "Prometheus"), "enable --now petal-metrics"))
         self.b.until("journalctl -u petal-run@orders | grep 'petal run: '")
         self.b.do("systemctl start petald")
         self.b.until("journalctl -u petal-run@orders | grep ' runs$'")

@@ -23,8 +23,8 @@ def lose(shell, page):
     far.interrupt()
 
 
-def actors(shell, actors, faults):
-    lose(shell, faults)
+def actors(shell, actors, fault_injection):
+    lose(shell, fault_injection)
     page = actors
     n1, n2 = make_hosts(shell.folder.parent, {"n1": "10.0.0.1", "n2": "10.0.0.2"})
     n1.write("15-processes.c", (ROOT / "tests/examples/15-processes.c").read_text())
@@ -61,7 +61,7 @@ def actors(shell, actors, faults):
 
 
 def durable(shell, **pages):
-    page = pages["durable-actors"]
+    page = pages["durable_actors"]
     shell.write("counter.c", page.block("/* counter.c"))
     shell.do(page.block("cc counter.c"), "3\n", "\n7\n", "0x0700")
 
@@ -73,7 +73,7 @@ def simulator(shell, simulator):
     shell.write("race.c", source)
     shell.do(page.block("cc race.c"), "FAILED: the count is 1, not 2", status=1)
     shell.do("cat race.run", page.block("petalith run 1", "text"))
-    shell.do(f"cmp race.run.svg {ROOT}/docs/race.svg")
+    shell.do(f"cmp race.run.svg {ROOT}/docs/guides/race.svg")
     shell.do(replay, "as in the file", status=1)
 
     shell.write("race.c", source.replace("count = *(const int *)mail->bytes", "count++"))

@@ -1,4 +1,4 @@
-"""The walk through docs/cpp.md and docs/rust.md, and that through docs/types.md."""
+"""The walk through docs/reference/cpp.md and docs/reference/rust.md, and that through docs/reference/types.md."""
 
 import contextlib
 import os

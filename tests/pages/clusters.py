@@ -9,7 +9,7 @@ from page import Page
 from shell import expect
 
 CONF = "/etc/petalith/petald.conf"
-# Other tests use the CPUs, too: see "Busy or shared hosts" in docs/clusters.md.
+# Other tests use the CPUs, too: see "Busy or shared hosts" in docs/operating/clusters.md.
 PATIENT = r"sed -i 's/^\[petal]/&\nheartbeat_ms = 100\nsuspect_beats = 50/'"
 PACKAGES = "`./dev check systemd` runs it with the Debian packages"
 
@@ -209,7 +209,7 @@ def lose_two_hosts(hosts, page):
     each([a, b], "systemctl stop petald")
 
 
-def clusters(shell, clusters, install, operations, formats):
+def clusters(shell, clusters, install, recovery, formats):
     hosts = make_hosts(shell.folder.parent, {name: f"10.0.0.{number}"
                                              for number, name in enumerate("abcd", 1)})
     a, b, c, d = hosts
@@ -218,12 +218,12 @@ def clusters(shell, clusters, install, operations, formats):
     on_one_host(shell, clusters)
     set_up(hosts, clusters)
     shows(a.do(formats.block("od -An")), formats, "")
-    lose_files(hosts[:3], operations)
+    lose_files(hosts[:3], recovery)
     grow(hosts, clusters)
     for part in (restart, change_key, move, change_network, remove):
-        part(hosts, operations)
-    back_up([a, b, d], operations)
-    lose_two_hosts([a, b, d], operations)
+        part(hosts, recovery)
+    back_up([a, b, d], recovery)
+    lose_two_hosts([a, b, d], recovery)
 
 
 def kubernetes(hosts, page):
@@ -254,8 +254,8 @@ def kubernetes(hosts, page):
         job.interrupt()
 
 
-def schedulers(shell, schedulers):
-    page = schedulers
+def schedulers(shell, kubernetes_slurm):
+    page = kubernetes_slurm
     hosts = make_hosts(shell.folder.parent, {f"n{number}.hpc.example": f"10.0.0.{number}"
                                              for number in (1, 2, 3)})
     kubernetes(hosts, page)

@@ -1,4 +1,4 @@
-"""The walks through docs/embedding.md, workers.md, channels.md and hosts.md."""
+"""The walks through docs/reference/rings.md, workers.md, channels.md and hosts.md."""
 
 import os
 import shutil
@@ -21,7 +21,7 @@ def use_install(root):
 
 def programs(shell, page=None):
     """The programs that need only the library."""
-    page = page or Page("docs/embedding.md")
+    page = page or Page("docs/reference/rings.md")
     for file in ("receive.c", "send.c", "hello.c"):
         shell.write(file, page.block(f"/* {file}"))
     *before, receive = page.lines("./send one two")
@@ -51,8 +51,8 @@ def workers_and_entities(shell, page):
     shell.do(page.block("cc seats.c"), "ann\n", "bob\n", "cy\n", "sold out\n")
 
 
-def embedding(shell, embedding, workers):
-    page, clusters = embedding, Page("docs/clusters.md")
+def embedding(shell, rings, workers):
+    page, clusters = rings, Page("docs/operating/clusters.md")
     page.leave("the walk `sources` runs it", "meson setup build")
     page.leave(FRESH, "apt-get install")
     programs(shell, page)
@@ -109,7 +109,7 @@ def checkout(folder):
 
 
 def subproject(shell):
-    page = Page("docs/embedding.md")
+    page = Page("docs/reference/rings.md")
     source = checkout(shell.folder.with_name("repository"))
     (shell.folder / "subprojects").mkdir()
     shell.write("subprojects/petalith.wrap",
@@ -127,7 +127,7 @@ def sources(shell):
     source = subproject(shell)
     root = shell.folder.with_name("alone")
     source.do(f"export DESTDIR='{root}'\n{{\n"
-              f"{Page('docs/embedding.md').block('meson setup build')}}} >log || "
+              f"{Page('docs/reference/rings.md').block('meson setup build')}}} >log || "
               "{ tail log; false; }")
     expect(not list(root.rglob("petald")), "the library without petald")
     for number, options in enumerate(["-Dofi=disabled",

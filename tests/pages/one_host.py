@@ -52,7 +52,7 @@ def readme(shell, README):
     expect(install.startswith("meson install"), f"the install first: {FRESH}")
     shell.do(compiles)
 
-    expect(page.block("petal exec") == Page("docs/exec.md").block("petal exec"),
+    expect(page.block("petal exec") == Page("docs/guides/exec.md").block("petal exec"),
            "the commands that the walk 'exec' runs")
 
     shutil.copy(ROOT / "README.md", shell.folder)
@@ -144,7 +144,7 @@ def pipelines(shell, pipelines):
         part(shell, pipelines)
 
 
-def others(shell, architecture, front, guarantees, latency, overlays, performance, predict, rdma,
+def others(shell, architecture, security, guarantees, latency, overlays, performance, predict, rdma,
            **_):
     shell.write("shop.pipeline", predict.block("[worker pay]"))
     verdict = predict.block("The bottleneck is", "text").splitlines()[-4:]
@@ -155,8 +155,8 @@ def others(shell, architecture, front, guarantees, latency, overlays, performanc
     shell.do(guarantees.block("petal demo"))
     shell.do(overlays.block("petal sim figures"), "All figures are within their limits.",
              "A smaller run can miss one by chance.")
-    shell.do(front.block("petal init") + front.block("petal client add")
-             + front.block("petal certificate") + "petal down\nrm -r petalith",
+    shell.do(security.block("petal init") + security.block("petal client add")
+             + security.block("petal certificate") + "petal down\nrm -r petalith",
              "export PETAL_URL=", "put orders/new,sqs:mail-*", "is revoked", "new authority")
 
     shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")

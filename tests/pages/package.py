@@ -1,4 +1,4 @@
-"""The walk through docs/python.md, which also installs the package by pip."""
+"""The walk through docs/reference/python.md, which also installs the package by pip."""
 
 import os
 import subprocess

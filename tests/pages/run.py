@@ -30,22 +30,22 @@ from shell import Shell, Skipped  # noqa: E402
 # Each page belongs to one walk. The walk `others` has all pages that are not named here.
 WALKS = {
     "readme": (one_host.readme, ["README.md"]),
-    "channels": (library.channels, ["docs/channels.md"]),
-    "exec": (unchanged.walk, ["docs/exec.md"]),
-    "sqs": (unchanged.sqs, ["docs/sqs.md"]),
-    "hosts": (library.hosts, ["docs/hosts.md"]),
-    "actors": (actors.actors, ["docs/actors.md", "docs/faults.md"]),
-    "durable": (actors.durable, ["docs/durable-actors.md"]),
-    "simulator": (actors.simulator, ["docs/simulator.md"]),
-    "networks": (networks.networks, ["docs/networks.md"]),
-    "embedding": (library.embedding, ["docs/embedding.md", "docs/workers.md"]),
-    "native": (bindings.native, ["docs/cpp.md", "docs/rust.md"]),
-    "types": (bindings.typed, ["docs/types.md"]),
-    "pipelines": (one_host.pipelines, ["docs/pipelines.md"]),
-    "clusters": (clusters.clusters, ["docs/clusters.md", "docs/install.md", "docs/operations.md",
-                                     "docs/formats.md"]),
-    "schedulers": (clusters.schedulers, ["docs/schedulers.md"]),
-    "python": (package.python, ["docs/python.md", "docs/queues.md"]),
+    "channels": (library.channels, ["docs/guides/channels.md"]),
+    "exec": (unchanged.walk, ["docs/guides/exec.md"]),
+    "sqs": (unchanged.sqs, ["docs/reference/sqs.md"]),
+    "hosts": (library.hosts, ["docs/guides/hosts.md"]),
+    "actors": (actors.actors, ["docs/guides/actors.md", "docs/reference/fault-injection.md"]),
+    "durable": (actors.durable, ["docs/guides/durable-actors.md"]),
+    "simulator": (actors.simulator, ["docs/guides/simulator.md"]),
+    "networks": (networks.networks, ["docs/operating/networks.md"]),
+    "embedding": (library.embedding, ["docs/reference/rings.md", "docs/reference/workers.md"]),
+    "native": (bindings.native, ["docs/reference/cpp.md", "docs/reference/rust.md"]),
+    "types": (bindings.typed, ["docs/reference/types.md"]),
+    "pipelines": (one_host.pipelines, ["docs/guides/pipelines.md"]),
+    "clusters": (clusters.clusters, ["docs/operating/clusters.md", "docs/start/install.md", "docs/operating/recovery.md",
+                                     "docs/internals/formats.md"]),
+    "schedulers": (clusters.schedulers, ["docs/operating/kubernetes-slurm.md"]),
+    "python": (package.python, ["docs/reference/python.md", "docs/guides/queues.md"]),
     "others": (one_host.others, []),
     "sources": (library.sources, []),
     "library": (library.programs, []),
@@ -74,9 +74,10 @@ def walk(name, folder):
     follow, names = WALKS[name]
     if name == "others":
         taken = [each for _, pages in WALKS.values() for each in pages]
-        names = sorted({f"docs/{path.name}" for path in ROOT.glob("docs/*.md")} - set(taken))
+        names = sorted({str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")}
+                       - set(taken))
         check_itself(folder)
-    pages = {pathlib.Path(each).stem: Page(each) for each in names}
+    pages = {pathlib.Path(each).stem.replace("-", "_"): Page(each) for each in names}
     follow(Shell(folder / "home"), **pages)
     for page in pages.values():
         page.finish()

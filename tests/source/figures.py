@@ -12,7 +12,7 @@ import sys
 import tempfile
 
 ROOT, BUILD = map(pathlib.Path, sys.argv[1:3])
-PAGES = ("README.md", "docs/performance.md")
+PAGES = ("README.md", "docs/reference/performance.md")
 MACHINE = {"cpu": "Abacus", "cpus": 3, "kernel": "6.1", "busy": False, "commit": "c0ffee",
            "date": "2001-02-03T04:05:06Z"}
 PETAL = """#!/bin/sh
@@ -46,7 +46,7 @@ def measure(work, *options):
 
 
 def main(work):
-    (work / "docs").mkdir()
+    (work / "docs/reference").mkdir(parents=True)
     (work / "fabric").mkdir()
     for page in PAGES:
         (work / page).write_text((ROOT / page).read_text())

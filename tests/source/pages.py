@@ -37,7 +37,7 @@ def fault(root: pathlib.Path, libraries: list[str], language: str, source: str) 
 
 def main() -> None:
     root, libraries = pathlib.Path(sys.argv[1]), sys.argv[2:]
-    found = [program for page in [root / "README.md", *sorted(root.glob("docs/*.md"))]
+    found = [program for page in [root / "README.md", *sorted(root.glob("docs/**/*.md"))]
              for program in programs(str(page.relative_to(root)),
                                      page.read_text(encoding="utf-8"))]
     if len(found) < 2:

@@ -29,7 +29,7 @@ print(*(members - {ring["primary"]} if sys.argv[1] == "backups" else set(range(1
 ' "$1"
 }
 
-# Waits as docs/operations.md says, at this node.
+# Waits as docs/operating/recovery.md says, at this node.
 is_well() {
 	(inside timeout "$LOOK_S" "$petal" rings --dir "$sandbox/$1") >"$sandbox/said" 2>&1
 }

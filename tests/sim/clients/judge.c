@@ -11,7 +11,7 @@
 #define SILENCE_NS PETAL_S(3)
 /* fabric/client.h: a call may end so late. */
 #define LATE_NS PETAL_S(4)
-/* docs/front.md: a revoked key stops working within this time. */
+/* docs/operating/security.md: a revoked key stops working within this time. */
 #define REVOCATION_NS PETAL_S(10)
 
 #define EACH(it)                                  \
