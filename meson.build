@@ -226,7 +226,7 @@ endif
 
 subdir('rings/bindings')
 if with_fabric
-  subdir('fabric/bindings')
+  subdir('fabric/client/bindings')
 endif
 subdir('rings/bindings/python')
 subdir('docs')

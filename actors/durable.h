@@ -17,8 +17,8 @@ extern "C" {
  * DOC: durable - serve durable actors, send to them, and ask them
  *
  * One handle reaches all actors of a ring. petal_durable_open() in fabric/actors.h opens it, and
- * docs/guides/durable-actors.md is the guide. A handle with a kind (petal_durable_add()) is also a worker:
- * it runs turns (actors/turn.h) during each of its steps and waiting calls.
+ * docs/guides/durable-actors.md is the guide. A handle with a kind (petal_durable_add()) is also a
+ * worker: it runs turns (actors/turn.h) during each of its steps and waiting calls.
  *
  *    send, ask ---> queue KIND ---> any worker ---> one record: state, answer, messages
  *

@@ -90,8 +90,8 @@ extern "C" {
  * must trust each other.
  *
  * Other hosts (since 0.3.0): petal_sched_find("stock@till@n2") finds an actor of the process till
- * on the node n2. Both processes need a home, and a router for its directory (docs/guides/actors.md). The
- * rules for other processes apply, with these differences:
+ * on the node n2. Both processes need a home, and a router for its directory
+ * (docs/guides/actors.md). The rules for other processes apply, with these differences:
  * - A link that breaks and returns within the routers' patience is a pause. No message is lost,
  *   repeated or reordered.
  * - After a longer break, or the end of a router, monitors report the reason -EHOSTUNREACH on both

@@ -19,7 +19,7 @@
 #include "bench/method/row.h"
 #include "fabric/program/program.h"
 #include "fabric/program/signals.h"
-#include "fabric/report/table.h"
+#include "fabric/cli/report/table.h"
 #include "rings/socket/report.h"
 
 #define CASES_MAX 32u

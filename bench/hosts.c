@@ -23,7 +23,7 @@
 #include "bench/remote/line.h"
 #include "bench/remote/listener.h"
 #include "fabric/program/signals.h"
-#include "fabric/report/table.h"
+#include "fabric/cli/report/table.h"
 #include "shm/error.h"
 
 #define WAYS_MAX 11u

@@ -2,9 +2,9 @@
 # share is how two processes are paired, timed, counted and printed.
 bench_support_sources = files(
   '../fabric/program/begin.c',
-  '../fabric/report/headline.c',
-  '../fabric/report/table.c',
-  '../fabric/report/topic.c',
+  '../fabric/cli/report/headline.c',
+  '../fabric/cli/report/table.c',
+  '../fabric/cli/report/topic.c',
   'method/contest.c',
   'method/contest_rows.c',
   'method/duplex.c',
@@ -132,7 +132,7 @@ if with_bench
 
   bench_support = static_library('petalith-bench',
     bench_support_sources,
-    with_fabric ? files('../fabric/local/layout.c', '../fabric/local/ports.c') : [],
+    with_fabric ? files('../fabric/cli/local/layout.c', '../fabric/cli/local/ports.c') : [],
     with_fabric ? 'method/steady.c' : [],
     commit_h,
     include_directories: root_inc,

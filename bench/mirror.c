@@ -23,7 +23,7 @@
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 #include "bench/porch.h"
-#include "fabric/backup/file.h"
+#include "fabric/cli/backup/file.h"
 #include "shm/clock.h"
 
 #define DELAY_NS PETAL_MS(50)

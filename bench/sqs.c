@@ -18,8 +18,8 @@
 
 #include "bench/porch.h"
 #include "bench/sqs.h"
-#include "fabric/sqs/signature.h"
-#include "fabric/sqs/text.h"
+#include "fabric/front/sqs/signature.h"
+#include "fabric/front/sqs/text.h"
 #include "shm/clock.h"
 
 #define LINES 64u

@@ -9,8 +9,8 @@
 /**
  * DOC: faults - rules for failures on demand, and the messages that they pick
  *
- * The simulator and live routers read the same rules. docs/reference/fault-injection.md is their manual. No function
- * here reads a clock, allocates, or does any I/O. This header is not installed.
+ * The simulator and live routers read the same rules. docs/reference/fault-injection.md is their
+ * manual. No function here reads a clock, allocates, or does any I/O. This header is not installed.
  *
  *    drop | repeat | damage   \
  *    delay TIME [to TIME]      > [N%] [message N] [from NAME] [to NAME] \

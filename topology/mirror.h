@@ -10,8 +10,8 @@
  * DOC: mirror - the protocol between two routers, as pure steps
  *
  * A connection carries frames of many mirrors. A mirror joins two ends, such as the two halves of a
- * channel. docs/internals/formats.md has the bytes. No function here reads a clock, or does any I/O. This
- * header is not installed.
+ * channel. docs/internals/formats.md has the bytes. No function here reads a clock, or does any
+ * I/O. This header is not installed.
  *
  *    opener                          acceptor
  *      | -- OPEN kind, name -------->  |

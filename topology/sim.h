@@ -17,8 +17,8 @@ extern "C" {
  *
  * A simulated process is a real scheduler (actors/sched.h) without threads. Its messages to other
  * processes pass through the router's own steps. A scenario is a function that adds processes and
- * rules for faults, runs them, and judges the result. docs/guides/simulator.md is the manual. Link with
- * `pkg-config --libs petalith-sim`. This is new in 0.3.0.
+ * rules for faults, runs them, and judges the result. docs/guides/simulator.md is the manual. Link
+ * with `pkg-config --libs petalith-sim`. This is new in 0.3.0.
  *
  *    scenario --> petal_sim_process("till@n1", boot) --> scheduler <=> gate ..
  *             --> petal_sim_faults("drop 5%")                               : link
@@ -131,9 +131,9 @@ void petal_sim_latency(struct petal_sim *sim, uint64_t least_ns,
 /**
  * petal_sim_faults() - add rules, such as "drop 5% to stock@till@n2; crash till@n2 at 1s"
  *
- * docs/reference/fault-injection.md describes rules. Their times count from this call. They act on the messages of
- * actors between different nodes. A crashed process boots again after its `for`, or after 100 ms.
- * "crash n2" crashes all processes of that node, and its router.
+ * docs/reference/fault-injection.md describes rules. Their times count from this call. They act on
+ * the messages of actors between different nodes. A crashed process boots again after its `for`, or
+ * after 100 ms. "crash n2" crashes all processes of that node, and its router.
  *
  * Return: 0; -ENOMEM; -EINVAL.
  */

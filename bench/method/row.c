@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fabric/report/table.h"
+#include "fabric/cli/report/table.h"
 
 /* The build writes it; a program built by hand does not know its commit. */
 #if __has_include("bench/commit.h")

@@ -8,7 +8,7 @@
 
 #include "bench/method/machine.h"
 #include "bench/method/usl.h"
-#include "fabric/report/row.h"
+#include "fabric/cli/report/row.h"
 #include "shm/histogram.h"
 
 #ifdef __cplusplus
@@ -34,7 +34,7 @@ extern "C" {
  * energy_nj_per_msg, and from a histogram mean_ns, deviation_ns and
  * percentiles, which is a list of [parts per million, nanoseconds].
  *
- * As text, the rows are a table (fabric/report/table.h). Its notes and its
+ * As text, the rows are a table (fabric/cli/report/table.h). Its notes and its
  * headline follow when the program exits. Something that could not run is a row
  * too: n is 0 and the note says why.
  *

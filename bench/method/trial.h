@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "bench/method/nest.h"
-#include "fabric/report/row.h"
+#include "fabric/cli/report/row.h"
 #include "shm/clock.h"
 
 /**

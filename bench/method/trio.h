@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "bench/method/nest.h"
-#include "fabric/local/layout.h"
+#include "fabric/cli/local/layout.h"
 
 /**
  * DOC: trio - three petald on the loopback, provider tcp, in a nest

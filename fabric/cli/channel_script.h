@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fabric/pipeline/input.h"
+#include "fabric/cli/pipeline/input.h"
 #include "fabric/program/option.h"
 #include "rings/channel.h"
 

@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "fabric/front/rights.h"
-#include "fabric/local/grants.h"
+#include "fabric/cli/local/grants.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "fabric/doctor/doctor.h"
+#include "fabric/cli/doctor/doctor.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "fabric/config/retention.h"
-#include "fabric/pipeline/read.h"
+#include "fabric/cli/pipeline/read.h"
 #include "fabric/program/option.h"
 #include "shm/clock.h"
 

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/local/pairs.h"
+#include "fabric/cli/local/pairs.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/secret.h"

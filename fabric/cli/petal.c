@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/pipeline/remains.h"
+#include "fabric/cli/pipeline/remains.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"

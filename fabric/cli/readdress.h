@@ -2,7 +2,7 @@
 #ifndef PETAL_CLI_READDRESS_H
 #define PETAL_CLI_READDRESS_H
 
-#include "fabric/local/ports.h"
+#include "fabric/cli/local/ports.h"
 #include "topology/member.h"
 
 /* The new place of a node. */

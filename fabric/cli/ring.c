@@ -21,7 +21,7 @@
 #include "fabric/config.h"
 #include "fabric/config/quote.h"
 #include "fabric/config/retention.h"
-#include "fabric/pipeline/plan.h"
+#include "fabric/cli/pipeline/plan.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"

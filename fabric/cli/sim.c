@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal sim: the prediction for a pipeline (fabric/predict/), as a table, as JSON and as a page.
+ * petal sim: the prediction for a pipeline (fabric/cli/predict/), as a table, as JSON and as a
+ * page.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -8,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fabric/predict/forecast.h"
+#include "fabric/cli/predict/forecast.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 

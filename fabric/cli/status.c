@@ -10,16 +10,16 @@
 
 #include <jansson.h>
 
-#include "fabric/backup/chain.h"
+#include "fabric/cli/backup/chain.h"
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
-#include "fabric/local/petals.h"
-#include "fabric/pipeline/call.h"
-#include "fabric/pipeline/link.h"
-#include "fabric/pipeline/why.h"
+#include "fabric/cli/local/petals.h"
+#include "fabric/cli/pipeline/call.h"
+#include "fabric/cli/pipeline/link.h"
+#include "fabric/cli/pipeline/why.h"
 #include "fabric/config/retention.h"
 #include "fabric/program/access.h"
 #include "fabric/program/ask.h"

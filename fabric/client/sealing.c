@@ -391,7 +391,7 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 				   "the client has not looked at its ring yet");
 	followed = features->follows[queue - 1];
 	name = ring->names[(followed != 0 ? followed : queue) - 1];
-	/* All queues of SQS seal for one ring name: see fabric/sqs/sealing.h. */
+	/* All queues of SQS seal for one ring name: see fabric/front/sqs/sealing.h. */
 	is_sqs = strncmp(petal_client_ring(client), "sqs-", 4) == 0 &&
 		 strcmp(name, "messages") == 0;
 	err = petal_secret_load_named(

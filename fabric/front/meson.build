@@ -27,7 +27,7 @@ front_dep = declare_dependency(
   dependencies: front_deps)
 
 petal_front = executable('petal-front',
-  # It has a folder of its own, because it calls fabric/sqs/, which calls this folder.
+  # It has a folder of its own, because it calls fabric/front/sqs/, which calls this folder.
   'main/main.c',
   '../program/below.c',
   sqs_sources,

@@ -15,7 +15,7 @@
  *
  * A key has 1 to FRONT_STORE_KEY_MAX printable characters without a space. A value is a JSON object
  * of at most FRONT_STORE_VALUE_MAX bytes. The keys "key/NAME" belong to keys.h, and the keys
- * "sqs/..." to fabric/sqs/.
+ * "sqs/..." to fabric/front/sqs/.
  *
  * The copy follows this node's registry, which may lack the latest changes. After
  * front_store_sync(), the copy has all changes that had ended anywhere before this call.

@@ -1764,9 +1764,9 @@ sealed queue does not open a message.
 
 # SEND, ASK AND ACTORS
 
-These commands reach durable actors, which the page docs/guides/durable-actors.md describes. _RING_ is the
-name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is looked for as in
-*petalith-client*(3).
+These commands reach durable actors, which the page docs/guides/durable-actors.md describes. _RING_
+is the name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is looked for as
+in *petalith-client*(3).
 
 *petal send* sends a message to the actor _KIND_/_NAME_, and ends when the ring has the message. No
 worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of

@@ -8,7 +8,7 @@
 /**
  * DOC: folder - recognizes the folder of a cluster on one host, to give its user the right paths
  *
- * Such a folder has a directory NAME beside each file NAME.conf (fabric/local/cluster.h). These
+ * Such a folder has a directory NAME beside each file NAME.conf (fabric/cli/local/cluster.h). These
  * functions read no configuration, so their results are only good for advice.
  */
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-# Follows docs/start/install.md, clusters.md and operations.md on three virtual hosts that run systemd.
+# Follows docs/start/install.md, clusters.md and operations.md on three virtual hosts that run
+# systemd.
 #
 #   tests/debian/systemd.py ROOT
 #
@@ -289,7 +290,8 @@ class Trial:
                      "memory = 1M\n[worker shout]\ntake = orders\nput = loud\ncommand = tr a-z A-Z")
         self.b.do("systemctl stop petald")
         self.b.do(inline(self.packages, "enable --now petal-run@"))
-        self.b.do(inline(section("operating/recovery.md", "Prometheus"), "enable --now petal-metrics"))
+        self.b.do(inline(section("operating/recovery.md", "Prometheus"),
+                         "enable --now petal-metrics"))
         self.b.until("journalctl -u petal-run@orders | grep 'petal run: '")
         self.b.do("systemctl start petald")
         self.b.until("journalctl -u petal-run@orders | grep ' runs$'")

@@ -8,8 +8,8 @@
  *
  * Prints how many apples are left after each sale, and how the store has ended, and exits with 0.
  *
- * The two processes can also run on two hosts, each with a router (docs/guides/actors.md). Then you end
- * the store yourself:
+ * The two processes can also run on two hosts, each with a router (docs/guides/actors.md). Then you
+ * end the store yourself:
  *
  *    ./a.out market HOMES
  *    ./a.out till HOMES store@market@NODE

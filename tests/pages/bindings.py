@@ -1,4 +1,4 @@
-"""The walk through docs/reference/cpp.md and docs/reference/rust.md, and that through docs/reference/types.md."""
+"""The walk through the pages for C++ and Rust, and that through the page of typed channels."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""The walks through the pages for unchanged programs: docs/guides/exec.md and docs/reference/sqs.md."""
+"""The walks through the pages for unchanged programs: petal exec and SQS."""
 
 import pathlib
 import re

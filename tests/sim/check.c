@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Asks after each step what a failure at this instant would lose. docs/internals/protocol.md names the rules.
+ * Asks after each step what a failure at this instant would lose. docs/internals/protocol.md names
+ * the rules.
  *
  * A ring has three places. The memory and the disk that the registry names for a place are its two
  * copies. During a replacement, these are the copies of the former member. A copy speaks if a

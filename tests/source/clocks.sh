@@ -14,7 +14,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # A call may be broken over lines, so each file is looked at as one. Code
 # that talks to people (the command petal, fabric/daemon/say.c) may say what time it is.
 # Certificates begin and end at a time of day, and decide nothing about records.
-# SQS (fabric/sqs/job.c) needs it for signatures, and for the times that its clients read.
+# SQS (fabric/front/sqs/job.c) needs it for signatures, and for the times that its clients read.
 # The age of a mirror's report (fabric/daemon/mirrors.c) is only shown to people.
 # The stamps of a data directory only have to differ between two starts from one copy. They rise
 # whatever the clock does (daemon_lineage_stamp()).
@@ -49,10 +49,11 @@ look='
 offences() (
 	cd "$1"
 	find fabric topology actors rings -name '*.[ch]' \
-		! -path fabric/daemon/say.c ! -path fabric/sqs/job.c ! -path topology/sim/libc.c \
-		! -path fabric/front/certificate.c ! -path fabric/doctor/front.c \
+		! -path fabric/daemon/say.c ! -path fabric/front/sqs/job.c \
+		! -path topology/sim/libc.c \
+		! -path fabric/front/certificate.c ! -path fabric/cli/doctor/front.c \
 		! -path fabric/daemon/mirrors.c ! -path actors/durable/timers.c |
-		grep -Ev '^fabric/(backup|cli|demo|local|pipeline|report)/' | sort |
+		grep -Ev '^fabric/cli/([^/]*$|(backup|demo|local|pipeline|report)/)' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )
 

@@ -1,7 +1,8 @@
 #!/bin/bash
 # The strict order of the house: shm < rings < actors < topology < fabric. A
 # folder includes itself and what is under it; only fabric/ sees libfabric and
-# liburing. First the check is shown to fail on a tree that breaks each rule.
+# liburing. The folders of fabric/ have the rows of fabric/README.md. First the
+# check is shown to fail on a tree that breaks each rule.
 #
 #   tests/source/layers.sh [ROOT]
 
@@ -16,8 +17,18 @@ look='
 		count = split(floors, name, " ")
 		for (i = 1; i <= count; i++)
 			height[name[i]] = i
+		count = split("auth config net program;client ring replica protocol " \
+			"journal registry wire;daemon front router;cli packaging", rows, ";")
+		for (i = 1; i <= count; i++)
+			for (n = split(rows[i], name, " "); n > 0; n--)
+				row[name[n]] = i
 	}
-	FNR == 1 { split(FILENAME, part, "/"); own = part[1] }
+	FNR == 1 {
+		folder = split(FILENAME, part, "/") > 2 ? part[2] : ""
+		own = part[1]
+		if (own == "fabric" && folder != "" && !(folder in row))
+			print FILENAME ": fabric/" folder " is in no row"
+	}
 	!/^[ \t]*#[ \t]*include[ \t]*["<]/ { next }
 	{
 		target = $0
@@ -31,6 +42,12 @@ look='
 	}
 	nested && (first in height) && height[first] > height[own] {
 		print FILENAME ":" FNR ": " own " is under " first ": " target
+	}
+	# The configuration of a ring checks its size by the rule of the protocol.
+	own == "fabric" && (folder in row) && split(target, to, "/") > 2 &&
+	to[1] == "fabric" && (to[2] in row) && row[to[2]] > row[folder] &&
+	FILENAME " " target != "fabric/config/ring_config.c fabric/protocol/size.h" {
+		print FILENAME ":" FNR ": " folder " is under " to[2] ": " target
 	}
 	nested && (first == "tests" || first == "bench") {
 		print FILENAME ":" FNR ": the house knows no tests: " target
@@ -74,7 +91,12 @@ prove_that_it_can_fail() {
 	expect 0 rings/mpsc.c '"shm/error.h"'
 	expect 0 rings/mpsc.c '"rings/record.h"'
 	expect 0 fabric/wire/ofi.c '<rdma/fabric.h>'
-	expect 0 fabric/demo/demo.c '"topology/place.h"'
+	expect 0 fabric/cli/demo/demo.c '"topology/place.h"'
+	expect 0 fabric/front/sqs/job.c '"fabric/client/private.h"'
+	expect 1 fabric/client/client.c '"fabric/front/loop.h"'
+	expect 1 fabric/config/host.c '"fabric/ring/control.h"'
+	expect 1 fabric/daemon/main.c '"fabric/cli/doctor/check.h"'
+	expect 1 fabric/new/new.c '<stdio.h>'
 	expect 1 shm/segment.c '"rings/mpsc.h"'
 	expect 1 rings/mpsc_inl.h '"actors/queue.h"'
 	expect 1 actors/queue/queue.c '"topology/place.h"'

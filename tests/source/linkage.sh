@@ -87,7 +87,7 @@ if [[ $node != none ]]; then
 	"$loader" "$node" petal_node_attach
 fi
 
-# Ours lie beside it; Debian's measure clocks (fabric/absent/absent.h).
+# Ours lie beside it; Debian's measure clocks (fabric/wire/absent/absent.h).
 if [[ $petald != none ]]; then
 	all=$(initialised "$petald" --version)
 	[[ $all == *libfabric.so* ]] || fail "the loader does not say what it loads"

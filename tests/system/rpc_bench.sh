@@ -89,7 +89,7 @@ grep -qE '^  af_unix .* \|' "$sandbox/out" || fail "no bars: $(cat "$sandbox/out
 grep -q 'with pauses' "$sandbox/one/rpc_percentiles.4.svg" || fail 'the pauses have no plot'
 
 for name in $("$petal" bench | sed -n 's/^  \([a-z_]\+\) .*/\1/p'); do
-	grep -q "OF(\"$name\")" "$here/../../fabric/report/topic.c" ||
+	grep -q "OF(\"$name\")" "$here/../../fabric/cli/report/topic.c" ||
 		fail "the bench $name has no topic for its headline"
 done
 

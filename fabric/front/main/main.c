@@ -18,7 +18,7 @@
 #include "fabric/front/native.h"
 #include "fabric/front/released.h"
 #include "fabric/program/below.h"
-#include "fabric/sqs/sqs.h"
+#include "fabric/front/sqs/sqs.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -17,7 +17,7 @@
 #include "fabric/front/released.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
-#include "fabric/sqs/sqs.h"
+#include "fabric/front/sqs/sqs.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/pipeline/alarm.h promises: too many messages, or too old a one, is said once,
- * and so is its end, which is at half of both.
+ * Tests what fabric/cli/pipeline/alarm.h promises: too many messages, or too old a one, is said
+ * once, and so is its end, which is at half of both.
  */
 #include "tests/check.h"
 
 #include "actors/queue.h"
-#include "fabric/pipeline/alarm.h"
+#include "fabric/cli/pipeline/alarm.h"
 #include "shm/clock.h"
 
 #define SLOTS 64u

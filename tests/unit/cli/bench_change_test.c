@@ -7,7 +7,7 @@
 
 #include <math.h>
 
-#include "fabric/report/bench_change.h"
+#include "fabric/cli/report/bench_change.h"
 
 #define PAIRS 24
 #define CHANCE 0.001

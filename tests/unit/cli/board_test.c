@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/pipeline/board.h promises of workers at work on what no queue shows: each is
- * counted at its place, until it says otherwise or dies.
+ * Tests what fabric/cli/pipeline/board.h promises of workers at work on what no queue shows: each
+ * is counted at its place, until it says otherwise or dies.
  */
 #include "tests/check.h"
 
@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/pipeline/board.h"
+#include "fabric/cli/pipeline/board.h"
 
 #define AT 3u /* the place of all of them */
 

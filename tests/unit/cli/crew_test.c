@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/pipeline/crew.h promises of those who die again and again: they are left alone
- * for a while, and nobody else is.
+ * Tests what fabric/cli/pipeline/crew.h promises of those who die again and again: they are left
+ * alone for a while, and nobody else is.
  */
 #include "tests/check.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "fabric/pipeline/crew.h"
+#include "fabric/cli/pipeline/crew.h"
 #include "shm/clock.h"
 
 static struct petal_pipeline_worker worker;

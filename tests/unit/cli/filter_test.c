@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/pipeline/filter.h promises of any program: what it writes comes back, by
+ * Tests what fabric/cli/pipeline/filter.h promises of any program: what it writes comes back, by
  * descriptor; how it fails is said; and nothing of it is left.
  */
 #include "tests/check.h"
@@ -12,8 +12,8 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-#include "fabric/pipeline/filter.h"
-#include "fabric/pipeline/remains.h"
+#include "fabric/cli/pipeline/filter.h"
+#include "fabric/cli/pipeline/remains.h"
 #include "shm/clock.h"
 
 enum { BYTES_MAX = 200000 };

@@ -5,8 +5,8 @@
  */
 #include "tests/check.h"
 
-#include "fabric/pipeline/cycle.h"
-#include "fabric/pipeline/plan.h"
+#include "fabric/cli/pipeline/cycle.h"
+#include "fabric/cli/pipeline/plan.h"
 
 #define BEGIN "[pipeline]\nqueues = clicks, mails, bills\nnodes = /n\n"
 #define END "[worker count]\ntake = clicks\ncommand = wc\n"

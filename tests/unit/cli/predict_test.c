@@ -7,8 +7,8 @@
 
 #include <math.h>
 
-#include "fabric/predict/forecast.h"
-#include "fabric/predict/limit.h"
+#include "fabric/cli/predict/forecast.h"
+#include "fabric/cli/predict/limit.h"
 #include "shm/mix.h"
 
 /* A commit takes no time in these files. */

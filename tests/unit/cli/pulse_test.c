@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/pipeline/pulse.h promises: who asks is answered for as long as the worker said,
- * and then not before it is back; and hears how much was done, unless there was too little to do.
+ * Tests what fabric/cli/pipeline/pulse.h promises: who asks is answered for as long as the worker
+ * said, and then not before it is back; and hears how much was done, unless there was too little to
+ * do.
  */
 #include "tests/check.h"
 
@@ -9,7 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fabric/pipeline/pulse.h"
+#include "fabric/cli/pipeline/pulse.h"
 
 #define PATIENCE_MS 20000
 #define SILENCE_MS 500

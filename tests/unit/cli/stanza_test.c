@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How fabric/demo/stanza.h parts an input into stanzas, also where an editor has left
+ * How fabric/cli/demo/stanza.h parts an input into stanzas, also where an editor has left
  * blanks or the CR of Windows in the lines between them.
  */
 #include "tests/check.h"
 
-#include "fabric/demo/stanza.h"
+#include "fabric/cli/demo/stanza.h"
 
 /* The stanzas of a text, with "|" behind each. */
 static void assert_stanzas(const char *text, const char *expected)

@@ -6,7 +6,7 @@
 #include <sodium.h>
 #include <stdalign.h>
 
-#include "fabric/backup/chain.h"
+#include "fabric/cli/backup/chain.h"
 #include "fabric/client/cut.h"
 
 #define RING_BYTES 65536u

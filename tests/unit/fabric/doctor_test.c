@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests fabric/doctor/doctor.h. Healthy hosts raise no alarm: one with
+ * Tests fabric/cli/doctor/doctor.h. Healthy hosts raise no alarm: one with
  * RoCE and systemd, one with InfiniBand, one with a plain network, and a
  * container. Then each row of the table plants one fault in a healthy host. The
  * check of that name has to say so, with the command that mends it, and no other
@@ -18,7 +18,7 @@
 #include <pwd.h>
 #include <sys/stat.h>
 
-#include "fabric/doctor/doctor.h"
+#include "fabric/cli/doctor/doctor.h"
 #include "fabric/journal/superblock.h"
 #include "fabric/seal.h"
 

@@ -13,7 +13,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-#include "fabric/probe/private.h"
+#include "fabric/wire/probe/private.h"
 #include "fabric/program/provider.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"

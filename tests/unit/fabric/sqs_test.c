@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The parts of fabric/sqs/ that have no state. botocore 1.29 has made the signatures, and
+ * The parts of fabric/front/sqs/ that have no state. botocore 1.29 has made the signatures, and
  * tests/proofs/sqs/script.py the digest. tests/system/sqs.py tests the actions.
  */
 #include "tests/check.h"
 
-#include "fabric/sqs/answer.h"
-#include "fabric/sqs/envelope.h"
-#include "fabric/sqs/queue.h"
-#include "fabric/sqs/signature.h"
+#include "fabric/front/sqs/answer.h"
+#include "fabric/front/sqs/envelope.h"
+#include "fabric/front/sqs/queue.h"
+#include "fabric/front/sqs/signature.h"
 
 #define SIGNED_S 1709210160u
 #define SECRET "secret/+"

@@ -74,11 +74,12 @@ python_module = shared_module('_core',
 
 # The module of a wheel links no library. It gets the installed one when it is imported.
 if is_wheel or with_fabric
-  python_queues = shared_module('_queues', files('../../../../fabric/bindings/python.c'),
+  python_queues = shared_module('_queues', files('../../../../fabric/client/bindings/python.c'),
     dependencies: is_wheel ? [] : client_dep,
     install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
     kwargs: python_extension)
-  python_actors = shared_module('_actors', files('../../../../fabric/bindings/python_actors.c'),
+  python_actors = shared_module('_actors',
+    files('../../../../fabric/client/bindings/python_actors.c'),
     dependencies: is_wheel ? [] : client_dep,
     install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
     kwargs: python_extension)

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whole connections of HTTP, through libmicrohttpd and fabric/sqs/http.c. An input is all that a
- * client sends, in pieces, before it closes its side. The front must then end the connection, at
- * the latest by its timer, and must have freed each job and each body. This file stands in for the
- * front's loop and the actions.
+ * Whole connections of HTTP, through libmicrohttpd and fabric/front/sqs/http.c. An input is all
+ * that a client sends, in pieces, before it closes its side. The front must then end the
+ * connection, at the latest by its timer, and must have freed each job and each body. This file
+ * stands in for the front's loop and the actions.
  */
-#include "fabric/sqs/http.h"
+#include "fabric/front/sqs/http.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fabric/sqs/actions.h"
-#include "fabric/sqs/sealing.h"
+#include "fabric/front/sqs/actions.h"
+#include "fabric/front/sqs/sealing.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
 #define HEAD                                                                   \

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/sqs/answer.h"
-#include "fabric/sqs/envelope.h"
-#include "fabric/sqs/handle.h"
-#include "fabric/sqs/signature.h"
+#include "fabric/front/sqs/answer.h"
+#include "fabric/front/sqs/envelope.h"
+#include "fabric/front/sqs/handle.h"
+#include "fabric/front/sqs/signature.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
 #define ZEROS "0000000000000000000000000000000000000000000000000000000000000000"

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLI_BACKUP_CHAIN_H
+#define PETAL_FABRIC_CLI_BACKUP_CHAIN_H
+
+#include <jansson.h>
+#include <limits.h>
+
+#include "fabric/cli/backup/file.h"
+
+/**
+ * DOC: backup_chain - the numbered files of one ring
+ *
+ *    FOLDER/orders/000000000001.petal      FOLDER/sqs.jobs/000000000001.petal
+ *
+ *    [1 begins][2][3 point][4 point][5 begins, point][6 point]
+ *                  ^------- 4 needs these, back to the one that has its trim
+ *
+ * Each pack of a backlog on disk (fabric/protocol/pack.h) is one file, which all points share:
+ *
+ *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
+ *
+ * A damaged file cannot always be deleted, so further copies are ROW-NUMBER.1.petal and so on. Any
+ * good copy will do.
+ *
+ * If the cluster has lost a pack, ROW-NUMBER.lost.petal says so, and points do without it. That
+ * file is signed, so a pack that was removed from the folder is still an error. If the pack comes
+ * back, a later backup adds it, which also completes the earlier points.
+ *
+ * Files are only added. Each appears whole or not at all, and is on disk before the next one. So a
+ * killed backup leaves at most files without a point, which the next one continues. Only
+ * prune.h deletes files.
+ *
+ * Functions return 0, or -1 with a whole sentence in @why.
+ */
+
+#define BACKUP_TIME_BYTES 32u
+
+struct backup_chain {
+	const struct backup_keys *keys;
+	char name[BACKUP_NAME_BYTES];
+	char path[PATH_MAX - 64];
+	uint64_t first, last; /* the numbers of its files; 0: it has none */
+	bool is_uncached; /* reads get what the disk has, not the page cache */
+};
+
+/* Returns the sorted names of the rings in a folder; or NULL. */
+json_t *backup_chain_names(const char *folder, char why[BACKUP_WHY_BYTES]);
+
+/* Finds the files of a ring. Its folder need not exist. */
+int backup_chain_scan(struct backup_chain *chain,
+		      const struct backup_keys *keys, const char *folder,
+		      const char *name, char why[BACKUP_WHY_BYTES]);
+
+/* Reads and checks a file. With @ret_body NULL, it checks only the head and the length. */
+int backup_chain_read(const struct backup_chain *chain, uint64_t number,
+		      struct backup_head *ret_head, uint8_t **ret_body,
+		      char why[BACKUP_WHY_BYTES]);
+
+/* The same by a path. A pack has the number 0. */
+int backup_chain_read_path(const struct backup_chain *chain, const char *path,
+			   uint64_t number, struct backup_head *ret_head,
+			   uint8_t **ret_body, char why[BACKUP_WHY_BYTES]);
+
+void backup_chain_name_file(const struct backup_chain *chain, uint64_t number,
+			    char path[PATH_MAX]);
+
+/*
+ * Finds the head behind which the next file is added. Returns 1 with a sentence if the newest file
+ * is damaged: @ret_head then has only a number and a time. A whole head that belongs to another
+ * key, ring or release is an error.
+ */
+int backup_chain_last(const struct backup_chain *chain,
+		      struct backup_head *ret_head, char why[BACKUP_WHY_BYTES]);
+
+/* Finds the oldest file that the cut of @head needs, and checks all heads on the way. */
+int backup_chain_base(const struct backup_chain *chain,
+		      const struct backup_head *head,
+		      struct backup_head *ret_base, char why[BACKUP_WHY_BYTES]);
+
+/*
+ * Finds the last file up to the time @at_ms that has one of the @flags. Its number is 0 if there is
+ * none. A bad file is an error, unless an earlier one has the time @at_ms or a later one.
+ */
+int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
+		      uint32_t flags, struct backup_head *ret_head,
+		      char why[BACKUP_WHY_BYTES]);
+
+/* Adds a file behind @last, whose number is 0 if there is none. Arguments: backup_file_seal(). */
+int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
+		     struct backup_head *head, const char *settings,
+		     const void *records, size_t length,
+		     const struct petal_pack_list *packs,
+		     char why[BACKUP_WHY_BYTES]);
+
+enum backup_check { BACKUP_CHECK_NAME, BACKUP_CHECK_HEAD, BACKUP_CHECK_ALL };
+
+/* Whether a pack has a file for the present reader that passes this check. */
+bool backup_chain_has_pack(const struct backup_chain *chain,
+			   struct petal_pack_name name,
+			   enum backup_check check);
+
+/* With @pack NULL, it notes that the cluster has lost the pack. */
+int backup_chain_add_pack(const struct backup_chain *chain,
+			  struct petal_pack_name name,
+			  const struct petal_pack *pack,
+			  char why[BACKUP_WHY_BYTES]);
+
+/* Reads which packs a point needs. */
+int backup_chain_packs(const struct backup_chain *chain,
+		       const struct backup_head *point,
+		       struct petal_pack_list *ret_packs,
+		       char why[BACKUP_WHY_BYTES]);
+
+/*
+ * Checks a pack of a point. With @to, it also decrypts it into PETAL_PACK_BYTES_MAX bytes.
+ * Returns 1 if the cluster had lost the pack.
+ */
+int backup_chain_pack(const struct backup_chain *chain,
+		      const struct backup_head *point,
+		      struct petal_pack_name name, uint8_t *to,
+		      size_t *ret_length, char why[BACKUP_WHY_BYTES]);
+
+/*
+ * Checks all files, the packs of all points, and that the last point has its records. Returns how
+ * many packs of that point the cluster had lost.
+ */
+int backup_chain_verify(const struct backup_chain *chain,
+			void (*progress)(uint64_t bytes),
+			struct backup_head *ret_point,
+			char why[BACKUP_WHY_BYTES]);
+
+/* Checks only the files that one point needs, the oldest of which is @ret_base. */
+int backup_chain_verify_point(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      void (*progress)(uint64_t bytes),
+			      struct backup_head *ret_base,
+			      char why[BACKUP_WHY_BYTES]);
+
+/* Whether there is a point, and all files that the last one needs are intact. */
+bool backup_chain_is_usable(const struct backup_chain *chain,
+			    void (*progress)(uint64_t bytes));
+
+/* Returns the settings of a point; or NULL. */
+json_t *backup_chain_settings(const struct backup_chain *chain,
+			      const struct backup_head *point,
+			      char why[BACKUP_WHY_BYTES]);
+
+/* Writes the cut of a point into the zeroed memory of a ring, and checks each record. */
+int backup_chain_load(const struct backup_chain *chain,
+		      const struct backup_head *point, uint8_t *data,
+		      uint64_t data_bytes, void (*progress)(uint64_t bytes),
+		      char why[BACKUP_WHY_BYTES]);
+
+uint64_t backup_now_ms(void);
+/* Such as 2027-01-31T12:00:00.250Z. */
+const char *backup_time_text(uint64_t ms, char ret_text[BACKUP_TIME_BYTES]);
+/* Also accepts a blank for the T, and no fraction or no seconds. Without Z, the time is local. */
+bool backup_time_parse(const char *text, uint64_t *ret_ms);
+
+#endif

@@ -1,0 +1,487 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal backup: the command line, and the listing, verifying and pruning of a folder. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fabric/cli/backup/fetch.h"
+#include "fabric/cli/backup/prune.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/option.h"
+#include "fabric/program/patience.h"
+#include "fabric/program/size.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define SCHEME "petal://"
+#define MIRROR_BYTES 51u
+#define MIRROR_LETTERS \
+	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:"
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal backup FOLDER [RING]... --key FILE [--to FILE] [--full] [--follow]\n"
+	      "       petal backup FOLDER [RING]... --verify|--list|--prune TIME --signers FILE\n"
+	      "       petal backup --forget NAME [--dir DIR]\n\n"
+	      "Adds a consistent, encrypted and signed copy of running rings to FOLDER.\n"
+	      "A RING may be sqs:QUEUE. Without one, the command takes all.\n\n"
+	      "  --key FILE        key of petal key that signs the files, and can read them\n"
+	      "  --to FILE         encrypt for this line of petal key --signer instead\n"
+	      "  --full            copy all records, and each pack that is damaged in FOLDER\n"
+	      "  --timeout-s N     give a ring up after N seconds without progress (default 60)\n"
+	      "  --follow          keep copying, as a mirror, and show the lag\n"
+	      "  --interval-ms MS  time between the points of a mirror (default 250)\n"
+	      "  --metrics FILE    write the mirror's lag to FILE, for Prometheus\n"
+	      "  --name NAME       of the mirror in petal status (default HOST:FOLDER)\n"
+	      "  --forget NAME     remove a mirror that has ended from petal status\n"
+	      "  --verify          check all files of FOLDER\n"
+	      "  --list            show the points to which petal restore can return\n"
+	      "  --prune TIME      delete what only older points need; TIME may be an age, as 30d\n"
+	      "  --signers FILE    lines of petal key --signer, whose signatures count, too\n"
+	      "  --url URL         fronts of the cluster, "
+	      "as petal://HOST,... (default $PETAL_URL)\n"
+	      "  --dir DIR,...     or directories of nodes (default " CLI_DIR_DEFAULT
+	      ")\n",
+	      to);
+}
+
+void backup_progress(uint64_t bytes)
+{
+	static uint64_t sum, next_ns;
+	uint64_t now_ns = petal_clock_now_ns();
+	char size[CLI_SIZE_BYTES];
+
+	sum += bytes;
+	if (next_ns != 0 && now_ns >= next_ns)
+		fprintf(stderr, "petal: %s so far\n",
+			cli_size_text((int64_t)sum, size));
+	if (now_ns >= next_ns)
+		next_ns = now_ns + PETAL_S(2);
+}
+
+json_t *backup_read_names(int count, char **words)
+{
+	json_t *names = json_array();
+
+	for (int i = 0; i < count; i++) {
+		if (!backup_is_name(words[i])) {
+			fprintf(stderr,
+				"petal: '%s' is no name of a ring: expected 1 to 31 letters, "
+				"digits, '-' or '_', or sqs:QUEUE\n",
+				words[i]);
+			json_decref(names);
+			return NULL;
+		}
+		json_array_append_new(names, json_string(words[i]));
+	}
+	return names;
+}
+
+static int verify(const struct backup_order *order,
+		  const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES];
+	struct backup_head point;
+	int lost = backup_chain_verify(chain, backup_progress, &point, why);
+
+	(void)order;
+	if (lost < 0) {
+		size_t length = strlen(why);
+
+		snprintf(
+			why + length, BACKUP_WHY_BYTES - length, "%s",
+			backup_chain_is_usable(chain, backup_progress)
+				? "; the last point is intact"
+				: "; petal backup --full adds an intact point");
+		return -1;
+	}
+	printf("%s: files %" PRIu64 " to %" PRIu64
+	       " are intact; last point %s\n",
+	       chain->name, chain->first, chain->last,
+	       backup_time_text(point.time_ms, time));
+	return lost == 0
+		       ? 0
+		       : backup_fail(
+				 why,
+				 "%s: the last point lacks %d pack%s that the cluster "
+				 "had lost: see the files *.lost.petal",
+				 chain->name, lost, lost == 1 ? "" : "s");
+}
+
+/* The oldest file that a point needs, among the @count files that begin at these positions. */
+static size_t find_base(const uint64_t *from, size_t count, uint64_t trim_pos)
+{
+	size_t low = 0, high = count;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (from[middle] <= trim_pos)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Goes on after a bad file, because the other points may still be of use. */
+static int list(const struct backup_order *order,
+		const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES],
+		later[BACKUP_WHY_BYTES];
+	size_t count = 0, room = 0, base;
+	uint64_t *from = NULL; /* of the files since the last beginning */
+	struct backup_head head;
+	int bad = 0, err = 0;
+
+	(void)order;
+	for (uint64_t n = chain->first; n <= chain->last && bad < 1000; n++) {
+		if (backup_chain_read(chain, n, &head, NULL,
+				      err == 0 ? why : later) < 0) {
+			err = -1;
+			bad++;
+			count = 0;
+			continue;
+		}
+		if ((head.flags & BACKUP_BEGINS) != 0)
+			count = 0;
+		if (count == room) {
+			uint64_t *more = reallocarray(
+				from, room = 2 * room + 64, sizeof(*from));
+
+			if (more == NULL) {
+				err = backup_fail(
+					why, "there is no memory for the list");
+				break;
+			}
+			from = more;
+		}
+		from[count++] = head.from_pos;
+		base = find_base(from, count, head.trim_pos);
+		if ((head.flags & BACKUP_GONE) != 0)
+			printf("%s  %s  deleted\n", chain->name,
+			       backup_time_text(head.time_ms, time));
+		else if ((head.flags & BACKUP_POINT) != 0 && base > 0)
+			printf("%s  %s  %s  files %" PRIu64 " to %" PRIu64 "\n",
+			       chain->name,
+			       backup_time_text(head.time_ms, time),
+			       cli_size_text(
+				       (int64_t)(head.to.pos - head.trim_pos),
+				       size),
+			       n - (count - base), n);
+	}
+	free(from);
+	return err;
+}
+
+static int prune(const struct backup_order *order,
+		 const struct backup_chain *chain, char *why)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES];
+	struct backup_pruned pruned;
+	struct backup_head last;
+
+	if (backup_prune(chain, order->prune_ms, backup_progress, &pruned,
+			 why) < 0)
+		return -1;
+	if (pruned.time_ms == 0)
+		printf("%s: no point is that old\n", chain->name);
+	else
+		printf("%s: %" PRIu64
+		       " files with %s deleted; the points from %s on stay\n",
+		       chain->name, pruned.files,
+		       cli_size_text((int64_t)pruned.bytes, size),
+		       backup_time_text(pruned.time_ms, time));
+	if (backup_chain_read(chain, chain->last, &last, NULL, why) == 0 &&
+	    (last.flags & BACKUP_GONE) != 0 && last.time_ms <= order->prune_ms)
+		printf("%s: gone since %s; its last point stays until you remove '%s'\n",
+		       chain->name, backup_time_text(last.time_ms, time),
+		       chain->path);
+	return pruned.damage[0] == '\0' ? 0
+					: backup_fail(why, "%s", pruned.damage);
+}
+
+static int inspect(const struct backup_order *order,
+		   int (*look)(const struct backup_order *order,
+			       const struct backup_chain *chain, char *why))
+{
+	bool is_all = json_array_size(order->names) == 0;
+	char why[BACKUP_WHY_BYTES];
+	json_t *names = is_all ? backup_chain_names(order->folder, why)
+			       : json_incref(order->names);
+	unsigned found = 0, bad = 0;
+	struct backup_chain chain;
+	const json_t *name;
+	size_t i;
+
+	json_array_foreach (names, i, name) {
+		int err = backup_chain_scan(&chain, order->keys, order->folder,
+					    json_string_value(name), why);
+
+		if (err == 0 && chain.last == 0 && is_all)
+			continue;
+		found++;
+		if (err == 0)
+			err = chain.last != 0
+				      ? look(order, &chain, why)
+				      : backup_fail(
+						why,
+						"'%s' has no backup of '%s'",
+						order->folder, chain.name);
+		if (err < 0)
+			fprintf(stderr, "petal backup: %s\n", why);
+		bad += err < 0;
+	}
+	if (names != NULL && found == 0)
+		backup_fail(why, "'%s' has no backup", order->folder);
+	if (found == 0)
+		fprintf(stderr, "petal backup: %s\n", why);
+	json_decref(names);
+	return found == 0 || bad > 0;
+}
+
+/* If the file system has no locks, an existing file is still never replaced. */
+static int fetch(const struct backup_order *order)
+{
+	struct rlimit limit;
+	int fd, code;
+
+	/* A mirror needs several descriptors for each ring. */
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+		limit.rlim_cur = limit.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &limit);
+	}
+	if (mkdir(order->folder, 0777) < 0 && errno != EEXIST)
+		fd = -1;
+	else
+		fd = open(order->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0) {
+		fprintf(stderr,
+			"petal backup: cannot use the folder '%s': %s\n",
+			order->folder, strerror(errno));
+		return 1;
+	}
+	if (flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
+		fprintf(stderr,
+			"petal backup: another backup is writing into '%s': "
+			"wait for its end, or stop it first\n",
+			order->folder);
+		code = 1;
+	} else {
+		code = backup_fetch(order);
+	}
+	close(fd);
+	return code;
+}
+
+static int misuse(const char *sentence)
+{
+	fprintf(stderr, "petal backup: %s\n", sentence);
+	return 2;
+}
+
+/* Returns 0 if @text is no number from 1 to 86,400,000. */
+static uint64_t read_number(const char *text)
+{
+	char *end;
+	uint64_t number = strtoull(text, &end, 10);
+
+	return text[0] >= '0' && text[0] <= '9' && *end == '\0' &&
+			       number <= 86400000
+		       ? number
+		       : 0;
+}
+
+/* Reads a time, or an age in days or hours. */
+static bool read_time(const char *text, uint64_t *ret_ms)
+{
+	size_t digits = strspn(text, "0123456789");
+	uint64_t age_ms = strtoull(text, NULL, 10) * 3600000;
+
+	if (digits == 0 || digits > 5 ||
+	    (strcmp(text + digits, "d") != 0 &&
+	     strcmp(text + digits, "h") != 0))
+		return backup_time_parse(text, ret_ms);
+	age_ms *= text[digits] == 'd' ? 24 : 1;
+	*ret_ms = backup_now_ms();
+	*ret_ms -= age_ms < *ret_ms ? age_ms : *ret_ms;
+	return true;
+}
+
+/* A ring in the URL is the default. Returns false if the URL is not valid. */
+static bool read_url(struct backup_order *order, const char *url,
+		     char hosts[PATH_MAX])
+{
+	char *ring;
+
+	if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 ||
+	    strlen(url) >= PATH_MAX)
+		return false;
+	order->url = strcpy(hosts, url);
+	ring = strchr(hosts + strlen(SCHEME), '/');
+	if (ring == NULL)
+		return true;
+	*ring++ = '\0';
+	if (*ring != '\0' && json_array_size(order->names) == 0)
+		json_array_append_new(order->names, json_string(ring));
+	return *ring == '\0' || backup_is_name(ring);
+}
+
+static bool is_mirror_name(const char *name)
+{
+	size_t length = strspn(name, MIRROR_LETTERS);
+
+	return length > 0 && length < MIRROR_BYTES && name[length] == '\0';
+}
+
+/* The host's name, and the last part of the folder's. */
+static const char *name_mirror(const char *folder, char name[MIRROR_BYTES])
+{
+	char host[HOST_NAME_MAX + 1] = "", path[PATH_MAX];
+	size_t length;
+
+	gethostname(host, sizeof(host) - 1);
+	host[strcspn(host, ".")] = '\0';
+	if (realpath(folder, path) == NULL)
+		snprintf(path, sizeof(path), "%s", folder);
+	length = strlen(path);
+	while (length > 0 && path[length - 1] == '/')
+		path[--length] = '\0';
+	snprintf(name, MIRROR_BYTES, "%.30s:%.19s", host, basename(path));
+	while (name[length = strspn(name, MIRROR_LETTERS)] != '\0')
+		name[length] = '_';
+	return name;
+}
+
+static int forget(const char *dir, const char *name)
+{
+	struct cli_patience patience;
+	json_t *request, *answer = NULL;
+	struct petal_node node;
+	int err;
+
+	if (cli_ask_attach(dir, &node) != 0)
+		return 1;
+	request = json_pack("{s:s, s:s}", "op", "mirror-forget", "name", name);
+	cli_patience_begin(&patience, dir);
+	err = petal_node_request(&node, request, NULL, 0, &answer);
+	cli_patience_end(&patience);
+	if (err < 0)
+		fprintf(stderr, "petal backup: cannot forget '%s': %s\n", name,
+			node.error[0] != '\0' ? node.error
+					      : petal_strerror(err));
+	json_decref(request);
+	json_decref(answer);
+	petal_node_detach(&node);
+	return err < 0;
+}
+
+int cli_backup(int argc, char **argv)
+{
+	static struct backup_keys keys;
+	struct backup_order order = { .keys = &keys };
+	const char *key = NULL, *reader = NULL, *signers = NULL, *url = NULL;
+	const char *interval = NULL, *timeout = "60", *forgotten = NULL;
+	const char *pruned = NULL;
+	bool follows = false, verifies = false, lists = false, is_local;
+	const struct cli_option options[] = {
+		{ "key", .text = &key },
+		{ "to", .text = &reader },
+		{ "full", .flag = &order.is_full },
+		{ "timeout-s", .text = &timeout },
+		{ "follow", .flag = &follows },
+		{ "interval-ms", .text = &interval },
+		{ "metrics", .text = &order.metrics },
+		{ "name", .text = &order.mirror },
+		{ "forget", .text = &forgotten },
+		{ "verify", .flag = &verifies },
+		{ "list", .flag = &lists },
+		{ "prune", .text = &pruned },
+		{ "signers", .text = &signers },
+		{ "url", .text = &url },
+		{ "dir", .text = &order.dirs },
+		{ 0 },
+	};
+	char why[BACKUP_WHY_BYTES], hosts[PATH_MAX], name[MIRROR_BYTES];
+	int code = cli_option_read(argc, argv, options, usage);
+
+	if (code >= 0)
+		return code;
+	is_local = verifies || lists || pruned != NULL;
+	if ((forgotten != NULL && !is_mirror_name(forgotten)) ||
+	    (order.mirror != NULL && !is_mirror_name(order.mirror)))
+		return misuse("expected a mirror's name to have 1 to 50 "
+			      "letters, digits, '-', '_', '.' or ':'");
+	if (forgotten != NULL &&
+	    (optind < argc || url != NULL || follows || is_local))
+		return misuse(
+			"--forget takes only --dir, on the host of a node");
+	if (forgotten != NULL)
+		return forget(order.dirs != NULL ? order.dirs : CLI_DIR_DEFAULT,
+			      forgotten);
+	if (optind == argc ||
+	    strncmp(argv[optind], SCHEME, strlen(SCHEME)) == 0)
+		return misuse(
+			"expected the FOLDER of the backup first; --url names the cluster");
+	if (follows + verifies + lists + (pruned != NULL) > 1 ||
+	    (url != NULL && order.dirs != NULL))
+		return misuse(
+			"expected at most one of --follow, --verify, --list "
+			"and --prune, and one of --url and --dir");
+	if (!follows &&
+	    (interval != NULL || order.metrics != NULL || order.mirror != NULL))
+		return misuse(
+			"--interval-ms, --metrics and --name need --follow");
+	if (key == NULL && !is_local)
+		return misuse(
+			"expected --key FILE, which petal key FILE makes");
+	if (key == NULL && signers == NULL)
+		return misuse("expected --signers FILE with the line "
+			      "of petal key --signer, or --key FILE");
+	order.timeout_ns = PETAL_S(read_number(timeout));
+	order.interval_ns =
+		follows ? PETAL_MS(read_number(interval != NULL ? interval
+								: "250"))
+			: 0;
+	if (order.timeout_ns == 0 || (follows && order.interval_ns == 0))
+		return misuse(
+			"expected --timeout-s and --interval-ms to be numbers from 1 to 86400000");
+	if (pruned != NULL && !read_time(pruned, &order.prune_ms))
+		return misuse(
+			"expected --prune to be a time such as 2027-01-31T12:00Z, "
+			"or an age such as 30d or 12h");
+	order.folder = argv[optind];
+	if (order.mirror == NULL)
+		order.mirror = name_mirror(order.folder, name);
+	order.names = backup_read_names(argc - optind - 1, argv + optind + 1);
+	if (order.names == NULL)
+		return 2;
+	if (url == NULL && order.dirs == NULL && !is_local)
+		url = getenv("PETAL_URL");
+	if (order.dirs == NULL && (url == NULL || url[0] == '\0'))
+		order.dirs = CLI_DIR_DEFAULT;
+	if (order.dirs == NULL && !read_url(&order, url, hosts)) {
+		code = misuse(
+			"expected the URL to be petal://HOST[:PORT],...[/RING]");
+	} else if (backup_keys_load(&keys, key, signers, reader, why) < 0) {
+		fprintf(stderr, "petal backup: %s\n", why);
+		code = 1;
+	} else {
+		code = is_local ? inspect(&order, verifies ? verify
+						  : lists  ? list
+							   : prune)
+				: fetch(&order);
+	}
+	sodium_memzero(&keys, sizeof(keys));
+	json_decref(order.names);
+	return code;
+}

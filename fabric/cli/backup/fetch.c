@@ -1,0 +1,1327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Copies cuts (fabric/client/cut.h) into chains of files. Each ring has a client of its own, and
+ * one loop serves them all, so a closed ring delays no other. A backup wants one cut that begins
+ * after its start. A mirror wants one after each interval.
+ *
+ * SQS moves a dead letter by a put into one ring, and then an acknowledgement in another. So a
+ * queue's point is held back until its queue of dead letters has a later one. A restore may then
+ * find the message in both queues, but never in neither.
+ */
+#include "fabric/cli/backup/fetch.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/param.h>
+#include <sys/queue.h>
+#include <unistd.h>
+
+#include "fabric/cli/backup/catalog.h"
+#include "fabric/cli/backup/scrub.h"
+#include "fabric/client/cut.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/signals.h"
+#include "fabric/program/size.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define TICK_MS 25
+#define LIST_NS PETAL_S(2)
+#define RETRY_NS PETAL_MS(500)
+#define SAY_NS PETAL_S(2)
+/* A mirror tells the cluster its lag after so many intervals, but within these times. */
+#define TELL_INTERVALS 20u
+#define TELL_LEAST_NS PETAL_S(1)
+#define TELL_MOST_NS PETAL_S(5)
+#define ANSWER_NS PETAL_S(20)
+#define LOST_NS \
+	PETAL_S(5) /* between two requests for a pack that the cluster has lost */
+#define LOST_LINES 10u /* name such packs of one ring */
+#define AUDIT_PACKS \
+	16u /* for each point, a mirror looks whether so many are still there */
+#define AUDIT_NS \
+	PETAL_MS(500) /* between two older files whose heads it reads */
+#define OPEN_MAX 16u  /* rings that a backup reads at a time */
+/* The size of an answer follows the speed of the link. */
+#define UNITS_FIRST 32u
+#define UNITS_MOST PETAL_CLIENT_TAKE_MAX
+
+/* An answer that is not in a file yet. */
+struct piece {
+	struct backup_head head;
+	char *settings; /* NULL: there is no piece */
+	uint8_t *records;
+	size_t length;
+	uint64_t came_ns;
+	/* A point is written only when the folder has all these packs. */
+	struct petal_pack_list *packs;
+	struct petal_pack_name name; /* the last one that was looked at */
+	struct petal_pack *pack;     /* its bytes */
+	uint32_t got;
+	struct petal_pack_name next; /* the wanted one after it; row 0: none */
+	bool wants_pack, lacks_pack;
+	bool retries; /* the lost packs */
+};
+
+struct source {
+	TAILQ_ENTRY(source) link;
+	struct fetch *fetch;
+	char name[BACKUP_NAME_BYTES];
+	json_t *settings;    /* from the catalog */
+	struct source *dead; /* has its dead letters; or NULL */
+
+	struct backup_chain chain;
+	struct backup_head last;
+	bool is_scanned;
+	bool begins; /* the next answer need not continue the last file */
+
+	struct petal_client *client;
+	struct petal_client_call call;
+	bool is_asking, is_stale;
+	uint32_t units;
+	struct piece piece;
+	struct petal_pack_list *packs; /* of the last point of this run */
+	uint64_t end_pos;              /* of the cut under way; 0: none */
+	struct petal_pack_name
+		audited; /* the last of these that was looked for again */
+	/* The last older file that was read again, where its records begin, and the next time. */
+	uint64_t audited_file, audited_pos, audit_ns;
+	json_t *intact; /* an object whose keys are the packs that --full has read */
+	json_t *lost; /* an object whose keys are the packs that the cluster has lost */
+	size_t said_lost; /* their number in the last line */
+	uint64_t lost_ns; /* they are not asked for again before */
+
+	struct backup_scrub scrub;
+	json_t *rotten; /* an object whose keys are the packs that it has found damaged */
+	bool has_rotten_file;   /* so the chain has to begin again */
+	uint64_t damaged_files; /* that it has found in this run */
+
+	uint64_t asked_ns; /* of the call */
+	uint64_t cut_ns;   /* the cut under way is at least so new */
+	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
+	uint64_t wanted_ns; /* a point must be at least so new */
+	uint64_t age_ns;    /* of the last point at the start */
+	uint64_t progress_ns, retry_ns;
+	uint64_t packed_ns; /* of the last new pack or point; 0: no point has lacked a pack */
+	uint64_t lag_ns; /* the highest since the last report */
+	uint64_t bytes;  /* written in this run */
+	bool has_failed, has_said;
+};
+
+/* The report of a mirror to the cluster: see fabric/daemon/mirrors.c. */
+struct report {
+	struct petal_client_call call;
+	char request[192];
+	uint64_t due_ns;
+	uint64_t lag_ns; /* the highest since the last one */
+	bool is_asking, has_said;
+};
+
+struct fetch {
+	const struct backup_order *order;
+	TAILQ_HEAD(, source) sources;
+	struct backup_catalog catalog;
+	struct report report;
+	int epoll_fd;
+	unsigned open_count;
+	uint16_t reader; /* see client_cut_part() */
+	uint64_t start_ns, list_ns, report_ns, line_ns, scrub_ns;
+	uint64_t lag_ns; /* the highest since the last line */
+	bool has_list, has_said, has_said_metrics;
+	int code;
+};
+
+static bool is_mirror(const struct fetch *f)
+{
+	return f->order->interval_ns != 0;
+}
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+static int open_client(struct fetch *f, const char *ring,
+		       struct petal_client **ret_client, char *why)
+{
+	const struct backup_order *order = f->order;
+	const struct petal_client_options options = {
+		.size = sizeof(options), .flags = CLIENT_CUT_READER
+	};
+	char address[PATH_MAX + 64];
+	struct epoll_event event = { .events = EPOLLIN };
+	int err;
+
+	if (order->url != NULL)
+		snprintf(address, sizeof(address), "%s/%s", order->url, ring);
+	else
+		snprintf(address, sizeof(address), "%s@%s", ring, order->dirs);
+	err = petal_client_open(address, &options, 0, ret_client);
+	event.data.ptr = *ret_client;
+	if (err == 0 && epoll_ctl(f->epoll_fd, EPOLL_CTL_ADD,
+				  petal_client_fd(*ret_client), &event) == 0)
+		return 0;
+	backup_fail(why, "%s",
+		    err == 0              ? strerror(errno)
+		    : *ret_client == NULL ? strerror(-err)
+					  : petal_client_why(*ret_client));
+	petal_client_close(*ret_client);
+	*ret_client = NULL;
+	return -1;
+}
+
+/* One ring. */
+
+static void drop_piece(struct source *s)
+{
+	free(s->piece.settings);
+	free(s->piece.records);
+	free(s->piece.packs);
+	petal_pack_close(s->piece.pack);
+	s->piece = (struct piece){ 0 };
+}
+
+static void close_source(struct source *s)
+{
+	if (s->client == NULL)
+		return;
+	s->fetch->open_count--;
+	petal_client_close(s->client);
+	s->client = NULL;
+	s->is_stale = false;
+}
+
+static void say_once(struct source *s, const char *what, const char *why)
+{
+	if (!s->has_said)
+		fprintf(stderr, "petal backup: %s %s: %s\n", s->name, what,
+			why);
+	s->has_said = true;
+}
+
+/* A mirror tries again after any error. */
+static void fail(struct source *s, const char *why)
+{
+	drop_piece(s);
+	s->is_stale = true;
+	s->retry_ns = petal_clock_now_ns() + RETRY_NS;
+	if (is_mirror(s->fetch)) {
+		say_once(s, "falls behind", why);
+		return;
+	}
+	fprintf(stderr, "petal backup: %s has no new point: %s\n", s->name,
+		why);
+	s->has_failed = true;
+	s->fetch->code = 1;
+}
+
+/* The folder may have changed behind this program's back. */
+static void forget_packs(struct source *s)
+{
+	free(s->packs);
+	s->packs = NULL;
+	json_object_clear(s->intact);
+	json_object_clear(s->lost);
+}
+
+/* No ring may time out because the folder was read. */
+static void excuse_pause(struct fetch *f)
+{
+	struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	s->progress_ns = petal_clock_now_ns();
+}
+
+/* Checks the numbered files that the next point will need. A mirror scrubs the older ones later. */
+static int check_files(struct source *s, char *why)
+{
+	struct backup_head head;
+	uint8_t *body;
+
+	if (backup_chain_base(&s->chain, &s->last, &head, why) < 0)
+		return -1;
+	for (uint64_t n = is_mirror(s->fetch) ? s->last.number : head.number;
+	     n <= s->last.number; n++) {
+		if (backup_chain_read(&s->chain, n, &head, &body, why) < 0)
+			return -1;
+		free(body);
+	}
+	return 0;
+}
+
+static int scan(struct source *s, char *why)
+{
+	const struct backup_order *order = s->fetch->order;
+	int damage;
+
+	forget_packs(s);
+	if (backup_chain_scan(&s->chain, order->keys, order->folder, s->name,
+			      why) < 0 ||
+	    (damage = backup_chain_last(&s->chain, &s->last, why)) < 0)
+		return -1;
+	s->is_scanned = true;
+	s->audited_pos = 0;
+	backup_scrub_skip_files(&s->scrub);
+	/* One key must be able to read all files of a point. */
+	s->begins = order->is_full || s->last.to.lsn == 0 ||
+		    memcmp(s->last.reader, order->keys->reader,
+			   sizeof(s->last.reader)) != 0;
+	if (s->last.time_ms != 0 && s->safe_ns == 0 &&
+	    backup_now_ms() > s->last.time_ms)
+		s->age_ns = PETAL_MS(backup_now_ms() - s->last.time_ms);
+	if (s->begins && damage == 0)
+		return 0;
+	s->begins = damage > 0 || check_files(s, why) < 0;
+	if (!is_mirror(s->fetch))
+		excuse_pause(s->fetch);
+	if (s->begins)
+		fprintf(stderr,
+			"petal backup: %s is copied in full, because %s\n",
+			s->name, why);
+	return 0;
+}
+
+/* Checks the records of an answer, and completes the piece's head. */
+static bool check_records(const struct source *s, struct piece *piece)
+{
+	struct backup_head *head = &piece->head;
+	bool begins = (head->flags & BACKUP_BEGINS) != 0;
+
+	head->to =
+		begins ? (struct petal_record_cursor){ .pos = head->from_pos }
+		       : s->last.to;
+	if (begins && piece->length >= PETAL_RECORD_DURABLE_BYTES)
+		head->to = client_cut_before(piece->records, head->from_pos);
+	if (head->to.pos != head->from_pos || head->trim_pos > head->from_pos ||
+	    (head->trim_pos | head->from_pos) % PETAL_RECORD_ALIGN != 0 ||
+	    head->from_pos > INT64_MAX / 8 ||
+	    (begins && head->trim_pos != head->from_pos) ||
+	    (!begins && (s->begins || head->trim_pos < s->last.trim_pos)))
+		return false;
+	for (size_t at = 0, bytes; at < piece->length; at += bytes) {
+		bytes = client_cut_next(piece->records + at, piece->length - at,
+					&head->to);
+		if (bytes == 0)
+			return false;
+	}
+	return true;
+}
+
+static int read_packs(const json_t *rows, struct piece *piece)
+{
+	struct petal_pack_list list = { 0 };
+
+	if (json_array_size(rows) == 0 ||
+	    (piece->head.flags & BACKUP_POINT) == 0)
+		return 0;
+	if (json_array_size(rows) > PETAL_PACK_ROWS_MAX)
+		return -1;
+	for (; list.count < json_array_size(rows); list.count++) {
+		json_int_t row, first, end;
+
+		if (json_unpack(json_array_get(rows, list.count), "[I, I, I]",
+				&row, &first, &end) < 0)
+			return -1;
+		list.rows[list.count] = (struct petal_pack_span){
+			(uint64_t)row, (uint32_t)first, (uint32_t)end
+		};
+	}
+	piece->packs = malloc(sizeof(list));
+	return piece->packs != NULL &&
+			       petal_pack_list_read(
+				       &list, petal_pack_list_bytes(&list),
+				       piece->packs)
+		       ? 0
+		       : -1;
+}
+
+static int read_answer(struct source *s, const char *text)
+{
+	const char *records = strchrnul(text, '\n');
+	json_t *line = json_loadb(text, (size_t)(records - text), 0, NULL);
+	json_t *settings = json_copy(s->settings);
+	size_t length = *records == '\0' ? 0 : strlen(++records);
+	struct piece *piece = &s->piece;
+
+	piece->head = (struct backup_head){
+		.flags = (json_is_true(json_object_get(line, "continues"))
+				  ? 0
+				  : BACKUP_BEGINS) |
+			 (json_is_true(json_object_get(line, "more"))
+				  ? 0
+				  : BACKUP_POINT),
+		.trim_pos = number_of(line, "trim"),
+		.from_pos = number_of(line, "from"),
+	};
+	if (number_of(line, "end") != s->end_pos)
+		s->cut_ns = s->asked_ns;
+	s->end_pos = number_of(line, "end");
+	json_object_set(settings, "grows_to",
+			json_object_get(line, "grows_to"));
+	if (read_packs(json_object_get(line, "packs"), piece) == 0 &&
+	    json_object_set(settings, "queues",
+			    json_object_get(line, "queues")) == 0 &&
+	    json_object_set(settings, "data_bytes",
+			    json_object_get(line, "data_bytes")) == 0)
+		piece->settings =
+			json_dumps(settings, JSON_COMPACT | JSON_SORT_KEYS);
+	json_decref(settings);
+	json_decref(line);
+	piece->records = aligned_alloc(PETAL_RECORD_ALIGN,
+				       (length | (PETAL_RECORD_ALIGN - 1)) + 1);
+	if (piece->settings == NULL || piece->records == NULL)
+		return -1;
+	piece->length = client_cut_unstuff(records, length, piece->records);
+	return piece->length < BACKUP_BODY_MAX - (1u << 20) ? 0 : -1;
+}
+
+static void adapt(struct source *s, uint64_t took_ns)
+{
+	if (took_ns > PETAL_S(2) && s->units > 1)
+		s->units /= 2;
+	else if (took_ns < PETAL_MS(500) && s->units < UNITS_MOST &&
+		 ((s->piece.head.flags & BACKUP_POINT) == 0 ||
+		  s->piece.got > 0))
+		s->units *= 2;
+}
+
+static void on_answer(struct petal_client_call *call)
+{
+	struct source *s = call->context;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	s->is_asking = false;
+	if (call->result == -ECANCELED)
+		return;
+	if (call->result == -ETIMEDOUT) {
+		adapt(s, now_ns - s->asked_ns);
+		s->retry_ns = now_ns + PETAL_MS(TICK_MS);
+	} else if (call->result == -EINVAL) {
+		fail(s, "a backup needs release 0.4.0 on the ring's "
+			"primary, and on the front that leads there");
+	} else if (call->result == -ENOENT &&
+		   json_array_size(s->fetch->order->names) == 0 &&
+		   !is_mirror(s->fetch)) {
+		printf("%s: deleted meanwhile\n", s->name);
+		s->has_failed = true;
+	} else if (call->result < 0) {
+		fail(s, call->why);
+	} else if (read_answer(s, call->answer) < 0) {
+		fail(s, "the answer is malformed, or does not fit into memory");
+	} else if (check_records(s, &s->piece)) {
+		s->piece.came_ns = s->progress_ns = now_ns;
+		s->piece.retries = now_ns >= s->lost_ns;
+		adapt(s, now_ns - s->asked_ns);
+	} else if (s->begins) {
+		fail(s, "the answer has damaged records");
+	} else {
+		/* A new primary may have an older trim, whose files may be deleted by now. */
+		drop_piece(s);
+		s->begins = true;
+	}
+}
+
+/* Returns false if the answer does not continue the pack. */
+static bool read_part(struct piece *piece, const char *text)
+{
+	const char *stuffed = strchrnul(text, '\n');
+	json_t *line = json_loadb(text, (size_t)(stuffed - text), 0, NULL);
+	size_t length = *stuffed == '\0' ? 0 : strlen(++stuffed);
+	uint64_t bytes = number_of(line, "bytes");
+	uint8_t *part = malloc(length + 1);
+	bool fits;
+
+	json_decref(line);
+	if (piece->pack == NULL && bytes <= PETAL_PACK_BYTES_MAX)
+		piece->pack = petal_pack_open(0, (uint32_t)bytes);
+	length = part == NULL ? 0 : client_cut_unstuff(stuffed, length, part);
+	fits = piece->pack != NULL && piece->pack->length == bytes &&
+	       length > 0 && length <= bytes - piece->got;
+	if (fits) {
+		memcpy(piece->pack->bytes + piece->got, part, length);
+		piece->got += (uint32_t)length;
+	}
+	free(part);
+	return fits;
+}
+
+/* A set of packs is an object with their names as keys, or NULL. */
+static bool is_in(const json_t *set, struct petal_pack_name name)
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	return json_object_size(set) > 0 &&
+	       json_object_get(set, petal_pack_text(name, text)) != NULL;
+}
+
+/* Returns false without memory. */
+static bool add_to(json_t **set, struct petal_pack_name name)
+{
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	if (*set == NULL)
+		*set = json_object();
+	return json_object_set_new(*set, petal_pack_text(name, text),
+				   json_true()) == 0;
+}
+
+static void keep_listed(json_t *set, const struct petal_pack_list *packs)
+{
+	struct petal_pack_name name;
+	const char *text;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe(set, next, text, value)
+	{
+		if (packs == NULL || !petal_pack_parse(text, &name) ||
+		    !petal_pack_list_has(packs, name))
+			json_object_del(set, text);
+	}
+}
+
+static bool is_lost(const struct source *s, struct petal_pack_name name)
+{
+	return is_in(s->lost, name);
+}
+
+/* Writes the piece's pack, or notes its loss if there is a @loss to tell. */
+static int add_pack(struct source *s, const char *loss, char *why)
+{
+	const struct piece *piece = &s->piece;
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	if (backup_chain_add_pack(&s->chain, piece->name,
+				  loss == NULL ? piece->pack : NULL, why) < 0)
+		return -1;
+	s->progress_ns = s->packed_ns = petal_clock_now_ns();
+	petal_pack_text(piece->name, text);
+	if (loss == NULL) {
+		json_object_del(s->lost, text);
+		if (json_object_del(s->rotten, text) == 0)
+			fprintf(stderr,
+				"petal backup: %s has a good copy of the pack %s again\n",
+				s->name, text);
+		s->bytes += piece->got;
+		if (!is_mirror(s->fetch))
+			backup_progress(piece->got);
+		return 0;
+	}
+	if (json_object_size(s->lost) < LOST_LINES)
+		fprintf(stderr, "petal backup: %s: %s\n", s->name, loss);
+	return add_to(&s->lost, piece->name)
+		       ? 0
+		       : backup_fail(why, "there is no memory");
+}
+
+static void on_pack(struct petal_client_call *call)
+{
+	struct source *s = call->context;
+	struct piece *piece = &s->piece;
+	uint64_t now_ns = petal_clock_now_ns();
+	const char *loss = call->result == -PETAL_EDATALOSS ? call->why : NULL;
+	char why[BACKUP_WHY_BYTES];
+	bool is_good;
+
+	s->is_asking = false;
+	if (call->result == -ECANCELED || piece->settings == NULL)
+		return;
+	if (call->result < 0 && call->result != -ENODATA &&
+	    call->result != -ETIMEDOUT && loss == NULL) {
+		fail(s, call->why);
+		return;
+	}
+	is_good = call->result == 0 && read_part(piece, call->answer);
+	if (call->result != -ENODATA && loss == NULL)
+		adapt(s, now_ns - s->asked_ns);
+	if (call->result == -ETIMEDOUT)
+		return;
+	if (is_good && piece->got < piece->pack->length)
+		return;
+	is_good = is_good && petal_pack_is_whole(piece->pack, piece->name);
+	if ((is_good || (loss != NULL && !is_lost(s, piece->name))) &&
+	    add_pack(s, loss, why) < 0) {
+		fail(s, why);
+		return;
+	}
+	piece->lacks_pack |= !is_good && !is_lost(s, piece->name);
+	piece->wants_pack = false;
+	petal_pack_close(piece->pack);
+	piece->pack = NULL;
+	piece->got = 0;
+}
+
+/* The first point of --full reads each pack. */
+static bool has_pack(struct source *s, struct petal_pack_name name)
+{
+	bool is_intact;
+
+	if (is_in(s->rotten, name))
+		return false;
+	if (s->packs != NULL && petal_pack_list_has(s->packs, name))
+		return true;
+	if (!s->fetch->order->is_full || s->safe_ns != 0)
+		return backup_chain_has_pack(&s->chain, name,
+					     BACKUP_CHECK_HEAD);
+	if (is_in(s->intact, name))
+		return true;
+	is_intact = backup_chain_has_pack(&s->chain, name, BACKUP_CHECK_ALL);
+	if (is_intact)
+		add_to(&s->intact, name);
+	excuse_pause(s->fetch);
+	return is_intact;
+}
+
+/* Finds the next pack that the point needs, and that the folder lacks. Row 0: there is none. */
+static struct petal_pack_name find_wanted(struct source *s,
+					  struct petal_pack_name name)
+{
+	while (petal_pack_list_after(s->piece.packs, &name)) {
+		if (is_lost(s, name) ? s->piece.retries : !has_pack(s, name))
+			return name;
+	}
+	return (struct petal_pack_name){ 0 };
+}
+
+/* After a missing pack the pin stays there, and so covers the next cut. */
+static bool wants_pack(struct source *s)
+{
+	struct piece *piece = &s->piece;
+
+	if (piece->wants_pack || piece->lacks_pack || piece->packs == NULL ||
+	    (piece->name.row != 0 && piece->next.row == 0))
+		return piece->wants_pack;
+	piece->name = piece->name.row == 0 ? find_wanted(s, piece->name)
+					   : piece->next;
+	piece->wants_pack = piece->name.row != 0;
+	if (piece->wants_pack)
+		piece->next = find_wanted(s, piece->name);
+	else
+		piece->name.row = UINT64_MAX;
+	return piece->wants_pack;
+}
+
+static void ask(struct source *s, uint64_t now_ns)
+{
+	char why[BACKUP_WHY_BYTES];
+
+	if (s->client == NULL) {
+		if ((!s->is_scanned && scan(s, why) < 0) ||
+		    open_client(s->fetch, cli_ask_text(s->settings, "ring"),
+				&s->client, why) < 0) {
+			fail(s, why);
+			return;
+		}
+		s->fetch->open_count++;
+		s->progress_ns = now_ns;
+	}
+	s->begins |= s->has_rotten_file;
+	s->call = (struct petal_client_call){
+		.size = sizeof(s->call),
+		.verb = PETAL_CLIENT_LOOK,
+		.flags = CLIENT_CUT,
+		.deadline_ns = now_ns + ANSWER_NS,
+		.done = on_answer,
+		.context = s,
+		.lsn = s->begins ? 0 : s->last.to.pos,
+		.index = s->last.to.crc,
+		.for_ns = s->end_pos,
+		.most = s->units,
+	};
+	if (s->piece.wants_pack) {
+		s->call.done = on_pack;
+		s->call.lsn = s->piece.name.row;
+		s->call.index = s->piece.name.number;
+		s->call.for_ns = client_cut_part(s->fetch->reader, s->piece.got,
+						 s->piece.next.row == 0);
+	}
+	s->asked_ns = now_ns;
+	s->is_asking = petal_client_start(s->client, &s->call) == 0;
+	if (s->is_asking)
+		petal_client_step(s->client, 0);
+	else
+		fail(s, petal_client_why(s->client));
+}
+
+/* An idle mirror writes nothing. A backup always writes its point, which has its time. */
+static bool is_news(const struct source *s)
+{
+	const struct piece *piece = &s->piece;
+	uint8_t hash[BACKUP_HASH_BYTES];
+
+	if (!is_mirror(s->fetch) || s->safe_ns == 0 || piece->length > 0 ||
+	    (s->last.flags & BACKUP_POINT) == 0 ||
+	    ((piece->head.flags & BACKUP_BEGINS) != 0 &&
+	     (s->last.trim_pos != s->last.to.pos || s->has_rotten_file)))
+		return true;
+	backup_hash_settings(s->chain.keys, piece->settings, hash);
+	return memcmp(hash, s->last.settings, sizeof(hash)) != 0;
+}
+
+static void note_lag(struct source *s, uint64_t now_ns)
+{
+	uint64_t lag_ns = s->safe_ns != 0
+				  ? now_ns - s->safe_ns
+				  : now_ns - s->fetch->start_ns + s->age_ns;
+
+	if (lag_ns > s->lag_ns)
+		s->lag_ns = lag_ns;
+}
+
+static int write_piece(struct source *s)
+{
+	struct piece *piece = &s->piece;
+	char why[BACKUP_WHY_BYTES];
+
+	piece->head.time_ms = backup_now_ms();
+	if (backup_chain_add(&s->chain, &s->last, &piece->head, piece->settings,
+			     piece->records, piece->length, piece->packs,
+			     why) < 0) {
+		s->is_scanned = false;
+		fail(s, why);
+		return -1;
+	}
+	s->last = piece->head;
+	if ((s->last.flags & BACKUP_BEGINS) != 0) {
+		s->audited_pos = 0;
+		s->has_rotten_file = false;
+		backup_scrub_skip_files(&s->scrub);
+	}
+	s->begins = s->last.to.lsn == 0;
+	s->bytes += sizeof(s->last) + s->last.body_bytes;
+	if (!is_mirror(s->fetch))
+		backup_progress(sizeof(s->last) + s->last.body_bytes);
+	return 0;
+}
+
+/* Consumers have finished a pack before it was pinned, so a later cut does without it. */
+static void skip_point(struct source *s)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (s->packed_ns == 0)
+		s->packed_ns = now_ns;
+	if (now_ns >
+	    s->packed_ns + MIN(s->fetch->order->timeout_ns, ANSWER_NS)) {
+		s->packed_ns = 0;
+		fail(s,
+		     "its primary cannot read a pack of the backlog or history: "
+		     "see petal status");
+		return;
+	}
+	if (now_ns > s->packed_ns + RETRY_NS)
+		s->retry_ns = now_ns + RETRY_NS;
+	s->end_pos = 0;
+	drop_piece(s);
+}
+
+/* Says how many lost packs the new point needs, if that has changed. */
+static void report_lost(struct source *s)
+{
+	size_t count;
+
+	keep_listed(s->lost, s->packs);
+	if (s->piece.retries)
+		s->lost_ns = petal_clock_now_ns() + LOST_NS;
+	count = json_object_size(s->lost);
+	if (count == s->said_lost)
+		return;
+	s->said_lost = count;
+	s->fetch->code |= count > 0 && !is_mirror(s->fetch);
+	if (count == 0)
+		fprintf(stderr, "petal backup: %s lacks no pack any more\n",
+			s->name);
+	else
+		fprintf(stderr,
+			"petal backup: %s: the point lacks %zu pack%s of up to 4 MiB, and has all "
+			"other messages: start all nodes, or see petal recover\n",
+			s->name, count, count == 1 ? "" : "s");
+}
+
+/* Looks for some packs of the last point in turn. If one is gone, the next point checks all. */
+static void audit_packs(struct source *s)
+{
+	for (unsigned n = 0; n < AUDIT_PACKS && s->packs != NULL; n++) {
+		if (!petal_pack_list_after(s->packs, &s->audited)) {
+			s->audited = (struct petal_pack_name){ 0 };
+			return;
+		}
+		if (!is_lost(s, s->audited) &&
+		    !backup_chain_has_pack(&s->chain, s->audited,
+					   BACKUP_CHECK_NAME))
+			forget_packs(s);
+	}
+}
+
+/* Reads the heads of the older files that the last point needs in turn, from the newest on. */
+static int audit_files(struct source *s, char *why)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	struct backup_head head;
+
+	if (s->begins || now_ns < s->audit_ns)
+		return 0;
+	s->audit_ns = now_ns + AUDIT_NS;
+	if (s->audited_pos <= s->last.trim_pos) {
+		s->audited_file = s->last.number;
+		s->audited_pos = s->last.from_pos;
+	}
+	if (s->audited_pos <= s->last.trim_pos)
+		return 0;
+	if (backup_chain_read(&s->chain, --s->audited_file, &head, NULL, why) <
+	    0)
+		return -1;
+	s->audited_pos = head.from_pos;
+	return 0;
+}
+
+/* Fails if the folder has lost files that the next point needs, also while the ring is idle. */
+static int check_folder(struct source *s)
+{
+	char path[PATH_MAX], why[BACKUP_WHY_BYTES];
+
+	if (s->last.number == 0)
+		return 0;
+	backup_chain_name_file(&s->chain, s->last.number, path);
+	if (access(path, F_OK) < 0)
+		backup_fail(why, "cannot find its newest file '%s': %s", path,
+			    strerror(errno));
+	else if (!is_mirror(s->fetch) || audit_files(s, why) == 0)
+		return 0;
+	s->is_scanned = false;
+	fail(s, why);
+	return -1;
+}
+
+static void store(struct source *s)
+{
+	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
+	bool has_news = is_news(s);
+	struct source *dead = s->dead;
+
+	if (s->piece.lacks_pack) {
+		skip_point(s);
+		return;
+	}
+	if (is_point && has_news && dead != NULL && !dead->has_failed &&
+	    dead->safe_ns < s->piece.came_ns) {
+		if (dead->wanted_ns < s->piece.came_ns)
+			dead->wanted_ns = s->piece.came_ns;
+		return;
+	}
+	if (check_folder(s) < 0 || (has_news && write_piece(s) < 0))
+		return;
+	if (is_point) {
+		free(s->packs);
+		s->packs = s->piece.packs;
+		s->piece.packs = NULL;
+		s->packed_ns = 0;
+		keep_listed(s->rotten, s->packs);
+		report_lost(s);
+		audit_packs(s);
+	}
+	drop_piece(s);
+	if (!is_point)
+		return;
+	if (s->safe_ns != 0)
+		note_lag(s, petal_clock_now_ns());
+	if (s->has_said && is_mirror(s->fetch))
+		fprintf(stderr, "petal backup: %s has caught up\n", s->name);
+	s->has_said = false;
+	s->safe_ns = s->cut_ns;
+	s->end_pos = 0;
+}
+
+static void watch(struct source *s, uint64_t now_ns)
+{
+	uint64_t since_ns = s->safe_ns > s->progress_ns ? s->safe_ns
+							: s->progress_ns;
+	const char *why = petal_client_waits(s->client) != 0
+				  ? petal_client_why(s->client)
+				  : "its primary has not answered yet";
+
+	if (now_ns > since_ns + s->fetch->order->interval_ns + SAY_NS)
+		say_once(s, is_mirror(s->fetch) ? "falls behind" : "waits",
+			 why);
+	if (!is_mirror(s->fetch) &&
+	    now_ns > since_ns + s->fetch->order->timeout_ns)
+		fail(s, why);
+}
+
+/* Returns whether the ring still has work. */
+static bool step_source(struct source *s)
+{
+	struct fetch *f = s->fetch;
+	uint64_t now_ns;
+
+	if (s->piece.settings != NULL && !wants_pack(s))
+		store(s);
+	now_ns = petal_clock_now_ns();
+	if (s->is_asking)
+		watch(s, now_ns);
+	if (is_mirror(f) && now_ns >= s->safe_ns + f->order->interval_ns &&
+	    s->wanted_ns <= s->safe_ns)
+		s->wanted_ns = s->safe_ns + 1;
+	if (s->is_stale || s->has_failed ||
+	    (!is_mirror(f) && !s->piece.wants_pack &&
+	     (s->safe_ns >= s->wanted_ns || s->piece.settings != NULL)))
+		close_source(s);
+	if (s->has_failed ||
+	    (s->safe_ns >= s->wanted_ns && s->piece.settings == NULL))
+		return false;
+	if (!s->is_asking &&
+	    (s->piece.settings == NULL || s->piece.wants_pack) &&
+	    now_ns >= s->retry_ns &&
+	    (is_mirror(f) || s->client != NULL || f->open_count < OPEN_MAX ||
+	     s->wanted_ns > f->start_ns))
+		ask(s, now_ns);
+	return true;
+}
+
+/* Notes damage, which the next point repairs. */
+static void scrub(struct source *s)
+{
+	char why[BACKUP_WHY_BYTES];
+	enum backup_scrub_outcome outcome =
+		backup_scrub_step(&s->scrub, &s->chain, &s->last, s->packs,
+				  &s->fetch->scrub_ns, why);
+
+	if (outcome == BACKUP_SCRUB_BAD_FILE && !s->has_rotten_file) {
+		s->has_rotten_file = true;
+		s->damaged_files++;
+		fprintf(stderr,
+			"petal backup: %s is copied in full, because %s\n",
+			s->name, why);
+	} else if (outcome == BACKUP_SCRUB_BAD_PACK &&
+		   !is_in(s->rotten, s->scrub.pack)) {
+		add_to(&s->rotten, s->scrub.pack);
+		s->damaged_files++;
+		fprintf(stderr,
+			"petal backup: %s fetches a pack again, because %s\n",
+			s->name, why);
+	}
+}
+
+/* All rings share one pace, and take turns. */
+static void step_scrub(struct fetch *f, uint64_t now_ns)
+{
+	struct source *s, *next = NULL;
+
+	if (now_ns < f->scrub_ns)
+		return;
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (s->is_scanned && s->safe_ns != 0 &&
+		    s->scrub.due_ns <= now_ns &&
+		    (next == NULL || s->scrub.due_ns < next->scrub.due_ns))
+			next = s;
+	}
+	if (next != NULL)
+		scrub(next);
+}
+
+/* The list of rings. */
+
+static struct source *find_source(const struct fetch *f, const char *name)
+{
+	struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (strcmp(s->name, name) == 0)
+			break;
+	}
+	return s;
+}
+
+static void free_source(struct source *s)
+{
+	TAILQ_REMOVE(&s->fetch->sources, s, link);
+	close_source(s);
+	drop_piece(s);
+	json_decref(s->settings);
+	json_decref(s->intact);
+	json_decref(s->lost);
+	json_decref(s->rotten);
+	backup_scrub_fini(&s->scrub);
+	free(s->packs);
+	free(s);
+}
+
+/* Adds or updates a ring, and the rings of its dead letters. A cycle of these is cut. */
+static struct source *enter(struct fetch *f, json_t *list, const char *name)
+{
+	json_t *settings = json_object_get(list, name);
+	struct source *s = find_source(f, name), *dead;
+	char dead_name[BACKUP_NAME_BYTES];
+
+	if (settings == NULL || (s != NULL && s->settings == settings))
+		return settings == NULL ? NULL : s;
+	if (s == NULL) {
+		s = calloc(1, sizeof(*s));
+		if (s == NULL) {
+			fprintf(stderr,
+				"petal backup: there is no memory for %s\n",
+				name);
+			f->code = 1;
+			return NULL;
+		}
+		s->fetch = f;
+		s->units = UNITS_FIRST;
+		s->wanted_ns = f->start_ns;
+		snprintf(s->name, sizeof(s->name), "%s", name);
+		TAILQ_INSERT_TAIL(&f->sources, s, link);
+	}
+	s->is_stale |= strcmp(cli_ask_text(s->settings, "ring"),
+			      cli_ask_text(settings, "ring")) != 0;
+	json_decref(s->settings);
+	s->settings = json_incref(settings);
+	if (backup_catalog_dead(settings, dead_name))
+		s->dead = enter(f, list, dead_name);
+	for (dead = s->dead; dead != NULL && dead != s;)
+		dead = dead->dead;
+	if (dead == s)
+		s->dead = NULL;
+	return s;
+}
+
+/* Notes that a ring was deleted, so that a restore of all rings leaves it out. */
+static void bury(struct fetch *f, const char *name)
+{
+	struct backup_head last, head = { .flags = BACKUP_BEGINS | BACKUP_GONE,
+					  .time_ms = backup_now_ms() };
+	struct backup_chain chain;
+	char why[BACKUP_WHY_BYTES];
+	int err = backup_chain_scan(&chain, f->order->keys, f->order->folder,
+				    name, why);
+
+	if (err == 0 && chain.last == 0)
+		return;
+	if (err == 0)
+		err = backup_chain_last(&chain, &last, why);
+	if (err == 0 && (last.flags & BACKUP_GONE) != 0)
+		return;
+	if (err >= 0)
+		err = backup_chain_add(&chain, &last, &head, "", NULL, 0, NULL,
+				       why);
+	if (err == 0)
+		printf("%s: the cluster no longer has it\n", name);
+	else
+		fprintf(stderr, "petal backup: %s\n", why);
+	f->code |= err < 0;
+}
+
+static void bury_missing(struct fetch *f, const json_t *list)
+{
+	char why[BACKUP_WHY_BYTES];
+	json_t *names = backup_chain_names(f->order->folder, why), *name;
+	size_t i;
+
+	json_array_foreach (names, i, name) {
+		if (json_object_get(list, json_string_value(name)) == NULL &&
+		    backup_catalog_covers(&f->catalog, json_string_value(name)))
+			bury(f, json_string_value(name));
+	}
+	json_decref(names);
+}
+
+static void take_list(struct fetch *f, json_t *list)
+{
+	bool is_all = json_array_size(f->order->names) == 0;
+	struct source *s, *next;
+	const char *name;
+	json_t *value;
+	size_t i;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	s->dead = NULL;
+	json_object_foreach(is_all ? list : NULL, name, value)
+		enter(f, list, name);
+	json_array_foreach (f->order->names, i, value) {
+		if (enter(f, list, json_string_value(value)) != NULL ||
+		    f->has_list)
+			continue;
+		fprintf(stderr, "petal backup: there is no ring '%s'%s\n",
+			json_string_value(value),
+			f->order->url != NULL
+				? " for which the key has the right 'backup'"
+				: "");
+		f->code = 1;
+	}
+	for (s = TAILQ_FIRST(&f->sources); s != NULL; s = next) {
+		next = TAILQ_NEXT(s, link);
+		if (s->settings == json_object_get(list, s->name))
+			continue;
+		if (json_object_get(list, s->name) == NULL)
+			bury(f, s->name);
+		free_source(s);
+	}
+	if (is_all && !f->has_list)
+		bury_missing(f, list);
+}
+
+/* Returns false if the program has to end. */
+static bool step_list(struct fetch *f, uint64_t now_ns)
+{
+	struct backup_catalog *c = &f->catalog;
+	bool is_first = !f->has_list;
+
+	if (c->result != NULL) {
+		take_list(f, c->result);
+		json_decref(c->result);
+		c->result = NULL;
+		f->has_list = true;
+		f->has_said = false;
+		f->list_ns = is_mirror(f) ? now_ns + LIST_NS
+					  : PETAL_CLOCK_NEVER;
+		return !(is_first && is_mirror(f) && f->code != 0);
+	}
+	if (is_first && c->is_asking && now_ns > f->start_ns + SAY_NS &&
+	    c->err == 0)
+		backup_fail(c->why, "cannot list the rings: %s",
+			    petal_client_waits(c->client) != 0
+				    ? petal_client_why(c->client)
+				    : "no node has answered yet");
+	if (is_first &&
+	    (c->err == -EACCES || c->err == -EINVAL || c->err == -EOPNOTSUPP ||
+	     (!is_mirror(f) && now_ns > f->start_ns + f->order->timeout_ns))) {
+		fprintf(stderr, "petal backup: %s\n", c->why);
+		f->code = 1;
+		return false;
+	}
+	if ((is_first || c->err != 0) && !f->has_said &&
+	    now_ns > f->start_ns + SAY_NS) {
+		fprintf(stderr, "petal backup: waiting: %s\n", c->why);
+		f->has_said = true;
+	}
+	if (!c->is_asking && now_ns >= f->list_ns) {
+		f->list_ns = now_ns + RETRY_NS;
+		backup_catalog_ask(c);
+		petal_client_step(c->client, 0);
+	}
+	return true;
+}
+
+/* Reports. */
+
+static void print_metrics(const struct fetch *f, FILE *to)
+{
+	const struct source *s;
+
+	fprintf(to,
+		"# HELP petal_mirror_time_seconds When the mirror wrote this file.\n"
+		"# TYPE petal_mirror_time_seconds gauge\n"
+		"petal_mirror_time_seconds %.3f\n"
+		"# HELP petal_mirror_lag_seconds Highest age "
+		"of the last point, in the last second.\n"
+		"# TYPE petal_mirror_lag_seconds gauge\n",
+		(double)backup_now_ms() / 1e3);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to, "petal_mirror_lag_seconds{ring=\"%s\"} %.3f\n", s->name,
+		(double)s->lag_ns / 1e9);
+	fputs("# HELP petal_mirror_written_bytes_total Bytes of the added files.\n"
+	      "# TYPE petal_mirror_written_bytes_total counter\n",
+	      to);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to,
+		"petal_mirror_written_bytes_total{ring=\"%s\"} %" PRIu64 "\n",
+		s->name, s->bytes);
+	fputs("# HELP petal_mirror_damaged_files_total Files that the scrubber has found damaged.\n"
+	      "# TYPE petal_mirror_damaged_files_total counter\n",
+	      to);
+	TAILQ_FOREACH(s, &f->sources, link)
+	fprintf(to,
+		"petal_mirror_damaged_files_total{ring=\"%s\"} %" PRIu64 "\n",
+		s->name, s->damaged_files);
+}
+
+static void write_metrics(struct fetch *f)
+{
+	char path[PATH_MAX];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "%s.new", f->order->metrics);
+	file = fopen(path, "we");
+	if (file != NULL)
+		print_metrics(f, file);
+	if (file != NULL && fclose(file) == 0 &&
+	    rename(path, f->order->metrics) == 0) {
+		f->has_said_metrics = false;
+	} else if (!f->has_said_metrics) {
+		fprintf(stderr, "petal backup: cannot write '%s': %s\n",
+			f->order->metrics, strerror(errno));
+		f->has_said_metrics = true;
+	}
+}
+
+static void on_told(struct petal_client_call *call)
+{
+	struct report *report = call->context;
+	bool is_refused = call->result == -ENOSPC || call->result == -EACCES ||
+			  call->result == -EINVAL;
+
+	if (is_refused && !report->has_said)
+		fprintf(stderr,
+			"petal backup: petal status will not show this mirror: %s\n",
+			call->why);
+	report->has_said = is_refused;
+	report->is_asking = false;
+}
+
+static void tell_cluster(struct fetch *f, uint64_t now_ns)
+{
+	uint64_t every_ns =
+		MIN(MAX(TELL_INTERVALS * f->order->interval_ns, TELL_LEAST_NS),
+		    TELL_MOST_NS);
+	struct report *report = &f->report;
+
+	if (report->is_asking || now_ns < report->due_ns)
+		return;
+	snprintf(report->request, sizeof(report->request),
+		 "{\"op\":\"mirror-report\",\"name\":\"%s\",\"lag_ms\":%" PRIu64
+		 ",\"every_ms\":%" PRIu64 "}",
+		 f->order->mirror, report->lag_ns / PETAL_MS(1),
+		 every_ns / PETAL_MS(1));
+	report->call = (struct petal_client_call){
+		.size = sizeof(report->call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = now_ns + TELL_MOST_NS,
+		.done = on_told,
+		.context = report,
+		.request = report->request,
+	};
+	report->due_ns = now_ns + every_ns;
+	report->lag_ns = 0;
+	report->is_asking =
+		petal_client_start(f->catalog.client, &report->call) == 0;
+	petal_client_step(f->catalog.client, 0);
+}
+
+static void report_lag(struct fetch *f, uint64_t now_ns)
+{
+	char size[CLI_SIZE_BYTES];
+	uint64_t bytes = 0;
+	unsigned count = 0;
+	struct source *s;
+
+	if (now_ns < f->report_ns || !f->has_list)
+		return;
+	f->report_ns = now_ns + PETAL_S(1);
+	TAILQ_FOREACH(s, &f->sources, link)
+	note_lag(s, now_ns);
+	if (f->order->metrics != NULL)
+		write_metrics(f);
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		f->lag_ns = s->lag_ns > f->lag_ns ? s->lag_ns : f->lag_ns;
+		f->report.lag_ns = MAX(f->report.lag_ns, s->lag_ns);
+		s->lag_ns = 0;
+		bytes += s->bytes;
+		count++;
+	}
+	tell_cluster(f, now_ns);
+	if (now_ns < f->line_ns)
+		return;
+	printf("mirror of %u ring%s: lag at most %.2f s, %s written\n", count,
+	       count == 1 ? "" : "s", (double)f->lag_ns / 1e9,
+	       cli_size_text((int64_t)bytes, size));
+	fflush(stdout);
+	f->line_ns = now_ns + (isatty(STDOUT_FILENO) ? 0 : PETAL_S(60));
+	f->lag_ns = 0;
+}
+
+static void report_points(const struct fetch *f)
+{
+	char size[CLI_SIZE_BYTES], time[BACKUP_TIME_BYTES];
+	const struct source *s;
+
+	TAILQ_FOREACH(s, &f->sources, link)
+	{
+		if (!s->has_failed)
+			printf("%s: point %s, %s added\n", s->name,
+			       backup_time_text(s->last.time_ms, time),
+			       cli_size_text((int64_t)s->bytes, size));
+	}
+	if (TAILQ_EMPTY(&f->sources) && f->code == 0)
+		puts("there is no ring to back up");
+}
+
+/* Returns false after a signal. */
+static bool await_events(struct fetch *f)
+{
+	struct epoll_event events[64];
+	int count = epoll_wait(f->epoll_fd, events, 64, TICK_MS);
+
+	for (int i = 0; i < count; i++) {
+		if (events[i].data.ptr == NULL)
+			return false;
+		petal_client_step(events[i].data.ptr, 0);
+	}
+	return true;
+}
+
+static void run(struct fetch *f)
+{
+	while (step_list(f, petal_clock_now_ns())) {
+		bool has_work = is_mirror(f) || !f->has_list;
+		struct source *s;
+
+		/* The second pass serves rings for which the first one has made work. */
+		for (unsigned pass = 0; pass < 2; pass++) {
+			TAILQ_FOREACH(s, &f->sources, link)
+			has_work |= step_source(s);
+		}
+		if (is_mirror(f)) {
+			step_scrub(f, petal_clock_now_ns());
+			report_lag(f, petal_clock_now_ns());
+		}
+		if (!has_work) {
+			report_points(f);
+			return;
+		}
+		if (await_events(f))
+			continue;
+		if (!is_mirror(f))
+			fputs("petal backup: interrupted; the next backup goes on from here\n",
+			      stderr);
+		f->code = !is_mirror(f);
+		return;
+	}
+}
+
+int backup_fetch(const struct backup_order *order)
+{
+	struct fetch f = { .order = order,
+			   .epoll_fd = epoll_create1(EPOLL_CLOEXEC) };
+	struct epoll_event event = { .events = EPOLLIN };
+	int signal_fd = petal_signals_open();
+	char why[BACKUP_WHY_BYTES];
+
+	TAILQ_INIT(&f.sources);
+	f.reader = (uint16_t)randombytes_random();
+	f.start_ns = petal_clock_now_ns();
+	f.report_ns = f.start_ns + PETAL_S(1);
+	if (epoll_ctl(f.epoll_fd, EPOLL_CTL_ADD, signal_fd, &event) < 0) {
+		fprintf(stderr, "petal backup: cannot wait for events: %s\n",
+			strerror(errno));
+		return 1;
+	}
+	if (open_client(&f, "", &f.catalog.client, why) < 0) {
+		fprintf(stderr, "petal backup: %s\n", why);
+		return 1;
+	}
+	run(&f);
+	while (!TAILQ_EMPTY(&f.sources))
+		free_source(TAILQ_FIRST(&f.sources));
+	petal_client_close(f.catalog.client);
+	json_decref(f.catalog.result);
+	json_decref(f.catalog.rights);
+	close(signal_fd);
+	close(f.epoll_fd);
+	return f.code;
+}

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "shm/histogram.h"
+#include "fabric/cli/demo/demo.h"
+#include "fabric/program/program.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define PRICE_BYTES 256u
+#define PRICE_BYTES_TEXT "256"
+#define PRICE_RING "petal-spsc" /* the name of its row in bench/ */
+#define PRICE_ROUNDS 400u
+#define PRICE_NS PETAL_S(5) /* no level may take longer altogether */
+#define CALL_NS PETAL_S(10)
+
+extern char **environ;
+
+static void on_put(struct petal_client_call *call)
+{
+	*(bool *)call->context = true;
+}
+
+/* Level none is a put that the program sends without waiting for its end. */
+static int put_one(struct demo *demo, enum petal_level level, const void *bytes,
+		   uint64_t *ret_ns)
+{
+	const struct petal_output output = { .queue = 1,
+					     .bytes = bytes,
+					     .length = PRICE_BYTES };
+	uint64_t begin_ns = petal_clock_now_ns();
+	bool is_over = false;
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = begin_ns + CALL_NS,
+		.done = on_put,
+		.context = &is_over,
+		.outputs = &output,
+		.output_count = 1,
+		.level = level,
+	};
+	int err = petal_client_start(demo->client, &call);
+
+	if (err < 0)
+		return err;
+	petal_client_step(demo->client, 0);
+	*ret_ns = petal_clock_now_ns() - begin_ns;
+	while (!is_over)
+		petal_client_step(demo->client, PETAL_CLOCK_NEVER);
+	if (level != PETAL_LEVEL_NONE)
+		*ret_ns = petal_clock_now_ns() - begin_ns;
+	return call.result;
+}
+
+/* Removes the message at disk3, so that the next put starts from rest. */
+static int remove_one(struct demo *demo)
+{
+	const struct petal_client_message *message;
+	struct petal_client_call ack = {
+		.size = sizeof(ack),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = petal_clock_now_ns() + CALL_NS,
+		.receipt_count = 1,
+		.level = PETAL_LEVEL_DISK3,
+	};
+	int count = petal_client_take(demo->client, 1, 1, ack.deadline_ns,
+				      &message);
+
+	if (count <= 0)
+		return count == 0 ? -ETIMEDOUT : count;
+	ack.receipts = &message->receipt;
+	return petal_client_run(demo->client, &ack);
+}
+
+static int measure_level(struct demo *demo, enum petal_level level,
+			 struct petal_histogram *times)
+{
+	uint64_t begin_ns = petal_clock_now_ns();
+	struct demo_price *price = &demo->levels[level];
+	uint8_t bytes[PRICE_BYTES];
+	uint64_t ns = 0;
+	int err;
+
+	petal_histogram_init(times);
+	for (unsigned i = 0; i < PRICE_ROUNDS; i++) {
+		memset(bytes, (int)i, sizeof(bytes));
+		err = put_one(demo, level, bytes, &ns);
+		if (err == 0)
+			err = remove_one(demo);
+		if (err < 0)
+			return demo_fail(demo, "level %s is not reached: %s",
+					 petal_level_name(level),
+					 petal_strerror(err));
+		petal_histogram_record(times, ns);
+		if (demo_is_interrupted(demo))
+			return -1;
+		if (petal_clock_now_ns() - begin_ns > PRICE_NS)
+			break;
+	}
+	snprintf(price->name, sizeof(price->name), "%s",
+		 petal_level_name(level));
+	price->p50_ns = petal_histogram_quantile(times, 500000);
+	price->p99_ns = petal_histogram_quantile(times, 990000);
+	price->measured = true;
+	return 0;
+}
+
+/* Round trips, measured by the programs of bench/. */
+
+/* clang-format off */
+#define PEERS(wait) \
+	{ wait, NULL, "a Unix socket", .busy.name = "af_unix" }, \
+	{ wait, NULL, "TCP on the loopback", .busy.name = "tcp" }, \
+	{ wait, NULL, "a gRPC stream over TCP", .busy.name = "grpc-stream-tcp" }, \
+	{ wait, NULL, "a unary gRPC call over TCP", .busy.name = "grpc-tcp" }
+
+static const struct demo_trip trips[DEMO_TRIPS] = {
+	{ "spin", "both sides spin", "a channel", .busy.name = "petal-channel" },
+	PEERS("spin"),
+	{ "sleep", "both sides sleep", "a channel, in poll(2)", .busy.name = "petal-channel-fd" },
+	PEERS("sleep"),
+	{ "sleep", "spin 20 us, then sleep", "a channel by default",
+	  .busy.name = "petal-channel" },
+};
+/* clang-format on */
+
+static const char *text_of(const json_t *row, const char *key)
+{
+	const char *text = json_string_value(json_object_get(row, key));
+
+	return text != NULL ? text : "";
+}
+
+static struct demo_price *price_of(struct demo *demo, const json_t *row)
+{
+	if (strcmp(text_of(row, "impl"), PRICE_RING) == 0)
+		return &demo->ring;
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		struct demo_trip *trip = &demo->trips[i];
+
+		if (strcmp(text_of(row, "impl"), trip->busy.name) == 0 &&
+		    strcmp(text_of(row, "wait"), trip->wait) == 0)
+			return *text_of(row, "case") ? &trip->paused
+						     : &trip->busy;
+	}
+	return NULL;
+}
+
+static void take_row(struct demo *demo, const char *line)
+{
+	json_t *row = json_loads(line, 0, NULL);
+	struct demo_price *price = price_of(demo, row);
+
+	demo->is_machine_busy |= json_is_true(
+		json_object_get(json_object_get(row, "machine"), "busy"));
+	if (price != NULL) {
+		price->p50_ns = (uint64_t)json_integer_value(
+			json_object_get(row, "p50_ns"));
+		price->p99_ns = (uint64_t)json_integer_value(
+			json_object_get(row, "p99_ns"));
+		price->measured =
+			json_integer_value(json_object_get(row, "n")) > 0;
+		snprintf(price->note, sizeof(price->note), "%.150s",
+			 price->measured ? "" : text_of(row, "note"));
+	}
+	json_decref(row);
+}
+
+static int spawn(const char *const *argv, int *ret_fd, pid_t *ret_pid)
+{
+	posix_spawn_file_actions_t actions;
+	int ends[2], err;
+
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return -errno;
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
+	posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0);
+	err = posix_spawn(ret_pid, argv[0], &actions, NULL, (char *const *)argv,
+			  environ);
+	posix_spawn_file_actions_destroy(&actions);
+	close(ends[1]);
+	*ret_fd = ends[0];
+	if (err != 0)
+		close(ends[0]);
+	return -err;
+}
+
+static int run_bench(struct demo *demo, const char *const *argv)
+{
+	char line[4096];
+	int fd = -1, err, status;
+	FILE *rows;
+	pid_t pid;
+
+	err = spawn(argv, &fd, &pid);
+	if (err < 0)
+		return err;
+	rows = fdopen(fd, "r");
+	while (rows != NULL && fgets(line, sizeof(line), rows) != NULL)
+		take_row(demo, line);
+	if (rows != NULL)
+		fclose(rows);
+	waitpid(pid, &status, 0);
+	return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? 0 : -EIO;
+}
+
+static void excuse(struct demo_price *price, int err)
+{
+	if (!price->measured && price->note[0] == '\0')
+		snprintf(price->note, sizeof(price->note), "not run: %s",
+			 err == -ENOENT ? "this build has no programs of bench/"
+					: "the program failed");
+}
+
+static void measure_trips(struct demo *demo)
+{
+	char path[PATH_MAX];
+	const char *const argv[] = {
+		path, "--json",  "--quick",        "--rounds",
+		"3",  "--bytes", PRICE_BYTES_TEXT, NULL
+	};
+	int err = -ENOENT;
+
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		demo->trips[i] = trips[i];
+		demo->trips[i].paused = trips[i].busy;
+	}
+	if (cli_program_find("bench", "rpc", path))
+		err = run_bench(demo, argv);
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		excuse(&demo->trips[i].busy, err);
+		excuse(&demo->trips[i].paused, err);
+	}
+}
+
+static void measure_ring(struct demo *demo)
+{
+	char path[PATH_MAX];
+	const char *const argv[] = {
+		path,      "--json",         "--quick",  "--rounds", "3",
+		"--bytes", PRICE_BYTES_TEXT, "--wait",   "sleep",    "--case",
+		"busy",    "--only",         PRICE_RING, NULL
+	};
+
+	strcpy(demo->ring.name, PRICE_RING);
+	excuse(&demo->ring, cli_program_find("bench", "rtt", path)
+				    ? run_bench(demo, argv)
+				    : -ENOENT);
+}
+
+int demo_prices_measure(struct demo *demo)
+{
+	struct petal_histogram *times = malloc(sizeof(*times));
+	int err = 0;
+
+	if (times == NULL)
+		return demo_fail(demo, "out of memory");
+	for (unsigned i = 0; err == 0 && i < PETAL_LEVEL_COUNT; i++) {
+		demo_progress(demo, "measuring level %s",
+			      petal_level_name((enum petal_level)i));
+		err = measure_level(demo, (enum petal_level)i, times);
+	}
+	free(times);
+	if (err < 0)
+		return err;
+	demo_progress(demo, "measuring a channel, sockets and gRPC");
+	measure_trips(demo);
+	if (demo->options.json && !demo_is_interrupted(demo))
+		measure_ring(demo);
+	return demo_is_interrupted(demo) ? -1 : 0;
+}

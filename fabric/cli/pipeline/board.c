@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/pipeline/board.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "shm/atomic.h"
+#include "shm/error.h"
+
+struct notices {
+	uint64_t plan_bytes; /* of the build that has made it */
+	struct petal_u64 count;
+	struct cli_plan plans[2]; /* the last one, and the one before */
+};
+
+int cli_board_open(struct cli_board *ret_board)
+{
+	const struct petal_segment_options options = {
+		.name = "petal-plan",
+		.body_bytes = sizeof(struct notices),
+		.huge = PETAL_SEGMENT_HUGE_OFF,
+		.write_sealed = true,
+	};
+	struct notices *notices;
+	int err;
+
+	*ret_board = (struct cli_board){ 0 };
+	err = petal_segment_open(&options, &ret_board->segment);
+	if (err < 0)
+		return err;
+	notices = petal_segment_body(&ret_board->segment);
+	notices->plan_bytes = sizeof(struct cli_plan);
+	return 0;
+}
+
+int cli_board_attach(int fd, struct cli_board *ret_board)
+{
+	const struct notices *notices;
+	int err;
+
+	*ret_board = (struct cli_board){ 0 };
+	err = petal_segment_attach(fd, false, &ret_board->segment);
+	close(fd);
+	if (err < 0)
+		return err;
+	notices = petal_segment_body(&ret_board->segment);
+	if (petal_segment_body_bytes(&ret_board->segment) >= sizeof(*notices) &&
+	    notices->plan_bytes == sizeof(struct cli_plan))
+		return 0;
+	petal_segment_close(&ret_board->segment);
+	return -PETAL_EVERSION;
+}
+
+void cli_board_post(struct cli_board *board, const struct cli_plan *plan)
+{
+	struct notices *notices = petal_segment_body(&board->segment);
+
+	board->count++;
+	/* The count that was stored last is seen before what follows. */
+	petal_fence(PETAL_RELEASE(LAP));
+	memcpy(&notices->plans[board->count % 2], plan, cli_plan_bytes(plan));
+	petal_store(&notices->count, board->count, PETAL_RELEASE(POST));
+}
+
+static void copy_for(const char *worker, const struct cli_plan *from,
+		     struct cli_plan *to)
+{
+	memcpy(to, from, offsetof(struct cli_plan, workers));
+	/* The copy may be torn, so the loop does not trust its count. */
+	for (unsigned i = 0; i < CLI_PLAN_WORKERS_MAX; i++) {
+		if (strncmp(to->pipeline.workers[i].name, worker,
+			    PETAL_QUEUE_NAME_BYTES) == 0)
+			to->workers[i] = from->workers[i];
+	}
+}
+
+void cli_board_read(struct cli_board *board, const char *worker,
+		    struct cli_plan *plan)
+{
+	const struct notices *notices = petal_segment_body(&board->segment);
+	uint64_t count = petal_load(&notices->count, PETAL_ACQUIRE(POST));
+
+	/* Again only if another was posted meanwhile: ten a second at most. */
+	while (count != board->count) {
+		board->count = count;
+		copy_for(worker, &notices->plans[count % 2], plan);
+		plan->called = plan->path;
+		petal_fence(PETAL_ACQUIRE(LAP));
+		count = petal_load(&notices->count, PETAL_ACQUIRE(POST));
+	}
+}
+
+/* Each process has a byte of its own, beyond all that is written. */
+static off_t first_of(unsigned worker)
+{
+	return (off_t)(worker + 1) << 32;
+}
+
+void cli_board_say_busy(const struct cli_board *board, unsigned worker,
+			bool is_busy)
+{
+	const struct flock lock = {
+		.l_type = is_busy ? F_RDLCK : F_UNLCK,
+		.l_whence = SEEK_SET,
+		.l_start = first_of(worker) + getpid(),
+		.l_len = 1,
+	};
+
+	/* Without memory for it one too few is seen. */
+	fcntl(board->segment.fd, F_SETLK, &lock);
+}
+
+/* The kernel names any one of them. */
+static unsigned count_locks(int fd, off_t begin, off_t end)
+{
+	struct flock lock = {
+		.l_type = F_WRLCK,
+		.l_whence = SEEK_SET,
+		.l_start = begin,
+		.l_len = end - begin,
+	};
+
+	if (begin == end || fcntl(fd, F_GETLK, &lock) < 0 ||
+	    lock.l_type == F_UNLCK)
+		return 0;
+	return 1 + count_locks(fd, begin, lock.l_start) +
+	       count_locks(fd, lock.l_start + 1, end);
+}
+
+unsigned cli_board_busy(const struct cli_board *board, unsigned worker)
+{
+	return count_locks(board->segment.fd, first_of(worker),
+			   first_of(worker + 1));
+}

@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/pipeline/call.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "actors/keys.h"
+#include "fabric/config/quote.h"
+#include "fabric/cli/local/petals.h"
+#include "fabric/cli/pipeline/why.h"
+#include "fabric/program/access.h"
+#include "fabric/program/cli.h"
+#include "fabric/program/patience.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define START_NS PETAL_S(2) /* for petal run to begin; then as long again */
+#define LONGEST_MS (UINT64_MAX / PETAL_MS(1))
+
+int cli_call_complain(const struct cli_call *call, const char *what, int err)
+{
+	fprintf(stderr, "petal %s: %s: %s\n", call->name, what,
+		petal_strerror(err));
+	return 1;
+}
+
+/* A user who began both at once is not refused. */
+static bool await_run(const struct cli_call *call)
+{
+	const char *own = call->plan.own;
+
+	if (cli_petals_await(own, petal_clock_now_ns() + START_NS))
+		return true;
+	fprintf(stderr, "petal %s: waits until 'petal run' has started '%s'\n",
+		call->name, call->plan.path);
+	return cli_petals_await(own, petal_clock_now_ns() + START_NS);
+}
+
+/* Waits for the ring, and says after two seconds for what. Returns as cli_link_find(). */
+static int await_ring(struct cli_call *call, char ret_why[CLI_WHY_BYTES])
+{
+	const struct cli_plan *plan = &call->plan;
+	uint64_t end_ns = petal_clock_after_ns(petal_clock_now_ns(),
+					       cli_call_patience(call));
+	char said[CLI_WHY_BYTES] = "";
+
+	for (;;) {
+		uint64_t soon_ns = petal_clock_now_ns() + CLI_WHY_NS;
+		struct cli_patience patience = { .end_fd = -1 };
+		bool is_late;
+		int err;
+
+		/* A request to a stopped node returns long after the deadline. */
+		if (said[0] == '\0' && !cli_plan_is_remote(plan))
+			cli_patience_begin_late(
+				&patience, plan->dir_count == 1 ? plan->dirs[0]
+								: plan->path);
+		err = cli_link_find(&call->link,
+				    soon_ns < end_ns ? soon_ns : end_ns);
+		is_late = soon_ns >= end_ns;
+		if (err == -ENODATA)
+			snprintf(
+				ret_why, CLI_WHY_BYTES,
+				"ring '%s' has no queue '%s' yet; petal run --add-queues adds it",
+				plan->ring, call->link.missing);
+		else if (err == -ENOENT && cli_plan_is_remote(plan))
+			snprintf(
+				ret_why, CLI_WHY_BYTES,
+				"there is no ring '%s' yet; petal run or petal ring "
+				"create makes it",
+				plan->ring);
+		else if (err == -EUSERS)
+			snprintf(ret_why, CLI_WHY_BYTES, "%s", call->link.why);
+		else if (err == -ETIMEDOUT || err == -ENOENT)
+			cli_why(plan, call->link.why, ret_why);
+		else
+			is_late = true;
+		cli_patience_end(&patience);
+		if (is_late)
+			return err;
+		if (strcmp(said, ret_why) != 0)
+			fprintf(stderr, "petal %s: waits: %s\n", call->name,
+				ret_why);
+		strcpy(said, ret_why);
+	}
+}
+
+int cli_call_find(struct cli_call *call)
+{
+	char reason[CLI_ACCESS_BYTES], why[CLI_WHY_BYTES];
+	int err;
+
+	if (!cli_plan_is_remote(&call->plan) &&
+	    cli_call_is_denied(&call->plan, reason)) {
+		fprintf(stderr, "petal %s: %s\n", call->name, reason);
+		return 1;
+	}
+	if (call->plan.own[0] != '\0' && call->patience_ns == 0 &&
+	    !await_run(call)) {
+		fprintf(stderr,
+			"petal %s: '%s' is not running: start it with 'petal "
+			"run' in another terminal\n",
+			call->name, call->plan.path);
+		return 1;
+	}
+	cli_link_close(&call->link);
+	err = await_ring(call, why);
+	if (err == 0)
+		call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline),
+						call->queue_name);
+	else if (err == -ENODATA || err == -ENOTUNIQ)
+		cli_link_say_other(&call->link);
+	else if (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS)
+		fprintf(stderr, "petal %s: gives up: %s\n", call->name, why);
+	else
+		fprintf(stderr, "petal %s: cannot open the ring '%s': %s\n",
+			call->name, call->plan.ring, call->link.why);
+	return err < 0;
+}
+
+bool cli_call_outwaits(const struct cli_call *call, uint64_t since_ns)
+{
+	return petal_clock_now_ns() - since_ns < cli_call_patience(call) ||
+	       (call->patience_ns == 0 &&
+		(call->plan.own[0] == '\0' ||
+		 cli_petals_await(call->plan.own, 0)));
+}
+
+bool cli_call_read_patience(const char *command, const char *text,
+			    uint64_t *ret_ns)
+{
+	uint64_t seconds = 0;
+
+	if (text != NULL && strcmp(text, "forever") == 0) {
+		*ret_ns = PETAL_CLOCK_NEVER;
+		return true;
+	}
+	if (text == NULL ||
+	    (petal_settings_parse(text, UINT32_MAX, &seconds) == 0 &&
+	     seconds > 0)) {
+		*ret_ns = seconds * PETAL_S(1);
+		return true;
+	}
+	fprintf(stderr,
+		"petal %s: --patience is '%s', expected a number of "
+		"seconds from 1 on, or forever\n",
+		command, text);
+	return false;
+}
+
+static bool read_number(const struct cli_call *call, const char *option,
+			const char *text, uint64_t most, uint64_t *ret_number)
+{
+	if (text == NULL ||
+	    (petal_settings_parse(text, most, ret_number) == 0 &&
+	     *ret_number > 0))
+		return true;
+	fprintf(stderr,
+		"petal %s: --%s is '%s', expected a number%s from 1 on\n",
+		call->name, option, text,
+		most == LONGEST_MS ? " of milliseconds" : "");
+	return false;
+}
+
+/* An empty one is a shell's variable that is not set, and would be the same for all. */
+static bool read_hash(const struct cli_call *call, const char *option,
+		      const char *text, uint64_t *ret_hash)
+{
+	if (text == NULL)
+		return true;
+	*ret_hash = petal_keys_hash(text, strlen(text));
+	if (text[0] != '\0')
+		return true;
+	fprintf(stderr, "petal %s: --%s is empty, expected a text\n",
+		call->name, option);
+	return false;
+}
+
+static bool read_values(struct cli_call *call)
+{
+	const struct cli_call_texts *given = &call->given;
+
+	return cli_call_read_patience(call->name, given->patience,
+				      &call->patience_ns) &&
+	       read_number(call, "count", given->count, UINT64_MAX,
+			   &call->count) &&
+	       read_number(call, "delay", given->delay, LONGEST_MS,
+			   &call->delay_ms) &&
+	       read_number(call, "expire", given->expire, LONGEST_MS,
+			   &call->expire_ms) &&
+	       read_hash(call, "key", given->key, &call->key) &&
+	       read_hash(call, "id", given->id, &call->id);
+}
+
+static int read_queue(struct cli_call *call, const char *name)
+{
+	call->queue_name = name;
+	call->queue = petal_graph_queue(CLI_GRAPH(&call->plan.pipeline), name);
+	if (call->queue != 0) {
+		call->level = cli_plan_level(&call->plan, &call->queue, 1);
+		return -1;
+	}
+	fprintf(stderr, "petal %s: queue is '%s', expected one of %s, dead\n",
+		call->name, name, call->plan.queues);
+	return 2;
+}
+
+int cli_call_read(int argc, char **argv, const struct cli_option *options,
+		  void (*usage)(FILE *to), bool wants_queue,
+		  struct cli_call *call)
+{
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	bool has_url;
+	int code;
+
+	call->name = argv[0];
+	call->link.plan = &call->plan;
+	code = cli_option_read(argc, argv, options, usage);
+	if (code >= 0)
+		return code;
+	if (!read_values(call))
+		return 2;
+	if (argc - optind != (wants_queue ? 2 : 1)) {
+		fprintf(stderr,
+			"petal %s: expected %s; petal %s --help says more\n",
+			call->name,
+			!wants_queue ? "FILE"
+			: strcmp(call->name, "put") != 0
+				? "FILE and QUEUE"
+				: "FILE and QUEUE, and the messages on standard input",
+			call->name);
+		return 2;
+	}
+	has_url = wants_queue && cli_plan_is_url(argv[optind]);
+	if (has_url && call->given.url != NULL) {
+		fprintf(stderr, "petal %s: expected --url only with a FILE\n",
+			call->name);
+		return 2;
+	}
+	if (wants_queue && !has_url && access(argv[optind], F_OK) < 0 &&
+	    access(argv[optind + 1], F_OK) == 0) {
+		fprintf(stderr,
+			"petal %s: the file comes first: petal %s %s %s\n",
+			call->name, call->name, PETAL_QUOTED(argv[optind + 1]),
+			PETAL_QUOTED(argv[optind]));
+		return 2;
+	}
+	if ((has_url ? cli_plan_of_url(argv[optind], argv[optind + 1],
+				       &call->plan, error)
+	     : wants_queue && cli_plan_has_no_file(argv[optind])
+		     ? cli_plan_of_ring(argv[optind], call->given.url,
+					argv[optind + 1], &call->plan, error)
+		     : cli_plan_load_at(argv[optind], call->given.url,
+					&call->plan, error)) < 0) {
+		fprintf(stderr, "petal %s: %s\n", call->name, error);
+		return 2;
+	}
+	if (error[0] != '\0')
+		fprintf(stderr, "petal %s: %s\n", call->name, error);
+	return wants_queue ? read_queue(call, argv[optind + 1]) : -1;
+}
+
+bool cli_call_is_denied(const struct cli_plan *plan,
+			char ret_reason[CLI_ACCESS_BYTES])
+{
+	if (cli_plan_is_remote(plan)) {
+		snprintf(
+			ret_reason, CLI_ACCESS_BYTES,
+			"this command needs a node on this host, but the "
+			"pipeline uses %.100s: run it there, or use petal graph",
+			plan->url);
+		return true;
+	}
+	if (plan->own[0] != '\0')
+		return cli_access_refused(plan->own, ret_reason);
+	for (unsigned i = 0; i < plan->dir_count; i++) {
+		if (!cli_access_refused(plan->dirs[i], ret_reason))
+			return false;
+	}
+	return true;
+}

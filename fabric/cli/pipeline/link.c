@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/pipeline/link.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define AGAIN_NS PETAL_MS(50)
+
+/* Looking. */
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
+{
+	const char *name = json_string_value(json_object_get(queue, "name"));
+
+	if (name == NULL || strlen(name) >= PETAL_QUEUE_NAME_BYTES ||
+	    number_of(queue, "follows") > look->queue_count)
+		return -EPROTO;
+	look->queues[i] = (struct petal_queue_geometry){
+		.lease_ns = number_of(queue, "lease_ns"),
+		.known_ids = (uint32_t)number_of(queue, "known_ids"),
+		.follows = (uint32_t)number_of(queue, "follows"),
+	};
+	strcpy(look->queues[i].name, name);
+	look->counts[i] = (struct petal_queue_counts){
+		.enqueued = number_of(queue, "enqueued"),
+		.done = number_of(queue, "done"),
+		.ready = number_of(queue, "ready"),
+		.leased = number_of(queue, "leased"),
+		.delayed = number_of(queue, "delayed"),
+		.behind = number_of(queue, "behind"),
+		.expired = number_of(queue, "expired"),
+		.reclaimed = number_of(queue, "reclaimed"),
+		.oldest = number_of(queue, "oldest"),
+		.end = number_of(queue, "end"),
+	};
+	look->done += look->counts[i].done;
+	look->states[i] = number_of(queue, "states");
+	if (json_is_true(json_object_get(queue, "state")))
+		look->has_states |= UINT32_C(1) << i;
+	if (json_is_true(json_object_get(queue, "given")))
+		look->given |= UINT64_C(2) << i;
+	return 0;
+}
+
+static int read_look(const char *text, struct cli_look *ret_look)
+{
+	json_t *ring = json_loads(text, 0, NULL);
+	const json_t *queues = json_object_get(ring, "queues");
+	struct cli_look look = {
+		.epoch = number_of(ring, "epoch"),
+		.data_bytes = number_of(ring, "data_bytes"),
+		.used_bytes = number_of(ring, "used_bytes"),
+		.record_max = (uint32_t)number_of(ring, "record_max"),
+		.queue_count = (unsigned)json_array_size(queues),
+	};
+	int err = queues == NULL || look.queue_count > PETAL_LOG_QUEUES_MAX
+			  ? -EPROTO
+			  : 0;
+
+	for (unsigned i = 0; err == 0 && i < look.queue_count; i++)
+		err = read_queue(json_array_get(queues, i), i, &look);
+	json_decref(ring);
+	if (err == 0)
+		*ret_look = look;
+	return err;
+}
+
+static void note_why(struct cli_link *link, const char *why, int err)
+{
+	snprintf(link->why, sizeof(link->why), "%s",
+		 why != NULL && why[0] != '\0' ? why : petal_strerror(err));
+}
+
+static void has_looked(struct petal_client_call *call)
+{
+	struct cli_link *link = call->context;
+
+	link->looks = false;
+	if (call->result >= 0)
+		call->result = read_look(call->answer, &link->look);
+	if (call->result < 0 && call->result != -ECANCELED)
+		note_why(link, call->why, call->result);
+}
+
+int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
+{
+	if (!link->looks) {
+		int err;
+
+		link->call = (struct petal_client_call){
+			.size = sizeof(link->call),
+			.verb = PETAL_CLIENT_LOOK,
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.done = has_looked,
+			.context = link,
+		};
+		err = petal_client_start(link->client, &link->call);
+		if (err < 0)
+			return err;
+		link->looks = true;
+	}
+	do
+		petal_client_step(link->client, deadline_ns);
+	while (link->looks && !petal_clock_has_come(deadline_ns));
+	if (!link->looks)
+		return link->call.result;
+	note_why(link, petal_client_why(link->client), -ETIMEDOUT);
+	return -ETIMEDOUT;
+}
+
+/* Finding. */
+
+void cli_link_close(struct cli_link *link)
+{
+	petal_client_close(link->client);
+	link->client = NULL;
+	link->looks = false;
+}
+
+static int open_client(struct cli_link *link)
+{
+	const struct cli_plan *plan = link->plan;
+	char address[sizeof(plan->url) + sizeof(plan->ring)];
+	const char *dirs[CLI_PLAN_NODES_MAX];
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.flags = link->flags,
+		.dirs = cli_plan_is_remote(plan) ? NULL : dirs,
+		.dir_count = plan->dir_count,
+	};
+	int err;
+
+	if (link->client != NULL && strcmp(link->ring, plan->ring) == 0)
+		return 0;
+	cli_link_close(link);
+	cli_plan_dirs(plan, dirs);
+	strcpy(link->ring, plan->ring);
+	snprintf(address, sizeof(address), "%s%s%s", plan->url,
+		 cli_plan_is_remote(plan) ? "/" : "", plan->ring);
+	err = petal_client_open(address, &options, 0, &link->client);
+	if (err == 0)
+		return 0;
+	note_why(link,
+		 link->client == NULL ? NULL : petal_client_why(link->client),
+		 err);
+	cli_link_close(link);
+	return err;
+}
+
+static int reach(struct cli_link *link, uint64_t deadline_ns)
+{
+	int err = open_client(link);
+
+	return err < 0 ? err : cli_link_look(link, deadline_ns);
+}
+
+/* Whether release 0.1.0 made a ring for a pipeline: then it may be that of this file. */
+static bool is_old(const struct cli_look *look)
+{
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		if (strcmp(look->queues[i].name, PETAL_PIPELINE_DEAD) == 0)
+			return look->queues[i].lease_ns !=
+			       CLI_PLAN_DEAD_LEASE_NS;
+	}
+	return false;
+}
+
+/* Reaches the ring by the name of this release, or by that of release 0.1.0. */
+static int reach_either(struct cli_link *link, uint64_t deadline_ns)
+{
+	struct cli_plan *plan = link->plan;
+	bool is_remote = cli_plan_is_remote(plan);
+	int err;
+
+	cli_plan_choose(plan);
+	err = reach(link, deadline_ns);
+	if (err == -ENOENT && is_remote && plan->old_ring[0] != '\0') {
+		cli_plan_try_old(plan);
+		err = reach(link, deadline_ns);
+	}
+	if (plan->new_ring[0] == '\0' ||
+	    (err == 0 ? is_old(&link->look) : !is_remote || err == -ETIMEDOUT))
+		return err;
+	strcpy(plan->ring, plan->new_ring);
+	plan->new_ring[0] = '\0';
+	return reach(link, deadline_ns);
+}
+
+/* A plan without a file has one queue at first, and then those of the ring. */
+static const char *adopt(struct cli_plan *plan, const struct cli_look *look)
+{
+	struct cli_pipeline *pipeline = &plan->pipeline;
+
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		pipeline->queues[i] = (struct petal_pipeline_queue){
+			.lease_ns = look->queues[i].lease_ns
+		};
+		strcpy(pipeline->queues[i].name, look->queues[i].name);
+	}
+	pipeline->queue_count = look->queue_count;
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		if (strcmp(look->queues[i].name, plan->queues) == 0)
+			return NULL;
+	}
+	return plan->queues;
+}
+
+/* cli_plan_arrange() also names "dead" if the ring has it, but its queues follow other ones. */
+static bool is_absent(const struct cli_link *link)
+{
+	for (unsigned i = 0; i < link->look.queue_count; i++) {
+		if (strcmp(link->look.queues[i].name, link->missing) == 0)
+			return false;
+	}
+	return true;
+}
+
+static int try_find(struct cli_link *link, uint64_t deadline_ns)
+{
+	struct cli_plan *plan = link->plan;
+	int err = reach_either(link, deadline_ns);
+
+	if (err < 0)
+		return err == -EIDRM ? -ENOENT : err;
+	link->missing = plan->adopts ? adopt(plan, &link->look)
+				     : cli_plan_arrange(plan, link->look.queues,
+							link->look.queue_count);
+	if (link->missing == NULL)
+		return 0;
+	return !plan->adopts && plan->new_ring[0] == '\0' && is_absent(link)
+		       ? -ENODATA
+		       : -ENOTUNIQ;
+}
+
+int cli_link_find(struct cli_link *link, uint64_t deadline_ns)
+{
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	char why[sizeof(link->why)];
+	int known = -ETIMEDOUT, err;
+
+	while ((err = try_find(link, deadline_ns)) < 0 && err != -ETIMEDOUT) {
+		cli_link_close(link);
+		if ((err != -ENOENT && err != -ENODATA && err != -EUSERS) ||
+		    petal_clock_now_ns() + 2 * AGAIN_NS >= deadline_ns)
+			return err;
+		known = err;
+		memcpy(why, link->why, sizeof(why));
+		nanosleep(&pause, NULL);
+	}
+	/* The deadline may have cut the last of many tries short. */
+	if (err < 0 && known != -ETIMEDOUT)
+		memcpy(link->why, why, sizeof(why));
+	return err < 0 ? known : 0;
+}
+
+void cli_link_say_other(const struct cli_link *link)
+{
+	const struct cli_plan *plan = link->plan;
+	const char *missing = link->missing;
+
+	if (plan->adopts)
+		fprintf(stderr, "petal: ring '%s' has no queue '%s'\n",
+			plan->ring, missing);
+	else if (plan->new_ring[0] != '\0')
+		fprintf(stderr,
+			"petal: ring '%s', which release 0.1.0 used for '%s', "
+			"has other queues, and may belong to another "
+			"pipeline: write 'ring = %s' into [pipeline] to use "
+			"it all the same, or 'ring = %s' for a new ring\n",
+			plan->ring, plan->called, plan->ring, plan->new_ring);
+	else if (!is_absent(link))
+		fprintf(stderr,
+			"petal: ring '%s' has other queues than '%s': "
+			"expected the queues with which the ring was created, "
+			"or the name of another ring (ring = NAME)\n",
+			plan->ring, plan->called);
+	else
+		fprintf(stderr,
+			"petal: ring '%s' has other queues than '%s', and no "
+			"'%s': expected the queues with which the ring was "
+			"created, the name of another ring (ring = NAME), or "
+			"petal run --add-queues\n",
+			plan->ring, plan->called, missing);
+}
+
+int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
+		       struct petal_node *ret_node, struct petal_ring *ret_ring)
+{
+	struct cli_link link = { .plan = plan, .flags = PETAL_CLIENT_ONCE };
+	const char *dirs[CLI_PLAN_NODES_MAX];
+	int err = cli_link_find(&link, deadline_ns);
+
+	cli_link_close(&link);
+	if (err == -ENODATA || err == -ENOTUNIQ) {
+		cli_link_say_other(&link);
+		return -EINVAL;
+	}
+	cli_plan_dirs(plan, dirs);
+	return petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
+			       ret_node, ret_ring);
+}

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLI_PIPELINE_LINK_H
+#define PETAL_FABRIC_CLI_PIPELINE_LINK_H
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "fabric/client.h"
+#include "fabric/cli/pipeline/plan.h"
+
+/**
+ * DOC: link - a client (fabric/client.h) for the ring of a pipeline, and the last look at the ring
+ *
+ * All commands of a pipeline use their ring through a link, on each kind of host. The client
+ * follows failovers and restarts.
+ */
+
+#define CLI_LINK_WHY_BYTES 512u
+
+struct cli_look {
+	uint64_t epoch, data_bytes, used_bytes;
+	uint32_t record_max; /* the most bytes for the parts of one record */
+	uint64_t given; /* bit N: the counts of queue N have all its messages */
+	uint64_t done;  /* messages of all queues, ever */
+	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
+	uint64_t states[PETAL_LOG_QUEUES_MAX];
+	unsigned queue_count;
+	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
+	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
+};
+
+/* The caller sets the first two fields, and zeroes the others. The struct must not move. */
+struct cli_link {
+	struct cli_plan *plan;
+	uint32_t flags;              /* of struct petal_client_options */
+	struct petal_client *client; /* NULL: the link is closed */
+	struct cli_look look;
+	const char *missing;          /* a queue that the ring lacks, or NULL */
+	char why[CLI_LINK_WHY_BYTES]; /* the client's words for the last failure */
+	/* Private. */
+	char ring[32];
+	struct petal_client_call call;
+	bool looks; /* the call is under way */
+};
+
+/**
+ * cli_link_find() - open the ring, and give the plan's queues their numbers in this ring
+ * @deadline_ns: until when to try. The next call continues what this one has begun
+ *
+ * Return: 0, or one of these:
+ *
+ *    -ETIMEDOUT         no node has served the ring
+ *    -ENOENT            the ring does not exist
+ *    -ENODATA           the ring lacks the queue link->missing, which petal run may still add
+ *    -EUSERS            the ring has no free opening, and its primary has no front
+ *    -ENOTUNIQ          the ring belongs to another pipeline
+ *    any other error    the client is refused, for the reason in link->why
+ */
+int cli_link_find(struct cli_link *link, uint64_t deadline_ns);
+
+/** cli_link_say_other() - explain -ENODATA or -ENOTUNIQ on standard error */
+void cli_link_say_other(const struct cli_link *link);
+
+/**
+ * cli_link_look() - renew link->look
+ *
+ * Return: 0; -ETIMEDOUT, and the next call waits for the same answer; or an error of the client.
+ */
+int cli_link_look(struct cli_link *link, uint64_t deadline_ns);
+
+/** cli_link_is_gone() - whether an error says that the ring was deleted */
+static inline bool cli_link_is_gone(int err)
+{
+	return err == -ENOENT || err == -EIDRM;
+}
+
+/** cli_link_level() - the level for a call, in which 0 would mean the client's default */
+static inline enum petal_level cli_link_level(enum petal_level level)
+{
+	return level == PETAL_LEVEL_NONE ? PETAL_LEVEL_LOCAL : level;
+}
+
+/** cli_link_close() - close the client; the link can find the ring again */
+void cli_link_close(struct cli_link *link);
+
+/**
+ * cli_link_open_ring() - open the pipeline's ring without a client, to ask its node
+ *
+ * Return: as petal_ring_find(); or -EINVAL, with a sentence on standard error, if the ring has
+ * other queues.
+ */
+int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
+		       struct petal_node *ret_node,
+		       struct petal_ring *ret_ring);
+
+#endif

@@ -1,0 +1,707 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * petal put: standard input into a queue, a message each line. A full ring is waited for as
+ * long as messages are worked on, whatever that takes.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "actors/trace.h"
+#include "fabric/cli/pipeline/call.h"
+#include "fabric/cli/pipeline/input.h"
+#include "fabric/cli/pipeline/jam.h"
+#include "fabric/cli/pipeline/secrets.h"
+#include "fabric/cli/pipeline/teller.h"
+#include "fabric/cli/pipeline/window.h"
+#include "fabric/program/ask.h"
+#include "fabric/program/cli.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define ASK_NS PETAL_S(2)
+#define SLICE_NS \
+	PETAL_MS(200)         /* of a wait; then the command looks at signals */
+#define LOOK_NS PETAL_MS(500) /* between two looks at a full ring */
+#define GRACE_NS PETAL_S(1)   /* for the messages under way, after a signal */
+
+struct put {
+	struct cli_call call;
+	struct cli_window window;
+	struct cli_teller teller;
+	struct cli_secrets secrets; /* of the queue */
+	bool is_unread;             /* some of the input, after an error */
+	bool has_grown;             /* the input file, while it was read */
+	uint64_t line; /* the first of the input that the window has not, from 1 on */
+	uint64_t moved_ns; /* when something last went on, or a wait began */
+	uint64_t answers;  /* of the window, at that time */
+	uint64_t look_ns;  /* when to look at the full ring again */
+	uint64_t end_ns; /* after a signal: when to cancel the puts; 0: none has come */
+	enum cli_teller_wait wait; /* at the last step */
+	struct cli_jam jam;
+	uint32_t length_max; /* of the ring, when it was last open */
+};
+
+/* The duplicates that a primary has dropped since its epoch began. */
+struct drops {
+	json_int_t epoch; /* 0: nobody has told */
+	json_int_t count;
+	/* The messages that the queue "dead" has got, as they were counted in this epoch. */
+	uint64_t dead, dead_epoch;
+};
+
+static struct put the_put;
+
+/* They belong to what whoever started us is doing; or each begins a trace. */
+static void begin_traces(struct cli_call *call)
+{
+	const char *text = getenv("TRACEPARENT");
+	int err = text == NULL ? -EINVAL
+			       : petal_trace_parse(text, &call->cause);
+
+	/* Nobody is to trace it. */
+	call->traced = err != 1;
+	/* 8 bytes come whole: see getrandom(2). */
+	if (getrandom(&call->trace_seed, sizeof(call->trace_seed), 0) < 0)
+		call->trace_seed = petal_clock_realtime_ns();
+}
+
+static void trace_one(struct cli_call *call, struct petal_output *output,
+		      struct petal_trace *own)
+{
+	output->trace = &call->cause;
+	if (petal_trace_is_on(&call->cause))
+		return;
+	petal_trace_begin(call->trace_seed++, petal_clock_realtime_ns(), own);
+	output->trace = own;
+	output->has_span = true;
+}
+
+/* Opening. */
+
+static enum petal_fate until_of(const struct cli_call *call)
+{
+	if (call->until == NULL)
+		return PETAL_FATE_WAITS;
+	return strcmp(call->until, "taken") == 0 ? PETAL_FATE_TAKEN
+						 : PETAL_FATE_DONE;
+}
+
+static bool takes_ids(const struct cli_call *call)
+{
+	const struct petal_queue_geometry *queue =
+		&call->link.look.queues[call->queue - 1];
+
+	if (call->id == 0 || queue->known_ids > 0)
+		return true;
+	fprintf(stderr,
+		"petal put: queue '%s' cannot use --id, because its ring was "
+		"created without 'known_ids' in [queue %s]\n",
+		queue->name, queue->name);
+	return false;
+}
+
+/* Finds the queue, and opens its key. Returns the exit status, and says why. */
+static int open_queue(struct put *put)
+{
+	int err;
+
+	if (cli_call_find(&put->call) != 0 || !takes_ids(&put->call))
+		return 1;
+	put->length_max = petal_client_length_max(put->call.link.client);
+	err = cli_secrets_open(&put->call.link, put->call.queue, NULL,
+			       &put->secrets);
+	if (err == 0)
+		err = cli_secrets_identify(&put->secrets, put->call.sign);
+	return err < 0 ? cli_call_complain(&put->call,
+					   "cannot read the key of the queue",
+					   err)
+		       : 0;
+}
+
+/* Goes on with the new ring of the same name. */
+static void open_again(struct put *put)
+{
+	cli_teller_waits(&put->teller, CLI_TELLER_NOTHING);
+	cli_link_close(&put->call.link);
+	cli_secrets_close(&put->secrets);
+	if (open_queue(put) != 0)
+		cli_window_fail(&put->window, -EIDRM, NULL);
+	else
+		fprintf(stderr,
+			"petal put: ring '%s' was deleted and created again: the next "
+			"messages are for the new ring\n",
+			put->call.plan.ring);
+	cli_window_repeat(&put->window, put->call.queue);
+}
+
+/* Waiting. */
+
+/* Whether messages are worked on: some are done since the last look, or somebody has one. */
+static bool is_worked_on(struct put *put, uint64_t now_ns)
+{
+	const struct cli_look *look = &put->call.link.look;
+	uint64_t before = look->done, held = 0;
+
+	if (now_ns < put->look_ns || now_ns < put->moved_ns + SLICE_NS ||
+	    cli_link_look(&put->call.link, now_ns + SLICE_NS) < 0)
+		return false;
+	put->look_ns = now_ns + LOOK_NS;
+	cli_teller_jam(&put->teller, cli_jam_look(&put->jam, look));
+	for (unsigned i = 0; i < look->queue_count; i++)
+		held += look->counts[i].leased + look->counts[i].delayed;
+	return held > 0 || look->done != before;
+}
+
+static enum cli_teller_wait wait_of(const struct put *put)
+{
+	int waits;
+
+	if (put->window.first == put->window.end ||
+	    put->call.link.client == NULL)
+		return CLI_TELLER_NOTHING;
+	waits = petal_client_waits(put->call.link.client);
+	if (waits == -EAGAIN)
+		return CLI_TELLER_ROOM;
+	return waits < 0 || cli_window_puts(&put->window) ? CLI_TELLER_ANSWER
+							  : CLI_TELLER_OTHERS;
+}
+
+/* The teller knows more than the client about a full ring, but nothing about a full journal. */
+static void blame(struct put *put, enum cli_teller_wait wait)
+{
+	const struct petal_client *client = put->call.link.client;
+	const char *why = petal_client_why(client);
+
+	if (wait == CLI_TELLER_ROOM)
+		cli_teller_blame(&put->teller,
+				 strstr(why, "journal") != NULL ? why : "");
+	else if (wait == CLI_TELLER_ANSWER && petal_client_waits(client) < 0)
+		cli_teller_blame(&put->teller, why);
+}
+
+static void give_up(struct put *put, enum cli_teller_wait wait)
+{
+	char cause[CLI_WHY_BYTES];
+
+	cli_teller_cause(&put->teller, cause);
+	cli_window_fail(&put->window, -ETIMEDOUT,
+			cause[0] != '\0'          ? cause
+			: wait != CLI_TELLER_ROOM ? "the ring does not answer"
+			: put->jam.ready > 0
+				? "the ring is full, and nobody takes messages"
+				: "the ring has no room");
+	/* This ends the waits for workers, too. */
+	if (wait == CLI_TELLER_ANSWER && !cli_window_puts(&put->window))
+		cli_link_close(&put->call.link);
+}
+
+/*
+ * Lets the client work, tells for what the messages wait, and ends a wait that is too long. The
+ * patience has no effect while @has_time, because no line is held up.
+ */
+static void step(struct put *put, uint64_t deadline_ns, bool has_time)
+{
+	struct cli_window *window = &put->window;
+	enum cli_teller_wait wait;
+	uint64_t now_ns;
+
+	if (cli_window_step(window, deadline_ns))
+		open_again(put);
+	now_ns = petal_clock_now_ns();
+	wait = wait_of(put);
+	petal_store(&put->teller.done, window->acknowledged, PETAL_RELAXED);
+	petal_store(&put->teller.sent, window->end, PETAL_RELAXED);
+	if (put->answers != window->answers)
+		cli_teller_waits(&put->teller, CLI_TELLER_NOTHING);
+	if (put->answers != window->answers || wait == CLI_TELLER_NOTHING ||
+	    wait == CLI_TELLER_OTHERS ||
+	    (wait == CLI_TELLER_ROOM && is_worked_on(put, now_ns)) ||
+	    (wait == CLI_TELLER_ROOM) != (put->wait == CLI_TELLER_ROOM))
+		put->moved_ns = now_ns;
+	put->answers = window->answers;
+	put->wait = wait;
+	cli_teller_waits(&put->teller, has_time && wait == CLI_TELLER_OTHERS
+					       ? CLI_TELLER_NOTHING
+					       : wait);
+	if (cli_plan_is_remote(&put->call.plan))
+		blame(put, wait);
+	if (put->end_ns == 0 && cli_teller_signal(&put->teller) != 0)
+		put->end_ns = now_ns + GRACE_NS;
+	if (put->end_ns != 0 && now_ns >= put->end_ns)
+		cli_window_fail(window, -ECANCELED, NULL);
+	else if (!has_time &&
+		 (wait == CLI_TELLER_ROOM
+			  ? now_ns - put->moved_ns >=
+				    cli_call_patience(&put->call)
+			  : !cli_call_outwaits(&put->call, put->moved_ns)))
+		give_up(put, wait);
+}
+
+/* Waits until at most @most messages are under way. */
+static void collect(struct put *put, uint64_t most)
+{
+	put->moved_ns = petal_clock_now_ns();
+	while (put->window.end - put->window.first > most)
+		step(put, petal_clock_now_ns() + SLICE_NS, false);
+}
+
+/* Serves the client until there is input, a signal, or a failure. */
+static int await_input(struct put *put)
+{
+	struct pollfd fds[] = {
+		{ .fd = STDIN_FILENO, .events = POLLIN },
+		{ .fd = put->teller.stop_fd, .events = POLLIN },
+		{ .events = POLLIN },
+	};
+
+	do {
+		step(put, 0, true);
+		if (put->window.err != 0)
+			return put->window.err;
+		fds[2].fd = petal_client_fd(put->call.link.client);
+		poll(fds, 3,
+		     put->window.first == put->window.end
+			     ? -1
+			     : (int)(SLICE_NS / PETAL_MS(1)));
+	} while (fds[0].revents == 0 && fds[1].revents == 0);
+	return 0;
+}
+
+/* Putting. */
+
+/* A worker's output, and a dead letter, carry more than the message. */
+static uint32_t longest(struct put *put)
+{
+	uint32_t most;
+
+	if (put->call.link.client != NULL && put->window.err == 0)
+		put->length_max =
+			petal_client_length_max(put->call.link.client);
+	most = put->length_max;
+	/* The ring may have grown since the room for a seal was made. */
+	if (put->secrets.room != NULL && most > put->secrets.room_bytes)
+		most = put->secrets.room_bytes;
+	return most - 4096 - cli_secrets_bytes(&put->secrets, put->call.queue);
+}
+
+static void say_too_long(const struct put *put, uint32_t most)
+{
+	if (put->call.whole)
+		fputs("petal put: the message", stderr);
+	else
+		fprintf(stderr, "petal put: line %" PRIu64, put->line);
+	fprintf(stderr,
+		" is longer than %" PRIu32 " bytes, the longest message that "
+		"the ring takes\n",
+		most);
+}
+
+static int add_one(struct put *put, const char *bytes, size_t length)
+{
+	struct cli_call *call = &put->call;
+	const struct petal_pipeline_queue *queue =
+		&call->plan.pipeline.queues[call->queue - 1];
+	struct petal_output output = {
+		.queue = call->queue,
+		.length = (uint32_t)length,
+		.bytes = bytes,
+		.after_ns = call->delay_ms * PETAL_MS(1),
+		.expires_ns = call->expire_ms > 0
+				      ? call->expire_ms * PETAL_MS(1)
+				      : queue->expires_ns,
+		.key = call->key,
+		.id = call->id,
+	};
+	struct petal_trace own;
+	uint32_t most = longest(put);
+	int err;
+
+	if (length > most) {
+		say_too_long(put, most);
+		return -EMSGSIZE;
+	}
+	err = cli_secrets_seal(&put->secrets, &output);
+	if (err < 0)
+		return err;
+	if (call->traced)
+		trace_one(call, &output, &own);
+	return cli_window_add(&put->window, &output, put->line);
+}
+
+static int put_one(struct put *put, const char *bytes, size_t length)
+{
+	int err;
+
+	if (put->window.end - put->window.first == CLI_WINDOW)
+		collect(put, CLI_WINDOW - 1);
+	err = put->window.err < 0 ? put->window.err
+	      : put->end_ns != 0  ? -ECANCELED
+				  : add_one(put, bytes, length);
+	/* Messages of one input are told apart by their place in it. */
+	put->call.id += put->call.id != 0;
+	return err;
+}
+
+static int put_lines(struct put *put, struct cli_input *input)
+{
+	const char *line;
+	size_t length;
+	int err;
+
+	input->quiet_ms = 0;
+	while ((err = cli_input_line(input, &line, &length)) > 0) {
+		if (err == CLI_INPUT_QUIET) {
+			err = await_input(put);
+		} else {
+			err = length > 0 ? put_one(put, line, length) : 0;
+			put->line += err == 0;
+		}
+		if (err < 0)
+			return err;
+		/* After a resize, a line that was cut must not pass as a whole one. */
+		input->most = longest(put);
+	}
+	put->is_unread = err < 0;
+	put->has_grown = input->has_grown;
+	return err;
+}
+
+static int put_whole(struct put *put, struct cli_input *input)
+{
+	const char *bytes;
+	size_t length;
+	int err = cli_input_whole(input, &bytes, &length);
+
+	put->is_unread = err < 0;
+	return err == 0 ? put_one(put, bytes, length) : err;
+}
+
+static int put_all(struct put *put)
+{
+	struct cli_input input;
+	int err;
+
+	cli_input_open(STDIN_FILENO, longest(put), &input);
+	input.stop_fd = put->teller.stop_fd;
+	input.raw = put->call.raw;
+	err = put->call.whole ? put_whole(put, &input) : put_lines(put, &input);
+	cli_input_close(&input);
+	return err;
+}
+
+static void count_dead(struct put *put, struct drops *drops)
+{
+	uint32_t dead = petal_graph_dead(CLI_GRAPH(&put->call.plan.pipeline));
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(500);
+	struct cli_link *link = &put->call.link;
+	int err = 0;
+
+	if (link->client == NULL || dead > link->look.queue_count)
+		return;
+	/* A message is done a moment before its dead letter is in the queue. */
+	while (put->window.acknowledged > 0 &&
+	       (err = cli_link_look(link, end_ns + CLI_WHY_NS)) == 0 &&
+	       (link->look.given >> dead & 1) == 0 &&
+	       !petal_clock_has_come(end_ns))
+		usleep(1000);
+	if (err < 0)
+		return;
+	drops->dead = link->look.counts[dead - 1].enqueued;
+	drops->dead_epoch = link->look.epoch;
+}
+
+/* Returns the ring as the client's node describes it, or NULL. */
+static json_t *ask_ring(const struct cli_link *link)
+{
+	char request[80];
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = petal_clock_now_ns() + ASK_NS,
+		.request = request,
+	};
+	json_t *answer, *ring;
+
+	snprintf(request, sizeof(request), "{\"op\":\"rings\",\"only\":\"%s\"}",
+		 link->plan->ring);
+	if (link->client == NULL || petal_client_run(link->client, &call) < 0)
+		return NULL;
+	answer = json_loads(call.answer, 0, NULL);
+	ring = json_incref(json_array_get(json_object_get(answer, "rings"), 0));
+	json_decref(answer);
+	return ring;
+}
+
+/* The level that a put reaches. From mem2 on, it also waits for the ring's least level. */
+static enum petal_level level_reached(const struct cli_call *call)
+{
+	enum petal_level least = PETAL_LEVEL_NONE;
+	json_t *ring = call->level < PETAL_LEVEL_MEM2 ? NULL
+						      : ask_ring(&call->link);
+
+	petal_level_parse(cli_ask_text(json_object_get(ring, "level"), "least"),
+			  &least);
+	json_decref(ring);
+	return least > call->level ? least : call->level;
+}
+
+/* Only the primary counts duplicates, so it must be on this host. */
+static struct drops read_drops(struct put *put)
+{
+	struct drops drops = { .epoch = 0 };
+	const char *name = put->call.queue_name;
+	json_t *ring, *queue;
+	size_t i;
+
+	if (put->window.until == PETAL_FATE_DONE)
+		count_dead(put, &drops);
+	if (put->call.id == 0)
+		return drops;
+	ring = cli_plan_is_remote(&put->call.plan) ? NULL
+						   : ask_ring(&put->call.link);
+	if (strcmp(cli_ask_text(ring, "role"), "primary") == 0)
+		drops.epoch =
+			json_integer_value(json_object_get(ring, "epoch"));
+	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+		const char *its =
+			json_string_value(json_object_get(queue, "name"));
+
+		if (its != NULL && strcmp(its, name) == 0)
+			drops.count = json_integer_value(json_object_get(
+				json_object_get(queue, "ids"), "dropped"));
+	}
+	json_decref(ring);
+	return drops;
+}
+
+/* A later primary has counted from 0 on. The count of the one before it is not known. */
+static void say_sum(const struct put *put, struct drops before,
+		    struct drops now)
+{
+	bool is_same = now.epoch == before.epoch;
+	json_int_t dropped = now.count - (is_same ? before.count : 0);
+
+	fprintf(stderr, "petal put: %" PRIu64 " message%s %s",
+		put->window.acknowledged,
+		put->window.acknowledged == 1 ? "" : "s", put->teller.what);
+	if (now.dead_epoch == before.dead_epoch && now.dead > before.dead)
+		fprintf(stderr,
+			"; meanwhile the workers gave up %" PRIu64
+			": see the queue 'dead'",
+			now.dead - before.dead);
+	if (before.epoch != 0 && now.epoch != 0 && dropped > 0)
+		fprintf(stderr,
+			"; meanwhile the queue dropped %s%" JSON_INTEGER_FORMAT
+			" duplicates",
+			is_same ? "" : "at least ", dropped);
+	fputc('\n', stderr);
+}
+
+static void say_failure(const struct put *put, int err, bool is_cut)
+{
+	const struct cli_window *window = &put->window;
+	const char *reason = window->err == -EIDRM ? "the ring was deleted"
+			     : window->err < 0     ? window->why
+						   : petal_strerror(err);
+	char rest[64] = "the message was not put";
+
+	is_cut |= window->rest_line != 0;
+	if (!put->call.whole)
+		snprintf(rest, sizeof(rest),
+			 "the rest, from line %" PRIu64 " on, was not put",
+			 window->rest_line != 0 ? window->rest_line
+						: put->line);
+	if (window->unsure > 0)
+		fprintf(stderr,
+			"petal put: some messages may be missing from the "
+			"queue: %s; the last %" PRIu64
+			" are not confirmed%s%s\n",
+			reason, window->unsure, is_cut ? ", and " : "",
+			is_cut ? rest : "");
+	else if (err == -ECANCELED || cli_teller_signal(&put->teller) != 0)
+		fprintf(stderr, "petal put: interrupted: %s\n", rest);
+	else if (err == -EILSEQ)
+		fputs("petal put: the input is in UTF-16, expected UTF-8: convert "
+		      "it by iconv -f UTF-16 -t UTF-8, or use --raw or --whole "
+		      "for binary data\n",
+		      stderr);
+	else if (put->is_unread)
+		cli_call_complain(&put->call, "cannot read standard input",
+				  err);
+	else if (window->err == -ETIMEDOUT)
+		fprintf(stderr, "petal put: %s: %s\n", reason, rest);
+	else
+		fprintf(stderr, "petal put: %s: %s\n", rest, reason);
+}
+
+/* The messages under way are completed, also after an error. */
+static int send(struct put *put)
+{
+	struct drops before = read_drops(put);
+	int err = put_all(put), signal;
+	bool is_cut = err < 0;
+
+	collect(put, 0);
+	signal = cli_teller_signal(&put->teller);
+	if (!is_cut && put->window.acknowledged < put->window.end)
+		err = put->window.err;
+	cli_teller_close(&put->teller);
+	if (put->window.acknowledged > 0 || !put->is_unread || signal != 0)
+		say_sum(put, before, read_drops(put));
+	if (put->has_grown)
+		fprintf(stderr,
+			"petal put: the input file has grown meanwhile: the new "
+			"lines, from line %" PRIu64 " on, were not put\n",
+			put->line);
+	if (err < 0)
+		say_failure(put, err, is_cut);
+	return signal != 0 ? 128 + signal : err < 0 ? 1 : 0;
+}
+
+static int run(struct put *put)
+{
+	static char what[16];
+	struct cli_call *call = &put->call;
+	struct cli_window *window = &put->window;
+	int code, err;
+
+	call->link.flags = PETAL_CLIENT_ONCE;
+	window->link = &call->link;
+	window->until = until_of(call);
+	window->level = cli_link_level(call->level);
+	/* Below mem2, a lost message could look as if it were done. */
+	if (call->until != NULL && window->level == PETAL_LEVEL_LOCAL)
+		window->level = PETAL_LEVEL_MEM2;
+	put->line = 1;
+	code = open_queue(put);
+	if (code == 0) {
+		if (call->until != NULL)
+			snprintf(what, sizeof(what), "%s", call->until);
+		else
+			snprintf(what, sizeof(what), "at %s",
+				 petal_level_name(level_reached(call)));
+		err = cli_teller_open(&put->teller, what, &call->plan,
+				      window->level);
+		code = err < 0 ? cli_call_complain(call, "cannot start", err)
+			       : send(put);
+	}
+	cli_window_close(window);
+	return code;
+}
+
+/* The command. */
+
+/* Nobody could tell the fate of the first message whose duplicate was dropped. */
+static bool until_is_good(const struct cli_call *call)
+{
+	if (call->until == NULL)
+		return true;
+	if (strcmp(call->until, "taken") != 0 &&
+	    strcmp(call->until, "done") != 0)
+		fprintf(stderr,
+			"petal put: --until is '%s', expected taken or done\n",
+			call->until);
+	else if (call->id != 0)
+		fputs("petal put: expected --until or --id, but not both, "
+		      "because the queue may drop messages with an id\n",
+		      stderr);
+	else
+		return true;
+	return false;
+}
+
+static bool sign_is_good(const struct cli_call *call)
+{
+	bool has_signers = cli_plan_signers(&call->plan, call->queue) != NULL;
+
+	if (has_signers == (call->sign != NULL))
+		return true;
+	fprintf(stderr, "petal put: queue '%s' has %s\n", call->queue_name,
+		has_signers ? "signers, expected --sign KEYFILE"
+			    : "no signers, expected no --sign");
+	return false;
+}
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
+	      "                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
+	      "                 [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
+	      "       petal put [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
+	      "Puts each line of standard input that is not empty into a queue, "
+	      "as one message.\n\n"
+	      "  --whole      put the whole input as one message, and change no byte\n"
+	      "  --raw        keep the carriage return of a CRLF, and a byte-order mark\n"
+	      "  --delay MS   hand out the messages only after MS milliseconds\n"
+	      "  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
+	      "  --key KEY    give all messages this key: workers handle messages with the same\n"
+	      "               key one at a time, in order\n"
+	      "  --id ID      give each message an id, made from ID and the line's number: the\n"
+	      "               queue drops messages whose ids it remembers\n"
+	      "  --until taken|done\n"
+	      "               return only when workers have taken, or finished, all messages\n"
+	      "  --sign KEYFILE\n"
+	      "               sign the messages with this key, for a queue that has signers\n"
+	      "  --trace      begin a trace for each message, or continue the trace in the\n"
+	      "               environment variable TRACEPARENT\n"
+	      "  --url URL    use the nodes at petal://HOST,HOST, whatever FILE says\n"
+	      "  --patience SECONDS|forever\n"
+	      "               give up when the ring has been full or silent for this time\n",
+	      to);
+}
+
+int cli_put(int argc, char **argv)
+{
+	struct cli_call *call = &the_put.call;
+	const struct cli_option options[] = {
+		{ "whole", .flag = &call->whole },
+		{ "raw", .flag = &call->raw },
+		{ "delay", .text = &call->given.delay },
+		{ "expire", .text = &call->given.expire },
+		{ "key", .text = &call->given.key },
+		{ "id", .text = &call->given.id },
+		{ "until", .text = &call->until },
+		{ "sign", .text = &call->sign },
+		{ "trace", .flag = &call->traced },
+		{ "url", .text = &call->given.url },
+		{ "patience", .text = &call->given.patience },
+		{ 0 },
+	};
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	int code = cli_call_read(argc, argv, options, usage, true, call);
+
+	if (code >= 0)
+		return code;
+	if (call->queue == petal_graph_dead(CLI_GRAPH(&call->plan.pipeline))) {
+		fputs("petal put: queue is 'dead', expected one that workers "
+		      "take from\n",
+		      stderr);
+		return 2;
+	}
+	if (call->expire_ms > 0 && call->expire_ms <= call->delay_ms) {
+		fputs("petal put: --expire is over before --delay, so nobody "
+		      "would get the messages\n",
+		      stderr);
+		return 2;
+	}
+	if (!until_is_good(call) || !sign_is_good(call))
+		return 2;
+	if (cli_secrets_check(&call->plan, call->queue, error) < 0 ||
+	    cli_secrets_check_sign(&call->plan, call->queue, call->sign,
+				   error) < 0) {
+		fprintf(stderr, "petal put: %s\n", error);
+		return 2;
+	}
+	if (call->traced)
+		begin_traces(call);
+	code = run(&the_put);
+	cli_secrets_close(&the_put.secrets);
+	return code;
+}

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/pipeline/serving.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "actors/durable/store.h"
+#include "fabric/cli/pipeline/warden.h"
+#include "fabric/protocol/states.h"
+
+uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
+{
+	uint32_t kinds = 0;
+
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		const char *name = look->queues[i].name;
+
+		if ((look->has_states >> i & 1) != 0 &&
+		    strcmp(name, STORE_ANSWERS) != 0 &&
+		    !petal_states_is_unused(name) &&
+		    (strcmp(actors, CLI_PLAN_ALL_KINDS) == 0 ||
+		     cli_plan_is_among(name, actors)))
+			kinds |= UINT32_C(1) << i;
+	}
+	return kinds;
+}
+
+struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
+					     const char *actors,
+					     const struct cli_look *look,
+					     unsigned processes)
+{
+	uint32_t kinds = cli_serving_kinds(actors, look);
+	bool guesses = processes > 0 && strcmp(actors, CLI_PLAN_ALL_KINDS) == 0;
+	struct petal_queue_counts sum = { 0 };
+
+	for (; kinds != 0; kinds &= kinds - 1) {
+		unsigned i = (unsigned)__builtin_ctz(kinds);
+		const struct petal_queue_counts *counts = &look->counts[i];
+
+		if (counts->leased + counts->done + counts->expired > 0)
+			serving->served |= UINT32_C(1) << i;
+		if (guesses && (serving->served >> i & 1) == 0)
+			continue;
+		sum.ready += counts->ready;
+		sum.leased += counts->leased;
+		sum.done += counts->done;
+	}
+	if (sum.leased > processes) {
+		sum.ready += sum.leased - processes;
+		sum.leased = processes;
+	}
+	return sum;
+}
+
+bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
+		       const struct petal_queue_counts *counts,
+		       uint64_t period_ns)
+{
+	bool works = counts->leased > 0 || counts->done > serving->done;
+
+	/* A new process may take any time for its start. */
+	serving->has_worked = (serving->has_worked || works) &&
+			      crew->ended == serving->ended && crew->count > 0;
+	serving->done = counts->done;
+	serving->ended = crew->ended;
+	serving->still_ns = works || counts->ready == 0 || !serving->has_worked
+				    ? 0
+				    : serving->still_ns + period_ns;
+	if (serving->still_ns < crew->worker->silence_ns)
+		return false;
+	serving->has_worked = false;
+	return true;
+}
+
+static int tell_place(const struct cli_plan *plan)
+{
+	static char dirs[CLI_PLAN_NODES_MAX * (PATH_MAX + 1)];
+	/* A comma would split the path. The nodes of the pipeline are in the working directory. */
+	size_t skip =
+		strchr(plan->own, ',') == NULL
+			? 0
+			: (size_t)(strrchr(plan->own, '/') - plan->own) + 1;
+	char *end = dirs;
+
+	if (cli_plan_is_remote(plan))
+		return unsetenv("PETAL_DIRS") |
+		       setenv("PETAL_URL", plan->url, 1);
+	for (unsigned i = 0; i < plan->dir_count; i++)
+		end = stpcpy(stpcpy(end, i == 0 ? "" : ","),
+			     plan->dirs[i] + skip);
+	return setenv("PETAL_DIRS", dirs, 1);
+}
+
+/* A shell that stays would hide the signal by which the program ends. */
+static bool is_one_command(const char *command)
+{
+	bool is_quoted = false;
+
+	if (command[strcspn(command, "= \t")] == '=')
+		return false;
+	for (const char *c = command; *c != '\0'; c++) {
+		if (*c == '\'')
+			is_quoted = !is_quoted;
+		else if (!is_quoted && *c == '\\' && c[1] != '\0')
+			c++;
+		else if (!is_quoted && strchr(";|(", *c) != NULL)
+			return false;
+		else if (!is_quoted && *c == '&' &&
+			 (c == command || c[-1] != '>'))
+			return false;
+	}
+	return strncmp(command, "exec ", strlen("exec ")) != 0;
+}
+
+int cli_serving_run(const struct cli_plan *plan, const struct cli_board *board,
+		    const struct petal_pipeline_worker *worker,
+		    const char *command)
+{
+	unsigned place = (unsigned)(worker - plan->pipeline.workers);
+	static char line[sizeof("exec ") + CLI_PLAN_LINE_BYTES];
+
+	snprintf(line, sizeof(line), "%s%s",
+		 is_one_command(command) ? "exec " : "", command);
+	return tell_place(plan) < 0
+		       ? -errno
+		       : cli_warden_run(worker, board, place, line);
+}

@@ -1,0 +1,736 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * petal take: messages of a queue to standard output, and back from the dead.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "actors/deadletter.h"
+#include "actors/durable/format.h"
+#include "actors/durable/store.h"
+#include "actors/trace.h"
+#include "fabric/client/tags.h"
+#include "fabric/cli/pipeline/call.h"
+#include "fabric/cli/pipeline/secrets.h"
+#include "fabric/cli/pipeline/why.h"
+#include "fabric/program/cli.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define BATCH PETAL_CLIENT_RECEIPTS_MAX
+#define ROOM_NS PETAL_S(2) /* a longer wait is told */
+#define SOON_NS PETAL_S(1)
+#define LOOK_NS PETAL_MS(10)
+#define AGAIN_NS PETAL_MS(100) /* between two looks at the depth of a queue */
+#define KEEP_NS PETAL_S(60)    /* in such a wait */
+
+#define WITHHELD                                                              \
+	"messages are ready, but the primary hands out none while it is cut " \
+	"off from the other members"
+
+/* The key of the queue. For the dead, all keys that we may read. */
+static struct cli_secrets secrets;
+
+/* A message that its queue's key does not open. */
+struct refused {
+	const struct petal_client_message *taken;
+	int err;
+};
+
+/* "", or the message's place in a trace after @before. */
+static const char *trace_text(const struct petal_trace *trace,
+			      const char *before)
+{
+	static char text[16 + PETAL_TRACE_TEXT_BYTES];
+
+	text[0] = '\0';
+	if (trace != NULL)
+		petal_trace_text(trace, stpcpy(text, before));
+	return text;
+}
+
+static const char *end_text(const struct petal_end *end)
+{
+	switch ((enum petal_end_kind)end->kind) {
+	case PETAL_END_LATE:
+		return "too late";
+	case PETAL_END_DIED:
+		return "died";
+	default:
+		if (end->reason == -ECHILD || end->reason == ECHILD)
+			return "failed";
+		return end->reason == 0 ? "given back"
+					: petal_error_name(end->reason);
+	}
+}
+
+/* Prints how the tries before the last one ended, the oldest first. */
+static void print_ends(const struct petal_ends *ends)
+{
+	const char *before = "; before that: ";
+
+	for (unsigned i = PETAL_ENDS_KEPT; i-- > 0;) {
+		if (ends->last[i].kind == PETAL_END_NONE)
+			continue;
+		fprintf(stderr, "%s%s", before, end_text(&ends->last[i]));
+		before = ", ";
+	}
+}
+
+/* Whether the message of a dead letter is for a durable actor. */
+static bool has_kind(const struct petal_output *output,
+		     char ret_kind[STORE_QUEUE_BYTES])
+{
+	struct durable_message message;
+
+	return durable_message_read(output->bytes, output->length, &message) ==
+		       0 &&
+	       durable_key(message.to, strlen(message.to)) == output->key &&
+	       durable_actor_fault(message.to, ret_kind) == NULL;
+}
+
+static void print_dead(const struct cli_call *call,
+		       const struct petal_deadletter *head,
+		       const struct petal_output *output,
+		       const struct petal_trace *trace)
+{
+	time_t seconds = (time_t)(head->time_ns / PETAL_S(1));
+	char when[32], others[64] = "", kind[STORE_QUEUE_BYTES];
+	struct tm tm;
+
+	strftime(when, sizeof(when), "%F %T", localtime_r(&seconds, &tm));
+	if (head->ends.died > 0 || head->ends.late > 0)
+		snprintf(others, sizeof(others),
+			 ", %u lost to dead workers, %u to ended leases",
+			 head->ends.died, head->ends.late);
+	fprintf(stderr, "%s, from %s, %" PRIu32 " %s%s%s: %s", when,
+		has_kind(output, kind) ? kind
+		: head->queue <= call->plan.pipeline.queue_count
+			? call->plan.pipeline.queues[head->queue - 1].name
+			: "?",
+		head->tries, head->tries == 1 ? "try" : "tries", others,
+		trace_text(trace, ", trace "), head->reason);
+	print_ends(&head->ends);
+	fputc('\n', stderr);
+}
+
+static void print_message(const struct cli_call *call, const char *name,
+			  const struct petal_message *message,
+			  const struct petal_output *output)
+{
+	const char *bytes = output->bytes;
+
+	if (call->names)
+		printf("%s%s%s%s\t", name, trace_text(message->trace, " "),
+		       secrets.origin.name[0] == '\0' ? "" : " by ",
+		       secrets.origin.name);
+	fwrite(bytes, 1, output->length, stdout);
+	/* A byte more would spoil what is no text. */
+	if (call->whole || (output->length > 0 &&
+			    (bytes[output->length - 1] == '\n' ||
+			     memchr(bytes, '\0', output->length) != NULL)))
+		return;
+	putchar('\n');
+}
+
+static struct petal_message message_of(const struct petal_client_message *taken)
+{
+	return (struct petal_message){
+		.bytes = taken->bytes,
+		.length = taken->length,
+		.queue = taken->queue,
+		.lsn = taken->lsn,
+		.index = taken->index,
+		.redelivered = taken->redelivered,
+		.trace = taken->trace,
+		.key = taken->key,
+		.lapse_ns = taken->lapse_ns,
+		.ends = taken->ends,
+	};
+}
+
+/*
+ * A letter that came after the first one went back: a worker may have refused that again. It
+ * stays ours until we end, so that we do not meet it twice. With --follow it goes back like all
+ * others. Its place in the ring tells, because the clocks of hosts differ.
+ */
+static bool is_news(const struct cli_call *call,
+		    const struct petal_message *letter)
+{
+	return call->back_lsn != 0 && !call->follow &&
+	       letter->lsn > call->back_lsn;
+}
+
+/* Waiting. */
+
+static bool is_patient(const struct cli_call *call, uint64_t since_ns)
+{
+	return call->follow ? cli_call_outwaits(call, since_ns)
+			    : petal_clock_now_ns() - since_ns <
+				      cli_call_patience(call);
+}
+
+/*
+ * Looks at the ring, and says why that takes long.
+ * @since_ns: since when the ring may have been silent
+ *
+ * Returns 0; -ECONNABORTED after a sentence; or an error of the client.
+ */
+static int look(struct cli_call *call, uint64_t since_ns)
+{
+	uint64_t say_ns = since_ns + CLI_WHY_NS;
+	char why[CLI_WHY_BYTES], said[CLI_WHY_BYTES] = "";
+	int err;
+
+	while ((err = cli_link_look(&call->link, say_ns)) == -ETIMEDOUT) {
+		cli_why(&call->plan, call->link.why, why);
+		if (!is_patient(call, since_ns)) {
+			fprintf(stderr, "petal take: gives up: %s\n", why);
+			return -ECONNABORTED;
+		}
+		if (strcmp(why, said) != 0)
+			fprintf(stderr, "petal take: waits: %s\n", why);
+		strcpy(said, why);
+		say_ns = petal_clock_now_ns() + SOON_NS;
+	}
+	return err;
+}
+
+/* An acknowledgement under way. */
+struct settling {
+	struct petal_client_call call;
+	bool is_over;
+	bool is_full_said, is_wait_said;
+	uint64_t moved_ns; /* when it began, or when others last finished a message */
+};
+
+static void has_settled(struct petal_client_call *call)
+{
+	((struct settling *)call->context)->is_over = true;
+}
+
+/*
+ * A full ring gives room first to the takers of its oldest messages. Until then the messages stay
+ * ours, because they were shown. Returns 0 to wait on, or the reason to give up.
+ */
+static int await_room(struct cli_call *call, struct settling *settling)
+{
+	uint64_t before = call->link.look.done, now_ns = petal_clock_now_ns();
+
+	if (!settling->is_full_said)
+		fputs("petal take: waits: the ring is full, and has room "
+		      "again when older messages are done\n",
+		      stderr);
+	if (cli_link_look(&call->link, now_ns + ROOM_NS) == 0 &&
+	    settling->is_full_said && call->link.look.done != before)
+		settling->moved_ns = now_ns;
+	settling->is_full_said = true;
+	if ((!call->follow || call->patience_ns != 0) &&
+	    now_ns - settling->moved_ns >= cli_call_patience(call))
+		return -EAGAIN;
+	/* If a lease has ended, the acknowledgement learns that, too. */
+	petal_client_extend(call->link.client, settling->call.receipts,
+			    settling->call.receipt_count, KEEP_NS,
+			    now_ns + ROOM_NS);
+	return 0;
+}
+
+static int await_level(struct cli_call *call, struct settling *settling)
+{
+	char why[CLI_WHY_BYTES];
+
+	if (!settling->is_wait_said) {
+		cli_why_stalls(&call->plan, false, call->level, why);
+		fprintf(stderr,
+			"petal take: waits for its acknowledgement: %s\n",
+			why[0] != '\0' ? why
+			: petal_client_waits(call->link.client) < 0
+				? petal_client_why(call->link.client)
+				: "the ring does not answer");
+	}
+	settling->is_wait_said = true;
+	return is_patient(call, settling->moved_ns) ? 0 : -ETIMEDOUT;
+}
+
+/*
+ * Acknowledges messages, and puts those that go back.
+ * @kind: NULL; or the name that the queue of the only output must have
+ */
+static int settle(struct cli_call *call, const struct petal_receipt *receipts,
+		  unsigned count, const struct petal_output *outputs,
+		  unsigned back, const char *kind)
+{
+	struct petal_client *client = call->link.client;
+	struct settling settling = {
+		.call = { .size = sizeof(settling.call),
+			  .verb = PETAL_CLIENT_FORWARD,
+			  .flags = kind != NULL ? CLIENT_TAGGED : 0,
+			  .reason = kind != NULL ? (int)client_tag(outputs->queue, kind) : 0,
+			  .deadline_ns = PETAL_CLOCK_NEVER,
+			  .done = has_settled,
+			  .context = &settling,
+			  .receipts = receipts,
+			  .receipt_count = count,
+			  .outputs = outputs,
+			  .output_count = back,
+			  .level = cli_link_level( call->level), },
+		.moved_ns = petal_clock_now_ns(),
+	};
+	uint64_t next_ns = settling.moved_ns + ROOM_NS;
+	int err = petal_client_start(client, &settling.call);
+
+	if (err < 0)
+		return err;
+	while (!settling.is_over) {
+		petal_client_step(client, next_ns);
+		if (settling.is_over || !petal_clock_has_come(next_ns))
+			continue;
+		if (err == 0)
+			err = petal_client_waits(client) == -EAGAIN
+				      ? await_room(call, &settling)
+				      : await_level(call, &settling);
+		if (err < 0 && !settling.is_over)
+			petal_client_cancel(client, &settling.call);
+		next_ns = petal_clock_now_ns() + ROOM_NS;
+	}
+	/* Beside older nodes, the outcome may be unknown. The messages are done, or come again. */
+	if (err == 0 && (settling.call.result == -ETIMEDOUT ||
+			 settling.call.result == -ENODATA))
+		return -ESTALE;
+	if (settling.call.result < 0)
+		return err < 0 ? err : settling.call.result;
+	if (back > 0 && call->back_lsn == 0)
+		call->back_lsn = settling.call.lsn;
+	call->count -= count;
+	return 0;
+}
+
+/* Taking. */
+
+/* As a worker would. */
+static int give_up(struct cli_call *call, const struct refused *refused)
+{
+	static struct petal_outputs outputs;
+	const struct petal_message message = message_of(refused->taken);
+	const char *reason = petal_secret_reason(refused->err);
+	uint32_t bytes = message.length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
+	void *memory = malloc(bytes);
+	int err;
+
+	if (memory == NULL)
+		return -ENOMEM;
+	petal_outputs_init(&outputs, memory, bytes);
+	err = petal_deadletter_put(
+		&outputs, petal_graph_dead(CLI_GRAPH(&call->plan.pipeline)),
+		&message, petal_clock_realtime_ns(), reason);
+	if (err == 0)
+		err = settle(call, &refused->taken->receipt, 1, outputs.list, 1,
+			     NULL);
+	free(memory);
+	if (err < 0)
+		return err;
+	fprintf(stderr,
+		"petal take: message %s is given up, and in queue 'dead': %s\n",
+		refused->taken->name, reason);
+	call->refused = true;
+	return err;
+}
+
+/* The text of a dead letter, if we have its key. */
+static void unseal_letter(const struct petal_deadletter *head,
+			  struct petal_output *output)
+{
+	struct petal_message message = {
+		.bytes = output->bytes,
+		.length = output->length,
+		.queue = head->queue,
+	};
+
+	if (cli_secrets_unseal(&secrets, &message) < 0)
+		return;
+	output->bytes = message.bytes;
+	output->length = message.length;
+}
+
+/* A sealed message is good only in the queue for which it was sealed. */
+static uint32_t queue_again(const struct cli_call *call, uint32_t queue)
+{
+	return cli_plan_key(&call->plan, queue) != NULL
+		       ? queue
+		       : petal_graph_again(CLI_GRAPH(&call->plan.pipeline),
+					   queue);
+}
+
+/* Keeps a letter that cannot go back out of the way, until the client is closed. */
+static int pass_over(struct cli_call *call, const struct petal_receipt *receipt,
+		     const char *kind)
+{
+	if (kind != NULL)
+		fprintf(stderr,
+			"petal take: this message stays in 'dead', because its kind '%s' was "
+			"deleted: start a worker for that kind, or use --remove\n",
+			kind);
+	else
+		fputs("petal take: this message stays in 'dead', because its queue was deleted\n",
+		      stderr);
+	call->refused = true;
+	return petal_client_extend(call->link.client, receipt, 1,
+				   PETAL_S(86400), PETAL_CLOCK_NEVER);
+}
+
+/* Returns the number of a kind's queue; 0: there is none. */
+static uint32_t queue_of_kind(const struct cli_look *seen, const char *kind)
+{
+	for (unsigned i = 0; i < seen->queue_count; i++) {
+		if ((seen->has_states >> i & 1) != 0 &&
+		    strcmp(seen->queues[i].name, kind) == 0)
+			return i + 1;
+	}
+	return 0;
+}
+
+/* A message for an actor goes by the name of its kind, because another kind may have the number. */
+static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
+		    struct petal_output *output)
+{
+	char kind[STORE_QUEUE_BYTES];
+	int err;
+
+	if (!has_kind(output, kind)) {
+		err = settle(call, receipt, 1, output, 1, NULL);
+		return err == -ENXIO ? pass_over(call, receipt, NULL) : err;
+	}
+	for (bool has_looked = false;; has_looked = true) {
+		output->queue = queue_of_kind(&call->link.look, kind);
+		if (output->queue == 0 && has_looked)
+			return pass_over(call, receipt, kind);
+		err = output->queue == 0
+			      ? -ENXIO
+			      : settle(call, receipt, 1, output, 1, kind);
+		if (err != -ENXIO ||
+		    (err = look(call, petal_clock_now_ns())) < 0)
+			return err;
+	}
+}
+
+/* A message that cannot be shown is not removed. */
+static int handle(struct cli_call *call,
+		  const struct petal_client_message *const *taken,
+		  unsigned count)
+{
+	struct petal_receipt receipts[BATCH];
+	struct petal_output outputs[BATCH];
+	struct refused refused[BATCH];
+	unsigned refused_count = 0, kept = 0;
+	struct petal_deadletter head;
+	unsigned back = 0;
+	int err = 0;
+
+	for (unsigned i = 0; i < count; i++) {
+		struct petal_output *output = &outputs[back];
+		struct petal_message message = message_of(taken[i]);
+		bool is_letter;
+
+		err = cli_secrets_unseal(&secrets, &message);
+		if (err < 0) {
+			refused[refused_count++] =
+				(struct refused){ taken[i], err };
+			continue;
+		}
+		receipts[kept++] = taken[i]->receipt;
+		*output = (struct petal_output){ .bytes = message.bytes,
+						 .length = message.length };
+		is_letter = call->is_dead &&
+			    petal_deadletter_read(&message, &head, output) == 0;
+		if (is_letter && is_news(call, &message)) {
+			call->count -= count;
+			return 0;
+		}
+		if (is_letter)
+			print_dead(call, &head, output, message.trace);
+		else if (call->back)
+			return -PETAL_ECORRUPT;
+		if (is_letter && !call->back)
+			unseal_letter(&head, output);
+		output->queue = queue_again(call, output->queue);
+		back += call->back;
+		if (!call->back)
+			print_message(call, taken[i]->name, &message, output);
+	}
+	/* An earlier write may have failed, of a message longer than the buffer. */
+	if (fflush(stdout) != 0 || ferror(stdout))
+		return errno == 0 ? -EIO : -errno;
+	if (call->look) {
+		call->count -= count;
+		return 0;
+	}
+	err = back > 0   ? put_back(call, receipts, outputs)
+	      : kept > 0 ? settle(call, receipts, kept, NULL, 0, NULL)
+			 : 0;
+	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
+		err = give_up(call, &refused[i]);
+	return err;
+}
+
+/* Handles the oldest messages. Returns 0, 1 if none has come, or an error. */
+static int take_some(struct cli_call *call, uint64_t deadline_ns)
+{
+	const struct petal_client_message *taken[BATCH];
+	/* A letter that goes back has to fit into one record. */
+	uint64_t most = call->back            ? 1
+			: call->count < BATCH ? call->count
+					      : BATCH;
+	uint64_t begun_ns = petal_clock_now_ns();
+	int count = petal_client_take(call->link.client, call->queue,
+				      (unsigned)most, deadline_ns, taken);
+	uint64_t taken_ns = petal_clock_now_ns(), epoch = call->link.look.epoch;
+	int err;
+
+	/* The ring cannot say whether the queue is empty, so wait until it can. */
+	if (count == -ETIMEDOUT)
+		count = look(call, begun_ns);
+	if (count <= 0)
+		return count == 0 || count == -EINTR ? 1 : count;
+	err = handle(call, taken, (unsigned)count);
+	if (err != -ESTALE)
+		return err;
+	/* After the loss of a primary or a front, the messages come again, and are shown again. */
+	if (petal_clock_now_ns() - taken_ns <
+	    call->link.look.queues[call->queue - 1].lease_ns / 2)
+		return 0;
+	err = look(call, petal_clock_now_ns());
+	return err < 0 || call->link.look.epoch != epoch ? err : -ESTALE;
+}
+
+static void say_waits(const struct cli_call *call)
+{
+	fprintf(stderr, "petal take: waits for messages of queue '%s'\n",
+		call->queue_name);
+}
+
+/*
+ * Waits until there are enough dead letters to show. It takes none meanwhile, because --back and
+ * --remove could not get those.
+ */
+static int await_letters(struct cli_call *call)
+{
+	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
+	uint64_t wanted = call->count == UINT64_MAX ? 1 : call->count;
+
+	for (uint64_t looks = 0;; looks++) {
+		int err = look(call, petal_clock_now_ns());
+
+		if (err < 0 ||
+		    call->link.look.counts[call->queue - 1].ready >= wanted)
+			return err;
+		if (looks == ROOM_NS / AGAIN_NS)
+			say_waits(call);
+		nanosleep(&pause, NULL);
+	}
+}
+
+static int follow(struct cli_call *call)
+{
+	uint64_t say_ns = petal_clock_now_ns() + ROOM_NS;
+	int err = 0;
+
+	while (err >= 0 && call->count > 0) {
+		uint64_t begun_ns = petal_clock_now_ns();
+
+		err = take_some(call, begun_ns + SOON_NS);
+		if (err != 1) {
+			say_ns = PETAL_CLOCK_NEVER;
+		} else if (petal_client_waits(call->link.client) ==
+			   -ETIMEDOUT) {
+			err = look(call, begun_ns);
+		} else if (petal_clock_has_come(say_ns)) {
+			say_waits(call);
+			say_ns = PETAL_CLOCK_NEVER;
+		}
+	}
+	return err < 0 ? err : 0;
+}
+
+/*
+ * Looks for messages in a queue that has seemed to be empty. Messages that wait behind another of
+ * their key, or for a slot, are ready soon. A primary that is cut off from the other members hands
+ * out nothing, although messages are ready. Returns as take_some(), or -ENOLINK.
+ */
+static int take_late(struct cli_call *call)
+{
+	const struct cli_look *seen = &call->link.look;
+	const struct petal_queue_counts *counts =
+		&seen->counts[call->queue - 1];
+	uint64_t begun_ns = 0, epoch = 0;
+	bool is_said = false;
+	int err = 1;
+
+	while (err == 1 && (err = look(call, petal_clock_now_ns())) == 0) {
+		uint64_t now_ns = petal_clock_now_ns();
+		bool has_more = counts->behind > 0 ||
+				(seen->given >> call->queue & 1) == 0;
+
+		if (begun_ns == 0 || seen->epoch != epoch)
+			begun_ns = now_ns;
+		epoch = seen->epoch;
+		if (counts->ready == 0 &&
+		    (!has_more || now_ns >= begun_ns + SOON_NS))
+			return 1;
+		if (counts->ready > 0 &&
+		    now_ns - begun_ns >= cli_call_patience(call))
+			return -ENOLINK;
+		if (!is_said && now_ns >= begun_ns + ROOM_NS) {
+			fputs("petal take: waits: " WITHHELD "\n", stderr);
+			is_said = true;
+		}
+		err = take_some(call, now_ns + (counts->ready > 0 ? AGAIN_NS
+								  : LOOK_NS));
+	}
+	return err;
+}
+
+/* Messages that were only shown go back when the client is closed. */
+static int take_all(struct cli_call *call)
+{
+	int err;
+
+	if (call->follow && !call->look)
+		return follow(call);
+	err = call->follow ? await_letters(call) : 0;
+	while (err == 0 && call->count > 0) {
+		err = take_some(call, 0);
+		if (err == 1)
+			err = take_late(call);
+	}
+	return err < 0 ? err : 0;
+}
+
+/* Without the keys, the dead still have their reasons, and go back. */
+static int open_secrets(struct cli_call *call)
+{
+	static _Alignas(64) struct petal_secret_seen seen;
+	int err;
+
+	if (secrets.room_bytes > 0 || call->back)
+		return 0;
+	err = cli_secrets_open(&call->link,
+			       call->is_dead ? CLI_SECRETS_ALL : call->queue,
+			       call->is_dead ? NULL : &seen, &secrets);
+	return call->is_dead ? 0 : err;
+}
+
+static int take(struct cli_call *call)
+{
+	int err;
+
+	call->link.flags = PETAL_CLIENT_ONCE;
+	do {
+		err = cli_call_find(call) != 0 ? -ECONNABORTED
+					       : open_secrets(call);
+		if (err < 0)
+			break;
+		err = take_all(call);
+	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
+	if ((err == -EACCES || err == -EPERM) && !ferror(stdout)) {
+		fprintf(stderr, "petal take: cannot take: %s\n",
+			petal_client_why(call->link.client));
+		err = -ECONNABORTED;
+	}
+	cli_link_close(&call->link);
+	if (err == -ECONNABORTED)
+		return 1;
+	/* cli_end() says so. */
+	if (ferror(stdout)) {
+		errno = -err;
+		return 1;
+	}
+	if (err == -ENOLINK) {
+		fputs("petal take: gives up: " WITHHELD "\n", stderr);
+		return 1;
+	}
+	if (err == -EAGAIN) {
+		fputs("petal take: the ring is full, and nobody acknowledges "
+		      "its older messages: the messages printed last stay in "
+		      "the queue\n",
+		      stderr);
+		return 1;
+	}
+	return err < 0 ? cli_call_complain(call, "cannot take", err)
+		       : call->refused;
+}
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
+	      "                  [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
+	      "       petal take [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
+	      "Prints the messages of a queue, one on each line, and removes them from the\n"
+	      "queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
+	      "messages are printed with the reason, and stay in the queue.\n\n"
+	      "  --count N   take at most N messages\n"
+	      "  --whole     print one message without adding a newline\n"
+	      "  --follow    wait for more messages\n"
+	      "  --names     print the name, trace and originator of each message before it;\n"
+	      "              a message that is handed out again has the same name\n"
+	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
+	      "  --remove    remove the messages of 'dead'\n"
+	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
+	      "  --patience SECONDS|forever\n"
+	      "              give up when the ring has been full or silent for this time\n",
+	      to);
+}
+
+int cli_take(int argc, char **argv)
+{
+	static struct cli_call call;
+	const struct cli_option options[] = {
+		{ "count", .text = &call.given.count },
+		{ "follow", .flag = &call.follow },
+		{ "back", .flag = &call.back },
+		{ "names", .flag = &call.names },
+		{ "whole", .flag = &call.whole },
+		{ "remove", .flag = &call.remove },
+		{ "url", .text = &call.given.url },
+		{ "patience", .text = &call.given.patience },
+		{ 0 },
+	};
+	char error[PETAL_SETTINGS_ERROR_BYTES];
+	int code = cli_call_read(argc, argv, options, usage, true, &call);
+
+	if (code >= 0)
+		return code;
+	if (call.whole && (call.count > 1 || call.names)) {
+		fputs("petal take: --whole writes the bytes of one message, "
+		      "expected neither --count nor --names\n",
+		      stderr);
+		return 2;
+	}
+	if (call.count == 0)
+		call.count = call.whole ? 1 : UINT64_MAX;
+	call.is_dead = call.queue ==
+		       petal_graph_dead(CLI_GRAPH(&call.plan.pipeline));
+	if ((call.back || call.remove) &&
+	    (!call.is_dead || call.back == call.remove)) {
+		fputs("petal take: --back and --remove are for queue 'dead', "
+		      "expected only one of them\n",
+		      stderr);
+		return 2;
+	}
+	call.look = call.is_dead && !call.back && !call.remove;
+	/* For the dead, too, which are then shown as they are. */
+	if (cli_secrets_check(&call.plan,
+			      call.is_dead ? CLI_SECRETS_ALL : call.queue,
+			      error) < 0 &&
+	    !call.back) {
+		fprintf(stderr, "petal take: %s\n", error);
+		if (!call.is_dead)
+			return 2;
+	}
+	code = take(&call);
+	cli_secrets_close(&secrets);
+	return code;
+}

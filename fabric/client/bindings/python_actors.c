@@ -1,0 +1,534 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The module petalith._actors, on which petalith.actors stands. A Handle is a struct petal_durable.
+ *
+ * No function here waits or releases the GIL: the package sleeps on the handle's descriptor, and
+ * lets one thread at a time use a handle. A turn's results arrive as one tuple when its method has
+ * returned, so a failed method has left nothing behind.
+ */
+#include "fabric/client/bindings/python_module.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fabric/actors.h"
+#include "shm/error.h"
+
+enum action {
+	ACTION_SEND,
+	ACTION_ASK,
+	ACTION_PUT,
+	ACTION_TIMER,
+	ACTION_DELETE
+};
+
+struct handle {
+	PyObject ob_base;
+	struct petal_durable *durable; /* NULL: closed */
+	PyObject *handlers;            /* a list, which keeps them alive */
+	bool is_stepping, is_stopping;
+};
+
+struct call {
+	struct petal_durable_call call;
+	PyObject *done, *each;
+};
+
+static PyObject *bytes_of(const void *bytes, uint32_t length)
+{
+	return PyBytes_FromStringAndSize(length == 0 ? "" : bytes, length);
+}
+
+static bool is_open(const struct handle *handle)
+{
+	if (handle->durable == NULL)
+		refuse(-ECANCELED, "the handle is closed");
+	return handle->durable != NULL;
+}
+
+static PyObject *outcome(const struct handle *handle, int err)
+{
+	return err < 0 ? refuse(err, petal_durable_why(handle->durable))
+		       : Py_NewRef(Py_None);
+}
+
+/* Turns. */
+
+/* A call that the library refuses fails the turn by itself. */
+static bool act(struct petal_turn *turn, PyObject *fields)
+{
+	const char *to, *method, *bytes, *then;
+	unsigned long long number;
+	Py_ssize_t length;
+	int action;
+
+	if (!PyArg_ParseTuple(fields, "issy#sK", &action, &to, &method, &bytes,
+			      &length, &then, &number))
+		return false;
+	if (action == ACTION_SEND)
+		petal_turn_send(turn, to, method, bytes, (size_t)length);
+	else if (action == ACTION_ASK)
+		petal_turn_ask(turn, to, method, bytes, (size_t)length, then,
+			       number);
+	else if (action == ACTION_PUT)
+		petal_turn_put(turn, to, bytes, (size_t)length);
+	else if (action == ACTION_TIMER)
+		petal_turn_timer(turn, method, number, bytes, (size_t)length);
+	else
+		petal_turn_delete(turn);
+	return true;
+}
+
+/* A text with a zero byte or a lone surrogate is a mistake of the method, not of the worker. */
+static int fail_by_exception(struct petal_turn *turn)
+{
+	PyErr_Clear();
+	return petal_turn_fail(
+		turn,
+		"ValueError: a name contains a zero byte, or is not valid Unicode");
+}
+
+/* Returns the result for the library. */
+static int conclude(struct petal_turn *turn, PyObject *results)
+{
+	const char *state, *answer;
+	Py_ssize_t state_length, answer_length;
+	PyObject *actions;
+
+	if (results == Py_None)
+		return -EAGAIN;
+	if (PyBytes_Check(results))
+		return petal_turn_fail(turn, "%s", PyBytes_AsString(results));
+	if (PyByteArray_Check(results)) {
+		petal_turn_fail(turn, "%s", PyByteArray_AsString(results));
+		return -ENOSYS;
+	}
+	if (!PyArg_ParseTuple(results, "z#y#O!", &state, &state_length, &answer,
+			      &answer_length, &PyList_Type, &actions))
+		return fail_by_exception(turn);
+	if (state != NULL)
+		petal_turn_save(turn, state, (size_t)state_length);
+	if (answer_length > 0)
+		petal_turn_answer(turn, answer, (size_t)answer_length);
+	for (Py_ssize_t i = 0; i < PyList_Size(actions); i++) {
+		if (!act(turn, PyList_GetItem(actions, i)))
+			return fail_by_exception(turn);
+	}
+	return 0;
+}
+
+/*
+ * An exception that leaves the handler, such as SystemExit, ends the worker. The step raises it,
+ * and the turns that stay unfinished go to other workers. It costs a try, except in a stop.
+ */
+static int handle_turn(struct petal_turn *turn)
+{
+	PyObject *results;
+	int err;
+
+	if (PyErr_Occurred())
+		return PETAL_TURN_LATER;
+	results = PyObject_CallFunction(
+		PyTuple_GetItem(turn->context, 0), "NNNINNNNINNiK",
+		PyLong_FromVoidPtr(turn), text_of(turn->actor),
+		bytes_of(turn->state, turn->state_length), turn->version,
+		PyBool_FromLong(turn->is_new), text_of(turn->method),
+		bytes_of(turn->bytes, turn->length), text_of(turn->from),
+		turn->tries, PyBool_FromLong(turn->is_ask),
+		PyBool_FromLong(turn->has_id), -turn->error,
+		(unsigned long long)turn->tag);
+	if (results == NULL)
+		return -EAGAIN;
+	err = results == Py_Ellipsis ? PETAL_TURN_LATER
+				     : conclude(turn, results);
+	Py_DECREF(results);
+	return err;
+}
+
+static int check_turn(struct petal_turn *turn)
+{
+	PyObject *text;
+	int err;
+
+	if (PyErr_Occurred())
+		return 0;
+	text = PyObject_CallFunction(PyTuple_GetItem(turn->context, 1), "NN",
+				     text_of(turn->method),
+				     bytes_of(turn->bytes, turn->length));
+	if (text == NULL)
+		return 0;
+	err = text == Py_None ? 0 : conclude(turn, text);
+	Py_DECREF(text);
+	return err;
+}
+
+static PyObject *handle_add(struct handle *handle, PyObject *arguments)
+{
+	struct petal_kind kind = { .size = sizeof(kind),
+				   .handle = handle_turn };
+	unsigned long long lease_ns;
+	PyObject *handler;
+
+	if (!PyArg_ParseTuple(arguments, "sIKIIO!", &kind.name, &kind.version,
+			      &lease_ns, &kind.tries, &kind.in_flight,
+			      &PyTuple_Type, &handler) ||
+	    !is_open(handle) || PyList_Append(handle->handlers, handler) < 0)
+		return NULL;
+	kind.lease_ns = lease_ns;
+	kind.context = handler;
+	kind.check = kind.tries == 1 ? check_turn : NULL;
+	return outcome(handle, petal_durable_add(handle->durable, &kind));
+}
+
+static PyObject *handle_finish(struct handle *handle, PyObject *arguments)
+{
+	PyObject *token, *results;
+	struct petal_turn *turn;
+
+	if (!PyArg_ParseTuple(arguments, "OO", &token, &results) ||
+	    !is_open(handle) || (turn = PyLong_AsVoidPtr(token)) == NULL)
+		return NULL;
+	petal_turn_finish(turn, conclude(turn, results));
+	Py_RETURN_NONE;
+}
+
+static PyObject *handle_extend(struct handle *handle, PyObject *arguments)
+{
+	unsigned long long for_ns;
+	struct petal_turn *turn;
+	PyObject *token;
+	int err;
+
+	if (!PyArg_ParseTuple(arguments, "OK", &token, &for_ns) ||
+	    !is_open(handle) || (turn = PyLong_AsVoidPtr(token)) == NULL)
+		return NULL;
+	err = petal_turn_extend(turn, for_ns);
+	if (err < 0)
+		return refuse(err, err == -ESTALE
+					   ? "the lease of the turn has ended"
+					   : petal_strerror(err));
+	Py_RETURN_NONE;
+}
+
+/* Calls. */
+
+static void free_call(struct call *call)
+{
+	Py_DECREF(call->done);
+	Py_DECREF(call->each);
+	free(call);
+}
+
+/* Appends @item to @list, and keeps an exception that is already on its way. */
+static void report(PyObject *list, const char *format, ...)
+{
+	PyObject *type, *value, *traceback, *item;
+	va_list fields;
+
+	PyErr_Fetch(&type, &value, &traceback);
+	va_start(fields, format);
+	item = Py_VaBuildValue(format, fields);
+	va_end(fields);
+	if (item != NULL)
+		PyList_Append(list, item);
+	Py_XDECREF(item);
+	if (type != NULL)
+		PyErr_Restore(type, value, traceback);
+}
+
+static void on_done(struct petal_durable_call *c)
+{
+	struct call *call = c->context;
+	const char *why = c->why != NULL ? c->why : petal_strerror(c->result);
+
+	report(call->done, "NiN", PyLong_FromVoidPtr(call),
+	       c->result < 0 ? -c->result : 0,
+	       c->result < 0 ? PyBytes_FromString(why)
+			     : bytes_of(c->answer, c->answer_length));
+	free_call(call);
+}
+
+static void on_each(struct petal_durable_call *c,
+		    const struct petal_durable_actor *actor)
+{
+	report(((struct call *)c->context)->each, "NNI", text_of(actor->name),
+	       bytes_of(actor->state, actor->state_length), actor->version);
+}
+
+static PyObject *handle_start(struct handle *handle, PyObject *arguments)
+{
+	struct petal_durable_call c = { .size = sizeof(c),
+					.done = on_done,
+					.each = on_each };
+	unsigned long long timeout_ns;
+	PyObject *done, *each, *token;
+	struct call *call;
+	Py_ssize_t length;
+	const char *bytes;
+	int verb, err;
+
+	if (!PyArg_ParseTuple(arguments, "iszy#zKO!O!", &verb, &c.to, &c.method,
+			      &bytes, &length, &c.id, &timeout_ns, &PyList_Type,
+			      &done, &PyList_Type, &each) ||
+	    !is_open(handle))
+		return NULL;
+	call = malloc(sizeof(*call));
+	token = call == NULL ? PyErr_NoMemory() : PyLong_FromVoidPtr(call);
+	if (token == NULL) {
+		free(call);
+		return NULL;
+	}
+	c.verb = (enum petal_durable_verb)verb;
+	c.bytes = bytes;
+	c.length = (size_t)length;
+	c.deadline_ns = petal_clock_after_ns(petal_clock_now_ns(), timeout_ns);
+	c.context = call;
+	*call = (struct call){ c, Py_NewRef(done), Py_NewRef(each) };
+	err = petal_durable_start(handle->durable, &call->call);
+	if (err == 0)
+		return token;
+	free_call(call);
+	Py_DECREF(token);
+	return outcome(handle, err);
+}
+
+static PyObject *handle_cancel(struct handle *handle, PyObject *token)
+{
+	struct call *call = PyLong_AsVoidPtr(token);
+
+	if (call == NULL || !is_open(handle))
+		return NULL;
+	petal_durable_cancel(handle->durable, &call->call);
+	Py_RETURN_NONE;
+}
+
+/* The handle. */
+
+static bool is_idle(const struct handle *handle)
+{
+	if (handle->is_stepping)
+		refuse(-EDEADLK, "the handle is in the middle of a step");
+	return !handle->is_stepping;
+}
+
+static PyObject *handle_step(struct handle *handle, PyObject *unused)
+{
+	int err;
+
+	(void)unused;
+	if (!is_open(handle) || !is_idle(handle))
+		return NULL;
+	handle->is_stepping = true;
+	err = petal_durable_step(handle->durable, 0);
+	handle->is_stepping = false;
+	if (PyErr_Occurred())
+		return NULL;
+	return err < 0 && err != -EINTR
+		       ? outcome(handle, err)
+		       : PyBool_FromLong(err == PETAL_DURABLE_STOPPED);
+}
+
+static PyObject *handle_stop(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	handle->is_stopping = true;
+	if (handle->durable != NULL)
+		petal_durable_stop(handle->durable);
+	Py_RETURN_NONE;
+}
+
+static PyObject *handle_is_stopping(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return PyBool_FromLong(handle->is_stopping);
+}
+
+static PyObject *handle_is_draining(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return PyBool_FromLong(
+		handle->durable == NULL
+			? handle->is_stopping
+			: petal_durable_is_draining(handle->durable));
+}
+
+static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return is_open(handle)
+		       ? PyLong_FromLong(petal_durable_fd(handle->durable))
+		       : NULL;
+}
+
+static void release(struct handle *handle)
+{
+	struct petal_durable *durable = handle->durable;
+
+	handle->durable = NULL;
+	petal_durable_close(durable);
+	Py_CLEAR(handle->handlers);
+}
+
+static PyObject *handle_close(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	if (!is_idle(handle))
+		return NULL;
+	release(handle);
+	return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
+}
+
+static void handle_free(struct handle *handle)
+{
+	release(handle);
+	free_object(handle);
+}
+
+static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
+			    PyObject *keywords)
+{
+	struct petal_client_options client = { .size = sizeof(client) };
+	struct petal_durable_options options = { .size = sizeof(options),
+						 .client = &client };
+	unsigned long long data_bytes;
+	const char *address, *level;
+	struct handle *handle;
+	int err;
+
+	(void)keywords;
+	if (!PyArg_ParseTuple(arguments, "yzzzzK", &address, &client.key_id,
+			      &client.key_secret, &client.ca_file, &level,
+			      &data_bytes))
+		return NULL;
+	if (!read_level(level, &client.level))
+		return NULL;
+	options.data_bytes = data_bytes;
+	handle = (struct handle *)PyType_GenericAlloc(type, 0);
+	if (handle == NULL || (handle->handlers = PyList_New(0)) == NULL) {
+		Py_XDECREF((PyObject *)handle);
+		return NULL;
+	}
+	err = petal_durable_open(address, &options, &handle->durable);
+	if (err == 0)
+		return (PyObject *)handle;
+	refuse(err, handle->durable == NULL
+			    ? petal_strerror(err)
+			    : petal_durable_why(handle->durable));
+	Py_DECREF(handle);
+	return NULL;
+}
+
+static PyMethodDef handle_methods[] = {
+	{ "add", FUNCTION(handle_add), METH_VARARGS, NULL },
+	{ "finish", FUNCTION(handle_finish), METH_VARARGS, NULL },
+	{ "extend", FUNCTION(handle_extend), METH_VARARGS, NULL },
+	{ "start", FUNCTION(handle_start), METH_VARARGS, NULL },
+	{ "cancel", FUNCTION(handle_cancel), METH_O, NULL },
+	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
+	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
+	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
+	{ "is_draining", FUNCTION(handle_is_draining), METH_NOARGS, NULL },
+	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
+	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },
+	{ 0 },
+};
+
+static PyType_Slot handle_slots[] = {
+	{ Py_tp_new, handle_new },
+	{ Py_tp_dealloc, handle_free },
+	{ Py_tp_methods, handle_methods },
+	{ 0 },
+};
+
+static PyType_Spec handle_spec = {
+	.name = "petalith._actors.Handle",
+	.basicsize = sizeof(struct handle),
+	.flags = Py_TPFLAGS_DEFAULT,
+	.slots = handle_slots,
+};
+
+/* SIGTERM. Python lets only the main thread set a handler, and runs it only there. */
+
+static volatile sig_atomic_t holder_pid, has_sigterm;
+
+/* A child of a fork has no workers. */
+static void on_sigterm(int number)
+{
+	if (getpid() == holder_pid) {
+		has_sigterm = 1;
+		return;
+	}
+	signal(number, SIG_DFL);
+	raise(number);
+}
+
+static void swap_sigterm(void (*from)(int), void (*to)(int))
+{
+	struct sigaction action = { .sa_handler = to, .sa_flags = SA_RESTART };
+	struct sigaction old;
+
+	if (sigaction(SIGTERM, NULL, &old) == 0 && old.sa_handler == from)
+		sigaction(SIGTERM, &action, NULL);
+}
+
+static PyObject *hold_sigterm(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	if (holder_pid != getpid())
+		has_sigterm = 0;
+	holder_pid = getpid();
+	swap_sigterm(SIG_DFL, on_sigterm);
+	Py_RETURN_NONE;
+}
+
+static PyObject *is_sigterm_held(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	return PyBool_FromLong(has_sigterm && holder_pid == getpid());
+}
+
+static PyObject *release_sigterm(PyObject *module, PyObject *unused)
+{
+	(void)module, (void)unused;
+	swap_sigterm(on_sigterm, SIG_DFL);
+	if (has_sigterm && holder_pid == getpid()) {
+		has_sigterm = 0;
+		kill(getpid(), SIGTERM);
+	}
+	Py_RETURN_NONE;
+}
+
+static PyMethodDef functions[] = {
+	{ "hold_sigterm", hold_sigterm, METH_NOARGS, NULL },
+	{ "is_sigterm_held", is_sigterm_held, METH_NOARGS, NULL },
+	{ "release_sigterm", release_sigterm, METH_NOARGS, NULL },
+	{ 0 },
+};
+
+static struct PyModuleDef definition = {
+	PyModuleDef_HEAD_INIT,
+	.m_name = "petalith._actors",
+	.m_doc =
+		"The private part of petalith.actors that calls the C library.",
+	.m_size = -1,
+	.m_methods = functions,
+};
+
+static const struct constant constants[] = {
+	{ "SEND", PETAL_DURABLE_SEND },     { "ASK", PETAL_DURABLE_ASK },
+	{ "READ", PETAL_DURABLE_READ },     { "LIST", PETAL_DURABLE_LIST },
+	{ "ACTION_SEND", ACTION_SEND },     { "ACTION_ASK", ACTION_ASK },
+	{ "ACTION_PUT", ACTION_PUT },       { "ACTION_TIMER", ACTION_TIMER },
+	{ "ACTION_DELETE", ACTION_DELETE }, { 0 },
+};
+
+PyMODINIT_FUNC PyInit__actors(void);
+
+PyMODINIT_FUNC PyInit__actors(void)
+{
+	return make_module(&definition, &handle_spec, constants);
+}
