@@ -262,7 +262,7 @@ def schedulers(shell, kubernetes_slurm):
 
     first = hosts[0]
     first.write("job.sh", page.block("#SBATCH"))
-    first.write("input.txt", Page("README.md").block("# words.pipeline"))
+    first.write("input.txt", Page("docs/start/concepts.md").block("# words.pipeline"))
     first.do(f"SLURM_JOB_ID=7 SLURMD_NODENAME={first.name} bash job.sh tcp eth0\n"
              "diff <(sort words.txt) <(tr -cs a-zA-Z '\\n' <input.txt | grep . | sort)",
              "n1 is done", "n2 is done", "n3 is done")

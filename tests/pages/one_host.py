@@ -7,7 +7,7 @@ import re
 import shutil
 
 from library import FRESH
-from page import ROOT, Page
+from page import ROOT
 from shell import Shell, expect
 
 MEASURES = "it measures for minutes; other tests run each bench program"
@@ -41,7 +41,7 @@ def bank(shell, page):
     job.interrupt()
 
 
-def readme(shell, README):
+def readme(shell, README, concepts):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
 
@@ -52,12 +52,9 @@ def readme(shell, README):
     expect(install.startswith("meson install"), f"the install first: {FRESH}")
     shell.do(compiles)
 
-    expect(page.block("petal exec") == Page("docs/guides/exec.md").block("petal exec"),
-           "the commands that the walk 'exec' runs")
-
     shutil.copy(ROOT / "README.md", shell.folder)
-    shell.write("words.pipeline", page.block("# words.pipeline"))
-    run, *others = page.lines("petal run words.pipeline")
+    shell.write("words.pipeline", concepts.block("# words.pipeline"))
+    run, *others = concepts.lines("petal run words.pipeline")
     job = shell.pipeline(run)
     word, count = collections.Counter(re.findall("[a-zA-Z]+", page.text)).most_common(1)[0]
     # `head` may end before `sort`, which then fails.

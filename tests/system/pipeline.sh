@@ -474,11 +474,12 @@ done
 kill -INT "$run_pid"
 wait "$run_pid" || fail "behind a dead letter: exit $?"
 
-# The README's own example.
-python3 -B "$here/../pages/page.py" README.md '# words.pipeline' >"$dir/readme.pipeline"
+# The manual's first example.
+python3 -B "$here/../pages/page.py" docs/start/concepts.md '# words.pipeline' \
+	>"$dir/readme.pipeline"
 (inside "$petal" graph "$dir/readme.pipeline") >"$sandbox/graph"
 grep -q 'worker split' "$sandbox/graph" ||
-	fail 'the example of the README is refused'
+	fail 'the example of the manual is refused'
 
 # What is done with is out while the next one takes long. The first lets both wait,
 # which is too much, and is said.
