@@ -29,13 +29,13 @@ extern "C" {
  * acknowledgement and forward takes effect once, through any failover, reconnection or death of a
  * front, because the ring replicates the client's sequence numbers. A definite error, such as
  * -EAGAIN or -ESTALE, means that nothing happened. A ring without its majority reports neither
- * counts nor an empty queue. docs/guides/queues.md has the weaker rules of nodes before 0.4.0.
+ * counts nor an empty queue. docs/operating/upgrades.md has the weaker rules of older nodes.
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
  * message again. The lease of a message with a key lasts through failovers, also while the program
  * computes without a call. Other leases last if the client steps within 10 s, or are detached.
- * docs/guides/queues.md lists the failures that end a lease.
+ * docs/reference/guarantees.md lists the failures that end a lease.
  *
  * A queue with "state=yes" also keeps one value for each key. A take returns that state with each
  * message. An output with PETAL_STATE_SET or PETAL_STATE_DELETE (actors/port.h) changes it, in one

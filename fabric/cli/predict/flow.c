@@ -418,7 +418,7 @@ static void plan_job(struct run *run, unsigned at)
 static int next_job(struct run *run)
 {
 	bool is_saturated = run->options.kind == CLI_FLOW_SATURATED;
-	/* docs/guides/pipelines.md, "How much memory a backlog needs" */
+	/* docs/guides/queues.md, "Memory" */
 	bool is_full = run->used_bytes >=
 		       run->model->plan.memory_bytes / 16 * 3;
 	int at = -1;
