@@ -40,6 +40,8 @@
 #define FIRST_NS PETAL_S(1)
 /* So long the forwards at a front may take to end, after the ring has got another primary. */
 #define LEAVE_NS PETAL_MS(300)
+/* The same for recalled takes. */
+#define RECALL_NS PETAL_MS(100)
 /* How often a busy client checks that its primary is not cut off. */
 #define SURVEY_NS PETAL_MS(200)
 /* So long a search leaves out a node that has missed a new epoch. */
@@ -78,6 +80,7 @@ struct near {
 	unsigned dir;       /* that of the last inner backend */
 	json_int_t primary; /* the node of a remote inner backend */
 	struct client_watch moved;
+	uint64_t moved_ns; /* when it has signalled */
 	struct client_timer survey;
 
 	struct client_list waiting; /* in the order of the calls */
@@ -325,15 +328,18 @@ static void on_moved(struct petal_client *client, struct client_watch *watch,
 {
 	struct near *near = CLIENT_OF(watch, struct near, moved);
 
+	(void)client;
 	(void)events;
 	unwatch_moved(near);
 	near->is_leaving = true;
-	near->is_due = false;
-	client_timer(client, &near->timer, petal_clock_now_ns() + LEAVE_NS);
+	near->moved_ns = petal_clock_now_ns();
+	client_remote_recall(near->inner);
 }
 
+/* A take's answer may be in flight. If it were lost, its keys would wait for the grace time. */
 static bool has_left(struct near *near)
 {
+	uint64_t end_ns = near->moved_ns;
 	size_t forwards = client_forwards(near->backend.client);
 	struct client_list *lists[] = { &near->waiting, &near->doubted };
 
@@ -343,7 +349,15 @@ static bool has_left(struct near *near)
 			forwards -= client_call_of(link)->verb ==
 				    PETAL_CLIENT_FORWARD;
 	}
-	return forwards == 0 || near->is_due;
+	if (forwards > 0)
+		end_ns += LEAVE_NS;
+	else if (client_remote_has_takes(near->inner) &&
+		 !client_remote_is_stalled(near->inner))
+		end_ns += RECALL_NS;
+	if (petal_clock_now_ns() >= end_ns)
+		return true;
+	client_timer(near->backend.client, &near->timer, end_ns);
+	return false;
 }
 
 static void drop_inner(struct near *near)
@@ -835,6 +849,13 @@ static void near_start(struct client_backend *backend,
 		client_list_move(&near->waiting, &client_state(call)->link);
 }
 
+static bool is_changing(const struct near *near)
+{
+	return near->is_leaving ||
+	       (near->dropped_ns != 0 &&
+		petal_clock_now_ns() - near->dropped_ns < FIRST_NS);
+}
+
 static void near_expire(struct client_backend *backend,
 			struct petal_client_call *call)
 {
@@ -864,9 +885,7 @@ static void near_expire(struct client_backend *backend,
 			return;
 		}
 	}
-	if (near->dropped_ns == 0 ||
-	    petal_clock_now_ns() - near->dropped_ns >= FIRST_NS ||
-	    !client_await_epoch(backend->client, call))
+	if (!is_changing(near) || !client_await_epoch(backend->client, call))
 		client_give_up(backend->client, call);
 }
 

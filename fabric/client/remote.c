@@ -134,7 +134,7 @@ struct remote {
 	/* For a backend with a way: */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
-	bool is_left, needs_dedup;
+	bool is_left, is_leaving, needs_dedup;
 	int lost;
 	struct client_timer loss;
 };
@@ -472,11 +472,41 @@ static void recall(struct petal_client_call *call)
 	errand->is_recalled = true;
 }
 
+static void recall_all(struct session *session)
+{
+	struct client_list *waits = &session->sent[FRAME_WAITS];
+
+	for (struct client_list *link = waits->next; link != waits;
+	     link = link->next)
+		recall(client_call_of(link));
+}
+
+void client_remote_recall(struct client_backend *backend)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+
+	remote->is_leaving = true;
+	if (client_remote_has_takes(backend))
+		recall_all(remote->current);
+}
+
+bool client_remote_has_takes(struct client_backend *backend)
+{
+	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
+	struct client_list *waits = &remote->current->sent[FRAME_WAITS];
+
+	for (struct client_list *link = waits->next; link != waits;
+	     link = link->next) {
+		if (client_call_of(link)->verb == PETAL_CLIENT_TAKE)
+			return true;
+	}
+	return false;
+}
+
 /* The other session has reached the ring. */
 static void move(struct remote *remote)
 {
 	struct session *old = remote->current;
-	struct client_list *waits = &old->sent[FRAME_WAITS];
 
 	swap_sessions(remote);
 	remote->hold_ns = 0;
@@ -486,9 +516,7 @@ static void move(struct remote *remote)
 	}
 	old->is_retired = true;
 	old->answer_ns = petal_clock_now_ns();
-	for (struct client_list *link = waits->next; link != waits;
-	     link = link->next)
-		recall(client_call_of(link));
+	recall_all(old);
 }
 
 static void begin_move(struct remote *remote, uint64_t now_ns)
@@ -1200,6 +1228,8 @@ static struct petal_client_call *next_call(const struct remote *remote)
 		const struct client_list *list = &remote->waiting[kind];
 		struct petal_client_call *call = client_list_first(list);
 
+		if (kind == FRAME_WAITS && remote->is_leaving)
+			continue;
 		/* Only a request to petald can do without the ring. */
 		while (call && !session->has_ring &&
 		       call->verb != PETAL_CLIENT_ASK) {
@@ -1395,7 +1425,8 @@ static void remote_expire(struct client_backend *backend,
 	bool is_early =
 		(call->verb == PETAL_CLIENT_TAKE || client_only_reads(call)) &&
 		!is_cancelled && remote->failures < remote->book.host_count &&
-		remote->lost == 0 && now_ns < remote->begun_ns + EARLY_NS;
+		remote->lost == 0 &&
+		(remote->is_leaving || now_ns < remote->begun_ns + EARLY_NS);
 
 	if (!errand_of(call)->session && !is_early) {
 		client_give_up(backend->client, call);

@@ -28,6 +28,11 @@ void client_remote_refuse(struct petal_client *client,
 /* Whether the calls of a backend of client_remote_open() make no progress. */
 bool client_remote_is_stalled(struct client_backend *backend);
 
+/* Recalls the calls that wait at the front, and sends no more of them. */
+void client_remote_recall(struct client_backend *backend);
+/* Whether the front has yet to answer a take. */
+bool client_remote_has_takes(struct client_backend *backend);
+
 /* Lets a new backend with a way fail with -EOPNOTSUPP unless all nodes deduplicate calls. */
 void client_remote_need_dedup(struct client_backend *backend);
 
