@@ -1,4 +1,4 @@
-"""The walk through the pages about actors on two hosts, and about faults."""
+"""The walk through the pages about actors, and about faults."""
 
 import os
 import signal
@@ -26,6 +26,8 @@ def lose(shell, page):
 def actors(shell, actors, fault_injection):
     lose(shell, fault_injection)
     page = actors
+    shell.write("count.c", page.block("/* count.c"))
+    shell.do(page.block("cc count.c"), "5050\n")
     n1, n2 = make_hosts(shell.folder.parent, {"n1": "10.0.0.1", "n2": "10.0.0.2"})
     n1.write("15-processes.c", (ROOT / "tests/examples/15-processes.c").read_text())
     n1.do(page.block("cc 15-processes.c").replace("n2:", f"n2:{n2.folder}/"))

@@ -28,12 +28,8 @@ def programs(shell, page=None):
     shell.do("\n".join(before))
     shell.start(receive).says("one\ntwo\n").interrupt()
     shell.do(page.block("cc hello.c"), "1\n2\n3\n")
-    shell.write("hello.cc", page.block("// hello.cc"))
-    shell.do(page.block("c++ -std=c++17 hello.cc") + "./hello")
     (shell.folder / "tests").symlink_to(ROOT / "tests")
     shell.do(page.block("07-loan.c") + "./loan")
-    shell.compile(page, "count.c")
-    shell.do("./count")
     shell.compile(page, "repair.c")
     shell.do("./repair", "delivered again: 1")
 
@@ -57,9 +53,7 @@ def embedding(shell, rings, workers):
     page.leave(FRESH, "apt-get install")
     programs(shell, page)
 
-    shell.do(clusters.block("petal init -n 3") + clusters.block("petal ring create jobs"))
-    shell.write("job.c", page.block("/* job.c"))
-    shell.do(page.block("cc job.c"))
+    shell.do(clusters.block("petal init -n 3"))
     shell.compile(page, "secret.c", "petalith-node")
     shell.do("petal ring create shop --queue orders --dir petalith/a\n"
              "petal key orders.key\n./secret petalith/a shop orders.key")
