@@ -129,10 +129,12 @@ def rpc(sheet: Sheet) -> Lines:
              ("gRPC stream, Unix socket", "grpc-stream-unix"),
              ("gRPC stream, TCP", "grpc-stream-tcp"), ("gRPC unary, Unix socket", "grpc-unix"),
              ("gRPC unary, TCP", "grpc-tcp"))
-    yield ["transport", "wait", "busy, p50", "p99", "x floor", "pauses, p50", "p99", "x floor"]
+    yield ["transport", "wait", "busy, p50", "p99", "x baseline", "pauses, p50", "p99",
+           "x baseline"]
     for wait, floor, ours in (
-        ("spin", ("floor: a cache line", "line-floor"), ("channel", "petal-channel")),
-        ("sleep", ("floor: a futex", "futex-floor"), ("channel, in poll(2)", "petal-channel-fd")),
+        ("spin", ("baseline: a cache line", "line-floor"), ("channel", "petal-channel")),
+        ("sleep", ("baseline: a futex", "futex-floor"),
+         ("channel, in poll(2)", "petal-channel-fd")),
     ):
         for title, impl in (floor, ours, *peers):
             yield [title, wait, *figures(impl, wait)]
@@ -152,8 +154,8 @@ def python_calls(sheet: Sheet) -> Lines:
 @table
 def rtt(sheet: Sheet) -> Lines:
     shows = [US, P99_US, RATIO]
-    yield ["transport", "spin, p50", "p99", "x floor", "sleep, p50", "p99", "x floor"]
-    yield ["floor: a cache line, a futex", *sheet.cells(shows, "rtt", impl="line-floor"),
+    yield ["transport", "spin, p50", "p99", "x baseline", "sleep, p50", "p99", "x baseline"]
+    yield ["baseline: a cache line, a futex", *sheet.cells(shows, "rtt", impl="line-floor"),
            *sheet.cells(shows, "rtt", impl="futex-floor")]
     for title, impl in (("Petalith `spsc`", "petal-spsc"), ("UCX", "ucx-shm"),
                         ("iceoryx", "iceoryx"),
@@ -169,7 +171,7 @@ def stream(sheet: Sheet) -> Lines:
     yield ["ring", "messages at once", "millions a second", "time, x memcpy"]
     for title, impl, windows in (("Petalith `spsc`", "petal-spsc", (1, 32)),
                                  ("Petalith `spsc`, indexed", "petal-index", (1, 32)),
-                                 ("DPDK `rte_ring`, zero copy", "rte_ring zc", (1, 32)),
+                                 ("DPDK `rte_ring`, zero-copy", "rte_ring zc", (1, 32)),
                                  ("Concurrency Kit `ck_ring`", "ck_ring", (1,))):
         for window in windows:
             yield [title, str(window),
@@ -193,7 +195,7 @@ def channel(sheet: Sheet) -> Lines:
     pipe = "a bare `petal_pipe`"
     yield ["case", "work", "result", "compared with", "ratio of the times"]
     for case, impl, work, show, floor in (
-        ("trip", "call-default", "a call of 64 B and its answer, default options", us, pipe),
+        ("trip", "call-default", "a call of 64 B and its reply, default options", us, pipe),
         ("trip", "call-claim", "the same, written in place; both sides spin", us, pipe),
         ("trip", "call-copy", "the same, copied; both sides spin", us, pipe),
         ("trip", "two-queues", "a queue each way, in place; both sides spin", us, pipe),
@@ -241,8 +243,8 @@ def requests(sheet: Sheet) -> Lines:
     yield ["an actor", "Petalith", "distributed Erlang"]
     yield ["asks an actor of another process, with 64 B",
            *(sheet.cell(us, "reach", case="ask", impl=impl) for impl in ("petalith", "erlang"))]
-    for case, what in (("all", "all answers"), ("quorum", "a majority"),
-                       ("first", "the first answer")):
+    for case, what in (("all", "all replies"), ("quorum", "a majority"),
+                       ("first", "the first reply")):
         yield [f"asks 64 others at once, and waits for {what}",
                sheet.cell(us, "gather", case=case), ""]
 
@@ -328,16 +330,6 @@ def queue(sheet: Sheet) -> Lines:
                disk and sheet.cell(RATE, "queue", impl=disk, case="w64", level="disk")]
 
 
-def judged(show: Show, side: str, bound: float) -> list[Show]:
-    def verdict(row: Row) -> str:
-        found = re.match(r"[\d.]+", show(row).replace(",", ""))
-        if not found:
-            return ""
-        is_met = float(found[0]) >= bound if side == "at least" else float(found[0]) <= bound
-        return "holds" if is_met else "missed"
-    return [show, lambda row: f"{side} {bound:g}", verdict]
-
-
 def client_rate(sheet: Sheet, run: str, impl: str) -> str:
     # A record of the benches python and sqs is 10 messages.
     shows = [scaled("msgs_per_s", 0.1), scaled("cpu_ns_per_msg", 1e4)] if run != "front" \
@@ -346,14 +338,14 @@ def client_rate(sheet: Sheet, run: str, impl: str) -> str:
                       run, impl=impl, case="w64")
 
 
-CLIENTS = ["client", "Petalith", "other", "its figure", "Petalith / other", "target", ""]
+CLIENTS = ["client", "Petalith", "other", "its figure", "Petalith / other"]
 
 
-def client_line(sheet: Sheet, client: str, run: str, ours: str, title: str, other: str,
-                bound: float) -> list[str]:
+def client_line(sheet: Sheet, client: str, run: str, ours: str, title: str,
+                other: str) -> list[str]:
     against = noted(rf"against {other}: rate x ([\d.]+ \(.*?\))")
     return [client, client_rate(sheet, run, ours), title, client_rate(sheet, run, other),
-            *sheet.cells(judged(against, "at least", bound), run, impl=ours, case="w64")]
+            sheet.cell(against, run, impl=ours, case="w64")]
 
 
 @table
@@ -361,29 +353,27 @@ def fronts(sheet: Sheet) -> Lines:
     local = client_rate(sheet, "front", "petal-local")
     yield CLIENTS
     yield ["C", client_rate(sheet, "front", "petal-front"), "a program on the primary's host",
-           local,
-           *sheet.cells(judged(SHARE, "at least", 0.5), "front", impl="petal-front", case="w64")]
+           local, sheet.cell(SHARE, "front", impl="petal-front", case="w64")]
     yield ["C, each message with a key", client_rate(sheet, "front", "petal-keyed"),
            "that program, without keys", local,
-           sheet.cell(SHARE, "front", impl="petal-keyed", case="w64"), "", ""]
-    yield client_line(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3", 3)
+           sheet.cell(SHARE, "front", impl="petal-keyed", case="w64")]
+    yield client_line(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3")
 
 
 @table
 def clients(sheet: Sheet) -> Lines:
     yield CLIENTS
-    yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream", 3)
-    yield client_line(sheet, "Python", "python", "petalith", "RabbitMQ", "rabbitmq", 3)
-    yield client_line(sheet, "SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq", 2)
+    yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
+    yield client_line(sheet, "Python", "python", "petalith", "RabbitMQ", "rabbitmq")
+    yield client_line(sheet, "SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq")
     crowd = sheet.cell(noted(r"(\d+) clients wait", r"C, beside \1 clients that wait"), "crowd",
                        impl="petal-crowded")
     p50 = scaled("p50_ns", 1e3, " us")
     yield [crowd, sheet.cell(p50, "crowd", impl="petal-crowded"), "the same without them",
            sheet.cell(p50, "crowd", impl="petal-front"),
-           *sheet.cells(judged(RATIO, "at most", 1.2), "crowd", impl="petal-crowded")]
-    memory, *target = sheet.cells(judged(noted(r"([\d.]+ KiB) each"), "at most", 64), "crowd",
-                                  impl="petal-crowded")
-    yield ["each client that waits", memory, "", "", "", *target]
+           sheet.cell(RATIO, "crowd", impl="petal-crowded")]
+    memory = sheet.cell(noted(r"([\d.]+ KiB) each"), "crowd", impl="petal-crowded")
+    yield ["each client that waits", memory, "", "", ""]
 
 
 @table
@@ -439,8 +429,8 @@ def rates(sheet: Sheet) -> Lines:
 
 @table
 def distance(sheet: Sheet) -> Lines:
-    yield ["system", "records a second", "share of the floor"]
-    for title, impl in (("floor: one bare connection", "bare-write"),
+    yield ["system", "records a second", "share of the baseline"]
+    for title, impl in (("baseline: one bare connection", "bare-write"),
                         ("a ring of 128 MiB", "petal")):
         yield [title, *sheet.cells([RATE, SHARE], "distance", impl=impl)]
 
@@ -454,8 +444,9 @@ def engines(sheet: Sheet) -> Lines:
 
 @table
 def polls(sheet: Sheet) -> Lines:
-    yield ["system", "`mem2`", "x floor", "`mem3`", "x floor", "`mem2` after a pause", "x floor"]
-    for title, impl, wait in (("floor: the bare star, polling", "bare-star", "spin"),
+    yield ["system", "`mem2`", "x baseline", "`mem3`", "x baseline", "`mem2` after a pause",
+           "x baseline"]
+    for title, impl, wait in (("baseline: the bare star, polling", "bare-star", "spin"),
                               ("`poll_us = 1000`", "petal-polls", "spin"),
                               ("`poll_us = auto`", "petal", "sleep"),
                               ("`poll_us = 0`", "petal-sleeps", "sleep"),
@@ -479,7 +470,7 @@ def afar(sheet: Sheet) -> Lines:
 def idle(sheet: Sheet) -> Lines:
     share = noted(r"([\d.]+) % of a CPU for a node (\([^)]*\))", r"\1 \2")
     yield ["node", "% of a CPU"]
-    for title, impl in (("floor: bare heartbeats over TCP, every 20 ms", "bare-beats"),
+    for title, impl in (("baseline: bare heartbeats over TCP, every 20 ms", "bare-beats"),
                         ("`petald` with the default times", "petal"),
                         ("the same with `poll_us = 1000`", "petal-polls"),
                         ("`heartbeat_ms = 100`, `suspect_beats = 30`, `election_ms = 3000`",
@@ -600,13 +591,13 @@ def seal(sheet: Sheet) -> Lines:
                         sheet.cells([US, RATIO], "seal", impl="petalith", case=case, bytes=length))]
 
 
-def targets(sheet: Sheet, *runs: str) -> Lines:
+def ratios(sheet: Sheet, *runs: str) -> Lines:
     """The table of a program that prints lines {"target": ...}, as bench/hosts.c does."""
     def figure(target: Row, prefix: str) -> str:
         median, low, high = (number(target[prefix + key]) for key in ("figure", "low", "high"))
         return f"{median} ({low} to {high})" if target["rounds"] > 1 else median
 
-    yield ["case", "Petalith", "measured", "", "target", "", "the floor in its place"]
+    yield ["case", "Petalith", "measured", "", "the baseline in its place"]
     for line in (line for run in runs for line in sheet.lines(run)):
         if "impl" in line:
             sheet.gap(line)
@@ -614,18 +605,17 @@ def targets(sheet: Sheet, *runs: str) -> Lines:
             yield [f"`{target['case']}`", f"`{target['impl']}`",
                    figure(target, "") if target["rounds"] else "",
                    target["unit"] + (f" `{target['other']}`" if target["other"] else ""),
-                   f"{target['side']} {target['bound']:g}", target["verdict"],
                    f"`{target['floor']}`: {figure(target, 'floor_')}" if "floor" in target else ""]
 
 
 @table
 def hosts(sheet: Sheet) -> Lines:
-    return targets(sheet, *(f"hosts-{case}" for case in HOSTS_CASES))
+    return ratios(sheet, *(f"hosts-{case}" for case in HOSTS_CASES))
 
 
 @table
-def trip_targets(sheet: Sheet) -> Lines:
-    return targets(sheet, "trip")
+def trip_ratios(sheet: Sheet) -> Lines:
+    return ratios(sheet, "trip")
 
 
 @table
@@ -678,23 +668,21 @@ def unchanged(sheet: Sheet) -> Lines:
 
     def cells(target: Row) -> list[str]:
         if not target["rounds"]:
-            return [""] * 6
+            return [""] * 5
         packets = number(target["packets_figure"])
         if "memory_mib" in target:
             idle = f"{target['wakes_per_s']:g} wake-ups a second, {target['memory_mib']:g} MiB"
-            return ["", idle, "", packets, "", f"none, {target['memory_bound']} MiB"]
+            return ["", idle, "", packets, ""]
         return [sheet.cell(RATE, "exec", case=target["case"], impl="tcp"), spread(target, ""),
-                spread(target, "cpu_"), packets, spread(target, "unix_"),
-                f"{target['bound']:g}" + (f", CPU {target['cpu_bound']:g}"
-                                          if target["cpu_bound"] else "")]
+                spread(target, "cpu_"), packets, spread(target, "unix_")]
 
     yield ["case", "by TCP, a second", "x the rate", "x the CPU time", "x the packets",
-           "AF_UNIX, x the rate", "target", ""]
+           "AF_UNIX, x the rate"]
     for line in sheet.lines("exec"):
         if "impl" in line:
             sheet.gap(line)
         if target := line.get("target"):
-            yield [f"`{target['case']}`", *cells(target), target["verdict"]]
+            yield [f"`{target['case']}`", *cells(target)]
 
 
 def needs(name: str, runs: list[str]) -> set[str]:
@@ -710,9 +698,9 @@ def origin(sheet: Sheet) -> str:
     if not machines(own):
         return ""
     is_busy = any(host["busy"] for host in machines(own).values())
-    host = all_of(own, "{cpus} CPUs of {cpu} on {date:.10}, at commit {commit}")
+    host = all_of(own, "{cpus} CPUs of {cpu}, {date:.10}, commit {commit}")
     warning = " **Other programs used the CPUs, so do not quote these figures.**" if is_busy else ""
-    return paragraph(f"This table is from a separate run on {host}.{warning}")
+    return paragraph(f"Separate run: {host}.{warning}")
 
 
 def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:

@@ -94,8 +94,8 @@ def main(work):
     _, page = measure(work, "--only", "hosts")
     assert (work / "fabric/calls").read_text() == "hosts\n" * 4
     assert page.startswith(before) and page.endswith(after.split("<!-- end -->", 1)[1])
-    assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | at least 3 | missed |" in page
-    assert "separate run on 3 CPUs of Abacus" in page and "**Other" in page
+    assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | |\n" in page and "| missed" not in page
+    assert "Separate run: 3 CPUs of Abacus" in page and "**Other" in page
 
 
 with tempfile.TemporaryDirectory(dir=BUILD) as directory:
