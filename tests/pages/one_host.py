@@ -63,7 +63,7 @@ def readme(shell, README, concepts):
 
     shell.do(page.block("petal init -n 3"))
     shell.until("petal --dir petalith/c")
-    shell.do("petal down")
+    shell.do(page.block("petal ring create"), "hello\n")
 
 
 def first_pipeline(shell, page):
