@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# Follows docs/start/install.md, clusters.md and operations.md on three virtual hosts that run
+# Follows docs/start/install.md, clusters.md and recovery.md on three virtual hosts that run
 # systemd.
 #
 #   tests/debian/systemd.py ROOT
@@ -148,7 +148,7 @@ class Trial:
         self.hosts = hosts
         self.a, self.b, self.c = hosts
         self.packages = (HERE.parents[1] / "docs/start/install.md").read_text()
-        self.restarts = section("operating/recovery.md", "End and start a node")
+        self.restarts = section("operating/recovery.md", "Stop and start a node")
         self.count = 0
 
     def await_copies(self) -> None:
@@ -207,7 +207,7 @@ class Trial:
         self.a.until("petal >/dev/null")
 
     def first_ring_works(self) -> None:
-        first = section("operating/clusters.md", "6. Make")
+        first = section("operating/clusters.md", "6. Create")
         for host in self.hosts:
             host.write("orders.pipeline", block(first, "[pipeline]"))
         self.a.do(f"{block(first, 'petal run')} 2>said &\n"
@@ -290,7 +290,7 @@ class Trial:
                      "memory = 1M\n[worker shout]\ntake = orders\nput = loud\ncommand = tr a-z A-Z")
         self.b.do("systemctl stop petald")
         self.b.do(inline(self.packages, "enable --now petal-run@"))
-        self.b.do(inline(section("operating/recovery.md", "Prometheus"),
+        self.b.do(inline(section("operating/monitoring.md", "Prometheus"),
                          "enable --now petal-metrics"))
         self.b.until("journalctl -u petal-run@orders | grep 'petal run: '")
         self.b.do("systemctl start petald")

@@ -94,6 +94,10 @@ def restart(hosts, page):
     settle(hosts)
     a.until(page.block("petal\n"))
     a.do(page.block("petal doctor"))
+
+
+def watch(hosts, page):
+    a = hosts[0]
     a.write("watch.py", page.block("import json"))
     expect(a.do("python3 watch.py") == "", "no word of a healthy node")
     serves, asks = page.lines("petal metrics &")
@@ -125,7 +129,7 @@ def change_key(hosts, page):
     a, b, c, d = hosts
     a.do(page.block("petal key --revoke c"))
     c.do("systemctl stop petald\nrm /etc/petalith/node.key")
-    # The page for a change to key pairs has the same command, and gives the key to its owner.
+    # The change to key pairs has the same command, and gives the key to its owner.
     c.do("touch /etc/petalith/petalith.key")
     c.do(page.block("chown --reference") + "rm /etc/petalith/node.key")
     line = c.do(f"{{ {page.block('petal key --node')}}} 2>/dev/null").strip()
@@ -169,7 +173,7 @@ def change_network(hosts, page):
     d.do("petal take orders.pipeline orders", "stays\n")
 
 
-def back_up(hosts, page):
+def back_up(hosts, page, recovery):
     a, b, d = hosts
     a.do("echo saved | petal put orders.pipeline orders")
     a.do(page.block("--verify"))
@@ -188,7 +192,7 @@ def back_up(hosts, page):
     each(hosts, "rm -rf /var/lib/petalith\ntar -C /var/lib -xzf /var/backups/petalith.tar.gz\n"
                 "systemctl start petald")
     a.until("petal recover --confirm-loss && petal")
-    a.do(page.block("petal recover --confirm-loss orders"))
+    a.do(recovery.block("petal recover --confirm-loss orders"))
     settle(hosts)
     d.do("petal take orders.pipeline orders", "saved\n")
 
@@ -209,7 +213,7 @@ def lose_two_hosts(hosts, page):
     each([a, b], "systemctl stop petald")
 
 
-def clusters(shell, clusters, install, recovery, formats):
+def clusters(shell, clusters, install, recovery, monitoring, backups, formats):
     hosts = make_hosts(shell.folder.parent, {name: f"10.0.0.{number}"
                                              for number, name in enumerate("abcd", 1)})
     a, b, c, d = hosts
@@ -220,9 +224,12 @@ def clusters(shell, clusters, install, recovery, formats):
     shows(a.do(formats.block("od -An")), formats, "")
     lose_files(hosts[:3], recovery)
     grow(hosts, clusters)
-    for part in (restart, change_key, move, change_network, remove):
+    restart(hosts, recovery)
+    watch(hosts, monitoring)
+    change_key(hosts, Page("docs/operating/security.md"))
+    for part in (move, change_network, remove):
         part(hosts, recovery)
-    back_up([a, b, d], recovery)
+    back_up([a, b, d], backups, recovery)
     lose_two_hosts([a, b, d], recovery)
 
 

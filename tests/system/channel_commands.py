@@ -208,7 +208,7 @@ def check_metrics(host, holder):
     if shutil.which("promtool"):
         subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
     names = set(re.findall(r"# TYPE petal_channel_(\w+)", text))
-    rules = (ROOT / "docs/operating/recovery.md").read_text()
+    rules = (ROOT / "docs/operating/monitoring.md").read_text()
     assert set(re.findall(r"expr: .*petal_channel_(\w+)", rules)) <= names
     manual = (ROOT / "fabric/man/petal.1.scd").read_text()
     assert names <= set(re.findall(r"\w+", manual[manual.index("\n# CHANNELS"):]))

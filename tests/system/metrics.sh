@@ -73,7 +73,7 @@ python3 "$here/manual.py" metrics "$here/../../fabric/man" "$sandbox/metrics" ||
 	fail 'the manual of petal differs'
 soon ready "$at" 200
 soon forms "$at"
-scrape rules "$at" "$here/../../docs/operating/recovery.md"
+scrape rules "$at" "$here/../../docs/operating/monitoring.md"
 
 # Three messages come at once to a worker that needs 0.3 s for each.
 cat >"$sandbox/shop.pipeline" <<END

@@ -140,7 +140,7 @@ class Changes:
     # Another release.
 
     def upgrade(self) -> None:
-        """The steps of docs/operating/recovery.md, on one host after the other."""
+        """The steps of docs/operating/upgrades.md, on one host after the other."""
         lab = self.lab
         old = lab.release_at(1)
         for host in self.draw.sample(lab.hosts, len(lab.hosts)):
