@@ -20,8 +20,13 @@ extern "C" {
  * An unknown key is an error. A line of more than some 200 characters is also an error, except for
  * petal_settings_read_long().
  *
+ * Keys, and the first word of a section, may have any letter case: set() gets them in lower case.
+ * It gets a value without its quotes and without a comment after it. A no-break space counts as a
+ * space. These values stay as typed: that of the key "command", the names of a cluster, a node and
+ * a domain, and a value that is the name of an existing file.
+ *
  * Release 0.1.0 accepted some lines, but read them in a way that their writer probably did not
- * expect. For example, a comment after a value became a part of the value. If the field strict is
+ * expect. For example, a comment after a name became a part of the name. If the field strict is
  * true, such lines are errors. If strict is false, these lines keep their old meaning, because the
  * data of a node may depend on it.
  */
@@ -34,7 +39,7 @@ struct petal_settings {
 	const char *path; /* the file to read */
 	char *error;      /* PETAL_SETTINGS_ERROR_BYTES, for the first error */
 	void *self;       /* any pointer of the caller, for use in set() */
-	/* true: " ;" is a part of a value, as in shell commands. false: " ;" begins a comment. */
+	/* true: " ;" is a part of a value that stays as typed. false: it begins a comment. */
 	bool semicolons;
 	/* Lines that only release 0.1.0 accepted are errors: see above. */
 	bool strict;

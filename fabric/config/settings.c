@@ -5,10 +5,13 @@
 #include <errno.h>
 #include <ini.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
+#include "fabric/config/spelling.h"
 #include "fabric/config/text.h"
 
 #define LINES_MOST 100000u
@@ -234,7 +237,10 @@ static char *read_line(char *start, int start_size, void *stream)
 	}
 	mark = settings->line == 1 ? petal_text_mark(text, strlen(text)) : 0;
 	memmove(text, text + mark, strlen(text + mark) + 1);
+	spelling_spaces(text, "=:");
 	blanks = strspn(text, " \t");
+	if (text[blanks] == '[')
+		spelling_lower(text + blanks + 1);
 	note_invisible(stream, text + blanks);
 	if (text[blanks] == '[' && settings->spare_nodes)
 		settings->strict = strncmp(text + blanks + 1, "node ",
@@ -359,17 +365,70 @@ static const char *whole_value(struct reader *reader, const char *value)
 	return whole + strspn(whole, " \t");
 }
 
-static int visit(void *arg, const char *section, const char *name,
+/*
+ * Whether any text is a valid value, so that earlier releases ran with the
+ * quotes or the comment as a part of it. Other nodes and stored data know these
+ * names as they were typed.
+ */
+static bool is_free_text(const char *section, const char *name)
+{
+	if (strcmp(section, "petal") == 0)
+		return strcmp(name, "cluster") == 0;
+	return strncmp(section, "node ", strlen("node ")) == 0 &&
+	       (strcmp(name, "name") == 0 || strcmp(name, "domain") == 0);
+}
+
+/* Whether a file has this very name, seen from here or from the folder of the settings. */
+static bool names_a_file(const struct petal_settings *settings,
+			 const char *value)
+{
+	const char *slash = strrchr(settings->path, '/');
+	char path[PATH_MAX];
+
+	return access(value, F_OK) == 0 ||
+	       (slash != NULL &&
+		snprintf(path, sizeof(path), "%.*s/%s",
+			 (int)(slash - settings->path), settings->path,
+			 value) < (int)sizeof(path) &&
+		access(path, F_OK) == 0);
+}
+
+/*
+ * Removes quotes, a comment and no-break spaces from a value, unless the value
+ * has a meaning as it is typed. Returns whether it has removed anything.
+ */
+static bool tidy(const struct petal_settings *settings, const char *section,
+		 const char *name, char *value)
+{
+	char plain[PETAL_SETTINGS_LINE_MAX + 2];
+
+	if (strcmp(name, "command") == 0) {
+		spelling_drop(value, spelling_blanks(value));
+		return false;
+	}
+	snprintf(plain, sizeof(plain), "%s", value);
+	spelling_value(plain);
+	if (strcmp(plain, value) == 0 || is_free_text(section, name) ||
+	    names_a_file(settings, value))
+		return false;
+	strcpy(value, plain);
+	return true;
+}
+
+static int visit(void *arg, const char *section, const char *key,
 		 const char *value)
 {
 	struct reader *reader = arg;
 	struct petal_settings *settings = reader->settings;
-	char text[sizeof(reader->line)];
+	char text[sizeof(reader->line)], name[sizeof(reader->line)];
 
+	snprintf(name, sizeof(name), "%s", key);
+	spelling_lower(name);
 	snprintf(text, sizeof(text), "%s",
 		 reader->start == NULL ? value : whole_value(reader, value));
 	exchange(text, SEMICOLON, ';');
-	if (settings->strict && has_comment(name, text))
+	if (!tidy(settings, section, name, text) && settings->strict &&
+	    has_comment(name, text))
 		return petal_settings_complain(
 			settings, name, text,
 			"the comment on a line of its own");

@@ -38,8 +38,13 @@ The file has a section *[pipeline]*. The file may also have a section *[queue* _
 queue, and up to 256 sections *[worker* _NAME_*]*. A pipeline without workers is enough for *petal
 put* and *petal take*. A section consists of lines _key_ = _value_, with these rules:
 
-- A comment needs its own line, which begins with *;* or *#*.
-- Blanks before a key are ignored.
+- A line that begins with *;* or *#* is a comment. After a value, a comment begins with a blank and
+  *;* or *#*. After a path, *#* also needs a blank behind it, so _/srv/disk #1_ is a path.
+- Keys and the first word of a section may have any letter case. Names are case-sensitive.
+- A value may be in single or double quotes. There are no escape sequences.
+- Blanks before a key and around a value are ignored. A no-break space counts as a blank.
+- A *command* goes to the shell as typed, with its quotes, *;* and *#*. A value that is the name of
+  an existing file also stays as typed.
 - A line has at most 4000 bytes, and the value of *accepts* at most 191.
 - A name has up to 31 letters, digits, - and \_.
 - An unknown key, or a key that is given twice, is an error.
@@ -796,7 +801,7 @@ petal run: words.pipeline:7: a key of [worker] is 'comand', expected 'command'
 
 Release 0.1.0 accepted two mistakes:
 
-- a comment after a value: the comment becomes a part of the value
+- a comment after a path, if a file has that whole name: the comment is a part of the path
 - a key that is given twice, and whose values are numbers: the last number counts
 
 If the pipeline has run before, or has *nodes*, *petal run* still accepts these mistakes, and prints

@@ -989,7 +989,8 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks
 
 *--config* _FILE_
 	Read these options, without their dashes, from the section [router] of _FILE_. An option
-	replaces the file's value, or adds to it if it may be repeated.
+	replaces the file's value, or adds to it if it may be repeated. Letter case, quotes and
+	comments are as in *petald.conf*(5).
 
 # FAULT
 

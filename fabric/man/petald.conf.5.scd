@@ -20,9 +20,15 @@ the same *[node* _N_*]* sections, in the same order.
 
 Each section consists of lines _key_ = _value_, with these rules:
 
-- A line that begins with *;* or *#* is a comment. In any other line, a comment begins with a *;*
-  after a space.
-- Blanks before a key are ignored.
+- A line that begins with *;* or *#* is a comment. After a value, a comment begins with a blank and
+  *;* or *#*. After a path, *#* also needs a blank behind it, so _/srv/disk #1_ is a path.
+- Keys and sections may have any letter case.
+- A value may be in single or double quotes. There are no escape sequences, and a *;* after a blank
+  begins a comment even inside quotes.
+- Blanks before a key and around a value are ignored. A no-break space counts as a blank.
+- The values of *cluster*, *name* and *domain* stay as typed, because other nodes know them in that
+  form: quotes are part of the name, and only *;* begins a comment. A value that is the name of an
+  existing file also stays as typed.
 - A line has at most about 200 characters.
 - You may write _true_ and _false_ for _yes_ and _no_, in upper or lower case.
 - An unknown section, an unknown key or a value out of range is an error. A required key that is
@@ -443,10 +449,10 @@ from 1M to 1T, a multiple of 4K
 
 Release 0.1.0 accepted these mistakes:
 
-- a comment with *#* after a value: the comment becomes a part of the value
+- a comment with *#* after a value that stays as typed: the comment becomes a part of the value
 - a key that is given twice, and whose values are numbers: the last number counts
 - a name that is not in UTF-8
-- a path in quotes: the quotes become part of the path
+- a path in quotes, if a file has that name: the quotes are part of the path
 - 0.0.0.0 as an address, or a text in *clients* that is no address
 
 If the node already has a journal, *petald* still accepts these mistakes, and writes a warning. A

@@ -231,12 +231,8 @@ static void load__names_what_an_editor_hides(void **state)
 {
 	static const char *const rows[][2] = {
 		{ "[pipeline]\rqueues = a\r", "a carriage return alone" },
-		{ "[pipeline]\nqueues\xc2\xa0= a\n",
-		  "line 2 has a no-break space" },
-		{ "\xc2\xa0[pipeline]\n", "line 1 has a no-break space" },
-		{ BEGIN END "put =\xc2\xa0"
-			    "mails\n",
-		  "has a no-break space" },
+		{ "[pipeline]\nqueues\xe2\x80\x8b= a\n",
+		  "line 2 has a zero-width space" },
 	};
 
 	(void)state;
@@ -244,6 +240,23 @@ static void load__names_what_an_editor_hides(void **state)
 		assert_outcome(load(rows[i][0]), -EINVAL);
 		assert_non_null(strstr(error, rows[i][1]));
 	}
+}
+
+static void load__takes_lines_as_people_type_them(void **state)
+{
+	const struct petal_pipeline_worker *worker = &plan.pipeline.workers[0];
+
+	(void)state;
+	assert_ok(load(BEGIN "\xc2\xa0[Worker Count]\n"
+			     "COMMAND =\xc2\xa0\"wc\" # a ; b\n"
+			     "Take\xc2\xa0= mails\xc2\xa0"
+			     "3, clicks 1 ; most\n"
+			     "put = \"bills\" # all\n"));
+	assert_string_equal(error, "");
+	assert_string_equal(worker->name, "Count");
+	assert_string_equal(plan.workers[0].command, "\"wc\" # a ; b");
+	assert_int_equal(worker->input_count, 2);
+	assert_int_equal(worker->input_shares[0], 3);
 }
 
 static void load__ends_although_the_text_does_not(void **state)
@@ -414,6 +427,7 @@ int main(void)
 		cmocka_unit_test(cycle__needs_a_worker_that_says_so),
 		cmocka_unit_test(cycle__that_stands_still_is_told_once),
 		cmocka_unit_test(load__names_what_an_editor_hides),
+		cmocka_unit_test(load__takes_lines_as_people_type_them),
 		cmocka_unit_test(load__ends_although_the_text_does_not),
 		cmocka_unit_test(ring__has_a_name_that_no_other_file_has),
 		cmocka_unit_test(level__is_the_queues_own_or_that_of_all),

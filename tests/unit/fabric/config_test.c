@@ -205,13 +205,15 @@ static void load__each_mistake_has_its_sentence(void **state)
 		  "'journal_bytes'" },
 		{ "dial_ms = 50\n; and\ndial_ms = 60\n", "",
 		  ":8: dial_ms is '60', expected it only once" },
-		{ "dial_ms = 50 # quick\n", "",
-		  "'50 # quick', expected the comment on a line of its own" },
-		{ "provider = tcp #\n", "", "line of its own" },
+		{ "dial_ms = 50\nDial_MS = 60\n", "", "it only once" },
+		{ "dial_ms = \"50\n", "", "'\"50', expected a number" },
+		{ "dial_ms = \"50\" 60\n", "", "expected a number" },
+		{ "dial_ms = 50# quick\n", "", "expected a number" },
+		{ "provider = \"\"\n", "", "provider is ''" },
 		{ "provider = \033[2Jx\n[petals]\nx = y\n", "", "'petals'" },
 		{ "journal_engine = \033[2J\n", "", "'?[2J'" },
-		{ "dial_ms = 50 # quick\n", "[node 3]\nname = c # left\n",
-		  "'50 # quick', expected the comment on a line of its own" },
+		{ "dial_ms = 5 # quick\n", "[node 3]\nname = c # left\n",
+		  "dial_ms is '5', expected a number" },
 		{ "heartbeat_ms = 0\n", "", "1 to 60000" },
 		{ "heartbeat_ms = 60001\n", "", "1 to 60000" },
 		{ "heartbeat_ms = 1s\n", "", "1 to 60000" },
@@ -295,6 +297,62 @@ static void load__what_has_one_meaning_is_taken(void **state)
 	assert_ok(load(f, "[petal]\nnode = 1\nkey = k\n",
 		       "dir = /srv/disk #1\n", nodes));
 	assert_string_equal(f->config.dir, "/srv/disk #1");
+}
+
+#define NBSP "\xc2\xa0"
+
+static void load__takes_a_line_as_people_type_it(void **state)
+{
+	static const char *const lines[] = {
+		"DIAL_MS = 50\n",
+		"dial_ms = \"50\"\n",
+		"dial_ms = '50' # it's quick\r\n",
+		"dial_ms = \xe2\x80\x9c"
+		"50\xe2\x80\x9d\n",
+		"dial_ms = 50 # quick\n",
+		"dial_ms = 50\t#quick, see a/b\n",
+		NBSP "Dial_ms" NBSP "=" NBSP "50" NBSP "; quick\n",
+		NBSP "# quick\n[PETAL]\ndial_ms = 50\xe2\x80\xaf\n",
+		"dial_ms = 50\n[Node" NBSP "1]\nClients = \"10.0.0.1:7301\"\n",
+	};
+	static const char *const dirs[][2] = {
+		{ "dir = \"/srv/a # b\" # c\n", "/srv/a # b" },
+		{ "dir = /srv/disk #1 # c\n", "/srv/disk #1" },
+		{ "dir =" NBSP "/srv/x" NBSP "y" NBSP "\n", "/srv/x" NBSP "y" },
+	};
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+		assert_ok(load(f, petal, lines[i], nodes));
+		assert_string_equal(f->error, "");
+		assert_int_equal(f->config.dial_timeout_ns, PETAL_MS(50));
+	}
+	for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
+		assert_ok(load(f, "[petal]\nnode = 1\nkey = k\n", dirs[i][0],
+			       nodes));
+		assert_string_equal(f->error, "");
+		assert_string_equal(f->config.dir, dirs[i][1]);
+	}
+}
+
+static void load__quotes_that_had_a_meaning_keep_it(void **state)
+{
+	static const char text[] =
+		"[petal]\nnode = 1\ndir = d\nkey = 'k'\ncluster = \"ours\"\n";
+	struct fixture *f = *state;
+	char *key;
+	FILE *file;
+
+	assert_ok(load(f, text, nodes, ""));
+	assert_string_equal(f->config.cluster, "\"ours\"");
+	assert_string_equal(f->config.key, "k");
+	assert_true(asprintf(&key, "%s/'k'", f->dir) > 0);
+	file = fopen(key, "w");
+	assert_non_null(file);
+	assert_int_equal(fclose(file), 0);
+	free(key);
+	assert_ok(load(f, text, nodes, ""));
+	assert_string_equal(f->config.key, "'k'");
 }
 
 /* A node of release 0.1.0 with data: each line was taken, and meant what is expected here. */
@@ -624,6 +682,8 @@ int main(void)
 		TEST(load__file_that_cannot_be_read_says_why),
 		TEST(load__each_mistake_has_its_sentence),
 		TEST(load__what_has_one_meaning_is_taken),
+		TEST(load__takes_a_line_as_people_type_it),
+		TEST(load__quotes_that_had_a_meaning_keep_it),
 		TEST(load__node_with_data_keeps_what_0_1_0_took),
 		TEST(load__nodes_mean_the_same_without_data),
 		TEST(load__file_in_utf16_is_named),
