@@ -953,6 +953,10 @@ if with_tests
       args: [files('source/without_petald.sh'), petal, libpetalith_client, petal_router],
       suite: 'install',
       timeout: patience * 120)
+    test('help', find_program('system/help.sh'),
+      args: [petal],
+      suite: 'system',
+      timeout: patience * 60)
     test('dist', find_program('source/dist.sh'),
       args: [libfabric_loader, libpetalith_fabric],
       suite: 'system',

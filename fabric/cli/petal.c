@@ -39,93 +39,128 @@ static int become_certificate(int argc, char **argv)
 	return cli_program_become("fabric/front", "petal-certificate", argv);
 }
 
+enum group {
+	START,
+	QUEUES,
+	CHANNELS,
+	SETUP,
+	SECURITY,
+	MONITOR,
+	RECOVER,
+	HIDDEN
+};
+
+static const char *const headings[HIDDEN] = {
+	[START] = "Start here",
+	[QUEUES] = "Queues and durable actors",
+	[CHANNELS] = "Channels and sockets",
+	[SETUP] = "Set up a cluster",
+	[SECURITY] = "Security",
+	[MONITOR] = "Monitor and diagnose",
+	[RECOVER] = "Back up and recover",
+};
+
 struct command {
 	const char *name;
 	int (*run)(int argc, char **argv);
+	enum group group;
 	const char *what; /* NULL: petal starts it itself */
 };
 
 static const struct command commands[] = {
-	{ "init", cli_init,
-	  "write the key and the configurations of a new cluster" },
-	{ "up", cli_up, "start a cluster whose nodes all run on this host" },
-	{ "down", cli_down, "stop a cluster whose nodes all run on this host" },
-	{ "status", cli_status,
-	  "show the state of the cluster (the default command)" },
-	{ "rings", cli_rings, "show each ring with its members and queues" },
-	{ "ready", cli_ready,
-	  "say whether this host's node has all its records" },
-	{ "ring", cli_ring, "create, resize, move or delete a ring" },
-	{ "place", cli_place,
-	  "plan how to spread the rings over the nodes, and move them" },
-	{ "top", cli_top,
-	  "show nodes, rings, queues, channels and the bottleneck on one screen" },
-	{ "metrics", become_metrics,
-	  "serve the state of a node and of channels to Prometheus" },
-	{ "channels", cli_channels,
-	  "show the channels of this host, and which program holds one up" },
-	{ "channel", cli_channel,
-	  "send, receive, call or serve through a channel, or remove one" },
-	{ "router", become_router,
-	  "carry channels between hosts, or show the links" },
-	{ "fault", cli_fault,
-	  "make routers delay or drop messages, cut links or kill programs" },
-	{ "exec", cli_exec,
-	  "run an unchanged program, whose local TCP connections take rings" },
-	{ "node", cli_node,
-	  "add a node to a running cluster, move one, or remove one" },
-	{ "client", cli_client,
-	  "add, list or revoke the keys of clients on other hosts" },
-	{ "certificate", become_certificate,
-	  "make the certificate with which a node serves these clients" },
-	{ "replace", cli_replace,
-	  "replace a member of the rings by another node" },
-	{ "recover", cli_recover,
-	  "show why a ring has no primary, or accept a loss of records" },
-	{ "spill", cli_spill, "show or set whether backlogs spill to disk" },
-	{ "backup", cli_backup,
-	  "copy running rings into a folder, mirror them, or verify a backup" },
-	{ "restore", cli_restore, "create rings again from a backup" },
-	{ "doctor", cli_doctor,
-	  "find faults of this host, and the commands that repair them" },
-	{ "probe", become_probe,
-	  "test whether the network between two hosts suffices for replication" },
-	{ "run", cli_run,
+	{ "run", cli_run, START,
 	  "run a pipeline: queues, and programs that handle messages" },
-	{ "key", cli_key,
-	  "create or change the key with which a queue is sealed" },
-	{ "put", cli_put, "put lines into a queue of a pipeline" },
-	{ "take", cli_take, "print the messages of a queue, and remove them" },
-	{ "send", cli_send, "send a message to a durable actor" },
-	{ "ask", cli_ask,
-	  "send a message to a durable actor, and print its answer" },
-	{ "actors", cli_actors,
-	  "list durable actors, or print the state of one" },
-	{ "read", cli_read, "print the messages that a queue has kept" },
-	{ "graph", cli_graph,
-	  "draw a pipeline, and how many messages wait in it" },
-	{ "sim", cli_sim,
-	  "predict the queues and latencies of a pipeline, or simulate networks" },
-	{ "demo", cli_demo,
-	  "start three nodes, kill some, and check that nothing is lost" },
-	{ "bench", cli_bench,
+	{ "ask", cli_ask, START,
+	  "send a message to a durable actor, and print its reply" },
+	{ "send", cli_send, START, "send a message to a durable actor" },
+	{ "channel", cli_channel, START,
+	  "send, receive, call or serve on a zero-copy channel, or remove it" },
+	{ "bench", cli_bench, START,
 	  "measure latency, throughput and CPU time of messages" },
-	{ "run-worker", cli_run_worker, NULL },
-	{ "run-rest", cli_run_rest, NULL },
-	{ "demo-source", cli_demo_source, NULL },
-	{ "demo-worker", cli_demo_worker, NULL },
-	{ "demo-clerk", cli_demo_clerk, NULL },
-	{ "demo-supervisor", cli_demo_supervisor, NULL },
+	{ "demo", cli_demo, START,
+	  "start three nodes, kill some, and check that nothing is lost" },
+	{ "put", cli_put, QUEUES, "put lines into a queue of a pipeline" },
+	{ "take", cli_take, QUEUES,
+	  "consume the messages of a queue, and print them" },
+	{ "read", cli_read, QUEUES,
+	  "print the messages that a queue has retained" },
+	{ "actors", cli_actors, QUEUES,
+	  "list durable actors, or print the state of one" },
+	{ "graph", cli_graph, QUEUES,
+	  "draw a pipeline, and how many messages wait in it" },
+	{ "sim", cli_sim, QUEUES,
+	  "predict a pipeline's backlogs and latencies, or simulate networks" },
+	{ "channels", cli_channels, CHANNELS,
+	  "show the channels of this host, and which program stalls one" },
+	{ "router", become_router, CHANNELS,
+	  "extend channels across hosts, or show the links" },
+	{ "exec", cli_exec, CHANNELS,
+	  "run an unmodified program with its local TCP in shared memory" },
+	{ "fault", cli_fault, CHANNELS,
+	  "inject delays, losses, partitions and crashes at the routers" },
+	{ "init", cli_init, SETUP,
+	  "write the key and the configurations of a new cluster" },
+	{ "up", cli_up, SETUP,
+	  "start a cluster whose nodes all run on this host" },
+	{ "down", cli_down, SETUP,
+	  "stop a cluster whose nodes all run on this host" },
+	{ "ring", cli_ring, SETUP, "create, resize, move or delete a ring" },
+	{ "node", cli_node, SETUP,
+	  "add a node to a running cluster, move one, or remove one" },
+	{ "place", cli_place, SETUP,
+	  "plan how to spread the rings over the nodes, and move them" },
+	{ "spill", cli_spill, SETUP,
+	  "show or set whether backlogs spill to disk" },
+	{ "key", cli_key, SECURITY,
+	  "create or rotate the keys for end-to-end encryption" },
+	{ "client", cli_client, SECURITY,
+	  "add, list or revoke the keys of clients on other hosts" },
+	{ "certificate", become_certificate, SECURITY,
+	  "create the TLS certificate with which a node serves clients" },
+	{ "status", cli_status, MONITOR,
+	  "show the state of the cluster (the default command)" },
+	{ "top", cli_top, MONITOR,
+	  "watch nodes, queues, channels and the bottleneck on one screen" },
+	{ "rings", cli_rings, MONITOR,
+	  "show each ring with its members and queues" },
+	{ "ready", cli_ready, MONITOR,
+	  "say whether this host's node has all its records" },
+	{ "metrics", become_metrics, MONITOR,
+	  "serve the state of a node and of channels to Prometheus" },
+	{ "doctor", cli_doctor, MONITOR,
+	  "check this host, and print the commands that fix its problems" },
+	{ "probe", become_probe, MONITOR,
+	  "test whether the network between two hosts suits replication" },
+	{ "backup", cli_backup, RECOVER,
+	  "back up or mirror running rings, or verify a backup" },
+	{ "restore", cli_restore, RECOVER, "create rings again from a backup" },
+	{ "replace", cli_replace, RECOVER,
+	  "replace a member of the rings by another node" },
+	{ "recover", cli_recover, RECOVER,
+	  "show why a ring has no primary, or accept a loss of records" },
+	{ "run-worker", cli_run_worker, HIDDEN, NULL },
+	{ "run-rest", cli_run_rest, HIDDEN, NULL },
+	{ "demo-source", cli_demo_source, HIDDEN, NULL },
+	{ "demo-worker", cli_demo_worker, HIDDEN, NULL },
+	{ "demo-clerk", cli_demo_clerk, HIDDEN, NULL },
+	{ "demo-supervisor", cli_demo_supervisor, HIDDEN, NULL },
 };
 
-static void usage(FILE *to)
+static void list_group(FILE *to, enum group group)
 {
-	fputs("Usage: petal [COMMAND] [OPTION]...\n\n", to);
+	fprintf(to, "\n%s:\n", headings[group]);
 	for (unsigned i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
-		if (commands[i].what != NULL)
+		if (commands[i].group == group)
 			fprintf(to, "  %-11s %s\n", commands[i].name,
 				commands[i].what);
 	}
+}
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal [COMMAND] [OPTION]...\n", to);
+	for (enum group group = START; group < HIDDEN; group++)
+		list_group(to, group);
 	fputs("\npetal COMMAND --help lists the options of a command. petal(1) "
 	      "describes them.\n",
 	      to);

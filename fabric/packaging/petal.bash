@@ -2,16 +2,11 @@
 # options they take, so this file needs no change when they change.
 # shellcheck shell=bash
 
-# The names in the second paragraph of a help text: commands of petal, petal ring, petal node,
-# petal client and petal channel, and programs of petal bench.
+# The names that a help text lists, indented by two spaces: commands of petal, petal ring,
+# petal node, petal client and petal channel, and programs of petal bench.
 _petal_names()
 {
-	"$@" --help 2>/dev/null | awk -v RS= -v FS='\n' 'NR == 2 {
-		for (i = 1; i <= NF; i++) {
-			split($i, word, " ")
-			print word[1]
-		}
-	}'
+	"$@" --help 2>/dev/null | awk '/^  [a-z]/ { print $1 }'
 }
 
 _petal_options()

@@ -13,76 +13,113 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"
 
+enum group { START, RINGS, ACTORS, QUEUES, REPLICATION, GROUPS };
+
+static const char *const headings[GROUPS] = {
+	[START] = "Start here",
+	[RINGS] = "Shared-memory rings and transports",
+	[ACTORS] = "Actors",
+	[QUEUES] = "Durable queues and their clients",
+	[REPLICATION] = "Replication and storage",
+};
+
 static const struct cli_bench_program programs[] = {
-	{ "rtt", "round trip between two processes", false },
-	{ "channel", "channels in C, C++, Rust and Python, beside their peers",
-	  false },
-	{ "load",
-	  "how late messages arrive at 25 % to 90 % of the highest rate",
-	  true },
-	{ "stream", "throughput from one producer to one consumer", false },
-	{ "fanin", "many producers to one consumer", false },
-	{ "fanout", "one publisher to many readers", false },
-	{ "actors", "programs with many actors in one process", false },
-	{ "reach", "messages to an actor in another process", false },
-	{ "loan", "zero-copy requests of up to 64 MiB to such an actor",
-	  false },
-	{ "inbox", "20,000 actors that send to one full inbox", false },
-	{ "wake", "how long it takes to wake a receiver that sleeps", false },
-	{ "bell",
-	  "what a doorbell costs the sender while the receiver is "
-	  "awake",
-	  false },
-	{ "errands",
-	  "keeping track of a thousand or a million requests to other "
-	  "services",
-	  false },
-	{ "gather", "one actor that sends questions to 64 others at once",
-	  false },
-	{ "simulate", "events a second in the simulator of actors", false },
-	{ "queue", "time to put, take and acknowledge a message", false },
-	{ "front", "the same from another host, through a front with TLS",
-	  false },
-	{ "sqs", "the same by SQS, in batches of 10 on 64 connections", false },
-	{ "crowd", "a front with 10,000 clients that wait", false },
-	{ "calls", "system calls for a message through a front", false },
-	{ "python", "queues from Python, beside Redis and RabbitMQ", false },
-	{ "pullers", "one queue from which 1 to 64 processes take", false },
-	{ "ladder", "time until a record or a message reaches each level",
-	  false },
-	{ "entity", "one entity that gets commands from 1 to 64 workers",
-	  false },
-	{ "turns", "turns of durable actors, beside a plain queue and Redis",
-	  false },
-	{ "takeover", "pause of durable actors after the loss of a host",
-	  false },
-	{ "replicate", "records with three copies, at each level", false },
-	{ "polls", "records with three copies, while petald polls", false },
-	{ "distance", "large records with three copies, 20 ms apart", false },
-	{ "afar", "a ring of another node, over TCP and through relays",
-	  false },
-	{ "backlog", "a backlog on disk: fill, drain, memory and failover",
-	  false },
-	{ "mirror", "lag of petal backup --follow, 50 ms away", false },
-	{ "engines", "records on two disks, with and without io_uring", false },
-	{ "failover", "time without service after kill -9 of the primary",
-	  false },
-	{ "idle", "CPU time of a node that has nothing to do", false },
-	{ "many", "1,000 queues, while idle and when nodes fail", false },
-	{ "seal", "what it costs to seal a message, beside bare libsodium",
-	  false },
 	{ "rpc",
-	  "a call by channel, socket and gRPC, on one host or between two",
-	  false },
-	{ "hosts",
-	  "channels between two network namespaces, beside their targets",
-	  false },
-	{ "exec", "unchanged programs under petal exec, beside plain TCP",
-	  false },
-	{ "rpc_grpc", "only the rows of gRPC from rpc", false },
+	  "request/reply by channel, socket and gRPC, on one host or two",
+	  false, START },
+	{ "rtt", "round trip between two processes", false, RINGS },
+	{ "channel", "channels in C, C++, Rust and Python, beside their peers",
+	  false, START },
+	{ "load", "latency at 25 % to 90 % of the highest rate", true, RINGS },
+	{ "stream", "throughput from one producer to one consumer", false,
+	  RINGS },
+	{ "fanin", "many producers to one consumer", false, RINGS },
+	{ "fanout", "one publisher to many subscribers", false, RINGS },
+	{ "actors", "programs with many actors in one process", false, START },
+	{ "reach", "messages to an actor in another process", false, ACTORS },
+	{ "loan",
+	  "zero-copy requests of up to 64 MiB to an actor in another process",
+	  false, ACTORS },
+	{ "inbox", "backpressure: 20,000 actors send to one full inbox", false,
+	  ACTORS },
+	{ "wake", "wake-up latency of a sleeping consumer", false, RINGS },
+	{ "bell",
+	  "cost of a doorbell to the producer while the consumer is awake",
+	  false, RINGS },
+	{ "errands",
+	  "a thousand to a million requests in flight to other services", false,
+	  ACTORS },
+	{ "gather", "scatter-gather from one actor to 64 others", false,
+	  ACTORS },
+	{ "simulate", "events a second in the simulator of actors", false,
+	  ACTORS },
+	{ "queue", "latency of a durable queue: put, take and acknowledge",
+	  false, START },
+	{ "front", "a queue from another host, through a front with TLS", false,
+	  QUEUES },
+	{ "sqs",
+	  "a queue through the SQS API, in batches of 10 on 64 connections",
+	  false, QUEUES },
+	{ "crowd", "a front with 10,000 waiting consumers", false, QUEUES },
+	{ "calls", "system calls for a message through a front", false,
+	  QUEUES },
+	{ "python", "queues from Python, beside Redis and RabbitMQ", false,
+	  QUEUES },
+	{ "pullers", "one queue with 1 to 64 competing consumers", false,
+	  QUEUES },
+	{ "ladder", "latency of each durability level", false, REPLICATION },
+	{ "entity", "one entity that gets commands from 1 to 64 workers", false,
+	  ACTORS },
+	{ "turns", "durable actors, beside a plain queue and Redis", false,
+	  START },
+	{ "takeover", "pause of durable actors after the loss of a host", false,
+	  ACTORS },
+	{ "replicate", "records with three copies, at each level", false,
+	  REPLICATION },
+	{ "polls", "records with three copies, while petald polls", false,
+	  REPLICATION },
+	{ "distance", "large records with three copies, 20 ms apart", false,
+	  REPLICATION },
+	{ "afar", "a ring of another node, over TCP and through relays", false,
+	  REPLICATION },
+	{ "backlog", "a backlog on disk: fill, drain, memory and failover",
+	  false, QUEUES },
+	{ "mirror", "lag of petal backup --follow, 50 ms away", false,
+	  REPLICATION },
+	{ "engines", "records on two disks, with and without io_uring", false,
+	  REPLICATION },
+	{ "failover", "time without service after kill -9 of the primary",
+	  false, START },
+	{ "idle", "CPU time of a node that has nothing to do", false,
+	  REPLICATION },
+	{ "many", "1,000 queues, while idle and when nodes fail", false,
+	  QUEUES },
+	{ "seal", "cost of end-to-end encryption, beside bare libsodium", false,
+	  QUEUES },
+	{ "hosts", "each transport of channels between two network namespaces",
+	  false, RINGS },
+	{ "exec", "unmodified programs under petal exec, beside plain TCP",
+	  false, RINGS },
+	{ "rpc_grpc", "only the rows of gRPC from rpc", false, RINGS },
 };
 
 #define PROGRAMS (sizeof(programs) / sizeof(*programs))
+
+static void list_group(FILE *to, enum group group)
+{
+	fprintf(to, "\n%s:\n", headings[group]);
+	for (size_t i = 0; i < PROGRAMS; i++) {
+		char path[PATH_MAX];
+
+		if (programs[i].group != group)
+			continue;
+		fprintf(to, "  %-9s %s%s\n", programs[i].name,
+			programs[i].question,
+			cli_program_find("bench", programs[i].name, path)
+				? ""
+				: " (not built here)");
+	}
+}
 
 static void usage(FILE *to)
 {
@@ -90,17 +127,10 @@ static void usage(FILE *to)
 	      "       petal bench NAME [OPTION]... --report DIR\n"
 	      "       petal bench --report DIR [NAME]... [-- OPTION...]\n"
 	      "       petal bench --compare [--json] OLD NEW [NAME]... [-- OPTION...]\n\n"
-	      "Measures latency, throughput and CPU time with one of these programs:\n\n",
+	      "Measures latency, throughput and CPU time with one of these programs.\n",
 	      to);
-	for (size_t i = 0; i < PROGRAMS; i++) {
-		char path[PATH_MAX];
-
-		fprintf(to, "  %-9s %s%s\n", programs[i].name,
-			programs[i].question,
-			cli_program_find("bench", programs[i].name, path)
-				? ""
-				: " (not built here)");
-	}
+	for (enum group group = START; group < GROUPS; group++)
+		list_group(to, group);
 	fputs("\n"
 	      "  --report   run all programs, or only the named ones, and write tables and\n"
 	      "             plots to DIR/index.html\n"

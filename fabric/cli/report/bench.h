@@ -28,6 +28,7 @@ struct cli_bench_program {
 	const char *name;
 	const char *question;
 	bool headroom;
+	unsigned group; /* its heading in the list of petal bench */
 };
 
 #define CLI_BENCH_OPTIONS_MAX 32
