@@ -4,7 +4,7 @@
     docs/reference.py FOLDER VERSION [--module PKG-CONFIG-NAME HEADER...]...
 
 The script fills FOLDER. Each function gets a page, each header gets petalith-NAME(3), and
-petalith(3) lists the headers. The comments have the form of kernel-doc:
+petalith(3) ranks the headers. The comments have the form of kernel-doc:
 
     /**
      * petal_noun_verb() - summary
@@ -25,6 +25,7 @@ import pathlib
 import re
 import sys
 import textwrap
+from collections.abc import Iterable
 
 CPLUSPLUS = re.compile(r"^#ifdef __cplusplus\n(?:extern \"C\" \{|\})\n#endif\n", re.M)
 TOKEN = re.compile(r"""/\*.*?\*/|^#(?:\\\n|[^\n])*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'|[{};]""",
@@ -37,6 +38,13 @@ TYPE_NAME = re.compile(r"(?:(?:struct|enum|union) )?petal_\w+")
 ATTRIBUTE = re.compile(r"__attribute__\(\((?:[^()]|\([^()]*\))*\)\)\s*")
 PARAMETER = re.compile(r"(@[\w.]+(?:, @[\w.]+)*): *(.*)")
 ROW = re.compile(r"(\S+(?: \S+)*) {2,}(?=\S)")
+
+# The ranks of petalith(3). Any other header is advanced.
+START = ("rings/channel.h", "actors/sched.h", "actors/loan.h", "fabric/actors.h",
+         "fabric/client.h", "fabric/router.h", "shm/clock.h", "shm/error.h")
+INTERNAL = ("fabric/config.h", "fabric/journal.h", "fabric/log.h", "fabric/probe.h",
+            "fabric/registry.h", "fabric/ring_config.h", "fabric/seal.h", "fabric/sessions.h",
+            "fabric/settings.h", "fabric/txn.h", "fabric/wire.h")
 
 
 @dataclasses.dataclass
@@ -281,15 +289,28 @@ def header_page(header: Header, version: str) -> str:
 
 
 def index_page(headers: list[Header], version: str) -> str:
-    folders = sorted(headers, key=lambda header: header.path)
+    known = {header.path: header for header in headers}
+
+    def rows(paths: Iterable[str]) -> str:
+        return listing([(known[path].page, subject_of(known[path]))
+                        for path in paths if path in known])
+
+    advanced = sorted(known.keys() - {*START, *INTERNAL})
+    folders = "".join(f'.SS "{folder}/"\n{rows(paths)}' for folder, paths in
+                      itertools.groupby(advanced, lambda path: path.split("/")[0]))
+    internal = rows(INTERNAL)
     return page("petalith", "channels, rings, actors and durable queues: the headers", version,
                 section("DESCRIPTION", paragraphs(
-                    "Each header and each function has a manual page. For messages between the "
-                    "programs of one host, start with petalith-channel(3).")),
-                *(section(f"HEADERS IN {folder}/",
-                          listing([(header.page, subject_of(header)) for header in group]))
-                  for folder, group in itertools.groupby(
-                      folders, lambda header: header.path.split("/")[0])))
+                    "Each header and each function has a manual page. Most programs need only "
+                    "the first few headers. For zero-copy messages between the programs of one "
+                    "host, start with petalith-channel(3).")),
+                section("START HERE", rows(START)),
+                section("ADVANCED", paragraphs(
+                    "The building blocks below these interfaces, and patterns on top of them.")
+                    + folders),
+                section("INTERNAL", internal and paragraphs(
+                    "The insides of petald(8). Applications do not need these headers.")
+                    + internal))
 
 
 def main() -> None:

@@ -830,6 +830,12 @@ if with_tests
   endif
 
   if with_petald and with_arena
+    test('exports', find_program('source/exports.py'),
+      args: [meson.project_source_root(), libpetalith, libpetalith_sim, libpetalith_node,
+        libpetalith_fabric, libpetalith_client, libpetalith_router,
+        libpetalith_arena, reference_headers],
+      suite: 'system',
+      timeout: patience * 120)
     test('headers', find_program('source/headers.sh'),
       args: [
         meson.project_source_root(),

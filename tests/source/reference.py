@@ -39,6 +39,21 @@ def lacks(roff, function, header, module, source):
     return [each for each in wanted if each.lower() not in text]
 
 
+def misranked(index, headers):
+    """What is wrong with the ranks of petalith(3)."""
+    ranks = {part.split('"')[0]: re.findall(r"^\.BR petalith-(\S+) ", plain(part), re.M)
+             for part in index.split('.SH "')[2:]}
+    stems = sorted(pathlib.PurePath(header).stem for header in headers)
+    first = [stem for stem in "channel sched loan actors client router clock error".split()
+             if stem in stems]
+    if list(ranks)[:2] != ["START HERE", "ADVANCED"] or ranks["START HERE"] != first:
+        yield f"petalith(3) does not start with {first}"
+    if sorted(stem for rank in ranks.values() for stem in rank) != stems:
+        yield "petalith(3) does not list each header once"
+    for stem in {"wire", "journal"} & set(stems) - set(ranks.get("INTERNAL", [])):
+        yield f"petalith(3) does not call {stem}.h internal"
+
+
 def warnings(pages):
     return subprocess.run(["groff", "-man", "-Tutf8", "-ww", "-z", *pages], text=True, check=True,
                           stderr=subprocess.PIPE).stderr
@@ -65,7 +80,7 @@ def main():
                 pages["petal_spsc_peek"], "petal_spsc_claim", "rings/spsc.h", "petalith", ""):
             sys.exit("reference: the checks do not see a fault")
 
-    faults = []
+    faults = list(misranked(pages["petalith"], modules))
     for function, header in functions.items():
         if function not in pages:
             faults.append(f"{function}() of {header} has no page")
