@@ -110,7 +110,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 *memory* = _SIZE_
 	The memory for all messages that wait or are being handled: a power of two from 64K to 64G.
 	The value applies only when the ring is created. *petal ring resize* changes the size of an
-	existing ring. By default, the ring starts small, grows up to 16M under load and up to 256M
+	existing ring. By default, the ring starts small, grows up to 16M under load and up to 64M
 	for long messages, and shrinks when it is idle. *MEMORY* below says how much a backlog
 	needs.
 
