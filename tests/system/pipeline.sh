@@ -301,9 +301,9 @@ queues = in, a, b
 [worker w]
 take = in
 put = a 1, b'
-refused "accepts is '\"x\"', expected" <<<"$head
+refused "accepts is 'x\"y', expected" <<<"$head
 take = a
-accepts = \"x\""
+accepts = x\"y"
 refused "cannot read its object '/none.so'" <<<'[pipeline]
 queues = a
 [worker w]
