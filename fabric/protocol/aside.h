@@ -137,7 +137,8 @@ int petal_aside_put(struct petal_aside *aside,
  *
  * It was put without that key, or has left it.
  */
-void petal_aside_link(struct petal_aside *aside, uint32_t place);
+__attribute__((visibility("hidden"))) void
+petal_aside_link(struct petal_aside *aside, uint32_t place);
 
 /**
  * petal_aside_let() - say that the message before this one is done
