@@ -155,7 +155,8 @@ bool sim_reader_answered(struct replica *d, const struct daemon_client *client,
 	ring = &node->sim->rings[i];
 	reader = &ring->reader;
 	slot = sim_slot(node, ring);
-	if (number_of(answer, "id") != reader->turn)
+	/* A node may finish a read before it hears that the ring is deleted. */
+	if (number_of(answer, "id") != reader->turn || !ring->exists)
 		return true;
 	reader->status = err;
 	if (err == 0)
