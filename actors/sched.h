@@ -47,10 +47,10 @@ extern "C" {
  *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - While the scheduler's memory is full, an actor that is handling a message may still send one
- *   message of the same size, or an answer. For each size, four such answers may be unread, four
- *   messages that pass them on, and three other messages more than there are threads. With the
- *   first 64 KiB of each size, they exceed the limit by less than 3 MiB, and 128 KiB for each
- *   thread.
+ *   message of the same size, or an answer. For each size, these may be unread: four such answers,
+ *   four messages that pass them on, four that pass those on, and three other messages more than
+ *   there are threads. With the first 64 KiB of each size, they exceed the limit by less than
+ *   3 MiB, and 128 KiB for each thread.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not

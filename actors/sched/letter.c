@@ -327,7 +327,7 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 
 /*
  * Answers have the first places. Their copies have as many, and so have the copies of those. The
- * rest is for other copies, so that borrowed answers never hold these up.
+ * rest is for all other copies. A copy never needs the places of its pledge, which may be full.
  * Return: NULL: none is free, or @pledge has one.
  */
 static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
@@ -337,7 +337,7 @@ static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
 	unsigned first = pledge == NULL ? 0 : 3 * PETAL_LETTER_ANSWERS, end;
 	struct petal_letter_debt *place = NULL;
 
-	for (unsigned i = 0; pledge != NULL && i < 3 * PETAL_LETTER_ANSWERS;
+	for (unsigned i = 0; pledge != NULL && i < 2 * PETAL_LETTER_ANSWERS;
 	     i++)
 		if (debt_at(pool, size, i)->letter == pledge)
 			first = (i < PETAL_LETTER_ANSWERS ? 1 : 2) *

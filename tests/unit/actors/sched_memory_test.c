@@ -324,6 +324,62 @@ static void requests__leave_memory_for_an_answer(void **state)
 	petal_sched_close(sched);
 }
 
+static struct stage {
+	struct petal_address next;
+	unsigned copies, sent;
+	bool waits;
+} stages[9];
+
+/* Asks at the start. Sends each other message on, as often as its stage says. */
+static int run_stage(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	struct stage *stage = state;
+	uint32_t request;
+
+	(void)actor;
+	if (mail->type == START)
+		return outcome_of(petal_sched_ask(
+			sched, *(const struct petal_address *)mail->bytes, ECHO,
+			"?", 1, PETAL_CLOCK_NEVER, &request));
+	for (; !stage->waits && stage->sent < stage->copies; stage->sent++)
+		if (send_marked(stage->next, 0, SIZES - 1) < 0)
+			return PETAL_ACTOR_LATER;
+	stage->sent = 0;
+	return stage->waits ? PETAL_ACTOR_LATER : 0;
+}
+
+static struct petal_address add_stage(unsigned n, struct petal_address next,
+				      unsigned copies)
+{
+	stages[n] = (struct stage){ .next = next, .copies = copies };
+	return spawn(run_stage, &stages[n], 0);
+}
+
+/* Four answers go through four actors that double them, to a relay that starts late. */
+static void copies_of_answers__get_through_a_relay(void **state)
+{
+	struct petal_address server, last;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	server = spawn(answer_inversely, NULL, 0);
+	last = add_stage(8, spawn(check, NULL, 0), 1);
+	stages[8].waits = true;
+	fill_with_states(sched, SIZES - 1);
+	for (unsigned i = 0; i < 4; i++)
+		assert_ok(petal_sched_send(
+			sched, add_stage(i, add_stage(4 + i, last, 2), 1),
+			START, &server, sizeof(server)));
+	petal_sched_run(sched, 0);
+	stages[8].waits = false;
+	petal_sched_run(sched, 0);
+	assert_int_equal(arrived, 8);
+	petal_sched_close(sched);
+}
+
 /* ---- several schedulers ---- */
 
 static struct side {
@@ -542,6 +598,7 @@ int main(void)
 		cmocka_unit_test(message__borrows_only_one_letter),
 		cmocka_unit_test(
 			borrowed_letter__that_is_passed_on_stays_a_debt),
+		cmocka_unit_test(copies_of_answers__get_through_a_relay),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
