@@ -343,7 +343,7 @@ static int run_stage(struct petal_actor *actor, void *state,
 			sched, *(const struct petal_address *)mail->bytes, ECHO,
 			"?", 1, PETAL_CLOCK_NEVER, &request));
 	for (; !stage->waits && stage->sent < stage->copies; stage->sent++)
-		if (send_marked(stage->next, 0, SIZES - 1) < 0)
+		if (send_marked(stage->next, ECHO, SIZES - 1) < 0)
 			return PETAL_ACTOR_LATER;
 	stage->sent = 0;
 	return stage->waits ? PETAL_ACTOR_LATER : 0;
