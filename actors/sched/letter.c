@@ -327,7 +327,7 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 
 /*
  * Answers have the first places. Their copies have as many, and so have the copies of those. The
- * rest is for all other copies. A copy never needs the places of its pledge, which may be full.
+ * rest is for all other copies.
  * Return: NULL: none is free, or @pledge has one.
  */
 static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
