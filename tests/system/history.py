@@ -225,9 +225,10 @@ def losses():
     path = packs(primary)[-1]
     path.write_bytes(path.read_bytes()[:-1] + b"x")
     petal("backup", "before", "gap", "--dir", DIRS, "--key", "key")
-    # The primary goes last. It looks at its files after that repair, and would fetch this one.
-    for path in [packs(n)[3] for n in sorted(NODES, key=lambda n: n == primary)]:
-        path.unlink()
+    with nodes.all_down():
+        for n in NODES:
+            packs(n)[3].unlink()
+    primary = led("gap")["primary"]
     assert "petal recover" in petal("read", plan("gap"), "gap", "--from", "start", status=1)
     until("the status has the fault",
           lambda: "no running node has 1 of its packs" in nodes.run(primary, "status").stdout)

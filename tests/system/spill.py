@@ -518,9 +518,11 @@ def counted():
         # One pack has a successor, and the other one is the last of its queue.
         inner = next(path for path in has if 500 in has[path])
         last = max(has, key=has.get)
-        for n in NODES:
-            for path in inner, last:
-                pathlib.Path(f"c/{n}", *path.parts[2:]).unlink()
+        with nodes.all_down():
+            for n in NODES:
+                for path in inner, last:
+                    pathlib.Path(f"c/{n}", *path.parts[2:]).unlink()
+        primary = led("tally")["primary"]
         same(take(one, "one", has[inner][0]), list(range(has[inner][0])))
         same(take(one, "two", has[last][0] - 1000), list(range(1000, has[last][0])))
         same(one.queue("two").take_many(1, 1), [])
@@ -550,9 +552,10 @@ def gaps():
     until("all members have the same packs", have_same_packs)
     deleted, damaged = packs(1)[-6], packs(1)[-3]
     saved = {path: path.read_bytes() for path in (deleted, damaged)}
-    for n in NODES:
-        pathlib.Path(f"c/{n}", *deleted.parts[2:]).unlink()
-        pathlib.Path(f"c/{n}", *damaged.parts[2:]).write_bytes(saved[damaged][:-1] + b"x")
+    with nodes.all_down():
+        for n in NODES:
+            pathlib.Path(f"c/{n}", *deleted.parts[2:]).unlink()
+            pathlib.Path(f"c/{n}", *damaged.parts[2:]).write_bytes(saved[damaged][:-1] + b"x")
     said = petal("backup", "holes", "holed", *source, status=1)
     assert "holed: point" in said and "lacks 2 packs" in said and "queue 'holed'" in said, said
     same(names(said), [deleted.name, damaged.name])
@@ -779,12 +782,10 @@ def watched():
         # No member can repair this pack.
         lost = [packs(n)[-2] for n in NODES]
         saved = lost[0].read_bytes()
-        for n in NODES:
-            nodes.kill(n)
-        for path in lost[:2]:
-            path.unlink()
-        lost[2].write_bytes(saved[:-8])
-        nodes.start(*NODES)
+        with nodes.all_down():
+            for path in lost[:2]:
+                path.unlink()
+            lost[2].write_bytes(saved[:-8])
         other = led("seen")["primary"] % 3 + 1
         until("a missing pack is counted", lambda: metric(
             led("seen")["primary"],

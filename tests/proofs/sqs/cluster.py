@@ -1,5 +1,6 @@
 """Three nodes whose fronts share a port number, at 127.0.0.1 to 127.0.0.3."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -82,6 +83,14 @@ class Cluster:
         process = self.running.pop(n)
         process.kill()
         process.wait()
+
+    @contextlib.contextmanager
+    def all_down(self):
+        """For damage to all members: a running node repairs a file while another still has it."""
+        for n in NODES:
+            self.kill(n)
+        yield
+        self.start(*NODES)
 
     def run(self, n, *words, **more):
         return subprocess.run([self.petal, *words, "--dir", self.folder / str(n)], check=False,
