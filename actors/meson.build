@@ -28,6 +28,7 @@ actors_sources = files(
   'sched/call.c',
   'sched/cell.c',
   'sched/chores.c',
+  'sched/debts.c',
   'sched/fds.c',
   'sched/gate.c',
   'sched/input.c',

@@ -218,9 +218,10 @@ static int write_letters(struct thread *t, const struct petal_sched_spec *spec,
 					  &letters[SUPERVISOR]);
 	if (err == 0 && spec->linked && own_cell(t) != NULL)
 		err = sched_write_link(t, &letters[LINK_BACK], &letters[LINK]);
+	/* The new actor has no cell yet, so the caller stands in for it. */
 	if (err == 0 && first->type != 0)
-		err = write_message(t, first->type, first->bytes, first->length,
-				    &letters[FIRST]);
+		err = write_to(t, own_cell(t), first->type, first->bytes,
+			       first->length, false, &letters[FIRST]);
 	return err;
 }
 
@@ -241,6 +242,7 @@ static void hand_out(struct thread *t, struct cell *cell,
 	if (letters[FIRST] != NULL) {
 		letters[FIRST]->generation = petal_address_generation(address);
 		letters[FIRST]->flags |= PETAL_LETTER_PERSONAL;
+		readdress(t, cell, letters[FIRST]);
 		petal_inbox_untake(&cell->inbox, letters[FIRST]);
 	}
 }

@@ -2,9 +2,6 @@
 /* The magazines of a pool, and its limits. All static functions need the pool's lock. */
 #include "actors/sched/letter.h"
 
-#include <errno.h>
-#include <stdlib.h>
-
 /* Full magazines of one size have at most this part of its share. Further letters go back. */
 #define CACHED_PART 48u
 
@@ -26,23 +23,7 @@ void petal_letter_pool_close(struct petal_letter_pool *pool)
 {
 	pthread_mutex_destroy(&pool->lock);
 	petal_slabs_close(&pool->slabs);
-	free(pool->debts);
-}
-
-int petal_letter_allow_debts(struct petal_letter_pool *pool, unsigned places)
-{
-	pool->debts = calloc((size_t)places * PETAL_LETTER_CLASSES,
-			     sizeof(*pool->debts));
-	if (pool->debts == NULL)
-		return -ENOMEM;
-	pool->places = places;
-	return 0;
-}
-
-static struct petal_letter_debt *debt_at(const struct petal_letter_pool *pool,
-					 unsigned size, unsigned place)
-{
-	return &pool->debts[size * pool->places + place];
+	sched_debts_close(&pool->debts);
 }
 
 static int64_t bytes_of(unsigned size)
@@ -67,38 +48,7 @@ static void set_lacking(struct petal_letter_pool *pool, unsigned size,
 	petal_store(&pool->lacking,
 		    petal_load(&pool->lacking, PETAL_RELAXED) ^ 1u << size,
 		    PETAL_RELAXED);
-	for (unsigned i = 0; i < pool->places; i++)
-		*debt_at(pool, size, i) = (struct petal_letter_debt){ 0 };
-}
-
-/*
- * A pledge pays the debt of its copy, unless it was borrowed itself. Then the copy takes over its
- * place. But the copy of an answer keeps its own place, so that it does not hold up answers.
- */
-static void end_debts(struct petal_letter_pool *pool, unsigned size,
-		      const struct petal_letter *freed)
-{
-	struct petal_letter_debt *own = NULL, *copy = NULL;
-
-	for (unsigned i = 0; i < pool->places; i++) {
-		struct petal_letter_debt *debt = debt_at(pool, size, i);
-
-		if (debt->letter == freed)
-			own = debt;
-		if (debt->pledge == freed)
-			copy = debt;
-	}
-	if (own != NULL && copy != NULL &&
-	    own < debt_at(pool, size, PETAL_LETTER_ANSWERS)) {
-		copy->pledge = NULL;
-		copy = NULL;
-	}
-	if (own != NULL && copy != NULL)
-		own->letter = copy->letter;
-	else if (own != NULL)
-		*own = (struct petal_letter_debt){ 0 };
-	if (copy != NULL)
-		*copy = (struct petal_letter_debt){ 0 };
+	sched_debts_clear(&pool->debts, size);
 }
 
 /* Gives a letter back to its slab. A vacant slab takes its part of the quota along. */
@@ -116,7 +66,7 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
 	else
-		end_debts(pool, size, letter);
+		sched_debts_repay(&pool->debts, size, letter);
 }
 
 static void settle_all(struct petal_letter_pool *pool, unsigned size,
@@ -325,52 +275,41 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 	return letter;
 }
 
-/*
- * Answers have the first places. Their copies have as many, and so have the copies of those. The
- * rest is for all other copies.
- * Return: NULL: none is free, or @pledge has one.
- */
-static struct petal_letter_debt *find_place(struct petal_letter_pool *pool,
-					    unsigned size,
-					    const struct petal_letter *pledge)
-{
-	unsigned first = pledge == NULL ? 0 : 3 * PETAL_LETTER_ANSWERS, end;
-	struct petal_letter_debt *place = NULL;
-
-	for (unsigned i = 0; pledge != NULL && i < 2 * PETAL_LETTER_ANSWERS;
-	     i++)
-		if (debt_at(pool, size, i)->letter == pledge)
-			first = (i < PETAL_LETTER_ANSWERS ? 1 : 2) *
-				PETAL_LETTER_ANSWERS;
-	end = first < 3 * PETAL_LETTER_ANSWERS ? first + PETAL_LETTER_ANSWERS
-					       : pool->places;
-	for (unsigned i = first; i < end; i++) {
-		struct petal_letter_debt *debt = debt_at(pool, size, i);
-
-		if (debt->letter == NULL)
-			place = debt;
-		else if (pledge != NULL && debt->pledge == pledge)
-			return NULL;
-	}
-	return place;
-}
-
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
 					 uint32_t length,
-					 const struct petal_letter *pledge)
+					 struct sched_debt debt, bool repays)
 {
-	unsigned size = petal_letter_size(length);
 	struct petal_letter *letter = NULL;
-	struct petal_letter_debt *place;
 
+	debt.size = petal_letter_size(length);
 	pthread_mutex_lock(&pool->lock);
-	place = find_place(pool, size, pledge);
-	if (place != NULL)
+	if (sched_debts_allow(&pool->debts, &debt, repays))
 		letter = take_beyond(pool, length);
-	if (letter != NULL && petal_letter_lacks(pool, size))
-		*place = (struct petal_letter_debt){ letter, pledge };
+	debt.letter = letter;
+	if (letter != NULL && petal_letter_lacks(pool, debt.size))
+		sched_debts_add(&pool->debts, &debt);
 	pthread_mutex_unlock(&pool->lock);
 	return letter;
+}
+
+void sched_pass_debt(struct petal_letter_pool *pool,
+		     const struct petal_letter *letter, const void *receiver)
+{
+	pthread_mutex_lock(&pool->lock);
+	sched_debts_pass(&pool->debts, letter, receiver);
+	pthread_mutex_unlock(&pool->lock);
+}
+
+bool sched_has_newest_debt(struct petal_letter_pool *pool, const void *actor)
+{
+	bool has;
+
+	if (petal_load(&pool->lacking, PETAL_RELAXED) == 0)
+		return false;
+	pthread_mutex_lock(&pool->lock);
+	has = sched_debts_favour(&pool->debts, actor);
+	pthread_mutex_unlock(&pool->lock);
+	return has;
 }
 
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool)

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "actors/address.h"
+#include "actors/sched/debts.h"
 #include "actors/sched/slab.h"
 #include "shm/atomic.h"
 
@@ -37,7 +38,7 @@
  * together fit into the pool. But the first slab of a size is never refused, because an actor may
  * need a short letter to get rid of a long one.
  *
- * Some letters may overdraw a quota, because they may be what frees the memory.
+ * Some letters may overdraw a quota, because they may be what frees the memory (debts.h).
  * While a size is overdrawn, its letters go straight back to the pool, and not to a shelf.
  * So no state can take over an overdrawn letter, and each one that is freed can be borrowed again.
  *
@@ -57,7 +58,6 @@
 #define PETAL_LETTER_CLASSES PETAL_SLAB_SIZES
 /* letters in a magazine; fewer if they are long */
 #define PETAL_LETTER_MAGAZINE 64u
-#define PETAL_LETTER_ANSWERS 4u /* borrowed answers of one size */
 
 struct petal_letter {
 	struct petal_letter *next;
@@ -111,12 +111,6 @@ struct petal_letter_shelf {
 	uint32_t reclaims; /* of the pool, when it last gave back all */
 };
 
-/* A borrowed letter. The debt ends when either letter is freed. */
-struct petal_letter_debt {
-	const struct petal_letter *letter; /* NULL: a free place */
-	const struct petal_letter *pledge;
-};
-
 struct petal_letter_pool {
 	/* A bit for each size without free letters. Each give reads it: keep it off the lock. */
 	struct petal_u32 lacking;
@@ -130,8 +124,7 @@ struct petal_letter_pool {
 	int64_t out[PETAL_LETTER_CLASSES];    /* bytes in use or in magazines */
 	uint64_t quota[PETAL_LETTER_CLASSES]; /* bytes */
 	uint64_t quotas;                      /* their sum */
-	struct petal_letter_debt *debts;
-	unsigned places; /* for debts, of each size */
+	struct sched_debts debts;             /* only of the pool of messages */
 };
 
 /**
@@ -148,19 +141,11 @@ int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool);
 void petal_letter_pool_close(struct petal_letter_pool *pool);
 
-/**
- * petal_letter_allow_debts() - prepare petal_letter_borrow()
- * @places: borrowed letters of one size, of which answers have 3 * PETAL_LETTER_ANSWERS
- *
- * Return: 0 or -ENOMEM.
- */
-int petal_letter_allow_debts(struct petal_letter_pool *pool, unsigned places);
-
 /** petal_letter_debts_bytes() - the most that all borrowed letters can have */
 static inline uint64_t
 petal_letter_debts_bytes(const struct petal_letter_pool *pool)
 {
-	return 2 * PETAL_SLAB_BYTES * pool->places;
+	return pool->debts.most_bytes;
 }
 
 /**
@@ -249,14 +234,17 @@ void petal_letter_share(struct petal_letter_pool *pool,
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 					   uint32_t length, uint64_t limit);
 
-/**
- * petal_letter_borrow() - as petal_letter_overdraw(), for a few letters of each size at a time
- * @pledge: a letter of that size which the caller will free soon, and which borrows only once.
- *	NULL: the new letter is an answer
- */
+/** petal_letter_borrow() - as petal_letter_overdraw(), if sched_debts_allow() agrees */
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
 					 uint32_t length,
-					 const struct petal_letter *pledge);
+					 struct sched_debt debt, bool repays);
+
+/** sched_pass_debt() - call this before a letter that may be borrowed goes to another actor */
+void sched_pass_debt(struct petal_letter_pool *pool,
+		     const struct petal_letter *letter, const void *receiver);
+
+/** sched_has_newest_debt() - as sched_debts_favour() */
+bool sched_has_newest_debt(struct petal_letter_pool *pool, const void *actor);
 
 /** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);

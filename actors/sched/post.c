@@ -31,10 +31,13 @@ bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
 /*
  * Whether the sender may exceed the bound of an inbox, because its own inbox is
  * full. Otherwise two actors that write to each other could wait forever.
+ * For the other reason, see debts.h.
  */
 bool sched_may_go_beyond(const struct thread *t)
 {
-	return own_cell(t) != NULL && !has_room(t->sched, own_cell(t), 0);
+	return own_cell(t) != NULL &&
+	       (!has_room(t->sched, own_cell(t), 0) ||
+		sched_has_newest_debt(&t->sched->letters, own_cell(t)));
 }
 
 int sched_may_put(struct thread *t, struct petal_address to,
@@ -55,17 +58,17 @@ int sched_may_put(struct thread *t, struct petal_address to,
 		       : sched_refuse(t, to);
 }
 
-/*
- * If messages that must be passed on take up all the memory, not even the first
- * could be passed on. So an actor that handles a message may borrow one letter
- * of the same size. The message's own letter is given back soon.
- */
-static struct petal_letter *lend(struct thread *t, uint32_t length)
+static struct petal_letter *borrow(struct thread *t, uint32_t length)
 {
-	if (t->letter == NULL ||
-	    petal_letter_size(t->letter->length) != petal_letter_size(length))
+	const struct sched_debt debt = { .sender = own_cell(t),
+					 .receiver = t->receiver };
+
+	if (t->letter == NULL && !t->answers)
 		return NULL;
-	return petal_letter_borrow(&t->sched->letters, length, t->letter);
+	return petal_letter_borrow(
+		&t->sched->letters, length, debt,
+		t->answers || petal_letter_size(t->letter->length) ==
+				      petal_letter_size(length));
 }
 
 /*
@@ -92,26 +95,22 @@ void sched_call_for_letters(struct thread *t)
 static struct petal_letter *overdraw(struct thread *t, uint32_t length)
 {
 	struct petal_letter_pool *pool = &t->sched->letters;
-	struct petal_letter *letter = NULL;
 
 	if (t->overdraws)
 		return petal_letter_overdraw(pool, length, UINT64_MAX);
-	if (t->receives)
-		letter = petal_letter_overdraw(
-			pool, length,
-			petal_letter_debts_bytes(pool) +
-				sched_gates_credit(t->sched));
-	if (letter == NULL && t->answers)
-		letter = petal_letter_borrow(pool, length, NULL);
-	return letter;
+	if (!t->receives)
+		return NULL;
+	return petal_letter_overdraw(pool, length,
+				     petal_letter_debts_bytes(pool) +
+					     sched_gates_credit(t->sched));
 }
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 {
-	struct petal_letter *letter = lend(t, length);
+	struct petal_letter *letter = overdraw(t, length);
 
 	if (letter == NULL)
-		letter = overdraw(t, length);
+		letter = borrow(t, length);
 	if (letter == NULL)
 		sched_call_for_letters(t);
 	return letter;
@@ -184,7 +183,7 @@ RARE int sched_send(struct petal_sched *sched, struct petal_address to,
 	cell = reach(sched, &to);
 	err = sched_may_put(t, to, cell);
 	if (err == 0)
-		err = write_content(t, type, bytes, length, is_loan, &letter);
+		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	if (err == 0)
 		post(t, cell, to, letter);
 	leave(t);
@@ -266,8 +265,11 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	err = is_stranger(to, t->letter) ? -EXDEV : sched_may_put(t, to, cell);
 	if (err == 0 && cell == NULL && t->letter->flags & PETAL_LETTER_LOAN)
 		err = sched_may_share(t, to, t->letter);
-	if (err == 0 && t->traces)
+	if (err == 0 && t->traces) {
+		t->receiver = cell;
 		err = sched_trace_letter(t, &t->letter);
+		t->receiver = NULL;
+	}
 	if (err < 0)
 		return err;
 	letter = t->letter;
@@ -280,6 +282,7 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	 */
 	if (cell != NULL)
 		petal_letter_hide(letter);
+	readdress(t, cell, letter);
 	/*
 	 * A request keeps its sender, who gets the answer, no matter from which
 	 * actor. An answer is not a request any more.
@@ -384,7 +387,7 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 		   bool is_loan, uint64_t timeout_ns, uint32_t *ret_request)
 {
 	struct cell *cell = reach(t->sched, &to), *own = own_cell(t);
-	struct petal_letter *letter = NULL, *asked;
+	struct petal_letter *letter, *asked;
 	int err = sched_check(type, length);
 	uint64_t awaited_ns, until_ns;
 
@@ -397,12 +400,11 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	/* A request without a time limit is for the actor itself. */
 	awaited_ns = timeout_ns == PETAL_CLOCK_NEVER ? 0 : t->awaited_ns;
 	until_ns = answer_by(now_ns, timeout_ns, awaited_ns);
-	err = write_content(t, type, bytes, length, is_loan, &letter);
+	/* A borrowed request passes the right to borrow on, so it comes last. */
+	err = set_alarm(t, own, until_ns);
 	if (err == 0)
-		err = set_alarm(t, own, until_ns);
+		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	if (err < 0) {
-		if (letter != NULL)
-			drop_letter(t, letter);
 		drop_letter(t, asked);
 		return -ENOMEM;
 	}
@@ -490,7 +492,7 @@ int sched_answer(struct petal_sched *sched, struct petal_address to,
 		return err < 0 ? err : -ESRCH;
 	t = enter(sched);
 	t->answers = true;
-	err = write_content(t, type, bytes, length, is_loan, &letter);
+	err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	t->answers = false;
 	if (err == 0) {
 		letter->request = request;

@@ -207,9 +207,10 @@ struct thread {
 	unsigned in_vain;
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
-	bool overdraws;     /* it empties the ring of a gate that ends */
-	bool receives;      /* it reads the ring of an open gate */
-	bool answers;       /* it writes an answer or a refusal */
+	bool overdraws; /* it empties the ring of a gate that ends */
+	bool receives;  /* it reads the ring of an open gate */
+	bool answers;   /* it writes an answer or a refusal */
+	const struct cell *receiver; /* of the letter that it writes, or NULL */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
 	pthread_t id;
@@ -568,6 +569,14 @@ static inline void put(struct thread *t, struct cell *cell,
 		ready(t, cell);
 }
 
+/* Call this before put(), if the letter was not written for this receiver. */
+static inline void readdress(struct thread *t, const struct cell *cell,
+			     const struct petal_letter *letter)
+{
+	if (petal_load(&t->sched->letters.lacking, PETAL_RELAXED) != 0)
+		sched_pass_debt(&t->sched->letters, letter, cell);
+}
+
 /*
  * @cell: the cell that @to has reached; NULL: the actor is in another process.
  */
@@ -772,6 +781,19 @@ static inline int write_content(struct thread *t, uint32_t type,
 
 	if (err == 0 && is_loan)
 		sched_attach(*ret_letter);
+	return err;
+}
+
+/* The same, for a known receiver. @cell: NULL: it is in another process. */
+static inline int write_to(struct thread *t, const struct cell *cell,
+			   uint32_t type, const void *bytes, uint32_t length,
+			   bool is_loan, struct petal_letter **ret_letter)
+{
+	int err;
+
+	t->receiver = cell;
+	err = write_content(t, type, bytes, length, is_loan, ret_letter);
+	t->receiver = NULL;
 	return err;
 }
 

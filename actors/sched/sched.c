@@ -756,9 +756,7 @@ static int open_pools(struct petal_sched *sched)
 				     &sched->letters);
 	if (err < 0)
 		return err;
-	/* Each thread can pass a message on, and a few can wait meanwhile. */
-	err = petal_letter_allow_debts(
-		&sched->letters, 3 * PETAL_LETTER_ANSWERS + 3 + sched->lines);
+	err = sched_debts_open(sched->lines, &sched->letters.debts);
 	if (err == 0)
 		err = petal_letter_pool_open(ROUND_UP(cells * CELL_BYTES),
 					     cells * CELL_BYTES, false,
