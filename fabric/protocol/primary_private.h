@@ -392,7 +392,8 @@ uint64_t primary_lapse_ns(const struct petal_primary *p);
 static inline uint64_t primary_part_of(const struct petal_primary *p,
 				       uint64_t pos)
 {
-	return pos / (p->log->geometry.data_bytes / PETAL_PRIMARY_PARTS);
+	return pos >> __builtin_ctzll(p->log->geometry.data_bytes /
+				      PETAL_PRIMARY_PARTS);
 }
 
 /* Returns the bytes that a message needs when it is put again. */

@@ -463,6 +463,7 @@ void primary_accept_own_states(struct petal_primary *p,
 	struct primary_states *s = p->states;
 
 	s->pending -= txn->puts[0].state == PETAL_TXN_SETS;
+	prefetch(p, txn);
 	for (unsigned n = 0; n < txn->put_count; n++) {
 		bool is_copy = txn->puts[n].state == PETAL_TXN_SETS;
 		struct petal_state old;
