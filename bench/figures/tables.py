@@ -45,27 +45,6 @@ def machine(sheet: Sheet) -> Lines:
     yield ["other systems", "; ".join(versions) or "none"]
 
 
-def lead(sheet: Sheet, language: str, run: str, ours: str, name: str, peer: str,
-         rate: Show) -> Lines:
-    """The recommended interface beside the best measured peer, with a range."""
-    against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
-    figure, ratio = sheet.cells([rate, against], run, impl=ours, case="w64")
-    yield ["work", "Petalith", "best peer", "Petalith / peer"]
-    yield [f"replicated queue over TCP from {language}, 256 B, 64 in flight: messages/s",
-           figure, f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
-
-
-@table
-def headline(sheet: Sheet) -> Lines:
-    return lead(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE)
-
-
-@table
-def headline_python(sheet: Sheet) -> Lines:
-    return lead(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream",
-                scaled("msgs_per_s", 0.1))
-
-
 def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
     """Returns the figures of a channel and of another way, their ratio, and the floor's figure."""
     show = scaled("msgs_per_s", 1e6, " million/s") if case in ("senders", "batch") \
@@ -76,12 +55,32 @@ def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
 
 
 @table
-def headline_channels(sheet: Sheet) -> Lines:
-    yield ["channel between two processes, 64 B", "Petalith", "Aeron", "Petalith / Aeron"]
-    for title, case, impl in (("round trip, spinning", "echo", "queue"),
-                              ("one way at 1,000 a second, spinning", "paced", "queue"),
-                              ("stream, default options", "senders", "default")):
-        yield [title, *beside(sheet, case, impl, "aeron")[:3]]
+def headline(sheet: Sheet) -> Lines:
+    """The README's table: each recommended interface beside the best measured peer."""
+    yield ["work", "Petalith", "best peer", "Petalith / peer"]
+    for title, case, impl in (("channel: round trip, spinning", "echo", "queue"),
+                              ("channel: one way at 1,000 a second, spinning", "paced", "queue"),
+                              ("channel: stream, default options", "senders", "default")):
+        ours, other, ratio, _ = beside(sheet, case, impl, "aeron")
+        yield [title, ours, f"Aeron {other}", ratio]
+    # `rpc` measures the range of each row against the baseline, and not against a peer.
+    for title, case, impl in (("call, default options", "", "petal-channel"),
+                              ("the same after a pause", "pause", "petal-channel"),
+                              ("call, both sides sleep", "", "petal-channel-fd")):
+        (ours, ratio), (other, other_ratio) = (
+            sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=one, wait="sleep",
+                        case=case) for one in (impl, "af_unix"))
+        yield [f"channel: {title}", ours, f"sleeping Unix socket {other}",
+               f"{ratio} / {other_ratio}, each x a futex"]
+    for language, run, impl, name, peer, rate in (
+        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
+        ("Python", "python", "petalith", "Redis streams", "redis-stream",
+         scaled("msgs_per_s", 0.1)),
+    ):
+        against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
+        ours, ratio = sheet.cells([rate, against], run, impl=impl, case="w64")
+        yield [f"replicated queue over TCP from {language}, 64 in flight: messages/s", ours,
+               f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
 
 
 @table
@@ -103,19 +102,6 @@ def peers(sheet: Sheet) -> Lines:
     ):
         ours, *rest = beside(sheet, case, impl, other)
         yield [title, ours, names[other], *rest]
-
-
-@table
-def headline_rpc(sheet: Sheet) -> Lines:
-    yield ["call of 64 B on one host, us", "channel", "Unix socket", "TCP",
-           "gRPC stream, Unix socket"]
-    for title, ours, wait, case in (("both sides spin", "petal-channel", "spin", ""),
-                                    ("both sides sleep", "petal-channel-fd", "sleep", ""),
-                                    ("default options, busy", "petal-channel", "sleep", ""),
-                                    ("default options, after a pause", "petal-channel", "sleep",
-                                     "pause")):
-        yield [title, *(sheet.cell(US, "rpc", impl=impl, wait=wait, case=case)
-                        for impl in (ours, "af_unix", "tcp", "grpc-stream-unix"))]
 
 
 @table
@@ -703,6 +689,16 @@ def origin(sheet: Sheet) -> str:
     return paragraph(f"Separate run: {host}.{warning}")
 
 
+def sources(sheet: Sheet) -> str:
+    """Names the machine and the day of each program, because resumed runs may differ in both."""
+    programs: dict[str, list[str]] = {}
+    for name, host in machines(Sheet(sheet.used, sheet.disk)).items():
+        place = "{cpus} CPUs of {cpu} on {date:.10}".format_map(host)
+        programs.setdefault(place, []).append(f"`{sheet.used[name].command.split()[2]}`")
+    places = "; ".join(f"{place} ({', '.join(names)})" for place, names in programs.items())
+    return paragraph(f"Measured on {places or 'an unknown machine'}.")
+
+
 def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
     """Returns a table in Markdown, with its commands and the reasons for its gaps."""
     sheet = Sheet(results, disk)
@@ -710,9 +706,8 @@ def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
     rows = ["".join(f"| {cell} " if cell else "| " for cell in line) + "|"
             for line in (heading, *lines)]
     rows.insert(1, "|---" * len(heading) + "|")
-    if name.startswith("headline"):
-        host = all_of(sheet, "{cpus} CPUs of {cpu} on {date:.10}")
-        below = [paragraph(f"These figures are from one run on {host}.")]
+    if name == "headline":
+        below = [sources(sheet)]
     else:
         below = [sheet.commands() if sheet.used else "", origin(sheet) if is_alone else "",
                  "\n".join(sheet.remarks())]

@@ -61,9 +61,7 @@ def readme(shell, README, concepts):
     shell.do("\n".join(["set +o pipefail", *others]), f" {count} {word}\n")
     job.interrupt()
 
-    shell.do(page.block("petal init -n 3"))
-    shell.until("petal --dir petalith/c")
-    shell.do(page.block("petal ring create"), "hello\n")
+    shell.do(page.block("petal init -n 3"), "hello\n")
 
 
 def first_pipeline(shell, page):
