@@ -266,15 +266,9 @@ static void print_target(const struct exec_case *one, bool json)
 {
 	const struct result *result = &results[one - exec_cases];
 	const struct ratio *ours = result->ratios[EXEC_RINGS];
-	char text[PETAL_TABLE_COLUMNS + 1] = "", figures[80] = "",
-					bound[40] = "", rate[40] = "";
+	char text[PETAL_TABLE_COLUMNS + 1] = "";
+	char figures[80] = "", rate[40] = "";
 
-	if (one->work.stays)
-		petal_note_add(bound, sizeof(bound), "0; %d MiB", IDLE_MIB_MAX);
-	else
-		petal_note_add(bound, sizeof(bound), "%g", one->rate_min);
-	if (one->cpu_max > 0)
-		petal_note_add(bound, sizeof(bound), "; CPU %g", one->cpu_max);
 	petal_note_add(rate, sizeof(rate), "%.2f (%.2f to %.2f)",
 		       ours[RATE].median, ours[RATE].low, ours[RATE].high);
 	if (result->rounds > 0 && one->work.stays)
@@ -287,8 +281,8 @@ static void print_target(const struct exec_case *one, bool json)
 	if (result->rounds > 0 && one->has_unix)
 		petal_note_add(figures, sizeof(figures), " %8.2f",
 			       result->ratios[EXEC_UNIX][RATE].median);
-	petal_note_add(text, sizeof(text), " %-14s %-50s  %-14s %s", one->name,
-		       figures, bound, verdict_of(one));
+	petal_note_add(text, sizeof(text), " %-14s %s", one->name,
+		       result->rounds > 0 ? figures : "not measured");
 	if (!json) {
 		puts(text);
 		return;
@@ -359,9 +353,8 @@ static int run(const struct petal_options *options)
 			is_well &= measure(&sink, one, options);
 	petal_row_finish(&sink);
 	if (!options->json)
-		printf("\n %-14s %-23s %8s %8s %8s  %s\n", "times TCP's",
-		       "rate (range)", "CPU time", "packets", "AF_UNIX",
-		       "target");
+		printf("\n %-14s %-23s %8s %8s %8s\n", "times TCP's",
+		       "rate (range)", "CPU time", "packets", "AF_UNIX");
 	for (const struct exec_case *one = exec_cases; one->name; one++)
 		if (is_asked(options, one->name))
 			print_target(one, options->json);

@@ -365,13 +365,13 @@ static void print_target(const struct target *target, bool json)
 		figure_add(figure, sizeof(figure), " (", ours.low, " to ");
 		figure_add(figure, sizeof(figure), "", ours.high, ")");
 	}
-	petal_note_add(text, sizeof(text),
-		       " %-6s %-18s %-20s %-13s %-6s %-8s %-3g %s",
+	petal_note_add(text, sizeof(text), " %-6s %-18s %-20s %-13s %s",
 		       questions[target->question].name, target->ours->name,
-		       figure, units[target->kind], other, side, target->bound,
-		       verdict);
-	if (floor && ours.rounds > 0 && bare.rounds > 0 && !holds) {
-		petal_note_add(text, sizeof(text), "; %s", floor->name);
+		       ours.rounds > 0 ? figure : "not measured",
+		       units[target->kind], other);
+	if (floor && ours.rounds > 0 && bare.rounds > 0) {
+		petal_note_add(text, sizeof(text), "%*s %s",
+			       14 - (int)strlen(other), "", floor->name);
 		figure_add(text, sizeof(text), ": ", bare.median, "");
 	}
 	if (!json) {
@@ -421,8 +421,8 @@ static int run(const struct petal_options *options)
 	/* The case with pauses has no targets. */
 	if (!options->json &&
 	    (is_asked(options, TRIP) || !is_asked(options, PAUSE)))
-		printf("\n %-6s %-18s %-41s %s\n", "case", "name",
-		       "median (range of the rounds)", "target");
+		printf("\n %-6s %-18s %-49s %s\n", "case", "name",
+		       "median (range of the rounds)", "baseline in its place");
 	for (size_t i = 0; i < sizeof(targets) / sizeof(*targets); i++)
 		if (is_asked(options, targets[i].question))
 			print_target(&targets[i], options->json);

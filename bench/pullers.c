@@ -469,15 +469,16 @@ static void describe(const struct entry *entry, const struct entry *first,
 	double times = entry->rate / first->rate;
 
 	if (entry->has_slow)
-		snprintf(words, size,
-			 "beside a taker that needs 1 s for a message: rate x "
-			 "%.2f, p99 x %.2f, against the row without it; it "
-			 "took %" PRIu64 ", and held %u at a time",
-			 times, p99_of(entry) / p99_of(first), entry->slow_done,
-			 entry->held);
+		snprintf(
+			words, size,
+			"beside a consumer that needs 1 s for a message: rate x "
+			"%.2f, p99 x %.2f, against the row without it; it "
+			"took %" PRIu64 ", and held %u at a time",
+			times, p99_of(entry) / p99_of(first), entry->slow_done,
+			entry->held);
 	else
 		snprintf(words, size,
-			 "%.2f times the rate with %u takers; in a leg each "
+			 "%.2f times the rate with %u consumers; in a leg each "
 			 "took %" PRIu64 " to %" PRIu64 " messages",
 			 times, first->takers, entry->least, entry->most);
 }

@@ -315,7 +315,7 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 	else if (way->spins_first && !leg->spin)
 		petal_note_add(
 			note, sizeof(note),
-			"it spins for up to 20 us before it sleeps, unlike the floors");
+			"it spins for up to 20 us before it sleeps, unlike the baselines");
 	/* On a terminal, a note means that something needs attention. */
 	if (caller->sink->json && entry->rounds > 0) {
 		row.version = entry->version;

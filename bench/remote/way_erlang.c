@@ -132,7 +132,7 @@ static int erlang_run(struct rpc_end *end)
 const struct rpc_way rpc_erlang = {
 	.name = "erlang",
 	.remark =
-		"distributed Erlang with its defaults, in clear; it checks no payload",
+		"distributed Erlang with its defaults, in plaintext; it checks no payload",
 	.peer = true,
 	.serve = erlang_serve,
 	.run = erlang_run,

@@ -338,7 +338,7 @@ constexpr rpc_way way()
 
 	way.name = "grpc";
 	way.remark =
-		"unary calls in clear, without protobuf, with the minimal stack; asleep, its "
+		"plaintext unary calls, without protobuf, with the minimal stack; asleep, its "
 		"timers count whole milliseconds, which delays requests at a fixed rate";
 	way.peer = true;
 	way.serve = serve;

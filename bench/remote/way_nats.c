@@ -84,7 +84,7 @@ static int nats_await(struct rpc_end *end, uint64_t deadline_ns,
 const struct rpc_way rpc_nats = {
 	.name = "nats",
 	.remark =
-		"core NATS in clear, with its server on the far host; at most once",
+		"core NATS in plaintext, with its server on the far host; at most once",
 	.peer = true,
 	.serve = nats_serve,
 	.connect = nats_connect,

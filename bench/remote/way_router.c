@@ -181,7 +181,7 @@ static int router_connect(struct rpc_end *end)
 #define BESIDE "a channel through a router process on each host, "
 
 const struct rpc_way rpc_embedded =
-	WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "TCP in clear");
+	WAY("petal-embedded", EMBEDDED | CLEAR, INSIDE "plaintext TCP");
 const struct rpc_way rpc_embedded_batch =
 	WAY("petal-batch", EMBEDDED | BATCH, INSIDE "with PETAL_ROUTER_BATCH");
 const struct rpc_way rpc_embedded_crowd =
@@ -194,7 +194,7 @@ const struct rpc_way rpc_embedded_rdma =
 const struct rpc_way rpc_embedded_cxl =
 	WAY("petal-embedded-cxl", EMBEDDED | CXL, INSIDE "CXL memory");
 const struct rpc_way rpc_router =
-	WAY("petal-router", CLEAR, BESIDE "TCP in clear");
+	WAY("petal-router", CLEAR, BESIDE "plaintext TCP");
 const struct rpc_way rpc_router_tls =
 	WAY("petal-router-tls", TLS, BESIDE "TLS");
 const struct rpc_way rpc_router_rdma =

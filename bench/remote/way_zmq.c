@@ -70,7 +70,7 @@ static int dealer_await(struct rpc_end *end, uint64_t deadline_ns,
 
 const struct rpc_way rpc_zmq = {
 	.name = "zeromq",
-	.remark = "two DEALER sockets over TCP, in clear",
+	.remark = "two DEALER sockets over plaintext TCP",
 	.peer = true,
 	.serve = dealer_serve,
 	.connect = dealer_connect,

@@ -18,6 +18,7 @@ grep -q '"note":"not run: ' "$sandbox/rows" ||
 (inside env PATH=/nowhere "$bench" --quick --case iperf3) >"$sandbox/rows"
 grep -q 'not run: iperf3 is not installed' "$sandbox/rows" ||
 	fail "the missing program has no line: $(cat "$sandbox/rows")"
+! grep -w target "$sandbox/rows" || fail 'expected only measured figures in the table'
 
 ! (inside "$bench" --case redis,rediss) 2>"$sandbox/said" || fail 'an unknown case is accepted'
 grep -q 'expected some of sockperf' "$sandbox/said" || fail "$(cat "$sandbox/said")"

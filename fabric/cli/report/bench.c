@@ -19,7 +19,7 @@ static const char *const headings[GROUPS] = {
 	[START] = "Start here",
 	[RINGS] = "Shared-memory rings and transports",
 	[ACTORS] = "Actors",
-	[QUEUES] = "Durable queues and their clients",
+	[QUEUES] = "Replicated queues and their clients",
 	[REPLICATION] = "Replication and storage",
 };
 
@@ -53,8 +53,8 @@ static const struct cli_bench_program programs[] = {
 	  ACTORS },
 	{ "simulate", "events a second in the simulator of actors", false,
 	  ACTORS },
-	{ "queue", "latency of a durable queue: put, take and acknowledge",
-	  false, START },
+	{ "queue", "latency of a queue: put, take and acknowledge", false,
+	  START },
 	{ "front", "a queue from another host, through a front with TLS", false,
 	  QUEUES },
 	{ "sqs",

@@ -193,7 +193,7 @@ static void plot_write(FILE *svg, const struct plot *plot)
 		"<rect width='100%%' height='100%%' fill='white'/>\n"
 		"<text x='%d' y='26' font-size='14' font-weight='bold'>%s "
 		"processes, %" PRIu64
-		" B, %u under way%s (lower is better)</text>\n"
+		" B, %u in flight%s (lower is better)</text>\n"
 		"<text x='%d' y='26' text-anchor='end'>median</text>\n"
 		"<text x='%d' y='%d' text-anchor='middle'>share of the messages "
 		"that took at most this time</text>\n",

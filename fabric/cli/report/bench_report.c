@@ -30,7 +30,7 @@ static const char page_head[] =
 static const char legend[] =
 	"<p class=\"small\"><span class=\"ours\">Petalith</span> "
 	"<span class=\"peer\">peers: what you could use instead</span> "
-	"<span class=\"floor\">floors: the least that this machine needs</span> "
+	"<span class=\"floor\">baselines: the least that this machine needs</span> "
 	"All rows took turns in one run, so their ratios say more than their "
 	"times.</p>\n";
 

@@ -251,7 +251,8 @@ static void say_against(char *text, const struct answer *answer,
 		    gain < 1 ? "slow" : "fast");
 	say(text, " as %s (%s%s)",
 	    answer->topic->baseline ? answer->topic->baseline : other->impl,
-	    other->floor ? "the floor, " : "", figure_of(other, measure).text);
+	    other->floor ? "the baseline, " : "",
+	    figure_of(other, measure).text);
 }
 
 static const struct petal_row *named(const struct petal_table *table,
