@@ -110,8 +110,8 @@ extern "C" {
  *                      datagrams accepts writes from every host that can send to it. So a program
  *                      without a token can write into a region if it knows the region's key.
  *                      tcp;ofi_rxm and opx have random keys. verbs;ofi_rxm and efa choose their
- *                      keys themselves, so an attacker may guess them. docs/operating/rdma.md lists
- *                      other protections.
+ *                      keys themselves, so an attacker may guess them. docs/operating/security.md
+ *                      lists other protections.
  *    Sleeping          With an adapter, no descriptor shows the writes of a peer. So
  *                      petal_wire_fd() becomes readable every 0.2 ms while the wire has a
  *                      connection.
