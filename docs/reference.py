@@ -299,7 +299,7 @@ def index_page(headers: list[Header], version: str) -> str:
     folders = "".join(f'.SS "{folder}/"\n{rows(paths)}' for folder, paths in
                       itertools.groupby(advanced, lambda path: path.split("/")[0]))
     internal = rows(INTERNAL)
-    return page("petalith", "channels, rings, actors and durable queues: the headers", version,
+    return page("petalith", "channels, rings, actors and replicated queues: the headers", version,
                 section("DESCRIPTION", paragraphs(
                     "Each header and each function has a manual page. Most programs need only "
                     "the first few headers. For zero-copy messages between the programs of one "

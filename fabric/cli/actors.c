@@ -309,7 +309,7 @@ static int post(struct command *command, int argc, char **argv)
 static void usage_send(FILE *to)
 {
 	fputs("Usage: petal send [OPTION]... RING KIND/NAME METHOD [MESSAGE|-]\n\n"
-	      "Sends a message to a durable actor, and ends when the ring has it. With '-',\n"
+	      "Sends a message to a durable actor, and exits when the ring has it. With '-',\n"
 	      "the message is standard input. The ring is created if necessary.\n" USAGE_RING
 		      USAGE_ID USAGE_OPTIONS,
 	      to);
@@ -332,9 +332,9 @@ int cli_send(int argc, char **argv)
 static void usage_ask(FILE *to)
 {
 	fputs("Usage: petal ask [OPTION]... RING KIND/NAME METHOD [MESSAGE|-]\n\n"
-	      "Sends a message to a durable actor, and prints its answer. With '-', the\n"
+	      "Sends a message to a durable actor, and prints its reply. With '-', the\n"
 	      "message is standard input. The ring is created if necessary.\n" USAGE_RING
-	      "  --json      print the answer or the error as a JSON object\n" USAGE_ID
+	      "  --json      print the reply or the error as a JSON object\n" USAGE_ID
 		      USAGE_OPTIONS,
 	      to);
 }

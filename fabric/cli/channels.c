@@ -18,11 +18,11 @@ static void usage(FILE *to)
 	fputs("Usage: petal channels [--folder DIR]... [--all] [--json | --metrics] [NAME]\n\n"
 	      "Shows each channel of this host: its rate, depth, losses, time in the channel,\n"
 	      "memory and programs. No petald is needed. The exit status is 1 if a channel is\n"
-	      "damaged, or has been held up for two seconds.\n\n"
+	      "damaged, or has been stalled for two seconds.\n\n"
 	      "  NAME          show all about this channel, and each of its programs\n"
-	      "  --folder DIR  look in this folder; may be repeated (default: PETAL_CHANNEL_DIR,\n"
+	      "  --folder DIR  look in DIR; may be repeated (default: PETAL_CHANNEL_DIR,\n"
 	      "                or /dev/shm/petalith.UID; for root: those of all users)\n"
-	      "  --all         also find the folders of all running programs and containers\n"
+	      "  --all         also find the directories of all running programs and containers\n"
 	      "  --json        print one JSON object\n"
 	      "  --metrics     print metrics for Prometheus\n",
 	      to);

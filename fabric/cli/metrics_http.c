@@ -368,8 +368,8 @@ static void usage(FILE *to)
 	      "  --dir DIR         directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n"
 	      "  --channels        serve only the metrics of channels: this host has no node\n"
-	      "  --folder DIR      folder of channels, as for petal channels\n"
-	      "  --all             also the folders of all running programs\n"
+	      "  --folder DIR      directory of channels, as for petal channels\n"
+	      "  --all             also the directories of all running programs\n"
 	      "  --listen ADDRESS  address and port where to listen (default " LISTEN_DEFAULT
 	      ");\n"
 	      "                    :PORT means all addresses of this host\n",

@@ -45,7 +45,7 @@ static void usage(FILE *to)
 	      "  --accept-loss  let the ring continue with the best log of the running members:\n"
 	      "                 records that only other members have are lost. With --registry,\n"
 	      "                 let this node vote without the nodes for which it waits\n"
-	      "  --confirm-loss take note of the loss that RING reports, or that any ring does,\n"
+	      "  --confirm-loss confirm the loss that RING reports, or that any ring does,\n"
 	      "                 so that it is no longer a fault\n"
 	      "  --registry     ask about the vote of this node instead of a ring\n"
 	      "  --json         print one JSON object\n"

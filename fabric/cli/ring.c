@@ -79,7 +79,7 @@ static void usage(FILE *to)
 	      "  follow   add a consumer group that begins in the history of a queue\n"
 	      "  delete   delete a ring and its messages\n"
 	      "  list     show the rings, as petal rings does\n\n"
-	      "  --size SIZE     memory for the messages of the ring (default 16M)\n"
+	      "  --size SIZE     fixed size of the ring's memory (default: automatic)\n"
 	      "  --slots N       most messages of a queue that are leased at once (default 4096)\n"
 	      "  --queue QUEUE   name of a queue; give this option once for each queue\n"
 	      "                  (default: one queue with the name of the ring)\n"

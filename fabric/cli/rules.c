@@ -36,9 +36,9 @@ static void usage(FILE *to)
 	      "A rule for messages acts where they arrive. It may add a share such as 5%,\n"
 	      "'message N', 'from NAME' and 'to NAME'. Any rule may add 'at TIME' and\n"
 	      "'for TIME' (default 1min). Example: petal fault drop 5% to orders@n2 for 30s\n\n"
-	      "  --folder DIR  a router's folder (default: PETAL_CHANNEL_DIR, or\n"
+	      "  --folder DIR  a router's directory (default: PETAL_CHANNEL_DIR, or\n"
 	      "                /dev/shm/petalith.UID); may be repeated\n"
-	      "  --all         search the running programs for more folders\n"
+	      "  --all         search the running programs for more directories\n"
 	      "  --json        print the rules as JSON\n",
 	      to);
 }

@@ -41,7 +41,7 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal sim figures [--nodes N] [--seeds N] [--json]\n\n"
 	      "Simulates partial views and broadcasts, and prints each figure beside the paper's\n"
-	      "and beside its limit. The status is 1 if a figure misses its limit.\n\n"
+	      "and its tolerance. The status is 1 if a figure is outside its tolerance.\n\n"
 	      "  --nodes N  the size of the network, 500 to 100000 (10000)\n"
 	      "  --seeds N  the number of runs, each with other random numbers, 1 to 1000 (10)\n"
 	      "  --json     print one JSON object\n",

@@ -44,7 +44,7 @@ struct look {
 	"  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT ")\n"             \
 	"  FILE        file of a running pipeline: ask the primary of its ring instead\n" \
 	"  --json      print one JSON object\n"                                           \
-	"  --cluster   add the answers of the other nodes to it\n"
+	"  --cluster   add the replies of the other nodes to it\n"
 
 static void status_usage(FILE *to)
 {
@@ -1138,7 +1138,7 @@ int cli_rings(int argc, char **argv)
 static void ready_usage(FILE *to)
 {
 	fputs("Usage: petal ready [--dir DIR]\n\n"
-	      "Ends with 0 if this host's node has its vote and all its records. Faults of\n"
+	      "Exits with 0 if this host's node has its vote and all its records. Faults of\n"
 	      "other nodes do not count.\n\n"
 	      "  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n",

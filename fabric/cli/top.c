@@ -869,10 +869,10 @@ static void usage(FILE *to)
 	      "  --channels    show only channels, and ask no node\n"
 	      "  --connections show only the connections of programs under petal exec\n"
 	      "  --json        print only these connections, once, as JSON\n"
-	      "  --folder DIR  folder of channels, as for petal channels\n"
-	      "  --all         also the folders of all running programs\n"
-	      "  --once        print the tables once, as text, and end\n\n"
-	      "Keys: q ends the command. The left and right arrow keys, and the letters n, r,\n"
+	      "  --folder DIR  directory of channels, as for petal channels\n"
+	      "  --all         also the directories of all running programs\n"
+	      "  --once        print the tables once, as text, and exit\n\n"
+	      "Keys: q quits. The left and right arrow keys, and the letters n, r,\n"
 	      "l, d, i, o and a, choose the column by which the queues are sorted.\n",
 	      to);
 }

@@ -30,23 +30,23 @@ The worker acknowledges its message and puts the results in one step. So each re
 exactly once, even if any process is killed.
 
 The queues of a pipeline are in a ring: a log of messages, of which three nodes have a copy. A node
-is a running *petald*(8). One of the three nodes, the primary, hands out the messages. If the
-primary fails, another node becomes the primary. When a worker takes a message, it gets a lease: the
-right to work on the message for a limited time.
+is a running *petald*(8). One of the three nodes, the primary, delivers the messages. If the primary
+fails, another node becomes the primary. When a worker takes a message, it gets a lease: the right
+to work on the message for a limited time.
 
 The file has a section *[pipeline]*. The file may also have a section *[queue* _NAME_*]* for each
 queue, and up to 256 sections *[worker* _NAME_*]*. A pipeline without workers is enough for *petal
 put* and *petal take*. A section consists of lines _key_ = _value_, with these rules:
 
-- A line that begins with *;* or *#* is a comment. After a value, a comment begins with a blank and
-  *;* or *#*. After a path, *#* also needs a blank behind it, so _/srv/disk #1_ is a path.
+- A line that begins with *;* or *#* is a comment. After a value, a comment begins with whitespace
+  and *;* or *#*. After a path, *#* also needs whitespace after it, so _/srv/disk #1_ is a path.
 - Keys and the first word of a section may have any letter case. Names are case-sensitive.
 - A value may be in single or double quotes. There are no escape sequences.
-- Blanks before a key and around a value are ignored. A no-break space counts as a blank.
+- Whitespace before a key and around a value is ignored, including no-break spaces.
 - A *command* goes to the shell as typed, with its quotes, *;* and *#*. A value that is the name of
   an existing file also stays as typed.
-- A line has at most 4000 bytes, and the value of *accepts* at most 191.
-- A name has up to 31 letters, digits, - and \_.
+- A line can be up to 4000 bytes long, and the value of *accepts* up to 191.
+- A name consists of up to 31 letters, digits, - and \_.
 - An unknown key, or a key that is given twice, is an error.
 - All times are in milliseconds, up to 1209600000 (14 days).
 
@@ -86,7 +86,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 
 	Default: the nodes in *PETAL_URL*, if this variable is set and _FILE.petals_ does not exist.
 	Otherwise *petal run* starts three nodes of its own, in the directory _FILE.petals_. These
-	nodes end together with *petal run*. The messages stay in this directory, and the next
+	nodes stop together with *petal run*. The messages stay in this directory, and the next
 	*petal run* continues with them. If _FILE_ is a symbolic link, the directory is next to the
 	link. In this case, use the name of the link for *petal put* and the other commands, too.
 
@@ -118,9 +118,10 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	*petal run* prints the command that resizes the ring.
 
 *within_ms* = _N_
-	The longest time that a message, and the results that workers make from it, may take through
-	the whole pipeline, with all tries. *petal run* calculates this time from the time-outs of
-	the workers, and refuses the pipeline if a message could take longer. Default: no limit.
+	The longest time that a message, and the results that workers produce from it, may take
+	through the whole pipeline, with all tries. *petal run* calculates this time from the
+	timeouts of the workers, and refuses the pipeline if a message could take longer. Default:
+	no limit.
 
 # THE SECTIONS [queue NAME]
 
@@ -173,13 +174,13 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	none, and an existing one keeps its setting.
 
 *key* = _FILE_
-	The key file with which the messages of this queue are sealed: see *SEALED QUEUES*. A
+	The key file for end-to-end encryption of this queue: see *END-TO-END ENCRYPTION*. A
 	relative path begins in the directory of the pipeline's file. A queue that follows another
-	queue uses the key of that queue. Default: the messages are not sealed.
+	queue uses the key of that queue. Default: the messages are plaintext.
 
 	A change of the value takes effect at the next *petal run*, but at once for *petal put* and
-	*petal take*. So first let the workers finish all messages of the queue, and end
-	*petal run*.
+	*petal take*. So first let the workers finish all messages of the queue, and stop *petal
+	run*.
 
 *signers* = _FILE_
 	The file with the public keys of all programs whose signed messages this queue accepts: see
@@ -202,7 +203,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 *take* = _QUEUE_, ...
 	Up to 4 queues. The worker takes from the first of these queues that has a message, so name
 	the most urgent queue first. Every eighth time, the worker begins with one of the later
-	queues, in turn, so that no queue waits for ever. Required.
+	queues, in turn, so that no queue waits forever. Required.
 
 *take* = _QUEUE_ _SHARE_, ...
 	Up to 4 queues with shares from 1 to 1000. The worker takes from each queue in proportion to
@@ -230,7 +231,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	form a group if their texts are equal.
 
 *accepts* = _SCHEMA_, ...
-	The message schemas that the worker accepts. The first word of a message, up to a blank or a
+	The message schemas that the worker accepts. The first word of a message, up to a space or a
 	comma, is the name of its schema. If the worker does not accept the schema of a message, the
 	message goes to _dead_ at once. A worker with shares in *put* passes a message only to
 	queues whose workers accept its schema. Default: the worker accepts all messages.
@@ -245,8 +246,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	- The worker puts the command's output on descriptor 1 into the first queue of *put*, as one
 	  message. Output on the descriptors 3, 4 and 5 goes into the second, third and fourth
 	  queue. If the command writes nothing, the worker puts no message.
-	- If the command ends with status 0, the message is done. With any other status, the try has
-	  failed, and the worker puts no message.
+	- If the command exits with status 0, the message is done. With any other status, the try
+	  has failed, and the worker puts no message.
 
 *lines* = _yes_ | _no_
 	Put each line that the command writes as a separate message, except empty lines. A command
@@ -258,30 +259,30 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 *kept* = _named_ | _yes_ | _no_
 	Start the command only once, and not for each message. The command reads each message as one
-	line, and must answer at once with one line. A *kept* worker can have at most one queue in
+	line, and must reply at once with one line. A *kept* worker can have at most one queue in
 	*put*. Default: _no_.
 
-	With _named_, each line of standard input has the name of a message, a blank, and the
-	message. The name is the message's idempotency key: see *PETAL_MESSAGE*. The command answers
-	on descriptor 3, with the same name, a blank, and the result. The name alone puts no result.
-	An answer with another name fails the try. Standard output is only a log.
+	With _named_, each line of standard input has the name of a message, a space, and the
+	message. The name is the message's idempotency key: see *PETAL_MESSAGE*. The command replies
+	on descriptor 3, with the same name, a space, and the result. The name alone puts no result.
+	A reply with another name fails the try. Standard output is only a log.
 
-	With _yes_, the lines have no names, and the command answers on standard output, as
-	*sed -u* and *awk* with *fflush()* do (mawk also needs *-W interactive*). An empty line puts
-	no result. The worker cannot tell an answer from another line, such as a warning, so
-	messages may get wrong results. The worker notices a surplus line that comes between two
-	messages, together with another line, or before the command has read its message.
+	With _yes_, the lines have no names, and the command replies on standard output, as *sed -u*
+	and *awk* with *fflush()* do (mawk also needs *-W interactive*). An empty line puts no
+	result. The worker cannot tell a reply from another line, such as a warning, so messages may
+	get wrong results. The worker notices a surplus line that comes between two messages,
+	together with another line, or before the command has read its message.
 
 	- After a surplus line, the worker restarts the command, and *petal run* reports the line.
-	  *petal run --until-done* then ends with status 1. A line that comes before the command
+	  *petal run --until-done* then exits with status 1. A line that comes before the command
 	  reads its first message is only reported and dropped.
 	- To fail a try, the command exits. The worker starts it again for the next message.
 	- A message may end with a newline, but must not have more than one line. Otherwise the
 	  message goes to _dead_. If the messages are the output of another worker, that worker may
 	  need *lines* = _yes_.
-	- If an answer takes longer than *timeout_ms*, the worker restarts the command, and
-	  *petal run* reports the restart. The start of the command counts for the time of its first
-	  answer, so a command that starts slowly needs a longer *timeout_ms*.
+	- If a reply takes longer than *timeout_ms*, the worker restarts the command, and *petal
+	  run* reports the restart. The start of the command counts for the time of its first reply,
+	  so a command that starts slowly needs a longer *timeout_ms*.
 	- If the command hangs between two messages, one try of the next message fails.
 
 *actors* = _KIND_, ... | \*
@@ -292,7 +293,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	message for that time.
 
 	After SIGTERM, a process may finish its turns within their leases, and then has *timeout_ms*
-	and 10 seconds to end. A program under a script gets the signal when that script has ended.
+	and 10 seconds to exit. A program under a script gets the signal when that script has
+	exited.
 
 	The only other keys of such a worker are *count*, *cpus* and *spared*. The program itself
 	sets the lease and the tries of a turn.
@@ -300,11 +302,11 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 *object* = _FILE_
 	A shared object instead of a command. A relative path begins in the directory of the
 	pipeline's file. The object must export the function *petal_behave()*, which the header
-	*actors/worker.h* describes. The function runs in the worker's own process.
-	The function selects a queue of *put* by its number, from 1 to 4. If
-	the function crashes or takes longer than *timeout_ms*, the worker's process ends, and
-	*petal run* starts it again. If the results of a message are too long for a single record of
-	the ring, the message goes to the queue _dead_.
+	*actors/worker.h* describes. The function runs in the worker's own process. The function
+	selects a queue of *put* by its number, from 1 to 4. If the function crashes or takes longer
+	than *timeout_ms*, the worker's process exits, and *petal run* starts it again. If the
+	results of a message are too long for a single record of the ring, the message goes to the
+	queue _dead_.
 
 *sign* = _FILE_
 	The secret key with which the worker signs its results for queues that have *signers*. The
@@ -312,7 +314,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 *count* = _N_ | _N_ to _N_
 	The number of processes of this worker. With a range, *petal run* starts more processes
-	while many messages wait, and ends some while few messages wait. A worker can have 256
+	while many messages wait, and stops some while few messages wait. A worker can have 256
 	processes, and all workers together 1024. Default: 1.
 
 	If a process dies, *petal run* starts it again at once, and other processes get its
@@ -320,7 +322,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 	The first 90 programs of a ring use its memory directly. Further ones go through the front
 	of its primary, which needs *clients* in *petald.conf*(5). Without a front, they wait until
-	one of 95 programs ends, and say so. The nodes of *petal run* get fronts if the workers can
+	one of 95 programs exits, and say so. The nodes of *petal run* get fronts if the workers can
 	have more than 64 processes when it starts.
 
 *cpus* = _LIST_
@@ -337,7 +339,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	killed, or the lease ended, the try was only interrupted, and does not count as failed. But
 	after 4 \* _N_ interrupted tries, the worker gives up the message, too. There is one
 	exception: if a worker with the key *object* dies while it has only this message, the try
-	has failed, because the C function has probably crashed. Both numbers go on after planned
+	has failed, because the C function has probably crashed. Both numbers continue after planned
 	operations, failovers and restarts. Only the tries of the last moments before a failure of
 	the primary may not be counted.
 
@@ -345,24 +347,22 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	LETTERS*.
 
 *timeout_ms* = _N_
-	How long one try may take. This time must be less than *lease_ms* of the queue. Default:
-	10000.
+	The timeout of one try, which must be less than *lease_ms* of the queue. Default: 10000.
 
 *retry_ms* = _N_
 	The time between two tries of a message. During this time, the worker handles other
 	messages. Default: 1000.
 
 *silence_ms* = _N_
-	If a process of the worker gives no sign of life for this time, *petal run* kills and
-	restarts the process. For example, a suspended process (SIGSTOP) gives no sign of life.
-	*petal run* notices the silence at the latest after twice this time. _N_ must be at least
-	2000. Default: 8000.
+	If a process of the worker is unresponsive for this time, *petal run* kills and restarts the
+	process. For example, a suspended process (SIGSTOP) is unresponsive. *petal run* notices the
+	silence within twice this time. _N_ must be at least 2000. Default: 8000.
 
 *done_least* = _N_
 	The number of messages that a busy process must finish in each *silence_ms*, 1 to 1000000.
-	If a process finishes fewer messages, *petal run* restarts it, at the latest after twice
-	*silence_ms*. The process may first finish its present message, within *timeout_ms* plus 10
-	seconds. Default: *petal run* does not check the speed.
+	If a process finishes fewer messages, *petal run* restarts it, within twice *silence_ms*.
+	The process may first finish its current message, within *timeout_ms* plus 10 seconds.
+	Default: *petal run* does not check the speed.
 
 	- A message that goes to _dead_ counts as finished, but a failed try does not.
 	- A process is busy if it spends less than a quarter of its time on waiting for messages, or
@@ -372,7 +372,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	- If a process is too slow several times in a row, *petal run* waits for 30 seconds before
 	  each restart.
 
-	*petal run* prints on standard error why it has ended a process.
+	*petal run* prints on standard error why it has stopped a process.
 
 *delivery* = *at-least-once* | *at-most-once*
 	With *at-least-once*, the default, another worker handles a message again if the first
@@ -406,22 +406,22 @@ the oldest try. These are the possible reasons:
 |  *too late*
 :  the worker did not finish the message before its lease ended
 |  *failed*
-:  the command ended with a status other than 0, or by a signal
+:  the command exited with a status other than 0, or by a signal
 |  *ETIMEDOUT*
 :  the command took longer than *timeout_ms*
 |  *EMSGSIZE*
 :  the command wrote more than 256 messages, or too many bytes
 |  *EBADMSG*
-:  the command is *kept*, and a message or an answer was not one line, or had a wrong name
+:  the command is *kept*, and a message or a reply was not one line, or had a wrong name
 |  another error
 :  the *object* returned this error
 |  *message* ...
-:  the message was refused: see *SEALED QUEUES*
+:  the message was refused: see *END-TO-END ENCRYPTION*
 
-# SEALED QUEUES
+# END-TO-END ENCRYPTION
 
-With *key*, the messages of a queue are encrypted and authenticated. So the nodes, the network and
-the disks have only sealed messages:
+With *key*, the messages of a queue are end-to-end encrypted and authenticated, so the nodes, the
+network and the disks see only ciphertext:
 
 ```
 [pipeline]
@@ -436,47 +436,47 @@ put = bills
 command = ./bill
 ```
 
-*petal key* _orders.key_ creates the key file. *petal put* and the workers seal each message that
-they put into the queue. The workers and *petal take* unseal the messages that they take. In this
-example, the results in the queue _bills_ are not sealed, because this queue has no *key*.
+*petal key* _orders.key_ creates the key file. *petal put* and the workers encrypt each message that
+they put into the queue. The workers and *petal take* decrypt the messages that they take. In this
+example, the results in the queue _bills_ are plaintext, because this queue has no *key*.
 
 The key file must belong to the user who runs the command, or to root, and its mode must be 0600 or
 stricter. A file of root may also be readable by a group of this user (0440 or 0640). Each host on
 which such a command runs needs a copy of the file.
 
-A worker never gets a message that was not sealed with the queue's key, or that was changed, copied,
-or put into another queue than that for which it was sealed. The worker puts such a message into
-_dead_ with the reason, and *petal run* prints the reason. *petal take* also moves the message to
-_dead_, and then ends with status 1. When *petal run* ends, it prints how often its workers have
-refused a message.
+A worker never gets a message that was not encrypted with the queue's key, or that was changed,
+copied, or put into another queue than that for which it was encrypted. The worker puts such a
+message into _dead_ with the reason, and *petal run* prints the reason. *petal take* also moves the
+message to _dead_, and then exits with status 1. When *petal run* exits, it prints how often its
+workers have refused a message.
 
-A queue may hand out a message more than once, for example because a worker has died. This is no
+A queue may deliver a message more than once, for example because a worker has died. This is no
 copy, because the message has the same name each time. A copy has the bytes of another message, but
-a name of its own. The workers of one *petal run* notice a copy if they have unsealed the other
+a name of its own. The workers of one *petal run* notice a copy if they have decrypted the other
 message before, and not many more than 16,000 messages since then. *petal run* forgets these
-messages when it ends.
+messages when it exits.
 
-*Keys* can change while the pipeline runs. A file may have up to 8 keys. The first key seals new
-messages, and all keys unseal. Use these steps:
+*Keys* can change while the pipeline runs. A file holds up to 8 keys. The first key encrypts new
+messages, and all keys decrypt. Use these steps:
 
 - Add a key by *petal key --add*, and copy the file to all hosts.
-- Let the new key seal by *petal key --next*, and copy the file again. All programs use the changed
-  file within a second.
+- Let the new key encrypt by *petal key --next*, and copy the file again. All programs use the
+  changed file within a second.
 - When no message of the old key is left, also in _dead_, remove this key by *petal key --drop*.
 
 If the key of a message is not in the file, the message counts as failed, and is tried again. So the
 file may arrive late on a host.
 
-*petal take* _FILE_ _dead_ shows the text of sealed messages only to users who can read the key.
-*--back* needs no key. *--back* puts a sealed message back into the queue in which it failed, even
-if a worker with shares had passed the message to this queue.
+*petal take* _FILE_ _dead_ shows the plaintext of encrypted messages only to users who can read the
+key. *--back* needs no key. *--back* puts an encrypted message back into the queue in which it
+failed, even if a worker with shares had passed the message to this queue.
 
 These parts of a message are *not* protected: its length, *--key*, *--id*, the delay and the expiry,
 the trace, and the time when it was put. Somebody who controls a node can also delay, drop and
-reorder messages. Each program with the key can make messages.
+reorder messages. Each program with the key can create messages.
 
-A sealed message takes 48 bytes more. The processes of *petal put*, *petal take* and the workers
-have the texts in their memory.
+An encrypted message takes 48 bytes more. The processes of *petal put*, *petal take* and the workers
+have the plaintext in their memory.
 
 If *--back* puts a message into a queue that other queues follow, these queues get the message
 again, too. Their workers accept the message if they belong to the same *petal run* as the worker
@@ -484,15 +484,15 @@ that gave it up. Other workers may refuse the message as a copy.
 
 # SIGNATURES
 
-Each program with the key of a queue can make messages. A signature (Ed25519) proves which of these
-programs, the originator, has made a message. With *signers*, the queue accepts only messages of the
-originators in that file. Each line of the file has a name and a public key, as *petal key --signer*
-prints them. A line that begins with # is a comment. The file must be writable only by its owner.
-All programs use a changed file within a second.
+Each program with the key of a queue can create messages. A signature (Ed25519) proves which of
+these programs, the originator, has created a message. With *signers*, the queue accepts only
+messages of the originators in that file. Each line of the file has a name and a public key, as
+*petal key --signer* prints them. A line that begins with # is a comment. The file must be writable
+only by its owner. All programs use a changed file within a second.
 
 *petal put --sign* and workers with *sign* sign their messages. A worker that hands a message on,
 also a worker with shares, becomes the message's originator in the next queue. A signed message is
-144 bytes longer than its text.
+144 bytes longer than its plaintext.
 
 A message with a missing or wrong signature is refused, like a changed message. A message of an
 unknown originator counts as failed, and is tried again, because a new file of signers may arrive
@@ -505,17 +505,17 @@ All queues of a pipeline share its *memory*. A message takes 128 bytes or more. 
 *petal put* has put can fill three eighths of the memory. The rest is for results and
 acknowledgements of workers.
 
-If a worker makes hundreds of results from one message, choose a larger *memory*. All these results
-must fit into the ring at the same time.
+If a worker produces hundreds of results from one message, choose a larger *memory*. All these
+results must fit into the ring at the same time.
 
 A backlog spills to disk, and is then limited only by the disks: see *SPILL* in *petal*(1). The
 following limits apply if it cannot spill.
 
 If no worker takes from a queue, this queue can use 5/32 of the memory while other queues are busy.
 If the other queues are idle, this queue can use three eighths of the memory. When the queue has
-reached its limit, it is full: *petal put* waits for room, and names the full queue. *petal put*
-also waits before it puts messages into a queue whose workers put their results into the full queue.
-The workers themselves can still put results into the full queue.
+reached its limit, it is full and applies backpressure: *petal put* waits for room, and names the
+full queue. *petal put* also waits before it puts messages into a queue whose workers put their
+results into the full queue. The workers themselves can still put results into the full queue.
 
 The other queues keep working. But if the full queue uses three eighths of the memory, the other
 queues become slower, because only a small part of the memory is left for each of them. For example,
@@ -533,16 +533,15 @@ Each cycle of queues needs one worker with *cycle* = _yes_. A pipeline with this
 *within_ms*.
 
 *petal put --until done* waits only for the messages that it has put, and not for their results.
-*petal run --until-done* ends when the whole cycle is empty.
+*petal run --until-done* exits when the whole cycle is empty.
 
-A cycle that makes more messages than it finishes fills the disks, or the *memory* if its backlog
-cannot spill. So a worker with *cycle* takes
-no message while the ring is more than half full. After two seconds without a finished message,
-*petal run* reports that the cycle stands still. No message is lost, and the worker continues when
-*petal take* has removed messages, or *petal ring resize* has enlarged the ring. With
-*--until-done*, *petal run* waits for this for 20 seconds, and then ends with status 1. While a
-worker has a message, both times begin only after the longest time that all tries of a message may
-take.
+A cycle that produces more messages than it finishes fills the disks, or the *memory* if its backlog
+cannot spill. So a worker with *cycle* takes no message while the ring is more than half full. After
+two seconds without a finished message, *petal run* reports that the cycle stalls. No message is
+lost, and the worker continues when *petal take* has removed messages, or *petal ring resize* has
+enlarged the ring. With *--until-done*, *petal run* waits for this for 20 seconds, and then exits
+with status 1. While a worker has a message, both times begin only after the longest time that all
+tries of a message may take.
 
 # GROUPS
 
@@ -566,7 +565,7 @@ take = audit
 command = ./note
 ```
 
-Each message that is put into _orders_ is also in _audit_. Both queues hand out the messages in the
+Each message that is put into _orders_ is also in _audit_. Both queues deliver the messages in the
 same order, and each message once. Each queue has its own leases, tries and dead letters.
 
 Both queues share one copy of each message, which stays in the memory until both groups have
@@ -621,7 +620,7 @@ All other changes, such as another *command*, take effect only when you restart 
 new version of a worker needs a new name. If the new file has an error, *petal run* continues with
 the old settings, also for workers that it starts later.
 
-When you remove a worker from the file, its processes end if other workers take from its queues.
+When you remove a worker from the file, its processes stop if other workers take from its queues.
 Otherwise one process of the removed worker continues until these queues have been empty for a
 second. Until then, the removed worker counts towards the limit of 256 workers. If you add a worker
 with the same name during this time, the old worker continues instead, with its old command.
@@ -633,8 +632,8 @@ version.
 
 # PREDICTIONS
 
-*petal sim* _FILE_ reads the following keys. All other commands pass over them, and do not check
-their values. For *petal sim*, a worker needs no *command*. The times here may have a decimal point.
+*petal sim* _FILE_ reads the following keys. All other commands ignore them, and do not check their
+values. For *petal sim*, a worker needs no *command*. The times here may have a decimal point.
 
 ## In [queue NAME]
 
@@ -646,7 +645,7 @@ their values. For *petal sim*, a worker needs no *command*. The times here may h
 	The gaps between these messages. Default: _random_, a Poisson process.
 
 *keys* = _N_
-	Each message of this queue has one of _N_ keys, by chance. Default: no keys.
+	Each message of this queue has one of _N_ keys, at random. Default: no keys.
 
 *bytes* = _N_
 	The length of a message. Default: 64.
@@ -716,18 +715,18 @@ If *petal run* cannot write a span to _OUT_, it reports the error, and the worke
 # PROCESSES
 
 A command may start other processes, even in the background or in another session. *petal run* makes
-sure that these processes end:
+sure that these processes exit:
 
-- If a try takes longer than *timeout_ms*, or a *kept* command gives an invalid answer, the worker
+- If a try takes longer than *timeout_ms*, or a *kept* command gives an invalid reply, the worker
   kills the command and all processes that the command has started.
-- If a command ends by itself, the processes that it has started continue until the worker ends. If
-  the message depends on their work, the command must *wait* for them.
+- If a command exits by itself, the processes that it has started continue until the worker exits.
+  If the message depends on their work, the command must *wait* for them.
 - If a worker is killed, *petal run* kills the worker's command and all processes that the command
   has started. If the next try of the message runs on the same host, it begins after these processes
-  have ended. If the next try runs on another host, it may begin a tenth of a second before these
-  processes have ended.
+  have exited. If the next try runs on another host, it may begin a tenth of a second before these
+  processes have exited.
 - If *petal run* is killed, its workers kill their commands and all processes that the commands have
-  started. Then the workers end.
+  started. Then the workers exit.
 
 *petal run* cannot find the following processes, so they continue:
 
@@ -735,7 +734,7 @@ sure that these processes end:
 - processes whose worker was killed at the same time as *petal run*, for example by *killall -9
   petal*
 
-To end these processes, too, run the pipeline as a systemd service or in a container.
+To stop these processes, too, run the pipeline as a systemd service or in a container.
 
 In a container, *petal run* can be process 1.
 
@@ -786,7 +785,7 @@ _FILE.petals_
 # DIAGNOSTICS
 
 *petal run* checks the file before it starts any process. If the file has an error, *petal run*
-prints one sentence, and ends with status 2:
+prints one sentence, and exits with status 2:
 
 ```
 petal run: words.pipeline:7: a key of [worker] is 'comand', expected 'command'

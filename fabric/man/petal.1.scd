@@ -2,7 +2,7 @@ petal(1) "Petalith" "User Commands"
 
 # NAME
 
-petal - run pipelines of durable queues, look at a Petalith cluster, and use channels
+petal - use channels, replicated queues and durable actors, and operate a Petalith cluster
 
 # SYNOPSIS
 
@@ -43,6 +43,7 @@ _ADDRESS_]
 *petal* *channel* *send*|*publish*|*call* [_OPTION_]... _NAME_ [_MESSAGE_]...++
 *petal* *channel* *receive*|*subscribe* [_OPTION_]... _NAME_ [*--* _PROGRAM_ [_ARG_]...]++
 *petal* *channel* *serve* [_OPTION_]... _NAME_ *--* _PROGRAM_ [_ARG_]...++
+*petal* *channel* *type* [*--answer*] [*--schema*] [*--folder* _DIR_] _NAME_++
 *petal* *channel* *remove* [*--folder* _DIR_] _NAME_
 
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
@@ -61,6 +62,7 @@ _ADDRESS_]
 _NAME_=_ADDRESS_++
 *petal* *node* *move* [*--ports* _F_,_R_,_C_] [*--dir* _DIR_] _NAME_=_ADDRESS_++
 *petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
+*petal* *node* *role* [*--dir* _DIR_] _NAME_ *server*|*client*++
 *petal* *node* *remove* [*--accept-loss*] [*--dir* _DIR_] _NAME_
 
 *petal* *client* *add* [*--put*|*--take*|*--manage*|*--all*|*--backup* _PATTERN_]... [*--json*]
@@ -101,19 +103,19 @@ _LEVEL_] _PROGRAM_ | *--* _COMMAND_...
 
 *petal* *put* [*--whole* | *--raw*] [*--delay* _MS_] [*--expire* _MS_] [*--id* _ID_ |
 *--until* _taken_|_done_] [*--key* _KEY_] [*--sign* _KEYFILE_] [*--trace*] [*--url*
-_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
 
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
-*--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+*--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
 
 *petal* *read* *--from* _FROM_ [*--follow*] [*--json*] [*--count* _N_] [*--url*
-_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
+_URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
 
 *petal* *send* [*--id* _ID_] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *ask* [*--id* _ID_] [*--json*] [_OPTION_]... _RING_ _KIND_/_NAME_ _METHOD_ [_MESSAGE_]++
 *petal* *actors* [*--json*] [_OPTION_]... _RING_ [_KIND_ | _KIND_/_NAME_]
 
-*petal* *actors* *--delete* [_OPTION_]... _RING_ _KIND_
+*petal* *actors* *--delete*|*--reject* _METHOD_ [_OPTION_]... _RING_ _KIND_
 
 *petal* *graph* [*--svg*] [*--url* _URL_] _FILE_
 
@@ -151,21 +153,27 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 |  *metrics*
 :  let Prometheus and browsers read the state of this host's node and channels by HTTP
 |  *channels*
-:  show the channels of this host, and which program holds one up
+:  show the channels of this host, and which program stalls one
 |  *channel*
 :  send, receive, call or serve through a channel, or remove one
+|  *router*
+:  extend channels across hosts, or show the links
+|  *fault*
+:  inject delays, losses, partitions and crashes at the routers
 |  *exec*
-:  run an unchanged program, whose local TCP connections take rings
+:  run an unmodified program with its local TCP connections in shared memory
 |  *node*
 :  add, move or remove a node of a running cluster
 |  *client*
 :  add, list or revoke the keys of clients on other hosts
 |  *certificate*
-:  make the certificate with which a node serves these clients
+:  create the TLS certificate with which a node serves these clients
 |  *replace*
 :  replace a member of the rings by another node
 |  *spill*
 :  show or set whether backlogs spill to disk
+|  *backup*, *restore*
+:  back up or mirror running rings, and create rings again from a backup
 |  *recover*
 :  show why a ring has no primary, or let the ring continue although a member is missing
 |  *doctor*
@@ -181,9 +189,9 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 |  *take*
 :  print the messages of a queue, and remove them from the queue
 |  *read*
-:  print the messages that a queue has kept
+:  print the messages that a queue has retained
 |  *send*, *ask*
-:  send a message to a durable actor, and with *ask* print its answer
+:  send a message to a durable actor, and with *ask* print its reply
 |  *actors*
 :  list durable actors, or print the state of one
 |  *graph*
@@ -195,7 +203,7 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_ _QUEUE_
 |  *bench*
 :  measure latency, throughput and CPU time of messages
 
-Answers go to standard output, and errors to standard error. If a command has to wait for more than
+Results go to standard output, and errors to standard error. If a command has to wait for more than
 two seconds, it prints the reason. *TERMS* in *petald*(8) explains words such as node, ring, primary
 and epoch.
 
@@ -269,9 +277,9 @@ The nodes continue to run after the command and its terminal have ended. If a no
 *petal up* again to restart it. Each node writes its log to a file such as _DIR/a.log_, which it
 opens again after SIGHUP. The nodes inherit no file descriptors from the command.
 
-*petal down* asks all nodes of the cluster to end, and waits until they have written all messages to
-disk. If the log of a node says that it could not write everything, *petal down* repeats these
-lines, and ends with status 1. It gives up on a node that says nothing about its stop for a minute.
+*petal down* stops all nodes of the cluster, and waits until they have written all messages to disk.
+If the log of a node says that it could not write everything, *petal down* repeats these lines, and
+exits with status 1. It gives up on a node that says nothing about its stop for a minute.
 
 _DIR_
 	The directory of the cluster. Default: _petalith_.
@@ -299,8 +307,9 @@ _UNKNOWN_, which does not change the exit status.
 
 *petal rings* shows the epoch, the size and the three members of each ring, the role of this node,
 and how many programs have the ring open. It also shows how much of the room for new messages is in
-use. A ring is FULL while a producer waits for room, while less room than a 256th of the ring is
-left, or while old messages keep new ones from a queue. These numbers are shown for each queue:
+use. A ring is FULL while it applies backpressure to a producer, while less room than a 256th of the
+ring is left, or while old messages keep new ones from a queue. These numbers are shown for each
+queue:
 
 |[ *enqueued*
 :< messages that have entered the queue in this epoch
@@ -315,13 +324,13 @@ left, or while old messages keep new ones from a queue. These numbers are shown 
 |  *done*
 :  messages that were acknowledged, or expired
 |  *redelivered*
-:  messages that were handed out again
+:  messages that were redelivered
 
 For some queues, *petal rings* adds lines with these values:
 
 - how long the oldest message has been ready, if that is a second or more
 - how many messages expired
-- how many messages were handed out again, because their worker had died or was too slow
+- how many messages were redelivered, because their worker had died or was too slow
 - how many message ids the queue remembers, and how many new messages it has dropped because it
   remembered their ids
 - how many messages wait for one of the queue's *slots* (see *petal-pipeline*(5)), and how many KiB
@@ -351,15 +360,15 @@ _FILE_
 	file.
 
 *--json*
-	Print the answer of *petald* as one JSON object. *petald*(8) describes the keys of this
+	Print the reply of *petald* as one JSON object. *petald*(8) describes the keys of this
 	object in the sections *status* and *rings*. *petal* adds _faults_ and _unseen_: the
 	sentences of the lines _FAULT_ and _UNKNOWN_.
 
 *--cluster*
-	With *--json*: add the answers of other nodes.
+	With *--json*: add the replies of other nodes.
 
-	- _others_, only for *status*: for each other node that is up, its answer to *status-of*.
-	  Without an answer: _node_, _name_, _unknown_ (the reason) and _is_older_.
+	- _others_, only for *status*: for each other node that is up, its reply to *status-of*.
+	  Without a reply: _node_, _name_, _unknown_ (the reason) and _is_older_.
 	- _primary_says_, in a ring that another node leads: the ring as its primary has it, with
 	  the queues.
 
@@ -374,7 +383,7 @@ _FILE_
 	- epoch
 	- memory_bytes (size of the ring's memory at each member)
 	- used_bytes (memory that unfinished messages keep in use)
-	- room_bytes (used_bytes from which on producers wait)
+	- room_bytes (used_bytes at which backpressure begins)
 	- full (1 if the ring is FULL)
 	- disk_full (1 if the disk of a member has no room for the backlog)
 	- backlog_unreadable (1 if no running member can read a part of the backlog)
@@ -425,13 +434,13 @@ _FILE_
 	0.5, 0.9, 0.99 or 0.999. The quantiles cover the messages of the last one to two minutes.
 	Their \_sum and \_count cover all messages since this node became the primary.
 
-If this node has no vote in the registry, *petal rings* prints a warning on standard error, and ends
-with status 1.
+If this node has no vote in the registry, *petal rings* prints a warning on standard error, and
+exits with status 1.
 
 # READY
 
 *petal ready* is the health check of one node, for example the readiness probe of Kubernetes. It
-ends with status 0 if all of this is true, and otherwise prints the reasons:
+exits with status 0 if all of this is true, and otherwise prints the reasons:
 
 - *petald* answers, has read the list of rings, and has its vote in the registry.
 - The node has all records of its rings, in memory and on disk. If a ring has no primary, the
@@ -450,7 +459,7 @@ rings* does.
 *petal take* and *petal run* can use the ring. The ring's primary is the node of this host, or
 another node of the same domain that is the primary of fewer rings. You do not need this command for
 a pipeline, because the first *petal run* creates the ring of the pipeline. If the ring exists, the
-command changes nothing, prints the pipeline file of that ring, and ends with status 1.
+command changes nothing, prints the pipeline file of that ring, and exits with status 1.
 
 If *PETAL_URL* is set and *--dir* is not given, *create*, *keep* and *follow* ask the nodes of this
 variable. That needs a client key with the right _manage_ for the ring. The other commands ask a
@@ -512,7 +521,7 @@ this is true:
 - The members' disks work, and no member runs release 0.1.0.
 - All three members are up. Two are enough for a larger size or other slots, unless the ring's least
   level needs all three.
-- Each member has free memory for the new size, in addition to the ring's present memory.
+- Each member has free memory for the new size, in addition to the ring's current memory.
 - Each member may lock enough memory for the new size, if its provider locks memory.
 - Each member has room on its disk for twice the new size.
 - For a smaller size, the waiting messages fill at most a quarter of that size, and each message
@@ -537,22 +546,22 @@ does both. _NODE_ is the name or the number of a node.
 
 *--primary* _NODE_
 	Make this member the primary. The old primary hands the ring over, so no node waits for a
-	time-out. The handover begins only when the registry answers, and the disks of this member
+	timeout. The handover begins only when the registry answers, and the disks of this member
 	and of one more have written a record. Otherwise the ring keeps its primary.
 
 You can run *resize* and *move* on the host of any node, while programs use the ring. Each change
 begins a new epoch, so all programs must open the ring again, as after a failover. *petal put*,
 *petal take* and *petal run* do this by themselves. A C program gets the error -PETAL_EUNKNOWN, and
-must call *petal_ring_find()*. Messages that workers have not finished are handed out again.
+must call *petal_ring_find()*. Messages that workers have not finished are redelivered.
 
 *resize* and *move* return when all members that are up have all records in memory and on disk.
-After two seconds, the commands say for which node they wait. They end with 1 if a disk fails, or if
-the change is not complete after five minutes. If you interrupt a command, the change goes on, and
-*petal rings* shows its state. Repeat the command to wait for the end.
+After two seconds, the commands say for which node they wait. They exit with status 1 if a disk
+fails, or if the change is not complete after five minutes. If you interrupt a command, the change
+continues, and *petal rings* shows its state. Repeat the command to wait for the end.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. If messages wait in the ring, the command
 prints their number, and does not delete the ring. The command also does not delete the ring while a
-program of this host has the ring open. The command does not check programs of other hosts, so end
+program of this host has the ring open. The command does not check programs of other hosts, so stop
 these programs first.
 
 *--yes*
@@ -590,7 +599,7 @@ lacks *clients* in *petald.conf*(5), because programs of other hosts could not r
 *petal top* shows a cluster on one screen, and refreshes the screen once a second. The first line
 names the bottleneck, which is the first of these problems that exists:
 
-- A *petald* does not answer, a ring hands out no messages, or a journal is full or has failed.
+- A *petald* does not answer, a ring delivers no messages, or a journal is full or has failed.
 - A ring is full, or a ring or a node refuses further programs.
 - Messages wait for a second or more in a queue other than _dead_. If there are several such queues,
   the line names the queue whose oldest message has waited longest.
@@ -611,13 +620,13 @@ and _MIRROR_ the lag of a mirror. Below are these tables:
    per second. Also: how long the oldest message has been ready, and the size of a backlog on disk
    and of a history. With both, the leased messages are left out
 
-One node is enough, because it asks the others. *petal top* names a primary that has not told its
-queues below the tables.
+One node is enough, because it asks the others. *petal top* names a primary that has not reported
+its queues below the tables.
 
-If this host has channels, the table of *petal channels* follows, and their faults stand at the top.
-Its quantiles are those of the last second. If the screen is too small for all channels, those with
-faults and the busiest ones are shown. Without *--dir* and _FILE_, the command needs no *petald*: if
-none answers, it shows only the channels and connections.
+If this host has channels, the table of *petal channels* follows, and their faults appear at the
+top. Its quantiles are those of the last second. If the screen is too small for all channels, those
+with faults and the busiest ones are shown. Without *--dir* and _FILE_, the command needs no
+*petald*: if none answers, it shows only the channels and connections.
 
 If programs run under *petal exec*, a table lists their open connections: see *EXEC*. Only root sees
 the programs of other users. A connection of another network namespace appears after 128 reads and
@@ -646,12 +655,12 @@ _FILE_
 	Where to look for channels: see *CHANNELS*.
 
 *--once*
-	Print the tables once, as text, and end. The command takes about two seconds, because it
-	calculates the rates from two answers of each node.
+	Print the tables once, as text, and exit. The command takes about two seconds, because it
+	calculates the rates from two replies of each node.
 
-The key *q* ends the command. The left and right arrow keys choose the column by which the queues
-are sorted. You can also choose a column by its letter: *n* (name), *r* (ready), *l* (leased), *d*
-(delayed), *i* (in), *o* (out) or *a* (age of the oldest message).
+The key *q* quits. The left and right arrow keys choose the column by which the queues are sorted.
+You can also choose a column by its letter: *n* (name), *r* (ready), *l* (leased), *d* (delayed),
+*i* (in), *o* (out) or *a* (age of the oldest message).
 
 If standard output is not a terminal, *petal top* prints the tables as text once a second. In
 scripts, use *petal rings --json* instead.
@@ -675,7 +684,8 @@ until SIGTERM or SIGINT. It treats SIGHUP and SIGUSR1 as *petald*(8) does.
 
 If *petald* does not answer within two seconds, petal_node_running is 0, and the node's other
 metrics are missing. Later requests do not wait again until *petald* has answered. The command has
-places for 256 connections. When all are taken, it ends the one whose last whole request is oldest.
+places for 256 connections. When all are taken, it closes the one whose last whole request is
+oldest.
 
 The command serves the metrics of *petal rings --metrics* and of *petal channels --metrics*, and the
 following metrics of the node. The full name of each metric has petal_node\_ before it:
@@ -685,7 +695,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - journal_used_bytes
 - journal_capacity_bytes
 - journal_full (1 if the journal has no room, so that no record reaches disk2 or disk3)
-- journal_refuses (1 if new messages wait until takers have made room in the journal)
+- journal_refuses (1 if new messages wait until consumers have made room in the journal)
 - journal_was_damaged (1 if *petald* has found a damaged journal at its start)
 - journal_hung (1 if the disk of the journal finishes no write)
 - journal_frozen (1 if a write to the journal has failed, so that *petald* writes nothing more to
@@ -708,7 +718,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - diverged (1 if the node refuses another one with a different history)
 - given_up_total (records of this node that were discarded, because their ring had continued without
   them while this node was away)
-- silences_total (connections that this node ended, because the other node sent no heartbeats)
+- silences_total (connections that this node closed, because the other node sent no heartbeats)
 - stalls_total (how often this node sent its heartbeats late, because *petald* got too little CPU
   time)
 - refused_token_total (refused connections from programs or nodes without the cluster's key)
@@ -741,8 +751,8 @@ This command needs a build with libmicrohttpd.
 
 A channel carries messages between programs of one host: see _rings/channel.h_. *petal channels*
 reads the counters in the channels' memory. It needs no *petald*, changes nothing, and makes no
-program wait. It takes half a second, to measure the rates. Below the name of each folder, the table
-has a row for each channel:
+program wait. It takes half a second, to measure the rates. Below the name of each directory, the
+table has a row for each channel:
 
 |[ KIND
 :< _queue_ (send and receive), _broadcast_ (publish and subscribe) or _calls_ (call and serve)
@@ -762,11 +772,11 @@ has a row for each channel:
 |  WRITERS > READERS
 :  the first program of each side, and the number of further ones
 
-A channel is _held up_ while a writer finds it full. Calls are also held up while there is no
-server, while the server is suspended, or when a request has waited two seconds for a free server. A
-request on which a server works is under way, however long it takes. A channel that has been held up
-for two seconds gets a line _FAULT_, which names the program that it waits for. Losses are no fault,
-and neither are messages that wait in a channel with free space.
+A channel is _held up_, or stalled, while a writer finds it full. Calls are also held up while there
+is no server, while the server is suspended, or when a request has waited two seconds for a free
+server. A request on which a server works is in flight, however long it takes. A channel that has
+been held up for two seconds gets a line _FAULT_, which names the program that it waits for. Losses
+are no fault, and neither are messages that wait in a channel with free space.
 
 A file without counters gets a row that says why: it is a channel of another release, no channel,
 damaged, or not readable for this user. The last two are faults.
@@ -778,26 +788,26 @@ _NAME_
 	that in the container, and NOTE has the container's host name.
 
 *--folder* _DIR_
-	Look in this folder. The option may be repeated. Default: *PETAL_CHANNEL_DIR*. Without this
-	variable: _/dev/shm/petalith.UID_, and for root these folders of all users.
+	Look in this directory. The option may be repeated. Default: *PETAL_CHANNEL_DIR*. Without
+	this variable: _/dev/shm/petalith.UID_, and for root these directories of all users.
 
 *--all*
-	Look in the default folders, and in each folder from which a running program has mapped a
-	channel, according to _/proc/PID/maps_. Only root can see the programs of other users. A
-	folder that only a container has appears as _/proc/PID/root/FOLDER_.
+	Look in the default directories, and in each directory from which a running program has
+	mapped a channel, according to _/proc/PID/maps_. Only root can see the programs of other
+	users. A directory that only a container has appears as _/proc/PID/root/FOLDER_.
 
 *--json*
 	Print one JSON object, with _healthy_, the sentences _faults_, and two lists.
 
-	Each of _channels_ has _name_, _folder_, _user_ (the folder's owner), _kind_, the living
+	Each of _channels_ has _name_, _folder_, _user_ (the directory's owner), _kind_, the living
 	_writers_ and _readers_, the counters _sent_, _sent_bytes_, _received_, _lost_, _again_ and
 	_expired_, the rates _sent_s_, _sent_bytes_s_, _received_s_ and _lost_s_, _depth_,
 	_oldest_ns_, _unfinished_ns_ (age of the oldest message that a reader is working on),
-	_held_ns_, _waits_ns_ (which includes a request that is under way), and perhaps
-	a _fault_. _time_ (all messages) and _recent_ (those of the half second) have _samples_,
-	and unless that is 0, _p50_ns_, _p90_ns_, _p99_ns_ and _p999_ns_. _memory_ has _used_bytes_,
-	_pages_ (plain, transparent, reserved or device), _page_bytes_, _nodes_, _device_,
-	_ring_bytes_ and _arena_bytes_.
+	_held_ns_, _waits_ns_ (which includes a request that is in flight), and perhaps a _fault_.
+	_time_ (all messages) and _recent_ (those of the half second) have _samples_, and unless
+	that is 0, _p50_ns_, _p90_ns_, _p99_ns_ and _p999_ns_. _memory_ has _used_bytes_, _pages_
+	(plain, transparent, reserved or device), _page_bytes_, _nodes_, _device_, _ring_bytes_ and
+	_arena_bytes_.
 
 	Each of its _programs_ has _role_, _seat_, _program_, _pid_, _uid_, _host_, _alive_,
 	_suspended_, _foreign_ (in such a container), _spin_, _shared_, _lossless_,
@@ -805,7 +815,8 @@ _NAME_
 	which a writer waits, if there is one.
 
 	Each of _others_ has _name_, _folder_, _user_, _state_ (other version, foreign, damaged or
-	unreadable), the text _what_, and perhaps a _fault_. An empty name means the folder itself.
+	unreadable), the text _what_, and perhaps a _fault_. An empty name means the directory
+	itself.
 
 *--metrics*
 	Print these metrics for Prometheus. Their labels are _folder_ and _channel_, and their full
@@ -833,26 +844,26 @@ another host: see *ROUTER*. *send* and *publish* then wait until that host has t
 |  *publish*, *subscribe*
 :  Each message goes to all programs that subscribe at that moment.
 |  *call*, *serve*
-:  Each request goes to one server. *call* prints its answer, and then sends the next request.
+:  Each request goes to one server. *call* prints its reply, and then sends the next request.
 |  *type*
-:  Print a channel's fields; with *--answer*, of its answers. *--schema* writes its schema.
+:  Print a channel's fields; with *--answer*, of its replies. *--schema* writes its schema.
 |  *remove*
 :  Drop the unread messages of a channel that no program has open, which removes the channel.
 
 A writer sends each _MESSAGE_. Without one, it sends each line of standard input, without the line
 feed and otherwise unchanged. A reader prints each message with a line feed. With a _PROGRAM_, the
 reader starts that program for each message instead, with the message on standard input. For
-*serve*, the program's output is the answer, without its last line feed. The structs of a typed
+*serve*, the program's output is the reply, without its last line feed. The structs of a typed
 channel are read and printed as one JSON object each, except with *--whole* or a _PROGRAM_.
 
-*receive* finishes a message only after it has written the message out, or after _PROGRAM_ has ended
-with status 0. Otherwise the command fails, and the next receiver gets the message again. A message
-in a pipe counts as written when it has been read. So *petal channel receive jobs | head -n 1* takes
-one message, and a program must read the pipe before it waits for the command's end.
+*receive* finishes a message only after it has written the message out, or after _PROGRAM_ has
+exited with status 0. Otherwise the command fails, and the next receiver gets the message again. A
+message in a pipe counts as written when it has been read. So *petal channel receive jobs | head -n
+1* takes one message, and a program must read the pipe before it waits for the command's end.
 
-If the _PROGRAM_ of *serve* fails, the caller gets an error, and the server goes on. If a signal
+If the _PROGRAM_ of *serve* fails, the caller gets an error, and the server continues. If a signal
 ends *serve* during a request, the next server gets that request. *subscribe* reports lost messages
-on standard error, and then ends with status 1.
+on standard error, and then exits with status 1.
 
 *--whole*
 	All of standard input is one message, of up to 1 GiB, and no line feed is added or removed.
@@ -863,11 +874,11 @@ on standard error, and then ends with status 1.
 	Send this file as with *--whole*. The option may be repeated.
 
 *--count* _N_
-	End after _N_ messages. Without this option, a reader runs until Ctrl-C, SIGTERM or its
-	timeout, and ends with status 0 then.
+	Exit after _N_ messages. Without this option, a reader runs until Ctrl-C, SIGTERM or its
+	timeout, and exits with status 0 then.
 
 *--timeout* _SECONDS_
-	End if one wait for space, a message, an answer or the other side takes this long. Fractions
+	Exit if one wait for space, a message, a reply or the other side takes this long. Fractions
 	are allowed. *receive --timeout 0* takes the messages that wait now. Default: no limit.
 
 *--wait* _N_
@@ -900,10 +911,10 @@ on standard error, and then ends with status 1.
 	The alignment of each payload, a power of two up to 4096. Default: 16.
 
 *--spin*
-	Wait in a loop, which uses a whole CPU.
+	Busy-poll instead of sleeping, which uses a whole CPU.
 
 *--folder* _DIR_
-	The channel's folder. Default: *PETAL_CHANNEL_DIR*, or _/dev/shm/petalith.UID_.
+	The channel's directory. Default: *PETAL_CHANNEL_DIR*, or _/dev/shm/petalith.UID_.
 
 *--size* _SIZE_, *--arena* _SIZE_
 	The size of each writer's ring, and the space for its long messages. Default: 256K and 64M.
@@ -917,15 +928,15 @@ on standard error, and then ends with status 1.
 
 *petal router* carries channels between hosts, until it gets SIGTERM or SIGINT. It needs no
 *petald*. A router that is killed and starts again loses and repeats no message. *petal router key*
-makes the key, of which each host needs a copy. *petal router status* shows the links, and ends with
-the status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json* are
-as for *petal channels*. The page docs/guides/hosts.md describes its columns and keys.
+creates the key, of which each host needs a copy. *petal router status* shows the links, and exits
+with status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json*
+are as for *petal channels*. The page docs/guides/hosts.md describes its columns and keys.
 
-*petal router neighbours* changes that option of a running router.
-SIGUSR1 makes a router reload its key file, and *export* and *neighbours* from its *--config*.
-SIGHUP does the same, but ends a router without *--config*. A key file may have up to eight keys,
-one on each line: the router dials with the first and accepts all. Publishers and
-subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks.md has the rules.
+*petal router neighbours* changes that option of a running router. SIGUSR1 makes a router reload its
+key file, and *export* and *neighbours* from its *--config*. SIGHUP does the same, but stops a
+router without *--config*. A key file holds up to eight keys, one on each line: the router dials
+with the first and accepts all (see docs/guides/hosts.md). Publishers and subscribers of _NAME_@\*
+meet across all nodes, as docs/operating/networks.md describes.
 
 *--key* _FILE_
 	The key. It is required, and so is *--listen*, a seed, or *--peer*.
@@ -934,10 +945,10 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks
 	This router's name, which its peers must use. Default: the host's name, up to its first dot.
 
 *--listen* _ADDRESS_
-	Let other routers in at _HOST_ or _HOST_:_PORT_. The default port is 7601. May be repeated.
+	Accept other routers at _HOST_ or _HOST_:_PORT_. The default port is 7601. May be repeated.
 
 *--export* _NAME_
-	A channel that other routers may open. A star stands for any letters. May be repeated.
+	A channel that other routers may open. A \* matches any characters. May be repeated.
 
 *--seed* _ADDRESS_
 	A router through which this one finds all nodes. Each address of a host name is a seed. May
@@ -955,7 +966,7 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks
 	A node with a fixed address, which needs no seed. May be repeated.
 
 *--folder* _DIR_
-	The folder of the channels, as for *petal channel*. A folder has at most one router.
+	The directory of the channels, as for *petal channel*. A directory has at most one router.
 
 *--homes* _DIR_
 	Carry actors, too, for the schedulers of this user that have their home in _DIR_. *--export*
@@ -969,23 +980,24 @@ subscribers of _NAME_@\* meet across all nodes. The page docs/operating/networks
 	Actors wait as long for a broken link, but by default for 5 seconds.
 
 *--in-clear*
-	TCP only proves the key, and encrypts nothing. Both routers of a link need this option.
+	Use plaintext over TCP, after the routers have authenticated each other with the key. Both
+	routers of a link need this option.
 
 *--spin*
-	Wait in a loop, which uses a whole CPU.
+	Busy-poll instead of sleeping, which uses a whole CPU.
 
 *--faults*
 	Let the router's user and root give it rules by *petal fault*.
 
 *--provider* _NAME_
-	libfabric's provider, for the carrier RDMA.
+	libfabric's provider, for the RDMA transport.
 
 *--prefer-rdma*
-	Links to nodes that a seed finds use RDMA, which encrypts nothing. Both routers of a link
-	need this option, and an address with rdma:// in *--listen*.
+	Links to nodes that a seed finds use RDMA, which is plaintext. Both routers of a link need
+	this option, and an address with rdma:// in *--listen*.
 
 *--overwrite*
-	The carrier CXL may overwrite a device that has other contents.
+	The CXL transport may overwrite a device that has other contents.
 
 *--config* _FILE_
 	Read these options, without their dashes, from the section [router] of _FILE_. An option
@@ -1004,9 +1016,9 @@ and *petal fault clear* ends one or all. *--folder*, *--all* and *--json* are as
 # EXEC
 
 *petal exec* runs _COMMAND_ with _libpetalith-socket.so_ at the end of *LD_PRELOAD*. If both ends of
-a TCP connection run so on one host, their bytes take rings in shared memory. Every other connection
-stays plain TCP. The program takes the place of *petal*, so it keeps the pid, the descriptors and
-the signals. Its children inherit the library.
+a TCP connection run this way on one host, their traffic goes through shared-memory rings. Every
+other connection stays plain TCP. The program takes the place of *petal*, so it keeps the pid, the
+descriptors and the signals. Its children inherit the library.
 
 Go, static linking, another C library, setuid, setgid and file capabilities each keep a program on
 plain TCP. *petal exec* says so in one sentence, and runs the program. It judges a script by its
@@ -1015,7 +1027,7 @@ interpreter.
 *--report*
 	When the program has ended, list its first 65,536 connections and those of its children on
 	standard error. A line has the bytes by ring, the bytes by TCP, and the reason for TCP.
-	*petal* stays as the program's parent, passes signals on, and ends as the program did.
+	*petal* stays as the program's parent, passes signals on, and exits as the program did.
 
 *--folder* _DIR_
 	Also meet peers of other network namespaces that share this directory. Each user who may
@@ -1025,15 +1037,15 @@ interpreter.
 *--library*
 	Print the path of the library, for *LD_PRELOAD* in a systemd unit or a container.
 
-Captures, traffic shaping and later firewall rules miss the bytes in the rings. The library does not
-see system calls that pass glibc's functions by. It then goes back to TCP without a loss, except in
-two cases. In these, it resets the connection if it notices them:
+Packet captures, traffic shaping and later firewall rules do not see the traffic in the rings. The
+library does not see system calls that bypass glibc's functions. It then falls back to TCP without a
+loss, except in two cases. In these, it resets the connection if it notices them:
 
-- Bytes lie in a ring, the reader reads unseen, and the writer is killed or writes unseen, too. Or
+- Data waits in a ring, the reader reads unseen, and the writer is killed or writes unseen, too. Or
   an unseen write comes just while the library moves bytes from the ring to TCP.
 - An unseen *epoll_ctl*(2) changes a registration that the library has seen.
 
-_exec.md_ in the documentation explains the reasons for TCP, and has all limits.
+The page docs/guides/exec.md explains the reasons for TCP, and has all limits.
 
 # NODE
 
@@ -1050,12 +1062,12 @@ again. _ADDRESS_ is an IP address or a host name.
 	*group* is only a comment, because the group may have other members on the new host.
 
 	If the nodes have key pairs, the command writes the secret key _NAME.node.key_ into the
-	present directory, unless this file exists. In a cluster on one host, the command writes the
+	working directory, unless this file exists. In a cluster on one host, the command writes the
 	key into the directory of the public keys instead. The command adds the public key to the
 	file that *public_keys* names in this host's *petald.conf*(5). Copy that file to all hosts.
 
 	In a cluster of several hosts, the command writes the certificate _NAME.tls.pem_, if the
-	present directory has _ca.key_ and lacks that file. Without a certificate, the key
+	working directory has _ca.key_ and lacks that file. Without a certificate, the key
 	*tls_certificate* is only a comment.
 
 *role* _NAME_ _server_|_client_
@@ -1064,27 +1076,28 @@ again. _ADDRESS_ is an IP address or a host name.
 	vote, and may get copies.
 
 *move* _NAME_=_ADDRESS_
-	Give a node another address. First end its *petald*. Then change the node's own section in
+	Give a node another address. First stop its *petald*. Then change the node's own section in
 	its *petald.conf*(5), and start *petald* again. The command prints this section.
 
 *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]
-	Give nodes other addresses without a majority. End all nodes, and run the same command for
+	Give nodes other addresses without a majority. Stop all nodes, and run the same command for
 	each of them. It writes the addresses into _FILE_, and into the list of nodes in the node's
 	directory. The ports stay. Without _NAME_=_ADDRESS_, the directory gets the addresses and
 	ports of all sections in _FILE_. Default: _/etc/petalith/petald.conf_.
 
 *remove* _NAME_
-	Remove a node. First end its *petald*. If the node is a member of rings, the command first
+	Remove a node. First stop its *petald*. If the node is a member of rings, the command first
 	puts other nodes in its place, whatever *when_out* says. The command waits up to three
 	minutes until the disks of these nodes have the rings. Keep the directory of the removed
-	node until then. At least three nodes must remain. The next new node does not
-	get the number of the removed node. If the removed node has a key pair, the command also
-	revokes this pair. If the command is interrupted between the removal and the revocation, run
-	*petal key --revoke* yourself.
+	node until then. At least three nodes must remain. The next new node does not get the number
+	of the removed node. If the removed node has a key pair, the command also revokes this pair.
+	If the command is interrupted between the removal and the revocation, run *petal
+	key --revoke* yourself.
 
 *--accept-loss*
 	With *remove*: do not wait until the members of each ring have all packs of its backlog. The
-	node may have the last good copy of a pack, so use this only if the node is lost for good.
+	node may have the last good copy of a pack, so use this only if the node is lost
+	permanently.
 
 *--domain* _DOMAIN_
 	The failure domain of the new node. Default: the name of the node.
@@ -1105,13 +1118,13 @@ again. _ADDRESS_ is an IP address or a host name.
 
 # CLIENT
 
-A client of SQS or of _petal://_ needs a key. The registry has all keys, so they hold at all nodes.
-*add* and *revoke* return when all fronts know the change, and name each node that has not confirmed
-it. *revoke* then ends with status 1, and such a node refuses the key within 10 s. Secrets are
-encrypted in the registry and between the nodes, once all nodes run 0.4.0.
+A client of SQS or of _petal://_ needs a key. The registry has all keys, so they are valid at all
+nodes. *add* and *revoke* return when all fronts know the change, and name each node that has not
+confirmed it. *revoke* then exits with status 1, and such a node refuses the key within 10 s.
+Secrets are encrypted in the registry and between the nodes, once all nodes run 0.4.0.
 
 *add* _NAME_
-	Make a key, and print its variables as commands of a shell. No command shows the secret
+	Create a key, and print its variables as commands of a shell. No command shows the secret
 	again. _NAME_ has 1 to 48 letters, digits, -, \_ or dots.
 
 *list*
@@ -1144,13 +1157,13 @@ encrypted in the registry and between the nodes, once all nodes run 0.4.0.
 clients reach the node. The certificate lasts ten years.
 
 *--authority* _DIR_
-	The directory with _ca.pem_ and _ca.key_, which sign the certificate. The command makes them
-	if both are missing. Clients need a copy of _ca.pem_. Default: the directory of _FILE_.
+	The directory with _ca.pem_ and _ca.key_, which sign the certificate. The command creates
+	them if both are missing. Clients need a copy of _ca.pem_. Default: the directory of _FILE_.
 
 *--shared-name* _NAME_
-	A host name that has the addresses of all nodes, so that clients of SQS go on when one node
-	is down. At a node with this certificate, *petal client add* prints the name as the endpoint
-	of SQS, and *petal node add* writes it into the new node's certificate.
+	A host name that has the addresses of all nodes, so that clients of SQS continue when one
+	node is down. At a node with this certificate, *petal client add* prints the name as the
+	endpoint of SQS, and *petal node add* writes it into the new node's certificate.
 
 # REPLACE
 
@@ -1185,17 +1198,17 @@ node.
 	of these members. Acknowledged records that are not in the best log are lost permanently,
 	even if a missing member comes back later.
 
-	The answer names the node with the best log, and the last record of this log. If only the
-	*petald* processes had ended, and their hosts continued to run, the answer also says how
-	many records are lost at most. Later, *petal rings* still shows the number of the first
-	record that may be missing.
+	The reply names the node with the best log, and the last record of this log. If only the
+	*petald* processes had ended, and their hosts continued to run, the reply also says how many
+	records are lost at most. Later, *petal rings* still shows the number of the first record
+	that may be missing.
 
 	Even with *--accept-loss*, a ring needs two running members, of which one may have a new
 	disk. The registry needs more than half of its voting nodes. So in a cluster of three nodes,
 	a single node cannot recover a ring.
 
 *--confirm-loss*
-	Take note of the loss that _RING_ reports, or of the losses of all rings. Until then, a loss
+	Confirm the loss that _RING_ reports, or of the losses of all rings. Until then, a loss
 	is a fault, and the metric _petal_ring_loss_unconfirmed_ is 1.
 
 *--registry*
@@ -1212,15 +1225,15 @@ node.
 
 If no running member can read a file of an open ring's backlog, the command names that file on the
 primary's host, with the greatest possible number of its messages. With *--accept-loss*, the queue
-goes on without the messages of this one file. For lost files of a history, it names the number, the
-times and the records of their messages. Otherwise the command changes nothing in a ring that has a
-primary, and ends with status 0.
+continues without the messages of this one file. For lost files of a history, it names the number,
+the times and the records of their messages. Otherwise the command changes nothing in a ring that
+has a primary, and exits with status 0.
 
 # SPILL
 
 *petal spill* shows whether the backlogs of the cluster spill to disk, and *on* or *off* sets that.
-With *on*, a queue can hold as many messages as fit on the disks of its three nodes. With *off*,
-producers wait when a ring is full, and consumers still get the messages on disk.
+With *on*, a queue can hold as many messages as fit on the disks of its three nodes. With *off*, a
+full ring applies backpressure to producers, and consumers still get the messages on disk.
 
 A new cluster turns it on when all its nodes are first connected. In an upgraded cluster, the first
 *on* needs all nodes up, with release 0.4.0 or later. From then on, the cluster refuses nodes of
@@ -1250,7 +1263,7 @@ point, or if its point lacks a pack that no running node has.
 	copies all records by itself.
 
 *--timeout-s* _N_
-	Give a ring up after _N_ seconds without progress. Default: 60.
+	Give up on a ring after _N_ seconds without progress. Default: 60.
 
 *--follow*
 	Keep running as a mirror, and try again after any error. Print the highest lag each minute,
@@ -1264,7 +1277,7 @@ point, or if its point lacks a pack that no running node has.
 
 *--metrics* _FILE_
 	Replace _FILE_ each second with the mirror's lag, written bytes and damaged files for each
-	ring, and the present time, in the text format of Prometheus.
+	ring, and the current time, in the text format of Prometheus.
 
 *--name* _NAME_
 	The name under which the mirror reports its lag to the cluster: 1 to 50 letters, digits,
@@ -1287,7 +1300,7 @@ point, or if its point lacks a pack that no running node has.
 	*petal restore --at*, or an age such as _30d_ or _12h_. The last point up to then stays,
 	with all later ones, and nothing is deleted unless it is intact. A damaged later file is
 	named, and makes the exit status 1. A deleted ring keeps its last point until you remove its
-	folder. It needs no secret and no cluster, and a mirror may run meanwhile.
+	directory. It needs no secret and no cluster, and a mirror may run meanwhile.
 
 *--url* _URL_, *--dir* _DIR_[,_DIR_]...
 	The fronts of the cluster, or the directories of nodes on this host. Default: _PETAL_URL_,
@@ -1307,10 +1320,11 @@ it is whole and on two disks. After a failure or a kill, run the command again.
 	time. Default: the last point.
 
 *--as* _NAME_
-	Another name for the one _RING_. Consumers can open sealed messages only under the old name.
+	Another name for the one _RING_. Consumers can decrypt end-to-end encrypted messages only
+	under the old name.
 
 *--accept-loss*
-	Go on without the packs that are damaged or missing in _FOLDER_, and name them. Consumers
+	Continue without the packs that are damaged or missing in _FOLDER_, and name them. Consumers
 	and readers stop at such a gap until *petal recover --accept-loss* skips it.
 
 *--dir* _DIR_
@@ -1351,7 +1365,7 @@ These are the names of the checks, and the faults that they find:
 :  The group of the key *group* does not exist, or lacks the user of *petald*. The node has
    *relay_port* without *clients*.
 |  *sandbox*, *keeper*
-:  The systemd service does not let *petald* use the network or the adapters, or ends the process
+:  The systemd service does not let *petald* use the network or the adapters, or kills the process
    that keeps the memory of the rings.
 |  *system-calls*, *io-uring*, *pid-namespace*, *clock*
 :  The kernel or a container refuses a system call that *petald* needs. No program synchronises the
@@ -1371,7 +1385,7 @@ These are the names of the checks, and the faults that they find:
    are damaged. The journal of the running node is full.
 |  *front*, *certificate*
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
-   or ends within 14 days.
+   or expires within 14 days.
 |  *sqs_key*
 :  The front of the running node cannot use this key file, or its keys differ from the others.
 |  *answer*
@@ -1379,9 +1393,9 @@ These are the names of the checks, and the faults that they find:
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,
    *firewall*
 :  The node was removed, or its directory is an older copy, or has another address for it. A host
-   name has no address. This host does not have the node's address. Another program has its
-   port. The link is down, or too slow for the time-outs. ufw or firewalld blocks connections from
-   other nodes.
+   name has no address. This host does not have the node's address. Another program has its port.
+   The link is down, or too slow for the timeouts. ufw or firewalld blocks connections from other
+   nodes.
 |  *provider*, *rdma-adapter*, *rdma-access*, *rdma-driver*, *rdma-address*, *rdma-port*, *roce*,
    *rdma-numa*, *rdma-unused*
 :  libfabric's provider cannot be used. The adapter is missing, belongs to another network
@@ -1425,7 +1439,7 @@ test the network, use *petal probe*.
 
 *petal probe* tests whether the providers of libfabric work correctly between two hosts. On one
 host, start the command with *--listen*, so that it answers. On the other host, start the command
-without *--listen*, so that it makes the test and prints the result. Then test the other direction.
+without *--listen*, so that it runs the test and prints the result. Then test the other direction.
 The test takes about three seconds for each provider, and longer on a busy machine. The test needs
 no *petald*, and does not disturb a running *petald*.
 
@@ -1442,10 +1456,10 @@ no *petald*, and does not disturb a running *petald*.
 	Answer at this address of this host, such as _10.0.0.2:7401_. With port 0, the command
 	chooses a free port, and prints its number. For each provider, the command also listens on
 	another free port of the same address. So a firewall must let the other host connect to all
-	ports. SIGTERM and SIGINT end the command.
+	ports. SIGTERM and SIGINT stop the command.
 
 *--seconds* _N_
-	Answer requests for _N_ seconds, from 1 to 86400, and then end. Default: 600.
+	Answer requests for _N_ seconds, from 1 to 86400, and then exit. Default: 600.
 
 *--provider* _NAME_
 	Test only this provider. You may give this option up to 16 times. Default: the provider in
@@ -1463,7 +1477,7 @@ no *petald*, and does not disturb a running *petald*.
 	- _checks_: an object for each check, from _P1_ to _P5_: _passed_ is true or false, and
 	  _seen_ is a text with the observed values
 
-The test makes these checks:
+The test runs these checks:
 
 |[ *P1 landed*
 :< A write that is reported as delivered is in the other host's memory, even if the other host's CPU
@@ -1473,8 +1487,8 @@ The test makes these checks:
    memory, and is not reported as delivered.
 |  *P3 whole*
 :  Each record arrives in the other host's memory. If the checksum of a record is valid, the whole
-   record has arrived. The records have 64 to 65536 bytes. Some overwrite older records, and some
-   wrap around the end of the memory.
+   record has arrived. The records are 64 to 65536 bytes in size. Some overwrite older records, and
+   some wrap around the end of the memory.
 |  *P4 again*
 :  After a connection has ended, both hosts are connected again within 2 seconds.
 |  *P5 asleep*
@@ -1496,19 +1510,19 @@ provider may a program rely on the provider's report that a write is complete.
 # RUN
 
 *petal run* _FILE_ runs a pipeline: it starts the queues and workers of the file, and keeps them
-running. *petal-pipeline*(5) describes the file. After SIGINT or SIGTERM, *petal run* ends its
-workers first, and then itself.
+running. *petal-pipeline*(5) describes the file. After SIGINT or SIGTERM, *petal run* stops its
+workers, and then exits.
 
 - *petal run* restarts a worker's process that dies. If the same process dies again and again,
   *petal run* waits for 30 seconds before each restart of this process. The exit status is 1 if a
   worker has no running process at the end.
 - If the file has no _nodes_, *petal run* starts three *petald* of its own. If one of these *petald*
-  ends, *petal run* reports the reason and starts it again.
+  exits, *petal run* reports the reason and starts it again.
 - If the program that reads the standard error of *petal run* is too slow, *petal run* does not
   wait, but drops lines of its log. The next line says how many lines are missing.
 
 *--until-done*
-	End when no message waits for any worker. The exit status is 1 if the pipeline has given up
+	Exit when no message waits for any worker. The exit status is 1 if the pipeline has given up
 	a message.
 
 *--add-queues*
@@ -1532,9 +1546,8 @@ workers first, and then itself.
 *petal run* _PROGRAM_ and *petal run --* _COMMAND_... need no file. They run a program that serves
 durable actors, as a worker with *actors* = \* in *petal-pipeline*(5). A _PROGRAM_ is an executable,
 or a file that ends in _.py_. Without *--url* and *PETAL_URL*, the three nodes are in _RING.petals_
-in the working directory, where *petal ask* and other programs of this user find them.
-*petal put* and *petal take* accept the _PROGRAM_, or that _RING_, in place of a _FILE_. For the
-nodes of any cluster on this host, they accept _RING_@_DIR_,... there.
+in the working directory, where *petal ask* and other programs of this user find them. *petal put*,
+*petal take* and *petal read* accept the _PROGRAM_, or that _RING_, in place of a _FILE_.
 
 *--ring* _NAME_
 	The ring that the program serves. Default: the name of the program's file, without its
@@ -1560,39 +1573,41 @@ of some nodes (see *petald.conf*(5)). The commands need a client key in *PETAL_K
 	Use these nodes, whatever *nodes* in _FILE_ says. Without the option and without *nodes*,
 	the commands use *PETAL_URL*, unless the directory _FILE.petals_ exists.
 
-*petal put* and *petal take* accept _URL_/_RING_ in place of _FILE_. They then wait for _mem2_, or
-for the ring's level if that is higher. Sealed queues, and *--back* through a worker with shares,
-need the file.
+*petal put*, *petal take* and *petal read* accept _URL_/_RING_ in place of _FILE_, or
+_RING_@_DIR_,... with the directories of up to eight nodes on this host. With a _URL_, *put* and
+*take* wait for _mem2_, or for the ring's level if that is higher. End-to-end encrypted queues, and
+*--back* through a worker with shares, need the file.
 
 If the ring does not answer, the commands say after two seconds what they wait for. Once they have
 reached the ring, *petal put* and *petal take --follow* wait for it without a limit, so they outlive
 a restart of any length. If the nodes belong to a *petal run* that has ended, they give up after 20
-seconds. *petal run* and its workers wait without a limit. With a _URL_, the commands go on with
+seconds. *petal run* and its workers wait without a limit. With a _URL_, the commands continue with
 another node of the list.
 
 *--patience* _SECONDS_|_forever_
-	Give up with status 1 when the ring has not answered for this time. For *petal put* and
-	*petal take*, the value also replaces each wait of 20 seconds: for a ring that they have not
-	reached yet, and for a full ring.
+	The timeout: exit with status 1 when the ring has not answered for this time. For *petal
+	put* and *petal take*, the value also replaces each timeout of 20 seconds: for a ring that
+	they have not reached yet, and for a full ring.
 
 # KEY
 
 *petal key* _FILE_ creates a file with a random key, whose mode is 0600. The command does not change
-a file that exists. The key *key* in *petal-pipeline*(5) names the file: see *SEALED QUEUES* there.
-The following options change the keys of an existing file, while programs use it:
+a file that exists. The key *key* in *petal-pipeline*(5) names the file: see *END-TO-END ENCRYPTION*
+there. The following options change the keys of an existing file, while programs use it:
 
 *--add*
-	Add a new key at the end of the file. This key unseals messages, but does not seal them yet.
+	Add a new key at the end of the file. This key decrypts messages, but does not encrypt them
+	yet.
 
 *--next*
-	Move the last key to the beginning of the file. From now on, this key seals new messages.
+	Move the last key to the beginning of the file. From now on, this key encrypts new messages.
 
 *--drop*
 	Remove the last key of the file, so that programs can no longer read the messages of this
 	key. The command stores the key in _FILE_.dropped-_NAME_. If a message still needs the key,
 	append that file to _FILE_. Otherwise delete that file.
 
-Each of the three options prints the names of the keys, and which key seals. A name has 8
+Each of the three options prints the names of the keys, and which key encrypts. A name has 8
 hexadecimal digits, and is no secret.
 
 *petal key --signer* _NAME_ _FILE_ prints the name and the public key of an originator, which is a
@@ -1608,10 +1623,10 @@ Two options are for the key pairs of nodes (see *node_key* in *petald.conf*(5)):
 	creates it. A relative path in *node_key* begins in the directory of _CONFIG_.
 
 *--revoke* _NODE_
-	Make all nodes refuse the present key of _NODE_ for good, and end the connections that use
-	this key. _NODE_ is a number or a name in the file of public keys. The command also removes
-	the node's line from this host's copy of that file. *--dir* names the directory of a node
-	that runs on this host, and this node must not be _NODE_.
+	Make all nodes refuse the current key of _NODE_ permanently, and close the connections that
+	use this key. _NODE_ is a number or a name in the file of public keys. The command also
+	removes the node's line from this host's copy of that file. *--dir* names the directory of a
+	node that runs on this host, and this node must not be _NODE_.
 
 # PUT
 
@@ -1627,13 +1642,13 @@ primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs 
   first, and says so. To follow a file, use a pipe from *tail -f*.
 - While the command waits for input, the nodes may restart. If the ring is deleted and created
   again, the command says so, and puts the next lines into the queue of the same name.
-- If the command ends early, it prints the number of the first line that it has not put.
+- If the command exits early, it prints the number of the first line that it has not put.
 - If the ring is full, the command waits until workers have finished older messages. The command
   gives up only if for 20 seconds no worker has a message, and no message waits for its next try.
 - If an error interrupts the input, the command puts the complete lines before the error. The exit
   status is 1.
-- After Ctrl-C or SIGTERM, the command prints how many messages it has put, and ends. After a second
-  signal, the command ends at once.
+- After Ctrl-C or SIGTERM, the command prints how many messages it has put, and exits. After a
+  second signal, the command exits at once.
 
 *--whole*
 	Put the whole input as one message, and change no byte. If an error interrupts the input,
@@ -1644,16 +1659,16 @@ primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs 
 	do not look for UTF-16. Empty lines are still left out.
 
 *--delay* _MS_
-	Hand out the messages only after _MS_ milliseconds. During this time, workers get other
-	messages, but no later message with the same key. The delay goes on through planned
+	Deliver the messages only after _MS_ milliseconds. During this time, workers get other
+	messages, but no later message with the same key. The delay continues through planned
 	operations, failovers and restarts.
 
 *--expire* _MS_
 	Drop each message that no worker has taken within _MS_ milliseconds, for example because no
 	worker was running. *petal rings* shows the number of dropped messages. A worker that has
 	taken a message in time may finish it later. But the results of the message also expire _MS_
-	milliseconds after the message was put. The time goes on like a delay.
-	Default: _expire_ms_ of the queue.
+	milliseconds after the message was put. The time continues like a delay. Default:
+	_expire_ms_ of the queue.
 
 *--key* _KEY_
 	Give all messages this key, which may be any text. Workers handle messages with the same key
@@ -1669,7 +1684,7 @@ primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs 
 
 *--until* _taken_|_done_
 	Return only when a worker has taken (_taken_) or finished (_done_) each message. The command
-	waits without a time limit. At most 64 of its messages are in the queue at a time.
+	waits without a timeout. At most 64 of its messages are in the queue at a time.
 
 	A message is also done if it has expired, or if it is in the queue _dead_. If the worker has
 	*delivery* = _at-most-once_, a message is done as soon as the worker has taken it. The
@@ -1694,11 +1709,11 @@ newline to each message, unless the message already ends with a newline or conta
 
 To remove the printed messages, the command needs some room in the ring. If the ring is full, the
 command waits until workers have finished older messages. If workers finish no older message for 20
-seconds, the command ends with status 1, and the last printed messages stay in the queue. With
+seconds, the command exits with status 1, and the last printed messages stay in the queue. With
 *--follow*, the command continues to wait.
 
-A primary that is cut off from the other members hands out no messages, and gives no count. The
-command then waits for 20 seconds, and ends with status 1.
+A primary that is cut off from the other members delivers no messages, and gives no count. The
+command then waits for 20 seconds, and exits with status 1.
 
 *--count* _N_
 	Take at most _N_ messages. Do not use a pipe to *head*(1) for this purpose. The command
@@ -1706,7 +1721,7 @@ command then waits for 20 seconds, and ends with status 1.
 
 *--follow*
 	Wait for more messages. For the queue _dead_ without *--back* or *--remove*, wait until it
-	has one message, or as many as *--count* says. Then print the messages, and end.
+	has one message, or as many as *--count* says. Then print the messages, and exit.
 
 *--url* _URL_, *--patience* _SECONDS_
 	See *NODES OF A PIPELINE*.
@@ -1715,11 +1730,11 @@ command then waits for 20 seconds, and ends with status 1.
 	Print one message without adding a newline.
 
 *--names*
-	Print the name of each message and a tab before the message. If a message is handed out
-	again, for example after the loss of a *petald*, it has the same name: see
-	*PETAL_MESSAGE* in *petal-pipeline*(5). If the message has a trace, the name is followed by
-	a blank and the _traceparent_ of the message. If the message is signed, the word _by_ and
-	the originator's name come last.
+	Print the name of each message and a tab before the message. If a message is redelivered,
+	for example after the loss of a *petald*, it has the same name: see *PETAL_MESSAGE* in
+	*petal-pipeline*(5). If the message has a trace, the name is followed by a space and the
+	_traceparent_ of the message. If the message is signed, the word _by_ and the originator's
+	name come last.
 
 The queue _dead_ contains the messages that the pipeline has given up. For each message of this
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
@@ -1729,10 +1744,10 @@ These messages stay in the queue, unless you use one of these options:
 	Put each message back into the queue in which it failed. There is one exception: a worker
 	with shares may have passed the message to this queue (see *VERSIONS* in
 	*petal-pipeline*(5)). Then the command puts the message back into the queue from which that
-	worker takes, and the present shares decide where the message goes. If a message fails again
+	worker takes, and the current shares decide where the message goes. If a message fails again
 	while the command runs, it stays in _dead_. With *--follow*, the command puts the message
-	back each time that it fails. A sealed message always goes back into the queue in which it
-	failed. A message for a durable actor goes to the kind of that name. If the kind was
+	back each time that it fails. An encrypted message always goes back into the queue in which
+	it failed. A message for a durable actor goes to the kind of that name. If the kind was
 	deleted, the message stays in _dead_.
 
 *--remove*
@@ -1742,8 +1757,8 @@ These messages stay in the queue, unless you use one of these options:
 
 *petal read* _FILE_ _QUEUE_ prints the history of a queue in its order, as *petal take* prints
 messages. It takes no lease and removes nothing. The queue needs *keep*: see *RING*. The command
-goes on through failovers. It ends with status 1 if its next message has expired, or if the key of a
-sealed queue does not open a message.
+continues through failovers. It exits with status 1 if its next message has expired, or if the key
+of an end-to-end encrypted queue cannot decrypt a message.
 
 *--from* _FROM_
 	Where to begin: with the message of this name; at a time such as _2027-01-31T12:00Z_, which
@@ -1769,16 +1784,16 @@ These commands reach durable actors, which the page docs/guides/durable-actors.m
 is the name of a ring, _NAME_@_DIR_,... or petal://_HOST_,.../_NAME_. A name alone is looked for as
 in *petalith-client*(3).
 
-*petal send* sends a message to the actor _KIND_/_NAME_, and ends when the ring has the message. No
-worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
+*petal send* sends a message to the actor _KIND_/_NAME_, and returns when the ring has the message.
+No worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
 _MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
 with a dash. The ring and the queue of the kind are created if they do not exist. If no worker has
-ever served the kind, the command says so on standard error, and names the other kinds. It also
-says if the actor waits for a worker that knows an earlier message.
+ever served the kind, the command says so on standard error, and names the other kinds. It also says
+if the actor waits for a worker that knows an earlier message.
 
-*petal ask* does the same, waits for the actor's turn, and prints the answer. An answer that is text
-gets a newline. If the handler fails, the command prints its text on standard error, and ends with
-1. After a timeout, the message may still take effect.
+*petal ask* does the same, waits for the actor's turn, and prints the reply. A reply that is text
+gets a newline. If the handler fails, the command prints its text on standard error, and exits with
+status 1. After a timeout, the message may still take effect.
 
 *petal actors* lists the actors of the ring or of one _KIND_, in any order. Each line has the name,
 the version of the state, the number of timers, and the length and the start of the state. With
@@ -1787,17 +1802,17 @@ as hexadecimal digits.
 
 *--delete*
 	Delete _KIND_ with its waiting messages, for example after a typing error. The next new kind
-	gets its place in the ring. A kind that has actors is refused. The command waits for
-	running turns, and the askers of the deleted messages get an error.
+	gets its place in the ring. A kind that has actors is refused. The command waits for running
+	turns, and the callers of the deleted messages get an error.
 
 *--reject* _METHOD_
 	For one minute, let each message of _KIND_ with this method fail if its worker does not know
 	it. Such a message otherwise waits for a newer worker, and holds up its actor. Without an
-	asker, it becomes a dead letter. Each one that had been waiting begins the minute again.
+	caller, it becomes a dead letter. Each one that had been waiting begins the minute again.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with
-	this id, and *ask* prints the first answer again.
+	this id, and *ask* prints the first reply again.
 
 *--json*
 	For *ask*, print an object with _ok_, and _answer_ or _error_. For *actors*, print a line
@@ -1814,8 +1829,8 @@ as hexadecimal digits.
 
 *petal graph* _FILE_ prints the pipeline in the language of Graphviz. If the pipeline is running,
 the graph also shows two numbers for each queue. The first is the number of messages that wait. The
-second is the number of messages that were handed out again, because their worker had died or was
-too slow.
+second is the number of messages that were redelivered, because their worker had died or was too
+slow.
 
 *--svg*
 	Draw the graph with *dot*(1), as SVG.
@@ -1848,8 +1863,8 @@ the page cannot be written.
 	The start of the random numbers. The same file and seed give the same result. Default: 1.
 
 *petal sim figures* simulates the overlay of routers: partial views, broadcasts and near neighbours.
-It prints each figure beside the published one and beside its limit. The status is 1 if a figure
-misses its limit. With the defaults, the command takes some minutes.
+It prints each figure beside the published one and its tolerance. The status is 1 if a figure is
+outside its tolerance. With the defaults, the command takes some minutes.
 
 *--nodes* _N_
 	The size of the network, 500 to 100000. Default: 10000.
@@ -1914,7 +1929,7 @@ ring. The demo takes about half a minute, and removes all its processes and file
 
 	- _input_records_, _result_records_: records that the demo put, and results that it got
 	- _lost_, _duplicated_: records without a result, and records that were counted twice
-	- _redelivered_: how often a message was handed out again
+	- _redelivered_: how often a message was redelivered
 	- _digest_, _reference_digest_: checksums of the results, and of the results that a single
 	  process gets from the same file without Petalith
 	- _killed_: an object for each killed process: _what_, _name_, _pid_, and _at_results_, the
@@ -1932,19 +1947,17 @@ ring. The demo takes about half a minute, and removes all its processes and file
 	- _sections_: the results: the packages of each section
 	- _ring_: a list with one object, the round trip through a ring in shared memory, with the
 	  same keys as in _rpc_
-	- _trips_: all calls of the price list, with these keys, _wait_ (_spin_ or _sleep_) and
-	  _case_ (_busy_ or _pause_)
-	- _machine_busy_: whether other programs used so much CPU time that the prices mean little
+	- _trips_: all measured calls, with these keys, _wait_ (_spin_ or _sleep_) and _case_
+	  (_busy_ or _pause_)
+	- _machine_busy_: whether other programs used so much CPU time that the latencies mean
+	  little
 
 # BENCH
 
 *petal bench* _NAME_ runs a program that measures one aspect of Petalith in several rounds. For
-comparison, the program also measures other products, and the limit of the machine. Without a name,
-the command lists the programs: _rtt_, _load_, _stream_, _fanin_, _fanout_, _actors_, _reach_,
-_loan_, _inbox_, _wake_, _bell_, _errands_, _gather_, _queue_, _front_, _sqs_, _crowd_, _python_,
-_simulate_, _pullers_, _ladder_, _entity_, _turns_, _takeover_, _replicate_, _polls_, _distance_,
-_afar_, _backlog_, _mirror_, _engines_, _failover_, _idle_, _many_, _seal_, _rpc_, _hosts_ and
-_rpc_grpc_.
+comparison, the program also measures other products, and a baseline: the least work that any system
+must do on this machine. Without a name, the command lists the programs by task. Start with _rpc_,
+_channel_, _actors_, _queue_, _turns_ or _failover_.
 
 *petal bench rpc* compares a channel with a Unix socket, TCP and gRPC on this host.
 *petal bench rpc --listen* _ADDRESS_ on one host, and *petal bench rpc --to* _ADDRESS_ on another
@@ -1988,8 +2001,8 @@ higher. The last column is the verdict:
 |  *not comparable*
 :  Only one of the builds has the row, or too few runs have it.
 
-The command leaves out rows that measure other products or the limits of the machine. The exit
-status is 1 if any row is slower, or if a program fails more than three times.
+The command leaves out rows that measure other products or baselines. The exit status is 1 if any
+row is slower, or if a program fails more than three times.
 
 *--json*
 	Print one JSON object for each figure. The keys from _bench_ to _window_ name the row. The
@@ -2026,27 +2039,27 @@ A record that has reached a level survives these failures:
 	- *status* and *rings*: no *petald* runs in the directory. A ring is closed, recovering or
 	  degraded. A member is away, is catching up or does not answer, or its journal is full,
 	  hangs or is frozen. A node has no vote, or has not read the list of rings yet. So *rings*
-	  ends with 0 only if a node may be stopped.
+	  exits with status 0 only if a node may be stopped.
 	- *status*: any line _FAULT_. Besides the problems above: a node is away. A ring is full, or
-	  hands out no messages. A ring or a node refuses further programs. The registry has no
+	  delivers no messages. A ring or a node refuses further programs. The registry has no
 	  leader, or has stopped on a node. The _petald.conf_ of a node has another address than the
 	  cluster's list of nodes. A damaged journal is not refilled. Programs of other hosts cannot
 	  connect to a node. Messages that wait for a worker are no fault.
 	- *ready*: the node is not ready.
-	- *down*: a node has not ended, or could not write everything to its disk.
-	- *take*: the key of the queue does not open a message.
-	- *send*, *ask* and *actors*: the time is over, the handler has failed, or the actor to read
-	  does not exist.
+	- *down*: a node has not stopped, or could not write everything to its disk.
+	- *take*: the key of the queue cannot decrypt a message.
+	- *send*, *ask* and *actors*: the timeout has expired, the handler has failed, or the actor
+	  to read does not exist.
 	- *run*: a worker has died again and again. With *--until-done* also: the pipeline has given
 	  up a message.
 	- *demo*: the demo could not run, was interrupted, or has lost or repeated a record.
 	- *doctor*: the host has a fault.
 	- *top*: no *petald* runs in the directories; without *--dir*, only if there is no channel
-	  and no connection either.
-	  With *--once* also: each problem for which *status* or *channels* ends with 1. A
-	  host that has never had a node needs no *petald* for status 0.
+	  and no connection either. With *--once* also: each problem for which *status* or
+	  *channels* exits with status 1. A host that has never had a node needs no *petald* for
+	  status 0.
 	- *channels*: any line _FAULT_, or _NAME_ is no channel with counters.
-	- *channel*: a timeout has passed before the work was done, a request got no answer, a
+	- *channel*: a timeout has expired before the work was done, a request got no reply, a
 	  message could not be written out, or a subscriber has lost messages.
 	- *probe*: the other host does not answer, or a provider is missing or fails a check that
 	  the levels need. Only the providers of *--provider* count, or without that option the
@@ -2057,17 +2070,17 @@ A record that has reached a level survives these failures:
 	An option, the file of the pipeline, or a key file that the pipeline names is wrong.
 
 *126*, *127*
-	*exec* cannot run the program (126), or does not find it (127). Otherwise *exec* ends as its
-	program does.
+	*exec* cannot run the program (126), or does not find it (127). Otherwise *exec* exits as
+	its program does.
 
 *130*, *143*
-	Ctrl-C (130) or SIGTERM (143) has ended *put*. *put* has printed how many messages it has
-	put. The same holds for a writer of *channel*, and for a reader before its *--count*.
+	Ctrl-C (130) or SIGTERM (143) has stopped *put*. *put* has printed how many messages it has
+	put. The same applies to a writer of *channel*, and for a reader before its *--count*.
 
 # ENVIRONMENT
 
 *PETAL_CHANNEL_DIR*
-	The default folder of channels.
+	The default directory of channels.
 
 *PETAL_URL*, *PETAL_KEY_ID*, *PETAL_KEY_SECRET*, *PETAL_CA_FILE*
 	Nodes of other hosts, a client key, and the certificates to trust in place of the host's:
@@ -2147,7 +2160,7 @@ node:
 until petal rings >/dev/null; do sleep 1; done
 ```
 
-Make a ring with two queues, and delete it:
+Create a ring with two queues, and delete it:
 
 ```
 petal ring create orders --size 64M --queue new --queue paid

@@ -14,12 +14,12 @@ petald - run one node of a Petalith cluster
 
 # DESCRIPTION
 
-*petald* keeps durable queues in memory and on disk, together with the *petald* of two other hosts.
-*petald* accepts messages from programs, and copies each message into the memory and to the disks of
-the three hosts. When there are enough copies, *petald* acknowledges the message, and hands it to a
-program that takes messages from the queue.
+*petald* keeps replicated queues in memory and on disk, together with the *petald* of two other
+hosts. *petald* accepts messages from programs, and copies each message into the memory and to the
+disks of the three hosts. When there are enough copies, *petald* acknowledges the message, and
+delivers it to a consumer.
 
-*petald* runs in the foreground until SIGTERM or SIGINT, and then ends with status 0. A service
+*petald* runs in the foreground until SIGTERM or SIGINT, and then exits with status 0. A service
 manager should run *petald*, because *petald* must be started again after a crash.
 
 # TERMS
@@ -34,7 +34,7 @@ manager should run *petald*, because *petald* must be started again after a cras
 |  member
 :  One of the three nodes that keep a ring.
 |  primary
-:  The member that accepts and hands out messages. The other two members are its backups.
+:  The member that accepts and delivers messages. The other two members are its backups.
 |  epoch
 :  A numbered period in which a ring has the same primary, members and queues. If any of them
    changes, the next epoch begins.
@@ -53,9 +53,9 @@ manager should run *petald*, because *petald* must be started again after a cras
 :  A random name for the memory of a node. The name changes when *petald* starts with empty memory.
 |  journal
 :  The file in which a node keeps the records of all its rings on disk.
-|  taker, lease
-:  A taker is a program that takes messages from a queue. With each message, the taker gets a lease:
-   the right to work on the message until a deadline.
+|  consumer, lease
+:  A consumer is a program that takes messages from a queue. With each message, the consumer gets a
+   lease: the right to work on the message until a deadline.
 
 # OPTIONS
 
@@ -83,9 +83,9 @@ manager should run *petald*, because *petald* must be started again after a cras
 *The provider.* *petald* sends records to other nodes by a provider of libfabric. First, *petald*
 tests this provider at the node's own address: see *PROBE* in *petal*(1). The test takes some tenths
 of a second, or longer on a busy machine. If the test fails, *petald* says which check failed, and
-ends with status 1. If the test passes, *petald* writes the result to the file _probe_ in the node's
-directory, and does not test again at the next start. *petald* repeats the test only after a reboot,
-and after a change of the provider, the address, libfabric or *petald*.
+exits with status 1. If the test passes, *petald* writes the result to the file _probe_ in the
+node's directory, and does not test again at the next start. *petald* repeats the test only after a
+reboot, and after a change of the provider, the address, libfabric or *petald*.
 
 *The other nodes.* When a node starts, the other nodes compare it with their own list of nodes. The
 other nodes refuse a node in three cases:
@@ -95,7 +95,7 @@ other nodes refuse a node in three cases:
 - *petal node remove* has removed the node.
 - The node runs on the same host as a node of another domain, without *--allow-same-host*.
 
-A refused node reports the reason on standard error. A refused node ends with status 1, unless
+A refused node reports the reason on standard error. A refused node exits with status 1, unless
 another node has accepted it.
 
 *The clock.* When a node starts, its clock may differ from those of the other nodes by up to 30
@@ -125,11 +125,11 @@ records. So a single member continues alone when the other members have been awa
 If the journal is damaged, *petald* renames it to _journal.damaged_, and reports the place of the
 damage. *petald* continues with a new journal, and the other members send all records again. Until
 the other members have sent all records, no ring can be recovered from this journal after a power
-cut, and *petal status* ends with status 1. Then *petald* deletes the damaged file, unless a ring
+cut, and *petal status* exits with status 1. Then *petald* deletes the damaged file, unless a ring
 has a loss that is not confirmed. If the new journal is damaged, too, while _journal.damaged_
 exists, it is kept as _journal.damaged.2_.
 
-*petald* starts a second process, _petal-memory_, which ends shortly after *petald*. This process
+*petald* starts a second process, _petal-memory_, which exits shortly after *petald*. This process
 lets the other nodes notice sooner that *petald* was killed. _petal-memory_ also stores the number
 of the last record, so that the next *petald* knows how many records are lost.
 
@@ -139,12 +139,12 @@ After SIGTERM or SIGINT, *petald* first sends the last records of the rings that
 backup, which takes at most one second. Next, *petald* writes to disk the records that are only in
 its memory. *petald* waits as long as the disk makes progress, and logs that it waits after two
 seconds. If the disk makes no progress for 10 seconds, has failed, or has no room in the journal,
-*petald* names the rings that it could not write, and ends with status 1.
+*petald* names the rings that it could not write, and exits with status 1.
 
-After SIGHUP or SIGUSR1, *petald* goes on. If standard error is a file, *petald* opens the name that
-this file had at the start, so that *logrotate*(8) can rename the log. The name must not be a
+After SIGHUP or SIGUSR1, *petald* continues. If standard error is a file, *petald* opens the name
+that this file had at the start, so that *logrotate*(8) can rename the log. The name must not be a
 symbolic link. *petald* does not read its configuration again, but the front reads its certificate.
-Only if standard error is a terminal, SIGHUP ends *petald* like SIGTERM.
+Only if standard error is a terminal, SIGHUP stops *petald* like SIGTERM.
 
 # LOG
 
@@ -192,11 +192,11 @@ _ring 'R': the primary in epoch E is node P; this node is ..._ (info, notice)
 	failover, the severity is _notice_, and the line names the former primary.
 
 _the journal is full for new messages, ..._ (warning)
-	The disk lacks room for more waiting messages. Producers of this node's rings wait, and
-	takers go on.
+	The disk lacks room for more waiting messages. This node's rings apply backpressure to their
+	producers, and consumers continue.
 
 _the journal takes new messages again_ (notice)
-	The producers go on.
+	The producers continue.
 
 _the journal is full, ..._ (warning)
 	No record reaches disk2 or disk3 until the journal has room. Records still reach the other
@@ -216,8 +216,8 @@ _end: status S_ (info)
 # OTHER HOSTS
 
 If the configuration has *clients* for this node, *petald* starts the process _petal-front_, which
-serves all programs of other hosts. *petald* starts another front if this one dies, or stands still
-for five seconds. The front ends together with *petald*.
+serves all programs of other hosts. *petald* starts another front if this one dies, or stalls for
+five seconds. The front stops together with *petald*.
 
 Clients of SQS and of _petal://_ need a key of *petal client*, and TLS unless they are on loopback:
 see *tls_certificate* in *petald.conf*(5). The rest of this section is about programs that use
@@ -228,9 +228,8 @@ the program's host fails or is cut off, the messages return only after some seco
 
 A program needs a token to connect, which it gets from the *petald* of its own host. A token is
 valid for 30 seconds and for one connection. If a program sends no token within seconds, the front
-closes the connection.
-The data after the token is neither encrypted nor authenticated. So use a network that you
-trust, or an encrypted tunnel.
+closes the connection. The data after the token is plaintext and not authenticated, so use a network
+that you trust, or an encrypted tunnel.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
@@ -246,12 +245,12 @@ is a unix socket of type SOCK_SEQPACKET. Only the user of *petald*, root, and th
 in *petald.conf*(5) may connect. Programs normally use the C functions of *petalith/fabric/node.h*
 and *petalith/fabric/ring.h*, which send the requests below. Messages do not go through this socket.
 
-A request is one JSON object in one packet of at most 327680 bytes. An answer has the same form. The
-key _op_ names the operation. If a request has an integer _id_ other than 0, its answer has the same
-_id_. If a program sends several requests, the answers may come in another order.
+A request is one JSON object in one packet of at most 327680 bytes. A reply has the same form. The
+key _op_ names the operation. If a request has an integer _id_ other than 0, its reply has the same
+_id_. If a program sends several requests, the replies may come in another order.
 
-Each answer has _ok_. If _ok_ is true, the answer has the keys that are listed below. If _ok_ is
-false, the answer has _error_, a negative number, and _message_, a sentence for people. The lists
+Each reply has _ok_. If _ok_ is true, the reply has the keys that are listed below. If _ok_ is
+false, the reply has _error_, a negative number, and _message_, a sentence for people. The lists
 below name an error without its minus sign, such as ENOENT for -ENOENT. *petalith/shm/error.h*
 defines the numbers from -5000 down. For a request that is no JSON object, the error is -5000. For
 an unknown operation, the error is EINVAL.
@@ -263,23 +262,23 @@ When a connected process dies or closes a ring, the messages that the process ha
 their queues.
 
 *{"op": "hello", "version": 2}*
-	Check the version of the socket's protocol. Programs should send this request first. Answer:
+	Check the version of the socket's protocol. Programs should send this request first. Reply:
 	_node_, the number of the node, and _name_. The error is -5001 if *petald* uses another
 	version of the protocol.
 
-	A program that speaks several versions names the newest one in _version_, and the oldest
-	one in _least_. Then _version_ in the answer is the newest version that both sides speak.
+	A program that speaks several versions names the newest one in _version_, and the oldest one
+	in _least_. Then _version_ in the reply is the newest version that both sides speak.
 
 	While programs have all their connections, eight more are open to programs that add
 	_watches_: true. They may only send *status*, *rings*, *status-of*, *ring-of* and *times*. A
-	ninth connection ends the oldest of them. But first, a connection that has sent nothing in
+	ninth connection closes the oldest of them. But first, a connection that has sent nothing in
 	its first two seconds loses its place to the new one.
 
 ## status
 
 *{"op": "status"}*
 
-The node answers with these keys:
+The node replies with these keys:
 
 |[ _node_, _name_
 :< number and name of this node
@@ -304,7 +303,7 @@ The node answers with these keys:
 :  _open_: connections of programs; _limit_: the most that *petald* takes; _most_pid_: the process
    with most of them; _most_: their number
 |  _complete_, _rings_
-:  as in the answer of *rings* below
+:  as in the reply of *rings* below
 
 _nodes_ has an object for each node of the cluster:
 
@@ -338,11 +337,11 @@ _members_ counts connections between nodes:
 |  _dials_refused_
 :  attempts that were refused
 |  _dials_unanswered_
-:  attempts that had no answer within *dial_ms*
+:  attempts that had no reply within *dial_ms*
 |  _ups_
 :  connections that were established
 |  _silences_
-:  connections that this node ended, because the other node sent no heartbeat for *suspect_beats*
+:  connections that this node closed, because the other node sent no heartbeat for *suspect_beats*
 |  _stalls_
 :  how often this node sent its heartbeats late, by *heartbeat_ms* or more, because *petald* got too
    little CPU time
@@ -390,9 +389,9 @@ _registry_ has the state and the counters of the registry:
 :  connections to the registry of this node that were refused, because their token, node number or
    address was wrong
 |  _swaps_given_up_
-:  changes by this node that got no answer within 8 seconds
+:  changes by this node that got no reply within 8 seconds
 |  _snapshots_taken_
-:  snapshots that this node made
+:  snapshots that this node took
 |  _snapshots_restored_
 :  snapshots that this node read at its start, or got from the leader
 
@@ -420,7 +419,7 @@ _journal_:
 |  _full_
 :  true if the journal has had no room for some seconds, so that no record reaches disk2 or disk3
 |  _refuses_
-:  true if the journal is so full that new messages wait, while takers go on
+:  true if the journal is so full that new messages wait, while consumers continue
 |  _disk_lacks_bytes_
 :  since 0.3.0: the free disk space that is missing for a raised *journal_bytes*; 0 if none
 |  _bases_bytes_, _bases_used_bytes_
@@ -435,8 +434,8 @@ _journal_:
 :  true if a write has failed. After that, records can reach disk2 only with the disks of the other
    two members, and cannot reach disk3
 |  _hung_
-:  true if no write has ended for three seconds. The effect is that of _frozen_, but the disk counts
-   again when it answers
+:  true if no write has completed for three seconds. The effect is that of _frozen_, but the disk
+   counts again when it answers
 |  _hung_ns_
 :  for how long the disk has hung; 0 if it does not hang
 |  _damaged_kept_
@@ -455,29 +454,29 @@ _memory_:
 |  _numa_node_
 :  the NUMA node of the rings' memory; only if the configuration has this key
 
-_front_ is null if the configuration has no *clients* for this node. Its counters go on when the
+_front_ is null if the configuration has no *clients* for this node. Its counters continue when the
 front starts again:
 
 |[ _process_, _starts_, _stalls_
 :< the front's process, or 0; how often a front was started; how often one was killed as stuck
 |  _down_, _last_end_
-:  whether the front fails at its start; why the last front has ended
+:  whether the front fails at its start; why the last front has exited
 |  _revision_
 :  the registry's revision that the front has reached, as in *store-list*; 0 at its start
 |  _certificate_expires_s_
-:  the end of the certificate in use, in seconds since 1970; 0: the front has none
+:  the expiry of the certificate in use, in seconds since 1970; 0: the front has none
 |  _certificate_names_node_
 :  whether this certificate is valid for the host of *clients*
 |  _certificate_shared_name_
 :  the name that *petal certificate --shared-name* has written into this certificate, or ""
 |  _certificate_loads_, _certificate_refusal_
-:  how often a certificate was taken into use; why the present files are not in use, or ""
+:  how often a certificate was taken into use; why the current files are not in use, or ""
 |  _sqs_key_, _sqs_level_, _sqs_strict_, _sqs_url_, _sqs_key_refusal_
 :  these settings of *petald.conf*(5), or ""; why the key file is not in use, or ""
 |  _native_, _http_, _rings_, _keys_
 :  open connections of both kinds, open rings, and known client keys
 |  _buffered_bytes_, _evicted_
-:  memory for requests and answers; connections that were closed to keep it within 256 MiB
+:  memory for requests and replies; connections that were closed to keep it within 256 MiB
 |  _keys_stale_
 :  the front refuses client keys, because no majority of the voters has confirmed them for 8 s
 |  _unreachable_
@@ -567,7 +566,7 @@ _counts_ says how often some events have happened since the start of this *petal
 :  records of this node that were discarded, because the ring had continued without them while the
    node was away
 |  _shut_out_
-:  connections that this node ended after a failover, so that the former primary of the ring cannot
+:  connections that this node closed after a failover, so that the former primary of the ring cannot
    write into this node's memory any more
 |  _bad_messages_
 :  invalid messages from other nodes
@@ -579,15 +578,15 @@ _counts_ says how often some events have happened since the start of this *petal
 *{"op": "rings", "ask_primaries": B}*
 
 Only the primary of a ring knows whether the ring's members have all records. If _ask_primaries_ is
-true, the node first asks the primaries on other nodes, and waits for their answers for at most a
-second. Then the answer has _at_primary_ for each member. _ask_primaries_ is optional, and the
+true, the node first asks the primaries on other nodes, and waits for their replies for at most a
+second. Then the reply has _at_primary_ for each member. _ask_primaries_ is optional, and the
 request *status* accepts it, too.
 
 Both requests also accept _only_, the name of one ring, and _after_. A list of more than 128 rings
-or 512 queues needs pages: send _after_: "" first. While an answer has _next_, repeat the request
-with that value as _after_. *petal_node_request*(3) does this by itself.
+or 512 queues needs pages: send _after_: "" first. While a reply has _next_, repeat the request with
+that value as _after_. *petal_node_request*(3) does this by itself.
 
-The node answers with these keys:
+The node replies with these keys:
 
 |[ _complete_
 :< whether this node has read the list of all rings from the registry
@@ -603,14 +602,14 @@ Each ring has:
 |  _data_bytes_
 :  size of the ring's memory
 |  _epoch_, _primary_
-:  present epoch, and number of the node that is the primary
+:  current epoch, and number of the node that is the primary
 |  _state_
 :  *open*, or the kind of recovery: see below
 |  _served_
 :  whether the ring has a primary that works, as far as this node knows
 |  _next_memory_
-:  only at members that make it ahead: whether the memory for the ring's next epoch is *ready*,
-   *coming* or *lacking*
+:  only at members that allocate it in advance: whether the memory for the ring's next epoch is
+   *ready*, *coming* or *lacking*
 |  _grows_to_
 :  the full size of a ring that sizes itself; otherwise missing
 |  _sparse_
@@ -690,12 +689,12 @@ recovery from one disk, or from damaged or restored ones, records at disk2 can b
 Only the primary adds these keys to a ring:
 
 |[ _hands_out_
-:< whether the ring hands out messages. This value is false while no other member receives the
+:< whether the ring delivers messages. This value is false while no other member receives the
    heartbeats of this node, because another node may have become the primary
 |  _used_bytes_, _room_bytes_
 :  memory that is in use, and the part of _data_bytes_ that new messages may use
 |  _full_
-:  whether producers have to wait for room: see FULL in *petal*(1)
+:  whether the ring applies backpressure to producers: see FULL in *petal*(1)
 |  _disk_full_
 :  only if true: a member's disk has no room for more of the backlog
 |  _on_disk_
@@ -735,7 +734,7 @@ Each queue has a _name_, and these numbers of messages:
 |[ _enqueued_
 :< messages that have entered the queue in this epoch
 |  _ready_
-:  messages that takers can get
+:  messages that consumers can get
 |  _late_
 :  ready messages that wait for one of the queue's _slots_
 |  _on_disk_
@@ -755,12 +754,11 @@ Each queue has a _name_, and these numbers of messages:
 |  _done_
 :  messages that were acknowledged, or have expired
 |  _lapsed_
-:  done messages that had expired before a taker got them
+:  done messages that had expired before a consumer got them
 |  _redelivered_
-:  how often a message was handed out again
+:  how often a message was redelivered
 |  _expired_, _reclaimed_
-:  how often a message was handed out again because its lease had ended, or because its taker had
-   died
+:  how often a message was redelivered because its lease had ended, or because its consumer had died
 |  _stale_
 :  acknowledgements that were refused, because the lease had ended
 |  _carried_
@@ -813,7 +811,7 @@ Only a backup adds _backup_ to a ring:
 	EINVAL, and the message names the difference.
 
 	_data_bytes_: the size of the ring's memory: a power of two, at least 65536. If a member's
-	disk has no room for twice that, the answer is ENOSPC.
+	disk has no room for twice that, the reply is ENOSPC.
 
 	_queues_: up to 24 queues. Each queue is an object
 	with these keys:
@@ -822,7 +820,7 @@ Only a backup adds _backup_ to a ring:
 	- _keep_ms_, _keep_bytes_: optional, since 0.4.0. See *queue-keep*.
 	- _slots_: how many messages can be ready or leased at a time, a power of two from 2 to
 	  1048576. Default: 4096.
-	- _lease_ns_: how long a taker may keep a message, in nanoseconds, up to 1209600000000000
+	- _lease_ns_: how long a consumer may keep a message, in nanoseconds, up to 1209600000000000
 	  (14 days). A primary of release 0.2.0 uses an hour at most.
 	- _known_ids_: how many message ids the queue remembers. The queue drops a new message whose
 	  id it remembers. The number must be at most a 64th of _data_bytes_. Default: 0.
@@ -839,9 +837,9 @@ Only a backup adds _backup_ to a ring:
 	_when_out_ (optional): what the ring does when a member stays away: see *petald.conf*(5).
 	Default: the value in the configuration of this node.
 
-	_level_ (optional): the least level of the ring: mem2, mem3, disk2 or disk3. The ring hands
-	out a message only when the message has reached this level. A producer that waits for mem2
-	or a higher level also waits for the least level. Default: mem2.
+	_level_ (optional): the least level of the ring: mem2, mem3, disk2 or disk3. The ring
+	delivers a message only when the message has reached this level. A producer that waits for
+	mem2 or a higher level also waits for the least level. Default: mem2.
 
 	If the least level is mem3 or disk3, a single remaining member can continue alone. With
 	disk3, a single remaining disk is enough, too. But after a failover, programs can use the
@@ -861,12 +859,12 @@ Only a backup adds _backup_ to a ring:
 	  whether the ring exists nevertheless.
 	- EAGAIN: too many changes are in progress, or this node could not read the list of rings
 	  within 8 seconds.
-	- EBUSY: an earlier request of this connection has no answer yet.
+	- EBUSY: an earlier request of this connection has no reply yet.
 	- -5003: the registry did not answer within 8 seconds. The ring may still be created.
 
 *{"op": "ring-replace", "name": S, "from": N, "to": N}*
 	Replace the member _from_ by the node _to_, permanently. Send this request to the primary of
-	the ring. The primary answers when the change has begun, and the request *rings* shows the
+	the ring. The primary replies when the change has begun, and the request *rings* shows the
 	progress. During the change, the backup that is not replaced must have a complete copy of
 	the ring, and the disks of this backup and of the primary must work. If that is not so
 	within 30 seconds, the primary gives up the change.
@@ -884,9 +882,9 @@ Only a backup adds _backup_ to a ring:
 *{"op": "ring-move", "name": S, "from": N, "to": N}*
 	Give the ring another size, make a backup the primary, or give the place of a backup to
 	another node. You may send these requests to any node, which passes them to the primary.
-	Each request makes one step of the change. So repeat the request while the answer is EAGAIN,
-	or has _done_ with the value false. The answer also has the present _epoch_. *petal*(1)
-	lists the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
+	Each request makes one step of the change. So repeat the request while the reply is EAGAIN,
+	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
+	the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
 
 	Errors:
 
@@ -897,11 +895,11 @@ Only a backup adds _backup_ to a ring:
 	- -5011: the disk of a member has failed.
 	- ENOMEM: a member has too little memory.
 	- ENOSPC, EMSGSIZE: the waiting messages are too many, or too long, for the smaller size.
-	- EBUSY: _from_ is the primary, or an earlier request of this connection has no answer yet.
+	- EBUSY: _from_ is the primary, or an earlier request of this connection has no reply yet.
 	- -5001: a node runs release 0.1.0.
 
 *{"op": "load", "node": N}*
-	Ask a node of the cluster for its free memory and its load. The answer has these keys:
+	Ask a node of the cluster for its free memory and its load. The reply has these keys:
 
 	- _now_ns_: the monotonic time of that node.
 	- _free_bytes_: the memory that the node could still get for rings.
@@ -920,7 +918,7 @@ Only a backup adds _backup_ to a ring:
 *{"op": "ring-queue", "name": S, "queue": Q}*
 	Add a queue to the ring. The queue gets the next free number in the ring. Send this request
 	to the primary of the ring. _queue_ is an object as in *ring-create*, without _follows_. The
-	primary answers when the change has begun. The queue can be used when the request *rings*
+	primary replies when the change has begun. The queue can be used when the request *rings*
 	shows it. The ring continues in a new epoch, as after a failover.
 
 	Errors:
@@ -948,21 +946,21 @@ Only a backup adds _backup_ to a ring:
 	has no record with this stamp. EINVAL: the start is in the future.
 
 *{"op": "history-read", "name": S, "queue": N, "after": N, "from_ns": N}*
-	For the client library, at the primary. The answer has the descriptor of a pack with the
-	next message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
+	For the client library, at the primary. The reply has the descriptor of a pack with the next
+	message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. You may send this
-	request to any node. Omit _lsn_ at first. The answer has the _lsn_ of the ring's last
-	record, and later messages stay. _done_ is true when no failover can bring a purged message
-	back. Until then, you may repeat the request with this _lsn_.
+	request to any node. Omit _lsn_ at first. The reply has the _lsn_ of the ring's last record,
+	and later messages stay. _done_ is true when no failover can bring a purged message back.
+	Until then, you may repeat the request with this _lsn_.
 
 	With _delete_: true, the queue must have _state_: true, no states, and no messages but
 	timers. It is deleted after the purge. Repeat the request with the _lsn_ of the latest
-	answer, until the error is ENOENT. The queue keeps its number under the name
-	unused-queue-_N_, until *ring-queue* gives it to another queue with states. With
-	_drain_: true, which *petal actors --delete* sets, workers get no message of a queue without
-	states for the next second.
+	reply, until the error is ENOENT. The queue keeps its number under the name
+	unused-queue-_N_, until *ring-queue* gives it to another queue with states. With _drain_:
+	true, which *petal actors --delete* sets, workers get no message of a queue without states
+	for the next second.
 
 	Errors:
 
@@ -973,7 +971,7 @@ Only a backup adds _backup_ to a ring:
 	- EAGAIN: the ring is getting another primary or epoch, or the queue to delete is in use.
 
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
-	For *petal restore* only. The first answer has a descriptor of memory for a log. The second
+	For *petal restore* only. The first reply has a descriptor of memory for a log. The second
 	request gives that log to a ring that was created with _restoring_. Since 0.4.0.
 
 *{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-read", "name": S, ...}*
@@ -981,7 +979,7 @@ Only a backup adds _backup_ to a ring:
 	of memory with a part of one. Since 0.4.0.
 
 *{"op": "spill", "on": B}*
-	See *petal spill*. Without _on_, the request changes nothing. Answer: _on_. Since 0.4.0.
+	See *petal spill*. Without _on_, the request changes nothing. Reply: _on_. Since 0.4.0.
 
 *{"op": "ring-match", "name": S, "data_bytes": N, "queues": [Q, ...]}*
 	As *ring-create* with _may_exist_, but the error is ENOENT if the ring does not exist.
@@ -1003,10 +1001,10 @@ Only a backup adds _backup_ to a ring:
 	in *petald.conf*(5). Optional: _node_ is the number of the new node. If _any_ports_ is true
 	and the host already has a node of this name, nothing changes.
 
-	Answer: _node_, the number of the node; _cluster_, _provider_, _journal_bytes_ and
+	Reply: _node_, the number of the node; _cluster_, _provider_, _journal_bytes_ and
 	_allow_same_host_, as in the configuration of this node; _nodes_, a list with the values of
-	all sections *[node* _N_*]*; _timing_, an object with the times that all nodes must
-	share; and _settings_, an object with the other keys of *[petal]* for the new node.
+	all sections *[node* _N_*]*; _timing_, an object with the times that all nodes must share;
+	and _settings_, an object with the other keys of *[petal]* for the new node.
 
 	Errors:
 
@@ -1016,37 +1014,37 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "node-move", "name": S, "fabric": S, "registry": S, "clients": S}*
 	*petal node move* sends this request. If the request has _host_ instead of the addresses,
-	the node keeps its ports. The answer and the errors are those of *node-add*. EBUSY: the node
+	the node keeps its ports. The reply and the errors are those of *node-add*. EBUSY: the node
 	is up.
 
 *{"op": "node-role", "name": S, "role": S}*
 	*petal node role* sends this request, with the role _server_ or _client_. *node-add* also
-	takes _role_. The answer and the errors are those of *node-add*. But if the node is a client
-	already, and still has a copy, the answer has only _node_, _ring_ and _to_. The caller then
+	takes _role_. The reply and the errors are those of *node-add*. But if the node is a client
+	already, and still has a copy, the reply has only _node_, _ring_ and _to_. The caller then
 	moves the copy of that ring to the node _to_, and repeats the request.
 
 *{"op": "keys"}*
-	Ask which keys this node uses. The answer has _key_, _old_key_ and _node_key_, each true if
+	Ask which keys this node uses. The reply has _key_, _old_key_ and _node_key_, each true if
 	the configuration has that line. _public_keys_ is the path of the file with the public keys,
 	or "".
 
 *{"op": "key-revoke", "key": S}*
 	*petal key --revoke* sends this request, with a public key of 64 hexadecimal digits. The
-	answer comes when the registry has the revocation. EAGAIN: repeat the request. EBUSY: the
-	key belongs to the node that got the request. ENOKEY: this node has no key pair.
+	reply comes when the registry has the revocation. EAGAIN: repeat the request. EBUSY: the key
+	belongs to the node that got the request. ENOKEY: this node has no key pair.
 
 *{"op": "store-list", "prefix": S, "after": S, "since": N, "all": B}*
 	List the front's values in the registry, whose keys begin with _prefix_ and sort behind
-	_after_. Answer: _revision_; _entries_, each with _key_, _version_ and _value_; _more_, if
+	_after_. Reply: _revision_; _entries_, each with _key_, _version_ and _value_; _more_, if
 	another page follows; and perhaps _count_, the number of all keys with the prefix. With the
-	_revision_ of an earlier answer as _since_, only changed values come, and with _all_ also
-	the other keys. Only the front gets the field _secret_ of a value. EAGAIN: the node has not
-	read the registry yet.
+	_revision_ of an earlier reply as _since_, only changed values come, and with _all_ also the
+	other keys. Only the front gets the field _secret_ of a value. EAGAIN: the node has not read
+	the registry yet.
 
 *{"op": "store-swap", "key": S, "version": N, "value": OBJECT}*, *{"op": "store-sync"}*
 	Change such a value if it has this version, or delete it if _value_ is missing. Version 0
 	means that the key must not exist. *store-sync* only waits until this node has all earlier
-	changes. Answer: _revision_. EAGAIN: repeat the request. *petal client* sends these three.
+	changes. Reply: _revision_. EAGAIN: repeat the request. *petal client* sends these three.
 
 *{"op": "mirror-report", "name": S, "lag_ms": N, "every_ms": N}*
 	Since 0.4.0. Store the lag of a mirror, and the time until its next report, in the registry.
@@ -1061,24 +1059,24 @@ Only a backup adds _backup_ to a ring:
 *{"op": "front-way", "name": S}*
 	Get the _address_ of the front of the ring's primary, and in _front_ the _id_ and the
 	_secret_ of a pass, which this front accepts for 30 seconds. A primary before 0.3.0 gets no
-	_front_. The answer of *ring-open* for a ring on another host has the same keys.
+	_front_. The reply of *ring-open* for a ring on another host has the same keys.
 
 *{"op": "front-ways", "name": S}*
-	Get in _ways_ such an answer for each other member of the ring. A client sends its
-	heartbeats there while this node is down.
+	Get in _ways_ such a reply for each other member of the ring. A client sends its heartbeats
+	there while this node is down.
 
 *{"op": "ring-bury"}*
-	End all openings of this connection, as if its process had died.
+	Close all openings of this connection, as if its process had died.
 
 *{"op": "node-remove", "name": S, "accept_loss": B}*
-	*petal node remove* sends this request. The answer and the errors are those of *node-add*.
+	*petal node remove* sends this request. The reply and the errors are those of *node-add*.
 	EBUSY: the node is up. The error is also EAGAIN if the node is a member of a ring, and the
 	ring's primary was asked to replace the node. Without _accept_loss_, it is EAGAIN while the
 	members of any ring lack a pack. ENOENT: the cluster has no such node.
 
 *{"op": "ring-recover", "name": S, "accept_loss": B}*
 	*petal recover* sends this request. If _accept_loss_ is true, the ring continues with the
-	best log of the members that are running. Answer: _message_, which names the log that the
+	best log of the members that are running. Reply: _message_, which names the log that the
 	ring uses.
 
 	Errors:
@@ -1104,7 +1102,7 @@ Only a backup adds _backup_ to a ring:
 	- EAGAIN: the ring is being recovered or changed.
 
 *{"op": "registry-recover", "accept_loss": B}*
-	*petal recover --registry* sends this request. Answer: _message_.
+	*petal recover --registry* sends this request. Reply: _message_.
 
 	Errors:
 
@@ -1118,11 +1116,11 @@ Only a backup adds _backup_ to a ring:
 	primary is another node. _relay_ says whether the process can use a relay for such a ring.
 	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
 	that it does not exist, and then ENOENT with _sure_: true. An opening with _front_: true
-	keeps nobody from deleting the ring. _unreached_: true says that the last connection to
-	the primary's front has failed, so that the node probes it. _resizes_: true says that the
+	keeps nobody from deleting the ring. _unreached_: true says that the last connection to the
+	primary's front has failed, so that the node probes it. _resizes_: true says that the
 	process follows a resize by itself. Without it, a ring that sizes itself first grows to its
-	full size, which delays the answer by at most 5 seconds.
-	If this node is the primary, the answer has:
+	full size, which delays the reply by at most 5 seconds. If this node is the primary, the
+	reply has:
 
 	- _owner_: the place of this opening in the ring's memory, from 1 to 95.
 	- _session_: a number for this opening of the ring. The program writes the number into each
@@ -1135,17 +1133,17 @@ Only a backup adds _backup_ to a ring:
 	  wakes *petald* by the first eventfd. The second one becomes readable when a record has
 	  reached its level: see *petal_ring_signal()* in *petalith/fabric/ring.h*.
 
-	If another node is the primary and _far_ is true, the answer has:
+	If another node is the primary and _far_ is true, the reply has:
 
 	- _node_ and _address_: the primary's number, and the address at which it listens for
 	  programs.
-	- _dial_ms_: how long the program should wait for an answer from that address.
-	- _token_ and _answer_: the token that the program must send, and the answer that it must
+	- _dial_ms_: how long the program should wait for a reply from that address.
+	- _token_ and _answer_: the token that the program must send, and the reply that it must
 	  get. Both values are hexadecimal, and valid for one connection.
 	- One file descriptor: an eventfd that becomes readable when another node becomes the
 	  primary. The program must not read from this eventfd.
 	- _relay_: the address of the primary's relay; only if _relay_ is true in the request, and
-	  both nodes have a relay. The answer then has a second file descriptor: a socket, which the
+	  both nodes have a relay. The reply then has a second file descriptor: a socket, which the
 	  program uses instead of a TCP connection. One byte arrives on this socket when the two
 	  relays are connected.
 
@@ -1169,9 +1167,9 @@ Only a backup adds _backup_ to a ring:
 *{"op": "outcome", "name": S, "session": N, "sequence": N}*
 	Ask whether a record from an earlier session is in the ring. _session_ is the number from
 	that *ring-open*, and _sequence_ is the record's number in that session. The session may be
-	from this epoch or from an older epoch. Answer:
+	from this epoch or from an older epoch. Reply:
 
-	- _decided_: whether the answer is final. _decided_ is false while a program still uses the
+	- _decided_: whether the reply is final. _decided_ is false while a program still uses the
 	  earlier session, because this program could still publish the record. _decided_ is also
 	  false if a record of an older epoch is missing, but could come back from a disk after a
 	  power cut. In this case, repeat the request when all records before _pos_ have reached the
@@ -1188,26 +1186,26 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "calls", "name": S, "pos": N, "calls": [[N, N, N], ...]}*
 	Ask whether the ring has executed up to 256 numbered calls of clients. Each has a producer,
-	a number, and the nanoseconds since it was first sent. The answer has _pos_, the end of the
+	a number, and the nanoseconds since it was first sent. The reply has _pos_, the end of the
 	log. Once that has reached the _pos_ of the request, it also has _calls_, with a result, an
 	lsn and an index for each. The result is 0, or the negative of ENOENT (not executed),
-	EALREADY (its client has the answer) or ENODATA (forgotten).
+	EALREADY (its client has the reply) or ENODATA (forgotten).
 
 *{"op": "aside", "name": S, "queue": N, "lsn": N, "index": N}*
-	Ask whether a message still waits for one of the _slots_ of its queue. No taker can get a
+	Ask whether a message still waits for one of the _slots_ of its queue. No consumer can get a
 	message without a slot. _lsn_ is the number of the message's record, and _index_ is the
-	message's place in this record, from 0 on. If _index_ is 4294967295, the answer says whether
-	any message up to _lsn_ waits for a slot. Answer: _waits_. Errors: EINVAL, the queue does
-	not exist; -5009, another node is the primary.
+	message's place in this record, from 0 on. If _index_ is 4294967295, the reply says whether
+	any message up to _lsn_ waits for a slot. Reply: _waits_. Errors: EINVAL, the queue does not
+	exist; -5009, another node is the primary.
 
 *{"op": "stamp", "name": S, "ring": N, "epoch": N, "lsn": N}*
 	Ask for the random part of the names of a record's messages. The library asks only if
 	messages of more than 128 epochs wait. _ring_ and _epoch_ are the ring's present _id_ and
-	_epoch_. Answer: _stamp_. Error: -5009, another node is the primary, or the epoch has ended.
+	_epoch_. Reply: _stamp_. Error: -5009, another node is the primary, or the epoch has ended.
 
 *{"op": "times", "name": S}*
 	Ask how long messages wait in each queue of a ring, and how long programs work on them.
-	Answer: _queues_, a list of the ring's queues, in the same order as in the answer to the
+	Reply: _queues_, a list of the ring's queues, in the same order as in the reply to the
 	request *rings*. Each object has the _name_ of the queue, and the objects _waiting_ and
 	_working_:
 
@@ -1223,13 +1221,13 @@ Only a backup adds _backup_ to a ring:
 	another node is the primary.
 
 *{"op": "status-of", "node": N}*
-	Ask a node for its answer to *status*, without _nodes_ and _rings_. Errors: EAGAIN, the node
+	Ask a node for its reply to *status*, without _nodes_ and _rings_. Errors: EAGAIN, the node
 	is away, or has not answered within a second; EINVAL or -5001, a node is older than 0.3.0.
 
 *{"op": "ring-of", "name": S, "first": N}*
-	Ask the primary of a ring for its object in the answer to *rings*, with up to eight queues
-	from the index _first_ on. The answer also has the primary's _uptime_ns_, and _more_:
-	whether further queues follow. The errors are those of *status-of*.
+	Ask the primary of a ring for its object in the reply to *rings*, with up to eight queues
+	from the index _first_ on. The reply also has the primary's _uptime_ns_, and _more_: whether
+	further queues follow. The errors are those of *status-of*.
 
 # LIMITS
 
@@ -1251,17 +1249,17 @@ standard error.
 # EXIT STATUS
 
 *0*
-	*petald* was asked to end, and its disk has all records.
+	*petald* was asked to stop, and its disk has all records.
 
 *1*
 	*petald* could not start or continue, the other nodes refused it, or it could not write all
-	records at its end. An _error_ on standard error gives the reason.
+	records when it stopped. An _error_ on standard error gives the reason.
 
 *2*
 	An option is wrong or missing.
 
 *78*
-	The configuration or the key is invalid, so another start would fail, too. *petald* ends
+	The configuration or the key is invalid, so another start would fail, too. *petald* exits
 	with this status only if a service manager has set *NOTIFY_SOCKET*. Otherwise the status is
 	1.
 
@@ -1272,7 +1270,7 @@ standard error.
 
 *NOTIFY_SOCKET*
 	The socket of a service manager. *petald* sends *READY=1* to this socket when programs can
-	connect: see *sd_notify*(3). While its end waits for the disk, *petald* sends
+	connect: see *sd_notify*(3). While its shutdown waits for the disk, *petald* sends
 	*EXTEND_TIMEOUT_USEC*. systemd sets the variable for a unit with _Type=notify_.
 
 *PETAL_SPILL*

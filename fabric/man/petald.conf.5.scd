@@ -20,16 +20,16 @@ the same *[node* _N_*]* sections, in the same order.
 
 Each section consists of lines _key_ = _value_, with these rules:
 
-- A line that begins with *;* or *#* is a comment. After a value, a comment begins with a blank and
-  *;* or *#*. After a path, *#* also needs a blank behind it, so _/srv/disk #1_ is a path.
+- A line that begins with *;* or *#* is a comment. After a value, a comment begins with whitespace
+  and *;* or *#*. After a path, *#* also needs whitespace after it, so _/srv/disk #1_ is a path.
 - Keys and sections may have any letter case.
-- A value may be in single or double quotes. There are no escape sequences, and a *;* after a blank
-  begins a comment even inside quotes.
-- Blanks before a key and around a value are ignored. A no-break space counts as a blank.
+- A value may be in single or double quotes. There are no escape sequences, and a *;* after
+  whitespace begins a comment even inside quotes.
+- Whitespace before a key and around a value is ignored, including no-break spaces.
 - The values of *cluster*, *name* and *domain* stay as typed, because other nodes know them in that
   form: quotes are part of the name, and only *;* begins a comment. A value that is the name of an
   existing file also stays as typed.
-- A line has at most about 200 characters.
+- A line can be up to about 200 characters long.
 - You may write _true_ and _false_ for _yes_ and _no_, in upper or lower case.
 - An unknown section, an unknown key or a value out of range is an error. A required key that is
   missing, or a key that is given twice, is an error, too.
@@ -66,7 +66,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 *tls_certificate* = _FILE_, *tls_key* = _FILE_
 	The certificate of the node's front with any intermediate ones, and its private key, in PEM.
 	Without *tls_key*, the first file must have the key, too. Without a certificate, the front
-	accepts client keys only from loopback. *petal certificate* makes such a file. New in 0.3.0.
+	accepts client keys only from loopback. *petal certificate* creates such a file. New in
+	0.3.0.
 
 	The front reads changed files within a second. If they cannot be used, *petald* logs the
 	reason, and the front keeps its certificate.
@@ -96,7 +97,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	prints them. A line that begins with # is a comment. The file must be writable only by its
 	owner.
 
-	*petald* reads a changed file within a second, and ends all connections whose key is no
+	*petald* reads a changed file within a second, and closes all connections whose key is no
 	longer listed. If the changed file has an error, *petald* logs the error, and keeps the
 	previous keys.
 
@@ -173,7 +174,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	*io_uring* needs the least CPU time. But the kernel may refuse io_uring, because of the
 	seccomp profile of a container, or because of *kernel.io_uring_disabled* in *sysctl*(8). If
-	the kernel refuses io_uring, *petald* ends with status 1.
+	the kernel refuses io_uring, *petald* exits with status 1.
 
 	*posix* works on every kernel.
 
@@ -204,22 +205,22 @@ Each section consists of lines _key_ = _value_, with these rules:
 	*heartbeat_ms* times *suspect_beats*.
 
 *suspect_beats* = _N_
-	How many heartbeats of another node may be missing before this node ends the connection,
+	How many heartbeats of another node may be missing before this node closes the connection,
 	from 2 to 1000. All nodes must have the same *heartbeat_ms* and *suspect_beats*. Default: 5,
 	so another node may be silent for 5 times 20 ms, which is 100 ms.
 
-	This limit matters if another host or the network fails. If only the *petald* of another
+	This timeout matters if another host or the network fails. If only the *petald* of another
 	host dies, the other nodes notice the death at once, because the connections end.
 
-	A primary that is cut off from the other members stops handing out messages after 7/8 of
-	this limit. After the limit, another member may become the primary, and hand out the same
+	A primary that is cut off from the other members stops delivering messages after 7/8 of this
+	timeout. After the timeout, another member may become the primary, and deliver the same
 	messages. If *suspect_beats* is 2, these 7/8 are shorter than two heartbeats. So a single
 	late heartbeat can be enough to make programs wait for messages.
 
 *dial_ms* = _N_
-	How long this node waits for an answer when it connects to another node, from 10 to 3000
-	milliseconds. After this time, the node tries again. The limit also applies when a program
-	of this host connects to a ring on another host. Default: 1000.
+	The timeout for connecting to another node, from 10 to 3000 milliseconds. After this time,
+	the node tries again. The timeout also applies when a program of this host connects to a
+	ring on another host. Default: 1000.
 
 *election_ms* = _N_
 	How long the leader of the registry may be silent before the other nodes elect another
@@ -285,28 +286,29 @@ Each section consists of lines _key_ = _value_, with these rules:
 	milliseconds. A program blocks the ring if it is suspended (SIGSTOP) while it writes a
 	record. A killed program does not block the ring. After this time, the ring continues in a
 	new epoch, without that record. If the program is not suspended, but only waits for a CPU,
-	the limit is ten times as long. Default: 1000.
+	the timeout is ten times as long. Default: 1000.
 
 *ring_memory* = _SIZE_
-	The sum of the sizes up to which the rings without a stated size may grow on this node,
-	such as _4G_. At this limit, producers of a full ring wait, and consumers go on. New rings,
-	ids, and programs that need a ring at its full size may exceed it. Memory for a failover is
-	not counted. Default: half of the memory that is free when *petald* starts.
+	The sum of the sizes up to which the rings without a stated size may grow on this node, such
+	as _4G_. At this limit, a full ring applies backpressure to its producers, and consumers
+	continue. New rings, ids, and programs that need a ring at its full size may exceed it.
+	Memory for a failover is not counted. Default: half of the memory that is free when *petald*
+	starts.
 
 	The pages of sparse rings count, too, whether their size is stated or not. Above the limit,
 	their producers wait until pages are free again.
 
 *keep_memory_ms* = _N_
-	How long the memory of this node's rings is kept after *petald* has ended, up to 86400000
-	milliseconds (a day). Default: 0, the memory is freed when *petald* ends.
+	How long the memory of this node's rings is kept after *petald* has exited, up to 86400000
+	milliseconds (a day). Default: 0, the memory is freed when *petald* exits.
 
 	A process named _petal-keeper_ keeps the memory. If *petald* starts again within this time,
 	it checks every record in the memory, and continues with these records. So the other members
 	do not have to send all records again. If a part of the kept memory is missing or damaged,
 	*petald* gets the records from its journal and from the other members.
 
-	When systemd stops *petald*, systemd also ends _petal-keeper_, unless the unit contains
-	*KillMode=process*: see *systemd.kill*(5). If you stop *petald* permanently, end
+	When systemd stops *petald*, systemd also kills _petal-keeper_, unless the unit contains
+	*KillMode=process*: see *systemd.kill*(5). If you stop *petald* permanently, stop
 	_petal-keeper_, too. Otherwise the memory stays in use until the time has passed.
 
 *allow_same_host* = _yes_ | _no_
@@ -318,7 +320,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	same host, such as loopback addresses. *petald* also refuses a connection from another node
 	on its own host, if the two nodes have different domains.
 
-	The option *petald --allow-same-host* means _yes_ until *petald* ends.
+	The option *petald --allow-same-host* means _yes_ until *petald* exits.
 
 # THE SECTIONS [node N]
 
@@ -383,7 +385,7 @@ _DIR/journal.0_
 	The journal of all rings.
 
 _DIR/packs/_
-	The backlogs that have spilled to disk, in one folder for each ring.
+	The backlogs that have spilled to disk, in one directory for each ring.
 
 _DIR/bases.0_
 	Older records of the journal, and the space that is reserved for them.
@@ -396,7 +398,7 @@ _DIR/journal.damaged_, _DIR/bases.damaged_
 	*petald*(8).
 
 _DIR/ended_
-	For each ring, the number of the last record that was in memory when *petald* ended. At the
+	For each ring, the number of the last record that was in memory when *petald* exited. At the
 	next start, *petald* compares these numbers with the journal, to find out how many records
 	are lost. Then *petald* removes the file.
 
@@ -440,7 +442,7 @@ _DIR/keeper.sock_
 # DIAGNOSTICS
 
 If the file has an error, *petald* prints the line, the value and the expected value. Then *petald*
-ends with status 1, or 78 (see *EXIT STATUS* in *petald*(8)):
+exits with status 1, or 78 (see *EXIT STATUS* in *petald*(8)):
 
 ```
 error petald: /etc/petalith/petald.conf:6: journal_bytes is '10K', expected a size such as 64M,

@@ -69,7 +69,7 @@ static void usage(FILE *to)
 	      "  --at TIME       the last point up to this time, such as 2027-01-31T12:00:00Z\n"
 	      "                  (default: the last point; petal backup --list shows all)\n"
 	      "  --as NAME       another name for the one RING\n"
-	      "  --accept-loss   go on without packs that are damaged or missing in FOLDER\n"
+	      "  --accept-loss   continue without packs that are damaged or missing in FOLDER\n"
 	      "  --dir DIR       directory of the node (default " CLI_DIR_DEFAULT
 	      ")\n",
 	      to);

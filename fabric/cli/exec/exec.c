@@ -39,8 +39,8 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal exec [--report] [--folder DIR] [--] COMMAND [ARGUMENT]...\n"
 	      "       petal exec --library\n\n"
-	      "Runs an unchanged program. If both ends of a TCP connection run so on one host,\n"
-	      "their bytes take rings in shared memory. All other connections stay plain TCP.\n\n"
+	      "Runs an unmodified program. If both ends of a local TCP connection run this way,\n"
+	      "their traffic goes through shared memory. All other connections stay plain TCP.\n\n"
 	      "  --report      at the end, list each connection on standard error, with its\n"
 	      "                bytes by ring and by TCP, and the reason for TCP\n"
 	      "  --folder DIR  also meet peers of other network namespaces that share DIR\n"

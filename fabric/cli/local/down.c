@@ -116,7 +116,7 @@ static bool await(const char *name, int pidfd, struct stop *stop)
 static void usage(FILE *to)
 {
 	fputs("Usage: petal down [DIR]\n\n"
-	      "Ends the nodes that petal up has started, "
+	      "Stops the nodes that petal up has started, "
 	      "and keeps their messages.\n\n" CLI_CLUSTER_HELP,
 	      to);
 }

@@ -634,12 +634,13 @@ static void usage(FILE *to)
 	fputs("Usage: petal put [--whole | --raw] [--delay MS] [--expire MS] [--key KEY]\n"
 	      "                 [--id ID | --until taken|done] [--sign KEYFILE] [--trace]\n"
 	      "                 [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
-	      "       petal put [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
+	      "       petal put [OPTION]... RING@DIR[,DIR]... QUEUE\n"
+	      "       petal put [OPTION]... petal://HOST,HOST/RING QUEUE\n\n"
 	      "Puts each line of standard input that is not empty into a queue, "
-	      "as one message.\n\n"
+	      "as one message.\n" CLI_CALL_HELP
 	      "  --whole      put the whole input as one message, and change no byte\n"
 	      "  --raw        keep the carriage return of a CRLF, and a byte-order mark\n"
-	      "  --delay MS   hand out the messages only after MS milliseconds\n"
+	      "  --delay MS   deliver the messages only after MS milliseconds\n"
 	      "  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
 	      "  --key KEY    give all messages this key: workers handle messages with the same\n"
 	      "               key one at a time, in order\n"
@@ -653,7 +654,7 @@ static void usage(FILE *to)
 	      "               environment variable TRACEPARENT\n"
 	      "  --url URL    use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
-	      "               give up when the ring has been full or silent for this time\n",
+	      "               timeout for a ring that is full or does not respond\n",
 	      to);
 }
 

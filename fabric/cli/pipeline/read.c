@@ -226,9 +226,11 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal read --from NAME|TIME|start [--follow] [--json] [--count N]\n"
 	      "                  [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
-	      "       petal read [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
-	      "Prints the messages that a queue has kept, in their order and one on each line,\n"
-	      "whether they are done or not. The queue and its consumers do not notice.\n\n"
+	      "       petal read [OPTION]... RING@DIR[,DIR]... QUEUE\n"
+	      "       petal read [OPTION]... petal://HOST,HOST/RING QUEUE\n\n"
+	      "Prints the messages that a queue has retained, in order and one on each line,\n"
+	      "whether they are done or not. "
+	      "The queue and its consumers do not notice.\n" CLI_CALL_HELP
 	      "  --from NAME|TIME|start\n"
 	      "              begin with the message of this name; at a time such as\n"
 	      "              2027-01-31T12:00Z, 2h (ago) or now; or with the oldest message\n"
@@ -237,7 +239,7 @@ static void usage(FILE *to)
 	      "  --count N   read at most N messages\n"
 	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
-	      "              give up when the ring has been silent for this time\n",
+	      "              timeout for a ring that does not respond\n",
 	      to);
 }
 

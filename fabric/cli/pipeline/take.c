@@ -667,20 +667,21 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
 	      "                  [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
-	      "       petal take [OPTION...] petal://HOST,HOST/RING QUEUE\n\n"
+	      "       petal take [OPTION]... RING@DIR[,DIR]... QUEUE\n"
+	      "       petal take [OPTION]... petal://HOST,HOST/RING QUEUE\n\n"
 	      "Prints the messages of a queue, one on each line, and removes them from the\n"
 	      "queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
-	      "messages are printed with the reason, and stay in the queue.\n\n"
+	      "messages are printed with the reason, and stay in the queue.\n" CLI_CALL_HELP
 	      "  --count N   take at most N messages\n"
 	      "  --whole     print one message without adding a newline\n"
 	      "  --follow    wait for more messages\n"
 	      "  --names     print the name, trace and originator of each message before it;\n"
-	      "              a message that is handed out again has the same name\n"
+	      "              a redelivered message has the same name\n"
 	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
 	      "  --remove    remove the messages of 'dead'\n"
 	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
-	      "              give up when the ring has been full or silent for this time\n",
+	      "              timeout for a ring that is full or does not respond\n",
 	      to);
 }
 
