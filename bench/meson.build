@@ -356,7 +356,7 @@ if with_bench
   if with_fabric
     porch_sources = files('porch.c', 'method/tally.c', 'method/trial.c', 'method/trio.c',
       '../fabric/front/certificate.c')
-    porch_deps = [bench_dep, client_dep, gnutls_dep, nettle_dep]
+    porch_deps = [bench_dep, client_dep, gnutls_dep, net_dep, nettle_dep]
     bench_fronts = []
     foreach name, sources : {
       'front': ['queue_front.c', 'queue_ring.c'],

@@ -71,7 +71,9 @@ node_headers = files(
   'txn.h',
 )
 
-node_deps = [inih_dep, jansson_dep, sodium_dep, threads_dep]
+subdir('net')
+
+node_deps = [inih_dep, jansson_dep, net_dep, sodium_dep, threads_dep]
 
 node_static = static_library('petalith-node-core',
   node_sources,

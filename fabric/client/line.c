@@ -6,7 +6,6 @@
 #include <netinet/in.h>
 #include <sodium.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -41,56 +40,26 @@ static int fail_tls(struct line *line, int code)
 	return fail(line, -EPROTO);
 }
 
-static void bytes_free(struct line_bytes *bytes)
-{
-	free(bytes->at);
-	*bytes = (struct line_bytes){ 0 };
-}
-
 /* Returns room for @length more bytes, or NULL. */
-static uint8_t *reserve(struct line *line, struct line_bytes *bytes,
+static uint8_t *reserve(struct line *line, struct net_bytes *bytes,
 			size_t length)
 {
-	size_t used = line_used(bytes), room;
-	uint8_t *at;
-
-	if (bytes->room - bytes->end >= length)
-		return bytes->at + bytes->end;
-	/* Frames stay aligned, also after a part of one was sent. */
-	if (bytes->begin >= 8 && bytes->begin >= used) {
-		size_t gone = bytes->begin & ~(size_t)7;
-
-		memmove(bytes->at, bytes->at + gone, bytes->end - gone);
-		bytes->begin -= gone;
-		bytes->end -= gone;
-		if (bytes->room - bytes->end >= length)
-			return bytes->at + bytes->end;
-	}
-	room = bytes->end + length;
-	if (room < 2 * bytes->room)
-		room = 2 * bytes->room;
-	if (room < RECORD_BYTES)
-		room = RECORD_BYTES;
-	at = realloc(bytes->at, room);
-	if (!at) {
-		fail(line, -ENOMEM);
-		return NULL;
-	}
-	bytes->at = at;
-	bytes->room = room;
-	return at + bytes->end;
-}
-
-static bool append(struct line *line, struct line_bytes *bytes,
-		   const void *from, size_t length)
-{
-	uint8_t *to = reserve(line, bytes, length);
+	uint8_t *to = bytes_reserve(bytes, bytes->at || length > RECORD_BYTES
+						   ? length
+						   : RECORD_BYTES);
 
 	if (!to)
-		return false;
-	memcpy(to, from, length);
-	bytes->end += length;
-	return true;
+		fail(line, -ENOMEM);
+	return to;
+}
+
+static bool append(struct line *line, struct net_bytes *bytes, const void *from,
+		   size_t length)
+{
+	if (bytes_append(bytes, from, length))
+		return true;
+	fail(line, -ENOMEM);
+	return false;
 }
 
 void line_fini(struct line *line)
@@ -367,14 +336,15 @@ int line_read(struct line *line)
 
 int line_next(struct line *line, uint32_t most, struct frame *ret_frame)
 {
-	struct line_bytes *in = &line->in;
+	struct net_bytes *in = &line->in;
 	int result;
 
-	if (line_used(in) == 0) {
+	if (bytes_used(in) == 0) {
 		bytes_free(in);
 		return 1;
 	}
-	result = frame_next(in->at + in->begin, line_used(in), most, ret_frame);
+	result =
+		frame_next(in->at + in->begin, bytes_used(in), most, ret_frame);
 	if (result == 0)
 		in->begin += sizeof(struct frame_head) + ret_frame->length;
 	return result;
@@ -408,12 +378,12 @@ void line_note(struct line *line, enum frame_type type, int status,
 
 static void seal(struct line *line)
 {
-	struct line_bytes *out = &line->out;
+	struct net_bytes *out = &line->out;
 
-	for (unsigned tries = 0; line->err == 0 && line_used(out) > 0 &&
-				 line_used(&line->wire) < SEAL_BYTES;) {
+	for (unsigned tries = 0; line->err == 0 && bytes_used(out) > 0 &&
+				 bytes_used(&line->wire) < SEAL_BYTES;) {
 		ssize_t done = line->tls->record_send(
-			line->session, out->at + out->begin, line_used(out));
+			line->session, out->at + out->begin, bytes_used(out));
 
 		if (done > 0)
 			out->begin += (size_t)done;
@@ -426,16 +396,16 @@ static void seal(struct line *line)
 int line_write(struct line *line)
 {
 	while (line->err == 0) {
-		struct line_bytes *next = &line->wire;
+		struct net_bytes *next = &line->wire;
 		ssize_t sent;
 
 		if (line->session && !line->is_shaking)
 			seal(line);
-		if (!line->session && line_used(next) == 0)
+		if (!line->session && bytes_used(next) == 0)
 			next = &line->out;
-		if (line_used(next) == 0)
+		if (bytes_used(next) == 0)
 			break;
-		sent = send(line->fd, next->at + next->begin, line_used(next),
+		sent = send(line->fd, next->at + next->begin, bytes_used(next),
 			    MSG_DONTWAIT | MSG_NOSIGNAL);
 		if (sent < 0 && (errno == EAGAIN || errno == EINTR))
 			return 1;
@@ -443,7 +413,7 @@ int line_write(struct line *line)
 			return fail(line, -errno);
 		next->begin += (size_t)sent;
 	}
-	if (line_used(&line->out) == 0)
+	if (bytes_used(&line->out) == 0)
 		bytes_free(&line->out);
 	bytes_free(&line->wire);
 	return line->err;

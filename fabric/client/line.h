@@ -4,6 +4,7 @@
 
 #include "fabric/client/frame.h"
 #include "fabric/client/tls.h"
+#include "fabric/net/bytes.h"
 
 /**
  * DOC: line - one connection of the native protocol, at either end
@@ -15,11 +16,6 @@
  * a connection that waits costs little. No function blocks.
  */
 
-struct line_bytes {
-	uint8_t *at;
-	size_t begin, end, room;
-};
-
 /* A line begins as zeros, with its socket. It must not move. */
 struct line {
 	int fd;
@@ -28,7 +24,7 @@ struct line {
 	const struct tls *tls;
 	gnutls_session_t session; /* NULL: in clear */
 	bool is_shaking;          /* the handshake of TLS has not ended */
-	struct line_bytes in, out, wire;
+	struct net_bytes in, out, wire;
 	const uint8_t *raw; /* bytes for GnuTLS, during line_read() */
 	size_t raw_length;
 	uint64_t received; /* bytes from the socket */
@@ -94,14 +90,9 @@ void line_note(struct line *line, enum frame_type type, int status,
 /* Sends as much as the socket takes. Return: 0; 1: bytes are left; or an error. */
 int line_write(struct line *line);
 
-static inline size_t line_used(const struct line_bytes *bytes)
-{
-	return bytes->end - bytes->begin;
-}
-
 static inline size_t line_backlog(const struct line *line)
 {
-	return line_used(&line->out) + line_used(&line->wire);
+	return bytes_used(&line->out) + bytes_used(&line->wire);
 }
 
 #endif

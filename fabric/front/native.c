@@ -128,7 +128,7 @@ static void pace(struct native_caller *caller, bool has_frame)
 {
 	struct front *front = caller->native->front;
 
-	if (line_used(&caller->line.in) == 0 || caller->is_throttled) {
+	if (bytes_used(&caller->line.in) == 0 || caller->is_throttled) {
 		if (caller->paced != 0)
 			front_timer(front, &caller->timer, PETAL_CLOCK_NEVER);
 		caller->paced = 0;

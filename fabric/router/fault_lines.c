@@ -41,7 +41,7 @@ struct fault_line {
 	struct petal_router *router;
 	struct petal_gate *gate; /* NULL: the line is of a mirror */
 	char from[NAME_BYTES], to[NAME_BYTES];
-	struct router_bytes arrivals;
+	struct net_bytes arrivals;
 	uint64_t arrived;
 	/* The first message that is not delivered. */
 	bool is_picked;
@@ -82,7 +82,7 @@ static void arrival_note(struct fault_line *line, uint64_t taken,
 			 uint64_t received)
 {
 	struct arrival first = { received, line->router->now_ns };
-	struct router_bytes *arrivals = &line->arrivals;
+	struct net_bytes *arrivals = &line->arrivals;
 
 	if (received > line->arrived)
 		bytes_append(arrivals, &first, sizeof(first));

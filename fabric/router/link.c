@@ -102,7 +102,7 @@ static size_t carrier_send(struct router_link *link, const struct iovec *parts,
 	return length < 0 ? 0 : (size_t)length;
 }
 
-static void bytes_send(struct router_link *link, struct router_bytes *bytes)
+static void bytes_send(struct router_link *link, struct net_bytes *bytes)
 {
 	for (size_t length = 1;
 	     length && bytes_used(bytes) && !link->is_stuck;) {
@@ -495,7 +495,7 @@ static void greeting_go_on(struct router_link *link)
 
 void link_receive(struct router_link *link)
 {
-	struct router_bytes *bytes = link->tls ? &link->wire_in : &link->in;
+	struct net_bytes *bytes = link->tls ? &link->wire_in : &link->in;
 	size_t most = link->state != LINK_UP              ? GREETING_BYTES
 		      : link->lane == ROUTER_LANE_OVERLAY ? GOSSIP_BYTES
 							  : RECEIVE_BYTES;

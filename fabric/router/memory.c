@@ -12,17 +12,17 @@
 #define COUNT_BYTES (1u << 20)
 
 /* Return: the bytes that stay allocated. */
-static size_t bytes_trim(struct router_bytes *bytes, bool may_free)
+static size_t bytes_trim(struct net_bytes *bytes, bool may_free)
 {
 	if (may_free && !bytes_used(bytes))
 		bytes_free(bytes);
-	return bytes->size;
+	return bytes->room;
 }
 
 static size_t link_bytes(struct router_link *link, bool may_free)
 {
 	return (size_t)link->mirror_count * ROUTER_MIRROR_BYTES +
-	       link->gossip.early.size + bytes_trim(&link->in, may_free) +
+	       link->gossip.early.room + bytes_trim(&link->in, may_free) +
 	       bytes_trim(&link->out, may_free) +
 	       bytes_trim(&link->wire_in, may_free) +
 	       bytes_trim(&link->wire_out, may_free);

@@ -33,7 +33,7 @@ router_sources = files(
   'topics.c',
 )
 
-router_deps = [gnutls_dep, sodium_dep, threads_dep]
+router_deps = [gnutls_dep, net_dep, sodium_dep, threads_dep]
 
 router_static = static_library('petalith-router-core',
   router_sources,

@@ -622,7 +622,7 @@ void mirrors_hear(struct router_link *link, const struct petal_frame *frame)
 /* Return: whether the channel has taken a frame. */
 static bool held_offer(struct router_mirror *mirror)
 {
-	struct router_bytes *held = &mirror->held;
+	struct net_bytes *held = &mirror->held;
 	size_t done = 0;
 
 	while (bytes_used(held) && done < PETAL_MIRROR_PAYLOAD_MAX) {

@@ -146,7 +146,7 @@ static void bytes_put(struct router_link *link, const void *bytes,
 static void link_send(struct router_link *link, const void *bytes,
 		      uint32_t length)
 {
-	struct router_bytes *early = &link->gossip.early;
+	struct net_bytes *early = &link->gossip.early;
 
 	if (link_waiting_bytes(link) + bytes_used(early) > WAITING_BYTES)
 		link_fail(link, -ENOLINK, "it does not keep up");

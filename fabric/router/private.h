@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "fabric/net/bytes.h"
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
 #include "fabric/seal.h"
@@ -20,7 +21,7 @@
 /**
  * DOC: router - the private state of a router
  *
- *    text.c       sentences, and buffers of bytes
+ *    text.c       sentences, and lists of words
  *    address.c    addresses, and the look-up of host names
  *    tls.c        the proof of the key, and encryption
  *    link.c       one connection: its greeting, and its frames
@@ -71,12 +72,6 @@
 
 #define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))
 
-/* The bytes from @begin to @end are in use. */
-struct router_bytes {
-	uint8_t *at;
-	size_t begin, end, size;
-};
-
 enum task_state {
 	TASK_IDLE,
 	TASK_DONE, /* it has just sent all that it had */
@@ -94,7 +89,7 @@ struct router_task {
 };
 
 struct router_terms {
-	struct router_bytes heard;
+	struct net_bytes heard;
 	void *sent; /* the last description of the types */
 	uint32_t sent_length;
 	uint64_t version; /* of that description */
@@ -123,7 +118,7 @@ struct router_addresses {
 /* The state of a link on the overlay's lane. */
 struct router_gossip {
 	struct petal_overlay_peer card; /* of the other router, if it is known */
-	struct router_bytes early;      /* messages that wait for its card */
+	struct net_bytes early;         /* messages that wait for its card */
 	uint64_t used_ns;
 	bool has_told;  /* this router has sent its card */
 	bool is_met;    /* the other router has */
@@ -168,9 +163,9 @@ struct router_link {
 	bool has_failed_dial; /* the last dial of this place has failed */
 	bool is_reported;     /* petald knows of its fault */
 	bool is_superseded; /* another boot of its router has linked since its last answer */
-	uint64_t boot;               /* of the other router; 0: not known */
-	struct router_bytes in, out; /* frames */
-	struct router_bytes wire_in, wire_out; /* records of TLS */
+	uint64_t boot;            /* of the other router; 0: not known */
+	struct net_bytes in, out; /* frames */
+	struct net_bytes wire_in, wire_out; /* records of TLS */
 	struct router_mirror *buckets[ROUTER_BUCKETS];
 	uint32_t mirror_count, last_id;
 	int fault; /* why the link must end; 0: it is well */
@@ -267,9 +262,9 @@ struct router_mirror {
 	struct fault_line *line;     /* NULL: no rule has seen its messages */
 	struct router_socket socket;
 	uint32_t changes, peers;
-	uint64_t sittings; /* of the channel, when its peers were counted */
-	struct router_bytes held; /* frames for which the channel has no space */
-	size_t copy_bytes;        /* of a large message that is being sent */
+	uint64_t sittings;     /* of the channel, when its peers were counted */
+	struct net_bytes held; /* frames for which the channel has no space */
+	size_t copy_bytes;     /* of a large message that is being sent */
 	int fault;       /* why the mirror must leave its link; 0: it is well */
 	bool is_told;    /* the other router knows of the fault */
 	uint64_t due_ns; /* the next OPEN */
@@ -391,23 +386,6 @@ void router_text_copy(char *to, size_t size, const void *from, size_t length);
 bool router_is_word(const char *text);
 /* The next word of a list with commas or blanks. Return: its length; 0: the list has ended. */
 size_t router_word_next(const char **list, const char **ret_word);
-
-static inline size_t bytes_used(const struct router_bytes *bytes)
-{
-	return bytes->end - bytes->begin;
-}
-
-static inline void bytes_drop(struct router_bytes *bytes, size_t length)
-{
-	bytes->begin += length;
-	if (bytes->begin == bytes->end)
-		bytes->begin = bytes->end = 0;
-}
-
-/* Space for @length more bytes; NULL: there is no memory. */
-uint8_t *bytes_reserve(struct router_bytes *bytes, size_t length);
-bool bytes_append(struct router_bytes *bytes, const void *from, size_t length);
-void bytes_free(struct router_bytes *bytes);
 
 /* ---- address.c ---- */
 

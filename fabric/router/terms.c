@@ -81,7 +81,7 @@ bool terms_are_stale(const struct router_mirror *mirror)
 
 bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 {
-	struct router_bytes *heard = &mirror->terms.heard;
+	struct net_bytes *heard = &mirror->terms.heard;
 	struct head head;
 
 	if (frame->total < sizeof(head) || frame->total > TERMS_BYTES_MAX ||
@@ -114,7 +114,7 @@ bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 
 void terms_apply(struct router_mirror *mirror)
 {
-	struct router_bytes *heard = &mirror->terms.heard;
+	struct net_bytes *heard = &mirror->terms.heard;
 	const uint8_t *type = heard->at ? heard->at + heard->begin : NULL;
 	uint32_t length = (uint32_t)bytes_used(heard);
 	bool is_text = mirror->kind != &router_requests && length &&

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sentences, lists of words, and buffers of bytes. */
+/* Sentences, and lists of words. */
 #include "fabric/router/private.h"
 
 #include <stdarg.h>
@@ -92,46 +92,4 @@ size_t router_word_next(const char **list, const char **ret_word)
 	length = strcspn(*ret_word, ", \t");
 	*list = *ret_word + length;
 	return length;
-}
-
-uint8_t *bytes_reserve(struct router_bytes *bytes, size_t length)
-{
-	size_t used = bytes_used(bytes),
-	       size = bytes->size ? bytes->size : 4096;
-	uint8_t *at;
-
-	if (bytes->at && bytes->size - bytes->end >= length)
-		return bytes->at + bytes->end;
-	/* A move frees at least as many bytes as it copies. */
-	if (bytes->at && bytes->begin >= used) {
-		memmove(bytes->at, bytes->at + bytes->begin, used);
-		bytes->begin = 0;
-		bytes->end = used;
-	}
-	while (size - bytes->end < length)
-		size *= 2;
-	at = size == bytes->size ? bytes->at : realloc(bytes->at, size);
-	if (!at)
-		return NULL;
-	bytes->at = at;
-	bytes->size = size;
-	return at + bytes->end;
-}
-
-bool bytes_append(struct router_bytes *bytes, const void *from, size_t length)
-{
-	uint8_t *to = bytes_reserve(bytes, length);
-
-	if (!to)
-		return false;
-	if (length)
-		memcpy(to, from, length);
-	bytes->end += length;
-	return true;
-}
-
-void bytes_free(struct router_bytes *bytes)
-{
-	free(bytes->at);
-	*bytes = (struct router_bytes){ 0 };
 }

@@ -4,25 +4,20 @@
 #include <nettle/base64.h>
 #include <nettle/md5.h>
 #include <nettle/sha2.h>
-#include <stdlib.h>
+
+#include "fabric/net/bytes.h"
 
 char *sqs_text_grow(struct sqs_text *text, size_t length)
 {
+	struct net_bytes all = { (uint8_t *)text->bytes, 0, text->length,
+				 text->room };
+
+	text->has_failed = text->has_failed || !bytes_reserve(&all, length);
 	if (text->has_failed)
 		return NULL;
-	if (text->bytes == NULL || length > text->room - text->length) {
-		size_t room = text->length + length + text->room + 512;
-		char *bytes = realloc(text->bytes, room);
-
-		if (bytes == NULL) {
-			text->has_failed = true;
-			return NULL;
-		}
-		text->bytes = bytes;
-		text->room = room;
-	}
-	text->length += length;
-	return text->bytes + text->length - length;
+	*text = (struct sqs_text){ (char *)all.at, all.end + length, all.room,
+				   false };
+	return text->bytes + all.end;
 }
 
 void sqs_text_add(struct sqs_text *text, const void *bytes, size_t length)

@@ -48,6 +48,10 @@ def wire(root):
                   for path in root.glob("fabric/wire/*.c"))
 
 
+def net(root):
+    return sorted(str(path.relative_to(root)) for path in root.glob("fabric/net/*.c"))
+
+
 def dependencies(target):
     """What an object was made of; nothing if it is not there."""
     try:
@@ -126,7 +130,7 @@ def sim(root):
     """With the journal, an engine for it, and what petald does with both."""
     histories = [path for name in ("trio*", "voters", "world")
                  for path in root.glob(f"tests/sim/{name}.c")]
-    return [*replica(root), *journal(root), "fabric/replica/disks.c",
+    return [*replica(root), *journal(root), *net(root), "fabric/replica/disks.c",
             "fabric/replica/restore.c", "fabric/replica/rests.c", "fabric/replica/say.c",
             "fabric/daemon/promise_file.c",
             "fabric/replica/had.c", "fabric/replica/space.c", "fabric/replica/tie.c",
