@@ -175,6 +175,7 @@ unit_fabric = {
     'mend': 60,
     'names': 60,
     'native': 60,
+    'net': 30,
     'node': 60,
     'nodes': 30,
     'notify': 30,

@@ -86,32 +86,12 @@ static void set_socket(struct dial *dial, int fd)
 
 bool dial_host_read(const char *text, size_t length, struct dial_host *ret_host)
 {
-	const char *end = text + length, *name = text, *name_end, *rest;
-	unsigned long port = DIAL_PORT;
+	struct dial_host host = { .port = DIAL_PORT };
 
-	if (length > 0 && text[0] == '[') {
-		name_end = memchr(++name, ']', length - 1);
-		if (!name_end)
-			return false;
-		rest = name_end + 1;
-	} else {
-		name_end = memchr(text, ':', length);
-		rest = name_end = name_end ? name_end : end;
-	}
-	if (rest < end) {
-		if (*rest++ != ':')
-			return false;
-		for (port = 0; rest < end && port <= UINT16_MAX; rest++) {
-			if (*rest < '0' || *rest > '9')
-				return false;
-			port = 10 * port + (unsigned long)(*rest - '0');
-		}
-	}
-	if (name == name_end || port == 0 || port > UINT16_MAX ||
-	    (size_t)(name_end - name) >= sizeof(ret_host->name))
+	if (net_address_parse(text, length, &host.port, host.name) < 0 ||
+	    host.port == 0)
 		return false;
-	*ret_host = (struct dial_host){ .port = (uint16_t)port };
-	memcpy(ret_host->name, name, (size_t)(name_end - name));
+	*ret_host = host;
 	return true;
 }
 

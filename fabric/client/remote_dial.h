@@ -3,13 +3,14 @@
 #define PETAL_FABRIC_CLIENT_REMOTE_DIAL_H
 
 #include "fabric/client/line.h"
+#include "fabric/net/address.h"
 
 /* A client's way from the name of a host to a line on which both ends have proved the key. */
 
 #define DIAL_PORT 7301u
 
 struct dial_host {
-	char name[256]; /* or numbers, without brackets */
+	char name[NET_HOST_BYTES]; /* or numbers, without brackets */
 	uint16_t port;
 	unsigned tries; /* chooses among the addresses of a name */
 };

@@ -10,7 +10,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "fabric/settings.h"
+#include "fabric/net/address.h"
 
 /* Where an IPv4 address begins in its IPv6 form. */
 #define MAPPED_FIRST 12
@@ -39,6 +39,17 @@ int petal_host_of(const char *address, struct in6_addr *ret_host)
 	return inet_pton(AF_INET6, text + 1, ret_host) == 1 ? 0 : -EINVAL;
 }
 
+/* Returns -1 if the address has no valid port. */
+static int port_of(const char *address)
+{
+	char host[NET_HOST_BYTES];
+	uint16_t port = 0;
+
+	return net_address_parse(address, strlen(address), &port, host) > 0
+		       ? port
+		       : -1;
+}
+
 int petal_host_address(const char *address,
 		       struct sockaddr_storage *ret_address)
 {
@@ -46,12 +57,9 @@ int petal_host_address(const char *address,
 	struct sockaddr_in *in4 = (void *)&storage;
 	struct sockaddr_in6 *in6 = (void *)&storage;
 	struct in6_addr host;
-	uint64_t port;
+	int port = port_of(address);
 
-	if (petal_host_of(address, &host) < 0 ||
-	    petal_settings_parse(strrchr(address, ':') + 1, UINT16_MAX, &port) <
-		    0 ||
-	    port == 0)
+	if (petal_host_of(address, &host) < 0 || port <= 0)
 		return -EINVAL;
 	if (address[0] == '[') {
 		in6->sin6_family = AF_INET6;
@@ -85,14 +93,12 @@ bool petal_host_same(const struct in6_addr *one, const struct in6_addr *other)
 bool petal_host_is_name(const char *address)
 {
 	size_t length = strspn(address, NAME_BYTES);
-	uint64_t port;
 
 	/* A mistyped number, such as 10.0.0.300, is no name. */
 	return strspn(address, DIGITS ".") < length && address[0] != '.' &&
 	       address[0] != '-' && address[length] == ':' &&
 	       strlen(address) < PETAL_HOST_ADDRESS_BYTES &&
-	       petal_settings_parse(address + length + 1, UINT16_MAX, &port) ==
-		       0;
+	       port_of(address) >= 0;
 }
 
 int petal_host_check(const char *address)

@@ -1,4 +1,5 @@
 net_sources = files(
+  'address.c',
   'bytes.c',
 )
 

@@ -28,29 +28,13 @@ struct result {
 
 static bool host_parse(struct router_place *place)
 {
-	const char *host = place->text, *port;
-	size_t length = strcspn(host, ":");
+	int digits;
 
-	port = host + length;
-	if (host[0] == '[') {
-		length = strcspn(++host, "]");
-		if (!host[length])
-			return false;
-		port = host + length + 1;
-	}
-	if (length == 0 || length >= sizeof(place->host))
-		return false;
-	memcpy(place->host, host, length);
-	snprintf(place->port, sizeof(place->port), "%u", PETAL_ROUTER_PORT);
-	if (!port[0])
-		return true;
-	length = strlen(port + 1);
-	if (port[0] != ':' || length == 0 || length > 5 ||
-	    strspn(port + 1, "0123456789") != length ||
-	    strtoul(port + 1, NULL, 10) > UINT16_MAX)
-		return false;
-	memcpy(place->port, port + 1, length + 1);
-	return true;
+	place->port = PETAL_ROUTER_PORT;
+	digits = net_address_parse(place->text, strlen(place->text),
+				   &place->port, place->host);
+	place->has_port = digits > 0;
+	return digits >= 0 && digits <= 5;
 }
 
 int place_parse(const char *text, size_t length, struct router_place *ret_place)
@@ -85,13 +69,6 @@ int place_parse(const char *text, size_t length, struct router_place *ret_place)
 			(int)length, text);
 	*ret_place = place;
 	return 0;
-}
-
-bool place_has_port(const struct router_place *place)
-{
-	const char *colon = strrchr(place->text, ':');
-
-	return colon && !strchr(colon, ']');
 }
 
 void place_address(const struct petal_router *router,
@@ -129,9 +106,12 @@ static int resolve(const struct router_place *place, int flags, uint32_t turn,
 	const struct addrinfo hints = { .ai_flags = flags | AI_NUMERICSERV,
 					.ai_socktype = SOCK_STREAM };
 	struct addrinfo *all, *one;
-	int err = getaddrinfo(place->host, place->port, &hints, &all);
 	uint32_t count = 1;
+	char port[8];
+	int err;
 
+	snprintf(port, sizeof(port), "%u", place->port);
+	err = getaddrinfo(place->host, port, &hints, &all);
 	if (err)
 		return err;
 	for (one = all->ai_next; one; one = one->ai_next)

@@ -425,8 +425,7 @@ static int address_set(struct petal_router *router, const char *advertise)
 	else if (advertise == listen && is_loopback(listen))
 		network->reach = REACH_LOOPBACK;
 	if (snprintf(address, size, "%s%s", place.text,
-		     place_has_port(&place) ? "" : strrchr(listen, ':')) >=
-		    (int)size ||
+		     place.has_port ? "" : strrchr(listen, ':')) >= (int)size ||
 	    place.carrier != &router_tcp || !router_is_word(address))
 		return router_refuse(
 			-EINVAL,

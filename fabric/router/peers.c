@@ -315,10 +315,8 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 	const char *prefix = place->carrier == router_carriers[0]
 				     ? ""
 				     : place->carrier->name;
-	/* The default port, if the address names none. */
-	const char *port = place_has_port(place) ? "" : place->port;
 	uint32_t index = router->listener_count;
-	char why[ROUTER_WHY_BYTES] = "";
+	char why[ROUTER_WHY_BYTES] = "", port[8] = "";
 	struct router_address address;
 	struct router_stream *listener;
 	int err;
@@ -348,8 +346,11 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 		router->addresses[index] = NULL;
 		err = -ENOMEM;
 	}
-	return err ? router_refuse(err, "cannot listen at '%s%s%s': %s",
-				   place->text, port[0] ? ":" : "", port,
+	/* The default port, if the address names none. */
+	if (place->port && !place->has_port)
+		snprintf(port, sizeof(port), ":%u", place->port);
+	return err ? router_refuse(err, "cannot listen at '%s%s': %s",
+				   place->text, port,
 				   why[0] ? why : petal_strerror(err))
 		   : 0;
 }

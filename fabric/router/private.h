@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "fabric/net/address.h"
 #include "fabric/net/bytes.h"
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
@@ -105,8 +106,9 @@ struct router_key {
 struct router_place {
 	const struct router_carrier *carrier;
 	char text[ROUTER_ADDRESS_BYTES]; /* without the prefix */
-	char host[256];
-	char port[6];
+	char host[NET_HOST_BYTES];
+	uint16_t port;
+	bool has_port; /* in the text */
 };
 
 /* The first addresses of a host, each as HOST:PORT. */
@@ -391,7 +393,6 @@ size_t router_word_next(const char **list, const char **ret_word);
 
 int place_parse(const char *text, size_t length,
 		struct router_place *ret_place);
-bool place_has_port(const struct router_place *place);
 /* Fills all of an address but its socket. */
 void place_address(const struct petal_router *router,
 		   const struct router_place *place,
