@@ -15,7 +15,8 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "system"))
-from petals import NODES, READY_S, Failed, Petals, until  # noqa: E402
+from checks import Failed, until  # noqa: E402
+from petals import NODES, READY_S, Petals  # noqa: E402
 
 RINGS = ["kept", "busy"]
 
@@ -65,8 +66,9 @@ def check(new, old, petals):
 
     petals.start(*NODES)
     for ring in RINGS:
-        until(lambda: run("ring", "create", ring, "--size", "1M", "--queue", "q", "--level",
-                          "disk2", "--dir", "1").returncode == 0, "no ring is created")
+        until("a ring is created",
+              lambda: run("ring", "create", ring, "--size", "1M", "--queue", "q", "--level",
+                          "disk2", "--dir", "1").returncode == 0)
         Path(ring).write_text(f"[pipeline]\nring = {ring}\nnodes = {', '.join(petals.dirs())}\n"
                               "memory = 1M\nqueues = q\n")
     petals.end()
@@ -86,18 +88,19 @@ def check(new, old, petals):
         raise Failed("backlogs spill beside a node of release 3")
     stop()
     start(new)
-    until(lambda: run("spill", "on", "--dir", "1").returncode == 0, "backlogs do not spill")
+    until("backlogs spill", lambda: run("spill", "on", "--dir", "1").returncode == 0)
     stop()
     start(old)
-    until(lambda: all("would lose the backlogs" in Path(f"{node}.log").read_text()
-                      for node in (1, 2)), "the cluster does not refuse release 3")
+    until("the cluster refuses release 3",
+          lambda: all("would lose the backlogs" in Path(f"{node}.log").read_text()
+                      for node in (1, 2)))
     must("put", "kept", "q", input=lines(range(100, 2000)))
     if petals.whole():
         raise Failed("a node of release 3 counts in a cluster that spills")
     stop()
     start(new)
     petals.await_whole(RINGS)
-    until(lambda: any(Path("3").glob("packs/*/*")), "node 3 gets no packs")
+    until("node 3 has packs", lambda: any(Path("3").glob("packs/*/*")))
     is_refused("packs")
     if "no older release can read" not in start_once(new, "--merge-journal").stderr:
         raise Failed("a journal is merged in spite of packs")
@@ -113,7 +116,8 @@ def main():
     os.environ.pop("LD_LIBRARY_PATH", None)
     with tempfile.TemporaryDirectory(prefix="petal-refusals.") as folder:
         os.chdir(place := Path(folder))
-        petals = Petals(old.with_name("petald"), place, beats=100)
+        petals = Petals(old.with_name("petald"), place)
+        petals.configure(suspect_beats=100)
         petals.petal = new
         try:
             check(new, old, petals)

@@ -26,7 +26,8 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(ROOT / "tests/system"), str(ROOT / "tests/proofs/sqs")]
 import wire  # noqa: E402
-from petals import NODES, READY_S, Failed, Petals, until  # noqa: E402
+from checks import Failed, until  # noqa: E402
+from petals import NODES, READY_S, Petals  # noqa: E402
 
 RELEASE = "b481eaf4"
 BACKLOG = 50  # lines of a producer that are in flight at most
@@ -116,7 +117,7 @@ class Load:
             return max(list(self.names[title]), default=-1) >= number
 
         for title, number in list(self.sent.items()):
-            until(lambda: has_come(title, number), f"after {event}, {title} stands still")
+            until(f"{title} goes on after {event}", lambda: has_come(title, number))
 
     def finish(self):
         self.ends.set()
@@ -124,7 +125,7 @@ class Load:
             if child.wait(READY_S):
                 raise Failed(f"{child.args} ends with {child.returncode}")
         for title, count in self.sent.items():
-            until(lambda: len(self.names[title]) == count, f"lines of {title} are lost")
+            until(f"all lines of {title} have come", lambda: len(self.names[title]) == count)
 
     def stop(self):
         self.ends.set()
@@ -142,7 +143,7 @@ def ask(petal, *arguments):
         Path("command.log").write_text(ran.stderr)
         return ran.returncode == 0 and ran
 
-    return until(succeeds, f"petal {' '.join(arguments)} fails").stdout
+    return until(f"petal {' '.join(arguments)} succeeds", succeeds).stdout
 
 
 def add_key(petal, name, node):
@@ -170,7 +171,7 @@ def sqs(petals, key, action, **request):
                 raise Failed(f"{action} ends with {refusal}") from None
             return None
 
-    return until(answer, f"{action} is not served")[0]
+    return until(f"{action} is served", answer)[0]
 
 
 def receive_one(petals, key):
@@ -194,7 +195,7 @@ def check_receipt(petals, new, key, receipt):
 def check_secrets(petals, keys):
     grep = ["grep", "-rqsF", *(f"-e{key['secret']}" for key in keys),
             *(f"{node}/registry" for node in NODES)]
-    until(lambda: subprocess.call(grep) == 1, "a secret stays in plaintext", 120)
+    until("no secret is in plaintext", lambda: subprocess.call(grep) == 1, 120)
     for key in keys:
         sqs(petals, key, "ListQueues")
 
@@ -258,10 +259,9 @@ def main():
     with tempfile.TemporaryDirectory(prefix="petal-rolling.") as folder:
         os.chdir(place := Path(folder))
         old = given[0] if given else build_release(place / "release")
-        petals, load = Petals(old.with_name("petald"), place, beats=100), Load()
+        petals, load = Petals(old.with_name("petald"), place), Load()
         petals.petal = new
-        for conf in place.glob("*.conf"):  # room for the ring of an SQS queue
-            conf.write_text(conf.read_text().replace("journal_bytes = 16M", "journal_bytes = 64M"))
+        petals.configure(suspect_beats=100, journal_bytes="64M")  # room for an SQS queue
         try:
             upgrade(petals, load, old, new)
         except Failed as failure:

@@ -14,14 +14,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs
 import cluster  # noqa: E402
 import script  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import LIMIT_S, until  # noqa: E402
 from petalith.queues import Client, LeaseError, Output  # noqa: E402
 
 PETAL, *chosen = sys.argv[1:]
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r:.2000}, expected {expected!r:.2000}"
 
 
 def petal(*words, status=0, key=None):
@@ -33,7 +30,7 @@ def petal(*words, status=0, key=None):
 
 
 def dirs(nodes):
-    return ",".join(f"{nodes.folder}/{n}" for n in cluster.NODES)
+    return ",".join(f"{nodes.place}/{n}" for n in cluster.NODES)
 
 
 def url(nodes, *numbers):

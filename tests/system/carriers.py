@@ -12,18 +12,12 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
+
+from checks import until
 
 LIMIT_S = 120  # ends a hang only
 LINES = 20000
 PETAL = os.path.abspath(sys.argv[1])
-
-
-def until(look):
-    end = time.monotonic() + LIMIT_S
-    while not look():
-        assert time.monotonic() < end, "the event has not come"
-        time.sleep(0.02)
 
 
 class Host:
@@ -70,7 +64,8 @@ def survive(base, a, b):
     for batch, victim in enumerate((a, b, None)):
         sender.stdin.write(numbers(batch))
         sender.stdin.flush()
-        until(lambda before=len(sent): (base / "lines").stat().st_size > before)
+        until("the receiver has more lines",
+              lambda before=len(sent): (base / "lines").stat().st_size > before)
         sent += numbers(batch)
         if victim:
             victim.restart()
@@ -86,7 +81,8 @@ def change_key(base, a, b):
         host.router.send_signal(signal.SIGUSR1)
     # The restarted router has never had the old key.
     a.restart()
-    until(lambda: a.run("channel", "send", "lines@b", "again").returncode == 0)
+    until("a send succeeds again",
+          lambda: a.run("channel", "send", "lines@b", "again").returncode == 0)
     assert b.run("channel", "receive", "lines", "--count", 1).stdout == b"again\n"
 
 
@@ -96,7 +92,7 @@ def carry(base, carrier, of_b, to_b):
     try:
         b.restart()
         a.restart()
-        until(a.links)  # A sender waits only for a second until its router runs.
+        until("the router runs", a.links)  # A sender waits only for a second until its router runs.
         survive(base, a, b)
         change_key(base, a, b)
         large = os.urandom(5 << 20)
@@ -105,7 +101,7 @@ def carry(base, carrier, of_b, to_b):
         assert b.run("channel", "receive", "large", "--whole").stdout == large
         assert sender.wait(LIMIT_S) == 0
         for host in (a, b):
-            until(lambda host=host: any(
+            until(f"the link uses {carrier}", lambda host=host: any(
                 (link["carrier"], link["up"], link["encrypted"]) == (carrier, True, False)
                 for link in host.links()))
         for host in (a, b):

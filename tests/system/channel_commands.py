@@ -13,11 +13,11 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 from subprocess import DEVNULL, PIPE
 
 import metrics
 import top
+from checks import until
 
 LIMIT_S = 60  # ends a hang only
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -28,14 +28,6 @@ CASES = []
 def case(function):
     CASES.append(function)
     return function
-
-
-def until(look):
-    end = time.monotonic() + LIMIT_S
-    while not (found := look()):
-        assert time.monotonic() < end, "the event has not come"
-        time.sleep(0.1)
-    return found
 
 
 def narrow(text):
@@ -75,7 +67,8 @@ class Host:
         return json.loads(self.end(process, None))
 
     def channel(self, name, is_ready=lambda channel: True):
-        return until(lambda: [one for one in self.look(name)["channels"] if is_ready(one)])[0]
+        return until(f"channel {name} is ready",
+                     lambda: [one for one in self.look(name)["channels"] if is_ready(one)])[0]
 
     def close(self):
         for process in self.started:
@@ -310,13 +303,14 @@ def a_search_finds_the_folders_of_running_programs(host):
                 if any(program["pid"] == process.pid for program in one["programs"])]
 
     plain = host.start("channel", "receive", "searched", "--folder", "my folder")
-    assert until(lambda: found(plain)) == [str(host.base / "my folder")]
+    assert until("the folder is found", lambda: found(plain)) == [str(host.base / "my folder")]
     assert not host.look()["channels"]
     if subprocess.run(["unshare", "--mount", "true"], stderr=DEVNULL).returncode == 0:
         (host.base / "private").mkdir()
         apart = host.start("channel", "receive", "searched", "--folder", "private/in", before=(
             "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none private && exec "$@"', "sh"))
-        assert until(lambda: found(apart)) == [f"/proc/{apart.pid}/root{host.base}/private/in"]
+        assert until("the private folder is found",
+                     lambda: found(apart)) == [f"/proc/{apart.pid}/root{host.base}/private/in"]
 
 
 @case

@@ -16,8 +16,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from checks import until
 from petalith.queues import AsyncClient, BusyError, Client, LeaseError, Output, SealError
-from petals import until
 
 PETAL, STANDBY = sys.argv.pop(1), sys.argv.pop(1)
 LIMIT_S = 120  # ends a hang only
@@ -120,7 +120,7 @@ class Creation(Case):
                 "put = b\n", ""), nodes), status=1).stderr)
             self.start(PETAL, "run", "--add-queues",
                        self.plan("queues = a, b\n" + self.WORKER, nodes))
-            until(lambda: len(client.look()["queues"]) == 3, "the queues are not added")
+            until("the queues are added", lambda: len(client.look()["queues"]) == 3)
 
     def test_results_keep_their_key_on_request(self):
         client = self.client()
@@ -220,7 +220,7 @@ class Taking(Case):
         client.create("a", "b", size=SIZE)
         client.queue("a").put_many(["x"] * 100)
         self.start(STANDBY, self.ring, "worker")
-        until(lambda: client.look()["queues"][1]["done"] == 800, "the worker waits", LIMIT_S)
+        until("the worker is done", lambda: client.look()["queues"][1]["done"] == 800, LIMIT_S)
         self.assertEqual(client.look()["data_bytes"], SIZE)
 
     def test_command_serves_three_stages_whose_results_grow(self):
@@ -280,7 +280,7 @@ class Taking(Case):
         waiting = queue.start_take(1)
         queue.client.close()
         self.assertTrue(waiting.done())
-        until(lambda: set(os.listdir("/proc/self/task")) <= threads, "a thread is left")
+        until("no thread is left", lambda: set(os.listdir("/proc/self/task")) <= threads)
 
     def test_look_counts_a_confirmed_put(self):
         self.client().create("a", size=SIZE)
@@ -451,7 +451,7 @@ class Ownership(Case):
             return petal("ring", "move", self.ring, "--primary", str(now % 3 + 1), "--dir",
                          DIRS[0], status=None).returncode == 0
 
-        until(moved, "the primary does not move")
+        until("the primary moves", moved)
 
     def test_clerk_entity_and_projection_count_exactly(self):
         """Each role of standby.c counts, through a new primary and a hung and a killed entity."""

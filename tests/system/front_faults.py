@@ -25,7 +25,8 @@ import tempfile
 import time
 import urllib.parse
 
-from petals import NODES, until
+from checks import until
+from petals import NODES, Loopback, Petals
 
 PETAL = pathlib.Path(sys.argv[1]).resolve()
 TESTS = pathlib.Path(__file__).resolve().parent.parent
@@ -38,12 +39,18 @@ from petalith.queues import Client  # noqa: E402
 ME, WORKER = 100, 4
 LIMIT_S = 60  # ends a hang only
 SHAPE = {"data_bytes": 1 << 20, "queues": [{"name": "q", "slots": 64, "lease_ns": 10**9}]}
-running = {}
 pool = concurrent.futures.ThreadPoolExecutor(16)
 
 
 def on(host):
     return [] if host == ME else ["nsenter", f"--net=/run/netns/h{host}"]
+
+
+class Hosts(Loopback):
+    prefix = staticmethod(on)
+
+
+petals = Petals(f"{PETAL}d", ".", Hosts())
 
 
 def shell(text, host=ME):
@@ -62,12 +69,6 @@ def status(node):
         return json.loads(line.recv(1 << 20))
 
 
-def start(node):
-    with open(f"{node}.log", "a") as log:
-        running[node] = subprocess.Popen([*on(node), f"{PETAL}d", "--config", f"{node}.conf"],
-                                         stdout=log, stderr=log)
-
-
 def drop(host, match):
     shell(f"nft add rule ip faults in '{match}' drop", host)
 
@@ -81,8 +82,9 @@ def cut(host, peers):
 def heal():
     for host in (*NODES, WORKER, ME):
         shell("nft flush chain ip faults in", host)
-    until(lambda: time.sleep(0.3) or all(petal(n, "status").returncode == 0 for n in NODES),
-          "the cluster is not well", LIMIT_S)
+    until("the cluster is well",
+          lambda: time.sleep(0.3) or all(petal(n, "status").returncode == 0 for n in NODES),
+          LIMIT_S)
 
 
 def add_key(name):
@@ -111,7 +113,7 @@ def make_cluster():
         text = re.sub(rf"(?m)^({'|'.join(keys)}) *=.*\n", "", open(f"c/{name}.conf").read())
         lines = "".join(f"{key} = {value}\n" for key, value in keys.items())
         pathlib.Path(f"{n}.conf").write_text(text.replace("\n[petal]\n", "\n[petal]\n" + lines))
-        start(n)
+        petals.spawn(n)
     heal()
     os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"] = add_key("all")
     os.environ.update(PETAL_CA_FILE="c/ca.pem", PYTHONPATH=MODULES)
@@ -134,9 +136,10 @@ def outcome(call, *words, **more):
 
 
 def primary(ring, nodes=NODES):
-    return until(lambda: [n for n in nodes for one in status(n)["rings"]
+    return until(f"{ring} has a primary",
+                 lambda: [n for n in nodes for one in status(n)["rings"]
                           if (one["name"], one.get("hands_out"), one["state"]) ==
-                          (ring, True, "open")], f"{ring} has no primary", LIMIT_S)[0]
+                          (ring, True, "open")], LIMIT_S)[0]
 
 
 def make_ring(ring, *queues, size=1 << 20, nodes=NODES):
@@ -188,11 +191,11 @@ def hung_primary():
     clients = [Client(f"hung@{dirs}", timeout=LIMIT_S) for dirs in ("d1,d2,d3", f"d{first}")]
     jobs = [client.queue("q").put("job", key=key) or client.queue("q").take(LIMIT_S)
             for key, client in enumerate(clients, 1)]
-    running[first].send_signal(signal.SIGSTOP)
+    petals.send(signal.SIGSTOP, first)
     with Client(url("hung", [primary("hung", others)])) as rival:
         assert rival.queue("q").take(12) is None
     jobs[0].ack()
-    running[first].send_signal(signal.SIGCONT)
+    petals.send(signal.SIGCONT, first)
     jobs[1].ack()
     for client in clients:
         client.close()
@@ -205,12 +208,12 @@ def long_outage():
         client.queue("q").put("job", key=1)
         job = client.queue("q").take(LIMIT_S)
         assert rival.queue("q").take(4) is None
-        running[others[0]].terminate()
-        running[others[0]].wait()
+        petals.running[others[0]].terminate()
+        petals.running[others[0]].wait()
         assert rival.queue("q").take(32) is None
         os.kill(status(first)["front"]["process"], signal.SIGKILL)
         assert rival.queue("q").take(14) is None
-        start(others[0])
+        petals.spawn(others[0])
         job.ack()
 
 
@@ -239,7 +242,7 @@ def create_in_doubt():
             return outcome(client.create, "q")
 
     cut(3, [1, 2])
-    until(lambda: sum(node["up"] for node in status(3)["nodes"]) == 1, "no cut", LIMIT_S)
+    until("node 3 is cut off", lambda: sum(node["up"] for node in status(3)["nodes"]) == 1, LIMIT_S)
     with Client("doubt@d3", timeout=2) as client:
         got = outcome(client.create, "q", size=1 << 20)
         assert isinstance(got, TimeoutError) or "does not reach" in str(got), got
@@ -249,7 +252,7 @@ def create_in_doubt():
     got = compare("doubt", 2)
     assert isinstance(got, OSError) and got.errno != errno.EACCES, got
     heal()
-    pid = running[3].pid
+    pid = petals.running[3].pid
     pages = int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[0])
     limits = resource.prlimit(pid, resource.RLIMIT_AS)
     resource.prlimit(pid, resource.RLIMIT_AS,
@@ -265,9 +268,9 @@ def many_hangs():
     make_ring("often")
     with Client("@d1,d2,d3", timeout=30) as client:
         for node in (1, 2, 3, 1, 2):
-            running[node].send_signal(signal.SIGSTOP)
+            petals.send(signal.SIGSTOP, node)
             client.ask({"op": "ring-create", "name": "often", "may_exist": True, **SHAPE})
-            running[node].send_signal(signal.SIGCONT)
+            petals.send(signal.SIGCONT, node)
 
 
 def lost_create():
@@ -278,13 +281,12 @@ def lost_create():
     clients = [Client(address, timeout=LIMIT_S) for address in forms]
     for client in clients:
         client.look()
-    running[first].send_signal(signal.SIGSTOP)
+    petals.send(signal.SIGSTOP, first)
     calls = [pool.submit(client.create, "q") for client in reversed(clients)]
     for call in calls[1:]:
         call.result()
-    running[first].kill()
-    running[first].wait()
-    start(first)
+    petals.kill(first)
+    petals.spawn(first)
     calls[0].result()
     for client in clients:
         client.close()
@@ -354,7 +356,7 @@ def lost_answer():
     drop(ME, "tcp sport 7301")
     put = queue.start_put([bytes(20_000)])
     with Client(f"lost@d{first}", timeout=2) as near:
-        until(lambda: client.step() or near.look()["queues"][0]["ready"] == 2, "no put arrives")
+        until("a put arrives", lambda: client.step() or near.look()["queues"][0]["ready"] == 2)
         while outcome(near.queue("q").put, bytes(20_000)) is None:
             pass
         ready = near.look()["queues"][0]["ready"]
@@ -380,7 +382,7 @@ def forgotten_ack():
         printed.read(1)  # the full pipe holds up the acknowledgement
         drop(WORKER, "tcp sport 7301")
         printed.readline()
-        until(lambda: client.look()["queues"][0]["done"] == 1, "no acknowledgement arrives")
+        until("the acknowledgement arrives", lambda: client.look()["queues"][0]["done"] == 1)
         taker.send_signal(signal.SIGSTOP)
         for _ in range(400):
             with Client(f"forgot@d{first}", timeout=LIMIT_S) as other:
@@ -407,7 +409,7 @@ def crowd():
         client.look()
     queue = idle[0].queue("q")
     got = pool.submit(queue.take, LIMIT_S)
-    until(lambda: any(status(n)["front"]["native"] for n in others), "no second connection")
+    until("there is a second connection", lambda: any(status(n)["front"]["native"] for n in others))
     cut(first, [*others, ME])
     with Client(url("crowd", [primary("crowd", others)])) as client:
         client.queue("q").put("wake up")
@@ -422,7 +424,7 @@ def revoked_key():
     queue = Client(url("revoked", [behind]), key_id=key[0], key_secret=key[1], timeout=9).queue("q")
     queue.put("before")
     cut(behind, [leader])
-    until(lambda: petal(third, "client", "list").returncode == 0, "no registry")
+    until("the registry answers", lambda: petal(third, "client", "list").returncode == 0)
     said = petal(third, "client", "revoke", "web")
     # An election may have chosen the third node, which reaches both others.
     assert said.returncode == ("has not confirmed" in said.stderr), said
@@ -483,7 +485,7 @@ def unread_answers():
     assert sqs(1)("ReceiveMessage", QueueUrl=address, WaitTimeSeconds=20)["Messages"]
     for reader in readers:
         reader.line.close()
-    until(lambda: status(1)["front"]["buffered_bytes"] < 1 << 20, "the budget leaks")
+    until("the budget is free again", lambda: status(1)["front"]["buffered_bytes"] < 1 << 20)
 
 
 def stuck_puts():
@@ -500,7 +502,7 @@ def stuck_puts():
             client.step()
         peak = max(peak, resident_mib(first))
 
-    until(lambda: step() or status(first)["front"]["evicted"] > evicted, "nobody is evicted")
+    until("a client is evicted", lambda: step() or status(first)["front"]["evicted"] > evicted)
     with Client(url("stuck")) as consumer:
         while len(got) < len(puts):
             step()
@@ -514,26 +516,27 @@ def stuck_puts():
     print(f"stuck: at most {peak} MiB")
     assert sorted(got, key=lambda one: one[0]) == [(n, i) for n in range(100) for i in range(4)]
     assert peak < 360
-    until(lambda: status(first)["front"]["buffered_bytes"] < 1 << 20, "the budget leaks")
+    until("the budget is free again", lambda: status(first)["front"]["buffered_bytes"] < 1 << 20)
 
 
 def secrets():
     """No directory has a secret, and a node with a new key pair learns the older ones."""
     keys = [add_key("before")]
     assert petal(1, "key", "--revoke", "c").returncode == 0
-    running[3].terminate()
-    running[3].wait()
+    petals.running[3].terminate()
+    petals.running[3].wait()
     keys.append(add_key("meanwhile"))
     os.remove("c/c.node.key")
     line = subprocess.check_output([PETAL, "key", "--node", "3.conf"], stderr=subprocess.DEVNULL)
     roster = pathlib.Path("c/nodes.pub")
     roster.write_bytes(line + roster.read_bytes())
-    start(3)
+    petals.spawn(3)
     heal()
     for key in keys:
         for node in NODES:
-            until(lambda: outcome(sqs(node, key), "ListQueues", QueueNamePrefix="none") == {},
-                  f"node {node} refuses a key", LIMIT_S)
+            until(f"node {node} accepts a key",
+                  lambda: outcome(sqs(node, key), "ListQueues", QueueNamePrefix="none") == {},
+                  LIMIT_S)
         for text, found in zip(key, (0, 1)):
             assert subprocess.call(["grep", "-rqF", "-D", "skip", text, "d1", "d2", "d3"]) == found
     assert not list(pathlib.Path().glob("d?/vault-*"))

@@ -15,16 +15,13 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import LIMIT_S, NODES, until  # noqa: E402
 from petalith.queues import AsyncClient, Client, ExpiredError, SealError  # noqa: E402
 
 PETAL, *chosen = sys.argv[1:]
 DEEP = 3000  # messages of 1 KiB
 DIRS = ",".join(os.path.abspath(f"c/{n}") for n in NODES)
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r:.500}, expected {expected!r:.500}"
 
 
 def fails(kind, call):

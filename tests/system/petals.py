@@ -1,31 +1,19 @@
-# Three petalds of one cluster, started, killed and looked at: what the proofs with real processes share.
+"""Starts, kills and asks the real nodes of a cluster, for all tests that are written in Python."""
 
 import json
 import os
 import pathlib
-import random
 import shutil
 import signal
 import socket
 import subprocess
-import time
+
+from checks import Failed, until
 
 NODES = (1, 2, 3)
 READY_S = 120
-
-
-class Failed(Exception):
-    pass
-
-
-def until(condition, otherwise, seconds=READY_S):
-    """Returns what the condition returned when it held."""
-    deadline = time.monotonic() + seconds
-    while not (met := condition()):
-        if time.monotonic() > deadline:
-            raise Failed(otherwise)
-        time.sleep(0.02)
-    return met
+KEYS = {"cluster": "proof", "provider": "tcp", "journal_bytes": "16M", "heartbeat_ms": 20,
+        "suspect_beats": 25, "election_ms": 300}
 
 
 class Loopback:
@@ -51,33 +39,39 @@ class Loopback:
 
 
 class Petals:
-    """petald: the program. settings: lines of [petal]. env: of one node. beats: of 20 ms, after
-    which a silent node is lost."""
+    """Node N has the files N.conf and N.log, and the directory N, in the folder place.
 
-    def __init__(self, petald, place, settings=(), switch=None,
-                 env=lambda _node: None, beats=25):
+    switch says where the nodes listen, and in which network they run: see Loopback.
+    env(node) returns the environment of a node, or None for that of the test.
+    """
+
+    limit_s = READY_S
+
+    def __init__(self, petald, place, switch=None, env=lambda _node: None):
         self.petald = pathlib.Path(petald)
         self.petal = self.petald.parent.parent / "fabric/petal"
-        self.place = place
+        self.place = pathlib.Path(place)
         self.switch = switch or Loopback()
         self.env = env
         self.running = {}
-        key = place / "key"
+
+    def configure(self, *lines, domain="rack-{}", **keys):
+        """Writes the cluster's key, and the files of the first three nodes.
+
+        The section [petal] gets KEYS, changed by keys, and then the lines. None leaves a key out.
+        """
+        key = self.place / "key"
         key.touch(0o600)
-        key.write_text(random.SystemRandom().randbytes(32).hex() + "\n")
-        sections = ""
+        key.write_text(os.urandom(32).hex() + "\n")
+        shared = [f"{name} = {value}" for name, value in (KEYS | keys).items() if value is not None]
+        shared += lines
         for node in NODES:
             fabric, registry, clients = self.switch.places(node)
-            sections += (f"[node {node}]\nname = n{node}\n"
-                         f"domain = rack-{node}\nfabric = {fabric}\n"
-                         f"registry = {registry}\nclients = {clients}\n")
-        lines = "".join(f"{line}\n" for line in settings)
+            shared += [f"[node {node}]", f"name = n{node}", f"domain = {domain.format(node)}",
+                       f"fabric = {fabric}", f"registry = {registry}", f"clients = {clients}"]
         for node in NODES:
-            (place / f"{node}.conf").write_text(
-                f"[petal]\ncluster = proof\nnode = {node}\n"
-                f"dir = {place}/{node}\nkey = {key}\nprovider = tcp\n"
-                "journal_bytes = 16M\nheartbeat_ms = 20\n"
-                f"suspect_beats = {beats}\nelection_ms = 300\n{lines}{sections}")
+            own = ["[petal]", f"node = {node}", f"dir = {self.place}/{node}", f"key = {key}"]
+            (self.place / f"{node}.conf").write_text("\n".join(own + shared) + "\n")
 
     def dirs(self):
         return [str(self.place / str(node)) for node in NODES]
@@ -100,24 +94,26 @@ class Petals:
         while (self.place / str(node)).exists():
             shutil.rmtree(self.place / str(node), ignore_errors=True)
 
+    def spawn(self, node, *options, pass_fds=()):
+        """Starts a node with only these options, and does not wait."""
+        with open(self.place / f"{node}.log", "ab") as log:
+            self.running[node] = subprocess.Popen(
+                [*self.switch.prefix(node), self.petald, "--config", self.place / f"{node}.conf",
+                 *options], env=self.env(node), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                pass_fds=pass_fds)
+
     def launch(self, node):
         """Returns a file that says ready, some time."""
         reader, writer = os.pipe()
-        with open(self.place / f"{node}.log", "ab") as log:
-            self.running[node] = subprocess.Popen(
-                [*self.switch.prefix(node), self.petald, "--config",
-                 self.place / f"{node}.conf", "--allow-same-host",
-                 "--ready-fd", str(writer)], env=self.env(node),
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                pass_fds=[writer])
+        self.spawn(node, "--allow-same-host", "--ready-fd", str(writer), pass_fds=[writer])
         os.close(writer)
         return os.fdopen(reader, "rb")
 
-    @staticmethod
-    def await_ready(node, reader):
+    def await_ready(self, node, reader):
         with reader as ready:
-            if ready.read(5) != b"ready":
-                raise Failed(f"node {node} does not get ready")
+            if ready.readline() != b"ready\n":
+                log = (self.place / f"{node}.log").read_text(errors="replace")
+                raise Failed(f"node {node} does not get ready: {log[-2000:]}")
 
     def start(self, *nodes):
         waits = [(node, self.launch(node)) for node in nodes]
@@ -134,7 +130,15 @@ class Petals:
         for node in nodes:
             self.running[node].kill()
         for node in nodes:
-            self.running[node].wait()
+            self.running.pop(node).wait()
+
+    def ask(self, node, **request):
+        """Sends a request of petald(8), and returns the answer."""
+        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as line:
+            line.settimeout(self.limit_s)
+            line.connect(str(self.place / str(node) / "petald.sock"))
+            line.send(json.dumps({**request, "id": 1}).encode())
+            return json.loads(line.recv(1 << 20))
 
     def whole(self):
         """Of each ring that has all three members in: who is its primary."""
@@ -143,7 +147,7 @@ class Petals:
             look = subprocess.run(
                 [self.petal, "rings", "--json", "--dir",
                  self.place / str(node)],
-                capture_output=True, timeout=READY_S, check=False)
+                capture_output=True, timeout=self.limit_s, check=False)
             try:
                 rings = json.loads(look.stdout)["rings"]
             except (ValueError, KeyError):
@@ -164,14 +168,14 @@ class Petals:
             whole = self.whole()
             return whole if set(rings) <= set(whole) else None
 
-        return until(primaries, "not all members are in again")
+        return until("all members are in again", primaries, self.limit_s)
 
     def end(self):
         """What each of them ends with."""
         for child in self.running.values():
             child.send_signal(signal.SIGCONT)
             child.terminate()
-        return [child.wait(READY_S) for child in self.running.values()]
+        return [child.wait(self.limit_s) for child in self.running.values()]
 
     def destroy(self):
         """Ends the nodes and their keepers in any state, and deletes their directories."""
@@ -181,9 +185,9 @@ class Petals:
         for node in NODES:
             self.empty(node)
 
-    def last_words(self, tell):
+    def last_words(self, tell, lines=5):
         for log in sorted(self.place.glob("*.log")):
-            for line in log.read_text(errors="replace").splitlines()[-5:]:
+            for line in log.read_text(errors="replace").splitlines()[-lines:]:
                 tell(f"{log.stem}: {line}")
 
 
@@ -224,7 +228,6 @@ class Client:
 
 
 def make_ring(program, petals, node, ring):
-    until(lambda: subprocess.run(
+    until("a ring is made", lambda: subprocess.run(
         [program, "make", petals.dirs()[node - 1], ring],
-        stderr=subprocess.DEVNULL, check=False).returncode == 0,
-        "a ring cannot be made")
+        stderr=subprocess.DEVNULL, check=False).returncode == 0)

@@ -8,7 +8,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+from checks import until
 
 PETAL = os.path.abspath(sys.argv[1])
 LIMIT_S = 100
@@ -24,21 +25,13 @@ def petal(command, *words, status=0):
     return said
 
 
-def until(holds):
-    end = time.monotonic() + LIMIT_S
-    while not (result := holds()):
-        assert time.monotonic() < end, "a wait has not ended"
-        time.sleep(0.05)
-    return result
-
-
 def log_has(node, words):
     def look():
         log = pathlib.Path(f"{node}.log").read_text(encoding="utf-8")
         assert all(router.poll() is None for router in running), f"a router has ended: {log}"
         return re.search(words, log)
 
-    return until(look)
+    return until("the status has the link", look)
 
 
 def start(node, options, first_words):
@@ -96,7 +89,8 @@ def refusals(address):
 
 
 def until_said(command, words):
-    until(lambda: words in " ".join(petal(command, status=None).split()))
+    until(f"petal {command} says {words!r}",
+          lambda: words in " ".join(petal(command, status=None).split()))
 
 
 def silence(far, near):
@@ -106,12 +100,12 @@ def silence(far, near):
     until_said("router status --folder n1", "has not answered for")
     petal("router status --folder n1", "tcp+tls", status=1)
     far.send_signal(signal.SIGCONT)
-    until(lambda: not link("n1")["problem"])
+    until("the link has no problem", lambda: not link("n1")["problem"])
 
     near.send_signal(signal.SIGSTOP)
     os.waitpid(near.pid, os.WUNTRACED)
     running.append(subprocess.Popen([PETAL, "channel", "call", "--folder", "n1", "a@n2", "x"]))
-    until(lambda: list(pathlib.Path("n1").glob("a@n2@*")))
+    until("the call has a channel", lambda: list(pathlib.Path("n1").glob("a@n2@*")))
     running[-1].terminate()
     assert running[-1].wait(LIMIT_S) == 128 + signal.SIGTERM
     running.pop()
@@ -121,8 +115,8 @@ def silence(far, near):
     # The next open makes the router look for stubs that nobody needs.
     until_said("channel call --folder n1 prices.eu@n2 x --timeout 0.1",
                "no server on the node 'n2'")
-    until(lambda: not list(pathlib.Path("n1").glob("a@n2@*")))
-    until(lambda: not link("n1")["problem"])
+    until("the call's channel is gone", lambda: not list(pathlib.Path("n1").glob("a@n2@*")))
+    until("the link has no problem", lambda: not link("n1")["problem"])
 
 
 def main():
@@ -140,7 +134,7 @@ def main():
     petal("channel call --folder n1 orders@n2 x --timeout 20", "is a queue", status=1)
     silence(*running)
 
-    until(lambda: link("n1").get("round_trip_ns"))
+    until("the link has a round trip", lambda: link("n1").get("round_trip_ns"))
     petal("top --channels --folder n1 --once", "router n1", "tcp+tls")
     petal("channels --folder n1 --metrics", 'peer="n2",direction="to",carrier="tcp"} 1\n')
 
@@ -152,10 +146,11 @@ def main():
     petal("channel publish --folder n1 prices.us@n2 dropped --timeout 0.1", "will deliver",
           status=1)
     petal("channel remove --folder n1 prices.us@n2", "unread messages: 1")
-    until(lambda: not list(pathlib.Path("n1").glob("prices.us@n2*")))
+    until("the channel is gone", lambda: not list(pathlib.Path("n1").glob("prices.us@n2*")))
     petal("channel send --folder n1 orders@n2 two --timeout 0.1", "no link", "will deliver",
           status=1)
-    until(lambda: link("n1")["waiting"] == 1 and not link("n1")["up"])
+    until("a message waits for the link",
+          lambda: link("n1")["waiting"] == 1 and not link("n1")["up"])
     said = petal("router status --folder n1", "orders for the link", status=1)
     # A link without a round trip shows no figure.
     assert re.search(r"n2 +down +- ", said), said

@@ -9,7 +9,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+from checks import until
 
 PETAL, SHOP, GROUP = map(os.path.abspath, sys.argv[1:4])
 LIMIT_S = 100
@@ -25,14 +26,6 @@ def petal(command, *words, status=0):
     return said
 
 
-def until(holds):
-    end = time.monotonic() + LIMIT_S
-    while not (result := holds()):
-        assert time.monotonic() < end, "a wait has not ended"
-        time.sleep(0.02)
-    return result
-
-
 def start(name, command, program=PETAL):
     with open(f"{name}.log", "wb") as log:
         running.append(subprocess.Popen([program, *command.split()], stdout=log, stderr=log))
@@ -40,7 +33,8 @@ def start(name, command, program=PETAL):
 
 
 def log_has(name, words):
-    return until(lambda: re.search(words, pathlib.Path(f"{name}.log").read_text("latin-1")))
+    return until(f"{name}.log has {words!r}",
+                 lambda: re.search(words, pathlib.Path(f"{name}.log").read_text("latin-1")))
 
 
 def rules(node):
@@ -53,7 +47,7 @@ def only(node, *texts):
 
 
 def hit(node):
-    until(lambda: rules(node)[0]["hits"])
+    until(f"the rule of {node} is hit", lambda: rules(node)[0]["hits"])
 
 
 def refusals(address):
@@ -98,7 +92,7 @@ def queues():
     hit("n2")
     petal("fault --folder n2 cut n1 n2 for 1h")
     log_has("n1", "a rule of petal fault cuts the link")
-    until(lambda: rules("n2")[1]["hits"] > 2)
+    until("the second rule has over 2 hits", lambda: rules("n2")[1]["hits"] > 2)
     assert sender.poll() is None
     only("n2", "delay 20ms")
     petal("channel send --folder n1 orders@n2 later")
@@ -130,7 +124,7 @@ def actors():
     only("n2", "drop to nobody@market@n2", "delay 1ms to store@market@n2")
     store = start("store", "market n2", SHOP)
     till = start("till", "till n1 store@market@n2", SHOP)
-    until(lambda: rules("n2")[1]["hits"] == 3)
+    until("the second rule has 3 hits", lambda: rules("n2")[1]["hits"] == 3)
     petal("fault --folder n2 crash market@n2 at 10ms")
     assert store.wait(LIMIT_S) == -signal.SIGKILL
     till.wait(LIMIT_S)

@@ -11,9 +11,9 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 
+from checks import Failed, until
 from petalith.actors import Actors, DeadLetterError
 
 PETAL = os.path.abspath(sys.argv.pop(1))
@@ -147,13 +147,6 @@ command = cat
 """
 
 
-def until(condition):
-    end = time.monotonic() + LIMIT_S
-    while not condition():
-        assert time.monotonic() < end, pathlib.Path("log").read_text()
-        time.sleep(0.05)
-
-
 def has_ended(pid):
     try:
         return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
@@ -163,7 +156,7 @@ def has_ended(pid):
 
 def rogue_pid():
     path = pathlib.Path("rogue")
-    until(lambda: path.exists() and path.read_text())
+    until("the rogue tells its pid", lambda: path.exists() and path.read_text())
     pid = int(path.read_text())
     path.unlink()
     return pid
@@ -174,7 +167,7 @@ def toiling(shop):
     """While a turn runs, petal run leaves all hangs to the warden."""
     shop.send("toiler", "a").toil()
     try:
-        until(pathlib.Path("began-toiler").exists)
+        until("the toiler begins", pathlib.Path("began-toiler").exists)
         yield
     finally:
         pathlib.Path("enough").touch()
@@ -197,9 +190,13 @@ class Run(unittest.TestCase):
                 subprocess.Popen([PETAL, "run", *arguments], stderr=log) as run:
             self.process = run
             try:
-                until(lambda: any(word in self.log.read_text() for word in (" serves ", " runs\n")))
+                until("petal run serves",
+                      lambda: any(word in self.log.read_text() for word in (" serves ", " runs\n")))
                 with Actors("shop", timeout=LIMIT_S) as shop:
                     yield shop
+            except Failed as failure:
+                failure.add_note(self.log.read_text())
+                raise
             finally:
                 run.terminate()
         self.assertEqual(run.returncode, 0, self.log.read_text())
@@ -227,7 +224,7 @@ class Run(unittest.TestCase):
                 pids.update(shop.ask("counter", name).add()[1] for name in range(4))
                 return len(pids) > 1
 
-            until(has_grown)
+            until("a second process serves", has_grown)
         with self.running("--", "python3", "shop.py", "it's", "a;b $HOME") as shop:
             count, pid, *words = shop.ask("counter", "a").add()
             self.assertEqual((count, words), (2, ["it's", "a;b $HOME"]))
@@ -262,10 +259,10 @@ class Run(unittest.TestCase):
 
         pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "2000\ncount = 2"))
         with self.running("shop.pipeline") as shop:
-            until(lambda: len(started()) == 2)
+            until("two processes have started", lambda: len(started()) == 2)
             first = started()
             shop.ask("counter", "a").hang()
-            until(lambda: len(started()) > 2)
+            until("a third process has started", lambda: len(started()) > 2)
             self.assertIn("has not ended a turn", self.log.read_text())
             shop.ask("counter", "a").add()
             self.assertEqual({pid for pid in first if not os.path.exists(f"/proc/{pid}")},
@@ -276,10 +273,10 @@ class Run(unittest.TestCase):
             PIPELINE.replace("shop.py", "shop.py dreams\ncount = 1").replace("= counter", "= *"))
         with self.running("shop.pipeline") as shop:
             shop.send("dreamer", "a").dream()
-            until(pathlib.Path("began").exists)
+            until("the dream begins", pathlib.Path("began").exists)
             shop.send("counter", "a").hang()
             try:
-                until(lambda: "has not ended a turn" in self.log.read_text())
+                until("the hang is logged", lambda: "has not ended a turn" in self.log.read_text())
             finally:
                 pathlib.Path("enough").touch()
 
@@ -294,9 +291,11 @@ class Run(unittest.TestCase):
             for name in SCRIPTS:
                 shop.send(name, "a").toil()
                 shop.send(name, "a").follow()
-            until(lambda: len(list(pathlib.Path().glob("began-*"))) == len(SCRIPTS))
+            until("all turns have begun",
+                  lambda: len(list(pathlib.Path().glob("began-*"))) == len(SCRIPTS))
             self.process.terminate()
-            until(lambda: self.process.poll() is not None or "last turns" in self.log.read_text())
+            until("the stop begins",
+                  lambda: self.process.poll() is not None or "last turns" in self.log.read_text())
             self.assertIsNone(self.process.poll())
             pathlib.Path("enough").touch()
             self.process.wait(LIMIT_S)
@@ -311,12 +310,12 @@ class Run(unittest.TestCase):
         with self.running_script("python3 toiler.py toiler &\npython3 rogue.py") as shop:
             for how in "hang", "die":
                 shop.send("toiler", how).toil()
-                until(pathlib.Path("began-toiler").exists)
+                until("the toiler begins", pathlib.Path("began-toiler").exists)
                 shop.send("rogue", how).fail(how)
                 rogue = rogue_pid()
-                until(lambda: has_ended(rogue))
+                until("the rogue has ended", lambda: has_ended(rogue))
                 pathlib.Path("enough").touch()
-                until(lambda: shop.state("toiler", how))
+                until("the toiler has a state", lambda: shop.state("toiler", how))
                 self.assertEqual(shop.state("toiler", how), {"tries": 1})
                 shop.ask("rogue", how).pid()
                 os.unlink("enough")
@@ -335,7 +334,8 @@ class Run(unittest.TestCase):
         with self.running_script(script) as shop:
             with toiling(shop):
                 shop.send("rogue", "a").fail("die")
-                until(lambda: "when its other processes have finished" in self.log.read_text())
+                until("the failure is logged",
+                      lambda: "when its other processes have finished" in self.log.read_text())
                 self.assertEqual(pathlib.Path("starts").read_text(), "\n")
             shop.ask("rogue", "a").pid()
 
@@ -347,7 +347,7 @@ class Run(unittest.TestCase):
             # This later lease is the clock.
             shop.send("rogue", "a").fail("hang")
             hung = rogue_pid()
-            until(lambda: "has not ended a turn" in self.log.read_text())
+            until("the hang is logged", lambda: "has not ended a turn" in self.log.read_text())
             self.assertIn(f"process {hung} ", self.log.read_text())
 
     def test_server_without_its_environment_does_not_outlive_its_warden(self):
@@ -361,16 +361,16 @@ class Run(unittest.TestCase):
             with toiling(shop):
                 shop.send("rogue", "a").fail("hang")
                 hung = rogue_pid()
-                until(lambda: has_ended(hung))
+                until("the rogue has ended", lambda: has_ended(hung))
                 os.kill(warden, signal.SIGKILL)
-                until(lambda: has_ended(toiler))
+                until("the toiler has ended", lambda: has_ended(toiler))
 
     def test_send_that_fails_during_the_drain_is_no_dead_letter(self):
         with self.running_script("exec python3 toiler.py toiler") as shop:
             shop.send("toiler", "a").need()
-            until(pathlib.Path("began-toiler").exists)
+            until("the toiler begins", pathlib.Path("began-toiler").exists)
             self.process.terminate()
-            until(lambda: "last turns" in self.log.read_text())
+            until("the stop begins", lambda: "last turns" in self.log.read_text())
             pathlib.Path("enough").touch()
             self.process.wait(LIMIT_S)
         self.assertIn("during a stop, and will run again", self.log.read_text())

@@ -7,7 +7,8 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
+
+from checks import until
 
 PETAL = os.path.abspath(sys.argv[1])
 LIMIT_S = 100
@@ -25,15 +26,9 @@ def petal(command, *words, status=0):
     assert code == status and all(each in said for each in words), f"{command}: {code}: {said}"
 
 
-def until(holds, what):
-    end = time.monotonic() + LIMIT_S
-    while not holds():
-        assert time.monotonic() < end, f"waited in vain for {what}"
-        time.sleep(0.05)
-
-
 def log_has(folder, words):
-    until(lambda: words in pathlib.Path(f"{folder}.log").read_text(encoding="utf-8"), words)
+    until(f"{folder}.log has {words!r}",
+          lambda: words in pathlib.Path(f"{folder}.log").read_text(encoding="utf-8"))
 
 
 def start(folder, options, **environment):
@@ -55,8 +50,8 @@ def network(folder):
 
 
 def has_neighbours(folder, *nodes):
-    until(lambda: {each["node"] for each in network(folder).get("neighbours", [])} == set(nodes),
-          f"the neighbours {nodes} of {folder}")
+    until(f"{folder} has the neighbours {nodes}",
+          lambda: {each["node"] for each in network(folder).get("neighbours", [])} == set(nodes))
 
 
 def passes(sender, receiver):
@@ -98,13 +93,14 @@ def new_address():
     has_neighbours("e", "f")
     passes("f", "e")
     channel("moved", "subscribe --folder e moved@*")
-    until(lambda: run("channel publish --folder f moved@* before") and
-          "before" in pathlib.Path("moved.log").read_text(encoding="utf-8"), "a first broadcast")
+    until("a first broadcast comes",
+          lambda: run("channel publish --folder f moved@* before") and
+          "before" in pathlib.Path("moved.log").read_text(encoding="utf-8"))
     subprocess.run("ip addr del 10.0.1.1/32 dev lo", shell=True, check=True)
     petal("channel publish --folder f moved@* meanwhile")
     log_has("moved", "meanwhile")
     running["moved"].kill()
-    until(lambda: network("e")["address"] == "10.0.0.1:7701", "the new address")
+    until("e has its new address", lambda: network("e")["address"] == "10.0.0.1:7701")
     passes("f", "e")
 
 
@@ -122,13 +118,13 @@ def main():
     conf.write_text("[router]\nseed = seeds.test\nlisten = 127.0.0.3\n", encoding="utf-8")
     start("b", "--config b.conf", RESOLV_MULTI="on")
     log_has("b", "no link to the seed seeds.test")
-    until(lambda: "no link" in network("b")["problem"], "the problem")
+    until("b has the problem", lambda: "no link" in network("b")["problem"])
     petal("router status --folder b", "no link to the seed", status=1)
     channel("early", "publish --folder b news@* early")
     start("a", "--listen 127.0.0.2")
     log_has("a", "listening")
     channel("news", "subscribe --folder a news@*")
-    until(lambda: network("a").get("used"), "the subscriber")
+    until("a has the subscriber", lambda: network("a").get("used"))
     closed_folder()
     log_has("early", "no link to the seed")
     hosts.write_text("127.0.0.9 seeds.test\n127.0.0.2 seeds.test\n", encoding="utf-8")
@@ -139,7 +135,8 @@ def main():
     unknown = subprocess.Popen([PETAL, "channel", "send", "--folder", "a", "orders@z", "x"],
                                stderr=subprocess.PIPE, text=True)
     passes("b", "c")
-    until(lambda: 'overlay="all"} 2\n' in run("channels --folder b --metrics")[1], "the metrics")
+    until("the metrics have the overlay",
+          lambda: 'overlay="all"} 2\n' in run("channels --folder b --metrics")[1])
 
     start("twin", "--node c --seed 127.0.0.2")
     assert running.pop("twin").wait(LIMIT_S) == 1
@@ -152,7 +149,8 @@ def main():
     conf.write_text("[router]\nneighbours = seeds\n", encoding="utf-8")
     running["b"].send_signal(signal.SIGHUP)
     has_neighbours("b", "a")
-    until(lambda: "seeds: linked to 1 of" in run("router status --folder b")[1], "the status")
+    until("b is linked to a seed",
+          lambda: "seeds: linked to 1 of" in run("router status --folder b")[1])
 
     running["c"].kill()
     running["c"].wait()
@@ -175,7 +173,8 @@ def main():
     start("d", "--listen 127.0.0.5 --listen 10.0.0.1 --seed 127.0.0.2")
     start("b", "--listen 127.0.0.3 --seed 10.0.0.1")
     log_has("b", "other hosts cannot dial 127.0.0.3")
-    until(lambda: {"a", "b"} <= {each["node"] for each in network("d").get("neighbours", [])}, "d")
+    until("d has the neighbours a and b",
+          lambda: {"a", "b"} <= {each["node"] for each in network("d").get("neighbours", [])})
     assert network("d")["address"] == "10.0.0.1:7601"
     log_has("news", "late")
     petal("channel publish --folder b news@* last")

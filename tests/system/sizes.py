@@ -10,6 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs
 import cluster  # noqa: E402
 import script  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import LIMIT_S, until  # noqa: E402
 from petalith.queues import Client, Output  # noqa: E402
 
@@ -18,12 +19,8 @@ LEAST, FULL = 256 << 10, 16 << 20
 GRACE_S = 10  # of a lease whose holder does not step in a new epoch
 
 
-def same(found, expected):
-    assert found == expected, f"{found!r:.2000}, expected {expected!r:.2000}"
-
-
 def client(ring, timeout=LIMIT_S):
-    return Client(f"{ring}@" + ",".join(f"{nodes.folder}/{n}" for n in cluster.NODES),
+    return Client(f"{ring}@" + ",".join(f"{nodes.place}/{n}" for n in cluster.NODES),
                   timeout=timeout)
 
 

@@ -16,16 +16,13 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "disk"))
 import cluster  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import LIMIT_S, NODES, until  # noqa: E402
 from petalith.queues import Client, LeaseError  # noqa: E402
 from power import Disk  # noqa: E402
 
 PETAL, *chosen = sys.argv[1:]
 DEEP = 12000  # messages of 1 KiB
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r:.500}, expected {expected!r:.500}"
 
 
 def client(ring, timeout=LIMIT_S):

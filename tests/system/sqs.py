@@ -19,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs
 import cluster  # noqa: E402
 import script  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import until  # noqa: E402
 
 petal, folder, *chosen = sys.argv[1:]
@@ -39,10 +40,6 @@ def at(node, s, other_key=None):
     other = script.Script(client(node, other_key))
     other.url = s.url
     return other
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r}, expected {expected!r}"
 
 
 def is_empty(s):

@@ -14,14 +14,11 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import until  # noqa: E402
 
 petal, folder = sys.argv[1], pathlib.Path(sys.argv[2])
 PATH = "/000000000000/orders"
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r}, expected {expected!r}"
 
 
 def ask(node, method, target, body=None, headers=None):

@@ -10,6 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs
 import cluster  # noqa: E402
 import script  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import until  # noqa: E402
 
 petal, folder, *chosen = sys.argv[1:]
@@ -34,11 +35,7 @@ def queue(name, dead=None, node=1, **attributes):
 
 
 def petal_spill(word):
-    subprocess.run([petal, "spill", word, "--dir", nodes.folder / "1"], check=True)
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r}, expected {expected!r}"
+    subprocess.run([petal, "spill", word, "--dir", nodes.place / "1"], check=True)
 
 
 def send(s, texts, **more):
@@ -147,7 +144,7 @@ def full_dead_queue():
         until("all dead letters have moved", collect)
         s("DeleteQueue"), dead("DeleteQueue")
     until("the log names the queues", lambda: "from 'stuck' to 'full'" in
-          (nodes.folder / "1.log").read_text())
+          (nodes.place / "1.log").read_text())
 
 
 def task_of(s):
@@ -313,7 +310,7 @@ def headers():
 
 
 nodes = cluster.Cluster(petal, folder, "sqs_strict = yes")
-conf = nodes.folder / "3.conf"
+conf = nodes.place / "3.conf"
 conf.write_text(conf.read_text().replace("sqs_strict = yes", ""))
 with nodes:
     key = nodes.add_key("all")

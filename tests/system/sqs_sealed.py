@@ -11,15 +11,12 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
 import wire  # noqa: E402
+from checks import same  # noqa: E402
 from cluster import until  # noqa: E402
 from petalith.queues import Client  # noqa: E402
 
 petal, folder = sys.argv[1], pathlib.Path(sys.argv[2])
 SSE = "SqsManagedSseEnabled"
-
-
-def same(found, expected):
-    assert found == expected, f"{found!r}, expected {expected!r}"
 
 
 def run(*words, status=0):

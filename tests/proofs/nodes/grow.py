@@ -6,112 +6,77 @@ tests/prove/nodes runs this program in namespaces of its own, so all ports are f
 one line of JSON.
 """
 
+import functools
 import json
 import pathlib
-import random
 import re
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterable
 from typing import Any
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "system"))
+sys.dont_write_bytecode = True
+import checks  # noqa: E402
+from checks import Failed  # noqa: E402
+from petals import NODES, Loopback, Petals  # noqa: E402
 
 NODES_MAX = 64
 VOTES_MAX = 7
 BATCH = 8  # nodes that start at the same time
 FOR_EVER_S = 300
 EEXIST = -17
-# All nodes share the CPUs of one machine, so their times are long.
-SETTINGS = ("cluster = nodes\nprovider = tcp\njournal_bytes = 16M\nallow_same_host = yes\n"
-            "heartbeat_ms = 1000\nsuspect_beats = 30\nelection_ms = {election_ms}\n")
 
-
-class Failed(Exception):
-    pass
-
-
-def until(condition: Callable[[], object], otherwise: str) -> None:
-    end = time.monotonic() + FOR_EVER_S
-    while not condition():
-        if time.monotonic() > end:
-            raise Failed(otherwise)
-        time.sleep(0.25)
+until = functools.partial(checks.until, limit_s=FOR_EVER_S, pause_s=0.25)
 
 
 def ports(number: int) -> list[int]:
     return [first + number for first in (7000, 8000, 9000)]
 
 
-class Cluster:
+class FixedPorts(Loopback):
+    def places(self, node: int) -> list[str]:
+        return [f"127.0.0.1:{port}" for port in ports(node)]
+
+
+class Cluster(Petals):
+    limit_s = FOR_EVER_S
+
     def __init__(self, build: pathlib.Path, place: pathlib.Path) -> None:
-        self.build, self.place = build, place
-        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        super().__init__(build / "fabric/petald", place, FixedPorts())
         self.most_votes = 0
         self.lines: list[str] = []
 
     # The nodes.
 
-    def configure(self, number: int, text: str) -> None:
-        text = re.sub(r"(?m)^dir = .*", f"dir = {self.place}/{number}", text)
-        text = re.sub(r"(?m)^key = .*", f"key = {self.place}/key", text)
-        (self.place / f"{number}.conf").write_text(text)
-
     def found(self, election_ms: int) -> None:
-        """Starts the first three nodes."""
-        key = self.place / "key"
-        key.touch(0o600)
-        key.write_text(random.SystemRandom().randbytes(32).hex() + "\n")
-        sections = "".join(
-            "[node {0}]\nname = n{0}\ndomain = n{0}\nfabric = 127.0.0.1:{1}\n"
-            "registry = 127.0.0.1:{2}\nclients = 127.0.0.1:{3}\n".format(number, *ports(number))
-            for number in (1, 2, 3))
-        for number in (1, 2, 3):
-            self.configure(number, f"[petal]\nnode = {number}\ndir = -\nkey = -\n" +
-                           SETTINGS.format(election_ms=election_ms) + sections)
-        self.start((1, 2, 3))
+        """Starts the first three nodes. All share the CPUs of one machine, so times are long."""
+        self.configure(domain="n{}", cluster="nodes", allow_same_host="yes", heartbeat_ms=1000,
+                       suspect_beats=30, election_ms=election_ms)
+        self.start(*NODES)
 
-    def start(self, numbers: Iterable[int]) -> None:
-        for number in numbers:
-            with (self.place / f"{number}.log").open("ab") as log:
-                self.running[number] = subprocess.Popen(
-                    [self.build / "fabric/petald", "--config", self.place / f"{number}.conf"],
-                    stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def kill(self, numbers: Iterable[int]) -> None:
-        for number in numbers:
-            node = self.running.pop(number)
-            node.kill()
-            node.wait()
-
-    def end(self) -> None:
-        for node in self.running.values():
-            node.terminate()
-        for number, node in self.running.items():
-            if node.wait(FOR_EVER_S):
-                raise Failed(f"node {number} ends with {node.returncode}")
+    def start(self, *nodes: int) -> None:
+        """Does not wait. A new node must get allow_same_host from petal node add."""
+        for node in nodes:
+            self.spawn(node)
 
     # Questions and orders.
 
-    def ask(self, number: int, request: dict[str, Any]) -> dict[str, Any]:
-        if self.running[number].poll() is not None:
-            raise Failed(f"node {number} has ended with {self.running[number].returncode}")
-        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as one:
-            one.settimeout(FOR_EVER_S)
-            try:
-                one.connect(f"{self.place}/{number}/petald.sock")
-                one.send(json.dumps(request).encode())
-                return dict(json.loads(one.recv(327680)))
-            except (OSError, ValueError):
-                return {}
+    def ask(self, node: int, **request: Any) -> dict[str, Any]:
+        """The answer is empty while the node is starting."""
+        if self.running[node].poll() is not None:
+            raise Failed(f"node {node} has ended with {self.running[node].returncode}")
+        try:
+            return super().ask(node, **request)
+        except (OSError, ValueError):
+            return {}
 
-    def petal(self, *words: str, given: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run([self.build / "fabric/petal", *words], input=given, text=True,
+    def run(self, *words: str, given: str = "") -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.petal, *words], input=given, text=True,
                               capture_output=True, timeout=FOR_EVER_S, check=False)
 
     def must(self, *words: str, given: str = "") -> str:
-        done = self.petal(*words, given=given)
+        done = self.run(*words, given=given)
         if done.returncode:
             raise Failed(f"petal {' '.join(words)}: {done.stderr.strip()}")
         return done.stdout
@@ -128,7 +93,9 @@ class Cluster:
         config = self.must(*self.order_to_add(number))
         if f"\nnode = {number}\n" not in config:
             raise Failed(f"node n{number} gets another number than {number}")
-        self.configure(number, config)
+        config = re.sub(r"(?m)^dir = .*", f"dir = {self.place}/{number}", config)
+        config = re.sub(r"(?m)^key = .*", f"key = {self.place}/key", config)
+        (self.place / f"{number}.conf").write_text(config)
 
     def voters(self, status: dict[str, Any]) -> list[int]:
         voters = [node["node"] for node in status.get("nodes", []) if node["votes"]]
@@ -142,7 +109,7 @@ class Cluster:
         views: set[tuple[int, ...]] = set()
 
         def is_well(number: int) -> bool:
-            status = self.ask(number, {"op": "status"})
+            status = self.ask(number, op="status")
             voters, registry = self.voters(status), status.get("registry", {})
             views.add((registry.get("leader", 0), *voters))
             return len(voters) == min(VOTES_MAX, len(self.running)) and \
@@ -154,19 +121,18 @@ class Cluster:
             views.clear()
             return all(map(is_well, sorted(self.running, reverse=True))) and len(views) == 1
 
-        until(are_well, f"{len(self.running)} nodes do not come to agree")
+        until(f"{len(self.running)} nodes agree", are_well)
         leader, *voters = views.pop()
         return leader, voters
 
     def make_ring(self, number: int, name: str) -> None:
         def is_made() -> bool:
-            answer = self.ask(number, {
-                "op": "ring-create", "name": name, "data_bytes": 1 << 20,
-                "queues": [{"name": queue, "slots": 4096, "lease_ns": 60 * 10**9}
-                           for queue in ("lines", "dead")]})
+            answer = self.ask(number, op="ring-create", name=name, data_bytes=1 << 20,
+                              queues=[{"name": queue, "slots": 4096, "lease_ns": 60 * 10**9}
+                                      for queue in ("lines", "dead")])
             return answer.get("ok", False) or answer.get("error") == EEXIST
 
-        until(is_made, f"node {number} cannot make ring {name}")
+        until(f"node {number} makes ring {name}", is_made)
 
     # Messages.
 
@@ -196,33 +162,33 @@ def grow(cluster: Cluster, count: int) -> None:
         numbers = range(first, min(first + BATCH, count + 1))
         for number in numbers:
             cluster.add(number)
-        cluster.start(numbers)
+        cluster.start(*numbers)
         cluster.settle()
         cluster.put()
         print(f"nodes: {numbers[-1]} of {count} run", file=sys.stderr, flush=True)
     if count == NODES_MAX and \
-            "more than 64 nodes" not in cluster.petal(*cluster.order_to_add(count + 1)).stderr:
+            "more than 64 nodes" not in cluster.run(*cluster.order_to_add(count + 1)).stderr:
         raise Failed("one node too many is not refused")
 
 
 def lose_voters(cluster: Cluster) -> None:
     """Three voters die, and the registry goes on. Its leader is removed, and two come back."""
     leader, voters = cluster.settle()
-    ring = next(ring for ring in cluster.ask(1, {"op": "rings"})["rings"]
+    ring = next(ring for ring in cluster.ask(1, op="rings")["rings"]
                 if ring["name"] == "first")
     members = [member["node"] for member in ring["members"]]
     # A ring survives the loss of one member.
     back = [voter for voter in voters if voter != leader and voter not in members][:2]
     newest = max(cluster.running)
-    cluster.kill([leader, *back])
+    cluster.kill(leader, *back)
     cluster.make_ring(max(cluster.running), "second")
-    cluster.start(back)
-    until(lambda: not cluster.petal("node", "remove", f"n{leader}", *cluster.here()).returncode,
-          f"node {leader} cannot be removed")
+    cluster.start(*back)
+    until(f"node {leader} is removed",
+          lambda: not cluster.run("node", "remove", f"n{leader}", *cluster.here()).returncode)
     cluster.settle()
     cluster.put()
     cluster.add(newest + 1)
-    cluster.start([newest + 1])
+    cluster.start(newest + 1)
     cluster.settle()
 
 
@@ -234,15 +200,14 @@ def main() -> int:
             grow(cluster, count)
             lose_voters(cluster)
             cluster.take()
-            cluster.end()
+            if any(ends := cluster.end()):
+                raise Failed(f"the nodes end with {dict(zip(cluster.running, ends))}")
         except (Failed, subprocess.TimeoutExpired) as error:
-            for log in sorted(pathlib.Path(place).glob("*.log")):
-                for line in log.read_text(errors="replace").splitlines()[-2:]:
-                    print(f"nodes: {log.stem}: {line}", file=sys.stderr)
+            cluster.last_words(lambda line: print(f"nodes: {line}", file=sys.stderr), lines=2)
             print(f"nodes: {error}", file=sys.stderr)
             return 1
         finally:
-            cluster.kill(list(cluster.running))
+            cluster.kill(*cluster.running)
     print(json.dumps({"most_nodes": count, "most_votes": cluster.most_votes}))
     return 0
 

@@ -1,49 +1,41 @@
 """Three nodes whose fronts share a port number, at 127.0.0.1 to 127.0.0.3."""
 
 import contextlib
+import functools
 import json
-import os
 import pathlib
 import socket
 import subprocess
 import sys
-import time
 
-NODES = (1, 2, 3)
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "system"))
+import checks  # noqa: E402
+from checks import LIMIT_S  # noqa: E402
+from petals import NODES, Loopback, Petals  # noqa: E402
+
 CONFLICT = -5008  # -PETAL_ECONFLICT
-LIMIT_S = 120  # only ends a hang
+
+# Most conditions of these tests start a program, or make a node work.
+until = functools.partial(checks.until, pause_s=0.2)
 
 
-def until(what, test, limit_s=LIMIT_S):
-    """Returns the first true result of test()."""
-    end, pause = time.monotonic() + limit_s, 0.01
-    while not (result := test()):
-        if time.monotonic() > end:
-            raise AssertionError(f"waited {limit_s} s in vain until {what}")
-        time.sleep(pause)
-        pause = min(2 * pause, 0.2)
-    return result
-
-
-class Cluster:
-    def __init__(self, petal, folder, more=""):
-        self.petal, self.folder, self.running = pathlib.Path(petal), pathlib.Path(folder), {}
+class SharedPorts(Loopback):
+    def __init__(self):
         held = [socket.create_server(("", 0)) for _ in range(3)]
-        self.port, fabric, registry = (one.getsockname()[1] for one in held)
+        self.ports = [one.getsockname()[1] for one in held]
         for one in held:
             one.close()
-        key = self.folder / "key"
-        key.touch(0o600)
-        key.write_text(os.urandom(32).hex() + "\n")
-        others = "".join(
-            f"[node {n}]\nname = n{n}\ndomain = rack-{n}\nfabric = 127.0.0.{n}:{fabric}\n"
-            f"registry = 127.0.0.{n}:{registry}\nclients = 127.0.0.{n}:{self.port}\n"
-            for n in NODES)
-        for n in NODES:
-            (self.folder / f"{n}.conf").write_text(
-                f"[petal]\ncluster = sqs\nnode = {n}\ndir = {self.folder}/{n}\nkey = {key}\n"
-                "provider = tcp\njournal_bytes = 128M\nheartbeat_ms = 100\nsuspect_beats = 50\n"
-                f"{more}\n{others}")
+
+    def places(self, node):
+        return [f"127.0.0.{node}:{port}" for port in self.ports]
+
+
+class Cluster(Petals):
+    def __init__(self, petal, place, more=""):
+        super().__init__(pathlib.Path(petal).with_name("petald"), place, SharedPorts())
+        self.petal, self.port = pathlib.Path(petal), self.switch.ports[2]
+        self.configure(more, cluster="sqs", journal_bytes="128M", heartbeat_ms=100,
+                       suspect_beats=50, election_ms=None)
 
     def __enter__(self):
         self.start(*NODES)
@@ -60,29 +52,7 @@ class Cluster:
             self.show_logs()
 
     def show_logs(self):
-        for n in NODES:
-            print(f"==> node {n} <==", *(self.folder / f"{n}.log").read_text().splitlines()[-40:],
-                  sep="\n", file=sys.stderr)
-
-    def start(self, *nodes):
-        pipes = []
-        for n in nodes:
-            ready, tell = os.pipe()
-            with open(self.folder / f"{n}.log", "a") as log:
-                self.running[n] = subprocess.Popen(
-                    [self.petal.with_name("petald"), "--config", self.folder / f"{n}.conf",
-                     "--allow-same-host", "--ready-fd", str(tell)],
-                    stdin=subprocess.DEVNULL, stderr=log, pass_fds=[tell])
-            os.close(tell)
-            pipes.append(open(ready))
-        for n, pipe in zip(nodes, pipes):
-            with pipe:
-                assert pipe.readline() == "ready\n", (self.folder / f"{n}.log").read_text()
-
-    def kill(self, n):
-        process = self.running.pop(n)
-        process.kill()
-        process.wait()
+        self.last_words(functools.partial(print, file=sys.stderr), lines=40)
 
     @contextlib.contextmanager
     def all_down(self):
@@ -93,16 +63,8 @@ class Cluster:
         self.start(*NODES)
 
     def run(self, n, *words, **more):
-        return subprocess.run([self.petal, *words, "--dir", self.folder / str(n)], check=False,
+        return subprocess.run([self.petal, *words, "--dir", self.place / str(n)], check=False,
                               capture_output=True, text=True, timeout=LIMIT_S, **more)
-
-    def ask(self, n, **request):
-        """Sends a request of petald(8), and returns the answer."""
-        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as line:
-            line.settimeout(LIMIT_S)
-            line.connect(str(self.folder / str(n) / "petald.sock"))
-            line.send(json.dumps({**request, "id": 1}).encode())
-            return json.loads(line.recv(1 << 20))
 
     def rings(self, n):
         return {ring["name"]: ring for ring in self.ask(n, op="rings")["rings"]}
