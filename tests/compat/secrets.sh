@@ -11,15 +11,10 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/../system/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 mkdir "$sandbox/home"
 cd "$sandbox/home"
 tar --no-same-owner -xJf "$here/stored-3.tar.xz"
 sed -n 's/^export PETAL_KEY_SECRET=//p' c/client.env reader.env gone.env >secrets
-
-must() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>&1 || fail "petal $*: $(cat said)"
-}
 
 is_clean() {
 	! grep -rqFf secrets c/{a,b,c}/registry

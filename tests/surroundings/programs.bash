@@ -125,23 +125,10 @@ try_strangers() {
 	attempt strangers '^100000 lines, ' "$tests/example-04-strangers"
 }
 
-# Two, which differ, because they are held together.
-free_ports() {
-	python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(s.getsockname()[1] for s in held))'
-}
-
 write_config() {
 	local ports
-	read -ra ports < <(free_ports)
-	(
-		umask 077
-		od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n'
-		echo
-	) >"$work/key"
-	chmod 600 "$work/key"
+	read -ra ports < <(free_ports 2)
+	make_key "$work/key"
 	cat >"$work/petald.conf" <<-END
 		[petal]
 		cluster = surroundings

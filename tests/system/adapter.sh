@@ -10,71 +10,34 @@ set -euo pipefail
 petal=${1:?the petal program}
 client=${2:?the program of system/outage.c}
 liar=${3:?the provider of tests/liar}
-petald=${petal%/*}/petald
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=tests/system/sandbox.sh
-source "$here/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
+NODES_COUNT=4
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
+
 PUTS=2000
 LOCKED_KIB=3072 # the buffers of two connections, but no ring
-OFF=127.0.0.1:9 # where the provider waits
-failures=0
-declare -A pid_of
+NODES_MORE='allow_same_host = yes'
+NODES_OPTIONS=()
+count_complaints
 # The demo's nodes run in another directory.
 FI_PROVIDER_PATH=$(cd "${liar%/*}" && pwd)
 export FI_PROVIDER_PATH
 
-complain() {
-	echo "adapter: $*" >&2
-	failures=$((failures + 1))
-}
-
-read -ra ports < <(python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(8)]
-print(*(s.getsockname()[1] for s in held))')
-
-(umask 077 && od -An -v -tx1 -w32 -N32 /dev/urandom | tr -d ' ' >"$sandbox/key")
-
 # Node 1 is off. The others call it, because their ids are higher.
-write_config() {
-	local node
-	{
-		cat <<-END
-			[petal]
-			node = $1
-			dir = $sandbox/$1
-			key = $sandbox/key
-			provider = liar
-			journal_bytes = 16M
-			allow_same_host = yes
-		END
-		for node in 1 2 3 4; do
-			cat <<-END
+ports[0]=9 # where the provider waits
 
-				[node $node]
-				name = n$node
-				domain = rack-$node
-				fabric = 127.0.0.1:${ports[node - 1]}
-				registry = 127.0.0.1:${ports[node + 3]}
-			END
-		done
-	} | sed "s/fabric = 127.0.0.1:${ports[0]}$/fabric = $OFF/" \
-		>"$sandbox/$1.conf"
+# The cluster has the default name and times.
+configure() {
+	write_config "$1"
+	sed -Ei '/^(cluster|heartbeat_ms|suspect_beats|election_ms) /d
+		s/^provider = .*/provider = liar/' "$sandbox/$1.conf"
 }
 
-# start NODE [COMMAND...]: returns when it says that it is ready.
-start() {
-	local node=$1 word='' fifo=$sandbox/$1.ready
-	shift
-	[[ -p $fifo ]] || mkfifo "$fifo"
-	(inside "$@" "$petald" --config "$sandbox/$node.conf" --ready-fd 3) \
-		3>"$fifo" 2>"$sandbox/$node.log" </dev/null &
-	pid_of[$node]=$!
-	read -r -t "$LIMIT_S" word <"$fifo" || :
-	[[ $word == ready ]] ||
-		fail "node $node did not get ready: $(cat "$sandbox/$node.log")"
+ordinary=(env)
+within() {
+	inside "${ordinary[@]}" "${@:2}"
 }
 
 stop_all() {
@@ -90,7 +53,7 @@ stop_all() {
 }
 
 # It does not end by itself, and bash would tell how it did.
-end() {
+end_client() {
 	{
 		kill -KILL "$1"
 		wait "$1"
@@ -120,7 +83,7 @@ host_that_is_off_holds_nobody_up() {
 	until_true "$LIMIT_S" has_put ||
 		complain "$(grep -c '^put' "$sandbox/load") of $PUTS records" \
 			"while a host is off: $(cat "$sandbox"/?.log)"
-	end "$load"
+	end_client "$load"
 	stop_all
 }
 
@@ -147,7 +110,8 @@ ring_beyond_the_limit_is_refused() {
 		# A process of the petald that has ended may still write there.
 		until_true "$LIMIT_S" rm -rf "${sandbox:?}/$node" ||
 			fail "the directory of node $node stays"
-		start "$node" "${ordinary[@]}"
+		rm "$sandbox/$node.log"
+		start "$node"
 		grep -q "warning.* may lock $LOCKED_KIB KiB (RLIMIT_MEMLOCK)" \
 			"$sandbox/$node.log" ||
 			complain "no warning: $(cat "$sandbox/$node.log")"
@@ -156,7 +120,7 @@ ring_beyond_the_limit_is_refused() {
 	maker=$!
 	until_true "$LIMIT_S" names_limit ||
 		complain "the limit is not named: $(cat "$sandbox"/?.log)"
-	end "$maker"
+	end_client "$maker"
 	# The first request may have timed out, so each later one gets the reason, too.
 	until_true "$LIMIT_S" is_refused_again ||
 		complain "a repeated create: $(cat "$sandbox/made")"
@@ -180,9 +144,7 @@ demo_names_the_limit() {
 	fi
 }
 
-for node in 2 3 4; do
-	write_config "$node"
-done
+configure_all configure
 host_that_is_off_holds_nobody_up
 ring_beyond_the_limit_is_refused
 demo_names_the_limit

@@ -13,13 +13,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-LIMIT_S=120 # ends a hang only
 RINGS=6
 LINES_EACH=150 # about as much as a ring takes
-
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@")
-}
 
 # holds EXPRESSION: of the status of node 1, whose journal is large.
 holds() {
@@ -28,7 +23,7 @@ holds() {
 
 # more_come RING COUNT
 more_come() {
-	called take "$sandbox/$1" out >>"$sandbox/$1.taken" 2>"$sandbox/$1.errors"
+	limited "$petal" take "$sandbox/$1" out >>"$sandbox/$1.taken" 2>"$sandbox/$1.errors"
 	(($(wc -l <"$sandbox/$1.taken") > $2))
 }
 
@@ -41,15 +36,14 @@ all_come() {
 	done
 }
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	NODES_JOURNAL=$((node == 1 ? 32 : 5))M write_config "$node"
-	start "$node"
-done
-until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+configure() {
+	NODES_JOURNAL=$(($1 == 1 ? 32 : 5))M write_config "$1"
+}
+
+start_all configure
 
 for ((i = 1; i <= RINGS; i++)); do
-	called ring create "r$i" --size 2M --queue in --queue out --level disk2 \
+	limited "$petal" ring create "r$i" --size 2M --queue in --queue out --level disk2 \
 		--dir "$sandbox/1" >"$sandbox/r$i" 2>"$sandbox/r$i.said"
 	cat >>"$sandbox/r$i" <<-'END'
 
@@ -74,7 +68,7 @@ for node in 2 3; do
 		complain "node $node lacks nothing"
 	until_true "$READY_S" all_are_up || complain "node 1 does not see node $node"
 done
-called ring create more --size 1M --queue in --dir "$sandbox/1" 2>"$sandbox/errors" &&
+limited "$petal" ring create more --size 1M --queue in --dir "$sandbox/1" 2>"$sandbox/errors" &&
 	complain 'a ring is created without its reserve'
 grep -q "the disk of node 'n[23]' is too full for this ring" "$sandbox/errors" ||
 	complain "the refusal names no disk: $(cat "$sandbox/errors")"
@@ -93,7 +87,7 @@ until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not s['journal']['ref
 	complain 'the rings do not name the full journals'
 until_true "$LIMIT_S" grep -q 'put: waits: the journal of node [23]' "$sandbox"/r*.said ||
 	complain 'no producer names a journal'
-called --dir "$sandbox/2" >"$sandbox/status" && complain 'petal ends with 0'
+limited "$petal" --dir "$sandbox/2" >"$sandbox/status" && complain 'petal ends with 0'
 grep -q 'the disk lacks room for waiting messages' "$sandbox/status" ||
 	complain "petal does not name the disk: $(cat "$sandbox/status")"
 
@@ -118,7 +112,7 @@ until_true "$LIMIT_S" holds 'not any(full)' || complain 'the journals stay full'
 for node in 2 3; do
 	prlimit --pid "${pid_of[$node]}" --fsize=unlimited
 done
-called ring create more --size 1M --queue in --dir "$sandbox/1" >/dev/null ||
+limited "$petal" ring create more --size 1M --queue in --dir "$sandbox/1" >/dev/null ||
 	complain 'the disks have room, and a ring is refused'
 
 kill -INT "${workers[@]}"

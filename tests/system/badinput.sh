@@ -13,15 +13,10 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/sandbox.sh"
 
 LIMIT_S=240
-failures=0
+count_complaints
 
 input=$sandbox/input
 "$here/../stanzas" 50 >"$input"
-
-complain() {
-	echo "badinput: $*" >&2
-	failures=$((failures + 1))
-}
 
 # run COMMAND...: keeps stdout, stderr and the status.
 run() {
@@ -104,11 +99,7 @@ directory_that_cannot_be_written() {
 
 # A fabric of one node: node_config FILE DIR FABRIC-PORT REGISTRY-PORT.
 node_config() {
-	[[ -f $sandbox/key ]] || (
-		umask 077
-		od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n' >"$sandbox/key"
-		echo >>"$sandbox/key"
-	)
+	[[ -f $sandbox/key ]] || make_key "$sandbox/key"
 	cat >"$1" <<-END
 		[petal]
 		cluster = badinput
@@ -126,21 +117,6 @@ node_config() {
 	END
 }
 
-# Two, which differ, because they are held together.
-free_ports() {
-	python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(s.getsockname()[1] for s in held))'
-}
-
-free_port() {
-	python3 -c '
-import socket
-with socket.create_server(("127.0.0.1", 0)) as s:
-    print(s.getsockname()[1])'
-}
-
 port_in_use() {
 	local port listening config=$sandbox/port.conf
 	coproc listener {
@@ -152,10 +128,10 @@ sys.stdin.read()'
 	}
 	read -r port <&"${listener[0]}"
 
-	node_config "$config" "$sandbox/port-1" "$port" "$(free_port)"
+	node_config "$config" "$sandbox/port-1" "$port" "$(free_ports 1)"
 	run "$petald" --config "$config"
 	refused "the fabric's port in use" 1 "$port"
-	node_config "$config" "$sandbox/port-2" "$(free_port)" "$port"
+	node_config "$config" "$sandbox/port-2" "$(free_ports 1)" "$port"
 	run "$petald" --config "$config"
 	refused "the registry's port in use" 1 "$port"
 
@@ -223,7 +199,7 @@ run_until_ready() {
 
 journal_of_another_version() {
 	local journal ports config=$sandbox/old.conf dir=$sandbox/old
-	read -ra ports < <(free_ports)
+	read -ra ports < <(free_ports 2)
 	node_config "$config" "$dir" "${ports[@]}"
 	run_until_ready "$config" || {
 		complain "a node of its own: $(cat "$sandbox/stderr")"

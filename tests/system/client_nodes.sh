@@ -10,22 +10,7 @@ petal=$(realpath "${1:?the petal program}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
-mkdir "$sandbox/home"
-cd "$sandbox/home"
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
-}
-
-refused() {
-	! petal "${@:2}" || fail "petal ${*:2} is accepted"
-	grep -qF -- "$1" said errors || fail "petal ${*:2}: expected '$1', but: $(cat said errors)"
-}
+cd "$sandbox"
 
 # holds NODE EXPRESSION: all is well, and the expression about the node's status s is true.
 holds() {
@@ -64,7 +49,8 @@ fi
 must init -n 4 --client-nodes d --journal 8M "${numa[@]}"
 if [[ ! -e /sys/devices/system/node/node63 ]]; then
 	sed '/^numa_node/d; s/^node = .*/&\nnuma_node = 63/' petalith/a.conf >wrong.conf
-	refused 'no such NUMA node' doctor --config wrong.conf
+	! petal doctor --config wrong.conf || fail 'petal doctor accepts node 63'
+	grep -qF 'no such NUMA node' said errors || fail "petal doctor says: $(cat said errors)"
 	! (inside "${petal}d" --config wrong.conf) 2>errors || fail 'petald starts on node 63'
 	grep -q 'numa_node is 63, but' errors || fail "petald says: $(cat errors)"
 fi

@@ -12,7 +12,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 cd "$sandbox"
 queues="pages, flood, $(seq -f 'queue-number-%g,' -s ' ' 3 22) seen"
 own=$sandbox/keeper.pipeline.petals
@@ -46,24 +45,19 @@ count = 2
 command = : $long; read -r n; echo \$n >&3; [ \$n -ge 8 ] || seq \$((2 * n)) \$((2 * n + 1))
 END
 
-must() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>said || fail "petal $*: $(cat said)"
-}
-
-begin_run errors keeper.pipeline
+begin_run log keeper.pipeline
 must put crawler.pipeline pages <<<1
 must run --until-done crawler.pipeline
-must take crawler.pipeline seen >got
-sort -n got | cmp - <(seq 15) || fail "the pages: $(cat got)"
+must take crawler.pipeline seen
+sort -n said | cmp - <(seq 15) || fail "the pages: $(cat said)"
 
 must put keeper.pipeline flood <<<1
-until_true "$LIMIT_S" grep -q "worker 'flood' stands still, because its ring is full" errors ||
-	fail "the full ring is not reported: $(cat errors)"
+until_true "$LIMIT_S" grep -q "worker 'flood' stands still, because its ring is full" log ||
+	fail "the full ring is not reported: $(cat log)"
 touch enough
-must take keeper.pipeline flood >got
+must take keeper.pipeline flood
 must put --until 'done' keeper.pipeline flood <<<last
-until_true "$LIMIT_S" grep -q 'moves again' errors || fail "no end of the report: $(cat errors)"
+until_true "$LIMIT_S" grep -q 'moves again' log || fail "no end of the report: $(cat log)"
 
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
+stop_run
 echo 'crawler: a cycle runs to its end, or says that its ring is full'

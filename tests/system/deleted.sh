@@ -13,12 +13,6 @@ NODES_ELECTION_MS=1500
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-# at NODE ARGUMENT...
-at() {
-	(inside timeout "$READY_S" "$petal" "${@:2}" --dir "$sandbox/$1") \
-		>/dev/null 2>"$sandbox/errors"
-}
-
 ring=r
 start_all
 until_true "$READY_S" at 1 ring create r --size 64K || complain 'cannot make a ring'

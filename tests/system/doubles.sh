@@ -16,15 +16,9 @@ source "$here/nodes.sh"
 LIMIT_S=120 # ends a hang only
 CALLS=4
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	write_config "$node"
-done
+configure_all
 # Node 1 alone knows node 3 by an older address.
-moved=$(python3 -c '
-import socket
-with socket.create_server(("127.0.0.1", 0)) as one:
-    print(one.getsockname()[1])')
+moved=$(free_ports 1)
 sed -i "s/:${ports[2]}$/:$moved/" "$sandbox/2.conf" "$sandbox/3.conf"
 start 1
 start 2

@@ -16,13 +16,8 @@ source "$here/nodes.sh"
 
 LIMIT_S=240
 NODES_MORE='stall_ms = 300'
-failures=0
+count_complaints
 same_host=(--allow-same-host)
-
-complain() {
-	echo "durable: $*" >&2
-	failures=$((failures + 1))
-}
 
 # Asks a node to end: exit 0, and no socket.
 stop() {
@@ -46,21 +41,6 @@ look() {
 says() {
 	grep -qE -- "$1" "$sandbox/answer" ||
 		complain "expected '$1' in: $(cat "$sandbox/answer")"
-}
-
-# ask NODE JSON...: requests by the node's socket; prints the answers, a line each.
-ask() {
-	python3 - "$sandbox/$1/petald.sock" "${@:2}" <<'END'
-import socket
-import sys
-
-with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
-    s.settimeout(120)
-    s.connect(sys.argv[1])
-    for request in sys.argv[2:]:
-        s.send(request.encode())
-        print(s.recv(65536).decode())
-END
 }
 
 # answers NODE JSON WORD: the answer contains the word.

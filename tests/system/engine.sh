@@ -104,10 +104,7 @@ declare -A says=(
 	[ENOSYS]='posix: the kernel refuses io_uring: Function not implemented (seccomp, '
 )
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	write_config "$node"
-done
+configure_all
 for refusal in EPERM ENOSYS; do
 	for node in 1 2 3; do
 		start "$node"

@@ -22,12 +22,6 @@ within() {
 		PETAL_SLOW_HANG="$sandbox/$1.hangs" "${@:2}"
 }
 
-# at NODE ARGUMENT...
-at() {
-	(inside timeout "$READY_S" "$petal" "${@:2}" --dir "$sandbox/$1") \
-		>"$sandbox/answer" 2>"$sandbox/errors"
-}
-
 # use NODE RING put|take: the queue of that ring, at disk3.
 use() {
 	printf '[pipeline]\nqueues = q\nlevel = disk3\nnodes = %s\nring = %s\n' \

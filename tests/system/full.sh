@@ -34,11 +34,6 @@ tries = 1
 lease_ms = 300000
 END
 
-# called COMMAND...: petal, with what it says in $sandbox/said.
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>"$sandbox/said"
-}
-
 # begin_put OPTION...: reads what comes to descriptor 5.
 begin_put() {
 	rm -f "$sandbox/lines"
@@ -76,10 +71,7 @@ signal_petalds() {
 	done 2>/dev/null
 }
 
-(inside "$petal" run "$plan") 2>"$sandbox/run" >/dev/null &
-run_pid=$!
-until_true "$LIMIT_S" grep -q ' runs$' "$sandbox/run" ||
-	fail "does not run: $(cat "$sandbox/run")"
+begin_run "$sandbox/run" "$plan" >/dev/null
 
 # Until somebody has taken it.
 begin_put --until taken "$plan" left
@@ -106,27 +98,27 @@ done
 begin_put "$plan" left
 status=0
 called put "$plan" left < <(seq -f %01000g 1000) || status=$?
-count=$(sed -n 's/^petal put: \([0-9]*\) messages at disk2$/\1/p' "$sandbox/said")
+count=$(sed -n 's/^petal put: \([0-9]*\) messages at disk2$/\1/p' "$sandbox/errors")
 why='the ring is full, and nobody takes messages'
 ((status == 1)) && grep -qF "$why: the rest, from line $((count + 1)) on, was not put" \
-	"$sandbox/said" || fail "put ends with $status: $(cat "$sandbox/said")"
+	"$sandbox/errors" || fail "put ends with $status: $(cat "$sandbox/errors")"
 printf '%02000d\n' 0 >&5
 said 'petal put: waits: the ring is full'
-called take "$plan" left >"$sandbox/got" || fail "cannot take: $(cat "$sandbox/said")"
+called take "$plan" left >"$sandbox/got" || fail "cannot take: $(cat "$sandbox/errors")"
 ends 0
 
 # Letters that come again, and again. A program reads an older message in place, so the ring cannot
 # move that message for the sake of its room.
-called take "$plan" left >/dev/null || fail "cannot take: $(cat "$sandbox/said")"
-called put "$plan" held < <(printf '%070000d\n' 0) || fail "$(cat "$sandbox/said")"
+called take "$plan" left >/dev/null || fail "cannot take: $(cat "$sandbox/errors")"
+must put "$plan" held < <(printf '%070000d\n' 0)
 (inside "$rude" hold held full "$plan".petals/*/) &
 holder=$!
 until_true "$LIMIT_S" has held 0 1 || fail "it is not held: $(cat "$sandbox/rings")"
-called put "$plan" bad < <(seq -f %01000g "$LETTERS") || fail "$(cat "$sandbox/said")"
+must put "$plan" bad < <(seq -f %01000g "$LETTERS")
 called take --back --follow --count $((LETTERS + MORE)) "$plan" dead ||
-	fail "back: $(tail -n 3 "$sandbox/said")"
-(($(wc -l <"$sandbox/said") == LETTERS + MORE)) ||
-	fail "$(wc -l <"$sandbox/said") letters went back"
+	fail "back: $(tail -n 3 "$sandbox/errors")"
+(($(wc -l <"$sandbox/errors") == LETTERS + MORE)) ||
+	fail "$(wc -l <"$sandbox/errors") letters went back"
 until_true "$LIMIT_S" has dead "$LETTERS" 0 || fail "of the dead: $(cat "$sandbox/rings")"
 begin_put "$plan" left
 seq -f %01000g 200 >&5 &
@@ -136,9 +128,9 @@ status=0
 for ((round = 0; round < 20 && status == 0; round++)); do
 	called take --back "$plan" dead || status=$?
 done
-((status == 1)) && tail -n 1 "$sandbox/said" |
+((status == 1)) && tail -n 1 "$sandbox/errors" |
 	grep -q '^petal take: the ring is full, and nobody acknowledges' ||
-	fail "take ends with $status: $(tail -n 3 "$sandbox/said")"
+	fail "take ends with $status: $(tail -n 3 "$sandbox/errors")"
 kill -INT "$put_pid"
 ends 130
 said 'petal put: interrupted: the rest, from line '

@@ -34,10 +34,7 @@ is_served() {
 
 chmod 711 "$sandbox"
 chmod 1777 "$sandbox_tmp"
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	NODES_MORE="group = $GROUP" write_config "$node"
-done
+NODES_MORE="group = $GROUP" configure_all
 
 # A user may give its socket only to a group of its own.
 cp "$sandbox/3.conf" "$sandbox/foreign.conf"

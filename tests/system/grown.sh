@@ -11,25 +11,12 @@ petal=$(realpath "${1:?the petal program}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 mkdir "$sandbox/it's here"
 cd "$sandbox/it's here"
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
-}
+ln -s ../said ../errors .
 
 write_memory() {
 	printf '[pipeline]\nqueues = jobs\nmemory = %s\n' "$1" >p.pipeline
-}
-
-end_run() {
-	kill "$run_pid"
-	wait "$run_pid" || fail "petal run ends with $?: $(cat log)"
 }
 
 journals_have() {
@@ -41,7 +28,7 @@ begin_run log p.pipeline
 seq 3 | must put p.pipeline jobs
 petal top --once p.pipeline || :
 grep -q '^p/jobs  *3 ' said || fail "petal top: $(cat said errors)"
-end_run
+stop_run
 ! petal top --once p.pipeline || fail 'petal top shows a pipeline that has ended'
 grep -q 'is not running' errors || fail "petal top: $(cat errors)"
 
@@ -52,20 +39,20 @@ until_true "$LIMIT_S" grep -q 'petal ring resize' log || fail "no command: $(cat
 until_true "$LIMIT_S" petal rings p.pipeline || fail "$(cat said errors)"
 eval "must $(sed -n 's/.*petal \(ring resize .*\) gives it .*/\1/p' log)"
 grep -q 'has 32768 KiB' said || fail "resize: $(cat said)"
-end_run
+stop_run
 
 write_memory 1M
 begin_run log p.pipeline
 must take p.pipeline jobs
 [[ $(<said) == $(seq 3) ]] || fail "the messages are: $(cat said)"
 journals_have 80 || fail 'the journals shrink below the ring'
-end_run
+stop_run
 nothing_left 'the end'
 # Without a stated memory, the journals allow the longest message.
 rm -r p.pipeline.petals
 printf '[pipeline]\nqueues = jobs\n' >p.pipeline
 begin_run log p.pipeline
 head -c 9000000 /dev/zero | tr '\0' x | must put p.pipeline jobs
-end_run
+stop_run
 
 echo 'grown: the journals follow the memory'

@@ -14,30 +14,20 @@ source "$here/disks.sh"
 
 NODES_MORE+=$'\nmember_out_ms = 600000'
 
-# at NODE ARGUMENT...
-at() {
-	(inside timeout "$LIMIT_S" "$petal" "${@:2}" --dir "$sandbox/$1") \
-		>"$sandbox/answer" 2>"$sandbox/errors"
-}
-
-# refused HEIR WORDS
-refused() {
-	! at 1 ring move r --primary "$1" || complain "node $1 has become the primary"
-	grep -qF -- "$2" "$sandbox/errors" || complain "the refusal lacks '$2'"
+# keeps_primary HEIR WORDS
+keeps_primary() {
+	refused_at 1 "$2" ring move r --primary "$1"
 	! grep -q 'is handed over' "$sandbox/1.log" || complain 'the primary has stopped'
 	put mem2 1
 }
 
 add_node() {
 	local free
-	free=$(python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-print(*(s.getsockname()[1] for s in held), sep=",")')
+	free=$(free_ports 3 | tr ' ' ,)
 	until_true "$READY_S" at 2 node add n4=127.0.0.1 --ports "$free" ||
 		complain 'cannot add a node'
 	write_config 4
-	sed -n '/^\[node 4\]/,$p' "$sandbox/answer" >>"$sandbox/4.conf"
+	sed -n '/^\[node 4\]/,$p' "$sandbox/said" >>"$sandbox/4.conf"
 	start 4
 }
 
@@ -51,7 +41,7 @@ put disk3 1
 
 # The ring is idle, so no node has noticed this hang.
 touch "$sandbox/2.hang"
-refused 2 "the disk of node 'n2' has failed, or hangs"
+keeps_primary 2 "the disk of node 'n2' has failed, or hangs"
 rm "$sandbox/2.hang"
 put disk3 1
 
@@ -59,7 +49,7 @@ put disk3 1
 touch "$sandbox/1.hang"
 put disk2 1
 killed 3
-refused 2 "node 'n3' is away"
+keeps_primary 2 "node 'n3' is away"
 rm "$sandbox/1.hang"
 start 3
 put disk3 1

@@ -12,7 +12,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 cd "$sandbox"
 cat >named.sh <<'END'
 while read -r name job; do
@@ -57,18 +56,10 @@ timeout_ms = 100
 command = cat
 END
 
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>said
-}
-
-must() {
-	called "$@" || fail "petal $*: $(cat said)"
-}
-
-begin_run errors jobs.pipeline >log
+begin_run run.log jobs.pipeline >log
 printf '\357\273\2771\r\n\r\n2\r\n3' | must put --until 'done' jobs.pipeline named
-must take jobs.pipeline results >got
-seq -f 'result of %g' 3 | cmp - got || fail "the results: $(cat got)"
+must take jobs.pipeline results
+seq -f 'result of %g' 3 | cmp - said || fail "the results: $(cat said)"
 grep -qx 'warning about 2' log || fail "the log: $(cat log)"
 
 # The dead letter comes while somebody waits for it.
@@ -76,30 +67,32 @@ grep -qx 'warning about 2' log || fail "the log: $(cat log)"
 until_true "$LIMIT_S" grep -q 'waits for messages' dead || fail "no wait: $(cat dead)"
 must put jobs.pipeline named <<<bad
 wait $! && [[ $(<got) == bad ]] || fail "the dead: $(cat got dead)"
-must take --remove jobs.pipeline dead >/dev/null
-must take --names --count 3 jobs.pipeline twin | cut -f1 | cmp - names ||
-	fail "the names: $(cat names)"
+must take --remove jobs.pipeline dead
+must take --names --count 3 jobs.pipeline twin
+cut -f1 said | cmp - names || fail "the names: $(cat names)"
 
 # Bytes that stay.
 printf '\357\273\277a\r\n' >saved
 for option in --raw --whole; do
 	must put "$option" jobs.pipeline lines <saved
-	must take jobs.pipeline lines | cmp - saved || fail "$option changes bytes"
+	must take jobs.pipeline lines
+	cmp said saved || fail "$option changes bytes"
 done
 printf '\377\376a\0\n\0' >saved
-! called put jobs.pipeline lines <saved && grep -q UTF-16 said || fail "UTF-16: $(cat said)"
-[[ -z $(must take jobs.pipeline lines) ]] || fail 'UTF-16 is put'
+refused UTF-16 put jobs.pipeline lines <saved
+must take jobs.pipeline lines
+[[ ! -s said ]] || fail 'UTF-16 is put'
 
 # The late result comes while no message is in work.
 must put --until 'done' jobs.pipeline plain <<<1
 touch go
-until_true "$LIMIT_S" grep -q "worker 'plain': its program wrote a surplus line" errors ||
-	fail "no report: $(cat errors)"
+until_true "$LIMIT_S" grep -q "worker 'plain': its program wrote a surplus line" run.log ||
+	fail "no report: $(cat run.log)"
 
 # A program that answers on the wrong descriptor gets a hint.
 must put --until 'done' jobs.pipeline mute <<<1
-until_true "$LIMIT_S" grep -q "worker 'mute': .* descriptor 3" errors ||
-	fail "no hint: $(cat errors)"
+until_true "$LIMIT_S" grep -q "worker 'mute': .* descriptor 3" run.log ||
+	fail "no hint: $(cat run.log)"
 
 # A second run, on the same nodes, has only one fault: a surplus line in a first try.
 ln -s jobs.pipeline.petals n
@@ -116,8 +109,7 @@ retry_ms = 1
 command = read -r job; echo one; read -r job; printf 'warning\\ntwo\\n'; cat
 END
 must put jobs.pipeline lines < <(seq 2)
-! called run --until-done second.pipeline && grep -q 'some results may be wrong' said ||
-	fail "a run with a surplus line: $(cat said)"
+refused 'some results may be wrong' run --until-done second.pipeline
 
 # Two more runs take all places of the ring.
 sed -i 's/^kept = yes$/count = 48/' second.pipeline
@@ -131,6 +123,5 @@ until_true "$LIMIT_S" grep -qs "worker 'twice' waits: .* 95 programs" crowd.{one
 kill -TERM "${crowd[@]}"
 wait "${crowd[@]}" || fail "a run ends with $?: $(cat crowd.*)"
 
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
+stop_run
 nothing_left 'petal run'

@@ -40,10 +40,7 @@ waits_again() {
 	(($(grep -c 'this node waits for node 1 ' "$sandbox/3.log") >= $1))
 }
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	write_config "$node"
-done
+configure_all
 
 # A start that fails.
 sed "s|^key = .*|key = $sandbox/none|" "$sandbox/1.conf" >"$sandbox/bad.conf"

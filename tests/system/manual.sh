@@ -15,14 +15,14 @@ ring=told
 man=$here/../../fabric/man
 
 NODES_CLIENTS=yes
-make_key "$sandbox/key"
-NODES_MORE='relay_port = 7401' write_config 1
-write_config 2
-write_config 3
-for node in 1 2 3; do
-	start "$node"
-done
-until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+
+configure() {
+	local NODES_MORE=''
+	(($1 != 1)) || NODES_MORE='relay_port = 7401'
+	write_config "$1"
+}
+
+start_all configure
 (inside timeout "$READY_S" "$python" -S "$here/manual.py" create "$sandbox/1" "$ring") ||
 	complain 'no ring'
 await 1 'r.get("role") == "primary" and whole'

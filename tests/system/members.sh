@@ -20,23 +20,11 @@ ring=orders
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+LIMIT_S=60 # an order that was not answered in this time is repeated
+
 # node COMMAND ARGUMENT...: petal node, at node 2.
 node() {
-	(inside timeout 60 "$petal" node "$1" --dir "$sandbox/2" "${@:2}") \
-		>"$sandbox/said" 2>"$sandbox/errors"
-}
-
-# must COMMAND ARGUMENT...: it succeeds at last. An order that was not answered is repeated.
-must() {
-	until_true "$READY_S" node "$@" ||
-		complain "petal node $*: $(cat "$sandbox/errors")"
-}
-
-# refused TEXT COMMAND ARGUMENT...: it fails, and says that.
-refused() {
-	! node "${@:2}" || complain "petal node ${*:2} is accepted"
-	grep -qF -- "$1" "$sandbox/errors" ||
-		complain "petal node ${*:2}: expected '$1', but: $(cat "$sandbox/errors")"
+	petal node "$1" --dir "$sandbox/2" "${@:2}"
 }
 
 # place NODE [ADDRESS]: how petal node names it, with its ports.
@@ -118,13 +106,13 @@ until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 	complain 'the client does not begin'
 
 # Mistakes change nothing.
-refused 'expected NAME=ADDRESS' add n4
-refused 'expected an address such as' add n4=host-4:7101
-refused "has the name already" add n1=127.0.0.1 --ports 7101,7201,7301
-refused "has the fabric address already" add n4=127.0.0.1 --ports "${ports[0]},7201,7301"
-refused 'is up at its old address' move n3=127.0.0.3
-refused 'no such node' move n9=127.0.0.3
-refused 'a ring needs three nodes' remove n1
+refused_at 2 'expected NAME=ADDRESS' node add n4
+refused_at 2 'expected an address such as' node add n4=host-4:7101
+refused_at 2 "has the name already" node add n1=127.0.0.1 --ports 7101,7201,7301
+refused_at 2 "has the fabric address already" node add n4=127.0.0.1 --ports "${ports[0]},7201,7301"
+refused_at 2 'is up at its old address' node move n3=127.0.0.3
+refused_at 2 'no such node' node move n9=127.0.0.3
+refused_at 2 'a ring needs three nodes' node remove n1
 
 # A node may be started before it is added. It knows only itself and one other node.
 only 1 4 <"$sandbox/4.conf" >"$sandbox/few"
@@ -132,9 +120,9 @@ mv "$sandbox/few" "$sandbox/4.conf"
 start 4
 read -ra fourth < <(place 4)
 read -ra fifth < <(place 5)
-must add "${fourth[@]}" --domain rack-4
+insist node add "${fourth[@]}" --domain rack-4
 cp "$sandbox/said" "$sandbox/first"
-must add "${fourth[@]}" --domain rack-4
+insist node add "${fourth[@]}" --domain rack-4
 cmp "$sandbox/first" "$sandbox/said" || complain 'the same order has another answer'
 see 'n["up"]' 4 1 2 3
 see 'n["votes"]' 4 1 2 3 4
@@ -144,7 +132,7 @@ see 'n["votes"]' 4 1 2 3 4
 	sleep 0.05
 	kill -KILL "${pid_of[1]}"
 ) &
-must add "${fifth[@]}" --domain rack-5
+insist node add "${fifth[@]}" --domain rack-5
 wait "${pid_of[1]}" 2>/dev/null || :
 sed -i "s|^dir = .*|dir = $sandbox/5|; s|^key = .*|key = $sandbox/key|" "$sandbox/said"
 grep -q '^member_out_ms = 1000$' "$sandbox/said" || complain 'the times of the cluster are missing'
@@ -166,15 +154,15 @@ await_primary 'whole and sorted(state) == [2, 4, 5]'
 
 # One comes back elsewhere, with its directory and its old list of nodes.
 # shellcheck disable=SC2046 # words
-must move $(place 3 127.0.0.3)
+insist node move $(place 3 127.0.0.3)
 sed -i '/^\[node 3\]/,/^$/ s/127\.0\.0\.1/127.0.0.3/' "$sandbox/3.conf"
 start 3
 see 'n["up"] and n["address"].startswith("127.0.0.3:")' 3 2 4 5
 see 'n["up"]' 5 3
 
 # Four of five stay. The last one is told so when it comes back, and ends.
-refused 'is up' remove n5
-refused 'is the node itself' remove n2
+refused_at 2 'is up' node remove n5
+refused_at 2 'is the node itself' node remove n2
 node remove n1 || complain "petal node remove: $(cat "$sandbox/errors")"
 : >"$sandbox/1.log"
 launch 1 || :
@@ -199,7 +187,7 @@ until_true "$READY_S" grep -qE 'does not know this node|was removed' "$sandbox/6
 	complain 'node 6 does not say why it waits'
 ! grep -q 'was removed' "$sandbox/6.log" || complain 'a new node takes itself for removed'
 read -ra sixth < <(place 6)
-must add "${sixth[@]}" --domain rack-2
+insist node add "${sixth[@]}" --domain rack-2
 see 'n["up"] and n["votes"]' 6 2 3 4 5 6
 
 # The command itself replaces the node in its rings.

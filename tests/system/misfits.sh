@@ -9,87 +9,29 @@ set -euo pipefail
 
 petal=${1:?the petal program}
 jump=${2:?the library of tests/jump}
-petald=${petal%/*}/petald
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=tests/system/sandbox.sh
-source "$here/sandbox.sh"
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
 
 LIMIT_S=240
-READY_S=120
 HOURS_S=18000
-failures=0
-declare -A pid_of
+count_complaints
 
-complain() {
-	echo "misfits: $*" >&2
-	failures=$((failures + 1))
+# The cluster has the default provider and time of elections.
+configure() {
+	write_config "$1"
+	sed -Ei '/^(provider|election_ms) /d' "$sandbox/$1.conf"
 }
 
-read -ra ports < <(python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(8)]
-print(*(s.getsockname()[1] for s in held))')
-
-(
-	umask 077
-	od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n'
-	echo
-) >"$sandbox/key"
-chmod 600 "$sandbox/key"
-
-# write_config NAME NODE FABRIC-OF-1 REGISTRY-OF-1 HOST-OF-2 NODES
-write_config() {
-	local node
-	{
-		cat <<-END
-			[petal]
-			cluster = misfits
-			node = $2
-			dir = $sandbox/$1
-			key = $sandbox/key
-			journal_bytes = 16M
-			heartbeat_ms = 100
-			suspect_beats = 50
-		END
-		for ((node = 1; node <= $6; node++)); do
-			cat <<-END
-
-				[node $node]
-				name = n$node
-				domain = rack-$node
-			END
-			case $node in
-			1) echo "fabric = $3" && echo "registry = $4" ;;
-			2) echo "fabric = $5:${ports[1]}" &&
-				echo "registry = $5:${ports[4]}" ;;
-			3) echo "fabric = 127.0.0.1:${ports[2]}" &&
-				echo "registry = 127.0.0.1:${ports[5]}" ;;
-			esac
-		done
-	} >"$sandbox/$1.conf"
+# copy_config NODE NAME SED: the changed file of a node, with another directory.
+copy_config() {
+	sed "s|^dir = .*|dir = $sandbox/$2|; $3" "$sandbox/$1.conf" >"$sandbox/$2.conf"
 }
 
-# start NAME [OPTION...]: returns when it says that it is ready.
-start() {
-	local name=$1 word='' fifo=$sandbox/$1.ready
-	shift
-	[[ -p $fifo ]] || mkfifo "$fifo"
-	(inside env "${with[@]}" "$petald" --config "$sandbox/$name.conf" \
-		--ready-fd 3 "$@") \
-		3>"$fifo" 2>>"$sandbox/$name.log" </dev/null &
-	pid_of[$name]=$!
-	read -r -t "$READY_S" word <"$fifo" || :
-	[[ $word == ready ]] ||
-		fail "node $name did not get ready: $(cat "$sandbox/$name.log")"
+within() {
+	inside env "${with[@]}" "${@:2}"
 }
 with=(LC_ALL=C)
-
-stop() {
-	local status=0
-	kill -TERM "${pid_of[$1]}"
-	wait "${pid_of[$1]}" || status=$?
-	((status == 0)) || complain "node $1: exit $status when stopped"
-}
 
 has_ended() {
 	! kill -0 "${pid_of[$1]}" 2>/dev/null
@@ -112,32 +54,12 @@ says_in_log() {
 		complain "$1 does not say '$2': $(cat "$sandbox/$1.log")"
 }
 
-look() {
-	local node=$1
-	shift
-	(inside timeout "$LIMIT_S" "$petal" "$@" --dir "$sandbox/$node") \
-		>"$sandbox/answer" 2>"$sandbox/errors"
-}
-
 # Every node sees every other, and every ring has all of its members.
 all_is_well() {
 	local node
 	for node in 1 2 3; do
-		look "$node" status || return 1
+		at "$node" status || return 1
 	done
-}
-
-ask() {
-	python3 - "$sandbox/$1/petald.sock" "$2" <<'END'
-import socket
-import sys
-
-with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
-    s.settimeout(120)
-    s.connect(sys.argv[1])
-    s.send(sys.argv[2].encode())
-    print(s.recv(65536).decode())
-END
 }
 
 make_ring='{"op": "ring-create", "name": "kept", "data_bytes": 1048576,
@@ -158,22 +80,20 @@ with open(sys.argv[1], "r+b") as f:
 
 # What node 1 has counted of node 3's times, refused.
 refused_clocks() {
-	look 1 status --json || (($? == 1))
+	at 1 status --json || (($? == 1))
 	python3 -c '
 import json, sys
-print(json.load(open(sys.argv[1]))["wire"]["refused_clock"])' "$sandbox/answer"
+print(json.load(open(sys.argv[1]))["wire"]["refused_clock"])' "$sandbox/said"
 }
 
 # second_petal NAME NODE SED: of a node that runs, elsewhere by its own account.
 second_petal() {
 	local name=$1 node=$2
-	write_config "$name" "$node" "127.0.0.1:${ports[0]}" \
-		"127.0.0.1:${ports[3]}" 127.0.0.1 3
-	sed -i "$3" "$sandbox/$name.conf"
-	start "$name" --allow-same-host
+	copy_config "$node" "$name" "$3"
+	start "$name"
 	gives_up "$name" 'two nodes have one number'
 	until_true "$READY_S" all_is_well ||
-		complain "the three are not well: $(cat "$sandbox/answer")"
+		complain "the three are not well: $(cat "$sandbox/said")"
 	grep -qhF "a node that calls itself node $node and listens at '127.0.0.1:${ports[6]}'" \
 		"$sandbox"/[123].log ||
 		complain "nobody says that a second node $node was refused"
@@ -192,10 +112,10 @@ clock_that_jumps_changes_nothing_for_those_who_run() {
 	local by
 	for by in $HOURS_S -$HOURS_S; do
 		jump_by "$by"
-		all_is_well || complain "a jump by $by s: $(cat "$sandbox/answer")"
+		all_is_well || complain "a jump by $by s: $(cat "$sandbox/said")"
 		# Node 3 has to call again, with the clock that it has now.
-		stop 1
-		start 1 --allow-same-host
+		stops 1
+		start 1
 		until_true "$READY_S" all_is_well || complain \
 			"not together after a jump by $by s: $(cat "$sandbox"/?.log)"
 	done
@@ -204,11 +124,11 @@ clock_that_jumps_changes_nothing_for_those_who_run() {
 }
 
 sees_node_3() {
-	look 1 status --json || (($? == 1)) || return 1
+	at 1 status --json || (($? == 1)) || return 1
 	python3 -c '
 import json, sys
 up = {n["node"]: n["up"] for n in json.load(open(sys.argv[1]))["nodes"]}
-sys.exit(0 if up[3] else 1)' "$sandbox/answer"
+sys.exit(0 if up[3] else 1)' "$sandbox/said"
 }
 
 clock_is_named() {
@@ -216,9 +136,9 @@ clock_is_named() {
 }
 
 node_that_starts_hours_off_is_refused_until_it_is_mended() {
-	stop 3
+	stops 3
 	jump_by "$HOURS_S"
-	start 3 --allow-same-host
+	start 3
 	until_true "$READY_S" clock_is_named ||
 		complain "nobody names the clock: $(cat "$sandbox/1.log")"
 	says_in_log 1 "s ahead of this node's, expected a difference of at most 30 s"
@@ -245,17 +165,17 @@ except OSError:
 
 # Their addresses do not tell; they do, when they meet.
 nodes_that_meet_on_one_host_end() {
-	local other name
+	local other two
 	other=$(other_address)
 	[[ $other ]] || {
 		echo 'misfits: not tried: this machine has no address but 127.0.0.1'
 		return
 	}
-	for name in here there; do
-		write_config "$name" "$([[ $name == here ]] && echo 1 || echo 2)" \
-			"127.0.0.1:${ports[6]}" "127.0.0.1:${ports[7]}" \
-			"$other" 2
-	done
+	two="s/:${ports[0]}$/:${ports[6]}/; s/:${ports[3]}$/:${ports[7]}/
+		/^\[node 2\]/,\$ s/127.0.0.1/$other/; /^\[node 3\]/,\$ d"
+	copy_config 1 here "$two"
+	copy_config 2 there "$two"
+	NODES_OPTIONS=()
 	start here
 	start there
 	gives_up here "runs on this node's host"
@@ -263,29 +183,24 @@ nodes_that_meet_on_one_host_end() {
 	! grep 'cannot be read' "$sandbox"/{here,there}.log || fail 'a readable message is blamed'
 }
 
-for node in 1 2 3; do
-	write_config "$node" "$node" "127.0.0.1:${ports[0]}" \
-		"127.0.0.1:${ports[3]}" 127.0.0.1 3
-done
+configure_all configure
 head -c 8 /dev/zero >"$sandbox/jump"
-start 1 --allow-same-host
-start 2 --allow-same-host
+start 1
+start 2
 with=(LC_ALL=C LD_PRELOAD="$jump" PETAL_JUMP="$sandbox/jump"
 	ASAN_OPTIONS=verify_asan_link_order=0)
-start 3 --allow-same-host
+start 3
 with=(LC_ALL=C)
 until_true "$READY_S" ring_is_made ||
 	fail "no ring: $(ask 1 "$make_ring")"
-until_true "$READY_S" all_is_well || fail "no fabric: $(cat "$sandbox/answer")"
+until_true "$READY_S" all_is_well || fail "no fabric: $(cat "$sandbox/said")"
 second_petal_of_one_identity_is_told_and_ends
 clock_that_jumps_changes_nothing_for_those_who_run
 with=(LC_ALL=C LD_PRELOAD="$jump" PETAL_JUMP="$sandbox/jump"
 	ASAN_OPTIONS=verify_asan_link_order=0)
 node_that_starts_hours_off_is_refused_until_it_is_mended
 with=(LC_ALL=C)
-for node in 1 2 3; do
-	stop "$node"
-done
+stops 1 2 3
 nodes_that_meet_on_one_host_end
 nothing_left "the end"
 ((failures == 0)) || fail "$failures complaint(s)"

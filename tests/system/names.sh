@@ -25,6 +25,8 @@ NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+LIMIT_S=$LOOK_S
+
 # The second name is too long for a hello of the registry.
 names=('' one.test petald-1.petald.a-long-namespace.svc.cluster.test three)
 address_of() { echo "${names[$1]}"; }
@@ -32,8 +34,6 @@ hosts() {
 	printf '%s %s\n' "$1" "${names[1]}" "$2" "${names[2]}" "$3" "${names[3]}" >"$sandbox/hosts"
 }
 
-petal() { (inside timeout "$LOOK_S" "$petal" "$@") >"$sandbox/said" 2>"$sandbox/errors"; }
-must() { petal "$@" || complain "petal $* ends with $?"; }
 has() { grep -q -- "$2" "$sandbox/$1" || complain "$1 lacks '$2': $(cat "$sandbox/$1")"; }
 says() { until_true "$READY_S" grep -qs "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
 is_well() { petal status --dir "$sandbox/$1"; }

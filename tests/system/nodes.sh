@@ -20,14 +20,9 @@ declare -A pid_of
 
 NODES_COUNT=${NODES_COUNT:-3}
 NODES_EACH=${NODES_EACH:-1}
+NODES_OPTIONS=(--allow-same-host) # of each petald; a test may change them, after this
 
-# Three ports for each that are free just now; held together, so that they differ.
-read -ra ports < <(python3 -c '
-import socket
-import sys
-held = [socket.create_server(("127.0.0.1", 0))
-        for _ in range(3 * int(sys.argv[1]))]
-print(*(s.getsockname()[1] for s in held))' "$NODES_COUNT")
+read -ra ports < <(free_ports $((3 * NODES_COUNT)))
 
 # address_of NODE: where it listens.
 address_of() {
@@ -42,15 +37,6 @@ domain_of() {
 # within NODE COMMAND...: `inside`, in that node's network.
 within() {
 	inside "${@:2}"
-}
-
-make_key() {
-	(
-		umask 077
-		od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n'
-		echo
-	) >"$1"
-	chmod 600 "$1"
 }
 
 # write_config NODE: $sandbox/NODE.conf, for the directory $sandbox/NODE.
@@ -88,7 +74,7 @@ write_config() {
 launch() {
 	local word='' fifo=$sandbox/$1.ready
 	[[ -p $fifo ]] || mkfifo "$fifo"
-	(within "$1" "$petald" --config "$sandbox/$1.conf" --allow-same-host \
+	(within "$1" "$petald" --config "$sandbox/$1.conf" "${NODES_OPTIONS[@]}" \
 		--ready-fd 3) \
 		3>"$fifo" 4>&- 5>&- 2>>"$sandbox/$1.log" </dev/null &
 	pid_of[$1]=$!
@@ -118,6 +104,36 @@ killed() {
 	done
 }
 
+# at NODE ARGUMENT...: the function petal, with the directory of this node.
+at() {
+	petal "${@:2}" --dir "$sandbox/$1"
+}
+
+# refused_at NODE TEXT ARGUMENT...
+refused_at() {
+	refused "${@:2}" --dir "$sandbox/$1"
+}
+
+# insist COMMAND...: repeats it until it succeeds.
+insist() {
+	until_true "$READY_S" "$@" || complain "'$*' does not succeed"
+}
+
+# ask NODE JSON...: requests by the node's socket; prints the answers, a line each.
+ask() {
+	python3 - "$sandbox/$1/petald.sock" "${@:2}" <<'END'
+import socket
+import sys
+
+with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
+    s.settimeout(120)
+    s.connect(sys.argv[1])
+    for request in sys.argv[2:]:
+        s.send(request.encode())
+        print(s.recv(65536).decode())
+END
+}
+
 # status_of NODE EXPRESSION: prints it. The node's status is s. Python reads the JSON as a literal,
 # because the module json would double the time of each call.
 status_of() {
@@ -143,12 +159,21 @@ all_are_up() {
 	status_is 1 'all(node["up"] for node in s["nodes"])'
 }
 
-# start_all: each node for the first time.
-start_all() {
+# configure_all [FUNCTION]: a new key, and the file of each node. FUNCTION NODE writes one, in place
+# of write_config.
+configure_all() {
 	local node
 	make_key "$sandbox/key"
 	for ((node = 1; node <= NODES_COUNT; node++)); do
-		write_config "$node"
+		"${1:-write_config}" "$node"
+	done
+}
+
+# start_all [FUNCTION]: configures and starts each node, and waits until node 1 sees them all.
+start_all() {
+	local node
+	configure_all "${1:-}"
+	for ((node = 1; node <= NODES_COUNT; node++)); do
 		start "$node"
 	done
 	until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'

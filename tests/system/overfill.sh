@@ -16,11 +16,6 @@ NODES_MORE='member_out_ms = 600000'
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-# ask ARGUMENT...: of node 1.
-ask() {
-	(inside timeout "$READY_S" "$petal" "$@" --dir "$sandbox/1") >/dev/null 2>"$sandbox/errors"
-}
-
 # use RING put|take: the queue of that ring, at disk3.
 use() {
 	printf '[pipeline]\nqueues = q\nlevel = disk3\nnodes = %s\nring = %s\n' \
@@ -29,17 +24,17 @@ use() {
 }
 
 start_all
-until_true "$READY_S" ask status || complain 'node 1 is not well'
+until_true "$READY_S" at 1 status || complain 'node 1 is not well'
 killed 4
 seq -f '%03999g' 350 >"$sandbox/backlog"
 for ring in r s t; do
-	until_true "$READY_S" ask ring create "$ring" --size 4M --queue q ||
+	until_true "$READY_S" at 1 ring create "$ring" --size 4M --queue q ||
 		complain "cannot make ring $ring"
 	await 1 'whole and set(state) == {1, 2, 3}'
 	use "$ring" put <"$sandbox/backlog" || complain 'cannot put'
 done
 # petal run asks for the size in its file, and goes on if the ring exists.
-! ask ring create t --size 64M --queue q || complain 'the ring is made twice'
+! at 1 ring create t --size 64M --queue q || complain 'the ring is made twice'
 grep -q 'exists already' "$sandbox/errors" || complain 'a size is checked that no ring gets'
 
 NODES_JOURNAL=9M write_config 4
@@ -47,7 +42,7 @@ start 4
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
 
 for ring in r s t; do
-	ask ring move "$ring" --from 3 --to 4 || complain "cannot move ring $ring"
+	at 1 ring move "$ring" --from 3 --to 4 || complain "cannot move ring $ring"
 	await 1 'whole and set(state) == {1, 2, 4}'
 done
 use r take | cmp - "$sandbox/backlog" || complain 'cannot take'

@@ -11,24 +11,8 @@ petal=$(realpath "${1:?the petal program}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 mkdir "$sandbox/home"
 cd "$sandbox/home"
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >"$sandbox/said" 2>"$sandbox/errors"
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat "$sandbox/said" "$sandbox/errors")"
-}
-
-# refused TEXT ARGUMENT...: the command fails, and says that.
-refused() {
-	! petal "${@:2}" || fail "petal ${*:2} is accepted"
-	grep -qF -- "$1" "$sandbox/errors" ||
-		fail "petal ${*:2}: expected '$1', but: $(cat "$sandbox/errors")"
-}
 
 await() {
 	until_true "$LIMIT_S" "$@" || fail "never: $*: $(cat "$sandbox/said"; tail ./*.log)"

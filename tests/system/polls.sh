@@ -61,12 +61,11 @@ all_rest() {
 	until_true 30 are_idle || complain "$why_not $1"
 }
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	NODES_MORE="poll_us = ${polls[node]}" write_config "$node"
-	start "$node"
-done
-until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+configure() {
+	NODES_MORE="poll_us = ${polls[$1]}" write_config "$1"
+}
+
+start_all configure
 (inside "$python" -S - "$sandbox/1/petald.sock" <<-'END'
 	import json, socket, sys
 	s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -15,23 +15,13 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/sandbox.sh"
 
 LIMIT_S=240
-failures=0
-
-complain() {
-	echo "probe: $*" >&2
-	failures=$((failures + 1))
-}
+count_complaints
 
 # write_config NAME CLUSTER PROVIDER: $sandbox/NAME.conf with a key of its own.
 write_config() {
 	local ports
-	read -ra ports < <(free_ports)
-	[[ -f $sandbox/$2.key ]] || (
-		umask 077
-		od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n'
-		echo
-	) >"$sandbox/$2.key"
-	chmod 600 "$sandbox/$2.key"
+	read -ra ports < <(free_ports 2)
+	[[ -f $sandbox/$2.key ]] || make_key "$sandbox/$2.key"
 	cat >"$sandbox/$1.conf" <<-END
 		[petal]
 		cluster = $2
@@ -47,21 +37,6 @@ write_config() {
 		fabric = 127.0.0.1:${ports[0]}
 		registry = 127.0.0.1:${ports[1]}
 	END
-}
-
-# Two, which differ, because they are held together.
-free_ports() {
-	python3 -c '
-import socket
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(s.getsockname()[1] for s in held))'
-}
-
-free_port() {
-	python3 -c '
-import socket
-with socket.create_server(("127.0.0.1", 0)) as s:
-    print(s.getsockname()[1])'
 }
 
 # run COMMAND...: keeps stdout, stderr and the status.
@@ -187,7 +162,7 @@ wrong_peers_are_named() {
 	write_config other other tcp
 	run "$petal" probe --config "$sandbox/other.conf" "$address"
 	refused 'another cluster' 1 "$address"
-	probe "127.0.0.1:$(free_port)"
+	probe "127.0.0.1:$(free_ports 1)"
 	refused 'nobody there' 1 '127.0.0.1:'
 	probe --listen "$address"
 	refused 'a port in use' 1 "$address"

@@ -12,7 +12,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 plan=$sandbox/shop.pipeline
 
 # write QUEUES INPUT OUTPUT: of a worker that refuses what is bad.
@@ -30,71 +29,57 @@ write() {
 	END
 }
 
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>"$sandbox/said"
-}
-
 # run OPTION...: returns when it runs.
 run() {
-	# The shell in the background may be late to empty what the run before has said.
-	: >"$sandbox/run"
-	(inside "$petal" run "$@" "$plan") 2>"$sandbox/run" >/dev/null &
-	run_pid=$!
-	until_true "$LIMIT_S" grep -q ' runs$' "$sandbox/run" ||
-		fail "does not run: $(cat "$sandbox/run")"
-}
-
-stop() {
-	kill -INT "$run_pid"
-	wait "$run_pid" || fail "the run ends with $?: $(cat "$sandbox/run")"
+	begin_run "$sandbox/run" "$@" "$plan" >/dev/null
 }
 
 # has QUEUE TEXT...: takes as many messages as there are texts.
 has() {
 	called take --follow --count $(($# - 1)) "$plan" "$1" >"$sandbox/got" ||
-		fail "cannot take from $1: $(cat "$sandbox/said")"
+		fail "cannot take from $1: $(cat "$sandbox/errors")"
 	printf '%s\n' "${@:2}" | diff - "$sandbox/got" ||
 		fail "$1 has other messages"
 }
 
 write 'orders, priced' orders priced
 run
-called put "$plan" orders < <(printf 'one\nbad\ntwo\n') || fail "$(cat "$sandbox/said")"
+must put "$plan" orders < <(printf 'one\nbad\ntwo\n')
 is_dead() {
 	called take "$plan" dead >/dev/null
-	grep -q 'from orders' "$sandbox/said"
+	grep -q 'from orders' "$sandbox/errors"
 }
 until_true "$LIMIT_S" is_dead || fail 'nothing is given up'
 has priced 'one by orders'
-stop
+stop_run INT
 
 write 'checked, orders, priced' checked priced
 status=0
 called run "$plan" || status=$?
-((status == 1)) && grep -q "no 'checked': .*--add-queues" "$sandbox/said" ||
-	fail "without the option: status $status, $(cat "$sandbox/said")"
+((status == 1)) && grep -q "no 'checked': .*--add-queues" "$sandbox/errors" ||
+	fail "without the option: status $status, $(cat "$sandbox/errors")"
 run --add-queues
 grep -q "adds queue 'checked' to ring" "$sandbox/run" || fail "no word: $(cat "$sandbox/run")"
 has priced 'two by orders'
-called put "$plan" checked <<<three || fail "$(cat "$sandbox/said")"
+must put "$plan" checked <<<three
 has priced 'three by checked'
-called take --back "$plan" dead && grep -q 'from orders' "$sandbox/said" ||
-	fail "the dead: $(cat "$sandbox/said")"
+called take --back "$plan" dead && grep -q 'from orders' "$sandbox/errors" ||
+	fail "the dead: $(cat "$sandbox/errors")"
 has orders bad
-called put "$plan" checked <<<bad || fail "$(cat "$sandbox/said")"
+must put "$plan" checked <<<bad
 is_dead_again() {
 	called take "$plan" dead >/dev/null
-	grep -q 'from checked' "$sandbox/said"
+	grep -q 'from checked' "$sandbox/errors"
 }
 until_true "$LIMIT_S" is_dead_again || fail 'nothing is given up from the new queue'
-stop
+stop_run INT
 
 write 'orders, priced' orders priced
 run
-called put "$plan" orders <<<four || fail "$(cat "$sandbox/said")"
+must put "$plan" orders <<<four
 has priced 'four by orders'
 called graph "$plan" >"$sandbox/graph" && grep -q 'queue dead.*1 ready' "$sandbox/graph" ||
 	fail "the graph: $(cat "$sandbox/graph")"
-stop
+stop_run INT
 nothing_left 'the end'
 echo 'queues: another queue joins those that are there'

@@ -14,14 +14,9 @@ NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-LIMIT_S=120 # ends a hang only
 ring=shop
 declare -A feeder_of producer_of
 cd "$sandbox"
-
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>>errors
-}
 
 # create QUEUE...
 create() {

@@ -26,17 +26,6 @@ ring = json.load(sys.stdin)["rings"][0]
 print(*sorted("%d %s" % (m["node"], m["state"]) for m in ring["members"]))'
 }
 
-# refused WORD ARGUMENT...: petal replace says no, and why.
-refused() {
-	local word=$1 status=0
-	shift
-	(inside timeout "$READY_S" "$petal" replace --dir "$sandbox/1" "$@") \
-		>/dev/null 2>"$sandbox/errors" || status=$?
-	((status != 0)) || complain "petal replace $* is not refused"
-	grep -qF -- "$word" "$sandbox/errors" ||
-		complain "petal replace $* does not name '$word'"
-}
-
 start_all
 await_made inside "$client" make "$sandbox/1" "$ring"
 await 1 whole
@@ -56,11 +45,11 @@ exec 4>"$sandbox/tell"
 until_true "$READY_S" grep -q primary "$sandbox/heard" ||
 	complain "the client does not begin"
 
-refused 'expected two different' 2 2
-refused 'no node of that number' "$old" 200
-refused 'a member of the ring already' "$old" "$second"
-refused "is the ring's primary" 1 "$new"
-refused "is the ring's primary" n1 "n$new"
+refused_at 1 'expected two different' replace 2 2
+refused_at 1 'no node of that number' replace "$old" 200
+refused_at 1 'a member of the ring already' replace "$old" "$second"
+refused_at 1 "is the ring's primary" replace 1 "$new"
+refused_at 1 "is the ring's primary" replace n1 "n$new"
 
 killed "$old"
 (inside timeout 280 "$petal" replace --dir "$sandbox/1" "$old" "$new") \

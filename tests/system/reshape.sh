@@ -15,32 +15,21 @@ NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-# at NODE ARGUMENT...: runs petal there. Its output is in $sandbox/answer.
-at() {
-	(inside timeout 280 "$petal" "${@:2}" --dir "$sandbox/$1") \
-		>"$sandbox/answer" 2>"$sandbox/errors"
-}
+LIMIT_S=280
 
 # agreed WORDS NODE ARGUMENT...
 agreed() {
 	at "${@:2}" || complain "petal ${*:3}"
-	grep -qF -- "$1" "$sandbox/answer" ||
-		complain "petal ${*:3} says $(cat "$sandbox/answer")"
+	grep -qF -- "$1" "$sandbox/said" ||
+		complain "petal ${*:3} says $(cat "$sandbox/said")"
 }
 
-# refused WORDS NODE ARGUMENT...
-refused() {
-	! at "${@:2}" || complain "petal ${*:3} is not refused"
-	grep -qF -- "$1" "$sandbox/errors" ||
-		complain "petal ${*:3} does not say '$1'"
-}
-
-# value EXPRESSION: of the JSON object a in $sandbox/answer.
+# value EXPRESSION: of the JSON object a in $sandbox/said.
 value() {
 	python3 -c '
 import json, sys
 a = json.load(open(sys.argv[1]))
-print(*eval(sys.argv[2]))' "$sandbox/answer" "$1"
+print(*eval(sys.argv[2]))' "$sandbox/said" "$1"
 }
 
 # pipeline COMMAND ARGUMENT...: petal put or take, for the pipeline.
@@ -57,15 +46,15 @@ at 1 rings --json
 read -r second third spare <<<"$(value \
 	'sorted((2, 3, 4), key=lambda n: n not in [m["node"] for m in a["rings"][0]["members"]])')"
 
-refused 'expected the new size' 1 ring resize ring
-refused 'a power of two' 1 ring resize ring --size 3M
-refused "did you mean 'ring'?" 1 ring resize rinh --size 2M
-refused 'journal_bytes' "$spare" ring resize ring --size 16M
-refused 'expected --from NODE and --to NODE' 1 ring move ring --to 2
-refused "there is no node 'n9'" 1 ring move ring --primary n9
-refused 'no member of the ring' 1 ring move ring --primary "$spare"
-refused 'no member of the ring' 1 ring move ring --from "$spare" --to 1
-refused 'a member already' 1 ring move ring --from 1 --to "$second"
+refused_at 1 'expected the new size' ring resize ring
+refused_at 1 'a power of two' ring resize ring --size 3M
+refused_at 1 "did you mean 'ring'?" ring resize rinh --size 2M
+refused_at "$spare" 'journal_bytes' ring resize ring --size 16M
+refused_at 1 'expected --from NODE and --to NODE' ring move ring --to 2
+refused_at 1 "there is no node 'n9'" ring move ring --primary n9
+refused_at 1 'no member of the ring' ring move ring --primary "$spare"
+refused_at 1 'no member of the ring' ring move ring --from "$spare" --to 1
+refused_at 1 'a member already' ring move ring --from 1 --to "$second"
 
 # A second ring at the same primary, with scattered messages that wait.
 cat >"$sandbox/jobs.conf" <<-END
@@ -85,7 +74,7 @@ run_pid=$!
 until_true "$READY_S" grep -q runs "$sandbox/errors.run" || complain "petal run does not begin"
 printf '%030000d\n' 1 | pipeline put in || complain "petal put"
 ring='jobs' await 1 'whole and r["queues"][1]["ready"] == 1'
-refused 'more than a quarter of 64 KiB' 1 ring resize jobs --size 64K
+refused_at 1 'more than a quarter of 64 KiB' ring resize jobs --size 64K
 agreed 'ring jobs has 256 KiB' "$spare" ring resize jobs --size 256K
 agreed 'ring jobs has 4096 KiB' 1 ring resize jobs --size 4M
 # This message is too long for the ring with which the worker began.
@@ -119,13 +108,13 @@ ring='jobs' await 1 "r['epoch'] == $jobs_epoch"
 
 # Node 1 leads both rings, and a plan changes nothing by itself.
 agreed 'Nothing was changed' 1 place
-grep -q 'ring .*primary from n1 to' "$sandbox/answer" || complain "$(cat "$sandbox/answer")"
+grep -q 'ring .*primary from n1 to' "$sandbox/said" || complain "$(cat "$sandbox/said")"
 await 1 "r['primary'] == 1"
 ring='jobs' await 1 "r['epoch'] == $jobs_epoch"
 at "$third" place --apply --json || complain "petal place --apply"
 [[ $(value '[all(m["made"] for m in a["moves"]),
 	a["after"]["load_share"] < a["before"]["load_share"]]') == 'True True' ]] ||
-	complain "$(cat "$sandbox/answer")"
+	complain "$(cat "$sandbox/said")"
 are_apart() {
 	at 1 rings --json && [[ $(value '[len({r["primary"] for r in a["rings"]})]') == 2 ]]
 }
@@ -152,6 +141,6 @@ read -r primary away <<<"$(value '[(r["primary"], m["node"]) for r in a["rings"]
 	for m in r["members"] if r["name"] == "ring" and m["node"] != r["primary"]][0]')"
 killed "$away"
 await "$primary" "state[$away] == 'away'"
-refused "node 'n$away' is away" "$primary" ring resize ring --size 2M
+refused_at "$primary" "node 'n$away' is away" ring resize ring --size 2M
 start "$away"
 end 1 2 3 4

@@ -37,22 +37,12 @@ END
 
 # start FILE: in the background, as run_pid.
 start() {
-	# The shell in the background may be late to empty what the run before has said.
-	: >"$sandbox/errors"
-	(inside "$petal" run "$1") 2>"$sandbox/errors" &
-	run_pid=$!
-	until_true "$LIMIT_S" grep -q ' runs$' "$sandbox/errors" ||
-		fail "does not run: $(cat "$sandbox/errors")"
-}
-
-stop() {
-	kill -TERM "$run_pid"
-	wait "$run_pid" || fail "it ends with $?: $(cat "$sandbox/errors")"
+	begin_run "$sandbox/errors" "$1"
 }
 
 describe 2000 1000 >"$plan"
 start "$plan"
-stop
+stop_run
 
 describe 20000 6000 >"$plan"
 status=0
@@ -84,7 +74,7 @@ is_through() {
 }
 until_true "$LIMIT_S" is_through "$sandbox/second.pipeline" ||
 	fail "nothing comes: $(cat "$sandbox/errors")"
-stop
+stop_run
 run_pid=$first_pid
 
 primary=$({ (inside "$petal" rings --json --dir "$plan.petals/a") || :; } | python3 -c '
@@ -105,5 +95,5 @@ until_true "$LIMIT_S" put_word || fail "cannot put: $(cat "$sandbox/put")"
 until_true "$LIMIT_S" is_through "$plan" ||
 	fail "nobody works beside a node that is stopped: $(cat "$sandbox/errors")"
 kill -CONT "$stopped_pid"
-stop
+stop_run
 nothing_left 'petal run'

@@ -12,27 +12,18 @@ NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$(dirname "${BASH_SOURCE[0]}")/nodes.sh"
 
-LIMIT_S=120 # ends a hang only
-
 # ring NODE ARGUMENT...: the command, at this node.
 ring() {
 	(inside timeout "$LIMIT_S" "$petal" ring "${@:2}" --dir "$sandbox/$1") \
 		>"$sandbox/said" 2>&1
 }
 
-# refused NODE TEXT ARGUMENT...: it ends with 1 or 2, and says that.
-refused() {
-	! ring "$1" "${@:3}" || complain "petal ring ${*:3} is accepted"
-	grep -qF -- "$2" "$sandbox/said" ||
-		complain "petal ring ${*:3}: expected '$2', but: $(cat "$sandbox/said")"
+configure() {
+	NODES_JOURNAL=$(($1 == 3 ? 8 : 16))M write_config "$1"
 }
 
 ring='jobs'
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	NODES_JOURNAL=$((node == 3 ? 8 : 16))M write_config "$node"
-	start "$node"
-done
+start_all configure
 until_true "$READY_S" ring 1 create jobs --size 1M || complain "not made: $(cat "$sandbox/said")"
 grep -q "ring jobs" "$sandbox/said" || complain "it says nothing: $(cat "$sandbox/said")"
 await 1 'whole and [q["name"] for q in r["queues"]] == ["jobs", "dead"]'
@@ -44,8 +35,8 @@ sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/jobs.pipeline"
 
 # With messages it stays, and another node counts them, too.
 for node in 1 2; do
-	refused "$node" "3 messages wait in ring 'jobs'" delete jobs
-	refused "$node" '--yes' delete jobs
+	refused_at "$node" "3 messages wait in ring 'jobs'" ring delete jobs
+	refused_at "$node" '--yes' ring delete jobs
 done
 await 1 'whole'
 (inside timeout "$LIMIT_S" "$petal" take --follow --count 3 "$sandbox/jobs.pipeline" jobs) \
@@ -66,10 +57,10 @@ sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/pairs.pipeline"
 grep -q ' at mem3$' "$sandbox/errors" || complain "a weaker level: $(cat "$sandbox/errors")"
 until_true "$LIMIT_S" ring 3 list || complain "the list ends with 1: $(cat "$sandbox/said")"
 grep -q '^ring pairs: ' "$sandbox/said" || complain 'it is not listed'
-refused 1 "a ring of this name exists already" create pairs --size 1M
-refused 1 "has no queue 'z'" create pairs --queue z
-refused 1 "and not disk3" create pairs --level disk3
-refused 1 "there is no ring 'pears'; did you mean 'pairs'?" delete pears --yes
+refused_at 1 "a ring of this name exists already" ring create pairs --size 1M
+refused_at 1 "has no queue 'z'" ring create pairs --queue z
+refused_at 1 "and not disk3" ring create pairs --level disk3
+refused_at 1 "there is no ring 'pears'; did you mean 'pairs'?" ring delete pears --yes
 ring 1 delete pairs --yes || complain "not deleted: $(cat "$sandbox/said")"
 
 # A ring with all its queues has a pipeline file, too.
@@ -84,20 +75,21 @@ sed -n '/^\[pipeline\]/,$p' "$sandbox/said" >"$sandbox/wide.pipeline"
 ring 1 delete wide --yes || complain "not deleted: $(cat "$sandbox/said")"
 
 # Mistakes.
-refused 1 "there is no command 'crate'; did you mean 'create'?" crate jobs
-refused 1 \
-	"no command 'jobs'; expected create, resize, move, keep, follow, delete or list" jobs
-refused 1 'expected the name of a ring' create
-refused 1 "'more' is not expected" create jobs more
-refused 1 "--size is '3M', expected a power of two" create jobs --size 3M
-refused 1 "half of the journal of node 'n1'" create jobs --size 1G
-refused 1 "half of the journal of node 'n3'" create jobs --size 4M
-refused 1 "--queue is 'a,b', expected" create jobs --queue a,b
-refused 1 "--queue is 'a', expected it only once" create jobs --queue a --queue a
-refused 1 "--queue is 'dead', expected another name" create jobs --queue dead
-refused 1 "--queue is 'dead', expected another name" create dead
-refused 1 "--level is 'disc2', expected mem2, mem3, disk2 or disk3" create jobs --level disc2
-refused 1 "1 to 31 letters" create 'my jobs'
+refused_at 1 "there is no command 'crate'; did you mean 'create'?" ring crate jobs
+refused_at 1 \
+	"no command 'jobs'; expected create, resize, move, keep, follow, delete or list" ring jobs
+refused_at 1 'expected the name of a ring' ring create
+refused_at 1 "'more' is not expected" ring create jobs more
+refused_at 1 "--size is '3M', expected a power of two" ring create jobs --size 3M
+refused_at 1 "half of the journal of node 'n1'" ring create jobs --size 1G
+refused_at 1 "half of the journal of node 'n3'" ring create jobs --size 4M
+refused_at 1 "--queue is 'a,b', expected" ring create jobs --queue a,b
+refused_at 1 "--queue is 'a', expected it only once" ring create jobs --queue a --queue a
+refused_at 1 "--queue is 'dead', expected another name" ring create jobs --queue dead
+refused_at 1 "--queue is 'dead', expected another name" ring create dead
+refused_at 1 "--level is 'disc2', expected mem2, mem3, disk2 or disk3" \
+	ring create jobs --level disc2
+refused_at 1 "1 to 31 letters" ring create 'my jobs'
 (inside "$petal" rings --dir "$sandbox/1") >"$sandbox/said" || complain 'not well'
 grep -q 'no rings' "$sandbox/said" || complain 'a mistake made a ring'
 end 1 2 3

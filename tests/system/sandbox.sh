@@ -1,4 +1,4 @@
-# Sourced by the system tests: a place in which nothing may be left behind.
+# Sourced by the system tests: a place in which nothing may be left behind, and their helpers.
 #
 # Everything started by `inside` carries one variable in its environment, and
 # so do its children and theirs, whatever session or group they move to. By
@@ -12,6 +12,7 @@ mkdir "$sandbox_tmp"
 # A test makes the same random choices in each run. SEED=N gives other ones.
 SEED=${SEED:-1}
 RANDOM=$SEED
+LIMIT_S=${LIMIT_S:-120} # for one command or one wait; ends a hang only
 
 # Tests start Python thousands of times, and need only its own library. So they pass by the script
 # of a version manager, and by the packages of the site. The system's Python starts fastest.
@@ -82,14 +83,75 @@ until_true() {
 	done
 }
 
+# free_ports COUNT: prints ports that are free just now. They are held together, so they differ.
+free_ports() {
+	python3 -c '
+import socket
+import sys
+held = [socket.create_server(("127.0.0.1", 0)) for _ in range(int(sys.argv[1]))]
+print(*(s.getsockname()[1] for s in held))' "$1"
+}
+
+# make_key FILE: a new key of a cluster.
+make_key() {
+	(
+		umask 077
+		od -An -v -tx1 -N32 /dev/urandom | tr -d ' \n'
+		echo
+	) >"$1"
+	chmod 600 "$1"
+}
+
+# limited COMMAND...: runs it inside, for LIMIT_S at most.
+limited() {
+	(inside timeout "$LIMIT_S" "$@")
+}
+
+# called ARGUMENT...: runs $petal, with its standard error in $sandbox/errors.
+called() {
+	limited "$petal" "$@" 2>"$sandbox/errors"
+}
+
+# petal ARGUMENT...: the same, with its standard output in $sandbox/said.
+petal() {
+	called "$@" >"$sandbox/said"
+}
+
+# must ARGUMENT...: petal succeeds.
+must() {
+	petal "$@" || complain "petal $* ends with $?: $(cat "$sandbox/said" "$sandbox/errors")"
+}
+
+# refused [--status STATUS] TEXT ARGUMENT...: petal fails, and its standard error has the text.
+refused() {
+	local expected='' status=0
+	if [[ $1 == --status ]]; then
+		expected=$2
+		shift 2
+	fi
+	petal "${@:2}" || status=$?
+	((status != 0)) || complain "petal ${*:2} is accepted"
+	# A hang ends with 124, and a crash with more.
+	((status < 124 && status == ${expected:-status})) ||
+		complain "petal ${*:2} ends with $status: $(cat "$sandbox/errors")"
+	grep -qF -- "$1" "$sandbox/errors" ||
+		complain "petal ${*:2}: expected '$1', but: $(cat "$sandbox/errors")"
+}
+
 # begin_run FILE ARGUMENTS...: petal run, as $run_pid and with its errors in FILE, until the
 # pipeline runs: on a busy machine that takes longer than petal put waits for petald.
 begin_run() {
 	: >"$1"
 	(inside "$petal" run "${@:2}") 2>"$1" &
-	run_pid=$!
+	run_pid=$! run_log=$1
 	until_true "$LIMIT_S" grep -q ' runs$' "$1" ||
 		fail "the pipeline does not run: $(cat "$1")"
+}
+
+# stop_run [SIGNAL]: the petal run of begin_run ends well, after SIGTERM or this signal.
+stop_run() {
+	kill -"${1:-TERM}" "$run_pid"
+	wait "$run_pid" || fail "petal run ends with $?: $(cat "$run_log")"
 }
 
 nobody_runs() {
@@ -109,6 +171,20 @@ leftovers() {
 fail() {
 	echo "$(basename "$0" .sh): $*" >&2
 	exit 1
+}
+
+# complain TEXT: a check has failed. nodes.sh adds the logs of the nodes.
+complain() {
+	fail "$@"
+}
+
+# From now on, the test goes on after a complaint. It must check $failures at its end.
+count_complaints() {
+	failures=0
+	complain() {
+		echo "$(basename "$0" .sh): $*" >&2
+		failures=$((failures + 1))
+	}
 }
 
 nothing_left() {

@@ -10,27 +10,11 @@ build=$(realpath "${1:?the build directory}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
-mkdir "$sandbox/home"
-cd "$sandbox/home"
+cd "$sandbox"
 meson install -C "$build" --no-rebuild --quiet --destdir "$PWD/root" >log 2>&1 ||
 	fail "cannot install: $(tail -n 5 log)"
 petal=$(find "$PWD/root" -type f -name petald)
 petal=${petal%d}
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
-}
-
-# refused TEXT ARGUMENT...: the command fails, and says that.
-refused() {
-	! petal "${@:2}" || fail "petal ${*:2} is accepted"
-	grep -qF -- "$1" errors || fail "petal ${*:2}: expected '$1', but: $(cat errors)"
-}
 
 # stop NODE: returns when the node's petald has ended.
 stop() {

@@ -15,10 +15,6 @@ source "$here/nodes.sh"
 LIMIT_S=50 # ends a hang only, and before the leases end
 COUNT=1200 # of 10000 bytes each
 
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@")
-}
-
 # plan NAME NODE
 plan() {
 	cat >"$sandbox/$1" <<-END
@@ -30,16 +26,16 @@ plan() {
 }
 
 start_all
-called ring create r --size 4M --queue near --queue far --queue piped --queue quick \
+limited "$petal" ring create r --size 4M --queue near --queue far --queue piped --queue quick \
 	--dir "$sandbox/1" >/dev/null
-called ring move r --primary 1 --dir "$sandbox/1" >/dev/null
+limited "$petal" ring move r --primary 1 --dir "$sandbox/1" >/dev/null
 plan near 1
 plan far 2
 plan piped 1
 seq -f %0300000g 1 >"$sandbox/long"
 workers=()
 for queue in near far piped; do
-	called put "$sandbox/piped" "$queue" <"$sandbox/long" 2>"$sandbox/errors" ||
+	limited "$petal" put "$sandbox/piped" "$queue" <"$sandbox/long" 2>"$sandbox/errors" ||
 		complain "cannot put into $queue"
 done
 for queue in near far; do
@@ -53,7 +49,7 @@ for queue in near far; do
 	(inside "$petal" run "$sandbox/$queue") 2>"$sandbox/$queue.run" &
 	workers+=($!)
 done
-called take "$sandbox/piped" piped 2>/dev/null | {
+limited "$petal" take "$sandbox/piped" piped 2>/dev/null | {
 	head -c 1
 	touch "$sandbox/piped.has"
 	until_true "$LIMIT_S" test -e "$sandbox/free"
@@ -64,10 +60,11 @@ for queue in near far piped; do
 	until_true "$LIMIT_S" test -e "$sandbox/$queue.has" || complain "nobody takes from $queue"
 done
 
-called take --follow --count "$COUNT" "$sandbox/piped" quick >"$sandbox/quick" 2>/dev/null &
+limited "$petal" take --follow --count "$COUNT" "$sandbox/piped" quick \
+	>"$sandbox/quick" 2>/dev/null &
 quick=$!
 seq -f %010000g "$COUNT" >"$sandbox/lines"
-called put "$sandbox/piped" quick <"$sandbox/lines" 2>"$sandbox/errors" ||
+limited "$petal" put "$sandbox/piped" quick <"$sandbox/lines" 2>"$sandbox/errors" ||
 	complain 'the slow messages stop the producer'
 wait "$quick" || complain 'the slow messages stop the taker'
 cmp -s "$sandbox/lines" "$sandbox/quick" || complain 'the other messages have changed'

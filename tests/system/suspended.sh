@@ -10,17 +10,8 @@ petal=$(realpath "${1:?the petal program}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 REQUEST_S=10 # PETAL_NODE_REQUEST_NS: a command that waits for the node takes at least this time
 cd "$sandbox"
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
-}
 
 # passes_by ARGUMENT...: the command succeeds, and has not waited for the suspended node.
 passes_by() {

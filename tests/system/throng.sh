@@ -11,7 +11,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
 WORKERS=110
 cd "$sandbox"
 cat >throng.pipeline <<END
@@ -32,10 +31,6 @@ silence_ms = 120000
 command = read -r job; echo \$job >>begun; flock -s gate echo \$job
 END
 
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>said 4>&-
-}
-
 all_have_begun() {
 	(($(wc -l <begun) >= WORKERS))
 }
@@ -45,16 +40,14 @@ round() {
 	: >begun
 	exec 4>gate
 	flock 4
-	seq "$WORKERS" | called put --patience forever throng.pipeline jobs ||
-		fail "cannot put: $(cat said)"
-	until_true "$LIMIT_S" all_have_begun || fail "$(wc -l <begun) have begun: $(cat errors)"
+	seq "$WORKERS" | must put --patience forever throng.pipeline jobs 4>&-
+	until_true "$LIMIT_S" all_have_begun || fail "$(wc -l <begun) have begun: $(cat log)"
 	exec 4>&-
-	called take --patience forever --follow --count "$WORKERS" throng.pipeline results >got ||
-		fail "cannot take: $(cat said)"
-	sort -nu got | cmp - <(seq "$WORKERS") || fail "the results: $(xargs <got)"
+	must take --patience forever --follow --count "$WORKERS" throng.pipeline results
+	sort -nu said | cmp - <(seq "$WORKERS") || fail "the results: $(xargs <said)"
 }
 
-begin_run errors throng.pipeline
+begin_run log throng.pipeline
 round
 primary=$({ called status --json throng.pipeline || :; } |
 	python3 -c 'import json, sys
@@ -63,6 +56,5 @@ for pid in $(running); do
 	! grep -qsF "/$primary.conf" "/proc/$pid/cmdline" || kill -KILL "$pid"
 done
 round
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "petal run ends with $?: $(cat errors)"
+stop_run
 echo "throng: $WORKERS workers share a ring"

@@ -40,13 +40,12 @@ put() {
 		2>>"$sandbox/errors" || complain "cannot put '$1'"
 }
 
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	write_config "$node"
-	sed -i 's/^provider = .*/provider = liar/' "$sandbox/$node.conf"
-	start "$node"
-done
-until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+configure() {
+	write_config "$1"
+	sed -i 's/^provider = .*/provider = liar/' "$sandbox/$1.conf"
+}
+
+start_all configure
 
 (inside "$petal" ring create --dir "$sandbox/1" --size 1M "$ring") \
 	>"$sandbox/plan" 2>"$sandbox/errors" || complain "no ring"

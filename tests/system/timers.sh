@@ -15,18 +15,8 @@ NODES_BEATS=20
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-LIMIT_S=120 # ends a hang only
 ring=shop
 cd "$sandbox"
-
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>>errors >answer
-}
-
-# must ARGUMENT...: petal, until the ring is ready for it.
-must() {
-	until_true "$READY_S" called "$@" || complain "petal $*"
-}
 
 # write NODE QUEUES
 write() {
@@ -54,7 +44,7 @@ has_tries() {
 try() {
 	local pid
 	: >tries
-	(inside "$petal" run "${@:2}" plan) >/dev/null 2>>errors &
+	(inside "$petal" run "${@:2}" plan) >/dev/null 2>>errors.run &
 	pid=$!
 	until_true "$LIMIT_S" has_tries "$1" || complain 'the message is not tried'
 	kill -INT "$pid"
@@ -85,29 +75,29 @@ goes_on() {
 
 # Puts a message behind the one that waits, and prints its name.
 put_and_name() {
-	called put plan idle <<<new || complain 'cannot put'
-	called take --names --follow --count 2 plan idle || complain 'cannot take'
-	cut -f1 answer | xargs
+	must put plan idle <<<new
+	must take --names --follow --count 2 plan idle
+	cut -f1 said | xargs
 }
 
 start_all
-must ring create "$ring" --size 1M --queue bad --queue idle --dir "$sandbox/1"
+insist petal ring create "$ring" --size 1M --queue bad --queue idle --dir "$sandbox/1"
 await 1 'r["role"] == "primary" and whole'
 write 1 'bad, idle'
-called put plan idle <<<waits || complain 'cannot put'
-called put --expire 3600000 plan bad <<<fails || complain 'cannot put'
+must put plan idle <<<waits
+must put --expire 3600000 plan bad <<<fails
 try 4
 read -r name fourth left_ms < <(sed -n 4p tries)
 [[ $name =~ ^[0-9]+\.[0-9]{4,}$ ]] || complain "the name $name has no random part"
 look
 aged_ns=$oldest_ns
 
-must ring resize "$ring" --size 2M --dir "$sandbox/1"
+insist petal ring resize "$ring" --size 2M --dir "$sandbox/1"
 goes_on 'a resize'
 
 read -r second third <<<"$members"
 spare=$((1 + 2 + 3 + 4 - primary - second - third))
-must ring move "$ring" --from "$third" --to "$spare" --dir "$sandbox/1"
+insist petal ring move "$ring" --from "$third" --to "$spare" --dir "$sandbox/1"
 write 1 'bad, idle, more'
 goes_on 'a move and a new queue' --add-queues
 
@@ -120,7 +110,7 @@ goes_on 'a failover'
 
 start "$lost"
 await_primary whole
-called put plan more <<<'on the disks' || complain 'cannot put'
+must put plan more <<<'on the disks'
 killed 1 2 3 4
 mkdir backup
 for node in 1 2 3 4; do

@@ -51,21 +51,16 @@ command = ./no-such-program --now
 END
 sed -i 's/^command = read -r n; .*/&\ntimeout_ms = 30000/' "$plan"
 
-# called COMMAND...: petal, with what it says in $sandbox/said.
-called() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") 2>"$sandbox/said"
-}
-
 begin_run "$sandbox/run" "$plan" >/dev/null
 [[ $(grep -c 'will fail, because its command begins' "$sandbox/run") == 1 ]] &&
 	grep -qF "worker 'absent' will fail, because its command begins with './no-such-program'" \
 		"$sandbox/run" || fail "a program that is not there: $(cat "$sandbox/run")"
 
 # Binary, and by --whole.
-called put --whole "$plan" whole < <(printf 'a\0b') || fail "$(cat "$sandbox/said")"
+must put --whole "$plan" whole < <(printf 'a\0b')
 called take --follow --count 1 "$plan" priced >"$sandbox/got" || fail 'cannot take'
 printf 'a\0b' | cmp - "$sandbox/got" || fail 'a binary message has changed'
-called put --whole "$plan" whole < <(printf 'text') || fail "$(cat "$sandbox/said")"
+must put --whole "$plan" whole < <(printf 'text')
 called take --follow --whole "$plan" priced >"$sandbox/got" || fail 'cannot take'
 printf 'text' | cmp - "$sandbox/got" || fail 'a message has changed by --whole'
 
@@ -73,44 +68,44 @@ printf 'text' | cmp - "$sandbox/got" || fail 'a message has changed by --whole'
 for option in --id --key; do
 	status=0
 	called put "$option" '' "$plan" bad <<<x || status=$?
-	((status == 2)) && grep -qe "$option is empty" "$sandbox/said" ||
-		fail "an empty $option: status $status, $(cat "$sandbox/said")"
+	((status == 2)) && grep -qe "$option is empty" "$sandbox/errors" ||
+		fail "an empty $option: status $status, $(cat "$sandbox/errors")"
 done
 
 # The dead.
 seq "$LETTERS" >"$sandbox/letters"
-called put --id letters "$plan" bad <"$sandbox/letters" || fail "$(cat "$sandbox/said")"
-[[ $(tail -n 1 "$sandbox/said") == "petal put: $LETTERS messages at disk2" ]] ||
-	fail "letters: $(cat "$sandbox/said")"
-called put --id letters "$plan" bad <"$sandbox/letters" || fail "$(cat "$sandbox/said")"
-[[ $(tail -n 1 "$sandbox/said") == *"the queue dropped $LETTERS duplicates" ]] ||
-	fail "the same again: $(cat "$sandbox/said")"
+must put --id letters "$plan" bad <"$sandbox/letters"
+[[ $(tail -n 1 "$sandbox/errors") == "petal put: $LETTERS messages at disk2" ]] ||
+	fail "letters: $(cat "$sandbox/errors")"
+must put --id letters "$plan" bad <"$sandbox/letters"
+[[ $(tail -n 1 "$sandbox/errors") == *"the queue dropped $LETTERS duplicates" ]] ||
+	fail "the same again: $(cat "$sandbox/errors")"
 all_dead() {
 	called take "$plan" dead >/dev/null
-	(($(wc -l <"$sandbox/said") == LETTERS))
+	(($(wc -l <"$sandbox/errors") == LETTERS))
 }
-until_true "$LIMIT_S" all_dead || fail "of the dead: $(wc -l <"$sandbox/said")"
+until_true "$LIMIT_S" all_dead || fail "of the dead: $(wc -l <"$sandbox/errors")"
 # rings_have FILE TEXT: petal rings finds nothing wrong, which takes a while, and has such a line.
 rings_have() {
 	called rings "$1" >"$sandbox/got" && grep -qE -- "$2" "$sandbox/got"
 }
-until_true "$LIMIT_S" rings_have "$plan" . || fail "no rings: $(cat "$sandbox/said")"
+until_true "$LIMIT_S" rings_have "$plan" . || fail "no rings: $(cat "$sandbox/errors")"
 ! grep 'because a worker died' "$sandbox/got" || fail 'who only looked at the dead has died'
 # The clock here is an hour behind that of the workers: -3600 s.
 printf '\xf0\xf1\xff\xff\xff\xff\xff\xff' >"$sandbox/hour"
 (
 	export LD_PRELOAD=$jump PETAL_JUMP=$sandbox/hour
 	called take --back "$plan" dead
-) || fail "back: $(tail -n 3 "$sandbox/said")"
-(($(wc -l <"$sandbox/said") == LETTERS)) ||
-	fail "$(wc -l <"$sandbox/said") of $LETTERS went back"
+) || fail "back: $(tail -n 3 "$sandbox/errors")"
+(($(wc -l <"$sandbox/errors") == LETTERS)) ||
+	fail "$(wc -l <"$sandbox/errors") of $LETTERS went back"
 
 # Nothing comes for a while.
 (inside timeout "$LIMIT_S" "$petal" take --follow --count 1 "$plan" priced) \
-	>"$sandbox/got" 2>"$sandbox/said" &
+	>"$sandbox/got" 2>"$sandbox/errors" &
 second_pid=$!
-until_true "$LIMIT_S" grep -q "^petal take: waits for messages of queue 'priced'" "$sandbox/said" ||
-	fail "nothing comes: $(cat "$sandbox/said")"
+until_true "$LIMIT_S" grep -q "^petal take: waits for messages of queue 'priced'" \
+	"$sandbox/errors" || fail "nothing comes: $(cat "$sandbox/errors")"
 (inside timeout "$LIMIT_S" "$petal" put "$plan" whole) <<<late 2>/dev/null || fail 'cannot put'
 wait "$second_pid" && [[ $(<"$sandbox/got") == late ]] || fail "late: $(cat "$sandbox/got")"
 
@@ -125,30 +120,30 @@ interrupted() {
 }
 mkfifo "$sandbox/lines"
 (inside timeout --foreground "$LIMIT_S" "$petal" put "$plan" whole) \
-	<"$sandbox/lines" 2>"$sandbox/said" &
+	<"$sandbox/lines" 2>"$sandbox/errors" &
 second_pid=$!
 exec 5>"$sandbox/lines"
 printf 'one\ntwo\nthr' >&5
 (inside timeout "$LIMIT_S" "$petal" take --follow --count 2 "$plan" priced) \
 	>"$sandbox/taken" || fail 'nothing is taken'
-interrupted "$second_pid" 2 "$sandbox/said"
+interrupted "$second_pid" 2 "$sandbox/errors"
 exec 5>&-
 
 # A full ring, whose first message takes longer than petal put is patient where nobody works.
-called put "$plan" slow < <(seq -f %02000g 100) || fail "a full ring: $(cat "$sandbox/said")"
-grep -q '^petal put: waits: the ring is full' "$sandbox/said" &&
-	[[ $(tail -n 1 "$sandbox/said") == 'petal put: 100 messages at disk2' ]] ||
-	fail "a full ring: $(cat "$sandbox/said")"
+called put "$plan" slow < <(seq -f %02000g 100) || fail "a full ring: $(cat "$sandbox/errors")"
+grep -q '^petal put: waits: the ring is full' "$sandbox/errors" &&
+	[[ $(tail -n 1 "$sandbox/errors") == 'petal put: 100 messages at disk2' ]] ||
+	fail "a full ring: $(cat "$sandbox/errors")"
 
 # Nobody takes from a queue: its producer says so, and another queue goes on.
-called take --remove "$plan" dead >/dev/null || fail "cannot remove: $(tail -n 3 "$sandbox/said")"
+called take --remove "$plan" dead >/dev/null || fail "cannot remove: $(tail -n 3 "$sandbox/errors")"
 (inside timeout --foreground "$LIMIT_S" "$petal" put "$plan" idle) \
 	< <(seq -f %0200g 100000) 2>"$sandbox/idle" &
 second_pid=$!
 until_true "$LIMIT_S" grep -q "nobody takes the messages of queue 'idle'" "$sandbox/idle" ||
 	fail "nobody takes: $(cat "$sandbox/idle")"
 for text in one two three; do
-	called put "$plan" whole <<<"$text" || fail "beside a full queue: $(cat "$sandbox/said")"
+	called put "$plan" whole <<<"$text" || fail "beside a full queue: $(cat "$sandbox/errors")"
 	called take --follow --count 1 "$plan" priced >"$sandbox/got" || fail 'cannot take'
 	[[ $(<"$sandbox/got") == "$text" ]] || fail "beside a full queue: $(cat "$sandbox/got")"
 done
@@ -162,7 +157,7 @@ begin_grown() {
 	begin_run "$sandbox/run" "$@" "$sandbox/grows.pipeline"
 }
 begin_grown
-called put "$sandbox/grows.pipeline" old <<<x || fail "$(cat "$sandbox/said")"
+must put "$sandbox/grows.pipeline" old <<<x
 sed -i 's/old/old, new/' "$sandbox/grows.pipeline"
 (inside timeout "$LIMIT_S" "$petal" put "$sandbox/grows.pipeline" new) <<<x 2>"$sandbox/new" &
 put_pid=$!
@@ -172,12 +167,12 @@ kill -INT "$run_pid"
 wait "$run_pid" || fail "the run ends with $?"
 wait "$put_pid" || :
 begin_grown --add-queues
-called put "$sandbox/grows.pipeline" new <<<x || fail "a new queue: $(cat "$sandbox/said")"
+called put "$sandbox/grows.pipeline" new <<<x || fail "a new queue: $(cat "$sandbox/errors")"
 for pid in $(running); do
 	[[ $(cat "/proc/$pid/comm" 2>/dev/null) != petald ]] || kill -KILL "$pid"
 done
-called put "$sandbox/grows.pipeline" new <<<x || fail "after a restart: $(cat "$sandbox/said")"
-! grep clients "$sandbox/said" || fail 'no other host is missing'
+called put "$sandbox/grows.pipeline" new <<<x || fail "after a restart: $(cat "$sandbox/errors")"
+! grep clients "$sandbox/errors" || fail 'no other host is missing'
 kill -INT "$run_pid"
 wait "$run_pid" || fail "the run ends with $?"
 
@@ -205,8 +200,8 @@ except BlockingIOError:
 (inside "$petal" run "$sandbox/unread.pipeline" 5>&-) 2>"$sandbox/unread" &
 run_pid=$!
 until_true "$LIMIT_S" called rings "$sandbox/unread.pipeline" >/dev/null ||
-	fail "no rings: $(cat "$sandbox/said")"
-called put "$sandbox/unread.pipeline" in <<<x || fail "$(cat "$sandbox/said")"
+	fail "no rings: $(cat "$sandbox/errors")"
+must put "$sandbox/unread.pipeline" in <<<x
 is_given_up() {
 	[[ $(called take "$sandbox/unread.pipeline" dead) == x ]]
 }
@@ -217,10 +212,7 @@ exec 5>&-
 
 # Two nodes of three.
 NODES_CLIENTS=yes
-make_key "$sandbox/key"
-for node in 1 2 3; do
-	write_config "$node"
-done
+configure_all
 start 1
 start 2
 cat >"$sandbox/three.pipeline" <<END
@@ -234,23 +226,23 @@ run_pid=$!
 until_true "$LIMIT_S" grep -qF \
 	"petal run: waits: a ring needs 3 nodes, and 2 are up: node 3 'n3' at 127.0.0.1:${ports[2]} does not answer" \
 	"$sandbox/run" || fail "petal run says: $(cat "$sandbox/run")"
-(inside "$petal" put "$sandbox/three.pipeline" in) <<<x 2>"$sandbox/said" &
+(inside "$petal" put "$sandbox/three.pipeline" in) <<<x 2>"$sandbox/errors" &
 put_pid=$!
-until_true "$LIMIT_S" grep -q '^petal put: waits: a ring needs 3 nodes' "$sandbox/said" ||
-	fail "petal put says: $(cat "$sandbox/said")"
+until_true "$LIMIT_S" grep -q '^petal put: waits: a ring needs 3 nodes' "$sandbox/errors" ||
+	fail "petal put says: $(cat "$sandbox/errors")"
 kill "$put_pid"
 wait "$put_pid" || :
 start 3
 until_true "$LIMIT_S" grep -q ' runs$' "$sandbox/run" ||
 	fail "it does not run: $(cat "$sandbox/run")"
-called put "$sandbox/three.pipeline" in <<<x || fail "no worker: $(cat "$sandbox/said")"
+called put "$sandbox/three.pipeline" in <<<x || fail "no worker: $(cat "$sandbox/errors")"
 
 # Its queues are shown where another node leads it, too.
 mkdir "$sandbox/far"
 sed "s|^nodes = .*|nodes = $sandbox/2|" "$sandbox/three.pipeline" \
 	>"$sandbox/far/three.pipeline"
 until_true "$LIMIT_S" rings_have "$sandbox/far/three.pipeline" '^ +in +1 +1 ' ||
-	fail "from afar: $(cat "$sandbox/said" "$sandbox/got")"
+	fail "from afar: $(cat "$sandbox/errors" "$sandbox/got")"
 kill -INT "$run_pid"
 wait "$run_pid" || fail "the run ends with $?"
 end 1 2 3

@@ -10,22 +10,7 @@ petal=$(realpath "${1:?the petal program}")
 # shellcheck source=tests/system/sandbox.sh
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
-LIMIT_S=120 # ends a hang only
-mkdir "$sandbox/home"
-cd "$sandbox/home"
-
-petal() {
-	(inside timeout "$LIMIT_S" "$petal" "$@") >said 2>errors
-}
-
-must() {
-	petal "$@" || fail "petal $* ends with $?: $(cat said errors)"
-}
-
-refused() {
-	! petal "${@:2}" || fail "petal ${*:2} is accepted"
-	grep -qF -- "$1" said errors || fail "petal ${*:2}: expected '$1', but: $(cat said errors)"
-}
+cd "$sandbox"
 
 # answers NODE REQUEST EXPRESSION: the expression about the answer a is true.
 answers() {
