@@ -755,6 +755,11 @@ if with_tests
     suite: 'system',
     timeout: patience * 60)
 
+  test('helpers', find_program('source/helpers.py'),
+    args: [meson.project_source_root()],
+    suite: 'system',
+    timeout: patience * 60)
+
   if with_reference
     test('reference', find_program('source/reference.py'),
       args: [meson.project_source_root(), reference, reference_headers],
