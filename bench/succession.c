@@ -13,6 +13,7 @@
 
 #define WAIT_NS PETAL_S(120) /* only ends a hang */
 #define TOLD_NS PETAL_S(1)
+#define DRAIN_NS PETAL_S(1)
 #define PACE_RECORDS 1024u
 #define RING_BYTES (UINT64_C(1) << 20)
 #define TAKE_MAX 16u
@@ -347,9 +348,13 @@ static void *take_all(void *arg)
 		return NULL;
 	while (err >= 0 && !has_failed(s)) {
 		err = take_some(s, &ring);
-		/* Nothing came, and all that was sent is visible. */
+		/*
+		 * Nothing came, and all that was sent is visible. A backlog may
+		 * still come back from the disk, and only we can take it.
+		 */
 		if (err == 1 && atomic_load(&s->sent_all) &&
-		    petal_ring_drain(&ring, 1, until()) == 0)
+		    petal_ring_drain(&ring, 1,
+				     petal_clock_now_ns() + DRAIN_NS) == 0)
 			break;
 		if (err != -PETAL_EUNKNOWN)
 			continue;
