@@ -4,9 +4,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <gnutls/x509.h>
-#include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,6 +13,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/net/lookup.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
 
@@ -22,24 +21,6 @@
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+AES-128-GCM:"   \
 	"+AES-256-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519:" \
 	"+GROUP-SECP256R1"
-
-union address {
-	struct sockaddr any;
-	struct sockaddr_in four;
-	struct sockaddr_in6 six;
-};
-
-/* The answer of the resolver. */
-struct found {
-	int code;     /* of getaddrinfo() */
-	bool is_last; /* of the addresses of its name */
-	union address address;
-};
-
-struct lookup {
-	struct dial_host host;
-	int fd; /* takes a struct found */
-};
 
 /*
  * The child of a fork closes all connections. Otherwise a front would not see the death of the
@@ -336,75 +317,19 @@ int dial_write(struct dial *dial)
 			: watch(dial, left ? EPOLLIN | EPOLLOUT : EPOLLIN);
 }
 
-/* Each try takes the next address of a name. */
-static struct found find(const struct dial_host *host, int flags)
-{
-	const struct addrinfo hints = { .ai_flags = flags | AI_NUMERICSERV,
-					.ai_socktype = SOCK_STREAM };
-	struct addrinfo *list, *one;
-	struct found found;
-	unsigned count = 1;
-	char port[8];
-
-	memset(&found, 0, sizeof(found));
-	snprintf(port, sizeof(port), "%u", host->port);
-	found.code = getaddrinfo(host->name, port, &hints, &list);
-	if (found.code != 0)
-		return found;
-	for (one = list; one->ai_next; one = one->ai_next)
-		count++;
-	one = list;
-	for (unsigned i = host->tries % count; i > 0 && one->ai_next; i--)
-		one = one->ai_next;
-	found.is_last = one->ai_next == NULL;
-	if (one->ai_addrlen <= sizeof(found.address))
-		memcpy(&found.address, one->ai_addr, one->ai_addrlen);
-	freeaddrinfo(list);
-	return found;
-}
-
-/* The thread shares no memory with the client, which may be closed meanwhile. */
-static void *look_up(void *arg)
-{
-	struct lookup *lookup = arg;
-	struct found found = find(&lookup->host, 0);
-
-	send(lookup->fd, &found, sizeof(found), MSG_NOSIGNAL);
-	close(lookup->fd);
-	free(lookup);
-	return NULL;
-}
-
 static int begin_lookup(struct dial *dial)
 {
-	struct lookup *lookup = malloc(sizeof(*lookup));
-	sigset_t all, before;
-	pthread_t thread;
-	int fds[2], err;
+	int fd = lookup_start(dial->host.name, dial->host.port,
+			      dial->host.tries);
 
-	if (!lookup ||
-	    socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0) {
-		err = -errno;
-		free(lookup);
-		return dial_lose(dial, err);
-	}
-	dial->line.fd = fds[0];
+	if (fd < 0)
+		return dial_lose(dial, fd);
+	dial->line.fd = fd;
 	dial->stage = DIAL_NAME;
-	*lookup = (struct lookup){ dial->host, fds[1] };
-	sigfillset(&all);
-	pthread_sigmask(SIG_BLOCK, &all, &before);
-	err = -pthread_create(&thread, NULL, look_up, lookup);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (err != 0) {
-		close(fds[1]);
-		free(lookup);
-		return dial_lose(dial, err);
-	}
-	pthread_detach(thread);
 	return watch(dial, EPOLLIN);
 }
 
-static int begin_connect(struct dial *dial, const union address *to)
+static int begin_connect(struct dial *dial, const union net_address *to)
 {
 	bool is_four = to->any.sa_family == AF_INET;
 	int fd = petal_descriptor_raise(
@@ -436,7 +361,8 @@ static int begin_relay(struct dial *dial)
 
 int dial_begin(struct dial *dial, struct dial_host *host)
 {
-	struct found found = find(host, AI_NUMERICHOST);
+	struct net_found found =
+		net_find(host->name, host->port, AI_NUMERICHOST, host->tries);
 
 	dial->host = *host;
 	dial->line = (struct line){ .fd = -1 };
@@ -464,10 +390,9 @@ void dial_end(struct dial *dial)
 
 static int step_name(struct dial *dial)
 {
-	struct found found;
+	struct net_found found = lookup_result(dial->line.fd);
 
-	if (recv(dial->line.fd, &found, sizeof(found), MSG_DONTWAIT) !=
-	    (ssize_t)sizeof(found))
+	if (found.code == EAI_INPROGRESS)
 		return 0;
 	dial_end(dial);
 	if (found.code != 0)
@@ -481,7 +406,7 @@ static int step_connect(struct dial *dial)
 {
 	const struct dial_book *book = dial->book;
 	bool wants_tls = !dial->is_loopback || (!book->is_pass && book->trust);
-	union address peer;
+	union net_address peer;
 	socklen_t length = sizeof(peer), size = sizeof(int);
 	int err = 0;
 

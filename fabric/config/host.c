@@ -3,7 +3,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <netdb.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -206,7 +205,6 @@ static int choose(const struct addrinfo *list, bool is_own,
 int petal_host_resolve(const char *address, bool is_own,
 		       char ret_numeric[PETAL_HOST_ADDRESS_BYTES])
 {
-	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
 	char name[PETAL_HOST_ADDRESS_BYTES], numbers[INET6_ADDRSTRLEN];
 	struct answer answer = { 0 };
 	struct addrinfo *list;
@@ -220,7 +218,7 @@ int petal_host_resolve(const char *address, bool is_own,
 			       : -EINVAL;
 	snprintf(name, sizeof(name), "%.*s", (int)strcspn(address, ":"),
 		 address);
-	if (getaddrinfo(name, NULL, &hints, &list) != 0)
+	if (net_resolve(name, 0, 0, &list) != 0)
 		return -ENXIO;
 	err = choose(list, is_own, &answer);
 	freeaddrinfo(list);

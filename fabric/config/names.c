@@ -3,10 +3,10 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/net/lookup.h"
 #include "shm/clock.h"
 
 #define NAMES_MAX 256u /* more than three for each node */
@@ -43,19 +43,12 @@ static void *look_up(void *arg)
 static void ask(struct name *name)
 {
 	uint64_t now_ns = petal_clock_now_ns();
-	sigset_t all, before;
-	pthread_t thread;
 
 	if (name->is_asked ||
 	    (name->asked_ns != 0 && now_ns < name->asked_ns + AGAIN_NS))
 		return;
 	name->asked_ns = now_ns;
-	sigfillset(&all);
-	pthread_sigmask(SIG_BLOCK, &all, &before);
-	name->is_asked = pthread_create(&thread, NULL, look_up, name) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (name->is_asked)
-		pthread_detach(thread);
+	name->is_asked = lookup_thread_start(look_up, name) == 0;
 }
 
 /* A new name takes the place that was unused for longest. NULL: all places wait for answers. */

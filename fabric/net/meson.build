@@ -1,6 +1,7 @@
 net_sources = files(
   'address.c',
   'bytes.c',
+  'lookup.c',
 )
 
 # Each library and program takes the objects that it needs, and exports none of them.

@@ -538,10 +538,7 @@ void link_end(struct router_link *link)
 		link->twin->twin = NULL;
 		link->twin = NULL;
 	}
-	if (link->lookup) {
-		router_unwatch(link->router, lookup_fd(link->lookup));
-		lookup_free(link->lookup);
-	}
+	lookup_free(link->router, &link->lookup);
 	if (link->stream) {
 		/* The peer should learn the reason. */
 		link_flush(link);
@@ -554,7 +551,6 @@ void link_end(struct router_link *link)
 	bytes_free(&link->out);
 	bytes_free(&link->wire_in);
 	bytes_free(&link->wire_out);
-	link->lookup = NULL;
 	link->stream = NULL;
 	link->state = LINK_DOWN;
 	link->ready = 0;

@@ -433,8 +433,7 @@ static int address_set(struct petal_router *router, const char *advertise)
 			"in less than %zu letters",
 			advertise, size);
 	if (advertise != listen)
-		err = place_resolve(&place, 0, 0,
-				    &(struct router_address){ 0 });
+		err = net_find(place.host, place.port, 0, 0).code;
 	return err ? router_refuse(-EADDRNOTAVAIL, "cannot advertise '%s': %s",
 				   advertise, gai_strerror(err))
 		   : 0;
@@ -510,10 +509,8 @@ void network_close(struct petal_router *router)
 		return;
 	topics_close(router);
 	petal_overlay_close(network->overlay);
-	for (uint32_t i = 0; i < network->seed_count; i++) {
-		if (network->seeds[i].lookup)
-			lookup_free(network->seeds[i].lookup);
-	}
+	for (uint32_t i = 0; i < network->seed_count; i++)
+		lookup_free(router, &network->seeds[i].lookup);
 	free(network);
 	router->network = NULL;
 }

@@ -47,7 +47,7 @@ enum network_reach {
 
 struct network_seed {
 	struct router_place place;
-	struct router_lookup *lookup;
+	int lookup; /* of lookup_start(); 0: none */
 };
 
 struct router_network {

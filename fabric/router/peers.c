@@ -177,20 +177,18 @@ static int resolve(struct router_link *link, struct router_address *address)
 	int err;
 
 	if (link->lookup) {
-		err = lookup_result(link->lookup, address);
-		if (err == EAI_INPROGRESS)
-			return err;
-		router_unwatch(link->router, lookup_fd(link->lookup));
-		lookup_free(link->lookup);
-		link->lookup = NULL;
+		err = address_take(address, lookup_result(link->lookup));
+		if (err != EAI_INPROGRESS)
+			lookup_free(link->router, &link->lookup);
 		return err;
 	}
 	if (!place->carrier->has_hosts ||
-	    place_resolve(place, AI_NUMERICHOST, 0, address) == 0)
+	    place_resolve(place, AI_NUMERICHOST, address) == 0)
 		return 0;
-	link->lookup = lookup_start(place, link->dials);
+	err = lookup_start(place->host, place->port, link->dials);
+	link->lookup = err < 0 ? 0 : err;
 	if (!link->lookup ||
-	    router_watch(link->router, lookup_fd(link->lookup), EVENT_LOOKUP))
+	    router_watch(link->router, link->lookup, EVENT_LOOKUP))
 		return EAI_MEMORY;
 	link->state = LINK_RESOLVING;
 	return EAI_INPROGRESS;
@@ -249,7 +247,7 @@ static void listener_reopen(struct petal_router *router, uint32_t index)
 
 	if (!err) {
 		place_address(router, &place, &address);
-		err = place_resolve(&place, AI_NUMERICHOST, 0, &address)
+		err = place_resolve(&place, AI_NUMERICHOST, &address)
 			      ? -EADDRNOTAVAIL
 			      : place.carrier->listen(&address, &listener, why);
 	}
@@ -328,7 +326,7 @@ int peers_listen(struct petal_router *router, const struct router_place *place)
 			index);
 	place_address(router, place, &address);
 	err = place->carrier->has_hosts
-		      ? place_resolve(place, AI_PASSIVE, 0, &address)
+		      ? place_resolve(place, AI_PASSIVE, &address)
 		      : 0;
 	if (err)
 		return router_refuse(-EADDRNOTAVAIL,

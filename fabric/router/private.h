@@ -10,8 +10,8 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "fabric/net/address.h"
 #include "fabric/net/bytes.h"
+#include "fabric/net/lookup.h"
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
 #include "fabric/seal.h"
@@ -111,12 +111,6 @@ struct router_place {
 	bool has_port; /* in the text */
 };
 
-/* The first addresses of a host, each as HOST:PORT. */
-struct router_addresses {
-	uint32_t count;
-	char texts[16][PETAL_OVERLAY_ADDRESS_BYTES];
-};
-
 /* The state of a link on the overlay's lane. */
 struct router_gossip {
 	struct petal_overlay_peer card; /* of the other router, if it is known */
@@ -146,7 +140,7 @@ struct router_link {
 	struct router_peer *peer; /* NULL: the other router has dialled */
 	uint32_t lane;
 	enum link_state state;
-	struct router_lookup *lookup;
+	int lookup; /* of lookup_start(); 0: none */
 	struct router_stream *stream;
 	gnutls_session_t tls; /* NULL: the link is in clear now */
 	char key_name[ROUTER_KEY_NAME_BYTES]; /* of the key that it has proved */
@@ -397,20 +391,11 @@ int place_parse(const char *text, size_t length,
 void place_address(const struct petal_router *router,
 		   const struct router_place *place,
 		   struct router_address *ret_address);
-/* Chooses the socket address number @turn. Return: 0, or an error of getaddrinfo(3). */
-int place_resolve(const struct router_place *place, int flags, uint32_t turn,
+/* These two fill the socket of an address. Return: 0, or an error of getaddrinfo(3). */
+int address_take(struct router_address *address, struct net_found found);
+int place_resolve(const struct router_place *place, int flags,
 		  struct router_address *address);
-int place_resolve_all(const struct router_place *place, int flags,
-		      struct router_addresses *ret_all);
-/* Resolves in a thread. Its end makes lookup_fd() readable. NULL: there are no resources. */
-struct router_lookup *lookup_start(const struct router_place *place,
-				   uint32_t turn);
-int lookup_fd(const struct router_lookup *lookup);
-/* Return: as place_resolve(); EAI_INPROGRESS. */
-int lookup_result(struct router_lookup *lookup, struct router_address *address);
-int lookup_result_all(struct router_lookup *lookup,
-		      struct router_addresses *ret_all);
-void lookup_free(struct router_lookup *lookup);
+void lookup_free(struct petal_router *router, int *lookup);
 
 /* ---- tls.c ---- */
 

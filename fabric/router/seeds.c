@@ -110,30 +110,32 @@ static void address_seek(struct petal_router *router, const char *address)
 static void seed_seek(struct petal_router *router, struct network_seed *seed,
 		      bool is_due)
 {
-	struct router_addresses found;
-	int err = EAI_INPROGRESS;
+	const struct router_place *place = &seed->place;
+	struct net_found found = { .code = EAI_INPROGRESS };
+	char text[PETAL_OVERLAY_ADDRESS_BYTES];
 
 	if (seed->lookup) {
-		err = lookup_result_all(seed->lookup, &found);
-		if (err == EAI_INPROGRESS)
-			return;
-		router_unwatch(router, lookup_fd(seed->lookup));
-		lookup_free(seed->lookup);
-		seed->lookup = NULL;
+		found = lookup_result(seed->lookup);
 	} else if (is_due) {
-		err = place_resolve_all(&seed->place, AI_NUMERICHOST, &found);
-		if (err)
-			seed->lookup = lookup_start(&seed->place, 0);
-		if (seed->lookup) {
-			router_watch(router, lookup_fd(seed->lookup),
-				     EVENT_LOOKUP);
+		int fd;
+
+		found = net_find(place->host, place->port, AI_NUMERICHOST, 0);
+		fd = found.code ? lookup_start(place->host, place->port, 0) : 0;
+		if (fd > 0) {
+			seed->lookup = fd;
+			router_watch(router, fd, EVENT_LOOKUP);
 			return;
 		}
 	}
-	if (err && err != EAI_INPROGRESS)
-		problem_note(router, seed->place.text, gai_strerror(err));
-	for (uint32_t i = 0; !err && i < found.count; i++)
-		address_seek(router, found.texts[i]);
+	if (found.code == EAI_INPROGRESS)
+		return;
+	lookup_free(router, &seed->lookup);
+	if (found.code)
+		problem_note(router, place->text, gai_strerror(found.code));
+	for (uint32_t i = 0; i < found.count; i++) {
+		net_address_print(&found.first[i].any, text, sizeof(text));
+		address_seek(router, text);
+	}
 }
 
 void seeds_chores(struct petal_router *router)

@@ -4,12 +4,11 @@
 
 #include <errno.h>
 #include <linux/tcp.h>
-#include <netdb.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "fabric/net/address.h"
 #include "shm/kernel/descriptor.h"
 
 #define IDLE_S 6
@@ -26,10 +25,9 @@ static void option_set(int fd, int level, int name, int value)
 
 /* Takes the descriptor, also after an error. */
 static int stream_make(int fd, const struct sockaddr_storage *address,
-		       socklen_t bytes, struct router_stream **ret_stream)
+		       struct router_stream **ret_stream)
 {
 	struct router_stream *stream = calloc(1, sizeof(*stream));
-	char host[128] = "?", port[8] = "?";
 
 	if (!stream) {
 		close(fd);
@@ -40,11 +38,8 @@ static int stream_make(int fd, const struct sockaddr_storage *address,
 	option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, IDLE_S);
 	option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_S);
 	option_set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, SILENCE_MS);
-	getnameinfo((const struct sockaddr *)address, bytes, host, sizeof(host),
-		    port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV);
-	snprintf(stream->address, sizeof(stream->address),
-		 address->ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
-		 port);
+	net_address_print((const struct sockaddr *)address, stream->address,
+			  sizeof(stream->address));
 	stream->carrier = &router_tcp;
 	stream->fd = fd;
 	*ret_stream = stream;
@@ -83,7 +78,7 @@ static int tcp_listen(const struct router_address *address,
 	    listen(fd, SOMAXCONN) ||
 	    getsockname(fd, (struct sockaddr *)&own, &bytes))
 		return socket_fail(fd);
-	return stream_make(fd, &own, bytes, ret_listener);
+	return stream_make(fd, &own, ret_listener);
 }
 
 static int tcp_dial(const struct router_address *address,
@@ -101,8 +96,7 @@ static int tcp_dial(const struct router_address *address,
 		    address->socket_bytes) &&
 	    errno != EINPROGRESS)
 		return socket_fail(fd);
-	return stream_make(fd, &address->socket, address->socket_bytes,
-			   ret_stream);
+	return stream_make(fd, &address->socket, ret_stream);
 }
 
 static int tcp_accept(struct router_stream *listener,
@@ -114,7 +108,7 @@ static int tcp_accept(struct router_stream *listener,
 		accept4(listener->fd, (struct sockaddr *)&other, &bytes,
 			SOCK_NONBLOCK | SOCK_CLOEXEC));
 
-	return fd < 0 ? fd : stream_make(fd, &other, bytes, ret_stream);
+	return fd < 0 ? fd : stream_make(fd, &other, ret_stream);
 }
 
 static ssize_t tcp_send(struct router_stream *stream, const struct iovec *parts,

@@ -1,8 +1,9 @@
 #!/bin/bash
 # The strict order of the house: shm < rings < actors < topology < fabric. A
 # folder includes itself and what is under it; only fabric/ sees libfabric and
-# liburing. The folders of fabric/ have the rows of fabric/README.md. First the
-# check is shown to fail on a tree that breaks each rule.
+# liburing. The folders of fabric/ have the rows of fabric/README.md, and only
+# fabric/net/ asks the resolver. First the check is shown to fail on a tree that
+# breaks each rule.
 #
 #   tests/source/layers.sh [ROOT]
 
@@ -28,6 +29,12 @@ look='
 		own = part[1]
 		if (own == "fabric" && folder != "" && !(folder in row))
 			print FILENAME ": fabric/" folder " is in no row"
+	}
+	!/^[ \t]*\* / {
+		code = $0
+		sub(/\/\*.*/, "", code)
+		if (code ~ /getaddrinfo(_a)?\(|gethostbyname/ && FILENAME != "fabric/net/address.c")
+			print FILENAME ":" FNR ": only fabric/net/address.c calls the resolver"
 	}
 	!/^[ \t]*#[ \t]*include[ \t]*["<]/ { next }
 	{
@@ -75,11 +82,12 @@ fail() {
 }
 
 # Writes one file with one include and expects exactly one offence, or none.
+# A fourth argument is a line of code.
 expect() {
 	local count=$1 file=$2 include=$3 tree
 	tree=$(mktemp -d -t petalith-layers.XXXXXX)
 	mkdir -p "$tree/$(dirname "$file")"
-	printf '#include %s\n' "$include" >"$tree/$file"
+	printf '#include %s\n%s\n' "$include" "${4:-}" >"$tree/$file"
 	local found
 	found=$(offences "$tree" | wc -l)
 	rm -rf "$tree"
@@ -106,6 +114,9 @@ prove_that_it_can_fail() {
 	expect 1 topology/place.c '<rdma/fi_errno.h>'
 	expect 1 shm/clock.c '<liburing.h>'
 	expect 1 rings/mpsc.c '"../shm/error.h"'
+	expect 0 fabric/net/address.c '<netdb.h>' 'getaddrinfo(a, b, c, d);'
+	expect 0 fabric/router/tcp.c '<netdb.h>' 'int code; /* of getaddrinfo() */'
+	expect 1 fabric/router/tcp.c '<netdb.h>' 'getaddrinfo(a, b, c, d);'
 	expect 2 shm/clock.c '"../rings/mpsc.h"'
 }
 
@@ -113,5 +124,5 @@ prove_that_it_can_fail
 found=$(offences "${1:-$here/../..}")
 [[ -z $found ]] || {
 	printf '%s\n' "$found" >&2
-	fail "$(wc -l <<<"$found") include(s) break the order $floors"
+	fail "$(wc -l <<<"$found") line(s) break the order $floors, or a rule of fabric/"
 }

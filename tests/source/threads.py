@@ -18,7 +18,8 @@ import subprocess
 import sys
 
 HOUSES = ("shm", "rings", "actors", "topology", "fabric")
-STARTS = re.compile(r"\b(pthread_create|thrd_create|wire_thread_start|MHD_start_daemon)\((?![)\d])")
+STARTS = re.compile(r"\b(pthread_create|thrd_create|(lookup|wire)_thread_start|MHD_start_daemon)"
+                    r"\((?![)\d])")
 LINKS = re.compile(r" UND (pthread_create|thrd_create|_ZNSt6thread15_M_start_thread)")
 
 

@@ -15,40 +15,40 @@
 #define WAIT_MS 100000
 
 /* The place is gone when the thread runs. */
-static struct router_lookup *begin(unsigned number)
+static int begin(unsigned number)
 {
-	struct router_lookup *lookup;
 	struct router_place place;
 	char text[32];
+	int lookup;
 
 	snprintf(text, sizeof(text), "127.0.0.%u:%u", 1 + number,
 		 PORT + number);
 	assert_ok(place_parse(text, strlen(text), &place));
-	lookup = lookup_start(&place, number);
-	assert_non_null(lookup);
+	lookup = lookup_start(place.host, place.port, number);
+	assert_true(lookup > STDERR_FILENO);
 	return lookup;
 }
 
 static void result__of_many_at_once_is_that_of_each_host(void **state)
 {
-	struct router_lookup *lookups[COUNT];
+	int lookups[COUNT];
 
 	(void)state;
 	for (unsigned i = 0; i < COUNT; i++)
 		lookups[i] = begin(i);
 	for (unsigned i = 0; i < COUNT; i++) {
-		struct pollfd end = { lookup_fd(lookups[i]), POLLIN, 0 };
+		struct pollfd end = { lookups[i], POLLIN, 0 };
 		struct router_address address;
 		struct sockaddr_in found;
 
 		assert_int_equal(poll(&end, 1, WAIT_MS), 1);
-		assert_ok(lookup_result(lookups[i], &address));
+		assert_ok(address_take(&address, lookup_result(lookups[i])));
 		assert_int_equal(address.socket_bytes, sizeof(found));
 		memcpy(&found, &address.socket, sizeof(found));
 		assert_int_equal(ntohl(found.sin_addr.s_addr),
 				 INADDR_LOOPBACK + i);
 		assert_int_equal(ntohs(found.sin_port), PORT + i);
-		lookup_free(lookups[i]);
+		close(lookups[i]);
 	}
 }
 
@@ -59,7 +59,7 @@ static void free__before_the_result_leaves_no_descriptor(void **state)
 
 	(void)state;
 	for (unsigned i = 0; i < COUNT; i++)
-		lookup_free(begin(i));
+		close(begin(i));
 	while (petal_test_fds() > before && !petal_clock_has_come(end_ns))
 		poll(NULL, 0, 1);
 	assert_true(petal_test_fds() <= before);
