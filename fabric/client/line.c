@@ -15,7 +15,7 @@
 /* The most that one call reads, so that one connection cannot delay the others. */
 #define READ_BYTES 65536u
 #define SEAL_BYTES 262144u
-#define RECORD_BYTES 16384u
+#define FIRST_BYTES 16384u /* of a new buffer for frames */
 /* The time before the first keepalive probe of a client, and of a front. */
 #define IDLE_S 5
 #define WATCHED_IDLE_S 2
@@ -35,31 +35,11 @@ static int fail(struct line *line, int err)
 
 static int fail_tls(struct line *line, int code)
 {
+	if (code == GNUTLS_E_PUSH_ERROR || code == GNUTLS_E_MEMORY_ERROR)
+		return fail(line, -ENOMEM);
 	if (line->err == 0)
-		line->tls_error = line->tls->strerror(code);
+		line->tls_error = line->wire.tls->strerror(code);
 	return fail(line, -EPROTO);
-}
-
-/* Returns room for @length more bytes, or NULL. */
-static uint8_t *reserve(struct line *line, struct net_bytes *bytes,
-			size_t length)
-{
-	uint8_t *to = bytes_reserve(bytes, bytes->at || length > RECORD_BYTES
-						   ? length
-						   : RECORD_BYTES);
-
-	if (!to)
-		fail(line, -ENOMEM);
-	return to;
-}
-
-static bool append(struct line *line, struct net_bytes *bytes, const void *from,
-		   size_t length)
-{
-	if (bytes_append(bytes, from, length))
-		return true;
-	fail(line, -ENOMEM);
-	return false;
 }
 
 void line_fini(struct line *line)
@@ -69,7 +49,7 @@ void line_fini(struct line *line)
 	line->fd = -1;
 	bytes_free(&line->in);
 	bytes_free(&line->out);
-	bytes_free(&line->wire);
+	bytes_free(&line->wire.out);
 }
 
 int line_greet(struct line *line, uint32_t flags)
@@ -91,7 +71,8 @@ int line_greet(struct line *line, uint32_t flags)
 	line->mine.version = FRAME_VERSION;
 	line->mine.flags = flags;
 	randombytes_buf(line->mine.nonce, sizeof(line->mine.nonce));
-	append(line, &line->wire, &line->mine, sizeof(line->mine));
+	if (!bytes_append(&line->wire.out, &line->mine, sizeof(line->mine)))
+		return fail(line, -ENOMEM);
 	return line_write(line) < 0 ? line->err : 0;
 }
 
@@ -197,71 +178,25 @@ int line_read_preamble(struct line *line)
 	return got < 0 ? (int)got : line->received < sizeof(line->theirs);
 }
 
-static ssize_t push(gnutls_transport_ptr_t pointer, const void *bytes,
-		    size_t length)
-{
-	struct line *line = pointer;
-
-	if (append(line, &line->wire, bytes, length))
-		return (ssize_t)length;
-	line->tls->transport_set_errno(line->session, ENOMEM);
-	return -1;
-}
-
-static ssize_t pull(gnutls_transport_ptr_t pointer, void *bytes, size_t length)
-{
-	struct line *line = pointer;
-
-	if (line->raw_length == 0) {
-		line->tls->transport_set_errno(line->session, EAGAIN);
-		return -1;
-	}
-	if (length > line->raw_length)
-		length = line->raw_length;
-	memcpy(bytes, line->raw, length);
-	line->raw += length;
-	line->raw_length -= length;
-	return (ssize_t)length;
-}
-
-static int pull_wait(gnutls_transport_ptr_t pointer, unsigned timeout_ms)
-{
-	const struct line *line = pointer;
-
-	(void)timeout_ms;
-	return line->raw_length > 0;
-}
-
 static void shake(struct line *line)
 {
-	size_t left;
-	int code;
+	struct tls_stream *wire = &line->wire;
+	int code = tls_stream_shake(wire);
 
-	do {
-		left = line->raw_length;
-		code = line->tls->handshake(line->session);
-	} while (code != 0 && !line->tls->error_is_fatal(code) &&
-		 line->raw_length > 0 && line->raw_length < left);
 	if (code == 0 &&
-	    line->tls->protocol_get_version(line->session) != GNUTLS_TLS1_3)
+	    wire->tls->protocol_get_version(wire->session) != GNUTLS_TLS1_3)
 		code = GNUTLS_E_UNSUPPORTED_VERSION_PACKET;
 	if (code == 0)
 		line->is_shaking = false;
-	else if (line->tls->error_is_fatal(code) || line->raw_length > 0)
+	else if (wire->tls->error_is_fatal(code) || bytes_used(&wire->in) > 0)
 		fail_tls(line, code);
 }
 
 void line_secure(struct line *line, const struct tls *tls,
 		 gnutls_session_t session)
 {
-	line->tls = tls;
-	line->session = session;
 	line->is_shaking = true;
-	tls->handshake_set_timeout(session, 0);
-	tls->transport_set_ptr(session, line);
-	tls->transport_set_push_function(session, push);
-	tls->transport_set_pull_function(session, pull);
-	tls->transport_set_pull_timeout_function(session, pull_wait);
+	tls_stream_begin(&line->wire, tls, session);
 	shake(line);
 }
 
@@ -282,10 +217,10 @@ void line_prove(const struct line *line, bool is_front, bool for_front,
 	memcpy(text.ring, hello->ring, sizeof(text.ring));
 	memcpy(text.key_id, hello->key_id, sizeof(text.key_id));
 	/* A proof without its binding must fail. */
-	if (line->session &&
-	    line->tls->prf_rfc5705(line->session, strlen(EXPORTER), EXPORTER, 0,
-				   NULL, sizeof(text.exported),
-				   text.exported) != 0)
+	if (line->wire.session &&
+	    line->wire.tls->prf_rfc5705(
+		    line->wire.session, strlen(EXPORTER), EXPORTER, 0, NULL,
+		    sizeof(text.exported), text.exported) != 0)
 		randombytes_buf(text.exported, sizeof(text.exported));
 	crypto_auth_hmacsha256_init(&state, (const uint8_t *)secret,
 				    strlen(secret));
@@ -296,22 +231,12 @@ void line_prove(const struct line *line, bool is_front, bool for_front,
 
 static void unseal(struct line *line)
 {
-	while (line->err == 0 &&
-	       (line->raw_length > 0 ||
-		line->tls->record_check_pending(line->session) > 0)) {
-		uint8_t *to = reserve(line, &line->in, RECORD_BYTES);
-		size_t left = line->raw_length;
-		ssize_t got = to ? line->tls->record_recv(line->session, to,
-							  RECORD_BYTES)
-				 : GNUTLS_E_MEMORY_ERROR;
+	int code = tls_stream_unseal(&line->wire, &line->in, false);
 
-		if (got > 0)
-			line->in.end += (size_t)got;
-		else if (got == 0)
-			fail(line, -EPIPE);
-		else if (got != GNUTLS_E_AGAIN || line->raw_length == left)
-			fail_tls(line, (int)got);
-	}
+	if (code > 0)
+		fail(line, -EPIPE);
+	else if (code < 0)
+		fail_tls(line, code);
 }
 
 int line_read(struct line *line)
@@ -321,16 +246,16 @@ int line_read(struct line *line)
 
 	if (got <= 0)
 		return (int)got;
-	if (!line->session)
-		return append(line, &line->in, raw, (size_t)got) ? 0 : -ENOMEM;
-	line->raw = raw;
-	line->raw_length = (size_t)got;
+	if (!line->wire.session)
+		return bytes_append(&line->in, raw, (size_t)got)
+			       ? 0
+			       : fail(line, -ENOMEM);
+	line->wire.in = (struct net_bytes){ .at = raw, .end = (size_t)got };
 	if (line->is_shaking)
 		shake(line);
-	if (!line->is_shaking)
+	if (!line->is_shaking && line->err == 0)
 		unseal(line);
-	line->raw = NULL;
-	line->raw_length = 0;
+	line->wire.in = (struct net_bytes){ 0 };
 	return line->err;
 }
 
@@ -352,11 +277,15 @@ int line_next(struct line *line, uint32_t most, struct frame *ret_frame)
 
 void *line_frame(struct line *line, enum frame_type type, size_t length)
 {
-	struct frame_head *head =
-		(void *)reserve(line, &line->out, sizeof(*head) + length);
+	size_t room = sizeof(struct frame_head) + length;
+	struct frame_head *head = (void *)bytes_reserve(
+		&line->out,
+		line->out.at || room > FIRST_BYTES ? room : FIRST_BYTES);
 
-	if (!head)
+	if (!head) {
+		fail(line, -ENOMEM);
 		return NULL;
+	}
 	*head = (struct frame_head){ (uint32_t)length, type };
 	line->out.end += sizeof(*head) + length;
 	return head + 1;
@@ -376,32 +305,19 @@ void line_note(struct line *line, enum frame_type type, int status,
 	frame_text_write(note + 1, cut);
 }
 
-static void seal(struct line *line)
-{
-	struct net_bytes *out = &line->out;
-
-	for (unsigned tries = 0; line->err == 0 && bytes_used(out) > 0 &&
-				 bytes_used(&line->wire) < SEAL_BYTES;) {
-		ssize_t done = line->tls->record_send(
-			line->session, out->at + out->begin, bytes_used(out));
-
-		if (done > 0)
-			out->begin += (size_t)done;
-		/* GnuTLS asks for another call after it has changed its keys. */
-		else if (done != GNUTLS_E_AGAIN || ++tries == 16)
-			fail_tls(line, (int)done);
-	}
-}
-
 int line_write(struct line *line)
 {
 	while (line->err == 0) {
-		struct net_bytes *next = &line->wire;
+		struct net_bytes *next = &line->wire.out;
+		int code = line->wire.session && !line->is_shaking
+				   ? tls_stream_seal(&line->wire, &line->out,
+						     SEAL_BYTES)
+				   : 0;
 		ssize_t sent;
 
-		if (line->session && !line->is_shaking)
-			seal(line);
-		if (!line->session && bytes_used(next) == 0)
+		if (code < 0)
+			fail_tls(line, code);
+		if (!line->wire.session && bytes_used(next) == 0)
 			next = &line->out;
 		if (bytes_used(next) == 0)
 			break;
@@ -415,6 +331,6 @@ int line_write(struct line *line)
 	}
 	if (bytes_used(&line->out) == 0)
 		bytes_free(&line->out);
-	bytes_free(&line->wire);
+	bytes_free(&line->wire.out);
 	return line->err;
 }

@@ -3,8 +3,7 @@
 #define PETAL_FABRIC_CLIENT_LINE_H
 
 #include "fabric/client/frame.h"
-#include "fabric/client/tls.h"
-#include "fabric/net/bytes.h"
+#include "fabric/net/tls.h"
 
 /**
  * DOC: line - one connection of the native protocol, at either end
@@ -21,13 +20,10 @@ struct line {
 	int fd;
 	int err; /* the first error, after which the line is useless */
 	const char *tls_error; /* explains -EPROTO */
-	const struct tls *tls;
-	gnutls_session_t session; /* NULL: in clear */
-	bool is_shaking;          /* the handshake of TLS has not ended */
-	struct net_bytes in, out, wire;
-	const uint8_t *raw; /* bytes for GnuTLS, during line_read() */
-	size_t raw_length;
-	uint64_t received; /* bytes from the socket */
+	bool is_shaking;       /* the handshake of TLS has not ended */
+	struct net_bytes in, out;
+	struct tls_stream wire; /* its "in" has bytes only during line_read() */
+	uint64_t received;      /* bytes from the socket */
 	struct frame_preamble mine, theirs;
 	/* Only at a front: */
 	bool is_direct;    /* both ends have the same line_ends() */
@@ -92,7 +88,7 @@ int line_write(struct line *line);
 
 static inline size_t line_backlog(const struct line *line)
 {
-	return bytes_used(&line->out) + bytes_used(&line->wire);
+	return bytes_used(&line->out) + bytes_used(&line->wire.out);
 }
 
 #endif

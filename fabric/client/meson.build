@@ -27,11 +27,10 @@ client_sources = files(
   'remote_dial.c',
   'sealing.c',
   'spares.c',
-  'tls.c',
   'wait.c',
 )
 
-# GnuTLS is loaded when it is needed: tls.h.
+# GnuTLS is loaded when it is needed: net/tls.h.
 client_deps = [jansson_dep, sodium_dep, threads_dep, cc.find_library('dl', required: false),
   gnutls_dep.partial_dependency(compile_args: true, includes: true)]
 

@@ -379,8 +379,8 @@ void dial_end(struct dial *dial)
 	if (dial->stage == DIAL_NONE)
 		return;
 	client_unwatch(dial->book->client, &dial->watch);
-	if (dial->line.session)
-		dial->line.tls->deinit(dial->line.session);
+	if (dial->line.wire.session)
+		dial->line.wire.tls->deinit(dial->line.wire.session);
 	lock_connections();
 	client_list_remove(&dial->link);
 	unlock_connections();
@@ -527,8 +527,8 @@ static unsigned faults_for(struct dial *dial, char *name)
 	};
 	unsigned faults = 0;
 
-	return dial->line.tls->certificate_verify_peers(dial->line.session,
-							wanted, 2, &faults) == 0
+	return dial->line.wire.tls->certificate_verify_peers(
+		       dial->line.wire.session, wanted, 2, &faults) == 0
 		       ? faults
 		       : GNUTLS_CERT_INVALID;
 }

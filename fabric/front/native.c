@@ -47,8 +47,8 @@ static void caller_close(struct native_caller *caller)
 	caller->stage = NATIVE_CLOSED;
 	front_unwatch(native->front, &caller->watch);
 	front_cancel(&caller->flush);
-	if (caller->line.session)
-		front_trust_end(caller->line.session);
+	if (caller->line.wire.session)
+		front_trust_end(caller->line.wire.session);
 	line_fini(&caller->line);
 	front_key_drop(caller->key);
 	caller->key = NULL;

@@ -44,7 +44,7 @@ void native_charge(struct native_caller *caller)
 	caller->account.has_leases = caller->leases.count > 0;
 	front_charge(caller->native->front, &caller->account,
 		     caller->call_bytes + line->in.room + line->out.room +
-			     line->wire.room +
+			     line->wire.out.room +
 			     caller->tag_room * sizeof(struct native_call *) +
 			     caller->leases.room * sizeof(struct client_lease));
 }

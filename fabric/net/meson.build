@@ -2,6 +2,8 @@ net_sources = files(
   'address.c',
   'bytes.c',
   'lookup.c',
+  'tls.c',
+  'tls_stream.c',
 )
 
 # Each library and program takes the objects that it needs, and exports none of them.
@@ -9,6 +11,7 @@ net_dep = declare_dependency(
   link_with: static_library('petalith-net',
     net_sources,
     include_directories: root_inc,
+    dependencies: gnutls_dep.partial_dependency(compile_args: true, includes: true),
     gnu_symbol_visibility: 'hidden',
     pic: true,
     build_by_default: false))

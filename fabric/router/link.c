@@ -116,7 +116,7 @@ static void bytes_send(struct router_link *link, struct net_bytes *bytes)
 
 static void out_seal(struct router_link *link)
 {
-	if (!link->tls || !bytes_used(&link->out))
+	if (!link->wire.session || !bytes_used(&link->out))
 		return;
 	tls_seal(link, link->out.at + link->out.begin, bytes_used(&link->out));
 	bytes_drop(&link->out, bytes_used(&link->out));
@@ -154,8 +154,8 @@ void link_flush(struct router_link *link)
 	if (!link->stream)
 		return;
 	out_seal(link);
-	bytes_send(link, &link->wire_out);
-	if (!bytes_used(&link->wire_out))
+	bytes_send(link, &link->wire.out);
+	if (!bytes_used(&link->wire.out))
 		bytes_send(link, &link->out);
 	link->is_urgent = link->is_stuck;
 	burst_count(link);
@@ -166,7 +166,7 @@ void link_flush(struct router_link *link)
 
 size_t link_waiting_bytes(const struct router_link *link)
 {
-	return bytes_used(&link->out) + bytes_used(&link->wire_out);
+	return bytes_used(&link->out) + bytes_used(&link->wire.out);
 }
 
 bool link_is_full(const struct router_link *link)
@@ -197,12 +197,12 @@ static void payload_send(struct router_link *link, const uint8_t *payload,
 					 before },
 				       { (void *)payload, length } };
 
-	if (link->tls) {
+	if (link->wire.session) {
 		out_seal(link);
 		tls_seal(link, payload, length);
 		return;
 	}
-	if (!link->is_stuck && !bytes_used(&link->wire_out))
+	if (!link->is_stuck && !bytes_used(&link->wire.out))
 		done = carrier_send(link, parts, 2);
 	bytes_drop(&link->out, done < before ? done : before);
 	done = done < before ? 0 : done - before;
@@ -222,7 +222,7 @@ void link_put(struct router_link *link, const struct petal_frame *frame,
 		return;
 	link->is_mixed |= !asks || frame->mirror != link->burst_mirror;
 	link->burst_mirror = asks ? frame->mirror : 0;
-	petal_frame_write(frame, link->tls != NULL,
+	petal_frame_write(frame, link->wire.session != NULL,
 			  to - PETAL_MIRROR_HEAD_BYTES);
 	link->out.end += PETAL_MIRROR_HEAD_BYTES;
 	if (frame->payload != to && frame->length >= DIRECT_BYTES) {
@@ -405,7 +405,7 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 		tls_begin(link);
 	else if (link->peer)
 		hello_put(link, link->router->node);
-	if (!link->fault && link->tls)
+	if (!link->fault && link->wire.session)
 		tls_prove(link);
 	link->is_urgent = true;
 }
@@ -459,7 +459,8 @@ static void frames_hear(struct router_link *link)
 		const char *why;
 		int err = petal_frame_read(link->in.at + link->in.begin,
 					   bytes_used(&link->in),
-					   link->tls != NULL, &frame, &why);
+					   link->wire.session != NULL, &frame,
+					   &why);
 
 		if (err == -EPROTO)
 			link_refuse(link, why);
@@ -480,22 +481,24 @@ static void greeting_go_on(struct router_link *link)
 	}
 	for (size_t left = SIZE_MAX; link->state == LINK_GREETING &&
 				     !link->fault &&
-				     bytes_used(&link->wire_in) < left;) {
-		left = bytes_used(&link->wire_in);
+				     bytes_used(&link->wire.in) < left;) {
+		left = bytes_used(&link->wire.in);
 		tls_unseal(link);
 		frames_hear(link);
 	}
-	if (link->state != LINK_UP || link->tls || !bytes_used(&link->wire_in))
+	if (link->state != LINK_UP || link->wire.session ||
+	    !bytes_used(&link->wire.in))
 		return;
-	if (!bytes_append(&link->in, link->wire_in.at + link->wire_in.begin,
-			  bytes_used(&link->wire_in)))
+	if (!bytes_append(&link->in, link->wire.in.at + link->wire.in.begin,
+			  bytes_used(&link->wire.in)))
 		carrier_fail(link, -ENOMEM);
-	bytes_free(&link->wire_in);
+	bytes_free(&link->wire.in);
 }
 
 void link_receive(struct router_link *link)
 {
-	struct net_bytes *bytes = link->tls ? &link->wire_in : &link->in;
+	struct net_bytes *bytes = link->wire.session ? &link->wire.in
+						     : &link->in;
 	size_t most = link->state != LINK_UP              ? GREETING_BYTES
 		      : link->lane == ROUTER_LANE_OVERLAY ? GOSSIP_BYTES
 							  : RECEIVE_BYTES;
@@ -513,11 +516,11 @@ void link_receive(struct router_link *link)
 	link->received += (uint64_t)length;
 	link->router->grown += (size_t)length;
 	link->heard_ns = link->router->now_ns;
-	if (link->state != LINK_UP && link->tls)
+	if (link->state != LINK_UP && link->wire.session)
 		greeting_go_on(link);
-	if (link->state != LINK_UP && link->tls)
+	if (link->state != LINK_UP && link->wire.session)
 		return;
-	if (link->tls && !link->fault)
+	if (link->wire.session && !link->fault)
 		tls_unseal(link);
 	frames_hear(link);
 }
@@ -549,8 +552,8 @@ void link_end(struct router_link *link)
 	tls_end(link);
 	bytes_free(&link->in);
 	bytes_free(&link->out);
-	bytes_free(&link->wire_in);
-	bytes_free(&link->wire_out);
+	bytes_free(&link->wire.in);
+	bytes_free(&link->wire.out);
 	link->stream = NULL;
 	link->state = LINK_DOWN;
 	link->ready = 0;

@@ -24,8 +24,8 @@ static size_t link_bytes(struct router_link *link, bool may_free)
 	return (size_t)link->mirror_count * ROUTER_MIRROR_BYTES +
 	       link->gossip.early.room + bytes_trim(&link->in, may_free) +
 	       bytes_trim(&link->out, may_free) +
-	       bytes_trim(&link->wire_in, may_free) +
-	       bytes_trim(&link->wire_out, may_free);
+	       bytes_trim(&link->wire.in, may_free) +
+	       bytes_trim(&link->wire.out, may_free);
 }
 
 static size_t mirror_bytes(struct router_mirror *mirror, bool may_free)

@@ -302,7 +302,8 @@ void peers_chores(struct petal_router *router)
 				   link->node, peer_at(link->peer),
 				   link->peer->place.text,
 				   link->stream->carrier->name,
-				   link->tls ? " with TLS" : " in clear");
+				   link->wire.session ? " with TLS"
+						      : " in clear");
 	}
 }
 

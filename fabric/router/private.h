@@ -3,15 +3,14 @@
 #define PETAL_ROUTER_PRIVATE_H
 
 #include <errno.h>
-#include <gnutls/gnutls.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
 
-#include "fabric/net/bytes.h"
 #include "fabric/net/lookup.h"
+#include "fabric/net/tls.h"
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
 #include "fabric/seal.h"
@@ -142,7 +141,6 @@ struct router_link {
 	enum link_state state;
 	int lookup; /* of lookup_start(); 0: none */
 	struct router_stream *stream;
-	gnutls_session_t tls; /* NULL: the link is in clear now */
 	char key_name[ROUTER_KEY_NAME_BYTES]; /* of the key that it has proved */
 	unsigned ready;   /* ROUTER_READABLE and ROUTER_WRITABLE, from epoll */
 	bool is_stuck;    /* the carrier has refused bytes */
@@ -161,7 +159,7 @@ struct router_link {
 	bool is_superseded; /* another boot of its router has linked since its last answer */
 	uint64_t boot;            /* of the other router; 0: not known */
 	struct net_bytes in, out; /* frames */
-	struct net_bytes wire_in, wire_out; /* records of TLS */
+	struct tls_stream wire; /* without a session, the link is in clear now */
 	struct router_mirror *buckets[ROUTER_BUCKETS];
 	uint32_t mirror_count, last_id;
 	int fault; /* why the link must end; 0: it is well */

@@ -71,7 +71,7 @@ static void link_add(struct router_report *report, struct router_link *link,
 			row->problem, sizeof(row->problem),
 			"it has not answered for %u s: it is cut off, suspended or busy",
 			(unsigned)(link_silence_ns(link) / PETAL_S(1)));
-	row->is_encrypted = row->is_up && link->tls;
+	row->is_encrypted = row->is_up && link->wire.session;
 	row->round_trip_ns = link->round_trip_ns;
 }
 

@@ -9,7 +9,10 @@
 #define PRIORITY                                                        \
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-KX-ALL:+ECDHE-PSK:-CIPHER-ALL:" \
 	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
-#define RECORD_BYTES 16384u
+
+/* The router links GnuTLS, so it need not load it. */
+#define TLS_LINK(name) .name = gnutls_##name,
+static const struct tls linked = { TLS_FUNCTIONS(TLS_LINK) };
 
 /*
  * A dialler names its key as the server name, because routers of 0.3.0 refuse any other identity.
@@ -23,7 +26,7 @@ static const struct router_key *key_choose(const struct router_link *link)
 	unsigned type;
 
 	if (link->peer ||
-	    gnutls_server_name_get(link->tls, name, &length, &type, 0))
+	    gnutls_server_name_get(link->wire.session, name, &length, &type, 0))
 		return router->keys;
 	for (uint32_t i = 0; i < router->key_count; i++) {
 		if (strcmp(router->keys[i].name, name) == 0)
@@ -35,7 +38,7 @@ static const struct router_key *key_choose(const struct router_link *link)
 static int key_give(gnutls_session_t session, const char *identity,
 		    gnutls_datum_t *ret_key)
 {
-	struct router_link *link = gnutls_transport_get_ptr(session);
+	struct router_link *link = gnutls_session_get_ptr(session);
 	const struct router_key *key = key_choose(link);
 
 	if (strcmp(identity, IDENTITY) != 0)
@@ -88,58 +91,25 @@ void tls_fini(struct petal_router *router)
 		gnutls_priority_deinit(router->priority);
 }
 
-static ssize_t push(gnutls_transport_ptr_t pointer, const void *bytes,
-		    size_t length)
-{
-	struct router_link *link = pointer;
-
-	if (bytes_append(&link->wire_out, bytes, length))
-		return (ssize_t)length;
-	gnutls_transport_set_errno(link->tls, ENOMEM);
-	return -1;
-}
-
-static ssize_t pull(gnutls_transport_ptr_t pointer, void *bytes, size_t length)
-{
-	struct router_link *link = pointer;
-
-	if (length > bytes_used(&link->wire_in))
-		length = bytes_used(&link->wire_in);
-	if (length == 0) {
-		gnutls_transport_set_errno(link->tls, EAGAIN);
-		return -1;
-	}
-	memcpy(bytes, link->wire_in.at + link->wire_in.begin, length);
-	bytes_drop(&link->wire_in, length);
-	return (ssize_t)length;
-}
-
-static int pull_wait(gnutls_transport_ptr_t pointer, unsigned timeout_ms)
-{
-	const struct router_link *link = pointer;
-
-	(void)timeout_ms;
-	return bytes_used(&link->wire_in) > 0;
-}
-
 void tls_begin(struct router_link *link)
 {
 	const struct petal_router *router = link->router;
-	int err = gnutls_init(&link->tls,
+	int err = gnutls_init(&link->wire.session,
 			      (link->peer ? GNUTLS_CLIENT : GNUTLS_SERVER) |
 				      GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS);
 
 	if (err)
-		link->tls = NULL;
+		link->wire.session = NULL;
 	if (!err)
-		err = gnutls_priority_set(link->tls, router->priority);
+		err = gnutls_priority_set(link->wire.session, router->priority);
 	if (!err)
-		err = gnutls_credentials_set(link->tls, GNUTLS_CRD_PSK,
+		err = gnutls_credentials_set(link->wire.session, GNUTLS_CRD_PSK,
 					     link->peer
 						     ? (void *)router->client
 						     : (void *)router->server);
 	if (!err && link->peer)
-		err = gnutls_server_name_set(link->tls, GNUTLS_NAME_DNS,
+		err = gnutls_server_name_set(link->wire.session,
+					     GNUTLS_NAME_DNS,
 					     router->keys[0].name,
 					     ROUTER_KEY_NAME_BYTES - 1);
 	if (err) {
@@ -147,16 +117,13 @@ void tls_begin(struct router_link *link)
 			  gnutls_strerror(err));
 		return;
 	}
-	gnutls_handshake_set_timeout(link->tls, 0);
-	gnutls_transport_set_ptr(link->tls, link);
-	gnutls_transport_set_push_function(link->tls, push);
-	gnutls_transport_set_pull_function(link->tls, pull);
-	gnutls_transport_set_pull_timeout_function(link->tls, pull_wait);
+	gnutls_session_set_ptr(link->wire.session, link);
+	tls_stream_begin(&link->wire, &linked, link->wire.session);
 }
 
 static bool is_wrong_key(const struct router_link *link, int err)
 {
-	gnutls_alert_description_t alert = gnutls_alert_get(link->tls);
+	gnutls_alert_description_t alert = gnutls_alert_get(link->wire.session);
 
 	if (err == GNUTLS_E_FATAL_ALERT_RECEIVED)
 		return alert == GNUTLS_A_ILLEGAL_PARAMETER ||
@@ -168,15 +135,8 @@ static bool is_wrong_key(const struct router_link *link, int err)
 
 bool tls_prove(struct router_link *link)
 {
-	size_t left;
-	int err;
+	int err = tls_stream_shake(&link->wire);
 
-	do {
-		left = bytes_used(&link->wire_in);
-		err = gnutls_handshake(link->tls);
-	} while (err && !gnutls_error_is_fatal(err) &&
-		 bytes_used(&link->wire_in) &&
-		 bytes_used(&link->wire_in) < left);
 	if (!err || !gnutls_error_is_fatal(err))
 		return !err;
 	if (is_wrong_key(link, err))
@@ -187,60 +147,35 @@ bool tls_prove(struct router_link *link)
 		link_fail(link, -ENOLINK,
 			  "it does not speak as a router does: %s",
 			  gnutls_strerror(err));
-	gnutls_alert_send_appropriate(link->tls, err);
+	gnutls_alert_send_appropriate(link->wire.session, err);
 	return false;
 }
 
 void tls_seal(struct router_link *link, const void *bytes, size_t length)
 {
-	for (size_t done = 0, tries = 0; done < length;) {
-		ssize_t more = gnutls_record_send(link->tls,
-						  (const uint8_t *)bytes + done,
-						  length - done);
+	struct net_bytes plain = { .at = (uint8_t *)bytes, .end = length };
+	int err = tls_stream_seal(&link->wire, &plain, SIZE_MAX);
 
-		/* GnuTLS asks for another call after it has changed its keys. */
-		if (more == GNUTLS_E_AGAIN && ++tries < 16)
-			continue;
-		if (more <= 0) {
-			link_fail(link, -ENOLINK, "TLS has failed: %s",
-				  gnutls_strerror((int)more));
-			return;
-		}
-		done += (size_t)more;
-	}
+	if (err)
+		link_fail(link, -ENOLINK, "TLS has failed: %s",
+			  gnutls_strerror(err));
 }
 
 /* Frames in clear may follow the record with the greeting, so that record is read alone. */
 void tls_unseal(struct router_link *link)
 {
-	while (bytes_used(&link->wire_in) ||
-	       gnutls_record_check_pending(link->tls)) {
-		uint8_t *to = bytes_reserve(&link->in, RECORD_BYTES);
-		size_t left = bytes_used(&link->wire_in);
-		ssize_t length =
-			to ? gnutls_record_recv(link->tls, to, RECORD_BYTES)
-			   : GNUTLS_E_MEMORY_ERROR;
+	int err = tls_stream_unseal(&link->wire, &link->in,
+				    link->state != LINK_UP);
 
-		if (length == GNUTLS_E_AGAIN &&
-		    bytes_used(&link->wire_in) < left)
-			continue;
-		if (length == GNUTLS_E_AGAIN)
-			return;
-		if (length <= 0) {
-			link_fail(link, -ENOLINK,
-				  "it has sent a damaged record of TLS: %s",
-				  gnutls_strerror((int)length));
-			return;
-		}
-		link->in.end += (size_t)length;
-		if (link->state != LINK_UP)
-			return;
-	}
+	if (err && err != GNUTLS_E_AGAIN)
+		link_fail(link, -ENOLINK,
+			  "it has sent a damaged record of TLS: %s",
+			  gnutls_strerror(err < 0 ? err : 0));
 }
 
 void tls_end(struct router_link *link)
 {
-	if (link->tls)
-		gnutls_deinit(link->tls);
-	link->tls = NULL;
+	if (link->wire.session)
+		gnutls_deinit(link->wire.session);
+	link->wire.session = NULL;
 }

@@ -5,8 +5,8 @@
  */
 #include "tests/sim/clients/os.h"
 
-#include "fabric/client/tls.h"
 #include "fabric/front/trust.h"
+#include "fabric/net/tls.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 

@@ -177,7 +177,8 @@ static void seed__keeps_tls_unless_both_prefer_rdma(void **state)
 			start(i, BOTH, "tcp");
 		}
 		expect_carrier("tcp");
-		assert_non_null(peer_find(f.routers[1], "n2")->lanes[0]->tls);
+		assert_non_null(
+			peer_find(f.routers[1], "n2")->lanes[0]->wire.session);
 		tear_down(state);
 		set_up(state);
 	}

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_CLIENT_TLS_H
-#define PETAL_FABRIC_CLIENT_TLS_H
+#ifndef PETAL_FABRIC_NET_TLS_H
+#define PETAL_FABRIC_NET_TLS_H
 
 #include <gnutls/gnutls.h>
+
+#include "fabric/net/bytes.h"
 
 /*
  * GnuTLS, loaded at the first connection that needs it. Its libraries would otherwise delay the
@@ -38,5 +40,24 @@ const struct tls *tls_load(void);
  * end. Returns NULL if the first call has found none. Call tls_load() before.
  */
 gnutls_certificate_credentials_t tls_host_trust(void);
+
+/* A session that reads and writes only two buffers, which its owner connects to a transport. */
+struct tls_stream {
+	const struct tls *tls;
+	gnutls_session_t session; /* NULL: in clear */
+	struct net_bytes in, out; /* records of TLS */
+};
+
+/* The stream must not move afterwards. The next three functions return 0 or a code of GnuTLS. */
+void tls_stream_begin(struct tls_stream *stream, const struct tls *tls,
+		      gnutls_session_t session);
+/* After a code that is not fatal, the handshake needs more bytes. */
+int tls_stream_shake(struct tls_stream *stream);
+/* Encrypts and drops the bytes of @plain, until @most bytes wait in "out". */
+int tls_stream_seal(struct tls_stream *stream, struct net_bytes *plain,
+		    size_t most);
+/* Decrypts all records to @plain, or only one. Returns 1 if the peer has ended the session. */
+int tls_stream_unseal(struct tls_stream *stream, struct net_bytes *plain,
+		      bool is_single);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/client/tls.h"
+#include "fabric/net/tls.h"
 
 #include <dlfcn.h>
 #include <pthread.h>
