@@ -46,12 +46,12 @@ extern "C" {
  *   While it stays full, they still run again about once a millisecond (at most 256 of them in that
  *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
- * - Full memory does not deadlock a pipeline. Actors that are handling a message may borrow up to
- *   4 MiB beyond the limit, and 128 KiB for each thread. The receiver of the newest borrowed
- *   message goes first, and may also exceed the limit of another inbox. That is enough for any
- *   number of actors side by side, and for 14 in a row with the longest messages. States never
- *   borrow. Where messages flow in a cycle, as requests and answers do, the memory must hold those
- *   in flight: limit the open requests if their answers are long.
+ * - Full memory does not deadlock a pipeline within a process. Actors that are handling a message
+ *   may borrow for their messages and timers: together less than 6 MiB beyond the limit, and
+ *   128 KiB for each thread. That is enough for any number of actors side by side, and for 14 in a
+ *   row with the longest messages. States never borrow.
+ * - Borrowed memory returns only when its messages are read. So where messages flow in a cycle, as
+ *   requests and answers do, or wait for other ones, the memory must hold those in flight.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not
@@ -80,7 +80,7 @@ extern "C" {
  *   process.
  * - The messages in an inbox may exceed inbox_max, by up to 256 KiB.
  * - The messages and monitors of all peers together may exceed memory_bytes by a further 2 MiB
- *   to 5 MiB, and 128 KiB for each thread. Beyond that, a message that finds no memory waits, and
+ *   to 4 MiB. Beyond that, a message that finds no memory waits, and
  *   so do the later ones of its process.
  * - So that full processes do not wait for each other, they may add more while messages wait to go
  *   out: 2 MiB, and 2 MiB times the largest number of peers so far.

@@ -4,121 +4,231 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "actors/sched/slab.h"
 
-/* By rule 2: for any letter, and for those that repay. Each thread adds one to the second. */
-#define FEW 4u
-#define FEW_REPAYING 8u
-/* Rule 1 adds this many of the longest letters. Shorter ones go deeper, up to DEBTS_MAX. */
-#define DEPTH 14u
+/* The places of a size, in this order. Copies have one more for each thread. */
+#define ANSWERS 8u
+#define OTHERS 4u
+#define COPIES 3u
+
+#define GROWTH_BYTES (UINT64_C(1) << 20)
+/* A shorter letter counts as this long, so that the chains grow by at most half of the list. */
+#define WEIGHT_MIN_BYTES 1024u
 #define DEBTS_MAX 4096u
-/* A request also needs a letter for its timeout, and one for an alarm. */
-#define KEPT_EACH 2u
+#define WAITS_MAX 16u /* of one chain */
+
+struct sched_chain {
+	uint64_t bytes; /* the weights of its letters; 0: its place is free */
+	uint64_t place_bytes; /* the weight of a letter of its place's size */
+	unsigned waits;       /* its debts without a letter */
+	bool is_fixed;        /* nobody leads it */
+	bool is_led;          /* by the actor that mark_led() has looked for */
+};
+
+static uint64_t bytes_of(unsigned size)
+{
+	return (uint64_t)PETAL_SLAB_BLOCK_BYTES_MIN << size;
+}
+
+static uint64_t weight_of(unsigned size)
+{
+	return MAX(bytes_of(size), WEIGHT_MIN_BYTES);
+}
+
+static uint64_t growth_of(const struct sched_chain *chain)
+{
+	return chain->bytes - MIN(chain->bytes, chain->place_bytes);
+}
 
 int sched_debts_open(unsigned threads, struct sched_debts *ret_debts)
 {
-	struct sched_debt *stack = calloc(DEBTS_MAX, sizeof(*stack));
-
-	if (stack == NULL)
-		return -ENOMEM;
-	*ret_debts = (struct sched_debts){
-		.stack = stack,
-		.threads = threads,
-		.most_bytes =
-			2 * PETAL_SLAB_BYTES * (FEW_REPAYING + threads + DEPTH),
+	const unsigned places = ANSWERS + OTHERS + COPIES + threads;
+	const size_t chains = (size_t)places * PETAL_SLAB_SIZES;
+	struct sched_debts debts = {
+		.chains = calloc(chains, sizeof(*debts.chains)),
+		.list = calloc(DEBTS_MAX, sizeof(*debts.list)),
+		.places = places,
 	};
+
+	if (debts.chains == NULL || debts.list == NULL) {
+		sched_debts_close(&debts);
+		return -ENOMEM;
+	}
+	for (size_t i = 0; i < chains; i++) {
+		debts.chains[i].place_bytes = weight_of((unsigned)(i / places));
+		debts.chains[i].is_fixed = i % places >= ANSWERS / 2 &&
+					   i % places < ANSWERS;
+	}
+	*ret_debts = debts;
 	return 0;
 }
 
 void sched_debts_close(struct sched_debts *debts)
 {
-	free(debts->stack);
+	free(debts->list);
+	free(debts->chains);
 }
 
-bool sched_debts_favour(const struct sched_debts *debts, const void *actor)
+static void mark_led(struct sched_debts *debts, const void *actor)
 {
-	for (unsigned i = debts->count; i-- > 0;)
-		if (debts->stack[i].receiver != NULL)
-			return debts->stack[i].receiver == actor;
-	return false;
-}
-
-/* The part of most_bytes that a debt takes. */
-static uint64_t weight_of(const struct sched_debts *debts,
-			  const struct sched_debt *debt)
-{
-	uint64_t bytes = (uint64_t)PETAL_SLAB_BLOCK_BYTES_MIN << debt->size;
-	uint64_t least = debts->most_bytes / DEBTS_MAX;
-
-	return bytes > least ? bytes : least;
-}
-
-bool sched_debts_allow(const struct sched_debts *debts,
-		       const struct sched_debt *debt, bool repays)
-{
-	bool is_favoured = sched_debts_favour(debts, debt->sender);
-	bool is_kept = debt->receiver == NULL;
-	unsigned few = repays ? FEW_REPAYING + debts->threads : FEW;
-	unsigned count = 0, own = 0;
-	uint64_t all = weight_of(debts, debt), alike = all;
-
+	for (unsigned i = 0; i < debts->count; i++)
+		debts->list[i].chain->is_led = false;
 	for (unsigned i = 0; i < debts->count; i++) {
-		const struct sched_debt *other = &debts->stack[i];
+		const struct sched_debt *debt = &debts->list[i];
 
-		all += weight_of(debts, other);
-		if ((other->receiver == NULL) != is_kept)
+		if (debt->receiver == NULL || debt->chain->is_fixed)
 			continue;
-		alike += weight_of(debts, other);
-		count++;
-		own += other->sender == debt->sender &&
-		       other->receiver == debt->receiver;
-		if (!is_favoured &&
-		    (count == few || own == (is_kept ? KEPT_EACH : 1)))
-			return false;
+		if (debt->receiver == actor || debt->letter != NULL)
+			debt->chain->is_led = debt->receiver == actor;
 	}
-	return all <= debts->most_bytes &&
-	       (!is_kept || alike <= debts->most_bytes / 2);
+}
+
+static struct sched_chain *find_led(struct sched_debts *debts,
+				    const void *actor, unsigned size)
+{
+	const uint64_t growth_bytes = debts->growth_bytes + weight_of(size);
+	struct sched_chain *found = NULL;
+	uint64_t longest = 0;
+
+	mark_led(debts, actor);
+	for (unsigned i = 0; i < debts->count; i++) {
+		struct sched_chain *chain = debts->list[i].chain;
+
+		longest = MAX(longest, growth_of(chain));
+		if (chain->is_led &&
+		    (found == NULL || growth_of(chain) > growth_of(found)))
+			found = chain;
+	}
+	if (found == NULL || growth_bytes <= GROWTH_BYTES)
+		return found;
+	return growth_of(found) == longest && growth_bytes <= 2 * GROWTH_BYTES
+		       ? found
+		       : NULL;
+}
+
+static struct sched_chain *find_free(const struct sched_debts *debts,
+				     unsigned size, unsigned from, unsigned to)
+{
+	struct sched_chain *chains =
+		&debts->chains[(size_t)size * debts->places];
+
+	for (unsigned i = from; i < to; i++)
+		if (chains[i].bytes == 0)
+			return &chains[i];
+	return NULL;
+}
+
+bool sched_debts_allow(struct sched_debts *debts, const void *sender,
+		       struct sched_debt *debt)
+{
+	struct sched_chain *chain = find_led(debts, sender, debt->size);
+
+	for (unsigned i = 0; i < debts->count; i++)
+		if (debts->list[i].pledge == debt->pledge ||
+		    debts->list[i].letter == debt->pledge)
+			debt->pledge = NULL;
+	if (chain == NULL && debt->pledge != NULL)
+		chain = find_free(debts, debt->size, ANSWERS + OTHERS,
+				  debts->places);
+	if (chain == NULL && debt->is_answer)
+		chain = find_free(debts, debt->size, 0, ANSWERS);
+	if (chain == NULL && debt->receiver != NULL)
+		chain = find_free(debts, debt->size, ANSWERS, ANSWERS + OTHERS);
+	debt->chain = chain;
+	return chain != NULL && debts->count < DEBTS_MAX;
+}
+
+/* @sign: 1, or UINT64_MAX to take the debt away */
+static void count_debt(struct sched_debts *debts, const struct sched_debt *debt,
+		       uint64_t sign)
+{
+	struct sched_chain *chain = debt->chain;
+
+	if (debt->letter == NULL) {
+		chain->waits += (unsigned)sign;
+		return;
+	}
+	debts->bytes += sign * bytes_of(debt->size);
+	debts->growth_bytes -= growth_of(chain);
+	chain->bytes += sign * weight_of(debt->size);
+	debts->growth_bytes += growth_of(chain);
 }
 
 void sched_debts_add(struct sched_debts *debts, const struct sched_debt *debt)
 {
-	debts->stack[debts->count++] = *debt;
+	debts->list[debts->count++] = *debt;
+	count_debt(debts, debt, 1);
+}
+
+static void remove_at(struct sched_debts *debts, unsigned i)
+{
+	count_debt(debts, &debts->list[i], UINT64_MAX);
+	debts->count--;
+	memmove(&debts->list[i], &debts->list[i + 1],
+		(debts->count - i) * sizeof(*debts->list));
+}
+
+/* An actor that still waits says so again in its next try. */
+static void end_waits(struct sched_debts *debts,
+		      const struct sched_chain *chain, unsigned from)
+{
+	for (unsigned i = debts->count; chain->waits > 0 && i-- > from;)
+		if (debts->list[i].chain == chain &&
+		    debts->list[i].letter == NULL)
+			remove_at(debts, i);
+}
+
+static void end_debt(struct sched_debts *debts, unsigned i)
+{
+	const struct sched_chain *chain = debts->list[i].chain;
+
+	remove_at(debts, i);
+	end_waits(debts, chain, i);
+}
+
+void sched_debts_wait(struct sched_debts *debts, const void *sender,
+		      const void *receiver)
+{
+	struct sched_chain *chain = find_led(debts, sender, 0);
+
+	if (chain == NULL)
+		return;
+	mark_led(debts, receiver);
+	if (chain->is_led)
+		return;
+	if (chain->waits == WAITS_MAX || debts->count == DEBTS_MAX)
+		end_waits(debts, chain, 0);
+	if (debts->count < DEBTS_MAX)
+		sched_debts_add(debts,
+				&(struct sched_debt){ .receiver = receiver,
+						      .chain = chain });
 }
 
 void sched_debts_pass(struct sched_debts *debts, const void *letter,
 		      const void *receiver)
 {
 	for (unsigned i = 0; i < debts->count; i++)
-		if (debts->stack[i].letter == letter)
-			debts->stack[i].receiver = receiver;
+		if (debts->list[i].letter == letter)
+			debts->list[i].receiver = receiver;
 }
 
-static void end_debt(struct sched_debts *debts, unsigned i)
+void sched_debts_repay(struct sched_debts *debts, const void *letter)
 {
-	debts->count--;
-	memmove(&debts->stack[i], &debts->stack[i + 1],
-		(debts->count - i) * sizeof(*debts->stack));
-}
-
-void sched_debts_repay(struct sched_debts *debts, unsigned size,
-		       const void *letter)
-{
-	unsigned found = debts->count;
-
-	for (unsigned i = 0; i < debts->count; i++) {
-		if (debts->stack[i].size == size)
-			found = i;
-		if (debts->stack[i].letter == letter)
-			break;
+	for (unsigned i = debts->count; i-- > 0;) {
+		if (debts->list[i].letter == letter ||
+		    debts->list[i].pledge == letter) {
+			end_debt(debts, i);
+			return;
+		}
 	}
-	if (found < debts->count)
-		end_debt(debts, found);
 }
 
 void sched_debts_clear(struct sched_debts *debts, unsigned size)
 {
 	for (unsigned i = debts->count; i-- > 0;)
-		if (debts->stack[i].size == size)
+		if (debts->list[i].letter != NULL &&
+		    debts->list[i].size == size)
 			end_debt(debts, i);
 }

@@ -66,7 +66,7 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
 	else
-		sched_debts_repay(&pool->debts, size, letter);
+		sched_debts_repay(&pool->debts, letter);
 }
 
 static void settle_all(struct petal_letter_pool *pool, unsigned size,
@@ -243,7 +243,7 @@ static uint64_t overdraft_of(const struct petal_letter_pool *pool)
 	for (unsigned size = 0; size < PETAL_LETTER_CLASSES; size++)
 		if (room_of(pool, size) < 0)
 			bytes += (uint64_t)-room_of(pool, size);
-	return bytes;
+	return bytes > pool->debts.bytes ? bytes - pool->debts.bytes : 0;
 }
 
 static struct petal_letter *take_beyond(struct petal_letter_pool *pool,
@@ -276,14 +276,14 @@ struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 }
 
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
-					 uint32_t length,
-					 struct sched_debt debt, bool repays)
+					 uint32_t length, const void *sender,
+					 struct sched_debt debt)
 {
 	struct petal_letter *letter = NULL;
 
 	debt.size = petal_letter_size(length);
 	pthread_mutex_lock(&pool->lock);
-	if (sched_debts_allow(&pool->debts, &debt, repays))
+	if (sched_debts_allow(&pool->debts, sender, &debt))
 		letter = take_beyond(pool, length);
 	debt.letter = letter;
 	if (letter != NULL && petal_letter_lacks(pool, debt.size))
@@ -300,16 +300,14 @@ void sched_pass_debt(struct petal_letter_pool *pool,
 	pthread_mutex_unlock(&pool->lock);
 }
 
-bool sched_has_newest_debt(struct petal_letter_pool *pool, const void *actor)
+void sched_wait_with_debts(struct petal_letter_pool *pool, const void *sender,
+			   const void *receiver)
 {
-	bool has;
-
 	if (petal_load(&pool->lacking, PETAL_RELAXED) == 0)
-		return false;
+		return;
 	pthread_mutex_lock(&pool->lock);
-	has = sched_debts_favour(&pool->debts, actor);
+	sched_debts_wait(&pool->debts, sender, receiver);
 	pthread_mutex_unlock(&pool->lock);
-	return has;
 }
 
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool)

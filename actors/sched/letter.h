@@ -141,13 +141,6 @@ int petal_letter_pool_open(uint64_t bytes, uint64_t share, bool twice,
 			   struct petal_letter_pool *ret_pool);
 void petal_letter_pool_close(struct petal_letter_pool *pool);
 
-/** petal_letter_debts_bytes() - the most that all borrowed letters can have */
-static inline uint64_t
-petal_letter_debts_bytes(const struct petal_letter_pool *pool)
-{
-	return pool->debts.most_bytes;
-}
-
 /**
  * petal_letter_begin() - prepare a letter as petal_letter_take() does
  */
@@ -229,24 +222,25 @@ void petal_letter_share(struct petal_letter_pool *pool,
 
 /**
  * petal_letter_overdraw() - get a letter that petal_letter_take() has refused
- * @limit: refuse if the overdraft of all sizes has this many bytes
+ * @limit: refuse if petal_letter_overdraft() has reached this
  */
 struct petal_letter *petal_letter_overdraw(struct petal_letter_pool *pool,
 					   uint32_t length, uint64_t limit);
 
 /** petal_letter_borrow() - as petal_letter_overdraw(), if sched_debts_allow() agrees */
 struct petal_letter *petal_letter_borrow(struct petal_letter_pool *pool,
-					 uint32_t length,
-					 struct sched_debt debt, bool repays);
+					 uint32_t length, const void *sender,
+					 struct sched_debt debt);
 
 /** sched_pass_debt() - call this before a letter that may be borrowed goes to another actor */
 void sched_pass_debt(struct petal_letter_pool *pool,
 		     const struct petal_letter *letter, const void *receiver);
 
-/** sched_has_newest_debt() - as sched_debts_favour() */
-bool sched_has_newest_debt(struct petal_letter_pool *pool, const void *actor);
+/** sched_wait_with_debts() - as sched_debts_wait() */
+void sched_wait_with_debts(struct petal_letter_pool *pool, const void *sender,
+			   const void *receiver);
 
-/** petal_letter_overdraft() - the bytes by which the quotas are exceeded */
+/** petal_letter_overdraft() - the bytes by which the quotas are exceeded, without debts */
 uint64_t petal_letter_overdraft(struct petal_letter_pool *pool);
 
 #include "actors/sched/letter_inl.h"

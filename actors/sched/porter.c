@@ -550,8 +550,8 @@ static bool let_in(struct petal_sched *sched)
 	int fd;
 
 	if (overdraft > OVERDRAFT_BYTES &&
-	    overdraft > 2 * petal_letter_debts_bytes(&sched->letters) +
-				PETAL_SLAB_BYTES + sched_gates_credit(sched))
+	    overdraft > OVERDRAFT_PEERS_BYTES + PETAL_SLAB_BYTES +
+				sched_gates_credit(sched))
 		return false;
 	fd = accept4(sched->gates->listener, NULL, NULL,
 		     SOCK_CLOEXEC | SOCK_NONBLOCK);

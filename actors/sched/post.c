@@ -31,13 +31,10 @@ bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
 /*
  * Whether the sender may exceed the bound of an inbox, because its own inbox is
  * full. Otherwise two actors that write to each other could wait forever.
- * For the other reason, see debts.h.
  */
 bool sched_may_go_beyond(const struct thread *t)
 {
-	return own_cell(t) != NULL &&
-	       (!has_room(t->sched, own_cell(t), 0) ||
-		sched_has_newest_debt(&t->sched->letters, own_cell(t)));
+	return own_cell(t) != NULL && !has_room(t->sched, own_cell(t), 0);
 }
 
 int sched_may_put(struct thread *t, struct petal_address to,
@@ -53,22 +50,24 @@ int sched_may_put(struct thread *t, struct petal_address to,
 		t->pass.word = 0;
 		return 0;
 	}
-	return !sched_is_full(t->sched, cell) || sched_may_go_beyond(t)
-		       ? 0
-		       : sched_refuse(t, to);
+	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t))
+		return 0;
+	sched_wait_with_debts(&t->sched->letters, own_cell(t), cell);
+	return sched_refuse(t, to);
 }
 
 static struct petal_letter *borrow(struct thread *t, uint32_t length)
 {
-	const struct sched_debt debt = { .sender = own_cell(t),
-					 .receiver = t->receiver };
+	struct sched_debt debt = { .receiver = t->receiver,
+				   .is_answer = t->answers };
 
 	if (t->letter == NULL && !t->answers)
 		return NULL;
-	return petal_letter_borrow(
-		&t->sched->letters, length, debt,
-		t->answers || petal_letter_size(t->letter->length) ==
-				      petal_letter_size(length));
+	if (t->letter != NULL &&
+	    petal_letter_size(t->letter->length) == petal_letter_size(length))
+		debt.pledge = t->letter;
+	return petal_letter_borrow(&t->sched->letters, length, own_cell(t),
+				   debt);
 }
 
 /*
@@ -91,18 +90,21 @@ void sched_call_for_letters(struct thread *t)
 	petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 }
 
-/* The limit of arrivals lies above all that debts can hold, so neither starves the other. */
+/*
+ * Letters that need no debt: arrivals, and a handler's letters without a receiver here. Timers and
+ * the like may stay for long, so they should not take the place of a chain.
+ */
 static struct petal_letter *overdraw(struct thread *t, uint32_t length)
 {
-	struct petal_letter_pool *pool = &t->sched->letters;
+	uint64_t limit = OVERDRAFT_OWN_BYTES;
 
 	if (t->overdraws)
-		return petal_letter_overdraw(pool, length, UINT64_MAX);
-	if (!t->receives)
+		limit = UINT64_MAX;
+	else if (t->receives)
+		limit = sched_gates_credit(t->sched) + OVERDRAFT_PEERS_BYTES;
+	else if (t->letter == NULL || t->receiver != NULL)
 		return NULL;
-	return petal_letter_overdraw(pool, length,
-				     petal_letter_debts_bytes(pool) +
-					     sched_gates_credit(t->sched));
+	return petal_letter_overdraw(&t->sched->letters, length, limit);
 }
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)

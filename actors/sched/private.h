@@ -65,6 +65,9 @@
 #define RARE __attribute__((noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 
+/* The overdraft of letters up to which timers get one, and messages of peers, with their credit. */
+#define OVERDRAFT_OWN_BYTES (UINT64_C(1) << 20)
+#define OVERDRAFT_PEERS_BYTES (UINT64_C(2) << 20)
 /* If ended processes bring the overdraft of letters above this, no new process may connect. */
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
 

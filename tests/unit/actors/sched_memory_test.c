@@ -222,7 +222,7 @@ static int copy_for_ever(struct petal_actor *actor, void *state,
 	return PETAL_ACTOR_LATER;
 }
 
-static void message__borrows_only_two_timers(void **state)
+static void timers__overdraw_by_one_mebibyte(void **state)
 {
 	struct petal_address living[8];
 	uint64_t copies = 0;
@@ -235,14 +235,14 @@ static void message__borrows_only_two_timers(void **state)
 	assert_ok(send_marked(spawn(copy_for_ever, &copies, 0), 0, 9));
 	fill_with_states(sched, 9);
 	petal_sched_run(sched, 0);
-	assert_int_equal(copies, 2);
+	assert_int_equal(copies, 32 + 1);
 	/* Each state that ends makes room for one copy, and for no further debt. */
 	for (unsigned i = 0; i < 8; i++) {
 		assert_ok(petal_sched_end(sched, living[i]));
 		petal_sched_run(sched, 0);
 		petal_sched_run(sched, 0);
 	}
-	assert_int_equal(copies, 10);
+	assert_int_equal(copies, 32 + 9);
 	petal_sched_close(sched);
 }
 
@@ -279,7 +279,42 @@ static void borrowed_letter__that_is_passed_on_stays_a_debt(void **state)
 	fill_with_states(sched, 9);
 	for (unsigned i = 0; i < 200; i++)
 		petal_sched_run(sched, 0);
-	assert_in_range(copies, 1, 2 * MIB / (64u << 9));
+	assert_in_range(copies, 1, 4 * MIB / (64u << 9));
+	petal_sched_close(sched);
+}
+
+/* Sets timers until they are refused, and then needs one more for each beat. */
+static int beat(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	(void)actor;
+	while (mail->type == START &&
+	       petal_sched_after(sched, PETAL_S(60), ECHOED, bytes,
+				 length_of(9)) == 0)
+		continue;
+	if (mail->type != ECHO)
+		return 0;
+	++*(uint64_t *)state;
+	assert_ok(petal_sched_after(sched, PETAL_S(1), ECHO, bytes,
+				    length_of(9)));
+	return 0;
+}
+
+static void heartbeat__goes_on_beside_borrowed_timers(void **state)
+{
+	struct petal_address to;
+	uint64_t beats = 0;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	to = spawn(beat, &beats, 0);
+	assert_ok(petal_sched_send(sched, to, START, NULL, 0));
+	assert_ok(petal_sched_send(sched, to, ECHO, bytes, length_of(9)));
+	fill_with_states(sched, 9);
+	for (unsigned i = 0; i < 20; i++)
+		petal_sched_run(sched, PETAL_S(2) * i);
+	assert_int_equal(beats, 20);
 	petal_sched_close(sched);
 }
 
@@ -316,6 +351,7 @@ static void requests__leave_memory_for_an_answer(void **state)
 	struct petal_address server;
 
 	(void)state;
+	answered = 0;
 	open_with((struct petal_sched_options){ .memory_bytes = MIB });
 	server = spawn(answer_inversely, NULL, 0);
 	assert_ok(petal_sched_send(
@@ -379,6 +415,80 @@ static void copies_of_answers__get_through_a_relay(void **state)
 	stages[8].waits = false;
 	petal_sched_run(sched, 0);
 	assert_int_equal(arrived, 8);
+	petal_sched_close(sched);
+}
+
+static int ask_and_pass_on(struct petal_actor *actor, void *state,
+			   const struct petal_mail *mail)
+{
+	const struct petal_address *server_and_sink = state;
+	uint32_t request;
+
+	(void)actor;
+	if (mail->is_answer &&
+	    send_marked(server_and_sink[1], ECHO, SIZES - 1) < 0)
+		return PETAL_ACTOR_LATER;
+	assert_ok(petal_sched_ask(sched, server_and_sink[0], ECHO, "?", 1,
+				  PETAL_CLOCK_NEVER, &request));
+	return 0;
+}
+
+static int ask_once(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	uint32_t request;
+
+	(void)actor;
+	answered += mail->is_answer;
+	if (mail->is_answer)
+		return 0;
+	return outcome_of(petal_sched_ask(sched, *(struct petal_address *)state,
+					  ECHO, "?", 1, PETAL_CLOCK_NEVER,
+					  &request));
+}
+
+static int send_until_refused(struct petal_actor *actor, void *state,
+			      const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)mail;
+	fill(*(struct petal_address *)state, SIZES - 1);
+	return PETAL_ACTOR_LATER;
+}
+
+/* The sink takes all that a client and a relay can borrow. Other answers and copies still flow. */
+static void actor__that_does_not_read_holds_up_only_its_senders(void **state)
+{
+	struct petal_address to[2], relay_address;
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	to[0] = spawn(answer_inversely, NULL, 0);
+	to[1] = add_stage(0, to[0], 1);
+	stages[0].waits = true;
+	relay_address = add_stage(1, to[1], 1);
+	assert_ok(send_marked(add_stage(2, spawn(check, NULL, 0), 1), ECHO,
+			      SIZES - 1));
+	stages[2].waits = true;
+	fill_with_states(sched, SIZES - 1);
+	assert_ok(petal_sched_send(sched,
+				   spawn(send_until_refused, &relay_address,
+					 sizeof(relay_address)),
+				   START, NULL, 0));
+	assert_ok(petal_sched_send(
+		sched, spawn(ask_and_pass_on, to, sizeof(to)), START, NULL, 0));
+	for (unsigned i = 0; i < 50; i++)
+		petal_sched_run(sched, 0);
+
+	answered = 0;
+	arrived = 0;
+	stages[2].waits = false;
+	assert_ok(petal_sched_send(sched, spawn(ask_once, to, sizeof(*to)),
+				   START, NULL, 0));
+	petal_sched_run(sched, 0);
+	assert_int_equal(answered, 1);
+	assert_int_equal(arrived, 1);
 	petal_sched_close(sched);
 }
 
@@ -597,10 +707,13 @@ int main(void)
 			overload__that_ends_in_two_steps_leaves_all_memory),
 		cmocka_unit_test(
 			ordinary_thread__gives_back_the_letters_at_its_hand),
-		cmocka_unit_test(message__borrows_only_two_timers),
+		cmocka_unit_test(timers__overdraw_by_one_mebibyte),
 		cmocka_unit_test(
 			borrowed_letter__that_is_passed_on_stays_a_debt),
 		cmocka_unit_test(copies_of_answers__get_through_a_relay),
+		cmocka_unit_test(
+			actor__that_does_not_read_holds_up_only_its_senders),
+		cmocka_unit_test(heartbeat__goes_on_beside_borrowed_timers),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(

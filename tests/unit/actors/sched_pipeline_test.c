@@ -32,6 +32,7 @@ static struct petal_address sink, server;
 static atomic_ulong arrived, moves;
 /* With a backlog, the open requests have no limit, so long answers would not fit (sched.h). */
 static bool answers_are_long;
+static uint64_t timeout_ns;
 
 static uint32_t length_of(unsigned size)
 {
@@ -100,7 +101,7 @@ static int take_step(struct stage *stage)
 			WORK);
 	case ASK:
 		return petal_sched_ask(sched, server, step->size, &number, 1,
-				       PETAL_CLOCK_NEVER, &request);
+				       timeout_ns, &request);
 	case SPAWN:
 		return petal_sched_spawn(sched, &spec, &child);
 	default:
@@ -208,6 +209,8 @@ static void play(uint64_t number, unsigned threads, bool by_states)
 
 	arrived = 0;
 	answers_are_long = by_states;
+	/* petal_sched_wait() would wait for the alarms. */
+	timeout_ns = threads == 0 ? PETAL_S(600) : PETAL_CLOCK_NEVER;
 	open_with((struct petal_sched_options){
 		.memory_bytes = MIB,
 		.actors_max = 20000,
