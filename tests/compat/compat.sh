@@ -261,11 +261,6 @@ all_shouted() {
 	[[ $(sort "$sandbox/shouted" | xargs) == 'BE BE NOT OR TO TO' ]]
 }
 
-end_pipeline() {
-	kill -TERM "$run_pid"
-	wait "$run_pid" || fail "petal run ends with $?: $(cat "$sandbox/run")"
-}
-
 # --- all of it --------------------------------------------------------------
 
 mkdir "$sandbox/kept" "$sandbox/rebuilt"
@@ -275,7 +270,7 @@ if [[ -n $record ]]; then
 	start_pipeline
 	{ installed_names; answered_names; } | declared "$include" | sort -u \
 		>"$release/names"
-	end_pipeline
+	stop_run
 	end 1 2 3
 	find "$release/include" -name '*.h' | while read -r header; do
 		"${CC:-cc}" -fpreprocessed -dD -E -P "$header" \
@@ -306,7 +301,7 @@ check_calls "$here/calls-$number.txt"
 start_all
 start_pipeline
 { installed_names; answered_names; } | sort -u >"$sandbox/names"
-end_pipeline
+stop_run
 check_names "$release/names"
 prove_that_it_can_fail
 (inside "$petal" ring create jobs --size 64K --dir "$sandbox/1") >/dev/null

@@ -129,20 +129,7 @@ write_config() {
 	local ports
 	read -ra ports < <(free_ports 2)
 	make_key "$work/key"
-	cat >"$work/petald.conf" <<-END
-		[petal]
-		cluster = surroundings
-		node = 1
-		dir = $work/node
-		key = $work/key
-		journal_bytes = 16M
-
-		[node 1]
-		name = a
-		domain = here
-		fabric = 127.0.0.1:${ports[0]}
-		registry = 127.0.0.1:${ports[1]}
-	END
+	lone_config surroundings "$work/node" "$work/key" "${ports[@]}" >"$work/petald.conf"
 }
 
 is_ready_or_gone() {

@@ -100,21 +100,7 @@ directory_that_cannot_be_written() {
 # A fabric of one node: node_config FILE DIR FABRIC-PORT REGISTRY-PORT.
 node_config() {
 	[[ -f $sandbox/key ]] || make_key "$sandbox/key"
-	cat >"$1" <<-END
-		[petal]
-		cluster = badinput
-		node = 1
-		dir = $2
-		key = $sandbox/key
-		provider = tcp
-		journal_bytes = 16M
-
-		[node 1]
-		name = a
-		domain = here
-		fabric = 127.0.0.1:$3
-		registry = 127.0.0.1:$4
-	END
+	lone_config badinput "$2" "$sandbox/key" "$3" "$4" tcp >"$1"
 }
 
 port_in_use() {

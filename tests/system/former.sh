@@ -29,11 +29,6 @@ use() {
 	(inside timeout "$READY_S" "$petal" "$3" "$sandbox/$2.pipeline" q) 2>"$sandbox/errors"
 }
 
-logged() {
-	until_true "$READY_S" grep -qF -- "$2" "$sandbox/$1.log" ||
-		complain "node $1 does not log '$2'"
-}
-
 # Makes the ring of that name on the nodes that are up.
 create() {
 	ring=$1

@@ -22,19 +22,6 @@ tells() {
 		complain "node $1 does not tell: $2: $3"
 }
 
-# asked NODE JSON: one request, as petald(8) has them; prints the answer.
-asked() {
-	(inside "$python" -S - "$sandbox/$1/petald.sock" "$2" <<-'END'
-		import socket, sys
-		s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-		s.connect(sys.argv[1])
-		s.settimeout(30)
-		s.send(sys.argv[2].encode())
-		print(s.recv(327680).decode())
-	END
-	)
-}
-
 # waits_again COUNT: node 3 has said so often that it waits for node 1.
 waits_again() {
 	(($(grep -c 'this node waits for node 1 ' "$sandbox/3.log") >= $1))
@@ -106,7 +93,7 @@ tells 1 info "node 3 'n3' is up"
 
 # A ring, and another primary.
 made() {
-	[[ $(asked 1 '{"op": "ring-create", "name": "orders", "data_bytes": 65536,
+	[[ $(ask 1 '{"op": "ring-create", "name": "orders", "data_bytes": 65536,
 		"queues": [{"name": "in", "lease_ns": 1000000000}]}') == *true* ]]
 }
 until_true "$LIMIT_S" made || complain 'no ring is made'

@@ -35,7 +35,6 @@ hosts() {
 }
 
 has() { grep -q -- "$2" "$sandbox/$1" || complain "$1 lacks '$2': $(cat "$sandbox/$1")"; }
-says() { until_true "$READY_S" grep -qs "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
 is_well() { petal status --dir "$sandbox/$1"; }
 are_well() { is_well 1 && is_well 2 && is_well 3; }
 await_well() { until_true "$READY_S" are_well || complain "not well $1"; }
@@ -62,8 +61,8 @@ for node in 1 2; do
 done
 (inside "$petald" --config "$sandbox/3.conf") 2>"$sandbox/3.log" &
 pid_of[3]=$!
-says 3 'waits for its own address, fabric = three:'
-says 1 "waits for node 3 'n3' at three:.*the resolver has no address"
+logged 3 'waits for its own address, fabric = three:'
+logged 1 "waits for node 3 'n3' at three:.*the resolver has no address"
 petal doctor --config "$sandbox/3.conf" || :
 has said '^fault.*node 3 is at three:'
 hosts 127.0.0.11 127.0.0.12 127.0.0.13
@@ -114,7 +113,7 @@ start 1
 # A wrong name is refused also after a wait for the majority.
 (inside timeout "$READY_S" "$petal" node remove n9 --dir "$sandbox/1") 2>"$sandbox/typo.log" &
 typo=$!
-says typo 'waits, because'
+logged typo 'waits, because'
 start 2
 start 3
 ! wait "$typo" || fail 'a node that never existed is removed'

@@ -119,6 +119,12 @@ insist() {
 	until_true "$READY_S" "$@" || complain "'$*' does not succeed"
 }
 
+# logged NODE PATTERN: waits for such a line in the node's log.
+logged() {
+	until_true "$READY_S" grep -qs -- "$2" "$sandbox/$1.log" ||
+		complain "node $1 does not log '$2'"
+}
+
 # ask NODE JSON...: requests by the node's socket; prints the answers, a line each.
 ask() {
 	python3 - "$sandbox/$1/petald.sock" "${@:2}" <<'END'
@@ -130,7 +136,7 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
     s.connect(sys.argv[1])
     for request in sys.argv[2:]:
         s.send(request.encode())
-        print(s.recv(65536).decode())
+        print(s.recv(327680).decode())
 END
 }
 

@@ -19,7 +19,6 @@ shows() { grep -q "$2" <<<"$( (inside timeout "$LOOK_S" "$petal" --dir "$sandbox
 await_shown() { until_true "$READY_S" shows "$@" || complain "node $1 does not show '$2'"; }
 is_confirmed() { asks 1 recover --confirm-loss && are_well; }
 await_confirmed() { until_true "$READY_S" is_confirmed || complain "not well $1"; }
-says() { until_true "$READY_S" grep -q "$2" "$sandbox/$1.log" || complain "node $1 lacks '$2'"; }
 save() {
 	cp -a "$sandbox/$1" "$sandbox/$1.$2"
 	ln "$sandbox/$1/lineage" "$sandbox/$1.$2.lineage"
@@ -60,8 +59,8 @@ for node in 1 2 3; do save "$node" late; done
 roll_back 3 early
 start 1
 start 3
-says 3 'was restored (another node has seen a later state'
-says 3 'no vote until it has heard from node 2'
+logged 3 'was restored (another node has seen a later state'
+logged 3 'no vote until it has heard from node 2'
 await_shown 1 'NO LEADER'
 start 2
 await_confirmed 'after a snapshot'
@@ -79,7 +78,7 @@ end 1 2 3
 mv "$sandbox/3" "$sandbox/3.unmounted"
 start 1
 start 3
-says 3 "node 1 'n1' is up"
+logged 3 "node 1 'n1' is up"
 end 1 3
 rm -r "${sandbox:?}/3"
 mv "$sandbox/3.unmounted" "$sandbox/3"
@@ -112,7 +111,7 @@ for node in 1 3; do
 	cp -a "$sandbox/$node.late/." "$sandbox/$node"
 	start "$node"
 done
-says 1 'no vote until it has heard from node 2'
+logged 1 'no vote until it has heard from node 2'
 start 2
 await_confirmed 'after a restore over the files'
 
@@ -120,7 +119,7 @@ await_confirmed 'after a restore over the files'
 stops 3
 printf '\5' | dd of="$sandbox/3/lineage" bs=1 seek=8 conv=notrunc status=none
 start 3
-says 3 "'lineage' is damaged"
+logged 3 "'lineage' is damaged"
 await_well 'after a flipped bit'
 
 end 1 2 3
@@ -134,7 +133,7 @@ restore 2 late
 restore 3 early
 start 1
 start 3
-says 1 'no vote until it has heard from node 2'
+logged 1 'no vote until it has heard from node 2'
 start 2
 await_shown 3 'FAULT.*ring later may have lost records'
 await_confirmed 'after a restore from different times'
@@ -175,5 +174,5 @@ restore 3 forked
 : >"$sandbox/3.log"
 start 1
 start 3
-says 3 "'n4'.* belongs to the cluster now"
+logged 3 "'n4'.* belongs to the cluster now"
 end 1 3

@@ -22,21 +22,7 @@ write_config() {
 	local ports
 	read -ra ports < <(free_ports 2)
 	[[ -f $sandbox/$2.key ]] || make_key "$sandbox/$2.key"
-	cat >"$sandbox/$1.conf" <<-END
-		[petal]
-		cluster = $2
-		node = 1
-		dir = $sandbox/$1
-		key = $sandbox/$2.key
-		provider = $3
-		journal_bytes = 16M
-
-		[node 1]
-		name = a
-		domain = here
-		fabric = 127.0.0.1:${ports[0]}
-		registry = 127.0.0.1:${ports[1]}
-	END
+	lone_config "$2" "$sandbox/$1" "$sandbox/$2.key" "${ports[@]}" "$3" >"$sandbox/$1.conf"
 }
 
 # run COMMAND...: keeps stdout, stderr and the status.

@@ -43,11 +43,6 @@ must_say() {
 	until_true "$READY_S" says "$@" || complain "node $1 does not say '$2'"
 }
 
-must_log() {
-	until_true "$READY_S" grep -q "$2" "$sandbox/$1.log" ||
-		complain "node $1 does not log '$2'"
-}
-
 # configure NODE [PORT]: with a relay if it has a port.
 configure() {
 	NODES_MORE=${2:+relay_port = $2} write_config "$1"
@@ -62,7 +57,7 @@ relay_of() {
 refuses() {
 	! launch 1 || complain "node 1 starts, expected '$1'"
 	! wait "${pid_of[1]}" || complain "node 1 ends well, expected '$1'"
-	must_log 1 "$1"
+	logged 1 "$1"
 }
 
 make_key "$sandbox/key"
@@ -124,13 +119,13 @@ for node in 2 1; do
 	comes_back 2 "the death of relay $node"
 	kill_holder
 done
-must_log 2 'the relay has ended and was started again'
-must_log 1 'the relay has no connection to the relay of node 2'
+logged 2 'the relay has ended and was started again'
+logged 1 'the relay has no connection to the relay of node 2'
 # The failure of its link does not delay the line about its own relay.
-must_log 1 'the relay has ended and was started again.*rings again$'
+logged 1 'the relay has ended and was started again.*rings again$'
 
 kill -STOP "$(relay_of 3)"
-must_log 3 'the relay was suspended or stuck'
+logged 3 'the relay was suspended or stuck'
 hold 3
 kill_holder
 comes_back 3 'a suspended relay'

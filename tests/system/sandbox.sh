@@ -102,6 +102,26 @@ make_key() {
 	chmod 600 "$1"
 }
 
+# lone_config CLUSTER DIR KEY FABRIC-PORT REGISTRY-PORT [PROVIDER]: prints the file of a cluster
+# with one node. nodes.sh has the larger clusters.
+lone_config() {
+	cat <<-END
+		[petal]
+		cluster = $1
+		node = 1
+		dir = $2
+		key = $3
+		${6:+provider = $6}
+		journal_bytes = 16M
+
+		[node 1]
+		name = a
+		domain = here
+		fabric = 127.0.0.1:$4
+		registry = 127.0.0.1:$5
+	END
+}
+
 # limited COMMAND...: runs it inside, for LIMIT_S at most.
 limited() {
 	(inside timeout "$LIMIT_S" "$@")

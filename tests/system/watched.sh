@@ -25,11 +25,6 @@ begin() {
 	begin_run "$sandbox/errors" "$plan"
 }
 
-end() {
-	kill -TERM "$run_pid"
-	wait "$run_pid" || fail "exit $?: $(cat "$sandbox/errors")"
-}
-
 put() {
 	(inside timeout "$LIMIT_S" "$petal" put "$plan" in) 2>"$sandbox/put" ||
 		fail "cannot put: $(cat "$sandbox/put")"
@@ -115,7 +110,7 @@ until_true "$LIMIT_S" is_said "worker 'one': its program took longer than" ||
 put <<<again
 until_true "$LIMIT_S" are_out $((MESSAGES + 2)) ||
 	fail "no new program: $(cat "$sandbox/errors")"
-end
+stop_run
 
 # With a message, whose lease is far longer than we wait.
 cat >"$plan" <<'END'
@@ -142,7 +137,7 @@ until_true "$LIMIT_S" are_out 1 || fail "it is held: $(cat "$sandbox/errors")"
 (inside "$petal" graph "$plan") >"$sandbox/graph"
 grep -q 'redelivered: 1 after a death, 0 too late' "$sandbox/graph" ||
 	fail 'the graph does not say why it came again'
-end
+stop_run
 
 # Without room for what comes of it.
 cat >"$plan" <<'END'
@@ -169,5 +164,5 @@ until_true "$LIMIT_S" is_said "worker 'one': the results of [0-9]* messages coul
 	fail "something is lost, and nobody says so: $(cat "$sandbox/errors")"
 await_verdict
 ! is_said 'fewer than' || fail "who has no room is slow: $(cat "$sandbox/errors")"
-end
+stop_run
 nothing_left 'petal run'
