@@ -186,7 +186,7 @@ bool primary_tell_room(struct petal_primary *p)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
 	uint64_t own_bytes = petal_room_own_bytes(geometry), stale_bytes = 0;
-	uint64_t stale_max = geometry->data_bytes / 32 * 5;
+	uint64_t stale_max = petal_room_stale_bytes(geometry->data_bytes);
 	uint32_t all = (uint32_t)((UINT64_C(1) << geometry->queue_count) - 1);
 	uint64_t backlog = primary_waiting_bytes(p) + primary_states_bytes(p);
 	uint32_t not_little = 0, stale = 0, with_backlog;

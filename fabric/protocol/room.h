@@ -97,6 +97,12 @@
 /* The record of one acknowledgement without a result. */
 #define PETAL_ROOM_ACK_BYTES 128u
 
+/** petal_room_stale_bytes() - the limit of the queues with old messages, in a ring of @bytes */
+static inline uint64_t petal_room_stale_bytes(uint64_t bytes)
+{
+	return bytes / 32 * 5;
+}
+
 /* These marks lie between those of size.h and the log's others. Older releases leave them 0. */
 struct petal_room_marks {
 	alignas(64) struct petal_u64 reserved_bytes; /* 0: no reserve */

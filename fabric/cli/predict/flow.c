@@ -7,6 +7,7 @@
 
 #include "actors/scaler.h"
 #include "fabric/cli/pipeline/cycle.h"
+#include "fabric/protocol/room.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 #include "topology/sim/kernel.h"
@@ -418,9 +419,8 @@ static void plan_job(struct run *run, unsigned at)
 static int next_job(struct run *run)
 {
 	bool is_saturated = run->options.kind == CLI_FLOW_SATURATED;
-	/* docs/guides/queues.md, "Memory" */
 	bool is_full = run->used_bytes >=
-		       run->model->plan.memory_bytes / 16 * 3;
+		       petal_room_stale_bytes(run->model->plan.memory_bytes);
 	int at = -1;
 
 	for (int i = 0; i < (int)run->pipeline->queue_count; i++) {

@@ -146,7 +146,7 @@ static void test_a_full_ring_holds_producers(void **state)
 {
 	(void)state;
 	play("[pipeline]\nqueues = a\nmemory = 64K\n" EVEN("200") W("10"));
-	assert_near(flow.jobs.most, 65536.0 * 3 / 16 / 128, 0);
+	assert_near(flow.jobs.most, 65536.0 * 5 / 32 / 128, 0);
 	/* The latency includes the time for which the producer waited. */
 	assert_true(latency_ms(0.99) > 25000);
 	play(BEGIN EVEN("200") "expire_ms = 100\n" W("10"));
