@@ -338,7 +338,9 @@ struct petal_history_counts petal_history_count(const struct petal_primary *p,
 		row = &p->shelves->rows[n];
 		if (!history_has_row(row, i))
 			continue;
-		counts.messages += row->note.count - row->note.taken_count;
+		counts.messages += row->note.count -
+				   MIN(row->note.taken_count + row->note.lost,
+				       row->note.count);
 		counts.bytes += row->note.bytes - row->note.taken_bytes;
 		counts.packs += row->note.end - row->note.first;
 		counts.rows++;

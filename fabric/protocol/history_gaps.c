@@ -92,3 +92,20 @@ struct petal_pack *petal_history_stub(const struct petal_history_gap *gap,
 	petal_pack_seal(pack);
 	return pack;
 }
+
+/* If the ring has no room now, the next record of this row has the count. */
+void primary_give_up_history(struct petal_primary *p,
+			     const struct petal_history_gap *gap)
+{
+	struct shelves_row *row = shelves_row(p->shelves, gap->row);
+	struct petal_note note;
+
+	if (row == NULL || row->note.first >= gap->end)
+		return;
+	row->note.lost += gap->count_end -
+			  MIN(MAX(gap->count_before, row->note.taken_count),
+			      gap->count_end);
+	note = row->note;
+	if (!p->is_paused)
+		history_note(p, &note, 1);
+}

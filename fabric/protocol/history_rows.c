@@ -54,6 +54,10 @@ bool history_note(struct petal_primary *p, const struct petal_note *notes,
 struct petal_note history_behind(struct petal_note note,
 				 const struct petal_pack_head *head)
 {
+	/* The first stub of a gap skips its messages. */
+	note.lost -= MIN(head->count_before -
+				 MIN(note.taken_count, head->count_before),
+			 note.lost);
 	note.low = head->high + 1;
 	note.accepted_ns = head->accepted_ns;
 	note.taken_count = MIN(head->count_before + head->count, note.count);
@@ -222,6 +226,7 @@ static struct petal_note extend(const struct shelves_row *row,
 	if (is_live) {
 		note.first = row->note.first;
 		note.low = row->note.low;
+		note.lost = row->note.lost;
 		note.accepted_ns = row->note.accepted_ns;
 		note.longest = MAX(note.longest, row->note.longest);
 	}

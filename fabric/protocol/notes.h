@@ -66,7 +66,11 @@ struct petal_note {
 	 * For PETAL_SHELF_LATER: no message is due before the first, or after the second. Others
 	 * have the time of their front, and the end of their last delay or 0, only for counts.
 	 */
-	uint64_t due_ns, last_due_ns;
+	union {
+		uint64_t due_ns;
+		uint64_t lost; /* of a history: the messages that stubs in its packs stand for */
+	};
+	uint64_t last_due_ns;
 	uint64_t accepted_ns; /* of the message before the front, or of the first one */
 	uint32_t first,
 		offset;   /* the front; offset 0: the beginning of that pack */

@@ -55,6 +55,7 @@
  * The functions do no I/O. Threads: the ring's replicator.
  */
 
+struct petal_history_gap;
 struct petal_primary;
 
 /* The functions that petald has for the shelves. A member may be the primary itself. */
@@ -161,8 +162,14 @@ petal_shelves_outside(const struct petal_primary *primary, unsigned queue);
 const struct petal_note *
 petal_shelves_missing(const struct petal_primary *primary);
 
-/** petal_shelves_give_up() - go on behind that pack. Return: 0; -EAGAIN: the ring has no room */
-int petal_shelves_give_up(struct petal_primary *primary);
+/**
+ * petal_shelves_give_up() - stop counting on lost packs
+ * @gap: of a history, whose stubs are stored; NULL: a backlog goes on behind its missing pack
+ *
+ * Return: 0; -EAGAIN: the ring has no room.
+ */
+int petal_shelves_give_up(struct petal_primary *primary,
+			  const struct petal_history_gap *gap);
 
 /** petal_shelves_fit() - whether a ring of @bytes could load all messages, and hold the notes */
 bool petal_shelves_fit(const struct petal_primary *primary, uint64_t bytes);

@@ -425,11 +425,14 @@ static void skip_pack(const struct petal_primary *p,
 		shelves_leave_pack(note);
 }
 
-int petal_shelves_give_up(struct petal_primary *p)
+int petal_shelves_give_up(struct petal_primary *p,
+			  const struct petal_history_gap *gap)
 {
 	const struct petal_note *note = petal_shelves_missing(p);
 
-	if (note == NULL)
+	if (gap != NULL)
+		primary_give_up_history(p, gap);
+	if (gap != NULL || note == NULL)
 		return 0;
 	p->shelves->given_up_row = note->row;
 	return write_all(p, skip_pack) ? 0 : -EAGAIN;

@@ -402,6 +402,8 @@ struct shelves_reader *primary_history_reader(const struct petal_primary *p,
 					      unsigned n);
 /* Goes on with an unfinished pack of a history. Returns whether that has ended. */
 bool primary_finish_history(struct petal_primary *p, bool is_stored);
+void primary_give_up_history(struct petal_primary *p,
+			     const struct petal_history_gap *gap);
 
 /* shelves_notes.c */
 

@@ -197,6 +197,7 @@ static void was_written(struct replica *d, struct daemon_task *task)
 	} else if (ring != NULL && task->job.name.number + 1 < gap->end) {
 		write_stub(d, *task, task->job.name.number + 1);
 	} else if (ring != NULL) {
+		petal_shelves_give_up(&ring->primary, gap);
 		add(&one, gap);
 		replica_say(d, DAEMON_WARNING,
 			    "ring '%s': an operator gives up %s",

@@ -321,8 +321,8 @@ static void conclude(struct replica *d, struct daemon_client *client,
 				 sum.last_lsn - sum.first_lsn + 1, warned);
 	} else if (!daemon_loss_covers(&ring->config, sum.first_lsn,
 				       sum.last_lsn) ||
-		   petal_shelves_give_up(&daemon_awake_ring(ring)->primary) <
-			   0) {
+		   petal_shelves_give_up(&daemon_awake_ring(ring)->primary,
+					 NULL) < 0) {
 		daemon_loss_refuse(d, client, -PETAL_ECONFLICT);
 	} else {
 		replica_say(d, DAEMON_WARNING,

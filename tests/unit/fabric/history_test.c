@@ -381,9 +381,11 @@ static void lost_packs__are_given_up_by_the_operator(void)
 	assert_false(sim_is_whole(sim, RING));
 	accept_loss(lost);
 	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP - lost);
+	assert_int_equal(counts().messages, DEEP - lost);
 	assert_whole(sim, RING);
 	replace_disk(first);
 	assert_whole(sim, RING);
+	assert_int_equal(counts().messages, DEEP - lost);
 	flow(DEEP);
 	assert_int_equal(sim_read(sim, RING, 0, 0), 2 * DEEP - lost);
 	assert_ok(sim_order(sim, other, KEEP ",'keep_bytes':65536}"));
@@ -411,7 +413,6 @@ static void stubs__are_merged_like_packs(void)
 	}
 	sim_run(sim, PETAL_S(1));
 	assert_null(petal_history_note(primary(), row));
-	/* Only a copy's count leaves the lost messages out. */
 	assert_int_equal(counts().messages, count - lost);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
@@ -556,8 +557,10 @@ static void merge__goes_on_in_its_row_after_a_lost_pack(void)
 	sim_run(sim, PETAL_S(15));
 	assert_true(petal_note_is_merging(petal_history_note(primary(), id)));
 	accept_loss(lost);
+	assert_int_equal(counts().messages, count - lost);
 	sim_run(sim, PETAL_S(15));
 	assert_false(petal_note_is_merging(petal_history_note(primary(), id)));
+	assert_int_equal(counts().messages, count - lost);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count - lost);
 }
 
