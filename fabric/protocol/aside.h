@@ -29,7 +29,7 @@
  * it.
  *
  * The table doubles when it is full, so only the ring limits the number of these
- * messages. A place takes 164 bytes.
+ * messages. A place takes 172 bytes.
  *
  * Threads: the ring's replicator. Crash: the next primary reads the messages
  * from the log.
@@ -43,8 +43,9 @@ struct petal_aside_message {
 	struct petal_queue_terms terms;
 	struct petal_queue_history history;
 	uint64_t rank,
-		turn;  /* its order in "ready": a name, and 0 or a later turn */
-	bool had_slot; /* for petal_queue_lift() */
+		turn; /* its order in "ready": a name, and 0 or a later turn */
+	uint64_t ready_ns; /* for its age, on the ring's clock; 0: only the terms tell */
+	bool had_slot;   /* for petal_queue_lift() */
 	bool lacks_memo; /* the log does not have its history yet */
 	bool leaves;     /* for petal_aside_sift() */
 	bool is_gated;

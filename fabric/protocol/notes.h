@@ -20,7 +20,8 @@
  *       NOTES    all notes, keys and stamps, with PETAL_NOTES_ALL
  *
  *    a TXN    | copies, as in carry.h | their memo | step 48 |
- *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED
+ *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED. As their ordinal, they
+ *                have the end of the message's delay, even a past one, or 0, and PETAL_NOTES_HAD_SLOT
  *
  * A note replaces the earlier one of its row, and a key the earlier one of its queue. A gate lasts
  * until the LOAD of its message. The functions do no I/O.
@@ -32,6 +33,7 @@
 #define PETAL_NOTES_MAGIC UINT32_C(0x32666873) /* "shf2" */
 #define PETAL_NOTES_ALL 1u
 #define PETAL_NOTES_LOADED UINT64_MAX
+#define PETAL_NOTES_HAD_SLOT UINT64_C(1)
 /* The behind shelves of a queue. */
 #define PETAL_NOTES_SHELVES_MAX 32u
 /* As the shelf of a key: see struct petal_note_key. */

@@ -231,8 +231,9 @@ struct petal_primary_turn {
 /* The primary's private data for a slot of a lease table. */
 struct petal_primary_slot {
 	uint64_t noted; /* a hash of the tries that a memo has */
-	/* When a message of an older epoch became ready; may be before 0. */
+	/* When the message became ready; may be before 0. Of this epoch, only @dated has it. */
 	int64_t ready_ns;
+	uint64_t dated;    /* a name */
 	uint64_t heard_ns; /* of an absent holder; 0: it was not absent */
 	uint32_t suspected; /* the stamp of a silence that a front has reported; 0: none */
 	uint32_t deliveries; /* of the lease in that report */
@@ -529,11 +530,11 @@ uint64_t petal_primary_lsn(const struct petal_primary *primary,
 uint64_t petal_primary_stamp(const struct petal_primary *primary, uint64_t lsn);
 
 /**
- * petal_primary_waited_ns() - how long a message of an older epoch has been ready
+ * petal_primary_waited_ns() - how long a message has been ready
  * @queue: from 0 on
  * @ordinal: of a ready message
  *
- * Return: the time; 0 for a message of this epoch, unless its queue has a backlog on disk.
+ * Return: the time; 0 for a message of this epoch, unless it has waited aside or in a pack.
  */
 uint64_t petal_primary_waited_ns(const struct petal_primary *primary,
 				 unsigned queue, uint64_t ordinal,

@@ -127,6 +127,8 @@ struct entry {
 	const struct petal_aside_message *aside;
 	/* The end of its delay, also if that is over and not in the terms. */
 	uint64_t due_ns;
+	/* When it became ready, if it has waited without a slot; on the ring's clock. */
+	uint64_t ready_ns;
 	/* An older epoch has handed it out, and a batch may still have others of its key. */
 	bool is_returning;
 };
@@ -215,9 +217,10 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 	turn->woken[i] += err == 0;
 	if (e->terms != NULL)
 		primary_lapse_at(p, e->terms->lapse_ns);
-	if (item->lsn < p->first_lsn || e->history != NULL)
+	if (item->lsn < p->first_lsn || e->history != NULL || e->due_ns != 0 ||
+	    e->ready_ns != 0)
 		primary_memo_slot(
-			p, i, slot, item, e->due_ns,
+			p, i, slot, item, e->due_ns, e->ready_ns,
 			aside != NULL && aside->lacks_memo ? NULL : e->history);
 	return true;
 }
@@ -240,6 +243,7 @@ put_from_aside(struct petal_primary *p, unsigned i, struct turn *turn)
 					   : &message.history,
 			.aside = &message,
 			.due_ns = message.terms.due_ns,
+			.ready_ns = message.ready_ns,
 		};
 
 		if (message.terms.due_ns <= turn->clock_ns)
@@ -304,6 +308,26 @@ static bool put_returning(struct petal_primary *p, unsigned i,
 	return put_slot(p, i, turn, &e);
 }
 
+/* Dates the message that has just been put aside, whose terms have lost a delay that is over. */
+static void date_aside(struct petal_primary *p, unsigned i,
+		       const struct entry *e)
+{
+	p->aside[i].messages[p->aside[i].newest].ready_ns =
+		e->ready_ns != 0 ||
+				(e->history != NULL && e->history->holder != 0)
+			? e->ready_ns
+			: primary_moment(p->memos.clock.offset_ns, e->due_ns);
+}
+
+static int put_aside(struct petal_primary *p, unsigned i, const struct entry *e)
+{
+	int err = primary_put_aside(p, i, e->item, e->terms, e->history);
+
+	if (err == 0)
+		date_aside(p, i, e);
+	return err;
+}
+
 bool primary_give(struct petal_primary *p, unsigned i,
 		  const struct petal_aside_message *message, uint64_t now_ns)
 {
@@ -315,6 +339,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		.history = message->history.deliveries == 0 ? NULL
 							    : &message->history,
 		.due_ns = terms.due_ns,
+		.ready_ns = message->ready_ns,
 	};
 	struct petal_aside *aside = &p->aside[i];
 	int err;
@@ -334,7 +359,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		if (terms.due_ns == 0 && e.history != NULL &&
 		    e.history->holder == 0)
 			terms.due_ns = PETAL_ASIDE_AGAIN_NS;
-		err = primary_put_aside(p, i, e.item, &terms, e.history);
+		err = put_aside(p, i, &e);
 		if (err == 0)
 			aside->messages[aside->newest].had_slot =
 				message->had_slot;
@@ -346,9 +371,9 @@ bool primary_give(struct petal_primary *p, unsigned i,
 /* Puts a message into a slot, or aside. Returns false if there is no slot. */
 static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		const struct petal_queue_item *item,
-		const struct petal_queue_terms *terms)
+		const struct petal_queue_terms *terms, uint64_t ready_ns)
 {
-	struct entry e = { .item = item, .terms = terms };
+	struct entry e = { .item = item, .terms = terms, .ready_ns = ready_ns };
 	struct petal_queue_terms resumed;
 	bool is_behind = terms != NULL &&
 			 (petal_aside_has(&p->aside[i], terms->key) ||
@@ -363,6 +388,8 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		int parked = primary_park(p, i, item, e.terms, e.history,
 					  !turn->to_aside);
 
+		if (parked > 0 && e.history == NULL)
+			date_aside(p, i, &e);
 		if (parked != 0)
 			return parked > 0;
 	}
@@ -373,13 +400,12 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 	if ((has_to ||
 	     (!is_kept(&e) &&
 	      primary_needs_no_slot(p, i, e.terms, turn->clock_ns))) &&
-	    primary_put_aside(p, i, item, e.terms, e.history) == 0)
+	    put_aside(p, i, &e) == 0)
 		return true;
 	if (has_to || is_kept(&e))
 		return false;
 	return (put_ready(p, i, turn) && put_slot(p, i, turn, &e)) ||
-	       (reserved_slots(p, i) > 0 &&
-		primary_put_aside(p, i, item, e.terms, e.history) == 0);
+	       (reserved_slots(p, i) > 0 && put_aside(p, i, &e) == 0);
 }
 
 /* Whether message a was put before message b, by their names. */
@@ -413,7 +439,7 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 		since_ns = primary_copied_ns(p, copy);
 		terms.due_ns = primary_moment(since_ns, copy->terms.after_ns);
 		terms.lapse_ns = primary_moment(since_ns, copy->expires_ns);
-		if (!put(p, i, turn, &copy->item, &terms))
+		if (!put(p, i, turn, &copy->item, &terms, copy->ready_ns))
 			return false;
 		turn->copies++;
 		if (terms.due_ns != 0)
@@ -445,7 +471,7 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 		if (primary_is_done(p, i + 1, item))
 			continue;
 		if (put_copies(p, i, turn, item) &&
-		    put(p, i, turn, item, terms)) {
+		    put(p, i, turn, item, terms, 0)) {
 			if (!is_first)
 				primary_count_waiting(p, i, item, false);
 			count_delay(p, i, is_first ? NULL : terms, false);

@@ -270,6 +270,7 @@ static uint64_t hash_of(const struct petal_queue_item *item,
 
 void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		       const struct petal_queue_item *item, uint64_t due_ns,
+		       uint64_t ready_ns,
 		       const struct petal_queue_history *noted)
 {
 	struct petal_primary_slot *slot = slot_of(p, i, ordinal);
@@ -279,6 +280,11 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	slot->ready_ns = due_ns == 0 || due_ns > INT64_MAX
 				 ? primary_accepted_ns(p, item->lsn)
 				 : (int64_t)due_ns;
+	if (ready_ns != 0 && due_ns <= 1)
+		slot->ready_ns = local_ns(p, ready_ns);
+	slot->dated = due_ns == 0 && ready_ns == 0
+			      ? 0
+			      : petal_pack_message(item->lsn, item->index);
 	if (noted == NULL || noted->holder == 0)
 		return;
 	end_ns = p->memos.now_ns +
@@ -306,17 +312,16 @@ void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
 uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 				 uint64_t ordinal, uint64_t now_ns)
 {
-	int64_t ready_ns = slot_of(p, i, ordinal)->ready_ns;
+	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
 	struct petal_queue_found found;
 
-	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0)
+	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0 ||
+	    (found.item.lsn >= p->first_lsn &&
+	     slot->dated !=
+		     petal_pack_message(found.item.lsn, found.item.index)) ||
+	    slot->ready_ns > (int64_t)now_ns)
 		return 0;
-	/* A message from a pack has waited much longer than its slot. */
-	if (found.item.lsn >= p->first_lsn)
-		ready_ns = primary_has_ready_packs(p, i)
-				   ? primary_accepted_ns(p, found.item.lsn)
-				   : INT64_MAX;
-	return ready_ns > (int64_t)now_ns ? 0 : now_ns - (uint64_t)ready_ns;
+	return now_ns - (uint64_t)slot->ready_ns;
 }
 
 /* The content of a memo. */

@@ -144,6 +144,7 @@ struct petal_primary_copy {
 	uint64_t expires_ns;
 	uint64_t record_lsn; /* of the TXN that has the copy */
 	uint64_t clock_ns;   /* of the TXN's memo, if is_dated */
+	uint64_t ready_ns;   /* on the same clock, if a LOAD says so; or 0 */
 	bool is_dated;
 	/*
 	 * The smallest position of this copy and of all later ones of the
@@ -347,10 +348,12 @@ uint32_t primary_memo_copies(const struct petal_primary *p,
 			     struct petal_memo *ret_memo);
 /*
  * Notes that a message of an older epoch, or one that was aside, has got a slot.
+ * @ready_ns: on the ring's clock, or 0; unlike @due_ns, it may be before this host's start
  * @noted: its tries, if a memo has them; or NULL
  */
 void primary_memo_slot(struct petal_primary *p, unsigned n, uint64_t ordinal,
 		       const struct petal_queue_item *item, uint64_t due_ns,
+		       uint64_t ready_ns,
 		       const struct petal_queue_history *noted);
 /* Notes that a message has lost its slot. */
 void primary_memo_lifted(struct petal_primary *p, unsigned n, uint64_t ordinal,
@@ -721,7 +724,6 @@ uint64_t primary_shelves_pos(const struct petal_primary *p);
 uint64_t primary_shelves_need(const struct petal_primary *p);
 /* Whether queues have credits. */
 bool primary_has_shelves(const struct petal_primary *p);
-bool primary_has_ready_packs(const struct petal_primary *p, unsigned i);
 bool primary_may_shelve(const struct petal_primary *p);
 /* Whether a pack will soon free the oldest record, so that nothing needs to be carried. */
 bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns);

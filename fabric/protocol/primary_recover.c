@@ -165,6 +165,10 @@ static void recall_copy(struct petal_primary *p,
 		.expires_ns = txn->puts[n].expires_ns,
 		.record_lsn = record->lsn,
 		.clock_ns = memo == NULL ? 0 : memo->head.clock_ns,
+		.ready_ns = petal_notes_is_load(txn)
+				    ? txn->acks[n].ordinal &
+					      ~PETAL_NOTES_HAD_SLOT
+				    : 0,
 		.is_dated = memo != NULL,
 	};
 	if (txn->puts[n].has_terms)

@@ -98,11 +98,6 @@ bool petal_shelves_has_packs(const struct petal_primary *p)
 	return p->shelves->live_count > p->shelves->history_count;
 }
 
-bool primary_has_ready_packs(const struct petal_primary *p, unsigned i)
-{
-	return p->shelves->queues[i].rows[PETAL_SHELF_READY] > 0;
-}
-
 bool primary_may_shelve(const struct petal_primary *p)
 {
 	return p->shelves->is_on && !p->shelves->is_full &&

@@ -286,6 +286,8 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.length = entry->length,
 		.is_traced = (entry->flags & PETAL_PACK_TRACED) != 0,
 	};
+	bool had_slot = (entry->flags & PETAL_PACK_HAD_SLOT) != 0 &&
+			note->row >> 32 == p->log->geometry.epoch;
 
 	if (is_full(p, load, entry->length))
 		return false;
@@ -293,8 +295,7 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.queue = note->queue,
 		.lsn = entry->name >> 8,
 		.index = entry->name & 0xff,
-		.ordinal = (entry->flags & PETAL_PACK_HAD_SLOT) != 0 &&
-			   note->row >> 32 == p->log->geometry.epoch,
+		.ordinal = (entry->due_ns & ~PETAL_NOTES_HAD_SLOT) | had_slot,
 		.lease = PETAL_NOTES_LOADED,
 	};
 	load->copies[load->count++] = (struct petal_output){
@@ -574,7 +575,8 @@ void primary_give_loaded(struct petal_primary *p,
 				  .is_traced = txn->puts[n].is_traced },
 			.terms.lapse_ns = primary_moment(
 				since_ns, txn->puts[n].expires_ns),
-			.had_slot = ack->ordinal != 0,
+			.ready_ns = ack->ordinal & ~PETAL_NOTES_HAD_SLOT,
+			.had_slot = (ack->ordinal & PETAL_NOTES_HAD_SLOT) != 0,
 		};
 
 		if (txn->puts[n].has_terms) {
@@ -596,6 +598,11 @@ void primary_give_loaded(struct petal_primary *p,
 						 memo.dates[date].accepted_ns);
 			date++;
 		}
+		/* Such a message has waited much longer than its slot will. */
+		if (message.ready_ns == 0 &&
+		    q->load_kind == PETAL_SHELF_READY &&
+		    ack->lsn >= p->first_lsn)
+			message.ready_ns = memo.dates[date - 1].accepted_ns;
 		q->load_bytes -= primary_cost(&message.item);
 		q->load_count--;
 		p->shelves->is_corrupt |=

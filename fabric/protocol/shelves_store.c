@@ -643,7 +643,9 @@ static uint8_t *write_entry(const struct petal_primary *p,
 		.name = shelves_name(&m->item),
 		.accepted_ns = accepted_ns(p, m->item.lsn),
 		.key = m->terms.key,
-		.due_ns = shelves_ring_ns(p, m->terms.due_ns),
+		.due_ns = m->terms.due_ns != 0
+				  ? shelves_ring_ns(p, m->terms.due_ns)
+				  : m->ready_ns,
 		.lapse_ns = shelves_ring_ns(p, m->terms.lapse_ns),
 		.flags = flags_of(m),
 		.tag = tag,

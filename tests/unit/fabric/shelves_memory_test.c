@@ -7,6 +7,7 @@
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
+#include "fabric/replica/rings.h"
 #include "fabric/ring/private.h"
 #include "shm/mix.h"
 #include "tests/sim/private.h"
@@ -500,6 +501,46 @@ static void delayed_keys__are_free_after_a_lost_pack(void)
 	assert_empty();
 }
 
+static void assert_age(uint64_t due_ns)
+{
+	struct daemon_ring *slot = sim_slot(&sim->nodes[sim_primary(sim, RING)],
+					    &sim->rings[RING]);
+
+	sim_run(sim, PETAL_MS(200));
+	assert_in_range(daemon_rings_age_ns(slot, 0),
+			sim_now_ns(sim) - due_ns - PETAL_S(2),
+			sim_now_ns(sim) - due_ns);
+}
+
+/* Most messages are loaded long after their time. In some runs, a ready backlog waits, too. */
+static void age__of_delayed_messages_begins_when_they_are_due(void)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 500,
+				       .after_ns = PETAL_S(30) };
+	struct petal_message message;
+	uint64_t due_ns;
+
+	begin_with(0, 8, 0);
+	due_ns = sim_now_ns(sim) + output.after_ns;
+	for (uint32_t n = 0; n < 300; n++) {
+		output.key = seed % 3 == 2 ? n + 1 : 0;
+		put(n, output);
+	}
+	sim_run(sim, PETAL_S(50));
+	for (uint32_t n = 0; seed % 3 == 0 && n < 200; n++)
+		put(n,
+		    (struct petal_output){ .queue = SIM_WORK, .length = 500 });
+	for (uint32_t n = 0; n < 150; n++) {
+		if (n % 50 == 49)
+			fail_over();
+		if (n % 10 == 0 || n % 50 == 49)
+			assert_age(due_ns);
+		assert_true(take_within(SIM_WORK, PATIENCE_NS, &message));
+		assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+	}
+}
+
 /* Each key fails once, and the table has fewer slots than there are keys. */
 static void delayed_batches__leave_their_slots_to_other_keys(void)
 {
@@ -840,6 +881,7 @@ int main(int argc, char **argv)
 		SCENE(delayed_keys__are_free_after_their_expiry),
 		SCENE(delayed_keys__are_free_after_a_purge),
 		SCENE(delayed_keys__are_free_after_a_lost_pack),
+		SCENE(age__of_delayed_messages_begins_when_they_are_due),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
