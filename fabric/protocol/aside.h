@@ -22,7 +22,7 @@
  *             here, too, if they would take all slots
  *    ready    it gets the next free slot. The message with the oldest name is first. In a ring
  *             that spills, one whose delay has ended comes after those that were ready by then
- *    gated    it is the first of its key here, but an older one is on disk (shelves_gates.c)
+ *    gated    it is the first of its key here, but an older one may be on disk (shelves_gates.c)
  *    parked   it is in the tail of a shelf (fabric/protocol/shelves.h)
  *
  * Always true: a message is behind all messages of its key that were put before

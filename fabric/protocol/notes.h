@@ -23,8 +23,8 @@
  *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED. As their ordinal, they
  *                have the end of the message's delay, even a past one, or 0, and PETAL_NOTES_HAD_SLOT
  *
- * A note replaces the earlier one of its row, and a key the earlier one of its queue. A gate lasts
- * until the LOAD of its message. The functions do no I/O.
+ * A note replaces the earlier one of its row, and a key the earlier one of its queue. The
+ * functions do no I/O.
  *
  * A step changes only the front of a known note, and the copies tell the rest. So the longest
  * message that a producer can put still fits into a LOAD.
@@ -36,8 +36,6 @@
 #define PETAL_NOTES_HAD_SLOT UINT64_C(1)
 /* The behind shelves of a queue. */
 #define PETAL_NOTES_SHELVES_MAX 32u
-/* As the shelf of a key: see struct petal_note_key. */
-#define PETAL_NOTES_GATE UINT16_MAX
 
 enum petal_shelf_kind {
 	PETAL_SHELF_READY,  /* by name */
@@ -58,8 +56,11 @@ struct petal_note {
 	uint64_t row;
 	/* For PETAL_SHELF_BEHIND: the number of the shelf. Also see petal_note_is_withdrawn(). */
 	uint64_t key;
-	/* This plus taken_count orders the rows of a shelf. Also see petal_note_is_merging(). */
-	uint64_t base;
+	union {
+		/* This plus taken_count orders the rows of a shelf. */
+		uint64_t base; /* also see petal_note_is_merging() */
+		uint64_t indexed; /* for PETAL_SHELF_LATER: the highest name in its indexes, or 0 */
+	};
 	uint64_t low,
 		high; /* the names of the waiting messages lie between these */
 	uint64_t count, bytes;             /* of all its packs */
@@ -91,17 +92,11 @@ struct petal_note_step {
 	uint32_t magic;
 };
 
-/*
- * A key with messages on a behind shelf. Those entries wait that have its tag, from @low on.
- * With PETAL_NOTES_GATE, the message @low of this key is in a later row: see shelves_gates.c.
- */
+/* A key with messages on a behind shelf. Those entries wait that have its tag, from @low on. */
 struct petal_note_key {
 	uint64_t key;
-	uint64_t low; /* a name */
-	union {
-		uint64_t high; /* a name; no message waits if it is less than low */
-		uint64_t due_ns; /* of a gate: what orders its message in the row */
-	};
+	uint64_t low,
+		high;   /* names; no message waits if high is less than low */
 	uint32_t tag;   /* differs each time that the key joins a shelf */
 	uint16_t queue; /* from 1 on */
 	uint16_t shelf;
@@ -150,6 +145,11 @@ static inline bool petal_note_is_merging(const struct petal_note *note)
 static inline bool petal_note_is_withdrawn(const struct petal_note *note)
 {
 	return note->kind == PETAL_SHELF_LATER && note->key != 0;
+}
+
+static inline bool petal_note_has_index(const struct petal_note *note)
+{
+	return note->kind == PETAL_SHELF_LATER && note->indexed != 0;
 }
 
 static inline bool petal_note_is_valid(const struct petal_note *note,

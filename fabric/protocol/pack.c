@@ -52,10 +52,13 @@ void petal_pack_seal(struct petal_pack *pack)
 	for (uint32_t at = sizeof(*head), bytes; at < pack->length;
 	     at += bytes) {
 		struct petal_pack_entry *entry = (void *)(pack->bytes + at);
+		const struct petal_pack_entry *next;
 
 		bytes = (uint32_t)petal_pack_entry_bytes(entry->flags,
 							 entry->length);
-		if (at + bytes == pack->length)
+		next = (const void *)(pack->bytes + at + bytes);
+		if (at + bytes == pack->length ||
+		    ((next->flags ^ entry->flags) & PETAL_PACK_BLOCK) != 0)
 			entry->flags |= PETAL_PACK_LAST;
 		entry->crc = crc_of(head->name, at, entry, bytes);
 	}
@@ -110,8 +113,8 @@ bool petal_pack_is_whole(const struct petal_pack *pack,
 			return false;
 		at += (uint32_t)petal_pack_entry_bytes(entry->flags,
 						       entry->length);
-	} while ((entry->flags & PETAL_PACK_LAST) == 0);
-	return at == pack->length;
+	} while (at < pack->length);
+	return (entry->flags & PETAL_PACK_LAST) != 0;
 }
 
 const char *petal_pack_text(struct petal_pack_name name,

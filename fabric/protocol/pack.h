@@ -14,7 +14,7 @@
 /**
  * DOC: pack - a file of waiting messages of one queue
  *
- *    pack    | head 80 | entry | entry | ... | last entry |
+ *    pack    | head 80 | entry | entry | ... | last entry | index, if any |
  *    entry   | entry's head 56 | history 24, if tried | trace 40, if traced | bytes, padded to 8 |
  *
  * A row is the packs that one primary has written for one shelf (fabric/protocol/shelves.h). The
@@ -23,6 +23,10 @@
  * Always true: one name has one content, on all members and for ever. A primary that gives up a
  * pack ends its row, unless a history's merge has fixed the next packs. Only a history's pack that
  * is lost on all members may be replaced, by a stub (history.h).
+ *
+ * A pack of delayed messages ends with an index: one gate for each message with a key, in the order
+ * of petal_mix() of the keys. The index consists of blocks, which have the form of entries. All but
+ * the last one have PETAL_PACK_BLOCK_GATES gates.
  *
  * Each CRC-32C also covers the pack's name and the offset. So a reader checks just the entries that
  * it needs, and notices bytes from another place. Rejected: one hash of the whole file, because a
@@ -33,7 +37,7 @@
  */
 
 #define PETAL_PACK_MAGIC UINT32_C(0x316b6170) /* "pak1" */
-/* A pack has at most so many bytes, unless it has a single message. */
+/* Without its index, a pack has at most so many bytes, unless it has a single message. */
 #define PETAL_PACK_FULL_BYTES (4u << 20)
 #define PETAL_PACK_BYTES_MAX ((16u << 20) + 4096)
 /* The rows of a ring. Their list fits into one message between nodes. */
@@ -58,14 +62,24 @@ struct petal_pack_head {
 		high; /* the least and the greatest name of its messages */
 	uint64_t count_before, bytes_before; /* in the row's earlier packs */
 	uint64_t accepted_ns;                /* of the first message */
-	uint64_t after; /* for a history (history.h), or 0 */
+	union {
+		uint64_t after; /* for a history: see history.h */
+		struct {
+			uint32_t index;  /* its offset */
+			uint32_t blocks; /* of the index; 0: there is none */
+		};
+	};
 };
 
+/* The last message, and the last block of an index. */
 #define PETAL_PACK_LAST 1u
 #define PETAL_PACK_TRIED 2u
 #define PETAL_PACK_TRACED 4u
 /* The message had a slot in the row's epoch, whose table has counted it. */
 #define PETAL_PACK_HAD_SLOT 8u
+/* When the message spilled, its key had no older one. */
+#define PETAL_PACK_OLDEST 16u
+#define PETAL_PACK_BLOCK 32u
 /* The stamp of the message (stamps.h) follows the entry's head. Only a history has such entries. */
 #define PETAL_PACK_STAMPED 0x100u
 
@@ -79,6 +93,19 @@ struct petal_pack_entry {
 	uint32_t tag; /* on a behind shelf: see struct petal_note_key */
 };
 
+struct petal_pack_gate {
+	uint64_t key, name;
+	uint64_t due_ns; /* or the expiry, if that is earlier */
+	uint32_t offset; /* of the message's entry */
+	uint32_t reserved;
+};
+
+#define PETAL_PACK_BLOCK_GATES 64u
+#define PETAL_PACK_BLOCK_BYTES                        \
+	((uint32_t)(sizeof(struct petal_pack_entry) + \
+		    PETAL_PACK_BLOCK_GATES * sizeof(struct petal_pack_gate)))
+
+static_assert(sizeof(struct petal_pack_gate) == 32, "layout");
 static_assert(sizeof(struct petal_pack_head) == 80, "layout");
 static_assert(sizeof(struct petal_pack_entry) == 56, "layout");
 

@@ -93,7 +93,8 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	if (tried.holder != 0)
 		p->aside[i].messages[place].terms = *terms;
 	p->aside[i].messages[place].history = tried;
-	p->aside[i].messages[place].is_gated = is_gated;
+	if (is_gated)
+		primary_gate(p, i, place, true);
 	primary_hold(p, &p->aside[i].holds, place, item->pos,
 		     primary_cost(item));
 	if (behind)

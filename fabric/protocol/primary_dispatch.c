@@ -233,7 +233,8 @@ put_from_aside(struct petal_primary *p, unsigned i, struct turn *turn)
 	uint32_t place;
 
 	while (aside->count > 0 &&
-	       petal_aside_first(aside, turn->clock_ns, &place)) {
+	       petal_aside_first(aside, turn->clock_ns, &place) &&
+	       !primary_awaits_lookup(p, i, &aside->messages[place].item)) {
 		struct petal_aside_message message = aside->messages[place];
 		const struct entry e = {
 			.item = &message.item,
@@ -354,6 +355,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		return err > 0;
 	if (message->had_slot || petal_aside_has(aside, terms.key) ||
 	    primary_is_gated(p, i, e.item, &terms) ||
+	    primary_awaits_lookup(p, i, e.item) ||
 	    primary_needs_no_slot(p, i, &terms, now_ns) ||
 	    !put_ready(p, i, &turn) || !put_slot(p, i, &turn, &e)) {
 		if (terms.due_ns == 0 && e.history != NULL &&
@@ -392,6 +394,7 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 			date_aside(p, i, &e);
 		if (parked != 0)
 			return parked > 0;
+		has_to |= primary_awaits_lookup(p, i, item);
 	}
 	if (is_kept(&e) && !is_behind && put_slot(p, i, turn, &e))
 		return true;

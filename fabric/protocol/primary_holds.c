@@ -39,7 +39,7 @@ void primary_let(struct petal_primary *p, unsigned i, uint32_t place)
 	    (is_gated || !petal_queue_wants_more(table, m->terms.key)))
 		petal_holds_follow(&p->holds[i], older, place + 1);
 	else if (is_gated)
-		m->is_gated = true;
+		primary_gate(p, i, place, false);
 	else
 		petal_aside_let(&p->aside[i], place);
 }

@@ -461,10 +461,16 @@ void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
 void primary_unhold(struct petal_primary *p, unsigned n, uint64_t slot);
 /* Lets a key's first message aside go on, unless a slot or a gate of that key comes first. */
 void primary_let(struct petal_primary *p, unsigned i, uint32_t place);
-/* Whether an older message of the key is in a later row. @terms may be NULL. */
+/* Whether an older message of the key may be in a later row. @terms may be NULL. */
 bool primary_is_gated(const struct petal_primary *p, unsigned i,
 		      const struct petal_queue_item *item,
 		      const struct petal_queue_terms *terms);
+/* Lets such a message aside wait. @is_new: it has not waited for its key, so it keeps its turn. */
+void primary_gate(struct petal_primary *p, unsigned i, uint32_t place,
+		  bool is_new);
+/* Whether a message has to wait for the lookup of an older one's key. */
+bool primary_awaits_lookup(const struct petal_primary *p, unsigned i,
+			   const struct petal_queue_item *item);
 
 void primary_forget_part(struct petal_primary *p,
 			 const struct petal_holds *holds, uint64_t slot);
@@ -714,6 +720,12 @@ int primary_recall_notes(struct petal_primary *p,
 			 const struct petal_notes *notes);
 /* The log from @from_pos on has no more notes. Returns 0, or -ENOMEM. */
 int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos);
+/* Whether a queue has leases of an older epoch, and later rows with keys. */
+bool primary_wants_leased_keys(const struct petal_primary *p, unsigned i);
+/* Notes that no older message of a key is in a later row. Returns false without memory. */
+bool primary_recall_leased_key(struct petal_primary *p, unsigned i,
+			       const struct petal_queue_item *item,
+			       uint64_t key);
 void primary_join_shelves(struct petal_primary *p, unsigned member);
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
 int primary_shelves(struct petal_primary *p, uint64_t now_ns);

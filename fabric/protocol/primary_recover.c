@@ -328,19 +328,60 @@ static void sort_copies(struct petal_primary *p, uint32_t count)
 	}
 }
 
-int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
+static bool recall_lease(struct petal_primary *p, unsigned i,
+			 const struct petal_queue_item *item, uint64_t key)
 {
-	struct recall recall;
-	int err = read_log(p, from_pos, to_pos, &recall);
+	const struct petal_memo_tries *tries =
+		petal_past_tries(&p->past, i + 1, item->lsn, item->index);
 
-	if (err == 0)
-		err = primary_recalled_notes(p, from_pos);
-	if (err == 0)
-		err = petal_past_end(&p->past);
-	if (err == 0 && (p->ids.has_copies || p->port.known_ns != 0))
-		err = primary_recall_known(p, from_pos, to_pos);
-	if (err < 0 || recall.done_count == 0)
-		return err;
+	return key == 0 || tries == NULL || tries->history.holder == 0 ||
+	       primary_is_done(p, i + 1, item) ||
+	       primary_recall_leased_key(p, i, item, key);
+}
+
+/*
+ * A holder must find its message in a slot, and so the lease cannot wait for a lookup of its key.
+ * Returns false if there is no memory.
+ */
+static bool recall_leases(struct petal_primary *p, unsigned i,
+			  uint64_t from_pos, uint64_t to_pos)
+{
+	uint32_t follows = p->log->geometry.queues[i].follows;
+	struct petal_mpsc_view view;
+	struct petal_txn txn;
+	bool fits = true;
+
+	for (uint64_t pos = from_pos;
+	     pos < to_pos && petal_mpsc_peek(&p->log->ring, pos, &view) == 0;
+	     pos = view.end) {
+		const struct petal_record_durable *record = (void *)view.record;
+
+		if (view.type != PETAL_RECORD_TYPE_TXN ||
+		    primary_read_txn(p, &view, &txn) < 0)
+			continue;
+		for (uint32_t n = 0; n < txn.put_count; n++) {
+			bool is_copy = primary_is_carried(&view, &txn, n);
+			const struct petal_queue_item item = {
+				.lsn = is_copy ? txn.acks[n].lsn : record->lsn,
+				.pos = pos,
+				.index = is_copy ? txn.acks[n].index : n,
+			};
+
+			if (txn.puts[n].has_terms &&
+			    (txn.puts[n].queue == i + 1 ||
+			     (txn.puts[n].queue == follows && !is_copy)))
+				fits &= recall_lease(p, i, &item,
+						     txn.puts[n].terms.key);
+		}
+	}
+	return fits;
+}
+
+static int recall_done(struct petal_primary *p, uint64_t from_pos,
+		       uint64_t to_pos, struct recall recall)
+{
+	int err;
+
 	p->done = calloc(recall.done_count, sizeof(*p->done));
 	/* The + 1 gives an empty list memory, too. */
 	p->copies = calloc(recall.copy_count + 1, sizeof(*p->copies));
@@ -353,6 +394,28 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 	qsort(p->done, p->done_count, sizeof(*p->done), compare);
 	sort_copies(p, drop_done(p, recall.copy_count));
 	return 0;
+}
+
+int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
+{
+	struct recall recall;
+	int err = read_log(p, from_pos, to_pos, &recall);
+
+	if (err == 0)
+		err = primary_recalled_notes(p, from_pos);
+	if (err == 0)
+		err = petal_past_end(&p->past);
+	if (err == 0 && (p->ids.has_copies || p->port.known_ns != 0))
+		err = primary_recall_known(p, from_pos, to_pos);
+	if (err == 0 && recall.done_count > 0)
+		err = recall_done(p, from_pos, to_pos, recall);
+	for (unsigned i = 0; err == 0 && i < p->log->geometry.queue_count;
+	     i++) {
+		if (primary_wants_leased_keys(p, i) &&
+		    !recall_leases(p, i, from_pos, to_pos))
+			err = -ENOMEM;
+	}
+	return err;
 }
 
 bool primary_is_done(const struct petal_primary *p, uint32_t queue,

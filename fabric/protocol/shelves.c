@@ -35,7 +35,7 @@ void primary_close_shelves(struct petal_primary *p)
 		return;
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		shelves_close_reader(&s->queues[i].reader);
-		shelves_close_gates(s, i);
+		shelves_close_gates(&s->queues[i]);
 		free(s->queues[i].keys);
 	}
 	shelves_close_merge(s);
@@ -220,7 +220,7 @@ bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 			return false;
 	}
 	return s->row_count < shelves_rows_max(s, bytes) &&
-	       shelves_list_fits(bytes, MAX(s->key_count, s->gate_count),
+	       shelves_list_fits(bytes, s->key_count,
 				 sizeof(struct petal_note_key)) &&
 	       shelves_list_fits(bytes, s->stamp_count, sizeof(*s->stamps)) &&
 	       MAX(s->unfinished.note.longest, s->next.note.longest) <=
@@ -344,6 +344,7 @@ static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 	if (q->load_pos != 0 || q->is_held_back || q->refused != 0 ||
 	    shelves_has_withdrawn(q) || petal_history_left(p, i) > 0 ||
+	    q->wants_lookup || q->lookup.count > 0 ||
 	    (q->credit <= 0 && p->waiting[i] > 0) ||
 	    petal_aside_is_held_back(&p->aside[i], now_ns))
 		return true;
@@ -429,7 +430,7 @@ static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
 
 	more |= shelves_take_turns(p, i, now_ns);
-	more |= shelves_sweep_gates(p, i, now_ns);
+	more |= shelves_step_gates(p, i, now_ns);
 	if ((p->late >> i & 1) != 0 &&
 	    (shelves_is_busy(p, i) ||
 	     (q->bytes > 0 && !shelves_is_given(p, i)))) {

@@ -15,7 +15,7 @@
  * that wait for the next pack. The tail is parked in the table of aside.h. A queue has:
  *
  *    a ready shelf      for all that comes while takers have enough to take
- *    a later shelf      for delays and retries; one with a key leaves a gate, which blocks that key
+ *    a later shelf      for delays and retries; its packs have an index of the keys that they block
  *    behind shelves     up to 32, shared by the keys whose followers would keep other keys from
  *                       the takers
  *    a withdrawn shelf  for messages in slots that nobody takes, while others wait for their memory
@@ -23,7 +23,7 @@
  * Shelve: the primary builds a pack, and the members fetch and store it. Then one record names the
  * messages that leave the log, and has the row's new note (notes.h). Load: one record puts the
  * front's messages again under their old names, and moves the note. Takers, leases, expiry and
- * acknowledgements only ever meet messages in the ring. So a pack needs no index.
+ * acknowledgements only ever meet messages in the ring. So no pack needs an index of names.
  *
  * Merge: each epoch needs new rows, and so does each pack of random delays. So the primary copies
  * some rows of one shelf into a new row when there are too many. One record for each new pack
@@ -32,6 +32,7 @@
  * Always true:
  * 1. In each prefix of the log, an open message is either in a record or behind a note's front.
  * 2. The log is kept from the last record with all notes on. So a failover reads only memory.
+ *    Only keyed messages then wait for the indexes of the later shelf, if it has any.
  * 3. A message with a higher name than a ready or behind shelf waits for that shelf. The next
  *    primary finds the same order from the names alone.
  * 4. A pack is on two disks before a note names it, or on three if the least level needs that.
@@ -48,9 +49,8 @@
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.
  *
  * The ring still bounds: messages with a lease, the next ones of their keys, and delays of less
- * than two seconds. It also has 32 bytes for each key on a behind shelf, 32 for each gate, and 24
- * for each epoch with messages on disk. Each list may take 1/32 of it. A ring that sizes itself
- * grows for all of these.
+ * than two seconds. It also has 32 bytes for each key on a behind shelf, and 24 for each epoch with
+ * messages on disk. Each list may take 1/32 of it. A ring that sizes itself grows for all of these.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */

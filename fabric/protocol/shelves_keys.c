@@ -77,14 +77,19 @@ bool shelves_entry_waits(const struct petal_shelves *s,
 	       key->note.shelf == note->key && entry->name >= key->note.low;
 }
 
-bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
-			 uint64_t key)
+bool shelves_key_is_free(struct petal_primary *p, unsigned i, uint64_t key)
 {
+	const struct shelves_queue *q = &p->shelves->queues[i];
 	uint64_t ordinal;
 
-	return !petal_aside_has(&p->aside[i], key) &&
-	       shelves_first_gate(&p->shelves->queues[i], key) == NULL &&
-	       !petal_queue_newest(&p->log->queues[i], key, &ordinal);
+	if (petal_aside_has(&p->aside[i], key) ||
+	    shelves_gate_before(q, key, UINT64_MAX) != NULL ||
+	    petal_queue_newest(&p->log->queues[i], key, &ordinal))
+		return false;
+	if (!shelves_lacks_gates(q, key, UINT64_MAX))
+		return true;
+	shelves_ask_gates(p, i, key);
+	return false;
 }
 
 void shelves_move_keys(struct petal_shelves *s, const struct petal_note *from,
@@ -138,9 +143,25 @@ static bool stays(const struct petal_primary *p, unsigned i, uint32_t place,
 		       shelves_last_gate(&p->shelves->queues[i], m->terms.key);
 }
 
+/* A key joins a shelf only behind its last gate. Followers of a long delay need no shelf. */
+static void ask_for_last_gate(struct petal_primary *p, unsigned i,
+			      uint32_t first)
+{
+	const struct petal_aside_message *m = &p->aside[i].messages[first];
+	uint64_t ordinal;
+	uint32_t next;
+
+	if (petal_keys_next(&p->aside[i].keys, first, &next) &&
+	    shelves_last_gate(&p->shelves->queues[i], m->terms.key) ==
+		    UINT64_MAX &&
+	    (!shelves_is_far_off(p, &m->terms) ||
+	     petal_queue_newest(&p->log->queues[i], m->terms.key, &ordinal)))
+		shelves_ask_gates(p, i, m->terms.key);
+}
+
 /* Lists the keys without a shelf that have messages for one. */
-static uint32_t list_keys(const struct petal_primary *p, unsigned i,
-			  bool *follows, struct candidate *list)
+static uint32_t list_keys(struct petal_primary *p, unsigned i, bool *follows,
+			  struct candidate *list)
 {
 	const struct petal_aside *aside = &p->aside[i];
 	uint32_t count = 0, next;
@@ -153,6 +174,8 @@ static uint32_t list_keys(const struct petal_primary *p, unsigned i,
 		uint64_t bytes = 0;
 		bool is_leased = false;
 
+		if (!follows[at])
+			ask_for_last_gate(p, i, at);
 		next = at;
 		for (bool has = !follows[at] && aside->keys.links[at].key != 0;
 		     has; has = petal_keys_next(&aside->keys, next, &next)) {
@@ -170,7 +193,7 @@ static uint32_t list_keys(const struct petal_primary *p, unsigned i,
 }
 
 /* Returns the largest keys for free(), as many as one shelf should get. */
-static struct candidate *choose(const struct petal_primary *p, unsigned i,
+static struct candidate *choose(struct petal_primary *p, unsigned i,
 				uint32_t *ret_count, uint64_t *ret_bytes)
 {
 	const struct petal_shelves *s = p->shelves;
@@ -188,10 +211,7 @@ static struct candidate *choose(const struct petal_primary *p, unsigned i,
 	*ret_bytes = 0;
 	for (; n < MIN(count, MAX(most, 1)) &&
 	       *ret_bytes < shelves_pack_bytes(p) &&
-	       list[n].bytes >= list[0].bytes / 8 && n < shelves_keys_room(p) &&
-	       shelves_list_fits(p->log->geometry.data_bytes,
-				 s->key_count + n + 1,
-				 sizeof(struct petal_note_key));
+	       list[n].bytes >= list[0].bytes / 8 && n < shelves_keys_room(p);
 	     n++)
 		*ret_bytes += list[n].bytes;
 	*ret_count = n;
@@ -343,26 +363,17 @@ int shelves_recall_keys(struct petal_shelves *s,
 			const struct petal_notes *notes)
 {
 	if ((notes->about.flags & PETAL_NOTES_ALL) != 0) {
-		for (unsigned i = 0; i < s->queue_count; i++) {
+		for (unsigned i = 0; i < s->queue_count; i++)
 			s->queues[i].key_count = 0;
-			shelves_close_gates(s, i);
-		}
 		s->key_count = 0;
 	}
 	for (uint32_t n = 0; n < notes->about.key_count; n++) {
 		const struct petal_note_key *key = &notes->keys[n];
-		bool is_gate = key->shelf == PETAL_NOTES_GATE;
 
 		if (key->queue - 1u >= s->queue_count ||
-		    (is_gate ? key->key == 0
-			     : key->shelf >= PETAL_NOTES_SHELVES_MAX))
+		    key->shelf >= PETAL_NOTES_SHELVES_MAX)
 			return -PETAL_ECORRUPT;
-		if (is_gate ? !shelves_add_gate(s, key->queue - 1u, key->key,
-						(struct shelves_gate){
-							.name = key->low,
-							.due_ns = key->due_ns,
-							.is_stored = true })
-			    : enter(s, key) == NULL)
+		if (enter(s, key) == NULL)
 			return -ENOMEM;
 	}
 	return 0;

@@ -298,6 +298,7 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.ordinal = (entry->due_ns & ~PETAL_NOTES_HAD_SLOT) | had_slot,
 		.lease = PETAL_NOTES_LOADED,
 	};
+	load->is_oldest[load->count] = (entry->flags & PETAL_PACK_OLDEST) != 0;
 	load->copies[load->count++] = (struct petal_output){
 		.queue = note->queue,
 		.length = entry->length,
@@ -334,6 +335,23 @@ static void gather(const struct petal_primary *p, struct shelves_load *load,
 	} while (note->offset != 0 &&
 		 petal_pack_entry(reader->part, reader->name, note->offset,
 				  &entry) == 0);
+}
+
+/* A message keeps its key blocked until dispatch has reached its LOAD. */
+static bool gate_copy(struct shelves_queue *q, const struct shelves_load *load,
+		      unsigned n, uint64_t name)
+{
+	const struct petal_output *copy = &load->copies[n];
+
+	return shelves_add_gate(
+		q, copy->key,
+		(struct shelves_gate){
+			.name = name,
+			.due_ns = petal_clock_after_ns(
+				load->memo.head.clock_ns,
+				shelves_moment(copy->after_ns,
+					       copy->expires_ns)),
+			.is_oldest = load->is_oldest[n] });
 }
 
 bool shelves_publish_load(struct petal_primary *p,
@@ -387,11 +405,10 @@ bool shelves_publish_load(struct petal_primary *p,
 	for (unsigned n = 0; n < load->count; n++) {
 		uint64_t name = petal_pack_message(load->names[n].lsn,
 						   load->names[n].index);
-		struct shelves_gate *gate =
-			shelves_gate(q, load->copies[n].key, name);
 
-		if (gate != NULL)
-			gate->is_stored = false;
+		if (petal_note_has_index(&load->note) &&
+		    load->copies[n].key != 0)
+			p->shelves->is_corrupt |= !gate_copy(q, load, n, name);
 		q->load_low = MIN(q->load_low, name);
 		q->load_high = MAX(q->load_high, name);
 		shelves_answer(p, i, name, false);
@@ -440,10 +457,8 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 		load.lost = shelves_pass_head(&load.note, head);
 	gather(p, &load, entry, &q->reader, until_ns);
 	/* The note knew only that the front is not due before the last load. */
-	if (load.count == 0) {
+	if (load.count == 0)
 		row->note.due_ns = load.note.due_ns;
-		q->has_moved_later = true;
-	}
 	if (load.count > 0 && shelves_publish_load(p, &load))
 		return load.bytes;
 	shelves_wake(p, p->memos.now_ns + LOOK_NS);
@@ -529,10 +544,7 @@ int shelves_recall_load(struct petal_primary *p,
 		struct shelves_key *key = note.kind == PETAL_SHELF_BEHIND
 						  ? shelves_key(q, id)
 						  : NULL;
-		struct shelves_gate *gate = shelves_gate(q, id, name);
 
-		if (gate != NULL)
-			shelves_drop_gate(p->shelves, note.queue - 1, gate);
 		if (key != NULL)
 			key->note.low = name + 1;
 		if (note.kind == PETAL_SHELF_READY) {

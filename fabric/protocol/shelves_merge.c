@@ -500,6 +500,8 @@ static bool end_step(struct petal_primary *p, struct shelves_merge *m)
 		    : target->note.end == PETAL_PACK_NUMBER_MAX)
 		return false;
 	pack->length = (uint32_t)m->note.bytes;
+	if (!shelves_add_index(&pack, &m->note))
+		return false;
 	m->pack = NULL;
 	s->unfinished.is_merge = true;
 	/* A single source is one whose lost pack has to reach its front. */

@@ -234,7 +234,7 @@ void shelves_publish(struct petal_primary *p,
 
 static uint32_t count_live_keys(const struct petal_shelves *s)
 {
-	uint32_t count = shelves_list_gates(s, NULL);
+	uint32_t count = 0;
 
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		for (uint32_t n = 0; n < s->queues[i].key_count; n++)
@@ -255,8 +255,7 @@ static uint8_t *write_live_keys(const struct petal_shelves *s, uint8_t *to)
 				to = mempcpy(to, key, sizeof(*key));
 		}
 	}
-	return to + shelves_list_gates(s, (void *)to) *
-			    sizeof(struct petal_note_key);
+	return to;
 }
 
 static void stop_merge(struct petal_primary *p)
@@ -311,7 +310,8 @@ static bool write_all(struct petal_primary *p,
 				stop_merge(p);
 			*(is_purged(p, &note) ? &q->purged : &q->lost) +=
 				note.taken_count - row->note.taken_count;
-			q->gates_ns = 0;
+			if (petal_note_has_index(&note))
+				q->stale_pos = claim.end;
 			shelves_ask_again(p, note.queue - 1);
 			shelves_set(p, &note);
 		}
@@ -332,8 +332,7 @@ uint64_t primary_shelves_pos(const struct petal_primary *p)
 static uint64_t repeat_bytes(const struct petal_shelves *s)
 {
 	const struct petal_notes_about all = { .note_count = s->live_count,
-					       .key_count = s->key_count +
-							    s->gate_count,
+					       .key_count = s->key_count,
 					       .stamp_count = s->stamp_count };
 
 	return petal_notes_bytes(&all);
@@ -395,7 +394,7 @@ bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 			   q->keys[n].note.low >> 8 <= lsn;
 	if (has_whole && write_all(p, purge_row))
 		s->purge_pos = s->end_pos;
-	s->queues[i].look_ns = 0;
+	s->queues[i].look_ns = s->queues[i].gates_ns = 0;
 	/* The rest of a row has to be loaded. */
 	if (has_any)
 		s->queues[i].offer_ns = 0;
@@ -576,20 +575,16 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 			continue;
 		petal_past_date(&p->past, note->low >> 8, note->accepted_ns);
 		/* Older messages have passed the ready shelf, and must not enter it again. */
-		if (note->kind != PETAL_SHELF_LATER)
-			q->ready.high = MAX(q->ready.high, note->high);
+		q->ready.high =
+			MAX(q->ready.high, note->kind == PETAL_SHELF_LATER
+						   ? note->indexed
+						   : note->high);
 		if (petal_note_is_withdrawn(note))
 			q->ready.high = MAX(q->ready.high, note->key);
 		q->has_ended_key |= note->kind == PETAL_SHELF_BEHIND;
+		q->has_indexes |= petal_note_has_index(note);
 	}
-	for (unsigned i = 0; i < s->queue_count; i++) {
-		struct shelves_queue *q = &s->queues[i];
-
+	for (unsigned i = 0; i < s->queue_count; i++)
 		shelves_forget_keys(s, i);
-		shelves_open_gates(p, i);
-		for (uint32_t at = 0; at < q->gates.end; at++)
-			q->ready.high =
-				MAX(q->ready.high, q->gates.at[at].name);
-	}
 	return 0;
 }

@@ -16,6 +16,7 @@
  *    shelves_withdraw.c takes back the messages in slots that nobody takes
  *    shelves_keys.c    which keys are on the behind shelves
  *    shelves_gates.c   which keys wait for a message on the later shelf
+ *    shelves_index.c   writes the indexes of that shelf, and looks keys up in them
  *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
  *    shelves_load.c    brings messages back into the ring
@@ -39,6 +40,8 @@
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
 #define SHELVES_MERGE_READER 64u
+/* The reader for the lookups of the first queue. */
+#define SHELVES_LOOKUP_READER (SHELVES_MERGE_READER + SHELVES_SOURCES)
 
 /* The tries of a read. They alternate between our disk and the other members. */
 struct shelves_tries {
@@ -81,12 +84,18 @@ struct shelves_key {
 	uint64_t stop;
 };
 
-/* A message with a key that is on the later shelf. */
+/* A message with a key that is on the later shelf, or a range of names that may be there. */
 struct shelves_gate {
-	uint64_t name;
-	uint64_t due_ns;    /* shelves_order() of its entry */
+	uint64_t name; /* of a range: its first one */
+	union {
+		uint64_t due_ns; /* shelves_order() of its entry */
+		uint64_t last; /* of a range; UINT64_MAX: the key was not looked up */
+	};
 	uint32_t next_free; /* of a free place: the next one, + 1 */
 	bool is_stored; /* false: the message is in the tail, or in a LOAD */
+	bool is_oldest; /* as PETAL_PACK_OLDEST */
+	/* Of a range: the next lookup has its key; the present one has it. */
+	bool is_wanted, is_asked;
 };
 
 /* Zeros are an empty table. */
@@ -104,6 +113,28 @@ struct shelves_reader {
 	uint32_t offset, length; /* of the last read */
 	uint64_t end_ns;         /* that read has failed then; 0: it is over */
 	bool has_failed;
+};
+
+/* A Bloom filter of keys, each of which has its bits in one word. */
+struct shelves_filter {
+	uint64_t *words; /* NULL: there is no filter, so it may have any key */
+	unsigned shift;  /* of a hash, to get its word */
+	int64_t room;    /* more keys, before it is built again */
+};
+
+/* One pass through the indexes of a queue. */
+struct shelves_lookup {
+	uint64_t *hashes; /* of its keys, in ascending order; NULL: no pass is in progress */
+	uint32_t count;
+	struct shelves_filter filter; /* that it builds, if any */
+	uint64_t first_name; /* of the new messages that wait for it; 0: there are none */
+	/* The present pack. Without its head, it has 0 blocks. */
+	struct petal_pack_name name;
+	uint32_t index, blocks;
+	uint32_t passed,
+		block; /* the blocks that are done, and the next one to read */
+	uint32_t next; /* the first hash that they do not cover */
+	struct shelves_reader reader;
 };
 
 struct shelves_queue {
@@ -124,12 +155,20 @@ struct shelves_queue {
 	bool has_ended_key;       /* a key may have no messages in packs */
 	struct shelves_key *keys; /* in ascending order */
 	uint32_t key_count;
-	struct shelves_gates gates;
-	bool has_moved_later; /* a later row has changed, so a gate may have no message */
-	uint64_t gates_ns; /* the next search for such gates */
-	uint32_t turn;     /* the key with which the next scan begins */
-	bool scan_yields;  /* the last scan has loaded nothing */
-	uint64_t scan_ns;  /* the next search for a free key */
+	/* The keys on the later shelf: see shelves_gates.c. */
+	struct shelves_gates gates, ranges;
+	struct shelves_filter filter;
+	struct shelves_lookup lookup;
+	bool has_indexes; /* or had them, before a record that is not visible yet */
+	bool has_moved_later; /* a later row has changed, and may have ended */
+	bool wants_lookup;
+	uint64_t wanted_name; /* first_name of the next lookup */
+	uint64_t stale_pos; /* the end of a record that has dropped packs with gates; or 0 */
+	uint64_t gates_ns; /* the next look at all gated messages */
+	uint32_t kept_gates; /* the entries of both tables after the last eviction */
+	uint32_t turn;       /* the key with which the next scan begins */
+	bool scan_yields; /* the last scan has loaded nothing */
+	uint64_t scan_ns; /* the next search for a free key */
 	uint64_t behind_bytes[PETAL_NOTES_SHELVES_MAX]; /* of the keys' tails */
 	uint64_t parked[PETAL_SHELF_KINDS], parked_bytes;
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
@@ -215,7 +254,7 @@ struct petal_shelves {
 	unsigned history_count; /* of the live rows */
 	uint64_t next_row;
 	uint64_t bytes;
-	uint32_t key_count, gate_count;
+	uint32_t key_count;
 	struct petal_note_stamp *stamps; /* by lsn */
 	uint32_t stamp_count;
 
@@ -356,7 +395,7 @@ static inline uint64_t shelves_pack_bytes(const struct petal_primary *p)
 	return MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
 }
 
-/* How many keys, gates or stamps a ring of @bytes can repeat with its notes. */
+/* How many keys or stamps a ring of @bytes can repeat with its notes. */
 static inline uint64_t shelves_list_max(uint64_t bytes, size_t each)
 {
 	return bytes / 32 / each;
@@ -368,13 +407,23 @@ static inline bool shelves_list_fits(uint64_t bytes, uint64_t count,
 	return count <= shelves_list_max(bytes, each);
 }
 
-/* How many more keys or gates fit into the one record with all notes. */
+/* How many more keys the behind shelves can have. All must fit into the record with all notes. */
 static inline uint64_t shelves_keys_room(const struct petal_primary *p)
 {
+	size_t each = sizeof(struct petal_note_key);
 	uint64_t most =
-		p->log->ring.length_max / 4 * 3 / sizeof(struct petal_note_key);
+		MIN(p->log->ring.length_max / 4 * 3 / each,
+		    shelves_list_max(p->log->geometry.data_bytes, each));
 
-	return most - MIN(p->shelves->key_count + p->shelves->gate_count, most);
+	return most - MIN(p->shelves->key_count, most);
+}
+
+/* Whether a message is delayed for so long that it may spill, whatever its key waits for. */
+static inline bool shelves_is_far_off(const struct petal_primary *p,
+				      const struct petal_queue_terms *terms)
+{
+	return shelves_moment(terms->due_ns, terms->lapse_ns) >
+	       p->memos.now_ns + SHELVES_NEAR_NS;
 }
 
 static inline bool shelves_is_missing(const struct shelves_row *row)
@@ -501,9 +550,8 @@ struct shelves_key *shelves_key(const struct shelves_queue *q, uint64_t key);
 bool shelves_entry_waits(const struct petal_shelves *s,
 			 const struct petal_note *note,
 			 const struct petal_pack_entry *entry);
-/* Whether a key has no message before its shelf. */
-bool shelves_key_is_free(const struct petal_primary *p, unsigned i,
-			 uint64_t key);
+/* Whether a key is known to have no message before its shelf. It asks for a lookup if needed. */
+bool shelves_key_is_free(struct petal_primary *p, unsigned i, uint64_t key);
 /* Whether a row is on a behind shelf without keys, which happens after a loss. */
 bool shelves_is_orphan(const struct petal_shelves *s,
 		       const struct petal_note *note);
@@ -524,42 +572,59 @@ int shelves_recall_keys(struct petal_shelves *s,
 
 /* shelves_gates.c */
 
-void shelves_close_gates(struct petal_shelves *s, unsigned i);
-/* NULL: the message has no gate. */
+void shelves_close_gates(struct shelves_queue *q);
+/* NULL: the message has no gate in memory. */
 struct shelves_gate *shelves_gate(const struct shelves_queue *q, uint64_t key,
 				  uint64_t name);
-/* NULL: the key has no gate. */
-const struct shelves_gate *shelves_first_gate(const struct shelves_queue *q,
-					      uint64_t key);
-/* Returns the name of a key's newest gate, or 0. */
+/* Returns the oldest gate of a key in memory, if it is older than @name; or NULL. */
+const struct shelves_gate *shelves_gate_before(const struct shelves_queue *q,
+					       uint64_t key, uint64_t name);
+/* Whether a key may have other gates before @name than those in memory. */
+bool shelves_lacks_gates(const struct shelves_queue *q, uint64_t key,
+			 uint64_t name);
+/* Returns a name from which on a key has no more gates; UINT64_MAX: only a lookup can tell. */
 uint64_t shelves_last_gate(const struct shelves_queue *q, uint64_t key);
-/* Counts the gates of a key, up to @most. */
+/* Counts the gates of a key in memory, up to @most. */
 uint32_t shelves_count_gates(const struct shelves_queue *q, uint64_t key,
 			     uint32_t most);
 /* Returns false if there is no memory. The call may move other gates. */
-bool shelves_add_gate(struct petal_shelves *s, unsigned i, uint64_t key,
+bool shelves_add_gate(struct shelves_queue *q, uint64_t key,
 		      struct shelves_gate gate);
-void shelves_drop_gate(struct petal_shelves *s, unsigned i,
-		       struct shelves_gate *gate);
-/* How many more gates the ring can list. */
-uint32_t shelves_gates_room(const struct petal_primary *p);
-struct petal_note_key shelves_note_gate(const struct shelves_queue *q,
-					const struct shelves_gate *gate);
-/* Counts the gates that the log has to list, and writes them unless @to is NULL. */
-uint32_t shelves_list_gates(const struct petal_shelves *s,
-			    struct petal_note_key *to);
-/* Replaces a message aside by a gate among those of its key. Returns false without memory. */
+/* Notes that a message has entered a pack, if it has a gate. */
+void shelves_store_gate(struct petal_primary *p, unsigned i, uint64_t key,
+			uint64_t name);
+/* Enters a gate that a lookup has found for one of its keys. */
+void shelves_found_gate(struct petal_primary *p, unsigned i,
+			const struct petal_pack_gate *found);
+/* Lets the next lookup find the gates of a key. */
+void shelves_ask_gates(struct petal_primary *p, unsigned i, uint64_t key);
+/*
+ * Replaces a message aside by a gate among those of its key. Returns false without memory.
+ * @is_free: it waits only for its time
+ */
 bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
-		       uint64_t due_ns);
+		       uint64_t due_ns, bool is_free);
 /* Undoes that. */
 void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place);
 /* Gives a queue a loaded message that has a gate. Returns false if there is no memory. */
 bool shelves_give_gated(struct petal_primary *p, unsigned i,
 			const struct petal_aside_message *message);
-/* Drops the gates whose message can be in no row. Returns whether there were any. */
-bool shelves_open_gates(struct petal_primary *p, unsigned i);
-/* Does that from time to time. */
-bool shelves_sweep_gates(struct petal_primary *p, unsigned i, uint64_t now_ns);
+/* Goes on with the lookups, and frees memory. Returns whether messages may have become ready. */
+bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns);
+
+/* shelves_index.c */
+
+/* Appends the index to a pack, if it needs one. Returns false if there is no memory. */
+bool shelves_add_index(struct petal_pack **pack, struct petal_note *note);
+/* Counts the messages in a queue's rows with an index, also those without a key. */
+uint64_t shelves_count_indexed(const struct petal_shelves *s, unsigned i);
+/* Makes an empty filter for the keys of a queue's later shelf. Returns false without memory. */
+bool shelves_open_filter(const struct petal_primary *p, unsigned i,
+			 struct shelves_filter *ret_filter);
+void shelves_filter_add(struct shelves_filter *filter, uint64_t key);
+bool shelves_filter_has(const struct shelves_filter *filter, uint64_t key);
+/* Goes on with a queue's lookup. Returns whether it has passed all indexes. */
+bool shelves_look_up(struct petal_primary *p, unsigned i);
 
 /* shelves_stamps.c */
 
@@ -583,6 +648,11 @@ shelves_entry(struct petal_primary *p, unsigned reader,
 	      struct shelves_tries *tries, struct petal_pack_name name,
 	      uint32_t offset, uint32_t ahead,
 	      const struct petal_pack_head **ret_head);
+/* The same for the head alone. */
+const struct petal_pack_head *shelves_head(struct petal_primary *p,
+					   unsigned reader,
+					   struct shelves_tries *tries,
+					   struct petal_pack_name name);
 void shelves_close_reader(struct shelves_reader *reader);
 /* Updates the answers, because a message has entered a pack, or has left one. */
 void shelves_answer(struct petal_primary *p, unsigned i, uint64_t name,
@@ -602,6 +672,7 @@ struct shelves_load {
 	unsigned count;
 	struct petal_message names[PETAL_TXN_ACKS_MAX];
 	struct petal_output copies[PETAL_TXN_ACKS_MAX];
+	bool is_oldest[PETAL_TXN_ACKS_MAX];
 	struct petal_memo memo;
 };
 

@@ -9,6 +9,7 @@
 #define READ_NS PETAL_S(2)
 #define FETCH_NS PETAL_S(30)
 #define AGAIN_NS PETAL_MS(250)
+#define HEAD_BYTES 4096u
 #define SEARCH_BYTES (256u << 10)
 
 static struct shelves_reader *reader_of(const struct petal_primary *p,
@@ -16,6 +17,9 @@ static struct shelves_reader *reader_of(const struct petal_primary *p,
 {
 	if (primary_history_reader(p, n) != NULL)
 		return primary_history_reader(p, n);
+	if (n >= SHELVES_LOOKUP_READER)
+		return &p->shelves->queues[n - SHELVES_LOOKUP_READER]
+				.lookup.reader;
 	if (n >= SHELVES_MERGE_READER)
 		return shelves_merge_reader(p->shelves,
 					    n - SHELVES_MERGE_READER);
@@ -47,7 +51,7 @@ void petal_shelves_read(struct petal_primary *p, unsigned n,
 	p->shelves->next_ns = 0;
 }
 
-/* Returns as petal_pack_entry(), with the bytes from @offset on. */
+/* Returns as petal_pack_entry(), with the bytes from @offset on. @ret_entry may be NULL. */
 static int look(const struct shelves_reader *reader, uint32_t offset,
 		const struct petal_pack_entry **ret_entry,
 		const struct petal_pack_head **ret_head)
@@ -61,6 +65,8 @@ static int look(const struct shelves_reader *reader, uint32_t offset,
 				: NULL;
 	if (offset == 0 && *ret_head == NULL)
 		return -1;
+	if (ret_entry == NULL)
+		return 0;
 	need = petal_pack_entry(reader->part, reader->name, offset + skip,
 				ret_entry);
 	if (need <= 0)
@@ -72,13 +78,14 @@ static int look(const struct shelves_reader *reader, uint32_t offset,
 		       : need;
 }
 
-const struct petal_pack_entry *
-shelves_entry(struct petal_primary *p, unsigned n, struct shelves_tries *tries,
-	      struct petal_pack_name name, uint32_t offset, uint32_t ahead,
-	      const struct petal_pack_head **ret_head)
+/* Returns whether the reader has the bytes. If not, it begins to read them. */
+static bool fetch(struct petal_primary *p, unsigned n,
+		  struct shelves_tries *tries, struct petal_pack_name name,
+		  uint32_t offset, uint32_t ahead,
+		  const struct petal_pack_entry **ret_entry,
+		  const struct petal_pack_head **ret_head)
 {
 	struct shelves_reader *reader = reader_of(p, n);
-	const struct petal_pack_entry *entry = NULL;
 	uint64_t now_ns = p->memos.now_ns;
 	int need;
 
@@ -86,21 +93,21 @@ shelves_entry(struct petal_primary *p, unsigned n, struct shelves_tries *tries,
 		shelves_close_reader(reader);
 	if (now_ns < reader->end_ns) {
 		shelves_wake(p, reader->end_ns);
-		return NULL;
+		return false;
 	}
 	need = reader->has_failed || reader->end_ns != 0
 		       ? -1
-		       : look(reader, offset, &entry, ret_head);
+		       : look(reader, offset, ret_entry, ret_head);
 	if (need == 0) {
 		*tries = (struct shelves_tries){ 0 };
-		return entry;
+		return true;
 	}
 	shelves_close_reader(reader);
 	if (need < 0 && ++tries->failures % 2 == 0)
 		tries->again_ns = now_ns + AGAIN_NS;
 	if (now_ns < tries->again_ns) {
 		shelves_wake(p, tries->again_ns);
-		return NULL;
+		return false;
 	}
 	*reader = (struct shelves_reader){
 		.name = name,
@@ -111,7 +118,28 @@ shelves_entry(struct petal_primary *p, unsigned n, struct shelves_tries *tries,
 	shelves_wake(p, reader->end_ns);
 	p->port.shelves.read(p->port.self, n, name, offset, reader->length,
 			     tries->failures % 2 == 1);
-	return NULL;
+	return false;
+}
+
+const struct petal_pack_entry *
+shelves_entry(struct petal_primary *p, unsigned n, struct shelves_tries *tries,
+	      struct petal_pack_name name, uint32_t offset, uint32_t ahead,
+	      const struct petal_pack_head **ret_head)
+{
+	const struct petal_pack_entry *entry = NULL;
+
+	return fetch(p, n, tries, name, offset, ahead, &entry, ret_head) ? entry
+									 : NULL;
+}
+
+const struct petal_pack_head *shelves_head(struct petal_primary *p, unsigned n,
+					   struct shelves_tries *tries,
+					   struct petal_pack_name name)
+{
+	const struct petal_pack_head *head = NULL;
+
+	return fetch(p, n, tries, name, 0, HEAD_BYTES, NULL, &head) ? head
+								    : NULL;
 }
 
 /* Questions. */
@@ -258,7 +286,8 @@ static bool search_pack(struct petal_primary *p, const struct petal_note *note)
 		entry = shelves_entry(
 			p, p->log->geometry.queue_count, &s->search.tries,
 			s->search.name, s->search.offset,
-			s->search.offset == 0 ? 4096 : SEARCH_BYTES, &head);
+			s->search.offset == 0 ? HEAD_BYTES : SEARCH_BYTES,
+			&head);
 		if (entry == NULL)
 			return false;
 		if (overlaps(question, entry->name, entry->name) &&

@@ -226,8 +226,11 @@ static struct petal_note extend(const struct shelves_row *row,
 		note.longest = MAX(note.longest, pack->longest);
 		note.last_due_ns = MAX(note.last_due_ns, pack->last_due_ns);
 		note.end = pack->end;
+		if (note.kind == PETAL_SHELF_LATER)
+			note.indexed = MAX(note.indexed, pack->indexed);
 	} else {
-		note.base = row->note.base;
+		if (note.kind != PETAL_SHELF_LATER)
+			note.base = row->note.base;
 		note.taken_count = row->note.count;
 		note.taken_bytes = row->note.bytes;
 	}
@@ -299,6 +302,10 @@ static uint64_t *shelve_tail(struct petal_primary *p, struct shelf *tail,
 		uint32_t place = shelves_pop(p, tail);
 
 		tail->high = *names++ = name_at(p, tail->queue, place);
+		shelves_store_gate(
+			p, tail->queue,
+			p->aside[tail->queue].messages[place].terms.key,
+			tail->high);
 		shelves_drop(p, tail->queue, place);
 		shelves_answer(p, tail->queue, tail->high, true);
 	}
@@ -326,29 +333,6 @@ static void expect_first(struct petal_primary *p, struct shelf *tail)
 		shelves_expect(p, key, shelves_ring_ns(p, m->terms.lapse_ns));
 }
 
-/* Counts the gates of the later tail's packed messages. With @to, it also stores them there. */
-static uint32_t store_gates(struct petal_primary *p, unsigned i,
-			    struct petal_note_key *to)
-{
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
-	uint32_t count = 0, at = q->later.first;
-
-	for (uint32_t n = 0; n < q->later.packed; n++) {
-		struct shelves_gate *gate =
-			shelves_gate(q, aside->messages[at - 1].terms.key,
-				     name_at(p, i, at - 1));
-
-		if (gate != NULL && to != NULL) {
-			gate->is_stored = true;
-			to[count] = shelves_note_gate(q, gate);
-		}
-		count += gate != NULL;
-		at = petal_holds_at(&aside->holds, at - 1)->behind;
-	}
-	return count;
-}
-
 /* Publishes the record SHELVE. Returns false if there is no room for it. */
 static bool shelve(struct petal_primary *p, const struct petal_note *note)
 {
@@ -372,14 +356,12 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	while ((tail = shelves_tail(p, pack, tail)) != NULL)
 		about.key_count += pack->kind == PETAL_SHELF_BEHIND &&
 				   tail->packed > 0;
-	about.key_count += store_gates(p, pack->queue - 1, NULL);
 	to = shelves_claim(p, &about, &claim, &length);
 	if (to == NULL)
 		return false;
 	keys = mempcpy(to, note, sizeof(*note));
 	names = mempcpy(keys + about.key_count, stamps,
 			about.stamp_count * sizeof(*stamps));
-	keys += store_gates(p, pack->queue - 1, keys);
 	while ((tail = shelves_tail(p, pack, tail)) != NULL) {
 		const uint64_t *first = names;
 
@@ -450,7 +432,7 @@ static bool finish(struct petal_primary *p)
 }
 
 /* Whether takers could have the pack's first message by now. */
-static bool is_wanted(const struct petal_primary *p, uint64_t now_ns)
+static bool is_wanted(struct petal_primary *p, uint64_t now_ns)
 {
 	const struct petal_note *note = &p->shelves->unfinished.note;
 	unsigned i = note->queue - 1;
@@ -475,7 +457,7 @@ static bool is_wanted(const struct petal_primary *p, uint64_t now_ns)
 }
 
 /* A merge holds up loads, and the packs that may use the reserve of a full disk. */
-static bool is_in_the_way(const struct petal_primary *p, uint64_t now_ns)
+static bool is_in_the_way(struct petal_primary *p, uint64_t now_ns)
 {
 	const struct shelves_unfinished *u = &p->shelves->unfinished;
 
@@ -633,9 +615,12 @@ static bool has_free_row(const struct petal_primary *p, uint32_t kind)
 }
 
 static uint8_t *write_entry(const struct petal_primary *p,
-			    const struct petal_aside_message *m, uint32_t tag,
-			    uint8_t *to)
+			    const struct petal_aside_message *m,
+			    struct shelf *tail, uint8_t *to)
 {
+	const struct shelves_gate *gate =
+		shelves_gate(&p->shelves->queues[tail->queue], m->terms.key,
+			     shelves_name(&m->item));
 	const uint8_t *bytes =
 		petal_log_at(p->log, m->item.pos + m->item.offset);
 	const struct petal_pack_entry entry = {
@@ -647,8 +632,12 @@ static uint8_t *write_entry(const struct petal_primary *p,
 				  ? shelves_ring_ns(p, m->terms.due_ns)
 				  : m->ready_ns,
 		.lapse_ns = shelves_ring_ns(p, m->terms.lapse_ns),
-		.flags = flags_of(m),
-		.tag = tag,
+		.flags = flags_of(m) |
+			 (gate != NULL && gate->is_oldest ? PETAL_PACK_OLDEST
+							  : 0),
+		.tag = tail->kind == PETAL_SHELF_BEHIND
+			       ? shelves_key_of(tail)->note.tag
+			       : 0,
 	};
 	uint8_t *end = to + petal_pack_entry_bytes(entry.flags, entry.length);
 
@@ -695,9 +684,6 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 			   struct checked *checked, uint8_t *to)
 {
 	const struct petal_aside *aside = &p->aside[tail->queue];
-	uint32_t tag = tail->kind == PETAL_SHELF_BEHIND
-			       ? shelves_key_of(tail)->note.tag
-			       : 0;
 	uint32_t at = tail->first;
 
 	for (uint32_t n = 0; n < tail->packed; n++) {
@@ -708,7 +694,7 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 				      hold->pos,
 				      find_checked(checked, hold->pos)))
 			return NULL;
-		to = write_entry(p, &aside->messages[at - 1], tag, to);
+		to = write_entry(p, &aside->messages[at - 1], tail, to);
 		at = hold->behind;
 	}
 	return to;
@@ -756,6 +742,7 @@ static struct petal_note seal(struct petal_primary *p,
 {
 	struct petal_shelves *s = p->shelves;
 	struct petal_pack_head *head = (void *)pack->bytes;
+	bool is_later = note.kind == PETAL_SHELF_LATER;
 
 	note.row = row == NULL ? s->next_row++ : row->note.row;
 	note.first = row == NULL ? 0 : row->note.end;
@@ -769,6 +756,8 @@ static struct petal_note seal(struct petal_primary *p,
 		.count_before = row == NULL ? 0 : row->note.count,
 		.bytes_before = row == NULL ? 0 : row->note.bytes,
 		.accepted_ns = note.accepted_ns,
+		.index = is_later ? head->index : 0,
+		.blocks = is_later ? head->blocks : 0,
 	};
 	petal_pack_seal(pack);
 	return note;
@@ -805,8 +794,10 @@ static bool begin(struct petal_primary *p, struct petal_note note)
 	    !has_room_for_stamps(p))
 		return false;
 	pack = build(p, &note, NULL);
-	if (pack == NULL)
+	if (pack == NULL || !shelves_add_index(&pack, &note)) {
+		petal_pack_close(pack);
 		return false;
+	}
 	shelves_offer(p, row, note, pack);
 	return true;
 }
@@ -913,10 +904,46 @@ static bool is_for_later(const struct petal_primary *p, unsigned i,
 struct laters {
 	unsigned queue;
 	uint32_t count;
-	uint32_t gates; /* that the ring can still list */
 	uint64_t bytes;
 	struct later *list; /* NULL: they are only counted */
 };
+
+/* Whether the log may show a lease for one of the tried messages from a place on, + 1. */
+static bool looks_leased(const struct petal_aside *aside, uint32_t at,
+			 bool is_tail)
+{
+	while (at != 0 && aside->messages[at - 1].history.deliveries > 0) {
+		uint32_t next;
+
+		if (aside->messages[at - 1].lacks_memo ||
+		    aside->messages[at - 1].history.holder != 0)
+			return true;
+		if (is_tail)
+			at = petal_holds_at(&aside->holds, at - 1)->behind;
+		else
+			at = petal_keys_next(&aside->keys, at - 1, &next)
+				     ? next + 1
+				     : 0;
+	}
+	return false;
+}
+
+/* The next primary concludes from a lease that no older message of its key is in a later row. */
+static bool precedes_lease(const struct petal_primary *p, unsigned i,
+			   uint32_t place)
+{
+	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside_message *m = &aside->messages[place];
+	const struct shelves_key *key;
+	uint32_t next;
+
+	if (m->terms.key == 0)
+		return false;
+	key = shelves_key(&p->shelves->queues[i], m->terms.key);
+	return (petal_keys_next(&aside->keys, place, &next) &&
+		looks_leased(aside, next + 1, false)) ||
+	       (key != NULL && looks_leased(aside, key->tail.first, true));
+}
 
 static void add_later(const struct petal_primary *p, struct laters *l,
 		      uint32_t place, uint64_t after_ns)
@@ -925,7 +952,7 @@ static void add_later(const struct petal_primary *p, struct laters *l,
 	const struct petal_aside_message *m = &aside->messages[place];
 
 	if (!shelves_may_pack(p, l->queue, m) ||
-	    (m->terms.key != 0 && l->gates == 0))
+	    precedes_lease(p, l->queue, place))
 		return;
 	if (l->list != NULL)
 		l->list[l->count] = (struct later){
@@ -937,12 +964,11 @@ static void add_later(const struct petal_primary *p, struct laters *l,
 			place,
 		};
 	l->count++;
-	l->gates -= m->terms.key != 0;
 	l->bytes += primary_cost(&m->item);
 }
 
 /* Adds the messages of a key from @place on, which wait for an older one until @moment_ns. */
-static void add_followers(const struct petal_primary *p, struct laters *l,
+static void add_followers(struct petal_primary *p, struct laters *l,
 			  uint32_t place, uint64_t moment_ns)
 {
 	const struct shelves_queue *q = &p->shelves->queues[l->queue];
@@ -954,8 +980,14 @@ static void add_followers(const struct petal_primary *p, struct laters *l,
 	     count <= KEY_GATES && petal_keys_next(&aside->keys, at, &at);)
 		count++;
 	/* Messages before a gate or a shelf of their key cannot join a shelf. */
-	if (count > KEY_GATES && shelves_key(q, key) == NULL)
+	if (count > KEY_GATES && shelves_key(q, key) == NULL &&
+	    shelves_keys_room(p) > 0) {
 		until = shelves_last_gate(q, key);
+		if (until == UINT64_MAX) {
+			shelves_ask_gates(p, l->queue, key);
+			return;
+		}
+	}
 	while (name_at(p, l->queue, place) < until) {
 		add_later(p, l, place, moment_ns + 1);
 		if (!petal_keys_next(&aside->keys, place, &place))
@@ -964,24 +996,27 @@ static void add_followers(const struct petal_primary *p, struct laters *l,
 }
 
 /* Even if the older message is due, because its load may need this memory. */
-static void add_gated(const struct petal_primary *p, struct laters *l,
-		      uint32_t place)
+static void add_gated(struct petal_primary *p, struct laters *l, uint32_t place)
 {
-	const struct shelves_gate *gate = shelves_first_gate(
-		&p->shelves->queues[l->queue],
-		p->aside[l->queue].messages[place].terms.key);
+	const struct petal_aside_message *m =
+		&p->aside[l->queue].messages[place];
+	const struct shelves_gate *gate =
+		shelves_gate_before(&p->shelves->queues[l->queue], m->terms.key,
+				    shelves_name(&m->item));
 
-	if (gate->name >> 8 > p->lapse.purged_lsn[l->queue])
+	if (gate != NULL && gate->name >> 8 > p->lapse.purged_lsn[l->queue])
 		add_followers(p, l, place, shelves_local_ns(p, gate->due_ns));
+	/* Its lookup can wait until it is loaded. */
+	else if (gate == NULL && shelves_is_far_off(p, &m->terms))
+		add_followers(p, l, place, moment_of(m) - 1);
 }
 
-static struct laters list_later(const struct petal_primary *p, unsigned i,
+static struct laters list_later(struct petal_primary *p, unsigned i,
 				struct later *list)
 {
+	const struct shelves_queue *q = &p->shelves->queues[i];
 	const struct petal_aside *aside = &p->aside[i];
-	struct laters l = { .queue = i,
-			    .gates = shelves_gates_room(p),
-			    .list = list };
+	struct laters l = { .queue = i, .list = list };
 
 	for (uint32_t n = 0; n < aside->later.count; n++) {
 		uint32_t place = aside->later.places[n], next;
@@ -994,7 +1029,7 @@ static struct laters list_later(const struct petal_primary *p, unsigned i,
 			add_followers(p, &l, next, moment_of(m));
 	}
 	for (uint32_t place = 0;
-	     p->shelves->queues[i].gates.count > 0 && place < aside->end;
+	     (q->has_indexes || q->gates.count > 0) && place < aside->end;
 	     place++) {
 		if (aside->messages[place].is_gated)
 			add_gated(p, &l, place);
@@ -1030,7 +1065,8 @@ static void park_one(struct petal_primary *p, unsigned i,
 	struct petal_aside_message *m = &p->aside[i].messages[later->place];
 
 	if (m->terms.key != 0 &&
-	    !shelves_leave_key(p, i, later->place, later->due_ns))
+	    !shelves_leave_key(p, i, later->place, later->due_ns,
+			       later->after_ns == 0))
 		return;
 	if (near_ns(p, m) < SHELVES_NEAR_NS)
 		q->crowded_ns = p->memos.now_ns + SHELVES_NEAR_NS;
@@ -1113,7 +1149,8 @@ static bool goes_later(const struct petal_primary *p, unsigned i,
 	       is_for_later(p, i, m) &&
 	       (key == 0 ||
 		(petal_keys_oldest(&p->aside[i].keys, key) == place + 1 &&
-		 !m->is_gated && shelves_gates_room(p) > 0 &&
+		 shelves_gate_before(&p->shelves->queues[i], key,
+				     name_at(p, i, place)) == NULL &&
 		 !petal_queue_newest(&p->log->queues[i], key, &ordinal)));
 }
 

@@ -111,14 +111,6 @@ bool shelves_is_busy(const struct petal_primary *p, unsigned i)
 	       shelves_has_withdrawn(q);
 }
 
-/* A message without a key has no order to keep while it is delayed. */
-static bool is_far_off(const struct petal_queue_terms *terms, uint64_t now_ns)
-{
-	return terms != NULL && terms->key == 0 &&
-	       shelves_moment(terms->due_ns, terms->lapse_ns) >
-		       now_ns + SHELVES_NEAR_NS;
-}
-
 int primary_park_keyed(struct petal_primary *p, unsigned i,
 		       const struct petal_queue_item *item,
 		       const struct petal_queue_terms *terms,
@@ -142,11 +134,14 @@ int primary_park(struct petal_primary *p, unsigned i,
 	struct shelves_queue *q = &p->shelves->queues[i];
 	bool is_busy = shelves_is_busy(p, i);
 
-	/* A lease of an older epoch needs its slot, and the messages before it keep their order. */
+	/*
+	 * A lease of an older epoch needs its slot, and the messages before it keep their order.
+	 * A message without a key has no order to keep while it is delayed.
+	 */
 	if (shelves_name(item) <= q->ready.high ||
 	    (history != NULL && history->holder != 0) ||
 	    (!is_busy && p->past.leases[i].count > 0) ||
-	    is_far_off(terms, p->memos.now_ns))
+	    (terms != NULL && terms->key == 0 && shelves_is_far_off(p, terms)))
 		return primary_park_keyed(p, i, item, terms, history);
 	if (!is_busy && q->credit > 0) {
 		q->credit -= primary_cost(item);

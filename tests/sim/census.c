@@ -27,6 +27,7 @@ struct event {
 struct census {
 	struct sim_ring *ring;
 	const char *what;
+	const struct petal_primary *primary; /* NULL: it has newer notes */
 	SIM_LIST(struct event) events;
 	SIM_LIST(struct petal_note) notes;
 	SIM_LIST(struct petal_note_key) keys;
@@ -68,8 +69,7 @@ static void note_loaded(struct census *c, uint32_t queue, uint64_t key,
 			uint64_t name)
 {
 	for (size_t n = c->keys.count; n-- > 0;) {
-		if (c->keys.at[n].queue == queue && c->keys.at[n].key == key &&
-		    c->keys.at[n].shelf != PETAL_NOTES_GATE) {
+		if (c->keys.at[n].queue == queue && c->keys.at[n].key == key) {
 			c->keys.at[n].low = name + 1;
 			return;
 		}
@@ -219,8 +219,7 @@ static bool waits(const struct census *c, const struct petal_note *note,
 	     note->kind == PETAL_SHELF_BEHIND && n-- > 0;) {
 		const struct petal_note_key *key = &c->keys.at[n];
 
-		if (key->queue == note->queue && key->key == entry->key &&
-		    key->shelf != PETAL_NOTES_GATE)
+		if (key->queue == note->queue && key->key == entry->key)
 			return key->tag == entry->tag &&
 			       key->low <= entry->name &&
 			       entry->name <= key->high;
@@ -229,21 +228,63 @@ static bool waits(const struct census *c, const struct petal_note *note,
 }
 
 /* Without a gate, the next primary would let newer messages of the key pass. */
-static bool lacks_gate(const struct census *c, const struct petal_note *note,
+static bool has_gate(const struct petal_pack *pack,
+		     const struct petal_pack_entry *entry)
+{
+	const struct petal_pack_head *head = (const void *)pack->bytes;
+
+	for (uint32_t n = 0; n < head->blocks; n++) {
+		const struct petal_pack_entry *block =
+			(const void *)(pack->bytes + head->index +
+				       (size_t)n * PETAL_PACK_BLOCK_BYTES);
+		const struct petal_pack_gate *gates = (const void *)(block + 1);
+
+		for (uint32_t at = 0; at < block->length / sizeof(*gates);
+		     at++) {
+			if (pack->bytes + gates[at].offset ==
+			    (const uint8_t *)entry)
+				return gates[at].key == entry->key &&
+				       gates[at].name == entry->name;
+		}
+	}
+	return false;
+}
+
+static void check_gate(const struct census *c, const struct petal_note *note,
+		       const struct petal_pack *pack,
 		       const struct petal_pack_entry *entry)
 {
+	const struct petal_primary *p = c->primary;
+	const struct petal_queue_item newer = {
+		.lsn = (entry->name + 1) >> 8, .index = (entry->name + 1) & 0xff
+	};
+	struct petal_queue_found found;
+	unsigned i = note->queue - 1;
+	uint64_t ordinal;
+
 	if (note->kind != PETAL_SHELF_LATER || petal_note_is_withdrawn(note) ||
 	    entry->key == 0)
-		return false;
-	for (size_t n = c->keys.count; n-- > 0;) {
-		const struct petal_note_key *key = &c->keys.at[n];
-
-		if (key->shelf == PETAL_NOTES_GATE &&
-		    key->queue == note->queue && key->low == entry->name)
-			return key->key != entry->key ||
-			       key->due_ns < note->due_ns;
-	}
-	return true;
+		return;
+	SIM_EXPECT(c->ring->sim,
+		   has_gate(pack, entry) && note->indexed >= entry->name,
+		   "%s of r%u does not block a delayed key", c->what,
+		   c->ring->index);
+	if (p == NULL)
+		return;
+	SIM_EXPECT(c->ring->sim,
+		   primary_is_gated(
+			   p, i, &newer,
+			   &(struct petal_queue_terms){ .key = entry->key }),
+		   "the primary of r%u has forgotten a delayed key",
+		   c->ring->index);
+	SIM_EXPECT(
+		c->ring->sim,
+		!petal_queue_newest(&p->log->queues[i], entry->key, &ordinal) ||
+			petal_queue_look(&p->log->queues[i], ordinal, &found) !=
+				0 ||
+			shelves_name(&found.item) < entry->name,
+		"a message of r%u has passed a delayed one of its key",
+		c->ring->index);
 }
 
 static void count_pack(struct census *c, const struct petal_note *note,
@@ -263,16 +304,15 @@ static void count_pack(struct census *c, const struct petal_note *note,
 	for (; at < pack->length && !petal_note_is_history(note);
 	     at += petal_pack_entry_bytes(entry->flags, entry->length)) {
 		entry = (const void *)(pack->bytes + at);
-		if (!waits(c, note, entry))
+		if ((entry->flags & PETAL_PACK_BLOCK) != 0 ||
+		    !waits(c, note, entry))
 			continue;
 		SIM_EXPECT(c->ring->sim,
 			   entry->name >= note->low &&
 				   entry->name <= note->high,
 			   "a note of r%u does not cover its messages",
 			   c->ring->index);
-		SIM_EXPECT(c->ring->sim, !lacks_gate(c, note, entry),
-			   "%s of r%u does not block a delayed key", c->what,
-			   c->ring->index);
+		check_gate(c, note, pack, entry);
 		c->found[number_of(c, petal_pack_payload(entry))]
 			.counts[note->queue]++;
 		c->on_disk[note->queue]++;
@@ -314,10 +354,12 @@ static void compare_with_ledger(const struct census *c, struct sim_spot last)
 static void take(struct sim_ring *ring, const struct petal_primary *p,
 		 uint64_t end_pos, const char *what)
 {
-	struct census c = { .ring = ring,
-			    .what = what,
-			    .found = calloc(ring->messages.count,
-					    sizeof(*c.found)) };
+	struct census c = {
+		.ring = ring,
+		.what = what,
+		.primary = end_pos >= p->shelves->end_pos ? p : NULL,
+		.found = calloc(ring->messages.count, sizeof(*c.found))
+	};
 	struct sim_spot last = read_log(&c, p, end_pos);
 
 	if (c.found == NULL)

@@ -441,8 +441,14 @@ static void load(struct history *h, struct sim_ring *ring)
 static void draw_backlog(struct history *h, struct sim_shape *shape)
 {
 	uint64_t which = dice(h, 4);
+	uint64_t bits = petal_mix(h->sim->options.seed + h->sim->ring_count);
 
-	if (which == 0) {
+	if (which == 2 && bits % 4 != 0) {
+		/* Most often these are more delayed keys than the primary keeps in memory. */
+		shape->delays_results = true;
+		shape->delay_ns = PETAL_S(5) << (bits >> 2) % 3;
+		shape->keys = 16u << 2 * ((bits >> 8) % 5);
+	} else if (which == 0) {
 		shape->delays_all = true;
 		shape->delay_ns = PETAL_S(5) << dice(h, 3);
 	} else if (which == 1) {

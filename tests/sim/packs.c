@@ -257,7 +257,7 @@ static void check_new_pack(struct sim_ring *ring,
 		sim_tell(ring->sim, "  r%u %s a %s row", ring->index,
 			 notes->about.name_count > 0 ? "begins" : "merges into",
 			 kinds[note->kind]);
-	if (notes->about.key_count > 0 && note->kind == PETAL_SHELF_LATER)
+	if (petal_note_has_index(note))
 		sim_tell(ring->sim, "  r%u spills delayed keys", ring->index);
 	else if (notes->about.key_count > 1 && note->end == 1)
 		sim_tell(ring->sim, "  keys of r%u share a row", ring->index);

@@ -55,6 +55,8 @@ bool sim_message_is(const struct sim_ring *ring, uint32_t number,
 uint64_t sim_message_delay_ns(const struct sim_ring *ring, uint32_t number,
 			      uint32_t queue)
 {
+	if (queue == SIM_DONE && ring->shape.delays_results)
+		return number % 2 * (petal_mix(number) % ring->shape.delay_ns);
 	if (queue == SIM_DONE)
 		return number % 29 == 0 ? ring->shape.delay_ns / 8 : 0;
 	if (ring->shape.delays_all && number % 8 != 1)

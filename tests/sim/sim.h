@@ -75,6 +75,7 @@ struct sim_shape {
 	/* Some messages have a delay of up to this time. Others expire, or have keys or traces. */
 	uint64_t delay_ns;
 	bool delays_all; /* most messages have a random delay, of at least half that time */
+	bool delays_results; /* half of the results have one, of up to that time */
 	uint32_t keys; /* most results have one of so many keys, of which 7/8 get stuck */
 	uint64_t keep_ms, keep_bytes; /* the history of "work"; none */
 	bool grows; /* the ring sizes itself, and data_bytes is its full size */

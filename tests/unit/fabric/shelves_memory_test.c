@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "fabric/protocol/lasting.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 #include "fabric/replica/rings.h"
@@ -501,6 +502,214 @@ static void delayed_keys__are_free_after_a_lost_pack(void)
 	assert_empty();
 }
 
+/* The primary has memory for the gates of a few dozen keys. */
+#define MANY_KEYS 1500u
+#define FAR_NS PETAL_S(100)
+
+static uint32_t put_counts[2 * MANY_KEYS + 1], take_counts[2 * MANY_KEYS + 1];
+
+static void put_next(uint64_t key, uint64_t after_ns)
+{
+	put(put_counts[key]++, (struct petal_output){ .queue = SIM_WORK,
+						      .length = 100,
+						      .key = key,
+						      .after_ns = after_ns });
+}
+
+static uint64_t random_delay_ns(uint64_t n)
+{
+	return FAR_NS + petal_mix(seed << 32 | n) % PETAL_S(20);
+}
+
+/* Each key gets one message in each round, so most of them are due before an older one. */
+static void put_rounds(uint32_t keys, uint32_t rounds)
+{
+	memset(put_counts, 0, sizeof(put_counts));
+	memset(take_counts, 0, sizeof(take_counts));
+	begin_with(0, 64, 0);
+	for (uint32_t n = 0; n < keys * rounds; n++)
+		put_next(n % keys + 1, random_delay_ns(n));
+}
+
+/* No key may wait much longer than for its own delays. */
+static void finish_all_keys(void)
+{
+	uint64_t count = waiting(SIM_WORK);
+	uint64_t end_ns = sim_now_ns(sim) + FAR_NS + PETAL_S(40);
+	struct petal_message message;
+
+	sim_run(sim, FAR_NS - MIN(sim_now_ns(sim), FAR_NS));
+	for (uint64_t n = 0; n < count; n++) {
+		SIM_EXPECT(sim, take_within(SIM_WORK, PETAL_S(30), &message),
+			   "the queue withholds messages");
+		work_on(&message, take_counts, 0);
+		if (n == count / 2)
+			fail_over();
+	}
+	assert_memory_equal(take_counts, put_counts, sizeof(put_counts));
+	assert_true(sim_now_ns(sim) < end_ns);
+	assert_empty();
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+static void delayed_keys__spill_in_any_number(void)
+{
+	struct petal_message message;
+
+	put_rounds(MANY_KEYS, 1);
+	assert_in_range(primary()->shelves->queues[0].gates.count, 0,
+			MANY_KEYS / 4);
+	if (seed % 3 == 1)
+		fail_over();
+	for (uint32_t key = 1; key <= MANY_KEYS; key += 3)
+		put_next(key, 0);
+	if (seed % 3 == 2)
+		fail_over();
+	for (uint32_t key = MANY_KEYS + 1; key <= MANY_KEYS + 200; key++) {
+		put_next(key, 0);
+		message = take(SIM_WORK, 0);
+		assert_int_equal(message.key, key);
+		work_on(&message, take_counts, 0);
+	}
+	assert_false(take_within(SIM_WORK, PETAL_S(1), &message));
+	finish_all_keys();
+}
+
+/* There are more such keys than the behind shelves can have. */
+static void delayed_keys__keep_the_order_of_many_messages(void)
+{
+	put_rounds(200, 1);
+	for (uint32_t n = 0; n < 200 * 6; n++)
+		put_next(n / 6 + 1, n % 2 * random_delay_ns(n + 200));
+	finish_all_keys();
+}
+
+/* Each message spills alone, so a key has more gates than the primary keeps for it. */
+static void delayed_keys__keep_their_order_through_many_packs(void)
+{
+	put_rounds(250, 20);
+	finish_all_keys();
+}
+
+/* The new primary has to look the keys up, and other messages must not pass meanwhile. */
+static void free_keys__keep_their_place_in_the_queue(void)
+{
+	put_rounds(MANY_KEYS / 3, 1);
+	for (uint32_t n = 0; n < 40; n++)
+		put(n, (struct petal_output){ .queue = SIM_WORK,
+					      .length = 4,
+					      .key = n % 2 * (MANY_KEYS + n) });
+	fail_over();
+	for (uint32_t n = 0; n < 40; n++)
+		finish(SIM_WORK, n);
+}
+
+/* Takes a message with a lease that survives a failover, and then the next one of its key. */
+static void take_batch(struct petal_message batch[2])
+{
+	uint32_t holder = petal_lasting_holder(&ring()->log, SIM_WORK,
+					       ring()->owner, true);
+
+	sim_run(sim, PETAL_MS(500));
+	assert_ok(petal_ring_lease(ring(), SIM_WORK, holder, &batch[0]));
+	assert_ok(petal_ring_follow(ring(), &batch[0], &batch[1]));
+}
+
+static void note_leases(void)
+{
+	petal_lasting_changed(&ring()->log, SIM_WORK);
+	sim_program_acted(program, false);
+	sim_run(sim, PETAL_MS(200));
+}
+
+/* In some runs, the first message of the batch has been released. */
+static void leases__need_no_lookup_after_a_failover(void)
+{
+	struct petal_message batch[2];
+
+	begin_with(0, 64, 0);
+	put_next(MANY_KEYS, 0);
+	put_next(MANY_KEYS, 0);
+	for (uint32_t key = 1; key < MANY_KEYS / 3; key++)
+		put_next(key, FAR_NS);
+	take_batch(batch);
+	assert_ok(petal_ring_extend(ring(), &batch[1], PETAL_S(60)));
+	if (seed % 2 == 0)
+		assert_ok(petal_ring_release(ring(), &batch[0], 0, 0));
+	else
+		assert_ok(petal_ring_extend(ring(), &batch[0], PETAL_S(60)));
+	note_leases();
+	fail_over();
+	assert_ok(petal_lasting_resume(&ring()->log, ring()->owner,
+				       sim_now_ns(sim), &batch[1]));
+}
+
+/* The log still shows the lease of a batch's second message, when the first one could spill. */
+static void outdated_lease__lets_no_message_pass_its_key(void)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 3000,
+				       .key = KEY };
+	struct petal_message batch[2];
+	struct petal_shelves *s;
+
+	begin_with(0, 64, 0);
+	s = primary()->shelves;
+	put(0, output);
+	output.length = 14000;
+	put(1, output);
+	take_batch(batch);
+	for (unsigned n = 0; n < 2; n++)
+		assert_ok(petal_ring_extend(ring(), &batch[n], PETAL_MS(800)));
+	note_leases();
+	primary()->memos.look_ns = PETAL_CLOCK_NEVER;
+	assert_ok(petal_ring_release(ring(), &batch[1], 0, 0));
+	assert_ok(petal_ring_release(ring(), &batch[0], PETAL_S(20), 0));
+	sim_program_acted(program, false);
+	while (s->unfinished.pack == NULL) {
+		assert_true(sim_now_ns(sim) < PETAL_S(5));
+		sim_run(sim, PETAL_US(100));
+	}
+	s->queues[0].rest_ns[PETAL_SHELF_LATER] = PETAL_CLOCK_NEVER;
+	sim_run(sim, PETAL_MS(200));
+	assert_int_equal(petal_shelves_count(primary(), 0).messages, 1);
+	fail_over();
+	for (uint32_t n = 0; n < 2; n++) {
+		assert_true(take_within(SIM_WORK, PETAL_S(21), batch));
+		assert_int_equal(*(const uint32_t *)batch->bytes, n);
+		assert_ok(pass_within(batch, NULL, PATIENCE_NS));
+	}
+}
+
+/* Nobody can tell which keys the pack has, so they all wait until it is given up. */
+static void lookups__go_on_after_a_lost_pack(void)
+{
+	const struct petal_shelves *s;
+	const struct petal_note *note;
+
+	put_rounds(MANY_KEYS * 2, 1);
+	sim_run(sim, PETAL_S(5));
+	s = primary()->shelves;
+	note = &s->rows[0].note;
+	for (unsigned n = 0; n < s->row_count; n++) {
+		if (s->rows[n].note.end - s->rows[n].note.first >
+		    note->end - note->first)
+			note = &s->rows[n].note;
+	}
+	assert_true(note->end - note->first > 2);
+	sim_lose_named(sim, RING,
+		       (struct petal_pack_name){ note->row,
+						 note->first + seed % 3, 0 });
+	sim_kill(sim, first, SIM_PROCESS);
+	sim_start(sim, first);
+	put(5, (struct petal_output){
+		       .queue = SIM_WORK, .length = 4, .key = UINT64_MAX });
+	sim_run(sim, PETAL_S(20));
+	assert_non_null(petal_shelves_missing(primary()));
+	assert_ok(sim_ask(sim, sim_primary(sim, RING), ACCEPT_LOSS));
+	finish(SIM_WORK, 5);
+}
+
 static void assert_age(uint64_t due_ns)
 {
 	struct daemon_ring *slot = sim_slot(&sim->nodes[sim_primary(sim, RING)],
@@ -881,6 +1090,13 @@ int main(int argc, char **argv)
 		SCENE(delayed_keys__are_free_after_their_expiry),
 		SCENE(delayed_keys__are_free_after_a_purge),
 		SCENE(delayed_keys__are_free_after_a_lost_pack),
+		SCENE(delayed_keys__spill_in_any_number),
+		SCENE(delayed_keys__keep_the_order_of_many_messages),
+		SCENE(delayed_keys__keep_their_order_through_many_packs),
+		SCENE(free_keys__keep_their_place_in_the_queue),
+		SCENE(leases__need_no_lookup_after_a_failover),
+		SCENE(outdated_lease__lets_no_message_pass_its_key),
+		SCENE(lookups__go_on_after_a_lost_pack),
 		SCENE(age__of_delayed_messages_begins_when_they_are_due),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The indexes of the later shelf: see pack.h and shelves_gates.c. Each is a part of its pack, so it
+ * is stored, repaired, backed up and deleted with it. A gate counts until its row's front passes it.
+ *
+ * A lookup visits each pack once for all of its keys. It reads the head, and then the blocks at the
+ * places that the hashes suggest. A lookup that builds a filter reads all blocks.
+ *
+ * Rows change meanwhile, but a lookup visits them in the order of their ids, and a merge moves
+ * messages only to a newer row. A message that spills meanwhile has its gate in memory.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/protocol/shelves_private.h"
+#include "shm/mix.h"
+
+/* A filter has at least 32 bits for each key, unless it would exceed 8 MiB. */
+#define FILTER_WORDS_MAX (UINT64_C(1) << 20)
+#define WORD_KEYS 2u
+/* The blocks before and after the place of a hash that one read gets. */
+#define AROUND_BLOCKS 2u
+#define ALL_BYTES (256u << 10)
+
+/* Writing. */
+
+static int compare(const void *a, const void *b)
+{
+	const struct petal_pack_gate *x = a, *y = b;
+
+	if (x->key != y->key)
+		return petal_mix(x->key) < petal_mix(y->key) ? -1 : 1;
+	return (x->name > y->name) - (x->name < y->name);
+}
+
+/* Returns the number of the gates. */
+static uint32_t list_gates(const struct petal_pack *pack,
+			   struct petal_note *note,
+			   struct petal_pack_gate *list)
+{
+	const struct petal_pack_entry *entry;
+	uint32_t count = 0;
+
+	for (uint32_t at = sizeof(struct petal_pack_head); at < pack->length;
+	     at +=
+	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length)) {
+		entry = (const void *)(pack->bytes + at);
+		if (entry->key == 0)
+			continue;
+		list[count++] =
+			(struct petal_pack_gate){ entry->key, entry->name,
+						  shelves_order(note, entry),
+						  at, 0 };
+		note->indexed = MAX(note->indexed, entry->name);
+	}
+	qsort(list, count, sizeof(*list), compare);
+	return count;
+}
+
+/* The pack has one user, so it may move. */
+static bool append(struct petal_pack **pack, const struct petal_pack_gate *list,
+		   uint32_t count)
+{
+	uint32_t blocks = howmany(count, PETAL_PACK_BLOCK_GATES);
+	size_t length = (*pack)->length +
+			blocks * sizeof(struct petal_pack_entry) +
+			count * sizeof(*list);
+	struct petal_pack *longer = realloc(*pack, sizeof(*longer) + length);
+	struct petal_pack_head *head;
+	uint8_t *to;
+
+	if (longer == NULL)
+		return false;
+	head = (void *)longer->bytes;
+	head->index = longer->length;
+	head->blocks = blocks;
+	to = longer->bytes + longer->length;
+	for (uint32_t n = 0; n < count; n += PETAL_PACK_BLOCK_GATES) {
+		const struct petal_pack_entry block = {
+			.length = MIN(count - n, PETAL_PACK_BLOCK_GATES) *
+				  (uint32_t)sizeof(*list),
+			.flags = PETAL_PACK_BLOCK,
+		};
+
+		to = mempcpy(mempcpy(to, &block, sizeof(block)), list + n,
+			     block.length);
+	}
+	longer->length = (uint32_t)length;
+	*pack = longer;
+	return true;
+}
+
+bool shelves_add_index(struct petal_pack **pack, struct petal_note *note)
+{
+	struct petal_pack_head *head = (void *)(*pack)->bytes;
+	struct petal_pack_gate *list;
+	uint32_t count;
+	bool fits;
+
+	if (note->kind != PETAL_SHELF_LATER)
+		return true;
+	note->indexed = head->index = head->blocks = 0;
+	/* The queue gets no other message before the withdrawn ones. */
+	if (petal_note_is_withdrawn(note))
+		return true;
+	list = malloc(note->count * sizeof(*list));
+	if (list == NULL)
+		return false;
+	count = list_gates(*pack, note, list);
+	fits = count == 0 || append(pack, list, count);
+	note->bytes = (*pack)->length;
+	free(list);
+	return fits;
+}
+
+/* Filters. */
+
+static bool has_index(const struct petal_note *note, unsigned i)
+{
+	return note->queue == i + 1 && petal_note_is_live(note) &&
+	       petal_note_has_index(note);
+}
+
+uint64_t shelves_count_indexed(const struct petal_shelves *s, unsigned i)
+{
+	uint64_t count = 0;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (has_index(note, i))
+			count += MAX(note->count - note->taken_count, 1);
+	}
+	return count;
+}
+
+/* A filter cannot drop keys. It is built again when as many have been added as it had at first. */
+bool shelves_open_filter(const struct petal_primary *p, unsigned i,
+			 struct shelves_filter *ret_filter)
+{
+	uint64_t keys = 2 * shelves_count_indexed(p->shelves, i) +
+			shelves_pack_bytes(p) / sizeof(struct petal_pack_entry);
+	uint64_t least = MIN(keys / WORD_KEYS, FILTER_WORDS_MAX);
+	unsigned shift = (unsigned)__builtin_clzll(least - 1);
+	uint64_t *words = calloc(UINT64_C(1) << (64 - shift), sizeof(*words));
+
+	if (words != NULL)
+		*ret_filter =
+			(struct shelves_filter){ words, shift, (int64_t)keys };
+	return words != NULL;
+}
+
+static uint64_t bits_of(uint64_t hash)
+{
+	uint64_t bits = 0;
+
+	for (unsigned n = 0; n < 4; n++)
+		bits |= UINT64_C(1) << (hash >> 6 * n & 63);
+	return bits;
+}
+
+void shelves_filter_add(struct shelves_filter *filter, uint64_t key)
+{
+	uint64_t hash = petal_mix(key);
+
+	if (filter->words == NULL)
+		return;
+	filter->words[hash >> filter->shift] |= bits_of(hash);
+	filter->room--;
+}
+
+bool shelves_filter_has(const struct shelves_filter *filter, uint64_t key)
+{
+	uint64_t hash = petal_mix(key);
+
+	return filter->words == NULL ||
+	       (~filter->words[hash >> filter->shift] & bits_of(hash)) == 0;
+}
+
+/* Lookups. */
+
+/* Moves a lookup to the next pack that still has messages. Returns its row, or NULL at the end. */
+static struct shelves_row *find_pack(const struct petal_shelves *s, unsigned i,
+				     struct shelves_lookup *lookup)
+{
+	struct petal_pack_name *name = &lookup->name;
+
+	for (struct shelves_row *row = s->rows; row < s->rows + s->row_count;
+	     row++) {
+		const struct petal_note *note = &row->note;
+
+		if (note->row < name->row || !has_index(note, i))
+			continue;
+		if (note->row > name->row || note->first > name->number) {
+			*name = (struct petal_pack_name){ note->row,
+							  note->first, 0 };
+			lookup->blocks = 0;
+		}
+		if (name->number < note->end)
+			return row;
+	}
+	return NULL;
+}
+
+static bool reads_all(const struct shelves_lookup *lookup)
+{
+	return lookup->filter.words != NULL ||
+	       lookup->count * 4 * AROUND_BLOCKS >= lookup->blocks;
+}
+
+/* Chooses the first block to read for the next hash. */
+static void seek(struct shelves_lookup *lookup)
+{
+	uint32_t guess;
+
+	lookup->block = lookup->passed;
+	if (lookup->next == lookup->count || reads_all(lookup))
+		return;
+	guess = (uint32_t)((lookup->hashes[lookup->next] >> 32) *
+				   lookup->blocks >>
+			   32);
+	if (guess > lookup->passed + AROUND_BLOCKS)
+		lookup->block = guess - AROUND_BLOCKS;
+}
+
+static void visit(struct petal_primary *p, const struct petal_note *note,
+		  struct shelves_lookup *lookup,
+		  const struct petal_pack_entry *block)
+{
+	const struct petal_pack_gate *gate =
+		(const void *)petal_pack_payload(block);
+	const struct petal_pack_gate *end =
+		gate + block->length / sizeof(*gate);
+	uint32_t front = lookup->name.number == note->first ? note->offset : 0;
+	uint32_t next = lookup->next;
+
+	/* Keys with many messages shift the others. */
+	if (lookup->block > lookup->passed && gate < end &&
+	    petal_mix(gate->key) >= lookup->hashes[next]) {
+		lookup->block -=
+			MIN(lookup->block - lookup->passed, 2 * AROUND_BLOCKS);
+		return;
+	}
+	for (; gate < end; gate++) {
+		uint64_t hash = petal_mix(gate->key);
+
+		while (next < lookup->count && lookup->hashes[next] < hash)
+			next++;
+		if (gate->offset < front)
+			continue;
+		shelves_filter_add(&lookup->filter, gate->key);
+		if (next < lookup->count && lookup->hashes[next] == hash)
+			shelves_found_gate(p, note->queue - 1, gate);
+	}
+	lookup->passed = ++lookup->block;
+	if (next == lookup->next)
+		return;
+	lookup->next = next;
+	seek(lookup);
+}
+
+/* Returns whether the lookup has finished its pack. */
+static bool search_pack(struct petal_primary *p, const struct petal_note *note,
+			struct shelves_lookup *lookup,
+			struct shelves_tries *tries)
+{
+	unsigned reader = SHELVES_LOOKUP_READER + note->queue - 1;
+	const struct petal_pack_entry *block;
+	const struct petal_pack_head *head;
+
+	if (lookup->blocks == 0) {
+		head = shelves_head(p, reader, tries, lookup->name);
+		if (head == NULL)
+			return false;
+		lookup->index = head->index;
+		lookup->blocks = head->blocks;
+		lookup->passed = lookup->next = 0;
+		seek(lookup);
+	}
+	while (lookup->passed < lookup->blocks &&
+	       (lookup->next < lookup->count || lookup->filter.words != NULL)) {
+		block = shelves_entry(
+			p, reader, tries, lookup->name,
+			lookup->index + lookup->block * PETAL_PACK_BLOCK_BYTES,
+			reads_all(lookup) ? ALL_BYTES
+					  : (2 * AROUND_BLOCKS + 1) *
+						    PETAL_PACK_BLOCK_BYTES,
+			&head);
+		if (block == NULL)
+			return false;
+		visit(p, note, lookup, block);
+	}
+	return true;
+}
+
+bool shelves_look_up(struct petal_primary *p, unsigned i)
+{
+	struct shelves_lookup *lookup = &p->shelves->queues[i].lookup;
+	struct shelves_row *row;
+
+	while ((row = find_pack(p->shelves, i, lookup)) != NULL) {
+		struct shelves_tries *tries = lookup->name.number ==
+							      row->note.first
+						      ? &row->tries
+						      : &row->inner_tries;
+
+		if (!search_pack(p, &row->note, lookup, tries)) {
+			/* A merge writes a new index, or else moves the lost pack to the front. */
+			if (tries->failures >= 2) {
+				row->is_torn = true;
+				p->shelves->merged_pos = 0;
+			}
+			return false;
+		}
+		lookup->name.number++;
+		lookup->blocks = 0;
+	}
+	return true;
+}
