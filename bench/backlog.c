@@ -10,7 +10,7 @@
  *              beside one that spills. Both neighbours run at their full speed. As a control, two
  *              threads only spin, which shows what busy CPUs do to this machine's disk
  *    depth     memory, failover, restart and a new member: see backlog_depth.c
- *    delayed   the same with delayed messages
+ *    delayed   the same with delayed messages, first without keys and then with a key each
  *    history   read a history again, beside cat of its files: see backlog_history.c
  *    retries   a backlog in which each message fails: see backlog_retries.c
  */

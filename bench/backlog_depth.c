@@ -34,7 +34,7 @@
 struct depth {
 	char name[32];
 	uint64_t count; /* messages to put */
-	bool is_floor, delays;
+	bool is_floor, delays, has_keys;
 	struct petal_nest nest;
 	struct petal_trio trio;
 	struct backlog_user user;
@@ -189,6 +189,7 @@ static int load(struct depth *depth, unsigned rounds)
 	if (depth->delays)
 		err = backlog_pump(user, ready = 2 * (uint64_t)rounds, 0);
 	user->delays = depth->delays;
+	user->has_keys = depth->has_keys;
 	user->patience_ns = depth->is_floor ? FULL_NS
 			    : depth->delays ? STUCK_NS
 					    : 0;
@@ -417,5 +418,10 @@ int backlog_depths(struct petal_row_sink *to,
 	deep = (struct depth){ .name = "delayed",
 			       .count = delayed,
 			       .delays = true };
-	return measure(&deep, options);
+	err = measure(&deep, options);
+	deep = (struct depth){ .name = "delayed-keys",
+			       .count = delayed,
+			       .delays = true,
+			       .has_keys = true };
+	return err < 0 ? err : measure(&deep, options);
 }

@@ -93,6 +93,7 @@ static void start_put(struct pump *pump, struct put *put, unsigned count)
 			.queue = 1,
 			.length = BACKLOG_BYTES,
 			.bytes = put->payloads[i],
+			.key = user->has_keys ? user->posted : 0,
 			.after_ns =
 				user->delays
 					? PETAL_S(3600) +

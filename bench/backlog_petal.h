@@ -19,7 +19,8 @@
 struct backlog_user {
 	struct petal_client *client;
 	enum petal_level level;
-	bool delays; /* each message by one hour to one day, at random */
+	bool delays;   /* each message by one hour to one day, at random */
+	bool has_keys; /* each message has one of its own */
 	uint64_t patience_ns; /* of a call; 0: BACKLOG_PATIENCE_NS */
 	uint64_t posted, stored, taken, acked;
 };

@@ -31,7 +31,8 @@ expect retries first-try
 expect load full-ring '; 0 MiB on disk'
 expect load 20MiB '"20480 messages; [12][0-9] MiB on disk'
 expect load delayed '; [1-9] MiB on disk'
-for depth in 20MiB delayed; do
+expect load delayed-keys '; [1-9] MiB on disk'
+for depth in 20MiB delayed delayed-keys; do
 	expect failover "$depth" 'x a full ring'
 	expect restart "$depth" 'x a full ring'
 done
