@@ -21,7 +21,7 @@
  *
  *    a TXN    | copies, as in carry.h | their memo | step 48 |
  *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED. As their ordinal, they
- *                have the end of the message's delay, even a past one, or 0, and PETAL_NOTES_HAD_SLOT
+ *                have the end of the delay, even a past one, or 0, and PETAL_NOTES_HAD_SLOT
  *
  * A note replaces the earlier one of its row, and a key the earlier one of its queue. The
  * functions do no I/O.

@@ -231,7 +231,7 @@ struct petal_primary_turn {
 /* The primary's private data for a slot of a lease table. */
 struct petal_primary_slot {
 	uint64_t noted; /* a hash of the tries that a memo has */
-	/* When the message became ready; may be before 0. Of this epoch, only @dated has it. */
+	/* When the message became ready; may be before 0. In this epoch, it is only for @dated. */
 	int64_t ready_ns;
 	uint64_t dated;    /* a name */
 	uint64_t heard_ns; /* of an absent holder; 0: it was not absent */

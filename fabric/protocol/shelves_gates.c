@@ -571,7 +571,7 @@ static void evict(struct petal_primary *p, unsigned i)
 	drop_stored(q);
 }
 
-/* Forgets what the indexes have said, because a purge or a loss has dropped some, or all have ended. */
+/* Forgets the indexes, because a purge or a loss has dropped some, or all have ended. */
 static void forget(struct petal_primary *p, unsigned i)
 {
 	struct shelves_queue *q = &p->shelves->queues[i];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The indexes of the later shelf: see pack.h and shelves_gates.c. Each is a part of its pack, so it
- * is stored, repaired, backed up and deleted with it. A gate counts until its row's front passes it.
+ * is stored, repaired, backed up and deleted with it. A gate counts until the front passes it.
  *
  * A lookup visits each pack once for all of its keys. It reads the head, and then the blocks at the
  * places that the hashes suggest. A lookup that builds a filter reads all blocks.

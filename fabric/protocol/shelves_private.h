@@ -94,7 +94,7 @@ struct shelves_gate {
 	uint32_t next_free; /* of a free place: the next one, + 1 */
 	bool is_stored; /* false: the message is in the tail, or in a LOAD */
 	bool is_oldest; /* as PETAL_PACK_OLDEST */
-	/* Of a range: the next lookup has its key; the present one has it. */
+	/* The next lookup has the key of this range; the present one has it. */
 	bool is_wanted, is_asked;
 };
 
