@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fabric/net/keepalive.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 
@@ -54,19 +55,10 @@ void line_fini(struct line *line)
 
 int line_greet(struct line *line, uint32_t flags)
 {
-	static const int options[][3] = {
-		{ IPPROTO_TCP, TCP_NODELAY, 1 },
-		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
-		{ IPPROTO_TCP, TCP_KEEPIDLE, IDLE_S },
-		{ IPPROTO_TCP, TCP_KEEPINTVL, 1 },
-		{ IPPROTO_TCP, TCP_KEEPCNT, LINE_DEAD_S - WATCHED_IDLE_S },
-		/* Keeps the probes of a closed receive window frequent. */
-		{ IPPROTO_TCP, TCP_RTO_MAX_MS, 3000 },
-	};
-
-	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
-		setsockopt(line->fd, options[i][0], options[i][1],
-			   &options[i][2], sizeof(int));
+	net_keep_alive(line->fd, IDLE_S, 1, LINE_DEAD_S - WATCHED_IDLE_S, 0);
+	/* Keeps the probes of a closed receive window frequent. */
+	setsockopt(line->fd, IPPROTO_TCP, TCP_RTO_MAX_MS, &(int){ 3000 },
+		   sizeof(int));
 	memcpy(line->mine.magic, FRAME_MAGIC, sizeof(line->mine.magic));
 	line->mine.version = FRAME_VERSION;
 	line->mine.flags = flags;
@@ -78,8 +70,7 @@ int line_greet(struct line *line, uint32_t flags)
 
 void line_watch_peer(const struct line *line)
 {
-	setsockopt(line->fd, IPPROTO_TCP, TCP_KEEPIDLE,
-		   &(int){ WATCHED_IDLE_S }, sizeof(int));
+	net_keep_alive(line->fd, WATCHED_IDLE_S, 0, 0, 0);
 }
 
 void line_end_by_reset(const struct line *line)

@@ -1,6 +1,7 @@
 net_sources = files(
   'address.c',
   'bytes.c',
+  'keepalive.c',
   'lookup.c',
   'tls.c',
   'tls_stream.c',

@@ -19,13 +19,13 @@
 #include <endian.h>
 #include <errno.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
 #include "fabric/config/names.h"
+#include "fabric/net/keepalive.h"
 #include "fabric/registry/craft.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -259,14 +259,10 @@ link_new(struct petal_registry_transport *transport,
  */
 static void link_tune(struct petal_registry_link *link)
 {
-	unsigned unacked_ms = UNACKED_MS;
 	uv_os_fd_t fd;
 
-	uv_tcp_nodelay(link->tcp, 1);
-	uv_tcp_keepalive(link->tcp, 1, KEEPALIVE_S);
 	if (uv_fileno((uv_handle_t *)link->tcp, &fd) == 0)
-		(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked_ms,
-				 sizeof(unacked_ms));
+		net_keep_alive(fd, KEEPALIVE_S, 1, 10, UNACKED_MS);
 }
 
 static bool link_write(struct petal_registry_link *link, void *bytes,

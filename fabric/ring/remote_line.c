@@ -2,14 +2,13 @@
 #include "fabric/ring/remote_line.h"
 
 #include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "fabric/net/keepalive.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -24,26 +23,12 @@ static uint32_t padded(uint32_t length)
 void petal_far_line_init(struct petal_far_line *line, int fd,
 			 uint32_t length_max)
 {
-	static const struct {
-		int level, name, value;
-	} options[] = {
-		{ IPPROTO_TCP, TCP_NODELAY, 1 },
-		{ SOL_SOCKET, SO_KEEPALIVE, 1 },
-		{ IPPROTO_TCP, TCP_KEEPIDLE, 1 },
-		{ IPPROTO_TCP, TCP_KEEPINTVL, 1 },
-		{ IPPROTO_TCP, TCP_USER_TIMEOUT,
-		  (int)(PETAL_FAR_PATIENCE_NS / PETAL_MS(1)) },
-	};
-
 	*line = (struct petal_far_line){
 		.fd = fd,
 		.moved_fd = -1,
 		.length_max = length_max,
 	};
-	/* These fail on other kinds of sockets, which do not need them. */
-	for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
-		(void)setsockopt(fd, options[i].level, options[i].name,
-				 &options[i].value, sizeof(options[i].value));
+	net_keep_alive(fd, 1, 1, 0, (int)(PETAL_FAR_PATIENCE_NS / PETAL_MS(1)));
 }
 
 void petal_far_line_fini(struct petal_far_line *line)

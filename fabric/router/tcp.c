@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/net/address.h"
+#include "fabric/net/keepalive.h"
 #include "shm/kernel/descriptor.h"
 
 #define IDLE_S 6
@@ -33,11 +34,7 @@ static int stream_make(int fd, const struct sockaddr_storage *address,
 		close(fd);
 		return -ENOMEM;
 	}
-	option_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	option_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-	option_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, IDLE_S);
-	option_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, PROBE_S);
-	option_set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, SILENCE_MS);
+	net_keep_alive(fd, IDLE_S, PROBE_S, 0, SILENCE_MS);
 	net_address_print((const struct sockaddr *)address, stream->address,
 			  sizeof(stream->address));
 	stream->carrier = &router_tcp;

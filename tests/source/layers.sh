@@ -2,8 +2,8 @@
 # The strict order of the house: shm < rings < actors < topology < fabric. A
 # folder includes itself and what is under it; only fabric/ sees libfabric and
 # liburing. The folders of fabric/ have the rows of fabric/README.md, and only
-# fabric/net/ asks the resolver. First the check is shown to fail on a tree that
-# breaks each rule.
+# fabric/net/ asks the resolver, or sets TCP keepalive. First the check is shown
+# to fail on a tree that breaks each rule.
 #
 #   tests/source/layers.sh [ROOT]
 
@@ -35,6 +35,9 @@ look='
 		sub(/\/\*.*/, "", code)
 		if (code ~ /getaddrinfo(_a)?\(|gethostbyname/ && FILENAME != "fabric/net/address.c")
 			print FILENAME ":" FNR ": only fabric/net/address.c calls the resolver"
+		if (own == "fabric" && folder != "net" &&
+		    code ~ /SO_KEEPALIVE|TCP_KEEP|TCP_USER_TIMEOUT|uv_tcp_keepalive/)
+			print FILENAME ":" FNR ": expected net_keep_alive()"
 	}
 	!/^[ \t]*#[ \t]*include[ \t]*["<]/ { next }
 	{
@@ -117,6 +120,7 @@ prove_that_it_can_fail() {
 	expect 0 fabric/net/address.c '<netdb.h>' 'getaddrinfo(a, b, c, d);'
 	expect 0 fabric/router/tcp.c '<netdb.h>' 'int code; /* of getaddrinfo() */'
 	expect 1 fabric/router/tcp.c '<netdb.h>' 'getaddrinfo(a, b, c, d);'
+	expect 1 fabric/router/tcp.c '<netdb.h>' 'set(fd, TCP_USER_TIMEOUT, 1);'
 	expect 2 shm/clock.c '"../rings/mpsc.h"'
 }
 
