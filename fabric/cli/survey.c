@@ -3,15 +3,12 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
 
-#include "fabric/config/local.h"
 #include "fabric/config/quote.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
-#include "fabric/ring/control.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -59,23 +56,17 @@ static int receive(struct cli_survey *survey, json_t **ret_answer)
 	survey->is_late = !has_news(survey, survey->patience_ns);
 	if (survey->is_late)
 		return -ETIMEDOUT;
-	err = petal_control_receive(survey->node.fd, &answer, NULL, 0);
-	/* A node that refuses a program says why, and then closes the socket. */
-	if (err == -EPIPE)
-		err = petal_control_receive(survey->node.fd, &answer, NULL, 0);
+	err = node_receive(survey->node.fd, &answer, NULL, 0);
 	if (err < 0)
 		return err;
-	if (json_is_true(json_object_get(answer, "ok"))) {
-		json_object_del(answer, "ok");
-		json_object_del(answer, "id");
+	err = node_judge(&survey->node, answer, "");
+	json_object_del(answer, "ok");
+	json_object_del(answer, "id");
+	if (err == 0)
 		*ret_answer = answer;
-		return 0;
-	}
-	snprintf(survey->node.error, sizeof(survey->node.error), "%s",
-		 cli_ask_text(answer, "message"));
-	err = (int)number(answer, "error");
-	json_decref(answer);
-	return err < 0 ? err : -PETAL_ECORRUPT;
+	else
+		json_decref(answer);
+	return err;
 }
 
 /* petal_node_request() with the survey's patience. Releases @question. */
@@ -91,23 +82,6 @@ static int request(struct cli_survey *survey, json_t *question,
 	return err == 0 || err == -EPIPE ? receive(survey, ret_answer) : err;
 }
 
-static int dial(struct cli_survey *survey)
-{
-	struct petal_local local;
-	int fd, err = petal_local_open(survey->dir, PETAL_NODE_SOCKET, &local);
-
-	if (err < 0)
-		return err;
-	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	/* EAGAIN: petald has accepted nobody for a long time. */
-	if (fd < 0 || connect(fd, (const struct sockaddr *)&local.address,
-			      sizeof(local.address)) < 0)
-		err = errno == EAGAIN ? -ETIMEDOUT : -errno;
-	petal_local_close(&local);
-	survey->node.fd = fd;
-	return err;
-}
-
 int cli_survey_attach(struct cli_survey *survey)
 {
 	json_t *answer = NULL;
@@ -118,13 +92,14 @@ int cli_survey_attach(struct cli_survey *survey)
 	if (survey->node.fd >= 0 && !has_news(survey, 0))
 		return survey->is_late ? -ETIMEDOUT : 0;
 	cli_survey_close(survey);
-	err = dial(survey);
-	if (err == 0)
-		err = request(survey,
-			      json_pack("{s:s, s:i, s:b}", "op", "hello",
-					"version", PETAL_CONTROL_VERSION,
-					"watches", 1),
-			      &answer);
+	err = node_dial(survey->dir, 0);
+	if (err < 0)
+		return err == -EAGAIN ? -ETIMEDOUT : err;
+	survey->node.fd = err;
+	err = request(survey,
+		      json_pack("{s:s, s:i, s:b}", "op", "hello", "version",
+				PETAL_CONTROL_VERSION, "watches", 1),
+		      &answer);
 	json_decref(answer);
 	if (err < 0 && !survey->is_late)
 		cli_survey_close(survey);

@@ -8,38 +8,18 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fabric/config/local.h"
-#include "fabric/ring/control.h"
+#include "fabric/ring/dial.h"
 #include "shm/error.h"
-#include "shm/kernel/descriptor.h"
-
-static int refusal_of(struct client_link *link, const json_t *answer)
-{
-	json_int_t err = json_integer_value(json_object_get(answer, "error"));
-	const char *why = json_string_value(json_object_get(answer, "message"));
-
-	if (json_is_true(json_object_get(answer, "ok")))
-		return 0;
-	snprintf(link->node.error, sizeof(link->node.error), "%s",
-		 why == NULL ? "petald has given no reason" : why);
-	return err < 0 && err > INT16_MIN && err != -EPIPE ? (int)err
-							   : -PETAL_ECORRUPT;
-}
 
 static void on_ready(struct petal_client *client, struct client_watch *watch,
 		     uint32_t events)
 {
 	struct client_link *link = CLIENT_OF(watch, struct client_link, watch);
 	struct client_answer answer = { .fds = { -1, -1, -1 } };
-	int err = petal_control_receive(watch->fd, &answer.object, answer.fds,
-					CLIENT_LINK_FDS);
-	const json_t *id;
+	int err = node_receive(watch->fd, &answer.object, answer.fds,
+			       CLIENT_LINK_FDS);
 
 	(void)events;
-	/* A node that refuses a program says why, and closes the socket. Its words come second. */
-	if (err == -EPIPE)
-		err = petal_control_receive(watch->fd, &answer.object,
-					    answer.fds, CLIENT_LINK_FDS);
 	if (err == -EAGAIN)
 		return;
 	if (err < 0) {
@@ -51,10 +31,10 @@ static void on_ready(struct petal_client *client, struct client_watch *watch,
 		link->answer(link, &answer);
 		return;
 	}
-	id = json_object_get(answer.object, "id");
-	if (id == NULL ||
-	    (uint64_t)json_integer_value(id) == link->node.request_id) {
-		answer.err = refusal_of(link, answer.object);
+	if (!node_is_late(&link->node, answer.object)) {
+		err = node_judge(&link->node, answer.object,
+				 "petald has given no reason");
+		answer.err = err == -EPIPE ? -PETAL_ECORRUPT : err;
 		link->has_refused = answer.err < 0;
 		link->answer(link, &answer);
 	}
@@ -77,31 +57,12 @@ static int watch_socket(struct petal_client *client, struct client_link *link)
 	return err;
 }
 
-static int connect_to(const char *dir)
-{
-	struct petal_local local;
-	int fd, err = petal_local_open(dir, PETAL_NODE_SOCKET, &local);
-
-	if (err < 0)
-		return err;
-	fd = petal_descriptor_raise(socket(
-		AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-	if (fd >= 0 && connect(fd, (const struct sockaddr *)&local.address,
-			       sizeof(local.address)) < 0) {
-		err = -errno;
-		close(fd);
-		fd = err;
-	}
-	petal_local_close(&local);
-	return fd;
-}
-
 int client_link_open(struct petal_client *client, struct client_link *link,
 		     const char *dir)
 {
 	char path[PATH_MAX];
-	int err = connect_to(
-		client_settings_path(client_settings(client), dir, path));
+	int err = node_dial(
+		client_settings_path(client_settings(client), dir, path), 0);
 
 	if (err >= 0) {
 		link->node.fd = err;

@@ -12,14 +12,11 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/queue.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-#include "fabric/config/local.h"
 #include "fabric/front/front.h"
 #include "fabric/front/seed.h"
-#include "fabric/node.h"
-#include "fabric/ring/control.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -232,21 +229,13 @@ static void rest(struct front_store *store)
 
 static void connect_to_node(struct front_store *store)
 {
-	const int type = SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK;
-	struct petal_local local;
-	int fd;
+	int fd = node_dial(store->dir, 0);
 
-	if (petal_local_open(store->dir, PETAL_NODE_SOCKET, &local) < 0)
-		return;
-	fd = socket(AF_UNIX, type, 0);
 	if (fd >= 0 &&
-	    connect(fd, (struct sockaddr *)&local.address,
-		    sizeof(local.address)) == 0 &&
 	    front_watch(store->front, &store->answers, fd, EPOLLIN) == 0)
 		store->fd = fd;
 	else if (fd >= 0)
 		close(fd);
-	petal_local_close(&local);
 }
 
 /* A swap that was sent may have taken effect, so it is not sent again. */

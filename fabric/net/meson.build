@@ -1,4 +1,6 @@
 net_sources = files(
+  # It needs the packets of ring/control.h, so it lies in that row.
+  '../ring/dial.c',
   'address.c',
   'bytes.c',
   'keepalive.c',
@@ -12,7 +14,7 @@ net_dep = declare_dependency(
   link_with: static_library('petalith-net',
     net_sources,
     include_directories: root_inc,
-    dependencies: gnutls_dep.partial_dependency(compile_args: true, includes: true),
+    dependencies: [gnutls_dep.partial_dependency(compile_args: true, includes: true), jansson_dep],
     gnu_symbol_visibility: 'hidden',
     pic: true,
     build_by_default: false))

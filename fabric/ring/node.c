@@ -8,45 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#include "fabric/config/local.h"
 #include "fabric/ring/attach.h"
-#include "fabric/ring/control.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
-#include "shm/error.h"
-#include "shm/kernel/descriptor.h"
 #include "shm/packet.h"
-
-static void limit_sends(int fd, uint64_t patience_ns)
-{
-	struct timespec time = petal_clock_timespec(patience_ns);
-	struct timeval limit = { time.tv_sec, time.tv_nsec / 1000 };
-
-	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit));
-}
-
-static int connect_to(const struct sockaddr_un *address, uint64_t patience_ns)
-{
-	int fd = petal_descriptor_raise(
-		socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
-	int err;
-
-	if (fd < 0)
-		return fd;
-	/* A stopped node neither accepts connections nor reads from them. */
-	limit_sends(fd, patience_ns);
-	if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) ==
-	    0) {
-		limit_sends(fd, PETAL_NODE_REQUEST_NS);
-		return fd;
-	}
-	err = errno == EAGAIN ? -ETIMEDOUT : -errno;
-	close(fd);
-	return err;
-}
 
 static int wait_answer(int fd, uint64_t end_ns)
 {
@@ -66,34 +33,6 @@ static int wait_answer(int fd, uint64_t end_ns)
 	return n == 0 ? -ETIMEDOUT : 0;
 }
 
-/*
- * Returns the node's own error, and keeps its message; or says that the answer
- * makes no sense.
- */
-static int judge(struct petal_node *node, json_t *answer)
-{
-	const char *message;
-
-	if (!json_is_object(answer))
-		return -PETAL_ECORRUPT;
-	if (json_is_true(json_object_get(answer, "ok")))
-		return 0;
-	message = json_string_value(json_object_get(answer, "message"));
-	snprintf(node->error, sizeof(node->error), "%s",
-		 message == NULL ? "no reason given" : message);
-	int err = (int)json_integer_value(json_object_get(answer, "error"));
-	return err < 0 ? err : -PETAL_ECORRUPT;
-}
-
-/* Whether the answer is for an earlier request, which was given up. */
-static bool is_late(const struct petal_node *node, const json_t *answer)
-{
-	const json_t *id = json_object_get(answer, "id");
-
-	return id != NULL &&
-	       (uint64_t)json_integer_value(id) != node->request_id;
-}
-
 static int receive_answer(struct petal_node *node, uint64_t patience_ns,
 			  int *ret_fds, unsigned fd_max, json_t **ret_answer)
 {
@@ -108,7 +47,7 @@ static int receive_answer(struct petal_node *node, uint64_t patience_ns,
 						    fd_max);
 		if (err < 0)
 			return err;
-		if (!is_late(node, answer))
+		if (!node_is_late(node, answer))
 			break;
 		petal_packet_close(ret_fds, fd_max);
 		json_decref(answer);
@@ -148,7 +87,7 @@ static int request_within(struct petal_node *node, json_t *request,
 				     &answer);
 	if (err < 0)
 		return err;
-	err = judge(node, answer);
+	err = node_judge(node, answer, "no reason given");
 	if (err < 0) {
 		petal_packet_close(ret_fds, fd_max);
 		json_decref(answer);
@@ -225,17 +164,12 @@ static int hello(struct petal_node *node, uint64_t patience_ns)
 int petal_node_attach_within(const char *dir, uint64_t patience_ns,
 			     struct petal_node *ret_node)
 {
-	struct petal_node node = { .fd = -1 };
-	struct petal_local local;
-	int err = petal_local_open(dir, PETAL_NODE_SOCKET, &local);
+	struct petal_node node = { .fd = node_dial(dir, patience_ns) };
+	int err;
 
 	ret_node->error[0] = '\0';
-	if (err < 0)
-		return err;
-	node.fd = connect_to(&local.address, patience_ns);
-	petal_local_close(&local);
 	if (node.fd < 0)
-		return node.fd;
+		return node.fd == -EAGAIN ? -ETIMEDOUT : node.fd;
 	err = hello(&node, patience_ns);
 	if (err < 0) {
 		strcpy(ret_node->error, node.error);

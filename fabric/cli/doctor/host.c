@@ -15,8 +15,8 @@
 #include <sys/timex.h>
 #include <unistd.h>
 
-#include "fabric/config/local.h"
 #include "fabric/cli/doctor/check.h"
+#include "fabric/ring/dial.h"
 
 static const char *const usual_files[] = { "/etc/petald.conf",
 					   "/etc/petalith/petald.conf" };
@@ -62,25 +62,16 @@ static pid_t find_petald(const char *dir)
 {
 	struct ucred listener = { .pid = DOCTOR_PETALD_SECRET };
 	socklen_t size = sizeof(listener);
-	struct petal_local local;
-	int fd, err = petal_local_open(dir, "petald.sock", &local);
-
-	if (err < 0)
-		return err == -EACCES ? DOCTOR_PETALD_SECRET
-				      : DOCTOR_PETALD_NONE;
 	/* The backlog of a stopped petald may be full. */
-	fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd < 0 || connect(fd, (struct sockaddr *)&local.address,
-			      sizeof(local.address)) < 0)
-		listener.pid = errno == ENOENT || errno == ENOTDIR ||
-					       errno == ECONNREFUSED
-				       ? DOCTOR_PETALD_NONE
-				       : DOCTOR_PETALD_SECRET;
-	else
+	int fd = node_dial(dir, 0);
+
+	if (fd == -ENOENT || fd == -ENOTDIR || fd == -ENAMETOOLONG ||
+	    fd == -ECONNREFUSED)
+		return DOCTOR_PETALD_NONE;
+	if (fd >= 0) {
 		getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &listener, &size);
-	if (fd >= 0)
 		close(fd);
-	petal_local_close(&local);
+	}
 	return listener.pid;
 }
 

@@ -159,7 +159,7 @@ def cluster(root):
 
 def gateway():
     """What a process of another host speaks to, and with."""
-    parts = ("config/host", "config/yield", "ring/control",
+    parts = ("config/host", "config/yield", "ring/control", "ring/dial",
              "ring/copies", "ring/fate", "ring/held", "ring/look", "ring/name", "ring/node",
              "ring/owner", "ring/remote", "ring/remote_line", "ring/ring", "ring/take",
              "ring/verify")
