@@ -47,9 +47,9 @@ extern "C" {
  *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - Full memory does not deadlock a pipeline within a process. Actors that are handling a message
- *   may borrow for their messages and timers: together less than 6 MiB beyond the limit, and
- *   128 KiB for each thread. That is enough for any number of actors side by side, and for 14 in a
- *   row with the longest messages. States never borrow.
+ *   may borrow: together less than 6 MiB beyond the limit, and 128 KiB for each thread. That is
+ *   enough for any number of actors side by side, and for 14 in a row with the longest messages.
+ *   It includes 1 MiB for up to 1,024 timers, monitors and open requests. States never borrow.
  * - Borrowed memory returns only when its messages are read. So where messages flow in a cycle, as
  *   requests and answers do, or wait for other ones, the memory must hold those in flight.
  *

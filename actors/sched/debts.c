@@ -14,7 +14,8 @@
 #define COPIES 3u
 
 #define GROWTH_BYTES (UINT64_C(1) << 20)
-/* A shorter letter counts as this long, so that the chains grow by at most half of the list. */
+#define KEPT_BYTES (UINT64_C(1) << 20)
+/* A shorter letter counts as this long, so that the budgets fit into the list. */
 #define WEIGHT_MIN_BYTES 1024u
 #define DEBTS_MAX 4096u
 #define WAITS_MAX 16u /* of one chain */
@@ -47,7 +48,7 @@ int sched_debts_open(unsigned threads, struct sched_debts *ret_debts)
 	const unsigned places = ANSWERS + OTHERS + COPIES + threads;
 	const size_t chains = (size_t)places * PETAL_SLAB_SIZES;
 	struct sched_debts debts = {
-		.chains = calloc(chains, sizeof(*debts.chains)),
+		.chains = calloc(chains + 1, sizeof(*debts.chains)),
 		.list = calloc(DEBTS_MAX, sizeof(*debts.list)),
 		.places = places,
 	};
@@ -61,6 +62,9 @@ int sched_debts_open(unsigned threads, struct sched_debts *ret_debts)
 		debts.chains[i].is_fixed = i % places >= ANSWERS / 2 &&
 					   i % places < ANSWERS;
 	}
+	debts.kept = &debts.chains[chains];
+	*debts.kept = (struct sched_chain){ .place_bytes = KEPT_BYTES,
+					    .is_fixed = true };
 	*ret_debts = debts;
 	return 0;
 }
@@ -123,8 +127,12 @@ static struct sched_chain *find_free(const struct sched_debts *debts,
 bool sched_debts_allow(struct sched_debts *debts, const void *sender,
 		       struct sched_debt *debt)
 {
-	struct sched_chain *chain = find_led(debts, sender, debt->size);
+	struct sched_chain *chain = NULL;
 
+	if (debt->is_message)
+		chain = find_led(debts, sender, debt->size);
+	else if (debts->kept->bytes + weight_of(debt->size) <= KEPT_BYTES)
+		chain = debts->kept;
 	for (unsigned i = 0; i < debts->count; i++)
 		if (debts->list[i].pledge == debt->pledge ||
 		    debts->list[i].letter == debt->pledge)
@@ -134,7 +142,7 @@ bool sched_debts_allow(struct sched_debts *debts, const void *sender,
 				  debts->places);
 	if (chain == NULL && debt->is_answer)
 		chain = find_free(debts, debt->size, 0, ANSWERS);
-	if (chain == NULL && debt->receiver != NULL)
+	if (chain == NULL && debt->is_message)
 		chain = find_free(debts, debt->size, ANSWERS, ANSWERS + OTHERS);
 	debt->chain = chain;
 	return chain != NULL && debts->count < DEBTS_MAX;

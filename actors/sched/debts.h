@@ -19,6 +19,8 @@
  * 2. Any actor may begin a chain, if a place is free. Each size has a few places for copies, for
  *    answers, and for other messages. So an actor that does not read holds up only its own kind.
  *    Half of the chains of answers cannot be extended, or unread copies could take all places.
+ * 3. Letters that are no messages, such as timers, may stay for long, so they extend no chain. They
+ *    have 1 MiB of their own, and beyond that they can only be copies.
  *
  * Always true: a chain goes depth first, so it grows with the length of a pipeline, and not with
  * its width or its backlog. In a cycle, it grows with the messages that the cycle adds. The chains
@@ -33,15 +35,16 @@
 struct sched_debt {
 	const void *letter; /* NULL: only a leader by the second half of rule 1 */
 	const void *pledge;   /* NULL: it is not a copy */
-	const void *receiver; /* NULL: no actor of this process, as for a timer */
+	const void *receiver; /* NULL: no actor of this process */
 	struct sched_chain *chain;
 	unsigned size; /* the letter has 64 << size bytes */
-	bool is_answer;
+	bool is_message, is_answer;
 };
 
 struct sched_debts {
 	struct sched_debt *list; /* the oldest first */
 	struct sched_chain *chains;
+	struct sched_chain *kept; /* stands for the letters of rule 3 */
 	unsigned count;
 	unsigned places; /* for chains, of each size */
 	uint64_t bytes;  /* of all borrowed letters */

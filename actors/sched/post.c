@@ -59,6 +59,7 @@ int sched_may_put(struct thread *t, struct petal_address to,
 static struct petal_letter *borrow(struct thread *t, uint32_t length)
 {
 	struct sched_debt debt = { .receiver = t->receiver,
+				   .is_message = t->sends || t->answers,
 				   .is_answer = t->answers };
 
 	if (t->letter == NULL && !t->answers)
@@ -90,21 +91,15 @@ void sched_call_for_letters(struct thread *t)
 	petal_doorbell_ring(sched->bell, PETAL_DOORBELL_ALL);
 }
 
-/*
- * Letters that need no debt: arrivals, and a handler's letters without a receiver here. Timers and
- * the like may stay for long, so they should not take the place of a chain.
- */
 static struct petal_letter *overdraw(struct thread *t, uint32_t length)
 {
-	uint64_t limit = OVERDRAFT_OWN_BYTES;
-
-	if (t->overdraws)
-		limit = UINT64_MAX;
-	else if (t->receives)
-		limit = sched_gates_credit(t->sched) + OVERDRAFT_PEERS_BYTES;
-	else if (t->letter == NULL || t->receiver != NULL)
+	if (!t->overdraws && !t->receives)
 		return NULL;
-	return petal_letter_overdraw(&t->sched->letters, length, limit);
+	return petal_letter_overdraw(
+		&t->sched->letters, length,
+		t->overdraws
+			? UINT64_MAX
+			: OVERDRAFT_PEERS_BYTES + sched_gates_credit(t->sched));
 }
 
 struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
@@ -268,9 +263,9 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	if (err == 0 && cell == NULL && t->letter->flags & PETAL_LETTER_LOAN)
 		err = sched_may_share(t, to, t->letter);
 	if (err == 0 && t->traces) {
-		t->receiver = cell;
+		begin_message(t, cell);
 		err = sched_trace_letter(t, &t->letter);
-		t->receiver = NULL;
+		end_message(t);
 	}
 	if (err < 0)
 		return err;

@@ -65,8 +65,7 @@
 #define RARE __attribute__((noinline))
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 
-/* The overdraft of letters up to which timers get one, and messages of peers, with their credit. */
-#define OVERDRAFT_OWN_BYTES (UINT64_C(1) << 20)
+/* The overdraft that the messages of peers may cause, besides their credit. */
 #define OVERDRAFT_PEERS_BYTES (UINT64_C(2) << 20)
 /* If ended processes bring the overdraft of letters above this, no new process may connect. */
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
@@ -213,6 +212,7 @@ struct thread {
 	bool overdraws; /* it empties the ring of a gate that ends */
 	bool receives;  /* it reads the ring of an open gate */
 	bool answers;   /* it writes an answer or a refusal */
+	bool sends;     /* it writes a message */
 	const struct cell *receiver; /* of the letter that it writes, or NULL */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
@@ -787,16 +787,29 @@ static inline int write_content(struct thread *t, uint32_t type,
 	return err;
 }
 
-/* The same, for a known receiver. @cell: NULL: it is in another process. */
+/* Letters that are written between these two calls are messages for @cell, which may be NULL. */
+static inline void begin_message(struct thread *t, const struct cell *cell)
+{
+	t->sends = true;
+	t->receiver = cell;
+}
+
+static inline void end_message(struct thread *t)
+{
+	t->sends = false;
+	t->receiver = NULL;
+}
+
+/* As write_content(), for a known receiver. @cell: NULL: it is in another process. */
 static inline int write_to(struct thread *t, const struct cell *cell,
 			   uint32_t type, const void *bytes, uint32_t length,
 			   bool is_loan, struct petal_letter **ret_letter)
 {
 	int err;
 
-	t->receiver = cell;
+	begin_message(t, cell);
 	err = write_content(t, type, bytes, length, is_loan, ret_letter);
-	t->receiver = NULL;
+	end_message(t);
 	return err;
 }
 

@@ -235,14 +235,14 @@ static void timers__overdraw_by_one_mebibyte(void **state)
 	assert_ok(send_marked(spawn(copy_for_ever, &copies, 0), 0, 9));
 	fill_with_states(sched, 9);
 	petal_sched_run(sched, 0);
-	assert_int_equal(copies, 32 + 1);
-	/* Each state that ends makes room for one copy, and for no further debt. */
+	assert_int_equal(copies, 32);
+	/* States that end reduce the overdraft first. */
 	for (unsigned i = 0; i < 8; i++) {
 		assert_ok(petal_sched_end(sched, living[i]));
 		petal_sched_run(sched, 0);
 		petal_sched_run(sched, 0);
 	}
-	assert_int_equal(copies, 32 + 9);
+	assert_int_equal(copies, 32);
 	petal_sched_close(sched);
 }
 
@@ -315,6 +315,47 @@ static void heartbeat__goes_on_beside_borrowed_timers(void **state)
 	for (unsigned i = 0; i < 20; i++)
 		petal_sched_run(sched, PETAL_S(2) * i);
 	assert_int_equal(beats, 20);
+	petal_sched_close(sched);
+}
+
+/* Rejects a job for whose timeout there is no memory. */
+static int time_job(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	(void)actor;
+	++*(uint64_t *)state;
+	petal_sched_after(sched, PETAL_S(60), ECHOED, mail->bytes,
+			  mail->length);
+	return 0;
+}
+
+static int send_jobs(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)mail;
+	for (; arrived < 200; arrived++)
+		if (send_marked(*(struct petal_address *)state, ECHO, 9) < 0)
+			return PETAL_ACTOR_LATER;
+	return 0;
+}
+
+static void timers__leave_the_places_to_messages(void **state)
+{
+	struct petal_address to;
+	uint64_t jobs = 0;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	to = spawn(time_job, &jobs, 0);
+	assert_ok(petal_sched_send(sched, spawn(send_jobs, &to, sizeof(to)),
+				   START, NULL, 0));
+	fill_with_states(sched, 9);
+	for (unsigned i = 0; i < 200; i++)
+		petal_sched_run(sched, 0);
+	assert_int_equal(jobs, 200);
 	petal_sched_close(sched);
 }
 
@@ -581,6 +622,58 @@ static void states__do_not_block_messages_of_another_process(void **state)
 	petal_sched_close(sides[1].sched);
 }
 
+/* Sends each message back in another size. */
+static int convert(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)mail;
+	return outcome_of(petal_sched_send(sides[1].sched,
+					   *(struct petal_address *)state, 1,
+					   bytes, length_of(8)));
+}
+
+static int count_only(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)mail;
+	if (--*(unsigned *)state == 0)
+		sem_post(&done);
+	return 0;
+}
+
+/* The arrivals use up their overdraft, which must not keep their receiver from sending. */
+static void states__do_not_block_messages_to_another_process(void **state)
+{
+	const unsigned count = 400;
+	const struct petal_sched_spec spec = { .behave = count_only,
+					       .state = &count,
+					       .state_bytes = sizeof(count) };
+	struct petal_address to, back;
+
+	(void)state;
+	open_sides(2);
+	assert_ok(petal_sched_spawn(sides[0].sched, &spec, &back));
+	assert_ok(petal_sched_name(sides[0].sched, back, "counter"));
+	assert_ok(petal_sched_find(sched, "counter@p0", &back));
+	assert_ok(petal_sched_name(sched, spawn(convert, &back, sizeof(back)),
+				   "converter"));
+	assert_ok(petal_sched_find(sides[0].sched, "converter@p1", &to));
+	fill_with_states(sched, 8);
+	fill_with_states(sched, 9);
+	for (unsigned i = 0; i < count; i++) {
+		uint64_t end_ns = petal_clock_now_ns() + PETAL_S(30);
+
+		while (petal_sched_send(sides[0].sched, to, 1, bytes,
+					length_of(9)) == -EAGAIN)
+			assert_true(petal_clock_now_ns() < end_ns);
+	}
+	await_done();
+	petal_sched_close(sides[0].sched);
+	petal_sched_close(sides[1].sched);
+}
+
 static int watch(struct petal_actor *actor, void *state,
 		 const struct petal_mail *mail)
 {
@@ -714,6 +807,9 @@ int main(void)
 		cmocka_unit_test(
 			actor__that_does_not_read_holds_up_only_its_senders),
 		cmocka_unit_test(heartbeat__goes_on_beside_borrowed_timers),
+		cmocka_unit_test(timers__leave_the_places_to_messages),
+		cmocka_unit_test(
+			states__do_not_block_messages_to_another_process),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),
 		cmocka_unit_test(states__leave_some_memory_to_each_other_size),
 		cmocka_unit_test(
