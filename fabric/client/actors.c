@@ -805,7 +805,7 @@ static void cluster_alarm(struct store *store, uint64_t at_ns)
 
 static void cluster_wake(struct store *store)
 {
-	eventfd_write(cluster_of(store)->bell.fd, 1);
+	eventfd_write(cluster_of(store)->bell.net.fd, 1);
 }
 
 static void on_bell(struct petal_client *client, struct client_watch *watch,
@@ -815,7 +815,7 @@ static void on_bell(struct petal_client *client, struct client_watch *watch,
 
 	(void)client;
 	(void)events;
-	eventfd_read(watch->fd, &count);
+	eventfd_read(watch->net.fd, &count);
 	CLIENT_OF(watch, struct cluster, bell)->has_news = true;
 }
 
@@ -826,8 +826,8 @@ static void cluster_close(struct store *store)
 	petal_client_close(cluster->client);
 	fail_waiting(cluster, -ECANCELED, client_words(-ECANCELED));
 	end_refused(cluster);
-	if (cluster->bell.fd >= 0)
-		close(cluster->bell.fd);
+	if (cluster->bell.net.fd >= 0)
+		close(cluster->bell.net.fd);
 	blocks_fini(&cluster->errands);
 	free(cluster->request);
 	free(cluster);
@@ -848,10 +848,11 @@ static int open_client(struct cluster *cluster, const char *address,
 				   "such as petal://HOST/RING");
 	cluster->store.fd = petal_client_fd(client);
 	cluster->data_bytes = options->data_bytes;
-	cluster->bell.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	err = cluster->bell.fd < 0 ? -errno
-				   : client_watch(client, &cluster->bell,
-						  cluster->bell.fd, EPOLLIN);
+	cluster->bell.net.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	err = cluster->bell.net.fd < 0
+		      ? -errno
+		      : client_watch(client, &cluster->bell,
+				     cluster->bell.net.fd, EPOLLIN);
 	return err == 0 ? 0
 			: client_fail(client, err, "cannot make an eventfd: %s",
 				      petal_strerror(err));
@@ -886,7 +887,7 @@ int petal_durable_open(const char *address,
 	if (cluster == NULL)
 		return -ENOMEM;
 	cluster->store.operations = &operations;
-	cluster->bell = (struct client_watch){ .ready = on_bell, .fd = -1 };
+	cluster->bell = (struct client_watch){ .ready = on_bell, .net.fd = -1 };
 	TAILQ_INIT(&cluster->waiting);
 	TAILQ_INIT(&cluster->refused);
 	TAILQ_INIT(&cluster->takes);

@@ -148,7 +148,7 @@ static void asks_flush(struct client_backend *backend)
 	struct petal_client_call *call;
 	unsigned i = 0;
 
-	while (asks->timer.place == 0 && i < LINKS &&
+	while (asks->timer.net.at_ns == 0 && i < LINKS &&
 	       (call = client_list_first(&asks->waiting)) != NULL) {
 		struct ask *ask = &asks->places[i];
 

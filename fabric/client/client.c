@@ -37,7 +37,6 @@
 #include "shm/kernel/descriptor.h"
 #include "shm/mix.h"
 
-#define BACKEND_TIMERS 32u
 #define EVENTS 8
 #define POLL_NS PETAL_MS(1)
 /* After so many rounds, a step returns, so that the caller's other work gets its turn. */
@@ -50,9 +49,12 @@
 
 enum stage { ENDED, FRESH, STARTED, CONFIRMING };
 
-struct due {
-	uint64_t at_ns;
-	struct client_timer *timer;
+struct client_deadline {
+	struct client_timer timer;
+	union {
+		struct petal_client_call *call;
+		struct client_deadline *next; /* of the unused ones */
+	};
 };
 
 struct petal_client {
@@ -64,9 +66,8 @@ struct petal_client {
 	unsigned ended; /* in this step */
 	bool is_stepping;
 
-	struct due *heap; /* from place 1 on */
-	uint32_t heap_count;
-	size_t heap_room;
+	struct net_timer *timers;
+	struct client_deadline *unused;
 	struct client_watch clock;
 	uint64_t clock_ns; /* when the timerfd fires */
 
@@ -124,33 +125,6 @@ static int refuse_child(struct petal_client *client)
 
 /* Timers. */
 
-static void place(struct petal_client *client, uint32_t at, struct due due)
-{
-	client->heap[at] = due;
-	due.timer->place = at;
-}
-
-/* Puts @due at the right place, beginning with the empty place @at. */
-static void sift(struct petal_client *client, uint32_t at, struct due due)
-{
-	const struct due *heap = client->heap;
-
-	for (; at > 1 && heap[at / 2].at_ns > due.at_ns; at /= 2)
-		place(client, at, heap[at / 2]);
-	while (at <= client->heap_count / 2) {
-		uint32_t child = 2 * at;
-
-		if (child < client->heap_count &&
-		    heap[child + 1].at_ns < heap[child].at_ns)
-			child++;
-		if (heap[child].at_ns >= due.at_ns)
-			break;
-		place(client, at, heap[child]);
-		at = child;
-	}
-	place(client, at, due);
-}
-
 static void set_clock(struct petal_client *client, uint64_t at_ns)
 {
 	struct itimerspec time = { 0 };
@@ -159,7 +133,7 @@ static void set_clock(struct petal_client *client, uint64_t at_ns)
 		return;
 	client->clock_ns = at_ns;
 	time.it_value = petal_clock_timespec(at_ns == 0 ? 1 : at_ns);
-	timerfd_settime(client->clock.fd, TFD_TIMER_ABSTIME, &time, NULL);
+	timerfd_settime(client->clock.net.fd, TFD_TIMER_ABSTIME, &time, NULL);
 }
 
 static void on_clock(struct petal_client *client, struct client_watch *watch,
@@ -173,29 +147,19 @@ static void on_clock(struct petal_client *client, struct client_watch *watch,
 void client_timer(struct petal_client *client, struct client_timer *timer,
 		  uint64_t at_ns)
 {
-	uint32_t at = timer->place;
-
-	if (at_ns != PETAL_CLOCK_NEVER) {
-		sift(client, at != 0 ? at : ++client->heap_count,
-		     (struct due){ at_ns, timer });
-		if (!client->is_stepping)
-			set_clock(client, at_ns);
-	} else if (at != 0) {
-		struct due last = client->heap[client->heap_count--];
-
-		timer->place = 0;
-		if (last.timer != timer)
-			sift(client, at, last);
-	}
+	net_timer(&client->timers, &timer->net, at_ns);
+	if (!client->is_stepping)
+		set_clock(client, at_ns);
 }
 
 static bool fire_timers(struct petal_client *client)
 {
-	uint64_t now_ns = client->heap_count == 0 ? 0 : petal_clock_now_ns();
+	uint64_t now_ns = client->timers == NULL ? 0 : petal_clock_now_ns();
 	bool has_fired = false;
 
-	while (client->heap_count > 0 && client->heap[1].at_ns <= now_ns) {
-		struct client_timer *timer = client->heap[1].timer;
+	while (client->timers != NULL && client->timers->at_ns <= now_ns) {
+		struct client_timer *timer =
+			CLIENT_OF(client->timers, struct client_timer, net);
 
 		client_timer(client, timer, PETAL_CLOCK_NEVER);
 		if (timer->fire != NULL)
@@ -205,20 +169,21 @@ static bool fire_timers(struct petal_client *client)
 	return has_fired;
 }
 
-/* Makes room for the timer of one more call, so that client_timer() cannot fail. */
-static int reserve_timer(struct petal_client *client)
+static struct client_deadline *take_deadline(struct petal_client *client)
 {
-	size_t needed = client->calls + BACKEND_TIMERS + 2;
-	struct due *heap;
+	struct client_deadline *deadline = client->unused;
 
-	if (needed <= client->heap_room)
-		return 0;
-	heap = reallocarray(client->heap, 2 * needed, sizeof(*heap));
-	if (heap == NULL)
-		return -ENOMEM;
-	client->heap = heap;
-	client->heap_room = 2 * needed;
-	return 0;
+	if (deadline == NULL)
+		return calloc(1, sizeof(*deadline));
+	client->unused = deadline->next;
+	return deadline;
+}
+
+static void return_deadline(struct petal_client *client,
+			    struct client_deadline *deadline)
+{
+	deadline->next = client->unused;
+	client->unused = deadline;
 }
 
 /* Descriptors. */
@@ -226,41 +191,29 @@ static int reserve_timer(struct petal_client *client)
 int client_watch(struct petal_client *client, struct client_watch *watch,
 		 int fd, uint32_t events)
 {
-	struct epoll_event event = { .events = events, .data.ptr = watch };
+	bool is_new = !watch->net.is_set;
+	int set_fd = !is_new ? watch->net.epoll_fd
+		     : watch->ready == NULL && client->joined_fd >= 0
+			     ? client->joined_fd
+			     : client->fd;
+	int err = net_watch(&watch->net, set_fd, fd, events,
+			    set_fd == client->fd ? watch : client->joined_data);
 
-	if (watch->events == events)
-		return 0;
-	if (watch->events == 0)
-		watch->set_fd = watch->ready == NULL && client->joined_fd >= 0
-					? client->joined_fd
-					: client->fd;
-	if (watch->set_fd != client->fd)
-		event.data.ptr = client->joined_data;
-	if (epoll_ctl(watch->set_fd,
-		      watch->events == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD, fd,
-		      &event) < 0)
-		return -errno;
-	client->watches += watch->events == 0;
-	watch->fd = fd;
-	watch->events = events;
-	return 0;
+	client->watches += is_new && err == 0;
+	return err;
 }
 
 void client_unwatch(struct petal_client *client, struct client_watch *watch)
 {
-	if (watch->events == 0)
+	if (!watch->net.is_set)
 		return;
 	/* A child shares the epoll set with its parent. */
-	if (!client_is_inherited(client))
-		epoll_ctl(watch->set_fd, EPOLL_CTL_DEL, watch->fd, NULL);
-	watch->events = 0;
+	if (client_is_inherited(client))
+		watch->net.epoll_fd = -1;
+	net_unwatch(&watch->net, watch, client->events, EVENTS);
 	client->watches--;
 	if (client->latest == watch)
 		client->latest = NULL;
-	for (int i = 0; i < EVENTS; i++) {
-		if (client->events[i].data.ptr == watch)
-			client->events[i].data.ptr = NULL;
-	}
 }
 
 void client_join(struct petal_client *client, int epoll_fd, void *data)
@@ -727,7 +680,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	if (result == -PETAL_EUNKNOWN && state->is_idempotent &&
 	    !state->is_cancelled && !client_is_closing(client) &&
 	    petal_clock_now_ns() < call->deadline_ns) {
-		client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
+		client_postpone(client, call, PETAL_CLOCK_NEVER);
 		restart(client, state);
 		return;
 	}
@@ -741,7 +694,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_end(client, call);
 	client_list_remove(&state->link);
-	client_timer(client, &state->timer, PETAL_CLOCK_NEVER);
+	client_postpone(client, call, PETAL_CLOCK_NEVER);
 	if (needs_confirmation || needs_passes) {
 		state->is_unread = false;
 		state->stage = CONFIRMING;
@@ -761,6 +714,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		client_read_on(call, call->messages[result - 1]);
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
 	client->calls--;
+	return_deadline(client, state->deadline);
 	state->stage = ENDED;
 	call->result = result;
 	call->why = NULL;
@@ -794,7 +748,7 @@ void client_give_up(struct petal_client *client, struct petal_client_call *call)
 void client_postpone(struct petal_client *client,
 		     struct petal_client_call *call, uint64_t at_ns)
 {
-	client_timer(client, &client_state(call)->timer, at_ns);
+	client_timer(client, &client_state(call)->deadline->timer, at_ns);
 }
 
 bool client_await_epoch(struct petal_client *client,
@@ -816,9 +770,9 @@ bool client_await_epoch(struct petal_client *client,
 
 static void on_deadline(struct petal_client *client, struct client_timer *timer)
 {
-	struct client_state *state =
-		CLIENT_OF(timer, struct client_state, timer);
-	struct petal_client_call *call = client_call_of(&state->link);
+	struct petal_client_call *call =
+		CLIENT_OF(timer, struct client_deadline, timer)->call;
+	struct client_state *state = client_state(call);
 
 	/* The doubt may end without an answer, for example in a failover. */
 	if (client_wants_certainty(call) && !state->is_cancelled &&
@@ -905,10 +859,7 @@ int petal_client_start(struct petal_client *client,
 {
 	struct client_state *state = client_state(call);
 	const char *fault = fault_of(client, call);
-	struct client_state fresh = {
-		.timer.fire = on_deadline,
-		.stage = FRESH,
-	};
+	struct client_state fresh = { .stage = FRESH };
 	int err;
 
 	if (client->forks != forks)
@@ -917,12 +868,17 @@ int petal_client_start(struct petal_client *client,
 		fault = "the client is closed, or could not be opened";
 	if (fault != NULL)
 		return client_fail(client, -EINVAL, "%s", fault);
-	if (reserve_timer(client) < 0)
+	fresh.deadline = take_deadline(client);
+	if (fresh.deadline == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
 	err = client_features_start(client, call);
-	if (err < 0)
+	if (err < 0) {
+		return_deadline(client, fresh.deadline);
 		return err;
+	}
+	fresh.deadline->timer.fire = on_deadline;
+	fresh.deadline->call = call;
 	if (client->settings.front != NULL)
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
 	else if (call->verb == PETAL_CLIENT_ASK)
@@ -989,7 +945,7 @@ static void hand_over(struct petal_client *client)
 
 void client_try(struct petal_client *client)
 {
-	if (client->calls > 1 || client->resumption.place != 0)
+	if (client->calls > 1 || client->resumption.net.at_ns != 0)
 		return;
 	client->is_stepping = true;
 	hand_over(client);
@@ -1012,8 +968,8 @@ static void work(struct petal_client *client, bool polls, int found)
 	client->is_stepping = false;
 	if (has_more)
 		set_clock(client, 0);
-	else if (client->heap_count > 0)
-		set_clock(client, client->heap[1].at_ns);
+	else if (client->timers != NULL)
+		set_clock(client, client->timers->at_ns);
 }
 
 void client_push(struct petal_client *client)
@@ -1043,7 +999,7 @@ static struct client_watch *only_watch(const struct petal_client *client)
 			      POLLERR == EPOLLERR && POLLHUP == EPOLLHUP,
 		      "both report the same bits");
 	if (client->watches != 2 || watch == NULL ||
-	    (watch->events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0)
+	    (watch->net.events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0)
 		return NULL;
 	return watch;
 }
@@ -1066,7 +1022,8 @@ static int sleep_until(struct petal_client *client, uint64_t deadline_ns,
 		return 0;
 	left = petal_clock_timespec(deadline_ns - now_ns);
 	if (only != NULL)
-		fds[1] = (struct pollfd){ only->fd, (short)only->events, 0 };
+		fds[1] = (struct pollfd){ only->net.fd, (short)only->net.events,
+					  0 };
 	if (ppoll(fds, only != NULL ? 2 : 1,
 		  deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left, NULL) < 0)
 		return -errno;
@@ -1108,11 +1065,11 @@ static int open_descriptors(struct petal_client *client)
 	client->fd = petal_descriptor_raise(epoll_create1(EPOLL_CLOEXEC));
 	if (client->fd < 0)
 		return client->fd;
-	client->clock.fd = petal_descriptor_raise(
+	client->clock.net.fd = petal_descriptor_raise(
 		timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK));
-	if (client->clock.fd < 0)
-		return client->clock.fd;
-	return client_watch(client, &client->clock, client->clock.fd,
+	if (client->clock.net.fd < 0)
+		return client->clock.net.fd;
+	return client_watch(client, &client->clock, client->clock.net.fd,
 			    EPOLLIN | EPOLLET);
 }
 
@@ -1127,7 +1084,7 @@ static int make(const char *address, const struct petal_client_options *options,
 	*ret_client = client;
 	if (client == NULL)
 		return -ENOMEM;
-	client->fd = client->clock.fd = client->joined_fd = -1;
+	client->fd = client->clock.net.fd = client->joined_fd = -1;
 	client->pid = getpid();
 	client->forks = forks;
 	client->clock.ready = on_clock;
@@ -1139,9 +1096,7 @@ static int make(const char *address, const struct petal_client_options *options,
 	client_list_init(&client->fresh);
 	err = client_settings_read(client, address, options, &client->settings);
 	if (err == 0)
-		err = sodium_init() < 0 ? -EIO : reserve_timer(client);
-	if (err == 0)
-		err = open_descriptors(client);
+		err = sodium_init() < 0 ? -EIO : open_descriptors(client);
 	if (err == 0) {
 		randombytes_buf(&client->seed, sizeof(client->seed));
 		randombytes_buf(client->settings.origin,
@@ -1224,14 +1179,15 @@ void petal_client_close(struct petal_client *client)
 		backend->operations->close(backend, &client->fresh);
 	while ((call = client_list_first(&client->fresh)) != NULL)
 		client_end(client, call, -ECANCELED, NULL);
-	if (client->clock.fd >= 0)
-		close(client->clock.fd);
+	if (client->clock.net.fd >= 0)
+		close(client->clock.net.fd);
 	if (client->fd >= 0)
 		close(client->fd);
 	free(client->settings.fronts);
 	client_settings_free(&client->settings);
 	client_kept_free(client->kept);
 	free(client->held.places);
-	free(client->heap);
+	while (client->unused != NULL)
+		free(take_deadline(client));
 	free(client);
 }

@@ -133,7 +133,7 @@ static struct source *source_of(struct opening *opening,
 	}
 	source->used_ns = petal_clock_now_ns();
 	opening->sources->idle.fire = on_idle;
-	if (opening->sources->idle.place == 0)
+	if (opening->sources->idle.net.at_ns == 0)
 		client_timer(opening->backend.client, &opening->sources->idle,
 			     source->used_ns + IDLE_NS);
 	return source;

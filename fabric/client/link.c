@@ -16,7 +16,7 @@ static void on_ready(struct petal_client *client, struct client_watch *watch,
 {
 	struct client_link *link = CLIENT_OF(watch, struct client_link, watch);
 	struct client_answer answer = { .fds = { -1, -1, -1 } };
-	int err = node_receive(watch->fd, &answer.object, answer.fds,
+	int err = node_receive(watch->net.fd, &answer.object, answer.fds,
 			       CLIENT_LINK_FDS);
 
 	(void)events;
@@ -98,7 +98,7 @@ int client_link_ask(struct client_link *link, json_t *request)
 
 void client_link_withdraw(struct petal_client *client, struct client_link *link)
 {
-	shutdown(link->watch.fd, SHUT_RD);
+	shutdown(link->watch.net.fd, SHUT_RD);
 	on_ready(client, &link->watch, EPOLLIN);
 }
 

@@ -30,7 +30,7 @@ struct client_link {
 
 static inline bool client_link_is_open(const struct client_link *link)
 {
-	return link->watch.events != 0;
+	return link->watch.net.is_set;
 }
 
 /* Returns 0, or an error after which node.error has a sentence. */

@@ -317,10 +317,10 @@ static void on_lose(void *context, int err, const char *why)
 
 static void unwatch_moved(struct near *near)
 {
-	if (near->moved.events == 0)
+	if (!near->moved.net.is_set)
 		return;
 	client_unwatch(near->backend.client, &near->moved);
-	close(near->moved.fd);
+	close(near->moved.net.fd);
 }
 
 static void on_moved(struct petal_client *client, struct client_watch *watch,
@@ -716,7 +716,7 @@ static void search(struct near *near)
 {
 	bool is_needed = near->is_new || !client_list_is_empty(&near->waiting);
 
-	if (near->is_new || (!near->is_asking && near->timer.place == 0)) {
+	if (near->is_new || (!near->is_asking && near->timer.net.at_ns == 0)) {
 		if (is_needed)
 			begin_round(near);
 		else if (near->since_ns != 0)
@@ -782,7 +782,7 @@ static void judge_survey(struct near *near)
 		}
 		clear_probe(probe);
 	}
-	if (near->survey.place == 0 &&
+	if (near->survey.net.at_ns == 0 &&
 	    (client_has_calls(client) || client_holds(client)))
 		client_timer(client, &near->survey,
 			     petal_clock_now_ns() + SURVEY_NS);

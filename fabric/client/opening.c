@@ -525,7 +525,7 @@ static void plan_look(struct opening *opening)
 	struct petal_client *client = opening->backend.client;
 	uint64_t at_ns, alive_ns;
 
-	if (opening->alive.place != 0 ||
+	if (opening->alive.net.at_ns != 0 ||
 	    client_settings(client)->dir_count < 2 ||
 	    !(client_has_calls(client) || client_holds(client)))
 		return;
@@ -597,7 +597,7 @@ static void opening_flush(struct client_backend *backend)
 	opening_await(opening);
 	opening->is_due = false;
 	if (opening->wants_poll || !client_list_is_empty(&opening->polled)) {
-		if (opening->poll.place == 0)
+		if (opening->poll.net.at_ns == 0)
 			client_timer(backend->client, &opening->poll,
 				     petal_clock_now_ns() + opening->pause_ns);
 	}

@@ -6,6 +6,7 @@
 
 #include "fabric/client.h"
 #include "fabric/log.h"
+#include "fabric/net/events.h"
 
 /**
  * DOC: client_private - what the files of a client share
@@ -78,10 +79,10 @@ static inline void client_list_splice(struct client_list *place,
 	client_list_init(list);
 }
 
-struct __attribute__((may_alias)) client_timer {
+struct client_timer {
 	/* May be NULL, because a flush follows. */
 	void (*fire)(struct petal_client *client, struct client_timer *timer);
-	uint32_t place; /* in the heap, from 1 on; 0: not set */
+	struct net_timer net;
 };
 
 /* A descriptor in the client's epoll set. */
@@ -89,16 +90,15 @@ struct client_watch {
 	/* May be NULL, because a flush follows. */
 	void (*ready)(struct petal_client *client, struct client_watch *watch,
 		      uint32_t events);
-	int fd;
-	int set_fd;      /* the epoll set that has it: see client_join() */
-	uint32_t events; /* 0: not watched */
+	struct net_watch net; /* for its epoll set, see client_join() */
 };
 
 /* The private words of a call. */
 struct __attribute__((may_alias)) client_state {
 	/* For the backend that has the call. client_end() takes it out of its list. */
 	struct client_list link;
-	struct client_timer timer;
+	struct client_deadline *
+		deadline; /* for client.c: these words have no room for a timer */
 	uint64_t serial; /* rises with each call of the client */
 	/* Not 0: the ring may have this forward as this record (fabric/sessions.h). */
 	uint64_t session, sequence;
@@ -117,7 +117,7 @@ struct __attribute__((may_alias)) client_state {
 	uint64_t words[8]; /* for the backend; zero at its start() */
 };
 
-static_assert(sizeof(struct client_state) ==
+static_assert(sizeof(struct client_state) <=
 		      sizeof(((struct petal_client_call *)NULL)->private_words),
 	      "layout");
 
@@ -402,7 +402,7 @@ void client_postpone(struct petal_client *client,
 struct petal_output client_output(const struct petal_client *client,
 				  struct petal_client_call *call, unsigned i);
 
-/* Sets or moves a timer, which fires once. PETAL_CLOCK_NEVER stops it. At most 32 at a time. */
+/* Sets or moves a timer, which fires once. PETAL_CLOCK_NEVER stops it. */
 void client_timer(struct petal_client *client, struct client_timer *timer,
 		  uint64_t at_ns);
 

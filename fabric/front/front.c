@@ -31,7 +31,7 @@ struct front_stranger {
 /* Returns the stranger's descriptor. */
 static int forget(struct front *front, struct front_stranger *stranger)
 {
-	int fd = stranger->watch.fd;
+	int fd = stranger->watch.net.fd;
 
 	front_unwatch(front, &stranger->watch);
 	front_timer(front, &stranger->timer, PETAL_CLOCK_NEVER);
@@ -74,7 +74,7 @@ static void stranger_ready(struct front_watch *watch, uint32_t events)
 	struct front *front = stranger->front;
 	bool is_loopback = stranger->is_loopback;
 	uint8_t first[FIRST_BYTES];
-	ssize_t got = recv(watch->fd, first, sizeof(first), MSG_PEEK);
+	ssize_t got = recv(watch->net.fd, first, sizeof(first), MSG_PEEK);
 	enum front_speech speech = got == FIRST_BYTES ? speech_of(first)
 						      : FRONT_SPEECHES;
 	int fd;
@@ -166,7 +166,8 @@ static void door_ready(struct front_watch *watch, uint32_t events)
 	for (unsigned i = 0; i < ACCEPTS_A_ROUND; i++) {
 		union peer peer = { 0 };
 		socklen_t length = sizeof(peer);
-		int fd = accept4(watch->fd, &peer.any, &length, SOCK_CLOEXEC);
+		int fd = accept4(watch->net.fd, &peer.any, &length,
+				 SOCK_CLOEXEC);
 
 		if (fd >= 0) {
 			front_admit(front, fd, peer_is_loopback(&peer));
@@ -175,7 +176,7 @@ static void door_ready(struct front_watch *watch, uint32_t events)
 		/* Without descriptors or memory, the socket stays readable. */
 		if (errno != EAGAIN && errno != ECONNABORTED && i == 0 &&
 		    !close_oldest(front)) {
-			front_watch(front, watch, watch->fd, 0);
+			front_watch(front, watch, watch->net.fd, 0);
 			front_timer(front, &front->door_rest,
 				    front->now_ns + DOOR_REST_NS);
 		}
@@ -187,7 +188,7 @@ static void door_rested(struct front_timer *timer)
 {
 	struct front *front = FRONT_OF(timer, struct front, door_rest);
 
-	front_watch(front, &front->door, front->door.fd, EPOLLIN);
+	front_watch(front, &front->door, front->door.net.fd, EPOLLIN);
 }
 
 int front_listen(struct front *front, int fd)
@@ -238,8 +239,8 @@ void front_close(struct front *front)
 	while (close_oldest(front))
 		;
 	front_rings_close(front);
-	if (front->door.is_set)
-		close(front->door.fd);
+	if (front->door.net.is_set)
+		close(front->door.net.fd);
 	close(front->epoll_fd);
 	free(front->dir);
 	free(front);

@@ -2,9 +2,9 @@
 #ifndef PETAL_FABRIC_FRONT_FRONT_H
 #define PETAL_FABRIC_FRONT_FRONT_H
 
-#include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
+
+#include "fabric/net/events.h"
 
 /**
  * DOC: front - the process that serves all programs of other hosts
@@ -33,15 +33,12 @@ struct petal_client_call;
 
 struct front_watch {
 	void (*ready)(struct front_watch *watch, uint32_t events);
-	int fd;
-	uint32_t events;
-	bool is_set;
+	struct net_watch net;
 };
 
 struct front_timer {
 	void (*fire)(struct front_timer *timer);
-	uint64_t at_ns;
-	struct front_timer *child, *next, *previous;
+	struct net_timer net;
 };
 
 struct front_task {

@@ -2,7 +2,6 @@
 #ifndef PETAL_FABRIC_FRONT_FRONT_PRIVATE_H
 #define PETAL_FABRIC_FRONT_FRONT_PRIVATE_H
 
-#include <sys/epoll.h>
 #include <sys/queue.h>
 
 #include "fabric/front/budget.h"
@@ -18,8 +17,8 @@ struct front {
 	/* The events of this round. front_unwatch() clears those of its watch. */
 	struct epoll_event events[FRONT_EVENTS];
 	int event_next, event_count;
-	struct front_timer *timers; /* root of a pairing heap */
-	struct front_task tasks;    /* head of a circular list */
+	struct net_timer *timers; /* root of a pairing heap */
+	struct front_task tasks;  /* head of a circular list */
 
 	LIST_HEAD(, front_ring) rings[FRONT_RING_CHAINS];
 	struct front_budget budget;

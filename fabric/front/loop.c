@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The front's loop. The timers form a pairing heap, so setting one needs no memory. */
+/* The front's loop. */
 #include <errno.h>
 #include <limits.h>
 
@@ -25,98 +25,22 @@ uint64_t front_now_ns(const struct front *front)
 int front_watch(struct front *front, struct front_watch *watch, int fd,
 		uint32_t events)
 {
-	struct epoll_event event = { .events = events, .data.ptr = watch };
-
-	if (watch->is_set && watch->fd != fd)
+	if (watch->net.fd != fd)
 		front_unwatch(front, watch);
-	if (watch->is_set && watch->events == events)
-		return 0;
-	if (epoll_ctl(front->epoll_fd,
-		      watch->is_set ? EPOLL_CTL_MOD : EPOLL_CTL_ADD, fd,
-		      &event) < 0)
-		return -errno;
-	watch->fd = fd;
-	watch->events = events;
-	watch->is_set = true;
-	return 0;
+	return net_watch(&watch->net, front->epoll_fd, fd, events, watch);
 }
 
 void front_unwatch(struct front *front, struct front_watch *watch)
 {
-	if (!watch->is_set)
-		return;
-	epoll_ctl(front->epoll_fd, EPOLL_CTL_DEL, watch->fd, NULL);
-	watch->is_set = false;
-	for (int i = front->event_next; i < front->event_count; i++) {
-		if (front->events[i].data.ptr == watch)
-			front->events[i].data.ptr = NULL;
-	}
-}
-
-/* Joins two heaps. A first child has its parent as "previous". */
-static struct front_timer *meld(struct front_timer *one,
-				struct front_timer *other)
-{
-	struct front_timer *root, *child;
-
-	if (!one || !other)
-		return one ? one : other;
-	root = other->at_ns < one->at_ns ? other : one;
-	child = root == one ? other : one;
-	child->next = root->child;
-	if (child->next)
-		child->next->previous = child;
-	child->previous = root;
-	root->child = child;
-	return root;
-}
-
-static struct front_timer *pop_sibling(struct front_timer **list)
-{
-	struct front_timer *first = *list;
-
-	if (first) {
-		*list = first->next;
-		first->next = first->previous = NULL;
-	}
-	return first;
-}
-
-static struct front_timer *meld_siblings(struct front_timer *list)
-{
-	struct front_timer *pairs = NULL, *root = NULL;
-
-	while (list) {
-		struct front_timer *pair = pop_sibling(&list);
-
-		pair = meld(pair, pop_sibling(&list));
-		pair->next = pairs;
-		pairs = pair;
-	}
-	while (pairs)
-		root = meld(root, pop_sibling(&pairs));
-	return root;
+	net_unwatch(&watch->net, watch, front->events + front->event_next,
+		    front->event_count - front->event_next);
 }
 
 void front_timer(struct front *front, struct front_timer *timer, uint64_t at_ns)
 {
-	if (timer == front->timers) {
-		front->timers = meld_siblings(timer->child);
-	} else if (timer->previous) {
-		if (timer->previous->child == timer)
-			timer->previous->child = timer->next;
-		else
-			timer->previous->next = timer->next;
-		if (timer->next)
-			timer->next->previous = timer->previous;
-		front->timers =
-			meld(front->timers, meld_siblings(timer->child));
-	}
-	timer->child = timer->next = timer->previous = NULL;
 	/* A timer that sets itself again must not keep this round from ending. */
-	timer->at_ns = at_ns > front->now_ns ? at_ns : front->now_ns + 1;
-	if (at_ns != PETAL_CLOCK_NEVER)
-		front->timers = meld(front->timers, timer);
+	net_timer(&front->timers, &timer->net,
+		  at_ns > front->now_ns ? at_ns : front->now_ns + 1);
 }
 
 static void append(struct front_task *head, struct front_task *task)
@@ -198,7 +122,8 @@ int front_run(struct front *front)
 				watch->ready(watch, event.events);
 		}
 		while (front->timers && front->timers->at_ns <= front->now_ns) {
-			struct front_timer *timer = front->timers;
+			struct front_timer *timer = FRONT_OF(
+				front->timers, struct front_timer, net);
 
 			front_timer(front, timer, PETAL_CLOCK_NEVER);
 			timer->fire(timer);

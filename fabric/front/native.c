@@ -436,7 +436,7 @@ static void read_frames(struct native_caller *caller)
 	}
 	if (caller->stage == NATIVE_KEY || caller->line.err != 0 ||
 	    line_backlog(&caller->line) > 0 ||
-	    !(caller->watch.events & EPOLLIN))
+	    !(caller->watch.net.events & EPOLLIN))
 		front_soon(caller->native->front, &caller->flush);
 }
 

@@ -82,7 +82,7 @@ static void on_ended(struct front_watch *watch, uint32_t events)
 	void *address;
 
 	(void)events;
-	if (read(watch->fd, &address, sizeof(address)) != sizeof(address))
+	if (read(watch->net.fd, &address, sizeof(address)) != sizeof(address))
 		return;
 	guest = address;
 	pthread_join(guest->thread, NULL);
@@ -291,7 +291,7 @@ static void on_relayed(struct front_watch *watch, uint32_t events)
 	int fd;
 
 	(void)events;
-	petal_packet_receive(watch->fd, &byte, sizeof(byte), &fd, 1,
+	petal_packet_receive(watch->net.fd, &byte, sizeof(byte), &fd, 1,
 			     MSG_DONTWAIT);
 	if (fd >= 0)
 		front_admit(

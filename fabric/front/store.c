@@ -524,7 +524,7 @@ static void on_changed(struct front_watch *watch, uint32_t events)
 	eventfd_t count;
 
 	(void)events;
-	eventfd_read(watch->fd, &count);
+	eventfd_read(watch->net.fd, &count);
 	store->pass.is_due = true;
 	front_soon(store->front, &store->task);
 }

@@ -3,6 +3,7 @@ net_sources = files(
   '../ring/dial.c',
   'address.c',
   'bytes.c',
+  'events.c',
   'keepalive.c',
   'lookup.c',
   'tls.c',

@@ -56,7 +56,7 @@ static void on_hangup(struct front_watch *watch, uint32_t events)
 	struct signalfd_siginfo info;
 
 	(void)events;
-	if (read(watch->fd, &info, sizeof(info)) == sizeof(info))
+	if (read(watch->net.fd, &info, sizeof(info)) == sizeof(info))
 		front_trust_follow(the.parts.trust, true);
 }
 
