@@ -113,16 +113,47 @@ static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 		c->moved_ns = now_ns;
 }
 
-/* A ring that an earlier release has filled to its end is jammed even if nobody asks. */
+/*
+ * Whether no consumer waits, and delays keep the memory. Long ones would spill, so their messages
+ * will soon be taken or withdrawn.
+ */
+static bool waits_for_delay(const struct petal_primary *p)
+{
+	struct petal_queue_counts counts;
+	bool has_delays = false;
+
+	if (!primary_may_shelve(p) || fill_of(p) > compact_bytes(p))
+		return false;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		petal_queue_counts(&p->log->queues[i], &counts);
+		if (counts.leased > 0)
+			return false;
+		has_delays |= counts.delayed > 0 || p->aside[i].later.count > 0;
+	}
+	return has_delays;
+}
+
+/*
+ * A ring that an earlier release has filled to its end is jammed even if nobody asks. But loads may
+ * fill one that spills as far, and it withdraws their messages as soon as somebody needs the room.
+ */
+static bool lacks_room(const struct petal_primary *p, uint64_t now_ns)
+{
+	uint64_t whole = p->log->geometry.data_bytes;
+
+	if (now_ns < p->carry.compaction.asked_ns)
+		return fill_of(p) > whole / 2 && !waits_for_delay(p);
+	return fill_of(p) > whole / 8 * 7 &&
+	       (!primary_may_shelve(p) || p->carry.is_wanted ||
+		p->turn.lsn != 0);
+}
+
 static void note_jam(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_compaction *c = &p->carry.compaction;
-	uint64_t whole = p->log->geometry.data_bytes;
-	bool lacks = fill_of(p) >
-		     (now_ns < c->asked_ns ? whole / 2 : whole / 8 * 7);
 
-	if (!lacks || c->stuck_ns == 0 || c->work_pos != p->memos.work_pos ||
-	    c->moved_ns > c->stuck_ns)
+	if (!lacks_room(p, now_ns) || c->stuck_ns == 0 ||
+	    c->work_pos != p->memos.work_pos || c->moved_ns > c->stuck_ns)
 		c->stuck_ns = now_ns;
 	c->work_pos = p->memos.work_pos;
 	c->is_jammed = now_ns >= c->stuck_ns + JAMMED_NS &&

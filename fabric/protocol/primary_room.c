@@ -3,12 +3,11 @@
  * Decides which queues may use their own part of a full ring: see
  * fabric/protocol/room.h.
  */
-#include "fabric/protocol/primary_private.h"
-
 #include <errno.h>
 #include <sys/param.h>
 
 #include "fabric/protocol/room.h"
+#include "fabric/protocol/shelves_private.h"
 
 void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn)
 {
@@ -220,8 +219,40 @@ bool primary_tell_room(struct petal_primary *p)
 	       is_new;
 }
 
+uint64_t primary_oldest_acks(const struct petal_primary *p)
+{
+	struct petal_queue_found found;
+	struct petal_holds_walk walk;
+	uint64_t bytes = 0;
+	uint32_t slot;
+
+	/* Takers write the lines that this look reads, and an emptier ring has room anyway. */
+	if (p->accepted.pos - p->head.pos <= p->log->geometry.data_bytes / 2)
+		return 0;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		const struct petal_holds *holds = &p->holds[i];
+
+		petal_holds_begin(holds, &walk);
+		while (petal_holds_peek(holds, &walk, &slot) <= p->trim_pos) {
+			if (petal_queue_look(&p->log->queues[i], slot,
+					     &found) != -ENOENT &&
+			    petal_queue_lease_owner(&found.lease) != 0)
+				bytes += PETAL_ROOM_ACK_BYTES;
+			petal_holds_step(holds, &walk, slot);
+		}
+	}
+	return bytes;
+}
+
 int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
 		  struct petal_mpsc_claim *ret_claim)
+{
+	return primary_claim_before(p, length, fill, 0, ret_claim);
+}
+
+int primary_claim_before(struct petal_primary *p, uint32_t length,
+			 uint64_t fill, uint64_t spare_bytes,
+			 struct petal_mpsc_claim *ret_claim)
 {
 	struct petal_mpsc *ring = &p->log->ring;
 	uint64_t most = ring->data_bytes - PETAL_LOG_RESERVE_BYTES / 2;
@@ -235,7 +266,7 @@ int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
 	if (primary_has_shelves(p) && fill < ring->data_bytes &&
 	    tail + padding - p->trim_pos > ring->data_bytes / 2)
 		most -= PETAL_LOG_RESERVE_BYTES / 2 + primary_shelves_need(p);
-	most -= MIN(primary_reserved(p), most);
+	most -= MIN(primary_reserved(p) + spare_bytes, most);
 	end_max = p->head.pos + MIN(fill + padding, most);
 	if (tail + padding + extent > end_max)
 		return -EAGAIN;

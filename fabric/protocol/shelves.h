@@ -38,7 +38,8 @@
  * 4. A pack is on two disks before a note names it, or on three if the least level needs that.
  * 5. A member deletes a pack only when the record that ends its need is at disk2, and on the
  *    member's own disk.
- * 6. A load needs no disk space, and has room in the ring that producers cannot take.
+ * 6. A load needs no disk space, and has room in the ring that producers cannot take. Neither a
+ *    load nor a note takes the room that the takers of the oldest record need to acknowledge it.
  * 7. The number of shelves is fixed, each shelf can be merged into one row, and the last rows are
  *    reserved for merges. A merge gets one of the last two only by a record that ends another row.
  *    So neither a workload nor interrupted merges use up the rows.

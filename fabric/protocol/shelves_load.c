@@ -375,8 +375,9 @@ bool shelves_publish_load(struct petal_primary *p,
 	petal_txn_bytes(load->count, load->copies, load->count, &txn_bytes);
 	length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + txn_bytes +
 			    petal_memo_length(&load->memo) + sizeof(step));
-	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
-	    0) {
+	if (primary_claim_before(p, length, petal_room_fill(p->log, length),
+				 SHELVES_LAST_BYTES + primary_oldest_acks(p),
+				 &claim) != 0) {
 		/* The primary compacts the ring, as for a consumer's record. */
 		petal_store(&p->log->marks->lacks_memory, 1, PETAL_RELAXED);
 		return false;

@@ -194,14 +194,18 @@ void *shelves_claim(struct petal_primary *p,
 		    struct petal_mpsc_claim *ret_claim, uint32_t *ret_length)
 {
 	const struct petal_memo_head head = primary_memo_head(p);
+	uint64_t acks = primary_oldest_acks(p);
 	uint8_t *to;
 
 	*ret_length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
 				 petal_notes_bytes(about));
 	if (p->shelves->owes_repeat && (about->flags & PETAL_NOTES_ALL) == 0)
 		return NULL;
-	if (primary_claim(p, *ret_length, p->log->geometry.data_bytes,
-			  ret_claim) != 0)
+	/* No note frees a leased message, and its taker cannot use the log's reserve. */
+	if (primary_claim_before(p, *ret_length, p->log->geometry.data_bytes,
+				 acks == 0 ? 0
+					   : acks + PETAL_LOG_RESERVE_BYTES / 2,
+				 ret_claim) != 0)
 		return NULL;
 	if (p->shelves->live_count == 0 ||
 	    (about->flags & PETAL_NOTES_ALL) != 0)

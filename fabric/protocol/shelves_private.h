@@ -36,6 +36,8 @@
 #define SHELVES_GROW_NS PETAL_MS(500)
 /* Loads wait so long for the step of a merge. */
 #define SHELVES_MERGE_NS PETAL_S(1)
+/* A load leaves so much of the programs' memory, for withdrawals and a last acknowledgement. */
+#define SHELVES_LAST_BYTES (PETAL_LOG_RESERVE_BYTES / 2)
 #define SHELVES_QUESTIONS 32u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
@@ -443,6 +445,15 @@ static inline bool shelves_is_given(const struct petal_primary *p, unsigned i)
 uint64_t shelves_new_row(struct petal_primary *p);
 /* Whether a queue's takers find nothing, because the ring has no room for its messages. */
 bool shelves_lacks_memory(const struct petal_primary *p, unsigned i);
+
+/* primary_room.c */
+
+/* Returns the bytes of the acknowledgements that takers owe for the ring's oldest record. */
+uint64_t primary_oldest_acks(const struct petal_primary *p);
+/* As primary_claim(), but leaves @spare_bytes more at the end of the free memory. */
+int primary_claim_before(struct petal_primary *p, uint32_t length,
+			 uint64_t fill, uint64_t spare_bytes,
+			 struct petal_mpsc_claim *ret_claim);
 
 /* The histories: fabric/protocol/history.h. */
 

@@ -389,17 +389,70 @@ static void long_delays_in_batches__hold_up_no_producer(void)
 	mix_keys(true, PETAL_S(30));
 }
 
-/* With these seeds, followers stayed in memory, or the record that frees the ring had no room. */
+/*
+ * With these seeds, followers stayed in memory, the record that frees the ring had no room, or the
+ * ring counted as jammed although no consumer waited.
+ */
 static void long_delays__need_no_larger_ring(void **state)
 {
-	static const uint64_t seeds[] = { 56, 59, 77, 101 };
+	static const uint64_t seeds[] = { 41, 50, 56, 59, 77, 101, 271 };
 
 	(void)state;
 	for (size_t n = 0; n < sizeof(seeds) / sizeof(seeds[0]); n++) {
 		seed = seeds[n];
-		mix_keys(seed == 56, PETAL_S(30));
+		mix_keys(seed == 50 || seed == 56 || seed == 271, PETAL_S(30));
 		sim_close(sim);
 	}
+}
+
+/* Passes messages until the ring's next record begins about so far before the end of its memory. */
+static void advance_to(uint64_t bytes)
+{
+	const struct petal_mpsc *log = &primary()->log->ring;
+	uint64_t end_pos = petal_mpsc_tail(log);
+
+	end_pos += (RING_BYTES - bytes - end_pos) % RING_BYTES;
+	while (petal_mpsc_tail(log) + 256 <= end_pos) {
+		uint64_t left = end_pos - petal_mpsc_tail(log) - 192;
+
+		put(0, (struct petal_output){
+			       .queue = SIM_DONE,
+			       .length = (uint32_t)MIN(left, 4000) });
+		finish(SIM_DONE, 0);
+	}
+}
+
+/* Each of three groups loads a quarter of the ring, and the last load needs padding. */
+static void load_behind_padding(uint64_t idle_ns)
+{
+	static const uint32_t groups[] = { SIM_WORK, 3, 4 };
+	struct petal_output output;
+	uint64_t due_ns;
+
+	begin_with(2, 64, 0);
+	output = longest(SIM_WORK, 0);
+	output.after_ns = PETAL_S(5);
+	for (uint32_t n = 0; n < 24; n++) {
+		due_ns = sim_now_ns(sim) + output.after_ns;
+		put(n, output);
+		sim_run(sim, PETAL_S(1));
+		advance_to(RING_BYTES / 2 + (24u << 10) + n * 192 +
+			   seed % 3 * 64);
+		sim_run(sim, due_ns + idle_ns - sim_now_ns(sim));
+		for (unsigned g = 0; g < 3; g++)
+			finish(groups[g], n);
+		assert_int_equal(config()->data_bytes, RING_BYTES);
+	}
+}
+
+static void loads__leave_room_to_finish_the_oldest_message(void)
+{
+	load_behind_padding(PETAL_MS(100));
+}
+
+static void full_ring__is_not_jammed_while_nobody_waits(void)
+{
+	load_behind_padding(PETAL_S(3));
 }
 
 #define REMINDERS 100u
@@ -681,8 +734,8 @@ static void outdated_lease__lets_no_message_pass_its_key(void)
 	}
 }
 
-/* Nobody can tell which keys the pack has, so they all wait until it is given up. */
-static void lookups__go_on_after_a_lost_pack(void)
+/* After the restart, nobody can tell which keys the pack has. */
+static void lose_an_index(void)
 {
 	const struct petal_shelves *s;
 	const struct petal_note *note;
@@ -702,6 +755,11 @@ static void lookups__go_on_after_a_lost_pack(void)
 						 note->first + seed % 3, 0 });
 	sim_kill(sim, first, SIM_PROCESS);
 	sim_start(sim, first);
+}
+
+static void lookups__go_on_after_a_lost_pack(void)
+{
+	lose_an_index();
 	put(5, (struct petal_output){
 		       .queue = SIM_WORK, .length = 4, .key = UINT64_MAX });
 	sim_run(sim, PETAL_S(20));
@@ -1086,6 +1144,8 @@ int main(int argc, char **argv)
 		SCENE(long_delays__hold_up_no_producer),
 		SCENE(long_delays_in_batches__hold_up_no_producer),
 		cmocka_unit_test(long_delays__need_no_larger_ring),
+		SCENE(loads__leave_room_to_finish_the_oldest_message),
+		SCENE(full_ring__is_not_jammed_while_nobody_waits),
 		SCENE(delayed_keys__spill_and_stay_blocked),
 		SCENE(delayed_keys__are_free_after_their_expiry),
 		SCENE(delayed_keys__are_free_after_a_purge),
