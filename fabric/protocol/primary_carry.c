@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "actors/queue/readers.h"
+#include "fabric/protocol/copy_dates.h"
 #include "fabric/protocol/room.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -508,7 +509,7 @@ int primary_check_carried(const struct petal_primary *p,
 
 		if ((ack->index & PETAL_HISTORY_COPY) != 0)
 			continue;
-		if (ack->lease == 0
+		if (primary_copy_is_aside(ack->lease)
 			    ? item_aside(p, ack) == NULL
 			    : !petal_queue_has(&p->log->queues[ack->queue - 1],
 					       ack->ordinal, ack->lsn,
@@ -585,7 +586,7 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 		primary_history_move(p, ack, view->pos, offset);
 		return;
 	}
-	if (ack->lease == 0) {
+	if (primary_copy_is_aside(ack->lease)) {
 		struct petal_queue_item *item = item_aside(p, ack);
 
 		if (item == NULL) {
@@ -819,6 +820,7 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	batch.copy_count = 0;
 	if (end_pos > 0)
 		gather(p, end_pos, jammed, now_ns, &batch);
+	primary_date_copies(p, &batch);
 	if (batch.count == 0 ||
 	    primary_put_batch(p, &batch, &p->carry.end_pos) != 0)
 		return false;

@@ -375,7 +375,10 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		const struct petal_queue_item *item,
 		const struct petal_queue_terms *terms, uint64_t ready_ns)
 {
-	struct entry e = { .item = item, .terms = terms, .ready_ns = ready_ns };
+	struct entry e = { .item = item,
+			   .terms = terms,
+			   .due_ns = terms == NULL ? 0 : terms->due_ns,
+			   .ready_ns = ready_ns };
 	struct petal_queue_terms resumed;
 	bool is_behind = terms != NULL &&
 			 (petal_aside_has(&p->aside[i], terms->key) ||
@@ -441,6 +444,10 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 		}
 		since_ns = primary_copied_ns(p, copy);
 		terms.due_ns = primary_moment(since_ns, copy->terms.after_ns);
+		/* This delay had ended before the copy was made. */
+		if (copy->terms.after_ns == 1 && copy->ready_ns != 0)
+			terms.due_ns = primary_moment(-p->memos.clock.offset_ns,
+						      copy->ready_ns);
 		terms.lapse_ns = primary_moment(since_ns, copy->expires_ns);
 		if (!put(p, i, turn, &copy->item, &terms, copy->ready_ns))
 			return false;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fabric/protocol/copy_dates.h"
 #include "fabric/protocol/primary_private.h"
 #include "fabric/protocol/room.h"
 #include "shm/clock.h"
@@ -296,9 +297,56 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		p->absent_ns = end_ns;
 }
 
+/* Returns when a slot's message became ready, on the ring's clock; 0: it has no such date. */
+static uint64_t date_in_slot(const struct petal_primary *p, unsigned i,
+			     uint64_t ordinal, uint64_t name)
+{
+	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
+
+	return slot->dated == name && slot->ready_ns <= (int64_t)p->memos.now_ns
+		       ? ring_ns(p, slot->ready_ns)
+		       : 0;
+}
+
+static uint64_t date_aside(const struct petal_primary *p,
+			   const struct petal_aside_message *message)
+{
+	uint64_t due_ns = message->terms.due_ns;
+
+	if (due_ns <= PETAL_ASIDE_AGAIN_NS)
+		return message->ready_ns;
+	return due_ns <= p->memos.now_ns ? ring_ns(p, (int64_t)due_ns) : 0;
+}
+
+void primary_date_copies(const struct petal_primary *p,
+			 struct primary_batch *batch)
+{
+	for (unsigned n = 0; is_on(p) && n < batch->copy_count; n++) {
+		struct petal_message *old = &batch->old[n];
+		unsigned i = old->queue - 1;
+		uint64_t ns;
+
+		if ((old->index & PETAL_HISTORY_COPY) != 0)
+			continue;
+		if (old->lease == 0)
+			ns = date_aside(p, &p->aside[i].messages[old->ordinal]);
+		else
+			ns = date_in_slot(p, i, old->ordinal,
+					  petal_pack_message(old->lsn,
+							     old->index));
+		if (ns != 0)
+			old->lease = (ns & ~PRIMARY_DATE_BITS) |
+				     (old->lease != 0 ? PRIMARY_DATE_SLOT : 0) |
+				     PRIMARY_DATE_TAG;
+	}
+}
+
 void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
 			 struct petal_aside_message *message)
 {
+	message->ready_ns = date_in_slot(
+		p, i, ordinal,
+		petal_pack_message(message->item.lsn, message->item.index));
 	message->lacks_memo =
 		message->history.deliveries > 0 &&
 		slot_of(p, i, ordinal)->noted !=
@@ -368,8 +416,7 @@ static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 
 	if ((old->index & PETAL_HISTORY_COPY) != 0)
 		return;
-	/* A message without a lease is aside. */
-	if (old->lease == 0) {
+	if (primary_copy_is_aside(old->lease)) {
 		history = p->aside[i].messages[old->ordinal].history;
 		due_ns = p->aside[i].messages[old->ordinal].terms.due_ns;
 	} else {
@@ -458,6 +505,17 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	return true;
 }
 
+/* The age of a retry begins at the end of its delay. */
+static void date_retry(struct petal_primary_slot *slot,
+		       const struct petal_queue_item *item, uint64_t due_ns,
+		       const struct petal_queue_history *history)
+{
+	if (due_ns == 0 || due_ns > INT64_MAX || history->holder != 0)
+		return;
+	slot->ready_ns = (int64_t)due_ns;
+	slot->dated = petal_pack_message(item->lsn, item->index);
+}
+
 static void mark_noted(struct petal_primary_slot *slot,
 		       const struct petal_queue_item *item, uint64_t due_ns,
 		       const struct petal_queue_history *history)
@@ -465,8 +523,7 @@ static void mark_noted(struct petal_primary_slot *slot,
 	slot->noted = hash_of(item, history);
 	if (history->holder != 0)
 		slot->noted += petal_mix(due_ns);
-	else if (due_ns != 0 && due_ns <= INT64_MAX)
-		slot->ready_ns = (int64_t)due_ns;
+	date_retry(slot, item, due_ns, history);
 }
 
 int primary_accept_note(struct petal_primary *p,
@@ -589,8 +646,7 @@ static bool look_at_slots(struct petal_primary *p, unsigned i,
 			continue;
 		if (!make_room(p, look))
 			return false;
-		if (due_ns != 0 && due_ns <= INT64_MAX && history.holder == 0)
-			slot->ready_ns = (int64_t)due_ns;
+		date_retry(slot, &found.item, due_ns, &history);
 		look->marks[look->memo.head.tries_count].noted = &slot->noted;
 		look->marks[look->memo.head.tries_count].hash = hash;
 		add_tries(p, &look->memo, i, &found.item, due_ns, &history);

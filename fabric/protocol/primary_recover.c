@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/protocol/copy_dates.h"
 #include "fabric/txn.h"
 #include "shm/error.h"
 
@@ -168,7 +169,7 @@ static void recall_copy(struct petal_primary *p,
 		.ready_ns = petal_notes_is_load(txn)
 				    ? txn->acks[n].ordinal &
 					      ~PETAL_NOTES_HAD_SLOT
-				    : 0,
+				    : primary_date_of(txn->acks[n].lease),
 		.is_dated = memo != NULL,
 	};
 	if (txn->puts[n].has_terms)

@@ -799,12 +799,40 @@ static void age__of_delayed_messages_begins_when_they_are_due(void)
 		put(n,
 		    (struct petal_output){ .queue = SIM_WORK, .length = 500 });
 	for (uint32_t n = 0; n < 150; n++) {
-		if (n % 50 == 49)
+		if (n % 30 == 29)
 			fail_over();
-		if (n % 10 == 0 || n % 50 == 49)
+		if (n % 10 == 0 || n % 30 == 29)
 			assert_age(due_ns);
 		assert_true(take_within(SIM_WORK, PATIENCE_NS, &message));
 		assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+	}
+}
+
+/* The message waits in a slot, or aside, while other traffic makes the primary carry it. */
+static void age__of_a_carried_message_survives_failovers(void)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 100,
+				       .after_ns = PETAL_S(10) };
+	uint64_t due_ns;
+
+	begin_with(0, 8, 0);
+	due_ns = sim_now_ns(sim) + output.after_ns;
+	for (uint32_t n = 0; n < 20; n++)
+		put(n, output);
+	sim_run(sim, PETAL_S(20));
+	for (uint32_t round = 0; round < 2; round++) {
+		uint64_t copies = primary()->carry.counts[SIM_WORK - 1];
+
+		advance_to(0);
+		advance_to(RING_BYTES / 2);
+		assert_true(primary()->carry.counts[SIM_WORK - 1] > copies);
+		fail_over();
+		sim_run(sim, PETAL_S(5));
+	}
+	for (uint32_t n = 0; n < 20; n++) {
+		assert_age(due_ns);
+		finish(SIM_WORK, n);
 	}
 }
 
@@ -1158,6 +1186,7 @@ int main(int argc, char **argv)
 		SCENE(outdated_lease__lets_no_message_pass_its_key),
 		SCENE(lookups__go_on_after_a_lost_pack),
 		SCENE(age__of_delayed_messages_begins_when_they_are_due),
+		SCENE(age__of_a_carried_message_survives_failovers),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
