@@ -193,7 +193,12 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s: its queues are unknown, because its primary %s "
 		    "has not told them",
 		    name, cli_ask_text(primary, "name"));
-	if (is_true(json_object_get(led, "on_disk"), "unreadable"))
+	if (json_object_get(led, "unreadable_pack") != NULL)
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s cannot read the pack %s of its backlog on any running "
+		    "member: see petal recover at its primary",
+		    name, cli_ask_text(led, "unreadable_pack"));
+	else if (is_true(json_object_get(led, "on_disk"), "unreadable"))
 		say(v, CLI_FAULTS_OTHER,
 		    "ring %s cannot read a part of its backlog or history on any "
 		    "running member: see petal recover at its primary",

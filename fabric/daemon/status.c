@@ -327,6 +327,19 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 			  (int)PETAL_LOG_OWNERS - 1));
 }
 
+static void add_unreadable_pack(const struct petal_primary *primary,
+				json_t *object)
+{
+	const struct petal_note *note = petal_shelves_missing(primary);
+	char text[PETAL_PACK_TEXT_BYTES];
+
+	if (note == NULL)
+		return;
+	petal_pack_text((struct petal_pack_name){ note->row, note->first, 0 },
+			text);
+	json_object_set_new(object, "unreadable_pack", json_string(text));
+}
+
 /* A ring without packs has none of these keys. */
 static void add_packs(const struct daemon_ring *ring, json_t *object)
 {
@@ -351,6 +364,7 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 	sum.is_missing |= daemon_gaps_count(ring, -1) > 0;
 	if (sum.packs > 0 || sum.is_missing)
 		json_object_set_new(object, "on_disk", on_disk_json(&sum));
+	add_unreadable_pack(primary, object);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *packs =
 			&primary->members[i].packs;

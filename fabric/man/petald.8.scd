@@ -701,6 +701,8 @@ Only the primary adds these keys to a ring:
 :  only with a backlog on disk: its _messages_, _bytes_ and _packs_ (files), and _unreadable_ if no
    running member can read the next file. Each of the _members_ then has _packs_, with _whole_, the
    number of _missing_ files, and the _free_bytes_ of its disk
+|  _unreadable_pack_
+:  only if no running member can read the backlog's next file: the name of that file
 |  _programs_
 :  _open_: programs that have the ring open; _limit_: the most that can
 |  _levels_

@@ -18,6 +18,9 @@
  * queue meanwhile. Two kinds of messages need no lookup, because no older one can be on disk: one
  * that was the oldest of its key when it spilled, and one with a lease of an older epoch.
  *
+ * A lookup stalls at a pack that no member can read. Its messages then lose their turn, and spill
+ * with a short delay, so that they hold up neither the other messages nor the ring's memory.
+ *
  * Followers may spill like their older message, because they cannot be due before it. Long lists
  * of them go to a behind shelf, which needs one entry for all.
  *
@@ -341,7 +344,8 @@ bool primary_awaits_lookup(const struct petal_primary *p, unsigned i,
 	const struct shelves_queue *q = &p->shelves->queues[i];
 	uint64_t name = older_of(q->wanted_name, q->lookup.first_name);
 
-	return name != 0 && name < shelves_name(item);
+	return name != 0 && name < shelves_name(item) &&
+	       q->lookup.stalled_ns == 0;
 }
 
 /* Returns the place, plus 1, of the key's first message aside; or 0. */

@@ -293,6 +293,15 @@ static bool search_pack(struct petal_primary *p, const struct petal_note *note,
 	return true;
 }
 
+/* The next step gives the queue the messages that have only waited for their turn. */
+static void stall(struct petal_primary *p, struct shelves_lookup *lookup)
+{
+	if (lookup->stalled_ns != 0)
+		return;
+	lookup->stalled_ns = p->memos.now_ns;
+	shelves_wake(p, p->memos.now_ns);
+}
+
 bool shelves_look_up(struct petal_primary *p, unsigned i)
 {
 	struct shelves_lookup *lookup = &p->shelves->queues[i].lookup;
@@ -309,9 +318,11 @@ bool shelves_look_up(struct petal_primary *p, unsigned i)
 			if (tries->failures >= 2) {
 				row->is_torn = true;
 				p->shelves->merged_pos = 0;
+				stall(p, lookup);
 			}
 			return false;
 		}
+		lookup->stalled_ns = 0;
 		lookup->name.number++;
 		lookup->blocks = 0;
 	}

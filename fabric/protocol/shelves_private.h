@@ -130,6 +130,7 @@ struct shelves_lookup {
 	uint32_t count;
 	struct shelves_filter filter; /* that it builds, if any */
 	uint64_t first_name; /* of the new messages that wait for it; 0: there are none */
+	uint64_t stalled_ns; /* since when its present pack can be read nowhere; or 0 */
 	/* The present pack. Without its head, it has 0 blocks. */
 	struct petal_pack_name name;
 	uint32_t index, blocks;

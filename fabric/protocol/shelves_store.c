@@ -27,6 +27,9 @@
 	 sizeof(struct petal_memo_tries) + sizeof(struct petal_note_step))
 /* A key with more messages gets a behind shelf, and not a gate for each. */
 #define KEY_GATES 4u
+/* A message that waits for a stalled lookup spills for a quarter of the stall, within these. */
+#define STALLED_LEAST_NS PETAL_S(4)
+#define STALLED_MOST_NS PETAL_S(60)
 /* Stands for the keys without a shelf. */
 #define NEW_KEYS UINT64_MAX
 
@@ -983,7 +986,7 @@ static void add_followers(struct petal_primary *p, struct laters *l,
 	if (count > KEY_GATES && shelves_key(q, key) == NULL &&
 	    shelves_keys_room(p) > 0) {
 		until = shelves_last_gate(q, key);
-		if (until == UINT64_MAX) {
+		if (until == UINT64_MAX && q->lookup.stalled_ns == 0) {
 			shelves_ask_gates(p, l->queue, key);
 			return;
 		}
@@ -1000,15 +1003,21 @@ static void add_gated(struct petal_primary *p, struct laters *l, uint32_t place)
 {
 	const struct petal_aside_message *m =
 		&p->aside[l->queue].messages[place];
+	const struct shelves_queue *q = &p->shelves->queues[l->queue];
 	const struct shelves_gate *gate =
-		shelves_gate_before(&p->shelves->queues[l->queue], m->terms.key,
-				    shelves_name(&m->item));
+		shelves_gate_before(q, m->terms.key, shelves_name(&m->item));
+	uint64_t now_ns = p->memos.now_ns, stalled_ns = q->lookup.stalled_ns;
 
 	if (gate != NULL && gate->name >> 8 > p->lapse.purged_lsn[l->queue])
 		add_followers(p, l, place, shelves_local_ns(p, gate->due_ns));
 	/* Its lookup can wait until it is loaded. */
 	else if (gate == NULL && shelves_is_far_off(p, &m->terms))
 		add_followers(p, l, place, moment_of(m) - 1);
+	else if (gate == NULL && stalled_ns != 0)
+		add_followers(p, l, place,
+			      now_ns + MIN(MAX((now_ns - stalled_ns) / 4,
+					       STALLED_LEAST_NS),
+					   STALLED_MOST_NS));
 }
 
 static struct laters list_later(struct petal_primary *p, unsigned i,

@@ -79,7 +79,7 @@ def keys(man: str, *directories: str) -> None:
     elsewhere |= {"next"}  # of a list with pages, which durable.sh reads
     # These need a backlog on disk, as in spill.py.
     elsewhere |= {"on_disk", "messages", "bytes", "packs", "unreadable", "whole", "missing"}
-    elsewhere |= {"disk_full"}
+    elsewhere |= {"disk_full", "unreadable_pack"}
     complain("documented, and never answered",
              documented - answered - elsewhere - AFTER_FAILURE - OF_MIRRORS)
     complain("answered, and not documented", answered - documented - LEVELS - {"ok"})

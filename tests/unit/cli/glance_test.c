@@ -124,6 +124,13 @@ static void test_names_the_bottleneck(void **state)
 			  "ring r hands out no messages, because no other "
 			  "member answers its primary",
 			  false);
+	assert_bottleneck(
+		LED("1", "0",
+		    "'on_disk': {'unreadable': true}, 'unreadable_pack': '7-2',",
+		    NO_LAG, IDLE),
+		"ring r cannot read the pack 7-2 of its backlog on any running "
+		"member: see petal recover at its primary",
+		false);
 	assert_bottleneck("{'name': 'a', 'journal': {'full': true}}",
 			  "the journal of node a is full, so levels disk2 and "
 			  "disk3 wait",

@@ -768,6 +768,68 @@ static void lookups__go_on_after_a_lost_pack(void)
 	finish(SIM_WORK, 5);
 }
 
+/* The keyed messages that wait meanwhile are more than the ring. Some keys have many of them. */
+static void messages_without_a_key__pass_a_lost_pack(void)
+{
+	struct petal_output output = { .queue = SIM_WORK, .length = 1500 };
+	uint32_t next[2 * 50 + 1] = { 0 }, puts[2 * 50 + 1] = { 0 };
+	struct petal_message message;
+
+	lose_an_index();
+	for (uint32_t n = 0; n < 100; n++) {
+		uint32_t key = n % 2 == 0 ? n + 2 : n % 8;
+
+		output.key = UINT32_MAX + (uint64_t)key;
+		put(puts[key]++, output);
+		output.key = 0;
+		put(n, output);
+		finish(SIM_WORK, n);
+		sim_run(sim, PETAL_MS(200));
+	}
+	assert_non_null(petal_shelves_missing(primary()));
+	assert_ok(sim_ask(sim, sim_primary(sim, RING), ACCEPT_LOSS));
+	for (uint32_t n = 0; n < 100; n++) {
+		assert_true(take_within(SIM_WORK, PETAL_S(10), &message));
+		assert_int_equal(*(const uint32_t *)message.bytes,
+				 next[message.key - UINT32_MAX]++);
+		assert_ok(pass_within(&message, NULL, PATIENCE_NS));
+	}
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
+/* The primary knows the keys of the lost pack, which is overdue. Other keys go on, too. */
+static void other_keys__pass_a_lost_pack(void)
+{
+	struct petal_output output = { .queue = SIM_WORK, .length = 1500 };
+	const struct petal_note *note;
+	struct petal_message message;
+	uint64_t key = 0, pos;
+
+	put_rounds(500, 1);
+	sim_run(sim, PETAL_S(5));
+	note = &primary()->shelves->rows[0].note;
+	sim_lose_named(sim, RING,
+		       (struct petal_pack_name){ note->row, note->first, 0 });
+	sim_run(sim, FAR_NS + PETAL_S(20));
+	while (take_within(SIM_WORK, PETAL_MS(500), &message))
+		work_on(&message, take_counts, 0);
+	for (uint32_t n = 0; n < 80; n++) {
+		do
+			key = key % 500 + 1;
+		while (take_counts[key] != 0);
+		output.key = key;
+		put(put_counts[key]++, output);
+		output.key = n % 2 * UINT64_MAX;
+		put(n, output);
+		finish(SIM_WORK, n);
+	}
+	/* The messages that wait are not loaded again and again. */
+	pos = primary()->accepted.pos;
+	sim_run(sim, PETAL_S(2));
+	assert_in_range(primary()->accepted.pos - pos, 0, 2 * RING_BYTES);
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
 static void assert_age(uint64_t due_ns)
 {
 	struct daemon_ring *slot = sim_slot(&sim->nodes[sim_primary(sim, RING)],
@@ -1187,6 +1249,8 @@ int main(int argc, char **argv)
 		SCENE(lookups__go_on_after_a_lost_pack),
 		SCENE(age__of_delayed_messages_begins_when_they_are_due),
 		SCENE(age__of_a_carried_message_survives_failovers),
+		SCENE(messages_without_a_key__pass_a_lost_pack),
+		SCENE(other_keys__pass_a_lost_pack),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
