@@ -40,6 +40,7 @@ void primary_close_history(struct petal_primary *p)
 		free(h->tail.messages);
 	}
 	shelves_close_reader(&p->history->merge.reader);
+	shelves_close_reader(&p->history->recount.reader);
 	free(p->history);
 	p->history = NULL;
 }
@@ -49,6 +50,8 @@ struct shelves_reader *primary_history_reader(const struct petal_primary *p,
 {
 	if (n < HISTORY_READERS)
 		return NULL;
+	if (n == HISTORY_RECOUNT_READER)
+		return &p->history->recount.reader;
 	return n == HISTORY_MERGE_READER
 		       ? &p->history->merge.reader
 		       : &p->history->at[n - HISTORY_READERS].reader;
@@ -393,6 +396,7 @@ bool primary_history(struct petal_primary *p)
 		else if (all->at[i].entry.queue != 0)
 			more |= history_expire(p, i);
 	}
+	history_recount(p);
 	history_store(p);
 	return more || p->shelves->end_pos != end_pos;
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The stubs that take the place of lost packs: see fabric/protocol/history.h. */
+#include "fabric/protocol/history_gaps.h"
+
 #include <string.h>
 
 #include "fabric/protocol/history_private.h"
@@ -93,7 +95,87 @@ struct petal_pack *petal_history_stub(const struct petal_history_gap *gap,
 	return pack;
 }
 
-/* If the ring has no room now, the next record of this row has the count. */
+/* Counting. */
+
+static void recount_from(struct history_recount *r, uint64_t row)
+{
+	shelves_close_reader(&r->reader);
+	*r = (struct history_recount){ .is_on = true,
+				       .has_begun = true,
+				       .name.row = row };
+}
+
+void petal_history_expect_stubs(struct petal_primary *p)
+{
+	if (p->history != NULL && !p->history->recount.has_begun)
+		recount_from(&p->history->recount, 0);
+}
+
+/* Returns the note of the row that is being counted, or of the next one; NULL: all are done. */
+static const struct petal_note *row_to_count(const struct petal_shelves *s,
+					     struct history_recount *r)
+{
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (note->row < r->name.row || !petal_note_is_history(note) ||
+		    !petal_note_is_live(note))
+			continue;
+		/* The front may have moved meanwhile. */
+		if (note->row > r->name.row || note->first >= r->name.number ||
+		    (r->lost > 0 && note->first > r->stub)) {
+			if (note->row > r->name.row)
+				recount_from(r, note->row);
+			r->name.number = note->first;
+			r->count = note->taken_count;
+			r->lost = 0;
+		}
+		return note;
+	}
+	return NULL;
+}
+
+/* Returns false while it waits for a read. */
+static bool count_pack(struct petal_primary *p, struct history_recount *r)
+{
+	const struct petal_pack_head *head =
+		shelves_head(p, HISTORY_RECOUNT_READER, &r->tries, r->name);
+
+	if (head == NULL)
+		return false;
+	if (r->lost == 0)
+		r->stub = r->name.number;
+	r->lost += head->count_before - MIN(r->count, head->count_before);
+	r->count = MAX(r->count, head->count_before + head->count);
+	r->name.number++;
+	return true;
+}
+
+void history_recount(struct petal_primary *p)
+{
+	struct history_recount *r = &p->history->recount;
+	const struct petal_note *row;
+
+	while (r->is_on && (row = row_to_count(p->shelves, r)) != NULL) {
+		struct petal_note note = *row;
+
+		if (r->name.number < note.end) {
+			if (count_pack(p, r))
+				continue;
+			/* A row with a lost pack is counted again when that is given up. */
+			if (r->tries.failures < 2)
+				return;
+		} else if (note.lost != r->lost) {
+			note.lost = r->lost;
+			if (!history_note(p, &note, 1))
+				return;
+		}
+		recount_from(r, note.row + 1);
+	}
+	r->is_on = false;
+}
+
+/* The note gets the gap's count at once. That is too much if the gap had stubs already. */
 void primary_give_up_history(struct petal_primary *p,
 			     const struct petal_history_gap *gap)
 {
@@ -102,6 +184,8 @@ void primary_give_up_history(struct petal_primary *p,
 
 	if (row == NULL || row->note.first >= gap->end)
 		return;
+	recount_from(&p->history->recount, 0);
+	shelves_wake(p, p->memos.now_ns);
 	row->note.lost += gap->count_end -
 			  MIN(MAX(gap->count_before, row->note.taken_count),
 			      gap->count_end);

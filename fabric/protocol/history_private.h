@@ -12,15 +12,16 @@
  *    history_tail.c     the messages in the ring, and their recovery
  *    history_rows.c     writes, merges and searches packs
  *    history_expiry.c   moves the floor
- *    history_gaps.c     makes stubs for lost packs
+ *    history_gaps.c     makes stubs for lost packs, and counts their messages
  *    history_groups.c   feeds groups that begin in the past
  *
  * Threads: the ring's replicator.
  */
 
-/* The numbers for shelves_entry(): one for each queue, and then one for the merge. */
+/* The numbers for shelves_entry(): one for each queue, the merge, and the recount. */
 #define HISTORY_READERS 128u
 #define HISTORY_MERGE_READER (HISTORY_READERS + PETAL_LOG_QUEUES_MAX)
+#define HISTORY_RECOUNT_READER (HISTORY_MERGE_READER + 1)
 /* So much is read to get a pack's head. */
 #define HISTORY_HEAD_BYTES 4096u
 
@@ -80,6 +81,17 @@ struct history_merge {
 	struct shelves_tries tries;
 };
 
+/* A pass through the heads of all packs, which corrects the field "lost" of each note. */
+struct history_recount {
+	bool is_on, has_begun;
+	struct petal_pack_name name; /* of the next head */
+	uint64_t count;              /* of the row's messages before it */
+	uint64_t lost;               /* of these */
+	uint32_t stub; /* the first pack that has added to @lost */
+	struct shelves_reader reader;
+	struct shelves_tries tries;
+};
+
 /* The ring's next queue has one entry, so requests for groups take turns. */
 struct history_claim {
 	struct petal_history_start start;
@@ -95,6 +107,7 @@ struct petal_history {
 	bool has_begun;        /* the tails have the messages of older epochs */
 	uint32_t kept, groups; /* a bit for each queue */
 	struct history_merge merge;
+	struct history_recount recount;
 	struct history_claim claim;
 	struct history at[PETAL_LOG_QUEUES_MAX];
 };
@@ -160,6 +173,11 @@ struct petal_note history_behind(struct petal_note note,
 				 const struct petal_pack_head *head);
 /* Begins the next pack, if one is due. */
 void history_store(struct petal_primary *p);
+
+/* history_gaps.c */
+
+/* Goes on with the recount, if there is one. */
+void history_recount(struct petal_primary *p);
 
 /* These two return whether there is more to do at once. */
 bool history_expire(struct petal_primary *p, unsigned i);

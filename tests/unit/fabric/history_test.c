@@ -392,6 +392,44 @@ static void lost_packs__are_given_up_by_the_operator(void)
 	assert_int_equal(sim_read(sim, RING, 0, 0), counts().messages);
 }
 
+static void stub__that_is_lost_again_counts_once(void)
+{
+	unsigned lost;
+
+	begin_deep();
+	lost = lose_pack((uint32_t)seed % 3);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	accept_loss(lost);
+	assert_whole(sim, RING);
+	sim_run(sim, PETAL_S(5));
+	lose_pack((uint32_t)seed % 3);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	sim_run(sim, PETAL_S(5));
+	assert_ok(sim_ask(sim, sim_primary(sim, RING), ACCEPT_LOSS));
+	assert_int_equal(sim_read(sim, RING, 0, 0), DEEP - lost);
+	assert_int_equal(counts().messages, DEEP - lost);
+}
+
+/* The scene undoes the note, so the log is as after a crash that follows the stubs. */
+static void stubs__without_a_note_are_counted_in_the_next_epoch(void)
+{
+	struct petal_note note;
+	unsigned lost;
+
+	begin_deep();
+	lost = lose_pack((uint32_t)seed % 3);
+	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
+	accept_loss(lost);
+	assert_int_equal(counts().messages, DEEP - lost);
+	note = history_row(primary(), 0, 0, 0)->note;
+	note.lost = 0;
+	assert_true(history_note(primary(), &note, 1));
+	flow(1);
+	assert_int_equal(counts().messages, DEEP + 1);
+	fail_over(SIM_PROCESS);
+	assert_int_equal(counts().messages, DEEP + 1 - lost);
+}
+
 static void stubs__are_merged_like_packs(void)
 {
 	unsigned lost, count = 100;
@@ -815,6 +853,8 @@ int main(int argc, char **argv)
 		SCENE(damaged_packs__are_read_from_other_members),
 		SCENE(lost_pack__is_reported_and_expires),
 		SCENE(lost_packs__are_given_up_by_the_operator),
+		SCENE(stub__that_is_lost_again_counts_once),
+		SCENE(stubs__without_a_note_are_counted_in_the_next_epoch),
 		SCENE(stubs__are_merged_like_packs),
 		SCENE(full_disk__leaves_no_history_without_a_row),
 		SCENE(interrupted_merges__hold_up_no_producer),
