@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A queue loads from one row at a time, and only when dispatch has passed its last loads. Behind
- * and later shelves come first, because their messages have already waited for their turn.
+ * and later shelves come first, because their messages have already waited for their turn. But
+ * while their loads let the takers run dry, each second load is from the ready shelf.
  */
 #include <string.h>
 
@@ -113,6 +114,16 @@ static bool is_before(const struct shelves_queue *q, const struct petal_note *a,
 	return a->kind == (q->has_turn ? PETAL_SHELF_READY : PETAL_SHELF_LATER);
 }
 
+/* A ready row without room must not stop the loads that free the followers' memory. */
+static bool fills_gap(const struct petal_primary *p,
+		      const struct petal_note *note)
+{
+	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
+
+	return note->kind == PETAL_SHELF_READY && q->has_run_dry &&
+	       q->load_kind != PETAL_SHELF_READY && room_of(p, note, false) > 0;
+}
+
 static void note_due(struct petal_primary *p, const struct shelves_row *row,
 		     uint64_t now_ns)
 {
@@ -167,7 +178,7 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 	struct shelves_queue *q = &s->queues[i];
 	const struct shelves_row *ready =
 		shelves_front(s, i, PETAL_SHELF_READY, 0);
-	struct shelves_row *best = NULL, *behind;
+	struct shelves_row *best = NULL, *filler = NULL, *behind;
 
 	q->is_merge_in_the_way = false;
 	q->first_ns = 0;
@@ -200,7 +211,11 @@ static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 			return row;
 		if (best == NULL || is_before(q, &row->note, &best->note))
 			best = row;
+		if (fills_gap(p, &row->note))
+			filler = row;
 	}
+	if (filler != NULL)
+		return filler;
 	if (behind == NULL || best == NULL)
 		return behind != NULL ? behind : best;
 	/* Many free keys could keep the reader for good. */
@@ -399,7 +414,7 @@ bool shelves_publish_load(struct petal_primary *p,
 	q->load_kind = load->note.kind;
 	q->loads_withdrawn = petal_note_is_withdrawn(&load->note);
 	if (load->note.kind == PETAL_SHELF_READY)
-		q->retried = 0;
+		shelves_end_turn(q);
 	q->load_bytes += load->bytes;
 	q->load_count += load->count;
 	q->lost += load->lost;

@@ -146,6 +146,7 @@ struct shelves_queue {
 	int64_t credit; /* bytes that the queue may get from the ready shelf, or past it */
 	int64_t side_credit; /* the same from the other shelves */
 	bool is_starved; /* it has messages, but none that a taker can get */
+	bool has_run_dry; /* its takers had nothing, since the backlog last gave a message */
 	bool is_sated; /* its takers have so much that due messages may spill */
 	bool has_turn; /* its backlog, after a round of retries */
 	bool has_side_turn; /* the same for its other shelves */
@@ -358,6 +359,13 @@ static inline bool shelves_has_withdrawn(const struct shelves_queue *q)
 {
 	return q->withdrawn > 0 || q->is_withdrawing ||
 	       (q->load_pos != 0 && q->loads_withdrawn);
+}
+
+/* Notes that the backlog has given its queue a message. */
+static inline void shelves_end_turn(struct shelves_queue *q)
+{
+	q->retried = 0;
+	q->has_run_dry = false;
 }
 
 /* The bytes of the messages aside that wait for an older one of their key, and are in no tail. */

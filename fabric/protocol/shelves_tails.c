@@ -9,6 +9,10 @@
  * (actors/queue/rounds.h). While others wait for a slot, a retry that has had its turn goes aside,
  * behind them. After each round, the backlog gets a credit of half a share. None of this depends on
  * the time that a round takes.
+ *
+ * Due messages that cannot keep the takers busy do not hold up the backlog. A slow primary finds
+ * some in each step, so it remembers that the takers have run dry. The backlog then gets the rest
+ * of the share, whatever waits behind keys, and each second load (shelves_load.c).
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -145,7 +149,7 @@ int primary_park(struct petal_primary *p, unsigned i,
 		return primary_park_keyed(p, i, item, terms, history);
 	if (!is_busy && q->credit > 0) {
 		q->credit -= primary_cost(item);
-		q->retried = 0;
+		shelves_end_turn(q);
 		return primary_park_keyed(p, i, item, terms, history);
 	}
 	if (!is_busy && may_wait) {
@@ -251,6 +255,25 @@ static bool are_retries_piled_up(const struct petal_primary *p, unsigned i,
 		aside->messages[aside->later.places[0]].terms.due_ns <= now_ns);
 }
 
+/*
+ * Whether takers have nothing, and nothing of the backlog is on its way.
+ * @in_slots: at least the ready bytes there
+ */
+static bool is_dry(const struct petal_primary *p, unsigned i, uint64_t in_slots)
+{
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+
+	if (q->load_bytes > 0 && q->load_kind == PETAL_SHELF_READY)
+		return false;
+	if (aside->ready.count > 0 &&
+	    !primary_awaits_lookup(
+		    p, i, &aside->messages[aside->ready.places[0]].item))
+		return false;
+	return in_slots == 0 ||
+	       (q->rows[PETAL_SHELF_READY] > 0 && ready_in_slots(p, i) == 0);
+}
+
 /* @room: the queue's part of the consumers' room */
 static void grant(struct petal_primary *p, unsigned i, int64_t room)
 {
@@ -265,9 +288,10 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	if (ready + behind >= (uint64_t)share / 2 ||
 	    (ready > 0 && (int64_t)ready > room / 4))
 		ready = ready_in_slots(p, i);
+	q->has_run_dry |= is_dry(p, i, ready);
 	ready += aside->ready.bytes + q->load_bytes;
 	q->is_starved = ready == 0;
-	q->credit = share - (int64_t)(q->is_starved ? 0 : ready + behind);
+	q->credit = share - (int64_t)(ready + (q->has_run_dry ? 0 : behind));
 	q->side_credit = 2 * share - (int64_t)ready;
 	q->is_sated = q->side_credit <= 0;
 	q->has_turn = q->retried > 0;
@@ -433,7 +457,7 @@ bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 			petal_holds_at(&p->aside[i].holds, q->ready.first - 1)
 				->bytes;
 		shelves_give_first(p, &q->ready, now_ns);
-		q->retried = 0;
+		shelves_end_turn(q);
 		has_given = true;
 	}
 	return has_given;

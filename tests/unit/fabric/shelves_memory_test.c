@@ -657,6 +657,58 @@ static void free_keys__keep_their_place_in_the_queue(void)
 		finish(SIM_WORK, n);
 }
 
+/* Does not wait for room. Returns whether the ring had any. */
+static bool put_at_once(uint64_t key, uint64_t after_ns)
+{
+	const struct petal_output output = { .queue = SIM_WORK,
+					     .length = sizeof(key),
+					     .bytes = &key,
+					     .key = key,
+					     .after_ns = after_ns };
+	struct petal_ring_ticket ticket;
+	int err = petal_ring_put(ring(), &output, 0, &ticket);
+
+	sim_program_acted(program, err == 0);
+	return err == 0;
+}
+
+/*
+ * The primary runs only for a moment in each round, so it always finds messages that have become
+ * due. The consumer takes all that it can get. Each round has one message with a new key.
+ */
+static void free_keys__are_not_starved_by_due_messages(void)
+{
+	struct petal_ring_ticket ticket;
+	struct petal_message message;
+	uint32_t puts = 0, takes = 0;
+
+	begin_with(0, 64, PETAL_S(1));
+	for (uint32_t round = 0; round < 600; round++) {
+		sim_suspend(sim, first, true);
+		puts += put_at_once(MANY_KEYS + puts, 0);
+		for (uint32_t n = 1; n < 4; n++) {
+			uint64_t dice = petal_mix(seed << 32 | round << 8 | n);
+
+			put_at_once(dice % 400 + 1,
+				    n == 1 ? 0 : (dice >> 16) % PETAL_S(12));
+		}
+		while (petal_ring_take(ring(), SIM_WORK, 0, &message) == 0) {
+			int err = petal_ring_pass(ring(), &message, 1, NULL, 0,
+						  0, &ticket);
+
+			/* After a refusal, the lease ends and the message comes again. */
+			takes += err == 0 && message.key >= MANY_KEYS;
+			sim_program_acted(program, err == 0);
+		}
+		sim_run(sim, PETAL_MS(20));
+		sim_suspend(sim, first, false);
+		sim_run(sim, PETAL_US(500));
+		SIM_EXPECT(sim, puts - takes < 100,
+			   "%u messages of free keys wait", puts - takes);
+	}
+	assert_in_range(takes, 300, 600);
+}
+
 /* Takes a message with a lease that survives a failover, and then the next one of its key. */
 static void take_batch(struct petal_message batch[2])
 {
@@ -1244,6 +1296,7 @@ int main(int argc, char **argv)
 		SCENE(delayed_keys__keep_the_order_of_many_messages),
 		SCENE(delayed_keys__keep_their_order_through_many_packs),
 		SCENE(free_keys__keep_their_place_in_the_queue),
+		SCENE(free_keys__are_not_starved_by_due_messages),
 		SCENE(leases__need_no_lookup_after_a_failover),
 		SCENE(outdated_lease__lets_no_message_pass_its_key),
 		SCENE(lookups__go_on_after_a_lost_pack),
