@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The stubs that take the place of lost packs: see fabric/protocol/history.h. */
-#include "fabric/protocol/history_gaps.h"
-
 #include <string.h>
 
 #include "fabric/protocol/history_private.h"
@@ -105,12 +103,6 @@ static void recount_from(struct history_recount *r, uint64_t row)
 				       .name.row = row };
 }
 
-void petal_history_expect_stubs(struct petal_primary *p)
-{
-	if (p->history != NULL && !p->history->recount.has_begun)
-		recount_from(&p->history->recount, 0);
-}
-
 /* Returns the note of the row that is being counted, or of the next one; NULL: all are done. */
 static const struct petal_note *row_to_count(const struct petal_shelves *s,
 					     struct history_recount *r)
@@ -156,6 +148,9 @@ void history_recount(struct petal_primary *p)
 	struct history_recount *r = &p->history->recount;
 	const struct petal_note *row;
 
+	/* A primary may have died between a stub and its note. The warning precedes each stub. */
+	if (p->has_loss && !r->has_begun)
+		recount_from(r, 0);
 	while (r->is_on && (row = row_to_count(p->shelves, r)) != NULL) {
 		struct petal_note note = *row;
 

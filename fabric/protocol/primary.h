@@ -396,6 +396,7 @@ struct petal_primary {
 	 * A waiting message was damaged in this memory; a new epoch repairs it.
 	 */
 	bool damaged;
+	bool has_loss; /* the ring has a warning of a loss; the caller sets this */
 	struct petal_primary_done *done; /* what older epochs acknowledged */
 	uint32_t done_count;
 	/* Copies that older epochs made, in the order of queue and name. */

@@ -8,7 +8,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "fabric/protocol/history_gaps.h"
 #include "fabric/protocol/pace.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
@@ -485,8 +484,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	read_acks(d, ring);
 	wake_forgotten(ring);
 	petal_shelves_allow(&ring->primary, d->spill.is_on);
-	if (ring->config.loss.epoch != 0)
-		petal_history_expect_stubs(&ring->primary);
+	ring->primary.has_loss = ring->config.loss.epoch != 0;
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
 	 * a record that comes in between. While the loop looks for records, no
