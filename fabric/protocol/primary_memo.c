@@ -315,7 +315,9 @@ static uint64_t date_aside(const struct petal_primary *p,
 
 	if (due_ns <= PETAL_ASIDE_AGAIN_NS)
 		return message->ready_ns;
-	return due_ns <= p->memos.now_ns ? ring_ns(p, (int64_t)due_ns) : 0;
+	return due_ns <= p->memos.now_ns
+		       ? primary_moment(p->memos.clock.offset_ns, due_ns)
+		       : 0;
 }
 
 void primary_date_copies(const struct petal_primary *p,
@@ -392,12 +394,12 @@ static void add_tries(const struct petal_primary *p, struct petal_memo *memo,
 {
 	uint64_t now_ns = p->memos.now_ns;
 
-	/* A time that has passed says since when the message is ready. */
+	/* A past time says since when the message is ready. It may lie before the ring's clock. */
 	if (due_ns > now_ns)
 		due_ns = petal_clock_after_ns(memo->head.clock_ns,
 					      due_ns - now_ns);
-	else if (due_ns != 0)
-		due_ns = ring_ns(p, (int64_t)due_ns);
+	else
+		due_ns = primary_moment(p->memos.clock.offset_ns, due_ns);
 	memo->tries[memo->head.tries_count++] = (struct petal_memo_tries){
 		item->lsn, item->index, i + 1, due_ns, *history,
 	};

@@ -257,6 +257,36 @@ static void messages_aside__keep_their_tries(void **state)
 	assert_int_equal(petal_queue_depth(queue_of(f)), 0);
 }
 
+/* A ready retry that waits for a gate has this due time, which lies before the ring's clock. */
+static void ready_retries__stay_ready_under_a_clock_that_is_ahead(void **state)
+{
+	struct fixture *f = *state;
+	const unsigned count = 20;
+	struct petal_aside *aside;
+
+	for (unsigned i = 0; i < count; i++)
+		put_plain(f);
+	for (unsigned i = 0; i < count; i++) {
+		give_back(f, take(f), PETAL_S(60));
+		run(f, PETAL_MS(100));
+	}
+	fail_over(f, PETAL_S(1));
+	aside = &f->p->aside[DUO_WORK - 1];
+	assert_true(aside->count > 0);
+	for (uint32_t place = 0; place < aside->end; place++)
+		aside->messages[place].terms.due_ns = PETAL_ASIDE_AGAIN_NS;
+	carry_all(f);
+	plan(f);
+	run(f, PETAL_S(60));
+	for (unsigned i = 0; i < count; i++) {
+		struct petal_message message = take(f);
+
+		assert_true(trio_forward(&f->d.worker, &message, 1, NULL, 0) >
+			    0);
+		rest(f);
+	}
+}
+
 static void key__waits_behind_a_retry_of_an_older_epoch(void **state)
 {
 	struct fixture *f = *state;
@@ -471,6 +501,9 @@ int main(void)
 		TEST(long_first_try__is_counted_after_a_failover),
 		cmocka_unit_test_setup_teardown(messages_aside__keep_their_tries,
 						setup_few_slots, teardown),
+		cmocka_unit_test_setup_teardown(
+			ready_retries__stay_ready_under_a_clock_that_is_ahead,
+			setup_few_slots, teardown),
 		TEST(key__waits_behind_a_retry_of_an_older_epoch),
 		TEST(shortened_lease__ends_in_time),
 		TEST(age__goes_on),
