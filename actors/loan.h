@@ -40,8 +40,12 @@ extern "C" {
  * there. The arena grows on demand, and gives back memory that was unused for ten seconds. At most
  * 128 processes share the file. A process that cannot open the same file gets copies.
  *
- * Backpressure: a process may have lent up to 512 buffers, with at most @arena_bytes together, and
- * two always fit. The long copies that it has received have a second budget of the same size. While
+ * Backpressure: a process may have lent up to 496 buffers, with at most @arena_bytes together, and
+ * two always fit. An actor that is handling a loan is a stage of a pipeline. Each of the first
+ * eight stages in a process has two further buffers, which the source cannot take. An actor that
+ * lends while it handles a plain message counts as a source.
+ *
+ * The long copies that a process has received have a second budget: 512, and @arena_bytes. While
  * that one is used up, all messages of a process that sends another long copy wait. A copy of up to
  * PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory instead, as a plain message does.
  *

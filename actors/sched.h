@@ -47,11 +47,12 @@ extern "C" {
  *   time), so a behaviour can also choose another receiver, or give up.
  * - An actor whose own inbox is full may exceed the limit of another inbox.
  * - Full memory does not deadlock a pipeline within a process. Actors that are handling a message
- *   may borrow: together less than 6 MiB beyond the limit, and 128 KiB for each thread. That is
+ *   may borrow: together less than 7 MiB beyond the limit, and 128 KiB for each thread. That is
  *   enough for any number of actors side by side, and for 14 in a row with the longest messages.
- *   It includes 1 MiB for up to 1,024 timers, monitors and open requests. States never borrow.
+ *   It includes 1 MiB for up to 1,024 timers, monitors, open requests and loans. States never
+ *   borrow.
  * - Borrowed memory returns only when its messages are read. So where messages flow in a cycle, as
- *   requests and answers do, or wait for other ones, the memory must hold those in flight.
+ *   requests, answers and timers do, or wait for other ones, the memory must hold those in flight.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 
@@ -159,14 +160,21 @@ int petal_sched_loan_counts(struct petal_sched *sched,
 	pthread_mutex_lock(&loans->lock);
 	*counts = (struct petal_loan_counts){
 		.size = counts->size,
-		.lent = loans->on_heap[BUDGET_LENT].count,
-		.lent_bytes = loans->on_heap[BUDGET_LENT].bytes,
 		.shared = loans->shared,
 		.copied = loans->copied,
 	};
+	for (uint32_t budget = 0; budget < CHANNEL_BUDGETS; budget++) {
+		uint64_t bytes = loans->on_heap[budget].bytes;
+
+		if (budget == BUDGET_RECEIVED)
+			continue;
+		counts->lent += loans->store == NULL
+					? loans->on_heap[budget].count
+					: channel_loans_lent(loans->store,
+							     budget, &bytes);
+		counts->lent_bytes += bytes;
+	}
 	if (loans->store != NULL) {
-		counts->lent = channel_loans_lent(loans->store, BUDGET_LENT,
-						  &counts->lent_bytes);
 		counts->memory.size = sizeof(counts->memory);
 		petal_channel_get_memory(channel_loans_channel(loans->store),
 					 &counts->memory);
@@ -250,15 +258,26 @@ static int allocate(struct sched_loans *loans, uint32_t length,
 	return 0;
 }
 
+static struct channel_limit limit_of(const struct sched_loans *loans,
+				     enum buffer_budget budget)
+{
+	if (budget >= BUDGET_FIRST_STAGE)
+		return (struct channel_limit){ .buffers = STAGE_BUFFERS };
+	return (struct channel_limit){
+		budget == BUDGET_LENT ? SOURCE_BUFFERS : CHANNEL_BUDGET_BUFFERS,
+		loans->budget_bytes,
+	};
+}
+
 /* Return: as channel_loans_lend(). */
 static int take_heap(struct sched_loans *loans, uint32_t length,
 		     enum buffer_budget budget, struct sched_buffer *buffer)
 {
+	const struct channel_limit limit = limit_of(loans, budget);
 	uint32_t count = loans->on_heap[budget].count;
 
-	if (count >= CHANNEL_BUDGET_BUFFERS ||
-	    (count >= 2 &&
-	     loans->on_heap[budget].bytes + length > loans->budget_bytes))
+	if (count >= limit.buffers ||
+	    (count >= 2 && loans->on_heap[budget].bytes + length > limit.bytes))
 		return -ENOBUFS;
 	return allocate(loans, length, budget, buffer);
 }
@@ -284,15 +303,15 @@ static int take_bytes(struct petal_sched *sched, uint32_t length,
 	if (is_simulated(sched)) {
 		err = take_heap(loans, length, budget, buffer);
 		/* A run must not depend on what the heap has contained. */
-		if (err == 0 && budget == BUDGET_LENT)
+		if (err == 0 && budget != BUDGET_RECEIVED)
 			memset(buffer->bytes, 0, length);
 		return err;
 	}
 	err = sched_open_store(sched);
 	if (err == 0)
 		err = channel_loans_lend(loans->store, length, budget,
-					 loans->budget_bytes, &buffer->shared,
-					 &bytes);
+					 limit_of(loans, budget),
+					 &buffer->shared, &bytes);
 	buffer->bytes = bytes;
 	/* The sender of a copy has no way to hear of an error. */
 	return err < 0 && err != -ENOBUFS && budget == BUDGET_RECEIVED
@@ -313,8 +332,17 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 	buffer = sched_buffer_new(t, BUFFER_SHARED);
 	if (buffer == NULL)
 		return -EAGAIN;
+	if (budget == BUDGET_LENT && t->letter != NULL &&
+	    t->letter->flags & PETAL_LETTER_LOAN)
+		buffer->stage =
+			MIN(share_in(t->letter).buffer->stage + 1, STAGES);
 	pthread_mutex_lock(&loans->lock);
 	err = take_bytes(t->sched, length, budget, buffer);
+	/* A stage frees its input only after it has got a buffer for its output. */
+	if (err == -ENOBUFS && buffer->stage > 0)
+		err = take_bytes(t->sched, length,
+				 BUDGET_FIRST_STAGE + buffer->stage - 1,
+				 buffer);
 	pthread_mutex_unlock(&loans->lock);
 	if (err < 0)
 		sched_buffer_free(t, buffer);

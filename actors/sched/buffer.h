@@ -35,13 +35,19 @@ enum buffer_kind {
 	BUFFER_LETTER, /* a short copy, in the scheduler's memory and outside the budgets */
 };
 
-enum buffer_budget { BUDGET_LENT, BUDGET_RECEIVED };
+/* Each stage of a pipeline has two more buffers, for the time that BUDGET_LENT is used up. */
+enum buffer_budget { BUDGET_LENT, BUDGET_RECEIVED, BUDGET_FIRST_STAGE };
+
+#define STAGES (CHANNEL_BUDGETS - BUDGET_FIRST_STAGE)
+#define STAGE_BUFFERS 2u
+#define SOURCE_BUFFERS (CHANNEL_BUDGET_BUFFERS - STAGES * STAGE_BUFFERS)
 
 struct sched_buffer {
 	uint8_t *bytes;
 	struct petal_u32 users;
 	struct petal_u32 fates; /* enum sched_fate */
 	enum buffer_kind kind;
+	uint32_t stage; /* how many loans in a row have led to it, up to STAGES */
 	union {
 		struct channel_loan *shared;
 		struct sched_heap *heap;

@@ -24,8 +24,9 @@ struct sched_chain {
 	uint64_t bytes; /* the weights of its letters; 0: its place is free */
 	uint64_t place_bytes; /* the weight of a letter of its place's size */
 	unsigned waits;       /* its debts without a letter */
-	bool is_fixed;        /* nobody leads it */
-	bool is_led;          /* by the actor that mark_led() has looked for */
+	bool is_for_copies;
+	bool is_fixed; /* nobody leads it */
+	bool is_led;   /* by the actor that mark_led() has looked for */
 };
 
 static uint64_t bytes_of(unsigned size)
@@ -59,6 +60,7 @@ int sched_debts_open(unsigned threads, struct sched_debts *ret_debts)
 	}
 	for (size_t i = 0; i < chains; i++) {
 		debts.chains[i].place_bytes = weight_of((unsigned)(i / places));
+		debts.chains[i].is_for_copies = i % places >= ANSWERS + OTHERS;
 		debts.chains[i].is_fixed = i % places >= ANSWERS / 2 &&
 					   i % places < ANSWERS;
 	}
@@ -124,19 +126,43 @@ static struct sched_chain *find_free(const struct sched_debts *debts,
 	return NULL;
 }
 
+/* Removes a pledge that cannot pay. Returns its chain if it is borrowed, and not pledged. */
+static struct sched_chain *check_pledge(const struct sched_debts *debts,
+					struct sched_debt *debt)
+{
+	struct sched_chain *chain = NULL;
+
+	for (unsigned i = 0; debt->pledge != NULL && i < debts->count; i++) {
+		if (debts->list[i].letter == debt->pledge)
+			chain = debts->list[i].chain;
+		if (debts->list[i].pledge == debt->pledge) {
+			debt->pledge = NULL;
+			return NULL;
+		}
+	}
+	if (chain != NULL)
+		debt->pledge = NULL;
+	return chain;
+}
+
+/* The other places must come free, so nothing that may wait for long takes them over. */
+static bool may_take_over(const struct sched_debts *debts,
+			  const struct sched_chain *chain)
+{
+	return chain == debts->kept ||
+	       (!chain->is_for_copies && !chain->is_fixed);
+}
+
 bool sched_debts_allow(struct sched_debts *debts, const void *sender,
 		       struct sched_debt *debt)
 {
-	struct sched_chain *chain = NULL;
+	const void *handled = debt->pledge;
+	struct sched_chain *before = check_pledge(debts, debt), *chain = NULL;
 
 	if (debt->is_message)
 		chain = find_led(debts, sender, debt->size);
 	else if (debts->kept->bytes + weight_of(debt->size) <= KEPT_BYTES)
 		chain = debts->kept;
-	for (unsigned i = 0; i < debts->count; i++)
-		if (debts->list[i].pledge == debt->pledge ||
-		    debts->list[i].letter == debt->pledge)
-			debt->pledge = NULL;
 	if (chain == NULL && debt->pledge != NULL)
 		chain = find_free(debts, debt->size, ANSWERS + OTHERS,
 				  debts->places);
@@ -144,6 +170,10 @@ bool sched_debts_allow(struct sched_debts *debts, const void *sender,
 		chain = find_free(debts, debt->size, 0, ANSWERS);
 	if (chain == NULL && debt->is_message)
 		chain = find_free(debts, debt->size, ANSWERS, ANSWERS + OTHERS);
+	if (chain == NULL && before != NULL && may_take_over(debts, before)) {
+		chain = before;
+		debt->pledge = handled;
+	}
 	debt->chain = chain;
 	return chain != NULL && debts->count < DEBTS_MAX;
 }
@@ -222,15 +252,21 @@ void sched_debts_pass(struct sched_debts *debts, const void *letter,
 			debts->list[i].receiver = receiver;
 }
 
+/* A pledge that is borrowed ends its own debt, and not that of its copy. */
 void sched_debts_repay(struct sched_debts *debts, const void *letter)
 {
+	unsigned found = debts->count;
+
 	for (unsigned i = debts->count; i-- > 0;) {
-		if (debts->list[i].letter == letter ||
-		    debts->list[i].pledge == letter) {
-			end_debt(debts, i);
-			return;
+		struct sched_debt *debt = &debts->list[i];
+
+		if (debt->letter == letter || debt->pledge == letter) {
+			debt->pledge = NULL;
+			found = i;
 		}
 	}
+	if (found < debts->count)
+		end_debt(debts, found);
 }
 
 void sched_debts_clear(struct sched_debts *debts, unsigned size)

@@ -20,7 +20,8 @@
  *    answers, and for other messages. So an actor that does not read holds up only its own kind.
  *    Half of the chains of answers cannot be extended, or unread copies could take all places.
  * 3. Letters that are no messages, such as timers, may stay for long, so they extend no chain. They
- *    have 1 MiB of their own, and beyond that they can only be copies.
+ *    have 1 MiB of their own. Beyond that, they can only be copies.
+ * 4. A letter that gets no other debt may take over that of the message which it replaces.
  *
  * Always true: a chain goes depth first, so it grows with the length of a pipeline, and not with
  * its width or its backlog. In a cycle, it grows with the messages that the cycle adds. The chains
@@ -58,7 +59,7 @@ void sched_debts_close(struct sched_debts *debts);
 /**
  * sched_debts_allow() - find a chain for a new debt
  * @sender: NULL: it is not an actor
- * @debt: gets its chain, and loses a pledge that is borrowed, or pledged already
+ * @debt: gets its chain, and loses a pledge that cannot pay
  */
 bool sched_debts_allow(struct sched_debts *debts, const void *sender,
 		       struct sched_debt *debt);

@@ -65,6 +65,8 @@ static void settle(struct petal_letter_pool *pool, unsigned size,
 		return;
 	if (room_of(pool, size) > 0 || pool->out[size] == 0)
 		set_lacking(pool, size, false);
+	else if (room_of(pool, size) == 0)
+		sched_debts_clear(&pool->debts, size);
 	else
 		sched_debts_repay(&pool->debts, letter);
 }

@@ -321,14 +321,14 @@ static int place_quickly(struct petal_channel *channel, struct buffer *buffer)
 }
 
 static bool fits(const struct channel_arena *arena, const struct buffer *buffer,
-		 uint64_t budget_bytes)
+		 struct channel_limit limit)
 {
 	uint32_t count = arena->lent[buffer->budget].count;
 
 	return count < 2 ||
-	       (count < CHANNEL_BUDGET_BUFFERS &&
+	       (count < limit.buffers &&
 		arena->lent[buffer->budget].bytes + buffer->bytes <=
-			budget_bytes);
+			limit.bytes);
 }
 
 /*
@@ -349,7 +349,7 @@ static int wait_or_fail(struct petal_channel *channel,
 }
 
 int channel_arena_lend(struct petal_channel *channel, uint32_t length,
-		       uint32_t budget, uint64_t budget_bytes,
+		       uint32_t budget, struct channel_limit limit,
 		       struct channel_buffer *ret_buffer)
 {
 	struct buffer buffer;
@@ -359,10 +359,9 @@ int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 	if (err)
 		return err;
 	buffer.budget = budget + 1;
-	if (!fits(arena, &buffer, budget_bytes) ||
-	    place_quickly(channel, &buffer)) {
+	if (!fits(arena, &buffer, limit) || place_quickly(channel, &buffer)) {
 		collect(channel);
-		err = fits(arena, &buffer, budget_bytes)
+		err = fits(arena, &buffer, limit)
 			      ? place(channel, &buffer, true)
 			      : -ENOBUFS;
 	}

@@ -10,7 +10,7 @@
 #include "rings/channel/private.h"
 
 static_assert(2 * CHANNEL_HOLDERS == CHANNEL_SEATS, "two pins for each");
-static_assert(CHANNEL_BUDGETS * CHANNEL_BUDGET_BUFFERS == CHANNEL_ENTRIES,
+static_assert(2 * CHANNEL_BUDGET_BUFFERS == CHANNEL_ENTRIES,
 	      "no budget takes the entries of another");
 
 struct channel_loans {
@@ -217,15 +217,15 @@ static struct channel_entry *entry_of(const struct channel_loans *loans,
 }
 
 int channel_loans_lend(struct channel_loans *loans, uint32_t length,
-		       uint32_t budget, uint64_t budget_bytes,
+		       uint32_t budget, struct channel_limit limit,
 		       struct channel_loan **ret_loan, void **ret_bytes)
 {
 	struct petal_channel *channel = loans->channel;
 	struct channel_loan *loan = loans_of(loans, channel->index);
 	struct channel_buffer buffer;
 	struct channel_entry *entry;
-	int err = loan ? channel_arena_lend(channel, length, budget,
-					    budget_bytes, &buffer)
+	int err = loan ? channel_arena_lend(channel, length, budget, limit,
+					    &buffer)
 		       : -ENOMEM;
 
 	if (err)

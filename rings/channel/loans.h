@@ -30,8 +30,14 @@
 
 #define CHANNEL_HOLDERS 128u
 /* Each budget has half of an arena's entries, and a limit of bytes. */
-#define CHANNEL_BUDGETS 2u
+#define CHANNEL_BUDGETS 10u
 #define CHANNEL_BUDGET_BUFFERS 512u
+
+/* How much of a budget may be lent. Two buffers always fit. */
+struct channel_limit {
+	uint32_t buffers; /* of all budgets together: 2 * CHANNEL_BUDGET_BUFFERS at most */
+	uint64_t bytes;
+};
 
 struct channel_loan_ref {
 	uint64_t offset; /* in the arena of the seat */
@@ -76,7 +82,7 @@ void channel_loans_part(struct channel_loans *loans, uint32_t holder);
  * full; or an error of petal_channel_send().
  */
 int channel_loans_lend(struct channel_loans *loans, uint32_t length,
-		       uint32_t budget, uint64_t budget_bytes,
+		       uint32_t budget, struct channel_limit limit,
 		       struct channel_loan **ret_loan, void **ret_bytes);
 /* Holds a buffer that @holder has sent. Return: 0, -PETAL_ECORRUPT, or an error of mmap(2). */
 int channel_loans_accept(struct channel_loans *loans, uint32_t holder,

@@ -806,9 +806,10 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 /* Reduces the claim to @bytes if they are an aligned part of its buffer. Return: whether it did. */
 bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
 			  uint32_t length);
+struct channel_limit;
 /* Allocates a buffer that only pins keep. Return: as channel_loans_lend(). */
 int channel_arena_lend(struct petal_channel *channel, uint32_t length,
-		       uint32_t budget, uint64_t budget_bytes,
+		       uint32_t budget, struct channel_limit limit,
 		       struct channel_buffer *ret_buffer);
 /* As channel_loans_lent(). */
 uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,

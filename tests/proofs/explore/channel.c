@@ -873,8 +873,10 @@ static void loan_in_flight(void)
 
 	begin();
 	lender = join(PETAL_CHANNEL_SEND, 0);
-	explore_check(channel_arena_lend(lender, RECORD, 0, 1024, &buffer) ==
-		      0);
+	explore_check(channel_arena_lend(lender, RECORD, 0,
+					 (struct channel_limit){
+						 CHANNEL_BUDGET_BUFFERS, 1024 },
+					 &buffer) == 0);
 	state->lent = channel_entry(lender->own, buffer.entry);
 	channel_entry_pin(state->lent, CHANNEL_HOLDERS);
 }

@@ -340,7 +340,7 @@ static int send_jobs(struct petal_actor *actor, void *state,
 	return 0;
 }
 
-static void timers__leave_the_places_to_messages(void **state)
+static void timers__leave_the_places_of_copies(void **state)
 {
 	struct petal_address to;
 	uint64_t jobs = 0;
@@ -350,8 +350,7 @@ static void timers__leave_the_places_to_messages(void **state)
 	open_with((struct petal_sched_options){ .memory_bytes = MIB,
 						.actors_max = 100 });
 	to = spawn(time_job, &jobs, 0);
-	assert_ok(petal_sched_send(sched, spawn(send_jobs, &to, sizeof(to)),
-				   START, NULL, 0));
+	assert_ok(send_marked(spawn(send_jobs, &to, sizeof(to)), START, 9));
 	fill_with_states(sched, 9);
 	for (unsigned i = 0; i < 200; i++)
 		petal_sched_run(sched, 0);
@@ -807,7 +806,7 @@ int main(void)
 		cmocka_unit_test(
 			actor__that_does_not_read_holds_up_only_its_senders),
 		cmocka_unit_test(heartbeat__goes_on_beside_borrowed_timers),
-		cmocka_unit_test(timers__leave_the_places_to_messages),
+		cmocka_unit_test(timers__leave_the_places_of_copies),
 		cmocka_unit_test(
 			states__do_not_block_messages_to_another_process),
 		cmocka_unit_test(requests__leave_memory_for_an_answer),

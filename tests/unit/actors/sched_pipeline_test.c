@@ -4,6 +4,8 @@
 
 #include <stdatomic.h>
 
+#include "actors/loan.h"
+
 #define MIB (UINT64_C(1) << 20)
 #define SIZES 11u
 #define LAYERS_MAX 8u
@@ -253,6 +255,128 @@ static void pipelines__flow_on_several_threads(void **state)
 		play(number, 1 + number % 4, number % 3 == 0);
 }
 
+/* Writes so many new loans for each message. */
+struct lender {
+	struct petal_address next;
+	uint32_t length, copies, done;
+};
+
+static int lend(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	struct lender *lender = state;
+
+	(void)actor;
+	(void)mail;
+	for (; lender->done < lender->copies; lender->done++, moves++) {
+		struct petal_loan *loan;
+		int err = petal_sched_loan(sched, lender->length, &loan);
+
+		if (err < 0)
+			return outcome_of(err);
+		err = petal_sched_send_loan(sched, lender->next, WORK, loan,
+					    lender->length);
+		petal_sched_release(sched, loan);
+		if (err < 0)
+			return outcome_of(err);
+	}
+	lender->done = 0;
+	return 0;
+}
+
+/* The source alone would take all buffers, or all their bytes. */
+static void loans__flow_through_stages_that_write_new_ones(void **state)
+{
+	(void)state;
+	for (uint64_t number = 0; number < 8; number++) {
+		struct lender lender = { .length = number % 2 ? 100 : 300000 };
+		const uint32_t count = number % 2 ? 600 : 20;
+
+		arrived = 0;
+		open_with((struct petal_sched_options){ .memory_bytes = MIB,
+							.actors_max = 100,
+							.seed = number + 1 });
+		lender.next = spawn(absorb, NULL, 0);
+		for (unsigned stage = 0; stage < 4; stage++) {
+			lender.copies = stage == 3 ? count : 1 + stage % 2;
+			lender.next = spawn(lend, &lender, sizeof(lender));
+		}
+		assert_ok(petal_sched_send(sched, lender.next, WORK, NULL, 0));
+		await(number, 0, 2 * count);
+		petal_sched_close(sched);
+	}
+}
+
+static int never_read(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)state;
+	(void)mail;
+	return PETAL_ACTOR_LATER;
+}
+
+static void stage__exceeds_the_budget_by_two_buffers(void **state)
+{
+	struct lender lender = { .length = 300000, .copies = 100 };
+	struct petal_loan_counts counts = { .size = sizeof(counts) };
+
+	(void)state;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	lender.next = spawn(never_read, NULL, 0);
+	lender.next = spawn(lend, &lender, sizeof(lender));
+	lender.next = spawn(lend, &lender, sizeof(lender));
+	assert_ok(petal_sched_send(sched, lender.next, WORK, NULL, 0));
+	petal_sched_run(sched, 0);
+	assert_ok(petal_sched_loan_counts(sched, &counts));
+	assert_int_equal(counts.lent, 3 + 2);
+	petal_sched_close(sched);
+}
+
+/* Passes each message on after a second. */
+static int delay(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)state;
+	if (mail->type != WORK)
+		return absorb(actor, state, mail);
+	return outcome_of(petal_sched_after(sched, PETAL_S(1), WORK + 1,
+					    mail->bytes, mail->length));
+}
+
+static int send_many(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	uint32_t *left = state;
+
+	(void)actor;
+	(void)mail;
+	for (; *left > 0; --*left)
+		if (petal_sched_send(sched, sink, WORK, bytes, length_of(9)) <
+		    0)
+			return PETAL_ACTOR_LATER;
+	return 0;
+}
+
+static void timers__flow_behind_a_source_that_borrows(void **state)
+{
+	uint32_t left = 300;
+
+	(void)state;
+	arrived = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = MIB,
+						.actors_max = 100 });
+	sink = spawn(delay, NULL, 0);
+	assert_ok(petal_sched_send(sched, spawn(send_many, &left, 0), WORK,
+				   NULL, 0));
+	for (unsigned i = 0; i < 1000; i++)
+		petal_sched_run(sched, PETAL_MS(20) * i);
+	assert_int_equal(arrived, 300);
+	petal_sched_close(sched);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -260,6 +384,10 @@ int main(void)
 		cmocka_unit_test(
 			pipelines__flow_while_messages_fill_the_memory),
 		cmocka_unit_test(pipelines__flow_on_several_threads),
+		cmocka_unit_test(
+			loans__flow_through_stages_that_write_new_ones),
+		cmocka_unit_test(stage__exceeds_the_budget_by_two_buffers),
+		cmocka_unit_test(timers__flow_behind_a_source_that_borrows),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

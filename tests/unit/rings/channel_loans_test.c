@@ -18,6 +18,8 @@
 #define LENGTH 192u
 #define BUDGET (UINT64_C(1) << 20)
 
+static const struct channel_limit limit = { CHANNEL_BUDGET_BUFFERS, BUDGET };
+
 static char *folder;
 
 /* The victim's ring. */
@@ -42,7 +44,7 @@ static struct channel_loan *lend(struct channel_loans *loans, uint32_t length,
 	struct channel_loan *loan = NULL;
 	void *bytes = NULL;
 
-	assert_ok(channel_loans_lend(loans, length, 0, BUDGET, &loan, &bytes));
+	assert_ok(channel_loans_lend(loans, length, 0, limit, &loan, &bytes));
 	memset(bytes, fill, length);
 	return loan;
 }
@@ -254,12 +256,12 @@ static void lend__each_budget_has_its_own_limit(void **state)
 	(void)state;
 	lend(loans, 2 * BUDGET, 0);
 	loan = lend(loans, 2 * BUDGET, 0);
-	assert_outcome(channel_loans_lend(loans, 1, 0, BUDGET, &loan, &bytes),
+	assert_outcome(channel_loans_lend(loans, 1, 0, limit, &loan, &bytes),
 		       -ENOBUFS);
 	channel_loan_drop(loans, loan);
 	lend(loans, 1, 0);
 	for (uint32_t i = 0; i <= CHANNEL_BUDGET_BUFFERS; i++)
-		assert_outcome(channel_loans_lend(loans, 1, 1, BUDGET, &loan,
+		assert_outcome(channel_loans_lend(loans, 1, 1, limit, &loan,
 						  &bytes),
 			       i < CHANNEL_BUDGET_BUFFERS ? 0 : -ENOBUFS);
 	channel_loans_close(loans);
