@@ -95,6 +95,9 @@ struct petal_pack *petal_history_stub(const struct petal_history_gap *gap,
 
 /* Counting. */
 
+/* A count that has left out a row is repeated after this time. */
+#define RECOUNT_NS PETAL_S(60)
+
 static void recount_from(struct history_recount *r, uint64_t row)
 {
 	shelves_close_reader(&r->reader);
@@ -146,20 +149,26 @@ static bool count_pack(struct petal_primary *p, struct history_recount *r)
 void history_recount(struct petal_primary *p)
 {
 	struct history_recount *r = &p->history->recount;
+	uint64_t *again_ns = &p->history->recount_ns;
 	const struct petal_note *row;
 
 	/* A primary may have died between a stub and its note. The warning precedes each stub. */
 	if (p->has_loss && !r->has_begun)
 		recount_from(r, 0);
+	if (!r->is_on && *again_ns != 0 && p->memos.now_ns >= *again_ns) {
+		*again_ns = 0;
+		recount_from(r, 0);
+	}
 	while (r->is_on && (row = row_to_count(p->shelves, r)) != NULL) {
 		struct petal_note note = *row;
 
 		if (r->name.number < note.end) {
 			if (count_pack(p, r))
 				continue;
-			/* A row with a lost pack is counted again when that is given up. */
 			if (r->tries.failures < 2)
 				return;
+			/* A member that is away may have the pack, or its stub. */
+			*again_ns = p->memos.now_ns + RECOUNT_NS;
 		} else if (note.lost != r->lost) {
 			note.lost = r->lost;
 			if (!history_note(p, &note, 1))
@@ -168,6 +177,8 @@ void history_recount(struct petal_primary *p)
 		recount_from(r, note.row + 1);
 	}
 	r->is_on = false;
+	if (*again_ns != 0)
+		shelves_wake(p, *again_ns);
 }
 
 /* The note gets the gap's count at once. That is too much if the gap had stubs already. */

@@ -108,6 +108,7 @@ struct petal_history {
 	uint32_t kept, groups; /* a bit for each queue */
 	struct history_merge merge;
 	struct history_recount recount;
+	uint64_t recount_ns; /* when to count again; 0: no row was left out */
 	struct history_claim claim;
 	struct history at[PETAL_LOG_QUEUES_MAX];
 };

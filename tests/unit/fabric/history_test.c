@@ -411,7 +411,7 @@ static void stub__that_is_lost_again_counts_once(void)
 }
 
 /* The scene undoes the note, so the log is as after a crash that follows the stubs. */
-static void stubs__without_a_note_are_counted_in_the_next_epoch(void)
+static unsigned give_up_without_a_note(void)
 {
 	struct petal_note note;
 	unsigned lost;
@@ -426,7 +426,54 @@ static void stubs__without_a_note_are_counted_in_the_next_epoch(void)
 	assert_true(history_note(primary(), &note, 1));
 	flow(1);
 	assert_int_equal(counts().messages, DEEP + 1);
+	return lost;
+}
+
+static void stubs__without_a_note_are_counted_in_the_next_epoch(void)
+{
+	unsigned lost = give_up_without_a_note();
+
 	fail_over(SIM_PROCESS);
+	assert_int_equal(counts().messages, DEEP + 1 - lost);
+}
+
+/* A confirmation only marks the warning, which stays in the registry. */
+static void stubs__are_counted_after_the_loss_is_confirmed(void)
+{
+	unsigned lost = give_up_without_a_note();
+	char request[80];
+
+	ring->confirmed_epoch = config()->loss.epoch;
+	snprintf(request, sizeof(request),
+		 "{'op':'ring-confirm-loss','name':'r0','epoch':%u}",
+		 ring->confirmed_epoch);
+	assert_ok(sim_order(sim, sim_primary(sim, RING), request));
+	fail_over(seed % 2 == 0 ? SIM_PROCESS : SIM_POWER);
+	assert_true(config()->is_loss_confirmed);
+	assert_int_equal(counts().messages, DEEP + 1 - lost);
+}
+
+/* Only the dead primary has the stub, so the first count of its successor fails. */
+static void stubs__are_counted_when_their_member_is_back(void)
+{
+	unsigned lost = give_up_without_a_note();
+	struct sim_directory *directory = &sim->nodes[first].drive.directory;
+
+	assert_whole(sim, RING);
+	sim_kill(sim, first, SIM_PROCESS);
+	lose_pack((uint32_t)seed % 3);
+	for (size_t i = 0; i < directory->packs.count; i++) {
+		struct sim_pack *file = &directory->packs.at[i];
+
+		if (file->is_damaged && !file->is_deleted) {
+			file->pack->bytes[0] ^= 1;
+			file->is_damaged = false;
+		}
+	}
+	sim_run(sim, PETAL_S(40));
+	assert_int_equal(counts().messages, DEEP + 1);
+	sim_start(sim, first);
+	sim_run(sim, PETAL_S(70));
 	assert_int_equal(counts().messages, DEEP + 1 - lost);
 }
 
@@ -855,6 +902,8 @@ int main(int argc, char **argv)
 		SCENE(lost_packs__are_given_up_by_the_operator),
 		SCENE(stub__that_is_lost_again_counts_once),
 		SCENE(stubs__without_a_note_are_counted_in_the_next_epoch),
+		SCENE(stubs__are_counted_after_the_loss_is_confirmed),
+		SCENE(stubs__are_counted_when_their_member_is_back),
 		SCENE(stubs__are_merged_like_packs),
 		SCENE(full_disk__leaves_no_history_without_a_row),
 		SCENE(interrupted_merges__hold_up_no_producer),
