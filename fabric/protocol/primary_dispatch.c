@@ -351,6 +351,8 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		purge(&e, &terms);
 	petal_aside_expire(&terms, &message->history, now_ns);
 	err = primary_park_keyed(p, i, e.item, &terms, e.history);
+	if (err > 0)
+		date_aside(p, i, &e);
 	if (err != 0)
 		return err > 0;
 	if (message->had_slot || petal_aside_has(aside, terms.key) ||
@@ -393,7 +395,7 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 		int parked = primary_park(p, i, item, e.terms, e.history,
 					  !turn->to_aside);
 
-		if (parked > 0 && e.history == NULL)
+		if (parked > 0)
 			date_aside(p, i, &e);
 		if (parked != 0)
 			return parked > 0;

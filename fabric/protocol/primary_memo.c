@@ -2,6 +2,7 @@
 /* Keeps the ring's clock, and writes memos: see fabric/protocol/memo.h. */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "fabric/protocol/copy_dates.h"
 #include "fabric/protocol/primary_private.h"
@@ -407,6 +408,19 @@ static void add_tries(const struct petal_primary *p, struct petal_memo *memo,
 		memo->secret = p->memos.secret;
 }
 
+/* In a memo, the mark PETAL_ASIDE_AGAIN_NS would say that the message is ready since the boot. */
+static uint64_t due_aside(const struct petal_primary *p,
+			  const struct petal_aside_message *message)
+{
+	int64_t ns;
+
+	if (message->terms.due_ns != PETAL_ASIDE_AGAIN_NS)
+		return message->terms.due_ns;
+	ns = message->ready_ns != 0 ? local_ns(p, message->ready_ns)
+				    : primary_accepted_ns(p, message->item.lsn);
+	return (uint64_t)MAX(MIN(ns, (int64_t)p->memos.now_ns), 1);
+}
+
 static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 		     const struct petal_message *old)
 {
@@ -420,7 +434,7 @@ static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 		return;
 	if (primary_copy_is_aside(old->lease)) {
 		history = p->aside[i].messages[old->ordinal].history;
-		due_ns = p->aside[i].messages[old->ordinal].terms.due_ns;
+		due_ns = due_aside(p, &p->aside[i].messages[old->ordinal]);
 	} else {
 		tries_of(p, i, old->ordinal, &history, &due_ns);
 	}
@@ -670,7 +684,7 @@ static bool look_aside(struct petal_primary *p, unsigned i, struct look *look)
 		look->marks[look->memo.head.tries_count].lacks_memo =
 			&message->lacks_memo;
 		add_tries(p, &look->memo, i, &message->item,
-			  message->terms.due_ns, &message->history);
+			  due_aside(p, message), &message->history);
 	}
 	return true;
 }

@@ -617,7 +617,21 @@ static bool has_free_row(const struct petal_primary *p, uint32_t kind)
 	       most - most / (kind == PETAL_SHELF_READY ? 8 : 6);
 }
 
+/* Returns when a message is or was due, on the ring's clock. The terms sort a later row. */
+static uint64_t date_of(const struct petal_primary *p,
+			const struct petal_note *note,
+			const struct petal_aside_message *m)
+{
+	bool is_sorted = note->kind == PETAL_SHELF_LATER &&
+			 !petal_note_is_withdrawn(note);
+
+	return m->terms.due_ns > (is_sorted ? 0 : PETAL_ASIDE_AGAIN_NS)
+		       ? shelves_ring_ns(p, m->terms.due_ns)
+		       : m->ready_ns;
+}
+
 static uint8_t *write_entry(const struct petal_primary *p,
+			    const struct petal_note *note,
 			    const struct petal_aside_message *m,
 			    struct shelf *tail, uint8_t *to)
 {
@@ -631,9 +645,7 @@ static uint8_t *write_entry(const struct petal_primary *p,
 		.name = shelves_name(&m->item),
 		.accepted_ns = accepted_ns(p, m->item.lsn),
 		.key = m->terms.key,
-		.due_ns = m->terms.due_ns != 0
-				  ? shelves_ring_ns(p, m->terms.due_ns)
-				  : m->ready_ns,
+		.due_ns = date_of(p, note, m),
 		.lapse_ns = shelves_ring_ns(p, m->terms.lapse_ns),
 		.flags = flags_of(m) |
 			 (gate != NULL && gate->is_oldest ? PETAL_PACK_OLDEST
@@ -683,7 +695,8 @@ static uint64_t *find_checked(struct checked *set, uint64_t pos)
 }
 
 /* Returns the end of the entries; NULL: a record is damaged in this memory. */
-static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
+static uint8_t *write_tail(struct petal_primary *p,
+			   const struct petal_note *note, struct shelf *tail,
 			   struct checked *checked, uint8_t *to)
 {
 	const struct petal_aside *aside = &p->aside[tail->queue];
@@ -697,7 +710,7 @@ static uint8_t *write_tail(struct petal_primary *p, struct shelf *tail,
 				      hold->pos,
 				      find_checked(checked, hold->pos)))
 			return NULL;
-		to = write_entry(p, &aside->messages[at - 1], tail, to);
+		to = write_entry(p, note, &aside->messages[at - 1], tail, to);
 		at = hold->behind;
 	}
 	return to;
@@ -716,7 +729,7 @@ static struct petal_pack *build(struct petal_primary *p,
 			      : pack->bytes + sizeof(struct petal_pack_head);
 
 	while (to != NULL && tail != NULL) {
-		to = write_tail(p, tail, checked, to);
+		to = write_tail(p, note, tail, checked, to);
 		p->damaged |= to == NULL;
 		tail = shelves_tail(p, note, tail);
 	}

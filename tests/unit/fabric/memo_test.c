@@ -287,6 +287,44 @@ static void ready_retries__stay_ready_under_a_clock_that_is_ahead(void **state)
 	}
 }
 
+/* On the ring's clock, that due time would be the boot of the first primary's host. */
+static void ready_retries__keep_their_age_when_they_are_carried(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_aside *aside = &f->p->aside[DUO_WORK - 1];
+	const uint64_t begin_ns = f->d.t.now_ns;
+	const unsigned count = 20;
+	uint64_t passed_ns;
+
+	for (unsigned i = 0; i < count; i++)
+		put_plain(f);
+	for (unsigned i = 0; i < count; i++) {
+		give_back(f, take(f), PETAL_S(60));
+		run(f, PETAL_MS(100));
+	}
+	assert_true(aside->count > 0);
+	for (uint32_t place = 0; place < aside->end; place++) {
+		aside->messages[place].terms.due_ns = PETAL_ASIDE_AGAIN_NS;
+		aside->messages[place].ready_ns = begin_ns + PETAL_S(1);
+	}
+	carry_all(f);
+	passed_ns = f->d.t.now_ns - begin_ns + PETAL_S(61);
+	fail_over(f, PETAL_S(1));
+	run(f, PETAL_S(60));
+	for (unsigned i = 0; i < count; i++) {
+		uint64_t end, oldest = petal_queue_oldest(queue_of(f), &end);
+		struct petal_message message;
+
+		assert_in_range(petal_primary_waited_ns(f->p, 0, oldest,
+							f->d.t.now_ns),
+				1, passed_ns - PETAL_S(1));
+		message = take(f);
+		assert_true(trio_forward(&f->d.worker, &message, 1, NULL, 0) >
+			    0);
+		rest(f);
+	}
+}
+
 static void key__waits_behind_a_retry_of_an_older_epoch(void **state)
 {
 	struct fixture *f = *state;
@@ -503,6 +541,9 @@ int main(void)
 						setup_few_slots, teardown),
 		cmocka_unit_test_setup_teardown(
 			ready_retries__stay_ready_under_a_clock_that_is_ahead,
+			setup_few_slots, teardown),
+		cmocka_unit_test_setup_teardown(
+			ready_retries__keep_their_age_when_they_are_carried,
 			setup_few_slots, teardown),
 		TEST(key__waits_behind_a_retry_of_an_older_epoch),
 		TEST(shortened_lease__ends_in_time),

@@ -950,6 +950,103 @@ static void age__of_a_carried_message_survives_failovers(void)
 	}
 }
 
+static bool has_ready_retry_aside(void)
+{
+	const struct petal_aside *aside = &primary()->aside[SIM_WORK - 1];
+	bool has = false;
+
+	for (uint32_t place = 0; place < aside->end; place++)
+		has |= aside->messages[place].item.lsn != 0 &&
+		       aside->messages[place].terms.due_ns ==
+			       PETAL_ASIDE_AGAIN_NS;
+	return has;
+}
+
+/* A batch of two fails, spills, and becomes due during an outage. Returns when it was due. */
+static uint64_t load_batch_late(void)
+{
+	struct petal_output output = { .queue = SIM_WORK,
+				       .length = 1500,
+				       .key = KEY };
+	struct petal_message batch[2];
+	uint64_t due_ns;
+
+	begin_with(0, 64, 0);
+	sim_run(sim, PETAL_S(10));
+	put(0, output);
+	put(1, output);
+	take_batch(batch);
+	due_ns = sim_now_ns(sim) + PETAL_S(30);
+	assert_ok(petal_ring_release(ring(), &batch[1], PETAL_S(30), 0));
+	assert_ok(petal_ring_release(ring(), &batch[0], PETAL_S(30), 0));
+	note_leases();
+	output.key = 0;
+	output.after_ns = PETAL_S(3600);
+	for (uint32_t n = 0; n < 60; n++)
+		put(2, output);
+	sim_run(sim, PETAL_S(1));
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_PROCESS);
+	sim_run(sim, due_ns + PETAL_S(10) - sim_now_ns(sim));
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_start(sim, node);
+	assert_whole(sim, RING);
+	sim_run(sim, PETAL_S(1));
+	assert_true(has_ready_retry_aside());
+	return due_ns;
+}
+
+/* The scene asks for memory as a producer does that finds no room. */
+static void age__of_a_withdrawn_retry_goes_on(void)
+{
+	uint64_t due_ns = load_batch_late();
+
+	while (primary()->shelves->queues[SIM_WORK - 1].withdrawn == 0) {
+		assert_true(sim_now_ns(sim) < due_ns + PETAL_S(20));
+		petal_store(&ring()->log.marks->is_wanted, 1, PETAL_RELAXED);
+		sim_program_acted(program, false);
+		sim_run(sim, PETAL_MS(5));
+	}
+	if (seed % 2 == 0)
+		fail_over();
+	sim_run(sim, PETAL_S(6));
+	for (uint32_t n = 0; n < 2; n++) {
+		assert_age(due_ns);
+		finish(SIM_WORK, n);
+	}
+}
+
+/* The messages become due in a ready backlog, and then move to the shelf of their leased key. */
+static void age__of_delayed_messages_survives_a_blocked_key(void)
+{
+	struct petal_output output = { .queue = SIM_WORK, .length = 1500 };
+	struct petal_message head;
+	uint64_t due_ns;
+
+	begin_with(0, 64, 0);
+	for (uint32_t n = 0; n < 60; n++)
+		put(n, output);
+	due_ns = sim_now_ns(sim) + PETAL_S(10);
+	output.key = KEY;
+	for (uint32_t n = 0; n < 60; n++) {
+		output.after_ns = due_ns - sim_now_ns(sim);
+		put(n, output);
+	}
+	sim_run(sim, PETAL_S(20));
+	for (uint32_t n = 0; n < 60; n++)
+		finish(SIM_WORK, n);
+	head = take(SIM_WORK, 0);
+	sim_run(sim, PETAL_S(5));
+	assert_true(primary()->shelves->queues[0].rows[PETAL_SHELF_BEHIND] > 0);
+	assert_ok(pass_within(&head, NULL, PATIENCE_NS));
+	if (seed % 2 == 0)
+		fail_over();
+	for (uint32_t n = 1; n < 60; n++) {
+		assert_age(due_ns);
+		finish(SIM_WORK, n);
+	}
+}
+
 /* Each key fails once, and the table has fewer slots than there are keys. */
 static void delayed_batches__leave_their_slots_to_other_keys(void)
 {
@@ -1302,6 +1399,8 @@ int main(int argc, char **argv)
 		SCENE(lookups__go_on_after_a_lost_pack),
 		SCENE(age__of_delayed_messages_begins_when_they_are_due),
 		SCENE(age__of_a_carried_message_survives_failovers),
+		SCENE(age__of_a_withdrawn_retry_goes_on),
+		SCENE(age__of_delayed_messages_survives_a_blocked_key),
 		SCENE(messages_without_a_key__pass_a_lost_pack),
 		SCENE(other_keys__pass_a_lost_pack),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
