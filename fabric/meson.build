@@ -155,6 +155,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/shelves_scan.c',
   'protocol/shelves_stamps.c',
   'protocol/shelves_store.c',
+  'protocol/shelves_summaries.c',
   'protocol/shelves_tails.c',
   'protocol/shelves_withdraw.c',
   'protocol/shrink.c',

@@ -18,8 +18,11 @@
  * queue meanwhile. Two kinds of messages need no lookup, because no older one can be on disk: one
  * that was the oldest of its key when it spilled, and one with a lease of an older epoch.
  *
- * A lookup stalls at a pack that no member can read. Its messages then lose their turn, and spill
- * with a short delay, so that they hold up neither the other messages nor the ring's memory.
+ * Newer messages cannot pass: if the key turns out to be free, the queue owes its message before
+ * the later ones of its producer. Summaries (shelves_summaries.c) keep that wait short.
+ *
+ * A key stalls if it may be in a pack that no member can read. Its messages then lose their turn,
+ * and spill with a short delay, so that they hold up neither other messages nor the ring's memory.
  *
  * Followers may spill like their older message, because they cannot be due before it. Long lists
  * of them go to a behind shelf, which needs one entry for all.
@@ -272,10 +275,30 @@ void shelves_ask_gates(struct petal_primary *p, unsigned i, uint64_t key)
 	struct shelves_gate *range = enter_range(q, key);
 
 	p->shelves->is_corrupt |= range == NULL;
-	if (range == NULL || range->is_asked || range->is_wanted)
+	if (range == NULL || range->is_asked || range->is_wanted ||
+	    range->is_stalled)
 		return;
 	range->is_wanted = q->wants_lookup = true;
 	shelves_wake(p, p->memos.now_ns);
+}
+
+void shelves_stall_keys(struct shelves_queue *q,
+			const struct shelves_filter *filter)
+{
+	for (uint32_t at = 0; at < q->ranges.end; at++) {
+		if (q->ranges.at[at].is_asked &&
+		    shelves_filter_has(filter, q->ranges.keys.links[at].key))
+			q->ranges.at[at].is_stalled = true;
+	}
+}
+
+uint64_t shelves_stalled_ns(const struct shelves_queue *q, uint64_t key)
+{
+	const struct shelves_gate *range = nth(&q->ranges, key, 0);
+
+	return range != NULL && range->is_stalled && q->lost_ns != 0
+		       ? q->lost_ns
+		       : q->lookup.stalled_ns;
 }
 
 bool primary_wants_leased_keys(const struct petal_primary *p, unsigned i)
@@ -463,12 +486,14 @@ static void close_lookup(struct shelves_lookup *lookup)
 	shelves_close_reader(&lookup->reader);
 	free(lookup->hashes);
 	free(lookup->filter.words);
+	free(lookup->summary.filter.words);
 	*lookup = (struct shelves_lookup){ 0 };
 }
 
 void shelves_close_gates(struct shelves_queue *q)
 {
 	close_lookup(&q->lookup);
+	shelves_close_summaries(&q->summaries);
 	close_table(&q->gates);
 	close_table(&q->ranges);
 	free(q->filter.words);
@@ -487,7 +512,8 @@ static bool begin_lookup(struct petal_primary *p, unsigned i)
 	struct shelves_queue *q = &p->shelves->queues[i];
 	struct shelves_lookup *lookup = &q->lookup;
 
-	lookup->hashes = calloc(q->ranges.count + 1, sizeof(*lookup->hashes));
+	lookup->hashes =
+		calloc(q->ranges.count + 1, 2 * sizeof(*lookup->hashes));
 	if (lookup->hashes == NULL ||
 	    (q->filter.room <= 0 &&
 	     !shelves_open_filter(p, i, &lookup->filter)))
@@ -504,6 +530,7 @@ static bool begin_lookup(struct petal_primary *p, unsigned i)
 			lookup->hashes[lookup->count++] = petal_mix(key);
 	}
 	qsort(lookup->hashes, lookup->count, sizeof(*lookup->hashes), compare);
+	lookup->sought = lookup->hashes + lookup->count;
 	lookup->first_name = q->wanted_name;
 	q->wanted_name = 0;
 	q->wants_lookup = false;
@@ -519,6 +546,9 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 		q->filter = q->lookup.filter;
 		q->lookup.filter.words = NULL;
 	}
+	q->lost_ns = q->lookup.lost_ns;
+	if (q->lost_ns != 0 && q->retry_ns == 0)
+		q->retry_ns = p->memos.now_ns + LOOK_NS;
 	close_lookup(&q->lookup);
 	for (uint32_t at = 0; at < q->ranges.end; at++) {
 		uint32_t first;
@@ -526,6 +556,10 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 		if (!q->ranges.at[at].is_asked)
 			continue;
 		q->ranges.at[at].is_asked = false;
+		if (q->ranges.at[at].is_stalled) {
+			q->ranges.at[at] = all_names;
+			q->ranges.at[at].is_stalled = true;
+		}
 		first = first_aside(&p->aside[i], q->ranges.keys.links[at].key);
 		if (first != 0)
 			look_at(p, i, first - 1);
@@ -533,14 +567,24 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 	q->look_ns = q->scan_ns = 0;
 }
 
+/* Lets the stalled keys ask again. A lookup tries the lost packs even if none does. */
+static void retry(struct shelves_queue *q)
+{
+	for (uint32_t at = 0; at < q->ranges.end; at++)
+		q->ranges.at[at].is_stalled = false;
+	q->retry_ns = q->gates_ns = q->look_ns = q->scan_ns = 0;
+	q->wants_lookup = true;
+}
+
 /* The step. */
 
+/* A wanted key whose messages have spilled asks again when they are loaded. */
 static bool is_in_use(const struct petal_primary *p, unsigned i, uint32_t at)
 {
 	const struct shelves_queue *q = &p->shelves->queues[i];
 	uint64_t key = q->ranges.keys.links[at].key, ordinal;
 
-	return q->ranges.at[at].is_wanted || q->ranges.at[at].is_asked ||
+	return q->ranges.at[at].is_asked ||
 	       petal_aside_has(&p->aside[i], key) ||
 	       shelves_key(q, key) != NULL ||
 	       petal_queue_newest(&p->log->queues[i], key, &ordinal);
@@ -584,10 +628,12 @@ static void forget(struct petal_primary *p, unsigned i)
 	q->wanted_name =
 		q->has_indexes ? older_of(q->wanted_name, q->lookup.first_name)
 			       : 0;
-	q->wants_lookup = q->wanted_name != 0;
+	q->lost_ns = q->has_indexes ? q->lost_ns : 0;
+	q->wants_lookup = q->wanted_name != 0 || q->lost_ns != 0;
 	close_lookup(&q->lookup);
 	close_table(&q->ranges);
 	drop_stored(q);
+	shelves_prune_summaries(p->shelves, i);
 	q->stale_pos = q->gates_ns = q->look_ns = q->scan_ns = 0;
 	if (q->has_indexes)
 		return;
@@ -605,7 +651,8 @@ static bool go_on(struct petal_primary *p, unsigned i)
 		p->shelves->is_corrupt = true;
 		return false;
 	}
-	if ((q->lookup.count > 0 || q->lookup.filter.words != NULL) &&
+	if ((q->lookup.count > 0 || q->lookup.filter.words != NULL ||
+	     q->lost_ns != 0) &&
 	    !shelves_look_up(p, i))
 		return false;
 	end_lookup(p, i);
@@ -624,6 +671,9 @@ bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	    (q->has_moved_later && shelves_count_indexed(p->shelves, i) == 0))
 		forget(p, i);
 	q->has_moved_later = false;
+	if (q->retry_ns != 0 && now_ns >= q->retry_ns &&
+	    q->lookup.hashes == NULL && q->has_indexes)
+		retry(q);
 	more = now_ns >= q->gates_ns;
 	if (more) {
 		q->gates_ns = PETAL_CLOCK_NEVER;
@@ -633,6 +683,8 @@ bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	if (!q->has_indexes)
 		return more;
 	shelves_wake(p, q->gates_ns);
+	if (now_ns < q->retry_ns)
+		shelves_wake(p, q->retry_ns);
 	evict(p, i);
 	return go_on(p, i) || more;
 }

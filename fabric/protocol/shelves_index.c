@@ -3,8 +3,12 @@
  * The indexes of the later shelf: see pack.h and shelves_gates.c. Each is a part of its pack, so it
  * is stored, repaired, backed up and deleted with it. A gate counts until the front passes it.
  *
- * A lookup visits each pack once for all of its keys. It reads the head, and then the blocks at the
- * places that the hashes suggest. A lookup that builds a filter reads all blocks.
+ * A lookup visits each pack once for all of its keys, and skips those whose summary has none of
+ * them (shelves_summaries.c). In the others, it reads the blocks at the places that the hashes
+ * suggest. It reads all blocks to build a filter or a summary.
+ *
+ * It leaves out a pack that no member can read, and stalls the keys that its summary has. Without a
+ * summary, the pack may have any key, so the whole lookup stalls.
  *
  * Rows change meanwhile, but a lookup visits them in the order of their ids, and a merge moves
  * messages only to a newer row. A message that spills meanwhile has its gate in memory.
@@ -15,8 +19,7 @@
 #include "fabric/protocol/shelves_private.h"
 #include "shm/mix.h"
 
-/* A filter has at least 32 bits for each key, unless it would exceed 8 MiB. */
-#define FILTER_WORDS_MAX (UINT64_C(1) << 20)
+/* A filter has at least 32 bits for each key, unless it would exceed SHELVES_FILTER_WORDS. */
 #define WORD_KEYS 2u
 /* The blocks before and after the place of a hash that one read gets. */
 #define AROUND_BLOCKS 2u
@@ -134,20 +137,29 @@ uint64_t shelves_count_indexed(const struct petal_shelves *s, unsigned i)
 	return count;
 }
 
+bool shelves_size_filter(struct shelves_filter *filter, uint64_t words)
+{
+	unsigned shift = (unsigned)__builtin_clzll(
+		MIN(MAX(words, 2), SHELVES_FILTER_WORDS) - 1);
+
+	*filter = (struct shelves_filter){
+		.words = calloc(UINT64_C(1) << (64 - shift), sizeof(uint64_t)),
+		.shift = shift,
+	};
+	return filter->words != NULL;
+}
+
 /* A filter cannot drop keys. It is built again when as many have been added as it had at first. */
 bool shelves_open_filter(const struct petal_primary *p, unsigned i,
 			 struct shelves_filter *ret_filter)
 {
 	uint64_t keys = 2 * shelves_count_indexed(p->shelves, i) +
 			shelves_pack_bytes(p) / sizeof(struct petal_pack_entry);
-	uint64_t least = MIN(keys / WORD_KEYS, FILTER_WORDS_MAX);
-	unsigned shift = (unsigned)__builtin_clzll(least - 1);
-	uint64_t *words = calloc(UINT64_C(1) << (64 - shift), sizeof(*words));
 
-	if (words != NULL)
-		*ret_filter =
-			(struct shelves_filter){ words, shift, (int64_t)keys };
-	return words != NULL;
+	if (!shelves_size_filter(ret_filter, keys / WORD_KEYS))
+		return false;
+	ret_filter->room = (int64_t)keys;
+	return true;
 }
 
 static uint64_t bits_of(uint64_t hash)
@@ -169,12 +181,15 @@ void shelves_filter_add(struct shelves_filter *filter, uint64_t key)
 	filter->room--;
 }
 
-bool shelves_filter_has(const struct shelves_filter *filter, uint64_t key)
+static bool has_hash(const struct shelves_filter *filter, uint64_t hash)
 {
-	uint64_t hash = petal_mix(key);
-
 	return filter->words == NULL ||
 	       (~filter->words[hash >> filter->shift] & bits_of(hash)) == 0;
+}
+
+bool shelves_filter_has(const struct shelves_filter *filter, uint64_t key)
+{
+	return has_hash(filter, petal_mix(key));
 }
 
 /* Lookups. */
@@ -184,8 +199,9 @@ static struct shelves_row *find_pack(const struct petal_shelves *s, unsigned i,
 				     struct shelves_lookup *lookup)
 {
 	struct petal_pack_name *name = &lookup->name;
+	struct shelves_row *row = shelves_row(s, name->row);
 
-	for (struct shelves_row *row = s->rows; row < s->rows + s->row_count;
+	for (row = row != NULL ? row : s->rows; row < s->rows + s->row_count;
 	     row++) {
 		const struct petal_note *note = &row->note;
 
@@ -204,8 +220,8 @@ static struct shelves_row *find_pack(const struct petal_shelves *s, unsigned i,
 
 static bool reads_all(const struct shelves_lookup *lookup)
 {
-	return lookup->filter.words != NULL ||
-	       lookup->count * 4 * AROUND_BLOCKS >= lookup->blocks;
+	return lookup->is_whole ||
+	       lookup->sought_count * 4 * AROUND_BLOCKS >= lookup->blocks;
 }
 
 /* Chooses the first block to read for the next hash. */
@@ -214,9 +230,9 @@ static void seek(struct shelves_lookup *lookup)
 	uint32_t guess;
 
 	lookup->block = lookup->passed;
-	if (lookup->next == lookup->count || reads_all(lookup))
+	if (lookup->next == lookup->sought_count || reads_all(lookup))
 		return;
-	guess = (uint32_t)((lookup->hashes[lookup->next] >> 32) *
+	guess = (uint32_t)((lookup->sought[lookup->next] >> 32) *
 				   lookup->blocks >>
 			   32);
 	if (guess > lookup->passed + AROUND_BLOCKS)
@@ -236,7 +252,7 @@ static void visit(struct petal_primary *p, const struct petal_note *note,
 
 	/* Keys with many messages shift the others. */
 	if (lookup->block > lookup->passed && gate < end &&
-	    petal_mix(gate->key) >= lookup->hashes[next]) {
+	    petal_mix(gate->key) >= lookup->sought[next]) {
 		lookup->block -=
 			MIN(lookup->block - lookup->passed, 2 * AROUND_BLOCKS);
 		return;
@@ -244,12 +260,14 @@ static void visit(struct petal_primary *p, const struct petal_note *note,
 	for (; gate < end; gate++) {
 		uint64_t hash = petal_mix(gate->key);
 
-		while (next < lookup->count && lookup->hashes[next] < hash)
+		while (next < lookup->sought_count &&
+		       lookup->sought[next] < hash)
 			next++;
+		shelves_filter_add(&lookup->summary.filter, gate->key);
 		if (gate->offset < front)
 			continue;
 		shelves_filter_add(&lookup->filter, gate->key);
-		if (next < lookup->count && lookup->hashes[next] == hash)
+		if (next < lookup->sought_count && lookup->sought[next] == hash)
 			shelves_found_gate(p, note->queue - 1, gate);
 	}
 	lookup->passed = ++lookup->block;
@@ -259,9 +277,29 @@ static void visit(struct petal_primary *p, const struct petal_note *note,
 	seek(lookup);
 }
 
-/* Returns whether the lookup has finished its pack. */
+/* @summary: lookup->summary, if the pack has none yet */
+static void begin_pack(struct shelves_lookup *lookup,
+		       const struct shelves_summary *summary)
+{
+	bool is_new = summary == &lookup->summary;
+
+	lookup->index = summary->index;
+	lookup->blocks = summary->blocks;
+	lookup->is_whole = is_new || summary->lost_ns != 0 ||
+			   lookup->filter.words != NULL;
+	lookup->passed = lookup->next = lookup->sought_count = 0;
+	for (uint32_t n = 0; n < lookup->count; n++) {
+		if (is_new || has_hash(&summary->filter, lookup->hashes[n]))
+			lookup->sought[lookup->sought_count++] =
+				lookup->hashes[n];
+	}
+	seek(lookup);
+}
+
+/* Returns whether the lookup has finished its pack. @summary may be NULL. */
 static bool search_pack(struct petal_primary *p, const struct petal_note *note,
 			struct shelves_lookup *lookup,
+			const struct shelves_summary *summary,
 			struct shelves_tries *tries)
 {
 	unsigned reader = SHELVES_LOOKUP_READER + note->queue - 1;
@@ -269,16 +307,20 @@ static bool search_pack(struct petal_primary *p, const struct petal_note *note,
 	const struct petal_pack_head *head;
 
 	if (lookup->blocks == 0) {
-		head = shelves_head(p, reader, tries, lookup->name);
-		if (head == NULL)
-			return false;
-		lookup->index = head->index;
-		lookup->blocks = head->blocks;
-		lookup->passed = lookup->next = 0;
-		seek(lookup);
+		/* A front may have passed the last pack before its summary was complete. */
+		free(lookup->summary.filter.words);
+		lookup->summary.filter.words = NULL;
+		if (summary == NULL) {
+			head = shelves_head(p, reader, tries, lookup->name);
+			if (head == NULL)
+				return false;
+			shelves_open_summary(head, &lookup->summary);
+			summary = &lookup->summary;
+		}
+		begin_pack(lookup, summary);
 	}
 	while (lookup->passed < lookup->blocks &&
-	       (lookup->next < lookup->count || lookup->filter.words != NULL)) {
+	       (lookup->next < lookup->sought_count || lookup->is_whole)) {
 		block = shelves_entry(
 			p, reader, tries, lookup->name,
 			lookup->index + lookup->block * PETAL_PACK_BLOCK_BYTES,
@@ -302,25 +344,58 @@ static void stall(struct petal_primary *p, struct shelves_lookup *lookup)
 	shelves_wake(p, p->memos.now_ns);
 }
 
+/* Returns whether the lookup goes on without its pack, which can be read nowhere. */
+static bool leave_out(struct petal_primary *p, struct shelves_row *row,
+		      struct shelves_summary *summary,
+		      const struct shelves_tries *tries)
+{
+	struct shelves_queue *q = &p->shelves->queues[row->note.queue - 1];
+	struct shelves_lookup *lookup = &q->lookup;
+
+	/* A merge writes a new index, or else moves the lost pack to the front. */
+	row->is_torn = true;
+	p->shelves->merged_pos = 0;
+	/* It waits for a try, but not for the pause after it. */
+	if (summary == NULL || q->filter.words == NULL ||
+	    p->memos.now_ns >= tries->again_ns) {
+		stall(p, lookup);
+		return false;
+	}
+	if (summary->lost_ns == 0)
+		summary->lost_ns = p->memos.now_ns;
+	lookup->lost_ns = summary->lost_ns;
+	shelves_stall_keys(q, &summary->filter);
+	/* A new filter would lack these keys, so the old one has to last longer. */
+	if (lookup->filter.words != NULL)
+		q->filter.room = lookup->filter.room / 4 + 1;
+	free(lookup->filter.words);
+	lookup->filter.words = NULL;
+	return true;
+}
+
 bool shelves_look_up(struct petal_primary *p, unsigned i)
 {
-	struct shelves_lookup *lookup = &p->shelves->queues[i].lookup;
+	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_lookup *lookup = &q->lookup;
 	struct shelves_row *row;
 
 	while ((row = find_pack(p->shelves, i, lookup)) != NULL) {
-		struct shelves_tries *tries = lookup->name.number ==
-							      row->note.first
-						      ? &row->tries
-						      : &row->inner_tries;
+		struct shelves_summary *summary =
+			shelves_summary(&q->summaries, lookup->name);
+		struct shelves_tries *tries = &row->tries;
 
-		if (!search_pack(p, &row->note, lookup, tries)) {
-			/* A merge writes a new index, or else moves the lost pack to the front. */
-			if (tries->failures >= 2) {
-				row->is_torn = true;
-				p->shelves->merged_pos = 0;
-				stall(p, lookup);
-			}
-			return false;
+		if (lookup->name.number != row->note.first)
+			tries = summary != NULL ? &summary->tries
+						: &row->inner_tries;
+		if (!search_pack(p, &row->note, lookup, summary, tries)) {
+			if (tries->failures < 2 ||
+			    !leave_out(p, row, summary, tries))
+				return false;
+		} else if (summary != NULL) {
+			summary->lost_ns = 0;
+		} else if (lookup->summary.filter.words != NULL) {
+			shelves_add_summary(&q->summaries, lookup->summary);
+			lookup->summary.filter.words = NULL;
 		}
 		lookup->stalled_ns = 0;
 		lookup->name.number++;

@@ -17,6 +17,7 @@
  *    shelves_keys.c    which keys are on the behind shelves
  *    shelves_gates.c   which keys wait for a message on the later shelf
  *    shelves_index.c   writes the indexes of that shelf, and looks keys up in them
+ *    shelves_summaries.c which of these indexes may have a key
  *    shelves_stamps.c  the stamps of the messages in packs
  *    shelves_read.c    reads packs, and searches them for a name
  *    shelves_load.c    brings messages back into the ring
@@ -44,6 +45,8 @@
 #define SHELVES_MERGE_READER 64u
 /* The reader for the lookups of the first queue. */
 #define SHELVES_LOOKUP_READER (SHELVES_MERGE_READER + SHELVES_SOURCES)
+/* The largest filter of a queue, and also the sum of its packs' filters: 4 MiB each. */
+#define SHELVES_FILTER_WORDS (UINT64_C(1) << 19)
 
 /* The tries of a read. They alternate between our disk and the other members. */
 struct shelves_tries {
@@ -98,6 +101,7 @@ struct shelves_gate {
 	bool is_oldest; /* as PETAL_PACK_OLDEST */
 	/* The next lookup has the key of this range; the present one has it. */
 	bool is_wanted, is_asked;
+	bool is_stalled; /* the key may be in a pack that a lookup could not read */
 };
 
 /* Zeros are an empty table. */
@@ -124,6 +128,21 @@ struct shelves_filter {
 	int64_t room;    /* more keys, before it is built again */
 };
 
+/* The place of a pack's index, and a filter of its keys. */
+struct shelves_summary {
+	struct petal_pack_name name;
+	uint32_t index, blocks; /* as in its head */
+	struct shelves_filter filter;
+	struct shelves_tries tries; /* while it is behind the front */
+	uint64_t lost_ns; /* since when the index can be read nowhere; or 0 */
+};
+
+struct shelves_summaries {
+	struct shelves_summary *at; /* by name */
+	uint32_t count;
+	uint64_t words; /* of their filters */
+};
+
 /* One pass through the indexes of a queue. */
 struct shelves_lookup {
 	uint64_t *hashes; /* of its keys, in ascending order; NULL: no pass is in progress */
@@ -131,12 +150,17 @@ struct shelves_lookup {
 	struct shelves_filter filter; /* that it builds, if any */
 	uint64_t first_name; /* of the new messages that wait for it; 0: there are none */
 	uint64_t stalled_ns; /* since when its present pack can be read nowhere; or 0 */
+	uint64_t lost_ns; /* of a pack that it has left out; or 0 */
 	/* The present pack. Without its head, it has 0 blocks. */
 	struct petal_pack_name name;
 	uint32_t index, blocks;
+	struct shelves_summary summary; /* that it builds, if that has a filter */
+	uint64_t *sought;               /* the hashes that the pack may have */
+	uint32_t sought_count;
+	bool is_whole; /* it visits each block */
 	uint32_t passed,
 		block; /* the blocks that are done, and the next one to read */
-	uint32_t next; /* the first hash that they do not cover */
+	uint32_t next; /* the first sought hash that they do not cover */
 	struct shelves_reader reader;
 };
 
@@ -162,7 +186,10 @@ struct shelves_queue {
 	/* The keys on the later shelf: see shelves_gates.c. */
 	struct shelves_gates gates, ranges;
 	struct shelves_filter filter;
+	struct shelves_summaries summaries;
 	struct shelves_lookup lookup;
+	uint64_t lost_ns; /* of the last lookup */
+	uint64_t retry_ns; /* the next lookup for the packs that it has left out; or 0 */
 	bool has_indexes; /* or had them, before a record that is not visible yet */
 	bool has_moved_later; /* a later row has changed, and may have ended */
 	bool wants_lookup;
@@ -616,6 +643,11 @@ void shelves_store_gate(struct petal_primary *p, unsigned i, uint64_t key,
 /* Enters a gate that a lookup has found for one of its keys. */
 void shelves_found_gate(struct petal_primary *p, unsigned i,
 			const struct petal_pack_gate *found);
+/* Lets the keys of the lookup wait that an unreadable pack may have. */
+void shelves_stall_keys(struct shelves_queue *q,
+			const struct shelves_filter *filter);
+/* Returns since when a key's lookup waits for a pack that can be read nowhere; or 0. */
+uint64_t shelves_stalled_ns(const struct shelves_queue *q, uint64_t key);
 /* Lets the next lookup find the gates of a key. */
 void shelves_ask_gates(struct petal_primary *p, unsigned i, uint64_t key);
 /*
@@ -638,6 +670,8 @@ bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns);
 bool shelves_add_index(struct petal_pack **pack, struct petal_note *note);
 /* Counts the messages in a queue's rows with an index, also those without a key. */
 uint64_t shelves_count_indexed(const struct petal_shelves *s, unsigned i);
+/* Makes an empty filter of at least so many words, if it may. Returns false without memory. */
+bool shelves_size_filter(struct shelves_filter *filter, uint64_t words);
 /* Makes an empty filter for the keys of a queue's later shelf. Returns false without memory. */
 bool shelves_open_filter(const struct petal_primary *p, unsigned i,
 			 struct shelves_filter *ret_filter);
@@ -645,6 +679,24 @@ void shelves_filter_add(struct shelves_filter *filter, uint64_t key);
 bool shelves_filter_has(const struct shelves_filter *filter, uint64_t key);
 /* Goes on with a queue's lookup. Returns whether it has passed all indexes. */
 bool shelves_look_up(struct petal_primary *p, unsigned i);
+
+/* shelves_summaries.c */
+
+/* NULL: the pack has none. */
+struct shelves_summary *shelves_summary(const struct shelves_summaries *all,
+					struct petal_pack_name name);
+/* Makes a summary whose filter is empty. Returns false without memory. */
+bool shelves_open_summary(const struct petal_pack_head *head,
+			  struct shelves_summary *ret_summary);
+/* Takes the summary's filter over. The call moves other summaries. */
+void shelves_add_summary(struct shelves_summaries *all,
+			 struct shelves_summary summary);
+/* Adds the summary of a sealed pack, if that has an index. */
+void shelves_summarize(struct petal_shelves *s, const struct petal_note *note,
+		       const struct petal_pack *pack);
+/* Forgets the packs that have no more messages. */
+void shelves_prune_summaries(struct petal_shelves *s, unsigned i);
+void shelves_close_summaries(struct shelves_summaries *all);
 
 /* shelves_stamps.c */
 

@@ -783,6 +783,7 @@ void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		   struct petal_note note, struct petal_pack *pack)
 {
 	note = seal(p, row, note, pack);
+	shelves_summarize(p->shelves, &note, pack);
 	shelves_begin(p, pack, &note);
 }
 
@@ -999,7 +1000,7 @@ static void add_followers(struct petal_primary *p, struct laters *l,
 	if (count > KEY_GATES && shelves_key(q, key) == NULL &&
 	    shelves_keys_room(p) > 0) {
 		until = shelves_last_gate(q, key);
-		if (until == UINT64_MAX && q->lookup.stalled_ns == 0) {
+		if (until == UINT64_MAX && shelves_stalled_ns(q, key) == 0) {
 			shelves_ask_gates(p, l->queue, key);
 			return;
 		}
@@ -1019,7 +1020,8 @@ static void add_gated(struct petal_primary *p, struct laters *l, uint32_t place)
 	const struct shelves_queue *q = &p->shelves->queues[l->queue];
 	const struct shelves_gate *gate =
 		shelves_gate_before(q, m->terms.key, shelves_name(&m->item));
-	uint64_t now_ns = p->memos.now_ns, stalled_ns = q->lookup.stalled_ns;
+	uint64_t now_ns = p->memos.now_ns;
+	uint64_t stalled_ns = shelves_stalled_ns(q, m->terms.key);
 
 	if (gate != NULL && gate->name >> 8 > p->lapse.purged_lsn[l->queue])
 		add_followers(p, l, place, shelves_local_ns(p, gate->due_ns));

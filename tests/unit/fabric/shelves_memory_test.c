@@ -882,6 +882,138 @@ static void other_keys__pass_a_lost_pack(void)
 	assert_int_equal(config()->data_bytes, RING_BYTES);
 }
 
+static struct petal_shelves_port real_port;
+static uint32_t lookup_reads;
+static struct petal_pack_name unreadable;
+
+/* Counts the reads of lookups. Those of one pack find no valid bytes on any member. */
+static void read_watched(void *self, unsigned reader,
+			 struct petal_pack_name name, uint32_t offset,
+			 uint32_t length, bool is_far)
+{
+	lookup_reads += reader == SHELVES_LOOKUP_READER;
+	if (petal_pack_is(name, unreadable))
+		petal_shelves_read(primary(), reader, name, NULL);
+	else
+		real_port.read(self, reader, name, offset, length, is_far);
+}
+
+static void watch_reads(void)
+{
+	sim_run(sim, PETAL_S(5));
+	real_port = primary()->port.shelves;
+	primary()->port.shelves.read = read_watched;
+	lookup_reads = 0;
+	unreadable = (struct petal_pack_name){ 0 };
+}
+
+/* The primary has written the packs, or has read their indexes once. */
+static void lookups__read_only_the_packs_of_their_keys(void)
+{
+	put_rounds(MANY_KEYS * 2, 1);
+	if (seed % 2 == 0)
+		fail_over();
+	watch_reads();
+	assert_true(petal_shelves_count(primary(), 0).packs >= 30);
+	for (uint32_t n = 0; n < 20; n++) {
+		put_next(n * 100 + 1, 0);
+		put(n, (struct petal_output){ .queue = SIM_WORK, .length = 4 });
+		finish(SIM_WORK, n);
+	}
+	assert_in_range(lookup_reads, 10, 40);
+}
+
+/* Returns a key that the primary has to look up, and that @unreadable has or cannot have. */
+static uint64_t next_evicted(uint64_t key, bool is_inside)
+{
+	struct shelves_queue *q = &primary()->shelves->queues[0];
+	const struct shelves_summary *summary =
+		shelves_summary(&q->summaries, unreadable);
+
+	do
+		assert_in_range(++key, 1, 2 * MANY_KEYS);
+	while (!shelves_lacks_gates(q, key, UINT64_MAX) ||
+	       shelves_filter_has(&summary->filter, key) != is_inside);
+	return key;
+}
+
+/* In some runs, the pack is behind the front of its row. Nothing is lost when it returns. */
+static void lost_pack__stalls_only_the_keys_that_it_may_have(void)
+{
+	struct shelves_queue *q;
+	const struct petal_note *note;
+	uint64_t inside = 0, outside = 0;
+
+	put_rounds(MANY_KEYS * 2, 1);
+	watch_reads();
+	q = &primary()->shelves->queues[0];
+	note = &primary()->shelves->rows[0].note;
+	while (note->end - note->first < 2)
+		note = &((const struct shelves_row *)note + 1)->note;
+	unreadable = (struct petal_pack_name){ note->row,
+					       note->first + seed % 2, 0 };
+	for (uint32_t n = 0; n < 10; n++) {
+		inside = next_evicted(inside, true);
+		outside = next_evicted(outside, false);
+		put_next(inside, 0);
+		put_next(outside, 0);
+		put(n, (struct petal_output){ .queue = SIM_WORK, .length = 4 });
+		finish(SIM_WORK, n);
+		sim_run(sim, PETAL_MS(300));
+		assert_true(shelves_lacks_gates(q, inside, UINT64_MAX));
+		assert_false(shelves_lacks_gates(q, outside, UINT64_MAX));
+	}
+	/* The messages that wait are more than the ring. */
+	for (uint32_t n = 0; n < 60; n++) {
+		if (n % 6 == 0)
+			inside = next_evicted(inside, true);
+		put(put_counts[inside]++,
+		    (struct petal_output){
+			    .queue = SIM_WORK, .length = 4000, .key = inside });
+	}
+	sim_run(sim, PETAL_S(15));
+	assert_non_null(petal_shelves_missing(primary()));
+	unreadable = (struct petal_pack_name){ 0 };
+	sim_run(sim, PETAL_S(3));
+	assert_null(petal_shelves_missing(primary()));
+	finish_all_keys();
+}
+
+static void stalled_lookup__keeps_no_memory_for_spilled_keys(void)
+{
+	const struct shelves_queue *q;
+
+	lose_an_index();
+	for (uint32_t n = 0; n < 2 * MANY_KEYS; n++)
+		put(0,
+		    (struct petal_output){ .queue = SIM_WORK,
+					   .length = 400,
+					   .key = UINT32_MAX + (uint64_t)n });
+	q = &primary()->shelves->queues[0];
+	assert_true(q->lookup.stalled_ns != 0);
+	assert_in_range(q->ranges.count + q->gates.count, 0, MANY_KEYS);
+}
+
+/* The filters get coarser, and still have each key. */
+static void summaries__stay_within_their_memory(void **state)
+{
+	struct shelves_summaries all = { 0 };
+	struct shelves_summary one = { 0 };
+
+	(void)state;
+	for (; one.name.number < 12; one.name.number++) {
+		assert_true(shelves_size_filter(&one.filter, 1u << 17));
+		for (uint64_t n = 0; n < 1000; n++)
+			shelves_filter_add(&one.filter,
+					   n * 12 + one.name.number);
+		shelves_add_summary(&all, one);
+		assert_in_range(all.words, 1, SHELVES_FILTER_WORDS);
+	}
+	for (uint64_t key = 0; key < 12000; key++)
+		assert_true(shelves_filter_has(&all.at[key % 12].filter, key));
+	shelves_close_summaries(&all);
+}
+
 static void assert_age(uint64_t due_ns)
 {
 	struct daemon_ring *slot = sim_slot(&sim->nodes[sim_primary(sim, RING)],
@@ -1403,6 +1535,10 @@ int main(int argc, char **argv)
 		SCENE(age__of_delayed_messages_survives_a_blocked_key),
 		SCENE(messages_without_a_key__pass_a_lost_pack),
 		SCENE(other_keys__pass_a_lost_pack),
+		SCENE(lookups__read_only_the_packs_of_their_keys),
+		SCENE(lost_pack__stalls_only_the_keys_that_it_may_have),
+		SCENE(stalled_lookup__keeps_no_memory_for_spilled_keys),
+		cmocka_unit_test(summaries__stay_within_their_memory),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
