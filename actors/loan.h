@@ -40,10 +40,17 @@ extern "C" {
  * there. The arena grows on demand, and gives back memory that was unused for ten seconds. At most
  * 128 processes share the file. A process that cannot open the same file gets copies.
  *
- * Backpressure: a process may have lent up to 496 buffers, with at most @arena_bytes together, and
- * two always fit. An actor that is handling a loan is a stage of a pipeline. Each of the first
- * eight stages in a process has two further buffers, which the source cannot take. An actor that
- * lends while it handles a plain message counts as a source.
+ * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
+ * always fit. So that a fast source cannot deadlock its pipeline, actors may exceed that budget:
+ * - A stage is an actor that handles or keeps the loan of another one. It may always have two
+ *   buffers out, and up to 32 while all stages together exceed the budget by less than an eighth.
+ * - If a stage has waited for 50 ms and none of its buffers has come back, it may have twice as
+ *   many from then on. This wait doubles with each eighth of excess, and with each quarter of the
+ *   budget that the stage has. No actor gets more than a whole budget.
+ * - Other actors get the same after a second, if they have less than a quarter of the budget.
+ *   Together they exceed it by at most a quarter, or by two buffers. Ordinary threads never do.
+ * Where the arena has no room for such a buffer, it lies on the heap, and other processes get a
+ * copy of it.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. While
  * that one is used up, all messages of a process that sends another long copy wait. A copy of up to
@@ -107,7 +114,7 @@ int petal_sched_loan_memory(struct petal_sched *sched,
  *
  * Return: 0, or one of these:
  *
- *    -EAGAIN          the budget, the arena or the scheduler's memory is full at the moment
+ *    -EAGAIN          the budget or the arena is full at the moment
  *    -EMSGSIZE        @length is too large, also for a fixed arena or a device
  *    -ENOSPC          the file system has no room for such a buffer; -ENOMEM and
  *                     -PETAL_EHUGEPAGES are alike

@@ -25,6 +25,8 @@ actors_sources = files(
   'sched/actor.c',
   'sched/blocked.c',
   'sched/buffer.c',
+  'sched/allowance.c',
+  'sched/drain.c',
   'sched/call.c',
   'sched/cell.c',
   'sched/chores.c',

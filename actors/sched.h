@@ -49,10 +49,12 @@ extern "C" {
  * - Full memory does not deadlock a pipeline within a process. Actors that are handling a message
  *   may borrow: together less than 7 MiB beyond the limit, and 128 KiB for each thread. That is
  *   enough for any number of actors side by side, and for 14 in a row with the longest messages.
- *   It includes 1 MiB for up to 1,024 timers, monitors, open requests and loans. States never
- *   borrow.
- * - Borrowed memory returns only when its messages are read. So where messages flow in a cycle, as
- *   requests, answers and timers do, or wait for other ones, the memory must hold those in flight.
+ *   It includes 1 MiB for up to 1,024 timers, monitors, open requests and kept loans. States never
+ *   borrow. Each buffer of actors/loan.h may add 192 bytes.
+ * - An actor's timers and answers may wait behind a backlog that needs more of them. Then one such
+ *   actor at a time gets the memory to handle that backlog, up to 4 MiB and half of memory_bytes.
+ * - Borrowed memory returns only when its messages are read. So where other messages flow in a
+ *   cycle, the memory must hold those in flight.
  *
  * Threads: any thread may make any call, unless the call says otherwise. In this header, an
  * ordinary thread is a thread that does not run actors of this scheduler. A behaviour must not

@@ -13,7 +13,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 
@@ -35,6 +34,7 @@ struct sched_heap {
 	struct sched_heap *next, **link;
 	uint32_t length;
 	enum buffer_budget budget;
+	struct petal_address lender;
 	_Alignas(64) uint8_t bytes[];
 };
 
@@ -150,6 +150,37 @@ void sched_patrol_loans(struct petal_sched *sched)
 	pthread_mutex_unlock(&loans->lock);
 }
 
+struct sched_usage sched_usage_of_budget(struct sched_loans *loans,
+					 enum buffer_budget budget)
+{
+	struct sched_usage usage = { 0 };
+
+	if (loans->store != NULL)
+		usage.count =
+			channel_loans_lent(loans->store, budget, &usage.bytes);
+	usage.count += loans->on_heap[budget].count;
+	usage.bytes += loans->on_heap[budget].bytes;
+	return usage;
+}
+
+struct sched_usage sched_usage_of_lender(const struct sched_loans *loans,
+					 struct petal_address lender)
+{
+	struct sched_usage usage = { 0 };
+
+	if (loans->store != NULL)
+		usage.count = channel_loans_lent_by(loans->store, lender.word,
+						    &usage.bytes);
+	for (const struct sched_heap *heap = loans->heaps; heap != NULL;
+	     heap = heap->next) {
+		if (petal_address_equal(heap->lender, lender)) {
+			usage.count++;
+			usage.bytes += heap->length;
+		}
+	}
+	return usage;
+}
+
 int petal_sched_loan_counts(struct petal_sched *sched,
 			    struct petal_loan_counts *counts)
 {
@@ -163,16 +194,14 @@ int petal_sched_loan_counts(struct petal_sched *sched,
 		.shared = loans->shared,
 		.copied = loans->copied,
 	};
-	for (uint32_t budget = 0; budget < CHANNEL_BUDGETS; budget++) {
-		uint64_t bytes = loans->on_heap[budget].bytes;
+	for (enum buffer_budget budget = 0; budget < BUDGETS; budget++) {
+		struct sched_usage usage;
 
 		if (budget == BUDGET_RECEIVED)
 			continue;
-		counts->lent += loans->store == NULL
-					? loans->on_heap[budget].count
-					: channel_loans_lent(loans->store,
-							     budget, &bytes);
-		counts->lent_bytes += bytes;
+		usage = sched_usage_of_budget(loans, budget);
+		counts->lent += usage.count;
+		counts->lent_bytes += usage.bytes;
 	}
 	if (loans->store != NULL) {
 		counts->memory.size = sizeof(counts->memory);
@@ -246,7 +275,7 @@ static int allocate(struct sched_loans *loans, uint32_t length,
 	if (heap == NULL)
 		return -ENOMEM;
 	*heap = (struct sched_heap){ loans->heaps, &loans->heaps, length,
-				     budget };
+				     budget, buffer->lender };
 	if (heap->next != NULL)
 		heap->next->link = &heap->next;
 	loans->heaps = heap;
@@ -261,12 +290,12 @@ static int allocate(struct sched_loans *loans, uint32_t length,
 static struct channel_limit limit_of(const struct sched_loans *loans,
 				     enum buffer_budget budget)
 {
-	if (budget >= BUDGET_FIRST_STAGE)
-		return (struct channel_limit){ .buffers = STAGE_BUFFERS };
-	return (struct channel_limit){
-		budget == BUDGET_LENT ? SOURCE_BUFFERS : CHANNEL_BUDGET_BUFFERS,
-		loans->budget_bytes,
-	};
+	const unsigned parts = budget == BUDGET_SOURCES ? 4 : 1;
+
+	if (budget == BUDGET_STAGES)
+		return (struct channel_limit){ UINT32_MAX, UINT64_MAX };
+	return (struct channel_limit){ CHANNEL_BUDGET_BUFFERS / parts,
+				       loans->budget_bytes / parts };
 }
 
 /* Return: as channel_loans_lend(). */
@@ -313,10 +342,27 @@ static int take_bytes(struct petal_sched *sched, uint32_t length,
 					 limit_of(loans, budget),
 					 &buffer->shared, &bytes);
 	buffer->bytes = bytes;
+	if (err == 0)
+		buffer->shared->lender = buffer->lender.word;
 	/* The sender of a copy has no way to hear of an error. */
 	return err < 0 && err != -ENOBUFS && budget == BUDGET_RECEIVED
 		       ? take_heap(loans, length, budget, buffer)
 		       : err;
+}
+
+/* Call this with the lock. An allowance also holds in a full arena. */
+static int take_beyond(struct thread *t, uint32_t length,
+		       struct sched_buffer *buffer)
+{
+	enum buffer_budget budget = sched_find_allowance(t, length);
+	int err = budget == BUDGET_LENT
+			  ? -ENOBUFS
+			  : take_bytes(t->sched, length, budget, buffer);
+
+	if (err == -EAGAIN)
+		err = take_heap(t->sched->loans, length, budget, buffer);
+	buffer->is_beyond = true;
+	return err < 0 ? -ENOBUFS : 0;
 }
 
 int sched_buffer_open(struct thread *t, uint32_t length,
@@ -332,17 +378,12 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 	buffer = sched_buffer_new(t, BUFFER_SHARED);
 	if (buffer == NULL)
 		return -EAGAIN;
-	if (budget == BUDGET_LENT && t->letter != NULL &&
-	    t->letter->flags & PETAL_LETTER_LOAN)
-		buffer->stage =
-			MIN(share_in(t->letter).buffer->stage + 1, STAGES);
+	if (budget == BUDGET_LENT && own_cell(t) != NULL)
+		buffer->lender = address_of(t->sched, own_cell(t));
 	pthread_mutex_lock(&loans->lock);
 	err = take_bytes(t->sched, length, budget, buffer);
-	/* A stage frees its input only after it has got a buffer for its output. */
-	if (err == -ENOBUFS && buffer->stage > 0)
-		err = take_bytes(t->sched, length,
-				 BUDGET_FIRST_STAGE + buffer->stage - 1,
-				 buffer);
+	if ((err == -ENOBUFS || err == -EAGAIN) && buffer->lender.word != 0)
+		err = take_beyond(t, length, buffer);
 	pthread_mutex_unlock(&loans->lock);
 	if (err < 0)
 		sched_buffer_free(t, buffer);
@@ -386,6 +427,8 @@ static void send_home(struct thread *t, struct sched_buffer *buffer)
 void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 {
 	struct sched_loans *loans = t->sched->loans;
+	const struct petal_address lender = buffer->lender;
+	const bool is_beyond = buffer->is_beyond;
 
 	/* [USERS] Release: this user has read. Acquire: so have all others. */
 	if (petal_add(&buffer->users, -1, PETAL_ACQ_REL(USERS)) != 1)
@@ -406,7 +449,9 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 		give_heap(loans, buffer->heap);
 	pthread_mutex_unlock(&loans->lock);
 	sched_buffer_free(t, buffer);
-	sched_wake_lender(t);
+	sched_wake_stage(t, lender);
+	if (!is_beyond)
+		sched_wake_lender(t);
 }
 
 /* ---- letters ---- */

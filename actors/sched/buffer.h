@@ -35,19 +35,28 @@ enum buffer_kind {
 	BUFFER_LETTER, /* a short copy, in the scheduler's memory and outside the budgets */
 };
 
-/* Each stage of a pipeline has two more buffers, for the time that BUDGET_LENT is used up. */
-enum buffer_budget { BUDGET_LENT, BUDGET_RECEIVED, BUDGET_FIRST_STAGE };
+enum buffer_budget {
+	BUDGET_LENT,
+	BUDGET_RECEIVED,
+	BUDGET_STAGES, /* this and the next: loans beyond BUDGET_LENT, see allowance.c */
+	BUDGET_SOURCES,
+	BUDGETS,
+};
 
-#define STAGES (CHANNEL_BUDGETS - BUDGET_FIRST_STAGE)
-#define STAGE_BUFFERS 2u
-#define SOURCE_BUFFERS (CHANNEL_BUDGET_BUFFERS - STAGES * STAGE_BUFFERS)
+static_assert(BUDGETS == CHANNEL_BUDGETS, "the arena counts each budget");
+
+struct sched_usage {
+	uint32_t count;
+	uint64_t bytes;
+};
 
 struct sched_buffer {
 	uint8_t *bytes;
 	struct petal_u32 users;
 	struct petal_u32 fates; /* enum sched_fate */
 	enum buffer_kind kind;
-	uint32_t stage; /* how many loans in a row have led to it, up to STAGES */
+	bool is_beyond;              /* the budget: see allowance.c */
+	struct petal_address lender; /* 0: no actor of this process */
 	union {
 		struct channel_loan *shared;
 		struct sched_heap *heap;
@@ -71,10 +80,8 @@ struct sched_loans {
 	char name[48]; /* of its file; "": this process is alone */
 	uint64_t budget_bytes;
 	struct sched_heap *heaps;
-	struct {
-		uint32_t count;
-		uint64_t bytes;
-	} on_heap[CHANNEL_BUDGETS];
+	struct sched_usage on_heap[BUDGETS];
+	uint64_t raised_ns; /* when an allowance last grew */
 	uint64_t shared, copied;
 };
 
@@ -84,6 +91,13 @@ static inline struct sched_share share_in(const struct petal_letter *letter)
 
 	memcpy(&share, letter->bytes, sizeof(share));
 	return share;
+}
+
+/* For a letter with PETAL_LETTER_LOAN, which may lie hidden in an inbox. */
+static inline __attribute__((no_sanitize_address)) struct petal_address
+sched_lender_of(const struct petal_letter *letter)
+{
+	return ((const struct sched_share *)letter->bytes)->buffer->lender;
 }
 
 /* buffer.c */
@@ -104,8 +118,22 @@ int sched_buffer_overdraw(struct thread *t, uint32_t length,
 struct sched_buffer *sched_buffer_copy(struct thread *t, const void *bytes,
 				       uint32_t length);
 void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer);
+/* Call these with the lock. They count the buffers that have not come back. */
+struct sched_usage sched_usage_of_budget(struct sched_loans *loans,
+					 enum buffer_budget budget);
+struct sched_usage sched_usage_of_lender(const struct sched_loans *loans,
+					 struct petal_address lender);
 /* The bytes and the length of a letter's message, as a behaviour would get them. */
 struct petal_mail sched_message_in(const struct petal_letter *letter);
+
+/* allowance.c */
+/*
+ * Call this with the lock, when BUDGET_LENT has refused the behaving actor. Return: the budget that
+ * it may use instead; BUDGET_LENT: it has to wait.
+ */
+enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length);
+/* Whether the behaving actor may get a loan when one of its own buffers comes back. */
+bool sched_has_allowance(const struct thread *t);
 
 /* loan.c */
 /* As petal_sched_keep(), but the handle belongs to no actor, and needs no budget. */

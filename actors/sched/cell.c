@@ -286,6 +286,8 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->loans = NULL;
 		cell->served = 0;
 	}
+	cell->allowance = 0;
+	cell->refused_with = 0;
 	cell->requests = 0;
 	cell->alarm_ns = 0;
 	cell->actor = (struct petal_actor){
@@ -715,6 +717,10 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	note_length(cell, overran && now_of(t) - since_ns > done * LETTER_NS);
 	if (cell->lives && cell->actor.stopped)
 		end(t, cell);
+	if (outcome == PETAL_ACTOR_LATER ||
+	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
+		sched_choose_drainer(t, cell, done,
+				     outcome == PETAL_ACTOR_LATER);
 	waits = outcome == PETAL_ACTOR_LATER && cell->lives &&
 		sched_await_room(t, cell);
 	if (!waits && cell->is_waiting)

@@ -57,21 +57,25 @@ static void adopt(struct thread *t, struct petal_loan *loan)
 	cell->loans = handle;
 }
 
+/* The budget limits the loans, so their two short letters may overdraw the memory. */
 static int open_loan(struct thread *t, uint32_t length,
 		     struct petal_loan **ret_loan)
 {
 	struct sched_share share = { .length = length };
-	int err = sched_buffer_open(t, length, BUDGET_LENT, &share.buffer);
+	int err;
 
-	if (err == -ENOBUFS)
-		return sched_refuse_loan(t);
-	if (err == -EAGAIN)
+	t->overdraws = true;
+	err = sched_buffer_open(t, length, BUDGET_LENT, &share.buffer);
+	if (err == 0) {
+		sched_note_loan(t);
+		err = write_handle(t, &share, ret_loan);
+		sched_buffer_drop(t, share.buffer);
+	} else if (err == -ENOBUFS) {
+		err = sched_refuse_loan(t, sched_has_allowance(t));
+	} else if (err == -EAGAIN) {
 		sched_refuse(t, (struct petal_address){ 0 });
-	if (err < 0)
-		return err;
-	sched_note_loan(t);
-	err = write_handle(t, &share, ret_loan);
-	sched_buffer_drop(t, share.buffer);
+	}
+	t->overdraws = false;
 	return err;
 }
 
@@ -207,6 +211,8 @@ int sched_share_for(struct petal_sched *sched, struct petal_address to,
 
 	if (length > petal_loan_length(loan))
 		return -EMSGSIZE;
+	if (behaving(sched) != NULL)
+		own_cell(sched_thread)->refused_with = 0;
 	*ret_share = (struct sched_share){ share_in(letter_of(loan)).buffer,
 					   length };
 	while (is_outside(to)) {

@@ -107,6 +107,8 @@ struct petal_letter *sched_find_letter(struct thread *t, uint32_t length)
 	struct petal_letter *letter = overdraw(t, length);
 
 	if (letter == NULL)
+		letter = sched_overdraw_for_drainer(t, length);
+	if (letter == NULL)
 		letter = borrow(t, length);
 	if (letter == NULL)
 		sched_call_for_letters(t);
@@ -399,8 +401,10 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	until_ns = answer_by(now_ns, timeout_ns, awaited_ns);
 	/* A borrowed request passes the right to borrow on, so it comes last. */
 	err = set_alarm(t, own, until_ns);
+	t->asks = true;
 	if (err == 0)
 		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
+	t->asks = false;
 	if (err < 0) {
 		drop_letter(t, asked);
 		return -ENOMEM;

@@ -21,6 +21,7 @@
  *    cell.c        actors: their spawn, their turns and their end
  *    post.c        messages, requests and answers
  *    room.c        senders that wait for room in an inbox
+ *    drain.c       actors that block their own timers and answers at full memory
  *    timers.c      messages that are sent later
  *    watch.c       monitors, links and supervisors: who is told of an end
  *    names.c       names of actors
@@ -28,8 +29,9 @@
  *    fds.c         file descriptors that actors wait for
  *    buffer.c      the memory of loans
  *    loan.c        handles of loans, and the calls that send them
+ *    allowance.c   loans beyond the budget
  *    input.c       actors that read channels
- *    chores.c      periodic work for the last three
+ *    chores.c      periodic work for buffers and inputs
  *    trace.c       traces of messages
  *    try_width.c   how many threads share the work
  *    blocked.c     the watchdog for behaviours that take too long
@@ -102,7 +104,11 @@ struct cell {
 			struct sched_wait *wait;    /* see room.c; NULL: none */
 			struct petal_letter *loans; /* its handles: see loan.c */
 			uint32_t served; /* letters since it last offered room */
-			uint32_t pools[3]; /* has the pool's field "length" */
+			/* See allowance.c. */
+			uint16_t allowance;
+			uint16_t refused_with; /* buffers, plus 1; 0: it has sent one since */
+			uint32_t refused_ms;
+			uint32_t pools; /* the pool's field "length" */
 			/* the generation of the first actor that had a kept inbox */
 			uint32_t oldest;
 			/* tickets that are out; senders read this, and the pool never writes it */
@@ -122,7 +128,7 @@ struct cell {
 	bool is_slow : 1;     /* the turn before was long, too */
 	bool keeps_inbox : 1; /* for its successor */
 	bool is_waiting : 1;  /* in a list of struct sched_waits */
-	bool is_lender : 1;   /* that list is the one for loans */
+	uint8_t list : 2;     /* which one */
 	struct petal_actor actor;
 	struct petal_letter *state;
 	struct petal_address supervisor;
@@ -146,11 +152,14 @@ struct sched_wait_list {
 	struct petal_u32 count;
 };
 
+/* Lenders that have an allowance are stages, and the others are sources. */
+enum { SENDERS, SOURCES, STAGES, WAIT_LISTS };
+
 /* All actors that wait for room, or for a loan: see room.c. */
 struct sched_waits {
 	struct petal_u64 poll_ns; /* PETAL_CLOCK_NEVER: no actor waits */
 	pthread_mutex_t lock;
-	struct sched_wait_list senders, lenders;
+	struct sched_wait_list lists[WAIT_LISTS];
 	bool has_moved;    /* a sender's wait has ended since the last poll */
 	uint64_t pause_ns; /* before poll_ns */
 	/* Polled actors that a thread has left to any other: see sched.c. */
@@ -207,12 +216,14 @@ struct thread {
 	uint64_t later_ns; /* when they try again */
 	/* Without threads: turns in a row that found no room. */
 	unsigned in_vain;
+	uint64_t allowance_ns; /* and when a refused lender may get more */
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
-	bool overdraws; /* it empties the ring of a gate that ends */
-	bool receives;  /* it reads the ring of an open gate */
-	bool answers;   /* it writes an answer or a refusal */
-	bool sends;     /* it writes a message */
+	bool overdraws; /* it empties the ring of a gate that ends, or makes a loan */
+	bool receives;               /* it reads the ring of an open gate */
+	bool answers;                /* it writes an answer or a refusal */
+	bool sends;                  /* it writes a message */
+	bool asks;                   /* that message is a request */
 	const struct cell *receiver; /* of the letter that it writes, or NULL */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
@@ -266,6 +277,8 @@ struct petal_sched {
 	struct sched_gates *gates;    /* NULL: no other processes */
 	pthread_mutex_t outside_lock; /* for threads of the program */
 	struct petal_letter_pool tickets;
+	struct petal_u64 drainer; /* a cell, or 0: see drain.c */
+	struct petal_u32 backlog; /* letters that it may still handle as such */
 	_Alignas(64) struct sched_waits waits;
 	struct thread outside;
 	struct thread threads[];
@@ -686,15 +699,25 @@ bool sched_give_up(struct thread *t, struct cell *cell,
 		   struct petal_letter *letter);
 void sched_forget(struct thread *t, struct cell *cell);
 
+/* drain.c */
+/* Call this after a turn of @done letters. @is_stuck: the last one has to come again. */
+void sched_choose_drainer(struct thread *t, const struct cell *cell,
+			  unsigned done, bool is_stuck);
+/* Gets a letter that a drainer needs. Return: NULL: this is none, or the overdraft is too high. */
+struct petal_letter *sched_overdraw_for_drainer(struct thread *t,
+						uint32_t length);
+
 /* room.c */
 /* Counts a refused send. @by: the actor whose inbox is full, or 0. Return: -EAGAIN. */
 int sched_refuse(struct thread *t, struct petal_address by);
 /* As sched_refuse(), when no buffer is free for a loan. */
-int sched_refuse_loan(struct thread *t);
+int sched_refuse_loan(struct thread *t, bool has_allowance);
 /* Call this when a loan was granted. */
 void sched_note_loan(struct thread *t);
-/* Call this when a buffer may have become free. */
+/* Call this when a buffer of the budget may have become free. */
 void sched_wake_lender(struct thread *t);
+/* Call this when any buffer of @lender may have become free. */
+void sched_wake_stage(struct thread *t, struct petal_address lender);
 /* Handles the result of petal_inbox_collect(). */
 void sched_hear_tickets(struct thread *t, struct cell *cell,
 			struct petal_letter *tickets);

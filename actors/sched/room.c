@@ -20,9 +20,10 @@
  * up, and the receiver may never make room. So all waiters are also in one list of the scheduler,
  * and its threads run them again in turn, at a rate that does not grow with their number.
  *
- * Actors that get no buffer for a loan sleep in a second list, without tickets. A buffer that this
- * process releases wakes one of them, and each one that stops waiting wakes the next. Other
- * processes release buffers without a signal, or die, so each poll also runs a few lenders.
+ * Actors that get no buffer for a loan sleep in two more lists, without tickets. A buffer that this
+ * process releases wakes one of them, and each one that stops waiting wakes the next. It also wakes
+ * its own lender, which may have an allowance. Other processes release buffers without a signal, or
+ * die, so each poll also runs a few lenders of each list. So many sources do not delay a stage.
  *
  * Some actors cannot wait for one inbox, and sched.c polls them more often: those that were refused
  * by several receivers, by another process or for lack of memory, and those whose message may
@@ -41,8 +42,9 @@
 #define POLL_EACH_NS PETAL_US(4) /* of a pause, for each waiter that it runs */
 
 #define LENDERS_POLLED 4u
-/* The refuser of a loan. No actor has this address. */
+/* The refusers of a loan. No actor has these addresses. */
 #define LOAN_BUDGET UINT64_MAX
+#define LOAN_ALLOWANCE (UINT64_MAX - 1)
 
 /* The field "request" of a WAIT: the receiver counts this ticket as out. */
 #define WAS_WOKEN 1u
@@ -120,10 +122,17 @@ static uint32_t length_of(const struct sched_wait_list *list)
 	return petal_load(&list->count, PETAL_RELAXED);
 }
 
-static struct sched_wait_list *list_of(struct sched_waits *waits,
-				       const struct cell *cell)
+static uint32_t lenders_in(const struct sched_waits *waits)
 {
-	return cell->is_lender ? &waits->lenders : &waits->senders;
+	return length_of(&waits->lists[SOURCES]) +
+	       length_of(&waits->lists[STAGES]);
+}
+
+static unsigned list_for(struct petal_address refuser)
+{
+	if (refuser.word == LOAN_ALLOWANCE)
+		return STAGES;
+	return refuser.word == LOAN_BUDGET ? SOURCES : SENDERS;
 }
 
 /* Call this with the lock. */
@@ -143,7 +152,7 @@ static void poll_soon(struct thread *t)
 static void enlist(struct thread *t, struct sched_wait *wait)
 {
 	struct sched_waits *waits = &t->sched->waits;
-	struct sched_wait_list *list = list_of(waits, wait->cell);
+	struct sched_wait_list *list = &waits->lists[wait->cell->list];
 
 	pthread_mutex_lock(&waits->lock);
 	if (length_of(list) == 0)
@@ -161,20 +170,20 @@ static void delist(struct thread *t, struct sched_wait *wait)
 {
 	struct sched_waits *waits = &t->sched->waits;
 	struct cell *cell = wait->cell;
-	struct sched_wait_list *list = list_of(waits, cell);
+	struct sched_wait_list *list = &waits->lists[cell->list];
 
 	pthread_mutex_lock(&waits->lock);
 	wait->previous->next = wait->next;
 	wait->next->previous = wait->previous;
 	if (list->first == wait)
 		list->first = wait->next;
-	waits->has_moved |= !cell->is_lender;
+	waits->has_moved |= cell->list == SENDERS;
 	petal_store(&list->count, length_of(list) - 1, PETAL_RELAXED);
-	if (length_of(&waits->senders) + length_of(&waits->lenders) == 0)
+	if (length_of(&waits->lists[SENDERS]) + lenders_in(waits) == 0)
 		petal_store(&waits->poll_ns, PETAL_CLOCK_NEVER, PETAL_RELAXED);
 	pthread_mutex_unlock(&waits->lock);
 	cell->is_waiting = false;
-	if (cell->is_lender)
+	if (cell->list != SENDERS)
 		sched_wake_lender(t);
 }
 
@@ -213,8 +222,9 @@ void sched_poll_waiters(struct thread *t)
 	if (has_threads && waits->has_moved)
 		most /= 8;
 	waits->has_moved = false;
-	poll_list(t, &waits->senders, most);
-	poll_list(t, &waits->lenders, LENDERS_POLLED);
+	poll_list(t, &waits->lists[SENDERS], most);
+	poll_list(t, &waits->lists[STAGES], LENDERS_POLLED);
+	poll_list(t, &waits->lists[SOURCES], LENDERS_POLLED);
 	if (waits->pause_ns < PAUSE_MAX_NS)
 		waits->pause_ns *= 2;
 	if (has_waiters(t->sched))
@@ -226,16 +236,18 @@ void sched_poll_waiters(struct thread *t)
 /* ---- lenders ---- */
 
 /* A scheduler without threads cannot sleep, so it polls its lenders. */
-int sched_refuse_loan(struct thread *t)
+int sched_refuse_loan(struct thread *t, bool has_allowance)
 {
-	return sched_refuse(
-		t, (struct petal_address){
-			   t->sched->options.threads > 0 ? LOAN_BUDGET : 0 });
+	struct petal_address by = { 0 };
+
+	if (t->sched->options.threads > 0)
+		by.word = has_allowance ? LOAN_ALLOWANCE : LOAN_BUDGET;
+	return sched_refuse(t, by);
 }
 
 static bool is_waiting_lender(const struct cell *cell)
 {
-	return cell != NULL && cell->is_waiting && cell->is_lender;
+	return cell != NULL && cell->is_waiting && cell->list != SENDERS;
 }
 
 /* Buffers come back, although this actor may need more, and then stays in the list. */
@@ -248,17 +260,31 @@ void sched_note_loan(struct thread *t)
 	pthread_mutex_unlock(&t->sched->waits.lock);
 }
 
+/* If the lender does not wait, or has just ended, its turn does nothing. */
+void sched_wake_stage(struct thread *t, struct petal_address lender)
+{
+	struct cell *cell = length_of(&t->sched->waits.lists[STAGES]) > 0
+				    ? cell_of(t->sched, lender)
+				    : NULL;
+
+	if (cell != NULL && petal_inbox_wake(&cell->inbox))
+		ready(t, cell);
+}
+
 /* Lenders that get only one of two buffers, and release it, must not wake each other for ever. */
 void sched_wake_lender(struct thread *t)
 {
 	struct sched_waits *waits = &t->sched->waits;
+	struct sched_wait_list *list = &waits->lists[SOURCES];
 	struct cell *cell = NULL;
 
-	if (length_of(&waits->lenders) == 0 || is_waiting_lender(own_cell(t)))
+	if (lenders_in(waits) == 0 || is_waiting_lender(own_cell(t)))
 		return;
 	pthread_mutex_lock(&waits->lock);
-	if (length_of(&waits->lenders) > 0)
-		cell = wake_next(&waits->lenders);
+	if (length_of(list) == 0)
+		list = &waits->lists[STAGES];
+	if (length_of(list) > 0)
+		cell = wake_next(list);
 	pthread_mutex_unlock(&waits->lock);
 	if (cell != NULL)
 		ready(t, cell);
@@ -410,7 +436,7 @@ static bool may_wait(const struct thread *t, const struct cell *cell)
 	if (t->refuser.word == 0 || next == NULL ||
 	    t->refused_at != petal_load(&t->counts.handled, PETAL_RELAXED))
 		return false;
-	if (t->refuser.word == LOAN_BUDGET)
+	if (list_for(t->refuser) != SENDERS)
 		return true;
 	return (next->deadline_ns == 0 ||
 		next->deadline_ns == PETAL_CLOCK_NEVER ||
@@ -442,7 +468,8 @@ static bool send_wait(struct thread *t, struct cell *cell)
 /* An actor has one ticket at most, or those at a stuck receiver would pile up. */
 bool sched_await_room(struct thread *t, struct cell *cell)
 {
-	bool is_lender = t->refuser.word == LOAN_BUDGET;
+	const unsigned list = list_for(t->refuser);
+	const bool is_lender = list != SENDERS;
 	struct sched_wait *wait = cell->wait;
 
 	if (!may_wait(t, cell))
@@ -459,9 +486,9 @@ bool sched_await_room(struct thread *t, struct cell *cell)
 		sched_stop_waiting(t, cell);
 		return false;
 	}
-	if (cell->is_waiting && cell->is_lender != is_lender)
+	if (cell->is_waiting && cell->list != list)
 		delist(t, wait);
-	cell->is_lender = is_lender;
+	cell->list = list & 3;
 	if (!cell->is_waiting)
 		enlist(t, wait);
 	return true;

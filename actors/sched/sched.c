@@ -647,6 +647,7 @@ uint64_t petal_sched_run(struct petal_sched *sched, uint64_t now_ns)
 	sched->now_ns = now_ns;
 	sched_thread = t;
 	t->in_vain = 0;
+	t->allowance_ns = PETAL_CLOCK_NEVER;
 	if (is_simulated(sched))
 		look_outside(t);
 	while ((!have_all_tried(t) || is_anybody_in_line(t)) &&
@@ -659,6 +660,8 @@ uint64_t petal_sched_run(struct petal_sched *sched, uint64_t now_ns)
 	}
 	sched_thread = before;
 	due_ns = petal_load(&t->due_ns, PETAL_RELAXED);
+	if (t->later != NULL && t->allowance_ns < due_ns)
+		due_ns = t->allowance_ns;
 	if (!is_simulated(sched))
 		return due_ns;
 	if ((t->later != NULL || has_waiters(sched)) &&

@@ -389,6 +389,25 @@ uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
 	return channel->arena->lent[budget + 1].count;
 }
 
+uint32_t channel_arena_lent_by(const struct petal_channel *channel,
+			       const struct channel_loan *loans,
+			       uint64_t lender, uint64_t *ret_bytes)
+{
+	const struct channel_arena *arena = channel->arena;
+	uint32_t count = 0;
+
+	*ret_bytes = 0;
+	for (uint32_t i = 0; arena && i < arena->count; i++) {
+		const struct buffer *buffer = &arena->buffers[i];
+
+		if (buffer->budget && loans[buffer->entry].lender == lender) {
+			count++;
+			*ret_bytes += buffer->bytes;
+		}
+	}
+	return count;
+}
+
 int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 {
 	struct buffer buffer;

@@ -11,7 +11,7 @@
 
 static_assert(2 * CHANNEL_HOLDERS == CHANNEL_SEATS, "two pins for each");
 static_assert(2 * CHANNEL_BUDGET_BUFFERS == CHANNEL_ENTRIES,
-	      "no budget takes the entries of another");
+	      "two full budgets fit into an arena");
 
 struct channel_loans {
 	struct petal_channel *channel;
@@ -356,6 +356,14 @@ uint32_t channel_loans_lent(struct channel_loans *loans, uint32_t budget,
 			    uint64_t *ret_bytes)
 {
 	return channel_arena_lent(loans->channel, budget, ret_bytes);
+}
+
+uint32_t channel_loans_lent_by(const struct channel_loans *loans,
+			       uint64_t lender, uint64_t *ret_bytes)
+{
+	return channel_arena_lent_by(loans->channel,
+				     loans->loans[loans->channel->index],
+				     lender, ret_bytes);
 }
 
 /* ---- the arenas of processes that have ended ---- */

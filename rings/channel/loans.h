@@ -29,13 +29,12 @@
  */
 
 #define CHANNEL_HOLDERS 128u
-/* Each budget has half of an arena's entries, and a limit of bytes. */
-#define CHANNEL_BUDGETS 10u
-#define CHANNEL_BUDGET_BUFFERS 512u
+#define CHANNEL_BUDGETS 4u
+#define CHANNEL_BUDGET_BUFFERS 512u /* half of an arena's entries */
 
 /* How much of a budget may be lent. Two buffers always fit. */
 struct channel_limit {
-	uint32_t buffers; /* of all budgets together: 2 * CHANNEL_BUDGET_BUFFERS at most */
+	uint32_t buffers;
 	uint64_t bytes;
 };
 
@@ -52,6 +51,7 @@ struct channel_loan {
 	struct channel_loan_ref ref;
 	uint32_t holds;
 	uint32_t flights; /* references that are not accepted yet */
+	uint64_t lender;  /* for the caller of channel_loans_lend() to set */
 };
 
 struct channel_loans;
@@ -97,6 +97,9 @@ void channel_loan_arrive(struct channel_loans *loans,
 /* The buffers of a budget that have not come back. */
 uint32_t channel_loans_lent(struct channel_loans *loans, uint32_t budget,
 			    uint64_t *ret_bytes);
+/* The same for one value of the field "lender", as of the last call that was refused. */
+uint32_t channel_loans_lent_by(const struct channel_loans *loans,
+			       uint64_t lender, uint64_t *ret_bytes);
 /* Frees the buffers of dead holders, and unused memory. Call this twice a second. */
 void channel_loans_patrol(struct channel_loans *loans);
 

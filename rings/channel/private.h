@@ -814,6 +814,11 @@ int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 /* As channel_loans_lent(). */
 uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
 			    uint64_t *ret_bytes);
+/* As channel_loans_lent_by(). @loans: by entry. */
+struct channel_loan;
+uint32_t channel_arena_lent_by(const struct petal_channel *channel,
+			       const struct channel_loan *loans,
+			       uint64_t lender, uint64_t *ret_bytes);
 /* Adds a pin to a buffer that only another pin keeps, and that may lose that one soon. */
 void channel_entry_pin(struct channel_entry *entry, uint32_t pin);
 /* Whether a buffer has no pin, even if its pins change meanwhile. */

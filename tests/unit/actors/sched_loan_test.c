@@ -510,7 +510,7 @@ static void loan__lenders_sleep_until_a_buffer_comes_back(void **state)
 
 	(void)state;
 	open_with((struct petal_sched_options){ .threads = 2 });
-	for (unsigned i = 0; i < SOURCE_BUFFERS; i++)
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS; i++)
 		last = filled(64, 1);
 	assert_lenders_sleep(spawn(idle, NULL, 0));
 	assert_ok(petal_sched_release(sched, last));
@@ -942,7 +942,7 @@ static void loan__lenders_wake_when_another_process_is_done(void **state)
 	give(clerk, DROP, filled(64, 1));
 	await(loans().lent == 0);
 	suspend(second);
-	for (unsigned i = 0; i < SOURCE_BUFFERS; i++)
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS; i++)
 		give(clerk, FRAME, filled(64, 1));
 	assert_lenders_sleep(clerk);
 	wake(second);
@@ -1432,7 +1432,7 @@ static uint64_t used_bytes(void)
 static void full__memory_refuses_loans_and_still_takes_messages(void **state)
 {
 	pid_t second = begin("second"), third = prepare("third", "other", NULL);
-	struct petal_loan *all[SOURCE_BUFFERS], *answer;
+	struct petal_loan *all[CHANNEL_BUDGET_BUFFERS], *answer;
 	struct petal_address stranger;
 	unsigned count = 0;
 	int err;

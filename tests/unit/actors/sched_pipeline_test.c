@@ -4,8 +4,6 @@
 
 #include <stdatomic.h>
 
-#include "actors/loan.h"
-
 #define MIB (UINT64_C(1) << 20)
 #define SIZES 11u
 #define LAYERS_MAX 8u
@@ -32,8 +30,6 @@ static struct stage {
 static const uint8_t bytes[PETAL_SCHED_LENGTH_MAX];
 static struct petal_address sink, server;
 static atomic_ulong arrived, moves;
-/* With a backlog, the open requests have no limit, so long answers would not fit (sched.h). */
-static bool answers_are_long;
 static uint64_t timeout_ns;
 
 static uint32_t length_of(unsigned size)
@@ -56,9 +52,9 @@ static int absorb(struct petal_actor *actor, void *state,
 static int serve(struct petal_actor *actor, void *state,
 		 const struct petal_mail *mail)
 {
-	int err = petal_sched_answer(
-		sched, mail->from, mail->request, *(const uint8_t *)mail->bytes,
-		bytes, length_of(answers_are_long ? mail->type : 0));
+	int err = petal_sched_answer(sched, mail->from, mail->request,
+				     *(const uint8_t *)mail->bytes, bytes,
+				     length_of(mail->type));
 
 	(void)actor;
 	(void)state;
@@ -210,7 +206,6 @@ static void play(uint64_t number, unsigned threads, bool by_states)
 	unsigned first = by_states ? 7 - (sizes[0] == 7) : sizes[0], width;
 
 	arrived = 0;
-	answers_are_long = by_states;
 	/* petal_sched_wait() would wait for the alarms. */
 	timeout_ns = threads == 0 ? PETAL_S(600) : PETAL_CLOCK_NEVER;
 	open_with((struct petal_sched_options){
@@ -253,85 +248,6 @@ static void pipelines__flow_on_several_threads(void **state)
 	(void)state;
 	for (uint64_t number = 1; number <= 16; number++)
 		play(number, 1 + number % 4, number % 3 == 0);
-}
-
-/* Writes so many new loans for each message. */
-struct lender {
-	struct petal_address next;
-	uint32_t length, copies, done;
-};
-
-static int lend(struct petal_actor *actor, void *state,
-		const struct petal_mail *mail)
-{
-	struct lender *lender = state;
-
-	(void)actor;
-	(void)mail;
-	for (; lender->done < lender->copies; lender->done++, moves++) {
-		struct petal_loan *loan;
-		int err = petal_sched_loan(sched, lender->length, &loan);
-
-		if (err < 0)
-			return outcome_of(err);
-		err = petal_sched_send_loan(sched, lender->next, WORK, loan,
-					    lender->length);
-		petal_sched_release(sched, loan);
-		if (err < 0)
-			return outcome_of(err);
-	}
-	lender->done = 0;
-	return 0;
-}
-
-/* The source alone would take all buffers, or all their bytes. */
-static void loans__flow_through_stages_that_write_new_ones(void **state)
-{
-	(void)state;
-	for (uint64_t number = 0; number < 8; number++) {
-		struct lender lender = { .length = number % 2 ? 100 : 300000 };
-		const uint32_t count = number % 2 ? 600 : 20;
-
-		arrived = 0;
-		open_with((struct petal_sched_options){ .memory_bytes = MIB,
-							.actors_max = 100,
-							.seed = number + 1 });
-		lender.next = spawn(absorb, NULL, 0);
-		for (unsigned stage = 0; stage < 4; stage++) {
-			lender.copies = stage == 3 ? count : 1 + stage % 2;
-			lender.next = spawn(lend, &lender, sizeof(lender));
-		}
-		assert_ok(petal_sched_send(sched, lender.next, WORK, NULL, 0));
-		await(number, 0, 2 * count);
-		petal_sched_close(sched);
-	}
-}
-
-static int never_read(struct petal_actor *actor, void *state,
-		      const struct petal_mail *mail)
-{
-	(void)actor;
-	(void)state;
-	(void)mail;
-	return PETAL_ACTOR_LATER;
-}
-
-static void stage__exceeds_the_budget_by_two_buffers(void **state)
-{
-	struct lender lender = { .length = 300000, .copies = 100 };
-	struct petal_loan_counts counts = { .size = sizeof(counts) };
-
-	(void)state;
-	open_with((struct petal_sched_options){ .memory_bytes = MIB,
-						.actors_max = 100 });
-	lender.next = spawn(never_read, NULL, 0);
-	lender.next = spawn(lend, &lender, sizeof(lender));
-	lender.next = spawn(lend, &lender, sizeof(lender));
-	assert_ok(petal_sched_send(sched, lender.next, WORK, NULL, 0));
-	petal_sched_run(sched, 0);
-	assert_ok(petal_sched_loan_counts(sched, &counts));
-	assert_int_equal(counts.lent, 3 + 2);
-	petal_sched_close(sched);
 }
 
 /* Passes each message on after a second. */
@@ -377,6 +293,46 @@ static void timers__flow_behind_a_source_that_borrows(void **state)
 	petal_sched_close(sched);
 }
 
+/* Each short message leads to a long timer or answer, which returns behind the backlog. */
+static int come_back(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	const uint8_t type = WORK + 1;
+	const bool *asks = state;
+	uint32_t request;
+
+	if (mail->type != WORK)
+		return absorb(actor, state, mail);
+	return outcome_of(*asks ? petal_sched_ask(sched, server, 5, &type, 1,
+						  PETAL_S(600), &request)
+				: petal_sched_after(sched, PETAL_MS(1), type,
+						    bytes, length_of(5)));
+}
+
+static void backlog__does_not_block_its_own_timers_or_answers(void **state)
+{
+	(void)state;
+	for (unsigned number = 0; number < 2; number++) {
+		bool asks = number == 1;
+
+		arrived = 0;
+		open_with((struct petal_sched_options){ .memory_bytes = MIB,
+							.actors_max = 2000 });
+		server = spawn(serve, NULL, 0);
+		for (unsigned actor = 0; actor < 2; actor++) {
+			sink = spawn(come_back, &asks, 0);
+			for (unsigned i = 0; i < 800; i++)
+				assert_ok(petal_sched_send(sched, sink, WORK,
+							   NULL, 0));
+		}
+		fill_with_states(5);
+		for (unsigned i = 0; i < 100 && arrived < 1600; i++)
+			petal_sched_run(sched, PETAL_MS(20) * i);
+		assert_int_equal(arrived, 1600);
+		petal_sched_close(sched);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -384,10 +340,9 @@ int main(void)
 		cmocka_unit_test(
 			pipelines__flow_while_messages_fill_the_memory),
 		cmocka_unit_test(pipelines__flow_on_several_threads),
-		cmocka_unit_test(
-			loans__flow_through_stages_that_write_new_ones),
-		cmocka_unit_test(stage__exceeds_the_budget_by_two_buffers),
 		cmocka_unit_test(timers__flow_behind_a_source_that_borrows),
+		cmocka_unit_test(
+			backlog__does_not_block_its_own_timers_or_answers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
