@@ -824,6 +824,7 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	if (batch.count == 0 ||
 	    primary_put_batch(p, &batch, &p->carry.end_pos) != 0)
 		return false;
+	primary_tell_backlog(p, petal_room_backlog(p->log));
 	/*
 	 * The oldest message stays, so the old copies behind it are left for a later pass. Only a
 	 * program's record earns that pass, or passes would follow each other for ever.

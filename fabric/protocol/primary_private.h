@@ -209,6 +209,8 @@ void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn);
  * a queue may put again.
  */
 bool primary_tell_room(struct petal_primary *p);
+/* Tells programs the backlog, and the position up to which that has been counted. */
+void primary_tell_backlog(struct petal_primary *p, uint64_t bytes);
 
 /*
  * The content of a TXN of the primary itself: messages to acknowledge, and

@@ -181,6 +181,24 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale,
 	return is_new;
 }
 
+/*
+ * Copies and memos in flight add nothing to the backlog, so they count as known. Otherwise a long
+ * result would wait for as long as the primary carries messages, which may never end.
+ */
+void primary_tell_backlog(struct petal_primary *p, uint64_t bytes)
+{
+	uint64_t pos = p->dispatched_pos;
+	struct petal_mpsc_view view;
+
+	while (pos < p->carry.end_pos &&
+	       petal_mpsc_peek(&p->log->ring, pos, &view) == 0 &&
+	       view.owner == 0 &&
+	       (view.type != PETAL_RECORD_TYPE_TXN ||
+		view.end == p->carry.end_pos))
+		pos = view.end;
+	petal_room_tell_backlog(p->log, pos, bytes);
+}
+
 bool primary_tell_room(struct petal_primary *p)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
@@ -210,7 +228,7 @@ bool primary_tell_room(struct petal_primary *p)
 								: 0);
 	is_new |= tell(&p->log->marks->with_backlog, with_backlog);
 	is_new |= backlog < petal_room_backlog(p->log);
-	petal_room_tell_backlog(p->log, p->dispatched_pos, backlog);
+	primary_tell_backlog(p, backlog);
 	/* While the common part has room for the longest record, nobody needs this mark. */
 	if (p->accepted.pos - p->head.pos < geometry->data_bytes / 8)
 		not_little = all;

@@ -213,6 +213,64 @@ static void longest_results__are_accepted_again_and_again(void)
 	assert_int_equal(config()->data_bytes, RING_BYTES);
 }
 
+/* Lets the leases of all slots end. Returns whether there is a new one. */
+static bool take_again(struct petal_message *ret_message)
+{
+	struct petal_message next;
+	bool has;
+
+	sim_run(sim, SIM_LEASE_NS + PETAL_MS(10));
+	has = petal_ring_take(ring(), SIM_WORK, 0, ret_message) == 0;
+	while (petal_ring_take(ring(), SIM_WORK, 0, &next) == 0)
+		;
+	sim_program_acted(program, false);
+	return has;
+}
+
+/* Asks for room as a waiting worker does. Returns whether a copy is in flight soon. */
+static bool await_copy(void)
+{
+	petal_room_want(&ring()->log);
+	sim_program_acted(program, false);
+	for (unsigned n = 0; n < 5000; n++) {
+		sim_run(sim, PETAL_US(5));
+		if (primary()->dispatched_pos < primary()->carry.end_pos)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Retries give the backlog turns until it fills its part of the ring, and their memos keep the
+ * primary carrying it. On a slow network, each try of the worker meets a copy, as it does here.
+ */
+static void longest_result__passes_while_the_primary_carries(void)
+{
+	static uint32_t words[RING_BYTES / 16];
+	struct petal_message message;
+	struct petal_output output;
+	int err = -EAGAIN;
+
+	begin_with(0, 4, 0);
+	output = longest(SIM_DONE, 0);
+	output.bytes = words;
+	for (uint32_t n = 0; n < 400; n++)
+		put(n, (struct petal_output){ .queue = SIM_WORK,
+					      .length = 200 + seed % 4 * 50,
+					      .after_ns = PETAL_S(10) });
+	sim_run(sim, PETAL_S(10));
+	for (unsigned n = 0; n < 80; n++)
+		take_again(&message);
+	assert_true(petal_room_backlog(primary()->log) + output.length >
+		    RING_BYTES / 2);
+	for (unsigned n = 0; n < 60 && err != 0; n++) {
+		if (take_again(&message) && await_copy())
+			err = pass_within(&message, &output, 0);
+	}
+	assert_ok(err);
+	assert_int_equal(config()->data_bytes, RING_BYTES);
+}
+
 /* Consumers come, die and leave at random. Each queue has one key or none, and keeps its order. */
 static void any_lengths__keep_their_order_while_consumers_come_and_go(void)
 {
@@ -1503,6 +1561,7 @@ int main(int argc, char **argv)
 		SCENE(longest_messages__are_accepted_again_and_again),
 		SCENE(longest_messages__reach_each_of_many_groups),
 		SCENE(longest_results__are_accepted_again_and_again),
+		SCENE(longest_result__passes_while_the_primary_carries),
 		SCENE(any_lengths__keep_their_order_while_consumers_come_and_go),
 		cmocka_unit_test(
 			long_retry__does_not_wait_for_a_load_without_room),
