@@ -6,6 +6,7 @@
 
 #include "fabric/protocol/copy_dates.h"
 #include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/shelves_private.h"
 #include "fabric/protocol/room.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
@@ -373,6 +374,16 @@ uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 	    slot->ready_ns > (int64_t)now_ns)
 		return 0;
 	return now_ns - (uint64_t)slot->ready_ns;
+}
+
+uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
+				 uint32_t place, uint64_t now_ns)
+{
+	const struct petal_aside_message *m = &p->aside[i].messages[place];
+	uint64_t ns = date_aside(p, m), clock_ns = ring_ns(p, (int64_t)now_ns);
+
+	return ns == 0 || m->history.holder != 0 ? 0
+						 : clock_ns - MIN(ns, clock_ns);
 }
 
 /* The content of a memo. */

@@ -326,6 +326,56 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 	return counts;
 }
 
+/* Returns for how long the fronts of a queue's ready and later rows have been due. */
+static uint64_t age_in_packs(const struct petal_primary *p, unsigned i,
+			     uint64_t now_ns)
+{
+	const struct petal_shelves *s = p->shelves;
+	const struct shelves_row *ready =
+		shelves_front(s, i, PETAL_SHELF_READY, 0);
+	uint64_t clock_ns = shelves_ring_ns(p, now_ns), first_ns = clock_ns;
+
+	for (const struct shelves_row *row = s->rows;
+	     row < s->rows + s->row_count; row++) {
+		const struct petal_note *note = &row->note;
+
+		if (row == ready ||
+		    (petal_note_is_live(note) &&
+		     shelves_is_of(note, i, PETAL_SHELF_LATER, 0)))
+			first_ns = MIN(first_ns,
+				       MAX(note->due_ns, note->accepted_ns));
+	}
+	return clock_ns - first_ns;
+}
+
+uint64_t petal_shelves_age_ns(const struct petal_primary *p, unsigned i,
+			      uint64_t now_ns)
+{
+	const struct petal_queue *table = &p->log->queues[i];
+	const struct petal_aside *aside = &p->aside[i];
+	uint64_t end, at = petal_queue_oldest(table, &end), age_ns;
+	struct petal_queue_found found;
+
+	if (p->shelves == NULL || !p->shelves->is_active || at == end)
+		return 0;
+	age_ns = age_in_packs(p, i, now_ns);
+	for (end = at + MIN(end - at, table->slot_count); at < end; at++) {
+		if (petal_queue_look(table, at, &found) == 0 &&
+		    petal_queue_state(&found.lease) == PETAL_QUEUE_READY)
+			age_ns = MAX(age_ns,
+				     petal_primary_waited_ns(p, i, at, now_ns));
+	}
+	for (uint32_t n = 0; n < aside->ready.count; n++)
+		age_ns = MAX(age_ns,
+			     primary_waited_aside_ns(
+				     p, i, aside->ready.places[n], now_ns));
+	if (aside->later.count > 0)
+		age_ns = MAX(age_ns,
+			     primary_waited_aside_ns(
+				     p, i, aside->later.places[0], now_ns));
+	return age_ns;
+}
+
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
 {
 	const struct shelves_queue *q = &p->shelves->queues[i];

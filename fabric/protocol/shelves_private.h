@@ -482,6 +482,12 @@ uint64_t shelves_new_row(struct petal_primary *p);
 /* Whether a queue's takers find nothing, because the ring has no room for its messages. */
 bool shelves_lacks_memory(const struct petal_primary *p, unsigned i);
 
+/* primary_memo.c */
+
+/* As petal_primary_waited_ns(), for a message aside. */
+uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
+				 uint32_t place, uint64_t now_ns);
+
 /* primary_room.c */
 
 /* Returns the bytes of the acknowledgements that takers owe for the ring's oldest record. */

@@ -280,7 +280,7 @@ static void tell_trim(struct daemon_ring *ring)
 			  ring->primary.accepted.pos, ring->primary.disk_pos);
 }
 
-uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
+static uint64_t next_age_ns(struct daemon_ring *ring, unsigned queue)
 {
 	uint64_t end;
 	uint64_t oldest = petal_queue_oldest(&ring->log.queues[queue], &end);
@@ -296,6 +296,15 @@ uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 	return waited_ns > age_ns ? waited_ns : age_ns;
 }
 
+uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
+{
+	uint64_t next_ns = next_age_ns(ring, queue);
+	uint64_t other_ns = petal_shelves_age_ns(&ring->primary, queue,
+						 ring->daemon->now_ns);
+
+	return other_ns > next_ns ? other_ns : next_ns;
+}
+
 /*
  * Notes how far the queues have come. The age of a message can only be told
  * from earlier notes (actors/age.h).
@@ -306,7 +315,7 @@ static void look_at_ages(struct daemon_ring *ring)
 		return;
 	ring->ages_ns = ring->daemon->now_ns + AGE_NS;
 	for (unsigned i = 0; i < ring->config.queue_count; i++)
-		daemon_rings_age_ns(ring, i);
+		next_age_ns(ring, i);
 }
 
 /*

@@ -1112,6 +1112,15 @@ static void age__of_delayed_messages_begins_when_they_are_due(void)
 	}
 }
 
+/* With this seed, the younger backlog comes to the front before older due messages. */
+static void age__is_that_of_the_oldest_message_behind_the_front(void **state)
+{
+	(void)state;
+	seed = 6;
+	age__of_delayed_messages_begins_when_they_are_due();
+	sim_close(sim);
+}
+
 /* The message waits in a slot, or aside, while other traffic makes the primary carry it. */
 static void age__of_a_carried_message_survives_failovers(void)
 {
@@ -1589,6 +1598,8 @@ int main(int argc, char **argv)
 		SCENE(outdated_lease__lets_no_message_pass_its_key),
 		SCENE(lookups__go_on_after_a_lost_pack),
 		SCENE(age__of_delayed_messages_begins_when_they_are_due),
+		cmocka_unit_test(
+			age__is_that_of_the_oldest_message_behind_the_front),
 		SCENE(age__of_a_carried_message_survives_failovers),
 		SCENE(age__of_a_withdrawn_retry_goes_on),
 		SCENE(age__of_delayed_messages_survives_a_blocked_key),
