@@ -42,13 +42,13 @@ extern "C" {
  *
  * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
  * always fit. So that a fast source cannot deadlock its pipeline, actors may exceed that budget:
- * - A stage is an actor that handles or keeps the loan of another one. It may always have two
- *   buffers out, and up to 32 while all stages together exceed the budget by less than an eighth.
- * - If a stage has waited for 50 ms and none of its buffers has come back, it may have twice as
- *   many from then on. This wait doubles with each eighth of excess, and with each quarter of the
- *   budget that the stage has. No actor gets more than a whole budget.
- * - Other actors get the same after a second, if they have less than a quarter of the budget.
- *   Together they exceed it by at most a quarter, or by two buffers. Ordinary threads never do.
+ * - A stage is an actor that handles or keeps the loan of another one. All stages share a reserve
+ *   of less than the budget, or of 22 buffers if these are longer than 1/32 of it.
+ * - If a stage has waited, and none of its buffers has come back, it may have twice as many out
+ *   from then on, up to a whole budget. The first wait is 25 ms to 0.4 s, by its backlog.
+ * - Any other actor may have two buffers out, once the budget has granted nothing for up to 1 s.
+ * - These waits double with each eighth of the budget that such grants have added. So a consumer
+ *   that is stuck for a day costs about three more budgets. Ordinary threads get no grants.
  * Where the arena has no room for such a buffer, it lies on the heap, and other processes get a
  * copy of it.
  *

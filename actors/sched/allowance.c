@@ -3,17 +3,16 @@
  * Which actors still get a loan while the budget is used up. A fast source takes the whole budget,
  * and its buffers come back only if the actors that hold them can lend their own output:
  *
- *    source --[512]--> decoder --[2]--> encoder --[2]--> sink
+ *    source --[512]--> decoder --[32]--> encoder --[32]--> sink
  *
- * So an actor may have as many buffers out as its allowance, whatever the others have lent. A
- * stage, which is an actor that holds the loan of another one, starts with two. A source starts
- * with none. That is enough for any graph in which no actor waits for a third buffer of the same
- * lender.
+ * An actor that holds the loan of another one is a stage. Stages share a reserve. The closer one is
+ * to giving memory back, the more of the reserve it may use, so most graphs never wait for long.
  *
- * Other graphs, such as one that collects batches, would deadlock. A deadlock looks just like a
- * slow consumer, which must slow its lender down. So an allowance doubles only after its actor has
- * waited, and none of its buffers has come back meanwhile. The wait grows exponentially with the
- * memory that is at stake. An allowance stays, so a program pays for each wait once.
+ * Other graphs, such as one that collects batches, would still deadlock. But a deadlock looks just
+ * like a slow consumer, which must slow its lender down. So an actor that has waited, while none of
+ * its buffers came back, gets an allowance: it may have so many out, whatever the others have lent.
+ * The wait grows exponentially with the memory at stake. An allowance stays, so a program pays for
+ * each wait once.
  *
  * Source: Parks, "Bounded Scheduling of Process Networks", 1995.
  */
@@ -21,17 +20,19 @@
 
 #include "actors/sched/buffer.h"
 
-#define FIRST_ALLOWANCE 2u
-/* Other processes give buffers back without a signal, so two in flight would be slow. */
-#define WINDOW 32u
-#define WINDOW_PARTS \
-	8u /* all stages share one such part of the budget for this */
-#define STAGE_WAIT_NS PETAL_MS(50)
+#define PARTS 16u /* of the budget: the unit of all amounts here */
+
+/* A stage may use the reserve up to a level that rises with its first buffers. */
+#define LEVEL_FIRST 2u
+#define LEVEL_BUFFERS 4u
+#define LEVEL_DOWNSTREAM 5u /* more, if its input lies beyond the budget, too */
+
+#define STAGE_WAIT_NS PETAL_MS(400)
 #define SOURCE_WAIT_NS PETAL_S(1)
-/* The wait doubles for each such part of the budget: that the actor has, and that is exceeded. */
-#define OWN_PARTS 4u
-#define EXCESS_PARTS 8u
-#define DOUBLINGS_MAX 20u
+#define BACKLOG_MAX \
+	16u /* a wait is divided by the actor's backlog, up to this */
+#define DOUBLINGS_MAX 24u
+#define ALLOWANCE_MIN 2u
 
 static bool has_loan(const struct petal_letter *letter,
 		     struct petal_address but_from)
@@ -43,15 +44,22 @@ static bool has_loan(const struct petal_letter *letter,
 	return false;
 }
 
+/* The buffer of the present message, or NULL. */
+static const struct sched_buffer *input_of(const struct thread *t)
+{
+	return t->letter != NULL && t->letter->flags & PETAL_LETTER_LOAN
+		       ? share_in(t->letter).buffer
+		       : NULL;
+}
+
 /* @looks_ahead: also in the inbox, which may be long. */
 static bool is_stage(const struct thread *t, bool looks_ahead)
 {
 	const struct cell *cell = own_cell(t);
-	const struct petal_address self = address_of(t->sched, cell);
 	const struct petal_address nobody = { UINT64_MAX };
 
-	return (t->letter != NULL && t->letter->flags & PETAL_LETTER_LOAN) ||
-	       has_loan(cell->loans, self) ||
+	return input_of(t) != NULL ||
+	       has_loan(cell->loans, address_of(t->sched, cell)) ||
 	       (looks_ahead && has_loan(cell->inbox.first, nobody));
 }
 
@@ -61,11 +69,39 @@ bool sched_has_allowance(const struct thread *t)
 	       (own_cell(t)->allowance > 0 || is_stage(t, false));
 }
 
-static uint64_t parts_of_budget(const struct sched_loans *loans,
-				struct sched_usage usage, unsigned parts)
+bool sched_replaces_copy(const struct thread *t, const void *share)
 {
-	return MAX(usage.count * parts / CHANNEL_BUDGET_BUFFERS,
-		   usage.bytes * parts / loans->budget_bytes);
+	const struct sched_buffer *input = input_of(t);
+	const struct sched_share *output = share;
+
+	return input != NULL && input->budget == BUDGET_RECEIVED &&
+	       petal_address_equal(output->buffer->lender,
+				   address_of(t->sched, own_cell(t)));
+}
+
+/* A buffer counts as half a part at most, so that pipelines of the longest ones flow, too. */
+static uint64_t parts_of(const struct sched_loans *loans,
+			 struct sched_usage usage)
+{
+	return MAX(usage.count * PARTS / CHANNEL_BUDGET_BUFFERS,
+		   MIN(usage.bytes * PARTS / loans->budget_bytes,
+		       usage.count / 2));
+}
+
+static bool may_use_reserve(const struct thread *t, struct sched_usage own)
+{
+	struct sched_loans *loans = t->sched->loans;
+	const struct sched_buffer *input = input_of(t);
+	uint32_t level = LEVEL_FIRST + MIN(own.count, LEVEL_BUFFERS);
+
+	/* One part keeps a consumer in another process busy, which returns buffers silently. */
+	if (!is_stage(t, false) ||
+	    (own.count >= LEVEL_BUFFERS && parts_of(loans, own) > 0))
+		return false;
+	if (input != NULL && input->budget >= BUDGET_RESERVE)
+		level += LEVEL_DOWNSTREAM;
+	return parts_of(loans, sched_usage_of_budget(loans, BUDGET_RESERVE)) <
+	       level;
 }
 
 /* How long the actor has been refused with the same number of buffers out. */
@@ -80,13 +116,19 @@ static uint64_t waited_ns(struct cell *cell, uint32_t count, uint64_t now_ns)
 	return PETAL_MS(now_ms - cell->refused_ms);
 }
 
-/* Return: whether a wait of @wait_ns is over. Allowances grow one at a time. */
-static bool has_waited(struct thread *t, uint32_t count, uint64_t wait_ns)
+/*
+ * Allowances grow one at a time, and the actor that holds up the most messages goes first.
+ * @since_ns: no earlier time counts
+ */
+static bool has_waited(struct thread *t, uint32_t count, uint64_t since_ns,
+		       uint64_t wait_ns)
 {
+	struct cell *cell = own_cell(t);
 	const uint64_t now_ns = now_of(t);
-	const uint64_t so_far_ns = MIN(waited_ns(own_cell(t), count, now_ns),
-				       now_ns - t->sched->loans->raised_ns);
+	const uint64_t so_far_ns =
+		MIN(waited_ns(cell, count, now_ns), now_ns - since_ns);
 
+	wait_ns /= MIN(cell->inbox.count + 1, BACKLOG_MAX);
 	if (so_far_ns >= wait_ns)
 		return true;
 	t->allowance_ns = MIN(t->allowance_ns, now_ns + wait_ns - so_far_ns);
@@ -97,56 +139,47 @@ static bool raise_allowance(struct thread *t, struct sched_usage own)
 {
 	struct sched_loans *loans = t->sched->loans;
 	struct cell *cell = own_cell(t);
-	uint64_t doublings = parts_of_budget(loans, own, OWN_PARTS);
-	bool is_source;
+	uint64_t since_ns = loans->raised_ns, wait_ns = STAGE_WAIT_NS,
+		 doublings;
+	enum buffer_budget budget = BUDGET_STAGES;
 
-	if (!has_waited(t, own.count, STAGE_WAIT_NS))
+	if (!has_waited(t, own.count, since_ns, wait_ns))
 		return false;
-	is_source = !is_stage(t, true);
-	/* A source with a large part of the budget is what the budget has to stop. */
-	if (is_source && doublings > 0)
+	if (!is_stage(t, true)) {
+		if (own.count >= ALLOWANCE_MIN)
+			return false;
+		/* While the budget grants loans, a source only has to wait for its turn. */
+		if (loans->has_granted)
+			loans->granted_ns = now_of(t);
+		loans->has_granted = false;
+		since_ns = MAX(since_ns, loans->granted_ns);
+		wait_ns = SOURCE_WAIT_NS;
+		budget = BUDGET_SOURCES;
+	}
+	doublings = parts_of(loans, own) / 4 +
+		    parts_of(loans, sched_usage_of_budget(loans, budget)) / 2;
+	if (!has_waited(t, own.count, since_ns,
+			wait_ns << MIN(doublings, DOUBLINGS_MAX)))
 		return false;
-	doublings += parts_of_budget(
-		loans,
-		sched_usage_of_budget(loans, is_source ? BUDGET_SOURCES
-						       : BUDGET_STAGES),
-		EXCESS_PARTS);
-	if (!has_waited(t, own.count,
-			(is_source ? SOURCE_WAIT_NS : STAGE_WAIT_NS)
-				<< MIN(doublings, DOUBLINGS_MAX)))
-		return false;
-	cell->allowance = (uint16_t)MAX(FIRST_ALLOWANCE, 2 * own.count);
+	cell->allowance = (uint16_t)MAX(ALLOWANCE_MIN, 2 * own.count);
 	loans->raised_ns = now_of(t);
 	return true;
 }
 
-static bool fits_window(struct sched_loans *loans, struct sched_usage own,
-			uint32_t length)
-{
-	struct sched_usage all;
-
-	if (own.count >= WINDOW)
-		return false;
-	all = sched_usage_of_budget(loans, BUDGET_STAGES);
-	all.bytes += length;
-	return parts_of_budget(loans, all, WINDOW_PARTS) == 0;
-}
-
 enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 {
-	struct sched_loans *loans = t->sched->loans;
+	const struct sched_loans *loans = t->sched->loans;
 	const struct cell *cell = own_cell(t);
 	const struct sched_usage own =
 		sched_usage_of_lender(loans, address_of(t->sched, cell));
 
-	if (is_stage(t, false) &&
-	    (own.count < FIRST_ALLOWANCE || fits_window(loans, own, length)))
-		return BUDGET_STAGES;
 	/* No actor gets more than the budget. */
 	if (own.count >= CHANNEL_BUDGET_BUFFERS ||
-	    (own.count >= FIRST_ALLOWANCE &&
+	    (own.count >= ALLOWANCE_MIN &&
 	     own.bytes + length > loans->budget_bytes))
 		return BUDGET_LENT;
+	if (own.count >= cell->allowance && may_use_reserve(t, own))
+		return BUDGET_RESERVE;
 	if (own.count >= cell->allowance && !raise_allowance(t, own))
 		return BUDGET_LENT;
 	return is_stage(t, true) ? BUDGET_STAGES : BUDGET_SOURCES;

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 
@@ -287,26 +288,30 @@ static int allocate(struct sched_loans *loans, uint32_t length,
 	return 0;
 }
 
+/* The part of a budget that buffers on the heap have left. */
 static struct channel_limit limit_of(const struct sched_loans *loans,
 				     enum buffer_budget budget)
 {
-	const unsigned parts = budget == BUDGET_SOURCES ? 4 : 1;
+	const struct sched_usage used = loans->on_heap[budget];
 
-	if (budget == BUDGET_STAGES)
+	if (budget >= BUDGET_RESERVE)
 		return (struct channel_limit){ UINT32_MAX, UINT64_MAX };
-	return (struct channel_limit){ CHANNEL_BUDGET_BUFFERS / parts,
-				       loans->budget_bytes / parts };
+	return (struct channel_limit){
+		CHANNEL_BUDGET_BUFFERS -
+			MIN(used.count, CHANNEL_BUDGET_BUFFERS),
+		loans->budget_bytes - MIN(used.bytes, loans->budget_bytes),
+	};
 }
 
 /* Return: as channel_loans_lend(). */
 static int take_heap(struct sched_loans *loans, uint32_t length,
 		     enum buffer_budget budget, struct sched_buffer *buffer)
 {
-	const struct channel_limit limit = limit_of(loans, budget);
-	uint32_t count = loans->on_heap[budget].count;
+	const struct sched_usage used = sched_usage_of_budget(loans, budget);
 
-	if (count >= limit.buffers ||
-	    (count >= 2 && loans->on_heap[budget].bytes + length > limit.bytes))
+	if (budget < BUDGET_RESERVE && used.count >= 2 &&
+	    (used.count >= CHANNEL_BUDGET_BUFFERS ||
+	     used.bytes + length > loans->budget_bytes))
 		return -ENOBUFS;
 	return allocate(loans, length, budget, buffer);
 }
@@ -361,7 +366,7 @@ static int take_beyond(struct thread *t, uint32_t length,
 
 	if (err == -EAGAIN)
 		err = take_heap(t->sched->loans, length, budget, buffer);
-	buffer->is_beyond = true;
+	buffer->budget = budget;
 	return err < 0 ? -ENOBUFS : 0;
 }
 
@@ -380,8 +385,10 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 		return -EAGAIN;
 	if (budget == BUDGET_LENT && own_cell(t) != NULL)
 		buffer->lender = address_of(t->sched, own_cell(t));
+	buffer->budget = budget;
 	pthread_mutex_lock(&loans->lock);
 	err = take_bytes(t->sched, length, budget, buffer);
+	loans->has_granted |= err == 0 && budget == BUDGET_LENT;
 	if ((err == -ENOBUFS || err == -EAGAIN) && buffer->lender.word != 0)
 		err = take_beyond(t, length, buffer);
 	pthread_mutex_unlock(&loans->lock);
@@ -428,7 +435,7 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 {
 	struct sched_loans *loans = t->sched->loans;
 	const struct petal_address lender = buffer->lender;
-	const bool is_beyond = buffer->is_beyond;
+	const bool is_beyond = buffer->budget >= BUDGET_RESERVE;
 
 	/* [USERS] Release: this user has read. Acquire: so have all others. */
 	if (petal_add(&buffer->users, -1, PETAL_ACQ_REL(USERS)) != 1)

@@ -38,7 +38,8 @@ enum buffer_kind {
 enum buffer_budget {
 	BUDGET_LENT,
 	BUDGET_RECEIVED,
-	BUDGET_STAGES, /* this and the next: loans beyond BUDGET_LENT, see allowance.c */
+	BUDGET_RESERVE, /* from here on: loans beyond BUDGET_LENT, see allowance.c */
+	BUDGET_STAGES,
 	BUDGET_SOURCES,
 	BUDGETS,
 };
@@ -55,7 +56,7 @@ struct sched_buffer {
 	struct petal_u32 users;
 	struct petal_u32 fates; /* enum sched_fate */
 	enum buffer_kind kind;
-	bool is_beyond;              /* the budget: see allowance.c */
+	enum buffer_budget budget;   /* only if this process has allocated it */
 	struct petal_address lender; /* 0: no actor of this process */
 	union {
 		struct channel_loan *shared;
@@ -81,7 +82,9 @@ struct sched_loans {
 	uint64_t budget_bytes;
 	struct sched_heap *heaps;
 	struct sched_usage on_heap[BUDGETS];
-	uint64_t raised_ns; /* when an allowance last grew */
+	uint64_t raised_ns;  /* when an allowance last grew */
+	uint64_t granted_ns; /* when a source last found the next field set */
+	bool has_granted;    /* BUDGET_LENT has given a buffer */
 	uint64_t shared, copied;
 };
 

@@ -379,8 +379,9 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 	if (is_open(gate)) {
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
-		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
-						sched_may_go_beyond(t))
+		err = (gate->waiting == NULL || t->may_queue) &&
+				      (!is_full_there(gate, to) ||
+				       sched_may_go_beyond(t))
 			      ? 0
 			      : -EAGAIN;
 	}

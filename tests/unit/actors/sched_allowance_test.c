@@ -295,18 +295,21 @@ static int flood(struct petal_actor *actor, void *state,
 	return outcome_of(err);
 }
 
-static void sources__exceed_the_budget_by_a_quarter_at_most(void **state)
+static void sources__grow_slowly_before_a_stuck_consumer(void **state)
 {
+	const uint32_t budget = BUDGET_BYTES / LONG_BYTES;
 	struct petal_address stuck;
 
 	(void)state;
 	begin(0, 0);
 	stuck = spawn(never_read, NULL, 0);
-	for (unsigned i = 0; i < 30; i++)
+	for (unsigned i = 0; i < 100; i++)
 		assert_ok(petal_sched_send(sched, spawn(flood, &stuck, 0), WORK,
 					   NULL, 0));
-	run_until(PETAL_S(86400));
-	assert_int_equal(lent(), BUDGET_BYTES / LONG_BYTES * 5 / 4);
+	run_until(PETAL_MS(900));
+	assert_int_equal(lent(), budget);
+	run_until(PETAL_S(60));
+	assert_in_range(lent(), budget + 2, budget * 3 / 2);
 	petal_sched_close(sched);
 }
 
@@ -320,12 +323,101 @@ static void stage__grows_slowly_before_a_stuck_consumer(void **state)
 		0, LONG_BYTES, 1000,
 		add(1, LONG_BYTES, 1000, spawn(never_read, NULL, 0))->address));
 	run_until(0);
-	assert_in_range(lent(), budget + 2, budget * 9 / 8);
+	assert_int_equal(lent(), budget + 4);
 	run_until(PETAL_MS(300));
-	assert_in_range(lent(), budget * 9 / 8 + 1, budget * 3 / 2);
+	assert_in_range(lent(), budget + 5, budget * 2 - 1);
 	run_until(PETAL_S(86400));
 	assert_int_equal(lent(), 2 * budget);
 	petal_sched_close(sched);
+}
+
+static int serve_loan(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	struct petal_loan *loan;
+	int err = petal_sched_loan(sched, SHORT_BYTES, &loan);
+
+	(void)actor;
+	(void)state;
+	if (err < 0)
+		return outcome_of(err);
+	err = petal_sched_answer_loan(sched, mail->from, mail->request, RESUME,
+				      loan, SHORT_BYTES);
+	petal_sched_release(sched, loan);
+	return outcome_of(err);
+}
+
+static void server__answers_by_loans_beside_many_sources(void **state)
+{
+	struct node *asker;
+
+	(void)state;
+	begin(0, 0);
+	server = spawn(serve_loan, NULL, 0);
+	asker = add(NODES_MAX, SHORT_BYTES, 1, sink);
+	asker->kind = AFTER_ANSWER;
+	for (unsigned i = 0; i < NODES_MAX; i++)
+		start(add(i, SHORT_BYTES, 200, asker->address));
+	run_until(PETAL_S(2));
+	assert_int_equal(arrived, NODES_MAX * 200);
+	petal_sched_close(sched);
+}
+
+/* An actor for one frame. It fills three buffers before it sends any. */
+struct job {
+	uint32_t count;
+	struct petal_loan *planes[3];
+};
+
+static int run_job(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	struct job *job = state;
+
+	(void)actor;
+	(void)mail;
+	for (; job->count < 3; job->count++)
+		if (petal_sched_loan(sched, LONG_BYTES,
+				     &job->planes[job->count]) < 0)
+			return PETAL_ACTOR_LATER;
+	for (unsigned i = 0; i < 3; i++)
+		assert_ok(petal_sched_send_loan(sched, sink, WORK,
+						job->planes[i], LONG_BYTES));
+	return PETAL_ACTOR_STOP;
+}
+
+static int deal(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	const struct job job = { 0 };
+
+	(void)actor;
+	(void)state;
+	(void)mail;
+	return petal_sched_forward(
+		sched, spawn(run_job, (void *)&job, sizeof(job)), WORK);
+}
+
+static int absorb_later(struct petal_actor *actor, void *state,
+			const struct petal_mail *mail)
+{
+	return now_ns == 0 ? PETAL_ACTOR_LATER : absorb(actor, state, mail);
+}
+
+static void jobs__share_the_reserve_and_finish(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 4; seed++) {
+		begin(0, seed);
+		sink = spawn(absorb_later, NULL, 0);
+		start(add(0, LONG_BYTES, 200, spawn(deal, NULL, 0)));
+		run_until(0);
+		assert_in_range(lent(), 1, BUDGET_BYTES / LONG_BYTES * 3 / 2);
+		now_ns = 1;
+		run_until(1);
+		assert_int_equal(arrived, 600);
+		petal_sched_close(sched);
+	}
 }
 
 /* The arena is as large as the budget, so the stage's buffers lie on the heap. */
@@ -356,9 +448,10 @@ int main(void)
 		cmocka_unit_test(
 			source__lends_although_another_has_the_whole_budget),
 		cmocka_unit_test(source__never_exceeds_the_budget_alone),
-		cmocka_unit_test(
-			sources__exceed_the_budget_by_a_quarter_at_most),
+		cmocka_unit_test(sources__grow_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(stage__grows_slowly_before_a_stuck_consumer),
+		cmocka_unit_test(server__answers_by_loans_beside_many_sources),
+		cmocka_unit_test(jobs__share_the_reserve_and_finish),
 		cmocka_unit_test(stage__lends_although_a_fixed_arena_is_full),
 	};
 
