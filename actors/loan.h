@@ -52,9 +52,10 @@ extern "C" {
  * Where the arena has no room for such a buffer, it lies on the heap, and other processes get a
  * copy of it.
  *
- * The long copies that a process has received have a second budget: 512, and @arena_bytes. While
- * that one is used up, all messages of a process that sends another long copy wait. A copy of up to
- * PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory instead, as a plain message does.
+ * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
+ * half of it, an inbox that gets one counts as full for its sender, until it is empty. If actors
+ * keep so many that the budget is used up, all messages of a process that sends another one wait. A
+ * copy of up to PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory, as a plain message does.
  *
  * An actor that gets no loan and returns PETAL_ACTOR_LATER sleeps until a buffer comes back. Each
  * millisecond, up to four such actors run again in turn, so a behaviour can also give up.

@@ -69,16 +69,6 @@ bool sched_has_allowance(const struct thread *t)
 	       (own_cell(t)->allowance > 0 || is_stage(t, false));
 }
 
-bool sched_replaces_copy(const struct thread *t, const void *share)
-{
-	const struct sched_buffer *input = input_of(t);
-	const struct sched_share *output = share;
-
-	return input != NULL && input->budget == BUDGET_RECEIVED &&
-	       petal_address_equal(output->buffer->lender,
-				   address_of(t->sched, own_cell(t)));
-}
-
 /* A buffer counts as half a part at most, so that pipelines of the longest ones flow, too. */
 static uint64_t parts_of(const struct sched_loans *loans,
 			 struct sched_usage usage)

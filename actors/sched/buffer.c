@@ -182,6 +182,20 @@ struct sched_usage sched_usage_of_lender(const struct sched_loans *loans,
 	return usage;
 }
 
+bool sched_copies_pile_up(struct petal_sched *sched)
+{
+	struct sched_loans *loans = sched->loans;
+	struct sched_usage used;
+	bool pile_up;
+
+	pthread_mutex_lock(&loans->lock);
+	used = sched_usage_of_budget(loans, BUDGET_RECEIVED);
+	pile_up = used.count >= CHANNEL_BUDGET_BUFFERS / 2 ||
+		  used.bytes >= loans->budget_bytes / 2;
+	pthread_mutex_unlock(&loans->lock);
+	return pile_up;
+}
+
 int petal_sched_loan_counts(struct petal_sched *sched,
 			    struct petal_loan_counts *counts)
 {

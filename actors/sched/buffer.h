@@ -126,6 +126,8 @@ struct sched_usage sched_usage_of_budget(struct sched_loans *loans,
 					 enum buffer_budget budget);
 struct sched_usage sched_usage_of_lender(const struct sched_loans *loans,
 					 struct petal_address lender);
+/* Whether received copies have half of their budget. */
+bool sched_copies_pile_up(struct petal_sched *sched);
 /* The bytes and the length of a letter's message, as a behaviour would get them. */
 struct petal_mail sched_message_in(const struct petal_letter *letter);
 

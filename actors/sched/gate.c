@@ -379,9 +379,8 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 	if (is_open(gate)) {
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
-		err = (gate->waiting == NULL || t->may_queue) &&
-				      (!is_full_there(gate, to) ||
-				       sched_may_go_beyond(t))
+		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
+						sched_may_go_beyond(t))
 			      ? 0
 			      : -EAGAIN;
 	}
@@ -587,6 +586,27 @@ static bool is_full_here(struct petal_sched *sched, struct petal_address to)
 			    : sched_is_full(sched, cell);
 }
 
+/*
+ * A long copy that finds no buffer holds up its whole gate, and the actor that would free one may
+ * wait for a later message. So no single inbox gets all buffers.
+ */
+static bool is_copy_too_many(struct petal_sched *sched,
+			     const struct petal_letter *letter)
+{
+	return letter->flags & PETAL_LETTER_LOAN &&
+	       share_in(letter).buffer->budget == BUDGET_RECEIVED &&
+	       sched_copies_pile_up(sched);
+}
+
+static bool has_copies_waiting(struct petal_sched *sched,
+			       struct petal_address to)
+{
+	const struct cell *cell = reach(sched, &to);
+
+	return cell != NULL && petal_inbox_waiting(&cell->inbox) > 0 &&
+	       sched_copies_pile_up(sched);
+}
+
 /* @who: 0: there is room again. */
 static void say_full(struct gate *gate, uint32_t row, uint32_t place,
 		     struct petal_address who)
@@ -631,7 +651,8 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 	for (uint32_t i = 0; i < GATE_ROW; i++) {
 		struct petal_address who = gate->full[row][i];
 
-		if (who.word != 0 && is_full_here(sched, who))
+		if (who.word != 0 && (is_full_here(sched, who) ||
+				      has_copies_waiting(sched, who)))
 			has_any = true;
 		else if (who.word != 0)
 			say_full(gate, row, i, nobody);
@@ -725,7 +746,7 @@ static void deliver(struct thread *t, struct gate *gate,
 	struct cell *cell = reach(t->sched, &who);
 
 	if (is_message(letter) && !(letter->flags & PETAL_LETTER_ANSWER) &&
-	    is_full_here(t->sched, to))
+	    (is_full_here(t->sched, to) || is_copy_too_many(t->sched, letter)))
 		raise_flag(gate, to);
 	if (cell != NULL) {
 		put(t, cell, who, letter);

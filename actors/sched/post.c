@@ -56,22 +56,6 @@ int sched_may_put(struct thread *t, struct petal_address to,
 	return sched_refuse(t, to);
 }
 
-/*
- * Two processes whose budgets for copies are full could wait for each other. So a loan that frees
- * a copy need not wait for the gate. The allowances limit such loans.
- */
-static int may_put_content(struct thread *t, struct petal_address to,
-			   const struct cell *cell, const void *bytes,
-			   bool is_loan)
-{
-	int err;
-
-	t->may_queue = is_loan && sched_replaces_copy(t, bytes);
-	err = sched_may_put(t, to, cell);
-	t->may_queue = false;
-	return err;
-}
-
 static struct petal_letter *borrow(struct thread *t, uint32_t length)
 {
 	struct sched_debt debt = { .receiver = t->receiver,
@@ -196,7 +180,7 @@ RARE int sched_send(struct petal_sched *sched, struct petal_address to,
 		return err;
 	t = enter(sched);
 	cell = reach(sched, &to);
-	err = may_put_content(t, to, cell, bytes, is_loan);
+	err = sched_may_put(t, to, cell);
 	if (err == 0)
 		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	if (err == 0)
@@ -407,7 +391,7 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	uint64_t awaited_ns, until_ns;
 
 	if (err == 0)
-		err = may_put_content(t, to, cell, bytes, is_loan);
+		err = sched_may_put(t, to, cell);
 	if (err < 0)
 		return err;
 	if (write_message(t, PETAL_SCHED_TIMEOUT, NULL, 0, &asked) < 0)

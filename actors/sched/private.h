@@ -220,11 +220,10 @@ struct thread {
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
 	bool overdraws; /* it empties the ring of a gate that ends, or makes a loan */
-	bool receives;  /* it reads the ring of an open gate */
-	bool answers;   /* it writes an answer or a refusal */
-	bool sends;     /* it writes a message */
-	bool may_queue; /* its loan may wait at a gate, behind other letters */
-	bool asks;      /* that message is a request */
+	bool receives;               /* it reads the ring of an open gate */
+	bool answers;                /* it writes an answer or a refusal */
+	bool sends;                  /* it writes a message */
+	bool asks;                   /* that message is a request */
 	const struct cell *receiver; /* of the letter that it writes, or NULL */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
@@ -539,10 +538,6 @@ enum sched_fate {
 };
 /* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
-
-/* allowance.c */
-/* Whether the behaving actor has lent this struct sched_share, and handles a received long copy. */
-bool sched_replaces_copy(const struct thread *t, const void *share);
 
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);

@@ -1150,6 +1150,74 @@ static void close__of_a_whole_cycle_waits_for_nobody(void **state)
 	close_cycle(CYCLE_MAX);
 }
 
+/* Lends so many buffers for each message. Without copies, it is the sink. */
+struct hop {
+	struct petal_sched *sched;
+	struct petal_address next;
+	uint32_t copies, done;
+	struct petal_u32 inputs;
+};
+
+static int lend_on(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	struct hop *hop = state;
+
+	(void)actor;
+	(void)mail;
+	for (; hop->done < hop->copies; hop->done++) {
+		struct petal_loan *loan = NULL;
+		int err = petal_sched_loan(hop->sched, MIB / 8, &loan);
+
+		if (err == 0)
+			err = petal_sched_send_loan(hop->sched, hop->next,
+						    FRAME, loan, MIB / 8);
+		petal_sched_release(hop->sched, loan);
+		if (err < 0)
+			return outcome_of(err);
+	}
+	hop->done = 0;
+	petal_add(&hop->inputs, 1, PETAL_RELAXED);
+	return 0;
+}
+
+/* The source alone would fill both budgets for copies, and each gate would wait for the other. */
+static void copies__flow_to_and_fro_between_two_processes(void **state)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .arena_bytes = 2 * MIB };
+	static struct hop hops[5];
+	struct petal_address first;
+	struct petal_sched *both[2];
+	char name[256];
+
+	(void)state;
+	for (unsigned i = 0; i < 2; i++) {
+		snprintf(name, sizeof(name), "p%u", i);
+		both[i] = open_at(name);
+		snprintf(name, sizeof(name), "%s/p%u", folder, i);
+		setup.folder = name;
+		assert_ok(petal_sched_loan_memory(both[i], &setup));
+	}
+	for (unsigned i = 5; i-- > 0;) {
+		sched = both[i % 2];
+		hops[i] = (struct hop){ .sched = sched };
+		if (i < 4) {
+			snprintf(name, sizeof(name), "hop%u@p%u", i + 1,
+				 (i + 1) % 2);
+			hops[i].next = find(name);
+			hops[i].copies = i == 0 ? 100 : 2;
+		}
+		first = spawn(lend_on, &hops[i], 0);
+		snprintf(name, sizeof(name), "hop%u", i);
+		assert_ok(petal_sched_name(sched, first, name));
+	}
+	assert_ok(petal_sched_send(sched, first, LEND, NULL, 0));
+	await(petal_load(&hops[4].inputs, PETAL_RELAXED) == 800);
+	petal_sched_close(both[0]);
+	petal_sched_close(both[1]);
+}
+
 static void fill_ring_of(pid_t process)
 {
 	static uint8_t bytes[60000];
@@ -1722,6 +1790,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(close__of_a_sender_leaves_read_only_messages),
 		cmocka_unit_test(open__maps_nothing_for_an_overdraft),
 		cmocka_unit_test(close__of_a_whole_cycle_waits_for_nobody),
+		cmocka_unit_test(copies__flow_to_and_fro_between_two_processes),
 		cmocka_unit_test(
 			close__tells_other_processes_while_it_waits_for_one),
 		cmocka_unit_test(
