@@ -42,15 +42,20 @@ extern "C" {
  *
  * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
  * always fit. So that a fast source cannot deadlock its pipeline, actors may exceed that budget:
- * - A stage is an actor that handles or keeps the loan of another one. All stages share a reserve
- *   of less than the budget, or of 22 buffers if these are longer than 1/32 of it.
+ * - A stage is an actor that is handling a loan, or has a handle. All stages share a reserve of
+ *   less than the budget, or of 22 buffers if these are longer than 1/32 of it.
  * - If a stage has waited, and none of its buffers has come back, it may have twice as many out
  *   from then on, up to a whole budget. The first wait is 25 ms to 0.4 s, by its backlog.
- * - Any other actor may have two buffers out, once the budget has granted nothing for up to 1 s.
- * - These waits double with each eighth of the budget that such grants have added. So a consumer
- *   that is stuck for a day costs about three more budgets. Ordinary threads get no grants.
- * Where the arena has no room for such a buffer, it lies on the heap, and other processes get a
- * copy of it.
+ * - Any other actor gets the same, up to half a budget, while the budget grants no such buffer. It
+ *   waits for up to a second, and for one more for each two buffers that it has out.
+ * - These waits double with each quarter of a budget that such grants have added, and faster for an
+ *   actor with many buffers. So the memory before a stuck consumer grows with the logarithm of
+ *   time, and other pipelines of the same scheduler then wait longer for a grant.
+ * - While an actor waits after -EAGAIN, an answer with a loan may pass the messages of other
+ *   senders in its inbox, the present one included.
+ * Ordinary threads never exceed the budget.
+ * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
+ * processes get a copy of it.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full for its sender, until it is empty. If actors

@@ -5,7 +5,7 @@
  *
  *    source --[512]--> decoder --[32]--> encoder --[32]--> sink
  *
- * An actor that holds the loan of another one is a stage. Stages share a reserve. The closer one is
+ * An actor that holds a loan is a stage. Stages share a reserve. The closer one is
  * to giving memory back, the more of the reserve it may use, so most graphs never wait for long.
  *
  * Other graphs, such as one that collects batches, would still deadlock. But a deadlock looks just
@@ -31,17 +31,19 @@
 #define SOURCE_WAIT_NS PETAL_S(1)
 #define BACKLOG_MAX \
 	16u /* a wait is divided by the actor's backlog, up to this */
+#define SOURCE_PARTS_MAX \
+	4u /* a source with so much is what the budget has to stop */
+#define STAKE_PARTS_MIN 2u
+#define STAKE_EACH_DOUBLING 8u
+#define STAKE_MAX (PARTS * PARTS)
 #define DOUBLINGS_MAX 24u
 #define ALLOWANCE_MIN 2u
 
-static bool has_loan(const struct petal_letter *letter,
-		     struct petal_address but_from)
+static bool has_loan(const struct petal_letter *letter)
 {
-	for (; letter != NULL; letter = letter->next)
-		if (letter->flags & PETAL_LETTER_LOAN &&
-		    !petal_address_equal(sched_lender_of(letter), but_from))
-			return true;
-	return false;
+	while (letter != NULL && !(letter->flags & PETAL_LETTER_LOAN))
+		letter = letter->next;
+	return letter != NULL;
 }
 
 /* The buffer of the present message, or NULL. */
@@ -56,11 +58,9 @@ static const struct sched_buffer *input_of(const struct thread *t)
 static bool is_stage(const struct thread *t, bool looks_ahead)
 {
 	const struct cell *cell = own_cell(t);
-	const struct petal_address nobody = { UINT64_MAX };
 
-	return input_of(t) != NULL ||
-	       has_loan(cell->loans, address_of(t->sched, cell)) ||
-	       (looks_ahead && has_loan(cell->inbox.first, nobody));
+	return input_of(t) != NULL || cell->loans != NULL ||
+	       (looks_ahead && has_loan(cell->inbox.first));
 }
 
 bool sched_has_allowance(const struct thread *t)
@@ -125,43 +125,60 @@ static bool has_waited(struct thread *t, uint32_t count, uint64_t since_ns,
 	return false;
 }
 
-static bool raise_allowance(struct thread *t, struct sched_usage own)
+/* The product of the actor's parts and those of all grants. So small lenders go first. */
+static uint64_t stake_of(struct sched_loans *loans, struct sched_usage own,
+			 enum buffer_budget budget)
+{
+	const struct sched_usage all = sched_usage_of_budget(loans, budget);
+
+	return MAX(parts_of(loans, own), STAKE_PARTS_MIN) *
+	       MAX(all.count * PARTS / CHANNEL_BUDGET_BUFFERS,
+		   all.bytes * PARTS / loans->budget_bytes);
+}
+
+static enum buffer_budget budget_for(const struct thread *t)
+{
+	return is_stage(t, true) ? BUDGET_STAGES : BUDGET_SOURCES;
+}
+
+static bool raise_allowance(struct thread *t, struct sched_usage own,
+			    uint32_t length)
 {
 	struct sched_loans *loans = t->sched->loans;
-	struct cell *cell = own_cell(t);
-	uint64_t since_ns = loans->raised_ns, wait_ns = STAGE_WAIT_NS,
-		 doublings;
-	enum buffer_budget budget = BUDGET_STAGES;
+	uint64_t since_ns = loans->raised_ns, wait_ns = STAGE_WAIT_NS;
+	enum buffer_budget budget;
 
 	if (!has_waited(t, own.count, since_ns, wait_ns))
 		return false;
-	if (!is_stage(t, true)) {
-		if (own.count >= ALLOWANCE_MIN)
+	budget = budget_for(t);
+	if (budget == BUDGET_SOURCES) {
+		if (parts_of(loans, own) >= SOURCE_PARTS_MAX ||
+		    (own.count >= ALLOWANCE_MIN &&
+		     own.bytes >=
+			     loans->budget_bytes / PARTS * SOURCE_PARTS_MAX))
 			return false;
-		/* While the budget grants loans, a source only has to wait for its turn. */
-		if (loans->has_granted)
-			loans->granted_ns = now_of(t);
-		loans->has_granted = false;
-		since_ns = MAX(since_ns, loans->granted_ns);
-		wait_ns = SOURCE_WAIT_NS;
-		budget = BUDGET_SOURCES;
+		/* While the budget grants such loans, a source only has to wait for its turn. */
+		if (loans->granted_length >= length)
+			since_ns = MAX(since_ns, loans->granted_ns);
+		/* A muxer waits for the source that has the fewest. */
+		wait_ns = SOURCE_WAIT_NS * (1 + own.count / 2);
 	}
-	doublings = parts_of(loans, own) / 4 +
-		    parts_of(loans, sched_usage_of_budget(loans, budget)) / 2;
-	if (!has_waited(t, own.count, since_ns,
-			wait_ns << MIN(doublings, DOUBLINGS_MAX)))
+	wait_ns <<= MIN(stake_of(loans, own, budget) / STAKE_EACH_DOUBLING,
+			DOUBLINGS_MAX);
+	if (!has_waited(t, own.count, since_ns, wait_ns))
 		return false;
-	cell->allowance = (uint16_t)MAX(ALLOWANCE_MIN, 2 * own.count);
+	own_cell(t)->allowance = (uint16_t)MAX(ALLOWANCE_MIN, 2 * own.count);
 	loans->raised_ns = now_of(t);
 	return true;
 }
 
 enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 {
-	const struct sched_loans *loans = t->sched->loans;
+	struct sched_loans *loans = t->sched->loans;
 	const struct cell *cell = own_cell(t);
 	const struct sched_usage own =
 		sched_usage_of_lender(loans, address_of(t->sched, cell));
+	enum buffer_budget budget;
 
 	/* No actor gets more than the budget. */
 	if (own.count >= CHANNEL_BUDGET_BUFFERS ||
@@ -170,7 +187,39 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 		return BUDGET_LENT;
 	if (own.count >= cell->allowance && may_use_reserve(t, own))
 		return BUDGET_RESERVE;
-	if (own.count >= cell->allowance && !raise_allowance(t, own))
+	if (own.count >= cell->allowance && !raise_allowance(t, own, length))
 		return BUDGET_LENT;
-	return is_stage(t, true) ? BUDGET_STAGES : BUDGET_SOURCES;
+	budget = budget_for(t);
+	/* Allowances from different times must not all be used at once. */
+	return parts_of(loans, own) > STAKE_PARTS_MIN &&
+			       stake_of(loans, own, budget) > STAKE_MAX
+		       ? BUDGET_LENT
+		       : budget;
+}
+
+bool sched_hasten_answer(const struct thread *t, struct cell *cell)
+{
+	const unsigned wanted = PETAL_LETTER_ANSWER | PETAL_LETTER_LOAN;
+	struct petal_letter **link = &cell->inbox.first, *answer;
+	const struct petal_letter *before = cell->inbox.first;
+
+	if (cell->asked == NULL ||
+	    t->refused_at != petal_load(&t->counts.handled, PETAL_RELAXED))
+		return false;
+	while (*link != NULL && ((*link)->flags & wanted) != wanted)
+		link = &(*link)->next;
+	answer = *link;
+	if (answer == NULL)
+		return false;
+	while (!petal_address_equal(before->from, answer->from))
+		before = before->next;
+	if (before != answer)
+		return false;
+	*link = answer->next;
+	if (*link == NULL)
+		cell->inbox.end = link;
+	cell->inbox.count--;
+	answer->flags |= PETAL_LETTER_URGENT;
+	petal_inbox_add(&cell->inbox, answer);
+	return true;
 }

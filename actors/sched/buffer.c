@@ -402,7 +402,11 @@ int sched_buffer_open(struct thread *t, uint32_t length,
 	buffer->budget = budget;
 	pthread_mutex_lock(&loans->lock);
 	err = take_bytes(t->sched, length, budget, buffer);
-	loans->has_granted |= err == 0 && budget == BUDGET_LENT;
+	loans->has_refused |= err < 0;
+	if (err == 0 && budget == BUDGET_LENT && loans->has_refused) {
+		loans->granted_ns = now_of(t);
+		loans->granted_length = length;
+	}
 	if ((err == -ENOBUFS || err == -EAGAIN) && buffer->lender.word != 0)
 		err = take_beyond(t, length, buffer);
 	pthread_mutex_unlock(&loans->lock);

@@ -82,9 +82,11 @@ struct sched_loans {
 	uint64_t budget_bytes;
 	struct sched_heap *heaps;
 	struct sched_usage on_heap[BUDGETS];
-	uint64_t raised_ns;  /* when an allowance last grew */
-	uint64_t granted_ns; /* when a source last found the next field set */
-	bool has_granted;    /* BUDGET_LENT has given a buffer */
+	uint64_t raised_ns; /* when an allowance last grew */
+	/* The last buffer that BUDGET_LENT has granted, once it has refused any. */
+	uint64_t granted_ns;
+	uint32_t granted_length;
+	bool has_refused;
 	uint64_t shared, copied;
 };
 
@@ -94,13 +96,6 @@ static inline struct sched_share share_in(const struct petal_letter *letter)
 
 	memcpy(&share, letter->bytes, sizeof(share));
 	return share;
-}
-
-/* For a letter with PETAL_LETTER_LOAN, which may lie hidden in an inbox. */
-static inline __attribute__((no_sanitize_address)) struct petal_address
-sched_lender_of(const struct petal_letter *letter)
-{
-	return ((const struct sched_share *)letter->bytes)->buffer->lender;
 }
 
 /* buffer.c */

@@ -539,6 +539,14 @@ enum sched_fate {
 /* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
+/* allowance.c */
+/*
+ * Call this after PETAL_ACTOR_LATER. A refused actor may wait for buffers that lie in answers
+ * behind its backlog. So the first such answer goes ahead, unless it would pass its own sender.
+ * Return: whether it did.
+ */
+bool sched_hasten_answer(const struct thread *t, struct cell *cell);
+
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);
 /* Whether a letter with PETAL_LETTER_LOAN can go to another process: 0, or an error. */

@@ -309,7 +309,7 @@ static void sources__grow_slowly_before_a_stuck_consumer(void **state)
 	run_until(PETAL_MS(900));
 	assert_int_equal(lent(), budget);
 	run_until(PETAL_S(60));
-	assert_in_range(lent(), budget + 2, budget * 3 / 2);
+	assert_in_range(lent(), budget + 2, 2 * budget);
 	petal_sched_close(sched);
 }
 
@@ -360,6 +360,80 @@ static void server__answers_by_loans_beside_many_sources(void **state)
 		start(add(i, SHORT_BYTES, 200, asker->address));
 	run_until(PETAL_S(2));
 	assert_int_equal(arrived, NODES_MAX * 200);
+	petal_sched_close(sched);
+}
+
+static int ask_with_loan(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	struct petal_loan *loan;
+	uint32_t request;
+	int err;
+
+	if (mail->is_answer)
+		return absorb(actor, state, mail);
+	err = petal_sched_loan(sched, LONG_BYTES, &loan);
+	if (err < 0)
+		return outcome_of(err);
+	err = petal_sched_ask_loan(sched, server, WORK, loan, LONG_BYTES,
+				   PETAL_CLOCK_NEVER, &request);
+	petal_sched_release(sched, loan);
+	return outcome_of(err);
+}
+
+static void answers__pass_the_backlog_that_waits_for_them(void **state)
+{
+	struct petal_address client;
+
+	(void)state;
+	begin(0, 0);
+	server = spawn(serve_loan, NULL, 0);
+	client = spawn(ask_with_loan, NULL, 0);
+	for (unsigned i = 0; i < 2000; i++)
+		assert_ok(petal_sched_send(sched, client, WORK, NULL, 0));
+	run_until(0);
+	assert_int_equal(arrived, 2000);
+	petal_sched_close(sched);
+}
+
+/* Takes one message each 10 ms. */
+static int absorb_slowly(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	return arrived * PETAL_MS(10) >= now_ns ? PETAL_ACTOR_LATER
+						: absorb(actor, state, mail);
+}
+
+static void source__gets_a_long_buffer_beside_a_stream(void **state)
+{
+	struct node *still;
+
+	(void)state;
+	begin(0, 0);
+	start(add(0, LONG_BYTES, 10000, spawn(absorb_slowly, NULL, 0)));
+	run_until(0);
+	still = add(1, 8 * LONG_BYTES, 1, spawn(idle, NULL, 0));
+	start(still);
+	for (; now_ns < PETAL_S(2); now_ns += PETAL_MS(10))
+		petal_sched_run(sched, now_ns);
+	assert_int_equal(still->sent, 1);
+	petal_sched_close(sched);
+}
+
+static void server__gets_more_than_two_buffers(void **state)
+{
+	struct node *batcher;
+
+	(void)state;
+	begin(0, 0);
+	start(add(0, SHORT_BYTES, 1000, spawn(never_read, NULL, 0)));
+	run_until(0);
+	batcher = add(2, SHORT_BYTES, 1, sink);
+	batcher->kind = AFTER_BATCH;
+	batcher->batch = 7;
+	start(add(1, SHORT_BYTES, 70, batcher->address));
+	run_until(PETAL_S(8));
+	assert_int_equal(arrived, 10);
 	petal_sched_close(sched);
 }
 
@@ -451,6 +525,9 @@ int main(void)
 		cmocka_unit_test(sources__grow_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(stage__grows_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(server__answers_by_loans_beside_many_sources),
+		cmocka_unit_test(answers__pass_the_backlog_that_waits_for_them),
+		cmocka_unit_test(source__gets_a_long_buffer_beside_a_stream),
+		cmocka_unit_test(server__gets_more_than_two_buffers),
 		cmocka_unit_test(jobs__share_the_reserve_and_finish),
 		cmocka_unit_test(stage__lends_although_a_fixed_arena_is_full),
 	};
