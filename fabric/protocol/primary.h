@@ -530,10 +530,12 @@ uint64_t petal_primary_lsn(const struct petal_primary *primary,
  */
 uint64_t petal_primary_stamp(const struct petal_primary *primary, uint64_t lsn);
 
+#define PETAL_PRIMARY_OLDEST UINT64_MAX
+
 /**
  * petal_primary_waited_ns() - how long a message has been ready
  * @queue: from 0 on
- * @ordinal: of a ready message
+ * @ordinal: of a ready message; PETAL_PRIMARY_OLDEST: visit all those of a ring that spills
  *
  * Return: the time; 0 for a message of this epoch, unless it has waited aside or in a pack.
  */

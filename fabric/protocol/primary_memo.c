@@ -364,9 +364,12 @@ void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
 uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 				 uint64_t ordinal, uint64_t now_ns)
 {
-	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
+	const struct petal_primary_slot *slot;
 	struct petal_queue_found found;
 
+	if (ordinal == PETAL_PRIMARY_OLDEST)
+		return shelves_age_ns(p, i, now_ns);
+	slot = slot_of(p, i, ordinal);
 	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0 ||
 	    (found.item.lsn >= p->first_lsn &&
 	     slot->dated !=

@@ -348,8 +348,8 @@ static uint64_t age_in_packs(const struct petal_primary *p, unsigned i,
 	return clock_ns - first_ns;
 }
 
-uint64_t petal_shelves_age_ns(const struct petal_primary *p, unsigned i,
-			      uint64_t now_ns)
+uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
+			uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	const struct petal_aside *aside = &p->aside[i];

@@ -159,16 +159,6 @@ uint64_t petal_shelves_early(const struct petal_primary *primary,
 struct petal_queue_counts
 petal_shelves_outside(const struct petal_primary *primary, unsigned queue);
 
-/**
- * petal_shelves_age_ns() - the age of the oldest ready message that has waited without a slot
- *
- * Due messages and the backlog take turns, so it need not be the next one. The call visits each
- * ready message in memory. Return: 0 if the ring does not spill, or if no slot is ready.
- */
-__attribute__((visibility("hidden"))) uint64_t
-petal_shelves_age_ns(const struct petal_primary *primary, unsigned queue,
-		     uint64_t now_ns);
-
 /** petal_shelves_missing() - find a row whose next pack can be read nowhere; NULL: there is none */
 const struct petal_note *
 petal_shelves_missing(const struct petal_primary *primary);

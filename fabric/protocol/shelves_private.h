@@ -482,6 +482,13 @@ uint64_t shelves_new_row(struct petal_primary *p);
 /* Whether a queue's takers find nothing, because the ring has no room for its messages. */
 bool shelves_lacks_memory(const struct petal_primary *p, unsigned i);
 
+/*
+ * The age of the oldest ready message that has waited without a slot. Due messages and the backlog
+ * take turns, so it need not be the next one. Returns 0 if no slot is ready, or nothing spills.
+ */
+uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
+			uint64_t now_ns);
+
 /* primary_memo.c */
 
 /* As petal_primary_waited_ns(), for a message aside. */

@@ -299,8 +299,9 @@ static uint64_t next_age_ns(struct daemon_ring *ring, unsigned queue)
 uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 {
 	uint64_t next_ns = next_age_ns(ring, queue);
-	uint64_t other_ns = petal_shelves_age_ns(&ring->primary, queue,
-						 ring->daemon->now_ns);
+	uint64_t other_ns = petal_primary_waited_ns(&ring->primary, queue,
+						    PETAL_PRIMARY_OLDEST,
+						    ring->daemon->now_ns);
 
 	return other_ns > next_ns ? other_ns : next_ns;
 }
