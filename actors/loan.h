@@ -51,16 +51,17 @@ extern "C" {
  * - These waits double with each quarter of a budget that such grants have added, and faster for an
  *   actor with many buffers. So the memory before a stuck consumer grows with the logarithm of
  *   time, and other pipelines of the same scheduler then wait longer for a grant.
- * - While an actor waits after -EAGAIN, an answer with a loan may pass the messages of other
- *   senders in its inbox, the present one included.
+ * - Answers wait behind their asker's backlog. So a server, and an asker whose inbox is full, count
+ *   as stages, and may get more than a whole budget. Fewer open requests need less memory.
  * Ordinary threads never exceed the budget.
  * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
  * processes get a copy of it.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
- * half of it, an inbox that gets one counts as full for its sender, until it is empty. If actors
- * keep so many that the budget is used up, all messages of a process that sends another one wait. A
- * copy of up to PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory, as a plain message does.
+ * half of it, an inbox that gets one counts as full until its actor has come to that copy. If
+ * actors keep so many that the budget is used up, all messages of a process that sends another one
+ * wait. A copy of up to PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory, as a plain
+ * message does.
  *
  * An actor that gets no loan and returns PETAL_ACTOR_LATER sleeps until a buffer comes back. Each
  * millisecond, up to four such actors run again in turn, so a behaviour can also give up.

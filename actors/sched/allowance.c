@@ -29,15 +29,19 @@
 
 #define STAGE_WAIT_NS PETAL_MS(400)
 #define SOURCE_WAIT_NS PETAL_S(1)
-#define BACKLOG_MAX \
-	16u /* a wait is divided by the actor's backlog, up to this */
-#define SOURCE_PARTS_MAX \
-	4u /* a source with so much is what the budget has to stop */
+/* A wait is divided by the actor's backlog, up to this. */
+#define BACKLOG_MAX 16u
+/* A source with so many parts is what the budget has to stop. */
+#define SOURCE_PARTS_MAX 4u
+/* A cycle may need two full inboxes of buffers, however short they are. */
+#define CYCLE_BUFFERS (4 * CHANNEL_BUDGET_BUFFERS)
+
 #define STAKE_PARTS_MIN 2u
 #define STAKE_EACH_DOUBLING 8u
 #define STAKE_MAX (PARTS * PARTS)
 #define DOUBLINGS_MAX 24u
 #define ALLOWANCE_MIN 2u
+#define ALLOWANCE_MAX (UINT16_MAX / 2)
 
 static bool has_loan(const struct petal_letter *letter)
 {
@@ -54,12 +58,31 @@ static const struct sched_buffer *input_of(const struct thread *t)
 		       : NULL;
 }
 
+/* Answers wait behind their asker's backlog, so only the open requests limit their number. */
+static bool is_server(const struct thread *t)
+{
+	return t->letter != NULL && t->letter->request != 0 &&
+	       !(t->letter->flags & PETAL_LETTER_CLOSED);
+}
+
+/* Its server may be waiting for room in its inbox, and so hold on to its requests. */
+static bool is_full_asker(const struct thread *t)
+{
+	return own_cell(t)->asked != NULL && sched_may_go_beyond(t);
+}
+
+/* Requests flow in a cycle, which may need a buffer for each message of the asker's backlog. */
+static bool is_in_cycle(const struct thread *t)
+{
+	return is_server(t) || is_full_asker(t);
+}
+
 /* @looks_ahead: also in the inbox, which may be long. */
 static bool is_stage(const struct thread *t, bool looks_ahead)
 {
 	const struct cell *cell = own_cell(t);
 
-	return input_of(t) != NULL || cell->loans != NULL ||
+	return input_of(t) != NULL || cell->loans != NULL || is_in_cycle(t) ||
 	       (looks_ahead && has_loan(cell->inbox.first));
 }
 
@@ -126,13 +149,16 @@ static bool has_waited(struct thread *t, uint32_t count, uint64_t since_ns,
 }
 
 /* The product of the actor's parts and those of all grants. So small lenders go first. */
-static uint64_t stake_of(struct sched_loans *loans, struct sched_usage own,
+static uint64_t stake_of(const struct thread *t, struct sched_usage own,
 			 enum buffer_budget budget)
 {
+	struct sched_loans *loans = t->sched->loans;
 	const struct sched_usage all = sched_usage_of_budget(loans, budget);
+	const bool is_cycle = is_in_cycle(t);
 
-	return MAX(parts_of(loans, own), STAKE_PARTS_MIN) *
-	       MAX(all.count * PARTS / CHANNEL_BUDGET_BUFFERS,
+	return MAX(is_cycle ? 0 : parts_of(loans, own), STAKE_PARTS_MIN) *
+	       MAX(all.count * PARTS /
+			   (is_cycle ? CYCLE_BUFFERS : CHANNEL_BUDGET_BUFFERS),
 		   all.bytes * PARTS / loans->budget_bytes);
 }
 
@@ -162,12 +188,16 @@ static bool raise_allowance(struct thread *t, struct sched_usage own,
 			since_ns = MAX(since_ns, loans->granted_ns);
 		/* A muxer waits for the source that has the fewest. */
 		wait_ns = SOURCE_WAIT_NS * (1 + own.count / 2);
+	} else if (is_full_asker(t)) {
+		/* Its backlog is no sign of a deadlock: its server may just be slow. */
+		wait_ns *= BACKLOG_MAX;
 	}
-	wait_ns <<= MIN(stake_of(loans, own, budget) / STAKE_EACH_DOUBLING,
+	wait_ns <<= MIN(stake_of(t, own, budget) / STAKE_EACH_DOUBLING,
 			DOUBLINGS_MAX);
 	if (!has_waited(t, own.count, since_ns, wait_ns))
 		return false;
-	own_cell(t)->allowance = (uint16_t)MAX(ALLOWANCE_MIN, 2 * own.count);
+	own_cell(t)->allowance =
+		(uint16_t)MIN(MAX(ALLOWANCE_MIN, 2 * own.count), ALLOWANCE_MAX);
 	loans->raised_ns = now_of(t);
 	return true;
 }
@@ -180,10 +210,9 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 		sched_usage_of_lender(loans, address_of(t->sched, cell));
 	enum buffer_budget budget;
 
-	/* No actor gets more than the budget. */
-	if (own.count >= CHANNEL_BUDGET_BUFFERS ||
-	    (own.count >= ALLOWANCE_MIN &&
-	     own.bytes + length > loans->budget_bytes))
+	if (!is_in_cycle(t) && (own.count >= CHANNEL_BUDGET_BUFFERS ||
+				(own.count >= ALLOWANCE_MIN &&
+				 own.bytes + length > loans->budget_bytes)))
 		return BUDGET_LENT;
 	if (own.count >= cell->allowance && may_use_reserve(t, own))
 		return BUDGET_RESERVE;
@@ -192,34 +221,7 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 	budget = budget_for(t);
 	/* Allowances from different times must not all be used at once. */
 	return parts_of(loans, own) > STAKE_PARTS_MIN &&
-			       stake_of(loans, own, budget) > STAKE_MAX
+			       stake_of(t, own, budget) > STAKE_MAX
 		       ? BUDGET_LENT
 		       : budget;
-}
-
-bool sched_hasten_answer(const struct thread *t, struct cell *cell)
-{
-	const unsigned wanted = PETAL_LETTER_ANSWER | PETAL_LETTER_LOAN;
-	struct petal_letter **link = &cell->inbox.first, *answer;
-	const struct petal_letter *before = cell->inbox.first;
-
-	if (cell->asked == NULL ||
-	    t->refused_at != petal_load(&t->counts.handled, PETAL_RELAXED))
-		return false;
-	while (*link != NULL && ((*link)->flags & wanted) != wanted)
-		link = &(*link)->next;
-	answer = *link;
-	if (answer == NULL)
-		return false;
-	while (!petal_address_equal(before->from, answer->from))
-		before = before->next;
-	if (before != answer)
-		return false;
-	*link = answer->next;
-	if (*link == NULL)
-		cell->inbox.end = link;
-	cell->inbox.count--;
-	answer->flags |= PETAL_LETTER_URGENT;
-	petal_inbox_add(&cell->inbox, answer);
-	return true;
 }

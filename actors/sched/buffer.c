@@ -449,6 +449,15 @@ static void send_home(struct thread *t, struct sched_buffer *buffer)
 		put(t, cell, buffer->input.owner, letter);
 }
 
+/* Only the first receiver has the buffer while it is counted. */
+static void note_seen(struct sched_buffer *buffer)
+{
+	if (buffer->unseen == NULL)
+		return;
+	petal_add(buffer->unseen, -1, PETAL_RELAXED);
+	buffer->unseen = NULL;
+}
+
 void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 {
 	struct sched_loans *loans = t->sched->loans;
@@ -458,6 +467,7 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 	/* [USERS] Release: this user has read. Acquire: so have all others. */
 	if (petal_add(&buffer->users, -1, PETAL_ACQ_REL(USERS)) != 1)
 		return;
+	note_seen(buffer);
 	if (buffer->kind == BUFFER_INPUT) {
 		send_home(t, buffer);
 		return;
@@ -497,6 +507,7 @@ void sched_show_loan(const struct petal_letter *letter, struct petal_mail *mail)
 {
 	const struct sched_share share = share_in(letter);
 
+	note_seen(share.buffer);
 	mail->bytes = share.buffer->bytes;
 	/* A trace still counts, as it does in the length of any letter. */
 	mail->length =

@@ -58,6 +58,8 @@ struct sched_buffer {
 	enum buffer_kind kind;
 	enum buffer_budget budget;   /* only if this process has allocated it */
 	struct petal_address lender; /* 0: no actor of this process */
+	struct petal_u32 *
+		unseen; /* counts it until its first receiver comes to it; or NULL */
 	union {
 		struct channel_loan *shared;
 		struct sched_heap *heap;

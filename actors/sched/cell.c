@@ -717,8 +717,6 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	note_length(cell, overran && now_of(t) - since_ns > done * LETTER_NS);
 	if (cell->lives && cell->actor.stopped)
 		end(t, cell);
-	if (outcome == PETAL_ACTOR_LATER && sched_hasten_answer(t, cell))
-		outcome = 0;
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

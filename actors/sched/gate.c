@@ -368,6 +368,17 @@ static bool is_full_there(const struct gate *gate, struct petal_address to)
 	return others == GATE_ROW;
 }
 
+/* Call this with out_lock. Long copies would use up the other process's buffers. */
+static bool may_go_beyond(const struct thread *t, const struct gate *gate)
+{
+	const struct sched_share *share = t->share;
+
+	return sched_may_go_beyond(t) &&
+	       (share == NULL || share->length <= PETAL_SCHED_LENGTH_MAX ||
+		(gate->sharing == SHARING_YES &&
+		 share->buffer->kind == BUFFER_SHARED));
+}
+
 int sched_gate_may(struct thread *t, struct petal_address to)
 {
 	struct gate *gate = gate_to(t->sched, to);
@@ -380,7 +391,7 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
 		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
-						sched_may_go_beyond(t))
+						may_go_beyond(t, gate))
 			      ? 0
 			      : -EAGAIN;
 	}
@@ -586,27 +597,6 @@ static bool is_full_here(struct petal_sched *sched, struct petal_address to)
 			    : sched_is_full(sched, cell);
 }
 
-/*
- * A long copy that finds no buffer holds up its whole gate, and the actor that would free one may
- * wait for a later message. So no single inbox gets all buffers.
- */
-static bool is_copy_too_many(struct petal_sched *sched,
-			     const struct petal_letter *letter)
-{
-	return letter->flags & PETAL_LETTER_LOAN &&
-	       share_in(letter).buffer->budget == BUDGET_RECEIVED &&
-	       sched_copies_pile_up(sched);
-}
-
-static bool has_copies_waiting(struct petal_sched *sched,
-			       struct petal_address to)
-{
-	const struct cell *cell = reach(sched, &to);
-
-	return cell != NULL && petal_inbox_waiting(&cell->inbox) > 0 &&
-	       sched_copies_pile_up(sched);
-}
-
 /* @who: 0: there is room again. */
 static void say_full(struct gate *gate, uint32_t row, uint32_t place,
 		     struct petal_address who)
@@ -620,22 +610,42 @@ static void say_full(struct gate *gate, uint32_t row, uint32_t place,
 		wake_other(gate);
 }
 
-static void raise_flag(struct gate *gate, struct petal_address to)
+/* Return: the counter of the flag's copies; NULL: its row is full. */
+static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
 {
 	uint32_t row = row_of(to), place = GATE_ROW;
 
 	for (uint32_t i = 0; i < GATE_ROW; i++) {
 		if (petal_address_equal(gate->full[row][i], to))
-			return;
+			return &gate->unseen[row][i];
 		if (gate->full[row][i].word == 0)
 			place = i;
 	}
+	gate->raised |= UINT64_C(1) << row;
 	/*
 	 * If there is no free place, the full row holds up all of its actors.
 	 */
-	if (place < GATE_ROW)
-		say_full(gate, row, place, to);
-	gate->raised |= UINT64_C(1) << row;
+	if (place == GATE_ROW)
+		return NULL;
+	say_full(gate, row, place, to);
+	return &gate->unseen[row][place];
+}
+
+/*
+ * A long copy that finds no buffer holds up its whole gate, and the actor that would free one may
+ * wait for a later message. So no single inbox gets all buffers: when they run short, an inbox
+ * counts as full until its actor has come to the copy.
+ */
+static void ration_copies(struct petal_sched *sched, struct gate *gate,
+			  struct petal_address to,
+			  const struct petal_letter *letter)
+{
+	struct sched_buffer *buffer = share_in(letter).buffer;
+
+	if (buffer->budget == BUDGET_RECEIVED && sched_copies_pile_up(sched))
+		buffer->unseen = raise_flag(gate, to);
+	if (buffer->unseen != NULL)
+		petal_add(buffer->unseen, 1, PETAL_RELAXED);
 }
 
 /*
@@ -651,8 +661,9 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 	for (uint32_t i = 0; i < GATE_ROW; i++) {
 		struct petal_address who = gate->full[row][i];
 
-		if (who.word != 0 && (is_full_here(sched, who) ||
-				      has_copies_waiting(sched, who)))
+		if (who.word != 0 &&
+		    (is_full_here(sched, who) ||
+		     petal_load(&gate->unseen[row][i], PETAL_RELAXED) > 0))
 			has_any = true;
 		else if (who.word != 0)
 			say_full(gate, row, i, nobody);
@@ -746,8 +757,11 @@ static void deliver(struct thread *t, struct gate *gate,
 	struct cell *cell = reach(t->sched, &who);
 
 	if (is_message(letter) && !(letter->flags & PETAL_LETTER_ANSWER) &&
-	    (is_full_here(t->sched, to) || is_copy_too_many(t->sched, letter)))
+	    is_full_here(t->sched, to))
 		raise_flag(gate, to);
+	if (letter->flags & PETAL_LETTER_LOAN &&
+	    !(letter->flags & PETAL_LETTER_ANSWER))
+		ration_copies(t->sched, gate, to, letter);
 	if (cell != NULL) {
 		put(t, cell, who, letter);
 	} else if (letter->type == TYPE_MONITOR) {

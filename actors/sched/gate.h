@@ -128,6 +128,8 @@ struct gate {
 	struct gate_copy copies[GATE_COPIES];
 	/* actors here whose flags are raised */
 	struct petal_address full[GATE_ROWS][GATE_ROW];
+	/* long copies for these actors that keep their flags up */
+	struct petal_u32 unseen[GATE_ROWS][GATE_ROW];
 	uint64_t raised;         /* a bit for each row that may have flags */
 	struct petal_u32 newest; /* newest generation seen from there */
 	bool holds_in;           /* letters are left in the ring */

@@ -56,6 +56,18 @@ int sched_may_put(struct thread *t, struct petal_address to,
 	return sched_refuse(t, to);
 }
 
+/* @share: the message's struct sched_share; NULL: it is no loan. */
+static int may_put_share(struct thread *t, struct petal_address to,
+			 const struct cell *cell, const void *share)
+{
+	int err;
+
+	t->share = share;
+	err = sched_may_put(t, to, cell);
+	t->share = NULL;
+	return err;
+}
+
 static struct petal_letter *borrow(struct thread *t, uint32_t length)
 {
 	struct sched_debt debt = { .receiver = t->receiver,
@@ -180,7 +192,7 @@ RARE int sched_send(struct petal_sched *sched, struct petal_address to,
 		return err;
 	t = enter(sched);
 	cell = reach(sched, &to);
-	err = sched_may_put(t, to, cell);
+	err = may_put_share(t, to, cell, is_loan ? bytes : NULL);
 	if (err == 0)
 		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	if (err == 0)
@@ -254,6 +266,7 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	struct thread *t = behaving(sched);
 	struct cell *cell = reach(sched, &to);
 	struct petal_letter *letter;
+	const void *share;
 	bool puts_off;
 	int err;
 
@@ -261,8 +274,10 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 		return -EINVAL;
 	puts_off = cell == own_cell(t) &&
 		   sched_inherits(sched, cell, t->letter);
-	err = is_stranger(to, t->letter) ? -EXDEV : sched_may_put(t, to, cell);
-	if (err == 0 && cell == NULL && t->letter->flags & PETAL_LETTER_LOAN)
+	share = t->letter->flags & PETAL_LETTER_LOAN ? t->letter->bytes : NULL;
+	err = is_stranger(to, t->letter) ? -EXDEV
+					 : may_put_share(t, to, cell, share);
+	if (err == 0 && cell == NULL && share != NULL)
 		err = sched_may_share(t, to, t->letter);
 	if (err == 0 && t->traces) {
 		begin_message(t, cell);
@@ -391,7 +406,7 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	uint64_t awaited_ns, until_ns;
 
 	if (err == 0)
-		err = sched_may_put(t, to, cell);
+		err = may_put_share(t, to, cell, is_loan ? bytes : NULL);
 	if (err < 0)
 		return err;
 	if (write_message(t, PETAL_SCHED_TIMEOUT, NULL, 0, &asked) < 0)

@@ -220,10 +220,12 @@ struct thread {
 	struct petal_letter_shelf letters;
 	struct petal_letter_shelf cells;
 	bool overdraws; /* it empties the ring of a gate that ends, or makes a loan */
-	bool receives;               /* it reads the ring of an open gate */
-	bool answers;                /* it writes an answer or a refusal */
-	bool sends;                  /* it writes a message */
-	bool asks;                   /* that message is a request */
+	bool receives; /* it reads the ring of an open gate */
+	bool answers;  /* it writes an answer or a refusal */
+	bool sends;    /* it writes a message */
+	const void *
+		share; /* the struct sched_share that it wants to send, or NULL */
+	bool asks;     /* that message is a request */
 	const struct cell *receiver; /* of the letter that it writes, or NULL */
 	uint64_t called_ns; /* when it last woke others to get memory */
 	struct thread_counts counts;
@@ -538,14 +540,6 @@ enum sched_fate {
 };
 /* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
-
-/* allowance.c */
-/*
- * Call this after PETAL_ACTOR_LATER. A refused actor may wait for buffers that lie in answers
- * behind its backlog. So the first such answer goes ahead, unless it would pass its own sender.
- * Return: whether it did.
- */
-bool sched_hasten_answer(const struct thread *t, struct cell *cell);
 
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);

@@ -372,6 +372,8 @@ static int ask_with_loan(struct petal_actor *actor, void *state,
 
 	if (mail->is_answer)
 		return absorb(actor, state, mail);
+	if (mail->type != WORK)
+		return 0;
 	err = petal_sched_loan(sched, LONG_BYTES, &loan);
 	if (err < 0)
 		return outcome_of(err);
@@ -381,7 +383,7 @@ static int ask_with_loan(struct petal_actor *actor, void *state,
 	return outcome_of(err);
 }
 
-static void answers__pass_the_backlog_that_waits_for_them(void **state)
+static void answers__pile_up_behind_their_askers_backlog(void **state)
 {
 	struct petal_address client;
 
@@ -391,8 +393,52 @@ static void answers__pass_the_backlog_that_waits_for_them(void **state)
 	client = spawn(ask_with_loan, NULL, 0);
 	for (unsigned i = 0; i < 2000; i++)
 		assert_ok(petal_sched_send(sched, client, WORK, NULL, 0));
-	run_until(0);
+	run_until(PETAL_S(5));
 	assert_int_equal(arrived, 2000);
+	petal_sched_close(sched);
+}
+
+static int report_and_serve(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	bool *has_reported = state;
+	int outcome;
+
+	if (!*has_reported &&
+	    petal_sched_send(sched, mail->from, RESUME, NULL, 0) < 0)
+		return PETAL_ACTOR_LATER;
+	outcome = serve_loan(actor, state, mail);
+	*has_reported = outcome != 0;
+	return outcome;
+}
+
+static int give_jobs(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	struct node *node = state;
+
+	(void)actor;
+	(void)mail;
+	for (; node->done < node->copies; node->done++)
+		if (petal_sched_send(sched, node->to[0], WORK, NULL, 0) < 0)
+			return PETAL_ACTOR_LATER;
+	return 0;
+}
+
+static void asker__goes_on_while_its_server_waits_for_its_inbox(void **state)
+{
+	(void)state;
+	arrived = now_ns = 0;
+	open_with((struct petal_sched_options){ .memory_bytes = BUDGET_BYTES,
+						.actors_max = 100,
+						.inbox_max = 100 });
+	server = spawn(report_and_serve, NULL, sizeof(bool));
+	nodes[0] = (struct node){ .to = { spawn(ask_with_loan, NULL, 0) },
+				  .copies = 1000 };
+	nodes[0].address = spawn(give_jobs, &nodes[0], 0);
+	start(&nodes[0]);
+	run_until(PETAL_S(60));
+	assert_int_equal(arrived, 1000);
 	petal_sched_close(sched);
 }
 
@@ -420,7 +466,7 @@ static void source__gets_a_long_buffer_beside_a_stream(void **state)
 	petal_sched_close(sched);
 }
 
-static void server__gets_more_than_two_buffers(void **state)
+static void source__gets_more_than_two_buffers(void **state)
 {
 	struct node *batcher;
 
@@ -525,9 +571,11 @@ int main(void)
 		cmocka_unit_test(sources__grow_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(stage__grows_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(server__answers_by_loans_beside_many_sources),
-		cmocka_unit_test(answers__pass_the_backlog_that_waits_for_them),
+		cmocka_unit_test(answers__pile_up_behind_their_askers_backlog),
 		cmocka_unit_test(source__gets_a_long_buffer_beside_a_stream),
-		cmocka_unit_test(server__gets_more_than_two_buffers),
+		cmocka_unit_test(source__gets_more_than_two_buffers),
+		cmocka_unit_test(
+			asker__goes_on_while_its_server_waits_for_its_inbox),
 		cmocka_unit_test(jobs__share_the_reserve_and_finish),
 		cmocka_unit_test(stage__lends_although_a_fixed_arena_is_full),
 	};
