@@ -54,6 +54,16 @@ def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
             for how, impl in ((show, ours), (show, other), (against, ours), (show, "bare-ring"))]
 
 
+def quotient(ours: str, theirs: str) -> str:
+    """Divides two ratios to one baseline. The range is the widest that their ranges allow."""
+    found = [[float(part) for part in re.findall(r"\d+(?:\.\d+)?", cell)]
+             for cell in (ours, theirs)]
+    if any(len(parts) != 3 or min(parts) == 0 for parts in found):
+        return "no figure"
+    (median, low, high), (other, other_low, other_high) = found
+    return f"{median / other:.2f} ({low / other_high:.2f} to {high / other_low:.2f})"
+
+
 @table
 def headline(sheet: Sheet) -> Lines:
     """The README's table: each recommended interface beside the best measured peer."""
@@ -71,7 +81,7 @@ def headline(sheet: Sheet) -> Lines:
             sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=one, wait="sleep",
                         case=case) for one in (impl, "af_unix"))
         yield [f"channel: {title}", ours, f"sleeping Unix socket {other}",
-               f"{ratio} / {other_ratio}, each x a futex"]
+               quotient(ratio, other_ratio)]
     for language, run, impl, name, peer, rate in (
         ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
         ("Python", "python", "petalith", "Redis streams", "redis-stream",

@@ -65,7 +65,7 @@ install_headers(client_headers, subdir: 'petalith' / 'fabric')
 pkgconfig.generate(libpetalith_client,
   name: 'petalith-client',
   filebase: 'petalith-client',
-  description: 'Durable queues, from any host',
+  description: 'Replicated queues, from any host',
   requires: libpetalith,
   subdirs: 'petalith')
 

@@ -3,7 +3,7 @@
 #define PETALITH_QUEUES_HPP
 
 /**
- * DOC: petalith_queues.hpp - the durable queues of a cluster for C++17, from any host
+ * DOC: petalith_queues.hpp - the replicated queues of a cluster for C++17, from any host
  *
  *    petalith::queues::Client client("petal://a,b,c/shop");
  *    auto jobs = client.queue("jobs");

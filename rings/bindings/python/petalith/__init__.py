@@ -16,7 +16,7 @@ Programs open a channel by its name. Either side may start first, and may be kil
             print(order)
 
 petalith.aio has the same classes for asyncio. Programs in C, C++ and Rust use the same channels.
-petalith.queues has the durable queues of a cluster, and petalith.actors its durable actors.
+petalith.queues has the replicated queues of a cluster, and petalith.actors its durable actors.
 
 A timeout is in seconds; None means no limit. A failure of a channel is an OSError, such as
 TimeoutError. Its errno is a number of the module errno, or one of this package's constants.

@@ -21,7 +21,7 @@
 //! # std::io::Result::Ok(())
 //! ```
 //!
-//! With the feature `queues`, the module `queues` has the durable queues of a cluster.
+//! With the feature `queues`, the module `queues` has the replicated queues of a cluster.
 //!
 //! The C header `rings/channel.h` has all limits, and says what each crash leaves behind.
 //!

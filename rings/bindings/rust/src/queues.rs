@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The durable queues of a cluster, from any host.
+//! The replicated queues of a cluster, from any host.
 //!
 //! ```no_run
 //! use petalith::queues::Client;
