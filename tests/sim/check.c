@@ -352,12 +352,15 @@ static void acknowledge(struct sim_ring *ring, enum petal_level level,
 		ring->acked[level] = spot;
 }
 
-/* I6: two members have promised an epoch before it has a primary, unless one log has all. */
+/*
+ * I6: two members have promised an epoch before it has a primary, unless one log has all. That is
+ * also so if both others are learners: they have acknowledged nothing, and have nothing to promise.
+ */
 static void check_promises(struct sim_ring *ring,
 			   const struct daemon_ring *slot)
 {
 	const struct petal_ring_config *config = &slot->config;
-	unsigned count = 0;
+	unsigned count = 0, learners = 0;
 
 	if (config->epoch == 1 || petal_ring_config_is_alone(config) ||
 	    config->level.epoch != 0)
@@ -368,8 +371,10 @@ static void check_promises(struct sim_ring *ring,
 
 		count += i == slot->self ||
 			 node->promised[ring->index] >= config->epoch;
+		learners += i != slot->self &&
+			    strcmp(config->incs[i], DAEMON_NO_INCARNATION) == 0;
 	}
-	SIM_EXPECT(ring->sim, count >= 2,
+	SIM_EXPECT(ring->sim, count >= 2 || learners == 2,
 		   "I6: epoch %u of r%u begins with the answer of one member",
 		   config->epoch, ring->index);
 }
