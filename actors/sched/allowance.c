@@ -61,8 +61,9 @@ static const struct sched_buffer *input_of(const struct thread *t)
 /* Answers wait behind their asker's backlog, so only the open requests limit their number. */
 static bool is_server(const struct thread *t)
 {
-	return t->letter != NULL && t->letter->request != 0 &&
-	       !(t->letter->flags & PETAL_LETTER_CLOSED);
+	return own_cell(t)->is_server ||
+	       (t->letter != NULL && t->letter->request != 0 &&
+		!(t->letter->flags & PETAL_LETTER_CLOSED));
 }
 
 /* Its server may be waiting for room in its inbox, and so hold on to its requests. */

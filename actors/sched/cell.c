@@ -287,6 +287,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->served = 0;
 	}
 	cell->allowance = 0;
+	cell->is_server = false;
 	cell->refused_with = 0;
 	cell->requests = 0;
 	cell->alarm_ns = 0;

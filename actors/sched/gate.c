@@ -368,11 +368,25 @@ static bool is_full_there(const struct gate *gate, struct petal_address to)
 	return others == GATE_ROW;
 }
 
-/* Call this with out_lock. Long copies would use up the other process's buffers. */
-static bool may_go_beyond(const struct thread *t, const struct gate *gate)
+/* Whether the behaving actor is handling a long copy from @who. */
+static bool has_copy_from(const struct thread *t, struct petal_address who)
+{
+	return t->letter != NULL && t->letter->flags & PETAL_LETTER_LOAN &&
+	       share_in(t->letter).buffer->budget == BUDGET_RECEIVED &&
+	       petal_address_equal(t->letter->from, who);
+}
+
+/*
+ * Call this with out_lock. Long copies would use up the other process's buffers. But a reply to one
+ * frees a buffer here, and two actors that exchange them must not wait for each other.
+ */
+static bool may_go_beyond(const struct thread *t, const struct gate *gate,
+			  struct petal_address to)
 {
 	const struct sched_share *share = t->share;
 
+	if (has_copy_from(t, to))
+		return true;
 	return sched_may_go_beyond(t) &&
 	       (share == NULL || share->length <= PETAL_SCHED_LENGTH_MAX ||
 		(gate->sharing == SHARING_YES &&
@@ -391,7 +405,7 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
 		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
-						may_go_beyond(t, gate))
+						may_go_beyond(t, gate, to))
 			      ? 0
 			      : -EAGAIN;
 	}
@@ -663,7 +677,8 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 
 		if (who.word != 0 &&
 		    (is_full_here(sched, who) ||
-		     petal_load(&gate->unseen[row][i], PETAL_RELAXED) > 0))
+		     (petal_load(&gate->unseen[row][i], PETAL_RELAXED) > 0 &&
+		      sched_copies_pile_up(sched))))
 			has_any = true;
 		else if (who.word != 0)
 			say_full(gate, row, i, nobody);

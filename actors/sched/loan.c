@@ -271,6 +271,8 @@ int petal_sched_answer_loan(struct petal_sched *sched, struct petal_address to,
 	int err = sched_share_for(sched, to, loan, length, PETAL_CLOCK_NEVER,
 				  &share);
 
+	if (behaving(sched) != NULL)
+		own_cell(sched_thread)->is_server = true;
 	return err < 0 ? err
 		       : sched_answer(sched, to, request, type, &share,
 				      sizeof(share), true);

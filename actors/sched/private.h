@@ -105,7 +105,8 @@ struct cell {
 			struct petal_letter *loans; /* its handles: see loan.c */
 			uint32_t served; /* letters since it last offered room */
 			/* See allowance.c. */
-			uint16_t allowance;
+			uint16_t allowance : 15;
+			uint16_t is_server : 1; /* it has answered by a loan */
 			uint16_t refused_with; /* buffers, plus 1; 0: it has sent one since */
 			uint32_t refused_ms;
 			uint32_t pools; /* the pool's field "length" */

@@ -1218,6 +1218,54 @@ static void copies__flow_to_and_fro_between_two_processes(void **state)
 	petal_sched_close(both[1]);
 }
 
+/* Sends each copy back, for so many times. */
+static int bounce(struct petal_actor *actor, void *state,
+		  const struct petal_mail *mail)
+{
+	struct hop *hop = state;
+	int err = 0;
+
+	if (mail->type == LEND)
+		return lend_on(actor, state, mail);
+	if (petal_load(&hop->inputs, PETAL_RELAXED) < 200)
+		err = petal_sched_forward(hop->sched, mail->from, FRAME);
+	petal_add(&hop->inputs, err == 0, PETAL_RELAXED);
+	return outcome_of(err);
+}
+
+/* Each actor has more than half of its process's budget in its inbox. */
+static void copies__bounce_between_two_crowded_inboxes(void **state)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .arena_bytes = 4 * MIB };
+	static struct hop hops[2];
+	struct petal_address actors[2];
+	char name[256];
+
+	(void)state;
+	for (unsigned i = 0; i < 2; i++) {
+		snprintf(name, sizeof(name), "p%u", i);
+		sched = open_at(name);
+		snprintf(name, sizeof(name), "%s/p%u", folder, i);
+		setup.folder = name;
+		assert_ok(petal_sched_loan_memory(sched, &setup));
+		hops[i] = (struct hop){ .sched = sched, .copies = 16 };
+		actors[i] = spawn(bounce, &hops[i], 0);
+		assert_ok(petal_sched_name(sched, actors[i], "peer"));
+	}
+	for (unsigned i = 0; i < 2; i++) {
+		sched = hops[i].sched;
+		hops[i].next = find(i == 0 ? "peer@p1" : "peer@p0");
+	}
+	for (unsigned i = 0; i < 2; i++)
+		assert_ok(petal_sched_send(hops[i].sched, actors[i], LEND, NULL,
+					   0));
+	for (unsigned i = 0; i < 2; i++)
+		await(petal_load(&hops[i].inputs, PETAL_RELAXED) >= 150);
+	petal_sched_close(hops[0].sched);
+	petal_sched_close(hops[1].sched);
+}
+
 static void fill_ring_of(pid_t process)
 {
 	static uint8_t bytes[60000];
@@ -1790,6 +1838,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(close__of_a_sender_leaves_read_only_messages),
 		cmocka_unit_test(open__maps_nothing_for_an_overdraft),
 		cmocka_unit_test(close__of_a_whole_cycle_waits_for_nobody),
+		cmocka_unit_test(copies__bounce_between_two_crowded_inboxes),
 		cmocka_unit_test(copies__flow_to_and_fro_between_two_processes),
 		cmocka_unit_test(
 			close__tells_other_processes_while_it_waits_for_one),
