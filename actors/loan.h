@@ -51,10 +51,9 @@ extern "C" {
  * - These waits double with each quarter of a budget that such grants have added, and faster for an
  *   actor with many buffers. So the memory before a stuck consumer grows with the logarithm of
  *   time, and other pipelines of the same scheduler then wait longer for a grant.
- * - Answers wait behind their asker's backlog. So a server, and an asker whose inbox is full, count
- *   as stages, and may get more than a whole budget. A client with a long backlog should limit
- *   its open requests, and keep further jobs in its state: with several budgets of answers in
- *   flight, the waits for grants take minutes.
+ * - A server, and an asker whose inbox is full, count as stages, and may get more than a budget.
+ * - When an asker has finished a message that had to wait, answers with loans may go ahead of its
+ *   backlog. The messages of each sender keep their order.
  * Ordinary threads never exceed the budget.
  * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
  * processes get a copy of it.

@@ -41,7 +41,7 @@
 #define STAKE_MAX (PARTS * PARTS)
 #define DOUBLINGS_MAX 24u
 #define ALLOWANCE_MIN 2u
-#define ALLOWANCE_MAX (UINT16_MAX / 2)
+#define ALLOWANCE_MAX (UINT16_MAX / 4)
 
 static bool has_loan(const struct petal_letter *letter)
 {
@@ -225,4 +225,61 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 			       stake_of(t, own, budget) > STAKE_MAX
 		       ? BUDGET_LENT
 		       : budget;
+}
+
+static bool is_loan_answer(const struct petal_letter *letter)
+{
+	return letter->flags & PETAL_LETTER_ANSWER &&
+	       letter->flags & PETAL_LETTER_LOAN;
+}
+
+/* Whether @server may have forwarded this letter. Another process does not tell. */
+static bool may_be_forwarded(const struct petal_letter *letter,
+			     struct petal_address server)
+{
+	return letter->flags & PETAL_LETTER_FORWARDED ||
+	       (letter->request != 0 &&
+		!(letter->flags & PETAL_LETTER_ANSWER) && is_outside(server) &&
+		!petal_address_equal(letter->from, server) &&
+		petal_address_gate(letter->from) == petal_address_gate(server));
+}
+
+/* Return: the last answer that may go ahead, from the sender of the first one; or NULL. */
+static const struct petal_letter *last_answer(const struct petal_letter *letter)
+{
+	const struct petal_letter *first = letter, *last = NULL;
+
+	while (first != NULL && !is_loan_answer(first))
+		first = first->next;
+	for (; first != NULL && letter != NULL &&
+	       !may_be_forwarded(letter, first->from);
+	     letter = letter->next)
+		if (is_loan_answer(letter) &&
+		    petal_address_equal(letter->from, first->from))
+			last = letter;
+	return last;
+}
+
+void sched_hasten_answers(struct cell *cell)
+{
+	const struct petal_letter *last = last_answer(cell->inbox.first);
+	struct petal_letter *ahead = NULL, **ahead_end = &ahead;
+	struct petal_letter **link = &cell->inbox.first, *letter = NULL;
+
+	if (last == NULL)
+		return;
+	while (letter != last) {
+		letter = *link;
+		if (!petal_address_equal(letter->from, last->from)) {
+			link = &letter->next;
+			continue;
+		}
+		*link = letter->next;
+		*ahead_end = letter;
+		ahead_end = &letter->next;
+	}
+	if (*link == NULL)
+		cell->inbox.end = link == &cell->inbox.first ? ahead_end : link;
+	*ahead_end = cell->inbox.first;
+	cell->inbox.first = ahead;
 }

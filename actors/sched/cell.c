@@ -287,6 +287,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->served = 0;
 	}
 	cell->allowance = 0;
+	cell->was_refused = false;
 	cell->is_server = false;
 	cell->refused_with = 0;
 	cell->requests = 0;
@@ -687,6 +688,25 @@ static void note_length(struct cell *cell, bool was_long)
 	cell->was_long = was_long;
 }
 
+/* An asker tries its refused message again. So answers cannot keep its backlog waiting for good. */
+static RARE int resume(struct thread *t, struct cell *cell)
+{
+	int outcome = deliver(t, cell, petal_inbox_take(&cell->inbox));
+
+	if (outcome == 0) {
+		collect(t, cell);
+		sched_hasten_answers(cell);
+	}
+	return outcome;
+}
+
+static bool has_refused_message(const struct cell *cell, int outcome)
+{
+	return outcome == PETAL_ACTOR_LATER && cell->asked != NULL &&
+	       cell->inbox.first != NULL &&
+	       !(cell->inbox.first->flags & PETAL_LETTER_CLOSED);
+}
+
 /* The rest of a turn. @done, @outcome: the letters so far, and the result of the last one. */
 static RARE enum turn go_through(struct thread *t, struct cell *cell,
 				 unsigned done, int outcome)
@@ -700,6 +720,11 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
 	if (done == 0)
 		collect(t, cell);
+	if (done == 0 && cell->lives && cell->was_refused &&
+	    cell->inbox.urgent == NULL && cell->inbox.first != NULL) {
+		outcome = resume(t, cell);
+		overran = is_long(t, cell, ++done, &since_ns);
+	}
 	while (outcome == 0 && done < most && !overran) {
 		letter = next_letter(t, cell);
 		if (letter == NULL)
@@ -718,6 +743,8 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	note_length(cell, overran && now_of(t) - since_ns > done * LETTER_NS);
 	if (cell->lives && cell->actor.stopped)
 		end(t, cell);
+	if (cell->lives)
+		cell->was_refused = has_refused_message(cell, outcome);
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

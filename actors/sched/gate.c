@@ -778,6 +778,8 @@ static void deliver(struct thread *t, struct gate *gate,
 	    !(letter->flags & PETAL_LETTER_ANSWER))
 		ration_copies(t->sched, gate, to, letter);
 	if (cell != NULL) {
+		if (is_message(letter) && !is_outside(letter->from))
+			letter->flags |= PETAL_LETTER_FORWARDED;
 		put(t, cell, who, letter);
 	} else if (letter->type == TYPE_MONITOR) {
 		sched_tell(t, to, letter);

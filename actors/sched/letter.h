@@ -95,6 +95,8 @@ enum petal_letter_flag {
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
 	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
+	PETAL_LETTER_FORWARDED =
+		256, /* a request whose "from" is not its sender */
 };
 
 /* Letters of one size, linked by next. */

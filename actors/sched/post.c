@@ -310,6 +310,8 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	letter->type = type;
 	letter->tries = 0;
 	letter->flags &= PETAL_LETTER_TRACED | PETAL_LETTER_LOAN;
+	if (cell != NULL && letter->request != 0)
+		letter->flags |= PETAL_LETTER_FORWARDED;
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;
 	post(t, cell, to, letter);

@@ -105,7 +105,8 @@ struct cell {
 			struct petal_letter *loans; /* its handles: see loan.c */
 			uint32_t served; /* letters since it last offered room */
 			/* See allowance.c. */
-			uint16_t allowance : 15;
+			uint16_t allowance : 14;
+			uint16_t was_refused : 1; /* for its first letter, which is no answer */
 			uint16_t is_server : 1; /* it has answered by a loan */
 			uint16_t refused_with; /* buffers, plus 1; 0: it has sent one since */
 			uint32_t refused_ms;
@@ -541,6 +542,14 @@ enum sched_fate {
 };
 /* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
+
+/* allowance.c */
+/*
+ * The buffers that an asker has waited for may lie in answers behind its backlog. So those of one
+ * server go first, with its earlier messages. Call this only between two messages, because a
+ * behaviour that has returned PETAL_ACTOR_LATER may be in the middle of one.
+ */
+void sched_hasten_answers(struct cell *cell);
 
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);

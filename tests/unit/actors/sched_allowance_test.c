@@ -383,7 +383,7 @@ static int ask_with_loan(struct petal_actor *actor, void *state,
 	return outcome_of(err);
 }
 
-static void answers__pile_up_behind_their_askers_backlog(void **state)
+static void answers__pass_the_backlog_that_waits_for_them(void **state)
 {
 	struct petal_address client;
 
@@ -393,7 +393,7 @@ static void answers__pile_up_behind_their_askers_backlog(void **state)
 	client = spawn(ask_with_loan, NULL, 0);
 	for (unsigned i = 0; i < 2000; i++)
 		assert_ok(petal_sched_send(sched, client, WORK, NULL, 0));
-	run_until(PETAL_S(5));
+	run_until(0);
 	assert_int_equal(arrived, 2000);
 	petal_sched_close(sched);
 }
@@ -440,6 +440,53 @@ static void asker__goes_on_while_its_server_waits_for_its_inbox(void **state)
 	run_until(PETAL_S(60));
 	assert_int_equal(arrived, 1000);
 	petal_sched_close(sched);
+}
+
+/* Asks twice for each job, and checks that nothing comes between the two, or out of order. */
+static int ask_twice(struct petal_actor *actor, void *state,
+		     const struct petal_mail *mail)
+{
+	struct node *node = state;
+	uint32_t request;
+
+	if (mail->type == WORK) {
+		for (; node->done < 2; node->done++)
+			if (petal_sched_ask(sched, server, WORK, NULL, 0,
+					    PETAL_CLOCK_NEVER, &request) < 0)
+				return PETAL_ACTOR_LATER;
+		node->done = 0;
+		return 0;
+	}
+	assert_int_equal(node->done, 0);
+	assert_int_equal(mail->is_answer, node->inputs++ % 2);
+	if (!mail->is_answer)
+		return 0;
+	assert_int_equal(mail->request, arrived + 1);
+	return absorb(actor, state, mail);
+}
+
+static void answers__keep_their_senders_order_and_split_no_message(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 4; seed++) {
+		struct petal_address client;
+
+		arrived = now_ns = 0;
+		open_with((struct petal_sched_options){ .memory_bytes =
+								BUDGET_BYTES,
+							.actors_max = 100,
+							.inbox_max = 4000,
+							.seed = seed });
+		server = spawn(report_and_serve, NULL, sizeof(bool));
+		nodes[0] = (struct node){ 0 };
+		client = spawn(ask_twice, &nodes[0], 0);
+		for (unsigned i = 0; i < 3000; i++)
+			assert_ok(
+				petal_sched_send(sched, client, WORK, NULL, 0));
+		run_until(PETAL_S(60));
+		assert_int_equal(arrived, 6000);
+		petal_sched_close(sched);
+	}
 }
 
 /* Takes one message each 10 ms. */
@@ -571,11 +618,13 @@ int main(void)
 		cmocka_unit_test(sources__grow_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(stage__grows_slowly_before_a_stuck_consumer),
 		cmocka_unit_test(server__answers_by_loans_beside_many_sources),
-		cmocka_unit_test(answers__pile_up_behind_their_askers_backlog),
+		cmocka_unit_test(answers__pass_the_backlog_that_waits_for_them),
 		cmocka_unit_test(source__gets_a_long_buffer_beside_a_stream),
 		cmocka_unit_test(source__gets_more_than_two_buffers),
 		cmocka_unit_test(
 			asker__goes_on_while_its_server_waits_for_its_inbox),
+		cmocka_unit_test(
+			answers__keep_their_senders_order_and_split_no_message),
 		cmocka_unit_test(jobs__share_the_reserve_and_finish),
 		cmocka_unit_test(stage__lends_although_a_fixed_arena_is_full),
 	};
