@@ -53,7 +53,8 @@ extern "C" {
  *   time, and other pipelines of the same scheduler then wait longer for a grant.
  * - A server, and an asker whose inbox is full, count as stages, and may get more than a budget.
  * - When an asker has finished a message that had to wait, answers with loans may go ahead of its
- *   backlog. The messages of each sender keep their order.
+ *   backlog. The messages of each sender keep their order, so no answer passes a forwarded request.
+ *   Where answers still pile up to several budgets, grants take minutes: limit the open requests.
  * Ordinary threads never exceed the budget.
  * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
  * processes get a copy of it.

@@ -240,7 +240,6 @@ static bool may_be_forwarded(const struct petal_letter *letter,
 	return letter->flags & PETAL_LETTER_FORWARDED ||
 	       (letter->request != 0 &&
 		!(letter->flags & PETAL_LETTER_ANSWER) && is_outside(server) &&
-		!petal_address_equal(letter->from, server) &&
 		petal_address_gate(letter->from) == petal_address_gate(server));
 }
 
@@ -274,6 +273,8 @@ void sched_hasten_answers(struct cell *cell)
 			link = &letter->next;
 			continue;
 		}
+		if (letter->type < PETAL_RECORD_TYPE_OURS)
+			letter->flags |= PETAL_LETTER_HASTENED;
 		*link = letter->next;
 		*ahead_end = letter;
 		ahead_end = &letter->next;

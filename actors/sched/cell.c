@@ -704,7 +704,8 @@ static bool has_refused_message(const struct cell *cell, int outcome)
 {
 	return outcome == PETAL_ACTOR_LATER && cell->asked != NULL &&
 	       cell->inbox.first != NULL &&
-	       !(cell->inbox.first->flags & PETAL_LETTER_CLOSED);
+	       !(cell->inbox.first->flags &
+		 (PETAL_LETTER_CLOSED | PETAL_LETTER_HASTENED));
 }
 
 /* The rest of a turn. @done, @outcome: the letters so far, and the result of the last one. */

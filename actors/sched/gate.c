@@ -368,24 +368,29 @@ static bool is_full_there(const struct gate *gate, struct petal_address to)
 	return others == GATE_ROW;
 }
 
-/* Whether the behaving actor is handling a long copy from @who. */
-static bool has_copy_from(const struct thread *t, struct petal_address who)
+/* Whether this is the behaving actor's first reply to a long copy from @who that asks to pass. */
+static bool may_reply(const struct thread *t, struct petal_address who)
 {
-	return t->letter != NULL && t->letter->flags & PETAL_LETTER_LOAN &&
-	       share_in(t->letter).buffer->budget == BUDGET_RECEIVED &&
-	       petal_address_equal(t->letter->from, who);
+	struct sched_buffer *buffer;
+
+	if (t->letter == NULL || !(t->letter->flags & PETAL_LETTER_LOAN) ||
+	    !petal_address_equal(t->letter->from, who))
+		return false;
+	buffer = share_in(t->letter).buffer;
+	return buffer->budget == BUDGET_RECEIVED &&
+	       petal_swap(&buffer->has_reply, 1, PETAL_RELAXED) == 0;
 }
 
 /*
- * Call this with out_lock. Long copies would use up the other process's buffers. But a reply to one
- * frees a buffer here, and two actors that exchange them must not wait for each other.
+ * Call this with out_lock. Long copies would use up the other process's buffers. But one reply to
+ * one frees a buffer here, and two actors that exchange them must not wait for each other.
  */
 static bool may_go_beyond(const struct thread *t, const struct gate *gate,
 			  struct petal_address to)
 {
 	const struct sched_share *share = t->share;
 
-	if (has_copy_from(t, to))
+	if (may_reply(t, to))
 		return true;
 	return sched_may_go_beyond(t) &&
 	       (share == NULL || share->length <= PETAL_SCHED_LENGTH_MAX ||

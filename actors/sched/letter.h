@@ -95,8 +95,9 @@ enum petal_letter_flag {
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
 	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
-	PETAL_LETTER_FORWARDED =
-		256, /* a request whose "from" is not its sender */
+	/* These two exist only in an inbox, so a gate has other uses for their bits. */
+	PETAL_LETTER_FORWARDED = 256, /* its "from" is not its sender */
+	PETAL_LETTER_HASTENED = 512,  /* it has passed the backlog */
 };
 
 /* Letters of one size, linked by next. */
