@@ -391,11 +391,6 @@ int petal_backup_start(struct petal_backup *b,
 	return again;
 }
 
-void petal_backup_stop(struct petal_backup *b)
-{
-	b->started = false;
-}
-
 static void freeze(struct petal_backup *b)
 {
 	b->journal_frozen = true;
@@ -599,7 +594,11 @@ void petal_backup_begin_new(struct petal_backup *b)
 	become_whole(b);
 }
 
-void petal_backup_fence(struct petal_backup *b)
+/*
+ * The next offer includes the records that have landed. Otherwise the primary would write them
+ * again, and damage in its memory could replace bytes that this backup has checked.
+ */
+void petal_backup_stop(struct petal_backup *b)
 {
 	int outcome;
 
@@ -611,8 +610,13 @@ void petal_backup_fence(struct petal_backup *b)
 		become_whole(b);
 		take_orders(b);
 	}
-	b->fenced = true;
 	b->started = false;
+}
+
+void petal_backup_fence(struct petal_backup *b)
+{
+	petal_backup_stop(b);
+	b->fenced = true;
 }
 
 int petal_backup_leaves(const struct petal_backup *b,

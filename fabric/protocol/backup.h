@@ -179,7 +179,7 @@ int petal_backup_start(struct petal_backup *backup,
 		       const struct petal_sessions *sessions);
 
 /**
- * petal_backup_stop() - the primary is gone, so acknowledge nothing more
+ * petal_backup_stop() - the primary is gone: take what has landed, and acknowledge nothing more
  */
 void petal_backup_stop(struct petal_backup *backup);
 

@@ -128,6 +128,27 @@ static void fence__what_is_written_later_moves_nothing(void **state)
 	assert_int_equal(f->d.t.primary.members[1].memory_pos, left.end.pos);
 }
 
+/* Otherwise the primary would write it again, over bytes that the journal may be reading. */
+static void stop__takes_a_record_that_has_landed(void **state)
+{
+	struct fixture *f = *state;
+	struct trio *t = &f->d.t;
+	const struct petal_backup *backup = &t->members[1].backup;
+	uint64_t lsn;
+
+	put(f, 1);
+	trio_rest(t);
+	lsn = backup->cursor.lsn;
+	put(f, 2);
+	t->hold[TRIO_WRITE][1] = true;
+	trio_rest(t);
+	assert_non_null(trio_find(t, TRIO_WRITE, 1));
+	trio_deliver(t, trio_find(t, TRIO_WRITE, 1), UINT64_MAX);
+	assert_int_equal(backup->cursor.lsn, lsn);
+	trio_cut(t, 1);
+	assert_int_equal(backup->cursor.lsn, lsn + 1);
+}
+
 static void open_next(struct fixture *f, const struct petal_recovery *r)
 {
 	struct petal_log_geometry geometry = f->d.t.log.geometry;
@@ -1152,6 +1173,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WORKING(fence__what_is_written_later_moves_nothing),
+		WORKING(stop__takes_a_record_that_has_landed),
 		TEST(leaves__backup_and_primary_leave_the_same_log),
 		WORKING(leaves__disk_behind_what_is_done_begins_anew),
 		TEST(copy__equal_bytes_at_equal_positions),
