@@ -428,6 +428,10 @@ void daemon_pack_wire_step(struct replica *d)
 		if (t->in.task != NULL &&
 		    (!is_up || d->now_ns >= t->in.end_ns)) {
 			t->in.task->is_unsure |= is_up;
+			/* It has not answered, and may be back before the others have. */
+			if (!is_up)
+				t->in.task->asked[t->node / 8] &=
+					(uint8_t) ~(1u << t->node % 8);
 			end_fetch(d, t, false);
 		}
 		if (t->in.task != NULL)

@@ -670,6 +670,18 @@ bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
 	return h != NULL && !d->hang.is_hung && has_name(&h->lost, name);
 }
 
+void daemon_packs_peer_up(struct replica *d)
+{
+	for (struct daemon_holding *h = d->packs.holdings; h != NULL;
+	     h = h->next) {
+		if (h->lost.count == 0)
+			continue;
+		h->lost.count = 0;
+		h->is_dirty = true;
+		h->survey_ns = d->packs.step_ns = 0;
+	}
+}
+
 bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
 			    struct petal_pack_name *name)
 {

@@ -18,7 +18,7 @@
  *
  * The scrubber checks a file at once if a reader, a backup or another node could not use it. A
  * missing pack counts as lost if each running node has said that it has no good copy. It is asked
- * for again once a second.
+ * for again once a second, and no longer counts as lost when another node connects.
  *
  * A node that has left a ring may have the last good copy of a pack, so members can fetch from any
  * node. Such a node sends KEPT once a second. The primary answers with an empty KEEP when all
@@ -67,6 +67,9 @@ void daemon_packs_suspect(struct replica *d, uint64_t ring,
 
 bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
 			  struct petal_pack_name name);
+
+/* A node has connected. It may have packs that count as lost. */
+void daemon_packs_peer_up(struct replica *d);
 
 /* Moves @name, which is zeros at first, to the next lost pack. False: there is none. */
 bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,

@@ -16,6 +16,7 @@
 #include "fabric/config/notes.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/message.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
@@ -149,6 +150,8 @@ void daemon_peers_told(struct replica *d, uint32_t peer,
 		       const struct daemon_about *about)
 {
 	struct daemon_peer *one = &d->peers[peer];
+	/* A node also repeats its ABOUT on the same connection. */
+	const bool is_first = one->version == 0;
 	struct daemon_versions ours;
 
 	/* Our registry may be behind. */
@@ -159,6 +162,8 @@ void daemon_peers_told(struct replica *d, uint32_t peer,
 	one->is_current = one->has_marks;
 	one->version = daemon_about_agree(ours, about->messages);
 	if (one->version != 0 && can_follow(d, peer)) {
+		if (is_first)
+			daemon_packs_peer_up(d);
 		d->world.registry.admit(d->registry, peer);
 		return;
 	}

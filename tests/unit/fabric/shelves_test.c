@@ -447,6 +447,28 @@ static void hung_disk__makes_no_pack_count_as_lost(void)
 	assert_drains(DEEP);
 }
 
+static void lost_pack__is_asked_for_when_a_node_returns(void)
+{
+	unsigned greetings;
+	char greeting[64];
+
+	begin_deep(3);
+	sim_isolate(sim, last, true);
+	sim_rot(sim, first, 1, false);
+	sim_rot(sim, other, 1, false);
+	assert_false(sim_programs_drain(&sim->rings[RING]));
+	assert_outcome(sim_ask(sim, first, RECOVER), -PETAL_EDATALOSS);
+	snprintf(greeting, sizeof(greeting), "n%u: node %u 'n%u' is up", first,
+		 last, last);
+	greetings = sim_marks(sim, greeting);
+	sim_isolate(sim, last, false);
+	while (sim_marks(sim, greeting) == greetings)
+		sim_run(sim, PETAL_MS(1));
+	sim_ask(sim, first, ACCEPT_LOSS);
+	assert_int_equal(sim_marks(sim, "an operator gives up"), 0);
+	assert_drains(DEEP);
+}
+
 static void lost_pack__does_not_close_a_moved_ring_for_good(void)
 {
 	begin_with(4, (struct sim_shape){ .least = PETAL_LEVEL_DISK3 });
@@ -1071,6 +1093,7 @@ int main(int argc, char **argv)
 		SCENE(restored_member__catches_up_until_it_has_its_packs),
 		SCENE(damaged_packs__are_repaired),
 		SCENE(lost_pack__waits_for_the_operator),
+		SCENE(lost_pack__is_asked_for_when_a_node_returns),
 		SCENE(hung_disk__makes_no_pack_count_as_lost),
 		SCENE(lost_pack__does_not_close_a_moved_ring_for_good),
 		SCENE(full_disk__stops_only_producers),
