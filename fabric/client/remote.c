@@ -1043,6 +1043,22 @@ static int on_frame(struct session *session, const struct frame *frame,
 	}
 }
 
+/* A front also announces epochs, and ends waits, if nothing gets through to it. */
+static bool is_news(const struct session *session, const struct frame *frame)
+{
+	const struct frame_answer *answer = frame->body;
+	struct petal_client_call *call;
+
+	if (frame->type != FRAME_ANSWER || frame->length < sizeof(*answer))
+		return frame->type == FRAME_RING;
+	call = answer->tag < session->slot_count
+		       ? session->slots[answer->tag].call
+		       : NULL;
+	return call && errand_of(call)->kind == FRAME_WAITS &&
+	       errand_of(call)->sent_ns < session->pinged_ns &&
+	       answer->message_count == 0;
+}
+
 static int receive(struct session *session)
 {
 	struct dial *dial = &session->dial;
@@ -1072,11 +1088,10 @@ static int receive(struct session *session)
 	}
 	while ((result = line_next(&dial->line, FRAME_ANSWER_MAX, &frame)) ==
 	       0) {
-		is_only_news &= frame.type == FRAME_RING;
+		is_only_news = is_only_news && is_news(session, &frame);
 		result = on_frame(session, &frame, now_ns);
 		if (result < 0)
 			return result;
-		/* A front also announces epochs if nothing gets through to it. */
 		session->silent_ns = is_only_news ? silent_ns : 0;
 	}
 	return result < 0 || err < 0

@@ -563,6 +563,53 @@ static bool try_retry(void)
 	return finish_trial(TASKS);
 }
 
+/* A worker's own node names another primary, while the answer to its take is in flight. */
+static bool try_move_during_take(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder = hire(HOLDER, node), *feeder;
+
+	holder->address = BY_DIRECTORY;
+	holder->node = sim_member(sim_current, 1, 1 + (unsigned)os_dice(2));
+	holder->compute_ns = PETAL_S(1);
+	sim_run(sim_current, PETAL_S(1));
+	os_host(node)->drops[holder->node]++;
+	feeder = cast(FEEDER, program_produce, TASKS);
+	feeder->address = BY_DIRECTORY;
+	feeder->node = node;
+	feeder->wanted = 1;
+	feeder->timeout_ns = STALL_NS;
+	program_start(feeder);
+	assert_true(AWAIT(!program_runs(feeder), STALL_NS));
+	/* The move begins after 100 ms, TCP resends after 200 ms, and the client waits for 100. */
+	sim_run(sim_current, PETAL_MS(30));
+	os_host(node)->drops[holder->node]--;
+	fault_set(find_fault("planned move"), node, true);
+	await_failover(node);
+	judge(AWAIT(holder->held_count > 0, PETAL_LASTING_GRACE_NS / 2),
+	      "retry",
+	      "a key waits for a take that was in flight during a move");
+	return finish_trial(TASKS);
+}
+
+/* A front no longer hears a client, but still ends its waits. judge_call() has the rule. */
+static void try_one_way(void)
+{
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *p = cast(HOLDER, program_look_beside_takes, TASKS);
+
+	p->address = BY_LIST;
+	p->node = node;
+	p->timeout_ns = p->pause_ns = PETAL_MS(300);
+	program_start(p);
+	sim_run(sim_current, PETAL_MS(500) + os_dice(PETAL_S(1)));
+	program_host(p)->is_mute = true;
+	sim_run(sim_current, DETOUR_NS);
+	program_host(p)->is_mute = false;
+	judge(AWAIT(!program_runs(p), STALL_NS), "stall",
+	      "calls do not end after a one-way cut");
+}
+
 /* The only node of a worker's address stays away during a long job. */
 static bool try_lost_node(void)
 {
@@ -1075,6 +1122,10 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_batch();
 	if (!judge_has_failed() && await_health())
 		try_retry();
+	if (!judge_has_failed() && os_dice(2) == 0 && await_health())
+		try_move_during_take();
+	else if (!judge_has_failed() && os_dice(2) == 0 && await_health())
+		try_one_way();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

@@ -44,6 +44,7 @@ struct os_host {
 	bool is_unplugged;  /* no packet comes or goes */
 	bool is_firewalled; /* no packet of another host reaches OS_PORT */
 	bool is_proxied; /* its peers see another port, and an orderly end for each reset */
+	bool is_mute; /* its data is lost, but its acknowledgements of TCP arrive */
 	size_t window_bytes;     /* of its TCP sockets; 0: the usual size */
 	uint8_t drops[OS_HOSTS]; /* faults that drop the packets to each host */
 	struct os_file *tcp_listener, *unix_listener;

@@ -427,6 +427,37 @@ void program_inspect(struct program *p)
 	}
 }
 
+static void on_wait(struct petal_client_call *call)
+{
+	judge_call(call->context, call, os_now_ns());
+	call->context = NULL;
+}
+
+void program_look_beside_takes(struct program *p)
+{
+	struct petal_client_call takes[24],
+		call = call_of(p, PETAL_CLIENT_LOOK);
+	const unsigned count = sizeof(takes) / sizeof(takes[0]);
+
+	run(p, &call);
+	for (unsigned i = 0; i < count; i++) {
+		takes[i] = call_of(p, PETAL_CLIENT_TAKE);
+		takes[i].deadline_ns += i * p->pause_ns;
+		takes[i].queue = number_of(p->queue);
+		takes[i].most = 1;
+		takes[i].for_ns = p->lease_ns;
+		takes[i].done = on_wait;
+		assert_ok(petal_client_start(p->client, &takes[i]));
+	}
+	for (unsigned i = 0; i < count; i++) {
+		while (takes[i].context != NULL)
+			petal_client_step(p->client, PETAL_CLOCK_NEVER);
+		call = call_of(p, PETAL_CLIENT_LOOK);
+		run(p, &call);
+	}
+	p->is_ending = true;
+}
+
 void program_produce_later(struct program *p)
 {
 	struct petal_client_call call = call_of(p, PETAL_CLIENT_LOOK);

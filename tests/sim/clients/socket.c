@@ -266,6 +266,8 @@ static bool send_segment(struct socket *s)
 {
 	size_t length = least(s->out.length, window_of(s->peer));
 
+	if (s->file.host->is_mute)
+		length = 0;
 	if (length > 1 && os_dice(16) == 0)
 		length = 1 + os_dice(length);
 	return exchange(s, length) && (length > 0 || s->out.length == 0);
