@@ -42,8 +42,8 @@ extern "C" {
  *
  * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
  * always fit. So that a fast source cannot deadlock its pipeline, actors may exceed that budget:
- * - A stage is an actor that is handling a loan, or has a handle. All stages share a reserve of
- *   less than the budget, or of 22 buffers if these are longer than 1/32 of it.
+ * - A stage is an actor that is handling a loan or a request, or has a handle. All stages share a
+ *   reserve of less than the budget, or of 22 buffers if these are longer than 1/32 of it.
  * - If a stage has waited, and none of its buffers has come back, it may have twice as many out
  *   from then on, up to a whole budget. The first wait is 25 ms to 0.4 s, by its backlog.
  * - Any other actor gets the same, up to half a budget, while the budget grants no such buffer. It
@@ -51,13 +51,17 @@ extern "C" {
  * - These waits double with each quarter of a budget that such grants have added, and faster for an
  *   actor with many buffers. So the memory before a stuck consumer grows with the logarithm of
  *   time, and other pipelines of the same scheduler then wait longer for a grant.
- * - A server, and an asker whose inbox is full, count as stages, and may get more than a budget.
- * - When an asker has finished a message that had to wait, answers with loans may go ahead of its
- *   backlog. The messages of each sender keep their order, so no answer passes a forwarded request.
- *   Where answers still pile up to several budgets, grants take minutes: limit the open requests.
  * Ordinary threads never exceed the budget.
  * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
  * processes get a copy of it.
+ *
+ * Cycles: replies and acknowledgements may flow back to a lender whose inbox is full of other work.
+ * The messages of each sender always keep their order.
+ * - An actor that holds up loans may exceed the inbox_max of an actor that waits for buffers.
+ * - After a message that had to wait, the loans of another sender may go ahead of the backlog.
+ * - An actor that needs buffers to come to such loans gets them, one each 2 ms to 32 ms at first.
+ *   Its next message of that type then waits until half of its buffers are back, or until none has
+ *   come back for 0.4 s.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If

@@ -30,6 +30,7 @@ actors_sources = files(
   'sched/call.c',
   'sched/cell.c',
   'sched/chores.c',
+  'sched/cycle.c',
   'sched/debts.c',
   'sched/fds.c',
   'sched/gate.c',

@@ -91,6 +91,7 @@ unit_core = {
     'sched_names': 60,
     'sched_pipeline': 120,
     'sched_allowance': 120,
+    'sched_cycle': 120,
     'sched_random': 120,
     'sched_room': 120,
     'sched_trace': 60,

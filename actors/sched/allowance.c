@@ -14,6 +14,10 @@
  * The wait grows exponentially with the memory at stake. An allowance stays, so a program pays for
  * each wait once.
  *
+ * In a cycle (cycle.c), a larger allowance would only fill the cycle further. There an actor is
+ * rescued instead: it gets the buffers for its present message, and its next one is held until half
+ * of its buffers are back. Meanwhile it is between two messages, so it can handle the replies.
+ *
  * Source: Parks, "Bounded Scheduling of Process Networks", 1995.
  */
 #include <sys/param.h>
@@ -28,13 +32,13 @@
 #define LEVEL_DOWNSTREAM 5u /* more, if its input lies beyond the budget, too */
 
 #define STAGE_WAIT_NS PETAL_MS(400)
+#define RESCUE_WAIT_NS PETAL_MS(32)
+#define HOLD_NS PETAL_MS(400) /* without a buffer that comes back */
 #define SOURCE_WAIT_NS PETAL_S(1)
 /* A wait is divided by the actor's backlog, up to this. */
 #define BACKLOG_MAX 16u
 /* A source with so many parts is what the budget has to stop. */
 #define SOURCE_PARTS_MAX 4u
-/* A cycle may need two full inboxes of buffers, however short they are. */
-#define CYCLE_BUFFERS (4 * CHANNEL_BUDGET_BUFFERS)
 
 #define STAKE_PARTS_MIN 2u
 #define STAKE_EACH_DOUBLING 8u
@@ -58,24 +62,10 @@ static const struct sched_buffer *input_of(const struct thread *t)
 		       : NULL;
 }
 
-/* Answers wait behind their asker's backlog, so only the open requests limit their number. */
-static bool is_server(const struct thread *t)
+static bool is_request(const struct petal_letter *letter)
 {
-	return own_cell(t)->is_server ||
-	       (t->letter != NULL && t->letter->request != 0 &&
-		!(t->letter->flags & PETAL_LETTER_CLOSED));
-}
-
-/* Its server may be waiting for room in its inbox, and so hold on to its requests. */
-static bool is_full_asker(const struct thread *t)
-{
-	return own_cell(t)->asked != NULL && sched_may_go_beyond(t);
-}
-
-/* Requests flow in a cycle, which may need a buffer for each message of the asker's backlog. */
-static bool is_in_cycle(const struct thread *t)
-{
-	return is_server(t) || is_full_asker(t);
+	return letter != NULL && letter->request != 0 &&
+	       !(letter->flags & PETAL_LETTER_CLOSED);
 }
 
 /* @looks_ahead: also in the inbox, which may be long. */
@@ -83,7 +73,8 @@ static bool is_stage(const struct thread *t, bool looks_ahead)
 {
 	const struct cell *cell = own_cell(t);
 
-	return input_of(t) != NULL || cell->loans != NULL || is_in_cycle(t) ||
+	return input_of(t) != NULL || cell->loans != NULL ||
+	       is_request(t->letter) || cell->is_server ||
 	       (looks_ahead && has_loan(cell->inbox.first));
 }
 
@@ -130,6 +121,11 @@ static uint64_t waited_ns(struct cell *cell, uint32_t count, uint64_t now_ns)
 	return PETAL_MS(now_ms - cell->refused_ms);
 }
 
+static uint32_t backlog_of(const struct cell *cell)
+{
+	return MIN(cell->inbox.count + 1, BACKLOG_MAX);
+}
+
 /*
  * Allowances grow one at a time, and the actor that holds up the most messages goes first.
  * @since_ns: no earlier time counts
@@ -142,7 +138,7 @@ static bool has_waited(struct thread *t, uint32_t count, uint64_t since_ns,
 	const uint64_t so_far_ns =
 		MIN(waited_ns(cell, count, now_ns), now_ns - since_ns);
 
-	wait_ns /= MIN(cell->inbox.count + 1, BACKLOG_MAX);
+	wait_ns /= backlog_of(cell);
 	if (so_far_ns >= wait_ns)
 		return true;
 	t->allowance_ns = MIN(t->allowance_ns, now_ns + wait_ns - so_far_ns);
@@ -155,11 +151,9 @@ static uint64_t stake_of(const struct thread *t, struct sched_usage own,
 {
 	struct sched_loans *loans = t->sched->loans;
 	const struct sched_usage all = sched_usage_of_budget(loans, budget);
-	const bool is_cycle = is_in_cycle(t);
 
-	return MAX(is_cycle ? 0 : parts_of(loans, own), STAKE_PARTS_MIN) *
-	       MAX(all.count * PARTS /
-			   (is_cycle ? CYCLE_BUFFERS : CHANNEL_BUDGET_BUFFERS),
+	return MAX(parts_of(loans, own), STAKE_PARTS_MIN) *
+	       MAX(all.count * PARTS / CHANNEL_BUDGET_BUFFERS,
 		   all.bytes * PARTS / loans->budget_bytes);
 }
 
@@ -189,9 +183,6 @@ static bool raise_allowance(struct thread *t, struct sched_usage own,
 			since_ns = MAX(since_ns, loans->granted_ns);
 		/* A muxer waits for the source that has the fewest. */
 		wait_ns = SOURCE_WAIT_NS * (1 + own.count / 2);
-	} else if (is_full_asker(t)) {
-		/* Its backlog is no sign of a deadlock: its server may just be slow. */
-		wait_ns *= BACKLOG_MAX;
 	}
 	wait_ns <<= MIN(stake_of(t, own, budget) / STAKE_EACH_DOUBLING,
 			DOUBLINGS_MAX);
@@ -203,17 +194,37 @@ static bool raise_allowance(struct thread *t, struct sched_usage own,
 	return true;
 }
 
-enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
+/* The wait also doubles with the buffers that rescues have added. */
+static bool rescue(struct thread *t, struct sched_usage own)
+{
+	struct cell *cell = own_cell(t);
+	const uint32_t unrescued = MIN(cell->unrescued, own.count);
+	const uint64_t doublings =
+		(stake_of(t, (struct sched_usage){ 0 }, BUDGET_STAGES) +
+		 own.count - unrescued) /
+		STAKE_EACH_DOUBLING;
+
+	if (!has_waited(t, own.count, 0,
+			RESCUE_WAIT_NS << MIN(doublings, DOUBLINGS_MAX)) ||
+	    !sched_closes_cycle(t))
+		return false;
+	/* sched_note_loan() adds one. */
+	cell->unrescued = (uint16_t)(MAX(unrescued, 1) - 1);
+	if (cell->allowance == 0)
+		cell->allowance = ALLOWANCE_MIN;
+	return true;
+}
+
+static enum buffer_budget
+find_allowance(struct thread *t, struct sched_usage own, uint32_t length)
 {
 	struct sched_loans *loans = t->sched->loans;
 	const struct cell *cell = own_cell(t);
-	const struct sched_usage own =
-		sched_usage_of_lender(loans, address_of(t->sched, cell));
 	enum buffer_budget budget;
 
-	if (!is_in_cycle(t) && (own.count >= CHANNEL_BUDGET_BUFFERS ||
-				(own.count >= ALLOWANCE_MIN &&
-				 own.bytes + length > loans->budget_bytes)))
+	if (own.count >= CHANNEL_BUDGET_BUFFERS ||
+	    (own.count >= ALLOWANCE_MIN &&
+	     own.bytes + length > loans->budget_bytes))
 		return BUDGET_LENT;
 	if (own.count >= cell->allowance && may_use_reserve(t, own))
 		return BUDGET_RESERVE;
@@ -227,60 +238,30 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 		       : budget;
 }
 
-static bool is_loan_answer(const struct petal_letter *letter)
+enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 {
-	return letter->flags & PETAL_LETTER_ANSWER &&
-	       letter->flags & PETAL_LETTER_LOAN;
+	const struct sched_usage own = sched_usage_of_lender(
+		t->sched->loans, address_of(t->sched, own_cell(t)));
+	enum buffer_budget budget = find_allowance(t, own, length);
+
+	return budget == BUDGET_LENT && rescue(t, own) ? BUDGET_STAGES : budget;
 }
 
-/* Whether @server may have forwarded this letter. Another process does not tell. */
-static bool may_be_forwarded(const struct petal_letter *letter,
-			     struct petal_address server)
+bool sched_keeps_holding(struct thread *t, struct cell *cell)
 {
-	return letter->flags & PETAL_LETTER_FORWARDED ||
-	       (letter->request != 0 &&
-		!(letter->flags & PETAL_LETTER_ANSWER) && is_outside(server) &&
-		petal_address_gate(letter->from) == petal_address_gate(server));
-}
+	struct sched_loans *loans = t->sched->loans;
+	struct sched_usage own;
 
-/* Return: the last answer that may go ahead, from the sender of the first one; or NULL. */
-static const struct petal_letter *last_answer(const struct petal_letter *letter)
-{
-	const struct petal_letter *first = letter, *last = NULL;
-
-	while (first != NULL && !is_loan_answer(first))
-		first = first->next;
-	for (; first != NULL && letter != NULL &&
-	       !may_be_forwarded(letter, first->from);
-	     letter = letter->next)
-		if (is_loan_answer(letter) &&
-		    petal_address_equal(letter->from, first->from))
-			last = letter;
-	return last;
-}
-
-void sched_hasten_answers(struct cell *cell)
-{
-	const struct petal_letter *last = last_answer(cell->inbox.first);
-	struct petal_letter *ahead = NULL, **ahead_end = &ahead;
-	struct petal_letter **link = &cell->inbox.first, *letter = NULL;
-
-	if (last == NULL)
-		return;
-	while (letter != last) {
-		letter = *link;
-		if (!petal_address_equal(letter->from, last->from)) {
-			link = &letter->next;
-			continue;
-		}
-		if (letter->type < PETAL_RECORD_TYPE_OURS)
-			letter->flags |= PETAL_LETTER_HASTENED;
-		*link = letter->next;
-		*ahead_end = letter;
-		ahead_end = &letter->next;
+	pthread_mutex_lock(&loans->lock);
+	/* This finds the buffers that other processes have released. */
+	sched_usage_of_budget(loans, BUDGET_LENT);
+	own = sched_usage_of_lender(loans, address_of(t->sched, cell));
+	pthread_mutex_unlock(&loans->lock);
+	if (own.count <= cell->unrescued / 2 ||
+	    has_waited(t, own.count, 0, HOLD_NS * backlog_of(cell))) {
+		cell->refused_with = 0;
+		return false;
 	}
-	if (*link == NULL)
-		cell->inbox.end = link == &cell->inbox.first ? ahead_end : link;
-	*ahead_end = cell->inbox.first;
-	cell->inbox.first = ahead;
+	sched_refuse_loan(t, true);
+	return true;
 }

@@ -54,8 +54,8 @@ struct sched_usage {
 struct sched_buffer {
 	uint8_t *bytes;
 	struct petal_u32 users;
-	struct petal_u32 fates;     /* enum sched_fate */
-	struct petal_u32 has_reply; /* one has passed a flag of its gate */
+	struct petal_u32 fates;    /* enum sched_fate */
+	struct petal_u32 is_spent; /* the credit of a long copy: see cycle.c */
 	enum buffer_kind kind;
 	enum buffer_budget budget;   /* only if this process has allocated it */
 	struct petal_address lender; /* 0: no actor of this process */

@@ -287,7 +287,9 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->served = 0;
 	}
 	cell->allowance = 0;
+	cell->unrescued = UINT16_MAX;
 	cell->was_refused = false;
+	cell->has_forwarded = false;
 	cell->is_server = false;
 	cell->refused_with = 0;
 	cell->requests = 0;
@@ -563,9 +565,24 @@ static int handle_inside(struct thread *t, struct cell *cell,
 	return 0;
 }
 
+/* Puts the letter back. It has not begun, so loans may go ahead of it. */
+static int hold_back(struct thread *t, struct cell *cell,
+		     struct petal_letter *letter)
+{
+	petal_inbox_untake(&cell->inbox, letter);
+	collect(t, cell);
+	if (!cell->lives || !sched_keeps_holding(t, cell)) {
+		letter->flags &= (uint16_t)~PETAL_LETTER_HELD;
+		return 0;
+	}
+	return sched_hasten_loans(cell, letter->from) ? 0 : PETAL_ACTOR_LATER;
+}
+
 static RARE int deliver(struct thread *t, struct cell *cell,
 			struct petal_letter *letter)
 {
+	if (letter->flags & PETAL_LETTER_HELD)
+		return hold_back(t, cell, letter);
 	petal_letter_show(letter);
 	if (!is_for(t, cell, letter)) {
 		sched_send_back(t, cell, letter);
@@ -688,21 +705,23 @@ static void note_length(struct cell *cell, bool was_long)
 	cell->was_long = was_long;
 }
 
-/* An asker tries its refused message again. So answers cannot keep its backlog waiting for good. */
+/* The refused message comes first. So loans cannot keep the backlog waiting for good. */
 static RARE int resume(struct thread *t, struct cell *cell)
 {
+	const struct petal_address from = cell->inbox.first->from;
 	int outcome = deliver(t, cell, petal_inbox_take(&cell->inbox));
 
 	if (outcome == 0) {
 		collect(t, cell);
-		sched_hasten_answers(cell);
+		sched_hasten_loans(cell, from);
 	}
 	return outcome;
 }
 
 static bool has_refused_message(const struct cell *cell, int outcome)
 {
-	return outcome == PETAL_ACTOR_LATER && cell->asked != NULL &&
+	return outcome == PETAL_ACTOR_LATER &&
+	       (cell->asked != NULL || cell->allowance > 0) &&
 	       cell->inbox.first != NULL &&
 	       !(cell->inbox.first->flags &
 		 (PETAL_LETTER_CLOSED | PETAL_LETTER_HASTENED));
@@ -746,6 +765,9 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 		end(t, cell);
 	if (cell->lives)
 		cell->was_refused = has_refused_message(cell, outcome);
+	if (outcome != PETAL_ACTOR_LATER &&
+	    cell->inbox.count <= t->sched->options.inbox_max / 2)
+		set_starved(cell, false);
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

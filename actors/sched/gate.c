@@ -352,8 +352,11 @@ static uint32_t row_of(struct petal_address address)
 	return petal_address_index(address) % GATE_ROWS;
 }
 
-static bool is_full_there(const struct gate *gate, struct petal_address to)
+/* Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. */
+static uint32_t flag_there(const struct gate *gate, struct petal_address to)
 {
+	const uint64_t bits = (uint64_t)(GATE_FLAG_STARVED | GATE_FLAG_RATIONED)
+			      << PETAL_ADDRESS_GATE_SHIFT;
 	const struct petal_u64 *row = gate->theirs->full[row_of(to)];
 	uint64_t word = bring_out(gate, to).word;
 	unsigned others = 0;
@@ -361,41 +364,40 @@ static bool is_full_there(const struct gate *gate, struct petal_address to)
 	for (unsigned i = 0; i < GATE_ROW; i++) {
 		uint64_t full = petal_load(&row[i], PETAL_RELAXED);
 
-		if (full == word)
-			return true;
+		if ((full & ~bits) == word)
+			return petal_address_gate(
+				(struct petal_address){ full });
 		others += full != 0;
 	}
-	return others == GATE_ROW;
+	/* An actor without a place for its flag may starve, too. */
+	return others == GATE_ROW
+		       ? YOURS | GATE_FLAG_STARVED | GATE_FLAG_RATIONED
+		       : 0;
 }
 
-/* Whether this is the behaving actor's first reply to a long copy from @who that asks to pass. */
-static bool may_reply(const struct thread *t, struct petal_address who)
-{
-	struct sched_buffer *buffer;
-
-	if (t->letter == NULL || !(t->letter->flags & PETAL_LETTER_LOAN) ||
-	    !petal_address_equal(t->letter->from, who))
-		return false;
-	buffer = share_in(t->letter).buffer;
-	return buffer->budget == BUDGET_RECEIVED &&
-	       petal_swap(&buffer->has_reply, 1, PETAL_RELAXED) == 0;
-}
-
-/*
- * Call this with out_lock. Long copies would use up the other process's buffers. But one reply to
- * one frees a buffer here, and two actors that exchange them must not wait for each other.
- */
-static bool may_go_beyond(const struct thread *t, const struct gate *gate,
-			  struct petal_address to)
+/* Call this with out_lock. */
+static bool sends_long_copy(const struct thread *t, const struct gate *gate)
 {
 	const struct sched_share *share = t->share;
 
-	if (may_reply(t, to))
+	return share != NULL && share->length > PETAL_SCHED_LENGTH_MAX &&
+	       (gate->sharing != SHARING_YES ||
+		share->buffer->kind != BUFFER_SHARED);
+}
+
+static bool may_pass(struct thread *t, const struct gate *gate,
+		     struct petal_address to)
+{
+	const uint32_t flag = flag_there(gate, to);
+
+	if (flag == 0)
 		return true;
-	return sched_may_go_beyond(t) &&
-	       (share == NULL || share->length <= PETAL_SCHED_LENGTH_MAX ||
-		(gate->sharing == SHARING_YES &&
-		 share->buffer->kind == BUFFER_SHARED));
+	if (!sends_long_copy(t, gate))
+		return sched_may_go_beyond(t) ||
+		       (flag & GATE_FLAG_STARVED && sched_holds_up_loans(t));
+	return (flag == (YOURS | GATE_FLAG_STARVED) &&
+		(sched_may_go_beyond(t) || sched_holds_up_loans(t))) ||
+	       sched_spend_credit(t, to);
 }
 
 int sched_gate_may(struct thread *t, struct petal_address to)
@@ -409,11 +411,11 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 	if (is_open(gate)) {
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
-		err = gate->waiting == NULL && (!is_full_there(gate, to) ||
-						may_go_beyond(t, gate, to))
-			      ? 0
-			      : -EAGAIN;
+		err = gate->waiting == NULL && may_pass(t, gate, to) ? 0
+								     : -EAGAIN;
 	}
+	if (err == -EAGAIN && own_cell(t) != NULL && sends_long_copy(t, gate))
+		set_starved(own_cell(t), true);
 	pthread_mutex_unlock(&gate->out_lock);
 	return err == -EAGAIN ? sched_refuse(t, (struct petal_address){ 0 })
 			      : err;
@@ -616,16 +618,20 @@ static bool is_full_here(struct petal_sched *sched, struct petal_address to)
 			    : sched_is_full(sched, cell);
 }
 
-/* @who: 0: there is room again. */
+/* @who: 0: there is room again. @bits: GATE_FLAG_* */
 static void say_full(struct gate *gate, uint32_t row, uint32_t place,
-		     struct petal_address who)
+		     struct petal_address who, uint32_t bits)
 {
-	uint64_t word = who.word == 0 ? 0 : moved(who, YOURS, 0).word;
+	struct petal_u64 *flag = &gate->ours->full[row][place];
+	uint64_t word = who.word == 0 ? 0 : moved(who, YOURS | bits, 0).word;
+	uint64_t before = petal_load(flag, PETAL_RELAXED);
 
 	gate->full[row][place] = who;
-	petal_store(&gate->ours->full[row][place], word, PETAL_RELAXED);
+	if (word == before)
+		return;
+	petal_store(flag, word, PETAL_RELAXED);
 	/* Senders look again by themselves, but a router has to tell them. */
-	if (word == 0 && is_afar(gate))
+	if (before != 0 && is_afar(gate))
 		wake_other(gate);
 }
 
@@ -646,7 +652,7 @@ static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
 	 */
 	if (place == GATE_ROW)
 		return NULL;
-	say_full(gate, row, place, to);
+	say_full(gate, row, place, to, 0);
 	return &gate->unseen[row][place];
 }
 
@@ -667,6 +673,17 @@ static void ration_copies(struct petal_sched *sched, struct gate *gate,
 		petal_add(buffer->unseen, 1, PETAL_RELAXED);
 }
 
+static uint32_t bits_of(struct petal_sched *sched, const struct gate *gate,
+			struct petal_address who, bool is_rationed)
+{
+	const struct cell *cell = reach(sched, &who);
+
+	if (cell == NULL || !is_starved(cell) ||
+	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
+		return 0;
+	return GATE_FLAG_STARVED | (is_rationed ? GATE_FLAG_RATIONED : 0);
+}
+
 /*
  * Lowers the flags of actors that have room. Return: whether any flags are
  * left.
@@ -678,15 +695,21 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 	bool has_any = false;
 
 	for (uint32_t i = 0; i < GATE_ROW; i++) {
-		struct petal_address who = gate->full[row][i];
+		const struct petal_address who = gate->full[row][i];
+		bool is_rationed;
 
-		if (who.word != 0 &&
-		    (is_full_here(sched, who) ||
-		     (petal_load(&gate->unseen[row][i], PETAL_RELAXED) > 0 &&
-		      sched_copies_pile_up(sched))))
+		if (who.word == 0)
+			continue;
+		is_rationed = petal_load(&gate->unseen[row][i], PETAL_RELAXED) >
+				      0 &&
+			      sched_copies_pile_up(sched);
+		if (is_rationed || is_full_here(sched, who)) {
+			say_full(gate, row, i, who,
+				 bits_of(sched, gate, who, is_rationed));
 			has_any = true;
-		else if (who.word != 0)
-			say_full(gate, row, i, nobody);
+		} else {
+			say_full(gate, row, i, nobody, 0);
+		}
 	}
 	return has_any;
 }
@@ -888,7 +911,8 @@ static int copy_in(struct thread *t, struct gate *gate,
 	letter->flags |= view->type &
 			 (is_message(letter)
 				  ? PETAL_LETTER_ANSWER | PETAL_LETTER_TRACED |
-					    PETAL_LETTER_PERSONAL
+					    PETAL_LETTER_PERSONAL |
+					    PETAL_LETTER_FORWARDED
 				  : PETAL_LETTER_URGENT);
 	if (!sched_trace_is_sound(letter)) {
 		drop_letter(t, letter);

@@ -35,6 +35,13 @@
 #define GATE_ROWS 64u /* rows of flags */
 #define GATE_ROW 8u   /* flags in a row, which is a cache line */
 
+/*
+ * A flag is an address, whose gate number is 1 plus these bits. Only a scheduler that knows loans
+ * gets them. Routers pass them on.
+ */
+#define GATE_FLAG_STARVED 2u  /* the actor waits for a buffer: see cycle.c */
+#define GATE_FLAG_RATIONED 4u /* it has its share of long copies */
+
 /* The flags of one side. */
 struct gate_side {
 	struct petal_u64 full[GATE_ROWS][GATE_ROW]; /* addresses; 0: none */

@@ -90,14 +90,17 @@ enum petal_letter_flag {
 	PETAL_LETTER_CLOSED = 4,
 	PETAL_LETTER_TRACED = 8,    /* ends in a struct petal_trace */
 	PETAL_LETTER_PERSONAL = 16, /* not for successors of the receiver */
-	/* sent on to oneself: for successors, too */
-	PETAL_LETTER_PUT_OFF = 32,
+	/* A request: its "from" is not its sender. A loan: its sender has forwarded requests. */
+	PETAL_LETTER_FORWARDED = 32,
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
 	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
-	/* These two exist only in an inbox, so a gate has other uses for their bits. */
-	PETAL_LETTER_FORWARDED = 256, /* its "from" is not its sender */
-	PETAL_LETTER_HASTENED = 512,  /* it has passed the backlog */
+	/* The others exist only in an inbox, so a gate has other uses for their bits. */
+	PETAL_LETTER_PUT_OFF =
+		256, /* sent on to oneself: for successors, too */
+	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
+	PETAL_LETTER_HELD =
+		1024, /* it waits for buffers before it begins: see cycle.c */
 };
 
 /* Letters of one size, linked by next. */

@@ -25,7 +25,9 @@ static bool has_room(const struct petal_sched *sched, const struct cell *cell,
 
 bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
 {
-	return !has_room(sched, cell, petal_load(&cell->woken, PETAL_RELAXED));
+	return !has_room(sched, cell,
+			 petal_load(&cell->woken, PETAL_RELAXED) &
+				 ~CELL_STARVED);
 }
 
 /*
@@ -50,7 +52,8 @@ int sched_may_put(struct thread *t, struct petal_address to,
 		t->pass.word = 0;
 		return 0;
 	}
-	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t))
+	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t) ||
+	    (is_starved(cell) && sched_holds_up_loans(t)))
 		return 0;
 	sched_wait_with_debts(&t->sched->letters, own_cell(t), cell);
 	return sched_refuse(t, to);
@@ -310,7 +313,9 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	letter->type = type;
 	letter->tries = 0;
 	letter->flags &= PETAL_LETTER_TRACED | PETAL_LETTER_LOAN;
-	if (cell != NULL && letter->request != 0)
+	own_cell(t)->has_forwarded |= letter->request != 0;
+	if (letter->request != 0 ||
+	    (share != NULL && own_cell(t)->has_forwarded))
 		letter->flags |= PETAL_LETTER_FORWARDED;
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;

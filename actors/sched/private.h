@@ -73,6 +73,8 @@
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
 
 #define CELL_BYTES 256u
+/* The actor was refused a buffer, and its inbox has been crowded since. Senders read this. */
+#define CELL_STARVED (1u << 31)
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
 /* To an input: no letter has this struct sched_buffer any more. */
@@ -103,8 +105,9 @@ struct cell {
 			struct petal_letter *waiters; /* tickets, in a circle */
 			struct sched_wait *wait;    /* see room.c; NULL: none */
 			struct petal_letter *loans; /* its handles: see loan.c */
-			uint32_t served; /* letters since it last offered room */
+			uint16_t served; /* letters since it last offered room */
 			/* See allowance.c. */
+			uint16_t unrescued; /* most of its buffers that came without a rescue */
 			uint16_t allowance : 14;
 			uint16_t was_refused : 1; /* for its first letter, which is no answer */
 			uint16_t is_server : 1; /* it has answered by a loan */
@@ -113,7 +116,7 @@ struct cell {
 			uint32_t pools; /* the pool's field "length" */
 			/* the generation of the first actor that had a kept inbox */
 			uint32_t oldest;
-			/* tickets that are out; senders read this, and the pool never writes it */
+			/* tickets that are out, and CELL_STARVED; the pool never writes it */
 			struct petal_u32 woken;
 		};
 	};
@@ -124,7 +127,8 @@ struct cell {
 	int reason;                  /* why the actor ends */
 	bool lives;
 	bool ended; /* returns to the pool at its next rest */
-	bool is_linked;
+	bool is_linked : 1;
+	bool has_forwarded : 1; /* a request */
 	bool traps_exits : 1;
 	bool was_long : 1;    /* last turn, without many letters */
 	bool is_slow : 1;     /* the turn before was long, too */
@@ -524,6 +528,21 @@ static inline struct petal_address address_of(const struct petal_sched *sched,
 				petal_load(&cell->generation, PETAL_RELAXED));
 }
 
+static inline bool is_starved(const struct cell *cell)
+{
+	return petal_load(&cell->woken, PETAL_RELAXED) & CELL_STARVED;
+}
+
+/* Only the actor's own turn may call this. */
+static inline void set_starved(struct cell *cell, bool starves)
+{
+	if (is_starved(cell) != starves)
+		petal_store(&cell->woken,
+			    petal_load(&cell->woken, PETAL_RELAXED) ^
+				    CELL_STARVED,
+			    PETAL_RELAXED);
+}
+
 /* buffer.c */
 int sched_open_loans(struct petal_sched *sched);
 void sched_close_loans(struct petal_sched *sched);
@@ -543,13 +562,25 @@ enum sched_fate {
 /* Tells an input what has become of a letter, which may be any letter. */
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
-/* allowance.c */
+/* cycle.c */
+/* Whether the behaving actor keeps a buffer of another actor from coming back. */
+bool sched_holds_up_loans(const struct thread *t);
+/* Whether the behaving actor may send a long copy past any flag, because it will then free one. */
+bool sched_spend_credit(struct thread *t, struct petal_address to);
 /*
- * The buffers that an asker has waited for may lie in answers behind its backlog. So those of one
- * server go first, with its earlier messages. Call this only between two messages, because a
- * behaviour that has returned PETAL_ACTOR_LATER may be in the middle of one.
+ * Lets the loans of one sender other than @last go ahead of the backlog, with its earlier messages.
+ * The first letter must not be one that has begun. Return: whether there were any.
  */
-void sched_hasten_answers(struct cell *cell);
+bool sched_hasten_loans(struct cell *cell, struct petal_address last);
+/*
+ * Whether a starved lender has a loan behind the behaving actor's present message. If so, the next
+ * message of the same type gets PETAL_LETTER_HELD.
+ */
+bool sched_closes_cycle(const struct thread *t);
+
+/* allowance.c */
+/* Whether a letter with PETAL_LETTER_HELD has to wait. That counts as a refused loan. */
+bool sched_keeps_holding(struct thread *t, struct cell *cell);
 
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);
@@ -819,6 +850,9 @@ static inline int write_content(struct thread *t, uint32_t type,
 
 	if (err == 0 && is_loan)
 		sched_attach(*ret_letter);
+	if (err == 0 && is_loan && own_cell(t) != NULL &&
+	    own_cell(t)->has_forwarded)
+		(*ret_letter)->flags |= PETAL_LETTER_FORWARDED;
 	return err;
 }
 

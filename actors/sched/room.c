@@ -30,6 +30,7 @@
  * expire.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "actors/sched/private.h"
 
@@ -240,6 +241,8 @@ int sched_refuse_loan(struct thread *t, bool has_allowance)
 {
 	struct petal_address by = { 0 };
 
+	if (own_cell(t) != NULL)
+		set_starved(own_cell(t), true);
 	if (t->sched->options.threads > 0)
 		by.word = has_allowance ? LOAN_ALLOWANCE : LOAN_BUDGET;
 	return sched_refuse(t, by);
@@ -253,6 +256,8 @@ static bool is_waiting_lender(const struct cell *cell)
 /* Buffers come back, although this actor may need more, and then stays in the list. */
 void sched_note_loan(struct thread *t)
 {
+	if (own_cell(t) != NULL && own_cell(t)->unrescued < UINT16_MAX)
+		own_cell(t)->unrescued++;
 	if (!is_waiting_lender(own_cell(t)))
 		return;
 	pthread_mutex_lock(&t->sched->waits.lock);
@@ -323,7 +328,7 @@ static bool is_too_soon(const struct thread *t, const struct cell *cell,
 {
 	uint32_t quarter = t->sched->options.inbox_max / 4;
 
-	return room < quarter && cell->served < quarter &&
+	return room < quarter && cell->served < MIN(quarter, UINT16_MAX) &&
 	       cell->inbox.count > 0 && !cell->was_long;
 }
 
@@ -335,7 +340,7 @@ void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 				? room
 				: room / ROOM_EACH + (room % ROOM_EACH != 0);
 
-	cell->served += done;
+	cell->served = (uint16_t)MIN(cell->served + done, UINT16_MAX);
 	if (!is_stuck && is_too_soon(t, cell, room))
 		return;
 	cell->served = 0;
@@ -346,7 +351,7 @@ void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 		most = t->sched->options.inbox_max / 2;
 	petal_inbox_show_count(&cell->inbox);
 	for (uint32_t woken = woken_of(cell);
-	     cell->waiters != NULL && woken < most;) {
+	     cell->waiters != NULL && (woken & ~CELL_STARVED) < most;) {
 		woken += wake_first(t, cell);
 		petal_store(&cell->woken, woken, PETAL_RELAXED);
 	}

@@ -1,0 +1,627 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Loans that flow in a cycle, behind a feeder that keeps the clients' inboxes full:
+ *
+ *    feeder -> (router) -> client -> (relays) -> server
+ *                            ^---- notes, reply ----'
+ *
+ * Harder: PETAL_TEST_HARDER=100 for a hundred times as many cycles.
+ */
+#include "tests/doubles/one_sched.h"
+
+#include <poll.h>
+#include <stdatomic.h>
+
+#include "actors/loan.h"
+
+#define BUDGET_BYTES (UINT64_C(8) << 20)
+#define BUDGET_BUFFERS 512u
+#define SHORT_BYTES 100u
+#define LONG_BYTES (128u << 10)
+#define CLIENTS_MAX 3u
+#define PEERS_MAX 3u
+
+enum { JOB = 1, WORK, NOTE, REPLY, RESUME };
+
+/* Where the server runs. */
+enum place { TOGETHER, IN_PLACE, AS_COPIES };
+
+struct cycle {
+	uint32_t jobs, clients, relays, inbox_max;
+	uint32_t parts, notes; /* of the work for a job; before a reply */
+	uint32_t job_bytes, work_bytes, note_bytes,
+		reply_bytes; /* 0: a plain message */
+	bool has_router, asks, defers;
+};
+
+/* The beginning of each message. */
+struct order {
+	uint32_t client, number;
+};
+
+struct party {
+	struct petal_sched *sched;
+	struct petal_address next;
+	struct petal_address clients[CLIENTS_MAX];
+	uint32_t index, done, sent, notes;
+	atomic_uint replies;
+};
+
+/* The content of the server's timer. */
+struct task {
+	struct order order;
+	struct petal_address from;
+	uint32_t request;
+	struct petal_loan *kept;
+};
+
+static struct cycle cycle;
+static struct party clients[CLIENTS_MAX], others[CLIENTS_MAX + 4];
+static unsigned other_count;
+static atomic_uint most_lent;
+static char *directory;
+
+static int lend(struct party *p, uint32_t length, struct order order,
+		struct petal_loan **ret_loan)
+{
+	struct petal_loan_counts counts = { .size = sizeof(counts) };
+	int err = length == 0 ? 0
+			      : petal_sched_loan(p->sched, length, ret_loan);
+
+	if (length == 0 || err < 0)
+		return err;
+	memcpy(petal_loan_bytes(*ret_loan), &order, sizeof(order));
+	assert_ok(petal_sched_loan_counts(p->sched, &counts));
+	if (counts.lent > most_lent)
+		most_lent = counts.lent;
+	return 0;
+}
+
+static int send_order(struct party *p, struct petal_address to, uint32_t type,
+		      uint32_t length, struct order order)
+{
+	struct petal_loan *loan = NULL;
+	int err = lend(p, length, order, &loan);
+
+	if (err == 0)
+		err = loan != NULL ? petal_sched_send_loan(p->sched, to, type,
+							   loan, length)
+				   : petal_sched_send(p->sched, to, type,
+						      &order, sizeof(order));
+	petal_sched_release(p->sched, loan);
+	return err;
+}
+
+static int ask_order(struct party *p, uint32_t type, uint32_t length,
+		     struct order order)
+{
+	struct petal_loan *loan = NULL;
+	int err = lend(p, length, order, &loan);
+	uint32_t request;
+
+	if (err == 0 && loan != NULL)
+		err = petal_sched_ask_loan(p->sched, p->next, type, loan,
+					   length, PETAL_CLOCK_NEVER, &request);
+	else if (err == 0)
+		err = petal_sched_ask(p->sched, p->next, type, &order,
+				      sizeof(order), PETAL_CLOCK_NEVER,
+				      &request);
+	petal_sched_release(p->sched, loan);
+	return err;
+}
+
+static int answer_task(struct party *p, const struct task *task)
+{
+	struct petal_loan *loan = NULL;
+	int err = lend(p, cycle.reply_bytes, task->order, &loan);
+
+	if (err == 0 && loan != NULL)
+		err = petal_sched_answer_loan(p->sched, task->from,
+					      task->request, REPLY, loan,
+					      cycle.reply_bytes);
+	else if (err == 0)
+		err = petal_sched_answer(p->sched, task->from, task->request,
+					 REPLY, &task->order,
+					 sizeof(task->order));
+	petal_sched_release(p->sched, loan);
+	return err;
+}
+
+static struct order order_in(const struct petal_mail *mail)
+{
+	struct order order;
+
+	memcpy(&order, mail->bytes, sizeof(order));
+	return order;
+}
+
+static int feed(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	(void)mail;
+	for (; p->sent < cycle.jobs; p->sent++) {
+		const struct order order = { p->index, p->sent };
+		int err = cycle.has_router
+				  ? ask_order(p, JOB, cycle.job_bytes, order)
+				  : send_order(p, p->next, JOB, cycle.job_bytes,
+					       order);
+
+		if (err < 0)
+			return outcome_of(err);
+	}
+	return 0;
+}
+
+static int route(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	return outcome_of(petal_sched_forward(
+		p->sched, p->clients[order_in(mail).client], JOB));
+}
+
+/* Checks the order of each sender's messages. */
+static int run_client(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	const struct order order = order_in(mail);
+	struct party *p = state;
+	int err;
+
+	(void)actor;
+	if (mail->type != JOB) {
+		assert_int_equal(p->sent % cycle.parts, 0);
+		assert_int_equal(order.number, p->replies);
+		assert_int_equal(mail->type,
+				 p->notes < cycle.notes ? NOTE : REPLY);
+		p->notes = mail->type == NOTE ? p->notes + 1 : 0;
+		p->replies += mail->type == REPLY;
+		return 0;
+	}
+	assert_int_equal(order.number, p->sent / cycle.parts);
+	do {
+		const struct order part = { order.client, p->sent };
+
+		err = cycle.asks ? ask_order(p, WORK, cycle.work_bytes, part)
+				 : send_order(p, p->next, WORK,
+					      cycle.work_bytes, part);
+	} while (err == 0 && ++p->sent % cycle.parts != 0);
+	return outcome_of(err);
+}
+
+static int relay(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	return outcome_of(
+		cycle.asks ? petal_sched_forward(p->sched, p->next, WORK)
+			   : send_order(p, p->next, WORK, cycle.work_bytes,
+					order_in(mail)));
+}
+
+static int serve(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct task task = { order_in(mail), mail->from, mail->request, NULL };
+	struct party *p = state;
+	int err = 0;
+
+	(void)actor;
+	if (mail->type == RESUME) {
+		memcpy(&task, mail->bytes, sizeof(task));
+	} else if (cycle.defers) {
+		if (cycle.work_bytes > 0)
+			assert_ok(petal_sched_keep(p->sched, &task.kept));
+		err = petal_sched_send(p->sched, petal_sched_self(p->sched),
+				       RESUME, &task, sizeof(task));
+		if (err < 0)
+			petal_sched_release(p->sched, task.kept);
+		return outcome_of(err);
+	}
+	for (; err == 0 && p->done < cycle.notes; p->done += err == 0)
+		err = send_order(p, p->clients[task.order.client], NOTE,
+				 cycle.note_bytes, task.order);
+	if (err == 0)
+		err = cycle.asks ? answer_task(p, &task)
+				 : send_order(p, p->clients[task.order.client],
+					      REPLY, cycle.reply_bytes,
+					      task.order);
+	if (err < 0)
+		return outcome_of(err);
+	p->done = 0;
+	return petal_sched_release(p->sched, task.kept);
+}
+
+/* ---- building ---- */
+
+static struct petal_sched *open_process(unsigned index, enum place place,
+					uint32_t inbox_max)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .arena_bytes = BUDGET_BYTES };
+	char home[108], folder[256];
+
+	snprintf(home, sizeof(home), "%s/p%u", directory, index);
+	snprintf(folder, sizeof(folder), "%s/loans%u", directory,
+		 place == AS_COPIES ? index : 0);
+	open_with((struct petal_sched_options){
+		.threads = 1, .home = home, .inbox_max = inbox_max });
+	setup.folder = folder;
+	assert_ok(petal_sched_loan_memory(sched, &setup));
+	return sched;
+}
+
+/* The address that an actor of the process @index has in @from. */
+static struct petal_address import(struct petal_sched *from,
+				   struct petal_sched *owner, unsigned index,
+				   struct petal_address actor)
+{
+	static unsigned serial;
+	const uint64_t until_ns = petal_clock_now_ns() + PETAL_S(60);
+	char name[32], far[48];
+
+	if (from == owner)
+		return actor;
+	snprintf(name, sizeof(name), "a%u", serial++);
+	snprintf(far, sizeof(far), "%s@p%u", name, index);
+	assert_ok(petal_sched_name(owner, actor, name));
+	while (petal_sched_find(from, far, &actor) < 0) {
+		assert_true(petal_clock_now_ns() < until_ns);
+		poll(NULL, 0, 1);
+	}
+	return actor;
+}
+
+static struct party *add_party(struct petal_sched *owner,
+			       struct petal_address next)
+{
+	others[other_count] = (struct party){ .sched = owner, .next = next };
+	sched = owner;
+	return &others[other_count++];
+}
+
+static void start_feeder(struct petal_sched *owner, struct petal_address to,
+			 uint32_t client)
+{
+	struct party *feeder = add_party(owner, to);
+
+	feeder->index = client;
+	assert_ok(
+		petal_sched_send(owner, spawn(feed, feeder, 0), JOB, NULL, 0));
+}
+
+static void build(struct petal_sched *here, struct petal_sched *there)
+{
+	struct petal_address next = { 0 }, by;
+	struct party *server, *router;
+
+	other_count = most_lent = 0;
+	server = add_party(there, next);
+	next = import(here, there, 1, spawn(serve, server, 0));
+	for (unsigned i = 0; i < cycle.relays; i++)
+		next = spawn(relay, add_party(here, next), 0);
+	router = add_party(here, next);
+	by = spawn(route, router, 0);
+	for (unsigned i = 0; i < cycle.clients; i++) {
+		clients[i] = (struct party){ .sched = here, .next = next };
+		router->clients[i] = spawn(run_client, &clients[i], 0);
+		server->clients[i] = import(there, here, 0, router->clients[i]);
+	}
+	for (unsigned i = 0; i < cycle.clients; i++)
+		start_feeder(here, cycle.has_router ? by : router->clients[i],
+			     i);
+}
+
+static uint32_t any_of(uint64_t *seed, uint32_t a, uint32_t b, uint32_t c)
+{
+	return (uint32_t[]){ a, b, c }[petal_test_random(seed) % 3];
+}
+
+static void draw_cycle(uint64_t seed)
+{
+	cycle.clients = any_of(&seed, 1, 1, CLIENTS_MAX);
+	cycle.relays = any_of(&seed, 0, 1, 2);
+	cycle.notes = any_of(&seed, 0, 1, 3);
+	cycle.inbox_max = any_of(&seed, 16, 200, 1024);
+	cycle.work_bytes = any_of(&seed, 0, SHORT_BYTES, LONG_BYTES);
+	cycle.reply_bytes = any_of(&seed, 0, SHORT_BYTES, LONG_BYTES);
+	cycle.has_router = any_of(&seed, false, false, true);
+	cycle.asks = petal_test_random(&seed) % 2;
+	cycle.defers = any_of(&seed, false, false, true);
+	cycle.job_bytes = any_of(&seed, 0, 0, SHORT_BYTES);
+	cycle.note_bytes = any_of(&seed, 0, 0, LONG_BYTES);
+	cycle.parts = any_of(&seed, 1, 1, 6);
+	cycle.jobs = 3000 / cycle.clients / cycle.parts;
+}
+
+static unsigned replies(void)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < cycle.clients; i++)
+		count += clients[i].replies;
+	return count;
+}
+
+static bool is_done(void)
+{
+	return replies() == cycle.clients * cycle.jobs * cycle.parts;
+}
+
+static bool report(uint64_t number, bool is_right)
+{
+	if (is_right)
+		return true;
+	print_error(
+		"cycle %llu: %u replies, %u buffers at once; %u clients, %u relays, inbox %u, "
+		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s\n",
+		(unsigned long long)number, replies(), (unsigned)most_lent,
+		cycle.clients, cycle.relays, cycle.inbox_max, cycle.job_bytes,
+		cycle.parts, cycle.work_bytes, cycle.notes, cycle.note_bytes,
+		cycle.reply_bytes, cycle.has_router ? ", router" : "",
+		cycle.asks ? ", asks" : "", cycle.defers ? ", defers" : "");
+	return false;
+}
+
+/* ---- tests ---- */
+
+static void cycles__flow_within_a_process(void **state)
+{
+	unsigned failures = 0;
+
+	(void)state;
+	for (uint64_t number = 1; number <= petal_test_rounds(50); number++) {
+		const struct petal_channel_setup setup = {
+			.size = sizeof(setup), .arena_bytes = BUDGET_BYTES
+		};
+
+		draw_cycle(number);
+		open_with((struct petal_sched_options){ .actors_max = 100,
+							.inbox_max =
+								cycle.inbox_max,
+							.seed = number });
+		assert_ok(petal_sched_loan_memory(sched, &setup));
+		build(sched, sched);
+		for (uint64_t now_ns = 0; now_ns <= PETAL_S(5);)
+			now_ns = petal_sched_run(sched, now_ns);
+		failures += !report(
+			number, is_done() && most_lent <= 3 * BUDGET_BUFFERS);
+		petal_sched_close(sched);
+	}
+	assert_int_equal(failures, 0);
+}
+
+static bool await_replies(void)
+{
+	uint64_t until_ns = 0;
+
+	for (unsigned seen = UINT32_MAX; !is_done(); poll(NULL, 0, 1)) {
+		if (replies() != seen)
+			until_ns = petal_clock_now_ns() + PETAL_S(20);
+		seen = replies();
+		if (petal_clock_now_ns() > until_ns)
+			return false;
+	}
+	return true;
+}
+
+static void play_between_processes(enum place place)
+{
+	unsigned failures = 0;
+
+	for (uint64_t number = 1; number <= petal_test_rounds(12); number++) {
+		struct petal_sched *both[2];
+
+		draw_cycle(number);
+		for (unsigned i = 0; i < 2; i++)
+			both[i] = open_process(i, place, cycle.inbox_max);
+		build(both[0], both[1]);
+		failures += !report(number, await_replies());
+		for (unsigned i = 0; i < 2; i++)
+			petal_sched_close_within(both[i], PETAL_MS(100));
+	}
+	assert_int_equal(failures, 0);
+}
+
+static void cycles__flow_between_processes_in_place(void **state)
+{
+	(void)state;
+	play_between_processes(IN_PLACE);
+}
+
+static void cycles__flow_between_processes_as_copies(void **state)
+{
+	(void)state;
+	play_between_processes(AS_COPIES);
+}
+
+/* Sends a copy for each job, and counts those that it gets. */
+static int exchange(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	if (mail->type == JOB)
+		return outcome_of(send_order(p, p->next, WORK, LONG_BYTES,
+					     order_in(mail)));
+	assert_int_equal(order_in(mail).number, p->replies++);
+	return 0;
+}
+
+static void copies__go_round_peers_whose_inboxes_are_full(void **state)
+{
+	(void)state;
+	for (unsigned round = 0; round < 4; round++) {
+		struct petal_address peers[PEERS_MAX];
+
+		cycle = (struct cycle){ .jobs = 1500,
+					.parts = 1,
+					.clients = 2 + round % 2,
+					.inbox_max = round < 2 ? 16 : 1024 };
+		other_count = 0;
+		for (unsigned i = 0; i < cycle.clients; i++) {
+			clients[i] = (struct party){ .sched = open_process(
+							     i, AS_COPIES,
+							     cycle.inbox_max) };
+			peers[i] = spawn(exchange, &clients[i], 0);
+		}
+		for (unsigned i = 0; i < cycle.clients; i++) {
+			unsigned next = (i + 1) % cycle.clients;
+
+			clients[i].next = import(clients[i].sched,
+						 clients[next].sched, next,
+						 peers[next]);
+		}
+		for (unsigned i = 0; i < cycle.clients; i++)
+			start_feeder(clients[i].sched, peers[i], i);
+		assert_true(report(round, await_replies()));
+		for (unsigned i = 0; i < cycle.clients; i++)
+			petal_sched_close(clients[i].sched);
+	}
+}
+
+/* ---- the limits of these rules ---- */
+
+static int never_read(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)state;
+	(void)mail;
+	return PETAL_ACTOR_LATER;
+}
+
+/* Sends a message of work_bytes for each one that it gets. */
+static int pass_on(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	struct party *p = state;
+	int err =
+		send_order(p, p->next, WORK, cycle.work_bytes, order_in(mail));
+
+	(void)actor;
+	p->sent += err == 0;
+	return outcome_of(err);
+}
+
+/* Feeders -> a stage -> a stuck consumer. Returns the stage. */
+static struct party *run_stuck_stage(unsigned feeders, uint32_t work_bytes)
+{
+	struct petal_address address;
+	struct party *stage;
+
+	cycle = (struct cycle){ .jobs = 100000,
+				.job_bytes = SHORT_BYTES,
+				.work_bytes = work_bytes };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100,
+						.inbox_max = 1000 });
+	stage = add_party(sched, spawn(never_read, NULL, 0));
+	address = spawn(pass_on, stage, 0);
+	for (unsigned i = 0; i < feeders; i++)
+		start_feeder(sched, address, i);
+	for (uint64_t now_ns = 0; now_ns <= PETAL_S(600);)
+		now_ns = petal_sched_run(sched, now_ns);
+	petal_sched_close(sched);
+	return stage;
+}
+
+static void holder__stops_at_a_full_inbox_that_needs_no_buffer(void **state)
+{
+	(void)state;
+	assert_int_equal(run_stuck_stage(1, 0)->sent, 1000);
+}
+
+static void stage__with_two_inputs_stops_before_a_stuck_consumer(void **state)
+{
+	(void)state;
+	assert_in_range(run_stuck_stage(2, SHORT_BYTES)->sent, 2,
+			BUDGET_BUFFERS * 5 / 4);
+}
+
+/* Forwards each request to the client, and then sends it a loan. */
+static int forward_and_reply(struct petal_actor *actor, void *state,
+			     const struct petal_mail *mail)
+{
+	const struct order order = order_in(mail);
+	struct party *p = state;
+
+	(void)actor;
+	if (mail->type == JOB) {
+		assert_ok(petal_sched_send(p->sched, petal_sched_self(p->sched),
+					   RESUME, &order, sizeof(order)));
+		return petal_sched_forward(p->sched, p->next, JOB);
+	}
+	return outcome_of(send_order(p, p->next, REPLY, SHORT_BYTES, order));
+}
+
+/* Each job has to wait once, while a request is open. */
+static int check_order(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	if (mail->type == REPLY) {
+		assert_in_range(order_in(mail).number + 1, 1, p->sent);
+		p->replies++;
+		return 0;
+	}
+	if (++p->done % 2 == 1) {
+		assert_ok(ask_order(p, WORK, 0, order_in(mail)));
+		return PETAL_ACTOR_LATER;
+	}
+	p->sent++;
+	return 0;
+}
+
+static void
+loan__never_passes_a_request_that_its_sender_has_forwarded(void **state)
+{
+	(void)state;
+	cycle = (struct cycle){ .jobs = 100, .has_router = true };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100 });
+	clients[0] =
+		(struct party){ .sched = sched, .next = spawn(idle, NULL, 0) };
+	start_feeder(sched,
+		     spawn(forward_and_reply,
+			   add_party(sched, spawn(check_order, &clients[0], 0)),
+			   0),
+		     0);
+	for (unsigned i = 0; i < 2 * cycle.jobs; i++)
+		petal_sched_run(sched, 0);
+	assert_int_equal(clients[0].replies, cycle.jobs);
+	petal_sched_close(sched);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(cycles__flow_within_a_process),
+		cmocka_unit_test(cycles__flow_between_processes_in_place),
+		cmocka_unit_test(cycles__flow_between_processes_as_copies),
+		cmocka_unit_test(copies__go_round_peers_whose_inboxes_are_full),
+		cmocka_unit_test(
+			holder__stops_at_a_full_inbox_that_needs_no_buffer),
+		cmocka_unit_test(
+			stage__with_two_inputs_stops_before_a_stuck_consumer),
+		cmocka_unit_test(
+			loan__never_passes_a_request_that_its_sender_has_forwarded),
+	};
+	int failures;
+
+	directory = petal_test_tmpdir();
+	setenv("PETAL_CHANNEL_DIR", directory, 1);
+	failures = cmocka_run_group_tests(tests, NULL, NULL);
+	petal_test_tmpdir_remove(directory);
+	return failures;
+}
