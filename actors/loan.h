@@ -57,16 +57,23 @@ extern "C" {
  *
  * Cycles: replies and acknowledgements may flow back to a lender whose inbox is full of other work.
  * The messages of each sender always keep their order.
- * - An actor that holds up loans may exceed the inbox_max of an actor that waits for buffers.
- * - After a message that had to wait, the loans of another sender may go ahead of the backlog.
- * - An actor that needs buffers to come to such loans gets them, one each 2 ms to 32 ms at first.
+ * - An actor that holds up loans may exceed the inbox_max of an actor that waits for buffers. Its
+ *   messages to the sender of its present loan have no limit. For others the limit doubles, and
+ *   doubles again after each stall, which has to last four times as long as the one before.
+ * - After a message that had to wait, replies may go ahead of the backlog. These are answers with
+ *   loans, and another sender's loans. While the actor has handles, they are also plain answers,
+ *   and the messages that a receiver has sent back while it handled a loan. So an actor that keeps
+ *   its loans until they are confirmed must get the confirmation in one of these ways.
+ * - An actor that needs buffers to come to such replies gets them, after 2 ms to 32 ms at first.
+ *   This wait doubles with each quarter of a budget, or 1,024 buffers, that such grants have added.
  *   Its next message of that type then waits until half of its buffers are back, or until none has
  *   come back for 0.4 s.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If
  * actors keep so many that the budget is used up, all messages of a process that sends another one
- * wait. A copy of up to PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory, as a plain
+ * wait. While the process cannot send its own copies, it exceeds that budget, with the logarithm of
+ * time. A copy of up to PETAL_SCHED_LENGTH_MAX bytes takes the scheduler's memory, as a plain
  * message does.
  *
  * An actor that gets no loan and returns PETAL_ACTOR_LATER sleeps until a buffer comes back. Each

@@ -23,6 +23,7 @@
 #include <sys/param.h>
 
 #include "actors/sched/buffer.h"
+#include "shm/mix.h"
 
 #define PARTS 16u /* of the budget: the unit of all amounts here */
 
@@ -32,13 +33,18 @@
 #define LEVEL_DOWNSTREAM 5u /* more, if its input lies beyond the budget, too */
 
 #define STAGE_WAIT_NS PETAL_MS(400)
-#define RESCUE_WAIT_NS PETAL_MS(32)
-#define HOLD_NS PETAL_MS(400) /* without a buffer that comes back */
 #define SOURCE_WAIT_NS PETAL_S(1)
 /* A wait is divided by the actor's backlog, up to this. */
 #define BACKLOG_MAX 16u
 /* A source with so many parts is what the budget has to stop. */
 #define SOURCE_PARTS_MAX 4u
+
+#define RESCUE_WAIT_NS PETAL_MS(32)
+#define RESCUES_EACH_PART 256u /* buffers */
+#define STALL_NS PETAL_MS(400) /* without a buffer that comes back */
+#define COPY_WAIT_NS PETAL_MS(10)
+#define SEARCHED_EACH_POLL 4096u /* letters */
+#define HUNGER_MAX 16u
 
 #define STAKE_PARTS_MIN 2u
 #define STAKE_EACH_DOUBLING 8u
@@ -194,25 +200,94 @@ static bool raise_allowance(struct thread *t, struct sched_usage own,
 	return true;
 }
 
-/* The wait also doubles with the buffers that rescues have added. */
-static bool rescue(struct thread *t, struct sched_usage own)
+/* Doubles with each quarter of a budget. */
+static uint64_t grown_ns(uint64_t wait_ns, uint64_t parts)
+{
+	return wait_ns << MIN(parts / (PARTS / 4), DOUBLINGS_MAX);
+}
+
+/* One message may need many buffers, and short ones cost little. */
+static uint64_t rescued_parts(struct sched_loans *loans, uint32_t more_bytes)
+{
+	const struct sched_usage all =
+		sched_usage_of_budget(loans, BUDGET_RESCUES);
+
+	return MAX(all.count / RESCUES_EACH_PART,
+		   (all.bytes + more_bytes) * PARTS / loans->budget_bytes);
+}
+
+/* A stuck actor is polled for good, so it searches a long inbox only now and then. */
+static bool may_search(const struct thread *t)
+{
+	return t->sched->options.threads == 0 ||
+	       petal_mix(now_of(t)) %
+			       (own_cell(t)->inbox.count / SEARCHED_EACH_POLL +
+				1) ==
+		       0;
+}
+
+/* A message that went ahead, and needs buffers itself, was probably no reply. */
+static enum sched_trust trust_of(struct thread *t, uint32_t count,
+				 uint32_t added)
 {
 	struct cell *cell = own_cell(t);
-	const uint32_t unrescued = MIN(cell->unrescued, own.count);
-	const uint64_t doublings =
-		(stake_of(t, (struct sched_usage){ 0 }, BUDGET_STAGES) +
-		 own.count - unrescued) /
-		STAKE_EACH_DOUBLING;
 
-	if (!has_waited(t, own.count, 0,
-			RESCUE_WAIT_NS << MIN(doublings, DOUBLINGS_MAX)) ||
-	    !sched_closes_cycle(t))
+	if (t->letter->flags & PETAL_LETTER_HASTENED)
+		cell->trust = TRUST_MARKED;
+	return has_waited(t, count, 0,
+			  grown_ns(STALL_NS, added) * backlog_of(cell))
+		       ? TRUST_ANY
+		       : cell->trust;
+}
+
+/* The actor waits for each doubling of its rescued buffers, and for each part that they add. */
+static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
+{
+	struct sched_loans *loans = t->sched->loans;
+	struct cell *cell = own_cell(t);
+	const uint32_t unrescued = MIN(cell->unrescued, own.count);
+	const uint32_t added = own.count - unrescued;
+	const uint64_t parts = rescued_parts(loans, 0);
+
+	if (t->letter == NULL)
+		return false;
+	if (((added & (added - 1)) == 0 ||
+	     rescued_parts(loans, length) > parts) &&
+	    (!has_waited(t, own.count, 0, grown_ns(RESCUE_WAIT_NS, parts)) ||
+	     !may_search(t)))
+		return false;
+	if (!sched_closes_cycle(t, trust_of(t, own.count, added)))
 		return false;
 	/* sched_note_loan() adds one. */
 	cell->unrescued = (uint16_t)(MAX(unrescued, 1) - 1);
 	if (cell->allowance == 0)
 		cell->allowance = ALLOWANCE_MIN;
 	return true;
+}
+
+/* A slow consumer looks like a cycle. So each doubling of the inbox takes four times as long. */
+void sched_starve(struct thread *t, uint32_t count)
+{
+	struct cell *cell = own_cell(t);
+	const uint32_t hunger = hunger_of(cell);
+
+	if (hunger == 0 ||
+	    (hunger < HUNGER_MAX && sched_is_crowded(t->sched, cell) &&
+	     has_waited(t, count, 0, RESCUE_WAIT_NS << 2 * (hunger - 1)))) {
+		set_hunger(cell, hunger + 1);
+		t->allowance_ns = now_of(t);
+	}
+}
+
+uint64_t sched_copy_wait_ns(struct petal_sched *sched)
+{
+	struct sched_loans *loans = sched->loans;
+	uint64_t parts;
+
+	pthread_mutex_lock(&loans->lock);
+	parts = parts_of(loans, sched_usage_of_budget(loans, BUDGET_RECEIVED));
+	pthread_mutex_unlock(&loans->lock);
+	return grown_ns(COPY_WAIT_NS, parts - MIN(parts, PARTS));
 }
 
 static enum buffer_budget
@@ -244,7 +319,12 @@ enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length)
 		t->sched->loans, address_of(t->sched, own_cell(t)));
 	enum buffer_budget budget = find_allowance(t, own, length);
 
-	return budget == BUDGET_LENT && rescue(t, own) ? BUDGET_STAGES : budget;
+	if (budget != BUDGET_LENT)
+		return budget;
+	if (rescue(t, own, length))
+		return BUDGET_RESCUES;
+	sched_starve(t, own.count);
+	return BUDGET_LENT;
 }
 
 bool sched_keeps_holding(struct thread *t, struct cell *cell)
@@ -257,11 +337,16 @@ bool sched_keeps_holding(struct thread *t, struct cell *cell)
 	sched_usage_of_budget(loans, BUDGET_LENT);
 	own = sched_usage_of_lender(loans, address_of(t->sched, cell));
 	pthread_mutex_unlock(&loans->lock);
-	if (own.count <= cell->unrescued / 2 ||
-	    has_waited(t, own.count, 0, HOLD_NS * backlog_of(cell))) {
+	if (own.count <= cell->unrescued / 2) {
 		cell->refused_with = 0;
 		return false;
 	}
+	if (has_waited(t, own.count, 0, STALL_NS * backlog_of(cell))) {
+		cell->refused_with = 0;
+		cell->trust = TRUST_MARKED;
+		return false;
+	}
+	sched_starve(t, own.count);
 	sched_refuse_loan(t, true);
 	return true;
 }

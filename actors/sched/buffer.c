@@ -426,6 +426,7 @@ int sched_buffer_overdraw(struct thread *t, uint32_t length,
 
 	if (buffer == NULL)
 		return -EAGAIN;
+	buffer->budget = BUDGET_RECEIVED;
 	pthread_mutex_lock(&loans->lock);
 	err = allocate(loans, length, BUDGET_RECEIVED, buffer);
 	pthread_mutex_unlock(&loans->lock);

@@ -41,6 +41,7 @@ enum buffer_budget {
 	BUDGET_RESERVE, /* from here on: loans beyond BUDGET_LENT, see allowance.c */
 	BUDGET_STAGES,
 	BUDGET_SOURCES,
+	BUDGET_RESCUES,
 	BUDGETS,
 };
 
@@ -135,6 +136,8 @@ struct petal_mail sched_message_in(const struct petal_letter *letter);
  * it may use instead; BUDGET_LENT: it has to wait.
  */
 enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length);
+/* How long copies must have found BUDGET_RECEIVED full, before one more may exceed it. */
+uint64_t sched_copy_wait_ns(struct petal_sched *sched);
 /* Whether the behaving actor may get a loan when one of its own buffers comes back. */
 bool sched_has_allowance(const struct thread *t);
 

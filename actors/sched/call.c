@@ -162,6 +162,8 @@ static int hand_out(struct thread *t, const struct request *request,
 	petal_letter_chain(&own->asked, letters[ASKED]);
 	letters[REQUEST]->request = 1;
 	letters[REQUEST]->from = hearer;
+	/* It must not go ahead of the thread's earlier messages. */
+	letters[REQUEST]->flags |= PETAL_LETTER_FORWARDED;
 	letters[REQUEST]->deadline_ns = request->deadline_ns;
 	letters[MONITOR]->from = hearer;
 	if (cell != NULL) {

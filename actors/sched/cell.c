@@ -285,11 +285,12 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->wait = NULL;
 		cell->loans = NULL;
 		cell->served = 0;
+		cell->has_forwarded = false;
 	}
 	cell->allowance = 0;
 	cell->unrescued = UINT16_MAX;
 	cell->was_refused = false;
-	cell->has_forwarded = false;
+	cell->trust = TRUST_UNLIKE;
 	cell->is_server = false;
 	cell->refused_with = 0;
 	cell->requests = 0;
@@ -506,12 +507,15 @@ static int handle(struct thread *t, struct cell *cell,
 	};
 	int outcome;
 
-	if (letter->flags & PETAL_LETTER_LOAN)
+	if (letter->flags & PETAL_LETTER_LOAN) {
 		sched_show_loan(letter, &mail);
+		t->lender = letter->from;
+	}
 	begin_letter(t, letter, letter->request == 0 ? 0 : letter->deadline_ns);
 	outcome = letter->flags & PETAL_LETTER_TRACED
 			  ? sched_try_traced(t, cell, &mail)
 			  : petal_actor_try(&cell->actor, &mail);
+	t->lender.word = 0;
 	put_away(t, cell, outcome);
 	return outcome;
 }
@@ -565,7 +569,7 @@ static int handle_inside(struct thread *t, struct cell *cell,
 	return 0;
 }
 
-/* Puts the letter back. It has not begun, so loans may go ahead of it. */
+/* Puts the letter back. It has not begun, so replies may go ahead of it. */
 static int hold_back(struct thread *t, struct cell *cell,
 		     struct petal_letter *letter)
 {
@@ -575,7 +579,8 @@ static int hold_back(struct thread *t, struct cell *cell,
 		letter->flags &= (uint16_t)~PETAL_LETTER_HELD;
 		return 0;
 	}
-	return sched_hasten_loans(cell, letter->from) ? 0 : PETAL_ACTOR_LATER;
+	return sched_hasten_replies(cell, job_of(letter)) ? 0
+							  : PETAL_ACTOR_LATER;
 }
 
 static RARE int deliver(struct thread *t, struct cell *cell,
@@ -705,15 +710,15 @@ static void note_length(struct cell *cell, bool was_long)
 	cell->was_long = was_long;
 }
 
-/* The refused message comes first. So loans cannot keep the backlog waiting for good. */
+/* The refused message comes first. So replies cannot keep the backlog waiting for good. */
 static RARE int resume(struct thread *t, struct cell *cell)
 {
-	const struct petal_address from = cell->inbox.first->from;
+	const struct sched_job job = job_of(cell->inbox.first);
 	int outcome = deliver(t, cell, petal_inbox_take(&cell->inbox));
 
 	if (outcome == 0) {
 		collect(t, cell);
-		sched_hasten_loans(cell, from);
+		sched_hasten_replies(cell, job);
 	}
 	return outcome;
 }
@@ -765,9 +770,9 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 		end(t, cell);
 	if (cell->lives)
 		cell->was_refused = has_refused_message(cell, outcome);
-	if (outcome != PETAL_ACTOR_LATER &&
+	if (hunger_of(cell) > 0 && outcome != PETAL_ACTOR_LATER &&
 	    cell->inbox.count <= t->sched->options.inbox_max / 2)
-		set_starved(cell, false);
+		set_hunger(cell, 0);
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

@@ -316,7 +316,7 @@ static bool copy_out(struct thread *t, struct gate *gate)
 	if (bytes == NULL)
 		return false;
 	memcpy(bytes, letter->bytes, letter->length);
-	gate_publish(gate, letter->length, letter->flags);
+	gate_publish(gate, letter->length, gate_flags_of(letter));
 	drop_letter(t, petal_letter_unchain(&gate->waiting, gate->waiting));
 	return true;
 }
@@ -355,7 +355,7 @@ static uint32_t row_of(struct petal_address address)
 /* Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. */
 static uint32_t flag_there(const struct gate *gate, struct petal_address to)
 {
-	const uint64_t bits = (uint64_t)(GATE_FLAG_STARVED | GATE_FLAG_RATIONED)
+	const uint64_t bits = (uint64_t)GATE_FLAG_BITS
 			      << PETAL_ADDRESS_GATE_SHIFT;
 	const struct petal_u64 *row = gate->theirs->full[row_of(to)];
 	uint64_t word = bring_out(gate, to).word;
@@ -370,9 +370,7 @@ static uint32_t flag_there(const struct gate *gate, struct petal_address to)
 		others += full != 0;
 	}
 	/* An actor without a place for its flag may starve, too. */
-	return others == GATE_ROW
-		       ? YOURS | GATE_FLAG_STARVED | GATE_FLAG_RATIONED
-		       : 0;
+	return others == GATE_ROW ? YOURS | GATE_FLAG_BITS : 0;
 }
 
 /* Call this with out_lock. */
@@ -389,15 +387,16 @@ static bool may_pass(struct thread *t, const struct gate *gate,
 		     struct petal_address to)
 {
 	const uint32_t flag = flag_there(gate, to);
+	const bool is_long = flag != 0 && sends_long_copy(t, gate);
 
-	if (flag == 0)
+	if (flag == 0 || (!is_long && sched_may_go_beyond(t)))
 		return true;
-	if (!sends_long_copy(t, gate))
-		return sched_may_go_beyond(t) ||
-		       (flag & GATE_FLAG_STARVED && sched_holds_up_loans(t));
-	return (flag == (YOURS | GATE_FLAG_STARVED) &&
-		(sched_may_go_beyond(t) || sched_holds_up_loans(t))) ||
-	       sched_spend_credit(t, to);
+	if (flag & GATE_FLAG_STARVED &&
+	    !(is_long && flag & GATE_FLAG_RATIONED) &&
+	    (sched_may_go_beyond(t) ||
+	     sched_may_crowd(t, to, flag & GATE_FLAG_CROWDED)))
+		return true;
+	return is_long && sched_spend_credit(t, to);
 }
 
 int sched_gate_may(struct thread *t, struct petal_address to)
@@ -414,8 +413,11 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 		err = gate->waiting == NULL && may_pass(t, gate, to) ? 0
 								     : -EAGAIN;
 	}
-	if (err == -EAGAIN && own_cell(t) != NULL && sends_long_copy(t, gate))
-		set_starved(own_cell(t), true);
+	if (err == -EAGAIN && own_cell(t) != NULL && sends_long_copy(t, gate)) {
+		sched_starve(t, 0);
+		petal_store(&t->sched->gates->refused_ns, now_of(t),
+			    PETAL_RELAXED);
+	}
 	pthread_mutex_unlock(&gate->out_lock);
 	return err == -EAGAIN ? sched_refuse(t, (struct petal_address){ 0 })
 			      : err;
@@ -678,10 +680,11 @@ static uint32_t bits_of(struct petal_sched *sched, const struct gate *gate,
 {
 	const struct cell *cell = reach(sched, &who);
 
-	if (cell == NULL || !is_starved(cell) ||
+	if (cell == NULL || hunger_of(cell) == 0 ||
 	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
 		return 0;
-	return GATE_FLAG_STARVED | (is_rationed ? GATE_FLAG_RATIONED : 0);
+	return GATE_FLAG_STARVED | (is_rationed ? GATE_FLAG_RATIONED : 0) |
+	       (sched_is_crowded(sched, cell) ? GATE_FLAG_CROWDED : 0);
 }
 
 /*
@@ -914,6 +917,8 @@ static int copy_in(struct thread *t, struct gate *gate,
 					    PETAL_LETTER_PERSONAL |
 					    PETAL_LETTER_FORWARDED
 				  : PETAL_LETTER_URGENT);
+	if (is_message(letter) && view->type & GATE_REPLY)
+		letter->flags |= PETAL_LETTER_REPLY;
 	if (!sched_trace_is_sound(letter)) {
 		drop_letter(t, letter);
 		return -PETAL_ECORRUPT;

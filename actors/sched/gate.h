@@ -126,6 +126,7 @@ struct gate {
 	struct gate_side *ours;
 	uint32_t holder; /* of the other process, plus 1; 0: it has not joined */
 	struct gate_copy copies[GATE_COPIES];
+	uint64_t starved_ns; /* since when copies exceed their budget; 0: they fit */
 	/* actors here whose flags are raised */
 	struct petal_address full[GATE_ROWS][GATE_ROW];
 	/* long copies for these actors that keep their flags up */
@@ -165,6 +166,8 @@ struct sched_gates {
 	struct petal_u32 held_out; /* of these, the ends of outgoing rings */
 	struct petal_u64
 		streams_ns; /* until then, full rings are polled more often */
+	struct petal_u64
+		refused_ns; /* when an actor last could not send a long copy */
 	pthread_mutex_t questions_lock;
 	struct question questions[QUESTIONS_MAX];
 	struct gate gates[GATES_MAX];
@@ -181,6 +184,12 @@ static inline uint8_t *gate_claim(struct gate *gate,
 		return NULL;
 	memcpy(bytes, head, sizeof(*head));
 	return (uint8_t *)bytes + sizeof(*head);
+}
+
+static inline uint32_t gate_flags_of(const struct petal_letter *letter)
+{
+	return (letter->flags & GATE_LETTER_FLAGS) |
+	       (letter->flags & PETAL_LETTER_REPLY ? GATE_REPLY : 0);
 }
 
 static inline void gate_publish(struct gate *gate, uint32_t length,

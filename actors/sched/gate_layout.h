@@ -41,6 +41,8 @@
  */
 #define GATE_FLAG_STARVED 2u  /* the actor waits for a buffer: see cycle.c */
 #define GATE_FLAG_RATIONED 4u /* it has its share of long copies */
+#define GATE_FLAG_CROWDED 8u  /* its inbox is full even for holders of loans */
+#define GATE_FLAG_BITS 14u
 
 /* The flags of one side. */
 struct gate_side {
@@ -77,6 +79,7 @@ struct gate_head {
  *    a user's   LAST, a serial   the first GATE_FIRST_BYTES of the message
  */
 #define GATE_LETTER_FLAGS 0x3fu
+#define GATE_REPLY 0x04u /* PETAL_LETTER_REPLY, as no closed request goes out */
 #define GATE_KNOWS_LOANS 0x40u /* in each record of a scheduler that does */
 #define GATE_REFERENCE 0x80u
 #define GATE_LAST 0x100u

@@ -90,17 +90,18 @@ enum petal_letter_flag {
 	PETAL_LETTER_CLOSED = 4,
 	PETAL_LETTER_TRACED = 8,    /* ends in a struct petal_trace */
 	PETAL_LETTER_PERSONAL = 16, /* not for successors of the receiver */
-	/* A request: its "from" is not its sender. A loan: its sender has forwarded requests. */
+	/* A request: its "from" is not its sender. A reply: its sender has forwarded requests. */
 	PETAL_LETTER_FORWARDED = 32,
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
 	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
-	/* The others exist only in an inbox, so a gate has other uses for their bits. */
+	/* A gate has other uses for the next bits. cycle.c explains the last three. */
 	PETAL_LETTER_PUT_OFF =
 		256, /* sent on to oneself: for successors, too */
 	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
-	PETAL_LETTER_HELD =
-		1024, /* it waits for buffers before it begins: see cycle.c */
+	PETAL_LETTER_HELD = 1024,    /* it waits for buffers before it begins */
+	PETAL_LETTER_REPLY =
+		2048, /* it was sent during a loan, to that loan's sender */
 };
 
 /* Letters of one size, linked by next. */

@@ -211,8 +211,6 @@ int sched_share_for(struct petal_sched *sched, struct petal_address to,
 
 	if (length > petal_loan_length(loan))
 		return -EMSGSIZE;
-	if (behaving(sched) != NULL)
-		own_cell(sched_thread)->refused_with = 0;
 	*ret_share = (struct sched_share){ share_in(letter_of(loan)).buffer,
 					   length };
 	while (is_outside(to)) {

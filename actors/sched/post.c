@@ -27,7 +27,7 @@ bool sched_is_full(const struct petal_sched *sched, const struct cell *cell)
 {
 	return !has_room(sched, cell,
 			 petal_load(&cell->woken, PETAL_RELAXED) &
-				 ~CELL_STARVED);
+				 CELL_WOKEN_MASK);
 }
 
 /*
@@ -53,7 +53,8 @@ int sched_may_put(struct thread *t, struct petal_address to,
 		return 0;
 	}
 	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t) ||
-	    (is_starved(cell) && sched_holds_up_loans(t)))
+	    (hunger_of(cell) > 0 &&
+	     sched_may_crowd(t, to, sched_is_crowded(t->sched, cell))))
 		return 0;
 	sched_wait_with_debts(&t->sched->letters, own_cell(t), cell);
 	return sched_refuse(t, to);
@@ -198,8 +199,10 @@ RARE int sched_send(struct petal_sched *sched, struct petal_address to,
 	err = may_put_share(t, to, cell, is_loan ? bytes : NULL);
 	if (err == 0)
 		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
-	if (err == 0)
+	if (err == 0) {
+		sched_mark(t, to, letter);
 		post(t, cell, to, letter);
+	}
 	leave(t);
 	return err;
 }
@@ -231,8 +234,9 @@ int petal_sched_send(struct petal_sched *sched, struct petal_address to,
 	if (t == NULL || t->sched != sched || cell == NULL ||
 	    type >= PETAL_RECORD_TYPE_OURS ||
 	    length > PETAL_LETTER_LENGTH_SHORT || t->traces ||
-	    t->pass.word != 0 || t->letters.open[0].count == 0 ||
-	    own_cell(t) == NULL || sched_is_full(sched, cell))
+	    t->pass.word != 0 || petal_address_equal(to, t->lender) ||
+	    t->letters.open[0].count == 0 || own_cell(t) == NULL ||
+	    sched_is_full(sched, cell))
 		return sched_send(sched, to, type, bytes, length, false);
 	letter = petal_letter_pop(&t->letters.open[0], length);
 	copy_short(letter->bytes, bytes, length);
@@ -314,9 +318,10 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	letter->tries = 0;
 	letter->flags &= PETAL_LETTER_TRACED | PETAL_LETTER_LOAN;
 	own_cell(t)->has_forwarded |= letter->request != 0;
-	if (letter->request != 0 ||
-	    (share != NULL && own_cell(t)->has_forwarded))
+	if (letter->request != 0)
 		letter->flags |= PETAL_LETTER_FORWARDED;
+	else
+		sched_mark(t, to, letter);
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;
 	post(t, cell, to, letter);
@@ -443,6 +448,7 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	letter->deadline_ns = until_ns;
 	*ret_request = asked->request;
 	petal_letter_chain(&own->asked, asked);
+	sched_mark(t, to, letter);
 	post(t, cell, to, letter);
 	return 0;
 }
@@ -520,6 +526,7 @@ int sched_answer(struct petal_sched *sched, struct petal_address to,
 	if (err == 0) {
 		letter->request = request;
 		letter->flags |= PETAL_LETTER_ANSWER;
+		sched_mark(t, to, letter);
 		post(t, cell, to, letter);
 		stop_waiting(t, to, request);
 	}

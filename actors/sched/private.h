@@ -73,8 +73,12 @@
 #define OVERDRAFT_BYTES (UINT64_C(8) << 20)
 
 #define CELL_BYTES 256u
-/* The actor was refused a buffer, and its inbox has been crowded since. Senders read this. */
-#define CELL_STARVED (1u << 31)
+/*
+ * The upper bits of "woken" are not 0 if the actor starves: it was refused a buffer, and its inbox
+ * has been crowded since. Holders of loans may then fill the inbox to inbox_max << these bits.
+ */
+#define CELL_HUNGER_SHIFT 27u
+#define CELL_WOKEN_MASK ((1u << CELL_HUNGER_SHIFT) - 1)
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
 /* To an input: no letter has this struct sched_buffer any more. */
@@ -116,7 +120,7 @@ struct cell {
 			uint32_t pools; /* the pool's field "length" */
 			/* the generation of the first actor that had a kept inbox */
 			uint32_t oldest;
-			/* tickets that are out, and CELL_STARVED; the pool never writes it */
+			/* tickets that are out, and the hunger; the pool never writes it */
 			struct petal_u32 woken;
 		};
 	};
@@ -129,6 +133,7 @@ struct cell {
 	bool ended; /* returns to the pool at its next rest */
 	bool is_linked : 1;
 	bool has_forwarded : 1; /* a request */
+	uint8_t trust : 2;      /* enum sched_trust */
 	bool traps_exits : 1;
 	bool was_long : 1;    /* last turn, without many letters */
 	bool is_slow : 1;     /* the turn before was long, too */
@@ -217,6 +222,8 @@ struct thread {
 	struct petal_address refuser;
 	struct petal_letter *ticket; /* that has woken the actor of this turn */
 	struct petal_address pass;   /* has reserved room for one message */
+	struct petal_address
+		lender; /* has sent the loan that is being handled; or 0 */
 	/* actors that found no room, and are polled */
 	struct petal_runq_item *later, **later_end;
 	uint64_t later_ns; /* when they try again */
@@ -528,19 +535,19 @@ static inline struct petal_address address_of(const struct petal_sched *sched,
 				petal_load(&cell->generation, PETAL_RELAXED));
 }
 
-static inline bool is_starved(const struct cell *cell)
+static inline uint32_t hunger_of(const struct cell *cell)
 {
-	return petal_load(&cell->woken, PETAL_RELAXED) & CELL_STARVED;
+	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_HUNGER_SHIFT;
 }
 
 /* Only the actor's own turn may call this. */
-static inline void set_starved(struct cell *cell, bool starves)
+static inline void set_hunger(struct cell *cell, uint32_t hunger)
 {
-	if (is_starved(cell) != starves)
-		petal_store(&cell->woken,
-			    petal_load(&cell->woken, PETAL_RELAXED) ^
-				    CELL_STARVED,
-			    PETAL_RELAXED);
+	petal_store(&cell->woken,
+		    (petal_load(&cell->woken, PETAL_RELAXED) &
+		     CELL_WOKEN_MASK) |
+			    hunger << CELL_HUNGER_SHIFT,
+		    PETAL_RELAXED);
 }
 
 /* buffer.c */
@@ -563,22 +570,50 @@ enum sched_fate {
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
 /* cycle.c */
-/* Whether the behaving actor keeps a buffer of another actor from coming back. */
-bool sched_holds_up_loans(const struct thread *t);
+/* A message of the backlog, which needs buffers. */
+struct sched_job {
+	struct petal_address from;
+	uint32_t type;
+	bool is_loan;
+};
+
+static inline struct sched_job job_of(const struct petal_letter *letter)
+{
+	return (struct sched_job){ letter->from, letter->type,
+				   letter->flags & PETAL_LETTER_LOAN };
+}
+
+/* Which messages an actor takes for replies. Each value includes those before it. */
+enum sched_trust {
+	TRUST_MARKED, /* answers, and messages back to the sender of a loan */
+	TRUST_UNLIKE, /* loans that differ from the job in their sender and their kind */
+	TRUST_ANY, /* all loans of another sender */
+};
+
+/* Sets the flags by which the receiver knows whether a message may go ahead. */
+void sched_mark(const struct thread *t, struct petal_address to,
+		struct petal_letter *letter);
+/*
+ * Lets the replies of one sender go ahead of the backlog, with its earlier messages. The first
+ * letter must not be one that has begun. Return: whether there were any.
+ */
+bool sched_hasten_replies(struct cell *cell, struct sched_job job);
+/*
+ * Whether buffers would come free behind the behaving actor's present message. If so, the next
+ * message of that kind gets PETAL_LETTER_HELD.
+ */
+bool sched_closes_cycle(const struct thread *t, enum sched_trust trust);
+/* Whether the inbox is full even for holders of loans. */
+bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell);
+/* Whether the behaving actor may exceed the inbox of a starved actor. */
+bool sched_may_crowd(const struct thread *t, struct petal_address to,
+		     bool is_crowded);
 /* Whether the behaving actor may send a long copy past any flag, because it will then free one. */
 bool sched_spend_credit(struct thread *t, struct petal_address to);
-/*
- * Lets the loans of one sender other than @last go ahead of the backlog, with its earlier messages.
- * The first letter must not be one that has begun. Return: whether there were any.
- */
-bool sched_hasten_loans(struct cell *cell, struct petal_address last);
-/*
- * Whether a starved lender has a loan behind the behaving actor's present message. If so, the next
- * message of the same type gets PETAL_LETTER_HELD.
- */
-bool sched_closes_cycle(const struct thread *t);
 
 /* allowance.c */
+/* The behaving actor gets no buffer, while it has @count out. */
+void sched_starve(struct thread *t, uint32_t count);
 /* Whether a letter with PETAL_LETTER_HELD has to wait. That counts as a refused loan. */
 bool sched_keeps_holding(struct thread *t, struct cell *cell);
 
@@ -850,9 +885,6 @@ static inline int write_content(struct thread *t, uint32_t type,
 
 	if (err == 0 && is_loan)
 		sched_attach(*ret_letter);
-	if (err == 0 && is_loan && own_cell(t) != NULL &&
-	    own_cell(t)->has_forwarded)
-		(*ret_letter)->flags |= PETAL_LETTER_FORWARDED;
 	return err;
 }
 

@@ -241,8 +241,6 @@ int sched_refuse_loan(struct thread *t, bool has_allowance)
 {
 	struct petal_address by = { 0 };
 
-	if (own_cell(t) != NULL)
-		set_starved(own_cell(t), true);
 	if (t->sched->options.threads > 0)
 		by.word = has_allowance ? LOAN_ALLOWANCE : LOAN_BUDGET;
 	return sched_refuse(t, by);
@@ -351,7 +349,7 @@ void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 		most = t->sched->options.inbox_max / 2;
 	petal_inbox_show_count(&cell->inbox);
 	for (uint32_t woken = woken_of(cell);
-	     cell->waiters != NULL && (woken & ~CELL_STARVED) < most;) {
+	     cell->waiters != NULL && (woken & CELL_WOKEN_MASK) < most;) {
 		woken += wake_first(t, cell);
 		petal_store(&cell->woken, woken, PETAL_RELAXED);
 	}

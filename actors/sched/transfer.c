@@ -109,7 +109,7 @@ static void publish_last(struct gate *gate, const struct petal_letter *letter,
 			 uint32_t length, uint32_t flags)
 {
 	gate_publish(gate, length + trace_bytes(letter->flags),
-		     (letter->flags & GATE_LETTER_FLAGS) | flags);
+		     gate_flags_of(letter) | flags);
 }
 
 static bool send_reference(struct thread *t, struct gate *gate,
@@ -416,6 +416,18 @@ static void drop_copies(struct thread *t, struct gate_copy *copies,
 	}
 }
 
+/* Processes that each send more than a budget in one message would wait for each other. */
+static bool may_overdraw(struct thread *t, struct gate *gate, uint32_t total)
+{
+	if (t->overdraws)
+		return total <= GATE_RING_BYTES;
+	if (gate->starved_ns == 0 ||
+	    petal_load(&t->sched->gates->refused_ns, PETAL_RELAXED) + STALL_NS <
+		    now_of(t))
+		gate->starved_ns = now_of(t);
+	return now_of(t) - gate->starved_ns >= sched_copy_wait_ns(t->sched);
+}
+
 static int begin_copy(struct thread *t, struct gate *gate, uint32_t flags,
 		      uint32_t total)
 {
@@ -424,9 +436,10 @@ static int begin_copy(struct thread *t, struct gate *gate, uint32_t flags,
 	if (total <= PETAL_SCHED_LENGTH_MAX || total > PETAL_LOAN_LENGTH_MAX)
 		return -PETAL_ECORRUPT;
 	drop_copies(t, copy, 1);
-	if (sched_buffer_open(t, total, BUDGET_RECEIVED, &copy->buffer) < 0 &&
-	    (!t->overdraws || total > GATE_RING_BYTES ||
-	     sched_buffer_overdraw(t, total, &copy->buffer) < 0)) {
+	if (sched_buffer_open(t, total, BUDGET_RECEIVED, &copy->buffer) == 0) {
+		gate->starved_ns = 0;
+	} else if (!may_overdraw(t, gate, total) ||
+		   sched_buffer_overdraw(t, total, &copy->buffer) < 0) {
 		/* Their last records may never come. */
 		drop_copies(t, gate->copies, GATE_COPIES);
 		return -EAGAIN;
@@ -556,6 +569,7 @@ void sched_transfers_end(struct thread *t, struct gate *gate)
 	land_until(t, gate, UINT64_MAX);
 	drop_copies(t, gate->copies, GATE_COPIES);
 	gate->piece_bytes = 0;
+	gate->starved_ns = 0;
 	if (gate->holder == 0)
 		return;
 	loans = lock_loans(t);

@@ -29,7 +29,7 @@
  */
 
 #define CHANNEL_HOLDERS 128u
-#define CHANNEL_BUDGETS 5u
+#define CHANNEL_BUDGETS 6u
 #define CHANNEL_BUDGET_BUFFERS 512u /* half of an arena's entries */
 
 /* How much of a budget may be lent. Two buffers always fit. */

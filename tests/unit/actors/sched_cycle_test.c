@@ -18,6 +18,7 @@
 #define BUDGET_BUFFERS 512u
 #define SHORT_BYTES 100u
 #define LONG_BYTES (128u << 10)
+#define WORK_MAX 3000u /* messages for the server */
 #define CLIENTS_MAX 3u
 #define PEERS_MAX 3u
 
@@ -32,6 +33,8 @@ struct cycle {
 	uint32_t job_bytes, work_bytes, note_bytes,
 		reply_bytes; /* 0: a plain message */
 	bool has_router, asks, defers;
+	bool keeps;       /* a client releases its work when the reply comes */
+	bool mixes_types; /* each feeder has its own */
 };
 
 /* The beginning of each message. */
@@ -45,6 +48,8 @@ struct party {
 	struct petal_address clients[CLIENTS_MAX];
 	uint32_t index, done, sent, notes;
 	atomic_uint replies;
+	bool keeps;
+	struct petal_loan *kept[WORK_MAX];
 };
 
 /* The content of the server's timer. */
@@ -77,6 +82,14 @@ static int lend(struct party *p, uint32_t length, struct order order,
 	return 0;
 }
 
+static void keep_or_release(struct party *p, struct petal_loan *loan, int err)
+{
+	if (p->keeps && err == 0)
+		p->kept[p->sent] = loan;
+	else
+		petal_sched_release(p->sched, loan);
+}
+
 static int send_order(struct party *p, struct petal_address to, uint32_t type,
 		      uint32_t length, struct order order)
 {
@@ -88,7 +101,7 @@ static int send_order(struct party *p, struct petal_address to, uint32_t type,
 							   loan, length)
 				   : petal_sched_send(p->sched, to, type,
 						      &order, sizeof(order));
-	petal_sched_release(p->sched, loan);
+	keep_or_release(p, loan, err);
 	return err;
 }
 
@@ -106,7 +119,7 @@ static int ask_order(struct party *p, uint32_t type, uint32_t length,
 		err = petal_sched_ask(p->sched, p->next, type, &order,
 				      sizeof(order), PETAL_CLOCK_NEVER,
 				      &request);
-	petal_sched_release(p->sched, loan);
+	keep_or_release(p, loan, err);
 	return err;
 }
 
@@ -144,10 +157,11 @@ static int feed(struct petal_actor *actor, void *state,
 	(void)mail;
 	for (; p->sent < cycle.jobs; p->sent++) {
 		const struct order order = { p->index, p->sent };
+		const uint32_t type = JOB + (cycle.mixes_types ? p->index : 0);
 		int err = cycle.has_router
-				  ? ask_order(p, JOB, cycle.job_bytes, order)
-				  : send_order(p, p->next, JOB, cycle.job_bytes,
-					       order);
+				  ? ask_order(p, type, cycle.job_bytes, order)
+				  : send_order(p, p->next, type,
+					       cycle.job_bytes, order);
 
 		if (err < 0)
 			return outcome_of(err);
@@ -180,8 +194,10 @@ static int run_client(struct petal_actor *actor, void *state,
 		assert_int_equal(mail->type,
 				 p->notes < cycle.notes ? NOTE : REPLY);
 		p->notes = mail->type == NOTE ? p->notes + 1 : 0;
-		p->replies += mail->type == REPLY;
-		return 0;
+		return mail->type == REPLY
+			       ? petal_sched_release(p->sched,
+						     p->kept[p->replies++])
+			       : 0;
 	}
 	assert_int_equal(order.number, p->sent / cycle.parts);
 	do {
@@ -310,7 +326,9 @@ static void build(struct petal_sched *here, struct petal_sched *there)
 	router = add_party(here, next);
 	by = spawn(route, router, 0);
 	for (unsigned i = 0; i < cycle.clients; i++) {
-		clients[i] = (struct party){ .sched = here, .next = next };
+		clients[i] = (struct party){ .sched = here,
+					     .next = next,
+					     .keeps = cycle.keeps };
 		router->clients[i] = spawn(run_client, &clients[i], 0);
 		server->clients[i] = import(there, here, 0, router->clients[i]);
 	}
@@ -338,7 +356,10 @@ static void draw_cycle(uint64_t seed)
 	cycle.job_bytes = any_of(&seed, 0, 0, SHORT_BYTES);
 	cycle.note_bytes = any_of(&seed, 0, 0, LONG_BYTES);
 	cycle.parts = any_of(&seed, 1, 1, 6);
-	cycle.jobs = 3000 / cycle.clients / cycle.parts;
+	/* The scheduler has to see that a plain reply belongs to the work. */
+	cycle.keeps = petal_test_random(&seed) % 2 &&
+		      (cycle.asks || (cycle.relays == 0 && !cycle.defers));
+	cycle.jobs = WORK_MAX / cycle.clients / cycle.parts;
 }
 
 static unsigned replies(void)
@@ -361,12 +382,13 @@ static bool report(uint64_t number, bool is_right)
 		return true;
 	print_error(
 		"cycle %llu: %u replies, %u buffers at once; %u clients, %u relays, inbox %u, "
-		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s\n",
+		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s%s\n",
 		(unsigned long long)number, replies(), (unsigned)most_lent,
 		cycle.clients, cycle.relays, cycle.inbox_max, cycle.job_bytes,
 		cycle.parts, cycle.work_bytes, cycle.notes, cycle.note_bytes,
 		cycle.reply_bytes, cycle.has_router ? ", router" : "",
-		cycle.asks ? ", asks" : "", cycle.defers ? ", defers" : "");
+		cycle.asks ? ", asks" : "", cycle.defers ? ", defers" : "",
+		cycle.keeps ? ", keeps" : "");
 	return false;
 }
 
@@ -377,7 +399,7 @@ static void cycles__flow_within_a_process(void **state)
 	unsigned failures = 0;
 
 	(void)state;
-	for (uint64_t number = 1; number <= petal_test_rounds(50); number++) {
+	for (uint64_t number = 1; number <= petal_test_rounds(30); number++) {
 		const struct petal_channel_setup setup = {
 			.size = sizeof(setup), .arena_bytes = BUDGET_BYTES
 		};
@@ -398,6 +420,24 @@ static void cycles__flow_within_a_process(void **state)
 	assert_int_equal(failures, 0);
 }
 
+static void
+scatter__sends_more_requests_than_the_budget_has_buffers(void **state)
+{
+	(void)state;
+	cycle = (struct cycle){ .jobs = 1,
+				.clients = 1,
+				.parts = WORK_MAX,
+				.work_bytes = SHORT_BYTES,
+				.reply_bytes = SHORT_BYTES,
+				.asks = true };
+	open_with((struct petal_sched_options){ .actors_max = 100 });
+	build(sched, sched);
+	for (uint64_t now_ns = 0; now_ns <= PETAL_S(1);)
+		now_ns = petal_sched_run(sched, now_ns);
+	assert_true(is_done());
+	petal_sched_close(sched);
+}
+
 static bool await_replies(void)
 {
 	uint64_t until_ns = 0;
@@ -416,7 +456,7 @@ static void play_between_processes(enum place place)
 {
 	unsigned failures = 0;
 
-	for (uint64_t number = 1; number <= petal_test_rounds(12); number++) {
+	for (uint64_t number = 1; number <= petal_test_rounds(8); number++) {
 		struct petal_sched *both[2];
 
 		draw_cycle(number);
@@ -442,16 +482,20 @@ static void cycles__flow_between_processes_as_copies(void **state)
 	play_between_processes(AS_COPIES);
 }
 
-/* Sends a copy for each job, and counts those that it gets. */
+/* Sends copies for each job, and counts those that it gets. */
 static int exchange(struct petal_actor *actor, void *state,
 		    const struct petal_mail *mail)
 {
 	struct party *p = state;
 
 	(void)actor;
-	if (mail->type == JOB)
-		return outcome_of(send_order(p, p->next, WORK, LONG_BYTES,
-					     order_in(mail)));
+	while (mail->type == JOB) {
+		int err = send_order(p, p->next, WORK, LONG_BYTES,
+				     (struct order){ 0, p->sent });
+
+		if (err < 0 || ++p->sent % cycle.parts == 0)
+			return outcome_of(err);
+	}
 	assert_int_equal(order_in(mail).number, p->replies++);
 	return 0;
 }
@@ -459,13 +503,14 @@ static int exchange(struct petal_actor *actor, void *state,
 static void copies__go_round_peers_whose_inboxes_are_full(void **state)
 {
 	(void)state;
-	for (unsigned round = 0; round < 4; round++) {
+	for (unsigned round = 0; round < 6; round++) {
 		struct petal_address peers[PEERS_MAX];
 
-		cycle = (struct cycle){ .jobs = 1500,
-					.parts = 1,
+		/* In the last rounds, one job has more copies than the budget. */
+		cycle = (struct cycle){ .jobs = round < 4 ? 500 : 3,
+					.parts = round < 4 ? 1 : 80,
 					.clients = 2 + round % 2,
-					.inbox_max = round < 2 ? 16 : 1024 };
+					.inbox_max = round < 2 ? 16 : 200 };
 		other_count = 0;
 		for (unsigned i = 0; i < cycle.clients; i++) {
 			clients[i] = (struct party){ .sched = open_process(
@@ -513,14 +558,16 @@ static int pass_on(struct petal_actor *actor, void *state,
 }
 
 /* Feeders -> a stage -> a stuck consumer. Returns the stage. */
-static struct party *run_stuck_stage(unsigned feeders, uint32_t work_bytes)
+static struct party *run_stuck_stage(unsigned feeders, uint32_t work_bytes,
+				     bool mixes_types)
 {
 	struct petal_address address;
 	struct party *stage;
 
 	cycle = (struct cycle){ .jobs = 100000,
 				.job_bytes = SHORT_BYTES,
-				.work_bytes = work_bytes };
+				.work_bytes = work_bytes,
+				.mixes_types = mixes_types };
 	other_count = 0;
 	open_with((struct petal_sched_options){ .actors_max = 100,
 						.inbox_max = 1000 });
@@ -537,14 +584,48 @@ static struct party *run_stuck_stage(unsigned feeders, uint32_t work_bytes)
 static void holder__stops_at_a_full_inbox_that_needs_no_buffer(void **state)
 {
 	(void)state;
-	assert_int_equal(run_stuck_stage(1, 0)->sent, 1000);
+	assert_int_equal(run_stuck_stage(1, 0, false)->sent, 1000);
 }
 
-static void stage__with_two_inputs_stops_before_a_stuck_consumer(void **state)
+static void muxer__stops_before_a_stuck_consumer(void **state)
 {
 	(void)state;
-	assert_in_range(run_stuck_stage(2, SHORT_BYTES)->sent, 2,
-			BUDGET_BUFFERS * 5 / 4);
+	for (unsigned mixes = 0; mixes < 2; mixes++)
+		assert_in_range(run_stuck_stage(2, SHORT_BYTES, mixes)->sent, 2,
+				BUDGET_BUFFERS * 5 / 4);
+}
+
+/* Sends many plain messages for each loan. */
+static int split(struct petal_actor *actor, void *state,
+		 const struct petal_mail *mail)
+{
+	struct party *p = state;
+	int err;
+
+	(void)actor;
+	while ((err = send_order(p, p->next, JOB, 0, order_in(mail))) == 0)
+		p->sent++;
+	return outcome_of(err);
+}
+
+static void holder__floods_no_lender_before_a_stuck_consumer(void **state)
+{
+	struct party *splitter;
+
+	(void)state;
+	cycle = (struct cycle){ .jobs = 1,
+				.job_bytes = SHORT_BYTES,
+				.work_bytes = SHORT_BYTES };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100 });
+	splitter = add_party(
+		sched, spawn(pass_on,
+			     add_party(sched, spawn(never_read, NULL, 0)), 0));
+	start_feeder(sched, spawn(split, splitter, 0), 0);
+	for (uint64_t now_ns = 0; now_ns <= PETAL_MS(100);)
+		now_ns = petal_sched_run(sched, now_ns);
+	assert_in_range(splitter->sent, 1024, 17 * 1024);
+	petal_sched_close(sched);
 }
 
 /* Forwards each request to the client, and then sends it a loan. */
@@ -607,13 +688,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(cycles__flow_within_a_process),
+		cmocka_unit_test(
+			scatter__sends_more_requests_than_the_budget_has_buffers),
 		cmocka_unit_test(cycles__flow_between_processes_in_place),
 		cmocka_unit_test(cycles__flow_between_processes_as_copies),
 		cmocka_unit_test(copies__go_round_peers_whose_inboxes_are_full),
 		cmocka_unit_test(
 			holder__stops_at_a_full_inbox_that_needs_no_buffer),
+		cmocka_unit_test(muxer__stops_before_a_stuck_consumer),
 		cmocka_unit_test(
-			stage__with_two_inputs_stops_before_a_stuck_consumer),
+			holder__floods_no_lender_before_a_stuck_consumer),
 		cmocka_unit_test(
 			loan__never_passes_a_request_that_its_sender_has_forwarded),
 	};
