@@ -55,15 +55,17 @@ extern "C" {
  * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
  * processes get a copy of it.
  *
- * Cycles: replies and acknowledgements may flow back to a lender whose inbox is full of other work.
- * The messages of each sender always keep their order.
- * - An actor that holds up loans may exceed the inbox_max of an actor that waits for buffers. Its
- *   messages to the sender of its present loan have no limit. For others the limit doubles, and
- *   doubles again after each stall, which has to last four times as long as the one before.
- * - After a message that had to wait, replies may go ahead of the backlog. These are answers with
- *   loans, and another sender's loans. While the actor has handles, they are also plain answers,
- *   and the messages that a receiver has sent back while it handled a loan. So an actor that keeps
- *   its loans until they are confirmed must get the confirmation in one of these ways.
+ * Cycles: replies may flow back to a lender whose inbox is full of other work. A reply is an
+ * answer, or a message to a lender upstream from an actor that is handling or keeping a loan. The
+ * messages of each sender always keep their order.
+ * - While the lender waits for buffers, replies may exceed its inbox_max. So may other messages of
+ *   an actor that holds up loans: that limit doubles after each stall, which has to last four times
+ *   as long as the one before.
+ * - After a message that had to wait, replies with loans may go ahead of the backlog. While the
+ *   actor has handles, so may plain answers, and plain replies to the sender of the present loan.
+ *   So an actor that keeps its loans until they are confirmed should be told in one of these ways.
+ * - After a stall of 0.4 s, all loans of a sender that may lie downstream count as replies, as in a
+ *   shuffle. If the actor's loans leave the process, any sender of another process may lie there.
  * - An actor that needs buffers to come to such replies gets them, after 2 ms to 32 ms at first.
  *   This wait doubles with each quarter of a budget, or 1,024 buffers, that such grants have added.
  *   Its next message of that type then waits until half of its buffers are back, or until none has

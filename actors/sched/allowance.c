@@ -44,7 +44,7 @@
 #define STALL_NS PETAL_MS(400) /* without a buffer that comes back */
 #define COPY_WAIT_NS PETAL_MS(10)
 #define SEARCHED_EACH_POLL 4096u /* letters */
-#define HUNGER_MAX 16u
+#define HUNGER_MAX 12u
 
 #define STAKE_PARTS_MIN 2u
 #define STAKE_EACH_DOUBLING 8u
@@ -226,13 +226,13 @@ static bool may_search(const struct thread *t)
 		       0;
 }
 
-/* A message that went ahead, and needs buffers itself, was probably no reply. */
+/* A guessed reply that needs buffers itself was probably a job. */
 static enum sched_trust trust_of(struct thread *t, uint32_t count,
 				 uint32_t added)
 {
 	struct cell *cell = own_cell(t);
 
-	if (t->letter->flags & PETAL_LETTER_HASTENED)
+	if (sched_has_guessed_wrong(t))
 		cell->trust = TRUST_MARKED;
 	return has_waited(t, count, 0,
 			  grown_ns(STALL_NS, added) * backlog_of(cell))
@@ -265,15 +265,21 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 	return true;
 }
 
-/* A slow consumer looks like a cycle. So each doubling of the inbox takes four times as long. */
+/*
+ * A slow consumer looks like a cycle that nobody has seen. So each doubling of the inbox takes four
+ * times as long as the one before, and a stall for a start, unless such a cycle is likely.
+ */
 void sched_starve(struct thread *t, uint32_t count)
 {
 	struct cell *cell = own_cell(t);
 	const uint32_t hunger = hunger_of(cell);
+	const uint64_t wait_ns = sched_flows_outside(t->sched, cell)
+					 ? RESCUE_WAIT_NS
+					 : STALL_NS * backlog_of(cell);
 
 	if (hunger == 0 ||
 	    (hunger < HUNGER_MAX && sched_is_crowded(t->sched, cell) &&
-	     has_waited(t, count, 0, RESCUE_WAIT_NS << 2 * (hunger - 1)))) {
+	     has_waited(t, count, 0, wait_ns << 2 * (hunger - 1)))) {
 		set_hunger(cell, hunger + 1);
 		t->allowance_ns = now_of(t);
 	}
@@ -337,13 +343,9 @@ bool sched_keeps_holding(struct thread *t, struct cell *cell)
 	sched_usage_of_budget(loans, BUDGET_LENT);
 	own = sched_usage_of_lender(loans, address_of(t->sched, cell));
 	pthread_mutex_unlock(&loans->lock);
-	if (own.count <= cell->unrescued / 2) {
+	if (own.count <= cell->unrescued / 2 ||
+	    has_waited(t, own.count, 0, STALL_NS * backlog_of(cell))) {
 		cell->refused_with = 0;
-		return false;
-	}
-	if (has_waited(t, own.count, 0, STALL_NS * backlog_of(cell))) {
-		cell->refused_with = 0;
-		cell->trust = TRUST_MARKED;
 		return false;
 	}
 	sched_starve(t, own.count);

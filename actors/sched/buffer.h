@@ -45,23 +45,30 @@ enum buffer_budget {
 	BUDGETS,
 };
 
-static_assert(BUDGETS == CHANNEL_BUDGETS, "the arena counts each budget");
+static_assert(BUDGETS == CHANNEL_BUDGETS &&
+		      BUDGET_RESERVE == CHANNEL_BUDGETS_FRESH,
+	      "the arena counts each budget");
 
 struct sched_usage {
 	uint32_t count;
 	uint64_t bytes;
 };
 
+#define ANCESTORS_MAX 6u
+#define FLOW_NODES 64u
+
 struct sched_buffer {
 	uint8_t *bytes;
 	struct petal_u32 users;
 	struct petal_u32 fates;    /* enum sched_fate */
 	struct petal_u32 is_spent; /* the credit of a long copy: see cycle.c */
-	enum buffer_kind kind;
-	enum buffer_budget budget;   /* only if this process has allocated it */
-	struct petal_address lender; /* 0: no actor of this process */
+	enum buffer_kind kind : 8;
+	enum buffer_budget budget : 8; /* only if this process has allocated it */
+	struct petal_address lender;   /* 0: no actor of this process */
 	struct petal_u32 *
 		unseen; /* counts it until its first receiver comes to it; or NULL */
+	uint32_t ancestors
+		[ANCESTORS_MAX]; /* the latest first; 0: none. See cycle.c */
 	union {
 		struct channel_loan *shared;
 		struct sched_heap *heap;
@@ -73,6 +80,9 @@ struct sched_buffer {
 		} input;
 	};
 };
+
+static_assert(sizeof(struct sched_buffer) <= 128 - sizeof(struct petal_letter),
+	      "see sched.h");
 
 struct sched_share {
 	struct sched_buffer *buffer;
@@ -92,6 +102,8 @@ struct sched_loans {
 	uint32_t granted_length;
 	bool has_refused;
 	uint64_t shared, copied;
+	struct petal_u64
+		flows[FLOW_NODES]; /* to which nodes each one has sent loans */
 };
 
 static inline struct sched_share share_in(const struct petal_letter *letter)
@@ -129,6 +141,16 @@ struct sched_usage sched_usage_of_lender(const struct sched_loans *loans,
 bool sched_copies_pile_up(struct petal_sched *sched);
 /* The bytes and the length of a letter's message, as a behaviour would get them. */
 struct petal_mail sched_message_in(const struct petal_letter *letter);
+
+/* cycle.c */
+/* The behaving actor, if any, has got a new buffer. */
+void sched_descend(const struct thread *t, struct sched_buffer *buffer);
+/* A loan has come from another process. */
+void sched_import(const struct thread *t, struct petal_address to,
+		  const struct petal_letter *letter);
+/* Whether the actor's loans may lead to loans for another process. */
+bool sched_flows_outside(const struct petal_sched *sched,
+			 const struct cell *cell);
 
 /* allowance.c */
 /*

@@ -290,7 +290,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	cell->allowance = 0;
 	cell->unrescued = UINT16_MAX;
 	cell->was_refused = false;
-	cell->trust = TRUST_UNLIKE;
+	cell->trust = TRUST_MARKED;
 	cell->is_server = false;
 	cell->refused_with = 0;
 	cell->requests = 0;
@@ -579,8 +579,9 @@ static int hold_back(struct thread *t, struct cell *cell,
 		letter->flags &= (uint16_t)~PETAL_LETTER_HELD;
 		return 0;
 	}
-	return sched_hasten_replies(cell, job_of(letter)) ? 0
-							  : PETAL_ACTOR_LATER;
+	return sched_hasten_replies(t, cell, job_of(letter))
+		       ? 0
+		       : PETAL_ACTOR_LATER;
 }
 
 static RARE int deliver(struct thread *t, struct cell *cell,
@@ -718,7 +719,7 @@ static RARE int resume(struct thread *t, struct cell *cell)
 
 	if (outcome == 0) {
 		collect(t, cell);
-		sched_hasten_replies(cell, job);
+		sched_hasten_replies(t, cell, job);
 	}
 	return outcome;
 }

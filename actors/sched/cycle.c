@@ -12,9 +12,13 @@
  * - The buffers lie in replies, behind the backlog that needs them. So after a message that had to
  *   wait, replies go ahead. allowance.c grants the buffers for that one message.
  *
- * Nobody knows the graph, so replies are guessed (enum sched_trust). The inputs of a muxer look
- * like replies, too. So the trust falls when a guess was wrong, and rises after a stall. A plain
- * reply counts only while the actor has handles, which it may release then.
+ * Each buffer knows its ancestors: its lender, and those of the loan that the lender was handling
+ * or keeping. A reply is an answer, or a message to an ancestor. So in a pipeline nothing goes
+ * ahead. A plain reply counts only while the actor has handles, which it may release then.
+ *
+ * That misses cycles through several processes, and peers that only wait for each other, as in a
+ * shuffle. So a graph notes who has sent loans to whom. After a stall, an actor guesses that loans
+ * from its own downstream are replies (enum sched_trust), until such a guess proves wrong.
  *
  * Long copies must not use up the other process's buffers, so they stop at a flag that rations
  * them. But each copy in the sender's inbox is a credit for one more, and then goes ahead.
@@ -23,9 +27,137 @@
 
 #include "actors/sched/buffer.h"
 
+#define HANDLES_SEARCHED 16u
+#define OUTSIDE 0u /* the node of all other processes */
+
 static bool is_loan(const struct petal_letter *letter)
 {
 	return letter != NULL && letter->flags & PETAL_LETTER_LOAN;
+}
+
+/* The messages of a channel have a backpressure of their own. */
+static bool has_buffer(const struct petal_letter *letter)
+{
+	return is_loan(letter) && share_in(letter).buffer->kind != BUFFER_INPUT;
+}
+
+/* ---- ancestors ---- */
+
+/* A successor with a kept inbox has the same id. Ordinary threads have 0. */
+static uint32_t id_of(struct petal_address who)
+{
+	return petal_address_generation(who) == 0
+		       ? 0
+		       : (petal_address_gate(who) << 25 ^
+			  petal_address_index(who)) +
+				 1;
+}
+
+/* The present loan, or else the newest handle of another actor's buffer; or NULL. */
+static const struct petal_letter *parent_of(const struct thread *t)
+{
+	const struct petal_letter *handle = own_cell(t)->loans;
+
+	if (has_buffer(t->letter))
+		return t->letter;
+	for (unsigned i = 0; handle != NULL && i < HANDLES_SEARCHED;
+	     i++, handle = handle->next)
+		if (!petal_address_equal(share_in(handle).buffer->lender,
+					 handle->from))
+			return handle;
+	return NULL;
+}
+
+void sched_descend(const struct thread *t, struct sched_buffer *buffer)
+{
+	const struct petal_letter *parent = own_cell(t) != NULL ? parent_of(t)
+								: NULL;
+
+	buffer->ancestors[0] = id_of(buffer->lender);
+	if (parent != NULL)
+		memcpy(buffer->ancestors + 1,
+		       share_in(parent).buffer->ancestors,
+		       sizeof(buffer->ancestors) -
+			       sizeof(buffer->ancestors[0]));
+}
+
+static bool descends_from(const struct petal_letter *letter,
+			  struct petal_address who)
+{
+	const uint32_t id = id_of(who);
+	bool descends = false;
+
+	for (unsigned i = 0; id != 0 && is_loan(letter) && i < ANCESTORS_MAX;
+	     i++)
+		descends |= share_in(letter).buffer->ancestors[i] == id;
+	return descends;
+}
+
+/* Whether a message of the behaving actor is certain to close a cycle of loans. */
+static bool goes_back(const struct thread *t, struct petal_address to)
+{
+	return petal_address_equal(to, t->lender) ||
+	       descends_from(parent_of(t), to);
+}
+
+/* ---- the graph of flows ---- */
+
+/* Actors share the nodes, so the graph may have too many edges, but never too few. */
+static unsigned node_of(struct petal_address who)
+{
+	return 1 + id_of(who) % (FLOW_NODES - 1);
+}
+
+static void add_edges(const struct thread *t, unsigned from, uint64_t edges)
+{
+	struct petal_u64 *known = &t->sched->loans->flows[from];
+
+	if (edges & ~petal_load(known, PETAL_RELAXED))
+		petal_or(known, edges, PETAL_RELAXED);
+}
+
+static void note_flow(const struct thread *t, struct petal_address from,
+		      struct petal_address to)
+{
+	const uint64_t edges = UINT64_C(1) << node_of(to) |
+			       (uint64_t)is_outside(to) << OUTSIDE;
+
+	add_edges(t, node_of(from), edges);
+	if (is_outside(from))
+		add_edges(t, OUTSIDE, edges);
+}
+
+/*
+ * Return: a bit for each node that the actor's loans lead to. @guesses: any actor of another
+ * process may lead to any other one
+ */
+static uint64_t downstream_of(const struct petal_sched *sched,
+			      const struct cell *cell, bool guesses)
+{
+	const struct petal_u64 *flows = sched->loans->flows;
+	uint64_t found = petal_load(&flows[node_of(address_of(sched, cell))],
+				    PETAL_RELAXED);
+
+	for (uint64_t done = (uint64_t)!guesses << OUTSIDE; found & ~done;) {
+		const int node = __builtin_ctzll(found & ~done);
+
+		done |= UINT64_C(1) << node;
+		found |= petal_load(&flows[node], PETAL_RELAXED);
+	}
+	return found;
+}
+
+bool sched_flows_outside(const struct petal_sched *sched,
+			 const struct cell *cell)
+{
+	return downstream_of(sched, cell, false) >> OUTSIDE & 1;
+}
+
+void sched_import(const struct thread *t, struct petal_address to,
+		  const struct petal_letter *letter)
+{
+	share_in(letter).buffer->ancestors[0] = id_of(letter->from);
+	note_flow(t, letter->from, to);
 }
 
 /* ---- going ahead ---- */
@@ -36,13 +168,10 @@ static bool is_forwarded_request(const struct petal_letter *letter)
 	       !(letter->flags & PETAL_LETTER_ANSWER);
 }
 
-/* A successor with a kept inbox is the same sender. */
 static bool is_from(const struct petal_letter *letter,
 		    struct petal_address sender)
 {
-	return petal_address_index(letter->from) ==
-		       petal_address_index(sender) &&
-	       petal_address_gate(letter->from) == petal_address_gate(sender) &&
+	return id_of(letter->from) == id_of(sender) &&
 	       !is_forwarded_request(letter);
 }
 
@@ -70,12 +199,15 @@ void sched_mark(const struct thread *t, struct petal_address to,
 
 	if (cell == NULL)
 		return;
-	if (petal_address_equal(to, t->lender))
+	if (!petal_address_equal(to, address_of(t->sched, cell)) &&
+	    (goes_back(t, to) || descends_from(letter, to)))
 		letter->flags |= PETAL_LETTER_REPLY;
 	if (cell->has_forwarded && (is_loan(letter) || is_marked_reply(letter)))
 		letter->flags |= PETAL_LETTER_FORWARDED;
-	if (is_loan(letter))
-		cell->refused_with = 0;
+	if (!is_loan(letter))
+		return;
+	cell->refused_with = 0;
+	note_flow(t, address_of(t->sched, cell), to);
 }
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
@@ -141,54 +273,108 @@ static enum sched_trust trust_for(const struct petal_letter *letter,
 	return is_like(letter, job) ? TRUST_ANY : TRUST_UNLIKE;
 }
 
-/* The messages of the job's own sender go ahead only if they answer a request. */
-static const struct petal_letter *find_reply(const struct cell *cell,
-					     struct sched_job job,
-					     enum sched_trust trust)
+/* @downstream: as from downstream_of() */
+static bool may_be_reply(const struct cell *cell,
+			 const struct petal_letter *letter,
+			 struct sched_job job, uint64_t downstream)
 {
-	const struct petal_letter *best = NULL;
+	return frees_buffer(cell, letter) && !is_forwarded_request(letter) &&
+	       (is_marked_reply(letter) ||
+		(!is_from(letter, job.from) &&
+		 petal_address_generation(letter->from) != 0 &&
+		 downstream >> (is_outside(letter->from)
+					? OUTSIDE
+					: node_of(letter->from)) &
+			 1));
+}
 
-	for (const struct petal_letter *letter = cell->inbox.first;
+/* The other messages of the job's own sender would take its further jobs along. */
+static bool may_go_ahead(const struct petal_letter *letter,
+			 struct sched_job job)
+{
+	return letter->flags & PETAL_LETTER_ANSWER ||
+	       !is_from(letter, job.from);
+}
+
+/* Prefers a reply that may go ahead, and then the one that needs the least trust. */
+static const struct petal_letter *
+find_reply(const struct thread *t, struct sched_job job, enum sched_trust trust)
+{
+	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
+	const struct petal_letter *best = NULL, *blocked = NULL;
+
+	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
-		if (!frees_buffer(cell, letter) ||
-		    is_forwarded_request(letter) ||
-		    (is_from(letter, job.from) &&
-		     !(letter->flags & PETAL_LETTER_ANSWER)) ||
+		if (!may_be_reply(own_cell(t), letter, job, downstream) ||
 		    trust_for(letter, job) > trust)
 			continue;
+		if (!may_go_ahead(letter, job)) {
+			blocked = letter;
+			continue;
+		}
 		best = letter;
 		trust = trust_for(letter, job);
 		if (trust == TRUST_MARKED)
 			break;
 		trust--;
 	}
-	return best;
+	return best != NULL ? best : blocked;
 }
 
-bool sched_hasten_replies(struct cell *cell, struct sched_job job)
+bool sched_hasten_replies(const struct thread *t, struct cell *cell,
+			  struct sched_job job)
 {
-	const struct petal_letter *reply = find_reply(cell, job, cell->trust);
+	const struct petal_letter *reply = find_reply(t, job, cell->trust);
 
-	return reply != NULL && hasten(cell, reply->from);
+	return reply != NULL && may_go_ahead(reply, job) &&
+	       hasten(cell, reply->from);
 }
 
 /* Another process does not tell whether its lender starves. */
+static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
+{
+	const struct cell *lender =
+		is_loan(reply)
+			? cell_of(t->sched, share_in(reply).buffer->lender)
+			: NULL;
+
+	return lender == NULL || hunger_of(lender) > 0 ||
+	       may_release(own_cell(t), reply);
+}
+
+bool sched_has_guessed_wrong(const struct thread *t)
+{
+	const struct petal_letter *letter = t->letter;
+
+	return letter->flags & PETAL_LETTER_HASTENED &&
+	       !(downstream_of(t->sched, own_cell(t), false) >>
+			 node_of(letter->from) &
+		 1);
+}
+
+/* The present message may be a reply itself, whose result goes on as a loan. */
+static bool is_present_reply(const struct thread *t, enum sched_trust trust)
+{
+	const uint32_t flags = t->letter->flags;
+
+	if (!(flags & (PETAL_LETTER_CLOSED | PETAL_LETTER_REPLY)))
+		return flags & PETAL_LETTER_HASTENED &&
+		       (trust == TRUST_ANY || !sched_has_guessed_wrong(t));
+	return own_cell(t)->loans != NULL ||
+	       (is_loan(t->letter) && is_awaited(t, t->letter));
+}
+
 bool sched_closes_cycle(const struct thread *t, enum sched_trust trust)
 {
 	struct cell *cell = own_cell(t);
 	const struct sched_job job = job_of(t->letter);
-	const struct petal_letter *reply = find_reply(cell, job, trust);
+	const struct petal_letter *reply = find_reply(t, job, trust);
 	struct petal_letter *next = cell->inbox.first;
-	const struct cell *lender;
 
-	if (reply == NULL)
-		return false;
-	lender = is_loan(reply)
-			 ? cell_of(t->sched, share_in(reply).buffer->lender)
-			 : NULL;
-	if (lender != NULL && hunger_of(lender) == 0 &&
-	    !may_release(cell, reply))
-		return false;
+	if (reply == NULL || !is_awaited(t, reply))
+		return is_present_reply(t, trust);
+	if (!may_go_ahead(reply, job))
+		return true;
 	cell->trust = MAX(cell->trust, trust_for(reply, job)) & 3;
 	while (next != NULL &&
 	       (!is_like(next, job) || is_from(next, reply->from)))
@@ -200,43 +386,36 @@ bool sched_closes_cycle(const struct thread *t, enum sched_trust trust)
 
 /* ---- passing a limit ---- */
 
-/* The messages of a channel have a backpressure of their own. */
-static bool has_buffer(const struct petal_letter *letter)
+/* Whether the actor holds up a loan that descends from @who. 0: any loan will do. */
+static bool holds_up(const struct thread *t, struct petal_address who)
 {
-	return is_loan(letter) && share_in(letter).buffer->kind != BUFFER_INPUT;
-}
+	const struct petal_letter *letter = parent_of(t);
 
-static bool holds_up_loans(const struct thread *t)
-{
-	const struct cell *cell = own_cell(t);
-	const struct petal_letter *letter;
-
-	if (has_buffer(t->letter))
+	if (letter != NULL && (who.word == 0 || descends_from(letter, who)))
 		return true;
-	for (letter = cell->loans; letter != NULL; letter = letter->next)
+	for (letter = own_cell(t)->inbox.first; letter != NULL;
+	     letter = letter->next)
 		if (has_buffer(letter) &&
-		    !petal_address_equal(share_in(letter).buffer->lender,
-					 letter->from))
+		    (who.word == 0 || descends_from(letter, who)))
 			return true;
-	letter = cell->inbox.first;
-	while (letter != NULL && !has_buffer(letter))
-		letter = letter->next;
-	return letter != NULL;
+	return false;
 }
 
 bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell)
 {
 	return petal_inbox_waiting(&cell->inbox) >=
-	       (uint64_t)sched->options.inbox_max << hunger_of(cell);
+	       (uint64_t)sched->options.inbox_max << hunger_of(cell) >> 1;
 }
 
-/* A message back to the sender of the present loan is certain to close a cycle. */
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
 		     bool is_crowded)
 {
+	const struct petal_address any = { 0 };
+
 	return own_cell(t) != NULL &&
-	       ((petal_address_equal(to, t->lender) && has_buffer(t->letter)) ||
-		(!is_crowded && holds_up_loans(t)));
+	       holds_up(t, is_crowded && !petal_address_equal(to, t->lender)
+				   ? to
+				   : any);
 }
 
 static bool is_long_copy(const struct petal_letter *letter)

@@ -917,6 +917,8 @@ static int copy_in(struct thread *t, struct gate *gate,
 					    PETAL_LETTER_PERSONAL |
 					    PETAL_LETTER_FORWARDED
 				  : PETAL_LETTER_URGENT);
+	if (letter->flags & PETAL_LETTER_LOAN)
+		sched_import(t, *ret_to, letter);
 	if (is_message(letter) && view->type & GATE_REPLY)
 		letter->flags |= PETAL_LETTER_REPLY;
 	if (!sched_trace_is_sound(letter)) {

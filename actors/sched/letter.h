@@ -100,8 +100,7 @@ enum petal_letter_flag {
 		256, /* sent on to oneself: for successors, too */
 	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
 	PETAL_LETTER_HELD = 1024,    /* it waits for buffers before it begins */
-	PETAL_LETTER_REPLY =
-		2048, /* it was sent during a loan, to that loan's sender */
+	PETAL_LETTER_REPLY = 2048,   /* it goes back to an ancestor of a loan */
 };
 
 /* Letters of one size, linked by next. */

@@ -68,6 +68,7 @@ static int open_loan(struct thread *t, uint32_t length,
 	err = sched_buffer_open(t, length, BUDGET_LENT, &share.buffer);
 	if (err == 0) {
 		sched_note_loan(t);
+		sched_descend(t, share.buffer);
 		err = write_handle(t, &share, ret_loan);
 		sched_buffer_drop(t, share.buffer);
 	} else if (err == -ENOBUFS) {

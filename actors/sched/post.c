@@ -299,9 +299,9 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 		sched_note_fate(letter, FATE_FORWARDED);
 	/*
 	 * Hide the letter until it is delivered. For another process it was
-	 * copied at once.
+	 * copied at once. The letter of a loan has no message.
 	 */
-	if (cell != NULL)
+	if (cell != NULL && share == NULL)
 		petal_letter_hide(letter);
 	readdress(t, cell, letter);
 	/*
@@ -320,8 +320,7 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	own_cell(t)->has_forwarded |= letter->request != 0;
 	if (letter->request != 0)
 		letter->flags |= PETAL_LETTER_FORWARDED;
-	else
-		sched_mark(t, to, letter);
+	sched_mark(t, to, letter);
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;
 	post(t, cell, to, letter);

@@ -75,7 +75,7 @@
 #define CELL_BYTES 256u
 /*
  * The upper bits of "woken" are not 0 if the actor starves: it was refused a buffer, and its inbox
- * has been crowded since. Holders of loans may then fill the inbox to inbox_max << these bits.
+ * has been crowded since. Holders of loans may then fill it to inbox_max << (these bits - 1).
  */
 #define CELL_HUNGER_SHIFT 27u
 #define CELL_WOKEN_MASK ((1u << CELL_HUNGER_SHIFT) - 1)
@@ -585,9 +585,9 @@ static inline struct sched_job job_of(const struct petal_letter *letter)
 
 /* Which messages an actor takes for replies. Each value includes those before it. */
 enum sched_trust {
-	TRUST_MARKED, /* answers, and messages back to the sender of a loan */
-	TRUST_UNLIKE, /* loans that differ from the job in their sender and their kind */
-	TRUST_ANY, /* all loans of another sender */
+	TRUST_MARKED, /* answers, and letters with PETAL_LETTER_REPLY */
+	TRUST_UNLIKE, /* loans from downstream that differ from the job in sender and kind */
+	TRUST_ANY, /* all loans of another sender downstream */
 };
 
 /* Sets the flags by which the receiver knows whether a message may go ahead. */
@@ -597,12 +597,15 @@ void sched_mark(const struct thread *t, struct petal_address to,
  * Lets the replies of one sender go ahead of the backlog, with its earlier messages. The first
  * letter must not be one that has begun. Return: whether there were any.
  */
-bool sched_hasten_replies(struct cell *cell, struct sched_job job);
+bool sched_hasten_replies(const struct thread *t, struct cell *cell,
+			  struct sched_job job);
 /*
  * Whether buffers would come free behind the behaving actor's present message. If so, the next
  * message of that kind gets PETAL_LETTER_HELD.
  */
 bool sched_closes_cycle(const struct thread *t, enum sched_trust trust);
+/* Whether the present message has gone ahead, although no known flow leads to its sender. */
+bool sched_has_guessed_wrong(const struct thread *t);
 /* Whether the inbox is full even for holders of loans. */
 bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell);
 /* Whether the behaving actor may exceed the inbox of a starved actor. */

@@ -384,7 +384,8 @@ uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
 	*ret_bytes = 0;
 	if (!channel->arena)
 		return 0;
-	collect(channel);
+	if (budget < CHANNEL_BUDGETS_FRESH)
+		collect(channel);
 	*ret_bytes = channel->arena->lent[budget + 1].bytes;
 	return channel->arena->lent[budget + 1].count;
 }

@@ -30,6 +30,7 @@
 
 #define CHANNEL_HOLDERS 128u
 #define CHANNEL_BUDGETS 6u
+#define CHANNEL_BUDGETS_FRESH 2u
 #define CHANNEL_BUDGET_BUFFERS 512u /* half of an arena's entries */
 
 /* How much of a budget may be lent. Two buffers always fit. */
@@ -94,7 +95,10 @@ void channel_loan_depart(struct channel_loans *loans,
 void channel_loan_arrive(struct channel_loans *loans,
 			 struct channel_loan *loan);
 
-/* The buffers of a budget that have not come back. */
+/*
+ * The buffers of a budget that have not come back. For the first CHANNEL_BUDGETS_FRESH, the call
+ * looks at all buffers. The others are as of the last such look, or of the last refusal.
+ */
 uint32_t channel_loans_lent(struct channel_loans *loans, uint32_t budget,
 			    uint64_t *ret_bytes);
 /* The same for one value of the field "lender", as of the last call that was refused. */

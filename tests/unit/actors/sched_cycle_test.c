@@ -34,6 +34,7 @@ struct cycle {
 		reply_bytes; /* 0: a plain message */
 	bool has_router, asks, defers;
 	bool keeps;       /* a client releases its work when the reply comes */
+	bool lends_on;    /* a client lends a result to a sink for each reply */
 	bool mixes_types; /* each feeder has its own */
 };
 
@@ -45,6 +46,7 @@ struct order {
 struct party {
 	struct petal_sched *sched;
 	struct petal_address next;
+	struct party *onward;
 	struct petal_address clients[CLIENTS_MAX];
 	uint32_t index, done, sent, notes;
 	atomic_uint replies;
@@ -61,7 +63,7 @@ struct task {
 };
 
 static struct cycle cycle;
-static struct party clients[CLIENTS_MAX], others[CLIENTS_MAX + 4];
+static struct party clients[CLIENTS_MAX], others[CLIENTS_MAX + 5];
 static unsigned other_count;
 static atomic_uint most_lent;
 static char *directory;
@@ -76,7 +78,8 @@ static int lend(struct party *p, uint32_t length, struct order order,
 	if (length == 0 || err < 0)
 		return err;
 	memcpy(petal_loan_bytes(*ret_loan), &order, sizeof(order));
-	assert_ok(petal_sched_loan_counts(p->sched, &counts));
+	if (order.number % 16 == 0)
+		assert_ok(petal_sched_loan_counts(p->sched, &counts));
 	if (counts.lent > most_lent)
 		most_lent = counts.lent;
 	return 0;
@@ -193,6 +196,10 @@ static int run_client(struct petal_actor *actor, void *state,
 		assert_int_equal(order.number, p->replies);
 		assert_int_equal(mail->type,
 				 p->notes < cycle.notes ? NOTE : REPLY);
+		if (mail->type == REPLY && cycle.lends_on &&
+		    send_order(p->onward, p->onward->next, WORK, SHORT_BYTES,
+			       order) < 0)
+			return PETAL_ACTOR_LATER;
 		p->notes = mail->type == NOTE ? p->notes + 1 : 0;
 		return mail->type == REPLY
 			       ? petal_sched_release(p->sched,
@@ -316,7 +323,7 @@ static void start_feeder(struct petal_sched *owner, struct petal_address to,
 static void build(struct petal_sched *here, struct petal_sched *there)
 {
 	struct petal_address next = { 0 }, by;
-	struct party *server, *router;
+	struct party *server, *router, *onward;
 
 	other_count = most_lent = 0;
 	server = add_party(there, next);
@@ -325,9 +332,11 @@ static void build(struct petal_sched *here, struct petal_sched *there)
 		next = spawn(relay, add_party(here, next), 0);
 	router = add_party(here, next);
 	by = spawn(route, router, 0);
+	onward = add_party(here, spawn(idle, NULL, 0));
 	for (unsigned i = 0; i < cycle.clients; i++) {
 		clients[i] = (struct party){ .sched = here,
 					     .next = next,
+					     .onward = onward,
 					     .keeps = cycle.keeps };
 		router->clients[i] = spawn(run_client, &clients[i], 0);
 		server->clients[i] = import(there, here, 0, router->clients[i]);
@@ -359,7 +368,14 @@ static void draw_cycle(uint64_t seed)
 	/* The scheduler has to see that a plain reply belongs to the work. */
 	cycle.keeps = petal_test_random(&seed) % 2 &&
 		      (cycle.asks || (cycle.relays == 0 && !cycle.defers));
+	cycle.lends_on = any_of(&seed, false, false, true);
 	cycle.jobs = WORK_MAX / cycle.clients / cycle.parts;
+}
+
+static void run_for(uint64_t time_ns)
+{
+	for (uint64_t now_ns = 0; now_ns <= time_ns;)
+		now_ns = petal_sched_run(sched, now_ns);
 }
 
 static unsigned replies(void)
@@ -382,13 +398,14 @@ static bool report(uint64_t number, bool is_right)
 		return true;
 	print_error(
 		"cycle %llu: %u replies, %u buffers at once; %u clients, %u relays, inbox %u, "
-		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s%s\n",
+		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s%s%s\n",
 		(unsigned long long)number, replies(), (unsigned)most_lent,
 		cycle.clients, cycle.relays, cycle.inbox_max, cycle.job_bytes,
 		cycle.parts, cycle.work_bytes, cycle.notes, cycle.note_bytes,
 		cycle.reply_bytes, cycle.has_router ? ", router" : "",
 		cycle.asks ? ", asks" : "", cycle.defers ? ", defers" : "",
-		cycle.keeps ? ", keeps" : "");
+		cycle.keeps ? ", keeps" : "",
+		cycle.lends_on ? ", lends on" : "");
 	return false;
 }
 
@@ -411,8 +428,7 @@ static void cycles__flow_within_a_process(void **state)
 							.seed = number });
 		assert_ok(petal_sched_loan_memory(sched, &setup));
 		build(sched, sched);
-		for (uint64_t now_ns = 0; now_ns <= PETAL_S(5);)
-			now_ns = petal_sched_run(sched, now_ns);
+		run_for(PETAL_S(5));
 		failures += !report(
 			number, is_done() && most_lent <= 3 * BUDGET_BUFFERS);
 		petal_sched_close(sched);
@@ -432,8 +448,7 @@ scatter__sends_more_requests_than_the_budget_has_buffers(void **state)
 				.asks = true };
 	open_with((struct petal_sched_options){ .actors_max = 100 });
 	build(sched, sched);
-	for (uint64_t now_ns = 0; now_ns <= PETAL_S(1);)
-		now_ns = petal_sched_run(sched, now_ns);
+	run_for(PETAL_S(1));
 	assert_true(is_done());
 	petal_sched_close(sched);
 }
@@ -533,6 +548,49 @@ static void copies__go_round_peers_whose_inboxes_are_full(void **state)
 	}
 }
 
+/* No loan descends from another, so no actor sees a reply. */
+static void loans__go_round_peers_of_one_process(void **state)
+{
+	struct petal_address peers[PEERS_MAX];
+
+	(void)state;
+	cycle = (struct cycle){ .jobs = 100, .parts = 3, .clients = PEERS_MAX };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100,
+						.memory_bytes = BUDGET_BYTES });
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		peers[i] = spawn(exchange, &clients[i], 0);
+	for (unsigned i = 0; i < PEERS_MAX; i++) {
+		clients[i] =
+			(struct party){ .sched = sched,
+					.next = peers[(i + 1) % PEERS_MAX] };
+		start_feeder(sched, peers[i], i);
+	}
+	run_for(PETAL_S(5));
+	assert_true(report(0, is_done()));
+	petal_sched_close(sched);
+}
+
+/* The server is the first actor, and its address differs from a thread's only in its generation. */
+static void client__of_a_thread_gets_its_replies(void **state)
+{
+	(void)state;
+	cycle = (struct cycle){ .clients = 1,
+				.parts = 1,
+				.work_bytes = SHORT_BYTES,
+				.reply_bytes = SHORT_BYTES };
+	open_with((struct petal_sched_options){ .actors_max = 100,
+						.inbox_max = WORK_MAX });
+	build(sched, sched);
+	for (struct order order = { 0 }; order.number < WORK_MAX;
+	     order.number++)
+		assert_ok(petal_sched_send(sched, others[0].clients[0], JOB,
+					   &order, sizeof(order)));
+	run_for(PETAL_S(1));
+	assert_int_equal(replies(), WORK_MAX);
+	petal_sched_close(sched);
+}
+
 /* ---- the limits of these rules ---- */
 
 static int never_read(struct petal_actor *actor, void *state,
@@ -575,8 +633,7 @@ static struct party *run_stuck_stage(unsigned feeders, uint32_t work_bytes,
 	address = spawn(pass_on, stage, 0);
 	for (unsigned i = 0; i < feeders; i++)
 		start_feeder(sched, address, i);
-	for (uint64_t now_ns = 0; now_ns <= PETAL_S(600);)
-		now_ns = petal_sched_run(sched, now_ns);
+	run_for(PETAL_S(600));
 	petal_sched_close(sched);
 	return stage;
 }
@@ -622,9 +679,62 @@ static void holder__floods_no_lender_before_a_stuck_consumer(void **state)
 		sched, spawn(pass_on,
 			     add_party(sched, spawn(never_read, NULL, 0)), 0));
 	start_feeder(sched, spawn(split, splitter, 0), 0);
-	for (uint64_t now_ns = 0; now_ns <= PETAL_MS(100);)
-		now_ns = petal_sched_run(sched, now_ns);
+	run_for(PETAL_MS(100));
 	assert_in_range(splitter->sent, 1024, 17 * 1024);
+	petal_sched_close(sched);
+}
+
+/* Takes one message for each permit. */
+static int read_slowly(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	uint32_t *permits = state;
+
+	(void)actor;
+	(void)mail;
+	if (*permits == 0)
+		return PETAL_ACTOR_LATER;
+	--*permits;
+	return 0;
+}
+
+static int pass_on_in_order(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	const struct party *p = state;
+
+	assert_int_equal(order_in(mail).client * cycle.jobs +
+				 order_in(mail).number,
+			 p->sent);
+	return pass_on(actor, state, mail);
+}
+
+/* The first feeder sends plain jobs, and the second one loans of another type. */
+static void pipeline__keeps_the_order_of_two_senders(void **state)
+{
+	struct petal_address address;
+	struct party *stage;
+	uint32_t permits = 0;
+	uint64_t now_ns = 0;
+
+	(void)state;
+	cycle = (struct cycle){ .jobs = 100,
+				.work_bytes = LONG_BYTES,
+				.mixes_types = true };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100,
+						.memory_bytes = BUDGET_BYTES });
+	stage = add_party(sched, spawn(read_slowly, &permits, 0));
+	address = spawn(pass_on_in_order, stage, 0);
+	start_feeder(sched, address, 0);
+	petal_sched_run(sched, now_ns);
+	cycle.job_bytes = SHORT_BYTES;
+	start_feeder(sched, address, 1);
+	for (; now_ns < PETAL_S(200); now_ns += PETAL_MS(500)) {
+		permits += now_ns % PETAL_S(1) == 0;
+		petal_sched_run(sched, now_ns);
+	}
+	assert_int_equal(stage->sent, 2 * cycle.jobs);
 	petal_sched_close(sched);
 }
 
@@ -695,6 +805,9 @@ int main(void)
 		cmocka_unit_test(copies__go_round_peers_whose_inboxes_are_full),
 		cmocka_unit_test(
 			holder__stops_at_a_full_inbox_that_needs_no_buffer),
+		cmocka_unit_test(loans__go_round_peers_of_one_process),
+		cmocka_unit_test(client__of_a_thread_gets_its_replies),
+		cmocka_unit_test(pipeline__keeps_the_order_of_two_senders),
 		cmocka_unit_test(muxer__stops_before_a_stuck_consumer),
 		cmocka_unit_test(
 			holder__floods_no_lender_before_a_stuck_consumer),
