@@ -47,6 +47,9 @@
 #define SLACK_TIMES 4u
 #define SLACK_BYTES (32u << 20)
 #define CROWDED_SLACK_BYTES (16u << 10)
+/* When producers have waited so long, they get the slack; and again after the pause. */
+#define WANTED_NS PETAL_MS(100)
+#define WANTED_PAUSE_NS PETAL_S(1)
 #define SWEEP_SLOTS 16384u
 #define SWEEP_NS PETAL_MS(500)
 #define RETRY_NS PETAL_MS(10)
@@ -68,6 +71,9 @@ struct primary_states {
 	uint64_t oldest_part; /* no earlier part has a live value */
 	/* The log is kept from pos on, and from next_pos on when next_at_pos is visible. */
 	uint64_t pos, next_pos, next_at_pos;
+
+	uint64_t wanted_pos; /* the values before it are copied for a waiting producer */
+	uint64_t wanted_ns; /* no such pass begins earlier */
 
 	/* The last round of copies. */
 	uint64_t scan_pos; /* all live values before it are copied */
@@ -751,8 +757,25 @@ static uint64_t copy_limit_pos(const struct petal_primary *p)
 		return 0;
 	if (p->accepted.pos - pos > backlog + slack_bytes(p, backlog))
 		limit_pos = MAX(limit_pos, p->carry.work_pos);
-	limit_pos = MIN(limit_pos, p->dispatched_pos);
+	limit_pos =
+		MIN(MAX(limit_pos, p->states->wanted_pos), p->dispatched_pos);
 	return pos < limit_pos ? limit_pos : 0;
+}
+
+/* The slack leaves room only for short messages, so a longer one would wait for ever. */
+static void hear_producers(struct petal_primary *p, uint64_t now_ns)
+{
+	struct primary_states *s = p->states;
+	const uint64_t pos = needed_pos(p);
+
+	if (pos < s->wanted_pos)
+		s->wanted_ns = now_ns + WANTED_PAUSE_NS;
+	else if (!p->carry.is_wanted)
+		s->wanted_ns = MAX(s->wanted_ns, now_ns + WANTED_NS);
+	else if (now_ns >= s->wanted_ns &&
+		 p->accepted.pos - pos >
+			 petal_room_backlog(p->log) + share(p, 3))
+		s->wanted_pos = p->carry.work_pos;
 }
 
 static bool carry(struct petal_primary *p, uint64_t now_ns)
@@ -765,6 +788,7 @@ static bool carry(struct petal_primary *p, uint64_t now_ns)
 	before_pos = needed_pos(p);
 	if (s->end_pos != 0)
 		end_round(p);
+	hear_producers(p, now_ns);
 	if (s->count > 0 && !p->damaged && !primary_carry_is_under_way(p))
 		limit_pos = copy_limit_pos(p);
 	if (limit_pos != 0 && copy_round(p, limit_pos)) {

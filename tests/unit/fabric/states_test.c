@@ -237,6 +237,27 @@ static void longest_value__keeps_the_log_below_the_producers_limit(void **state)
 	assert_int_equal(length_of(f, 1), sizeof(filler));
 }
 
+/* Finished records may lie between the values, and a long message needs their room. */
+static void waiting_producer__gets_the_room_between_the_values(void **state)
+{
+	struct fixture *f = *state;
+	const uint64_t part = f->d.t.data_bytes / 64;
+
+	for (uint32_t key = 1; key <= 200; key++)
+		assert_ok(change(f, SET, key, 100, 0));
+	while (f->p->accepted.pos - f->p->trim_pos < 20 * part) {
+		pass_one(f);
+		rest(f);
+	}
+	for (unsigned n = 0; n < 10; n++) {
+		petal_store(&f->p->log->marks->is_wanted, 1, PETAL_RELAXED);
+		f->d.t.now_ns += PETAL_MS(50);
+		rest(f);
+	}
+	assert_in_range(f->p->accepted.pos - f->p->trim_pos, 0, 12 * part);
+	assert_int_equal(length_of(f, 200), 100);
+}
+
 /* Each rest compares the members' logs, so it comes only after many records. */
 static void large_ring__has_more_budget_below_the_same_limit(void **state)
 {
@@ -421,6 +442,7 @@ int main(void)
 		cmocka_unit_test(index__agrees_with_a_model),
 		cmocka_unit_test(reader__misses_no_key_that_moves),
 		TEST(values__are_carried_and_recovered),
+		TEST(waiting_producer__gets_the_room_between_the_values),
 		TEST(longest_value__keeps_the_log_below_the_producers_limit),
 		cmocka_unit_test_setup_teardown(
 			large_ring__has_more_budget_below_the_same_limit,
