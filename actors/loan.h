@@ -62,14 +62,14 @@ extern "C" {
  *   an actor that holds up loans: that limit doubles after each stall, which has to last four times
  *   as long as the one before.
  * - After a message that had to wait, replies with loans may go ahead of the backlog. While the
- *   actor has handles, so may plain answers, and plain replies to the sender of the present loan.
- *   So an actor that keeps its loans until they are confirmed should be told in one of these ways.
+ *   actor has handles, so may plain replies. So an actor that keeps its loans until they are
+ *   confirmed should get an answer, or a message from an actor that still has the loan.
  * - After a stall of 0.4 s, all loans of a sender that may lie downstream count as replies, as in a
  *   shuffle. If the actor's loans leave the process, any sender of another process may lie there.
  * - An actor that needs buffers to come to such replies gets them, after 2 ms to 32 ms at first.
  *   This wait doubles with each quarter of a budget, or 1,024 buffers, that such grants have added.
- *   Its next message of that type then waits until half of its buffers are back, or until none has
- *   come back for 0.4 s.
+ *   Its next message of that type then waits while its buffers keep coming back, until half are
+ *   left. It waits at most 0.4 s for one.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If

@@ -115,12 +115,12 @@ static bool may_use_reserve(const struct thread *t, struct sched_usage own)
 	       level;
 }
 
-/* How long the actor has been refused with the same number of buffers out. */
+/* How long the actor has been refused, while it has sent no loan and got no buffer back. */
 static uint64_t waited_ns(struct cell *cell, uint32_t count, uint64_t now_ns)
 {
 	const uint32_t now_ms = (uint32_t)(now_ns / PETAL_MS(1));
 
-	if (cell->refused_with != count + 1) {
+	if (cell->refused_with == 0 || cell->refused_with > count + 1) {
 		cell->refused_with = (uint16_t)(count + 1);
 		cell->refused_ms = now_ms;
 	}
@@ -226,6 +226,12 @@ static bool may_search(const struct thread *t)
 		       0;
 }
 
+static bool has_stalled(struct thread *t, uint32_t count, uint32_t added)
+{
+	return has_waited(t, count, 0,
+			  grown_ns(STALL_NS, added) * backlog_of(own_cell(t)));
+}
+
 /* A guessed reply that needs buffers itself was probably a job. */
 static enum sched_trust trust_of(struct thread *t, uint32_t count,
 				 uint32_t added)
@@ -234,10 +240,7 @@ static enum sched_trust trust_of(struct thread *t, uint32_t count,
 
 	if (sched_has_guessed_wrong(t))
 		cell->trust = TRUST_MARKED;
-	return has_waited(t, count, 0,
-			  grown_ns(STALL_NS, added) * backlog_of(cell))
-		       ? TRUST_ANY
-		       : cell->trust;
+	return has_stalled(t, count, added) ? TRUST_ANY : cell->trust;
 }
 
 /* The actor waits for each doubling of its rescued buffers, and for each part that they add. */
@@ -248,6 +251,7 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 	const uint32_t unrescued = MIN(cell->unrescued, own.count);
 	const uint32_t added = own.count - unrescued;
 	const uint64_t parts = rescued_parts(loans, 0);
+	enum sched_trust trust;
 
 	if (t->letter == NULL)
 		return false;
@@ -256,7 +260,8 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 	    (!has_waited(t, own.count, 0, grown_ns(RESCUE_WAIT_NS, parts)) ||
 	     !may_search(t)))
 		return false;
-	if (!sched_closes_cycle(t, trust_of(t, own.count, added)))
+	trust = trust_of(t, own.count, added);
+	if (!sched_closes_cycle(t, trust) && !sched_handles_reply(t, trust))
 		return false;
 	/* sched_note_loan() adds one. */
 	cell->unrescued = (uint16_t)(MAX(unrescued, 1) - 1);
@@ -344,7 +349,10 @@ bool sched_keeps_holding(struct thread *t, struct cell *cell)
 	own = sched_usage_of_lender(loans, address_of(t->sched, cell));
 	pthread_mutex_unlock(&loans->lock);
 	if (own.count <= cell->unrescued / 2 ||
-	    has_waited(t, own.count, 0, STALL_NS * backlog_of(cell))) {
+	    has_waited(t, own.count, 0,
+		       own.count <= cell->unrescued
+			       ? RESCUE_WAIT_NS
+			       : STALL_NS * backlog_of(cell))) {
 		cell->refused_with = 0;
 		return false;
 	}

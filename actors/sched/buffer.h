@@ -104,6 +104,7 @@ struct sched_loans {
 	uint64_t shared, copied;
 	struct petal_u64
 		flows[FLOW_NODES]; /* to which nodes each one has sent loans */
+	struct petal_u64 forwards[FLOW_NODES]; /* and forwarded requests */
 };
 
 static inline struct sched_share share_in(const struct petal_letter *letter)
@@ -176,6 +177,9 @@ int sched_share_for(struct petal_sched *sched, struct petal_address to,
 		    uint64_t deadline_ns, struct sched_share *ret_share);
 
 /* gate.c */
+/* A hash of an actor that is the same in all processes of the host. 0: it is no actor. */
+uint32_t sched_host_id(const struct petal_sched *sched,
+		       struct petal_address who);
 /* Return: 0; -EINPROGRESS: the other process is being asked; or an error of the send. */
 int sched_gate_may_share(struct thread *t, struct petal_address to,
 			 const struct sched_share *share);

@@ -16,9 +16,9 @@
  * or keeping. A reply is an answer, or a message to an ancestor. So in a pipeline nothing goes
  * ahead. A plain reply counts only while the actor has handles, which it may release then.
  *
- * That misses cycles through several processes, and peers that only wait for each other, as in a
- * shuffle. So a graph notes who has sent loans to whom. After a stall, an actor guesses that loans
- * from its own downstream are replies (enum sched_trust), until such a guess proves wrong.
+ * That misses cycles through copies, and peers that only wait for each other, as in a shuffle. So a
+ * graph notes who has sent loans to whom. After a stall, an actor guesses that loans from its own
+ * downstream are replies (enum sched_trust), until such a guess proves wrong.
  *
  * Long copies must not use up the other process's buffers, so they stop at a flag that rations
  * them. But each copy in the sender's inbox is a credit for one more, and then goes ahead.
@@ -73,7 +73,7 @@ void sched_descend(const struct thread *t, struct sched_buffer *buffer)
 	const struct petal_letter *parent = own_cell(t) != NULL ? parent_of(t)
 								: NULL;
 
-	buffer->ancestors[0] = id_of(buffer->lender);
+	buffer->ancestors[0] = sched_host_id(t->sched, buffer->lender);
 	if (parent != NULL)
 		memcpy(buffer->ancestors + 1,
 		       share_in(parent).buffer->ancestors,
@@ -81,14 +81,14 @@ void sched_descend(const struct thread *t, struct sched_buffer *buffer)
 			       sizeof(buffer->ancestors[0]));
 }
 
-static bool descends_from(const struct petal_letter *letter,
+static bool descends_from(const struct thread *t,
+			  const struct petal_letter *letter,
 			  struct petal_address who)
 {
-	const uint32_t id = id_of(who);
+	const uint32_t id = is_loan(letter) ? sched_host_id(t->sched, who) : 0;
 	bool descends = false;
 
-	for (unsigned i = 0; id != 0 && is_loan(letter) && i < ANCESTORS_MAX;
-	     i++)
+	for (unsigned i = 0; id != 0 && i < ANCESTORS_MAX; i++)
 		descends |= share_in(letter).buffer->ancestors[i] == id;
 	return descends;
 }
@@ -97,7 +97,7 @@ static bool descends_from(const struct petal_letter *letter,
 static bool goes_back(const struct thread *t, struct petal_address to)
 {
 	return petal_address_equal(to, t->lender) ||
-	       descends_from(parent_of(t), to);
+	       descends_from(t, parent_of(t), to);
 }
 
 /* ---- the graph of flows ---- */
@@ -156,7 +156,11 @@ bool sched_flows_outside(const struct petal_sched *sched,
 void sched_import(const struct thread *t, struct petal_address to,
 		  const struct petal_letter *letter)
 {
-	share_in(letter).buffer->ancestors[0] = id_of(letter->from);
+	uint32_t *ancestors = share_in(letter).buffer->ancestors;
+
+	/* A copy comes without them. */
+	if (ancestors[0] == 0)
+		ancestors[0] = sched_host_id(t->sched, letter->from);
 	note_flow(t, letter->from, to);
 }
 
@@ -192,6 +196,22 @@ static bool frees_buffer(const struct cell *cell,
 	return is_loan(letter) || may_release(cell, letter);
 }
 
+/* Notes a forwarded request. Return: whether the actor may have forwarded one to @to. */
+static bool has_forwarded_to(const struct thread *t, struct petal_address to,
+			     const struct petal_letter *letter)
+{
+	const uint64_t edge = UINT64_C(1)
+			      << (is_outside(to) ? OUTSIDE : node_of(to));
+	struct petal_u64 *known =
+		&t->sched->loans
+			 ->forwards[node_of(address_of(t->sched, own_cell(t)))];
+	const bool is_known = petal_load(known, PETAL_RELAXED) & edge;
+
+	if (!is_known && is_forwarded_request(letter))
+		petal_or(known, edge, PETAL_RELAXED);
+	return is_known;
+}
+
 void sched_mark(const struct thread *t, struct petal_address to,
 		struct petal_letter *letter)
 {
@@ -200,14 +220,17 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	if (cell == NULL)
 		return;
 	if (!petal_address_equal(to, address_of(t->sched, cell)) &&
-	    (goes_back(t, to) || descends_from(letter, to)))
+	    (goes_back(t, to) || descends_from(t, letter, to)))
 		letter->flags |= PETAL_LETTER_REPLY;
-	if (cell->has_forwarded && (is_loan(letter) || is_marked_reply(letter)))
+	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
+	    (is_loan(letter) || is_marked_reply(letter)))
 		letter->flags |= PETAL_LETTER_FORWARDED;
-	if (!is_loan(letter))
-		return;
-	cell->refused_with = 0;
-	note_flow(t, address_of(t->sched, cell), to);
+	if (is_loan(letter))
+		cell->refused_with = 0;
+	/* A cycle may have a plain hop. */
+	if (is_loan(letter) ||
+	    (has_buffer(t->letter) && !is_marked_reply(letter)))
+		note_flow(t, address_of(t->sched, cell), to);
 }
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
@@ -296,40 +319,6 @@ static bool may_go_ahead(const struct petal_letter *letter,
 	       !is_from(letter, job.from);
 }
 
-/* Prefers a reply that may go ahead, and then the one that needs the least trust. */
-static const struct petal_letter *
-find_reply(const struct thread *t, struct sched_job job, enum sched_trust trust)
-{
-	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
-	const struct petal_letter *best = NULL, *blocked = NULL;
-
-	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
-	     letter != NULL; letter = letter->next) {
-		if (!may_be_reply(own_cell(t), letter, job, downstream) ||
-		    trust_for(letter, job) > trust)
-			continue;
-		if (!may_go_ahead(letter, job)) {
-			blocked = letter;
-			continue;
-		}
-		best = letter;
-		trust = trust_for(letter, job);
-		if (trust == TRUST_MARKED)
-			break;
-		trust--;
-	}
-	return best != NULL ? best : blocked;
-}
-
-bool sched_hasten_replies(const struct thread *t, struct cell *cell,
-			  struct sched_job job)
-{
-	const struct petal_letter *reply = find_reply(t, job, cell->trust);
-
-	return reply != NULL && may_go_ahead(reply, job) &&
-	       hasten(cell, reply->from);
-}
-
 /* Another process does not tell whether its lender starves. */
 static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 {
@@ -342,6 +331,47 @@ static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 	       may_release(own_cell(t), reply);
 }
 
+/* Prefers a reply that may go ahead, and then the one that needs the least trust. */
+static const struct petal_letter *
+find_reply(const struct thread *t, struct sched_job job, enum sched_trust trust,
+	   bool only_awaited, bool *ret_may_go)
+{
+	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
+	const struct petal_letter *best = NULL, *blocked = NULL;
+	bool has_forwarded = false;
+
+	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
+	     letter != NULL; letter = letter->next) {
+		has_forwarded |= is_forwarded_request(letter);
+		if (!may_be_reply(own_cell(t), letter, job, downstream) ||
+		    trust_for(letter, job) > trust ||
+		    (only_awaited && !is_awaited(t, letter)))
+			continue;
+		if (!may_go_ahead(letter, job) ||
+		    (has_forwarded && letter->flags & PETAL_LETTER_FORWARDED)) {
+			blocked = letter;
+			continue;
+		}
+		best = letter;
+		trust = trust_for(letter, job);
+		if (trust == TRUST_MARKED)
+			break;
+		trust--;
+	}
+	*ret_may_go = best != NULL;
+	return best != NULL ? best : blocked;
+}
+
+bool sched_hasten_replies(const struct thread *t, struct cell *cell,
+			  struct sched_job job)
+{
+	bool may_go;
+	const struct petal_letter *reply =
+		find_reply(t, job, cell->trust, false, &may_go);
+
+	return may_go && hasten(cell, reply->from);
+}
+
 bool sched_has_guessed_wrong(const struct thread *t)
 {
 	const struct petal_letter *letter = t->letter;
@@ -352,8 +382,7 @@ bool sched_has_guessed_wrong(const struct thread *t)
 		 1);
 }
 
-/* The present message may be a reply itself, whose result goes on as a loan. */
-static bool is_present_reply(const struct thread *t, enum sched_trust trust)
+bool sched_handles_reply(const struct thread *t, enum sched_trust trust)
 {
 	const uint32_t flags = t->letter->flags;
 
@@ -368,12 +397,14 @@ bool sched_closes_cycle(const struct thread *t, enum sched_trust trust)
 {
 	struct cell *cell = own_cell(t);
 	const struct sched_job job = job_of(t->letter);
-	const struct petal_letter *reply = find_reply(t, job, trust);
+	bool may_go;
+	const struct petal_letter *reply =
+		find_reply(t, job, trust, true, &may_go);
 	struct petal_letter *next = cell->inbox.first;
 
-	if (reply == NULL || !is_awaited(t, reply))
-		return is_present_reply(t, trust);
-	if (!may_go_ahead(reply, job))
+	if (reply == NULL)
+		return false;
+	if (!may_go)
 		return true;
 	cell->trust = MAX(cell->trust, trust_for(reply, job)) & 3;
 	while (next != NULL &&
@@ -391,12 +422,12 @@ static bool holds_up(const struct thread *t, struct petal_address who)
 {
 	const struct petal_letter *letter = parent_of(t);
 
-	if (letter != NULL && (who.word == 0 || descends_from(letter, who)))
+	if (letter != NULL && (who.word == 0 || descends_from(t, letter, who)))
 		return true;
 	for (letter = own_cell(t)->inbox.first; letter != NULL;
 	     letter = letter->next)
 		if (has_buffer(letter) &&
-		    (who.word == 0 || descends_from(letter, who)))
+		    (who.word == 0 || descends_from(t, letter, who)))
 			return true;
 	return false;
 }

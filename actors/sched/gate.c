@@ -30,6 +30,7 @@
 
 #include "actors/sched/buffer.h"
 #include "actors/sched/finder.h"
+#include "shm/mix.h"
 
 #define GENERATIONS ((1u << PETAL_ADDRESS_GENERATION_BITS) - 1)
 /*
@@ -170,6 +171,31 @@ static struct gate *gate_to(const struct petal_sched *sched,
 {
 	return petal_address_generation(address) == 0 ? NULL
 						      : gate_of(sched, address);
+}
+
+uint32_t sched_gate_salt(const char *name)
+{
+	uint64_t salt = 0;
+
+	while (*name != 0)
+		salt = petal_mix(salt + (uint8_t)*name++);
+	return (uint32_t)salt;
+}
+
+uint32_t sched_host_id(const struct petal_sched *sched,
+		       struct petal_address who)
+{
+	const struct gate *gate = gate_to(sched, who);
+	uint64_t salt = sched->gates != NULL ? sched->gates->salt : 0;
+
+	if (petal_address_generation(who) == 0 ||
+	    (gate == NULL && is_outside(who)))
+		return 0;
+	if (gate != NULL) {
+		who = moved(bring_out(gate, who), 0, 0);
+		salt = petal_load(&gate->salt, PETAL_RELAXED);
+	}
+	return (uint32_t)petal_mix(who.word ^ salt << 32) | 1;
 }
 
 struct petal_address petal_sched_translate(struct petal_sched *sched,
@@ -1057,6 +1083,7 @@ int sched_gate_begin(struct gate *gate, unsigned side)
 	gate->is_broken = false;
 	gate->sharing = is_afar(gate) ? SHARING_NO : SHARING_UNKNOWN;
 	petal_store(&gate->knows_loans, 0, PETAL_RELAXED);
+	petal_store(&gate->salt, sched_gate_salt(gate->name), PETAL_RELAXED);
 	petal_store(&gate->is_open, 1, PETAL_RELAXED);
 	pthread_mutex_unlock(&gate->out_lock);
 	pthread_mutex_unlock(&gate->in_lock);

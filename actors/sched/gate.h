@@ -105,6 +105,7 @@ struct gate {
 	struct petal_u32 shift;     /* of the generations from there */
 	struct petal_u32 past; /* generations before them, of dead processes */
 	struct petal_u32 knows_loans;
+	struct petal_u32 salt; /* of the name */
 
 	pthread_mutex_t out_lock;
 	struct petal_pipe out;
@@ -154,6 +155,7 @@ struct sched_gates {
 	struct petal_u32 *locals;
 	char home[108];   /* as long as a socket's address may be */
 	const char *name; /* its last part */
+	uint32_t salt;    /* of the name */
 	ino_t socket;     /* inode of our socket there; 0: none */
 	int listener;
 	uint32_t prepared;                     /* gates */
@@ -230,6 +232,7 @@ int sched_transfer_in(struct thread *t, struct gate *gate, uint32_t flags,
 void sched_transfers_end(struct thread *t, struct gate *gate);
 
 /* gate.c, for the porter. */
+uint32_t sched_gate_salt(const char *name);
 /* The address of all ordinary threads of the process there. */
 struct petal_address sched_gate_process(const struct gate *gate);
 /* Opens the gate for letters. @side: 0: this process has called. */

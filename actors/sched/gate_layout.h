@@ -73,7 +73,7 @@ struct gate_head {
  *    type       flags            payload
  *    JOIN                        struct gate_join: the receiver should open this file
  *    JOINED                      the same struct; zeros: it cannot
- *    a user's   REFERENCE        struct channel_loan_ref
+ *    a user's   REFERENCE        struct channel_loan_ref, and the buffer's ancestors (cycle.c)
  *    a user's   WHOLE            a short copy, which an older scheduler takes as a plain message
  *    PIECE      a serial         struct gate_piece, and its bytes, from GATE_FIRST_BYTES on
  *    a user's   LAST, a serial   the first GATE_FIRST_BYTES of the message

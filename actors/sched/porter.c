@@ -789,6 +789,7 @@ static int set_home(struct sched_gates *gates, const char *home)
 	strcpy(gates->home, home);
 	slash = strrchr(gates->home, '/');
 	gates->name = slash == NULL ? gates->home : slash + 1;
+	gates->salt = sched_gate_salt(gates->name);
 	if (strlen(gates->name) >= PETAL_SCHED_NAME_BYTES)
 		return -ENAMETOOLONG;
 	return gates->name[0] == 0 || strchr(gates->name, '@') != NULL ? -EINVAL

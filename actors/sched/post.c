@@ -234,9 +234,9 @@ int petal_sched_send(struct petal_sched *sched, struct petal_address to,
 	if (t == NULL || t->sched != sched || cell == NULL ||
 	    type >= PETAL_RECORD_TYPE_OURS ||
 	    length > PETAL_LETTER_LENGTH_SHORT || t->traces ||
-	    t->pass.word != 0 || petal_address_equal(to, t->lender) ||
+	    t->pass.word != 0 || t->lender.word != 0 ||
 	    t->letters.open[0].count == 0 || own_cell(t) == NULL ||
-	    sched_is_full(sched, cell))
+	    own_cell(t)->loans != NULL || sched_is_full(sched, cell))
 		return sched_send(sched, to, type, bytes, length, false);
 	letter = petal_letter_pop(&t->letters.open[0], length);
 	copy_short(letter->bytes, bytes, length);

@@ -604,6 +604,8 @@ bool sched_hasten_replies(const struct thread *t, struct cell *cell,
  * message of that kind gets PETAL_LETTER_HELD.
  */
 bool sched_closes_cycle(const struct thread *t, enum sched_trust trust);
+/* Whether the present message is a reply itself, whose result goes on as a loan. */
+bool sched_handles_reply(const struct thread *t, enum sched_trust trust);
 /* Whether the present message has gone ahead, although no known flow leads to its sender. */
 bool sched_has_guessed_wrong(const struct thread *t);
 /* Whether the inbox is full even for holders of loans. */

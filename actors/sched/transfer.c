@@ -28,6 +28,8 @@
 #include "actors/sched/finder.h"
 #include "actors/sched/gate.h"
 
+#define REFERENCE_BYTES \
+	(sizeof(struct channel_loan_ref) + ANCESTORS_MAX * sizeof(uint32_t))
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
 /* A close that makes no progress for this time expects a long wait. */
@@ -118,7 +120,7 @@ static bool send_reference(struct thread *t, struct gate *gate,
 {
 	const struct sched_share share = share_in(letter);
 	struct channel_loan_ref ref;
-	uint8_t *to = claim_last(gate, head, letter, sizeof(ref));
+	uint8_t *to = claim_last(gate, head, letter, REFERENCE_BYTES);
 	struct sched_loans *loans;
 
 	if (to == NULL)
@@ -130,7 +132,9 @@ static bool send_reference(struct thread *t, struct gate *gate,
 	unlock_loans(loans);
 	ref.length = (uint32_t)share.length;
 	memcpy(to, &ref, sizeof(ref));
-	publish_last(gate, letter, sizeof(ref), GATE_REFERENCE);
+	memcpy(to + sizeof(ref), share.buffer->ancestors,
+	       sizeof(share.buffer->ancestors));
+	publish_last(gate, letter, REFERENCE_BYTES, GATE_REFERENCE);
 	return true;
 }
 
@@ -498,7 +502,7 @@ static int take_reference(struct thread *t, struct gate *gate,
 	void *at = NULL;
 	int err;
 
-	if (length != sizeof(ref) || gate->holder == 0)
+	if (length != REFERENCE_BYTES || gate->holder == 0)
 		return -PETAL_ECORRUPT;
 	ref = *(const volatile struct channel_loan_ref *)(const void *)bytes;
 	buffer = sched_buffer_new(t, BUFFER_SHARED);
@@ -513,6 +517,8 @@ static int take_reference(struct thread *t, struct gate *gate,
 		return err == -ENOMEM || err == -EMFILE ? -EAGAIN : err;
 	}
 	buffer->bytes = at;
+	memcpy(buffer->ancestors, bytes + sizeof(ref),
+	       sizeof(buffer->ancestors));
 	*ret_share = (struct sched_share){ buffer, ref.length };
 	return 0;
 }

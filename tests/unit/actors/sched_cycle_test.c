@@ -33,9 +33,10 @@ struct cycle {
 	uint32_t job_bytes, work_bytes, note_bytes,
 		reply_bytes; /* 0: a plain message */
 	bool has_router, asks, defers;
-	bool keeps;       /* a client releases its work when the reply comes */
-	bool lends_on;    /* a client lends a result to a sink for each reply */
-	bool mixes_types; /* each feeder has its own */
+	bool keeps;    /* a client releases its work when the reply comes */
+	bool lends_on; /* a client lends a result to a sink for each reply */
+	bool needs_scratch; /* a client takes two buffers at once, or none */
+	bool mixes_types;   /* each feeder has its own */
 };
 
 /* The beginning of each message. */
@@ -209,10 +210,18 @@ static int run_client(struct petal_actor *actor, void *state,
 	assert_int_equal(order.number, p->sent / cycle.parts);
 	do {
 		const struct order part = { order.client, p->sent };
+		struct petal_loan *scratch = NULL;
 
-		err = cycle.asks ? ask_order(p, WORK, cycle.work_bytes, part)
-				 : send_order(p, p->next, WORK,
-					      cycle.work_bytes, part);
+		err = cycle.needs_scratch
+			      ? petal_sched_loan(p->sched, SHORT_BYTES,
+						 &scratch)
+			      : 0;
+		if (err == 0)
+			err = cycle.asks ? ask_order(p, WORK, cycle.work_bytes,
+						     part)
+					 : send_order(p, p->next, WORK,
+						      cycle.work_bytes, part);
+		petal_sched_release(p->sched, scratch);
 	} while (err == 0 && ++p->sent % cycle.parts != 0);
 	return outcome_of(err);
 }
@@ -325,7 +334,8 @@ static void build(struct petal_sched *here, struct petal_sched *there)
 	struct petal_address next = { 0 }, by;
 	struct party *server, *router, *onward;
 
-	other_count = most_lent = 0;
+	other_count = 0;
+	most_lent = 0;
 	server = add_party(there, next);
 	next = import(here, there, 1, spawn(serve, server, 0));
 	for (unsigned i = 0; i < cycle.relays; i++)
@@ -369,6 +379,7 @@ static void draw_cycle(uint64_t seed)
 	cycle.keeps = petal_test_random(&seed) % 2 &&
 		      (cycle.asks || (cycle.relays == 0 && !cycle.defers));
 	cycle.lends_on = any_of(&seed, false, false, true);
+	cycle.needs_scratch = any_of(&seed, false, false, true);
 	cycle.jobs = WORK_MAX / cycle.clients / cycle.parts;
 }
 
@@ -398,14 +409,15 @@ static bool report(uint64_t number, bool is_right)
 		return true;
 	print_error(
 		"cycle %llu: %u replies, %u buffers at once; %u clients, %u relays, inbox %u, "
-		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s%s%s\n",
+		"job %u B, work %u x %u B, notes %u x %u B, reply %u B%s%s%s%s%s%s\n",
 		(unsigned long long)number, replies(), (unsigned)most_lent,
 		cycle.clients, cycle.relays, cycle.inbox_max, cycle.job_bytes,
 		cycle.parts, cycle.work_bytes, cycle.notes, cycle.note_bytes,
 		cycle.reply_bytes, cycle.has_router ? ", router" : "",
 		cycle.asks ? ", asks" : "", cycle.defers ? ", defers" : "",
 		cycle.keeps ? ", keeps" : "",
-		cycle.lends_on ? ", lends on" : "");
+		cycle.lends_on ? ", lends on" : "",
+		cycle.needs_scratch ? ", scratch" : "");
 	return false;
 }
 

@@ -1746,14 +1746,14 @@ static void forge(struct gate *gate, uint64_t *seed, uint64_t to)
 					  GATE_TYPE_JOIN,
 					  GATE_TYPE_JOINED };
 	static const uint32_t lengths[] = {
-		0, 7, 16, 24, 24, 64, GATE_FIRST_BYTES, 40000
+		0, 7, 16, 24, 48, 64, GATE_FIRST_BYTES, 40000
 	};
 	const struct gate_head head = { .to = to,
 					.type = types[odd_word(seed) % 6] };
 	uint32_t length = lengths[petal_test_random(seed) >> 61];
 	uint32_t flags = (uint32_t)(petal_test_random(seed) >> 40) &
 			 (GATE_LAST | GATE_SERIAL(1) | PETAL_LETTER_TRACED);
-	uint32_t words[6];
+	uint32_t words[12] = { 0 };
 	uint8_t *bytes;
 
 	await((bytes = gate_claim(gate, &head, length)) != NULL);
