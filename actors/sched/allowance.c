@@ -99,6 +99,12 @@ static uint64_t parts_of(const struct sched_loans *loans,
 		       usage.count / 2));
 }
 
+bool sched_reserve_is_short(struct sched_loans *loans)
+{
+	return parts_of(loans, sched_usage_of_budget(loans, BUDGET_RESERVE)) >=
+	       LEVEL_FIRST;
+}
+
 static bool may_use_reserve(const struct thread *t, struct sched_usage own)
 {
 	struct sched_loans *loans = t->sched->loans;

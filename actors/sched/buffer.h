@@ -148,7 +148,7 @@ struct petal_mail sched_message_in(const struct petal_letter *letter);
 void sched_descend(const struct thread *t, struct sched_buffer *buffer);
 /* A loan has come from another process. */
 void sched_import(const struct thread *t, struct petal_address to,
-		  const struct petal_letter *letter);
+		  struct petal_letter *letter);
 /* Whether the actor's loans may lead to loans for another process. */
 bool sched_flows_outside(const struct petal_sched *sched,
 			 const struct cell *cell);
@@ -159,6 +159,8 @@ bool sched_flows_outside(const struct petal_sched *sched,
  * it may use instead; BUDGET_LENT: it has to wait.
  */
 enum buffer_budget sched_find_allowance(struct thread *t, uint32_t length);
+/* Call this with the lock. Whether a stage without buffers would get none of the reserve. */
+bool sched_reserve_is_short(struct sched_loans *loans);
 /* How long copies must have found BUDGET_RECEIVED full, before one more may exceed it. */
 uint64_t sched_copy_wait_ns(struct petal_sched *sched);
 /* Whether the behaving actor may get a loan when one of its own buffers comes back. */

@@ -81,23 +81,21 @@ void sched_descend(const struct thread *t, struct sched_buffer *buffer)
 			       sizeof(buffer->ancestors[0]));
 }
 
+static bool has_ancestor(const struct petal_letter *loan, uint32_t id)
+{
+	bool has = false;
+
+	for (unsigned i = 0; id != 0 && i < ANCESTORS_MAX; i++)
+		has |= share_in(loan).buffer->ancestors[i] == id;
+	return has;
+}
+
 static bool descends_from(const struct thread *t,
 			  const struct petal_letter *letter,
 			  struct petal_address who)
 {
-	const uint32_t id = is_loan(letter) ? sched_host_id(t->sched, who) : 0;
-	bool descends = false;
-
-	for (unsigned i = 0; id != 0 && i < ANCESTORS_MAX; i++)
-		descends |= share_in(letter).buffer->ancestors[i] == id;
-	return descends;
-}
-
-/* Whether a message of the behaving actor is certain to close a cycle of loans. */
-static bool goes_back(const struct thread *t, struct petal_address to)
-{
-	return petal_address_equal(to, t->lender) ||
-	       descends_from(t, parent_of(t), to);
+	return is_loan(letter) &&
+	       has_ancestor(letter, sched_host_id(t->sched, who));
 }
 
 /* ---- the graph of flows ---- */
@@ -153,14 +151,51 @@ bool sched_flows_outside(const struct petal_sched *sched,
 	return downstream_of(sched, cell, false) >> OUTSIDE & 1;
 }
 
+/* A server may keep the loans of many clients. The graph spares most senders this search. */
+static bool keeps_loan_of(const struct thread *t, struct petal_address who)
+{
+	const struct cell *own = own_cell(t), *other = cell_of(t->sched, who);
+	const struct petal_letter *handle = own->loans;
+	uint32_t id;
+
+	if (handle == NULL || parent_of(t) == NULL ||
+	    (other != NULL && !(downstream_of(t->sched, other, true) >>
+					node_of(address_of(t->sched, own)) &
+				1)))
+		return false;
+	id = sched_host_id(t->sched, who);
+	while (handle != NULL && !has_ancestor(handle, id))
+		handle = handle->next;
+	return handle != NULL;
+}
+
+/* Whether a message of the behaving actor is certain to close a cycle of loans. */
+static bool goes_back(const struct thread *t, struct petal_address to)
+{
+	return petal_address_equal(to, t->lender) ||
+	       descends_from(t, parent_of(t), to) || keeps_loan_of(t, to);
+}
+
+/* Only its own process knows who has a name. A wrong mark matters only to a keeper of loans. */
+static bool may_confirm_to_name(const struct thread *t, struct petal_address to,
+				const struct petal_letter *letter)
+{
+	return is_outside(to) && to.word & PETAL_ADDRESS_NAME &&
+	       !is_loan(letter) && parent_of(t) != NULL;
+}
+
 void sched_import(const struct thread *t, struct petal_address to,
-		  const struct petal_letter *letter)
+		  struct petal_letter *letter)
 {
 	uint32_t *ancestors = share_in(letter).buffer->ancestors;
 
 	/* A copy comes without them. */
 	if (ancestors[0] == 0)
 		ancestors[0] = sched_host_id(t->sched, letter->from);
+	/* The sender could not tell who has the name. */
+	if (to.word & PETAL_ADDRESS_NAME && reach(t->sched, &to) != NULL &&
+	    descends_from(t, letter, to))
+		letter->flags |= PETAL_LETTER_REPLY;
 	note_flow(t, letter->from, to);
 }
 
@@ -222,15 +257,17 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	if (!petal_address_equal(to, address_of(t->sched, cell)) &&
 	    (goes_back(t, to) || descends_from(t, letter, to)))
 		letter->flags |= PETAL_LETTER_REPLY;
-	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
-	    (is_loan(letter) || is_marked_reply(letter)))
-		letter->flags |= PETAL_LETTER_FORWARDED;
 	if (is_loan(letter))
 		cell->refused_with = 0;
 	/* A cycle may have a plain hop. */
 	if (is_loan(letter) ||
 	    (has_buffer(t->letter) && !is_marked_reply(letter)))
 		note_flow(t, address_of(t->sched, cell), to);
+	if (may_confirm_to_name(t, to, letter))
+		letter->flags |= PETAL_LETTER_REPLY;
+	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
+	    (is_loan(letter) || is_marked_reply(letter)))
+		letter->flags |= PETAL_LETTER_FORWARDED;
 }
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
@@ -268,10 +305,9 @@ static bool hasten(struct cell *cell, struct petal_address sender)
 			link = &letter->next;
 			continue;
 		}
+		letter->flags &= (uint16_t)~PETAL_LETTER_HELD;
 		if (letter->type < PETAL_RECORD_TYPE_OURS)
-			letter->flags =
-				(letter->flags & (uint16_t)~PETAL_LETTER_HELD) |
-				PETAL_LETTER_HASTENED;
+			letter->flags |= PETAL_LETTER_HASTENED;
 		*link = letter->next;
 		*ahead_end = letter;
 		ahead_end = &letter->next;
@@ -328,7 +364,9 @@ static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 			: NULL;
 
 	return lender == NULL || hunger_of(lender) > 0 ||
-	       may_release(own_cell(t), reply);
+	       may_release(own_cell(t), reply) ||
+	       (share_in(reply).buffer->budget == BUDGET_RESERVE &&
+		sched_reserve_is_short(t->sched->loans));
 }
 
 /* Prefers a reply that may go ahead, and then the one that needs the least trust. */
@@ -462,7 +500,8 @@ static bool spend_credit(const struct petal_letter *letter)
 			  PETAL_RELAXED) == 0;
 }
 
-bool sched_spend_credit(struct thread *t, struct petal_address to)
+bool sched_spend_credit(struct thread *t, struct petal_address to,
+			bool is_starved)
 {
 	struct cell *cell = own_cell(t);
 
@@ -474,9 +513,11 @@ bool sched_spend_credit(struct thread *t, struct petal_address to)
 	for (const struct petal_letter *letter = cell->inbox.first;
 	     letter != NULL; letter = letter->next) {
 		if ((petal_address_equal(letter->from, to) ||
-		     !is_long_copy(t->letter)) &&
+		     (is_starved && !is_long_copy(t->letter))) &&
 		    spend_credit(letter)) {
-			hasten(cell, letter->from);
+			/* Behind an urgent letter, the first one may have begun. */
+			if (!(t->letter->flags & PETAL_LETTER_URGENT))
+				hasten(cell, letter->from);
 			return true;
 		}
 	}

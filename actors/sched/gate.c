@@ -422,7 +422,7 @@ static bool may_pass(struct thread *t, const struct gate *gate,
 	    (sched_may_go_beyond(t) ||
 	     sched_may_crowd(t, to, flag & GATE_FLAG_CROWDED)))
 		return true;
-	return is_long && sched_spend_credit(t, to);
+	return is_long && sched_spend_credit(t, to, flag & GATE_FLAG_STARVED);
 }
 
 int sched_gate_may(struct thread *t, struct petal_address to)

@@ -613,8 +613,12 @@ bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell);
 /* Whether the behaving actor may exceed the inbox of a starved actor. */
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
 		     bool is_crowded);
-/* Whether the behaving actor may send a long copy past any flag, because it will then free one. */
-bool sched_spend_credit(struct thread *t, struct petal_address to);
+/*
+ * Whether the behaving actor may send a long copy past any flag, because it will then free one.
+ * @is_starved: @to waits for buffers, too
+ */
+bool sched_spend_credit(struct thread *t, struct petal_address to,
+			bool is_starved);
 
 /* allowance.c */
 /* The behaving actor gets no buffer, while it has @count out. */

@@ -43,6 +43,7 @@
 #define POLL_EACH_NS PETAL_US(4) /* of a pause, for each waiter that it runs */
 
 #define LENDERS_POLLED 4u
+#define STAGES_MANY 16u
 /* The refusers of a loan. No actor has these addresses. */
 #define LOAN_BUDGET UINT64_MAX
 #define LOAN_ALLOWANCE (UINT64_MAX - 1)
@@ -241,6 +242,10 @@ int sched_refuse_loan(struct thread *t, bool has_allowance)
 {
 	struct petal_address by = { 0 };
 
+	/* A client must not wait for its rescue behind the polls of hundreds of its servers. */
+	if (has_allowance && own_cell(t)->inbox.count >= STAGES_MANY &&
+	    length_of(&t->sched->waits.lists[STAGES]) >= STAGES_MANY)
+		has_allowance = false;
 	if (t->sched->options.threads > 0)
 		by.word = has_allowance ? LOAN_ALLOWANCE : LOAN_BUDGET;
 	return sched_refuse(t, by);

@@ -603,6 +603,102 @@ static void client__of_a_thread_gets_its_replies(void **state)
 	petal_sched_close(sched);
 }
 
+#define BATCH 200u
+
+/* Confirms the loans of all clients when it has a batch, and then releases them. */
+static int write_batch(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	(void)mail;
+	if (p->sent < BATCH)
+		assert_ok(petal_sched_keep(p->sched, &p->kept[p->sent++]));
+	if (p->sent < BATCH)
+		return 0;
+	for (; p->done < BATCH; p->done++) {
+		struct order order;
+
+		memcpy(&order, petal_loan_bytes(p->kept[p->done]),
+		       sizeof(order));
+		if (petal_sched_send(p->sched, p->clients[order.client], REPLY,
+				     &order, sizeof(order)) < 0)
+			return PETAL_ACTOR_LATER;
+		petal_sched_release(p->sched, p->kept[p->done]);
+	}
+	p->sent = p->done = 0;
+	return 0;
+}
+
+static void writer__confirms_a_batch_to_several_clients(void **state)
+{
+	struct petal_address address;
+	struct party *writer;
+
+	(void)state;
+	cycle = (struct cycle){ .jobs = WORK_MAX,
+				.clients = CLIENTS_MAX,
+				.parts = 1,
+				.work_bytes = SHORT_BYTES };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100, .seed = 1 });
+	writer = add_party(sched, (struct petal_address){ 0 });
+	address = spawn(write_batch, writer, 0);
+	for (unsigned i = 0; i < cycle.clients; i++) {
+		clients[i] = (struct party){ .sched = sched,
+					     .next = address,
+					     .keeps = true };
+		writer->clients[i] = spawn(run_client, &clients[i], 0);
+		start_feeder(sched, writer->clients[i], i);
+	}
+	run_for(PETAL_S(10));
+	assert_true(report(0, is_done()));
+	petal_sched_close(sched);
+}
+
+#define WORKERS 150u
+
+static int deal(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	const struct petal_address *workers = state;
+
+	(void)actor;
+	if (mail->is_answer) {
+		clients[0].replies++;
+		return 0;
+	}
+	clients[0].next = workers[order_in(mail).number % WORKERS];
+	return outcome_of(
+		ask_order(&clients[0], WORK, LONG_BYTES, order_in(mail)));
+}
+
+/* The workers that have answered are idle, and the others wait for those buffers. */
+static void pool__may_have_more_workers_than_buffers(void **state)
+{
+	struct petal_address workers[WORKERS];
+	struct party *shared;
+
+	(void)state;
+	cycle = (struct cycle){ .jobs = 1500,
+				.clients = 1,
+				.parts = 1,
+				.reply_bytes = LONG_BYTES,
+				.asks = true };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 2 * WORKERS,
+						.memory_bytes = BUDGET_BYTES });
+	shared = add_party(sched, (struct petal_address){ 0 });
+	for (unsigned i = 0; i < WORKERS; i++)
+		workers[i] = spawn(serve, shared, 0);
+	clients[0] = (struct party){ .sched = sched };
+	start_feeder(sched, spawn(deal, workers, 0), 0);
+	run_for(PETAL_S(5));
+	assert_true(report(0, is_done()));
+	petal_sched_close(sched);
+}
+
 /* ---- the limits of these rules ---- */
 
 static int never_read(struct petal_actor *actor, void *state,
@@ -819,6 +915,8 @@ int main(void)
 			holder__stops_at_a_full_inbox_that_needs_no_buffer),
 		cmocka_unit_test(loans__go_round_peers_of_one_process),
 		cmocka_unit_test(client__of_a_thread_gets_its_replies),
+		cmocka_unit_test(writer__confirms_a_batch_to_several_clients),
+		cmocka_unit_test(pool__may_have_more_workers_than_buffers),
 		cmocka_unit_test(pipeline__keeps_the_order_of_two_senders),
 		cmocka_unit_test(muxer__stops_before_a_stuck_consumer),
 		cmocka_unit_test(
