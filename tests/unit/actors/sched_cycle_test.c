@@ -67,6 +67,8 @@ static struct cycle cycle;
 static struct party clients[CLIENTS_MAX], others[CLIENTS_MAX + 5];
 static unsigned other_count;
 static atomic_uint most_lent;
+/* A race detector sees no order between two schedulers without this. */
+static atomic_bool is_built;
 static char *directory;
 
 static int lend(struct party *p, uint32_t length, struct order order,
@@ -246,6 +248,7 @@ static int serve(struct petal_actor *actor, void *state,
 	int err = 0;
 
 	(void)actor;
+	(void)atomic_load(&is_built);
 	if (mail->type == RESUME) {
 		memcpy(&task, mail->bytes, sizeof(task));
 	} else if (cycle.defers) {
@@ -351,6 +354,7 @@ static void build(struct petal_sched *here, struct petal_sched *there)
 		router->clients[i] = spawn(run_client, &clients[i], 0);
 		server->clients[i] = import(there, here, 0, router->clients[i]);
 	}
+	is_built = true;
 	for (unsigned i = 0; i < cycle.clients; i++)
 		start_feeder(here, cycle.has_router ? by : router->clients[i],
 			     i);
