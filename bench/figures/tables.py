@@ -553,7 +553,8 @@ def backlog_depths(sheet: Sheet) -> Lines:
 
 @table
 def backlog_delays(sheet: Sheet) -> Lines:
-    return depths(sheet, "backlog-delayed", {"delayed": "delayed"})
+    return depths(sheet, "backlog-delayed",
+                  {"delayed": "delayed", "delayed-keys": "delayed, with a key each"})
 
 
 @table
