@@ -41,35 +41,30 @@ extern "C" {
  * 128 processes share the file. A process that cannot open the same file gets copies.
  *
  * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
- * always fit. So that a fast source cannot deadlock its pipeline, actors may exceed that budget:
+ * always fit. Ordinary threads never exceed the budget. Actors may, so that a fast source does not
+ * deadlock its pipeline:
  * - A stage is an actor that is handling a loan or a request, or has a handle. All stages share a
  *   reserve of less than the budget, or of 22 buffers if these are longer than 1/32 of it.
  * - If a stage has waited, and none of its buffers has come back, it may have twice as many out
  *   from then on, up to a whole budget. The first wait is 25 ms to 0.4 s, by its backlog.
  * - Any other actor gets the same, up to half a budget, while the budget grants no such buffer. It
  *   waits for up to a second, and for one more for each two buffers that it has out.
- * - These waits double with each quarter of a budget that such grants have added, and faster for an
- *   actor with many buffers. So the memory before a stuck consumer grows with the logarithm of
- *   time, and other pipelines of the same scheduler then wait longer for a grant.
- * Ordinary threads never exceed the budget.
- * Where the arena has no room for a buffer beyond the budget, it lies on the heap, and other
- * processes get a copy of it.
+ * - These waits double with each quarter of a budget that such grants have added. So the memory
+ *   before a stuck consumer grows with the logarithm of time.
+ * An actor that has a whole budget out gets -EAGAIN until one of its buffers comes back, so its
+ * consumers must not wait for a larger batch. Where the arena has no room for a buffer beyond the
+ * budget, it lies on the heap, and other processes get a copy of it.
  *
- * Cycles: replies may flow back to a lender whose inbox is full of other work. A reply is an
- * answer, or a message to a lender upstream from an actor that is handling or keeping a loan. The
- * messages of each sender always keep their order.
- * - While the lender waits for buffers, replies may exceed its inbox_max. So may other messages of
- *   an actor that holds up loans: that limit doubles after each stall, which has to last four times
- *   as long as the one before.
- * - After a message that had to wait, replies with loans may go ahead of the backlog. While the
- *   actor has handles, so may plain replies. So an actor that keeps its loans until they are
- *   confirmed should get an answer, or a message from an actor that still has the loan.
- * - After a stall of 0.4 s, all loans of a sender that may lie downstream count as replies, as in a
- *   shuffle. If the actor's loans leave the process, any sender of another process may lie there.
- * - An actor that needs buffers to come to such replies gets them, after 2 ms to 32 ms at first.
- *   This wait doubles with each quarter of a budget, or 1,024 buffers, that such grants have added.
- *   Its next message of that type then waits while its buffers keep coming back, until half are
- *   left. It waits at most 0.4 s for one.
+ * Cycles: the buffers that an actor waits for may lie in replies, behind its own backlog. Then it
+ * gets enough to finish its present message, and handles the replies first. They may also exceed
+ * its inbox_max, by the logarithm of time. These messages count as replies:
+ * - Answers, and messages from an actor that has one of its loans, or a loan made from that.
+ * - After a stall of 0.4 s: the loans of any sender that may lie downstream, as in a shuffle. The
+ *   scheduler only estimates who that is.
+ * - After such a stall, if the actor keeps most of its buffers itself: all messages of other types
+ *   than those in which it has taken them. So a confirmation can come from anywhere, and only needs
+ *   a type of its own.
+ * The messages of each sender always keep their order, but those of different senders may not.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If

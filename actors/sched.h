@@ -45,8 +45,8 @@ extern "C" {
  * - Actors that wait for an inbox are woken in order when it has room, which is reserved for them.
  *   While it stays full, they still run again about once a millisecond (at most 256 of them in that
  *   time), so a behaviour can also choose another receiver, or give up.
- * - An actor whose own inbox is full may exceed the limit of another inbox. So may one that holds
- *   up loans, while the receiver waits for a buffer (actors/loan.h).
+ * - An actor whose own inbox is full may exceed the limit of another inbox. So may replies, while
+ *   their receiver waits for a buffer (actors/loan.h).
  * - Full memory does not deadlock a pipeline within a process. Actors that are handling a message
  *   may borrow: together less than 7 MiB beyond the limit, and 128 KiB for each thread. That is
  *   enough for any number of actors side by side, and for 14 in a row with the longest messages.

@@ -238,6 +238,27 @@ static bool has_stalled(struct thread *t, uint32_t count, uint32_t added)
 			  grown_ns(STALL_NS, added) * backlog_of(own_cell(t)));
 }
 
+/* Each stall tries a variant of keeper.h. If none helps, a consumer is stuck, and the first stays. */
+static void note_keeper(struct thread *t, uint32_t count)
+{
+	struct cell *cell = own_cell(t);
+	const uint64_t stalls = waited_ns(cell, count, now_of(t)) / STALL_NS;
+	uint32_t jobs = jobs_of(cell);
+
+	if (cell->loans == NULL || stalls > KEEPER_VARIANTS + 1)
+		return;
+	/* A scheduler without threads has to know when the next stall ends. */
+	has_waited(t, count, 0, (stalls + 1) * STALL_NS * backlog_of(cell));
+	if (stalls > 0)
+		jobs = sched_find_jobs(
+			t, count, (uint32_t)(stalls - 1) % KEEPER_VARIANTS);
+	else if (jobs % 2 == 0 && keeper_may_confirm(jobs, t->letter->type))
+		jobs |= sched_find_jobs(t, count, jobs % KEEPER_VARIANTS);
+	if (jobs != jobs_of(cell))
+		t->allowance_ns = now_of(t);
+	set_hunger(cell, hunger_of(cell), jobs);
+}
+
 /* A guessed reply that needs buffers itself was probably a job. */
 static enum sched_trust trust_of(struct thread *t, uint32_t count,
 				 uint32_t added)
@@ -261,6 +282,7 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 
 	if (t->letter == NULL)
 		return false;
+	note_keeper(t, own.count);
 	if (((added & (added - 1)) == 0 ||
 	     rescued_parts(loans, length) > parts) &&
 	    (!has_waited(t, own.count, 0, grown_ns(RESCUE_WAIT_NS, parts)) ||
@@ -284,14 +306,16 @@ void sched_starve(struct thread *t, uint32_t count)
 {
 	struct cell *cell = own_cell(t);
 	const uint32_t hunger = hunger_of(cell);
-	const uint64_t wait_ns = sched_flows_outside(t->sched, cell)
-					 ? RESCUE_WAIT_NS
-					 : STALL_NS * backlog_of(cell);
+	const uint64_t wait_ns =
+		(hunger == 1 && jobs_of(cell) != 0) ||
+				sched_flows_outside(t->sched, cell)
+			? RESCUE_WAIT_NS
+			: STALL_NS * backlog_of(cell);
 
 	if (hunger == 0 ||
 	    (hunger < HUNGER_MAX && sched_is_crowded(t->sched, cell) &&
 	     has_waited(t, count, 0, wait_ns << 2 * (hunger - 1)))) {
-		set_hunger(cell, hunger + 1);
+		set_hunger(cell, hunger + 1, jobs_of(cell));
 		t->allowance_ns = now_of(t);
 	}
 }

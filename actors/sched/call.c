@@ -193,7 +193,7 @@ static int send_request(struct thread *t, struct request request,
 	};
 	struct petal_letter *letters[LETTERS] = { NULL };
 	struct cell *cell = reach(t->sched, &request.to);
-	int err = sched_may_put(t, request.to, cell);
+	int err = sched_may_put(t, request.to, cell, request.type);
 
 	if (err == 0)
 		err = write_letters(t, &request, letters);

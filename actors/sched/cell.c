@@ -773,7 +773,7 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 		cell->was_refused = has_refused_message(cell, outcome);
 	if (hunger_of(cell) > 0 && outcome != PETAL_ACTOR_LATER &&
 	    cell->inbox.count <= t->sched->options.inbox_max / 2)
-		set_hunger(cell, 0);
+		set_hunger(cell, 0, jobs_of(cell));
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

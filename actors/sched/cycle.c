@@ -15,6 +15,7 @@
  * Each buffer knows its ancestors: its lender, and those of the loan that the lender was handling
  * or keeping. A reply is an answer, or a message to an ancestor. So in a pipeline nothing goes
  * ahead. A plain reply counts only while the actor has handles, which it may release then.
+ * keeper.h tells how the other confirmations of such an actor are recognised.
  *
  * That misses cycles through copies, and peers that only wait for each other, as in a shuffle. So a
  * graph notes who has sent loans to whom. After a stall, an actor guesses that loans from its own
@@ -176,14 +177,6 @@ static bool goes_back(const struct thread *t, struct petal_address to)
 	       descends_from(t, parent_of(t), to) || keeps_loan_of(t, to);
 }
 
-/* Only its own process knows who has a name. A wrong mark matters only to a keeper of loans. */
-static bool may_confirm_to_name(const struct thread *t, struct petal_address to,
-				const struct petal_letter *letter)
-{
-	return is_outside(to) && to.word & PETAL_ADDRESS_NAME &&
-	       !is_loan(letter) && parent_of(t) != NULL;
-}
-
 void sched_import(const struct thread *t, struct petal_address to,
 		  struct petal_letter *letter)
 {
@@ -219,10 +212,18 @@ static bool is_marked_reply(const struct petal_letter *letter)
 	return letter->flags & (PETAL_LETTER_ANSWER | PETAL_LETTER_REPLY);
 }
 
+static bool may_confirm(const struct cell *cell,
+			const struct petal_letter *letter)
+{
+	return cell->loans != NULL && letter->type < TYPE_INSIDE &&
+	       keeper_may_confirm(jobs_of(cell), letter->type);
+}
+
 static bool may_release(const struct cell *cell,
 			const struct petal_letter *letter)
 {
-	return cell->loans != NULL && is_marked_reply(letter);
+	return (cell->loans != NULL && is_marked_reply(letter)) ||
+	       may_confirm(cell, letter);
 }
 
 static bool frees_buffer(const struct cell *cell,
@@ -263,17 +264,32 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	if (is_loan(letter) ||
 	    (has_buffer(t->letter) && !is_marked_reply(letter)))
 		note_flow(t, address_of(t->sched, cell), to);
-	if (may_confirm_to_name(t, to, letter))
-		letter->flags |= PETAL_LETTER_REPLY;
 	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
 	    (is_loan(letter) || is_marked_reply(letter)))
 		letter->flags |= PETAL_LETTER_FORWARDED;
 }
 
+/* Whether an earlier forwarded request in the inbox may be a message of this letter's sender. */
+static bool follows_requests(const struct thread *t,
+			     const struct petal_letter *letter)
+{
+	const struct petal_u64 *forwards = t->sched->loans->forwards;
+
+	if (is_loan(letter) || is_marked_reply(letter) ||
+	    is_forwarded_request(letter))
+		return letter->flags & PETAL_LETTER_FORWARDED;
+	/* sched_mark() has not flagged this one. */
+	return is_outside(letter->from) || letter->from.word == 0 ||
+	       petal_load(&forwards[node_of(letter->from)], PETAL_RELAXED) >>
+			       node_of(address_of(t->sched, own_cell(t))) &
+		       1;
+}
+
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
-static const struct petal_letter *last_to_hasten(const struct cell *cell,
+static const struct petal_letter *last_to_hasten(const struct thread *t,
 						 struct petal_address sender)
 {
+	const struct cell *cell = own_cell(t);
 	const struct petal_letter *last = NULL;
 	bool has_forwarded = false;
 
@@ -282,18 +298,17 @@ static const struct petal_letter *last_to_hasten(const struct cell *cell,
 		has_forwarded |= is_forwarded_request(letter);
 		if (!frees_buffer(cell, letter) || !is_from(letter, sender))
 			continue;
-		/* One of those requests may be an earlier message of the sender. */
-		if (has_forwarded && letter->flags & PETAL_LETTER_FORWARDED)
+		if (has_forwarded && follows_requests(t, letter))
 			break;
 		last = letter;
 	}
 	return last;
 }
 
-static bool hasten(struct cell *cell, struct petal_address sender)
+static bool hasten(const struct thread *t, struct petal_address sender)
 {
-	const struct petal_letter *last = last_to_hasten(cell, sender);
-	struct petal_inbox *inbox = &cell->inbox;
+	const struct petal_letter *last = last_to_hasten(t, sender);
+	struct petal_inbox *inbox = &own_cell(t)->inbox;
 	struct petal_letter *ahead = NULL, **ahead_end = &ahead;
 	struct petal_letter **link = &inbox->first, *letter = NULL;
 
@@ -324,10 +339,11 @@ static bool is_like(const struct petal_letter *letter, struct sched_job job)
 	return letter->type == job.type && is_loan(letter) == job.is_loan;
 }
 
-static enum sched_trust trust_for(const struct petal_letter *letter,
+static enum sched_trust trust_for(const struct cell *cell,
+				  const struct petal_letter *letter,
 				  struct sched_job job)
 {
-	if (is_marked_reply(letter))
+	if (is_marked_reply(letter) || may_confirm(cell, letter))
 		return TRUST_MARKED;
 	return is_like(letter, job) ? TRUST_ANY : TRUST_UNLIKE;
 }
@@ -337,6 +353,8 @@ static bool may_be_reply(const struct cell *cell,
 			 const struct petal_letter *letter,
 			 struct sched_job job, uint64_t downstream)
 {
+	if (may_confirm(cell, letter))
+		return true;
 	return frees_buffer(cell, letter) && !is_forwarded_request(letter) &&
 	       (is_marked_reply(letter) ||
 		(!is_from(letter, job.from) &&
@@ -355,17 +373,21 @@ static bool may_go_ahead(const struct petal_letter *letter,
 	       !is_from(letter, job.from);
 }
 
-/* Another process does not tell whether its lender starves. */
+/* Whether the actor's own buffers may depend on this reply. */
 static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 {
-	const struct cell *lender =
-		is_loan(reply)
-			? cell_of(t->sched, share_in(reply).buffer->lender)
-			: NULL;
+	const struct sched_buffer *buffer;
+	const struct cell *lender;
 
+	if (may_release(own_cell(t), reply))
+		return true;
+	/* Another process does not tell whether its lender starves. */
+	if (is_outside(reply->from))
+		return sched_flows_outside(t->sched, own_cell(t));
+	buffer = share_in(reply).buffer;
+	lender = cell_of(t->sched, buffer->lender);
 	return lender == NULL || hunger_of(lender) > 0 ||
-	       may_release(own_cell(t), reply) ||
-	       (share_in(reply).buffer->budget == BUDGET_RESERVE &&
+	       (buffer->budget == BUDGET_RESERVE &&
 		sched_reserve_is_short(t->sched->loans));
 }
 
@@ -382,16 +404,16 @@ find_reply(const struct thread *t, struct sched_job job, enum sched_trust trust,
 	     letter != NULL; letter = letter->next) {
 		has_forwarded |= is_forwarded_request(letter);
 		if (!may_be_reply(own_cell(t), letter, job, downstream) ||
-		    trust_for(letter, job) > trust ||
+		    trust_for(own_cell(t), letter, job) > trust ||
 		    (only_awaited && !is_awaited(t, letter)))
 			continue;
 		if (!may_go_ahead(letter, job) ||
-		    (has_forwarded && letter->flags & PETAL_LETTER_FORWARDED)) {
+		    (has_forwarded && follows_requests(t, letter))) {
 			blocked = letter;
 			continue;
 		}
 		best = letter;
-		trust = trust_for(letter, job);
+		trust = trust_for(own_cell(t), letter, job);
 		if (trust == TRUST_MARKED)
 			break;
 		trust--;
@@ -407,7 +429,7 @@ bool sched_hasten_replies(const struct thread *t, struct cell *cell,
 	const struct petal_letter *reply =
 		find_reply(t, job, cell->trust, false, &may_go);
 
-	return may_go && hasten(cell, reply->from);
+	return may_go && hasten(t, reply->from);
 }
 
 bool sched_has_guessed_wrong(const struct thread *t)
@@ -424,6 +446,8 @@ bool sched_handles_reply(const struct thread *t, enum sched_trust trust)
 {
 	const uint32_t flags = t->letter->flags;
 
+	if (may_confirm(own_cell(t), t->letter))
+		return true;
 	if (!(flags & (PETAL_LETTER_CLOSED | PETAL_LETTER_REPLY)))
 		return flags & PETAL_LETTER_HASTENED &&
 		       (trust == TRUST_ANY || !sched_has_guessed_wrong(t));
@@ -444,7 +468,7 @@ bool sched_closes_cycle(const struct thread *t, enum sched_trust trust)
 		return false;
 	if (!may_go)
 		return true;
-	cell->trust = MAX(cell->trust, trust_for(reply, job)) & 3;
+	cell->trust = MAX(cell->trust, trust_for(cell, reply, job)) & 3;
 	while (next != NULL &&
 	       (!is_like(next, job) || is_from(next, reply->from)))
 		next = next->next;
@@ -477,10 +501,12 @@ bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell)
 }
 
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
-		     bool is_crowded)
+		     uint32_t type, uint32_t jobs, bool is_crowded)
 {
 	const struct petal_address any = { 0 };
 
+	if (!is_crowded && keeper_may_confirm(jobs, type))
+		return true;
 	return own_cell(t) != NULL &&
 	       holds_up(t, is_crowded && !petal_address_equal(to, t->lender)
 				   ? to
@@ -517,7 +543,7 @@ bool sched_spend_credit(struct thread *t, struct petal_address to,
 		    spend_credit(letter)) {
 			/* Behind an urgent letter, the first one may have begun. */
 			if (!(t->letter->flags & PETAL_LETTER_URGENT))
-				hasten(cell, letter->from);
+				hasten(t, letter->from);
 			return true;
 		}
 	}

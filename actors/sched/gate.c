@@ -378,22 +378,43 @@ static uint32_t row_of(struct petal_address address)
 	return petal_address_index(address) % GATE_ROWS;
 }
 
-/* Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. */
-static uint32_t flag_there(const struct gate *gate, struct petal_address to)
+static struct petal_address with_generation(struct petal_address address,
+					    uint32_t generation)
+{
+	address.word &= ~petal_address_of(0, GENERATIONS).word;
+	address.word |= petal_address_of(0, generation).word;
+	return address;
+}
+
+/*
+ * Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. @ret_jobs: as
+ * from jobs_of(); unchanged if the actor has no flag
+ */
+static uint32_t flag_there(const struct gate *gate, struct petal_address to,
+			   uint32_t *ret_jobs)
 {
 	const uint64_t bits = (uint64_t)GATE_FLAG_BITS
 			      << PETAL_ADDRESS_GATE_SHIFT;
 	const struct petal_u64 *row = gate->theirs->full[row_of(to)];
-	uint64_t word = bring_out(gate, to).word;
+	const struct petal_address who = bring_out(gate, to);
 	unsigned others = 0;
 
 	for (unsigned i = 0; i < GATE_ROW; i++) {
-		uint64_t full = petal_load(&row[i], PETAL_RELAXED);
+		struct petal_address full = { petal_load(&row[i],
+							 PETAL_RELAXED) };
+		const uint32_t flag = petal_address_gate(full);
+		uint32_t jobs = 0;
 
-		if ((full & ~bits) == word)
-			return petal_address_gate(
-				(struct petal_address){ full });
-		others += full != 0;
+		if (flag & GATE_FLAG_KEEPER) {
+			jobs = petal_address_generation(full);
+			full = with_generation(full,
+					       petal_address_generation(who));
+		}
+		if ((full.word & ~bits) == who.word) {
+			*ret_jobs = jobs;
+			return flag;
+		}
+		others += full.word != 0;
 	}
 	/* An actor without a place for its flag may starve, too. */
 	return others == GATE_ROW ? YOURS | GATE_FLAG_BITS : 0;
@@ -410,9 +431,10 @@ static bool sends_long_copy(const struct thread *t, const struct gate *gate)
 }
 
 static bool may_pass(struct thread *t, const struct gate *gate,
-		     struct petal_address to)
+		     struct petal_address to, uint32_t type)
 {
-	const uint32_t flag = flag_there(gate, to);
+	uint32_t jobs = 0;
+	const uint32_t flag = flag_there(gate, to, &jobs);
 	const bool is_long = flag != 0 && sends_long_copy(t, gate);
 
 	if (flag == 0 || (!is_long && sched_may_go_beyond(t)))
@@ -420,12 +442,12 @@ static bool may_pass(struct thread *t, const struct gate *gate,
 	if (flag & GATE_FLAG_STARVED &&
 	    !(is_long && flag & GATE_FLAG_RATIONED) &&
 	    (sched_may_go_beyond(t) ||
-	     sched_may_crowd(t, to, flag & GATE_FLAG_CROWDED)))
+	     sched_may_crowd(t, to, type, jobs, flag & GATE_FLAG_CROWDED)))
 		return true;
 	return is_long && sched_spend_credit(t, to, flag & GATE_FLAG_STARVED);
 }
 
-int sched_gate_may(struct thread *t, struct petal_address to)
+int sched_gate_may(struct thread *t, struct petal_address to, uint32_t type)
 {
 	struct gate *gate = gate_to(t->sched, to);
 	int err = -ESRCH;
@@ -436,8 +458,9 @@ int sched_gate_may(struct thread *t, struct petal_address to)
 	if (is_open(gate)) {
 		if (gate->waiting != NULL)
 			sched_gate_flush(t, gate);
-		err = gate->waiting == NULL && may_pass(t, gate, to) ? 0
-								     : -EAGAIN;
+		err = gate->waiting == NULL && may_pass(t, gate, to, type)
+			      ? 0
+			      : -EAGAIN;
 	}
 	if (err == -EAGAIN && own_cell(t) != NULL && sends_long_copy(t, gate)) {
 		sched_starve(t, 0);
@@ -646,12 +669,11 @@ static bool is_full_here(struct petal_sched *sched, struct petal_address to)
 			    : sched_is_full(sched, cell);
 }
 
-/* @who: 0: there is room again. @bits: GATE_FLAG_* */
+/* @who: 0: there is room again. @word: its flag */
 static void say_full(struct gate *gate, uint32_t row, uint32_t place,
-		     struct petal_address who, uint32_t bits)
+		     struct petal_address who, uint64_t word)
 {
 	struct petal_u64 *flag = &gate->ours->full[row][place];
-	uint64_t word = who.word == 0 ? 0 : moved(who, YOURS | bits, 0).word;
 	uint64_t before = petal_load(flag, PETAL_RELAXED);
 
 	gate->full[row][place] = who;
@@ -680,7 +702,7 @@ static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
 	 */
 	if (place == GATE_ROW)
 		return NULL;
-	say_full(gate, row, place, to, 0);
+	say_full(gate, row, place, to, moved(to, YOURS, 0).word);
 	return &gate->unseen[row][place];
 }
 
@@ -701,16 +723,25 @@ static void ration_copies(struct petal_sched *sched, struct gate *gate,
 		petal_add(buffer->unseen, 1, PETAL_RELAXED);
 }
 
-static uint32_t bits_of(struct petal_sched *sched, const struct gate *gate,
+static uint64_t flag_of(struct petal_sched *sched, const struct gate *gate,
 			struct petal_address who, bool is_rationed)
 {
-	const struct cell *cell = reach(sched, &who);
+	struct petal_address actor = who;
+	const struct cell *cell = reach(sched, &actor);
+	uint32_t bits, jobs;
 
 	if (cell == NULL || hunger_of(cell) == 0 ||
 	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
-		return 0;
-	return GATE_FLAG_STARVED | (is_rationed ? GATE_FLAG_RATIONED : 0) |
+		return moved(who, YOURS, 0).word;
+	bits = YOURS | GATE_FLAG_STARVED |
+	       (is_rationed ? GATE_FLAG_RATIONED : 0) |
 	       (sched_is_crowded(sched, cell) ? GATE_FLAG_CROWDED : 0);
+	jobs = jobs_of(cell);
+	return jobs == 0
+		       ? moved(who, bits, 0).word
+		       : with_generation(moved(who, bits | GATE_FLAG_KEEPER, 0),
+					 jobs)
+				 .word;
 }
 
 /*
@@ -734,7 +765,7 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 			      sched_copies_pile_up(sched);
 		if (is_rationed || is_full_here(sched, who)) {
 			say_full(gate, row, i, who,
-				 bits_of(sched, gate, who, is_rationed));
+				 flag_of(sched, gate, who, is_rationed));
 			has_any = true;
 		} else {
 			say_full(gate, row, i, nobody, 0);

@@ -41,8 +41,10 @@
  */
 #define GATE_FLAG_STARVED 2u  /* the actor waits for a buffer: see cycle.c */
 #define GATE_FLAG_RATIONED 4u /* it has its share of long copies */
-#define GATE_FLAG_CROWDED 8u  /* its inbox is full even for holders of loans */
-#define GATE_FLAG_BITS 14u
+#define GATE_FLAG_CROWDED 8u  /* its inbox is full even for replies */
+#define GATE_FLAG_KEEPER \
+	16u /* the generation is replaced by its jobs: see keeper.h */
+#define GATE_FLAG_BITS 30u
 
 /* The flags of one side. */
 struct gate_side {

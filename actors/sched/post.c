@@ -40,10 +40,10 @@ bool sched_may_go_beyond(const struct thread *t)
 }
 
 int sched_may_put(struct thread *t, struct petal_address to,
-		  const struct cell *cell)
+		  const struct cell *cell, uint32_t type)
 {
 	if (cell == NULL && is_outside(to))
-		return sched_gate_may(t, to);
+		return sched_gate_may(t, to, type);
 	if (cell == NULL)
 		return sched_absent(t->sched, to) == -ESRCH
 			       ? -ESRCH
@@ -54,7 +54,8 @@ int sched_may_put(struct thread *t, struct petal_address to,
 	}
 	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t) ||
 	    (hunger_of(cell) > 0 &&
-	     sched_may_crowd(t, to, sched_is_crowded(t->sched, cell))))
+	     sched_may_crowd(t, to, type, jobs_of(cell),
+			     sched_is_crowded(t->sched, cell))))
 		return 0;
 	sched_wait_with_debts(&t->sched->letters, own_cell(t), cell);
 	return sched_refuse(t, to);
@@ -62,12 +63,13 @@ int sched_may_put(struct thread *t, struct petal_address to,
 
 /* @share: the message's struct sched_share; NULL: it is no loan. */
 static int may_put_share(struct thread *t, struct petal_address to,
-			 const struct cell *cell, const void *share)
+			 const struct cell *cell, uint32_t type,
+			 const void *share)
 {
 	int err;
 
 	t->share = share;
-	err = sched_may_put(t, to, cell);
+	err = sched_may_put(t, to, cell, type);
 	t->share = NULL;
 	return err;
 }
@@ -196,7 +198,7 @@ RARE int sched_send(struct petal_sched *sched, struct petal_address to,
 		return err;
 	t = enter(sched);
 	cell = reach(sched, &to);
-	err = may_put_share(t, to, cell, is_loan ? bytes : NULL);
+	err = may_put_share(t, to, cell, type, is_loan ? bytes : NULL);
 	if (err == 0)
 		err = write_to(t, cell, type, bytes, length, is_loan, &letter);
 	if (err == 0) {
@@ -282,8 +284,9 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	puts_off = cell == own_cell(t) &&
 		   sched_inherits(sched, cell, t->letter);
 	share = t->letter->flags & PETAL_LETTER_LOAN ? t->letter->bytes : NULL;
-	err = is_stranger(to, t->letter) ? -EXDEV
-					 : may_put_share(t, to, cell, share);
+	err = is_stranger(to, t->letter)
+		      ? -EXDEV
+		      : may_put_share(t, to, cell, type, share);
 	if (err == 0 && cell == NULL && share != NULL)
 		err = sched_may_share(t, to, t->letter);
 	if (err == 0 && t->traces) {
@@ -417,7 +420,7 @@ static int try_ask(struct thread *t, uint64_t now_ns, struct petal_address to,
 	uint64_t awaited_ns, until_ns;
 
 	if (err == 0)
-		err = may_put_share(t, to, cell, is_loan ? bytes : NULL);
+		err = may_put_share(t, to, cell, type, is_loan ? bytes : NULL);
 	if (err < 0)
 		return err;
 	if (write_message(t, PETAL_SCHED_TIMEOUT, NULL, 0, &asked) < 0)

@@ -7,6 +7,7 @@
 
 #include "actors/sched.h"
 #include "actors/sched/inbox.h"
+#include "actors/sched/keeper.h"
 #include "actors/sched/letter.h"
 #include "actors/sched/runq.h"
 #include "actors/sched/wheel.h"
@@ -30,6 +31,7 @@
  *    buffer.c      the memory of loans
  *    loan.c        handles of loans, and the calls that send them
  *    allowance.c   loans beyond the budget
+ *    cycle.c       replies that go ahead of a backlog that needs their buffers
  *    input.c       actors that read channels
  *    chores.c      periodic work for buffers and inputs
  *    trace.c       traces of messages
@@ -74,11 +76,15 @@
 
 #define CELL_BYTES 256u
 /*
- * The upper bits of "woken" are not 0 if the actor starves: it was refused a buffer, and its inbox
- * has been crowded since. Holders of loans may then fill it to inbox_max << (these bits - 1).
+ * The word "woken" has three parts, from its lowest bits on:
+ * - The tickets that are out.
+ * - The types of a keeper's jobs: see keeper.h.
+ * - The hunger, which is not 0 if the actor starves: it was refused a buffer, and its inbox has been
+ *   crowded since. Replies may then fill the inbox to inbox_max << (hunger - 1).
  */
+#define CELL_JOBS_SHIFT 9u
 #define CELL_HUNGER_SHIFT 27u
-#define CELL_WOKEN_MASK ((1u << CELL_HUNGER_SHIFT) - 1)
+#define CELL_WOKEN_MASK ((1u << CELL_JOBS_SHIFT) - 1)
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
 /* To an input: no letter has this struct sched_buffer any more. */
@@ -120,7 +126,7 @@ struct cell {
 			uint32_t pools; /* the pool's field "length" */
 			/* the generation of the first actor that had a kept inbox */
 			uint32_t oldest;
-			/* tickets that are out, and the hunger; the pool never writes it */
+			/* see CELL_WOKEN_MASK; the pool never writes it */
 			struct petal_u32 woken;
 		};
 	};
@@ -249,6 +255,8 @@ struct thread {
 	uint64_t traced;          /* number of letters that could get a trace */
 	struct petal_stack stack; /* for the watchdog */
 	struct petal_letter_shelf tickets;
+	/* The last message that has released an earlier handle, and that handle's type. */
+	uint32_t released_at, released_type;
 };
 
 struct petal_sched {
@@ -484,7 +492,7 @@ bool sched_gate_is_open(const struct petal_sched *sched,
 /* Whether the address reaches an actor of sched_keep_local(). The scheduler has gates. */
 bool sched_is_kept_local(struct petal_sched *sched, struct petal_address who);
 /* As sched_may_put(). */
-int sched_gate_may(struct thread *t, struct petal_address to);
+int sched_gate_may(struct thread *t, struct petal_address to, uint32_t type);
 /* As put(). The caller must not use the letter any more. */
 void sched_gate_post(struct thread *t, struct petal_address to,
 		     struct petal_letter *letter);
@@ -540,14 +548,20 @@ static inline uint32_t hunger_of(const struct cell *cell)
 	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_HUNGER_SHIFT;
 }
 
-/* Only the actor's own turn may call this. */
-static inline void set_hunger(struct cell *cell, uint32_t hunger)
+static inline uint32_t jobs_of(const struct cell *cell)
 {
-	petal_store(&cell->woken,
-		    (petal_load(&cell->woken, PETAL_RELAXED) &
-		     CELL_WOKEN_MASK) |
-			    hunger << CELL_HUNGER_SHIFT,
-		    PETAL_RELAXED);
+	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_JOBS_SHIFT &
+	       KEEPER_JOBS_MASK;
+}
+
+/* Only the actor's own turn may call this. */
+static inline void set_hunger(struct cell *cell, uint32_t hunger, uint32_t jobs)
+{
+	petal_store(
+		&cell->woken,
+		(petal_load(&cell->woken, PETAL_RELAXED) & CELL_WOKEN_MASK) |
+			jobs << CELL_JOBS_SHIFT | hunger << CELL_HUNGER_SHIFT,
+		PETAL_RELAXED);
 }
 
 /* buffer.c */
@@ -608,11 +622,11 @@ bool sched_closes_cycle(const struct thread *t, enum sched_trust trust);
 bool sched_handles_reply(const struct thread *t, enum sched_trust trust);
 /* Whether the present message has gone ahead, although no known flow leads to its sender. */
 bool sched_has_guessed_wrong(const struct thread *t);
-/* Whether the inbox is full even for holders of loans. */
+/* Whether the inbox is full even for replies. */
 bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell);
-/* Whether the behaving actor may exceed the inbox of a starved actor. */
+/* Whether a message may exceed the inbox of a starved actor. @jobs: as from jobs_of() */
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
-		     bool is_crowded);
+		     uint32_t type, uint32_t jobs, bool is_crowded);
 /*
  * Whether the behaving actor may send a long copy past any flag, because it will then free one.
  * @is_starved: @to waits for buffers, too
@@ -746,7 +760,7 @@ bool sched_is_full(const struct petal_sched *sched, const struct cell *cell);
 bool sched_may_go_beyond(const struct thread *t);
 /* @cell: the cell that @to has reached; NULL: there is none in this process. */
 int sched_may_put(struct thread *t, struct petal_address to,
-		  const struct cell *cell);
+		  const struct cell *cell, uint32_t type);
 /* Writes a letter from the behaving actor, without a trace. */
 int sched_write(struct thread *t, uint32_t type, const void *bytes,
 		uint32_t length, struct petal_letter **ret_letter);

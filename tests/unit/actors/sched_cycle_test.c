@@ -11,8 +11,10 @@
 
 #include <poll.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include "actors/loan.h"
+#include "actors/troupe.h"
 
 #define BUDGET_BYTES (UINT64_C(8) << 20)
 #define BUDGET_BUFFERS 512u
@@ -379,9 +381,7 @@ static void draw_cycle(uint64_t seed)
 	cycle.job_bytes = any_of(&seed, 0, 0, SHORT_BYTES);
 	cycle.note_bytes = any_of(&seed, 0, 0, LONG_BYTES);
 	cycle.parts = any_of(&seed, 1, 1, 6);
-	/* The scheduler has to see that a plain reply belongs to the work. */
-	cycle.keeps = petal_test_random(&seed) % 2 &&
-		      (cycle.asks || (cycle.relays == 0 && !cycle.defers));
+	cycle.keeps = petal_test_random(&seed) % 2;
 	cycle.lends_on = any_of(&seed, false, false, true);
 	cycle.needs_scratch = any_of(&seed, false, false, true);
 	cycle.jobs = WORK_MAX / cycle.clients / cycle.parts;
@@ -703,6 +703,342 @@ static void pool__may_have_more_workers_than_buffers(void **state)
 	petal_sched_close(sched);
 }
 
+/* Asks a second server for each 20th part, or lets the first one forward each 10th. */
+static int ask_two(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	struct party *p = state;
+	int err;
+
+	(void)actor;
+	if (mail->is_answer) {
+		p->replies++;
+		return 0;
+	}
+	do {
+		p->next = p->clients[!cycle.has_router && p->sent % 20 == 0];
+		err = ask_order(p, WORK, SHORT_BYTES,
+				(struct order){ 0, p->sent });
+	} while (err == 0 && ++p->sent % cycle.parts != 0);
+	return outcome_of(err);
+}
+
+static int serve_or_forward(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	return cycle.has_router && order_in(mail).number % 10 == 0
+		       ? outcome_of(petal_sched_forward(sched, p->next, WORK))
+		       : serve(actor, state, mail);
+}
+
+static void second_server__does_not_hide_the_first(void **state)
+{
+	(void)state;
+	for (unsigned forwards = 0; forwards < 2; forwards++) {
+		struct petal_address second, client;
+		struct party *router;
+
+		cycle = (struct cycle){ .jobs = WORK_MAX / 4,
+					.clients = 1,
+					.parts = 4,
+					.reply_bytes = SHORT_BYTES,
+					.has_router = forwards,
+					.asks = true };
+		other_count = 0;
+		open_with((struct petal_sched_options){ .actors_max = 100 });
+		router = add_party(sched, (struct petal_address){ 0 });
+		second = spawn(serve, add_party(sched, router->next), 0);
+		clients[0] = (struct party){
+			.sched = sched,
+			.clients = { spawn(serve_or_forward,
+					   add_party(sched, second), 0),
+				     second },
+		};
+		client = router->clients[0] = spawn(ask_two, &clients[0], 0);
+		start_feeder(sched, forwards ? spawn(route, router, 0) : client,
+			     0);
+		run_for(PETAL_S(1));
+		assert_true(report(forwards, is_done()));
+		petal_sched_close(sched);
+	}
+}
+
+/* ---- keepers, whose confirmations come from nobody who has their loans ---- */
+
+enum confirmer { BY_ACTOR, BY_TIMER, BY_THREAD };
+
+static struct keeping {
+	enum confirmer confirmer;
+	uint32_t type;      /* of a confirmation */
+	uint32_t feeders;   /* each with its own type */
+	bool has_two_steps; /* the first confirmation takes a second buffer */
+	bool is_supervised;
+	bool needs_scratch; /* a confirmation holds two more buffers for a moment */
+} keeping;
+
+static atomic_uint written;
+
+static int keep_and_send(struct party *p, struct order order)
+{
+	struct petal_loan *loan;
+	int err = lend(p, LONG_BYTES, order, &loan);
+
+	if (err < 0)
+		return outcome_of(err);
+	err = petal_sched_send_loan(p->sched, p->next, WORK, loan, LONG_BYTES);
+	if (err < 0) {
+		petal_sched_release(p->sched, loan);
+		return outcome_of(err);
+	}
+	petal_sched_release(p->sched, p->kept[order.number]);
+	p->kept[order.number] = loan;
+	return keeping.confirmer == BY_TIMER
+		       ? petal_sched_after(p->sched, PETAL_MS(1), keeping.type,
+					   &order, sizeof(order))
+		       : 0;
+}
+
+/* In its orders, the field "client" is the step. A request gets the number of jobs so far. */
+static int run_keeper(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	const struct order order = order_in(mail);
+	struct party *p = state;
+	int outcome;
+
+	(void)actor;
+	if (mail->type == NOTE) {
+		assert_in_range(order.number + 1, 1, p->sent);
+		p->notes++;
+		return mail->request == 0
+			       ? 0
+			       : petal_sched_answer(p->sched, mail->from,
+						    mail->request, NOTE, NULL,
+						    0);
+	}
+	if (mail->type != keeping.type) {
+		outcome = keep_and_send(p, (struct order){ 0, p->sent });
+		p->sent += outcome == 0;
+		return outcome;
+	}
+	for (; keeping.needs_scratch && p->done < 2; p->done++) {
+		if (lend(p, LONG_BYTES, order,
+			 &p->kept[WORK_MAX - 1 - p->done]) < 0)
+			return PETAL_ACTOR_LATER;
+	}
+	for (; p->done > 0; p->done--)
+		petal_sched_release(p->sched, p->kept[WORK_MAX - p->done]);
+	if (keeping.has_two_steps && order.client == 0)
+		return keep_and_send(p, (struct order){ 1, order.number });
+	p->replies++;
+	return petal_sched_release(p->sched, p->kept[order.number]);
+}
+
+static int confirm(struct petal_actor *actor, void *state,
+		   const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	(void)atomic_load(&is_built);
+	if (keeping.confirmer != BY_ACTOR) {
+		written++;
+		return 0;
+	}
+	return outcome_of(
+		send_order(p, p->next, keeping.type, 0, order_in(mail)));
+}
+
+/* Return: the address of its name, in @from. */
+static struct petal_address supervise_keeper(struct petal_sched *here,
+					     struct petal_sched *from)
+{
+	static const struct petal_troupe_child child = {
+		.name = "keeper",
+		.actor = { .behave = run_keeper, .state = &clients[0] },
+		.keeps_inbox = true,
+	};
+	static const struct petal_troupe_options options = {
+		.child_count = 1, .children = &child
+	};
+	struct petal_address address;
+
+	assert_ok(petal_troupe_spawn(here, &options, &address));
+	assert_ok(petal_sched_wait(here, petal_clock_now_ns() + PETAL_S(60)));
+	assert_ok(petal_sched_find(from, "keeper@p0", &address));
+	return address;
+}
+
+/* The keeper -> a writer -> two more actors -> the keeper. Return: its address in @there. */
+static struct petal_address build_keeper(struct petal_sched *here,
+					 struct petal_sched *there,
+					 struct petal_address *ret_keeper)
+{
+	struct petal_address back, next;
+
+	cycle = (struct cycle){ .jobs = WORK_MAX / 4,
+				.clients = 1,
+				.parts = MAX(keeping.feeders, 1),
+				.mixes_types = true };
+	other_count = most_lent = written = 0;
+	clients[0] = (struct party){ .sched = sched = here };
+	if (keeping.is_supervised) {
+		back = supervise_keeper(here, there);
+		assert_ok(petal_sched_find(here, "keeper", ret_keeper));
+	} else {
+		*ret_keeper = spawn(run_keeper, &clients[0], 0);
+		back = import(there, here, 0, *ret_keeper);
+	}
+	next = back;
+	for (unsigned i = 0; i < 3; i++)
+		next = spawn(confirm, add_party(there, next), 0);
+	clients[0].next = import(here, there, 1, next);
+	is_built = true;
+	for (unsigned i = 0; i < keeping.feeders; i++)
+		start_feeder(here, *ret_keeper, i);
+	return back;
+}
+
+static bool is_near_its_budget(void)
+{
+	return most_lent <= 2 * BUDGET_BYTES / LONG_BYTES;
+}
+
+static void open_for_keeper(unsigned threads)
+{
+	open_with((struct petal_sched_options){ .actors_max = 100,
+						.memory_bytes = BUDGET_BYTES,
+						.inbox_max = 200,
+						.threads = threads });
+}
+
+static void keeper__gets_its_confirmations_within_a_process(void **state)
+{
+	const struct keeping cases[] = {
+		{ .type = REPLY, .feeders = 1 },
+		{ .confirmer = BY_TIMER, .type = REPLY, .feeders = 1 },
+		{ .type = REPLY, .feeders = 2 },
+		{ .type = REPLY, .feeders = 1, .has_two_steps = true },
+		{ .confirmer = BY_TIMER,
+		  .type = REPLY,
+		  .feeders = 2,
+		  .has_two_steps = true },
+		{ .type = REPLY, .feeders = 1, .needs_scratch = true },
+		{ .type = REPLY, .feeders = 2, .needs_scratch = true },
+		/* Three hash functions confuse this type with the jobs'. */
+		{ .type = JOB + 16 * 15 * 7, .feeders = 1 },
+	};
+	struct petal_address keeper;
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		keeping = cases[i];
+		open_for_keeper(0);
+		build_keeper(sched, sched, &keeper);
+		run_for(PETAL_S(3));
+		assert_true(report(i, is_done() && is_near_its_budget()));
+		petal_sched_close(sched);
+	}
+}
+
+static void send_patiently(struct petal_sched *from, struct petal_address to,
+			   uint32_t type, uint32_t number)
+{
+	const uint64_t until_ns = petal_clock_now_ns() + PETAL_S(20);
+	const struct order order = { 0, number };
+
+	while ((keeping.confirmer == BY_THREAD && number >= written) ||
+	       petal_sched_send(from, to, type, &order, sizeof(order)) < 0) {
+		assert_true(petal_clock_now_ns() < until_ns);
+		poll(NULL, 0, 1);
+	}
+}
+
+static void keeper__gets_its_confirmations_from_another_process(void **state)
+{
+	const struct keeping cases[] = {
+		{ .type = REPLY, .feeders = 2 },
+		{ .type = REPLY, .feeders = 1, .is_supervised = true },
+		{ .confirmer = BY_THREAD, .type = REPLY, .feeders = 1 },
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const enum place place = i == 0 ? AS_COPIES : IN_PLACE;
+		struct petal_sched *here = open_process(0, place, 200);
+		struct petal_sched *there = open_process(1, place, 200);
+		struct petal_address keeper, back;
+
+		keeping = cases[i];
+		back = build_keeper(here, there, &keeper);
+		for (uint32_t number = 0;
+		     keeping.confirmer == BY_THREAD && number < cycle.jobs;
+		     number++)
+			send_patiently(there, back, REPLY, number);
+		assert_true(report(i, await_replies()));
+		petal_sched_close(here);
+		petal_sched_close(there);
+	}
+}
+
+/* Its type is no job's, and its sender is an actor of its own. */
+static void keeper__takes_a_call_after_the_jobs_of_its_thread(void **state)
+{
+	const struct order last = { 0, WORK_MAX / 4 - 1 };
+	struct petal_sched_reply reply = { 0 };
+	struct petal_address keeper;
+
+	(void)state;
+	keeping = (struct keeping){ .type = REPLY };
+	open_for_keeper(1);
+	build_keeper(sched, sched, &keeper);
+	for (uint32_t number = 0; number < cycle.jobs; number++)
+		send_patiently(sched, keeper, JOB, number);
+	assert_ok(petal_sched_call(sched, keeper, NOTE, &last, sizeof(last),
+				   petal_clock_now_ns() + PETAL_S(60), &reply));
+	assert_true(report(0, await_replies()));
+	petal_sched_close(sched);
+}
+
+/* Forwards each request to the keeper, and sends it a plain note after each 50. */
+static int forward_and_note(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	const struct order order = order_in(mail);
+	struct party *p = state;
+
+	(void)actor;
+	if (mail->type == RESUME)
+		return outcome_of(send_order(p, p->next, NOTE, 0, order));
+	if (order.number % 50 == 49 && p->notes <= order.number) {
+		if (send_order(p, petal_sched_self(sched), RESUME, 0, order) <
+		    0)
+			return PETAL_ACTOR_LATER;
+		p->notes = order.number + 1;
+	}
+	return outcome_of(petal_sched_forward(sched, p->next, JOB));
+}
+
+static void keeper__takes_a_note_after_its_senders_forwarded_jobs(void **state)
+{
+	struct petal_address keeper;
+
+	(void)state;
+	keeping = (struct keeping){ .type = REPLY };
+	open_for_keeper(0);
+	build_keeper(sched, sched, &keeper);
+	cycle.has_router = true;
+	cycle.jobs = 150;
+	start_feeder(sched,
+		     spawn(forward_and_note, add_party(sched, keeper), 0), 0);
+	run_for(PETAL_S(3));
+	assert_true(report(0, is_done()));
+	assert_int_equal(clients[0].notes, 3);
+	petal_sched_close(sched);
+}
+
 /* ---- the limits of these rules ---- */
 
 static int never_read(struct petal_actor *actor, void *state,
@@ -794,6 +1130,97 @@ static void holder__floods_no_lender_before_a_stuck_consumer(void **state)
 	run_for(PETAL_MS(100));
 	assert_in_range(splitter->sent, 1024, 17 * 1024);
 	petal_sched_close(sched);
+}
+
+static int lend_and_stop(struct petal_actor *actor, void *state,
+			 const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	(void)mail;
+	assert_ok(
+		send_order(p, p->next, JOB, SHORT_BYTES, (struct order){ 0 }));
+	return PETAL_ACTOR_STOP;
+}
+
+/* Its receiver gets the cell of the loan's lender, who has ended. */
+static int spawn_and_split(struct petal_actor *actor, void *state,
+			   const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	if (p->next.word == 0)
+		p->next = spawn(pass_on, p->onward, 0);
+	return p->sent < 100000 ? split(actor, state, mail) : 0;
+}
+
+static void holder__takes_no_new_actor_for_its_lender(void **state)
+{
+	struct petal_address lender;
+	struct party *splitter;
+
+	(void)state;
+	cycle = (struct cycle){ .work_bytes = SHORT_BYTES };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100 });
+	splitter = add_party(sched, (struct petal_address){ 0 });
+	splitter->onward = add_party(sched, spawn(never_read, NULL, 0));
+	lender = spawn(lend_and_stop,
+		       add_party(sched, spawn(spawn_and_split, splitter, 0)),
+		       0);
+	assert_ok(petal_sched_send(sched, lender, JOB, NULL, 0));
+	run_for(PETAL_MS(100));
+	assert_int_equal(petal_address_index(splitter->next),
+			 petal_address_index(lender));
+	assert_in_range(splitter->sent, 1024, 2 * 1024);
+	petal_sched_close(sched);
+}
+
+/* Keeps 16 requests open, and lends a result for each answer. */
+static int pull(struct petal_actor *actor, void *state,
+		const struct petal_mail *mail)
+{
+	struct party *p = state;
+	int err = 0;
+
+	(void)actor;
+	if (mail->is_answer && p->replies == order_in(mail).number) {
+		err = send_order(p->onward, p->onward->next, WORK, LONG_BYTES,
+				 (struct order){ 0 });
+		p->replies += err == 0;
+	}
+	for (; err == 0 && p->sent < p->replies + 16; p->sent += err == 0)
+		err = ask_order(p, WORK, 0, (struct order){ 0, p->sent });
+	return outcome_of(err);
+}
+
+static void asker__stops_at_its_budget_before_a_stuck_consumer(void **state)
+{
+	const unsigned budget = BUDGET_BYTES / LONG_BYTES;
+	const uint64_t until_ns = petal_clock_now_ns() + PETAL_S(60);
+	struct petal_sched *here = open_process(0, IN_PLACE, 0);
+	struct petal_sched *there = open_process(1, IN_PLACE, 0);
+	struct petal_address server = { 0 };
+
+	(void)state;
+	cycle = (struct cycle){ .reply_bytes = SHORT_BYTES, .asks = true };
+	other_count = 0;
+	server = spawn(serve, add_party(there, server), 0);
+	clients[0] = (struct party){ .sched = sched = here,
+				     .next = import(here, there, 1, server) };
+	clients[0].onward = add_party(here, spawn(never_read, NULL, 0));
+	is_built = true;
+	assert_ok(petal_sched_send(here, spawn(pull, &clients[0], 0), JOB, NULL,
+				   0));
+	while (clients[0].replies < budget) {
+		assert_true(petal_clock_now_ns() < until_ns);
+		poll(NULL, 0, 1);
+	}
+	poll(NULL, 0, 200);
+	assert_int_equal(clients[0].replies, budget);
+	petal_sched_close(here);
+	petal_sched_close(there);
 }
 
 /* Takes one message for each permit. */
@@ -921,6 +1348,18 @@ int main(void)
 		cmocka_unit_test(client__of_a_thread_gets_its_replies),
 		cmocka_unit_test(writer__confirms_a_batch_to_several_clients),
 		cmocka_unit_test(pool__may_have_more_workers_than_buffers),
+		cmocka_unit_test(second_server__does_not_hide_the_first),
+		cmocka_unit_test(
+			keeper__gets_its_confirmations_within_a_process),
+		cmocka_unit_test(
+			keeper__gets_its_confirmations_from_another_process),
+		cmocka_unit_test(
+			keeper__takes_a_call_after_the_jobs_of_its_thread),
+		cmocka_unit_test(
+			keeper__takes_a_note_after_its_senders_forwarded_jobs),
+		cmocka_unit_test(holder__takes_no_new_actor_for_its_lender),
+		cmocka_unit_test(
+			asker__stops_at_its_budget_before_a_stuck_consumer),
 		cmocka_unit_test(pipeline__keeps_the_order_of_two_senders),
 		cmocka_unit_test(muxer__stops_before_a_stuck_consumer),
 		cmocka_unit_test(
