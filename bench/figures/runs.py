@@ -57,7 +57,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "backlog-rates": (180, 3, "backlog --quick --case rates --dir {disk}"),
     "backlog-beside": (30, 3, "backlog --quick --case beside --dir {disk}"),
     "backlog-depth": (300, 3, "backlog --case depth --dir {disk}"),
-    "backlog-delayed": (900, 3, "backlog --case delayed --dir {disk}"),
+    "backlog-delayed": (1200, 3, "backlog --case delayed --dir {disk}"),
     "backlog-history": (60, 5, "backlog --case history --fill-mib 100 --dir {disk}"),
     "pullers": (30, 1, "pullers --quick --dir /dev/shm"),
     "entity": (20, 1, "entity --quick --dir /dev/shm"),
