@@ -62,9 +62,11 @@ extern "C" {
  * - After a stall of 0.4 s: the loans of any sender that may lie downstream, as in a shuffle. The
  *   scheduler only estimates who that is.
  * - After such a stall, if the actor keeps most of its buffers itself: all messages of other types
- *   than those in which it has taken them. So a confirmation can come from anywhere, and only needs
- *   a type of its own.
- * The messages of each sender always keep their order, but those of different senders may not.
+ *   than those in which it has taken them. So the confirmation for which it releases a buffer may
+ *   be any message with a type of its own, also a timer. It may replace that buffer by another one.
+ * The messages of each sender always keep their order, but those of different senders may not. Each
+ * ordinary thread is a sender. So a reply cannot pass the backlog of its own sender, and the memory
+ * must hold the buffers for that.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If

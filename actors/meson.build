@@ -35,6 +35,7 @@ actors_sources = files(
   'sched/fds.c',
   'sched/gate.c',
   'sched/input.c',
+  'sched/keeper.c',
   'sched/letter.c',
   'sched/loan.c',
   'sched/mailbox.c',

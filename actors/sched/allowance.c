@@ -41,7 +41,8 @@
 
 #define RESCUE_WAIT_NS PETAL_MS(32)
 #define RESCUES_EACH_PART 256u /* buffers */
-#define STALL_NS PETAL_MS(400) /* without a buffer that comes back */
+/* A keeper's wrong guesses must not make the waits for its true confirmations long. */
+#define GUESSED_PARTS_MAX (3 * PARTS / 2)
 #define COPY_WAIT_NS PETAL_MS(10)
 #define SEARCHED_EACH_POLL 4096u /* letters */
 #define HUNGER_MAX 12u
@@ -238,27 +239,6 @@ static bool has_stalled(struct thread *t, uint32_t count, uint32_t added)
 			  grown_ns(STALL_NS, added) * backlog_of(own_cell(t)));
 }
 
-/* Each stall tries a variant of keeper.h. If none helps, a consumer is stuck, and the first stays. */
-static void note_keeper(struct thread *t, uint32_t count)
-{
-	struct cell *cell = own_cell(t);
-	const uint64_t stalls = waited_ns(cell, count, now_of(t)) / STALL_NS;
-	uint32_t jobs = jobs_of(cell);
-
-	if (cell->loans == NULL || stalls > KEEPER_VARIANTS + 1)
-		return;
-	/* A scheduler without threads has to know when the next stall ends. */
-	has_waited(t, count, 0, (stalls + 1) * STALL_NS * backlog_of(cell));
-	if (stalls > 0)
-		jobs = sched_find_jobs(
-			t, count, (uint32_t)(stalls - 1) % KEEPER_VARIANTS);
-	else if (jobs % 2 == 0 && keeper_may_confirm(jobs, t->letter->type))
-		jobs |= sched_find_jobs(t, count, jobs % KEEPER_VARIANTS);
-	if (jobs != jobs_of(cell))
-		t->allowance_ns = now_of(t);
-	set_hunger(cell, hunger_of(cell), jobs);
-}
-
 /* A guessed reply that needs buffers itself was probably a job. */
 static enum sched_trust trust_of(struct thread *t, uint32_t count,
 				 uint32_t added)
@@ -268,6 +248,12 @@ static enum sched_trust trust_of(struct thread *t, uint32_t count,
 	if (sched_has_guessed_wrong(t))
 		cell->trust = TRUST_MARKED;
 	return has_stalled(t, count, added) ? TRUST_ANY : cell->trust;
+}
+
+/* Buffers that others have come back by themselves. */
+static bool handles_confirmation(const struct thread *t, uint32_t count)
+{
+	return keeper_may_confirm(t, t->letter) && t->jobs.kept > count / 2;
 }
 
 /* The actor waits for each doubling of its rescued buffers, and for each part that they add. */
@@ -282,14 +268,16 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 
 	if (t->letter == NULL)
 		return false;
-	note_keeper(t, own.count);
+	keeper_wait(t, own.count, waited_ns(cell, own.count, now_of(t)));
 	if (((added & (added - 1)) == 0 ||
 	     rescued_parts(loans, length) > parts) &&
 	    (!has_waited(t, own.count, 0, grown_ns(RESCUE_WAIT_NS, parts)) ||
 	     !may_search(t)))
 		return false;
 	trust = trust_of(t, own.count, added);
-	if (!sched_closes_cycle(t, trust) && !sched_handles_reply(t, trust))
+	if (!sched_closes_cycle(t, trust, parts < PARTS) &&
+	    !sched_handles_reply(t, trust) &&
+	    !(parts < GUESSED_PARTS_MAX && handles_confirmation(t, own.count)))
 		return false;
 	/* sched_note_loan() adds one. */
 	cell->unrescued = (uint16_t)(MAX(unrescued, 1) - 1);
@@ -307,15 +295,14 @@ void sched_starve(struct thread *t, uint32_t count)
 	struct cell *cell = own_cell(t);
 	const uint32_t hunger = hunger_of(cell);
 	const uint64_t wait_ns =
-		(hunger == 1 && jobs_of(cell) != 0) ||
-				sched_flows_outside(t->sched, cell)
+		filter_of(cell) != 0 || sched_flows_outside(t->sched, cell)
 			? RESCUE_WAIT_NS
 			: STALL_NS * backlog_of(cell);
 
 	if (hunger == 0 ||
 	    (hunger < HUNGER_MAX && sched_is_crowded(t->sched, cell) &&
 	     has_waited(t, count, 0, wait_ns << 2 * (hunger - 1)))) {
-		set_hunger(cell, hunger + 1, jobs_of(cell));
+		set_hunger(cell, hunger + 1, filter_of(cell));
 		t->allowance_ns = now_of(t);
 	}
 }
@@ -386,6 +373,7 @@ bool sched_keeps_holding(struct thread *t, struct cell *cell)
 		cell->refused_with = 0;
 		return false;
 	}
+	keeper_wait(t, own.count, waited_ns(cell, own.count, now_of(t)));
 	sched_starve(t, own.count);
 	sched_refuse_loan(t, true);
 	return true;

@@ -54,6 +54,7 @@ struct sched_usage {
 	uint64_t bytes;
 };
 
+#define STALL_NS PETAL_MS(400) /* without a buffer that comes back */
 #define ANCESTORS_MAX 6u
 #define FLOW_NODES 64u
 
@@ -167,9 +168,6 @@ uint64_t sched_copy_wait_ns(struct petal_sched *sched);
 bool sched_has_allowance(const struct thread *t);
 
 /* loan.c */
-/* Return: as jobs_of(), for the behaving actor. 0: others have most of its @count buffers. */
-uint32_t sched_find_jobs(const struct thread *t, uint32_t count,
-			 uint32_t variant);
 /* As petal_sched_keep(), but the handle belongs to no actor, and needs no budget. */
 int sched_keep_answer(struct thread *t, const struct petal_mail *mail,
 		      struct petal_loan **ret_loan);

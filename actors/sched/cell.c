@@ -124,7 +124,8 @@ static void watch_on(struct cell *cell)
 	do {
 		const struct petal_letter *watcher = before->next;
 
-		if (watcher->type == TYPE_MONITOR && watcher->flags == 0 &&
+		if (watcher->type == TYPE_MONITOR &&
+		    !(watcher->flags & ~PETAL_LETTER_THREAD) &&
 		    petal_address_equal(watcher->from, request->from)) {
 			petal_inbox_untake(&cell->inbox,
 					   petal_letter_unchain(&cell->watchers,
@@ -292,6 +293,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	cell->was_refused = false;
 	cell->trust = TRUST_MARKED;
 	cell->is_server = false;
+	cell->confirmation = 0;
 	cell->refused_with = 0;
 	cell->requests = 0;
 	cell->alarm_ns = 0;
@@ -608,8 +610,9 @@ static inline bool is_plain(const struct cell *cell,
 			    const struct petal_letter *letter)
 {
 	return letter->request == 0 && letter->tries == 0 &&
-	       letter->flags == 0 && letter->deadline_ns == 0 &&
-	       letter->type < TYPE_INSIDE && cell->lives &&
+	       !(letter->flags & ~PETAL_LETTER_THREAD) &&
+	       letter->deadline_ns == 0 && letter->type < TYPE_INSIDE &&
+	       cell->lives &&
 	       letter->generation ==
 		       petal_load(&cell->generation, PETAL_RELAXED);
 }
@@ -773,7 +776,7 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 		cell->was_refused = has_refused_message(cell, outcome);
 	if (hunger_of(cell) > 0 && outcome != PETAL_ACTOR_LATER &&
 	    cell->inbox.count <= t->sched->options.inbox_max / 2)
-		set_hunger(cell, 0, jobs_of(cell));
+		set_hunger(cell, 0, filter_of(cell));
 	if (outcome == PETAL_ACTOR_LATER ||
 	    petal_load(&t->sched->drainer, PETAL_RELAXED) != 0)
 		sched_choose_drainer(t, cell, done,

@@ -200,11 +200,32 @@ static bool is_forwarded_request(const struct petal_letter *letter)
 	       !(letter->flags & PETAL_LETTER_ANSWER);
 }
 
-static bool is_from(const struct petal_letter *letter,
-		    struct petal_address sender)
+/*
+ * The behaviours of other schedulers move between threads, so they share the first number. Threads
+ * that share one count as one sender.
+ */
+uint16_t sched_thread_bits(void)
 {
-	return id_of(letter->from) == id_of(sender) &&
-	       !is_forwarded_request(letter);
+	const uint32_t first = PETAL_LETTER_THREAD & -PETAL_LETTER_THREAD;
+	static _Thread_local uint32_t number;
+	static struct petal_u32 threads;
+
+	if (sched_thread != NULL)
+		return (uint16_t)first;
+	if (number == 0)
+		number = 2 + petal_add(&threads, 1, PETAL_RELAXED) %
+				     (PETAL_LETTER_THREAD / first - 1);
+	return (uint16_t)(number * first);
+}
+
+/* A call comes from an actor that its thread has made. The request to end is never taken along. */
+static bool is_from(const struct petal_letter *letter,
+		    struct sched_sender sender)
+{
+	return origin_of(letter).thread == sender.thread &&
+	       (sender.thread != 0 ||
+		id_of(letter->from) == id_of(sender.address)) &&
+	       !is_forwarded_request(letter) && letter->type != PETAL_SCHED_END;
 }
 
 static bool is_marked_reply(const struct petal_letter *letter)
@@ -212,24 +233,17 @@ static bool is_marked_reply(const struct petal_letter *letter)
 	return letter->flags & (PETAL_LETTER_ANSWER | PETAL_LETTER_REPLY);
 }
 
-static bool may_confirm(const struct cell *cell,
+static bool may_release(const struct thread *t,
 			const struct petal_letter *letter)
 {
-	return cell->loans != NULL && letter->type < TYPE_INSIDE &&
-	       keeper_may_confirm(jobs_of(cell), letter->type);
+	return (own_cell(t)->loans != NULL && is_marked_reply(letter)) ||
+	       keeper_may_confirm(t, letter);
 }
 
-static bool may_release(const struct cell *cell,
-			const struct petal_letter *letter)
-{
-	return (cell->loans != NULL && is_marked_reply(letter)) ||
-	       may_confirm(cell, letter);
-}
-
-static bool frees_buffer(const struct cell *cell,
+static bool frees_buffer(const struct thread *t,
 			 const struct petal_letter *letter)
 {
-	return is_loan(letter) || may_release(cell, letter);
+	return is_loan(letter) || may_release(t, letter);
 }
 
 /* Notes a forwarded request. Return: whether the actor may have forwarded one to @to. */
@@ -253,8 +267,10 @@ void sched_mark(const struct thread *t, struct petal_address to,
 {
 	struct cell *cell = own_cell(t);
 
-	if (cell == NULL)
+	if (cell == NULL) {
+		letter->flags |= sched_thread_bits();
 		return;
+	}
 	if (!petal_address_equal(to, address_of(t->sched, cell)) &&
 	    (goes_back(t, to) || descends_from(t, letter, to)))
 		letter->flags |= PETAL_LETTER_REPLY;
@@ -279,7 +295,9 @@ static bool follows_requests(const struct thread *t,
 	    is_forwarded_request(letter))
 		return letter->flags & PETAL_LETTER_FORWARDED;
 	/* sched_mark() has not flagged this one. */
-	return is_outside(letter->from) || letter->from.word == 0 ||
+	if (origin_of(letter).thread != 0)
+		return false;
+	return is_outside(letter->from) ||
 	       petal_load(&forwards[node_of(letter->from)], PETAL_RELAXED) >>
 			       node_of(address_of(t->sched, own_cell(t))) &
 		       1;
@@ -287,7 +305,7 @@ static bool follows_requests(const struct thread *t,
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
 static const struct petal_letter *last_to_hasten(const struct thread *t,
-						 struct petal_address sender)
+						 struct sched_sender sender)
 {
 	const struct cell *cell = own_cell(t);
 	const struct petal_letter *last = NULL;
@@ -296,7 +314,7 @@ static const struct petal_letter *last_to_hasten(const struct thread *t,
 	for (const struct petal_letter *letter = cell->inbox.first;
 	     letter != NULL; letter = letter->next) {
 		has_forwarded |= is_forwarded_request(letter);
-		if (!frees_buffer(cell, letter) || !is_from(letter, sender))
+		if (!frees_buffer(t, letter) || !is_from(letter, sender))
 			continue;
 		if (has_forwarded && follows_requests(t, letter))
 			break;
@@ -305,7 +323,7 @@ static const struct petal_letter *last_to_hasten(const struct thread *t,
 	return last;
 }
 
-static bool hasten(const struct thread *t, struct petal_address sender)
+static bool hasten(const struct thread *t, struct sched_sender sender)
 {
 	const struct petal_letter *last = last_to_hasten(t, sender);
 	struct petal_inbox *inbox = &own_cell(t)->inbox;
@@ -339,26 +357,27 @@ static bool is_like(const struct petal_letter *letter, struct sched_job job)
 	return letter->type == job.type && is_loan(letter) == job.is_loan;
 }
 
-static enum sched_trust trust_for(const struct cell *cell,
+static enum sched_trust trust_for(const struct thread *t,
 				  const struct petal_letter *letter,
 				  struct sched_job job)
 {
-	if (is_marked_reply(letter) || may_confirm(cell, letter))
+	if (is_marked_reply(letter) || keeper_may_confirm(t, letter))
 		return TRUST_MARKED;
 	return is_like(letter, job) ? TRUST_ANY : TRUST_UNLIKE;
 }
 
 /* @downstream: as from downstream_of() */
-static bool may_be_reply(const struct cell *cell,
+static bool may_be_reply(const struct thread *t,
 			 const struct petal_letter *letter,
 			 struct sched_job job, uint64_t downstream)
 {
-	if (may_confirm(cell, letter))
+	if (keeper_may_confirm(t, letter))
 		return true;
-	return frees_buffer(cell, letter) && !is_forwarded_request(letter) &&
+	return frees_buffer(t, letter) && !is_forwarded_request(letter) &&
 	       (is_marked_reply(letter) ||
-		(!is_from(letter, job.from) &&
+		(!is_from(letter, job.sender) &&
 		 petal_address_generation(letter->from) != 0 &&
+		 origin_of(letter).thread == 0 &&
 		 downstream >> (is_outside(letter->from)
 					? OUTSIDE
 					: node_of(letter->from)) &
@@ -370,7 +389,7 @@ static bool may_go_ahead(const struct petal_letter *letter,
 			 struct sched_job job)
 {
 	return letter->flags & PETAL_LETTER_ANSWER ||
-	       !is_from(letter, job.from);
+	       !is_from(letter, job.sender);
 }
 
 /* Whether the actor's own buffers may depend on this reply. */
@@ -379,7 +398,7 @@ static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 	const struct sched_buffer *buffer;
 	const struct cell *lender;
 
-	if (may_release(own_cell(t), reply))
+	if (may_release(t, reply))
 		return true;
 	/* Another process does not tell whether its lender starves. */
 	if (is_outside(reply->from))
@@ -391,45 +410,98 @@ static bool is_awaited(const struct thread *t, const struct petal_letter *reply)
 		sched_reserve_is_short(t->sched->loans));
 }
 
-/* Prefers a reply that may go ahead, and then the one that needs the least trust. */
-static const struct petal_letter *
-find_reply(const struct thread *t, struct sched_job job, enum sched_trust trust,
-	   bool only_awaited, bool *ret_may_go)
+/* From the worst to the best. */
+enum rank {
+	RANK_NONE,
+	RANK_BLOCKED_GUESS, /* a keeper's guess, which may not go ahead */
+	RANK_BLOCKED,
+	RANK_WEAK_GUESS, /* a keeper's guess, whose sender also sends jobs */
+	RANK_FREE,
+};
+
+static uint64_t sender_bit(const struct petal_letter *letter)
+{
+	const struct sched_sender sender = origin_of(letter);
+
+	return UINT64_C(2) << (sender.thread != 0 ? sender.thread
+						  : id_of(sender.address)) %
+				      63;
+}
+
+/* Return: the bits of the senders that have jobs in a keeper's inbox, and the lowest bit. */
+static uint64_t feeders_of(const struct thread *t)
+{
+	uint64_t feeders = 1;
+
+	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
+	     letter != NULL; letter = letter->next)
+		if (letter->type < PETAL_RECORD_TYPE_OURS &&
+		    !keeper_may_confirm(t, letter))
+			feeders |= sender_bit(letter);
+	return feeders;
+}
+
+/* @feeders: 0, or as from feeders_of() */
+static enum rank rank_of(const struct thread *t,
+			 const struct petal_letter *letter, bool is_blocked,
+			 uint64_t *feeders)
+{
+	if (is_marked_reply(letter) || !keeper_may_confirm(t, letter) ||
+	    keeper_has_seen(t, letter->type))
+		return is_blocked ? RANK_BLOCKED : RANK_FREE;
+	if (*feeders == 0)
+		*feeders = feeders_of(t);
+	if (!is_blocked && !(*feeders & sender_bit(letter)))
+		return RANK_FREE;
+	if (own_cell(t)->confirmation != 0)
+		return RANK_NONE;
+	return is_blocked ? RANK_BLOCKED_GUESS : RANK_WEAK_GUESS;
+}
+
+/* Prefers the highest rank, and then the reply that needs the least trust. */
+static enum rank find_reply(const struct thread *t, struct sched_job job,
+			    enum sched_trust trust, bool only_awaited,
+			    const struct petal_letter **ret_reply)
 {
 	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
-	const struct petal_letter *best = NULL, *blocked = NULL;
+	enum rank best = RANK_NONE, rank;
 	bool has_forwarded = false;
+	uint64_t feeders = 0;
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
 		has_forwarded |= is_forwarded_request(letter);
-		if (!may_be_reply(own_cell(t), letter, job, downstream) ||
-		    trust_for(own_cell(t), letter, job) > trust ||
+		if (!may_be_reply(t, letter, job, downstream) ||
+		    trust_for(t, letter, job) > trust ||
 		    (only_awaited && !is_awaited(t, letter)))
 			continue;
-		if (!may_go_ahead(letter, job) ||
-		    (has_forwarded && follows_requests(t, letter))) {
-			blocked = letter;
-			continue;
+		rank = rank_of(t, letter,
+			       !may_go_ahead(letter, job) ||
+				       (has_forwarded &&
+					follows_requests(t, letter)),
+			       &feeders);
+		if (rank > best || rank == RANK_FREE) {
+			best = rank;
+			*ret_reply = letter;
 		}
-		best = letter;
-		trust = trust_for(own_cell(t), letter, job);
+		if (rank != RANK_FREE)
+			continue;
+		trust = trust_for(t, letter, job);
 		if (trust == TRUST_MARKED)
 			break;
 		trust--;
 	}
-	*ret_may_go = best != NULL;
-	return best != NULL ? best : blocked;
+	return best;
 }
 
-bool sched_hasten_replies(const struct thread *t, struct cell *cell,
+bool sched_hasten_replies(struct thread *t, struct cell *cell,
 			  struct sched_job job)
 {
-	bool may_go;
-	const struct petal_letter *reply =
-		find_reply(t, job, cell->trust, false, &may_go);
+	const struct petal_letter *reply = NULL;
 
-	return may_go && hasten(t, reply->from);
+	keeper_list_jobs(t);
+	return find_reply(t, job, cell->trust, false, &reply) > RANK_BLOCKED &&
+	       hasten(t, origin_of(reply));
 }
 
 bool sched_has_guessed_wrong(const struct thread *t)
@@ -446,8 +518,6 @@ bool sched_handles_reply(const struct thread *t, enum sched_trust trust)
 {
 	const uint32_t flags = t->letter->flags;
 
-	if (may_confirm(own_cell(t), t->letter))
-		return true;
 	if (!(flags & (PETAL_LETTER_CLOSED | PETAL_LETTER_REPLY)))
 		return flags & PETAL_LETTER_HASTENED &&
 		       (trust == TRUST_ANY || !sched_has_guessed_wrong(t));
@@ -455,22 +525,25 @@ bool sched_handles_reply(const struct thread *t, enum sched_trust trust)
 	       (is_loan(t->letter) && is_awaited(t, t->letter));
 }
 
-bool sched_closes_cycle(const struct thread *t, enum sched_trust trust)
+bool sched_closes_cycle(const struct thread *t, enum sched_trust trust,
+			bool may_speculate)
 {
 	struct cell *cell = own_cell(t);
 	const struct sched_job job = job_of(t->letter);
-	bool may_go;
-	const struct petal_letter *reply =
-		find_reply(t, job, trust, true, &may_go);
+	const struct petal_letter *reply = NULL;
+	const enum rank rank = find_reply(t, job, trust, true, &reply);
 	struct petal_letter *next = cell->inbox.first;
 
-	if (reply == NULL)
+	if (rank == RANK_NONE ||
+	    (!may_speculate &&
+	     (rank == RANK_BLOCKED_GUESS || rank == RANK_WEAK_GUESS)))
 		return false;
-	if (!may_go)
+	if (rank <= RANK_BLOCKED)
 		return true;
-	cell->trust = MAX(cell->trust, trust_for(cell, reply, job)) & 3;
-	while (next != NULL &&
-	       (!is_like(next, job) || is_from(next, reply->from)))
+	cell->trust = MAX(cell->trust, trust_for(t, reply, job)) & 3;
+	/* A keeper's backlog may have any types. */
+	while (next != NULL && ((!is_like(next, job) && filter_of(cell) == 0) ||
+				is_from(next, origin_of(reply))))
 		next = next->next;
 	if (next != NULL)
 		next->flags |= PETAL_LETTER_HELD;
@@ -501,11 +574,11 @@ bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell)
 }
 
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
-		     uint32_t type, uint32_t jobs, bool is_crowded)
+		     uint32_t type, uint32_t filter, bool is_crowded)
 {
 	const struct petal_address any = { 0 };
 
-	if (!is_crowded && keeper_may_confirm(jobs, type))
+	if (!is_crowded && keeper_admits(filter, type))
 		return true;
 	return own_cell(t) != NULL &&
 	       holds_up(t, is_crowded && !petal_address_equal(to, t->lender)
@@ -541,9 +614,10 @@ bool sched_spend_credit(struct thread *t, struct petal_address to,
 		if ((petal_address_equal(letter->from, to) ||
 		     (is_starved && !is_long_copy(t->letter))) &&
 		    spend_credit(letter)) {
+			keeper_list_jobs(t);
 			/* Behind an urgent letter, the first one may have begun. */
 			if (!(t->letter->flags & PETAL_LETTER_URGENT))
-				hasten(t, letter->from);
+				hasten(t, origin_of(letter));
 			return true;
 		}
 	}

@@ -387,11 +387,11 @@ static struct petal_address with_generation(struct petal_address address,
 }
 
 /*
- * Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. @ret_jobs: as
- * from jobs_of(); unchanged if the actor has no flag
+ * Return: 0: the actor has room; otherwise YOURS, with the bits GATE_FLAG_*. @ret_filter: as
+ * from filter_of(); unchanged if the actor has no flag
  */
 static uint32_t flag_there(const struct gate *gate, struct petal_address to,
-			   uint32_t *ret_jobs)
+			   uint32_t *ret_filter)
 {
 	const uint64_t bits = (uint64_t)GATE_FLAG_BITS
 			      << PETAL_ADDRESS_GATE_SHIFT;
@@ -403,15 +403,15 @@ static uint32_t flag_there(const struct gate *gate, struct petal_address to,
 		struct petal_address full = { petal_load(&row[i],
 							 PETAL_RELAXED) };
 		const uint32_t flag = petal_address_gate(full);
-		uint32_t jobs = 0;
+		uint32_t filter = 0;
 
 		if (flag & GATE_FLAG_KEEPER) {
-			jobs = petal_address_generation(full);
+			filter = petal_address_generation(full);
 			full = with_generation(full,
 					       petal_address_generation(who));
 		}
 		if ((full.word & ~bits) == who.word) {
-			*ret_jobs = jobs;
+			*ret_filter = filter;
 			return flag;
 		}
 		others += full.word != 0;
@@ -433,8 +433,8 @@ static bool sends_long_copy(const struct thread *t, const struct gate *gate)
 static bool may_pass(struct thread *t, const struct gate *gate,
 		     struct petal_address to, uint32_t type)
 {
-	uint32_t jobs = 0;
-	const uint32_t flag = flag_there(gate, to, &jobs);
+	uint32_t filter = 0;
+	const uint32_t flag = flag_there(gate, to, &filter);
 	const bool is_long = flag != 0 && sends_long_copy(t, gate);
 
 	if (flag == 0 || (!is_long && sched_may_go_beyond(t)))
@@ -442,7 +442,7 @@ static bool may_pass(struct thread *t, const struct gate *gate,
 	if (flag & GATE_FLAG_STARVED &&
 	    !(is_long && flag & GATE_FLAG_RATIONED) &&
 	    (sched_may_go_beyond(t) ||
-	     sched_may_crowd(t, to, type, jobs, flag & GATE_FLAG_CROWDED)))
+	     sched_may_crowd(t, to, type, filter, flag & GATE_FLAG_CROWDED)))
 		return true;
 	return is_long && sched_spend_credit(t, to, flag & GATE_FLAG_STARVED);
 }
@@ -728,7 +728,7 @@ static uint64_t flag_of(struct petal_sched *sched, const struct gate *gate,
 {
 	struct petal_address actor = who;
 	const struct cell *cell = reach(sched, &actor);
-	uint32_t bits, jobs;
+	uint32_t bits, filter;
 
 	if (cell == NULL || hunger_of(cell) == 0 ||
 	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
@@ -736,11 +736,11 @@ static uint64_t flag_of(struct petal_sched *sched, const struct gate *gate,
 	bits = YOURS | GATE_FLAG_STARVED |
 	       (is_rationed ? GATE_FLAG_RATIONED : 0) |
 	       (sched_is_crowded(sched, cell) ? GATE_FLAG_CROWDED : 0);
-	jobs = jobs_of(cell);
-	return jobs == 0
+	filter = filter_of(cell);
+	return filter == 0
 		       ? moved(who, bits, 0).word
 		       : with_generation(moved(who, bits | GATE_FLAG_KEEPER, 0),
-					 jobs)
+					 filter)
 				 .word;
 }
 

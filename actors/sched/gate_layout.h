@@ -43,7 +43,7 @@
 #define GATE_FLAG_RATIONED 4u /* it has its share of long copies */
 #define GATE_FLAG_CROWDED 8u  /* its inbox is full even for replies */
 #define GATE_FLAG_KEEPER \
-	16u /* the generation is replaced by its jobs: see keeper.h */
+	16u /* the generation is replaced by its filter: see keeper.h */
 #define GATE_FLAG_BITS 30u
 
 /* The flags of one side. */

@@ -95,12 +95,14 @@ enum petal_letter_flag {
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
 	PETAL_LETTER_LOAN = 128, /* the message is in a buffer: see buffer.h */
-	/* A gate has other uses for the next bits. cycle.c explains the last three. */
+	/* A gate has other uses for the next bits. cycle.c explains the last four. */
 	PETAL_LETTER_PUT_OFF =
 		256, /* sent on to oneself: for successors, too */
 	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
 	PETAL_LETTER_HELD = 1024,    /* it waits for buffers before it begins */
 	PETAL_LETTER_REPLY = 2048,   /* it goes back to an ancestor of a loan */
+	/* A number of the ordinary thread that has sent it; 0: unknown, or none. */
+	PETAL_LETTER_THREAD = 0xf000,
 };
 
 /* Letters of one size, linked by next. */

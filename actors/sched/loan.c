@@ -17,8 +17,6 @@
 
 #define PATIENCE_NS PETAL_S(1)
 #define NAP_NS PETAL_US(100)
-/* A supposed confirmation whose type has more handles than this is a job. */
-#define SCRATCH_MAX 4u
 
 static struct petal_letter *letter_of(const struct petal_loan *loan)
 {
@@ -45,11 +43,6 @@ static int write_handle(struct thread *t, const struct sched_share *share,
 	return 0;
 }
 
-static uint32_t message_number(const struct thread *t)
-{
-	return (uint32_t)petal_load(&t->counts.handled, PETAL_RELAXED);
-}
-
 /* Gives a new handle to the behaving actor, if there is one. */
 static void adopt(struct thread *t, struct petal_loan *loan)
 {
@@ -59,10 +52,7 @@ static void adopt(struct thread *t, struct petal_loan *loan)
 	if (cell == NULL)
 		return;
 	handle->from = address_of(t->sched, cell);
-	handle->request = message_number(t);
-	handle->type = t->released_at == handle->request
-			       ? t->released_type
-			       : petal_load(&t->type, PETAL_RELAXED);
+	keeper_note_handle(t, handle);
 	handle->next = cell->loans;
 	set_link(handle->next, &handle->next);
 	set_link(handle, &cell->loans);
@@ -180,51 +170,6 @@ static void release(struct thread *t, struct petal_letter *handle)
 	drop_letter(t, handle);
 }
 
-static bool is_own_buffer(const struct petal_letter *handle)
-{
-	return handle->from.word != 0 &&
-	       petal_address_equal(share_in(handle).buffer->lender,
-				   handle->from);
-}
-
-/* A message that replaces an earlier buffer is no job, so the new buffer counts for the old job. */
-static void pass_type_on(struct thread *t, const struct petal_letter *handle)
-{
-	struct petal_letter *newest = own_cell(t)->loans;
-
-	if (handle->request == message_number(t))
-		return;
-	t->released_at = message_number(t);
-	t->released_type = handle->type;
-	if (newest->request == t->released_at)
-		newest->type = handle->type;
-}
-
-uint32_t sched_find_jobs(const struct thread *t, uint32_t count,
-			 uint32_t variant)
-{
-	const struct petal_letter *letter = t->letter;
-	const uint32_t present = keeper_bit(variant, letter->type);
-	const bool is_odd = variant % 2 == 1;
-	uint32_t others = 0, kept = 0, of_present = 0;
-
-	for (const struct petal_letter *handle = own_cell(t)->loans;
-	     handle != NULL; handle = handle->next) {
-		if (!is_own_buffer(handle))
-			continue;
-		others |= keeper_bit(variant, handle->type) & ~present;
-		of_present += handle->type == letter->type;
-		kept++;
-	}
-	if (kept < 2 || kept <= count / 2)
-		return 0;
-	if (others != 0 && (is_odd || of_present <= SCRATCH_MAX) &&
-	    (letter->flags & PETAL_LETTER_HASTENED ||
-	     keeper_may_confirm(jobs_of(own_cell(t)), letter->type)))
-		return variant | others;
-	return variant | present | (is_odd ? 0 : others);
-}
-
 int petal_sched_release(struct petal_sched *sched, struct petal_loan *loan)
 {
 	struct petal_letter *handle = letter_of(loan);
@@ -236,8 +181,7 @@ int petal_sched_release(struct petal_sched *sched, struct petal_loan *loan)
 	    !petal_address_equal(handle->from, petal_sched_self(sched)))
 		return -EPERM;
 	t = enter(sched);
-	if (is_own_buffer(handle))
-		pass_type_on(t, handle);
+	keeper_note_release(t, handle);
 	release(t, handle);
 	leave(t);
 	return 0;

@@ -54,7 +54,7 @@ int sched_may_put(struct thread *t, struct petal_address to,
 	}
 	if (!sched_is_full(t->sched, cell) || sched_may_go_beyond(t) ||
 	    (hunger_of(cell) > 0 &&
-	     sched_may_crowd(t, to, type, jobs_of(cell),
+	     sched_may_crowd(t, to, type, filter_of(cell),
 			     sched_is_crowded(t->sched, cell))))
 		return 0;
 	sched_wait_with_debts(&t->sched->letters, own_cell(t), cell);

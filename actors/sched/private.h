@@ -32,6 +32,7 @@
  *    loan.c        handles of loans, and the calls that send them
  *    allowance.c   loans beyond the budget
  *    cycle.c       replies that go ahead of a backlog that needs their buffers
+ *    keeper.c      actors that wait for buffers which they keep themselves
  *    input.c       actors that read channels
  *    chores.c      periodic work for buffers and inputs
  *    trace.c       traces of messages
@@ -78,13 +79,13 @@
 /*
  * The word "woken" has three parts, from its lowest bits on:
  * - The tickets that are out.
- * - The types of a keeper's jobs: see keeper.h.
+ * - A keeper's filter: see keeper.h.
  * - The hunger, which is not 0 if the actor starves: it was refused a buffer, and its inbox has been
  *   crowded since. Replies may then fill the inbox to inbox_max << (hunger - 1).
  */
-#define CELL_JOBS_SHIFT 9u
-#define CELL_HUNGER_SHIFT 27u
-#define CELL_WOKEN_MASK ((1u << CELL_JOBS_SHIFT) - 1)
+#define CELL_FILTER_SHIFT 5u
+#define CELL_HUNGER_SHIFT (CELL_FILTER_SHIFT + KEEPER_FILTER_BITS)
+#define CELL_WOKEN_MASK ((1u << CELL_FILTER_SHIFT) - 1)
 #define CELL_LENGTH (CELL_BYTES - (uint32_t)sizeof(struct petal_letter))
 
 /* To an input: no letter has this struct sched_buffer any more. */
@@ -146,6 +147,7 @@ struct cell {
 	bool keeps_inbox : 1; /* for its successor */
 	bool is_waiting : 1;  /* in a list of struct sched_waits */
 	uint8_t list : 2;     /* which one */
+	uint8_t confirmation : 5; /* a hash of its last one's type, see keeper.h; 0: none */
 	struct petal_actor actor;
 	struct petal_letter *state;
 	struct petal_address supervisor;
@@ -255,8 +257,7 @@ struct thread {
 	uint64_t traced;          /* number of letters that could get a trace */
 	struct petal_stack stack; /* for the watchdog */
 	struct petal_letter_shelf tickets;
-	/* The last message that has released an earlier handle, and that handle's type. */
-	uint32_t released_at, released_type;
+	struct keeper_jobs jobs;
 };
 
 struct petal_sched {
@@ -548,20 +549,22 @@ static inline uint32_t hunger_of(const struct cell *cell)
 	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_HUNGER_SHIFT;
 }
 
-static inline uint32_t jobs_of(const struct cell *cell)
+static inline uint32_t filter_of(const struct cell *cell)
 {
-	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_JOBS_SHIFT &
-	       KEEPER_JOBS_MASK;
+	return petal_load(&cell->woken, PETAL_RELAXED) >> CELL_FILTER_SHIFT &
+	       ((1u << KEEPER_FILTER_BITS) - 1);
 }
 
 /* Only the actor's own turn may call this. */
-static inline void set_hunger(struct cell *cell, uint32_t hunger, uint32_t jobs)
+static inline void set_hunger(struct cell *cell, uint32_t hunger,
+			      uint32_t filter)
 {
-	petal_store(
-		&cell->woken,
-		(petal_load(&cell->woken, PETAL_RELAXED) & CELL_WOKEN_MASK) |
-			jobs << CELL_JOBS_SHIFT | hunger << CELL_HUNGER_SHIFT,
-		PETAL_RELAXED);
+	petal_store(&cell->woken,
+		    (petal_load(&cell->woken, PETAL_RELAXED) &
+		     CELL_WOKEN_MASK) |
+			    filter << CELL_FILTER_SHIFT |
+			    hunger << CELL_HUNGER_SHIFT,
+		    PETAL_RELAXED);
 }
 
 /* buffer.c */
@@ -584,16 +587,31 @@ enum sched_fate {
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
 /* cycle.c */
+/* All ordinary threads have the same address, so their letters also have a number. */
+struct sched_sender {
+	struct petal_address address;
+	uint32_t thread;
+};
+
+static inline struct sched_sender origin_of(const struct petal_letter *letter)
+{
+	return (struct sched_sender){ letter->from,
+				      letter->flags & PETAL_LETTER_THREAD };
+}
+
+/* The bits PETAL_LETTER_THREAD for the caller, which runs no actor of this scheduler. */
+uint16_t sched_thread_bits(void);
+
 /* A message of the backlog, which needs buffers. */
 struct sched_job {
-	struct petal_address from;
+	struct sched_sender sender;
 	uint32_t type;
 	bool is_loan;
 };
 
 static inline struct sched_job job_of(const struct petal_letter *letter)
 {
-	return (struct sched_job){ letter->from, letter->type,
+	return (struct sched_job){ origin_of(letter), letter->type,
 				   letter->flags & PETAL_LETTER_LOAN };
 }
 
@@ -611,22 +629,24 @@ void sched_mark(const struct thread *t, struct petal_address to,
  * Lets the replies of one sender go ahead of the backlog, with its earlier messages. The first
  * letter must not be one that has begun. Return: whether there were any.
  */
-bool sched_hasten_replies(const struct thread *t, struct cell *cell,
+bool sched_hasten_replies(struct thread *t, struct cell *cell,
 			  struct sched_job job);
 /*
  * Whether buffers would come free behind the behaving actor's present message. If so, the next
- * message of that kind gets PETAL_LETTER_HELD.
+ * message of that kind gets PETAL_LETTER_HELD. @may_speculate: a keeper's doubtful guess counts,
+ * too
  */
-bool sched_closes_cycle(const struct thread *t, enum sched_trust trust);
+bool sched_closes_cycle(const struct thread *t, enum sched_trust trust,
+			bool may_speculate);
 /* Whether the present message is a reply itself, whose result goes on as a loan. */
 bool sched_handles_reply(const struct thread *t, enum sched_trust trust);
 /* Whether the present message has gone ahead, although no known flow leads to its sender. */
 bool sched_has_guessed_wrong(const struct thread *t);
 /* Whether the inbox is full even for replies. */
 bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell);
-/* Whether a message may exceed the inbox of a starved actor. @jobs: as from jobs_of() */
+/* Whether a message may exceed the inbox of a starved actor. @filter: as from filter_of() */
 bool sched_may_crowd(const struct thread *t, struct petal_address to,
-		     uint32_t type, uint32_t jobs, bool is_crowded);
+		     uint32_t type, uint32_t filter, bool is_crowded);
 /*
  * Whether the behaving actor may send a long copy past any flag, because it will then free one.
  * @is_starved: @to waits for buffers, too

@@ -35,6 +35,7 @@
 #include "actors/sched/private.h"
 
 #define WOKEN_MAX 16u
+static_assert(WOKEN_MAX <= CELL_WOKEN_MASK, "see private.h");
 /* While letters wait, one actor is woken for so much room, because it may send many messages. */
 #define ROOM_EACH 64u
 /* The pause between two polls doubles, until another actor begins to wait. */

@@ -33,7 +33,7 @@
 /* After a piece, the sender polls a full ring more often for this time. */
 #define STREAM_NS PETAL_MS(2)
 /* A close that makes no progress for this time expects a long wait. */
-#define STALL_NS PETAL_MS(100)
+#define STILL_NS PETAL_MS(100)
 #define NAP_NS PETAL_US(50)
 #define STALLED_NAP_NS PETAL_MS(5)
 
@@ -347,10 +347,10 @@ int sched_finish_transfers(struct petal_sched *sched, uint64_t timeout_ns,
 				print_owed(gates, true, timeout_ns);
 			return -ETIMEDOUT;
 		}
-		if (still_ns >= STALL_NS)
+		if (still_ns >= STILL_NS)
 			dismiss_others(gates);
 		nap = petal_clock_timespec(
-			still_ns < STALL_NS ? NAP_NS : STALLED_NAP_NS);
+			still_ns < STILL_NS ? NAP_NS : STALLED_NAP_NS);
 		nanosleep(&nap, NULL);
 	}
 }
@@ -426,7 +426,7 @@ static bool may_overdraw(struct thread *t, struct gate *gate, uint32_t total)
 	if (t->overdraws)
 		return total <= GATE_RING_BYTES;
 	if (gate->starved_ns == 0 ||
-	    petal_load(&t->sched->gates->refused_ns, PETAL_RELAXED) + STALL_NS <
+	    petal_load(&t->sched->gates->refused_ns, PETAL_RELAXED) + STILL_NS <
 		    now_of(t))
 		gate->starved_ns = now_of(t);
 	return now_of(t) - gate->starved_ns >= sched_copy_wait_ns(t->sched);

@@ -10,6 +10,7 @@
 #include "tests/doubles/one_sched.h"
 
 #include <poll.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <sys/param.h>
 
@@ -24,7 +25,7 @@
 #define CLIENTS_MAX 3u
 #define PEERS_MAX 3u
 
-enum { JOB = 1, WORK, NOTE, REPLY, RESUME };
+enum { JOB = 1, WORK, NOTE = 50, REPLY, RESUME };
 
 /* Where the server runs. */
 enum place { TOGETHER, IN_PLACE, AS_COPIES };
@@ -38,6 +39,8 @@ struct cycle {
 	bool keeps;    /* a client releases its work when the reply comes */
 	bool lends_on; /* a client lends a result to a sink for each reply */
 	bool needs_scratch; /* a client takes two buffers at once, or none */
+	uint32_t types;     /* through which a feeder cycles; 0: one */
+	uint32_t run;       /* jobs in a row with one type; 0: one */
 	bool mixes_types;   /* each feeder has its own */
 };
 
@@ -165,7 +168,9 @@ static int feed(struct petal_actor *actor, void *state,
 	(void)mail;
 	for (; p->sent < cycle.jobs; p->sent++) {
 		const struct order order = { p->index, p->sent };
-		const uint32_t type = JOB + (cycle.mixes_types ? p->index : 0);
+		const uint32_t type =
+			JOB + (cycle.mixes_types ? p->index : 0) +
+			p->sent / MAX(cycle.run, 1) % MAX(cycle.types, 1);
 		int err = cycle.has_router
 				  ? ask_order(p, type, cycle.job_bytes, order)
 				  : send_order(p, p->next, type,
@@ -387,10 +392,15 @@ static void draw_cycle(uint64_t seed)
 	cycle.jobs = WORK_MAX / cycle.clients / cycle.parts;
 }
 
+static void run_between(uint64_t now_ns, uint64_t until_ns)
+{
+	while (now_ns <= until_ns)
+		now_ns = petal_sched_run(sched, now_ns);
+}
+
 static void run_for(uint64_t time_ns)
 {
-	for (uint64_t now_ns = 0; now_ns <= time_ns;)
-		now_ns = petal_sched_run(sched, now_ns);
+	run_between(0, time_ns);
 }
 
 static unsigned replies(void)
@@ -767,18 +777,22 @@ static void second_server__does_not_hide_the_first(void **state)
 
 /* ---- keepers, whose confirmations come from nobody who has their loans ---- */
 
-enum confirmer { BY_ACTOR, BY_TIMER, BY_THREAD };
+enum confirmer { BY_ACTOR, BY_TIMER, BY_THREAD, BY_CALL };
 
 static struct keeping {
 	enum confirmer confirmer;
 	uint32_t type;      /* of a confirmation */
 	uint32_t feeders;   /* each with its own type */
 	bool has_two_steps; /* the first confirmation takes a second buffer */
+	uint32_t types;     /* through which each feeder cycles; 0: one */
+	uint32_t run;       /* as in struct cycle */
+	uint64_t pause_ns;  /* of the writer, at first */
 	bool is_supervised;
 	bool needs_scratch; /* a confirmation holds two more buffers for a moment */
 } keeping;
 
 static atomic_uint written;
+static bool is_paused;
 
 static int keep_and_send(struct party *p, struct order order)
 {
@@ -804,11 +818,17 @@ static int keep_and_send(struct party *p, struct order order)
 static int run_keeper(struct petal_actor *actor, void *state,
 		      const struct petal_mail *mail)
 {
-	const struct order order = order_in(mail);
 	struct party *p = state;
+	struct order order;
 	int outcome;
 
 	(void)actor;
+	if (mail->type == PETAL_SCHED_END) {
+		assert_int_equal(p->sent, cycle.jobs);
+		p->notes++;
+		return 0;
+	}
+	order = order_in(mail);
 	if (mail->type == NOTE) {
 		assert_in_range(order.number + 1, 1, p->sent);
 		p->notes++;
@@ -832,6 +852,9 @@ static int run_keeper(struct petal_actor *actor, void *state,
 		petal_sched_release(p->sched, p->kept[WORK_MAX - p->done]);
 	if (keeping.has_two_steps && order.client == 0)
 		return keep_and_send(p, (struct order){ 1, order.number });
+	if (mail->request != 0)
+		assert_ok(petal_sched_answer(p->sched, mail->from,
+					     mail->request, NOTE, NULL, 0));
 	p->replies++;
 	return petal_sched_release(p->sched, p->kept[order.number]);
 }
@@ -843,6 +866,8 @@ static int confirm(struct petal_actor *actor, void *state,
 
 	(void)actor;
 	(void)atomic_load(&is_built);
+	if (is_paused)
+		return PETAL_ACTOR_LATER;
 	if (keeping.confirmer != BY_ACTOR) {
 		written++;
 		return 0;
@@ -881,6 +906,8 @@ static struct petal_address build_keeper(struct petal_sched *here,
 	cycle = (struct cycle){ .jobs = WORK_MAX / 4,
 				.clients = 1,
 				.parts = MAX(keeping.feeders, 1),
+				.types = keeping.types,
+				.run = keeping.run,
 				.mixes_types = true };
 	other_count = most_lent = written = 0;
 	clients[0] = (struct party){ .sched = sched = here };
@@ -888,7 +915,11 @@ static struct petal_address build_keeper(struct petal_sched *here,
 		back = supervise_keeper(here, there);
 		assert_ok(petal_sched_find(here, "keeper", ret_keeper));
 	} else {
-		*ret_keeper = spawn(run_keeper, &clients[0], 0);
+		const struct petal_sched_spec spec = { .behave = run_keeper,
+						       .state = &clients[0],
+						       .traps_exits = true };
+
+		assert_ok(petal_sched_spawn(here, &spec, ret_keeper));
 		back = import(there, here, 0, *ret_keeper);
 	}
 	next = back;
@@ -903,7 +934,8 @@ static struct petal_address build_keeper(struct petal_sched *here,
 
 static bool is_near_its_budget(void)
 {
-	return most_lent <= 2 * BUDGET_BYTES / LONG_BYTES;
+	return most_lent <=
+	       (keeping.run > 0 ? 3 : 2) * BUDGET_BYTES / LONG_BYTES;
 }
 
 static void open_for_keeper(unsigned threads)
@@ -927,8 +959,13 @@ static void keeper__gets_its_confirmations_within_a_process(void **state)
 		  .has_two_steps = true },
 		{ .type = REPLY, .feeders = 1, .needs_scratch = true },
 		{ .type = REPLY, .feeders = 2, .needs_scratch = true },
-		/* Three hash functions confuse this type with the jobs'. */
-		{ .type = JOB + 16 * 15 * 7, .feeders = 1 },
+		{ .type = 100, .feeders = 3, .types = 20 },
+		{ .type = 100, .feeders = 3, .types = 3, .run = 150 },
+		{ .type = JOB + 16, .feeders = 1, .pause_ns = PETAL_S(5) },
+		{ .type = 100,
+		  .feeders = 2,
+		  .types = 4,
+		  .pause_ns = PETAL_S(30) },
 	};
 	struct petal_address keeper;
 
@@ -937,7 +974,10 @@ static void keeper__gets_its_confirmations_within_a_process(void **state)
 		keeping = cases[i];
 		open_for_keeper(0);
 		build_keeper(sched, sched, &keeper);
-		run_for(PETAL_S(3));
+		is_paused = keeping.pause_ns > 0;
+		run_for(keeping.pause_ns);
+		is_paused = false;
+		run_between(keeping.pause_ns, keeping.pause_ns + PETAL_S(2));
 		assert_true(report(i, is_done() && is_near_its_budget()));
 		petal_sched_close(sched);
 	}
@@ -948,9 +988,14 @@ static void send_patiently(struct petal_sched *from, struct petal_address to,
 {
 	const uint64_t until_ns = petal_clock_now_ns() + PETAL_S(20);
 	const struct order order = { 0, number };
+	struct petal_sched_reply reply = { 0 };
 
-	while ((keeping.confirmer == BY_THREAD && number >= written) ||
-	       petal_sched_send(from, to, type, &order, sizeof(order)) < 0) {
+	while ((type == REPLY && number >= written) ||
+	       (type == REPLY && keeping.confirmer == BY_CALL
+			? petal_sched_call(from, to, type, &order,
+					   sizeof(order), until_ns, &reply)
+			: petal_sched_send(from, to, type, &order,
+					   sizeof(order))) < 0) {
 		assert_true(petal_clock_now_ns() < until_ns);
 		poll(NULL, 0, 1);
 	}
@@ -981,6 +1026,51 @@ static void keeper__gets_its_confirmations_from_another_process(void **state)
 		petal_sched_close(here);
 		petal_sched_close(there);
 	}
+}
+
+static void *send_jobs(void *keeper)
+{
+	for (uint32_t number = 0; number < cycle.jobs; number++)
+		send_patiently(sched, *(struct petal_address *)keeper, JOB,
+			       number);
+	return NULL;
+}
+
+static void keeper__tells_two_threads_apart(void **state)
+{
+	struct petal_address keeper;
+	pthread_t feeder;
+
+	(void)state;
+	for (enum confirmer by = BY_THREAD; by <= BY_CALL; by++) {
+		keeping = (struct keeping){ .confirmer = by, .type = REPLY };
+		open_for_keeper(1);
+		build_keeper(sched, sched, &keeper);
+		assert_ok(pthread_create(&feeder, NULL, send_jobs, &keeper));
+		for (uint32_t number = 0; number < cycle.jobs; number++)
+			send_patiently(sched, keeper, REPLY, number);
+		assert_ok(pthread_join(feeder, NULL));
+		assert_true(
+			report(by, await_replies() && is_near_its_budget()));
+		petal_sched_close(sched);
+	}
+}
+
+static void keeper__ends_after_its_waiting_jobs(void **state)
+{
+	struct petal_address keeper;
+
+	(void)state;
+	keeping = (struct keeping){ .type = REPLY, .feeders = 1 };
+	open_for_keeper(0);
+	build_keeper(sched, sched, &keeper);
+	cycle.jobs = 150;
+	run_for(0);
+	assert_ok(petal_sched_end(sched, keeper));
+	run_for(PETAL_S(2));
+	assert_true(report(0, is_done()));
+	assert_int_equal(clients[0].notes, 1);
+	petal_sched_close(sched);
 }
 
 /* Its type is no job's, and its sender is an actor of its own. */
@@ -1357,6 +1447,8 @@ int main(void)
 			keeper__takes_a_call_after_the_jobs_of_its_thread),
 		cmocka_unit_test(
 			keeper__takes_a_note_after_its_senders_forwarded_jobs),
+		cmocka_unit_test(keeper__tells_two_threads_apart),
+		cmocka_unit_test(keeper__ends_after_its_waiting_jobs),
 		cmocka_unit_test(holder__takes_no_new_actor_for_its_lender),
 		cmocka_unit_test(
 			asker__stops_at_its_budget_before_a_stuck_consumer),
