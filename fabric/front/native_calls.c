@@ -286,8 +286,10 @@ void native_calls_leave(struct native_caller *caller)
 /* Whether a call may have made this front the taker of leases that go on. */
 static bool may_have_resumed(const struct petal_client_call *call, int result)
 {
+	/* A release goes on after a stale receipt, so it has given up all the others. */
 	if (result == -ESRCH || result == -EACCES ||
-	    (result == -ESTALE && call->receipt_count == 1))
+	    (result == -ESTALE &&
+	     (call->receipt_count == 1 || call->verb == PETAL_CLIENT_RELEASE)))
 		return false;
 	return call->verb == PETAL_CLIENT_EXTEND ||
 	       (ends_leases(call) && result < 0);

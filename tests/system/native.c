@@ -709,6 +709,39 @@ static void leases_outlast_their_epochs(void)
 	finish(witnesses[1].client);
 }
 
+/* A front passes such a release on for a dead worker. Its connection must not inherit the key. */
+static void a_release_with_a_stale_receipt_keeps_no_lease(void)
+{
+	const struct petal_output keyed = {
+		.queue = PLAIN, .key = 1, .length = 5, .bytes = "keyed"
+	};
+	struct petal_client *client = open_at(everywhere, ALL_ID, NULL);
+	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, PLAIN);
+	struct petal_receipt receipts[2];
+	struct line line;
+
+	need(put(client, PLAIN, "stale") == 0);
+	receipts[0] = take(client, PLAIN, "stale")->receipt;
+	need(petal_client_release(client, receipts, 1, 0, late()) == 0);
+	work_off(client, PLAIN, "stale");
+	need(petal_client_put(client, &keyed, 1, late()) == 0);
+	raw_open(&line, primary());
+	raw_start(&line, &call, 0, NULL);
+	need(raw_answer(&line, &receipts[1]).result == 1);
+	call = call_of(PETAL_CLIENT_RELEASE, 0);
+	call.flags = CLIENT_FOR_HOLDER;
+	call.reason = CLIENT_HOLDER_SILENT;
+	call.lsn = client_receipt_epoch(&receipts[1]);
+	call.receipts = receipts;
+	call.receipt_count = 2;
+	raw_start(&line, &call, 0, NULL);
+	need(raw_answer(&line, NULL).result == -ESTALE);
+	reshape("ring-resize", "jobs", "data_bytes", 2 << 20, NULL, 0);
+	work_off(client, PLAIN, "keyed");
+	line_fini(&line);
+	finish(client);
+}
+
 /* Without word of the close, the queue would wait 10 s for its owner. */
 static void a_close_frees_the_leases_of_earlier_epochs(void)
 {
@@ -1185,6 +1218,7 @@ int main(int argc, char **argv)
 		;
 	leases_outlast_their_epochs();
 	a_close_frees_the_leases_of_earlier_epochs();
+	a_release_with_a_stale_receipt_keeps_no_lease();
 	raw_is_refused(&slow[0], -ETIMEDOUT);
 	raw_is_refused(&slow[1], -ETIMEDOUT);
 	a_level_out_of_reach_delays_nobody();
