@@ -51,9 +51,9 @@ extern "C" {
  *   waits for up to a second, and for one more for each two buffers that it has out.
  * - These waits double with each quarter of a budget that such grants have added. So the memory
  *   before a stuck consumer grows with the logarithm of time.
- * An actor that has a whole budget out gets -EAGAIN until one of its buffers comes back, so its
- * consumers must not wait for a larger batch. Where the arena has no room for a buffer beyond the
- * budget, it lies on the heap, and other processes get a copy of it.
+ * Except in a cycle, no actor gets more than a whole budget, so its consumers must not wait for a
+ * larger batch. Where the arena has no room for a buffer beyond the budget, it lies on the heap,
+ * and other processes get a copy of it.
  *
  * Cycles: the buffers that an actor waits for may lie in replies, behind its own backlog. Then it
  * gets enough to finish its present message, and handles the replies first. They may also exceed
@@ -64,9 +64,15 @@ extern "C" {
  * - After such a stall, if the actor keeps most of its buffers itself: all messages of other types
  *   than those in which it has taken them. So the confirmation for which it releases a buffer may
  *   be any message with a type of its own, also a timer. It may replace that buffer by another one.
- * The messages of each sender always keep their order, but those of different senders may not. Each
- * ordinary thread is a sender. So a reply cannot pass the backlog of its own sender, and the memory
- * must hold the buffers for that.
+ * The messages of each sender always keep their order, but those of different senders may not. Up
+ * to 15 ordinary threads of a process are different senders. Replies come between two tries of a
+ * message only if that message has taken most of the buffers that the actor keeps, and only after
+ * one such message has exceeded two budgets.
+ *
+ * No order of messages can make up for memory in two cases. A reply cannot pass the backlog of its
+ * own sender, so the budget must hold the buffers for that. And an actor that keeps a job's buffer
+ * while it waits for another one must limit its jobs in flight, as with any pool. If an actor keeps
+ * its buffers and waits for 2 s, a line goes to stderr.
  *
  * The long copies that a process has received have a second budget: 512, and @arena_bytes. Above
  * half of it, an inbox that gets one counts as full until its actor has come to that copy. If

@@ -45,6 +45,7 @@ actors_sources = files(
   'sched/room.c',
   'sched/runq.c',
   'sched/sched.c',
+  'sched/senders.c',
   'sched/slab.c',
   'sched/stack.c',
   'sched/timers.c',

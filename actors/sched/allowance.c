@@ -52,7 +52,7 @@
 #define STAKE_MAX (PARTS * PARTS)
 #define DOUBLINGS_MAX 24u
 #define ALLOWANCE_MIN 2u
-#define ALLOWANCE_MAX (UINT16_MAX / 4)
+#define ALLOWANCE_MAX (UINT16_MAX / 8)
 
 static bool has_loan(const struct petal_letter *letter)
 {
@@ -250,10 +250,34 @@ static enum sched_trust trust_of(struct thread *t, uint32_t count,
 	return has_stalled(t, count, added) ? TRUST_ANY : cell->trust;
 }
 
-/* Buffers that others have come back by themselves. */
-static bool handles_confirmation(const struct thread *t, uint32_t count)
+/* Whether it is a keeper, and no other actor can return most of its @count buffers. */
+static bool is_self_bound(const struct thread *t, uint32_t count)
 {
-	return keeper_may_confirm(t, t->letter) && t->jobs.kept > count / 2;
+	return filter_of(own_cell(t)) != 0 && t->jobs.kept > count / 2;
+}
+
+/*
+ * A keeper whose message takes ever more buffers, say for all input of a socket, never comes to its
+ * confirmations. So that message is held like the next one, and they come between two of its tries.
+ */
+static bool splits(struct thread *t, uint32_t count, uint32_t added,
+		   uint64_t parts)
+{
+	struct cell *cell = own_cell(t);
+
+	if (!is_self_bound(t, count) || t->jobs.taken <= t->jobs.kept / 2 ||
+	    keeper_may_confirm(t, t->letter) ||
+	    t->letter->flags & (PETAL_LETTER_URGENT | PETAL_LETTER_CLOSED |
+				PETAL_LETTER_REPLY) ||
+	    !(cell->splits ||
+	      (added > count / 2 &&
+	       (parts >= PARTS || added >= 2 * CHANNEL_BUDGET_BUFFERS))) ||
+	    !sched_has_reply(t))
+		return false;
+	cell->splits = true;
+	t->letter->flags |= PETAL_LETTER_HELD;
+	t->allowance_ns = now_of(t);
+	return true;
 }
 
 /* The actor waits for each doubling of its rescued buffers, and for each part that they add. */
@@ -269,6 +293,8 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 	if (t->letter == NULL)
 		return false;
 	keeper_wait(t, own.count, waited_ns(cell, own.count, now_of(t)));
+	if (splits(t, own.count, added, parts))
+		return false;
 	if (((added & (added - 1)) == 0 ||
 	     rescued_parts(loans, length) > parts) &&
 	    (!has_waited(t, own.count, 0, grown_ns(RESCUE_WAIT_NS, parts)) ||
@@ -277,7 +303,8 @@ static bool rescue(struct thread *t, struct sched_usage own, uint32_t length)
 	trust = trust_of(t, own.count, added);
 	if (!sched_closes_cycle(t, trust, parts < PARTS) &&
 	    !sched_handles_reply(t, trust) &&
-	    !(parts < GUESSED_PARTS_MAX && handles_confirmation(t, own.count)))
+	    !(parts < GUESSED_PARTS_MAX && is_self_bound(t, own.count) &&
+	      keeper_may_confirm(t, t->letter)))
 		return false;
 	/* sched_note_loan() adds one. */
 	cell->unrescued = (uint16_t)(MAX(unrescued, 1) - 1);

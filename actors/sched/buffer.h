@@ -103,6 +103,7 @@ struct sched_loans {
 	uint32_t granted_length;
 	bool has_refused;
 	uint64_t shared, copied;
+	struct petal_u64 say_ns; /* no stuck keeper is reported before this */
 	struct petal_u64
 		flows[FLOW_NODES]; /* to which nodes each one has sent loans */
 	struct petal_u64 forwards[FLOW_NODES]; /* and forwarded requests */

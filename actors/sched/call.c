@@ -138,8 +138,7 @@ static void put_request(struct thread *t, struct cell *cell,
 			struct petal_address to, struct petal_letter *monitor,
 			struct petal_letter *request)
 {
-	monitor->flags = sched_thread_bits();
-	request->flags |= monitor->flags;
+	monitor->flags = request->flags & PETAL_LETTER_THREAD;
 	monitor->generation = petal_address_generation(to);
 	request->generation = monitor->generation;
 	if (petal_inbox_put_two(&cell->inbox, monitor, request))
@@ -163,6 +162,8 @@ static int hand_out(struct thread *t, const struct request *request,
 	petal_letter_chain(&own->asked, letters[ASKED]);
 	letters[REQUEST]->request = 1;
 	letters[REQUEST]->from = hearer;
+	/* It must not go ahead of the thread's earlier messages. */
+	letters[REQUEST]->flags |= sched_thread_bits();
 	letters[REQUEST]->deadline_ns = request->deadline_ns;
 	letters[MONITOR]->from = hearer;
 	if (cell != NULL) {
@@ -170,8 +171,6 @@ static int hand_out(struct thread *t, const struct request *request,
 			    letters[REQUEST]);
 		return 0;
 	}
-	/* It must not go ahead of the thread's earlier messages, which have no number there. */
-	letters[REQUEST]->flags |= PETAL_LETTER_FORWARDED;
 	err = sched_gate_watch(t, request->to, letters[MONITOR]);
 	if (err == 0) {
 		sched_gate_post(t, request->to, letters[REQUEST]);

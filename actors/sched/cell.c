@@ -293,6 +293,7 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 	cell->was_refused = false;
 	cell->trust = TRUST_MARKED;
 	cell->is_server = false;
+	cell->splits = false;
 	cell->confirmation = 0;
 	cell->refused_with = 0;
 	cell->requests = 0;

@@ -194,38 +194,18 @@ void sched_import(const struct thread *t, struct petal_address to,
 
 /* ---- going ahead ---- */
 
-static bool is_forwarded_request(const struct petal_letter *letter)
-{
-	return letter->flags & PETAL_LETTER_FORWARDED && letter->request != 0 &&
-	       !(letter->flags & PETAL_LETTER_ANSWER);
-}
-
-/*
- * The behaviours of other schedulers move between threads, so they share the first number. Threads
- * that share one count as one sender.
- */
-uint16_t sched_thread_bits(void)
-{
-	const uint32_t first = PETAL_LETTER_THREAD & -PETAL_LETTER_THREAD;
-	static _Thread_local uint32_t number;
-	static struct petal_u32 threads;
-
-	if (sched_thread != NULL)
-		return (uint16_t)first;
-	if (number == 0)
-		number = 2 + petal_add(&threads, 1, PETAL_RELAXED) %
-				     (PETAL_LETTER_THREAD / first - 1);
-	return (uint16_t)(number * first);
-}
-
 /* A call comes from an actor that its thread has made. The request to end is never taken along. */
 static bool is_from(const struct petal_letter *letter,
 		    struct sched_sender sender)
 {
-	return origin_of(letter).thread == sender.thread &&
-	       (sender.thread != 0 ||
-		id_of(letter->from) == id_of(sender.address)) &&
-	       !is_forwarded_request(letter) && letter->type != PETAL_SCHED_END;
+	const struct sched_sender origin = origin_of(letter);
+
+	if (origin.thread != sender.thread || letter->type == PETAL_SCHED_END)
+		return false;
+	return sender.thread != 0
+		       ? petal_address_gate(origin.address) ==
+				 petal_address_gate(sender.address)
+		       : id_of(origin.address) == id_of(sender.address);
 }
 
 static bool is_marked_reply(const struct petal_letter *letter)
@@ -281,44 +261,68 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	    (has_buffer(t->letter) && !is_marked_reply(letter)))
 		note_flow(t, address_of(t->sched, cell), to);
 	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
-	    (is_loan(letter) || is_marked_reply(letter)))
+	    (is_loan(letter) || is_marked_reply(letter) || is_outside(to)))
 		letter->flags |= PETAL_LETTER_FORWARDED;
 }
 
-/* Whether an earlier forwarded request in the inbox may be a message of this letter's sender. */
-static bool follows_requests(const struct thread *t,
-			     const struct petal_letter *letter)
+/* The letters that a walk through the inbox has passed. */
+struct passed {
+	bool has_request;   /* a forwarded one */
+	bool has_forwarder; /* a message of an actor that may forward requests */
+};
+
+/* Whether the letter's sender may have forwarded requests to the behaving actor by now. */
+static bool may_forward(const struct thread *t,
+			const struct petal_letter *letter)
 {
 	const struct petal_u64 *forwards = t->sched->loans->forwards;
 
+	return origin_of(letter).thread == 0 &&
+	       (is_outside(letter->from) ||
+		petal_load(&forwards[node_of(letter->from)], PETAL_RELAXED) >>
+				node_of(address_of(t->sched, own_cell(t))) &
+			1);
+}
+
+/*
+ * Call this for each letter of the inbox. Return: whether this one must stay behind an earlier one,
+ * because one of the two is a request that the other's sender may have forwarded.
+ */
+static bool is_pinned(const struct thread *t, const struct petal_letter *letter,
+		      struct passed *passed)
+{
+	bool may;
+
+	if (is_forwarded_request(letter)) {
+		passed->has_request = true;
+		return passed->has_forwarder;
+	}
+	may = may_forward(t, letter);
+	passed->has_forwarder |= may;
+	/* sched_mark() has seen these. */
 	if (is_loan(letter) || is_marked_reply(letter) ||
-	    is_forwarded_request(letter))
-		return letter->flags & PETAL_LETTER_FORWARDED;
-	/* sched_mark() has not flagged this one. */
-	if (origin_of(letter).thread != 0)
-		return false;
-	return is_outside(letter->from) ||
-	       petal_load(&forwards[node_of(letter->from)], PETAL_RELAXED) >>
-			       node_of(address_of(t->sched, own_cell(t))) &
-		       1;
+	    is_outside(letter->from))
+		may = letter->flags & PETAL_LETTER_FORWARDED;
+	return may && passed->has_request;
 }
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
 static const struct petal_letter *last_to_hasten(const struct thread *t,
 						 struct sched_sender sender)
 {
-	const struct cell *cell = own_cell(t);
 	const struct petal_letter *last = NULL;
-	bool has_forwarded = false;
+	struct passed passed = { false, false };
 
-	for (const struct petal_letter *letter = cell->inbox.first;
+	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
-		has_forwarded |= is_forwarded_request(letter);
-		if (!frees_buffer(t, letter) || !is_from(letter, sender))
+		const bool stays = is_pinned(t, letter, &passed);
+
+		if (!is_from(letter, sender))
 			continue;
-		if (has_forwarded && follows_requests(t, letter))
+		if (stays)
 			break;
-		last = letter;
+		if (frees_buffer(t, letter))
+			last = letter;
 	}
 	return last;
 }
@@ -465,20 +469,18 @@ static enum rank find_reply(const struct thread *t, struct sched_job job,
 {
 	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
 	enum rank best = RANK_NONE, rank;
-	bool has_forwarded = false;
+	struct passed passed = { false, false };
 	uint64_t feeders = 0;
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
-		has_forwarded |= is_forwarded_request(letter);
+		const bool stays = is_pinned(t, letter, &passed);
+
 		if (!may_be_reply(t, letter, job, downstream) ||
 		    trust_for(t, letter, job) > trust ||
 		    (only_awaited && !is_awaited(t, letter)))
 			continue;
-		rank = rank_of(t, letter,
-			       !may_go_ahead(letter, job) ||
-				       (has_forwarded &&
-					follows_requests(t, letter)),
+		rank = rank_of(t, letter, !may_go_ahead(letter, job) || stays,
 			       &feeders);
 		if (rank > best || rank == RANK_FREE) {
 			best = rank;
@@ -548,6 +550,14 @@ bool sched_closes_cycle(const struct thread *t, enum sched_trust trust,
 	if (next != NULL)
 		next->flags |= PETAL_LETTER_HELD;
 	return true;
+}
+
+bool sched_has_reply(const struct thread *t)
+{
+	const struct petal_letter *reply = NULL;
+
+	return find_reply(t, job_of(t->letter), TRUST_MARKED, true, &reply) ==
+	       RANK_FREE;
 }
 
 /* ---- passing a limit ---- */

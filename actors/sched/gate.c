@@ -327,8 +327,13 @@ static struct petal_address receiver_of(const struct petal_letter *letter)
 static bool copy_out(struct thread *t, struct gate *gate)
 {
 	const struct petal_letter *letter = gate->waiting->next;
+	const uint64_t thread = petal_load(&gate->knows_loans, PETAL_RELAXED) !=
+						0
+					? letter->flags & PETAL_LETTER_THREAD
+					: 0;
 	const struct gate_head head = {
-		.to = bring_out(gate, receiver_of(letter)).word,
+		.to = bring_out(gate, receiver_of(letter)).word |
+		      thread << GATE_THREAD_SHIFT,
 		.from = bring_out(gate, letter->from).word,
 		.deadline_ns = letter->deadline_ns,
 		.request = letter->request,
@@ -939,6 +944,7 @@ static int copy_in(struct thread *t, struct gate *gate,
 	struct petal_letter *letter = NULL;
 	struct petal_address from;
 	struct gate_head head;
+	uint64_t thread;
 	int err;
 
 	if (view->length < sizeof(head))
@@ -948,7 +954,12 @@ static int copy_in(struct thread *t, struct gate *gate,
 	if (head.type >= GATE_TYPE_JOIN && head.type <= GATE_TYPE_PIECE)
 		return sched_transfer_hear(t, gate, head.type, view->type,
 					   bytes, length);
-	*ret_to = bring_in(gate, (struct petal_address){ head.to });
+	thread = view->type & GATE_KNOWS_LOANS
+			 ? head.to >> GATE_THREAD_SHIFT & PETAL_LETTER_THREAD
+			 : 0;
+	*ret_to =
+		bring_in(gate, (struct petal_address){
+				       head.to ^ thread << GATE_THREAD_SHIFT });
 	if (!is_sound(&head, length, view->type) || ret_to->word == 0 ||
 	    is_outside(*ret_to))
 		return -PETAL_ECORRUPT;
@@ -974,6 +985,11 @@ static int copy_in(struct thread *t, struct gate *gate,
 					    PETAL_LETTER_PERSONAL |
 					    PETAL_LETTER_FORWARDED
 				  : PETAL_LETTER_URGENT);
+	if (is_message(letter))
+		letter->flags |= (uint16_t)thread;
+	/* An older scheduler does not tell who has really sent a request. */
+	if (is_message(letter) && !(view->type & GATE_KNOWS_LOANS))
+		letter->flags |= PETAL_LETTER_FORWARDED;
 	if (letter->flags & PETAL_LETTER_LOAN)
 		sched_import(t, *ret_to, letter);
 	if (is_message(letter) && view->type & GATE_REPLY)

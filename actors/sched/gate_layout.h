@@ -89,6 +89,9 @@ struct gate_head {
 #define GATE_SERIAL(number) (((number)&63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 
+/* For a scheduler that knows loans, "to" also has PETAL_LETTER_THREAD, shifted by this. */
+#define GATE_THREAD_SHIFT 48u
+
 #define GATE_TYPE_JOIN (PETAL_RECORD_TYPE_OURS + 0x1e8)
 #define GATE_TYPE_JOINED (PETAL_RECORD_TYPE_OURS + 0x1e9)
 #define GATE_TYPE_PIECE (PETAL_RECORD_TYPE_OURS + 0x1ea)

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "actors/sched/keeper.h"
 
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "actors/sched/buffer.h"
+#include "actors/sched/finder.h"
 
 #define KEPT_MIN 2u
 /* A confirmation may hold so many buffers while it waits for another one. */
@@ -12,11 +14,18 @@
 /* Routers send each change of a filter, so the salt changes less often in a long wait. */
 #define SALT_NS PETAL_MS(1)
 #define LONG_SALT_NS PETAL_MS(32)
+#define SAY_EACH_NS PETAL_S(60)
 #define WAIT_MAX_NS PETAL_S(86400)
 
 static uint32_t message_number(const struct thread *t)
 {
 	return (uint32_t)petal_load(&t->counts.handled, PETAL_RELAXED);
+}
+
+/* Unlike message_number(), this is the same in each try. */
+static uint32_t letter_number(const struct thread *t)
+{
+	return (uint32_t)(uintptr_t)t->letter;
 }
 
 static bool is_own_buffer(const struct petal_letter *handle)
@@ -30,6 +39,7 @@ static bool is_own_buffer(const struct petal_letter *handle)
 void keeper_note_handle(struct thread *t, struct petal_letter *handle)
 {
 	handle->request = message_number(t);
+	handle->generation = letter_number(t);
 	handle->type = t->jobs.released_at == handle->request
 			       ? t->jobs.released_type
 			       : petal_load(&t->type, PETAL_RELAXED);
@@ -82,11 +92,13 @@ static void list_jobs(struct thread *t)
 	uint32_t scratch =
 		0; /* the newest handles, if the present message may have taken them */
 
-	jobs->kept = jobs->count = 0;
+	jobs->kept = jobs->taken = jobs->count = 0;
 	for (const struct petal_letter *handle = own_cell(t)->loans;
 	     handle != NULL; handle = handle->next) {
 		if (!is_own_buffer(handle))
 			continue;
+		jobs->taken += jobs->taken == jobs->kept &&
+			       handle->generation == letter_number(t);
 		if (scratch == jobs->kept++ && t->letter != NULL &&
 		    handle->type == t->letter->type)
 			scratch++;
@@ -121,6 +133,21 @@ static uint32_t filter_for(const struct keeper_jobs *jobs, uint64_t step)
 	return filter;
 }
 
+/* The program may wait for itself in a way that no rule here covers. */
+static void say_stuck(const struct thread *t, uint32_t count, uint64_t now_ns)
+{
+	struct petal_u64 *next_ns = &t->sched->loans->say_ns;
+	uint64_t due_ns = petal_load(next_ns, PETAL_RELAXED);
+
+	if (now_ns < due_ns ||
+	    !petal_cas(next_ns, &due_ns, now_ns + SAY_EACH_NS, PETAL_RELAXED))
+		return;
+	fprintf(stderr,
+		"petal_sched_loan: an actor is waiting for a buffer in a message of type %u, "
+		"while it keeps %u of its %u buffers itself\n",
+		petal_load(&t->type, PETAL_RELAXED), t->jobs.kept, count);
+}
+
 void keeper_wait(struct thread *t, uint32_t count, uint64_t waited_ns)
 {
 	struct cell *cell = own_cell(t);
@@ -144,6 +171,9 @@ void keeper_wait(struct thread *t, uint32_t count, uint64_t waited_ns)
 	    (t->jobs.kept >= KEPT_MIN && t->jobs.kept > count / 2))
 		filter = filter_for(&t->jobs, now_ns / salt_ns);
 	set_hunger(cell, hunger_of(cell), filter);
+	if (filter != 0 && waited_ns >= SCHED_SAY_NS &&
+	    t->sched->options.threads > 0)
+		say_stuck(t, count, now_ns);
 	if (filter != 0 && waited_ns < WAIT_MAX_NS)
 		t->allowance_ns =
 			MIN(t->allowance_ns, now_ns + SALT_NS + waited_ns / 32);

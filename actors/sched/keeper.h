@@ -12,8 +12,8 @@
  * DOC: keeper - actors that wait for buffers which they keep themselves
  *
  * A keeper releases each buffer when a confirmation comes: a message of any actor or thread, a
- * timer, or a ready file descriptor. Once it has kept the whole budget, it waits for itself, because
- * the confirmations lie behind its jobs, or find its inbox full.
+ * timer, or a ready file descriptor. Once it has kept the whole budget, it waits for itself,
+ * because the confirmations lie behind its jobs, or find its inbox full.
  *
  * Nothing tells where a confirmation comes from. But each handle knows the type of the message that
  * has taken it. These are the jobs' types. After a stall, messages of all other types count as
@@ -38,7 +38,8 @@
 
 /* The types of the behaving actor's jobs, as of the last keeper_list_jobs(). */
 struct keeper_jobs {
-	uint32_t kept; /* handles of its own buffers */
+	uint32_t kept;  /* handles of its own buffers */
+	uint32_t taken; /* of these, by the present message */
 	uint32_t count;
 	uint32_t types[KEEPER_TYPES_MAX];
 	/* The last message that has released an earlier handle, and that handle's type. */

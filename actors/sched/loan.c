@@ -3,7 +3,7 @@
  * The handles of loans, and the calls that send them. A handle is a letter that goes nowhere. Its
  * "from" is the actor to which it belongs, and that actor's cell has a list of them, so its end
  * releases them. The word "deadline_ns" points to the link that leads to the handle. The words
- * "request" and "type" tell for which message the actor has got it (keeper.h).
+ * "request", "generation" and "type" tell for which message the actor has got it (keeper.h).
  *
  * A send does not take the handle over. So one buffer can go to many actors, and the caller has the
  * same duty after an error as after a success.

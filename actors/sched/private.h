@@ -33,6 +33,7 @@
  *    allowance.c   loans beyond the budget
  *    cycle.c       replies that go ahead of a backlog that needs their buffers
  *    keeper.c      actors that wait for buffers which they keep themselves
+ *    senders.c     numbers that tell ordinary threads apart
  *    input.c       actors that read channels
  *    chores.c      periodic work for buffers and inputs
  *    trace.c       traces of messages
@@ -80,8 +81,8 @@
  * The word "woken" has three parts, from its lowest bits on:
  * - The tickets that are out.
  * - A keeper's filter: see keeper.h.
- * - The hunger, which is not 0 if the actor starves: it was refused a buffer, and its inbox has been
- *   crowded since. Replies may then fill the inbox to inbox_max << (hunger - 1).
+ * - The hunger, which is not 0 if the actor starves: it was refused a buffer, and its inbox has
+ *   been crowded since. Replies may then fill the inbox to inbox_max << (hunger - 1).
  */
 #define CELL_FILTER_SHIFT 5u
 #define CELL_HUNGER_SHIFT (CELL_FILTER_SHIFT + KEEPER_FILTER_BITS)
@@ -119,7 +120,8 @@ struct cell {
 			uint16_t served; /* letters since it last offered room */
 			/* See allowance.c. */
 			uint16_t unrescued; /* most of its buffers that came without a rescue */
-			uint16_t allowance : 14;
+			uint16_t allowance : 13;
+			uint16_t splits : 1; /* replies may come between two tries */
 			uint16_t was_refused : 1; /* for its first letter, which is no answer */
 			uint16_t is_server : 1; /* it has answered by a loan */
 			uint16_t refused_with; /* buffers, plus 1; 0: it has sent one since */
@@ -587,20 +589,30 @@ enum sched_fate {
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
 /* cycle.c */
-/* All ordinary threads have the same address, so their letters also have a number. */
+/*
+ * Whose messages keep their order. All ordinary threads of a process have one address, so their
+ * letters also have a number. A forwarded request does not tell who has forwarded it.
+ */
 struct sched_sender {
 	struct petal_address address;
-	uint32_t thread;
+	uint32_t thread; /* the bits PETAL_LETTER_THREAD, or FORWARDERS */
 };
+
+#define FORWARDERS 1u
+
+static inline bool is_forwarded_request(const struct petal_letter *letter)
+{
+	return letter->flags & PETAL_LETTER_FORWARDED && letter->request != 0 &&
+	       !(letter->flags & PETAL_LETTER_ANSWER);
+}
 
 static inline struct sched_sender origin_of(const struct petal_letter *letter)
 {
+	if (is_forwarded_request(letter))
+		return (struct sched_sender){ .thread = FORWARDERS };
 	return (struct sched_sender){ letter->from,
 				      letter->flags & PETAL_LETTER_THREAD };
 }
-
-/* The bits PETAL_LETTER_THREAD for the caller, which runs no actor of this scheduler. */
-uint16_t sched_thread_bits(void);
 
 /* A message of the backlog, which needs buffers. */
 struct sched_job {
@@ -638,6 +650,8 @@ bool sched_hasten_replies(struct thread *t, struct cell *cell,
  */
 bool sched_closes_cycle(const struct thread *t, enum sched_trust trust,
 			bool may_speculate);
+/* Whether a reply may go ahead of the present message. */
+bool sched_has_reply(const struct thread *t);
 /* Whether the present message is a reply itself, whose result goes on as a loan. */
 bool sched_handles_reply(const struct thread *t, enum sched_trust trust);
 /* Whether the present message has gone ahead, although no known flow leads to its sender. */
@@ -659,6 +673,9 @@ bool sched_spend_credit(struct thread *t, struct petal_address to,
 void sched_starve(struct thread *t, uint32_t count);
 /* Whether a letter with PETAL_LETTER_HELD has to wait. That counts as a refused loan. */
 bool sched_keeps_holding(struct thread *t, struct cell *cell);
+
+/* senders.c. The bits PETAL_LETTER_THREAD for a caller that runs no actor of this scheduler. */
+uint16_t sched_thread_bits(void);
 
 /* loan.c */
 void sched_release_all(struct thread *t, struct cell *cell);

@@ -777,16 +777,18 @@ static void second_server__does_not_hide_the_first(void **state)
 
 /* ---- keepers, whose confirmations come from nobody who has their loans ---- */
 
-enum confirmer { BY_ACTOR, BY_TIMER, BY_THREAD, BY_CALL };
+enum confirmer { BY_ACTOR, BY_FORWARD, BY_TIMER, BY_THREAD, BY_CALL };
 
 static struct keeping {
 	enum confirmer confirmer;
-	uint32_t type;      /* of a confirmation */
-	uint32_t feeders;   /* each with its own type */
-	bool has_two_steps; /* the first confirmation takes a second buffer */
-	uint32_t types;     /* through which each feeder cycles; 0: one */
-	uint32_t run;       /* as in struct cycle */
-	uint64_t pause_ns;  /* of the writer, at first */
+	uint32_t type;       /* of a confirmation */
+	uint32_t feeders;    /* each with its own type */
+	bool has_two_steps;  /* the first confirmation takes a second buffer */
+	uint32_t types;      /* through which each feeder cycles; 0: one */
+	uint32_t run;        /* as in struct cycle */
+	uint64_t pause_ns;   /* of the writer, at first */
+	bool has_one_job;    /* which takes all buffers */
+	bool has_dispatcher; /* that forwards the jobs */
 	bool is_supervised;
 	bool needs_scratch; /* a confirmation holds two more buffers for a moment */
 } keeping;
@@ -839,8 +841,12 @@ static int run_keeper(struct petal_actor *actor, void *state,
 						    0);
 	}
 	if (mail->type != keeping.type) {
-		outcome = keep_and_send(p, (struct order){ 0, p->sent });
-		p->sent += outcome == 0;
+		do {
+			outcome =
+				keep_and_send(p, (struct order){ 0, p->sent });
+			p->sent += outcome == 0;
+		} while (outcome == 0 && keeping.has_one_job &&
+			 p->sent < cycle.parts);
 		return outcome;
 	}
 	for (; keeping.needs_scratch && p->done < 2; p->done++) {
@@ -866,8 +872,17 @@ static int confirm(struct petal_actor *actor, void *state,
 
 	(void)actor;
 	(void)atomic_load(&is_built);
+	if (mail->is_answer)
+		return 0;
 	if (is_paused)
 		return PETAL_ACTOR_LATER;
+	if (keeping.confirmer == BY_FORWARD)
+		return outcome_of(mail->request != 0
+					  ? petal_sched_forward(p->sched,
+								p->next,
+								keeping.type)
+					  : ask_order(p, keeping.type, 0,
+						      order_in(mail)));
 	if (keeping.confirmer != BY_ACTOR) {
 		written++;
 		return 0;
@@ -909,6 +924,11 @@ static struct petal_address build_keeper(struct petal_sched *here,
 				.types = keeping.types,
 				.run = keeping.run,
 				.mixes_types = true };
+	if (keeping.has_one_job)
+		cycle = (struct cycle){ .jobs = 1,
+					.clients = 1,
+					.parts = WORK_MAX };
+	cycle.has_router = keeping.has_dispatcher;
 	other_count = most_lent = written = 0;
 	clients[0] = (struct party){ .sched = sched = here };
 	if (keeping.is_supervised) {
@@ -926,9 +946,16 @@ static struct petal_address build_keeper(struct petal_sched *here,
 	for (unsigned i = 0; i < 3; i++)
 		next = spawn(confirm, add_party(there, next), 0);
 	clients[0].next = import(here, there, 1, next);
+	next = *ret_keeper;
+	if (keeping.has_dispatcher) {
+		struct party *dispatcher = add_party(here, next);
+
+		dispatcher->clients[0] = next;
+		next = spawn(route, dispatcher, 0);
+	}
 	is_built = true;
 	for (unsigned i = 0; i < keeping.feeders; i++)
-		start_feeder(here, *ret_keeper, i);
+		start_feeder(here, next, i);
 	return back;
 }
 
@@ -961,6 +988,7 @@ static void keeper__gets_its_confirmations_within_a_process(void **state)
 		{ .type = REPLY, .feeders = 2, .needs_scratch = true },
 		{ .type = 100, .feeders = 3, .types = 20 },
 		{ .type = 100, .feeders = 3, .types = 3, .run = 150 },
+		{ .confirmer = BY_FORWARD, .type = REPLY, .feeders = 1 },
 		{ .type = JOB + 16, .feeders = 1, .pause_ns = PETAL_S(5) },
 		{ .type = 100,
 		  .feeders = 2,
@@ -1006,6 +1034,7 @@ static void keeper__gets_its_confirmations_from_another_process(void **state)
 	const struct keeping cases[] = {
 		{ .type = REPLY, .feeders = 2 },
 		{ .type = REPLY, .feeders = 1, .is_supervised = true },
+		{ .type = REPLY, .feeders = 1, .has_dispatcher = true },
 		{ .confirmer = BY_THREAD, .type = REPLY, .feeders = 1 },
 	};
 
@@ -1036,24 +1065,66 @@ static void *send_jobs(void *keeper)
 	return NULL;
 }
 
+static void *send_once(void *to)
+{
+	send_patiently(sched, *(struct petal_address *)to, JOB, 0);
+	return NULL;
+}
+
+/* Threads come and go, so that the next one would get the number of an earlier one. */
+static void use_up_numbers(void)
+{
+	struct petal_address sink = spawn(idle, NULL, 0);
+	pthread_t thread;
+
+	for (unsigned i = 0; i < 14; i++) {
+		assert_ok(pthread_create(&thread, NULL, send_once, &sink));
+		assert_ok(pthread_join(thread, NULL));
+	}
+}
+
 static void keeper__tells_two_threads_apart(void **state)
 {
 	struct petal_address keeper;
 	pthread_t feeder;
 
 	(void)state;
-	for (enum confirmer by = BY_THREAD; by <= BY_CALL; by++) {
-		keeping = (struct keeping){ .confirmer = by, .type = REPLY };
-		open_for_keeper(1);
-		build_keeper(sched, sched, &keeper);
+	for (unsigned round = 0; round < 4; round++) {
+		struct petal_sched *here = open_process(0, IN_PLACE, 200);
+		struct petal_sched *there =
+			round < 2 ? here : open_process(1, IN_PLACE, 200);
+
+		keeping = (struct keeping){ .confirmer = BY_THREAD + round % 2,
+					    .type = REPLY };
+		keeper = build_keeper(here, there, &keeper);
+		sched = there;
+		use_up_numbers();
 		assert_ok(pthread_create(&feeder, NULL, send_jobs, &keeper));
 		for (uint32_t number = 0; number < cycle.jobs; number++)
 			send_patiently(sched, keeper, REPLY, number);
 		assert_ok(pthread_join(feeder, NULL));
-		assert_true(
-			report(by, await_replies() && is_near_its_budget()));
-		petal_sched_close(sched);
+		assert_true(report(round, await_replies()));
+		assert_true(there != here || is_near_its_budget());
+		petal_sched_close(here);
+		if (there != here)
+			petal_sched_close(there);
 	}
+}
+
+static void keeper__finishes_a_job_that_needs_many_budgets(void **state)
+{
+	struct petal_address keeper;
+
+	(void)state;
+	keeping = (struct keeping){ .type = REPLY,
+				    .feeders = 1,
+				    .has_one_job = true };
+	open_for_keeper(0);
+	build_keeper(sched, sched, &keeper);
+	run_for(PETAL_S(5));
+	assert_true(report(0, is_done() && most_lent <= 3 * BUDGET_BYTES /
+								LONG_BYTES));
+	petal_sched_close(sched);
 }
 
 static void keeper__ends_after_its_waiting_jobs(void **state)
@@ -1448,6 +1519,8 @@ int main(void)
 		cmocka_unit_test(
 			keeper__takes_a_note_after_its_senders_forwarded_jobs),
 		cmocka_unit_test(keeper__tells_two_threads_apart),
+		cmocka_unit_test(
+			keeper__finishes_a_job_that_needs_many_budgets),
 		cmocka_unit_test(keeper__ends_after_its_waiting_jobs),
 		cmocka_unit_test(holder__takes_no_new_actor_for_its_lender),
 		cmocka_unit_test(
