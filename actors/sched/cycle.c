@@ -226,6 +226,17 @@ static bool frees_buffer(const struct thread *t,
 	return is_loan(letter) || may_release(t, letter);
 }
 
+/* The last number is for all actors of other processes. */
+static uint16_t forwarder_bits(struct petal_address who)
+{
+	const uint32_t last = PETAL_LETTER_THREAD / PETAL_LETTER_THREAD_ONE;
+
+	return (uint16_t)(PETAL_LETTER_THREAD_ONE *
+			  (is_outside(who) ? last
+					   : 1 + petal_address_index(who) %
+							     (last - 1)));
+}
+
 /* Notes a forwarded request. Return: whether the actor may have forwarded one to @to. */
 static bool has_forwarded_to(const struct thread *t, struct petal_address to,
 			     const struct petal_letter *letter)
@@ -263,12 +274,14 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
 	    (is_loan(letter) || is_marked_reply(letter) || is_outside(to)))
 		letter->flags |= PETAL_LETTER_FORWARDED;
+	if (is_forwarded_request(letter))
+		letter->flags |= forwarder_bits(address_of(t->sched, cell));
 }
 
-/* The letters that a walk through the inbox has passed. */
+/* The letters that a walk through the inbox has passed, with a bit for each forwarder's number. */
 struct passed {
-	bool has_request;   /* a forwarded one */
-	bool has_forwarder; /* a message of an actor that may forward requests */
+	uint32_t requests; /* forwarded ones */
+	uint32_t messages; /* of actors that may forward requests */
 };
 
 /* Whether the letter's sender may have forwarded requests to the behaving actor by now. */
@@ -291,19 +304,23 @@ static bool may_forward(const struct thread *t,
 static bool is_pinned(const struct thread *t, const struct petal_letter *letter,
 		      struct passed *passed)
 {
+	const bool is_request = is_forwarded_request(letter);
+	const uint32_t bit = 1u << (is_request ? letter->flags
+					       : forwarder_bits(letter->from)) /
+					   PETAL_LETTER_THREAD_ONE;
 	bool may;
 
-	if (is_forwarded_request(letter)) {
-		passed->has_request = true;
-		return passed->has_forwarder;
+	if (is_request) {
+		passed->requests |= bit;
+		return passed->messages & bit;
 	}
 	may = may_forward(t, letter);
-	passed->has_forwarder |= may;
-	/* sched_mark() has seen these. */
+	passed->messages |= may ? bit : 0;
+	/* sched_mark() has seen these, but no report of an end. */
 	if (is_loan(letter) || is_marked_reply(letter) ||
-	    is_outside(letter->from))
+	    (is_outside(letter->from) && letter->type < PETAL_RECORD_TYPE_OURS))
 		may = letter->flags & PETAL_LETTER_FORWARDED;
-	return may && passed->has_request;
+	return may && passed->requests & bit;
 }
 
 /* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
@@ -311,7 +328,7 @@ static const struct petal_letter *last_to_hasten(const struct thread *t,
 						 struct sched_sender sender)
 {
 	const struct petal_letter *last = NULL;
-	struct passed passed = { false, false };
+	struct passed passed = { 0, 0 };
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
@@ -469,7 +486,7 @@ static enum rank find_reply(const struct thread *t, struct sched_job job,
 {
 	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
 	enum rank best = RANK_NONE, rank;
-	struct passed passed = { false, false };
+	struct passed passed = { 0, 0 };
 	uint64_t feeders = 0;
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;

@@ -873,6 +873,9 @@ static void deliver(struct thread *t, struct gate *gate,
 	if (cell != NULL) {
 		if (is_message(letter) && !is_outside(letter->from))
 			letter->flags |= PETAL_LETTER_FORWARDED;
+		/* All forwarders of other processes have the last number. */
+		if (is_forwarded_request(letter))
+			letter->flags |= PETAL_LETTER_THREAD;
 		put(t, cell, who, letter);
 	} else if (letter->type == TYPE_MONITOR) {
 		sched_tell(t, to, letter);

@@ -91,6 +91,7 @@ struct gate_head {
 
 /* For a scheduler that knows loans, "to" also has PETAL_LETTER_THREAD, shifted by this. */
 #define GATE_THREAD_SHIFT 48u
+#define GATE_THREAD_BITS ((uint64_t)PETAL_LETTER_THREAD << GATE_THREAD_SHIFT)
 
 #define GATE_TYPE_JOIN (PETAL_RECORD_TYPE_OURS + 0x1e8)
 #define GATE_TYPE_JOINED (PETAL_RECORD_TYPE_OURS + 0x1e9)

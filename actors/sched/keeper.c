@@ -143,8 +143,10 @@ static void say_stuck(const struct thread *t, uint32_t count, uint64_t now_ns)
 	    !petal_cas(next_ns, &due_ns, now_ns + SAY_EACH_NS, PETAL_RELAXED))
 		return;
 	fprintf(stderr,
-		"petal_sched_loan: an actor is waiting for a buffer in a message of type %u, "
-		"while it keeps %u of its %u buffers itself\n",
+		"petal_sched_loan: the actor %#llx waits for a buffer in a message of type %u, "
+		"and keeps %u of its %u itself; unless a consumer is stuck, "
+		"limit its jobs in flight\n",
+		(unsigned long long)address_of(t->sched, own_cell(t)).word,
 		petal_load(&t->type, PETAL_RELAXED), t->jobs.kept, count);
 }
 

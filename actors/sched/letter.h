@@ -101,8 +101,9 @@ enum petal_letter_flag {
 	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
 	PETAL_LETTER_HELD = 1024,    /* it waits for buffers before it begins */
 	PETAL_LETTER_REPLY = 2048,   /* it goes back to an ancestor of a loan */
-	/* A number of the ordinary thread that has sent it; 0: unknown, or none. */
+	/* A number of its ordinary thread, or of a request's forwarder; 0: unknown, or none. */
 	PETAL_LETTER_THREAD = 0xf000,
+	PETAL_LETTER_THREAD_ONE = 0x1000,
 };
 
 /* Letters of one size, linked by next. */

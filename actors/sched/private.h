@@ -591,14 +591,14 @@ void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 /* cycle.c */
 /*
  * Whose messages keep their order. All ordinary threads of a process have one address, so their
- * letters also have a number. A forwarded request does not tell who has forwarded it.
+ * letters also have a number. So has a forwarded request, for the actor that has forwarded it.
  */
 struct sched_sender {
 	struct petal_address address;
-	uint32_t thread; /* the bits PETAL_LETTER_THREAD, or FORWARDERS */
+	uint32_t thread; /* the bits PETAL_LETTER_THREAD, and FORWARDER */
 };
 
-#define FORWARDERS 1u
+#define FORWARDER 1u
 
 static inline bool is_forwarded_request(const struct petal_letter *letter)
 {
@@ -609,7 +609,9 @@ static inline bool is_forwarded_request(const struct petal_letter *letter)
 static inline struct sched_sender origin_of(const struct petal_letter *letter)
 {
 	if (is_forwarded_request(letter))
-		return (struct sched_sender){ .thread = FORWARDERS };
+		return (struct sched_sender){ .thread = FORWARDER |
+							(letter->flags &
+							 PETAL_LETTER_THREAD) };
 	return (struct sched_sender){ letter->from,
 				      letter->flags & PETAL_LETTER_THREAD };
 }

@@ -5,8 +5,7 @@
  */
 #include "actors/sched/private.h"
 
-#define FIRST_BIT (PETAL_LETTER_THREAD & -PETAL_LETTER_THREAD)
-#define NUMBERS (PETAL_LETTER_THREAD / FIRST_BIT)
+#define NUMBERS (PETAL_LETTER_THREAD / PETAL_LETTER_THREAD_ONE)
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 static pthread_key_t key;
@@ -57,10 +56,10 @@ uint16_t sched_thread_bits(void)
 
 	/* The actors of another scheduler move between its threads. */
 	if (sched_thread != NULL)
-		return (uint16_t)(FIRST_BIT *
+		return (uint16_t)(PETAL_LETTER_THREAD_ONE *
 				  (NUMBERS - (uintptr_t)own_cell(sched_thread) /
 						     CELL_BYTES % NUMBERS));
 	if (number == 0)
 		number = take_number();
-	return (uint16_t)(FIRST_BIT * number);
+	return (uint16_t)(PETAL_LETTER_THREAD_ONE * number);
 }

@@ -825,7 +825,10 @@ static int run_keeper(struct petal_actor *actor, void *state,
 	int outcome;
 
 	(void)actor;
-	if (mail->type == PETAL_SCHED_END) {
+	if (mail->type == RESUME)
+		return petal_sched_monitor(p->sched, p->clients[0]);
+	if (mail->type == PETAL_SCHED_END ||
+	    mail->type == PETAL_SCHED_STOPPED) {
 		assert_int_equal(p->sent, cycle.jobs);
 		p->notes++;
 		return 0;
@@ -989,6 +992,10 @@ static void keeper__gets_its_confirmations_within_a_process(void **state)
 		{ .type = 100, .feeders = 3, .types = 20 },
 		{ .type = 100, .feeders = 3, .types = 3, .run = 150 },
 		{ .confirmer = BY_FORWARD, .type = REPLY, .feeders = 1 },
+		{ .confirmer = BY_FORWARD,
+		  .type = REPLY,
+		  .feeders = 1,
+		  .has_dispatcher = true },
 		{ .type = JOB + 16, .feeders = 1, .pause_ns = PETAL_S(5) },
 		{ .type = 100,
 		  .feeders = 2,
@@ -1161,6 +1168,42 @@ static void keeper__takes_a_call_after_the_jobs_of_its_thread(void **state)
 				   petal_clock_now_ns() + PETAL_S(60), &reply));
 	assert_true(report(0, await_replies()));
 	petal_sched_close(sched);
+}
+
+static int forward_and_stop(struct petal_actor *actor, void *state,
+			    const struct petal_mail *mail)
+{
+	const bool is_last = order_in(mail).number == cycle.jobs - 1;
+	int outcome = route(actor, state, mail);
+
+	return outcome == 0 && is_last ? PETAL_ACTOR_STOP : outcome;
+}
+
+/* Its confirmations are forwarded requests, too. */
+static void keeper__hears_of_a_far_dispatchers_end_after_its_jobs(void **state)
+{
+	struct petal_sched *here = open_process(0, IN_PLACE, 200);
+	struct petal_sched *there = open_process(1, IN_PLACE, 200);
+	struct petal_address keeper, dispatcher;
+	struct party *party;
+
+	(void)state;
+	keeping = (struct keeping){ .confirmer = BY_FORWARD, .type = REPLY };
+	build_keeper(here, here, &keeper);
+	cycle.has_router = true;
+	cycle.jobs = 190;
+	party = add_party(there, keeper);
+	party->clients[0] = import(there, here, 0, keeper);
+	dispatcher = spawn(forward_and_stop, party, 0);
+	clients[0].clients[0] = import(here, there, 1, dispatcher);
+	assert_ok(petal_sched_send(here, keeper, RESUME, NULL, 0));
+	assert_ok(petal_sched_wait(here, petal_clock_now_ns() + PETAL_S(60)));
+	start_feeder(there, dispatcher, 0);
+	assert_true(report(0, await_replies()));
+	assert_ok(petal_sched_wait(here, petal_clock_now_ns() + PETAL_S(60)));
+	petal_sched_close(here);
+	petal_sched_close(there);
+	assert_int_equal(clients[0].notes, 1);
 }
 
 /* Forwards each request to the keeper, and sends it a plain note after each 50. */
@@ -1521,6 +1564,8 @@ int main(void)
 		cmocka_unit_test(keeper__tells_two_threads_apart),
 		cmocka_unit_test(
 			keeper__finishes_a_job_that_needs_many_budgets),
+		cmocka_unit_test(
+			keeper__hears_of_a_far_dispatchers_end_after_its_jobs),
 		cmocka_unit_test(keeper__ends_after_its_waiting_jobs),
 		cmocka_unit_test(holder__takes_no_new_actor_for_its_lender),
 		cmocka_unit_test(
