@@ -65,9 +65,9 @@ extern "C" {
  *   than those in which it has taken them. So the confirmation for which it releases a buffer may
  *   be any message with a type of its own, also a timer. It may replace that buffer by another one.
  * The messages of each sender always keep their order, but those of different senders may not. Up
- * to 15 ordinary threads of a process are different senders. Actors that forward requests may count
- * as one. Replies come between two tries of a message only if that message has taken most of the
- * buffers that the actor keeps, and only once the process has had two budgets out.
+ * to 15 ordinary threads of a process are different senders, and a forwarded message counts as one
+ * of its forwarder. Replies come between two tries of a message only if that message has taken most
+ * of the buffers that the actor keeps, and only once the process has had two budgets out.
  *
  * No order of messages can make up for memory in two cases. A reply cannot pass the backlog of its
  * own sender, so the budget must hold the buffers for that. And an actor that keeps a job's buffer

@@ -106,7 +106,6 @@ struct sched_loans {
 	struct petal_u64 say_ns; /* no stuck keeper is reported before this */
 	struct petal_u64
 		flows[FLOW_NODES]; /* to which nodes each one has sent loans */
-	struct petal_u64 forwards[FLOW_NODES]; /* and forwarded requests */
 };
 
 static inline struct sched_share share_in(const struct petal_letter *letter)

@@ -286,7 +286,6 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->wait = NULL;
 		cell->loans = NULL;
 		cell->served = 0;
-		cell->has_forwarded = false;
 	}
 	cell->allowance = 0;
 	cell->unrescued = UINT16_MAX;
@@ -402,7 +401,10 @@ static RARE void put_away(struct thread *t, struct cell *cell, int outcome)
 	if (letter == NULL)
 		return;
 	if (again) {
-		letter->tries += outcome == PETAL_ACTOR_CRASHED;
+		if (outcome == PETAL_ACTOR_CRASHED) {
+			letter->tries = (uint16_t)(tries_of(letter) + 1);
+			letter->flags &= (uint16_t)~PETAL_LETTER_FORWARDED;
+		}
 		petal_inbox_untake(&cell->inbox, letter);
 	} else {
 		drop_letter(t, letter);
@@ -502,7 +504,7 @@ static int handle(struct thread *t, struct cell *cell,
 		.bytes = (void *)((uintptr_t)letter->bytes + t->shown),
 		.length = letter->length,
 		.type = letter->type,
-		.redelivered = letter->tries,
+		.redelivered = tries_of(letter),
 		.from = letter->from,
 		.deadline_ns = letter->deadline_ns,
 		.request = letter->request,

@@ -194,18 +194,10 @@ void sched_import(const struct thread *t, struct petal_address to,
 
 /* ---- going ahead ---- */
 
-/* A call comes from an actor that its thread has made. The request to end is never taken along. */
-static bool is_from(const struct petal_letter *letter,
-		    struct sched_sender sender)
+/* The request to end is never taken along. */
+static bool is_from(const struct petal_letter *letter, uint32_t sender)
 {
-	const struct sched_sender origin = origin_of(letter);
-
-	if (origin.thread != sender.thread || letter->type == PETAL_SCHED_END)
-		return false;
-	return sender.thread != 0
-		       ? petal_address_gate(origin.address) ==
-				 petal_address_gate(sender.address)
-		       : id_of(origin.address) == id_of(sender.address);
+	return origin_of(letter) == sender && letter->type != PETAL_SCHED_END;
 }
 
 static bool is_marked_reply(const struct petal_letter *letter)
@@ -226,33 +218,6 @@ static bool frees_buffer(const struct thread *t,
 	return is_loan(letter) || may_release(t, letter);
 }
 
-/* The last number is for all actors of other processes. */
-static uint16_t forwarder_bits(struct petal_address who)
-{
-	const uint32_t last = PETAL_LETTER_THREAD / PETAL_LETTER_THREAD_ONE;
-
-	return (uint16_t)(PETAL_LETTER_THREAD_ONE *
-			  (is_outside(who) ? last
-					   : 1 + petal_address_index(who) %
-							     (last - 1)));
-}
-
-/* Notes a forwarded request. Return: whether the actor may have forwarded one to @to. */
-static bool has_forwarded_to(const struct thread *t, struct petal_address to,
-			     const struct petal_letter *letter)
-{
-	const uint64_t edge = UINT64_C(1)
-			      << (is_outside(to) ? OUTSIDE : node_of(to));
-	struct petal_u64 *known =
-		&t->sched->loans
-			 ->forwards[node_of(address_of(t->sched, own_cell(t)))];
-	const bool is_known = petal_load(known, PETAL_RELAXED) & edge;
-
-	if (!is_known && is_forwarded_request(letter))
-		petal_or(known, edge, PETAL_RELAXED);
-	return is_known;
-}
-
 void sched_mark(const struct thread *t, struct petal_address to,
 		struct petal_letter *letter)
 {
@@ -271,80 +236,22 @@ void sched_mark(const struct thread *t, struct petal_address to,
 	if (is_loan(letter) ||
 	    (has_buffer(t->letter) && !is_marked_reply(letter)))
 		note_flow(t, address_of(t->sched, cell), to);
-	if (cell->has_forwarded && has_forwarded_to(t, to, letter) &&
-	    (is_loan(letter) || is_marked_reply(letter) || is_outside(to)))
-		letter->flags |= PETAL_LETTER_FORWARDED;
-	if (is_forwarded_request(letter))
-		letter->flags |= forwarder_bits(address_of(t->sched, cell));
 }
 
-/* The letters that a walk through the inbox has passed, with a bit for each forwarder's number. */
-struct passed {
-	uint32_t requests; /* forwarded ones */
-	uint32_t messages; /* of actors that may forward requests */
-};
-
-/* Whether the letter's sender may have forwarded requests to the behaving actor by now. */
-static bool may_forward(const struct thread *t,
-			const struct petal_letter *letter)
-{
-	const struct petal_u64 *forwards = t->sched->loans->forwards;
-
-	return origin_of(letter).thread == 0 &&
-	       (is_outside(letter->from) ||
-		petal_load(&forwards[node_of(letter->from)], PETAL_RELAXED) >>
-				node_of(address_of(t->sched, own_cell(t))) &
-			1);
-}
-
-/*
- * Call this for each letter of the inbox. Return: whether this one must stay behind an earlier one,
- * because one of the two is a request that the other's sender may have forwarded.
- */
-static bool is_pinned(const struct thread *t, const struct petal_letter *letter,
-		      struct passed *passed)
-{
-	const bool is_request = is_forwarded_request(letter);
-	const uint32_t bit = 1u << (is_request ? letter->flags
-					       : forwarder_bits(letter->from)) /
-					   PETAL_LETTER_THREAD_ONE;
-	bool may;
-
-	if (is_request) {
-		passed->requests |= bit;
-		return passed->messages & bit;
-	}
-	may = may_forward(t, letter);
-	passed->messages |= may ? bit : 0;
-	/* sched_mark() has seen these, but no report of an end. */
-	if (is_loan(letter) || is_marked_reply(letter) ||
-	    (is_outside(letter->from) && letter->type < PETAL_RECORD_TYPE_OURS))
-		may = letter->flags & PETAL_LETTER_FORWARDED;
-	return may && passed->requests & bit;
-}
-
-/* Return: the sender's last letter that frees a buffer and may go ahead, or NULL. */
+/* Return: the sender's last letter that frees a buffer, or NULL. */
 static const struct petal_letter *last_to_hasten(const struct thread *t,
-						 struct sched_sender sender)
+						 uint32_t sender)
 {
 	const struct petal_letter *last = NULL;
-	struct passed passed = { 0, 0 };
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
-	     letter != NULL; letter = letter->next) {
-		const bool stays = is_pinned(t, letter, &passed);
-
-		if (!is_from(letter, sender))
-			continue;
-		if (stays)
-			break;
-		if (frees_buffer(t, letter))
+	     letter != NULL; letter = letter->next)
+		if (is_from(letter, sender) && frees_buffer(t, letter))
 			last = letter;
-	}
 	return last;
 }
 
-static bool hasten(const struct thread *t, struct sched_sender sender)
+static bool hasten(const struct thread *t, uint32_t sender)
 {
 	const struct petal_letter *last = last_to_hasten(t, sender);
 	struct petal_inbox *inbox = &own_cell(t)->inbox;
@@ -394,11 +301,11 @@ static bool may_be_reply(const struct thread *t,
 {
 	if (keeper_may_confirm(t, letter))
 		return true;
-	return frees_buffer(t, letter) && !is_forwarded_request(letter) &&
+	return frees_buffer(t, letter) &&
 	       (is_marked_reply(letter) ||
 		(!is_from(letter, job.sender) &&
 		 petal_address_generation(letter->from) != 0 &&
-		 origin_of(letter).thread == 0 &&
+		 !(letter->flags & PETAL_LETTER_THREAD) &&
 		 downstream >> (is_outside(letter->from)
 					? OUTSIDE
 					: node_of(letter->from)) &
@@ -442,11 +349,7 @@ enum rank {
 
 static uint64_t sender_bit(const struct petal_letter *letter)
 {
-	const struct sched_sender sender = origin_of(letter);
-
-	return UINT64_C(2) << (sender.thread != 0 ? sender.thread
-						  : id_of(sender.address)) %
-				      63;
+	return UINT64_C(2) << origin_of(letter) % 63;
 }
 
 /* Return: the bits of the senders that have jobs in a keeper's inbox, and the lowest bit. */
@@ -486,19 +389,15 @@ static enum rank find_reply(const struct thread *t, struct sched_job job,
 {
 	const uint64_t downstream = downstream_of(t->sched, own_cell(t), true);
 	enum rank best = RANK_NONE, rank;
-	struct passed passed = { 0, 0 };
 	uint64_t feeders = 0;
 
 	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
 	     letter != NULL; letter = letter->next) {
-		const bool stays = is_pinned(t, letter, &passed);
-
 		if (!may_be_reply(t, letter, job, downstream) ||
 		    trust_for(t, letter, job) > trust ||
 		    (only_awaited && !is_awaited(t, letter)))
 			continue;
-		rank = rank_of(t, letter, !may_go_ahead(letter, job) || stays,
-			       &feeders);
+		rank = rank_of(t, letter, !may_go_ahead(letter, job), &feeders);
 		if (rank > best || rank == RANK_FREE) {
 			best = rank;
 			*ret_reply = letter;

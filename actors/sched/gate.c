@@ -323,18 +323,26 @@ static struct petal_address receiver_of(const struct petal_letter *letter)
 						  PETAL_RELAXED) };
 }
 
+static uint32_t tag_of(const struct gate *gate,
+		       const struct petal_letter *letter)
+{
+	if (petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
+		return 0;
+	return letter->flags & PETAL_LETTER_FORWARDED
+		       ? letter->tries % SENDERS_OUTSIDE
+		       : letter->flags / PETAL_LETTER_THREAD_ONE;
+}
+
 /* Moves the first waiting letter into the ring. Return: false: there is no room. */
 static bool copy_out(struct thread *t, struct gate *gate)
 {
 	const struct petal_letter *letter = gate->waiting->next;
-	const uint64_t thread = petal_load(&gate->knows_loans, PETAL_RELAXED) !=
-						0
-					? letter->flags & PETAL_LETTER_THREAD
-					: 0;
+	const uint64_t tag = tag_of(gate, letter);
 	const struct gate_head head = {
 		.to = bring_out(gate, receiver_of(letter)).word |
-		      thread << GATE_THREAD_SHIFT,
-		.from = bring_out(gate, letter->from).word,
+		      tag << GATE_TAG_SHIFT,
+		.from = bring_out(gate, letter->from).word |
+			tag / GATE_TAGS << GATE_TAG_SHIFT,
 		.deadline_ns = letter->deadline_ns,
 		.request = letter->request,
 		.type = letter->type,
@@ -871,11 +879,6 @@ static void deliver(struct thread *t, struct gate *gate,
 	    !(letter->flags & PETAL_LETTER_ANSWER))
 		ration_copies(t->sched, gate, to, letter);
 	if (cell != NULL) {
-		if (is_message(letter) && !is_outside(letter->from))
-			letter->flags |= PETAL_LETTER_FORWARDED;
-		/* All forwarders of other processes have the last number. */
-		if (is_forwarded_request(letter))
-			letter->flags |= PETAL_LETTER_THREAD;
 		put(t, cell, who, letter);
 	} else if (letter->type == TYPE_MONITOR) {
 		sched_tell(t, to, letter);
@@ -930,6 +933,21 @@ static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
 	return err;
 }
 
+/* An older scheduler does not tell who has forwarded a request, so all its actors count as one. */
+static void note_sender(const struct gate *gate, struct petal_letter *letter,
+			uint32_t flags, uint32_t tag)
+{
+	const uint64_t there = (uint64_t)gate->number
+			       << PETAL_ADDRESS_GATE_SHIFT;
+
+	if (letter->type >= TYPE_INSIDE)
+		return;
+	if (!(flags & GATE_KNOWS_LOANS) || flags & PETAL_LETTER_FORWARDED)
+		set_sender(letter, (struct petal_address){ there | tag });
+	else
+		letter->flags |= (uint16_t)(tag * PETAL_LETTER_THREAD_ONE);
+}
+
 /*
  * Copies a letter from the ring, and checks it. A record about loans gives no
  * letter. A message stays in the ring until there is memory for its refusal, too, if it needs one.
@@ -947,7 +965,7 @@ static int copy_in(struct thread *t, struct gate *gate,
 	struct petal_letter *letter = NULL;
 	struct petal_address from;
 	struct gate_head head;
-	uint64_t thread;
+	uint32_t tag = 0;
 	int err;
 
 	if (view->length < sizeof(head))
@@ -957,12 +975,16 @@ static int copy_in(struct thread *t, struct gate *gate,
 	if (head.type >= GATE_TYPE_JOIN && head.type <= GATE_TYPE_PIECE)
 		return sched_transfer_hear(t, gate, head.type, view->type,
 					   bytes, length);
-	thread = view->type & GATE_KNOWS_LOANS
-			 ? head.to >> GATE_THREAD_SHIFT & PETAL_LETTER_THREAD
-			 : 0;
-	*ret_to =
-		bring_in(gate, (struct petal_address){
-				       head.to ^ thread << GATE_THREAD_SHIFT });
+	if (view->type & GATE_KNOWS_LOANS) {
+		tag = (uint32_t)(head.to >> GATE_TAG_SHIFT);
+		head.to = GATE_UNTAGGED(head.to);
+	}
+	if (view->type & GATE_KNOWS_LOANS &&
+	    view->type & PETAL_LETTER_FORWARDED) {
+		tag += (uint32_t)(head.from >> GATE_TAG_SHIFT) * GATE_TAGS;
+		head.from = GATE_UNTAGGED(head.from);
+	}
+	*ret_to = bring_in(gate, (struct petal_address){ head.to });
 	if (!is_sound(&head, length, view->type) || ret_to->word == 0 ||
 	    is_outside(*ret_to))
 		return -PETAL_ECORRUPT;
@@ -985,14 +1007,9 @@ static int copy_in(struct thread *t, struct gate *gate,
 	letter->flags |= view->type &
 			 (is_message(letter)
 				  ? PETAL_LETTER_ANSWER | PETAL_LETTER_TRACED |
-					    PETAL_LETTER_PERSONAL |
-					    PETAL_LETTER_FORWARDED
+					    PETAL_LETTER_PERSONAL
 				  : PETAL_LETTER_URGENT);
-	if (is_message(letter))
-		letter->flags |= (uint16_t)thread;
-	/* An older scheduler does not tell who has really sent a request. */
-	if (is_message(letter) && !(view->type & GATE_KNOWS_LOANS))
-		letter->flags |= PETAL_LETTER_FORWARDED;
+	note_sender(gate, letter, view->type, tag);
 	if (letter->flags & PETAL_LETTER_LOAN)
 		sched_import(t, *ret_to, letter);
 	if (is_message(letter) && view->type & GATE_REPLY)
@@ -1161,8 +1178,8 @@ static void move_on(struct gate *gate)
 	petal_store(&gate->newest, 0, PETAL_RELAXED);
 }
 
-static void tell_of_end(struct thread *t, struct petal_letter *circle,
-			int reason)
+static void tell_of_end(struct thread *t, const struct gate *gate,
+			struct petal_letter *circle)
 {
 	while (circle != NULL) {
 		struct petal_letter *letter =
@@ -1170,9 +1187,16 @@ static void tell_of_end(struct thread *t, struct petal_letter *circle,
 		struct petal_sched_report *report = (void *)letter->bytes;
 		struct petal_address who = watched_by(letter);
 
-		report->reason = reason;
+		report->reason = gate->reason;
 		letter->request = 0;
 		letter->deadline_ns = 0;
+		/* See note_sender(). */
+		if (letter->type == TYPE_MONITOR &&
+		    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0) {
+			letter->type = PETAL_SCHED_STOPPED;
+			letter->flags = 0;
+			note_sender(gate, letter, 0, 0);
+		}
 		sched_tell(t, who, letter);
 	}
 }
@@ -1201,5 +1225,5 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	pthread_mutex_unlock(&gate->out_lock);
 	pthread_mutex_unlock(&gate->in_lock);
 	for (unsigned i = 0; i < GATE_CIRCLES; i++)
-		tell_of_end(t, watchers[i], gate->reason);
+		tell_of_end(t, gate, watchers[i]);
 }

@@ -89,9 +89,14 @@ struct gate_head {
 #define GATE_SERIAL(number) (((number)&63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 
-/* For a scheduler that knows loans, "to" also has PETAL_LETTER_THREAD, shifted by this. */
-#define GATE_THREAD_SHIFT 48u
-#define GATE_THREAD_BITS ((uint64_t)PETAL_LETTER_THREAD << GATE_THREAD_SHIFT)
+/*
+ * Between schedulers that know loans, the upper bits of a head's addresses tell who has sent it.
+ * "to" has the number of an ordinary thread. With PETAL_LETTER_FORWARDED, it has the lower six bits
+ * of the forwarder's index instead, and "from" has the next six.
+ */
+#define GATE_TAG_SHIFT 58u
+#define GATE_TAGS 64u
+#define GATE_UNTAGGED(word) ((word) & ((UINT64_C(1) << GATE_TAG_SHIFT) - 1))
 
 #define GATE_TYPE_JOIN (PETAL_RECORD_TYPE_OURS + 0x1e8)
 #define GATE_TYPE_JOINED (PETAL_RECORD_TYPE_OURS + 0x1e9)

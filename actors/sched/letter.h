@@ -90,7 +90,7 @@ enum petal_letter_flag {
 	PETAL_LETTER_CLOSED = 4,
 	PETAL_LETTER_TRACED = 8,    /* ends in a struct petal_trace */
 	PETAL_LETTER_PERSONAL = 16, /* not for successors of the receiver */
-	/* A request: its "from" is not its sender. A reply: its sender has forwarded requests. */
+	/* Its "from" may not be its sender, whose number is in "tries": see origin_of(). */
 	PETAL_LETTER_FORWARDED = 32,
 	PETAL_LETTER_TICKET =
 		64, /* about room in an inbox; never waits in one */
@@ -101,7 +101,7 @@ enum petal_letter_flag {
 	PETAL_LETTER_HASTENED = 512, /* it has passed the backlog */
 	PETAL_LETTER_HELD = 1024,    /* it waits for buffers before it begins */
 	PETAL_LETTER_REPLY = 2048,   /* it goes back to an ancestor of a loan */
-	/* A number of its ordinary thread, or of a request's forwarder; 0: unknown, or none. */
+	/* A number of the ordinary thread that has sent it; 0: unknown, or none. */
 	PETAL_LETTER_THREAD = 0xf000,
 	PETAL_LETTER_THREAD_ONE = 0x1000,
 };

@@ -320,9 +320,8 @@ int petal_sched_forward(struct petal_sched *sched, struct petal_address to,
 	letter->type = type;
 	letter->tries = 0;
 	letter->flags &= PETAL_LETTER_TRACED | PETAL_LETTER_LOAN;
-	own_cell(t)->has_forwarded |= letter->request != 0;
 	if (letter->request != 0)
-		letter->flags |= PETAL_LETTER_FORWARDED;
+		set_sender(letter, address_of(sched, own_cell(t)));
 	sched_mark(t, to, letter);
 	if (puts_off)
 		letter->flags |= PETAL_LETTER_PUT_OFF;

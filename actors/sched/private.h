@@ -141,8 +141,7 @@ struct cell {
 	bool lives;
 	bool ended; /* returns to the pool at its next rest */
 	bool is_linked : 1;
-	bool has_forwarded : 1; /* a request */
-	uint8_t trust : 2;      /* enum sched_trust */
+	uint8_t trust : 2; /* enum sched_trust */
 	bool traps_exits : 1;
 	bool was_long : 1;    /* last turn, without many letters */
 	bool is_slow : 1;     /* the turn before was long, too */
@@ -589,36 +588,47 @@ enum sched_fate {
 void sched_note_fate(const struct petal_letter *letter, enum sched_fate fate);
 
 /* cycle.c */
-/*
- * Whose messages keep their order. All ordinary threads of a process have one address, so their
- * letters also have a number. So has a forwarded request, for the actor that has forwarded it.
- */
-struct sched_sender {
-	struct petal_address address;
-	uint32_t thread; /* the bits PETAL_LETTER_THREAD, and FORWARDER */
-};
+#define SENDERS_OUTSIDE 4096u /* that a gate tells apart */
 
-#define FORWARDER 1u
-
-static inline bool is_forwarded_request(const struct petal_letter *letter)
+/* A short name of an actor and its successors, which few others share. */
+static inline uint16_t sender_number(struct petal_address who)
 {
-	return letter->flags & PETAL_LETTER_FORWARDED && letter->request != 0 &&
-	       !(letter->flags & PETAL_LETTER_ANSWER);
+	const uint32_t index = petal_address_index(who);
+
+	return (uint16_t)(is_outside(who)
+				  ? 0x8000 | (petal_address_gate(who) * 4099 +
+					      index % SENDERS_OUTSIDE)
+				  : index & 0x7fff);
 }
 
-static inline struct sched_sender origin_of(const struct petal_letter *letter)
+/* Letters with the same result keep their order. A call counts as a message of its thread. */
+static inline uint32_t origin_of(const struct petal_letter *letter)
 {
-	if (is_forwarded_request(letter))
-		return (struct sched_sender){ .thread = FORWARDER |
-							(letter->flags &
-							 PETAL_LETTER_THREAD) };
-	return (struct sched_sender){ letter->from,
-				      letter->flags & PETAL_LETTER_THREAD };
+	const uint32_t thread = letter->flags & PETAL_LETTER_THREAD;
+
+	if (letter->flags & PETAL_LETTER_FORWARDED)
+		return letter->tries;
+	if (thread != 0 || petal_address_generation(letter->from) == 0)
+		return (petal_address_gate(letter->from) + 1) << 16 | thread;
+	return sender_number(letter->from);
+}
+
+/* For a letter whose "from" does not tell its sender. */
+static inline void set_sender(struct petal_letter *letter,
+			      struct petal_address sender)
+{
+	letter->flags |= PETAL_LETTER_FORWARDED;
+	letter->tries = sender_number(sender);
+}
+
+static inline uint16_t tries_of(const struct petal_letter *letter)
+{
+	return letter->flags & PETAL_LETTER_FORWARDED ? 0 : letter->tries;
 }
 
 /* A message of the backlog, which needs buffers. */
 struct sched_job {
-	struct sched_sender sender;
+	uint32_t sender; /* as from origin_of() */
 	uint32_t type;
 	bool is_loan;
 };

@@ -425,7 +425,7 @@ bool faults_letter(struct petal_gate *gate, uint32_t flags,
 			causal_unwrap(&head.type, bytes, rest - trace);
 
 		pick(line, bytes + before, rest - trace - before, true,
-		     head.to & ~GATE_THREAD_BITS);
+		     GATE_UNTAGGED(head.to));
 	}
 	return offer(line, &message) == 0;
 }

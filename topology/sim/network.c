@@ -146,7 +146,7 @@ static void letter_see(struct sim_gate *gate,
 
 	if (is_message && gate->way->is_far)
 		fate_decide(gate->way, message.type,
-			    (struct petal_address){ head->from },
+			    (struct petal_address){ GATE_UNTAGGED(head->from) },
 			    (struct petal_address){ head->to & own }, &fate);
 	if (is_message || head->type == PETAL_SCHED_STOPPED)
 		send_mark(gate->way, &message, &fate);

@@ -775,6 +775,33 @@ static void second_server__does_not_hide_the_first(void **state)
 	}
 }
 
+/* Forwards each request back to its asker. */
+static int bounce(struct petal_actor *actor, void *state,
+		  const struct petal_mail *mail)
+{
+	(void)actor;
+	(void)state;
+	return outcome_of(petal_sched_forward(sched, mail->from, REPLY));
+}
+
+static void reply__may_be_a_forwarded_request(void **state)
+{
+	(void)state;
+	cycle = (struct cycle){ .jobs = WORK_MAX,
+				.clients = 1,
+				.parts = 1,
+				.work_bytes = SHORT_BYTES,
+				.asks = true };
+	other_count = 0;
+	open_with((struct petal_sched_options){ .actors_max = 100 });
+	clients[0] = (struct party){ .sched = sched,
+				     .next = spawn(bounce, NULL, 0) };
+	start_feeder(sched, spawn(run_client, &clients[0], 0), 0);
+	run_for(PETAL_S(1));
+	assert_true(report(0, is_done()));
+	petal_sched_close(sched);
+}
+
 /* ---- keepers, whose confirmations come from nobody who has their loans ---- */
 
 enum confirmer { BY_ACTOR, BY_FORWARD, BY_TIMER, BY_THREAD, BY_CALL };
@@ -1041,6 +1068,10 @@ static void keeper__gets_its_confirmations_from_another_process(void **state)
 	const struct keeping cases[] = {
 		{ .type = REPLY, .feeders = 2 },
 		{ .type = REPLY, .feeders = 1, .is_supervised = true },
+		{ .confirmer = BY_FORWARD,
+		  .type = REPLY,
+		  .feeders = 1,
+		  .has_dispatcher = true },
 		{ .type = REPLY, .feeders = 1, .has_dispatcher = true },
 		{ .confirmer = BY_THREAD, .type = REPLY, .feeders = 1 },
 	};
@@ -1552,6 +1583,7 @@ int main(void)
 		cmocka_unit_test(client__of_a_thread_gets_its_replies),
 		cmocka_unit_test(writer__confirms_a_batch_to_several_clients),
 		cmocka_unit_test(pool__may_have_more_workers_than_buffers),
+		cmocka_unit_test(reply__may_be_a_forwarded_request),
 		cmocka_unit_test(second_server__does_not_hide_the_first),
 		cmocka_unit_test(
 			keeper__gets_its_confirmations_within_a_process),
