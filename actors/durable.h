@@ -108,7 +108,7 @@ int petal_durable_send(struct petal_durable *durable, const char *to,
  *
  *    -EREMOTEIO     the handler has failed, and petal_durable_why() is its text
  *    -EOWNERDEAD    the message has used up its tries, and is a dead letter
- *    -EDQUOT        the ring's budget for states has no room for the actor
+ *    -EDQUOT        the ring's budget for states has no room for the actor, or for its answer
  *    -ENODATA       the answer has expired unread, or the message was deleted with its kind
  *    -ETIMEDOUT     no answer came before the deadline. The message may still take effect
  */

@@ -21,6 +21,9 @@
 
 #define SWEEP_KEYS 128u
 #define SWEEP_NS PETAL_MS(20)
+/* An idle caller may never make the step that sends a sweep. */
+#define SWEEP_BYTES 16384u
+#define SWEPT_NS PETAL_MS(250) /* until the budget shows a sweep */
 #define SCAN_MOST 256u
 #define SPARE_S 5u /* by so much an answer outlasts its ask's deadline */
 #define FIRST_WAIT_NS PETAL_S(1)
@@ -53,6 +56,7 @@ struct request {
 
 struct sweep {
 	struct store_call call;
+	size_t bytes;
 	struct store_output outputs[SWEEP_KEYS];
 };
 
@@ -73,11 +77,13 @@ void caller_sweep(struct petal_durable *durable)
 	if (sweep == NULL)
 		return;
 	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
+	durable->caller.swept_ns = petal_clock_now_ns() + SWEPT_NS;
 	durable_start(durable, &sweep->call);
 }
 
 /* Without memory, the answer expires. */
-static void forget_answer(struct petal_durable *durable, uint64_t key)
+static void forget_answer(struct petal_durable *durable, uint64_t key,
+			  size_t length)
 {
 	struct caller *caller = &durable->caller;
 	struct sweep *sweep = caller->sweep;
@@ -89,12 +95,15 @@ static void forget_answer(struct petal_durable *durable, uint64_t key)
 		sweep->call = (struct store_call){ .verb = STORE_COMMIT,
 						   .outputs = sweep->outputs,
 						   .done = on_sweep };
+		sweep->bytes = 0;
 		caller->sweep_ns = petal_clock_now_ns() + SWEEP_NS;
 	}
 	sweep->outputs[sweep->call.output_count++] = (struct store_output){
 		.queue = STORE_ANSWERS, .effect = STORE_DELETE, .key = key
 	};
-	if (sweep->call.output_count == SWEEP_KEYS)
+	sweep->bytes += length;
+	if (sweep->call.output_count == SWEEP_KEYS ||
+	    sweep->bytes >= SWEEP_BYTES)
 		caller_sweep(durable);
 }
 
@@ -271,7 +280,7 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 	else
 		set_result(request, answer.error, answer.bytes, answer.length);
 	if (!request->keeps_answer && !request->durable->is_closing)
-		forget_answer(request->durable, call->key);
+		forget_answer(request->durable, call->key, item->value_length);
 }
 
 static void on_await(struct store_call *call, int result, const char *why);
@@ -467,6 +476,37 @@ static void put_message(struct request *request)
 		     now_ns + sooner(FIRST_WAIT_NS, left_ns / 2));
 }
 
+static void on_check(struct store_call *call, int result, const char *why);
+
+static void prepare_check(struct request *request)
+{
+	request->get = (struct store_call){
+		.verb = STORE_GET,
+		.queue = STORE_ANSWERS,
+		.key = request->token,
+		.needs_room = true,
+		.deadline_ns = request->put.deadline_ns,
+		.each = on_answer,
+		.done = on_check,
+	};
+}
+
+/* The answers that this handle has read may be all that takes the room. */
+static bool checks_again(struct request *request)
+{
+	struct petal_durable *durable = request->durable;
+
+	if (!waits_on(request))
+		return false;
+	caller_sweep(durable);
+	if (petal_clock_now_ns() >=
+	    sooner(durable->caller.swept_ns, request->put.deadline_ns))
+		return false;
+	prepare_check(request);
+	durable_start(durable, &request->get);
+	return true;
+}
+
 /* After a failed check, the message is put, too, and its worker checks again. */
 static void on_check(struct store_call *call, int result, const char *why)
 {
@@ -476,16 +516,19 @@ static void on_check(struct store_call *call, int result, const char *why)
 	int err = durable->is_closing ? -ECANCELED : -EAGAIN;
 
 	(void)why;
-	request->is_getting = false;
 	durable->is_due = true;
+	if (result == -ENOBUFS && checks_again(request))
+		return;
+	request->is_getting = false;
 	if (result == -ENOBUFS) {
 		request->is_decided = true;
-		set_error(request, -EDQUOT,
-			  "the message for '%s' was not sent, because the ring "
-			  "has no room for more ids: it keeps each for five "
-			  "minutes. Try again later, or give the ring more "
-			  "memory",
-			  request->to);
+		set_error(
+			request, -EDQUOT,
+			"the message for '%s' was not sent, because the ring "
+			"has no room for more ids: it keeps each for five "
+			"minutes, beside the unread answers. Try again later, or "
+			"give the ring more memory",
+			request->to);
 	}
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
 	if (request->is_decided || request->is_cancelled)
@@ -538,15 +581,7 @@ static void begin_message(struct request *request,
 		put_message(request);
 		return;
 	}
-	request->get = (struct store_call){
-		.verb = STORE_GET,
-		.queue = STORE_ANSWERS,
-		.key = message->token,
-		.needs_room = true,
-		.deadline_ns = call->deadline_ns,
-		.each = on_answer,
-		.done = on_check,
-	};
+	prepare_check(request);
 	TAILQ_INSERT_TAIL(&caller->line, request, link);
 	caller->line_ns = sooner(caller->line_ns, call->deadline_ns);
 	request->is_in_line = true;

@@ -778,6 +778,12 @@ static void refuse(struct turn *turn, int err, const char *why)
 	}
 	turn->refusals += !is_passing(err);
 	if (turn->refusals == 1 && !is_passing(err)) {
+		/* Neither a handler nor a caller hears of this. */
+		if (!turn->public.is_ask)
+			fprintf(stderr,
+				"petal_durable: a turn of a '%s' was refused, and its message is "
+				"a dead letter: %s\n",
+				turn->kind->name, why);
 		turn_spoil(turn, 0, "%s", why);
 		if (seal(turn, err == -EDQUOT ? err : -EREMOTEIO))
 			commit_alone(turn);

@@ -25,6 +25,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "actors/deadletter.h"
 #include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
 #include "fabric/client/private.h"
@@ -46,6 +47,8 @@ static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 		      STORE_QUEUES_MAX == PETAL_LOG_QUEUES_MAX &&
 		      STORE_BRIEF_NS == PETAL_STATES_BRIEF_NS,
 	      "the store has the limits of a client");
+
+#define COMMIT_SLACK_BYTES 256u
 
 enum stage { WAITING, CANCELLED, STARTED, REFUSED };
 
@@ -347,16 +350,47 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 	return number;
 }
 
+/*
+ * A commit may have slightly longer messages than a put, but these cannot spill. A message for an
+ * actor also leaves room for the head of its dead letter. Far longer ones are left to the ring,
+ * which may have grown. Returns 0, or the limit that an output exceeds.
+ */
+static uint32_t exceeded_length(const struct cluster *cluster,
+				const struct store_call *call)
+{
+	const uint64_t most = petal_client_length_max(cluster->client);
+
+	for (uint32_t i = 0;
+	     most > COMMIT_SLACK_BYTES && i < call->output_count; i++) {
+		const struct store_output *output = &call->outputs[i];
+		const bool is_send = output->effect == STORE_SEND;
+		const uint32_t head = is_send ? PETAL_DEADLETTER_HEAD_BYTES : 0;
+
+		if ((is_send || output->effect == STORE_PUT) &&
+		    output->length > most - head &&
+		    output->length <= most + COMMIT_SLACK_BYTES)
+			return (uint32_t)(most - head);
+	}
+	return 0;
+}
+
 /* Returns false if the call has to wait for the queue @ret_lacked. */
 static bool pass(struct cluster *cluster, struct store_call *call,
 		 struct queue *ret_lacked)
 {
-	struct errand *errand =
-		blocks_get(&cluster->errands,
-			   sizeof(*errand) + call->output_count *
-						     sizeof(*errand->outputs));
+	const uint32_t most = exceeded_length(cluster, call);
+	struct errand *errand;
 	int number, err;
 
+	if (most != 0) {
+		refuse(cluster, call, -EMSGSIZE,
+		       "a message is too long: the ring '%s' accepts %u bytes, with its names",
+		       petal_client_ring(cluster->client), most);
+		return true;
+	}
+	errand = blocks_get(&cluster->errands,
+			    sizeof(*errand) + call->output_count *
+						      sizeof(*errand->outputs));
 	if (errand == NULL) {
 		refuse(cluster, call, -ENOMEM, "there is no memory for a call");
 		return true;

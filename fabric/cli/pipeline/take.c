@@ -93,6 +93,15 @@ static bool has_kind(const struct petal_output *output,
 	       durable_actor_fault(message.to, ret_kind) == NULL;
 }
 
+/* Names may have any bytes, and the line is for a terminal. */
+static void print_name(const char *before, const char *name)
+{
+	fputs(before, stderr);
+	for (; *name != '\0'; name++)
+		fputc((unsigned char)*name < ' ' || *name == 0x7f ? '?' : *name,
+		      stderr);
+}
+
 static void print_dead(const struct cli_call *call,
 		       const struct petal_deadletter *head,
 		       const struct petal_output *output,
@@ -100,6 +109,7 @@ static void print_dead(const struct cli_call *call,
 {
 	time_t seconds = (time_t)(head->time_ns / PETAL_S(1));
 	char when[32], others[64] = "", kind[STORE_QUEUE_BYTES];
+	struct durable_message message;
 	struct tm tm;
 
 	strftime(when, sizeof(when), "%F %T", localtime_r(&seconds, &tm));
@@ -115,6 +125,12 @@ static void print_dead(const struct cli_call *call,
 		head->tries, head->tries == 1 ? "try" : "tries", others,
 		trace_text(trace, ", trace "), head->reason);
 	print_ends(&head->ends);
+	if (has_kind(output, kind) &&
+	    durable_message_read(output->bytes, output->length, &message) ==
+		    0) {
+		print_name("; for ", message.to);
+		print_name(" ", message.method);
+	}
 	fputc('\n', stderr);
 }
 

@@ -182,6 +182,8 @@ static int act(struct petal_turn *turn)
 	else if (is(turn, "flood"))
 		for (long i = 0; i < number; i++)
 			petal_turn_send(turn, "cell/sink", "add", "1", 1);
+	if (is(turn, "long"))
+		return petal_turn_answer(turn, huge, (size_t)number);
 	if (is(turn, "cancel"))
 		petal_turn_timer(turn, "add", NEVER, NULL, 0);
 	/* Unlike "delete", it leaves no alarm that a frozen worker could hold. */
@@ -2364,6 +2366,43 @@ static int fill(const char *prefix, bool with_ids)
 	return last.call.result;
 }
 
+TEST(budget__is_not_held_by_an_answer_that_was_read)
+{
+	use_ring("read");
+	start(1, (struct petal_kind){ .state_bytes = 1000 });
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	for (unsigned i = 0; i < 3; i++) {
+		run(CALL(.to = "cell/0", .method = "long", .bytes = "5000"), 0);
+		run(CALL(.to = "cell/0", .method = "get", .id = name_of("", i)),
+		    0);
+	}
+}
+
+/* Each dead letter is a quarter of the ring, so it has to spill. */
+TEST(dead_letters__of_the_longest_message_do_not_fill_the_ring)
+{
+	static char text[1 << 16];
+	struct petal_durable_call call = CALL(.verb = PETAL_DURABLE_SEND,
+					      .to = "cell/x", .method = "fail",
+					      .bytes = text);
+	size_t length = sizeof(text) - 1;
+
+	use_ring("longest");
+	memset(text, ' ', length);
+	start_plain(1);
+	for (unsigned sent = 0; sent < 4; sent += last.call.result == 0) {
+		call.deadline_ns = petal_clock_now_ns() + PETAL_S(60);
+		begin(&last, call);
+		UNTIL(last.has_ended);
+		if (last.call.result == -EMSGSIZE)
+			text[--length] = 0;
+		else
+			assert_ok(last.call.result);
+	}
+	assert_in_range(length, sizeof(text) - 1024, sizeof(text) - 2);
+	assert_string_equal(ask("cell/x", "get", ""), "0");
+}
+
 TEST(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later)
 {
 	struct petal_durable_call check = CHECK("late");
@@ -3270,6 +3309,8 @@ int main(int argc, char **argv)
 		CASE(suspect__runs_alone_among_the_handles_of_its_process),
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
+		CASE(budget__is_not_held_by_an_answer_that_was_read),
+		CASE(dead_letters__of_the_longest_message_do_not_fill_the_ring),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
 		CASE(budget__that_has_no_room_for_a_result_repeats_no_run_with_one_try),
 		CASE(budget__is_not_held_by_answers_that_nobody_reads),
