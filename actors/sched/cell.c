@@ -286,11 +286,11 @@ static int begin(struct thread *t, const struct petal_sched_spec *spec,
 		cell->wait = NULL;
 		cell->loans = NULL;
 		cell->served = 0;
+		cell->trust = TRUST_MARKED;
 	}
 	cell->allowance = 0;
 	cell->unrescued = UINT16_MAX;
 	cell->was_refused = false;
-	cell->trust = TRUST_MARKED;
 	cell->is_server = false;
 	cell->splits = false;
 	cell->confirmation = 0;

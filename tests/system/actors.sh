@@ -75,7 +75,8 @@ says 0 '*{"actor":"account/ann","version":0,"timers":0,"bytes":8,"state_hex":"46
 # The dead letters have the address of the actors.
 says 0 '' send "bank@$dirs" account/bob pay '36 a/b'
 says 0 35 ask "bank@$dirs" account/bob balance
-[[ $(inside "$petal" take "bank@$dirs" dead 2>&1 | tr -d '\0') == *'only 35 left'*'; for account/'*' pay'* ]] ||
+[[ $(inside "$petal" take "bank@$dirs" dead 2>&1 | tr -d '\0') == \
+	*'only 35 left'*'; for account/bob pay'* ]] ||
 	complain 'petal take shows no dead letter'
 says 0 36 ask "bank@$dirs" account/bob deposit 1
 (inside "$petal" take --back "bank@$dirs" dead) >/dev/null 2>&1 ||
