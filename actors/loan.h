@@ -69,6 +69,8 @@ extern "C" {
  * of its forwarder. Replies come between two tries of a message only if that message has taken most
  * of the buffers that the actor keeps, and only once the process has had two budgets out.
  *
+ * A process of release 0.3.0 does not know these rules, so its replies wait for room in an inbox.
+ *
  * No order of messages can make up for memory in two cases. A reply cannot pass the backlog of its
  * own sender, so the budget must hold the buffers for that. And an actor that keeps a job's buffer
  * while it waits for another one must limit its jobs in flight, as with any pool. If an actor keeps

@@ -501,7 +501,7 @@ struct petal_address petal_sched_who(struct petal_sched *sched,
  *                 restarting
  *    -ESRCH       the actor has ended
  *    -EMSGSIZE    the message is longer than PETAL_SCHED_LENGTH_MAX
- *    -EINVAL      @type is reserved, or @to is 0
+ *    -EINVAL      @type is reserved
  */
 int petal_sched_send(struct petal_sched *sched, struct petal_address to,
 		     uint32_t type, const void *bytes, uint32_t length);

@@ -401,10 +401,8 @@ static RARE void put_away(struct thread *t, struct cell *cell, int outcome)
 	if (letter == NULL)
 		return;
 	if (again) {
-		if (outcome == PETAL_ACTOR_CRASHED) {
-			letter->tries = (uint16_t)(tries_of(letter) + 1);
-			letter->flags &= (uint16_t)~PETAL_LETTER_FORWARDED;
-		}
+		if (outcome == PETAL_ACTOR_CRASHED)
+			count_crash(letter);
 		petal_inbox_untake(&cell->inbox, letter);
 	} else {
 		drop_letter(t, letter);

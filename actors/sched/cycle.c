@@ -44,16 +44,6 @@ static bool has_buffer(const struct petal_letter *letter)
 
 /* ---- ancestors ---- */
 
-/* A successor with a kept inbox has the same id. Ordinary threads have 0. */
-static uint32_t id_of(struct petal_address who)
-{
-	return petal_address_generation(who) == 0
-		       ? 0
-		       : (petal_address_gate(who) << 25 ^
-			  petal_address_index(who)) +
-				 1;
-}
-
 /* The present loan, or else the newest handle of another actor's buffer; or NULL. */
 static const struct petal_letter *parent_of(const struct thread *t)
 {
@@ -194,10 +184,13 @@ void sched_import(const struct thread *t, struct petal_address to,
 
 /* ---- going ahead ---- */
 
-/* The request to end is never taken along. */
-static bool is_from(const struct petal_letter *letter, uint32_t sender)
+static bool is_from(const struct petal_letter *letter,
+		    struct sched_sender sender)
 {
-	return origin_of(letter) == sender && letter->type != PETAL_SCHED_END;
+	const struct sched_sender origin = origin_of(letter);
+
+	return origin.number == sender.number && !stays_behind(letter) &&
+	       (origin.id == sender.id || origin.id == 0 || sender.id == 0);
 }
 
 static bool is_marked_reply(const struct petal_letter *letter)
@@ -240,7 +233,7 @@ void sched_mark(const struct thread *t, struct petal_address to,
 
 /* Return: the sender's last letter that frees a buffer, or NULL. */
 static const struct petal_letter *last_to_hasten(const struct thread *t,
-						 uint32_t sender)
+						 struct sched_sender sender)
 {
 	const struct petal_letter *last = NULL;
 
@@ -251,8 +244,20 @@ static const struct petal_letter *last_to_hasten(const struct thread *t,
 	return last;
 }
 
-static bool hasten(const struct thread *t, uint32_t sender)
+/* A forwarded request may be from any actor with its number, so these all move together. */
+static struct sched_sender widen(const struct thread *t,
+				 struct sched_sender sender)
 {
+	for (const struct petal_letter *letter = own_cell(t)->inbox.first;
+	     letter != NULL && sender.id != 0; letter = letter->next)
+		if (is_from(letter, sender))
+			sender.id = origin_of(letter).id;
+	return sender;
+}
+
+static bool hasten(const struct thread *t, struct sched_sender one)
+{
+	const struct sched_sender sender = widen(t, one);
 	const struct petal_letter *last = last_to_hasten(t, sender);
 	struct petal_inbox *inbox = &own_cell(t)->inbox;
 	struct petal_letter *ahead = NULL, **ahead_end = &ahead;
@@ -349,7 +354,9 @@ enum rank {
 
 static uint64_t sender_bit(const struct petal_letter *letter)
 {
-	return UINT64_C(2) << origin_of(letter) % 63;
+	const struct sched_sender sender = origin_of(letter);
+
+	return UINT64_C(2) << (sender.id > 1 ? sender.id : sender.number) % 63;
 }
 
 /* Return: the bits of the senders that have jobs in a keeper's inbox, and the lowest bit. */

@@ -115,12 +115,11 @@ void keeper_list_jobs(struct thread *t)
 		list_jobs(t);
 }
 
-/* The request to end comes after all waiting messages. */
 bool keeper_may_confirm(const struct thread *t,
 			const struct petal_letter *letter)
 {
 	return filter_of(own_cell(t)) != 0 && own_cell(t)->loans != NULL &&
-	       letter->type < TYPE_INSIDE && letter->type != PETAL_SCHED_END &&
+	       letter->type < TYPE_INSIDE && !stays_behind(letter) &&
 	       index_of(&t->jobs, letter->type) == t->jobs.count;
 }
 

@@ -601,16 +601,54 @@ static inline uint16_t sender_number(struct petal_address who)
 				  : index & 0x7fff);
 }
 
-/* Letters with the same result keep their order. A call counts as a message of its thread. */
-static inline uint32_t origin_of(const struct petal_letter *letter)
+/* A successor with a kept inbox has the same id. Ordinary threads have 0. */
+static inline uint32_t id_of(struct petal_address who)
+{
+	return petal_address_generation(who) == 0
+		       ? 0
+		       : (petal_address_gate(who) << 25 ^
+			  petal_address_index(who)) +
+				 1;
+}
+
+/* Whose messages keep their order. A call counts as a message of its thread. */
+struct sched_sender {
+	uint32_t number;
+	uint32_t id; /* 0: any sender with that number */
+};
+
+/* A forwarded letter that has crashed needs "tries", so its number moves to "waiting". */
+static inline bool has_number_in_tries(const struct petal_letter *letter)
+{
+	return (letter->flags &
+		(PETAL_LETTER_FORWARDED | PETAL_LETTER_THREAD)) ==
+	       PETAL_LETTER_FORWARDED;
+}
+
+static inline struct sched_sender origin_of(const struct petal_letter *letter)
 {
 	const uint32_t thread = letter->flags & PETAL_LETTER_THREAD;
 
 	if (letter->flags & PETAL_LETTER_FORWARDED)
-		return letter->tries;
+		return (struct sched_sender){
+			has_number_in_tries(letter)
+				? letter->tries
+				: petal_load(&letter->waiting, PETAL_RELAXED),
+			letter->request != 0 ? 0 : id_of(letter->from) + 1,
+		};
 	if (thread != 0 || petal_address_generation(letter->from) == 0)
-		return (petal_address_gate(letter->from) + 1) << 16 | thread;
-	return sender_number(letter->from);
+		return (struct sched_sender){
+			(petal_address_gate(letter->from) + 1) << 16 | thread, 1
+		};
+	return (struct sched_sender){ sender_number(letter->from),
+				      id_of(letter->from) + 1 };
+}
+
+/* These come after all waiting messages: the request to end, and the end of a far name's actor. */
+static inline bool stays_behind(const struct petal_letter *letter)
+{
+	return letter->type == PETAL_SCHED_END ||
+	       letter->from.word & PETAL_ADDRESS_NAME;
 }
 
 /* For a letter whose "from" does not tell its sender. */
@@ -623,12 +661,22 @@ static inline void set_sender(struct petal_letter *letter,
 
 static inline uint16_t tries_of(const struct petal_letter *letter)
 {
-	return letter->flags & PETAL_LETTER_FORWARDED ? 0 : letter->tries;
+	return has_number_in_tries(letter) ? 0 : letter->tries;
+}
+
+static inline void count_crash(struct petal_letter *letter)
+{
+	if (has_number_in_tries(letter)) {
+		petal_store(&letter->waiting, letter->tries, PETAL_RELAXED);
+		letter->flags |= PETAL_LETTER_THREAD_ONE;
+		letter->tries = 0;
+	}
+	letter->tries++;
 }
 
 /* A message of the backlog, which needs buffers. */
 struct sched_job {
-	uint32_t sender; /* as from origin_of() */
+	struct sched_sender sender;
 	uint32_t type;
 	bool is_loan;
 };

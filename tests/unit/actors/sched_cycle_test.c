@@ -1165,6 +1165,52 @@ static void keeper__finishes_a_job_that_needs_many_budgets(void **state)
 	petal_sched_close(sched);
 }
 
+/* The job fails once, and then takes all buffers. */
+static int crash_and_keep(struct petal_actor *actor, void *state,
+			  const struct petal_mail *mail)
+{
+	if (mail->type != JOB)
+		return run_keeper(actor, state, mail);
+	assert_in_range(mail->redelivered, 0, 1);
+	return mail->redelivered == 0 ? -EIO : run_keeper(actor, state, mail);
+}
+
+/* Forwards the job, and then sends a note that must come after all its parts. */
+static int forward_and_flush(struct petal_actor *actor, void *state,
+			     const struct petal_mail *mail)
+{
+	struct party *p = state;
+
+	(void)actor;
+	(void)mail;
+	assert_ok(petal_sched_forward(sched, p->next, JOB));
+	return send_order(p, p->next, NOTE, 0,
+			  (struct order){ 0, WORK_MAX - 1 });
+}
+
+static void keeper__knows_the_forwarder_of_a_job_that_has_crashed(void **state)
+{
+	const struct petal_sched_spec spec = { .behave = crash_and_keep,
+					       .state = &clients[0],
+					       .deliveries_max = 2 };
+	struct petal_address keeper;
+
+	(void)state;
+	keeping = (struct keeping){ .type = REPLY, .has_one_job = true };
+	open_for_keeper(0);
+	build_keeper(sched, sched, &keeper);
+	assert_ok(petal_sched_spawn(sched, &spec, &others[0].next));
+	cycle.has_router = true;
+	start_feeder(sched,
+		     spawn(forward_and_flush, add_party(sched, others[0].next),
+			   0),
+		     0);
+	run_for(PETAL_S(5));
+	assert_true(report(0, is_done()));
+	assert_int_equal(clients[0].notes, 1);
+	petal_sched_close(sched);
+}
+
 static void keeper__ends_after_its_waiting_jobs(void **state)
 {
 	struct petal_address keeper;
@@ -1598,6 +1644,8 @@ int main(void)
 			keeper__finishes_a_job_that_needs_many_budgets),
 		cmocka_unit_test(
 			keeper__hears_of_a_far_dispatchers_end_after_its_jobs),
+		cmocka_unit_test(
+			keeper__knows_the_forwarder_of_a_job_that_has_crashed),
 		cmocka_unit_test(keeper__ends_after_its_waiting_jobs),
 		cmocka_unit_test(holder__takes_no_new_actor_for_its_lender),
 		cmocka_unit_test(
