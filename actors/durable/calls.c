@@ -522,13 +522,12 @@ static void on_check(struct store_call *call, int result, const char *why)
 	request->is_getting = false;
 	if (result == -ENOBUFS) {
 		request->is_decided = true;
-		set_error(
-			request, -EDQUOT,
-			"the message for '%s' was not sent, because the ring "
-			"has no room for more ids: it keeps each for five "
-			"minutes, beside the unread answers. Try again later, or "
-			"give the ring more memory",
-			request->to);
+		set_error(request, -EDQUOT,
+			  "the message for '%s' was not sent, because the ring "
+			  "has no room for more ids: it keeps each for five "
+			  "minutes, with its answer. Try again later, or "
+			  "give the ring more memory",
+			  request->to);
 	}
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
 	if (request->is_decided || request->is_cancelled)

@@ -933,7 +933,7 @@ static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
 	return err;
 }
 
-/* An older scheduler does not tell who has forwarded a request, so all its actors have one number. */
+/* An older scheduler does not tell who has forwarded a request, so its actors have one number. */
 static void note_sender(const struct gate *gate, struct petal_letter *letter,
 			uint32_t flags, uint32_t tag)
 {

@@ -1738,6 +1738,7 @@ command then waits for 20 seconds, and exits with status 1.
 
 The queue _dead_ contains the messages that the pipeline has given up. For each message of this
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
+It shows as many as the ring's memory holds. If there are more, it counts them, and exits with 1.
 These messages stay in the queue, unless you use one of these options:
 
 *--back*

@@ -130,6 +130,25 @@ def polls():
     all_packs_go()
 
 
+def listed():
+    """A listing of dead letters says so if it cannot show those on disk."""
+    def take_dead(*words):
+        return subprocess.run([PETAL, "take", *words, "listed@c/1,c/2,c/3", "dead"], text=True,
+                              capture_output=True, timeout=LIMIT_S, check=False)
+
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "listed", "--size", "1M").returncode == 0)
+    with client("listed") as one:
+        put(one.queue("dead"), range(2000))
+    ran = take_dead()
+    shown = len(ran.stdout.splitlines())
+    assert ran.returncode == 1 and f"shows only {shown} " in ran.stderr, ran.stderr
+    assert f"the other {2000 - shown}\n" in ran.stderr, ran.stderr
+    ran = take_dead("--remove")
+    same((ran.returncode, len(ran.stdout.splitlines())), (0, 2000))
+    all_packs_go()
+
+
 def blocked():
     """Delayed messages and the followers of a leased key let other messages pass."""
     with create("blocked") as one:
@@ -867,8 +886,8 @@ try:
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "blocked", "backup", "watched", "mirrored",
-                               "overtaken", "rotten", "full", "passed"]:
+        for case in chosen or ["faults", "polls", "listed", "blocked", "backup", "watched",
+                               "mirrored", "overtaken", "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")

@@ -37,10 +37,11 @@ struct cli_call {
 	enum petal_level level;
 	bool whole; /* put: all of the input is one message; take: the reverse */
 	bool raw; /* put: lines keep a carriage return and a byte-order mark */
-	bool follow; /* take: wait for more */
-	bool back;   /* take: put back where it was */
-	bool look;   /* take: only show */
-	bool remove; /* take: of the dead, too */
+	bool follow;    /* take: wait for more */
+	bool back;      /* take: put back where it was */
+	bool look;      /* take: only show */
+	uint64_t shown; /* by that, and still leased */
+	bool remove;    /* take: of the dead, too */
 	bool is_dead;
 	bool names;   /* take: and what each is called */
 	bool refused; /* take: a message that its key does not open */

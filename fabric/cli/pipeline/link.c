@@ -44,6 +44,7 @@ static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 		.end = number_of(queue, "end"),
 	};
 	look->done += look->counts[i].done;
+	look->outside[i] = number_of(queue, "outside");
 	look->states[i] = number_of(queue, "states");
 	if (json_is_true(json_object_get(queue, "state")))
 		look->has_states |= UINT32_C(1) << i;

@@ -25,6 +25,8 @@ struct cli_look {
 	uint64_t done;  /* messages of all queues, ever */
 	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
 	uint64_t states[PETAL_LOG_QUEUES_MAX];
+	uint64_t outside
+		[PETAL_LOG_QUEUES_MAX]; /* messages without a slot, also on disk */
 	unsigned queue_count;
 	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];

@@ -482,6 +482,7 @@ static int handle(struct cli_call *call,
 		return errno == 0 ? -EIO : -errno;
 	if (call->look) {
 		call->count -= count;
+		call->shown += count;
 		return 0;
 	}
 	err = back > 0   ? put_back(call, receipts, outputs)
@@ -609,6 +610,32 @@ static int take_late(struct cli_call *call)
 	return err;
 }
 
+/*
+ * Call this when 'dead' has no more letters for us. Those that are only shown stay leased in the
+ * ring's memory, so a longer backlog cannot return from disk.
+ */
+static void say_unseen(struct cli_call *call)
+{
+	const struct petal_queue_counts *counts =
+		&call->link.look.counts[call->queue - 1];
+	const uint64_t unseen = call->link.look.outside[call->queue - 1];
+
+	if (call->look && unseen > 0) {
+		fprintf(stderr,
+			"petal take: shows only %" PRIu64
+			" messages of 'dead', because the ring's "
+			"memory holds no more; --back and --remove also reach the other %" PRIu64
+			"\n",
+			call->shown, unseen);
+		call->refused = true;
+	} else if (counts->leased > call->shown && !call->back) {
+		fprintf(stderr,
+			"petal take: another program holds %" PRIu64
+			" more of 'dead' at the moment\n",
+			counts->leased - call->shown);
+	}
+}
+
 /* Messages that were only shown go back when the client is closed. */
 static int take_all(struct cli_call *call)
 {
@@ -616,12 +643,15 @@ static int take_all(struct cli_call *call)
 
 	if (call->follow && !call->look)
 		return follow(call);
+	call->shown = 0;
 	err = call->follow ? await_letters(call) : 0;
 	while (err == 0 && call->count > 0) {
 		err = take_some(call, 0);
 		if (err == 1)
 			err = take_late(call);
 	}
+	if (err == 1 && call->is_dead)
+		say_unseen(call);
 	return err < 0 ? err : 0;
 }
 
