@@ -959,7 +959,9 @@ static struct petal_address build_keeper(struct petal_sched *here,
 					.clients = 1,
 					.parts = WORK_MAX };
 	cycle.has_router = keeping.has_dispatcher;
-	other_count = most_lent = written = 0;
+	other_count = 0;
+	most_lent = 0;
+	written = 0;
 	clients[0] = (struct party){ .sched = sched = here };
 	if (keeping.is_supervised) {
 		back = supervise_keeper(here, there);
