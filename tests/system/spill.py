@@ -144,6 +144,12 @@ def listed():
     shown = len(ran.stdout.splitlines())
     assert ran.returncode == 1 and f"shows only {shown} " in ran.stderr, ran.stderr
     assert f"the other {2000 - shown}\n" in ran.stderr, ran.stderr
+    ran = take_dead("--follow", "--count", "1900")
+    assert ran.returncode == 1 and "shows only" in ran.stderr, ran.stderr
+    with client("listed") as one:
+        same(len(one.queue("dead").take_many(1, LIMIT_S)), 1)
+        ran = take_dead()
+        assert "shows only" in ran.stderr and "holds 1 more" in ran.stderr, ran.stderr
     ran = take_dead("--remove")
     same((ran.returncode, len(ran.stdout.splitlines())), (0, 2000))
     all_packs_go()

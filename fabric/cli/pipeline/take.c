@@ -394,6 +394,7 @@ static int pass_over(struct cli_call *call, const struct petal_receipt *receipt,
 		fputs("petal take: this message stays in 'dead', because its queue was deleted\n",
 		      stderr);
 	call->refused = true;
+	call->shown++;
 	return petal_client_extend(call->link.client, receipt, 1,
 				   PETAL_S(86400), PETAL_CLOCK_NEVER);
 }
@@ -464,6 +465,7 @@ static int handle(struct cli_call *call,
 			    petal_deadletter_read(&message, &head, output) == 0;
 		if (is_letter && is_news(call, &message)) {
 			call->count -= count;
+			call->shown += count;
 			return 0;
 		}
 		if (is_letter)
@@ -542,7 +544,9 @@ static int await_letters(struct cli_call *call)
 		int err = look(call, petal_clock_now_ns());
 
 		if (err < 0 ||
-		    call->link.look.counts[call->queue - 1].ready >= wanted)
+		    call->link.look.counts[call->queue - 1].ready +
+				    call->link.look.outside[call->queue - 1] >=
+			    wanted)
 			return err;
 		if (looks == ROOM_NS / AGAIN_NS)
 			say_waits(call);
@@ -628,7 +632,8 @@ static void say_unseen(struct cli_call *call)
 			"\n",
 			call->shown, unseen);
 		call->refused = true;
-	} else if (counts->leased > call->shown && !call->back) {
+	}
+	if (counts->leased > call->shown) {
 		fprintf(stderr,
 			"petal take: another program holds %" PRIu64
 			" more of 'dead' at the moment\n",
