@@ -611,7 +611,7 @@ static inline uint32_t id_of(struct petal_address who)
 				 1;
 }
 
-/* Whose messages keep their order. A call counts as a message of its thread. */
+/* A sender's messages keep their order. A call counts as a message of its thread. */
 struct sched_sender {
 	uint32_t number;
 	uint32_t id; /* 0: any sender with that number */
