@@ -1518,7 +1518,9 @@ if with_tests and with_petald and with_python and sanitize == 'none'
 
   test('states-system', find_program('apart'),
     args: [files('system/states.sh'), petal,
-           executable('states', 'system/states.c', dependencies: [client_dep, jansson_dep])],
+           executable('states', 'system/states.c',
+             dependencies: [client_static_dep, jansson_dep],
+             link_args: '-Wl,--wrap=petal_ring_lease,--wrap=petal_ring_extend')],
     depends: petald,
     suite: 'system',
     timeout: patience * 300)

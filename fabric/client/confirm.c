@@ -36,6 +36,7 @@ static void on_released(struct petal_client_call *call)
 }
 
 void client_release_later(struct petal_client *client,
+			  const struct petal_client_call *take,
 			  const struct petal_receipt *receipt,
 			  uint64_t deadline_ns)
 {
@@ -51,15 +52,17 @@ void client_release_later(struct petal_client *client,
 		.done = on_released,
 		.receipts = &one->receipt,
 		.receipt_count = 1,
+		.for_ns = client_unseen_delay_ns(take),
 	};
 	if (petal_client_start(client, &one->call) < 0)
 		free(one);
 }
 
 static void release(struct petal_client *client,
+		    const struct petal_client_call *take,
 		    const struct petal_receipt *receipt)
 {
-	client_release_later(client, receipt, PETAL_CLOCK_NEVER);
+	client_release_later(client, take, receipt, PETAL_CLOCK_NEVER);
 }
 
 static void end(struct confirmation *all, bool has_passes)
@@ -73,7 +76,7 @@ static void end(struct confirmation *all, bool has_passes)
 		if (result == 0)
 			messages[count++] = &all->checks[i].copy->message;
 		else if (result != -ESTALE)
-			release(all->client,
+			release(all->client, all->take,
 				&all->checks[i].copy->message.receipt);
 	}
 	all->take->messages = count > 0 ? messages : NULL;
@@ -164,12 +167,12 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 		if (check->copy != NULL)
 			all->count++;
 		else
-			release(client, &take->messages[i]->receipt);
+			release(client, take, &take->messages[i]->receipt);
 	}
 	if (heartbeat != NULL ? ask(all) : extend_all(all))
 		return true;
 	for (unsigned i = 0; i < all->count; i++) {
-		release(client, &all->checks[i].copy->message.receipt);
+		release(client, take, &all->checks[i].copy->message.receipt);
 		free(all->checks[i].copy);
 	}
 	free(all);

@@ -31,6 +31,7 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 
 /* Gives back a message that the program has not got. Without memory, its lease runs out. */
 void client_release_later(struct petal_client *client,
+			  const struct petal_client_call *take,
 			  const struct petal_receipt *receipt,
 			  uint64_t deadline_ns);
 

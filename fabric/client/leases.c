@@ -360,8 +360,9 @@ void opening_deliver(struct opening *opening, struct petal_client_call *call)
 	free(taken);
 }
 
-static void give_back(struct opening *opening, struct copy *const *copies,
-		      unsigned count)
+static void give_back(struct opening *opening,
+		      const struct petal_client_call *take,
+		      struct copy *const *copies, unsigned count)
 {
 	bool is_ours = !client_is_inherited(opening->backend.client);
 	struct petal_message message;
@@ -370,21 +371,21 @@ static void give_back(struct opening *opening, struct copy *const *copies,
 		if (is_ours &&
 		    read_receipt(opening, &copies[i]->message.receipt,
 				 &message))
-			petal_ring_release(&opening->ring, &message, 0, 0);
+			petal_ring_release(&opening->ring, &message,
+					   client_unseen_delay_ns(take), 0);
 		blocks_put(copies[i]);
 	}
 }
 
-/* The next primary may know these leases, and would keep their keys for the grace time. */
-static void give_back_later(struct opening *opening,
-			    const struct opening_taken *taken)
+/* The next primary may know the lease, and would keep its message for the grace time. */
+static void release_later(struct opening *opening,
+			  const struct petal_client_call *take,
+			  const struct petal_receipt *receipt)
 {
 	struct petal_client *client = opening->backend.client;
 
-	if (client_is_closing(client) || client_is_inherited(client))
-		return;
-	for (unsigned i = 0; i < taken->count; i++)
-		client_release_later(client, &taken->copies[i]->message.receipt,
+	if (!client_is_closing(client) && !client_is_inherited(client))
+		client_release_later(client, take, receipt,
 				     petal_clock_now_ns() +
 					     PETAL_LASTING_GRACE_NS);
 }
@@ -398,9 +399,14 @@ void opening_untake(struct opening *opening, struct petal_client_call *call)
 	if (call->verb != PETAL_CLIENT_TAKE || record->taken == NULL)
 		return;
 	if (!opening_is_primary(opening) ||
-	    petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) != 0)
-		give_back_later(opening, record->taken);
-	give_back(opening, record->taken->copies, record->taken->count);
+	    petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) !=
+		    0) {
+		for (unsigned i = 0; i < record->taken->count; i++)
+			release_later(
+				opening, call,
+				&record->taken->copies[i]->message.receipt);
+	}
+	give_back(opening, call, record->taken->copies, record->taken->count);
 	free(record->taken);
 	record->taken = NULL;
 }
@@ -767,6 +773,30 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 
 /* Taking. */
 
+/* Whether the last memos of the epoch may have missed what this taker has just done. */
+static bool is_noted(const struct opening *opening)
+{
+	return !petal_ring_is_far(&opening->ring) &&
+	       petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) ==
+		       PETAL_LASTING_NOTED;
+}
+
+/* These memos may also have the lease. Only a call reaches the next epoch then. */
+static void drop_lease(struct opening *opening,
+		       const struct petal_client_call *call,
+		       const struct petal_message *message)
+{
+	struct petal_receipt receipt;
+
+	if (is_noted(opening)) {
+		write_receipt(opening, message, call->flags, &receipt);
+		release_later(opening, call, &receipt);
+	} else {
+		petal_ring_release(&opening->ring, message,
+				   client_unseen_delay_ns(call), 0);
+	}
+}
+
 static int lease(struct opening *opening, const struct petal_client_call *call,
 		 struct petal_message *ret_message)
 {
@@ -792,10 +822,9 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 				     (call->flags & PETAL_CLIENT_DETACHED) !=
 					     0),
 		ret_message);
-	if (err != 0 || petal_load(&ring->log.marks->is_paused,
-				   PETAL_RELAXED) != PETAL_LASTING_NOTED)
+	if (err != 0 || !is_noted(opening))
 		return err;
-	petal_ring_release(ring, ret_message, 0, 0);
+	drop_lease(opening, call, ret_message);
 	return -PETAL_EUNKNOWN;
 }
 
@@ -836,6 +865,9 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 		      : petal_ring_message_name(ring, message, copy->name);
 	if (err == 0 && call->for_ns != 0)
 		err = extend(opening, call, message);
+	/* The next epoch could have the lease without this extension. */
+	if (err == 0 && call->for_ns != 0 && is_noted(opening))
+		err = -PETAL_EUNKNOWN;
 	/* This process may have been suspended since its first check. */
 	return err == 0 && (call->flags & CLIENT_AS_OWNER) != 0 &&
 			       is_fenced(opening, call)
@@ -957,7 +989,7 @@ static int take_one(struct opening *opening,
 		if (err == 0)
 			return 0;
 	} while (err == -ESTALE);
-	petal_ring_release(&opening->ring, &message, 0, 0);
+	drop_lease(opening, call, &message);
 	return err;
 }
 
@@ -969,7 +1001,7 @@ static void hold_back(struct opening *opening, struct petal_client_call *call,
 		malloc(sizeof(*taken) + count * sizeof(struct copy *));
 
 	if (taken == NULL) {
-		give_back(opening, copies, count);
+		give_back(opening, call, copies, count);
 		opening_end(opening, call, -ENOMEM, NULL);
 		return;
 	}

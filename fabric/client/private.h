@@ -200,6 +200,16 @@ static inline bool client_wants_certainty(const struct petal_client_call *call)
 #define CLIENT_NO_NOTE 0x56u
 
 /*
+ * The delay with which the library releases a message that it could not deliver. Such a consumer
+ * counts each release without a delay as a lost lease, and so as a failed try.
+ */
+static inline uint64_t
+client_unseen_delay_ns(const struct petal_client_call *take)
+{
+	return take->until == CLIENT_NO_NOTE;
+}
+
+/*
  * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a
  * take on its way to the primary answers CLIENT_TAKE_LOST, and the client repeats it.
  */

@@ -55,7 +55,8 @@
 #define PETAL_LASTING_SILENT_OWNER_NS PETAL_MS(3500)
 /*
  * The mark is_paused has this value once the primary writes its last memos. A taker that was
- * preempted between its look at the mark and its lease sees it afterwards, and drops that lease.
+ * preempted between its look at the mark and the end of its take sees it afterwards, and releases
+ * that lease, also in the next epoch.
  */
 #define PETAL_LASTING_NOTED 2u
 /* The index by which a note names the tenant of a queue. */

@@ -8,11 +8,16 @@
  */
 #include <errno.h>
 #include <jansson.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fabric/client.h"
+#include "fabric/client/private.h"
+#include "fabric/protocol/lasting.h"
+#include "fabric/ring/private.h"
 #include "shm/clock.h"
 
 #define ACTORS 1u
@@ -27,6 +32,7 @@
 #define EXPECT(value, wanted) expect(__LINE__, #value, (value), (wanted))
 
 static struct petal_client *client;
+static const char *address;
 static uint8_t filler[3u << 20];
 
 static void expect(int line, const char *text, long value, long wanted)
@@ -325,16 +331,136 @@ static void play_check(void)
 	       TIMERS);
 }
 
+/* A taker that is preempted at one of these points, until its primary has noted all leases. */
+static enum { NOWHERE, AFTER_LEASE, BEFORE_EXTENSION } preemption;
+static pthread_t resizer;
+static _Atomic bool is_resized;
+static bool was_noted, has_leased;
+
+static void *resize(void *unused)
+{
+	static uint64_t data_bytes = 1u << 20;
+	struct petal_client *other;
+	char request[256];
+	struct petal_client_call call = { .size = sizeof(call),
+					  .verb = PETAL_CLIENT_ASK,
+					  .deadline_ns = patient(),
+					  .request = request };
+
+	data_bytes ^= 3u << 20;
+	EXPECT(petal_client_open(address, NULL, 0, &other), 0);
+	snprintf(request, sizeof(request),
+		 "{\"op\":\"ring-resize\",\"name\":\"%s\",\"data_bytes\":%lu}",
+		 petal_client_ring(other), (unsigned long)data_bytes);
+	for (bool is_done = false; !is_done; usleep(10000)) {
+		int err = petal_client_run(other, &call);
+		json_t *answer = err == 0 ? json_loads(call.answer, 0, NULL)
+					  : NULL;
+
+		EXPECT(err == -EAGAIN ? 0 : err, 0);
+		EXPECT(petal_clock_has_come(call.deadline_ns), false);
+		is_done = json_is_true(json_object_get(answer, "done"));
+		json_decref(answer);
+	}
+	petal_client_close(other);
+	is_resized = true;
+	return unused;
+}
+
+static bool is_noted(const struct petal_ring *ring)
+{
+	return petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) ==
+	       PETAL_LASTING_NOTED;
+}
+
+static void preempt(const struct petal_ring *ring)
+{
+	preemption = NOWHERE;
+	is_resized = false;
+	EXPECT(pthread_create(&resizer, NULL, resize, NULL), 0);
+	while (!is_resized && !is_noted(ring))
+		usleep(100);
+	usleep(300);
+	was_noted = is_noted(ring);
+}
+
+__typeof__(petal_ring_lease) __real_petal_ring_lease, __wrap_petal_ring_lease;
+__typeof__(petal_ring_extend) __real_petal_ring_extend,
+	__wrap_petal_ring_extend;
+
+int __wrap_petal_ring_lease(struct petal_ring *ring, uint32_t queue,
+			    uint32_t holder, struct petal_message *ret_message)
+{
+	int err = __real_petal_ring_lease(ring, queue, holder, ret_message);
+
+	has_leased = true;
+	if (err == 0 && preemption == AFTER_LEASE)
+		preempt(ring);
+	return err;
+}
+
+int __wrap_petal_ring_extend(struct petal_ring *ring,
+			     const struct petal_message *message,
+			     uint64_t for_ns)
+{
+	if (preemption == BEFORE_EXTENSION)
+		preempt(ring);
+	return __real_petal_ring_extend(ring, message, for_ns);
+}
+
+/* A client goes through a front if the primary's node has been slower than the others. */
+static void open_in_memory(void)
+{
+	const struct petal_client_message *message;
+	uint64_t end_ns = patient();
+
+	for (has_leased = false; !has_leased;) {
+		petal_client_close(client);
+		EXPECT(petal_client_open(address, NULL, end_ns, &client), 0);
+		EXPECT(petal_client_take(client, PLAIN, 1, 0, &message) <= 0,
+		       true);
+		EXPECT(petal_clock_has_come(end_ns), false);
+	}
+}
+
+/* The worker gets no lease that the next epoch knows otherwise, and that costs it no try. */
+static void play_preempted(void)
+{
+	create(1u << 20);
+	for (unsigned key = 1; key <= 4; key++) {
+		struct petal_client_call call = { .size = sizeof(call),
+						  .verb = PETAL_CLIENT_TAKE,
+						  .deadline_ns = patient(),
+						  .until = CLIENT_NO_NOTE,
+						  .for_ns = PETAL_S(1000),
+						  .queue = ACTORS,
+						  .most = 1 };
+		struct petal_receipt receipt;
+
+		EXPECT(put(output(ACTORS, key, 10)), 0);
+		open_in_memory();
+		preemption = key <= 2 ? AFTER_LEASE : BEFORE_EXTENSION;
+		EXPECT(petal_client_run(client, &call), 1);
+		EXPECT(preemption, NOWHERE);
+		EXPECT(pthread_join(resizer, NULL), 0);
+		EXPECT(call.messages[0]->redelivered >= was_noted, true);
+		EXPECT(call.messages[0]->ends.returned,
+		       call.messages[0]->redelivered);
+		receipt = call.messages[0]->receipt;
+		EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	static const struct {
 		const char *name;
 		void (*play)(void);
-	} scenes[] = { { "calls", play_calls },
-		       { "budget", play_budget },
-		       { "fill", play_fill },
-		       { "limit", play_limit },
-		       { "check", play_check } };
+	} scenes[] = {
+		{ "calls", play_calls },         { "budget", play_budget },
+		{ "preempted", play_preempted }, { "fill", play_fill },
+		{ "limit", play_limit },         { "check", play_check }
+	};
 
 	for (size_t i = 0; i < sizeof(filler); i++)
 		filler[i] = (uint8_t)(i * 131 + i / 256);
@@ -342,11 +468,13 @@ int main(int argc, char **argv)
 	     i++) {
 		if (strcmp(argv[1], scenes[i].name) != 0)
 			continue;
-		EXPECT(petal_client_open(argv[2], NULL, 0, &client), 0);
+		address = argv[2];
+		EXPECT(petal_client_open(address, NULL, 0, &client), 0);
 		scenes[i].play();
 		petal_client_close(client);
 		return 0;
 	}
-	fputs("Usage: states calls|budget|fill|limit|check ADDRESS\n", stderr);
+	fputs("Usage: states calls|budget|preempted|fill|limit|check ADDRESS\n",
+	      stderr);
 	return 2;
 }

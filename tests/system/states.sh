@@ -29,6 +29,7 @@ for scene in calls budget; do
 	play $scene "near-$scene@$dirs"
 	play $scene "far-$scene"
 done
+play preempted "preempted@$dirs"
 play fill "many@$dirs"
 play check many
 ask down
