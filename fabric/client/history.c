@@ -3,6 +3,7 @@
  * Reads a history (fabric/protocol/history.h). petald answers with the descriptor of a pack, or of
  * a copy of the tail, and the opening reads and checks it. A call has its whole position, so a
  * source is only a cache: the next call finds it by that position, or else asks petald again.
+ * A peek is read in the same way, and all its packs are copies.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -29,6 +30,7 @@
 struct position {
 	uint64_t after, from_ns, stamp;
 	uint32_t queue; /* 0: the source is unused */
+	bool is_peek;
 };
 
 struct source {
@@ -67,12 +69,16 @@ static uint64_t visible_pos(const struct opening *opening)
 
 static struct position position_of(const struct petal_client_call *call)
 {
-	return call->lsn == 0
-		       ? (struct position){ 0, call->for_ns, 0, call->queue }
-		       : (struct position){
-				 petal_pack_message(call->lsn, call->index) - 1,
-				 0, call->for_ns, call->queue
-			 };
+	struct position at = { .queue = call->queue,
+			       .is_peek = call->until == CLIENT_PEEK };
+
+	if (call->lsn == 0) {
+		at.from_ns = call->for_ns;
+	} else {
+		at.after = petal_pack_message(call->lsn, call->index) - 1;
+		at.stamp = call->for_ns;
+	}
+	return at;
 }
 
 /* The sources. */
@@ -122,7 +128,8 @@ static struct source *source_of(struct opening *opening,
 		struct source *one = &opening->sources->at[n];
 
 		if (one->at.queue == at.queue && one->at.after == at.after &&
-		    one->at.from_ns == at.from_ns && one->at.stamp == at.stamp)
+		    one->at.from_ns == at.from_ns &&
+		    one->at.stamp == at.stamp && one->at.is_peek == at.is_peek)
 			source = one;
 		else if (one->used_ns < oldest->used_ns)
 			oldest = one;
@@ -269,9 +276,9 @@ static void ask(struct opening *opening, struct petal_client_call *call,
 	opening_ask_disk(
 		opening, call,
 		json_pack("{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:b, s:I}", "op",
-			  "history-read", "name", opening->ring.name, "queue",
-			  (int)call->queue, "after",
-			  (json_int_t)source->at.after, "from_ns",
+			  source->at.is_peek ? "queue-peek" : "history-read",
+			  "name", opening->ring.name, "queue", (int)call->queue,
+			  "after", (json_int_t)source->at.after, "from_ns",
 			  (json_int_t)source->at.from_ns, "row",
 			  (json_int_t)source->name.row, "number",
 			  (json_int_t)source->name.number, "damaged",

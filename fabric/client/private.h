@@ -209,6 +209,9 @@ client_unseen_delay_ns(const struct petal_client_call *take)
 	return take->until == CLIENT_NO_NOTE;
 }
 
+/* The "until" of a read that gets the open messages (protocol/peek.h), and not the history. */
+#define CLIENT_PEEK 0x57u
+
 /*
  * An owner's take has its round in "index" (actors/queue/tenancy.h). A front that has lost such a
  * take on its way to the primary answers CLIENT_TAKE_LOST, and the client repeats it.

@@ -1738,8 +1738,11 @@ command then waits for 20 seconds, and exits with status 1.
 
 The queue _dead_ contains the messages that the pipeline has given up. For each message of this
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
-It shows as many as the ring's memory holds. If there are more, it counts them, and exits with 1.
-These messages stay in the queue, unless you use one of these options:
+It shows them without a lease, also those on disk and those that another program holds. So a listing
+changes nothing, even if it is interrupted. If it cannot show all, it says why, and exits with 1.
+That happens if a program has delayed many of them or given them keys, or beside nodes before 0.4.0,
+where a listing leases them. The following options take the messages instead. They exit with 1 if
+another program holds some:
 
 *--back*
 	Put each message back into the queue in which it failed. There is one exception: a worker

@@ -951,6 +951,11 @@ Only a backup adds _backup_ to a ring:
 	For the client library, at the primary. The reply has the descriptor of a pack with the next
 	message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
 
+*{"op": "queue-peek", "name": S, "queue": N, "after": N}*
+	The same for the messages that are not done yet, in the order of their names. It leases
+	none. In place of the _end_, ERANGE says that delayed or blocked messages on disk were left
+	out. Since 0.4.0.
+
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. You may send this
 	request to any node. Omit _lsn_ at first. The reply has the _lsn_ of the ring's last record,

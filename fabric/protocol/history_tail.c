@@ -188,16 +188,9 @@ static uint8_t *write_entry(const struct petal_primary *p,
 		.flags = PETAL_PACK_STAMPED |
 			 (m->item.is_traced ? PETAL_PACK_TRACED : 0),
 	};
-	uint64_t stamp = petal_primary_stamp(p, m->item.lsn);
-	uint8_t *end = to + history_entry_bytes(&m->item);
 
-	to = mempcpy(mempcpy(to, &entry, sizeof(entry)), &stamp, sizeof(stamp));
-	if (m->item.is_traced)
-		to = mempcpy(to, petal_txn_trace(bytes),
-			     sizeof(struct petal_trace));
-	to = mempcpy(to, bytes, entry.length);
-	memset(to, 0, (size_t)(end - to));
-	return end;
+	return petal_pack_write_stamped(
+		to, &entry, petal_primary_stamp(p, m->item.lsn), bytes);
 }
 
 int history_copy(struct petal_primary *p, const struct history *h,

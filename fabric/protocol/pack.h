@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "actors/queue.h"
 #include "actors/trace.h"
@@ -80,7 +81,7 @@ struct petal_pack_head {
 /* When the message spilled, its key had no older one. */
 #define PETAL_PACK_OLDEST 16u
 #define PETAL_PACK_BLOCK 32u
-/* The stamp of the message (stamps.h) follows the entry's head. Only a history has such entries. */
+/* The stamp of the message (stamps.h) follows the entry's head. Only for histories and peeks. */
 #define PETAL_PACK_STAMPED 0x100u
 
 struct petal_pack_entry {
@@ -172,6 +173,25 @@ static inline const uint8_t *
 petal_pack_payload(const struct petal_pack_entry *entry)
 {
 	return (const uint8_t *)entry + petal_pack_entry_bytes(entry->flags, 0);
+}
+
+/**
+ * petal_pack_write_stamped() - write an entry that has PETAL_PACK_STAMPED, and return its end
+ * @payload: with its trace directly before it, if any, as in a record or a pack
+ */
+static inline uint8_t *
+petal_pack_write_stamped(uint8_t *to, const struct petal_pack_entry *entry,
+			 uint64_t stamp, const uint8_t *payload)
+{
+	uint8_t *end = to + petal_pack_entry_bytes(entry->flags, entry->length);
+	size_t trace = (entry->flags & PETAL_PACK_TRACED) != 0
+			       ? sizeof(struct petal_trace)
+			       : 0;
+
+	to = mempcpy(mempcpy(to, entry, sizeof(*entry)), &stamp, sizeof(stamp));
+	to = mempcpy(to, payload - trace, trace + entry->length);
+	memset(to, 0, (size_t)(end - to));
+	return end;
 }
 
 /** petal_pack_open() - get memory with one user; NULL: there is none */

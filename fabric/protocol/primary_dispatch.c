@@ -551,15 +551,7 @@ static void give_put(struct petal_primary *p,
 		     const struct petal_mpsc_view *view, struct turn *turn,
 		     const struct petal_txn *txn, uint32_t n)
 {
-	const struct petal_record_durable *record = (void *)view->record;
-	const struct petal_queue_item item = {
-		.lsn = record->lsn,
-		.pos = view->pos,
-		.index = n,
-		.offset = PETAL_RECORD_DURABLE_BYTES + txn->puts[n].offset,
-		.length = txn->puts[n].length,
-		.is_traced = txn->puts[n].is_traced,
-	};
+	const struct petal_queue_item item = primary_put_item(view, txn, n);
 	struct petal_queue_terms terms =
 		primary_terms(txn, n, primary_since(p, view, turn->now_ns));
 	bool is_plain = !txn->puts[n].has_terms && txn->puts[n].expires_ns == 0;
@@ -625,12 +617,7 @@ static int give_data(struct petal_primary *p,
 {
 	const struct petal_record_durable *record = (void *)view->record;
 	uint32_t queue = record->queue;
-	struct petal_queue_item item = {
-		.lsn = record->lsn,
-		.pos = view->pos,
-		.offset = PETAL_RECORD_DURABLE_BYTES,
-		.length = view->length - PETAL_RECORD_ENVELOPE_BYTES,
-	};
+	const struct petal_queue_item item = primary_data_item(view);
 
 	if (queue == 0 || view->type >= PETAL_RECORD_TYPE_OURS)
 		return 0;

@@ -610,6 +610,37 @@ static inline bool primary_has_only_states(const struct petal_mpsc_view *view)
 	       head->ack_count == 0;
 }
 
+/* The message of a record that is no TXN. */
+static inline struct petal_queue_item
+primary_data_item(const struct petal_mpsc_view *view)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+
+	return (struct petal_queue_item){
+		.lsn = record->lsn,
+		.pos = view->pos,
+		.offset = PETAL_RECORD_DURABLE_BYTES,
+		.length = view->length - PETAL_RECORD_ENVELOPE_BYTES,
+	};
+}
+
+/* The n-th message of a program's TXN. */
+static inline struct petal_queue_item
+primary_put_item(const struct petal_mpsc_view *view,
+		 const struct petal_txn *txn, uint32_t n)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+
+	return (struct petal_queue_item){
+		.lsn = record->lsn,
+		.pos = view->pos,
+		.index = n,
+		.offset = PETAL_RECORD_DURABLE_BYTES + txn->puts[n].offset,
+		.length = txn->puts[n].length,
+		.is_traced = txn->puts[n].is_traced,
+	};
+}
+
 /* Whether the n-th message of a TXN is a copy that the primary made. */
 static inline bool primary_is_carried(const struct petal_mpsc_view *view,
 				      const struct petal_txn *txn, uint32_t n)

@@ -39,7 +39,7 @@ static uint64_t number_of(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-static bool is_open(const struct daemon_ring *ring)
+bool daemon_history_is_open(const struct daemon_ring *ring)
 {
 	const struct petal_primary *p = &ring->primary;
 
@@ -117,9 +117,10 @@ static int find_leader(const struct daemon_ring *ring, const json_t *request,
 		return refuse(why, -ENOENT, "the ring has no such queue");
 	if (ring->config.queues[i].follows != 0)
 		return explain(ring, (unsigned)i, -ENOENT, why);
-	return is_open(ring) ? i
-			     : refuse(why, -EAGAIN,
-				      "the ring is getting another epoch");
+	return daemon_history_is_open(ring)
+		       ? i
+		       : refuse(why, -EAGAIN,
+				"the ring is getting another epoch");
 }
 
 int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
@@ -231,59 +232,84 @@ int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
  * stamp, it first searches for that record. A task without a client only does this, for a group.
  */
 
-static void answer(struct replica *d, const struct daemon_ring *ring,
-		   const struct daemon_task *task,
-		   const struct petal_pack *pack, int fd)
+/* @after: the reader skips the names up to this one */
+static void answer(struct replica *d, struct daemon_client *client,
+		   uint64_t after, const struct petal_pack *pack, int fd)
 {
-	const struct petal_history_search *search = &task->search;
-	uint64_t floor = petal_history_floor(&ring->primary, task->reader);
 	const struct petal_pack_head *head = (const void *)pack->bytes;
 
-	daemon_clients_answer(
-		d, task->client,
-		json_pack("{s:b, s:I, s:I, s:I}", "ok", 1, "after",
-			  (json_int_t)MAX(search->after, floor), "row",
-			  (json_int_t)head->name.row, "number",
-			  (json_int_t)head->name.number),
-		&fd, 1);
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:I, s:I, s:I}", "ok", 1,
+					"after", (json_int_t)after, "row",
+					(json_int_t)head->name.row, "number",
+					(json_int_t)head->name.number),
+			      &fd, 1);
 }
 
-static int answer_copy(struct replica *d, const struct daemon_ring *ring,
-		       const struct daemon_task *task,
-		       const struct petal_pack *pack)
+int daemon_history_answer(struct replica *d, const struct daemon_ring *ring,
+			  struct daemon_client *client, uint64_t after,
+			  const struct petal_pack *pack)
 {
-	int fd = d->world.programs.share(d, pack->bytes, pack->length);
+	const struct petal_log_marks *marks = ring->primary.log->marks;
+	uint64_t pos =
+		petal_load(&marks->level_pos[PETAL_LEVEL_MEM2], PETAL_RELAXED);
+	int fd;
 
+	/* The primary confirms a put before it dispatches the message. */
+	if (pack == NULL &&
+	    petal_load(&marks->offered_pos, PETAL_RELAXED) < pos)
+		return -EAGAIN;
+	if (pack == NULL) {
+		daemon_clients_answer(d, client,
+				      json_pack("{s:b, s:I}", "ok", 1, "end",
+						(json_int_t)pos),
+				      NULL, 0);
+		return 0;
+	}
+	fd = d->world.programs.share(d, pack->bytes, pack->length);
 	if (fd < 0)
 		return fd;
-	answer(d, ring, task, pack, fd);
+	answer(d, client, after, pack, fd);
 	d->world.programs.close(d, fd);
 	return 0;
+}
+
+static uint64_t after_of(const struct daemon_ring *ring,
+			 const struct daemon_task *task)
+{
+	return MAX(task->search.after,
+		   petal_history_floor(&ring->primary, task->reader));
 }
 
 static int answer_tail(struct replica *d, struct daemon_ring *ring,
 		       const struct daemon_task *task)
 {
-	struct petal_primary *p = &ring->primary;
-	uint64_t pos = petal_load(&p->log->marks->level_pos[PETAL_LEVEL_MEM2],
-				  PETAL_RELAXED);
 	struct petal_pack *pack;
-	int err = petal_history_tail(p, task->reader, &task->search, TAIL_BYTES,
-				     &pack);
+	int err = petal_history_tail(&ring->primary, task->reader,
+				     &task->search, TAIL_BYTES, &pack);
 
-	if (pack != NULL)
-		err = answer_copy(d, ring, task, pack);
-	/* The primary confirms a put before the history gets its message. */
-	else if (err == 0 &&
-		 petal_load(&p->log->marks->offered_pos, PETAL_RELAXED) < pos)
-		err = -EAGAIN;
-	else if (err == 0)
-		daemon_clients_answer(d, task->client,
-				      json_pack("{s:b, s:I}", "ok", 1, "end",
-						(json_int_t)pos),
-				      NULL, 0);
+	if (err == 0)
+		err = daemon_history_answer(d, ring, task->client,
+					    after_of(ring, task), pack);
 	petal_pack_close(pack);
 	return err;
+}
+
+int daemon_history_read_pack(struct replica *d, const struct daemon_ring *ring,
+			     struct daemon_task *task, bool is_far)
+{
+	unsigned count = 0;
+
+	for (const struct daemon_task *at = is_far ? d->packs.waiting
+						   : d->packs.running;
+	     at != NULL; at = at->next)
+		count++;
+	if (count >= TASKS_MAX)
+		return -EAGAIN;
+	daemon_pack_sources(ring, task);
+	return (is_far ? daemon_pack_fetch(d, task) : daemon_pack_run(d, task))
+		       ? 0
+		       : -ENOMEM;
 }
 
 static void was_read(struct replica *d, struct daemon_task *task);
@@ -293,14 +319,7 @@ static int read_head(struct replica *d, const struct daemon_ring *ring,
 		     const struct daemon_task *of, bool is_far)
 {
 	struct daemon_task task = *of;
-	unsigned count = 0;
 
-	for (const struct daemon_task *at = is_far ? d->packs.waiting
-						   : d->packs.running;
-	     at != NULL; at = at->next)
-		count++;
-	if (count >= TASKS_MAX)
-		return -EAGAIN;
 	task.job = (struct daemon_pack_job){
 		.op = DAEMON_PACK_READ,
 		.ring = ring->config.id,
@@ -310,11 +329,7 @@ static int read_head(struct replica *d, const struct daemon_ring *ring,
 		.fd = -1,
 	};
 	task.done = is_far ? was_fetched : was_read;
-	daemon_pack_sources(ring, &task);
-	return (is_far ? daemon_pack_fetch(d, &task)
-		       : daemon_pack_run(d, &task))
-		       ? 0
-		       : -ENOMEM;
+	return daemon_history_read_pack(d, ring, &task, is_far);
 }
 
 static void fail(struct replica *d, struct daemon_ring *ring,
@@ -437,9 +452,12 @@ static void go_on(struct replica *d, struct daemon_ring *ring,
 	else if (found == PETAL_HISTORY_IN_TAIL)
 		err = answer_tail(d, ring, task);
 	else if (found == PETAL_HISTORY_IN_PACK && is_far)
-		err = answer_copy(d, ring, task, task->job.pack);
+		err = daemon_history_answer(d, ring, task->client,
+					    after_of(ring, task),
+					    task->job.pack);
 	else if (found == PETAL_HISTORY_IN_PACK)
-		answer(d, ring, task, task->job.pack, task->job.fd);
+		answer(d, task->client, after_of(ring, task), task->job.pack,
+		       task->job.fd);
 	fail(d, ring, task, err);
 }
 
@@ -467,7 +485,7 @@ static struct daemon_ring *resume(struct replica *d,
 
 	if (task->client != NULL && daemon_task_client(task) == NULL)
 		return NULL;
-	if (is_same && is_open(ring) &&
+	if (is_same && daemon_history_is_open(ring) &&
 	    petal_history_is_kept(&ring->primary, task->reader))
 		return ring;
 	if (task->client != NULL)
@@ -564,7 +582,7 @@ void daemon_history_read(struct replica *d, struct daemon_client *client,
 		   ring->config.queue_count) {
 		daemon_clients_refuse(d, client, -EINVAL,
 				      "the ring has no such queue");
-	} else if (!is_open(ring)) {
+	} else if (!daemon_history_is_open(ring)) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "the ring is getting another epoch");
 	} else if (!petal_history_is_kept(&ring->primary, i)) {

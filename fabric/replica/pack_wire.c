@@ -45,6 +45,7 @@ static void free_task(struct daemon_task *task)
 	petal_pack_close(task->job.pack);
 	free(task->job.survey);
 	free(task->job.rings);
+	petal_peek_close(task->peek);
 	free(task);
 }
 

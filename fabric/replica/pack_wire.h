@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "fabric/protocol/history.h"
+#include "fabric/protocol/peek.h"
 #include "fabric/replica/state.h"
 
 /**
@@ -52,6 +53,7 @@ struct daemon_task {
 	unsigned reader;
 	struct daemon_client *client;
 	uint32_t client_generation;
+	struct petal_peek *peek; /* for peek.c; or NULL */
 	union {
 		struct {
 			struct petal_history_search search;

@@ -18,6 +18,7 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/gaps.h"
 #include "fabric/replica/history.h"
+#include "fabric/replica/peek.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
@@ -525,6 +526,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 	else if (strcmp(op, "history-read") == 0 && name != NULL)
 		daemon_history_read(d, client, daemon_slots_find(d, name),
 				    request);
+	else if (strcmp(op, "queue-peek") == 0 && name != NULL)
+		daemon_peek(d, client, daemon_slots_find(d, name), request);
 	else if (strcmp(op, "stamp") == 0 && name != NULL)
 		on_stamp(d, client, name, request);
 	else if (strcmp(op, "ring-close") == 0 && name != NULL)

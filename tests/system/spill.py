@@ -131,27 +131,76 @@ def polls():
 
 
 def listed():
-    """A listing of dead letters says so if it cannot show those on disk."""
-    def take_dead(*words):
-        return subprocess.run([PETAL, "take", *words, "listed@c/1,c/2,c/3", "dead"], text=True,
-                              capture_output=True, timeout=LIMIT_S, check=False)
+    """A listing shows all dead letters, wherever they wait, and leases none."""
+    def take_dead(*words, place="listed@c/1,c/2,c/3"):
+        return subprocess.run([PETAL, "take", "--names", *words, place, "dead"], text=True,
+                              capture_output=True, timeout=LIMIT_S, check=False,
+                              env={**os.environ, "PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret})
+
+    def listing(*words, **more):
+        ran = take_dead(*words, **more)
+        same(ran.returncode, 0)
+        return ran.stdout.splitlines()
+
+    def numbers(lines):
+        return [int(line.partition("\t")[2][:8]) for line in lines]
 
     until("the ring is created", lambda: nodes.run(
         1, "ring", "create", "listed", "--size", "1M").returncode == 0)
+    key, secret = nodes.add_key("lister", "--take", "listed/dead")
     with client("listed") as one:
-        put(one.queue("dead"), range(2000))
-    ran = take_dead()
-    shown = len(ran.stdout.splitlines())
-    assert ran.returncode == 1 and f"shows only {shown} " in ran.stderr, ran.stderr
-    assert f"the other {2000 - shown}\n" in ran.stderr, ran.stderr
-    ran = take_dead("--follow", "--count", "1900")
-    assert ran.returncode == 1 and "shows only" in ran.stderr, ran.stderr
+        dead = one.queue("dead")
+        put(dead, range(2000))
+        letters = listing()
+        same(numbers(letters), list(range(2000)))
+        same(listing("--follow", "--count", "1900"), letters[:1900])
+        same(listing(place=f"petal://127.0.0.2:{nodes.port}/listed"), letters)
+        held = dead.take_many(1, LIMIT_S)
+        same((held[0].redelivered, listing()), (0, letters))
+        ran = take_dead("--remove", "--count", "1")
+        same((ran.returncode, ran.stdout.splitlines()), (0, letters[1:2]))
+        one.ack(held)
+
+        # Letters move between packs and slots while they are listed.
+        taker = threading.Thread(target=lambda: take(one, "dead", 700))
+        taker.start()
+        while taker.is_alive():
+            shown = listing()
+            same(shown[-1298:], letters[702:])
+            assert numbers(shown) == sorted(set(numbers(shown)))
+        taker.join()
+        del letters[:702]
+
+    # The next primary has more letters than slots, and damaged packs.
+    with client("listed") as one:
+        one.queue("dead").put_many(b"%08d" % n for n in range(2000, 7000))
+    letters += listing()[len(letters):]
+    same(numbers(letters), list(range(702, 7000)))
+    until("all members have the same packs", have_same_packs)
+    lost = led("listed")["primary"]
+    nodes.kill(lost)
+    same(listing(), letters)
+    nodes.start(lost)
+    until("the ring is whole", nodes.is_whole)
+    for path in packs(led("listed")["primary"]):
+        path.write_bytes(path.read_bytes()[:-100])
+    same(listing(), letters)
+
     with client("listed") as one:
         same(len(one.queue("dead").take_many(1, LIMIT_S)), 1)
-        ran = take_dead()
-        assert "shows only" in ran.stderr and "holds 1 more" in ran.stderr, ran.stderr
-    ran = take_dead("--remove")
-    same((ran.returncode, len(ran.stdout.splitlines())), (0, 2000))
+        ran = take_dead("--remove")
+        same((ran.returncode, ran.stdout.splitlines()), (1, letters[1:]))
+        assert "holds 1 more" in ran.stderr, ran.stderr
+    same(listing("--remove", "--follow", "--count", "1"), letters[:1])
+    same(listing(), [])
+    all_packs_go()
+
+    with client("listed") as one:
+        put(one.queue("dead"), range(2000), delay=3600)
+    ran = take_dead()
+    assert ran.returncode == 1 and "on disk, and are delayed" in ran.stderr, ran.stderr
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "listed", "--yes").returncode == 0)
     all_packs_go()
 
 

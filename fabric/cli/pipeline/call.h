@@ -40,7 +40,7 @@ struct cli_call {
 	bool follow;    /* take: wait for more */
 	bool back;      /* take: put back where it was */
 	bool look;      /* take: only show */
-	uint64_t shown; /* take: messages that it leaves leased */
+	uint64_t shown; /* take: messages that it leaves in the queue */
 	bool remove;    /* take: of the dead, too */
 	bool is_dead;
 	bool names;   /* take: and what each is called */

@@ -7,12 +7,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "actors/deadletter.h"
 #include "actors/durable/format.h"
 #include "actors/durable/store.h"
 #include "actors/trace.h"
+#include "fabric/client/private.h"
 #include "fabric/client/tags.h"
 #include "fabric/cli/pipeline/call.h"
 #include "fabric/cli/pipeline/secrets.h"
@@ -31,6 +33,8 @@
 #define WITHHELD                                                              \
 	"messages are ready, but the primary hands out none while it is cut " \
 	"off from the other members"
+
+#define UNREAD "the ring's primary cannot read the next messages yet"
 
 /* The key of the queue. For the dead, all keys that we may read. */
 static struct cli_secrets secrets;
@@ -83,14 +87,14 @@ static void print_ends(const struct petal_ends *ends)
 
 /* Whether the message of a dead letter is for a durable actor. */
 static bool has_kind(const struct petal_output *output,
+		     struct durable_message *ret_message,
 		     char ret_kind[STORE_QUEUE_BYTES])
 {
-	struct durable_message message;
-
-	return durable_message_read(output->bytes, output->length, &message) ==
-		       0 &&
-	       durable_key(message.to, strlen(message.to)) == output->key &&
-	       durable_actor_fault(message.to, ret_kind) == NULL;
+	return durable_message_read(output->bytes, output->length,
+				    ret_message) == 0 &&
+	       durable_key(ret_message->to, strlen(ret_message->to)) ==
+		       output->key &&
+	       durable_actor_fault(ret_message->to, ret_kind) == NULL;
 }
 
 /* Names may have any bytes, and the line is for a terminal. */
@@ -110,6 +114,7 @@ static void print_dead(const struct cli_call *call,
 	time_t seconds = (time_t)(head->time_ns / PETAL_S(1));
 	char when[32], others[64] = "", kind[STORE_QUEUE_BYTES];
 	struct durable_message message;
+	bool is_for_actor = has_kind(output, &message, kind);
 	struct tm tm;
 
 	strftime(when, sizeof(when), "%F %T", localtime_r(&seconds, &tm));
@@ -118,16 +123,14 @@ static void print_dead(const struct cli_call *call,
 			 ", %u lost to dead workers, %u to ended leases",
 			 head->ends.died, head->ends.late);
 	fprintf(stderr, "%s, from %s, %" PRIu32 " %s%s%s: %s", when,
-		has_kind(output, kind) ? kind
+		is_for_actor ? kind
 		: head->queue <= call->plan.pipeline.queue_count
 			? call->plan.pipeline.queues[head->queue - 1].name
 			: "?",
 		head->tries, head->tries == 1 ? "try" : "tries", others,
 		trace_text(trace, ", trace "), head->reason);
 	print_ends(&head->ends);
-	if (has_kind(output, kind) &&
-	    durable_message_read(output->bytes, output->length, &message) ==
-		    0) {
+	if (is_for_actor) {
 		print_name("; for ", message.to);
 		print_name(" ", message.method);
 	}
@@ -415,9 +418,10 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 		    struct petal_output *output)
 {
 	char kind[STORE_QUEUE_BYTES];
+	struct durable_message message;
 	int err;
 
-	if (!has_kind(output, kind)) {
+	if (!has_kind(output, &message, kind)) {
 		err = settle(call, receipt, 1, output, 1, NULL);
 		return err == -ENXIO ? pass_over(call, receipt, NULL) : err;
 	}
@@ -434,7 +438,7 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 	}
 }
 
-/* A message that cannot be shown is not removed. */
+/* A message that cannot be shown is not removed. With call->look, the messages need no leases. */
 static int handle(struct cli_call *call,
 		  const struct petal_client_message *const *taken,
 		  unsigned count)
@@ -531,10 +535,7 @@ static void say_waits(const struct cli_call *call)
 		call->queue_name);
 }
 
-/*
- * Waits until there are enough dead letters to show. It takes none meanwhile, because --back and
- * --remove could not get those.
- */
+/* Waits until there are enough dead letters to show. */
 static int await_letters(struct cli_call *call)
 {
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
@@ -614,10 +615,7 @@ static int take_late(struct cli_call *call)
 	return err;
 }
 
-/*
- * Call this when 'dead' has no more letters for us. Those that are only shown stay leased in the
- * ring's memory, so a longer backlog cannot return from disk.
- */
+/* Call this when 'dead' has no more letters for us. */
 static void say_unseen(struct cli_call *call)
 {
 	const struct petal_queue_counts *counts =
@@ -627,8 +625,8 @@ static void say_unseen(struct cli_call *call)
 	if (call->look && unseen > 0) {
 		fprintf(stderr,
 			"petal take: shows only %" PRIu64
-			" messages of 'dead', because the ring's "
-			"memory holds no more; --back and --remove also reach the other %" PRIu64
+			" messages of 'dead', because a node before 0.4.0 serves the ring; "
+			"--back and --remove also reach the other %" PRIu64
 			"\n",
 			call->shown, unseen);
 		call->refused = true;
@@ -636,12 +634,80 @@ static void say_unseen(struct cli_call *call)
 	if (counts->leased > call->shown) {
 		fprintf(stderr,
 			"petal take: another program holds %" PRIu64
-			" more of 'dead' at the moment\n",
+			" more of 'dead': try again when it has ended\n",
 			counts->leased - call->shown);
+		call->refused = true;
 	}
 }
 
-/* Messages that were only shown go back when the client is closed. */
+/* A read of the letters under way. */
+struct listing {
+	struct petal_client_call read;
+	struct cli_call *call;
+	bool is_over;
+	int err; /* of the output */
+};
+
+static void has_read(struct petal_client_call *read)
+{
+	struct listing *listing = read->context;
+
+	listing->is_over = true;
+	if (read->result > 0)
+		listing->err = handle(listing->call, read->messages,
+				      (unsigned)read->result);
+}
+
+/* Shows the letters without leasing them. Returns -EOPNOTSUPP if the ring's primary cannot. */
+static int list_letters(struct cli_call *call)
+{
+	struct listing listing = {
+		.read = { .size = sizeof(listing.read),
+			  .verb = PETAL_CLIENT_READ,
+			  .until = CLIENT_PEEK,
+			  .queue = call->queue,
+			  .done = has_read,
+			  .context = &listing },
+		.call = call,
+	};
+	uint64_t since_ns = petal_clock_now_ns();
+	bool is_said = false;
+	int err = 1;
+
+	while (call->count > 0 && (err > 0 || err == -ETIMEDOUT)) {
+		listing.is_over = false;
+		listing.read.most = (uint32_t)MIN(call->count, BATCH);
+		listing.read.deadline_ns =
+			err > 0 ? 0 : petal_clock_now_ns() + AGAIN_NS;
+		err = petal_client_start(call->link.client, &listing.read);
+		while (err == 0 && !listing.is_over)
+			petal_client_step(call->link.client, PETAL_CLOCK_NEVER);
+		if (err < 0 || listing.err < 0)
+			return err < 0 ? err : listing.err;
+		err = listing.read.result;
+		if (err != -ETIMEDOUT) {
+			since_ns = petal_clock_now_ns();
+			is_said = false;
+		} else if (look(call, since_ns) == -ECONNABORTED) {
+			return -ECONNABORTED;
+		} else if (!is_patient(call, since_ns)) {
+			fputs("petal take: gives up: " UNREAD "\n", stderr);
+			return -ECONNABORTED;
+		} else if (!is_said &&
+			   petal_clock_has_come(since_ns + ROOM_NS)) {
+			fputs("petal take: waits: " UNREAD "\n", stderr);
+			is_said = true;
+		}
+	}
+	if (err != -ERANGE && err != -EIO)
+		return MIN(err, 0);
+	fprintf(stderr,
+		"petal take: shows only %" PRIu64 " messages of 'dead': %s\n",
+		call->shown, petal_client_why(call->link.client));
+	return -ECONNABORTED;
+}
+
+/* Beside older nodes, a listing leases its messages, which go back when the client is closed. */
 static int take_all(struct cli_call *call)
 {
 	int err;
@@ -650,6 +716,12 @@ static int take_all(struct cli_call *call)
 		return follow(call);
 	call->shown = 0;
 	err = call->follow ? await_letters(call) : 0;
+	if (err == 0 && call->look) {
+		err = list_letters(call);
+		if (err != -EOPNOTSUPP)
+			return err;
+		err = 0;
+	}
 	while (err == 0 && call->count > 0) {
 		err = take_some(call, 0);
 		if (err == 1)

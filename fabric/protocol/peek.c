@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/protocol/peek.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/protocol/shelves_private.h"
+#include "shm/error.h"
+
+/* The limits of one step, which holds up the replicator. A longer message comes alone. */
+#define COPIES_MAX 4096u
+#define COPY_BYTES (1u << 20)
+
+struct petal_peek {
+	unsigned queue;
+	uint64_t after;
+	struct petal_pack_name wanted;
+	bool wants_entries;        /* and not just the head */
+	struct petal_pack **parts; /* checked: heads, and whole packs */
+	uint32_t part_count;
+};
+
+/* A message in a pack, or else in the record at @pos. */
+struct found {
+	uint64_t name, key;
+	const struct petal_pack_entry *entry;
+	struct petal_queue_item item;
+	uint64_t pos;
+};
+
+struct step {
+	struct petal_peek *peek;
+	struct petal_primary *p;
+	uint64_t last; /* messages with a higher name may be missing */
+	uint32_t count;
+	struct found found[2 * COPIES_MAX];
+};
+
+struct petal_peek *petal_peek_open(unsigned queue, uint64_t after)
+{
+	struct petal_peek *peek = malloc(sizeof(*peek));
+
+	if (peek != NULL)
+		*peek = (struct petal_peek){ .queue = queue, .after = after };
+	return peek;
+}
+
+static void drop_parts(struct petal_peek *peek)
+{
+	while (peek->part_count > 0)
+		petal_pack_close(peek->parts[--peek->part_count]);
+}
+
+void petal_peek_close(struct petal_peek *peek)
+{
+	if (peek == NULL)
+		return;
+	drop_parts(peek);
+	free(peek->parts);
+	free(peek);
+}
+
+/* Collecting. */
+
+static int compare_names(const void *a, const void *b)
+{
+	const struct found *x = a, *y = b;
+
+	return (x->name > y->name) - (x->name < y->name);
+}
+
+static void keep_first(struct step *step)
+{
+	qsort(step->found, step->count, sizeof(step->found[0]), compare_names);
+	if (step->count > COPIES_MAX)
+		step->last = MIN(step->last, step->found[COPIES_MAX - 1].name);
+	while (step->count > 0 &&
+	       (step->count > COPIES_MAX ||
+		step->found[step->count - 1].name > step->last))
+		step->count--;
+}
+
+static void add(struct step *step, struct found found, uint64_t lapse_ns)
+{
+	if (found.name <= step->peek->after || found.name > step->last ||
+	    (lapse_ns != 0 && lapse_ns <= step->p->memos.now_ns))
+		return;
+	step->found[step->count++] = found;
+	if (step->count == 2 * COPIES_MAX)
+		keep_first(step);
+}
+
+static void add_item(struct step *step, const struct petal_queue_item *item,
+		     uint64_t pos, uint64_t key, uint64_t lapse_ns)
+{
+	add(step, (struct found){ shelves_name(item), key, NULL, *item, pos },
+	    lapse_ns);
+}
+
+/* Messages in the ring. */
+
+static void add_slots(struct step *step)
+{
+	unsigned i = step->peek->queue;
+	const struct petal_queue *table = &step->p->log->queues[i];
+	uint64_t end = petal_queue_end(table);
+	struct petal_queue_found found;
+
+	for (uint64_t at =
+		     end - MIN(petal_queue_used(table), table->slot_count);
+	     at != end; at++) {
+		if (petal_queue_look(table, at, &found) != -ENOENT)
+			add_item(step, &found.item,
+				 petal_holds_at(&step->p->holds[i], at)->pos,
+				 found.key, found.lapse_ns);
+	}
+}
+
+static void add_aside(struct step *step)
+{
+	const struct petal_aside *aside = &step->p->aside[step->peek->queue];
+
+	for (uint32_t at = 0; at < aside->end; at++) {
+		const struct petal_aside_message *m = &aside->messages[at];
+
+		if (m->item.lsn != 0)
+			add_item(step, &m->item,
+				 petal_holds_at(&aside->holds, at)->pos,
+				 m->terms.key, m->terms.lapse_ns);
+	}
+}
+
+/* Those that an older epoch has carried, and that have found no slot yet. */
+static void add_copies(struct step *step)
+{
+	const struct petal_primary *p = step->p;
+	unsigned i = step->peek->queue;
+
+	for (uint32_t at = p->copies_from[i]; at < p->copies_to[i]; at++) {
+		const struct petal_primary_copy *copy = &p->copies[at];
+
+		add_item(step, &copy->item, copy->item.pos, copy->terms.key,
+			 primary_moment(primary_copied_ns(p, copy),
+					copy->expires_ns));
+	}
+}
+
+static void add_unread(struct step *step, const struct petal_queue_item *item,
+		       struct petal_queue_terms terms)
+{
+	if (!primary_is_done(step->p, step->peek->queue + 1, item))
+		add_item(step, item, item->pos, terms.key, terms.lapse_ns);
+}
+
+/* Returns false if the record is damaged. */
+static bool add_record(struct step *step, const struct petal_mpsc_view *view,
+		       uint32_t first_put)
+{
+	const struct petal_record_durable *record = (void *)view->record;
+	const struct petal_primary *p = step->p;
+	uint32_t queue = step->peek->queue + 1;
+	struct petal_queue_item item;
+	struct petal_txn txn;
+
+	if (view->type != PETAL_RECORD_TYPE_TXN) {
+		item = primary_data_item(view);
+		if (record->queue == queue &&
+		    view->type < PETAL_RECORD_TYPE_OURS)
+			add_unread(step, &item,
+				   (struct petal_queue_terms){ 0 });
+		return true;
+	}
+	if (primary_read_txn(p, view, &txn) < 0)
+		return false;
+	for (uint32_t n = first_put;
+	     n < txn.put_count && !primary_is_carried(view, &txn, 0); n++) {
+		item = primary_put_item(view, &txn, n);
+		if (txn.puts[n].queue == queue && !txn.puts[n].is_dropped)
+			add_unread(
+				step, &item,
+				primary_terms(&txn, n,
+					      primary_since(p, view,
+							    p->memos.now_ns)));
+	}
+	return true;
+}
+
+/* The records that a late queue has yet to read: see primary_dispatch.c. False: one is damaged. */
+static bool add_late(struct step *step)
+{
+	const struct petal_primary *p = step->p;
+	const struct petal_primary_place *place = &p->places[step->peek->queue];
+	struct petal_mpsc_view view;
+
+	if ((p->late >> step->peek->queue & 1) == 0)
+		return true;
+	for (uint64_t pos = place->pos; pos < p->dispatched_pos;
+	     pos = view.end) {
+		uint64_t lsn;
+
+		if (petal_mpsc_peek(&p->log->ring, pos, &view) != 0 ||
+		    view.length < PETAL_RECORD_ENVELOPE_BYTES)
+			return false;
+		lsn = ((const struct petal_record_durable *)view.record)->lsn;
+		if (lsn > step->last >> 8)
+			break;
+		if (lsn >= step->peek->after >> 8 &&
+		    !add_record(step, &view,
+				pos == place->pos ? place->had_puts : 0))
+			return false;
+	}
+	return true;
+}
+
+/* Messages in packs. */
+
+uint32_t petal_peek_wanted(const struct petal_peek *peek,
+			   struct petal_pack_name *ret_name)
+{
+	*ret_name = peek->wanted;
+	return peek->wants_entries ? PETAL_PACK_BYTES_MAX
+				   : sizeof(struct petal_pack_head);
+}
+
+int petal_peek_add(struct petal_peek *peek, struct petal_pack *part)
+{
+	const struct petal_pack_head *head =
+		petal_pack_head(part, peek->wanted);
+	struct petal_pack **parts;
+
+	if (head == NULL ||
+	    ((peek->wants_entries || part->length > sizeof(*head)) &&
+	     !petal_pack_is_whole(part, peek->wanted)))
+		return -PETAL_ECORRUPT;
+	parts = reallocarray(peek->parts, peek->part_count + 1,
+			     sizeof(struct petal_pack *));
+	if (parts == NULL)
+		return -ENOMEM;
+	peek->parts = parts;
+	parts[peek->part_count++] = petal_pack_share(part);
+	return 0;
+}
+
+static const struct petal_pack_head *head_of(const struct petal_pack *part)
+{
+	return (const void *)part->bytes;
+}
+
+/* Returns NULL if the part has to be read. */
+static const struct petal_pack *part_of(struct petal_peek *peek, uint64_t row,
+					uint32_t number, bool with_entries)
+{
+	peek->wanted = (struct petal_pack_name){ row, number, 0 };
+	peek->wants_entries = with_entries;
+	for (uint32_t n = 0; n < peek->part_count; n++) {
+		const struct petal_pack *part = peek->parts[n];
+
+		if (petal_pack_is(head_of(part)->name, peek->wanted) &&
+		    (!with_entries || part->length > sizeof(*head_of(part))))
+			return part;
+	}
+	return NULL;
+}
+
+/* Adds the row's first pack with a message above the position. False: a part has to be read. */
+static bool add_row(struct step *step, const struct petal_note *note)
+{
+	uint32_t from = note->first, to = note->end - 1;
+	const struct petal_pack_entry *entry;
+	const struct petal_pack *part;
+
+	while (from < to) {
+		uint32_t middle = from + (to - from) / 2;
+
+		part = part_of(step->peek, note->row, middle, false);
+		if (part == NULL)
+			return false;
+		if (head_of(part)->high <= step->peek->after)
+			from = middle + 1;
+		else
+			to = middle;
+	}
+	part = part_of(step->peek, note->row, from, true);
+	if (part == NULL)
+		return false;
+	if (from + 1 < note->end)
+		step->last = MIN(step->last, head_of(part)->high);
+	for (uint32_t at = MAX(from == note->first ? note->offset : 0,
+			       (uint32_t)sizeof(struct petal_pack_head));
+	     petal_pack_entry(part, step->peek->wanted, at, &entry) == 0 &&
+	     (entry->flags & PETAL_PACK_BLOCK) == 0;
+	     at +=
+	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length))
+		add(step,
+		    (struct found){ .name = entry->name,
+				    .key = entry->key,
+				    .entry = entry },
+		    shelves_local_ns(step->p, entry->lapse_ns));
+	return true;
+}
+
+static bool is_backlog(const struct step *step, const struct petal_note *note)
+{
+	return petal_note_is_live(note) && !petal_note_is_history(note) &&
+	       note->queue == step->peek->queue + 1;
+}
+
+static bool is_sorted(const struct petal_note *note)
+{
+	return note->kind == PETAL_SHELF_READY || petal_note_is_withdrawn(note);
+}
+
+static bool is_ahead(const struct step *step, const struct petal_note *note)
+{
+	return is_backlog(step, note) && is_sorted(note) &&
+	       note->high > step->peek->after && note->low <= step->last;
+}
+
+/* The lowest row comes first, because its pack usually excludes the others. As add_row(). */
+static bool add_rows(struct step *step)
+{
+	const struct petal_shelves *s = step->p->shelves;
+	const struct petal_note *lowest = NULL;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (is_ahead(step, note) &&
+		    (lowest == NULL || note->low < lowest->low))
+			lowest = note;
+	}
+	if (lowest != NULL && !add_row(step, lowest))
+		return false;
+	keep_first(step);
+	for (unsigned n = 0; n < s->row_count; n++) {
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (note != lowest && is_ahead(step, note) &&
+		    !add_row(step, note))
+			return false;
+	}
+	return true;
+}
+
+static bool has_unsorted_rows(const struct step *step)
+{
+	const struct petal_shelves *s = step->p->shelves;
+
+	for (unsigned n = 0; n < s->row_count; n++) {
+		if (is_backlog(step, &s->rows[n].note) &&
+		    !is_sorted(&s->rows[n].note))
+			return true;
+	}
+	return false;
+}
+
+/* Copying. */
+
+static struct petal_pack_entry entry_of(const struct found *found)
+{
+	bool is_traced = found->entry != NULL ? (found->entry->flags &
+						 PETAL_PACK_TRACED) != 0
+					      : found->item.is_traced;
+
+	return (struct petal_pack_entry){
+		.length = found->entry != NULL ? found->entry->length
+					       : found->item.length,
+		.name = found->name,
+		.key = found->key,
+		.flags = PETAL_PACK_STAMPED |
+			 (is_traced ? PETAL_PACK_TRACED : 0),
+	};
+}
+
+static const uint8_t *bytes_of(const struct petal_primary *p,
+			       const struct found *found)
+{
+	return found->entry != NULL
+		       ? petal_pack_payload(found->entry)
+		       : petal_log_at(p->log,
+				      found->item.pos + found->item.offset);
+}
+
+/* Returns as petal_peek_step(). */
+static int copy(struct step *step, struct petal_pack **ret_pack)
+{
+	uint64_t bytes = sizeof(struct petal_pack_head), whole_pos = UINT64_MAX;
+	struct petal_primary *p = step->p;
+	uint32_t count = 0;
+	uint8_t *to;
+
+	for (; count < step->count && bytes < COPY_BYTES; count++) {
+		const struct found *found = &step->found[count];
+		const struct petal_pack_entry entry = entry_of(found);
+		uint64_t more =
+			petal_pack_entry_bytes(entry.flags, entry.length);
+
+		if (count > 0 && more > COPY_BYTES)
+			break;
+		if (found->entry == NULL &&
+		    !primary_is_whole(p, &found->item, found->pos,
+				      &whole_pos)) {
+			p->damaged = true;
+			return -EAGAIN;
+		}
+		bytes += more;
+	}
+	*ret_pack = petal_pack_open(0, (uint32_t)bytes);
+	if (*ret_pack == NULL)
+		return -ENOMEM;
+	to = mempcpy((*ret_pack)->bytes,
+		     &(struct petal_pack_head){ .count = count },
+		     sizeof(struct petal_pack_head));
+	for (uint32_t n = 0; n < count; n++) {
+		const struct found *found = &step->found[n];
+		const struct petal_pack_entry entry = entry_of(found);
+
+		to = petal_pack_write_stamped(
+			to, &entry, petal_primary_stamp(p, found->name >> 8),
+			bytes_of(p, found));
+	}
+	petal_pack_seal(*ret_pack);
+	return PETAL_PEEK_COPIED;
+}
+
+/* Returns as petal_peek_step(); or -EINTR: the position has moved past expired messages. */
+static int search(struct step *step, struct petal_pack **ret_pack)
+{
+	struct petal_peek *peek = step->peek;
+	const struct petal_primary *p = step->p;
+	const struct shelves_queue *q = &p->shelves->queues[peek->queue];
+
+	step->count = 0;
+	/* The messages of a load have left their row, and have no place until it is visible. */
+	step->last = q->load_pos != 0 && q->load_high > peek->after
+			     ? q->load_low - 1
+			     : UINT64_MAX;
+	if (step->last <= peek->after)
+		return -EAGAIN;
+	if (!add_rows(step))
+		return PETAL_PEEK_READ;
+	add_slots(step);
+	add_aside(step);
+	add_copies(step);
+	if (!add_late(step)) {
+		step->p->damaged = true;
+		return -EAGAIN;
+	}
+	keep_first(step);
+	if (step->count > 0)
+		return copy(step, ret_pack);
+	if (step->last == UINT64_MAX)
+		return has_unsorted_rows(step) ? -ERANGE : PETAL_PEEK_END;
+	peek->after = step->last;
+	drop_parts(peek);
+	return -EINTR;
+}
+
+int petal_peek_step(struct petal_peek *peek, struct petal_primary *p,
+		    struct petal_pack **ret_pack)
+{
+	uint64_t purged_lsn = p->lapse.purged_lsn[peek->queue];
+	struct step *step = malloc(sizeof(*step));
+	int result = -ENOMEM;
+
+	*ret_pack = NULL;
+	if (step == NULL)
+		return result;
+	step->peek = peek;
+	step->p = p;
+	peek->after =
+		MAX(peek->after, petal_pack_message(purged_lsn, UINT8_MAX));
+	do
+		result = search(step, ret_pack);
+	while (result == -EINTR);
+	free(step);
+	return result;
+}

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/peek.h"
+
+#include <errno.h>
+
+#include "fabric/protocol/notes.h"
+#include "fabric/protocol/peek.h"
+#include "fabric/replica/awake.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/history.h"
+#include "fabric/replica/pack_wire.h"
+#include "fabric/replica/packs.h"
+#include "shm/error.h"
+
+static void refuse(struct replica *d, struct daemon_client *client, int err)
+{
+	daemon_clients_refuse(
+		d, client, err,
+		err == -ERANGE
+			? "other messages of the queue are on disk, and are delayed or wait for "
+			  "their keys"
+		: err == -EIO
+			? "no running member has a good copy of the next messages: start all "
+			  "members, or see petal recover"
+		: err == -EAGAIN
+			? "the next messages cannot be read at the moment"
+			: petal_strerror(err));
+}
+
+static void was_read(struct replica *d, struct daemon_task *task);
+static void was_fetched(struct replica *d, struct daemon_task *task);
+
+/* On success, the new task owns the peek. */
+static int read_part(struct replica *d, const struct daemon_ring *ring,
+		     struct daemon_task *of, bool is_far)
+{
+	struct daemon_task task = {
+		.job = { .op = DAEMON_PACK_READ, .ring = ring->config.id },
+		.done = is_far ? was_fetched : was_read,
+		.ticket = of->ticket,
+		.epoch = ring->config.epoch,
+		.client = of->client,
+		.client_generation = of->client_generation,
+		.peek = of->peek,
+	};
+	int err;
+
+	task.job.length = petal_peek_wanted(task.peek, &task.job.name);
+	err = daemon_history_read_pack(d, ring, &task, is_far);
+	if (err == 0)
+		of->peek = NULL;
+	return err;
+}
+
+/* Returns 0 if the client has its answer, or will get it. */
+static int go_on(struct replica *d, struct daemon_ring *ring,
+		 struct daemon_task *task)
+{
+	struct petal_pack *pack;
+	int err = petal_peek_step(task->peek, &ring->primary, &pack);
+
+	if (err == PETAL_PEEK_READ)
+		return read_part(d, ring, task, d->hang.is_hung);
+	if (err >= 0)
+		err = daemon_history_answer(d, ring, task->client, 0, pack);
+	petal_pack_close(pack);
+	return err;
+}
+
+static bool is_needed(const struct daemon_ring *ring,
+		      struct petal_pack_name name)
+{
+	const struct petal_note *note =
+		petal_history_note(&ring->primary, name.row);
+
+	return note != NULL && name.number >= note->first &&
+	       name.number < note->end;
+}
+
+static int use_part(struct replica *d, struct daemon_task *task)
+{
+	struct daemon_ring *ring = daemon_awake_find(d, task->job.ring);
+	int err = task->job.err;
+
+	if (ring == NULL || ring->config.epoch != task->epoch ||
+	    !daemon_history_is_open(ring) || err == -EBUSY)
+		return -EAGAIN;
+	if (err == 0)
+		err = petal_peek_add(task->peek, task->job.pack);
+	/* Consumers may have finished the pack meanwhile. */
+	if (err == 0 || !is_needed(ring, task->job.name))
+		return go_on(d, ring, task);
+	if (err == -ENOMEM)
+		return err;
+	return task->done == was_read ? read_part(d, ring, task, true) : -EIO;
+}
+
+static void was_read(struct replica *d, struct daemon_task *task)
+{
+	/* The program may have made another request meanwhile, whose answer is still due. */
+	json_int_t request_id = task->client->request_id;
+	int err = daemon_task_client(task) == NULL ? 0 : use_part(d, task);
+
+	if (err < 0)
+		refuse(d, task->client, err);
+	task->client->request_id = request_id;
+}
+
+static void was_fetched(struct replica *d, struct daemon_task *task)
+{
+	was_read(d, task);
+	petal_peek_close(task->peek);
+	task->peek = NULL;
+	if (task->job.err == 0 && !d->hang.is_hung)
+		daemon_packs_repair(d, task);
+}
+
+void daemon_peek(struct replica *d, struct daemon_client *client,
+		 struct daemon_ring *ring, const json_t *request)
+{
+	json_int_t queue =
+		json_integer_value(json_object_get(request, "queue"));
+	json_int_t after =
+		json_integer_value(json_object_get(request, "after"));
+	struct daemon_task task = {
+		.ticket = (uint64_t)client->request_id,
+		.client = client,
+		.client_generation = client->generation,
+	};
+	int err = -EAGAIN;
+
+	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
+		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				      "this node is not the ring's primary");
+		return;
+	}
+	if (queue < 1 || queue > ring->config.queue_count || after < 0 ||
+	    ring->config.queues[queue - 1].follows != 0 ||
+	    ring->config.queues[queue - 1].has_state) {
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"expected a position, and a queue that follows none and has no states");
+		return;
+	}
+	if (daemon_history_is_open(ring)) {
+		task.peek =
+			petal_peek_open((unsigned)queue - 1, (uint64_t)after);
+		err = task.peek == NULL ? -ENOMEM : go_on(d, ring, &task);
+		petal_peek_close(task.peek);
+	}
+	if (err < 0)
+		refuse(d, client, err);
+}
