@@ -23,6 +23,9 @@
  *   A message with two of them is a suspect, and runs only while the process has no other turn.
  *   So only the cause loses more leases, and becomes a dead letter. After the loss of one worker,
  *   the others go on at full speed.
+ * - A message hangs one replacement after the other, and is always the first in its queue. So a new
+ *   worker delays a message whose lease has expired, and serves the backlog first. Older workers
+ *   do not, because that would prolong the takeover from a lost host.
  * - A long turn keeps a suspect from being alone. After one lease, the suspect runs beside it. A
  *   death in such a shared run is not held against the suspect, but doubles its next wait. The
  *   worker begins no turn meanwhile, so the wait finally outlasts the long turns. A shared run that
@@ -70,6 +73,9 @@
 #define TAKE_NS PETAL_MS(10) /* the work of one take */
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 #define PAUSE_NS PETAL_MS(100)
+/* A new worker gives the backlog a head start over messages whose leases have expired. */
+#define NEW_NS PETAL_S(1)
+#define BACKLOG_NS PETAL_MS(250)
 #define ABSTAIN_NS PETAL_MS(20)
 #define LOOK_NS \
 	PETAL_MS(10) /* between looks at the other workers of the process */
@@ -1301,6 +1307,11 @@ static void line_up(struct turn *turn)
 		give_back(turn, PAUSE_NS, -ECANCELED);
 		return;
 	}
+	if (turn->taken.ends.last[0].kind == PETAL_END_LATE &&
+	    petal_clock_now_ns() < turn->kind->new_ns) {
+		give_back(turn, BACKLOG_NS, -ECANCELED);
+		return;
+	}
 	if (!is_suspect(turn)) {
 		TAILQ_INSERT_TAIL(&worker->ready, turn, link);
 		return;
@@ -1899,6 +1910,7 @@ int petal_durable_add(struct petal_durable *durable,
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*own = (struct kind){ .settings = *kind,
 			      .durable = durable,
+			      .new_ns = petal_clock_now_ns() + NEW_NS,
 			      .cost_ns = TAKE_NS };
 	TAILQ_INIT(&own->orphans);
 	own->settings.name = strcpy(own->name, kind->name);

@@ -289,8 +289,9 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	The *command* is a program that serves these kinds of durable actors, or any kinds. It keeps
 	running, and opens the pipeline's ring by its name. *petal run* restarts it, and scales it
 	by the messages of these kinds. A process whose turn outlasts its lease by *silence_ms* is
-	killed and started again. So are all processes if they have worked, and then take no waiting
-	message for that time.
+	killed and started again. It gets only about a second during a stop, or while messages wait
+	and no other turn finishes. All processes are restarted if they have worked, and then take
+	no waiting message for *silence_ms*.
 
 	After SIGTERM, a process may finish its turns within their leases, and then has *timeout_ms*
 	and 10 seconds to exit. A program under a script gets the signal when that script has

@@ -43,6 +43,10 @@ class Counter(Actor, lease=1, tries=2):
                 print(os.getpid(), file=hung)
             time.sleep(1000)
 
+    def stall(self):
+        open(HOME + "/stalled", "w").close()
+        time.sleep(1000)
+
     def fill(self):
         self.text = "x" * 500000
 
@@ -154,6 +158,10 @@ def has_ended(pid):
         return True
 
 
+def started():
+    return {int(path.name[8:]) for path in pathlib.Path().glob("started-*")}
+
+
 def rogue_pid():
     path = pathlib.Path("rogue")
     until("the rogue tells its pid", lambda: path.exists() and path.read_text())
@@ -254,9 +262,6 @@ class Run(unittest.TestCase):
             self.assertEqual(sorted(copies.stdout.split()), ["1", "2", "3"], copies.stderr)
 
     def test_only_the_process_that_hangs_is_replaced(self):
-        def started():
-            return {int(path.name[8:]) for path in pathlib.Path().glob("started-*")}
-
         pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "2000\ncount = 2"))
         with self.running("shop.pipeline") as shop:
             until("two processes have started", lambda: len(started()) == 2)
@@ -267,6 +272,21 @@ class Run(unittest.TestCase):
             shop.ask("counter", "a").add()
             self.assertEqual({pid for pid in first if not os.path.exists(f"/proc/{pid}")},
                              {int(pathlib.Path("hung").read_text())})
+
+    def test_message_that_hangs_all_workers_keeps_nobody_waiting_for_silence_ms(self):
+        pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "1000000\ncount = 2"))
+        with self.running("shop.pipeline") as shop:
+            self.assertRaises(DeadLetterError, shop.ask("counter", "a").stall)
+            self.assertEqual(shop.ask("counter", "b").add()[0], 1)
+
+    def test_stop_does_not_wait_for_a_turn_whose_lease_has_ended(self):
+        pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "1000000\ncount = 1"))
+        with self.running("shop.pipeline") as shop:
+            shop.send("counter", "a").stall()
+            until("the turn begins", pathlib.Path("stalled").exists)
+            self.process.terminate()
+            self.process.wait(LIMIT_S)
+        self.assertIn("has not ended a turn", self.log.read_text())
 
     def test_long_lease_of_another_turn_does_not_hide_a_hang(self):
         pathlib.Path("shop.pipeline").write_text(

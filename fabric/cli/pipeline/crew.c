@@ -189,11 +189,11 @@ bool cli_crew_is_parked(const struct cli_crew *crew)
 	return crew->parked_ns != 0 && crew->count == 0;
 }
 
-void cli_crew_kill(struct cli_crew *crew)
+void cli_crew_signal(struct cli_crew *crew, int number)
 {
 	for (unsigned i = 0; i < crew->count; i++)
 		petal_supervisor_signal(crew->supervisor, crew->children[i],
-					SIGKILL);
+					number);
 }
 
 void cli_crew_rest(struct cli_crew *crew)

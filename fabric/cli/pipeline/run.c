@@ -49,6 +49,7 @@
 #include "fabric/cli/pipeline/secrets.h"
 #include "fabric/cli/pipeline/serving.h"
 #include "fabric/cli/pipeline/spans.h"
+#include "fabric/cli/pipeline/warden.h"
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
@@ -803,8 +804,10 @@ static struct petal_queue_counts watch_server(struct run *run, unsigned i,
 	if (cli_serving_hangs(&run->serving[i], crew, &counts, FIT_NS)) {
 		fail("worker '%s' takes no more messages, and is started again",
 		     crew->worker->name);
-		cli_crew_kill(crew);
+		cli_crew_signal(crew, SIGKILL);
 	}
+	if (run->serving[i].is_stalled)
+		cli_crew_signal(crew, CLI_WARDEN_HURRY);
 	if (cli_serving_kinds(CLI_PLAN_ALL_KINDS, &run->link.look) != 0)
 		run->kinds_ns = 0;
 	if (run->kinds_ns != 0 && now_ns >= run->kinds_ns) {

@@ -48,6 +48,9 @@ struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 		sum.leased += counts->leased;
 		sum.done += counts->done;
 	}
+	serving->is_stalled = serving->ready > 0 && sum.ready > 0 &&
+			      sum.done == serving->done;
+	serving->ready = sum.ready;
 	if (sum.leased > processes) {
 		sum.ready += sum.leased - processes;
 		sum.leased = processes;

@@ -19,8 +19,10 @@
 
 /* The history of one such worker, as petal run has seen it. It begins with zeros. */
 struct cli_serving {
-	uint32_t served;   /* bit N: queue N + 1 has had a turn */
-	uint64_t done;     /* turns, at the last look */
+	uint32_t served; /* bit N: queue N + 1 has had a turn */
+	uint64_t done;   /* turns, at the last look */
+	uint64_t ready;  /* messages, at the last look */
+	bool is_stalled; /* messages were ready at the last two looks, and no turn has ended between them */
 	uint64_t still_ns; /* how long messages have waited without any turn */
 	bool has_worked;   /* the present processes */
 	unsigned ended;    /* processes of the crew, at the last look */
@@ -31,6 +33,8 @@ uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look);
 
 /**
  * cli_serving_counts() - the counts of a worker's kinds, as if each process had one turn at a time
+ *
+ * Call it once for each look, because it updates is_stalled.
  *
  * With "*", a kind that has never had a turn is left out: its name may be a sender's mistake.
  */

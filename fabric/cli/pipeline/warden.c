@@ -45,6 +45,7 @@ struct warden {
 	bool is_drained; /* all servers that may have a turn are known */
 	bool has_failed; /* the stop began with a hang, or with the child's end */
 	bool has_killed;
+	bool is_hurried;          /* since the last tick */
 	uint64_t idle_ns;         /* in a stop, since the last turn */
 	uint64_t busy_ns;         /* with turns after a failure */
 	uint64_t follow_ns;       /* what is left of FOLLOW_NS */
@@ -183,15 +184,21 @@ static void drain(struct warden *warden, bool has_failed)
 			    PETAL_SEQ_CST(DRAIN));
 }
 
-static void kill_hung(struct warden *warden, const struct server *server)
+/* Kills the servers whose turns have outlasted their leases by more than @grace_ns. */
+static void kill_late(struct warden *warden, uint64_t grace_ns)
 {
-	fprintf(stderr,
-		"petal run: process %d of worker '%s' has not ended a turn long "
-		"after its lease, and is killed\n",
-		server->pid, warden->worker->name);
-	drain(warden, true);
-	warden->has_killed = true;
-	kill(server->pid, SIGKILL);
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		if (warden->late_ns[i] <= grace_ns)
+			continue;
+		fprintf(stderr,
+			"petal run: process %d of worker '%s' has not ended a turn "
+			"within its lease, and is killed\n",
+			warden->owners[i]->pid, warden->worker->name);
+		drain(warden, true);
+		warden->late_ns[i] = 0;
+		warden->has_killed = true;
+		kill(warden->owners[i]->pid, SIGKILL);
+	}
 }
 
 static void tick(struct warden *warden, uint64_t now_ns)
@@ -215,12 +222,12 @@ static void tick(struct warden *warden, uint64_t now_ns)
 		warden->late_ns[i] = has_turn && now_ns >= due_ns
 					     ? warden->late_ns[i] + TICK_NS
 					     : 0;
-		if (!has_turn ||
-		    warden->late_ns[i] <= warden->worker->silence_ns)
-			continue;
-		warden->late_ns[i] = 0;
-		kill_hung(warden, warden->owners[i]);
 	}
+	/* The first tick may come while the ring still accepts the result. */
+	kill_late(warden, warden->is_hurried || warden->is_stopping
+				  ? TICK_NS
+				  : warden->worker->silence_ns);
+	warden->is_hurried = false;
 }
 
 /* A late server is spared as long as its parent, which might only start another one. */
@@ -282,13 +289,15 @@ static void reap(struct warden *warden)
 
 static void await_end(struct warden *warden, const sigset_t *signals)
 {
-	uint64_t tick_ns = petal_clock_now_ns() + TICK_NS, now_ns;
+	uint64_t now_ns = petal_clock_now_ns(), tick_ns = now_ns + TICK_NS;
 
 	while (warden->idle_ns <= cli_crew_grace_ns(warden->worker)) {
 		const struct timespec pause = petal_clock_timespec(
-			warden->is_stopping ? STOP_LOOK_NS : TICK_NS);
+			warden->is_stopping ? STOP_LOOK_NS : tick_ns - now_ns);
+		int number = sigtimedwait(signals, NULL, &pause);
 
-		if (sigtimedwait(signals, NULL, &pause) == SIGTERM)
+		warden->is_hurried |= number == CLI_WARDEN_HURRY;
+		if (number == SIGTERM)
 			drain(warden, false);
 		reap(warden);
 		if (warden->awaited_count == 0)
@@ -335,6 +344,7 @@ int cli_warden_run(const struct petal_pipeline_worker *worker,
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGTERM);
 	sigaddset(&signals, SIGCHLD);
+	sigaddset(&signals, CLI_WARDEN_HURRY);
 	sigprocmask(SIG_BLOCK, &signals, NULL);
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	cli_remains_watch();

@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_CLI_PIPELINE_WARDEN_H
 #define PETAL_FABRIC_CLI_PIPELINE_WARDEN_H
 
+#include <signal.h>
+
 #include "actors/pipeline.h"
 #include "fabric/cli/pipeline/board.h"
 
@@ -9,7 +11,9 @@
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
  *
  * The servers are the processes of the command that show the leases of their turns
- * (actors/durable/watch.h). The warden kills one whose turn outlasts its lease by silence_ms, and
+ * (actors/durable/watch.h). A server is late when its turn has outlasted its lease, so that its
+ * result would be refused. The warden kills a late server as soon as anything waits for it: a stop,
+ * or messages (CLI_WARDEN_HURRY). Otherwise it allows silence_ms, because a restart costs time. It
  * signals no other process while a turn runs. Such a kill, the end of the command, and the warden's
  * own SIGTERM all begin the same stop:
  *
@@ -24,6 +28,9 @@
  *
  * A server that the warden has seen does not outlive it.
  */
+
+/* From petal run, while messages wait and no turn ends. A process that is still starting ignores it. */
+#define CLI_WARDEN_HURRY SIGURG
 
 /**
  * cli_warden_run() - run a line of the shell; SIGTERM must be blocked

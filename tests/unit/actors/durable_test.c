@@ -1389,6 +1389,31 @@ TEST(death__costs_a_message_one_try)
 	end_of(&asked, 0);
 }
 
+#ifdef SIMULATED
+TEST(worker__that_replaces_a_hung_one_serves_the_waiting_messages_first)
+{
+	const struct petal_kind kind = { .lease_ns = PETAL_S(1),
+					 .in_flight = 1 };
+	static struct asked hangs, asked;
+
+	begin(&hangs, CALL(.to = "cell/hangs", .method = "park"));
+	for (unsigned i = 0; i < 5; i++) {
+		start(1, kind);
+		UNTIL(parked != NULL);
+		assert_true(i == 0 || asked.has_ended);
+		members[1].is_frozen = true;
+		pass(PETAL_S(2));
+		begin(&asked, CALL(.to = "cell/other", .method = "get"));
+		pass(PETAL_S(1));
+		petal_durable_abandon(members[1].durable);
+		parked = NULL;
+	}
+	start(1, kind);
+	end_of(&asked, 0);
+	end_of(&hangs, -EOWNERDEAD);
+}
+#endif
+
 /* Leaves a message that has lost two leases, and so has to run alone. */
 static void make_suspect(struct asked *asked)
 {
@@ -3269,6 +3294,7 @@ int main(int argc, char **argv)
 		CASE(message__that_sleeping_workers_have_had_is_no_dead_letter),
 		CASE(id__holds_when_a_repetition_outwaits_the_first_answer),
 		CASE(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout),
+		CASE(worker__that_replaces_a_hung_one_serves_the_waiting_messages_first),
 		CASE(suspect__waits_one_lease_at_most_for_a_long_turn),
 		CASE(suspect__is_not_blamed_for_deaths_beside_a_long_turn),
 		CASE(suspect__that_hangs_the_threads_of_a_process_is_a_dead_letter),
