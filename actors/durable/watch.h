@@ -29,6 +29,7 @@ struct durable_watch {
 		is_busy; /* it has messages that its end would cost a try */
 	struct petal_u32
 		is_draining; /* from the supervisor: begin no more turns */
+	struct petal_u32 has_stepped; /* the program's start is over */
 };
 
 static inline struct flock durable_watch_lock(unsigned slot)

@@ -1632,11 +1632,13 @@ static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 
 static void show_work(const struct worker *worker)
 {
-	if (worker->watch != NULL)
-		petal_store(&worker->watch->is_busy,
-			    is_draining(worker) ? !worker_is_idle(worker)
-						: !TAILQ_EMPTY(&worker->held),
-			    PETAL_SEQ_CST(DRAIN));
+	if (worker->watch == NULL)
+		return;
+	petal_store(&worker->watch->has_stepped, 1, PETAL_RELAXED);
+	petal_store(&worker->watch->is_busy,
+		    is_draining(worker) ? !worker_is_idle(worker)
+					: !TAILQ_EMPTY(&worker->held),
+		    PETAL_SEQ_CST(DRAIN));
 }
 
 /* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */

@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 
 from checks import Failed, until
@@ -61,6 +62,8 @@ class Dreamer(Actor, lease=1000):
         while not os.path.exists(HOME + "/enough"):
             await asyncio.sleep(0.05)
 
+while "slow" in sys.argv and not os.path.exists("enough"):
+    time.sleep(0.05)
 os.chdir("/")
 Actors("shop").serve(Counter, *[Dreamer] * ("dreams" in sys.argv))
 """
@@ -287,6 +290,22 @@ class Run(unittest.TestCase):
             self.process.terminate()
             self.process.wait(LIMIT_S)
         self.assertIn("has not ended a turn", self.log.read_text())
+
+    def test_process_that_starts_slowly_is_not_blamed_for_the_work_of_another(self):
+        pathlib.Path("shop.pipeline").write_text(
+            PIPELINE.replace("shop.py", "shop.py slow\ncount = 1"))
+        with self.running("shop.pipeline") as shop:
+            first = until("the process has started", started)
+            nodes = {"PETAL_DIRS": ",".join(map(str, pathlib.Path.cwd().glob("*.petals/?")))}
+            with subprocess.Popen([sys.executable, "shop.py"], env=os.environ | nodes) as other:
+                try:
+                    shop.ask("counter", "a").add()
+                finally:
+                    other.terminate()
+            shop.send("counter", "a").add()
+            time.sleep(4)  # twice silence_ms
+            pathlib.Path("enough").touch()
+            self.assertIn(shop.ask("counter", "a").add()[1], first)
 
     def test_long_lease_of_another_turn_does_not_hide_a_hang(self):
         pathlib.Path("shop.pipeline").write_text(

@@ -2,6 +2,7 @@
 #include "fabric/cli/pipeline/board.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -91,19 +92,22 @@ void cli_board_read(struct cli_board *board, const char *worker,
 	}
 }
 
-/* Each process has a byte of its own, beyond all that is written. */
-static off_t first_of(unsigned worker)
+enum subject { BUSY, STARTED };
+
+#define PIDS ((off_t)1 << 31)
+
+/* Each process has a byte of its own for each subject, beyond all that is written. */
+static off_t first_of(unsigned worker, enum subject subject)
 {
-	return (off_t)(worker + 1) << 32;
+	return (2 * (off_t)(worker + 1) + subject) * PIDS;
 }
 
-void cli_board_say_busy(const struct cli_board *board, unsigned worker,
-			bool is_busy)
+static void say(const struct cli_board *board, off_t first, bool is_so)
 {
 	const struct flock lock = {
-		.l_type = is_busy ? F_RDLCK : F_UNLCK,
+		.l_type = is_so ? F_RDLCK : F_UNLCK,
 		.l_whence = SEEK_SET,
-		.l_start = first_of(worker) + getpid(),
+		.l_start = first + getpid(),
 		.l_len = 1,
 	};
 
@@ -111,8 +115,8 @@ void cli_board_say_busy(const struct cli_board *board, unsigned worker,
 	fcntl(board->segment.fd, F_SETLK, &lock);
 }
 
-/* The kernel names any one of them. */
-static unsigned count_locks(int fd, off_t begin, off_t end)
+/* The kernel names any one of them. Each owner gets the signal @number, unless that is 0. */
+static unsigned count_locks(int fd, off_t begin, off_t end, int number)
 {
 	struct flock lock = {
 		.l_type = F_WRLCK,
@@ -124,12 +128,34 @@ static unsigned count_locks(int fd, off_t begin, off_t end)
 	if (begin == end || fcntl(fd, F_GETLK, &lock) < 0 ||
 	    lock.l_type == F_UNLCK)
 		return 0;
-	return 1 + count_locks(fd, begin, lock.l_start) +
-	       count_locks(fd, lock.l_start + 1, end);
+	if (number != 0 && lock.l_pid > 0)
+		kill(lock.l_pid, number);
+	return 1 + count_locks(fd, begin, lock.l_start, number) +
+	       count_locks(fd, lock.l_start + 1, end, number);
+}
+
+void cli_board_say_busy(const struct cli_board *board, unsigned worker,
+			bool is_busy)
+{
+	say(board, first_of(worker, BUSY), is_busy);
 }
 
 unsigned cli_board_busy(const struct cli_board *board, unsigned worker)
 {
-	return count_locks(board->segment.fd, first_of(worker),
-			   first_of(worker + 1));
+	off_t first = first_of(worker, BUSY);
+
+	return count_locks(board->segment.fd, first, first + PIDS, 0);
+}
+
+void cli_board_say_started(const struct cli_board *board, unsigned worker)
+{
+	say(board, first_of(worker, STARTED), true);
+}
+
+unsigned cli_board_started(const struct cli_board *board, unsigned worker,
+			   int number)
+{
+	off_t first = first_of(worker, STARTED);
+
+	return count_locks(board->segment.fd, first, first + PIDS, number);
 }

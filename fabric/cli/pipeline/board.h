@@ -20,6 +20,7 @@
  * Of a message that its worker has acknowledged first, no queue says that it is worked on.
  * So who does that locks a byte of the board: the kernel forgets it with its process.
  * A warden (warden.h) takes that lock while it only finishes the turns of a failed command.
+ * It takes a second lock once its command has begun to serve.
  *
  * Ordering:
  *    [POST]  post stores count (release) -> read loads count (acquire)
@@ -75,5 +76,15 @@ void cli_board_say_busy(const struct cli_board *board, unsigned worker,
 
 /** cli_board_busy() - how many other processes say so, of those at this place */
 unsigned cli_board_busy(const struct cli_board *board, unsigned worker);
+
+/** cli_board_say_started() - this process has finished its start, until it ends */
+void cli_board_say_started(const struct cli_board *board, unsigned worker);
+
+/**
+ * cli_board_started() - how many other processes say so, of those at this place
+ * @number: a signal for each of them; 0: none
+ */
+unsigned cli_board_started(const struct cli_board *board, unsigned worker,
+			   int number);
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/cli/pipeline/crew.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -187,13 +186,6 @@ int cli_crew_poll(struct cli_crew *crew, uint64_t now_ns)
 bool cli_crew_is_parked(const struct cli_crew *crew)
 {
 	return crew->parked_ns != 0 && crew->count == 0;
-}
-
-void cli_crew_signal(struct cli_crew *crew, int number)
-{
-	for (unsigned i = 0; i < crew->count; i++)
-		petal_supervisor_signal(crew->supervisor, crew->children[i],
-					number);
 }
 
 void cli_crew_rest(struct cli_crew *crew)

@@ -81,9 +81,6 @@ int cli_crew_poll(struct cli_crew *crew, uint64_t now_ns);
 /** cli_crew_is_parked() - whether that leaves nobody who works */
 bool cli_crew_is_parked(const struct cli_crew *crew);
 
-/** cli_crew_signal() - send a signal to all; those that it ends are started again */
-void cli_crew_signal(struct cli_crew *crew, int number);
-
 /** cli_crew_rest() - ask all to end, until they are needed again */
 void cli_crew_rest(struct cli_crew *crew);
 

@@ -801,13 +801,15 @@ static struct petal_queue_counts watch_server(struct run *run, unsigned i,
 		crew->count);
 
 	crew->failed = cli_board_busy(&run->board, i);
-	if (cli_serving_hangs(&run->serving[i], crew, &counts, FIT_NS)) {
+	if (cli_serving_hangs(&run->serving[i], crew,
+			      cli_board_started(&run->board, i, 0), &counts,
+			      FIT_NS)) {
 		fail("worker '%s' takes no more messages, and is started again",
 		     crew->worker->name);
-		cli_crew_signal(crew, SIGKILL);
+		cli_board_started(&run->board, i, SIGKILL);
 	}
 	if (run->serving[i].is_stalled)
-		cli_crew_signal(crew, CLI_WARDEN_HURRY);
+		cli_board_started(&run->board, i, CLI_WARDEN_HURRY);
 	if (cli_serving_kinds(CLI_PLAN_ALL_KINDS, &run->link.look) != 0)
 		run->kinds_ns = 0;
 	if (run->kinds_ns != 0 && now_ns >= run->kinds_ns) {

@@ -59,17 +59,22 @@ struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 }
 
 bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
+		       unsigned started,
 		       const struct petal_queue_counts *counts,
 		       uint64_t period_ns)
 {
 	bool works = counts->leased > 0 || counts->done > serving->done;
+	/* The counts include the work of any process, so only a warden knows the end of a start. */
+	bool had_chance = started > 0 && started == serving->started;
 
-	/* A new process may take any time for its start. */
+	/* A program that serves none of the waiting kinds is not restarted again and again. */
 	serving->has_worked = (serving->has_worked || works) &&
 			      crew->ended == serving->ended && crew->count > 0;
 	serving->done = counts->done;
 	serving->ended = crew->ended;
-	serving->still_ns = works || counts->ready == 0 || !serving->has_worked
+	serving->started = started;
+	serving->still_ns = works || counts->ready == 0 ||
+					    !serving->has_worked || !had_chance
 				    ? 0
 				    : serving->still_ns + period_ns;
 	if (serving->still_ns < crew->worker->silence_ns)

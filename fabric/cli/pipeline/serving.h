@@ -26,6 +26,7 @@ struct cli_serving {
 	uint64_t still_ns; /* how long messages have waited without any turn */
 	bool has_worked;   /* the present processes */
 	unsigned ended;    /* processes of the crew, at the last look */
+	unsigned started;  /* likewise */
 };
 
 /** cli_serving_kinds() - a bit for each queue of @look that is among the names of @actors */
@@ -45,12 +46,14 @@ struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 
 /**
  * cli_serving_hangs() - whether processes that have worked now leave all messages waiting
+ * @started: processes of @crew that have finished their start; only they can be blamed
  * @counts: from cli_serving_counts()
  * @period_ns: the usual time between two calls, so that an outage of the ring does not count
  *
  * It is true once, after the worker's silence_ms, and then not before new work was seen.
  */
 bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
+		       unsigned started,
 		       const struct petal_queue_counts *counts,
 		       uint64_t period_ns);
 

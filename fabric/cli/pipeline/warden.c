@@ -40,7 +40,8 @@ struct warden {
 	struct server servers[DURABLE_WATCH_SLOTS]; /* that live */
 	unsigned server_count;
 	pid_t child;
-	int status; /* of the child */
+	int status;       /* of the child */
+	bool has_started; /* a server, as the board says */
 	bool is_stopping;
 	bool is_drained; /* all servers that may have a turn are known */
 	bool has_failed; /* the stop began with a hang, or with the child's end */
@@ -217,6 +218,12 @@ static void tick(struct warden *warden, uint64_t now_ns)
 			petal_load(&warden->slots[i].due_ns, PETAL_RELAXED);
 		bool has_turn = due_ns != 0 && warden->owners[i] != NULL;
 
+		if (petal_load(&warden->slots[i].has_stepped, PETAL_RELAXED) !=
+			    0 &&
+		    !warden->has_started) {
+			warden->has_started = true;
+			cli_board_say_started(warden->board, warden->place);
+		}
 		if (has_turn && now_ns < due_ns)
 			warden->idle_ns = 0;
 		warden->late_ns[i] = has_turn && now_ns >= due_ns

@@ -29,8 +29,8 @@
  * A server that the warden has seen does not outlive it.
  */
 
-/* From petal run, while messages wait and no turn ends. A process that is still starting ignores it. */
-#define CLI_WARDEN_HURRY SIGURG
+/* From petal run, while messages wait and no turn ends. */
+#define CLI_WARDEN_HURRY SIGUSR1
 
 /**
  * cli_warden_run() - run a line of the shell; SIGTERM must be blocked
