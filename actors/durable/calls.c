@@ -522,12 +522,15 @@ static void on_check(struct store_call *call, int result, const char *why)
 	request->is_getting = false;
 	if (result == -ENOBUFS) {
 		request->is_decided = true;
-		set_error(request, -EDQUOT,
-			  "the message for '%s' was not sent, because the ring "
-			  "has no room for more ids: it keeps each for five "
-			  "minutes, with its answer. Try again later, or "
-			  "give the ring more memory",
-			  request->to);
+		set_error(
+			request, -EDQUOT,
+			"the message for '%s' was not sent, because the ring "
+			"has no room for more ids: its budget is nearly full, "
+			"and it keeps each id with its answer for five "
+			"minutes, read or not. One long answer can take "
+			"that room. Try again later, delete states, or give "
+			"the ring more memory",
+			request->to);
 	}
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
 	if (request->is_decided || request->is_cancelled)
