@@ -97,6 +97,8 @@
 #define BATCH_NS \
 	PETAL_S(1) /* so long a batch waits for room before it is split */
 #define CUT_BYTES 4096u
+#define NO_BUDGET \
+	"the budget for states is full: delete some, or resize the ring"
 #define DOUBLINGS_MAX \
 	13u /* of a suspect's wait; LEASE_MAX_NS must not overflow */
 
@@ -790,7 +792,10 @@ static void refuse(struct turn *turn, int err, const char *why)
 				"petal_durable: a turn of a '%s' was refused, and its message is "
 				"a dead letter: %s\n",
 				turn->kind->name, why);
-		turn_spoil(turn, 0, "%s", why);
+		/* The store's sentence is too long for a dead letter. */
+		turn_spoil(turn, 0, "%s",
+			   err == -EDQUOT && !turn->public.is_ask ? NO_BUDGET
+								  : why);
 		if (seal(turn, err == -EDQUOT ? err : -EREMOTEIO))
 			commit_alone(turn);
 	} else if (turn->refusals == 2 && !is_passing(err) &&

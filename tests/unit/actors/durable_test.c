@@ -10,6 +10,7 @@
 
 #include <poll.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "actors/deadletter.h"
@@ -2403,6 +2404,26 @@ TEST(budget__is_not_held_by_an_answer_that_was_read)
 	}
 }
 
+TEST(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter)
+{
+	int log = memfd_create("log", MFD_CLOEXEC), usual = dup(STDERR_FILENO);
+	char line[512] = "";
+
+	use_ring("logged");
+	start(1, (struct petal_kind){ .state_bytes = 4000 });
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	dup2(log, STDERR_FILENO);
+	ask("cell/0", "tell", "cell/new");
+	UNTIL(pread(log, line, sizeof(line) - 1, 0) > 0);
+	dup2(usual, STDERR_FILENO);
+	close(usual);
+	close(log);
+	assert_non_null(strstr(line, "a turn of a 'cell' was refused"));
+	assert_non_null(strstr(line, "budget"));
+	UNTIL(members[1].durable->worker.kinds->held == 0);
+	expect_dead("cell/new", "add", "or resize the ring");
+}
+
 /* Each dead letter is a quarter of the ring, so it has to spill. */
 TEST(dead_letters__of_the_longest_message_do_not_fill_the_ring)
 {
@@ -3336,6 +3357,7 @@ int main(int argc, char **argv)
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__is_not_held_by_an_answer_that_was_read),
+		CASE(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter),
 		CASE(dead_letters__of_the_longest_message_do_not_fill_the_ring),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
 		CASE(budget__that_has_no_room_for_a_result_repeats_no_run_with_one_try),
