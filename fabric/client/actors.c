@@ -31,6 +31,7 @@
 #include "fabric/client/private.h"
 #include "fabric/client/tags.h"
 #include "fabric/protocol/states.h"
+#include "fabric/ring/pass.h"
 #include "shm/error.h"
 
 #define PAUSE_NS PETAL_MS(40)
@@ -47,8 +48,6 @@ static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 		      STORE_QUEUES_MAX == PETAL_LOG_QUEUES_MAX &&
 		      STORE_BRIEF_NS == PETAL_STATES_BRIEF_NS,
 	      "the store has the limits of a client");
-
-#define COMMIT_SLACK_BYTES 256u
 
 enum stage { WAITING, CANCELLED, STARTED, REFUSED };
 
@@ -75,6 +74,7 @@ struct cluster {
 
 	struct petal_client_call setup;
 	bool is_setting_up;
+	bool doubts_limit; /* commits wait for the next look */
 	uint64_t looks;    /* that have begun */
 	uint64_t pause_ns; /* no setup begins before this time */
 	char *request;
@@ -360,18 +360,32 @@ static uint32_t exceeded_length(const struct cluster *cluster,
 {
 	const uint64_t most = petal_client_length_max(cluster->client);
 
-	for (uint32_t i = 0;
-	     most > COMMIT_SLACK_BYTES && i < call->output_count; i++) {
+	for (uint32_t i = 0; most > RING_PASS_BYTES && i < call->output_count;
+	     i++) {
 		const struct store_output *output = &call->outputs[i];
 		const bool is_send = output->effect == STORE_SEND;
 		const uint32_t head = is_send ? PETAL_DEADLETTER_HEAD_BYTES : 0;
 
 		if ((is_send || output->effect == STORE_PUT) &&
 		    output->length > most - head &&
-		    output->length <= most + COMMIT_SLACK_BYTES)
+		    output->length <= most + RING_PASS_BYTES)
 			return (uint32_t)(most - head);
 	}
 	return 0;
+}
+
+/*
+ * The ring may have been resized, so a message is too long only after a look that began later.
+ * Further commits wait behind it, to keep their order.
+ */
+static bool awaits_limit(struct cluster *cluster, const struct store_call *call,
+			 bool is_seen)
+{
+	if (call->verb != STORE_COMMIT)
+		return false;
+	cluster->doubts_limit |= !is_seen &&
+				 exceeded_length(cluster, call) != 0;
+	return cluster->doubts_limit;
 }
 
 /* Returns false if the call has to wait for the queue @ret_lacked. */
@@ -431,7 +445,8 @@ static void cluster_start(struct store *store, struct store_call *call)
 	struct cluster *cluster = cluster_of(store);
 	struct queue lacked;
 
-	if (is_for_client(call) && pass(cluster, call, &lacked))
+	if (is_for_client(call) && !awaits_limit(cluster, call, false) &&
+	    pass(cluster, call, &lacked))
 		return;
 	/* The queue of a message that this store has put is missing only after its deletion. */
 	if (call->verb == STORE_FATE) {
@@ -502,6 +517,10 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 	const char *ring = petal_client_ring(cluster->client);
 	bool is_seen = call->word < cluster->looks;
 
+	if (awaits_limit(cluster, call, is_seen)) {
+		*ret_lacked = (struct queue){ .name = "" };
+		return false;
+	}
 	if (is_for_client(call) && pass(cluster, call, ret_lacked))
 		return true;
 	if (call->verb == STORE_DROP) {
@@ -718,6 +737,7 @@ static void on_look(struct petal_client_call *setup)
 			fail_waiting(cluster, setup->result, setup->why);
 		return;
 	}
+	cluster->doubts_limit = false;
 	TAILQ_CONCAT(&calls, &cluster->waiting, link);
 	while ((call = TAILQ_FIRST(&calls)) != NULL) {
 		TAILQ_REMOVE(&calls, call, link);

@@ -17,6 +17,7 @@
 #include "fabric/protocol/size.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/attach.h"
+#include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "fabric/txn.h"
@@ -30,11 +31,6 @@ static_assert(PETAL_BATCH_MAX <= PETAL_TXN_ACKS_MAX &&
 
 /* How long a program sleeps before it asks whether the node is alive. */
 #define ALIVE_NS PETAL_MS(10)
-/*
- * How much longer a message may become when it is passed on, or given up. A
- * taker must not have a message that does not fit into a record any more.
- */
-#define PASS_BYTES 256u
 /* The first and the longest pause before all nodes are asked again. */
 #define FIND_NS PETAL_MS(1)
 #define FIND_MAX_NS PETAL_MS(20)
@@ -382,7 +378,7 @@ static uint32_t record_length_max(const struct petal_ring *ring)
 
 uint32_t petal_ring_length_max(const struct petal_ring *ring)
 {
-	return record_length_max(ring) - PASS_BYTES;
+	return record_length_max(ring) - RING_PASS_BYTES;
 }
 
 static uint64_t accepted_sequence(const struct petal_ring *ring)

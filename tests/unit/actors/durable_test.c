@@ -2424,6 +2424,46 @@ TEST(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter)
 	expect_dead("cell/new", "add", "or resize the ring");
 }
 
+TEST(send__of_an_idle_handle_has_the_limit_of_the_resized_ring)
+{
+	static char text[1 << 16], request[256];
+	static struct asked sent[2];
+	const uint64_t end_ns = petal_clock_now_ns() + PETAL_S(120);
+	const struct petal_client_call resize = { .size = sizeof(resize),
+						  .verb = PETAL_CLIENT_ASK,
+						  .deadline_ns = end_ns,
+						  .request = request };
+	struct petal_client_call call;
+	struct petal_client *client;
+	uint32_t most;
+
+	use_ring("resized");
+	tell("cell/x", "digit", "1");
+	assert_ok(petal_client_open(ring_address(), NULL, NEVER, &client));
+	most = petal_client_length_max(client);
+	snprintf(
+		request, sizeof(request),
+		"{\"op\":\"ring-resize\",\"name\":\"%s\",\"data_bytes\":1048576}",
+		petal_client_ring(client));
+	/* The request is repeated until its answer says that the change is complete. */
+	do {
+		poll(NULL, 0, 20);
+		assert_true(petal_clock_now_ns() < end_ns);
+		call = resize;
+	} while (petal_client_run(client, &call) < 0 ||
+		 strstr(call.answer, "\"done\":true") == NULL);
+	petal_client_close(client);
+	memset(text, ' ', most);
+	text[0] = '2';
+	for (unsigned i = 0; i < 2; i++)
+		begin(&sent[i],
+		      CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/x",
+			   .method = "digit", .bytes = i == 0 ? text : "3"));
+	end_of(&sent[0], 0);
+	start_plain(1);
+	assert_string_equal(ask("cell/x", "get", ""), "123");
+}
+
 /* Each dead letter is a quarter of the ring, so it has to spill. */
 TEST(dead_letters__of_the_longest_message_do_not_fill_the_ring)
 {
@@ -3358,6 +3398,7 @@ int main(int argc, char **argv)
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__is_not_held_by_an_answer_that_was_read),
 		CASE(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter),
+		CASE(send__of_an_idle_handle_has_the_limit_of_the_resized_ring),
 		CASE(dead_letters__of_the_longest_message_do_not_fill_the_ring),
 		CASE(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later),
 		CASE(budget__that_has_no_room_for_a_result_repeats_no_run_with_one_try),
