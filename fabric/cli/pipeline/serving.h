@@ -22,7 +22,7 @@ struct cli_serving {
 	uint32_t served; /* bit N: queue N + 1 has had a turn */
 	uint64_t done;   /* turns, at the last look */
 	uint64_t ready;  /* messages, at the last look */
-	bool is_stalled; /* messages were ready at the last two looks, and no turn has ended between them */
+	bool is_stalled; /* messages wait, and no turn has ended since the look before */
 	uint64_t still_ns; /* how long messages have waited without any turn */
 	bool has_worked;   /* the present processes */
 	unsigned ended;    /* processes of the crew, at the last look */
