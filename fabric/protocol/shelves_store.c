@@ -502,13 +502,43 @@ static uint32_t flags_of(const struct petal_aside_message *message)
 	       (message->had_slot ? PETAL_PACK_HAD_SLOT : 0);
 }
 
+static bool fits_load(const struct petal_primary *p,
+		      const struct petal_queue_item *item)
+{
+	return primary_cost(item) + LOAD_BYTES <= p->log->ring.length_max;
+}
+
+bool petal_shelves_need_longer_records(const struct petal_primary *p)
+{
+	struct petal_queue_found found;
+
+	if (p->log->ring.length_max + PETAL_RECORD_HEADER_BYTES >=
+	    PETAL_LOG_RECORD_BYTES_MAX)
+		return false;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		const struct petal_queue *table = &p->log->queues[i];
+		const struct petal_aside *aside = &p->aside[i];
+
+		for (uint32_t at = 0; at < table->slot_count; at++) {
+			if (petal_queue_look(table, at, &found) != -ENOENT &&
+			    !fits_load(p, &found.item))
+				return true;
+		}
+		for (uint32_t at = 0; at < aside->end; at++) {
+			if (aside->messages[at].item.lsn != 0 &&
+			    !fits_load(p, &aside->messages[at].item))
+				return true;
+		}
+	}
+	return false;
+}
+
 bool shelves_may_pack(const struct petal_primary *p, unsigned i,
 		      const struct petal_aside_message *message)
 {
 	return message->history.holder == 0 &&
 	       message->item.lsn > p->lapse.purged_lsn[i] &&
-	       primary_cost(&message->item) + LOAD_BYTES <=
-		       p->log->ring.length_max;
+	       fits_load(p, &message->item);
 }
 
 /* Returns the same as shelves_order() for the message's entry. */

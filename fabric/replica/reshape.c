@@ -686,8 +686,9 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 	return err < 0 ? err : propose_size(ring, &config, has_budget, ret_why);
 }
 
-/* Doubles a ring in which compaction cannot make room for the consumers (protocol/room.h). */
-static void grow(struct replica *d, struct daemon_ring *ring)
+/* Doubles a ring of any kind that would otherwise stop its users. @trouble: for the log */
+static void grow(struct replica *d, struct daemon_ring *ring,
+		 const char *trouble)
 {
 	struct petal_ring_config config = ring->config;
 	char why[DAEMON_RESHAPE_WHY_BYTES];
@@ -699,18 +700,14 @@ static void grow(struct replica *d, struct daemon_ring *ring)
 	if (check_size(&config, why) == 0 &&
 	    check_growth(ring, config.data_bytes, false, why) == 0 &&
 	    propose_size(ring, &config, false, why) > 0) {
-		replica_say(
-			d, DAEMON_WARNING,
-			"ring '%s' has no room for its consumers, so petald "
-			"doubles its size",
-			config.name);
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s' %s, so petald doubles its size",
+			    config.name, trouble);
 	} else if (!ring->said_jam) {
 		ring->said_jam = true;
-		replica_say(
-			d, DAEMON_WARNING,
-			"ring '%s' has no room for its consumers, and cannot "
-			"grow: %s",
-			config.name, why);
+		replica_say(d, DAEMON_WARNING,
+			    "ring '%s' %s, and cannot grow: %s", config.name,
+			    trouble, why);
 	}
 }
 
@@ -972,7 +969,16 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	struct petal_primary *primary = &ring->primary;
 
 	if (primary->carry.compaction.is_jammed && d->now_ns >= ring->grow_ns)
-		grow(d, ring);
+		grow(d, ring, "has no room for its consumers");
+	/* An automatic ring grows for any clog: see sizing.c. */
+	if (ring->config.full_order == 0 &&
+	    petal_shelves_are_clogged(primary) &&
+	    d->now_ns >= reshape->search_ns) {
+		reshape->search_ns = d->now_ns + REST_NS;
+		if (petal_shelves_need_longer_records(primary))
+			grow(d, ring,
+			     "is full, and has a message that is too long to spill");
+	}
 	if (primary->shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
 		petal_shrink_end(primary);

@@ -204,6 +204,26 @@ def listed():
     all_packs_go()
 
 
+def overlong():
+    """A dead letter may be longer than the longest put. Producers must not wait for it."""
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "overlong", "--size", "1M").returncode == 0)
+    with client("overlong") as one:
+        queue, dead = one.queue("overlong"), one.queue("dead")
+        longest = one.look()["length_max"]
+        for n in range(8):
+            queue.put(bytes([n]) * longest)
+            queue.take(LIMIT_S).forward("dead", bytes([n]) * (longest + 128))
+        put(queue, range(2000))
+        same(take(one, "overlong", 2000), list(range(2000)))
+        for n in range(8):
+            letters = dead.take_many(1, LIMIT_S)
+            same(bytes(letters[0].data), bytes([n]) * (longest + 128))
+            one.ack(letters)
+    assert led("overlong")["data_bytes"] <= 4 << 20
+    all_packs_go()
+
+
 def blocked():
     """Delayed messages and the followers of a leased key let other messages pass."""
     with create("blocked") as one:
@@ -941,8 +961,8 @@ try:
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "listed", "blocked", "backup", "watched",
-                               "mirrored", "overtaken", "rotten", "full", "passed"]:
+        for case in chosen or ["faults", "polls", "listed", "overlong", "blocked", "backup",
+                               "watched", "mirrored", "overtaken", "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
