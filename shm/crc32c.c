@@ -104,7 +104,7 @@ static uint32_t path_table(uint32_t state, const uint8_t *bytes, size_t length)
 #define TARGET_SSE42 __attribute__((target("sse4.2,pclmul")))
 
 /*
- * There are streams of two lengths. Long ones need fewer joins, and short ones
+ * There are streams of three lengths. Long ones need fewer joins, and short ones
  * leave less for the single stream at the end.
  *
  * To move a state past n bytes, multiply it by x^(8 * n). The carry-less
@@ -118,6 +118,9 @@ static uint32_t path_table(uint32_t state, const uint8_t *bytes, size_t length)
 #define SHORT_BYTES 256
 #define SHORT_PAST_1 0xb9e02b86 /* x^(8 * 256 - 33) */
 #define SHORT_PAST_2 0xdd7e3b0c /* x^(8 * 512 - 33) */
+#define TINY_BYTES 64
+#define TINY_PAST_1 0x9e4addf8 /* x^(8 * 64 - 33) */
+#define TINY_PAST_2 0x0d3b6092 /* x^(8 * 128 - 33) */
 
 TARGET_SSE42 static inline uint64_t multiply(uint64_t state, uint32_t factor)
 {
@@ -168,6 +171,11 @@ TARGET_SSE42 static uint32_t path_sse42(uint32_t state32, const uint8_t *bytes,
 		state = three_streams(state, bytes, SHORT_BYTES, SHORT_PAST_1,
 				      SHORT_PAST_2);
 		bytes += 3 * SHORT_BYTES;
+	}
+	for (; length >= 3 * TINY_BYTES; length -= 3 * TINY_BYTES) {
+		state = three_streams(state, bytes, TINY_BYTES, TINY_PAST_1,
+				      TINY_PAST_2);
+		bytes += 3 * TINY_BYTES;
 	}
 	for (; length >= 8; bytes += 8, length -= 8)
 		state = _mm_crc32_u64(state, load_word(bytes));
