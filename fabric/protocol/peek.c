@@ -233,8 +233,8 @@ int petal_peek_add(struct petal_peek *peek, struct petal_pack *part)
 	    ((peek->wants_entries || part->length > sizeof(*head)) &&
 	     !petal_pack_is_whole(part, peek->wanted)))
 		return -PETAL_ECORRUPT;
-	parts = reallocarray(peek->parts, peek->part_count + 1,
-			     sizeof(struct petal_pack *));
+	parts = realloc(peek->parts,
+			(peek->part_count + 1) * sizeof(struct petal_pack *));
 	if (parts == NULL)
 		return -ENOMEM;
 	peek->parts = parts;
