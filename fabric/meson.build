@@ -75,20 +75,8 @@ subdir('net')
 
 node_deps = [inih_dep, jansson_dep, net_dep, sodium_dep, threads_dep]
 
-# A round of a node's loop calls hundreds of short functions, mostly with cold caches. These
-# options save the jumps through the PLT, and let hot.ld put the functions side by side.
-hot_args = cc.get_supported_arguments(
-  '-ffunction-sections', '-fno-plt', '-fno-semantic-interposition')
-hot_file = files('hot.ld')
-hot_link_args = []
-# Not every linker knows the script's INSERT.
-if cc.get_linker_id() == 'ld.bfd'
-  hot_link_args = ['-Wl,-T,' + meson.current_source_dir() / 'hot.ld']
-endif
-
 node_static = static_library('petalith-node-core',
   node_sources,
-  c_args: hot_args,
   include_directories: root_inc,
   dependencies: node_deps,
   pic: true,
@@ -99,8 +87,8 @@ libpetalith_node = shared_library('petalith-node',
   link_with: libpetalith,
   include_directories: root_inc,
   dependencies: node_deps,
-  link_args: exports + hot_link_args,
-  link_depends: exports_file + hot_file,
+  link_args: exports,
+  link_depends: exports_file,
   version: soversion,
   soversion: soversion,
   install_rpath: lib_rpath,
@@ -243,7 +231,7 @@ fabric_deps = node_deps + [libfabric_dep, raft_dep, uring_dep, uv_dep]
 
 fabric_static = static_library('petalith-fabric-core',
   fabric_sources,
-  c_args: craft_args + hot_args,
+  c_args: craft_args,
   include_directories: root_inc,
   dependencies: fabric_deps,
   pic: true,
@@ -254,8 +242,8 @@ libpetalith_fabric = shared_library('petalith-fabric',
   link_with: [libpetalith_node, libpetalith],
   include_directories: root_inc,
   dependencies: fabric_deps,
-  link_args: exports + hot_link_args,
-  link_depends: exports_file + hot_file,
+  link_args: exports,
+  link_depends: exports_file,
   version: soversion,
   soversion: soversion,
   install_rpath: lib_rpath,
@@ -382,7 +370,7 @@ replica_sources = files(
 replica_dep = declare_dependency(
   link_with: static_library('petalith-replica',
     replica_sources,
-    c_args: program_args + hot_args,
+    c_args: program_args,
     include_directories: root_inc,
     dependencies: jansson_dep,
     build_by_default: false),
@@ -611,12 +599,12 @@ absent = [
 if with_petald
   petald = executable('petald',
     petald_sources,
-    c_args: program_args + hot_args,
+    c_args: program_args,
     dependencies: [replica_dep, fabric_dep, router_dep],
     link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
-      '-Wl,--as-needed'] + hot_link_args,
+      '-Wl,--as-needed'],
     # petald starts the front, so a build of petald includes it.
-    link_depends: absent + [petal_front] + hot_file,
+    link_depends: absent + [petal_front],
     # The second folder serves an installed copy that was moved.
     install_rpath: ':'.join([absent_dir, '$ORIGIN/../libexec/petalith', bin_rpath]).strip(':'),
     install: true)
