@@ -90,8 +90,8 @@
  *    place.c      chooses the nodes of a ring
  *    queues.c     adds a queue to a ring that exists
  *    gaps.c       gives up the packs of a history that all nodes have lost
- *    peek.c       copies of a queue's open messages, for a listing without leases
  *    history.c    requests that change and read histories
+ *    peek.c       copies of a queue's open messages, for a listing without leases
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
  *    failback.c   gives a ring back to the primary that it had before a failure
