@@ -6,20 +6,10 @@
 #include <string.h>
 
 #include "fabric/protocol/shelves_private.h"
-#include "shm/error.h"
 
 /* The limits of one step, which holds up the replicator. A longer message comes alone. */
 #define COPIES_MAX 4096u
 #define COPY_BYTES (1u << 20)
-
-struct petal_peek {
-	unsigned queue;
-	uint64_t after;
-	struct petal_pack_name wanted;
-	bool wants_entries;        /* and not just the head */
-	struct petal_pack **parts; /* checked: heads, and whole packs */
-	uint32_t part_count;
-};
 
 /* A message in a pack, or else in the record at @pos. */
 struct found {
@@ -36,30 +26,6 @@ struct step {
 	uint32_t count;
 	struct found found[2 * COPIES_MAX];
 };
-
-struct petal_peek *petal_peek_open(unsigned queue, uint64_t after)
-{
-	struct petal_peek *peek = malloc(sizeof(*peek));
-
-	if (peek != NULL)
-		*peek = (struct petal_peek){ .queue = queue, .after = after };
-	return peek;
-}
-
-static void drop_parts(struct petal_peek *peek)
-{
-	while (peek->part_count > 0)
-		petal_pack_close(peek->parts[--peek->part_count]);
-}
-
-void petal_peek_close(struct petal_peek *peek)
-{
-	if (peek == NULL)
-		return;
-	drop_parts(peek);
-	free(peek->parts);
-	free(peek);
-}
 
 /* Collecting. */
 
@@ -214,33 +180,6 @@ static bool add_late(struct step *step)
 }
 
 /* Messages in packs. */
-
-uint32_t petal_peek_wanted(const struct petal_peek *peek,
-			   struct petal_pack_name *ret_name)
-{
-	*ret_name = peek->wanted;
-	return peek->wants_entries ? PETAL_PACK_BYTES_MAX
-				   : sizeof(struct petal_pack_head);
-}
-
-int petal_peek_add(struct petal_peek *peek, struct petal_pack *part)
-{
-	const struct petal_pack_head *head =
-		petal_pack_head(part, peek->wanted);
-	struct petal_pack **parts;
-
-	if (head == NULL ||
-	    ((peek->wants_entries || part->length > sizeof(*head)) &&
-	     !petal_pack_is_whole(part, peek->wanted)))
-		return -PETAL_ECORRUPT;
-	parts = realloc(peek->parts,
-			(peek->part_count + 1) * sizeof(struct petal_pack *));
-	if (parts == NULL)
-		return -ENOMEM;
-	peek->parts = parts;
-	parts[peek->part_count++] = petal_pack_share(part);
-	return 0;
-}
 
 static const struct petal_pack_head *head_of(const struct petal_pack *part)
 {
@@ -453,7 +392,7 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 	if (step->last == UINT64_MAX)
 		return has_unsorted_rows(step) ? -ERANGE : PETAL_PEEK_END;
 	peek->after = step->last;
-	drop_parts(peek);
+	petal_peek_drop_parts(peek);
 	return -EINTR;
 }
 

@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PEEK_H
 #define PETAL_FABRIC_PROTOCOL_PEEK_H
 
+#include <stdlib.h>
+
 #include "fabric/protocol/pack.h"
 
 /**
@@ -20,22 +22,44 @@
  */
 
 struct petal_primary;
-struct petal_peek;
+
+/* Begin with the first two fields, and zeros. The caller owns the parts and their array. */
+struct petal_peek {
+	unsigned queue; /* from 0 on */
+	uint64_t after;
+	struct petal_pack_name wanted;
+	bool wants_entries;        /* and not just the head */
+	struct petal_pack **parts; /* checked: heads, and whole packs */
+	uint32_t part_count;
+};
 
 enum petal_peek_result {
 	PETAL_PEEK_END,
 	PETAL_PEEK_COPIED,
-	PETAL_PEEK_READ, /* the step needs petal_peek_wanted() */
+	PETAL_PEEK_READ, /* the step needs the wanted part */
 };
 
-/** petal_peek_open() - @queue: from 0 on. Return: NULL if there is no memory */
-struct petal_peek *petal_peek_open(unsigned queue, uint64_t after);
-/** petal_peek_close() - @peek may be NULL */
-void petal_peek_close(struct petal_peek *peek);
+static inline void petal_peek_drop_parts(struct petal_peek *peek)
+{
+	while (peek->part_count > 0)
+		petal_pack_close(peek->parts[--peek->part_count]);
+}
+
+/** petal_peek_close() - free a peek from malloc(), with its parts; @peek may be NULL */
+static inline void petal_peek_close(struct petal_peek *peek)
+{
+	if (peek == NULL)
+		return;
+	petal_peek_drop_parts(peek);
+	free(peek->parts);
+	free(peek);
+}
 
 /**
  * petal_peek_step() - copy the first messages above the position
  * @ret_pack: for PETAL_PEEK_COPIED, a pack with the name 0 and with stamps, as of a history
+ *
+ * The library does not export it, so petald calls it as primary->peek().
  *
  * Return: enum petal_peek_result, or one of these:
  *
@@ -43,14 +67,8 @@ void petal_peek_close(struct petal_peek *peek);
  *    -ERANGE    as PETAL_PEEK_END, but packs that are left out have messages
  *    -ENOMEM
  */
-int petal_peek_step(struct petal_peek *peek, struct petal_primary *primary,
-		    struct petal_pack **ret_pack);
-
-/** petal_peek_wanted() - the pack to read. Return: the most bytes that are needed from its start */
-uint32_t petal_peek_wanted(const struct petal_peek *peek,
-			   struct petal_pack_name *ret_name);
-
-/** petal_peek_add() - share the wanted bytes. Return: 0, -PETAL_ECORRUPT or -ENOMEM */
-int petal_peek_add(struct petal_peek *peek, struct petal_pack *part);
+__attribute__((visibility("hidden"))) int
+petal_peek_step(struct petal_peek *peek, struct petal_primary *primary,
+		struct petal_pack **ret_pack);
 
 #endif

@@ -14,6 +14,7 @@
 #include "fabric/protocol/dedup.h"
 #include "fabric/protocol/delays.h"
 #include "fabric/protocol/past.h"
+#include "fabric/protocol/peek.h"
 #include "fabric/protocol/quota.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
@@ -413,6 +414,11 @@ struct petal_primary {
 	struct petal_primary_owner owners[PETAL_LOG_OWNERS];
 	uint32_t owners_end;       /* no owner from here on was ever attached */
 	struct petal_times *times; /* of the messages; NULL: no memory for it */
+	/* The ring is clogged, and has a message that can spill only in a larger one. */
+	bool needs_longer_records;
+	/* petal_peek_step() */
+	int (*peek)(struct petal_peek *peek, struct petal_primary *primary,
+		    struct petal_pack **ret_pack);
 	struct petal_primary_counts counts;
 };
 

@@ -24,6 +24,7 @@ int primary_open_shelves(struct petal_primary *p)
 		s->queues[i].later.kind = PETAL_SHELF_LATER;
 	}
 	p->shelves = s;
+	p->peek = petal_peek_step;
 	return 0;
 }
 
@@ -451,6 +452,7 @@ static void watch_clog(struct petal_primary *p, uint64_t now_ns)
 
 	if (!waits_for_backlog(p)) {
 		s->clog_ns = 0;
+		p->needs_longer_records = false;
 		return;
 	}
 	/* Takers that finish a whole ring meanwhile only slow their producers down. */
@@ -459,8 +461,12 @@ static void watch_clog(struct petal_primary *p, uint64_t now_ns)
 		s->clog_ns = now_ns + SHELVES_GROW_NS;
 		s->clog_pos = p->accepted.pos;
 	}
-	if (now_ns < s->clog_ns)
+	if (now_ns < s->clog_ns) {
 		shelves_wake(p, s->clog_ns);
+	} else if (now_ns >= s->lengths_ns) {
+		s->lengths_ns = now_ns + SHELVES_GROW_NS;
+		p->needs_longer_records = shelves_need_longer_records(p);
+	}
 }
 
 bool petal_shelves_are_clogged(const struct petal_primary *p)

@@ -114,13 +114,6 @@ bool petal_shelves_need_epoch(const struct petal_primary *primary);
  */
 bool petal_shelves_are_clogged(const struct petal_primary *primary);
 
-/**
- * petal_shelves_need_longer_records() - whether a message can spill only in a larger ring
- *
- * A result or a dead letter may exceed the longest put. The function looks at all messages.
- */
-bool petal_shelves_need_longer_records(const struct petal_primary *primary);
-
 /** petal_shelves_pack() - get an unfinished pack by its name, or NULL */
 struct petal_pack *petal_shelves_pack(const struct petal_primary *primary,
 				      struct petal_pack_name name);

@@ -317,7 +317,8 @@ struct petal_shelves {
 
 	/* When the ring counts as clogged, or 0; and the log's end when the wait began. */
 	uint64_t clog_ns, clog_pos;
-	uint64_t wanted_ns; /* since when producers wait; 0: they do not */
+	uint64_t lengths_ns; /* the next look for a message that is too long */
+	uint64_t wanted_ns;  /* since when producers wait; 0: they do not */
 	/* The same without a pack in flight, and without a record after this position. */
 	uint64_t halted_ns, halted_pos;
 	/* The same in an overfull ring whose trim stays at this position. */
@@ -825,6 +826,8 @@ struct shelves_reader *shelves_merge_reader(const struct petal_shelves *s,
 
 /* shelves_store.c */
 
+/* Whether a result or dead letter can spill only in a larger ring. It looks at all messages. */
+bool shelves_need_longer_records(const struct petal_primary *p);
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
 int shelves_store(struct petal_primary *p, uint64_t now_ns);
 /* Names and seals a pack that extends @row, or begins a row, and lets the members store it. */

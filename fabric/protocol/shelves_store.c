@@ -508,7 +508,7 @@ static bool fits_load(const struct petal_primary *p,
 	return primary_cost(item) + LOAD_BYTES <= p->log->ring.length_max;
 }
 
-bool petal_shelves_need_longer_records(const struct petal_primary *p)
+bool shelves_need_longer_records(const struct petal_primary *p)
 {
 	struct petal_queue_found found;
 

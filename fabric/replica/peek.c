@@ -45,7 +45,10 @@ static int read_part(struct replica *d, const struct daemon_ring *ring,
 	};
 	int err;
 
-	task.job.length = petal_peek_wanted(task.peek, &task.job.name);
+	task.job.name = task.peek->wanted;
+	task.job.length = task.peek->wants_entries
+				  ? PETAL_PACK_BYTES_MAX
+				  : sizeof(struct petal_pack_head);
 	err = daemon_history_read_pack(d, ring, &task, is_far);
 	if (err == 0)
 		of->peek = NULL;
@@ -57,7 +60,7 @@ static int go_on(struct replica *d, struct daemon_ring *ring,
 		 struct daemon_task *task)
 {
 	struct petal_pack *pack;
-	int err = petal_peek_step(task->peek, &ring->primary, &pack);
+	int err = ring->primary.peek(task->peek, &ring->primary, &pack);
 
 	if (err == PETAL_PEEK_READ)
 		return read_part(d, ring, task, d->hang.is_hung);
@@ -65,6 +68,26 @@ static int go_on(struct replica *d, struct daemon_ring *ring,
 		err = daemon_history_answer(d, ring, task->client, 0, pack);
 	petal_pack_close(pack);
 	return err;
+}
+
+/* Returns 0, -PETAL_ECORRUPT or -ENOMEM. */
+static int add_part(struct petal_peek *peek, struct petal_pack *part)
+{
+	const struct petal_pack_head *head =
+		petal_pack_head(part, peek->wanted);
+	struct petal_pack **parts;
+
+	if (head == NULL ||
+	    ((peek->wants_entries || part->length > sizeof(*head)) &&
+	     !petal_pack_is_whole(part, peek->wanted)))
+		return -PETAL_ECORRUPT;
+	parts = realloc(peek->parts,
+			(peek->part_count + 1) * sizeof(struct petal_pack *));
+	if (parts == NULL)
+		return -ENOMEM;
+	peek->parts = parts;
+	parts[peek->part_count++] = petal_pack_share(part);
+	return 0;
 }
 
 static bool is_needed(const struct daemon_ring *ring,
@@ -86,7 +109,7 @@ static int use_part(struct replica *d, struct daemon_task *task)
 	    !daemon_history_is_open(ring) || err == -EBUSY)
 		return -EAGAIN;
 	if (err == 0)
-		err = petal_peek_add(task->peek, task->job.pack);
+		err = add_part(task->peek, task->job.pack);
 	/* Consumers may have finished the pack meanwhile. */
 	if (err == 0 || !is_needed(ring, task->job.name))
 		return go_on(d, ring, task);
@@ -143,8 +166,12 @@ void daemon_peek(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	if (daemon_history_is_open(ring)) {
-		task.peek =
-			petal_peek_open((unsigned)queue - 1, (uint64_t)after);
+		task.peek = malloc(sizeof(*task.peek));
+		if (task.peek != NULL)
+			*task.peek =
+				(struct petal_peek){ .queue = (unsigned)queue -
+							      1,
+						     .after = (uint64_t)after };
 		err = task.peek == NULL ? -ENOMEM : go_on(d, ring, &task);
 		petal_peek_close(task.peek);
 	}

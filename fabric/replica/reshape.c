@@ -971,14 +971,10 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	if (primary->carry.compaction.is_jammed && d->now_ns >= ring->grow_ns)
 		grow(d, ring, "has no room for its consumers");
 	/* An automatic ring grows for any clog: see sizing.c. */
-	if (ring->config.full_order == 0 &&
-	    petal_shelves_are_clogged(primary) &&
-	    d->now_ns >= reshape->search_ns) {
-		reshape->search_ns = d->now_ns + REST_NS;
-		if (petal_shelves_need_longer_records(primary))
-			grow(d, ring,
-			     "is full, and has a message that is too long to spill");
-	}
+	if (primary->needs_longer_records && ring->config.full_order == 0 &&
+	    d->now_ns >= ring->grow_ns)
+		grow(d, ring,
+		     "is full, and has a message that is too long to spill");
 	if (primary->shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
 		petal_shrink_end(primary);

@@ -301,7 +301,6 @@ struct daemon_reshape {
 	uint64_t asked_ns;   /* the last request for a smaller size */
 	uint64_t pause_ns;   /* the primary accepts records again then */
 	uint64_t rest_ns;    /* the next pause does not begin before */
-	uint64_t search_ns; /* nor the next search for a message that is too long */
 	uint64_t closed_ns;  /* the backups were sent CLOSED then; 0: not yet */
 	uint64_t propose_ns; /* the heir is proposed again then */
 	/* The probe before a handover. */
