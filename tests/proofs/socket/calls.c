@@ -496,9 +496,8 @@ ssize_t write_some(struct end *end, size_t size, int flags)
 	return sent;
 }
 
-void read_piece(struct end *end, size_t size, bool unseen)
+static void read_by(struct end *end, enum call call, size_t size, bool unseen)
 {
-	enum call call = choose_call(end, size, unseen);
 	enum wait wait = draw(&end->dice, unseen ? WAITS : RAW_POLL);
 	bool blocks = !end->nonblocking && call != DONTWAIT;
 	/* An edge is due only after the socket was empty. */
@@ -529,9 +528,8 @@ void read_piece(struct end *end, size_t size, bool unseen)
 	}
 }
 
-void write_piece(struct end *end, size_t size, bool unseen)
+static void write_by(struct end *end, enum call call, size_t size)
 {
-	enum call call = choose_call(end, size, unseen);
 	enum wait wait = draw(&end->dice, end->threaded ? LEVEL : COUNTED);
 	bool blocks = !end->nonblocking && call != DONTWAIT;
 
@@ -557,4 +555,22 @@ void write_piece(struct end *end, size_t size, bool unseen)
 		end->own->written += (size_t)sent;
 		size -= (size_t)sent;
 	}
+}
+
+void read_piece(struct end *end, size_t size, bool unseen)
+{
+	read_by(end, choose_call(end, size, unseen), size, unseen);
+}
+
+void write_piece(struct end *end, size_t size, bool unseen)
+{
+	write_by(end, choose_call(end, size, unseen), size);
+}
+
+void move_plainly(struct end *end, bool writer, size_t size, bool raw)
+{
+	if (writer)
+		write_by(end, raw ? RAW : PLAIN, size);
+	else
+		read_by(end, raw ? RAW : PLAIN, size, raw);
 }

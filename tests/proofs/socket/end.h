@@ -86,6 +86,8 @@ uint64_t now_ms(void);
 /* calls.c. With "unseen", some of the calls may be unseen. */
 void write_piece(struct end *end, size_t size, bool unseen);
 void read_piece(struct end *end, size_t size, bool unseen);
+/* Moves @size bytes by write() or read(). With @raw, the system call is unseen. */
+void move_plainly(struct end *end, bool writer, size_t size, bool raw);
 /* Makes one read, checks its bytes, and returns its result. */
 ssize_t read_some(struct end *end, size_t size);
 ssize_t write_some(struct end *end, size_t size, int flags);

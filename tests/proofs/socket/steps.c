@@ -107,6 +107,29 @@ static void message(struct end *end, bool writer, bool may_hide)
 		send_signals(end, 0, SA_RESTART);
 }
 
+/*
+ * Makes the connection's first unseen call while its rings are open and empty. Random calls get
+ * there only by luck. A raw write must not be overtaken by the next write, and a raw read must find
+ * the bytes of a ring.
+ */
+static void bypass_open_ring(struct end *end, bool writer, bool writer_hides)
+{
+	const size_t size = 16;
+
+	set_nonblocking(end, false);
+	for (int trip = 0; trip < 8; trip++) {
+		move_plainly(end, writer, size, false);
+		move_plainly(end, !writer, size, false);
+	}
+	meet(end);
+	if (!writer)
+		hand_over(end, writer);
+	move_plainly(end, writer, size, writer == writer_hides);
+	move_plainly(end, writer, size, false);
+	if (writer)
+		hand_over(end, writer);
+}
+
 struct job {
 	struct end end;
 	size_t size;
@@ -882,6 +905,9 @@ void run_steps(struct end *end)
 
 		run_step(end, writer, step >= steps);
 	}
+	if (no_delay && !hidden && steps % 4 < 2)
+		bypass_open_ring(end, steps / 4 % 2 == (uint32_t)end->side,
+				 steps % 4 == 0);
 	meet(end);
 	count_ring_bytes(end);
 	set_nonblocking(end, false);
