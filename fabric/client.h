@@ -154,7 +154,8 @@ enum petal_client_verb {
 	 * petal_queue_counts}]}. "outside" counts the messages that wait for a slot. The next two
 	 * are the delayed parts of "outside" and "behind". The counts include each put that was
 	 * confirmed before the call, unless "given" is false: then more may wait. A queue that
-	 * keeps states also has "state": true, "states" and "state_bytes".
+	 * keeps states also has "state": true, "states" and "state_bytes". Since 0.4.0, "lsn" is
+	 * that of the ring's last record; a far ring lacks it.
 	 */
 	PETAL_CLIENT_LOOK,
 	/*

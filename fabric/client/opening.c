@@ -407,6 +407,11 @@ static bool look_at_counts(struct opening *opening,
 					PETAL_RECORD_ENVELOPE_BYTES -
 					PETAL_DEDUP_TRAILER_BYTES(1)),
 			   "queues", queues);
+	if (!petal_ring_is_far(ring))
+		json_object_set_new(answer, "lsn",
+				    json_integer((json_int_t)petal_load(
+					    &ring->log.marks->accepted_lsn,
+					    PETAL_RELAXED)));
 	call->answer = text = json_dumps(answer, JSON_COMPACT);
 	json_decref(answer);
 	opening_end(opening, call, text == NULL ? -ENOMEM : 0, NULL);

@@ -1739,7 +1739,8 @@ command then waits for 20 seconds, and exits with status 1.
 The queue _dead_ contains the messages that the pipeline has given up. For each message of this
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
 It shows them without a lease, also those on disk and those that another program holds. So a listing
-changes nothing, even if it is interrupted. If it cannot show all, it says why, and exits with 1.
+changes nothing, even if it is interrupted. It leaves out the messages that arrive after its start.
+If it cannot show all the others, it says why, and exits with 1.
 That happens if a program has delayed many of them or given them keys, or beside nodes before 0.4.0,
 where a listing leases them. The following options take the messages instead. They exit with 1 if
 another program holds some:

@@ -204,6 +204,40 @@ def listed():
     all_packs_go()
 
 
+def listed_slowly():
+    """A listing with a slow reader shows the letters of its start, each once."""
+    def begin(place):
+        lister = subprocess.Popen([PETAL, "take", place, "dead"], text=True, env=with_key,
+                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        return lister, [lister.stdout.readline()]
+
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "slowly", "--size", "1M").returncode == 0)
+    key, secret = nodes.add_key("slow-lister", "--take", "slowly/dead")
+    with_key = {**os.environ, "PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret}
+    with client("slowly") as one:
+        put(one.queue("dead"), range(4000))
+    hosts = ",".join(f"127.0.0.{n}:{nodes.port}" for n in NODES)
+    listings = [begin(place) for place in ("slowly@c/1,c/2,c/3", f"petal://{hosts}/slowly")]
+    with client("slowly") as one:
+        put(one.queue("dead"), range(4000, 4500))
+    until("the ring is resized",
+          lambda: nodes.run(1, "ring", "resize", "slowly", "--size", "2M").returncode == 0)
+    lost = led("slowly")["primary"]
+    nodes.kill(lost)
+    for lister, lines in listings:
+        with lister:
+            lines += lister.stdout.readlines()
+            said = lister.stderr.read()
+        assert lister.returncode == 0, said
+        same([int(line[:8]) for line in lines], list(range(4000)))
+    nodes.start(lost)
+    until("the ring is whole", nodes.is_whole)
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "slowly", "--yes").returncode == 0)
+    all_packs_go()
+
+
 def overlong():
     """A dead letter may be longer than the longest put. Producers must not wait for it."""
     until("the ring is created", lambda: nodes.run(
@@ -961,8 +995,9 @@ try:
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "listed", "overlong", "blocked", "backup",
-                               "watched", "mirrored", "overtaken", "rotten", "full", "passed"]:
+        for case in chosen or ["faults", "polls", "listed", "listed_slowly", "overlong", "blocked",
+                               "backup", "watched", "mirrored", "overtaken", "rotten", "full",
+                               "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")

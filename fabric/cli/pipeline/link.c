@@ -61,6 +61,7 @@ static int read_look(const char *text, struct cli_look *ret_look)
 		.epoch = number_of(ring, "epoch"),
 		.data_bytes = number_of(ring, "data_bytes"),
 		.used_bytes = number_of(ring, "used_bytes"),
+		.lsn = number_of(ring, "lsn"),
 		.record_max = (uint32_t)number_of(ring, "record_max"),
 		.queue_count = (unsigned)json_array_size(queues),
 	};

@@ -20,6 +20,7 @@
 
 struct cli_look {
 	uint64_t epoch, data_bytes, used_bytes;
+	uint64_t lsn; /* of the last record; 0: there is none, or it is unknown */
 	uint32_t record_max; /* the most bytes for the parts of one record */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */

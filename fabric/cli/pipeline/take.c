@@ -651,14 +651,24 @@ struct listing {
 static void has_read(struct petal_client_call *read)
 {
 	struct listing *listing = read->context;
+	struct cli_call *call = listing->call;
+	int count = 0;
 
 	listing->is_over = true;
-	if (read->result > 0)
-		listing->err = handle(listing->call, read->messages,
-				      (unsigned)read->result);
+	while (count < read->result &&
+	       read->messages[count]->lsn <= call->last_lsn)
+		count++;
+	if (count > 0)
+		listing->err = handle(call, read->messages, (unsigned)count);
+	/* One more read, behind all letters, tells whether some were left out. */
+	call->next_lsn = count < read->result ? CLIENT_LSN_MAX : read->lsn;
+	call->next_index = read->index;
 }
 
-/* Shows the letters without leasing them. Returns -EOPNOTSUPP if the ring's primary cannot. */
+/*
+ * Shows the letters without leasing them. Later ones are left out, so that a listing ends although
+ * letters come faster than they are shown. Returns -EOPNOTSUPP if the ring's primary cannot begin.
+ */
 static int list_letters(struct cli_call *call)
 {
 	struct listing listing = {
@@ -674,8 +684,15 @@ static int list_letters(struct cli_call *call)
 	bool is_said = false;
 	int err = 1;
 
+	if (call->next_lsn == 0) {
+		call->last_lsn = call->link.look.lsn != 0 ? call->link.look.lsn
+							  : UINT64_MAX;
+		call->shown = 0;
+	}
 	while (call->count > 0 && (err > 0 || err == -ETIMEDOUT)) {
 		listing.is_over = false;
+		listing.read.lsn = call->next_lsn;
+		listing.read.index = call->next_index;
 		listing.read.most = (uint32_t)MIN(call->count, BATCH);
 		listing.read.deadline_ns =
 			err > 0 ? 0 : petal_clock_now_ns() + AGAIN_NS;
@@ -699,7 +716,8 @@ static int list_letters(struct cli_call *call)
 			is_said = true;
 		}
 	}
-	if (err != -ERANGE && err != -EIO)
+	if (err != -ERANGE && err != -EIO &&
+	    (err != -EOPNOTSUPP || call->next_lsn == 0))
 		return MIN(err, 0);
 	fprintf(stderr,
 		"petal take: shows only %" PRIu64 " messages of 'dead': %s\n",
@@ -714,14 +732,14 @@ static int take_all(struct cli_call *call)
 
 	if (call->follow && !call->look)
 		return follow(call);
-	call->shown = 0;
-	err = call->follow ? await_letters(call) : 0;
+	err = call->follow && call->next_lsn == 0 ? await_letters(call) : 0;
 	if (err == 0 && call->look) {
 		err = list_letters(call);
 		if (err != -EOPNOTSUPP)
 			return err;
 		err = 0;
 	}
+	call->shown = 0;
 	while (err == 0 && call->count > 0) {
 		err = take_some(call, 0);
 		if (err == 1)
@@ -757,6 +775,9 @@ static int take(struct cli_call *call)
 		if (err < 0)
 			break;
 		err = take_all(call);
+		/* Another ring of this name has other letters. */
+		if (cli_link_is_gone(err))
+			call->next_lsn = call->next_index = 0;
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
 	if ((err == -EACCES || err == -EPERM) && !ferror(stdout)) {
 		fprintf(stderr, "petal take: cannot take: %s\n",
