@@ -1520,7 +1520,8 @@ if with_tests and with_petald and with_python and sanitize == 'none'
     args: [files('system/states.sh'), petal,
            executable('states', 'system/states.c',
              dependencies: [client_static_dep, jansson_dep],
-             link_args: '-Wl,--wrap=petal_ring_lease,--wrap=petal_ring_extend')],
+             link_args: ['-Wl,--wrap=petal_ring_lease,--wrap=petal_ring_extend',
+                         '-Wl,--wrap=petal_ring_note'])],
     depends: petald,
     suite: 'system',
     timeout: patience * 300)

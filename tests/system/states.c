@@ -332,7 +332,7 @@ static void play_check(void)
 }
 
 /* A taker that is preempted at one of these points, until its primary has noted all leases. */
-static enum { NOWHERE, AFTER_LEASE, BEFORE_EXTENSION } preemption;
+static enum { NOWHERE, AFTER_LEASE, BEFORE_EXTENSION, BEFORE_NOTE } preemption;
 static pthread_t resizer;
 static _Atomic bool is_resized;
 static bool was_noted, has_leased;
@@ -387,6 +387,7 @@ static void preempt(const struct petal_ring *ring)
 __typeof__(petal_ring_lease) __real_petal_ring_lease, __wrap_petal_ring_lease;
 __typeof__(petal_ring_extend) __real_petal_ring_extend,
 	__wrap_petal_ring_extend;
+__typeof__(petal_ring_note) __real_petal_ring_note, __wrap_petal_ring_note;
 
 int __wrap_petal_ring_lease(struct petal_ring *ring, uint32_t queue,
 			    uint32_t holder, struct petal_message *ret_message)
@@ -406,6 +407,16 @@ int __wrap_petal_ring_extend(struct petal_ring *ring,
 	if (preemption == BEFORE_EXTENSION)
 		preempt(ring);
 	return __real_petal_ring_extend(ring, message, for_ns);
+}
+
+int __wrap_petal_ring_note(struct petal_ring *ring,
+			   const struct petal_message *messages, unsigned count,
+			   uint64_t silent_ns, uint64_t *ret_end_pos)
+{
+	if (preemption == BEFORE_NOTE)
+		preempt(ring);
+	return __real_petal_ring_note(ring, messages, count, silent_ns,
+				      ret_end_pos);
 }
 
 /* A client goes through a front if the primary's node has been slower than the others. */
@@ -451,16 +462,62 @@ static void play_preempted(void)
 	}
 }
 
+static void keep_receipt(struct petal_client_call *call)
+{
+	if (call->result > 0)
+		*(struct petal_receipt *)call->context =
+			call->messages[0]->receipt;
+}
+
+/* A take that is cancelled while its epoch ends leaves no lease in the next one. */
+static void play_cancelled(void)
+{
+	create(1u << 20);
+	for (unsigned key = 1; key <= 4; key++) {
+		struct petal_receipt receipt;
+		struct petal_client_call call = { .size = sizeof(call),
+						  .verb = PETAL_CLIENT_TAKE,
+						  .deadline_ns = patient(),
+						  .done = keep_receipt,
+						  .context = &receipt,
+						  .queue = PLAIN,
+						  .most = 1 };
+		const struct petal_client_message *message;
+
+		open_in_memory();
+		EXPECT(put(output(PLAIN, key, 10)), 0);
+		preemption = BEFORE_NOTE;
+		EXPECT(petal_client_start(client, &call), 0);
+		while (preemption != NOWHERE && client_has_calls(client))
+			petal_client_step(client, 0);
+		EXPECT(preemption, NOWHERE);
+		petal_client_cancel(client, &call);
+		while (client_has_calls(client))
+			petal_client_step(client, PETAL_CLOCK_NEVER);
+		EXPECT(pthread_join(resizer, NULL), 0);
+		EXPECT(counted(PLAIN, "leased"), call.result);
+		if (call.result == 0) {
+			EXPECT(petal_client_take(client, PLAIN, 1, patient(),
+						 &message),
+			       1);
+			receipt = message->receipt;
+		}
+		EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	static const struct {
 		const char *name;
 		void (*play)(void);
-	} scenes[] = {
-		{ "calls", play_calls },         { "budget", play_budget },
-		{ "preempted", play_preempted }, { "fill", play_fill },
-		{ "limit", play_limit },         { "check", play_check }
-	};
+	} scenes[] = { { "calls", play_calls },
+		       { "budget", play_budget },
+		       { "preempted", play_preempted },
+		       { "cancelled", play_cancelled },
+		       { "fill", play_fill },
+		       { "limit", play_limit },
+		       { "check", play_check } };
 
 	for (size_t i = 0; i < sizeof(filler); i++)
 		filler[i] = (uint8_t)(i * 131 + i / 256);
@@ -474,7 +531,7 @@ int main(int argc, char **argv)
 		petal_client_close(client);
 		return 0;
 	}
-	fputs("Usage: states calls|budget|preempted|fill|limit|check ADDRESS\n",
+	fputs("Usage: states calls|budget|preempted|cancelled|fill|limit|check ADDRESS\n",
 	      stderr);
 	return 2;
 }

@@ -30,6 +30,7 @@ for scene in calls budget; do
 	play $scene "far-$scene"
 done
 play preempted "preempted@$dirs"
+play cancelled "cancelled@$dirs"
 play fill "many@$dirs"
 play check many
 ask down
