@@ -115,8 +115,8 @@ static void say(const struct cli_board *board, off_t first, bool is_so)
 	fcntl(board->segment.fd, F_SETLK, &lock);
 }
 
-/* The kernel names any one of them. Each owner gets the signal @number, unless that is 0. */
-static unsigned count_locks(int fd, off_t begin, off_t end, int number)
+/* The kernel names any one of them. Each owner gets @signal, unless that is 0. */
+static unsigned count_locks(int fd, off_t begin, off_t end, int signal)
 {
 	struct flock lock = {
 		.l_type = F_WRLCK,
@@ -128,10 +128,10 @@ static unsigned count_locks(int fd, off_t begin, off_t end, int number)
 	if (begin == end || fcntl(fd, F_GETLK, &lock) < 0 ||
 	    lock.l_type == F_UNLCK)
 		return 0;
-	if (number != 0 && lock.l_pid > 0)
-		kill(lock.l_pid, number);
-	return 1 + count_locks(fd, begin, lock.l_start, number) +
-	       count_locks(fd, lock.l_start + 1, end, number);
+	if (signal != 0 && lock.l_pid > 0)
+		kill(lock.l_pid, signal);
+	return 1 + count_locks(fd, begin, lock.l_start, signal) +
+	       count_locks(fd, lock.l_start + 1, end, signal);
 }
 
 void cli_board_say_busy(const struct cli_board *board, unsigned worker,
@@ -153,9 +153,9 @@ void cli_board_say_started(const struct cli_board *board, unsigned worker)
 }
 
 unsigned cli_board_started(const struct cli_board *board, unsigned worker,
-			   int number)
+			   int signal)
 {
 	off_t first = first_of(worker, STARTED);
 
-	return count_locks(board->segment.fd, first, first + PIDS, number);
+	return count_locks(board->segment.fd, first, first + PIDS, signal);
 }

@@ -82,9 +82,9 @@ void cli_board_say_started(const struct cli_board *board, unsigned worker);
 
 /**
  * cli_board_started() - how many other processes say so, of those at this place
- * @number: a signal for each of them; 0: none
+ * @signal: sent to each of them; 0: none
  */
 unsigned cli_board_started(const struct cli_board *board, unsigned worker,
-			   int number);
+			   int signal);
 
 #endif
