@@ -55,9 +55,9 @@ struct kind {
 	uint32_t postponed; /* turns whose only run waits for room */
 	uint64_t cost_ns;   /* moving average of the handler's time */
 	uint64_t pause_ns;  /* no take begins before this time */
-	uint64_t new_ns;    /* until then, the worker may be a replacement */
-	uint64_t taken_ns;  /* when the take's messages came; 0: not yet */
-	uint64_t busy_ns;   /* that of the worker at the start of the take */
+	uint64_t new_ns; /* until then, the worker may be a replacement; 0: no answer yet */
+	uint64_t taken_ns; /* when the take's messages came; 0: not yet */
+	uint64_t busy_ns;  /* that of the worker at the start of the take */
 	/* When the last message comes back that was left to others: no ask, and a program's ask. */
 	uint64_t offer_ns[2];
 	struct petal_durable_call rejection; /* renews that of an operator */

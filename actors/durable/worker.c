@@ -1396,6 +1396,13 @@ static void begin(struct turn *turn)
 					       .done = on_check });
 }
 
+/* The program may load for long before its first step, and the ring may take long to open. */
+static void note_answer(struct kind *kind)
+{
+	if (kind->new_ns == 0)
+		kind->new_ns = petal_clock_now_ns() + NEW_NS;
+}
+
 static void on_message(struct store_call *call, const struct store_item *item)
 {
 	struct kind *kind = STORE_OF(call, struct kind, take);
@@ -1404,6 +1411,7 @@ static void on_message(struct store_call *call, const struct store_item *item)
 
 	if (turn == NULL)
 		return;
+	note_answer(kind);
 	if (kind->taken_ns == 0)
 		kind->taken_ns = petal_clock_now_ns();
 	turn->until_ns = kind->taken_ns + kind->settings.lease_ns + MARGIN_NS;
@@ -1447,6 +1455,7 @@ static void on_mark(struct store_call *call, int result, const char *why)
 	struct kind *kind = STORE_OF(call, struct kind, mark);
 
 	(void)why;
+	note_answer(kind);
 	kind->is_marking = false;
 	if (result < 0)
 		mark_again(kind);
@@ -1917,7 +1926,6 @@ int petal_durable_add(struct petal_durable *durable,
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
 	*own = (struct kind){ .settings = *kind,
 			      .durable = durable,
-			      .new_ns = petal_clock_now_ns() + NEW_NS,
 			      .cost_ns = TAKE_NS };
 	TAILQ_INIT(&own->orphans);
 	own->settings.name = strcpy(own->name, kind->name);

@@ -1399,7 +1399,10 @@ TEST(worker__that_replaces_a_hung_one_serves_the_waiting_messages_first)
 
 	begin(&hangs, CALL(.to = "cell/hangs", .method = "park"));
 	for (unsigned i = 0; i < 5; i++) {
-		start(1, kind);
+		/* Some programs load for a while before their first step. */
+		start(1, kind)->is_frozen = true;
+		pass(i % 2 * PETAL_S(2));
+		members[1].is_frozen = false;
 		UNTIL(parked != NULL);
 		assert_true(i == 0 || asked.has_ended);
 		members[1].is_frozen = true;
