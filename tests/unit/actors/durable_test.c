@@ -2407,21 +2407,35 @@ TEST(budget__is_not_held_by_an_answer_that_was_read)
 	}
 }
 
+/* Returns the rest of the first line of the file @fd that has @words, or NULL. */
+static const char *find_line(int fd, const char *words)
+{
+	static char text[1 << 16];
+	ssize_t length = pread(fd, text, sizeof(text) - 1, 0);
+	char *line;
+
+	assert_in_range(length, 0, sizeof(text) - 2);
+	text[length] = '\0';
+	line = strstr(text, words);
+	if (line != NULL)
+		line[strcspn(line, "\n")] = '\0';
+	return line;
+}
+
 TEST(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter)
 {
 	int log = memfd_create("log", MFD_CLOEXEC), usual = dup(STDERR_FILENO);
-	char line[512] = "";
+	const char *words = "a turn of a 'cell' was refused", *line;
 
 	use_ring("logged");
 	start(1, (struct petal_kind){ .state_bytes = 4000 });
 	assert_outcome(fill("cell/", false), -EDQUOT);
 	dup2(log, STDERR_FILENO);
 	ask("cell/0", "tell", "cell/new");
-	UNTIL(pread(log, line, sizeof(line) - 1, 0) > 0);
+	UNTIL((line = find_line(log, words)) != NULL);
 	dup2(usual, STDERR_FILENO);
 	close(usual);
 	close(log);
-	assert_non_null(strstr(line, "a turn of a 'cell' was refused"));
 	assert_non_null(strstr(line, "budget"));
 	UNTIL(members[1].durable->worker.kinds->held == 0);
 	expect_dead("cell/new", "add", "or resize the ring");
