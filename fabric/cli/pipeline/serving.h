@@ -21,8 +21,9 @@
 struct cli_serving {
 	uint32_t served; /* bit N: queue N + 1 has had a turn */
 	uint64_t done;   /* turns, at the last look */
-	uint64_t ready;  /* messages, at the last look */
-	bool is_stalled; /* messages wait, and no turn has ended since the look before */
+	uint32_t waiting; /* bit N: queue N + 1 had ready messages at the last look */
+	uint64_t turns[PETAL_LOG_QUEUES_MAX]; /* of each queue, at the last look */
+	bool is_stalled; /* a kind has had messages, and ended no turn, since the look before */
 	uint64_t still_ns; /* how long messages have waited without any turn */
 	bool has_worked;   /* the present processes */
 	unsigned ended;    /* processes of the crew, at the last look */
