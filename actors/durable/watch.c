@@ -22,6 +22,7 @@ static struct durable_watch *claim(int fd)
 		if (slots == MAP_FAILED)
 			return NULL;
 		petal_store(&slots[i].due_ns, 0, PETAL_RELAXED);
+		petal_store(&slots[i].last_ns, 0, PETAL_RELAXED);
 		petal_store(&slots[i].is_busy, 0, PETAL_RELAXED);
 		petal_store(&slots[i].pid, (uint32_t)getpid(), PETAL_RELAXED);
 		return &slots[i];

@@ -30,6 +30,8 @@ struct durable_watch {
 	struct petal_u32
 		is_draining; /* from the supervisor: begin no more turns */
 	struct petal_u32 has_stepped; /* the program's start is over */
+	/* The end of the last lease of a turn that has begun, and is not stored yet; 0: none. */
+	struct petal_u64 last_ns;
 };
 
 static inline struct flock durable_watch_lock(unsigned slot)

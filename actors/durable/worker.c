@@ -1644,10 +1644,43 @@ static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 	return due_ns;
 }
 
+/* Until then, the worker's end would cost a turn that has kept its lease, or an orphan. */
+static uint64_t last_lease_ns(const struct worker *worker)
+{
+	const struct turn *turn;
+	uint64_t last_ns = 0;
+
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		if (turn->has_begun && turn->until_ns > last_ns)
+			last_ns = turn->until_ns;
+	}
+	for (const struct kind *kind = worker->kinds; kind != NULL;
+	     kind = kind->next) {
+		TAILQ_FOREACH(turn, &kind->orphans, held)
+		{
+			if (turn->until_ns > last_ns)
+				last_ns = turn->until_ns;
+		}
+	}
+	return last_ns;
+}
+
+/* Adds one turn to the result of last_lease_ns(), which would be too slow for each handler. */
+static void show_begun(const struct worker *worker, const struct turn *turn)
+{
+	if (worker->watch != NULL &&
+	    turn->until_ns > petal_load(&worker->watch->last_ns, PETAL_RELAXED))
+		petal_store(&worker->watch->last_ns, turn->until_ns,
+			    PETAL_RELAXED);
+}
+
 static void show_work(const struct worker *worker)
 {
 	if (worker->watch == NULL)
 		return;
+	petal_store(&worker->watch->last_ns, last_lease_ns(worker),
+		    PETAL_RELAXED);
 	petal_store(&worker->watch->has_stepped, 1, PETAL_RELAXED);
 	petal_store(&worker->watch->is_busy,
 		    is_draining(worker) ? !worker_is_idle(worker)
@@ -1686,6 +1719,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 		renew(turn, now_ns);
 	worker->current = turn;
 	worker->is_in_handler = true;
+	show_begun(worker, turn);
 	show_lease(worker, now_ns);
 	result = turn_run(turn);
 	if (result != PETAL_TURN_LATER)
@@ -1877,6 +1911,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			   with_margins(sooner(for_ns, LEASE_MAX_NS)));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
+	show_work(&durable->worker);
 	show_lease(&durable->worker, now_ns);
 	/* The handler keeps the thread, so the other messages must not wait for it. */
 	if (durable->worker.is_in_handler) {

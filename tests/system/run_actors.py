@@ -374,7 +374,7 @@ class Run(unittest.TestCase):
             with toiling(shop):
                 shop.send("rogue", "a").fail("die")
                 until("the failure is logged",
-                      lambda: "when its other processes have finished" in self.log.read_text())
+                      lambda: "when its other turns have ended" in self.log.read_text())
                 self.assertEqual(pathlib.Path("starts").read_text(), "\n")
             shop.ask("rogue", "a").pid()
 

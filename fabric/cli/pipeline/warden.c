@@ -37,6 +37,7 @@ struct warden {
 	struct durable_watch *slots;
 	struct server *owners[DURABLE_WATCH_SLOTS]; /* of the slots; NULL: none */
 	uint64_t late_ns[DURABLE_WATCH_SLOTS];
+	bool hangs[DURABLE_WATCH_SLOTS];            /* as of the last tick */
 	struct server servers[DURABLE_WATCH_SLOTS]; /* that live */
 	unsigned server_count;
 	pid_t child;
@@ -185,17 +186,43 @@ static void drain(struct warden *warden, bool has_failed)
 			    PETAL_SEQ_CST(DRAIN));
 }
 
-/* Kills the servers whose turns have outlasted their leases by more than @grace_ns. */
-static void kill_late(struct warden *warden, uint64_t grace_ns)
+/* How long a slot may be late before it counts as hung. */
+static uint64_t grace_of(const struct warden *warden, bool has_lease)
+{
+	/* If its thread comes back, it can still finish the turns that have kept their leases. */
+	if (has_lease)
+		return warden->worker->silence_ns;
+	/* The first tick may come while the ring still accepts the result. */
+	return warden->is_hurried || warden->is_stopping
+		       ? TICK_NS
+		       : warden->worker->silence_ns;
+}
+
+/* Whether the server has work in a slot that does not hang. Call it after drain(). */
+static bool can_finish_work(const struct warden *warden,
+			    const struct server *server)
 {
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
-		if (warden->late_ns[i] <= grace_ns)
+		if (warden->owners[i] == server && !warden->hangs[i] &&
+		    petal_load(&warden->slots[i].is_busy,
+			       PETAL_SEQ_CST(DRAIN)) != 0)
+			return true;
+	}
+	return false;
+}
+
+static void kill_hung(struct warden *warden)
+{
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		if (!warden->hangs[i])
+			continue;
+		drain(warden, true);
+		if (can_finish_work(warden, warden->owners[i]))
 			continue;
 		fprintf(stderr,
 			"petal run: process %d of worker '%s' has not ended a turn "
 			"within its lease, and is killed\n",
 			warden->owners[i]->pid, warden->worker->name);
-		drain(warden, true);
 		warden->late_ns[i] = 0;
 		warden->has_killed = true;
 		kill(warden->owners[i]->pid, SIGKILL);
@@ -208,7 +235,7 @@ static void tick(struct warden *warden, uint64_t now_ns)
 	    (warden->busy_ns += TICK_NS) == SAY_NS)
 		fprintf(stderr,
 			"petal run: a command of worker '%s' has failed, and is started "
-			"again when its other processes have finished their turns\n",
+			"again when its other turns have ended\n",
 			warden->worker->name);
 	warden->idle_ns += warden->is_stopping ? TICK_NS : 0;
 	if (!awaits_servers(warden) && warden->follow_ns > 0)
@@ -216,6 +243,8 @@ static void tick(struct warden *warden, uint64_t now_ns)
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
 		uint64_t due_ns =
 			petal_load(&warden->slots[i].due_ns, PETAL_RELAXED);
+		bool has_lease = now_ns < petal_load(&warden->slots[i].last_ns,
+						     PETAL_RELAXED);
 		bool has_turn = due_ns != 0 && warden->owners[i] != NULL;
 
 		if (petal_load(&warden->slots[i].has_stepped, PETAL_RELAXED) !=
@@ -224,16 +253,16 @@ static void tick(struct warden *warden, uint64_t now_ns)
 			warden->has_started = true;
 			cli_board_say_started(warden->board, warden->place);
 		}
-		if (has_turn && now_ns < due_ns)
-			warden->idle_ns = 0;
 		warden->late_ns[i] = has_turn && now_ns >= due_ns
 					     ? warden->late_ns[i] + TICK_NS
 					     : 0;
+		warden->hangs[i] = warden->late_ns[i] >
+				   grace_of(warden, has_lease);
+		if (has_turn &&
+		    (now_ns < due_ns || (has_lease && !warden->hangs[i])))
+			warden->idle_ns = 0;
 	}
-	/* The first tick may come while the ring still accepts the result. */
-	kill_late(warden, warden->is_hurried || warden->is_stopping
-				  ? TICK_NS
-				  : warden->worker->silence_ns);
+	kill_hung(warden);
 	warden->is_hurried = false;
 }
 

@@ -11,11 +11,14 @@
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
  *
  * The servers are the processes of the command that show the leases of their turns
- * (actors/durable/watch.h). A server is late when its turn has outlasted its lease, so that its
- * result would be refused. The warden kills a late server as soon as anything waits for it: a stop,
- * or messages (CLI_WARDEN_HURRY). Otherwise it allows silence_ms, because a restart costs time. It
- * signals no other process while a turn runs. Such a kill, the end of the command, and the warden's
- * own SIGTERM all begin the same stop:
+ * (actors/durable/watch.h), in one slot for each handle. A slot is late when its turn has outlasted
+ * its lease, so that its result would be refused. It hangs when it has been late for silence_ms. If
+ * none of its turns has a lease left, it hangs as soon as anything waits for it: a stop, or
+ * messages (CLI_WARDEN_HURRY).
+ *
+ * Always true: a hang ends no turn of a slot that does not hang. So the warden kills a server only
+ * when its other slots have finished their work, and signals no other process while a turn runs.
+ * A hang, the end of the command, and the warden's own SIGTERM all begin the same stop:
  *
  * 1. It drains the servers through their shared page.
  * 2. When none is busy, each server gets one SIGTERM, wherever it is in the tree.
@@ -29,7 +32,7 @@
  * A server that the warden has seen does not outlive it.
  */
 
-/* From petal run, while messages wait and no turn ends. */
+/* From petal run, while messages of a kind wait and none of its turns ends. */
 #define CLI_WARDEN_HURRY SIGUSR1
 
 /**
