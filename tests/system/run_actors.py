@@ -11,7 +11,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 
 from checks import Failed, until
@@ -20,13 +19,16 @@ from petalith.actors import Actors, DeadLetterError
 PETAL = os.path.abspath(sys.argv.pop(1))
 LIMIT_S = 120  # ends a hang only
 PROGRAM = """
-import os, sys, time
+import os, sys, threading, time
 from petalith.actors import Actor, Actors
 
 HOME = os.getcwd()
 open(f"started-{os.getpid()}", "w").close()
 
-class Counter(Actor, lease=1, tries=2):
+# A turn that hangs shortens its own lease, so that no load can make another turn late.
+LEASE, TRIES = (1, 1000) if "brief" in sys.argv else (1000, 2)
+
+class Counter(Actor, lease=LEASE, tries=TRIES):
     count = 0
 
     def add(self, seconds=0):
@@ -42,10 +44,14 @@ class Counter(Actor, lease=1, tries=2):
         if not os.path.exists(HOME + "/hung"):
             with open(HOME + "/hung", "w") as hung:
                 print(os.getpid(), file=hung)
-            time.sleep(1000)
+            self.turn.extend(0.01)
+            open(HOME + "/late", "w").close()
+            while not os.path.exists(HOME + "/woken"):
+                time.sleep(0.05)
 
     def stall(self):
         open(HOME + "/stalled", "w").close()
+        self.turn.extend(0.01)
         time.sleep(1000)
 
     def fill(self):
@@ -55,16 +61,24 @@ class Counter(Actor, lease=1, tries=2):
         os.stat(path)
         self.count += 1
 
-class Dreamer(Actor, lease=1000):
+class Dreamer(Actor, lease=1000, tries=1):
+    dreams = 0
+
+    def count(self):
+        return self.dreams
+
     async def dream(self):
         import asyncio
         open(HOME + "/began", "w").close()
         while not os.path.exists(HOME + "/enough"):
             await asyncio.sleep(0.05)
+        self.dreams += 1
 
 while "slow" in sys.argv and not os.path.exists("enough"):
     time.sleep(0.05)
 os.chdir("/")
+if "thread" in sys.argv:
+    threading.Thread(target=Actors("shop").serve, args=[Dreamer]).start()
 Actors("shop").serve(Counter, *[Dreamer] * ("dreams" in sys.argv))
 """
 TITLE = """
@@ -97,6 +111,10 @@ class Toiler(Actor, kind=NAME, lease=1000):
 
     def pid(self):
         return os.getpid()
+
+    def spin(self):
+        time.sleep(0.02)
+        self.turn.send(NAME, "b").spin()
 
     def follow(self):
         open(f"followed-{NAME}", "w").close()
@@ -138,6 +156,38 @@ while "respawn" in sys.argv and os.fork() != 0:
     open(f"spawned-{os.wait()[0]}", "w").close()
 Actors("shop").serve(Rogue)
 """
+# Its worker shows that a limit of petal run has passed, if it reaches that limit last.
+CLOCK = """
+import os, time
+from petalith.actors import Actor, Actors
+
+class Clock(Actor, lease=1000):
+    def hang(self):
+        if not os.path.exists("wound"):
+            open("wound", "w").close()
+            self.turn.extend(2)
+            time.sleep(1000)
+
+    def leave(self):
+        open("left", "w").close()
+        shop.stop()
+
+    def tick(self):
+        pass
+
+shop = Actors("shop")
+shop.serve(Clock)
+if os.path.exists("left"):
+    os.unlink("left")
+    time.sleep(1000)
+"""
+CLOCK_WORKER = """
+[worker clock]
+actors = clock
+command = python3 clock.py
+count = 1
+silence_ms = 2000
+"""
 PIPELINE = """
 [pipeline]
 queues = notes, copies
@@ -163,6 +213,11 @@ def has_ended(pid):
 
 def started():
     return {int(path.name[8:]) for path in pathlib.Path().glob("started-*")}
+
+
+def wake():
+    pathlib.Path("woken").touch()
+    pathlib.Path("enough").touch()
 
 
 def rogue_pid():
@@ -193,6 +248,7 @@ class Run(unittest.TestCase):
     def setUp(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
         pathlib.Path("shop.py").write_text(PROGRAM)
+        pathlib.Path("clock.py").write_text(CLOCK)
         self.log = pathlib.Path("log")
 
     @contextlib.contextmanager
@@ -212,12 +268,13 @@ class Run(unittest.TestCase):
                 run.terminate()
         self.assertEqual(run.returncode, 0, self.log.read_text())
 
-    def running_script(self, script, count="1"):
+    def running_script(self, script, count="1", silence_ms=2000):
         pathlib.Path("toiler.py").write_text(TOILER)
         pathlib.Path("rogue.py").write_text(ROGUE)
         pathlib.Path("script").write_text(script)
         pathlib.Path("shop.pipeline").write_text(
-            f"[worker w]\nactors = *\ncommand = bash script\ncount = {count}\nsilence_ms = 2000\n")
+            f"[worker w]\nactors = *\ncommand = bash script\ncount = {count}\n"
+            f"silence_ms = {silence_ms}\n")
         return self.running("shop.pipeline")
 
     def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
@@ -253,11 +310,11 @@ class Run(unittest.TestCase):
             self.assertEqual(shop.ask("counter", "a").add()[0], 3)
 
     def test_pipeline_replaces_its_only_worker_when_that_hangs(self):
-        pathlib.Path("shop.pipeline").write_text(PIPELINE)
+        pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("shop.py", "shop.py brief"))
         with self.running("shop.pipeline") as shop:
             counter = shop.ask("counter", "a")
             counter.add(0.7)
-            count, pid = counter.add(0.7)
+            count, pid, _ = counter.add(0.7)
             os.kill(pid, signal.SIGSTOP)
             self.assertEqual(counter.add()[0], count + 1)
             self.assertIn("takes no more messages", self.log.read_text())
@@ -265,7 +322,9 @@ class Run(unittest.TestCase):
             self.assertEqual(sorted(copies.stdout.split()), ["1", "2", "3"], copies.stderr)
 
     def test_only_the_process_that_hangs_is_replaced(self):
-        pathlib.Path("shop.pipeline").write_text(PIPELINE.replace("2000", "2000\ncount = 2"))
+        # No message of the named kind waits, so petal run leaves all hangs to the wardens.
+        pathlib.Path("shop.pipeline").write_text(
+            PIPELINE.replace("2000", "2000\ncount = 2").replace("= counter", "= idle"))
         with self.running("shop.pipeline") as shop:
             until("two processes have started", lambda: len(started()) == 2)
             first = started()
@@ -293,7 +352,7 @@ class Run(unittest.TestCase):
 
     def test_process_that_starts_slowly_is_not_blamed_for_the_work_of_another(self):
         pathlib.Path("shop.pipeline").write_text(
-            PIPELINE.replace("shop.py", "shop.py slow\ncount = 1"))
+            PIPELINE.replace("shop.py", "shop.py slow\ncount = 1") + CLOCK_WORKER)
         with self.running("shop.pipeline") as shop:
             first = until("the process has started", started)
             nodes = {"PETAL_DIRS": ",".join(map(str, pathlib.Path.cwd().glob("*.petals/?")))}
@@ -303,9 +362,13 @@ class Run(unittest.TestCase):
                 finally:
                     other.terminate()
             shop.send("counter", "a").add()
-            time.sleep(4)  # twice silence_ms
+            shop.ask("clock", "a").leave()
+            shop.send("clock", "a").tick()
+            until("silence_ms has passed", lambda: "'clock' takes no more" in self.log.read_text())
+            self.assertNotIn("'counters' takes no more", self.log.read_text())
+            self.assertFalse(any(map(has_ended, first)))
             pathlib.Path("enough").touch()
-            self.assertIn(shop.ask("counter", "a").add()[1], first)
+            self.assertEqual(shop.ask("counter", "a").add()[0], 3)
 
     def test_long_lease_of_another_turn_does_not_hide_a_hang(self):
         pathlib.Path("shop.pipeline").write_text(
@@ -318,6 +381,53 @@ class Run(unittest.TestCase):
                 until("the hang is logged", lambda: "has not ended a turn" in self.log.read_text())
             finally:
                 pathlib.Path("enough").touch()
+
+    @contextlib.contextmanager
+    def dreaming_beside_a_late_turn(self, how, kinds, silence_ms):
+        pathlib.Path("shop.pipeline").write_text(
+            f"[worker w]\nactors = {kinds}\ncommand = python3 shop.py {how}\ncount = 1\n"
+            f"silence_ms = {silence_ms}\n{CLOCK_WORKER}")
+        with self.running("shop.pipeline") as shop:
+            shop.send("dreamer", "a").dream()
+            until("the dream begins", pathlib.Path("began").exists)
+            shop.send("counter", "a").hang()
+            until("the other turn gives up its lease", pathlib.Path("late").exists)
+            try:
+                yield shop
+            finally:
+                wake()
+        with self.running("shop.pipeline") as shop:
+            self.assertEqual(shop.ask("dreamer", "a").count(), 1)
+
+    def await_clock(self):
+        until("a later lease has ended", lambda: "'clock' has not ended" in self.log.read_text())
+
+    def test_waiting_messages_kill_no_turn_that_shares_a_thread_with_a_late_one(self):
+        with self.dreaming_beside_a_late_turn("dreams", "counter", 1000000) as shop:
+            shop.send("clock", "a").hang()
+            self.await_clock()
+
+    def test_stop_kills_no_turn_that_shares_a_thread_with_a_late_one(self):
+        with self.dreaming_beside_a_late_turn("dreams", "idle", 1000000) as shop:
+            shop.send("clock", "a").hang()
+            until("the clock's turn begins", pathlib.Path("wound").exists)
+            self.process.terminate()
+            self.await_clock()
+            wake()
+            self.process.wait(LIMIT_S)
+
+    def test_thread_that_hangs_is_killed_after_the_turns_of_the_other_threads(self):
+        with self.dreaming_beside_a_late_turn("thread", "*", 2000) as shop:
+            until("the hang is logged", lambda: "worker 'w' has " in self.log.read_text())
+            pathlib.Path("enough").touch()
+            self.assertEqual(shop.ask("counter", "a").add()[0], 1)
+
+    def test_turns_of_another_kind_do_not_hide_a_hang(self):
+        script = "python3 toiler.py toiler &\npython3 rogue.py"
+        with self.running_script(script, silence_ms=1000000) as shop:
+            shop.ask("toiler", "a").pid()
+            shop.send("toiler", "b").spin()
+            shop.ask("rogue", "a").fail("hang")
 
     def test_stop_finishes_the_running_turn_and_begins_none_under_any_script(self):
         pathlib.Path("toiler.py").write_text(TOILER)
