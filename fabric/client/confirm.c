@@ -13,6 +13,7 @@
 struct confirmation {
 	struct petal_client *client;
 	struct petal_client_call *take;
+	uint64_t begun_ns;
 	void (*done)(struct petal_client *client,
 		     struct petal_client_call *take, int count);
 	struct client_heartbeat *heartbeat;
@@ -68,8 +69,14 @@ static void release(struct petal_client *client,
 static void end(struct confirmation *all, bool has_passes)
 {
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
+	uint64_t since_ns = all->take->deadline_ns > all->begun_ns
+				    ? all->take->deadline_ns
+				    : all->begun_ns;
 	int count = 0;
 
+	if (all->count > 0 && petal_clock_has_come(petal_clock_after_ns(
+				      since_ns, CLIENT_LATE_NS)))
+		client_state(all->take)->is_late = true;
 	for (unsigned i = 0; i < all->count; i++) {
 		int result = all->checks[i].call.result;
 
@@ -159,6 +166,7 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 	all->take = take;
 	all->heartbeat = heartbeat;
 	all->done = done;
+	all->begun_ns = petal_clock_now_ns();
 	for (unsigned i = 0; i < count; i++) {
 		struct check *check = &all->checks[all->count];
 

@@ -12,12 +12,17 @@
  * no heartbeats, and another worker may have their keys by now. The client therefore extends each
  * lease before it delivers such an answer, and drops the messages whose leases have ended.
  *
+ * A front may hang during that check, as during any call. So a take that has waited beyond its
+ * deadline already is not checked or repeated, but gives its messages back and times out.
+ *
  * The heartbeats may also lack their passes (spares.h). The client then asks petald first.
  * If petald does not answer, the messages go back, and later takes wait for it before they begin.
  */
 
 /* A backend sets is_unread for a take whose answer may have waited for so long. */
 #define CLIENT_UNREAD_NS PETAL_S(2)
+/* It sets is_late if it has waited so long beyond the deadline, while the program has stepped. */
+#define CLIENT_LATE_NS PETAL_MS(300)
 
 /*
  * Copies @count messages of @take, and later calls @done with those that are still leased; their

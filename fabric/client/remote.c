@@ -75,6 +75,7 @@ struct __attribute__((may_alias)) errand {
 	uint64_t sent_ns;
 	uint32_t tag, length;
 	enum frame_kind kind;
+	uint64_t late_ns; /* beyond the deadline, without the program's pauses */
 	bool is_recalled; /* the front has got a CANCEL */
 	bool is_repeated; /* a front that was lost may have got the call */
 };
@@ -1453,6 +1454,9 @@ static void remote_expire(struct client_backend *backend,
 	    now_ns >= errand_of(call)->sent_ns + LATE_NS &&
 	    now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS))
 		lose_patience(errand_of(call)->session, now_ns);
+	if (errand_of(call)->late_ns >= CLIENT_LATE_NS)
+		client_state(call)->is_late = true;
+	errand_of(call)->late_ns += EXPIRE_AGAIN_NS;
 	client_postpone(backend->client, call, now_ns + EXPIRE_AGAIN_NS);
 }
 
