@@ -591,8 +591,6 @@ static void end_as_holder(struct petal_client *client,
 
 /* Calls. */
 
-#define NO_ANSWER "no answer came before the deadline"
-
 const char *client_words(int err)
 {
 	switch (err) {
@@ -649,7 +647,8 @@ static void on_confirmed(struct petal_client *client,
 			   "petald does not answer");
 		return;
 	}
-	if (state->is_late && !client_is_closing(client)) {
+	if (state->late_ticks >= CLIENT_TICKS_REPEAT &&
+	    !client_is_closing(client)) {
 		client_give_up(client, take);
 		return;
 	}
@@ -701,15 +700,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		client_name_end(client, call);
 	client_list_remove(&state->link);
 	client_postpone(client, call, PETAL_CLOCK_NEVER);
-	if (needs_confirmation && state->is_late) {
-		while (result > 0)
-			client_release_later(client, call,
-					     &call->messages[--result]->receipt,
-					     PETAL_CLOCK_NEVER);
-		call->messages = NULL;
-		result = state->is_cancelled ? 0 : -ETIMEDOUT;
-		why = NO_ANSWER;
-	} else if (needs_confirmation || needs_passes) {
+	if (needs_confirmation || needs_passes) {
 		state->is_unread = false;
 		state->stage = CONFIRMING;
 		if (client_confirm(client, call, (unsigned)result,
@@ -744,7 +735,9 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 void client_give_up(struct petal_client *client, struct petal_client_call *call)
 {
 	const struct client_state *state = client_state(call);
-	const char *why = client->waits != 0 ? client->waits_why : NO_ANSWER;
+	const char *why = client->waits != 0
+				  ? client->waits_why
+				  : "no answer came before the deadline";
 
 	/* Only a backend that has looked at the queue may call it empty. */
 	if ((call->verb == PETAL_CLIENT_TAKE && state->is_cancelled) ||

@@ -12,8 +12,9 @@
 
 struct confirmation {
 	struct petal_client *client;
-	struct petal_client_call *take;
-	uint64_t begun_ns;
+	struct petal_client_call *take; /* NULL: it has ended already */
+	uint64_t delay_ns;              /* of a release */
+	struct client_timer timer;
 	void (*done)(struct petal_client *client,
 		     struct petal_client_call *take, int count);
 	struct client_heartbeat *heartbeat;
@@ -36,10 +37,9 @@ static void on_released(struct petal_client_call *call)
 	free(CLIENT_OF(call, struct release, call));
 }
 
-void client_release_later(struct petal_client *client,
-			  const struct petal_client_call *take,
+static void release_after(struct petal_client *client,
 			  const struct petal_receipt *receipt,
-			  uint64_t deadline_ns)
+			  uint64_t delay_ns, uint64_t deadline_ns)
 {
 	struct release *one = malloc(sizeof(*one));
 
@@ -53,41 +53,60 @@ void client_release_later(struct petal_client *client,
 		.done = on_released,
 		.receipts = &one->receipt,
 		.receipt_count = 1,
-		.for_ns = client_unseen_delay_ns(take),
+		.for_ns = delay_ns,
 	};
 	if (petal_client_start(client, &one->call) < 0)
 		free(one);
 }
 
-static void release(struct petal_client *client,
-		    const struct petal_client_call *take,
+void client_release_later(struct petal_client *client,
+			  const struct petal_client_call *take,
+			  const struct petal_receipt *receipt,
+			  uint64_t deadline_ns)
+{
+	release_after(client, receipt, client_unseen_delay_ns(take),
+		      deadline_ns);
+}
+
+static void release(const struct confirmation *all,
 		    const struct petal_receipt *receipt)
 {
-	client_release_later(client, take, receipt, PETAL_CLOCK_NEVER);
+	release_after(all->client, receipt, all->delay_ns, PETAL_CLOCK_NEVER);
+}
+
+static void on_tick(struct petal_client *client, struct client_timer *timer)
+{
+	struct confirmation *all = CLIENT_OF(timer, struct confirmation, timer);
+	struct petal_client_call *take = all->take;
+
+	if (client_tick(take) < CLIENT_TICKS_CHECK) {
+		client_timer(client, timer,
+			     petal_clock_now_ns() + CLIENT_TICK_NS);
+		return;
+	}
+	all->take = NULL;
+	all->done(client, take, 0);
 }
 
 static void end(struct confirmation *all, bool has_passes)
 {
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
-	uint64_t since_ns = all->take->deadline_ns > all->begun_ns
-				    ? all->take->deadline_ns
-				    : all->begun_ns;
 	int count = 0;
 
-	if (all->count > 0 && petal_clock_has_come(petal_clock_after_ns(
-				      since_ns, CLIENT_LATE_NS)))
-		client_state(all->take)->is_late = true;
+	client_timer(all->client, &all->timer, PETAL_CLOCK_NEVER);
 	for (unsigned i = 0; i < all->count; i++) {
 		int result = all->checks[i].call.result;
 
-		if (result == 0)
+		if (result == 0 && all->take != NULL)
 			messages[count++] = &all->checks[i].copy->message;
 		else if (result != -ESTALE)
-			release(all->client, all->take,
-				&all->checks[i].copy->message.receipt);
+			release(all, &all->checks[i].copy->message.receipt);
 	}
-	all->take->messages = count > 0 ? messages : NULL;
-	all->done(all->client, all->take, has_passes ? count : -ETIMEDOUT);
+	if (all->take != NULL) {
+		all->take->messages = count > 0 ? messages : NULL;
+		all->done(all->client, all->take,
+			  has_passes ? count : -ETIMEDOUT);
+	}
 	for (unsigned i = 0; i < all->count; i++)
 		free(all->checks[i].copy);
 	free(all);
@@ -138,7 +157,7 @@ static void on_passes(struct petal_client_call *call)
 
 	if (is_answered)
 		client_heartbeat_give_passes(all->heartbeat, call);
-	if (!is_answered || !extend_all(all))
+	if (!is_answered || all->take == NULL || !extend_all(all))
 		end(all, is_answered);
 }
 
@@ -166,7 +185,8 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 	all->take = take;
 	all->heartbeat = heartbeat;
 	all->done = done;
-	all->begun_ns = petal_clock_now_ns();
+	all->delay_ns = client_unseen_delay_ns(take);
+	all->timer.fire = on_tick;
 	for (unsigned i = 0; i < count; i++) {
 		struct check *check = &all->checks[all->count];
 
@@ -175,12 +195,15 @@ bool client_confirm(struct petal_client *client, struct petal_client_call *take,
 		if (check->copy != NULL)
 			all->count++;
 		else
-			release(client, take, &take->messages[i]->receipt);
+			release(all, &take->messages[i]->receipt);
 	}
-	if (heartbeat != NULL ? ask(all) : extend_all(all))
+	if (heartbeat != NULL ? ask(all) : extend_all(all)) {
+		if (count > 0)
+			client_timer(client, &all->timer, take->deadline_ns);
 		return true;
+	}
 	for (unsigned i = 0; i < all->count; i++) {
-		release(client, take, &all->checks[i].copy->message.receipt);
+		release(all, &all->checks[i].copy->message.receipt);
 		free(all->checks[i].copy);
 	}
 	free(all);

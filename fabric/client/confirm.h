@@ -12,8 +12,9 @@
  * no heartbeats, and another worker may have their keys by now. The client therefore extends each
  * lease before it delivers such an answer, and drops the messages whose leases have ended.
  *
- * A front may hang during that check, as during any call. So a take that has waited beyond its
- * deadline already is not checked or repeated, but gives its messages back and times out.
+ * A front may hang before the answer, during the check, and when the take is repeated. client.h
+ * limits the sum, so a take counts the ticks for which it has waited beyond its deadline. A pause
+ * of the program is one tick. A take that runs out of ticks times out, and its messages go back.
  *
  * The heartbeats may also lack their passes (spares.h). The client then asks petald first.
  * If petald does not answer, the messages go back, and later takes wait for it before they begin.
@@ -21,8 +22,20 @@
 
 /* A backend sets is_unread for a take whose answer may have waited for so long. */
 #define CLIENT_UNREAD_NS PETAL_S(2)
-/* It sets is_late if it has waited so long beyond the deadline, while the program has stepped. */
-#define CLIENT_LATE_NS PETAL_MS(300)
+
+#define CLIENT_TICK_NS PETAL_MS(100)
+/* From these ticks on, a take is not repeated; leaves a silent front; and abandons its check. */
+#define CLIENT_TICKS_REPEAT 30u
+#define CLIENT_TICKS_FRONT 35u
+#define CLIENT_TICKS_CHECK 38u
+
+/* Counts a tick. Returns the number of the earlier ones. */
+static inline unsigned client_tick(struct petal_client_call *take)
+{
+	uint8_t *ticks = &client_state(take)->late_ticks;
+
+	return *ticks < CLIENT_TICKS_CHECK ? (*ticks)++ : *ticks;
+}
 
 /*
  * Copies @count messages of @take, and later calls @done with those that are still leased; their

@@ -108,8 +108,8 @@ struct __attribute__((may_alias)) client_state {
 	bool has_own_name : 1, needs_ids : 1; /* for names.c */
 	bool is_idempotent : 1;       /* a request that may be repeated */
 	unsigned char late_looks : 4; /* for client_await_epoch() */
-	bool is_late : 1;             /* see confirm.h */
-	bool is_unread;               /* see confirm.h */
+	bool is_unread : 1;           /* see confirm.h */
+	uint8_t late_ticks;           /* likewise */
 	/* A front may have got this forward. */
 	bool is_doubtful;
 	uint8_t place; /* for near.c */

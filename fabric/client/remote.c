@@ -65,9 +65,8 @@
 #define SHUN_NS PETAL_S(30)
 /* A client resumes its leases at the primary's front, if it gets there in this time. */
 #define RESUME_NS PETAL_S(2)
-#define EXPIRE_AGAIN_NS PETAL_MS(100)
 /* client.h lets a call end 4 s late. */
-#define LATE_NS PETAL_MS(3500)
+#define LATE_NS (CLIENT_TICKS_FRONT * CLIENT_TICK_NS)
 
 /* The backend's words of a call. */
 struct __attribute__((may_alias)) errand {
@@ -75,7 +74,6 @@ struct __attribute__((may_alias)) errand {
 	uint64_t sent_ns;
 	uint32_t tag, length;
 	enum frame_kind kind;
-	uint64_t late_ns; /* beyond the deadline, without the program's pauses */
 	bool is_recalled; /* the front has got a CANCEL */
 	bool is_repeated; /* a front that was lost may have got the call */
 };
@@ -1443,6 +1441,7 @@ static void remote_expire(struct client_backend *backend,
 		!is_cancelled && remote->failures < remote->book.host_count &&
 		remote->lost == 0 &&
 		(remote->is_leaving || now_ns < remote->begun_ns + EARLY_NS);
+	bool is_late;
 
 	if (!errand_of(call)->session && !is_early) {
 		client_give_up(backend->client, call);
@@ -1450,14 +1449,13 @@ static void remote_expire(struct client_backend *backend,
 	}
 	if (is_cancelled)
 		recall(call);
-	if (errand_of(call)->session &&
-	    now_ns >= errand_of(call)->sent_ns + LATE_NS &&
-	    now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS))
+	is_late = (call->verb == PETAL_CLIENT_TAKE &&
+		   client_tick(call) >= CLIENT_TICKS_FRONT) ||
+		  (now_ns >= errand_of(call)->sent_ns + LATE_NS &&
+		   now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS));
+	if (errand_of(call)->session && is_late)
 		lose_patience(errand_of(call)->session, now_ns);
-	if (errand_of(call)->late_ns >= CLIENT_LATE_NS)
-		client_state(call)->is_late = true;
-	errand_of(call)->late_ns += EXPIRE_AGAIN_NS;
-	client_postpone(backend->client, call, now_ns + EXPIRE_AGAIN_NS);
+	client_postpone(backend->client, call, now_ns + CLIENT_TICK_NS);
 }
 
 static void hand_back(struct client_list *lists, struct client_list *calls)

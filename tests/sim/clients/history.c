@@ -859,6 +859,35 @@ static bool try_lost_take(void)
 	return is_done;
 }
 
+/* A front hangs, answers a take, and hangs again. judge_call() limits the sum of these waits. */
+static bool try_two_hangs(void)
+{
+	const struct fault *fault = find_fault("SIGSTOP for the front");
+	uint32_t node = sim_primary(sim_current, 1);
+	struct program *holder = cast(HOLDER, program_consume, TASKS), *feeder;
+
+	holder->address = BY_HOST;
+	holder->node = node;
+	holder->timeout_ns = PETAL_MS(300);
+	sim_run(sim_current, PETAL_S(1));
+	fault_set(fault, node, true);
+	feeder = cast(FEEDER, program_produce, TASKS);
+	feeder->address = BY_DIRECTORY;
+	feeder->node = node;
+	feeder->wanted = 1;
+	feeder->timeout_ns = STALL_NS;
+	program_start(feeder);
+	sim_run(sim_current, PETAL_S(2) + os_dice(PETAL_S(1)));
+	fault_set(fault, node, false);
+	sim_run(sim_current, os_dice(4 * os_latency_ns));
+	fault_set(fault, node, true);
+	sim_run(sim_current, PETAL_S(6));
+	fault_set(fault, node, false);
+	/* Only a drain tells the judge what an acknowledgement without an answer has done. */
+	cast(RIVAL, program_drain, TASKS);
+	return finish_trial(TASKS);
+}
+
 /* A proxy closes the connection of a worker that computes. The worker keeps its key. */
 static bool try_proxy(void)
 {
@@ -1126,6 +1155,8 @@ void clients_history_run(uint64_t seed, unsigned steps)
 		try_move_during_take();
 	else if (!judge_has_failed() && os_dice(2) == 0 && await_health())
 		try_one_way();
+	if (!judge_has_failed() && os_dice(2) == 0 && await_health())
+		try_two_hangs();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

@@ -127,6 +127,7 @@ void program_own(struct program *p);
 /* Reaches the ring, works for compute_ns, and then produces. */
 void program_produce_later(struct program *p);
 void program_inspect(struct program *p);
+void program_drain(struct program *p);
 /* Asks for counts, while takes of the same client time out one after the other. */
 void program_look_beside_takes(struct program *p);
 

@@ -427,6 +427,14 @@ void program_inspect(struct program *p)
 	}
 }
 
+void program_drain(struct program *p)
+{
+	while (!p->is_ending) {
+		drain(p, p->queue);
+		os_sleep(PETAL_MS(100));
+	}
+}
+
 static void on_wait(struct petal_client_call *call)
 {
 	judge_call(call->context, call, os_now_ns());
