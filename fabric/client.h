@@ -154,8 +154,9 @@ enum petal_client_verb {
 	 * petal_queue_counts}]}. "outside" counts the messages that wait for a slot. The next two
 	 * are the delayed parts of "outside" and "behind". The counts include each put that was
 	 * confirmed before the call, unless "given" is false: then more may wait. A queue that
-	 * keeps states also has "state": true, "states" and "state_bytes". Since 0.4.0, "lsn" is
-	 * that of the ring's last record; a far ring lacks it.
+	 * keeps states also has "state": true, "states" and "state_bytes". Since 0.4.0, a queue has
+	 * "outside_ready", which is the part of "outside" that takers could get. Unless the ring is
+	 * far, "lsn" is that of its last record.
 	 */
 	PETAL_CLIENT_LOOK,
 	/*

@@ -253,12 +253,9 @@ static inline bool client_only_reads(const struct petal_client_call *call)
 	return call->verb == PETAL_CLIENT_READ || client_reads_states(call);
 }
 
-/* The highest lsn of a read's position. */
-#define CLIENT_LSN_MAX ((UINT64_C(1) << 55) - 1)
-
 static inline bool client_has_position(const struct petal_client_call *call)
 {
-	return call->lsn <= CLIENT_LSN_MAX && call->index <= UINT8_MAX &&
+	return call->lsn >> 55 == 0 && call->index <= UINT8_MAX &&
 	       call->for_ns <= INT64_MAX;
 }
 

@@ -1713,7 +1713,8 @@ seconds, the command exits with status 1, and the last printed messages stay in 
 *--follow*, the command continues to wait.
 
 A primary that is cut off from the other members delivers no messages, and gives no count. The
-command then waits for 20 seconds, and exits with status 1.
+command then waits for 20 seconds, and exits with status 1. It does the same if the next messages
+are on disk, and the primary cannot load them.
 
 *--count* _N_
 	Take at most _N_ messages. Do not use a pipe to *head*(1) for this purpose. The command
@@ -1740,8 +1741,8 @@ The queue _dead_ contains the messages that the pipeline has given up. For each 
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
 It shows them without a lease, also those on disk and those that another program holds. So a listing
 changes nothing, even if it is interrupted. It leaves out the messages that arrive after its start.
-If it cannot show all the others, it says why, and exits with 1.
-That happens if a program has delayed many of them or given them keys, or beside nodes before 0.4.0,
+If it cannot show all the others, it says why, and exits with 1. That happens if a file is lost; if
+a program has given over 32 MiB of them random delays or blocked keys; or beside nodes before 0.4.0,
 where a listing leases them. The following options take the messages instead. They exit with 1 if
 another program holds some:
 

@@ -953,8 +953,8 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "queue-peek", "name": S, "queue": N, "after": N}*
 	The same for the messages that are not done yet, in the order of their names. It leases
-	none. In place of the _end_, ERANGE says that delayed or blocked messages on disk were left
-	out. Since 0.4.0.
+	none. ERANGE says that the next ones are delayed or blocked, and would have to be sorted out
+	of more than 32 MiB of packs, or more than 1,024 packs. Since 0.4.0.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. You may send this

@@ -10,6 +10,9 @@
 /* The limits of one step, which holds up the replicator. A longer message comes alone. */
 #define COPIES_MAX 4096u
 #define COPY_BYTES (1u << 20)
+/* Of the rows that are not sorted by name: the heads, and the whole packs, that a step may need. */
+#define UNSORTED_PACKS_MAX 1024u
+#define UNSORTED_BYTES (32u << 20)
 
 /* A message in a pack, or else in the record at @pos. */
 struct found {
@@ -25,6 +28,11 @@ struct step {
 	uint64_t last; /* messages with a higher name may be missing */
 	uint32_t count;
 	struct found found[2 * COPIES_MAX];
+	uint32_t unsorted_count;
+	struct unsorted {
+		const struct petal_note *note;
+		const struct petal_pack *part;
+	} unsorted[UNSORTED_PACKS_MAX];
 };
 
 /* Collecting. */
@@ -202,11 +210,31 @@ static const struct petal_pack *part_of(struct petal_peek *peek, uint64_t row,
 	return NULL;
 }
 
+static void add_pack(struct step *step, const struct petal_note *note,
+		     const struct petal_pack *part)
+{
+	const struct petal_pack_name name = head_of(part)->name;
+	const struct petal_pack_entry *entry;
+
+	for (uint32_t at = MAX(name.number == note->first ? note->offset : 0,
+			       (uint32_t)sizeof(struct petal_pack_head));
+	     petal_pack_entry(part, name, at, &entry) == 0 &&
+	     (entry->flags & PETAL_PACK_BLOCK) == 0;
+	     at +=
+	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length)) {
+		if (shelves_entry_waits(step->p->shelves, note, entry))
+			add(step,
+			    (struct found){ .name = entry->name,
+					    .key = entry->key,
+					    .entry = entry },
+			    shelves_local_ns(step->p, entry->lapse_ns));
+	}
+}
+
 /* Adds the row's first pack with a message above the position. False: a part has to be read. */
 static bool add_row(struct step *step, const struct petal_note *note)
 {
 	uint32_t from = note->first, to = note->end - 1;
-	const struct petal_pack_entry *entry;
 	const struct petal_pack *part;
 
 	while (from < to) {
@@ -225,17 +253,7 @@ static bool add_row(struct step *step, const struct petal_note *note)
 		return false;
 	if (from + 1 < note->end)
 		step->last = MIN(step->last, head_of(part)->high);
-	for (uint32_t at = MAX(from == note->first ? note->offset : 0,
-			       (uint32_t)sizeof(struct petal_pack_head));
-	     petal_pack_entry(part, step->peek->wanted, at, &entry) == 0 &&
-	     (entry->flags & PETAL_PACK_BLOCK) == 0;
-	     at +=
-	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length))
-		add(step,
-		    (struct found){ .name = entry->name,
-				    .key = entry->key,
-				    .entry = entry },
-		    shelves_local_ns(step->p, entry->lapse_ns));
+	add_pack(step, note, part);
 	return true;
 }
 
@@ -250,10 +268,14 @@ static bool is_sorted(const struct petal_note *note)
 	return note->kind == PETAL_SHELF_READY || petal_note_is_withdrawn(note);
 }
 
+static bool overlaps(const struct step *step, uint64_t low, uint64_t high)
+{
+	return high > step->peek->after && low <= step->last;
+}
+
 static bool is_ahead(const struct step *step, const struct petal_note *note)
 {
-	return is_backlog(step, note) && is_sorted(note) &&
-	       note->high > step->peek->after && note->low <= step->last;
+	return is_backlog(step, note) && overlaps(step, note->low, note->high);
 }
 
 /* The lowest row comes first, because its pack usually excludes the others. As add_row(). */
@@ -265,7 +287,7 @@ static bool add_rows(struct step *step)
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
 
-		if (is_ahead(step, note) &&
+		if (is_sorted(note) && is_ahead(step, note) &&
 		    (lowest == NULL || note->low < lowest->low))
 			lowest = note;
 	}
@@ -275,23 +297,88 @@ static bool add_rows(struct step *step)
 	for (unsigned n = 0; n < s->row_count; n++) {
 		const struct petal_note *note = &s->rows[n].note;
 
-		if (note != lowest && is_ahead(step, note) &&
+		if (note != lowest && is_sorted(note) && is_ahead(step, note) &&
 		    !add_row(step, note))
 			return false;
 	}
 	return true;
 }
 
-static bool has_unsorted_rows(const struct step *step)
+/* Any pack of a later or behind shelf may have the next name. The heads tell which ones do. */
+
+/* Lists the packs that have names in the step's range. Returns 0, PETAL_PEEK_READ or -ERANGE. */
+static int list_unsorted(struct step *step)
 {
 	const struct petal_shelves *s = step->p->shelves;
+	unsigned count = 0;
 
+	step->unsorted_count = 0;
 	for (unsigned n = 0; n < s->row_count; n++) {
-		if (is_backlog(step, &s->rows[n].note) &&
-		    !is_sorted(&s->rows[n].note))
-			return true;
+		const struct petal_note *note = &s->rows[n].note;
+
+		if (is_sorted(note) || !is_ahead(step, note))
+			continue;
+		if (note->end - note->first > UNSORTED_PACKS_MAX - count)
+			return -ERANGE;
+		count += note->end - note->first;
+		for (uint32_t number = note->first; number < note->end;
+		     number++) {
+			const struct petal_pack *part =
+				part_of(step->peek, note->row, number, false);
+
+			if (part == NULL)
+				return PETAL_PEEK_READ;
+			if (!overlaps(step, head_of(part)->low,
+				      head_of(part)->high))
+				continue;
+			step->unsorted[step->unsorted_count++] =
+				(struct unsorted){ note, part };
+		}
 	}
-	return false;
+	return 0;
+}
+
+static int compare_lows(const void *a, const void *b)
+{
+	const uint64_t x = head_of(((const struct unsorted *)a)->part)->low;
+	const uint64_t y = head_of(((const struct unsorted *)b)->part)->low;
+
+	return (x > y) - (x < y);
+}
+
+/* Ends the step's range where the packs become too many, and reads them. As list_unsorted(). */
+static int read_unsorted(struct step *step)
+{
+	uint64_t bytes = 0, further_bytes = 0;
+	int err = list_unsorted(step);
+
+	if (err != 0)
+		return err;
+	qsort(step->unsorted, step->unsorted_count, sizeof(step->unsorted[0]),
+	      compare_lows);
+	for (uint32_t n = 0; n < step->unsorted_count; n++) {
+		const struct petal_pack_head *head =
+			head_of(step->unsorted[n].part);
+		bool is_further = head->low - 1 > step->peek->after;
+
+		bytes += head->bytes;
+		if (bytes > UNSORTED_BYTES && !is_further)
+			return -ERANGE;
+		if (bytes > UNSORTED_BYTES || further_bytes > COPY_BYTES) {
+			step->last = head->low - 1;
+			step->unsorted_count = n;
+		}
+		further_bytes += is_further ? head->bytes : 0;
+	}
+	for (uint32_t n = 0; n < step->unsorted_count; n++) {
+		struct unsorted *one = &step->unsorted[n];
+		const struct petal_pack_name name = head_of(one->part)->name;
+
+		one->part = part_of(step->peek, name.row, name.number, true);
+		if (one->part == NULL)
+			return PETAL_PEEK_READ;
+	}
+	return 0;
 }
 
 /* Copying. */
@@ -369,6 +456,7 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 	struct petal_peek *peek = step->peek;
 	const struct petal_primary *p = step->p;
 	const struct shelves_queue *q = &p->shelves->queues[peek->queue];
+	int err;
 
 	step->count = 0;
 	/* The messages of a load have left their row, and have no place until it is visible. */
@@ -377,8 +465,13 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 			     : UINT64_MAX;
 	if (step->last <= peek->after)
 		return -EAGAIN;
+	err = read_unsorted(step);
+	if (err != 0)
+		return err;
 	if (!add_rows(step))
 		return PETAL_PEEK_READ;
+	for (uint32_t n = 0; n < step->unsorted_count; n++)
+		add_pack(step, step->unsorted[n].note, step->unsorted[n].part);
 	add_slots(step);
 	add_aside(step);
 	add_copies(step);
@@ -390,7 +483,7 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 	if (step->count > 0)
 		return copy(step, ret_pack);
 	if (step->last == UINT64_MAX)
-		return has_unsorted_rows(step) ? -ERANGE : PETAL_PEEK_END;
+		return PETAL_PEEK_END;
 	peek->after = step->last;
 	petal_peek_drop_parts(peek);
 	return -EINTR;

@@ -16,7 +16,8 @@
  * Always true: a step changes nothing in the queue, and leaves out no open message between the
  * position and its last copy.
  *
- * The packs of later and behind shelves are not sorted by name, and are left out.
+ * The packs of later and behind shelves are not sorted by name. A step needs all their heads, and
+ * each pack whose names overlap those that it copies.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */
@@ -64,7 +65,7 @@ static inline void petal_peek_close(struct petal_peek *peek)
  * Return: enum petal_peek_result, or one of these:
  *
  *    -EAGAIN    the next messages are on their way, or damaged until the next epoch
- *    -ERANGE    as PETAL_PEEK_END, but packs that are left out have messages
+ *    -ERANGE    the step would need too many packs that are not sorted by name
  *    -ENOMEM
  */
 __attribute__((visibility("hidden"))) int

@@ -17,11 +17,11 @@ static void refuse(struct replica *d, struct daemon_client *client, int err)
 	daemon_clients_refuse(
 		d, client, err,
 		err == -ERANGE
-			? "other messages of the queue are on disk, and are delayed or wait for "
-			  "their keys"
+			? "the next messages are delayed or wait for their keys, in too many files "
+			  "to sort them"
 		: err == -EIO
 			? "no running member has a good copy of the next messages: start all "
-			  "members, or see petal recover"
+			  "members, or take the earlier messages and then see petal recover"
 		: err == -EAGAIN
 			? "the next messages cannot be read at the moment"
 			: petal_strerror(err));

@@ -195,10 +195,20 @@ def listed():
     same(listing(), [])
     all_packs_go()
 
+    # Packs of delayed letters, and of those behind a key, are not sorted by name.
     with client("listed") as one:
-        put(one.queue("dead"), range(2000), delay=3600)
-    ran = take_dead()
-    assert ran.returncode == 1 and "on disk, and are delayed" in ran.stderr, ran.stderr
+        dead, dice = one.queue("dead"), random.Random(1)
+        put(dead, range(1500), key="blocked")
+        put(dead, range(1500, 1510))
+        held = dead.take_many(1, LIMIT_S)
+        same(take(one, "dead", 10), list(range(1500, 1510)))
+        for first in range(1510, 4510, 10):
+            put(dead, range(first, first + 10), delay=dice.randrange(3600, 7200))
+        expected = [*range(1500), *range(1510, 4510)]
+        same(numbers(listing()), expected)
+        one.ack(held)
+        same(take(one, "dead", 500), list(range(1, 501)))
+        same(numbers(listing()), expected[501:])
     until("the ring is deleted",
           lambda: nodes.run(1, "ring", "delete", "listed", "--yes").returncode == 0)
     all_packs_go()
@@ -235,6 +245,33 @@ def listed_slowly():
     until("the ring is whole", nodes.is_whole)
     until("the ring is deleted",
           lambda: nodes.run(1, "ring", "delete", "slowly", "--yes").returncode == 0)
+    all_packs_go()
+
+
+def unloaded():
+    """petal take must not call a queue empty while its next messages are on disk."""
+    def take_all(*words):
+        return subprocess.run([PETAL, "take", *words, "unloaded@c/1,c/2,c/3", "unloaded"],
+                              capture_output=True, text=True, timeout=LIMIT_S, check=False)
+
+    with create("unloaded") as one:
+        put(one.queue("unloaded"), range(4000))
+    until("all members have the same packs", have_same_packs)
+    with nodes.all_down():
+        last = max(path.name for path in packs(1))
+        hidden = {path: path.read_bytes() for n in NODES for path in packs(n) if path.name == last}
+        for path in hidden:
+            path.unlink()
+    until("the ring is whole", nodes.is_whole)
+    ran = take_all("--patience", "3")
+    assert ran.returncode == 1 and "wait on disk" in ran.stderr, ran.stderr
+    with nodes.all_down():
+        for path, content in hidden.items():
+            path.write_bytes(content)
+    rest = take_all()
+    same(rest.returncode, 0)
+    same(sorted({int(line[:8]) for line in (ran.stdout + rest.stdout).splitlines()}),
+         list(range(4000)))
     all_packs_go()
 
 
@@ -995,9 +1032,9 @@ try:
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "listed", "listed_slowly", "overlong", "blocked",
-                               "backup", "watched", "mirrored", "overtaken", "rotten", "full",
-                               "passed"]:
+        for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
+                               "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
+                               "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")

@@ -43,6 +43,7 @@ struct cli_call {
 	uint64_t shown; /* take: messages that it leaves in the queue */
 	bool remove;    /* take: of the dead, too */
 	bool is_dead;
+	bool has_news; /* take: --back has met a letter that came after its start */
 	bool names;   /* take: and what each is called */
 	bool refused; /* take: a message that its key does not open */
 	bool svg;     /* graph */

@@ -45,6 +45,7 @@ static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 	};
 	look->done += look->counts[i].done;
 	look->outside[i] = number_of(queue, "outside");
+	look->outside_ready[i] = number_of(queue, "outside_ready");
 	look->states[i] = number_of(queue, "states");
 	if (json_is_true(json_object_get(queue, "state")))
 		look->has_states |= UINT32_C(1) << i;

@@ -28,6 +28,7 @@ struct cli_look {
 	uint64_t states[PETAL_LOG_QUEUES_MAX];
 	uint64_t outside
 		[PETAL_LOG_QUEUES_MAX]; /* messages without a slot, also on disk */
+	uint64_t outside_ready[PETAL_LOG_QUEUES_MAX]; /* those that are due */
 	unsigned queue_count;
 	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];

@@ -34,6 +34,9 @@
 	"messages are ready, but the primary hands out none while it is cut " \
 	"off from the other members"
 
+#define UNLOADED \
+	"messages wait on disk, but the primary has not loaded them: see petal status"
+
 #define UNREAD "the ring's primary cannot read the next messages yet"
 
 /* The key of the queue. For the dead, all keys that we may read. */
@@ -468,6 +471,7 @@ static int handle(struct cli_call *call,
 		is_letter = call->is_dead &&
 			    petal_deadletter_read(&message, &head, output) == 0;
 		if (is_letter && is_news(call, &message)) {
+			call->has_news = true;
 			call->count -= count;
 			call->shown += count;
 			return 0;
@@ -577,40 +581,59 @@ static int follow(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
-/*
- * Looks for messages in a queue that has seemed to be empty. Messages that wait behind another of
- * their key, or for a slot, are ready soon. A primary that is cut off from the other members hands
- * out nothing, although messages are ready. Returns as take_some(), or -ENOLINK.
- */
-static int take_late(struct cli_call *call)
+/* Returns why messages that we have to get have not come; NULL: there are none. */
+static const char *why_due(const struct cli_call *call)
 {
 	const struct cli_look *seen = &call->link.look;
 	const struct petal_queue_counts *counts =
 		&seen->counts[call->queue - 1];
-	uint64_t begun_ns = 0, epoch = 0;
+
+	if (counts->ready > 0)
+		return WITHHELD;
+	/* Leases may keep the others from their slots. Letters behind news are news, too. */
+	if (seen->outside_ready[call->queue - 1] > 0 &&
+	    counts->leased <= call->shown && !call->look && !call->has_news)
+		return UNLOADED;
+	return NULL;
+}
+
+/*
+ * Looks for messages in a queue that has seemed to be empty. Messages that wait behind another of
+ * their key, or for a slot, are ready soon. Returns as take_some().
+ */
+static int take_late(struct cli_call *call)
+{
+	const struct cli_look *seen = &call->link.look;
+	uint64_t begun_ns = 0, epoch = 0, outside = 0;
 	bool is_said = false;
 	int err = 1;
 
 	while (err == 1 && (err = look(call, petal_clock_now_ns())) == 0) {
 		uint64_t now_ns = petal_clock_now_ns();
-		bool has_more = counts->behind > 0 ||
+		const char *why = why_due(call);
+		bool has_more = seen->counts[call->queue - 1].behind > 0 ||
+				seen->outside_ready[call->queue - 1] > 0 ||
 				(seen->given >> call->queue & 1) == 0;
 
-		if (begun_ns == 0 || seen->epoch != epoch)
+		/* The primary may be dropping expired messages. */
+		if (begun_ns == 0 || seen->epoch != epoch ||
+		    (why != NULL && seen->outside[call->queue - 1] < outside))
 			begun_ns = now_ns;
+		outside = seen->outside[call->queue - 1];
 		epoch = seen->epoch;
-		if (counts->ready == 0 &&
-		    (!has_more || now_ns >= begun_ns + SOON_NS))
+		if (why == NULL && (!has_more || now_ns >= begun_ns + SOON_NS))
 			return 1;
-		if (counts->ready > 0 &&
-		    now_ns - begun_ns >= cli_call_patience(call))
-			return -ENOLINK;
-		if (!is_said && now_ns >= begun_ns + ROOM_NS) {
-			fputs("petal take: waits: " WITHHELD "\n", stderr);
+		if (why != NULL &&
+		    now_ns - begun_ns >= cli_call_patience(call)) {
+			fprintf(stderr, "petal take: gives up: %s\n", why);
+			return -ECONNABORTED;
+		}
+		if (why != NULL && !is_said && now_ns >= begun_ns + ROOM_NS) {
+			fprintf(stderr, "petal take: waits: %s\n", why);
 			is_said = true;
 		}
-		err = take_some(call, now_ns + (counts->ready > 0 ? AGAIN_NS
-								  : LOOK_NS));
+		err = take_some(call,
+				now_ns + (why != NULL ? AGAIN_NS : LOOK_NS));
 	}
 	return err;
 }
@@ -660,8 +683,9 @@ static void has_read(struct petal_client_call *read)
 		count++;
 	if (count > 0)
 		listing->err = handle(call, read->messages, (unsigned)count);
-	/* One more read, behind all letters, tells whether some were left out. */
-	call->next_lsn = count < read->result ? CLIENT_LSN_MAX : read->lsn;
+	if (count < read->result)
+		read->result = 0;
+	call->next_lsn = read->lsn;
 	call->next_index = read->index;
 }
 
@@ -790,10 +814,6 @@ static int take(struct cli_call *call)
 	/* cli_end() says so. */
 	if (ferror(stdout)) {
 		errno = -err;
-		return 1;
-	}
-	if (err == -ENOLINK) {
-		fputs("petal take: gives up: " WITHHELD "\n", stderr);
 		return 1;
 	}
 	if (err == -EAGAIN) {
