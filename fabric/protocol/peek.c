@@ -10,7 +10,7 @@
 /* The limits of one step, which holds up the replicator. A longer message comes alone. */
 #define COPIES_MAX 4096u
 #define COPY_BYTES (1u << 20)
-/* Of the rows that are not sorted by name: the heads, and the whole packs, that a step may need. */
+/* The most packs, and bytes of packs, that a step reads from rows that are not sorted by name. */
 #define UNSORTED_PACKS_MAX 1024u
 #define UNSORTED_BYTES (32u << 20)
 
