@@ -113,6 +113,9 @@ static inline uint32_t petal_size_more(const struct petal_log *log)
 	if (bytes <= log->geometry.data_bytes ||
 	    bytes > 4 * PETAL_LOG_RECORD_BYTES_MAX)
 		return 0;
+	/* The largest record includes its header. */
+	if (bytes == 4 * PETAL_LOG_RECORD_BYTES_MAX)
+		bytes -= 4 * PETAL_RECORD_HEADER_BYTES;
 	return (uint32_t)((bytes - log->geometry.data_bytes) / 4);
 }
 

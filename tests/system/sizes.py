@@ -57,11 +57,12 @@ def long():
     with Client(f"petal://127.0.0.2:{nodes.port}/long", key_id=key[0], key_secret=key[1],
                 timeout=LIMIT_S) as one:
         until("the key is known", lambda: works(one.create))
-        queue = one.queue()
+        queue, longest = one.queue(), one.look()["length_max"]
         queue.put(b"a" * 100_000)
         queue.take(LIMIT_S).forward("long", b"b" * 9_000_000)
         same([len(data) for data in drain(one)], [9_000_000])
-        assert not works(lambda: queue.put(b"c" * (16 << 20)))
+        same(one.look()["length_max"], longest)
+        assert not works(lambda: queue.put(b"c" * (longest + 1)))
 
 
 def works(call):
