@@ -210,19 +210,28 @@ static const struct petal_pack *part_of(struct petal_peek *peek, uint64_t row,
 	return NULL;
 }
 
+static bool is_sorted(const struct petal_note *note)
+{
+	return note->kind == PETAL_SHELF_READY || petal_note_is_withdrawn(note);
+}
+
+/* The caller has checked the whole pack, so its entries need no second check. */
 static void add_pack(struct step *step, const struct petal_note *note,
 		     const struct petal_pack *part)
 {
-	const struct petal_pack_name name = head_of(part)->name;
+	const uint32_t front =
+		head_of(part)->name.number == note->first ? note->offset : 0;
 	const struct petal_pack_entry *entry;
 
-	for (uint32_t at = MAX(name.number == note->first ? note->offset : 0,
-			       (uint32_t)sizeof(struct petal_pack_head));
-	     petal_pack_entry(part, name, at, &entry) == 0 &&
-	     (entry->flags & PETAL_PACK_BLOCK) == 0;
+	for (uint32_t at = sizeof(struct petal_pack_head); at < part->length;
 	     at +=
 	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length)) {
-		if (shelves_entry_waits(step->p->shelves, note, entry))
+		entry = (const void *)(part->bytes + at);
+		if ((entry->flags & PETAL_PACK_BLOCK) != 0 ||
+		    (entry->name > step->last && is_sorted(note)))
+			return;
+		if (at >= front && entry->name > step->peek->after &&
+		    shelves_entry_waits(step->p->shelves, note, entry))
 			add(step,
 			    (struct found){ .name = entry->name,
 					    .key = entry->key,
@@ -261,11 +270,6 @@ static bool is_backlog(const struct step *step, const struct petal_note *note)
 {
 	return petal_note_is_live(note) && !petal_note_is_history(note) &&
 	       note->queue == step->peek->queue + 1;
-}
-
-static bool is_sorted(const struct petal_note *note)
-{
-	return note->kind == PETAL_SHELF_READY || petal_note_is_withdrawn(note);
 }
 
 static bool overlaps(const struct step *step, uint64_t low, uint64_t high)
