@@ -816,7 +816,7 @@ static void close_ring(struct opening *opening)
 		if (is_ours && !client_is_closing(client))
 			petal_store(&ring->log.owners[ring->owner].is_shared, 1,
 				    PETAL_RELAXED);
-		request = petal_ring_unmap(ring);
+		request = petal_ring_unmap(ring, client_is_closing(client));
 		if (is_ours && client_link_is_open(&opening->link))
 			client_link_ask(&opening->link, request);
 		else

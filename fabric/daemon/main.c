@@ -161,6 +161,7 @@ static bool step_all(struct daemon *d)
 	daemon_stock_step(d);
 	daemon_journal_step(d);
 	daemon_keys_step(d);
+	daemon_socket_step(d);
 	return replica_step(&d->node);
 }
 

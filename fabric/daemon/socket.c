@@ -34,6 +34,7 @@
 #include "shm/error.h"
 
 #define MUTE_NS PETAL_S(2) /* a program has said hello by then */
+#define LINGER_LOOK_NS PETAL_MS(10)
 
 static struct daemon_connection *
 connection_of(struct daemon *d, const struct daemon_client *client)
@@ -65,6 +66,8 @@ static void forget(struct daemon *d, struct daemon_client *client)
 	struct petal_peer *peer = &connection_of(d, client)->peer;
 
 	end_socket(d, client);
+	d->lingering -= connection_of(d, client)->lingers;
+	connection_of(d, client)->lingers = false;
 	/* The death of the front is not the fault of its clients' messages. */
 	if (daemon_front_is(d, client->pid))
 		daemon_front_end_rings(client, petal_primary_quit);
@@ -77,8 +80,34 @@ void daemon_socket_death(struct daemon *d, unsigned index)
 {
 	struct daemon_client *client = &d->node.clients[index];
 
-	if (client->used && petal_peer_dead(&d->connections[index].peer) == 1)
+	if (!client->used || petal_peer_dead(&d->connections[index].peer) != 1)
+		return;
+	daemon_opens_died(&d->node, client);
+	forget(d, client);
+}
+
+/* The socket of a dying process ends first, but so does that of one that goes to the next epoch. */
+static void linger(struct daemon *d, struct daemon_client *client)
+{
+	daemon_opens_hang_up(&d->node, client);
+	if (!daemon_opens_await(&d->node, client)) {
 		forget(d, client);
+		return;
+	}
+	connection_of(d, client)->lingers = true;
+	d->lingering++;
+}
+
+void daemon_socket_step(struct daemon *d)
+{
+	if (d->lingering == 0 || d->node.now_ns < d->linger_ns)
+		return;
+	d->linger_ns = d->node.now_ns + LINGER_LOOK_NS;
+	for (unsigned i = 0; i < d->node.clients_end; i++) {
+		if (d->connections[i].lingers &&
+		    !daemon_opens_await(&d->node, &d->node.clients[i]))
+			forget(d, &d->node.clients[i]);
+	}
 }
 
 /* The socket. */
@@ -171,7 +200,7 @@ void daemon_socket_take(struct daemon *d, unsigned index)
 			&d->node, client, err,
 			"expected one JSON object as the request");
 	} else if (err != -EAGAIN && !end_socket(d, client)) {
-		forget(d, client);
+		linger(d, client);
 	}
 }
 
@@ -268,7 +297,7 @@ void daemon_socket_accept(struct daemon *d)
 	index = make_place(d);
 	setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &room, sizeof(room));
 	d->connections[index] =
-		(struct daemon_connection){ fd, d->node.now_ns, peer };
+		(struct daemon_connection){ fd, d->node.now_ns, peer, false };
 	replica_connect(&d->node, index, (int)peer.id.pid);
 	daemon_watch(d, fd, DAEMON_TAG_CLIENT, index);
 	daemon_watch(d, petal_peer_fd(&peer), DAEMON_TAG_DEATH, index);

@@ -11,6 +11,9 @@ void daemon_socket_close(struct daemon *d);
 /* The descriptor that tells of a process's death is readable. */
 void daemon_socket_death(struct daemon *d, unsigned index);
 
+/* Frees the places of processes that were only watched for their leases. */
+void daemon_socket_step(struct daemon *d);
+
 /* A client's socket is readable. */
 void daemon_socket_take(struct daemon *d, unsigned index);
 /* programs.answer of fabric/replica/world.h */

@@ -83,6 +83,7 @@ struct daemon_connection {
 	int fd;
 	uint64_t mute_ns; /* when it connected; 0: it has sent a request */
 	struct petal_peer peer;
+	bool lingers; /* the socket has ended, but leases wait for the process */
 };
 
 /* See files.c. */
@@ -183,6 +184,8 @@ struct daemon {
 	int listen_fd;
 	int spare_fd;          /* closed when no other descriptor is left */
 	unsigned programs_max; /* as many as the descriptors allow */
+	unsigned lingering;    /* connections that linger */
+	uint64_t linger_ns;    /* the next look at them */
 	struct petal_poll poll;
 	struct petal_yield yield;
 	uint64_t progress; /* of all rings, at the last look */

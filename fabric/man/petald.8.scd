@@ -1167,9 +1167,10 @@ Only a backup adds _backup_ to a ring:
 	  yet.
 	- EUSERS: 95 programs have the ring open, or this connection has 1,024 rings open.
 
-*{"op": "ring-close", "name": S, "ring": N, "session": N}*
+*{"op": "ring-close", "name": S, "ring": N, "session": N, "final": B}*
 	Close a ring. _ring_ is the _id_ of the ring in *rings*. _session_ is the number from
-	*ring-open*. Error: ENOENT, this process does not have the ring open.
+	*ring-open*. _final_ is optional, and says that the program will not resume its leases in a
+	later epoch. Error: ENOENT, this process does not have the ring open.
 
 *{"op": "outcome", "name": S, "session": N, "sequence": N}*
 	Ask whether a record from an earlier session is in the ring. _session_ is the number from

@@ -23,7 +23,8 @@
  *
  * The holder may have died with the old primary's host. Without the grace time, its message would
  * then wait for a deadline that may be days away. A detached lease has no holder that could die, so
- * it ends only at its deadline.
+ * it ends only at its deadline. A primary that follows itself sees whether a holder on its host
+ * lives, and needs no grace time for it (fabric/replica/opens.h).
  *
  * A key must never have two workers, so the lease of a keyed message gets more care:
  * - Before it is delivered or extended, its opening publishes a note, and waits until that is

@@ -8,16 +8,32 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "actors/queue/lasting.h"
+#include "fabric/protocol/lasting.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
 #define VOUCH_NS PETAL_S(1)
+#define LEFT_LOOK_NS PETAL_MS(10)
 
 struct daemon_lease {
 	struct petal_message message;
 	uint64_t due_ns;
+};
+
+/* The leases of an opening that has ended. */
+struct daemon_left {
+	struct daemon_left *next;
+	/* The process that may still resume them; NULL: their holder has ended. */
+	const struct daemon_client *client;
+	bool has_died;
+	bool was_alone;                 /* the holder had one lease */
+	const struct daemon_ring *ring; /* these four as in struct daemon_open */
+	uint32_t generation, owner;
+	uint64_t id;
+	uint64_t until_ns; /* the grace time has ended them by then */
+	struct daemon_lease *leases;
+	unsigned count;
 };
 
 uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
@@ -126,6 +142,165 @@ void daemon_opens_keep_leases(struct daemon_ring *ring)
 		keep_queue(ring, i, opens);
 	if (vouch_ns != 0)
 		d->vouch_ns = vouch_ns;
+}
+
+void daemon_opens_leave(struct replica *d, struct daemon_open *open,
+			const struct daemon_client *client)
+{
+	struct daemon_open *opens[PETAL_LOG_OWNERS] = { 0 };
+	struct daemon_ring *ring = open->ring;
+	uint64_t vouch_ns = d->vouch_ns;
+	struct daemon_left *left;
+
+	/* The last memos of the epoch may come before the end of these leases. */
+	if (daemon_opens_is_live(open) && ring->role == DAEMON_PRIMARY &&
+	    !ring->superseded && open->lease_count == 0 &&
+	    !ring->owners[open->owner].is_front) {
+		opens[open->owner] = open;
+		for (unsigned i = 0; i < ring->config.queue_count; i++)
+			keep_queue(ring, i, opens);
+		d->vouch_ns = vouch_ns;
+	}
+	/* Without memory, the leases wait for the grace time. */
+	if (open->lease_count == 0 || (left = malloc(sizeof(*left))) == NULL)
+		return;
+	*left = (struct daemon_left){
+		.next = d->left,
+		.client = client,
+		.was_alone = open->lease_count == 1,
+		.ring = ring,
+		.generation = open->generation,
+		.owner = open->owner,
+		.id = open->id,
+		.until_ns = d->now_ns + PETAL_LASTING_GRACE_NS,
+		.leases = open->leases,
+		.count = open->lease_count,
+	};
+	d->left = left;
+	d->left_ns = 0;
+	open->leases = NULL;
+	open->lease_count = 0;
+}
+
+void daemon_opens_hang_up(struct replica *d, struct daemon_client *client)
+{
+	for (unsigned i = 0; i < client->open_count; i++)
+		daemon_opens_leave(d, &client->opens[i], client);
+}
+
+void daemon_opens_died(struct replica *d, struct daemon_client *client)
+{
+	daemon_opens_hang_up(d, client);
+	for (struct daemon_left *left = d->left; left; left = left->next) {
+		if (left->client == client) {
+			left->client = NULL;
+			left->has_died = true;
+			d->left_ns = 0;
+		}
+	}
+}
+
+bool daemon_opens_await(const struct replica *d,
+			const struct daemon_client *client)
+{
+	for (const struct daemon_left *left = d->left; left;
+	     left = left->next) {
+		if (left->client == client)
+			return true;
+	}
+	return false;
+}
+
+static void drop_left(struct daemon_left **link)
+{
+	struct daemon_left *left = *link;
+
+	*link = left->next;
+	free(left->leases);
+	free(left);
+}
+
+void daemon_opens_forget(struct replica *d, const struct daemon_client *client)
+{
+	for (struct daemon_left **link = &d->left; *link != NULL;) {
+		if (client == NULL || (*link)->client == client)
+			drop_left(link);
+		else
+			link = &(*link)->next;
+	}
+}
+
+/*
+ * Ends the leases that still wait for a holder that has ended, and forgets those that wait no more.
+ * A resume finds no lease that has a taker, or that belongs to a later delivery.
+ */
+static void end_left(struct daemon_ring *ring, struct daemon_left *left)
+{
+	/* A free number stands in for a dead holder, so that its messages count the death. */
+	uint32_t proxy = left->has_died ? daemon_opens_free_owner(ring) : 0;
+	uint32_t ended = 0;
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < left->count; i++) {
+		struct petal_message *message = &left->leases[i].message;
+		int err = petal_lasting_resume(
+			&ring->log, proxy != 0 ? proxy : PETAL_QUEUE_ABSENT,
+			ring->daemon->now_ns, message);
+
+		if (err == -EAGAIN || (err == 0 && left->client != NULL))
+			left->leases[count++] = left->leases[i];
+		if (err != 0 || left->client != NULL)
+			continue;
+		ended |= UINT32_C(1) << (message->queue - 1);
+		if (proxy == 0)
+			petal_queue_release(
+				&ring->log.queues[message->queue - 1],
+				&(struct petal_queue_lease){ message->ordinal,
+							     message->lease });
+	}
+	left->count = count;
+	if (ended == 0)
+		return;
+	for (unsigned i = 0; proxy != 0 && i < ring->config.queue_count; i++) {
+		if ((ended >> i & 1) == 0)
+			continue;
+		if (left->was_alone)
+			petal_queue_blame(&ring->log.queues[i], proxy);
+		petal_queue_reclaim(&ring->log.queues[i], proxy);
+	}
+	daemon_awake_ring(ring)->primary.memos.wants_look = true;
+}
+
+/* Returns whether any of the leases needs another look. */
+static bool look_at_left(struct replica *d, struct daemon_left *left)
+{
+	struct daemon_ring *ring = daemon_slots_by_id(d, left->id);
+
+	if (d->now_ns >= left->until_ns ||
+	    (ring != NULL && ring->config.primary != d->config.self))
+		return false;
+	/* The next epoch would not learn of a change after the last memos. */
+	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
+	    ring->primary.is_paused || ring->primary.deposed)
+		return true;
+	/* In their own epoch, the primary ends the leases when it frees their owner. */
+	if (ring == left->ring && ring->generation == left->generation)
+		return ring->primary.owners[left->owner].dead;
+	end_left(ring, left);
+	return left->count > 0;
+}
+
+void daemon_opens_end_left(struct replica *d)
+{
+	if (d->left == NULL || d->now_ns < d->left_ns)
+		return;
+	d->left_ns = d->now_ns + LEFT_LOOK_NS;
+	for (struct daemon_left **link = &d->left; *link != NULL;) {
+		if (look_at_left(d, *link))
+			link = &(*link)->next;
+		else
+			drop_left(link);
+	}
 }
 
 static void vouch(struct replica *d, struct daemon_open *open)

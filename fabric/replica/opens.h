@@ -56,4 +56,27 @@ struct daemon_programs daemon_opens_programs(const struct replica *d,
 void daemon_opens_keep_leases(struct daemon_ring *ring);
 void daemon_opens_vouch(struct replica *d);
 
+/*
+ * Such a primary also knows when the holder has ended, so the leases need not wait for the grace
+ * time. It keeps the leases of an opening that ends, until the present epoch has them. If the
+ * holder has closed for good or has died, it then ends those that nobody has resumed.
+ *
+ * The end of an opening or a connection proves nothing, because a client leaves both for the next
+ * epoch. Its process is watched until it has resumed the leases.
+ *
+ * daemon_opens_leave() comes before daemon_opens_end(). @client is NULL if the holder has closed
+ * for good. daemon_opens_hang_up() does the same for all openings of a process that may live.
+ */
+void daemon_opens_leave(struct replica *d, struct daemon_open *open,
+			const struct daemon_client *client);
+void daemon_opens_hang_up(struct replica *d, struct daemon_client *client);
+/* Only for a process that is certainly dead, before replica_bury(). */
+void daemon_opens_died(struct replica *d, struct daemon_client *client);
+/* Whether the death of this process would end leases of openings that it has left. */
+bool daemon_opens_await(const struct replica *d,
+			const struct daemon_client *client);
+/* Leaves those leases to the grace time. @client NULL: the leases of all holders. */
+void daemon_opens_forget(struct replica *d, const struct daemon_client *client);
+void daemon_opens_end_left(struct replica *d);
+
 #endif

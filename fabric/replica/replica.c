@@ -219,6 +219,8 @@ uint64_t replica_sleep_ns(const struct replica *d)
 	other_ns = daemon_packs_next_ns(d);
 	if (other_ns < wake_ns)
 		wake_ns = other_ns;
+	if (d->left != NULL && d->left_ns < wake_ns)
+		wake_ns = d->left_ns;
 	if (wake_ns <= d->now_ns)
 		return 0;
 	return wake_ns - d->now_ns < SLEEP_NS_MAX ? wake_ns - d->now_ns
@@ -275,6 +277,7 @@ bool replica_step(struct replica *d)
 	daemon_nodes_step(d);
 	daemon_proxy_step(d);
 	daemon_opens_vouch(d);
+	daemon_opens_end_left(d);
 	daemon_packs_step(d);
 	daemon_failback_step(d);
 	if (d->held > 0)
@@ -327,6 +330,7 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 void replica_bury(struct replica *d, struct daemon_client *client)
 {
 	replica_hang_up(d, client);
+	daemon_opens_forget(d, client);
 	for (unsigned i = 0; i < client->open_count; i++)
 		daemon_opens_end(&client->opens[i], petal_primary_bury);
 	free(client->opens);
@@ -359,6 +363,7 @@ bool replica_end(struct replica *d)
 
 void replica_close(struct replica *d)
 {
+	daemon_opens_forget(d, NULL);
 	daemon_packs_free(d);
 	daemon_keep_close(d);
 	daemon_epochs_stop(d);
@@ -377,6 +382,7 @@ void replica_forget(struct replica *d)
 			free(d->clients[i].opens[n].leases);
 		free(d->clients[i].opens);
 	}
+	daemon_opens_forget(d, NULL);
 	daemon_packs_free(d);
 	daemon_keep_free(d);
 	daemon_restore_drop(d);

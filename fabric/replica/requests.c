@@ -413,12 +413,14 @@ static void on_ring_close(struct replica *d, struct daemon_client *client,
 	json_int_t id = json_integer_value(json_object_get(request, "ring"));
 	json_int_t session =
 		json_integer_value(json_object_get(request, "session"));
+	bool is_final = json_is_true(json_object_get(request, "final"));
 
 	for (unsigned i = 0; i < client->open_count; i++) {
 		struct daemon_open *open = &client->opens[i];
 
 		if (open->ring != NULL && open->id == (uint64_t)id &&
 		    open->session == (uint64_t)session) {
+			daemon_opens_leave(d, open, is_final ? NULL : client);
 			daemon_opens_end(open, petal_primary_quit);
 			daemon_clients_agree(d, client);
 			return;

@@ -990,6 +990,9 @@ struct replica {
 	bool has_older_node;   /* before 0.4.0, at the last look */
 	uint64_t releases_ns;  /* the next look */
 	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */
+	/* Leases of openings that have ended, and the next look at them: see opens.h. */
+	struct daemon_left *left;
+	uint64_t left_ns;
 	struct daemon_packs packs;
 	struct daemon_spill spill;
 	struct daemon_failback failback;

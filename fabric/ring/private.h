@@ -73,8 +73,11 @@ int petal_ring_enter(struct petal_node *node, const char *name,
 		     struct json_t *answer, int fds[3],
 		     struct petal_ring *ret_ring);
 
-/* Closes a ring of this host without a word. Returns the request "ring-close", or NULL. */
-struct json_t *petal_ring_unmap(struct petal_ring *ring);
+/*
+ * Closes a ring of this host without a word. Returns the request "ring-close", or NULL.
+ * @is_final: the program will not resume its leases
+ */
+struct json_t *petal_ring_unmap(struct petal_ring *ring, bool is_final);
 
 /*
  * Takes a message from a ring of this host, without waiting and without a copy. @holder is the

@@ -258,12 +258,13 @@ static bool node_is_silent(const struct petal_ring *ring)
 	return alive_ns != 0 && petal_clock_now_ns() > alive_ns;
 }
 
-struct json_t *petal_ring_unmap(struct petal_ring *ring)
+struct json_t *petal_ring_unmap(struct petal_ring *ring, bool is_final)
 {
-	json_t *request = json_pack("{s:s, s:s, s:I, s:I}", "op", "ring-close",
-				    "name", ring->name, "ring",
+	json_t *request = json_pack("{s:s, s:s, s:I, s:I, s:b}", "op",
+				    "ring-close", "name", ring->name, "ring",
 				    (json_int_t)ring->log.geometry.ring,
-				    "session", (json_int_t)ring->session);
+				    "session", (json_int_t)ring->session,
+				    "final", is_final);
 
 	ring_copies_close(ring);
 	petal_segment_close(&ring->shown);
@@ -276,7 +277,7 @@ struct json_t *petal_ring_unmap(struct petal_ring *ring)
 static void local_close(struct petal_ring *ring)
 {
 	bool is_silent = node_is_silent(ring);
-	json_t *request = petal_ring_unmap(ring);
+	json_t *request = petal_ring_unmap(ring, true);
 	json_t *answer;
 
 	/*

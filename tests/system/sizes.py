@@ -95,6 +95,53 @@ def polls():
             same(resize.returncode, 0)
 
 
+WORKER = """
+import sys
+from petalith.queues import Client
+with Client(sys.argv[1], timeout=float(sys.argv[2])) as client:
+    messages = [client.queue().take(float(sys.argv[2])) for _ in range(2)]
+    print(flush=True)
+    sys.stdin.read()
+"""
+
+
+def lose_worker(ring, sizes, end):
+    """The leases of a worker end with it, although it has made no call since a resize."""
+    address = f"{ring}@" + ",".join(f"{nodes.place}/{n}" for n in cluster.NODES)
+    with client(ring) as one, client(ring) as busy, client(ring) as moving:
+        one.create(size=1 << 20, lease=10 * LIMIT_S)
+        queue, kept = one.queue(), []
+        for key, other in enumerate([busy, moving], 1):
+            queue.put("kept", key=key)
+            kept.append(other.queue().take(LIMIT_S))
+        queue.put("plain")
+        queue.put("keyed", key=3)
+        with subprocess.Popen([sys.executable, "-c", WORKER, address, str(LIMIT_S)],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as worker:
+            same(worker.stdout.readline(), b"\n")
+            for bytes_ in sizes:
+                petal("ring", "resize", ring, "--size", bytes_, "--dir", "1")
+                same(moving.queue().take_many(1, 0), [])
+            end(worker)
+        # The last heartbeat may be a second old.
+        due, back = time.monotonic() + GRACE_S - 2, []
+        while len(back) < 2:
+            assert time.monotonic() < due, "the leases wait for the grace time"
+            back += queue.take_many(4, 0.5)
+        same(sorted(bytes(each.data) for each in back), [b"keyed", b"plain"])
+        same(queue.take_many(1, 0), [])
+        for message in kept + back:
+            message.ack()
+
+
+def killed():
+    lose_worker("killed", ["2M", "1M"], subprocess.Popen.kill)
+
+
+def closed():
+    lose_worker("closed", ["2M"], lambda worker: worker.stdin.close())
+
+
 def stated():
     with client("stated") as one:
         one.create(size=LEAST)
@@ -211,6 +258,7 @@ IS_TIGHT = not {"budget", "pages", "failback"}.isdisjoint(chosen)
 SETTINGS = "ring_memory = 1M\nfailback_ms = 1000" if IS_TIGHT else ""
 
 with cluster.Cluster(PETAL, os.getcwd(), SETTINGS) as nodes:
-    for case in chosen or ["backlog", "long", "ids", "polls", "stated", "node_down"]:
+    for case in chosen or ["backlog", "long", "ids", "polls", "killed", "closed", "stated",
+                           "node_down"]:
         print(case, flush=True)
         globals()[case]()
