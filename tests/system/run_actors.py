@@ -564,7 +564,7 @@ class Run(unittest.TestCase):
             done = petal("run", *arguments)
             self.assertEqual(done.returncode, 2, done.stderr)
             self.assertIn(words, done.stderr)
-        self.assertEqual(sorted(os.listdir()), sorted(["shop.py", *files]))
+        self.assertEqual(sorted(os.listdir()), sorted(["shop.py", "clock.py", *files]))
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":
