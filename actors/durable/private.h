@@ -118,6 +118,7 @@ struct turn {
 	bool is_unknown; /* its handler has returned -ENOSYS */
 	bool has_begun;  /* its handler */
 	bool is_spent;   /* the only run that its kind allows has begun */
+	bool is_sent;    /* its commit is in flight */
 	bool is_late;    /* its handler was told that the lease has ended */
 
 	struct petal_message taken;     /* its bytes are in @memory */
@@ -180,6 +181,7 @@ struct worker {
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
 	bool is_in_handler;
+	bool has_new_kind; /* which @watch does not show yet */
 	bool is_urgent; /* a change of a lease has to leave before the next handler */
 };
 

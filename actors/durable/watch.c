@@ -5,9 +5,27 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+static size_t page_bytes(void)
+{
+	return (size_t)sysconf(_SC_PAGESIZE);
+}
+
+/* Maps only the page of the slot, so the slot's address is enough to unmap it. */
+static struct durable_watch *map(int fd, unsigned slot)
+{
+	size_t offset = slot * sizeof(struct durable_watch);
+	size_t within = offset % page_bytes();
+	char *page = mmap(NULL, page_bytes(), PROT_READ | PROT_WRITE,
+			  MAP_SHARED, fd, (off_t)(offset - within));
+
+	_Static_assert(4096 % sizeof(struct durable_watch) == 0,
+		       "a slot is within one page");
+	return page == MAP_FAILED ? NULL : (void *)(page + within);
+}
+
 static struct durable_watch *claim(int fd)
 {
-	struct durable_watch *slots;
+	struct durable_watch *watch;
 
 	if (fcntl(fd, F_GET_SEALS) != DURABLE_WATCH_SEALS ||
 	    lseek(fd, 0, SEEK_END) != (off_t)DURABLE_WATCH_BYTES)
@@ -17,15 +35,14 @@ static struct durable_watch *claim(int fd)
 
 		if (fcntl(fd, F_OFD_SETLK, &lock) < 0)
 			continue;
-		slots = mmap(NULL, DURABLE_WATCH_BYTES, PROT_READ | PROT_WRITE,
-			     MAP_SHARED, fd, 0);
-		if (slots == MAP_FAILED)
+		watch = map(fd, i);
+		if (watch == NULL)
 			return NULL;
-		petal_store(&slots[i].due_ns, 0, PETAL_RELAXED);
-		petal_store(&slots[i].last_ns, 0, PETAL_RELAXED);
-		petal_store(&slots[i].is_busy, 0, PETAL_RELAXED);
-		petal_store(&slots[i].pid, (uint32_t)getpid(), PETAL_RELAXED);
-		return &slots[i];
+		petal_store(&watch->due_ns, 0, PETAL_RELAXED);
+		petal_store(&watch->last_ns, 0, PETAL_RELAXED);
+		petal_store(&watch->is_busy, 0, PETAL_RELAXED);
+		petal_store(&watch->pid, (uint32_t)getpid(), PETAL_RELAXED);
+		return watch;
 	}
 	return NULL;
 }
@@ -55,6 +72,5 @@ void durable_watch_close(struct durable_watch *watch)
 		petal_store(&watch->due_ns, 0, PETAL_RELAXED);
 		petal_store(&watch->pid, 0, PETAL_RELAXED);
 	}
-	munmap((char *)watch - (uintptr_t)watch % DURABLE_WATCH_BYTES,
-	       DURABLE_WATCH_BYTES);
+	munmap((char *)watch - (uintptr_t)watch % page_bytes(), page_bytes());
 }

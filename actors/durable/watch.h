@@ -18,6 +18,7 @@
 
 #define DURABLE_WATCH_VARIABLE "PETAL_WATCH"
 #define DURABLE_WATCH_SLOTS 64u
+#define DURABLE_WATCH_KINDS 24u /* a ring has no more queues */
 #define DURABLE_WATCH_SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL)
 #define DURABLE_WATCH_BYTES (DURABLE_WATCH_SLOTS * sizeof(struct durable_watch))
 
@@ -29,10 +30,23 @@ struct durable_watch {
 		is_busy; /* it has messages that its end would cost a try */
 	struct petal_u32
 		is_draining; /* from the supervisor: begin no more turns */
-	struct petal_u32 has_stepped; /* the program's start is over */
-	/* The end of the last lease of a turn that has begun, and is not stored yet; 0: none. */
+	/* A running turn is the try of its message that must not be hurried. */
+	struct petal_u32 needs_patience;
+	/* The end of the last lease of a begun turn whose commit is not sent yet; 0: none. */
 	struct petal_u64 last_ns;
+	/* The marks of the kinds that it has begun to serve; 0: none. They outlast the handle. */
+	struct petal_u32 kinds[DURABLE_WATCH_KINDS];
 };
+
+/* FNV-1a, but never 0. */
+static inline uint32_t durable_watch_mark(const char *kind)
+{
+	uint32_t mark = 2166136261u;
+
+	for (; *kind != '\0'; kind++)
+		mark = (mark ^ (uint8_t)*kind) * 16777619u;
+	return mark == 0 ? 1 : mark;
+}
 
 static inline struct flock durable_watch_lock(unsigned slot)
 {

@@ -505,6 +505,7 @@ static void detach(struct turn *turn)
 	if (turn->has_begun && --worker->begun == 0)
 		show_idle(worker);
 	turn->has_begun = false;
+	turn->is_sent = false;
 	TAILQ_REMOVE(&worker->held, turn, held);
 	if (turn->postponements > 0)
 		turn->kind->postponed--;
@@ -761,6 +762,7 @@ static void postpone(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 
+	turn->is_sent = false;
 	if (turn->postponements++ == 0) {
 		turn->kind->held--;
 		turn->kind->postponed++;
@@ -883,6 +885,7 @@ static void commit(struct turns *turns, unsigned most)
 		turn = TAILQ_FIRST(turns);
 		TAILQ_REMOVE(turns, turn, link);
 		TAILQ_INSERT_TAIL(&batch->turns, turn, link);
+		turn->is_sent = true;
 		batch->receipts[batch->call.receipt_count++] = turn->receipt;
 		for (struct output *output = turn->outputs; output != NULL;
 		     output = output->next)
@@ -1097,7 +1100,7 @@ static bool is_cut_short(const struct turn *turn, int result)
 	return (result != 0 || turn->is_failed) && !turn->public.is_ask;
 }
 
-void petal_turn_finish(struct petal_turn *turn, int result)
+static void end_turn(struct petal_turn *turn, int result)
 {
 	struct turn *own = turn_of(turn);
 	const struct petal_kind *kind = &own->kind->settings;
@@ -1609,27 +1612,45 @@ uint64_t worker_running_ns(const struct worker *worker)
 /* Handlers. */
 
 /*
+ * A handler may be slow only once in each process, so one try has to last until it is warm. That is
+ * the first try that runs alone, or an earlier one if no other would follow it.
+ */
+static bool needs_patience(const struct turn *turn)
+{
+	uint32_t tries = turn->kind->settings.tries;
+
+	return turn->public.tries - turn->tally.retries ==
+	       sooner(shared_losses(turn->kind) + 1, tries - (tries > 1));
+}
+
+/*
  * Tells the supervisor and the other workers when this one counts as hung: after the lease of the
- * handler that has the thread, or else after the first lease of an unfinished turn. Returns when to
- * show the next.
+ * handler that has the thread. Outside a handler, any unfinished turn may have the thread. Then the
+ * other workers wait for the first lease, but the supervisor, which kills, waits for the last.
+ * Returns when to show the next.
  */
 static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 {
-	uint64_t due_ns = PETAL_CLOCK_NEVER;
-	bool has_finished = false;
+	uint64_t due_ns = PETAL_CLOCK_NEVER, last_ns = 0;
+	bool has_finished = false, is_patient = false;
 	const struct turn *turn;
 
 	if (worker->watch == NULL && worker->process == &worker->simulated)
 		return due_ns;
 	if (worker->is_in_handler) {
-		due_ns = worker->current->until_ns;
+		due_ns = last_ns = worker->current->until_ns;
+		is_patient = needs_patience(worker->current);
 	} else {
 		TAILQ_FOREACH(turn, &worker->held, held)
 		{
-			if (turn->stage != TURN_RUNNING)
+			if (turn->stage != TURN_RUNNING) {
 				has_finished |= turn->has_begun;
-			else if (turn->until_ns > now_ns)
+			} else if (turn->until_ns > now_ns) {
 				due_ns = sooner(due_ns, turn->until_ns);
+				if (turn->until_ns > last_ns)
+					last_ns = turn->until_ns;
+				is_patient |= needs_patience(turn);
+			}
 		}
 	}
 	/* A finished turn keeps the worker busy until its commit, which comes soon. */
@@ -1637,11 +1658,27 @@ static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 		show_busy(worker, now_ns, due_ns);
 	else if (has_finished)
 		show_busy(worker, now_ns, now_ns + MARGIN_NS);
-	if (worker->watch != NULL)
-		petal_store(&worker->watch->due_ns,
-			    due_ns == PETAL_CLOCK_NEVER ? 0 : due_ns,
+	if (worker->watch != NULL) {
+		petal_store(&worker->watch->needs_patience, is_patient,
 			    PETAL_RELAXED);
+		petal_store(&worker->watch->due_ns, last_ns, PETAL_RELAXED);
+	}
 	return due_ns;
+}
+
+void petal_turn_finish(struct petal_turn *turn, int result)
+{
+	struct worker *worker = &turn_of(turn)->kind->durable->worker;
+	uint64_t until_ns = turn_of(turn)->until_ns, now_ns;
+
+	end_turn(turn, result);
+	if (worker->watch == NULL || worker->is_in_handler ||
+	    until_ns != petal_load(&worker->watch->due_ns, PETAL_RELAXED))
+		return;
+	/* Another turn may block the thread before the next step, and must not get this lease. */
+	now_ns = petal_clock_now_ns();
+	if (worker_running_ns(worker) > now_ns)
+		show_lease(worker, now_ns);
 }
 
 /* Until then, the worker's end would cost a turn that has kept its lease, or an orphan. */
@@ -1652,7 +1689,8 @@ static uint64_t last_lease_ns(const struct worker *worker)
 
 	TAILQ_FOREACH(turn, &worker->held, held)
 	{
-		if (turn->has_begun && turn->until_ns > last_ns)
+		if (turn->has_begun && !turn->is_sent &&
+		    turn->until_ns > last_ns)
 			last_ns = turn->until_ns;
 	}
 	for (const struct kind *kind = worker->kinds; kind != NULL;
@@ -1681,11 +1719,24 @@ static void show_work(const struct worker *worker)
 		return;
 	petal_store(&worker->watch->last_ns, last_lease_ns(worker),
 		    PETAL_RELAXED);
-	petal_store(&worker->watch->has_stepped, 1, PETAL_RELAXED);
 	petal_store(&worker->watch->is_busy,
 		    is_draining(worker) ? !worker_is_idle(worker)
 					: !TAILQ_EMPTY(&worker->held),
 		    PETAL_SEQ_CST(DRAIN));
+}
+
+/* The program's start is over for these kinds. */
+static void show_kinds(struct worker *worker)
+{
+	unsigned i = 0;
+
+	if (worker->watch == NULL || !worker->has_new_kind)
+		return;
+	worker->has_new_kind = false;
+	for (const struct kind *kind = worker->kinds;
+	     kind != NULL && i < DURABLE_WATCH_KINDS; kind = kind->next)
+		petal_store(&worker->watch->kinds[i++],
+			    durable_watch_mark(kind->name), PETAL_RELAXED);
 }
 
 /* The turns that are ready may have to wait for that handler, so their leases are renewed, too. */
@@ -1760,6 +1811,16 @@ static void return_stale(struct petal_durable *durable, uint64_t now_ns)
 	}
 }
 
+/* If the next handler hung, the supervisor would wait for the longer lease of a finished turn. */
+static bool would_hide_hang(const struct worker *worker)
+{
+	const struct turn *last = TAILQ_LAST(&worker->finished, turns);
+
+	return worker->watch != NULL && last != NULL &&
+	       last->kind->settings.lease_ns >
+		       TAILQ_FIRST(&worker->ready)->kind->settings.lease_ns;
+}
+
 static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 {
 	struct worker *worker = &durable->worker;
@@ -1777,11 +1838,13 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 			continue;
 		}
 		now_ns = run(turn, now_ns);
-		if (now_ns < flush_ns || TAILQ_EMPTY(&worker->ready))
+		if (TAILQ_EMPTY(&worker->ready) ||
+		    (now_ns < flush_ns && !would_hide_hang(worker)))
 			continue;
 		commit_finished(worker);
 		durable_poll(durable, 0);
 		return_stale(durable, now_ns);
+		show_work(worker);
 		flush_ns = now_ns + FLUSH_NS;
 	}
 	return now_ns;
@@ -1865,6 +1928,7 @@ uint64_t worker_step(struct petal_durable *durable)
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
+	show_kinds(worker);
 	show_work(worker);
 	now_ns = run_ready(durable, petal_clock_now_ns());
 	if (now_ns >= worker->keep_ns)
@@ -1890,6 +1954,9 @@ uint64_t worker_step(struct petal_durable *durable)
 		next_ns = sooner(next_ns, now_ns + LOOK_NS);
 	else if (takes_turns(durable))
 		next_ns = sooner(next_ns, take_more(durable, now_ns));
+	else if (!durable->is_stopping && durable->failure == 0 &&
+		 worker->watch != NULL) /* The supervisor may end its drain. */
+		next_ns = sooner(next_ns, now_ns + PAUSE_NS);
 	return sooner(next_ns, worker->keep_ns);
 }
 
@@ -1919,6 +1986,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		commit_finished(&durable->worker);
 		durable_poll(durable, 0);
 		give_way(durable);
+		show_work(&durable->worker);
 	}
 	durable_poll(durable, 0);
 	if (durable->is_due)
@@ -1964,6 +2032,7 @@ int petal_durable_add(struct petal_durable *durable,
 			      .cost_ns = TAKE_NS };
 	TAILQ_INIT(&own->orphans);
 	own->settings.name = strcpy(own->name, kind->name);
+	durable->worker.has_new_kind = true;
 	if (kind->lease_ns == 0)
 		own->settings.lease_ns = STORE_LEASE_NS;
 	if (kind->tries == 0)

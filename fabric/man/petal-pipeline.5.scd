@@ -289,12 +289,18 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	The *command* is a program that serves these kinds of durable actors, or any kinds. It keeps
 	running, and opens the pipeline's ring by its name. *petal run* restarts it, and scales it
 	by the messages of these kinds. A process whose turn outlasts its lease by *silence_ms* is
-	killed and started again, once its other handles have stored their turns. It gets only about
-	a second during a stop, or while a kind has waiting messages and finishes no turn, unless
-	another turn of the same handle is within its lease. If the processes have worked, and then
-	take no waiting message for *silence_ms*, all that have begun to serve are restarted. A
-	program may take any time for its start. These checks need *$PETAL_WATCH* in the program's
-	environment.
+	killed and started again, once its other handles have stored their turns, unless the turn
+	returns before that. Of the asynchronous turns that block one thread, the last lease counts.
+
+	The process gets only about a second during a stop, or while a kind has waiting messages and
+	finishes no turn, unless another turn of the same handle is within its lease and has not
+	sent its result. Waiting messages do not shorten the third try of a message, so that a slow
+	handler can warm up. With fewer than four tries, that is the last but one, or the only one.
+
+	If the processes have worked, and then take no waiting message for *silence_ms*, all that
+	have begun to serve are restarted. Only kinds that they have begun to serve count, so each
+	program of a command may take any time for its start. These checks need *$PETAL_WATCH* in
+	the program's environment.
 
 	After SIGTERM, a process may finish its turns within their leases, and then has *timeout_ms*
 	and 10 seconds to exit. A program under a script gets the signal when that script has

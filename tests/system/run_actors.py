@@ -27,6 +27,8 @@ open(f"started-{os.getpid()}", "w").close()
 
 # A turn that hangs shortens its own lease, so that no load can make another turn late.
 LEASE, TRIES = (1, 1000) if "brief" in sys.argv else (1000, 2)
+if "dreams" in sys.argv or "thread" in sys.argv:
+    TRIES = 3  # the first of two is never hurried, and the second has to run alone
 
 class Counter(Actor, lease=LEASE, tries=TRIES):
     count = 0
@@ -73,6 +75,22 @@ class Dreamer(Actor, lease=1000, tries=1):
         while not os.path.exists(HOME + "/enough"):
             await asyncio.sleep(0.05)
         self.dreams += 1
+
+    async def block(self):
+        import asyncio
+        Dreamer.nap_began = asyncio.Event()
+        open(HOME + "/began", "w").close()
+        await Dreamer.nap_began.wait()
+        open(HOME + "/late", "w").close()
+        while not os.path.exists(HOME + "/enough"):
+            time.sleep(0.05)
+        self.dreams += 1
+
+    async def nap(self):
+        import asyncio
+        Dreamer.nap_began.set()
+        self.turn.extend(0.01)
+        await asyncio.sleep(1000)
 
 while "slow" in sys.argv and not os.path.exists("enough"):
     time.sleep(0.05)
@@ -155,6 +173,31 @@ class Rogue(Actor, lease=1):
 while "respawn" in sys.argv and os.fork() != 0:
     open(f"spawned-{os.wait()[0]}", "w").close()
 Actors("shop").serve(Rogue)
+"""
+LAZY = """
+import os, time
+from petalith.actors import Actor, Actors
+
+class Lazy(Actor, lease=1000):
+    def load(self):
+        if not os.path.exists("woken"):
+            self.turn.extend(0.01)
+            open(f"loading-{self.turn.tries}", "w").close()
+        while not os.path.exists("woken"):
+            time.sleep(0.05)
+
+    def work(self):
+        time.sleep(0.02)
+
+    def fan_out(self):
+        for name in range(8):
+            self.turn.send("lazy", str(name)).work()
+        self.turn.send("lazy", "last").load()
+
+    def pid(self):
+        return os.getpid()
+
+Actors("shop").serve(Lazy)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -421,6 +464,66 @@ class Run(unittest.TestCase):
             until("the hang is logged", lambda: "worker 'w' has " in self.log.read_text())
             pathlib.Path("enough").touch()
             self.assertEqual(shop.ask("counter", "a").add()[0], 1)
+
+    def running_beside_clock(self, kinds, command, silence_ms):
+        pathlib.Path("lazy.py").write_text(LAZY)
+        pathlib.Path("toiler.py").write_text(TOILER)
+        pathlib.Path("shop.pipeline").write_text(
+            f"[worker w]\nactors = {kinds}\ncommand = {command}\ncount = 1\n"
+            f"silence_ms = {silence_ms}\n{CLOCK_WORKER}")
+        return self.running("shop.pipeline")
+
+    def test_slow_handler_gets_one_try_that_waiting_messages_do_not_shorten(self):
+        with self.running_beside_clock("lazy", "python3 lazy.py", 1000000) as shop:
+            shop.send("lazy", "a").load()
+            until("the third try begins", pathlib.Path("loading-3").exists)
+            shop.send("lazy", "b").work()
+            shop.send("clock", "a").hang()
+            self.await_clock()
+            wake()
+            shop.ask("lazy", "a").pid()
+            self.assertEqual(self.log.read_text().count("'w' has not ended a turn"), 2)
+
+    def test_turn_whose_commit_was_sent_does_not_delay_the_end_of_a_hang(self):
+        with self.running_beside_clock("lazy", "python3 lazy.py", 1000000) as shop:
+            for _ in range(40):  # so that a take gets several messages
+                shop.ask("lazy", "a").pid()
+            shop.send("lazy", "a").fan_out()
+            try:
+                until("the hang is logged", lambda: "has not ended a turn" in self.log.read_text())
+            finally:
+                wake()
+
+    def test_turn_may_block_its_loop_for_its_lease_beside_a_shorter_one(self):
+        with self.running_beside_clock("dreamer", "python3 shop.py dreams", 2000) as shop:
+            shop.send("dreamer", "a").block()
+            until("the long turn begins", pathlib.Path("began").exists)
+            shop.send("dreamer", "b").nap()
+            until("the loop is blocked", pathlib.Path("late").exists)
+            shop.send("clock", "a").hang()
+            self.await_clock()
+            wake()
+            self.assertEqual(shop.ask("dreamer", "a").count(), 1)
+
+    def test_server_that_starts_slowly_is_not_blamed_beside_a_quick_one(self):
+        command = "python3 toiler.py toiler & python3 shop.py slow"
+        with self.running_beside_clock("toiler, counter", command, 2000) as shop:
+            shop.send("counter", "a").add()
+            shop.ask("toiler", "a").pid()
+            until("the slow server has begun to load", started)
+            shop.ask("clock", "a").leave()
+            shop.send("clock", "a").tick()
+            until("silence_ms has passed", lambda: "'clock' takes no more" in self.log.read_text())
+            self.assertNotIn("'w' takes no more", self.log.read_text())
+            wake()
+            shop.ask("counter", "a").add()
+            self.assertEqual(len(started()), 1)
+
+    def test_command_serves_again_when_its_late_turn_returns(self):
+        with self.dreaming_beside_a_late_turn("thread", "*", 2000) as shop:
+            until("the hang is logged", lambda: "worker 'w' has " in self.log.read_text())
+            pathlib.Path("woken").touch()
+            self.assertEqual(shop.ask("counter", "a").add()[1], *started())
 
     def test_turns_of_another_kind_do_not_hide_a_hang(self):
         script = "python3 toiler.py toiler &\npython3 rogue.py"

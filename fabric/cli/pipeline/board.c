@@ -92,22 +92,22 @@ void cli_board_read(struct cli_board *board, const char *worker,
 	}
 }
 
-enum subject { BUSY, STARTED };
+enum subject { BUSY, STARTED, LATE, SERVED, SUBJECTS };
 
-#define PIDS ((off_t)1 << 31)
+#define PIDS ((off_t)1 << 32) /* or marks of kinds */
 
 /* Each process has a byte of its own for each subject, beyond all that is written. */
 static off_t first_of(unsigned worker, enum subject subject)
 {
-	return (2 * (off_t)(worker + 1) + subject) * PIDS;
+	return (SUBJECTS * (off_t)(worker + 1) + subject) * PIDS;
 }
 
-static void say(const struct cli_board *board, off_t first, bool is_so)
+static void say(const struct cli_board *board, off_t byte, bool is_so)
 {
 	const struct flock lock = {
 		.l_type = is_so ? F_RDLCK : F_UNLCK,
 		.l_whence = SEEK_SET,
-		.l_start = first + getpid(),
+		.l_start = byte,
 		.l_len = 1,
 	};
 
@@ -137,7 +137,7 @@ static unsigned count_locks(int fd, off_t begin, off_t end, int signal)
 void cli_board_say_busy(const struct cli_board *board, unsigned worker,
 			bool is_busy)
 {
-	say(board, first_of(worker, BUSY), is_busy);
+	say(board, first_of(worker, BUSY) + getpid(), is_busy);
 }
 
 unsigned cli_board_busy(const struct cli_board *board, unsigned worker)
@@ -149,7 +149,7 @@ unsigned cli_board_busy(const struct cli_board *board, unsigned worker)
 
 void cli_board_say_started(const struct cli_board *board, unsigned worker)
 {
-	say(board, first_of(worker, STARTED), true);
+	say(board, first_of(worker, STARTED) + getpid(), true);
 }
 
 unsigned cli_board_started(const struct cli_board *board, unsigned worker,
@@ -158,4 +158,37 @@ unsigned cli_board_started(const struct cli_board *board, unsigned worker,
 	off_t first = first_of(worker, STARTED);
 
 	return count_locks(board->segment.fd, first, first + PIDS, signal);
+}
+
+void cli_board_say_late(const struct cli_board *board, unsigned worker,
+			bool is_late)
+{
+	say(board, first_of(worker, LATE) + getpid(), is_late);
+}
+
+bool cli_board_is_late(const struct cli_board *board, unsigned worker)
+{
+	off_t first = first_of(worker, LATE);
+
+	return count_locks(board->segment.fd, first, first + PIDS, 0) > 0;
+}
+
+void cli_board_say_served(const struct cli_board *board, unsigned worker,
+			  uint32_t mark)
+{
+	say(board, first_of(worker, SERVED) + mark, true);
+}
+
+bool cli_board_is_served(const struct cli_board *board, unsigned worker,
+			 uint32_t mark)
+{
+	struct flock lock = {
+		.l_type = F_WRLCK,
+		.l_whence = SEEK_SET,
+		.l_start = first_of(worker, SERVED) + mark,
+		.l_len = 1,
+	};
+
+	return fcntl(board->segment.fd, F_GETLK, &lock) == 0 &&
+	       lock.l_type != F_UNLCK;
 }

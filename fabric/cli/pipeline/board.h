@@ -20,7 +20,8 @@
  * Of a message that its worker has acknowledged first, no queue says that it is worked on.
  * So who does that locks a byte of the board: the kernel forgets it with its process.
  * A warden (warden.h) takes that lock while it only finishes the turns of a failed command.
- * It takes a second lock once its command has begun to serve.
+ * It takes a second lock once its command has begun to serve, one for each kind that the command
+ * has begun to serve, and one while a turn is late.
  *
  * Ordering:
  *    [POST]  post stores count (release) -> read loads count (acquire)
@@ -86,5 +87,23 @@ void cli_board_say_started(const struct cli_board *board, unsigned worker);
  */
 unsigned cli_board_started(const struct cli_board *board, unsigned worker,
 			   int signal);
+
+/** cli_board_say_late() - whether this process watches a turn that has outlasted its lease */
+void cli_board_say_late(const struct cli_board *board, unsigned worker,
+			bool is_late);
+
+/** cli_board_is_late() - whether another process at this place says so */
+bool cli_board_is_late(const struct cli_board *board, unsigned worker);
+
+/**
+ * cli_board_say_served() - this process has begun to serve a kind, until it ends
+ * @mark: from durable_watch_mark()
+ */
+void cli_board_say_served(const struct cli_board *board, unsigned worker,
+			  uint32_t mark);
+
+/** cli_board_is_served() - whether another process at this place says so */
+bool cli_board_is_served(const struct cli_board *board, unsigned worker,
+			 uint32_t mark);
 
 #endif

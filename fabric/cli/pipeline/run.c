@@ -798,11 +798,15 @@ static struct petal_queue_counts watch_server(struct run *run, unsigned i,
 	struct cli_crew *crew = &run->crews[i];
 	const struct petal_queue_counts counts = cli_serving_counts(
 		&run->serving[i], run->plan.workers[i].actors, &run->link.look,
-		crew->count);
+		crew->count,
+		cli_serving_begun(&run->board, i, &run->link.look));
+	/* A late turn is left to its warden, which knows the process and its leases. */
+	unsigned started = cli_board_is_late(&run->board, i)
+				   ? 0
+				   : cli_board_started(&run->board, i, 0);
 
 	crew->failed = cli_board_busy(&run->board, i);
-	if (cli_serving_hangs(&run->serving[i], crew,
-			      cli_board_started(&run->board, i, 0), &counts,
+	if (cli_serving_hangs(&run->serving[i], crew, started, &counts,
 			      FIT_NS)) {
 		fail("worker '%s' takes no more messages, and is started again",
 		     crew->worker->name);
@@ -898,7 +902,8 @@ static void await_servers(struct run *run)
 			break;
 		if (petal_clock_now_ns() < say_ns)
 			continue;
-		fail("waits for the last turns; Ctrl-C or SIGTERM kills their workers");
+		fail("waits for its workers to finish any last turns and exit; Ctrl-C or "
+		     "SIGTERM kills them");
 		say_ns = PETAL_CLOCK_NEVER;
 	}
 	for (unsigned i = 0; i < run->crew_count; i++) {

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "actors/durable/store.h"
+#include "actors/durable/watch.h"
 #include "fabric/cli/pipeline/warden.h"
 #include "fabric/protocol/states.h"
 
@@ -27,10 +28,26 @@ uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
 	return kinds;
 }
 
+uint32_t cli_serving_begun(const struct cli_board *board, unsigned place,
+			   const struct cli_look *look)
+{
+	uint32_t begun = 0;
+
+	_Static_assert(DURABLE_WATCH_KINDS >= PETAL_LOG_QUEUES_MAX,
+		       "a slot shows all kinds of its handle");
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		if (cli_board_is_served(
+			    board, place,
+			    durable_watch_mark(look->queues[i].name)))
+			begun |= UINT32_C(1) << i;
+	}
+	return begun;
+}
+
 struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 					     const char *actors,
 					     const struct cli_look *look,
-					     unsigned processes)
+					     unsigned processes, uint32_t begun)
 {
 	uint32_t kinds = cli_serving_kinds(actors, look);
 	bool guesses = processes > 0 && strcmp(actors, CLI_PLAN_ALL_KINDS) == 0;
@@ -47,7 +64,7 @@ struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 			serving->served |= UINT32_C(1) << i;
 		if (guesses && (serving->served >> i & 1) == 0)
 			continue;
-		if (counts->ready > 0) {
+		if (counts->ready > 0 && (begun >> i & 1) != 0) {
 			serving->waiting |= UINT32_C(1) << i;
 			serving->is_stalled |= (waited >> i & 1) != 0 &&
 					       counts->done ==
@@ -80,7 +97,7 @@ bool cli_serving_hangs(struct cli_serving *serving, const struct cli_crew *crew,
 	serving->done = counts->done;
 	serving->ended = crew->ended;
 	serving->started = started;
-	serving->still_ns = works || counts->ready == 0 ||
+	serving->still_ns = works || serving->waiting == 0 ||
 					    !serving->has_worked || !had_chance
 				    ? 0
 				    : serving->still_ns + period_ns;

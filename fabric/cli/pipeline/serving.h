@@ -21,7 +21,7 @@
 struct cli_serving {
 	uint32_t served; /* bit N: queue N + 1 has had a turn */
 	uint64_t done;   /* turns, at the last look */
-	uint32_t waiting; /* bit N: queue N + 1 had ready messages at the last look */
+	uint32_t waiting; /* bit N: queue N + 1 had ready messages, and a started handle */
 	uint64_t turns[PETAL_LOG_QUEUES_MAX]; /* of each queue, at the last look */
 	bool is_stalled; /* a kind has had messages, and ended no turn, since the look before */
 	uint64_t still_ns; /* how long messages have waited without any turn */
@@ -33,8 +33,13 @@ struct cli_serving {
 /** cli_serving_kinds() - a bit for each queue of @look that is among the names of @actors */
 uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look);
 
+/** cli_serving_begun() - a bit for each queue that the worker at @place has begun to serve */
+uint32_t cli_serving_begun(const struct cli_board *board, unsigned place,
+			   const struct cli_look *look);
+
 /**
  * cli_serving_counts() - the counts of a worker's kinds, as if each process had one turn at a time
+ * @begun: from cli_serving_begun(); nobody is blamed for the messages of other kinds
  *
  * Call it once for each look, because it updates is_stalled.
  *
@@ -43,7 +48,8 @@ uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look);
 struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 					     const char *actors,
 					     const struct cli_look *look,
-					     unsigned processes);
+					     unsigned processes,
+					     uint32_t begun);
 
 /**
  * cli_serving_hangs() - whether processes that have worked now leave all messages waiting

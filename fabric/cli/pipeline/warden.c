@@ -43,7 +43,11 @@ struct warden {
 	pid_t child;
 	int status;       /* of the child */
 	bool has_started; /* a server, as the board says */
+	bool is_late;     /* a slot, as the board says */
+	uint32_t kinds[DURABLE_WATCH_SLOTS][DURABLE_WATCH_KINDS]; /* likewise */
 	bool is_stopping;
+	bool can_resume; /* a hang is the only cause of the stop, and all servers are untouched */
+	bool is_told_to_end;
 	bool is_drained; /* all servers that may have a turn are known */
 	bool has_failed; /* the stop began with a hang, or with the child's end */
 	bool has_killed;
@@ -151,6 +155,7 @@ static bool find_servers(struct warden *warden)
 	for (unsigned i = warden->server_count; i-- > 0;) {
 		if (cli_remains_is_descendant(warden->servers[i].pid))
 			continue;
+		warden->can_resume = false;
 		untie(&warden->servers[i]);
 		warden->servers[i] = warden->servers[--warden->server_count];
 	}
@@ -186,16 +191,38 @@ static void drain(struct warden *warden, bool has_failed)
 			    PETAL_SEQ_CST(DRAIN));
 }
 
-/* How long a slot may be late before it counts as hung. */
-static uint64_t grace_of(const struct warden *warden, bool has_lease)
+static void resume(struct warden *warden)
 {
+	if (warden->busy_ns >= SAY_NS)
+		fprintf(stderr,
+			"petal run: the late turn of worker '%s' has returned, so its "
+			"command goes on\n",
+			warden->worker->name);
+	warden->can_resume = warden->is_stopping = false;
+	warden->is_drained = warden->has_failed = false;
+	warden->idle_ns = warden->busy_ns = warden->follow_ns = 0;
+	for (unsigned i = 0; i < warden->server_count; i++)
+		warden->servers[i].is_late = false;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
+		petal_store(&warden->slots[i].is_draining, 0,
+			    PETAL_SEQ_CST(DRAIN));
+	cli_board_say_busy(warden->board, warden->place, false);
+}
+
+/* How long a slot may be late before it counts as hung. */
+static uint64_t grace_of(const struct warden *warden, unsigned slot,
+			 bool has_lease)
+{
+	bool is_hurried = warden->is_hurried &&
+			  petal_load(&warden->slots[slot].needs_patience,
+				     PETAL_RELAXED) == 0;
+
 	/* If its thread comes back, it can still finish the turns that have kept their leases. */
 	if (has_lease)
 		return warden->worker->silence_ns;
 	/* The first tick may come while the ring still accepts the result. */
-	return warden->is_hurried || warden->is_stopping
-		       ? TICK_NS
-		       : warden->worker->silence_ns;
+	return is_hurried || warden->is_stopping ? TICK_NS
+						 : warden->worker->silence_ns;
 }
 
 /* Whether the server has work in a slot that does not hang. Call it after drain(). */
@@ -216,23 +243,44 @@ static void kill_hung(struct warden *warden)
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
 		if (!warden->hangs[i])
 			continue;
+		warden->can_resume |= !warden->is_stopping;
 		drain(warden, true);
 		if (can_finish_work(warden, warden->owners[i]))
 			continue;
 		fprintf(stderr,
 			"petal run: process %d of worker '%s' has not ended a turn "
-			"within its lease, and is killed\n",
+			"within its lease, and is killed: a slow turn has to extend its "
+			"lease, or needs a longer one\n",
 			warden->owners[i]->pid, warden->worker->name);
 		warden->late_ns[i] = 0;
 		warden->has_killed = true;
+		warden->can_resume = false;
 		kill(warden->owners[i]->pid, SIGKILL);
+	}
+}
+
+static void say_started(struct warden *warden, unsigned slot)
+{
+	for (unsigned i = 0; i < DURABLE_WATCH_KINDS; i++) {
+		uint32_t mark = petal_load(&warden->slots[slot].kinds[i],
+					   PETAL_RELAXED);
+
+		if (mark == warden->kinds[slot][i])
+			continue;
+		warden->kinds[slot][i] = mark;
+		cli_board_say_served(warden->board, warden->place, mark);
+		if (!warden->has_started)
+			cli_board_say_started(warden->board, warden->place);
+		warden->has_started = true;
 	}
 }
 
 static void tick(struct warden *warden, uint64_t now_ns)
 {
+	bool is_late = false;
+
 	if (find_servers(warden) && warden->has_failed &&
-	    (warden->busy_ns += TICK_NS) == SAY_NS)
+	    !warden->is_told_to_end && (warden->busy_ns += TICK_NS) == SAY_NS)
 		fprintf(stderr,
 			"petal run: a command of worker '%s' has failed, and is started "
 			"again when its other turns have ended\n",
@@ -247,21 +295,22 @@ static void tick(struct warden *warden, uint64_t now_ns)
 						     PETAL_RELAXED);
 		bool has_turn = due_ns != 0 && warden->owners[i] != NULL;
 
-		if (petal_load(&warden->slots[i].has_stepped, PETAL_RELAXED) !=
-			    0 &&
-		    !warden->has_started) {
-			warden->has_started = true;
-			cli_board_say_started(warden->board, warden->place);
-		}
+		say_started(warden, i);
 		warden->late_ns[i] = has_turn && now_ns >= due_ns
 					     ? warden->late_ns[i] + TICK_NS
 					     : 0;
 		warden->hangs[i] = warden->late_ns[i] >
-				   grace_of(warden, has_lease);
+				   grace_of(warden, i, has_lease);
+		is_late |= warden->late_ns[i] > 0;
 		if (has_turn &&
 		    (now_ns < due_ns || (has_lease && !warden->hangs[i])))
 			warden->idle_ns = 0;
 	}
+	if (is_late != warden->is_late)
+		cli_board_say_late(warden->board, warden->place, is_late);
+	warden->is_late = is_late;
+	if (warden->can_resume && !is_late)
+		resume(warden);
 	kill_hung(warden);
 	warden->is_hurried = false;
 }
@@ -275,6 +324,7 @@ static void ask_servers(struct warden *warden, bool also_late)
 		if (server->is_asked || (server->is_late && !also_late))
 			continue;
 		server->is_asked = true;
+		warden->can_resume = false;
 		kill(server->pid, SIGTERM);
 	}
 }
@@ -333,9 +383,12 @@ static void await_end(struct warden *warden, const sigset_t *signals)
 		int number = sigtimedwait(signals, NULL, &pause);
 
 		warden->is_hurried |= number == CLI_WARDEN_HURRY;
+		warden->is_told_to_end |= number == SIGTERM;
 		if (number == SIGTERM)
 			drain(warden, false);
 		reap(warden);
+		if (warden->is_told_to_end || warden->awaited_count == 0)
+			warden->can_resume = false;
 		if (warden->awaited_count == 0)
 			drain(warden, true);
 		if (warden->is_stopping && stop(warden))

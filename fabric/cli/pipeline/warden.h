@@ -11,10 +11,11 @@
  * DOC: warden - petal run-worker as the parent of a program that serves durable actors
  *
  * The servers are the processes of the command that show the leases of their turns
- * (actors/durable/watch.h), in one slot for each handle. A slot is late when its turn has outlasted
- * its lease, so that its result would be refused. It hangs when it has been late for silence_ms. If
- * none of its turns has a lease left, it hangs as soon as anything waits for it: a stop, or
- * messages (CLI_WARDEN_HURRY).
+ * (actors/durable/watch.h), in one slot for each handle. A slot is late when each turn that may
+ * have its thread has outlasted its lease. It hangs when it has been late for silence_ms. If no
+ * turn with an unsent commit has a lease left, it hangs as soon as anything waits for it: a stop,
+ * or messages (CLI_WARDEN_HURRY). Messages do not shorten one try of each message, in which a slow
+ * handler can warm up. They count only if a handle of their kind has started.
  *
  * Always true: a hang ends no turn of a slot that does not hang. So the warden kills a server only
  * when its other slots have finished their work, and signals no other process while a turn runs.
@@ -28,6 +29,8 @@
  * A turn may be long, and may even wait for the process that has failed. So a warden that drains
  * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile,
  * if the worker's count allows it.
+ *
+ * If the slots that hung return before any server has ended or got a signal, the drain is undone.
  *
  * A server that the warden has seen does not outlive it.
  */
