@@ -258,11 +258,12 @@ def unloaded():
         put(one.queue("unloaded"), range(4000))
     until("all members have the same packs", have_same_packs)
     with nodes.all_down():
-        last = max(path.name for path in packs(1))
-        hidden = {path: path.read_bytes() for n in NODES for path in packs(n) if path.name == last}
+        # The first pack may be loaded already, and the last one may be unfinished.
+        name = packs(1)[len(packs(1)) // 2].name
+        hidden = {path: path.read_bytes() for n in NODES for path in packs(n) if path.name == name}
         for path in hidden:
             path.unlink()
-    until("the ring is whole", nodes.is_whole)
+    led("unloaded")
     ran = take_all("--patience", "3")
     assert ran.returncode == 1 and "wait on disk" in ran.stderr, ran.stderr
     with nodes.all_down():
