@@ -605,9 +605,20 @@ def scrubbed():
                               capture_output=True, text=True)
         return said.returncode == 0 or "the last point is intact" in said.stderr
 
-    def await_line(words):
-        assert any(words in line for line in mirror.stderr), words
+    def has_said(words):
+        return words in pathlib.Path("scrub.log").read_text()
 
+    def finds_rotten_file():
+        """The mirror reads only what its last point needs, and the primary may add a point."""
+        newest = max(first.parent.glob("*.petal"))
+        if has_said("is copied in full"):
+            return True
+        if newest not in flipped:
+            flip(newest)
+            flipped.add(newest)
+        return False
+
+    flipped = set()
     source = ("scrub", "worn", "--dir", ",".join(f"c/{n}" for n in NODES))
     with create("worn") as one:
         put(one.queue("worn"), range(1000))
@@ -615,16 +626,15 @@ def scrubbed():
     petal("backup", *source)
     pack = sorted(pathlib.Path("scrub").glob("*/p*/*"))[2]
     first = pathlib.Path("scrub/worn/000000000001.petal")
-    with subprocess.Popen(["timeout", str(LIMIT_S), PETAL, "backup", *source, "--follow", "--key",
-                           "key", "--metrics", "scrub.prom"],
-                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as mirror:
+    with open("scrub.log", "wb") as log, subprocess.Popen(
+            [PETAL, "backup", *source, "--follow", "--key", "key", "--metrics", "scrub.prom"],
+            stdout=subprocess.DEVNULL, stderr=log) as mirror:
         try:
             until("the mirror runs", lambda: os.path.exists("scrub.prom"))
             flip(pack)
-            await_line(f"{pack.name}' is damaged")
+            until("the mirror finds the pack", lambda: has_said(f"{pack.name}' is damaged"))
             until("the pack has a good copy", is_usable)
-            flip(max(first.parent.glob("*.petal")))
-            await_line("is copied in full")
+            until("the mirror finds the numbered file", finds_rotten_file)
             until("the log has a good copy", is_usable)
             until("the metrics have both", lambda: 'damaged_files_total{ring="worn"} 2\n'
                   in pathlib.Path("scrub.prom").read_text())
