@@ -13,7 +13,8 @@
  * front does that for its connections, too, because their programs may be busy.
  *
  * When a connection ends, the front gives back its leases of the present epoch. The holder of an
- * older lease may be on its way to the new primary, unless it says that it has closed.
+ * older lease may be on its way to the new primary. If it has closed or died, all its messages go
+ * back, in whichever epoch the release arrives.
  *
  * This is a hash table with linear probing. A lease may end unseen, so the table drops old ones
  * when it is full. It has no detached leases.

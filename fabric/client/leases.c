@@ -542,6 +542,14 @@ static bool join_round(struct opening *opening,
 
 /* Extending and releasing. */
 
+/* Whether the last memos of the epoch may have missed what this taker has just done. */
+static bool is_noted(const struct opening *opening)
+{
+	return !petal_ring_is_far(&opening->ring) &&
+	       petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) ==
+		       PETAL_LASTING_NOTED;
+}
+
 /* Lets the primary write the leases into the log, for the next epoch. */
 static void note_change(struct opening *opening, uint32_t queue)
 {
@@ -620,7 +628,9 @@ static int change_one(struct opening *opening,
 	int err;
 
 	if (is_for_holder && call->verb == PETAL_CLIENT_RELEASE &&
-	    call->lsn != epoch && client_receipt_epoch(receipt) != epoch)
+	    call->lsn != epoch && client_receipt_epoch(receipt) != epoch &&
+	    (call->until != CLIENT_ANY_EPOCH ||
+	     client_receipt_is_of_queue(receipt)))
 		return -ESTALE;
 	/* A former primary's front passes a late resumption on, while the holder comes itself. */
 	if (is_for_holder && call->verb == PETAL_CLIENT_EXTEND &&
@@ -648,6 +658,23 @@ static int change_one(struct opening *opening,
 				   petal_clock_after_ns(petal_clock_now_ns(),
 							call->for_ns));
 	return err;
+}
+
+/* The next epoch knows no change after the last memos, so such a change is made there. */
+static int change_lasting(struct opening *opening,
+			  const struct petal_client_call *call,
+			  const struct petal_receipt *receipt,
+			  struct released *released)
+{
+	int err;
+
+	if (call->verb == PETAL_CLIENT_EXTEND &&
+	    (call->flags & CLIENT_FOR_HOLDER) != 0)
+		return change_one(opening, call, receipt, released);
+	if (is_noted(opening))
+		return -EAGAIN;
+	err = change_one(opening, call, receipt, released);
+	return err == 0 && is_noted(opening) ? -EAGAIN : err;
 }
 
 /* Sets the slot of a lease from any epoch, without resuming it. Returns false if it has ended. */
@@ -742,8 +769,8 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	if (*next == 0)
 		call->result = 0;
 	for (released.count = 0; *next < call->receipt_count; ++*next) {
-		int err = change_one(opening, call, &call->receipts[*next],
-				     &released);
+		int err = change_lasting(opening, call, &call->receipts[*next],
+					 &released);
 
 		if (err == -EAGAIN || err == -PETAL_EUNKNOWN)
 			break;
@@ -772,14 +799,6 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 }
 
 /* Taking. */
-
-/* Whether the last memos of the epoch may have missed what this taker has just done. */
-static bool is_noted(const struct opening *opening)
-{
-	return !petal_ring_is_far(&opening->ring) &&
-	       petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) ==
-		       PETAL_LASTING_NOTED;
-}
 
 /* These memos may also have the lease. Only a call reaches the next epoch then. */
 static void drop_lease(struct opening *opening,

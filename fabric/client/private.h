@@ -153,6 +153,11 @@ client_list_first(const struct client_list *list)
  * the client reach its ring. An extension with "lsn" 0 is a heartbeat (heartbeat.h).
  */
 #define CLIENT_FOR_HOLDER 0x80u
+/*
+ * The "until" of such a release if the holder works on none of its messages any more. It then skips
+ * only an ownership, which a client may have taken again at the next primary.
+ */
+#define CLIENT_ANY_EPOCH 0x58u
 /* The "reason" of such a release if the holder may live. Keyed messages then wait for it. */
 #define CLIENT_HOLDER_ABSENT (-ENOLINK)
 /*

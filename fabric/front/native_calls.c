@@ -172,6 +172,7 @@ static struct give_back *gather(struct native_caller *caller,
 			.flags = CLIENT_FOR_HOLDER |
 				 (may_lack_macs(caller) ? CLIENT_UNSIGNED : 0),
 			.lsn = model->lsn,
+			.until = model->until,
 			.reason = model->reason,
 			.for_ns = model->for_ns,
 			.deadline_ns = model->deadline_ns,
@@ -186,6 +187,12 @@ static struct give_back *gather(struct native_caller *caller,
 	return NULL;
 }
 
+/* An older client ends its connection in the same way when it goes to another front. */
+static bool has_no_holder(const struct native_caller *caller, int reason)
+{
+	return reason == 0 && (caller->line.theirs.flags & FRAME_SCOUTS);
+}
+
 /* Without memory, the lease runs out. */
 static struct give_back *give_back(struct native_caller *caller,
 				   struct give_back *back,
@@ -195,6 +202,7 @@ static struct give_back *give_back(struct native_caller *caller,
 	const struct petal_client_call release = {
 		.verb = PETAL_CLIENT_RELEASE,
 		.lsn = epoch_of(caller),
+		.until = has_no_holder(caller, reason) ? CLIENT_ANY_EPOCH : 0,
 		.reason = reason,
 		.deadline_ns = PETAL_CLOCK_NEVER,
 	};
@@ -272,10 +280,13 @@ void native_calls_leave(struct native_caller *caller)
 			client_held_remove(leases, &one->call.receipts[i]);
 	}
 	for (uint32_t i = 0; i < leases->room; i++) {
-		if (leases->places[i].until_ns > now_of(caller) &&
-		    leases->places[i].epoch >= epoch_of(caller))
-			back = give_back(caller, back,
-					 &leases->places[i].receipt,
+		const struct client_lease *lease = &leases->places[i];
+
+		if (lease->until_ns > now_of(caller) &&
+		    (lease->epoch >= epoch_of(caller) ||
+		     (has_no_holder(caller, caller->absence) &&
+		      !client_receipt_is_of_queue(&lease->receipt))))
+			back = give_back(caller, back, &lease->receipt,
 					 caller->absence);
 	}
 	send_back(back);

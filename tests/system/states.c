@@ -9,9 +9,12 @@
 #include <errno.h>
 #include <jansson.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fabric/client.h"
@@ -336,6 +339,7 @@ static enum { NOWHERE, AFTER_LEASE, BEFORE_EXTENSION, BEFORE_NOTE } preemption;
 static pthread_t resizer;
 static _Atomic bool is_resized;
 static bool was_noted, has_leased;
+static const struct petal_ring *leased_from;
 
 static void *resize(void *unused)
 {
@@ -395,6 +399,7 @@ int __wrap_petal_ring_lease(struct petal_ring *ring, uint32_t queue,
 	int err = __real_petal_ring_lease(ring, queue, holder, ret_message);
 
 	has_leased = true;
+	leased_from = ring;
 	if (err == 0 && preemption == AFTER_LEASE)
 		preempt(ring);
 	return err;
@@ -506,6 +511,105 @@ static void play_cancelled(void)
 	}
 }
 
+static struct petal_receipt lease_for_long(struct petal_client *taker)
+{
+	struct petal_client_call call = { .size = sizeof(call),
+					  .verb = PETAL_CLIENT_TAKE,
+					  .deadline_ns = patient(),
+					  .for_ns = PETAL_S(1000),
+					  .queue = PLAIN,
+					  .most = 1 };
+
+	EXPECT(petal_client_run(taker, &call), 1);
+	return call.messages[0]->receipt;
+}
+
+/* Takes the message of a lease that has ended, before the grace time could have ended it. */
+static void take_again(void)
+{
+	const struct petal_client_message *message;
+	struct petal_receipt receipt;
+
+	EXPECT(pthread_join(resizer, NULL), 0);
+	EXPECT(petal_client_take(client, PLAIN, 1,
+				 petal_clock_now_ns() + PETAL_LASTING_GRACE_NS -
+					 PETAL_S(2),
+				 &message),
+	       1);
+	receipt = message->receipt;
+	EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+}
+
+/*
+ * The next epoch learns of a release, or a shorter lease, that comes after the last memos. The ring
+ * grows and shrinks in turn, and every second pair of messages has a key.
+ */
+static void play_changed(void)
+{
+	create(1u << 20);
+	for (unsigned round = 0; round < 8; round++) {
+		struct petal_receipt receipt;
+		struct petal_client_call call = {
+			.size = sizeof(call),
+			.verb = round < 4 ? PETAL_CLIENT_RELEASE
+					  : PETAL_CLIENT_EXTEND,
+			.deadline_ns = patient(),
+			.for_ns = round < 4 ? 0 : PETAL_MS(200),
+			.receipts = &receipt,
+			.receipt_count = 1
+		};
+
+		open_in_memory();
+		EXPECT(put(output(PLAIN, round / 2 % 2, 10)), 0);
+		receipt = lease_for_long(client);
+		preempt(leased_from);
+		EXPECT(petal_client_run(client, &call), 0);
+		take_again();
+	}
+}
+
+/* Returns a process that has a lease through a front. */
+static pid_t start_worker(void)
+{
+	struct petal_client *far;
+	char byte = 0;
+	int ends[2];
+	pid_t pid;
+
+	EXPECT(pipe(ends), 0);
+	pid = fork();
+	if (pid == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		EXPECT(petal_client_open(petal_client_ring(client), NULL,
+					 patient(), &far),
+		       0);
+		lease_for_long(far);
+		EXPECT(write(ends[1], &byte, 1), 1);
+		pause();
+	}
+	close(ends[1]);
+	EXPECT(read(ends[0], &byte, 1), 1);
+	close(ends[0]);
+	return pid;
+}
+
+/* A front ends the lease of a worker that dies between two epochs. */
+static void play_killed(void)
+{
+	create(1u << 20);
+	for (unsigned round = 0; round < 4; round++) {
+		pid_t worker;
+
+		open_in_memory();
+		EXPECT(put(output(PLAIN, round / 2 % 2, 10)), 0);
+		worker = start_worker();
+		preempt(leased_from);
+		EXPECT(kill(worker, SIGKILL), 0);
+		EXPECT(waitpid(worker, NULL, 0), worker);
+		take_again();
+	}
+}
+
 int main(int argc, char **argv)
 {
 	static const struct {
@@ -515,6 +619,8 @@ int main(int argc, char **argv)
 		       { "budget", play_budget },
 		       { "preempted", play_preempted },
 		       { "cancelled", play_cancelled },
+		       { "changed", play_changed },
+		       { "killed", play_killed },
 		       { "fill", play_fill },
 		       { "limit", play_limit },
 		       { "check", play_check } };
@@ -531,7 +637,6 @@ int main(int argc, char **argv)
 		petal_client_close(client);
 		return 0;
 	}
-	fputs("Usage: states calls|budget|preempted|cancelled|fill|limit|check ADDRESS\n",
-	      stderr);
+	fputs("Usage: states SCENE ADDRESS\n", stderr);
 	return 2;
 }

@@ -29,8 +29,9 @@ for scene in calls budget; do
 	play $scene "near-$scene@$dirs"
 	play $scene "far-$scene"
 done
-play preempted "preempted@$dirs"
-play cancelled "cancelled@$dirs"
+for scene in preempted cancelled changed killed; do
+	play $scene "$scene@$dirs"
+done
 play fill "many@$dirs"
 play check many
 ask down
