@@ -83,6 +83,15 @@ void petal_durable_stop(struct petal_durable *durable);
 bool petal_durable_is_draining(const struct petal_durable *durable);
 
 /**
+ * petal_durable_set_hung() - report whether asynchronous work has outlasted its lease
+ *
+ * Such work may hold a thread or a lock for which later turns would wait in vain. So the handle
+ * begins no turn until the report is withdrawn, as if a handler had blocked its thread. petal run
+ * replaces the process when its other turns have ended. Step after each call.
+ */
+void petal_durable_set_hung(struct petal_durable *durable, bool is_hung);
+
+/**
  * petal_durable_send() - send a message, and wait until the ring has it
  * @to: KIND/NAME
  *

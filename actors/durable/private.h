@@ -180,6 +180,7 @@ struct worker {
 	uint64_t left_ns;      /* the end of the last step */
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
+	uint64_t hung_ns; /* since when the program reports a hang; 0: it does not */
 	bool is_in_handler;
 	bool has_new_kind; /* which @watch does not show yet */
 	bool is_urgent; /* a change of a lease has to leave before the next handler */

@@ -26,6 +26,8 @@
  * - A message hangs one replacement after the other, and is always the first in its queue. So a new
  *   worker delays a message whose lease has expired, and serves the backlog first. Older workers
  *   do not, because that would prolong the takeover from a lost host.
+ * - Asynchronous work hangs, and the program reports it. The worker then begins no turn, and looks
+ *   to its supervisor as if its thread were blocked.
  * - A long turn keeps a suspect from being alone. After one lease, the suspect runs beside it. A
  *   death in such a shared run is not held against the suspect, but doubles its next wait. The
  *   worker begins no turn meanwhile, so the wait finally outlasts the long turns. A shared run that
@@ -1090,6 +1092,13 @@ bool petal_durable_is_draining(const struct petal_durable *durable)
 	return durable->is_stopping || is_draining(&durable->worker);
 }
 
+void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
+{
+	if (is_hung != (durable->worker.hung_ns != 0))
+		durable->worker.hung_ns = is_hung ? petal_clock_now_ns() : 0;
+	durable->is_due = true;
+}
+
 /* A program that stops closes what its handlers need. With one try, no run may be repeated. */
 static bool is_cut_short(const struct turn *turn, int result)
 {
@@ -1571,13 +1580,14 @@ static bool is_settled(const struct worker *worker)
 bool worker_is_idle(const struct worker *worker)
 {
 	return TAILQ_EMPTY(&worker->held) && is_settled(worker) &&
-	       !awaits_orphans(worker);
+	       !awaits_orphans(worker) && worker->hung_ns == 0;
 }
 
 void worker_leave(struct worker *worker)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 
+	worker->hung_ns = 0;
 	for (struct turn *turn = TAILQ_FIRST(&worker->held), *next;
 	     turn != NULL; turn = next) {
 		next = TAILQ_NEXT(turn, held);
@@ -1631,7 +1641,7 @@ static bool needs_patience(const struct turn *turn)
  */
 static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 {
-	uint64_t due_ns = PETAL_CLOCK_NEVER, last_ns = 0;
+	uint64_t due_ns = PETAL_CLOCK_NEVER, last_ns = worker->hung_ns;
 	bool has_finished = false, is_patient = false;
 	const struct turn *turn;
 
@@ -1649,6 +1659,8 @@ static uint64_t show_lease(struct worker *worker, uint64_t now_ns)
 				due_ns = sooner(due_ns, turn->until_ns);
 				if (turn->until_ns > last_ns)
 					last_ns = turn->until_ns;
+				is_patient |= needs_patience(turn);
+			} else if (worker->hung_ns != 0) {
 				is_patient |= needs_patience(turn);
 			}
 		}
@@ -1785,7 +1797,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 static bool takes_turns(const struct petal_durable *durable)
 {
 	return !durable->is_stopping && durable->failure == 0 &&
-	       !is_draining(&durable->worker) &&
+	       durable->worker.hung_ns == 0 && !is_draining(&durable->worker) &&
 	       !awaits_orphans(&durable->worker);
 }
 

@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 import unittest
+import unittest.mock
 
 from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError, Reply,
                              Retry)
@@ -461,6 +462,66 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         async with AsyncActors(RING, timeout=LIMIT_S) as ward:
             served = asyncio.create_task(ward.serve(Patient))
             await asyncio.gather(ward.ask(Patient, 1).meet(), ward.ask(Patient, 2).meet())
+        await served
+
+    async def test_turn_finds_a_thread_beside_turns_that_hang_in_theirs(self):
+        count, begun, woken = 40, threading.Semaphore(0), threading.Event()
+
+        class Threaded(Actor, lease=LIMIT_S, tries=1):
+            async def hang(self):
+                begun.release()
+                await asyncio.to_thread(woken.wait)
+
+            async def add(self):
+                return await asyncio.to_thread(sum, [1, 2])
+
+        with serving(Threaded):
+            try:
+                for name in range(count):
+                    shop.send(Threaded, name).hang()
+                    begun.acquire()
+                self.assertEqual(shop.ask(Threaded, "healthy").add(), 3)
+            finally:
+                woken.set()
+
+    async def test_worker_begins_no_turn_while_cancelled_work_goes_on(self):
+        loop, woken, began, hangs = (asyncio.get_running_loop(), threading.Event(), asyncio.Event(),
+                                     asyncio.Event())
+        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+
+        def block():
+            loop.call_soon_threadsafe(began.set)
+            woken.wait()
+
+        class Hog(Actor, lease=LIMIT_S, tries=1):
+            async def hang(self):
+                job = asyncio.create_task(asyncio.to_thread(block))
+                await began.wait()
+                self.turn.extend(0.01)
+                await job
+
+            async def add(self):
+                self.was_woken = woken.is_set()
+                return await asyncio.to_thread(sum, [1, 2])
+
+        def warn(text, *_):
+            if "begins no turn" in text:
+                hangs.set()
+
+        self.enterContext(unittest.mock.patch("petalith._turns.log.warning", warn))
+        async with AsyncActors(RING, timeout=LIMIT_S) as sty:
+            served = asyncio.create_task(sty.serve(Hog))
+            try:
+                await sty.send(Hog, "hung").hang()
+                await hangs.wait()
+                await sty.send(Hog, "healthy").add()
+                await sty.ask(Cart, "meanwhile").get()
+            finally:
+                woken.set()
+            await sty.ask(Hog, "other").add()
+            while not (state := await sty.state(Hog, "healthy")):
+                pass
+            self.assertEqual(state, {"was_woken": True})
         await served
 
     async def test_cancelled_worker_costs_its_turns_no_try(self):

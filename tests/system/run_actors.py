@@ -199,6 +199,47 @@ class Lazy(Actor, lease=1000):
 
 Actors("shop").serve(Lazy)
 """
+STRAY = """
+import asyncio, concurrent.futures, contextlib, os, time
+from petalith.actors import Actor, Actors
+
+pool = concurrent.futures.ThreadPoolExecutor(1)
+
+class Stray(Actor, lease=0.2, tries=1000):
+    async def hang(self, how):
+        if os.path.exists(how):
+            return
+        self.turn.extend(1000)
+        loop, began = asyncio.get_running_loop(), asyncio.Event()
+
+        def block():
+            with open(how, "w") as file:
+                print(os.getpid(), file=file)
+            loop.call_soon_threadsafe(began.set)
+            time.sleep(1000)
+
+        job = loop.run_in_executor(pool if how == "pool" else None, block)
+        await began.wait()
+        if how == "abandon":
+            job.cancel()
+            return
+        self.turn.extend(0.01)
+        await (asyncio.shield(job) if how == "shield" else job)
+
+    async def swallow(self, how):
+        if os.path.exists(how):
+            return
+        with open(how, "w") as file:
+            print(os.getpid(), file=file)
+        while True:
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(1000)
+
+    async def check(self):
+        await asyncio.get_running_loop().run_in_executor(pool, int)
+
+Actors("shop").serve(Stray)
+"""
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
 import os, time
@@ -524,6 +565,28 @@ class Run(unittest.TestCase):
             until("the hang is logged", lambda: "worker 'w' has " in self.log.read_text())
             pathlib.Path("woken").touch()
             self.assertEqual(shop.ask("counter", "a").add()[1], *started())
+
+    def stray(self, shop, how):
+        """Returns the process in which the work of a turn never ends."""
+        getattr(shop.send("stray", how), "swallow" if how == "swallow" else "hang")(how)
+        path = pathlib.Path(how)
+        return int(until("the work begins", lambda: path.exists() and path.read_text()))
+
+    def test_process_whose_work_survives_its_cancellation_is_replaced(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        with self.running_script("exec python3 stray.py") as shop:
+            for how in "thread", "pool", "shield", "abandon", "swallow":
+                pid = self.stray(shop, how)
+                until(f"the process is killed after '{how}'", lambda: has_ended(pid))
+                shop.ask("stray", how).check()
+
+    def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        for how in "thread", "abandon":
+            with self.running_script("exec python3 stray.py") as shop:
+                self.stray(shop, how)
+            self.assertIn("has not ended a turn", self.log.read_text())
+            self.assertNotIn("after SIGTERM", self.log.read_text())
 
     def test_turns_of_another_kind_do_not_hide_a_hang(self):
         script = "python3 toiler.py toiler &\npython3 rogue.py"

@@ -356,6 +356,13 @@ static PyObject *handle_is_draining(struct handle *handle, PyObject *unused)
 			: petal_durable_is_draining(handle->durable));
 }
 
+static PyObject *handle_set_hung(struct handle *handle, PyObject *is_hung)
+{
+	if (handle->durable != NULL)
+		petal_durable_set_hung(handle->durable, is_hung == Py_True);
+	Py_RETURN_NONE;
+}
+
 static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
 {
 	(void)unused;
@@ -432,6 +439,7 @@ static PyMethodDef handle_methods[] = {
 	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
 	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
 	{ "is_draining", FUNCTION(handle_is_draining), METH_NOARGS, NULL },
+	{ "set_hung", FUNCTION(handle_set_hung), METH_O, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
 	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },
 	{ 0 },

@@ -2310,6 +2310,23 @@ TEST(turn__that_extends_too_late_has_no_effect_and_runs_again)
 	assert_string_equal(ask("cell/tardy", "add", "2"), "2");
 }
 
+TEST(worker__that_reports_a_hang_finishes_its_turns_and_begins_none)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/beside", .method = "park"));
+	UNTIL(parked != NULL);
+	petal_durable_set_hung(worker->durable, true);
+	tell("cell/behind", "add", "1");
+	petal_turn_finish(parked, 0);
+	assert_string_equal(end_of(&asked, 0), "");
+	pass(PETAL_MS(100));
+	assert_int_equal(worker->turns, 1);
+	petal_durable_set_hung(worker->durable, false);
+	assert_string_equal(ask("cell/behind", "get", ""), "1");
+}
+
 TEST(stop__waits_for_the_turns_that_have_begun)
 {
 	struct member *worker = start_plain(1);
@@ -3351,6 +3368,7 @@ int main(int argc, char **argv)
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
 		CASE(close__of_a_worker_costs_no_message_a_try),
 		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
+		CASE(worker__that_reports_a_hang_finishes_its_turns_and_begins_none),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifndef SIMULATED

@@ -365,6 +365,10 @@ class Turn:
         log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
                     "self.turn.extend(), or lease= for its class", self.actor, self._method)
 
+    def _report_hang(self) -> None:
+        log.warning("%s.%s() was cancelled, but its work goes on. The worker begins no turn until "
+                    "that has ended", self.actor, self._method)
+
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
         if isinstance(value, GENERATORS):

@@ -58,6 +58,7 @@ Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
 POLL_MS = 500  # a signal that comes just before a sleep does not end it
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
+SPARE_THREADS = 32  # the most that asyncio's own executor has
 DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
 
 
@@ -269,10 +270,14 @@ class BaseActors:
 
     async def _serve_async(self, handle: Handle, begun: Begun) -> None:
         import asyncio
+        from ._jobs import Job, end_of, observer, track_jobs
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
         tasks: dict[Turn, asyncio.Task[None]] = {}
         waiting: set[Turn] = set()  # whose tasks have not begun
         tokens: set[int] = set()  # of the turns that the library waits for
+        strays: set[Job] = set()  # that still run, although they were cancelled
+        hung: set[Turn | Job] = set()
+        is_serving = True
         stepped, server = loop.time(), asyncio.current_task()
         cancels = server.cancelling() if server else 0
 
@@ -295,26 +300,66 @@ class BaseActors:
                 with contextlib.suppress(OSError):
                     turn.extend(turn._kind.lease)
 
+        def hang(work: Turn | Job, turn: Turn) -> None:
+            """It may hold a thread or a lock, for which other turns would use up their tries."""
+            if is_serving:
+                if not hung:
+                    turn._report_hang()
+                hung.add(work)
+                handle.set_hung(True)
+                wake.set()
+
+        def recover(work: Turn | Job) -> None:
+            if work in hung:
+                hung.remove(work)
+                handle.set_hung(bool(hung))
+            wake.set()
+
+        def follow(job: Job, turn: Turn) -> None:
+            """A method may give up a job and go on, so the job gets a lease of its own."""
+            def end(_: object) -> None:
+                lease.cancel()
+                strays.remove(job)
+                recover(job)
+
+            strays.add(job)
+            lease = loop.call_later(turn._kind.lease, hang, job, turn)
+            end_of([job]).add_done_callback(end)
+
         async def finish(turn: Turn, value: Any) -> None:
             if turn not in tasks:  # an eager task factory has started it inside step()
                 await asyncio.sleep(0)
             token, results = turn._token, None
-            renewal: asyncio.TimerHandle | None = None
+            timer: asyncio.TimerHandle | None = None  # for the lease
+            jobs: set[Job] = set()
+
+            def observe(job: Job, future: asyncio.Future[Any]) -> None:
+                def end(_: object) -> None:
+                    if job.done():
+                        jobs.remove(job)
+                    elif is_serving:
+                        follow(job, turn)
+
+                jobs.add(job)
+                future.add_done_callback(end)
 
             def renew(seconds: float) -> None:
+                nonlocal timer
+                timer = loop.call_later(seconds, hang, turn, turn)
                 with contextlib.suppress(OSError):
                     if token in tokens:
                         handle.extend(token, ns(seconds))
 
             def allow(seconds: float) -> None:
                 """The lease has to outlast the limit, or a timeout would count as a crash."""
-                nonlocal renewal
+                nonlocal timer
                 margin = min(seconds, turn._kind.lease) / 2
-                if renewal:
-                    renewal.cancel()
-                renewal = loop.call_later(seconds - margin, renew, 2 * margin)
+                if timer:
+                    timer.cancel()
+                timer = loop.call_later(seconds - margin, renew, 2 * margin)
                 limit.reschedule(loop.time() + seconds)
 
+            observer.set(observe)
             try:
                 async with asyncio.timeout(None) as limit:
                     if loop.time() - stepped > STALL_S:
@@ -330,16 +375,19 @@ class BaseActors:
                     turn._report_delay()
                 is_cut = limit.expired() or error is signals.raised
                 results = turn._fail(Retry() if is_cut else error)
+                # If they hang, the message loses its lease, and later runs alone.
+                if limit.expired():
+                    await end_of(jobs)
             finally:
-                if renewal:
-                    renewal.cancel()
+                if timer:
+                    timer.cancel()
+                recover(turn)
                 turn._token = 0
                 if token in tokens:
                     tokens.remove(token)
                     if server and server.cancelling() > cancels:
                         handle.stop()
                     handle.finish(token, results)
-                    wake.set()
 
         def spawn(turn: Turn, value: Awaitable[Any]) -> None:
             waiting.add(turn)
@@ -358,10 +406,11 @@ class BaseActors:
                 wake.set()
             next_look = loop.call_later(POLL_MS / 1000, look)
 
+        track_jobs(loop)
         look()
         loop.add_reader(handle.fileno(), wake.set)
         try:
-            while not step():
+            while not step() or strays:
                 await wake.wait()
                 wake.clear()
         except BaseException:
@@ -370,6 +419,7 @@ class BaseActors:
                 handle.finish(token, None)
             raise
         finally:
+            is_serving = False
             next_look.cancel()
             tokens.clear()
             loop.remove_reader(handle.fileno())
@@ -405,7 +455,16 @@ class Actors(BaseActors):
                     if not (needs_loop := bool(begun)):
                         poll.poll(POLL_MS)
                 import asyncio
-                asyncio.run(self._serve_async(handle, begun))
+                from concurrent.futures import ThreadPoolExecutor
+
+                async def serve() -> None:
+                    """No turn waits for a thread that another one has. They start on demand."""
+                    threads = sum(kind._kind.in_flight for kind in kinds)
+                    asyncio.get_running_loop().set_default_executor(
+                        ThreadPoolExecutor(SPARE_THREADS + threads, "asyncio"))
+                    await self._serve_async(handle, begun)
+
+                asyncio.run(serve())
         finally:
             self._serving.discard(threading.get_ident())
 
