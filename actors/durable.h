@@ -118,7 +118,7 @@ int petal_durable_send(struct petal_durable *durable, const char *to,
  *    -EREMOTEIO     the handler has failed, and petal_durable_why() is its text
  *    -EOWNERDEAD    the message has used up its tries, and is a dead letter
  *    -EDQUOT        the ring's budget for states has no room for the actor, or for its answer
- *    -ENODATA       the answer has expired unread, or the message was deleted with its kind
+ *    -ENODATA       the answer has expired, or the message was deleted with its kind
  *    -ETIMEDOUT     no answer came before the deadline. The message may still take effect
  */
 int petal_durable_ask(struct petal_durable *durable, const char *to,
@@ -173,7 +173,8 @@ struct petal_durable_call {
 	size_t length;
 	/*
 	 * An idempotency id, or NULL. If the actor has recently had a message with this id, it does
-	 * not get this one, and an ask gives the first answer.
+	 * not get this one, and an ask gives the first answer, or -ENODATA if that was long and
+	 * the ring had no room to keep it.
 	 */
 	const char *id;
 	uint64_t deadline_ns;

@@ -5,7 +5,8 @@
  *
  * The asker deletes the value after it has read it, and the value of a dead asker expires. With an
  * id, the key follows from the actor and the id, and the value stays until it expires. It is then
- * both the first answer, and the worker's proof that a message is a repetition.
+ * both the first answer, and the worker's proof that a message is a repetition. A long answer is
+ * a second value of the same record, which a ring that lacks room keeps only until it is read.
  *
  * A repetition could wait in its queue until that proof has expired. So a call with an id first
  * looks for the value, and puts nothing if it exists. Later messages wait in line behind it.
@@ -42,6 +43,7 @@ struct request {
 	bool is_cancelled;
 	bool is_decided; /* the answer or a definite error has come */
 	bool is_ask, keeps_answer;
+	bool is_apart; /* the answer has a key of its own, which is not read yet */
 	bool has_waited; /* the ring has said that it has no answer yet */
 	uint64_t token;  /* the key of the answer */
 	uint64_t put_ns; /* when the message of an ask was put */
@@ -136,10 +138,23 @@ static void set_error(struct request *request, int err, const char *format, ...)
 	set_result(request, err, text, strlen(text));
 }
 
+static void get_apart(struct request *request);
+
 static void end_if_over(struct request *request)
 {
 	if (request->is_putting || request->is_getting)
 		return;
+	if (request->is_apart && !request->is_cancelled &&
+	    !request->durable->is_closing) {
+		get_apart(request);
+		return;
+	}
+	if (request->is_apart)
+		set_error(
+			request,
+			request->durable->is_closing ? -ECANCELED : -ETIMEDOUT,
+			"the call has ended before the answer of '%s' was read",
+			request->to);
 	TAILQ_INSERT_TAIL(&request->durable->caller.ended, request, link);
 	request->durable->is_due = true;
 }
@@ -277,10 +292,46 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 		set_error(request, -EBADMSG,
 			  "the answer of '%s' has an unknown format",
 			  request->to);
-	else
+	else if (answer.error == DURABLE_APART ||
+		 answer.error == DURABLE_APART_BRIEFLY) {
+		request->is_apart = true;
+		request->keeps_answer = answer.error == DURABLE_APART;
+		return;
+	} else
 		set_result(request, answer.error, answer.bytes, answer.length);
 	if (!request->keeps_answer && !request->durable->is_closing)
 		forget_answer(request->durable, call->key, item->value_length);
+}
+
+static void on_apart(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	request->is_getting = request->is_apart = false;
+	if (result < 0)
+		set_error(request, result == -EAGAIN ? -ETIMEDOUT : result,
+			  "%s", why);
+	else if (result == 0)
+		set_error(
+			request, -ENODATA,
+			"the message for '%s' has had its turn, but the ring had "
+			"no room to keep its long answer",
+			request->to);
+	end_if_over(request);
+}
+
+static void get_apart(struct request *request)
+{
+	request->get = (struct store_call){
+		.verb = STORE_GET,
+		.queue = STORE_ANSWERS,
+		.key = durable_apart_key(request->token),
+		.deadline_ns = request->put.deadline_ns,
+		.each = on_answer,
+		.done = on_apart,
+	};
+	request->is_getting = true;
+	durable_start(request->durable, &request->get);
 }
 
 static void on_await(struct store_call *call, int result, const char *why);
@@ -526,10 +577,8 @@ static void on_check(struct store_call *call, int result, const char *why)
 			request, -EDQUOT,
 			"the message for '%s' was not sent, because the ring "
 			"has no room for more ids: its budget is nearly full, "
-			"and it keeps each id with its answer for five "
-			"minutes, read or not. One long answer can take "
-			"that room. Try again later, delete states, or give "
-			"the ring more memory",
+			"and it keeps each id for five minutes. Try again "
+			"later, delete states, or give the ring more memory",
 			request->to);
 	}
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);

@@ -2,6 +2,7 @@
 #ifndef PETAL_ACTORS_DURABLE_FORMAT_H
 #define PETAL_ACTORS_DURABLE_FORMAT_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -21,6 +22,9 @@
  *    timer     token:8 | armed:8 | due:8 | length:4 | name | bytes
  *
  * A positive error of an ask is the lifetime of its answer, in seconds.
+ *
+ * A long answer with an id has a key of its own, so that it can expire before the id. The id's key
+ * then has an answer without bytes, whose error is DURABLE_APART or DURABLE_APART_BRIEFLY.
  *
  * The functions that read return 0, -EBADMSG, or -EPROTO for the format of a later release.
  */
@@ -54,6 +58,8 @@ int durable_message_read(const void *bytes, size_t length,
 			 struct durable_message *ret_message);
 
 #define DURABLE_ANSWER_HEAD_BYTES 6u
+#define DURABLE_APART (-EREMOTE)
+#define DURABLE_APART_BRIEFLY (-ETIME) /* its first reader deletes it */
 
 struct durable_answer {
 	int error;

@@ -274,6 +274,12 @@ static inline uint64_t durable_known_key(const char *kind, const char *method)
 	return petal_mix(durable_rejected_key(kind, method)) | 1;
 }
 
+/* Where the long answer for the id with this key is. */
+static inline uint64_t durable_apart_key(uint64_t id_key)
+{
+	return petal_mix(id_key + PETAL_MIX_STEP) | 1;
+}
+
 static inline void durable_start(struct petal_durable *durable,
 				 struct store_call *call)
 {
@@ -346,8 +352,11 @@ int turn_run(struct turn *turn);
  * are dropped. Returns false if there is no memory.
  */
 bool turn_seal(struct turn *turn, int error);
-/* Gives a sealed answer without an id a brief lifetime. Returns whether that has changed it. */
-bool turn_hurry(struct turn *turn);
+/*
+ * Gives a sealed answer a brief lifetime, unless it also stands for an id. Returns its stored
+ * length, or 0 if nothing has changed.
+ */
+uint32_t turn_hurry(struct turn *turn);
 /* Marks the turn as failed, and returns @err. */
 int turn_spoil(struct turn *turn, int err, const char *format, ...) PRINTS(3);
 /* The same for a lack of memory, after which the message goes back. */

@@ -47,6 +47,9 @@ static inline const char *store_remedy(bool has_state)
 /* A value with at most this lifetime is never refused with -ENOBUFS. */
 #define STORE_BRIEF_NS PETAL_S(10)
 
+/* A longer answer that is not brief gets -ENOBUFS much earlier, and so leaves room for ids. */
+#define STORE_SHORT_BYTES 1024u
+
 /* The default of a kind. Its queue's lease has two margins more: see worker.c. */
 #define STORE_LEASE_NS PETAL_S(2)
 #define STORE_MARGIN_NS PETAL_MS(100)

@@ -496,12 +496,34 @@ static bool add_deletion(struct turn *turn, uint64_t key)
 					    key, 0)) != NULL;
 }
 
+/* Moves a long answer with an id to its own key, and adds the id's value. */
+static bool set_apart(struct turn *turn)
+{
+	struct output *id;
+
+	if (!turn->message.has_id ||
+	    turn->answer->store.length <= STORE_SHORT_BYTES)
+		return true;
+	turn->answer->store.key = durable_apart_key(turn->message.token);
+	id = output_add(turn, output_make(turn, STORE_ANSWERS, STORE_SET,
+					  turn->message.token,
+					  DURABLE_ANSWER_HEAD_BYTES));
+	if (id == NULL)
+		return false;
+	id->store.expires_ns = DURABLE_ANSWER_NS;
+	durable_answer_write(&(struct durable_answer){ .error = DURABLE_APART },
+			     id->bytes);
+	return true;
+}
+
 bool turn_seal(struct turn *turn, int error)
 {
 	if (error < 0 ? !seal_failure(turn, error) : !add_state(turn))
 		return false;
 	if (is_answered(&turn->message) && turn->answer == NULL &&
 	    !set_answer(turn, (struct durable_answer){ 0 }))
+		return false;
+	if (!set_apart(turn))
 		return false;
 	output_add(turn, turn->answer);
 	turn->answer = NULL;
@@ -510,15 +532,26 @@ bool turn_seal(struct turn *turn, int error)
 		add_deletion(turn, durable_waiting_key(turn->public.actor)));
 }
 
-bool turn_hurry(struct turn *turn)
+uint32_t turn_hurry(struct turn *turn)
 {
-	struct output *output = turn->message.has_id ? NULL : turn->outputs;
+	struct output *output = turn->outputs, *id = NULL;
 
 	while (output != NULL && output->store.expires_ns <= STORE_BRIEF_NS)
 		output = output->next;
-	if (output != NULL)
-		output->store.expires_ns = STORE_BRIEF_NS;
-	return output != NULL;
+	/* An answer that is apart follows its id. */
+	if (output != NULL && turn->message.has_id) {
+		id = output;
+		output = id->next;
+	}
+	if (output == NULL || output->store.expires_ns <= STORE_BRIEF_NS)
+		return 0;
+	output->store.expires_ns = STORE_BRIEF_NS;
+	if (id != NULL)
+		durable_answer_write(
+			&(struct durable_answer){
+				.error = DURABLE_APART_BRIEFLY },
+			id->bytes);
+	return output->store.length;
 }
 
 /* The beginning. */

@@ -16,6 +16,7 @@
  *   are those that may have begun while the program kept the thread.
  * - Ids and unread answers crowd the ring's budget. Messages with ids go back for a while. The
  *   others go on, with answers that expire soon.
+ * - A long answer finds no room for its lifetime. It gets a brief one, and its id stays.
  * - Values that expire leave no room for a state. The message goes back, too. But ids stay for
  *   minutes, so an asker without an id soon gets -EDQUOT, as if states had filled the budget.
  *   A spent turn keeps its lease instead, and repeats its commit.
@@ -780,8 +781,13 @@ static void refuse(struct turn *turn, int err, const char *why)
 	struct petal_durable *durable = turn->kind->durable;
 
 	if (err == -ENOBUFS) {
-		durable->worker.crowded_ns = petal_clock_now_ns() + CROWDED_NS;
-		if (turn_hurry(turn)) {
+		uint32_t hurried_bytes = turn_hurry(turn);
+
+		/* The refusal of a long answer does not show that ids lack room. */
+		if (hurried_bytes <= STORE_SHORT_BYTES)
+			durable->worker.crowded_ns =
+				petal_clock_now_ns() + CROWDED_NS;
+		if (hurried_bytes > 0) {
 			commit_alone(turn);
 			return;
 		}

@@ -46,7 +46,8 @@ static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 		      STORE_RECEIPTS_MAX == PETAL_CLIENT_RECEIPTS_MAX &&
 		      STORE_OUTPUTS_MAX == PETAL_CLIENT_OUTPUTS_MAX &&
 		      STORE_QUEUES_MAX == PETAL_LOG_QUEUES_MAX &&
-		      STORE_BRIEF_NS == PETAL_STATES_BRIEF_NS,
+		      STORE_BRIEF_NS == PETAL_STATES_BRIEF_NS &&
+		      STORE_SHORT_BYTES == PETAL_STATES_SHORT_BYTES,
 	      "the store has the limits of a client");
 
 enum stage { WAITING, CANCELLED, STARTED, REFUSED };

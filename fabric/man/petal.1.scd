@@ -1818,7 +1818,8 @@ as hexadecimal digits.
 
 *--id* _ID_
 	An idempotency id. For five minutes after the turn, the actor ignores another message with
-	this id, and *ask* prints the first reply again.
+	this id, and *ask* prints the first reply again. If the ring had no room to keep a long
+	reply, *ask* fails and says that the message has had its turn.
 
 *--json*
 	For *ask*, print an object with _ok_, and _answer_ or _error_. For *actors*, print a line

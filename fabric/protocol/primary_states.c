@@ -61,6 +61,7 @@ struct primary_states {
 	uint64_t count;
 	uint64_t bytes,
 		lasting_bytes; /* charges: of all, and of those without an expiry */
+	uint64_t answer_bytes; /* charges of long answers */
 	uint64_t wanted_bytes; /* what they would be with a refused record */
 	uint64_t changed; /* petal_states_bit() of the values that this step has dispatched */
 
@@ -115,6 +116,21 @@ static uint64_t charge(uint32_t length, bool expires)
 			 ((length + UINT64_C(7)) & ~UINT64_C(7));
 
 	return MAX(bytes, PETAL_STATES_CHARGE_MIN);
+}
+
+/* For a value with an expiry. */
+static bool is_long_answer(const struct petal_primary *p, uint32_t queue,
+			   uint32_t length)
+{
+	return length > PETAL_STATES_SHORT_BYTES &&
+	       strcmp(p->log->queues[queue - 1].name, PETAL_STATES_ANSWERS) ==
+		       0;
+}
+
+/* The charges of the values that expire, without long answers. */
+static uint64_t expiring_bytes(const struct primary_states *s)
+{
+	return s->bytes - s->lasting_bytes - s->answer_bytes;
 }
 
 /* An empty value may lie at the end of its record. */
@@ -193,6 +209,8 @@ static void count_state(struct petal_primary *p,
 		s->expiring += sign;
 	else
 		s->lasting_bytes += bytes;
+	if (state->expires && is_long_answer(p, state->queue, state->length))
+		s->answer_bytes += bytes;
 	s->parts[part_of(p, state->pos) % PARTS].count += (uint32_t)sign;
 	add_to(&s->index.head->queues[state->queue - 1].count, sign);
 	add_to(&s->index.head->queues[state->queue - 1].bytes,
@@ -358,8 +376,9 @@ static bool is_valid(const struct petal_primary *p, const struct petal_txn *txn,
 /* At least what a record adds to the charges. */
 struct growth {
 	uint64_t all, lasting;
-	bool adds_key; /* that does not expire */
-	bool lingers;  /* a value expires, but not soon */
+	uint64_t answers; /* long ones that do not expire soon */
+	bool adds_key;    /* that does not expire */
+	bool lingers;     /* a value expires, but not soon */
 };
 
 static struct growth growth_of(const struct petal_primary *p,
@@ -379,9 +398,12 @@ static struct growth growth_of(const struct petal_primary *p,
 			had = charge(old.length, old.expires);
 		growth.all += bytes - MIN(had, bytes);
 		if (expires) {
-			growth.lingers |= bytes > had &&
-					  txn->puts[n].expires_ns >
-						  PETAL_STATES_BRIEF_NS;
+			if (txn->puts[n].expires_ns <= PETAL_STATES_BRIEF_NS)
+				continue;
+			growth.lingers |= bytes > had;
+			if (is_long_answer(p, txn->puts[n].queue,
+					   txn->puts[n].length))
+				growth.answers += bytes - MIN(had, bytes);
 			continue;
 		}
 		had = had != 0 && old.expires ? 0 : had;
@@ -401,8 +423,12 @@ static bool takes_reserve(const struct petal_primary *p,
 	if (growth->lasting > 0 &&
 	    s->bytes + growth->lasting > budget(p, ALL_LIMIT) - half)
 		return true;
+	if (growth->answers > 0 &&
+	    s->bytes + growth->all + s->answer_bytes + growth->answers >
+		    budget(p, NEW_LIMIT))
+		return true;
 	/* A ring that is full of lasting values still has room for a few that linger. */
-	return growth->lingers && s->bytes - s->lasting_bytes > half / 2 * 3 &&
+	return growth->lingers && expiring_bytes(s) > half / 2 * 3 &&
 	       s->bytes + growth->all > budget(p, LONGER_LIMIT) - half;
 }
 
@@ -427,17 +453,22 @@ static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
 
 int primary_check_states(struct petal_primary *p, const struct petal_txn *txn)
 {
-	uint64_t most = 0;
+	uint64_t most = 0, answers = 0;
 
 	for (unsigned n = 0; n < txn->put_count; n++) {
 		if (!is_valid(p, txn, n))
 			return -EINVAL;
-		if (txn->puts[n].state == PETAL_TXN_SETS)
-			most += charge(txn->puts[n].length, true);
+		if (txn->puts[n].state != PETAL_TXN_SETS)
+			continue;
+		most += charge(txn->puts[n].length, true);
+		if (is_long_answer(p, txn->puts[n].queue, txn->puts[n].length))
+			answers += charge(txn->puts[n].length, true);
 	}
 	if (most == 0)
 		return 0;
 	prefetch(p, txn);
+	if (answers > 0)
+		most += p->states->answer_bytes + answers;
 	return p->states->bytes + most <= budget(p, NEW_LIMIT)
 		       ? 0
 		       : check_budget(p, txn);
@@ -532,8 +563,7 @@ void primary_tell_states(struct petal_primary *p)
 			budget(p, NEW_LIMIT);
 	/* Before takes_reserve() applies, so that most accepted work can still be finished. */
 	is_crowded = s->bytes > budget(p, NEW_LIMIT) &&
-		     s->bytes - s->lasting_bytes > share(p, 1) / 2 &&
-		     !can_grow(p);
+		     expiring_bytes(s) > share(p, 1) / 2 && !can_grow(p);
 	s->changed = 0;
 	if (petal_load(&head->is_crowded, PETAL_RELAXED) != is_crowded)
 		petal_store(&head->is_crowded, is_crowded, PETAL_RELAXED);

@@ -35,6 +35,10 @@
  * Values that expire within ten seconds, such as answers, must always find room soon. So a ring
  * that cannot grow keeps the last part of the budget for them, and refuses others with -ENOBUFS.
  *
+ * Long answers of durable actors must not take the room of their short ids. So in such a ring, they
+ * may last longer than ten seconds only while they take at most half of what the other values leave
+ * of 11/64. Otherwise they get -ENOBUFS. They do not count towards the room that ids always have.
+ *
  * A large ring needs less room for its longest record, so each of its limits is 6/64 higher.
  *
  * Threads: the ring's replicator writes, and any process reads.
@@ -52,6 +56,9 @@
 
 #define PETAL_STATES_CHARGE_MIN 128u
 #define PETAL_STATES_BRIEF_NS UINT64_C(10000000000)
+/* A long answer is a longer value with an expiry, in this queue. */
+#define PETAL_STATES_SHORT_BYTES 1024u
+#define PETAL_STATES_ANSWERS "actor-answers"
 #define PETAL_STATES_LARGE_BYTES (16 * PETAL_LOG_RECORD_BYTES_MAX)
 #define PETAL_STATES_DRAIN_NS UINT64_C(1000000000)
 #define PETAL_STATES_CHANGES 2048u

@@ -555,6 +555,24 @@ TEST(id__makes_a_repetition_harmless)
 	assert_string_equal(run(other, 0), "7");
 }
 
+TEST(id__repeats_a_long_answer)
+{
+	struct member *worker = start_plain(1);
+
+	for (unsigned length = 1017; length <= 1020; length++) {
+		char text[8];
+
+		snprintf(text, sizeof(text), "%u", length);
+		for (unsigned i = 0; i < 3; i++) {
+			run(CALL(.to = "cell/wordy", .method = "long",
+				 .bytes = text, .id = text),
+			    0);
+			assert_int_equal(last.call.answer_length, length);
+		}
+	}
+	assert_int_equal(worker->turns, 4);
+}
+
 TEST(id__keeps_the_order_of_a_handle_with_cancelled_calls)
 {
 	static struct asked sent[7];
@@ -2424,6 +2442,86 @@ TEST(budget__is_not_held_by_an_answer_that_was_read)
 	}
 }
 
+static void use_new_ids(void)
+{
+	for (unsigned i = 0; i < 4; i++)
+		run(CALL(.to = "cell/1", .method = "get", .id = name_of("", i)),
+		    0);
+}
+
+static struct petal_durable_call long_call(unsigned id)
+{
+	return CALL(.to = "cell/0", .method = "long", .bytes = "5000",
+		    .id = name_of("", id));
+}
+
+static void ask_long(unsigned id)
+{
+	run(long_call(id), 0);
+	assert_int_equal(last.call.answer_length, 5000);
+}
+
+/* The deletion of an answer that was read may still be on its way. */
+static void await_dropped(unsigned id)
+{
+	do {
+		begin(&last, long_call(id));
+		UNTIL(last.has_ended);
+	} while (last.call.result == 0);
+	assert_outcome(last.call.result, -ENODATA);
+	assert_non_null(strstr(last.text, "has had its turn"));
+}
+
+TEST(budget__keeps_room_for_ids_beside_many_long_answers)
+{
+	const struct member *worker;
+
+	use_ring("wordy");
+	worker = start_plain(1);
+	for (unsigned id = 0; id < 12; id++)
+		ask_long(id);
+	await_dropped(11);
+	ask_long(0);
+	for (unsigned i = 0; i < 100; i++)
+		run(CALL(.to = "cell/1", .method = "get", .id = name_of("", i)),
+		    0);
+	assert_int_equal(worker->turns, 112);
+}
+
+TEST(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer)
+{
+	use_ring("earlier");
+	start(1, (struct petal_kind){ .state_bytes = 1000 });
+	ask_long(0);
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	use_new_ids();
+	ask_long(0);
+}
+
+TEST(budget__that_states_fill_drops_a_long_answer_and_keeps_its_id)
+{
+	struct petal_durable_call sent = long_call(1);
+	const struct member *worker;
+	unsigned turns;
+
+	use_ring("later");
+	worker = start(1, (struct petal_kind){ .state_bytes = 1000 });
+	assert_outcome(fill("cell/", false), -EDQUOT);
+	turns = worker->turns;
+	ask_long(0);
+	/* Nobody reads the answer of a send. */
+	sent.verb = PETAL_DURABLE_SEND;
+	sent.id = "1";
+	run(sent, 0);
+	ask("cell/0", "get", "");
+	use_new_ids();
+	await_dropped(0);
+	run(sent, 0);
+	ask("cell/0", "get", "");
+	assert_int_equal(worker->turns - turns, 8);
+	assert_int_equal(worker->durable->worker.crowded_ns, 0);
+}
+
 /* Returns the rest of the first line of the file @fd that has @words, or NULL. */
 static const char *find_line(int fd, const char *words)
 {
@@ -3330,6 +3428,7 @@ int main(int argc, char **argv)
 		CASE(again__is_tried_a_few_times),
 		CASE(actor__asks_another_and_hears_its_answer_or_error),
 		CASE(id__makes_a_repetition_harmless),
+		CASE(id__repeats_a_long_answer),
 		CASE(id__keeps_the_order_of_a_handle_with_cancelled_calls),
 		CASE(id__drops_a_repetition_that_was_sent_before_the_turn),
 		CASE(names__with_one_key_stay_apart),
@@ -3432,6 +3531,9 @@ int main(int argc, char **argv)
 		CASE(budget__refuses_new_actors_and_lets_the_others_go_on),
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__is_not_held_by_an_answer_that_was_read),
+		CASE(budget__keeps_room_for_ids_beside_many_long_answers),
+		CASE(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer),
+		CASE(budget__that_states_fill_drops_a_long_answer_and_keeps_its_id),
 		CASE(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter),
 		CASE(send__of_an_idle_handle_has_the_limit_of_the_resized_ring),
 		CASE(dead_letters__of_the_longest_message_do_not_fill_the_ring),
