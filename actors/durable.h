@@ -77,8 +77,9 @@ void petal_durable_stop(struct petal_durable *durable);
 /**
  * petal_durable_is_draining() - whether the handle only finishes the turns that have begun
  *
- * That is so after petal_durable_stop(), and while petal run prepares the end of the process. A
- * sent message whose turn fails then runs again later, if its kind has several tries.
+ * That is so after petal_durable_stop(), while petal run prepares the end of the process, and while
+ * the program reports a hang. If its kind has several tries, -EAGAIN then costs none, and a sent
+ * message whose turn fails runs again later.
  */
 bool petal_durable_is_draining(const struct petal_durable *durable);
 

@@ -1095,7 +1095,8 @@ static bool is_draining(const struct worker *worker)
 
 bool petal_durable_is_draining(const struct petal_durable *durable)
 {
-	return durable->is_stopping || is_draining(&durable->worker);
+	return durable->is_stopping || durable->worker.hung_ns != 0 ||
+	       is_draining(&durable->worker);
 }
 
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
@@ -1802,8 +1803,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 
 static bool takes_turns(const struct petal_durable *durable)
 {
-	return !durable->is_stopping && durable->failure == 0 &&
-	       durable->worker.hung_ns == 0 && !is_draining(&durable->worker) &&
+	return !petal_durable_is_draining(durable) && durable->failure == 0 &&
 	       !awaits_orphans(&durable->worker);
 }
 

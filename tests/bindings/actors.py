@@ -524,6 +524,42 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             self.assertEqual(state, {"was_woken": True})
         await served
 
+    async def test_turn_that_gives_up_behind_a_hung_call_keeps_its_try(self):
+        loop, woken = asyncio.get_running_loop(), threading.Event()
+        waits, began, cancelled = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+        def block():
+            loop.call_soon_threadsafe(began.set)
+            woken.wait()
+
+        class Queued(Actor, lease=LIMIT_S):
+            async def hang(self):
+                if woken.is_set():
+                    return
+                job = loop.run_in_executor(None, block)
+                await began.wait()
+                self.turn.extend(0.01)
+                try:
+                    await job
+                finally:
+                    cancelled.set()
+
+            async def wait(self):
+                if woken.is_set():
+                    return self.turn.tries
+                waits.set()
+                await cancelled.wait()
+                woken.set()
+                raise Retry  # as its timeout does
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as line:
+            served = asyncio.create_task(line.serve(Queued))
+            healthy = asyncio.create_task(line.ask(Queued, "healthy").wait())
+            await waits.wait()
+            await line.send(Queued, "hung").hang()
+            self.assertEqual(await healthy, 1)
+        await served
+
     async def test_cancelled_worker_costs_its_turns_no_try(self):
         began = asyncio.Queue()
 

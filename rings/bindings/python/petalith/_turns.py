@@ -390,7 +390,7 @@ class Turn:
         if not method or (isinstance(error, TypeError) and self._arguments
                           and has_refused(method, self._arguments, error)):
             return refusal(self._kind.name, error)
-        fate = ("" if self.is_ask else " during a stop, and will run again"
+        fate = ("" if self.is_ask else " during a stop or a hang, and will run again"
                 if self._handle.is_draining() and self._kind.tries > 1
                 else ", and its message is a dead letter")
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,

@@ -375,8 +375,9 @@ class BaseActors:
                     turn._report_delay()
                 is_cut = limit.expired() or error is signals.raised
                 results = turn._fail(Retry() if is_cut else error)
-                # If they hang, the message loses its lease, and later runs alone.
-                if limit.expired():
+                # If they never end, the message loses its lease, and later runs alone.
+                if limit.expired() and not all(job.done() for job in jobs):
+                    hang(turn, turn)
                     await end_of(jobs)
             finally:
                 if timer:
