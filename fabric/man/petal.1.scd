@@ -1714,7 +1714,8 @@ seconds, the command exits with status 1, and the last printed messages stay in 
 
 A primary that is cut off from the other members delivers no messages, and gives no count. The
 command then waits for 20 seconds, and exits with status 1. It does the same if the next messages
-are on disk, and the primary cannot load them.
+are on disk and the primary cannot load them, or if the leases of other programs leave no room for
+them.
 
 *--count* _N_
 	Take at most _N_ messages. Do not use a pipe to *head*(1) for this purpose. The command

@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import signal
+import struct
 import subprocess
 import sys
 import threading
@@ -274,6 +275,72 @@ def unloaded():
     same(sorted({int(line[:8]) for line in (ran.stdout + rest.stdout).splitlines()}),
          list(range(4000)))
     all_packs_go()
+
+
+def letter(number):
+    """A dead letter from the ring's first queue: see actors/deadletter.h."""
+    return struct.pack("<20xIII96x", 1, 1, 0x64656133) + b"%08d" % number * 128
+
+
+def send_back(one, ring, news):
+    """Runs --back, while a worker refuses messages again. Returns its status and sentences."""
+    with subprocess.Popen([PETAL, "take", "--back", "--patience", "1", f"{ring}@c/1,c/2,c/3",
+                           "dead"], stderr=subprocess.PIPE, text=True) as back:
+        one.queue(ring).take(LIMIT_S).ack()
+        one.queue("dead").put_many(letter(n) for n in range(news))
+        said = [line for line in back.stderr if line.startswith("petal")]
+    return back.returncode, said
+
+
+def stranded():
+    """Neither a lease, a key nor a newer letter lets petal take overlook messages on disk."""
+    def start(ring):
+        return subprocess.Popen([PETAL, "take", "--patience", "1", f"{ring}@c/1,c/2,c/3", ring],
+                                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+
+    def block(queue):
+        """Sends the followers of a key to disk, and returns its first message."""
+        queue.put_many((letter(n) + bytes(15000) for n in range(150)), key="stuck")
+        queue.put(b"passes")
+        oldest = queue.take(LIMIT_S, lease=3600)
+        queue.take(LIMIT_S).ack()
+        return oldest
+
+    rings = "held", "keyed", "refused"
+    for ring in rings:
+        until("the ring is created", lambda ring=ring: nodes.run(
+            1, "ring", "create", ring, "--size", "1M").returncode == 0)
+    # More newer letters than the ring can hold are no reason to wait.
+    with client("refused") as one:
+        one.queue("dead").put_many(letter(n) for n in range(1500))
+        same(send_back(one, "refused", 2000), (0, []))
+        take(one, "refused", 1499)
+        while letters := one.queue("dead").take_many(64, 0):
+            one.ack(letters)
+    all_packs_go()
+
+    with client("held") as holder, client("keyed") as keyed, client("refused") as one:
+        holder.queue("held").put(b"leased")
+        holder.queue("held").take(LIMIT_S, lease=3600)
+        put(holder.queue("held"), range(2000))
+        head = block(keyed.queue("keyed"))
+        first = block(one.queue("dead"))
+        until("all members have the same packs", have_same_packs)
+        nodes.send(signal.SIGSTOP, *NODES)
+        for path in (path for n in NODES for path in packs(n)):
+            path.unlink()
+        nodes.send(signal.SIGCONT, *NODES)
+        head.ack()
+        first.release()
+        takers = [start("held"), start("keyed")]
+        ends = [send_back(one, "refused", 1)]
+        for taker in takers:
+            said = taker.communicate(timeout=LIMIT_S)[1]
+            ends.append((taker.returncode, said.splitlines()))
+    assert all(status == 1 and "wait on disk" in said[-1] for status, said in ends), ends
+    for ring in rings:
+        until("the ring is deleted",
+              lambda ring=ring: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
 
 
 def overlong():
@@ -1044,6 +1111,7 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
+                               "stranded",
                                "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
                                "rotten", "full", "passed"]:
             begun = time.monotonic()

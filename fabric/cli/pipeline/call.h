@@ -43,11 +43,11 @@ struct cli_call {
 	uint64_t shown; /* take: messages that it leaves in the queue */
 	bool remove;    /* take: of the dead, too */
 	bool is_dead;
-	bool has_news; /* take: --back has met a letter that came after its start */
 	bool names;   /* take: and what each is called */
 	bool refused; /* take: a message that its key does not open */
 	bool svg;     /* graph */
 	uint64_t count;
+	uint64_t news; /* take: letters that --back holds, because they came after its start */
 	uint64_t back_lsn; /* take: of the first that was put back; 0: none was */
 	/* take: a listing ends with this record, and has come to this position; 0: not known yet */
 	uint64_t last_lsn, next_lsn;

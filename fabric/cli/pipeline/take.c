@@ -37,6 +37,9 @@
 #define UNLOADED \
 	"messages wait on disk, but the primary has not loaded them: see petal status"
 
+#define CROWDED \
+	"messages wait on disk or for a slot, perhaps until leased ones are done: see petal status"
+
 #define UNREAD "the ring's primary cannot read the next messages yet"
 
 /* The key of the queue. For the dead, all keys that we may read. */
@@ -471,7 +474,7 @@ static int handle(struct cli_call *call,
 		is_letter = call->is_dead &&
 			    petal_deadletter_read(&message, &head, output) == 0;
 		if (is_letter && is_news(call, &message)) {
-			call->has_news = true;
+			call->news += count;
 			call->count -= count;
 			call->shown += count;
 			return 0;
@@ -581,20 +584,36 @@ static int follow(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
+/* Whether the queue is known to have no letter from before the first one went back. */
+static bool has_only_news(struct cli_call *call)
+{
+	struct petal_client_call peek = { .size = sizeof(peek),
+					  .verb = PETAL_CLIENT_READ,
+					  .until = CLIENT_PEEK,
+					  .queue = call->queue,
+					  .most = 1 };
+	int count = petal_client_run(call->link.client, &peek);
+
+	/* Nodes that cannot peek have no packs, and deliver the oldest letters first. */
+	return count == 0 || count == -EOPNOTSUPP ||
+	       (count > 0 && peek.messages[0]->lsn > call->back_lsn);
+}
+
 /* Returns why messages that we have to get have not come; NULL: there are none. */
-static const char *why_due(const struct cli_call *call)
+static const char *why_due(struct cli_call *call)
 {
 	const struct cli_look *seen = &call->link.look;
-	const struct petal_queue_counts *counts =
-		&seen->counts[call->queue - 1];
+	const unsigned i = call->queue - 1;
+	/* A leased message blocks its key, but no older letter waits for news. */
+	bool has_leases = seen->counts[i].leased > call->news;
+	uint64_t due = seen->outside_ready[i] +
+		       (has_leases ? 0 : seen->outside_behind[i]);
 
-	if (counts->ready > 0)
+	if (seen->counts[i].ready > 0)
 		return WITHHELD;
-	/* Leases may keep the others from their slots. Letters behind news are news, too. */
-	if (seen->outside_ready[call->queue - 1] > 0 &&
-	    counts->leased <= call->shown && !call->look && !call->has_news)
-		return UNLOADED;
-	return NULL;
+	if (due == 0 || call->look || (call->news > 0 && has_only_news(call)))
+		return NULL;
+	return seen->counts[i].leased > 0 ? CROWDED : UNLOADED;
 }
 
 /*
@@ -763,7 +782,7 @@ static int take_all(struct cli_call *call)
 			return err;
 		err = 0;
 	}
-	call->shown = 0;
+	call->shown = call->news = 0;
 	while (err == 0 && call->count > 0) {
 		err = take_some(call, 0);
 		if (err == 1)
