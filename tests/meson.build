@@ -1374,7 +1374,7 @@ if with_tests and with_petald
     if name in ['misfits', 'waits']
       example += jump
     endif
-    if name in ['flushed', 'former', 'handover', 'hung', 'restored']
+    if name in ['flushed', 'former', 'handover', 'hung', 'replace', 'restored']
       example += slow_disk
     endif
     if name == 'sealed'

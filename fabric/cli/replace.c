@@ -38,7 +38,6 @@ static int replace_in(struct cli_reshape *reshape, const json_t *ring,
 		      uint32_t from, uint32_t to)
 {
 	const char *name = cli_ask_text(ring, "name");
-	json_t *after;
 
 	if (strcmp(cli_ask_text(ring, "role"), "primary") != 0) {
 		fprintf(stderr,
@@ -49,12 +48,9 @@ static int replace_in(struct cli_reshape *reshape, const json_t *ring,
 	}
 	if (cli_reshape_replace(reshape, name, from, to) < 0)
 		return 1;
-	after = cli_ask_ring(&reshape->node, name);
 	printf("ring %s: node %u has replaced node %u since epoch %" JSON_INTEGER_FORMAT
 	       "\n",
-	       name, to, from,
-	       json_integer_value(json_object_get(after, "epoch")));
-	json_decref(after);
+	       name, to, from, reshape->epoch);
 	return 0;
 }
 

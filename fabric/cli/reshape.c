@@ -28,17 +28,28 @@ static json_int_t number(const json_t *object, const char *key)
 	return json_integer_value(json_object_get(object, key));
 }
 
-/* Takes the reference to @request. */
+/*
+ * Takes the reference to @request. If this host's node has ended, the result is -EAGAIN, and the
+ * next call attaches again.
+ */
 static int ask(struct cli_reshape *r, json_t *request, json_t **ret_answer)
 {
 	struct cli_patience patience;
-	int err;
+	int err = 0;
 
 	cli_patience_begin(&patience, r->dir);
-	err = petal_node_request(&r->node, request, NULL, 0, ret_answer);
+	if (r->node.fd < 0)
+		err = petal_node_attach(r->dir, &r->node);
+	if (err == 0)
+		err = petal_node_request(&r->node, request, NULL, 0,
+					 ret_answer);
 	cli_patience_end(&patience);
 	json_decref(request);
-	return err;
+	if (r->node.fd >= 0 && err != -EPIPE)
+		return err;
+	petal_node_detach(&r->node);
+	strcpy(r->node.error, "the petald of this host has ended");
+	return -EAGAIN;
 }
 
 static const char *reason(const struct cli_reshape *r, int err)
@@ -153,11 +164,13 @@ __attribute__((format(printf, 2, 3))) static int tell(const char *ring,
 }
 
 /* @lasted_ns: for how long the answers have had this error */
-static bool is_worth_repeating(int err, uint64_t lasted_ns, bool has_begun)
+static bool is_worth_repeating(const json_t *request, int err,
+			       uint64_t lasted_ns, bool has_begun)
 {
-	/* A busy node may be missed for a moment. */
+	/* A busy node may be missed for a moment. The move of a copy outlasts a restart. */
 	if (err == -EHOSTDOWN)
-		return lasted_ns < AWAY_NS;
+		return lasted_ns < AWAY_NS ||
+		       (has_begun && number(request, "to") != 0);
 	if (err == -PETAL_EDISK)
 		return has_begun && lasted_ns < DISK_NS;
 	return err == 0 || err == -EAGAIN;
@@ -174,8 +187,9 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	const struct timespec pause = petal_clock_timespec(LOOK_NS);
 	uint64_t begin_ns = petal_clock_now_ns(), waited_ns = 0;
 	uint64_t changed_ns = 0; /* waited_ns at the last new outcome */
-	json_int_t epoch;
-	bool said = false, done = false;
+	char said[sizeof(r->node.error)] = "";
+	uint64_t say_ns = SAY_NS;
+	bool done = false;
 	int err = 0;
 
 	do {
@@ -184,18 +198,21 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 
 		err = ask(r, json_incref(request), &answer);
 		done = json_is_true(json_object_get(answer, "done"));
-		epoch = number(answer, "epoch");
+		r->epoch = number(answer, "epoch");
 		json_decref(answer);
 		waited_ns = petal_clock_now_ns() - begin_ns;
 		if (err != before)
 			changed_ns = waited_ns;
-		if (done || !is_worth_repeating(err, waited_ns - changed_ns,
-						begins > 0))
+		if (done ||
+		    !is_worth_repeating(request, err, waited_ns - changed_ns,
+					begins > 0))
 			break;
 		begins += err == 0;
-		if (err < 0 && !said && waited_ns > SAY_NS) {
-			tell(ring, "waiting, because %s", reason(r, err));
-			said = true;
+		if (err < 0 && waited_ns > say_ns &&
+		    strcmp(said, reason(r, err)) != 0) {
+			snprintf(said, sizeof(said), "%s", reason(r, err));
+			tell(ring, "waiting, because %s", said);
+			say_ns = waited_ns + SAY_NS;
 		}
 		nanosleep(&pause, NULL);
 	} while (begins <= BEGINS_MAX &&
@@ -203,7 +220,8 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	json_decref(request);
 	if (done) {
 		/* The next command at this host has to see the change, too. */
-		json_decref(cli_ask_open_ring(&r->node, ring, epoch, SAY_NS));
+		json_decref(
+			cli_ask_open_ring(&r->node, ring, r->epoch, SAY_NS));
 		return 0;
 	}
 	if (err == 0)
@@ -211,7 +229,7 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 			    "the change was begun %u times, and did not "
 			    "succeed: the primary's log says why",
 			    begins);
-	if (err == -EAGAIN && begins > 0)
+	if (begins > 0 && waited_ns >= END_NS)
 		return tell(
 			ring,
 			"the change is not complete after %u s, because %s: it goes on, "
@@ -390,8 +408,10 @@ int cli_reshape_replace(struct cli_reshape *r, const char *name, uint32_t from,
 	json_object_set_new(request, "op", json_string("ring-replace"));
 	err = ask(r, request, &answer);
 	json_decref(answer);
-	return err < 0 ? tell(name, "%s", reason(r, err))
-		       : insist(r, name, 1, move_request(name, from, to));
+	/* A restart may have cost the answer, or moved the primary. "ring-move" follows it. */
+	if (err < 0 && err != -PETAL_ENOTPRIMARY && r->node.fd >= 0)
+		return tell(name, "%s", reason(r, err));
+	return insist(r, name, 1, move_request(name, from, to));
 }
 
 int cli_reshape_copy(struct cli_reshape *r, const char *name, uint32_t from,

@@ -12,7 +12,8 @@
  * DOC: reshape - change the size, the primary or a member of a ring, and wait for the end
  *
  * The node of this host passes each request to the ring's primary. The functions repeat the request
- * until the ring has the wanted state, also across a failover (fabric/replica/reshape.h).
+ * until the ring has the wanted state, also across a failover (fabric/replica/reshape.h) and a
+ * restart of this host's node.
  *
  * Return, for the changes: 0, or a failure that was told on stderr.
  */
@@ -20,7 +21,8 @@
 struct cli_reshape {
 	const char *dir;
 	struct petal_node node;
-	json_t *status; /* of the node, when it was attached */
+	json_t *status;   /* of the node, when it was attached */
+	json_int_t epoch; /* of the ring, after the last change */
 };
 
 /* Attaches to the node in @dir. Return: 0, or a failure that was told on stderr. */

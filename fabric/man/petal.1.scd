@@ -1173,7 +1173,9 @@ only rings whose primary is the node of this host.
 
 The ring continues with the new member in a new epoch, as after a failover, and the primary sends
 all records to node _NEW_. Node _OLD_ keeps its copy until _NEW_ has all records in memory and on
-disk. The command waits for that, as *petal ring move* does.
+disk. The command waits for that, as *petal ring move* does. Both commands also wait while a node
+restarts, even that of this host, and say why after two seconds. After five minutes they exit with
+status 1, and the change goes on.
 
 The command cannot replace the primary of a ring. *petal ring move* can do that, for one ring at a
 time.

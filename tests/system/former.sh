@@ -72,6 +72,9 @@ for restarts in 0 1; do
 done
 
 killed 1 2 3 4 5
+until_true "$READY_S" grep -q 'waiting, because the petald' "$sandbox/errors.move" ||
+	complain 'petal ring move does not wait for its own node'
+kill "$move_pid"
 ! wait "$move_pid" || complain 'petal ring move has succeeded without the disk'
 rm "$sandbox/4.hangs"
 NODES_MORE='member_out_ms = 1500'

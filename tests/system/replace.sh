@@ -1,21 +1,35 @@
 #!/bin/bash
 # Four nodes, a ring on three, a producer and a taker at work: a backup is lost
 # for good, and petal replace puts the fourth in its place. Then the primary is
-# killed: the two that are left must have all that was acknowledged.
+# killed: the two that are left must have all that was acknowledged. A second replacement outlasts
+# restarts of the new node and of the primary.
 #
-#   tests/system/replace.sh PETAL CLIENT
+#   tests/system/replace.sh PETAL CLIENT SLOW_DISK
 
 set -euo pipefail
 
 petal=${1:?the petal program}
 client=${2:?the program of system/successor.c}
+slow=$(realpath "${3:?the library of doubles/slow.c}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 NODES_COUNT=4
+NODES_MORE='journal_engine = posix'
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
 ring=ring
+
+within() {
+	inside env LD_PRELOAD="${LD_PRELOAD:+$LD_PRELOAD }$slow" \
+		PETAL_SLOW_HANG="$sandbox/$1.hangs" "${@:2}"
+}
+
+# waits_for TEXT: until petal replace gives this reason.
+waits_for() {
+	until_true "$READY_S" grep -q "$1" "$sandbox/errors" || complain "petal replace lacks '$1'"
+	grep -q "waiting, because $1" "$sandbox/errors" || complain 'petal replace gives up'
+}
 
 # members NODE: "NODE STATE" of each member, in order of the nodes.
 members() {
@@ -71,4 +85,23 @@ wait "$client_pid" || status=$?
 answer=$(tail -1 "$sandbox/heard")
 ((status == 0)) || complain "the client: exit $status: $answer"
 echo "$answer"
-end "$second" "$new" "$old"
+
+# The new node's disk hangs, so the replacement cannot end before the restarts.
+start 1
+await_lead 1
+touch "$sandbox/$old.hangs"
+(inside timeout 280 "$petal" replace --dir "$sandbox/1" "$new" "$old") \
+	>"$sandbox/answer" 2>"$sandbox/errors" &
+replace_pid=$!
+await 1 "$old in state"
+killed "$old"
+waits_for "node 'n$old' is away"
+killed 1
+waits_for 'the petald'
+rm "$sandbox/$old.hangs"
+start 1
+start "$old"
+wait "$replace_pid" || complain 'petal replace fails after the restarts'
+grep -q "node $old has replaced node $new since epoch [1-9]" "$sandbox/answer" ||
+	complain "says $(cat "$sandbox/answer")"
+end 1 "$second" "$new" "$old"
