@@ -1744,10 +1744,10 @@ The queue _dead_ contains the messages that the pipeline has given up. For each 
 queue, *petal take* also prints the reason and the results of the last tries on standard error.
 It shows them without a lease, also those on disk and those that another program holds. So a listing
 changes nothing, even if it is interrupted. It leaves out the messages that arrive after its start.
-If it cannot show all the others, it says why, and exits with 1. That happens if a file is lost; if
-delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed order; or beside nodes before
-0.4.0, where a listing leases them. The following options take the messages instead. They exit
-with 1 if another program holds some:
+If it cannot show all the others, it says why, and exits with 1. That happens if the ring is deleted
+or a file is lost; if delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed order;
+or beside nodes before 0.4.0, where a listing leases them. The following options take the messages
+instead. They exit with 1 if another program holds some:
 
 *--back*
 	Put each message back into the queue in which it failed. There is one exception: a worker

@@ -343,6 +343,34 @@ def stranded():
               lambda ring=ring: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
 
 
+def listed_anew():
+    """A listing does not go on in another ring of the same name."""
+    def fill(numbers):
+        until("the ring is created", lambda: nodes.run(
+            1, "ring", "create", "anew", "--size", "1M").returncode == 0)
+        with client("anew") as one:
+            put(one.queue("dead"), numbers)
+
+    def delete():
+        until("the ring is deleted",
+              lambda: nodes.run(1, "ring", "delete", "anew", "--yes").returncode == 0)
+
+    fill(range(2000))
+    key, secret = nodes.add_key("late-lister", "--take", "anew/dead")
+    with subprocess.Popen([PETAL, "take", f"petal://127.0.0.1:{nodes.port}/anew", "dead"],
+                          env={**os.environ, "PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret},
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as lister:
+        lines = [lister.stdout.readline()]
+        delete()
+        fill(range(5000, 5010))
+        lines += lister.stdout.readlines()
+        said = lister.stderr.read()
+    assert lister.returncode == 1 and "the ring was deleted" in said, (lister.returncode, said)
+    same([int(line[:8]) for line in lines], list(range(len(lines))))
+    delete()
+    all_packs_go()
+
+
 def overlong():
     """A dead letter may be longer than the longest put. Producers must not wait for it."""
     until("the ring is created", lambda: nodes.run(
@@ -1112,6 +1140,7 @@ try:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
                                "stranded",
+                               "listed_anew",
                                "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
                                "rotten", "full", "passed"]:
             begun = time.monotonic()

@@ -682,6 +682,14 @@ static void say_unseen(struct cli_call *call)
 	}
 }
 
+static int end_early(const struct cli_call *call, const char *why)
+{
+	fprintf(stderr,
+		"petal take: shows only %" PRIu64 " messages of 'dead': %s\n",
+		call->shown, why);
+	return -ECONNABORTED;
+}
+
 /* A read of the letters under way. */
 struct listing {
 	struct petal_client_call read;
@@ -762,10 +770,7 @@ static int list_letters(struct cli_call *call)
 	if (err != -ERANGE && err != -EIO &&
 	    (err != -EOPNOTSUPP || call->next_lsn == 0))
 		return MIN(err, 0);
-	fprintf(stderr,
-		"petal take: shows only %" PRIu64 " messages of 'dead': %s\n",
-		call->shown, petal_client_why(call->link.client));
-	return -ECONNABORTED;
+	return end_early(call, petal_client_why(call->link.client));
 }
 
 /* Beside older nodes, a listing leases its messages, which go back when the client is closed. */
@@ -819,8 +824,8 @@ static int take(struct cli_call *call)
 			break;
 		err = take_all(call);
 		/* Another ring of this name has other letters. */
-		if (cli_link_is_gone(err))
-			call->next_lsn = call->next_index = 0;
+		if (cli_link_is_gone(err) && call->look && call->shown > 0)
+			err = end_early(call, "the ring was deleted");
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
 	if ((err == -EACCES || err == -EPERM) && !ferror(stdout)) {
 		fprintf(stderr, "petal take: cannot take: %s\n",
