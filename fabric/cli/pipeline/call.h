@@ -50,8 +50,8 @@ struct cli_call {
 	uint64_t news; /* take: letters that --back holds, because they came after its start */
 	uint64_t back_lsn; /* take: of the first that was put back; 0: none was */
 	/* take: a listing ends with this record, and has come to this position; 0: not known yet */
-	uint64_t last_lsn, next_lsn;
-	uint32_t next_index;
+	uint64_t last_lsn;
+	struct petal_position next;
 	uint64_t delay_ms;  /* put */
 	uint64_t expire_ms; /* 0: as the queue says */
 	uint64_t key;

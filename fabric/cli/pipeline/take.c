@@ -584,19 +584,31 @@ static int follow(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
+/* Reads open messages from the listing's position on, or the oldest. As petal_client_run(). */
+static int peek(const struct cli_call *call, uint64_t most,
+		uint64_t deadline_ns, struct petal_client_call *ret_read)
+{
+	*ret_read = (struct petal_client_call){ .size = sizeof(*ret_read),
+						.verb = PETAL_CLIENT_READ,
+						.until = CLIENT_PEEK,
+						.deadline_ns = deadline_ns,
+						.queue = call->queue,
+						.most = (uint32_t)most,
+						.lsn = call->next.lsn,
+						.index = call->next.index,
+						.for_ns = call->next.time_ns };
+	return petal_client_run(call->link.client, ret_read);
+}
+
 /* Whether the queue is known to have no letter from before the first one went back. */
 static bool has_only_news(struct cli_call *call)
 {
-	struct petal_client_call peek = { .size = sizeof(peek),
-					  .verb = PETAL_CLIENT_READ,
-					  .until = CLIENT_PEEK,
-					  .queue = call->queue,
-					  .most = 1 };
-	int count = petal_client_run(call->link.client, &peek);
+	struct petal_client_call read;
+	int count = peek(call, 1, 0, &read);
 
 	/* Nodes that cannot peek have no packs, and deliver the oldest letters first. */
 	return count == 0 || count == -EOPNOTSUPP ||
-	       (count > 0 && peek.messages[0]->lsn > call->back_lsn);
+	       (count > 0 && read.messages[0]->lsn > call->back_lsn);
 }
 
 /* Returns why messages that we have to get have not come; NULL: there are none. */
@@ -690,30 +702,22 @@ static int end_early(const struct cli_call *call, const char *why)
 	return -ECONNABORTED;
 }
 
-/* A read of the letters under way. */
-struct listing {
-	struct petal_client_call read;
-	struct cli_call *call;
-	bool is_over;
-	int err; /* of the output */
-};
-
-static void has_read(struct petal_client_call *read)
+/* Shows the next letters. Returns 1 if more may follow, 0 at the end, or an error. */
+static int list_some(struct cli_call *call, uint64_t deadline_ns)
 {
-	struct listing *listing = read->context;
-	struct cli_call *call = listing->call;
-	int count = 0;
+	struct petal_client_call read;
+	int got = peek(call, MIN(call->count, BATCH), deadline_ns, &read);
+	int count = 0, err;
 
-	listing->is_over = true;
-	while (count < read->result &&
-	       read->messages[count]->lsn <= call->last_lsn)
+	while (count < got && read.messages[count]->lsn <= call->last_lsn)
 		count++;
-	if (count > 0)
-		listing->err = handle(call, read->messages, (unsigned)count);
-	if (count < read->result)
-		read->result = 0;
-	call->next_lsn = read->lsn;
-	call->next_index = read->index;
+	if (count == 0)
+		return got == -EINTR ? 1 : MIN(got, 0);
+	call->next = (struct petal_position){ .lsn = read.lsn,
+					      .index = read.index,
+					      .time_ns = read.for_ns };
+	err = handle(call, read.messages, (unsigned)count);
+	return err < 0 ? err : count == got;
 }
 
 /*
@@ -722,37 +726,18 @@ static void has_read(struct petal_client_call *read)
  */
 static int list_letters(struct cli_call *call)
 {
-	struct listing listing = {
-		.read = { .size = sizeof(listing.read),
-			  .verb = PETAL_CLIENT_READ,
-			  .until = CLIENT_PEEK,
-			  .queue = call->queue,
-			  .done = has_read,
-			  .context = &listing },
-		.call = call,
-	};
 	uint64_t since_ns = petal_clock_now_ns();
 	bool is_said = false;
 	int err = 1;
 
-	if (call->next_lsn == 0) {
+	if (call->next.lsn == 0) {
 		call->last_lsn = call->link.look.lsn != 0 ? call->link.look.lsn
 							  : UINT64_MAX;
 		call->shown = 0;
 	}
 	while (call->count > 0 && (err > 0 || err == -ETIMEDOUT)) {
-		listing.is_over = false;
-		listing.read.lsn = call->next_lsn;
-		listing.read.index = call->next_index;
-		listing.read.most = (uint32_t)MIN(call->count, BATCH);
-		listing.read.deadline_ns =
-			err > 0 ? 0 : petal_clock_now_ns() + AGAIN_NS;
-		err = petal_client_start(call->link.client, &listing.read);
-		while (err == 0 && !listing.is_over)
-			petal_client_step(call->link.client, PETAL_CLOCK_NEVER);
-		if (err < 0 || listing.err < 0)
-			return err < 0 ? err : listing.err;
-		err = listing.read.result;
+		err = list_some(call,
+				err > 0 ? 0 : petal_clock_now_ns() + AGAIN_NS);
 		if (err != -ETIMEDOUT) {
 			since_ns = petal_clock_now_ns();
 			is_said = false;
@@ -767,8 +752,8 @@ static int list_letters(struct cli_call *call)
 			is_said = true;
 		}
 	}
-	if (err != -ERANGE && err != -EIO &&
-	    (err != -EOPNOTSUPP || call->next_lsn == 0))
+	if (ferror(stdout) || (err != -ERANGE && err != -EIO &&
+			       (err != -EOPNOTSUPP || call->next.lsn == 0)))
 		return MIN(err, 0);
 	return end_early(call, petal_client_why(call->link.client));
 }
@@ -780,7 +765,7 @@ static int take_all(struct cli_call *call)
 
 	if (call->follow && !call->look)
 		return follow(call);
-	err = call->follow && call->next_lsn == 0 ? await_letters(call) : 0;
+	err = call->follow && call->next.lsn == 0 ? await_letters(call) : 0;
 	if (err == 0 && call->look) {
 		err = list_letters(call);
 		if (err != -EOPNOTSUPP)
