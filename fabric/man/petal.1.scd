@@ -1227,9 +1227,10 @@ node.
 
 If no running member can read a file of an open ring's backlog, the command names that file on the
 primary's host, with the greatest possible number of its messages. With *--accept-loss*, the queue
-continues without the messages of this one file. For lost files of a history, it names the number,
-the times and the records of their messages. Otherwise the command changes nothing in a ring that
-has a primary, and exits with status 0.
+continues without the messages of this one file. A file that the queue has not reached yet is only
+named, with status 1: take the messages before it first. For lost files of a history, the command
+names the number, the times and the records of their messages. Otherwise it changes nothing in a
+ring that has a primary, and exits with status 0.
 
 # SPILL
 

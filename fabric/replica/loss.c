@@ -194,11 +194,43 @@ void daemon_loss_answer(struct replica *d, struct daemon_client *client,
 	daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
 }
 
-bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
+static bool is_led(const struct daemon_ring *ring)
 {
 	return ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
-	       !ring->primary.deposed && !ring->primary.halted &&
-	       petal_shelves_missing(&ring->primary) != NULL;
+	       !ring->primary.deposed && !ring->primary.halted;
+}
+
+bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
+{
+	return is_led(ring) && petal_shelves_missing(&ring->primary) != NULL;
+}
+
+bool daemon_loss_name_later_pack(struct replica *d,
+				 struct daemon_client *client,
+				 const struct daemon_ring *ring)
+{
+	char message[WHAT_BYTES], text[PETAL_PACK_TEXT_BYTES];
+	struct petal_pack_name name = { 0 };
+
+	while (is_led(ring) &&
+	       daemon_packs_next_lost(d, ring->config.id, &name)) {
+		const struct petal_note *note =
+			petal_history_note(&ring->primary, name.row);
+
+		if (note == NULL || petal_note_is_history(note) ||
+		    name.number < note->first || name.number >= note->end)
+			continue;
+		snprintf(
+			message, sizeof(message),
+			"all running members have lost the pack %s of queue '%s': start all "
+			"members, or take the messages before it; only then can petal recover "
+			"--accept-loss skip it",
+			petal_pack_text(name, text),
+			ring->config.queues[note->queue - 1].name);
+		daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
+		return true;
+	}
+	return false;
 }
 
 /*

@@ -46,6 +46,13 @@ bool daemon_loss_lacks_pack(const struct daemon_ring *ring);
 /* Serves "ring-recover" for such a ring. The answer may come later. */
 void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
 			   struct daemon_ring *ring, bool accept_loss);
+/*
+ * Refuses "ring-recover" with the name of a lost pack that its queue has not reached, and so cannot
+ * skip yet. Returns false, without an answer, if this node leads no such open ring.
+ */
+bool daemon_loss_name_later_pack(struct replica *d,
+				 struct daemon_client *client,
+				 const struct daemon_ring *ring);
 
 #define DAEMON_LOSS_RANGE_BYTES 88u
 

@@ -115,7 +115,11 @@ static int use_part(struct replica *d, struct daemon_task *task)
 		return go_on(d, ring, task);
 	if (err == -ENOMEM)
 		return err;
-	return task->done == was_read ? read_part(d, ring, task, true) : -EIO;
+	if (task->done == was_read)
+		return read_part(d, ring, task, true);
+	/* The repair of this node's copy then finds out whether the pack is lost. */
+	daemon_packs_suspect(d, ring->config.id, task->job.name);
+	return -EIO;
 }
 
 static void was_read(struct replica *d, struct daemon_task *task)

@@ -232,6 +232,8 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 		daemon_gaps_recover(d, client, ring, accept_loss);
 		return;
 	}
+	if (daemon_loss_name_later_pack(d, client, ring))
+		return;
 	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));
 	if (err < 0)
 		daemon_clients_refuse(d, client, err, message);

@@ -371,6 +371,40 @@ def listed_anew():
     all_packs_go()
 
 
+def listed_to_loss():
+    """A listing ends at a pack that all members have lost, and petal recover names that pack."""
+    def recover(*words):
+        ran = nodes.run(led("torn")["primary"], "recover", "torn", *words)
+        return ran.returncode == 1 and lost.name in ran.stderr
+
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "torn", "--size", "1M").returncode == 0)
+    with client("torn") as one:
+        put(one.queue("dead"), range(4000))
+    until("all members have the same packs", have_same_packs)
+    lost = packs(1)[(len(packs(1)) - 1) // 2]
+    first = int(re.search(rb"(\d{8})\1{127}", lost.read_bytes())[1])
+    with nodes.all_down():
+        # The files keep their lengths, so the start of a node does not notice.
+        for n in NODES:
+            path = pathlib.Path(f"c/{n}", *lost.parts[2:])
+            path.write_bytes(bytes(path.stat().st_size))
+    ran = subprocess.run([PETAL, "take", "torn@c/1,c/2,c/3", "dead"], capture_output=True,
+                         text=True, timeout=LIMIT_S, check=False)
+    assert ran.returncode == 1 and "see petal recover" in ran.stderr, ran.stderr
+    until("petal recover names the pack", recover)
+    assert recover("--accept-loss") and "loss" not in led("torn")
+    with client("torn") as one:
+        same(take(one, "dead", first), list(range(first)))
+    until("the operator gives the pack up", lambda: lost.name in nodes.run(
+        led("torn")["primary"], "recover", "torn", "--accept-loss").stdout)
+    until("there is nothing to recover",
+          lambda: nodes.run(led("torn")["primary"], "recover", "torn").returncode == 0)
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "torn", "--yes").returncode == 0)
+    all_packs_go()
+
+
 def overlong():
     """A dead letter may be longer than the longest put. Producers must not wait for it."""
     until("the ring is created", lambda: nodes.run(
@@ -1139,10 +1173,9 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
-                               "stranded",
-                               "listed_anew",
-                               "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
-                               "rotten", "full", "passed"]:
+                               "stranded", "listed_anew", "listed_to_loss", "overlong", "blocked",
+                               "backup", "watched", "mirrored", "overtaken", "rotten", "full",
+                               "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
