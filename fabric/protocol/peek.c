@@ -10,6 +10,8 @@
 /* The limits of one step, which holds up the replicator. A longer message comes alone. */
 #define COPIES_MAX 4096u
 #define COPY_BYTES (1u << 20)
+#define WINDOW_BYTES (64u << 10)
+#define HEAD_BYTES ((uint32_t)sizeof(struct petal_pack_head))
 /* The most packs, and bytes of packs, that a step reads from rows that are not sorted by name. */
 #define UNSORTED_PACKS_MAX 1024u
 #define UNSORTED_BYTES (32u << 20)
@@ -31,7 +33,7 @@ struct step {
 	uint32_t unsorted_count;
 	struct unsorted {
 		const struct petal_note *note;
-		const struct petal_pack *part;
+		const struct petal_peek_part *part;
 	} unsorted[UNSORTED_PACKS_MAX];
 };
 
@@ -91,17 +93,22 @@ static void add_slots(struct step *step)
 	}
 }
 
+/* Each message has a hold. After a burst, most places of the table are free. */
 static void add_aside(struct step *step)
 {
 	const struct petal_aside *aside = &step->p->aside[step->peek->queue];
 
-	for (uint32_t at = 0; at < aside->end; at++) {
-		const struct petal_aside_message *m = &aside->messages[at];
+	for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++) {
+		for (uint32_t next = aside->holds.oldest[run]; next != 0;) {
+			const struct petal_aside_message *m =
+				&aside->messages[next - 1];
+			const struct petal_hold *hold =
+				petal_holds_at(&aside->holds, next - 1);
 
-		if (m->item.lsn != 0)
-			add_item(step, &m->item,
-				 petal_holds_at(&aside->holds, at)->pos,
-				 m->terms.key, m->terms.lapse_ns);
+			add_item(step, &m->item, hold->pos, m->terms.key,
+				 m->terms.lapse_ns);
+			next = hold->newer;
+		}
 	}
 }
 
@@ -189,22 +196,45 @@ static bool add_late(struct step *step)
 
 /* Messages in packs. */
 
-static const struct petal_pack_head *head_of(const struct petal_pack *part)
+static const struct petal_pack_head *head_of(const struct petal_peek_part *part)
 {
-	return (const void *)part->bytes;
+	return (const void *)part->pack->bytes;
 }
 
-/* Returns NULL if the part has to be read. */
-static const struct petal_pack *part_of(struct petal_peek *peek, uint64_t row,
-					uint32_t number, bool with_entries)
+static const struct petal_pack_entry *
+entry_at(const struct petal_peek_part *part, uint32_t at)
+{
+	return (const void *)(part->pack->bytes + (at - part->pack->offset));
+}
+
+static uint32_t end_of(const struct petal_peek_part *part, uint32_t at)
+{
+	const struct petal_pack_entry *entry = entry_at(part, at);
+
+	return at +
+	       (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length);
+}
+
+static void want(struct petal_peek *peek, uint64_t row, uint32_t number,
+		 uint32_t offset, uint32_t length)
 {
 	peek->wanted = (struct petal_pack_name){ row, number, 0 };
-	peek->wants_entries = with_entries;
-	for (uint32_t n = 0; n < peek->part_count; n++) {
-		const struct petal_pack *part = peek->parts[n];
+	peek->offset = offset;
+	peek->length = length;
+}
 
-		if (petal_pack_is(head_of(part)->name, peek->wanted) &&
-		    (!with_entries || part->length > sizeof(*head_of(part))))
+/* A head, or a whole pack. Returns NULL if the part has to be read. */
+static const struct petal_peek_part *part_of(struct petal_peek *peek,
+					     uint64_t row, uint32_t number,
+					     bool with_entries)
+{
+	want(peek, row, number, 0,
+	     with_entries ? PETAL_PACK_BYTES_MAX : HEAD_BYTES);
+	for (uint32_t n = 0; n < peek->part_count; n++) {
+		const struct petal_peek_part *part = &peek->parts[n];
+
+		if (petal_pack_is(part->name, peek->wanted) &&
+		    (part->first != 0) == with_entries)
 			return part;
 	}
 	return NULL;
@@ -215,22 +245,19 @@ static bool is_sorted(const struct petal_note *note)
 	return note->kind == PETAL_SHELF_READY || petal_note_is_withdrawn(note);
 }
 
-/* The caller has checked the whole pack, so its entries need no second check. */
-static void add_pack(struct step *step, const struct petal_note *note,
-		     const struct petal_pack *part)
+static void add_part(struct step *step, const struct petal_note *note,
+		     const struct petal_peek_part *part)
 {
-	const uint32_t front =
-		head_of(part)->name.number == note->first ? note->offset : 0;
-	const struct petal_pack_entry *entry;
+	const uint32_t front = part->name.number == note->first ? note->offset
+								: 0;
 
-	for (uint32_t at = sizeof(struct petal_pack_head); at < part->length;
-	     at +=
-	     (uint32_t)petal_pack_entry_bytes(entry->flags, entry->length)) {
-		entry = (const void *)(part->bytes + at);
-		if ((entry->flags & PETAL_PACK_BLOCK) != 0 ||
-		    (entry->name > step->last && is_sorted(note)))
+	for (uint32_t at = MAX(part->first, front); at <= part->last;
+	     at = end_of(part, at)) {
+		const struct petal_pack_entry *entry = entry_at(part, at);
+
+		if (entry->name > step->last && is_sorted(note))
 			return;
-		if (at >= front && entry->name > step->peek->after &&
+		if (entry->name > step->peek->after &&
 		    shelves_entry_waits(step->p->shelves, note, entry))
 			add(step,
 			    (struct found){ .name = entry->name,
@@ -240,29 +267,93 @@ static void add_pack(struct step *step, const struct petal_note *note,
 	}
 }
 
-/* Adds the row's first pack with a message above the position. False: a part has to be read. */
-static bool add_row(struct step *step, const struct petal_note *note)
+/* Asks for a window of a sorted row before which no name is above the position, or for a head. */
+static void want_window(struct step *step, const struct petal_note *note)
 {
-	uint32_t from = note->first, to = note->end - 1;
-	const struct petal_pack *part;
+	const struct shelves_bookmark *marks = step->p->shelves->bookmarks;
+	struct petal_peek *peek = step->peek;
+	uint32_t from = note->first,
+		 to = note->low > peek->after ? from : note->end - 1;
+	uint32_t offset = HEAD_BYTES;
 
+	for (unsigned n = 0; n < SHELVES_BOOKMARKS; n++) {
+		if (marks[n].row == note->row &&
+		    marks[n].number >= note->first &&
+		    marks[n].low <= peek->after &&
+		    peek->after <= marks[n].high) {
+			from = to = marks[n].number;
+			offset = marks[n].offset;
+		}
+	}
 	while (from < to) {
 		uint32_t middle = from + (to - from) / 2;
+		const struct petal_peek_part *part =
+			part_of(peek, note->row, middle, false);
 
-		part = part_of(step->peek, note->row, middle, false);
 		if (part == NULL)
-			return false;
-		if (head_of(part)->high <= step->peek->after)
+			return;
+		if (head_of(part)->high <= peek->after)
 			from = middle + 1;
 		else
 			to = middle;
 	}
-	part = part_of(step->peek, note->row, from, true);
-	if (part == NULL)
+	want(peek, note->row, from,
+	     from == note->first ? MAX(offset, note->offset) : offset,
+	     WINDOW_BYTES);
+}
+
+/* Returns the row's latest window, unless consumers have finished its pack. */
+static const struct petal_peek_part *window_of(const struct petal_peek *peek,
+					       const struct petal_note *note)
+{
+	for (uint32_t n = peek->part_count; n-- > 0;) {
+		const struct petal_peek_part *part = &peek->parts[n];
+
+		if (part->name.row == note->row &&
+		    part->name.number >= note->first && part->first != 0)
+			return part;
+	}
+	return NULL;
+}
+
+static void remember(struct petal_shelves *s, struct shelves_bookmark mark)
+{
+	s->bookmarks[s->next_bookmark++ % SHELVES_BOOKMARKS] = mark;
+}
+
+/* Adds the row's first window with a message above the position. False: a part has to be read. */
+static bool add_row(struct step *step, const struct petal_note *note)
+{
+	const struct petal_peek_part *part = window_of(step->peek, note);
+	const struct petal_pack_entry *last;
+	struct shelves_bookmark next;
+	bool ends_pack;
+
+	if (part == NULL) {
+		want_window(step, note);
 		return false;
-	if (from + 1 < note->end)
-		step->last = MIN(step->last, head_of(part)->high);
-	add_pack(step, note, part);
+	}
+	last = entry_at(part, part->last);
+	ends_pack = (last->flags & PETAL_PACK_LAST) != 0;
+	next = (struct shelves_bookmark){ note->row, last->name, last->name,
+					  part->name.number + ends_pack,
+					  ends_pack
+						  ? HEAD_BYTES
+						  : end_of(part, part->last) };
+	if (next.number < note->end && last->name <= step->peek->after) {
+		want(step->peek, next.row, next.number, next.offset,
+		     WINDOW_BYTES);
+		return false;
+	}
+	remember(step->p->shelves,
+		 (struct shelves_bookmark){ note->row, step->peek->after,
+					    last->name - 1, part->name.number,
+					    part->first });
+	if (next.number < note->end) {
+		remember(step->p->shelves, next);
+		step->last = MIN(step->last, last->name);
+	}
+	add_part(step, note, part);
 	return true;
 }
 
@@ -282,7 +373,7 @@ static bool is_ahead(const struct step *step, const struct petal_note *note)
 	return is_backlog(step, note) && overlaps(step, note->low, note->high);
 }
 
-/* The lowest row comes first, because its pack usually excludes the others. As add_row(). */
+/* The lowest row comes first, because its window usually excludes the others. As add_row(). */
 static bool add_rows(struct step *step)
 {
 	const struct petal_shelves *s = step->p->shelves;
@@ -327,7 +418,7 @@ static int list_unsorted(struct step *step)
 		count += note->end - note->first;
 		for (uint32_t number = note->first; number < note->end;
 		     number++) {
-			const struct petal_pack *part =
+			const struct petal_peek_part *part =
 				part_of(step->peek, note->row, number, false);
 
 			if (part == NULL)
@@ -376,7 +467,7 @@ static int read_unsorted(struct step *step)
 	}
 	for (uint32_t n = 0; n < step->unsorted_count; n++) {
 		struct unsorted *one = &step->unsorted[n];
-		const struct petal_pack_name name = head_of(one->part)->name;
+		const struct petal_pack_name name = one->part->name;
 
 		one->part = part_of(step->peek, name.row, name.number, true);
 		if (one->part == NULL)
@@ -475,7 +566,7 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 	if (!add_rows(step))
 		return PETAL_PEEK_READ;
 	for (uint32_t n = 0; n < step->unsorted_count; n++)
-		add_pack(step, step->unsorted[n].note, step->unsorted[n].part);
+		add_part(step, step->unsorted[n].note, step->unsorted[n].part);
 	add_slots(step);
 	add_aside(step);
 	add_copies(step);

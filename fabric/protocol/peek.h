@@ -16,6 +16,9 @@
  * Always true: a step changes nothing in the queue, and leaves out no open message between the
  * position and its last copy.
  *
+ * A step holds up the replicator, so it reads only a window of a sorted row. The primary remembers
+ * where the last windows began and ended, and the next request of a listing goes on from there.
+ *
  * The packs of later and behind shelves are not sorted by name. A step needs all their heads, and
  * each pack whose names overlap those that it copies.
  *
@@ -24,13 +27,23 @@
 
 struct petal_primary;
 
+/* A head, or checked entries. */
+struct petal_peek_part {
+	struct petal_pack *pack;
+	struct petal_pack_name name;
+	uint32_t first,
+		last; /* offsets of these entries in the file; 0: there are none */
+};
+
 /* Begin with the first two fields, and zeros. The caller owns the parts and their array. */
 struct petal_peek {
 	unsigned queue; /* from 0 on */
 	uint64_t after;
 	struct petal_pack_name wanted;
-	bool wants_entries;        /* and not just the head */
-	struct petal_pack **parts; /* checked: heads, and whole packs */
+	uint32_t offset,
+		length; /* of the wanted bytes: a head, a whole pack, or a window */
+	struct petal_peek_part
+		*parts; /* in the order in which they were wanted */
 	uint32_t part_count;
 };
 
@@ -43,7 +56,7 @@ enum petal_peek_result {
 static inline void petal_peek_drop_parts(struct petal_peek *peek)
 {
 	while (peek->part_count > 0)
-		petal_pack_close(peek->parts[--peek->part_count]);
+		petal_pack_close(peek->parts[--peek->part_count].pack);
 }
 
 /** petal_peek_close() - free a peek from malloc(), with its parts; @peek may be NULL */

@@ -40,6 +40,7 @@
 /* A load leaves so much of the programs' memory, for withdrawals and a last acknowledgement. */
 #define SHELVES_LAST_BYTES (PETAL_LOG_RESERVE_BYTES / 2)
 #define SHELVES_QUESTIONS 32u
+#define SHELVES_BOOKMARKS 16u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
 #define SHELVES_MERGE_READER 64u
@@ -338,6 +339,13 @@ struct petal_shelves {
 		struct shelves_tries tries;
 		struct shelves_reader reader;
 	} search;
+
+	/* Where peeks go on in a sorted row, if their position is from @low to @high. */
+	struct shelves_bookmark {
+		uint64_t row, low, high;
+		uint32_t number, offset;
+	} bookmarks[SHELVES_BOOKMARKS];
+	unsigned next_bookmark;
 
 	unsigned queue_count;
 	struct shelves_queue queues[];

@@ -46,9 +46,8 @@ static int read_part(struct replica *d, const struct daemon_ring *ring,
 	int err;
 
 	task.job.name = task.peek->wanted;
-	task.job.length = task.peek->wants_entries
-				  ? PETAL_PACK_BYTES_MAX
-				  : sizeof(struct petal_pack_head);
+	task.job.offset = is_far ? 0 : task.peek->offset;
+	task.job.length = task.peek->length;
 	err = daemon_history_read_pack(d, ring, &task, is_far);
 	if (err == 0)
 		of->peek = NULL;
@@ -70,23 +69,48 @@ static int go_on(struct replica *d, struct daemon_ring *ring,
 	return err;
 }
 
-/* Returns 0, -PETAL_ECORRUPT or -ENOMEM. */
-static int add_part(struct petal_peek *peek, struct petal_pack *part)
+/* Checks the entries from @at on, up to the first bad one. Returns as petal_pack_entry() there. */
+static int check_entries(struct petal_peek_part *part, uint32_t at)
 {
-	const struct petal_pack_head *head =
-		petal_pack_head(part, peek->wanted);
-	struct petal_pack **parts;
+	const struct petal_pack_entry *entry;
+	int need;
 
-	if (head == NULL ||
-	    ((peek->wants_entries || part->length > sizeof(*head)) &&
-	     !petal_pack_is_whole(part, peek->wanted)))
+	part->first = at;
+	while ((need = petal_pack_entry(part->pack, part->name, at, &entry)) ==
+	       0) {
+		part->last = at;
+		if ((entry->flags & PETAL_PACK_LAST) != 0)
+			break;
+		at += (uint32_t)petal_pack_entry_bytes(entry->flags,
+						       entry->length);
+	}
+	return need;
+}
+
+/* Returns 0, -PETAL_ECORRUPT or -ENOMEM; or the length that a window needs for one message. */
+static int add_part(struct petal_peek *peek, struct petal_pack *pack)
+{
+	struct petal_peek_part part = { .pack = pack, .name = peek->wanted },
+			       *parts;
+	const uint32_t head_bytes = sizeof(struct petal_pack_head);
+
+	if (peek->offset != 0) {
+		int need = check_entries(&part, peek->offset);
+
+		if (part.last == 0)
+			return need > (int)peek->length ? need
+							: -PETAL_ECORRUPT;
+	} else if (petal_pack_head(pack, part.name) == NULL ||
+		   (peek->length > head_bytes &&
+		    check_entries(&part, head_bytes) != 0)) {
 		return -PETAL_ECORRUPT;
-	parts = realloc(peek->parts,
-			(peek->part_count + 1) * sizeof(struct petal_pack *));
+	}
+	parts = realloc(peek->parts, (peek->part_count + 1) * sizeof(*parts));
 	if (parts == NULL)
 		return -ENOMEM;
 	peek->parts = parts;
-	parts[peek->part_count++] = petal_pack_share(part);
+	parts[peek->part_count++] = part;
+	petal_pack_share(pack);
 	return 0;
 }
 
@@ -115,8 +139,10 @@ static int use_part(struct replica *d, struct daemon_task *task)
 		return go_on(d, ring, task);
 	if (err == -ENOMEM)
 		return err;
+	if (err > 0)
+		task->peek->length = (uint32_t)err;
 	if (task->done == was_read)
-		return read_part(d, ring, task, true);
+		return read_part(d, ring, task, err < 0);
 	/* The repair of this node's copy then finds out whether the pack is lost. */
 	daemon_packs_suspect(d, ring->config.id, task->job.name);
 	return -EIO;

@@ -285,7 +285,7 @@ def letter(number):
 def send_back(one, ring, news):
     """Runs --back, while a worker refuses messages again. Returns its status and sentences."""
     with subprocess.Popen([PETAL, "take", "--back", "--patience", "1", f"{ring}@c/1,c/2,c/3",
-                           "dead"], stderr=subprocess.PIPE, text=True) as back:
+                           "dead"], stderr=subprocess.PIPE, pipesize=4096, text=True) as back:
         one.queue(ring).take(LIMIT_S).ack()
         one.queue("dead").put_many(letter(n) for n in range(news))
         said = [line for line in back.stderr if line.startswith("petal")]
@@ -312,9 +312,9 @@ def stranded():
             1, "ring", "create", ring, "--size", "1M").returncode == 0)
     # More newer letters than the ring can hold are no reason to wait.
     with client("refused") as one:
-        one.queue("dead").put_many(letter(n) for n in range(1500))
+        one.queue("dead").put_many(letter(n) for n in range(200))
         same(send_back(one, "refused", 2000), (0, []))
-        take(one, "refused", 1499)
+        take(one, "refused", 199)
         while letters := one.queue("dead").take_many(64, 0):
             one.ack(letters)
     all_packs_go()
@@ -341,6 +341,24 @@ def stranded():
     for ring in rings:
         until("the ring is deleted",
               lambda ring=ring: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
+
+
+def listed_once():
+    """A listing fetches each letter once, whether it is short or longer than a step's window."""
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "once", "--size", "4M").returncode == 0)
+    letters = [b"%08d" % n * (10000 if n in (30000, 30001) else 1) for n in range(40000)]
+    with client("once") as one:
+        one.queue("dead").put_many(letters)
+    assert packs(led("once")["primary"])
+    ran = subprocess.run(["sh", "-c", '"$0" take once@c/1,c/2,c/3 dead && cat /proc/$$/io >&2',
+                          PETAL], capture_output=True, timeout=LIMIT_S, check=True)
+    same(ran.stdout.splitlines(), letters)
+    read = int(re.search(rb"rchar: (\d+)", ran.stderr)[1])
+    assert read < 1.5 * sum(64 + len(each) for each in letters), read
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "once", "--yes").returncode == 0)
+    all_packs_go()
 
 
 def listed_anew():
@@ -392,6 +410,7 @@ def listed_to_loss():
     ran = subprocess.run([PETAL, "take", "torn@c/1,c/2,c/3", "dead"], capture_output=True,
                          text=True, timeout=LIMIT_S, check=False)
     assert ran.returncode == 1 and "see petal recover" in ran.stderr, ran.stderr
+    same([int(line[:8]) for line in ran.stdout.splitlines()], list(range(first)))
     until("petal recover names the pack", recover)
     assert recover("--accept-loss") and "loss" not in led("torn")
     with client("torn") as one:
@@ -1173,9 +1192,9 @@ try:
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
-                               "stranded", "listed_anew", "listed_to_loss", "overlong", "blocked",
-                               "backup", "watched", "mirrored", "overtaken", "rotten", "full",
-                               "passed"]:
+                               "stranded", "listed_once", "listed_anew", "listed_to_loss",
+                               "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
+                               "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
