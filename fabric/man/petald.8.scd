@@ -1096,7 +1096,8 @@ Only a backup adds _backup_ to a ring:
 	- ENODATA: this node is not a member, or no disk of a running member has the ring.
 	- -5000: a record is damaged, and no running member has an undamaged copy.
 	- -5005: _accept_loss_ is false, and the ring needs another disk, or waits for a member that
-	  may have records that no other member has.
+	  may have records that no other member has. Also for a lost file of a backlog, which
+	  _accept_loss_ skips only when its queue has reached it.
 	- -5006: the registry has no leader.
 
 *{"op": "ring-confirm-loss", "name": S, "epoch": N}*
