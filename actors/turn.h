@@ -76,7 +76,7 @@ struct petal_turn {
  *
  *    0                   store the results. An asker without an answer gets an empty one
  *    PETAL_TURN_LATER    petal_turn_finish() will give the result. Other actors go on meanwhile
- *    -EAGAIN             drop the results, and try again after a pause. This counts as a try
+ *    -EAGAIN             drop the results, and try again after a pause: see petal_turn_retry()
  *    -ENOSYS             this code does not know the message, so it waits for a worker that does.
  *                        This is no try. Only a program that asks gets an error instead, after
  *                        3 s or more, with the text of petal_turn_fail() if any
@@ -190,6 +190,17 @@ int petal_turn_timer(struct petal_turn *turn, const char *name,
  * The answer and the messages of the turn still go out. A later message finds a new actor.
  */
 void petal_turn_delete(struct petal_turn *turn);
+
+/**
+ * petal_turn_retry() - choose the pause before the message's next try
+ * @after_ns: the pause; a longer one than 14 days is cut to that
+ *
+ * Without this call, -EAGAIN pauses for 50 ms, and then four times as long after each try, up to
+ * 12.8 s. Either way the run counts as a try, and the actor's later messages wait.
+ *
+ * Return: -EAGAIN, which the handler returns.
+ */
+int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns);
 
 /**
  * petal_turn_extend() - get @for_ns more time from now on, for a slow turn

@@ -109,6 +109,7 @@ struct turn {
 	struct store_call check;
 	unsigned refusals;      /* by the store */
 	unsigned postponements; /* of its commit */
+	uint64_t retry_ns; /* the pause that its handler has chosen; 0: none */
 	struct turn_tally tally;
 	uint32_t run; /* the token of its counted run; 0: none, or it was late */
 	uint64_t count_ns, counted_ns; /* the start and the end of that count */

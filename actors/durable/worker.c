@@ -196,6 +196,14 @@ static uint64_t backoff_ns(const struct turn *turn)
 	return PETAL_MS(20) << (returned < 6 ? returned : 6);
 }
 
+/* After -EAGAIN. Five tries outlast an outage of four seconds. */
+static uint64_t retry_pause_ns(const struct turn *turn)
+{
+	return turn->retry_ns != 0
+		       ? turn->retry_ns
+		       : PETAL_MS(50) << 2 * sooner(turn->tally.retries - 1, 4);
+}
+
 /* The process. */
 
 /* Whether the suspect of another worker has the process. */
@@ -1152,7 +1160,7 @@ static void end_turn(struct petal_turn *turn, int result)
 		leave_sign(own, durable_known_key(kind->name, turn->method),
 			   NULL, STORE_BRIEF_NS);
 	if (result == -EAGAIN && ++own->tally.retries < kind->tries) {
-		give_back(own, backoff_ns(own), -EAGAIN);
+		give_back(own, retry_pause_ns(own), -EAGAIN);
 		return;
 	}
 	if (result == -EAGAIN)
@@ -1976,6 +1984,13 @@ uint64_t worker_step(struct petal_durable *durable)
 		 worker->watch != NULL) /* The supervisor may end its drain. */
 		next_ns = sooner(next_ns, now_ns + PAUSE_NS);
 	return sooner(next_ns, worker->keep_ns);
+}
+
+int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns)
+{
+	turn_of(turn)->retry_ns =
+		sooner(after_ns + (after_ns == 0), LEASE_MAX_NS);
+	return -EAGAIN;
 }
 
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)

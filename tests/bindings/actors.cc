@@ -34,6 +34,8 @@ struct Counter {
 			throw std::runtime_error("100% wrong");
 		if (method == "retry" && turn->tries == 1)
 			throw petalith::actors::Retry{};
+		if (method == "retry" && turn->tries == 2)
+			throw petalith::actors::Retry{ std::chrono::milliseconds(1) };
 		if (method == "typo")
 			throw petalith::actors::UnknownMethod{};
 		if (method == "later") {

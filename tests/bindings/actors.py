@@ -18,8 +18,8 @@ import time
 import unittest
 import unittest.mock
 
-from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError, Reply,
-                             Retry)
+from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError,
+                             DeadLetterError, Reply, Retry)
 from petalith.queues import Client
 
 LIMIT_S = 120  # ends a hang only
@@ -484,22 +484,70 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             finally:
                 woken.set()
 
-    async def test_worker_begins_no_turn_while_cancelled_work_goes_on(self):
-        loop, woken, began, hangs = (asyncio.get_running_loop(), threading.Event(), asyncio.Event(),
-                                     asyncio.Event())
-        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+    async def test_calls_that_outlast_their_turns_stop_no_other_turn(self):
+        woken, runs = threading.Event(), collections.Counter()
 
-        def block():
-            loop.call_soon_threadsafe(began.set)
-            woken.wait()
+        async def begin_call():
+            loop, began = asyncio.get_running_loop(), asyncio.Event()
+            job = loop.run_in_executor(
+                None, lambda: (loop.call_soon_threadsafe(began.set), woken.wait()))
+            await began.wait()
+            return job
 
-        class Hog(Actor, lease=LIMIT_S, tries=1):
-            async def hang(self):
-                job = asyncio.create_task(asyncio.to_thread(block))
-                await began.wait()
+        class Hasty(Actor, lease=0.05, tries=1000):
+            async def give_up(self):
+                self.turn.extend(LIMIT_S)
+                (await begin_call()).cancel()
+                await asyncio.sleep(0.7)  # longer than a hang needs to be seen
+
+        class Slow(Actor, lease=LIMIT_S, tries=3):
+            async def call(self):
+                runs[self.turn.actor] += 1
+                job = await begin_call()
                 self.turn.extend(0.01)
                 await job
 
+        with serving(Hasty, Slow):
+            try:
+                async with AsyncActors(RING, timeout=LIMIT_S) as desk:
+                    await desk.ask(Hasty, "a").give_up()
+                    ends = await asyncio.gather(*(desk.ask(Slow, n).call() for n in range(4)),
+                                                return_exceptions=True)
+            finally:
+                woken.set()
+        self.assertEqual([type(end) for end in ends], 4 * [DeadLetterError])
+        self.assertEqual(list(runs.values()), 4 * [3])
+
+    async def test_wait_for_a_thread_does_not_use_up_the_lease(self):
+        loop, woken = asyncio.get_running_loop(), threading.Event()
+        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+
+        class Queued(Actor, lease=0.1, tries=1000):
+            async def add(self):
+                free = loop.call_later(0.3, woken.set)
+                try:
+                    return await asyncio.to_thread(sum, [1, 2])
+                finally:
+                    free.cancel()
+
+        async with AsyncActors(RING, timeout=LIMIT_S) as line:
+            served = asyncio.create_task(line.serve(Queued))
+            try:
+                loop.run_in_executor(None, woken.wait)
+                self.assertEqual(await line.ask(Queued, "a").add(), 3)
+            finally:
+                woken.set()
+        await served
+
+    async def test_worker_begins_no_turn_while_cancelled_calls_have_all_threads(self):
+        loop, woken, hangs = asyncio.get_running_loop(), threading.Event(), asyncio.Event()
+        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+
+        class Hog(Actor, lease=0.05, tries=1000):
+            async def hang(self):
+                await asyncio.to_thread(woken.wait)
+
+        class Healthy(Actor, lease=LIMIT_S, tries=1):
             async def add(self):
                 self.was_woken = woken.is_set()
                 return await asyncio.to_thread(sum, [1, 2])
@@ -510,55 +558,28 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
 
         self.enterContext(unittest.mock.patch("petalith._turns.log.warning", warn))
         async with AsyncActors(RING, timeout=LIMIT_S) as sty:
-            served = asyncio.create_task(sty.serve(Hog))
+            served = asyncio.create_task(sty.serve(Hog, Healthy))
             try:
                 await sty.send(Hog, "hung").hang()
                 await hangs.wait()
-                await sty.send(Hog, "healthy").add()
+                await sty.send(Healthy, "a").add()
                 await sty.ask(Cart, "meanwhile").get()
             finally:
                 woken.set()
-            await sty.ask(Hog, "other").add()
-            while not (state := await sty.state(Hog, "healthy")):
+            while not (state := await sty.state(Healthy, "a")):
                 pass
             self.assertEqual(state, {"was_woken": True})
         await served
 
-    async def test_turn_that_gives_up_behind_a_hung_call_keeps_its_try(self):
-        loop, woken = asyncio.get_running_loop(), threading.Event()
-        waits, began, cancelled = asyncio.Event(), asyncio.Event(), asyncio.Event()
+    async def test_retry_chooses_its_pause(self):
+        class Patient(Actor, kind="unhurried", lease=LIMIT_S):
+            async def wait(self, since):
+                if self.turn.tries == 1:
+                    raise Retry(after=0.3)
+                return time.monotonic() - since
 
-        def block():
-            loop.call_soon_threadsafe(began.set)
-            woken.wait()
-
-        class Queued(Actor, lease=LIMIT_S):
-            async def hang(self):
-                if woken.is_set():
-                    return
-                job = loop.run_in_executor(None, block)
-                await began.wait()
-                self.turn.extend(0.01)
-                try:
-                    await job
-                finally:
-                    cancelled.set()
-
-            async def wait(self):
-                if woken.is_set():
-                    return self.turn.tries
-                waits.set()
-                await cancelled.wait()
-                woken.set()
-                raise Retry  # as its timeout does
-
-        async with AsyncActors(RING, timeout=LIMIT_S) as line:
-            served = asyncio.create_task(line.serve(Queued))
-            healthy = asyncio.create_task(line.ask(Queued, "healthy").wait())
-            await waits.wait()
-            await line.send(Queued, "hung").hang()
-            self.assertEqual(await healthy, 1)
-        await served
+        with serving(Patient):
+            self.assertGreater(shop.ask(Patient, "a").wait(time.monotonic()), 0.29)
 
     async def test_cancelled_worker_costs_its_turns_no_try(self):
         began = asyncio.Queue()

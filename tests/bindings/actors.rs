@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! petalith::actors, in the cluster of queues.sh. One handle serves and asks.
 
-use petalith::actors::{has_failed, Actor, Actors, Kind, Result, Retry, Turn, UnknownMethod};
+use petalith::actors::{
+    has_failed, Actor, Actors, Kind, Result, Retry, RetryAfter, Turn, UnknownMethod,
+};
 use std::time::Duration;
 
 #[derive(Default)]
@@ -26,6 +28,7 @@ impl Actor for Counter {
                 panic!("100% wrong")
             }
             "retry" if turn.tries() == 1 => return Err(Retry.into()),
+            "retry" if turn.tries() == 2 => return Err(RetryAfter(Duration::ZERO).into()),
             "typo" => return Err(UnknownMethod.into()),
             "later" => {
                 turn.timer("add", Duration::from_millis(1), "5");

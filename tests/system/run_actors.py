@@ -224,7 +224,7 @@ class Stray(Actor, lease=0.2, tries=1000):
             job.cancel()
             return
         self.turn.extend(0.01)
-        await (asyncio.shield(job) if how == "shield" else job)
+        await job
 
     async def swallow(self, how):
         if os.path.exists(how):
@@ -572,10 +572,10 @@ class Run(unittest.TestCase):
         path = pathlib.Path(how)
         return int(until("the work begins", lambda: path.exists() and path.read_text()))
 
-    def test_process_whose_work_survives_its_cancellation_is_replaced(self):
+    def test_process_that_cancelled_work_blocks_is_replaced(self):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            for how in "thread", "pool", "shield", "abandon", "swallow":
+            for how in "pool", "swallow":
                 pid = self.stray(shop, how)
                 until(f"the process is killed after '{how}'", lambda: has_ended(pid))
                 shop.ask("stray", how).check()

@@ -31,6 +31,7 @@
 
 #include <functional>
 #include <list>
+#include <optional>
 #include <vector>
 
 #include "fabric/actors.h"
@@ -42,6 +43,8 @@ using Options = queues::Options;
 
 /** Thrown by a handler: drop the results, and try the message again. This counts as a try. */
 struct Retry {
+	/* The pause; by default that of petal_turn_retry(). */
+	std::optional<Timeout> after = std::nullopt;
 };
 
 /** Thrown by a handler: the message waits for a worker with newer code, as after -ENOSYS. */
@@ -217,8 +220,9 @@ template <bool converts> int run(petal_turn *raw) noexcept
 						       raw->version));
 		else
 			handler.handle(turn);
-	} catch (const Retry &) {
-		err = -EAGAIN;
+	} catch (const Retry &retry) {
+		err = retry.after ? petal_turn_retry(raw, retry.after->ns())
+				  : -EAGAIN;
 	} catch (const UnknownMethod &) {
 		err = -ENOSYS;
 	} catch (const std::exception &error) {

@@ -101,6 +101,9 @@ static int conclude(struct petal_turn *turn, PyObject *results)
 
 	if (results == Py_None)
 		return -EAGAIN;
+	if (PyLong_Check(results))
+		return petal_turn_retry(turn,
+					PyLong_AsUnsignedLongLongMask(results));
 	if (PyBytes_Check(results))
 		return petal_turn_fail(turn, "%s", PyBytes_AsString(results));
 	if (PyByteArray_Check(results)) {

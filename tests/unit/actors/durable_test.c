@@ -150,7 +150,7 @@ static int act(struct petal_turn *turn)
 	else if (is(turn, "fail"))
 		return *value = 99, petal_turn_fail(turn, "no %s", text);
 	else if (is(turn, "again") && turn->tries < (uint32_t)number)
-		return *value = 99, -EAGAIN;
+		return *value = 99, petal_turn_retry(turn, PETAL_MS(20));
 	else if (is(turn, "tell"))
 		petal_turn_send(turn, text, "add", "1", 1), ++*value;
 	else if (is(turn, "put"))
@@ -1999,6 +1999,33 @@ TEST(message__with_one_try_that_hangs_its_worker_does_not_run_again)
 	assert_int_equal(members[1].turns + members[2].turns, 1);
 }
 
+TEST(again__pauses_longer_after_each_try_unless_the_handler_chooses)
+{
+	static const uint64_t pauses_ms[] = { 50,    200,   800, 3200,
+					      12800, 12800, 7,   90000 };
+	static struct asked asked;
+
+	start(1, (struct petal_kind){ .tries = 9 });
+	tell("cell/a", "park", "");
+	UNTIL(parked != NULL);
+	for (unsigned i = 0; i < 8; i++) {
+		struct petal_turn *turn = parked;
+
+		parked = NULL;
+		petal_turn_finish(
+			turn,
+			i < 6 ? -EAGAIN
+			      : petal_turn_retry(turn, PETAL_MS(pauses_ms[i])));
+		pass(PETAL_MS(pauses_ms[i] - 1));
+		assert_null(parked);
+		pass(PETAL_MS(20));
+		assert_non_null(parked);
+	}
+	petal_turn_finish(parked, 0);
+	begin(&asked, CALL(.to = "cell/a", .method = "get"));
+	end_of(&asked, 0);
+}
+
 TEST(again__keeps_its_tries_whatever_comes_between_them)
 {
 	const struct petal_kind newer = { .version = 1, .tries = 7 };
@@ -3511,6 +3538,7 @@ int main(int argc, char **argv)
 		CASE(result__whose_lease_has_ended_is_stored_before_another_turn_begins),
 		CASE(result__whose_message_is_gone_is_freed_and_delays_no_stop),
 		CASE(message__with_one_try_that_hangs_its_worker_does_not_run_again),
+		CASE(again__pauses_longer_after_each_try_unless_the_handler_chooses),
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
 		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),

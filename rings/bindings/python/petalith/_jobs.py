@@ -4,21 +4,25 @@
 Cancelling the future of such a call does not end the call, and asyncio has no way to find it
 afterwards. So the loop of a worker gets its own run_in_executor(), which asyncio.to_thread() and
 getaddrinfo() use, too. It changes nothing for tasks that no turn has started.
+
+A call that nobody awaits any more is a stray. Strays do no harm until they have all the threads.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
 from typing import Any
 
 Job = Future[Any]  # it is done when its call has returned, or can no longer begin
 
-# Gets each job of the present turn, and the future that the turn awaits.
-observer: ContextVar[Callable[[Job, asyncio.Future[Any]], None]] = ContextVar("observer")
+# Gets each job of the present turn, with its executor and the future that the turn awaits.
+observer: ContextVar[Callable[[Executor | None, Job, asyncio.Future[Any]], None]] = ContextVar(
+    "observer")
 
 
 def run_job(job: Job, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -42,7 +46,7 @@ def run_in_executor(plain: Callable[..., asyncio.Future[Any]], executor: Executo
     else:
         job = executor.submit(func, *args)
         future = asyncio.wrap_future(job)
-    observe(job, future)
+    observe(executor, job, future)
     return future
 
 
@@ -52,5 +56,40 @@ def track_jobs(loop: asyncio.AbstractEventLoop) -> None:
         setattr(loop, "run_in_executor", functools.partial(run_in_executor, plain))
 
 
-def end_of(jobs: Iterable[Job]) -> asyncio.Future[Any]:
-    return asyncio.gather(*map(asyncio.wrap_future, jobs), return_exceptions=True)
+def lacks_thread(job: Job) -> bool:
+    return not job.running() and not job.done()
+
+
+class Pool:
+    """The jobs of one executor."""
+
+    def __init__(self, executor: Executor | None) -> None:
+        self.executor = executor
+        self.awaited: set[Job] = set()
+        self.strays: dict[Job, float] = {}  # each with the time for which it may block the pool
+        self.probe: asyncio.Future[Any] | None = None  # an empty call, which needs a free thread
+        self.moved = 0.0  # when it last had a thread for something else than strays
+
+    def add(self, job: Job, future: asyncio.Future[Any], patience: float) -> None:
+        def leave(_: object) -> None:
+            self.awaited.remove(job)
+            if not job.done():
+                self.strays[job] = patience
+
+        self.awaited.add(job)
+        future.add_done_callback(leave)
+
+    def is_blocked(self, loop: asyncio.AbstractEventLoop) -> bool:
+        """Whether strays have had all threads for too long. Call this regularly."""
+        ended = [job for job in self.strays if job.done()]
+        for job in ended:
+            del self.strays[job]
+        if not self.strays:
+            return False
+        if self.probe is None or self.probe.done():
+            self.moved = loop.time()
+            with contextlib.suppress(RuntimeError):  # the executor is shut down
+                self.probe = loop.run_in_executor(self.executor, int)
+        elif ended or any(job.running() for job in self.awaited):
+            self.moved = loop.time()
+        return loop.time() - self.moved > max(self.strays.values())

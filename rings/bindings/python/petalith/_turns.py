@@ -31,7 +31,23 @@ log = logging.getLogger("petalith.actors")
 
 
 class Retry(Exception):
-    """Raise this in a method to drop its changes, and get the message again after a pause."""
+    """Raise this in a method to drop its changes, and get the message again after a pause.
+
+    after: the pause in seconds. By default it is 0.05 s, and four times as long after each try.
+    """
+
+    _after_ns: int | None = None  # also for a subclass with its own __init__()
+
+    def __init__(self, *args: object, after: float | None = None) -> None:
+        super().__init__(*args)
+        if after is not None:
+            self._after_ns = ns(after)
+
+
+def report_hang(turn: Turn | None) -> None:
+    log.warning("%s. The worker begins no turn until that has ended",
+                f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
+                "Calls that no turn awaits any more have all threads of an executor")
 
 
 @functools.lru_cache(256)
@@ -365,10 +381,6 @@ class Turn:
         log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
                     "self.turn.extend(), or lease= for its class", self.actor, self._method)
 
-    def _report_hang(self) -> None:
-        log.warning("%s.%s() was cancelled, but its work goes on. The worker begins no turn until "
-                    "that has ended", self.actor, self._method)
-
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
         if isinstance(value, GENERATORS):
@@ -385,7 +397,7 @@ class Turn:
     def _fail(self, error: Exception) -> object:
         self._token, self._object = 0, None
         if isinstance(error, Retry):
-            return None
+            return error._after_ns
         method = self._kind.methods.get(self._method)
         if not method or (isinstance(error, TypeError) and self._arguments
                           and has_refused(method, self._arguments, error)):

@@ -40,12 +40,14 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from ._core import ClosedError
 from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
 from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
-from ._turns import Actor, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name
+from ._turns import (Actor, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name,
+                     report_hang)
 from ._actors import ASK, LIST, READ, SEND, Handle, hold_sigterm, is_sigterm_held, release_sigterm
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
+    from concurrent.futures import Executor
 
 __all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesReply",
            "ClosedError", "DeadLetterError", "Reply", "Retry", "Turn"]
@@ -58,6 +60,8 @@ Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
 POLL_MS = 500  # a signal that comes just before a sleep does not end it
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
+HANG_LEASES = 4  # so long cancelled work may go on before it counts as a hang
+STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
 SPARE_THREADS = 32  # the most that asyncio's own executor has
 DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
 
@@ -270,14 +274,13 @@ class BaseActors:
 
     async def _serve_async(self, handle: Handle, begun: Begun) -> None:
         import asyncio
-        from ._jobs import Job, end_of, observer, track_jobs
+        from ._jobs import Job, Pool, lacks_thread, observer, track_jobs
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
         tasks: dict[Turn, asyncio.Task[None]] = {}
         waiting: set[Turn] = set()  # whose tasks have not begun
         tokens: set[int] = set()  # of the turns that the library waits for
-        strays: set[Job] = set()  # that still run, although they were cancelled
-        hung: set[Turn | Job] = set()
-        is_serving = True
+        pools: dict[Executor | None, Pool] = {}
+        hung: set[Turn | Pool] = set()
         stepped, server = loop.time(), asyncio.current_task()
         cancels = server.cancelling() if server else 0
 
@@ -300,52 +303,46 @@ class BaseActors:
                 with contextlib.suppress(OSError):
                     turn.extend(turn._kind.lease)
 
-        def hang(work: Turn | Job, turn: Turn) -> None:
-            """It may hold a thread or a lock, for which other turns would use up their tries."""
-            if is_serving:
-                if not hung:
-                    turn._report_hang()
-                hung.add(work)
-                handle.set_hung(True)
-                wake.set()
-
-        def recover(work: Turn | Job) -> None:
-            if work in hung:
-                hung.remove(work)
-                handle.set_hung(bool(hung))
+        def set_hung(work: Turn | Pool, is_hung: bool) -> None:
+            if is_hung == (work in hung):
+                return
+            if not hung:
+                report_hang(work if isinstance(work, Turn) else None)
+            hung.symmetric_difference_update([work])
+            handle.set_hung(bool(hung))
             wake.set()
-
-        def follow(job: Job, turn: Turn) -> None:
-            """A method may give up a job and go on, so the job gets a lease of its own."""
-            def end(_: object) -> None:
-                lease.cancel()
-                strays.remove(job)
-                recover(job)
-
-            strays.add(job)
-            lease = loop.call_later(turn._kind.lease, hang, job, turn)
-            end_of([job]).add_done_callback(end)
 
         async def finish(turn: Turn, value: Any) -> None:
             if turn not in tasks:  # an eager task factory has started it inside step()
                 await asyncio.sleep(0)
             token, results = turn._token, None
+            lease = turn._kind.lease
             timer: asyncio.TimerHandle | None = None  # for the lease
-            jobs: set[Job] = set()
+            queuing: asyncio.TimerHandle | None = None
+            jobs: set[Job] = set()  # that may not have begun
 
-            def observe(job: Job, future: asyncio.Future[Any]) -> None:
-                def end(_: object) -> None:
-                    if job.done():
-                        jobs.remove(job)
-                    elif is_serving:
-                        follow(job, turn)
-
+            def observe(executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
+                nonlocal queuing
+                if executor not in pools:
+                    pools[executor] = Pool(executor)
+                pools[executor].add(job, future, HANG_LEASES * lease)
+                if not jobs:
+                    queuing = loop.call_later(lease / 4, queue)
                 jobs.add(job)
-                future.add_done_callback(end)
+
+            def queue() -> None:
+                """The wait for a thread does not use up the lease, unless no thread will come."""
+                nonlocal jobs, queuing
+                jobs = set(filter(lacks_thread, jobs))
+                if jobs and turn._token and not hung and not limit.expired():
+                    queuing = loop.call_later(lease / 4, queue)
+                    with contextlib.suppress(OSError):
+                        turn.extend(max((limit.when() or 0) - loop.time(), 0) + lease / 4)
 
             def renew(seconds: float) -> None:
                 nonlocal timer
-                timer = loop.call_later(seconds, hang, turn, turn)
+                timer = loop.call_later(seconds + HANG_LEASES * lease,
+                                        lambda: set_hung(turn, token in tokens))
                 with contextlib.suppress(OSError):
                     if token in tokens:
                         handle.extend(token, ns(seconds))
@@ -353,7 +350,7 @@ class BaseActors:
             def allow(seconds: float) -> None:
                 """The lease has to outlast the limit, or a timeout would count as a crash."""
                 nonlocal timer
-                margin = min(seconds, turn._kind.lease) / 2
+                margin = min(seconds, lease) / 2
                 if timer:
                     timer.cancel()
                 timer = loop.call_later(seconds - margin, renew, 2 * margin)
@@ -366,7 +363,7 @@ class BaseActors:
                         catch_up()
                     turn._on_extend = allow
                     waiting.remove(turn)
-                    allow(turn._kind.lease)
+                    allow(lease)
                     while isinstance(value, Awaitable):
                         value = await value
                     results = turn._succeed(value)
@@ -375,20 +372,18 @@ class BaseActors:
                     turn._report_delay()
                 is_cut = limit.expired() or error is signals.raised
                 results = turn._fail(Retry() if is_cut else error)
-                # If they never end, the message loses its lease, and later runs alone.
-                if limit.expired() and not all(job.done() for job in jobs):
-                    hang(turn, turn)
-                    await end_of(jobs)
             finally:
-                if timer:
-                    timer.cancel()
-                recover(turn)
+                for each in timer, queuing:
+                    if each:
+                        each.cancel()
+                set_hung(turn, False)
                 turn._token = 0
                 if token in tokens:
                     tokens.remove(token)
                     if server and server.cancelling() > cancels:
                         handle.stop()
                     handle.finish(token, results)
+                    wake.set()
 
         def spawn(turn: Turn, value: Awaitable[Any]) -> None:
             waiting.add(turn)
@@ -405,22 +400,34 @@ class BaseActors:
             nonlocal next_look
             if is_sigterm_held():
                 wake.set()
+            for pool in list(pools.values()):
+                set_hung(pool, pool.is_blocked(loop))
+                if not pool.awaited and not pool.strays:
+                    del pools[pool.executor]
             next_look = loop.call_later(POLL_MS / 1000, look)
 
         track_jobs(loop)
         look()
         loop.add_reader(handle.fileno(), wake.set)
         try:
-            while not step() or strays:
+            while not step():
                 await wake.wait()
                 wake.clear()
+            # The process cannot exit before these calls return.
+            next_look.cancel()
+            strays = [job for pool in pools.values() for job in pool.strays if not job.done()]
+            if strays:
+                handle.set_hung(True)
+                step()
+                await asyncio.wait(map(asyncio.wrap_future, strays), timeout=STOP_S)
         except BaseException:
             handle.stop()  # so that the turns go back, and use up no try
             for token in tokens:
                 handle.finish(token, None)
             raise
         finally:
-            is_serving = False
+            hung.clear()
+            handle.set_hung(False)
             next_look.cancel()
             tokens.clear()
             loop.remove_reader(handle.fileno())

@@ -77,6 +77,18 @@ impl fmt::Display for Retry {
 
 impl std::error::Error for Retry {}
 
+/// The same as [`Retry`], with this pause.
+#[derive(Clone, Copy, Debug)]
+pub struct RetryAfter(pub Duration);
+
+impl fmt::Display for RetryAfter {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Retry.fmt(out)
+    }
+}
+
+impl std::error::Error for RetryAfter {}
+
 /// An error for a handler: the message waits for a worker with newer code, as after `-ENOSYS`.
 #[derive(Clone, Copy, Debug)]
 pub struct UnknownMethod;
@@ -363,7 +375,10 @@ unsafe extern "C" fn run(raw: *mut petal_turn) -> c_int {
             Ok(()) => Ok(0),
             Err(error) if error.is::<Retry>() => Ok(-EAGAIN),
             Err(error) if error.is::<UnknownMethod>() => Ok(-sys::ENOSYS),
-            Err(error) => Err(error.to_string()),
+            Err(error) => match error.downcast_ref::<RetryAfter>() {
+                Some(retry) => Ok(sys::petal_turn_retry(raw, ns(retry.0))),
+                None => Err(error.to_string()),
+            },
         }
     }));
     let sentence = match failure {

@@ -121,6 +121,7 @@ interface! {
         length: usize
     ) -> c_int;
     fn petal_turn_delete(turn: *mut petal_turn) -> ();
+    fn petal_turn_retry(turn: *mut petal_turn, after_ns: u64) -> c_int;
     fn petal_turn_extend(turn: *mut petal_turn, for_ns: u64) -> c_int;
 }
 
