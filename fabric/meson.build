@@ -546,6 +546,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/pipeline/put.c',
   'cli/pipeline/read.c',
   'cli/pipeline/remains.c',
+  'cli/pipeline/renewer.c',
   'cli/pipeline/run.c',
   'cli/pipeline/run_worker.c',
   'cli/pipeline/secrets.c',

@@ -1708,7 +1708,8 @@ primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs 
 
 *petal take* _FILE_ _QUEUE_ prints the messages of a queue, each on its own line, and removes them
 from the queue. A message that the command could not print stays in the queue. The command adds a
-newline to each message, unless the message already ends with a newline or contains a NUL byte.
+newline to each message, unless the message already ends with a newline or contains a NUL byte. It
+takes up to 64 messages at once, and extends their leases while it waits for a slow reader.
 
 To remove the printed messages, the command needs some room in the ring. If the ring is full, the
 command waits until workers have finished older messages. If workers finish no older message for 20

@@ -292,6 +292,28 @@ def send_back(one, ring, news):
     return back.returncode, said
 
 
+def read_slowly():
+    """petal take keeps its leases for as long as its reader needs."""
+    until("the ring is created", lambda: nodes.run(
+        1, "ring", "create", "lagging", "--size", "1M", "--lease-ms", "2000").returncode == 0)
+    with client("lagging") as one:
+        queue = one.queue("lagging")
+        put(queue, range(64))
+        with subprocess.Popen([PETAL, "take", "lagging@c/1,c/2,c/3", "lagging"], pipesize=4096,
+                              stdout=subprocess.PIPE, bufsize=0) as taker:
+            printed = taker.stdout.read(1)
+            # This lease begins later than those of the command.
+            one.queue("dead").put(b"clock")
+            one.queue("dead").take(LIMIT_S, lease=2.5)
+            one.queue("dead").take(LIMIT_S).ack()
+            printed += taker.stdout.read()
+        same(taker.returncode, 0)
+        same([int(line[:8]) for line in printed.splitlines()], list(range(64)))
+        same(queue.take_many(1, 0), [])
+    until("the ring is deleted",
+          lambda: nodes.run(1, "ring", "delete", "lagging", "--yes").returncode == 0)
+
+
 def stranded():
     """Neither a lease, a key nor a newer letter lets petal take overlook messages on disk."""
     def start(ring):
@@ -1193,8 +1215,8 @@ try:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
                                "stranded", "listed_once", "listed_anew", "listed_to_loss",
-                               "overlong", "blocked", "backup", "watched", "mirrored", "overtaken",
-                               "rotten", "full", "passed"]:
+                               "read_slowly", "overlong", "blocked", "backup", "watched",
+                               "mirrored", "overtaken", "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")

@@ -17,6 +17,7 @@
 #include "fabric/client/private.h"
 #include "fabric/client/tags.h"
 #include "fabric/cli/pipeline/call.h"
+#include "fabric/cli/pipeline/renewer.h"
 #include "fabric/cli/pipeline/secrets.h"
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/program/cli.h"
@@ -493,6 +494,7 @@ static int handle(struct cli_call *call,
 	/* An earlier write may have failed, of a message longer than the buffer. */
 	if (fflush(stdout) != 0 || ferror(stdout))
 		return errno == 0 ? -EIO : -errno;
+	cli_renewer_end();
 	if (call->look) {
 		call->count -= count;
 		call->shown += count;
@@ -518,6 +520,7 @@ static int take_some(struct cli_call *call, uint64_t deadline_ns)
 	int count = petal_client_take(call->link.client, call->queue,
 				      (unsigned)most, deadline_ns, taken);
 	uint64_t taken_ns = petal_clock_now_ns(), epoch = call->link.look.epoch;
+	uint64_t lease_ns = call->link.look.queues[call->queue - 1].lease_ns;
 	int err;
 
 	/* The ring cannot say whether the queue is empty, so wait until it can. */
@@ -525,12 +528,13 @@ static int take_some(struct cli_call *call, uint64_t deadline_ns)
 		count = look(call, begun_ns);
 	if (count <= 0)
 		return count == 0 || count == -EINTR ? 1 : count;
+	cli_renewer_begin(call->link.client, taken, (unsigned)count, lease_ns);
 	err = handle(call, taken, (unsigned)count);
+	cli_renewer_end();
 	if (err != -ESTALE)
 		return err;
 	/* After the loss of a primary or a front, the messages come again, and are shown again. */
-	if (petal_clock_now_ns() - taken_ns <
-	    call->link.look.queues[call->queue - 1].lease_ns / 2)
+	if (petal_clock_now_ns() - taken_ns < lease_ns / 2)
 		return 0;
 	err = look(call, petal_clock_now_ns());
 	return err < 0 || call->link.look.epoch != epoch ? err : -ESTALE;
@@ -773,10 +777,16 @@ static int take_all(struct cli_call *call)
 		err = 0;
 	}
 	call->shown = call->news = 0;
-	while (err == 0 && call->count > 0) {
+	for (uint64_t news = 0; err == 0 && call->count > 0;) {
 		err = take_some(call, 0);
 		if (err == 1)
 			err = take_late(call);
+		if (err != 0 || call->news <= 2 * news)
+			continue;
+		/* Each newer letter stays leased, and would clog the ring. */
+		news = call->news;
+		if (has_only_news(call))
+			return 0;
 	}
 	if (err == 1 && call->is_dead)
 		say_unseen(call);
