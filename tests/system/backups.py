@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+from time import monotonic
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
@@ -402,6 +403,33 @@ def check_cut(name, put, forwarded):
     assert len(waiting + left) >= put and len(left) >= forwarded, (name, put, forwarded)
 
 
+def newcomer():
+    """The lag of a new ring does not include the time for which the mirror has run before."""
+    def lag(ring):
+        path = pathlib.Path("new.prom")
+        return path.exists() and re.search(rf'lag_seconds{{ring="{ring}"}} (\S+)', path.read_text())
+
+    def create(ring):
+        with client(old, ring) as one:
+            one.create()
+        return float(until("the mirror has seen the ring", lambda: lag(ring))[1])
+
+    key = old.add_key("newcomer", "--backup", "late*")
+    os.mkdir("later")
+    pathlib.Path("later/late2").touch()  # so that this ring gets no point
+    with subprocess.Popen(
+            [PETAL, "backup", "later", "--follow", "--key", "key", "--url", url(old), "--metrics",
+             "new.prom"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+            env=os.environ | {"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]}) as mirror:
+        try:
+            until("the mirror runs", pathlib.Path("new.prom").exists)
+            begun = monotonic()
+            create("late1")
+            assert create("late2") <= monotonic() - begun
+        finally:
+            mirror.terminate()
+
+
 def failover():
     """Backups and a mirror under load, through a resize and the death of the primary."""
     def lag():
@@ -466,6 +494,6 @@ petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
     for case in chosen or ["state", "keys", "sqs", "renamed", "killed", "damaged", "decayed",
-                           "holed", "crowd", "failover"]:
+                           "holed", "crowd", "newcomer", "failover"]:
         print(case, flush=True)
         globals()[case]()

@@ -104,6 +104,7 @@ struct source {
 	uint64_t cut_ns;   /* the cut under way is at least so new */
 	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
 	uint64_t wanted_ns; /* a point must be at least so new */
+	uint64_t absent_ns; /* when the last list lacked the ring; 0: none has */
 	uint64_t age_ns;    /* of the last point at the start */
 	uint64_t progress_ns, retry_ns;
 	uint64_t packed_ns; /* of the last new pack or point; 0: no point has lacked a pack */
@@ -129,7 +130,7 @@ struct fetch {
 	int epoll_fd;
 	unsigned open_count;
 	uint16_t reader; /* see client_cut_part() */
-	uint64_t start_ns, list_ns, report_ns, line_ns, scrub_ns;
+	uint64_t start_ns, listed_ns, list_ns, report_ns, line_ns, scrub_ns;
 	uint64_t lag_ns; /* the highest since the last line */
 	bool has_list, has_said, has_said_metrics;
 	int code;
@@ -665,8 +666,9 @@ static bool is_news(const struct source *s)
 
 static void note_lag(struct source *s, uint64_t now_ns)
 {
-	uint64_t lag_ns = s->safe_ns != 0
-				  ? now_ns - s->safe_ns
+	uint64_t since_ns = MAX(s->safe_ns, s->absent_ns);
+	uint64_t lag_ns = since_ns != 0
+				  ? now_ns - since_ns
 				  : now_ns - s->fetch->start_ns + s->age_ns;
 
 	if (lag_ns > s->lag_ns)
@@ -974,6 +976,7 @@ static struct source *enter(struct fetch *f, json_t *list, const char *name)
 		s->fetch = f;
 		s->units = UNITS_FIRST;
 		s->wanted_ns = f->start_ns;
+		s->absent_ns = f->listed_ns;
 		snprintf(s->name, sizeof(s->name), "%s", name);
 		TAILQ_INSERT_TAIL(&f->sources, s, link);
 	}
@@ -1076,6 +1079,7 @@ static bool step_list(struct fetch *f, uint64_t now_ns)
 		json_decref(c->result);
 		c->result = NULL;
 		f->has_list = true;
+		f->listed_ns = now_ns;
 		f->has_said = false;
 		f->list_ns = is_mirror(f) ? now_ns + LIST_NS
 					  : PETAL_CLOCK_NEVER;
