@@ -148,8 +148,8 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 	} else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_HEIR) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
-			"this node is recovering the ring, because its "
-			"primary was lost");
+			"this node is opening the ring's next epoch, after a "
+			"resize, a move or the loss of its primary");
 	} else if (ring->role == DAEMON_LOST) {
 		daemon_clients_refuse(
 			d, client, -PETAL_EDATALOSS,
