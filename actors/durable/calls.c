@@ -368,10 +368,11 @@ static void end_ask(struct request *request, int result, const char *why)
 		set_error(request, result == -EAGAIN ? -ETIMEDOUT : result,
 			  "%s", why);
 	else
-		set_error(request, -ETIMEDOUT,
-			  "'%s' has not answered in time: does a worker serve "
-			  "the kind '%s'?",
-			  request->to, request->kind);
+		set_error(
+			request, -ETIMEDOUT,
+			"'%s' has not answered in time: does a worker serve "
+			"the kind '%s', or does the actor wait to retry a message?",
+			request->to, request->kind);
 	end_if_over(request);
 }
 

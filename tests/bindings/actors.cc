@@ -35,7 +35,9 @@ struct Counter {
 		if (method == "retry" && turn->tries == 1)
 			throw petalith::actors::Retry{};
 		if (method == "retry" && turn->tries == 2)
-			throw petalith::actors::Retry{ std::chrono::milliseconds(1) };
+			throw petalith::actors::Retry{
+				std::chrono::milliseconds(1)
+			};
 		if (method == "typo")
 			throw petalith::actors::UnknownMethod{};
 		if (method == "later") {

@@ -9,15 +9,19 @@ import errno
 import functools
 import json
 import logging
+import multiprocessing
 import os
+import pathlib
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import unittest
 import unittest.mock
 
+from petalith._jobs import Pool
 from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError,
                              DeadLetterError, Reply, Retry)
 from petalith.queues import Client
@@ -571,6 +575,61 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             self.assertEqual(state, {"was_woken": True})
         await served
 
+    async def test_turn_whose_own_calls_have_all_threads_uses_up_its_lease(self):
+        woken, pool = threading.Event(), concurrent.futures.ThreadPoolExecutor(2)
+
+        class Fan(Actor, lease=0.1, tries=1):
+            async def out(self):
+                loop = asyncio.get_running_loop()
+                await asyncio.gather(*(loop.run_in_executor(pool, woken.wait) for _ in range(3)))
+
+        with pool, serving(Fan):
+            try:
+                self.assertRaises(DeadLetterError, shop.ask(Fan, "a").out)
+            finally:
+                woken.set()
+
+    async def test_call_in_the_queue_of_a_process_pool_has_not_begun(self):
+        gate = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "gate")
+        os.mkfifo(gate)
+        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as one:
+            pool = Pool(one, asyncio.get_running_loop())
+            jobs = [one.submit(gate.read_text), one.submit(int)]
+            for job in jobs:
+                pool.add(job)
+            while not jobs[1].running():
+                await asyncio.sleep(0.001)
+            have_begun = list(map(pool.has_begun, jobs))
+            gate.write_text("")
+        self.assertEqual(have_begun, [True, False])
+
+    async def test_stop_gives_back_a_turn_that_waits_for_a_thread(self):
+        woken, waits = threading.Event(), threading.Event()
+        pool = concurrent.futures.ThreadPoolExecutor(1)
+
+        class Line(Actor, lease=0.2, tries=1000):
+            async def hold(self):
+                self.turn.extend(LIMIT_S)
+                job = asyncio.get_running_loop().run_in_executor(pool, woken.wait)
+                waits.set()
+                await job
+
+            async def wait(self):
+                self.turn.extend(LIMIT_S)
+                job = asyncio.get_running_loop().run_in_executor(pool, int)
+                waits.set()
+                try:
+                    await job
+                finally:
+                    woken.set()
+
+        with pool, serving(Line):
+            for method in "hold", "wait":
+                getattr(shop.send(Line, method), method)()
+                waits.wait()
+                waits.clear()
+        self.assertEqual(dict(shop.states(Line)), {"hold": {}})
+
     async def test_retry_chooses_its_pause(self):
         class Patient(Actor, kind="unhurried", lease=LIMIT_S):
             async def wait(self, since):
@@ -802,4 +861,5 @@ class Signals(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(tries, [1, 1, 1, 2])
 
 
-unittest.main()
+if __name__ == "__main__":
+    unittest.main()

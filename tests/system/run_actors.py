@@ -575,8 +575,9 @@ class Run(unittest.TestCase):
     def test_process_that_cancelled_work_blocks_is_replaced(self):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            for how in "pool", "swallow":
+            for how in "thread", "pool", "swallow":
                 pid = self.stray(shop, how)
+                shop.send("stray", how).check()
                 until(f"the process is killed after '{how}'", lambda: has_ended(pid))
                 shop.ask("stray", how).check()
 

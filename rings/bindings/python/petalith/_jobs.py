@@ -5,14 +5,14 @@ Cancelling the future of such a call does not end the call, and asyncio has no w
 afterwards. So the loop of a worker gets its own run_in_executor(), which asyncio.to_thread() and
 getaddrinfo() use, too. It changes nothing for tasks that no turn has started.
 
-A call that nobody awaits any more is a stray. Strays do no harm until they have all the threads.
+A call that goes on after its cancellation is a stray. It may hold a thread or a lock for ever.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
+import itertools
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
@@ -56,40 +56,49 @@ def track_jobs(loop: asyncio.AbstractEventLoop) -> None:
         setattr(loop, "run_in_executor", functools.partial(run_in_executor, plain))
 
 
-def lacks_thread(job: Job) -> bool:
-    return not job.running() and not job.done()
-
-
 class Pool:
-    """The jobs of one executor."""
+    """The unfinished jobs of one executor."""
 
-    def __init__(self, executor: Executor | None) -> None:
-        self.executor = executor
-        self.awaited: set[Job] = set()
-        self.strays: dict[Job, float] = {}  # each with the time for which it may block the pool
-        self.probe: asyncio.Future[Any] | None = None  # an empty call, which needs a free thread
-        self.moved = 0.0  # when it last had a thread for something else than strays
+    def __init__(self, executor: Executor | None, loop: asyncio.AbstractEventLoop) -> None:
+        self.executor, self.loop = executor, loop
+        self.jobs: dict[Job, None] = {}  # the oldest first
+        self.awaited: set[Job] = set()  # by turns that run
+        self.strays: dict[Job, float] = {}  # each with the time from which it counts as hung
+        self.moved = 0.0  # when a call has last returned, or was seen to run for a turn
 
-    def add(self, job: Job, future: asyncio.Future[Any], patience: float) -> None:
-        def leave(_: object) -> None:
-            self.awaited.remove(job)
-            if not job.done():
-                self.strays[job] = patience
-
+    def add(self, job: Job) -> None:
+        if not self.awaited:
+            self.moved = self.loop.time()
+        self.jobs[job] = None
         self.awaited.add(job)
-        future.add_done_callback(leave)
 
-    def is_blocked(self, loop: asyncio.AbstractEventLoop) -> bool:
-        """Whether strays have had all threads for too long. Call this regularly."""
-        ended = [job for job in self.strays if job.done()]
+    def leave(self, job: Job, patience: float | None) -> None:
+        """No turn awaits the job any more. With a patience, it was cancelled."""
+        self.awaited.discard(job)
+        if job.done():
+            self.jobs.pop(job, None)
+            self.strays.pop(job, None)
+            self.moved = self.moved if job.cancelled() else self.loop.time()
+        elif patience is not None:
+            self.strays.setdefault(job, self.loop.time() + patience)
+
+    def prune(self) -> bool:
+        """Returns whether a call has returned that no turn awaited."""
+        ended = [job for job in self.jobs if job.done() and job not in self.awaited]
         for job in ended:
-            del self.strays[job]
-        if not self.strays:
-            return False
-        if self.probe is None or self.probe.done():
-            self.moved = loop.time()
-            with contextlib.suppress(RuntimeError):  # the executor is shut down
-                self.probe = loop.run_in_executor(self.executor, int)
-        elif ended or any(job.running() for job in self.awaited):
-            self.moved = loop.time()
-        return loop.time() - self.moved > max(self.strays.values())
+            self.leave(job, None)
+        return bool(ended)
+
+    def has_begun(self, job: Job) -> bool:
+        """A pool of processes also calls the jobs in its own queue running."""
+        unfinished = (each for each in self.jobs if not each.done())
+        return job.running() and job in itertools.islice(
+            unfinished, getattr(self.executor, "_max_workers", None))
+
+    def has_moved(self, seconds: float) -> bool:
+        if any(map(self.has_begun, self.awaited)):
+            self.moved = self.loop.time()
+        return self.loop.time() - self.moved < seconds
+
+    def has_old_stray(self) -> bool:
+        return any(due < self.loop.time() for due in self.strays.values())

@@ -60,7 +60,8 @@ Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
 POLL_MS = 500  # a signal that comes just before a sleep does not end it
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
-HANG_LEASES = 4  # so long cancelled work may go on before it counts as a hang
+HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
+STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
 STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
 SPARE_THREADS = 32  # the most that asyncio's own executor has
 DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
@@ -274,7 +275,7 @@ class BaseActors:
 
     async def _serve_async(self, handle: Handle, begun: Begun) -> None:
         import asyncio
-        from ._jobs import Job, Pool, lacks_thread, observer, track_jobs
+        from ._jobs import Job, Pool, observer, track_jobs
         loop, wake = asyncio.get_running_loop(), asyncio.Event()
         tasks: dict[Turn, asyncio.Task[None]] = {}
         waiting: set[Turn] = set()  # whose tasks have not begun
@@ -319,23 +320,37 @@ class BaseActors:
             lease = turn._kind.lease
             timer: asyncio.TimerHandle | None = None  # for the lease
             queuing: asyncio.TimerHandle | None = None
-            jobs: set[Job] = set()  # that may not have begun
+            jobs: dict[Job, Pool] = {}  # that it awaits
+            is_evicted = False
 
             def observe(executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
                 nonlocal queuing
-                if executor not in pools:
-                    pools[executor] = Pool(executor)
-                pools[executor].add(job, future, HANG_LEASES * lease)
-                if not jobs:
-                    queuing = loop.call_later(lease / 4, queue)
-                jobs.add(job)
+                pool = jobs[job] = pools.setdefault(executor, Pool(executor, loop))
 
-            def queue() -> None:
-                """The wait for a thread does not use up the lease, unless no thread will come."""
-                nonlocal jobs, queuing
-                jobs = set(filter(lacks_thread, jobs))
-                if jobs and turn._token and not hung and not limit.expired():
-                    queuing = loop.call_later(lease / 4, queue)
+                def leave(_: object) -> None:
+                    jobs.pop(job, None)
+                    pool.leave(job, STRAY_LEASES * lease)
+
+                pool.add(job)
+                future.add_done_callback(leave)
+                queuing = queuing or loop.call_later(lease / 4, queue, False)
+
+            def queue(has_waited: bool) -> None:
+                """The lease stands still while none of the turn's calls has got a thread."""
+                nonlocal queuing, is_evicted
+                queuing = None
+                if not jobs or not turn._token or limit.expired():
+                    return
+                waits = not any(job.done() or pool.has_begun(job) for job, pool in jobs.items())
+                queuing = loop.call_later(lease / 4, queue, waits)
+                pool = next(iter(jobs.values()))
+                is_blocked = waits and not pool.has_moved(HANG_LEASES * lease)
+                if is_blocked and pool.strays:
+                    set_hung(pool, True)
+                if waits and handle.is_draining() and turn._kind.tries > 1:
+                    is_evicted = True  # the message goes back, and keeps its try
+                    limit.reschedule(loop.time())
+                elif (waits or has_waited) and not is_blocked:
                     with contextlib.suppress(OSError):
                         turn.extend(max((limit.when() or 0) - loop.time(), 0) + lease / 4)
 
@@ -368,7 +383,7 @@ class BaseActors:
                         value = await value
                     results = turn._succeed(value)
             except Exception as error:
-                if limit.expired():
+                if limit.expired() and not is_evicted:
                     turn._report_delay()
                 is_cut = limit.expired() or error is signals.raised
                 results = turn._fail(Retry() if is_cut else error)
@@ -376,6 +391,8 @@ class BaseActors:
                 for each in timer, queuing:
                     if each:
                         each.cancel()
+                for job, pool in jobs.items():
+                    pool.leave(job, STRAY_LEASES * lease if limit.expired() else None)
                 set_hung(turn, False)
                 turn._token = 0
                 if token in tokens:
@@ -401,8 +418,9 @@ class BaseActors:
             if is_sigterm_held():
                 wake.set()
             for pool in list(pools.values()):
-                set_hung(pool, pool.is_blocked(loop))
-                if not pool.awaited and not pool.strays:
+                is_blocked = not pool.prune() and pool in hung and bool(pool.strays)
+                set_hung(pool, is_blocked or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
+                if not pool.jobs:
                     del pools[pool.executor]
             next_look = loop.call_later(POLL_MS / 1000, look)
 
