@@ -1749,7 +1749,7 @@ changes nothing, even if it is interrupted. It leaves out the messages that arri
 If it cannot show all the others, it says why, and exits with 1. That happens if the ring is deleted
 or a file is lost; if delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed order;
 or beside nodes before 0.4.0, where a listing leases them. The following options take the messages
-instead. They exit with 1 if another program holds some:
+instead. They exit with 1 if some are delayed, or held by another program:
 
 *--back*
 	Put each message back into the queue in which it failed. There is one exception: a worker

@@ -46,9 +46,10 @@ static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 	look->done += look->counts[i].done;
 	look->outside[i] = number_of(queue, "outside");
 	look->outside_ready[i] = number_of(queue, "outside_ready");
+	look->outside_delayed[i] = number_of(queue, "outside_delayed");
 	/* Nodes before 0.4.0 do not say what these messages wait for. */
 	if (json_object_get(queue, "outside_ready") != NULL &&
-	    look->counts[i].delayed + number_of(queue, "outside_delayed") == 0)
+	    look->counts[i].delayed + look->outside_delayed[i] == 0)
 		look->outside_behind[i] =
 			look->outside[i] - look->outside_ready[i];
 	look->states[i] = number_of(queue, "states");

@@ -31,6 +31,7 @@ struct cli_look {
 	uint64_t outside_ready[PETAL_LOG_QUEUES_MAX]; /* those that are due */
 	/* Those that wait for their keys; 0 also if one is delayed, for which they may wait. */
 	uint64_t outside_behind[PETAL_LOG_QUEUES_MAX];
+	uint64_t outside_delayed[PETAL_LOG_QUEUES_MAX];
 	unsigned queue_count;
 	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];

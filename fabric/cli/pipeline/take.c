@@ -588,31 +588,63 @@ static int follow(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
-/* Reads open messages from the listing's position on, or the oldest. As petal_client_run(). */
-static int peek(const struct cli_call *call, uint64_t most,
-		uint64_t deadline_ns, struct petal_client_call *ret_read)
+/* Reads open messages from a position on, and moves it. Returns as petal_client_run(). */
+static int peek(const struct cli_call *call, struct petal_position *at,
+		uint64_t most, uint64_t deadline_ns,
+		struct petal_client_call *ret_read)
 {
+	int count;
+
 	*ret_read = (struct petal_client_call){ .size = sizeof(*ret_read),
 						.verb = PETAL_CLIENT_READ,
 						.until = CLIENT_PEEK,
 						.deadline_ns = deadline_ns,
 						.queue = call->queue,
 						.most = (uint32_t)most,
-						.lsn = call->next.lsn,
-						.index = call->next.index,
-						.for_ns = call->next.time_ns };
-	return petal_client_run(call->link.client, ret_read);
+						.lsn = at->lsn,
+						.index = at->index,
+						.for_ns = at->time_ns };
+	count = petal_client_run(call->link.client, ret_read);
+	if (count > 0)
+		*at = (struct petal_position){ .lsn = ret_read->lsn,
+					       .index = ret_read->index,
+					       .time_ns = ret_read->for_ns };
+	return count;
 }
 
-/* Whether the queue is known to have no letter from before the first one went back. */
+static uint64_t delayed_in(const struct cli_call *call)
+{
+	return call->link.look.counts[call->queue - 1].delayed +
+	       call->link.look.outside_delayed[call->queue - 1];
+}
+
+/*
+ * Whether the letters from before the first one went back are gone, or may all be held, delayed, or
+ * behind such a one. say_unseen() tells of those.
+ */
 static bool has_only_news(struct cli_call *call)
 {
+	const struct cli_look *seen = &call->link.look;
+	const unsigned i = call->queue - 1;
+	uint64_t stuck = MAX(seen->counts[i].leased, call->news) - call->news +
+			 delayed_in(call);
+	struct petal_position at = { 0 };
 	struct petal_client_call read;
-	int count = peek(call, 1, 0, &read);
+	int count;
 
-	/* Nodes that cannot peek have no packs, and deliver the oldest letters first. */
-	return count == 0 || count == -EOPNOTSUPP ||
-	       (count > 0 && read.messages[0]->lsn > call->back_lsn);
+	if (stuck > 0)
+		stuck += seen->counts[i].behind + seen->outside[i] -
+			 seen->outside_ready[i] - seen->outside_delayed[i];
+	for (uint64_t older = 0; stuck < BATCH && older <= stuck;
+	     older += (unsigned)count) {
+		count = peek(call, &at, stuck + 1 - older, 0, &read);
+		/* Nodes that cannot peek have no packs, and deliver the oldest letters first. */
+		if (count <= 0)
+			return count == 0 || count == -EOPNOTSUPP;
+		if (read.messages[count - 1]->lsn > call->back_lsn)
+			return true;
+	}
+	return stuck >= BATCH;
 }
 
 /* Returns why messages that we have to get have not come; NULL: there are none. */
@@ -696,6 +728,13 @@ static void say_unseen(struct cli_call *call)
 			counts->leased - call->shown);
 		call->refused = true;
 	}
+	if (!call->look && delayed_in(call) > 0) {
+		fprintf(stderr,
+			"petal take: leaves %" PRIu64
+			" delayed of 'dead': try again when the delay has ended\n",
+			delayed_in(call));
+		call->refused = true;
+	}
 }
 
 static int end_early(const struct cli_call *call, const char *why)
@@ -710,16 +749,14 @@ static int end_early(const struct cli_call *call, const char *why)
 static int list_some(struct cli_call *call, uint64_t deadline_ns)
 {
 	struct petal_client_call read;
-	int got = peek(call, MIN(call->count, BATCH), deadline_ns, &read);
+	int got = peek(call, &call->next, MIN(call->count, BATCH), deadline_ns,
+		       &read);
 	int count = 0, err;
 
 	while (count < got && read.messages[count]->lsn <= call->last_lsn)
 		count++;
 	if (count == 0)
 		return got == -EINTR ? 1 : MIN(got, 0);
-	call->next = (struct petal_position){ .lsn = read.lsn,
-					      .index = read.index,
-					      .time_ns = read.for_ns };
 	err = handle(call, read.messages, (unsigned)count);
 	return err < 0 ? err : count == got;
 }
@@ -785,8 +822,9 @@ static int take_all(struct cli_call *call)
 			continue;
 		/* Each newer letter stays leased, and would clog the ring. */
 		news = call->news;
-		if (has_only_news(call))
-			return 0;
+		err = look(call, petal_clock_now_ns());
+		if (err == 0 && has_only_news(call))
+			err = 1;
 	}
 	if (err == 1 && call->is_dead)
 		say_unseen(call);
@@ -839,6 +877,12 @@ static int take(struct cli_call *call)
 		fputs("petal take: the ring is full, and nobody acknowledges "
 		      "its older messages: the messages printed last stay in "
 		      "the queue\n",
+		      stderr);
+		return 1;
+	}
+	if (err == -ESTALE) {
+		fputs("petal take: its leases have ended, perhaps while it was "
+		      "suspended: the messages printed last stay in the queue\n",
 		      stderr);
 		return 1;
 	}
