@@ -215,10 +215,14 @@ void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
 	if (is_durable)
 		petal_reserve_lend(&daemon_of(node)->reserve, length, false);
 	fd = open(path_of(node, name, daemon_of(node)->files.jot_path),
-		  O_WRONLY | create | O_TRUNC | O_CLOEXEC, 0600);
+		  O_WRONLY | create | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return;
-	if (write(fd, bytes, length) >= 0 && is_durable && fsync(fd) == 0)
+	/* The blocks of the empty file are for the last word, which may meet a full disk. */
+	if (write(fd, bytes, length) >= 0 &&
+	    ftruncate(fd, (off_t)length) == 0 && is_durable && fsync(fd) == 0)
 		sync_dir(node);
+	if (length == 0)
+		fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, sizeof(node->note.bytes));
 	close(fd);
 }

@@ -18,6 +18,7 @@
 
 #include "fabric/daemon/watch.h"
 #include "fabric/journal/bases.h"
+#include "fabric/replica/packs.h"
 
 #define PATH_BYTES (PATH_MAX + 64)
 /* The disk gets a pack in pieces, so that a flush of the journal waits for only a few. */
@@ -27,6 +28,7 @@
 /* One for each of the first three kinds of jobs, and two for missing packs. */
 #define KIND_LANES 3u
 #define LANES (KIND_LANES + 2)
+#define ROOM_LOOK_S 2
 
 struct lane {
 	struct daemon_pack_files *files;
@@ -40,8 +42,8 @@ struct lane {
 struct daemon_pack_files {
 	const char *dir;
 	int event_fd;
-	pthread_mutex_t lock; /* for the lists, is_closing and writing_bytes */
-	bool is_closing;
+	pthread_mutex_t lock; /* for the lists, these two and writing_bytes */
+	bool is_closing, has_new_room;
 	struct petal_journal **journal;
 	pthread_mutex_t mark_lock;
 	bool is_marked;
@@ -384,17 +386,42 @@ static void append(struct daemon_pack_job **list, struct daemon_pack_job *job)
 	*list = job;
 }
 
+/* Tells the loop if the disk's room has changed by a sixteenth. Returns the room that it knows. */
+static uint64_t watch_room(struct daemon_pack_files *f, uint64_t known)
+{
+	uint64_t room;
+
+	pthread_mutex_unlock(&f->lock);
+	room = daemon_pack_files_room(f->dir, false);
+	pthread_mutex_lock(&f->lock);
+	if (MAX(room, known) - MIN(room, known) <= known / 16)
+		return known;
+	f->has_new_room = true;
+	eventfd_write(f->event_fd, 1);
+	return room;
+}
+
 static void *thread_main(void *arg)
 {
 	struct lane *lane = arg;
 	struct daemon_pack_files *f = lane->files;
+	const bool surveys = lane == &f->lanes[DAEMON_PACK_SURVEY];
+	struct timespec next_look = { 0 };
+	uint64_t room = 0;
 
 	pthread_mutex_lock(&f->lock);
 	while (!f->is_closing) {
 		struct daemon_pack_job *job = lane->jobs;
 
 		if (job == NULL) {
-			pthread_cond_wait(&lane->work, &f->lock);
+			if (!surveys) {
+				pthread_cond_wait(&lane->work, &f->lock);
+			} else if (pthread_cond_timedwait(&lane->work, &f->lock,
+							  &next_look) != 0) {
+				room = watch_room(f, room);
+				clock_gettime(CLOCK_REALTIME, &next_look);
+				next_look.tv_sec += ROOM_LOOK_S;
+			}
 			continue;
 		}
 		lane->jobs = job->queued;
@@ -465,7 +492,14 @@ struct daemon_pack_job *daemon_pack_files_poll(struct replica *node)
 
 void daemon_pack_files_rang(struct daemon *d)
 {
-	daemon_drain_fd(d->pack_files->event_fd);
+	struct daemon_pack_files *f = d->pack_files;
+
+	daemon_drain_fd(f->event_fd);
+	pthread_mutex_lock(&f->lock);
+	if (f->has_new_room)
+		daemon_packs_room_changed(&d->node);
+	f->has_new_room = false;
+	pthread_mutex_unlock(&f->lock);
 }
 
 int daemon_pack_files_open(struct daemon *d)

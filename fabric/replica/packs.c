@@ -923,6 +923,14 @@ static void free_holding(struct daemon_holding **at)
 	free(h);
 }
 
+void daemon_packs_room_changed(struct replica *d)
+{
+	for (struct daemon_holding *h = d->packs.holdings; h != NULL;
+	     h = h->next)
+		h->is_dirty |= h->list != NULL && h->list->count > 0;
+	d->packs.step_ns = 0;
+}
+
 void daemon_packs_step(struct replica *d)
 {
 	struct petal_pack_name name;

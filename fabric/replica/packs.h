@@ -33,6 +33,8 @@ extern const struct petal_shelves_port daemon_packs_port;
 /* Looks for the files of an earlier process. */
 void daemon_packs_begin(struct replica *d);
 void daemon_packs_step(struct replica *d);
+/* Lets new surveys tell the primaries of the disk's room, which other programs change, too. */
+void daemon_packs_room_changed(struct replica *d);
 uint64_t daemon_packs_next_ns(const struct replica *d);
 
 /* A message STORE, STORED, KEEP or KEPT. Return: false if it cannot be read. */

@@ -339,6 +339,18 @@ def stranded():
         take(one, "refused", 199)
         while letters := one.queue("dead").take_many(64, 0):
             one.ack(letters)
+    # Neither is an older letter that the command cannot get.
+    for delay, sentence in (0, "another program holds 1 more"), (3600, "leaves 1 delayed"):
+        with client(ring := f"stuck{delay}") as one:
+            one.create(size=1 << 20)
+            one.queue("dead").put(letter(0), delay=delay)
+            one.queue("dead").take_many(1, 0 if delay else LIMIT_S, lease=3600)
+            one.queue("dead").put_many(letter(n) for n in range(200))
+            status, said = send_back(one, ring, 2000)
+            assert status == 1 and len(said) == 1 and sentence in said[0], said
+            take(one, ring, 199)
+        until("the ring is deleted",
+              lambda ring=ring: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
     all_packs_go()
 
     with client("held") as holder, client("keyed") as keyed, client("refused") as one:
@@ -502,6 +514,14 @@ def full():
                     break
                 assert done < 20000, error
         assert done > 3000, done
+        pathlib.Path("line").write_text("x" * 100000)
+        key, secret = nodes.add_key("filler", "--put", "full")
+        for place in "full@c/1,c/2,c/3", f"petal://127.0.0.1:{nodes.port}/full":
+            with open("line", "rb") as line, subprocess.Popen(
+                    [PETAL, "put", place, "full"], stdin=line, stderr=subprocess.PIPE, text=True,
+                    env={**os.environ, "PETAL_KEY_ID": key, "PETAL_KEY_SECRET": secret}) as putter:
+                assert any("disk is full" in said for said in putter.stderr), place
+                putter.kill()
         assert "disk are full" in nodes.run(led("full")["primary"], "status").stdout
         same(metric(led("full")["primary"], 'petal_ring_disk_full{ring="full"}'), 1)
         same(take(one, "full", 2500), list(range(2500)))
@@ -582,13 +602,20 @@ def no_room():
         for _ in range(count):
             nodes.store(f"n{os.urandom(8).hex()}", {})
 
+    def room_of_node_3():
+        return next(member["packs"]["free_bytes"] for member in led("tight")["members"]
+                    if member["node"] == 3)
+
     with create("tight") as one:
         put(one.queue("tight"), range(4000))
     until("all members have the same packs", have_same_packs)
+    until("node 3 has room", room_of_node_3)
     for number in signal.SIGTERM, signal.SIGKILL:
         fill_up(3)
+        until("the status shows the full disk", lambda: room_of_node_3() == 0)
         nodes.running[3].send_signal(number)
         nodes.running.pop(3).wait()
+        until("the node has left its note", lambda: os.path.getsize("c/3/ended"))
         fill_up(3)
         nodes.start(3)
         until("the ring is whole", nodes.is_whole)

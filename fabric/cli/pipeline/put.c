@@ -173,15 +173,20 @@ static enum cli_teller_wait wait_of(const struct put *put)
 							  : CLI_TELLER_OTHERS;
 }
 
-/* The teller knows more than the client about a full ring, but nothing about a full journal. */
+static bool is_about_disk(const char *why)
+{
+	return strstr(why, "journal") != NULL ||
+	       strstr(why, "disk is full") != NULL;
+}
+
+/* The teller knows more than the client about a full ring, but nothing about a journal or disk. */
 static void blame(struct put *put, enum cli_teller_wait wait)
 {
 	const struct petal_client *client = put->call.link.client;
 	const char *why = petal_client_why(client);
 
 	if (wait == CLI_TELLER_ROOM)
-		cli_teller_blame(&put->teller,
-				 strstr(why, "journal") != NULL ? why : "");
+		cli_teller_blame(&put->teller, is_about_disk(why) ? why : "");
 	else if (wait == CLI_TELLER_ANSWER && petal_client_waits(client) < 0)
 		cli_teller_blame(&put->teller, why);
 }

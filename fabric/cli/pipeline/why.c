@@ -251,6 +251,11 @@ void cli_why_stalls(const struct cli_plan *plan, bool wants_room,
 			cli_why(plan, "", ret_text);
 	} else {
 		explain_journal(ring, status, ret_text);
+		if (ret_text[0] == '\0' && wants_room &&
+		    json_is_true(json_object_get(ring, "disk_full")))
+			strcpy(ret_text,
+			       "a node's disk is full: take waiting messages, "
+			       "or free space on that disk");
 		if (ret_text[0] == '\0' && !wants_room)
 			explain_members(ring, status, level, ret_text);
 	}
