@@ -205,7 +205,8 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    name);
 	if (is_true(led, "full") && is_true(led, "disk_full"))
 		say(v, CLI_FAULTS_CROWD,
-		    "ring %s and a member's disk are full, so its producers wait",
+		    "ring %s and a member's disk are full, so its producers wait: "
+		    "petal top shows the room of each node",
 		    name);
 	else if (is_true(led, "full"))
 		say(v, CLI_FAULTS_CROWD,
