@@ -596,7 +596,7 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             pool = Pool(one, asyncio.get_running_loop())
             jobs = [one.submit(gate.read_text), one.submit(int)]
             for job in jobs:
-                pool.add(job)
+                pool.add(job, LIMIT_S)
             while not jobs[1].running():
                 await asyncio.sleep(0.001)
             have_begun = list(map(pool.has_begun, jobs))
@@ -629,6 +629,62 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
                 waits.wait()
                 waits.clear()
         self.assertEqual(dict(shop.states(Line)), {"hold": {}})
+
+    async def test_stop_lets_a_turn_finish_that_waits_for_its_second_thread(self):
+        woken, waits = threading.Event(), threading.Event()
+        pool = concurrent.futures.ThreadPoolExecutor(1)
+
+        class Twice(Actor, lease=0.2, tries=1000):
+            async def pay(self):
+                self.turn.extend(LIMIT_S)
+                loop = asyncio.get_running_loop()
+                await loop.run_in_executor(pool, int)
+                pool.submit(woken.wait)
+                loop.call_later(0.3, woken.set)
+                waits.set()
+                self.paid = await loop.run_in_executor(pool, int, 1)
+
+        with pool, serving(Twice):
+            try:
+                shop.send(Twice, "a").pay()
+                waits.wait()
+            finally:
+                threading.Timer(0.5, woken.set).start()
+        self.assertEqual(shop.state(Twice, "a"), {"paid": 1})
+
+    async def test_calls_that_no_turn_awaits_count_as_a_hang_until_one_returns(self):
+        loop, hangs, woken, tasks = asyncio.get_running_loop(), asyncio.Event(), None, []
+        loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+
+        class Careless(Actor, lease=0.05, tries=1000):
+            async def leave(self, how):
+                if how == "task":
+                    tasks.append(asyncio.create_task(asyncio.to_thread(woken.wait)))
+                else:
+                    loop.run_in_executor(None, woken.wait)
+
+            async def hurry(self):
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(asyncio.to_thread(int), 0.01)
+
+        def warn(text, *_):
+            if "begins no turn" in text:
+                hangs.set()
+
+        self.enterContext(unittest.mock.patch("petalith._turns.log.warning", warn))
+        async with AsyncActors(RING, timeout=LIMIT_S) as desk:
+            served = asyncio.create_task(desk.serve(Careless))
+            for how in "task", "call":
+                woken = threading.Event()
+                try:
+                    await desk.ask(Careless, "a").leave(how)
+                    await desk.send(Careless, "a").hurry()
+                    await hangs.wait()
+                finally:
+                    woken.set()
+                await desk.ask(Careless, "a").hurry()
+                hangs.clear()
+        await served
 
     async def test_retry_chooses_its_pause(self):
         class Patient(Actor, kind="unhurried", lease=LIMIT_S):

@@ -5,7 +5,7 @@ Cancelling the future of such a call does not end the call, and asyncio has no w
 afterwards. So the loop of a worker gets its own run_in_executor(), which asyncio.to_thread() and
 getaddrinfo() use, too. It changes nothing for tasks that no turn has started.
 
-A call that goes on after its cancellation is a stray. It may hold a thread or a lock for ever.
+A call that goes on although no turn awaits it is a stray. It may hold a thread or a lock for ever.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import itertools
+import math
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
@@ -63,42 +64,58 @@ class Pool:
         self.executor, self.loop = executor, loop
         self.jobs: dict[Job, None] = {}  # the oldest first
         self.awaited: set[Job] = set()  # by turns that run
-        self.strays: dict[Job, float] = {}  # each with the time from which it counts as hung
+        self.strays: dict[Job, float] = {}  # each with the time from which it alone is a hang
         self.moved = 0.0  # when a call has last returned, or was seen to run for a turn
+        self.changed = 0.0  # when the strays have last changed
+        self.is_wanted = False  # by a turn, since then
+        self.patience = 0.0  # of the last such turn
 
-    def add(self, job: Job) -> None:
+    def size(self) -> int | None:
+        """No executor tells its number of threads, but those of Python have this attribute."""
+        executor = self.executor or getattr(self.loop, "_default_executor", None)
+        return getattr(executor, "_max_workers", None)
+
+    def add(self, job: Job, patience: float) -> None:
         if not self.awaited:
             self.moved = self.loop.time()
         self.jobs[job] = None
         self.awaited.add(job)
+        self.is_wanted, self.patience = True, patience
 
-    def leave(self, job: Job, patience: float | None) -> None:
-        """No turn awaits the job any more. With a patience, it was cancelled."""
+    def leave(self, job: Job, seconds: float = math.inf) -> None:
+        """No turn awaits the job any more. It may go on for so long."""
+        now, count = self.loop.time(), len(self.strays)
         self.awaited.discard(job)
         if job.done():
             self.jobs.pop(job, None)
             self.strays.pop(job, None)
-            self.moved = self.moved if job.cancelled() else self.loop.time()
-        elif patience is not None:
-            self.strays.setdefault(job, self.loop.time() + patience)
+            self.moved = self.moved if job.cancelled() else now
+        else:
+            self.strays[job] = min(self.strays.get(job, math.inf), now + seconds)
+        if len(self.strays) != count:
+            self.changed, self.is_wanted = now, bool(self.awaited)
 
-    def prune(self) -> bool:
-        """Returns whether a call has returned that no turn awaited."""
-        ended = [job for job in self.jobs if job.done() and job not in self.awaited]
-        for job in ended:
-            self.leave(job, None)
-        return bool(ended)
+    def prune(self) -> None:
+        for job in [job for job in self.strays if job.done()]:
+            self.leave(job)
 
     def has_begun(self, job: Job) -> bool:
         """A pool of processes also calls the jobs in its own queue running."""
         unfinished = (each for each in self.jobs if not each.done())
-        return job.running() and job in itertools.islice(
-            unfinished, getattr(self.executor, "_max_workers", None))
+        return job.running() and job in itertools.islice(unfinished, self.size())
 
     def has_moved(self, seconds: float) -> bool:
         if any(map(self.has_begun, self.awaited)):
             self.moved = self.loop.time()
         return self.loop.time() - self.moved < seconds
 
+    def is_blocked(self) -> bool:
+        """Whether the same strays have had all threads for too long, while a turn wanted one."""
+        return (self.is_wanted and self.loop.time() - self.changed > self.patience
+                and sum(map(self.has_begun, self.strays)) == self.size())
+
     def has_old_stray(self) -> bool:
         return any(due < self.loop.time() for due in self.strays.values())
+
+    def cancelled_strays(self) -> list[Job]:
+        return [job for job, due in self.strays.items() if due < math.inf and not job.done()]

@@ -47,7 +47,7 @@ class Retry(Exception):
 def report_hang(turn: Turn | None) -> None:
     log.warning("%s. The worker begins no turn until that has ended",
                 f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
-                "Cancelled calls do not return, and may hold threads or locks")
+                "Calls that no turn awaits do not return, and may hold threads or locks")
 
 
 @functools.lru_cache(256)

@@ -29,6 +29,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import math
 import os
 import select
 import signal
@@ -321,17 +322,21 @@ class BaseActors:
             timer: asyncio.TimerHandle | None = None  # for the lease
             queuing: asyncio.TimerHandle | None = None
             jobs: dict[Job, Pool] = {}  # that it awaits
-            is_evicted = False
+            has_called = is_evicted = False
 
             def observe(executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
                 nonlocal queuing
                 pool = jobs[job] = pools.setdefault(executor, Pool(executor, loop))
 
                 def leave(_: object) -> None:
+                    nonlocal has_called
+                    has_called = has_called or not job.cancelled()
                     jobs.pop(job, None)
                     pool.leave(job, STRAY_LEASES * lease)
 
-                pool.add(job)
+                pool.add(job, HANG_LEASES * lease)
+                if not turn._token:  # a task has outlived its turn
+                    pool.leave(job)
                 future.add_done_callback(leave)
                 queuing = queuing or loop.call_later(lease / 4, queue, False)
 
@@ -344,13 +349,12 @@ class BaseActors:
                 waits = not any(job.done() or pool.has_begun(job) for job, pool in jobs.items())
                 queuing = loop.call_later(lease / 4, queue, waits)
                 pool = next(iter(jobs.values()))
-                is_blocked = waits and not pool.has_moved(HANG_LEASES * lease)
-                if is_blocked and pool.strays:
-                    set_hung(pool, True)
-                if waits and handle.is_draining() and turn._kind.tries > 1:
+                is_fresh = not has_called and not any(job.running() for job in jobs)
+                if (waits and (is_fresh or pool in hung) and handle.is_draining()
+                        and turn._kind.tries > 1):
                     is_evicted = True  # the message goes back, and keeps its try
                     limit.reschedule(loop.time())
-                elif (waits or has_waited) and not is_blocked:
+                elif pool.has_moved(HANG_LEASES * lease) if waits else has_waited:
                     with contextlib.suppress(OSError):
                         turn.extend(max((limit.when() or 0) - loop.time(), 0) + lease / 4)
 
@@ -392,7 +396,7 @@ class BaseActors:
                     if each:
                         each.cancel()
                 for job, pool in jobs.items():
-                    pool.leave(job, STRAY_LEASES * lease if limit.expired() else None)
+                    pool.leave(job, STRAY_LEASES * lease if limit.expired() else math.inf)
                 set_hung(turn, False)
                 turn._token = 0
                 if token in tokens:
@@ -418,8 +422,9 @@ class BaseActors:
             if is_sigterm_held():
                 wake.set()
             for pool in list(pools.values()):
-                is_blocked = not pool.prune() and pool in hung and bool(pool.strays)
-                set_hung(pool, is_blocked or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
+                pool.prune()
+                set_hung(pool, pool.is_blocked()
+                         or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
                 if not pool.jobs:
                     del pools[pool.executor]
             next_look = loop.call_later(POLL_MS / 1000, look)
@@ -433,7 +438,7 @@ class BaseActors:
                 wake.clear()
             # The process cannot exit before these calls return.
             next_look.cancel()
-            strays = [job for pool in pools.values() for job in pool.strays if not job.done()]
+            strays = [job for pool in pools.values() for job in pool.cancelled_strays()]
             if strays:
                 handle.set_hung(True)
                 step()
