@@ -19,6 +19,7 @@
 #include "fabric/daemon/watch.h"
 #include "fabric/journal/bases.h"
 #include "fabric/replica/packs.h"
+#include "shm/clock.h"
 
 #define PATH_BYTES (PATH_MAX + 64)
 /* The disk gets a pack in pieces, so that a flush of the journal waits for only a few. */
@@ -28,7 +29,7 @@
 /* One for each of the first three kinds of jobs, and two for missing packs. */
 #define KIND_LANES 3u
 #define LANES (KIND_LANES + 2)
-#define ROOM_LOOK_S 2
+#define ROOM_LOOK_NS PETAL_S(2)
 
 struct lane {
 	struct daemon_pack_files *files;
@@ -419,8 +420,8 @@ static void *thread_main(void *arg)
 			} else if (pthread_cond_timedwait(&lane->work, &f->lock,
 							  &next_look) != 0) {
 				room = watch_room(f, room);
-				clock_gettime(CLOCK_REALTIME, &next_look);
-				next_look.tv_sec += ROOM_LOOK_S;
+				next_look = petal_clock_timespec(
+					petal_clock_now_ns() + ROOM_LOOK_NS);
 			}
 			continue;
 		}
@@ -505,6 +506,7 @@ void daemon_pack_files_rang(struct daemon *d)
 int daemon_pack_files_open(struct daemon *d)
 {
 	struct daemon_pack_files *f = calloc(1, sizeof(*f));
+	pthread_condattr_t monotonic;
 	char path[PATH_BYTES];
 
 	if (f == NULL)
@@ -513,10 +515,13 @@ int daemon_pack_files_open(struct daemon *d)
 	f->journal = &d->node.journal;
 	pthread_mutex_init(&f->lock, NULL);
 	pthread_mutex_init(&f->mark_lock, NULL);
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
 	for (unsigned i = 0; i < LANES; i++) {
 		f->lanes[i].files = f;
-		pthread_cond_init(&f->lanes[i].work, NULL);
+		pthread_cond_init(&f->lanes[i].work, &monotonic);
 	}
+	pthread_condattr_destroy(&monotonic);
 	d->pack_files = f;
 	/* This start may have written the journal anew. */
 	if (access(path_of(f, 0, NULL, path), F_OK) == 0)
