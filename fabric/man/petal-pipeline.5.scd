@@ -291,8 +291,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	by the messages of these kinds. A process whose turn outlasts its lease by *silence_ms* is
 	killed and started again, once its other handles have stored their turns, unless the turn
 	returns before that. Of the asynchronous turns that block one thread, the last lease counts.
-	The same holds for work that survives the cancellation of its turn, such as a call in
-	Python's *asyncio.to_thread*().
+	The same holds for a worker that reports a hang, as one in Python does when calls in an
+	executor do not return.
 
 	The process gets only about a second during a stop, or while a kind has waiting messages and
 	finishes no turn, unless another turn of the same handle is within its lease and has not
