@@ -180,6 +180,8 @@ static bool is_worth_repeating(const json_t *request, int err,
  * Repeats a request until the ring has its state. Takes the reference to it.
  *
  * @begins: how often the change was begun before
+ *
+ * Return: 0; -EBUSY if the node that leaves is the primary; or another error after a sentence.
  */
 static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 		  json_t *request)
@@ -189,7 +191,7 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	uint64_t changed_ns = 0; /* waited_ns at the last new outcome */
 	char said[sizeof(r->node.error)] = "";
 	uint64_t say_ns = SAY_NS;
-	bool done = false;
+	bool is_copy = number(request, "to") != 0, done = false;
 	int err = 0;
 
 	do {
@@ -218,6 +220,8 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	} while (begins <= BEGINS_MAX &&
 		 (err == 0 || waited_ns < (begins == 0 ? BEGIN_NS : END_NS)));
 	json_decref(request);
+	if (err == -EBUSY && is_copy)
+		return err;
 	if (done) {
 		/* The next command at this host has to see the change, too. */
 		json_decref(
@@ -399,6 +403,29 @@ static json_t *move_request(const char *name, uint32_t from, uint32_t to)
 			 name, "from", (int)from, "to", (int)to);
 }
 
+/* A failover can undo the move, and make the node that leaves the primary. */
+static int move_copy(struct cli_reshape *r, const char *name, unsigned begins,
+		     uint32_t from, uint32_t to)
+{
+	for (unsigned i = 0; i < BEGINS_MAX; i++) {
+		int err = insist(r, name, begins, move_request(name, from, to));
+		json_t *ring;
+
+		if (err != -EBUSY)
+			return err;
+		ring = cli_ask_ring(&r->node, name);
+		err = ring == NULL
+			      ? 0
+			      : cli_reshape_primary(
+					r, name, other_member(r, ring, from));
+		json_decref(ring);
+		if (err < 0)
+			return err;
+	}
+	return tell(name, "node '%s' has become the primary again and again",
+		    cli_reshape_name(r, from));
+}
+
 int cli_reshape_replace(struct cli_reshape *r, const char *name, uint32_t from,
 			uint32_t to)
 {
@@ -411,7 +438,7 @@ int cli_reshape_replace(struct cli_reshape *r, const char *name, uint32_t from,
 	/* A restart may have cost the answer, or moved the primary. "ring-move" follows it. */
 	if (err < 0 && err != -PETAL_ENOTPRIMARY && r->node.fd >= 0)
 		return tell(name, "%s", reason(r, err));
-	return insist(r, name, 1, move_request(name, from, to));
+	return move_copy(r, name, 1, from, to);
 }
 
 int cli_reshape_copy(struct cli_reshape *r, const char *name, uint32_t from,
@@ -428,6 +455,6 @@ int cli_reshape_copy(struct cli_reshape *r, const char *name, uint32_t from,
 		err = cli_reshape_primary(r, name, other_member(r, ring, from));
 	json_decref(ring);
 	if (err == 0)
-		err = insist(r, name, has_begun, move_request(name, from, to));
+		err = move_copy(r, name, has_begun, from, to);
 	return err == 0 && leads ? cli_reshape_primary(r, name, to) : err;
 }

@@ -893,7 +893,7 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring.
 	- EINVAL: the size or a node cannot be used. The message says why.
 	- EAGAIN: the change has to wait, or is in progress. The message says why.
-	- EHOSTDOWN: a member is away, and the change needs all three.
+	- EHOSTDOWN: _to_ is away; or a member is, and the change needs all three.
 	- -5011: the disk of a member has failed.
 	- ENOMEM: a member has too little memory.
 	- ENOSPC, EMSGSIZE: the waiting messages are too many, or too long, for the smaller size.

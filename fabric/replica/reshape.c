@@ -944,6 +944,10 @@ int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 
 	if (leads(ring) && leaves < 0 && joins >= 0)
 		return check_copy(ring, (unsigned)joins, ret_why);
+	if (err == 0 && leaves >= 0 && joins < 0 && !ring->daemon->peers[to].up)
+		return refuse(ret_why, -EHOSTDOWN,
+			      "the new node '%s' is away: start it first",
+			      name_of(ring->daemon, to));
 	if (err == 0 && leaves == (int)ring->self)
 		return refuse(ret_why, -EBUSY,
 			      "node '%s' is the ring's primary: hand the ring "

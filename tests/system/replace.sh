@@ -2,7 +2,7 @@
 # Four nodes, a ring on three, a producer and a taker at work: a backup is lost
 # for good, and petal replace puts the fourth in its place. Then the primary is
 # killed: the two that are left must have all that was acknowledged. A second replacement outlasts
-# restarts of the new node and of the primary.
+# restarts of the new node and of the primary, which undo its first steps.
 #
 #   tests/system/replace.sh PETAL CLIENT SLOW_DISK
 
@@ -100,6 +100,10 @@ killed 1
 waits_for 'the petald'
 rm "$sandbox/$old.hangs"
 start 1
+# The former member returns, so the command has to begin again. An election may choose that member.
+await_primary "whole and $new in state" 1 "$second" "$new"
+waits_for "the new node 'n$old' is away"
+await_lead "$new"
 start "$old"
 wait "$replace_pid" || complain 'petal replace fails after the restarts'
 grep -q "node $old has replaced node $new since epoch [1-9]" "$sandbox/answer" ||
