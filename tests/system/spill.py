@@ -76,6 +76,17 @@ def have_same_packs():
     return all(first == other for other in others)
 
 
+def noted_packs(ring):
+    """Node 1's packs, once the log on disk names them all. Until then, it has their messages."""
+    def look():
+        paths, status = packs(1), led(ring)
+        return (status.get("on_disk", {}).get("packs") == len(paths) and have_same_packs()
+                and status["levels"]["disk2"] == status["levels"]["local"] and paths == packs(1)
+                and paths)
+
+    return until("the log names all packs", look)
+
+
 def all_packs_go():
     until("the packs are deleted", lambda: not any(packs(n) for n in NODES))
 
@@ -881,10 +892,8 @@ def counted():
         one.create("one", "two", size=1 << 20)
         put(one.queue("one"), range(1000))
         put(one.queue("two"), range(1000, 2000))
-        until("all members have the same packs", have_same_packs)
-        primary = led("tally")["primary"]
         has = {path: sorted(int(n) for n in re.findall(rb"(\d{8})\1{127}", path.read_bytes()))
-               for path in packs(primary)}
+               for path in noted_packs("tally")}
         # One pack has a successor, and the other one is the last of its queue.
         inner = next(path for path in has if 500 in has[path])
         last = max(has, key=has.get)
@@ -919,8 +928,7 @@ def gaps():
     source = ("--dir", ",".join(f"c/{n}" for n in NODES))
     with create("holed") as one:
         put(one.queue("holed"), range(3000))
-    until("all members have the same packs", have_same_packs)
-    deleted, damaged = packs(1)[-6], packs(1)[-3]
+    deleted, damaged = noted_packs("holed")[-6::3]
     saved = {path: path.read_bytes() for path in (deleted, damaged)}
     with nodes.all_down():
         for n in NODES:
@@ -1148,9 +1156,9 @@ def watched():
         put(one.queue("seen"), range(4000))
         assert 3000 < metric(primary, "petal_queue_disk_messages" + queue) <= 4000
         assert metric(primary, "petal_queue_disk_bytes" + queue) > 3 << 20
-        until("all members have the same packs", have_same_packs)
         # No member can repair this pack.
-        lost = [packs(n)[-2] for n in NODES]
+        pack = noted_packs("seen")[-2]
+        lost = [pathlib.Path(f"c/{n}", *pack.parts[2:]) for n in NODES]
         saved = lost[0].read_bytes()
         with nodes.all_down():
             for path in lost[:2]:
