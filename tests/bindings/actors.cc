@@ -19,6 +19,9 @@ using petalith::actors::Turn;
 		}                                                     \
 	} while (0)
 
+/* Longer than the two default pauses together. */
+constexpr auto retry_pause = 400ms;
+
 struct Counter {
 	long count = 10;
 
@@ -35,9 +38,7 @@ struct Counter {
 		if (method == "retry" && turn->tries == 1)
 			throw petalith::actors::Retry{};
 		if (method == "retry" && turn->tries == 2)
-			throw petalith::actors::Retry{
-				std::chrono::milliseconds(1)
-			};
+			throw petalith::actors::Retry{ retry_pause };
 		if (method == "typo")
 			throw petalith::actors::UnknownMethod{};
 		if (method == "later") {
@@ -106,7 +107,9 @@ try {
 			      shop.ask("counter/a", "typo");
 		      }) == "no worker knows the method 'typo'");
 		error_of(EINVAL, [&] { shop.send("no name", "get"); });
+		const auto start = std::chrono::steady_clock::now();
 		CHECK(shop.ask("counter/a", "retry") == "13");
+		CHECK(std::chrono::steady_clock::now() - start >= retry_pause);
 		shop.send("counter/a", "later");
 		await(shop, "18");
 		shop.send("counter/a", "fetch");

@@ -4,7 +4,10 @@
 use petalith::actors::{
     has_failed, Actor, Actors, Kind, Result, Retry, RetryAfter, Turn, UnknownMethod,
 };
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// Longer than the two default pauses together.
+const PAUSE: Duration = Duration::from_millis(400);
 
 #[derive(Default)]
 struct Counter(i64);
@@ -28,7 +31,7 @@ impl Actor for Counter {
                 panic!("100% wrong")
             }
             "retry" if turn.tries() == 1 => return Err(Retry.into()),
-            "retry" if turn.tries() == 2 => return Err(RetryAfter(Duration::ZERO).into()),
+            "retry" if turn.tries() == 2 => return Err(RetryAfter(PAUSE).into()),
             "typo" => return Err(UnknownMethod.into()),
             "later" => {
                 turn.timer("add", Duration::from_millis(1), "5");
@@ -74,7 +77,9 @@ fn main() -> std::io::Result<()> {
     let error = shop.ask("counter/a", "typo", "").unwrap_err();
     assert_eq!(error.to_string(), "no worker knows the method 'typo'");
     assert!(shop.ask("counter/a", "nul", "").is_err());
+    let start = Instant::now();
     assert_eq!(shop.ask("counter/a", "retry", "")?, b"3");
+    assert!(start.elapsed() >= PAUSE);
 
     shop.send("counter/a", "later", "")?;
     await_count(&mut shop, b"8")?;
