@@ -585,7 +585,8 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
 
         with pool, serving(Fan):
             try:
-                self.assertRaises(DeadLetterError, shop.ask(Fan, "a").out)
+                self.assertRaisesRegex(DeadLetterError, r"out\(\) has outlasted its lease",
+                                       shop.ask(Fan, "a").out)
             finally:
                 woken.set()
 
@@ -596,7 +597,7 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             pool = Pool(one, asyncio.get_running_loop())
             jobs = [one.submit(gate.read_text), one.submit(int)]
             for job in jobs:
-                pool.add(job, LIMIT_S)
+                pool.add(job, "kind/name", LIMIT_S)
             while not jobs[1].running():
                 await asyncio.sleep(0.001)
             have_begun = list(map(pool.has_begun, jobs))

@@ -200,10 +200,10 @@ class Lazy(Actor, lease=1000):
 Actors("shop").serve(Lazy)
 """
 STRAY = """
-import asyncio, concurrent.futures, contextlib, os, time
+import asyncio, concurrent.futures, contextlib, os, threading, time
 from petalith.actors import Actor, Actors
 
-pool = concurrent.futures.ThreadPoolExecutor(1)
+pool, lock = concurrent.futures.ThreadPoolExecutor(1), threading.Lock()
 
 class Stray(Actor, lease=0.2, tries=1000):
     async def hang(self, how):
@@ -213,6 +213,7 @@ class Stray(Actor, lease=0.2, tries=1000):
         loop, began = asyncio.get_running_loop(), asyncio.Event()
 
         def block():
+            lock.acquire(blocking=False)
             with open(how, "w") as file:
                 print(os.getpid(), file=file)
             loop.call_soon_threadsafe(began.set)
@@ -238,7 +239,14 @@ class Stray(Actor, lease=0.2, tries=1000):
     async def check(self):
         await asyncio.get_running_loop().run_in_executor(pool, int)
 
-Actors("shop").serve(Stray)
+class Needy(Actor, lease=1000):
+    async def need(self):
+        if lock.locked():
+            self.turn.extend(0.05)
+        await asyncio.to_thread(lambda: lock.acquire() and lock.release())
+        return os.getpid()
+
+Actors("shop").serve(Stray, Needy)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -580,6 +588,12 @@ class Run(unittest.TestCase):
                 shop.send("stray", how).check()
                 until(f"the process is killed after '{how}'", lambda: has_ended(pid))
                 shop.ask("stray", how).check()
+
+    def test_cancelled_call_that_holds_a_lock_makes_no_dead_letters_of_others(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        with self.running_script("exec python3 stray.py") as shop:
+            pid = self.stray(shop, "abandon")
+            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -249,8 +249,8 @@ static void kill_hung(struct warden *warden)
 			continue;
 		fprintf(stderr,
 			"petal run: process %d of worker '%s' has not ended a turn "
-			"or a turn's work in time, and is killed: a slow turn has to extend "
-			"its lease, or needs a longer one\n",
+			"or a turn's work in time, and is killed: a call that can hang "
+			"needs a timeout, and a slow turn a longer lease\n",
 			warden->owners[i]->pid, warden->worker->name);
 		warden->late_ns[i] = 0;
 		warden->has_killed = true;

@@ -104,6 +104,15 @@ static int conclude(struct petal_turn *turn, PyObject *results)
 	if (PyLong_Check(results))
 		return petal_turn_retry(turn,
 					PyLong_AsUnsignedLongLongMask(results));
+	if (PyUnicode_Check(
+		    results)) { /* the reason, if this try is the last */
+		const char *why = PyUnicode_AsUTF8AndSize(results, NULL);
+
+		if (why == NULL)
+			return fail_by_exception(turn);
+		petal_turn_fail(turn, "%s", why);
+		return -EAGAIN;
+	}
 	if (PyBytes_Check(results))
 		return petal_turn_fail(turn, "%s", PyBytes_AsString(results));
 	if (PyByteArray_Check(results)) {

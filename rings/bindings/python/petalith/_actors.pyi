@@ -29,7 +29,8 @@ class Handle:
             handle_and_check: tuple[Callable[..., Any], Callable[[str, bytes], bytearray | None]],
             /) -> None: ...
     # The results are (state or None, answer, actions); the text of a failure; or None: try again.
-    # A text in a bytearray leaves the message to newer workers.
+    # A text in a bytearray leaves the message to newer workers. Another try also follows an int,
+    # which is its pause, and a str, which is the dead letter's reason if no try is left.
     # An action is (ACTION_*, to, method, data, then, tag or delay_ns). The token ends here.
     def finish(self, token: int, results: object, /) -> None: ...
     def extend(self, token: int, for_ns: int, /) -> None: ...

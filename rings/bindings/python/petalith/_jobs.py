@@ -17,13 +17,19 @@ import math
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, NamedTuple
 
 Job = Future[Any]  # it is done when its call has returned, or can no longer begin
 
 # Gets each job of the present turn, with its executor and the future that the turn awaits.
 observer: ContextVar[Callable[[Executor | None, Job, asyncio.Future[Any]], None]] = ContextVar(
     "observer")
+
+
+class Stray(NamedTuple):
+    job: Job
+    actor: str
+    due: float  # from then on, it alone is a hang
 
 
 def run_job(job: Job, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -62,7 +68,7 @@ class Pool:
 
     def __init__(self, executor: Executor | None, loop: asyncio.AbstractEventLoop) -> None:
         self.executor, self.loop = executor, loop
-        self.jobs: dict[Job, None] = {}  # the oldest first
+        self.jobs: dict[Job, str] = {}  # each with its actor, the oldest first
         self.awaited: set[Job] = set()  # by turns that run
         self.strays: dict[Job, float] = {}  # each with the time from which it alone is a hang
         self.moved = 0.0  # when a call has last returned, or was seen to run for a turn
@@ -75,10 +81,10 @@ class Pool:
         executor = self.executor or getattr(self.loop, "_default_executor", None)
         return getattr(executor, "_max_workers", None)
 
-    def add(self, job: Job, patience: float) -> None:
+    def add(self, job: Job, actor: str, patience: float) -> None:
         if not self.awaited:
             self.moved = self.loop.time()
-        self.jobs[job] = None
+        self.jobs[job] = actor
         self.awaited.add(job)
         self.is_wanted, self.patience = True, patience
 
@@ -117,5 +123,6 @@ class Pool:
     def has_old_stray(self) -> bool:
         return any(due < self.loop.time() for due in self.strays.values())
 
-    def cancelled_strays(self) -> list[Job]:
-        return [job for job, due in self.strays.items() if due < math.inf and not job.done()]
+    def cancelled_strays(self) -> list[Stray]:
+        return [Stray(job, self.jobs[job], due) for job, due in self.strays.items()
+                if due < math.inf and not job.done()]

@@ -9,7 +9,7 @@ import inspect
 import logging
 import time
 import traceback
-from collections.abc import Callable, MutableMapping, MutableSequence, MutableSet
+from collections.abc import Awaitable, Callable, MutableMapping, MutableSequence, MutableSet
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, ClassVar, TypeVar, overload
 
@@ -48,6 +48,11 @@ def report_hang(turn: Turn | None) -> None:
     log.warning("%s. The worker begins no turn until that has ended",
                 f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
                 "Calls that no turn awaits do not return, and may hold threads or locks")
+
+
+def report_stray(turn: Turn, owner: str) -> None:
+    log.warning("%s.%s() has outlasted its lease, perhaps because a cancelled call of %s holds a "
+                "lock: give each call a timeout", turn.actor, turn._method, owner)
 
 
 @functools.lru_cache(256)
@@ -408,3 +413,6 @@ class Turn:
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
                 self._method, fate, exc_info=error)
         return dump_error(error)
+
+
+Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop

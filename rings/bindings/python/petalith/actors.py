@@ -29,26 +29,24 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import math
 import os
 import select
-import signal
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._core import ClosedError
 from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
 from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
-from ._turns import (Actor, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address, kind_name,
-                     report_hang)
-from ._actors import ASK, LIST, READ, SEND, Handle, hold_sigterm, is_sigterm_held, release_sigterm
+from ._signals import POLL_MS, signals
+from ._turns import (Actor, Begun, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, address,
+                     kind_name)
+from ._actors import ASK, LIST, READ, SEND, Handle
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
-    from concurrent.futures import Executor
 
 __all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesReply",
            "ClosedError", "DeadLetterError", "Reply", "Retry", "Turn"]
@@ -56,16 +54,9 @@ __all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesRe
 A = TypeVar("A", bound=Actor)
 Stored = list[tuple[str, bytes, int]]
 Ended = list[tuple[int, int, bytes]]
-Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
 
 ONE = (1).to_bytes(8, sys.byteorder)  # for an eventfd
-POLL_MS = 500  # a signal that comes just before a sleep does not end it
-STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
-HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
-STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
-STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
 SPARE_THREADS = 32  # the most that asyncio's own executor has
-DEFAULT_HANDLERS = signal.SIG_DFL, signal.default_int_handler
 
 
 @contextlib.contextmanager
@@ -91,106 +82,6 @@ def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, s
         if error is signals.raised:
             raise
         return turn._fail(error)
-
-
-class Signals:
-    """While the main thread serves, SIGTERM and SIGINT stop the workers of all threads.
-
-    A second SIGINT ends the process. A second SIGTERM does not, because scripts and service
-    managers send one each for the same stop. A handler of the program stays in charge. If it raises
-    an exception, the turn that it interrupts uses up no try.
-
-    If only other threads serve, SIGTERM stops their workers, and then ends the process.
-    """
-
-    def __init__(self) -> None:
-        self.workers: dict[Handle, bool] = {}  # true for those of the main thread
-        self.replaced: dict[int, Any] = {}
-        self.has_stopped = False
-        self.raised: BaseException | None = None  # by a handler of the program
-        os.register_at_fork(after_in_child=self.forget)
-
-    def forget(self) -> None:
-        self.workers.clear()
-        self.restore(*self.replaced)
-
-    def restore(self, *numbers: int) -> None:
-        for number in numbers:
-            handler = self.replaced.pop(number, None)
-            if handler is not None and signal.getsignal(number) == self.handle:
-                signal.signal(number, handler)
-
-    def stop(self) -> None:
-        self.has_stopped = True
-        for handle in list(self.workers):
-            handle.stop()
-
-    def step(self, handle: Handle) -> bool:
-        if is_sigterm_held() and not handle.is_stopping():
-            self.stop()
-        return handle.step()
-
-    def handle(self, number: int, frame: object) -> None:
-        handler = self.replaced.get(number, signal.SIG_DFL)
-        if handler not in DEFAULT_HANDLERS:
-            try:
-                handler(number, frame)
-            except BaseException as error:
-                self.raised = error
-                self.stop()
-                raise
-        elif self.workers:
-            self.stop()
-            self.restore(signal.SIGINT)
-        else:  # the last worker was of another thread, which cannot restore a handler
-            signal.signal(number, self.replaced.pop(number, handler))
-            signal.raise_signal(number)
-
-    @contextlib.contextmanager
-    def stopping(self, handle: Handle) -> Iterator[None]:
-        is_main = self.workers[handle] = threading.current_thread() is threading.main_thread()
-        try:
-            for number in (signal.SIGTERM, signal.SIGINT) if is_main else ():
-                handler = signal.getsignal(number)
-                self.has_stopped = False
-                # A handler that has replaced ours may call it.
-                is_new = callable(handler) and number not in self.replaced
-                if is_new or handler in DEFAULT_HANDLERS:
-                    self.replaced[number] = handler
-                    signal.signal(number, self.handle)
-            hold_sigterm()
-            yield
-        finally:
-            self.workers.pop(handle, None)
-            others = list(self.workers.values())
-            if is_main and not any(others) and not (others and self.has_stopped):
-                self.restore(*self.replaced)
-            if self.workers:
-                hold_sigterm()
-            else:
-                release_sigterm()
-
-
-signals = Signals()
-
-
-@contextlib.contextmanager
-def outside(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
-    """Plain methods find no running loop, as in any other worker, and so can call asyncio.run().
-
-    Another thread would do that, too, but would cut them off from objects that belong to this one.
-    """
-    import asyncio
-    task = asyncio.current_task()
-    if task:
-        asyncio._leave_task(loop, task)
-    asyncio._set_running_loop(None)
-    try:
-        yield
-    finally:
-        asyncio._set_running_loop(loop)
-        if task:
-            asyncio._enter_task(loop, task)
 
 
 def module_of(kind: type[Actor] | str) -> str:
@@ -275,188 +166,8 @@ class BaseActors:
             handle.stop()
 
     async def _serve_async(self, handle: Handle, begun: Begun) -> None:
-        import asyncio
-        from ._jobs import Job, Pool, observer, track_jobs
-        loop, wake = asyncio.get_running_loop(), asyncio.Event()
-        tasks: dict[Turn, asyncio.Task[None]] = {}
-        waiting: set[Turn] = set()  # whose tasks have not begun
-        tokens: set[int] = set()  # of the turns that the library waits for
-        pools: dict[Executor | None, Pool] = {}
-        hung: set[Turn | Pool] = set()
-        stepped, server = loop.time(), asyncio.current_task()
-        cancels = server.cancelling() if server else 0
-
-        def step() -> bool:
-            nonlocal stepped
-            try:
-                with outside(loop):
-                    return signals.step(handle)
-            finally:
-                stepped = loop.time()
-                for turn, value in begun:
-                    spawn(turn, value)
-                begun.clear()
-
-        def catch_up() -> None:
-            """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
-            with contextlib.suppress(OSError):
-                step()
-            for turn in waiting:
-                with contextlib.suppress(OSError):
-                    turn.extend(turn._kind.lease)
-
-        def set_hung(work: Turn | Pool, is_hung: bool) -> None:
-            if is_hung == (work in hung):
-                return
-            if not hung:
-                report_hang(work if isinstance(work, Turn) else None)
-            hung.symmetric_difference_update([work])
-            handle.set_hung(bool(hung))
-            wake.set()
-
-        async def finish(turn: Turn, value: Any) -> None:
-            if turn not in tasks:  # an eager task factory has started it inside step()
-                await asyncio.sleep(0)
-            token, results = turn._token, None
-            lease = turn._kind.lease
-            timer: asyncio.TimerHandle | None = None  # for the lease
-            queuing: asyncio.TimerHandle | None = None
-            jobs: dict[Job, Pool] = {}  # that it awaits
-            has_called = is_evicted = False
-
-            def observe(executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
-                nonlocal queuing
-                pool = jobs[job] = pools.setdefault(executor, Pool(executor, loop))
-
-                def leave(_: object) -> None:
-                    nonlocal has_called
-                    has_called = has_called or not job.cancelled()
-                    jobs.pop(job, None)
-                    pool.leave(job, STRAY_LEASES * lease)
-
-                pool.add(job, HANG_LEASES * lease)
-                if not turn._token:  # a task has outlived its turn
-                    pool.leave(job)
-                future.add_done_callback(leave)
-                queuing = queuing or loop.call_later(lease / 4, queue, False)
-
-            def queue(has_waited: bool) -> None:
-                """The lease stands still while none of the turn's calls has got a thread."""
-                nonlocal queuing, is_evicted
-                queuing = None
-                if not jobs or not turn._token or limit.expired():
-                    return
-                waits = not any(job.done() or pool.has_begun(job) for job, pool in jobs.items())
-                queuing = loop.call_later(lease / 4, queue, waits)
-                pool = next(iter(jobs.values()))
-                is_fresh = not has_called and not any(job.running() for job in jobs)
-                if (waits and (is_fresh or pool in hung) and handle.is_draining()
-                        and turn._kind.tries > 1):
-                    is_evicted = True  # the message goes back, and keeps its try
-                    limit.reschedule(loop.time())
-                elif pool.has_moved(HANG_LEASES * lease) if waits else has_waited:
-                    with contextlib.suppress(OSError):
-                        turn.extend(max((limit.when() or 0) - loop.time(), 0) + lease / 4)
-
-            def renew(seconds: float) -> None:
-                nonlocal timer
-                timer = loop.call_later(seconds + HANG_LEASES * lease,
-                                        lambda: set_hung(turn, token in tokens))
-                with contextlib.suppress(OSError):
-                    if token in tokens:
-                        handle.extend(token, ns(seconds))
-
-            def allow(seconds: float) -> None:
-                """The lease has to outlast the limit, or a timeout would count as a crash."""
-                nonlocal timer
-                margin = min(seconds, lease) / 2
-                if timer:
-                    timer.cancel()
-                timer = loop.call_later(seconds - margin, renew, 2 * margin)
-                limit.reschedule(loop.time() + seconds)
-
-            observer.set(observe)
-            try:
-                async with asyncio.timeout(None) as limit:
-                    if loop.time() - stepped > STALL_S:
-                        catch_up()
-                    turn._on_extend = allow
-                    waiting.remove(turn)
-                    allow(lease)
-                    while isinstance(value, Awaitable):
-                        value = await value
-                    results = turn._succeed(value)
-            except Exception as error:
-                if limit.expired() and not is_evicted:
-                    turn._report_delay()
-                is_cut = limit.expired() or error is signals.raised
-                results = turn._fail(Retry() if is_cut else error)
-            finally:
-                for each in timer, queuing:
-                    if each:
-                        each.cancel()
-                for job, pool in jobs.items():
-                    pool.leave(job, STRAY_LEASES * lease if limit.expired() else math.inf)
-                set_hung(turn, False)
-                turn._token = 0
-                if token in tokens:
-                    tokens.remove(token)
-                    if server and server.cancelling() > cancels:
-                        handle.stop()
-                    handle.finish(token, results)
-                    wake.set()
-
-        def spawn(turn: Turn, value: Awaitable[Any]) -> None:
-            waiting.add(turn)
-            tokens.add(turn._token)
-            task = tasks[turn] = loop.create_task(finish(turn, value))
-            task.add_done_callback(lambda _: tasks.pop(turn))
-            if isinstance(value, Coroutine):
-                close = value.close
-                task.add_done_callback(lambda _: close())
-
-        next_look: asyncio.TimerHandle
-
-        def look() -> None:
-            nonlocal next_look
-            if is_sigterm_held():
-                wake.set()
-            for pool in list(pools.values()):
-                pool.prune()
-                set_hung(pool, pool.is_blocked()
-                         or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
-                if not pool.jobs:
-                    del pools[pool.executor]
-            next_look = loop.call_later(POLL_MS / 1000, look)
-
-        track_jobs(loop)
-        look()
-        loop.add_reader(handle.fileno(), wake.set)
-        try:
-            while not step():
-                await wake.wait()
-                wake.clear()
-            # The process cannot exit before these calls return.
-            next_look.cancel()
-            strays = [job for pool in pools.values() for job in pool.cancelled_strays()]
-            if strays:
-                handle.set_hung(True)
-                step()
-                await asyncio.wait(map(asyncio.wrap_future, strays), timeout=STOP_S)
-        except BaseException:
-            handle.stop()  # so that the turns go back, and use up no try
-            for token in tokens:
-                handle.finish(token, None)
-            raise
-        finally:
-            hung.clear()
-            handle.set_hung(False)
-            next_look.cancel()
-            tokens.clear()
-            loop.remove_reader(handle.fileno())
-            for turn, task in tasks.items():
-                turn._token = 0
-                task.cancel()
+        from ._tasks import Worker
+        await Worker(handle, begun).serve()
 
 
 class Actors(BaseActors):

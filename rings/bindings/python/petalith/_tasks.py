@@ -1,0 +1,258 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A worker on an event loop, which runs each turn of an async method as a task."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import os
+from collections.abc import Awaitable, Coroutine, Iterator
+from concurrent.futures import Executor
+from typing import Any
+
+from ._actors import Handle, is_sigterm_held
+from ._jobs import Job, Pool, Stray, observer, track_jobs
+from ._queuing import ns
+from ._signals import POLL_MS, signals
+from ._turns import Begun, Retry, Turn, report_hang, report_stray
+
+STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
+HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
+STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
+STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
+
+
+@contextlib.contextmanager
+def outside(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+    """Plain methods find no running loop, as in any other worker, and so can call asyncio.run().
+
+    Another thread would do that, too, but would cut them off from objects that belong to this one.
+    """
+    task = asyncio.current_task()
+    if task:
+        asyncio._leave_task(loop, task)
+    asyncio._set_running_loop(None)
+    try:
+        yield
+    finally:
+        asyncio._set_running_loop(loop)
+        if task:
+            asyncio._enter_task(loop, task)
+
+
+class Run:
+    """One try of an async method. It is cancelled at the end of its lease."""
+
+    def __init__(self, worker: Worker, turn: Turn) -> None:
+        self.worker, self.loop, self.turn = worker, worker.loop, turn
+        self.token, self.lease = turn._token, turn._kind.lease
+        self.limit = asyncio.timeout(None)
+        self.lease_timer: asyncio.TimerHandle | None = None
+        self.queue_timer: asyncio.TimerHandle | None = None
+        self.jobs: dict[Job, Pool] = {}  # that it awaits
+        self.has_called = self.is_evicted = False
+        self.rival: Stray | None = None  # it may hold a lock that this turn's calls need
+
+    def observe(self, executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
+        turn = self.turn
+        pool = self.jobs[job] = self.worker.pools.setdefault(executor, Pool(executor, self.loop))
+
+        def leave(_: object) -> None:
+            self.has_called = self.has_called or not job.cancelled()
+            self.jobs.pop(job, None)
+            pool.leave(job, STRAY_LEASES * self.lease)
+
+        if turn.tries + 1 >= turn._kind.tries > 1:
+            self.rival = self.worker.oldest_stray()
+        pool.add(job, turn.actor, HANG_LEASES * self.lease)
+        if not turn._token:  # a task has outlived its turn
+            pool.leave(job)
+        future.add_done_callback(leave)
+        self.queue_timer = self.queue_timer or self.loop.call_later(self.lease / 4, self.queue)
+
+    def queue(self, has_waited: bool = False) -> None:
+        """The lease stands still while none of the turn's calls has got a thread."""
+        jobs, limit, lease = self.jobs, self.limit, self.lease
+        self.queue_timer = None
+        if not jobs or not self.turn._token or limit.expired():
+            return
+        waits = not any(job.done() or pool.has_begun(job) for job, pool in jobs.items())
+        self.queue_timer = self.loop.call_later(lease / 4, self.queue, waits)
+        pool = next(iter(jobs.values()))
+        is_fresh = not self.has_called and not any(job.running() for job in jobs)
+        if (waits and (is_fresh or pool in self.worker.hung) and self.worker.handle.is_draining()
+                and self.turn._kind.tries > 1):
+            self.is_evicted = True  # the message goes back, and keeps its try
+            limit.reschedule(self.loop.time())
+        elif pool.has_moved(HANG_LEASES * lease) if waits else has_waited:
+            with contextlib.suppress(OSError):
+                self.turn.extend(max((limit.when() or 0) - self.loop.time(), 0) + lease / 4)
+
+    def renew(self, seconds: float) -> None:
+        worker = self.worker
+        self.lease_timer = self.loop.call_later(
+            seconds + HANG_LEASES * self.lease,
+            lambda: worker.set_hung(self.turn, self.token in worker.tokens))
+        with contextlib.suppress(OSError):
+            if self.token in worker.tokens:
+                worker.handle.extend(self.token, ns(seconds))
+
+    def allow(self, seconds: float) -> None:
+        """The lease has to outlast the limit, or a timeout would count as a crash."""
+        margin = min(seconds, self.lease) / 2
+        if self.lease_timer:
+            self.lease_timer.cancel()
+        self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
+        self.limit.reschedule(self.loop.time() + seconds)
+
+    def time_out(self) -> object:
+        """Another actor's stray must not cost the last try, so that waits for a new process."""
+        turn, rival = self.turn, self.rival
+        if rival and rival.actor != turn.actor and not rival.job.done():
+            pause = rival.due - self.loop.time() + 2 * POLL_MS / 1000
+            report_stray(turn, rival.actor)
+            if pause > 0:
+                return turn._fail(Retry(after=pause))
+        else:
+            turn._report_delay()
+        turn._fail(Retry())
+        return f"{turn._method}() has outlasted its lease"
+
+    async def finish(self, value: Any) -> None:
+        worker, turn, results = self.worker, self.turn, None
+        if turn not in worker.tasks:  # an eager task factory has started it inside step()
+            await asyncio.sleep(0)
+        observer.set(self.observe)
+        try:
+            async with self.limit:
+                if self.loop.time() - worker.stepped > STALL_S:
+                    worker.catch_up()
+                turn._on_extend = self.allow
+                worker.waiting.remove(turn)
+                self.allow(self.lease)
+                while isinstance(value, Awaitable):
+                    value = await value
+                results = turn._succeed(value)
+        except Exception as error:
+            if self.limit.expired() and not self.is_evicted:
+                results = self.time_out()
+            else:
+                is_cut = self.limit.expired() or error is signals.raised
+                results = turn._fail(Retry() if is_cut else error)
+        finally:
+            for timer in self.lease_timer, self.queue_timer:
+                if timer:
+                    timer.cancel()
+            for job, pool in self.jobs.items():
+                pool.leave(job, STRAY_LEASES * self.lease if self.limit.expired() else math.inf)
+            worker.set_hung(turn, False)
+            turn._token, turn._on_extend = 0, None
+            worker.finish(self.token, results)
+
+
+class Worker:
+    def __init__(self, handle: Handle, begun: Begun) -> None:
+        self.handle, self.begun = handle, begun
+        self.loop, self.wake = asyncio.get_running_loop(), asyncio.Event()
+        self.tasks: dict[Turn, asyncio.Task[None]] = {}
+        self.waiting: set[Turn] = set()  # whose tasks have not begun
+        self.tokens: set[int] = set()  # of the turns that the library waits for
+        self.pools: dict[Executor | None, Pool] = {}
+        self.hung: set[Turn | Pool] = set()
+        self.stepped, self.server = self.loop.time(), asyncio.current_task()
+        self.cancels = self.server.cancelling() if self.server else 0
+        self.next_look: asyncio.TimerHandle
+
+    def step(self) -> bool:
+        try:
+            with outside(self.loop):
+                return signals.step(self.handle)
+        finally:
+            self.stepped = self.loop.time()
+            for turn, value in self.begun:
+                self.spawn(turn, value)
+            self.begun.clear()
+
+    def catch_up(self) -> None:
+        """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
+        with contextlib.suppress(OSError):
+            self.step()
+        for turn in self.waiting:
+            with contextlib.suppress(OSError):
+                turn.extend(turn._kind.lease)
+
+    def spawn(self, turn: Turn, value: Awaitable[Any]) -> None:
+        self.waiting.add(turn)
+        self.tokens.add(turn._token)
+        task = self.tasks[turn] = self.loop.create_task(Run(self, turn).finish(value))
+        task.add_done_callback(lambda _: self.tasks.pop(turn))
+        if isinstance(value, Coroutine):
+            close = value.close
+            task.add_done_callback(lambda _: close())
+
+    def finish(self, token: int, results: object) -> None:
+        if token not in self.tokens:
+            return
+        self.tokens.remove(token)
+        if self.server and self.server.cancelling() > self.cancels:
+            self.handle.stop()
+        self.handle.finish(token, results)
+        self.wake.set()
+
+    def set_hung(self, work: Turn | Pool, is_hung: bool) -> None:
+        if is_hung == (work in self.hung):
+            return
+        if not self.hung:
+            report_hang(work if isinstance(work, Turn) else None)
+        self.hung.symmetric_difference_update([work])
+        self.handle.set_hung(bool(self.hung))
+        self.wake.set()
+
+    def cancelled_strays(self) -> list[Stray]:
+        return [stray for pool in self.pools.values() for stray in pool.cancelled_strays()]
+
+    def oldest_stray(self) -> Stray | None:
+        return min(self.cancelled_strays(), key=lambda stray: stray.due, default=None)
+
+    def look(self) -> None:
+        if is_sigterm_held():
+            self.wake.set()
+        for pool in list(self.pools.values()):
+            pool.prune()
+            self.set_hung(pool, pool.is_blocked()
+                          or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
+            if not pool.jobs:
+                del self.pools[pool.executor]
+        self.next_look = self.loop.call_later(POLL_MS / 1000, self.look)
+
+    async def serve(self) -> None:
+        handle = self.handle
+        track_jobs(self.loop)
+        self.look()
+        self.loop.add_reader(handle.fileno(), self.wake.set)
+        try:
+            while not self.step():
+                await self.wake.wait()
+                self.wake.clear()
+            # The process cannot exit before these calls return.
+            self.next_look.cancel()
+            if strays := self.cancelled_strays():
+                handle.set_hung(True)
+                self.step()
+                await asyncio.wait([asyncio.wrap_future(stray.job) for stray in strays],
+                                   timeout=STOP_S)
+        except BaseException:
+            handle.stop()  # so that the turns go back, and use up no try
+            for token in self.tokens:
+                handle.finish(token, None)
+            raise
+        finally:
+            self.hung.clear()
+            handle.set_hung(False)
+            self.next_look.cancel()
+            self.tokens.clear()
+            self.loop.remove_reader(handle.fileno())
+            for turn, task in self.tasks.items():
+                turn._token = 0
+                task.cancel()
