@@ -52,7 +52,6 @@ class Run:
         self.queue_timer: asyncio.TimerHandle | None = None
         self.jobs: dict[Job, Pool] = {}  # that it awaits
         self.has_called = self.is_evicted = False
-        self.rival: Stray | None = None  # it may hold a lock that this turn's calls need
 
     def observe(self, executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
         turn = self.turn
@@ -63,8 +62,6 @@ class Run:
             self.jobs.pop(job, None)
             pool.leave(job, STRAY_LEASES * self.lease)
 
-        if turn.tries + 1 >= turn._kind.tries > 1:
-            self.rival = self.worker.oldest_stray()
         pool.add(job, turn.actor, HANG_LEASES * self.lease)
         if not turn._token:  # a task has outlived its turn
             pool.leave(job)
@@ -106,18 +103,22 @@ class Run:
         self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
         self.limit.reschedule(self.loop.time() + seconds)
 
-    def time_out(self) -> object:
-        """Another actor's stray must not cost the last try, so that waits for a new process."""
-        turn, rival = self.turn, self.rival
-        if rival and rival.actor != turn.actor and not rival.job.done():
-            pause = rival.due - self.loop.time() + 2 * POLL_MS / 1000
-            report_stray(turn, rival.actor)
-            if pause > 0:
-                return turn._fail(Retry(after=pause))
-        else:
-            turn._report_delay()
-        turn._fail(Retry())
-        return f"{turn._method}() has outlasted its lease"
+    async def outlast_stray(self) -> None:
+        """A stray may hold a lock, so a last try waits for its end, or for another process."""
+        worker, turn = self.worker, self.turn
+        stray = min(worker.cancelled_strays(), key=lambda stray: stray.due, default=None)
+        if not stray or self.loop.time() > (end := stray.due + 2 * POLL_MS / 1000):
+            return
+        # The message that has left it may hang each time, and must not keep its actor waiting.
+        if stray.actor == turn.actor and stray.job is not worker.charged:
+            worker.charged = stray.job
+            return
+        report_stray(turn, stray.actor)
+        while not stray.job.done() and self.loop.time() < end:
+            await asyncio.sleep(min(self.lease / 4, POLL_MS / 1000))
+            if worker.handle.is_draining():
+                raise Retry
+            turn.extend(self.lease)
 
     async def finish(self, value: Any) -> None:
         worker, turn, results = self.worker, self.turn, None
@@ -131,15 +132,17 @@ class Run:
                 turn._on_extend = self.allow
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
+                if turn.tries >= turn._kind.tries > 1:
+                    await self.outlast_stray()
                 while isinstance(value, Awaitable):
                     value = await value
                 results = turn._succeed(value)
         except Exception as error:
+            is_cut = self.limit.expired() or error is signals.raised
+            results = turn._fail(Retry() if is_cut else error)
             if self.limit.expired() and not self.is_evicted:
-                results = self.time_out()
-            else:
-                is_cut = self.limit.expired() or error is signals.raised
-                results = turn._fail(Retry() if is_cut else error)
+                turn._report_delay()
+                results = f"{turn._method}() has outlasted its lease"
         finally:
             for timer in self.lease_timer, self.queue_timer:
                 if timer:
@@ -160,6 +163,7 @@ class Worker:
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
+        self.charged: Job | None = None  # a stray that has cost its actor a last try
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -211,9 +215,6 @@ class Worker:
 
     def cancelled_strays(self) -> list[Stray]:
         return [stray for pool in self.pools.values() for stray in pool.cancelled_strays()]
-
-    def oldest_stray(self) -> Stray | None:
-        return min(self.cancelled_strays(), key=lambda stray: stray.due, default=None)
 
     def look(self) -> None:
         if is_sigterm_held():

@@ -51,8 +51,8 @@ def report_hang(turn: Turn | None) -> None:
 
 
 def report_stray(turn: Turn, owner: str) -> None:
-    log.warning("%s.%s() has outlasted its lease, perhaps because a cancelled call of %s holds a "
-                "lock: give each call a timeout", turn.actor, turn._method, owner)
+    log.warning("The last try of %s.%s() waits for a cancelled call of %s, which may hold a lock",
+                turn.actor, turn._method, owner)
 
 
 @functools.lru_cache(256)
