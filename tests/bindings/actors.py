@@ -522,43 +522,6 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         self.assertEqual([type(end) for end in ends], 4 * [DeadLetterError])
         self.assertEqual(list(runs.values()), 4 * [3])
 
-    async def test_last_try_waits_until_a_cancelled_call_returns(self):
-        lock, woken, waiting = threading.Lock(), threading.Event(), asyncio.Queue()
-
-        class Locked(Actor, lease=LIMIT_S, tries=2):
-            async def hang(self):
-                loop, began = asyncio.get_running_loop(), asyncio.Event()
-
-                def hold():
-                    with lock:
-                        loop.call_soon_threadsafe(began.set)
-                        woken.wait()
-
-                if not lock.locked():
-                    job = loop.run_in_executor(None, hold)
-                    await began.wait()
-                    job.cancel()
-                raise Retry
-
-            async def need(self):
-                if lock.locked():
-                    raise Retry
-                return self.turn.tries
-
-        self.enterContext(unittest.mock.patch(
-            "petalith._turns.log.warning", lambda _, actor, *__: waiting.put_nowait(actor)))
-        async with AsyncActors(RING, timeout=LIMIT_S) as desk:
-            served = asyncio.create_task(desk.serve(Locked))
-            try:
-                with self.assertRaises(DeadLetterError):
-                    await desk.ask(Locked, "a").hang()
-                asks = asyncio.gather(*(desk.ask(Locked, name).need() for name in "ab"))
-                self.assertEqual({await waiting.get() for _ in "ab"}, {"locked/a", "locked/b"})
-            finally:
-                woken.set()
-            self.assertEqual(await asks, [2, 2])
-        await served
-
     async def test_wait_for_a_thread_does_not_use_up_the_lease(self):
         loop, woken = asyncio.get_running_loop(), threading.Event()
         loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
@@ -634,7 +597,7 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
             pool = Pool(one, asyncio.get_running_loop())
             jobs = [one.submit(gate.read_text), one.submit(int)]
             for job in jobs:
-                pool.add(job, "kind/name", LIMIT_S)
+                pool.add(job, LIMIT_S)
             while not jobs[1].running():
                 await asyncio.sleep(0.001)
             have_begun = list(map(pool.has_begun, jobs))

@@ -201,7 +201,7 @@ Actors("shop").serve(Lazy)
 """
 STRAY = """
 import asyncio, concurrent.futures, contextlib, os, threading, time
-from petalith.actors import Actor, Actors
+from petalith.actors import Actor, Actors, Retry
 
 pool, lock = concurrent.futures.ThreadPoolExecutor(1), threading.Lock()
 
@@ -239,14 +239,20 @@ class Stray(Actor, lease=0.2, tries=1000):
     async def check(self):
         await asyncio.get_running_loop().run_in_executor(pool, int)
 
-class Needy(Actor, lease=1000):
+children = concurrent.futures.ProcessPoolExecutor(1)
+
+class Needy(Stray, lease=1, tries=5):
     async def need(self):
         if lock.locked():
-            self.turn.extend(0.05)
-        await asyncio.to_thread(lambda: lock.acquire() and lock.release())
+            raise Retry
         return os.getpid()
 
-Actors("shop").serve(Stray, Needy)
+class Parent(Actor, lease=1000, tries=2):
+    async def call(self, name, *arguments):
+        await asyncio.get_running_loop().run_in_executor(children, getattr(os, name), *arguments)
+        return self.turn.tries
+
+Actors("shop").serve(Stray, Needy, Parent)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -574,9 +580,9 @@ class Run(unittest.TestCase):
             pathlib.Path("woken").touch()
             self.assertEqual(shop.ask("counter", "a").add()[1], *started())
 
-    def stray(self, shop, how):
+    def stray(self, shop, how, kind="stray"):
         """Returns the process in which the work of a turn never ends."""
-        getattr(shop.send("stray", how), "swallow" if how == "swallow" else "hang")(how)
+        getattr(shop.send(kind, how), "swallow" if how == "swallow" else "hang")(how)
         path = pathlib.Path(how)
         return int(until("the work begins", lambda: path.exists() and path.read_text()))
 
@@ -592,8 +598,14 @@ class Run(unittest.TestCase):
     def test_cancelled_call_that_holds_a_lock_makes_no_dead_letters_of_others(self):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            pid = self.stray(shop, "abandon")
+            pid = self.stray(shop, "abandon", "needy")
             self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+
+    def test_process_with_a_broken_pool_is_replaced(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        with self.running_script("exec python3 stray.py") as shop:
+            self.assertRaises(DeadLetterError, shop.ask("parent", "a").call, "_exit", 1)
+            self.assertEqual(shop.ask("parent", "a").call("getpid"), 1)
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -17,19 +17,13 @@ import math
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
-from typing import Any, NamedTuple
+from typing import Any
 
 Job = Future[Any]  # it is done when its call has returned, or can no longer begin
 
 # Gets each job of the present turn, with its executor and the future that the turn awaits.
 observer: ContextVar[Callable[[Executor | None, Job, asyncio.Future[Any]], None]] = ContextVar(
     "observer")
-
-
-class Stray(NamedTuple):
-    job: Job
-    actor: str
-    due: float  # from then on, it alone is a hang
 
 
 def run_job(job: Job, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -68,9 +62,10 @@ class Pool:
 
     def __init__(self, executor: Executor | None, loop: asyncio.AbstractEventLoop) -> None:
         self.executor, self.loop = executor, loop
-        self.jobs: dict[Job, str] = {}  # each with its actor, the oldest first
+        self.jobs: dict[Job, None] = {}  # the oldest first
         self.awaited: set[Job] = set()  # by turns that run
         self.strays: dict[Job, float] = {}  # each with the time from which it alone is a hang
+        self.cancelled: dict[Job, float] = {}  # those strays that were cancelled, and when
         self.moved = 0.0  # when a call has last returned, or was seen to run for a turn
         self.changed = 0.0  # when the strays have last changed
         self.is_wanted = False  # by a turn, since then
@@ -81,10 +76,10 @@ class Pool:
         executor = self.executor or getattr(self.loop, "_default_executor", None)
         return getattr(executor, "_max_workers", None)
 
-    def add(self, job: Job, actor: str, patience: float) -> None:
+    def add(self, job: Job, patience: float) -> None:
         if not self.awaited:
             self.moved = self.loop.time()
-        self.jobs[job] = actor
+        self.jobs[job] = None
         self.awaited.add(job)
         self.is_wanted, self.patience = True, patience
 
@@ -95,9 +90,12 @@ class Pool:
         if job.done():
             self.jobs.pop(job, None)
             self.strays.pop(job, None)
+            self.cancelled.pop(job, None)
             self.moved = self.moved if job.cancelled() else now
         else:
             self.strays[job] = min(self.strays.get(job, math.inf), now + seconds)
+            if seconds < math.inf:
+                self.cancelled.setdefault(job, now)
         if len(self.strays) != count:
             self.changed, self.is_wanted = now, bool(self.awaited)
 
@@ -120,9 +118,11 @@ class Pool:
         return (self.is_wanted and self.loop.time() - self.changed > self.patience
                 and sum(map(self.has_begun, self.strays)) == self.size())
 
+    def hurry(self, seconds: float) -> None:
+        """The strays that were cancelled longer ago than that are a hang from now on."""
+        for job, since in self.cancelled.items():
+            if since + seconds < self.loop.time():
+                self.strays[job] = since
+
     def has_old_stray(self) -> bool:
         return any(due < self.loop.time() for due in self.strays.values())
-
-    def cancelled_strays(self) -> list[Stray]:
-        return [Stray(job, self.jobs[job], due) for job, due in self.strays.items()
-                if due < math.inf and not job.done()]

@@ -8,19 +8,22 @@ import contextlib
 import math
 import os
 from collections.abc import Awaitable, Coroutine, Iterator
-from concurrent.futures import Executor
+from concurrent.futures import BrokenExecutor, Executor
 from typing import Any
 
 from ._actors import Handle, is_sigterm_held
-from ._jobs import Job, Pool, Stray, observer, track_jobs
+from ._jobs import Job, Pool, observer, track_jobs
 from ._queuing import ns
 from ._signals import POLL_MS, signals
-from ._turns import Begun, Retry, Turn, report_hang, report_stray
+from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
+LAST_TRY_LEASES = 2  # or only so long, if a lock that it holds could make a dead letter
 STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
+
+Hang = Turn | Pool | BrokenExecutor
 
 
 @contextlib.contextmanager
@@ -62,7 +65,7 @@ class Run:
             self.jobs.pop(job, None)
             pool.leave(job, STRAY_LEASES * self.lease)
 
-        pool.add(job, turn.actor, HANG_LEASES * self.lease)
+        pool.add(job, HANG_LEASES * self.lease)
         if not turn._token:  # a task has outlived its turn
             pool.leave(job)
         future.add_done_callback(leave)
@@ -103,25 +106,8 @@ class Run:
         self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
         self.limit.reschedule(self.loop.time() + seconds)
 
-    async def outlast_stray(self) -> None:
-        """A stray may hold a lock, so a last try waits for its end, or for another process."""
-        worker, turn = self.worker, self.turn
-        stray = min(worker.cancelled_strays(), key=lambda stray: stray.due, default=None)
-        if not stray or self.loop.time() > (end := stray.due + 2 * POLL_MS / 1000):
-            return
-        # The message that has left it may hang each time, and must not keep its actor waiting.
-        if stray.actor == turn.actor and stray.job is not worker.charged:
-            worker.charged = stray.job
-            return
-        report_stray(turn, stray.actor)
-        while not stray.job.done() and self.loop.time() < end:
-            await asyncio.sleep(min(self.lease / 4, POLL_MS / 1000))
-            if worker.handle.is_draining():
-                raise Retry
-            turn.extend(self.lease)
-
     async def finish(self, value: Any) -> None:
-        worker, turn, results = self.worker, self.turn, None
+        worker, turn, results, broken = self.worker, self.turn, None, None
         if turn not in worker.tasks:  # an eager task factory has started it inside step()
             await asyncio.sleep(0)
         observer.set(self.observe)
@@ -132,13 +118,17 @@ class Run:
                 turn._on_extend = self.allow
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
-                if turn.tries >= turn._kind.tries > 1:
-                    await self.outlast_stray()
+                if turn.tries >= turn._kind.tries > 1 and worker.is_replaceable:
+                    worker.check_pools(LAST_TRY_LEASES * self.lease)
+                    if worker.hung:
+                        raise Retry  # which costs no try now
                 while isinstance(value, Awaitable):
                     value = await value
                 results = turn._succeed(value)
         except Exception as error:
-            is_cut = self.limit.expired() or error is signals.raised
+            if isinstance(error, BrokenExecutor) and worker.is_replaceable:
+                broken = error
+            is_cut = self.limit.expired() or error is signals.raised or broken
             results = turn._fail(Retry() if is_cut else error)
             if self.limit.expired() and not self.is_evicted:
                 turn._report_delay()
@@ -152,6 +142,8 @@ class Run:
             worker.set_hung(turn, False)
             turn._token, turn._on_extend = 0, None
             worker.finish(self.token, results)
+            if broken:  # only now, so that a message that kills a pool's child uses up its tries
+                worker.set_hung(broken, True)
 
 
 class Worker:
@@ -162,8 +154,8 @@ class Worker:
         self.waiting: set[Turn] = set()  # whose tasks have not begun
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
-        self.hung: set[Turn | Pool] = set()
-        self.charged: Job | None = None  # a stray that has cost its actor a last try
+        self.hung: set[Hang] = set()
+        self.is_replaceable = "PETAL_WATCH" in os.environ  # by petal run
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -204,27 +196,27 @@ class Worker:
         self.handle.finish(token, results)
         self.wake.set()
 
-    def set_hung(self, work: Turn | Pool, is_hung: bool) -> None:
+    def set_hung(self, work: Hang, is_hung: bool) -> None:
         if is_hung == (work in self.hung):
             return
         if not self.hung:
-            report_hang(work if isinstance(work, Turn) else None)
+            report_hang(work if isinstance(work, Turn | BrokenExecutor) else None)
         self.hung.symmetric_difference_update([work])
         self.handle.set_hung(bool(self.hung))
         self.wake.set()
 
-    def cancelled_strays(self) -> list[Stray]:
-        return [stray for pool in self.pools.values() for stray in pool.cancelled_strays()]
+    def check_pools(self, patience: float = math.inf) -> None:
+        for pool in list(self.pools.values()):
+            pool.prune()
+            pool.hurry(patience)
+            self.set_hung(pool, pool.is_blocked() or (self.is_replaceable and pool.has_old_stray()))
+            if not pool.jobs:
+                del self.pools[pool.executor]
 
     def look(self) -> None:
         if is_sigterm_held():
             self.wake.set()
-        for pool in list(self.pools.values()):
-            pool.prune()
-            self.set_hung(pool, pool.is_blocked()
-                          or ("PETAL_WATCH" in os.environ and pool.has_old_stray()))
-            if not pool.jobs:
-                del self.pools[pool.executor]
+        self.check_pools()
         self.next_look = self.loop.call_later(POLL_MS / 1000, self.look)
 
     async def serve(self) -> None:
@@ -238,11 +230,12 @@ class Worker:
                 self.wake.clear()
             # The process cannot exit before these calls return.
             self.next_look.cancel()
-            if strays := self.cancelled_strays():
+            strays = [job for pool in self.pools.values() for job in pool.cancelled
+                      if not job.done()]
+            if strays:
                 handle.set_hung(True)
                 self.step()
-                await asyncio.wait([asyncio.wrap_future(stray.job) for stray in strays],
-                                   timeout=STOP_S)
+                await asyncio.wait(map(asyncio.wrap_future, strays), timeout=STOP_S)
         except BaseException:
             handle.stop()  # so that the turns go back, and use up no try
             for token in self.tokens:

@@ -44,15 +44,13 @@ class Retry(Exception):
             self._after_ns = ns(after)
 
 
-def report_hang(turn: Turn | None) -> None:
+def report_hang(cause: Turn | Exception | None) -> None:
+    if isinstance(cause, Exception):
+        log.warning("An executor is broken, so the worker begins no more turns: %s", cause)
+        return
     log.warning("%s. The worker begins no turn until that has ended",
-                f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
+                f"{cause.actor}.{cause._method}() ignores its cancellation" if cause else
                 "Calls that no turn awaits do not return, and may hold threads or locks")
-
-
-def report_stray(turn: Turn, owner: str) -> None:
-    log.warning("The last try of %s.%s() waits for a cancelled call of %s, which may hold a lock",
-                turn.actor, turn._method, owner)
 
 
 @functools.lru_cache(256)
