@@ -252,6 +252,14 @@ class Parent(Actor, lease=1000, tries=2):
         await asyncio.get_running_loop().run_in_executor(children, getattr(os, name), *arguments)
         return self.turn.tries
 
+    async def group(self, *words):
+        async with asyncio.TaskGroup() as group:
+            return await group.create_task(self.call(*words))
+
+    def plain(self, name, *arguments):
+        children.submit(getattr(os, name), *arguments).result()
+        return self.turn.tries
+
 Actors("shop").serve(Stray, Needy, Parent)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
@@ -604,8 +612,10 @@ class Run(unittest.TestCase):
     def test_process_with_a_broken_pool_is_replaced(self):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            self.assertRaises(DeadLetterError, shop.ask("parent", "a").call, "_exit", 1)
-            self.assertEqual(shop.ask("parent", "a").call("getpid"), 1)
+            for how in "call", "group", "plain":
+                method = getattr(shop.ask("parent", "a"), how)
+                self.assertRaisesRegex(DeadLetterError, "2 workers died", method, "_exit", 1)
+                self.assertEqual(method("getpid"), 1)
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -6,24 +6,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import os
+import time
 from collections.abc import Awaitable, Coroutine, Iterator
-from concurrent.futures import BrokenExecutor, Executor
+from concurrent.futures import Executor
 from typing import Any
 
 from ._actors import Handle, is_sigterm_held
 from ._jobs import Job, Pool, observer, track_jobs
 from ._queuing import ns
 from ._signals import POLL_MS, signals
-from ._turns import Begun, Retry, Turn, report_hang
+from ._turns import Begun, Retry, Turn, is_replaceable, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
-LAST_TRY_LEASES = 2  # or only so long, if a lock that it holds could make a dead letter
 STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
-
-Hang = Turn | Pool | BrokenExecutor
 
 
 @contextlib.contextmanager
@@ -107,7 +104,7 @@ class Run:
         self.limit.reschedule(self.loop.time() + seconds)
 
     async def finish(self, value: Any) -> None:
-        worker, turn, results, broken = self.worker, self.turn, None, None
+        worker, turn, results = self.worker, self.turn, None
         if turn not in worker.tasks:  # an eager task factory has started it inside step()
             await asyncio.sleep(0)
         observer.set(self.observe)
@@ -118,17 +115,13 @@ class Run:
                 turn._on_extend = self.allow
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
-                if turn.tries >= turn._kind.tries > 1 and worker.is_replaceable:
-                    worker.check_pools(LAST_TRY_LEASES * self.lease)
-                    if worker.hung:
-                        raise Retry  # which costs no try now
+                if turn.tries >= turn._kind.tries > 1 and worker.refuses_last_try(self.lease):
+                    raise Retry  # which costs no try now
                 while isinstance(value, Awaitable):
                     value = await value
                 results = turn._succeed(value)
         except Exception as error:
-            if isinstance(error, BrokenExecutor) and worker.is_replaceable:
-                broken = error
-            is_cut = self.limit.expired() or error is signals.raised or broken
+            is_cut = self.limit.expired() or error is signals.raised
             results = turn._fail(Retry() if is_cut else error)
             if self.limit.expired() and not self.is_evicted:
                 turn._report_delay()
@@ -142,8 +135,6 @@ class Run:
             worker.set_hung(turn, False)
             turn._token, turn._on_extend = 0, None
             worker.finish(self.token, results)
-            if broken:  # only now, so that a message that kills a pool's child uses up its tries
-                worker.set_hung(broken, True)
 
 
 class Worker:
@@ -154,8 +145,7 @@ class Worker:
         self.waiting: set[Turn] = set()  # whose tasks have not begun
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
-        self.hung: set[Hang] = set()
-        self.is_replaceable = "PETAL_WATCH" in os.environ  # by petal run
+        self.hung: set[Turn | Pool] = set()
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -196,11 +186,11 @@ class Worker:
         self.handle.finish(token, results)
         self.wake.set()
 
-    def set_hung(self, work: Hang, is_hung: bool) -> None:
+    def set_hung(self, work: Turn | Pool, is_hung: bool) -> None:
         if is_hung == (work in self.hung):
             return
         if not self.hung:
-            report_hang(work if isinstance(work, Turn | BrokenExecutor) else None)
+            report_hang(work if isinstance(work, Turn) else None)
         self.hung.symmetric_difference_update([work])
         self.handle.set_hung(bool(self.hung))
         self.wake.set()
@@ -209,9 +199,16 @@ class Worker:
         for pool in list(self.pools.values()):
             pool.prune()
             pool.hurry(patience)
-            self.set_hung(pool, pool.is_blocked() or (self.is_replaceable and pool.has_old_stray()))
+            self.set_hung(pool, pool.is_blocked() or (is_replaceable() and pool.has_old_stray()))
             if not pool.jobs:
                 del self.pools[pool.executor]
+
+    def refuses_last_try(self, lease: float) -> bool:
+        """A stray's lock must make no dead letter. But a hang stops all kinds until turns end."""
+        soon = time.monotonic() + HANG_LEASES * lease
+        if is_replaceable() and all(turn._end < soon for turn in self.tasks if turn._token):
+            self.check_pools(lease)
+        return bool(self.hung)
 
     def look(self) -> None:
         if is_sigterm_held():

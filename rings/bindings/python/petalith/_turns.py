@@ -7,6 +7,8 @@ import copy
 import functools
 import inspect
 import logging
+import os
+import sys
 import time
 import traceback
 from collections.abc import Awaitable, Callable, MutableMapping, MutableSequence, MutableSet
@@ -44,12 +46,19 @@ class Retry(Exception):
             self._after_ns = ns(after)
 
 
-def report_hang(cause: Turn | Exception | None) -> None:
-    if isinstance(cause, Exception):
-        log.warning("An executor is broken, so the worker begins no more turns: %s", cause)
-        return
+def is_replaceable() -> bool:
+    """Whether petal run starts another process after this one."""
+    return "PETAL_WATCH" in os.environ
+
+
+def has_broken_executor(error: Exception) -> bool:
+    futures = sys.modules.get("concurrent.futures")
+    return bool(futures and ExceptionGroup("", [error]).subgroup(futures.BrokenExecutor))
+
+
+def report_hang(turn: Turn | None) -> None:
     log.warning("%s. The worker begins no turn until that has ended",
-                f"{cause.actor}.{cause._method}() ignores its cancellation" if cause else
+                f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
                 "Calls that no turn awaits do not return, and may hold threads or locks")
 
 
@@ -405,6 +414,11 @@ class Turn:
         if not method or (isinstance(error, TypeError) and self._arguments
                           and has_refused(method, self._arguments, error)):
             return refusal(self._kind.name, error)
+        # No call of that pool will work again. After a crash, the library finds the cause.
+        if is_replaceable() and has_broken_executor(error) and not self._handle.is_draining():
+            log.critical("%s.%s() has found its executor broken, so the process ends", self.actor,
+                         self._method, exc_info=error)
+            os._exit(1)
         fate = ("" if self.is_ask else " during a stop or a hang, and will run again"
                 if self._handle.is_draining() and self._kind.tries > 1
                 else ", and its message is a dead letter")
