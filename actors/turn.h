@@ -196,7 +196,8 @@ void petal_turn_delete(struct petal_turn *turn);
  * @after_ns: the pause; a longer one than 14 days is cut to that
  *
  * Without this call, -EAGAIN pauses for 50 ms, and then four times as long after each try, up to
- * 12.8 s. Either way the run counts as a try, and the actor's later messages wait.
+ * 12.8 s. Either way the run counts as a try, and the actor's later messages wait. While the handle
+ * is draining (actors/durable.h), the run does not count, and only a chosen pause applies.
  *
  * Return: -EAGAIN, which the handler returns.
  */

@@ -1141,7 +1141,9 @@ static void end_turn(struct petal_turn *turn, int result)
 		own->run = 0;
 	own->is_spent &= result != -ENOSYS;
 	if (is_cut_short(own, result)) {
-		give_back(own, 1, -ECANCELED);
+		bool has_pause = result == -EAGAIN && own->retry_ns != 0;
+
+		give_back(own, has_pause ? own->retry_ns : 1, -ECANCELED);
 		return;
 	}
 	if (own->lacks_memory && !own->is_spent) {

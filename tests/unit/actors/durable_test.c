@@ -2026,6 +2026,23 @@ TEST(again__pauses_longer_after_each_try_unless_the_handler_chooses)
 	end_of(&asked, 0);
 }
 
+TEST(again__keeps_its_chosen_pause_when_it_costs_no_try)
+{
+	struct member *worker = start_plain(1);
+
+	tell("cell/a", "park", "");
+	UNTIL(parked != NULL);
+	petal_durable_set_hung(worker->durable, true);
+	petal_turn_finish(parked, petal_turn_retry(parked, PETAL_S(9)));
+	petal_durable_set_hung(worker->durable, false);
+	parked = NULL;
+	pass(PETAL_S(8));
+	assert_null(parked);
+	UNTIL(parked != NULL);
+	assert_int_equal(parked->tries, 1);
+	petal_turn_finish(parked, 0);
+}
+
 TEST(again__keeps_its_tries_whatever_comes_between_them)
 {
 	const struct petal_kind newer = { .version = 1, .tries = 7 };
@@ -3539,6 +3556,7 @@ int main(int argc, char **argv)
 		CASE(result__whose_message_is_gone_is_freed_and_delays_no_stop),
 		CASE(message__with_one_try_that_hangs_its_worker_does_not_run_again),
 		CASE(again__pauses_longer_after_each_try_unless_the_handler_chooses),
+		CASE(again__keeps_its_chosen_pause_when_it_costs_no_try),
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_stops_its_worker_for_one_lease),
 		CASE(stop__ends_with_an_error_when_a_turn_is_never_finished),
