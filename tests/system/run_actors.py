@@ -239,28 +239,28 @@ class Stray(Actor, lease=0.2, tries=1000):
     async def check(self):
         await asyncio.get_running_loop().run_in_executor(pool, int)
 
-children = concurrent.futures.ProcessPoolExecutor(1)
+ended = asyncio.Event()
 
 class Needy(Stray, lease=1, tries=5):
+    def __init__(self):
+        if self.turn.tries == 5:
+            open("refused", "w").close()
+
     async def need(self):
         if lock.locked():
             raise Retry
         return os.getpid()
 
-class Parent(Actor, lease=1000, tries=2):
-    async def call(self, name, *arguments):
-        await asyncio.get_running_loop().run_in_executor(children, getattr(os, name), *arguments)
-        return self.turn.tries
+class Long(Actor, lease=1000):
+    async def run(self):
+        open("running", "w").close()
+        await ended.wait()
 
-    async def group(self, *words):
-        async with asyncio.TaskGroup() as group:
-            return await group.create_task(self.call(*words))
+    async def end(self):
+        ended.set()
+        return os.getpid()
 
-    def plain(self, name, *arguments):
-        children.submit(getattr(os, name), *arguments).result()
-        return self.turn.tries
-
-Actors("shop").serve(Stray, Needy, Parent)
+Actors("shop").serve(Stray, Needy, Long)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -609,13 +609,18 @@ class Run(unittest.TestCase):
             pid = self.stray(shop, "abandon", "needy")
             self.assertNotEqual(shop.ask("needy", "a").need(), pid)
 
-    def test_process_with_a_broken_pool_is_replaced(self):
+    def test_last_try_avoids_such_a_lock_without_a_pause_beside_a_long_turn(self):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            for how in "call", "group", "plain":
-                method = getattr(shop.ask("parent", "a"), how)
-                self.assertRaisesRegex(DeadLetterError, "2 workers died", method, "_exit", 1)
-                self.assertEqual(method("getpid"), 1)
+            pid = self.stray(shop, "abandon", "needy")
+            shop.send("long", "a").run()
+            until("the long turn runs", pathlib.Path("running").exists)
+            shop.send("needy", "a").need()
+            until("the last try is refused", pathlib.Path("refused").exists)
+            self.assertEqual(shop.ask("long", "b").end(), pid)
+            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+            dead = petal("take", "shop.pipeline", "dead")
+            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -118,11 +118,8 @@ class Pool:
         return (self.is_wanted and self.loop.time() - self.changed > self.patience
                 and sum(map(self.has_begun, self.strays)) == self.size())
 
-    def hurry(self, seconds: float) -> None:
-        """The strays that were cancelled longer ago than that are a hang from now on."""
-        for job, since in self.cancelled.items():
-            if since + seconds < self.loop.time():
-                self.strays[job] = since
+    def cancelled_before(self, time: float) -> list[Job]:
+        return [job for job, since in self.cancelled.items() if since < time and not job.done()]
 
     def has_old_stray(self) -> bool:
-        return any(due < self.loop.time() for due in self.strays.values())
+        return any(due <= self.loop.time() for due in self.strays.values())

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import os
 import time
 from collections.abc import Awaitable, Coroutine, Iterator
 from concurrent.futures import Executor
@@ -15,7 +16,7 @@ from ._actors import Handle, is_sigterm_held
 from ._jobs import Job, Pool, observer, track_jobs
 from ._queuing import ns
 from ._signals import POLL_MS, signals
-from ._turns import Begun, Retry, Turn, is_replaceable, report_hang
+from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
@@ -104,7 +105,7 @@ class Run:
         self.limit.reschedule(self.loop.time() + seconds)
 
     async def finish(self, value: Any) -> None:
-        worker, turn, results = self.worker, self.turn, None
+        worker, turn, results, is_free = self.worker, self.turn, None, False
         if turn not in worker.tasks:  # an eager task factory has started it inside step()
             await asyncio.sleep(0)
         observer.set(self.observe)
@@ -115,8 +116,9 @@ class Run:
                 turn._on_extend = self.allow
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
-                if turn.tries >= turn._kind.tries > 1 and worker.refuses_last_try(self.lease):
-                    raise Retry  # which costs no try now
+                if is_free := (turn.tries >= turn._kind.tries > 1
+                               and worker.refuses_last_try(self.lease)):
+                    raise Retry(after=None if worker.hung else self.lease)
                 while isinstance(value, Awaitable):
                     value = await value
                 results = turn._succeed(value)
@@ -134,7 +136,7 @@ class Run:
                 pool.leave(job, STRAY_LEASES * self.lease if self.limit.expired() else math.inf)
             worker.set_hung(turn, False)
             turn._token, turn._on_extend = 0, None
-            worker.finish(self.token, results)
+            worker.finish(self.token, results, is_free)
 
 
 class Worker:
@@ -146,6 +148,7 @@ class Worker:
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
+        self.is_replaceable = "PETAL_WATCH" in os.environ  # by petal run
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -177,13 +180,17 @@ class Worker:
             close = value.close
             task.add_done_callback(lambda _: close())
 
-    def finish(self, token: int, results: object) -> None:
+    def finish(self, token: int, results: object, is_free: bool) -> None:
         if token not in self.tokens:
             return
         self.tokens.remove(token)
         if self.server and self.server.cancelling() > self.cancels:
             self.handle.stop()
+        if is_free:  # a retry uses up no try during a hang, however brief
+            self.handle.set_hung(True)
         self.handle.finish(token, results)
+        if is_free:
+            self.handle.set_hung(bool(self.hung))
         self.wake.set()
 
     def set_hung(self, work: Turn | Pool, is_hung: bool) -> None:
@@ -195,20 +202,24 @@ class Worker:
         self.handle.set_hung(bool(self.hung))
         self.wake.set()
 
-    def check_pools(self, patience: float = math.inf) -> None:
+    def check_pools(self) -> None:
         for pool in list(self.pools.values()):
             pool.prune()
-            pool.hurry(patience)
-            self.set_hung(pool, pool.is_blocked() or (is_replaceable() and pool.has_old_stray()))
+            self.set_hung(pool, pool.is_blocked() or (self.is_replaceable and pool.has_old_stray()))
             if not pool.jobs:
                 del self.pools[pool.executor]
 
     def refuses_last_try(self, lease: float) -> bool:
-        """A stray's lock must make no dead letter. But a hang stops all kinds until turns end."""
+        """A stray may hold a lock, which must make no dead letter. So it becomes a hang at once."""
+        strays = [(pool, job) for pool in self.pools.values() if self.is_replaceable
+                  for job in pool.cancelled_before(self.loop.time() - lease)]
+        # Not beside a long turn, because a hung worker serves no kind until its turns have ended.
         soon = time.monotonic() + HANG_LEASES * lease
-        if is_replaceable() and all(turn._end < soon for turn in self.tasks if turn._token):
-            self.check_pools(lease)
-        return bool(self.hung)
+        if strays and all(turn._end < soon for turn in self.tasks if turn._token):
+            for pool, job in strays:
+                pool.leave(job, 0)
+            self.check_pools()
+        return bool(strays)
 
     def look(self) -> None:
         if is_sigterm_held():
@@ -227,8 +238,8 @@ class Worker:
                 self.wake.clear()
             # The process cannot exit before these calls return.
             self.next_look.cancel()
-            strays = [job for pool in self.pools.values() for job in pool.cancelled
-                      if not job.done()]
+            strays = [job for pool in self.pools.values()
+                      for job in pool.cancelled_before(math.inf)]
             if strays:
                 handle.set_hung(True)
                 self.step()

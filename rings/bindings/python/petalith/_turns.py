@@ -7,8 +7,6 @@ import copy
 import functools
 import inspect
 import logging
-import os
-import sys
 import time
 import traceback
 from collections.abc import Awaitable, Callable, MutableMapping, MutableSequence, MutableSet
@@ -44,16 +42,6 @@ class Retry(Exception):
         super().__init__(*args)
         if after is not None:
             self._after_ns = ns(after)
-
-
-def is_replaceable() -> bool:
-    """Whether petal run starts another process after this one."""
-    return "PETAL_WATCH" in os.environ
-
-
-def has_broken_executor(error: Exception) -> bool:
-    futures = sys.modules.get("concurrent.futures")
-    return bool(futures and ExceptionGroup("", [error]).subgroup(futures.BrokenExecutor))
 
 
 def report_hang(turn: Turn | None) -> None:
@@ -414,11 +402,6 @@ class Turn:
         if not method or (isinstance(error, TypeError) and self._arguments
                           and has_refused(method, self._arguments, error)):
             return refusal(self._kind.name, error)
-        # No call of that pool will work again. After a crash, the library finds the cause.
-        if is_replaceable() and has_broken_executor(error) and not self._handle.is_draining():
-            log.critical("%s.%s() has found its executor broken, so the process ends", self.actor,
-                         self._method, exc_info=error)
-            os._exit(1)
         fate = ("" if self.is_ask else " during a stop or a hang, and will run again"
                 if self._handle.is_draining() and self._kind.tries > 1
                 else ", and its message is a dead letter")
