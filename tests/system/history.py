@@ -4,6 +4,7 @@ import asyncio
 import base64
 import contextlib
 import datetime
+import glob
 import json
 import os
 import pathlib
@@ -84,7 +85,8 @@ def led(ring):
 
 
 def packs(n):
-    return sorted(pathlib.Path(f"c/{n}/packs").glob("*/*"))
+    """Path.glob() would fail on a folder that the node deletes meanwhile."""
+    return sorted(map(pathlib.Path, glob.glob(f"c/{n}/packs/*/*")))
 
 
 def delete(ring):

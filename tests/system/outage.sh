@@ -132,7 +132,7 @@ END
 }
 
 damaged_journal_is_named_and_filled_anew() {
-	local sequence at file
+	local sequence at file name
 	load bad
 	power_off
 	read -r sequence at < <(damage "$sandbox/2")
@@ -162,7 +162,11 @@ damaged_journal_is_named_and_filled_anew() {
 	start 3
 	drain bad 1 2 3
 	judge bad
-	all_are_in bad
+	# A ring that opens after the confirmation reports a loss of its own.
+	for name in bad over $(seq -f pair-%g 0 $((ROUNDS - 1))); do
+		all_are_in "$name"
+		ring=$name await 2 'r["state"] == "open"'
+	done
 	# The rings have lost messages below disk2, which the damaged journal may have.
 	[[ -e $sandbox/2/journal.damaged ]] || complain 'it is deleted before the loss is confirmed'
 	(inside timeout "$LOOK_S" "$petal" recover --confirm-loss --dir "$sandbox/2") \

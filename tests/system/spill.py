@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import glob
 import os
 import pathlib
 import random
@@ -65,7 +66,8 @@ def count(ring, key):
 
 
 def packs(n):
-    return sorted(pathlib.Path(f"c/{n}/packs").glob("*/*"))
+    """Path.glob() would fail on a folder that the node deletes meanwhile."""
+    return sorted(map(pathlib.Path, glob.glob(f"c/{n}/packs/*/*")))
 
 
 def have_same_packs():
