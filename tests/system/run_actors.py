@@ -239,28 +239,25 @@ class Stray(Actor, lease=0.2, tries=1000):
     async def check(self):
         await asyncio.get_running_loop().run_in_executor(pool, int)
 
-ended = asyncio.Event()
-
 class Needy(Stray, lease=1, tries=5):
-    def __init__(self):
-        if self.turn.tries == 5:
-            open("refused", "w").close()
-
     async def need(self):
         if lock.locked():
             raise Retry
         return os.getpid()
 
-class Long(Actor, lease=1000):
+class Hasty(Needy, lease=0.2):
+    pass
+
+class Long(Stray, lease=1000):
     async def run(self):
         open("running", "w").close()
-        await ended.wait()
+        while not os.path.exists("ended"):
+            await asyncio.sleep(0.02)
 
-    async def end(self):
-        ended.set()
+    def pid(self):
         return os.getpid()
 
-Actors("shop").serve(Stray, Needy, Long)
+Actors("shop").serve(Stray, Needy, Hasty, Long)
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -609,18 +606,30 @@ class Run(unittest.TestCase):
             pid = self.stray(shop, "abandon", "needy")
             self.assertNotEqual(shop.ask("needy", "a").need(), pid)
 
-    def test_last_try_avoids_such_a_lock_without_a_pause_beside_a_long_turn(self):
+    @contextlib.contextmanager
+    def refusing_beside_a_long_turn(self, kind):
         pathlib.Path("stray.py").write_text(STRAY)
         with self.running_script("exec python3 stray.py") as shop:
-            pid = self.stray(shop, "abandon", "needy")
+            pid = self.stray(shop, "abandon", "long")
             shop.send("long", "a").run()
             until("the long turn runs", pathlib.Path("running").exists)
-            shop.send("needy", "a").need()
-            until("the last try is refused", pathlib.Path("refused").exists)
-            self.assertEqual(shop.ask("long", "b").end(), pid)
-            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+            try:
+                shop.send(kind, "a").need()
+                until("the last try is refused", lambda: "last tries" in self.log.read_text())
+                yield shop, pid
+            finally:
+                pathlib.Path("ended").touch()
+            self.assertNotEqual(shop.ask(kind, "a").need(), pid)
             dead = petal("take", "shop.pipeline", "dead")
             self.assertEqual((dead.returncode, dead.stdout), (0, ""))
+
+    def test_last_try_avoids_a_lock_without_a_pause_beside_a_long_turn(self):
+        with self.refusing_beside_a_long_turn("needy") as (shop, pid):
+            self.assertEqual(shop.ask("long", "b").pid(), pid)
+
+    def test_long_turn_does_not_keep_a_last_try_from_a_lock_for_ever(self):
+        with self.refusing_beside_a_long_turn("hasty"):
+            until("the worker counts as hung", lambda: "begins no turn" in self.log.read_text())
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -16,7 +16,7 @@ from ._actors import Handle, is_sigterm_held
 from ._jobs import Job, Pool, observer, track_jobs
 from ._queuing import ns
 from ._signals import POLL_MS, signals
-from ._turns import Begun, Retry, Turn, report_hang
+from ._turns import Begun, Retry, Turn, report_hang, report_refusal
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
@@ -117,7 +117,7 @@ class Run:
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
                 if is_free := (turn.tries >= turn._kind.tries > 1
-                               and worker.refuses_last_try(self.lease)):
+                               and worker.refuses_last_try(turn)):
                     raise Retry(after=None if worker.hung else self.lease)
                 while isinstance(value, Awaitable):
                     value = await value
@@ -149,6 +149,7 @@ class Worker:
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
         self.is_replaceable = "PETAL_WATCH" in os.environ  # by petal run
+        self.refusing_since: float | None = None  # of last tries
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -208,18 +209,27 @@ class Worker:
             self.set_hung(pool, pool.is_blocked() or (self.is_replaceable and pool.has_old_stray()))
             if not pool.jobs:
                 del self.pools[pool.executor]
+        if not any(pool.cancelled for pool in self.pools.values()):
+            self.refusing_since = None
 
-    def refuses_last_try(self, lease: float) -> bool:
-        """A stray may hold a lock, which must make no dead letter. So it becomes a hang at once."""
+    def refuses_last_try(self, turn: Turn) -> bool:
+        """A stray may hold a lock, which must make no dead letter. So it becomes a hang early."""
+        now, lease = self.loop.time(), turn._kind.lease
         strays = [(pool, job) for pool in self.pools.values() if self.is_replaceable
-                  for job in pool.cancelled_before(self.loop.time() - lease)]
-        # Not beside a long turn, because a hung worker serves no kind until its turns have ended.
+                  for job in pool.cancelled_before(now - lease)]
+        if not strays:
+            return False
+        if self.refusing_since is None:
+            self.refusing_since = now
+            report_refusal(turn)
+        # A hung worker serves no kind until its turns have ended, so it first waits for a gap.
         soon = time.monotonic() + HANG_LEASES * lease
-        if strays and all(turn._end < soon for turn in self.tasks if turn._token):
+        if (all(other._end < soon for other in self.tasks if other._token)
+                or now > self.refusing_since + STRAY_LEASES * lease):
             for pool, job in strays:
                 pool.leave(job, 0)
             self.check_pools()
-        return bool(strays)
+        return True
 
     def look(self) -> None:
         if is_sigterm_held():

@@ -50,6 +50,11 @@ def report_hang(turn: Turn | None) -> None:
                 "Calls that no turn awaits do not return, and may hold threads or locks")
 
 
+def report_refusal(turn: Turn) -> None:
+    log.warning("A cancelled call has not returned, and may hold a lock, so the worker gives back "
+                "last tries such as that of %s.%s()", turn.actor, turn._method)
+
+
 @functools.lru_cache(256)
 def report_unknown(kind: str, text: str) -> None:
     log.warning("a message for %s waits for a newer worker, or for petal actors --reject: %s", kind,
