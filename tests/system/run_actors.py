@@ -619,17 +619,19 @@ class Run(unittest.TestCase):
                 yield shop, pid
             finally:
                 pathlib.Path("ended").touch()
-            self.assertNotEqual(shop.ask(kind, "a").need(), pid)
-            dead = petal("take", "shop.pipeline", "dead")
-            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
 
     def test_last_try_avoids_a_lock_without_a_pause_beside_a_long_turn(self):
         with self.refusing_beside_a_long_turn("needy") as (shop, pid):
             self.assertEqual(shop.ask("long", "b").pid(), pid)
+            pathlib.Path("ended").touch()
+            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+            dead = petal("take", "shop.pipeline", "dead")
+            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
 
-    def test_long_turn_does_not_keep_a_last_try_from_a_lock_for_ever(self):
-        with self.refusing_beside_a_long_turn("hasty"):
-            until("the worker counts as hung", lambda: "begins no turn" in self.log.read_text())
+    def test_last_try_runs_at_last_beside_a_long_turn_and_stops_no_other_kind(self):
+        with self.refusing_beside_a_long_turn("hasty") as (shop, pid):
+            self.assertRaises(DeadLetterError, shop.ask("hasty", "a").need)
+            self.assertEqual(shop.ask("long", "b").pid(), pid)
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

@@ -222,13 +222,13 @@ class Worker:
         if self.refusing_since is None:
             self.refusing_since = now
             report_refusal(turn)
-        # A hung worker serves no kind until its turns have ended, so it first waits for a gap.
+        # A hung worker serves no kind until its turns have ended, so a long turn forbids that.
         soon = time.monotonic() + HANG_LEASES * lease
-        if (all(other._end < soon for other in self.tasks if other._token)
-                or now > self.refusing_since + STRAY_LEASES * lease):
-            for pool, job in strays:
-                pool.leave(job, 0)
-            self.check_pools()
+        if any(other._end > soon for other in self.tasks if other._token):
+            return now < self.refusing_since + STRAY_LEASES * lease
+        for pool, job in strays:
+            pool.leave(job, 0)
+        self.check_pools()
         return True
 
     def look(self) -> None:
