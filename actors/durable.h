@@ -75,20 +75,13 @@ int petal_durable_serve(struct petal_durable *durable);
 void petal_durable_stop(struct petal_durable *durable);
 
 /**
- * petal_durable_is_draining() - whether the handle only finishes the turns that have begun
- *
- * That is so after petal_durable_stop(), while petal run prepares the end of the process, and while
- * the program reports a hang. If its kind has several tries, -EAGAIN then costs none, and a sent
- * message whose turn fails runs again later.
- */
-bool petal_durable_is_draining(const struct petal_durable *durable);
-
-/**
  * petal_durable_set_hung() - report whether asynchronous work has outlasted its lease
  *
- * Such work may hold a thread or a lock for which later turns would wait in vain. So the handle
- * begins no turn until the report is withdrawn, as if a handler had blocked its thread. petal run
- * replaces the process when its other turns have ended. Step after each call.
+ * Such work may hold a thread or a lock for which later turns would wait in vain. So petal run
+ * replaces the process when the turns that are running now have ended. Those may be long, or ask
+ * its other actors, so the handle keeps serving until then, unless another copy of the program has
+ * taken over. It begins no message's last try meanwhile, and no turn at all afterwards, until the
+ * report is withdrawn. Step after each call.
  */
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung);
 

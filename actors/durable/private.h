@@ -113,14 +113,15 @@ struct turn {
 	struct turn_tally tally;
 	uint32_t run; /* the token of its counted run; 0: none, or it was late */
 	uint64_t count_ns, counted_ns; /* the start and the end of that count */
-	bool has_tally;  /* the store has one under turn_tally_key() */
-	bool is_counted; /* the present run is in the tally */
-	bool is_shared;  /* as a shared one */
-	bool is_unknown; /* its handler has returned -ENOSYS */
-	bool has_begun;  /* its handler */
-	bool is_spent;   /* the only run that its kind allows has begun */
-	bool is_sent;    /* its commit is in flight */
-	bool is_late;    /* its handler was told that the lease has ended */
+	bool has_tally;      /* the store has one under turn_tally_key() */
+	bool is_counted;     /* the present run is in the tally */
+	bool is_shared;      /* as a shared one */
+	bool is_unknown;     /* its handler has returned -ENOSYS */
+	bool has_begun;      /* its handler */
+	bool is_spent;       /* the only run that its kind allows has begun */
+	bool is_sent;        /* its commit is in flight */
+	bool is_late;        /* its handler was told that the lease has ended */
+	bool is_provisional; /* see watch.h */
 
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
@@ -182,6 +183,7 @@ struct worker {
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
 	uint64_t hung_ns; /* since when the program reports a hang; 0: it does not */
+	bool has_provisional; /* turns, perhaps */
 	bool is_in_handler;
 	bool has_new_kind; /* which @watch does not show yet */
 	bool is_urgent; /* a change of a lease has to leave before the next handler */

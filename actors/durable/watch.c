@@ -40,7 +40,7 @@ static struct durable_watch *claim(int fd)
 			return NULL;
 		petal_store(&watch->due_ns, 0, PETAL_RELAXED);
 		petal_store(&watch->last_ns, 0, PETAL_RELAXED);
-		petal_store(&watch->is_busy, 0, PETAL_RELAXED);
+		petal_store(&watch->work, 0, PETAL_RELAXED);
 		petal_store(&watch->pid, (uint32_t)getpid(), PETAL_RELAXED);
 		return watch;
 	}

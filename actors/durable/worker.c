@@ -27,8 +27,8 @@
  * - A message hangs one replacement after the other, and is always the first in its queue. So a new
  *   worker delays a message whose lease has expired, and serves the backlog first. Older workers
  *   do not, because that would prolong the takeover from a lost host.
- * - Asynchronous work hangs, and the program reports it. The worker then begins no turn, and looks
- *   to its supervisor as if its thread were blocked.
+ * - Asynchronous work hangs, and the program reports it, or another handle of the command hangs.
+ *   The worker then begins only provisional turns (watch.h), and only while a protected one runs.
  * - A long turn keeps a suspect from being alone. After one lease, the suspect runs beside it. A
  *   death in such a shared run is not held against the suspect, but doubles its next wait. The
  *   worker begins no turn meanwhile, so the wait finally outlasts the long turns. A shared run that
@@ -1095,16 +1095,102 @@ static void finish_unknown(struct turn *turn)
 					       .done = judge_unknown });
 }
 
-static bool is_draining(const struct worker *worker)
+/* Stops and hangs. */
+
+static enum durable_order order_of(const struct petal_durable *durable)
 {
-	return worker->watch != NULL && petal_load(&worker->watch->is_draining,
-						   PETAL_SEQ_CST(DRAIN)) != 0;
+	const struct worker *worker = &durable->worker;
+	uint32_t order = worker->watch == NULL
+				 ? DURABLE_ORDER_NONE
+				 : petal_load(&worker->watch->order,
+					      PETAL_SEQ_CST(DRAIN));
+
+	if (order > DURABLE_ORDER_ABORT ||
+	    (durable->is_stopping && order != DURABLE_ORDER_ABORT))
+		return DURABLE_ORDER_DRAIN;
+	return order == DURABLE_ORDER_NONE && worker->hung_ns != 0
+		       ? DURABLE_ORDER_FINISH
+		       : order;
 }
 
-bool petal_durable_is_draining(const struct petal_durable *durable)
+static bool is_ending(const struct petal_durable *durable)
 {
-	return durable->is_stopping || durable->worker.hung_ns != 0 ||
-	       is_draining(&durable->worker);
+	return order_of(durable) != DURABLE_ORDER_NONE;
+}
+
+static bool runs_protected(const struct worker *worker)
+{
+	uint64_t now_ns = petal_clock_now_ns();
+	const struct turn *turn;
+
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		if (turn->stage == TURN_RUNNING && !turn->is_provisional &&
+		    turn->until_ns > now_ns)
+			return true;
+	}
+	return false;
+}
+
+static bool is_draining(const struct petal_durable *durable)
+{
+	enum durable_order order = order_of(durable);
+
+	if (order == DURABLE_ORDER_FINISH)
+		return !runs_protected(&durable->worker);
+	return order == DURABLE_ORDER_DRAIN || order == DURABLE_ORDER_ABORT;
+}
+
+/* Whether neither a timeout nor the death of the worker can make this run the message's last. */
+static bool can_be_provisional(const struct turn *turn)
+{
+	return turn->public.tries < turn->kind->settings.tries &&
+	       !is_suspect(turn);
+}
+
+/* Returns whether the message has gone back to wait for a healthy worker. */
+static bool withhold(struct turn *turn)
+{
+	if (can_be_provisional(turn) || !is_ending(turn->kind->durable))
+		return false;
+	give_back(turn,
+		  is_draining(turn->kind->durable)
+			  ? 1
+			  : spaced(turn, backoff_ns(turn)),
+		  -ECANCELED);
+	return true;
+}
+
+/* The end of a hang protects the provisional turns, and an abort ends their leases. */
+static void settle_provisional(struct petal_durable *durable)
+{
+	enum durable_order order = order_of(durable);
+	struct turn *turn;
+
+	if (!durable->worker.has_provisional ||
+	    (order != DURABLE_ORDER_NONE && order != DURABLE_ORDER_ABORT))
+		return;
+	durable->worker.has_provisional = false;
+	TAILQ_FOREACH(turn, &durable->worker.held, held)
+	{
+		if (order == DURABLE_ORDER_NONE)
+			turn->is_provisional = false;
+		if (!turn->is_provisional || turn->stage != TURN_RUNNING)
+			continue;
+		/* The process is killed before the next run begins. */
+		change_lease(turn, STORE_RELEASE,
+			     DURABLE_WATCH_ABORT_NS + MARGIN_NS, -ECANCELED);
+		turn->is_late = true;
+	}
+}
+
+bool petal_turn_is_spared(struct petal_turn *turn)
+{
+	const struct turn *own = turn_of(turn);
+	const struct petal_durable *durable = own->kind->durable;
+
+	return !own->is_spent && (own->is_provisional ? is_draining(durable)
+						      : is_ending(durable));
 }
 
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
@@ -1115,9 +1201,9 @@ void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
 }
 
 /* A program that stops closes what its handlers need. With one try, no run may be repeated. */
-static bool is_cut_short(const struct turn *turn, int result)
+static bool is_cut_short(struct turn *turn, int result)
 {
-	if (turn->is_spent || !petal_durable_is_draining(turn->kind->durable))
+	if (!petal_turn_is_spared(&turn->public))
 		return false;
 	if (result == -EAGAIN || result == -EINTR || result == -ENOSYS)
 		return true;
@@ -1350,6 +1436,8 @@ static void line_up(struct turn *turn)
 		TAILQ_INSERT_TAIL(&worker->ready, turn, link);
 		return;
 	}
+	if (withhold(turn))
+		return;
 	/* More suspects are likely to follow, so the next takes get one message each. */
 	turn->kind->cost_ns = 2 * TAKE_NS;
 	if (worker->suspect != NULL) {
@@ -1539,7 +1627,8 @@ static uint64_t take_more(struct petal_durable *durable, uint64_t now_ns)
 
 	for (struct kind *kind = durable->worker.kinds; kind != NULL;
 	     kind = kind->next) {
-		if (!kind->is_taking && kind->held < kind->settings.in_flight) {
+		if (!kind->is_taking && kind->held < kind->settings.in_flight &&
+		    (kind->settings.tries > 1 || !is_ending(durable))) {
 			if (now_ns >= kind->pause_ns)
 				take(kind);
 			else
@@ -1742,15 +1831,43 @@ static void show_begun(const struct worker *worker, const struct turn *turn)
 			    PETAL_RELAXED);
 }
 
-static void show_work(const struct worker *worker)
+/* The bits also cover the turns that may begin before the next call. */
+static uint32_t work_of(const struct petal_durable *durable)
 {
+	const struct worker *worker = &durable->worker;
+	uint32_t work = DURABLE_WORK_BUSY;
+	const struct turn *turn;
+
+	if (!is_ending(durable))
+		return TAILQ_EMPTY(&worker->held)
+			       ? 0
+			       : work | DURABLE_WORK_PROTECTED;
+	if (worker_is_idle(worker))
+		return 0;
+	if (worker->hung_ns != 0)
+		work |= DURABLE_WORK_HUNG;
+	if (runs_protected(worker) || awaits_orphans(worker))
+		work |= DURABLE_WORK_PROTECTED;
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		if (turn->is_provisional || turn->stage == TURN_READY)
+			work |= DURABLE_WORK_PROVISIONAL;
+		else if (turn->has_begun && turn->stage != TURN_RUNNING &&
+			 (!turn->is_sent || turn->run != 0))
+			work |= DURABLE_WORK_PROTECTED;
+	}
+	return work;
+}
+
+static void show_work(const struct petal_durable *durable)
+{
+	const struct worker *worker = &durable->worker;
+
 	if (worker->watch == NULL)
 		return;
 	petal_store(&worker->watch->last_ns, last_lease_ns(worker),
 		    PETAL_RELAXED);
-	petal_store(&worker->watch->is_busy,
-		    is_draining(worker) ? !worker_is_idle(worker)
-					: !TAILQ_EMPTY(&worker->held),
+	petal_store(&worker->watch->work, work_of(durable),
 		    PETAL_SEQ_CST(DRAIN));
 }
 
@@ -1794,6 +1911,9 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	turn->stage = TURN_RUNNING;
 	turn->has_begun = true;
 	turn->is_spent = kind->settings.tries == 1;
+	turn->is_provisional = is_ending(kind->durable) &&
+			       can_be_provisional(turn);
+	worker->has_provisional |= turn->is_provisional;
 	worker->begun++;
 	if (is_short(turn, now_ns))
 		renew(turn, now_ns);
@@ -1813,7 +1933,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 
 static bool takes_turns(const struct petal_durable *durable)
 {
-	return !petal_durable_is_draining(durable) && durable->failure == 0 &&
+	return !is_draining(durable) && durable->failure == 0 &&
 	       !awaits_orphans(&durable->worker);
 }
 
@@ -1860,6 +1980,8 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	       worker->counting == NULL && !is_held_up(worker, now_ns) &&
 	       (turn = TAILQ_FIRST(&worker->ready)) != NULL) {
 		TAILQ_REMOVE(&worker->ready, turn, link);
+		if (withhold(turn))
+			continue;
 		if (shared_losses(turn->kind) == 0 && !turn->is_counted) {
 			if (count_run(turn, now_ns))
 				worker->counting = turn;
@@ -1872,7 +1994,7 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 		commit_finished(worker);
 		durable_poll(durable, 0);
 		return_stale(durable, now_ns);
-		show_work(worker);
+		show_work(durable);
 		flush_ns = now_ns + FLUSH_NS;
 	}
 	return now_ns;
@@ -1910,7 +2032,8 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 		dismiss_suspect(worker);
 		return now_ns;
 	}
-	if (turn->stage == TURN_READY && !takes_turns(durable)) {
+	if (turn->stage == TURN_READY &&
+	    (is_ending(durable) || !takes_turns(durable))) {
 		give_back(turn, 1, -ECANCELED);
 		return now_ns;
 	}
@@ -1952,12 +2075,13 @@ uint64_t worker_step(struct petal_durable *durable)
 {
 	struct worker *worker = &durable->worker;
 	uint64_t now_ns, next_ns;
-	bool must_wait, is_awaiting;
+	bool must_wait, is_awaiting, was_ending = is_ending(durable);
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
 	show_kinds(worker);
-	show_work(worker);
+	settle_provisional(durable);
+	show_work(durable);
 	now_ns = run_ready(durable, petal_clock_now_ns());
 	if (now_ns >= worker->keep_ns)
 		keep_leases(worker, now_ns);
@@ -1969,7 +2093,7 @@ uint64_t worker_step(struct petal_durable *durable)
 	if (now_ns >= worker->postponed_ns)
 		TAILQ_CONCAT(&worker->finished, &worker->postponed, link);
 	commit_finished(worker);
-	show_work(worker);
+	show_work(durable);
 	next_ns = show_lease(worker, now_ns);
 	if (!TAILQ_EMPTY(&worker->postponed))
 		next_ns = sooner(next_ns, worker->postponed_ns);
@@ -1982,8 +2106,9 @@ uint64_t worker_step(struct petal_durable *durable)
 		next_ns = sooner(next_ns, now_ns + LOOK_NS);
 	else if (takes_turns(durable))
 		next_ns = sooner(next_ns, take_more(durable, now_ns));
-	else if (!durable->is_stopping && durable->failure == 0 &&
-		 worker->watch != NULL) /* The supervisor may end its drain. */
+	/* The supervisor may change its order. */
+	if (worker->watch != NULL && !durable->is_stopping &&
+	    durable->failure == 0 && (was_ending || is_ending(durable)))
 		next_ns = sooner(next_ns, now_ns + PAUSE_NS);
 	return sooner(next_ns, worker->keep_ns);
 }
@@ -2002,6 +2127,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	uint64_t now_ns = petal_clock_now_ns();
 	int err = 0;
 
+	settle_provisional(durable);
 	own->is_late |= now_ns > own->until_ns + MARGIN_NS;
 	if (!own->is_late)
 		err = extend(own, now_ns,
@@ -2013,7 +2139,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 			   with_margins(sooner(for_ns, LEASE_MAX_NS)));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
-	show_work(&durable->worker);
+	show_work(durable);
 	show_lease(&durable->worker, now_ns);
 	/* The handler keeps the thread, so the other messages must not wait for it. */
 	if (durable->worker.is_in_handler) {
@@ -2021,7 +2147,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		commit_finished(&durable->worker);
 		durable_poll(durable, 0);
 		give_way(durable);
-		show_work(&durable->worker);
+		show_work(durable);
 	}
 	durable_poll(durable, 0);
 	if (durable->is_due)

@@ -292,7 +292,9 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	killed and started again, once its other handles have stored their turns, unless the turn
 	returns before that. Of the asynchronous turns that block one thread, the last lease counts.
 	The same holds for a worker that reports a hang, as one in Python does when calls in an
-	executor do not return.
+	executor do not return. Until the restart, another copy of the command serves if *count*
+	allows one. Otherwise the hung command keeps serving, except for last tries, and the restart
+	may abort the turns that it has begun since the hang.
 
 	The process gets only about a second during a stop, or while a kind has waiting messages and
 	finishes no turn, unless another turn of the same handle is within its lease and has not

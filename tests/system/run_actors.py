@@ -200,7 +200,7 @@ class Lazy(Actor, lease=1000):
 Actors("shop").serve(Lazy)
 """
 STRAY = """
-import asyncio, concurrent.futures, contextlib, os, threading, time
+import asyncio, concurrent.futures, contextlib, os, sys, threading, time
 from petalith.actors import Actor, Actors, Retry
 
 pool, lock = concurrent.futures.ThreadPoolExecutor(1), threading.Lock()
@@ -245,19 +245,23 @@ class Needy(Stray, lease=1, tries=5):
             raise Retry
         return os.getpid()
 
-class Hasty(Needy, lease=0.2):
-    pass
+class Once(Actor, lease=1000, tries=1):
+    def note(self):
+        self.pid = os.getpid()
 
 class Long(Stray, lease=1000):
     async def run(self):
-        open("running", "w").close()
-        while not os.path.exists("ended"):
+        open(f"running-{self.turn.name}-{os.getpid()}", "w").close()
+        while not os.path.exists(f"ended-{self.turn.name}"):
             await asyncio.sleep(0.02)
+        self.ran = [os.getpid(), self.turn.tries]
 
     def pid(self):
         return os.getpid()
 
-Actors("shop").serve(Stray, Needy, Hasty, Long)
+if "thread" in sys.argv:
+    threading.Thread(target=Actors("shop").serve, args=[Long]).start()
+Actors("shop").serve(Stray, Needy, Once, *[Long] * ("thread" not in sys.argv))
 """
 # Its worker shows that a limit of petal run has passed, if it reaches that limit last.
 CLOCK = """
@@ -607,31 +611,62 @@ class Run(unittest.TestCase):
             self.assertNotEqual(shop.ask("needy", "a").need(), pid)
 
     @contextlib.contextmanager
-    def refusing_beside_a_long_turn(self, kind):
+    def hung_beside_a_long_turn(self, how, count="1", words=""):
         pathlib.Path("stray.py").write_text(STRAY)
-        with self.running_script("exec python3 stray.py") as shop:
-            pid = self.stray(shop, "abandon", "long")
-            shop.send("long", "a").run()
-            until("the long turn runs", pathlib.Path("running").exists)
+        # A second copy waits for the hang, so that the first one gets both messages.
+        script = (f"mkdir first || until [ -e {how} ]; do sleep 0.05; done\n"
+                  f"exec python3 stray.py {words}")
+        with self.running_script(script, count) as shop:
             try:
-                shop.send(kind, "a").need()
-                until("the last try is refused", lambda: "last tries" in self.log.read_text())
+                shop.send("long", "old").run()
+                until("the long turn runs", lambda: list(pathlib.Path().glob("running-*")))
+                pid = self.stray(shop, how, "long" if how == "abandon" else "stray")
+                if how == "abandon":
+                    shop.send("needy", "a").need()
+                until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
                 yield shop, pid
             finally:
-                pathlib.Path("ended").touch()
-
-    def test_last_try_avoids_a_lock_without_a_pause_beside_a_long_turn(self):
-        with self.refusing_beside_a_long_turn("needy") as (shop, pid):
-            self.assertEqual(shop.ask("long", "b").pid(), pid)
-            pathlib.Path("ended").touch()
-            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+                pathlib.Path("ended-old").touch()
+                pathlib.Path("ended-new").touch()
+            until("the process is replaced", lambda: has_ended(pid))
+            self.assertEqual(shop.state("long", "old"), {"ran": [pid, 1]})
+            shop.ask("needy", "a").need()
             dead = petal("take", "shop.pipeline", "dead")
             self.assertEqual((dead.returncode, dead.stdout), (0, ""))
 
-    def test_last_try_runs_at_last_beside_a_long_turn_and_stops_no_other_kind(self):
-        with self.refusing_beside_a_long_turn("hasty") as (shop, pid):
-            self.assertRaises(DeadLetterError, shop.ask("hasty", "a").need)
+    def test_hung_worker_without_a_successor_serves_all_but_last_tries(self):
+        with self.hung_beside_a_long_turn("abandon") as (shop, pid):
+            shop.send("once", "a").note()
             self.assertEqual(shop.ask("long", "b").pid(), pid)
+            pathlib.Path("ended-old").touch()
+            noted = until("the only try has run", lambda: shop.state("once", "a"))
+            self.assertNotEqual(noted["pid"], pid)
+
+    def test_hung_worker_is_replaced_although_long_turns_overlap(self):
+        with self.hung_beside_a_long_turn("swallow", words="thread") as (shop, pid):
+            self.assertEqual(shop.ask("needy", "b").need(), pid)
+            shop.send("long", "new").run()
+            until("the new turn runs", pathlib.Path(f"running-new-{pid}").exists)
+            pathlib.Path("ended-old").touch()
+            until("the process is replaced", lambda: has_ended(pid))
+            pathlib.Path("ended-new").touch()
+            state = until("the new turn is stored", lambda: shop.state("long", "new"))
+            self.assertEqual(state["ran"][1], 1)
+
+    def test_hung_worker_gets_a_successor_beside_its_long_turn(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.ask("once", "a").note()
+            until("only the successor serves",
+                  lambda: all(shop.ask("long", "b").pid() != pid for _ in range(50)))
+            self.assertFalse(has_ended(pid))
+
+    def test_hung_process_stops_no_other_one_of_its_command(self):
+        script = "python3 toiler.py toiler &\npython3 toiler.py other &\npython3 rogue.py"
+        with self.running_script(script) as shop, toiling(shop):
+            pid = shop.ask("other", "a").pid()
+            shop.send("rogue", "a").fail("hang")
+            until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
+            self.assertEqual(shop.ask("other", "a").pid(), pid)
 
     def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
         pathlib.Path("stray.py").write_text(STRAY)

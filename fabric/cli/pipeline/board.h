@@ -21,7 +21,7 @@
  * So who does that locks a byte of the board: the kernel forgets it with its process.
  * A warden (warden.h) takes that lock while it only finishes the turns of a failed command.
  * It takes a second lock once its command has begun to serve, one for each kind that the command
- * has begun to serve, and one while a turn is late.
+ * has begun to serve, one while a turn is late, and one while the command is healthy.
  *
  * Ordering:
  *    [POST]  post stores count (release) -> read loads count (acquire)
@@ -94,6 +94,13 @@ void cli_board_say_late(const struct cli_board *board, unsigned worker,
 
 /** cli_board_is_late() - whether another process at this place says so */
 bool cli_board_is_late(const struct cli_board *board, unsigned worker);
+
+/** cli_board_say_healthy() - whether this process watches a command that serves normally */
+void cli_board_say_healthy(const struct cli_board *board, unsigned worker,
+			   bool is_healthy);
+
+/** cli_board_is_healthy() - whether another process at this place says so */
+bool cli_board_is_healthy(const struct cli_board *board, unsigned worker);
 
 /**
  * cli_board_say_served() - this process has begun to serve a kind, until it ends

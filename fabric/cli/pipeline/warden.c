@@ -19,6 +19,8 @@
 #define TICK_NS PETAL_MS(250)
 #define STOP_LOOK_NS PETAL_MS(20)
 #define FOLLOW_NS PETAL_S(1) /* for the rest of the tree, after the servers */
+#define DRAIN_NS \
+	PETAL_MS(2250) /* for provisional turns; more than a default lease */
 #define SAY_NS PETAL_S(2)
 #define ASKED_MAX 256u
 
@@ -27,6 +29,7 @@ struct server {
 	int tie[2];    /* a pipe whose end kills it; -1: none */
 	bool is_late;  /* it came after the drain, so it never has a turn */
 	bool is_asked; /* to end */
+	bool is_killed;
 };
 
 struct warden {
@@ -36,6 +39,7 @@ struct warden {
 	int watch_fd;
 	struct durable_watch *slots;
 	struct server *owners[DURABLE_WATCH_SLOTS]; /* of the slots; NULL: none */
+	uint32_t work[DURABLE_WATCH_SLOTS]; /* of the slots that have owners */
 	uint64_t late_ns[DURABLE_WATCH_SLOTS];
 	bool hangs[DURABLE_WATCH_SLOTS];            /* as of the last tick */
 	struct server servers[DURABLE_WATCH_SLOTS]; /* that live */
@@ -50,10 +54,13 @@ struct warden {
 	bool is_told_to_end;
 	bool is_drained; /* all servers that may have a turn are known */
 	bool has_failed; /* the stop began with a hang, or with the child's end */
+	bool has_hung;   /* it began with a hang */
+	bool is_serving; /* provisional turns may begin */
 	bool has_killed;
-	bool is_hurried;          /* since the last tick */
-	uint64_t idle_ns;         /* in a stop, since the last turn */
-	uint64_t busy_ns;         /* with turns after a failure */
+	bool is_hurried;   /* since the last tick */
+	uint64_t idle_ns;  /* in a stop, since the last turn */
+	uint64_t busy_ns;  /* with turns after a failure */
+	uint64_t drain_ns; /* with only provisional turns, and no healthy copy */
 	uint64_t follow_ns;       /* what is left of FOLLOW_NS */
 	pid_t awaited[ASKED_MAX]; /* the child; after its end, the orphans */
 	unsigned awaited_count;
@@ -160,11 +167,12 @@ static bool find_servers(struct warden *warden)
 		warden->servers[i] = warden->servers[--warden->server_count];
 	}
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
-		bool has_work = petal_load(&warden->slots[i].is_busy,
-					   PETAL_SEQ_CST(DRAIN)) != 0;
+		uint32_t work = petal_load(&warden->slots[i].work,
+					   PETAL_SEQ_CST(DRAIN));
 
 		warden->owners[i] = server_at(warden, i);
-		is_busy |= has_work && warden->owners[i] != NULL;
+		warden->work[i] = warden->owners[i] != NULL ? work : 0;
+		is_busy |= warden->work[i] != 0;
 	}
 	return is_busy;
 }
@@ -178,6 +186,54 @@ static bool awaits_servers(const struct warden *warden)
 	return false;
 }
 
+static bool has_work(const struct warden *warden, unsigned slot, uint32_t work)
+{
+	return (warden->work[slot] & work) != 0 && !warden->hangs[slot];
+}
+
+static unsigned count_work(const struct warden *warden, uint32_t work)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
+		count += has_work(warden, i, work);
+	return count;
+}
+
+/* Whether messages would wait for the restart of this command after its hang. */
+static bool is_needed(const struct warden *warden)
+{
+	return warden->has_hung && !warden->is_told_to_end &&
+	       !cli_board_is_healthy(warden->board, warden->place);
+}
+
+static void give_orders(struct warden *warden)
+{
+	unsigned protected = count_work(warden, DURABLE_WORK_PROTECTED);
+	enum durable_order order = DURABLE_ORDER_DRAIN;
+
+	if (!warden->is_stopping)
+		order = DURABLE_ORDER_NONE;
+	else if (warden->drain_ns >= DRAIN_NS)
+		order = DURABLE_ORDER_ABORT;
+	else if (protected > 0 && is_needed(warden))
+		order = DURABLE_ORDER_SERVE;
+	warden->is_serving = order == DURABLE_ORDER_SERVE;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		bool is_last = warden->is_serving && protected == 1 &&
+			       has_work(warden, i, DURABLE_WORK_PROTECTED);
+
+		petal_store(&warden->slots[i].order,
+			    is_last ? DURABLE_ORDER_FINISH : order,
+			    PETAL_SEQ_CST(DRAIN));
+	}
+	if (warden->is_stopping && !warden->is_serving)
+		return;
+	warden->is_drained = false;
+	for (unsigned i = 0; i < warden->server_count; i++)
+		warden->servers[i].is_late = false;
+}
+
 static void drain(struct warden *warden, bool has_failed)
 {
 	if (warden->is_stopping)
@@ -186,9 +242,7 @@ static void drain(struct warden *warden, bool has_failed)
 	warden->has_failed = has_failed;
 	if (has_failed)
 		warden->follow_ns = FOLLOW_NS;
-	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
-		petal_store(&warden->slots[i].is_draining, 1,
-			    PETAL_SEQ_CST(DRAIN));
+	give_orders(warden);
 }
 
 static void resume(struct warden *warden)
@@ -199,13 +253,10 @@ static void resume(struct warden *warden)
 			"command goes on\n",
 			warden->worker->name);
 	warden->can_resume = warden->is_stopping = false;
-	warden->is_drained = warden->has_failed = false;
+	warden->has_hung = warden->has_failed = false;
 	warden->idle_ns = warden->busy_ns = warden->follow_ns = 0;
-	for (unsigned i = 0; i < warden->server_count; i++)
-		warden->servers[i].is_late = false;
-	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++)
-		petal_store(&warden->slots[i].is_draining, 0,
-			    PETAL_SEQ_CST(DRAIN));
+	warden->drain_ns = 0;
+	give_orders(warden);
 	cli_board_say_busy(warden->board, warden->place, false);
 }
 
@@ -225,37 +276,69 @@ static uint64_t grace_of(const struct warden *warden, unsigned slot,
 						 : warden->worker->silence_ns;
 }
 
-/* Whether the server has work in a slot that does not hang. Call it after drain(). */
-static bool can_finish_work(const struct warden *warden,
-			    const struct server *server)
+/* Whether a slot of the server has work that it can finish, or may get some. Call drain() first. */
+static bool can_work(const struct warden *warden, const struct server *server)
 {
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		uint32_t work = petal_load(&warden->slots[i].work,
+					   PETAL_SEQ_CST(DRAIN));
+
 		if (warden->owners[i] == server && !warden->hangs[i] &&
-		    petal_load(&warden->slots[i].is_busy,
-			       PETAL_SEQ_CST(DRAIN)) != 0)
+		    (work != 0 || warden->is_serving))
 			return true;
 	}
 	return false;
 }
 
+static void kill_server(struct warden *warden, struct server *server,
+			const char *why)
+{
+	if (!server->is_killed)
+		fprintf(stderr, "petal run: process %d of worker '%s' %s\n",
+			server->pid, warden->worker->name, why);
+	server->is_killed = warden->has_killed = true;
+	warden->can_resume = false;
+	kill(server->pid, SIGKILL);
+}
+
 static void kill_hung(struct warden *warden)
 {
 	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
-		if (!warden->hangs[i])
+		if (!warden->hangs[i] &&
+		    (warden->work[i] & DURABLE_WORK_HUNG) == 0)
 			continue;
-		warden->can_resume |= !warden->is_stopping;
+		if (!warden->is_stopping)
+			warden->can_resume = warden->has_hung = true;
 		drain(warden, true);
-		if (can_finish_work(warden, warden->owners[i]))
-			continue;
-		fprintf(stderr,
-			"petal run: process %d of worker '%s' has not ended a turn "
-			"or a turn's work in time, and is killed: a call that can hang "
-			"needs a timeout, and a slow turn a longer lease\n",
-			warden->owners[i]->pid, warden->worker->name);
-		warden->late_ns[i] = 0;
-		warden->has_killed = true;
-		warden->can_resume = false;
-		kill(warden->owners[i]->pid, SIGKILL);
+		if (warden->hangs[i] && !can_work(warden, warden->owners[i]))
+			kill_server(
+				warden, warden->owners[i],
+				"has not ended a turn or a turn's work in time, and is killed: "
+				"a call that can hang needs a timeout, and a slow turn a "
+				"longer lease");
+	}
+}
+
+static void abort_provisional(struct warden *warden)
+{
+	if (warden->drain_ns < DRAIN_NS &&
+	    (!is_needed(warden) ||
+	     count_work(warden, DURABLE_WORK_PROTECTED) > 0 ||
+	     count_work(warden, DURABLE_WORK_PROVISIONAL) == 0)) {
+		warden->drain_ns = 0;
+		return;
+	}
+	warden->drain_ns += TICK_NS;
+	warden->can_resume &= warden->drain_ns < DRAIN_NS;
+	if (warden->drain_ns < DRAIN_NS + DURABLE_WATCH_ABORT_NS)
+		return;
+	for (unsigned i = 0; i < DURABLE_WATCH_SLOTS; i++) {
+		if (has_work(warden, i, DURABLE_WORK_PROVISIONAL))
+			kill_server(
+				warden, warden->owners[i],
+				"is killed after a hang, and the turns that it has begun "
+				"since then run again: a higher count would let them finish "
+				"beside a new copy");
 	}
 }
 
@@ -295,13 +378,20 @@ static void tick(struct warden *warden, uint64_t now_ns)
 						     PETAL_RELAXED);
 		bool has_turn = due_ns != 0 && warden->owners[i] != NULL;
 
+		/* A reported hang looks like a late turn, but this slot is still needed. */
+		if (warden->is_serving &&
+		    (warden->work[i] &
+		     (DURABLE_WORK_HUNG | DURABLE_WORK_PROTECTED)) ==
+			    DURABLE_WORK_HUNG)
+			has_turn = false;
 		say_started(warden, i);
 		warden->late_ns[i] = has_turn && now_ns >= due_ns
 					     ? warden->late_ns[i] + TICK_NS
 					     : 0;
 		warden->hangs[i] = warden->late_ns[i] >
 				   grace_of(warden, i, has_lease);
-		is_late |= warden->late_ns[i] > 0;
+		is_late |= warden->late_ns[i] > 0 ||
+			   (warden->work[i] & DURABLE_WORK_HUNG) != 0;
 		if (has_turn &&
 		    (now_ns < due_ns || (has_lease && !warden->hangs[i])))
 			warden->idle_ns = 0;
@@ -312,6 +402,9 @@ static void tick(struct warden *warden, uint64_t now_ns)
 	if (warden->can_resume && !is_late)
 		resume(warden);
 	kill_hung(warden);
+	abort_provisional(warden);
+	cli_board_say_healthy(warden->board, warden->place,
+			      warden->has_started && !warden->is_stopping);
 	warden->is_hurried = false;
 }
 
@@ -332,9 +425,11 @@ static void ask_servers(struct warden *warden, bool also_late)
 /* Returns whether the stop is over. */
 static bool stop(struct warden *warden)
 {
-	bool is_busy = find_servers(warden);
+	bool is_busy;
 
-	warden->is_drained = true;
+	give_orders(warden);
+	is_busy = find_servers(warden) || warden->is_serving;
+	warden->is_drained = !warden->is_serving;
 	if (awaits_servers(warden))
 		warden->follow_ns = FOLLOW_NS;
 	if (warden->awaited_count == 0) {

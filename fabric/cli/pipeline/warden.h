@@ -17,8 +17,10 @@
  * or messages (CLI_WARDEN_HURRY). Messages do not shorten one try of each message, in which a slow
  * handler can warm up. They count only if a handle of their kind has started.
  *
- * Always true: a hang ends no turn of a slot that does not hang. So the warden kills a server only
- * when its other slots have finished their work, and signals no other process while a turn runs.
+ * A program may also report a hang of asynchronous work, while its slot still runs other turns.
+ *
+ * Always true: a hang ends no protected turn of a slot that does not hang. So the warden kills a
+ * server only when its other slots have finished those, and signals no other process meanwhile.
  * A hang, the end of the command, and the warden's own SIGTERM all begin the same stop:
  *
  * 1. It drains the servers through their shared page.
@@ -29,6 +31,11 @@
  * A turn may be long, and may even wait for the process that has failed. So a warden that drains
  * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile,
  * if the worker's count allows it.
+ *
+ * Always true: a hang stops no healthy slot for more than DRAIN_NS and a restart, unless a healthy
+ * copy of the command serves. Without one, the servers begin provisional turns for as long as any
+ * protected turn runs. After the last of those, the provisional turns get DRAIN_NS and are then
+ * aborted, because overlapping long turns would otherwise keep the hung command for ever.
  *
  * If the slots that hung return before any server has ended or got a signal, the drain is undone.
  *

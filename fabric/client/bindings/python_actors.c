@@ -359,13 +359,15 @@ static PyObject *handle_is_stopping(struct handle *handle, PyObject *unused)
 	return PyBool_FromLong(handle->is_stopping);
 }
 
-static PyObject *handle_is_draining(struct handle *handle, PyObject *unused)
+static PyObject *handle_is_spared(struct handle *handle, PyObject *token)
 {
-	(void)unused;
-	return PyBool_FromLong(
-		handle->durable == NULL
-			? handle->is_stopping
-			: petal_durable_is_draining(handle->durable));
+	struct petal_turn *turn = PyLong_AsVoidPtr(token);
+
+	if (PyErr_Occurred())
+		return NULL;
+	return PyBool_FromLong(handle->durable == NULL || turn == NULL
+				       ? handle->is_stopping
+				       : petal_turn_is_spared(turn));
 }
 
 static PyObject *handle_set_hung(struct handle *handle, PyObject *is_hung)
@@ -450,7 +452,7 @@ static PyMethodDef handle_methods[] = {
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
 	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
-	{ "is_draining", FUNCTION(handle_is_draining), METH_NOARGS, NULL },
+	{ "is_spared", FUNCTION(handle_is_spared), METH_O, NULL },
 	{ "set_hung", FUNCTION(handle_set_hung), METH_O, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
 	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },

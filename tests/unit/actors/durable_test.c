@@ -2372,21 +2372,26 @@ TEST(turn__that_extends_too_late_has_no_effect_and_runs_again)
 	assert_string_equal(ask("cell/tardy", "add", "2"), "2");
 }
 
-TEST(worker__that_reports_a_hang_finishes_its_turns_and_begins_none)
+TEST(worker__that_reports_a_hang_serves_until_its_earlier_turns_end)
 {
 	struct member *worker = start_plain(1);
 	static struct asked asked;
 
 	begin(&asked, CALL(.to = "cell/beside", .method = "park"));
 	UNTIL(parked != NULL);
+	if (petal_turn_extend(parked, PETAL_S(1000)) == -ESTALE)
+		skip();
+	assert_false(petal_turn_is_spared(parked));
 	petal_durable_set_hung(worker->durable, true);
-	tell("cell/behind", "add", "1");
+	assert_true(petal_turn_is_spared(parked));
+	assert_string_equal(ask("cell/behind", "add", "1"), "1");
 	petal_turn_finish(parked, 0);
+	tell("cell/behind", "add", "1");
 	assert_string_equal(end_of(&asked, 0), "");
 	pass(PETAL_MS(100));
-	assert_int_equal(worker->turns, 1);
+	assert_int_equal(worker->turns, 2);
 	petal_durable_set_hung(worker->durable, false);
-	assert_string_equal(ask("cell/behind", "get", ""), "1");
+	assert_string_equal(ask("cell/behind", "get", ""), "2");
 }
 
 TEST(stop__waits_for_the_turns_that_have_begun)

@@ -7,7 +7,6 @@ import asyncio
 import contextlib
 import math
 import os
-import time
 from collections.abc import Awaitable, Coroutine, Iterator
 from concurrent.futures import Executor
 from typing import Any
@@ -16,11 +15,12 @@ from ._actors import Handle, is_sigterm_held
 from ._jobs import Job, Pool, observer, track_jobs
 from ._queuing import ns
 from ._signals import POLL_MS, signals
-from ._turns import Begun, Retry, Turn, report_hang, report_refusal
+from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
+QUEUE_S = 0.5  # the longest time between two looks at a turn that waits for a thread
 STOP_S = 3  # so long a stop reports the calls that still have threads, for petal run to kill them
 
 
@@ -48,6 +48,7 @@ class Run:
     def __init__(self, worker: Worker, turn: Turn) -> None:
         self.worker, self.loop, self.turn = worker, worker.loop, turn
         self.token, self.lease = turn._token, turn._kind.lease
+        self.period = min(self.lease / 4, QUEUE_S)
         self.limit = asyncio.timeout(None)
         self.lease_timer: asyncio.TimerHandle | None = None
         self.queue_timer: asyncio.TimerHandle | None = None
@@ -67,7 +68,7 @@ class Run:
         if not turn._token:  # a task has outlived its turn
             pool.leave(job)
         future.add_done_callback(leave)
-        self.queue_timer = self.queue_timer or self.loop.call_later(self.lease / 4, self.queue)
+        self.queue_timer = self.queue_timer or self.loop.call_later(self.period, self.queue)
 
     def queue(self, has_waited: bool = False) -> None:
         """The lease stands still while none of the turn's calls has got a thread."""
@@ -76,16 +77,16 @@ class Run:
         if not jobs or not self.turn._token or limit.expired():
             return
         waits = not any(job.done() or pool.has_begun(job) for job, pool in jobs.items())
-        self.queue_timer = self.loop.call_later(lease / 4, self.queue, waits)
+        self.queue_timer = self.loop.call_later(self.period, self.queue, waits)
         pool = next(iter(jobs.values()))
         is_fresh = not self.has_called and not any(job.running() for job in jobs)
-        if (waits and (is_fresh or pool in self.worker.hung) and self.worker.handle.is_draining()
-                and self.turn._kind.tries > 1):
+        if (waits and (is_fresh or pool in self.worker.hung)
+                and self.worker.handle.is_spared(self.token)):
             self.is_evicted = True  # the message goes back, and keeps its try
             limit.reschedule(self.loop.time())
         elif pool.has_moved(HANG_LEASES * lease) if waits else has_waited:
             with contextlib.suppress(OSError):
-                self.turn.extend(max((limit.when() or 0) - self.loop.time(), 0) + lease / 4)
+                self.turn.extend(max((limit.when() or 0) - self.loop.time(), 0) + self.period)
 
     def renew(self, seconds: float) -> None:
         worker = self.worker
@@ -105,7 +106,7 @@ class Run:
         self.limit.reschedule(self.loop.time() + seconds)
 
     async def finish(self, value: Any) -> None:
-        worker, turn, results, is_free = self.worker, self.turn, None, False
+        worker, turn, results = self.worker, self.turn, None
         if turn not in worker.tasks:  # an eager task factory has started it inside step()
             await asyncio.sleep(0)
         observer.set(self.observe)
@@ -116,9 +117,10 @@ class Run:
                 turn._on_extend = self.allow
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
-                if is_free := (turn.tries >= turn._kind.tries > 1
-                               and worker.refuses_last_try(turn)):
-                    raise Retry(after=None if worker.hung else self.lease)
+                if turn.tries >= turn._kind.tries > 1:
+                    worker.expire_strays(self.lease)
+                    if worker.hung and worker.handle.is_spared(turn._token):
+                        raise Retry
                 while isinstance(value, Awaitable):
                     value = await value
                 results = turn._succeed(value)
@@ -136,7 +138,7 @@ class Run:
                 pool.leave(job, STRAY_LEASES * self.lease if self.limit.expired() else math.inf)
             worker.set_hung(turn, False)
             turn._token, turn._on_extend = 0, None
-            worker.finish(self.token, results, is_free)
+            worker.finish(self.token, results)
 
 
 class Worker:
@@ -149,7 +151,6 @@ class Worker:
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
         self.is_replaceable = "PETAL_WATCH" in os.environ  # by petal run
-        self.refusing_since: float | None = None  # of last tries
         self.stepped, self.server = self.loop.time(), asyncio.current_task()
         self.cancels = self.server.cancelling() if self.server else 0
         self.next_look: asyncio.TimerHandle
@@ -181,17 +182,13 @@ class Worker:
             close = value.close
             task.add_done_callback(lambda _: close())
 
-    def finish(self, token: int, results: object, is_free: bool) -> None:
+    def finish(self, token: int, results: object) -> None:
         if token not in self.tokens:
             return
         self.tokens.remove(token)
         if self.server and self.server.cancelling() > self.cancels:
             self.handle.stop()
-        if is_free:  # a retry uses up no try during a hang, however brief
-            self.handle.set_hung(True)
         self.handle.finish(token, results)
-        if is_free:
-            self.handle.set_hung(bool(self.hung))
         self.wake.set()
 
     def set_hung(self, work: Turn | Pool, is_hung: bool) -> None:
@@ -209,27 +206,13 @@ class Worker:
             self.set_hung(pool, pool.is_blocked() or (self.is_replaceable and pool.has_old_stray()))
             if not pool.jobs:
                 del self.pools[pool.executor]
-        if not any(pool.cancelled for pool in self.pools.values()):
-            self.refusing_since = None
 
-    def refuses_last_try(self, turn: Turn) -> bool:
-        """A stray may hold a lock, which must make no dead letter. So it becomes a hang early."""
-        now, lease = self.loop.time(), turn._kind.lease
-        strays = [(pool, job) for pool in self.pools.values() if self.is_replaceable
-                  for job in pool.cancelled_before(now - lease)]
-        if not strays:
-            return False
-        if self.refusing_since is None:
-            self.refusing_since = now
-            report_refusal(turn)
-        # A hung worker serves no kind until its turns have ended, so a long turn forbids that.
-        soon = time.monotonic() + HANG_LEASES * lease
-        if any(other._end > soon for other in self.tasks if other._token):
-            return now < self.refusing_since + STRAY_LEASES * lease
-        for pool, job in strays:
-            pool.leave(job, 0)
+    def expire_strays(self, age: float) -> None:
+        """A cancelled call may hold a lock, so it becomes a hang before it can spoil a last try."""
+        for pool in self.pools.values():
+            for job in pool.cancelled_before(self.loop.time() - age):
+                pool.leave(job, 0)
         self.check_pools()
-        return True
 
     def look(self) -> None:
         if is_sigterm_held():

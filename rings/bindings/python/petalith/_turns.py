@@ -45,14 +45,9 @@ class Retry(Exception):
 
 
 def report_hang(turn: Turn | None) -> None:
-    log.warning("%s. The worker begins no turn until that has ended",
+    log.warning("%s. Until that has ended, the worker begins no turn once its present ones end",
                 f"{turn.actor}.{turn._method}() ignores its cancellation" if turn else
                 "Calls that no turn awaits do not return, and may hold threads or locks")
-
-
-def report_refusal(turn: Turn) -> None:
-    log.warning("A cancelled call has not returned, and may hold a lock, so the worker gives back "
-                "last tries such as that of %s.%s()", turn.actor, turn._method)
 
 
 @functools.lru_cache(256)
@@ -400,7 +395,7 @@ class Turn:
         return None if state == self._state and not self.is_new else state, answer, self._actions
 
     def _fail(self, error: Exception) -> object:
-        self._token, self._object = 0, None
+        token, self._token, self._object = self._token, 0, None
         if isinstance(error, Retry):
             return error._after_ns
         method = self._kind.methods.get(self._method)
@@ -408,7 +403,7 @@ class Turn:
                           and has_refused(method, self._arguments, error)):
             return refusal(self._kind.name, error)
         fate = ("" if self.is_ask else " during a stop or a hang, and will run again"
-                if self._handle.is_draining() and self._kind.tries > 1
+                if self._handle.is_spared(token) and self._kind.tries > 1
                 else ", and its message is a dead letter")
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
                 self._method, fate, exc_info=error)
