@@ -1577,7 +1577,8 @@ of some nodes (see *petald.conf*(5)). The commands need a client key in *PETAL_K
 	the commands use *PETAL_URL*, unless the directory _FILE.petals_ exists.
 
 *petal put*, *petal take* and *petal read* accept _URL_/_RING_ in place of _FILE_, or
-_RING_@_DIR_,... with the directories of up to eight nodes on this host. With a _URL_, *put* and
+_RING_@_DIR_,... with the directories of up to eight nodes on this host. _RING_ alone is enough if
+*PETAL_DIRS* or *PETAL_URL* is set, and no file has that name. With a _URL_, *put* and
 *take* wait for _mem2_, or for the ring's level if that is higher. End-to-end encrypted queues, and
 *--back* through a worker with shares, need the file.
 

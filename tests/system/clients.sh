@@ -61,6 +61,12 @@ source petalith/client.env
 must up
 says "^export AWS_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY$"
 
+# The variables complete a ring's name for commands, as they do for clients.
+must ring create shop --queue jobs --dir petalith/a
+must put shop jobs <<<hello
+PETAL_URL='' PETAL_DIRS=petalith/a,petalith/b must take shop jobs
+says '^hello$'
+
 # Further keys.
 must client add web --put 'orders/*' --take sqs:mail --json --dir petalith/b
 says '"put":\["orders/\*"\],"take":\["sqs:mail"\],"manage":\[\]'

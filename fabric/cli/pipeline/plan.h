@@ -244,7 +244,7 @@ int cli_plan_of_program(char *const *words,
 			struct cli_plan *ret_plan,
 			char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
 
-/** cli_plan_has_no_file() - whether a word names a program, or the ring that one has run here */
+/** cli_plan_has_no_file() - whether a word names a program, or a ring whose nodes are known */
 bool cli_plan_has_no_file(const char *word);
 
 /** cli_plan_of_ring() - cli_plan_of_url() for the ring that such a word stands for */

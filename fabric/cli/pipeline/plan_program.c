@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -187,6 +188,18 @@ static bool has_dirs(const char *word)
 	return *at == '@' && !is_file(word);
 }
 
+static bool is_set(const char *variable)
+{
+	const char *value = getenv(variable);
+
+	return value != NULL && *value != '\0';
+}
+
+static bool is_ring_name(const char *word)
+{
+	return cli_plan_is_name(word) && !is_file(word);
+}
+
 static int plan_of_dirs(const char *word, const char *url,
 			struct cli_plan *ret_plan,
 			char ret_error[PETAL_SETTINGS_ERROR_BYTES])
@@ -231,8 +244,9 @@ bool cli_plan_has_no_file(const char *word)
 	if (cli_plan_is_program(word) || has_dirs(word))
 		return true;
 	snprintf(own, sizeof(own), "%.31s.petals", word);
-	return cli_plan_is_name(word) && !is_file(word) &&
-	       access(own, F_OK) == 0;
+	return is_ring_name(word) &&
+	       (is_set("PETAL_DIRS") || is_set("PETAL_URL") ||
+		access(own, F_OK) == 0);
 }
 
 int cli_plan_of_ring(char *word, const char *url, const char *queue,
@@ -241,9 +255,17 @@ int cli_plan_of_ring(char *word, const char *url, const char *queue,
 {
 	char *const words[] = { word, NULL };
 	const struct cli_plan_program given = { .url = url };
-	int err = has_dirs(word) ? plan_of_dirs(word, url, ret_plan, ret_error)
-				 : cli_plan_of_program(words, &given, ret_plan,
-						       ret_error);
+	static char address[PETAL_QUEUE_NAME_BYTES +
+			    (CLI_PLAN_NODES_MAX + 1) * PATH_MAX];
+	int err;
 
+	if (url == NULL && is_ring_name(word) && is_set("PETAL_DIRS")) {
+		snprintf(address, sizeof(address), "%s@%s", word,
+			 getenv("PETAL_DIRS"));
+		word = address;
+	}
+	err = has_dirs(word)
+		      ? plan_of_dirs(word, url, ret_plan, ret_error)
+		      : cli_plan_of_program(words, &given, ret_plan, ret_error);
 	return err < 0 ? err : cli_plan_adopt(ret_plan, queue, ret_error);
 }
