@@ -197,18 +197,18 @@ void petal_turn_delete(struct petal_turn *turn);
  *
  * Without this call, -EAGAIN pauses for 50 ms, and then four times as long after each try, up to
  * 12.8 s. Either way the run counts as a try, and the actor's later messages wait. If
- * petal_turn_is_spared(), the run does not count, and only a chosen pause applies.
+ * petal_turn_is_spared(), the run does not count, and only a chosen pause is certain.
  *
  * Return: -EAGAIN, which the handler returns.
  */
 int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns);
 
 /**
- * petal_turn_is_spared() - whether a stop or a hang has overtaken the turn
+ * petal_turn_is_spared() - whether a stop or a hang would excuse a failure of the turn
  *
- * That is so after petal_durable_stop(), and for a turn that was running when the program reported
- * a hang, or when petal run began to replace the process. -EAGAIN then costs no try, and a sent
- * message whose turn fails runs again later. It is never so for a kind with one try.
+ * That is so after petal_durable_stop(), while petal run prepares the end of the process, and while
+ * the program reports a hang. -EAGAIN then costs no try, and a sent message whose turn fails runs
+ * again later. It is never so for a kind with one try.
  */
 bool petal_turn_is_spared(struct petal_turn *turn);
 

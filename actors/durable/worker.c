@@ -1148,16 +1148,35 @@ static bool can_be_provisional(const struct turn *turn)
 	       !is_suspect(turn);
 }
 
-/* Returns whether the message has gone back to wait for a healthy worker. */
-static bool withhold(struct turn *turn)
+/*
+ * A provisional run that fails may leave one more hung call behind. So its message comes back often
+ * enough to find a healthy worker, but runs here only after 1, 4, 16, ... releases.
+ */
+static bool backs_off(const struct turn *turn)
 {
-	if (can_be_provisional(turn) || !is_ending(turn->kind->durable))
-		return false;
+	unsigned returned = turn->taken.ends.returned;
+
+	while (returned > 1 && returned % 4 == 0)
+		returned /= 4;
+	return turn->taken.ends.last[0].reason == -EBUSY && returned != 1;
+}
+
+static void leave_to_healthy(struct turn *turn)
+{
 	give_back(turn,
 		  is_draining(turn->kind->durable)
 			  ? 1
 			  : spaced(turn, backoff_ns(turn)),
-		  -ECANCELED);
+		  -EBUSY);
+}
+
+/* Returns whether the message has gone back to wait for a healthy worker. */
+static bool withhold(struct turn *turn)
+{
+	if (!is_ending(turn->kind->durable) ||
+	    (can_be_provisional(turn) && !backs_off(turn)))
+		return false;
+	leave_to_healthy(turn);
 	return true;
 }
 
@@ -1187,10 +1206,8 @@ static void settle_provisional(struct petal_durable *durable)
 bool petal_turn_is_spared(struct petal_turn *turn)
 {
 	const struct turn *own = turn_of(turn);
-	const struct petal_durable *durable = own->kind->durable;
 
-	return !own->is_spent && (own->is_provisional ? is_draining(durable)
-						      : is_ending(durable));
+	return !own->is_spent && is_ending(own->kind->durable);
 }
 
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
@@ -1229,7 +1246,11 @@ static void end_turn(struct petal_turn *turn, int result)
 	if (is_cut_short(own, result)) {
 		bool has_pause = result == -EAGAIN && own->retry_ns != 0;
 
-		give_back(own, has_pause ? own->retry_ns : 1, -ECANCELED);
+		if (own->is_provisional && !has_pause)
+			leave_to_healthy(own);
+		else
+			give_back(own, has_pause ? own->retry_ns : 1,
+				  -ECANCELED);
 		return;
 	}
 	if (own->lacks_memory && !own->is_spent) {

@@ -245,9 +245,25 @@ class Needy(Stray, lease=1, tries=5):
             raise Retry
         return os.getpid()
 
+    async def pause(self, seconds):
+        self.turn.extend(1000)
+        await asyncio.sleep(seconds)
+
+    async def want(self):
+        with open(f"wanted-{self.turn.name}", "a") as file:
+            print(file=file)
+        if lock.locked():
+            raise Retry if self.turn.name == "retry" else TimeoutError
+        self.tries = self.turn.tries
+
 class Once(Actor, lease=1000, tries=1):
     def note(self):
         self.pid = os.getpid()
+
+    def block(self):
+        open("blocked", "w").close()
+        while not os.path.exists("ended-new"):
+            time.sleep(0.02)
 
 class Long(Stray, lease=1000):
     async def run(self):
@@ -615,7 +631,7 @@ class Run(unittest.TestCase):
         pathlib.Path("stray.py").write_text(STRAY)
         # A second copy waits for the hang, so that the first one gets both messages.
         script = (f"mkdir first || until [ -e {how} ]; do sleep 0.05; done\n"
-                  f"exec python3 stray.py {words}")
+                  f": >started-$$; exec python3 stray.py {words}")
         with self.running_script(script, count) as shop:
             try:
                 shop.send("long", "old").run()
@@ -659,6 +675,34 @@ class Run(unittest.TestCase):
             until("only the successor serves",
                   lambda: all(shop.ask("long", "b").pid() != pid for _ in range(50)))
             self.assertFalse(has_ended(pid))
+
+    def test_hung_worker_serves_again_while_its_successor_is_busy(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.send("once", "a").block()
+            until("the successor is busy", pathlib.Path("blocked").exists)
+            shop.send("needy", "b").pause(1)  # longer than the hung copy needs to begin its drain
+            self.assertEqual(shop.ask("needy", "b").need(), pid)
+
+    def test_successor_outlives_the_restarted_copy_of_a_hung_worker(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.ask("once", "a").note()
+            successor = shop.state("once", "a")["pid"]
+            pathlib.Path("ended-old").touch()
+            until("the hung process has ended", lambda: has_ended(pid))
+            until("one copy is left", lambda: has_ended(successor) or (
+                started() - {pid, successor} and all(map(has_ended, started() - {successor}))))
+            self.assertFalse(has_ended(successor))
+
+    def test_turns_that_fail_in_a_hung_worker_cost_no_try(self):
+        with self.hung_beside_a_long_turn("abandon") as (shop, _):
+            for name in "retry", "error":
+                shop.send("needy", name).want()
+                path = pathlib.Path(f"wanted-{name}")
+                until("it has run twice", lambda: path.exists() and len(path.read_text()) > 1)
+            pathlib.Path("ended-old").touch()
+            for name in "retry", "error":
+                state = until("it has succeeded", lambda: shop.state("needy", name))
+                self.assertEqual(state, {"tries": 1})
 
     def test_hung_process_stops_no_other_one_of_its_command(self):
         script = "python3 toiler.py toiler &\npython3 toiler.py other &\npython3 rogue.py"

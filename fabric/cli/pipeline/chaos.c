@@ -77,7 +77,7 @@ static bool find(const struct cli_petals *petals, const struct cli_crew *crews,
 			continue;
 		if (at < crew->count) {
 			*ret_victim = (struct victim){ crew->supervisor,
-						       crew->children[at],
+						       crew->children[at].id,
 						       crew->worker->name };
 			return true;
 		}

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/cli/pipeline/board.h"
 #include "fabric/cli/pipeline/pulse.h"
@@ -52,10 +53,12 @@ int cli_crew_open(struct cli_crew *crew,
 
 static void end_from(struct cli_crew *crew, unsigned first)
 {
-	for (unsigned i = first; i < crew->count; i++)
+	for (unsigned i = first; i < crew->count; i++) {
+		crew->children[i].is_leaving = true;
 		petal_supervisor_stop_child(
-			crew->supervisor, crew->children[i],
+			crew->supervisor, crew->children[i].id,
 			grace_of(crew, cli_crew_grace_ns(crew->worker)));
+	}
 }
 
 /* A message that ends its worker is given up before the worker is. */
@@ -101,7 +104,8 @@ static int start_one(struct cli_crew *crew, const char *const *argv)
 	}
 	snprintf(name, sizeof(name), "%u", ++crew->started);
 	err = petal_supervisor_start(crew->supervisor, &spec,
-				     &crew->children[crew->count]);
+				     &crew->children[crew->count].id);
+	crew->children[crew->count].is_leaving = false;
 	crew->count += err == 0;
 	return err;
 }
@@ -110,8 +114,9 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 		 const struct petal_queue_counts *counts,
 		 const char *const *argv)
 {
-	unsigned failed = crew->failed < crew->count ? crew->failed
-						     : crew->count;
+	/* The board may show the end of a failed process before cli_crew_poll() has seen it. */
+	unsigned failed =
+		MIN(MAX(crew->failed, crew->failed_before), crew->count);
 	const struct petal_scaler_sample sample = {
 		.ready = counts->ready,
 		.leased = counts->leased,
@@ -121,6 +126,7 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 	unsigned wanted;
 	int err = 0;
 
+	crew->failed_before = crew->failed;
 	if (now_ns < crew->parked_ns)
 		return 0;
 	crew->parked_ns = 0;
@@ -142,12 +148,29 @@ int cli_crew_fit(struct cli_crew *crew, uint64_t now_ns,
 static void forget(struct cli_crew *crew, uint32_t child)
 {
 	for (unsigned i = 0; i < crew->count; i++) {
-		if (crew->children[i] != child)
+		if (crew->children[i].id != child)
 			continue;
 		crew->count--;
 		memmove(&crew->children[i], &crew->children[i + 1],
 			(crew->count - i) * sizeof(crew->children[0]));
 		return;
+	}
+}
+
+/* A scale-down has to end a process that is starting again, and not one that serves. */
+static void make_youngest(struct cli_crew *crew, uint32_t child)
+{
+	uint32_t *place = NULL;
+
+	for (unsigned i = 0; i < crew->count; i++) {
+		if (crew->children[i].is_leaving)
+			continue;
+		if (place != NULL) {
+			*place = crew->children[i].id;
+			crew->children[i].id = child;
+		}
+		if (crew->children[i].id == child)
+			place = &crew->children[i].id;
 	}
 }
 
@@ -173,6 +196,8 @@ int cli_crew_poll(struct cli_crew *crew, uint64_t now_ns)
 			crew->killed_pid = events[i].pid;
 			crew->killed_by = events[i].signal;
 		}
+		if (events[i].type == PETAL_SUPERVISOR_EXITED)
+			make_youngest(crew, events[i].child);
 		if (events[i].type == PETAL_SUPERVISOR_GAVE_UP && !was_parked)
 			crew->parked_ns =
 				petal_clock_after_ns(now_ns, PARKED_NS);

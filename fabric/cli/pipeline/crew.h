@@ -32,12 +32,16 @@ struct cli_crew {
 	int board_fd;
 	int seen_fd; /* they have it as CLI_SECRETS_FD; -1: no queue has a key */
 	struct petal_scaler scaler;
-	uint32_t children[CLI_CREW_MAX]; /* ids, oldest first */
+	struct {
+		uint32_t id;
+		bool is_leaving;
+	} children[CLI_CREW_MAX]; /* the oldest process first */
 	unsigned count;
 	unsigned failed; /* of these, those that only finish their turns, and need stand-ins */
-	unsigned started; /* ever */
-	unsigned silent;  /* killed for that, ever */
-	unsigned slow;    /* asked to end for that, ever */
+	unsigned failed_before; /* at the last fit */
+	unsigned started;       /* ever */
+	unsigned silent;        /* killed for that, ever */
+	unsigned slow;          /* asked to end for that, ever */
 	unsigned killed; /* by a signal that the supervisor has not sent, ever */
 	int killed_pid,
 		killed_by;  /* the last of these processes, and its signal */

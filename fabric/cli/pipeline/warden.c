@@ -21,6 +21,8 @@
 #define FOLLOW_NS PETAL_S(1) /* for the rest of the tree, after the servers */
 #define DRAIN_NS \
 	PETAL_MS(2250) /* for provisional turns; more than a default lease */
+#define STALL_NS \
+	PETAL_S(10) /* so long a stall shows that the healthy copies do not suffice */
 #define SAY_NS PETAL_S(2)
 #define ASKED_MAX 256u
 
@@ -61,6 +63,7 @@ struct warden {
 	uint64_t idle_ns;  /* in a stop, since the last turn */
 	uint64_t busy_ns;  /* with turns after a failure */
 	uint64_t drain_ns; /* with only provisional turns, and no healthy copy */
+	uint64_t stall_ns;        /* what is left of STALL_NS */
 	uint64_t follow_ns;       /* what is left of FOLLOW_NS */
 	pid_t awaited[ASKED_MAX]; /* the child; after its end, the orphans */
 	unsigned awaited_count;
@@ -204,7 +207,8 @@ static unsigned count_work(const struct warden *warden, uint32_t work)
 static bool is_needed(const struct warden *warden)
 {
 	return warden->has_hung && !warden->is_told_to_end &&
-	       !cli_board_is_healthy(warden->board, warden->place);
+	       (warden->stall_ns > 0 ||
+		!cli_board_is_healthy(warden->board, warden->place));
 }
 
 static void give_orders(struct warden *warden)
@@ -401,6 +405,10 @@ static void tick(struct warden *warden, uint64_t now_ns)
 	warden->is_late = is_late;
 	if (warden->can_resume && !is_late)
 		resume(warden);
+	if (warden->stall_ns > 0)
+		warden->stall_ns -= TICK_NS;
+	if (warden->is_hurried && warden->has_hung && !is_needed(warden))
+		warden->stall_ns = STALL_NS;
 	kill_hung(warden);
 	abort_provisional(warden);
 	cli_board_say_healthy(warden->board, warden->place,

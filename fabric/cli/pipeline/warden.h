@@ -32,10 +32,10 @@
  * busy servers after a failure says so on the board, and petal run starts a stand-in meanwhile,
  * if the worker's count allows it.
  *
- * Always true: a hang stops no healthy slot for more than DRAIN_NS and a restart, unless a healthy
- * copy of the command serves. Without one, the servers begin provisional turns for as long as any
- * protected turn runs. After the last of those, the provisional turns get DRAIN_NS and are then
- * aborted, because overlapping long turns would otherwise keep the hung command for ever.
+ * Always true: a hang stops no healthy slot for more than DRAIN_NS and a restart, unless healthy
+ * copies of the command serve, and no kind stalls. Otherwise the servers begin provisional turns
+ * while any protected turn runs. After the last of those, the provisional turns get DRAIN_NS and
+ * are then aborted, because overlapping long turns would keep the hung command for ever.
  *
  * If the slots that hung return before any server has ended or got a signal, the drain is undone.
  *

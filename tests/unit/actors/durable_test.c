@@ -3516,7 +3516,7 @@ int main(int argc, char **argv)
 		CASE(version__is_converted_once_and_never_by_an_older_worker),
 		CASE(close__of_a_worker_costs_no_message_a_try),
 		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
-		CASE(worker__that_reports_a_hang_finishes_its_turns_and_begins_none),
+		CASE(worker__that_reports_a_hang_serves_until_its_earlier_turns_end),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifndef SIMULATED

@@ -54,6 +54,7 @@ class Run:
         self.queue_timer: asyncio.TimerHandle | None = None
         self.jobs: dict[Job, Pool] = {}  # that it awaits
         self.has_called = self.is_evicted = False
+        self.began_in_hang = worker.handle.is_spared(self.token)
 
     def observe(self, executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
         turn = self.turn
@@ -80,7 +81,7 @@ class Run:
         self.queue_timer = self.loop.call_later(self.period, self.queue, waits)
         pool = next(iter(jobs.values()))
         is_fresh = not self.has_called and not any(job.running() for job in jobs)
-        if (waits and (is_fresh or pool in self.worker.hung)
+        if (waits and (is_fresh and not self.began_in_hang or pool in self.worker.hung)
                 and self.worker.handle.is_spared(self.token)):
             self.is_evicted = True  # the message goes back, and keeps its try
             limit.reschedule(self.loop.time())
