@@ -22,6 +22,7 @@
  *    failed appends        Yes, another correction. 0.22 repeats a failed write
  *                          for ever, and reports nothing. craft_write_failed()
  *                          finds it.
+ *    send_watched()        Yes, another correction: see craft_survives_errors().
  *    close_once()          No. 0.22 reports its end only once.
  *    is_for_nobody()       No. 0.22 answers only while it has a leader, so the
  *                          condition is never true there.
@@ -60,6 +61,17 @@ static inline bool craft_keeps_to_raft(void)
 #else
 	return false;
 #endif
+}
+
+/**
+ * craft_survives_errors() - whether a send or a write may fail at once
+ *
+ * After such an error, C-Raft 0.22 skips the messages to all further members,
+ * and frees the new entries twice. So it learns of failures only by callbacks.
+ */
+static inline bool craft_survives_errors(void)
+{
+	return !craft_keeps_to_raft();
 }
 
 /**

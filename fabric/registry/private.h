@@ -151,6 +151,7 @@ struct petal_registry {
 	unsigned appends;     /* writes in flight */
 	uint64_t appended_ms; /* the last progress of these, by uv_now() */
 	struct registry_append *failed_appends; /* the newest one comes first */
+	struct registry_send *failed_sends;
 	/* C-Raft's functions that store its term and its vote. */
 	int (*set_term)(struct raft_io *io, raft_term term);
 	int (*set_vote)(struct raft_io *io, raft_id node);
@@ -400,6 +401,9 @@ void registry_linger_start(struct petal_registry *registry);
 void registry_linger_end(struct petal_registry *registry);
 
 /* In raft.c. */
+
+/* Tells C-Raft of the messages that were not sent. Never call it from within C-Raft's steps. */
+void registry_raft_tell_failed_sends(struct petal_registry *registry);
 
 /* Stops the registry if a write has ended with this error of C-Raft. */
 void registry_raft_note_disk(struct petal_registry *registry, int raft_err);

@@ -223,6 +223,14 @@ static void append_cb(struct raft_io_append *ours, int status)
 	registry->failed_appends = append;
 }
 
+/* The registry has failed, so C-Raft is about to close, and gets the error then. */
+static int cancel_append(struct registry_append *append)
+{
+	append->registry->appends++;
+	append_cb(&append->ours, RAFT_CANCELED);
+	return 0;
+}
+
 static void tell_failed_appends(struct petal_registry *registry)
 {
 	while (registry->failed_appends != NULL) {
@@ -275,8 +283,14 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->last_index = registry->last_index + n;
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);
+	if (!craft_survives_errors() && registry->failed != 0)
+		return cancel_append(append);
 	lend_segments(registry, entries, n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
+	if (err != 0 && !craft_survives_errors()) {
+		registry_raft_note_disk(registry, err);
+		return cancel_append(append);
+	}
 	if (err == 0 && registry->appends++ == 0)
 		registry->appended_ms = uv_now(&registry->loop);
 	if (err != 0) {
@@ -339,6 +353,7 @@ static void close_once(struct raft_io *io)
 	if (cb == NULL)
 		return;
 	tell_failed_appends(registry);
+	registry_raft_tell_failed_sends(registry);
 	cb(io);
 }
 
@@ -538,7 +553,7 @@ static bool is_for_nobody(struct raft *raft, const struct raft_message *message)
  * Corrects a message before it is sent. C-Raft encodes it at once, so a copy on
  * the stack is enough.
  */
-static int send_watched(struct raft_io *io, struct raft_io_send *req,
+static int send_checked(struct raft_io *io, struct raft_io_send *req,
 			const struct raft_message *message, raft_io_send_cb cb)
 {
 	struct petal_registry *registry = registry_of(io);
@@ -571,6 +586,40 @@ static int send_watched(struct raft_io *io, struct raft_io_send *req,
 			&registry->match, result->term,
 			registry->raft.commit_index, result->last_log_index);
 	return registry->send(io, req, &checked, cb);
+}
+
+struct registry_send {
+	struct raft_io_send *theirs;
+	raft_io_send_cb cb;
+	struct registry_send *next;
+};
+
+static int send_watched(struct raft_io *io, struct raft_io_send *req,
+			const struct raft_message *message, raft_io_send_cb cb)
+{
+	struct petal_registry *registry = registry_of(io);
+	int err = send_checked(io, req, message, cb);
+	struct registry_send *send;
+
+	if (err == 0 || craft_survives_errors())
+		return err;
+	/* Without memory the request leaks, which is better than the error. */
+	send = malloc(sizeof(*send));
+	if (send != NULL) {
+		*send = (struct registry_send){ req, cb,
+						registry->failed_sends };
+		registry->failed_sends = send;
+	}
+	return 0;
+}
+
+void registry_raft_tell_failed_sends(struct petal_registry *registry)
+{
+	for (struct registry_send *send;
+	     (send = registry->failed_sends) != NULL; free(send)) {
+		registry->failed_sends = send->next;
+		send->cb(send->theirs, RAFT_NOCONNECTION);
+	}
 }
 
 /* Puts our function before the one that handles messages. */

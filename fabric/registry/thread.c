@@ -260,6 +260,7 @@ static void watch(uv_prepare_t *prepare)
 	uint32_t leader = leader_now(registry);
 	bool failed, closing;
 
+	registry_raft_tell_failed_sends(registry);
 	if (registry->raft_open)
 		registry_ticks_look(registry);
 	registry_lock(registry);

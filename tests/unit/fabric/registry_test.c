@@ -579,6 +579,26 @@ static void one_voter__leads_at_once_and_keeps_its_keys(void **state)
 #define THREE(name) cmocka_unit_test_setup_teardown(name, setup_three, teardown)
 #define CALM(name) cmocka_unit_test_setup_teardown(name, setup_calm, teardown)
 
+/* C-Raft sends in the order of the members, so each round begins with a refused message. */
+static void barred_first_member__does_not_stop_the_others(void **state)
+{
+	struct cluster *c = *state;
+	unsigned first = 0;
+	uint64_t version;
+
+	for (unsigned i = 1; i < VOTERS; i++)
+		first = c->members[i].node < c->members[first].node ? i : first;
+	version = cas_surely(c, "before", "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		assert_key(c, i, "before", version, "1");
+	tell(c, ORDER_BAR, first);
+	kill_hard(c, first);
+	leader_await(c, c->members[first].node);
+	version = cas_surely(c, "after", "2");
+	for (unsigned i = 1; i < VOTERS; i++)
+		assert_key(c, (first + i) % VOTERS, "after", version, "2");
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -586,6 +606,7 @@ int main(void)
 			one_voter__leads_at_once_and_keeps_its_keys, setup_one,
 			teardown),
 		CALM(three__elect_change_and_all_see_it),
+		THREE(barred_first_member__does_not_stop_the_others),
 		CALM(three__commit_latency_is_measured),
 		THREE(killed_leader__is_replaced_and_catches_up_when_it_returns),
 		cmocka_unit_test_setup_teardown(

@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 
 #include "fabric/registry.h"
+#include "fabric/registry/bar.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 
@@ -41,6 +42,7 @@ enum order_type {
 	ORDER_DIGEST,  /* Of all keys, with their versions and values. */
 	ORDER_MISS,    /* The voter @version seems to be gone. */
 	ORDER_MEET,    /* It is back. */
+	ORDER_BAR,     /* No message may come from it, or go to it. */
 	ORDER_AWAITED, /* How many it has to hear before it may vote. */
 	ORDER_JOINS,   /* Has it no vote yet? */
 	ORDER_TRUST,   /* It shall begin without hearing them. */
@@ -275,6 +277,10 @@ static inline void voter_obey(struct voter *voter, const struct order *order,
 		break;
 	case ORDER_MISS:
 		petal_registry_miss(voter->registry, (uint32_t)order->version);
+		break;
+	case ORDER_BAR:
+		petal_registry_bar(voter->registry, (uint32_t)order->version,
+				   true);
 		break;
 	case ORDER_MEET:
 		petal_registry_meet(voter->registry, (uint32_t)order->version);
