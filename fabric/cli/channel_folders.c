@@ -123,12 +123,25 @@ static void offer_mapped(struct walk *walk, const char *process,
 		offer(walk, path, true);
 }
 
+/* The kernel puts the directory of a chroot before the paths of its maps. */
+static const char *below(const char *root, const char *mapped)
+{
+	size_t length = strlen(root);
+
+	return strncmp(mapped, root, length) == 0 && mapped[length] == '/'
+		       ? mapped + length
+		       : mapped;
+}
+
 static void search_process(struct walk *walk, const char *process)
 {
-	char path[PATH_MAX], rights[5], *line = NULL;
+	char path[PATH_MAX], root[PATH_MAX] = "", rights[5], *line = NULL;
 	size_t size = 0;
 	FILE *maps;
 
+	snprintf(path, sizeof(path), "%s/root", process);
+	if (readlink(path, root, sizeof(root) - 1) < 0)
+		return;
 	snprintf(path, sizeof(path), "%s/maps", process);
 	maps = fopen(path, "re");
 	if (maps == NULL)
@@ -139,7 +152,7 @@ static void search_process(struct walk *walk, const char *process)
 		line[strcspn(line, "\n")] = '\0';
 		if (mapped != NULL && sscanf(line, "%*s %4s", rights) == 1 &&
 		    strcmp(rights, "rw-s") == 0)
-			offer_mapped(walk, process, mapped);
+			offer_mapped(walk, process, below(root, mapped));
 	}
 	free(line);
 	fclose(maps);

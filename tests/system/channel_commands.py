@@ -311,6 +311,11 @@ def a_search_finds_the_folders_of_running_programs(host):
             "unshare", "--mount", "sh", "-c", 'mount -t tmpfs none private && exec "$@"', "sh"))
         assert until("the private folder is found",
                      lambda: found(apart)) == [f"/proc/{apart.pid}/root{host.base}/private/in"]
+        jailed = host.start("channel", "receive", "searched", "--folder", str(host.base / "cell"),
+                            before=("unshare", "--mount", "sh", "-c",
+                                    'mount --rbind / /mnt && exec chroot /mnt "$@"', "sh"))
+        assert until("the folder in a chroot is found",
+                     lambda: found(jailed)) == [str(host.base / "cell")]
 
 
 @case
