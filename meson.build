@@ -113,8 +113,7 @@ if with_fabric
   libfabric_loader = static_library('petalith-libfabric-loader', 'fabric/packaging/libfabric.c',
     dependencies: libfabric_headers,
     gnu_symbol_visibility: 'hidden',
-    pic: true,
-    build_by_default: false)
+    pic: true)
   libfabric_loader_dep = declare_dependency(
     link_with: libfabric_loader,
     dependencies: [libfabric_headers, dependency('dl')])
