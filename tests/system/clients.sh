@@ -62,7 +62,7 @@ must up
 says "^export AWS_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY$"
 
 # The variables complete a ring's name for commands, as they do for clients.
-must ring create shop --queue jobs --dir petalith/a
+must ring create shop --queue jobs --size 1M --dir petalith/a
 must put shop jobs <<<hello
 PETAL_URL='' PETAL_DIRS=petalith/a,petalith/b must take shop jobs
 says '^hello$'
