@@ -208,14 +208,16 @@ int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns);
  *
  * That is so after petal_durable_stop(), while petal run prepares the end of the process, and while
  * the program reports a hang. -EAGAIN then costs no try, and a sent message whose turn fails runs
- * again later. It is never so for a kind with one try.
+ * again later. It is never so for a kind with one try. A turn that was running at the report may
+ * have caused the hang, so its message gets that excuse only as often as it has tries.
  */
 bool petal_turn_is_spared(struct petal_turn *turn);
 
 /**
  * petal_turn_extend() - get @for_ns more time from now on, for a slow turn
  *
- * The call does not wait for the ring. If the lease has ended already, the turn has no effect.
+ * Only within a handler does the call wait for the ring, for at most 25 ms in each 200 ms. If the
+ * lease has ended already, the turn has no effect.
  *
  * Return: 0, -ESTALE if the lease is known to have ended, or -ENOMEM.
  */

@@ -1489,15 +1489,17 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  run_actors = [python.full_path(), '-B', files('system/run_actors.py'), petal]
   foreach name, command : {
-    'run_actors-system': [python.full_path(), '-B', files('system/run_actors.py')],
-    'bank-example': files('examples/bank.sh'),
+    'run_actors-system': [run_actors, 'Run'],
+    'run_actors-hangs': [run_actors, 'Hangs'],
+    'bank-example': [files('examples/bank.sh'), petal],
   }
     test(name, find_program('apart'),
-      args: [command, petal],
+      args: command,
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues, python_actors],
-      suite: 'system',
+      suite: name == 'run_actors-hangs' ? 'long' : 'system',
       priority: 300,
       timeout: patience * 300)
   endforeach

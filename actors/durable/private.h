@@ -95,6 +95,7 @@ struct turn_tally {
 	uint32_t run; /* a token of the last counted run; 0: it has ended */
 	uint32_t sought_ms; /* the pauses of the search for that run's worker */
 	uint32_t shared; /* as @runs, but beside other turns, so they prove nothing */
+	uint32_t spared; /* failed runs during which their worker began to hang */
 };
 
 struct turn {
@@ -177,6 +178,8 @@ struct worker {
 	uint64_t suspect_ns;   /* or at this time */
 	struct turn *counting; /* no handler begins before this one */
 	unsigned releases;     /* in flight */
+	unsigned extensions;   /* likewise */
+	uint64_t awaited_ns;   /* when a handler has last waited for those */
 	uint64_t keep_ns;      /* when a waiting turn needs an extension */
 	uint64_t busy_ns;      /* the time of all handlers, and between steps */
 	uint64_t left_ns;      /* the end of the last step */

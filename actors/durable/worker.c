@@ -184,7 +184,8 @@ static struct turn_tally swapped(struct turn_tally tally)
 		htole32(tally.runs),      htole32(tally.retries),
 		htole32(tally.passes),    htole32(tally.waited_ms),
 		htole32(tally.cleared),   htole32(tally.run),
-		htole32(tally.sought_ms), htole32(tally.shared)
+		htole32(tally.sought_ms), htole32(tally.shared),
+		htole32(tally.spared)
 	};
 }
 
@@ -427,6 +428,7 @@ static void on_change(struct store_call *call, int result, const char *why)
 	else if (change->orphan != NULL)
 		turn_free(change->orphan);
 	change->durable->worker.releases -= call->verb == STORE_RELEASE;
+	change->durable->worker.extensions -= call->verb == STORE_EXTEND;
 	change->durable->is_due = true;
 	free(change);
 }
@@ -456,6 +458,7 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 		.orphan = verb == STORE_RELEASE && turn->run != 0 ? turn : NULL,
 	};
 	durable->worker.releases += verb == STORE_RELEASE;
+	durable->worker.extensions += verb == STORE_EXTEND;
 	durable->worker.is_urgent = true;
 	durable_start(durable, &change->call);
 	return 0;
@@ -1150,15 +1153,14 @@ static bool can_be_provisional(const struct turn *turn)
 
 /*
  * A provisional run that fails may leave one more hung call behind. So its message comes back often
- * enough to find a healthy worker, but runs here only after 1, 4, 16, ... releases.
+ * enough to find a healthy worker, but runs here only after 1, 2, 4, ... releases.
  */
 static bool backs_off(const struct turn *turn)
 {
 	unsigned returned = turn->taken.ends.returned;
 
-	while (returned > 1 && returned % 4 == 0)
-		returned /= 4;
-	return turn->taken.ends.last[0].reason == -EBUSY && returned != 1;
+	return turn->taken.ends.last[0].reason == -EBUSY &&
+	       (returned & (returned - 1)) != 0;
 }
 
 static void leave_to_healthy(struct turn *turn)
@@ -1203,11 +1205,40 @@ static void settle_provisional(struct petal_durable *durable)
 	}
 }
 
+static bool may_have_caused_hang(const struct turn *turn)
+{
+	const struct petal_durable *durable = turn->kind->durable;
+
+	return durable->worker.hung_ns != 0 && !turn->is_provisional &&
+	       !durable->is_stopping;
+}
+
+/* A message that hangs each worker has to become a dead letter in the end. */
 bool petal_turn_is_spared(struct petal_turn *turn)
 {
 	const struct turn *own = turn_of(turn);
 
-	return !own->is_spent && is_ending(own->kind->durable);
+	return !own->is_spent && is_ending(own->kind->durable) &&
+	       !(may_have_caused_hang(own) &&
+		 own->tally.spared >= own->kind->settings.tries);
+}
+
+/* @pause_ns: what the handler has chosen; 0: nothing. */
+static void spare(struct turn *turn, uint64_t pause_ns)
+{
+	uint64_t after_ns = pause_ns + (pause_ns == 0);
+
+	if (may_have_caused_hang(turn)) {
+		turn->tally.spared++;
+		uncount(turn);
+		store_tally(turn, (struct note){ .then = on_noted,
+						 .after_ns = after_ns,
+						 .reason = -ECANCELED });
+	} else if (turn->is_provisional && pause_ns == 0) {
+		leave_to_healthy(turn);
+	} else {
+		give_back(turn, after_ns, -ECANCELED);
+	}
 }
 
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
@@ -1244,13 +1275,7 @@ static void end_turn(struct petal_turn *turn, int result)
 		own->run = 0;
 	own->is_spent &= result != -ENOSYS;
 	if (is_cut_short(own, result)) {
-		bool has_pause = result == -EAGAIN && own->retry_ns != 0;
-
-		if (own->is_provisional && !has_pause)
-			leave_to_healthy(own);
-		else
-			give_back(own, has_pause ? own->retry_ns : 1,
-				  -ECANCELED);
+		spare(own, result == -EAGAIN ? own->retry_ns : 0);
 		return;
 	}
 	if (own->lacks_memory && !own->is_spent) {
@@ -2141,6 +2166,23 @@ int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns)
 	return -EAGAIN;
 }
 
+/*
+ * After a failover or a change of the ring, an extension needs several round trips, and nothing
+ * else polls while a handler has the thread. The wait gets at most an eighth of the time.
+ */
+static void await_extensions(struct petal_durable *durable, uint64_t now_ns)
+{
+	struct worker *worker = &durable->worker;
+	uint64_t deadline_ns = now_ns + MARGIN_NS / 4;
+
+	if (now_ns < worker->awaited_ns + 2 * MARGIN_NS)
+		return;
+	worker->awaited_ns = now_ns;
+	while (worker->extensions > 0 && petal_clock_now_ns() < deadline_ns &&
+	       durable_poll(durable, deadline_ns) == 0)
+		continue;
+}
+
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 {
 	struct turn *own = turn_of(turn);
@@ -2167,6 +2209,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		give_way(durable);
 		commit_finished(&durable->worker);
 		durable_poll(durable, 0);
+		await_extensions(durable, now_ns);
 		give_way(durable);
 		show_work(durable);
 	}

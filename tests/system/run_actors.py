@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """petal run with durable actors: a program, a command and a pipeline's file.
 
-    tests/apart tests/system/run_actors.py PETAL
+    tests/apart tests/system/run_actors.py PETAL [Run | Hangs]
 """
 
 import contextlib
@@ -367,7 +367,7 @@ def petal(*arguments):
                           timeout=LIMIT_S)
 
 
-class Run(unittest.TestCase):
+class Case(unittest.TestCase):
     def setUp(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
         pathlib.Path("shop.py").write_text(PROGRAM)
@@ -400,6 +400,8 @@ class Run(unittest.TestCase):
             f"silence_ms = {silence_ms}\n")
         return self.running("shop.pipeline")
 
+
+class Run(Case):
     def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
         with self.running("--count", "1 to 2", "shop.py") as shop:
             counter = shop.ask("counter", "a")
@@ -605,121 +607,6 @@ class Run(unittest.TestCase):
             pathlib.Path("woken").touch()
             self.assertEqual(shop.ask("counter", "a").add()[1], *started())
 
-    def stray(self, shop, how, kind="stray"):
-        """Returns the process in which the work of a turn never ends."""
-        getattr(shop.send(kind, how), "swallow" if how == "swallow" else "hang")(how)
-        path = pathlib.Path(how)
-        return int(until("the work begins", lambda: path.exists() and path.read_text()))
-
-    def test_process_that_cancelled_work_blocks_is_replaced(self):
-        pathlib.Path("stray.py").write_text(STRAY)
-        with self.running_script("exec python3 stray.py") as shop:
-            for how in "thread", "pool", "swallow":
-                pid = self.stray(shop, how)
-                shop.send("stray", how).check()
-                until(f"the process is killed after '{how}'", lambda: has_ended(pid))
-                shop.ask("stray", how).check()
-
-    def test_cancelled_call_that_holds_a_lock_makes_no_dead_letters_of_others(self):
-        pathlib.Path("stray.py").write_text(STRAY)
-        with self.running_script("exec python3 stray.py") as shop:
-            pid = self.stray(shop, "abandon", "needy")
-            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
-
-    @contextlib.contextmanager
-    def hung_beside_a_long_turn(self, how, count="1", words=""):
-        pathlib.Path("stray.py").write_text(STRAY)
-        # A second copy waits for the hang, so that the first one gets both messages.
-        script = (f"mkdir first || until [ -e {how} ]; do sleep 0.05; done\n"
-                  f": >started-$$; exec python3 stray.py {words}")
-        with self.running_script(script, count) as shop:
-            try:
-                shop.send("long", "old").run()
-                until("the long turn runs", lambda: list(pathlib.Path().glob("running-*")))
-                pid = self.stray(shop, how, "long" if how == "abandon" else "stray")
-                if how == "abandon":
-                    shop.send("needy", "a").need()
-                until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
-                yield shop, pid
-            finally:
-                pathlib.Path("ended-old").touch()
-                pathlib.Path("ended-new").touch()
-            until("the process is replaced", lambda: has_ended(pid))
-            self.assertEqual(shop.state("long", "old"), {"ran": [pid, 1]})
-            shop.ask("needy", "a").need()
-            dead = petal("take", "shop.pipeline", "dead")
-            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
-
-    def test_hung_worker_without_a_successor_serves_all_but_last_tries(self):
-        with self.hung_beside_a_long_turn("abandon") as (shop, pid):
-            shop.send("once", "a").note()
-            self.assertEqual(shop.ask("long", "b").pid(), pid)
-            pathlib.Path("ended-old").touch()
-            noted = until("the only try has run", lambda: shop.state("once", "a"))
-            self.assertNotEqual(noted["pid"], pid)
-
-    def test_hung_worker_is_replaced_although_long_turns_overlap(self):
-        with self.hung_beside_a_long_turn("swallow", words="thread") as (shop, pid):
-            self.assertEqual(shop.ask("needy", "b").need(), pid)
-            shop.send("long", "new").run()
-            until("the new turn runs", pathlib.Path(f"running-new-{pid}").exists)
-            pathlib.Path("ended-old").touch()
-            until("the process is replaced", lambda: has_ended(pid))
-            pathlib.Path("ended-new").touch()
-            state = until("the new turn is stored", lambda: shop.state("long", "new"))
-            self.assertEqual(state["ran"][1], 1)
-
-    def test_hung_worker_gets_a_successor_beside_its_long_turn(self):
-        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
-            shop.ask("once", "a").note()
-            until("only the successor serves",
-                  lambda: all(shop.ask("long", "b").pid() != pid for _ in range(50)))
-            self.assertFalse(has_ended(pid))
-
-    def test_hung_worker_serves_again_while_its_successor_is_busy(self):
-        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
-            shop.send("once", "a").block()
-            until("the successor is busy", pathlib.Path("blocked").exists)
-            shop.send("needy", "b").pause(1)  # longer than the hung copy needs to begin its drain
-            self.assertEqual(shop.ask("needy", "b").need(), pid)
-
-    def test_successor_outlives_the_restarted_copy_of_a_hung_worker(self):
-        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
-            shop.ask("once", "a").note()
-            successor = shop.state("once", "a")["pid"]
-            pathlib.Path("ended-old").touch()
-            until("the hung process has ended", lambda: has_ended(pid))
-            until("one copy is left", lambda: has_ended(successor) or (
-                started() - {pid, successor} and all(map(has_ended, started() - {successor}))))
-            self.assertFalse(has_ended(successor))
-
-    def test_turns_that_fail_in_a_hung_worker_cost_no_try(self):
-        with self.hung_beside_a_long_turn("abandon") as (shop, _):
-            for name in "retry", "error":
-                shop.send("needy", name).want()
-                path = pathlib.Path(f"wanted-{name}")
-                until("it has run twice", lambda: path.exists() and len(path.read_text()) > 1)
-            pathlib.Path("ended-old").touch()
-            for name in "retry", "error":
-                state = until("it has succeeded", lambda: shop.state("needy", name))
-                self.assertEqual(state, {"tries": 1})
-
-    def test_hung_process_stops_no_other_one_of_its_command(self):
-        script = "python3 toiler.py toiler &\npython3 toiler.py other &\npython3 rogue.py"
-        with self.running_script(script) as shop, toiling(shop):
-            pid = shop.ask("other", "a").pid()
-            shop.send("rogue", "a").fail("hang")
-            until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
-            self.assertEqual(shop.ask("other", "a").pid(), pid)
-
-    def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
-        pathlib.Path("stray.py").write_text(STRAY)
-        for how in "thread", "abandon":
-            with self.running_script("exec python3 stray.py") as shop:
-                self.stray(shop, how)
-            self.assertIn("has not ended a turn", self.log.read_text())
-            self.assertNotIn("after SIGTERM", self.log.read_text())
-
     def test_turns_of_another_kind_do_not_hide_a_hang(self):
         script = "python3 toiler.py toiler &\npython3 rogue.py"
         with self.running_script(script, silence_ms=1000000) as shop:
@@ -863,6 +750,123 @@ class Run(unittest.TestCase):
             self.assertEqual(done.returncode, 2, done.stderr)
             self.assertIn(words, done.stderr)
         self.assertEqual(sorted(os.listdir()), sorted(["shop.py", "clock.py", *files]))
+
+
+class Hangs(Case):
+    def stray(self, shop, how, kind="stray"):
+        """Returns the process in which the work of a turn never ends."""
+        getattr(shop.send(kind, how), "swallow" if how == "swallow" else "hang")(how)
+        path = pathlib.Path(how)
+        return int(until("the work begins", lambda: path.exists() and path.read_text()))
+
+    def test_process_that_cancelled_work_blocks_is_replaced(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        with self.running_script("exec python3 stray.py") as shop:
+            for how in "thread", "pool", "swallow":
+                pid = self.stray(shop, how)
+                shop.send("stray", how).check()
+                until(f"the process is killed after '{how}'", lambda: has_ended(pid))
+                shop.ask("stray", how).check()
+
+    def test_cancelled_call_that_holds_a_lock_makes_no_dead_letters_of_others(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        with self.running_script("exec python3 stray.py") as shop:
+            pid = self.stray(shop, "abandon", "needy")
+            self.assertNotEqual(shop.ask("needy", "a").need(), pid)
+
+    @contextlib.contextmanager
+    def hung_beside_a_long_turn(self, how, count="1", words=""):
+        pathlib.Path("stray.py").write_text(STRAY)
+        # A second copy waits for the hang, so that the first one gets both messages.
+        script = (f"mkdir first || until [ -e {how} ]; do sleep 0.05; done\n"
+                  f": >started-$$; exec python3 stray.py {words}")
+        with self.running_script(script, count) as shop:
+            try:
+                shop.send("long", "old").run()
+                until("the long turn runs", lambda: list(pathlib.Path().glob("running-*")))
+                pid = self.stray(shop, how, "long" if how == "abandon" else "stray")
+                if how == "abandon":
+                    shop.send("needy", "a").need()
+                until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
+                yield shop, pid
+            finally:
+                pathlib.Path("ended-old").touch()
+                pathlib.Path("ended-new").touch()
+            until("the process is replaced", lambda: has_ended(pid))
+            self.assertEqual(shop.state("long", "old"), {"ran": [pid, 1]})
+            shop.ask("needy", "a").need()
+            dead = petal("take", "shop.pipeline", "dead")
+            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
+
+    def test_hung_worker_without_a_successor_serves_all_but_last_tries(self):
+        with self.hung_beside_a_long_turn("abandon") as (shop, pid):
+            shop.send("once", "a").note()
+            self.assertEqual(shop.ask("long", "b").pid(), pid)
+            pathlib.Path("ended-old").touch()
+            noted = until("the only try has run", lambda: shop.state("once", "a"))
+            self.assertNotEqual(noted["pid"], pid)
+
+    def test_hung_worker_is_replaced_although_long_turns_overlap(self):
+        with self.hung_beside_a_long_turn("swallow", words="thread") as (shop, pid):
+            self.assertEqual(shop.ask("needy", "b").need(), pid)
+            shop.send("long", "new").run()
+            until("the new turn runs", pathlib.Path(f"running-new-{pid}").exists)
+            pathlib.Path("ended-old").touch()
+            until("the process is replaced", lambda: has_ended(pid))
+            pathlib.Path("ended-new").touch()
+            state = until("the new turn is stored", lambda: shop.state("long", "new"))
+            self.assertEqual(state["ran"][1], 1)
+
+    def test_hung_worker_gets_a_successor_beside_its_long_turn(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.ask("once", "a").note()
+            until("only the successor serves",
+                  lambda: all(shop.ask("long", "b").pid() != pid for _ in range(50)))
+            self.assertFalse(has_ended(pid))
+
+    def test_hung_worker_serves_again_while_its_successor_is_busy(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.send("once", "a").block()
+            until("the successor is busy", pathlib.Path("blocked").exists)
+            shop.send("needy", "b").pause(1)  # longer than the hung copy needs to begin its drain
+            self.assertEqual(shop.ask("needy", "b").need(), pid)
+
+    def test_successor_outlives_the_restarted_copy_of_a_hung_worker(self):
+        with self.hung_beside_a_long_turn("swallow", "1 to 2") as (shop, pid):
+            shop.ask("once", "a").note()
+            successor = shop.state("once", "a")["pid"]
+            pathlib.Path("ended-old").touch()
+            until("the hung process has ended", lambda: has_ended(pid))
+            until("one copy is left", lambda: has_ended(successor) or (
+                started() - {pid, successor} and all(map(has_ended, started() - {successor}))))
+            self.assertFalse(has_ended(successor))
+
+    def test_turns_that_fail_in_a_hung_worker_cost_no_try(self):
+        with self.hung_beside_a_long_turn("abandon") as (shop, _):
+            for name in "retry", "error":
+                shop.send("needy", name).want()
+                path = pathlib.Path(f"wanted-{name}")
+                until("it has run twice", lambda: path.exists() and len(path.read_text()) > 1)
+            pathlib.Path("ended-old").touch()
+            for name in "retry", "error":
+                state = until("it has succeeded", lambda: shop.state("needy", name))
+                self.assertEqual(state, {"tries": 1})
+
+    def test_hung_process_stops_no_other_one_of_its_command(self):
+        script = "python3 toiler.py toiler &\npython3 toiler.py other &\npython3 rogue.py"
+        with self.running_script(script) as shop, toiling(shop):
+            pid = shop.ask("other", "a").pid()
+            shop.send("rogue", "a").fail("hang")
+            until("the hang is logged", lambda: "worker 'w' has failed" in self.log.read_text())
+            self.assertEqual(shop.ask("other", "a").pid(), pid)
+
+    def test_stop_does_not_wait_for_work_that_survives_its_cancellation(self):
+        pathlib.Path("stray.py").write_text(STRAY)
+        for how in "thread", "abandon":
+            with self.running_script("exec python3 stray.py") as shop:
+                self.stray(shop, how)
+            self.assertIn("has not ended a turn", self.log.read_text())
+            self.assertNotIn("after SIGTERM", self.log.read_text())
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":

@@ -54,6 +54,7 @@ struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 	struct petal_queue_counts sum = { 0 };
 	uint32_t waited = serving->waiting;
 
+	serving->served |= begun;
 	serving->waiting = 0;
 	serving->is_stalled = false;
 	for (; kinds != 0; kinds &= kinds - 1) {

@@ -19,7 +19,7 @@
 
 /* The history of one such worker, as petal run has seen it. It begins with zeros. */
 struct cli_serving {
-	uint32_t served; /* bit N: queue N + 1 has had a turn */
+	uint32_t served; /* bit N: queue N + 1 has had a turn, or a handle */
 	uint64_t done;   /* turns, at the last look */
 	uint32_t waiting; /* bit N: queue N + 1 had ready messages, and a started handle */
 	uint64_t turns[PETAL_LOG_QUEUES_MAX]; /* of each queue, at the last look */
@@ -43,7 +43,7 @@ uint32_t cli_serving_begun(const struct cli_board *board, unsigned place,
  *
  * Call it once for each look, because it updates is_stalled.
  *
- * With "*", a kind that has never had a turn is left out: its name may be a sender's mistake.
+ * With "*", a kind that nobody has served is left out: its name may be a sender's mistake.
  */
 struct petal_queue_counts cli_serving_counts(struct cli_serving *serving,
 					     const char *actors,

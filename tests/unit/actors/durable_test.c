@@ -2394,6 +2394,23 @@ TEST(worker__that_reports_a_hang_serves_until_its_earlier_turns_end)
 	assert_string_equal(ask("cell/behind", "get", ""), "2");
 }
 
+TEST(message__that_hangs_its_worker_each_time_becomes_a_dead_letter)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/cause", .method = "park"));
+	for (unsigned run = 0; run < 10; run++) {
+		UNTIL(parked != NULL);
+		petal_durable_set_hung(worker->durable, true);
+		assert_int_equal(petal_turn_is_spared(parked), run < 5);
+		petal_turn_finish(parked, petal_turn_retry(parked, 0));
+		petal_durable_set_hung(worker->durable, false);
+		parked = NULL;
+	}
+	end_of(&asked, -EOWNERDEAD);
+}
+
 TEST(stop__waits_for_the_turns_that_have_begun)
 {
 	struct member *worker = start_plain(1);
@@ -3517,6 +3534,7 @@ int main(int argc, char **argv)
 		CASE(close__of_a_worker_costs_no_message_a_try),
 		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
 		CASE(worker__that_reports_a_hang_serves_until_its_earlier_turns_end),
+		CASE(message__that_hangs_its_worker_each_time_becomes_a_dead_letter),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
 #ifndef SIMULATED

@@ -81,9 +81,10 @@ class Run:
         self.queue_timer = self.loop.call_later(self.period, self.queue, waits)
         pool = next(iter(jobs.values()))
         is_fresh = not self.has_called and not any(job.running() for job in jobs)
-        if (waits and (is_fresh and not self.began_in_hang or pool in self.worker.hung)
-                and self.worker.handle.is_spared(self.token)):
-            self.is_evicted = True  # the message goes back, and keeps its try
+        if waits and (self.turn._kind.tries > 1 if pool in self.worker.hung else
+                      is_fresh and not self.began_in_hang
+                      and self.worker.handle.is_spared(self.token)):
+            self.is_evicted = True  # the message goes back, mostly with its try
             limit.reschedule(self.loop.time())
         elif pool.has_moved(HANG_LEASES * lease) if waits else has_waited:
             with contextlib.suppress(OSError):
