@@ -216,8 +216,8 @@ bool petal_turn_is_spared(struct petal_turn *turn);
 /**
  * petal_turn_extend() - get @for_ns more time from now on, for a slow turn
  *
- * Only within a handler does the call wait for the ring, for at most 25 ms in each 200 ms. If the
- * lease has ended already, the turn has no effect.
+ * Within a handler, the call may wait for the ring: for a round trip, or during a failover for up
+ * to a second. If the lease has ended already, the turn has no effect.
  *
  * Return: 0, -ESTALE if the lease is known to have ended, or -ENOMEM.
  */

@@ -106,6 +106,7 @@ struct turn {
 	TAILQ_ENTRY(turn) link, held;
 	enum turn_stage stage;
 	uint64_t until_ns; /* the end of the lease; for an orphan, of the wait for its message */
+	uint64_t confirmed_ns; /* an end of the lease that the ring has accepted; 0: not noted */
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals;      /* by the store */

@@ -2168,19 +2168,31 @@ int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns)
 
 /*
  * After a failover or a change of the ring, an extension needs several round trips, and nothing
- * else polls while a handler has the thread. The wait gets at most an eighth of the time.
+ * else polls while a handler has the thread. The wait is brief, unless the old lease ends soon.
  */
-static void await_extensions(struct petal_durable *durable, uint64_t now_ns)
+static void await_extensions(struct turn *turn, uint64_t now_ns,
+			     uint64_t for_ns)
 {
+	struct petal_durable *durable = turn->kind->durable;
 	struct worker *worker = &durable->worker;
+	uint64_t left_ns =
+		turn->confirmed_ns - sooner(now_ns, turn->confirmed_ns);
 	uint64_t deadline_ns = now_ns + MARGIN_NS / 4;
 
-	if (now_ns < worker->awaited_ns + 2 * MARGIN_NS)
+	if (worker->extensions == 0 ||
+	    now_ns < worker->awaited_ns + 2 * MARGIN_NS)
 		return;
-	worker->awaited_ns = now_ns;
+	if (left_ns < for_ns / 4 * 3)
+		deadline_ns +=
+			sooner(sooner(left_ns, now_ns - worker->awaited_ns),
+			       PETAL_S(1));
 	while (worker->extensions > 0 && petal_clock_now_ns() < deadline_ns &&
 	       durable_poll(durable, deadline_ns) == 0)
 		continue;
+	worker->awaited_ns = petal_clock_now_ns();
+	/* The ring counts from the arrival. */
+	turn->until_ns += sooner(worker->awaited_ns, deadline_ns) - now_ns;
+	show_lease(worker, worker->awaited_ns);
 }
 
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
@@ -2191,6 +2203,8 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	int err = 0;
 
 	settle_provisional(durable);
+	if (durable->worker.extensions == 0 || own->confirmed_ns == 0)
+		own->confirmed_ns = own->until_ns;
 	own->is_late |= now_ns > own->until_ns + MARGIN_NS;
 	if (!own->is_late)
 		err = extend(own, now_ns,
@@ -2209,7 +2223,8 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		give_way(durable);
 		commit_finished(&durable->worker);
 		durable_poll(durable, 0);
-		await_extensions(durable, now_ns);
+		if (!own->is_late)
+			await_extensions(own, now_ns, for_ns);
 		give_way(durable);
 		show_work(durable);
 	}
