@@ -64,10 +64,11 @@ static inline bool craft_keeps_to_raft(void)
 }
 
 /**
- * craft_survives_errors() - whether a send or a write may fail at once
+ * craft_survives_errors() - whether a send, a write or a command may fail at once
  *
  * After such an error, C-Raft 0.22 skips the messages to all further members,
- * and frees the new entries twice. So it learns of failures only by callbacks.
+ * and frees the new entries twice. So it learns of failures only by callbacks,
+ * and a registry that has failed cuts it off from the others until it closes.
  */
 static inline bool craft_survives_errors(void)
 {

@@ -152,6 +152,7 @@ struct petal_registry {
 	uint64_t appended_ms; /* the last progress of these, by uv_now() */
 	struct registry_append *failed_appends; /* the newest one comes first */
 	struct registry_send *failed_sends;
+	struct registry_snapshot *failed_snapshot; /* of a leader; NULL: none */
 	/* C-Raft's functions that store its term and its vote. */
 	int (*set_term)(struct raft_io *io, raft_term term);
 	int (*set_vote)(struct raft_io *io, raft_id node);
@@ -485,6 +486,9 @@ void registry_ticks_look(struct petal_registry *registry);
 
 /* Watches C-Raft's truncations and snapshots. Call it before raft_start(). */
 void registry_truncate_watch(struct petal_registry *registry);
+
+/* Ends the write of a snapshot that could not begin. */
+void registry_truncate_close(struct petal_registry *registry);
 
 /* The files have all entries up to @index, as they were after so many @cuts. */
 void registry_truncate_stored(struct petal_registry *registry, unsigned cuts,

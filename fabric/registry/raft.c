@@ -58,6 +58,12 @@ static_assert((SNAPSHOT_THRESHOLD + SNAPSHOT_TRAILING +
 	      "the longest log that C-Raft may send at once fits in a segment");
 static_assert(PETAL_REGISTRY_INFLIGHT_MAX <= UINT8_MAX + 1, "slots are bytes");
 
+/* Whether C-Raft may take something for stored or applied that is not. */
+static bool is_misled(const struct petal_registry *registry)
+{
+	return !craft_survives_errors() && registry->failed != 0;
+}
+
 /* The state machine, as C-Raft calls it. */
 
 static int fsm_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
@@ -85,8 +91,10 @@ static int fsm_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 	if (err == 0 && strcmp(outcome->key, PETAL_NODES_KEY) == 0)
 		registry_generation_look(registry);
 	registry_unlock(registry);
-	if (err < 0)
+	if (err < 0 && craft_survives_errors())
 		return RAFT_MALFORMED;
+	if (err < 0)
+		outcome->status = -PETAL_EUNKNOWN;
 
 	registry->outcome_next =
 		(registry->outcome_next + 1) % PETAL_REGISTRY_INFLIGHT_MAX;
@@ -101,7 +109,7 @@ static int fsm_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 	const struct petal_registry_fsm *keys = registry_resume_keys(registry);
 	struct raft_buffer *buf;
 
-	if (registry_truncate_is_pending(registry))
+	if (registry_truncate_is_pending(registry) || is_misled(registry))
 		return RAFT_BUSY;
 	buf = raft_malloc(sizeof(*buf));
 	if (buf == NULL)
@@ -283,7 +291,7 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->last_index = registry->last_index + n;
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);
-	if (!craft_survives_errors() && registry->failed != 0)
+	if (is_misled(registry))
 		return cancel_append(append);
 	lend_segments(registry, entries, n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
@@ -317,22 +325,24 @@ static void copy_vote(const struct petal_registry *registry)
 	(void)registry_segments_copy_vote(registry->dir_fd, name);
 }
 
+static int end_vote(struct petal_registry *registry, int err)
+{
+	if (err == 0)
+		copy_vote(registry);
+	if (craft_survives_errors())
+		return err;
+	registry_raft_note_disk(registry, err);
+	return 0;
+}
+
 static int set_term_watched(struct raft_io *io, raft_term term)
 {
-	int err = registry_of(io)->set_term(io, term);
-
-	if (err == 0)
-		copy_vote(registry_of(io));
-	return err;
+	return end_vote(registry_of(io), registry_of(io)->set_term(io, term));
 }
 
 static int set_vote_watched(struct raft_io *io, raft_id node)
 {
-	int err = registry_of(io)->set_vote(io, node);
-
-	if (err == 0)
-		copy_vote(registry_of(io));
-	return err;
+	return end_vote(registry_of(io), registry_of(io)->set_vote(io, node));
 }
 
 static void watch_vote(struct petal_registry *registry)
@@ -353,6 +363,7 @@ static void close_once(struct raft_io *io)
 	if (cb == NULL)
 		return;
 	tell_failed_appends(registry);
+	registry_truncate_close(registry);
 	registry_raft_tell_failed_sends(registry);
 	cb(io);
 }
@@ -510,7 +521,8 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	struct registry_match *match = &registry->match;
 	raft_term term = leader_term(message);
 
-	if (is_barred(registry, message) || deposes(registry, message)) {
+	if (is_misled(registry) || is_barred(registry, message) ||
+	    deposes(registry, message)) {
 		discard(message);
 		return;
 	}
@@ -573,7 +585,7 @@ static int send_checked(struct raft_io *io, struct raft_io_send *req,
 	if (is_for_nobody(&registry->raft, message) ||
 	    needs_a_vote(registry, message) ||
 	    should_abstain(registry, message) || is_barred(registry, message) ||
-	    leads_without_disk(registry, message))
+	    leads_without_disk(registry, message) || is_misled(registry))
 		return RAFT_NOCONNECTION;
 	craft_message_plain(&checked);
 	if (craft_keeps_to_raft())

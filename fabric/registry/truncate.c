@@ -157,11 +157,23 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	if (err == 0)
 		err = registry->snapshot_put(io, trailing, &snapshot->ours,
 					     content, snapshot_cb);
+	if (err != 0 && trailing == 0 && !craft_survives_errors()) {
+		registry_raft_note_disk(registry, err);
+		registry->failed_snapshot = snapshot;
+		return 0;
+	}
 	if (err != 0) {
 		registry->snapshots_writing--;
 		free(snapshot);
 	}
 	return err;
+}
+
+void registry_truncate_close(struct petal_registry *registry)
+{
+	if (registry->failed_snapshot != NULL)
+		snapshot_cb(&registry->failed_snapshot->ours, RAFT_CANCELED);
+	registry->failed_snapshot = NULL;
 }
 
 /*

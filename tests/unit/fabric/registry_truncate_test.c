@@ -177,15 +177,25 @@ static void snapshot__keeps_overlapping_entries_away(void **state)
 	entries_free(&message);
 }
 
+static void note_status(struct raft_io_snapshot_put *req, int status)
+{
+	*(int *)req->data = status;
+}
+
 static void snapshot__that_does_not_begin_holds_nothing_up(void **state)
 {
 	struct petal_registry *registry = *state;
-	struct raft_io_snapshot_put req = { 0 };
+	int status = 0;
+	struct raft_io_snapshot_put req = { .data = &status };
 	struct raft_message message = entries_after(1);
 
 	assert_int_equal(registry->io.snapshot_put(&registry->io, 0, &req,
-						   &content, snapshot_heard),
-			 RAFT_NOMEM);
+						   &content, note_status),
+			 craft_survives_errors() ? RAFT_NOMEM : 0);
+	assert_int_equal(registry->failed != 0, !craft_survives_errors());
+	assert_int_equal(status, 0);
+	registry_truncate_close(registry);
+	assert_int_equal(status, craft_survives_errors() ? 0 : RAFT_CANCELED);
 	assert_true(registry_truncate_admits(registry, &message));
 	assert_int_equal(message.append_entries.n_entries, 2);
 	entries_free(&message);
