@@ -16,6 +16,7 @@ NODES_BEATS=20
 source "${BASH_SOURCE[0]%/*}/nodes.sh"
 
 LIMIT_S=240
+CASES_S=720 # for all cases of durable_test together, also under a sanitizer
 dirs=$sandbox/1,$sandbox/2,$sandbox/3
 
 # says STATUS PATTERN COMMAND [ARGUMENT]...
@@ -33,14 +34,14 @@ serve() {
 }
 
 start_all
-(inside timeout "$LIMIT_S" "$durable_test" "near@$dirs") >"$sandbox/errors" 2>&1 ||
+(inside timeout "$CASES_S" "$durable_test" "near@$dirs") >"$sandbox/errors" 2>&1 ||
 	complain 'a test has failed in shared memory'
 
 # An existing ring gets its queues through a node that is not its primary.
 ring=far
 await_made inside "$petal" ring create far --dir "$sandbox/1" >/dev/null
 await_lead 1
-(inside timeout "$LIMIT_S" "$durable_test" "far@$sandbox/2") >"$sandbox/errors" 2>&1 ||
+(inside timeout "$CASES_S" "$durable_test" "far@$sandbox/2") >"$sandbox/errors" 2>&1 ||
 	complain 'a test has failed through a front'
 
 ring=bank
