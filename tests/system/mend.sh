@@ -15,6 +15,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+NODES_MORE='failback_ms = 0' # A failback would end a slow drain.
 LIMIT_S=240
 ROUND_S=600 # until a journal is full, however busy the disk is
 ((UID == 0)) || {

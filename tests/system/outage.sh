@@ -20,6 +20,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+NODES_MORE='failback_ms = 0' # A failback would end a slow drain.
 ROUNDS=${ROUNDS:-1}
 LOAD_S=${LOAD_S:-0.3}
 LIMIT_S=240

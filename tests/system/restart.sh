@@ -17,7 +17,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-NODES_MORE='keep_memory_ms = 60000'
+NODES_MORE=$'keep_memory_ms = 60000\nfailback_ms = 0' # A failback would end a slow drain.
 NODES_BEATS=600 # Nodes that are stopped for a while stay connected.
 LIMIT_S=600 # ends a hang only
 ROUNDS=${ROUNDS:-2}

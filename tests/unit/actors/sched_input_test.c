@@ -374,9 +374,9 @@ static void restart__repeats_requests_in_their_order(void **state)
 	for (uint32_t i = 0; i < ORDERED; i++)
 		assert_true(petal_channel_next(channel, &result, LONG_NS) !=
 			    -ETIMEDOUT);
+	end(channel);
 	for (uint32_t i = 0; i < ORDERED; i++)
 		assert_int_equal(order[i], i);
-	end(channel);
 }
 
 /* The requests lie at the end and at the beginning of the caller's slots. */

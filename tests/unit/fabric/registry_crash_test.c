@@ -328,12 +328,23 @@ static void start_with_files(struct member *m)
 	pthread_mutex_unlock(&lock);
 }
 
+/* ThreadSanitizer sees the lock, but not how libuv waits for its threads. */
+static unsigned count_copies(void)
+{
+	unsigned count;
+
+	pthread_mutex_lock(&lock);
+	count = copy_count;
+	pthread_mutex_unlock(&lock);
+	return count;
+}
+
 static void start_each_copy(unsigned at_least)
 {
 	unsigned started = 0;
 	struct member m;
 
-	for (unsigned i = 0; i < copy_count; i++) {
+	for (unsigned i = 0; i < count_copies(); i++) {
 		if (copies[i].crc == 0)
 			continue;
 		name_copy(i, watched);
