@@ -8,6 +8,7 @@ no failure."""
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import re
 import subprocess
@@ -30,8 +31,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--pages", type=Path, default=Path(__file__).resolve().parents[2],
                         metavar="DIR", help="the checkout whose pages get the figures")
     parser.add_argument("--rounds", type=int, metavar="N", help="rounds of each program, for a try")
-    parser.add_argument("--seconds", type=int, default=runs.TOTAL_S, metavar="N",
-                        help="the limit of the whole measurement (default %(default)s)")
+    parser.add_argument("--seconds", type=int, default=math.inf, metavar="N",
+                        help="the limit of the whole measurement (default: none)")
     parser.add_argument("--only", metavar="NAME,...",
                         help="measure and write only the tables with these names")
     parser.add_argument("--resume", action="store_true",
@@ -75,11 +76,12 @@ def runs_of(only: str | None) -> list[str]:
 
 def measure_one(name: str, options: argparse.Namespace, left_s: float, folder: Path) -> runs.Run:
     if name == "misses":
-        return runs.misses(options.build.resolve(), min(MISSES_S, left_s), folder)
+        return runs.misses(options.build.resolve(), min(runs.SLACK * MISSES_S, left_s), folder)
     limit_s, rounds, words = runs.RUNS[name]
     arguments = [word.format(disk=options.dir) for word in words.split()]
     arguments += ["--rounds", str(options.rounds or rounds)]
-    return runs.bench(options.build / "fabric/petal", arguments, min(limit_s, left_s), folder)
+    return runs.bench(options.build / "fabric/petal", arguments, min(runs.SLACK * limit_s, left_s),
+                      folder)
 
 
 def measure(options: argparse.Namespace) -> dict[str, runs.Run]:

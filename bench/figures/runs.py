@@ -14,15 +14,15 @@ from typing import Any
 
 Row = dict[str, Any]
 
-# The limit of the whole measurement. A run that does not fit any more is left out.
-TOTAL_S = 1760
+# A limit only ends a hang, so a slower machine gets a multiple of the seconds in RUNS.
+SLACK = 4
 # A program that has reached its limit gets so long to end its servers.
 GRACE_S = 5
 
 # The cases of `hosts` that have targets, and no table of their own.
 HOSTS_CASES = ("stream", "20ms", "beside", "idle")
 
-# Name: limit in seconds, rounds, and the arguments of `petal bench`.
+# Name: seconds on a fast machine at most, rounds, and the arguments of `petal bench`.
 # The headline figures come first.
 RUNS: dict[str, tuple[int, int, str]] = {
     "rpc": (40, 10, "rpc --quick --bytes 64"),
@@ -42,6 +42,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "inbox": (30, 7, "inbox"),
     "turns": (150, 5, "turns --case w64 --dir /dev/shm"),
     "takeover": (60, 3, "takeover --case primary --dir /dev/shm"),
+    "takeover-backup": (60, 3, "takeover --case backup --dir /dev/shm"),
     "takeover-million": (150, 1, "takeover --case million --dir /dev/shm"),
     "reach": (25, 5, "reach --quick"),
     "gather": (10, 5, "gather --quick"),
@@ -50,6 +51,8 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "polls": (35, 10, "polls --quick --dir /dev/shm"),
     "afar": (30, 10, "afar --quick --dir /dev/shm"),
     "distance": (35, 5, "distance --quick --dir /dev/shm"),
+    "mirror": (30, 3, "mirror --dir {disk}"),
+    "calls": (30, 5, "calls --dir /dev/shm"),
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
     "many": (90, 3, "many --dir {disk}"),

@@ -286,6 +286,7 @@ def takeover(sheet: Sheet) -> Lines:
     yield ["failure", "median", "longest", "failures"]
     yield ["the host of the primary and of a worker falls silent; 10,000 actors",
            *sheet.cells(shows, "takeover", case="primary")]
+    yield ["the same with a backup's host", *sheet.cells(shows, "takeover-backup", case="backup")]
     yield ["the primary is killed; a million actors",
            *sheet.cells(shows, "takeover-million", case="million")]
 
@@ -436,6 +437,22 @@ def engines(sheet: Sheet) -> Lines:
     yield ["`journal_engine`", "records a second", "time, x io_uring", "CPU for a record, us"]
     for impl in ("io_uring", "posix"):
         yield [f"`{impl}`", *sheet.cells([RATE, RATIO, CPU_US], "engines", impl=impl)]
+
+
+@table
+def mirror(sheet: Sheet) -> Lines:
+    shows = [scaled(key, 1e6, " ms") for key in ("p50_ns", "max_ns")]
+    yield ["puts a second", "median lag", "longest lag"]
+    for rate in (1000, 20000):
+        yield [f"{rate:,}", *sheet.cells(shows, "mirror", case=f"{rate}/s")]
+
+
+@table
+def calls(sheet: Sheet) -> Lines:
+    parties = ("client", "fronts", "primary", "backups")
+    shows = [noted(r"([\d.]+) system calls"), *(noted(rf"{name} ([\d.]+)") for name in parties)]
+    yield ["all processes", *parties]
+    yield sheet.cells(shows, "calls", impl="petal-counted")
 
 
 @table
@@ -701,13 +718,8 @@ def origin(sheet: Sheet) -> str:
 
 
 def sources(sheet: Sheet) -> str:
-    """Names the machine and the day of each program, because resumed runs may differ in both."""
-    programs: dict[str, list[str]] = {}
-    for name, host in machines(Sheet(sheet.used, sheet.disk)).items():
-        place = "{cpus} CPUs of {cpu} on {date:.10}".format_map(host)
-        programs.setdefault(place, []).append(f"`{sheet.used[name].command.split()[2]}`")
-    places = "; ".join(f"{place} ({', '.join(names)})" for place, names in programs.items())
-    return paragraph(f"Measured on {places or 'an unknown machine'}.")
+    places = all_of(Sheet(sheet.used, sheet.disk), "{cpus} CPUs of {cpu} on {date:.10}")
+    return paragraph(f"Measured on {places}.")
 
 
 def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
