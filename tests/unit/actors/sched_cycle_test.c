@@ -852,6 +852,7 @@ static int run_keeper(struct petal_actor *actor, void *state,
 	int outcome;
 
 	(void)actor;
+	(void)atomic_load(&is_built);
 	if (mail->type == RESUME)
 		return petal_sched_monitor(p->sched, p->clients[0]);
 	if (mail->type == PETAL_SCHED_END ||

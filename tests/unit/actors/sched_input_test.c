@@ -404,8 +404,8 @@ static void end__leaves_the_requests_to_the_next_input_in_order(void **state)
 	listen_as(PETAL_CHANNEL_SERVE, spawn(serve, NULL, 0));
 	for (uint32_t i = 0; i < 8; i++)
 		assert_ok(petal_channel_next(channel, &message, LONG_NS));
-	assert_int_equal(seen.wrong, 0);
 	end(channel);
+	assert_int_equal(seen.wrong, 0);
 }
 
 #define LONG_BYTES 40000u

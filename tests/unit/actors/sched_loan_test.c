@@ -450,8 +450,10 @@ static void loan__waiting_lenders_do_not_crowd_out_a_slow_reader(void **state)
 		assert_ok(petal_sched_send(
 			sched, spawn(lend_once, &reader, sizeof(reader)), LEND,
 			NULL, 0));
-	await(petal_load(&frames_read, PETAL_RELAXED) == LENDERS ||
-	      counts().refused > 35 * LENDERS);
+	/* Under ThreadSanitizer, all frames together take longer than one wait. */
+	for (unsigned read = 500; read <= LENDERS; read += 500)
+		await(petal_load(&frames_read, PETAL_RELAXED) >= read ||
+		      counts().refused > 35 * LENDERS);
 	assert_in_range(counts().refused, 0, 35 * LENDERS);
 	petal_sched_close(sched);
 }
