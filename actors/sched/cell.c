@@ -748,6 +748,8 @@ static RARE enum turn go_through(struct thread *t, struct cell *cell,
 	bool overran = false, waits;
 
 	petal_store(&t->cell, (uintptr_t)cell, PETAL_RELAXED);
+	if (cell->is_waiting)
+		sched_end_poll(t, cell);
 	if (done == 0)
 		collect(t, cell);
 	if (done == 0 && cell->lives && cell->was_refused &&

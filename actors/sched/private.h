@@ -169,6 +169,8 @@ static_assert(offsetof(struct cell, oldest) ==
 
 struct sched_wait_list {
 	struct sched_wait *first; /* in a circle; the next one to poll */
+	struct petal_u64
+		polled; /* the cell that was polled last, until its turn; or 0 */
 	struct petal_u32 count;
 };
 
@@ -922,6 +924,8 @@ void sched_hear_tickets(struct thread *t, struct cell *cell,
 /* Wakes waiters after a turn of @done letters. @is_stuck: the last one has to come again. */
 void sched_offer_room(struct thread *t, struct cell *cell, unsigned done,
 		      bool is_stuck);
+/* Call this before each turn of an actor that is waiting. */
+void sched_end_poll(struct thread *t, const struct cell *cell);
 /* Call this after PETAL_ACTOR_LATER. Return: whether a letter will wake the actor. */
 bool sched_await_room(struct thread *t, struct cell *cell);
 /* Call this after any other turn of an actor that is waiting. */

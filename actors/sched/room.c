@@ -18,7 +18,9 @@
  *
  * A behaviour may do something else in its next try, such as choosing another receiver or giving
  * up, and the receiver may never make room. So all waiters are also in one list of the scheduler,
- * and its threads run them again in turn, at a rate that does not grow with their number.
+ * and its threads run them again in turn, at a rate that does not grow with their number. A try
+ * may be slow, so a list is polled only when its last polled actor has got its turn. Otherwise all
+ * waiters would end up in the line, ahead of the actor for which they wait.
  *
  * Actors that get no buffer for a loan sleep in two more lists, without tickets. A buffer that this
  * process releases wakes one of them, and each one that stops waiting wakes the next. It also wakes
@@ -169,6 +171,15 @@ static void enlist(struct thread *t, struct sched_wait *wait)
 	wait->cell->is_waiting = true;
 }
 
+void sched_end_poll(struct thread *t, const struct cell *cell)
+{
+	struct petal_u64 *polled = &t->sched->waits.lists[cell->list].polled;
+	uint64_t word = (uintptr_t)cell;
+
+	if (petal_load(polled, PETAL_RELAXED) == word)
+		petal_cas(polled, &word, 0, PETAL_RELAXED);
+}
+
 static void delist(struct thread *t, struct sched_wait *wait)
 {
 	struct sched_waits *waits = &t->sched->waits;
@@ -176,6 +187,7 @@ static void delist(struct thread *t, struct sched_wait *wait)
 	struct sched_wait_list *list = &waits->lists[cell->list];
 
 	pthread_mutex_lock(&waits->lock);
+	sched_end_poll(t, cell);
 	wait->previous->next = wait->next;
 	wait->next->previous = wait->previous;
 	if (list->first == wait)
@@ -202,11 +214,16 @@ static struct cell *wake_next(struct sched_wait_list *list)
 static void poll_list(struct thread *t, struct sched_wait_list *list,
 		      uint64_t most)
 {
+	if (t->sched->options.threads > 0 &&
+	    petal_load(&list->polled, PETAL_RELAXED) != 0)
+		return;
 	for (uint32_t i = 0; i < most && i < length_of(list); i++) {
 		struct cell *cell = wake_next(list);
 
-		if (cell != NULL)
-			stand_in_line(t, cell);
+		if (cell == NULL)
+			continue;
+		petal_store(&list->polled, (uintptr_t)cell, PETAL_RELAXED);
+		stand_in_line(t, cell);
 	}
 }
 

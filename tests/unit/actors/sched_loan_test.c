@@ -435,27 +435,47 @@ static int lend_once(struct petal_actor *actor, void *state,
 	return outcome_of(err);
 }
 
+/* Four such tries take longer than the pause between two polls. */
+static int lend_slowly(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PETAL_US(300);
+
+	while (!petal_clock_has_come(until_ns))
+		continue;
+	return lend_once(actor, state, mail);
+}
+
 /*
  * A thread polls 16 lenders after a slow turn. With all of them in its line, it would poll 60. An
  * idle thread polls in proportion to the time, so there is only one.
  */
-static void loan__waiting_lenders_do_not_crowd_out_a_slow_reader(void **state)
+static void lend_to_slow_reader(bool is_slow, unsigned count)
 {
 	struct petal_address reader;
 
-	(void)state;
+	petal_store(&frames_read, 0, PETAL_RELAXED);
 	open_with((struct petal_sched_options){ .threads = 1 });
 	reader = spawn(read_slowly, NULL, 0);
-	for (unsigned i = 0; i < LENDERS; i++)
-		assert_ok(petal_sched_send(
-			sched, spawn(lend_once, &reader, sizeof(reader)), LEND,
-			NULL, 0));
+	for (unsigned i = 0; i < count; i++)
+		assert_ok(petal_sched_send(sched,
+					   spawn(is_slow ? lend_slowly
+							 : lend_once,
+						 &reader, sizeof(reader)),
+					   LEND, NULL, 0));
 	/* Under ThreadSanitizer, all frames together take longer than one wait. */
-	for (unsigned read = 500; read <= LENDERS; read += 500)
+	for (unsigned read = 500; read <= count; read += 500)
 		await(petal_load(&frames_read, PETAL_RELAXED) >= read ||
-		      counts().refused > 35 * LENDERS);
-	assert_in_range(counts().refused, 0, 35 * LENDERS);
+		      counts().refused > 35 * count);
+	assert_in_range(counts().refused, 0, 35 * count);
 	petal_sched_close(sched);
+}
+
+static void loan__waiting_lenders_do_not_crowd_out_a_slow_reader(void **state)
+{
+	(void)state;
+	lend_to_slow_reader(false, LENDERS);
+	lend_to_slow_reader(true, 1000);
 }
 
 static struct petal_u32 lenders_done;
