@@ -171,6 +171,8 @@ struct sched_wait_list {
 	struct sched_wait *first; /* in a circle; the next one to poll */
 	struct petal_u64
 		polled; /* the cell that was polled last, until its turn; or 0 */
+	uint32_t delays;   /* polls in a row that have found such a cell */
+	uint32_t halvings; /* of the size of a poll */
 	struct petal_u32 count;
 };
 

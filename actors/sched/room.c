@@ -19,7 +19,7 @@
  * A behaviour may do something else in its next try, such as choosing another receiver or giving
  * up, and the receiver may never make room. So all waiters are also in one list of the scheduler,
  * and its threads run them again in turn, at a rate that does not grow with their number. A try
- * may be slow, so a list is polled only when its last polled actor has got its turn. Otherwise all
+ * may be slow, so polls shrink while the last polled actor has not got its turn. Otherwise all
  * waiters would end up in the line, ahead of the actor for which they wait.
  *
  * Actors that get no buffer for a loan sleep in two more lists, without tickets. A buffer that this
@@ -46,6 +46,8 @@ static_assert(WOKEN_MAX <= CELL_WOKEN_MASK, "see private.h");
 #define POLL_EACH_NS PETAL_US(4) /* of a pause, for each waiter that it runs */
 
 #define LENDERS_POLLED 4u
+#define DELAYS_MAX 4u /* the last polled actor may be behind a blocked thread */
+#define HALVINGS_MAX 8u
 #define STAGES_MANY 16u
 /* The refusers of a loan. No actor has these addresses. */
 #define LOAN_BUDGET UINT64_MAX
@@ -211,12 +213,23 @@ static struct cell *wake_next(struct sched_wait_list *list)
 	return petal_inbox_wake(&cell->inbox) ? cell : NULL;
 }
 
+/* Returns how many of @most waiters the threads can run before the next poll. */
+static uint64_t size_poll(struct sched_wait_list *list, uint64_t most)
+{
+	if (petal_load(&list->polled, PETAL_RELAXED) != 0) {
+		list->halvings += list->halvings < HALVINGS_MAX;
+		return ++list->delays % DELAYS_MAX == 0;
+	}
+	list->halvings -= list->delays == 0 && list->halvings > 0;
+	list->delays = 0;
+	return MAX(most >> list->halvings, 1);
+}
+
 static void poll_list(struct thread *t, struct sched_wait_list *list,
 		      uint64_t most)
 {
-	if (t->sched->options.threads > 0 &&
-	    petal_load(&list->polled, PETAL_RELAXED) != 0)
-		return;
+	if (t->sched->options.threads > 0)
+		most = size_poll(list, most);
 	for (uint32_t i = 0; i < most && i < length_of(list); i++) {
 		struct cell *cell = wake_next(list);
 

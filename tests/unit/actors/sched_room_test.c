@@ -114,6 +114,45 @@ static void full__retries_do_not_grow_with_the_senders(void **state)
 	}
 }
 
+static void work_for(uint64_t ns)
+{
+	for (ns += petal_clock_now_ns(); !petal_clock_has_come(ns);)
+		continue;
+}
+
+static int take_slowly(struct petal_actor *actor, void *state,
+		       const struct petal_mail *mail)
+{
+	work_for(PETAL_US(120));
+	return take(actor, state, mail);
+}
+
+static int flood_slowly(struct petal_actor *actor, void *state,
+			const struct petal_mail *mail)
+{
+	work_for(PETAL_US(300));
+	return flood(actor, state, mail);
+}
+
+static void full__slow_senders_do_not_crowd_out_a_slow_receiver(void **state)
+{
+	const uint32_t count = 400;
+
+	(void)state;
+	begin((struct petal_sched_options){ .threads = 1, .inbox_max = 8 });
+	sink.address = spawn(take_slowly, NULL, 0);
+	for (uint32_t i = 0; i < count; i++) {
+		senders[i] = (struct sender){ .number = i, .left = 1 };
+		assert_ok(petal_sched_send(sched,
+					   spawn(flood_slowly, &senders[i], 0),
+					   START, NULL, 0));
+	}
+	await_quiet();
+	assert_int_equal(sink.handled, count);
+	assert_in_range(counts().refused, 0, 15 * count);
+	petal_sched_close(sched);
+}
+
 static int spin_on(struct petal_actor *actor, void *state,
 		   const struct petal_mail *mail)
 {
@@ -418,6 +457,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(full__retries_do_not_grow_with_the_senders),
+		cmocka_unit_test(
+			full__slow_senders_do_not_crowd_out_a_slow_receiver),
 		cmocka_unit_test(full__a_greedy_sender_starves_no_waiter),
 		cmocka_unit_test(full__no_sender_exceeds_the_limit),
 		cmocka_unit_test(full__waits_take_no_memory_from_messages),
