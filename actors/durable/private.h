@@ -152,6 +152,8 @@ struct turn {
 
 /* The workers of a process die together. */
 struct process {
+	/* The end of the last long wait for an extension. */
+	struct petal_u64 awaited_ns;
 	struct petal_u64
 		alone_ns; /* until this time, a suspect has the process */
 	/*

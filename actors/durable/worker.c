@@ -2169,6 +2169,7 @@ int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns)
 /*
  * After a failover or a change of the ring, an extension needs several round trips, and nothing
  * else polls while a handler has the thread. The wait is brief, unless the old lease ends soon.
+ * Long waits get at most half of the process's time, because in Python they stop all threads.
  */
 static void await_extensions(struct turn *turn, uint64_t now_ns,
 			     uint64_t for_ns)
@@ -2178,18 +2179,23 @@ static void await_extensions(struct turn *turn, uint64_t now_ns,
 	uint64_t left_ns =
 		turn->confirmed_ns - sooner(now_ns, turn->confirmed_ns);
 	uint64_t deadline_ns = now_ns + MARGIN_NS / 4;
+	uint64_t last_ns =
+		petal_load(&worker->process->awaited_ns, PETAL_RELAXED);
 
 	if (worker->extensions == 0 ||
 	    now_ns < worker->awaited_ns + 2 * MARGIN_NS)
 		return;
 	if (left_ns < for_ns / 4 * 3)
-		deadline_ns +=
-			sooner(sooner(left_ns, now_ns - worker->awaited_ns),
-			       PETAL_S(1));
+		deadline_ns += sooner(sooner(left_ns,
+					     now_ns - sooner(last_ns, now_ns)),
+				      PETAL_S(1));
 	while (worker->extensions > 0 && petal_clock_now_ns() < deadline_ns &&
 	       durable_poll(durable, deadline_ns) == 0)
 		continue;
 	worker->awaited_ns = petal_clock_now_ns();
+	if (worker->awaited_ns > now_ns + MARGIN_NS)
+		petal_store(&worker->process->awaited_ns, worker->awaited_ns,
+			    PETAL_RELAXED);
 	/* The ring counts from the arrival. */
 	turn->until_ns += sooner(worker->awaited_ns, deadline_ns) - now_ns;
 	show_lease(worker, worker->awaited_ns);

@@ -404,6 +404,7 @@ class Turn:
             return refusal(self._kind.name, error)
         fate = ("" if self.is_ask else " during a stop or a hang, and will run again"
                 if self._handle.is_spared(token) and self._kind.tries > 1
+                else " after its lease, and may run again" if time.monotonic() > self._end
                 else ", and its message is a dead letter")
         log.log(logging.DEBUG if self.is_ask else logging.ERROR, "%s.%s() has failed%s", self.actor,
                 self._method, fate, exc_info=error)
