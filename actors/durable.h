@@ -29,7 +29,9 @@ extern "C" {
  * and petal_durable_start() returns at once. Deadlines are monotonic times, or PETAL_CLOCK_NEVER.
  *
  * Threads: one thread at a time may use a handle. A handler or a done() may start and cancel calls
- * and finish turns, but must not step, wait or close. Since 0.4.0.
+ * and finish turns, but must not step, wait or close. A handle that serves has two background
+ * threads, for heartbeats and for the calls that are in flight while a handler computes. They block
+ * all signals, and run none of the program's code. Since 0.4.0.
  */
 
 struct petal_durable;

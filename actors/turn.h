@@ -216,8 +216,9 @@ bool petal_turn_is_spared(struct petal_turn *turn);
 /**
  * petal_turn_extend() - get @for_ns more time from now on, for a slow turn
  *
- * Within a handler, the call may wait for the ring: for a round trip, or during a failover for up
- * to a second. If the lease has ended already, the turn has no effect.
+ * The call does not wait for the ring. The extension also arrives if the ring changes or fails over
+ * while the handler computes. If the lease has ended before that, the turn has no effect, and a
+ * later call returns -ESTALE.
  *
  * Return: 0, -ESTALE if the lease is known to have ended, or -ENOMEM.
  */

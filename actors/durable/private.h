@@ -106,7 +106,6 @@ struct turn {
 	TAILQ_ENTRY(turn) link, held;
 	enum turn_stage stage;
 	uint64_t until_ns; /* the end of the lease; for an orphan, of the wait for its message */
-	uint64_t confirmed_ns; /* an end of the lease that the ring has accepted; 0: not noted */
 	struct store_receipt receipt;
 	struct store_call check;
 	unsigned refusals;      /* by the store */
@@ -123,6 +122,8 @@ struct turn {
 	bool is_spent;       /* the only run that its kind allows has begun */
 	bool is_sent;        /* its commit is in flight */
 	bool is_late;        /* its handler was told that the lease has ended */
+	bool is_extended;    /* by its handler */
+	bool is_revoked;     /* the store has refused an extension */
 	bool is_provisional; /* see watch.h */
 
 	struct petal_message taken;     /* its bytes are in @memory */
@@ -152,8 +153,6 @@ struct turn {
 
 /* The workers of a process die together. */
 struct process {
-	/* The end of the last long wait for an extension. */
-	struct petal_u64 awaited_ns;
 	struct petal_u64
 		alone_ns; /* until this time, a suspect has the process */
 	/*
@@ -181,8 +180,6 @@ struct worker {
 	uint64_t suspect_ns;   /* or at this time */
 	struct turn *counting; /* no handler begins before this one */
 	unsigned releases;     /* in flight */
-	unsigned extensions;   /* likewise */
-	uint64_t awaited_ns;   /* when a handler has last waited for those */
 	uint64_t keep_ns;      /* when a waiting turn needs an extension */
 	uint64_t busy_ns;      /* the time of all handlers, and between steps */
 	uint64_t left_ns;      /* the end of the last step */

@@ -17,7 +17,8 @@
  * fabric/client.h, except that a call creates the ring and the queues that it needs.
  *
  * Always true: callbacks run only inside step() and close(). Commits without receipts reach each
- * queue in the order of their starts.
+ * queue in the order of their starts. A worker's commits, extensions and releases that have had one
+ * step reach the ring without another, because the next handler may keep the thread for long.
  */
 
 #define STORE_QUEUE_BYTES (PETAL_KIND_NAME_MAX + 1)
@@ -144,7 +145,7 @@ struct store_operations {
 	/* Ends the wait of a step, or of the next one. It is async-signal-safe. */
 	void (*wake)(struct store *store);
 	/* Returns why calls are held up, or NULL. */
-	const char *(*waits)(const struct store *store);
+	const char *(*waits)(struct store *store);
 	/* Ends all calls with -ECANCELED, and frees the store. */
 	void (*close)(struct store *store);
 };

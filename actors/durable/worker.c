@@ -189,6 +189,17 @@ static struct turn_tally swapped(struct turn_tally tally)
 	};
 }
 
+/* Another release may have stored fewer or more fields. */
+static struct turn_tally tally_of(const struct store_item *item)
+{
+	struct turn_tally tally = { 0 };
+
+	if (item->value_length > 0)
+		memcpy(&tally, item->value,
+		       sooner(item->value_length, sizeof(tally)));
+	return swapped(tally);
+}
+
 /* 20 ms, 40 ms, and so on, up to 1.3 s. */
 static uint64_t backoff_ns(const struct turn *turn)
 {
@@ -294,11 +305,8 @@ static void on_inquiry_item(struct store_call *call,
 			    const struct store_item *item)
 {
 	struct inquiry *inquiry = STORE_OF(call, struct inquiry, call);
-	struct turn_tally tally = { 0 };
 
-	if (item->value_length == sizeof(tally))
-		memcpy(&tally, item->value, sizeof(tally));
-	inquiry->is_named = swapped(tally).run == inquiry->run;
+	inquiry->is_named = tally_of(item).run == inquiry->run;
 }
 
 static void on_inquiry(struct store_call *call, int result, const char *why)
@@ -418,6 +426,18 @@ static bool is_short(const struct turn *turn, uint64_t now_ns)
 	return turn->until_ns < now_ns + turn->kind->settings.lease_ns;
 }
 
+static void revoke_lease(struct worker *worker,
+			 const struct store_receipt *receipt)
+{
+	struct turn *turn;
+
+	TAILQ_FOREACH(turn, &worker->held, held)
+	{
+		turn->is_revoked |=
+			memcmp(&turn->receipt, receipt, sizeof(*receipt)) == 0;
+	}
+}
+
 static void on_change(struct store_call *call, int result, const char *why)
 {
 	struct change *change = STORE_OF(call, struct change, call);
@@ -428,7 +448,8 @@ static void on_change(struct store_call *call, int result, const char *why)
 	else if (change->orphan != NULL)
 		turn_free(change->orphan);
 	change->durable->worker.releases -= call->verb == STORE_RELEASE;
-	change->durable->worker.extensions -= call->verb == STORE_EXTEND;
+	if (call->verb == STORE_EXTEND && result == -ESTALE)
+		revoke_lease(&change->durable->worker, &change->receipt);
 	change->durable->is_due = true;
 	free(change);
 }
@@ -458,7 +479,9 @@ static int change_lease(struct turn *turn, enum store_verb verb,
 		.orphan = verb == STORE_RELEASE && turn->run != 0 ? turn : NULL,
 	};
 	durable->worker.releases += verb == STORE_RELEASE;
-	durable->worker.extensions += verb == STORE_EXTEND;
+	/* The lease may outlast a long outage, if it was extended before. */
+	if (turn->until_ns > change->call.deadline_ns)
+		change->call.deadline_ns = turn->until_ns;
 	durable->worker.is_urgent = true;
 	durable_start(durable, &change->call);
 	return 0;
@@ -1499,9 +1522,7 @@ static void on_tally(struct store_call *call, const struct store_item *item)
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
 	turn->has_tally = true;
-	if (item->value_length == sizeof(turn->tally))
-		memcpy(&turn->tally, item->value, sizeof(turn->tally));
-	turn->tally = swapped(turn->tally);
+	turn->tally = tally_of(item);
 }
 
 static void on_tally_read(struct store_call *call, int result, const char *why)
@@ -2166,39 +2187,20 @@ int petal_turn_retry(struct petal_turn *turn, uint64_t after_ns)
 	return -EAGAIN;
 }
 
-/*
- * After a failover or a change of the ring, an extension needs several round trips, and nothing
- * else polls while a handler has the thread. The wait is brief, unless the old lease ends soon.
- * Long waits get at most half of the process's time, because in Python they stop all threads.
- */
-static void await_extensions(struct turn *turn, uint64_t now_ns,
-			     uint64_t for_ns)
+/* A handler may extend in a tight loop, so a small gain is taken from the margin instead. */
+static int extend_running(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 {
-	struct petal_durable *durable = turn->kind->durable;
-	struct worker *worker = &durable->worker;
-	uint64_t left_ns =
-		turn->confirmed_ns - sooner(now_ns, turn->confirmed_ns);
-	uint64_t deadline_ns = now_ns + MARGIN_NS / 4;
-	uint64_t last_ns =
-		petal_load(&worker->process->awaited_ns, PETAL_RELAXED);
+	uint64_t until_ns = now_ns + for_ns + MARGIN_NS;
+	int err;
 
-	if (worker->extensions == 0 ||
-	    now_ns < worker->awaited_ns + 2 * MARGIN_NS)
-		return;
-	if (left_ns < for_ns / 4 * 3)
-		deadline_ns += sooner(sooner(left_ns,
-					     now_ns - sooner(last_ns, now_ns)),
-				      PETAL_S(1));
-	while (worker->extensions > 0 && petal_clock_now_ns() < deadline_ns &&
-	       durable_poll(durable, deadline_ns) == 0)
-		continue;
-	worker->awaited_ns = petal_clock_now_ns();
-	if (worker->awaited_ns > now_ns + MARGIN_NS)
-		petal_store(&worker->process->awaited_ns, worker->awaited_ns,
-			    PETAL_RELAXED);
-	/* The ring counts from the arrival. */
-	turn->until_ns += sooner(worker->awaited_ns, deadline_ns) - now_ns;
-	show_lease(worker, worker->awaited_ns);
+	if (turn->is_extended && until_ns >= turn->until_ns &&
+	    until_ns < turn->until_ns + MARGIN_NS / 4)
+		return 0;
+	err = extend(turn, now_ns, for_ns);
+	turn->is_extended = err == 0;
+	if (err == 0 && turn->run != 0)
+		leave_sign(turn, sign_key(turn), NULL, with_margins(for_ns));
+	return err;
 }
 
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
@@ -2209,17 +2211,13 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	int err = 0;
 
 	settle_provisional(durable);
-	if (durable->worker.extensions == 0 || own->confirmed_ns == 0)
-		own->confirmed_ns = own->until_ns;
 	own->is_late |= now_ns > own->until_ns + MARGIN_NS;
 	if (!own->is_late)
-		err = extend(own, now_ns,
-			     sooner(for_ns + (for_ns == 0), LEASE_MAX_NS));
+		err = extend_running(own, now_ns,
+				     sooner(for_ns + (for_ns == 0),
+					    LEASE_MAX_NS));
 	if (err < 0)
 		return err;
-	if (own->run != 0 && !own->is_late)
-		leave_sign(own, sign_key(own), NULL,
-			   with_margins(sooner(for_ns, LEASE_MAX_NS)));
 	if (own == durable->worker.suspect)
 		claim_process(&durable->worker, now_ns);
 	show_work(durable);
@@ -2229,15 +2227,14 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		give_way(durable);
 		commit_finished(&durable->worker);
 		durable_poll(durable, 0);
-		if (!own->is_late)
-			await_extensions(own, now_ns, for_ns);
 		give_way(durable);
 		show_work(durable);
 	}
 	durable_poll(durable, 0);
 	if (durable->is_due)
 		durable->store->operations->alarm(durable->store, 0);
-	return own->is_late ? -ESTALE : 0;
+	/* A counted run outlives its lease as an orphan. */
+	return own->is_late || (own->is_revoked && own->run == 0) ? -ESTALE : 0;
 }
 
 /* Kinds. */

@@ -12,6 +12,9 @@
  * A kind may be deleted, and another one may get its number. The store then forgets the name, and
  * cancels its takes. The ring refuses late calls for a deleted queue (tags.h). Such a take ends as
  * if it had been cancelled, and the others wait again.
+ *
+ * A handler may keep the program's thread for long. The pump (pump.h) then completes the worker's
+ * commits, extensions and releases. It calls no callback, but keeps all answers for the next step.
  */
 #include "fabric/actors.h"
 
@@ -28,7 +31,9 @@
 #include "actors/deadletter.h"
 #include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
+#include "fabric/client/confirm.h"
 #include "fabric/client/private.h"
+#include "fabric/client/pump.h"
 #include "fabric/client/tags.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/pass.h"
@@ -58,6 +63,15 @@ struct queue {
 	uint32_t tag;
 };
 
+/* A copy of an item that the pump has received. */
+struct kept_item {
+	STAILQ_ENTRY(kept_item) link;
+	const struct store_call *call;
+	uint64_t until_ns; /* the end of its lease, if it has one */
+	struct store_item item;
+	uint8_t bytes[];
+};
+
 struct cluster {
 	struct store store;
 	struct petal_client *client;
@@ -65,6 +79,14 @@ struct cluster {
 	struct client_timer alarm;
 	struct client_watch bell;
 	bool has_news; /* a call has ended, or the bell has rung */
+
+	struct client_pump pump;
+	bool is_pumping;
+	bool is_worker;  /* a take has got a message */
+	unsigned urgent; /* errands */
+	STAILQ_HEAD(, kept_item)
+	kept;            /* in the order of their calls in @refused */
+	char waits[512]; /* a copy, which the pump does not change */
 
 	struct blocks errands;
 	struct store_calls waiting, refused, takes;
@@ -90,12 +112,92 @@ struct errand {
 	struct petal_client_call call;
 	struct cluster *cluster;
 	unsigned deletions; /* at its start */
+	bool is_urgent;     /* it must not wait for the end of a handler */
 	struct petal_output outputs[];
 };
 
 static struct cluster *cluster_of(struct store *store)
 {
 	return CLIENT_OF(store, struct cluster, store);
+}
+
+/* The pump. */
+
+static bool needs_pump(const struct cluster *cluster)
+{
+	return cluster->is_worker &&
+	       (cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting));
+}
+
+static struct cluster *enter(struct store *store)
+{
+	client_pump_enter(&cluster_of(store)->pump);
+	return cluster_of(store);
+}
+
+static void leave(struct cluster *cluster)
+{
+	client_pump_leave(&cluster->pump, needs_pump(cluster));
+}
+
+static void make_urgent(struct errand *errand)
+{
+	errand->cluster->urgent += !errand->is_urgent;
+	errand->is_urgent = true;
+}
+
+static void free_errand(struct errand *errand)
+{
+	errand->cluster->urgent -= errand->is_urgent;
+	blocks_put(errand);
+}
+
+/* Passes an item to its call, or keeps it for the next step. Returns false without memory. */
+static bool deliver(struct cluster *cluster, struct store_call *call,
+		    const struct store_item *item)
+{
+	struct kept_item *kept;
+
+	if (!cluster->is_pumping) {
+		call->each(call, item);
+		return true;
+	}
+	kept = malloc(sizeof(*kept) + item->value_length +
+		      item->message.length);
+	if (kept == NULL)
+		return false;
+	*kept = (struct kept_item){ .call = call,
+				    .until_ns = PETAL_CLOCK_NEVER,
+				    .item = *item };
+	if (call->verb == STORE_TAKE && call->for_ns != 0)
+		kept->until_ns = petal_clock_now_ns() + call->for_ns;
+	if (item->value != NULL)
+		kept->item.value =
+			memcpy(kept->bytes, item->value, item->value_length);
+	if (item->message.bytes != NULL)
+		kept->item.message.bytes =
+			memcpy(kept->bytes + item->value_length,
+			       item->message.bytes, item->message.length);
+	STAILQ_INSERT_TAIL(&cluster->kept, kept, link);
+	return true;
+}
+
+/* Returns @result, less the messages whose leases have ended meanwhile. */
+static int deliver_kept(struct cluster *cluster, struct store_call *call,
+			int result)
+{
+	struct kept_item *kept;
+
+	while ((kept = STAILQ_FIRST(&cluster->kept)) != NULL &&
+	       kept->call == call) {
+		STAILQ_REMOVE_HEAD(&cluster->kept, link);
+		if (petal_clock_now_ns() < kept->until_ns)
+			call->each(call, &kept->item);
+		else if (result > 0)
+			result--;
+		free(kept);
+	}
+	return result;
 }
 
 /* Calls. */
@@ -128,7 +230,7 @@ static void end_refused(struct cluster *cluster)
 
 		TAILQ_REMOVE(&cluster->refused, call, link);
 		cluster->has_news = true;
-		call->done(call, result,
+		call->done(call, deliver_kept(cluster, call, result),
 			   why != NULL ? why : petal_strerror(result));
 		free(why);
 	}
@@ -193,6 +295,16 @@ static bool has_missed_deletion(const struct errand *errand)
 
 /* Answers. */
 
+/* Other workers get the messages of a cancelled take, without waiting for the handler. */
+static void release_taken(struct cluster *cluster,
+			  struct petal_client_call *take)
+{
+	while (take->result > 0)
+		client_release_later(cluster->client, take,
+				     &take->messages[--take->result]->receipt,
+				     petal_clock_now_ns() + REQUEST_NS);
+}
+
 static void on_done(struct petal_client_call *own)
 {
 	struct errand *errand = CLIENT_OF(own, struct errand, call);
@@ -200,8 +312,12 @@ static void on_done(struct petal_client_call *own)
 	struct store_call *call = own->context;
 
 	cluster->has_news = true;
-	if (call->verb == STORE_TAKE)
+	if (call->verb == STORE_TAKE) {
 		TAILQ_REMOVE(&cluster->takes, call, link);
+		cluster->is_worker |= own->result > 0;
+		if (cluster->is_pumping && client_state(own)->is_cancelled)
+			release_taken(cluster, own);
+	}
 	follow_epoch(cluster);
 	if (call->verb == STORE_TAKE && own->result == -ENXIO) {
 		if (cluster->queues[own->queue - 1].tag ==
@@ -211,7 +327,7 @@ static void on_done(struct petal_client_call *own)
 	}
 	if (has_missed_deletion(errand)) {
 		wait_again(cluster, call, client_state(own)->is_cancelled);
-		blocks_put(errand);
+		free_errand(errand);
 		return;
 	}
 	for (int i = 0; call->verb != STORE_FATE && i < own->result; i++) {
@@ -232,7 +348,10 @@ static void on_done(struct petal_client_call *own)
 		};
 
 		memcpy(&item.receipt, &message->receipt, sizeof(item.receipt));
-		call->each(call, &item);
+		if (!deliver(cluster, call, &item)) {
+			own->result = -ENOMEM;
+			own->why = "there is no memory for an answer";
+		}
 	}
 	if (call->verb == STORE_SCAN)
 		call->key = own->cursor;
@@ -242,8 +361,12 @@ static void on_done(struct petal_client_call *own)
 		call->lsn = own->lsn;
 		call->index = own->index;
 	}
-	call->done(call, own->result, own->why);
-	blocks_put(errand);
+	if (cluster->is_pumping)
+		refuse(cluster, call, own->result, "%s",
+		       own->why != NULL ? own->why : "");
+	else
+		call->done(call, own->result, own->why);
+	free_errand(errand);
 }
 
 /* Returns the number of a queue; 0 if it is missing, or -1 if it is of the other sort. */
@@ -412,6 +535,7 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 	}
 	errand->cluster = cluster;
 	errand->deletions = cluster->deletions;
+	errand->is_urgent = false;
 	number = translate(cluster, call, errand, ret_lacked);
 	err = number > 0 ? petal_client_start(cluster->client, &errand->call)
 			 : -EINVAL;
@@ -420,6 +544,8 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		call->stage = STARTED;
 		if (call->verb == STORE_TAKE)
 			TAILQ_INSERT_TAIL(&cluster->takes, call, link);
+		else if (call->verb == STORE_COMMIT || call->receipt_count > 0)
+			make_urgent(errand);
 		return true;
 	}
 	blocks_put(errand);
@@ -441,9 +567,8 @@ static bool is_for_client(const struct store_call *call)
 	return call->verb != STORE_QUEUES && call->verb != STORE_DROP;
 }
 
-static void cluster_start(struct store *store, struct store_call *call)
+static void start(struct cluster *cluster, struct store_call *call)
 {
-	struct cluster *cluster = cluster_of(store);
 	struct queue lacked;
 
 	if (is_for_client(call) && !awaits_limit(cluster, call, false) &&
@@ -461,28 +586,49 @@ static void cluster_start(struct store *store, struct store_call *call)
 	TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
 }
 
+static void cluster_start(struct store *store, struct store_call *call)
+{
+	struct cluster *cluster = enter(store);
+
+	start(cluster, call);
+	leave(cluster);
+}
+
 static void cluster_cancel(struct store *store, struct store_call *call)
 {
+	struct cluster *cluster = enter(store);
 	struct errand *errand = call->own;
 
-	if (call->stage == STARTED)
-		petal_client_cancel(cluster_of(store)->client, &errand->call);
-	else if (call->stage == WAITING)
+	if (call->stage == STARTED) {
+		petal_client_cancel(cluster->client, &errand->call);
+		if (call->verb == STORE_TAKE)
+			make_urgent(errand);
+	} else if (call->stage == WAITING) {
 		call->stage = CANCELLED;
+	}
+	leave(cluster);
 }
 
 /* Setup. */
 
-static const char *cluster_waits(const struct store *store)
+static const char *why_waiting(const struct cluster *cluster)
 {
-	const struct cluster *cluster =
-		(const struct cluster *)(const void *)store;
-
 	if (petal_client_waits(cluster->client) != 0)
 		return petal_client_why(cluster->client);
 	return !TAILQ_EMPTY(&cluster->waiting) && cluster->why[0] != 0
 		       ? cluster->why
 		       : NULL;
+}
+
+static const char *cluster_waits(struct store *store)
+{
+	struct cluster *cluster = enter(store);
+	const char *why = why_waiting(cluster);
+
+	if (why != NULL)
+		snprintf(cluster->waits, sizeof(cluster->waits), "%s", why);
+	leave(cluster);
+	return why != NULL ? cluster->waits : NULL;
 }
 
 static bool is_passing(int err)
@@ -494,15 +640,19 @@ static bool is_passing(int err)
 
 static void list_queues(struct cluster *cluster, struct store_call *call)
 {
+	int err = 0;
+
 	for (unsigned i = 0; i < cluster->queue_count; i++) {
-		if (cluster->queues[i].has_state &&
-		    cluster->queues[i].name[0] != 0)
-			call->each(call,
-				   &(struct store_item){
-					   .value = cluster->queues[i].name,
-				   });
+		const struct queue *queue = &cluster->queues[i];
+		const struct store_item item = { .value = queue->name,
+						 .value_length =
+							 sizeof(queue->name) };
+
+		if (queue->has_state && queue->name[0] != 0 &&
+		    !deliver(cluster, call, &item))
+			err = -ENOMEM;
 	}
-	refuse(cluster, call, 0, "%s", "");
+	refuse(cluster, call, err, "%s", petal_strerror(err));
 }
 
 static bool has_place(const struct cluster *cluster, struct queue queue)
@@ -765,7 +915,7 @@ static void on_look(struct petal_client_call *setup)
 
 static void expire(struct cluster *cluster, struct store_call *call)
 {
-	const char *why = cluster_waits(&cluster->store);
+	const char *why = why_waiting(cluster);
 	int err = call->verb == STORE_COMMIT ? -EAGAIN : -ETIMEDOUT;
 
 	TAILQ_REMOVE(&cluster->waiting, call, link);
@@ -814,21 +964,47 @@ static void tend(struct cluster *cluster)
 
 /* Steps. */
 
-static int work(struct cluster *cluster)
+static void cluster_wake(struct store *store)
+{
+	eventfd_write(cluster_of(store)->bell.net.fd, 1);
+}
+
+static int step_client(struct cluster *cluster)
 {
 	int err;
 
 	tend(cluster);
 	err = petal_client_step(cluster->client, 0);
 	follow_epoch(cluster);
-	end_refused(cluster);
 	return err < 0 ? err : 0;
 }
 
-static int cluster_step(struct store *store, uint64_t deadline_ns)
+static bool pump(void *context)
 {
-	struct cluster *cluster = cluster_of(store);
-	struct pollfd readable = { .fd = store->fd, .events = POLLIN };
+	struct cluster *cluster = context;
+
+	cluster->is_pumping = true;
+	step_client(cluster);
+	cluster->is_pumping = false;
+	/* The step has consumed the events for which the program may wait. */
+	cluster_wake(&cluster->store);
+	return needs_pump(cluster);
+}
+
+static int work(struct cluster *cluster)
+{
+	int err;
+
+	cluster->pump.steps++;
+	end_refused(cluster); /* the pump's answers are the older ones */
+	err = step_client(cluster);
+	end_refused(cluster);
+	return err;
+}
+
+static int step(struct cluster *cluster, uint64_t deadline_ns)
+{
+	struct pollfd readable = { .fd = cluster->store.fd, .events = POLLIN };
 	struct timespec left;
 	uint64_t now_ns;
 	int err;
@@ -843,24 +1019,33 @@ static int cluster_step(struct store *store, uint64_t deadline_ns)
 	if (now_ns >= deadline_ns)
 		return 0;
 	left = petal_clock_timespec(deadline_ns - now_ns);
+	client_pump_leave(&cluster->pump, false);
 	if (ppoll(&readable, 1, deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left,
 		  NULL) < 0)
-		return errno == EINTR ? -EINTR : 0;
+		err = -errno;
+	client_pump_enter(&cluster->pump);
+	if (err < 0)
+		return err == -EINTR ? err : 0;
 	return work(cluster);
+}
+
+static int cluster_step(struct store *store, uint64_t deadline_ns)
+{
+	struct cluster *cluster = enter(store);
+	int err = step(cluster, deadline_ns);
+
+	leave(cluster);
+	return err;
 }
 
 static void cluster_alarm(struct store *store, uint64_t at_ns)
 {
-	struct cluster *cluster = cluster_of(store);
+	struct cluster *cluster = enter(store);
 	uint64_t own_ns = due_ns(cluster);
 
 	client_timer(cluster->client, &cluster->alarm,
 		     own_ns < at_ns ? own_ns : at_ns);
-}
-
-static void cluster_wake(struct store *store)
-{
-	eventfd_write(cluster_of(store)->bell.net.fd, 1);
+	leave(cluster);
 }
 
 static void on_bell(struct petal_client *client, struct client_watch *watch,
@@ -878,6 +1063,8 @@ static void cluster_close(struct store *store)
 {
 	struct cluster *cluster = cluster_of(store);
 
+	client_pump_close(&cluster->pump);
+	end_refused(cluster);
 	petal_client_close(cluster->client);
 	fail_waiting(cluster, -ECANCELED, client_words(-ECANCELED));
 	end_refused(cluster);
@@ -943,6 +1130,9 @@ int petal_durable_open(const char *address,
 		return -ENOMEM;
 	cluster->store.operations = &operations;
 	cluster->bell = (struct client_watch){ .ready = on_bell, .net.fd = -1 };
+	cluster->pump.step = pump;
+	cluster->pump.context = cluster;
+	STAILQ_INIT(&cluster->kept);
 	TAILQ_INIT(&cluster->waiting);
 	TAILQ_INIT(&cluster->refused);
 	TAILQ_INIT(&cluster->takes);

@@ -22,6 +22,7 @@ client_sources = files(
   'opening.c',
   'ownership.c',
   'port.c',
+  'pump.c',
   'records.c',
   'remote.c',
   'remote_dial.c',

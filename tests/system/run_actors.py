@@ -199,6 +199,39 @@ class Lazy(Actor, lease=1000):
 
 Actors("shop").serve(Lazy)
 """
+BLOCKER = """
+import os, time
+from petalith.actors import Actor, Actors
+
+def wait(sign, signal):
+    open(sign, "w").close()
+    while not os.path.exists(signal):
+        time.sleep(0.01)
+
+class Blocker(Actor, lease=1000):
+    def shorten(self):
+        if self.turn.tries == 1:
+            wait("began", "go")
+            self.turn.extend(0.01)
+            wait("blocked", "woken")
+        open("repeated", "w").close()
+
+    def pair(self):
+        self.turn.send("blocker", "first").finish()
+        self.turn.send("blocker", "second").block()
+
+    def finish(self):
+        wait("began", "go")
+        self.is_finished = True
+
+    def block(self):
+        wait("blocked", "woken")
+
+    def ping(self):
+        pass
+
+Actors("shop").serve(Blocker)
+"""
 STRAY = """
 import asyncio, concurrent.futures, contextlib, os, sys, threading, time
 from petalith.actors import Actor, Actors, Retry
@@ -575,6 +608,41 @@ class Run(Case):
                 until("the hang is logged", lambda: "has not ended a turn" in self.log.read_text())
             finally:
                 wake()
+
+    @contextlib.contextmanager
+    def turn_of_an_old_epoch(self, method, count):
+        """The worker's next call needs several round trips, because the ring has changed."""
+        pathlib.Path("blocker.py").write_text(BLOCKER)
+        # Without the variable, no restart of the worker ends the lease.
+        script = "exec env -u PETAL_WATCH python3 blocker.py"
+        with self.running_script(script, count, 1000000) as shop:
+            try:
+                for _ in range(40):  # so that a take gets several messages
+                    shop.ask("blocker", "a").ping()
+                getattr(shop.send("blocker", "a"), method)()
+                until("the turn begins", pathlib.Path("began").exists)
+                shop.send("newcomer", "a").ping()
+                yield
+            finally:
+                pathlib.Path("go").touch()
+                wake()
+
+    def test_extension_arrives_while_its_handler_keeps_the_thread(self):
+        with self.turn_of_an_old_epoch("shorten", "2"):
+            nodes = subprocess.check_output(["pgrep", "-xP", str(self.process.pid), "petald"])
+            subprocess.run(["kill", "-STOP", *nodes.split()], check=True)
+            try:
+                pathlib.Path("go").touch()
+                until("extend() returns", pathlib.Path("blocked").exists)
+            finally:
+                subprocess.run(["kill", "-CONT", *nodes.split()], check=True)
+            until("the shorter lease ends", pathlib.Path("repeated").exists)
+
+    def test_commit_arrives_while_the_next_handler_keeps_the_thread(self):
+        with self.turn_of_an_old_epoch("pair", "1"):
+            pathlib.Path("go").touch()
+            until("the state is stored",
+                  lambda: "is_finished" in petal("actors", "shop", "blocker/first").stdout)
 
     def test_turn_may_block_its_loop_for_its_lease_beside_a_shorter_one(self):
         with self.running_beside_clock("dreamer", "python3 shop.py dreams", 2000) as shop:

@@ -868,7 +868,7 @@ static void handle_wake(struct store *store)
 	rouse(handle_of(store));
 }
 
-static const char *handle_waits(const struct store *store)
+static const char *handle_waits(struct store *store)
 {
 	return is_cut((const struct handle *)(const void *)store)
 		       ? "the node is cut off from the ring"

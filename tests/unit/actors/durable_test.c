@@ -1273,6 +1273,24 @@ TEST(lease__that_is_stale_spares_the_others_of_its_batch)
 	assert_int_equal(worker->turns, 6);
 }
 
+TEST(extension__that_the_ring_refuses_is_reported_by_the_next)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked;
+
+	worker->is_hung = true;
+	begin(&asked,
+	      CALL(.to = "cell/revoked", .method = "add", .bytes = "1"));
+	UNTIL(worker->held_count == 1);
+	petal_turn_extend(worker->held[0], 1);
+	UNTIL(worker->held_count == 2);
+	/* As after a failover, the worker's clock does not show the loss. */
+	turn_of(worker->held[0])->until_ns += PETAL_S(1000);
+	UNTIL(petal_turn_extend(worker->held[0], PETAL_S(2000)) == -ESTALE);
+	worker->is_hung = false;
+	assert_string_equal(end_of(&asked, 0), "1");
+}
+
 TEST(turn__that_is_slow_extends_its_lease)
 {
 	struct member *worker =
@@ -3520,6 +3538,7 @@ int main(int argc, char **argv)
 		CASE(timer__that_fails_is_a_dead_letter),
 		CASE(worker__that_hangs_is_replaced_and_fenced),
 		CASE(lease__that_is_stale_spares_the_others_of_its_batch),
+		CASE(extension__that_the_ring_refuses_is_reported_by_the_next),
 		CASE(turn__that_is_slow_extends_its_lease),
 		CASE(message__that_kills_workers_is_the_only_dead_letter),
 		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
