@@ -22,7 +22,7 @@
  *    format.c    the stored bytes
  *    turn.c      one message: from the stored bytes to its handler, and from the results to outputs
  *    timers.c    the timers of a turn
- *    worker.c    takes, leases, batches, and the search for a message that kills workers
+ *    worker.c    the handlers' step; worker.h has the parts for takes, leases and commits
  *    watch.c     the slot in which a supervisor sees the leases
  *    calls.c     send, ask, read and list
  *    deletion.c  the deletion of a kind, with errors for its askers
@@ -102,7 +102,7 @@ struct turn {
 	struct petal_turn public;
 	struct kind *kind;
 
-	/* For worker.c. */
+	/* For the worker. */
 	TAILQ_ENTRY(turn) link, held;
 	enum turn_stage stage;
 	uint64_t until_ns; /* the end of the lease; for an orphan, of the wait for its message */

@@ -51,7 +51,7 @@ static inline const char *store_remedy(bool has_state)
 /* A longer answer that is not brief gets -ENOBUFS much earlier, and so leaves room for ids. */
 #define STORE_SHORT_BYTES 1024u
 
-/* The default of a kind. Its queue's lease has two margins more: see worker.c. */
+/* The default of a kind. Its queue's lease has two margins more: see worker.h. */
 #define STORE_LEASE_NS PETAL_S(2)
 #define STORE_MARGIN_NS PETAL_MS(100)
 
