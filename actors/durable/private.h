@@ -54,7 +54,10 @@ struct kind {
 	uint32_t held;      /* turns, without the postponed ones */
 	uint32_t postponed; /* turns whose only run waits for room */
 	uint64_t cost_ns;   /* moving average of the handler's time */
-	uint64_t pause_ns;  /* no take begins before this time */
+	unsigned slow_runs; /* so many more handlers are expected to be slow */
+	uint64_t slice_ns; /* since when it has displaced the other kinds; 0: it has not */
+	bool is_resting;   /* its slice is over */
+	uint64_t pause_ns; /* no take begins before this time */
 	uint64_t new_ns; /* until then, the worker may be a replacement; 0: no answer yet */
 	uint64_t taken_ns; /* when the take's messages came; 0: not yet */
 	uint64_t busy_ns;  /* that of the worker at the start of the take */
@@ -180,9 +183,13 @@ struct worker {
 	uint64_t suspect_ns;   /* or at this time */
 	struct turn *counting; /* no handler begins before this one */
 	unsigned releases;     /* in flight */
-	uint64_t keep_ns;      /* when a waiting turn needs an extension */
-	uint64_t busy_ns;      /* the time of all handlers, and between steps */
-	uint64_t left_ns;      /* the end of the last step */
+	struct kind *
+		displacing; /* has made the worker give way since the last takes; or NULL */
+	uint64_t rest_ns; /* when all slices and rests end, unless that happens again */
+	uint64_t extended_ns; /* the first extension since the last step; 0: none */
+	uint64_t keep_ns;     /* when a waiting turn needs an extension */
+	uint64_t busy_ns;     /* the time of all handlers, and between steps */
+	uint64_t left_ns;     /* the end of the last step */
 	/* Until this time, no turn with an id begins, and answers are brief; or 0. */
 	uint64_t crowded_ns;
 	uint64_t hung_ns; /* since when the program reports a hang; 0: it does not */

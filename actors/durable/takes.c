@@ -6,6 +6,8 @@
 /* A new worker gives the backlog a head start over messages whose leases have expired. */
 #define NEW_NS PETAL_S(1)
 #define BACKLOG_NS PETAL_MS(250)
+#define SLICE_NS PETAL_MS(250)
+#define REST_NS PETAL_MS(20)
 /* Of a suspect's wait; LEASE_MAX_NS must not overflow. */
 #define DOUBLINGS_MAX 13u
 
@@ -349,7 +351,9 @@ static void take(struct kind *kind)
 	kind->take = (struct store_call){
 		.verb = STORE_TAKE,
 		.queue = kind->name,
-		.most = (uint32_t)sooner(most, STORE_RECEIPTS_MAX),
+		.most = kind->slow_runs > 0
+				? 1
+				: (uint32_t)sooner(most, STORE_RECEIPTS_MAX),
 		.for_ns = with_margins(kind->settings.lease_ns),
 		.deadline_ns = PETAL_CLOCK_NEVER,
 		.each = on_message,
@@ -361,13 +365,38 @@ static void take(struct kind *kind)
 	durable_start(kind->durable, &kind->take);
 }
 
+/*
+ * A kind for which the worker gives way could win each race of the next takes. So after its slice
+ * it rests, until each other kind has had a slice, too, or has had the time to get a message.
+ */
+static void share_thread(struct worker *worker, uint64_t now_ns)
+{
+	struct kind *kind = worker->displacing;
+
+	worker->displacing = NULL;
+	if (kind != NULL && worker->kinds->next != NULL) {
+		kind->is_resting = now_ns >= kind->slice_ns + SLICE_NS;
+		worker->rest_ns = now_ns + REST_NS;
+	} else if (worker->rest_ns != 0 && now_ns >= worker->rest_ns) {
+		worker->rest_ns = 0;
+		for (kind = worker->kinds; kind != NULL; kind = kind->next) {
+			kind->slice_ns = 0;
+			kind->is_resting = false;
+		}
+	}
+}
+
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
+	share_thread(&durable->worker, now_ns);
+	if (durable->worker.rest_ns != 0)
+		next_ns = durable->worker.rest_ns;
 	for (struct kind *kind = durable->worker.kinds; kind != NULL;
 	     kind = kind->next) {
 		if (!kind->is_taking && kind->held < kind->settings.in_flight &&
+		    !kind->is_resting &&
 		    (kind->settings.tries > 1 || !stop_has_begun(durable))) {
 			if (now_ns >= kind->pause_ns)
 				take(kind);

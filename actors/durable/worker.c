@@ -8,8 +8,17 @@
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 /* Between looks at the other workers of the process. */
 #define LOOK_NS PETAL_MS(10)
+/* After a handler of this length, the next ones of a kind with a long lease count as slow. */
+#define SLOW_NS PETAL_MS(250)
+#define SLOW_RUNS 100u
 
 static struct process this_process;
+
+/* A counted run outlives a revoked lease, as an orphan. */
+static bool has_lost_lease(const struct turn *turn)
+{
+	return turn->is_late || (turn->is_revoked && turn->run == 0);
+}
 
 static void end_turn(struct petal_turn *turn, int result)
 {
@@ -20,7 +29,7 @@ static void end_turn(struct petal_turn *turn, int result)
 	assert(own->stage == TURN_RUNNING);
 	own->kind->durable->is_due |= !own->kind->durable->worker.is_in_handler;
 	/* The ring may not have ended the lease yet, and would store the handler's error. */
-	if (own->is_late) {
+	if (has_lost_lease(own)) {
 		lease_drop(own);
 		return;
 	}
@@ -111,10 +120,18 @@ uint64_t worker_running_ns(const struct worker *worker)
 
 void petal_turn_finish(struct petal_turn *turn, int result)
 {
-	struct worker *worker = &turn_of(turn)->kind->durable->worker;
+	struct petal_durable *durable = turn_of(turn)->kind->durable;
+	struct worker *worker = &durable->worker;
+	bool is_spent = turn_of(turn)->is_spent;
 	uint64_t until_ns = turn_of(turn)->until_ns, now_ns;
 
 	end_turn(turn, result);
+	/* The program may compute before its next step, and no other run can replace this one. */
+	if (is_spent && !durable->is_stepping) {
+		commits_flush(worker);
+		durable_poll(durable, 0);
+		durable->store->operations->alarm(durable->store, 0);
+	}
 	if (worker->watch == NULL || worker->is_in_handler ||
 	    until_ns != petal_load(&worker->watch->due_ns, PETAL_RELAXED))
 		return;
@@ -140,6 +157,22 @@ static void renew(struct turn *first, uint64_t now_ns)
 	durable_poll(durable, 0);
 }
 
+/* A turn of @kind keeps the thread, so the other messages must not wait for it. */
+static void give_way_to(struct kind *kind, uint64_t now_ns)
+{
+	struct petal_durable *durable = kind->durable;
+
+	durable->worker.displacing = kind;
+	if (kind->slice_ns == 0)
+		kind->slice_ns = now_ns;
+	takes_give_way(durable);
+	commits_flush(&durable->worker);
+	durable_poll(durable, 0);
+	takes_give_way(durable);
+	status_show_work(durable);
+	durable_poll(durable, 0);
+}
+
 /* Returns the time after the handler. */
 static uint64_t run(struct turn *turn, uint64_t now_ns)
 {
@@ -161,6 +194,10 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	worker->is_in_handler = true;
 	status_show_begun(worker, turn);
 	status_show_lease(worker, now_ns);
+	if (kind->slow_runs > 0) {
+		kind->slow_runs--;
+		give_way_to(kind, now_ns);
+	}
 	result = turn_run(turn);
 	if (result != PETAL_TURN_LATER)
 		petal_turn_finish(&turn->public, result);
@@ -168,6 +205,9 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	end_ns = petal_clock_now_ns();
 	worker->busy_ns += end_ns - now_ns;
 	kind->cost_ns = (7 * kind->cost_ns + (end_ns - now_ns)) / 8;
+	if (end_ns - now_ns >= SLOW_NS &&
+	    kind->settings.lease_ns > STORE_LEASE_NS)
+		kind->slow_runs = SLOW_RUNS;
 	return end_ns;
 }
 
@@ -199,43 +239,59 @@ static void return_stale(struct petal_durable *durable, uint64_t now_ns)
 	}
 }
 
-/* If the next handler hung, the supervisor would wait for the longer lease of a finished turn. */
-static bool would_hide_hang(const struct worker *worker)
+/* A slow turn would send the others back, so they go first. */
+static struct turn *next_ready(const struct worker *worker)
+{
+	struct turn *turn;
+
+	TAILQ_FOREACH(turn, &worker->ready, link)
+	{
+		if (turn->kind->slow_runs == 0 || turn->is_counted)
+			return turn;
+	}
+	return TAILQ_FIRST(&worker->ready);
+}
+
+/*
+ * Whether the finished turns may wait for the handler of @next, to share its commit. A shorter
+ * lease could end meanwhile, and a longer one would hide a hang of that handler from the supervisor.
+ */
+static bool may_share_commit(const struct worker *worker,
+			     const struct turn *next)
 {
 	const struct turn *last = TAILQ_LAST(&worker->finished, turns);
 
-	return worker->watch != NULL && last != NULL &&
-	       last->kind->settings.lease_ns >
-		       TAILQ_FIRST(&worker->ready)->kind->settings.lease_ns;
+	return last == NULL ||
+	       (last->run == 0 &&
+		last->kind->settings.lease_ns == next->kind->settings.lease_ns);
 }
 
 static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 {
 	struct worker *worker = &durable->worker;
-	uint64_t flush_ns = now_ns + FLUSH_NS;
+	uint64_t flush_ns = TAILQ_EMPTY(&worker->finished) ? now_ns + FLUSH_NS
+							   : 0;
 	struct turn *turn;
 
 	return_stale(durable, now_ns);
 	while (begins_turns(durable) && worker->suspect == NULL &&
 	       worker->counting == NULL && !process_holds_up(worker, now_ns) &&
-	       (turn = TAILQ_FIRST(&worker->ready)) != NULL) {
+	       (turn = next_ready(worker)) != NULL) {
+		if (now_ns >= flush_ns || !may_share_commit(worker, turn)) {
+			commits_flush(worker);
+			durable_poll(durable, 0);
+			return_stale(durable, now_ns);
+			status_show_work(durable);
+			flush_ns = now_ns + FLUSH_NS;
+			continue;
+		}
 		TAILQ_REMOVE(&worker->ready, turn, link);
 		if (stop_withhold(turn))
 			continue;
-		if (shared_losses(turn->kind) == 0 && !turn->is_counted) {
-			if (takes_count_run(turn, now_ns))
-				worker->counting = turn;
-			continue;
-		}
-		now_ns = run(turn, now_ns);
-		if (TAILQ_EMPTY(&worker->ready) ||
-		    (now_ns < flush_ns && !would_hide_hang(worker)))
-			continue;
-		commits_flush(worker);
-		durable_poll(durable, 0);
-		return_stale(durable, now_ns);
-		status_show_work(durable);
-		flush_ns = now_ns + FLUSH_NS;
+		if (shared_losses(turn->kind) > 0 || turn->is_counted)
+			now_ns = run(turn, now_ns);
+		else if (takes_count_run(turn, now_ns))
+			worker->counting = turn;
 	}
 	return now_ns;
 }
@@ -295,7 +351,8 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 		lease_give_back(turn, 1, -ECANCELED);
 		return now_ns;
 	}
-	/* Its extension has to leave before the handler begins. */
+	/* Its extension and the finished turns have to leave before the handler begins. */
+	commits_flush(worker);
 	if (durable->is_unsent)
 		durable_poll(durable, 0);
 	return run(turn, now_ns);
@@ -320,6 +377,7 @@ uint64_t worker_step(struct petal_durable *durable)
 
 	if (worker->kinds == NULL)
 		return PETAL_CLOCK_NEVER;
+	worker->extended_ns = 0;
 	status_show_kinds(worker);
 	stop_settle_provisional(durable);
 	status_show_work(durable);
@@ -378,6 +436,19 @@ static int extend_running(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 	return err;
 }
 
+/* An extension asks for a step. If none has come by a later one, a task blocks its event loop. */
+static bool keeps_thread(struct petal_durable *durable, uint64_t now_ns)
+{
+	struct worker *worker = &durable->worker;
+
+	if (worker->is_in_handler)
+		return true;
+	durable->is_due = true;
+	if (worker->extended_ns == 0)
+		worker->extended_ns = now_ns;
+	return now_ns >= worker->extended_ns + MARGIN_NS / 2;
+}
+
 int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 {
 	struct turn *own = turn_of(turn);
@@ -395,21 +466,16 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		return err;
 	if (own == durable->worker.suspect)
 		process_claim(&durable->worker, now_ns);
+	commits_flush(&durable->worker);
 	status_show_work(durable);
 	status_show_lease(&durable->worker, now_ns);
-	/* The handler keeps the thread, so the other messages must not wait for it. */
-	if (durable->worker.is_in_handler) {
-		takes_give_way(durable);
-		commits_flush(&durable->worker);
+	if (keeps_thread(durable, now_ns))
+		give_way_to(own->kind, now_ns);
+	else
 		durable_poll(durable, 0);
-		takes_give_way(durable);
-		status_show_work(durable);
-	}
-	durable_poll(durable, 0);
 	if (durable->is_due)
 		durable->store->operations->alarm(durable->store, 0);
-	/* A counted run outlives its lease as an orphan. */
-	return own->is_late || (own->is_revoked && own->run == 0) ? -ESTALE : 0;
+	return has_lost_lease(own) ? -ESTALE : 0;
 }
 
 /* Kinds. */

@@ -22,7 +22,9 @@
  *   alone. That is also safe after an unknown outcome, because a receipt works only once.
  * - A handler is slow. A take gets only about 10 ms of work, and a message that has waited for a
  *   quarter of its lease goes back. The leases of turns that wait for the store are extended, as
- *   are those that may have begun while the program kept the thread.
+ *   are those that may have begun while the program kept the thread. If a handler extends its lease,
+ *   or its kind has a long lease and has been slow, the worker gives way: it stores the finished
+ *   turns, ends its takes, and gives back the messages that wait.
  * - Ids and unread answers crowd the ring's budget. Messages with ids go back for a while. The
  *   others go on, with answers that expire soon.
  * - A long answer finds no room for its lifetime. It gets a brief one, and its id stays.

@@ -522,6 +522,27 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         self.assertEqual([type(end) for end in ends], 4 * [DeadLetterError])
         self.assertEqual(list(runs.values()), 4 * [3])
 
+    async def test_method_does_not_begin_after_its_lease_has_ended(self):
+        runs = []
+
+        class Rival(Actor, lease=1, tries=1000):
+            async def fan_out(self, count):
+                for name in range(count):
+                    self.turn.send(Rival, name).block()
+
+            async def block(self):
+                runs.append(self.turn.name)
+                self.turn.extend(LIMIT_S)
+                if len(runs) == 1:
+                    time.sleep(1.5)
+
+        with serving(Rival):
+            for count in 40 * [0] + [2]:  # so that one take gets both
+                shop.ask(Rival, "a").fan_out(count)
+            for name in range(2):
+                shop.ask(Rival, name).fan_out(0)
+        self.assertCountEqual(runs, ["0", "1"])
+
     async def test_wait_for_a_thread_does_not_use_up_the_lease(self):
         loop, woken = asyncio.get_running_loop(), threading.Event()
         loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))

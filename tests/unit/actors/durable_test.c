@@ -1316,6 +1316,10 @@ static int dawdle(struct petal_turn *turn)
 {
 	if (is(turn, "slow"))
 		assert_ok(petal_sim_run(sim, PETAL_MS(1400)));
+	for (unsigned i = 0; is(turn, "extend") && i < 3; i++) {
+		assert_ok(petal_turn_extend(turn, PETAL_S(2)));
+		assert_ok(petal_sim_run(sim, PETAL_MS(100)));
+	}
 	if (is(turn, "sleep"))
 		assert_ok(petal_sim_run(sim, PETAL_MS(atol(turn->bytes))));
 	return petal_turn_answerf(turn, "%u", turn->tries);
@@ -1334,6 +1338,90 @@ TEST(turn__gets_its_whole_lease_after_a_wait)
 	      (struct petal_kind){ .handle = dawdle, .lease_ns = PETAL_S(2) });
 	for (unsigned i = 0; i < 4; i++)
 		assert_string_equal(end_of(&asked[i], 0), "1");
+}
+
+/* Serves "cell" with a lease of 2 s, and "other" and "third" with @lease_ns. */
+static void start_three_kinds(uint64_t lease_ns)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .handle = dawdle,
+					      .lease_ns = PETAL_S(2) });
+	struct petal_kind kind = worker->kind;
+
+	kind.lease_ns = lease_ns;
+	kind.name = "other";
+	assert_ok(petal_durable_add(worker->durable, &kind));
+	kind.name = "third";
+	assert_ok(petal_durable_add(worker->durable, &kind));
+	pass(PETAL_S(2));
+}
+
+/* The worker finds both messages in one step. Neither may lose a lease. */
+static void ask_both(struct petal_durable_call first,
+		     struct petal_durable_call second)
+{
+	static struct asked asked[2];
+
+	pass(PETAL_MS(100));
+	members[1].is_frozen = true;
+	begin(&asked[0], first);
+	pass(PETAL_MS(5));
+	begin(&asked[1], second);
+	pass(PETAL_MS(5));
+	members[1].is_frozen = false;
+	assert_string_equal(end_of(&asked[0], 0), "1");
+	assert_string_equal(end_of(&asked[1], 0), "1");
+}
+
+TEST(turn__with_a_long_lease_costs_the_shorter_ones_no_lease)
+{
+	const struct petal_durable_call quick =
+		CALL(.to = "cell/x", .method = "quick");
+	const struct petal_durable_call slow =
+		CALL(.to = "other/x", .method = "sleep", .bytes = "8000");
+
+	start_three_kinds(PETAL_S(30));
+	ask_both(quick, slow);
+	ask_both(slow, quick);
+}
+
+TEST(kinds__whose_handlers_extend_do_not_starve_the_others)
+{
+	uint64_t begin_ns;
+
+	for (unsigned i = 0; i < 100; i++)
+		tell(name_of(i % 2 ? "cell/" : "other/", i), "extend", "");
+	tell("third/x", "quick", "");
+	begin_ns = petal_clock_now_ns();
+	start_three_kinds(PETAL_S(2));
+	assert_string_equal(ask("third/x", "quick", ""), "1");
+	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_S(5));
+}
+
+/* As in an event loop that a task blocks. */
+TEST(extensions__between_steps_store_finished_turns_and_end_the_takes)
+{
+	struct member *worker = start_plain(1);
+	static struct asked asked[2];
+	struct petal_turn *finished;
+
+	begin(&asked[0], CALL(.to = "cell/finished", .method = "park"));
+	UNTIL(parked != NULL);
+	finished = parked;
+	parked = NULL;
+	tell("cell/blocking", "park", "");
+	UNTIL(parked != NULL);
+	start_plain(2);
+	worker->is_frozen = true;
+	petal_turn_finish(finished, 0);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_ok(petal_turn_extend(parked, PETAL_S(100)));
+		pass(PETAL_MS(100));
+	}
+	assert_true(asked[0].has_ended);
+	begin(&asked[1], CALL(.to = "cell/next", .method = "get"));
+	pass(PETAL_MS(100));
+	assert_true(asked[1].has_ended);
 }
 
 TEST(turn__that_is_slow_costs_the_waiting_ones_no_lease)
@@ -1935,6 +2023,19 @@ TEST(message__that_check_refuses_survives_the_death_of_its_workers)
 	assert_string_equal(ask("cell/x", "get", ""), "1");
 }
 
+TEST(result__of_the_only_try_is_stored_without_another_step)
+{
+	struct member *worker = start(1, (struct petal_kind){ .tries = 1 });
+	static struct asked asked;
+
+	begin(&asked, CALL(.to = "cell/x", .method = "park"));
+	UNTIL(parked != NULL);
+	petal_turn_answerf(parked, "stored");
+	petal_turn_finish(parked, 0);
+	worker->is_frozen = true;
+	assert_string_equal(end_of(&asked, 0), "stored");
+}
+
 /* The worker finishes in time, and its commit comes when another one has the message. */
 static struct member *make_orphan(struct asked *asked)
 {
@@ -1947,7 +2048,9 @@ static struct member *make_orphan(struct asked *asked)
 	begin(asked, CALL(.to = "cell/x", .method = "park"));
 	UNTIL(parked != NULL);
 	petal_turn_answerf(parked, "kept");
+	worker->durable->is_stepping = true; /* it is suspended within a step */
 	petal_turn_finish(parked, 0);
+	worker->durable->is_stepping = false;
 	worker->is_frozen = true;
 	start(2, (struct petal_kind){
 			 .tries = 1, .lease_ns = PETAL_S(1), .in_flight = 1 });
@@ -3596,6 +3699,7 @@ int main(int argc, char **argv)
 		CASE(result__whose_lease_has_ended_is_stored_before_its_worker_stops),
 		CASE(result__whose_lease_has_ended_is_stored_before_another_turn_begins),
 		CASE(result__whose_message_is_gone_is_freed_and_delays_no_stop),
+		CASE(result__of_the_only_try_is_stored_without_another_step),
 		CASE(message__with_one_try_that_hangs_its_worker_does_not_run_again),
 		CASE(again__pauses_longer_after_each_try_unless_the_handler_chooses),
 		CASE(again__keeps_its_chosen_pause_when_it_costs_no_try),
@@ -3605,6 +3709,9 @@ int main(int argc, char **argv)
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
+		CASE(turn__with_a_long_lease_costs_the_shorter_ones_no_lease),
+		CASE(kinds__whose_handlers_extend_do_not_starve_the_others),
+		CASE(extensions__between_steps_store_finished_turns_and_end_the_takes),
 		CASE(turn__that_is_slow_costs_the_waiting_ones_no_lease),
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(program__that_exits_with_an_error_fails_the_run),

@@ -107,6 +107,11 @@ class Run:
         self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
         self.limit.reschedule(self.loop.time() + seconds)
 
+    def on_extend(self, seconds: float) -> None:
+        self.allow(seconds)
+        if self.loop.time() - self.worker.stepped > STALL_S:
+            self.worker.keep_waiting(seconds)
+
     async def finish(self, value: Any) -> None:
         worker, turn, results = self.worker, self.turn, None
         if turn not in worker.tasks:  # an eager task factory has started it inside step()
@@ -116,7 +121,9 @@ class Run:
             async with self.limit:
                 if self.loop.time() - worker.stepped > STALL_S:
                     worker.catch_up()
-                turn._on_extend = self.allow
+                if turn not in worker.waiting:  # another worker may be running it
+                    raise Retry
+                turn._on_extend = self.on_extend
                 worker.waiting.remove(turn)
                 self.allow(self.lease)
                 if turn.tries >= turn._kind.tries > 1:
@@ -148,7 +155,7 @@ class Worker:
         self.handle, self.begun = handle, begun
         self.loop, self.wake = asyncio.get_running_loop(), asyncio.Event()
         self.tasks: dict[Turn, asyncio.Task[None]] = {}
-        self.waiting: set[Turn] = set()  # whose tasks have not begun
+        self.waiting: set[Turn] = set()  # that have their leases, but whose tasks have not begun
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
@@ -171,9 +178,15 @@ class Worker:
         """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
         with contextlib.suppress(OSError):
             self.step()
-        for turn in self.waiting:
-            with contextlib.suppress(OSError):
-                turn.extend(turn._kind.lease)
+        self.keep_waiting(0)
+
+    def keep_waiting(self, seconds: float) -> None:
+        """Lets the waiting turns have their whole leases if they begin within this time."""
+        for turn in list(self.waiting):
+            try:
+                turn.extend(seconds + turn._kind.lease)
+            except OSError:
+                self.waiting.remove(turn)
 
     def spawn(self, turn: Turn, value: Awaitable[Any]) -> None:
         self.waiting.add(turn)
