@@ -8,7 +8,7 @@
 #define BACKLOG_NS PETAL_MS(250)
 #define SLICE_NS PETAL_MS(250)
 #define REST_NS PETAL_MS(20)
-/* Of a suspect's wait; LEASE_MAX_NS must not overflow. */
+/* How often a suspect's wait may double. LEASE_MAX_NS must not overflow. */
 #define DOUBLINGS_MAX 13u
 
 /* After a refusal, or when the kind may have been deleted with its mark. */
@@ -377,6 +377,8 @@ static void share_thread(struct worker *worker, uint64_t now_ns)
 	if (kind != NULL && worker->kinds->next != NULL) {
 		kind->is_resting = now_ns >= kind->slice_ns + SLICE_NS;
 		worker->rest_ns = now_ns + REST_NS;
+		worker->rest_max_ns =
+			worker->rest_ns + (now_ns - kind->slice_ns);
 	} else if (worker->rest_ns != 0 && now_ns >= worker->rest_ns) {
 		worker->rest_ns = 0;
 		for (kind = worker->kinds; kind != NULL; kind = kind->next) {
@@ -384,6 +386,17 @@ static void share_thread(struct worker *worker, uint64_t now_ns)
 			kind->is_resting = false;
 		}
 	}
+}
+
+void takes_prolong_rest(struct worker *worker, uint64_t begin_ns,
+			uint64_t end_ns)
+{
+	uint64_t earned_ns = 2 * (end_ns - begin_ns) + PETAL_MS(1);
+
+	if (worker->rest_ns != 0)
+		worker->rest_ns = sooner(sooner(worker->rest_ns + earned_ns,
+						end_ns + REST_NS),
+					 worker->rest_max_ns);
 }
 
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)

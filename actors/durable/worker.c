@@ -162,9 +162,12 @@ static void give_way_to(struct kind *kind, uint64_t now_ns)
 {
 	struct petal_durable *durable = kind->durable;
 
-	durable->worker.displacing = kind;
-	if (kind->slice_ns == 0)
-		kind->slice_ns = now_ns;
+	/* Later extensions may be those of the turns that this one blocks. */
+	if (durable->worker.displacing == NULL) {
+		durable->worker.displacing = kind;
+		if (kind->slice_ns == 0)
+			kind->slice_ns = now_ns;
+	}
 	takes_give_way(durable);
 	commits_flush(&durable->worker);
 	durable_poll(durable, 0);
@@ -208,6 +211,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	if (end_ns - now_ns >= SLOW_NS &&
 	    kind->settings.lease_ns > STORE_LEASE_NS)
 		kind->slow_runs = SLOW_RUNS;
+	takes_prolong_rest(worker, now_ns, end_ns);
 	return end_ns;
 }
 
@@ -254,7 +258,7 @@ static struct turn *next_ready(const struct worker *worker)
 
 /*
  * Whether the finished turns may wait for the handler of @next, to share its commit. A shorter
- * lease could end meanwhile, and a longer one would hide a hang of that handler from the supervisor.
+ * lease could end meanwhile, and a longer one would hide that handler's hang from the supervisor.
  */
 static bool may_share_commit(const struct worker *worker,
 			     const struct turn *next)
@@ -437,12 +441,13 @@ static int extend_running(struct turn *turn, uint64_t now_ns, uint64_t for_ns)
 }
 
 /* An extension asks for a step. If none has come by a later one, a task blocks its event loop. */
-static bool keeps_thread(struct petal_durable *durable, uint64_t now_ns)
+static bool keeps_thread(const struct turn *turn, uint64_t now_ns)
 {
+	struct petal_durable *durable = turn->kind->durable;
 	struct worker *worker = &durable->worker;
 
 	if (worker->is_in_handler)
-		return true;
+		return turn == worker->current;
 	durable->is_due = true;
 	if (worker->extended_ns == 0)
 		worker->extended_ns = now_ns;
@@ -469,7 +474,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 	commits_flush(&durable->worker);
 	status_show_work(durable);
 	status_show_lease(&durable->worker, now_ns);
-	if (keeps_thread(durable, now_ns))
+	if (keeps_thread(own, now_ns))
 		give_way_to(own->kind, now_ns);
 	else
 		durable_poll(durable, 0);

@@ -22,9 +22,9 @@
  *   alone. That is also safe after an unknown outcome, because a receipt works only once.
  * - A handler is slow. A take gets only about 10 ms of work, and a message that has waited for a
  *   quarter of its lease goes back. The leases of turns that wait for the store are extended, as
- *   are those that may have begun while the program kept the thread. If a handler extends its lease,
- *   or its kind has a long lease and has been slow, the worker gives way: it stores the finished
- *   turns, ends its takes, and gives back the messages that wait.
+ *   are those that may have begun while the program kept the thread. If a handler extends its
+ *   lease, or its kind has a long lease and has been slow, the worker gives way: it stores the
+ *   finished turns, ends its takes, and gives back the messages that wait.
  * - Ids and unread answers crowd the ring's budget. Messages with ids go back for a while. The
  *   others go on, with answers that expire soon.
  * - A long answer finds no room for its lifetime. It gets a brief one, and its id stays.
@@ -290,6 +290,9 @@ bool stop_has_cut_short(struct turn *turn, int result);
 bool takes_count_run(struct turn *turn, uint64_t now_ns);
 /* Returns when the next take or mark may begin. */
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns);
+/* After each handler. Slow kinds go on resting while the others keep the thread busy. */
+void takes_prolong_rest(struct worker *worker, uint64_t begin_ns,
+			uint64_t end_ns);
 void takes_start_for_orphans(struct worker *worker, uint64_t now_ns);
 /* Leaves all messages whose turns have not begun to other workers. */
 void takes_give_way(struct petal_durable *durable);

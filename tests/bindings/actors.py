@@ -522,27 +522,6 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         self.assertEqual([type(end) for end in ends], 4 * [DeadLetterError])
         self.assertEqual(list(runs.values()), 4 * [3])
 
-    async def test_method_does_not_begin_after_its_lease_has_ended(self):
-        runs = []
-
-        class Rival(Actor, lease=1, tries=1000):
-            async def fan_out(self, count):
-                for name in range(count):
-                    self.turn.send(Rival, name).block()
-
-            async def block(self):
-                runs.append(self.turn.name)
-                self.turn.extend(LIMIT_S)
-                if len(runs) == 1:
-                    time.sleep(1.5)
-
-        with serving(Rival):
-            for count in 40 * [0] + [2]:  # so that one take gets both
-                shop.ask(Rival, "a").fan_out(count)
-            for name in range(2):
-                shop.ask(Rival, name).fan_out(0)
-        self.assertCountEqual(runs, ["0", "1"])
-
     async def test_wait_for_a_thread_does_not_use_up_the_lease(self):
         loop, woken = asyncio.get_running_loop(), threading.Event()
         loop.set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
@@ -841,6 +820,73 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
         await served
         with self.assertRaises(ClosedError):
             await waits
+
+
+class Blocked(WithShop, unittest.TestCase):
+    def test_method_does_not_begin_after_its_lease_has_ended(self):
+        runs = []
+
+        class Rival(Actor, lease=1, tries=1000):
+            async def fan_out(self, count):
+                for name in range(count):
+                    self.turn.send(Rival, name).block()
+
+            async def block(self):
+                runs.append(self.turn.name)
+                self.turn.extend(LIMIT_S)
+                if len(runs) == 1:
+                    time.sleep(1.5)
+
+        with serving(Rival):
+            for count in 40 * [0] + [2]:  # so that one take gets both
+                shop.ask(Rival, "a").fan_out(count)
+            for name in range(2):
+                shop.ask(Rival, name).fan_out(0)
+        self.assertCountEqual(runs, ["0", "1"])
+
+    def test_method_that_keeps_the_thread_does_not_use_up_the_lease_of_another(self):
+        begun, gates = threading.Semaphore(0), []
+
+        class Waiter(Actor, lease=1, tries=1):
+            count = 0
+
+            async def wait(self):
+                gates.append(asyncio.Event())
+                begun.release()
+                await gates[0].wait()
+                await asyncio.sleep(0.01)
+                self.count += 1
+
+            def get(self):
+                return self.count
+
+        def compute(turn=None):
+            for _ in range(15):
+                if turn:
+                    turn.extend(2)
+                time.sleep(0.1)
+            gates.pop().set()
+
+        class Long(Waiter, lease=LIMIT_S, tries=5):
+            def plain(self):
+                compute()
+
+        class Short(Waiter, lease=0.5, tries=5):
+            def plain(self):
+                compute(self.turn)
+
+            async def task(self):
+                compute(self.turn)
+
+        with serving(Waiter, Long, Short):
+            for kind in Waiter, Long, Short:  # a new kind would pause the ring
+                shop.ask(kind, "a").get()
+            for count, call in enumerate([shop.ask(Long, "a").plain, shop.ask(Short, "a").plain,
+                                          shop.ask(Short, "a").task], 1):
+                shop.send(Waiter, "a").wait()
+                begun.acquire()
+                call()
+                self.assertEqual(shop.ask(Waiter, "a").get(), count)
 
 
 class Signals(unittest.IsolatedAsyncioTestCase):

@@ -1398,6 +1398,21 @@ TEST(kinds__whose_handlers_extend_do_not_starve_the_others)
 	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_S(5));
 }
 
+TEST(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind)
+{
+	uint64_t begin_ns;
+
+	for (unsigned i = 0; i < 100; i++) {
+		tell(name_of("cell/", i), "extend", "");
+		tell("third/x", "sleep", "20");
+	}
+	begin_ns = petal_clock_now_ns();
+	start_three_kinds(PETAL_S(2));
+	assert_string_equal(ask("third/x", "quick", ""), "1");
+	assert_in_range(petal_clock_now_ns() - begin_ns, PETAL_S(3),
+			PETAL_S(6));
+}
+
 /* As in an event loop that a task blocks. */
 TEST(extensions__between_steps_store_finished_turns_and_end_the_takes)
 {
@@ -3709,6 +3724,7 @@ int main(int argc, char **argv)
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
+		CASE(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind),
 		CASE(turn__with_a_long_lease_costs_the_shorter_ones_no_lease),
 		CASE(kinds__whose_handlers_extend_do_not_starve_the_others),
 		CASE(extensions__between_steps_store_finished_turns_and_end_the_takes),

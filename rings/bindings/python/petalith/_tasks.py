@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import math
 import os
+import time
 from collections.abc import Awaitable, Coroutine, Iterator
 from concurrent.futures import Executor
 from typing import Any
@@ -18,6 +19,8 @@ from ._signals import POLL_MS, signals
 from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
+SLACK_S = 0.25  # by so much the leases of blocked turns outlast the method that blocks them
+STALLS = 16  # so many stalls of the loop use up a lease, however long they are
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
 QUEUE_S = 0.5  # the longest time between two looks at a turn that waits for a thread
@@ -54,6 +57,8 @@ class Run:
         self.queue_timer: asyncio.TimerHandle | None = None
         self.jobs: dict[Job, Pool] = {}  # that it awaits
         self.has_called = self.is_evicted = False
+        self.allowed = 0.0  # when the limit was last set
+        self.extended = 0.0  # the first extension since a step
         self.began_in_hang = worker.handle.is_spared(self.token)
 
     def observe(self, executor: Executor | None, job: Job, future: asyncio.Future[Any]) -> None:
@@ -97,7 +102,7 @@ class Run:
             lambda: worker.set_hung(self.turn, self.token in worker.tokens))
         with contextlib.suppress(OSError):
             if self.token in worker.tokens:
-                worker.handle.extend(self.token, ns(seconds))
+                worker.extend(self.turn, seconds)
 
     def allow(self, seconds: float) -> None:
         """The lease has to outlast the limit, or a timeout would count as a crash."""
@@ -105,12 +110,27 @@ class Run:
         if self.lease_timer:
             self.lease_timer.cancel()
         self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
-        self.limit.reschedule(self.loop.time() + seconds)
+        self.allowed = self.loop.time()
+        self.limit.reschedule(self.allowed + seconds)
 
     def on_extend(self, seconds: float) -> None:
+        """Each extension asks for a step. If none has come since the last, the loop is blocked."""
+        worker, now = self.worker, self.loop.time()
         self.allow(seconds)
-        if self.loop.time() - self.worker.stepped > STALL_S:
-            self.worker.keep_waiting(seconds)
+        if self.extended > worker.stepped and now - self.extended > STALL_S:
+            worker.block(seconds, self.extended)
+        elif self.extended <= worker.stepped:
+            self.extended = now
+
+    def resume(self, since: float) -> None:
+        """Returns most of the time for which another method has blocked the loop."""
+        if self.allowed > since or self.limit.expired():
+            return
+        cost = min(self.loop.time() - since, self.lease / STALLS)
+        if (left := (self.limit.when() or 0) - since - cost) > 0:
+            with contextlib.suppress(OSError):
+                self.worker.extend(self.turn, left)
+                self.allow(left)
 
     async def finish(self, value: Any) -> None:
         worker, turn, results = self.worker, self.turn, None
@@ -125,6 +145,7 @@ class Run:
                     raise Retry
                 turn._on_extend = self.on_extend
                 worker.waiting.remove(turn)
+                worker.running.add(self)
                 self.allow(self.lease)
                 if turn.tries >= turn._kind.tries > 1:
                     worker.expire_strays(self.lease)
@@ -140,6 +161,7 @@ class Run:
                 turn._report_delay()
                 results = f"{turn._method}() has outlasted its lease"
         finally:
+            worker.running.discard(self)
             for timer in self.lease_timer, self.queue_timer:
                 if timer:
                     timer.cancel()
@@ -156,6 +178,9 @@ class Worker:
         self.loop, self.wake = asyncio.get_running_loop(), asyncio.Event()
         self.tasks: dict[Turn, asyncio.Task[None]] = {}
         self.waiting: set[Turn] = set()  # that have their leases, but whose tasks have not begun
+        self.running: set[Run] = set()
+        self.is_blocked = False
+        begun.on_block = self.block
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
         self.hung: set[Turn | Pool] = set()
@@ -178,15 +203,41 @@ class Worker:
         """Earlier tasks have kept the loop. Their results and the next leases cannot wait."""
         with contextlib.suppress(OSError):
             self.step()
-        self.keep_waiting(0)
+        self.renew_waiting()
 
-    def keep_waiting(self, seconds: float) -> None:
-        """Lets the waiting turns have their whole leases if they begin within this time."""
+    def renew_waiting(self) -> None:
         for turn in list(self.waiting):
             try:
-                turn.extend(seconds + turn._kind.lease)
+                self.extend(turn, turn._kind.lease)
             except OSError:
                 self.waiting.remove(turn)
+
+    def extend(self, turn: Turn, seconds: float) -> None:
+        """Changes the lease, but not the time at which the task is cancelled."""
+        if turn._token:
+            self.handle.extend(turn._token, ns(seconds))
+            turn._end = time.monotonic() + seconds
+
+    def block(self, seconds: float, since: float | None = None) -> None:
+        """A method may keep the thread for so long, which must not end the other turns' leases."""
+        turns = [*self.waiting, *(turn for turn, _ in self.begun),
+                 *(run.turn for run in self.running if not run.limit.expired())]
+        end = time.monotonic() + seconds
+        for turn in turns:
+            if turn._end < end:
+                with contextlib.suppress(OSError):
+                    self.extend(turn, seconds + SLACK_S)
+        if turns and not self.is_blocked:
+            self.is_blocked = True
+            # It runs before the timers that become due meanwhile.
+            self.loop.call_soon(self.unblock, since or self.loop.time())
+
+    def unblock(self, since: float) -> None:
+        self.is_blocked = False
+        if self.loop.time() - since > STALL_S:
+            self.renew_waiting()
+            for run in self.running:
+                run.resume(since)
 
     def spawn(self, turn: Turn, value: Awaitable[Any]) -> None:
         self.waiting.add(turn)
@@ -258,6 +309,7 @@ class Worker:
                 handle.finish(token, None)
             raise
         finally:
+            self.begun.on_block = None
             self.hung.clear()
             handle.set_hung(False)
             self.next_look.cancel()

@@ -411,4 +411,7 @@ class Turn:
         return dump_error(error)
 
 
-Begun = list[tuple[Turn, Awaitable[Any]]]  # turns that need the event loop
+class Begun(list[tuple[Turn, Awaitable[Any]]]):
+    """The turns that need the event loop."""
+
+    on_block: Callable[[float], None] | None = None  # a plain method may keep the thread so long

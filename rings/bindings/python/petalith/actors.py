@@ -72,6 +72,9 @@ def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, s
              is_ask: bool, has_id: bool, code: int, tag: int) -> object:
     turn = Turn(kind, handle, token, actor, state, version, is_new, method, sender, tries, is_ask,
                 has_id)
+    if begun.on_block and method in kind.methods and not kind.methods[method].is_async:
+        turn._on_extend = begun.on_block
+        begun.on_block(kind.lease)
     try:
         value = turn._call(data, code, tag)
         if isinstance(value, Awaitable):
@@ -184,7 +187,7 @@ class Actors(BaseActors):
         """Run turns until stop(), SIGTERM or SIGINT. Async methods get an event loop."""
         self._serving.add(threading.get_ident())
         try:
-            begun: Begun = []
+            begun = Begun()
             with self._worker(kinds, begun) as handle:
                 needs_loop = any(method.is_async for kind in kinds
                                  for method in kind._kind.methods.values())
@@ -349,7 +352,7 @@ class AsyncActors(BaseActors):
 
     async def serve(self, *kinds: type[Actor]) -> None:
         """Run turns until stop(), SIGTERM or SIGINT. Async methods of different actors overlap."""
-        begun: Begun = []
+        begun = Begun()
         with self._worker(kinds, begun) as handle:
             await self._serve_async(handle, begun)
 
