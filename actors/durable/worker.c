@@ -8,7 +8,7 @@
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 /* Between looks at the other workers of the process. */
 #define LOOK_NS PETAL_MS(10)
-/* After a handler of this length, the next ones of a kind with a long lease count as slow. */
+/* A step ends after this time. One such handler makes a kind with a long lease count as slow. */
 #define SLOW_NS PETAL_MS(250)
 #define SLOW_RUNS 100u
 
@@ -275,12 +275,15 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	struct worker *worker = &durable->worker;
 	uint64_t flush_ns = TAILQ_EMPTY(&worker->finished) ? now_ns + FLUSH_NS
 							   : 0;
+	const uint64_t begin_ns = now_ns;
 	struct turn *turn;
 
 	return_stale(durable, now_ns);
 	while (begins_turns(durable) && worker->suspect == NULL &&
 	       worker->counting == NULL && !process_holds_up(worker, now_ns) &&
 	       (turn = next_ready(worker)) != NULL) {
+		struct kind *kind = turn->kind;
+
 		if (now_ns >= flush_ns || !may_share_commit(worker, turn)) {
 			commits_flush(worker);
 			durable_poll(durable, 0);
@@ -292,10 +295,14 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 		TAILQ_REMOVE(&worker->ready, turn, link);
 		if (stop_withhold(turn))
 			continue;
-		if (shared_losses(turn->kind) > 0 || turn->is_counted)
+		if (shared_losses(kind) > 0 || turn->is_counted)
 			now_ns = run(turn, now_ns);
 		else if (takes_count_run(turn, now_ns))
 			worker->counting = turn;
+		/* Other kinds and the program's unfinished turns wait for the end of the step. */
+		if (now_ns >= begin_ns + SLOW_NS &&
+		    !TAILQ_EMPTY(&worker->ready))
+			give_way_to(kind, begin_ns);
 	}
 	return now_ns;
 }

@@ -888,6 +888,52 @@ class Blocked(WithShop, unittest.TestCase):
                 call()
                 self.assertEqual(shop.ask(Waiter, "a").get(), count)
 
+    def test_turn_with_many_awaits_ends_beside_a_backlog_of_plain_turns(self):
+        ended = threading.Event()
+
+        class Chatty(Actor, tries=1):
+            async def talk(self, count):
+                for _ in range(count):
+                    await asyncio.sleep(0.001)
+
+        class Grinder(Actor):
+            def grind(self):
+                ended.wait(0.1)
+
+        with serving(Chatty, Grinder):
+            shop.ask(Chatty, "a").talk(0)
+            try:
+                for name in range(200):
+                    shop.send(Grinder, name).grind()
+                self.assertIsNone(shop.ask(Chatty, "a").talk(30))
+            finally:
+                ended.set()
+
+    def test_quick_method_does_not_leave_its_long_lease_to_another_turn(self):
+        begun, passed, repeated = threading.Event(), threading.Event(), threading.Event()
+
+        class Stuck(Actor, lease=1):
+            async def hang(self):
+                if self.turn.tries > 1:
+                    return repeated.set()
+                begun.set()
+                await asyncio.to_thread(passed.wait)
+                await asyncio.sleep(0.05)
+                repeated.wait(2 * LIMIT_S)
+
+        class Brief(Actor, lease=1000):
+            def call(self):
+                passed.set()
+
+        with serving(Stuck, Brief):
+            shop.ask(Brief, "a").call()
+            passed.clear()
+            shop.send(Stuck, "a").hang()
+            begun.wait()
+            shop.send(Brief, "a").call()
+            with serving(Stuck):
+                self.assertTrue(repeated.wait(LIMIT_S))
+
 
 class Signals(unittest.IsolatedAsyncioTestCase):
     """A signal stops all workers of the process, so the shop has none here."""

@@ -1413,6 +1413,32 @@ TEST(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind)
 			PETAL_S(6));
 }
 
+static int park_or_dawdle(struct petal_turn *turn)
+{
+	return is(turn, "park") ? handle(turn) : dawdle(turn);
+}
+
+TEST(step__with_a_batch_of_slow_turns_soon_returns_to_an_unfinished_one)
+{
+	struct member *worker =
+		start(1, (struct petal_kind){ .handle = park_or_dawdle });
+
+	tell("cell/parked", "park", "");
+	for (unsigned i = 0; i < 100; i++)
+		ask("cell/x", "quick", "");
+	worker->is_frozen = true;
+	for (unsigned i = 0; i < 60; i++)
+		tell(name_of("cell/", i), "sleep", i == 0 ? "0" : "100");
+	for (unsigned i = 0; i < 5; i++) {
+		uint64_t begin_ns = petal_clock_now_ns();
+
+		step(worker);
+		assert_in_range(petal_clock_now_ns() - begin_ns, 0,
+				PETAL_MS(400));
+		pass(PETAL_MS(10));
+	}
+}
+
 /* As in an event loop that a task blocks. */
 TEST(extensions__between_steps_store_finished_turns_and_end_the_takes)
 {
@@ -3724,6 +3750,7 @@ int main(int argc, char **argv)
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
+		CASE(step__with_a_batch_of_slow_turns_soon_returns_to_an_unfinished_one),
 		CASE(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind),
 		CASE(turn__with_a_long_lease_costs_the_shorter_ones_no_lease),
 		CASE(kinds__whose_handlers_extend_do_not_starve_the_others),

@@ -20,7 +20,8 @@ from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 SLACK_S = 0.25  # by so much the leases of blocked turns outlast the method that blocks them
-STALLS = 16  # so many stalls of the loop use up a lease, however long they are
+PAUSE_S = 0.005  # a longer pause of the loop by a method does not count against other turns
+SHARE_S = 0.1  # after a pause, the tasks get a quarter of its length, but at most this
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
 QUEUE_S = 0.5  # the longest time between two looks at a turn that waits for a thread
@@ -58,6 +59,7 @@ class Run:
         self.jobs: dict[Job, Pool] = {}  # that it awaits
         self.has_called = self.is_evicted = False
         self.allowed = 0.0  # when the limit was last set
+        self.owed = 0.0  # the pauses of the loop since then
         self.extended = 0.0  # the first extension since a step
         self.began_in_hang = worker.handle.is_spared(self.token)
 
@@ -110,7 +112,7 @@ class Run:
         if self.lease_timer:
             self.lease_timer.cancel()
         self.lease_timer = self.loop.call_later(seconds - margin, self.renew, 2 * margin)
-        self.allowed = self.loop.time()
+        self.allowed, self.owed = self.loop.time(), 0
         self.limit.reschedule(self.allowed + seconds)
 
     def on_extend(self, seconds: float) -> None:
@@ -122,12 +124,10 @@ class Run:
         elif self.extended <= worker.stepped:
             self.extended = now
 
-    def resume(self, since: float) -> None:
-        """Returns most of the time for which another method has blocked the loop."""
-        if self.allowed > since or self.limit.expired():
-            return
-        cost = min(self.loop.time() - since, self.lease / STALLS)
-        if (left := (self.limit.when() or 0) - since - cost) > 0:
+    def resume(self) -> None:
+        """Makes up for the pauses of the loop, and undoes what block() has done to the lease."""
+        left, self.owed = (self.limit.when() or 0) + self.owed - self.loop.time(), 0
+        if left > 0 and not self.limit.expired():
             with contextlib.suppress(OSError):
                 self.worker.extend(self.turn, left)
                 self.allow(left)
@@ -179,7 +179,8 @@ class Worker:
         self.tasks: dict[Turn, asyncio.Task[None]] = {}
         self.waiting: set[Turn] = set()  # that have their leases, but whose tasks have not begun
         self.running: set[Run] = set()
-        self.is_blocked = False
+        self.blocked = math.inf  # since when a method has the thread
+        self.stretched: set[Turn] = set()  # to which block() has given more than their lease
         begun.on_block = self.block
         self.tokens: set[int] = set()  # of the turns that the library waits for
         self.pools: dict[Executor | None, Pool] = {}
@@ -227,17 +228,32 @@ class Worker:
             if turn._end < end:
                 with contextlib.suppress(OSError):
                     self.extend(turn, seconds + SLACK_S)
-        if turns and not self.is_blocked:
-            self.is_blocked = True
-            # It runs before the timers that become due meanwhile.
-            self.loop.call_soon(self.unblock, since or self.loop.time())
+                if seconds > turn._kind.lease:
+                    if not self.stretched:  # the delay limits the rate of these extensions
+                        self.loop.call_later(len(turns) / 1000, self.restore_leases)
+                    self.stretched.add(turn)
+        if turns and self.blocked == math.inf:
+            self.blocked = since or self.loop.time()
+            self.loop.call_soon(self.unblock)  # before the timers that become due meanwhile
 
-    def unblock(self, since: float) -> None:
-        self.is_blocked = False
-        if self.loop.time() - since > STALL_S:
+    def unblock(self) -> None:
+        since, self.blocked, now = self.blocked, math.inf, self.loop.time()
+        if now - since > STALL_S:
             self.renew_waiting()
+        if now - since > PAUSE_S:
             for run in self.running:
-                run.resume(since)
+                run.owed += now - since if run.allowed <= since else 0
+                if run.owed > STALL_S:
+                    run.resume()
+
+    def restore_leases(self) -> None:
+        """A long lease would delay the takeover after a hang."""
+        self.unblock()
+        self.renew_waiting()
+        for run in self.running:
+            if run.turn in self.stretched:
+                run.resume()
+        self.stretched.clear()
 
     def spawn(self, turn: Turn, value: Awaitable[Any]) -> None:
         self.waiting.add(turn)
@@ -293,6 +309,8 @@ class Worker:
         self.loop.add_reader(handle.fileno(), self.wake.set)
         try:
             while not self.step():
+                if (pause := self.stepped - self.blocked) > PAUSE_S and self.tasks:
+                    await asyncio.wait(self.tasks.values(), timeout=min(pause / 4, SHARE_S))
                 await self.wake.wait()
                 self.wake.clear()
             # The process cannot exit before these calls return.
