@@ -24,6 +24,7 @@
 #define SWEEP_NS PETAL_MS(20)
 /* An idle caller may never make the step that sends a sweep. */
 #define SWEEP_BYTES 16384u
+#define CHECK_NS PETAL_MS(2)   /* between the checks that wait for a sweep */
 #define SWEPT_NS PETAL_MS(250) /* until the budget shows a sweep */
 #define SCAN_MOST 256u
 #define SPARE_S 5u /* by so much an answer outlasts its ask's deadline */
@@ -58,6 +59,7 @@ struct request {
 
 struct sweep {
 	struct store_call call;
+	struct caller *caller;
 	size_t bytes;
 	struct store_output outputs[SWEEP_KEYS];
 };
@@ -66,9 +68,13 @@ struct sweep {
 
 static void on_sweep(struct store_call *call, int result, const char *why)
 {
+	struct sweep *sweep = STORE_OF(call, struct sweep, call);
+
 	(void)result;
 	(void)why;
-	free(STORE_OF(call, struct sweep, call));
+	sweep->caller->sweeps--;
+	sweep->caller->swept_ns = petal_clock_now_ns() + SWEPT_NS;
+	free(sweep);
 }
 
 void caller_sweep(struct petal_durable *durable)
@@ -79,7 +85,8 @@ void caller_sweep(struct petal_durable *durable)
 	if (sweep == NULL)
 		return;
 	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
-	durable->caller.swept_ns = petal_clock_now_ns() + SWEPT_NS;
+	sweep->caller = &durable->caller;
+	sweep->caller->sweeps++;
 	durable_start(durable, &sweep->call);
 }
 
@@ -543,18 +550,35 @@ static void prepare_check(struct request *request)
 	};
 }
 
+static void on_check_pause(struct store_call *call, int result, const char *why)
+{
+	struct request *request = STORE_OF(call, struct request, get);
+
+	if (!waits_on(request)) {
+		on_check(call, result, why);
+		return;
+	}
+	prepare_check(request);
+	durable_start(request->durable, &request->get);
+}
+
 /* The answers that this handle has read may be all that takes the room. */
 static bool checks_again(struct request *request)
 {
 	struct petal_durable *durable = request->durable;
+	uint64_t now_ns = petal_clock_now_ns();
 
 	if (!waits_on(request))
 		return false;
 	caller_sweep(durable);
-	if (petal_clock_now_ns() >=
-	    sooner(durable->caller.swept_ns, request->put.deadline_ns))
+	if (now_ns + CHECK_NS >= request->put.deadline_ns ||
+	    (durable->caller.sweeps == 0 && now_ns >= durable->caller.swept_ns))
 		return false;
 	prepare_check(request);
+	request->get.verb = STORE_AWAIT;
+	request->get.needs_room = false;
+	request->get.deadline_ns = now_ns + CHECK_NS;
+	request->get.done = on_check_pause;
 	durable_start(durable, &request->get);
 	return true;
 }

@@ -212,6 +212,7 @@ struct caller {
 	struct request *kept; /* of the last such call */
 	struct sweep *sweep;  /* answers to delete; NULL: none */
 	uint64_t sweep_ns;    /* when that has to be sent */
+	unsigned sweeps;      /* in flight */
 	uint64_t swept_ns; /* until then, the budget may still count the last sweep */
 	/* Finds out whether a slow ask lacks a worker for its kind, or for a method. */
 	struct petal_durable_call check;

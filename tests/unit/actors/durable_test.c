@@ -2716,6 +2716,46 @@ TEST(budget__keeps_room_for_ids_beside_many_long_answers)
 	assert_int_equal(worker->turns, 112);
 }
 
+static const struct store_operations *real_operations;
+static struct store_call *held_deletions[16];
+static unsigned held_deletion_count;
+
+static void hold_deletions(struct store *store, struct store_call *call)
+{
+	if (call->output_count > 0 && call->outputs[0].effect == STORE_DELETE)
+		held_deletions[held_deletion_count++] = call;
+	else
+		real_operations->start(store, call);
+}
+
+/* In a full log, a deletion waits for room while short messages pass it. */
+TEST(budget__is_not_held_by_answers_whose_deletion_is_slow)
+{
+	static struct store_operations slow;
+	static struct asked asked;
+	struct store *store;
+
+	use_ring("tardy");
+	start_plain(1);
+	for (unsigned i = 0; i < 10; i++)
+		run(CALL(.to = "cell/1", .method = "get", .id = name_of("", i)),
+		    0);
+	store = members[0].durable->store;
+	real_operations = store->operations;
+	slow = *real_operations;
+	slow.start = hold_deletions;
+	store->operations = &slow;
+	for (unsigned id = 0; id < 9; id++)
+		ask_long(id);
+	begin(&asked, CALL(.to = "cell/1", .method = "get", .id = "last"));
+	pass(PETAL_MS(400));
+	store->operations = real_operations;
+	while (held_deletion_count > 0)
+		real_operations->start(store,
+				       held_deletions[--held_deletion_count]);
+	end_of(&asked, 0);
+}
+
 TEST(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer)
 {
 	use_ring("earlier");
@@ -3770,6 +3810,7 @@ int main(int argc, char **argv)
 		CASE(budget__refuses_more_ids_and_lets_other_calls_go_on),
 		CASE(budget__is_not_held_by_an_answer_that_was_read),
 		CASE(budget__keeps_room_for_ids_beside_many_long_answers),
+		CASE(budget__is_not_held_by_answers_whose_deletion_is_slow),
 		CASE(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer),
 		CASE(budget__that_states_fill_drops_a_long_answer_and_keeps_its_id),
 		CASE(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter),
