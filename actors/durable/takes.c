@@ -399,6 +399,16 @@ void takes_prolong_rest(struct worker *worker, uint64_t begin_ns,
 					 worker->rest_max_ns);
 }
 
+/* Counted runs leave turns ready across steps. More takes would make that line ever longer. */
+static bool has_ready_turn(const struct kind *kind)
+{
+	const struct turn *turn = TAILQ_FIRST(&kind->durable->worker.ready);
+
+	while (turn != NULL && turn->kind != kind)
+		turn = TAILQ_NEXT(turn, link);
+	return turn != NULL;
+}
+
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
@@ -409,7 +419,7 @@ uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 	for (struct kind *kind = durable->worker.kinds; kind != NULL;
 	     kind = kind->next) {
 		if (!kind->is_taking && kind->held < kind->settings.in_flight &&
-		    !kind->is_resting &&
+		    !kind->is_resting && !has_ready_turn(kind) &&
 		    (kind->settings.tries > 1 || !stop_has_begun(durable))) {
 			if (now_ns >= kind->pause_ns)
 				take(kind);

@@ -8,7 +8,7 @@
 #define FLUSH_NS PETAL_MS(1) /* so long a finished turn waits for others */
 /* Between looks at the other workers of the process. */
 #define LOOK_NS PETAL_MS(10)
-/* A step ends after this time. One such handler makes a kind with a long lease count as slow. */
+/* A batch ends after this time. One such handler makes a kind with a long lease count as slow. */
 #define SLOW_NS PETAL_MS(250)
 #define SLOW_RUNS 100u
 
@@ -275,9 +275,10 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 	struct worker *worker = &durable->worker;
 	uint64_t flush_ns = TAILQ_EMPTY(&worker->finished) ? now_ns + FLUSH_NS
 							   : 0;
-	const uint64_t begin_ns = now_ns;
 	struct turn *turn;
 
+	if (worker->batch_ns == 0)
+		worker->batch_ns = now_ns;
 	return_stale(durable, now_ns);
 	while (begins_turns(durable) && worker->suspect == NULL &&
 	       worker->counting == NULL && !process_holds_up(worker, now_ns) &&
@@ -299,11 +300,14 @@ static uint64_t run_ready(struct petal_durable *durable, uint64_t now_ns)
 			now_ns = run(turn, now_ns);
 		else if (takes_count_run(turn, now_ns))
 			worker->counting = turn;
-		/* Other kinds and the program's unfinished turns wait for the end of the step. */
-		if (now_ns >= begin_ns + SLOW_NS &&
+		/* Other kinds and the program's unfinished turns wait for the end of the batch. */
+		if (worker->counting == NULL &&
+		    now_ns >= worker->batch_ns + SLOW_NS &&
 		    !TAILQ_EMPTY(&worker->ready))
-			give_way_to(kind, begin_ns);
+			give_way_to(kind, worker->batch_ns);
 	}
+	if (TAILQ_EMPTY(&worker->ready))
+		worker->batch_ns = 0;
 	return now_ns;
 }
 

@@ -1439,6 +1439,23 @@ TEST(step__with_a_batch_of_slow_turns_soon_returns_to_an_unfinished_one)
 	}
 }
 
+TEST(backlog__with_one_try_does_not_delay_the_other_kinds)
+{
+	struct petal_kind other;
+	uint64_t begin_ns;
+
+	for (unsigned i = 0; i < 1000; i++)
+		tell(name_of("cell/", i), "sleep", "3");
+	other = start(1, (struct petal_kind){ .handle = dawdle, .tries = 1 })
+			->kind;
+	other.name = "other";
+	assert_ok(petal_durable_add(members[1].durable, &other));
+	pass(PETAL_S(1));
+	begin_ns = petal_clock_now_ns();
+	ask("other/x", "quick", "");
+	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_MS(50));
+}
+
 /* As in an event loop that a task blocks. */
 TEST(extensions__between_steps_store_finished_turns_and_end_the_takes)
 {
@@ -3790,6 +3807,7 @@ int main(int argc, char **argv)
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
+		CASE(backlog__with_one_try_does_not_delay_the_other_kinds),
 		CASE(step__with_a_batch_of_slow_turns_soon_returns_to_an_unfinished_one),
 		CASE(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind),
 		CASE(turn__with_a_long_lease_costs_the_shorter_ones_no_lease),

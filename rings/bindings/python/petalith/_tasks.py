@@ -20,8 +20,9 @@ from ._turns import Begun, Retry, Turn, report_hang
 
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 SLACK_S = 0.25  # by so much the leases of blocked turns outlast the method that blocks them
-PAUSE_S = 0.005  # a longer pause of the loop by a method does not count against other turns
-SHARE_S = 0.1  # after a pause, the tasks get a quarter of its length, but at most this
+PAUSE_S = 0.005  # after a longer pause of the loop, the tasks get a quarter of its length
+SHARE_S = 1.0  # but at most this
+RESULT_S = 0.1  # or this, if a result waits for the next step
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
 QUEUE_S = 0.5  # the longest time between two looks at a turn that waits for a thread
@@ -240,11 +241,18 @@ class Worker:
         since, self.blocked, now = self.blocked, math.inf, self.loop.time()
         if now - since > STALL_S:
             self.renew_waiting()
-        if now - since > PAUSE_S:
-            for run in self.running:
-                run.owed += now - since if run.allowed <= since else 0
-                if run.owed > STALL_S:
-                    run.resume()
+        pause = (self.stepped if self.stepped > since else now) - since
+        for run in self.running:
+            if run.allowed <= since < now:
+                run.owed += pause
+            if run.owed > STALL_S:
+                run.resume()
+
+    async def leave_loop_to_tasks(self, seconds: float) -> None:
+        done, rest = await asyncio.wait(self.tasks.values(), timeout=min(seconds, RESULT_S))
+        if seconds > RESULT_S and not done:
+            await asyncio.wait(rest, timeout=seconds - RESULT_S,
+                               return_when=asyncio.FIRST_COMPLETED)
 
     def restore_leases(self) -> None:
         """A long lease would delay the takeover after a hang."""
@@ -310,7 +318,7 @@ class Worker:
         try:
             while not self.step():
                 if (pause := self.stepped - self.blocked) > PAUSE_S and self.tasks:
-                    await asyncio.wait(self.tasks.values(), timeout=min(pause / 4, SHARE_S))
+                    await self.leave_loop_to_tasks(min(pause / 4, SHARE_S))
                 await self.wake.wait()
                 self.wake.clear()
             # The process cannot exit before these calls return.

@@ -378,8 +378,9 @@ class Turn:
         return method.function(self._object, *arguments[0], **arguments[1])
 
     def _report_delay(self) -> None:
-        log.warning("%s.%s() has outlasted its lease, and may run again: a slow method needs "
-                    "self.turn.extend(), or lease= for its class", self.actor, self._method)
+        log.warning("%s.%s() has outlasted its lease, and may %s: a slow method needs "
+                    "self.turn.extend(), or lease= for its class", self.actor, self._method,
+                    "run again" if self._kind.tries > 1 else "become a dead letter")
 
     def _succeed(self, value: Any) -> object:
         assert self._object is not None
