@@ -186,6 +186,7 @@ struct worker {
 	struct kind *
 		displacing; /* has made the worker give way since the last takes; or NULL */
 	uint64_t rest_ns; /* when all slices and rests end, unless that happens again */
+	uint64_t share_ns; /* until then, the rests also last while turns are unfinished */
 	uint64_t rest_max_ns; /* the other kinds have had equal time by then */
 	uint64_t batch_ns; /* since when turns are ready; 0: none was after the last step */
 	uint64_t extended_ns; /* the first extension since the last step; 0: none */

@@ -55,6 +55,12 @@ static inline const char *store_remedy(bool has_state)
 #define STORE_LEASE_NS PETAL_S(2)
 #define STORE_MARGIN_NS PETAL_MS(100)
 
+/*
+ * If neither step() nor alarm() follows a step() within this time, a handler keeps the thread. The
+ * store may then end the worker's takes, and give their messages back.
+ */
+#define STORE_SLOW_NS PETAL_MS(250)
+
 enum store_effect {
 	STORE_SEND, /* a message for a state queue */
 	STORE_PUT,  /* a message for a plain queue */

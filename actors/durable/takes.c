@@ -7,6 +7,7 @@
 #define NEW_NS PETAL_S(1)
 #define BACKLOG_NS PETAL_MS(250)
 #define SLICE_NS PETAL_MS(250)
+#define SHARE_NS PETAL_S(1)
 #define REST_NS PETAL_MS(20)
 /* How often a suspect's wait may double. LEASE_MAX_NS must not overflow. */
 #define DOUBLINGS_MAX 13u
@@ -368,24 +369,34 @@ static void take(struct kind *kind)
 /*
  * A kind for which the worker gives way could win each race of the next takes. So after its slice
  * it rests, until each other kind has had a slice, too, or has had the time to get a message.
+ * The program's unfinished turns get a quarter of the slice. Returns when to look again.
  */
-static void share_thread(struct worker *worker, uint64_t now_ns)
+static uint64_t share_thread(struct worker *worker, uint64_t now_ns)
 {
 	struct kind *kind = worker->displacing;
 
 	worker->displacing = NULL;
-	if (kind != NULL && worker->kinds->next != NULL) {
-		kind->is_resting = now_ns >= kind->slice_ns + SLICE_NS;
-		worker->rest_ns = now_ns + REST_NS;
-		worker->rest_max_ns =
-			worker->rest_ns + (now_ns - kind->slice_ns);
-	} else if (worker->rest_ns != 0 && now_ns >= worker->rest_ns) {
-		worker->rest_ns = 0;
-		for (kind = worker->kinds; kind != NULL; kind = kind->next) {
-			kind->slice_ns = 0;
-			kind->is_resting = false;
-		}
+	if (kind != NULL) {
+		uint64_t used_ns = now_ns - kind->slice_ns;
+
+		kind->is_resting = used_ns >= SLICE_NS;
+		worker->rest_ns =
+			now_ns + (worker->kinds->next != NULL ? REST_NS : 0);
+		worker->rest_max_ns = worker->rest_ns + used_ns;
+		worker->share_ns = now_ns + sooner(used_ns / 4, SHARE_NS);
 	}
+	if (worker->rest_ns == 0)
+		return PETAL_CLOCK_NEVER;
+	if (now_ns < worker->rest_ns)
+		return worker->rest_ns;
+	if (now_ns < worker->share_ns && worker_running_ns(worker) > now_ns)
+		return worker->share_ns;
+	worker->rest_ns = 0;
+	for (kind = worker->kinds; kind != NULL; kind = kind->next) {
+		kind->slice_ns = 0;
+		kind->is_resting = false;
+	}
+	return PETAL_CLOCK_NEVER;
 }
 
 void takes_prolong_rest(struct worker *worker, uint64_t begin_ns,
@@ -411,11 +422,8 @@ static bool has_ready_turn(const struct kind *kind)
 
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 {
-	uint64_t next_ns = PETAL_CLOCK_NEVER;
+	uint64_t next_ns = share_thread(&durable->worker, now_ns);
 
-	share_thread(&durable->worker, now_ns);
-	if (durable->worker.rest_ns != 0)
-		next_ns = durable->worker.rest_ns;
 	for (struct kind *kind = durable->worker.kinds; kind != NULL;
 	     kind = kind->next) {
 		if (!kind->is_taking && kind->held < kind->settings.in_flight &&

@@ -9,7 +9,7 @@
 /* Between looks at the other workers of the process. */
 #define LOOK_NS PETAL_MS(10)
 /* A batch ends after this time. One such handler makes a kind with a long lease count as slow. */
-#define SLOW_NS PETAL_MS(250)
+#define SLOW_NS STORE_SLOW_NS
 #define SLOW_RUNS 100u
 
 static struct process this_process;
@@ -157,17 +157,22 @@ static void renew(struct turn *first, uint64_t now_ns)
 	durable_poll(durable, 0);
 }
 
+/* Only the first kind counts: later extensions may be those of the turns that it blocks. */
+static void begin_slice(struct kind *kind, uint64_t begin_ns)
+{
+	if (kind->durable->worker.displacing != NULL)
+		return;
+	kind->durable->worker.displacing = kind;
+	if (kind->slice_ns == 0)
+		kind->slice_ns = begin_ns;
+}
+
 /* A turn of @kind keeps the thread, so the other messages must not wait for it. */
 static void give_way_to(struct kind *kind, uint64_t now_ns)
 {
 	struct petal_durable *durable = kind->durable;
 
-	/* Later extensions may be those of the turns that this one blocks. */
-	if (durable->worker.displacing == NULL) {
-		durable->worker.displacing = kind;
-		if (kind->slice_ns == 0)
-			kind->slice_ns = now_ns;
-	}
+	begin_slice(kind, now_ns);
 	takes_give_way(durable);
 	commits_flush(&durable->worker);
 	durable_poll(durable, 0);
@@ -208,9 +213,11 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	end_ns = petal_clock_now_ns();
 	worker->busy_ns += end_ns - now_ns;
 	kind->cost_ns = (7 * kind->cost_ns + (end_ns - now_ns)) / 8;
-	if (end_ns - now_ns >= SLOW_NS &&
-	    kind->settings.lease_ns > STORE_LEASE_NS)
-		kind->slow_runs = SLOW_RUNS;
+	if (end_ns - now_ns >= SLOW_NS) {
+		begin_slice(kind, now_ns);
+		if (kind->settings.lease_ns > STORE_LEASE_NS)
+			kind->slow_runs = SLOW_RUNS;
+	}
 	takes_prolong_rest(worker, now_ns, end_ns);
 	return end_ns;
 }
@@ -243,17 +250,20 @@ static void return_stale(struct petal_durable *durable, uint64_t now_ns)
 	}
 }
 
-/* A slow turn would send the others back, so they go first. */
+/* A slow turn would send the others back, and one with a long lease may outlast theirs. */
 static struct turn *next_ready(const struct worker *worker)
 {
-	struct turn *turn;
+	struct turn *turn, *quick = NULL;
 
 	TAILQ_FOREACH(turn, &worker->ready, link)
 	{
-		if (turn->kind->slow_runs == 0 || turn->is_counted)
+		if (turn->kind->settings.lease_ns <= STORE_LEASE_NS ||
+		    turn->is_counted)
 			return turn;
+		if (quick == NULL && turn->kind->slow_runs == 0)
+			quick = turn;
 	}
-	return TAILQ_FIRST(&worker->ready);
+	return quick != NULL ? quick : TAILQ_FIRST(&worker->ready);
 }
 
 /*
@@ -353,9 +363,7 @@ static uint64_t run_suspect(struct petal_durable *durable, uint64_t now_ns)
 	    !takes_are_settled(worker) || worker->counting != NULL ||
 	    (now_ns < worker->suspect_ns && !is_only_turn(worker, now_ns)))
 		return now_ns;
-	/* With one try, each run counts, because none may be repeated. */
-	is_shared = turn->kind->settings.tries > 1 &&
-		    !is_only_turn(worker, now_ns);
+	is_shared = !is_only_turn(worker, now_ns);
 	if (!turn->is_counted) {
 		turn->is_shared = is_shared;
 		takes_count_run(turn, now_ns);
@@ -489,7 +497,7 @@ int petal_turn_extend(struct petal_turn *turn, uint64_t for_ns)
 		give_way_to(own->kind, now_ns);
 	else
 		durable_poll(durable, 0);
-	if (durable->is_due)
+	if (!durable->is_stepping)
 		durable->store->operations->alarm(durable->store, 0);
 	return has_lost_lease(own) ? -ESTALE : 0;
 }

@@ -106,9 +106,11 @@ static inline uint32_t shared_losses(const struct kind *kind)
 	return (uint32_t)sooner(2, kind->settings.tries - 1);
 }
 
+/* With one try, a message that may still run has never run. */
 static inline bool is_suspect(const struct turn *turn)
 {
-	return losses_of(turn) >= shared_losses(turn->kind) &&
+	return turn->kind->settings.tries > 1 &&
+	       losses_of(turn) >= shared_losses(turn->kind) &&
 	       losses_of(turn) > turn->tally.cleared;
 }
 

@@ -15,6 +15,7 @@
  *
  * A handler may keep the program's thread for long. The pump (pump.h) then completes the worker's
  * commits, extensions and releases. It calls no callback, but keeps all answers for the next step.
+ * After STORE_SLOW_NS, it also ends the worker's takes, so that other workers get their messages.
  */
 #include "fabric/actors.h"
 
@@ -82,6 +83,8 @@ struct cluster {
 
 	struct client_pump pump;
 	bool is_pumping;
+	uint64_t pumped_ns; /* the pump's first step since that of the program; 0: none */
+	bool may_hold_takes; /* handlers may be running, and the pump has not ended the takes */
 	bool is_worker;  /* a take has got a message */
 	unsigned urgent; /* errands */
 	STAILQ_HEAD(, kept_item)
@@ -123,10 +126,15 @@ static struct cluster *cluster_of(struct store *store)
 
 /* The pump. */
 
+static bool has_urgent_calls(const struct cluster *cluster)
+{
+	return cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting);
+}
+
 static bool needs_pump(const struct cluster *cluster)
 {
 	return cluster->is_worker &&
-	       (cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting));
+	       (cluster->may_hold_takes || has_urgent_calls(cluster));
 }
 
 static struct cluster *enter(struct store *store)
@@ -594,9 +602,8 @@ static void cluster_start(struct store *store, struct store_call *call)
 	leave(cluster);
 }
 
-static void cluster_cancel(struct store *store, struct store_call *call)
+static void cancel(struct cluster *cluster, struct store_call *call)
 {
-	struct cluster *cluster = enter(store);
 	struct errand *errand = call->own;
 
 	if (call->stage == STARTED) {
@@ -606,6 +613,13 @@ static void cluster_cancel(struct store *store, struct store_call *call)
 	} else if (call->stage == WAITING) {
 		call->stage = CANCELLED;
 	}
+}
+
+static void cluster_cancel(struct store *store, struct store_call *call)
+{
+	struct cluster *cluster = enter(store);
+
+	cancel(cluster, call);
 	leave(cluster);
 }
 
@@ -979,10 +993,48 @@ static int step_client(struct cluster *cluster)
 	return err < 0 ? err : 0;
 }
 
+static bool is_workers_take(const struct store_call *call)
+{
+	return call->verb == STORE_TAKE && !call->wants_runs;
+}
+
+static void end_takes(struct cluster *cluster, uint64_t now_ns)
+{
+	static const struct petal_client_call take = { .until =
+							       CLIENT_NO_NOTE };
+	struct store_call *call;
+	struct kept_item *kept;
+
+	cluster->may_hold_takes = false;
+	TAILQ_FOREACH(call, &cluster->takes, link)
+	{
+		if (is_workers_take(call))
+			cancel(cluster, call);
+	}
+	STAILQ_FOREACH(kept, &cluster->kept, link)
+	{
+		if (!is_workers_take(kept->call))
+			continue;
+		client_release_later(
+			cluster->client, &take,
+			(const struct petal_receipt *)&kept->item.receipt,
+			now_ns + REQUEST_NS);
+		kept->until_ns = 0;
+	}
+}
+
 static bool pump(void *context)
 {
 	struct cluster *cluster = context;
+	uint64_t now_ns = petal_clock_now_ns();
 
+	if (cluster->pumped_ns == 0)
+		cluster->pumped_ns = now_ns;
+	if (cluster->may_hold_takes &&
+	    now_ns >= cluster->pumped_ns + STORE_SLOW_NS)
+		end_takes(cluster, now_ns);
+	else if (!has_urgent_calls(cluster))
+		return true; /* a step could take messages away from idle workers */
 	cluster->is_pumping = true;
 	step_client(cluster);
 	cluster->is_pumping = false;
@@ -996,6 +1048,7 @@ static int work(struct cluster *cluster)
 	int err;
 
 	cluster->pump.steps++;
+	cluster->pumped_ns = 0;
 	end_refused(cluster); /* the pump's answers are the older ones */
 	err = step_client(cluster);
 	end_refused(cluster);
@@ -1034,6 +1087,7 @@ static int cluster_step(struct store *store, uint64_t deadline_ns)
 	struct cluster *cluster = enter(store);
 	int err = step(cluster, deadline_ns);
 
+	cluster->may_hold_takes = !TAILQ_EMPTY(&cluster->takes);
 	leave(cluster);
 	return err;
 }
@@ -1043,6 +1097,7 @@ static void cluster_alarm(struct store *store, uint64_t at_ns)
 	struct cluster *cluster = enter(store);
 	uint64_t own_ns = due_ns(cluster);
 
+	cluster->may_hold_takes = false;
 	client_timer(cluster->client, &cluster->alarm,
 		     own_ns < at_ns ? own_ns : at_ns);
 	leave(cluster);

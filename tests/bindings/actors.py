@@ -934,6 +934,32 @@ class Blocked(WithShop, unittest.TestCase):
             with serving(Stuck):
                 self.assertTrue(repeated.wait(LIMIT_S))
 
+    def test_first_long_turn_of_a_worker_holds_no_message_of_another_kind(self):
+        begun, ended = threading.Event(), threading.Event()
+
+        class Heavy(Actor, lease=1000):
+            def work(self, is_long):
+                if is_long:
+                    begun.set()
+                    ended.wait()
+
+        class Light(Actor, lease=1000):
+            def tries(self):
+                return self.turn.tries
+
+        # A front answers a take even while its program computes.
+        with serving(Heavy, Light):
+            shop.ask(Heavy, "a").work(False)
+            shop.ask(Light, "a").tries()
+            shop.send(Heavy, "a").work(True)
+            try:
+                begun.wait()
+                shop.send(Light, "a").tries()
+                with serving(Light):
+                    self.assertEqual(shop.ask(Light, "a").tries(), 1)
+            finally:
+                ended.set()
+
 
 class Signals(unittest.IsolatedAsyncioTestCase):
     """A signal stops all workers of the process, so the shop has none here."""

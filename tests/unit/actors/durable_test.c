@@ -1456,6 +1456,47 @@ TEST(backlog__with_one_try_does_not_delay_the_other_kinds)
 	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_MS(50));
 }
 
+TEST(message__with_one_try_that_has_lost_a_lease_unseen_does_not_run_alone)
+{
+	const struct petal_kind kind = { .tries = 1, .lease_ns = PETAL_S(2) };
+	uint64_t begin_ns;
+
+	start(1, kind);
+	pass(PETAL_MS(100));
+	members[1].is_frozen = true;
+	tell("cell/x", "park", "");
+	pass(PETAL_MS(100));
+	start(2, kind);
+	UNTIL(parked != NULL);
+	begin_ns = petal_clock_now_ns();
+	ask("cell/y", "get", "");
+	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_MS(50));
+}
+
+TEST(slow_kind__rests_while_an_unfinished_turn_needs_answers)
+{
+	struct petal_kind other =
+		start(1, (struct petal_kind){ .handle = park_or_dawdle })->kind;
+	uint64_t begin_ns;
+
+	other.name = "other";
+	tell("cell/parked", "park", "");
+	for (unsigned i = 0; i < 20; i++)
+		tell(name_of("other/", i), "sleep", "4000");
+	assert_ok(petal_durable_add(members[1].durable, &other));
+	pass(PETAL_S(1));
+	begin_ns = petal_clock_now_ns();
+	for (unsigned i = 0; i < 10; i++) {
+		ask("cell/x", "quick", "");
+		pass(PETAL_MS(50));
+	}
+	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_S(1));
+	/* The rest has a limit, so the next slow turn prolongs this wait. */
+	pass(PETAL_S(1));
+	assert_in_range(petal_clock_now_ns() - begin_ns, PETAL_S(4),
+			PETAL_S(6));
+}
+
 /* As in an event loop that a task blocks. */
 TEST(extensions__between_steps_store_finished_turns_and_end_the_takes)
 {
@@ -3807,6 +3848,8 @@ int main(int argc, char **argv)
 		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_lease_after_a_wait),
+		CASE(slow_kind__rests_while_an_unfinished_turn_needs_answers),
+		CASE(message__with_one_try_that_has_lost_a_lease_unseen_does_not_run_alone),
 		CASE(backlog__with_one_try_does_not_delay_the_other_kinds),
 		CASE(step__with_a_batch_of_slow_turns_soon_returns_to_an_unfinished_one),
 		CASE(actor__with_a_backlog_gets_as_much_time_as_a_slow_kind),

@@ -21,8 +21,7 @@ from ._turns import Begun, Retry, Turn, report_hang
 STALL_S = 0.05  # so long async methods may block their loop before the worker needs a step
 SLACK_S = 0.25  # by so much the leases of blocked turns outlast the method that blocks them
 PAUSE_S = 0.005  # after a longer pause of the loop, the tasks get a quarter of its length
-SHARE_S = 1.0  # but at most this
-RESULT_S = 0.1  # or this, if a result waits for the next step
+SHARE_S = 0.02  # at most this before the next step; the library lets slow kinds rest for longer
 HANG_LEASES = 4  # so long a turn may ignore its cancellation, or strays may block an executor
 STRAY_LEASES = 30  # so long any stray may go on, if petal run can replace the process
 QUEUE_S = 0.5  # the longest time between two looks at a turn that waits for a thread
@@ -248,12 +247,6 @@ class Worker:
             if run.owed > STALL_S:
                 run.resume()
 
-    async def leave_loop_to_tasks(self, seconds: float) -> None:
-        done, rest = await asyncio.wait(self.tasks.values(), timeout=min(seconds, RESULT_S))
-        if seconds > RESULT_S and not done:
-            await asyncio.wait(rest, timeout=seconds - RESULT_S,
-                               return_when=asyncio.FIRST_COMPLETED)
-
     def restore_leases(self) -> None:
         """A long lease would delay the takeover after a hang."""
         self.unblock()
@@ -318,7 +311,7 @@ class Worker:
         try:
             while not self.step():
                 if (pause := self.stepped - self.blocked) > PAUSE_S and self.tasks:
-                    await self.leave_loop_to_tasks(min(pause / 4, SHARE_S))
+                    await asyncio.wait(self.tasks.values(), timeout=min(pause / 4, SHARE_S))
                 await self.wake.wait()
                 self.wake.clear()
             # The process cannot exit before these calls return.
