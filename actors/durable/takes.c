@@ -7,7 +7,7 @@
 #define NEW_NS PETAL_S(1)
 #define BACKLOG_NS PETAL_MS(250)
 #define SLICE_NS PETAL_MS(250)
-#define SHARE_NS PETAL_S(1)
+#define SHARE_NS PETAL_MS(250)
 #define REST_NS PETAL_MS(20)
 /* How often a suspect's wait may double. LEASE_MAX_NS must not overflow. */
 #define DOUBLINGS_MAX 13u
@@ -369,7 +369,8 @@ static void take(struct kind *kind)
 /*
  * A kind for which the worker gives way could win each race of the next takes. So after its slice
  * it rests, until each other kind has had a slice, too, or has had the time to get a message.
- * The program's unfinished turns get a quarter of the slice. Returns when to look again.
+ * If slices follow each other, the program's unfinished turns get a quarter of each. That share is
+ * short, because they may be waiting for the resting kind. Returns when to look again.
  */
 static uint64_t share_thread(struct worker *worker, uint64_t now_ns)
 {
@@ -378,12 +379,15 @@ static uint64_t share_thread(struct worker *worker, uint64_t now_ns)
 	worker->displacing = NULL;
 	if (kind != NULL) {
 		uint64_t used_ns = now_ns - kind->slice_ns;
+		bool follows = worker->share_ns != 0 &&
+			       kind->slice_ns < worker->share_ns + SLICE_NS;
 
 		kind->is_resting = used_ns >= SLICE_NS;
 		worker->rest_ns =
 			now_ns + (worker->kinds->next != NULL ? REST_NS : 0);
 		worker->rest_max_ns = worker->rest_ns + used_ns;
-		worker->share_ns = now_ns + sooner(used_ns / 4, SHARE_NS);
+		worker->share_ns =
+			now_ns + (follows ? sooner(used_ns / 4, SHARE_NS) : 0);
 	}
 	if (worker->rest_ns == 0)
 		return PETAL_CLOCK_NEVER;

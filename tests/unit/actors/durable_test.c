@@ -1481,12 +1481,19 @@ TEST(slow_kind__rests_while_an_unfinished_turn_needs_answers)
 
 	other.name = "other";
 	tell("cell/parked", "park", "");
+	assert_ok(petal_durable_add(members[1].durable, &other));
+	/* Without a backlog, it is not in the way, and may be the kind that the turn asks. */
+	ask("other/x", "sleep", "4000");
+	begin_ns = petal_clock_now_ns();
+	ask("other/x", "quick", "");
+	assert_in_range(petal_clock_now_ns() - begin_ns, 0, PETAL_MS(50));
+	members[1].is_frozen = true;
 	for (unsigned i = 0; i < 20; i++)
 		tell(name_of("other/", i), "sleep", "4000");
-	assert_ok(petal_durable_add(members[1].durable, &other));
-	pass(PETAL_S(1));
+	members[1].is_frozen = false;
+	pass(PETAL_S(5));
 	begin_ns = petal_clock_now_ns();
-	for (unsigned i = 0; i < 10; i++) {
+	for (unsigned i = 0; i < 3; i++) {
 		ask("cell/x", "quick", "");
 		pass(PETAL_MS(50));
 	}
