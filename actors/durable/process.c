@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the workers of one process tell each other, so that a suspect can run alone. */
+/* The workers of one process share their state here, so that a suspect can run alone. */
 #include "actors/durable/worker.h"
 
 bool process_holds_up(const struct worker *worker, uint64_t now_ns)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a worker shows its supervisor (watch.h), and the other workers of its process. */
+/* A worker shows its leases to its supervisor (watch.h) and the other workers of its process. */
 #include "actors/durable/worker.h"
 
 /*
