@@ -128,7 +128,8 @@ static struct cluster *cluster_of(struct store *store)
 
 static bool has_urgent_calls(const struct cluster *cluster)
 {
-	return cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting);
+	return cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting) ||
+	       client_releases(cluster->client) > 0;
 }
 
 static bool needs_pump(const struct cluster *cluster)

@@ -61,7 +61,7 @@ struct petal_client {
 	struct client_settings settings;
 	struct client_backend *backend; /* NULL: the client is closed */
 	struct client_list fresh; /* calls that the backend has not got yet */
-	size_t calls, forwards;
+	size_t calls, forwards, releases;
 	uint64_t serial, seed, leases_ns;
 	unsigned ended; /* in this step */
 	bool is_stepping;
@@ -358,6 +358,11 @@ void client_share_trust(struct petal_client *client, void *trust)
 size_t client_forwards(const struct petal_client *client)
 {
 	return client->forwards;
+}
+
+size_t client_releases(const struct petal_client *client)
+{
+	return client->releases;
 }
 
 bool client_is_inherited(const struct petal_client *client)
@@ -719,6 +724,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		client_read_on(call, call->messages[result - 1]);
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
 	client->calls--;
+	client->releases -= call->verb == PETAL_CLIENT_RELEASE;
 	return_deadline(client, state->deadline);
 	state->stage = ENDED;
 	call->result = result;
@@ -903,6 +909,7 @@ int petal_client_start(struct petal_client *client,
 	call->answer = NULL;
 	state->serial = ++client->serial;
 	client->calls++;
+	client->releases += call->verb == PETAL_CLIENT_RELEASE;
 	client_list_move(&client->fresh, &state->link);
 	return 0;
 }

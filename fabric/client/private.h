@@ -460,6 +460,9 @@ void client_learn_fronts(struct petal_client *client, char *fronts);
 /* The number of forwards that a backend has got, and that have not ended. */
 size_t client_forwards(const struct petal_client *client);
 
+/* The number of releases in flight, including those that the client has started itself. */
+size_t client_releases(const struct petal_client *client);
+
 /* The deadline of the last lease that the client has taken or extended as an opening; 0: none. */
 uint64_t client_leases_ns(const struct petal_client *client);
 void client_lease_until(struct petal_client *client, uint64_t until_ns);

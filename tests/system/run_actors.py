@@ -7,14 +7,17 @@
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import unittest
+import unittest.mock
 
 from checks import Failed, until
-from petalith.actors import Actors, DeadLetterError
+from petalith.actors import Actor, Actors, DeadLetterError
 
 PETAL = os.path.abspath(sys.argv.pop(1))
 LIMIT_S = 120  # ends a hang only
@@ -935,6 +938,50 @@ class Hangs(Case):
                 self.stray(shop, how)
             self.assertIn("has not ended a turn", self.log.read_text())
             self.assertNotIn("after SIGTERM", self.log.read_text())
+
+    def test_long_turn_holds_no_message_of_another_kind_through_a_failover(self):
+        begun, ended = threading.Event(), threading.Event()
+
+        class Heavy(Actor, lease=1000):
+            def work(self, is_long):
+                if is_long:
+                    begun.set()
+                    ended.wait()
+
+        class Light(Actor, lease=1000):
+            calls = 0
+
+            def count(self):
+                self.calls += 1
+                return self.calls
+
+        def serve(*kinds):
+            worker = self.enterContext(Actors("shop"))
+            thread = threading.Thread(target=worker.serve, args=kinds)
+            thread.start()
+            self.addCleanup(thread.join)
+            self.addCleanup(worker.stop)
+
+        petal("init", "--journal", "16M").check_returncode()
+        self.addCleanup(petal, "down")
+        said = petal("up").stdout
+        self.enterContext(unittest.mock.patch.dict(os.environ,
+                                                   re.findall(r"export (PETAL\w+)=(.*)", said)))
+        petal("ring", "create", "shop", "--size", "2M", "--dir", "petalith/a").check_returncode()
+        serve(Heavy, Light)
+        self.addCleanup(ended.set)
+        shop = self.enterContext(Actors("shop", timeout=LIMIT_S))
+        shop.ask(Heavy, "a").work(False)
+        shop.ask(Light, "a").count()
+        shop.send(Heavy, "a").work(True)
+        begun.wait()
+        # The waiting take gets a message. The primary dies before its release, due in 250 ms.
+        for _ in range(2):
+            shop.send(Light, "a").count()
+        ended.wait(0.1)
+        os.kill(int(re.search(r"/a +started as process (\d+)", said)[1]), signal.SIGKILL)
+        serve(Light)
+        self.assertEqual(shop.ask(Light, "a").count(), 4)
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":
