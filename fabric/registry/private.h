@@ -494,6 +494,9 @@ void registry_truncate_close(struct petal_registry *registry);
 void registry_truncate_stored(struct petal_registry *registry, unsigned cuts,
 			      raft_index index);
 
+/* Checks that the files were truncated before the entry @first. Returns an error of C-Raft. */
+int registry_truncate_check(struct petal_registry *registry, raft_index first);
+
 /* Whether C-Raft still has to truncate its files. */
 bool registry_truncate_is_pending(const struct petal_registry *registry);
 

@@ -178,9 +178,9 @@ struct registry_append {
 	struct registry_append *next; /* the failed append before this one */
 	raft_term term;               /* of the last entry; 0: there is none */
 	raft_index index;
-	raft_index last_index; /* of this write */
-	unsigned truncations;  /* those that C-Raft makes before it */
-	unsigned cuts;         /* the same, with the leader's snapshots */
+	raft_index first_index, last_index; /* of this write */
+	unsigned truncations; /* those that C-Raft makes before it */
+	unsigned cuts;        /* the same, with the leader's snapshots */
 	int status;
 };
 
@@ -213,6 +213,8 @@ static void append_cb(struct raft_io_append *ours, int status)
 
 	registry->appends--;
 	registry->appended_ms = uv_now(&registry->loop);
+	if (status == 0 && append->truncations != registry->truncations_done)
+		status = registry_truncate_check(registry, append->first_index);
 	append->status = status;
 	if (status == 0) {
 		registry->truncations_done = append->truncations;
@@ -288,6 +290,7 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->registry = registry;
 	append->truncations = registry->truncations;
 	append->cuts = registry->cuts;
+	append->first_index = registry->last_index + 1;
 	append->last_index = registry->last_index + n;
 	append->term = n > 0 ? entries[n - 1].term : 0;
 	append->index = raft_last_index(&registry->raft);

@@ -677,6 +677,40 @@ int registry_segments_check(int dir_fd, const char *name)
 	return err;
 }
 
+static int check_cut(int log_fd, struct dirent **names, int count,
+		     uint64_t first)
+{
+	struct range range;
+	bool is_cut = true;
+
+	for (int i = 0; i < count; i++)
+		if (read_range(names[i]->d_name, &range) && range.last >= first)
+			is_cut = false;
+	if (is_cut)
+		return 0;
+	for (int i = 0; i < count; i++)
+		if (is_open(names[i]))
+			(void)remove_files(log_fd, names + i, 1);
+	return -PETAL_EDISK;
+}
+
+int registry_segments_check_cut(int dir_fd, const char *name, uint64_t first)
+{
+	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct dirent **names = NULL;
+	int count, err;
+
+	if (log_fd < 0)
+		return -errno;
+	count = scandirat(log_fd, ".", &names, NULL, NULL);
+	err = count < 0 ? -errno : check_cut(log_fd, names, count, first);
+	for (int i = 0; i < count; i++)
+		free(names[i]);
+	free(names);
+	close(log_fd);
+	return err;
+}
+
 int registry_segments_mend(int dir_fd, const char *name)
 {
 	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -74,6 +74,17 @@ int registry_segments_copy_vote(int dir_fd, const char *name);
 int registry_segments_check(int dir_fd, const char *name);
 
 /**
+ * registry_segments_check_cut() - check a truncation, after the first write that follows it
+ * @first: the index of that write's first entry
+ *
+ * C-Raft ignores a failed truncation, and writes the new entries behind the old ones. The open
+ * files are removed then, which leaves the log as after a kill during the truncation.
+ *
+ * Return: 0; or an error, after which no write may be confirmed.
+ */
+int registry_segments_check_cut(int dir_fd, const char *name, uint64_t first);
+
+/**
  * registry_segments_mend() - remove what an unfinished truncation, snapshot or write has left
  * @dir_fd: the registry's directory
  * @name: the log's directory in it

@@ -29,6 +29,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "fabric/registry/craft.h"
 #include "fabric/registry/segment.h"
@@ -108,6 +109,22 @@ static int truncate_watched(struct raft_io *io, raft_index index)
 	registry->truncations++;
 	registry_note_barrier(registry, REGISTRY_SEGMENT_BYTES);
 	return registry->truncate(io, index);
+}
+
+int registry_truncate_check(struct petal_registry *registry, raft_index first)
+{
+	char name[REGISTRY_LOG_BYTES];
+	struct statvfs disk;
+	/* C-Raft does not tell the cause, and the check may free space. */
+	bool is_full = fstatvfs(registry->dir_fd, &disk) == 0 &&
+		       disk.f_bavail * disk.f_frsize < REGISTRY_SEGMENT_BYTES;
+
+	if (registry->failed_appends != NULL)
+		return RAFT_CANCELED;
+	registry_store_name_log(registry, name);
+	if (registry_segments_check_cut(registry->dir_fd, name, first) == 0)
+		return 0;
+	return is_full ? RAFT_NOSPACE : RAFT_IOERR;
 }
 
 bool registry_truncate_is_pending(const struct petal_registry *registry)

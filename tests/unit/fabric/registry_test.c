@@ -14,6 +14,7 @@
 #include "tests/unit/fabric/voters.h"
 
 #include <endian.h>
+#include <fcntl.h>
 
 #include "fabric/registry/transport.h"
 #include "fabric/seal.h"
@@ -599,6 +600,53 @@ static void barred_first_member__does_not_stop_the_others(void **state)
 		assert_key(c, (first + i) % VOTERS, "after", version, "2");
 }
 
+static bool keeps_closed_files;
+
+/* Replaces the function of libc, also for C-Raft. The names of closed files begin with zeros. */
+__attribute__((visibility("default"))) int unlink(const char *path)
+{
+	if (!keeps_closed_files || strstr(path, "/00000000") == NULL)
+		return unlinkat(AT_FDCWD, path, 0);
+	errno = EIO;
+	return -1;
+}
+
+static void failed_truncation__stops_the_voter_and_keeps_its_log(void **state)
+{
+	struct order lost = { .type = ORDER_BEGIN_CAS,
+			      .key = "lost",
+			      .length = 1 };
+	struct cluster *c = *state;
+	uint64_t before = cas_surely(c, "before", "1"), after, until_ns;
+	unsigned old = leader_await(c, 0);
+
+	for (unsigned i = 0; i < VOTERS; i++)
+		assert_key(c, i, "before", before, "1");
+	for (unsigned i = 1; i < VOTERS; i++)
+		kill_hard(c, (old + i) % VOTERS);
+	assert_ok(ask(c, old, lost).status);
+	assert_ok(ask(c, old, (struct order){ .type = ORDER_ALONE }).status);
+	stop(c, old);
+	for (unsigned i = 1; i < VOTERS; i++)
+		start(c, (old + i) % VOTERS);
+	after = cas_surely(c, "after", "2");
+
+	keeps_closed_files = true;
+	start(c, old);
+	keeps_closed_files = false;
+	until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	while (counted(c, old).failed == 0 && petal_clock_now_ns() < until_ns)
+		usleep(10000);
+	assert_int_equal(counted(c, old).failed, -PETAL_EDISK);
+	stop(c, old);
+
+	start(c, old);
+	assert_key(c, old, "after", after, "2");
+	assert_key(c, old, "before", before, "1");
+	lost.type = ORDER_LOOK;
+	assert_int_equal(ask(c, old, lost).status, -ENOENT);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -607,6 +655,7 @@ int main(void)
 			teardown),
 		CALM(three__elect_change_and_all_see_it),
 		THREE(barred_first_member__does_not_stop_the_others),
+		CALM(failed_truncation__stops_the_voter_and_keeps_its_log),
 		CALM(three__commit_latency_is_measured),
 		THREE(killed_leader__is_replaced_and_catches_up_when_it_returns),
 		cmocka_unit_test_setup_teardown(
