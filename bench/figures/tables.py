@@ -74,14 +74,11 @@ def headline(sheet: Sheet) -> Lines:
         ours, other, ratio, _ = beside(sheet, case, impl, "aeron")
         yield [title, ours, f"Aeron {other}", ratio]
     # `rpc` measures the range of each row against the baseline, and not against a peer.
-    for title, case, impl in (("call, default options", "", "petal-channel"),
-                              ("the same after a pause", "pause", "petal-channel"),
-                              ("call, both sides sleep", "", "petal-channel-fd")):
-        (ours, ratio), (other, other_ratio) = (
-            sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=one, wait="sleep",
-                        case=case) for one in (impl, "af_unix"))
-        yield [f"channel: {title}", ours, f"sleeping Unix socket {other}",
-               quotient(ratio, other_ratio)]
+    (ours, ratio), (other, other_ratio) = (
+        sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=impl, wait="sleep", case="")
+        for impl in ("petal-channel-fd", "af_unix"))
+    yield ["channel: call, both sides sleep", ours, f"Unix socket {other}",
+           quotient(ratio, other_ratio)]
     for language, run, impl, name, peer, rate in (
         ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
         ("Python", "python", "petalith", "Redis streams", "redis-stream",

@@ -44,13 +44,16 @@ def bank(shell, page):
 def readme(shell, README, concepts):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
+    expect(page.inline("meson install"), f"the install first: {FRESH}")
 
     bank(shell, page)
 
     shell.write("receive.c", page.block("/* receive.c"))
-    install, compiles = page.lines("cc receive.c")
-    expect(install.startswith("meson install"), f"the install first: {FRESH}")
-    shell.do(compiles)
+    shell.do(page.inline("cc receive.c"))
+    receiver = shell.start("exec " + page.inline("./receive"))
+    shell.do(page.inline("petal channel send"))
+    receiver.says("hello\n").process.terminate()
+    receiver.wait()
 
     shutil.copy(ROOT / "README.md", shell.folder)
     shell.write("words.pipeline", concepts.block("# words.pipeline"))

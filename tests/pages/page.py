@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Reads the blocks of code in a page, and keeps track of those that a test has used.
 
-    tests/pages/page.py PAGE WORDS      prints the first block that has these words
+    tests/pages/page.py PAGE WORDS      prints the first block, or inline code, that has these words
 """
 
 import pathlib
@@ -70,6 +70,8 @@ class Page:
 
 if __name__ == "__main__":
     try:
-        print(Page(sys.argv[1]).block(sys.argv[2]), end="")
+        page, wanted = Page(sys.argv[1]), sys.argv[2]
+        in_block = any(wanted in code for _, code in page.blocks.values())
+        print(page.block(wanted) if in_block else page.inline(wanted), end="")
     except Failed as failure:
         sys.exit(f"pages: {failure}")

@@ -72,7 +72,7 @@ def main(work):
     assert "| round trip | 1.23 us | Aeron | 2.00 us | 0.62 (0.50 to 0.70) | not run |" in page
     assert "| 7,000,000 | NATS JetStream not run | 3.1 (2.9 to 5.7) |" in readme, readme
     assert "| 1.23 us | Aeron 2.00 us | 0.62 (0.50 to 0.70) |" in readme, readme
-    assert "| sleeping Unix socket 1.23 us | 0.50 (0.25 to 0.80) |" in readme, readme
+    assert "| Unix socket 1.23 us | 0.50 (0.25 to 0.80) |" in readme, readme
     assert "Abacus on 2001-02-03." in readme, readme
     for text in ("| Petalith `spsc` | 1.23 | 56.8 | 1.50 (1.25 to 2.00) |",
                  "- `iceoryx`: not run: iceoryx is not installed.",
