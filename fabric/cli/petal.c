@@ -69,7 +69,7 @@ struct command {
 
 static const struct command commands[] = {
 	{ "run", cli_run, START,
-	  "run a pipeline: queues, and programs that handle messages" },
+	  "run durable actors, or a pipeline of queues and workers" },
 	{ "ask", cli_ask, START,
 	  "send a message to a durable actor, and print its reply" },
 	{ "send", cli_send, START, "send a message to a durable actor" },
@@ -79,7 +79,7 @@ static const struct command commands[] = {
 	  "measure latency, throughput and CPU time of messages" },
 	{ "demo", cli_demo, START,
 	  "start three nodes, kill some, and check that nothing is lost" },
-	{ "put", cli_put, QUEUES, "put lines into a queue of a pipeline" },
+	{ "put", cli_put, QUEUES, "put lines into a queue" },
 	{ "take", cli_take, QUEUES,
 	  "consume the messages of a queue, and print them" },
 	{ "read", cli_read, QUEUES,

@@ -17,7 +17,9 @@
 #include <unistd.h>
 
 #include "fabric/config/replace.h"
+#include "fabric/config/spelling.h"
 #include "fabric/registry/stored.h"
+#include "fabric/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -194,12 +196,16 @@ static void copy_lines(const struct change *file, FILE *from, FILE *to)
 
 	while (getline(&line, &size, from) > 0) {
 		const char *old, *fresh, *at;
-		const char *start = line + strspn(line, " \t\xef\xbb\xbf");
+		char plain[PETAL_SETTINGS_LINE_MAX], *start;
 
+		snprintf(plain, sizeof(plain), "%s", line);
+		spelling_spaces(plain, "");
+		start = plain + strspn(plain, " \t\xef\xbb\xbf");
+		spelling_lower(start);
 		if (*start == '[' && sscanf(start, "[node %u", &node) != 1)
 			node = 0;
-		old = address_in(line, petal_nodes_find(&file->old, node));
-		fresh = address_in(line, petal_nodes_find(&file->next, node));
+		old = address_in(start, petal_nodes_find(&file->old, node));
+		fresh = address_in(start, petal_nodes_find(&file->next, node));
 		at = old == NULL ? NULL : strstr(line, old);
 		if (at == NULL)
 			fputs(line, to);

@@ -13,6 +13,7 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/host.h"
+#include "fabric/config/spelling.h"
 #include "fabric/config/votes.h"
 #include "fabric/journal.h"
 #include "fabric/settings.h"
@@ -602,6 +603,31 @@ static bool domains_same(const struct petal_config_node *one,
 	return strcmp(one->member.domain, other->member.domain) == 0;
 }
 
+/* Domains stay as typed, so two spellings of one rack could get two copies of a ring. */
+static int check_domains(const struct petal_config *c, const char *path,
+			 char *error)
+{
+	char plain[PETAL_MEMBER_MAX][sizeof(c->nodes[0].member.domain)];
+
+	for (unsigned i = 0; i < c->node_count; i++) {
+		strcpy(plain[i], c->nodes[i].member.domain);
+		spelling_value(plain[i]);
+		for (unsigned j = 0; j < i; j++) {
+			if (strcmp(plain[i], plain[j]) != 0 ||
+			    domains_same(&c->nodes[i], &c->nodes[j]))
+				continue;
+			snprintf(
+				error, PETAL_CONFIG_ERROR_BYTES,
+				"%s: nodes %u and %u count as two domains because of "
+				"quotes, blanks or a comment, expected one spelling of '%s'",
+				path, c->nodes[j].member.node,
+				c->nodes[i].member.node, plain[i]);
+			return -EINVAL;
+		}
+	}
+	return 0;
+}
+
 int petal_config_hosts(const struct petal_config *c, const char *path,
 		       char ret_error[PETAL_CONFIG_ERROR_BYTES])
 {
@@ -664,6 +690,8 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	err = missing(c, files, path, error);
 	if (err == 0)
 		err = check_members(c, path, strict == STRICT_ALL, error);
+	if (err == 0 && strict == STRICT_ALL)
+		err = check_domains(c, path, error);
 	if (err == 0)
 		err = check_roles(c, path, error);
 	if (err == 0)

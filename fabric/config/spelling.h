@@ -93,26 +93,41 @@ static inline bool spelling_is_comment(const char *text, bool is_path)
 	return !is_path || text[1] == '\0' || spelling_blank(text + 1) > 0;
 }
 
-/* Removes the quotes, the comment and the outer blanks of a value. */
-static inline void spelling_value(char *value)
+/* Whether the first @length bytes have a slash, and are no URL with a host. */
+static inline bool spelling_is_path(const char *text, size_t length)
+{
+	const char *slash = memchr(text, '/', length);
+
+	return slash != NULL &&
+	       (slash == text || strncmp(slash - 1, "://", 3) != 0 ||
+		slash[2] == '/');
+}
+
+static inline void spelling_drop_comment(char *value)
 {
 	char *end = value;
-	bool is_path = false;
 
-	spelling_drop(value, spelling_blanks(value));
-	if (spelling_unquote(value))
-		return;
 	for (;;) {
 		char *next = end + spelling_blanks(end);
+		bool is_path = spelling_is_path(value, (size_t)(end - value));
 
 		if (*next == '\0' ||
 		    (next > end && spelling_is_comment(next, is_path)))
 			break;
-		is_path = is_path || *next == '/';
 		end = next + 1;
 	}
 	*end = '\0';
-	if (!is_path)
+}
+
+/* Removes the quotes, the comment and the outer blanks of a value. */
+static inline void spelling_value(char *value)
+{
+	spelling_drop(value, spelling_blanks(value));
+	if (value[0] == '#' && spelling_blank(value + 1) > 0)
+		value[0] = '\0';
+	if (!spelling_unquote(value))
+		spelling_drop_comment(value);
+	if (!spelling_is_path(value, strlen(value)))
 		spelling_spaces(value, "");
 }
 

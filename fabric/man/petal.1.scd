@@ -181,7 +181,7 @@ _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
 |  *probe*
 :  test whether the network between two hosts is good enough for replication
 |  *run*
-:  run a pipeline: queues, and the programs that take and put their messages
+:  run durable actors, or a pipeline of queues and workers
 |  *key*
 :  create, change or revoke the keys of queues and nodes
 |  *put*
@@ -1561,7 +1561,7 @@ in the working directory, where *petal ask* and other programs of this user find
 	most 16.
 
 *--memory* _SIZE_, *--level* _LEVEL_
-	The size and the least level of a new ring, as the keys of these names. The default level is
+	The size and the minimum level of a new ring, as the keys of these names. The default level is
 	_disk2_ for nodes of its own, and otherwise _mem2_.
 
 # NODES OF A PIPELINE

@@ -118,7 +118,7 @@ was long enough. If the memory is lost, each ring continues in one of these ways
 
 If only one member has started, the ring waits for a second one. *petal recover* says for which
 member the ring waits: see *petal*(1). There is one exception: a ring that was created with the
-least level mem3 or disk3 (see *ring-create* below). Each member of such a ring has all acknowledged
+minimum level mem3 or disk3 (see *ring-create* below). Each member of such a ring has all acknowledged
 records. So a single member continues alone when the other members have been away for
 *member_out_ms*.
 
@@ -621,7 +621,7 @@ Each ring has:
 |  _role_
 :  role of this node: see below
 |  _level_
-:  _least_: the least level that was chosen when the ring was created; _now_: the least level at
+:  _least_: the minimum level that was chosen when the ring was created; _now_: the least level at
    this moment, which may be lower while the ring is degraded
 |  _when_out_
 :  what the ring does when a member stays away: see *petald.conf*(5)
@@ -809,7 +809,7 @@ Only a backup adds _backup_ to a ring:
 	message may make it four times as large.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
-	has all these queues, and the least level if the request names one. Otherwise the error is
+	has all these queues, and the minimum level if the request names one. Otherwise the error is
 	EINVAL, and the message names the difference.
 
 	_data_bytes_: the size of the ring's memory: a power of two, at least 65536. If a member's
@@ -839,11 +839,11 @@ Only a backup adds _backup_ to a ring:
 	_when_out_ (optional): what the ring does when a member stays away: see *petald.conf*(5).
 	Default: the value in the configuration of this node.
 
-	_level_ (optional): the least level of the ring: mem2, mem3, disk2 or disk3. The ring
+	_level_ (optional): the minimum level of the ring: mem2, mem3, disk2 or disk3. The ring
 	delivers a message only when the message has reached this level. A producer that waits for
-	mem2 or a higher level also waits for the least level. Default: mem2.
+	mem2 or a higher level also waits for the minimum level. Default: mem2.
 
-	If the least level is mem3 or disk3, a single remaining member can continue alone. With
+	If the minimum level is mem3 or disk3, a single remaining member can continue alone. With
 	disk3, a single remaining disk is enough, too. But after a failover, programs can use the
 	ring only when all three members have all records. If a member stays away, programs must
 	wait until another node has replaced that member, or until the ring is degraded.

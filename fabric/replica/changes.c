@@ -239,8 +239,8 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 	snprintf(message, sizeof(message),
 		 "the ring's memory is %" PRIu64
 		 " KiB, expected at most half of the journal of node '%s', "
-		 "which has %" PRIu64 " KiB: a journal_bytes of %dM "
-		 "or more limits no ring since 0.4.0",
+		 "which has %" PRIu64 " KiB: with 0.4.0 or later, "
+		 "set journal_bytes to %dM or more",
 		 config->data_bytes >> 10,
 		 petal_member_find(&d->members, node)->name, journal_kib,
 		 DAEMON_SPACE_JOURNAL_MIB);

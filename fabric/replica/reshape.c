@@ -183,8 +183,8 @@ static int check_journal(const struct replica *d, uint32_t node,
 		      "a ring of %" PRIu64
 		      " KiB needs a journal of more than twice "
 		      "that size, but node '%s' has %" PRIu64
-		      " KiB: a journal_bytes of %dM "
-		      "or more limits no ring since 0.4.0",
+		      " KiB: with 0.4.0 or later, "
+		      "set journal_bytes to %dM or more",
 		      data_bytes >> 10, name_of(d, node), journal_kib,
 		      DAEMON_SPACE_JOURNAL_MIB);
 }

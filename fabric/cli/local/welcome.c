@@ -71,7 +71,8 @@ static void show(const json_t *variables, const char *path)
 	       "rights:\n\n%s",
 	       text);
 	if (err == 0)
-		printf("\nA shell gets them by:  . %s\n", PETAL_QUOTED(path));
+		printf("\nTo set them in a shell, run:  . %s\n",
+		       PETAL_QUOTED(path));
 	else
 		fprintf(stderr, "petal up: cannot write '%s': %s\n", path,
 			petal_strerror(err));

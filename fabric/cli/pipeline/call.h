@@ -17,9 +17,10 @@
 /* The default time for a ring that is full, or was never reached. */
 #define CLI_CALL_PATIENCE_NS PETAL_S(20)
 
-#define CLI_CALL_HELP                                                         \
-	"FILE is a pipeline, or a program that petal run serves. DIR is the " \
-	"directory\nof a node on this host, such as petalith/a.\n\n"
+#define CLI_CALL_HELP                                                            \
+	"FILE is a pipeline, or a program that petal run serves. DIR is the "    \
+	"directory\nof a node on this host, such as petalith/a. With PETAL_URL " \
+	"set, RING alone\nis enough.\n\n"
 
 /* Values of options that cli_call_read() turns into numbers; NULL: not given. */
 struct cli_call_texts {

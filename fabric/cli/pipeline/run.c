@@ -530,8 +530,8 @@ static int greet(struct run *run)
 	look_for_programs(run);
 	if (run->plan.is_program) {
 		fprintf(stderr,
-			"petal run: '%s' serves the actors of ring '%s': try "
-			"petal actors %s%s\n",
+			"petal run: starting '%s', which serves the actors of "
+			"ring '%s': try petal actors %s%s\n",
 			run->plan.workers[0].command, run->plan.ring,
 			run->plan.ring,
 			run->plan.own[0] == '\0' ? "" : " in this directory");

@@ -257,6 +257,8 @@ static void load__takes_lines_as_people_type_them(void **state)
 	assert_string_equal(plan.workers[0].command, "\"wc\" # a ; b");
 	assert_int_equal(worker->input_count, 2);
 	assert_int_equal(worker->input_shares[0], 3);
+	assert_ok(load(
+		"[pipeline]\nqueues = a\nnodes = petal://127.0.0.1 #prod\n"));
 }
 
 static void load__ends_although_the_text_does_not(void **state)

@@ -310,6 +310,7 @@ static void load__takes_a_line_as_people_type_it(void **state)
 		"dial_ms = \xe2\x80\x9c"
 		"50\xe2\x80\x9d\n",
 		"dial_ms = 50 # quick\n",
+		"dial_ms = 50\njournal_bytes = \"64" NBSP "MiB\"\n",
 		"dial_ms = 50\t#quick, see a/b\n",
 		NBSP "Dial_ms" NBSP "=" NBSP "50" NBSP "; quick\n",
 		NBSP "# quick\n[PETAL]\ndial_ms = 50\xe2\x80\xaf\n",
@@ -332,6 +333,32 @@ static void load__takes_a_line_as_people_type_it(void **state)
 			       nodes));
 		assert_string_equal(f->error, "");
 		assert_string_equal(f->config.dir, dirs[i][1]);
+	}
+}
+
+static void load__takes_no_comment_for_a_value(void **state)
+{
+	assert_outcome(load(*state, "[petal]\nnode = 1\nkey = k\n",
+			    "dir = # none\n", nodes),
+		       -EINVAL);
+}
+
+static void load__warns_of_two_spellings_of_a_domain(void **state)
+{
+	static const char *const domains[] = { "\"rack-1\"", "rack-1 #top",
+					       ("rack-1" NBSP) };
+	struct fixture *f = *state;
+	char third[128];
+
+	for (size_t i = 0; i < sizeof(domains) / sizeof(domains[0]); i++) {
+		snprintf(third, sizeof(third),
+			 "[node 3]\nname = c\ndomain = %s\n"
+			 "fabric = 10.0.0.3:1\nregistry = 10.0.0.3:2\n",
+			 domains[i]);
+		assert_ok(load(f, petal, nodes, third));
+		assert_string_equal(f->config.nodes[2].member.domain,
+				    domains[i]);
+		assert_non_null(strstr(f->error, "nodes 1 and 3 count as two"));
 	}
 }
 
@@ -684,6 +711,8 @@ int main(void)
 		TEST(load__what_has_one_meaning_is_taken),
 		TEST(load__takes_a_line_as_people_type_it),
 		TEST(load__quotes_that_had_a_meaning_keep_it),
+		TEST(load__takes_no_comment_for_a_value),
+		TEST(load__warns_of_two_spellings_of_a_domain),
 		TEST(load__node_with_data_keeps_what_0_1_0_took),
 		TEST(load__nodes_mean_the_same_without_data),
 		TEST(load__file_in_utf16_is_named),
