@@ -567,7 +567,7 @@ system_tests = {
   'whole': 240,
 }
 
-# These system tests are of the suite long, which plain ./dev test leaves out: see README.md.
+# These tests are of the suite long, which plain ./dev test leaves out: see README.md.
 system_long = [
   'native',
   'oldcopy',
@@ -576,6 +576,11 @@ system_long = [
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
   'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
+  'actors', 'backups', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
+]
+unit_long = [
+  'brim', 'carry', 'history', 'registry_generation', 'registry_outage', 'scaler', 'sched_cycle',
+  'shelves', 'shelves_memory', 'supervisor_signs',
 ]
 
 proofs = {
@@ -633,7 +638,7 @@ if with_tests
           unit == 'kernel' ? kernel_sources : [],
           export_dynamic: unit in named,
           dependencies: [core_static_dep, cmocka_dep]),
-        suite: 'unit',
+        suite: unit in unit_long ? 'long' : 'unit',
         priority: seconds,
         timeout: patience * seconds)
     endforeach
@@ -1039,7 +1044,7 @@ if with_tests and with_petald
   ]
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
-      suite: 'unit',
+      suite: unit in unit_long ? 'long' : 'unit',
       timeout: patience * 60)
   endforeach
 
@@ -1120,7 +1125,7 @@ if with_tests and with_petald
       test(unit, unit_test,
         args: other,
         depends: unit in unit_liar ? [liar] : [],
-        suite: unit == 'registry_outage' ? 'long' : 'unit',
+        suite: unit in unit_long ? 'long' : 'unit',
         priority: seconds,
         timeout: patience * seconds)
     endforeach
@@ -1474,7 +1479,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       args: [files('system' / name + '.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
-      suite: 'system',
+      suite: name in system_long ? 'long' : 'system',
       priority: 300,
       timeout: patience * 300)
   endforeach
@@ -1499,7 +1504,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       args: command,
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues, python_actors],
-      suite: name == 'run_actors-hangs' ? 'long' : 'system',
+      suite: name == 'bank-example' ? 'system' : 'long',
       priority: 300,
       timeout: patience * 300)
   endforeach
@@ -1525,7 +1530,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
              link_args: ['-Wl,--wrap=petal_ring_lease,--wrap=petal_ring_extend',
                          '-Wl,--wrap=petal_ring_note'])],
     depends: petald,
-    suite: 'system',
+    suite: 'long',
     timeout: patience * 300)
 
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)

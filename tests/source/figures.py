@@ -61,7 +61,7 @@ def main(work):
         row("petal-front", case="w64", cpu_ns_per_msg=9,
             note="against nats-r3: rate x 3.1 (2.9 to 5.7)"))
     (work / "fabric/rpc").write_text(
-        row("petal-channel", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
+        row("petal-channel-fd", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
         row("af_unix", wait="sleep", case="", floor_ratio=3,
             note="ratio 2.50 to 4.00 in 10 rounds"))
     (work / "fabric/channel").write_text(

@@ -41,7 +41,7 @@ running() {
 				! read -r name <"/proc/$pid/comm" || [[ $name != petal[d-]* ]] ||
 					echo "/proc/$pid/cmdline"
 			done 2>/dev/null
-	} | tr -dc '0-9\n' | sort -un
+	} | tr -dc '0-9\n' | sort -un -S 64K
 }
 
 # How many of those are programs of this name.
