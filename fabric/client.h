@@ -20,7 +20,7 @@ extern "C" {
  *
  *    petal://HOST[:PORT],.../RING    at the fronts of these nodes; this host needs no petald
  *    RING@DIR,...                    at the nodes of this host that use these directories
- *    RING                            at the fronts in $PETAL_URL, or else at this host's node
+ *    RING                            by $PETAL_DIRS, $PETAL_URL, ./RING.petals or this host's node
  *
  * A front is the process of a node that serves programs of other hosts. A client with directories
  * also uses it if the ring's primary is on another host, or if the ring has no free opening.

@@ -469,7 +469,7 @@ node of this host.
 	The memory for all messages that are not done, on each of three nodes. The size must be a
 	power of two from 64K to 64G. Each of these nodes reserves twice the size on its disk, or
 	refuses the ring. By default, the ring starts small, grows up to 16M under load and up to
-	256M for long messages, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
+	64M for long messages, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
 
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
@@ -1561,8 +1561,8 @@ in the working directory, where *petal ask* and other programs of this user find
 	most 16.
 
 *--memory* _SIZE_, *--level* _LEVEL_
-	The size and the minimum level of a new ring, as the keys of these names. The default level is
-	_disk2_ for nodes of its own, and otherwise _mem2_.
+	The size and the minimum level of a new ring, as the keys of these names. The default level
+	is _disk2_ for nodes of its own, and otherwise _mem2_.
 
 # NODES OF A PIPELINE
 

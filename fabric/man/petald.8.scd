@@ -118,8 +118,8 @@ was long enough. If the memory is lost, each ring continues in one of these ways
 
 If only one member has started, the ring waits for a second one. *petal recover* says for which
 member the ring waits: see *petal*(1). There is one exception: a ring that was created with the
-minimum level mem3 or disk3 (see *ring-create* below). Each member of such a ring has all acknowledged
-records. So a single member continues alone when the other members have been away for
+minimum level mem3 or disk3 (see *ring-create* below). Each member of such a ring has all
+acknowledged records. So a single member continues alone when the other members have been away for
 *member_out_ms*.
 
 If the journal is damaged, *petald* renames it to _journal.damaged_, and reports the place of the

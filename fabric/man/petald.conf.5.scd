@@ -289,11 +289,11 @@ Each section consists of lines _key_ = _value_, with these rules:
 	the timeout is ten times as long. Default: 1000.
 
 *ring_memory* = _SIZE_
-	The sum of the sizes up to which the rings without an explicit size may grow on this node, such
-	as _4G_. At this limit, a full ring applies backpressure to its producers, and consumers
-	continue. New rings, ids, and programs that need a ring at its full size may exceed it.
-	Memory for a failover is not counted. Default: half of the memory that is free when *petald*
-	starts.
+	The sum of the sizes up to which the rings without an explicit size may grow on this node,
+	such as _4G_. At this limit, a full ring applies backpressure to its producers, and
+	consumers continue. New rings, ids, and programs that need a ring at its full size may
+	exceed it. Memory for a failover is not counted. Default: half of the memory that is free
+	when *petald* starts.
 
 	The pages of sparse rings count, too, whether their size is stated or not. Above the limit,
 	their producers wait until pages are free again.
