@@ -576,11 +576,12 @@ system_long = [
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
   'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
-  'actors', 'backups', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
+  'actors', 'backups', 'clerks', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
+  'timers',
 ]
 unit_long = [
-  'brim', 'carry', 'history', 'registry_generation', 'registry_outage', 'scaler', 'sched_cycle',
-  'shelves', 'shelves_memory', 'supervisor_signs',
+  'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',
+  'registry_outage', 'scaler', 'sched_cycle', 'shelves', 'shelves_memory', 'supervisor_signs',
 ]
 
 proofs = {
@@ -1519,7 +1520,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
-      suite: name == 'sizes-idle' ? 'long' : 'system',
+      suite: name == 'sizes-budget' ? 'system' : 'long',
       timeout: patience * 300)
   endforeach
 
@@ -1538,7 +1539,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
     test('client-' + subject.to_lower(), find_program('apart'),
       args: [files('system/client_features.sh'), petal, standby, python.full_path(), subject],
       env: {'PYTHONPATH': python_path},
-      suite: subject == 'Ownership' ? 'long' : 'system',
+      suite: subject in ['Taking', 'Ownership'] ? 'long' : 'system',
       priority: 300,
       timeout: patience * 300)
   endforeach
