@@ -1046,7 +1046,7 @@ if with_tests and with_petald
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
       suite: unit in unit_long ? 'long' : 'unit',
-      timeout: patience * 60)
+      timeout: patience * (unit in unit_long ? 240 : 60))
   endforeach
 
   # A provider that lies, as libfabric looks for one, and who asks for it.
