@@ -681,13 +681,19 @@ static int check_cut(int log_fd, struct dirent **names, int count,
 		     uint64_t first)
 {
 	struct range range;
+	unsigned used = 0;
 	bool is_cut = true;
 
-	for (int i = 0; i < count; i++)
+	for (int i = 0; i < count; i++) {
 		if (read_range(names[i]->d_name, &range) && range.last >= first)
 			is_cut = false;
-	if (is_cut)
+		used += is_open(names[i]) && is_used(log_fd, names[i]->d_name);
+	}
+	if (is_cut && used <= 1)
 		return 0;
+	/* A file that C-Raft failed to close has confirmed entries. */
+	if (find_closed_end(log_fd, names, count) + 1 < first)
+		return -PETAL_EDISK;
 	for (int i = 0; i < count; i++)
 		if (is_open(names[i]))
 			(void)remove_files(log_fd, names + i, 1);

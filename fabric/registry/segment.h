@@ -77,8 +77,8 @@ int registry_segments_check(int dir_fd, const char *name);
  * registry_segments_check_cut() - check a truncation, after the first write that follows it
  * @first: the index of that write's first entry
  *
- * C-Raft ignores a failed truncation, and writes the new entries behind the old ones. The open
- * files are removed then, which leaves the log as after a kill during the truncation.
+ * C-Raft ignores a failure to close or remove a file, and writes the new entries behind the old
+ * ones. The open files are removed then, which leaves the log as after a kill during the cut.
  *
  * Return: 0; or an error, after which no write may be confirmed.
  */

@@ -16,6 +16,7 @@
 #include <endian.h>
 #include <fcntl.h>
 
+#include "fabric/registry/segment.h"
 #include "fabric/registry/transport.h"
 #include "fabric/seal.h"
 
@@ -647,12 +648,40 @@ static void failed_truncation__stops_the_voter_and_keeps_its_log(void **state)
 	assert_int_equal(ask(c, old, lost).status, -ENOENT);
 }
 
+static void
+unclosed_file__fails_a_truncation_and_stays_if_confirmed(void **state)
+{
+	static const char closed[] = "log/0000000000000001-0000000000000001";
+	struct petal_registry_options options;
+	char dir[256];
+	int fd;
+
+	stop(*state, 0);
+	options_fill(*state, 0, dir, sizeof(dir), &options);
+	fd = open(dir, O_RDONLY | O_CLOEXEC);
+	assert_ok(mkdirat(fd, "cut", 0700));
+	assert_ok(linkat(fd, closed, fd, "cut/1-1", 0));
+	assert_ok(linkat(fd, closed, fd, "cut/open-2", 0));
+	assert_ok(registry_segments_check_cut(fd, "cut", 2));
+	assert_ok(linkat(fd, closed, fd, "cut/open-1", 0));
+	assert_int_equal(registry_segments_check_cut(fd, "cut", 3),
+			 -PETAL_EDISK);
+	assert_ok(faccessat(fd, "cut/open-1", F_OK, 0));
+	assert_int_equal(registry_segments_check_cut(fd, "cut", 2),
+			 -PETAL_EDISK);
+	assert_int_equal(faccessat(fd, "cut/open-1", F_OK, 0), -1);
+	close(fd);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			one_voter__leads_at_once_and_keeps_its_keys, setup_one,
 			teardown),
+		cmocka_unit_test_setup_teardown(
+			unclosed_file__fails_a_truncation_and_stays_if_confirmed,
+			setup_one, teardown),
 		CALM(three__elect_change_and_all_see_it),
 		THREE(barred_first_member__does_not_stop_the_others),
 		CALM(failed_truncation__stops_the_voter_and_keeps_its_log),
