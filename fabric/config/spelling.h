@@ -85,11 +85,13 @@ static inline bool spelling_unquote(char *value)
 	return false;
 }
 
-/* In a path, "#" needs a blank on both sides, because "/srv/disk #1" is a name. */
+/* "rack #1" is a name. In a path, "#" needs a blank on both sides. */
 static inline bool spelling_is_comment(const char *text, bool is_path)
 {
 	if (text[0] != '#')
 		return text[0] == ';';
+	if (text[1] >= '0' && text[1] <= '9')
+		return false;
 	return !is_path || text[1] == '\0' || spelling_blank(text + 1) > 0;
 }
 

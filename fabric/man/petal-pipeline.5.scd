@@ -39,7 +39,7 @@ queue, and up to 256 sections *[worker* _NAME_*]*. A pipeline without workers is
 put* and *petal take*. A section consists of lines _key_ = _value_, with these rules:
 
 - A line that begins with *;* or *#* is a comment. After a value, a comment begins with whitespace
-  and *;* or *#*. After a path, *#* also needs whitespace after it, so _/srv/disk #1_ is a path.
+  and *;* or *#*. After a path, *#* also needs whitespace after it. _disk #1_ has no comment.
 - Keys and the first word of a section may have any letter case. Names are case-sensitive.
 - A value may be in single or double quotes. There are no escape sequences.
 - Whitespace before a key and around a value is ignored, including no-break spaces.

@@ -621,7 +621,7 @@ Each ring has:
 |  _role_
 :  role of this node: see below
 |  _level_
-:  _least_: the minimum level that was chosen when the ring was created; _now_: the least level at
+:  _least_: the minimum level that was chosen when the ring was created; _now_: the lowest level at
    this moment, which may be lower while the ring is degraded
 |  _when_out_
 :  what the ring does when a member stays away: see *petald.conf*(5)

@@ -21,7 +21,7 @@ the same *[node* _N_*]* sections, in the same order.
 Each section consists of lines _key_ = _value_, with these rules:
 
 - A line that begins with *;* or *#* is a comment. After a value, a comment begins with whitespace
-  and *;* or *#*. After a path, *#* also needs whitespace after it, so _/srv/disk #1_ is a path.
+  and *;* or *#*. After a path, *#* also needs whitespace after it. _disk #1_ has no comment.
 - Keys and sections may have any letter case.
 - A value may be in single or double quotes. There are no escape sequences, and a *;* after
   whitespace begins a comment even inside quotes.

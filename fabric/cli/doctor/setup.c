@@ -39,9 +39,11 @@ static void look_config(const struct doctor_host *host,
 		doctor_say(finding,
 			   host->has_config ? DOCTOR_WARNING : DOCTOR_FAULT,
 			   "%s", host->said);
-		doctor_effect(finding, "%s",
-			      host->has_config ? "a new node would refuse it"
-					       : "petald does not start");
+		doctor_effect(
+			finding, "%s",
+			host->has_config
+				? "it may not mean what you intend, and a new node may refuse it"
+				: "petald does not start");
 		doctor_mend(finding, "man petald.conf");
 		return;
 	}

@@ -1357,7 +1357,7 @@ static void usage(FILE *to)
 	      "  --ring NAME      the program's ring; default: its name, without extension\n"
 	      "  --count COUNT    its processes, such as 2 or '1 to 8'; default: 1 to the CPUs\n"
 	      "  --memory SIZE    the memory of its new ring, such as 256M\n"
-	      "  --level LEVEL    the least level of its new ring, such as mem2\n",
+	      "  --level LEVEL    the minimum level of its new ring, such as mem2\n",
 	      to);
 }
 

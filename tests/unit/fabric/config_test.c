@@ -318,6 +318,7 @@ static void load__takes_a_line_as_people_type_it(void **state)
 	};
 	static const char *const dirs[][2] = {
 		{ "dir = \"/srv/a # b\" # c\n", "/srv/a # b" },
+		{ "dir = disk #1\n", "disk #1" },
 		{ "dir = /srv/disk #1 # c\n", "/srv/disk #1" },
 		{ "dir =" NBSP "/srv/x" NBSP "y" NBSP "\n", "/srv/x" NBSP "y" },
 	};
