@@ -112,9 +112,7 @@ ring_beyond_the_limit_is_refused() {
 			fail "the directory of node $node stays"
 		rm "$sandbox/$node.log"
 		start "$node"
-		grep -q "warning.* may lock $LOCKED_KIB KiB (RLIMIT_MEMLOCK)" \
-			"$sandbox/$node.log" ||
-			complain "no warning: $(cat "$sandbox/$node.log")"
+		logged "$node" "warning.* may lock $LOCKED_KIB KiB .RLIMIT_MEMLOCK"
 	done
 	(inside "$client" make "$sandbox/4" large) 2>"$sandbox/made" &
 	maker=$!

@@ -129,7 +129,7 @@ fi
 	    file.write(data.replace(b"0" * 997 + b"123", b"1" * 1000, 2))
 END
 start_all
-grep -q "bases.0' has damaged records" "$sandbox/3.log" || complain 'node 3 finds no damage'
+logged 3 "bases.0' has damaged records"
 [[ ! -e $sandbox/3/journal.damaged ]] || complain 'node 3 gives its whole journal up'
 for ((i = 1; i <= RINGS; i++)); do
 	plan "r$i" disk3

@@ -72,9 +72,7 @@ for restarts in 0 1; do
 done
 
 killed 1 2 3 4 5
-until_true "$READY_S" grep -q 'waiting, because the petald' "$sandbox/errors.move" ||
-	complain 'petal ring move does not wait for its own node'
-kill "$move_pid"
+kill "$move_pid" 2>/dev/null || : # on a slow machine, it has given up on the disk
 ! wait "$move_pid" || complain 'petal ring move has succeeded without the disk'
 rm "$sandbox/4.hangs"
 NODES_MORE='member_out_ms = 1500'
@@ -97,4 +95,20 @@ wait "$move_pid" || complain 'cannot move'
 ring_is 3 'all(m.get("disk", "in") == "in" and "follows" not in m for m in r["members"])' ||
 	complain 'petal ring move has ended before the disk had the log'
 logged 5 "ring 'moved': the new member has the log on its disk"
+
+# The command waits while its own node is away.
+use 3 moved put <"$sandbox/backlog" || complain 'cannot put'
+touch "$sandbox/5.hangs"
+(inside "$petal" ring move moved --from 1 --to 5 --dir "$sandbox/3") 2>"$sandbox/errors.move" &
+move_pid=$!
+await 1 'any(m.get("follows") == 1 for m in r["members"])'
+until_true "$READY_S" grep -q "waiting, because .*node 'n5'" "$sandbox/errors.move" ||
+	complain 'petal ring move does not wait for the disk'
+killed 3
+until_true "$READY_S" grep -q 'waiting, because the petald' "$sandbox/errors.move" ||
+	complain 'petal ring move does not wait for its own node'
+kill "$move_pid"
+wait "$move_pid" || :
+rm "$sandbox/5.hangs"
+start 3
 end 1 3 4 5

@@ -31,6 +31,7 @@ expect() {
 
 # hold CONNECTIONS [REQUEST]: a process that keeps so many connections to node 1, as $holder.
 hold() {
+	rm -f "$sandbox/held"
 	(inside "$python" -S - "$sandbox/1/petald.sock" "$@" <<-'END'
 		import signal, socket, sys
 		held = [socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -40,10 +41,13 @@ hold() {
 		    for request in sys.argv[3:]:
 		        one.send(request.encode())
 		        one.recv(65536)
+		print("held", flush=True)
 		signal.pause()
 	END
-	) &
+	) >"$sandbox/held" &
 	holder=$!
+	# An earlier command would take one of the places.
+	until_true "$READY_S" test -s "$sandbox/held" || complain 'cannot hold the connections'
 }
 
 let_go() {
