@@ -97,7 +97,10 @@ ring_is 3 'all(m.get("disk", "in") == "in" and "follows" not in m for m in r["me
 logged 5 "ring 'moved': the new member has the log on its disk"
 
 # The command waits while its own node is away.
-use 3 moved put <"$sandbox/backlog" || complain 'cannot put'
+end 1 3 4 5
+NODES_MORE=$'member_out_ms = 600000\njournal_engine = posix'
+start_all
+await 3 'r.get("state") == "open" and set(state) == {1, 3, 4}'
 touch "$sandbox/5.hangs"
 (inside "$petal" ring move moved --from 1 --to 5 --dir "$sandbox/3") 2>"$sandbox/errors.move" &
 move_pid=$!
@@ -111,4 +114,4 @@ kill "$move_pid"
 wait "$move_pid" || :
 rm "$sandbox/5.hangs"
 start 3
-end 1 3 4 5
+end 1 2 3 4 5
