@@ -80,7 +80,8 @@ grep -q "the disk of node 'n[23]' is too full for this ring" "$sandbox/errors" |
 } >"$sandbox/lines"
 producers=()
 for ((i = 1; i <= RINGS; i++)); do
-	(inside "$petal" put "$sandbox/r$i" in) <"$sandbox/lines" 2>"$sandbox/r$i.said" &
+	(inside "$petal" put --patience forever "$sandbox/r$i" in) \
+		<"$sandbox/lines" 2>"$sandbox/r$i.said" &
 	producers+=($!)
 done
 until_true "$LIMIT_S" holds "full == [[2, 3]] * $RINGS and not s['journal']['refuses']" ||
@@ -101,7 +102,7 @@ for ((i = 1; i <= RINGS; i++)); do
 done
 for ((i = 1; i <= RINGS; i++)); do
 	wait "${takers[i - 1]}" ||
-		complain "ring $i stands still: $(cat "$sandbox/r$i".{run,errors})"
+		complain "ring $i stands still: $(cat "$sandbox/r$i".{run,errors,said})"
 	wait "${producers[i - 1]}" || complain "producer $i fails: $(cat "$sandbox/r$i.said")"
 	sed 's/.*/&&/' "$sandbox/lines" | cmp -s - <(sort "$sandbox/r$i.taken") ||
 		complain "ring $i has other results"
