@@ -139,8 +139,8 @@ damaged_journal_is_named_and_filled_anew() {
 	read -r sequence at < <(damage "$sandbox/2")
 	cp "$sandbox/2/journal.0" "$sandbox/before"
 	start 2
-	until_true "$READY_S" grep -qE \
-		"journal.0' is damaged: batch $sequence,.* byte $at;.* lsn [0-9]+ to [0-9]+ of ring id" \
+	local place="batch $sequence,.* byte $at;.* lsn [0-9]+ to [0-9]+ of ring id"
+	until_true "$READY_S" grep -qE "journal.0' is damaged: $place" \
 		"$sandbox/2.log" || complain 'the damage is not named'
 	# From the first batch on: what lies before is tried at each opening.
 	cmp -i 32768 "$sandbox/before" "$sandbox/2/journal.damaged" ||
