@@ -141,6 +141,7 @@ unit_fabric = {
     'client_keys': 60,
     'config': 30,
     'control': 60,
+    'cut': 60,
     'cxl': 60,
     'dedup': 60,
     'doctor': 60,
@@ -249,6 +250,7 @@ unit_fabric = {
 
 # These play with the members of a ring (sim/trio.h).
 unit_trio = [
+  'cut',
   'carried',
   'carry',
   'dedup',
@@ -363,6 +365,7 @@ unit_link_args = {
     '-Wl,--wrap=petal_segment_room',
   ],
   'carrier': '-Wl,--wrap=petal_clock_realtime_ns',
+  'cut': '-Wl,--wrap=petal_log_read_last,--wrap=opening_end',
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll,--wrap=write',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
@@ -1097,7 +1100,7 @@ if with_tests and with_petald
         dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
           unit == 'sqs' ? nettle_dep : [],
           unit in ['relay_stream', 'router_rdma'] ? router_static_dep : [],
-          unit in ['far', 'client_keys', 'native'] ? front_dep : []])
+          unit in ['far', 'client_keys', 'cut', 'native'] ? front_dep : []])
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()

@@ -190,11 +190,12 @@ static bool enter_notes(const struct petal_log *log, uint64_t pos,
 	return is_valid;
 }
 
-static bool is_overwritten(const struct petal_log *log, const struct cut *cut)
+/* The ring's head cannot tell this, because it moves only after the records are zeroed. */
+static bool may_be_released(const struct petal_log *log, uint64_t pos)
 {
-	/* [TRIM] The head is loaded after the records. */
+	/* [TRIM] The trim is loaded after the records. */
 	petal_fence(PETAL_ACQUIRE(TRIM));
-	return petal_mpsc_head(&log->ring) > cut->trim_pos;
+	return petal_load(&log->marks->trim_pos, PETAL_RELAXED) > pos;
 }
 
 /* Reads the notes of a cut, as a new primary would. Returns false if that was not possible. */
@@ -231,7 +232,7 @@ static bool find_packs(const struct opening *opening, struct cut *cut)
 static bool wait_or_fail(struct opening *opening,
 			 struct petal_client_call *call, const struct cut *cut)
 {
-	if (is_overwritten(&opening->ring.log, cut))
+	if (may_be_released(&opening->ring.log, cut->trim_pos))
 		return false;
 	opening_end(opening, call, -PETAL_ECORRUPT,
 		    "a record in the primary's memory is damaged");
@@ -435,8 +436,7 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 	    ((err == -PETAL_ECORRUPT || !cut.continues) &&
 	     petal_mpsc_tail(&log->ring) - cut.from_pos >
 		     log->geometry.data_bytes) ||
-	    (err == -PETAL_ECORRUPT &&
-	     petal_mpsc_head(&log->ring) > piece.to_pos)) {
+	    (err == -PETAL_ECORRUPT && may_be_released(log, piece.to_pos))) {
 		opening_drop_copy(opening);
 		free(piece.bytes);
 		return false;
