@@ -13,6 +13,8 @@
 
 #include "fabric/router/fault.h"
 
+/* Rounding, and the drift of two hosts' clocks in so many milliseconds. */
+#define CLOCK_ERROR_MS(ms) (10 + (ms) / 1000)
 #define GREETING_NS PETAL_S(10)
 #define GREETING_BYTES 4096u
 #define RECEIVE_BYTES (320u << 10)
@@ -289,6 +291,41 @@ uint64_t link_silence_ns(const struct router_link *link)
 	return is_asked && now_ns > since_ns ? now_ns - since_ns : 0;
 }
 
+/* ---- the delay of a frame ---- */
+
+static uint32_t clock_ms(uint64_t ns)
+{
+	return (uint32_t)(ns / PETAL_MS(1)) | 1;
+}
+
+uint32_t link_clock_ms(void)
+{
+	return clock_ms(petal_clock_now_ns());
+}
+
+static void clock_hear(struct router_link *link, uint32_t sent_ms)
+{
+	link->clocks[1] = link->clocks[0];
+	link->clocks[0] = (struct router_clock){ sent_ms, link_clock_ms() };
+}
+
+/* Each reading follows the answer to the one before it, so a stall delays only one of the two. */
+uint64_t link_delay_ns(const struct router_link *link, uint32_t sent_ms)
+{
+	int64_t most_ms = 0;
+
+	for (unsigned i = 0; i < 2; i++) {
+		const struct router_clock *clock = &link->clocks[i];
+		int64_t ours_ms = link_clock_ms() - clock->heard_ms;
+		int64_t theirs_ms = sent_ms - clock->sent_ms;
+		int64_t ms = ours_ms - theirs_ms - CLOCK_ERROR_MS(ours_ms);
+
+		if (sent_ms && clock->sent_ms && ms > most_ms)
+			most_ms = ms;
+	}
+	return PETAL_MS((uint64_t)most_ms);
+}
+
 /* ---- the greeting ---- */
 
 static bool is_in_clear(const struct router_link *link)
@@ -314,6 +351,7 @@ static void hello_put(struct router_link *link, const char *node)
 			 .number = PETAL_MIRROR_VERSION,
 			 .value = is_in_clear(link) ? HELLO_IN_CLEAR : 0,
 			 .total = link->token,
+			 .offset = link_clock_ms(),
 		 },
 		 text);
 }
@@ -379,6 +417,9 @@ static void hello_hear(struct router_link *link,
 		return;
 	if (!link->peer)
 		link->lane = frame->way;
+	/* On a forwarded link, this greeting is that of the seed. */
+	if (!link->peer && link->lane != ROUTER_LANE_BACK)
+		clock_hear(link, frame->offset);
 	if (wanted[0])
 		forward_ask(link, wanted + 1);
 	else if (link->lane == ROUTER_LANE_BACK)
@@ -439,6 +480,7 @@ static void frame_hear(struct router_link *link,
 		hello_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_PING) {
 		boots_hear(link, frame->value);
+		clock_hear(link, clock_ms(frame->number));
 		link_put(link,
 			 &(struct petal_frame){ .type = PETAL_FRAME_PONG,
 						.number = frame->number },
@@ -560,6 +602,7 @@ void link_end(struct router_link *link)
 	link->is_stuck = link->is_urgent = false;
 	link->ping_ns = link->round_trip_ns = link->boot = 0;
 	link->is_reported = link->is_superseded = false;
+	memset(link->clocks, 0, sizeof(link->clocks));
 	link->last_id = 0;
 	link->err = link->fault;
 	link->fault = 0;

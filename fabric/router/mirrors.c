@@ -109,7 +109,7 @@ mirror_channel_open(struct router_mirror *mirror, enum petal_channel_role role,
 	setup.size = sizeof(setup);
 	setup.folder = mirror->router->folder;
 	err = petal_far_sit_since(mirror->file, role, &setup, key,
-				  keep_ns(mirror), mirror->options.age_ns,
+				  keep_ns(mirror), terms_age_ns(mirror),
 				  &channel);
 	/* This host may have less memory than the publisher's. */
 	if (setup.bytes && (err == -ENOSPC || err == -ENOMEM)) {
@@ -383,7 +383,7 @@ static void far_accept(struct router_mirror *mirror)
 			    .total = mirror->kind == &router_broadcast
 					     ? petal_far_is_older(
 						       mirror->watch,
-						       mirror->options.age_ns)
+						       terms_age_ns(mirror))
 					     : records_lack_past(mirror),
 			    .value = mirror->kind == &router_broadcast
 					     ? records_key(mirror->watch, 0)

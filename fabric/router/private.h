@@ -93,6 +93,7 @@ struct router_terms {
 	void *sent; /* the last description of the types */
 	uint32_t sent_length;
 	uint64_t version; /* of that description */
+	uint64_t written_ns; /* when the other end wrote its last terms, at the latest */
 	bool is_text; /* the other end may send the text of `petal channel` */
 };
 
@@ -170,6 +171,10 @@ struct router_link {
 	uint64_t pause_ns;
 	uint32_t dials;
 	uint64_t ping_ns, round_trip_ns;
+	/* The last two clock readings of the other router, and their arrival; 0: none. */
+	struct router_clock {
+		uint32_t sent_ms, heard_ms;
+	} clocks[2];
 	uint64_t heard_ns; /* the last bytes from the peer, or the dial */
 	uint64_t sent, received, sent_before, received_before; /* bytes */
 	size_t memory; /* with that of its mirrors, at the last count */
@@ -429,6 +434,10 @@ void link_set_direct(struct petal_router *router, struct router_link *link);
 void link_ping(struct router_link *link);
 /* For how long the peer has owed an answer, and has sent nothing. */
 uint64_t link_silence_ns(const struct router_link *link);
+/* This router's clock for a frame. It wraps around, and is never 0. */
+uint32_t link_clock_ms(void);
+/* A lower bound on the delay of the frame that has just brought @sent_ms. */
+uint64_t link_delay_ns(const struct router_link *link, uint32_t sent_ms);
 size_t link_waiting_bytes(const struct router_link *link);
 /* Whether the link should get no more data now. */
 bool link_is_full(const struct router_link *link);
@@ -492,6 +501,8 @@ void terms_send(struct router_mirror *mirror, bool is_first);
 bool terms_are_stale(const struct router_mirror *mirror);
 /* Return: whether the terms are complete, and wait for terms_apply(). */
 bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame);
+/* The time since the open of a far subscriber; 0: not known. */
+uint64_t terms_age_ns(const struct router_mirror *mirror);
 void terms_apply(struct router_mirror *mirror);
 void terms_free(struct router_terms *terms);
 

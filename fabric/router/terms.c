@@ -16,7 +16,8 @@
 struct head {
 	uint64_t age_ns, nodes;
 	uint32_t history, memory_flags;
-	uint8_t reserved[40];
+	uint32_t sent_ms; /* link_clock_ms() */
+	uint8_t reserved[36];
 };
 
 static void terms_put(struct router_mirror *mirror, const void *type,
@@ -34,6 +35,7 @@ static void terms_put(struct router_mirror *mirror, const void *type,
 	struct head head;
 
 	head = (struct head){ .age_ns = htole64(options.age_ns),
+			      .sent_ms = htole32(link_clock_ms()),
 			      .nodes = htole64(options.nodes),
 			      .history = htole32(options.history),
 			      .memory_flags = htole32(options.memory_flags) };
@@ -109,7 +111,18 @@ bool terms_hear(struct router_mirror *mirror, const struct petal_frame *frame)
 		.memory_flags = le32toh(head.memory_flags) &
 				PETAL_CHANNEL_HUGE_PAGES,
 	};
+	mirror->terms.written_ns =
+		petal_clock_now_ns() -
+		link_delay_ns(mirror->link, le32toh(head.sent_ms));
 	return true;
+}
+
+uint64_t terms_age_ns(const struct router_mirror *mirror)
+{
+	if (mirror->is_near || !mirror->options.age_ns)
+		return 0;
+	return mirror->options.age_ns + petal_clock_now_ns() -
+	       mirror->terms.written_ns;
 }
 
 void terms_apply(struct router_mirror *mirror)

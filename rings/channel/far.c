@@ -220,10 +220,13 @@ int petal_far_sit_since(const char *name, enum petal_channel_role role,
 {
 	const struct channel_manner manner = { .is_routed = true, .key = key };
 	struct petal_channel *channel;
+	uint64_t begun_ns = petal_clock_now_ns();
 	int err = channel_open(name, role, setup, &manner, &channel);
 
 	if (err)
 		return err;
+	if (age_ns)
+		age_ns += petal_clock_now_ns() - begun_ns;
 	if (key) {
 		if (!channel->is_resumed)
 			seat_begin(channel);
@@ -308,6 +311,14 @@ void petal_far_get_options(const struct petal_channel *stub,
 	*ret_options = (struct petal_far_options){ 0 };
 	if (stub->kind == CHANNEL_BROADCAST) {
 		ret_options->age_ns = petal_far_age_ns(stub);
+		/*
+		 * An open with a link leaves no margin for the link's delay. Adding one is safe: the
+		 * stub drops older messages of its far file, and any other file is younger.
+		 */
+		if (petal_load(&channel_shared(stub)->far_source,
+			       PETAL_RELAXED) %
+		    2)
+			ret_options->age_ns += PETAL_FAR_UNLINKED_NS;
 		ret_options->history = petal_load(
 			&channel_seat(stub, CHANNEL_READERS, 0)->history,
 			PETAL_RELAXED);

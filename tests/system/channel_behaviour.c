@@ -1043,6 +1043,46 @@ static void subscriber__learns_of_a_gap_before_its_first_link(void **state)
 	take_after_gap(subscriber, 1000);
 }
 
+/* The subscription waits in the link until after the open has returned. */
+static void subscriber__misses_nothing_of_a_stopped_router(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	put(publisher, 0, 1, 4);
+	take(subscriber, 0, 1);
+	assert_ok(kill(writers.router, SIGSTOP));
+	assert_int_equal(waitpid(writers.router, NULL, WUNTRACED),
+			 writers.router);
+	usleep(100000);
+	subscriber = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+	put(publisher, 1, 10, 4);
+	assert_ok(kill(writers.router, SIGCONT));
+	assert_int_equal(take(subscriber, 1, 10), 0);
+}
+
+static void subscriber__follows_a_reboot_right_after_its_open(void **state)
+{
+	struct petal_channel *publisher = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
+	struct petal_channel *subscriber =
+		open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
+
+	(void)state;
+	put(publisher, 0, 1, 4);
+	take(subscriber, 0, 1);
+	stop(&writers);
+	boot(&writers);
+	put(open_as(PETAL_CHANNEL_PUBLISH, PLAIN), 0, 2, 4);
+	/* To the other host, the link's delay makes the open seem so late. */
+	petal_store(&subscriber->seat->joined_ns,
+		    petal_clock_now_ns() - subscriber->clock_offset_ns,
+		    PETAL_RELAXED);
+	start(&writers);
+	take_after_gap(subscriber, 2);
+}
+
 static void subscriber__learns_of_a_reboot_in_both_directions(void **state)
 {
 	struct petal_channel *far = open_as(PETAL_CHANNEL_SUBSCRIBE, PLAIN);
@@ -1762,6 +1802,8 @@ int main(int argc, char **argv)
 		TEST(subscriber__learns_of_a_gap_before_its_first_link),
 		TEST(all__learns_of_a_gap_before_the_first_contact),
 		TEST(all__learns_of_a_gap_when_a_publishing_host_reboots),
+		TEST(subscriber__misses_nothing_of_a_stopped_router),
+		TEST(subscriber__follows_a_reboot_right_after_its_open),
 		TEST(subscriber__learns_of_a_reboot_in_both_directions),
 		TEST(subscriber__learns_of_a_reboot_from_any_publisher),
 		TEST(subscriber__learns_of_a_reboot_after_a_long_absence),
