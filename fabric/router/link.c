@@ -276,6 +276,7 @@ void link_ping(struct router_link *link)
 	link_put(link,
 		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
 					.number = link->ping_ns,
+					.offset = link_clock_ms(),
 					.value = link->router->boot },
 		 true);
 }
@@ -298,15 +299,26 @@ static uint32_t clock_ms(uint64_t ns)
 	return (uint32_t)(ns / PETAL_MS(1)) | 1;
 }
 
+/* If this clock stood still in a suspend, the other router would take the pause for a delay. */
 uint32_t link_clock_ms(void)
 {
-	return clock_ms(petal_clock_now_ns());
+	struct timespec now = { 0 };
+
+	clock_gettime(CLOCK_BOOTTIME, &now);
+	return clock_ms(PETAL_S((uint64_t)now.tv_sec) + (uint64_t)now.tv_nsec);
 }
 
 static void clock_hear(struct router_link *link, uint32_t sent_ms)
 {
 	link->clocks[1] = link->clocks[0];
-	link->clocks[0] = (struct router_clock){ sent_ms, link_clock_ms() };
+	link->clocks[0] =
+		(struct router_clock){ sent_ms,
+				       clock_ms(petal_clock_now_ns()) };
+}
+
+bool link_lacks_clock(const struct router_link *link)
+{
+	return link->peer && link->peer->is_forwarded && !link->round_trip_ns;
 }
 
 /* Each reading follows the answer to the one before it, so a stall delays only one of the two. */
@@ -316,7 +328,8 @@ uint64_t link_delay_ns(const struct router_link *link, uint32_t sent_ms)
 
 	for (unsigned i = 0; i < 2; i++) {
 		const struct router_clock *clock = &link->clocks[i];
-		int64_t ours_ms = link_clock_ms() - clock->heard_ms;
+		int64_t ours_ms =
+			clock_ms(petal_clock_now_ns()) - clock->heard_ms;
 		int64_t theirs_ms = sent_ms - clock->sent_ms;
 		int64_t ms = ours_ms - theirs_ms - CLOCK_ERROR_MS(ours_ms);
 
@@ -480,7 +493,7 @@ static void frame_hear(struct router_link *link,
 		hello_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_PING) {
 		boots_hear(link, frame->value);
-		clock_hear(link, clock_ms(frame->number));
+		clock_hear(link, frame->offset);
 		link_put(link,
 			 &(struct petal_frame){ .type = PETAL_FRAME_PONG,
 						.number = frame->number },
@@ -488,6 +501,8 @@ static void frame_hear(struct router_link *link,
 	} else if (link->ping_ns && frame->number == link->ping_ns) {
 		link->router->has_new_link |= link->round_trip_ns == 0 &&
 					      link->lane != ROUTER_LANE_OVERLAY;
+		if (link_lacks_clock(link))
+			router_chores_at(link->router, 0);
 		link->round_trip_ns = petal_clock_now_ns() - link->ping_ns;
 		link->ping_ns = 0;
 		link->is_superseded = false;

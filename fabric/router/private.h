@@ -436,6 +436,8 @@ void link_ping(struct router_link *link);
 uint64_t link_silence_ns(const struct router_link *link);
 /* This router's clock for a frame. It wraps around, and is never 0. */
 uint32_t link_clock_ms(void);
+/* Whether the other router may not have read this clock yet, because a seed has greeted it. */
+bool link_lacks_clock(const struct router_link *link);
 /* A lower bound on the delay of the frame that has just brought @sent_ms. */
 uint64_t link_delay_ns(const struct router_link *link, uint32_t sent_ms);
 size_t link_waiting_bytes(const struct router_link *link);

@@ -214,7 +214,9 @@ static void stub_attach(struct router_mirror *mirror)
 		mirror->lane = 0;
 		link = mirror->peer->lanes[0];
 	}
-	if (link->fault)
+	if (link->fault ||
+	    (link->state == LINK_UP && mirror->kind == &router_broadcast &&
+	     link_lacks_clock(link)))
 		return;
 	if (link->state == LINK_UP)
 		mirror_attach(mirror, link);

@@ -312,8 +312,8 @@ void petal_far_get_options(const struct petal_channel *stub,
 	if (stub->kind == CHANNEL_BROADCAST) {
 		ret_options->age_ns = petal_far_age_ns(stub);
 		/*
-		 * An open with a link leaves no margin for the link's delay. Adding one is safe: the
-		 * stub drops older messages of its far file, and any other file is younger.
+		 * An open with a link leaves no margin for the link's delay, so it is added here.
+		 * The stub drops older messages of its far file, and another file follows a gap.
 		 */
 		if (petal_load(&channel_shared(stub)->far_source,
 			       PETAL_RELAXED) %

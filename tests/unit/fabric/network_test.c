@@ -21,11 +21,21 @@ struct fixture {
 	int errs[ROUTERS];
 	uint32_t count;
 	struct petal_far_host host;
+	bool stalls; /* a router gets no steps once it has a forwarded caller */
 };
 
 static const uint8_t key[PETAL_ROUTER_KEY_BYTES] = { 1, 2, 3 };
 static uint8_t bytes[LARGE];
 static struct fixture f;
+
+static bool is_stalled(const struct petal_router *router)
+{
+	const struct router_link *link = f.stalls ? router->links : NULL;
+
+	while (link && !link->is_forwarded)
+		link = link->next;
+	return link != NULL;
+}
 
 static void step(void)
 {
@@ -34,8 +44,12 @@ static void step(void)
 	for (uint32_t i = 0; i < f.count; i++)
 		fds[i] = (struct pollfd){ petal_router_fd(f.routers[i]), POLLIN,
 					  0 };
-	for (uint32_t i = 0; i < f.count; i++)
-		f.errs[i] = petal_router_step(f.routers[i], 0);
+	for (uint32_t i = 0; i < f.count; i++) {
+		if (is_stalled(f.routers[i]))
+			fds[i].fd = -1;
+		else
+			f.errs[i] = petal_router_step(f.routers[i], 0);
+	}
 	poll(fds, f.count, 1);
 }
 
@@ -185,6 +199,32 @@ static void forward__works_in_clear(void **state)
 {
 	(void)state;
 	forward(PETAL_ROUTER_IN_CLEAR);
+}
+
+static void forward__a_stall_after_the_greeting_loses_no_broadcast(void **state)
+{
+	struct petal_router *seed = start("seed", "127.0.0.1:0", "", 0);
+	const char *address = petal_router_address(seed, 0);
+	struct petal_router *x = start("x", NULL, address, 0);
+	struct petal_router *y = start("y", NULL, address, 0);
+	struct petal_channel *publisher =
+		open_at(y, "t", PETAL_CHANNEL_PUBLISH);
+	struct petal_channel *subscriber;
+	uint64_t lost = 0;
+
+	(void)state;
+	pass(x, seed);
+	pass(y, seed);
+	f.stalls = true;
+	subscriber = open_at(x, "t@y", PETAL_CHANNEL_SUBSCRIBE);
+	UNTIL(is_stalled(y));
+	put(publisher, 0, 4);
+	f.stalls = false;
+	UNTIL(petal_far_peers_until(publisher, UINT64_MAX) > 0);
+	put(publisher, 1, 4);
+	assert_int_equal(take(subscriber, &lost), 0);
+	petal_channel_close(subscriber);
+	petal_channel_close(publisher);
 }
 
 static void topic__a_subscriber_counts_what_a_split_has_lost(void **state)
@@ -673,6 +713,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(forward__routers_that_only_dial_reach_each_other),
 		TEST(forward__works_in_clear),
+		TEST(forward__a_stall_after_the_greeting_loses_no_broadcast),
 		TEST(topic__a_subscriber_counts_what_a_split_has_lost),
 		TEST(topic__a_subscriber_counts_what_ended_with_a_router),
 		TEST(topic__a_slow_node_delays_nobody_and_counts_its_losses),
