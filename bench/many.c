@@ -2,11 +2,12 @@
 /*
  * many - what 1,000 queues cost while they are idle, and when nodes fail
  *
- * Each queue has a sparse ring of 16 MiB. Two clusters run at once, with the default times and a
- * journal of 64 MiB: one has all queues, and the other has a single one.
+ * Each queue has a sparse ring of 4 MiB. Two clusters run at once, with the default times and a
+ * journal of 64 MiB: one has all queues, and the other has a single one. A node reserves twice
+ * the memory of its rings on its disk, so the three nodes need 25 GiB.
  *
  *    create    makes the queues, 32 at a time
- *    idle      CPU time and memory, after a message of 1 MiB has passed through each queue
+ *    idle      CPU time and memory, after a message of 512 KiB has passed through each queue
  *    open      the same while a program has each queue open
  *    trip      put, take and acknowledge in one queue, while others are created and deleted
  *    death     kill -9 of a node, until all queues are open again
@@ -45,7 +46,8 @@
 
 #define QUEUES 1000u
 #define QUICK_QUEUES 160u
-#define LONG_BYTES (1u << 20)
+#define RING_BYTES (4 << 20)
+#define LONG_BYTES (512u << 10)
 #define PATIENCE_NS PETAL_S(120)
 #define SETTLE_MS 1500
 #define ROUND_MS 2000
@@ -95,7 +97,7 @@ static int insist(int (*attempt)(struct cluster *, unsigned), struct cluster *c,
 	int err;
 
 	while ((err = attempt(c, number)) < 0 && err != -ENOMSG &&
-	       petal_clock_now_ns() < end_ns) {
+	       err != -ENOSPC && petal_clock_now_ns() < end_ns) {
 		if (rest(20) < 0)
 			return -EINTR;
 	}
@@ -243,9 +245,9 @@ static int create_queue(struct cluster *c, unsigned queue)
 			? usual_request(queue)
 			: json_pack("{s:s, s:s, s:i, s:b, s:[{s:s, s:I}]}",
 				    "op", "ring-create", "name",
-				    name_of(queue).text, "data_bytes", 16 << 20,
-				    "sparse", 1, "queues", "name", "q",
-				    "lease_ns", (json_int_t)PETAL_S(30));
+				    name_of(queue).text, "data_bytes",
+				    RING_BYTES, "sparse", 1, "queues", "name",
+				    "q", "lease_ns", (json_int_t)PETAL_S(30));
 	json_t *answer = NULL;
 	int err = petal_node_request(&c->nodes[0], request, NULL, 0, &answer);
 
