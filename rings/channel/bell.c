@@ -169,8 +169,15 @@ static bool is_urgent(const struct petal_channel *channel)
 	return true;
 }
 
-bool channel_bell_settle(struct channel_bell *bell, uint32_t seen)
+bool channel_bell_settle(const struct petal_channel *channel, uint32_t seen)
 {
+	/*
+	 * A publisher waits for its slowest subscriber, but each one rings. If that ended the wait,
+	 * the publisher would never sleep, and each of their messages would cost a system call.
+	 */
+	bool ends_early = channel->kind != CHANNEL_BROADCAST ||
+			  channel->mode != CHANNEL_WRITER;
+	struct channel_bell *bell = channel->bell;
 	uint32_t state = petal_load(&bell->is_polled, PETAL_RELAXED);
 	uint64_t begin;
 
@@ -179,7 +186,8 @@ bool channel_bell_settle(struct channel_bell *bell, uint32_t seen)
 	petal_cas(&bell->is_polled, &state, FUTEX_ASKED, PETAL_RELAXED);
 	begin = petal_waiter_ticks();
 	while (petal_waiter_ticks() - begin < CHANNEL_SETTLE_TICKS) {
-		if (petal_load(&bell->doorbell.sequence, PETAL_RELAXED) != seen)
+		if (ends_early &&
+		    petal_load(&bell->doorbell.sequence, PETAL_RELAXED) != seen)
 			return true;
 		petal_waiter_pause();
 	}

@@ -709,7 +709,7 @@ void channel_memory_close(struct petal_channel *channel);
 void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 		  bool all);
 /* Makes the ringers execute a fence. Return: whether that was news, so the caller looks again. */
-bool channel_bell_settle(struct channel_bell *bell, uint32_t seen);
+bool channel_bell_settle(const struct petal_channel *channel, uint32_t seen);
 
 static inline bool channel_bell_is_wanted(const struct channel_bell *bell)
 {

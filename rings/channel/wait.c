@@ -38,7 +38,7 @@ static int wait_sleep(struct petal_channel *channel, struct channel_wait *wait)
 	if (channel_is_interrupted(channel))
 		return -EINTR;
 	wait->is_armed = false;
-	if (channel_bell_settle(channel->bell, wait->seen))
+	if (channel_bell_settle(channel, wait->seen))
 		return 0;
 	outcome = petal_doorbell_wait(&channel->bell->doorbell, wait->seen,
 				      wait->until_ns);
