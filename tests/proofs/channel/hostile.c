@@ -40,6 +40,8 @@
 #define TARGETS 4096u
 /* No honest call needs a tenth of these accesses. */
 #define ACCESSES_MAX 2000000u
+/* Beyond that tenth, an access takes virtual time, so that a busy call can reach its timeout. */
+#define ACCESS_NS 20u
 #define WAIT_NS PETAL_MS(20)
 #define LATE_NS PETAL_MS(100)
 /* An open may wait for ten seconds, and its last sleep may be late. */
@@ -221,6 +223,8 @@ static void on_access(const volatile void *word, unsigned bytes, bool is_store,
 
 	EXPECT(++peer.accesses < ACCESSES_MAX,
 	       "a call does not end, place 0x%" PRIxPTR, place);
+	if (peer.accesses > ACCESSES_MAX / 10)
+		machine->now_ns += ACCESS_NS;
 	lie_take_back();
 	if (peer.fd >= 0 && peer.fickle && !is_store)
 		lie_once((uintptr_t)word, bytes, place);
