@@ -154,8 +154,9 @@ static int work(struct petal_actor *actor, void *state,
 	if (petal_sched_after(sched, WORK_NS, WORK, NULL, 0) < 0)
 		return PETAL_ACTOR_LATER;
 	now_ns = petal_clock_now_ns();
+	/* A line has 32 bytes. It crosses no page of a log file, so it is appended in one step. */
 	if (now_ns < ours_until_ns)
-		printf("%u %d %u %" PRIu64 "\n", leaf->number, getpid(),
+		printf("%4u %7d %5u %12" PRIu64 "\n", leaf->number, getpid(),
 		       ++leaf->turns, now_ns / PETAL_MS(1));
 	return 0;
 }

@@ -15,6 +15,8 @@ import time
 
 CHARGES, LEAVES = 4, 2500
 LIMIT_S = 180
+# Linux appends a page at a time. If a line crossed a page, FROM or a kill could split it.
+LINE_BYTES = 32
 
 
 def follow(path, start):
@@ -63,6 +65,7 @@ def judge(path):
     turns = [0] * len(keepers)
     with open(path, encoding="ascii") as log:
         for line in sorted(log, key=lambda line: int(line.split()[3])):
+            assert len(line) == LINE_BYTES, f"a line has another length: {line}"
             leaf, pid, turn, _ = line.split()
             leaf = int(leaf)
             if pid != keepers[leaf][-1]:
