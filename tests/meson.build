@@ -1524,6 +1524,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
       suite: name == 'sizes-budget' ? 'system' : 'long',
+      priority: 300,
       timeout: patience * 300)
   endforeach
 

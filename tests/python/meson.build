@@ -5,6 +5,7 @@ foreach name : ['failures', 'hosts', 'records', 'roles', 'stubs', 'tasks', 'toge
     env: {'PYTHONPATH': python_path, 'PETAL': with_fabric ? petal.full_path() : ''},
     depends: python_module,
     suite: name == 'stubs' ? 'install' : 'system',
+    priority: 120,
     timeout: patience * 120)
 endforeach
 
