@@ -63,7 +63,7 @@ fn main() -> std::io::Result<()> {
     let two = shop.start_ask("counter/a", "add", "2", Some("once"))?;
     assert_eq!(
         (shop.wait(two)?, shop.wait(one)?),
-        (b"3".into(), b"1".into())
+        (b"3".to_vec(), b"1".to_vec())
     );
     let again = shop.start_ask("counter/a", "add", "2", Some("once"))?;
     assert_eq!(shop.wait(again)?, b"3");
