@@ -26,3 +26,8 @@ grep -qx "version = \"$version\"" "$root/rings/bindings/rust/Cargo.toml" ||
 RUSTC_BOOTSTRAP=1 quietly cargo test "${crate[@]}" -- --test-threads 2
 grep '^test result' log
 RUSTC_BOOTSTRAP=1 quietly cargo doc "${crate[@]}"
+
+# PATH may have a newer toolchain, whose linker does not look for the dependencies of a library.
+if [[ -x /usr/bin/cargo && ! $(command -v cargo) -ef /usr/bin/cargo ]]; then
+	PATH=/usr/bin:$PATH LD_LIBRARY_PATH='' quietly cargo build "${crate[@]}" --test channel
+fi

@@ -39,15 +39,20 @@ fn folders_of_pkg_config() -> Result<Vec<PathBuf>, String> {
 /// to the shared libpetalith, so the program must use that one, too.
 fn link_shared(name: &str, folders: &[PathBuf], out: &Path) -> Result<(), String> {
     let file = format!("lib{name}.so");
-    // A build folder has the client in fabric/client.
+    // A build folder has some libraries in sub-folders.
     let library = folders
         .iter()
-        .flat_map(|folder| [folder.join(&file), folder.join("fabric/client").join(&file)])
+        .flat_map(|folder| ["", "fabric", "fabric/client"].map(|sub| folder.join(sub).join(&file)))
         .find(|path| path.is_file())
         .ok_or_else(|| format!("the feature queues needs {file}, which is not in {folders:?}"))?;
     let _ = fs::remove_file(out.join(&file));
-    std::os::unix::fs::symlink(&library, out.join(&file))
-        .map_err(|error| format!("cannot link to {}: {error}", library.display()))?;
+    // Unlike a symbolic link, a linker script keeps the library's $ORIGIN, by which GNU ld finds
+    // its dependencies.
+    fs::write(
+        out.join(&file),
+        format!("INPUT(\"{}\")\n", library.display()),
+    )
+    .map_err(|error| format!("cannot link to {}: {error}", library.display()))?;
     println!("cargo:rustc-link-lib=dylib={name}");
     Ok(())
 }
@@ -62,6 +67,7 @@ fn link() -> Result<(), String> {
     println!("cargo:rustc-link-search=native={}", out.display());
     if env::var_os("CARGO_FEATURE_QUEUES").is_some() {
         link_shared("petalith-client", &folders, &out)?;
+        link_shared("petalith-node", &folders, &out)?;
         return link_shared("petalith", &folders, &out);
     }
     let archive = folders
