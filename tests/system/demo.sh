@@ -131,6 +131,14 @@ kill_leaves_no_process_and_the_next_one_clears_up() {
 	nothing_left "SIGKILL and the next demo"
 }
 
+# Most of these workers never get a record.
+kills_need_no_particular_worker() {
+	local input=$sandbox/few records=4
+	"$here/../stanzas" "$records" >"$input"
+	demo --no-prices --workers 16
+}
+
 end_leaves_nothing
+kills_need_no_particular_worker
 interrupt_leaves_nothing
 kill_leaves_no_process_and_the_next_one_clears_up

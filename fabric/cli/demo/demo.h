@@ -42,6 +42,8 @@
 #define DEMO_RING "demo"
 #define DEMO_QUEUE_IN "stanzas"
 #define DEMO_QUEUE_OUT "results"
+#define DEMO_STOP_FILE \
+	"stop" /* the worker that removes this file stops itself */
 #define DEMO_WORKERS_MAX 32u
 #define DEMO_TRIPS 11u
 #define DEMO_ERROR_BYTES 512u
@@ -116,7 +118,7 @@ struct demo {
 	int keeper_fd; /* what the supervisor process says of its workers */
 	pid_t workers[2 * DEMO_WORKERS_MAX];
 	unsigned worker_count;
-	pid_t victim; /* the worker that was asked to stop; 0: none */
+	char stop_path[PATH_MAX]; /* empty until a worker is asked to stop */
 	unsigned worker_restarts;
 	bool source_done;
 	bool source_failed;
@@ -173,6 +175,8 @@ void demo_dir_close(struct demo *demo);
 
 int demo_petals_open(struct demo *demo);
 int demo_petals_poll(struct demo *demo); /* one that ends is started again */
+/* A killed node stays down until demo_petals_whole() has seen that the ring lacks it. */
+bool demo_petals_is_kill_unseen(const struct demo *demo);
 int demo_petals_whole(struct demo *demo, bool *ret_whole);
 int demo_petals_primary(struct demo *demo, struct cli_petal **ret_petal);
 /* Sets the counts. Waits for a primary. */

@@ -7,8 +7,8 @@
  * the middle of the job, however fast the machine is.
  *
  * The demo kills:
- * - A worker that has a lease. The demo sends SIGUSR1, and the worker stops itself in the middle of
- *   its next message. When the worker is stopped, the demo sends SIGKILL.
+ * - A worker that has a lease. The demo creates DEMO_STOP_FILE, and sends SIGUSR1 to all workers.
+ *   The first one that gets a message stops itself. Then the demo sends it SIGKILL.
  * - A petald that is not the primary.
  * - The primary petald, together with all workers. The source and the clerk continue with the next
  *   primary, because they remember what they have sent and counted. This kill waits until the other
@@ -208,23 +208,40 @@ static bool is_stopped(pid_t pid)
 	return state != NULL && strncmp(state, ") T", 3) == 0;
 }
 
-static void kill_worker(struct demo *demo, uint64_t results)
+/* Any worker may get the next record, so all are asked. */
+static int ask_to_stop(struct demo *demo)
 {
-	pid_t pid;
+	int fd;
 
-	while (demo->victim == 0 && demo->worker_count > 0) {
-		pid = demo->workers[0];
-		demo->workers[0] = demo->workers[--demo->worker_count];
-		if (kill(pid, SIGUSR1) == 0)
-			demo->victim = pid;
+	snprintf(demo->stop_path, sizeof(demo->stop_path),
+		 "%.*s/" DEMO_STOP_FILE, PATH_MAX - 16, demo->dir);
+	fd = open(demo->stop_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return demo_fail(demo, "cannot write into '%s': %s", demo->dir,
+				 strerrordesc_np(errno));
+	close(fd);
+	/* A worker that reports after this looks for the file without a signal. */
+	read_keeper(demo);
+	for (unsigned i = 0; i < demo->worker_count; i++)
+		kill(demo->workers[i], SIGUSR1);
+	return grant(demo, demo->granted + 1);
+}
+
+static int kill_worker(struct demo *demo, uint64_t results)
+{
+	if (demo->stop_path[0] == '\0')
+		return ask_to_stop(demo);
+	for (unsigned i = 0; i < demo->worker_count; i++) {
+		pid_t pid = demo->workers[i];
+
+		if (!is_stopped(pid) || kill(pid, SIGKILL) < 0)
+			continue;
+		demo->workers[i] = demo->workers[--demo->worker_count];
+		note_kill(demo, "worker", "", pid, results);
+		demo->worker_killed = true;
+		break;
 	}
-	pid = demo->victim;
-	if (pid == 0 || !is_stopped(pid))
-		return;
-	if (kill(pid, SIGKILL) < 0)
-		return;
-	note_kill(demo, "worker", "", pid, results);
-	demo->worker_killed = true;
+	return 0;
 }
 
 static int kill_petal(struct demo *demo, uint64_t results)
@@ -265,16 +282,10 @@ static int kill_primary(struct demo *demo, uint64_t results)
 }
 
 /* Levels below mem2 do not promise to survive that. */
-static bool may_kill_primary(struct demo *demo)
+static bool will_kill_primary(const struct demo *demo)
 {
-	bool whole = false;
-
-	if (!demo->petal_killed || demo->primary_killed ||
-	    demo_petals_whole(demo, &whole) < 0)
-		return false;
-	/* At first nobody may have noticed that a petal is gone. */
-	demo->petal_missed |= !whole;
-	return demo->petal_missed && whole;
+	return demo->options.level >= PETAL_LEVEL_MEM2 && demo->worker_killed &&
+	       demo->petal_killed && !demo->primary_killed;
 }
 
 /* After how many results: at a third and at a half of the first half. */
@@ -295,23 +306,28 @@ static void kill_points(const struct demo *demo, uint64_t points[2])
 static int kill_some(struct demo *demo, const struct demo_counts *in,
 		     uint64_t results)
 {
-	uint64_t points[2], rest = demo->input.records - demo->granted;
+	uint64_t points[2], rest;
+	bool whole = false;
 
 	if (!demo->options.kill)
 		return grant(demo, demo->input.records);
 	kill_points(demo, points);
-	if (!demo->worker_killed && results >= points[0])
-		kill_worker(demo, results);
+	if (!demo->worker_killed && results >= points[0] &&
+	    kill_worker(demo, results) < 0)
+		return -1;
 	if (!demo->petal_killed && results >= points[1] &&
 	    kill_petal(demo, results) < 0)
 		return -1;
-	if (demo->options.level >= PETAL_LEVEL_MEM2 && demo->worker_killed &&
-	    may_kill_primary(demo))
+	if ((demo_petals_is_kill_unseen(demo) || will_kill_primary(demo)) &&
+	    demo_petals_whole(demo, &whole) < 0)
+		return -1;
+	if (whole && will_kill_primary(demo))
 		return kill_primary(demo, results);
 	if (demo->worker_killed && demo->petal_killed &&
 	    (demo->primary_killed || demo->options.level < PETAL_LEVEL_MEM2))
 		return grant(demo, demo->input.records);
 	/* Something is kept for after the last kill. */
+	rest = demo->input.records - demo->granted;
 	if (in->done >= demo->granted && rest > 1)
 		return grant(demo, demo->granted + (rest > 2 * DEMO_CREDIT_CHUNK
 							    ? DEMO_CREDIT_CHUNK
@@ -345,6 +361,10 @@ static int stalled(struct demo *demo, uint64_t done, uint64_t *last_done,
 	}
 	if (now_ns - *last_ns < STALL_NS)
 		return 0;
+	if (demo->is_idle && will_kill_primary(demo))
+		return demo_fail(
+			demo,
+			"the killed node did not catch up within a minute");
 	return demo_fail(demo,
 			 "no record has moved on for a minute, after "
 			 "%" PRIu64 " steps",
@@ -481,6 +501,8 @@ void demo_job_close(struct demo *demo)
 {
 	petal_supervisor_close(demo->job_supervisor);
 	demo->job_supervisor = NULL;
+	if (demo->stop_path[0] != '\0')
+		unlink(demo->stop_path);
 	if (demo->credit_fd > 0)
 		close(demo->credit_fd);
 	if (demo->keeper_fd > 0)

@@ -13,8 +13,15 @@
 #define DATA_BYTES (UINT64_C(16) << 20)
 #define LEASE_NS PETAL_S(5)
 
+bool demo_petals_is_kill_unseen(const struct demo *demo)
+{
+	return demo->petal_killed && !demo->petal_missed;
+}
+
 int demo_petals_poll(struct demo *demo)
 {
+	if (demo_petals_is_kill_unseen(demo))
+		return 0;
 	return cli_petals_poll(&demo->petals) < 0
 		       ? demo_fail(demo, "%s", demo->petals.error)
 		       : 0;
@@ -204,6 +211,11 @@ int demo_petals_whole(struct demo *demo, bool *ret_whole)
 		if (state == NULL ||
 		    (strcmp(state, "in") != 0 && strcmp(state, "self") != 0))
 			*ret_whole = false;
+	}
+	/* At first nobody may have noticed that a petal is gone. */
+	if (demo_petals_is_kill_unseen(demo)) {
+		demo->petal_missed = !*ret_whole;
+		*ret_whole = false;
 	}
 	json_decref(answer);
 	return 0;

@@ -185,10 +185,12 @@ static void print_kills(const struct demo *demo)
 	if (demo->primary_killed)
 		printf("  next primary             ready after %.0f ms\n",
 		       (double)demo->failover_ns / 1e6);
-	else if (demo->options.kill)
+	else if (demo->options.kill && demo->options.level < PETAL_LEVEL_MEM2)
 		puts("  primary node             not killed, because the "
 		     "level does not survive that");
-	if (demo->options.kill && demo->kill_count < 2)
+	if (demo->options.kill &&
+	    demo->kill_count <
+		    (demo->options.level < PETAL_LEVEL_MEM2 ? 2u : 3u))
 		puts("  killed (SIGKILL)         too few records to kill in "
 		     "the middle");
 }

@@ -37,6 +37,7 @@
 
 static petal_flag stop;
 static struct petal_u32 freeze;
+static char stop_path[PATH_MAX];
 
 static void end_loops(void)
 {
@@ -210,7 +211,7 @@ static int behave(void *state, const struct petal_message *message,
 
 	stanza_parse(message->bytes, message->length, &result);
 	/* Somebody wants to kill a worker that is in the middle of this. */
-	if (petal_swap(&freeze, 0, PETAL_RELAXED))
+	if (petal_swap(&freeze, 0, PETAL_RELAXED) && unlink(stop_path) == 0)
 		raise(SIGSTOP);
 	result.input_lsn = message->lsn * PUT_MAX + message->index;
 	length = stanza_result_write(&result, bytes);
@@ -243,6 +244,9 @@ int cli_demo_worker(int argc, char **argv)
 	options.queue = place.in;
 	options.level = place.level;
 	options.port_self = place.client;
+	snprintf(stop_path, sizeof(stop_path), "%s/" DEMO_STOP_FILE, argv[1]);
+	/* The demo may have sent its signals already. */
+	petal_store(&freeze, 1, PETAL_RELAXED);
 	/* Tell the demo who we are, by the supervisor's pipe. */
 	dprintf(KEEPER_FD, "worker %d\n", (int)getpid());
 	err = petal_worker_init(&worker, &options);
