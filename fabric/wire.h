@@ -123,7 +123,7 @@ extern "C" {
  * (FI_MR_ENDPOINT), and the wire has an endpoint for each connection.
  *
  * Memory: a wire takes 43 KiB. A connection takes 782 KiB and four file descriptors. With
- * tcp;ofi_rxm, a connection takes 10 MiB and 12 file descriptors.
+ * tcp;ofi_rxm, a connection takes up to 10 MiB and 12 file descriptors.
  *
  * Child processes: the descriptors of libfabric are not close-on-exec. So a child process must
  * close these descriptors (close_range()). Otherwise the child keeps the port and the connections
@@ -137,7 +137,8 @@ extern "C" {
  * Environment: the library changes no variable and no limit of its process. With verbs, it bypasses
  * libfabric's registration cache. With ofi_rxm, all nodes need the same FI_OFI_RXM_BUFFER_SIZE.
  * Petalith's programs set it to 1024, and FI_UNIVERSE_SIZE to 4, unless the user has set them.
- * Before 0.4.0, the library set both, and also FI_MR_CACHE_MONITOR.
+ * Before 0.4.0, the library set both, and also FI_MR_CACHE_MONITOR. verbs;ofi_rxm also needs
+ * FI_OFI_RXM_USE_SRX=1, or libfabric 1.17 can crash if a connection ends during its setup.
  *
  * Threads: the caller must use a wire, with its regions and peers, from one thread only. Different
  * wires are independent. petal_wire_shares_regions() names an exception.

@@ -10,7 +10,7 @@
  * DOC: provider - prepares the process of one of our programs for libfabric
  *
  * Libraries do not use this, because the environment and the limits belong to the program, and MPI
- * or DAOS in the same process would read them. The wire is correct without these settings.
+ * or DAOS in the same process would read them. Only ofi_rxm needs these settings.
  */
 
 /**
@@ -35,6 +35,13 @@ static inline void petal_provider_prepare(const char *provider)
 	 */
 	setenv("FI_OFI_RXM_BUFFER_SIZE", "1024", 0);
 	setenv("FI_UNIVERSE_SIZE", "4", 0);
+	/*
+	 * Without a shared receive queue, verbs;ofi_rxm sends credits when it has connected. If the
+	 * connection ends while they are unread, libfabric 1.17 uses freed memory. The wire posts
+	 * no receive with ofi_rxm, so that queue can be short.
+	 */
+	setenv("FI_OFI_RXM_USE_SRX", "1", 0);
+	setenv("FI_OFI_RXM_MSG_RX_SIZE", "128", 0);
 	if (getrlimit(RLIMIT_MEMLOCK, &limit) == 0) {
 		limit.rlim_cur = limit.rlim_max;
 		setrlimit(RLIMIT_MEMLOCK, &limit);

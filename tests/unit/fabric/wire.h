@@ -8,6 +8,7 @@
  * Two wires over 127.0.0.1, each with memory and the events that it has
  * reported. One thread drives both. The provider is that of PETAL_TEST_PROVIDER
  * in the environment, or what a test defines as WIRE_PROVIDER, or else tcp.
+ * PETAL_TEST_LISTEN gives another address, because verbs cannot use 127.0.0.1.
  */
 
 #include "tests/check.h"
@@ -84,7 +85,10 @@ static inline int open_wire(uint32_t node, const char *listen, const char *key,
 
 static inline void party_open(struct party *party, uint32_t node)
 {
-	assert_ok(open_wire(node, "127.0.0.1:0", "secret", &party->wire));
+	const char *asked = getenv("PETAL_TEST_LISTEN");
+
+	assert_ok(open_wire(node, asked != NULL ? asked : "127.0.0.1:0",
+			    "secret", &party->wire));
 	party->memory = mmap(NULL, MEMORY_BYTES, PROT_READ | PROT_WRITE,
 			     MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	assert_true(party->memory != MAP_FAILED);

@@ -361,6 +361,39 @@ static void drop__of_a_call_under_way_is_down(void **state)
 	connect_parties(f);
 }
 
+/* Takes all events. Returns whether one of them was UP. */
+static bool was_up(struct party *party)
+{
+	struct record *record;
+	bool is_up = false;
+
+	while ((record = take(party, NULL, PETAL_MS(20))) != NULL)
+		is_up |= record->event.type == PETAL_WIRE_UP;
+	return is_up;
+}
+
+/* At some of these steps, a provider has unread messages of its own. prove/rdma runs this, too. */
+static void drop__is_safe_at_each_step_of_a_call(void **state)
+{
+	struct fixture *f = *state;
+	bool is_up = false;
+
+	for (unsigned steps = 1; !is_up; steps++) {
+		assert_true(steps < 64);
+		assert_ok(petal_wire_connect(f->b.wire, 1,
+					     petal_wire_address(f->a.wire)));
+		for (unsigned i = 0; i < steps; i++) {
+			party_poll(i % 2 == 0 ? &f->b : &f->a);
+			/* ofi_rxm looks at its connections every 10 ms. */
+			poll(NULL, 0, 12);
+		}
+		petal_wire_drop(f->a.wire, 2);
+		petal_wire_drop(f->b.wire, 1);
+		is_up = was_up(&f->b);
+		was_up(&f->a);
+	}
+}
+
 /* One event at a time: nothing may depend on room for several. */
 static void poll__of_one_event_at_a_time_reports_all(void **state)
 {
@@ -423,10 +456,12 @@ int main(void)
 		wire_unit_test(
 			drop__and_unregister_stop_a_write_that_has_begun),
 		wire_unit_test(drop__of_a_call_under_way_is_down),
+		wire_unit_test(drop__is_safe_at_each_step_of_a_call),
 		wire_unit_test(poll__of_one_event_at_a_time_reports_all),
 		wire_unit_test(close__of_the_peer_is_down),
 	};
 
 	signals_reset();
+	cmocka_set_test_filter(getenv("PETAL_TEST_ONLY"));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
