@@ -477,6 +477,7 @@ system_tests = {
   'copies': 180,
   'deleted': 120,
   'demo': 600,
+  'demo_failover': 300,
   'doctor': 300,
   'durable': 600,
   'ended': 240,
@@ -580,7 +581,7 @@ system_long = [
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
   'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
   'actors', 'backups', 'clerks', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
-  'timers',
+  'timers', 'demo_failover',
 ]
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',

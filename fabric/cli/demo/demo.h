@@ -131,12 +131,14 @@ struct demo {
 	bool worker_killed;
 	bool petal_killed;
 	bool petal_missed; /* and the others have noticed */
+	unsigned victim;   /* the index of that node */
 	bool primary_killed;
 	uint64_t failover_ns; /* from that kill to the ring's next opening */
 	/* The counts of the two queues: in all, and in the epochs before this one. */
 	struct demo_counts counts[2], before[2];
 	uint64_t epoch;
-	bool is_idle; /* both queues were empty at the last look */
+	bool has_failed_over; /* so the counts lack what was done after the last look */
+	bool is_idle;         /* both queues were empty at the last look */
 	uint64_t redelivered;
 	uint64_t stale;
 	uint64_t result_records;

@@ -4,7 +4,7 @@
  *
  * The source may send only as many records as the demo has allowed. At first these are half of the
  * records. The source may send the last records only after the last kill. So all kills happen in
- * the middle of the job, however fast the machine is.
+ * the middle of the job, however fast the machine is, if there are at least four records.
  *
  * The demo kills:
  * - A worker that has a lease. The demo creates DEMO_STOP_FILE, and sends SIGUSR1 to all workers.
@@ -246,9 +246,18 @@ static int kill_worker(struct demo *demo, uint64_t results)
 
 static int kill_petal(struct demo *demo, uint64_t results)
 {
-	struct cli_petal *petal =
-		&demo->petals.at[1 + demo->options.kill_seed % 2];
+	struct cli_petal *petal = NULL;
+	bool whole = false;
 
+	if (demo_petals_whole(demo, &whole) < 0 ||
+	    demo_petals_primary(demo, &petal) < 0)
+		return -1;
+	if (!whole)
+		return 0;
+	demo->victim = (unsigned)(petal - demo->petals.at + 1 +
+				  (int)(demo->options.kill_seed % 2)) %
+		       DEMO_PETALS;
+	petal = &demo->petals.at[demo->victim];
 	note_kill(demo, "petal", petal->name, petal->pid, results);
 	demo->petal_killed = true;
 	if (petal_supervisor_signal(demo->petals.supervisor, petal->child,
@@ -312,6 +321,8 @@ static int kill_some(struct demo *demo, const struct demo_counts *in,
 	if (!demo->options.kill)
 		return grant(demo, demo->input.records);
 	kill_points(demo, points);
+	if (demo->has_failed_over)
+		points[0] = points[1] = 0;
 	if (!demo->worker_killed && results >= points[0] &&
 	    kill_worker(demo, results) < 0)
 		return -1;
@@ -321,7 +332,9 @@ static int kill_some(struct demo *demo, const struct demo_counts *in,
 	if ((demo_petals_is_kill_unseen(demo) || will_kill_primary(demo)) &&
 	    demo_petals_whole(demo, &whole) < 0)
 		return -1;
-	if (whole && will_kill_primary(demo))
+	/* The next primary would not count the redelivery of the killed worker's message. */
+	if (whole && will_kill_primary(demo) &&
+	    (in->redelivered > 0 || demo->is_idle))
 		return kill_primary(demo, results);
 	if (demo->worker_killed && demo->petal_killed &&
 	    (demo->primary_killed || demo->options.level < PETAL_LEVEL_MEM2))
@@ -362,9 +375,10 @@ static int stalled(struct demo *demo, uint64_t done, uint64_t *last_done,
 	if (now_ns - *last_ns < STALL_NS)
 		return 0;
 	if (demo->is_idle && will_kill_primary(demo))
-		return demo_fail(
-			demo,
-			"the killed node did not catch up within a minute");
+		return now_ns - *last_ns < WHOLE_NS
+			       ? 0
+			       : demo_fail(demo,
+					   "the killed node did not catch up");
 	return demo_fail(demo,
 			 "no record has moved on for a minute, after "
 			 "%" PRIu64 " steps",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <string.h>
+#include <sys/wait.h>
 
 #include "fabric/cli/demo/demo.h"
 #include "shm/clock.h"
@@ -18,8 +19,22 @@ bool demo_petals_is_kill_unseen(const struct demo *demo)
 	return demo->petal_killed && !demo->petal_missed;
 }
 
+static bool has_ended(pid_t pid)
+{
+	siginfo_t info = { 0 };
+
+	return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) <
+		       0 ||
+	       info.si_pid != 0;
+}
+
 int demo_petals_poll(struct demo *demo)
 {
+	/* If a second node has ended, the ring cannot answer before a restart. */
+	for (unsigned i = 0;
+	     i < DEMO_PETALS && demo_petals_is_kill_unseen(demo); i++)
+		demo->petal_missed = i != demo->victim &&
+				     has_ended(demo->petals.at[i].pid);
 	if (demo_petals_is_kill_unseen(demo))
 		return 0;
 	return cli_petals_poll(&demo->petals) < 0
@@ -154,8 +169,10 @@ int demo_petals_look(struct demo *demo)
 
 	if (answer == NULL)
 		return -1;
-	if (number_of(answer, "epoch") != demo->epoch)
+	if (number_of(answer, "epoch") != demo->epoch) {
 		memcpy(demo->before, demo->counts, sizeof(demo->before));
+		demo->has_failed_over = demo->epoch != 0;
+	}
 	demo->epoch = number_of(answer, "epoch");
 	demo->is_idle = true;
 	for (unsigned i = 0; i < 2; i++) {
@@ -209,14 +226,16 @@ int demo_petals_whole(struct demo *demo, bool *ret_whole)
 			json_string_value(json_object_get(member, "state"));
 
 		if (state == NULL ||
-		    (strcmp(state, "in") != 0 && strcmp(state, "self") != 0))
+		    (strcmp(state, "in") != 0 && strcmp(state, "self") != 0)) {
 			*ret_whole = false;
+			demo->petal_missed |= demo->petal_killed &&
+					      number_of(member, "node") ==
+						      demo->victim + 1;
+		}
 	}
 	/* At first nobody may have noticed that a petal is gone. */
-	if (demo_petals_is_kill_unseen(demo)) {
-		demo->petal_missed = !*ret_whole;
+	if (demo_petals_is_kill_unseen(demo))
 		*ret_whole = false;
-	}
 	json_decref(answer);
 	return 0;
 }
