@@ -139,6 +139,7 @@ extern "C" {
  * Petalith's programs set it to 1024, and FI_UNIVERSE_SIZE to 4, unless the user has set them.
  * Before 0.4.0, the library set both, and also FI_MR_CACHE_MONITOR. verbs;ofi_rxm also needs
  * FI_OFI_RXM_USE_SRX=1, or libfabric 1.17 can crash if a connection ends during its setup.
+ * Set FI_OFI_RXM_MSG_RX_SIZE=128 with it, as Petalith's programs do.
  *
  * Threads: the caller must use a wire, with its regions and peers, from one thread only. Different
  * wires are independent. petal_wire_shares_regions() names an exception.

@@ -14,8 +14,6 @@
 
 /* Several nodes may share a disk, and a new one has no reserve to begin with. */
 #define LEFT_BYTES (UINT64_C(16) << 20)
-/* For the directory, and for the file system's own records. */
-#define SLACK_BYTES (UINT64_C(64) << 10)
 #define GRAIN_BYTES UINT64_C(4096)
 /* A writer has created its files by then. */
 #define LOAN_NS PETAL_S(3)
@@ -39,6 +37,18 @@ static uint64_t held_bytes(int fd)
 					  (uint64_t)file.st_blocks * 512);
 }
 
+/* Adds up to @more bytes to the file, and returns how many. Called under the lock. */
+static uint64_t grow(int fd, uint64_t more)
+{
+	uint64_t held = held_bytes(fd);
+
+	more = MIN(more, PETAL_RESERVE_BYTES - MIN(held, PETAL_RESERVE_BYTES));
+	more -= more % GRAIN_BYTES;
+	if (more == 0 || fallocate(fd, 0, 0, (off_t)(held + more)) < 0)
+		return 0;
+	return more;
+}
+
 /* Returns whether there is nothing left to do. Called under the lock. */
 static bool refill(struct petal_reserve *r, bool takes_loans)
 {
@@ -47,13 +57,9 @@ static bool refill(struct petal_reserve *r, bool takes_loans)
 
 	if (takes_loans)
 		more = MAX(more, MIN(room, r->lent_bytes));
-	more = MIN(more, PETAL_RESERVE_BYTES - MIN(held, PETAL_RESERVE_BYTES));
-	more -= more % GRAIN_BYTES;
-	if (more > 0 && fallocate(r->fd, 0, 0, (off_t)(held + more)) == 0) {
-		r->lent_bytes -= MIN(more, r->lent_bytes);
-		held += more;
-	}
-	return held + GRAIN_BYTES > PETAL_RESERVE_BYTES;
+	more = grow(r->fd, more);
+	r->lent_bytes -= MIN(more, r->lent_bytes);
+	return held + more + GRAIN_BYTES > PETAL_RESERVE_BYTES;
 }
 
 static void *thread_main(void *arg)
@@ -113,7 +119,7 @@ void petal_reserve_lend(struct petal_reserve *r, uint64_t bytes,
 
 	if (r == NULL || !r->is_open)
 		return;
-	bytes = roundup(bytes + SLACK_BYTES, GRAIN_BYTES);
+	bytes = roundup(bytes + PETAL_RESERVE_SLACK_BYTES, GRAIN_BYTES);
 	pthread_mutex_lock(&r->lock);
 	r->asked_ns = petal_clock_now_ns();
 	held = r->is_closing ? 0 : held_bytes(r->fd);
@@ -125,6 +131,30 @@ void petal_reserve_lend(struct petal_reserve *r, uint64_t bytes,
 		r->lent_bytes += bytes;
 		pthread_cond_signal(&r->changed);
 	}
+	pthread_mutex_unlock(&r->lock);
+}
+
+uint64_t petal_reserve_room(struct petal_reserve *r)
+{
+	uint64_t room;
+
+	if (r == NULL || !r->is_open)
+		return UINT64_MAX;
+	pthread_mutex_lock(&r->lock);
+	room = r->is_closing ? UINT64_MAX : free_bytes(r->fd);
+	pthread_mutex_unlock(&r->lock);
+	return room;
+}
+
+void petal_reserve_reclaim(struct petal_reserve *r, uint64_t room_before)
+{
+	uint64_t room = petal_reserve_room(r);
+
+	if (room == UINT64_MAX || room <= room_before)
+		return;
+	pthread_mutex_lock(&r->lock);
+	if (!r->is_closing)
+		grow(r->fd, room - room_before);
 	pthread_mutex_unlock(&r->lock);
 }
 

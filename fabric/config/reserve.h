@@ -15,7 +15,7 @@
  * thread takes that space back as soon as it is free again.
  *
  * Always true: the file takes no space that a writer has asked for in the last seconds. Beyond
- * what it has lent, it grows only while the disk keeps 16 MiB free.
+ * what it has lent or reclaims, it grows only while the disk keeps 16 MiB free.
  *
  * Threads: any. Failure: a reserve that is short or missing changes nothing else.
  *
@@ -25,6 +25,8 @@
 
 #define PETAL_RESERVE_FILE "reserve"
 #define PETAL_RESERVE_BYTES (UINT64_C(12) << 20)
+/* Added to each loan, for the file system's own records and the small files of other writers. */
+#define PETAL_RESERVE_SLACK_BYTES (UINT64_C(256) << 10)
 
 /* All zero: closed. The other functions then do nothing, as they do for NULL. */
 struct petal_reserve {
@@ -46,6 +48,17 @@ void petal_reserve_keep(struct petal_reserve *reserve);
 /* Frees the part of @bytes that the disk lacks. @has_failed: all, because a quota may not show. */
 void petal_reserve_lend(struct petal_reserve *reserve, uint64_t bytes,
 			bool has_failed);
+
+/* Returns the free bytes of the disk, or UINT64_MAX if they are unknown. */
+__attribute__((visibility("hidden"))) uint64_t
+petal_reserve_room(struct petal_reserve *reserve);
+
+/*
+ * Takes the space that has become free since petal_reserve_room() returned @room_before. This is
+ * for deleting the files of a killed process, whose loans are forgotten.
+ */
+__attribute__((visibility("hidden"))) void
+petal_reserve_reclaim(struct petal_reserve *reserve, uint64_t room_before);
 
 /* Takes back what it can. Call it after the writers have closed their files. */
 void petal_reserve_close(struct petal_reserve *reserve);

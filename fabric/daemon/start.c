@@ -61,10 +61,14 @@
 #define FILES_MAX 65536
 #define PROGRAMS_LEAST 192u
 #define DIR_BYTES_MAX 900
-#define START_BYTES (256u << 10) /* for the small files of a start */
+#define START_BYTES (64u << 10) /* for the small files of a start */
 #define RENEW                                                               \
 	"if the other nodes run, rename the directory above it, and start " \
 	"petald again; they send this node everything"
+
+static_assert(sizeof(struct daemon_note) + START_BYTES <=
+		      PETAL_RESERVE_SLACK_BYTES,
+	      "these files fit while the registry allocates its segments");
 
 /*
  * A hash of the host's boot and the cluster. A container has the boot of its

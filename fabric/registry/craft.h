@@ -21,7 +21,8 @@
  *                          noted there.
  *    failed appends        Yes, another correction. 0.22 repeats a failed write
  *                          for ever, and reports nothing. craft_write_failed()
- *                          finds it.
+ *                          finds it, and registry_raft_check_room() finds a
+ *                          write that waits for a new segment.
  *    send_watched()        Yes, another correction: see craft_survives_errors().
  *    close_once()          No. 0.22 reports its end only once.
  *    is_for_nobody()       No. 0.22 answers only while it has a leader, so the
@@ -136,6 +137,18 @@ static inline void craft_room_init(struct raft *raft)
 	raft_set_capacity_threshold(raft, ROOM_KIB);
 #else
 	(void)raft;
+#endif
+}
+
+/**
+ * craft_start_segments() - how many segments C-Raft allocates before any write
+ */
+static inline unsigned craft_start_segments(void)
+{
+#ifdef CRAFT_MINDS_ROOM
+	return 2;
+#else
+	return 0;
 #endif
 }
 

@@ -174,6 +174,7 @@ struct petal_registry {
 	bool is_cutting;       /* that file may announce a cut */
 	/* See lend_segments() in raft.c. */
 	struct petal_reserve *reserve;
+	uint64_t room_before_load;
 	unsigned segments_due;
 	uint64_t segment_bytes;
 	/* C-Raft's function that closes. It may call back more than once. */
@@ -405,6 +406,10 @@ void registry_linger_end(struct petal_registry *registry);
 
 /* Tells C-Raft of the messages that were not sent. Never call it from within C-Raft's steps. */
 void registry_raft_tell_failed_sends(struct petal_registry *registry);
+
+/* Stops the registry if a write waits for disk space, which C-Raft 0.22 does not report. */
+__attribute__((visibility("hidden"))) void
+registry_raft_check_room(struct petal_registry *registry);
 
 /* Stops the registry if a write has ended with this error of C-Raft. */
 void registry_raft_note_disk(struct petal_registry *registry, int raft_err);

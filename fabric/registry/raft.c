@@ -45,6 +45,8 @@
 #endif
 #define SEGMENT_BYTES REGISTRY_SEGMENT_BYTES
 #define FIRST_SEGMENTS 3u /* one for the writes, and two that wait */
+/* For C-Raft's probe of the file system, the vote, and the first entry of a new log. */
+#define SMALL_FILES_BYTES (64u << 10)
 /* When a leader sends a snapshot again. It has a few MiB at most. */
 #define SNAPSHOT_AGAIN_MS 5000
 /* The disk hangs if no write to the log has ended for so long. */
@@ -269,6 +271,17 @@ static void lend_segments(struct petal_registry *registry,
 	registry->segments_due = 0;
 }
 
+/* C-Raft has loaded its log, which frees the open segments that a killed process has left. */
+static void lend_start_segments(struct petal_registry *registry)
+{
+	unsigned count = craft_start_segments();
+
+	petal_reserve_reclaim(registry->reserve, registry->room_before_load);
+	petal_reserve_lend(registry->reserve, (uint64_t)count * SEGMENT_BYTES,
+			   false);
+	registry->segments_due = FIRST_SEGMENTS - count;
+}
+
 /*
  * Is called instead of C-Raft's own function. A leader that cannot write to its
  * disk would stay leader, and its requests would never end. So each write is
@@ -446,6 +459,19 @@ static bool should_abstain(const struct petal_registry *registry,
 	       message->type == RAFT_REQUEST_VOTE;
 }
 
+static bool write_hangs(const struct petal_registry *registry)
+{
+	return registry->appends > 0 &&
+	       uv_now(&registry->loop) - registry->appended_ms >= HANG_MS;
+}
+
+void registry_raft_check_room(struct petal_registry *registry)
+{
+	if (craft_keeps_to_raft() && write_hangs(registry) &&
+	    petal_reserve_room(registry->reserve) < SEGMENT_BYTES)
+		registry_raft_note_disk(registry, RAFT_NOSPACE);
+}
+
 /*
  * Whether this member leads or wants to, although its disk hangs. It could
  * commit nothing, and its heartbeats would prevent an election. So it is silent.
@@ -455,8 +481,7 @@ static bool leads_without_disk(const struct petal_registry *registry,
 {
 	return (message->type == RAFT_APPEND_ENTRIES ||
 		message->type == RAFT_REQUEST_VOTE) &&
-	       registry->appends > 0 &&
-	       uv_now(&registry->loop) - registry->appended_ms >= HANG_MS;
+	       write_hangs(registry);
 }
 
 /* The term of a message that only leaders send; otherwise 0. */
@@ -644,6 +669,7 @@ static int start_watched(struct raft_io *io, unsigned msecs,
 	struct petal_registry *registry = registry_of(io);
 
 	registry->recv = recv;
+	lend_start_segments(registry);
 	craft_write_begin(io);
 	return registry_ticks_start(registry, msecs, tick, recv_watched);
 }
@@ -869,9 +895,7 @@ int registry_raft_begin(struct petal_registry *registry,
 {
 	int found, err;
 
-	registry->segments_due = FIRST_SEGMENTS;
-	petal_reserve_lend(registry->reserve,
-			   (uint64_t)FIRST_SEGMENTS * SEGMENT_BYTES, false);
+	petal_reserve_lend(registry->reserve, SMALL_FILES_BYTES, false);
 	found = registry_store_check(registry, options);
 	if (found < 0)
 		return found;
@@ -901,6 +925,7 @@ int registry_raft_run(struct petal_registry *registry,
 
 	raft_tune(registry, options);
 	watch_vote(registry);
+	registry->room_before_load = petal_reserve_room(registry->reserve);
 	err = raft_start(&registry->raft);
 	if (err != 0)
 		return raft_err_translate(registry, err);

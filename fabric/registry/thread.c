@@ -263,6 +263,8 @@ static void watch(uv_prepare_t *prepare)
 	registry_raft_tell_failed_sends(registry);
 	if (registry->raft_open)
 		registry_ticks_look(registry);
+	if (registry->raft_open && !registry->raft_closing)
+		registry_raft_check_room(registry);
 	registry_lock(registry);
 	if (registry->raft_open && !registry->raft_closing &&
 	    (raft_state(&registry->raft) == RAFT_UNAVAILABLE ||

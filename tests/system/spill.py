@@ -615,6 +615,17 @@ def no_room():
         for _ in range(count):
             nodes.store(f"n{os.urandom(8).hex()}", {})
 
+    def segments():
+        return [path.stat().st_size for path in pathlib.Path("c/3/registry/log").glob("open-*")]
+
+    def kept_bytes():
+        return os.path.getsize("c/3/reserve") + sum(segments())
+
+    def allocate_segments():
+        """Until the last step, the neighbour does not compete with a write for its space."""
+        change_registry(1)
+        until("the log has its segments", lambda: segments() == [2 << 20] * 3)
+
     def room_of_node_3():
         return next(member["packs"]["free_bytes"] for member in led("tight")["members"]
                     if member["node"] == 3)
@@ -632,10 +643,21 @@ def no_room():
         fill_up(3)
         nodes.start(3)
         until("the ring is whole", nodes.is_whole)
+        allocate_segments()
+    # Alone, the node never writes to its log. Such starts leave the neighbour little to take.
     nodes.kill(1)
-    nodes.start(1)
     nodes.kill(2)
-    change_registry(1)
+    for _ in range(3):
+        nodes.kill(3)
+        fill_up(3)
+        nodes.start(3)
+        fill_up(3)
+        assert kept_bytes() >= 9 << 20, kept_bytes()
+    nodes.start(1)
+    nodes.start(2)
+    until("the ring is whole", nodes.is_whole)
+    nodes.kill(2)
+    allocate_segments()
     fill_up(3)
     change_registry(270)  # a snapshot, and a new segment
     same(nodes.ask(3, op="status")["registry"]["failed"], 0)
@@ -655,8 +677,9 @@ def no_room():
         while nodes.ask(3, op="status")["registry"]["failed"] == 0:
             os.truncate("c/3/reserve", 0)
             with filling(3):
+                # C-Raft 0.22 goes on without a snapshot until its segments are full.
                 for _ in range(130):
-                    nodes.ask(1, op="store-swap", key="k", version=2**40, value={})
+                    nodes.ask(1, op="store-swap", key="k", version=2**40, value={"v": "x" * 3000})
         assert "goes on when the disk" in shown(3, "status")
         os.unlink("c/3/neighbour")
         until("the registry goes on", lambda: nodes.ask(3, op="status")["registry"]["failed"] == 0)
