@@ -378,6 +378,7 @@ replica_dep = declare_dependency(
   dependencies: jansson_dep)
 
 petald_sources = files(
+  'config/reserve.c', # the library does not export all of it
   'daemon/access.c',
   'daemon/child.c',
   'daemon/death.c',

@@ -283,6 +283,7 @@ unit_trio = [
 
 # The world of one node: unit/fabric/lone.h.
 lone_sources = files(
+  '../fabric/config/reserve.c',
   '../fabric/daemon/files.c',
   '../fabric/daemon/say.c',
   '../fabric/daemon/trail.c',

@@ -14,6 +14,8 @@
 
 /* Several nodes may share a disk, and a new one has no reserve to begin with. */
 #define LEFT_BYTES (UINT64_C(16) << 20)
+/* For the directory, and for the file system's own records. */
+#define SLACK_BYTES (UINT64_C(64) << 10)
 #define GRAIN_BYTES UINT64_C(4096)
 /* A writer has created its files by then. */
 #define LOAN_NS PETAL_S(3)
@@ -25,6 +27,15 @@ static uint64_t free_bytes(int fd)
 	return fstatvfs(fd, &disk) < 0 || disk.f_blocks == 0
 		       ? UINT64_MAX
 		       : (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+/* Includes the blocks that ext4 keeps for root, because freed blocks go there first. */
+static uint64_t unused_bytes(int fd)
+{
+	struct statvfs disk;
+
+	return fstatvfs(fd, &disk) < 0 ? 0
+				       : (uint64_t)disk.f_bfree * disk.f_frsize;
 }
 
 /* A copy of the directory may have made a hole of the file. */
@@ -56,7 +67,7 @@ static bool refill(struct petal_reserve *r, bool takes_loans)
 	uint64_t more = room > LEFT_BYTES ? room - LEFT_BYTES : 0;
 
 	if (takes_loans)
-		more = MAX(more, MIN(room, r->lent_bytes));
+		more = MAX(more, MIN(unused_bytes(r->fd), r->lent_bytes));
 	more = grow(r->fd, more);
 	r->lent_bytes -= MIN(more, r->lent_bytes);
 	return held + more + GRAIN_BYTES > PETAL_RESERVE_BYTES;
@@ -112,16 +123,20 @@ void petal_reserve_keep(struct petal_reserve *r)
 		pthread_setname_np(r->thread, "petal-reserve");
 }
 
-void petal_reserve_lend(struct petal_reserve *r, uint64_t bytes,
-			bool has_failed)
+struct petal_reserve_loan petal_reserve_lend(struct petal_reserve *r,
+					     uint64_t bytes, bool has_failed)
 {
+	struct petal_reserve_loan loan = { 0 };
 	uint64_t held, room;
 
 	if (r == NULL || !r->is_open)
-		return;
-	bytes = roundup(bytes + PETAL_RESERVE_SLACK_BYTES, GRAIN_BYTES);
+		return loan;
+	bytes = roundup(bytes + SLACK_BYTES, GRAIN_BYTES);
 	pthread_mutex_lock(&r->lock);
 	r->asked_ns = petal_clock_now_ns();
+	r->asked_bytes += bytes;
+	loan.asked_bytes = r->asked_bytes;
+	loan.unused_bytes = r->is_closing ? 0 : unused_bytes(r->fd);
 	held = r->is_closing ? 0 : held_bytes(r->fd);
 	room = has_failed || held == 0 ? 0 : free_bytes(r->fd);
 	bytes = MIN(bytes - MIN(bytes, room), held);
@@ -132,29 +147,22 @@ void petal_reserve_lend(struct petal_reserve *r, uint64_t bytes,
 		pthread_cond_signal(&r->changed);
 	}
 	pthread_mutex_unlock(&r->lock);
+	return loan;
 }
 
-uint64_t petal_reserve_room(struct petal_reserve *r)
+void petal_reserve_settle(struct petal_reserve *r,
+			  struct petal_reserve_loan loan)
 {
-	uint64_t room;
+	uint64_t unused, spared, more = 0;
 
 	if (r == NULL || !r->is_open)
-		return UINT64_MAX;
-	pthread_mutex_lock(&r->lock);
-	room = r->is_closing ? UINT64_MAX : free_bytes(r->fd);
-	pthread_mutex_unlock(&r->lock);
-	return room;
-}
-
-void petal_reserve_reclaim(struct petal_reserve *r, uint64_t room_before)
-{
-	uint64_t room = petal_reserve_room(r);
-
-	if (room == UINT64_MAX || room <= room_before)
 		return;
 	pthread_mutex_lock(&r->lock);
-	if (!r->is_closing)
-		grow(r->fd, room - room_before);
+	unused = r->is_closing ? 0 : unused_bytes(r->fd);
+	spared = loan.unused_bytes + (r->asked_bytes - loan.asked_bytes);
+	if (unused > spared)
+		more = grow(r->fd, unused - spared);
+	r->lent_bytes -= MIN(more, r->lent_bytes);
 	pthread_mutex_unlock(&r->lock);
 }
 

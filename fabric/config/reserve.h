@@ -14,8 +14,8 @@
  * empty file holds their space. It shrinks just before a file is created that would not fit, and a
  * thread takes that space back as soon as it is free again.
  *
- * Always true: the file takes no space that a writer has asked for in the last seconds. Beyond
- * what it has lent or reclaims, it grows only while the disk keeps 16 MiB free.
+ * Always true: the file takes no space that a writer has asked for in the last seconds and not
+ * settled. Beyond the writers' own space, it grows only while the disk keeps 16 MiB free.
  *
  * Threads: any. Failure: a reserve that is short or missing changes nothing else.
  *
@@ -25,8 +25,8 @@
 
 #define PETAL_RESERVE_FILE "reserve"
 #define PETAL_RESERVE_BYTES (UINT64_C(12) << 20)
-/* Added to each loan, for the file system's own records and the small files of other writers. */
-#define PETAL_RESERVE_SLACK_BYTES (UINT64_C(256) << 10)
+/* The small files that a node creates at its start. */
+#define PETAL_RESERVE_START_BYTES (256u << 10)
 
 /* All zero: closed. The other functions then do nothing, as they do for NULL. */
 struct petal_reserve {
@@ -36,7 +36,13 @@ struct petal_reserve {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
 	uint64_t lent_bytes;
-	uint64_t asked_ns; /* the last call of petal_reserve_lend() */
+	uint64_t asked_ns;    /* the last call of petal_reserve_lend() */
+	uint64_t asked_bytes; /* the sum of all such calls */
+};
+
+struct petal_reserve_loan {
+	uint64_t unused_bytes; /* of the disk, before the loan */
+	uint64_t asked_bytes;  /* of the reserve, after the loan */
 };
 
 /* Opens or creates the file in @dir. */
@@ -46,19 +52,16 @@ void petal_reserve_open(struct petal_reserve *reserve, const char *dir);
 void petal_reserve_keep(struct petal_reserve *reserve);
 
 /* Frees the part of @bytes that the disk lacks. @has_failed: all, because a quota may not show. */
-void petal_reserve_lend(struct petal_reserve *reserve, uint64_t bytes,
-			bool has_failed);
-
-/* Returns the free bytes of the disk, or UINT64_MAX if they are unknown. */
-__attribute__((visibility("hidden"))) uint64_t
-petal_reserve_room(struct petal_reserve *reserve);
+struct petal_reserve_loan petal_reserve_lend(struct petal_reserve *reserve,
+					     uint64_t bytes, bool has_failed);
 
 /*
- * Takes the space that has become free since petal_reserve_room() returned @room_before. This is
- * for deleting the files of a killed process, whose loans are forgotten.
+ * The writer is done. Takes at once what it has left unused or has freed, but nothing that others
+ * have asked for meanwhile. A loan that is never settled goes back after a few seconds.
  */
 __attribute__((visibility("hidden"))) void
-petal_reserve_reclaim(struct petal_reserve *reserve, uint64_t room_before);
+petal_reserve_settle(struct petal_reserve *reserve,
+		     struct petal_reserve_loan loan);
 
 /* Takes back what it can. Call it after the writers have closed their files. */
 void petal_reserve_close(struct petal_reserve *reserve);

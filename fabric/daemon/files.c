@@ -68,12 +68,16 @@ static int write_file(const struct replica *node, const char *name,
 static int replace_file(struct replica *node, const char *name,
 			const void *bytes, size_t length)
 {
+	struct petal_reserve *reserve = &daemon_of(node)->reserve;
+	struct petal_reserve_loan loan;
 	int err = write_file(node, name, bytes, length);
 
 	if (err != -ENOSPC && err != -EDQUOT)
 		return err;
-	petal_reserve_lend(&daemon_of(node)->reserve, length, true);
-	return write_file(node, name, bytes, length);
+	loan = petal_reserve_lend(reserve, length, true);
+	err = write_file(node, name, bytes, length);
+	petal_reserve_settle(reserve, loan);
+	return err;
 }
 
 bool daemon_files_are_overwritten(const struct replica *node)

@@ -61,14 +61,9 @@
 #define FILES_MAX 65536
 #define PROGRAMS_LEAST 192u
 #define DIR_BYTES_MAX 900
-#define START_BYTES (64u << 10) /* for the small files of a start */
 #define RENEW                                                               \
 	"if the other nodes run, rename the directory above it, and start " \
 	"petald again; they send this node everything"
-
-static_assert(sizeof(struct daemon_note) + START_BYTES <=
-		      PETAL_RESERVE_SLACK_BYTES,
-	      "these files fit while the registry allocates its segments");
 
 /*
  * A hash of the host's boot and the cluster. A container has the boot of its
@@ -335,7 +330,8 @@ static int open_parts(struct daemon *d, bool merges)
 	if (err == 0) {
 		/* Sockets need no blocks, but a full disk may refuse their names. */
 		petal_reserve_open(&d->reserve, d->node.config.dir);
-		petal_reserve_lend(&d->reserve, START_BYTES, false);
+		petal_reserve_lend(&d->reserve, PETAL_RESERVE_START_BYTES,
+				   false);
 	}
 	if (err == 0)
 		err = daemon_witness_open(&d->node);

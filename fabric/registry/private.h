@@ -50,6 +50,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/statvfs.h>
 
 #include <raft.h>
 #include <uv.h>
@@ -174,7 +175,8 @@ struct petal_registry {
 	bool is_cutting;       /* that file may announce a cut */
 	/* See lend_segments() in raft.c. */
 	struct petal_reserve *reserve;
-	uint64_t room_before_load;
+	struct petal_reserve_loan load_loan;
+	uint64_t start_bytes; /* for other files, in the first write's loan */
 	unsigned segments_due;
 	uint64_t segment_bytes;
 	/* C-Raft's function that closes. It may call back more than once. */
@@ -290,14 +292,21 @@ static inline void registry_unlock(struct petal_registry *registry)
 	pthread_mutex_unlock(&registry->lock);
 }
 
-/* C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. */
-static inline void registry_note_barrier(struct petal_registry *registry,
-					 uint64_t bytes)
+static inline bool registry_disk_is_full(const struct petal_registry *registry)
 {
-	petal_reserve_lend(registry->reserve, bytes + REGISTRY_SEGMENT_BYTES,
-			   false);
+	struct statvfs disk;
+
+	return fstatvfs(registry->dir_fd, &disk) == 0 &&
+	       disk.f_bavail * disk.f_frsize < REGISTRY_SEGMENT_BYTES;
+}
+
+/* C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. */
+static inline struct petal_reserve_loan
+registry_note_barrier(struct petal_registry *registry, uint64_t bytes)
+{
 	registry->segments_due += registry->segments_due == 0;
 	registry->segment_bytes = 0;
+	return petal_reserve_lend(registry->reserve, bytes, false);
 }
 
 /* In store.c. The members of @options are sorted by their ids. */

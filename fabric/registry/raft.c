@@ -253,6 +253,13 @@ static void tell_failed_appends(struct petal_registry *registry)
 	}
 }
 
+static void lend(struct petal_registry *registry, uint64_t segments)
+{
+	petal_reserve_lend(registry->reserve,
+			   segments * SEGMENT_BYTES + registry->start_bytes,
+			   false);
+}
+
 /*
  * C-Raft allocates segments at its first write, at the first one after a snapshot or a truncation,
  * and when a segment is full. Only these writes borrow space, because others might take it.
@@ -266,8 +273,8 @@ static void lend_segments(struct petal_registry *registry,
 		registry->segment_bytes += entries[i].buf.len + 64;
 	count += count == 0 && registry->segment_bytes > SEGMENT_BYTES;
 	if (count > 0)
-		petal_reserve_lend(registry->reserve,
-				   (uint64_t)count * SEGMENT_BYTES, false);
+		lend(registry, count);
+	registry->start_bytes = 0;
 	registry->segments_due = 0;
 }
 
@@ -276,9 +283,9 @@ static void lend_start_segments(struct petal_registry *registry)
 {
 	unsigned count = craft_start_segments();
 
-	petal_reserve_reclaim(registry->reserve, registry->room_before_load);
-	petal_reserve_lend(registry->reserve, (uint64_t)count * SEGMENT_BYTES,
-			   false);
+	petal_reserve_settle(registry->reserve, registry->load_loan);
+	registry->start_bytes = PETAL_RESERVE_START_BYTES;
+	lend(registry, count);
 	registry->segments_due = FIRST_SEGMENTS - count;
 }
 
@@ -468,7 +475,7 @@ static bool write_hangs(const struct petal_registry *registry)
 void registry_raft_check_room(struct petal_registry *registry)
 {
 	if (craft_keeps_to_raft() && write_hangs(registry) &&
-	    petal_reserve_room(registry->reserve) < SEGMENT_BYTES)
+	    registry_disk_is_full(registry))
 		registry_raft_note_disk(registry, RAFT_NOSPACE);
 }
 
@@ -895,7 +902,8 @@ int registry_raft_begin(struct petal_registry *registry,
 {
 	int found, err;
 
-	petal_reserve_lend(registry->reserve, SMALL_FILES_BYTES, false);
+	registry->load_loan =
+		petal_reserve_lend(registry->reserve, SMALL_FILES_BYTES, false);
 	found = registry_store_check(registry, options);
 	if (found < 0)
 		return found;
@@ -925,7 +933,6 @@ int registry_raft_run(struct petal_registry *registry,
 
 	raft_tune(registry, options);
 	watch_vote(registry);
-	registry->room_before_load = petal_reserve_room(registry->reserve);
 	err = raft_start(&registry->raft);
 	if (err != 0)
 		return raft_err_translate(registry, err);

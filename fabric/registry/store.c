@@ -118,11 +118,13 @@ int registry_store_generation(const struct petal_registry *registry,
 static int file_write(const struct petal_registry *registry, const char *name,
 		      const void *text, int length)
 {
+	struct petal_reserve_loan loan;
 	int err;
 
-	petal_reserve_lend(registry->reserve, (uint64_t)length, false);
+	loan = petal_reserve_lend(registry->reserve, (uint64_t)length, false);
 	err = petal_file_replace_at(registry->dir_fd, name, NULL, text,
 				    (size_t)length);
+	petal_reserve_settle(registry->reserve, loan);
 	if (err == -EFBIG || err == -EDQUOT)
 		return -ENOSPC;
 	return err == -EIO ? -PETAL_EDISK : err;

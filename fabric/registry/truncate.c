@@ -29,7 +29,6 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/statvfs.h>
 
 #include "fabric/registry/craft.h"
 #include "fabric/registry/segment.h"
@@ -40,6 +39,7 @@ struct registry_snapshot {
 	struct raft_io_snapshot_put *theirs;
 	raft_io_snapshot_put_cb cb;
 	struct petal_registry *registry;
+	struct petal_reserve_loan loan;
 	raft_index index;
 	unsigned cuts; /* a leader's snapshot: its number among the cuts; otherwise 0 */
 };
@@ -114,10 +114,8 @@ static int truncate_watched(struct raft_io *io, raft_index index)
 int registry_truncate_check(struct petal_registry *registry, raft_index first)
 {
 	char name[REGISTRY_LOG_BYTES];
-	struct statvfs disk;
 	/* C-Raft does not tell the cause, and the check may free space. */
-	bool is_full = fstatvfs(registry->dir_fd, &disk) == 0 &&
-		       disk.f_bavail * disk.f_frsize < REGISTRY_SEGMENT_BYTES;
+	bool is_full = registry_disk_is_full(registry);
 
 	if (registry->failed_appends != NULL)
 		return RAFT_CANCELED;
@@ -139,6 +137,7 @@ static void snapshot_cb(struct raft_io_snapshot_put *ours, int status)
 	struct registry_snapshot *snapshot = ours->data;
 
 	snapshot->registry->snapshots_writing--;
+	petal_reserve_settle(snapshot->registry->reserve, snapshot->loan);
 	if (snapshot->cuts != 0 && status == 0)
 		registry_truncate_stored(snapshot->registry, snapshot->cuts,
 					 snapshot->index);
@@ -165,7 +164,7 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	snapshot->cb = cb;
 	snapshot->registry = registry;
 	registry->snapshots_writing++;
-	registry_note_barrier(registry, content->bufs[0].len);
+	snapshot->loan = registry_note_barrier(registry, content->bufs[0].len);
 	if (trailing == 0) {
 		err = announce_cut(registry, content->index, true);
 		snapshot->cuts = registry->cuts;

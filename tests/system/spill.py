@@ -616,7 +616,11 @@ def no_room():
             nodes.store(f"n{os.urandom(8).hex()}", {})
 
     def segments():
-        return [path.stat().st_size for path in pathlib.Path("c/3/registry/log").glob("open-*")]
+        sizes = []
+        for path in pathlib.Path("c/3/registry/log").glob("open-*"):
+            with contextlib.suppress(FileNotFoundError):  # a closed segment gets another name
+                sizes.append(path.stat().st_size)
+        return sizes
 
     def kept_bytes():
         return os.path.getsize("c/3/reserve") + sum(segments())
