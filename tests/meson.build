@@ -201,6 +201,7 @@ unit_fabric = {
     'registry_lost': 180,
     'registry_match': 30,
     'registry_outage': 180,
+    'registry_reserve': 60,
     'registry_truncate': 30,
     'restore': 60,
     'resume': 60,
@@ -1079,6 +1080,7 @@ if with_tests and with_petald
     'registry_outage':
       craft_args + ['-DSNAPSHOT_THRESHOLD=20', '-DSNAPSHOT_TRAILING=5'],
     'registry_crash': craft_args,
+    'registry_reserve': craft_args,
     'registry_truncate': craft_args,
   }
   test('network',

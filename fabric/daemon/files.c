@@ -216,6 +216,8 @@ void daemon_files_jot(struct replica *node, const char *name, const void *bytes,
 	int create = is_durable || length == 0 ? O_CREAT : 0;
 	int fd;
 
+	static_assert(sizeof(node->note.bytes) < PETAL_RESERVE_START_BYTES,
+		      "the loan at the start covers the note");
 	if (is_durable)
 		petal_reserve_lend(&daemon_of(node)->reserve, length, false);
 	fd = open(path_of(node, name, daemon_of(node)->files.jot_path),

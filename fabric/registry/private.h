@@ -176,7 +176,8 @@ struct petal_registry {
 	/* See lend_segments() in raft.c. */
 	struct petal_reserve *reserve;
 	struct petal_reserve_loan load_loan;
-	uint64_t start_bytes; /* for other files, in the first write's loan */
+	uint64_t start_bytes;   /* for other files, in the first write's loan */
+	uint64_t barrier_bytes; /* of a file that may still be written */
 	unsigned segments_due;
 	uint64_t segment_bytes;
 	/* C-Raft's function that closes. It may call back more than once. */
@@ -300,12 +301,16 @@ static inline bool registry_disk_is_full(const struct petal_registry *registry)
 	       disk.f_bavail * disk.f_frsize < REGISTRY_SEGMENT_BYTES;
 }
 
-/* C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. */
+/*
+ * C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. The
+ * next write may allocate a segment meanwhile. Loans do not add up, so its loan includes @bytes.
+ */
 static inline struct petal_reserve_loan
 registry_note_barrier(struct petal_registry *registry, uint64_t bytes)
 {
 	registry->segments_due += registry->segments_due == 0;
 	registry->segment_bytes = 0;
+	registry->barrier_bytes = bytes;
 	return petal_reserve_lend(registry->reserve, bytes, false);
 }
 

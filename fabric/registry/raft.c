@@ -256,7 +256,8 @@ static void tell_failed_appends(struct petal_registry *registry)
 static void lend(struct petal_registry *registry, uint64_t segments)
 {
 	petal_reserve_lend(registry->reserve,
-			   segments * SEGMENT_BYTES + registry->start_bytes,
+			   segments * SEGMENT_BYTES + registry->start_bytes +
+				   registry->barrier_bytes,
 			   false);
 }
 
@@ -275,6 +276,7 @@ static void lend_segments(struct petal_registry *registry,
 	if (count > 0)
 		lend(registry, count);
 	registry->start_bytes = 0;
+	registry->barrier_bytes = 0;
 	registry->segments_due = 0;
 }
 

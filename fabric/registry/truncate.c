@@ -137,6 +137,10 @@ static void snapshot_cb(struct raft_io_snapshot_put *ours, int status)
 	struct registry_snapshot *snapshot = ours->data;
 
 	snapshot->registry->snapshots_writing--;
+	snapshot->registry->barrier_bytes = 0;
+	/* C-Raft 0.22 closes its open segment last, so an earlier write has allocated none. */
+	if (craft_keeps_to_raft() && snapshot->registry->segments_due == 0)
+		snapshot->registry->segments_due = 1;
 	petal_reserve_settle(snapshot->registry->reserve, snapshot->loan);
 	if (snapshot->cuts != 0 && status == 0)
 		registry_truncate_stored(snapshot->registry, snapshot->cuts,
