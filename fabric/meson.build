@@ -199,6 +199,7 @@ registry_sources = files(
   'registry/registry.c',
   'registry/resume.c',
   'registry/segment.c',
+  'registry/space.c',
   'registry/store.c',
   'registry/thread.c',
   'registry/ticks.c',

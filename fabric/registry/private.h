@@ -10,6 +10,7 @@
  *    queues.c            requests to the loop, and events from it
  *    thread.c            the loop: its thread, requests, leadership, its end
  *    raft.c              C-Raft: its start, its state machine, its disk
+ *    space.c             loans from the disk reserve for the files of the log
  *    resume.c            another start of C-Raft, after a full disk
  *    linger.c            a process that lets our descriptors close at once
  *
@@ -60,6 +61,7 @@
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/match.h"
+#include "fabric/registry/space.h"
 #include "fabric/registry/transport.h"
 
 enum registry_request_state {
@@ -173,13 +175,10 @@ struct petal_registry {
 	raft_index last_index; /* of the files, when all writes have ended */
 	raft_index confirmed;  /* as in the file "confirmed" */
 	bool is_cutting;       /* that file may announce a cut */
-	/* See lend_segments() in raft.c. */
+	/* See space.h. */
 	struct petal_reserve *reserve;
 	struct petal_reserve_loan load_loan;
-	uint64_t start_bytes;   /* for other files, in the first write's loan */
-	uint64_t barrier_bytes; /* of a file that may still be written */
-	unsigned segments_due;
-	uint64_t segment_bytes;
+	struct registry_space space;
 	/* C-Raft's function that closes. It may call back more than once. */
 	void (*close)(struct raft_io *io, raft_io_close_cb cb);
 	raft_io_close_cb close_cb;
@@ -299,19 +298,6 @@ static inline bool registry_disk_is_full(const struct petal_registry *registry)
 
 	return fstatvfs(registry->dir_fd, &disk) == 0 &&
 	       disk.f_bavail * disk.f_frsize < REGISTRY_SEGMENT_BYTES;
-}
-
-/*
- * C-Raft closes its open segment, and writes a file of @bytes: a snapshot, or a cut segment. The
- * next write may allocate a segment meanwhile. Loans do not add up, so its loan includes @bytes.
- */
-static inline struct petal_reserve_loan
-registry_note_barrier(struct petal_registry *registry, uint64_t bytes)
-{
-	registry->segments_due += registry->segments_due == 0;
-	registry->segment_bytes = 0;
-	registry->barrier_bytes = bytes;
-	return petal_reserve_lend(registry->reserve, bytes, false);
 }
 
 /* In store.c. The members of @options are sorted by their ids. */

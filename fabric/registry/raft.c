@@ -44,7 +44,6 @@
 #define SNAPSHOT_TRAILING 64
 #endif
 #define SEGMENT_BYTES REGISTRY_SEGMENT_BYTES
-#define FIRST_SEGMENTS 3u /* one for the writes, and two that wait */
 /* For C-Raft's probe of the file system, the vote, and the first entry of a new log. */
 #define SMALL_FILES_BYTES (64u << 10)
 /* When a leader sends a snapshot again. It has a few MiB at most. */
@@ -253,44 +252,6 @@ static void tell_failed_appends(struct petal_registry *registry)
 	}
 }
 
-static void lend(struct petal_registry *registry, uint64_t segments)
-{
-	petal_reserve_lend(registry->reserve,
-			   segments * SEGMENT_BYTES + registry->start_bytes +
-				   registry->barrier_bytes,
-			   false);
-}
-
-/*
- * C-Raft allocates segments at its first write, at the first one after a snapshot or a truncation,
- * and when a segment is full. Only these writes borrow space, because others might take it.
- */
-static void lend_segments(struct petal_registry *registry,
-			  const struct raft_entry entries[], unsigned n)
-{
-	unsigned count = registry->segments_due;
-
-	for (unsigned i = 0; i < n; i++)
-		registry->segment_bytes += entries[i].buf.len + 64;
-	count += count == 0 && registry->segment_bytes > SEGMENT_BYTES;
-	if (count > 0)
-		lend(registry, count);
-	registry->start_bytes = 0;
-	registry->barrier_bytes = 0;
-	registry->segments_due = 0;
-}
-
-/* C-Raft has loaded its log, which frees the open segments that a killed process has left. */
-static void lend_start_segments(struct petal_registry *registry)
-{
-	unsigned count = craft_start_segments();
-
-	petal_reserve_settle(registry->reserve, registry->load_loan);
-	registry->start_bytes = PETAL_RESERVE_START_BYTES;
-	lend(registry, count);
-	registry->segments_due = FIRST_SEGMENTS - count;
-}
-
 /*
  * Is called instead of C-Raft's own function. A leader that cannot write to its
  * disk would stay leader, and its requests would never end. So each write is
@@ -318,7 +279,7 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	append->index = raft_last_index(&registry->raft);
 	if (is_misled(registry))
 		return cancel_append(append);
-	lend_segments(registry, entries, n);
+	registry_space_append(registry, entries, n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
 	if (err != 0 && !craft_survives_errors()) {
 		registry_raft_note_disk(registry, err);
@@ -678,7 +639,9 @@ static int start_watched(struct raft_io *io, unsigned msecs,
 	struct petal_registry *registry = registry_of(io);
 
 	registry->recv = recv;
-	lend_start_segments(registry);
+	/* Loading the log has freed the open segments that a killed process left. */
+	petal_reserve_settle(registry->reserve, registry->load_loan);
+	registry_space_start(registry);
 	craft_write_begin(io);
 	return registry_ticks_start(registry, msecs, tick, recv_watched);
 }

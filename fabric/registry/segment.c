@@ -717,6 +717,27 @@ int registry_segments_check_cut(int dir_fd, const char *name, uint64_t first)
 	return err;
 }
 
+uint64_t registry_segments_open_bytes(int dir_fd, const char *name)
+{
+	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct dirent **names = NULL;
+	uint64_t bytes = 0;
+	struct stat file;
+	int count;
+
+	if (log_fd < 0)
+		return 0;
+	count = scandirat(log_fd, ".", &names, is_open, NULL);
+	for (int i = 0; i < count; i++) {
+		if (fstatat(log_fd, names[i]->d_name, &file, 0) == 0)
+			bytes += (uint64_t)file.st_blocks * 512;
+		free(names[i]);
+	}
+	free(names);
+	close(log_fd);
+	return bytes;
+}
+
 int registry_segments_mend(int dir_fd, const char *name)
 {
 	int log_fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -85,6 +85,12 @@ int registry_segments_check(int dir_fd, const char *name);
 int registry_segments_check_cut(int dir_fd, const char *name, uint64_t first);
 
 /**
+ * registry_segments_open_bytes() - the disk space of the log's open segments, or 0 after an error
+ */
+__attribute__((visibility("hidden"))) uint64_t
+registry_segments_open_bytes(int dir_fd, const char *name);
+
+/**
  * registry_segments_mend() - remove what an unfinished truncation, snapshot or write has left
  * @dir_fd: the registry's directory
  * @name: the log's directory in it

@@ -39,7 +39,6 @@ struct registry_snapshot {
 	struct raft_io_snapshot_put *theirs;
 	raft_io_snapshot_put_cb cb;
 	struct petal_registry *registry;
-	struct petal_reserve_loan loan;
 	raft_index index;
 	unsigned cuts; /* a leader's snapshot: its number among the cuts; otherwise 0 */
 };
@@ -106,8 +105,8 @@ static int truncate_watched(struct raft_io *io, raft_index index)
 	/* The registry has failed, so append_watched() writes nothing behind the uncut entries. */
 	if (err != 0)
 		return craft_survives_errors() ? err : 0;
+	registry_space_truncate(registry);
 	registry->truncations++;
-	registry_note_barrier(registry, REGISTRY_SEGMENT_BYTES);
 	return registry->truncate(io, index);
 }
 
@@ -137,11 +136,7 @@ static void snapshot_cb(struct raft_io_snapshot_put *ours, int status)
 	struct registry_snapshot *snapshot = ours->data;
 
 	snapshot->registry->snapshots_writing--;
-	snapshot->registry->barrier_bytes = 0;
-	/* C-Raft 0.22 closes its open segment last, so an earlier write has allocated none. */
-	if (craft_keeps_to_raft() && snapshot->registry->segments_due == 0)
-		snapshot->registry->segments_due = 1;
-	petal_reserve_settle(snapshot->registry->reserve, snapshot->loan);
+	registry_space_snapshot_done(snapshot->registry);
 	if (snapshot->cuts != 0 && status == 0)
 		registry_truncate_stored(snapshot->registry, snapshot->cuts,
 					 snapshot->index);
@@ -167,8 +162,8 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	snapshot->theirs = req;
 	snapshot->cb = cb;
 	snapshot->registry = registry;
+	registry_space_snapshot(registry, content->bufs[0].len);
 	registry->snapshots_writing++;
-	snapshot->loan = registry_note_barrier(registry, content->bufs[0].len);
 	if (trailing == 0) {
 		err = announce_cut(registry, content->index, true);
 		snapshot->cuts = registry->cuts;

@@ -13,6 +13,7 @@
 #include "fabric/registry/private.h"
 
 #define ENTRY_BYTES 600u
+#define WRITES_MAX 16u /* in flight */
 #define DIR_BYTES 256u
 
 static char watched[DIR_BYTES]; /* the member's directory */
@@ -45,7 +46,7 @@ static inline void load(struct member *m)
 	for (size_t i = 0; i < count; i++) {
 		if (entries[i].type == RAFT_COMMAND)
 			assert_int_equal(*(uint8_t *)entries[i].buf.base,
-					 first + i);
+					 (uint8_t)(first + i));
 		raft_free(entries[i].batch);
 	}
 	raft_free(entries);
@@ -114,25 +115,30 @@ static inline void appended(struct raft_io_append *request, int status)
 }
 
 /* Each entry is a batch. C-Raft joins the batches that wait into one write. */
+static inline void begin_append(struct member *m, raft_term term)
+{
+	static uint8_t bytes[WRITES_MAX][ENTRY_BYTES];
+	static struct raft_io_append requests[WRITES_MAX];
+	static struct raft_entry entries[WRITES_MAX];
+	static unsigned begun;
+	struct raft_io *io = &m->registry->io;
+	unsigned i = begun++ % WRITES_MAX;
+
+	memset(bytes[i], (int)++m->last, ENTRY_BYTES);
+	entries[i] = (struct raft_entry){
+		.term = term,
+		.type = RAFT_COMMAND,
+		.buf = { bytes[i], ENTRY_BYTES },
+	};
+	requests[i].data = m;
+	m->waits++;
+	assert_ok(io->append(io, &requests[i], &entries[i], 1, appended));
+}
+
 static inline void append(struct member *m, raft_term term, unsigned count)
 {
-	static uint8_t bytes[8][ENTRY_BYTES];
-	struct raft_io *io = &m->registry->io;
-	struct raft_io_append requests[8];
-	struct raft_entry entries[8];
-
-	for (unsigned i = 0; i < count; i++) {
-		memset(bytes[i], (int)++m->last, ENTRY_BYTES);
-		entries[i] = (struct raft_entry){
-			.term = term,
-			.type = RAFT_COMMAND,
-			.buf = { bytes[i], ENTRY_BYTES },
-		};
-		requests[i].data = m;
-		m->waits++;
-		assert_ok(
-			io->append(io, &requests[i], &entries[i], 1, appended));
-	}
+	for (unsigned i = 0; i < count; i++)
+		begin_append(m, term);
 	await(m);
 	confirm(m->last);
 }

@@ -17,6 +17,7 @@
 #define OPEN_SEGMENTS 3u
 /* They nearly fill a segment, so closing it frees little. */
 #define ENTRIES 2800u
+#define ENTRIES_PER_SEGMENT (REGISTRY_SEGMENT_BYTES / (ENTRY_BYTES + 32))
 #define TRAILING 64u
 #define SNAPSHOT_BYTES (1536u << 10)
 
@@ -77,7 +78,8 @@ static size_t fill_disk(void)
 static int setup(void **state)
 {
 	(void)state;
-	assert_ok(mount("disk", top, "tmpfs", 0, "size=32M"));
+	if (mount("disk", top, "tmpfs", 0, "size=32M") < 0)
+		petal_test_skip("needs the right to mount a tmpfs");
 	reserve = (struct petal_reserve){ 0 };
 	petal_reserve_open(&reserve, top);
 	/* Without the reserve's thread, no result depends on the time. */
@@ -101,7 +103,7 @@ static int teardown(void **state)
 
 static void snapshot(unsigned trailing)
 {
-	begin_snapshot(&member, 2, member.last, trailing,
+	begin_snapshot(&member, 2, ENTRIES - 8, trailing,
 		       (struct raft_buffer){ noise, sizeof(noise) });
 }
 
@@ -113,17 +115,47 @@ static void assert_writes_go_on(void)
 	await_segments();
 }
 
-static void truncation__and_the_next_write_both_fit(void **state)
+static void restart(void)
 {
-	(void)state;
-	truncate_from(&member, member.last - 2);
-	assert_writes_go_on();
+	stop(&member);
+	assert_ok(start(&member));
+	fill_disk();
+	member.registry->reserve = &reserve;
+	registry_space_start(member.registry);
 }
 
-static void snapshot__and_the_next_write_both_fit(void **state)
+static void fill_segment(void)
 {
-	(void)state;
-	snapshot(TRAILING);
+	while (member.last < ENTRIES_PER_SEGMENT - 2)
+		append(&member, 2, 1);
+	for (unsigned i = 0; i < 8; i++)
+		begin_append(&member, 3);
+}
+
+/* Each letter begins a step while the earlier ones are in flight. */
+static void requests__fit_together(void **state)
+{
+	for (const char *step = *state; *step != '\0'; step++) {
+		switch (*step) {
+		case 'f':
+			fill_segment();
+			break;
+		case 'r':
+			restart();
+			break;
+		case 's':
+			if (registry_truncate_is_pending(member.registry))
+				await(&member);
+			snapshot(TRAILING);
+			break;
+		case 't':
+			truncate_from(&member, member.last - 2);
+			break;
+		case 'w':
+			begin_append(&member, 3);
+			break;
+		}
+	}
 	assert_writes_go_on();
 }
 
@@ -158,13 +190,27 @@ static void leaders_snapshot__fits(void **state)
 	assert_writes_go_on();
 }
 
+#define OVERLAP(steps)                                                    \
+	{                                                                 \
+		"requests__fit_together: " steps, requests__fit_together, \
+			setup, teardown, (char *)(steps)                  \
+	}
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
-		TEST(truncation__and_the_next_write_both_fit),
-		TEST(snapshot__and_the_next_write_both_fit),
+		OVERLAP("t"),
+		OVERLAP("s"),
+		OVERLAP("twt"),
+		OVERLAP("tws"),
+		OVERLAP("rw"),
+		OVERLAP("rs"),
+		OVERLAP("rt"),
+		OVERLAP("rws"),
+		OVERLAP("rwt"),
+		OVERLAP("fs"),
+		OVERLAP("ft"),
 		TEST(snapshot__leaves_no_space_to_other_programs),
 		TEST(segment__fits_long_after_a_write_during_a_snapshot),
 		TEST(leaders_snapshot__fits),
