@@ -3,7 +3,7 @@
  * The client of held.sh.
  *
  *   held kill PETALD DIR     kills producers, and looks for all records that were held. PETALD is
- *                            the pid of the primary, which is stopped for every second producer;
+ *                            the pid of the primary, which is stopped for half of the producers;
  *                            0: the primary is another node than that of DIR
  *   held orphan PETALD DIR   kills the primary, takes nothing, and sends until a call says so
  *   held behind 0 DIR        sends behind a record that another opening has only claimed
@@ -17,6 +17,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "rings/mpsc.h"
+#include "shm/peer.h"
 #include "tests/system/client.h"
 
 #define RING "held"
@@ -25,6 +27,21 @@
 /* The producer has opened the ring if this is 1, and each held record adds 1. */
 static struct petal_u64 *progress;
 
+/* The primary writes records, too. A producer would wait behind one that it has only claimed. */
+static void stop_between_records(pid_t petald, struct petal_log *log)
+{
+	for (;;) {
+		kill(petald, SIGSTOP);
+		while (petal_peer_busy(petald) > 0)
+			usleep(100);
+		if (petal_load(&log->marks->level_pos[PETAL_LEVEL_LOCAL],
+			       PETAL_RELAXED) == petal_mpsc_tail(&log->ring))
+			return;
+		kill(petald, SIGCONT);
+		usleep(1000);
+	}
+}
+
 static _Noreturn void produce(uint64_t round, pid_t stopped)
 {
 	struct petal_node node;
@@ -32,7 +49,7 @@ static _Noreturn void produce(uint64_t round, pid_t stopped)
 
 	find(RING, &node, &ring);
 	if (stopped != 0)
-		kill(stopped, SIGSTOP);
+		stop_between_records(stopped, &ring.log);
 	for (uint64_t n = 0;; n++) {
 		uint64_t message[2] = { round, n };
 
@@ -101,9 +118,14 @@ static void kill_producers(pid_t petald)
 	find(RING, &node, &ring);
 	must("the primary is elsewhere",
 	     petal_ring_is_far(&ring) == (petald == 0) ? 0 : -EXDEV);
-	for (uint64_t round = 0; round < ROUNDS; round++)
-		take_all(&ring, round,
-			 kill_producer(round, round % 2 ? petald : 0));
+	/*
+	 * A stopped petald frees no memory, so its rounds come first. Each of their producers sends
+	 * at most PETAL_LOG_WINDOW records, whereas a later producer may fill the ring.
+	 */
+	for (uint64_t round = 1; round < ROUNDS; round += 2)
+		take_all(&ring, round, kill_producer(round, petald));
+	for (uint64_t round = 0; round < ROUNDS; round += 2)
+		take_all(&ring, round, kill_producer(round, 0));
 	petal_ring_close(&ring);
 	petal_node_detach(&node);
 }
