@@ -5,9 +5,9 @@
  * C-Raft keeps three open segments, and allocates them in the background. It closes one when it is
  * full, and at a snapshot or a truncation. The next write then makes it allocate another.
  *
- * Always true: a loan covers all files that C-Raft may still create for its requests so far,
- * because loans do not add up. Other programs may take lent space, so a write borrows only if it
- * may allocate a segment.
+ * Loans do not add up, so each covers all files that C-Raft may still create for its requests so
+ * far. The writes in flight count as one new segment. Other programs may take lent space, so a
+ * write borrows only if it may allocate a segment.
  *
  * Threads: the loop. Call each function before the registry counts the request as in progress.
  */
