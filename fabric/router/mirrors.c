@@ -539,11 +539,13 @@ static void close_hear(struct router_mirror *mirror,
 	if (mirror->is_near && mirror->kind == &router_broadcast &&
 	    err == -EAGAIN)
 		petal_far_forget_source(mirror->watch);
-	/* The next stub of that node may follow at once, and must find no kept seat. */
-	if (mirror->is_over && mirror->kind == &router_publishing &&
-	    mirror->end) {
-		mirror->kind->close(mirror, true);
+	/* The next stub of that node may follow at once, and must find no kept seat and no type. */
+	if (mirror->is_over && !mirror->is_near && mirror->watch) {
+		if (mirror->end)
+			mirror->kind->close(mirror, true);
 		mirror->end = NULL;
+		petal_channel_close(mirror->watch);
+		mirror->watch = NULL;
 	}
 	mirror->is_told = true;
 	mirror_fail(mirror, err, "%s", text);

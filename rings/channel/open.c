@@ -219,8 +219,47 @@ static bool has_far_type(const struct petal_channel *channel)
 			  PETAL_RELAXED) == CHANNEL_FAR_TYPED;
 }
 
+/* Whether only routers keep the file, and with it the kind, memory and type of earlier programs. */
+static bool has_only_routers(const struct petal_channel *channel)
+{
+	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
+	     side++) {
+		if (channel->is_far && side != channel->side)
+			continue;
+		channel_set_for_each (i,
+				      &channel_shared(channel)->present[side]) {
+			if (!petal_load(&channel_seat(channel, side, i)->key,
+					PETAL_RELAXED) &&
+			    channel_is_locked(channel,
+					      CHANNEL_LOCK_SEAT(side, i)))
+				return false;
+		}
+	}
+	return true;
+}
+
+/* Asks the routers to leave a file that only they keep. Return: whether to wait for that. */
+static bool awaits_routers(const struct petal_channel *channel,
+			   uint64_t begun_ns)
+{
+	return !channel->is_routed && has_only_routers(channel) &&
+	       !petal_clock_has_come(begun_ns + ROUTER_PATIENCE_NS) &&
+	       channel_far_knock(channel);
+}
+
+/* Whether this is a stub with a type, which its router keeps for no message and no broken link. */
+static bool is_idle_typed_stub(struct petal_channel *channel)
+{
+	return channel->is_far && petal_far_type_version(channel) &&
+	       !channel_has_unread(channel) &&
+	       !(petal_far_is_retained(channel) &&
+		 petal_load(&channel_shared(channel)->far_errno,
+			    PETAL_RELAXED));
+}
+
 static int join(struct petal_channel *channel, const char *name,
-		const struct petal_channel_setup *setup, bool is_seatless)
+		const struct petal_channel_setup *setup, bool is_seatless,
+		uint64_t begun_ns)
 {
 	int folder = channel_folder_open(channel, setup->folder, name, true),
 	    err;
@@ -235,6 +274,10 @@ static int join(struct petal_channel *channel, const char *name,
 		return -EPROTOTYPE;
 	if (err)
 		return err == CHANNEL_IS_OLD ? old_join(channel, setup) : err;
+	/* An untyped writer would inherit the type of one that has ended, and keep it alive. */
+	if (!setup->type && is_idle_typed_stub(channel) &&
+	    awaits_routers(channel, begun_ns))
+		return -EAGAIN;
 	/* A wish that this program cannot meet itself must not make the opens of others fail. */
 	sizes_choose(channel, setup);
 	err = channel_type_check(channel, setup);
@@ -263,25 +306,6 @@ static int join(struct petal_channel *channel, const char *name,
 	return 0;
 }
 
-/* Whether only routers keep the file, and with it the kind, memory and type of earlier programs. */
-static bool has_only_routers(const struct petal_channel *channel)
-{
-	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
-	     side++) {
-		if (channel->is_far && side != channel->side)
-			continue;
-		channel_set_for_each (i,
-				      &channel_shared(channel)->present[side]) {
-			if (!petal_load(&channel_seat(channel, side, i)->key,
-					PETAL_RELAXED) &&
-			    channel_is_locked(channel,
-					      CHANNEL_LOCK_SEAT(side, i)))
-				return false;
-		}
-	}
-	return true;
-}
-
 /* Whether an open that conflicts with the file should try again. */
 static bool may_pass(struct petal_channel *channel, int err, uint64_t begun_ns,
 		     uint32_t *evicted)
@@ -291,9 +315,7 @@ static bool may_pass(struct petal_channel *channel, int err, uint64_t begun_ns,
 	if (!(err == -EPROTOTYPE && has_far_type(channel)) &&
 	    channel_routers_evict(channel, evicted))
 		return true;
-	return !channel->is_routed && has_only_routers(channel) &&
-	       !petal_clock_has_come(begun_ns + ROUTER_PATIENCE_NS) &&
-	       channel_far_knock(channel);
+	return awaits_routers(channel, begun_ns);
 }
 
 static int open_try(const char *name, enum petal_channel_role role,
@@ -318,7 +340,7 @@ static int open_try(const char *name, enum petal_channel_role role,
 	channel->is_far = !manner->is_routed && strchr(name, '@');
 	channel->key = manner->key;
 	channel->host = manner->host;
-	err = join(channel, name, setup, manner->is_seatless);
+	err = join(channel, name, setup, manner->is_seatless, begun_ns);
 	if ((err == -PETAL_EKIND || err == -PETAL_ECONFLICT ||
 	     err == -EPROTOTYPE) &&
 	    channel->table && may_pass(channel, err, begun_ns, evicted))

@@ -3,8 +3,10 @@
 import asyncio
 import errno
 import os
+import signal
 import socket
 import subprocess
+import threading
 import unittest
 
 from common import LIMIT_S, Case, until
@@ -26,7 +28,7 @@ class Hosts(Case):
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.address = "%s:%d" % reserved.getsockname()
         self.assertEqual(self.petal("router", "key", self.folder + "/key"), 0)
-        self.start("near", "--peer", "far=" + self.address)
+        self.near = self.start("near", "--peer", "far=" + self.address)
 
     def petal(self, *words):
         return subprocess.run([os.environ["PETAL"], *words], capture_output=True,
@@ -42,6 +44,7 @@ class Hosts(Case):
     def start_far(self):
         router = self.start("far", "--folder", self.far, "--listen", self.address, "--export", "*")
         self.assertIn(b"listening", router.stderr.readline())
+        return router
 
     def test_a_waiting_flush_holds_up_no_send_of_another_task(self):
         async def work():
@@ -95,6 +98,24 @@ class Hosts(Case):
             self.assertEqual([plain.receive_record(LIMIT_S).a for _ in range(2)], [3, 5])
             self.assertEqual(self.petal(*publish, "sixteen letters!", TEXT), 0)
             self.assertEqual((typed.receive_record(LIMIT_S).a, typed.lost), (1, 1))
+
+    def test_a_slow_router_passes_no_type_from_one_writer_to_the_next(self):
+        near, far = self.near, self.start_far()
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        for router, role, verb, name in ((near, Publisher, "publish", "a@*"),
+                                         (near, Publisher, "publish", "b@far"),
+                                         (near, Sender, "send", "c@far"),
+                                         (far, Publisher, "publish", "d@far"),
+                                         (far, Sender, "send", "e@far")):
+            with self.subTest(name):
+                with role(name, message_type=FIELDS):
+                    router.send_signal(signal.SIGSTOP)
+                    os.waitid(os.P_PID, router.pid, os.WSTOPPED)
+                resume = threading.Timer(0.1, router.send_signal, [signal.SIGCONT])
+                resume.start()
+                status = self.petal("channel", verb, name, "no JSON")
+                resume.join()
+                self.assertEqual(status, 0)
 
     def feed(self, *words):
         command = self.enterContext(subprocess.Popen(
