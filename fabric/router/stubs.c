@@ -28,6 +28,7 @@ void stub_check(struct router_mirror *mirror)
 				 is_wanted ? mirror->router->patience_ns : 0);
 	if (is_wanted || (is_there && petal_far_is_retained(mirror->watch)))
 		return;
+	petal_far_retain(mirror->watch, 0);
 	mirror->is_over = true;
 	mirror_fail(mirror, -ESHUTDOWN, "its programs have ended");
 }

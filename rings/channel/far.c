@@ -340,8 +340,22 @@ void petal_far_get_options(const struct petal_channel *stub,
 		ret_options->memory_flags = PETAL_CHANNEL_HUGE_PAGES;
 }
 
+static void past_end(struct petal_channel *stub)
+{
+	channel_set_for_each (i, &channel_shared(stub)->made[CHANNEL_WRITERS]) {
+		struct channel_seat *seat =
+			channel_seat(stub, CHANNEL_WRITERS, i);
+
+		petal_store(&seat->closed,
+			    petal_load(&seat->taken, PETAL_RELAXED),
+			    PETAL_RELAXED);
+	}
+}
+
 void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns)
 {
+	if (!keep_ns && stub->kind == CHANNEL_QUEUE)
+		past_end(stub);
 	petal_store(&channel_shared(stub)->retained_ns,
 		    keep_ns ? shared_now_ns(stub) + keep_ns : 0, PETAL_RELAXED);
 }
@@ -518,8 +532,12 @@ void petal_far_way_rewind(struct petal_channel *stub, uint32_t index)
 	/* Only confirmed records are of interest, and the word "taken" has made them visible. */
 	uint64_t head =
 		channel_tail_pos(petal_load(&way->seat->head, PETAL_RELAXED));
+	uint64_t closed = CHANNEL_TAKEN_POS(
+		petal_load(&way->seat->closed, PETAL_RELAXED));
 	struct channel_found found;
 
+	if (head < closed)
+		head = closed;
 	if (head >= way->pos || !channel_seat_is_described(way->seat) ||
 	    channel_way_map(stub, way))
 		return;

@@ -160,7 +160,12 @@ void petal_far_get_options(const struct petal_channel *stub,
 			   struct petal_far_options *ret_options);
 /* The time since the stub's subscriber has opened it. */
 uint64_t petal_far_age_ns(const struct petal_channel *stub);
-/* Keeps the stub's file for so long from now, even without a program or a router. */
+/*
+ * Keeps the stub's file for so long from now, even without a program or a router.
+ *
+ * A call with 0 precedes each CLOSE, at which the other host forgets what it has got. The file
+ * stays if a program is just opening it, but the messages confirmed so far are never sent again.
+ */
 void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns);
 bool petal_far_is_retained(const struct petal_channel *stub);
 /* Whether a program has the stub open, or has left messages in it. */

@@ -233,7 +233,9 @@ struct channel_seat {
 	struct petal_u32 history;     /* the option */
 	uint8_t reserved5[4];
 	struct petal_u64 text_begin; /* text before it is no JSON of the struct */
-	uint8_t reserved1[16];
+	/* A stub: the word "taken" at its router's last CLOSE, or 0. */
+	struct petal_u64 closed;
+	uint8_t reserved1[8];
 
 	/*
 	 * A sender's seat: the receivers have come as far as "taken", and a receiver without a pool

@@ -2,9 +2,11 @@
 
 import asyncio
 import errno
+import fcntl
 import os
 import signal
 import socket
+import struct
 import subprocess
 import threading
 import unittest
@@ -15,6 +17,7 @@ from petalith import Publisher, Receiver, Sender, Subscriber, aio
 
 FIELDS = [("a", "i8"), ("b", "i8")]
 TEXT = '{"a": 1, "b": 2}'  # as long as the struct
+MEMBER_LOCK = struct.pack("hhqqi4x", fcntl.F_RDLCK, os.SEEK_SET, 0, 1, 0)  # a struct flock
 
 
 @unittest.skipUnless(os.environ.get("PETAL"), "this build has no petal")
@@ -116,6 +119,27 @@ class Hosts(Case):
                 status = self.petal("channel", verb, name, "no JSON")
                 resume.join()
                 self.assertEqual(status, 0)
+
+    def test_a_stub_that_outlives_its_close_repeats_no_message(self):
+        self.start_far()
+        subscribers = [self.open(Subscriber, folder=self.far, **options)
+                       for options in ({}, {"replay": True}, {"history": 2})]
+        sent = [b"%d" % i for i in range(8)]
+        for i in range(0, len(sent), 2):
+            with Publisher("test@far") as first, Publisher("test@far") as second:
+                # A program in the middle of its open has this lock, so the file stays.
+                stub = os.open(self.folder + "/test@far@publish", os.O_RDONLY)
+                self.addCleanup(os.close, stub)
+                fcntl.fcntl(stub, fcntl.F_OFD_SETLK, MEMBER_LOCK)
+                for publisher, message in ((first, sent[i]), (second, sent[i + 1])):
+                    publisher.send(message)
+                    publisher.flush(LIMIT_S)
+            # Both routers handle the close before this message.
+            self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+            Publisher("test@far").close()
+        for subscriber in subscribers:
+            self.assertCountEqual([subscriber.receive(0) for _ in sent], sent)
+            self.assertRaises(TimeoutError, subscriber.receive, 0)
 
     def feed(self, *words):
         command = self.enterContext(subprocess.Popen(
