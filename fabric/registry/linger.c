@@ -37,6 +37,7 @@
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #define STACK_BYTES (16u << 10)
@@ -53,7 +54,24 @@
 #if __has_feature(thread_sanitizer)
 int __clone(int (*run)(void *), void *stack, int flags, void *arg, ...);
 #define clone __clone
+#define HAS_THREAD_SANITIZER
 #endif
+#endif
+
+#ifdef HAS_THREAD_SANITIZER
+/* A killed thread may hold one of the sanitizer's own locks, so the last word gets a time limit. */
+BARE static void last_word_limit(void)
+{
+	static const struct sigevent end = { .sigev_notify = SIGEV_SIGNAL,
+					     .sigev_signo = SIGKILL };
+	static const struct itimerspec limit = { .it_value.tv_sec = 5 };
+	int timer;
+
+	if (syscall(SYS_timer_create, CLOCK_MONOTONIC, &end, &timer) == 0)
+		syscall(SYS_timer_settime, timer, 0, &limit, NULL);
+}
+#else
+#define last_word_limit() ((void)0)
 #endif
 
 /* Closes all descriptors from @from to before @to. */
@@ -79,8 +97,10 @@ BARE static int linger_main(void *arg)
 	/* A new session, so that a ^Z on the terminal does not stop it. */
 	syscall(SYS_setsid);
 	if (syscall(SYS_ppoll, &end, 1, NULL, NULL, 0) == 1 &&
-	    registry->last_word != NULL)
+	    registry->last_word != NULL) {
+		last_word_limit();
 		registry->last_word(registry->last_word_arg);
+	}
 	return 0;
 }
 
