@@ -377,7 +377,7 @@ static int stub_open(struct cli_script *script)
 
 	if (err < 0)
 		return cli_script_fail(script, err);
-	petal_far_retain(script->channel, 0);
+	petal_far_retain(script->channel, 0, false);
 	return 0;
 }
 

@@ -493,11 +493,14 @@ static void frame_hear(struct router_link *link,
 		hello_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_PING) {
 		boots_hear(link, frame->value);
-		clock_hear(link, frame->offset);
+		if (frame->number < ROUTER_CLOSE_PING)
+			clock_hear(link, frame->offset);
 		link_put(link,
 			 &(struct petal_frame){ .type = PETAL_FRAME_PONG,
 						.number = frame->number },
 			 true);
+	} else if (frame->number >= ROUTER_CLOSE_PING) {
+		stub_close_confirm(link, (uint32_t)frame->number);
 	} else if (link->ping_ns && frame->number == link->ping_ns) {
 		link->router->has_new_link |= link->round_trip_ns == 0 &&
 					      link->lane != ROUTER_LANE_OVERLAY;
@@ -589,6 +592,7 @@ void link_end(struct router_link *link)
 	if (link->router->direct == link)
 		link->router->direct = NULL;
 	link->key_name[0] = '\0';
+	stubs_leave(link);
 	gates_leave(link);
 	if (link->lane == ROUTER_LANE_OVERLAY)
 		network_leave(link);

@@ -11,7 +11,8 @@
 
 #include "fabric/router/fault.h"
 
-#define MIRRORS_MAX 4096u /* of one link */
+#define MIRRORS_MAX 4096u        /* of one link */
+#define OVERDUE_NS PETAL_MS(100) /* for the confirmation of a CLOSE */
 #define RETRY_NS PETAL_S(1)
 #define HURRY_NS PETAL_MS(5)
 
@@ -775,6 +776,9 @@ static void near_retry(struct router_mirror *mirror, bool is_link_fault)
 	if (!is_passing)
 		petal_far_report(mirror->watch, err == -EBUSY ? -EIO : err,
 				 mirror->text, true);
+	/* The far channel has another type now, so it needs no CLOSE of this stub. */
+	if (err == -EPROTOTYPE && !petal_far_is_wanted(mirror->watch))
+		petal_far_retain(mirror->watch, 0, false);
 	if (err != -EINPROGRESS)
 		petal_far_report_peers(mirror->watch, 0);
 	mirror->due_ns = router->now_ns + (!is_passing      ? RETRY_NS
@@ -783,6 +787,20 @@ static void near_retry(struct router_mirror *mirror, bool is_link_fault)
 	mirror->fault = 0;
 	mirror->is_told = mirror->is_moving = false;
 	router_chores_at(router, mirror->due_ns);
+}
+
+/* Follows a CLOSE with a PING. Routers of all releases handle the two in this order. */
+static void close_await(struct router_mirror *mirror)
+{
+	link_put(mirror->closing,
+		 &(struct petal_frame){ .type = PETAL_FRAME_PING,
+					.number = ROUTER_CLOSE_PING +
+						  mirror->step.id,
+					.value = mirror->router->boot },
+		 true);
+	mirror->closed_ns = petal_clock_now_ns();
+	mirror->is_over = false;
+	near_retry(mirror, true);
 }
 
 void mirrors_reap(struct petal_router *router)
@@ -805,6 +823,15 @@ void mirrors_reap(struct petal_router *router)
 				mirror->link->node, mirror->text);
 		if (mirror->link)
 			detach(mirror);
+		if (mirror->closing && !mirror->is_leaving) {
+			close_await(mirror);
+			continue;
+		}
+		/* A router that ends cannot wait. Its successor repeats only an overdue CLOSE. */
+		if (mirror->closing &&
+		    (mirror->is_over ||
+		     !petal_clock_has_come(mirror->closed_ns + OVERDUE_NS)))
+			petal_far_retain(mirror->watch, 0, false);
 		if (mirror->is_near && !mirror->is_over &&
 		    !mirror->is_leaving) {
 			near_retry(mirror, is_link_fault);

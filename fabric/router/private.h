@@ -52,6 +52,8 @@
 #define ROUTER_BUCKETS 64u
 #define ROUTER_GATE_MIRROR UINT32_MAX /* in all frames of gates */
 #define ROUTER_GOSSIP_MIRROR 1u       /* in the frames of the overlay's lane */
+/* The number of the PING behind a stub's CLOSE is this plus the id of its mirror. */
+#define ROUTER_CLOSE_PING (UINT64_C(1) << 63)
 /* The lanes behind those of channels: the overlay, and the call back of forward.c. */
 #define ROUTER_LANE_OVERLAY (PETAL_ROUTER_CONNECTIONS_MAX + 1)
 #define ROUTER_LANE_BACK (PETAL_ROUTER_CONNECTIONS_MAX + 2)
@@ -251,6 +253,9 @@ struct router_mirror {
 	bool is_over;   /* its program has ended, so no seat is kept */
 	bool wants_past; /* the other host lacks the history of the stub's publishers */
 	bool is_leaving; /* the router ends */
+	/* The link that has to confirm the CLOSE of a near mirror, or NULL. */
+	struct router_link *closing;
+	uint64_t closed_ns;
 	uint32_t lane;
 	uint32_t next_lane; /* to which it moves when its program waits; 0: none */
 	uint32_t flags;     /* of a far subscriber */
@@ -590,6 +595,10 @@ void stubs_scan(struct petal_router *router);
 void stub_knock(struct petal_router *router, const char *file);
 /* Ends the mirror of a stub that nobody needs. */
 void stub_check(struct router_mirror *mirror);
+/* The other router has handled the CLOSE of the mirror @id. */
+void stub_close_confirm(struct router_link *link, uint32_t id);
+/* The link ends, so the next one repeats each CLOSE that it has not confirmed. */
+void stubs_leave(const struct router_link *link);
 /* Attaches the mirrors whose links are up, and tells programs of silent nodes. */
 void stubs_chores(struct petal_router *router);
 

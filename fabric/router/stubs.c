@@ -14,23 +14,56 @@
 
 /*
  * The other host keeps a subscriber's seat, for which its publishers may wait. So the stub outlives
- * its program and its router until a CLOSE can say that the subscriber has ended. Without the
- * CLOSE of a writer's stub, its kept seats would hold the channel's type there, and those of a
- * publisher would be reported as a gap.
+ * its program and its router until that host has confirmed a CLOSE. Without the CLOSE of a writer's
+ * stub, its kept seats would hold the channel's type there, and those of a publisher would be
+ * reported as a gap. If the link fails first, the next one opens and closes the mirror again.
  */
 void stub_check(struct router_mirror *mirror)
 {
 	bool is_there = petal_far_tick(mirror->watch, 0) == 0;
-	bool is_wanted = is_there && petal_far_is_wanted(mirror->watch);
+	bool is_open = is_there && mirror->end && !mirror->link->fault &&
+		       !mirror->is_told;
+	uint64_t keep_ns = is_open ? mirror->router->patience_ns : 0;
 
-	if (mirror->end && !mirror->link->fault && !mirror->is_told)
-		petal_far_retain(mirror->watch,
-				 is_wanted ? mirror->router->patience_ns : 0);
-	if (is_wanted || (is_there && petal_far_is_retained(mirror->watch)))
+	if (mirror->is_over)
 		return;
-	petal_far_retain(mirror->watch, 0);
+	if (is_there && petal_far_is_wanted(mirror->watch)) {
+		if (is_open)
+			petal_far_retain(mirror->watch, keep_ns, false);
+		if (mirror->closing)
+			router_chores_at(mirror->router, 0);
+		mirror->closing = NULL;
+		return;
+	}
+	if (!is_open && is_there && petal_far_is_retained(mirror->watch))
+		return;
+	petal_far_retain(mirror->watch, keep_ns, true);
+	mirror->closing = is_open ? mirror->link : NULL;
 	mirror->is_over = true;
 	mirror_fail(mirror, -ESHUTDOWN, "its programs have ended");
+}
+
+void stub_close_confirm(struct router_link *link, uint32_t id)
+{
+	struct router_mirror *mirror = link->router->mirrors;
+
+	while (mirror && (mirror->closing != link || mirror->step.id != id))
+		mirror = mirror->next;
+	if (!mirror)
+		return;
+	petal_far_retain(mirror->watch, 0, false);
+	stub_check(mirror);
+}
+
+void stubs_leave(const struct router_link *link)
+{
+	for (struct router_mirror *mirror = link->router->mirrors; mirror;
+	     mirror = mirror->next) {
+		if (mirror->closing != link)
+			continue;
+		mirror->closing = NULL;
+		router_chores_at(link->router, 0);
+	}
 }
 
 static struct router_mirror *stub_find(const struct petal_router *router,
@@ -229,7 +262,7 @@ void stubs_chores(struct petal_router *router)
 {
 	for (struct router_mirror *mirror = router->mirrors; mirror;
 	     mirror = mirror->next) {
-		if (!mirror->is_near || mirror->fault)
+		if (!mirror->is_near || mirror->fault || mirror->closing)
 			continue;
 		if (mirror->peer)
 			silence_report(mirror, false);

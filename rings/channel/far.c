@@ -352,9 +352,10 @@ static void past_end(struct petal_channel *stub)
 	}
 }
 
-void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns)
+void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns,
+		      bool is_closing)
 {
-	if (!keep_ns && stub->kind == CHANNEL_QUEUE)
+	if (is_closing && stub->kind == CHANNEL_QUEUE)
 		past_end(stub);
 	petal_store(&channel_shared(stub)->retained_ns,
 		    keep_ns ? shared_now_ns(stub) + keep_ns : 0, PETAL_RELAXED);

@@ -163,10 +163,11 @@ uint64_t petal_far_age_ns(const struct petal_channel *stub);
 /*
  * Keeps the stub's file for so long from now, even without a program or a router.
  *
- * A call with 0 precedes each CLOSE, at which the other host forgets what it has got. The file
- * stays if a program is just opening it, but the messages confirmed so far are never sent again.
+ * @is_closing: a CLOSE follows, at which the other host forgets what it has got. A new program may
+ * still join the file, but the messages confirmed so far are never sent again.
  */
-void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns);
+void petal_far_retain(struct petal_channel *stub, uint64_t keep_ns,
+		      bool is_closing);
 bool petal_far_is_retained(const struct petal_channel *stub);
 /* Whether a program has the stub open, or has left messages in it. */
 bool petal_far_is_wanted(struct petal_channel *stub);

@@ -9,6 +9,7 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 import unittest
 
 from common import LIMIT_S, Case, until
@@ -18,6 +19,11 @@ from petalith import Publisher, Receiver, Sender, Subscriber, aio
 FIELDS = [("a", "i8"), ("b", "i8")]
 TEXT = '{"a": 1, "b": 2}'  # as long as the struct
 MEMBER_LOCK = struct.pack("hhqqi4x", fcntl.F_RDLCK, os.SEEK_SET, 0, 1, 0)  # a struct flock
+
+
+def suspend(process):
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
 
 
 @unittest.skipUnless(os.environ.get("PETAL"), "this build has no petal")
@@ -112,8 +118,7 @@ class Hosts(Case):
                                          (far, Sender, "send", "e@far")):
             with self.subTest(name):
                 with role(name, message_type=FIELDS):
-                    router.send_signal(signal.SIGSTOP)
-                    os.waitid(os.P_PID, router.pid, os.WSTOPPED)
+                    suspend(router)
                 resume = threading.Timer(0.1, router.send_signal, [signal.SIGCONT])
                 resume.start()
                 status = self.petal("channel", verb, name, "no JSON")
@@ -140,6 +145,66 @@ class Hosts(Case):
         for subscriber in subscribers:
             self.assertCountEqual([subscriber.receive(0) for _ in sent], sent)
             self.assertRaises(TimeoutError, subscriber.receive, 0)
+
+    def check_lost_close(self, near_signal):
+        far = self.start_far()
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        subscriber = self.open(Subscriber, folder=self.far)
+        waiter = self.enterContext(Publisher("lossless", folder=self.far))
+        with (Publisher("test@far") as publisher, Subscriber("lossless@far", lossless=True),
+              Sender("typed@far", message_type=FIELDS)):
+            publisher.send(b"1")
+            publisher.flush(LIMIT_S)
+            suspend(far)
+        # The near router has sent each CLOSE when it has taken this message.
+        self.assertEqual(self.petal("channel", "publish", "up@*", "x"), 0)
+        if near_signal:
+            time.sleep(0.2)  # each confirmation is overdue
+            self.near.send_signal(near_signal)
+            self.near.wait()
+        far.kill()
+        far.wait()
+        self.start_far()
+        if near_signal:
+            self.start("near", "--peer", "far=" + self.address)
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        until(lambda: not any("@far" in name for name in os.listdir(self.folder)))
+        with self.subTest("no stall"):
+            for _ in range(5000):
+                waiter.send(bytes(1000), timeout=0)
+        with self.subTest("no type"):
+            Sender("typed@far", message_type=[("c", "f4")]).close()
+        self.assertEqual(self.petal("channel", "publish", "test@far", "2"), 0)
+        self.assertEqual((subscriber.receive(0), subscriber.receive(0), subscriber.gaps),
+                         (b"1", b"2", 0))
+
+    def test_a_close_survives_the_death_of_the_far_router(self):
+        self.check_lost_close(None)
+
+    def test_a_close_survives_the_death_of_both_routers(self):
+        self.check_lost_close(signal.SIGKILL)
+
+    def test_a_close_survives_a_restart_of_the_near_router(self):
+        self.check_lost_close(signal.SIGTERM)
+
+    def test_a_repeated_close_yields_to_a_new_far_type(self):
+        far, other = self.start_far(), [("c", "f4")]
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        with Sender("test@far", message_type=FIELDS):
+            suspend(far)
+        for _ in range(2):  # the second one follows the round that has sent the CLOSE
+            self.assertEqual(self.petal("channel", "publish", "up@*", "x"), 0)
+        suspend(self.near)
+        far.send_signal(signal.SIGCONT)
+        until(lambda: not os.path.exists(self.far + "/test"))
+        receiver = self.open(Receiver, folder=self.far, message_type=other)
+        self.near.kill()
+        self.near.wait()
+        self.start("near", "--peer", "far=" + self.address)
+        self.assertEqual(self.petal("channel", "send", "up@far", "x"), 0)
+        with Sender("test@far", message_type=other) as sender:
+            sender.send_record({"c": 1})
+        self.assertEqual(receiver.receive_record(LIMIT_S).c, 1)
 
     def feed(self, *words):
         command = self.enterContext(subprocess.Popen(
