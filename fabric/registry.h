@@ -41,6 +41,7 @@
  *                another list
  *    log/        the files of C-Raft
  *    joining     exists while this voter has no vote, because it has lost its log
+ *    survivor    names the voter whose log this one waits for: see petal_registry_begin()
  *
  * Threads: any thread may make any call at any time, except for petal_registry_close(), which must
  * be the last call. The registry starts one thread, and libuv starts four more for the disk. These
@@ -403,7 +404,11 @@ bool petal_registry_began(const struct petal_registry *registry);
  * for their answer for ever. After this call, the registry may lose those of its latest changes
  * that only the lost voters and the lost log of this voter had.
  *
- * Return: 0, or -EALREADY when this voter already has its vote.
+ * If a voter with a log has answered, this voter does not stand for election until it has caught
+ * up, also after a restart. Until then petal_registry_awaited() names that survivor. A second call
+ * gives up the survivor, unless it answers within 5 seconds.
+ *
+ * Return: 0, or -EALREADY when this voter already has its vote, and waits for no survivor.
  */
 int petal_registry_begin(struct petal_registry *registry);
 

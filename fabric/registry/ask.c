@@ -16,7 +16,9 @@
  *   If no entry comes by itself, the leader is shown the next higher term, so
  *   that there is another one.
  * - Two voters have lost their logs. They wait for each other until an operator
- *   decides.
+ *   decides. Then they are a majority, and could overwrite the log of the third
+ *   one, the survivor. So they vote, but do not stand for election until they
+ *   have caught up. No timeout ends that wait.
  * - A voter answers that the cluster has another list of members by now. Its
  *   report does not count, and generation.c gets the new list.
  */
@@ -35,12 +37,10 @@
  * it.
  */
 #define IDLE_ROUNDS 20u
-/*
- * After an operator's word: for how many rounds this voter does not stand for
- * election, and how often it tries to get entries from another leader.
- */
+/* After an operator's word: for how many rounds a silent survivor may still answer. */
 #define ABSTAIN_ROUNDS 50u
-#define GREET_ROUNDS 5u
+/* How often the time doubles that a leader gets to send its entries. */
+#define DOUBLINGS_MAX 8u
 
 unsigned registry_ask_count_voters(const struct petal_registry *registry)
 {
@@ -212,6 +212,59 @@ static void ask_all(struct petal_registry *registry)
 					     voter_at(registry, i));
 }
 
+static int set_survivor(struct petal_registry *registry, uint32_t node)
+{
+	int err;
+
+	if (node == registry->survivor)
+		return 0;
+	err = registry_store_survivor_write(registry, node);
+	registry_lock(registry);
+	if (err == 0)
+		registry->survivor = node;
+	registry_unlock(registry);
+	return err;
+}
+
+/*
+ * Returns the voter with the longest log, or 0. Only an empty voter has a survivor. With entries
+ * of its own it might refuse to vote for that voter, and neither could lead.
+ */
+static uint32_t find_survivor(struct petal_registry *registry)
+{
+	uint64_t longest = 1;
+	/* A joining voter may have been restarted since it had the reports. */
+	uint32_t survivor = registry->floor != 0 ? registry->survivor : 0;
+
+	if (!registry_ask_has_vote(registry) ||
+	    (registry->raft_open && raft_last_index(&registry->raft) > 1))
+		return 0;
+	for (unsigned i = 0; voter_at(registry, i) != 0; i++) {
+		if (registry->reports[i].last_index > longest) {
+			longest = registry->reports[i].last_index;
+			survivor = voter_at(registry, i);
+		}
+	}
+	return survivor;
+}
+
+/*
+ * Called before this voter joins, or gets its vote. It abstains if an operator gives it the vote,
+ * which may also happen while it joins.
+ */
+static int prepare_vote(struct petal_registry *registry, bool joins)
+{
+	bool trusted;
+
+	registry_lock(registry);
+	trusted = registry->trusted;
+	registry_unlock(registry);
+	registry->ask_rounds = 0;
+	registry->abstain_rounds = trusted ? ABSTAIN_ROUNDS : 0;
+	return set_survivor(registry,
+			    trusted || joins ? find_survivor(registry) : 0);
+}
+
 /*
  * Asks the others while there is no log, and begins one when their reports are
  * enough.
@@ -231,7 +284,8 @@ static void ask_or_begin(struct petal_registry *registry)
 	err = verdict == REGISTRY_JOIN
 		      ? registry_store_floor_write(registry, floor)
 		      : registry_store_floor_clear(registry);
-	registry->ask_rounds = 0;
+	if (err == 0)
+		err = prepare_vote(registry, verdict == REGISTRY_JOIN);
 	if (err == 0)
 		err = registry_store_note_forgetful(
 			registry,
@@ -266,19 +320,68 @@ static void show_term(struct petal_registry *registry, uint64_t term)
 }
 
 /*
- * Waits for entries after an operator's word. Until they come, this voter votes,
- * but does not stand for election. Otherwise two voters with empty logs could
- * elect one of them, and all that a third one knows would be lost. The leader
- * may be the one that knew our lost log. It would wait for ever for entries
- * that we had confirmed, so it is made to step down. The next leader asks what
- * we have.
+ * A leader that knew our lost log never sends the entries that we had confirmed. So it is made to
+ * step down, and the next leader asks what we have. But a leader may just be slow. So each one has
+ * its own timeout, which is twice that of the one before.
+ */
+static void depose_idle_leader(struct petal_registry *registry)
+{
+	uint64_t term = registry->raft.current_term;
+	const char *address;
+	raft_id leader = 0;
+
+	raft_leader(&registry->raft, &leader, &address);
+	if (leader == 0 || term != registry->waited_term)
+		registry->ask_rounds = 0;
+	registry->waited_term = term;
+	if (++registry->ask_rounds < IDLE_ROUNDS << registry->deposed)
+		return;
+	registry->ask_rounds = 0;
+	registry->deposed += registry->deposed < DOUBLINGS_MAX;
+	show_term(registry, term + 1);
+}
+
+static bool is_other_voter(const struct petal_registry *registry, uint32_t node)
+{
+	for (unsigned i = 0; voter_at(registry, i) != 0; i++)
+		if (voter_at(registry, i) == node)
+			return true;
+	return false;
+}
+
+/*
+ * Waits for entries after an operator's word. An entry of the present term ends the wait, because
+ * it comes after all entries with which its leader was elected.
  */
 static void catch_up(struct petal_registry *registry)
 {
-	if (raft_last_applied(&registry->raft) > 1)
+	uint32_t survivor = registry->survivor;
+	int err;
+
+	registry_lock(registry);
+	if (registry->gives_up) {
+		registry->gives_up = false;
+		memset(registry->reports, 0, sizeof(registry->reports));
+		registry->abstain_rounds = ABSTAIN_ROUNDS;
+		survivor = 0;
+	}
+	registry_unlock(registry);
+	if (registry->stored_term == registry->raft.current_term) {
 		registry->abstain_rounds = 0;
-	else if (--registry->abstain_rounds % GREET_ROUNDS == 0)
-		show_term(registry, registry->raft.current_term + 1);
+		survivor = 0;
+	} else {
+		registry->abstain_rounds -= registry->abstain_rounds > 0;
+		if (!is_other_voter(registry, survivor)) {
+			survivor = find_survivor(registry);
+			ask_all(registry);
+		}
+		depose_idle_leader(registry);
+	}
+	err = set_survivor(registry, survivor);
+	registry_lock(registry);
+	if (err < 0)
+		registry_note_failed(registry, err);
+	registry_unlock(registry);
 }
 
 /* Shows the leader the floor while this voter has a log, and no vote. */
@@ -303,8 +406,10 @@ static void show_floor(struct petal_registry *registry)
  */
 static void take_vote(struct petal_registry *registry)
 {
-	int err = registry_store_floor_clear(registry);
+	int err = prepare_vote(registry, false);
 
+	if (err == 0)
+		err = registry_store_floor_clear(registry);
 	if (err == 0)
 		set_floor(registry, 0);
 	registry_lock(registry);
@@ -328,12 +433,10 @@ static void ask_cb(uv_timer_t *timer)
 	/* The answers belong to a list of members that is over. */
 	if (registry->sealed)
 		return;
-	if (trusted && (asking || registry->floor != 0))
-		registry->abstain_rounds = ABSTAIN_ROUNDS;
 	if (asking)
 		ask_or_begin(registry);
 	else if (!registry->raft_open || registry->raft_closing ||
-		 (registry->floor == 0 && registry->abstain_rounds == 0))
+		 (registry->floor == 0 && !registry_ask_abstains(registry)))
 		uv_timer_stop(timer);
 	else if (registry->floor == 0)
 		catch_up(registry);
@@ -397,6 +500,9 @@ int registry_ask_open(struct petal_registry *registry,
 	if (found < 0)
 		return found;
 	err = keep_options(registry, options);
+	if (err == 0)
+		err = registry_store_survivor_read(registry,
+						   &registry->survivor);
 	if (err < 0)
 		return err;
 	registry->began = found == REGISTRY_STORE_UNBORN;
@@ -417,7 +523,8 @@ int registry_ask_open(struct petal_registry *registry,
 			return 0;
 		}
 	}
-	if (err == 0 && (registry->asking || registry->floor != 0))
+	if (err == 0 && (registry->asking || registry->floor != 0 ||
+			 registry->survivor != 0))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
 	return err;
 }
@@ -431,7 +538,8 @@ int registry_ask_next(struct petal_registry *registry, bool may_vote)
 	registry_unlock(registry);
 	err = may_vote ? begin(registry, &registry->begin)
 		       : petal_registry_transport_listen(&registry->transport);
-	if (err == 0 && (!may_vote || registry->floor != 0))
+	if (err == 0 &&
+	    (!may_vote || registry->floor != 0 || registry->survivor != 0))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
 	return err;
 }
@@ -459,6 +567,9 @@ unsigned petal_registry_awaited(struct petal_registry *registry,
 	     i++)
 		if (is_awaited(&registry->reports[i], any_silent))
 			ret_nodes[count++] = voter_at(registry, i);
+	if (!registry->asking && registry->floor == 0 &&
+	    registry->survivor != 0)
+		ret_nodes[count++] = registry->survivor;
 	registry_unlock(registry);
 	return count;
 }
@@ -485,6 +596,8 @@ int petal_registry_begin(struct petal_registry *registry)
 	registry_lock(registry);
 	if (registry->asking || registry->floor != 0)
 		registry->trusted = true;
+	else if (registry->survivor != 0)
+		registry->gives_up = true;
 	else
 		err = -EALREADY;
 	registry_unlock(registry);

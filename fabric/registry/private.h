@@ -137,9 +137,11 @@ struct petal_registry {
 	uint64_t floor;
 	uint64_t floor_index; /* of a stored entry with such a term; 0: none */
 	unsigned ask_rounds;
-	/* In which this voter does not stand for election, because it is empty. */
+	/* In which this voter looks for a survivor, and does not stand for election. */
 	unsigned abstain_rounds;
-	uint32_t missed; /* the lost leader */
+	uint64_t waited_term; /* of the leader for which ask_rounds counts */
+	unsigned deposed;     /* leaders that sent no entries in time */
+	uint32_t missed;      /* the lost leader */
 	struct raft raft;
 	struct raft_io io;
 	struct raft_fsm raft_fsm;
@@ -252,7 +254,10 @@ struct petal_registry {
 	 * of their ids.
 	 */
 	bool asking;
-	bool trusted; /* an operator has decided */
+	bool trusted;  /* an operator has decided */
+	bool gives_up; /* the survivor, by a second decision */
+	/* The voter whose log this one still lacks; 0: none. Only the loop sets it. */
+	uint32_t survivor;
 	struct registry_report reports[PETAL_REGISTRY_VOTERS_MAX];
 
 	/*
@@ -357,6 +362,12 @@ int registry_store_floor_write(const struct petal_registry *registry,
 			       uint64_t floor);
 int registry_store_floor_clear(const struct petal_registry *registry);
 
+/* The survivor of petal_registry_begin(); 0: there is none. It is written before the first vote. */
+int registry_store_survivor_read(const struct petal_registry *registry,
+				 uint32_t *ret_node);
+int registry_store_survivor_write(const struct petal_registry *registry,
+				  uint32_t node);
+
 /*
  * Whether this voter has begun its log by registry_join_is_blind(). The note is written before
  * the identity, and stays until the voter has asked the members of a later generation.
@@ -366,6 +377,12 @@ int registry_store_note_forgetful(const struct petal_registry *registry,
 				  bool is_forgetful);
 
 /* In ask.c. */
+
+/* Whether this voter must not stand for election, because another one may have a better log. */
+static inline bool registry_ask_abstains(const struct petal_registry *registry)
+{
+	return registry->abstain_rounds != 0 || registry->survivor != 0;
+}
 
 /* Begins at once, or asks the others first. Called by open. */
 int registry_ask_open(struct petal_registry *registry,

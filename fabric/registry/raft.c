@@ -425,7 +425,7 @@ static bool needs_a_vote(const struct petal_registry *registry,
 static bool should_abstain(const struct petal_registry *registry,
 			   const struct raft_message *message)
 {
-	return registry->abstain_rounds != 0 &&
+	return registry_ask_abstains(registry) &&
 	       message->type == RAFT_REQUEST_VOTE;
 }
 
@@ -560,6 +560,20 @@ static bool is_for_nobody(struct raft *raft, const struct raft_message *message)
 }
 
 /*
+ * C-Raft refuses a pre-vote with the candidate's term instead of ours. A candidate that is two
+ * terms behind would be refused for ever, even if nobody else can lead.
+ */
+static void refuse_with_term(const struct raft *raft,
+			     struct raft_message *message)
+{
+	struct raft_request_vote_result *result = &message->request_vote_result;
+
+	if (message->type == RAFT_REQUEST_VOTE_RESULT &&
+	    !result->vote_granted && result->term < raft->current_term)
+		result->term = raft->current_term;
+}
+
+/*
  * Corrects a message before it is sent. C-Raft encodes it at once, so a copy on
  * the stack is enough.
  */
@@ -586,6 +600,7 @@ static int send_checked(struct raft_io *io, struct raft_io_send *req,
 	    leads_without_disk(registry, message) || is_misled(registry))
 		return RAFT_NOCONNECTION;
 	craft_message_plain(&checked);
+	refuse_with_term(&registry->raft, &checked);
 	if (craft_keeps_to_raft())
 		return registry->send(io, req, &checked, cb);
 	if (message->type == RAFT_APPEND_ENTRIES_RESULT &&
@@ -677,7 +692,7 @@ void registry_raft_succeed(struct petal_registry *registry, uint32_t leader,
 	};
 
 	if (registry->recv == NULL || registry->floor != 0 ||
-	    registry->abstain_rounds != 0 ||
+	    registry_ask_abstains(registry) ||
 	    raft_state(&registry->raft) != RAFT_FOLLOWER)
 		return;
 	raft_leader(&registry->raft, &message.server_id,

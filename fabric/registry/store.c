@@ -130,22 +130,23 @@ static int file_write(const struct petal_registry *registry, const char *name,
 	return err == -EIO ? -PETAL_EDISK : err;
 }
 
-/* The floor. */
+/* Notes that hold one number: the floor and the survivor. */
 
-#define FLOOR_BYTES 64
-#define FLOOR_SCAN "petalith joining 1 floor %" SCNu64
-#define FLOOR_FORMAT "petalith joining 1\nfloor %" PRIu64 "\n"
+#define NOTE_BYTES 64
+#define NOTE_FORMAT "petalith %s 1\n%s %" PRIu64 "\n"
 
-int registry_store_floor_read(const struct petal_registry *registry,
-			      uint64_t *ret_floor)
+/* A missing note has the number 0. */
+static int note_read(const struct petal_registry *registry, const char *name,
+		     const char *label, uint64_t *ret_number)
 {
-	char text[FLOOR_BYTES], again[FLOOR_BYTES];
-	uint64_t floor;
+	char text[NOTE_BYTES], again[NOTE_BYTES];
+	const char *space;
+	uint64_t number;
 	ssize_t got;
-	int fd = openat(registry->dir_fd, "joining",
+	int fd = openat(registry->dir_fd, name,
 			O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 
-	*ret_floor = 0;
+	*ret_number = 0;
 	if (fd < 0)
 		return errno == ENOENT ? 0 : -errno;
 	got = read(fd, text, sizeof(text) - 1);
@@ -153,28 +154,63 @@ int registry_store_floor_read(const struct petal_registry *registry,
 	if (got < 0)
 		return -PETAL_EDISK;
 	text[got] = '\0';
-	if (sscanf(text, FLOOR_SCAN, &floor) != 1 || floor == 0 ||
-	    snprintf(again, sizeof(again), FLOOR_FORMAT, floor) != got ||
+	space = strrchr(text, ' ');
+	number = space == NULL ? 0 : strtoull(space, NULL, 10);
+	if (number == 0 ||
+	    snprintf(again, sizeof(again), NOTE_FORMAT, name, label, number) !=
+		    got ||
 	    strcmp(text, again) != 0)
 		return -PETAL_ECORRUPT;
-	*ret_floor = floor;
+	*ret_number = number;
 	return 0;
+}
+
+/* The number 0 removes the note. */
+static int note_write(const struct petal_registry *registry, const char *name,
+		      const char *label, uint64_t number)
+{
+	char text[NOTE_BYTES];
+	int length =
+		snprintf(text, sizeof(text), NOTE_FORMAT, name, label, number);
+
+	if (number != 0)
+		return file_write(registry, name, text, length);
+	if (unlinkat(registry->dir_fd, name, 0) < 0 && errno != ENOENT)
+		return -errno;
+	return fsync(registry->dir_fd) < 0 ? -PETAL_EDISK : 0;
+}
+
+int registry_store_floor_read(const struct petal_registry *registry,
+			      uint64_t *ret_floor)
+{
+	return note_read(registry, "joining", "floor", ret_floor);
 }
 
 int registry_store_floor_write(const struct petal_registry *registry,
 			       uint64_t floor)
 {
-	char text[FLOOR_BYTES];
-	int length = snprintf(text, sizeof(text), FLOOR_FORMAT, floor);
-
-	return file_write(registry, "joining", text, length);
+	return note_write(registry, "joining", "floor", floor);
 }
 
 int registry_store_floor_clear(const struct petal_registry *registry)
 {
-	if (unlinkat(registry->dir_fd, "joining", 0) < 0 && errno != ENOENT)
-		return -errno;
-	return fsync(registry->dir_fd) < 0 ? -PETAL_EDISK : 0;
+	return registry_store_floor_write(registry, 0);
+}
+
+int registry_store_survivor_read(const struct petal_registry *registry,
+				 uint32_t *ret_node)
+{
+	uint64_t node;
+	int err = note_read(registry, "survivor", "node", &node);
+
+	*ret_node = (uint32_t)node;
+	return node > UINT32_MAX ? -PETAL_ECORRUPT : err;
+}
+
+int registry_store_survivor_write(const struct petal_registry *registry,
+				  uint32_t node)
+{
+	return note_write(registry, "survivor", "node", node);
 }
 
 /* The note of a voter that may have forgotten votes. */

@@ -12,7 +12,11 @@
 
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/say.h"
+#include "shm/clock.h"
 #include "shm/error.h"
+
+/* After an operator's decision, a node may still wait for the log of a survivor. */
+#define SURVIVOR_SAID_NS PETAL_S(2)
 
 static const char *name_of(const struct replica *d, uint32_t node)
 {
@@ -76,7 +80,9 @@ void daemon_join_step(struct replica *d)
 int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 			size_t room)
 {
-	bool joins = d->world.registry.joins(d->registry);
+	uint32_t nodes[PETAL_REGISTRY_VOTERS_MAX];
+	bool joins = d->world.registry.joins(d->registry) ||
+		     d->world.registry.awaited(d->registry, nodes) > 0;
 	char awaited[DAEMON_JOIN_TEXT];
 
 	if (!joins && !d->rejoin.known.is_restored) {
@@ -97,6 +103,7 @@ int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 		return -EAGAIN;
 	}
 	snprintf(message, room, "this node votes without %s", awaited);
+	d->join_say_ns = d->now_ns + SURVIVOR_SAID_NS;
 	if (d->rejoin.known.is_restored)
 		daemon_rejoin_decide(d);
 	return joins ? d->world.registry.begin(d->registry) : 0;

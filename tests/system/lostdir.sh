@@ -92,6 +92,37 @@ lose() {
 		complain "node $lost served node $old again"
 }
 
+recover_registry() {
+	(inside timeout "$READY_S" "$petal" recover --dir "$sandbox/$1" --registry "${@:2}") 2>&1
+}
+
+await_registry() {
+	until_true "$READY_S" status_is "$1" "s['registry']$2" ||
+		complain "the registry of node $1 never has $2"
+}
+
+# Nodes 2 and 3 lose their directories, and hear node 1 before it is lost too.
+lose_all() {
+	local node
+
+	until_true "$READY_S" rm -rf "${sandbox:?}"/[23] || complain 'the directories stay'
+	for node in 1 2 3; do start "$node"; done
+	await_registry 2 "['awaited'] == [3]"
+	await_registry 3 "['awaited'] == [2]"
+	killed 1
+	for node in 2 3; do
+		recover_registry "$node" --accept-loss >/dev/null ||
+			complain "node $node gets no vote"
+		await_registry "$node" "['awaited'] == [1]"
+	done
+	[[ $(recover_registry 2) == *'waits for node 1 '* ]] ||
+		complain 'petal recover does not name node 1'
+	[[ $(recover_registry 2 --accept-loss) == *'votes without node 1 '* ]] ||
+		complain 'petal recover does not give up node 1'
+	await_registry 3 "['leader'] > 1"
+	await_registry 3 "['awaited'] == []"
+}
+
 start_all
 killed "$voter"
 until_true "$READY_S" change make "$ring" block mem2 || complain 'cannot make a ring'
@@ -100,3 +131,5 @@ start "$voter"
 lose 1
 lose "$spare"
 end 1 2 3 4
+lose_all
+end 2 3

@@ -237,28 +237,152 @@ static void two_lost_logs__wait_for_an_operator(void **state)
 		assert_key(c, i, "before", version, "1");
 }
 
+static void pause_ms(unsigned ms)
+{
+	struct timespec pause = { .tv_sec = ms / 1000,
+				  .tv_nsec = (long)PETAL_MS(ms % 1000) };
+
+	nanosleep(&pause, NULL);
+}
+
+static void give_vote(struct cluster *c, unsigned i)
+{
+	assert_ok(ask(c, i, (struct order){ .type = ORDER_TRUST }).status);
+	vote_await(c, i);
+}
+
+static void assert_awaits_only(struct cluster *c, unsigned i, unsigned other)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
+
+	for (;; pause_ms(20)) {
+		struct answer answer =
+			ask(c, i, (struct order){ .type = ORDER_AWAITED });
+
+		if (answer.status == 1 &&
+		    answer.awaited[0] == c->members[other].node)
+			return;
+		assert_true(petal_clock_now_ns() < until_ns);
+	}
+}
+
+/* A log has begun when its identity is written. */
+static void log_await(struct cluster *c, unsigned i)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	char path[256];
+
+	snprintf(path, sizeof(path), "%s/%u/identity", c->dir, i);
+	for (; access(path, F_OK) < 0; pause_ms(20))
+		assert_true(petal_clock_now_ns() < until_ns);
+}
+
+/* Voters 1 and 2 lose their logs, and hear voter 0 before it is stopped. */
+static uint64_t lose_two_and_stop_the_third(struct cluster *c)
+{
+	uint64_t version = cas_surely(c, "before", "1");
+
+	assert_key(c, 0, "before", version, "1");
+	restart_with_one_log(c, 0);
+	assert_awaits_only(c, 1, 2);
+	assert_awaits_only(c, 2, 1);
+	kill(c->pid[0], SIGSTOP);
+	assert_int_equal(waitpid(c->pid[0], NULL, WUNTRACED), c->pid[0]);
+	return version;
+}
+
+static uint64_t trust_two_beside_a_stopped_one(struct cluster *c)
+{
+	uint64_t version = lose_two_and_stop_the_third(c);
+
+	give_vote(c, 1);
+	give_vote(c, 2);
+	return version;
+}
+
+static void assert_recovered(struct cluster *c, uint64_t version)
+{
+	for (unsigned i = 0; i < VOTERS; i++) {
+		assert_key(c, i, "before", version, "1");
+		assert_awaited(c, i, 0);
+	}
+}
+
 /* Two voters with empty logs are a majority, but must not elect one of them. */
 static void two_lost_logs__wait_for_a_slow_third_one(void **state)
 {
-	struct order trust = { .type = ORDER_TRUST };
-	struct timespec pause = { .tv_sec = 1 };
+	struct cluster *c = *state;
+	uint64_t version = trust_two_beside_a_stopped_one(c);
+
+	/* A voter that was never heard is given up after 5 s. */
+	pause_ms(6500);
+	kill(c->pid[0], SIGCONT);
+	assert_recovered(c, version);
+}
+
+static void two_lost_logs__still_wait_after_a_restart(void **state)
+{
+	struct cluster *c = *state;
+	uint64_t version = trust_two_beside_a_stopped_one(c);
+
+	for (unsigned i = 0; i < VOTERS; i++)
+		kill_hard(c, i);
+	start(c, 1);
+	start(c, 2);
+	assert_no_leader(c, 1);
+	assert_awaits_only(c, 1, 0);
+	start(c, 0);
+	assert_recovered(c, version);
+
+	/* The wait is over for good. */
+	for (unsigned i = 0; i < VOTERS; i++)
+		kill_hard(c, i);
+	start(c, 1);
+	start(c, 2);
+	assert_key(c, 1, "before", version, "1");
+}
+
+static void two_lost_logs__give_up_the_third_one_by_word(void **state)
+{
 	struct cluster *c = *state;
 	unsigned leader = leader_await(c, 0);
-	uint64_t version = cas_surely(c, "before", "1");
 
-	/* Another voter may have led when the key was written. */
-	assert_key(c, leader, "before", version, "1");
-	restart_with_one_log(c, leader);
-	for (unsigned i = 1; i < VOTERS; i++)
-		assert_awaited(c, (leader + i) % VOTERS, 1);
-	kill(c->pid[leader], SIGSTOP);
-	for (unsigned i = 0; i < VOTERS; i++)
-		if (i != leader)
-			assert_ok(ask(c, i, trust).status);
-	nanosleep(&pause, NULL);
-	kill(c->pid[leader], SIGCONT);
-	for (unsigned i = 0; i < VOTERS; i++)
-		assert_key(c, i, "before", version, "1");
+	/* After a second election the term is at least 3. */
+	kill_hard(c, leader);
+	leader_await(c, c->members[leader].node);
+	start(c, leader);
+	lose_two_and_stop_the_third(c);
+	kill_hard(c, 0);
+
+	/* Voter 1 begins with term 1. Voter 2 then joins with the term of voter 0. */
+	give_vote(c, 1);
+	log_await(c, 2);
+	kill_hard(c, 2);
+	start(c, 2);
+	give_vote(c, 2);
+	assert_awaits_only(c, 2, 0);
+
+	/* Only voter 1 stands for election, so it has to learn that term. */
+	give_vote(c, 1);
+	cas_surely(c, "after", "2");
+	assert_awaited(c, 1, 0);
+	assert_awaited(c, 2, 0);
+}
+
+/* With these heartbeats, a leader needs more than half a second to send its entries. */
+static void two_lost_logs__let_a_slow_leader_finish(void **state)
+{
+	struct cluster *c = *state;
+	uint64_t version = trust_two_beside_a_stopped_one(c);
+	struct petal_registry_options options;
+	char dir[256];
+
+	kill_hard(c, 0);
+	options_fill(c, 0, dir, sizeof(dir), &options);
+	options.election_ms = 1800;
+	options.heartbeat_ms = 600;
+	start_as(c, 0, &options);
+	assert_recovered(c, version);
 }
 
 static void new_cluster__begins_when_all_three_are_there(void **state)
@@ -291,6 +415,11 @@ int main(void)
 		THREE(lost_log__survives_a_kill_while_it_asks),
 		THREE(two_lost_logs__wait_for_an_operator),
 		THREE(two_lost_logs__wait_for_a_slow_third_one),
+		THREE(two_lost_logs__still_wait_after_a_restart),
+		THREE(two_lost_logs__give_up_the_third_one_by_word),
+		cmocka_unit_test_setup_teardown(
+			two_lost_logs__let_a_slow_leader_finish, setup_calm,
+			teardown),
 		cmocka_unit_test_teardown(
 			new_cluster__begins_when_all_three_are_there, teardown),
 	};

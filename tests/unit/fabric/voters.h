@@ -68,6 +68,7 @@ struct answer {
 	uint64_t p50_ns;
 	uint64_t p99_ns;
 	struct petal_registry_status counted;
+	uint32_t awaited[PETAL_REGISTRY_VOTERS_MAX];
 };
 
 /* The voter's process. */
@@ -244,8 +245,6 @@ static inline int add_to_digest(void *arg, const char *key, const void *value,
 static inline void voter_obey(struct voter *voter, const struct order *order,
 			      struct answer *answer)
 {
-	uint32_t nodes[PETAL_REGISTRY_VOTERS_MAX];
-
 	switch (order->type) {
 	case ORDER_CAS:
 		answer->status = voter_begin(voter, order);
@@ -286,8 +285,8 @@ static inline void voter_obey(struct voter *voter, const struct order *order,
 		petal_registry_meet(voter->registry, (uint32_t)order->version);
 		break;
 	case ORDER_AWAITED:
-		answer->status =
-			(int)petal_registry_awaited(voter->registry, nodes);
+		answer->status = (int)petal_registry_awaited(voter->registry,
+							     answer->awaited);
 		break;
 	case ORDER_JOINS:
 		answer->status = petal_registry_joins(voter->registry);
