@@ -404,9 +404,10 @@ bool petal_registry_began(const struct petal_registry *registry);
  * for their answer for ever. After this call, the registry may lose those of its latest changes
  * that only the lost voters and the lost log of this voter had.
  *
- * If a voter with a log has answered, this voter does not stand for election until it has caught
- * up, also after a restart. Until then petal_registry_awaited() names that survivor. A second call
- * gives up the survivor, unless it answers within 5 seconds.
+ * If a voter with a log has answered, this voter waits for the log of that survivor, also after a
+ * restart. Meanwhile it does not stand for election, it elects no candidate with a shorter log, and
+ * petal_registry_awaited() names the survivor. A second call gives up the survivor. A voter that
+ * is still empty waits again if the survivor answers within 5 seconds.
  *
  * Return: 0, or -EALREADY when this voter already has its vote, and waits for no survivor.
  */

@@ -17,8 +17,8 @@
  *   that there is another one.
  * - Two voters have lost their logs. They wait for each other until an operator
  *   decides. Then they are a majority, and could overwrite the log of the third
- *   one, the survivor. So they vote, but do not stand for election until they
- *   have caught up. No timeout ends that wait.
+ *   one, the survivor. So until they have caught up, they elect only a voter
+ *   that has as much. No timeout ends that wait.
  * - A voter answers that the cluster has another list of members by now. Its
  *   report does not count, and generation.c gets the new list.
  */
@@ -212,40 +212,68 @@ static void ask_all(struct petal_registry *registry)
 					     voter_at(registry, i));
 }
 
-static int set_survivor(struct petal_registry *registry, uint32_t node)
+#define NO_SURVIVOR ((struct registry_survivor){ 0 })
+
+static int set_survivor(struct petal_registry *registry,
+			struct registry_survivor survivor)
 {
 	int err;
 
-	if (node == registry->survivor)
+	if (survivor.node == registry->survivor.node &&
+	    survivor.last_index == registry->survivor.last_index)
 		return 0;
-	err = registry_store_survivor_write(registry, node);
+	err = registry_store_survivor_write(registry, survivor);
 	registry_lock(registry);
 	if (err == 0)
-		registry->survivor = node;
+		registry->survivor = survivor;
 	registry_unlock(registry);
 	return err;
 }
 
-/*
- * Returns the voter with the longest log, or 0. Only an empty voter has a survivor. With entries
- * of its own it might refuse to vote for that voter, and neither could lead.
- */
-static uint32_t find_survivor(struct petal_registry *registry)
+static bool is_other_voter(const struct petal_registry *registry, uint32_t node)
 {
-	uint64_t longest = 1;
-	/* A joining voter may have been restarted since it had the reports. */
-	uint32_t survivor = registry->floor != 0 ? registry->survivor : 0;
+	for (unsigned i = 0; voter_at(registry, i) != 0; i++)
+		if (voter_at(registry, i) == node)
+			return true;
+	return false;
+}
 
-	if (!registry_ask_has_vote(registry) ||
-	    (registry->raft_open && raft_last_index(&registry->raft) > 1))
-		return 0;
+/*
+ * Returns the voter with the longest log: @known, or one that has reported more. Only an empty
+ * voter takes a new survivor. With entries it might refuse its vote, and neither could lead.
+ */
+static struct registry_survivor find_survivor(struct petal_registry *registry,
+					      struct registry_survivor known)
+{
+	uint64_t own = registry->raft_open ? raft_last_index(&registry->raft)
+					   : 0;
+
+	if (!registry_ask_has_vote(registry))
+		return NO_SURVIVOR;
+	if (!is_other_voter(registry, known.node))
+		known = NO_SURVIVOR;
+	if (own > 1)
+		return own < known.last_index ? known : NO_SURVIVOR;
 	for (unsigned i = 0; voter_at(registry, i) != 0; i++) {
-		if (registry->reports[i].last_index > longest) {
-			longest = registry->reports[i].last_index;
-			survivor = voter_at(registry, i);
+		uint64_t last_index = registry->reports[i].last_index;
+
+		if (last_index > 1 && last_index > known.last_index) {
+			known.node = voter_at(registry, i);
+			known.last_index = last_index;
 		}
 	}
-	return survivor;
+	return known;
+}
+
+int registry_ask_leave(struct petal_registry *registry)
+{
+	struct registry_survivor sender = { .node = registry->base_sender };
+
+	if (!registry->asking && registry->floor == 0 &&
+	    !registry_ask_abstains(registry))
+		return 0;
+	registry->abstain_rounds = sender.node != 0 ? ABSTAIN_ROUNDS : 0;
+	return set_survivor(registry, sender);
 }
 
 /*
@@ -261,8 +289,10 @@ static int prepare_vote(struct petal_registry *registry, bool joins)
 	registry_unlock(registry);
 	registry->ask_rounds = 0;
 	registry->abstain_rounds = trusted ? ABSTAIN_ROUNDS : 0;
-	return set_survivor(registry,
-			    trusted || joins ? find_survivor(registry) : 0);
+	return set_survivor(
+		registry, trusted || joins
+				  ? find_survivor(registry, registry->survivor)
+				  : NO_SURVIVOR);
 }
 
 /*
@@ -278,6 +308,9 @@ static void ask_or_begin(struct petal_registry *registry)
 
 	if (verdict == REGISTRY_WAIT ||
 	    (verdict == REGISTRY_BEGIN && waits_for_more(registry))) {
+		/* After a failure, prepare_vote() writes the note. */
+		(void)set_survivor(registry,
+				   find_survivor(registry, registry->survivor));
 		ask_all(registry);
 		return;
 	}
@@ -341,21 +374,13 @@ static void depose_idle_leader(struct petal_registry *registry)
 	show_term(registry, term + 1);
 }
 
-static bool is_other_voter(const struct petal_registry *registry, uint32_t node)
-{
-	for (unsigned i = 0; voter_at(registry, i) != 0; i++)
-		if (voter_at(registry, i) == node)
-			return true;
-	return false;
-}
-
 /*
  * Waits for entries after an operator's word. An entry of the present term ends the wait, because
  * it comes after all entries with which its leader was elected.
  */
 static void catch_up(struct petal_registry *registry)
 {
-	uint32_t survivor = registry->survivor;
+	struct registry_survivor survivor = registry->survivor;
 	int err;
 
 	registry_lock(registry);
@@ -363,18 +388,16 @@ static void catch_up(struct petal_registry *registry)
 		registry->gives_up = false;
 		memset(registry->reports, 0, sizeof(registry->reports));
 		registry->abstain_rounds = ABSTAIN_ROUNDS;
-		survivor = 0;
+		survivor = NO_SURVIVOR;
 	}
 	registry_unlock(registry);
 	if (registry->stored_term == registry->raft.current_term) {
 		registry->abstain_rounds = 0;
-		survivor = 0;
+		survivor = NO_SURVIVOR;
 	} else {
 		registry->abstain_rounds -= registry->abstain_rounds > 0;
-		if (!is_other_voter(registry, survivor)) {
-			survivor = find_survivor(registry);
-			ask_all(registry);
-		}
+		survivor = find_survivor(registry, survivor);
+		ask_all(registry);
 		depose_idle_leader(registry);
 	}
 	err = set_survivor(registry, survivor);
@@ -524,7 +547,7 @@ int registry_ask_open(struct petal_registry *registry,
 		}
 	}
 	if (err == 0 && (registry->asking || registry->floor != 0 ||
-			 registry->survivor != 0))
+			 registry_ask_abstains(registry)))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
 	return err;
 }
@@ -538,8 +561,8 @@ int registry_ask_next(struct petal_registry *registry, bool may_vote)
 	registry_unlock(registry);
 	err = may_vote ? begin(registry, &registry->begin)
 		       : petal_registry_transport_listen(&registry->transport);
-	if (err == 0 &&
-	    (!may_vote || registry->floor != 0 || registry->survivor != 0))
+	if (err == 0 && (!may_vote || registry->floor != 0 ||
+			 registry_ask_abstains(registry)))
 		uv_timer_start(&registry->ask, ask_cb, 0, ASK_MS);
 	return err;
 }
@@ -568,8 +591,8 @@ unsigned petal_registry_awaited(struct petal_registry *registry,
 		if (is_awaited(&registry->reports[i], any_silent))
 			ret_nodes[count++] = voter_at(registry, i);
 	if (!registry->asking && registry->floor == 0 &&
-	    registry->survivor != 0)
-		ret_nodes[count++] = registry->survivor;
+	    registry->survivor.node != 0)
+		ret_nodes[count++] = registry->survivor.node;
 	registry_unlock(registry);
 	return count;
 }
@@ -596,7 +619,7 @@ int petal_registry_begin(struct petal_registry *registry)
 	registry_lock(registry);
 	if (registry->asking || registry->floor != 0)
 		registry->trusted = true;
-	else if (registry->survivor != 0)
+	else if (registry->survivor.node != 0)
 		registry->gives_up = true;
 	else
 		err = -EALREADY;

@@ -151,6 +151,7 @@ void registry_generation_follow(struct petal_registry *registry, uint32_t node,
 	if (now_ms < registry->follow_ms)
 		return;
 	registry->follow_ms = now_ms + FOLLOW_MS;
+	registry->followed = node;
 	petal_registry_transport_follow(&registry->transport, node, address);
 }
 
@@ -196,6 +197,7 @@ static void heard_base(void *owner, uint32_t generation, const uint8_t *base,
 		if (is_later(registry, generation)) {
 			registry->fsm = *fsm;
 			registry->sealed = true;
+			registry->base_sender = registry->followed;
 			registry->asking |= may_be_apart(registry);
 			registry_note_all_changed(registry);
 		}
@@ -304,7 +306,7 @@ int registry_generation_retire(struct petal_registry *registry)
 	registry->snapshots_writing = 0;
 	registry->barrier_term = registry->ready_term = 0;
 	registry->floor_index = 0;
-	registry->ask_rounds = registry->abstain_rounds = 0;
+	registry->ask_rounds = 0;
 	registry->missed = 0;
 	registry->leave_ms = 0;
 	return 0;
@@ -329,6 +331,7 @@ static void take_members(struct petal_registry *registry,
 	/* An operator's word that has had no effect yet holds for the new members, too. */
 	registry->trusted &= registry->asking || registry->floor != 0;
 	registry->floor = 0;
+	registry->base_sender = 0;
 	registry->links_doubted = 0;
 	registry->sealed = false;
 	memset(registry->reports, 0, sizeof(registry->reports));
@@ -344,6 +347,8 @@ static int begin_next(struct petal_registry *registry,
 	if (petal_nodes_find(list, registry->node) == NULL)
 		return -EIDRM;
 	err = write_base(registry, list->generation);
+	if (err == 0)
+		err = registry_ask_leave(registry);
 	if (err == 0)
 		err = registry_generation_retire(registry);
 	if (err < 0)

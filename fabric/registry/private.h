@@ -102,6 +102,12 @@ struct registry_fifo {
 
 #define REGISTRY_SEGMENT_BYTES (2u << 20)
 
+/* The voter whose log this one still lacks. */
+struct registry_survivor {
+	uint32_t node; /* 0: there is none */
+	uint64_t last_index;
+};
+
 struct petal_registry {
 	/* Shared: see generation.h. */
 	uint32_t generation;
@@ -206,6 +212,8 @@ struct petal_registry {
 	bool begins_next;   /* the identity still names an earlier one */
 	uint64_t leave_ms;  /* when C-Raft may stop; 0: not known yet */
 	uint64_t follow_ms; /* when the next base may be asked for */
+	uint32_t followed;  /* the member that was last asked for its base */
+	uint32_t base_sender; /* of the next generation; 0: this log has the list */
 	struct registry_retired *retired;
 
 	/* Loop: what is open. It closes in the order raft, handles, io. */
@@ -256,8 +264,7 @@ struct petal_registry {
 	bool asking;
 	bool trusted;  /* an operator has decided */
 	bool gives_up; /* the survivor, by a second decision */
-	/* The voter whose log this one still lacks; 0: none. Only the loop sets it. */
-	uint32_t survivor;
+	struct registry_survivor survivor; /* only the loop sets it */
 	struct registry_report reports[PETAL_REGISTRY_VOTERS_MAX];
 
 	/*
@@ -362,11 +369,11 @@ int registry_store_floor_write(const struct petal_registry *registry,
 			       uint64_t floor);
 int registry_store_floor_clear(const struct petal_registry *registry);
 
-/* The survivor of petal_registry_begin(); 0: there is none. It is written before the first vote. */
+/* The survivor of petal_registry_begin(). It is written before the first vote. */
 int registry_store_survivor_read(const struct petal_registry *registry,
-				 uint32_t *ret_node);
+				 struct registry_survivor *ret_survivor);
 int registry_store_survivor_write(const struct petal_registry *registry,
-				  uint32_t node);
+				  struct registry_survivor survivor);
 
 /*
  * Whether this voter has begun its log by registry_join_is_blind(). The note is written before
@@ -381,8 +388,11 @@ int registry_store_note_forgetful(const struct petal_registry *registry,
 /* Whether this voter must not stand for election, because another one may have a better log. */
 static inline bool registry_ask_abstains(const struct petal_registry *registry)
 {
-	return registry->abstain_rounds != 0 || registry->survivor != 0;
+	return registry->abstain_rounds != 0 || registry->survivor.node != 0;
 }
+
+/* Called before the next generation begins, in which the lengths of the old logs mean nothing. */
+int registry_ask_leave(struct petal_registry *registry);
 
 /* Begins at once, or asks the others first. Called by open. */
 int registry_ask_open(struct petal_registry *registry,

@@ -429,6 +429,18 @@ static bool should_abstain(const struct petal_registry *registry,
 	       message->type == RAFT_REQUEST_VOTE;
 }
 
+/* Whether a candidate could overwrite the log for which this member waits. */
+static bool lacks_entries(const struct petal_registry *registry,
+			  const struct raft_message *message)
+{
+	return message->type == RAFT_REQUEST_VOTE &&
+	       registry_ask_abstains(registry) &&
+	       message->server_id != registry->survivor.node &&
+	       (message->request_vote.last_log_index <= 1 ||
+		message->request_vote.last_log_index <
+			registry->survivor.last_index);
+}
+
 static bool write_hangs(const struct petal_registry *registry)
 {
 	return registry->appends > 0 &&
@@ -525,6 +537,7 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 		return;
 	}
 	if (needs_a_vote(registry, message) ||
+	    lacks_entries(registry, message) ||
 	    !registry_truncate_admits(registry, message))
 		return;
 	if (message->type == RAFT_APPEND_ENTRIES)

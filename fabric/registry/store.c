@@ -130,87 +130,103 @@ static int file_write(const struct petal_registry *registry, const char *name,
 	return err == -EIO ? -PETAL_EDISK : err;
 }
 
-/* Notes that hold one number: the floor and the survivor. */
+/* The floor and the survivor. */
 
-#define NOTE_BYTES 64
-#define NOTE_FORMAT "petalith %s 1\n%s %" PRIu64 "\n"
+#define NOTE_BYTES 80
+#define FLOOR_FORMAT "petalith joining 1\nfloor %" PRIu64 "\n"
+#define SURVIVOR_FORMAT \
+	"petalith survivor 1\nnode %" PRIu32 "\nindex %" PRIu64 "\n"
 
-/* A missing note has the number 0. */
+/* Returns the length of the text. */
 static int note_read(const struct petal_registry *registry, const char *name,
-		     const char *label, uint64_t *ret_number)
+		     char text[NOTE_BYTES])
 {
-	char text[NOTE_BYTES], again[NOTE_BYTES];
-	const char *space;
-	uint64_t number;
 	ssize_t got;
 	int fd = openat(registry->dir_fd, name,
 			O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
 
-	*ret_number = 0;
+	memset(text, 0, NOTE_BYTES);
 	if (fd < 0)
-		return errno == ENOENT ? 0 : -errno;
-	got = read(fd, text, sizeof(text) - 1);
+		return -errno;
+	got = read(fd, text, NOTE_BYTES - 1);
 	close(fd);
-	if (got < 0)
-		return -PETAL_EDISK;
-	text[got] = '\0';
-	space = strrchr(text, ' ');
-	number = space == NULL ? 0 : strtoull(space, NULL, 10);
-	if (number == 0 ||
-	    snprintf(again, sizeof(again), NOTE_FORMAT, name, label, number) !=
-		    got ||
-	    strcmp(text, again) != 0)
-		return -PETAL_ECORRUPT;
-	*ret_number = number;
-	return 0;
+	return got < 0 ? -PETAL_EDISK : (int)got;
 }
 
-/* The number 0 removes the note. */
-static int note_write(const struct petal_registry *registry, const char *name,
-		      const char *label, uint64_t number)
+static int note_remove(const struct petal_registry *registry, const char *name)
 {
-	char text[NOTE_BYTES];
-	int length =
-		snprintf(text, sizeof(text), NOTE_FORMAT, name, label, number);
-
-	if (number != 0)
-		return file_write(registry, name, text, length);
 	if (unlinkat(registry->dir_fd, name, 0) < 0 && errno != ENOENT)
 		return -errno;
 	return fsync(registry->dir_fd) < 0 ? -PETAL_EDISK : 0;
 }
 
+static uint64_t number_after(const char *text, const char *label)
+{
+	const char *at = strstr(text, label);
+
+	return at == NULL ? 0 : strtoull(at + strlen(label), NULL, 10);
+}
+
 int registry_store_floor_read(const struct petal_registry *registry,
 			      uint64_t *ret_floor)
 {
-	return note_read(registry, "joining", "floor", ret_floor);
+	char text[NOTE_BYTES], again[NOTE_BYTES];
+	int got = note_read(registry, "joining", text);
+	uint64_t floor = number_after(text, "floor ");
+
+	*ret_floor = 0;
+	if (got < 0)
+		return got == -ENOENT ? 0 : got;
+	if (floor == 0 ||
+	    snprintf(again, sizeof(again), FLOOR_FORMAT, floor) != got ||
+	    strcmp(text, again) != 0)
+		return -PETAL_ECORRUPT;
+	*ret_floor = floor;
+	return 0;
 }
 
 int registry_store_floor_write(const struct petal_registry *registry,
 			       uint64_t floor)
 {
-	return note_write(registry, "joining", "floor", floor);
+	char text[NOTE_BYTES];
+	int length = snprintf(text, sizeof(text), FLOOR_FORMAT, floor);
+
+	return file_write(registry, "joining", text, length);
 }
 
 int registry_store_floor_clear(const struct petal_registry *registry)
 {
-	return registry_store_floor_write(registry, 0);
+	return note_remove(registry, "joining");
 }
 
 int registry_store_survivor_read(const struct petal_registry *registry,
-				 uint32_t *ret_node)
+				 struct registry_survivor *ret_survivor)
 {
-	uint64_t node;
-	int err = note_read(registry, "survivor", "node", &node);
+	char text[NOTE_BYTES], again[NOTE_BYTES];
+	int got = note_read(registry, "survivor", text);
 
-	*ret_node = (uint32_t)node;
-	return node > UINT32_MAX ? -PETAL_ECORRUPT : err;
+	ret_survivor->node = (uint32_t)number_after(text, "node ");
+	ret_survivor->last_index = number_after(text, "index ");
+	if (got < 0)
+		return got == -ENOENT ? 0 : got;
+	if (ret_survivor->node == 0 ||
+	    snprintf(again, sizeof(again), SURVIVOR_FORMAT, ret_survivor->node,
+		     ret_survivor->last_index) != got ||
+	    strcmp(text, again) != 0)
+		return -PETAL_ECORRUPT;
+	return 0;
 }
 
 int registry_store_survivor_write(const struct petal_registry *registry,
-				  uint32_t node)
+				  struct registry_survivor survivor)
 {
-	return note_write(registry, "survivor", "node", node);
+	char text[NOTE_BYTES];
+	int length = snprintf(text, sizeof(text), SURVIVOR_FORMAT,
+			      survivor.node, survivor.last_index);
+
+	return survivor.node == 0
+		       ? note_remove(registry, "survivor")
+		       : file_write(registry, "survivor", text, length);
 }
 
 /* The note of a voter that may have forgotten votes. */

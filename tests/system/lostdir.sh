@@ -117,8 +117,10 @@ lose_all() {
 	done
 	[[ $(recover_registry 2) == *'waits for node 1 '* ]] ||
 		complain 'petal recover does not name node 1'
-	[[ $(recover_registry 2 --accept-loss) == *'votes without node 1 '* ]] ||
-		complain 'petal recover does not give up node 1'
+	for node in 2 3; do
+		[[ $(recover_registry "$node" --accept-loss) == *'votes without node 1 '* ]] ||
+			complain "node $node does not give up node 1"
+	done
 	await_registry 3 "['leader'] > 1"
 	await_registry 3 "['awaited'] == []"
 }

@@ -283,6 +283,51 @@ static void lost_directory__keeps_the_word_of_an_operator(void **state)
 	close(fds[0]);
 }
 
+/* Both have their votes already when they learn the generation, and then its sender fails. */
+static void two_lost_directories__wait_for_the_sender_of_the_base(void **state)
+{
+	struct timespec pause = { .tv_sec = 7 };
+	struct cluster *c = *state;
+	struct petal_nodes list = list_of(c, VOTERS);
+	uint64_t version;
+	char *dir, byte;
+	int fds[2];
+
+	list.generation = 2;
+	change_surely(c, &list);
+	version = cas_surely(c, "before", "1");
+	assert_key(c, 0, "before", version, "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		kill_hard(c, i);
+	assert_ok(socketpair(AF_UNIX, SOCK_STREAM, 0, fds));
+	base_fd = fds[1];
+	for (unsigned i = 1; i < VOTERS; i++) {
+		assert_true(asprintf(&dir, "%s/%u", c->dir, i) > 0);
+		petal_test_tmpdir_remove(dir);
+		start(c, i);
+		assert_ok(
+			ask(c, i, (struct order){ .type = ORDER_TRUST }).status);
+		vote_await(c, i);
+		/* Its time does not run while the others start. */
+		kill(c->pid[i], SIGSTOP);
+	}
+	base_fd = -1;
+	start(c, 0);
+	for (unsigned i = 1; i < VOTERS; i++) {
+		kill(c->pid[i], SIGCONT);
+		assert_int_equal(read(fds[0], &byte, 1), 1);
+	}
+	kill_hard(c, 0);
+	assert_int_equal(write(fds[0], "go", 2), 2);
+	nanosleep(&pause, NULL);
+	assert_int_equal(counted(c, 1).leader, 0);
+	start(c, 0);
+	for (unsigned i = 0; i < VOTERS; i++)
+		assert_key(c, i, "before", version, "1");
+	close(fds[0]);
+	close(fds[1]);
+}
+
 /* Its options name only itself, so it begins as a cluster of one. */
 static void lost_directory_without_other_members__asks_all(void **state)
 {
@@ -490,6 +535,7 @@ int main(void)
 		THREE(member_that_was_away__follows),
 		THREE(lost_directory__joins_the_present_generation),
 		THREE(lost_directory__keeps_the_word_of_an_operator),
+		THREE(two_lost_directories__wait_for_the_sender_of_the_base),
 		THREE(lost_directory_without_other_members__asks_all),
 		THREE(moved_member__is_found_at_its_new_address),
 		THREE(stopped_members__keep_new_addresses),

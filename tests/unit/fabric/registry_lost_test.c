@@ -266,13 +266,12 @@ static void assert_awaits_only(struct cluster *c, unsigned i, unsigned other)
 	}
 }
 
-/* A log has begun when its identity is written. */
-static void log_await(struct cluster *c, unsigned i)
+static void file_await(struct cluster *c, unsigned i, const char *name)
 {
 	uint64_t until_ns = petal_clock_now_ns() + PATIENCE_NS;
 	char path[256];
 
-	snprintf(path, sizeof(path), "%s/%u/identity", c->dir, i);
+	snprintf(path, sizeof(path), "%s/%u/%s", c->dir, i, name);
 	for (; access(path, F_OK) < 0; pause_ms(20))
 		assert_true(petal_clock_now_ns() < until_ns);
 }
@@ -323,8 +322,15 @@ static void two_lost_logs__wait_for_a_slow_third_one(void **state)
 static void two_lost_logs__still_wait_after_a_restart(void **state)
 {
 	struct cluster *c = *state;
-	uint64_t version = trust_two_beside_a_stopped_one(c);
+	uint64_t version = lose_two_and_stop_the_third(c);
 
+	/* One restart before the operator's word, and one after it. */
+	for (unsigned i = 1; i < VOTERS; i++) {
+		file_await(c, i, "survivor");
+		kill_hard(c, i);
+		start(c, i);
+		give_vote(c, i);
+	}
 	for (unsigned i = 0; i < VOTERS; i++)
 		kill_hard(c, i);
 	start(c, 1);
@@ -346,6 +352,8 @@ static void two_lost_logs__give_up_the_third_one_by_word(void **state)
 {
 	struct cluster *c = *state;
 	unsigned leader = leader_await(c, 0);
+	struct petal_registry_options options;
+	char dir[256];
 
 	/* After a second election the term is at least 3. */
 	kill_hard(c, leader);
@@ -356,14 +364,25 @@ static void two_lost_logs__give_up_the_third_one_by_word(void **state)
 
 	/* Voter 1 begins with term 1. Voter 2 then joins with the term of voter 0. */
 	give_vote(c, 1);
-	log_await(c, 2);
+	file_await(c, 2, "identity");
 	kill_hard(c, 2);
 	start(c, 2);
 	give_vote(c, 2);
 	assert_awaits_only(c, 2, 0);
 
-	/* Only voter 1 stands for election, so it has to learn that term. */
+	/* Voter 2 elects no empty candidate until it has given up voter 0, too. */
 	give_vote(c, 1);
+	assert_awaited(c, 1, 0);
+	kill_hard(c, 1);
+	start(c, 1);
+	assert_no_leader(c, 1);
+
+	/* It never stands itself, so voter 1 has to learn its term from a refusal. */
+	kill_hard(c, 2);
+	options_fill(c, 2, dir, sizeof(dir), &options);
+	options.election_ms = 2 * PATIENCE_NS / PETAL_MS(1);
+	start_as(c, 2, &options);
+	give_vote(c, 2);
 	cas_surely(c, "after", "2");
 	assert_awaited(c, 1, 0);
 	assert_awaited(c, 2, 0);
