@@ -1087,11 +1087,13 @@ if with_tests and with_petald
     executable('network_test', 'unit/fabric/network_test.c',
       dependencies: [router_static_dep, cmocka_dep]),
     suite: 'unit',
+    priority: 60,
     timeout: patience * 60)
   test('router',
     executable('router_test', 'unit/fabric/router_test.c',
       dependencies: [router_static_dep, cmocka_dep]),
     suite: 'unit',
+    priority: 60,
     timeout: patience * 60)
 
   foreach folder, units : unit_fabric

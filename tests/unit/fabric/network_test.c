@@ -281,12 +281,15 @@ static struct petal_channel *newest_open(const struct petal_router *router)
 	return channel;
 }
 
-/* Makes the overlay forget all earlier broadcasts, as it does after 30 s. */
+/*
+ * Makes the overlay forget all earlier broadcasts, as it does after 30 s. A neighbour may request
+ * the filler, so each piece must fit in a frame.
+ */
 static void overlay_flood(struct petal_router *router)
 {
-	memset(bytes, 0, sizeof(bytes));
-	for (int i = 0; i < 9; i++)
-		network_broadcast(router, bytes, sizeof(bytes));
+	memset(bytes, 0, PETAL_FAR_ALL_BYTES);
+	for (size_t sent = 0; sent < (9u << 20); sent += PETAL_FAR_ALL_BYTES)
+		network_broadcast(router, bytes, PETAL_FAR_ALL_BYTES);
 }
 
 static void topic__quiet_publishers_outlast_a_long_split(void **state)
