@@ -1221,7 +1221,8 @@ node.
 	With *--accept-loss*, the node votes without waiting for these nodes. Rings and messages
 	that only these nodes have are lost. So use *--accept-loss* only if these nodes will never
 	come back. If the node has heard from a voter that still has the registry, it then waits
-	for that voter's copy. If that voter is lost too, run the command again.
+	for that voter's copy. If that voter is lost too, run the command again on each waiting
+	node.
 
 *--json*
 	Print the ring as one JSON object, in the form of *petal rings --json*.
