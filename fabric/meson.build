@@ -196,6 +196,7 @@ registry_sources = files(
   'registry/nodes.c',
   'registry/queues.c',
   'registry/raft.c',
+  'registry/recovery.c',
   'registry/registry.c',
   'registry/resume.c',
   'registry/segment.c',

@@ -409,6 +409,8 @@ bool petal_registry_began(const struct petal_registry *registry);
  * petal_registry_awaited() names the survivor. A second call gives up the survivor. A voter that
  * is still empty waits again if the survivor answers within 5 seconds.
  *
+ * The next leader records the call in the key "registry/recoveries", which callers must not change.
+ *
  * Return: 0, or -EALREADY when this voter already has its vote, and waits for no survivor.
  */
 int petal_registry_begin(struct petal_registry *registry);

@@ -200,6 +200,7 @@ unit_fabric = {
     'registry_join': 30,
     'registry_lost': 180,
     'registry_match': 30,
+    'registry_recovery': 30,
     'registry_outage': 180,
     'registry_reserve': 60,
     'registry_truncate': 30,
@@ -498,6 +499,7 @@ system_tests = {
   'native': 300,
   'names': 300,
   'oldcopy': 240,
+  'given_up': 240,
   'keepers': 240,
   'manual': 60,
   'predict_page': 240,
@@ -577,6 +579,7 @@ system_tests = {
 system_long = [
   'native',
   'oldcopy',
+  'given_up',
   'predict_page',
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',

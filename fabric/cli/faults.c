@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/cli/faults.h"
 
+#include <errno.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <string.h>
@@ -280,7 +281,12 @@ static void judge_registry(struct verdict *v, const json_t *node)
 	const json_t *registry = json_object_get(node, "registry");
 	const char *name = cli_ask_text(node, "name");
 
-	if (number(registry, "failed") != 0)
+	if (number(registry, "failed") == -ESTALE)
+		say(v, CLI_FAULTS_OTHER | OWN,
+		    "the registry has stopped on node %s: its history and "
+		    "the leader's have diverged",
+		    name);
+	else if (number(registry, "failed") != 0)
 		say(v, CLI_FAULTS_OTHER | OWN,
 		    "the registry has stopped on node %s: %s", name,
 		    petal_strerror((int)number(registry, "failed")));
@@ -318,7 +324,7 @@ static void judge_lineage(struct verdict *v, const json_t *node)
 	json_array_foreach (json_object_get(lineage, "refuses"), i, other)
 		say(v, CLI_FAULTS_COPIES,
 		    "the histories of nodes %s and %s have diverged after a "
-		    "restore, so each may have messages that the other lacks",
+		    "restore or a recovery, so each may have messages that the other lacks",
 		    name, name_of(v, json_integer_value(other)));
 }
 

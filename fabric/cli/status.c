@@ -587,7 +587,9 @@ static void print_registry(const json_t *answer)
 		int err = (int)number(registry, "failed");
 
 		printf("registry STOPPED on this node: %s; %s\n",
-		       petal_strerror(err),
+		       err == -ESTALE
+			       ? "its history and the leader's have diverged"
+			       : petal_strerror(err),
 		       err == -ENOSPC || err == -PETAL_EDISK
 			       ? "it goes on when the disk takes its writes"
 			       : "repair that, and start petald again");

@@ -50,6 +50,7 @@
 #include "fabric/program/service.h"
 #include "fabric/registry/reserved.h"
 #include "fabric/replica/join.h"
+#include "fabric/replica/rejoin.h"
 #include "fabric/replica/replica.h"
 #include "fabric/replica/witness.h"
 #include "fabric/seal.h"
@@ -209,6 +210,7 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 		.election_ms = election_ms,
 		.heartbeat_ms = election_ms / 4,
 	};
+	const struct registry_history history = daemon_rejoin_history(&d->node);
 	const char *spill = getenv("PETAL_SPILL");
 	struct petal_journal_stats stats;
 	int err;
@@ -231,7 +233,7 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	snprintf(dir, sizeof(dir), "%s/registry", d->node.config.dir);
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	err = petal_registry_open_reserved(&options, keyring, &d->reserve,
-					   &d->node.registry);
+					   &history, &d->node.registry);
 	if (err < 0)
 		return say_registry(d, dir, err);
 	d->node.spill.is_new = petal_registry_began(d->node.registry) &&

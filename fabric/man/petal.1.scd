@@ -1222,7 +1222,8 @@ node.
 	that only these nodes have are lost. So use *--accept-loss* only if these nodes will never
 	come back. If the node has heard from a voter that still has the registry, it then waits
 	for that voter's copy. If that voter is lost too, run the command again on each waiting
-	node.
+	node. A node that returns after all is refused if its registry has changes that the others
+	lack, provided that all nodes ran 0.4.0 or later.
 
 *--json*
 	Print the ring as one JSON object, in the form of *petal rings --json*.

@@ -287,6 +287,13 @@ static int prepare_vote(struct petal_registry *registry, bool joins)
 	registry_lock(registry);
 	trusted = registry->trusted;
 	registry_unlock(registry);
+	if (trusted && !joins && registry_ask_has_vote(registry)) {
+		registry_recovery_begin(registry);
+		if (registry->raft_open &&
+		    registry_raft_raise_term(registry, registry->first_term) <
+			    0)
+			return -PETAL_EDISK;
+	}
 	registry->ask_rounds = 0;
 	registry->abstain_rounds = trusted ? ABSTAIN_ROUNDS : 0;
 	return set_survivor(

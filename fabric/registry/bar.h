@@ -6,7 +6,11 @@
 
 /* How petald keeps logs with different histories apart: see fabric/replica/rejoin.h. */
 
-/* Stops or resumes all messages of Raft from and to a node. */
+/*
+ * Stops or resumes all messages of Raft from and to a node. A member that bars itself may have been
+ * given up. It keeps its list of nodes to itself: it hands out no base (generation.h), and tells no
+ * node that it was removed.
+ */
 void petal_registry_bar(struct petal_registry *registry, uint32_t node,
 			bool is_barred);
 

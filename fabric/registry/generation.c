@@ -133,6 +133,7 @@ static uint8_t *tell_base(void *owner, size_t *ret_length)
 
 	*ret_length = 0;
 	if (registry->generation == 1 || registry->begins_next ||
+	    registry_bars(registry, registry->node) ||
 	    registry_store_base_read(registry, &base, ret_length) < 0)
 		return NULL;
 	return base;
@@ -192,7 +193,8 @@ static void heard_base(void *owner, uint32_t generation, const uint8_t *base,
 		return;
 	petal_registry_fsm_init(fsm);
 	if (petal_registry_fsm_restore(fsm, base, length) == 0 &&
-	    read_list(fsm, &list) && list.generation == generation) {
+	    read_list(fsm, &list) && list.generation == generation &&
+	    registry_recovery_admits_base(registry, fsm)) {
 		registry_lock(registry);
 		if (is_later(registry, generation)) {
 			registry->fsm = *fsm;
@@ -223,6 +225,10 @@ void registry_generation_init(struct petal_registry *registry)
 	struct petal_registry_transport *transport = &registry->transport;
 
 	transport->generation = registry->generation;
+	transport->is_withheld =
+		&registry->barred[registry->node <= PETAL_MEMBER_NODE_MAX
+					  ? registry->node
+					  : 0];
 	transport->removed = heard_removed;
 	transport->later = heard_later;
 	transport->tell_base = tell_base;
@@ -346,6 +352,7 @@ static int begin_next(struct petal_registry *registry,
 
 	if (petal_nodes_find(list, registry->node) == NULL)
 		return -EIDRM;
+	registry_recovery_leave(registry);
 	err = write_base(registry, list->generation);
 	if (err == 0)
 		err = registry_ask_leave(registry);

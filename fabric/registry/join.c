@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/registry/join.h"
 
+#include "fabric/registry/recovery.h"
+
 unsigned registry_join_needed(unsigned voters)
 {
 	unsigned majority = voters / 2 + 1;
@@ -19,7 +21,8 @@ unsigned registry_join_needed(unsigned voters)
 static bool has_nothing(const struct registry_report *report)
 {
 	return report->standing == REGISTRY_EMPTY ||
-	       (report->standing == REGISTRY_VOTER && report->term <= 1 &&
+	       (report->standing == REGISTRY_VOTER &&
+		report->term % REGISTRY_ERA_TERMS <= 1 &&
 		report->last_index <= 1);
 }
 

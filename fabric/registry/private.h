@@ -6,6 +6,7 @@
  *    store.c             the directory: its lock, its identity, an unfinished log
  *    segment.c           the files of the log, after a kill or a power cut
  *    ask.c               how a voter without a log gets its vote
+ *    recovery.c          the record of a vote that an operator has forced
  *    generation.c        how the registry gets other members
  *    queues.c            requests to the loop, and events from it
  *    thread.c            the loop: its thread, requests, leadership, its end
@@ -61,6 +62,7 @@
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/match.h"
+#include "fabric/registry/recovery.h"
 #include "fabric/registry/space.h"
 #include "fabric/registry/transport.h"
 
@@ -204,6 +206,13 @@ struct petal_registry {
 	/* The term of the last entry that was submitted for writing. */
 	unsigned long long last_term;
 
+	/* Loop: see recovery.h. */
+	struct registry_history
+		remembered;  /* by the caller, from before the open */
+	uint64_t first_term; /* of the next log; 0: the usual one */
+	struct raft_apply record;
+	bool is_recording;
+
 	/* Loop: see resume.c. */
 	uv_timer_t again;
 	struct petal_registry_fsm *replay; /* NULL: the log has reached fsm */
@@ -302,6 +311,12 @@ static inline void registry_lock(struct petal_registry *registry)
 static inline void registry_unlock(struct petal_registry *registry)
 {
 	pthread_mutex_unlock(&registry->lock);
+}
+
+static inline bool registry_bars(struct petal_registry *registry, uint64_t node)
+{
+	return node <= PETAL_MEMBER_NODE_MAX &&
+	       petal_load(&registry->barred[node], PETAL_RELAXED);
 }
 
 static inline bool registry_disk_is_full(const struct petal_registry *registry)
@@ -423,6 +438,28 @@ void registry_ask_led(struct petal_registry *registry);
 void registry_ask_stored(struct petal_registry *registry, uint64_t term,
 			 uint64_t index);
 
+/* In recovery.c. Called by the loop. */
+
+/* Sets first_term to that of a new era, because an operator has forced this member's vote. */
+void registry_recovery_begin(struct petal_registry *registry);
+
+/* Sets first_term for the next generation, which inherits an era that has no record yet. */
+void registry_recovery_leave(struct petal_registry *registry);
+
+/* Whether a leader has to record its era before any other change. */
+bool registry_recovery_is_due(const struct petal_registry *registry);
+
+/* Proposes that record. Call it in each turn while it is due, once the barrier is committed. */
+void registry_recovery_record(struct petal_registry *registry);
+
+/* Whether @keys belong to another history than the one that this member has had. */
+bool registry_recovery_diverges(const struct petal_registry *registry,
+				const struct petal_registry_fsm *keys);
+
+/* Whether the base of a later generation has all recoveries and changes that this member has. */
+bool registry_recovery_admits_base(const struct petal_registry *registry,
+				   const struct petal_registry_fsm *base);
+
 /* In linger.c. Called by open and close. */
 
 /* If this fails, the end of a killed process is noticed later. */
@@ -462,6 +499,9 @@ void registry_raft_try(struct petal_registry *registry,
 void registry_raft_show_term(struct petal_registry *registry,
 			     const struct petal_registry_member *member,
 			     uint64_t term);
+
+/* Raises this member's own term. Returns 0 when the disk has it. */
+int registry_raft_raise_term(struct petal_registry *registry, uint64_t term);
 
 /* In queues.c. Called under the lock, or before there is a thread. */
 

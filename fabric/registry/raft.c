@@ -85,6 +85,9 @@ static int fsm_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 	if (err == 0 && !registry->sealed)
 		err = petal_registry_fsm_apply(keys, buf->base, buf->len,
 					       outcome);
+	if (err == 0 && strcmp(outcome->key, REGISTRY_RECOVERY_KEY) == 0 &&
+	    registry_recovery_diverges(registry, keys))
+		err = -ESTALE;
 	if (err < 0)
 		registry_note_failed(registry, err);
 	else if (outcome->status == 0 && keys == &registry->fsm)
@@ -483,8 +486,7 @@ static bool is_barred(struct petal_registry *registry,
 	bool is_probe = message->type == RAFT_APPEND_ENTRIES_RESULT &&
 			message->append_entries_result.term == 0;
 
-	return !is_probe && message->server_id <= PETAL_MEMBER_NODE_MAX &&
-	       petal_load(&registry->barred[message->server_id], PETAL_RELAXED);
+	return !is_probe && registry_bars(registry, message->server_id);
 }
 
 /* Frees a received message that C-Raft does not get. */
@@ -521,6 +523,18 @@ static bool deposes(struct petal_registry *registry,
 	return registry->doubted_term != 0;
 }
 
+/* C-Raft shuts down if the leader of a new era contradicts committed entries. The disk is fine. */
+static void note_conflict(struct petal_registry *registry, raft_term term)
+{
+	if (raft_state(&registry->raft) != RAFT_UNAVAILABLE ||
+	    term != registry->raft.current_term ||
+	    !registry_recovery_is_due(registry))
+		return;
+	registry_lock(registry);
+	registry_note_failed(registry, -ESTALE);
+	registry_unlock(registry);
+}
+
 /*
  * Notes what a leader sends, because that limits our answers: see
  * fabric/registry/match.h.
@@ -552,6 +566,7 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	else
 		registry->recv(io, message);
 	registry_match_handled(match);
+	note_conflict(registry, term);
 	if (term != 0)
 		registry_ticks_heard(registry, term);
 	if (term != 0 && registry->floor != 0)
@@ -764,6 +779,23 @@ void registry_raft_show_term(struct petal_registry *registry,
 		raft_free(send);
 }
 
+/* C-Raft takes the term from a request for a vote. This one has no log, so it is refused. */
+int registry_raft_raise_term(struct petal_registry *registry, uint64_t term)
+{
+	const struct petal_registry_member *other = registry->transport.members;
+	struct raft_message message = {
+		.type = RAFT_REQUEST_VOTE,
+		.request_vote = { .term = term, .disrupt_leader = true },
+	};
+
+	other += other->node == registry->node;
+	message.server_id = message.request_vote.candidate_id = other->node;
+	message.server_address = other->address;
+	registry->recv(&registry->io, &message);
+	return registry->raft.current_term < term ? -PETAL_EDISK
+						  : registry->failed;
+}
+
 /* The start. */
 
 static int raft_err_translate(struct petal_registry *registry, int raft_err)
@@ -893,6 +925,9 @@ static int bootstrap(struct petal_registry *registry,
 int registry_raft_begin(struct petal_registry *registry,
 			const struct petal_registry_options *options)
 {
+	uint64_t term = registry->floor != 0
+				? registry_join_term(registry->floor)
+				: registry->first_term;
 	int found, err;
 
 	registry->load_loan =
@@ -904,11 +939,9 @@ int registry_raft_begin(struct petal_registry *registry,
 	if (err < 0 || found != REGISTRY_STORE_UNBORN)
 		return err;
 	err = bootstrap(registry, options);
-	if (err == 0 && registry->floor != 0)
+	if (err == 0 && term != 0)
 		err = raft_err_translate(
-			registry, registry->io.set_term(
-					  &registry->io,
-					  registry_join_term(registry->floor)));
+			registry, registry->io.set_term(&registry->io, term));
 	if (err < 0)
 		return err;
 	err = registry_store_identify(registry, options);

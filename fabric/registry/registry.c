@@ -179,13 +179,14 @@ int petal_registry_open_keyring(const struct petal_registry_options *options,
 				const struct petal_keyring *keyring,
 				struct petal_registry **ret_registry)
 {
-	return petal_registry_open_reserved(options, keyring, NULL,
+	return petal_registry_open_reserved(options, keyring, NULL, NULL,
 					    ret_registry);
 }
 
 int petal_registry_open_reserved(const struct petal_registry_options *options,
 				 const struct petal_keyring *keyring,
 				 struct petal_reserve *reserve,
+				 const struct registry_history *history,
 				 struct petal_registry **ret_registry)
 {
 	struct petal_registry_member members[PETAL_REGISTRY_MEMBERS_MAX];
@@ -208,6 +209,8 @@ int petal_registry_open_reserved(const struct petal_registry_options *options,
 		registry->transport.keyring = *keyring;
 	registry->admits_all = keyring == NULL;
 	registry->reserve = reserve;
+	if (history != NULL)
+		registry->remembered = *history;
 
 	signals_block(&before);
 	err = open_parts(registry, &sorted, later);

@@ -5,14 +5,19 @@
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
 #include "fabric/registry.h"
+#include "fabric/registry/recovery.h"
 
 /*
  * Like petal_registry_open_keyring(), but takes the space for new files from @reserve if the disk
  * is full. @reserve may be NULL, and must stay until the process ends.
+ *
+ * A member applies its log only when it has a leader. So @history, if not NULL, says how far it had
+ * come before. It then fetches no base of another history, and stops with -ESTALE at such a log.
  */
 int petal_registry_open_reserved(const struct petal_registry_options *options,
 				 const struct petal_keyring *keyring,
 				 struct petal_reserve *reserve,
+				 const struct registry_history *history,
 				 struct petal_registry **ret_registry);
 
 #endif

@@ -79,7 +79,8 @@ static void request_start(struct petal_registry *registry,
 	int err = RAFT_NOTLEADER;
 
 	request->apply.data = request;
-	if (registry->raft_open && !registry->raft_closing)
+	if (registry->raft_open && !registry->raft_closing &&
+	    !registry_recovery_is_due(registry))
 		err = raft_apply(&registry->raft, &request->apply,
 				 &request->command, 1, apply_cb);
 	if (err == 0)
@@ -234,10 +235,16 @@ static uint32_t leader_now(struct petal_registry *registry)
 
 	if (!registry->raft_open || registry->raft_closing || registry->sealed)
 		return 0;
-	if (raft_state(&registry->raft) == RAFT_LEADER)
-		return leading(registry) ? registry->node : 0;
-	raft_leader(&registry->raft, &id, &address);
-	return (uint32_t)id;
+	if (raft_state(&registry->raft) != RAFT_LEADER) {
+		raft_leader(&registry->raft, &id, &address);
+		return (uint32_t)id;
+	}
+	if (!leading(registry))
+		return 0;
+	if (!registry_recovery_is_due(registry))
+		return registry->node;
+	registry_recovery_record(registry);
+	return 0;
 }
 
 static void handles_close(struct petal_registry *registry)

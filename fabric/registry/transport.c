@@ -398,6 +398,7 @@ static bool is_removed(const struct petal_registry_transport *transport,
 		       const struct hello *hello)
 {
 	return transport->keyring.has_pair &&
+	       !petal_load(transport->is_withheld, PETAL_RELAXED) &&
 	       le32toh(hello->magic) == HELLO_MAGIC &&
 	       le32toh(hello->to) == transport->node &&
 	       generation_read(hello->generation) < transport->generation &&

@@ -136,6 +136,7 @@ struct petal_registry_links {
  * @member_count: their number
  * @generation: of these members
  * @last_node: the number that their list has given out last
+ * @is_withheld: not 0 while that list must not count for others (bar.h)
  * @cluster: the cluster's id
  * @keyring: narrowed to these connections
  * @replay: tokens that were used
@@ -171,6 +172,7 @@ struct petal_registry_transport {
 	unsigned member_count;
 	uint32_t generation;
 	uint32_t last_node;
+	const struct petal_u32 *is_withheld;
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 	struct petal_keyring keyring;
 	struct petal_seal_replay replay;

@@ -31,6 +31,8 @@ const char *daemon_join_strerror(int err)
 	if (err == -EMEDIUMTYPE)
 		return "its file system has no O_DIRECT, which C-Raft needs: "
 		       "expected one such as ext4, XFS, ZFS or tmpfs";
+	if (err == -ESTALE)
+		return "its history has diverged from the leader's";
 	return err == -PETAL_EDISK ? "an I/O error in its directory"
 				   : petal_strerror(err);
 }

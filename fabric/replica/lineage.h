@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fabric/registry/recovery.h"
 #include "topology/member.h"
 
 /**
@@ -48,9 +49,10 @@ struct daemon_lineage {
 struct daemon_lineages {
 	uint64_t magic;
 	uint32_t version;
-	uint32_t crc;      /* of all bytes behind it */
-	uint64_t birth;    /* see struct replica */
-	uint64_t revision; /* the latest one that this node's registry has had */
+	uint32_t crc;   /* of all bytes behind it */
+	uint64_t birth; /* see struct replica */
+	struct registry_history
+		history; /* the latest one that this node's registry has had */
 	uint16_t has_lived; /* 0: the lives of this node are those of an earlier directory */
 	uint16_t is_restored; /* 1: it is a copy, and has not caught up yet */
 	uint32_t count;

@@ -104,7 +104,8 @@ static_assert(sizeof(struct message_about) + sizeof(struct daemon_lineages) <=
 /*
  * The receiver is not the node that it claims to be: that node is at this
  * address. "GENERATION.LAST" without a port: the cluster has no such node, by the
- * list of that generation, which has given out the numbers up to LAST.
+ * list of that generation, which has given out the numbers up to LAST. From 0.4.0 on,
+ * ".REVISION.NONCE" of the sender's newest recovery follows (registry/recovery.h).
  */
 struct message_refused {
 	struct message_head head;

@@ -268,6 +268,17 @@ static bool was_member(struct replica *d, unsigned long last)
 		!d->world.registry.joins(d->registry));
 }
 
+/* Whether the end of a refusal shows that its sender lacks our newest recovery. */
+static bool lacks_recovery(const struct replica *d, char *rest)
+{
+	const struct registry_history *ours = &d->rejoin.known.history;
+	const struct registry_recovery *newest = ours->recoveries.at;
+
+	return newest->revision != 0 && *rest == '.' &&
+	       strtoull(rest + 1, &rest, 10) <= ours->revision &&
+	       *rest == '.' && strtoul(rest + 1, NULL, 10) != newest->nonce;
+}
+
 /*
  * Another node does not have this one in its list. If that list is later than
  * ours, this node was removed, or is new, and waits until it is added. Otherwise
@@ -280,9 +291,17 @@ static void unknown_to(struct replica *d, uint32_t peer, const char *list)
 	struct daemon_peer *one = &d->peers[peer];
 	char *rest;
 	bool is_later = strtoul(list, &rest, 10) > d->nodes_generation;
-	unsigned long last = *rest == '.' ? strtoul(rest + 1, NULL, 10) : 0;
+	unsigned long last = *rest == '.' ? strtoul(rest + 1, &rest, 10) : 0;
 
-	if (is_later && was_member(d, last)) {
+	if (is_later && lacks_recovery(d, rest)) {
+		if (d->now_ns >= one->refusal_ns) {
+			one->refusal_ns = d->now_ns + REFUSAL_NS;
+			replica_say(d, DAEMON_WARNING,
+				    "node %u does not know this node, and is "
+				    "ignored: their histories have diverged",
+				    peer);
+		}
+	} else if (is_later && was_member(d, last)) {
 		daemon_peers_removed(d);
 	} else if (is_later && d->now_ns >= one->refusal_ns) {
 		one->refusal_ns = d->now_ns + REFUSAL_NS;

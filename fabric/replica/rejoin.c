@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "fabric/config/quote.h"
 #include "fabric/replica/roles.h"
@@ -15,6 +16,7 @@
 #define LOOK_NS PETAL_MS(5)
 #define WRITE_NS PETAL_MS(200) /* between two writes of the file */
 #define CALL_NS PETAL_S(1)
+#define UNSURE_NS PETAL_S(2) /* enough to meet the running nodes */
 #define STAMP_NS PETAL_S(60)
 /* While a node is away, this disk may be one of only two with the latest records. */
 #define STAMP_SOON_NS PETAL_S(1)
@@ -64,22 +66,33 @@ static bool must_bar(const struct replica *d, const struct daemon_kin *kin)
 	const struct daemon_rejoin *r = &d->rejoin;
 
 	return kin->has_diverged || kin->is_stale || is_waiting(d) ||
-	       (r->known.is_restored && r->known.revision < r->target &&
+	       (r->known.is_restored && r->known.history.revision < r->target &&
 		kin->revision < r->target);
+}
+
+static void set_bar(struct replica *d, uint32_t node, bool is_barred)
+{
+	struct daemon_kin *kin = &d->peers[node].lineage;
+
+	if (kin->is_barred != is_barred)
+		d->world.registry.bar(d->registry, node, is_barred);
+	kin->is_barred = is_barred;
 }
 
 static void tell_registry(struct replica *d)
 {
+	bool is_given_up = d->now_ns < d->rejoin.unsure_ns;
+
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = node_at(d, i);
-		struct daemon_kin *kin = &d->peers[node].lineage;
+		const struct daemon_kin *kin = &d->peers[node].lineage;
 
-		if (node == d->config.self ||
-		    kin->is_barred == must_bar(d, kin))
-			continue;
-		kin->is_barred = !kin->is_barred;
-		d->world.registry.bar(d->registry, node, kin->is_barred);
+		is_given_up |= kin->gave_us_up;
+		if (node != d->config.self)
+			set_bar(d, node, must_bar(d, kin));
 	}
+	set_bar(d, d->config.self,
+		is_given_up && d->world.registry.leader(d->registry) == 0);
 }
 
 static void note_start(struct replica *d)
@@ -114,7 +127,7 @@ static uint64_t latest_revision(const struct replica *d)
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = node_at(d, i);
 		uint64_t revision = node == d->config.self
-					    ? d->rejoin.known.revision
+					    ? d->rejoin.known.history.revision
 					    : d->peers[node].lineage.revision;
 
 		if (d->config.nodes[i].votes && is_met(d, node) &&
@@ -185,13 +198,47 @@ static void step_restore(struct replica *d)
 	show(d);
 }
 
+static int read_lineages(struct replica *d, struct daemon_lineages *ret_known)
+{
+	int length = d->world.files.read(d, DAEMON_LINEAGE_FILE, ret_known,
+					 sizeof(*ret_known));
+
+	return length < 0 ? length
+			  : daemon_lineages_check(ret_known, (size_t)length);
+}
+
+struct registry_history daemon_rejoin_history(struct replica *d)
+{
+	struct daemon_lineages known;
+
+	return read_lineages(d, &known) == 0 ? known.history
+					     : (struct registry_history){ 0 };
+}
+
+/*
+ * The recoveries are read after @revision, so none up to it is missing. False: the registry has
+ * stopped at another history, which this node must not show as its own.
+ */
+static bool note_revision(struct replica *d, uint64_t revision)
+{
+	struct registry_history *known = &d->rejoin.known.history;
+	struct registry_history now = { .revision = revision };
+
+	d->world.registry.get(d->registry, REGISTRY_RECOVERY_KEY,
+			      &now.recoveries, sizeof(now.recoveries), NULL,
+			      NULL);
+	if (registry_recoveries_exclude(&now.recoveries, &known->recoveries,
+					known->revision))
+		return false;
+	*known = now;
+	return true;
+}
+
 int daemon_rejoin_open(struct replica *d)
 {
 	struct daemon_lineages *known = &d->rejoin.known;
-	int length = d->world.files.read(d, DAEMON_LINEAGE_FILE, known,
-					 sizeof(*known));
-	int err = length < 0 ? length
-			     : daemon_lineages_check(known, (size_t)length);
+	uint64_t revision = daemon_swaps_revision(d);
+	int err = read_lineages(d, known);
 
 	if (err == -PETAL_EVERSION) {
 		replica_say(d, DAEMON_ERROR,
@@ -204,6 +251,9 @@ int daemon_rejoin_open(struct replica *d)
 		*known = (struct daemon_lineages){ .count = 1 };
 	known->at[0].node = d->config.self;
 	d->rejoin.shown = known->at[0];
+	/* The registry's snapshot may be later than the file. */
+	if (revision > known->history.revision)
+		note_revision(d, revision);
 	if (err < 0 && err != -ENOENT)
 		begin_restore(d, "or its file '" DAEMON_LINEAGE_FILE
 				 "' is damaged");
@@ -214,6 +264,7 @@ int daemon_rejoin_open(struct replica *d)
 	else if (known->birth != 0 && d->birth != 0 && known->birth != d->birth)
 		begin_restore(d, "its files are copies");
 	known->birth = d->birth;
+	d->rejoin.unsure_ns = d->world.now_ns(d) + UNSURE_NS;
 	/* The registry may connect before the wire does, and this directory may be a snapshot. */
 	note_start(d);
 	tell_registry(d);
@@ -273,10 +324,10 @@ static void step_life(struct replica *d)
 	uint64_t revision = daemon_swaps_revision(d);
 
 	/* A registry that starts goes through its earlier revisions again. */
-	if (revision > r->known.revision ||
-	    (d->checked && revision != r->known.revision)) {
-		r->known.revision = revision;
-		stamp(d);
+	if (revision > r->known.history.revision ||
+	    (d->checked && revision != r->known.history.revision)) {
+		if (note_revision(d, revision))
+			stamp(d);
 	} else if (d->now_ns >= r->stamp_ns + STAMP_SOON_NS &&
 		   r->journaled_bytes != journaled_bytes(d) &&
 		   (is_any_away(d) || d->now_ns >= r->stamp_ns + STAMP_NS)) {
@@ -427,27 +478,44 @@ static void merge(struct replica *d, const struct daemon_lineages *theirs)
 	}
 }
 
+/* @fork is the node with two pasts, or 0 after a forced vote. */
+static void say_diverged(struct replica *d, uint32_t peer, uint32_t fork)
+{
+	char cause[96] = "one side went on without the other after "
+			 "'petal recover --registry --accept-loss'";
+
+	if (fork != 0)
+		snprintf(cause, sizeof(cause),
+			 "node %" PRIu32
+			 " has voted with an older copy of its directory",
+			 fork);
+	replica_say(d, DAEMON_ERROR,
+		    "node %" PRIu32
+		    " is refused, because its history has diverged from "
+		    "this node's: %s. Both sides keep their data. To give one "
+		    "side up, rename the directories of its nodes, and start "
+		    "them again",
+		    peer, cause);
+}
+
 static void compare(struct replica *d, uint32_t peer,
 		    const struct daemon_lineages *theirs)
 {
 	struct daemon_kin *kin = &d->peers[peer].lineage;
 	struct daemon_lineages *known = &d->rejoin.known;
 	uint32_t fork = find_fork(d, theirs);
+	bool is_given_up =
+		registry_history_diverges(&known->history, &theirs->history);
 
-	if (fork != 0 && !kin->has_diverged)
-		replica_say(
-			d, DAEMON_ERROR,
-			"node %" PRIu32
-			" is refused, because its history has diverged from "
-			"this node's: node %" PRIu32
-			" has voted with an older copy of its "
-			"directory. Both sides keep their data. To give one side up, "
-			"rename the directories of its nodes, and start them again",
-			peer, fork);
-	kin->has_diverged = fork != 0;
+	if ((fork != 0 || is_given_up) && !kin->has_diverged)
+		say_diverged(d, peer, is_given_up ? 0 : fork);
+	kin->gave_us_up = registry_recoveries_exclude(
+		&theirs->history.recoveries, &known->history.recoveries,
+		known->history.revision);
+	kin->has_diverged = fork != 0 || is_given_up;
 	if (kin->has_diverged)
 		return;
-	kin->revision = theirs->revision;
+	kin->revision = theirs->history.revision;
 	kin->is_restored = theirs->is_restored || is_behind(theirs, known);
 	if (!known->is_restored && is_behind(known, theirs)) {
 		begin_restore(d, "another node has seen a later state of it");

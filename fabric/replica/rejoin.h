@@ -21,9 +21,14 @@
  * registry, and each keeps its data. A fork needs a start, so after any node's start, the registry
  * talks to an absent peer only when their lineages have been compared again.
  *
+ * A forced vote forks the history, too, if a node that was given up has later changes. The nodes
+ * recognize that by their recoveries (fabric/registry/recovery.h), and refuse each other likewise.
+ *
  * Rejected: waiting for all nodes at each start, because two of three nodes could not start then.
  */
 
+/* Reads how far the registry had come, before it opens. Without a valid file, all is 0. */
+struct registry_history daemon_rejoin_history(struct replica *d);
 /* Reads the lineages, when the registry is open. Return: 0, or -PETAL_EVERSION, which is logged. */
 int daemon_rejoin_open(struct replica *d);
 /*

@@ -153,6 +153,8 @@ int daemon_send_proxy(struct replica *d, uint32_t peer, bool is_answer,
 void daemon_send_refused(struct replica *d, uint32_t peer)
 {
 	struct message_refused message = { .head = head_of(MESSAGE_REFUSED) };
+	const struct registry_recovery *newest =
+		d->rejoin.known.history.recoveries.at;
 	const struct petal_member_node *member =
 		petal_member_find(&d->members, peer);
 
@@ -160,8 +162,9 @@ void daemon_send_refused(struct replica *d, uint32_t peer)
 		strcpy(message.address, member->address);
 	else
 		snprintf(message.address, sizeof(message.address),
-			 "%" PRIu32 ".%" PRIu32, d->nodes_generation,
-			 d->nodes_last);
+			 "%" PRIu32 ".%" PRIu32 ".%" PRIu64 ".%" PRIu32,
+			 d->nodes_generation, d->nodes_last, newest->revision,
+			 newest->nonce);
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 

@@ -643,6 +643,7 @@ struct daemon_kin {
 	uint64_t revision; /* of its registry; UINT64_MAX: its release does not say */
 	bool is_restored;
 	bool has_diverged;
+	bool gave_us_up; /* it has a recovery that this node has gone past */
 	bool is_ahead; /* it has no vote, and a later registry than all voters */
 	bool is_stale;  /* a node has started since it was last connected */
 	bool is_barred; /* as our registry was told */
@@ -772,6 +773,7 @@ struct daemon_rejoin {
 	uint64_t stamp_ns;        /* time of that stamp */
 	uint64_t write_ns;        /* the next write does not begin before */
 	uint64_t call_ns;         /* the next call of restored peers */
+	uint64_t unsure_ns; /* until then, it may not know yet that it was given up */
 	uint64_t look_ns;
 };
 

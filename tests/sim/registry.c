@@ -462,10 +462,12 @@ static void registry_meet(struct petal_registry *self, uint32_t id)
 	sim_node_wake(node);
 }
 
+/* A bar on the member itself does not affect Raft. */
 static void registry_bar(struct petal_registry *self, uint32_t node,
 			 bool is_barred)
 {
-	node_of(self)->view.barred[node] = is_barred;
+	node_of(self)->view.barred[node] = is_barred &&
+					   node != node_of(self)->id;
 }
 
 /* Each follower gets all that it lacks here. */

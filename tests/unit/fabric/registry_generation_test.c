@@ -525,6 +525,41 @@ static void one_of_two_that_lost_its_directory__asks_in_the_next(void **state)
 	assert_key(c, 0, "after", version, "2");
 }
 
+/* Member 0 is given up with a later list, and offers its base when it returns. */
+static void base_of_a_lost_history__is_ignored(void **state)
+{
+	struct cluster *c = *state;
+	struct timespec pause = { .tv_nsec = (long)PETAL_MS(20) };
+	struct petal_nodes list = list_of(c, VOTERS);
+	uint64_t version, fetched, until_ns;
+	char *dir;
+
+	list.generation = 2;
+	change_surely(c, &list);
+	assert_key(c, 0, "lost", cas_surely(c, "lost", "1"), "1");
+	for (unsigned i = 0; i < VOTERS; i++)
+		kill_hard(c, i);
+	for (unsigned i = 1; i < VOTERS; i++) {
+		assert_true(asprintf(&dir, "%s/%u", c->dir, i) > 0);
+		petal_test_tmpdir_remove(dir);
+		start(c, i);
+		assert_ok(
+			ask(c, i, (struct order){ .type = ORDER_TRUST }).status);
+	}
+	version = cas_surely(c, "kept", "2");
+	for (unsigned i = 1; i < VOTERS; i++)
+		assert_key(c, i, "kept", version, "2");
+	fetched = counted(c, 1).dialled;
+	start(c, 0);
+	until_ns = petal_clock_now_ns() + PATIENCE_NS;
+	while (counted(c, 1).dialled < fetched + 2) {
+		assert_true(petal_clock_now_ns() < until_ns);
+		nanosleep(&pause, NULL);
+	}
+	assert_int_equal(read_list(c, 1, &list), 0);
+	assert_key(c, 1, "kept", version, "2");
+}
+
 #define THREE(name) cmocka_unit_test_setup_teardown(name, setup_three, teardown)
 
 int main(void)
@@ -537,6 +572,7 @@ int main(void)
 		THREE(lost_directory__keeps_the_word_of_an_operator),
 		THREE(two_lost_directories__wait_for_the_sender_of_the_base),
 		THREE(lost_directory_without_other_members__asks_all),
+		THREE(base_of_a_lost_history__is_ignored),
 		THREE(moved_member__is_found_at_its_new_address),
 		THREE(stopped_members__keep_new_addresses),
 		THREE(change__survives_kills_at_any_moment),

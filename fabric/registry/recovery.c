@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/registry/private.h"
+
+#include <sodium.h>
+
+#define ERA_STEP_MAX (1u << 20)
+/* Releases before 0.4.0 refuse one more key, and petald decides when none of them is left. */
+#define OLD_KEYS_MAX 1024u
+
+static struct registry_history history_of(const struct petal_registry_fsm *fsm)
+{
+	const struct petal_registry_entry *entry =
+		petal_registry_fsm_find(fsm, REGISTRY_RECOVERY_KEY);
+	struct registry_history history = { .revision = fsm->revision };
+
+	if (entry != NULL && entry->length == sizeof(history.recoveries))
+		memcpy(&history.recoveries, entry->value, entry->length);
+	return history;
+}
+
+bool registry_recovery_diverges(const struct petal_registry *registry,
+				const struct petal_registry_fsm *keys)
+{
+	struct registry_history theirs = history_of(keys);
+	struct registry_history ours = history_of(&registry->fsm);
+
+	return registry_history_diverges(&theirs, &ours) ||
+	       registry_history_diverges(&theirs, &registry->remembered);
+}
+
+static uint32_t era_of(uint64_t term)
+{
+	return (uint32_t)(term / REGISTRY_ERA_TERMS);
+}
+
+static uint64_t first_term_of(uint64_t era)
+{
+	return era * REGISTRY_ERA_TERMS + 1;
+}
+
+void registry_recovery_begin(struct petal_registry *registry)
+{
+	uint64_t term = registry->raft.current_term;
+
+	for (unsigned i = 0; i < PETAL_REGISTRY_VOTERS_MAX; i++)
+		if (registry->reports[i].term > term)
+			term = registry->reports[i].term;
+	registry->first_term = first_term_of(term / REGISTRY_ERA_TERMS + 1 +
+					     randombytes_uniform(ERA_STEP_MAX));
+}
+
+static bool is_unrecorded(const struct petal_registry *registry)
+{
+	uint32_t era = era_of(registry->raft.current_term);
+
+	return era != 0 &&
+	       era != history_of(&registry->fsm).recoveries.at[0].era;
+}
+
+bool registry_recovery_admits_base(const struct petal_registry *registry,
+				   const struct petal_registry_fsm *base)
+{
+	struct registry_history theirs = history_of(base);
+	struct registry_history ours = history_of(&registry->fsm);
+
+	if (ours.revision < registry->remembered.revision)
+		ours = registry->remembered;
+	if (is_unrecorded(registry) && theirs.revision < ours.revision)
+		return false;
+	return !registry_recovery_diverges(registry, base) &&
+	       !registry_recoveries_exclude(&ours.recoveries,
+					    &theirs.recoveries, UINT64_MAX);
+}
+
+void registry_recovery_leave(struct petal_registry *registry)
+{
+	registry->first_term =
+		is_unrecorded(registry)
+			? first_term_of(era_of(registry->raft.current_term))
+			: 0;
+}
+
+bool registry_recovery_is_due(const struct petal_registry *registry)
+{
+	const struct petal_registry_fsm *fsm = &registry->fsm;
+
+	return is_unrecorded(registry) &&
+	       (petal_registry_fsm_find(fsm, REGISTRY_RECOVERY_KEY) != NULL ||
+		(fsm->count != OLD_KEYS_MAX &&
+		 fsm->count != PETAL_REGISTRY_KEYS_MAX));
+}
+
+static void recorded(struct raft_apply *apply, int status, void *result)
+{
+	struct petal_registry *registry = apply->data;
+
+	(void)status;
+	(void)result;
+	registry->is_recording = false;
+}
+
+void registry_recovery_record(struct petal_registry *registry)
+{
+	const struct petal_registry_entry *entry =
+		petal_registry_fsm_find(&registry->fsm, REGISTRY_RECOVERY_KEY);
+	struct registry_recoveries list = history_of(&registry->fsm).recoveries;
+	const struct petal_registry_command command = {
+		.key = REGISTRY_RECOVERY_KEY,
+		.expected_version = entry != NULL ? entry->version : 0,
+		.value = &list,
+		.length = sizeof(list),
+	};
+	struct raft_buffer buf;
+
+	/* The revision is known only when no other change is in flight. */
+	if (registry->is_recording || raft_last_applied(&registry->raft) !=
+					      raft_last_index(&registry->raft))
+		return;
+	memmove(list.at + 1, list.at, sizeof(list) - sizeof(list.at[0]));
+	list.at[0] = (struct registry_recovery){
+		.revision = registry->fsm.revision + 1,
+		.era = era_of(registry->raft.current_term),
+		.nonce = randombytes_random(),
+	};
+	buf.len = (size_t)petal_registry_command_bytes(&command);
+	buf.base = raft_malloc(buf.len);
+	if (buf.base == NULL)
+		return;
+	petal_registry_command_encode(&command, buf.base);
+	registry->record.data = registry;
+	registry->is_recording = true;
+	if (raft_apply(&registry->raft, &registry->record, &buf, 1, recorded) !=
+	    0) {
+		registry->is_recording = false;
+		raft_free(buf.base);
+	}
+}

@@ -1,0 +1,147 @@
+#!/bin/bash
+# A node that 'petal recover --registry --accept-loss' has given up returns with its directory. If
+# it has changes that the others lack, both sides refuse each other and keep their registries.
+# Otherwise it joins again.
+#
+#   tests/system/given_up.sh PETAL [CASE...]
+
+set -euo pipefail
+
+petal=${1:?the petal program}
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_JOURNAL=4M
+NODES_COUNT=4
+# shellcheck source=tests/system/nodes.sh
+source "$here/nodes.sh"
+
+# Node 4 has no vote.
+domain_of() { echo "rack-$(($1 > 3 ? 3 : $1))"; }
+
+asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >/dev/null 2>&1; }
+revision() { status_of "$1" 's["registry"]["revision"]'; }
+is_led() { status_is "$1" 's["registry"]["leader"] and not s["registry"]["joins"]'; }
+refuses() { status_is "$1" "$2 in s['lineage']['refuses']"; }
+agree() { is_led "$1" && is_led "$2" && (($(revision "$1") == $(revision "$2"))); }
+change() { insist asks "$1" client add "key$((++changes))" --all any; }
+give_vote() { insist asks "$1" recover --registry --accept-loss; }
+changes=0
+
+start_empty() {
+	for node; do
+		insist rm -rf "${sandbox:?}/$node"
+		start "$node"
+	done
+}
+
+begin() {
+	start_empty 1 2 3 4
+	change 1
+	for node in 2 3 4; do insist agree 1 "$node"; done
+}
+
+stays_apart() {
+	insist refuses "$1" 2
+	insist refuses 2 "$1"
+	change 2
+	insist agree 2 3
+	insist status_is "$1" 'not s["registry"]["leader"]'
+}
+
+joins_empty() {
+	stops "$1"
+	start_empty "$1"
+	insist agree "$1" 2
+	! refuses 2 "$1" || complain "node $1 is refused with a new directory"
+}
+
+nothing_is_lost() {
+	begin
+	end 1 2 3 4
+	start 2
+	start_empty 3
+	give_vote 3
+	change 2
+	for node in 1 4; do
+		start "$node"
+		insist agree "$node" 2
+	done
+	end 1 2 3 4
+}
+
+the_survivor_is_behind() {
+	begin
+	stops 2 4
+	change 1
+	end 1 3
+	start 2
+	start_empty 3
+	give_vote 3
+	change 2
+	start 1
+	stays_apart 1
+	joins_empty 1
+	end 1 2 3
+}
+
+# Node 1 has a later list of nodes, which a registry fetches without Raft.
+no_log_survives() {
+	begin
+	insist asks 1 node add n5=127.0.0.5
+	insist compgen -G "$sandbox/1/registry/log.*/metadata*" >/dev/null
+	end 1 2 3 4
+	start_empty 2 3
+	give_vote 2
+	give_vote 3
+	change 2
+	end 2 3
+	start 1
+	start 2
+	insist refuses 2 1
+	start 3
+	stays_apart 1
+	start_empty 4
+	insist agree 4 2
+	status_is 2 'len(s["nodes"]) == 4' || complain 'node 2 has the old list'
+	status_is 1 'len(s["nodes"]) == 5' || complain 'node 1 has lost its list'
+	end 1 2 3 4
+}
+
+a_node_without_a_vote_runs_on() {
+	begin
+	stops 1 2 3
+	start_empty 2 3
+	give_vote 2
+	give_vote 3
+	stays_apart 4
+	! grep 'I/O error' "$sandbox/4.log" || complain 'node 4 blames its disk'
+	joins_empty 4
+	end 2 3 4
+}
+
+# Only the lost history has removed node 4.
+a_removal_is_lost() {
+	begin
+	stops 2 4
+	insist asks 1 node remove n4
+	insist compgen -G "$sandbox/1/registry/log.*/metadata*" >/dev/null
+	end 1 3
+	start 2
+	start 4
+	start_empty 3
+	give_vote 3
+	change 2
+	insist agree 4 2
+	start 1
+	logged 4 'node 1 does not know this node'
+	stays_apart 1
+	insist agree 4 2
+	end 1 2 3 4
+}
+
+configure_all
+(($# > 1)) || set -- "$petal" nothing_is_lost the_survivor_is_behind no_log_survives \
+	a_node_without_a_vote_runs_on a_removal_is_lost
+for name in "${@:2}"; do
+	echo "$name"
+	"$name"
+done
