@@ -110,6 +110,13 @@ struct registry_survivor {
 	uint64_t last_index;
 };
 
+/* The term of an entry, which C-Raft does not tell. The log behind a snapshot has fewer entries. */
+#define REGISTRY_LOGGED 1024u
+struct registry_logged {
+	raft_index index;
+	raft_term term;
+};
+
 struct petal_registry {
 	/* Shared: see generation.h. */
 	uint32_t generation;
@@ -212,6 +219,8 @@ struct petal_registry {
 	uint64_t first_term; /* of the next log; 0: the usual one */
 	struct raft_apply record;
 	bool is_recording;
+	struct registry_logged
+		logged[REGISTRY_LOGGED]; /* at its index, modulo their count */
 
 	/* Loop: see resume.c. */
 	uv_timer_t again;
@@ -459,6 +468,21 @@ bool registry_recovery_diverges(const struct petal_registry *registry,
 /* Whether the base of a later generation has all recoveries and changes that this member has. */
 bool registry_recovery_admits_base(const struct petal_registry *registry,
 				   const struct petal_registry_fsm *base);
+
+/* The log now begins behind @snapshot, which may be NULL; or it gets entries, from @first on. */
+void registry_recovery_note_snapshot(struct petal_registry *registry,
+				     const struct raft_snapshot *snapshot);
+void registry_recovery_note_entries(struct petal_registry *registry,
+				    raft_index first,
+				    const struct raft_entry *entries,
+				    size_t count);
+
+/*
+ * Stops the registry with -ESTALE, and returns true, if a leader after a recovery contradicts a
+ * committed entry. C-Raft 0.22 would abort the process.
+ */
+bool registry_recovery_stops_at(struct petal_registry *registry,
+				const struct raft_message *message);
 
 /* In linger.c. Called by open and close. */
 

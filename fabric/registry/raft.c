@@ -283,6 +283,8 @@ static int append_watched(struct raft_io *io, struct raft_io_append *req,
 	if (is_misled(registry))
 		return cancel_append(append);
 	registry_space_append(registry, entries, n);
+	registry_recovery_note_entries(registry, append->first_index, entries,
+				       n);
 	err = registry->append(io, &append->ours, entries, n, append_cb);
 	if (err != 0 && !craft_survives_errors()) {
 		registry_raft_note_disk(registry, err);
@@ -523,18 +525,6 @@ static bool deposes(struct petal_registry *registry,
 	return registry->doubted_term != 0;
 }
 
-/* C-Raft shuts down if the leader of a new era contradicts committed entries. The disk is fine. */
-static void note_conflict(struct petal_registry *registry, raft_term term)
-{
-	if (raft_state(&registry->raft) != RAFT_UNAVAILABLE ||
-	    term != registry->raft.current_term ||
-	    !registry_recovery_is_due(registry))
-		return;
-	registry_lock(registry);
-	registry_note_failed(registry, -ESTALE);
-	registry_unlock(registry);
-}
-
 /*
  * Notes what a leader sends, because that limits our answers: see
  * fabric/registry/match.h.
@@ -546,6 +536,7 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	raft_term term = leader_term(message);
 
 	if (is_misled(registry) || is_barred(registry, message) ||
+	    registry_recovery_stops_at(registry, message) ||
 	    deposes(registry, message)) {
 		discard(message);
 		return;
@@ -566,7 +557,6 @@ static void recv_watched(struct raft_io *io, struct raft_message *message)
 	else
 		registry->recv(io, message);
 	registry_match_handled(match);
-	note_conflict(registry, term);
 	if (term != 0)
 		registry_ticks_heard(registry, term);
 	if (term != 0 && registry->floor != 0)

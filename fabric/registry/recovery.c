@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/registry/private.h"
 
+#include <errno.h>
 #include <sodium.h>
+
+#include "fabric/registry/craft.h"
 
 #define ERA_STEP_MAX (1u << 20)
 /* Releases before 0.4.0 refuse one more key, and petald decides when none of them is left. */
@@ -88,6 +91,57 @@ bool registry_recovery_is_due(const struct petal_registry *registry)
 	       (petal_registry_fsm_find(fsm, REGISTRY_RECOVERY_KEY) != NULL ||
 		(fsm->count != OLD_KEYS_MAX &&
 		 fsm->count != PETAL_REGISTRY_KEYS_MAX));
+}
+
+void registry_recovery_note_snapshot(struct petal_registry *registry,
+				     const struct raft_snapshot *snapshot)
+{
+	memset(registry->logged, 0, sizeof(registry->logged));
+	if (snapshot != NULL)
+		registry->logged[snapshot->index % REGISTRY_LOGGED] =
+			(struct registry_logged){ snapshot->index,
+						  snapshot->term };
+}
+
+void registry_recovery_note_entries(struct petal_registry *registry,
+				    raft_index first,
+				    const struct raft_entry *entries,
+				    size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		registry->logged[(first + i) % REGISTRY_LOGGED] =
+			(struct registry_logged){ first + i, entries[i].term };
+}
+
+static bool contradicts(const struct petal_registry *registry,
+			const struct raft_append_entries *append)
+{
+	for (size_t i = 0; i <= append->n_entries; i++) {
+		raft_index index = append->prev_log_index + i;
+		raft_term term = i == 0 ? append->prev_log_term
+					: append->entries[i - 1].term;
+		const struct registry_logged *ours =
+			&registry->logged[index % REGISTRY_LOGGED];
+
+		if (index <= registry->raft.commit_index &&
+		    ours->index == index && ours->term != term &&
+		    era_of(append->term) != 0)
+			return true;
+	}
+	return false;
+}
+
+bool registry_recovery_stops_at(struct petal_registry *registry,
+				const struct raft_message *message)
+{
+	if (message->type != RAFT_APPEND_ENTRIES ||
+	    message->append_entries.term < registry->raft.current_term ||
+	    !contradicts(registry, &message->append_entries))
+		return false;
+	registry_lock(registry);
+	registry_note_failed(registry, -ESTALE);
+	registry_unlock(registry);
+	return true;
 }
 
 static void recorded(struct raft_apply *apply, int status, void *result)

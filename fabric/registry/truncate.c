@@ -165,6 +165,7 @@ static int snapshot_watched(struct raft_io *io, unsigned trailing,
 	registry_space_snapshot(registry, content->bufs[0].len);
 	registry->snapshots_writing++;
 	if (trailing == 0) {
+		registry_recovery_note_snapshot(registry, content);
 		err = announce_cut(registry, content->index, true);
 		snapshot->cuts = registry->cuts;
 		snapshot->index = content->index;
@@ -206,6 +207,8 @@ static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
 
 	if (err != 0)
 		return err;
+	registry_recovery_note_snapshot(registry, *snapshot);
+	registry_recovery_note_entries(registry, *start, *entries, *count);
 	registry->last_index = *start + *count - 1;
 	registry->is_cutting = true;
 	registry_truncate_stored(registry, registry->cuts,
