@@ -55,12 +55,15 @@ def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
 
 
 def quotient(ours: str, theirs: str) -> str:
-    """Divides two ratios to one baseline. The range is the widest that their ranges allow."""
+    """Divides two times. Each is followed by its ratio to one baseline, and these give the range.
+
+    The median ratios would mislead: if the baseline has two speeds, each may belong to another one.
+    """
     found = [[float(part) for part in re.findall(r"\d+(?:\.\d+)?", cell)]
              for cell in (ours, theirs)]
-    if any(len(parts) != 3 or min(parts) == 0 for parts in found):
+    if any(len(parts) != 4 or min(parts) == 0 for parts in found):
         return "no figure"
-    (median, low, high), (other, other_low, other_high) = found
+    (median, _, low, high), (other, _, other_low, other_high) = found
     return f"{median / other:.2f} ({low / other_high:.2f} to {high / other_low:.2f})"
 
 
@@ -78,7 +81,7 @@ def headline(sheet: Sheet) -> Lines:
         sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=impl, wait="sleep", case="")
         for impl in ("petal-channel-fd", "af_unix"))
     yield ["channel: call, both sides sleep", ours, f"Unix socket {other}",
-           quotient(ratio, other_ratio)]
+           quotient(f"{ours} {ratio}", f"{other} {other_ratio}")]
     for language, run, impl, name, peer, rate in (
         ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
         ("Python", "python", "petalith", "Redis streams", "redis-stream",

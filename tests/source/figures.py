@@ -62,7 +62,7 @@ def main(work):
             note="against nats-r3: rate x 3.1 (2.9 to 5.7)"))
     (work / "fabric/rpc").write_text(
         row("petal-channel-fd", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
-        row("af_unix", wait="sleep", case="", floor_ratio=3,
+        row("af_unix", wait="sleep", case="", floor_ratio=3, p50_ns=2000,
             note="ratio 2.50 to 4.00 in 10 rounds"))
     (work / "fabric/channel").write_text(
         row("queue", case="echo", note="against aeron: p50 x 0.62 (0.50 to 0.70)") +
@@ -72,7 +72,7 @@ def main(work):
     assert "| round trip | 1.23 us | Aeron | 2.00 us | 0.62 (0.50 to 0.70) | not run |" in page
     assert "| 7,000,000 | NATS JetStream not run | 3.1 (2.9 to 5.7) |" in readme, readme
     assert "| 1.23 us | Aeron 2.00 us | 0.62 (0.50 to 0.70) |" in readme, readme
-    assert "| Unix socket 1.23 us | 0.50 (0.25 to 0.80) |" in readme, readme
+    assert "| Unix socket 2.00 us | 0.61 (0.25 to 0.80) |" in readme, readme
     assert "Abacus on 2001-02-03." in readme, readme
     for text in ("| Petalith `spsc` | 1.23 | 56.8 | 1.50 (1.25 to 2.00) |",
                  "- `iceoryx`: not run: iceoryx is not installed.",
