@@ -403,6 +403,14 @@ void daemon_rejoin_step(struct replica *d)
 
 void daemon_rejoin_close(struct replica *d)
 {
+	struct daemon_rejoin *r = &d->rejoin;
+	uint64_t revision = r->is_living && d->registry != NULL
+				    ? daemon_swaps_revision(d)
+				    : 0;
+
+	/* The registry may have changed since the last look. */
+	if (revision > r->known.history.revision)
+		r->is_dirty |= note_revision(d, revision);
 	end_write(d);
 	begin_write(d);
 }

@@ -9,6 +9,7 @@
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/rejoin.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
@@ -125,6 +126,7 @@ static void take_ended(struct replica *d)
  */
 static void leave_registry(struct replica *d)
 {
+	daemon_rejoin_close(d);
 	d->world.registry.close(d->registry);
 	d->registry = NULL;
 	daemon_end_killed(d);
