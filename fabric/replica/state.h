@@ -85,7 +85,6 @@
  *    retain.c     keeps the log of a ring in which this node was replaced
  *    rings.c      steps the rings, and takes messages from their other members
  *    room.c       decides whether this node has room for a new or a resized ring
- *    stop.c       writes all records before the end, or says what is missing
  *    mend.c       fetches damaged records from other members
  *    place.c      chooses the nodes of a ring
  *    queues.c     adds a queue to a ring that exists
@@ -103,6 +102,7 @@
  *    failover.c   detects that a primary is lost, and elects the next one
  *
  *    rejoin.c     lets a restored node join again, and refuses diverged ones
+ *    stop.c       writes all records before the end, or says what is missing
  *    join.c       a voter of the registry that has lost its log
  *    marks.c      how nodes recognize an older copy of a directory
  *    witness.c    exchanges these marks with the other nodes
