@@ -233,7 +233,8 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	snprintf(dir, sizeof(dir), "%s/registry", d->node.config.dir);
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	err = petal_registry_open_reserved(&options, keyring, &d->reserve,
-					   &history, &d->node.registry);
+					   &history, &d->node.rejoin.logged,
+					   &d->node.registry);
 	if (err < 0)
 		return say_registry(d, dir, err);
 	d->node.spill.is_new = petal_registry_began(d->node.registry) &&

@@ -237,12 +237,17 @@ void registry_generation_init(struct petal_registry *registry)
 
 /* The end of a generation. */
 
-void registry_generation_look(struct petal_registry *registry)
+bool registry_generation_is_sealed(const struct petal_registry *registry,
+				   const struct petal_registry_fsm *keys)
 {
 	struct petal_nodes list;
 
-	if (read_list(&registry->fsm, &list) &&
-	    list.generation > registry->generation)
+	return read_list(keys, &list) && list.generation > registry->generation;
+}
+
+void registry_generation_look(struct petal_registry *registry)
+{
+	if (registry_generation_is_sealed(registry, &registry->fsm))
 		registry->sealed = true;
 }
 

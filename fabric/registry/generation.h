@@ -73,6 +73,10 @@ int registry_generation_restore(struct petal_registry *registry,
 /* Looks whether the keys end this generation. Called under the lock. */
 void registry_generation_look(struct petal_registry *registry);
 
+/* Whether @keys have the list of a later generation, behind which no command has an effect. */
+bool registry_generation_is_sealed(const struct petal_registry *registry,
+				   const struct petal_registry_fsm *keys);
+
 /* Asks a member of a later generation for its base. Called by the loop. */
 void registry_generation_follow(struct petal_registry *registry, uint32_t node,
 				const char *address);

@@ -215,7 +215,10 @@ struct petal_registry {
 
 	/* Loop: see recovery.h. */
 	struct registry_history
-		remembered;  /* by the caller, from before the open */
+		remembered; /* by the caller, from before the open */
+	/* The end of the log at the open, until a leader changes the log; then all 0. */
+	struct registry_history loaded;
+	bool has_opened;
 	uint64_t first_term; /* of the next log; 0: the usual one */
 	struct raft_apply record;
 	bool is_recording;
@@ -476,6 +479,12 @@ void registry_recovery_note_entries(struct petal_registry *registry,
 				    raft_index first,
 				    const struct raft_entry *entries,
 				    size_t count);
+
+/* Sets loaded from the log that C-Raft has read during the open. Return: 0 or -ENOMEM. */
+int registry_recovery_note_load(struct petal_registry *registry,
+				const struct raft_snapshot *snapshot,
+				raft_index first,
+				const struct raft_entry *entries, size_t count);
 
 /*
  * Stops the registry with -ESTALE, and returns true, if a leader after a recovery contradicts a

@@ -3,12 +3,12 @@
 
 #include <errno.h>
 #include <sodium.h>
+#include <stdlib.h>
 
 #include "fabric/registry/craft.h"
+#include "fabric/registry/generation.h"
 
 #define ERA_STEP_MAX (1u << 20)
-/* Releases before 0.4.0 refuse one more key, and petald decides when none of them is left. */
-#define OLD_KEYS_MAX 1024u
 
 static struct registry_history history_of(const struct petal_registry_fsm *fsm)
 {
@@ -71,12 +71,16 @@ bool registry_recovery_admits_base(const struct petal_registry *registry,
 	if (is_unrecorded(registry) && theirs.revision < ours.revision)
 		return false;
 	return !registry_recovery_diverges(registry, base) &&
+	       !registry_history_diverges(&theirs, &registry->loaded) &&
+	       !registry_recoveries_exclude(&registry->loaded.recoveries,
+					    &theirs.recoveries, UINT64_MAX) &&
 	       !registry_recoveries_exclude(&ours.recoveries,
 					    &theirs.recoveries, UINT64_MAX);
 }
 
 void registry_recovery_leave(struct petal_registry *registry)
 {
+	registry->loaded = (struct registry_history){ 0 };
 	registry->first_term =
 		is_unrecorded(registry)
 			? first_term_of(era_of(registry->raft.current_term))
@@ -89,13 +93,14 @@ bool registry_recovery_is_due(const struct petal_registry *registry)
 
 	return is_unrecorded(registry) &&
 	       (petal_registry_fsm_find(fsm, REGISTRY_RECOVERY_KEY) != NULL ||
-		(fsm->count != OLD_KEYS_MAX &&
+		(fsm->count != REGISTRY_OLD_KEYS_MAX &&
 		 fsm->count != PETAL_REGISTRY_KEYS_MAX));
 }
 
 void registry_recovery_note_snapshot(struct petal_registry *registry,
 				     const struct raft_snapshot *snapshot)
 {
+	registry->loaded = (struct registry_history){ 0 };
 	memset(registry->logged, 0, sizeof(registry->logged));
 	if (snapshot != NULL)
 		registry->logged[snapshot->index % REGISTRY_LOGGED] =
@@ -108,9 +113,43 @@ void registry_recovery_note_entries(struct petal_registry *registry,
 				    const struct raft_entry *entries,
 				    size_t count)
 {
+	registry->loaded = (struct registry_history){ 0 };
 	for (size_t i = 0; i < count; i++)
 		registry->logged[(first + i) % REGISTRY_LOGGED] =
 			(struct registry_logged){ first + i, entries[i].term };
+}
+
+/* Bytes that cannot be read end this replay. They stop the registry when C-Raft applies them. */
+int registry_recovery_note_load(struct petal_registry *registry,
+				const struct raft_snapshot *snapshot,
+				raft_index first,
+				const struct raft_entry *entries, size_t count)
+{
+	struct petal_registry_fsm *keys = malloc(sizeof(*keys));
+	struct petal_registry_outcome outcome;
+	int err = 0;
+
+	if (keys == NULL)
+		return -ENOMEM;
+	*keys = registry->fsm;
+	if (snapshot != NULL)
+		err = petal_registry_fsm_restore(keys, snapshot->bufs[0].base,
+						 snapshot->bufs[0].len);
+	registry->loaded = history_of(keys);
+	for (size_t i = 0; i < count && err == 0 &&
+			   !registry_generation_is_sealed(registry, keys);
+	     i++) {
+		if (entries[i].type != RAFT_COMMAND ||
+		    (snapshot != NULL && first + i <= snapshot->index))
+			continue;
+		err = petal_registry_fsm_apply(keys, entries[i].buf.base,
+					       entries[i].buf.len, &outcome);
+		/* Until another command follows a record, the next leader may replace it. */
+		if (err == 0 && strcmp(outcome.key, REGISTRY_RECOVERY_KEY) != 0)
+			registry->loaded = history_of(keys);
+	}
+	free(keys);
+	return 0;
 }
 
 static bool contradicts(const struct petal_registry *registry,

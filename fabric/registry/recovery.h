@@ -22,6 +22,10 @@
  * Always true: in one history, each member that has reached the revision of a recovery has that
  * recovery. So a member that is only behind is never refused.
  *
+ * A member that starts cannot tell which of its last entries were committed, and its node may have
+ * acted on all of them. So until it has a leader, its whole log counts. Rejected: a flushed note of
+ * each applied revision, which would add a flush to each failover.
+ *
  * Limit: a fork is forgotten after REGISTRY_RECOVERIES further recoveries. The record is delayed
  * while a release before 0.4.0 leads, or while there is no room for another key.
  */
@@ -29,6 +33,8 @@
 #define REGISTRY_RECOVERY_KEY "registry/recoveries"
 #define REGISTRY_RECOVERIES 6u
 #define REGISTRY_ERA_TERMS (UINT64_C(1) << 24)
+/* Releases before 0.4.0 refuse one more key, and petald decides when none of them is left. */
+#define REGISTRY_OLD_KEYS_MAX 1024u
 
 struct registry_recovery {
 	uint64_t revision; /* of the change that recorded it; 0: this entry is unused */

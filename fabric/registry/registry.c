@@ -128,7 +128,8 @@ memory_new(const struct petal_registry_options *options)
 /* @members: room for the members of a later generation */
 static int open_parts(struct petal_registry *registry,
 		      struct petal_registry_options *options,
-		      struct petal_registry_member *members)
+		      struct petal_registry_member *members,
+		      struct registry_history *ret_logged)
 {
 	int err = registry_store_open(registry, options);
 
@@ -145,6 +146,9 @@ static int open_parts(struct petal_registry *registry,
 		return err;
 	registry_note_all_changed(registry);
 	err = registry_ask_open(registry, options);
+	registry->has_opened = true;
+	if (ret_logged != NULL)
+		*ret_logged = registry->loaded;
 	if (err == 0)
 		err = registry_thread_start(registry);
 	if (err < 0)
@@ -179,7 +183,7 @@ int petal_registry_open_keyring(const struct petal_registry_options *options,
 				const struct petal_keyring *keyring,
 				struct petal_registry **ret_registry)
 {
-	return petal_registry_open_reserved(options, keyring, NULL, NULL,
+	return petal_registry_open_reserved(options, keyring, NULL, NULL, NULL,
 					    ret_registry);
 }
 
@@ -187,6 +191,7 @@ int petal_registry_open_reserved(const struct petal_registry_options *options,
 				 const struct petal_keyring *keyring,
 				 struct petal_reserve *reserve,
 				 const struct registry_history *history,
+				 struct registry_history *ret_logged,
 				 struct petal_registry **ret_registry)
 {
 	struct petal_registry_member members[PETAL_REGISTRY_MEMBERS_MAX];
@@ -213,7 +218,7 @@ int petal_registry_open_reserved(const struct petal_registry_options *options,
 		registry->remembered = *history;
 
 	signals_block(&before);
-	err = open_parts(registry, &sorted, later);
+	err = open_parts(registry, &sorted, later, ret_logged);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	if (err < 0) {
 		memory_free(registry);

@@ -13,11 +13,13 @@
  *
  * A member applies its log only when it has a leader. So @history, if not NULL, says how far it had
  * come before. It then fetches no base of another history, and stops with -ESTALE at such a log.
+ * @ret_logged, if not NULL, gets the history at the end of the log, which may be uncommitted.
  */
 int petal_registry_open_reserved(const struct petal_registry_options *options,
 				 const struct petal_keyring *keyring,
 				 struct petal_reserve *reserve,
 				 const struct registry_history *history,
+				 struct registry_history *ret_logged,
 				 struct petal_registry **ret_registry);
 
 #endif

@@ -209,6 +209,13 @@ static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
 		return err;
 	registry_recovery_note_snapshot(registry, *snapshot);
 	registry_recovery_note_entries(registry, *start, *entries, *count);
+	if (!registry->has_opened &&
+	    registry_recovery_note_load(registry, *snapshot, *start, *entries,
+					*count) < 0) {
+		registry_lock(registry);
+		registry_note_failed(registry, -ENOMEM);
+		registry_unlock(registry);
+	}
 	registry->last_index = *start + *count - 1;
 	registry->is_cutting = true;
 	registry_truncate_stored(registry, registry->cuts,

@@ -12,7 +12,7 @@
 
 static_assert(offsetof(struct daemon_lineages, version) == 8 &&
 		      offsetof(struct daemon_lineages, birth) == 16 &&
-		      offsetof(struct daemon_lineages, at) == 136 &&
+		      offsetof(struct daemon_lineages, at) == 144 &&
 		      sizeof(struct daemon_lineage) == 120,
 	      "layout");
 

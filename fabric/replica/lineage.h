@@ -53,6 +53,8 @@ struct daemon_lineages {
 	uint64_t birth; /* see struct replica */
 	struct registry_history
 		history; /* the latest one that this node's registry has had */
+	/* At the end of the registry's log, from a start until it has a leader; otherwise 0. */
+	uint64_t logged_revision;
 	uint16_t has_lived; /* 0: the lives of this node are those of an earlier directory */
 	uint16_t is_restored; /* 1: it is a copy, and has not caught up yet */
 	uint32_t count;

@@ -234,6 +234,21 @@ static bool note_revision(struct replica *d, uint64_t revision)
 	return true;
 }
 
+/* The recoveries of @logged are committed, but the changes behind them may not be. */
+static void note_log(struct daemon_lineages *known,
+		     const struct registry_history *logged)
+{
+	struct registry_history committed = {
+		.revision = logged->recoveries.at[0].revision,
+		.recoveries = logged->recoveries,
+	};
+
+	known->logged_revision = logged->revision;
+	if (committed.revision > known->history.revision &&
+	    !registry_history_diverges(&committed, &known->history))
+		known->history = committed;
+}
+
 int daemon_rejoin_open(struct replica *d)
 {
 	struct daemon_lineages *known = &d->rejoin.known;
@@ -254,6 +269,7 @@ int daemon_rejoin_open(struct replica *d)
 	/* The registry's snapshot may be later than the file. */
 	if (revision > known->history.revision)
 		note_revision(d, revision);
+	note_log(known, &d->rejoin.logged);
 	if (err < 0 && err != -ENOENT)
 		begin_restore(d, "or its file '" DAEMON_LINEAGE_FILE
 				 "' is damaged");
@@ -305,6 +321,8 @@ static void begin_life(struct replica *d)
 	stamp(d);
 	r->known.has_lived = r->is_living = true;
 	r->write_ns = 0;
+	/* The leader decides which of the log's last entries count. */
+	r->known.logged_revision = 0;
 	note_start(d);
 }
 
@@ -506,20 +524,30 @@ static void say_diverged(struct replica *d, uint32_t peer, uint32_t fork)
 		    peer, cause);
 }
 
+/* The latest history on which a node may have acted. */
+static struct registry_history history_of(const struct daemon_lineages *node)
+{
+	struct registry_history history = node->history;
+
+	if (node->logged_revision > history.revision)
+		history.revision = node->logged_revision;
+	return history;
+}
+
 static void compare(struct replica *d, uint32_t peer,
 		    const struct daemon_lineages *theirs)
 {
 	struct daemon_kin *kin = &d->peers[peer].lineage;
 	struct daemon_lineages *known = &d->rejoin.known;
+	const struct registry_history ours = history_of(known);
+	const struct registry_history other = history_of(theirs);
 	uint32_t fork = find_fork(d, theirs);
-	bool is_given_up =
-		registry_history_diverges(&known->history, &theirs->history);
+	bool is_given_up = registry_history_diverges(&ours, &other);
 
 	if ((fork != 0 || is_given_up) && !kin->has_diverged)
 		say_diverged(d, peer, is_given_up ? 0 : fork);
 	kin->gave_us_up = registry_recoveries_exclude(
-		&theirs->history.recoveries, &known->history.recoveries,
-		known->history.revision);
+		&other.recoveries, &ours.recoveries, ours.revision);
 	kin->has_diverged = fork != 0 || is_given_up;
 	if (kin->has_diverged)
 		return;

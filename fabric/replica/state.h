@@ -120,7 +120,7 @@
 /* The limits of a cluster while a node runs a release before 0.3.0. */
 #define DAEMON_OLD_RINGS_MAX 64u
 #define DAEMON_OLD_QUEUES_MAX 512u
-#define DAEMON_OLD_KEYS_MAX 1024u
+#define DAEMON_OLD_KEYS_MAX REGISTRY_OLD_KEYS_MAX
 /*
  * A ring may need three slots: one for its epoch, one for the older log that
  * still speaks for this member, and one that is closing.
@@ -760,6 +760,7 @@ struct daemon_witness {
 
 /* See rejoin.h. */
 struct daemon_rejoin {
+	struct registry_history logged; /* from the open of the registry */
 	struct daemon_lineages known;
 	struct daemon_lineages image; /* the writer's, while it runs */
 	struct daemon_lineage shown;  /* our own, as the disk has it */

@@ -83,6 +83,31 @@ the_survivor_is_behind() {
 	end 1 2 3
 }
 
+# Node 1 returns after COMMAND has changed its file 'lineage', so only its log shows the lost ring.
+only_the_log_knows() {
+	begin
+	stops 2 4 1
+	cp "$sandbox/1/lineage" "$sandbox/earlier"
+	start 1
+	insist asks 1 ring create lost --size 1M
+	killed 1 3
+	"$@" "$sandbox/1/lineage"
+	start 2
+	start_empty 3
+	give_vote 3
+	change 2
+	start 1
+	stays_apart 1
+	killed 1
+	start 1
+	stays_apart 1
+	end 1 2 3
+}
+
+the_lineage_is_behind() { only_the_log_knows cp "$sandbox/earlier"; }
+the_lineage_is_damaged() { only_the_log_knows truncate -s 40; }
+the_lineage_is_missing() { only_the_log_knows rm; }
+
 # Node 1 has a later list of nodes, which a registry fetches without Raft.
 no_log_survives() {
 	begin
@@ -140,7 +165,8 @@ a_removal_is_lost() {
 
 configure_all
 (($# > 1)) || set -- "$petal" nothing_is_lost the_survivor_is_behind no_log_survives \
-	a_node_without_a_vote_runs_on a_removal_is_lost
+	a_node_without_a_vote_runs_on a_removal_is_lost the_lineage_is_behind \
+	the_lineage_is_damaged the_lineage_is_missing
 for name in "${@:2}"; do
 	echo "$name"
 	"$name"
