@@ -64,6 +64,12 @@ def embedding(shell, rings, workers):
 def channels(shell, channels):
     page = channels
     shell.do(page.block("petal channel send jobs") + "wait", "one\ntwo\nHELLO\n")
+    shell.write("receive.c", page.block("/* receive.c"))
+    shell.do(page.inline("cc receive.c"))
+    receiver = shell.start("exec " + page.inline("./receive"))
+    shell.do(page.inline("petal channel send"))
+    receiver.says("hello\n").process.terminate()
+    receiver.wait()
     shell.write("camera.c", page.block("/* camera.c"))
     shell.do(page.block("cc camera.c") + "wait $!", 3 * f"{24 << 20}\n")
     shell.compile(page, "ask.c")

@@ -48,10 +48,10 @@ def readme(shell, README, concepts):
 
     bank(shell, page)
 
-    shell.write("receive.c", page.block("/* receive.c"))
-    shell.do(page.inline("cc receive.c"))
-    receiver = shell.start("exec " + page.inline("./receive"))
+    guide = (ROOT / "docs/guides/channels.md").read_text().replace("\n\t", "\n")
+    expect(page.block("petal_channel_open") in guide, "a part of the guide's receive.c")
     shell.do(page.inline("petal channel send"))
+    receiver = shell.start("exec " + page.inline("petal channel receive"))
     receiver.says("hello\n").process.terminate()
     receiver.wait()
 
