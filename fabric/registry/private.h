@@ -218,6 +218,7 @@ struct petal_registry {
 		remembered; /* by the caller, from before the open */
 	/* The end of the log at the open, until a leader changes the log; then all 0. */
 	struct registry_history loaded;
+	raft_index loaded_index; /* of its last change */
 	bool has_opened;
 	uint64_t first_term; /* of the next log; 0: the usual one */
 	struct raft_apply record;
@@ -488,7 +489,7 @@ int registry_recovery_note_load(struct petal_registry *registry,
 
 /*
  * Stops the registry with -ESTALE, and returns true, if a leader after a recovery contradicts a
- * committed entry. C-Raft 0.22 would abort the process.
+ * committed entry, at which C-Raft 0.22 would abort the process, or one that may be committed.
  */
 bool registry_recovery_stops_at(struct petal_registry *registry,
 				const struct raft_message *message);

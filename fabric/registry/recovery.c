@@ -145,11 +145,20 @@ int registry_recovery_note_load(struct petal_registry *registry,
 		err = petal_registry_fsm_apply(keys, entries[i].buf.base,
 					       entries[i].buf.len, &outcome);
 		/* Until another command follows a record, the next leader may replace it. */
-		if (err == 0 && strcmp(outcome.key, REGISTRY_RECOVERY_KEY) != 0)
-			registry->loaded = history_of(keys);
+		if (err < 0 || strcmp(outcome.key, REGISTRY_RECOVERY_KEY) == 0)
+			continue;
+		if (keys->revision > registry->loaded.revision)
+			registry->loaded_index = first + i;
+		registry->loaded = history_of(keys);
 	}
 	free(keys);
 	return 0;
+}
+
+/* The term of the entry before those of @append if @i is 0, and otherwise of its entry @i. */
+static raft_term term_at(const struct raft_append_entries *append, size_t i)
+{
+	return i == 0 ? append->prev_log_term : append->entries[i - 1].term;
 }
 
 static bool contradicts(const struct petal_registry *registry,
@@ -157,8 +166,7 @@ static bool contradicts(const struct petal_registry *registry,
 {
 	for (size_t i = 0; i <= append->n_entries; i++) {
 		raft_index index = append->prev_log_index + i;
-		raft_term term = i == 0 ? append->prev_log_term
-					: append->entries[i - 1].term;
+		raft_term term = term_at(append, i);
 		const struct registry_logged *ours =
 			&registry->logged[index % REGISTRY_LOGGED];
 
@@ -170,12 +178,35 @@ static bool contradicts(const struct petal_registry *registry,
 	return false;
 }
 
+/*
+ * Whether a leader would replace loaded changes by entries of another era. Its log then ended
+ * before ours when its era began, so it did not need our vote, and those changes may be committed.
+ */
+static bool replaces_loaded(const struct petal_registry *registry,
+			    const struct raft_append_entries *append)
+{
+	for (size_t i = 0; i <= append->n_entries; i++) {
+		raft_index index = append->prev_log_index + i;
+		raft_term term = term_at(append, i);
+		const struct registry_logged *ours =
+			&registry->logged[index % REGISTRY_LOGGED];
+
+		/* Only the first difference counts, and the leader may still search for it. */
+		if (ours->index == index && ours->term != term)
+			return i > 0 && registry->loaded.revision != 0 &&
+			       index <= registry->loaded_index &&
+			       era_of(term) != era_of(ours->term);
+	}
+	return false;
+}
+
 bool registry_recovery_stops_at(struct petal_registry *registry,
 				const struct raft_message *message)
 {
 	if (message->type != RAFT_APPEND_ENTRIES ||
 	    message->append_entries.term < registry->raft.current_term ||
-	    !contradicts(registry, &message->append_entries))
+	    !(contradicts(registry, &message->append_entries) ||
+	      replaces_loaded(registry, &message->append_entries)))
 		return false;
 	registry_lock(registry);
 	registry_note_failed(registry, -ESTALE);

@@ -23,8 +23,9 @@
  * recovery. So a member that is only behind is never refused.
  *
  * A member that starts cannot tell which of its last entries were committed, and its node may have
- * acted on all of them. So until it has a leader, its whole log counts. Rejected: a flushed note of
- * each applied revision, which would add a flush to each failover.
+ * acted on all of them. So its whole log counts, until a leader shows that it has those changes, or
+ * that they were never committed. Rejected: a flushed note of each applied revision, which would
+ * add a flush to each failover.
  *
  * Limit: a fork is forgotten after REGISTRY_RECOVERIES further recoveries. The record is delayed
  * while a release before 0.4.0 leads, or while there is no room for another key.

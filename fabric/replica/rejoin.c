@@ -287,6 +287,13 @@ int daemon_rejoin_open(struct replica *d)
 	return 0;
 }
 
+void daemon_rejoin_keep_log(struct replica *d)
+{
+	d->rejoin.keeps_log = true;
+	d->rejoin.known.logged_revision = d->rejoin.logged.revision;
+	show(d);
+}
+
 /* Stamps. */
 
 static uint64_t journaled_bytes(const struct replica *d)
@@ -322,7 +329,8 @@ static void begin_life(struct replica *d)
 	r->known.has_lived = r->is_living = true;
 	r->write_ns = 0;
 	/* The leader decides which of the log's last entries count. */
-	r->known.logged_revision = 0;
+	if (!r->keeps_log)
+		r->known.logged_revision = 0;
 	note_start(d);
 }
 

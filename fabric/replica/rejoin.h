@@ -37,6 +37,8 @@ int daemon_rejoin_open(struct replica *d);
  */
 bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
 			   const struct daemon_lineages *theirs);
+/* The registry has stopped instead of following its leader, so its whole log counts again. */
+void daemon_rejoin_keep_log(struct replica *d);
 void daemon_rejoin_step(struct replica *d);
 /* Lists up to @room nodes for which this restored node waits, and returns their number. */
 unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,

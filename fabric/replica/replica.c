@@ -190,6 +190,9 @@ void replica_poll_registry(struct replica *d)
 			replica_say(d, DAEMON_NOTICE,
 				    "the registry goes on, because the disk "
 				    "takes its writes again");
+		if (events[i].type == PETAL_REGISTRY_FAILED &&
+		    events[i].status == -ESTALE)
+			daemon_rejoin_keep_log(d);
 	}
 	if (changed) {
 		daemon_nodes_look(d);

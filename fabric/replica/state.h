@@ -761,6 +761,7 @@ struct daemon_witness {
 /* See rejoin.h. */
 struct daemon_rejoin {
 	struct registry_history logged; /* from the open of the registry */
+	bool keeps_log;                 /* see daemon_rejoin_keep_log() */
 	struct daemon_lineages known;
 	struct daemon_lineages image; /* the writer's, while it runs */
 	struct daemon_lineage shown;  /* our own, as the disk has it */

@@ -17,7 +17,7 @@ source "$here/nodes.sh"
 # Node 4 has no vote.
 domain_of() { echo "rack-$(($1 > 3 ? 3 : $1))"; }
 
-asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >/dev/null 2>&1; }
+asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >"$sandbox/said" 2>&1; }
 revision() { status_of "$1" 's["registry"]["revision"]'; }
 is_led() { status_is "$1" 's["registry"]["leader"] and not s["registry"]["joins"]'; }
 refuses() { status_is "$1" "$2 in s['lineage']['refuses']"; }
@@ -43,6 +43,7 @@ stays_apart() {
 	insist refuses "$1" 2
 	insist refuses 2 "$1"
 	change 2
+	! grep "waits for the front of node 'n$1'" "$sandbox/said" || complain 'a change waits'
 	insist agree 2 3
 	insist status_is "$1" 'not s["registry"]["leader"]'
 }
@@ -108,6 +109,23 @@ the_lineage_is_behind() { only_the_log_knows cp "$sandbox/earlier"; }
 the_lineage_is_damaged() { only_the_log_knows truncate -s 40; }
 the_lineage_is_missing() { only_the_log_knows rm; }
 
+# Node 4 meets the others before there is a recovery to compare, and then hears their leader.
+it_returns_before_the_vote() {
+	begin
+	stops 2
+	insist asks 1 ring create lost --size 1M
+	insist agree 1 4
+	killed 1 3 4
+	rm "$sandbox/4/lineage"
+	start 2
+	start 4
+	start_empty 3
+	logged 3 "node 4 'n4' is up"
+	give_vote 3
+	stays_apart 4
+	end 2 3 4
+}
+
 # Node 1 has a later list of nodes, which a registry fetches without Raft.
 no_log_survives() {
 	begin
@@ -166,7 +184,7 @@ a_removal_is_lost() {
 configure_all
 (($# > 1)) || set -- "$petal" nothing_is_lost the_survivor_is_behind no_log_survives \
 	a_node_without_a_vote_runs_on a_removal_is_lost the_lineage_is_behind \
-	the_lineage_is_damaged the_lineage_is_missing
+	the_lineage_is_damaged the_lineage_is_missing it_returns_before_the_vote
 for name in "${@:2}"; do
 	echo "$name"
 	"$name"

@@ -158,6 +158,20 @@ static bool has_followed(struct cli_grants *grants, const json_t *node,
 	return follows;
 }
 
+/* A refused node may be connected, but gets no changes. */
+static bool is_reached(const struct cli_grants *grants, const json_t *node)
+{
+	const json_t *lineage = json_object_get(grants->status, "lineage");
+	const json_t *refused;
+	size_t i;
+
+	json_array_foreach (json_object_get(lineage, "refuses"), i, refused) {
+		if (json_integer_value(refused) == number(node, "node"))
+			return false;
+	}
+	return json_is_true(json_object_get(node, "up"));
+}
+
 /* Returns whether all have confirmed the change. */
 static bool await_fronts(struct cli_grants *grants, json_int_t revision)
 {
@@ -168,7 +182,7 @@ static bool await_fronts(struct cli_grants *grants, json_int_t revision)
 	size_t i;
 
 	json_array_foreach (json_object_get(grants->status, "nodes"), i, node) {
-		bool hopes = json_is_true(json_object_get(node, "up"));
+		bool hopes = is_reached(grants, node);
 
 		while (hopes && !has_followed(grants, node, revision)) {
 			uint64_t waited_ns = petal_clock_now_ns() - begin_ns;
