@@ -34,7 +34,7 @@
 #define REGISTRY_RECOVERY_KEY "registry/recoveries"
 #define REGISTRY_RECOVERIES 6u
 #define REGISTRY_ERA_TERMS (UINT64_C(1) << 24)
-/* Releases before 0.4.0 refuse one more key, and petald decides when none of them is left. */
+/* Releases before 0.3.0 refuse one more key, and petald decides when none of them is left. */
 #define REGISTRY_OLD_KEYS_MAX 1024u
 
 struct registry_recovery {
