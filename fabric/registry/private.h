@@ -216,15 +216,18 @@ struct petal_registry {
 	/* Loop: see recovery.h. */
 	struct registry_history
 		remembered; /* by the caller, from before the open */
-	/* The end of the log at the open, until a leader changes the log; then all 0. */
+	/* The end of the log at its first load, until a leader changes the log; then all 0. */
 	struct registry_history loaded;
 	raft_index loaded_index; /* of its last change */
-	bool has_opened;
+	bool has_loaded;
 	uint64_t first_term; /* of the next log; 0: the usual one */
 	struct raft_apply record;
 	bool is_recording;
 	struct registry_logged
 		logged[REGISTRY_LOGGED]; /* at its index, modulo their count */
+
+	/* Lock: "loaded" as it was at first, and where a poll has yet to deliver it; or NULL. */
+	struct registry_history first_loaded, *ret_logged;
 
 	/* Loop: see resume.c. */
 	uv_timer_t again;
@@ -481,7 +484,7 @@ void registry_recovery_note_entries(struct petal_registry *registry,
 				    const struct raft_entry *entries,
 				    size_t count);
 
-/* Sets loaded from the log that C-Raft has read during the open. Return: 0 or -ENOMEM. */
+/* Sets loaded from the log that C-Raft has read for the first time. Return: 0 or -ENOMEM. */
 int registry_recovery_note_load(struct petal_registry *registry,
 				const struct raft_snapshot *snapshot,
 				raft_index first,
@@ -490,6 +493,7 @@ int registry_recovery_note_load(struct petal_registry *registry,
 /*
  * Stops the registry with -ESTALE, and returns true, if a leader after a recovery contradicts a
  * committed entry, at which C-Raft 0.22 would abort the process, or one that may be committed.
+ * It does the same at a snapshot of another history.
  */
 bool registry_recovery_stops_at(struct petal_registry *registry,
 				const struct raft_message *message);

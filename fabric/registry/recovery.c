@@ -152,6 +152,10 @@ int registry_recovery_note_load(struct petal_registry *registry,
 		registry->loaded = history_of(keys);
 	}
 	free(keys);
+	registry->has_loaded = true;
+	registry_lock(registry);
+	registry->first_loaded = registry->loaded;
+	registry_unlock(registry);
 	return 0;
 }
 
@@ -200,16 +204,47 @@ static bool replaces_loaded(const struct petal_registry *registry,
 	return false;
 }
 
+/* Returns 0, -ESTALE or -ENOMEM. A damaged snapshot is refused when C-Raft restores it. */
+static int check_snapshot(const struct petal_registry *registry,
+			  const struct raft_buffer *snapshot)
+{
+	struct petal_registry_fsm *keys = malloc(sizeof(*keys));
+	bool diverges = false;
+
+	if (keys == NULL)
+		return -ENOMEM;
+	if (petal_registry_fsm_restore(keys, snapshot->base, snapshot->len) ==
+	    0) {
+		struct registry_history theirs = history_of(keys);
+
+		diverges =
+			registry_recovery_diverges(registry, keys) ||
+			registry_history_diverges(&theirs, &registry->loaded);
+	}
+	free(keys);
+	return diverges ? -ESTALE : 0;
+}
+
 bool registry_recovery_stops_at(struct petal_registry *registry,
 				const struct raft_message *message)
 {
-	if (message->type != RAFT_APPEND_ENTRIES ||
-	    message->append_entries.term < registry->raft.current_term ||
-	    !(contradicts(registry, &message->append_entries) ||
-	      replaces_loaded(registry, &message->append_entries)))
+	const struct raft_append_entries *append = &message->append_entries;
+	const struct raft_install_snapshot *install =
+		&message->install_snapshot;
+	raft_term term = registry->raft.current_term;
+	int err = 0;
+
+	if (message->type == RAFT_APPEND_ENTRIES && append->term >= term &&
+	    (contradicts(registry, append) ||
+	     replaces_loaded(registry, append)))
+		err = -ESTALE;
+	else if (message->type == RAFT_INSTALL_SNAPSHOT &&
+		 install->term >= term && era_of(install->term) != 0)
+		err = check_snapshot(registry, &install->data);
+	if (err == 0)
 		return false;
 	registry_lock(registry);
-	registry_note_failed(registry, -ESTALE);
+	registry_note_failed(registry, err);
 	registry_unlock(registry);
 	return true;
 }

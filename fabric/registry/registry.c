@@ -146,9 +146,12 @@ static int open_parts(struct petal_registry *registry,
 		return err;
 	registry_note_all_changed(registry);
 	err = registry_ask_open(registry, options);
-	registry->has_opened = true;
 	if (ret_logged != NULL)
-		*ret_logged = registry->loaded;
+		*ret_logged = registry->first_loaded;
+	/* Only a full disk delays the load of an existing log. */
+	registry->has_loaded |= registry->failed != -ENOSPC;
+	if (!registry->has_loaded)
+		registry->ret_logged = ret_logged;
 	if (err == 0)
 		err = registry_thread_start(registry);
 	if (err < 0)
@@ -408,6 +411,11 @@ int petal_registry_poll(struct petal_registry *registry,
 	unsigned taken;
 
 	registry_lock(registry);
+	if (registry->ret_logged != NULL &&
+	    registry->first_loaded.revision != 0) {
+		*registry->ret_logged = registry->first_loaded;
+		registry->ret_logged = NULL;
+	}
 	taken = registry_events_take(registry, events, max);
 	registry_unlock(registry);
 	return (int)taken;

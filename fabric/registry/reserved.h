@@ -13,7 +13,8 @@
  *
  * A member applies its log only when it has a leader. So @history, if not NULL, says how far it had
  * come before. It then fetches no base of another history, and stops with -ESTALE at such a log.
- * @ret_logged, if not NULL, gets the history at the end of the log, which may be uncommitted.
+ * @ret_logged, if not NULL, gets the history at the end of the log, which may be uncommitted. If a
+ * full disk delays the load, petal_registry_poll() fills it in later, so it must stay valid.
  */
 int petal_registry_open_reserved(const struct petal_registry_options *options,
 				 const struct petal_keyring *keyring,

@@ -209,7 +209,7 @@ static int load_separately(struct raft_io *io, raft_term *term, raft_id *vote,
 		return err;
 	registry_recovery_note_snapshot(registry, *snapshot);
 	registry_recovery_note_entries(registry, *start, *entries, *count);
-	if (!registry->has_opened &&
+	if (!registry->has_loaded &&
 	    registry_recovery_note_load(registry, *snapshot, *start, *entries,
 					*count) < 0) {
 		registry_lock(registry);

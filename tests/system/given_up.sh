@@ -126,6 +126,61 @@ it_returns_before_the_vote() {
 	end 2 3 4
 }
 
+# The registry of node 1 has a full file system of its own, which ends with the node.
+within() {
+	[[ $1 == 1 && -v is_full ]] || inside "${@:2}"
+	# shellcheck disable=SC2016 # expanded by the inner shell
+	inside "${apart[@]}" bash -ec '
+		cd "$1"
+		mount -t tmpfs -o size=32M,mode=700 small "$1"
+		tar -cf - . | tar -C "$1" -xf -
+		! cp /dev/zero "$1/filler"
+		exec "${@:2}"' bash "$sandbox/1/registry" "${@:2}"
+}
+
+# on_a_full_disk COMMANDS END...: node 1 reads its log only after the others have accepted it.
+# By then their log has grown by COMMANDS. Before the forced vote, END ends all nodes.
+on_a_full_disk() {
+	local swaps=() swap='{"op": "store-swap", "key": "k", "version": 999999, "value": {}}'
+	begin
+	"${@:2}"
+	rm "$sandbox/1/lineage"
+	start 2
+	start_empty 3
+	give_vote 3
+	change 2
+	while ((${#swaps[@]} < $1)); do swaps+=("$swap"); done
+	ask 2 "${swaps[@]}" >/dev/null
+	is_full=1 start 1
+	insist status_is 1 's["registry"]["failed"]'
+	rm "/proc/${pid_of[1]}/root/$sandbox/1/registry/filler"
+}
+
+lose_a_ring() {
+	stops 2 4
+	insist asks 1 ring create lost --size 1M
+	killed 1 3
+}
+
+# After 400 commands, the leader sends a snapshot instead of its log.
+its_disk_is_full() {
+	local commands apart=(unshare --mount)
+	((EUID == 0)) || apart+=(--map-root-user)
+	if ! "${apart[@]}" true 2>/dev/null; then
+		echo 'skipped, because tmpfs cannot be mounted here'
+		return
+	fi
+	for commands in 0 400; do
+		on_a_full_disk "$commands" lose_a_ring
+		stays_apart 1
+		end 1 2 3
+	done
+	on_a_full_disk 400 end 1 2 3 4
+	insist agree 1 2
+	insist compgen -G "/proc/${pid_of[1]}/root/$sandbox/1/registry/log/snapshot-*" >/dev/null
+	end 1 2 3
+}
+
 # Node 1 has a later list of nodes, which a registry fetches without Raft.
 no_log_survives() {
 	begin
@@ -184,7 +239,7 @@ a_removal_is_lost() {
 configure_all
 (($# > 1)) || set -- "$petal" nothing_is_lost the_survivor_is_behind no_log_survives \
 	a_node_without_a_vote_runs_on a_removal_is_lost the_lineage_is_behind \
-	the_lineage_is_damaged the_lineage_is_missing it_returns_before_the_vote
+	the_lineage_is_damaged the_lineage_is_missing it_returns_before_the_vote its_disk_is_full
 for name in "${@:2}"; do
 	echo "$name"
 	"$name"
