@@ -81,9 +81,9 @@ static bool leads_whole(struct depth *depth, unsigned node)
 				    json_object_get(member, "packs"), "whole"));
 	if (is_whole) {
 		depth->primary = node;
-		depth->messages = number(queue, "ready") +
-				  number(queue, "leased") +
-				  number(queue, "delayed");
+		depth->messages =
+			number(queue, "ready") + number(queue, "leased") +
+			number(queue, "delayed") + number(queue, "behind");
 		depth->disk_bytes =
 			number(json_object_get(queue, "on_disk"), "bytes");
 	}

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -78,6 +79,28 @@ static json_t *history_json(const struct daemon_ring *ring, unsigned i)
 			 (json_int_t)daemon_gaps_count(ring, (int)i));
 }
 
+/*
+ * Counts the messages without a slot. Delayed ones may wait among the others, for example until
+ * their key is looked up. The last dispatch has counted those for the clients, but its sum may be
+ * out of date.
+ */
+static struct petal_queue_counts
+count_outside(const struct petal_primary *primary, unsigned i)
+{
+	struct petal_queue_counts counts = petal_shelves_outside(primary, i);
+	struct petal_queue_counts told = { 0 };
+	uint64_t missing, behind, ready;
+
+	petal_queue_add_outside(&primary->log->queues[i], &told);
+	missing = told.delayed - MIN(counts.delayed, told.delayed);
+	behind = MIN(missing, counts.behind - MIN(told.behind, counts.behind));
+	ready = MIN(missing - behind, counts.ready);
+	counts.behind -= behind;
+	counts.ready -= ready;
+	counts.delayed += behind + ready;
+	return counts;
+}
+
 static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
@@ -85,8 +108,7 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 	const struct petal_known *known = primary->known[i];
 	uint32_t follows = primary->log->geometry.queues[i].follows;
 	const struct petal_aside *aside = &primary->aside[i];
-	const struct petal_queue_counts outside =
-		petal_shelves_outside(primary, i);
+	const struct petal_queue_counts outside = count_outside(primary, i);
 	const struct petal_shelves_counts disk =
 		petal_shelves_count(primary, i);
 	uint64_t late = outside.ready;

@@ -79,7 +79,9 @@ struct petal_note {
 		offset;   /* the front; offset 0: the beginning of that pack */
 	uint32_t end;     /* the next pack's number */
 	uint32_t longest; /* the most bytes that a message needs in the ring */
-	uint32_t queue;   /* from 1 on */
+	uint16_t queue;   /* from 1 on */
+	/* Of a ready or behind row, for counts: the share of messages without a delay, in 65,535ths. */
+	uint16_t undelayed;
 	uint32_t kind;
 };
 
@@ -155,7 +157,7 @@ static inline bool petal_note_has_index(const struct petal_note *note)
 static inline bool petal_note_is_valid(const struct petal_note *note,
 				       uint32_t queue_count)
 {
-	return note->row != 0 && note->queue - 1 < queue_count &&
+	return note->row != 0 && note->queue - 1u < queue_count &&
 	       note->kind <= PETAL_SHELF_HISTORY && note->first <= note->end &&
 	       note->end <= PETAL_PACK_NUMBER_MAX && note->offset % 8 == 0 &&
 	       note->offset < PETAL_PACK_BYTES_MAX &&

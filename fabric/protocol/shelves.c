@@ -243,6 +243,13 @@ static uint64_t overdue_of(const struct petal_note *note, uint64_t clock_ns)
 			  (double)(note->last_due_ns - note->due_ns));
 }
 
+/* Estimates how many of @count messages of a ready or behind row were put with a delay. */
+static uint64_t delayed_part(const struct petal_note *note, uint64_t count)
+{
+	return (count * (UINT16_MAX - note->undelayed) + UINT16_MAX / 2) /
+	       UINT16_MAX;
+}
+
 static void count_overdue(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_shelves *s = p->shelves;
@@ -262,7 +269,8 @@ static void count_overdue(struct petal_primary *p, uint64_t now_ns)
 		    petal_note_is_withdrawn(note))
 			continue;
 		if (note->kind != PETAL_SHELF_LATER)
-			q->early_rows += note->count - note->taken_count - due;
+			q->early_rows += delayed_part(
+				note, note->count - note->taken_count - due);
 		else if (q->side_credit < (int64_t)s->share / 4)
 			q->overdue_rows += due;
 	}

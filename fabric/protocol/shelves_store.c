@@ -214,6 +214,37 @@ void shelves_abort(struct petal_primary *p)
 	end_pack(p);
 }
 
+/* Returns the field "undelayed" for the note of a pack. */
+static uint16_t undelayed_share(const struct shelves_unfinished *u)
+{
+	const uint8_t *at = u->pack->bytes + sizeof(struct petal_pack_head);
+	uint64_t count = 0;
+
+	if (u->note.kind == PETAL_SHELF_LATER)
+		return 0;
+	if (u->note.last_due_ns == 0 || u->note.count == 0)
+		return UINT16_MAX;
+	for (uint64_t n = 0; n < u->note.count; n++) {
+		const struct petal_pack_entry *entry = (const void *)at;
+
+		count += entry->due_ns <= entry->accepted_ns;
+		at += petal_pack_entry_bytes(entry->flags, entry->length);
+	}
+	return (uint16_t)(count * UINT16_MAX / u->note.count);
+}
+
+/* Returns that field for the waiting messages of a row and a pack together. */
+static uint16_t joint_share(const struct petal_note *row,
+			    const struct petal_note *pack)
+{
+	uint64_t waiting = row->count - row->taken_count;
+	uint64_t all = MAX(waiting + pack->count, 1);
+
+	return (uint16_t)((waiting * row->undelayed +
+			   pack->count * pack->undelayed + all / 2) /
+			  all);
+}
+
 /* Returns the note of a row with one more pack. */
 static struct petal_note extend(const struct shelves_row *row,
 				const struct petal_note *pack)
@@ -228,6 +259,7 @@ static struct petal_note extend(const struct shelves_row *row,
 		note.high = MAX(note.high, pack->high);
 		note.longest = MAX(note.longest, pack->longest);
 		note.last_due_ns = MAX(note.last_due_ns, pack->last_due_ns);
+		note.undelayed = joint_share(&row->note, pack);
 		note.end = pack->end;
 		if (note.kind == PETAL_SHELF_LATER)
 			note.indexed = MAX(note.indexed, pack->indexed);
@@ -407,12 +439,13 @@ static bool finish(struct petal_primary *p)
 	struct petal_shelves *s = p->shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	bool is_first = s->live_count == 0, is_merge = s->unfinished.is_merge;
-	const struct petal_note note =
-		extend(is_merge && shelves_held_row(s) != NULL
-			       ? shelves_held_row(s)
-			       : shelves_row(s, pack->row),
-		       pack);
+	struct petal_note note;
 
+	s->unfinished.note.undelayed = undelayed_share(&s->unfinished);
+	note = extend(is_merge && shelves_held_row(s) != NULL
+			      ? shelves_held_row(s)
+			      : shelves_row(s, pack->row),
+		      pack);
 	if (is_merge && !has_whole_step(p)) {
 		shelves_abort(p);
 		return true;

@@ -702,6 +702,38 @@ def petal(*words, status=0):
     return ran.stdout + ran.stderr
 
 
+def delayed_keys():
+    """Delayed messages with different keys count as delayed, wherever they wait."""
+    def counts():
+        status = until("the messages are counted", lambda: led("timers")["queues"])[0]
+        return [status[key] for key in ("ready", "delayed", "behind")]
+
+    with create("timers") as one:
+        queue = one.queue("timers")
+        for total in range(300, 1501, 300):
+            for n in range(total - 300, total):
+                put(queue, [n], key=str(n), delay=86400 - n)
+            primary = led("timers")["primary"]
+            nodes.kill(primary)
+            nodes.start(primary)
+            until("all messages are delayed", lambda: counts() == [0, total, 0])
+            until("the ring is whole", nodes.is_whole)
+        assert led("timers")["on_disk"]["packs"] > 0
+        # These have to wait behind a backlog.
+        put(queue, range(3000))
+        put(queue, range(20), key="last", delay=86400)
+        put(queue, range(1000))
+        until("only the backlog is ready", lambda: counts() == [4000, 1520, 0])
+        same(len(take(one, "timers", 4000)), 4000)
+        until("only the delayed ones are left", lambda: counts() == [0, 1520, 0])
+        # The counts follow the clock, although nobody uses the queue.
+        put(queue, range(1000))
+        put(queue, range(1000), key="soon", delay=4)
+        until("the short delays are over", lambda: counts() == [2000, 1520, 0])
+    nodes.must("ring", "delete", "timers", "--yes")
+    all_packs_go()
+
+
 def backup():
     """A backup has the packs, shares them between points, and notices a missing one."""
     source = ("--dir", ",".join(f"c/{n}" for n in NODES))
@@ -1279,8 +1311,8 @@ try:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
         for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
                                "stranded", "listed_once", "listed_anew", "listed_to_loss",
-                               "read_slowly", "overlong", "blocked", "backup", "watched",
-                               "mirrored", "overtaken", "rotten", "full", "passed"]:
+                               "read_slowly", "overlong", "blocked", "delayed_keys", "backup",
+                               "watched", "mirrored", "overtaken", "rotten", "full", "passed"]:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")
