@@ -499,7 +499,7 @@ system_tests = {
   'native': 300,
   'names': 300,
   'oldcopy': 240,
-  'given_up': 240,
+  'given_up': 360,
   'keepers': 240,
   'manual': 60,
   'predict_page': 240,

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -80,24 +79,26 @@ static json_t *history_json(const struct daemon_ring *ring, unsigned i)
 }
 
 /*
- * Counts the messages without a slot. Delayed ones may wait among the others, for example until
- * their key is looked up. The last dispatch has counted those for the clients, but its sum may be
- * out of date.
+ * Counts the messages without a slot. The key of a delayed message is looked up only when it is
+ * almost due. Until then it may be gated although no message is before it.
+ *
+ * Rejected: the clients' estimate of the delays in a ready backlog. It can be too high, and would
+ * then hide ready messages from alerts.
  */
 static struct petal_queue_counts
 count_outside(const struct petal_primary *primary, unsigned i)
 {
 	struct petal_queue_counts counts = petal_shelves_outside(primary, i);
-	struct petal_queue_counts told = { 0 };
-	uint64_t missing, behind, ready;
+	const struct petal_aside *aside = &primary->aside[i];
+	uint64_t now_ns = petal_clock_now_ns();
 
-	petal_queue_add_outside(&primary->log->queues[i], &told);
-	missing = told.delayed - MIN(counts.delayed, told.delayed);
-	behind = MIN(missing, counts.behind - MIN(told.behind, counts.behind));
-	ready = MIN(missing - behind, counts.ready);
-	counts.behind -= behind;
-	counts.ready -= ready;
-	counts.delayed += behind + ready;
+	for (uint32_t at = 0; counts.behind > 0 && at < aside->end; at++) {
+		if (aside->messages[at].is_gated &&
+		    aside->messages[at].terms.due_ns > now_ns) {
+			counts.behind--;
+			counts.delayed++;
+		}
+	}
 	return counts;
 }
 

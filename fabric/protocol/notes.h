@@ -80,7 +80,7 @@ struct petal_note {
 	uint32_t end;     /* the next pack's number */
 	uint32_t longest; /* the most bytes that a message needs in the ring */
 	uint16_t queue;   /* from 1 on */
-	/* Of a ready or behind row, for counts: the share of messages without a delay, in 65,535ths. */
+	/* The share of a ready or behind row that has no delay, in 65,535ths; for counts. */
 	uint16_t undelayed;
 	uint32_t kind;
 };

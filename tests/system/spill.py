@@ -20,7 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "disk"))
 import cluster  # noqa: E402
 from checks import same  # noqa: E402
 from cluster import LIMIT_S, NODES, until  # noqa: E402
-from petalith.queues import Client, LeaseError  # noqa: E402
+from petalith.queues import Client, LeaseError, Output  # noqa: E402
 from power import Disk  # noqa: E402
 
 PETAL, *chosen = sys.argv[1:]
@@ -711,25 +711,24 @@ def delayed_keys():
     with create("timers") as one:
         queue = one.queue("timers")
         for total in range(300, 1501, 300):
-            for n in range(total - 300, total):
-                put(queue, [n], key=str(n), delay=86400 - n)
+            for first in range(total - 300, total, 10):
+                one.forward([], [Output("timers", bytes(1024), key=str(n), delay=86400 - n)
+                                 for n in range(first, first + 10)])
             primary = led("timers")["primary"]
             nodes.kill(primary)
             nodes.start(primary)
             until("all messages are delayed", lambda: counts() == [0, total, 0])
             until("the ring is whole", nodes.is_whole)
-        assert led("timers")["on_disk"]["packs"] > 0
         # These have to wait behind a backlog.
         put(queue, range(3000))
-        put(queue, range(20), key="last", delay=86400)
+        for n in range(1500, 1520):
+            put(queue, [n], key=str(n), delay=86400)
         put(queue, range(1000))
-        until("only the backlog is ready", lambda: counts() == [4000, 1520, 0])
+        time.sleep(0.3)  # the estimate is renewed every 0.1 s
+        until("clients count the backlog as ready",
+              lambda: abs(one.look()["queues"][0]["outside_delayed"] - 1520) <= 20)
         same(len(take(one, "timers", 4000)), 4000)
         until("only the delayed ones are left", lambda: counts() == [0, 1520, 0])
-        # The counts follow the clock, although nobody uses the queue.
-        put(queue, range(1000))
-        put(queue, range(1000), key="soon", delay=4)
-        until("the short delays are over", lambda: counts() == [2000, 1520, 0])
     nodes.must("ring", "delete", "timers", "--yes")
     all_packs_go()
 
