@@ -135,6 +135,7 @@ within() {
 		mount -t tmpfs -o size=32M,mode=700 small "$1"
 		tar -cf - . | tar -C "$1" -xf -
 		! cp /dev/zero "$1/filler"
+		cd "$OLDPWD"
 		exec "${@:2}"' bash "$sandbox/1/registry" "${@:2}"
 }
 
