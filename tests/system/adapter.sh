@@ -20,6 +20,9 @@ PUTS=2000
 LOCKED_KIB=3072 # the buffers of two connections, but no ring
 NODES_MORE='allow_same_host = yes'
 NODES_OPTIONS=()
+# The client ends at a failover. A node that waits 2 s for the provider must cause one, but a node
+# that waits for a CPU must not.
+NODES_BEATS=15
 count_complaints
 # The demo's nodes run in another directory.
 FI_PROVIDER_PATH=$(cd "${liar%/*}" && pwd)
@@ -28,10 +31,10 @@ export FI_PROVIDER_PATH
 # Node 1 is off. The others call it, because their ids are higher.
 ports[0]=9 # where the provider waits
 
-# The cluster has the default name and times.
+# The cluster has the default name and election timeout.
 configure() {
 	write_config "$1"
-	sed -Ei '/^(cluster|heartbeat_ms|suspect_beats|election_ms) /d
+	sed -Ei '/^(cluster|election_ms) /d
 		s/^provider = .*/provider = liar/' "$sandbox/$1.conf"
 }
 
