@@ -726,7 +726,7 @@ def delayed_keys():
         put(queue, range(1000))
         time.sleep(0.3)  # the estimate is renewed every 0.1 s
         until("clients count the backlog as ready",
-              lambda: abs(one.look()["queues"][0]["outside_delayed"] - 1520) <= 20)
+              lambda: abs(one.look()["queues"][0]["outside_delayed"] - 1520) <= 5)
         same(len(take(one, "timers", 4000)), 4000)
         until("only the delayed ones are left", lambda: counts() == [0, 1520, 0])
     nodes.must("ring", "delete", "timers", "--yes")
