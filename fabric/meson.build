@@ -145,6 +145,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/runs.c',
   'protocol/sessions.c',
   'protocol/shelves.c',
+  'protocol/shelves_due.c',
   'protocol/shelves_gates.c',
   'protocol/shelves_index.c',
   'protocol/shelves_keys.c',

@@ -1497,8 +1497,8 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
-  foreach name : ['counted', 'cramped', 'disasters', 'frozen', 'gaps', 'no_room', 'power',
-                  'scrubbed']
+  foreach name : ['counted', 'cramped', 'disasters', 'frozen', 'gaps', 'mixed_delays', 'no_room',
+                  'power', 'scrubbed']
     test('spill-' + name, find_program('apart'),
       args: [files('system/spill.sh'), petal, python.full_path(), name],
       env: {'PYTHONPATH': python_path},

@@ -81,9 +81,6 @@ static json_t *history_json(const struct daemon_ring *ring, unsigned i)
 /*
  * Counts the messages without a slot. The key of a delayed message is looked up only when it is
  * almost due. Until then it may be gated although no message is before it.
- *
- * Rejected: the clients' estimate of the delays in a ready backlog. It can be too high, and would
- * then hide ready messages from alerts.
  */
 static struct petal_queue_counts
 count_outside(const struct petal_primary *primary, unsigned i)

@@ -64,19 +64,18 @@ static inline void petal_delays_take(struct petal_delays *delays)
 	delays->first += --delays->runs[delays->first].count == 0;
 }
 
-/* Looks at all entries at most once a second. */
-static inline uint64_t petal_delays_count(struct petal_delays *delays,
-					  uint64_t now_ns)
+/* Updates the count. It looks at all entries at most once a second. */
+static inline void petal_delays_count(struct petal_delays *delays,
+				      uint64_t now_ns)
 {
 	if (delays->count == 0 ||
 	    now_ns <= (delays->seen_ns | PETAL_DELAYS_GRAIN_NS))
-		return delays->count;
+		return;
 	delays->seen_ns = now_ns & ~PETAL_DELAYS_GRAIN_NS;
 	delays->count = 0;
 	for (size_t at = delays->first; at < delays->end; at++)
 		if (delays->runs[at].due_ns > delays->seen_ns)
 			delays->count += delays->runs[at].count;
-	return delays->count;
 }
 
 static inline void petal_delays_close(struct petal_delays *delays)

@@ -79,9 +79,7 @@ struct petal_note {
 		offset;   /* the front; offset 0: the beginning of that pack */
 	uint32_t end;     /* the next pack's number */
 	uint32_t longest; /* the most bytes that a message needs in the ring */
-	uint16_t queue;   /* from 1 on */
-	/* The share of a ready or behind row that has no delay, in 65,535ths; for counts. */
-	uint16_t undelayed;
+	uint32_t queue;   /* from 1 on */
 	uint32_t kind;
 };
 
@@ -157,7 +155,7 @@ static inline bool petal_note_has_index(const struct petal_note *note)
 static inline bool petal_note_is_valid(const struct petal_note *note,
 				       uint32_t queue_count)
 {
-	return note->row != 0 && note->queue - 1u < queue_count &&
+	return note->row != 0 && note->queue - 1 < queue_count &&
 	       note->kind <= PETAL_SHELF_HISTORY && note->first <= note->end &&
 	       note->end <= PETAL_PACK_NUMBER_MAX && note->offset % 8 == 0 &&
 	       note->offset < PETAL_PACK_BYTES_MAX &&

@@ -65,12 +65,20 @@ struct petal_pack_head {
 	uint64_t accepted_ns;                /* of the first message */
 	union {
 		uint64_t after; /* for a history: see history.h */
+		/* For a ready or behind shelf: petal_pack_time() of the end of its last delay. */
+		uint32_t last_due;
 		struct {
 			uint32_t index;  /* its offset */
 			uint32_t blocks; /* of the index; 0: there is none */
 		};
 	};
 };
+
+/* Returns a time in units of about four seconds. */
+static inline uint32_t petal_pack_time(uint64_t ns)
+{
+	return (uint32_t)(ns >> 32);
+}
 
 /* The last message, and the last block of an index. */
 #define PETAL_PACK_LAST 1u

@@ -711,9 +711,9 @@ int primary_put_late_aside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	return catch_up(p, i, &turn);
 }
 
-/* Returns how many messages that a late queue has yet to read are not due. */
-static uint64_t count_unread_delays(struct petal_primary *p, unsigned i,
-				    uint64_t now_ns)
+/* Updates how many messages that a late queue has yet to read are not due. */
+static void count_unread_delays(struct petal_primary *p, unsigned i,
+				uint64_t now_ns)
 {
 	struct petal_delays *copies = &p->copy_delays[i];
 
@@ -730,24 +730,22 @@ static uint64_t count_unread_delays(struct petal_primary *p, unsigned i,
 							p, &p->copies[at]),
 						p->copies[at].terms.after_ns));
 	}
-	return petal_delays_count(&p->delays[i], now_ns) +
-	       petal_delays_count(copies, now_ns);
+	petal_delays_count(&p->delays[i], now_ns);
+	petal_delays_count(copies, now_ns);
 }
 
 static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct petal_queue_counts outside = petal_shelves_outside(p, i);
-	uint64_t unread =
-		p->waiting[i] == 0 ? 0 : count_unread_delays(p, i, now_ns);
-	/* Delayed messages with a key wait behind that key, or on the ready shelf. */
-	uint64_t keyed = petal_aside_delayed_behind(&p->aside[i], now_ns) +
-			 petal_shelves_early(p, i);
-	uint64_t behind = MIN(keyed, outside.behind);
+	/* Like SQS, clients count these as delayed. The status counts them as behind. */
+	uint64_t behind = petal_shelves_early(p, i, now_ns);
+	struct petal_queue_counts outside;
 
-	unread = MIN(unread + keyed - behind, outside.ready);
-	outside.ready -= unread;
+	if (p->waiting[i] > 0)
+		count_unread_delays(p, i, now_ns);
+	outside = petal_shelves_outside(p, i);
+	behind = MIN(behind, outside.behind);
 	outside.behind -= behind;
-	outside.delayed += unread + behind;
+	outside.delayed += behind;
 	petal_queue_tell_outside(&p->log->queues[i], &outside);
 }
 

@@ -41,6 +41,9 @@ void primary_close_shelves(struct petal_primary *p)
 	}
 	shelves_close_merge(s);
 	shelves_close_reader(&s->search.reader);
+	shelves_close_reader(&s->due.reader);
+	for (unsigned n = 0; n < s->row_count; n++)
+		shelves_reset_due(p, &s->rows[n]);
 	petal_pack_close(s->unfinished.pack);
 	petal_pack_close(s->next.pack);
 	free(s->rows);
@@ -230,60 +233,19 @@ bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 
 /* Counts. */
 
-/* A note has only the first and the last due time, so a row between them is estimated. */
-static uint64_t overdue_of(const struct petal_note *note, uint64_t clock_ns)
-{
-	uint64_t count = note->count - note->taken_count;
-
-	if (clock_ns >= note->last_due_ns)
-		return count;
-	if (clock_ns <= note->due_ns)
-		return 0;
-	return (uint64_t)((double)count * (double)(clock_ns - note->due_ns) /
-			  (double)(note->last_due_ns - note->due_ns));
-}
-
-/* Estimates how many of @count messages of a ready or behind row were put with a delay. */
-static uint64_t delayed_part(const struct petal_note *note, uint64_t count)
-{
-	return (count * (UINT16_MAX - note->undelayed) + UINT16_MAX / 2) /
-	       UINT16_MAX;
-}
-
-static void count_overdue(struct petal_primary *p, uint64_t now_ns)
-{
-	struct petal_shelves *s = p->shelves;
-
-	s->count_ns = now_ns + COUNT_NS;
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		s->queues[i].overdue =
-			petal_aside_overdue(&p->aside[i], now_ns);
-		s->queues[i].overdue_rows = s->queues[i].early_rows = 0;
-	}
-	for (unsigned n = 0; n < s->row_count; n++) {
-		const struct petal_note *note = &s->rows[n].note;
-		struct shelves_queue *q = &s->queues[note->queue - 1];
-		uint64_t due = overdue_of(note, shelves_ring_ns(p, now_ns));
-
-		if (petal_note_is_history(note) ||
-		    petal_note_is_withdrawn(note))
-			continue;
-		if (note->kind != PETAL_SHELF_LATER)
-			q->early_rows += delayed_part(
-				note, note->count - note->taken_count - due);
-		else if (q->side_credit < (int64_t)s->share / 4)
-			q->overdue_rows += due;
-	}
-}
-
 static uint64_t count_of(const struct shelves_queue *q, uint32_t kind)
 {
 	return q->counts[kind] + (q->load_kind == kind ? q->load_count : 0);
 }
 
-uint64_t petal_shelves_early(const struct petal_primary *p, unsigned i)
+uint64_t petal_shelves_early(struct petal_primary *p, unsigned i,
+			     uint64_t now_ns)
 {
-	return p->shelves->queues[i].early_rows;
+	const struct shelves_queue *q = &p->shelves->queues[i];
+	/* This includes the ready tail. */
+	uint64_t aside = petal_aside_delayed_behind(&p->aside[i], now_ns);
+
+	return aside - MIN(q->early_tail, aside) + q->early[PETAL_SHELF_BEHIND];
 }
 
 struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
@@ -298,14 +260,19 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 		MIN(q->overdue, aside->later.count) +
 		MIN(q->overdue_rows + withdrawn, later) +
 		(q->is_withdrawing ? q->parked[PETAL_SHELF_LATER] : 0);
+	/* These wait among the ready ones, but are not due. */
+	uint64_t early = MIN(p->delays[i].count + p->copy_delays[i].count,
+			     p->waiting[i]) +
+			 MIN(q->early_tail, q->parked[PETAL_SHELF_READY]) +
+			 q->early[PETAL_SHELF_READY];
 
 	return (struct petal_queue_counts){
 		.ready = petal_history_left(p, i) + p->waiting[i] +
 			 aside->ready.count + overdue +
 			 q->parked[PETAL_SHELF_READY] +
-			 count_of(q, PETAL_SHELF_READY),
+			 count_of(q, PETAL_SHELF_READY) - early,
 		.delayed = aside->later.count + q->parked[PETAL_SHELF_LATER] +
-			   later - overdue,
+			   later - overdue + early,
 		.behind = aside->count - aside->ready.count -
 			  aside->later.count - q->parked[PETAL_SHELF_READY] -
 			  q->parked[PETAL_SHELF_LATER] +
@@ -540,8 +507,11 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 		}
 		more |= shelves_search(p);
 		shelves_release(p);
-		if (now_ns >= s->count_ns)
-			count_overdue(p, now_ns);
+		if (now_ns >= s->count_ns) {
+			s->count_ns = now_ns + COUNT_NS;
+			shelves_count_due(p, now_ns);
+		}
+		shelves_read_due(p);
 		tell_takers(p, now_ns);
 		watch_clog(p, now_ns);
 	} else {

@@ -32,7 +32,8 @@
  * Always true:
  * 1. In each prefix of the log, an open message is either in a record or behind a note's front.
  * 2. The log is kept from the last record with all notes on. So a failover reads only memory.
- *    Only keyed messages then wait for the indexes of the later shelf, if it has any.
+ *    Only keyed messages then wait for the indexes of the later shelf, if it has any. The
+ *    counts wait for the packs with delays.
  * 3. A message with a higher name than a ready or behind shelf waits for that shelf. The next
  *    primary finds the same order from the names alone.
  * 4. A pack is on two disks before a note names it, or on three if the least level needs that.
@@ -151,9 +152,9 @@ bool petal_shelves_waits(struct petal_primary *primary, unsigned queue,
 struct petal_shelves_counts
 petal_shelves_count(const struct petal_primary *primary, unsigned queue);
 
-/** petal_shelves_early() - estimate how many ready or behind messages in packs are not due */
-uint64_t petal_shelves_early(const struct petal_primary *primary,
-			     unsigned queue);
+/** petal_shelves_early() - count the messages without a slot that are behind, and not due */
+uint64_t petal_shelves_early(struct petal_primary *primary, unsigned queue,
+			     uint64_t now_ns);
 
 /** petal_shelves_outside() - count all messages of a queue that have no slot */
 struct petal_queue_counts

@@ -313,7 +313,7 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.ordinal = (entry->due_ns & ~PETAL_NOTES_HAD_SLOT) | had_slot,
 		.lease = PETAL_NOTES_LOADED,
 	};
-	load->is_oldest[load->count] = (entry->flags & PETAL_PACK_OLDEST) != 0;
+	load->entries[load->count] = entry;
 	load->copies[load->count++] = (struct petal_output){
 		.queue = note->queue,
 		.length = entry->length,
@@ -366,7 +366,8 @@ static bool gate_copy(struct shelves_queue *q, const struct shelves_load *load,
 				load->memo.head.clock_ns,
 				shelves_moment(copy->after_ns,
 					       copy->expires_ns)),
-			.is_oldest = load->is_oldest[n] });
+			.is_oldest = (load->entries[n]->flags &
+				      PETAL_PACK_OLDEST) != 0 });
 }
 
 bool shelves_publish_load(struct petal_primary *p,
@@ -403,6 +404,7 @@ bool shelves_publish_load(struct petal_primary *p,
 	petal_memo_write(to + txn_bytes, &load->memo);
 	to += txn_bytes + petal_memo_length(&load->memo);
 	memcpy(to, &step, sizeof(step));
+	shelves_count_loaded(p, load);
 	shelves_set(p, &load->note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length,
 			!petal_note_is_live(&load->note));

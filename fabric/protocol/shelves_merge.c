@@ -444,6 +444,8 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 		if (!m->sources[n].has_moved)
 			continue;
 		s->queues[m->note.queue - 1].lost += m->sources[n].lost;
+		shelves_count_merged(p, &m->sources[n].note,
+				     m->sources[n].lost != 0);
 		shelves_set(p, &m->sources[n].note);
 		*to++ = m->sources[n].note;
 	}

@@ -136,6 +136,8 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 						      PETAL_SHELF_LATER;
 	row->note = *note;
 	count(s, note, 1);
+	if (!petal_note_is_live(note))
+		shelves_reset_due(p, row);
 	return row;
 }
 
@@ -317,6 +319,7 @@ static bool write_all(struct petal_primary *p,
 			if (petal_note_has_index(&note))
 				q->stale_pos = claim.end;
 			shelves_ask_again(p, note.queue - 1);
+			shelves_reset_due(p, row);
 			shelves_set(p, &note);
 		}
 		to = mempcpy(to, &note, sizeof(note));

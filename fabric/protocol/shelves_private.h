@@ -24,6 +24,7 @@
  *    shelves_scan.c    finds the next messages of free keys on a behind shelf
  *    shelves_merge.c   copies several rows into one
  *    shelves_store.c   builds packs, and waits for the members
+ *    shelves_due.c     counts which messages in packs are due
  *    shelves.c         the step, the members' lists, and the counts
  *
  * Queues are numbered from 0 on. Threads: the ring's replicator.
@@ -41,6 +42,7 @@
 #define SHELVES_LAST_BYTES (PETAL_LOG_RESERVE_BYTES / 2)
 #define SHELVES_QUESTIONS 32u
 #define SHELVES_BOOKMARKS 16u
+#define SHELVES_DUE_READER 63u
 /* The rows that one merge reads, and the number of its first reader. */
 #define SHELVES_SOURCES 32u
 #define SHELVES_MERGE_READER 64u
@@ -55,8 +57,22 @@ struct shelves_tries {
 	uint64_t again_ns;
 };
 
+/* Which messages of a row are due: see shelves_due.c. Times are on the ring's clock. */
+struct shelves_due {
+	uint64_t cursor; /* a shelves_place(); the front counts if it is further */
+	uint64_t rest_ns; /* the cursor does not move before */
+	/* For a later row: the entries before the cursor, and when the next pack is due. */
+	uint64_t passed, next_pack_ns;
+	/* For other rows, by time. */
+	struct shelves_bucket {
+		uint64_t due_ns, count;
+	} * buckets;
+	uint32_t bucket_count;
+};
+
 struct shelves_row {
 	struct petal_note note;
+	struct shelves_due due;
 	uint32_t kept;   /* the members keep the packs from here on */
 	uint32_t marked; /* note.first at mark_pos */
 	bool is_open;    /* this primary may add packs */
@@ -206,7 +222,8 @@ struct shelves_queue {
 	uint64_t rows[PETAL_SHELF_KINDS], counts[PETAL_SHELF_KINDS], bytes;
 	uint64_t purged, lost;
 	uint64_t overdue, overdue_rows; /* due messages, aside and in packs */
-	uint64_t early_rows; /* messages in packs of other kinds that are not due */
+	/* Messages that are not due: in ready and behind rows, and in the ready tail at a time. */
+	uint64_t early[PETAL_SHELF_KINDS], early_tail, tail_ns;
 	/* The records LOAD that dispatch has yet to reach. */
 	uint64_t load_pos, load_bytes, load_low, load_high, load_count;
 	uint32_t load_kind;
@@ -339,6 +356,11 @@ struct petal_shelves {
 		struct shelves_tries tries;
 		struct shelves_reader reader;
 	} search;
+	struct {
+		uint64_t row; /* whose cursor moves; 0: none */
+		struct shelves_tries tries;
+		struct shelves_reader reader;
+	} due;
 
 	/* Where peeks go on in a sorted row, if their position is from @low to @high. */
 	struct shelves_bookmark {
@@ -379,6 +401,13 @@ static inline uint64_t shelves_local_ns(const struct petal_primary *p,
 static inline uint64_t shelves_moment(uint64_t due_ns, uint64_t lapse_ns)
 {
 	return lapse_ns != 0 && lapse_ns < due_ns ? lapse_ns : due_ns;
+}
+
+/* Whether a message in the ready tail counts as delayed. */
+static inline bool shelves_is_early(const struct shelves_queue *q,
+				    const struct petal_aside_message *m)
+{
+	return shelves_moment(m->terms.due_ns, m->terms.lapse_ns) > q->tail_ns;
 }
 
 /* Returns what orders the entries of a later row. */
@@ -766,7 +795,8 @@ struct shelves_load {
 	unsigned count;
 	struct petal_message names[PETAL_TXN_ACKS_MAX];
 	struct petal_output copies[PETAL_TXN_ACKS_MAX];
-	bool is_oldest[PETAL_TXN_ACKS_MAX];
+	/* These point into the queue's reader. */
+	const struct petal_pack_entry *entries[PETAL_TXN_ACKS_MAX];
 	struct petal_memo memo;
 };
 
@@ -786,6 +816,24 @@ int shelves_recall_load(struct petal_primary *p,
 			const struct petal_note_step *step);
 /* Returns whether it has published a record. */
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns);
+
+/* shelves_due.c */
+
+/* Returns from when on an entry of a ready or behind row counts as due. That is never too late. */
+uint64_t shelves_bucket_ns(const struct petal_pack_entry *entry);
+/* Enters the unfinished pack, which has just become the last one of @row. */
+void shelves_count_stored(struct petal_primary *p, struct shelves_row *row);
+/* Call these two before the row gets its new note. */
+void shelves_count_loaded(struct petal_primary *p,
+			  const struct shelves_load *load);
+void shelves_count_merged(struct petal_primary *p,
+			  const struct petal_note *source, bool has_lost);
+/* Frees what is known of a row. A live one is read again. */
+void shelves_reset_due(struct petal_primary *p, struct shelves_row *row);
+/* Brings the counts up to date with the clock, and looks for a row that has to be read. */
+void shelves_count_due(struct petal_primary *p, uint64_t now_ns);
+/* Goes on with such rows. */
+void shelves_read_due(struct petal_primary *p);
 
 /* shelves_scan.c */
 

@@ -23,6 +23,8 @@ static struct shelves_reader *reader_of(const struct petal_primary *p,
 	if (n >= SHELVES_MERGE_READER)
 		return shelves_merge_reader(p->shelves,
 					    n - SHELVES_MERGE_READER);
+	if (n == SHELVES_DUE_READER)
+		return &p->shelves->due.reader;
 	return n < p->log->geometry.queue_count ? &p->shelves->queues[n].reader
 						: &p->shelves->search.reader;
 }

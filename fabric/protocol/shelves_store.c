@@ -214,37 +214,6 @@ void shelves_abort(struct petal_primary *p)
 	end_pack(p);
 }
 
-/* Returns the field "undelayed" for the note of a pack. */
-static uint16_t undelayed_share(const struct shelves_unfinished *u)
-{
-	const uint8_t *at = u->pack->bytes + sizeof(struct petal_pack_head);
-	uint64_t count = 0;
-
-	if (u->note.kind == PETAL_SHELF_LATER)
-		return 0;
-	if (u->note.last_due_ns == 0 || u->note.count == 0)
-		return UINT16_MAX;
-	for (uint64_t n = 0; n < u->note.count; n++) {
-		const struct petal_pack_entry *entry = (const void *)at;
-
-		count += entry->due_ns <= entry->accepted_ns;
-		at += petal_pack_entry_bytes(entry->flags, entry->length);
-	}
-	return (uint16_t)(count * UINT16_MAX / u->note.count);
-}
-
-/* Returns that field for the waiting messages of a row and a pack together. */
-static uint16_t joint_share(const struct petal_note *row,
-			    const struct petal_note *pack)
-{
-	uint64_t waiting = row->count - row->taken_count;
-	uint64_t all = MAX(waiting + pack->count, 1);
-
-	return (uint16_t)((waiting * row->undelayed +
-			   pack->count * pack->undelayed + all / 2) /
-			  all);
-}
-
 /* Returns the note of a row with one more pack. */
 static struct petal_note extend(const struct shelves_row *row,
 				const struct petal_note *pack)
@@ -259,7 +228,6 @@ static struct petal_note extend(const struct shelves_row *row,
 		note.high = MAX(note.high, pack->high);
 		note.longest = MAX(note.longest, pack->longest);
 		note.last_due_ns = MAX(note.last_due_ns, pack->last_due_ns);
-		note.undelayed = joint_share(&row->note, pack);
 		note.end = pack->end;
 		if (note.kind == PETAL_SHELF_LATER)
 			note.indexed = MAX(note.indexed, pack->indexed);
@@ -408,6 +376,7 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 		extend_key(shelves_key_of(tail), pack, *first);
 		*keys++ = shelves_key_of(tail)->note;
 	}
+	p->aside[pack->queue - 1].recount_ns = 0;
 	/* Takers that were fast may have left, and their messages in slots need to be carried. */
 	if (pack->kind == PETAL_SHELF_READY)
 		primary_forget_speeds(p);
@@ -439,13 +408,12 @@ static bool finish(struct petal_primary *p)
 	struct petal_shelves *s = p->shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	bool is_first = s->live_count == 0, is_merge = s->unfinished.is_merge;
-	struct petal_note note;
+	const struct petal_note note =
+		extend(is_merge && shelves_held_row(s) != NULL
+			       ? shelves_held_row(s)
+			       : shelves_row(s, pack->row),
+		       pack);
 
-	s->unfinished.note.undelayed = undelayed_share(&s->unfinished);
-	note = extend(is_merge && shelves_held_row(s) != NULL
-			      ? shelves_held_row(s)
-			      : shelves_row(s, pack->row),
-		      pack);
 	if (is_merge && !has_whole_step(p)) {
 		shelves_abort(p);
 		return true;
@@ -461,6 +429,7 @@ static bool finish(struct petal_primary *p)
 	for (unsigned m = 0; is_merge && m < PETAL_LOG_MEMBERS; m++)
 		p->members[m].packs.stored = p->members[m].packs.has_step;
 	shelves_row(s, note.row)->is_open = true;
+	shelves_count_stored(p, shelves_row(s, note.row));
 	s->queues[note.queue - 1].look_ns = s->queues[note.queue - 1].scan_ns =
 		0;
 	shelves_end(p, is_first);
@@ -838,6 +807,8 @@ static struct petal_note seal(struct petal_primary *p,
 		.index = is_later ? head->index : 0,
 		.blocks = is_later ? head->blocks : 0,
 	};
+	if (!is_later)
+		head->last_due = petal_pack_time(note.last_due_ns);
 	petal_pack_seal(pack);
 	return note;
 }

@@ -54,6 +54,9 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 	shelf->bytes += petal_holds_at(holds, place)->bytes;
 	q->parked_bytes += petal_holds_at(holds, place)->bytes;
 	q->parked[shelf->kind]++;
+	if (shelf->kind == PETAL_SHELF_READY)
+		q->early_tail += shelves_is_early(
+			q, &p->aside[shelf->queue].messages[place]);
 	if (shelf->kind == PETAL_SHELF_BEHIND)
 		q->behind_bytes[shelf->key] +=
 			petal_holds_at(holds, place)->bytes;
@@ -70,6 +73,9 @@ uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 	shelf->bytes -= petal_holds_at(holds, place)->bytes;
 	q->parked_bytes -= petal_holds_at(holds, place)->bytes;
 	q->parked[shelf->kind]--;
+	if (shelf->kind == PETAL_SHELF_READY && q->early_tail > 0)
+		q->early_tail -= shelves_is_early(
+			q, &p->aside[shelf->queue].messages[place]);
 	if (shelf->kind == PETAL_SHELF_BEHIND)
 		q->behind_bytes[shelf->key] -=
 			petal_holds_at(holds, place)->bytes;

@@ -34,6 +34,8 @@ struct census {
 	struct petal_pack_list packs;
 	struct sim_tally *found;
 	uint64_t on_disk[SIM_QUEUES + 1];
+	/* The waiting entries before the cursor of the present row: all, and those with a delay. */
+	uint64_t passed, early;
 };
 
 static uint32_t number_of(const struct census *c, const uint8_t *body)
@@ -287,6 +289,42 @@ static void check_gate(const struct census *c, const struct petal_note *note,
 		c->ring->index);
 }
 
+static void count_due(struct census *c, const struct petal_note *note,
+		      uint64_t place, const struct petal_pack_entry *entry)
+{
+	const struct petal_primary *p = c->primary;
+
+	if (p == NULL ||
+	    place >= shelves_row(p->shelves, note->row)->due.cursor)
+		return;
+	c->passed++;
+	c->early += shelves_bucket_ns(entry) >
+		    shelves_ring_ns(p, p->memos.now_ns);
+}
+
+/* Compares these counts with those of shelves_due.c. */
+static void check_due(const struct census *c, const struct petal_note *note)
+{
+	const struct petal_primary *p = c->primary;
+	const struct shelves_due *due;
+	uint64_t early = 0;
+
+	if (p == NULL || !petal_note_is_live(note))
+		return;
+	due = &shelves_row(p->shelves, note->row)->due;
+	for (uint32_t n = 0; n < due->bucket_count; n++) {
+		if (due->buckets[n].due_ns >
+		    shelves_ring_ns(p, p->memos.now_ns))
+			early += due->buckets[n].count;
+	}
+	SIM_EXPECT(c->ring->sim,
+		   early == c->early && (note->kind != PETAL_SHELF_LATER ||
+					 MAX(due->passed, note->taken_count) ==
+						 note->taken_count + c->passed),
+		   "r%u miscounts the delays in row %" PRIx64, c->ring->index,
+		   note->row);
+}
+
 static void count_pack(struct census *c, const struct petal_note *note,
 		       uint32_t number)
 {
@@ -313,6 +351,7 @@ static void count_pack(struct census *c, const struct petal_note *note,
 			   "a note of r%u does not cover its messages",
 			   c->ring->index);
 		check_gate(c, note, pack, entry);
+		count_due(c, note, shelves_place(number, (uint32_t)at), entry);
 		c->found[number_of(c, petal_pack_payload(entry))]
 			.counts[note->queue]++;
 		c->on_disk[note->queue]++;
@@ -367,9 +406,11 @@ static void take(struct sim_ring *ring, const struct petal_primary *p,
 	if (last.lsn != 0) {
 		count_events(&c);
 		for (size_t n = 0; n < c.notes.count; n++) {
+			c.passed = c.early = 0;
 			for (uint32_t number = c.notes.at[n].first;
 			     number < c.notes.at[n].end; number++)
 				count_pack(&c, &c.notes.at[n], number);
+			check_due(&c, &c.notes.at[n]);
 		}
 		compare_with_ledger(&c, last);
 	}

@@ -724,12 +724,48 @@ def delayed_keys():
         for n in range(1500, 1520):
             put(queue, [n], key=str(n), delay=86400)
         put(queue, range(1000))
-        time.sleep(0.3)  # the estimate is renewed every 0.1 s
-        until("clients count the backlog as ready",
-              lambda: abs(one.look()["queues"][0]["outside_delayed"] - 1520) <= 5)
+        until("only the backlog is ready", lambda: counts() == [4000, 1520, 0])
         same(len(take(one, "timers", 4000)), 4000)
         until("only the delayed ones are left", lambda: counts() == [0, 1520, 0])
     nodes.must("ring", "delete", "timers", "--yes")
+    all_packs_go()
+
+
+def mixed_delays():
+    """The status and clients get the true counts of a backlog that mixes delays."""
+    def counts():
+        status = until("the messages are counted", lambda: led("mixed")["queues"])[0]
+        seen = one.look()["queues"][0]
+        return [[status[key], seen[key] + seen["outside_" + key]] for key in ("ready", "delayed")]
+
+    def expect(ready, delayed):
+        until(f"{ready} are ready, and {delayed} delayed",
+              lambda: counts() == [[ready] * 2, [delayed] * 2])
+
+    day = 86400
+    # Batches of (count, delay, whether each has a key), and how many messages to take.
+    for batches, taken in [
+            ([(1000, 0, False), (2000, 1, True), (10, day, True), (1000, 0, False)], 500),
+            ([(2000, 0, False), (2000, day, True)], 1500),
+            ([(1000, 0, False), (1000, day, True), (2000, 0, False)], 1500),
+            ([(2000, 3, False), (300, day, False)], 500)]:
+        with create("mixed") as one:
+            for count, delay, has_key in batches:
+                for first in range(0, count, 10):
+                    one.forward([], [Output("mixed", b"%08d" % n * 128, delay=delay,
+                                            key=f"{delay} {n}" if has_key else 0)
+                                     for n in range(first, first + 10)])
+            ready = sum(count for count, delay, _ in batches if delay < day)
+            delayed = sum(count for count, delay, _ in batches if delay == day)
+            expect(ready, delayed)
+            take(one, "mixed", taken)
+            expect(ready - taken, delayed)
+            primary = led("mixed")["primary"]
+            nodes.kill(primary)
+            nodes.start(primary)
+            expect(ready - taken, delayed)
+            until("the ring is whole", nodes.is_whole)
+        nodes.must("ring", "delete", "mixed", "--yes")
     all_packs_go()
 
 

@@ -613,6 +613,36 @@ static void delayed_keys__are_free_after_a_lost_pack(void)
 	assert_empty();
 }
 
+/* Each epoch adds a ready row of several packs, so merges stop in the middle of rows. */
+static void delayed_keys__are_counted_through_merges(void)
+{
+	uint64_t delayed = 0;
+
+	begin_with(0, 64, 0);
+	for (uint32_t n = 1; n <= 16 * 50; n++) {
+		bool is_delayed = n > 100 && n % 3 == 0;
+
+		put(n, (struct petal_output){ .queue = SIM_WORK,
+					      .length = 1500,
+					      .key = is_delayed ? n : 0,
+					      .after_ns = is_delayed *
+							  PETAL_S(9000 + n) });
+		delayed += is_delayed;
+		for (unsigned look = 0; n % 10 == 0 && look < 200; look++) {
+			sim_run(sim, PETAL_MS(1));
+			assert_int_equal(petal_shelves_outside(primary(),
+							       SIM_WORK - 1)
+						 .delayed,
+					 delayed);
+		}
+		if (n % 50 == 0) {
+			fail_over();
+			sim_run(sim, PETAL_S(1));
+		}
+	}
+	assert_true(primary()->shelves->live_count < 12);
+}
+
 /* The primary has memory for the gates of a few dozen keys. */
 #define MANY_KEYS 1500u
 #define FAR_NS PETAL_S(100)
@@ -1589,6 +1619,7 @@ int main(int argc, char **argv)
 		SCENE(delayed_keys__are_free_after_their_expiry),
 		SCENE(delayed_keys__are_free_after_a_purge),
 		SCENE(delayed_keys__are_free_after_a_lost_pack),
+		SCENE(delayed_keys__are_counted_through_merges),
 		SCENE(delayed_keys__spill_in_any_number),
 		SCENE(delayed_keys__keep_the_order_of_many_messages),
 		SCENE(delayed_keys__keep_their_order_through_many_packs),
