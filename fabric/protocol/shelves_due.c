@@ -93,8 +93,8 @@ static void add(struct petal_primary *p, struct shelves_row *row,
 	if (due_ns <= clock_of(p))
 		return;
 	if (at == due->bucket_count || buckets[at].due_ns != due_ns) {
-		buckets = reallocarray(buckets, due->bucket_count + 1,
-				       sizeof(*buckets));
+		buckets = realloc(buckets,
+				  (due->bucket_count + 1) * sizeof(*buckets));
 		if (buckets == NULL)
 			return;
 		memmove(buckets + at + 1, buckets + at,
