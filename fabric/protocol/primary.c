@@ -829,6 +829,9 @@ int primary_publish(struct petal_primary *p,
 {
 	struct petal_record_durable *record = (void *)claim->record;
 
+	/* By the time this record is accepted, carry.end_pos may belong to a later copy. */
+	if (claim->end != p->carry.end_pos)
+		p->carry.work_pos = claim->end;
 	record->record.type = type;
 	record->queue = 0;
 	record->session = 0;

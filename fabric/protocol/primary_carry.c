@@ -64,14 +64,13 @@ static bool is_full(const struct petal_primary *p)
 
 /*
  * Padding at the end of the ring's memory, before a copy, is the replicator's
- * own, too. So it does not count as work.
+ * own, too. So it does not count as work. primary_publish() has noted its TXNs and memos.
  */
 void primary_carry_note(struct petal_primary *p,
 			const struct petal_mpsc_view *view)
 {
-	if (view->owner != 0 ||
-	    (view->type != PETAL_RECORD_TYPE_PADDING &&
-	     view->end != p->carry.end_pos && !primary_copies_states(p, view)))
+	if ((view->owner != 0 || view->type == PETAL_RECORD_TYPE_EPOCH_START) &&
+	    view->end > p->carry.work_pos)
 		p->carry.work_pos = view->end;
 	if (view->type == PETAL_RECORD_TYPE_PADDING)
 		p->carry.waste_pos = view->end;

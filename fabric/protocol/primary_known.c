@@ -121,11 +121,11 @@ static int copy(struct petal_primary *p, unsigned i)
 	memcpy(to + sizeof(head), &about, sizeof(about));
 	petal_known_write(known, range, head.clock_ns,
 			  to + sizeof(head) + sizeof(about));
+	/* Nothing is trimmed until the members have this record: see carry.h. */
+	p->carry.end_pos = claim.end;
 	err = primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
 	if (err != 0)
 		return err;
-	/* Nothing is trimmed until the members have this record: see carry.h. */
-	p->carry.end_pos = claim.end;
 	petal_known_copied(known, range, p->accepted.pos);
 	return 0;
 }

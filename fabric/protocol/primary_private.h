@@ -64,7 +64,10 @@ primary_disk_pos(const struct petal_primary_member *member)
 		       : member->disk_pos;
 }
 
-/* Completes and publishes a record of the primary itself, whose payload is written. */
+/*
+ * Completes and publishes a record of the primary itself, whose payload is written. For a copy of
+ * older records, set carry.end_pos to the claim's end first. Any other record counts as work.
+ */
 int primary_publish(struct petal_primary *p,
 		    const struct petal_mpsc_claim *claim, uint32_t type,
 		    uint32_t length);
@@ -847,9 +850,6 @@ void primary_accept_states(struct petal_primary *p,
 void primary_accept_own_states(struct petal_primary *p,
 			       const struct petal_mpsc_view *view,
 			       const struct petal_txn *txn);
-/* Whether a record of the primary belongs to a round of copies. */
-bool primary_copies_states(const struct petal_primary *p,
-			   const struct petal_mpsc_view *view);
 /* A step notes the visible values, signals the owners that wait for them, and tells all readers. */
 void primary_dispatch_states(struct petal_primary *p,
 			     const struct petal_txn *txn);

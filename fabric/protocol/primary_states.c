@@ -521,12 +521,6 @@ void primary_accept_own_states(struct petal_primary *p,
 	}
 }
 
-bool primary_copies_states(const struct petal_primary *p,
-			   const struct petal_mpsc_view *view)
-{
-	return p->states != NULL && view->end <= p->states->end_pos;
-}
-
 /* Readers. */
 
 void primary_dispatch_states(struct petal_primary *p,
@@ -641,11 +635,11 @@ static bool publish_copies(struct petal_primary *p, struct batch *batch)
 {
 	if (batch->count == 0)
 		return true;
-	if (publish(p, batch, true, &p->states->end_pos) != 0)
+	/* Nothing is trimmed until the members have this record: see carry.h. */
+	if (publish(p, batch, true, &p->carry.end_pos) != 0)
 		return false;
 	p->states->pending++;
-	/* Nothing is trimmed until the members have this record: see carry.h. */
-	p->carry.end_pos = p->states->end_pos;
+	p->states->end_pos = p->carry.end_pos;
 	return true;
 }
 

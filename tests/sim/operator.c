@@ -195,8 +195,8 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 		ring->index, petal_level_name(s->least),
 		petal_ring_config_out_name(s->when_out),
 		s->is_sparse ? "true" : "false", grows, s->data_bytes,
-		s->has_ids ? 4 * SIM_WINDOW : 0, s->keep_ms, s->keep_bytes,
-		sizes, sizes, copy);
+		s->has_ids ? 4 * SIM_WINDOW : s->known_ids, s->keep_ms,
+		s->keep_bytes, sizes, sizes, copy);
 }
 
 unsigned sim_create(struct sim *sim, uint32_t node,

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The pack files of the simulated disks, and the rules for them (fabric/protocol/shelves.h). A job
- * takes effect at its end. A power cut may bring back files whose deletion was not flushed.
+ * takes effect at its end, except for a delayed survey. A power cut may bring back files whose
+ * deletion was not flushed.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -559,9 +560,18 @@ static void spin(struct sim_node *node, enum daemon_pack_op op)
 {
 	uint64_t most_ns = node->drive.state == SIM_DISK_WELL ? PETAL_MS(2)
 							      : PETAL_MS(300);
+	uint64_t least_ns =
+		1 + (op == DAEMON_PACK_STORE ? node->drive.store_delay_ns : 0);
 
-	sim_after(node->sim, 1 + sim_dice(node->sim, most_ns), end_job, node,
-		  node->drive.job_life << 8 | op);
+	sim_after(node->sim, least_ns + sim_dice(node->sim, most_ns), end_job,
+		  node, node->drive.job_life << 8 | op);
+}
+
+void sim_delay_packs(struct sim *sim, uint32_t node, uint64_t store_ns,
+		     uint64_t survey_ns)
+{
+	sim->nodes[node].drive.store_delay_ns = store_ns;
+	sim->nodes[node].drive.survey_delay_ns = survey_ns;
 }
 
 static void end_job(void *arg, const void *bytes, size_t length)
@@ -575,13 +585,22 @@ static void end_job(void *arg, const void *bytes, size_t length)
 	if (sim_word(bytes) >> 8 != drive->job_life)
 		return;
 	if (drive->state != SIM_DISK_HUNG) {
-		drive->jobs[op] = job->queued;
-		if (op == DAEMON_PACK_SURVEY)
-			survey(node, job);
-		else
+		if (op != DAEMON_PACK_SURVEY) {
 			job->err = op == DAEMON_PACK_STORE
 					   ? store(node, job)
 					   : read_pack(node, job);
+		} else if (drive->has_surveyed) {
+			drive->has_surveyed = false;
+		} else {
+			survey(node, job);
+			drive->has_surveyed = drive->survey_delay_ns != 0;
+			if (drive->has_surveyed) {
+				sim_after(node->sim, drive->survey_delay_ns,
+					  end_job, node, sim_word(bytes));
+				return;
+			}
+		}
+		drive->jobs[op] = job->queued;
 		append(&drive->ended_jobs, job);
 		sim_node_wake(node);
 	}
@@ -636,5 +655,6 @@ void sim_packs_close(struct sim_node *node, bool has_power)
 	flush_names(&drive->directory);
 	memset(drive->jobs, 0, sizeof(drive->jobs));
 	drive->ended_jobs = NULL;
+	drive->has_surveyed = false;
 	drive->job_life++;
 }

@@ -205,6 +205,8 @@ struct sim_drive {
 	bool has_part; /* a later run is not complete */
 	struct daemon_pack_job *jobs[DAEMON_PACK_LIST], *ended_jobs;
 	uint64_t job_life;
+	uint64_t store_delay_ns, survey_delay_ns; /* see sim_delay_packs() */
+	bool has_surveyed; /* the first survey has only its report left */
 	uint64_t job_revision; /* of its registry, when it began to delete a ring's packs */
 	uint64_t neighbour_bytes;
 };

@@ -82,6 +82,7 @@ struct sim_shape {
 	bool has_state; /* both queues keep states, for the programs of clients/states.c */
 	bool is_fixed; /* its programs say that they would notice a resize */
 	bool has_ids;  /* producers put messages twice, with an id */
+	uint32_t known_ids; /* without has_ids: for a test that puts ids itself */
 	bool is_sparse; /* the ring sleeps when it is idle, and any node may be its first primary */
 };
 
@@ -133,6 +134,9 @@ void sim_rot_batch(struct sim *sim, uint32_t node, bool is_header);
 void sim_start_without_bases(struct sim *sim, uint32_t node);
 /* A neighbour leaves so much of the disk for more packs; UINT64_MAX: it goes away. */
 void sim_crowd(struct sim *sim, uint32_t node, uint64_t left_bytes);
+/* A pack takes @store_ns longer to write, and a survey ends @survey_ns after its last read. */
+void sim_delay_packs(struct sim *sim, uint32_t node, uint64_t store_ns,
+		     uint64_t survey_ns);
 /* Damages up to @count packs, and returns their number. @spares_one: good copy of each. */
 unsigned sim_rot(struct sim *sim, uint32_t node, unsigned count,
 		 bool spares_one);

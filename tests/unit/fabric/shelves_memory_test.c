@@ -22,22 +22,27 @@ static struct sim_program *program;
 static uint32_t queue_count, longest_bytes;
 
 /* The queues from the third on follow "work". */
-static void begin_with(unsigned groups, uint32_t slots, uint64_t heartbeat_ns)
+static void begin_shaped(struct sim_shape shape, uint64_t heartbeat_ns)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed,
 					      .nodes = 3,
 					      .heartbeat_ns = heartbeat_ns,
 					      .spills = true });
-	sim_create(sim, 1,
-		   &(struct sim_shape){ .data_bytes = RING_BYTES,
-					.slots = slots,
-					.more_groups = groups,
-					.result_percent = 100 });
-	queue_count = 2 + groups;
+	shape.result_percent = 100;
+	sim_create(sim, 1, &shape);
+	queue_count = 2 + shape.more_groups;
 	first = sim_primary(sim, RING);
 	last = first % 3 + 1;
 	program = &sim->rings[RING].programs[0];
 	longest_bytes = petal_ring_length_max(sim_program_handle(program));
+}
+
+static void begin_with(unsigned groups, uint32_t slots, uint64_t heartbeat_ns)
+{
+	begin_shaped((struct sim_shape){ .data_bytes = RING_BYTES,
+					 .slots = slots,
+					 .more_groups = groups },
+		     heartbeat_ns);
 }
 
 static struct petal_ring *ring(void)
@@ -1301,6 +1306,16 @@ static void delayed_batches__leave_their_slots_to_other_keys(void)
 	assert_empty();
 }
 
+/* Acts like a producer that finds no room. */
+static void want_room(uint64_t for_ns)
+{
+	for (uint64_t n = 0; n < for_ns / PETAL_MS(5); n++) {
+		petal_store(&ring()->log.marks->is_wanted, 1, PETAL_RELAXED);
+		sim_program_acted(program, false);
+		sim_run(sim, PETAL_MS(5));
+	}
+}
+
 /* The notes of the packs follow each copy, and must not look like memory that it would free. */
 static void delayed_message__is_not_copied_again_and_again(void)
 {
@@ -1316,13 +1331,52 @@ static void delayed_message__is_not_copied_again_and_again(void)
 	output.queue = SIM_DONE;
 	put(0, output);
 	copies = primary()->carry.counts[SIM_DONE - 1];
-	for (unsigned n = 0; n < 400; n++) {
-		/* As a producer does that finds no room. */
-		petal_store(&ring()->log.marks->is_wanted, 1, PETAL_RELAXED);
-		sim_program_acted(program, false);
-		sim_run(sim, PETAL_MS(5));
-	}
+	want_room(PETAL_S(2));
 	assert_in_range(primary()->carry.counts[SIM_DONE - 1] - copies, 0, 20);
+}
+
+/* One step may copy ids, notes and messages. None of these copies is a reason for the next ones. */
+static void copy_beside_ids(void)
+{
+	uint64_t dice = petal_mix(seed), pos;
+	uint32_t ids = 8 << dice % 7, messages = 1 + dice / 7 % 2;
+	struct petal_output output = { .queue = SIM_WORK, .length = 8 };
+
+	begin_shaped((struct sim_shape){ .data_bytes = RING_BYTES / 2,
+					 .known_ids = ids,
+					 .keep_ms = seed % 2 * 3600000 },
+		     0);
+	for (output.id = 1; output.id <= ids; output.id++) {
+		put(0, output);
+		finish(SIM_WORK, 0);
+	}
+	output.length = 2000 + dice / 21 % 3000;
+	for (uint32_t n = 0; n < 30; n++, output.id++) {
+		put(n, output);
+		if (n < messages)
+			take(SIM_WORK, n);
+	}
+	/* Ids and notes that were once written in one step are due together from then on. */
+	for (unsigned n = 0; n < 100; n++) {
+		primary()->shelves->pos =
+			MIN(primary()->shelves->pos, primary()->ids.pos);
+		put(n, (struct petal_output){ .queue = SIM_DONE, .length = 8 });
+		finish(SIM_DONE, n);
+		want_room(PETAL_MS(5));
+	}
+	want_room(PETAL_S(2));
+	pos = primary()->accepted.pos;
+	want_room(PETAL_MS(500));
+	assert_int_equal(primary()->accepted.pos, pos);
+}
+
+static void copies__cause_no_further_copies(void **state)
+{
+	(void)state;
+	for (seed = 1; seed <= 12; seed++) {
+		copy_beside_ids();
+		sim_close(sim);
+	}
 }
 
 /* @seeds: ends with 0 */
@@ -1642,6 +1696,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(summaries__stay_within_their_memory),
 		SCENE(delayed_batches__leave_their_slots_to_other_keys),
 		SCENE(delayed_message__is_not_copied_again_and_again),
+		cmocka_unit_test(copies__cause_no_further_copies),
 		SCENE(withdrawn_messages__come_back_from_a_full_disk),
 		SCENE(withdrawn_messages__expire_or_are_purged),
 		SCENE(old_consumers__get_withdrawn_messages_at_once),
