@@ -336,6 +336,8 @@ static int survey(const struct daemon_pack_files *f,
 			job->has_more = true;
 		else if (unlinkat(dirfd(dir), file->d_name, 0) == 0)
 			deleted++;
+		else if (errno != ENOENT)
+			job->survey->files++;
 	}
 	if (dir != NULL) {
 		err = -errno;

@@ -56,6 +56,7 @@ struct daemon_holding {
 		*survey; /* the last one, while packs are missing */
 	bool is_dirty;   /* the list or the files have changed since */
 	bool is_surveying, is_dropping, has_filled;
+	bool has_stored; /* since the last survey began, which may have missed that file */
 	bool is_checked; /* a survey of this process has found all files whole */
 	struct petal_pack_name fills[RING_FILLS_MAX]; /* in flight */
 	unsigned fill_count;
@@ -225,9 +226,14 @@ void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job)
 				  "consumers or an operator free some space"
 				: petal_strerror(job->err));
 	}
-	if (h == NULL || job->err < 0)
+	if (h == NULL)
 		return;
-	h->is_dirty |= h->fill_count == 0;
+	/* A store whose last flush has failed leaves its file, too. */
+	h->has_stored = true;
+	if (job->err < 0)
+		return;
+	/* fill() asks for one survey after the last fill, but only while packs are missing. */
+	h->is_dirty |= h->fill_count == 0 || h->survey == NULL;
 	remove_name(&h->doubts, job->name);
 	remove_name(&h->lost, job->name);
 }
@@ -498,8 +504,10 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 				? LOOK_NS
 				: MIN(MAX(rest_ns, SURVEY_NS), PETAL_S(10)));
 	h->is_dirty |= task->job.has_more || task->job.err < 0;
+	/* A file that a survey could not delete is tried again, but not at once. */
 	if (is_dropping)
-		h->look_ns = h->survey_ns;
+		h->look_ns = MAX(h->survey_ns,
+				 survey->files > 0 ? d->now_ns + LOOK_NS : 0);
 	if (task->job.err < 0)
 		return;
 	h->is_checked |= task->job.checks && !task->job.has_torn;
@@ -509,7 +517,7 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 	}
 	h->is_gone = survey->files == 0 && survey->list.count == 0 &&
 		     survey->list.may_delete && !task->job.has_more &&
-		     (is_dropping || !h->is_dirty);
+		     !h->has_stored && (is_dropping || !h->is_dirty);
 	if (is_dropping)
 		return;
 	for (size_t n = 0; n < h->doubts.count; n++)
@@ -590,6 +598,7 @@ static void begin_survey(struct replica *d, struct daemon_holding *h,
 
 	h->is_surveying = task.job.survey != NULL && daemon_pack_run(d, &task);
 	h->is_dirty = !h->is_surveying;
+	h->has_stored = false;
 	h->survey_ns = d->now_ns + LOOK_NS;
 }
 

@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import contextlib
+import ctypes
 import datetime
 import glob
 import json
@@ -16,7 +17,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
-from checks import same  # noqa: E402
+from checks import Failed, same  # noqa: E402
 from cluster import LIMIT_S, NODES, until  # noqa: E402
 from petalith.queues import AsyncClient, Client, ExpiredError, SealError  # noqa: E402
 
@@ -89,10 +90,20 @@ def packs(n):
     return sorted(map(pathlib.Path, glob.glob(f"c/{n}/packs/*/*")))
 
 
-def delete(ring):
+def await_packs(expected):
+    def left():
+        return [path for n in NODES for path in packs(n)]
+
+    with contextlib.suppress(Failed):
+        until("the packs are deleted", lambda: left() == expected)
+        return
+    raise Failed(f"the nodes keep the packs {left()!r:.2000}, expected {expected}")
+
+
+def delete(ring, leaves=()):
     until("the ring is deleted",
           lambda: nodes.run(1, "ring", "delete", ring, "--yes").returncode == 0)
-    until("the packs are deleted", lambda: not any(packs(n) for n in NODES))
+    await_packs(list(leaves))
 
 
 def reads():
@@ -212,6 +223,19 @@ def names():
     delete("again")
 
 
+def leftovers():
+    """A node tries again to delete a pack. A folder in its place makes unlink() fail for root."""
+    at_cwd, exchange = -100, 2
+    with create("left", "1d") as one:
+        put(one.queue("left"), range(600))
+    pack = until("node 2 has a pack", lambda: packs(2))[0].with_name("fffffffffffffff0-00000000")
+    pack.mkdir()
+    delete("left", leaves=[pack])
+    pathlib.Path("c/file").touch()
+    same(ctypes.CDLL(None).renameat2(at_cwd, b"c/file", at_cwd, bytes(pack), exchange), 0)
+    await_packs([])
+
+
 def losses():
     """A backup gets a damaged pack repaired. All go on behind one that the operator gives up."""
     with create("gap", "1d") as one:
@@ -304,7 +328,8 @@ petal("key", "key")
 os.mkdir("c")
 with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
     until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-    for case in chosen or ["reads", "failovers", "names", "losses", "sealed", "settings"]:
+    for case in chosen or ["reads", "failovers", "names", "leftovers", "losses", "sealed",
+                           "settings"]:
         begun = time.monotonic()
         globals()[case]()
         print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)

@@ -982,6 +982,48 @@ static void deleted_ring__leaves_no_packs(void)
 	assert_no_packs();
 }
 
+/* A pack lands after the last survey has read the folder, and before that survey has ended. */
+static void delete_during_stores(bool are_fills, uint64_t store_ns)
+{
+	begin_deep(3);
+	if (are_fills)
+		sim_kill(sim, last, SIM_PROCESS);
+	sim_delay_packs(sim, last, store_ns, 0);
+	sim_put(sim, RING, DEEP / 4, PETAL_LEVEL_MEM2);
+	if (are_fills) {
+		sim_start(sim, last);
+		sim_run(sim, PETAL_S(1));
+	}
+	assert_non_null(sim->nodes[last].drive.jobs[DAEMON_PACK_STORE]);
+	assert_ok(sim_order(sim, first, "{'op':'ring-delete','name':'r0'}"));
+	sim_delay_packs(sim, last, store_ns, 5 * store_ns);
+	sim_run(sim, 12 * store_ns);
+	assert_no_packs();
+}
+
+static void deleted_ring__leaves_no_late_pack(void **state)
+{
+	(void)state;
+	for (seed = 1; seed <= 4; seed++) {
+		delete_during_stores(seed % 2, PETAL_MS(1000 + 200 * seed));
+		sim_close(sim);
+	}
+}
+
+static void purge__leaves_no_late_copy(void)
+{
+	begin_with(3, (struct sim_shape){ 0 });
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	sim_delay_packs(sim, last, PETAL_S(4), 0);
+	sim_start(sim, last);
+	sim_run(sim, PETAL_S(1));
+	assert_non_null(sim->nodes[last].drive.jobs[DAEMON_PACK_STORE]);
+	assert_ok(sim_order(sim, first, PURGE));
+	sim_run(sim, PETAL_S(20));
+	assert_no_packs();
+}
+
 static bool waits(uint64_t lsn)
 {
 	for (unsigned n = 0; n < 3; n++) {
@@ -1120,7 +1162,9 @@ int main(int argc, char **argv)
 		SCENE(stopped_member__leaves_room_in_any_ring),
 		SCENE(many_leases__may_exceed_the_reserve_of_a_stated_size),
 		SCENE(purge__drops_whole_packs),
+		SCENE(purge__leaves_no_late_copy),
 		SCENE(deleted_ring__leaves_no_packs),
+		cmocka_unit_test(deleted_ring__leaves_no_late_pack),
 		SCENE(question__finds_only_waiting_messages),
 		SCENE(switch__needs_all_nodes),
 		SCENE(states__need_all_nodes_and_set_the_switch),
