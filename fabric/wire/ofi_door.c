@@ -301,6 +301,20 @@ bool wire_door_step(struct petal_wire *wire, uint64_t now_ns)
 
 /* Calls. */
 
+static bool is_bound_to(int fd, const struct sockaddr_storage *address)
+{
+	struct sockaddr_storage own = { 0 };
+	socklen_t size = sizeof(own);
+	char ours[64], theirs[64];
+
+	if (getsockname(fd, (struct sockaddr *)&own, &size) < 0)
+		return false;
+	wire_address_format((struct sockaddr *)&own, ours, sizeof(ours));
+	wire_address_format((const struct sockaddr *)address, theirs,
+			    sizeof(theirs));
+	return strcmp(ours, theirs) == 0;
+}
+
 /*
  * Connects from the address at which this node listens, because a host with two
  * adapters in one network might use the other one.
@@ -326,6 +340,9 @@ static int link_dial(struct wire_link *link,
 	    bind(fd, (struct sockaddr *)&own,
 		 address_size((struct sockaddr *)&own)) < 0)
 		return -errno;
+	/* The peer's port was free, so nobody listens. TCP would connect this socket to itself. */
+	if (is_bound_to(fd, address))
+		return -ECONNREFUSED;
 	if (connect(fd, (const struct sockaddr *)address, size) < 0 &&
 	    errno != EINPROGRESS)
 		return -errno;

@@ -5,6 +5,9 @@
  */
 #include "tests/unit/fabric/wire.h"
 
+#include <netinet/in.h>
+#include <sys/syscall.h>
+
 /*
  * Opening.
  */
@@ -151,6 +154,40 @@ static void connect__to_nobody_is_down_refused(void **state)
 		assert_outcome(event->status, -ECONNREFUSED);
 	}
 	expect_quiet(&f->b, NULL);
+}
+
+/* The next IPv4 socket that leaves its port to the kernel gets this one; 0: the kernel chooses. */
+static uint16_t next_port;
+
+int bind(int fd, __CONST_SOCKADDR_ARG address, socklen_t size)
+{
+	struct sockaddr_in four;
+
+	if (next_port != 0 && size == sizeof(four)) {
+		memcpy(&four, address.__sockaddr__, sizeof(four));
+		if (four.sin_family == AF_INET && four.sin_port == 0) {
+			four.sin_port = htons(next_port);
+			next_port = 0;
+			return (int)syscall(SYS_bind, fd, &four, size);
+		}
+	}
+	return (int)syscall(SYS_bind, fd, address.__sockaddr__, size);
+}
+
+/* TCP connects a socket to itself if the kernel has given it the port that it calls. */
+static void connect__from_the_port_of_a_dead_peer_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	char address[80];
+
+	snprintf(address, sizeof(address), "%s", petal_wire_address(f->a.wire));
+	party_close(&f->a);
+	next_port = (uint16_t)strtoul(strrchr(address, ':') + 1, NULL, 10);
+	assert_ok(petal_wire_connect(f->b.wire, 1, address));
+	assert_outcome(expect(&f->b, NULL, PETAL_WIRE_DOWN)->status,
+		       -ECONNREFUSED);
+	next_port = 0;
+	assert_ok(open_wire(1, address, "secret", &f->a.wire));
 }
 
 static void connect__with_a_wrong_key_is_refused(void **state)
@@ -446,6 +483,8 @@ int main(void)
 		wire_unit_test(open__serves_ipv6),
 		wire_unit_test(connect__is_refused_where_it_makes_no_sense),
 		wire_unit_test(connect__to_nobody_is_down_refused),
+		wire_unit_test(
+			connect__from_the_port_of_a_dead_peer_is_refused),
 		wire_unit_test(connect__with_a_wrong_key_is_refused),
 		wire_unit_test(connect__to_another_node_than_meant_is_refused),
 		wire_unit_test(connect__newer_one_of_a_peer_wins),
