@@ -81,6 +81,7 @@ static int prepare_node(struct porch *porch, unsigned n)
 		{ "quiet", 4096, PETAL_S(60), 0, 0 },
 	};
 	struct petal_node node;
+	const json_t *front;
 	json_t *status;
 	int err = petal_node_attach(porch->trio.dirs[n], &node);
 
@@ -96,10 +97,15 @@ static int prepare_node(struct porch *porch, unsigned n)
 	petal_node_detach(&node);
 	if (err < 0)
 		return err;
-	porch->fronts[n] = (int)json_integer_value(
-		json_object_get(json_object_get(status, "front"), "process"));
+	front = json_object_get(status, "front");
+	porch->fronts[n] =
+		(int)json_integer_value(json_object_get(front, "process"));
+	/* Like petal client add, wait until each front has the key. SQS refuses it before. */
+	if (porch->fronts[n] <= 0 ||
+	    json_integer_value(json_object_get(front, "keys")) == 0)
+		err = -EAGAIN;
 	json_decref(status);
-	return porch->fronts[n] > 0 ? 0 : -EAGAIN;
+	return err;
 }
 
 int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,

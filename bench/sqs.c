@@ -109,6 +109,21 @@ static int ask(struct line *line, const char *target, enum stage stage)
 		       : -ENOTCONN;
 }
 
+static int refused(const struct line *line, const char *body)
+{
+	static const char *const actions[] = {
+		[IDLE] = "CreateQueue",
+		[SENDS] = "SendMessageBatch",
+		[RECEIVES] = "ReceiveMessage",
+		[DELETES] = "DeleteMessageBatch",
+	};
+
+	fprintf(stderr, "sqs: %s has failed at node %td: %.1000s\n",
+		actions[line->stage], (line - ours.lines) % PETAL_TRIO + 1,
+		body);
+	return -EREMOTEIO;
+}
+
 /* Return: 1 with the body of a whole answer, 0 for a part, or -errno. */
 static int hear(struct line *line, const char **ret_body)
 {
@@ -127,7 +142,9 @@ static int hear(struct line *line, const char **ret_body)
 		    strtoul(strchr(length, ':') + 1, NULL, 10))
 		return 0;
 	*ret_body = body + 4;
-	return strncmp(answer, "HTTP/1.1 200", 12) == 0 ? 1 : -EREMOTEIO;
+	return strncmp(answer, "HTTP/1.1 200", 12) == 0
+		       ? 1
+		       : refused(line, *ret_body);
 }
 
 static int receive(struct line *line)
@@ -171,7 +188,7 @@ static int step(struct line *line)
 	if (line->stage == RECEIVES)
 		return delete_all(line, body);
 	if (strstr(body, "\"Failed\":[]") == NULL)
-		return -EREMOTEIO;
+		return refused(line, body);
 	line->stage = IDLE;
 	return line->left > 0 ? receive(line) : 0;
 }

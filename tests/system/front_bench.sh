@@ -18,10 +18,25 @@ measure() {
 		fail "expected figures of $3: $(cat "$sandbox/rows")"
 }
 
+# Stops the first front that appears for two seconds, so that it reads the client key late.
+delay_a_front() {
+	local pid
+	for pid in $(running); do
+		[[ $(cat "/proc/$pid/comm" 2>/dev/null) == petal-front ]] || continue
+		kill -STOP "$pid"
+		sleep 2
+		kill -CONT "$pid"
+		return 0
+	done
+	return 1
+}
+
 measure front w64 petal-front
 grep -q '"impl":"petal-keyed".*"n":[1-9]' "$sandbox/rows" ||
 	fail "expected figures with keys: $(cat "$sandbox/rows")"
+until_true "$LIMIT_S" delay_a_front &
 measure sqs w64:mem2 petal-sqs
+wait $! || fail "the bench sqs has started no front"
 measure crowd w1 petal-crowded
 grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 	fail "expected the memory of the crowd: $(cat "$sandbox/rows")"
