@@ -58,6 +58,7 @@ try_first() {
 try_node() {
 	local pid status=0
 	write_config
+	: >"$sandbox/ready"
 	(surrounded "$(dirname "$petal")/petald" --config "$work/petald.conf" \
 		--ready-fd 3) 3>"$sandbox/ready" 2>"$sandbox/node.err" &
 	pid=$!
@@ -70,6 +71,7 @@ try_node() {
 try_follower() {
 	local pid status=0
 	start_run inside || complain "no pipeline: $(cat "$sandbox/run.err")"
+	: >"$sandbox/out"
 	(surrounded "$petal" take --follow "$plan" out) >"$sandbox/out" &
 	pid=$!
 	(inside "$petal" put "$plan" out) <<<word 2>/dev/null

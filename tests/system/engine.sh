@@ -49,12 +49,7 @@ print(journal["engine"], journal["engine_reason"], sep=": ")'
 # load RING: until the client has put for a while.
 load() {
 	await_made inside "$client" make "$sandbox/1" "$1"
-	(inside timeout "$LIMIT_S" "$client" load "$1" disk2 1 \
-		"$sandbox/1" "$sandbox/2" "$sandbox/3") \
-		>"$sandbox/$1.told" 2>"$sandbox/errors" &
-	client_pid=$!
-	until_true "$READY_S" grep -q '^done' "$sandbox/$1.told" ||
-		complain "no load: $(cat "$sandbox/errors")"
+	start_load "$client" "$sandbox/$1.told" "$1" disk2 1 "$sandbox"/{1,2,3}
 	sleep "$LOAD_S"
 	until_true "$READY_S" is_ahead "$sandbox/$1.told" 0 ||
 		complain 'no message waits'

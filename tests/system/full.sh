@@ -38,6 +38,7 @@ END
 begin_put() {
 	rm -f "$sandbox/lines"
 	mkfifo "$sandbox/lines"
+	: >"$sandbox/put"
 	(inside timeout --foreground "$LIMIT_S" "$petal" put "$@") \
 		<"$sandbox/lines" 2>"$sandbox/put" &
 	put_pid=$!

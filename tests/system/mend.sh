@@ -69,15 +69,10 @@ load() {
 	ring=$1
 	await_made inside "$client" make "$sandbox/1" "$ring"
 	await 1 whole
-	(inside timeout "$LIMIT_S" "$client" load "$ring" disk2 1 \
-		"$sandbox"/[1-3]) >"$sandbox/told" 2>"$sandbox/errors" &
-	client_pid=$!
-	until_true "$READY_S" grep -q '^done' "$sandbox/told" ||
-		complain 'no load'
+	start_load "$client" "$sandbox/told" "$ring" disk2 1 "$sandbox"/[1-3]
 	until_true "$READY_S" is_ahead "$sandbox/told" 40 ||
 		complain 'too little load'
-	kill -TERM "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
+	end_load
 	await 1 'r["levels"]["disk3"] == r["levels"]["local"]'
 	last=$(status_of 1 "{r['name']: r for r in s['rings']}['$ring']['counts']['accepted']")
 	read -ra newest < <(in_memory 1 newest "$last")

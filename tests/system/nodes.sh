@@ -264,6 +264,22 @@ await_work() {
 	await_primary 'r["counts"]["accepted"] > 100' "$@"
 }
 
+# start_load PROGRAM TOLD ARG...: runs `outage load ARG...` with its output in the file TOLD, and
+# waits until it has handled a message. Sets $client_pid.
+start_load() {
+	# A background job opens its files late, so the lines of an earlier load would end the wait.
+	: >"$2"
+	(inside timeout "$LIMIT_S" "$1" load "${@:3}") >"$2" 2>"$sandbox/errors" &
+	client_pid=$!
+	until_true "$READY_S" grep -q '^done' "$2" || complain 'no load'
+}
+
+# SIGKILL would end timeout(1) and leave its child running.
+end_load() {
+	kill -TERM "$client_pid" 2>/dev/null || :
+	wait "$client_pid" 2>/dev/null || :
+}
+
 # is_ahead TOLD COUNT: of the lines of `outage load`, more than so many puts were not tried yet.
 is_ahead() {
 	local put

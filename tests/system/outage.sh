@@ -29,11 +29,7 @@ LIMIT_S=240
 load() {
 	local told=$sandbox/$1.told
 	await_made inside "$client" make "$sandbox/1" "$1"
-	(inside timeout "$LIMIT_S" "$client" load "$1" disk2 1 "$sandbox"/{1,2,3}) \
-		>"$told" 2>"$sandbox/errors" &
-	client_pid=$!
-	until_true "$READY_S" grep -q '^done' "$told" ||
-		complain "no load: $(cat "$sandbox/errors")"
+	start_load "$client" "$told" "$1" disk2 1 "$sandbox"/{1,2,3}
 	sleep "$LOAD_S"
 	until_true "$READY_S" is_ahead "$told" 0 || complain "no message waits in $1"
 }
@@ -110,25 +106,31 @@ recovers() {
 # a renewal, only a few batches are needed, and petald does not read the others.
 damage() {
 	python3 - "$1/journal.0" <<'END'
+import fcntl
 import struct
 import sys
 
 with open(sys.argv[1], "r+b") as file:
+    # Writes of io_uring outlive a killed process, and keep its lock until they have landed.
+    fcntl.flock(file, fcntl.LOCK_EX)
     data = file.read()
-    headers = []
-    for at in range(32768, len(data), 4096):
-        magic, _, is_note = struct.unpack_from("<QII", data, at)
-        sequence, = struct.unpack_from("<Q", data, at + 32)
-        if magic == 0x6863746162706a11:
-            headers.append((sequence, at, is_note))
-    headers.sort()
-    durable, oldest = struct.unpack_from("<QQ", data, headers[-1][1] + 72)
-    needed = [(sequence, at) for sequence, at, is_note in headers
-              if oldest <= sequence <= durable and not is_note]
+    offsets = dict(struct.unpack_from("<QQ", data, at + 32)
+                   for at in range(32768, len(data), 4096) if data.startswith(b"\x11jpbatch", at))
+    durable, oldest = struct.unpack_from("<QQ", data, offsets[max(offsets)] + 72)
+    # Follow the chain from its newest durable batch, because the file also has dropped ones.
+    sequence, at = durable, offsets[durable]
+    needed = []
+    while sequence >= oldest:
+        is_note, = struct.unpack_from("<I", data, at + 12)
+        if not is_note:
+            needed.append((sequence, at))
+        sequence, at = struct.unpack_from("<QQ", data, at + 48)
     sequence, at = needed[len(needed) // 2]
-    file.seek(at + 256)
-    file.write(bytes([data[at + 256] ^ 1]))
-    print(sequence, at)
+    # A batch of whole pages has no payload in its header's block.
+    byte = at + (256 if any(struct.unpack_from("<II", data, at + 160)) else 4096)
+    file.seek(byte)
+    file.write(bytes([data[byte] ^ 1]))
+print(sequence, at)
 END
 }
 
@@ -141,7 +143,7 @@ damaged_journal_is_named_and_filled_anew() {
 	start 2
 	local place="batch $sequence,.* byte $at;.* lsn [0-9]+ to [0-9]+ of ring id"
 	until_true "$READY_S" grep -qE "journal.0' is damaged: $place" \
-		"$sandbox/2.log" || complain 'the damage is not named'
+		"$sandbox/2.log" || complain "damaged batch $sequence at byte $at is not named"
 	# From the first batch on: what lies before is tried at each opening.
 	cmp -i 32768 "$sandbox/before" "$sandbox/2/journal.damaged" ||
 		complain 'it is not kept as it was'
@@ -260,8 +262,7 @@ how_much_is_lost_is_known() {
 	disks_have resting disk3
 	load known
 	killed 1 2 3
-	kill -KILL "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
+	end_load
 	for node in 1 2 3; do
 		start "$node"
 	done

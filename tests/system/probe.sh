@@ -63,6 +63,7 @@ has_address() {
 
 # Sets $listener, its pid, and $address.
 listen() {
+	: >"$sandbox/listener.out"
 	(inside "$petal" probe --config "$sandbox/good.conf" \
 		--listen 127.0.0.1:0) </dev/null \
 		>"$sandbox/listener.out" 2>"$sandbox/listener.err" &

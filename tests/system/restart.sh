@@ -30,19 +30,10 @@ make_ring() {
 
 # load LEVEL ROUND: until petald is gone, with what is told line by line.
 load() {
-	(inside timeout "$LIMIT_S" "$client" load "$ring" "$1" "$2" \
-		"$sandbox"/[1-3]) >"$sandbox/told" 2>"$sandbox/errors" &
-	client_pid=$!
-	until_true "$READY_S" grep -q '^done' "$sandbox/told" ||
-		complain 'no load'
+	start_load "$client" "$sandbox/told" "$ring" "$1" "$2" "$sandbox"/[1-3]
 	# judge wants as many.
 	until_true "$READY_S" is_ahead "$sandbox/told" 100 ||
 		complain 'too little load'
-}
-
-end_load() {
-	kill -KILL "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
 }
 
 judge() {
@@ -57,6 +48,7 @@ judge() {
 # run LEVEL: what a client has to say that goes on at whoever is the primary.
 run() {
 	[[ -p $sandbox/go ]] || mkfifo "$sandbox/go"
+	: >"$sandbox/counts"
 	(inside timeout "$LIMIT_S" "$maker" run "$1" "$ring" "$sandbox"/[1-3]) \
 		<"$sandbox/go" >"$sandbox/counts" 2>"$sandbox/errors" &
 	client_pid=$!

@@ -89,7 +89,10 @@ free_ports() {
 import socket
 import sys
 held = [socket.create_server(("127.0.0.1", 0)) for _ in range(int(sys.argv[1]))]
-print(*(s.getsockname()[1] for s in held))' "$1"
+ports = [s.getsockname()[1] for s in held]
+for s in held:
+    s.close()
+print(*ports)' "$1"
 }
 
 # make_key FILE: a new key of a cluster.

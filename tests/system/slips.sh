@@ -27,6 +27,7 @@ stop() {
 
 # up_waits TEXT: petal up says that while it waits, and is then ended.
 up_waits() {
+	: >log
 	(inside "$petal" up) 2>log &
 	until_true "$LIMIT_S" grep -qF "$1" log || fail "petal up: expected '$1', but: $(cat log)"
 	kill $!

@@ -35,11 +35,7 @@ load() {
 	for node in 1 2 3 4 5; do
 		[[ " $first $other $last " == *" $node "* ]] || rest+=("$node")
 	done
-	(inside timeout "$LIMIT_S" "$client" load "$ring" "$4" 1 \
-		"$sandbox"/[1-5]) >"$sandbox/told" 2>"$sandbox/errors" &
-	client_pid=$!
-	until_true "$READY_S" grep -q '^done' "$sandbox/told" ||
-		complain 'no load'
+	start_load "$client" "$sandbox/told" "$ring" "$4" 1 "$sandbox"/[1-5]
 	# judge wants as many.
 	until_true "$READY_S" is_ahead "$sandbox/told" 100 ||
 		complain 'too little load'
@@ -48,8 +44,7 @@ load() {
 # lose NODE...: with those whom they serve.
 lose() {
 	killed "$@"
-	kill -KILL "$client_pid" 2>/dev/null || :
-	wait "$client_pid" 2>/dev/null || :
+	end_load
 }
 
 # judge LOSS: what is there, from whoever is the primary by now, beside what was

@@ -69,6 +69,7 @@ unchanged_programs() {
 }
 
 channels() {
+	: >said
 	receive >said &
 	petal channel send lines hello
 	await grep hello said
@@ -168,6 +169,7 @@ bench() {
 }
 
 languages() {
+	: >said
 	receive >said &
 	LD_LIBRARY_PATH=/opt/host/lib send-cpp
 	LD_LIBRARY_PATH=/opt/host/lib send-rust
