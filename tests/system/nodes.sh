@@ -165,6 +165,13 @@ all_are_up() {
 	status_is 1 'all(node["up"] for node in s["nodes"])'
 }
 
+# is_ready NODE: whether it sees all nodes, has read the registry and has its vote there. Until then
+# it may refuse a change, and a slow disk makes that last many seconds. Earlier releases lack keys.
+is_ready() {
+	status_is "$1" '(all(node["up"] for node in s["nodes"]) and s.get("complete", True)
+		and not s["registry"].get("joins"))'
+}
+
 # configure_all [FUNCTION]: a new key, and the file of each node. FUNCTION NODE writes one, in place
 # of write_config.
 configure_all() {
@@ -175,14 +182,16 @@ configure_all() {
 	done
 }
 
-# start_all [FUNCTION]: configures and starts each node, and waits until node 1 sees them all.
+# start_all [FUNCTION]: configures and starts each node, and waits until all are ready.
 start_all() {
 	local node
 	configure_all "${1:-}"
 	for ((node = 1; node <= NODES_COUNT; node++)); do
 		start "$node"
 	done
-	until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+	for ((node = 1; node <= NODES_COUNT; node++)); do
+		until_true "$READY_S" is_ready "$node" || complain "node $node does not get ready"
+	done
 }
 
 succeeds() {
