@@ -481,6 +481,7 @@ system_tests = {
   'deleted': 120,
   'demo': 600,
   'demo_failover': 300,
+  'demo_slow_node': 600,
   'doctor': 300,
   'durable': 600,
   'ended': 240,
@@ -586,7 +587,7 @@ system_long = [
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
   'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
   'actors', 'backups', 'clerks', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
-  'timers', 'demo_failover',
+  'timers', 'demo_failover', 'demo_slow_node',
 ]
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',

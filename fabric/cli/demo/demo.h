@@ -129,6 +129,7 @@ struct demo {
 	struct demo_kill kills[3];
 	unsigned kill_count;
 	bool worker_killed;
+	bool awaits_node; /* the first kill of a node waits until the ring has all members */
 	bool petal_killed;
 	bool petal_missed; /* and the others have noticed */
 	unsigned victim;   /* the index of that node */

@@ -252,6 +252,7 @@ static int kill_petal(struct demo *demo, uint64_t results)
 	if (demo_petals_whole(demo, &whole) < 0 ||
 	    demo_petals_primary(demo, &petal) < 0)
 		return -1;
+	demo->awaits_node = !whole;
 	if (!whole)
 		return 0;
 	demo->victim = (unsigned)(petal - demo->petals.at + 1 +
@@ -363,22 +364,27 @@ static void show(struct demo *demo, const struct demo_counts *in,
 					   : "");
 }
 
+/*
+ * The demo holds back the last records until each kill is safe. That wait is not a stall of the
+ * job, so it has a longer timeout, and the kill that ends it counts as progress.
+ */
 static int stalled(struct demo *demo, uint64_t done, uint64_t *last_done,
 		   uint64_t *last_ns)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 
-	if (done != *last_done) {
-		*last_done = done;
+	if (done + demo->kill_count != *last_done) {
+		*last_done = done + demo->kill_count;
 		*last_ns = now_ns;
 	}
 	if (now_ns - *last_ns < STALL_NS)
 		return 0;
-	if (demo->is_idle && will_kill_primary(demo))
+	if (demo->is_idle && (demo->awaits_node || will_kill_primary(demo)))
 		return now_ns - *last_ns < WHOLE_NS
 			       ? 0
-			       : demo_fail(demo,
-					   "the killed node did not catch up");
+			       : demo_fail(demo, "%s node did not catch up",
+					   demo->awaits_node ? "a"
+							     : "the killed");
 	return demo_fail(demo,
 			 "no record has moved on for a minute, after "
 			 "%" PRIu64 " steps",
