@@ -18,7 +18,7 @@ CALLS=4
 
 configure_all
 # Node 1 alone knows node 3 by an older address.
-moved=$(free_ports 1)
+moved=$(free_ports 1 "${ports[@]}")
 sed -i "s/:${ports[2]}$/:$moved/" "$sandbox/2.conf" "$sandbox/3.conf"
 start 1
 start 2

@@ -83,16 +83,18 @@ until_true() {
 	done
 }
 
-# free_ports COUNT: prints ports that are free just now. They are held together, so they differ.
+# free_ports COUNT [TAKEN...]: prints ports that are free just now. They are held together, so they
+# differ. TAKEN are ports that the test has chosen earlier, and on which nothing may listen yet.
 free_ports() {
 	python3 -c '
 import socket
 import sys
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(int(sys.argv[1]))]
+count, *taken = map(int, sys.argv[1:])
+held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count + len(taken))]
 ports = [s.getsockname()[1] for s in held]
 for s in held:
     s.close()
-print(*ports)' "$1"
+print(*[port for port in ports if port not in taken][:count])' "$@"
 }
 
 # make_key FILE: a new key of a cluster.
