@@ -26,15 +26,20 @@ node_b() {
 	pgrep -P "$demo" -f /b.conf
 }
 
+# Call this only while there is one demo.
+is_b_missed() {
+	[[ $(grep -hE "node 2 'b' is (up|gone)" "$sandbox_tmp"/*/a.log | tail -n 1) != *'is up'* ]]
+}
+
 "$here/../stanzas" 30000 >"$sandbox/input"
 
 start first
 first=$demo
-# The demo is stopped until the primary has missed node b, which takes 5 s.
+# The demo is stopped until the primary has missed node b.
 kill -STOP "$first"
 stopped=$(node_b) || echo 'the first demo has killed node b already'
 [[ -z $stopped ]] || kill -STOP "$stopped"
-sleep 8
+until_true "$LIMIT_S" is_b_missed || fail 'node a does not miss node b'
 kill -CONT "$first"
 
 start second
@@ -42,6 +47,7 @@ old=$(node_b) || true
 until new=$(node_b) && [[ $new != "$old" ]] || ! kill -0 "$demo" 2>/dev/null; do :; done
 [[ -z $new ]] || kill -STOP "$new" || true
 
+# The test is that nothing happens when the demo's timeout of 60 s has passed.
 sleep 70
 for pid in $stopped $new; do
 	kill -CONT "$pid" || true
