@@ -179,7 +179,7 @@ class Lab:
         sh("ip", "-n", "bridge", "link", "set", f"a{host}", "nomaster")
         self.relays[host] = subprocess.Popen(
             ["ip", "netns", "exec", "bridge",
-             self.build / "tests/consistency-relay", f"a{host}", f"b{host}",
+             self.build / "tests/proofs/consistency-relay", f"a{host}", f"b{host}",
              str(us), str(jitter_us), str(disordered_percent)])
 
     def undelay(self) -> None:

@@ -118,7 +118,7 @@ class Run:
                     str(number), notes]
         rate = self.schedule.rate if self.schedule else 60
         url = "petal://" + ",".join(f"{address(host)}:7301" for host in self.lab.hosts)
-        return [str(self.build / "tests/consistency-client"), client.mode,
+        return [str(self.build / "tests/proofs/consistency-client"), client.mode,
                 url if client.by_url else str(directory(client.host)), ring.name, client.queue,
                 client.level, str(number), str(self.seed), notes, str(rate),
                 *([client.into] if client.into else [])]
