@@ -479,6 +479,7 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/channel_write.c',
   'cli/channels.c',
   'cli/client.c',
+  'cli/contents.c',
   'cli/doctor.c',
   'cli/faults.c',
   'cli/glance.c',

@@ -1276,7 +1276,7 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  foreach name : ['backups', 'history', 'spill', 'sqs_sealed']
+  foreach name : ['backups', 'history', 'ring_delete', 'spill', 'sqs_sealed']
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},

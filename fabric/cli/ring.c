@@ -15,6 +15,7 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/contents.h"
 #include "fabric/cli/keep.h"
 #include "fabric/cli/reshape.h"
 #include "fabric/client.h"
@@ -93,7 +94,7 @@ static void usage(FILE *to)
 	      "                  for follow: the first message, as for petal read\n"
 	      "  --to NODE       node that gets this copy\n"
 	      "  --primary NODE  member that becomes the primary\n"
-	      "  --yes           delete the ring even if messages wait in it, or a history\n"
+	      "  --yes           delete a ring that holds data, or a history\n"
 	      "  --dir DIR       directory of the node (default " CLI_DIR_DEFAULT
 	      ");\n"
 	      "                  without it, create, keep and follow use $PETAL_URL, if set\n",
@@ -659,51 +660,31 @@ static int say_none(struct change *c, struct petal_node *node)
 	return 1;
 }
 
-static uint64_t count_of(const struct petal_queue_counts *counts)
-{
-	return counts->enqueued - counts->done;
-}
-
-/* Counts messages that are not done. Returns an error if the ring cannot be opened. */
-static int count_waiting(struct change *c, uint64_t *ret_waiting)
-{
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
-	struct petal_ring ring;
-	int err = petal_ring_open(&c->node, c->name, &ring);
-
-	if (err < 0)
-		return err;
-	err = petal_ring_depths(&ring, &depths, counts);
-	*ret_waiting = 0;
-	for (unsigned i = 0; i < ring.log.geometry.queue_count; i++)
-		*ret_waiting += count_of(&counts[i]);
-	petal_ring_close(&ring);
-	return err;
-}
-
-/* Whether the ring may go, by its messages or by the user's word. */
+/* Whether the ring may go, because it is empty or by the user's word. */
 static bool may_delete(struct change *c)
 {
-	uint64_t waiting = 0;
+	struct cli_contents contents;
+	struct cli_survey survey;
 	int err;
 
 	if (c->yes)
 		return true;
-	err = count_waiting(c, &waiting);
-	if (err < 0)
+	cli_survey_init(&survey, c->dir, ASK_NS);
+	survey.node = c->node;
+	err = cli_contents_count(&survey, c->name, &contents);
+	if (err < 0) {
 		fprintf(stderr,
-			"petal: cannot count the messages in ring '%s': %s; "
-			"--yes deletes it all the same\n",
-			c->name,
-			c->node.error[0] != '\0' ? c->node.error
-						 : petal_strerror(err));
-	else if (waiting > 0)
-		fprintf(stderr,
-			"petal: %" PRIu64 " message%s in ring '%s'; --yes "
-			"deletes the ring with all of them\n",
-			waiting, waiting == 1 ? " waits" : "s wait", c->name);
-	return err == 0 && waiting == 0;
+			"petal: cannot count the messages in ring '%s', because "
+			"no primary serves it; --yes deletes it all the same\n",
+			c->name);
+		return false;
+	}
+	if (cli_contents_is_empty(&contents))
+		return true;
+	fputs("petal: ", stderr);
+	cli_contents_print(&contents, c->name, stderr);
+	fputs("; --yes deletes the ring with all of that\n", stderr);
+	return false;
 }
 
 static int delete (int argc, char **argv)

@@ -130,8 +130,8 @@ static json_t *ask_node(struct cli_survey *survey, const json_t *node,
 			 "is_older", is_older);
 }
 
-/* Each answer has some queues of the ring. Returns NULL unless all have come. */
-static json_t *ask_ring(struct cli_survey *survey, const json_t *ring,
+/* Each answer has some queues of the ring. */
+json_t *cli_survey_ring(struct cli_survey *survey, const char *name,
 			uint64_t end_ns)
 {
 	json_t *queues = json_array(), *led = NULL;
@@ -145,8 +145,7 @@ static json_t *ask_ring(struct cli_survey *survey, const json_t *ring,
 		led = NULL;
 		if (request(survey,
 			    json_pack("{s:s, s:s, s:i}", "op", "ring-of",
-				      "name", cli_ask_text(ring, "name"),
-				      "first", (int)had),
+				      "name", name, "first", (int)had),
 			    &led) < 0 ||
 		    strcmp(cli_ask_text(led, "role"), "primary") != 0)
 			break;
@@ -180,9 +179,12 @@ static void ask_others(struct cli_survey *survey, json_t *answer)
 			continue;
 		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
 			if (number(ring, "primary") == number(node, "node"))
-				json_object_set_new(ring, "primary_says",
-						    ask_ring(survey, ring,
-							     end_ns));
+				json_object_set_new(
+					ring, "primary_says",
+					cli_survey_ring(survey,
+							cli_ask_text(ring,
+								     "name"),
+							end_ns));
 		}
 	}
 	json_object_set_new(answer, "others", others);

@@ -64,6 +64,15 @@ enum cli_survey_reach {
 int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 		   json_t **ret_answer);
 
+/**
+ * cli_survey_ring() - one ring as its primary has it, by a survey that is connected
+ * @end_ns: the time after which no further question is sent
+ *
+ * Return: an object with all queues, to be released by json_decref(); or NULL.
+ */
+json_t *cli_survey_ring(struct cli_survey *survey, const char *name,
+			uint64_t end_ns);
+
 /** cli_survey_times() - add the times of messages to the queues that this node leads */
 void cli_survey_times(struct cli_survey *survey, json_t *answer);
 

@@ -559,13 +559,14 @@ After two seconds, the commands say for which node they wait. They exit with sta
 fails, or if the change is not complete after five minutes. If you interrupt a command, the change
 continues, and *petal rings* shows its state. Repeat the command to wait for the end.
 
-*petal ring delete* _NAME_ deletes a ring on all nodes. If messages wait in the ring, the command
-prints their number, and does not delete the ring. The command also does not delete the ring while a
-program of this host has the ring open. The command does not check programs of other hosts, so stop
-these programs first.
+*petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
+prints the counts: messages that are not done (in memory, on disk or delayed), states such as those
+of durable actors, and the messages of a history. It also refuses if no primary can count them, or
+while a program of this host has the ring open. The command does not check programs of other hosts,
+so stop these programs first.
 
 *--yes*
-	Delete the ring with all its waiting messages.
+	Delete the ring with all its messages, states and histories.
 
 *petal ring list* is another name for *petal rings*.
 

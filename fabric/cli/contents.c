@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/cli/contents.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <time.h>
+
+#include "shm/clock.h"
+
+#define PAUSE_NS PETAL_MS(10)
+#define SAY_NS PETAL_S(2)
+#define END_NS PETAL_S(10)
+
+static uint64_t number(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+static struct cli_contents add_up(const json_t *queues)
+{
+	struct cli_contents sum = { 0 };
+	json_t *queue;
+	size_t i;
+
+	json_array_foreach (queues, i, queue) {
+		sum.messages +=
+			number(queue, "ready") + number(queue, "leased") +
+			number(queue, "delayed") + number(queue, "behind");
+		sum.delayed += number(queue, "delayed");
+		sum.states += number(queue, "states");
+		sum.history +=
+			number(json_object_get(queue, "history"), "messages");
+	}
+	return sum;
+}
+
+/*
+ * A primary counts a record when it has reached mem2, and lists no queue while it reads the log of
+ * earlier epochs. @end_pos is the end of the log at the first answer.
+ */
+static bool is_counted(const json_t *led, uint64_t *end_pos)
+{
+	const json_t *levels = json_object_get(led, "levels");
+
+	if (json_array_size(json_object_get(led, "queues")) == 0)
+		return false;
+	if (*end_pos > number(levels, "local"))
+		*end_pos = number(levels, "local");
+	return number(levels, "mem2") >= *end_pos;
+}
+
+int cli_contents_count(struct cli_survey *survey, const char *ring,
+		       struct cli_contents *ret_contents)
+{
+	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
+	const uint64_t begin_ns = petal_clock_now_ns();
+	uint64_t end_pos = UINT64_MAX, say_ns = begin_ns + SAY_NS;
+
+	while (petal_clock_now_ns() < begin_ns + END_NS) {
+		json_t *led = cli_survey_ring(survey, ring, begin_ns + END_NS);
+
+		if (is_counted(led, &end_pos)) {
+			*ret_contents = add_up(json_object_get(led, "queues"));
+			json_decref(led);
+			return 0;
+		}
+		json_decref(led);
+		if (petal_clock_now_ns() >= say_ns) {
+			fprintf(stderr,
+				"petal: waiting for the primary of ring '%s' to count its data\n",
+				ring);
+			say_ns = UINT64_MAX;
+		}
+		nanosleep(&pause, NULL);
+	}
+	return -ETIMEDOUT;
+}
+
+bool cli_contents_is_empty(const struct cli_contents *contents)
+{
+	return contents->messages == 0 && contents->states == 0 &&
+	       contents->history == 0;
+}
+
+static const char *plural(uint64_t count)
+{
+	return count == 1 ? "" : "s";
+}
+
+void cli_contents_print(const struct cli_contents *c, const char *ring,
+			FILE *to)
+{
+	if (c->messages > 0)
+		fprintf(to, "%" PRIu64 " message%s in ", c->messages,
+			c->messages == 1 ? " waits" : "s wait");
+	fprintf(to, "ring '%s'", ring);
+	if (c->delayed > 0)
+		fprintf(to, " (%" PRIu64 " delayed)", c->delayed);
+	if (c->states > 0 || c->history > 0)
+		fputs(c->messages > 0 ? ", and it holds " : " holds ", to);
+	if (c->states > 0)
+		fprintf(to, "%" PRIu64 " state%s%s", c->states,
+			plural(c->states), c->history > 0 ? " and " : "");
+	if (c->history > 0)
+		fprintf(to, "a history of %" PRIu64 " message%s", c->history,
+			plural(c->history));
+}

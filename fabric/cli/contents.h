@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_CLI_CONTENTS_H
+#define PETAL_CLI_CONTENTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "fabric/cli/survey.h"
+
+/**
+ * DOC: contents - the data that a ring holds, for commands that would destroy it
+ *
+ * The counts come from the ring's primary, and are those that `petal rings` shows. Shared memory
+ * cannot give them, because it knows neither the backlog on disk nor the history.
+ */
+
+/* Sums over all queues of a ring. */
+struct cli_contents {
+	uint64_t messages; /* not done yet, in memory or on disk */
+	uint64_t delayed;  /* the part of messages that is not due */
+	uint64_t states;
+	uint64_t history; /* messages */
+};
+
+/**
+ * cli_contents_count() - count all that the ring had accepted when the call began
+ *
+ * The call waits for a ring that is starting or failing over, and says so after two seconds.
+ *
+ * Return: 0, or -ETIMEDOUT if no primary has counted the ring within ten seconds.
+ */
+int cli_contents_count(struct cli_survey *survey, const char *ring,
+		       struct cli_contents *ret_contents);
+
+bool cli_contents_is_empty(const struct cli_contents *contents);
+
+/** cli_contents_print() - name all that is there, such as "3 messages wait in ring 'jobs'" */
+void cli_contents_print(const struct cli_contents *contents, const char *ring,
+			FILE *to);
+
+#endif
