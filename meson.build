@@ -219,6 +219,10 @@ endif
 
 subdir('topology/sim')
 
+# All that is installed, except for the benchmarks. `./dev test` builds it for any test.
+product = [libpetalith, libpetalith_static, libpetalith_sim, libpetalith_socket,
+  with_arena ? libpetalith_arena : []]
+
 if with_fabric
   subdir('fabric')
 endif
@@ -229,6 +233,11 @@ if with_fabric
 endif
 subdir('rings/bindings/python')
 subdir('docs')
+if with_python
+  product += [python_module, with_fabric ? [python_queues, python_actors] : []]
+endif
+alias_target('product', product, with_reference ? reference : [])
+
 subdir('bench')
 subdir('tests')
 

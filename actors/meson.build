@@ -1,8 +1,10 @@
-actors_sources = files(
+# petal links this object, too, because the library does not export its functions.
+durable_format_source = files('durable/format.c')
+
+actors_sources = durable_format_source + files(
   'durable/calls.c',
   'durable/commits.c',
   'durable/deletion.c',
-  'durable/format.c',
   'durable/handle.c',
   'durable/leases.c',
   'durable/offers.c',

@@ -1,10 +1,6 @@
 # To add a program, add a line. One program answers one question; what they
 # share is how two processes are paired, timed, counted and printed.
 bench_support_sources = files(
-  '../fabric/program/begin.c',
-  '../fabric/cli/report/headline.c',
-  '../fabric/cli/report/table.c',
-  '../fabric/cli/report/topic.c',
   'method/contest.c',
   'method/contest_rows.c',
   'method/duplex.c',
@@ -24,10 +20,37 @@ bench_support_sources = files(
   'method/talk.c',
   'method/usl.c',
   'peers/duplex_kernel.c',
+  'peers/erl.c',
+  'duplex_spsc.c',
+  'method/delay.c',
+)
+
+# Without the fabric, there is no archive of petal that has these.
+bench_cli_sources = files(
+  '../fabric/cli/report/headline.c',
+  '../fabric/cli/report/table.c',
+  '../fabric/cli/report/topic.c',
+  '../fabric/program/begin.c',
+)
+
+# For the programs that start nodes.
+bench_cluster_sources = files(
+  'cells.c',
+  'method/tally.c',
+  'method/trial.c',
+  'method/trio.c',
+  'porch.c',
+  'queue_front.c',
+  'queue_ring.c',
+  'replicate_petal.c',
 )
 
 # Beside failover, tests of failovers have it.
-bench_succession = files('succession.c')
+if with_fabric
+  bench_succession = static_library('petalith-bench-succession', 'succession.c',
+    dependencies: node_deps,
+    kwargs: internal)
+endif
 
 bench_programs = [
   'bell',
@@ -87,9 +110,8 @@ if with_bench
   endforeach
 
   # And those whose libraries are C++.
-  fanin_sources = files('peers/erl.c', 'fanin.c', 'peers/fanin_erl.c')
-  savina_sources = files('actors.c', 'peers/erl.c', 'savina_bare.c', 'peers/savina_erl.c',
-    'savina_petal.c')
+  fanin_sources = files('fanin.c', 'peers/fanin_erl.c')
+  savina_sources = files('actors.c', 'savina_bare.c', 'peers/savina_erl.c', 'savina_petal.c')
   caf_dep = dependency('', required: false)
   grpc_dep = dependency('', required: false)
   # Packages are built without the other peers, but with gRPC.
@@ -132,8 +154,7 @@ if with_bench
 
   bench_support = static_library('petalith-bench',
     bench_support_sources,
-    with_fabric ? files('../fabric/cli/local/layout.c', '../fabric/cli/local/ports.c') : [],
-    with_fabric ? 'method/steady.c' : [],
+    with_fabric ? 'method/steady.c' : bench_cli_sources,
     commit_h,
     include_directories: root_inc,
     dependencies: [jansson_dep, sodium_dep],
@@ -141,7 +162,17 @@ if with_bench
 
   bench_dep = declare_dependency(
     link_with: bench_support,
-    dependencies: [with_fabric ? node_dep : libpetalith_dep, threads_dep, cc.find_library('m')])
+    dependencies: [with_fabric ? [cli_dep, node_dep] : libpetalith_dep, threads_dep,
+      cc.find_library('m')])
+
+  if with_fabric
+    bench_cluster_dep = declare_dependency(
+      link_with: static_library('petalith-bench-cluster',
+        bench_cluster_sources,
+        dependencies: [node_deps, gnutls_dep, nettle_dep],
+        kwargs: internal),
+      dependencies: bench_dep)
+  endif
 
   # Rings of other people that are compiled into the caller: ck_ring is headers
   # only, and of DPDK nothing but its ring is linked.
@@ -190,8 +221,7 @@ if with_bench
   executable('actors', savina_sources,
     dependencies: [bench_dep, caf_dep, cc.find_library('m')], kwargs: bench_install)
 
-  executable('reach', 'reach.c', 'peers/erl.c',
-    dependencies: bench_dep, kwargs: bench_install)
+  executable('reach', 'reach.c', dependencies: bench_dep, kwargs: bench_install)
 
   # figures/ runs it under valgrind.
   executable('misses', 'misses.c', dependencies: libpetalith_dep)
@@ -281,8 +311,6 @@ if with_bench
       dependencies: bench_remote_deps, kwargs: bench_install)
     executable('hosts',
       'hosts.c',
-      'method/delay.c',
-      'peers/erl.c',
       'remote/way_erlang.c',
       libnats_dep.found() ? 'remote/way_nats.c' : 'remote/way_nats_absent.c',
       zmq_dep.found() ? 'remote/way_zmq.c' : 'remote/way_zmq_absent.c',
@@ -292,135 +320,86 @@ if with_bench
 
   # Without the library, a row of RabbitMQ says that it is missing.
   rabbit_dep = dependency('librabbitmq', required: peers_wanted, include_type: 'system')
-  rabbit_sources = files(rabbit_dep.found() ? 'peers/rabbit.c' : 'peers/rabbit_absent.c')
+  bench_rabbit = static_library('petalith-bench-rabbit',
+    rabbit_dep.found() ? 'peers/rabbit.c' : 'peers/rabbit_absent.c',
+    include_directories: root_inc,
+    dependencies: rabbit_dep,
+    build_by_default: false)
   replicate_rabbit = rabbit_dep.found() ? files('peers/replicate_rabbit.c') : []
   queue_rabbit = rabbit_dep.found() ? files('peers/queue_rabbit.c') : []
 
-  # It starts petald, and its floor is libfabric's own.
+  # These start petald.
   if with_fabric
+    # The floor of replication is libfabric's own.
     star_dep = declare_dependency(
-      sources: files('replicate_star.c',
-        with_uring ? 'replicate_keeper.c' : 'replicate_keeper_absent.c'),
+      link_with: static_library('petalith-bench-star',
+        'replicate_star.c',
+        with_uring ? 'replicate_keeper.c' : 'replicate_keeper_absent.c',
+        dependencies: [node_deps, libfabric_dep, uring_dep],
+        kwargs: internal),
       dependencies: [libfabric_dep, uring_dep])
     executable('replicate',
-      rabbit_sources,
       replicate_rabbit,
       'replicate.c',
       'replicate_device.c',
       with_grpc ? 'peers/replicate_etcd.c' : 'peers/etcd_absent.c',
-      'replicate_petal.c',
-      'method/trial.c',
-      'method/trio.c',
-      dependencies: [redis_dep, nats_dep, bench_dep, star_dep, rabbit_dep,
+      link_with: bench_rabbit,
+      dependencies: [redis_dep, nats_dep, bench_cluster_dep, star_dep, rabbit_dep,
         with_grpc ? grpc_dep : []],
       kwargs: bench_install)
-  endif
 
-  if with_fabric
-    executable('distance',
-      'distance.c',
-      'replicate_petal.c',
-      'method/delay.c',
-      'method/trial.c',
-      'method/trio.c',
-      dependencies: [bench_dep, star_dep], kwargs: bench_install)
-  endif
-
-  if with_fabric
-    executable('engines', 'engines.c', 'replicate_petal.c', 'method/trial.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endif
-
-  if with_fabric
-    executable('polls',
-      'polls.c',
-      'replicate_petal.c',
-      'method/trial.c',
-      'method/trio.c',
-      dependencies: [redis_dep, bench_dep, star_dep], kwargs: bench_install)
-  endif
-
-  if with_fabric
     bench_queue = executable('queue',
-      rabbit_sources,
       queue_rabbit,
       'queue.c',
       'peers/queue_beanstalk.c',
       'queue_petal.c',
-      'queue_ring.c',
-      'method/trial.c',
-      'method/trio.c',
-      dependencies: [redis_dep, nats_dep, bench_dep, rabbit_dep], kwargs: bench_install)
-  endif
+      link_with: bench_rabbit,
+      dependencies: [redis_dep, nats_dep, bench_cluster_dep, rabbit_dep], kwargs: bench_install)
 
-  if with_fabric
-    porch_sources = files('porch.c', 'method/tally.c', 'method/trial.c', 'method/trio.c',
-      '../fabric/front/certificate.c')
-    porch_deps = [bench_dep, client_dep, gnutls_dep, net_dep, nettle_dep]
+    porch_deps = [bench_cluster_dep, client_dep, gnutls_dep, net_dep, nettle_dep]
     bench_fronts = []
     foreach name, sources : {
-      'front': ['queue_front.c', 'queue_ring.c'],
-      'crowd': 'queue_front.c',
-      'calls': 'queue_front.c',
+      'front': [],
+      'crowd': [],
+      'calls': [],
       'backlog': ['backlog_depth.c', 'backlog_history.c', 'backlog_petal.c', 'backlog_retries.c',
-        rabbit_sources, rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
+        rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
       'mirror': [],
-      'python': rabbit_dep.found() ? rabbit_sources : [],
-      'sqs': [sqs_pure_sources, rabbit_sources, rabbit_dep.found() ? 'peers/sqs_rabbit.c' : []],
+      'python': [],
+      'sqs': rabbit_dep.found() ? 'peers/sqs_rabbit.c' : [],
     }
-      bench_fronts += executable(name, name + '.c', sources, porch_sources,
+      bench_fronts += executable(name, name + '.c', sources,
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
+        link_with: [bench_rabbit, front_static, sqs_static],
         dependencies: [{'backlog': nats_dep, 'front': nats_dep, 'python': redis_dep}.get(name, []),
           porch_deps, rabbit_dep],
         kwargs: bench_install)
     endforeach
     fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])
-  endif
 
-  if with_fabric
-    executable('ladder', 'ladder.c', 'queue_ring.c', 'method/trial.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endif
+    succession_dep = declare_dependency(link_with: bench_succession)
+    foreach name, uses : {
+      'afar': [],
+      'distance': star_dep,
+      'engines': [],
+      'entity': [],
+      'failover': succession_dep,
+      'idle': succession_dep,
+      'ladder': [],
+      'many': client_dep,
+      'polls': [redis_dep, star_dep],
+      'pullers': [],
+      'takeover': client_dep,
+      'turns': [client_dep, redis_dep],
+    }
+      executable(name, name + '.c', dependencies: [bench_cluster_dep, uses], kwargs: bench_install)
+    endforeach
 
-  if with_fabric
-    bench_pullers = executable('pullers', 'pullers.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endif
-
-  if with_fabric
-    bench_exec = executable('exec',
-      'exec.c',
-      'exec_cases.c',
-      'exec_lean.c',
-      'exec_leg.c',
-      'method/delay.c',
-      '../fabric/program/program.c',
+    bench_exec = executable('exec', 'exec.c', 'exec_cases.c', 'exec_lean.c', 'exec_leg.c',
       c_args: program_args,
       dependencies: bench_dep, kwargs: bench_install)
-    executable('afar', 'afar.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endif
 
-  if with_fabric
     executable('seal', 'seal.c', dependencies: [bench_dep, sodium_dep], kwargs: bench_install)
-  endif
-
-  if with_fabric
-    executable('turns', 'turns.c', 'cells.c', 'queue_ring.c', 'method/trial.c', 'method/trio.c',
-      dependencies: [bench_dep, client_dep, redis_dep], kwargs: bench_install)
-    executable('takeover', 'takeover.c', 'cells.c', 'method/trio.c',
-      dependencies: [bench_dep, client_dep], kwargs: bench_install)
-    executable('entity', 'entity.c', 'method/trio.c',
-      dependencies: bench_dep, kwargs: bench_install)
-  endif
-
-  if with_fabric
-    bench_failover = executable('failover', 'failover.c', 'method/trio.c', bench_succession,
-      dependencies: bench_dep, kwargs: bench_install)
-    executable('idle', 'idle.c', 'method/trio.c', bench_succession,
-      dependencies: bench_dep, kwargs: bench_install)
-    bench_many = executable('many', 'many.c', 'method/trio.c',
-      dependencies: [bench_dep, client_dep], kwargs: bench_install)
   endif
 
   # Debian has no Aeron, so even -Dpeers=enabled does not require it.
@@ -460,9 +439,9 @@ if with_bench
     dependencies: [bench_rings_dep, with_aeron ? aeron_deps : []], kwargs: aeron_install)
   import('fs').copyfile('channel.py', install: true, install_dir: bench_install['install_dir'])
 
-  executable('load', 'load.c', 'duplex_spsc.c', dependencies: bench_dep, kwargs: bench_install)
+  executable('load', 'load.c', dependencies: bench_dep, kwargs: bench_install)
 
-  bench_rtt = executable('rtt', 'rtt.c', 'rtt_play.c', 'duplex_spsc.c',
+  bench_rtt = executable('rtt', 'rtt.c', 'rtt_play.c',
     dependencies: bench_peers_dep, kwargs: bench_install)
 
   # The legs of the bindings. Like peers, they depend on what this machine has installed.

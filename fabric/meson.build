@@ -163,6 +163,10 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/shrink.c',
   'protocol/size.c',
   'protocol/times.c',
+  'registry/fsm.c',
+  'registry/identity.c',
+  'registry/nodes.c',
+  'registry/segment.c',
   'replica/promise.c',
   'router/rdma.c',
   'router/tunnel.c',
@@ -188,19 +192,15 @@ fabric_headers = files(
 registry_sources = files(
   'config/reserve.c',
   'registry/ask.c',
-  'registry/fsm.c',
   'registry/generation.c',
-  'registry/identity.c',
   'registry/join.c',
   'registry/linger.c',
   'registry/match.c',
-  'registry/nodes.c',
   'registry/queues.c',
   'registry/raft.c',
   'registry/recovery.c',
   'registry/registry.c',
   'registry/resume.c',
-  'registry/segment.c',
   'registry/space.c',
   'registry/store.c',
   'registry/thread.c',
@@ -293,6 +293,30 @@ program_args = [
     get_option('prefix') / get_option('libexecdir') / 'petalith'),
 ]
 
+# Each source is compiled once. Programs and tests link archives, from which the linker takes the
+# objects that they need. No shared library links these archives, so their code need not be PIC.
+internal = {'include_directories': root_inc, 'pic': false, 'build_by_default': false}
+
+# The code that the programs share.
+program_dep = declare_dependency(
+  link_with: static_library('petalith-program',
+    'program/access.c',
+    'program/ask.c',
+    'program/begin.c',
+    'program/below.c',
+    'program/folder.c',
+    'program/holder.c',
+    'program/option.c',
+    'program/outlet.c',
+    'program/patience.c',
+    'program/program.c',
+    'program/service.c',
+    'program/verb.c',
+    c_args: program_args,
+    dependencies: node_deps,
+    kwargs: internal),
+  include_directories: root_inc)
+
 subdir('front/sqs')
 subdir('front')
 
@@ -370,18 +394,18 @@ replica_sources = files(
   'replica/witness.c',
 )
 
+replica_static = static_library('petalith-replica',
+  replica_sources,
+  c_args: program_args,
+  dependencies: jansson_dep,
+  kwargs: internal)
+
 replica_dep = declare_dependency(
-  link_with: static_library('petalith-replica',
-    replica_sources,
-    c_args: program_args,
-    include_directories: root_inc,
-    dependencies: jansson_dep,
-    build_by_default: false),
+  link_with: replica_static,
   include_directories: root_inc,
   dependencies: jansson_dep)
 
-petald_sources = files(
-  'config/reserve.c', # the library does not export all of it
+daemon_sources = files(
   'daemon/access.c',
   'daemon/child.c',
   'daemon/death.c',
@@ -418,45 +442,10 @@ petald_sources = files(
   'daemon/view.c',
   'daemon/watch.c',
   'daemon/world.c',
-  'program/begin.c',
-  'program/below.c',
-  'program/holder.c',
-  'program/outlet.c',
-  'program/program.c',
-  'program/service.c',
 )
-# The checks of `petal doctor`, which their tests link, too.
-doctor_sources = files(
-  '../shm/cgroup.c',
-  'daemon/marks_file.c',
-  'daemon/promise_file.c',
-  'cli/doctor/check.c',
-  'cli/doctor/cpu.c',
-  'cli/doctor/disk.c',
-  'cli/doctor/doctor.c',
-  'cli/doctor/firewall.c',
-  'cli/doctor/front.c',
-  'cli/doctor/host.c',
-  'cli/doctor/kernel.c',
-  'cli/doctor/limits.c',
-  'cli/doctor/logout.c',
-  'cli/doctor/memory.c',
-  'cli/doctor/network.c',
-  'cli/doctor/rdma.c',
-  'cli/doctor/router.c',
-  'cli/doctor/service.c',
-  'cli/doctor/setup.c',
-  'journal/superblock.c',
-  'registry/fsm.c',
-  'registry/identity.c',
-  'registry/nodes.c',
-  'registry/segment.c',
-  'registry/stored.c',
-  'replica/marks.c',
-  'replica/promise.c',
-)
+
 subdir('cli/predict')
-petal_sources = doctor_sources + figures_sources + files(
+cli_sources = figures_sources + files(
   'cli/backup/catalog.c',
   'cli/backup/chain.c',
   'cli/backup/command.c',
@@ -487,7 +476,6 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/key.c',
   'cli/metrics.c',
   'cli/node.c',
-  'cli/petal.c',
   'cli/place.c',
   'cli/readdress.c',
   'cli/recover.c',
@@ -513,11 +501,26 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/demo/demo_report.c',
   'cli/demo/demo_roles.c',
   'cli/demo/stanza.c',
+  'cli/doctor/check.c',
+  'cli/doctor/cpu.c',
+  'cli/doctor/disk.c',
+  'cli/doctor/doctor.c',
+  'cli/doctor/firewall.c',
+  'cli/doctor/front.c',
+  'cli/doctor/host.c',
+  'cli/doctor/kernel.c',
+  'cli/doctor/limits.c',
+  'cli/doctor/logout.c',
+  'cli/doctor/memory.c',
+  'cli/doctor/network.c',
+  'cli/doctor/rdma.c',
+  'cli/doctor/router.c',
+  'cli/doctor/service.c',
+  'cli/doctor/setup.c',
   'cli/exec/connections.c',
   'cli/exec/exec.c',
   'cli/exec/fit.c',
   'cli/exec/young.c',
-  'front/rights.c',
   'cli/local/cluster.c',
   'cli/local/down.c',
   'cli/local/grants.c',
@@ -530,7 +533,6 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/local/ports.c',
   'cli/local/up.c',
   'cli/local/welcome.c',
-  '../actors/durable/format.c',
   'cli/pipeline/alarm.c',
   'cli/pipeline/board.c',
   'cli/pipeline/call.c',
@@ -562,16 +564,6 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/pipeline/teller.c',
   'cli/pipeline/why.c',
   'cli/pipeline/window.c',
-  'program/access.c',
-  'program/ask.c',
-  'program/begin.c',
-  'program/folder.c',
-  'program/holder.c',
-  'program/option.c',
-  'program/outlet.c',
-  'program/patience.c',
-  'program/program.c',
-  'program/verb.c',
   'cli/report/bench.c',
   'cli/report/bench_change.c',
   'cli/report/bench_compare.c',
@@ -583,7 +575,18 @@ petal_sources = doctor_sources + figures_sources + files(
   'cli/report/headline.c',
   'cli/report/table.c',
   'cli/report/topic.c',
+  'daemon/marks_file.c',
+  'registry/stored.c',
 )
+
+cli_static = static_library('petalith-cli',
+  cli_sources,
+  predict_sources,
+  c_args: program_args,
+  dependencies: node_deps,
+  kwargs: internal)
+
+cli_dep = declare_dependency(link_with: cli_static, dependencies: program_dep)
 
 # Loaded before libfabric, although petald calls nothing of them: absent/absent.h.
 absent_dir = get_option('prefix') / get_option('libexecdir') / 'petalith'
@@ -603,10 +606,17 @@ absent = [
 ]
 
 if with_petald
-  petald = executable('petald',
-    petald_sources,
+  daemon_static = static_library('petalith-daemon',
+    daemon_sources,
     c_args: program_args,
-    dependencies: [replica_dep, fabric_dep, router_dep],
+    dependencies: fabric_deps,
+    kwargs: internal)
+
+  petald = executable('petald',
+    # The library does not export all of it.
+    objects: fabric_static.extract_objects('config/reserve.c'),
+    link_whole: daemon_static,
+    dependencies: [replica_dep, program_dep, fabric_dep, router_dep],
     link_args: ['-Wl,--no-as-needed', absent[0].full_path(), absent[1].full_path(),
       '-Wl,--as-needed'],
     # petald starts the front, so a build of petald includes it.
@@ -617,32 +627,34 @@ if with_petald
 endif
 
 petal = executable('petal',
-  petal_sources,
-  predict_sources,
+  'cli/petal.c',
+  # Their libraries do not export these, or need libfabric or GnuTLS.
+  objects: [
+    core_static.extract_objects(cgroup_source, durable_format_source),
+    fabric_static.extract_objects('daemon/promise_file.c', 'journal/superblock.c',
+      'registry/fsm.c', 'registry/identity.c', 'registry/nodes.c', 'registry/segment.c',
+      'replica/promise.c'),
+    front_static.extract_objects('rights.c'),
+    replica_static.extract_objects('replica/marks.c'),
+  ],
   c_args: program_args,
   link_depends: petal_certificate, # for petal init
-  dependencies: [client_dep, node_dep, cc.find_library('m')],
+  dependencies: [cli_dep, client_dep, node_dep, cc.find_library('m')],
   install_rpath: bin_rpath,
   install: true)
 
 # `petal probe`: the one command that needs libfabric.
 petal_probe = executable('petal-probe',
   'cli/probe.c',
-  'program/begin.c',
-  'program/option.c',
-  dependencies: fabric_dep,
+  dependencies: [program_dep, fabric_dep],
   install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')
 
 # `petal router`, so that `petal` needs no GnuTLS.
 petal_router = executable('petal-router',
-  'cli/channel_folders.c',
   'cli/router.c',
-  'cli/router_view.c',
-  'program/begin.c',
-  'program/option.c',
-  dependencies: [router_dep, node_dep],
+  dependencies: [cli_dep, router_dep, node_dep],
   install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')
@@ -664,25 +676,15 @@ if microhttpd_dep.found()
     capture: true)
   petal_metrics += executable('petal-metrics',
     page,
-    'cli/channel_folders.c',
-    'cli/channel_metrics.c',
-    'cli/channel_view.c',
-    'cli/faults.c',
-    'cli/glance.c',
-    'cli/metrics.c',
     'cli/metrics_http.c',
-    'cli/router_view.c',
-    'cli/survey.c',
-    'program/access.c',
-    'program/ask.c',
-    'program/begin.c',
-    'program/folder.c',
-    'program/option.c',
-    'program/service.c',
-    dependencies: [node_dep, microhttpd_dep],
+    dependencies: [cli_dep, node_dep, microhttpd_dep],
     install_rpath: libexec_rpath,
     install: true,
     install_dir: get_option('libexecdir') / 'petalith')
 endif
 
 subdir('man')
+
+product += [libpetalith_node, libpetalith_fabric, libpetalith_client, libpetalith_router, petal,
+  petal_certificate, petal_front, petal_metrics, petal_probe, petal_router, absent,
+  with_petald ? petald : []]

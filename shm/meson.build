@@ -1,7 +1,9 @@
-shm_sources = files(
+# petal links this object, too, because the library does not export its functions.
+cgroup_source = files('cgroup.c')
+
+shm_sources = cgroup_source + files(
   'barrier.c',
   'cache.c',
-  'cgroup.c',
   'clock.c',
   'counters.c',
   'crc32c.c',

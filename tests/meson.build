@@ -250,111 +250,20 @@ unit_fabric = {
   },
 }
 
-# These play with the members of a ring (sim/trio.h).
-unit_trio = [
-  'cut',
-  'carried',
-  'carry',
-  'dedup',
-  'groups',
-  'hang',
-  'known_copy',
-  'lapse',
-  'states',
-  'lasting',
-  'memo',
-  'mend',
-  'primary',
-  'primary_ids',
-  'primary_member',
-  'primary_owner',
-  'primary_space',
-  'recovery',
-  'quota',
-  'resume',
-  'ring_fate',
-  'ring_take',
-  'room',
-  'slow',
-  'stray',
-  'tenure',
-  'turns',
-  'waits',
-  'shrink',
+# These play with the members of a ring (sim/trio.h), or have the world of one node
+# (unit/fabric/lone.h). With the scenes, they are the suite replica.
+unit_replica = [
+  'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
+  'hang', 'known_copy', 'lapse', 'lasting', 'marks', 'memo', 'mend', 'primary', 'primary_ids',
+  'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
+  'relay_older', 'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room',
+  'shrink', 'slow', 'states', 'stock', 'stray', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]
-
-# The world of one node: unit/fabric/lone.h.
-lone_sources = files(
-  '../fabric/config/reserve.c',
-  '../fabric/daemon/files.c',
-  '../fabric/daemon/say.c',
-  '../fabric/daemon/trail.c',
-  '../fabric/program/outlet.c',
-  'unit/fabric/lone.c',
-)
-
-# What a unit test shares with others, or is too long to be one file.
-unit_sources = {
-  'backup_file': files('../fabric/cli/backup/chain.c', '../fabric/cli/backup/file.c'),
-  'access': files(
-    '../fabric/daemon/access.c',
-    '../fabric/daemon/say.c',
-    '../fabric/program/outlet.c',
-  ),
-  'sqs': get_variable('sqs_pure_sources', []),
-  'alarm': files('../fabric/cli/pipeline/alarm.c'),
-  'begin': files('../fabric/program/begin.c'),
-  'board': files('../fabric/cli/pipeline/board.c'),
-  'carrier': files('../fabric/router/cxl.c', '../fabric/router/cxl_carrier.c'),
-  'crew': files('../fabric/cli/pipeline/crew.c'),
-  'doctor': get_variable('doctor_sources', []),
-  'end': lone_sources,
-  'epochs': lone_sources,
-  'relay_older': lone_sources + files('../fabric/daemon/tunnel.c'),
-  'resized': lone_sources + files('../fabric/daemon/locks.c'),
-  'retain': lone_sources,
-  'stock': lone_sources + files('../fabric/daemon/stock.c'),
-  'swaps': lone_sources,
-  'filter': files('../fabric/cli/pipeline/filter.c', '../fabric/cli/pipeline/remains.c'),
-  'follow': lone_sources,
-  'glance': files(
-    '../fabric/cli/faults.c',
-    '../fabric/cli/glance.c',
-    '../fabric/cli/survey.c',
-    '../fabric/program/access.c',
-    '../fabric/program/ask.c',
-    '../fabric/program/folder.c',
-  ),
-  'marks': files('../fabric/daemon/marks_file.c', '../fabric/replica/marks.c'),
-  'about': files('../fabric/replica/about.c'),
-  'bench_change': files('../fabric/cli/report/bench_change.c'),
-  'primary': files('sim/world.c') + kernel_sources,
-  'registry_generation': files(
-    '../fabric/registry/identity.c',
-    '../fabric/registry/segment.c',
-    '../fabric/registry/stored.c',
-  ),
-  'registry_join': files('sim/voters.c') + kernel_sources,
-  'registry_outage': files('../fabric/registry/raft.c'),
-  'input': files('../fabric/cli/pipeline/input.c'),
-  'notify': files('../fabric/daemon/notify.c'),
-  'outlet': files('../fabric/program/outlet.c'),
-  'patience': files('../fabric/program/patience.c'),
-  'plan': files('../fabric/cli/pipeline/plan.c', '../fabric/cli/pipeline/plan_ring.c'),
-  'predict': [get_variable('predict_sources', []), files('../fabric/cli/pipeline/plan.c')],
-  'pulse': files('../fabric/cli/pipeline/pulse.c'),
-  'say': files('../fabric/program/outlet.c', '../fabric/daemon/say.c'),
-  'stanza': files('../fabric/cli/demo/stanza.c'),
-  'views': lone_sources,
-  'restore': lone_sources,
-}
 
 unit_link_args = {
   'relay_older': ['-Wl,--wrap=daemon_say'],
   'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
   'router_rdma': ['-Wl,--undefined=petal_rdma_carrier,--wrap=epoll_wait'],
-  'bench_change': '-lm',
-  'predict': '-lm',
   # The stock lies below the node's table, so its test holds back the library.
   'stock': [
     '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_await_ends',
@@ -570,7 +479,7 @@ system_tests = {
   'whole': 240,
 }
 
-# These tests are of the suite long, which plain ./dev test leaves out: see README.md.
+# These tests are of the suite long, which plain ./dev test leaves out.
 system_long = [
   'native',
   'oldcopy',
@@ -593,14 +502,19 @@ tests = get_option('tests').disable_auto_if(meson.is_subproject())
 cmocka_dep = dependency('cmocka', required: tests)
 with_tests = cmocka_dep.found()
 
+# A test's own code compiles three times as fast without optimisation. The tests of shm and rings,
+# and these, race the inline calls of lock-free code, so they are optimised as users' programs are.
+plain = {'override_options': 'optimization=0'}
+unit_races = ['mailbox', 'queue']
+
 if with_tests
   foreach folder, units : unit_core
     foreach unit, seconds : units
       test(unit,
         executable(unit + '_test', 'unit' / folder / unit + '_test.c',
-          unit == 'kernel' ? kernel_sources : [],
           export_dynamic: unit in named,
-          dependencies: [core_static_dep, cmocka_dep]),
+          dependencies: [core_static_dep, cmocka_dep],
+          kwargs: folder in ['shm', 'rings'] or unit in unit_races ? {} : plain),
         suite: unit in unit_long ? 'long' : 'unit',
         priority: seconds,
         timeout: patience * seconds)
@@ -610,7 +524,7 @@ if with_tests
   loan_memory = executable('sched_loan_memory_test', 'unit/actors/sched_loan_test.c',
     'doubles/dax.c',
     link_args: ['-Wl,--wrap=petal_dax_look', '-Wl,--wrap=petal_dax_open'],
-    dependencies: [core_static_dep, cmocka_dep])
+    dependencies: [core_static_dep, cmocka_dep], kwargs: plain)
   foreach memory : ['dax', 'hugetlbfs', 'large', 'numa']
     test('sched_loan-' + memory, loan_memory,
       args: memory,
@@ -629,7 +543,8 @@ if with_tests
     timeout: patience * 30)
 
   test('spin',
-    executable('spin_test', 'unit/rings/spin_test.c', '../rings/socket/spin.c',
+    executable('spin_test', 'unit/rings/spin_test.c',
+      objects: libpetalith_socket.extract_objects('spin.c'),
       include_directories: root_inc,
       dependencies: [cmocka_dep, threads_dep]),
     suite: 'unit',
@@ -637,12 +552,12 @@ if with_tests
 
   test('simulator',
     executable('simulator_test', 'unit/topology/simulator_test.c',
-      dependencies: [sim_dep, cmocka_dep]),
+      dependencies: [sim_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
   test('simulator_loan',
     executable('simulator_loan_test', 'unit/topology/simulator_loan_test.c',
-      dependencies: [sim_dep, cmocka_dep]),
+      dependencies: [sim_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
   test('actors-compat', find_program('compat/actors.sh'),
@@ -656,11 +571,12 @@ if with_tests
       link_with: static_library('simulated-bank', 'examples/30-bank.c',
         c_args: ['-Dmain=bank_main', '-Wno-missing-prototypes'],
         include_directories: root_inc),
-      dependencies: [sim_dep, cmocka_dep]),
+      dependencies: [sim_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
   test('causal',
-    executable('causal_test', 'unit/actors/causal_test.c', dependencies: [sim_dep, cmocka_dep]),
+    executable('causal_test', 'unit/actors/causal_test.c',
+      dependencies: [sim_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
   simulated = [
@@ -673,8 +589,10 @@ if with_tests
     timeout: patience * 300)
 
   test('overlay_figures',
-    executable('overlay_figures_test', 'unit/topology/overlay_figures_test.c', figures_sources,
-      dependencies: [core_static_dep, cmocka_dep, cc.find_library('m')]),
+    executable('overlay_figures_test', 'unit/topology/overlay_figures_test.c',
+      with_fabric ? [] : figures_sources,
+      dependencies: [with_fabric ? cli_dep : [], core_static_dep, cmocka_dep,
+        cc.find_library('m')]),
     suite: 'long',
     timeout: patience * 120)
 
@@ -758,7 +676,7 @@ if with_tests
       timeout: patience * 60)
     test('threads', find_program('source/threads.py'),
       args: [meson.project_source_root(), meson.project_build_root()],
-      suite: 'system',
+      suite: 'long',
       timeout: patience * 60)
   endif
 
@@ -918,7 +836,7 @@ if with_tests
                     'networks', 'types', 'durable']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
-        suite: walk == 'readme' ? 'system' : 'install',
+        suite: walk == 'readme' ? 'long' : 'install',
         priority: walk == 'clusters' ? 600 : 300,
         timeout: patience * 600)
     endforeach
@@ -961,9 +879,14 @@ if with_tests
 endif
 
 if with_tests and with_petald
+  # The members of one ring, and the world of one node.
   trio = static_library('trio',
-    'sim/trio.c', 'sim/trio_actor.c', 'sim/trio_check.c',
-    dependencies: [fabric_static_dep, cmocka_dep])
+    'sim/trio.c', 'sim/trio_actor.c', 'sim/trio_check.c', 'sim/voters.c', 'sim/world.c',
+    dependencies: [fabric_static_dep, cmocka_dep],
+    kwargs: internal)
+  lone = static_library('lone', 'unit/fabric/lone.c',
+    dependencies: [fabric_static_dep, cmocka_dep],
+    kwargs: internal)
 
   # A cluster of real nodes in virtual time (sim/sim.h). Its disk.c takes the place of two
   # files of the journal, so the linker has to see it first.
@@ -972,8 +895,9 @@ if with_tests and with_petald
       'sim/census.c',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/reader.c',
-      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/wire.c', kernel_sources,
-      dependencies: [fabric_static_dep, cmocka_dep]),
+      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/wire.c',
+      dependencies: [fabric_static_dep, cmocka_dep],
+      kwargs: internal),
     link_args: [
       '-Wl,--wrap=clock_gettime,--wrap=petal_segment_open',
       '-Wl,--wrap=petal_segment_attach_first,--wrap=petal_segment_close',
@@ -1006,8 +930,9 @@ if with_tests and with_petald
     'survivor',
   ]
     test(unit,
-      executable(unit + '_test', 'unit/fabric' / unit + '_test.c', dependencies: sim_dep),
-      suite: unit in unit_long ? 'long' : 'unit',
+      executable(unit + '_test', 'unit/fabric' / unit + '_test.c',
+        dependencies: sim_dep, kwargs: plain),
+      suite: [unit in unit_long ? 'long' : 'unit', 'replica'],
       timeout: patience * (unit in unit_long ? 240 : 60))
   endforeach
 
@@ -1041,13 +966,13 @@ if with_tests and with_petald
   }
   test('network',
     executable('network_test', 'unit/fabric/network_test.c',
-      dependencies: [router_static_dep, cmocka_dep]),
+      dependencies: [router_static_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     priority: 60,
     timeout: patience * 60)
   test('router',
     executable('router_test', 'unit/fabric/router_test.c',
-      dependencies: [router_static_dep, cmocka_dep]),
+      dependencies: [router_static_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     priority: 60,
     timeout: patience * 60)
@@ -1055,14 +980,16 @@ if with_tests and with_petald
   foreach folder, units : unit_fabric
     foreach unit, seconds : units
       unit_test = executable(unit + '_test', 'unit' / folder / unit + '_test.c',
-        unit_sources.get(unit, []),
+        unit == 'registry_outage' ? '../fabric/registry/raft.c' : [],
         c_args: unit_c_args.get(unit, []),
-        link_with: unit in unit_trio ? trio : [],
         link_args: unit_link_args.get(unit, []),
-        dependencies: [replica_dep, fabric_static_dep, cmocka_dep,
-          unit == 'sqs' ? nettle_dep : [],
-          unit in ['relay_stream', 'router_rdma'] ? router_static_dep : [],
-          unit in ['far', 'client_keys', 'cut', 'native'] ? front_dep : []])
+        # The linker takes from each archive only what the test does not define itself.
+        link_with: [trio, unit in unit_replica ? [lone, replica_static] : [],
+          cli_static, daemon_static, sqs_static, front_static, router_static],
+        dependencies: [program_dep, fabric_static_dep, cmocka_dep, gnutls_dep, nettle_dep,
+          unit in ['far', 'client_keys', 'cut', 'native'] ? front_dep : [],
+          cc.find_library('m')],
+        kwargs: plain)
       other = []
       if unit in unit_liar
         other += meson.current_build_dir()
@@ -1091,7 +1018,7 @@ if with_tests and with_petald
       test(unit, unit_test,
         args: other,
         depends: unit in unit_liar ? [liar] : [],
-        suite: unit in unit_long ? 'long' : 'unit',
+        suite: [unit in unit_long ? 'long' : 'unit', unit in unit_replica ? 'replica' : []],
         priority: seconds,
         timeout: patience * seconds)
     endforeach
@@ -1099,13 +1026,13 @@ if with_tests and with_petald
 
   test('lookup',
     executable('lookup_test', 'unit/fabric/lookup_test.c',
-      dependencies: [router_static_dep, cmocka_dep]),
+      dependencies: [router_static_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
 
   test('router_actors',
     executable('router_actors_test', 'unit/fabric/router_actors_test.c',
-      dependencies: [router_static_dep, cmocka_dep]),
+      dependencies: [router_static_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     priority: 60,
     timeout: patience * 60)
@@ -1115,7 +1042,7 @@ if with_tests and with_bench
   foreach unit, seconds : unit_bench
     test(unit,
       executable(unit + '_test', 'unit/bench' / unit + '_test.c',
-        dependencies: [bench_dep, cmocka_dep]),
+        dependencies: [bench_dep, cmocka_dep], kwargs: plain),
       suite: 'unit',
       priority: seconds,
       timeout: patience * seconds)
@@ -1156,14 +1083,15 @@ if with_tests and with_petald
     'users',
   ]
     clients += {name: executable(name, 'system' / name + '.c',
-      name == 'successor' ? bench_succession : [],
-      dependencies: [node_dep, threads_dep])}
+      link_with: name == 'successor' ? bench_succession : [],
+      dependencies: [node_dep, threads_dep], kwargs: plain)}
   endforeach
   clients += {'handle': executable('handle', 'system/handle.c',
-    dependencies: [client_dep, jansson_dep])}
+    dependencies: [client_dep, jansson_dep], kwargs: plain)}
   clients += {'durable': executable('durable_cluster_test', 'unit/actors/durable_test.c',
-    dependencies: [client_dep, cmocka_dep])}
-  clients += {'native': executable('native', 'system/native.c', dependencies: front_dep)}
+    dependencies: [client_dep, cmocka_dep], kwargs: plain)}
+  clients += {'native': executable('native', 'system/native.c',
+    dependencies: front_dep, kwargs: plain)}
   examples = {}
   foreach name, title : examples_node
     if title not in examples
@@ -1193,24 +1121,10 @@ if with_tests and with_petald
     if name in ['doctor', 'engine']
       example += deny
     endif
-    # Which petal runs by its name.
+    # petal runs it for the price list.
     uses = []
-    if name == 'carriers'
-      uses += petal_router
-    endif
-    if name == 'failover' and with_bench
-      uses += bench_failover
-    endif
-    if name == 'pullers' and with_bench
-      uses += bench_pullers
-    endif
-    # It finds them beside petal: it is also run by hand, with PETAL alone.
-    if name == 'surroundings'
-      uses += [deny, examples_alone['01-ring'],
-        examples_alone['04-strangers'], examples['03-durable']]
-      if with_bench
-        uses += bench_rtt
-      endif
+    if name == 'demo' and with_bench
+      uses += bench_rpc
     endif
     if name in ['misfits', 'waits']
       example += jump
@@ -1228,7 +1142,7 @@ if with_tests and with_petald
     endif
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, example],
-      depends: [petald, petal_probe, petal_metrics, petal_router, uses],
+      depends: [product, uses],
       suite: name in system_long ? 'long' : 'system',
       # Its 65 takers would starve other tests, so it runs alone, after them.
       is_parallel: name != 'pullers',
@@ -1248,7 +1162,7 @@ endif
 # Channels through routers, and queue clients through failures and upgrades.
 if with_tests and with_petald
   channel_behaviour = executable('channel_behaviour', 'system/channel_behaviour.c',
-    dependencies: [libpetalith_dep, cmocka_dep])
+    dependencies: [libpetalith_dep, cmocka_dep], kwargs: plain)
   busy_workers = executable('busy_workers', 'system/busy_workers.c',
     dependencies: [client_dep, sodium_dep])
   foreach name, arguments : {

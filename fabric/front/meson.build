@@ -15,23 +15,29 @@ front_sources = files(
   'visit.c',
 )
 
-front_deps = [client_static_dep, gnutls_dep]
+# The archives bring no client along, because the benchmarks link its shared library.
+front_deps = [node_deps, gnutls_dep]
 
 # All but main(), for the unit tests.
-front_dep = declare_dependency(
-  link_with: static_library('petalith-front',
-    front_sources,
-    c_args: '-ffunction-sections',
-    dependencies: front_deps,
-    build_by_default: false),
-  dependencies: front_deps)
+front_static = static_library('petalith-front',
+  front_sources,
+  c_args: '-ffunction-sections',
+  dependencies: front_deps,
+  kwargs: internal)
+
+front_dep = declare_dependency(link_with: front_static,
+  dependencies: [client_static_dep, gnutls_dep])
+
+sqs_static = static_library('petalith-sqs',
+  sqs_sources,
+  dependencies: [front_deps, http_dep, nettle_dep],
+  kwargs: internal)
 
 petal_front = executable('petal-front',
   # It has a folder of its own, because it calls fabric/front/sqs/, which calls this folder.
   'main/main.c',
-  '../program/below.c',
-  sqs_sources,
-  dependencies: [front_dep, http_dep, nettle_dep],
+  link_with: sqs_static,
+  dependencies: [front_dep, program_dep, http_dep, nettle_dep],
   link_args: '-Wl,--gc-sections',
   install_rpath: libexec_rpath,
   install: true,
@@ -39,10 +45,8 @@ petal_front = executable('petal-front',
 
 petal_certificate = executable('petal-certificate',
   'authority.c',
-  'certificate.c',
-  '../program/begin.c',
-  '../program/option.c',
-  dependencies: [node_dep, gnutls_dep],
+  link_with: front_static,
+  dependencies: [program_dep, node_dep, gnutls_dep],
   install_rpath: libexec_rpath,
   install: true,
   install_dir: get_option('libexecdir') / 'petalith')

@@ -6,7 +6,7 @@ tables = files('tables.roff')
 
 foreach page : ['petal.1', 'petal-pipeline.5', 'petald.8', 'petald.conf.5']
   if scdoc.found() and fs.exists(page + '.scd')
-    custom_target(page,
+    product += custom_target(page,
       input: page + '.scd',
       output: page,
       command: ['sh', '-c', 'cat "$1" && exec "$0"', scdoc, tables],

@@ -33,7 +33,7 @@ alone = {'is_parallel': false}
 proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
-  '3': ['corrupt', 'disk', 'model', 'replay', 'sim', 'stream'],
+  '3': ['corrupt', 'disk', 'model', 'replay', 'stream'],
   '1': ['consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'predict', 'socket', 'sqs'],
 }
   foreach name : names
@@ -113,15 +113,14 @@ if with_petald
 endif
 
 if with_petald
-  prove_sim = executable('prove-sim', '../sim/prove.c', '../sim/voters.c',
-    '../sim/world.c',
+  prove_sim = executable('prove-sim', '../sim/prove.c',
     link_with: trio,
     dependencies: sim_dep)
   test('sim-proof', find_program('../prove/sim'),
     args: ['--quick', '--build', meson.project_build_root()],
     depends: [prove_sim, prove_sim_clients],
-    suite: 'prove',
-    kwargs: proof_turn['sim'],
+    suite: 'sim',
+    priority: 1000,
     timeout: patience * 600)
 endif
 
@@ -154,13 +153,12 @@ if with_petald
     'petal_log_close', 'petal_wire_unregister',
   ]
   petald_rogue = executable('petald-rogue',
-    petald_sources,
     'fence/rogue.c',
     'fence/rogue_attack.c',
     'fence/rogue_watch.c',
-    c_args: program_args,
+    link_whole: daemon_static,
     link_args: '-Wl,--wrap=' + ',--wrap='.join(rogue_wrapped),
-    dependencies: [replica_dep, fabric_static_dep, router_static_dep])
+    dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep])
 endif
 
 # Each of these runs whole fabrics, in namespaces of its own (apart).

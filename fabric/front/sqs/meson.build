@@ -1,28 +1,24 @@
-# The files without state, which the tests and the load generator link, too.
-sqs_pure_sources = files(
+sqs_sources = files(
+  'actions.c',
   'answer.c',
   'envelope.c',
   'fault.c',
   'handle.c',
-  'policy.c',
-  'queue.c',
-  'request.c',
-  'signature.c',
-  'text.c',
-)
-
-sqs_sources = sqs_pure_sources + files(
-  'actions.c',
   'http.c',
   'job.c',
   'keyfile.c',
   'look.c',
   'manage.c',
+  'policy.c',
+  'queue.c',
   'receipts.c',
   'receive.c',
+  'request.c',
   'sealing.c',
   'send.c',
+  'signature.c',
   'sqs.c',
   'tasks.c',
+  'text.c',
   'transfer.c',
 )

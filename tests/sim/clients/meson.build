@@ -18,16 +18,12 @@ foreach function : [
   sim_clients_wraps += '-Wl,--wrap=' + function
 endforeach
 
-sim_clients_sources = front_sources + files(
+sim_clients_sources = files(
   'absent.c', 'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c',
   'programs.c', 'prove.c', 'socket.c', 'states.c', 'tls.c',
 )
-foreach name : ['child', 'front', 'gateway', 'reach', 'serve', 'socket',
-                'stage', 'store', 'view', 'watch']
-  sim_clients_sources += files('../../../fabric/daemon' / name + '.c')
-endforeach
 
 prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
-  link_with: client_static,
+  link_with: [front_static, daemon_static, client_static],
   link_args: sim_clients_wraps,
   dependencies: [sim_dep, client_deps, gnutls_dep])
