@@ -12,7 +12,7 @@ import re
 import subprocess
 import sys
 
-BASE = "0aeca79"
+BASE = "e55f9bd8"
 COLUMNS = 100
 TAB = 8
 PAGES = (".md", ".scd")
