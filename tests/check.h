@@ -33,6 +33,12 @@
 /** The exit status by which meson and ninja know a test that did not run. */
 #define PETAL_TEST_SKIPPED 77
 
+/* PETAL_TEST_ONLY in the environment is a pattern for the cases that run. */
+__attribute__((constructor)) static void petal_test_choose(void)
+{
+	cmocka_set_test_filter(getenv("PETAL_TEST_ONLY"));
+}
+
 static inline void petal_test_outcome(const char *what, int outcome,
 				      int expected, const char *file, int line)
 {

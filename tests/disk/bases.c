@@ -154,7 +154,7 @@ static void place_close(struct place *place)
 
 /* Cuts. */
 
-ssize_t __real_pwrite(int fd, const void *bytes, size_t length, off_t offset);
+ssize_t __real_pwrite64(int fd, const void *bytes, size_t length, off_t offset);
 
 static void damage(int fd, uint64_t bytes)
 {
@@ -180,7 +180,7 @@ static void damage(int fd, uint64_t bytes)
 		EXPECT(pread(fd, block, BLOCK, (off_t)(at - at % BLOCK)) > 0);
 		block[at % BLOCK] ^= (uint8_t)(1u << dice(8));
 	}
-	__real_pwrite(fd, block, BLOCK, (off_t)(at - at % BLOCK));
+	__real_pwrite64(fd, block, BLOCK, (off_t)(at - at % BLOCK));
 }
 
 static void copy_files(void)
@@ -198,8 +198,8 @@ static void copy_files(void)
 		if (dice(4) < kept)
 			continue;
 		if (unflushed[i].is_base)
-			__real_pwrite(to, unflushed[i].bytes, SECTOR,
-				      (off_t)unflushed[i].offset);
+			__real_pwrite64(to, unflushed[i].bytes, SECTOR,
+					(off_t)unflushed[i].offset);
 		else
 			memcpy(other->map + unflushed[i].offset,
 			       unflushed[i].bytes, SECTOR);
@@ -256,15 +256,15 @@ static void cut(unsigned int one_of)
 
 /* The system calls of a pass. */
 
-ssize_t __wrap_pwrite(int fd, const void *bytes, size_t length, off_t offset);
+ssize_t __wrap_pwrite64(int fd, const void *bytes, size_t length, off_t offset);
 int __wrap_fsync(int fd);
 int __wrap_fdatasync(int fd);
-int __real_posix_fallocate(int fd, off_t offset, off_t length);
-int __wrap_posix_fallocate(int fd, off_t offset, off_t length);
+int __real_posix_fallocate64(int fd, off_t offset, off_t length);
+int __wrap_posix_fallocate64(int fd, off_t offset, off_t length);
 int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *how,
 			  void *(*run)(void *), void *arg);
 
-ssize_t __wrap_pwrite(int fd, const void *bytes, size_t length, off_t offset)
+ssize_t __wrap_pwrite64(int fd, const void *bytes, size_t length, off_t offset)
 {
 	uint64_t end = (uint64_t)offset + length;
 	struct stat file;
@@ -281,7 +281,7 @@ ssize_t __wrap_pwrite(int fd, const void *bytes, size_t length, off_t offset)
 		sector->offset = at;
 		EXPECT(pread(fd, sector->bytes, SECTOR, (off_t)at) == SECTOR);
 	}
-	put = __real_pwrite(fd, bytes, length, offset);
+	put = __real_pwrite64(fd, bytes, length, offset);
 	cut(is_watched && fd == live->journal->fd ? 1 : 16);
 	return put;
 }
@@ -306,10 +306,10 @@ int __wrap_fdatasync(int fd)
 	return __wrap_fsync(fd);
 }
 
-int __wrap_posix_fallocate(int fd, off_t offset, off_t length)
+int __wrap_posix_fallocate64(int fd, off_t offset, off_t length)
 {
 	return is_disk_full ? ENOSPC
-			    : __real_posix_fallocate(fd, offset, length);
+			    : __real_posix_fallocate64(fd, offset, length);
 }
 
 int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *how,

@@ -15,27 +15,19 @@ enum {
 	POOL_MAX = 64,
 };
 
-ssize_t __real_pread(int fd, void *to, size_t length, off_t offset);
-ssize_t __real_pwrite(int fd, const void *from, size_t length, off_t offset);
+ssize_t __real_pread64(int fd, void *to, size_t length, off_t offset);
+ssize_t __real_pwrite64(int fd, const void *from, size_t length, off_t offset);
 int __real_fsync(int fd);
-void *__real_mmap(void *at, size_t length, int protection, int flags, int fd,
-		  off_t offset);
+void *__real_mmap64(void *at, size_t length, int protection, int flags, int fd,
+		    off_t offset);
 int __real_munmap(void *at, size_t length);
 
-ssize_t __wrap_pread(int fd, void *to, size_t length, off_t offset);
-ssize_t __wrap_pwrite(int fd, const void *from, size_t length, off_t offset);
+ssize_t __wrap_pread64(int fd, void *to, size_t length, off_t offset);
+ssize_t __wrap_pwrite64(int fd, const void *from, size_t length, off_t offset);
 int __wrap_fsync(int fd);
-void *__wrap_mmap(void *at, size_t length, int protection, int flags, int fd,
-		  off_t offset);
-int __wrap_munmap(void *at, size_t length);
-
-/* What a build with _FILE_OFFSET_BITS calls them. */
-ssize_t __wrap_pread64(int fd, void *to, size_t length, off_t offset)
-	__attribute__((alias("__wrap_pread")));
-ssize_t __wrap_pwrite64(int fd, const void *from, size_t length, off_t offset)
-	__attribute__((alias("__wrap_pwrite")));
 void *__wrap_mmap64(void *at, size_t length, int protection, int flags, int fd,
-		    off_t offset) __attribute__((alias("__wrap_mmap")));
+		    off_t offset);
+int __wrap_munmap(void *at, size_t length);
 
 static struct platter *turning;
 
@@ -59,12 +51,12 @@ static bool is_unreadable(uint64_t offset, size_t length)
 	       turning->unreadable + PETAL_JOURNAL_BLOCK_BYTES > offset;
 }
 
-ssize_t __wrap_pread(int fd, void *to, size_t length, off_t offset)
+ssize_t __wrap_pread64(int fd, void *to, size_t length, off_t offset)
 {
 	uint64_t at = (uint64_t)offset;
 
 	if (!turning)
-		return __real_pread(fd, to, length, offset);
+		return __real_pread64(fd, to, length, offset);
 	if (is_unreadable(at, length)) {
 		errno = EIO;
 		return -1;
@@ -77,13 +69,13 @@ ssize_t __wrap_pread(int fd, void *to, size_t length, off_t offset)
 	return (ssize_t)length;
 }
 
-ssize_t __wrap_pwrite(int fd, const void *from, size_t length, off_t offset)
+ssize_t __wrap_pwrite64(int fd, const void *from, size_t length, off_t offset)
 {
 	uint64_t at = (uint64_t)offset;
 
 	if (!turning) {
 		create_saw_write(from, length, at);
-		return __real_pwrite(fd, from, length, offset);
+		return __real_pwrite64(fd, from, length, offset);
 	}
 	if (at > turning->bytes || length > turning->bytes - at) {
 		errno = EFBIG;
@@ -103,8 +95,8 @@ int __wrap_fsync(int fd)
 	return __real_fsync(fd);
 }
 
-void *__wrap_mmap(void *at, size_t length, int protection, int flags, int fd,
-		  off_t offset)
+void *__wrap_mmap64(void *at, size_t length, int protection, int flags, int fd,
+		    off_t offset)
 {
 	void *made;
 
@@ -115,7 +107,7 @@ void *__wrap_mmap(void *at, size_t length, int protection, int flags, int fd,
 		memset(pool[i].at, 0, length);
 		return pool[i].at;
 	}
-	made = __real_mmap(at, length, protection, flags, fd, offset);
+	made = __real_mmap64(at, length, protection, flags, fd, offset);
 	for (unsigned int i = 0; fd < 0 && made != MAP_FAILED && i < POOL_MAX;
 	     i++) {
 		if (pool[i].at)

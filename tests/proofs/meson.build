@@ -1,29 +1,35 @@
-# The programs of the proofs, and a test NAME-proof for the quick run of tests/prove/NAME.
-# The numbers are time limits in seconds.
+# The programs of the proofs. The target `proofs` builds them. Those that need the product's sources
+# with other flags are in variants/ and explore/.
+on_demand = {'include_directories': root_inc, 'build_by_default': false}
 
+# The programs that each tests/prove/NAME needs of this build. Its quick run is the test NAME-proof.
 proofs = {
-  'demo': 900,
-  'faults': 300,
-  'gossip': 300,
-  'order': 900,
-  'predict': 120,
-  'router': 120,
-  'socket': 600,
-  'sqs': 600,
+  'crash': [],
+  'hostile': [],
+  'interleave': [],
+  'model': [],
+  'mutants': [],
+  'order': [],
 }
 
-# These build what they prove, each in its own ways, and need no petal.
-proofs_built = {
+# Time limits in seconds, other than 300.
+proof_seconds = {
   'corrupt': 600,
   'crash': 1200,
+  'demo': 900,
   'disk': 600,
   'hostile': 900,
   'interleave': 1200,
   'kill': 600,
-  'model': 300,
   'mutants': 1200,
+  'order': 900,
   'parsers': 600,
   'power': 600,
+  'predict': 120,
+  'router': 120,
+  'sim': 600,
+  'socket': 600,
+  'sqs': 600,
 }
 
 # The quick proofs take turns. First, those that compute run together. Then kill runs alone, which
@@ -31,10 +37,13 @@ proofs_built = {
 # is not named here runs alone at the end, because it measures time or wants all CPUs.
 alone = {'is_parallel': false}
 proof_turn = {'mutants': {'priority': 5}, 'kill': alone + {'priority': 2}}
+# It also runs beside the long tests, and must not start last.
+proof_turn += {'sim': {'priority': 1000}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'stream'],
-  '1': ['consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'predict', 'socket', 'sqs'],
+  '1': ['bank', 'consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'predict', 'socket',
+    'sqs'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
@@ -42,15 +51,12 @@ foreach priority, names : {
 endforeach
 # These would share the ports of the loopback interface.
 proofs_apart = ['demo', 'faults', 'pipeline', 'predict', 'socket']
+# These take --petal in place of --build.
+proofs_by_petal = ['demo', 'faults', 'gossip', 'predict', 'router', 'socket', 'sqs']
 
-subdir('explore')
-subdir('socket')
-
-# The proofs build these anew, in ways of their own; here they are built to be
-# checked like all other sources.
-crash_sources = files(
+# Processes that die in shared memory.
+subject_sources = files(
   'crash/history.c',
-  'crash/step.c',
   'crash/subject.c',
   'crash/subject_bcast.c',
   'crash/subject_extent.c',
@@ -63,88 +69,92 @@ crash_sources = files(
   'crash/subject_spsc.c',
   'crash/verdict.c',
 )
+# Symbols are bound at once, or stepping would lead through the dynamic linker. The subject says
+# whether a keeper is dead.
+subject_link_args = ['-Wl,-z,now', '-Wl,--wrap=petal_peer_identify']
+subjects = static_library('subjects', subject_sources, 'crash/step.c', kwargs: on_demand)
+dying = {}
 foreach name : ['crash', 'interleave', 'kill']
-  executable('prove-' + name, 'crash' / name + '.c', crash_sources,
-    link_args: '-Wl,--wrap=petal_peer_identify',
-    dependencies: core_static_dep)
+  dying += {name: executable('prove-' + name, 'crash' / name + '.c',
+    link_with: subjects,
+    link_args: subject_link_args,
+    dependencies: core_static_dep,
+    kwargs: on_demand)}
 endforeach
-static_library('prove-channel', 'channel/company.c',
-  'channel/crash.c', 'channel/hostile.c',
-  'channel/kill.c', 'channel/machine.c',
-  'channel/party.c',
-  dependencies: core_static_dep)
-foreach name, seconds : proofs_built
-  test(name + '-proof', find_program('../prove' / name),
-    args: ['--quick', '--build', meson.project_build_root()],
-    suite: 'prove',
-    kwargs: proof_turn.get(name, alone),
-    timeout: patience * seconds)
-endforeach
-
-# All that reaches a journal, or takes memory for it, goes through platter.c.
-disk_link_args = [
-  '-Wl,--wrap=pread,--wrap=pwrite,--wrap=fsync',
-  '-Wl,--wrap=pread64,--wrap=pwrite64,--wrap=mmap64',
-  '-Wl,--wrap=mmap,--wrap=munmap,--wrap=renameat',
-]
-if with_petald
-  disk_sources = files(
-    '../../fabric/auth/seal.c',
-    '../../fabric/config/replace.c',
-    '../disk/create.c',
-    '../disk/life.c',
-    '../disk/platter.c',
-    '../disk/recorder.c',
-  )
-  foreach name : ['corrupt', 'disk']
-    executable('prove-' + name, '../disk' / name + '.c', disk_sources,
-      journal_sources,
-      include_directories: root_inc,
-      link_args: disk_link_args,
-      dependencies: [core_static_dep, sodium_dep])
-  endforeach
-  executable('prove-bases', '../disk/bases.c', '../disk/recorder.c', journal_sources,
-    include_directories: root_inc,
-    link_args: [
-      '-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync',
-      '-Wl,--wrap=posix_fallocate,--wrap=pthread_create',
-    ],
-    dependencies: core_static_dep)
-endif
-
-if with_petald
-  prove_sim = executable('prove-sim', '../sim/prove.c',
-    link_with: trio,
-    dependencies: sim_dep)
-  test('sim-proof', find_program('../prove/sim'),
-    args: ['--quick', '--build', meson.project_build_root()],
-    depends: [prove_sim, prove_sim_clients],
-    suite: 'sim',
-    priority: 1000,
-    timeout: patience * 600)
-endif
+proofs += {'kill': dying['kill']}
 
 # Actors of one process.
 actors = {}
 foreach name : ['bulkhead', 'overload', 'replay', 'storm', 'stream', 'tree']
   actors += {name: executable(name, 'actors' / name + '.c',
-    dependencies: [core_static_dep, threads_dep])}
+    dependencies: core_static_dep,
+    kwargs: on_demand)}
 endforeach
-foreach name, uses : {
+proofs += {
   'overload': [actors['bulkhead'], actors['overload'], actors['storm']],
   'replay': actors['replay'],
   'stream': actors['stream'],
 }
-  test(name + '-proof', find_program('../prove' / name),
-    args: ['--quick', '--build', meson.project_build_root()],
-    depends: uses,
-    suite: 'prove',
-    kwargs: proof_turn.get(name, alone),
-    timeout: patience * 300)
-endforeach
 
-# The real petald, with what lets it go on writing after it was deposed.
+# The first process of the virtual machines of rdma, carriers and memory.
+executable('guest-init', 'rdma/init.c',
+  link_args: '-static',
+  override_options: ['b_pie=false', 'b_sanitize=none'],
+  kwargs: on_demand)
+
+# The sources of the rings and of the queue, by the names of their folders.
+by_folder = {}
+foreach source : shm_sources + rings_sources + actors_sources
+  folder = fs.name(fs.parent(source))
+  by_folder += {folder: by_folder.get(folder, []) + [source]}
+endforeach
+bare_sources = by_folder['shm'] + by_folder['rings']
+
+subdir('explore')
+subdir('socket')
+subdir('variants')
+
+# The journal on a disk that fails. recorder.c is its engine.
 if with_petald
+  disk = static_library('disk',
+    '../disk/create.c', '../disk/life.c', '../disk/platter.c', '../disk/recorder.c',
+    kwargs: on_demand)
+  bases = executable('prove-bases', '../disk/bases.c',
+    objects: disk.extract_objects('../disk/recorder.c'),
+    link_args: [
+      '-Wl,--wrap=pwrite64,--wrap=fsync,--wrap=fdatasync',
+      '-Wl,--wrap=posix_fallocate64,--wrap=pthread_create',
+    ],
+    dependencies: fabric_static_dep,
+    kwargs: on_demand)
+  foreach name : ['corrupt', 'disk']
+    proofs += {name: [bases, executable('prove-' + name, '../disk' / name + '.c',
+      link_whole: disk,
+      # All that reaches a journal, or takes memory for it, goes through platter.c.
+      link_args: [
+        '-Wl,--wrap=pread64,--wrap=pwrite64,--wrap=fsync',
+        '-Wl,--wrap=mmap64,--wrap=munmap,--wrap=renameat',
+      ],
+      dependencies: fabric_static_dep,
+      kwargs: on_demand)]}
+  endforeach
+  proofs += {'parsers': []}
+endif
+
+if with_petald and with_uring
+  subdir('power')
+endif
+
+if with_petald
+  proofs += {'sim': [prove_sim_clients, executable('prove-sim', '../sim/prove.c',
+    link_with: trio,
+    dependencies: sim_dep,
+    kwargs: on_demand)]}
+endif
+
+# Real nodes.
+if with_petald
+  # The real petald, with what lets it go on writing after it was deposed.
   rogue_wrapped = [
     'petal_wire_poll', 'petal_wire_arm', 'petal_wire_close',
     'petal_wire_write', 'petal_wire_push', 'petal_wire_put',
@@ -158,11 +168,9 @@ if with_petald
     'fence/rogue_watch.c',
     link_whole: daemon_static,
     link_args: '-Wl,--wrap=' + ',--wrap='.join(rogue_wrapped),
-    dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep])
-endif
+    dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep],
+    kwargs: on_demand)
 
-# Each of these runs whole fabrics, in namespaces of its own (apart).
-if with_petald
   consistency = [
     jump,
     executable('consistency-client',
@@ -172,46 +180,54 @@ if with_petald
       'consistency/put.c',
       'consistency/send.c',
       'consistency/take.c',
-      dependencies: [client_dep, node_dep, threads_dep]),
-    executable('consistency-relay', 'consistency/relay.c'),
+      dependencies: [client_dep, node_dep, threads_dep],
+      kwargs: on_demand),
+    executable('consistency-relay', 'consistency/relay.c', kwargs: on_demand),
   ]
   test('consistency-plants', find_program('consistency/plant_test.py'), suite: 'unit')
 
-  traffic = [petal_router, executable('router-traffic', 'router/traffic.c',
-    dependencies: libpetalith_dep)]
-  proof_uses = {'faults': slow_disk, 'gossip': petal_router,
-    'router': traffic, 'socket': [socket_pair, libpetalith_socket]}
-  foreach name, seconds : proofs
-    test(name + '-proof', find_program(name in proofs_apart ? '../apart' : '../prove' / name),
-      args: [name in proofs_apart ? files('../prove' / name) : [], '--quick', '--petal', petal],
-      depends: [petald, proof_uses.get(name, [])],
-      suite: 'prove',
-      kwargs: proof_turn.get(name, alone),
-      timeout: patience * seconds)
-  endforeach
-
   foreach name, uses : {
-    'consistency': [petald, consistency],
-    'fence': petald_rogue,
-    'lease': [petald, clients['lease']],
-    'loss': petald,
-    'nodes': [petald, executable('prove-nodes', 'nodes/crowd.c',
-      dependencies: [fabric_static_dep, cmocka_dep])],
-    'pipeline': petald,
-    'scale': [petald, actors['tree']],
+    'consistency': consistency,
+    'demo': [],
+    'faults': [slow_disk, clients['successor']],
+    'fence': [petald_rogue, clients['successor']],
+    'gossip': [],
+    'lease': [dying['crash'], dying['interleave'], clients['lease']],
+    'loss': clients['successor'],
+    'nodes': executable('prove-nodes', 'nodes/crowd.c',
+      dependencies: [fabric_static_dep, cmocka_dep],
+      kwargs: on_demand),
+    'pipeline': [],
+    'predict': [],
+    'router': executable('router-traffic', 'router/traffic.c',
+      dependencies: libpetalith_dep,
+      kwargs: on_demand),
+    'scale': actors['tree'],
+    'sqs': [],
   }
-    test(name + '-proof', find_program(name in proofs_apart ? '../apart' : '../prove' / name),
-      args: [
-        name in proofs_apart ? files('../prove' / name) : [],
-        '--quick', '--build', meson.project_build_root(),
-      ],
-      depends: [uses, petal, clients['successor']],
-      suite: 'prove',
-      kwargs: proof_turn.get(name, alone),
-      timeout: patience * 300)
+    proofs += {name: [product, uses]}
   endforeach
+  proofs += {'socket': [socket_pair, libpetalith_socket]}
 endif
 
 if with_petald and with_python and sanitize == 'none'
   subdir('bank')
 endif
+
+proof_programs = [variant_sources]
+foreach name, uses : proofs
+  script = files('../prove' / name)
+  test(name + '-proof', find_program(name in proofs_apart ? '../apart' : script),
+    args: [
+      name in proofs_apart ? script : [],
+      '--quick',
+      name in proofs_by_petal ? '--petal' : '--build',
+      name in proofs_by_petal ? petal.full_path() : meson.project_build_root(),
+    ],
+    depends: uses,
+    suite: name == 'sim' ? 'sim' : 'prove',
+    kwargs: proof_turn.get(name, alone),
+    timeout: patience * proof_seconds.get(name, 300))
+  proof_programs += uses
+endforeach
+alias_target('proofs', proof_programs)

@@ -1827,7 +1827,6 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	umask(077);
-	cmocka_set_test_filter(getenv("PETAL_TEST_ONLY"));
 	writers.port = port_reserve();
 	readers.port = port_reserve();
 	setting = RESTARTS;

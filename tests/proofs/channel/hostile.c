@@ -88,28 +88,28 @@ static struct {
 	unsigned target_count;
 } peer;
 
-void *__real_mmap(void *address, size_t bytes, int access, int flags, int fd,
-		  off_t offset);
-void *__wrap_mmap(void *address, size_t bytes, int access, int flags, int fd,
-		  off_t offset);
+void *__real_mmap64(void *address, size_t bytes, int access, int flags, int fd,
+		    off_t offset);
+void *__wrap_mmap64(void *address, size_t bytes, int access, int flags, int fd,
+		    off_t offset);
 int __real_madvise(void *address, size_t bytes, int advice);
 int __wrap_madvise(void *address, size_t bytes, int advice);
-int __real_fallocate(int fd, int mode, off_t offset, off_t bytes);
-int __wrap_fallocate(int fd, int mode, off_t offset, off_t bytes);
+int __real_fallocate64(int fd, int mode, off_t offset, off_t bytes);
+int __wrap_fallocate64(int fd, int mode, off_t offset, off_t bytes);
 
 static uint32_t roll(uint32_t bound)
 {
 	return (uint32_t)machine_random(&dice, bound);
 }
 
-void *__wrap_mmap(void *address, size_t bytes, int access, int flags, int fd,
-		  off_t offset)
+void *__wrap_mmap64(void *address, size_t bytes, int access, int flags, int fd,
+		    off_t offset)
 {
 	static unsigned turn;
 	uint64_t far = FAR_BASE + turn++ % FAR_PLACES * FAR_STEP;
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
-	void *memory = __real_mmap(address ? address : (void *)far, bytes,
-				   access, flags, fd, offset);
+	void *memory = __real_mmap64(address ? address : (void *)far, bytes,
+				     access, flags, fd, offset);
 
 	if (memory != MAP_FAILED && fd >= 0)
 		mappings[mapping_count++ % MAPPINGS] =
@@ -118,11 +118,11 @@ void *__wrap_mmap(void *address, size_t bytes, int access, int flags, int fd,
 	return memory;
 }
 
-int __wrap_fallocate(int fd, int mode, off_t offset, off_t bytes)
+int __wrap_fallocate64(int fd, int mode, off_t offset, off_t bytes)
 {
 	if (mode & FALLOC_FL_PUNCH_HOLE ||
 	    (allocated += (uint64_t)bytes) <= ALLOCATION_MAX)
-		return __real_fallocate(fd, mode, offset, bytes);
+		return __real_fallocate64(fd, mode, offset, bytes);
 	errno = ENOSPC;
 	return -1;
 }

@@ -1,5 +1,4 @@
-# What the proofs of the rings share: building their programs, running them on
-# all processors, and adding up what came of it.
+# Runs the programs of a proof on all processors, and adds up their results.
 
 import argparse
 import concurrent.futures
@@ -16,20 +15,7 @@ import sys
 import threading
 import time
 
-from proofs.fuzz import build
-
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-FLAGS = ["-Wstrict-prototypes", "-Wmissing-prototypes", "-Wpointer-arith", "-Wcast-align",
-         "-Wwrite-strings", "-Wimplicit-fallthrough"]
-# The calls of step_tick() use the stack below the stack pointer.
-COUNTED = ["-DSTEP_COUNTED=1", "-mno-red-zone"]
-INSTRUCTION = re.compile(r"^\t[a-z].*", re.MULTILINE)
-# These are stepped by the trap flag. A trap before rdtsc lets each short pause end at once, so
-# that the same seed gives the same run.
-TRACED = re.compile(r"\t(rep (stos|movs)|rdtsc|(call|jmp)\t_*(mem|str)\w*@PLT)")
-# Whether a keeper is dead is for the subject to say.
-WRAPPED = ["-Wl,--wrap=petal_peer_identify"]
-INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)\.h"', re.MULTILINE)
 
 
 def options(name, arguments=()):
@@ -46,49 +32,10 @@ def options(name, arguments=()):
     return parser.parse_args()
 
 
-def needed(program):
-    """The sources of a program: those whose headers it includes, and on."""
-    sources, waiting, seen = [], [f"tests/proofs/crash/{program}"], set()
-    while waiting:
-        stem = waiting.pop()
-        if stem in seen:
-            continue
-        seen.add(stem)
-        header, source = ROOT / f"{stem}.h", ROOT / f"{stem}.c"
-        for path in (header, source):
-            if path.exists():
-                waiting += INCLUDE.findall(path.read_text())
-        if source.exists():
-            sources.append(f"{stem}.c")
-        # A noun may have a second file, or a folder: bcast_reader.c beside bcast.c, queue/.
-        parts = [*header.parent.glob(f"{header.stem}_*.c"),
-                 *header.parent.glob(f"{header.stem}/*.c")]
-        waiting += [str(part.relative_to(ROOT).with_suffix(""))
-                    for part in parts]
-    return sorted(sources)
-
-
-def translate_counted(root, command, target):
-    """Compiles a source so that it counts its instructions: see step.h."""
-    def counted(match):
-        trace = "\tcall step_trace\n" if TRACED.match(match[0]) else ""
-        return f"\tcall step_tick\n{trace}{match[0]}"
-
-    text = subprocess.run([*command, "-S", "-o", "-"], cwd=root, check=True,
-                          stdout=subprocess.PIPE, text=True).stdout
-    if not command[-1].endswith("/step.c"):
-        text = INSTRUCTION.sub(counted, text)
-    subprocess.run([command[0], "-x", "assembler", "-c", "-", "-o", target],
-                   input=text, text=True, check=True)
-
-
-def compiled(top, program, cc, optimise, counted=False):
-    """Returns the program, built by one compiler in one way."""
-    place = top.resolve() / "proofs" / f"{cc}{optimise}{'-counted' * counted}"
-    made = build.objects(ROOT, place, cc, [optimise, *FLAGS, *COUNTED * counted],
-                         needed(program), translate_counted if counted else build.translate)
-    # Bound at once, or stepping would lead through the dynamic linker.
-    return build.program(place, program, cc, made, ["-Wl,-z,now", *WRAPPED])
+def memory():
+    """Where small files live best; None is the usual place."""
+    place = "/dev/shm"
+    return place if os.access(place, os.W_OK) else None
 
 
 def kinds(only):

@@ -19,7 +19,7 @@
  * of them may die at every instruction.
  *
  * A trap takes microseconds, so there is a third way, for step_run() alone. In a
- * counted program (STEP_COUNTED, built by proof.py), a call of step_tick() stands
+ * counted program (STEP_COUNTED, variants/counted/as), a call of step_tick() stands
  * before each instruction that the compiler has written. The trap flag is then
  * only set for string instructions, and for the string functions of libc. If such
  * a child ends, all steps that it was given count as done.

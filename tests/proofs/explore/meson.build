@@ -1,107 +1,32 @@
-# A program per kind of ring or table, of its own sources, compiled anew with the
-# explorer in place of the processor's atomics. To add one, add a line: a model
-# is NAME.c, and these are the sources that it explores.
-
-explored = {
-  'bcast': files(
-    '../../../rings/bcast.c',
-    '../../../rings/bcast_far.c',
-    '../../../rings/bcast_reader.c',
-    '../../../shm/crc32c.c',
-  ),
-  'litmus': [],
-  'doorbell': files(
-    '../../../rings/doorbell.c',
-    '../../../shm/barrier.c',
-    '../../../shm/clock.c',
-  ),
-  'extent': files(
-    '../../../shm/cgroup.c',
-    '../../../shm/crc32c.c',
-    '../../../shm/dax.c',
-    '../../../shm/extent.c',
-    '../../../shm/numa.c',
-    '../../../shm/peer.c',
-    '../../../shm/segment.c',
-    '../../../shm/segment_check.c',
-  ),
-  'ledger': files('../../../shm/ledger.c'),
-  'mpmc': files('../../../rings/mpmc.c'),
-  'mpsc': files('../../../rings/mpsc.c', '../../../rings/mpsc_repair.c'),
-  'old_channel': files(
-    '../../../rings/bcast.c',
-    '../../../rings/bcast_far.c',
-    '../../../rings/bcast_reader.c',
-    '../../../rings/channel/old/channel.c',
-    '../../../rings/channel/old/fd.c',
-    '../../../rings/channel/old/file.c',
-    '../../../rings/channel/old/seat.c',
-    '../../../rings/doorbell.c',
-    '../../../rings/pipe.c',
-    '../../../rings/waiter.c',
-    '../../../shm/barrier.c',
-    '../../../shm/cgroup.c',
-    '../../../shm/clock.c',
-    '../../../shm/crc32c.c',
-    '../../../shm/dax.c',
-    '../../../shm/extent.c',
-    '../../../shm/numa.c',
-    '../../../shm/peer.c',
-    '../../../shm/segment.c',
-    '../../../shm/segment_check.c',
-  ),
-  'owner': files(
-    '../../../rings/doorbell.c',
-    '../../../shm/barrier.c',
-    '../../../shm/clock.c',
-  ),
-  'pipe': files('../../../rings/pipe.c'),
-  'queue': files(
-    '../../../actors/queue/keys.c',
-    '../../../actors/queue/queue.c',
-    '../../../actors/queue/marks.c',
-    '../../../actors/queue/room.c',
-    '../../../actors/queue/takeover.c',
-    '../../../rings/doorbell.c',
-    '../../../shm/barrier.c',
-    '../../../shm/clock.c',
-  ),
-  'socket': files(
-    '../../../rings/socket/gate.c',
-    '../../../rings/socket/link.c',
-    '../../../rings/socket/receive.c',
-    '../../../rings/socket/send.c',
-  ),
-  'spsc': files(
-    '../../../rings/spsc.c',
-    '../../../rings/spsc_far.c',
-    '../../../shm/crc32c.c',
-  ),
-}
+# A program for each kind of ring or table. It links the kind's sources, compiled with the explorer
+# in place of the processor's atomics. To add one, add its name: its models are in NAME.c.
+explored = ['bcast', 'doorbell', 'extent', 'ledger', 'litmus', 'mpmc', 'mpsc', 'old_channel',
+  'owner', 'pipe', 'queue', 'socket', 'spsc']
+explored_socket = files(
+  '../../../rings/socket/gate.c',
+  '../../../rings/socket/link.c',
+  '../../../rings/socket/receive.c',
+  '../../../rings/socket/send.c',
+)
 
 # Stacks are switched here, which no sanitizer follows, and hardly a debug build is
 # fast enough.
-explore_options = ['b_sanitize=none', 'optimization=2']
-explore_args = [
-  '-DPETAL_ATOMIC_HOOKS="tests/proofs/explore/hook.h"',
-  '-DPETAL_CACHE_HOOKS="tests/proofs/explore/coherent.h"',
-]
+with_hooks = on_demand + {
+  'c_args': [
+    '-DPETAL_ATOMIC_HOOKS="tests/proofs/explore/hook.h"',
+    '-DPETAL_CACHE_HOOKS="tests/proofs/explore/coherent.h"',
+  ],
+  'override_options': ['b_sanitize=none', 'optimization=2'],
+}
 explore = static_library('explore',
   'coroutine.c', 'edges.c', 'explore.c', 'history.c', 'order.c',
-  c_args: explore_args,
-  include_directories: root_inc,
-  override_options: explore_options)
-
-explorers = []
-foreach kind, sources : explored
-  explorers += executable('explore-' + kind, kind + '.c', sources,
-    c_args: explore_args,
-    link_with: explore,
-    include_directories: root_inc,
-    override_options: explore_options)
-endforeach
+  kwargs: with_hooks)
 
 # The channel runs on the kernel of channel_kernel.c.
+on_kernel = with_hooks + {
+  'c_args': with_hooks['c_args'] +
+    ['-include', 'tests/proofs/explore/channel_kernel.h', '-Wno-unused-parameter'],
+}
 explored_channel = files('../../../rings/doorbell.c', '../../../shm/barrier.c',
   '../../../shm/clock.c', '../../../shm/error.c')
 foreach name : ['active', 'align', 'arena', 'bell', 'call', 'calls', 'door', 'events', 'far',
@@ -109,6 +34,36 @@ foreach name : ['active', 'align', 'arena', 'bell', 'call', 'calls', 'door', 'ev
   'wait', 'way', 'write']
   explored_channel += files('../../../rings/channel' / name + '.c')
 endforeach
+
+models = {'channel': static_library('channel-models', 'channel.c', 'channel_kernel.c',
+  kwargs: on_kernel)}
+variant_sources = [explore, models['channel']]
+foreach kind : explored
+  models += {kind: static_library(kind + '-models', kind + '.c', kwargs: with_hooks)}
+  variant_sources += models[kind]
+endforeach
+
+# See ../variants/meson.build.
+if not get_option('proof_variants')
+  subdir_done()
+endif
+
+explored_sources = explored_socket + by_folder['queue'] + by_folder.get('old', [])
+foreach source : bare_sources
+  # coherent.h takes its place.
+  if fs.name(source) != 'cache.c'
+    explored_sources += source
+  endif
+endforeach
+explored_rings = static_library('explored-rings', explored_sources, kwargs: with_hooks)
+explorers = []
+foreach kind : explored
+  explorers += executable('explore-' + kind,
+    link_whole: models[kind],
+    link_with: [explore, explored_rings],
+    kwargs: with_hooks)
+endforeach
+
 # The explored sources call these functions only on paths that no model takes.
 unreached = []
 foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
@@ -120,10 +75,9 @@ foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch
   'old_channel_send', 'old_channel_sweep', 'petal_channel_set_remove', 'petal_waiter_doze']
   unreached += '-Wl,--defsym=@0@=kernel_unreached'.format(name)
 endforeach
-explorers += executable('explore-channel', 'channel.c', 'channel_kernel.c', explored_channel,
-  c_args: [explore_args, '-include', 'tests/proofs/explore/channel_kernel.h',
-    '-Wno-unused-parameter'],
-  link_args: unreached,
+explorers += executable('explore-channel', explored_channel,
+  link_whole: models['channel'],
   link_with: explore,
-  include_directories: root_inc,
-  override_options: explore_options)
+  link_args: unreached,
+  kwargs: on_kernel)
+alias_target('explorers', explorers)

@@ -41,7 +41,8 @@ void fuzz_seed(uint64_t seed, uint64_t number)
 
 uint64_t fuzz_random(uint64_t below)
 {
-	return (uint64_t)((unsigned __int128)next() * below >> 64);
+	return (uint64_t)(__extension__(unsigned __int128) next() * below >>
+			  64);
 }
 
 uint64_t fuzz_lie_at(uint64_t honest, unsigned index)

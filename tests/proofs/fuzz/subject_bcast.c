@@ -130,7 +130,7 @@ static void claim(void)
 {
 	uint32_t max = fuzz_random(3) ? 64 : publisher.length_max + 2;
 	uint32_t length = (uint32_t)fuzz_random(max);
-	void *payload;
+	void *payload = NULL;
 
 	if (!fuzz_refused(petal_bcast_claim(&publisher, length, 7, &payload)))
 		fuzz_write(payload, length);

@@ -103,7 +103,7 @@ static void finish(void)
 
 static void peek(void)
 {
-	struct petal_pipe_view view;
+	struct petal_pipe_view view = { 0 };
 
 	if (fuzz_refused(petal_pipe_peek(&s.consumer, s.pos, &view)))
 		return;

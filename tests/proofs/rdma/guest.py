@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
+INIT = "tests/proofs/guest-init"
 ROOT_MODULES = ("virtio_pci", "9pnet_virtio", "9p", "overlay")
 RDMA_MODULES = ("virtio_net", "virtio_blk", "crc32c_generic", "ext4", "crc32_generic", "rdma_rxe",
                 "ib_uverbs", "rdma_ucm")
@@ -123,11 +123,10 @@ class Lab:
         self.place.chmod(0o755)
         self.guests: list["Guest"] = []
 
-    def prepare(self) -> None:
+    def prepare(self, build: pathlib.Path) -> None:
         """Makes the kernel and the first file system of the guests."""
-        init = self.place / "init"
-        subprocess.run(["cc", "-std=gnu17", "-D_GNU_SOURCE", "-O2", "-static", "-o", init,
-                        HERE / "init.c"], check=True)
+        init = build / INIT
+        subprocess.run(["ninja", "-C", build, INIT], stdout=subprocess.DEVNULL, check=True)
         files = {"dev": (0o40755, b""), "modules": (0o40755, b""),
                  "init": (0o100755, init.read_bytes())}
         for number, data in enumerate(load_order(self.modules, self.names)):

@@ -4,7 +4,6 @@ import struct
 
 LIBRARY = "rings/socket/libpetalith-socket.so"
 PAIR = "tests/proofs/socket/socket-pair"
-PROGRAMS = [LIBRARY, PAIR]
 MAGIC = b"ptsboad1"
 ROWS = 1 << 16
 ROW = struct.Struct("80xQ40x")  # ring_writes

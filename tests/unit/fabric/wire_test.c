@@ -501,6 +501,5 @@ int main(void)
 	};
 
 	signals_reset();
-	cmocka_set_test_filter(getenv("PETAL_TEST_ONLY"));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
