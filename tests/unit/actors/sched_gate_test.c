@@ -21,6 +21,7 @@
 #include "actors/sched/gate.h"
 #include "actors/troupe.h"
 #include "tests/doubles/one_sched.h"
+#include "tests/parallel.h"
 
 #define INBOX_MAX 64u
 
@@ -1054,7 +1055,7 @@ static void close__leaves_the_home_of_another(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(find__one_of_another_process),
 		cmocka_unit_test(
 			find__others_are_at_hand_while_two_are_stopped),
@@ -1080,6 +1081,7 @@ int main(void)
 	};
 	int failures;
 
+	petal_test_split(tests, 4);
 	sem_init(&heard, 0, 0);
 	directory = petal_test_tmpdir();
 	failures = cmocka_run_group_tests(tests, NULL, NULL);

@@ -27,6 +27,7 @@
 #include "shm/numa.h"
 #include "shm/segment.h"
 #include "tests/doubles/one_sched.h"
+#include "tests/parallel.h"
 
 #define LONG_NS PETAL_S(100)
 #define MIB (1u << 20)
@@ -1828,7 +1829,7 @@ static void strange_records__are_dropped_and_counted(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			loan__waiting_lenders_do_not_crowd_out_a_slow_reader),
 		cmocka_unit_test(loan__lenders_sleep_until_a_buffer_comes_back),
@@ -1879,6 +1880,8 @@ int main(int argc, char **argv)
 	};
 	int failures;
 
+	if (argc == 1)
+		petal_test_split(tests, 4);
 	directory = petal_test_tmpdir();
 	folder = petal_test_tmpdir();
 	setenv("PETAL_CHANNEL_DIR", folder, 1);

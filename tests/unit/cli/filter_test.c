@@ -15,6 +15,7 @@
 #include "fabric/cli/pipeline/filter.h"
 #include "fabric/cli/pipeline/remains.h"
 #include "shm/clock.h"
+#include "tests/parallel.h"
 
 enum { BYTES_MAX = 200000 };
 
@@ -466,7 +467,7 @@ static void remains__finds_a_process_during_exec(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(run__gives_each_descriptor_its_output),
 		cmocka_unit_test(run__moves_more_than_a_pipe_holds),
 		cmocka_unit_test(run__says_how_it_failed),
@@ -493,6 +494,7 @@ int main(int argc, char **argv)
 	if (argc > 1 && strcmp(argv[1], "x") == 0)
 		execute_again();
 	signal(SIGPIPE, SIG_IGN);
+	petal_test_split(tests, 3);
 	cli_remains_name();
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1278,5 +1278,8 @@ int main(void)
 			examine__each_planted_fault_is_found_and_no_other),
 	};
 
+	/* The hosts have thousands of files, which a disk's file system makes slowly. */
+	if (access("/dev/shm", W_OK) == 0)
+		setenv("TMPDIR", "/dev/shm", 1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

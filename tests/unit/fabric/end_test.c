@@ -12,6 +12,7 @@
 
 #include "fabric/replica/end.h"
 #include "fabric/replica/stop.h"
+#include "tests/parallel.h"
 
 #define OTHER 2u /* a node that leads the ring */
 #define EXTENT 1024u
@@ -510,7 +511,7 @@ static void note__with_a_flipped_bit_is_ignored(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 #define TEST(name) \
 	cmocka_unit_test_setup_teardown(name, setup_alone, teardown_alone)
 		TEST(start__again_leaves_a_whole_log_its_vote),
@@ -538,5 +539,6 @@ int main(void)
 		TEST(offered__backup_is_told_of_the_epoch_before_it_starts),
 	};
 
+	petal_test_split(tests, 4);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,8 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
+#include "tests/parallel.h"
+
 /* A ring of ours that is at rest, and the next petald has its memory. */
 static void outlive(struct fixture *f)
 {
@@ -637,7 +639,7 @@ static void member__gets_no_vote_before_its_first_answer(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			member__gets_no_vote_before_its_first_answer, setup,
 			teardown),
@@ -704,5 +706,6 @@ int main(void)
 			setup, teardown),
 	};
 
+	petal_test_split(tests, 4);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

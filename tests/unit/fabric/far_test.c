@@ -25,6 +25,7 @@
 #include "fabric/ring/remote.h"
 #include "fabric/ring/remote_line.h"
 #include "shm/clock.h"
+#include "tests/parallel.h"
 
 #define LENGTH_MAX (1u << 20)
 #define CALLER 2u
@@ -750,7 +751,7 @@ static void side__that_is_silent_is_lost_and_a_slow_one_is_not(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(frames__come_whole_aligned_and_in_order),
 		cmocka_unit_test(
 			frame__longer_than_allowed_is_refused_before_it_comes),
@@ -770,5 +771,6 @@ int main(void)
 			side__that_is_silent_is_lost_and_a_slow_one_is_not),
 	};
 
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,6 +12,8 @@
 #include <sys/file.h>
 #include <sys/wait.h>
 
+#include "tests/parallel.h"
+
 /*
  * Torn tails.
  */
@@ -469,7 +471,7 @@ static void replay__after_kill_9_has_all_that_was_done(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		journal_unit_test(replay__torn_tail_is_dropped_at_every_sector),
 		journal_unit_test(
 			replay__torn_tail_over_an_older_lap_is_dropped),
@@ -485,5 +487,6 @@ int main(int argc, char **argv)
 	};
 
 	journal_options(argc, argv);
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,6 +6,8 @@
  */
 #include "tests/unit/fabric/journal.h"
 
+#include "tests/parallel.h"
+
 /*
  * Append and replay.
  */
@@ -621,7 +623,7 @@ static void replay__reads_what_either_engine_wrote(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		journal_unit_test(replay__new_journal_is_empty),
 		journal_unit_test(replay__gives_back_random_ranges_in_order),
 		journal_unit_test(append__takes_every_remainder_of_a_page),
@@ -654,5 +656,6 @@ int main(int argc, char **argv)
 	};
 
 	journal_options(argc, argv);
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,6 +11,7 @@
 
 #include "fabric/router/topics.h"
 #include "rings/channel/private.h"
+#include "tests/parallel.h"
 
 #define ROUTERS 4
 #define LARGE (1u << 20)
@@ -713,7 +714,7 @@ static void name__stays_with_one_of_two_routers_of_one_age(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		TEST(forward__routers_that_only_dial_reach_each_other),
 		TEST(forward__works_in_clear),
 		TEST(forward__a_stall_after_the_greeting_loses_no_broadcast),
@@ -734,5 +735,6 @@ int main(void)
 		TEST(peer__damaged_bytes_harm_nothing),
 	};
 
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,6 +18,7 @@
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
+#include "tests/parallel.h"
 
 #define CHILD_NS PETAL_S(100)
 
@@ -646,7 +647,7 @@ static void judge__what_was_not_tried_is_not_passed(void **state)
 
 int main(int argc, char **argv)
 {
-	static const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(ask__tcp_keeps_all_of_it),
 		cmocka_unit_test(ask__reliable_datagrams_keep_all_of_it),
 		cmocka_unit_test(ask__busy_machine_is_no_reason_to_refuse),
@@ -679,5 +680,6 @@ int main(int argc, char **argv)
 	}
 	setenv("FI_PROVIDER_PATH", argv[1], 1);
 	petal_provider_prepare("");
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,7 @@
 #include <sys/wait.h>
 
 #include "shm/clock.h"
+#include "tests/parallel.h"
 
 struct alone {
 	struct cluster *cluster;
@@ -1061,7 +1062,7 @@ static void last_word__is_that_of_a_killed_process(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		ALONE(open__refuses_options_that_contradict_themselves),
 		ALONE(open__names_what_is_wrong_with_the_directory),
 		ALONE(open__names_a_port_that_is_taken),
@@ -1093,5 +1094,6 @@ int main(void)
 	signal(SIGPIPE, SIG_IGN);
 	/* As petald does: disk_fail() may meet a thread that takes signals. */
 	signal(SIGXFSZ, SIG_IGN);
+	petal_test_split(tests, 6);
 	return cmocka_run_group_tests_name("registry_alone", tests, NULL, NULL);
 }

@@ -6,6 +6,8 @@
  */
 #include "tests/unit/fabric/voters.h"
 
+#include "tests/parallel.h"
+
 /* A leader would be there after two of these at the latest. */
 #define ELECTIONS 6
 
@@ -423,7 +425,7 @@ static void new_cluster__begins_when_all_three_are_there(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		THREE(lost_log__elects_nobody_who_lacks_a_change),
 		THREE(lost_log__comes_back_with_a_vote),
 		cmocka_unit_test_setup_teardown(
@@ -444,5 +446,6 @@ int main(void)
 	};
 
 	signal(SIGPIPE, SIG_IGN);
+	petal_test_split(tests, 12);
 	return cmocka_run_group_tests_name("registry_lost", tests, NULL, NULL);
 }

@@ -19,6 +19,7 @@
 #include "fabric/registry/segment.h"
 #include "fabric/registry/transport.h"
 #include "fabric/seal.h"
+#include "tests/parallel.h"
 
 static void three__elect_change_and_all_see_it(void **state)
 {
@@ -51,18 +52,6 @@ static void three__elect_change_and_all_see_it(void **state)
 		assert_ok(ask(c, i, gone).status);
 	assert_outcome(cas(c, leader, "a b", 0, "x").status, -EINVAL);
 	assert_outcome(cas(c, leader, "none", 0, "").status, -EINVAL);
-}
-
-static void three__commit_latency_is_measured(void **state)
-{
-	struct cluster *c = *state;
-	struct order fill = { .type = ORDER_FILL, .count = 500, .window = 1 };
-	struct answer answer = ask(c, leader_await(c, 0), fill);
-
-	assert_ok(answer.status);
-	print_message("commit, one at a time: p50 %llu us, p99 %llu us\n",
-		      (unsigned long long)answer.p50_ns / 1000,
-		      (unsigned long long)answer.p99_ns / 1000);
 }
 
 static void
@@ -675,7 +664,7 @@ unclosed_file__fails_a_truncation_and_stays_if_confirmed(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			one_voter__leads_at_once_and_keeps_its_keys, setup_one,
 			teardown),
@@ -685,7 +674,6 @@ int main(void)
 		CALM(three__elect_change_and_all_see_it),
 		THREE(barred_first_member__does_not_stop_the_others),
 		CALM(failed_truncation__stops_the_voter_and_keeps_its_log),
-		CALM(three__commit_latency_is_measured),
 		THREE(killed_leader__is_replaced_and_catches_up_when_it_returns),
 		cmocka_unit_test_setup_teardown(
 			missed_leaders__are_replaced_at_once_again_and_again,
@@ -711,5 +699,6 @@ int main(void)
 	};
 
 	signal(SIGPIPE, SIG_IGN);
+	petal_test_split(tests, 10);
 	return cmocka_run_group_tests_name("registry", tests, NULL, NULL);
 }

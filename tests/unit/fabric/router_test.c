@@ -16,6 +16,7 @@
 
 #include "fabric/router/private.h"
 #include "rings/channel/layout.h"
+#include "tests/parallel.h"
 
 #define WAIT_NS PETAL_S(100)
 
@@ -1023,7 +1024,7 @@ static void ask__without_space_does_not_wake_its_own_router(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
 			answer__of_an_embedded_server_leaves_without_a_wait,
 			with_tls, tear_down),
@@ -1092,5 +1093,6 @@ int main(void)
 			with_tls, tear_down),
 	};
 
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@
 #include "fabric/daemon/stock.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/room.h"
+#include "tests/parallel.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define LARGE (64 * MIB) /* the loop does not make so much by itself */
@@ -390,7 +391,7 @@ static int close_wire(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		TEST(epochs__take_their_memory_from_the_stock),
 		TEST(ring_with_states__gets_half_its_pages_ahead),
 		TEST(backup__stays_fenced_while_a_thread_makes_its_memory),
@@ -402,5 +403,6 @@ int main(void)
 		TEST(stock__follows_the_size_and_the_end_of_a_ring),
 	};
 
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, open_wire, close_wire);
 }

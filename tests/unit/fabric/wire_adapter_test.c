@@ -13,6 +13,8 @@
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 
+#include "tests/parallel.h"
+
 /* The provider waits two seconds for it. */
 #define SILENT "127.0.0.1:9"
 
@@ -402,7 +404,7 @@ static void region__that_cannot_be_opened_can_be_later(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(open__port_in_use_is_eaddrinuse),
 		cmocka_unit_test(
 			open__provider_that_listens_elsewhere_is_refused),
@@ -442,5 +444,6 @@ int main(int argc, char **argv)
 	atomic_flag_test_and_set(&wire_is_on_time);
 	sem_init(&is_over, 0, 0);
 	sem_init(&may_tell, 0, 0);
+	petal_test_split(tests, 4);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

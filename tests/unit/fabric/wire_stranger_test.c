@@ -17,6 +17,7 @@
 #include "fabric/seal.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/ofi_rdm.h"
+#include "tests/parallel.h"
 
 /* What libfabric's tcp provider puts before the private data. */
 #define REQUEST_HEADER_BYTES 32
@@ -459,7 +460,7 @@ static void stranger__flood_does_not_disturb_honest_peers(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		wire_unit_test(close__gives_every_descriptor_back),
 		wire_unit_test(connect__to_one_who_never_answers_times_out),
 		wire_unit_test(connect__to_an_impostor_is_down_eauth),
@@ -478,5 +479,6 @@ int main(void)
 	};
 
 	signals_reset();
+	petal_test_split(tests, 3);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 
 #include "rings/channel/private.h"
+#include "tests/parallel.h"
 
 #define CLOSE(one, other) close_all((struct petal_channel *[]){ one, other }, 2)
 
@@ -899,7 +900,7 @@ static void open__replaces_a_file_that_only_a_router_has_opened(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		TEST(send__a_restarted_writer_stays_behind_its_messages),
 		TEST(next__finds_a_writer_that_any_reader_has_parked),
 		TEST(batch__keeps_order_and_bytes_at_each_length),
@@ -929,6 +930,7 @@ int main(void)
 		TEST(open__replaces_a_file_that_only_a_router_has_opened),
 	};
 
+	petal_test_split(tests, 4);
 	if (!shm_is_ours()) {
 		printf("skipped: the kernel gives this test no /dev/shm of its own\n");
 		return 77;

@@ -13,6 +13,7 @@
 
 #include "rings/channel_look.h"
 #include "shm/atomic.h"
+#include "tests/parallel.h"
 
 #define SENDERS 3u
 #define LIVES 4096u
@@ -1198,7 +1199,7 @@ static void close__the_last_one_removes_file_and_folder(void **state)
 
 int main(int argc, char **argv)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			next__gives_what_was_sent_before_the_receiver_came),
 		cmocka_unit_test(next__sleeps_until_somebody_sends),
@@ -1254,5 +1255,10 @@ int main(int argc, char **argv)
 			       : 1;
 	}
 	is_apart = shm_is_ours();
+	if (is_apart) {
+		petal_test_split(tests, 4);
+		assert_true(unshare(CLONE_NEWNS) == 0 &&
+			    shm_mount("size=256m,mode=1777"));
+	}
 	return cmocka_run_group_tests_name("channel", tests, NULL, NULL);
 }
