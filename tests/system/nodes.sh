@@ -70,22 +70,32 @@ write_config() {
 	} >"$sandbox/$1.conf"
 }
 
-# launch NODE: starts it; whether it says that it is ready.
+# launch NODE...: starts them at the same time; whether each says that it is ready.
 launch() {
-	local word='' fifo=$sandbox/$1.ready
-	[[ -p $fifo ]] || mkfifo "$fifo"
-	(within "$1" "$petald" --config "$sandbox/$1.conf" "${NODES_OPTIONS[@]}" \
-		--ready-fd 3) \
-		3>"$fifo" 4>&- 5>&- 2>>"$sandbox/$1.log" </dev/null &
-	pid_of[$1]=$!
-	read -r -t "$READY_S" word <"$fifo" || :
-	[[ $word == ready ]]
+	local node word fd fds=() status=0
+	for node; do
+		[[ -p $sandbox/$node.ready ]] || mkfifo "$sandbox/$node.ready"
+		(within "$node" "$petald" --config "$sandbox/$node.conf" "${NODES_OPTIONS[@]}" \
+			--ready-fd 3) \
+			3>"$sandbox/$node.ready" 4>&- 5>&- 2>>"$sandbox/$node.log" </dev/null &
+		pid_of[$node]=$!
+	done
+	# A node begins when its FIFO has a reader.
+	for node; do
+		exec {fd}<"$sandbox/$node.ready"
+		fds+=("$fd")
+	done
+	for fd in "${fds[@]}"; do
+		read -r -t "$READY_S" -u "$fd" word && [[ $word == ready ]] || status=1
+		exec {fd}<&-
+	done
+	return "$status"
 }
 
-# Starts a node and returns when it says that it is ready.
+# start NODE...: returns when each says that it is ready.
 start() {
-	launch "$1" ||
-		fail "node $1 did not get ready: $(cat "$sandbox/$1.log")"
+	launch "$@" ||
+		fail "node $* did not get ready: $(for node; do cat "$sandbox/$node.log"; done)"
 }
 
 # killed NODE...: as when the power goes, and all of them at once.
@@ -168,8 +178,9 @@ all_are_up() {
 # is_ready NODE: whether it sees all nodes, has read the registry and has its vote there. Until then
 # it may refuse a change, and a slow disk makes that last many seconds. Earlier releases lack keys.
 is_ready() {
-	status_is "$1" '(all(node["up"] for node in s["nodes"]) and s.get("complete", True)
-		and not s["registry"].get("joins"))'
+	local status lacks='"(up|complete)": *false|"joins": *true'
+	status=$(inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1" 2>&1) || :
+	[[ $status == *'"nodes":'* && ! $status =~ $lacks ]]
 }
 
 # configure_all [FUNCTION]: a new key, and the file of each node. FUNCTION NODE writes one, in place
@@ -186,9 +197,8 @@ configure_all() {
 start_all() {
 	local node
 	configure_all "${1:-}"
-	for ((node = 1; node <= NODES_COUNT; node++)); do
-		start "$node"
-	done
+	# shellcheck disable=SC2046 # a word for each node
+	start $(seq "$NODES_COUNT")
 	for ((node = 1; node <= NODES_COUNT; node++)); do
 		until_true "$READY_S" is_ready "$node" || complain "node $node does not get ready"
 	done

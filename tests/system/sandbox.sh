@@ -5,6 +5,7 @@
 # that they are found, and by their pids they are ended if a test fails.
 # shellcheck shell=bash
 
+sandbox_command=("$0" "$@") sandbox_start=$PWD
 sandbox_id=petal-test-$$-$RANDOM
 sandbox=$(mktemp -d "${TMPDIR:-/tmp}/$sandbox_id.XXXXXX")
 sandbox_tmp=$sandbox/tmp
@@ -217,6 +218,28 @@ nothing_left() {
 	until_true 30 nobody_runs || :
 	left=$(leftovers)
 	[[ -z $left ]] || fail "left behind after $1: $left"
+}
+
+# run_cases FUNCTION...: runs the functions at the same time, so that their waits overlap. Each gets
+# a new run of the script, in namespaces of its own. PETAL_TEST_ONLY=FUNCTION runs only that one.
+run_cases() {
+	local name apart=${BASH_SOURCE[0]%/*}/../apart failed='' together=yes
+	local -A runs
+	if [[ -n ${PETAL_TEST_ONLY:-} ]]; then
+		"$PETAL_TEST_ONLY"
+		return
+	fi
+	cd "$sandbox_start" || exit
+	[[ -z $("$apart" --why) ]] || together=''
+	for name; do
+		PETAL_TEST_ONLY=$name ${together:+"$apart"} "${sandbox_command[@]}" &
+		runs[$name]=$!
+		[[ -n $together ]] || wait $! || fail "$name has failed"
+	done
+	for name in ${together:+"$@"}; do
+		wait "${runs[$name]}" || failed+=" $name"
+	done
+	[[ -z $failed ]] || fail "failed:$failed"
 }
 
 sandbox_end() {
