@@ -69,8 +69,10 @@ sys.exit(0 if found == [sorted(sys.argv[3:])] else 1)
 END
 }
 
+# It has as many queues as a ring may have.
 make_ring='{"op": "ring-create", "name": "kept", "data_bytes": 1048576,
-	"queues": [{"name": "q", "lease_ns": 1000000000}]}'
+	"queues": ['$(printf '{"name": "q%d", "slots": 2, "lease_ns": 1000000000}, ' {1..23})'
+		{"name": "q", "lease_ns": 1000000000}]}'
 
 # The registry may still be electing, and the nodes meeting.
 ring_is_made() {
@@ -450,30 +452,48 @@ directory_belongs_to_one_node_of_one_cluster() {
 		's/^\[node 3\]/[node 4]/'
 }
 
-start_all
-example_runs
-status_shows_three_nodes_and_no_rings
-socket_refuses_what_makes_no_sense
-ring_deleted_elsewhere_ends_where_it_is_open
-rings_come_and_go_beside_others
-close_of_a_deleted_ring_leaves_its_name_alone
-record_larger_than_a_ring_is_refused
-taker_cannot_change_its_message
-cluster_has_so_many_rings
-shortest_lease_does_not_spin
-batches_of_a_deleted_ring_are_let_go
-stopped_producer_holds_back_for_a_while_only
-slow_producer_keeps_its_claim
-mad_process_costs_a_failover
-rings_show_their_members
-killed_backup_comes_back_in
-primary_without_its_memory_is_followed_by_another
-stop 1
-contents >"$sandbox/before"
-configuration_is_checked
-key_is_for_its_owner_alone
-directory_belongs_to_one_node_of_one_cluster
-stop 2
-stop 3
-nothing_left "the end"
+wrong_starts_are_refused() {
+	stop 1
+	contents >"$sandbox/before"
+	configuration_is_checked
+	key_is_for_its_owner_alone
+	directory_belongs_to_one_node_of_one_cluster
+	start 1
+}
+
+# cluster FUNCTION...: runs them on three new nodes, and ends those.
+cluster() {
+	local step
+	start_all
+	for step; do
+		"$step"
+	done
+	for step in 1 2 3; do
+		stop "$step"
+	done
+	nothing_left "the end"
+}
+
+requests() {
+	cluster example_runs status_shows_three_nodes_and_no_rings \
+		socket_refuses_what_makes_no_sense ring_deleted_elsewhere_ends_where_it_is_open \
+		close_of_a_deleted_ring_leaves_its_name_alone record_larger_than_a_ring_is_refused \
+		taker_cannot_change_its_message shortest_lease_does_not_spin
+}
+
+churn() {
+	cluster rings_come_and_go_beside_others
+}
+
+many_rings() {
+	cluster cluster_has_so_many_rings batches_of_a_deleted_ring_are_let_go
+}
+
+failures_and_refusals() {
+	cluster stopped_producer_holds_back_for_a_while_only slow_producer_keeps_its_claim \
+		mad_process_costs_a_failover rings_show_their_members killed_backup_comes_back_in \
+		primary_without_its_memory_is_followed_by_another wrong_starts_are_refused
+}
+
+run_cases requests churn many_rings failures_and_refusals
 ((failures == 0)) || fail "$failures complaint(s)"
