@@ -138,7 +138,9 @@ kills_need_no_particular_worker() {
 	demo --no-prices --workers 16
 }
 
-end_leaves_nothing
-kills_need_no_particular_worker
-interrupt_leaves_nothing
-kill_leaves_no_process_and_the_next_one_clears_up
+signals_leave_nothing() {
+	interrupt_leaves_nothing
+	kill_leaves_no_process_and_the_next_one_clears_up
+}
+
+run_cases end_leaves_nothing kills_need_no_particular_worker signals_leave_nothing

@@ -326,10 +326,9 @@ def settings():
 
 petal("key", "key")
 os.mkdir("c")
-with cluster.Cluster(PETAL, os.path.abspath("c")) as nodes:
+with cluster.Cluster(PETAL, os.path.abspath("c"), journal_bytes="16M") as nodes:
     until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-    for case in chosen or ["reads", "failovers", "names", "leftovers", "losses", "sealed",
-                           "settings"]:
+    for case in chosen:
         begun = time.monotonic()
         globals()[case]()
         print(f"{case}: {time.monotonic() - begun:.1f} s", flush=True)

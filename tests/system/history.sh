@@ -11,6 +11,22 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
-cd "$sandbox"
-(inside "$python" -B "$here/history.py" "$petal" "${@:3}") || fail "history.py ends with $?"
-nothing_left 'the end'
+on_one_cluster() {
+	cd "$sandbox"
+	(inside "$python" -B "$here/history.py" "$petal" "$@") || fail "history.py ends with $?"
+	nothing_left 'the end'
+}
+
+with_faults() {
+	on_one_cluster failovers losses
+}
+
+without_faults() {
+	on_one_cluster reads names leftovers sealed settings
+}
+
+if (($# > 2)); then
+	on_one_cluster "${@:3}"
+else
+	run_cases with_faults without_faults
+fi

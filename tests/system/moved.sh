@@ -127,21 +127,33 @@ freeze() {
 	kill -STOP "${frozen[@]}"
 }
 
-start_all
-await_made within 1 "$distant" make "$sandbox/1" "$ring"
+start_ring() {
+	start_all
+	await_made within 1 "$distant" make "$sandbox/1" "$ring"
+}
 
-goes_on 'a host that is cut off' cut_off join_again
-goes_on 'a host that is frozen' freeze thaw
+cut_off_host_and_killed_petald() {
+	start_ring
+	goes_on 'a host that is cut off' cut_off join_again
 
-begin
-kill -STOP "${pid_of[$primary]}"
-happens 2 served
-kill -CONT "${pid_of[$primary]}"
-finish
+	begin
+	killed "$primary"
+	happens 2 served
+	start "$primary"
+	finish
+	end 1 2 3
+}
 
-begin
-killed "$primary"
-happens 2 served
-start "$primary"
-finish
-end 1 2 3
+frozen_host_and_stopped_petald() {
+	start_ring
+	goes_on 'a host that is frozen' freeze thaw
+
+	begin
+	kill -STOP "${pid_of[$primary]}"
+	happens 2 served
+	kill -CONT "${pid_of[$primary]}"
+	finish
+	end 1 2 3
+}
+
+run_cases cut_off_host_and_killed_petald frozen_host_and_stopped_petald

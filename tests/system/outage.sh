@@ -2,14 +2,14 @@
 # The power goes everywhere: every petald and every client killed at once, under
 # load, and with them all shared memory. What was acknowledged at disk2 is there
 # when any two disks are back, once, in order; and what took a message for good
-# stays. Then a disk that is damaged, and one that is alone. Before that, an end in good order.
+# stays. Also a disk that is damaged, one that is alone, and an end in good order.
 #
 # unit/fabric/outage_test.c has more scenes, and shows that a waiting ring stays closed.
 # unit/fabric/brim_test.c has messages that wait while another ring fills the journal many times.
 #
 #   tests/system/outage.sh PETAL CLIENT
 #
-# Harder: ROUNDS=20 (of two disks); LOAD_S=5; other values of SEED.
+# Harder: ROUNDS=20 (of two disks); LOAD_S=5.
 
 set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
@@ -71,13 +71,13 @@ all_are_in() {
 	ring=$1 await_primary whole
 }
 
+# any_two_disks_are_enough ROUND: in round 0, node 1 comes late.
 any_two_disks_are_enough() {
-	local ring=pair-$1 late=$((($1 + SEED + 2) % 3 + 1))
+	local ring=pair-$1 late=$(($1 % 3 + 1))
 	local pair=($((late % 3 + 1)) $(((late + 1) % 3 + 1)))
 	load "$ring"
 	power_off
-	start "${pair[0]}"
-	start "${pair[1]}"
+	start "${pair[@]}"
 	drain "$ring" "${pair[@]}"
 	judge "$ring"
 	start "$late"
@@ -135,7 +135,8 @@ END
 }
 
 damaged_journal_is_named_and_filled_anew() {
-	local sequence at file name
+	local sequence at file round
+	start_all
 	load bad
 	power_off
 	read -r sequence at < <(damage "$sandbox/2")
@@ -167,11 +168,9 @@ damaged_journal_is_named_and_filled_anew() {
 	drain bad 1 2 3
 	judge bad
 	# A ring that opens after the confirmation reports a loss of its own.
-	for name in bad over $(seq -f pair-%g 0 $((ROUNDS - 1))); do
-		all_are_in "$name"
-		ring=$name await 2 'r["state"] == "open"'
-	done
-	# The rings have lost messages below disk2, which the damaged journal may have.
+	all_are_in bad
+	ring=bad await 2 'r["state"] == "open"'
+	# The ring has lost messages below disk2, which the damaged journal may have.
 	[[ -e $sandbox/2/journal.damaged ]] || complain 'it is deleted before the loss is confirmed'
 	(inside timeout "$LOOK_S" "$petal" recover --confirm-loss --dir "$sandbox/2") \
 		>"$sandbox/answer"
@@ -179,14 +178,10 @@ damaged_journal_is_named_and_filled_anew() {
 		complain 'it is kept for ever'
 	[[ ! -e $sandbox/2/journal.damaged.2 ]] || complain 'the second one is kept for ever'
 	# Now it has a say: with it and one more the next outage is over.
-	load filled
-	power_off
-	start 2
-	start 3
-	drain filled 2 3
-	judge filled
-	start 1
-	all_are_in filled
+	for ((round = 0; round < ROUNDS; round++)); do
+		any_two_disks_are_enough "$round"
+	done
+	end 1 2 3
 }
 
 # disks_have RING LEVEL: until all that node 1, its primary, has accepted is at disk2, or disk3.
@@ -233,9 +228,7 @@ what_is_done_stays_done() {
 	disks_have over disk2
 	sleep 0.5
 	stops 2 1
-	for node in 1 2 3; do
-		start "$node"
-	done
+	start 1 2 3
 	drain over 1 2 3
 	! grep '^got' "$sandbox/over.got" | head -3 | grep . ||
 		complain 'what was done comes again'
@@ -247,15 +240,11 @@ what_is_done_stays_done() {
 	ring=over ring_is 1 '"loss" not in r' || complain 'a loss is kept'
 }
 
-is_deleted() {
-	(inside timeout "$LOOK_S" "$petal" ring delete "$1" --yes --dir "$sandbox/1") \
-		>"$sandbox/answer" 2>&1 || grep -q "there is no ring" "$sandbox/answer"
-}
-
 # The petalds are killed, all at once and under load, while their hosts go on: then it is
 # known how much is lost. Of a ring at rest that is nothing.
 how_much_is_lost_is_known() {
 	local ring
+	start_all
 	load resting
 	kill -TERM "$client_pid"
 	wait "$client_pid" 2>/dev/null || :
@@ -263,26 +252,21 @@ how_much_is_lost_is_known() {
 	load known
 	killed 1 2 3
 	end_load
-	for node in 1 2 3; do
-		start "$node"
-	done
+	start 1 2 3
 	ring=resting
 	await 1 'r["served"] and r["epoch"] > 1 and "loss" not in r'
 	ring=known
 	await 1 'r["served"] and r["epoch"] > 1'
 	await 1 '"loss" not in r or r["loss"]["most"] > 0'
-	# Their waiting messages would take a fifth of the small journals from the later parts.
-	for ring in resting known; do
-		until_true "$READY_S" is_deleted "$ring" || complain "ring $ring stays"
-	done
+	end 1 2 3
 }
 
-start_all
-what_is_done_stays_done
-how_much_is_lost_is_known
-for ((round = 0; round < ROUNDS; round++)); do
-	any_two_disks_are_enough "$round"
-done
-damaged_journal_is_named_and_filled_anew
-one_disk_waits_for_an_operator
-end 1 2 3
+orderly_end_and_one_disk() {
+	start_all
+	what_is_done_stays_done
+	one_disk_waits_for_an_operator
+	end 1 2 3
+}
+
+run_cases orderly_end_and_one_disk how_much_is_lost_is_known \
+	damaged_journal_is_named_and_filled_anew

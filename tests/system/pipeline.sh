@@ -19,11 +19,49 @@ LINES=600
 KILLS=12
 dir=$sandbox/work
 mkdir "$dir"
-plan=$dir/three.pipeline
+plan=$dir/jobs.pipeline
+
+# put QUEUE [OPTION...]: the lines of standard input.
+put() {
+	limited "$petal" put "${@:2}" "$plan" "$1" 2>"$sandbox/put" ||
+		fail "cannot put: $(cat "$sandbox/put")"
+}
+
+take() {
+	limited "$petal" take "$plan" "$1"
+}
+
+# comes_out LINE [QUEUE]
+comes_out() {
+	take "${2:-out}" | grep -qx "$1"
+}
+
+# Prints the pid of one program of the pipeline, by its command line.
+find_one() {
+	comm -12 <(running | sort) <(pgrep -f -- "$1" | sort) | shuf -n 1
+}
+
+kill_one() {
+	kill -KILL "$(find_one "$1")" 2>/dev/null || :
+}
+
+# refused WORDS: the file on stdin, in one sentence, before anything starts.
+refused() {
+	local status=0
+	cat >"$dir/bad.pipeline"
+	(inside timeout "$LIMIT_S" "$petal" run "$dir/bad.pipeline") \
+		2>"$sandbox/errors" || status=$?
+	((status == 2 && $(wc -l <"$sandbox/errors") == 1)) ||
+		fail "'$1': exit $status, $(cat "$sandbox/errors")"
+	grep -qF -- "$1" "$sandbox/errors" ||
+		fail "does not say '$1': $(cat "$sandbox/errors")"
+	[[ ! -e $dir/bad.pipeline.petals ]] || fail "'$1': something was made"
+}
 
 # Three steps: two whose programs are kept, and one with two outputs. Beside them, one
 # that has the same lines.
-cat >"$plan" <<END
+three_steps() {
+	cat >"$plan" <<END
 [pipeline]
 queues = in, middle, marked, even, odd, audit, noted
 
@@ -59,126 +97,102 @@ lines = yes
 count = 1 to 4
 END
 
-take() {
-	(inside timeout "$LIMIT_S" "$petal" take "$plan" "$1")
+	begin_run "$sandbox/errors" "$plan" >"$sandbox/told"
+	{
+		seq "$((LINES / 2))"
+		echo bad
+		seq "$((LINES / 2 + 1))" "$LINES"
+	} >"$sandbox/input"
+	put in <"$sandbox/input"
+	grep -q "^petal put: $((LINES + 1)) messages" "$sandbox/put" ||
+		fail "not all was put: $(cat "$sandbox/put")"
+
+	for ((i = 0; i < KILLS; i++)); do
+		sleep 0.3
+		case $((i % 4)) in
+		0) kill_one 'run-worker .* part' ;;
+		1) kill_one 'run-worker .* again' ;;
+		2) kill_one '/bin/sh -c while' ;;
+		3) ((i != 7)) || kill_one 'petald --config .*/b.conf' ;;
+		esac
+	done
+
+	: >"$sandbox/even"
+	: >"$sandbox/odd"
+	all_is_out() {
+		take even >>"$sandbox/even"
+		take odd >>"$sandbox/odd"
+		(($(cat "$sandbox/even" "$sandbox/odd" | wc -l) >= LINES))
+	}
+	until_true "$LIMIT_S" all_is_out ||
+		fail "$(cat "$sandbox/even" "$sandbox/odd" | wc -l) of $LINES came" \
+			"out: $(cat "$sandbox/errors")"
+	# A message that comes twice is out, too, when the queues before it are empty.
+	is_empty() {
+		(inside "$petal" graph "$plan") >"$sandbox/graph"
+		grep -qF "\"$1\\n0 ready, 0 leased, 0 delayed" "$sandbox/graph"
+	}
+	for queue in in middle marked; do
+		until_true "$LIMIT_S" is_empty "$queue" ||
+			fail "messages stay: $(cat "$sandbox/graph")"
+	done
+	all_is_out
+	sort -n "$sandbox/even" "$sandbox/odd" >"$sandbox/out"
+	seq "$LINES" | sed 's/$/ a b/' | diff - "$sandbox/out" >"$sandbox/diff" ||
+		fail "what came out is not what went in: $(head "$sandbox/diff")"
+	! grep -q '[13579] a b' "$sandbox/even" || fail 'odd ones among the even'
+
+	: >"$sandbox/noted"
+	all_is_noted() {
+		take noted >>"$sandbox/noted"
+		(($(wc -l <"$sandbox/noted") > LINES))
+	}
+	until_true "$LIMIT_S" all_is_noted ||
+		fail "only $(wc -l <"$sandbox/noted") were audited"
+	sed 's/$/ noted/' "$sandbox/input" | sort |
+		diff - <(sort "$sandbox/noted") >"$sandbox/diff" ||
+		fail "what was audited is not what went in: $(head "$sandbox/diff")"
+
+	# A dead letter has its reason, and goes on when the cause is fixed.
+	bad_is_dead() {
+		grep -q "worker 'mark': message .* is given up after 3 tries" "$sandbox/errors" &&
+			[[ $(take dead 2>/dev/null) == bad ]]
+	}
+	until_true "$LIMIT_S" bad_is_dead || fail "nothing was given up: $(cat "$sandbox/errors")"
+	touch "$dir/mended"
+	(inside timeout "$LIMIT_S" "$petal" take --back "$plan" dead) \
+		>"$sandbox/back" 2>"$sandbox/reason" || fail 'cannot put the dead back'
+	grep -q 'from in, 3 tries: .*; before that: failed, failed$' "$sandbox/reason" ||
+		fail "no reason: $(cat "$sandbox/reason")"
+	revived() {
+		[[ $(take odd) == 'bad a b' ]]
+	}
+	until_true "$LIMIT_S" revived || fail 'it does not come back from the dead'
+
+	# With what waits where.
+	until_true "$LIMIT_S" is_empty in || fail "the graph has no depths: $(cat "$sandbox/graph")"
+	grep -q '"queue in" -> "queue audit"' "$sandbox/graph" ||
+		fail "the graph has nobody who follows: $(cat "$sandbox/graph")"
+
+	# An option for dead letters is refused for a live queue.
+	status=0
+	(inside "$petal" take --back "$plan" in) 2>"$sandbox/errors" || status=$?
+	((status == 2)) || fail "--back of a live queue: exit $status"
+
+	stop_run
+	nothing_left 'petal run'
+
+	# The next run has what the last one left, and ends when it is done.
+	begin_run "$sandbox/errors" "$plan"
+	seq 10 | put in
+	stop_run
+	(inside timeout "$LIMIT_S" "$petal" run --until-done "$plan") \
+		2>"$sandbox/errors" || fail "until done: $(cat "$sandbox/errors")"
 }
-
-# Prints the pid of one program of the pipeline, by its command line.
-find_one() {
-	comm -12 <(running | sort) <(pgrep -f -- "$1" | sort) | shuf -n 1
-}
-
-kill_one() {
-	kill -KILL "$(find_one "$1")" 2>/dev/null || :
-}
-
-begin_run "$sandbox/errors" "$plan" >"$sandbox/told"
-{
-	seq "$((LINES / 2))"
-	echo bad
-	seq "$((LINES / 2 + 1))" "$LINES"
-} >"$sandbox/input"
-(inside timeout "$LIMIT_S" "$petal" put "$plan" in) <"$sandbox/input" \
-	2>"$sandbox/put" || fail "cannot put: $(cat "$sandbox/put")"
-grep -q "^petal put: $((LINES + 1)) messages" "$sandbox/put" ||
-	fail "not all was put: $(cat "$sandbox/put")"
-
-for ((i = 0; i < KILLS; i++)); do
-	sleep 0.3
-	case $((i % 4)) in
-	0) kill_one 'run-worker .* part' ;;
-	1) kill_one 'run-worker .* again' ;;
-	2) kill_one '/bin/sh -c while' ;;
-	3) ((i != 7)) || kill_one 'petald --config .*/b.conf' ;;
-	esac
-done
-
-: >"$sandbox/even"
-: >"$sandbox/odd"
-all_is_out() {
-	take even >>"$sandbox/even"
-	take odd >>"$sandbox/odd"
-	(($(cat "$sandbox/even" "$sandbox/odd" | wc -l) >= LINES))
-}
-until_true "$LIMIT_S" all_is_out ||
-	fail "$(cat "$sandbox/even" "$sandbox/odd" | wc -l) of $LINES came" \
-		"out: $(cat "$sandbox/errors")"
-# A message that comes twice is out, too, when the queues before it are empty.
-is_empty() {
-	(inside "$petal" graph "$plan") >"$sandbox/graph"
-	grep -qF "\"$1\\n0 ready, 0 leased, 0 delayed" "$sandbox/graph"
-}
-for queue in in middle marked; do
-	until_true "$LIMIT_S" is_empty "$queue" || fail "messages stay: $(cat "$sandbox/graph")"
-done
-all_is_out
-sort -n "$sandbox/even" "$sandbox/odd" >"$sandbox/out"
-seq "$LINES" | sed 's/$/ a b/' | diff - "$sandbox/out" >"$sandbox/diff" ||
-	fail "what came out is not what went in: $(head "$sandbox/diff")"
-! grep -q '[13579] a b' "$sandbox/even" || fail 'odd ones among the even'
-
-: >"$sandbox/noted"
-all_is_noted() {
-	take noted >>"$sandbox/noted"
-	(($(wc -l <"$sandbox/noted") > LINES))
-}
-until_true "$LIMIT_S" all_is_noted ||
-	fail "only $(wc -l <"$sandbox/noted") were audited"
-sed 's/$/ noted/' "$sandbox/input" | sort |
-	diff - <(sort "$sandbox/noted") >"$sandbox/diff" ||
-	fail "what was audited is not what went in: $(head "$sandbox/diff")"
-
-# What was given up says why, and goes on when its cause is mended.
-bad_is_dead() {
-	grep -q "worker 'mark': message .* is given up after 3 tries" "$sandbox/errors" &&
-		[[ $(take dead 2>/dev/null) == bad ]]
-}
-until_true "$LIMIT_S" bad_is_dead || fail "nothing was given up: $(cat "$sandbox/errors")"
-touch "$dir/mended"
-(inside timeout "$LIMIT_S" "$petal" take --back "$plan" dead) \
-	>"$sandbox/back" 2>"$sandbox/reason" || fail 'cannot put the dead back'
-grep -q 'from in, 3 tries: .*; before that: failed, failed$' "$sandbox/reason" ||
-	fail "no reason: $(cat "$sandbox/reason")"
-revived() {
-	[[ $(take odd) == 'bad a b' ]]
-}
-until_true "$LIMIT_S" revived || fail 'it does not come back from the dead'
-
-# Who stands still is ended and replaced, and its queue goes on.
-stopped=$(find_one 'run-worker .* mark')
-kill -STOP "$stopped"
-(inside timeout "$LIMIT_S" "$petal" put "$plan" in) <<<1001 2>"$sandbox/put"
-goes_on() {
-	[[ $(take odd) == '1001 a b' ]]
-}
-until_true "$LIMIT_S" goes_on || fail "one is stopped: $(tail -n 3 "$sandbox/errors")"
-is_gone() {
-	[[ ! -e /proc/$stopped ]]
-}
-until_true "$LIMIT_S" is_gone || fail 'who was stopped is still there'
-(($(grep -c "worker 'mark' does not respond" "$sandbox/errors") == 1)) ||
-	fail "not started again once: $(cat "$sandbox/errors")"
-
-# With what waits where.
-until_true "$LIMIT_S" is_empty in || fail "the graph has no depths: $(cat "$sandbox/graph")"
-grep -q '"queue in" -> "queue audit"' "$sandbox/graph" ||
-	fail "the graph has nobody who follows: $(cat "$sandbox/graph")"
-
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "it ends with $?: $(cat "$sandbox/errors")"
-nothing_left 'petal run'
-
-# The next run has what the last one left, and ends when it is done.
-begin_run "$sandbox/errors" "$plan"
-seq 10 | (inside timeout "$LIMIT_S" "$petal" put "$plan" in) 2>/dev/null
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "the second run: $(cat "$sandbox/errors")"
-(inside timeout "$LIMIT_S" "$petal" run --until-done "$plan") \
-	2>"$sandbox/errors" || fail "until done: $(cat "$sandbox/errors")"
 
 # Who takes by shares does so while both queues have messages.
-plan=$dir/shares.pipeline
-cat >"$plan" <<END
+shares() {
+	cat >"$plan" <<END
 [pipeline]
 queues = urgent, bulk, out
 
@@ -187,132 +201,127 @@ take = urgent 3, bulk 1
 put = out
 command = until [ -e $dir/go ]; do sleep 0.05; done; cat
 END
-begin_run "$sandbox/errors" "$plan"
-for queue in urgent bulk; do
-	seq -f "$queue %g" 40 |
-		(inside timeout "$LIMIT_S" "$petal" put "$plan" "$queue") \
-			2>"$sandbox/put" || fail "cannot put: $(cat "$sandbox/put")"
-done
-touch "$dir/go"
-: >"$sandbox/shared"
-all_is_shared() {
-	take out >>"$sandbox/shared"
-	(($(wc -l <"$sandbox/shared") == 80))
-}
-until_true "$LIMIT_S" all_is_shared ||
-	fail "only $(wc -l <"$sandbox/shared") of 80 were taken"
-(($(head -n 40 "$sandbox/shared" | grep -c urgent) == 30)) ||
-	fail "not three of four are urgent: $(head -n 40 "$sandbox/shared")"
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "the run with shares: $(cat "$sandbox/errors")"
-
-# refused WORDS: the file on stdin, in one sentence, before anything starts.
-refused() {
-	local status=0
-	cat >"$dir/bad.pipeline"
-	(inside timeout "$LIMIT_S" "$petal" run "$dir/bad.pipeline") \
-		2>"$sandbox/errors" || status=$?
-	((status == 2 && $(wc -l <"$sandbox/errors") == 1)) ||
-		fail "'$1': exit $status, $(cat "$sandbox/errors")"
-	grep -qF -- "$1" "$sandbox/errors" ||
-		fail "does not say '$1': $(cat "$sandbox/errors")"
-	[[ ! -e $dir/bad.pipeline.petals ]] || fail "'$1': something was made"
+	begin_run "$sandbox/errors" "$plan"
+	for queue in urgent bulk; do
+		seq -f "$queue %g" 40 | put "$queue"
+	done
+	touch "$dir/go"
+	: >"$sandbox/shared"
+	all_is_shared() {
+		take out >>"$sandbox/shared"
+		(($(wc -l <"$sandbox/shared") == 80))
+	}
+	until_true "$LIMIT_S" all_is_shared ||
+		fail "only $(wc -l <"$sandbox/shared") of 80 were taken"
+	(($(head -n 40 "$sandbox/shared" | grep -c urgent) == 30)) ||
+		fail "not three of four are urgent: $(head -n 40 "$sandbox/shared")"
+	stop_run
 }
 
-head='[pipeline]
+wrong_files() {
+	head='[pipeline]
 queues = a, b
 [worker w]
 command = cat'
-refused "takes from 'c', expected one of the queues a, b" <<<"$head
+	refused "takes from 'c', expected one of the queues a, b" <<<"$head
 take = c"
-refused "all with a share of 1 to 1000 or none" <<<"$head
+	refused "all with a share of 1 to 1000 or none" <<<"$head
 take = a 3, b"
-refused "puts into 'c', expected one of the queues a, b" <<<"$head
+	refused "puts into 'c', expected one of the queues a, b" <<<"$head
 take = a
 put = c"
-refused 'a > w > b > v > a is a cycle' <<<"$head
+	refused 'a > w > b > v > a is a cycle' <<<"$head
 take = a
 put = b
 [worker v]
 command = cat
 take = b
 put = a"
-refused 'expected a longer lease' <<<"$head
+	refused 'expected a longer lease' <<<"$head
 take = a
 [queue a]
 lease_ms = 1000"
-refused 'a > w > b may take 55000 ms with all tries' <<<"$head
+	refused 'a > w > b may take 55000 ms with all tries' <<<"$head
 take = a
 put = b
 [pipeline]
 within_ms = 54999"
-refused "follows is 'c', expected a queue that" <<<"$head
+	refused "follows is 'c', expected a queue that" <<<"$head
 take = a
 [queue b]
 follows = c"
-refused "'b' follows 'b', which follows another queue" <<<"$head
+	refused "'b' follows 'b', which follows another queue" <<<"$head
 take = a
 [queue b]
 follows = b"
-refused 'a > w > a is a cycle' <<<"$head
+	refused 'a > w > a is a cycle' <<<"$head
 take = b
 put = a
 [queue b]
 follows = a"
-refused "a key of [worker] is 'tak'" <<<"$head
+	refused "a key of [worker] is 'tak'" <<<"$head
 tak = a"
-refused "count is '0', expected" <<<"$head
+	refused "count is '0', expected" <<<"$head
 take = a
 count = 0"
-refused 'alarm_ready is 4096, expected less than its slots' <<<"$head
+	refused 'alarm_ready is 4096, expected less than its slots' <<<"$head
 take = a
 [queue a]
 alarm_ready = 4096"
-refused "silence_ms is '1999', expected" <<<"$head
+	refused "silence_ms is '1999', expected" <<<"$head
 take = a
 silence_ms = 1999"
-refused 'may take 10000 ms for a message, but has to finish 9 in 8000' <<<"$head
+	refused 'may take 10000 ms for a message, but has to finish 9 in 8000' <<<"$head
 take = a
 done_least = 9"
-refused "has 'done_least', which needs a 'command'" <<<'[pipeline]
+	refused "has 'done_least', which needs a 'command'" <<<'[pipeline]
 queues = in, a
 [worker w]
 take = in
 put = a 1
 done_least = 9'
-refused "delivery is 'exactly-once', expected at-most-once" <<<"$head
+	refused "delivery is 'exactly-once', expected at-most-once" <<<"$head
 take = a
 delivery = exactly-once"
-refused "cpus is '10235', expected" <<<"$head
+	refused "cpus is '10235', expected" <<<"$head
 take = a
 cpus = 10235"
-refused "cpus is '3-1', expected" <<<"$head
+	refused "cpus is '3-1', expected" <<<"$head
 take = a
 cpus = 3-1"
-refused "needs either 'command' or 'object'" <<<'[pipeline]
+	refused "needs either 'command' or 'object'" <<<'[pipeline]
 queues = a
 [worker w]
 take = a'
-refused "needs either 'command' or 'object', or shares in 'put'" <<<"$head
+	refused "needs either 'command' or 'object', or shares in 'put'" <<<"$head
 take = a
 put = b 1"
-refused "puts into 'a 1, b', expected" <<<'[pipeline]
+	refused "puts into 'a 1, b', expected" <<<'[pipeline]
 queues = in, a, b
 [worker w]
 take = in
 put = a 1, b'
-refused "accepts is 'x\"y', expected" <<<"$head
+	refused "accepts is 'x\"y', expected" <<<"$head
 take = a
 accepts = x\"y"
-refused "cannot read its object '/none.so'" <<<'[pipeline]
+	refused "cannot read its object '/none.so'" <<<'[pipeline]
 queues = a
 [worker w]
 take = a
 object = /none.so'
 
+	# The manual's first example.
+	python3 -B "$here/../pages/page.py" docs/start/concepts.md '# words.pipeline' \
+		>"$dir/readme.pipeline"
+	(inside "$petal" graph "$dir/readme.pipeline") >"$sandbox/graph"
+	grep -q 'worker split' "$sandbox/graph" ||
+		fail 'the example of the manual is refused'
+}
+
 # A shared object as a worker; and one that crashes is parked, not the pipeline.
-cp "$object" "$dir/words.so"
-cat >"$dir/words.pipeline" <<END
+shared_object() {
+	cp "$object" "$dir/words.so"
+	cat >"$plan" <<END
 [pipeline]
 queues = lines, words
 [worker split]
@@ -322,40 +331,33 @@ object = words.so
 retry_ms = 10
 tries = 1
 END
-begin_run "$sandbox/errors" "$dir/words.pipeline"
-(inside timeout "$LIMIT_S" "$petal" put "$dir/words.pipeline" lines) \
-	<<<$'to\nbe\nor\ncrash\n not  to be' 2>"$sandbox/put" ||
-	fail "cannot put: $(cat "$sandbox/put")"
-: >"$sandbox/words"
-all_words() {
-	(inside timeout "$LIMIT_S" "$petal" take "$dir/words.pipeline" words) \
-		>>"$sandbox/words"
-	[[ $(sort "$sandbox/words" | xargs) == 'be be not or to to' ]]
-}
-until_true "$LIMIT_S" all_words || fail "words: $(xargs <"$sandbox/words")"
-crashed() {
-	grep -q "is given up after . tries: its workers died" \
-		"$sandbox/errors"
-}
-until_true "$LIMIT_S" crashed || fail "a crash: $(cat "$sandbox/errors")"
+	begin_run "$sandbox/errors" "$plan"
+	put lines <<<$'to\nbe\nor\ncrash\n not  to be'
+	: >"$sandbox/words"
+	all_words() {
+		take words >>"$sandbox/words"
+		[[ $(sort "$sandbox/words" | xargs) == 'be be not or to to' ]]
+	}
+	until_true "$LIMIT_S" all_words || fail "words: $(xargs <"$sandbox/words")"
+	crashed() {
+		grep -q "is given up after . tries: its workers died" \
+			"$sandbox/errors"
+	}
+	until_true "$LIMIT_S" crashed || fail "a crash: $(cat "$sandbox/errors")"
 
-# Who begins while it is built anew waits for it.
-mv "$dir/words.so" "$dir/built.so"
-kill_one 'run-worker .* split'
-sleep 0.7
-mv "$dir/built.so" "$dir/words.so"
-(inside timeout "$LIMIT_S" "$petal" put "$dir/words.pipeline" lines) \
-	<<<'anew' 2>"$sandbox/put" || fail "cannot put: $(cat "$sandbox/put")"
-is_anew() {
-	(inside timeout "$LIMIT_S" "$petal" take "$dir/words.pipeline" words) |
-		grep -qx anew
+	# A worker that starts while its object is rebuilt waits for it.
+	mv "$dir/words.so" "$dir/built.so"
+	kill_one 'run-worker .* split'
+	sleep 0.7
+	mv "$dir/built.so" "$dir/words.so"
+	put lines <<<'anew'
+	until_true "$LIMIT_S" comes_out anew words || fail "built anew: $(cat "$sandbox/errors")"
+	stop_run
 }
-until_true "$LIMIT_S" is_anew || fail "built anew: $(cat "$sandbox/errors")"
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "petal run: exit $?"
 
 # At most once: who dies with a message, or fails, has had it; on the CPU that it was given.
-cat >"$dir/once.pipeline" <<END
+at_most_once() {
+	cat >"$plan" <<END
 [pipeline]
 queues = in, paid, out
 [worker pay]
@@ -369,54 +371,42 @@ take = paid
 put = out
 command = tee -a $dir/booked
 END
-begin_run "$sandbox/errors" "$dir/once.pipeline"
-owe() {
-	(inside timeout "$LIMIT_S" "$petal" put "${@:2}" "$dir/once.pipeline" in) \
-		<<<"$1" 2>"$sandbox/put" || fail "cannot put: $(cat "$sandbox/put")"
+	begin_run "$sandbox/errors" "$plan"
+	pay() {
+		put in <<<"$1"
+		until_true "$LIMIT_S" grep -q "^${1% *}$" "$dir/paid" ||
+			fail "nobody pays $1: $(cat "$sandbox/errors")"
+	}
+	pay 'killed 30'
+	kill_one 'run-worker .* pay'
+	pay 'failed none'
+	pay 'well 0'
+	until_true "$LIMIT_S" comes_out $'Cpus_allowed_list:\t0' ||
+		fail "at most once: $(cat "$sandbox/errors")"
+	[[ $(xargs <"$dir/paid") == 'killed failed well' ]] ||
+		fail "more than once: $(xargs <"$dir/paid")"
+	# Nor is one lost whose program cannot be started.
+	prlimit --pid "$(find_one 'run-worker .* pay')" --nofile=3:
+	put in <<<'unpaid 0'
+	is_dead() {
+		(inside "$petal" take "$plan" dead) 2>"$sandbox/reason" | grep -qx "$1"
+	}
+	for message in 'failed none' 'unpaid 0'; do
+		until_true "$LIMIT_S" is_dead "$message" ||
+			fail "'$message' is not dead: $(cat "$sandbox/reason")"
+	done
+	# Nor is all done while somebody works on what no queue has any more.
+	put in --delay 1000 <<<'late 1'
+	stop_run
+	(inside timeout "$LIMIT_S" "$petal" run --until-done "$plan") \
+		2>"$sandbox/errors" || grep -q '2 messages were given up' "$sandbox/errors" ||
+		fail "at most once, until done: $(cat "$sandbox/errors")"
+	(($(wc -l <"$dir/booked") == 2)) || fail 'it ends before all is done'
 }
-pay() {
-	owe "$1"
-	until_true "$LIMIT_S" grep -q "^${1% *}$" "$dir/paid" ||
-		fail "nobody pays $1: $(cat "$sandbox/errors")"
-}
-pay 'killed 30'
-kill_one 'run-worker .* pay'
-pay 'failed none'
-pay 'well 0'
-is_paid() {
-	(inside timeout "$LIMIT_S" "$petal" take "$dir/once.pipeline" out) |
-		grep -qx $'Cpus_allowed_list:\t0'
-}
-until_true "$LIMIT_S" is_paid || fail "at most once: $(cat "$sandbox/errors")"
-[[ $(xargs <"$dir/paid") == 'killed failed well' ]] ||
-	fail "more than once: $(xargs <"$dir/paid")"
-# Nor is one lost whose program cannot be started.
-prlimit --pid "$(find_one 'run-worker .* pay')" --nofile=3:
-owe 'unpaid 0'
-is_dead() {
-	(inside "$petal" take "$dir/once.pipeline" dead) 2>"$sandbox/reason" |
-		grep -qx "$1"
-}
-for message in 'failed none' 'unpaid 0'; do
-	until_true "$LIMIT_S" is_dead "$message" ||
-		fail "'$message' is not dead: $(cat "$sandbox/reason")"
-done
-# Nor is all done while somebody works on what no queue has any more.
-owe 'late 1' --delay 1000
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "at most once: exit $?"
-(inside timeout "$LIMIT_S" "$petal" run --until-done "$dir/once.pipeline") \
-	2>"$sandbox/errors" || grep -q '2 messages were given up' "$sandbox/errors" ||
-	fail "at most once, until done: $(cat "$sandbox/errors")"
-(($(wc -l <"$dir/booked") == 2)) || fail 'it ends before all is done'
-
-# Of a live queue nothing is lost by options that are for the dead.
-status=0
-(inside "$petal" take --back "$plan" in) 2>"$sandbox/errors" || status=$?
-((status == 2)) || fail "--back of a live queue: exit $status"
 
 # A dead letter, the oldest message of all, and many times the ring's memory after it.
-cat >"$dir/old.pipeline" <<'END'
+old_dead_letter() {
+	cat >"$plan" <<'END'
 [pipeline]
 queues = in, out
 memory = 256K
@@ -427,63 +417,55 @@ command = while read -r n; do [ "$n" != bad ] || exit 1; echo "$n"; done
 kept = yes
 tries = 1
 END
-begin_run "$sandbox/errors" --chaos 3 "$dir/old.pipeline"
-for from in 0 1 2 3 4 5 6; do
-	{
-		((from > 0)) || echo bad
-		seq $((from * 500 + 1)) $((from * 500 + 500))
-	} | (inside timeout "$LIMIT_S" "$petal" put "$dir/old.pipeline" in) \
-		2>"$sandbox/put" || fail "behind a dead letter: $(cat "$sandbox/put")"
-	come_out() {
-		(inside timeout "$LIMIT_S" "$petal" take "$dir/old.pipeline" \
-			out) >>"$sandbox/behind"
-		# Whose petald is killed before it has said so shows them again.
-		(($(sort -u "$sandbox/behind" | wc -l) == from * 500 + 500))
+	begin_run "$sandbox/errors" --chaos 3 "$plan"
+	for from in 0 1 2 3 4 5 6; do
+		{
+			((from > 0)) || echo bad
+			seq $((from * 500 + 1)) $((from * 500 + 500))
+		} | put in
+		come_out() {
+			take out >>"$sandbox/behind"
+			# Whose petald is killed before it has said so shows them again.
+			(($(sort -u "$sandbox/behind" | wc -l) == from * 500 + 500))
+		}
+		until_true "$LIMIT_S" come_out ||
+			fail "only $(wc -l <"$sandbox/behind") come by a dead letter"
+	done
+	was_killed() {
+		grep -q 'chaos: .* is killed' "$sandbox/errors"
 	}
-	until_true "$LIMIT_S" come_out ||
-		fail "only $(wc -l <"$sandbox/behind") come by a dead letter"
-done
-was_killed() {
-	grep -q 'chaos: .* is killed' "$sandbox/errors"
+	until_true "$LIMIT_S" was_killed || fail "no chaos: $(cat "$sandbox/errors")"
+	# After any kill, there are three petalds again, and one worker.
+	is_whole() {
+		(($(pgrep -c -P "$run_pid") == 4))
+	}
+	until_true "$LIMIT_S" is_whole || fail "some are missing: $(cat "$sandbox/errors")"
+	(inside "$petal" take "$plan" dead) 2>"$sandbox/reason" |
+		grep -qx bad || fail "the dead letter is gone: $(cat "$sandbox/reason")"
+	# The kernel lends none of their ports to others while they are away.
+	lent=$(cut -f1 /proc/sys/net/ipv4/ip_local_port_range)
+	highest=$(sed -nE 's/^(fabric|registry) = .*://p' "$plan.petals/a.conf" |
+		sort -n | tail -1)
+	((lent < 32768 || highest < lent)) || fail "port $highest may be lent to others"
+	# However often one is killed, it comes back.
+	is_back() {
+		pid=$(find_one 'petald --config .*/a.conf')
+		[[ -n $pid && $pid != "$killed" && -S $plan.petals/a/petald.sock ]]
+	}
+	killed=
+	for ((i = 0; i < 6; i++)); do
+		until_true "$LIMIT_S" is_back || fail "a is not back: $(cat "$sandbox/errors")"
+		killed=$pid
+		# The chaos may have been faster.
+		kill -KILL "$killed" 2>/dev/null || :
+	done
+	stop_run INT
 }
-until_true "$LIMIT_S" was_killed || fail "no chaos: $(cat "$sandbox/errors")"
-# Whoever was killed, there are three petalds again, and one worker.
-is_whole() {
-	(($(pgrep -c -P "$run_pid") == 4))
-}
-until_true "$LIMIT_S" is_whole || fail "some are missing: $(cat "$sandbox/errors")"
-(inside "$petal" take "$dir/old.pipeline" dead) 2>"$sandbox/reason" |
-	grep -qx bad || fail "the dead letter is gone: $(cat "$sandbox/reason")"
-# The kernel lends none of their ports to others while they are away.
-lent=$(cut -f1 /proc/sys/net/ipv4/ip_local_port_range)
-highest=$(sed -nE 's/^(fabric|registry) = .*://p' "$dir/old.pipeline.petals/a.conf" |
-	sort -n | tail -1)
-((lent < 32768 || highest < lent)) || fail "port $highest may be lent to others"
-# However often one is killed, it comes back.
-is_back() {
-	pid=$(find_one 'petald --config .*/a.conf')
-	[[ -n $pid && $pid != "$killed" && -S $dir/old.pipeline.petals/a/petald.sock ]]
-}
-killed=
-for ((i = 0; i < 6; i++)); do
-	until_true "$LIMIT_S" is_back || fail "a is not back: $(cat "$sandbox/errors")"
-	killed=$pid
-	# The chaos may have been faster.
-	kill -KILL "$killed" 2>/dev/null || :
-done
-kill -INT "$run_pid"
-wait "$run_pid" || fail "behind a dead letter: exit $?"
-
-# The manual's first example.
-python3 -B "$here/../pages/page.py" docs/start/concepts.md '# words.pipeline' \
-	>"$dir/readme.pipeline"
-(inside "$petal" graph "$dir/readme.pipeline") >"$sandbox/graph"
-grep -q 'worker split' "$sandbox/graph" ||
-	fail 'the example of the manual is refused'
 
 # What is done with is out while the next one takes long. The first lets both wait,
 # which is too much, and is said.
-cat >"$dir/slow.pipeline" <<'END'
+slow_message() {
+	cat >"$plan" <<'END'
 [pipeline]
 queues = in, out
 [queue in]
@@ -496,31 +478,28 @@ command = while read -r n s; do until [ -e "$s" ]; do sleep 0.1; done; echo "$n"
 kept = yes
 timeout_ms = 200000
 END
-begin_run "$sandbox/errors" "$dir/slow.pipeline"
-(inside timeout "$LIMIT_S" "$petal" put "$dir/slow.pipeline" in) \
-	<<<$'first all-are-put\nquick .\nslow all-is-seen' 2>"$sandbox/put" ||
-	fail "cannot put: $(cat "$sandbox/put")"
-until_true "$LIMIT_S" grep -q "'in' is above its alarm limits" "$sandbox/errors" ||
-	fail "no alarm: $(cat "$sandbox/errors")"
-touch "$dir/all-are-put"
-: >"$sandbox/slow"
-quick_is_out() {
-	(inside timeout "$LIMIT_S" "$petal" take "$dir/slow.pipeline" out) \
-		>>"$sandbox/slow"
-	grep -qx quick "$sandbox/slow"
-}
-until_true "$LIMIT_S" quick_is_out || fail "slow: $(cat "$sandbox/errors")"
-! grep -qx slow "$sandbox/slow" || fail 'what is done waits for a slow one'
-is_well_again() {
-	alarms=$(grep -o "queue .*ready" "$sandbox/errors")
-	[[ $alarms == "queue 'in' is above its alarm limits: "[23]" messages are ready
+	begin_run "$sandbox/errors" "$plan"
+	put in <<<$'first all-are-put\nquick .\nslow all-is-seen'
+	until_true "$LIMIT_S" grep -q "'in' is above its alarm limits" "$sandbox/errors" ||
+		fail "no alarm: $(cat "$sandbox/errors")"
+	touch "$dir/all-are-put"
+	: >"$sandbox/slow"
+	quick_is_out() {
+		take out >>"$sandbox/slow"
+		grep -qx quick "$sandbox/slow"
+	}
+	until_true "$LIMIT_S" quick_is_out || fail "slow: $(cat "$sandbox/errors")"
+	! grep -qx slow "$sandbox/slow" || fail 'what is done waits for a slow one'
+	is_well_again() {
+		alarms=$(grep -o "queue .*ready" "$sandbox/errors")
+		[[ $alarms == "queue 'in' is above its alarm limits: "[23]" messages are ready
 queue 'in' is below its alarm limits again: 0 messages are ready" ]]
-}
-until_true "$LIMIT_S" is_well_again || fail "alarms: $alarms"
+	}
+	until_true "$LIMIT_S" is_well_again || fail "alarms: $alarms"
 
-# As Prometheus reads it: each family once, with its head, and each line in its own.
-# shellcheck disable=SC2016 # The dollars belong to awk.
-well_formed='
+	# As Prometheus reads it: each family once, with its head, and each line in its own.
+	# shellcheck disable=SC2016 # The dollars belong to awk.
+	well_formed='
 	function bad(why) { print FNR ": " why ": " $0; wrong = 1 }
 	/^# HELP [a-z_]+ .+/ { if (seen[$3]++) bad("again"); name = $3; next }
 	/^# TYPE [a-z_]+ (counter|gauge|summary)$/ {
@@ -533,38 +512,39 @@ well_formed='
 	{ if (substr($0, 1, index($0, "{") - 1) !~ "^" name ends) bad("elsewhere") }
 	{ if (seen[$1]++) bad("twice") }
 	END { exit wrong }'
-# It ends with 1 until each member has the ring.
-has_metrics() {
-	(inside timeout "$LIMIT_S" "$petal" rings --metrics \
-		--dir "$dir/slow.pipeline.petals/$1") >"$sandbox/metrics"
+	# It ends with 1 until each member has the ring.
+	has_metrics() {
+		(inside timeout "$LIMIT_S" "$petal" rings --metrics \
+			--dir "$plan.petals/$1") >"$sandbox/metrics"
+	}
+	for node in a b c; do
+		until_true "$LIMIT_S" has_metrics "$node" || fail "no metrics of $node"
+		awk "$well_formed" "$sandbox/metrics" >"$sandbox/wrong" ||
+			fail "metrics: $(head -n 3 "$sandbox/wrong")"
+		cat "$sandbox/metrics" >>"$sandbox/all_metrics"
+	done
+	# With the pipeline's file, the command finds the primary by itself.
+	has_rings() {
+		(inside timeout "$LIMIT_S" "$petal" rings "$plan") >"$sandbox/rings"
+	}
+	until_true "$LIMIT_S" has_rings || fail 'no rings of a pipeline'
+	grep -q 'ring jobs: .* this node is the primary' "$sandbox/rings" ||
+		fail "not the primary's: $(cat "$sandbox/rings")"
+	for line in 'petal_queue_put_messages_total{ring="jobs",queue="in"} 3' \
+		'petal_queue_leased_messages{ring="jobs",queue="in"} 1' \
+		'petal_queue_oldest_ready_seconds{ring="jobs",queue="in"} 0.000' \
+		'petal_ring_member_away{ring="jobs",node="3"} 0'; do
+		grep -qxF "$line" "$sandbox/all_metrics" || fail "no metric '$line'"
+	done
+	touch "$dir/all-is-seen"
+	stop_run
 }
-for node in a b c; do
-	until_true "$LIMIT_S" has_metrics "$node" || fail "no metrics of $node"
-	awk "$well_formed" "$sandbox/metrics" >"$sandbox/wrong" ||
-		fail "metrics: $(head -n 3 "$sandbox/wrong")"
-	cat "$sandbox/metrics" >>"$sandbox/all_metrics"
-done
-# Whoever names the file need not know which of them is the primary.
-has_rings() {
-	(inside timeout "$LIMIT_S" "$petal" rings "$dir/slow.pipeline") >"$sandbox/rings"
-}
-until_true "$LIMIT_S" has_rings || fail 'no rings of a pipeline'
-grep -q 'ring slow: .* this node is the primary' "$sandbox/rings" ||
-	fail "not the primary's: $(cat "$sandbox/rings")"
-for line in 'petal_queue_put_messages_total{ring="slow",queue="in"} 3' \
-	'petal_queue_leased_messages{ring="slow",queue="in"} 1' \
-	'petal_queue_oldest_ready_seconds{ring="slow",queue="in"} 0.000' \
-	'petal_ring_member_away{ring="slow",node="3"} 0'; do
-	grep -qxF "$line" "$sandbox/all_metrics" || fail "no metric '$line'"
-done
-touch "$dir/all-is-seen"
-kill -TERM "$run_pid"
-wait "$run_pid" || fail "a slow one: exit $?"
 
 # That its worker was killed is not held against a message: it may fail once more.
-cat >"$dir/killed.pipeline" <<'END'
+failing_workers() {
+	cat >"$plan" <<'END'
 [pipeline]
-queues = in, out
+queues = in, out, calm, nowhere
 [worker once]
 take = in
 put = out
@@ -572,35 +552,41 @@ command = echo >>begun; case $(wc -l <begun) in 1) exec sleep 60 ;; 2) exit 1 ;;
 tries = 2
 retry_ms = 10
 timeout_ms = 30000
-END
-begin_run "$sandbox/errors" "$dir/killed.pipeline"
-echo innocent | (inside timeout "$LIMIT_S" "$petal" put \
-	"$dir/killed.pipeline" in) 2>/dev/null
-until_true "$LIMIT_S" test -s "$dir/begun" || fail 'nobody begins'
-kill_one 'run-worker .* once'
-is_innocent() {
-	(inside timeout "$LIMIT_S" "$petal" take "$dir/killed.pipeline" out) |
-		grep -qx innocent
-}
-until_true "$LIMIT_S" is_innocent || fail "buried: $(cat "$sandbox/errors")"
-kill -INT "$run_pid"
-wait "$run_pid" || fail "a killed worker: exit $?"
-
-# A program that is not there: after its tries, among the dead; the rest goes on.
-cat >"$dir/missing.pipeline" <<<'[pipeline]
-queues = a
-[worker w]
-take = a
+[worker calm]
+take = calm
+put = out
+command = cat
+silence_ms = 3000
+[worker missing]
+take = nowhere
 command = /no/such/program
 tries = 2
-retry_ms = 1'
-begin_run "$sandbox/errors" "$dir/missing.pipeline"
-echo 1 | (inside timeout "$LIMIT_S" "$petal" put "$dir/missing.pipeline" a) \
-	2>/dev/null
-given_up() {
-	grep -q 'given up after 2 tries: exit status 127' "$sandbox/errors"
+retry_ms = 1
+END
+	begin_run "$sandbox/errors" "$plan"
+	put in <<<innocent
+	until_true "$LIMIT_S" test -s "$dir/begun" || fail 'nobody begins'
+	kill_one 'run-worker .* once'
+	until_true "$LIMIT_S" comes_out innocent || fail "buried: $(cat "$sandbox/errors")"
+
+	# A program that is not there: after its tries, among the dead; the rest goes on.
+	put nowhere <<<1
+	until_true "$LIMIT_S" grep -q 'given up after 2 tries: exit status 127' "$sandbox/errors" ||
+		fail "not given up: $(cat "$sandbox/errors")"
+
+	# A stopped worker is ended and replaced, and its queue goes on.
+	put calm <<<before
+	until_true "$LIMIT_S" comes_out before || fail "no result: $(cat "$sandbox/errors")"
+	stopped=$(find_one 'run-worker .* calm')
+	kill -STOP "$stopped"
+	put calm <<<after
+	until_true "$LIMIT_S" comes_out after || fail "one is stopped: $(cat "$sandbox/errors")"
+	until_true "$LIMIT_S" test ! -e "/proc/$stopped" || fail 'the stopped worker is still there'
+	(($(grep -c "worker 'calm' does not respond" "$sandbox/errors") == 1)) ||
+		fail "not started again once: $(cat "$sandbox/errors")"
+	stop_run INT
 }
-until_true "$LIMIT_S" given_up || fail "not given up: $(cat "$sandbox/errors")"
-kill -INT "$run_pid"
-wait "$run_pid" || fail "Ctrl-C: exit $?"
-nothing_left 'a missing program'
+
+run_cases three_steps shares wrong_files shared_object at_most_once old_dead_letter slow_message \
+	failing_workers
+nothing_left 'the end'

@@ -185,7 +185,7 @@ def health():
 
 subprocess.run([petal, "certificate", folder / "front.pem", "127.0.0.1"], check=True,
                stdout=subprocess.DEVNULL)
-nodes = cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem")
+nodes = cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem", journal_bytes="64M")
 conf = folder / "2.conf"
 conf.write_text(conf.read_text().replace("[petal]", "[petal]\nsqs_url = https://public.test:8443/"))
 with nodes:

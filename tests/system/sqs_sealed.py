@@ -241,11 +241,11 @@ def files():
 
 run("key", "sqs1.key")
 copy_key(2)
-nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2\nsqs_strict = yes")
+nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2\nsqs_strict = yes",
+                        journal_bytes="64M")
 for n in cluster.NODES:
     conf = folder / f"{n}.conf"
-    conf.write_text(conf.read_text().replace("KEY_FILE", f"{folder}/sqs{n}.key")
-                    .replace("128M", "64M"))
+    conf.write_text(conf.read_text().replace("KEY_FILE", f"{folder}/sqs{n}.key"))
 with nodes:
     key = nodes.add_key("all")
     for case in (defaults, lacking_node, dead_letters, switched, other_key, rotation, backup,

@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two entities with the same queues, on petal_ring_port. One of them hangs by making no call. Each
- * of the two is once on the primary's host, and once far from it.
+ * Two entities with the same queues, on petal_ring_port. One of them hangs by making no call. The
+ * other one is on another host.
  *
- *    takeover DIR...    [petal] dir of each node. Run by takeover.sh
+ *    takeover near|far DIR...
+ *
+ * The first word says whether the one that hangs is on the primary's host, and names the ring. DIR
+ * is [petal] dir of each node. Run by takeover.sh.
  */
 #include "tests/system/client.h"
 
 #include <pthread.h>
+#include <string.h>
 
 #include "actors/entity.h"
 
-#define RING "takeover"
 #define LEASE_NS PETAL_S(2)
 
 enum { COMMANDS = 1, EVENTS, FIXED };
@@ -24,6 +27,7 @@ struct side {
 };
 
 static struct side sides[2];
+static const char *ring_name;
 static uint64_t commands;
 
 static void expect(const char *what, int got, int wanted)
@@ -159,7 +163,7 @@ static void stays_fenced(struct side *old, struct side *successor)
 	command(old);
 	petal_ring_close(&successor->ring);
 	must("no ring",
-	     petal_ring_open(&successor->node, RING, &successor->ring));
+	     petal_ring_open(&successor->node, ring_name, &successor->ring));
 	for (uint64_t end_ns = after(WAIT_NS);
 	     (err = petal_ring_take(&successor->ring, COMMANDS, end_ns,
 				    &message)) == -EPERM &&
@@ -177,7 +181,7 @@ static void open_sides(void)
 {
 	struct side *near = &sides[0], *far = &sides[1];
 
-	find(RING, &near->node, &near->ring);
+	find(ring_name, &near->node, &near->ring);
 	for (unsigned i = 0; far->ring.far == NULL; i++) {
 		if (i > 0) {
 			petal_ring_close(&far->ring);
@@ -185,7 +189,7 @@ static void open_sides(void)
 		}
 		expect("a node beside the primary", i < dir_count, 1);
 		must("no ring",
-		     petal_ring_find(dirs + i, 1, RING, after(WAIT_NS),
+		     petal_ring_find(dirs + i, 1, ring_name, after(WAIT_NS),
 				     &far->node, &far->ring));
 	}
 }
@@ -197,21 +201,23 @@ int main(int argc, char **argv)
 		{ "events", PETAL_ENTITY_LOG_MAX, LEASE_NS, 0, 0 },
 		{ "fixed", 1024, LEASE_NS, 0, 0 },
 	};
+	bool is_far = strcmp(argv[1], "far") == 0;
+	struct side *owner = &sides[is_far], *standby = &sides[!is_far];
 
-	dirs = (const char *const *)argv + 1;
-	dir_count = (unsigned)argc - 1;
-	make(RING, 1 << 20, queues, FIXED);
+	ring_name = argv[1];
+	dirs = (const char *const *)argv + 2;
+	dir_count = (unsigned)argc - 2;
+	make(ring_name, 1 << 20, queues, FIXED);
 	open_sides();
 	must("own", petal_ring_port.own(&sides[0].ring, FIXED));
 	must("own", petal_ring_own(&sides[0].ring, FIXED));
 	must("own", petal_ring_port.own(&sides[0].ring, FIXED));
-	must("init", init(&sides[0]));
-	for (unsigned i = 0; i < 2; i++) {
-		stays(&sides[i], &sides[!i]);
-		is_replaced(&sides[i], &sides[!i]);
-		expect("takeover from petal_ring_own()",
-		       petal_ring_port.own(&sides[1].ring, FIXED), -EBUSY);
-	}
-	stays_fenced(&sides[1], &sides[0]);
+	must("init", init(owner));
+	stays(owner, standby);
+	is_replaced(owner, standby);
+	expect("takeover from petal_ring_own()",
+	       petal_ring_port.own(&sides[1].ring, FIXED), -EBUSY);
+	if (is_far)
+		stays_fenced(owner, standby);
 	return 0;
 }

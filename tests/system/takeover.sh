@@ -13,5 +13,7 @@ NODES_CLIENTS=yes
 source "$here/nodes.sh"
 
 start_all
-(inside "$client" "$sandbox"/[1-3]) 2>"$sandbox/errors" || complain "exit $?"
+(inside "$client" near "$sandbox"/[1-3]) 2>"$sandbox/errors.near" &
+(inside "$client" far "$sandbox"/[1-3]) 2>"$sandbox/errors.far" || complain "far: exit $?"
+wait $! || complain "near: exit $?"
 end 1 2 3

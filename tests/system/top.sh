@@ -13,17 +13,20 @@ NODES_BEATS=600 # A backup that is stopped for a while stays connected.
 source "$here/nodes.sh"
 
 ring=shop
+said=$sandbox/said
 dirs=(--dir "$sandbox/1" --dir "$sandbox/2" --dir "$sandbox/3")
 
 # shows TEXT [DIR OPTION...]: whether a round has this line, an extended expression, and $also.
+# Sets $status.
 shows() {
+	status=0
 	(inside timeout "$READY_S" "$petal" top --once "${@:2}") \
-		>"$sandbox/said" 2>"$sandbox/errors.top" || :
-	grep -qE -- "$1" "$sandbox/said" && grep -qE -- "${also:-.}" "$sandbox/said"
+		>"$said" 2>"$sandbox/errors.top" || status=$?
+	grep -qE -- "$1" "$said" && grep -qE -- "${also:-.}" "$said"
 }
 
 expect() {
-	until_true "$READY_S" shows "$@" || complain "never '$1': $(cat "$sandbox/said")"
+	until_true "$READY_S" shows "$@" || complain "never '$1': $(cat "$said")"
 }
 
 status=0
@@ -60,6 +63,12 @@ until_true "$READY_S" all_is_well || complain "$(cat "$sandbox/said")"
 
 seq 3 | (inside timeout "$READY_S" "$petal" put "$sandbox/$ring.pipeline" in) \
 	2>"$sandbox/errors.put" || complain 'cannot put'
+# These need a round for each step, so they run beside the next checks.
+limited "$python" -S "$here/top.py" "$petal" "$sandbox"/[123] &
+terminal=$!
+# The reader of a pipe may stop.
+(limited "$petal" top "${dirs[@]}" 2>"$sandbox/errors.pipe" | head -n 30 >"$sandbox/piped") &
+pipe=$!
 also="^$ring/in +2 +1 +0 +[0-9]+ +[0-9]+ +[0-9]+ s$" \
 	expect '^BOTTLENECK  queue in: 2 messages are ready, and its workers are busy with 1$' \
 	"${dirs[@]}"
@@ -67,14 +76,10 @@ also="^$ring/in +2 +1 +0 +[0-9]+ +[0-9]+ +[0-9]+ s$" \
 also="^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 0, n3 0$" \
 	expect '^BOTTLENECK  queue in: 2 messages are ready' --dir "$sandbox/2"
 
-# The reader of a pipe may stop.
-(inside timeout "$READY_S" "$petal" top "${dirs[@]}") 2>"$sandbox/errors.pipe" | head -n 30 \
-	>"$sandbox/said" || complain "into a pipe: $(cat "$sandbox/errors.pipe")"
-(($(grep -c '^BOTTLENECK' "$sandbox/said") > 1)) || complain "one round: $(cat "$sandbox/said")"
-! grep -q $'\033' "$sandbox/said" || complain 'sequences for a terminal in a pipe'
-
-(inside timeout "$READY_S" "$python" -S "$here/top.py" "$petal" "$sandbox"/[123]) ||
-	complain 'in a terminal'
+wait "$pipe" || complain "into a pipe: $(cat "$sandbox/errors.pipe")"
+(($(grep -c '^BOTTLENECK' "$sandbox/piped") > 1)) || complain "one round: $(cat "$sandbox/piped")"
+! grep -q $'\033' "$sandbox/piped" || complain 'sequences for a terminal in a pipe'
+wait "$terminal" || complain 'in a terminal'
 
 # One node hangs, and lacks each record that comes meanwhile.
 accepted() {
@@ -98,6 +103,16 @@ seq 20 | (inside timeout "$READY_S" "$petal" put "$sandbox/$ring.pipeline" in) \
 read -r after lag <<<"$(accepted)"
 ((after > before && after - lag == there)) ||
 	complain "node 3 lacks $lag records, expected those from $there to $after"
+# It is asked 26 times at once. One after the other, the time limits would take 78 s or more.
+hung=()
+for _ in {1..26}; do
+	hung+=(--dir "$sandbox/3")
+done
+(inside timeout 75 "$petal" top --once "${hung[@]}") 2>"$sandbox/hung" &
+asker=$!
+said=$sandbox/beside also="^$ring/in " \
+	expect "^BOTTLENECK  petald in '$sandbox/3' does not answer" "${dirs[@]}" &
+watcher=$!
 # The primary adds a memo now and then.
 shows_lag() {
 	local later shown
@@ -109,26 +124,18 @@ shows_lag() {
 	((lag <= shown && shown <= later))
 }
 until_true "$READY_S" shows_lag || complain "not that node 3 lacks $lag: $(cat "$sandbox/said")"
-expect "^BOTTLENECK  petald in '$sandbox/3' does not answer" "${dirs[@]}"
-grep -q "^$ring/in " "$sandbox/said" || complain "$(cat "$sandbox/said")"
-# It is asked 26 times at once. One after the other, the time limits would take 78 s or more.
-hung=()
-for _ in {1..26}; do
-	hung+=(--dir "$sandbox/3")
-done
+wait "$watcher"
 status=0
-(inside timeout 75 "$petal" top --once "${hung[@]}") 2>"$sandbox/said" || status=$?
+wait "$asker" || status=$?
 ((status == 1)) || complain "petal top ends with $status beside nodes that hang"
-grep -q "^petal: petald in '$sandbox/3' does not answer" "$sandbox/said" ||
-	complain "$(cat "$sandbox/said")"
+grep -q "^petal: petald in '$sandbox/3' does not answer" "$sandbox/hung" ||
+	complain "$(cat "$sandbox/hung")"
 kill -CONT "${pid_of[3]}"
 
 # Another one is gone. The others are still shown.
 killed 2
 also="^$ring +n1 +1 +[0-9]+ +[0-9]+%  n2 away, n3 [0-9]" \
 	expect '^NODES  n2 GONE [0-9]+ s ' --dir "$sandbox/1" --dir "$sandbox/3"
-status=0
-(inside timeout "$READY_S" "$petal" top --once --dir "$sandbox/1") >/dev/null || status=$?
 ((status == 1)) || complain "petal top ends with $status while a node is gone"
 
 touch "$sandbox/free"

@@ -31,10 +31,10 @@ class SharedPorts(Loopback):
 
 
 class Cluster(Petals):
-    def __init__(self, petal, place, more=""):
+    def __init__(self, petal, place, more="", journal_bytes="128M"):
         super().__init__(pathlib.Path(petal).with_name("petald"), place, SharedPorts())
         self.petal, self.port = pathlib.Path(petal), self.switch.ports[2]
-        self.configure(more, cluster="sqs", journal_bytes="128M", heartbeat_ms=100,
+        self.configure(more, cluster="sqs", journal_bytes=journal_bytes, heartbeat_ms=100,
                        suspect_beats=50, election_ms=None)
 
     def __enter__(self):
