@@ -116,8 +116,7 @@ start 1
 (inside timeout "$READY_S" "$petal" node remove n9 --dir "$sandbox/1") 2>"$sandbox/typo.log" &
 typo=$!
 logged typo 'waits, because'
-start 2
-start 3
+start 2 3
 ! wait "$typo" || fail 'a node that never existed is removed'
 await_well 'at the new addresses'
 pipeline 2

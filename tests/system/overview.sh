@@ -122,8 +122,7 @@ done
 killed 2 3
 start 1
 says 1 '^not ready: ' 1 ready || complain "$(cat "$sandbox/said")"
-start 2
-start 3
+start 2 3
 expect 0 '^node n1 is ready$' 1 ready
 end 1 2 3
 echo 'overview: each node shows the whole cluster'

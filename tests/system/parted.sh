@@ -14,6 +14,7 @@ distant=${2:?the program of system/distant.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 NODES_CLIENTS=yes
+NODES_BEATS=20
 MESSAGES=4500
 ring=parted
 workers=()

@@ -13,7 +13,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/nodes.sh"
 
 LIMIT_S=120 # ends a hang only
-IDLE_S=2
+IDLE_S=1
 LOOPS_MOST=500 # in a second; heartbeats need less than 100
 polls=(_ 10000 0 auto) # of each node
 ring=orders

@@ -11,6 +11,7 @@ petal=$(realpath "${1:?the petal program}")
 sender=$(realpath "${2:?the program of system/sender.c}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 NODES_CLIENTS=yes
+NODES_BEATS=20
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
@@ -27,10 +28,7 @@ create() {
 
 # Node 1 has to be the primary again, so that each producer stays near or far.
 start_again() {
-	local node
-	for node in 1 2 3; do
-		start "$node"
-	done
+	start 1 2 3
 	await_lead 1
 }
 

@@ -11,6 +11,7 @@ set -euo pipefail
 petal=${1:?the petal program}
 client=${2:?the program of system/register.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_BEATS=15 # A further failover does no harm.
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 

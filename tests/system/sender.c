@@ -28,6 +28,7 @@
 
 #define RECORD_BYTES 64u
 #define LONG_BYTES 20000u
+#define HANG_NS PETAL_S(120) /* only ends a hang */
 
 static int put(struct petal_sender *sender, uint64_t number, uint32_t length)
 {
@@ -42,13 +43,14 @@ static int put(struct petal_sender *sender, uint64_t number, uint32_t length)
 	return petal_sender_put(sender, &output);
 }
 
-static int crowd(const struct petal_sender_options *options, uint64_t count)
+static int crowd(struct petal_sender_options options, uint64_t count)
 {
 	static struct petal_sender other;
 	int err = 0;
 
+	options.patience_ns = HANG_NS;
 	for (uint64_t i = 0; err == 0 && i < count; i++) {
-		err = petal_sender_open(&other, options);
+		err = petal_sender_open(&other, &options);
 		if (err == 0)
 			err = put(&other, 1000 + i, RECORD_BYTES);
 		if (err == 0)
@@ -77,7 +79,7 @@ static int obey(struct petal_sender *sender, const char *line)
 	if (strcmp(line, "give-up\n") == 0)
 		return give_up(sender);
 	if (sscanf(line, "crowd %" SCNu64, &number) == 1)
-		return crowd(&sender->options, number);
+		return crowd(sender->options, number);
 
 	if (strcmp(line, "flush\n") == 0)
 		return petal_sender_flush(sender);
@@ -109,10 +111,11 @@ int main(int argc, char **argv)
 	if (argc < 5 || petal_level_parse(argv[2], &options.level) < 0)
 		return 2;
 	options.ring = argv[1];
-	options.patience_ns = PETAL_MS(strtoull(argv[3], NULL, 10));
+	options.patience_ns = HANG_NS;
 	options.dirs = (const char *const *)argv + 4;
 	options.dir_count = (unsigned)argc - 4;
 	err = petal_sender_open(&sender, &options);
+	sender.options.patience_ns = PETAL_MS(strtoull(argv[3], NULL, 10));
 	answer(err);
 	while (err == 0 && fgets(line, sizeof(line), stdin) != NULL)
 		answer(obey(&sender, line));

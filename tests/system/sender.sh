@@ -15,7 +15,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/nodes.sh"
 
 LIMIT_S=240
-PATIENCE_MS=3000
+PATIENCE_MS=1000
 # More producers than a ring remembers.
 CROWD=200
 
