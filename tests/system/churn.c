@@ -2,7 +2,9 @@
 /*
  * Rings that come, rest and go beside others, which must not feel it.
  *
- *    churn DIR [LOOPS]     DIR is [petal] dir of a node that runs
+ *    churn DIR             a ring rests beside a busy one. DIR is [petal] dir of a
+ *                          node that runs
+ *    churn DIR brief RING LOOPS   makes and deletes a ring while it is written
  *    churn DIR short       only tries a record that is too long
  *    churn DIR leave       leaves the ring "left", with messages on all disks
  *    churn DIR stop        a producer stops with a claim, which the others must
@@ -35,7 +37,6 @@
 #define RING_BYTES (UINT64_C(1) << 20)
 #define RECORD_BYTES 4096u
 #define BUSY_BYTES 32768u
-#define LOOPS 40u
 
 static struct petal_node node;
 
@@ -117,7 +118,8 @@ static int ring_at_rest_keeps_no_space(void)
 }
 
 /* A write to memory that is gone would cost the two nodes their connection. */
-static int deleted_under_writes_leaves_links_alone(unsigned loops)
+static int deleted_under_writes_leaves_links_alone(const char *name,
+						   unsigned loops)
 {
 	json_int_t admitted = count_of("wire", "admitted");
 	struct petal_ring_ticket ticket;
@@ -126,12 +128,12 @@ static int deleted_under_writes_leaves_links_alone(unsigned loops)
 	int err = 0;
 
 	for (unsigned i = 0; err == 0 && i < loops; i++) {
-		err = make("brief", &ring);
+		err = make(name, &ring);
 		for (unsigned n = 0; err == 0 && n < 20; n++)
 			err = petal_ring_publish(&ring, 0, bytes, sizeof(bytes),
 						 &ticket);
 		if (err == 0)
-			err = end("brief", &ring);
+			err = end(name, &ring);
 	}
 	if (err < 0)
 		return fail("rings that come and go", err);
@@ -460,7 +462,6 @@ static int close_of_the_old_leaves_the_new_alone(const char *other_dir)
 
 int main(int argc, char **argv)
 {
-	unsigned loops = argc > 2 ? (unsigned)atoi(argv[2]) : LOOPS;
 	int err;
 
 	if (argc < 2)
@@ -486,9 +487,10 @@ int main(int argc, char **argv)
 		return keeps_what_it_works_on((unsigned)atoi(argv[3])) != 0;
 	if (argc > 2 && strcmp(argv[2], "short") == 0)
 		return record_larger_than_a_ring_is_refused() != 0;
-	err = deleted_under_writes_leaves_links_alone(loops);
-	if (err == 0)
-		err = ring_at_rest_keeps_no_space();
+	if (argc > 4 && strcmp(argv[2], "brief") == 0)
+		return deleted_under_writes_leaves_links_alone(
+			       argv[3], (unsigned)atoi(argv[4])) != 0;
+	err = ring_at_rest_keeps_no_space();
 	petal_node_detach(&node);
 	return err != 0;
 }

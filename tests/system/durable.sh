@@ -181,7 +181,16 @@ assert ask(here, delete)[0]["ok"]
 END
 }
 
+# Each change of a ring waits for the registry, so four clients share the rounds.
 rings_come_and_go_beside_others() {
+	local name pid clients=()
+	for name in a b c d; do
+		limited "$client" "$sandbox/1" brief "$name" 10 &
+		clients+=($!)
+	done
+	for pid in "${clients[@]}"; do
+		wait "$pid" || complain 'rings that come and go: see above'
+	done
 	(inside timeout "$LIMIT_S" "$client" "$sandbox/1") \
 		2>"$sandbox/errors" || complain "$(cat "$sandbox/errors")"
 }
@@ -229,6 +238,14 @@ print(done)
 END
 }
 
+# in_five_parts MEANWHILE JSON...: the same at node 1, by five connections at once.
+in_five_parts() {
+	local first
+	for first in 2 15 28 41 54; do
+		surely 1 "$1" "${@:first:13}" &
+	done | xargs
+}
+
 # More rings and queues than release 0.2.0 allows; their list has two pages.
 cluster_has_so_many_rings() {
 	local queues='' n made=() gone=()
@@ -240,14 +257,14 @@ cluster_has_so_many_rings() {
 			"data_bytes": 65536, "queues": ['"${queues:1}"']}')
 		gone+=('{"op": "ring-delete", "name": "many'"$n"'"}')
 	done
-	[[ $(surely 1 -17 "${made[@]}") == 65 ]] ||
+	[[ $(in_five_parts -17 "${made[@]}") == '13 13 13 13 13' ]] ||
 		complain "65 rings cannot be made"
 	# The status of the command tells whether all members are in already.
 	look 1 status --json || :
 	[[ $(python3 -c 'import json, sys
 print(len(json.load(sys.stdin)["rings"]))' <"$sandbox/answer") == 65 ]] ||
 		complain "status of 65 rings: $(cat "$sandbox/errors")"
-	[[ $(surely 1 -2 "${gone[@]}") == 65 ]] ||
+	[[ $(in_five_parts -2 "${gone[@]}") == '13 13 13 13 13' ]] ||
 		complain "65 rings cannot be deleted"
 }
 
@@ -481,12 +498,9 @@ requests() {
 		taker_cannot_change_its_message shortest_lease_does_not_spin
 }
 
-churn() {
-	cluster rings_come_and_go_beside_others
-}
-
 many_rings() {
-	cluster cluster_has_so_many_rings batches_of_a_deleted_ring_are_let_go
+	cluster rings_come_and_go_beside_others cluster_has_so_many_rings \
+		batches_of_a_deleted_ring_are_let_go
 }
 
 failures_and_refusals() {
@@ -495,5 +509,5 @@ failures_and_refusals() {
 		primary_without_its_memory_is_followed_by_another wrong_starts_are_refused
 }
 
-run_cases requests churn many_rings failures_and_refusals
+run_cases requests many_rings failures_and_refusals
 ((failures == 0)) || fail "$failures complaint(s)"
