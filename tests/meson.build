@@ -1062,7 +1062,9 @@ endif
 
 # Each of these runs whole fabrics, in namespaces of its own (apart).
 if with_tests and with_petald
-  jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib')
+  jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib',
+    include_directories: root_inc, dependencies: cc.find_library('dl'))
+  hold = shared_module('hold', 'doubles/hold.c', name_prefix: 'lib')
   clients = {}
   foreach name : [
     'churn',
@@ -1123,8 +1125,11 @@ if with_tests and with_petald
     if name == 'demo' and with_bench
       uses += bench_rpc
     endif
-    if name in ['misfits', 'waits']
+    if name in ['demo_slow_node', 'full', 'misfits', 'waits']
       example += jump
+    endif
+    if name in ['demo_failover', 'demo_slow_node']
+      example += hold
     endif
     if name in ['flushed', 'former', 'handover', 'hung', 'replace', 'restored']
       example += slow_disk

@@ -2,25 +2,38 @@
 # The demo ends well after a failover that it has not planned. It is stopped meanwhile, so it never
 # sees the counts of the first epoch.
 #
-#   tests/system/demo_failover.sh PETAL
+#   tests/system/demo_failover.sh PETAL HOLD
 
 set -euo pipefail
 
 petal=${1:?the petal program}
+hold=$(realpath "${2:?the library of doubles/hold.c}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 
+has_results() {
+	petal rings --json --dir "$sandbox_tmp"/*/a || :
+	python3 -c 'import json, sys
+queues = json.load(sys.stdin)["rings"][0]["queues"]
+sys.exit(not all(0 < queue["done"] == queue["enqueued"] for queue in queues))' <"$sandbox/said"
+}
+
 "$here/../stanzas" 3000 >"$sandbox/input"
-# This level also survives if the demo has just killed another node.
-(inside "$petal" demo --json --no-prices --level disk2 --workers 1 --input "$sandbox/input") \
-	>"$sandbox/answer" 2>&1 &
+mkdir "$sandbox/hold"
+touch "$sandbox/hold/demo-source"
+(inside env LD_PRELOAD="$hold" PETAL_HOLD="$sandbox/hold" "$petal" demo --json --no-prices \
+	--level disk2 --workers 1 --input "$sandbox/input") >"$sandbox/answer" 2>&1 &
 demo=$!
-until_true "$LIMIT_S" pgrep -P "$demo" -f demo-source >/dev/null ||
-	fail "the job does not begin: $(cat "$sandbox/answer")"
+has_credit() {
+	[[ -s $sandbox/hold/demo-source ]] &&
+		read -rt 0 <"/proc/$(pgrep -P "$demo" -f demo-source)/fd/0"
+}
+until_true "$LIMIT_S" has_credit || fail "the job does not begin: $(cat "$sandbox/answer")"
 kill -STOP "$demo"
-sleep 3
-pkill -KILL -P "$demo" -f /a.conf || echo 'the demo has killed its primary already'
+rm "$sandbox/hold/demo-source"
+until_true "$LIMIT_S" has_results || fail "the job has no results: $(cat "$sandbox/said")"
+kill -KILL "$(pgrep -P "$demo" -f /a.conf)"
 kill -CONT "$demo"
 wait "$demo" || fail "exit $?: $(cat "$sandbox/answer")"
 grep -q '"primary petal"' "$sandbox/answer" || fail "a kill is missing: $(cat "$sandbox/answer")"

@@ -4,16 +4,19 @@
 # gets anything done. petal put waits as long for the last messages before an error. petal take
 # --back --follow puts back what comes, too.
 #
-#   tests/system/full.sh PETAL RUDE
+#   tests/system/full.sh PETAL RUDE JUMP
 
 set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
 rude=${2:?the program of system/rude.c}
+jump=$(realpath "${3:?the library of doubles/jump.c}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
+# shellcheck source=tests/system/jump.sh
+source "$here/jump.sh"
 
 LIMIT_S=180 # ends a hang only
 LETTERS=24
@@ -39,8 +42,8 @@ begin_put() {
 	rm -f "$sandbox/lines"
 	mkfifo "$sandbox/lines"
 	: >"$sandbox/put"
-	(inside timeout --foreground "$LIMIT_S" "$petal" put "$@") \
-		<"$sandbox/lines" 2>"$sandbox/put" &
+	new_clock put 25
+	(inside "${with_clock[@]}" "$petal" put "$@") <"$sandbox/lines" 2>"$sandbox/put" &
 	put_pid=$!
 	exec 5>"$sandbox/lines"
 }
@@ -63,6 +66,22 @@ ends() {
 has() {
 	called rings "$plan" >"$sandbox/rings"
 	grep -qE "^ +$1 +[0-9]+ +$2 +$3 " "$sandbox/rings"
+}
+
+# hurried ARGUMENT...: as `called`, but 20 s pass for the command if it finds the ring full.
+hurried() {
+	local pid
+	: >"$sandbox/errors"
+	new_clock hurried 20
+	(inside "${with_clock[@]}" "$petal" "$@") <&0 2>"$sandbox/errors" &
+	pid=$!
+	until_true "$LIMIT_S" waits_or_has_ended "$pid" || fail "petal $1 hangs"
+	catch_up hurried "$pid" 20
+	wait "$pid"
+}
+
+waits_or_has_ended() {
+	grep -q 'waits: the ring is full' "$sandbox/errors" || ! kill -0 "$1" 2>/dev/null
 }
 
 signal_petalds() {
@@ -98,11 +117,12 @@ done
 # Nobody works. Another one waits for its input meanwhile.
 begin_put "$plan" left
 status=0
-called put "$plan" left < <(seq -f %01000g 1000) || status=$?
+hurried put "$plan" left < <(seq -f %01000g 1000) || status=$?
 count=$(sed -n 's/^petal put: \([0-9]*\) messages at disk2$/\1/p' "$sandbox/errors")
 why='the ring is full, and nobody takes messages'
 ((status == 1)) && grep -qF "$why: the rest, from line $((count + 1)) on, was not put" \
 	"$sandbox/errors" || fail "put ends with $status: $(cat "$sandbox/errors")"
+set_lag put 0
 printf '%02000d\n' 0 >&5
 said 'petal put: waits: the ring is full'
 called take "$plan" left >"$sandbox/got" || fail "cannot take: $(cat "$sandbox/errors")"
@@ -127,7 +147,7 @@ said 'petal put: waits: the ring is full'
 status=0
 # Consumers have more room than producers, and each round of the letters uses some of it.
 for ((round = 0; round < 20 && status == 0; round++)); do
-	called take --back "$plan" dead || status=$?
+	hurried take --back "$plan" dead || status=$?
 done
 ((status == 1)) && tail -n 1 "$sandbox/errors" |
 	grep -q '^petal take: the ring is full, and nobody acknowledges' ||

@@ -11,11 +11,13 @@ set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 petal=${1:?the petal program}
-jump=$(realpath "${2:?the library of jump/jump.c}")
+jump=$(realpath "${2:?the library of doubles/jump.c}")
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 NODES_COUNT=3
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
+# shellcheck source=tests/system/jump.sh
+source "$here/jump.sh"
 
 LIMIT_S=240 # ends a hang only
 LETTERS=100
@@ -26,12 +28,16 @@ cat >"$plan" <<'END'
 queues = slow, bad, whole, priced, idle, later
 memory = 256K
 
+[queue slow]
+lease_ms = 600000
+
 [queue bad]
 known_ids = 100
 
 [worker wait]
 take = slow
-command = read -r n; [ "$n" -gt 1 ] || sleep 24
+command = cat >/dev/null; flock -s gate true
+timeout_ms = 300000
 
 [worker refuse]
 take = bad
@@ -49,7 +55,6 @@ command = cat
 take = later
 command = ./no-such-program --now
 END
-sed -i 's/^command = read -r n; .*/&\ntimeout_ms = 30000/' "$plan"
 
 begin_run "$sandbox/run" "$plan" >/dev/null
 [[ $(grep -c 'will fail, because its command begins' "$sandbox/run") == 1 ]] &&
@@ -130,8 +135,18 @@ interrupted "$second_pid" 2 "$sandbox/errors"
 exec 5>&-
 
 # A full ring, whose first message takes longer than petal put is patient where nobody works.
-called put "$plan" slow < <(seq -f %02000g 100) || fail "a full ring: $(cat "$sandbox/errors")"
-grep -q '^petal put: waits: the ring is full' "$sandbox/errors" &&
+exec 4>"$sandbox/gate"
+flock 4
+new_clock put 25
+: >"$sandbox/errors"
+(inside "${with_clock[@]}" "$petal" put "$plan" slow) < <(seq -f %02000g 100) 2>"$sandbox/errors" &
+put_pid=$!
+until_true "$LIMIT_S" grep -q '^petal put: waits: the ring is full' "$sandbox/errors" ||
+	fail "the ring does not fill: $(cat "$sandbox/errors")"
+catch_up put "$put_pid" 25
+flock -u 4
+exec 4>&-
+wait "$put_pid" &&
 	[[ $(tail -n 1 "$sandbox/errors") == 'petal put: 100 messages at disk2' ]] ||
 	fail "a full ring: $(cat "$sandbox/errors")"
 
