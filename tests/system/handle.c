@@ -475,17 +475,17 @@ static void check_lasting_leases(void)
 	work_off(client, PLAIN, 0, 0);
 }
 
-/* A receive of SQS blocks its FIFO group only until the message expires. */
-static void check_expiry_in_flight(void)
+/* Returns whether the first of two messages was taken before it expired. */
+static bool expires_in_flight(uint64_t expires_ns)
 {
 	struct petal_output output = { .queue = PLAIN,
 				       .length = sizeof(errands[0].number),
 				       .bytes = &errands[1].number,
 				       .key = 7,
-				       .expires_ns = PETAL_S(2) };
+				       .expires_ns = expires_ns };
 	struct petal_client_call *call;
+	unsigned takes = 0;
 
-	/* On a slow host, the first message expires before a take. The second one ends the wait. */
 	for (unsigned n = 0; n < 2; n++, output.expires_ns = 0) {
 		errands[1].number = n;
 		IS(petal_client_put(client, &output, 1, NEVER), 0);
@@ -497,8 +497,17 @@ static void check_expiry_in_flight(void)
 		call->flags = PETAL_CLIENT_DETACHED | CLIENT_FIFO;
 		call->for_ns = PETAL_S(3600);
 		IS(petal_client_run(client, call), 1);
+		takes++;
 	} while (errands[0].number == 0);
 	IS(petal_client_ack(client, &errands[0].receipt, 1, NEVER), 0);
+	return takes > 1;
+}
+
+/* A receive of SQS blocks its FIFO group only until the message expires. */
+static void check_expiry_in_flight(void)
+{
+	for (uint64_t ns = PETAL_MS(500); !expires_in_flight(ns); ns *= 2)
+		IS(ns < PETAL_S(60), true);
 }
 
 /* Node 2 is a backup, so its client goes through the front of node 1. So does the 91st client. */

@@ -1120,12 +1120,12 @@ static void delete_ring(const char *name)
 
 /*
  * The numbers of the queues, and so the rights of a key, have another meaning in the new ring.
- * Returns whether the new ring has another primary.
+ * @moves: whether the new ring gets another primary than the old one
  */
-static bool no_call_reaches_a_new_ring_of_its_name(void)
+static void no_call_reaches_a_new_ring_of_its_name(bool moves)
 {
 	struct petal_client *old[3];
-	unsigned before, after;
+	unsigned before;
 
 	make_ring("again");
 	await_ring("again", true);
@@ -1137,6 +1137,9 @@ static bool no_call_reaches_a_new_ring_of_its_name(void)
 	need(put(old[0], PLAIN, "old") == -ENOENT);
 	make_ring("again");
 	await_ring("again", true);
+	if (moves && primary_of("again") == before)
+		reshape("ring-move", "again", "primary",
+			(int)(before + 1) % 3 + 1, NULL, 0);
 	for (unsigned node = 0; node < 3; node++) {
 		int err = put(old[node], PLAIN, "old");
 
@@ -1150,9 +1153,7 @@ static bool no_call_reaches_a_new_ring_of_its_name(void)
 		is_empty(client, PLAIN);
 		finish(client);
 	}
-	after = primary_of("again");
 	delete_ring("again");
-	return after != before;
 }
 
 /* The first host takes connections, and never answers. */
@@ -1213,9 +1214,8 @@ int main(int argc, char **argv)
 	is_empty(patient, PLAIN);
 	finish(patient);
 	close(mute_fd);
-	for (unsigned i = 0; i < 6 && !no_call_reaches_a_new_ring_of_its_name();
-	     i++)
-		;
+	no_call_reaches_a_new_ring_of_its_name(false);
+	no_call_reaches_a_new_ring_of_its_name(true);
 	leases_outlast_their_epochs();
 	a_close_frees_the_leases_of_earlier_epochs();
 	a_release_with_a_stale_receipt_keeps_no_lease();

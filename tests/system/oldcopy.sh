@@ -92,8 +92,10 @@ exec 9<"$sandbox/3/journal.0"
 flock 9
 (inside "$petald" --config "$sandbox/3.conf" --allow-same-host) 9<&- 2>>"$sandbox/3.log" &
 pid_of[3]=$!
-# petald waits two seconds, and some kernels do not say for what.
-latest_us=$((${EPOCHREALTIME//[.,]/} + 1000000))
+# petald waits two seconds. Only root may see for what, and some kernels do not say.
+latest_s=1
+[[ $EUID != 0 || $(cat "/proc/$$/wchan") != [a-z_]* ]] || latest_s=$READY_S
+latest_us=$((${EPOCHREALTIME//[.,]/} + latest_s * 1000000))
 until grep -q nanosleep "/proc/${pid_of[3]}/wchan" || ((${EPOCHREALTIME//[.,]/} > latest_us)); do
 	:
 done

@@ -25,7 +25,7 @@ putters=()
 
 cat >"$plan" <<END_PLAN
 [pipeline]
-queues = in, out, first, second, left
+queues = in, out, first, second, left, later
 
 [queue in]
 known_ids = 1000
@@ -106,17 +106,20 @@ begin
 
 # For later: it is there at once, and nobody has it before its time.
 put_ms=$(now_ms)
-put --delay "$DELAY_MS" "$plan" out <<<later
-put "$plan" out <<<now
-[[ $(take "$plan" out) == now ]] || fail 'only the other one is due'
-until_true 10 shows 'out\n0 ready, 0 leased, 1 delayed' ||
+put --delay "$DELAY_MS" "$plan" later <<<later
+put "$plan" later <<<now
+[[ $(take "$plan" later) == now ]] || fail 'only the other one is due'
+until_true 10 shows 'later\n0 ready, 0 leased, 1 delayed' ||
 	fail "it is not counted: $(cat "$sandbox/graph")"
 kill_primary
-[[ $(take --follow --count 1 "$plan" out) == later ]] || fail 'it is lost'
-late_ms=$(($(now_ms) - put_ms))
-((late_ms >= DELAY_MS)) || fail "it comes after $late_ms ms"
-until_true "$LIMIT_S" shows 'out\n0 ready, 0 leased, 0 delayed' ||
-	fail "it is counted still: $(cat "$sandbox/graph")"
+# The next cases run while it waits.
+(
+	[[ $(take --patience forever --follow --count 1 "$plan" later) == later ]] ||
+		fail 'it is lost'
+	late_ms=$(($(now_ms) - put_ms))
+	((late_ms >= DELAY_MS)) || fail "it comes after $late_ms ms"
+) &
+later_pid=$!
 
 # Of no use later: nobody is given it then, and it is counted.
 put --expire "$EXPIRE_MS" "$plan" out <<<stale
@@ -149,19 +152,22 @@ stays_when_done() {
 }
 until_true "$LIMIT_S" stays_when_done || fail 'what was done in time is gone'
 
-# In order: two keys, whose lines are put at the same time.
+# In order: two keys, whose lines are put at the same time. The last ones wait for the kill.
+exec 4>"$sandbox/gate"
+flock 4
 for key in a b; do
 	seq -f "$key %g" "$LINES" >"$sandbox/$key"
-	(inside timeout "$LIMIT_S" "$petal" put --key "$key" "$plan" in) \
-		<"$sandbox/$key" 2>"$sandbox/put.$key" &
+	{ head -n -50 "$sandbox/$key" && flock -s "$sandbox/gate" tail -n 50 "$sandbox/$key"; } |
+		limited "$petal" put --key "$key" "$plan" in 2>"$sandbox/put.$key" &
 	putters+=($!)
 done
-sleep 0.5
+take --follow --count 1 "$plan" out >"$sandbox/out"
 kill_primary
+flock -u 4
+exec 4>&-
 for pid in "${putters[@]}"; do
 	wait "$pid" || fail "cannot put: $(cat "$sandbox"/put.?)"
 done
-: >"$sandbox/out"
 all_is_out() {
 	take "$plan" out >>"$sandbox/out"
 	(($(wc -l <"$sandbox/out") >= 2 * LINES))
@@ -219,6 +225,9 @@ exec 5>&-
 wait "${putters[0]}" || fail "cannot put: $(cat "$sandbox/put")"
 grep -q '^petal put: 2 messages at disk2; meanwhile the queue dropped at least [12] duplicates' \
 	"$sandbox/put" || fail "it says: $(cat "$sandbox/put")"
+wait "$later_pid"
+until_true "$LIMIT_S" shows 'later\n0 ready, 0 leased, 0 delayed' ||
+	fail "it is counted still: $(cat "$sandbox/graph")"
 {
 	for pid in $(running); do
 		kill -KILL "$pid" || :

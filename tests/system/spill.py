@@ -820,7 +820,7 @@ def overtaken():
     with create("race") as one:
         put(one.queue("race"), range(4000))
         petal("backup", "pruned", "race", *source)
-        primary = led("race")["primary"]
+        primary, earlier = led("race")["primary"], saved()
         had = packs(primary)
         same(read(had[3])["bytes"], had[3].stat().st_size)
         same(take(one, "race", 3000), list(range(3000)))
@@ -835,9 +835,10 @@ def overtaken():
     before = saved()
     assert "expected --prune" in petal("backup", "pruned", "--prune", "30", status=2)
     assert "no point is that old" in petal("backup", "pruned", "--prune", "1h")
-    before[-1].rename("away")
+    needed = max(set(before) - set(earlier))  # the highest name may belong to a finished row
+    needed.rename("away")
     assert "is missing" in petal("backup", "pruned", "--prune", "0d", status=1)
-    pathlib.Path("away").rename(before[-1])
+    pathlib.Path("away").rename(needed)
     same(saved(), before)
     petal("backup", "pruned", "--prune", "0d")
     assert len(saved()) < len(before) - len(had) / 2, (len(saved()), len(before))

@@ -145,24 +145,33 @@ def rights():
             ("CreateQueue", {"QueueName": "mine-b", "Attributes": {"RedrivePolicy": policy}})]:
         same(w(action, **values), "AccessDenied")
 
+    until("a revocation meets two polls", lambda: revocation_ends_polls(s))
+
+
+def revocation_ends_polls(s):
+    """Returns False if a poll has ended before the revocation, as it may on a very slow host."""
+    name = f"poller{os.urandom(4).hex()}"
+    doomed = nodes.add_key(name, "--take", "sqs:mine-*")
     # The second poll goes through another front, and the last one has another key.
-    until("node 2 knows the key", lambda: "QueueUrls" in at(2, s, worker)("ListQueues"))
-    began = time.monotonic()
-    pollers = [long_poll(node, s, worker) for node in (1, 2)]
+    until("node 2 knows the key", lambda: "QueueUrls" in at(2, s, doomed)("ListQueues"))
+    began, refusals = time.monotonic(), 0
+    pollers = [long_poll(node, s, doomed) for node in (1, 2)]
     innocent = long_poll(1, s)
-    nodes.must("client", "revoke", "worker")
-    until("the key is revoked", lambda: w("ListQueues") == "InvalidClientTokenId")
+    nodes.must("client", "revoke", name)
+    until("the key is revoked", lambda: at(1, s, doomed)("ListQueues") == "InvalidClientTokenId")
+    is_late = time.monotonic() >= began + 15
     for poller in pollers:
         try:
             answer = poller.end()
         except wire.Refused as refused:
             same(refused.args[0], "AccessDenied")
             assert "was revoked" in refused.__notes__[0], refused.__notes__
+            refusals += 1
         else:
-            # On a very slow host, the poll may end before the revocation.
-            assert answer == {} and time.monotonic() >= began + 20, answer
+            assert answer == {} and is_late, answer
     s("SendMessage", MessageBody="secret")
     same([one["Body"] for one in innocent.end().get("Messages") or s.take(1)], ["secret"])
+    return refusals == len(pollers)
 
 
 def polls():

@@ -6,7 +6,7 @@
 #
 #   tests/system/turns.sh PETAL
 #
-# Harder: MESSAGES=100000 MEMORY=16M PAUSE_S=8.
+# Harder: MESSAGES=100000 MEMORY=16M.
 
 set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
@@ -18,9 +18,8 @@ source "$here/sandbox.sh"
 
 LIMIT_S=180 # ends a hang only
 STILL_S=120 # for a twentieth of the messages
-MESSAGES=${MESSAGES:-50000}
-MEMORY=${MEMORY:-4M}
-PAUSE_S=${PAUSE_S:-3}
+MESSAGES=${MESSAGES:-20000}
+MEMORY=${MEMORY:-1M}
 KILLS=4
 plan=$sandbox/turns.pipeline
 
@@ -71,14 +70,20 @@ until_true "$LIMIT_S" grep -q ' runs$' "$sandbox/run" ||
 	fail "does not run: $(cat "$sandbox/run")"
 (inside "$petal" put "$plan" numbers) < <(seq "$MESSAGES") 2>"$sandbox/put" &
 put_pid=$!
-(inside "$petal" take --follow --count "$MESSAGES" "$plan" stamped) >"$sandbox/out" 2>"$sandbox/take" &
+mkfifo "$sandbox/results"
+(inside "$petal" take --follow --count "$MESSAGES" "$plan" stamped) >"$sandbox/results" \
+	2>"$sandbox/take" &
 take_pid=$!
+exec 4<"$sandbox/results"
 
 for ((i = 0; i < KILLS; i++)); do
-	sleep "$PAUSE_S"
+	# This reads about a tenth of the results. So the work is never over before a kill.
+	limited head -c "$MESSAGES" <&4 >>"$sandbox/out" || fail "stands still before kill $i"
 	until_true "$LIMIT_S" kill_primary ||
 		fail "there is no primary: $(cat "$sandbox/rings")"
 done
+cat <&4 >>"$sandbox/out" &
+exec 4<&-
 # A ring that is jammed gives out two messages a second.
 while (($(count_out) < MESSAGES)); do
 	goal=$(($(count_out) + MESSAGES / 20))

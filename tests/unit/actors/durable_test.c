@@ -907,6 +907,8 @@ TEST(kind__that_is_deleted_counts_as_served_only_while_its_worker_runs)
 	run(CHECK("cell"), -ESRCH);
 	members[1].is_frozen = false;
 	await_mark("cell");
+	/* The mark may come back before the kind does. */
+	ask("cell/x", "vanish", "");
 	/* This time, the kind is back in its place before the worker notices anything. */
 	members[1].is_frozen = true;
 	run(DELETE("cell"), 0);
@@ -1294,14 +1296,19 @@ TEST(extension__that_the_ring_refuses_is_reported_by_the_next)
 TEST(turn__that_is_slow_extends_its_lease)
 {
 	struct member *worker =
-		start(1, (struct petal_kind){ .lease_ns = PETAL_S(1) });
+		start(1, (struct petal_kind){ .lease_ns = PETAL_S(1),
+					      .tries = 1000 });
 	static struct asked asked;
 	unsigned turns;
 
 	begin(&asked, CALL(.to = "cell/slow", .method = "park"));
 	UNTIL(parked != NULL);
-	if (petal_turn_extend(parked, PETAL_S(100)) == -ESTALE)
-		skip();
+	/* On a busy machine, the lease may be over by now. Then the message comes again. */
+	while (petal_turn_extend(parked, PETAL_S(100)) == -ESTALE) {
+		petal_turn_finish(parked, -EAGAIN);
+		parked = NULL;
+		UNTIL(parked != NULL);
+	}
 	assert_string_equal(ask("cell/quick", "add", "1"), "1");
 	turns = worker->turns;
 	pass(PETAL_MS(1300));
@@ -2606,8 +2613,7 @@ TEST(worker__that_reports_a_hang_serves_until_its_earlier_turns_end)
 
 	begin(&asked, CALL(.to = "cell/beside", .method = "park"));
 	UNTIL(parked != NULL);
-	if (petal_turn_extend(parked, PETAL_S(1000)) == -ESTALE)
-		skip();
+	assert_ok(petal_turn_extend(parked, PETAL_S(1000)));
 	assert_false(petal_turn_is_spared(parked));
 	petal_durable_set_hung(worker->durable, true);
 	assert_true(petal_turn_is_spared(parked));
