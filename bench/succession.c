@@ -266,6 +266,9 @@ static int produce_one(struct petal_succession *s)
 {
 	if (under_way(s) >= window_of(s))
 		return wait_first(s);
+	if (atomic_load(&s->rest_us) != 0 &&
+	    atomic_load(&s->book->next) % PETAL_SUCCESSION_WINDOW == 0)
+		usleep(atomic_load(&s->rest_us));
 	return atomic_load(&s->book->next) == PETAL_SUCCESSION_NUMBERS
 		       ? -ERANGE
 		       : publish_next(s);

@@ -119,6 +119,8 @@ struct petal_succession {
 	_Atomic uint64_t
 		taken; /* the number after the last one that was taken */
 	_Atomic uint64_t backlog; /* see petal_succession_pace(); 0: any */
+	/* The producer's rest after each window. The caller may set it. */
+	_Atomic unsigned rest_us;
 
 	/* Under the lock. */
 	pthread_mutex_t lock;

@@ -33,7 +33,7 @@ begin() {
 	rm -f "$sandbox/tell"
 	mkfifo "$sandbox/tell"
 	: >"$sandbox/heard"
-	(inside timeout 280 "$client" run mem3 "$ring" "$sandbox"/[1-4]) \
+	(inside timeout 280 "$client" bursts mem3 "$ring" "$sandbox"/[1-4]) \
 		<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 	client_pid=$!
 	exec 4>"$sandbox/tell"

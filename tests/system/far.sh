@@ -244,7 +244,7 @@ is_told() {
 until_true "$READY_S" run 1 "$successor" make followed ||
 	complain "cannot make a ring"
 mkfifo "$sandbox/tell"
-(within 3 timeout 280 "$successor" run mem2 followed "$sandbox/3") \
+(within 3 timeout 280 "$successor" bursts mem2 followed "$sandbox/3") \
 	<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 client=$!
 exec 4>"$sandbox/tell"

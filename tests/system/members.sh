@@ -98,7 +98,7 @@ until_true "$READY_S" has_releases 2 || complain "no releases: $(cat "$sandbox/s
 see 'n.get("message_version") == 14' 1 2 3
 
 mkfifo "$sandbox/tell"
-(inside timeout 900 "$client" run mem2 "$ring" "$sandbox"/{1,2,3,4,5}) \
+(inside timeout 900 "$client" bursts mem2 "$ring" "$sandbox"/{1,2,3,4,5}) \
 	<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 client_pid=$!
 exec 4>"$sandbox/tell"

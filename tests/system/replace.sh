@@ -51,7 +51,7 @@ done
 [[ $first == 1 ]] || fail "node 1 made the ring, and is no member"
 
 mkfifo "$sandbox/tell"
-(inside timeout 280 "$client" run mem2 ring "$sandbox/1" \
+(inside timeout 280 "$client" bursts mem2 ring "$sandbox/1" \
 	"$sandbox/$second" "$sandbox/$new") \
 	<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 client_pid=$!

@@ -87,7 +87,7 @@ at 1 rings --json
 jobs_epoch=$(value '[r["epoch"] for r in a["rings"] if r["name"] == "jobs"]')
 
 mkfifo "$sandbox/tell"
-(inside timeout 280 "$client" run mem2 ring "$sandbox"/{1,2,3,4}) \
+(inside timeout 280 "$client" bursts mem2 ring "$sandbox"/{1,2,3,4}) \
 	<"$sandbox/tell" >"$sandbox/heard" 2>"$sandbox/errors.client" &
 client_pid=$!
 exec 4>"$sandbox/tell"

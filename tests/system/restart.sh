@@ -49,7 +49,7 @@ judge() {
 run() {
 	[[ -p $sandbox/go ]] || mkfifo "$sandbox/go"
 	: >"$sandbox/counts"
-	(inside timeout "$LIMIT_S" "$maker" run "$1" "$ring" "$sandbox"/[1-3]) \
+	(inside timeout "$LIMIT_S" "$maker" bursts "$1" "$ring" "$sandbox"/[1-3]) \
 		<"$sandbox/go" >"$sandbox/counts" 2>"$sandbox/errors" &
 	client_pid=$!
 	exec 4>"$sandbox/go"

@@ -6,6 +6,7 @@
  *    successor make DIR RING [WHEN_OUT LEVEL]   makes the ring
  *    successor drop DIR RING               deletes it
  *    successor run LEVEL RING DIR...       until the end of stdin
+ *    successor bursts LEVEL RING DIR...    the same, with a rest after each 64 records
  *    successor again BOOK LEVEL RING DIR...  the same, and may be killed itself:
  *                                          BOOK is a file, and whoever opens it
  *                                          next goes on
@@ -24,6 +25,8 @@
 #include "bench/succession.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+
+#define REST_US 40000u
 
 static struct petal_succession succession;
 
@@ -70,12 +73,13 @@ static int complain(const struct petal_succession *s, int err)
 	return 1;
 }
 
-static int run(struct petal_succession *s, int err)
+static int run(struct petal_succession *s, unsigned rest_us, int err)
 {
 	char nothing[64];
 
 	if (err < 0)
 		return complain(s, err);
+	atomic_store(&s->rest_us, rest_us);
 	say_primary(s);
 	while (read(STDIN_FILENO, nothing, sizeof(nothing)) > 0)
 		continue;
@@ -122,6 +126,7 @@ int main(int argc, char **argv)
 {
 	const char *book = NULL;
 	enum petal_level level;
+	unsigned rest_us = 0;
 
 	if (argc == 4 && strcmp(argv[1], "make") == 0)
 		return is_not_made(petal_succession_make(argv[2], argv[3]));
@@ -133,12 +138,14 @@ int main(int argc, char **argv)
 		book = argv[2];
 		argc--;
 		argv++;
+	} else if (argc > 1 && strcmp(argv[1], "bursts") == 0) {
+		rest_us = REST_US;
 	} else if (argc < 2 || strcmp(argv[1], "run") != 0) {
 		return 2;
 	}
 	if (argc < 5 || petal_level_parse(argv[2], &level) < 0)
 		return 2;
-	return run(&succession,
+	return run(&succession, rest_us,
 		   petal_succession_open(
 			   &succession, (const char *const *)argv + 4,
 			   (unsigned)argc - 4, argv[3], level, false, book));
