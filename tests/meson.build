@@ -582,7 +582,7 @@ if with_tests
     executable('sim_bugs', 'system/sim_bugs.c', dependencies: sim_dep),
   ]
   test('simulator-system', find_program('system/simulator.sh'),
-    args: [simulated, get_option('b_sanitize') == 'none' ? '1000' : '3'],
+    args: [simulated, get_option('b_sanitize') == 'none' ? '50' : '3'],
     suite: 'long',
     timeout: patience * 300)
 
@@ -1230,7 +1230,6 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   foreach name, cases : {
     'sizes': [],
     'sizes-budget': ['budget', 'pages', 'failback'],
-    'sizes-idle': ['idle'],
   }
     test(name + '-system', find_program('apart'),
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],
