@@ -1146,16 +1146,13 @@ if with_tests and with_petald
       args: [files('system' / name + '.sh'), petal, example],
       depends: [product, uses],
       suite: name in system_long ? 'long' : 'system',
-      # Its 65 takers would starve other tests, so it runs alone, after them.
-      is_parallel: name != 'pullers',
-      priority: name == 'pullers' ? -1 : seconds,
+      priority: seconds,
       timeout: patience * seconds)
   endforeach
 
   test('sqs-long', find_program('apart'),
-    args: [files('system/sqs.sh'), petal,
-      'actions', 'https', 'native', 'interrupted', 'expiry', 'patience', 'journal', 'other_hosts',
-      'outage'],
+    args: [files('system/abreast', 'system/sqs.sh'), petal, '--',
+      'actions https native interrupted expiry journal', 'patience other_hosts outage'],
     depends: [petald, libpetalith_client],
     suite: 'long',
     timeout: patience * 300)
@@ -1202,8 +1199,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
-  foreach name : ['counted', 'cramped', 'disasters', 'frozen', 'gaps', 'mixed_delays', 'no_room',
-                  'power', 'scrubbed']
+  foreach name : ['disasters', 'frozen', 'power']
     test('spill-' + name, find_program('apart'),
       args: [files('system/spill.sh'), petal, python.full_path(), name],
       env: {'PYTHONPATH': python_path},
@@ -1260,22 +1256,13 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
-  foreach name, cases : {
-    'progress': ['partition', 'silent_host', 'large_packets', 'blocked_port', 'dead_host', 'crowd'],
-    'answers': ['secrets', 'revoked_key', 'unknown', 'lost_answer', 'hung_primary',
-                'forgotten_ack', 'recovering', 'lost_create', 'create_at_backup'],
-    'passes': ['long_outage'],
-    'creations': ['create_in_doubt', 'many_hangs'],
-    'memory': ['unread_answers', 'stuck_puts'],
-  }
-    test('front-' + name, python,
-      args: ['-B', files('system/front_faults.py'), petal, cases],
-      env: {'PETAL_SPILL': 'off'},
-      depends: [petald, petal_front, petal_certificate, python_module, python_queues],
-      suite: 'long',
-      priority: 300,
-      timeout: patience * 300)
-  endforeach
+  test('front-faults', python,
+    args: ['-B', files('system/front_faults.py'), petal],
+    env: {'PETAL_SPILL': 'off'},
+    depends: [petald, petal_front, petal_certificate, python_module, python_queues],
+    suite: 'long',
+    priority: 300,
+    timeout: patience * 300)
 
   if microhttpd_dep.found()
     foreach number, script : {'1': 'stored', '2': 'stored-2', '3': 'stored-3'}

@@ -2,13 +2,17 @@
 # Durable actors in a real cluster: the tests of unit/actors/durable_test.c in shared memory and
 # through a front, and then the example with the commands send, ask and actors.
 #
-#   tests/system/actors.sh PETAL EXAMPLE DURABLE_TEST
+#   tests/system/actors.sh PETAL EXAMPLE DURABLE_TEST [near CASES | far CASES | commands]
+#
+# CASES is a pattern of names. With ! before it, the other cases run.
 
 set -euo pipefail
 
 petal=$(realpath "${1:?the petal program}")
 example=${2:?the program of examples/30-bank.c}
 durable_test=${3:?the program of unit/actors/durable_test.c}
+(($# > 3)) || exec "${BASH_SOURCE[0]%/*}/abreast" "$0" "$@" -- \
+	{near,far}' '{,\!}'kind__*' commands
 NODES_CLIENTS=yes
 NODES_JOURNAL=80M
 NODES_BEATS=20
@@ -34,15 +38,24 @@ serve() {
 }
 
 start_all
-(inside timeout "$CASES_S" "$durable_test" "near@$dirs") >"$sandbox/errors" 2>&1 ||
-	complain 'a test has failed in shared memory'
-
-# An existing ring gets its queues through a node that is not its primary.
-ring=far
-await_made inside "$petal" ring create far --dir "$sandbox/1" >/dev/null
-await_lead 1
-(inside timeout "$CASES_S" "$durable_test" "far@$sandbox/2") >"$sandbox/errors" 2>&1 ||
-	complain 'a test has failed through a front'
+case $4 in
+near)
+	(inside timeout "$CASES_S" "$durable_test" "near@$dirs" "$5") >"$sandbox/errors" 2>&1 ||
+		complain 'a test has failed in shared memory'
+	end 1 2 3
+	exit
+	;;
+far)
+	# An existing ring gets its queues through a node that is not its primary.
+	ring=far
+	await_made inside "$petal" ring create far --dir "$sandbox/1" >/dev/null
+	await_lead 1
+	(inside timeout "$CASES_S" "$durable_test" "far@$sandbox/2" "$5") \
+		>"$sandbox/errors" 2>&1 || complain 'a test has failed through a front'
+	end 1 2 3
+	exit
+	;;
+esac
 
 ring=bank
 says 1 "*there is no ring 'bank'" actors "bank@$dirs"

@@ -20,6 +20,7 @@
 
 #include "rings/channel/private.h"
 #include "rings/channel_type.h"
+#include "tests/parallel.h"
 
 #define WAIT_NS PETAL_S(30)
 #define LARGE 200000u
@@ -1757,7 +1758,7 @@ int main(int argc, char **argv)
 {
 	static const char *const names[] = { "local", "routers", "restarts",
 					     "reboots" };
-	const struct CMUnitTest basic[] = {
+	struct CMUnitTest basic[] = {
 		TEST(queue__delivers_once_and_in_order_to_a_late_receiver),
 		TEST(call__is_answered_once_by_a_late_server),
 		TEST(lossless__an_early_subscriber_gets_all),
@@ -1827,6 +1828,9 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	umask(077);
+	/* Each process gets one setting, and a share of the tests of hosts. */
+	if (argc == 2)
+		petal_test_split(hosts, REBOOTS + 1);
 	writers.port = port_reserve();
 	readers.port = port_reserve();
 	setting = RESTARTS;
@@ -1842,13 +1846,14 @@ int main(int argc, char **argv)
 		return failed + cmocka_run_group_tests(rollbacks, NULL, NULL) !=
 		       0;
 	writers.program = readers.program = argv[1];
-	for (setting = LOCAL; setting <= REBOOTS; setting++) {
-		print_message("setting: %s\n", names[setting]);
-		failed += cmocka_run_group_tests(basic, NULL, NULL);
-		failed += cmocka_run_group_tests(further, NULL, NULL);
-	}
+	for (setting = LOCAL; hosts[setting].name == NULL; setting++)
+		continue;
+	print_message("setting: %s\n", names[setting]);
+	failed += cmocka_run_group_tests(basic, NULL, NULL);
+	failed += cmocka_run_group_tests(further, NULL, NULL);
+	if (setting == ROUTED)
+		failed += cmocka_run_group_tests(gossip, NULL, NULL);
 	setting = ROUTED;
-	failed += cmocka_run_group_tests(gossip, NULL, NULL);
 	failed += cmocka_run_group_tests(hosts, NULL, NULL);
 	return failed != 0;
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Clients and fronts on three hosts with TLS, while links fail and memory runs out.
 
-    tests/system/front_faults.py PETAL CASE...
+    tests/system/front_faults.py PETAL [CASE...]
 
 The hosts are network namespaces. Nodes 1 to 3 are at 10.98.0.1 to 10.98.0.3, host 4 has only a
 worker, and this script is host 100. The pauses are printed, and not judged.
@@ -39,6 +39,13 @@ from petalith.queues import Client  # noqa: E402
 ME, WORKER = 100, 4
 LIMIT_S = 60  # ends a hang only
 SHAPE = {"data_bytes": 1 << 20, "queues": [{"name": "q", "slots": 64, "lease_ns": 10**9}]}
+GROUPS = [  # of cases, each with a cluster of its own
+    "long_outage",
+    "partition silent_host large_packets blocked_port dead_host crowd",
+    "secrets revoked_key unknown lost_answer forgotten_ack",
+    "hung_primary recovering lost_create create_at_backup",
+    "create_in_doubt many_hangs unread_answers stuck_puts",
+]
 pool = concurrent.futures.ThreadPoolExecutor(16)
 
 
@@ -95,6 +102,7 @@ def add_key(name):
 def make_cluster():
     pathlib.Path("hosts").write_text("".join(f"10.98.0.{n} queues.test\n" for n in NODES))
     shell("""mount -t tmpfs none /run; mount -t tmpfs none /dev/shm; mount --bind hosts /etc/hosts
+          mount --bind /dev/null /proc/kallsyms || :  # saves time: see tests/apart
           ip link set lo up; ip link add net address 02:00:00:00:00:64 type bridge forward_delay 0
           ip address add 10.98.0.100/24 dev net; ip link set net up""")
     subprocess.run([PETAL, "init", "--journal", "64M", "--shared-name", "queues.test", "--nodes",
@@ -551,6 +559,9 @@ def main():
                                                          capture_output=True).returncode:
             print("front_faults: needs network namespaces, bridges and nft")
             return 77
+        if not sys.argv[2:]:
+            return subprocess.call([TESTS / "system/abreast", sys.executable, "-B", __file__, PETAL,
+                                    "--", *GROUPS])
         with tempfile.TemporaryDirectory() as place:
             code = subprocess.call([*inside, sys.executable, "-uB", os.path.abspath(__file__),
                                     PETAL, *sys.argv[2:]], cwd=place)

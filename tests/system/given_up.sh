@@ -9,6 +9,10 @@ set -euo pipefail
 
 petal=${1:?the petal program}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+(($# > 1)) || exec "$here/abreast" "$0" "$petal" -- \
+	'nothing_is_lost the_survivor_is_behind no_log_survives' \
+	'a_node_without_a_vote_runs_on a_removal_is_lost it_returns_before_the_vote' \
+	'the_lineage_is_behind the_lineage_is_damaged the_lineage_is_missing' its_disk_is_full
 NODES_JOURNAL=4M
 NODES_COUNT=4
 # shellcheck source=tests/system/nodes.sh
@@ -18,13 +22,22 @@ source "$here/nodes.sh"
 domain_of() { echo "rack-$(($1 > 3 ? 3 : $1))"; }
 
 asks() { (inside timeout "$LOOK_S" "$petal" "${@:2}" --dir "$sandbox/$1") >"$sandbox/said" 2>&1; }
-revision() { status_of "$1" 's["registry"]["revision"]'; }
-is_led() { status_is "$1" 's["registry"]["leader"] and not s["registry"]["joins"]'; }
 refuses() { status_is "$1" "$2 in s['lineage']['refuses']"; }
-agree() { is_led "$1" && is_led "$2" && (($(revision "$1") == $(revision "$2"))); }
 change() { insist asks "$1" client add "key$((++changes))" --all any; }
 give_vote() { insist asks "$1" recover --registry --accept-loss; }
 changes=0
+
+# revision NODE: fails unless its registry has a leader and a vote. Python would double the time.
+revision() {
+	local led='"joins":false,"leader":[1-9][0-9]*,[^}]*"revision":([0-9]+)'
+	[[ $(inside timeout "$LOOK_S" "$petal" status --json --dir "$sandbox/$1" 2>&1) =~ $led ]] &&
+		echo "${BASH_REMATCH[1]}"
+}
+
+agree() {
+	local first
+	first=$(revision "$1") && [[ $(revision "$2") == "$first" ]]
+}
 
 start_empty() {
 	for node; do
@@ -238,9 +251,6 @@ a_removal_is_lost() {
 }
 
 configure_all
-(($# > 1)) || set -- "$petal" nothing_is_lost the_survivor_is_behind no_log_survives \
-	a_node_without_a_vote_runs_on a_removal_is_lost the_lineage_is_behind \
-	the_lineage_is_damaged the_lineage_is_missing it_returns_before_the_vote its_disk_is_full
 for name in "${@:2}"; do
 	echo "$name"
 	"$name"

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """petal run with durable actors: a program, a command and a pipeline's file.
 
-    tests/apart tests/system/run_actors.py PETAL [Run | Hangs]
+    tests/apart tests/system/run_actors.py PETAL [Run | Hangs | CLASS.TEST...]
+
+The tests of a class mostly wait, so they are divided among several processes.
 """
 
 import contextlib
@@ -21,6 +23,7 @@ from petalith.actors import Actor, Actors, DeadLetterError
 
 PETAL = os.path.abspath(sys.argv.pop(1))
 LIMIT_S = 120  # ends a hang only
+PROCESSES = 4
 PROGRAM = """
 import os, sys, threading, time
 from petalith.actors import Actor, Actors
@@ -991,4 +994,10 @@ class Hangs(Case):
 for variable in "PETAL_URL", "PETAL_DIRS":
     os.environ.pop(variable, None)
 os.environ["PATH"] = os.path.dirname(sys.executable) + ":" + os.environ["PATH"]
+if sys.argv[1:] in (["Run"], ["Hangs"]):
+    names = [f"{sys.argv[1]}.{name}"
+             for name in unittest.defaultTestLoader.getTestCaseNames(globals()[sys.argv[1]])]
+    abreast = pathlib.Path(__file__).with_name("abreast")
+    os.execl(abreast, abreast, sys.executable, "-B", __file__, PETAL, "--",
+             *(" ".join(names[first::PROCESSES]) for first in range(PROCESSES)))
 unittest.main()

@@ -223,23 +223,14 @@ nothing_left() {
 # run_cases FUNCTION...: runs the functions at the same time, so that their waits overlap. Each gets
 # a new run of the script, in namespaces of its own. PETAL_TEST_ONLY=FUNCTION runs only that one.
 run_cases() {
-	local name apart=${BASH_SOURCE[0]%/*}/../apart failed='' together=yes
-	local -A runs
 	if [[ -n ${PETAL_TEST_ONLY:-} ]]; then
 		"$PETAL_TEST_ONLY"
 		return
 	fi
 	cd "$sandbox_start" || exit
-	[[ -z $("$apart" --why) ]] || together=''
-	for name; do
-		PETAL_TEST_ONLY=$name ${together:+"$apart"} "${sandbox_command[@]}" &
-		runs[$name]=$!
-		[[ -n $together ]] || wait $! || fail "$name has failed"
-	done
-	for name in ${together:+"$@"}; do
-		wait "${runs[$name]}" || failed+=" $name"
-	done
-	[[ -z $failed ]] || fail "failed:$failed"
+	# shellcheck disable=SC2016 # the last argument is the function
+	"${BASH_SOURCE[0]%/*}/abreast" bash -c 'PETAL_TEST_ONLY=${!#} exec "${@:1:$#-1}"' bash \
+		"${sandbox_command[@]}" -- "$@" || exit
 }
 
 sandbox_end() {

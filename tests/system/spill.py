@@ -1345,10 +1345,7 @@ try:
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))
     with nodes:
         until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
-        for case in chosen or ["faults", "polls", "listed", "listed_slowly", "unloaded",
-                               "stranded", "listed_once", "listed_anew", "listed_to_loss",
-                               "read_slowly", "overlong", "blocked", "delayed_keys", "backup",
-                               "watched", "mirrored", "overtaken", "rotten", "full", "passed"]:
+        for case in chosen:
             begun = time.monotonic()
             if case in ("cramped", "full", "no_room", "passed") and not has_small_disk:
                 print(f"{case}: skipped, because tmpfs cannot be mounted here")

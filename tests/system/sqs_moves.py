@@ -314,8 +314,5 @@ conf = nodes.place / "3.conf"
 conf.write_text(conf.read_text().replace("sqs_strict = yes", ""))
 with nodes:
     key = nodes.add_key("all")
-    # The last case leaves two nodes.
-    for case in [globals()[name] for name in chosen] or [
-            as_before, headers, deep_group, deep_counts, tasks, full_dead_queue, unknown_outcome,
-            spilled_counts, failover]:
-        case()
+    for case in chosen:
+        globals()[case]()

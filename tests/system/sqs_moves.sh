@@ -7,6 +7,10 @@ set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# The case failover leaves two nodes.
+[[ $# -gt 1 || -n ${PETAL_TEST_ONLY:-} ]] || exec "$here/abreast" "$0" "$@" -- \
+	'as_before headers deep_group deep_counts tasks' 'full_dead_queue' 'unknown_outcome' \
+	'spilled_counts failover'
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
 

@@ -11,7 +11,7 @@ set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 parts=$here/../surroundings
-ABREAST=3
+ABREAST=5
 
 # survey SURROUNDING PETAL: one surrounding, in a process and a sandbox of its own.
 survey() {

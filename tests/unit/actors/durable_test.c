@@ -3899,7 +3899,9 @@ int main(int argc, char **argv)
 
 	if (argc > 1)
 		address = argv[1];
-	if (argc > 2)
+	if (argc > 2 && argv[2][0] == '!')
+		cmocka_set_skip_filter(argv[2] + 1);
+	else if (argc > 2)
 		cmocka_set_test_filter(argv[2]);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,8 @@
  */
 #include "tests/unit/actors/supervisor.h"
 
+#include "tests/parallel.h"
+
 /* A child that says on fd 3 what it does, and gives its signs on fd 4. Of @spec
  * only what is expected of it is read. */
 static pid_t start_expecting(struct fixture *f, uint32_t restarts,
@@ -347,7 +349,7 @@ static void ping__a_frozen_child_is_found_in_two_intervals(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		with_supervisor(silence__one_that_gives_signs_is_left_alone),
 		with_supervisor(
 			silence__a_frozen_child_is_found_in_two_intervals),
@@ -369,5 +371,6 @@ int main(void)
 		with_supervisor(ping__a_frozen_child_is_found_in_two_intervals),
 	};
 
+	petal_test_split(tests, sizeof(tests) / sizeof(*tests));
 	return cmocka_run_group_tests(tests, hide_foreign_fds, NULL);
 }

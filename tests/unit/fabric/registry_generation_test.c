@@ -8,6 +8,8 @@
  */
 #include "tests/unit/fabric/voters.h"
 
+#include "tests/parallel.h"
+
 #include <sys/syscall.h>
 
 #include "fabric/registry/stored.h"
@@ -564,7 +566,7 @@ static void base_of_a_lost_history__is_ignored(void **state)
 
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {
+	struct CMUnitTest tests[] = {
 		THREE(change__keeps_keys_and_versions_for_all),
 		THREE(new_member__votes_when_a_list_says_so),
 		THREE(member_that_was_away__follows),
@@ -581,6 +583,7 @@ int main(void)
 	};
 
 	signal(SIGPIPE, SIG_IGN);
+	petal_test_split(tests, 5);
 	return cmocka_run_group_tests_name("registry_generation", tests, NULL,
 					   NULL);
 }

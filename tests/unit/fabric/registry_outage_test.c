@@ -10,6 +10,8 @@
 
 #include <fcntl.h>
 
+#include "tests/parallel.h"
+
 #define CHANGES_MOST 300
 #define PAUSE_MS_MOST 100
 #define SNAPSHOT_MS 100
@@ -99,12 +101,12 @@ static void assert_same_keys(struct cluster *c)
 	}
 }
 
-static void outages__leave_the_same_keys_everywhere(void **state)
+/* Plays each second round, from @first on. */
+static void play(struct cluster *c, unsigned first)
 {
-	struct cluster *c = *state;
 	unsigned seed = (unsigned)petal_test_setting("PETAL_TEST_SEED", 1);
 
-	for (unsigned round = 0; round < 10 * c->rounds; round++) {
+	for (unsigned round = first; round < 10 * c->rounds; round += 2) {
 		srand(seed * 100000 + round);
 		begin_changes(c, leader_await(c, 0));
 		kill_all(c);
@@ -120,15 +122,27 @@ static void outages__leave_the_same_keys_everywhere(void **state)
 	}
 }
 
+static void even_outages__leave_the_same_keys_everywhere(void **state)
+{
+	play(*state, 0);
+}
+
+static void odd_outages__leave_the_same_keys_everywhere(void **state)
+{
+	play(*state, 1);
+}
+
+#define THREE(name) cmocka_unit_test_setup_teardown(name, setup_three, teardown)
+
 int main(void)
 {
-	static const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			outages__leave_the_same_keys_everywhere, setup_three,
-			teardown),
+	struct CMUnitTest tests[] = {
+		THREE(even_outages__leave_the_same_keys_everywhere),
+		THREE(odd_outages__leave_the_same_keys_everywhere),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
+	petal_test_split(tests, 2);
 	return cmocka_run_group_tests_name("registry_outage", tests, NULL,
 					   NULL);
 }
