@@ -977,7 +977,7 @@ def counted():
         until("the pack counts as lost", lambda: said.append(
             nodes.run(primary, "recover", "tally").stderr) or "good copy" in said[-1])
         what = re.search(rf"the pack .* up to (\d+) messages of queue '{queue}' "
-                         r"\(in (\d+ records, lsn \d+ to \d+)\)", said[-1])
+                         r"\(in (1 record, lsn \d+|\d+ records, lsn \d+ to \d+)\)", said[-1])
         assert what, said[-1]
         answer = nodes.run(primary, "recover", "tally", "--accept-loss").stdout
         assert what[0] in answer, answer
