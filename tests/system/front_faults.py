@@ -514,7 +514,10 @@ def stuck_puts():
     with Client(url("stuck")) as consumer:
         while len(got) < len(puts):
             step()
-            batch = consumer.queue("q").take_many(8, 0.05)
+            try:
+                batch = consumer.queue("q").take_many(8, 0.05)
+            except TimeoutError:  # a busy front has not said whether the queue is empty
+                batch = []
             got += [tuple(message.data[:2]) for message in batch]
             consumer.ack(batch)
             for put in puts:
