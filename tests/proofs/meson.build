@@ -115,7 +115,7 @@ subdir('socket')
 subdir('variants')
 
 # The journal on a disk that fails. recorder.c is its engine.
-if with_petald
+if with_fabric
   disk = static_library('disk',
     '../disk/create.c', '../disk/life.c', '../disk/platter.c', '../disk/recorder.c',
     kwargs: on_demand)
@@ -141,7 +141,7 @@ if with_petald
   proofs += {'parsers': []}
 endif
 
-if with_petald and with_uring
+if with_fabric and with_uring
   subdir('power')
 endif
 
