@@ -1226,6 +1226,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   foreach name, cases : {
     'sizes': [],
     'sizes-budget': ['budget', 'pages', 'failback'],
+    'sizes-idle': ['idle'],
   }
     test(name + '-system', find_program('apart'),
       args: [files('system/sizes.sh'), petal, python.full_path(), cases],

@@ -788,14 +788,10 @@ class Run(Case):
             self.assertEqual(shop.state("toiler", "a"), {"tries": 1})
 
     def test_reader_of_a_pipe_gets_the_last_words_of_a_crash(self):
-        script = 'exec > >(words=$(cat); sleep 0.1; echo "$words" >>words)\nexec python3 rogue.py'
-        words = pathlib.Path("words")
+        script = 'exec > >(words=$(cat); /bin/echo "$words" >>words)\nexec python3 rogue.py'
         with self.running_script(script) as shop:
-            # The reader gets a second, which it may miss on a busy machine, but not each time.
-            for name in range(4):
-                if not words.exists():
-                    shop.ask("rogue", name).fail("die")
-            self.assertEqual(words.read_text(), "last words\n")
+            shop.ask("rogue", "a").fail("die")
+            self.assertEqual(pathlib.Path("words").read_text(), "last words\n")
 
     def test_stop_does_not_race_a_parent_that_respawns_its_servers(self):
         with self.running_script("exec python3 rogue.py respawn") as shop:

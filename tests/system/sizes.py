@@ -239,6 +239,21 @@ def failback():
         same(drain(one), [b"away"])
 
 
+def idle():
+    """A worker that computes keeps its lease through a resize, and an idle ring shrinks."""
+    with client("idle") as worker, client("idle") as one:
+        worker.create(lease=10 * LIMIT_S)
+        one.queue().put("slow")
+        message = worker.queue().take(LIMIT_S)
+        one.queue().put(b"a" * 1_000_000)
+        same([len(data) for data in drain(one)], [1_000_000])
+        grown = time.monotonic()
+        until("the ring has shrunk", lambda: size("idle") == LEAST)
+        assert time.monotonic() > grown + GRACE_S
+        same(drain(one), [])
+        message.ack()
+
+
 IS_TIGHT = not {"budget", "pages", "failback"}.isdisjoint(chosen)
 SETTINGS = "ring_memory = 1M\nfailback_ms = 1000" if IS_TIGHT else ""
 
