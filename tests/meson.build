@@ -527,6 +527,7 @@ if with_tests
     test('sched_loan-' + memory, loan_memory,
       args: memory,
       suite: memory == 'large' ? 'long' : 'unit',
+      priority: 120,
       timeout: patience * 300)
   endforeach
 
@@ -561,6 +562,7 @@ if with_tests
   test('actors-compat', find_program('compat/actors.sh'),
     args: executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep),
     suite: 'long',
+    priority: 300,
     timeout: patience * 300)
   # system/actors.sh runs the same tests in a cluster.
   test('durable',
@@ -584,6 +586,7 @@ if with_tests
   test('simulator-system', find_program('system/simulator.sh'),
     args: [simulated, get_option('b_sanitize') == 'none' ? '50' : '3'],
     suite: 'long',
+    priority: 300,
     timeout: patience * 300)
 
   test('overlay_figures',
@@ -779,6 +782,7 @@ if with_tests
     test('channel-bench', find_program('apart'),
       args: [files('system/channel_bench.sh'), bench_channel],
       suite: 'long',
+      priority: 300,
       timeout: patience * 300)
   endif
 
@@ -788,16 +792,19 @@ if with_tests
       args: [files('system/rpc_bench.sh'), petal],
       depends: [bench_rpc, bench_rpc_hosts],
       suite: 'long',
+      priority: 300,
       timeout: patience * 300)
     test('backlog-bench', find_program('apart'),
       args: [files('system/backlog_bench.sh'), petal],
       depends: bench_fronts,
       suite: 'long',
+      priority: 300,
       timeout: patience * 300)
     test('front-bench', find_program('apart'),
       args: [files('system/front_bench.sh'), petal, with_python ? 'python' : []],
       depends: [bench_fronts, bench_queue, with_python ? [python_module, python_queues] : []],
       suite: 'long',
+      priority: 300,
       timeout: patience * 300)
   endif
 
@@ -813,6 +820,7 @@ if with_tests
         args: [files('system/exec_bench.sh'), bench_exec],
         depends: [petal, libpetalith_socket],
         suite: 'long',
+        priority: 300,
         timeout: patience * 300)
     endif
   endif
@@ -931,6 +939,7 @@ if with_tests and with_petald
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c',
         dependencies: sim_dep, kwargs: plain),
       suite: [unit in unit_long ? 'long' : 'unit', 'replica'],
+      priority: unit in unit_long ? 240 : 60,
       timeout: patience * (unit in unit_long ? 240 : 60))
   endforeach
 
@@ -1155,6 +1164,7 @@ if with_tests and with_petald
       'actions https native interrupted expiry journal', 'patience other_hosts outage'],
     depends: [petald, libpetalith_client],
     suite: 'long',
+    priority: 300,
     timeout: patience * 300)
 endif
 
@@ -1205,6 +1215,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
       suite: 'long',
+      priority: 300,
       timeout: patience * 300)
   endforeach
 
@@ -1245,6 +1256,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
                          '-Wl,--wrap=petal_ring_note'])],
     depends: petald,
     suite: 'long',
+    priority: 300,
     timeout: patience * 300)
 
   standby = executable('standby', 'system/standby.c', dependencies: client_dep)
