@@ -129,7 +129,7 @@ int channel_program(struct channel_leg *leg)
 	if (!find_beside(way->program, path))
 		return channel_leg_skip(leg, "this build has no %s",
 					way->program);
-	if (way->argument && !petal_nest_find("python3", python))
+	if (way->argument && !petal_nest_find_python(python))
 		return channel_leg_skip(leg, "there is no python3");
 	/* A build directory has the module of its own build. */
 	if (find_beside("../rings/bindings/python", module))

@@ -9,10 +9,8 @@
 #include "bench/queue.h"
 
 static struct trial_system *const systems[] = {
-	&queue_ring_local,
-	&queue_front,
-	&queue_front_keyed,
-	&queue_nats_three,
+	&queue_ring_local,  &queue_front,        &queue_front_keyed,
+	&queue_redis_three, &queue_valkey_three, &queue_nats_three,
 };
 
 static const struct trial_leg legs[] = {

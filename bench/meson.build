@@ -371,8 +371,8 @@ if with_bench
       bench_fronts += executable(name, name + '.c', sources,
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
         link_with: [bench_rabbit, front_static, sqs_static],
-        dependencies: [{'backlog': nats_dep, 'front': nats_dep, 'python': redis_dep}.get(name, []),
-          porch_deps, rabbit_dep],
+        dependencies: [{'backlog': nats_dep, 'front': [nats_dep, redis_dep],
+          'python': redis_dep}.get(name, []), porch_deps, rabbit_dep],
         kwargs: bench_install)
     endforeach
     fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])

@@ -58,7 +58,7 @@ static int start_script(struct trial_system *system, struct petal_nest *nest,
 	/* A build directory has the module of its own build. */
 	snprintf(modules, sizeof(modules),
 		 "PYTHONPATH=%s/../rings/bindings/python", here);
-	if (err == 0 && !petal_nest_find("python3", program)) {
+	if (err == 0 && !petal_nest_find_python(program)) {
 		strcpy(system->reason, "there is no python3");
 		return -ENOPKG;
 	}

@@ -36,6 +36,8 @@ extern struct trial_system queue_front_keyed;
 extern struct trial_system queue_front_crowded;
 extern struct trial_system queue_front_counted;
 extern struct trial_system queue_nats_three;
+extern struct trial_system queue_redis_three;
+extern struct trial_system queue_valkey_three;
 extern struct trial_system queue_redis_turns;
 
 #endif

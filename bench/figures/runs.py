@@ -74,7 +74,8 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "embedded-stream": (30, 5, "hosts --case batch"),
     "exec": (240, 3, "exec"),
     "front": (90, 10, "front --case w64 --dir /dev/shm"),
-    "python": (120, 10, "python --case w64 --dir /dev/shm"),
+    "python": (40, 10, "python --case w64 --only redis --dir /dev/shm"),
+    "python-rabbit": (120, 10, "python --case w64 --only rabbit --dir /dev/shm"),
     "sqs": (120, 10, "sqs --case w64:mem2 --dir /dev/shm"),
     "crowd": (150, 20, "crowd --dir /dev/shm"),
 }

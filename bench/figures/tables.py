@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from cells import (CPU_US, MILLIONS, P99_US, RATE, RATIO, SHARE, US, Sheet, Show, noted, number,
                    paragraph, scaled)
@@ -29,11 +30,14 @@ def all_of(sheet: Sheet, form: str) -> str:
     return "; ".join(values) or "unknown"
 
 
+def versions(sheet: Sheet) -> str:
+    return "; ".join({row["version"]: None for run in sheet.results.values() for row in run.lines
+                      if row.get("peer") and row["n"] and not re.match("Linux|$", row["version"])})
+
+
 @table
 def machine(sheet: Sheet) -> Lines:
     busy = [f"`{name}`" for name, host in machines(sheet).items() if host["busy"]]
-    versions = {row["version"]: None for run in sheet.results.values() for row in run.lines
-                if row.get("peer") and row["n"] and not re.match("Linux|$", row["version"])}
     seconds = sum(run.seconds for run in sheet.results.values())
     yield ["", ""]
     yield ["machine", all_of(sheet, "{cpus} CPUs of {cpu}, Linux {kernel}")]
@@ -42,16 +46,16 @@ def machine(sheet: Sheet) -> Lines:
            f"{all_of(sheet, '{date:.10}')}, commit {all_of(sheet, '{commit}')}, {seconds:.0f} s"]
     yield ["other programs", f"used the CPUs at the start of {', '.join(busy)}" if busy
            else "used less than a quarter of the CPUs at the start of each run"]
-    yield ["other systems", "; ".join(versions) or "none"]
+    yield ["other systems", versions(sheet) or "none"]
 
 
 def beside(sheet: Sheet, case: str, ours: str, other: str) -> list[str]:
     """Returns the figures of a channel and of another way, their ratio, and the floor's figure."""
     show = scaled("msgs_per_s", 1e6, " million/s") if case in ("senders", "batch") \
         else scaled("p50_ns", 1e3, " us")
-    against = noted(rf"against {other}: \w+ x ([\d.]+ \(.*?\))")
+    ratio = noted(rf"against {other}: \w+ x ([\d.]+ \(.*?\))")
     return [sheet.cell(how, "peers", case=case, impl=impl)
-            for how, impl in ((show, ours), (show, other), (against, ours), (show, "bare-ring"))]
+            for how, impl in ((show, ours), (show, other), (ratio, ours), (show, "bare-ring"))]
 
 
 def quotient(ours: str, theirs: str) -> str:
@@ -69,7 +73,7 @@ def quotient(ours: str, theirs: str) -> str:
 
 @table
 def headline(sheet: Sheet) -> Lines:
-    """The README's table: each recommended interface beside the best measured peer."""
+    """The README's first table: each recommended interface beside the best measured peer."""
     yield ["work", "Petalith", "best peer", "Petalith / peer"]
     for title, case, impl in (("channel: round trip, spinning", "echo", "queue"),
                               ("channel: one way at 1,000 a second, spinning", "paced", "queue"),
@@ -82,15 +86,38 @@ def headline(sheet: Sheet) -> Lines:
         for impl in ("petal-channel-fd", "af_unix"))
     yield ["channel: call, both sides sleep", ours, f"Unix socket {other}",
            quotient(f"{ours} {ratio}", f"{other} {other_ratio}")]
-    for language, run, impl, name, peer, rate in (
-        ("C", "front", "petal-front", "NATS JetStream", "nats-r3", RATE),
-        ("Python", "python", "petalith", "Redis streams", "redis-stream",
+
+
+def against(peer: str) -> Show:
+    return noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
+
+
+FRONT_PEERS = {"redis-r3": "Redis streams", "valkey-r3": "Valkey streams",
+               "nats-r3": "NATS JetStream"}
+
+
+def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str]) -> str:
+    """Returns the peer over which we have the smallest lead."""
+    def lead(peer: str) -> float:
+        found = re.match(r"[\d.]+", sheet.cell(against(peer), run, impl=ours, case="w64"))
+        return float(found[0]) if found else math.inf
+
+    return min(others, key=lead)
+
+
+@table
+def headline_queues(sheet: Sheet) -> Lines:
+    yield ["replicated queue over TCP, 64 in flight", "Petalith, messages/s", "best peer",
+           "Petalith / peer"]
+    for language, run, impl, names, rate in (
+        ("C", "front", "petal-front", FRONT_PEERS, RATE),
+        ("Python", "python", "petalith", {"redis-stream": "Redis streams"},
          scaled("msgs_per_s", 0.1)),
     ):
-        against = noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
-        ours, ratio = sheet.cells([rate, against], run, impl=impl, case="w64")
-        yield [f"replicated queue over TCP from {language}, 64 in flight: messages/s", ours,
-               f"{name} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
+        peer = best_peer(sheet, run, impl, names)
+        ours, ratio = sheet.cells([rate, against(peer)], run, impl=impl, case="w64")
+        yield [f"from {language}", ours,
+               f"{names[peer]} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
 
 
 @table
@@ -340,9 +367,8 @@ CLIENTS = ["client", "Petalith", "other", "its figure", "Petalith / other"]
 
 def client_line(sheet: Sheet, client: str, run: str, ours: str, title: str,
                 other: str) -> list[str]:
-    against = noted(rf"against {other}: rate x ([\d.]+ \(.*?\))")
     return [client, client_rate(sheet, run, ours), title, client_rate(sheet, run, other),
-            sheet.cell(against, run, impl=ours, case="w64")]
+            sheet.cell(against(other), run, impl=ours, case="w64")]
 
 
 @table
@@ -354,14 +380,15 @@ def fronts(sheet: Sheet) -> Lines:
     yield ["C, each message with a key", client_rate(sheet, "front", "petal-keyed"),
            "that program, without keys", local,
            sheet.cell(SHARE, "front", impl="petal-keyed", case="w64")]
-    yield client_line(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3")
+    for peer, title in FRONT_PEERS.items():
+        yield client_line(sheet, "C", "front", "petal-front", title, peer)
+    yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
 
 
 @table
 def clients(sheet: Sheet) -> Lines:
     yield CLIENTS
-    yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
-    yield client_line(sheet, "Python", "python", "petalith", "RabbitMQ", "rabbitmq")
+    yield client_line(sheet, "Python", "python-rabbit", "petalith", "RabbitMQ", "rabbitmq")
     yield client_line(sheet, "SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq")
     crowd = sheet.cell(noted(r"(\d+) clients wait", r"C, beside \1 clients that wait"), "crowd",
                        impl="petal-crowded")
@@ -714,7 +741,8 @@ def origin(sheet: Sheet) -> str:
     is_busy = any(host["busy"] for host in machines(own).values())
     host = all_of(own, "{cpus} CPUs of {cpu}, {date:.10}, commit {commit}")
     warning = " **Other programs used the CPUs, so do not quote these figures.**" if is_busy else ""
-    return paragraph(f"Separate run: {host}.{warning}")
+    others = f" Other systems: {versions(own)}." if versions(own) else ""
+    return paragraph(f"Separate run: {host}.{others}{warning}")
 
 
 def sources(sheet: Sheet) -> str:
@@ -729,7 +757,7 @@ def write(name: str, results: dict[str, Run], disk: str, is_alone: bool) -> str:
     rows = ["".join(f"| {cell} " if cell else "| " for cell in line) + "|"
             for line in (heading, *lines)]
     rows.insert(1, "|---" * len(heading) + "|")
-    if name == "headline":
+    if name.startswith("headline"):
         below = [sources(sheet)]
     else:
         below = [sheet.commands() if sheet.used else "", origin(sheet) if is_alone else "",

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -29,6 +30,7 @@
 #define PATIENCE_NS PETAL_S(2)
 #define PORTS_MAX 16u
 #define REMOVALS 1000u
+#define SYSTEM_DIRS "/usr/local/bin:/usr/bin:/usr/local/sbin:/usr/sbin"
 
 /*
  * What the keeper is told when there is nothing left to kill; any other negative
@@ -356,17 +358,39 @@ int petal_nest_ports(uint16_t *ports, unsigned count)
 	return err;
 }
 
-bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH])
+/* @dirs has the form of PATH, and may be NULL. */
+static bool find_in(const char *dirs, const char *name,
+		    char path[PETAL_NEST_PATH])
 {
-	static const char *const places[] = { "/usr/local/bin", "/usr/bin",
-					      "/usr/local/sbin", "/usr/sbin" };
+	char given[PATH_MAX], dir[PATH_MAX];
+	struct stat file;
 
-	for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {
-		snprintf(path, PETAL_NEST_PATH, "%s/%.100s", places[i], name);
-		if (access(path, X_OK) == 0)
+	while (dirs && *dirs) {
+		size_t length = strcspn(dirs, ":");
+
+		snprintf(given, sizeof(given), "%.*s", (int)length, dirs);
+		dirs += length + (dirs[length] == ':');
+		/* The file may be a link whose name selects the program's mode. */
+		if (realpath(given, dir) &&
+		    snprintf(path, PETAL_NEST_PATH, "%s/%s", dir, name) <
+			    (int)PETAL_NEST_PATH &&
+		    stat(path, &file) == 0 && S_ISREG(file.st_mode) &&
+		    access(path, X_OK) == 0)
 			return true;
 	}
 	return false;
+}
+
+bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH])
+{
+	return find_in(getenv("PATH"), name, path) ||
+	       find_in(SYSTEM_DIRS, name, path);
+}
+
+bool petal_nest_find_python(char path[PETAL_NEST_PATH])
+{
+	return find_in(SYSTEM_DIRS, "python3", path) ||
+	       petal_nest_find("python3", path);
 }
 
 /* The end. */

@@ -126,10 +126,13 @@ uint64_t petal_nest_cpu_ns(const struct petal_nest *nest, unsigned first,
 int petal_nest_ports(uint16_t *ports, unsigned count);
 
 /**
- * petal_nest_find() - look for a program in the usual directories
- * @path: written if it is there
+ * petal_nest_find() - look for a program in PATH, and then in the system's directories
+ * @path: gets an absolute path, because servers start in another directory
  */
 bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH]);
+
+/** petal_nest_find_python() - prefer the system's python3, which has the peers' client libraries */
+bool petal_nest_find_python(char path[PETAL_NEST_PATH]);
 
 /** petal_nest_stopped() - has a signal asked us to end? */
 bool petal_nest_stopped(void);

@@ -563,7 +563,8 @@ static int open_system(struct run *run, unsigned s)
 	system->fault = system->open(system, &run->nest);
 	if (system->fault == -ENOENT && system->package)
 		snprintf(system->reason, sizeof(system->reason),
-			 "%s is not installed; ./dev bench --peers installs it",
+			 "%s is not in PATH; ./dev bench --peers installs the "
+			 "peers that Debian has",
 			 system->package);
 	else if (system->fault < 0 && !system->reason[0])
 		snprintf(system->reason, sizeof(system->reason),

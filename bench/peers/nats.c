@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sched.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,10 +17,11 @@
 
 #define NODES 3u
 #define LOOK_MS 100
+#define REQUEST_MS 2000
 #define BUFFER_BYTES (256 << 10)
 
 int petal_nats_start(struct petal_nest *nest, const char *name,
-		     const char *config)
+		     const char *config, const char *const *env)
 {
 	char program[PETAL_NEST_PATH], path[PETAL_NEST_PATH], file[64];
 	const char *argv[] = { program, "-c", path, NULL };
@@ -29,7 +32,7 @@ int petal_nats_start(struct petal_nest *nest, const char *name,
 	snprintf(file, sizeof(file), "%.50s.conf", name);
 	petal_nest_path(nest, file, path);
 	err = petal_nest_write(nest, file, config, 0600);
-	return err == 0 ? petal_nest_start(nest, name, argv, NULL) : err;
+	return err == 0 ? petal_nest_start(nest, name, argv, env) : err;
 }
 
 void petal_nats_version(char *version, size_t size)
@@ -249,7 +252,7 @@ int petal_nats_confirm(struct petal_nats *nats)
 }
 
 static int start_node(struct petal_nest *nest, const uint16_t *ports,
-		      unsigned n)
+		      unsigned n, const char *const *env)
 {
 	char name[32], config[1024];
 
@@ -262,7 +265,7 @@ static int start_node(struct petal_nest *nest, const uint16_t *ports,
 		 "            nats://127.0.0.1:%u ]\n}\n",
 		 n, ports[2 * n], nest->dir, n, ports[2 * n + 1], ports[1],
 		 ports[3], ports[5]);
-	return petal_nats_start(nest, name, config);
+	return petal_nats_start(nest, name, config, env);
 }
 
 static bool find_leader(const jsStreamInfo *info, unsigned *ret_leader)
@@ -270,6 +273,38 @@ static bool find_leader(const jsStreamInfo *info, unsigned *ret_leader)
 	return info->Cluster && info->Cluster->Leader &&
 	       sscanf(info->Cluster->Leader, "n%u", ret_leader) == 1 &&
 	       *ret_leader < NODES;
+}
+
+static bool is_led_by(const jsConsumerInfo *info, const char *server)
+{
+	return info->Cluster && info->Cluster->Leader &&
+	       strcmp(info->Cluster->Leader, server) == 0;
+}
+
+/*
+ * Moves the consumer's leader to the stream's, where the clients connect. Otherwise each message
+ * and each acknowledgement would cross a route between two servers. Servers before 2.11 cannot be
+ * told where to move it, so the leader steps down until the election has the right result.
+ */
+static bool place_consumer(natsConnection *connection, jsCtx *js,
+			   const char *name, const char *server)
+{
+	jsConsumerInfo *info = NULL;
+	natsMsg *answer = NULL;
+	char subject[256];
+	bool is_placed = js_GetConsumerInfo(&info, js, PETAL_NATS_STREAM, name,
+					    NULL, NULL) == NATS_OK &&
+			 is_led_by(info, server);
+
+	snprintf(subject, sizeof(subject),
+		 "$JS.API.CONSUMER.LEADER.STEPDOWN." PETAL_NATS_STREAM ".%s",
+		 name);
+	if (!is_placed && info && info->Cluster && info->Cluster->Leader)
+		natsConnection_Request(&answer, connection, subject, "", 0,
+				       REQUEST_MS);
+	natsMsg_Destroy(answer);
+	jsConsumerInfo_Destroy(info);
+	return is_placed;
 }
 
 static bool try_create(uint16_t port, jsStreamConfig *stream,
@@ -281,14 +316,17 @@ static bool try_create(uint16_t port, jsStreamConfig *stream,
 	bool is_made =
 		dial(NULL, "127.0.0.1", port, &connection) == NATS_OK &&
 		natsConnection_JetStream(&js, connection,
-					 &(jsOptions){ .Wait = 2000 }) ==
+					 &(jsOptions){ .Wait = REQUEST_MS }) ==
 			NATS_OK &&
 		js_AddStream(NULL, js, stream, NULL, NULL) == NATS_OK &&
 		js_GetStreamInfo(&info, js, stream->Name, NULL, NULL) ==
 			NATS_OK &&
 		(!ret_leader || find_leader(info, ret_leader)) &&
 		(!consumer || js_AddConsumer(NULL, js, stream->Name, consumer,
-					     NULL, NULL) == NATS_OK);
+					     NULL, NULL) == NATS_OK) &&
+		(!consumer || !ret_leader ||
+		 place_consumer(connection, js, consumer->Durable,
+				info->Cluster->Leader));
 
 	jsStreamInfo_Destroy(info);
 	jsCtx_Destroy(js);
@@ -315,16 +353,33 @@ int petal_nats_create(uint16_t port, jsStreamConfig *stream,
 	return 0;
 }
 
+/* The servers share the CPUs, and Go's idle threads would spin on those of the others. */
+static int threads_of_server(void)
+{
+	cpu_set_t cpus;
+
+	return sched_getaffinity(0, sizeof(cpus), &cpus) == 0
+		       ? MAX(1, CPU_COUNT(&cpus) / (int)NODES)
+		       : 1;
+}
+
 int petal_nats_three(struct petal_nest *nest, jsStreamConfig *stream,
 		     jsConsumerConfig *consumer, uint16_t *ret_port)
 {
 	uint16_t ports[2 * NODES];
 	unsigned leader = 0;
+	char threads[32];
+	/* The heap is small, so the default would collect it many times in a second. */
+	const char *const tuning[] = { threads, "GOGC=800", NULL };
+	const char *const *env = stream->Storage == js_MemoryStorage ? tuning
+								     : NULL;
 	int err = petal_nest_ports(ports, 2 * NODES);
 
+	snprintf(threads, sizeof(threads), "GOMAXPROCS=%d",
+		 threads_of_server());
 	stream->Replicas = NODES;
 	for (unsigned i = 0; i < NODES && err == 0; i++)
-		err = start_node(nest, ports, i);
+		err = start_node(nest, ports, i, env);
 	if (err == 0)
 		err = petal_nats_create(ports[0], stream, consumer, &leader);
 	if (err == 0)

@@ -82,17 +82,19 @@ void petal_nats_version(char *version, size_t size);
  * petal_nats_start() - start a server
  * @name: of its files in the nest
  * @config: what its configuration file says
+ * @env: as for petal_nest_start()
  *
  * Return: 0, or -errno: -ENOENT when it is not installed.
  */
 int petal_nats_start(struct petal_nest *nest, const char *name,
-		     const char *config);
+		     const char *config, const char *const *env);
 
 /**
  * petal_nats_create() - create the stream
  * @stream: gets its name and its subject here
  * @consumer: also create this consumer; may be NULL
- * @ret_leader: the number of the server that leads the stream; may be NULL
+ * @ret_leader: the number of the server that leads the stream; may be NULL. That server then also
+ *	leads the consumer, which must be durable
  *
  * Tries again while the servers elect their leaders.
  *

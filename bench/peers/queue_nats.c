@@ -3,6 +3,9 @@
  * NATS JetStream by libnats: a stream that drops what was acknowledged. One connection
  * puts; to another the server pushes what comes, for asking it for batches was
  * no faster. On disk it syncs its files at each write.
+ *
+ * With three replicas, each acknowledgement is replicated, so one covers a whole batch. A work
+ * queue does not allow that, but a stream with interest retention does.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -46,7 +49,7 @@ static int start(const struct trial_system *system, struct petal_nest *nest,
 		 "jetstream {\n  store_dir: \"%s/%s\"\n%s}\n",
 		 port, nest->dir, system->impl,
 		 system == &queue_nats ? "" : "  sync_interval: always\n");
-	return petal_nats_start(nest, system->impl, config);
+	return petal_nats_start(nest, system->impl, config, NULL);
 }
 
 /* A server before 2.10 can't sync each write: it says so, and ends. */
@@ -86,6 +89,9 @@ static int open_servers(struct trial_system *system, struct petal_nest *nest,
 	consumer.AckWait = PETAL_S(60);
 	consumer.InactiveThreshold = PETAL_S(TRIAL_START_S);
 	if (system == &queue_nats_three) {
+		stream.Retention = js_InterestPolicy;
+		consumer.Durable = "taker";
+		consumer.AckPolicy = js_AckAll;
 		err = petal_nats_three(nest, &stream, &consumer, ret_port);
 		return err < 0 ? err
 			       : petal_nats_open(&three.putter, "127.0.0.1",
@@ -129,7 +135,7 @@ static int nats_post(struct trial_system *system, uint64_t sequence)
 }
 
 /* An empty answer to a message acknowledges it, and has none itself. */
-static int take_one(struct nats *nats)
+static int take_one(struct nats *nats, bool acknowledges)
 {
 	const char *bytes;
 	natsMsg *message;
@@ -143,7 +149,7 @@ static int take_one(struct nats *nats)
 	if (err == 0)
 		err = petal_payload_check(bytes, nats->bytes,
 					  petal_payload_sequence(bytes));
-	if (err == 0)
+	if (err == 0 && acknowledges)
 		err = petal_nats_publish(
 			&nats->taker, natsMsg_GetReply(message), NULL, "", 0);
 	return err;
@@ -157,7 +163,7 @@ static int nats_await(struct trial_system *system, unsigned least)
 	for (unsigned i = 0; err == 0 && i < least; i++)
 		err = petal_nats_confirm(&nats->putter);
 	for (unsigned i = 0; err == 0 && i < least; i++)
-		err = take_one(nats);
+		err = take_one(nats, nats != &three || i + 1 == least);
 	if (err == 0)
 		err = petal_nats_flush(&nats->taker);
 	return err < 0 ? err : (int)least;
@@ -198,6 +204,6 @@ struct trial_system queue_nats_three = {
 	.levels = 1u << PETAL_LEVEL_MEM2,
 	.peer = true,
 	.remark = "JetStream, three replicas in memory, pushed, no TLS; "
-		  "acknowledgements are not answered",
+		  "one acknowledgement for a batch, which is not answered",
 	TRIAL_CALLS(nats),
 };

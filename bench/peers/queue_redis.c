@@ -2,8 +2,8 @@
 /*
  * Redis streams by hiredis: XADD, XREADGROUP, XACK. One pipeline has the new puts, the
  * acknowledgements of messages that were read ahead, and the next read. So a busy queue costs one
- * round trip for each batch. On disk, each of three servers syncs its log before it answers, and
- * one WAIT for a replica ends the pipeline.
+ * round trip, and one XTRIM, for each batch. With three servers, one WAIT for a replica ends the
+ * pipeline. On disk, each of them syncs its log before it answers.
  *
  * For turns, three servers keep all in memory, and a script takes the place of XACK. It
  * acknowledges one message and changes one state. So the handler runs inside Redis, which saves the
@@ -38,12 +38,16 @@ struct redis {
 	unsigned next;         /* state */
 };
 
-static struct redis memory, disk, turns;
+static struct redis memory, disk, turns, three, valkey;
 
 static struct redis *of(const struct trial_system *system)
 {
 	if (system == &queue_redis_turns)
 		return &turns;
+	if (system == &queue_redis_three)
+		return &three;
+	if (system == &queue_valkey_three)
+		return &valkey;
 	return system == &queue_redis ? &memory : &disk;
 }
 
@@ -82,15 +86,13 @@ static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
 static int redis_post(struct trial_system *system, uint64_t sequence)
 {
 	struct redis *redis = of(system);
-	const char *words[] = { "XADD",   "q",
-				"MAXLEN", "~",
-				"10000",  "*",
-				"m",      (const char *)redis->payload };
-	const size_t lengths[] = { 4, 1, 6, 1, 5, 1, 1, redis->bytes };
+	const char *words[] = { "XADD", "q", "*", "m",
+				(const char *)redis->payload };
+	const size_t lengths[] = { 4, 1, 1, 1, redis->bytes };
 
 	petal_payload_fill(redis->payload, redis->bytes, sequence);
 	redis->posted++;
-	return redisAppendCommandArgv(redis->link, 8, words, lengths) ==
+	return redisAppendCommandArgv(redis->link, 5, words, lengths) ==
 			       REDIS_OK
 		       ? 0
 		       : -ENOMEM;
@@ -171,8 +173,11 @@ static int exchange(struct redis *redis, unsigned acks)
 	int err = 0;
 
 	redis->posted = 0;
-	if (acks > 0)
+	if (acks > 0) {
 		append_acks(redis, acks);
+		redisAppendCommand(redis->link, "XTRIM q MAXLEN ~ %u",
+				   TRIAL_WINDOW_MAX);
+	}
 	if (puts > 0)
 		redisAppendCommand(redis->link,
 				   "XREADGROUP GROUP g c COUNT %u STREAMS q >",
@@ -185,6 +190,8 @@ static int exchange(struct redis *redis, unsigned acks)
 		err = expect_count(redis, 1);
 	if (err == 0 && acks > 0 && redis != &turns)
 		err = expect_count(redis, acks);
+	if (err == 0 && acks > 0)
+		err = expect_count(redis, 0);
 	if (err == 0 && puts > 0)
 		err = take_entries(redis, puts);
 	return err == 0 && waits ? expect_count(redis, 1) : err;
@@ -218,6 +225,18 @@ struct trial_system queue_redis = {
 	.remark = "hiredis; one pipeline of XADD, XACK and XREADGROUP",
 	TRIAL_CALLS(redis),
 };
+
+#define THREE(name, program)                                                 \
+	{                                                                    \
+		.impl = (name), .package = (program),                        \
+		.levels = 1u << PETAL_LEVEL_MEM2, .peer = true,              \
+		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP " \
+			  "and WAIT 1; three servers, no TLS",               \
+		TRIAL_CALLS(redis),                                          \
+	}
+
+struct trial_system queue_redis_three = THREE("redis-r3", "redis-server");
+struct trial_system queue_valkey_three = THREE("valkey-r3", "valkey-server");
 
 struct trial_system queue_redis_turns = {
 	.impl = "redis-script",

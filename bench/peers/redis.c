@@ -64,7 +64,6 @@ int petal_redis_count(redisContext *link)
 
 static int read_version(struct trial_system *system, redisContext *link)
 {
-	static const char key[] = "redis_version:";
 	redisReply *reply;
 	const char *at;
 	int err;
@@ -73,10 +72,17 @@ static int read_version(struct trial_system *system, redisContext *link)
 	err = petal_redis_reply(link, REDIS_REPLY_STRING, &reply);
 	if (err < 0)
 		return err;
-	at = strstr(reply->str, key);
-	at = at ? at + strlen(key) : "";
-	snprintf(system->version, sizeof(system->version), "redis %.*s",
-		 (int)strcspn(at, "\r\n"), at);
+	/* Valkey also reports the release of Redis from which it descends. */
+	at = strstr(reply->str, "valkey_version:");
+	if (!at)
+		at = strstr(reply->str, "redis_version:");
+	if (at) {
+		const char *number = strchr(at, ':') + 1;
+
+		snprintf(system->version, sizeof(system->version), "%.*s %.*s",
+			 (int)strcspn(at, "_"), at,
+			 (int)strcspn(number, "\r\n"), number);
+	}
 	freeReplyObject(reply);
 	return 0;
 }
@@ -133,7 +139,7 @@ int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 	redisContext *link = NULL;
 	int err;
 
-	if (!petal_nest_find("redis-server", program))
+	if (!petal_nest_find(system->package, program))
 		return -ENOENT;
 	err = petal_nest_ports(ports, count);
 	for (unsigned i = 0; i < count && err == 0; i++)

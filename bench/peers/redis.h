@@ -18,7 +18,7 @@ struct redisReply;
  *	its own
  * @ret_port: of the primary
  *
- * Also names the server in system->version.
+ * The program is system->package: redis-server or valkey-server. Also names it in system->version.
  *
  * Return: 0, or -errno: -ENOENT when it is not installed, -ENOPKG in a build without hiredis.
  */

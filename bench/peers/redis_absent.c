@@ -36,6 +36,10 @@ int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
 struct trial_system queue_redis = ABSENT("redis-stream", 1u << QUEUE_MEMORY);
 struct trial_system queue_redis_disk =
 	ABSENT("redis-stream-aof", 1u << QUEUE_DISK);
+struct trial_system queue_redis_three =
+	ABSENT("redis-r3", 1u << PETAL_LEVEL_MEM2);
+struct trial_system queue_valkey_three =
+	ABSENT("valkey-r3", 1u << PETAL_LEVEL_MEM2);
 struct trial_system queue_redis_turns =
 	ABSENT("redis-script", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_redis =

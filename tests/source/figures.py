@@ -59,7 +59,8 @@ def main(work):
     (work / "fabric/front").write_text(
         json.dumps({"machine": MACHINE}) + "\n" +
         row("petal-front", case="w64", cpu_ns_per_msg=9,
-            note="against nats-r3: rate x 3.1 (2.9 to 5.7)"))
+            note="against redis-r3: rate x 10.5 (9 to 11); "
+                 "against nats-r3: rate x 3.1 (2.9 to 5.7)"))
     (work / "fabric/rpc").write_text(
         row("petal-channel-fd", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
         row("af_unix", wait="sleep", case="", floor_ratio=3, p50_ns=2000,
@@ -102,6 +103,17 @@ def main(work):
     assert page.startswith(before) and page.endswith(after.split("<!-- end -->", 1)[1])
     assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | |\n" in page and "| missed" not in page
     assert "Separate run: 3 CPUs of Abacus" in page and "**Other" in page
+
+    # The README takes the peer that is hardest to beat, and the page names its release.
+    (work / "fabric/front").write_text(
+        json.dumps({"machine": MACHINE}) + "\n" +
+        row("petal-front", case="w64", cpu_ns_per_msg=9,
+            note="against valkey-r3: rate x 1.4 (1 to 2); against nats-r3: rate x 3.1 (2 to 5)") +
+        row("valkey-r3", case="w64", cpu_ns_per_msg=9, msgs_per_s=5e6, peer=True,
+            version="valkey 9"))
+    readme, page = measure(work, "--only", "headline_queues,fronts")
+    assert "| from C | 7,000,000 | Valkey streams 5,000,000 | 1.4 (1 to 2) |" in readme, readme
+    assert "valkey 9." in page
 
 
 with tempfile.TemporaryDirectory(dir=BUILD) as directory:

@@ -51,5 +51,19 @@ for peer in redis-stream nats; do
 	(($(grep -cE "\"impl\":\"$peer\".*(\"n\":[1-9]|--peers installs)" "$sandbox/rows") == 3)) ||
 		fail "expected three rows of $peer: $(cat "$sandbox/rows")"
 done
+# A server comes from PATH, also by a relative entry. This one only notes that it was started.
+mkdir "$sandbox/peers"
+printf '#!/bin/sh\n: >"%s/started"\nkill -TERM $PPID\n' "$sandbox" >"$sandbox/peers/redis-server"
+chmod +x "$sandbox/peers/redis-server"
+(inside env -C "$sandbox" PATH="peers:$PATH" "$(realpath "$petal")" bench queue --json --quick \
+	--only redis-stream --case w1:memory) >"$sandbox/rows" || true
+[[ -e $sandbox/started ]] || grep -q 'no libhiredis-dev' "$sandbox/rows" ||
+	fail "expected the redis-server of PATH: $(cat "$sandbox/rows")"
+for peer in redis-r3 nats-r3; do
+	(inside "$petal" bench front --json --quick --rounds 1 --only "$peer" --case w64) \
+		>"$sandbox/rows" || fail "$peer has failed: $(cat "$sandbox/rows")"
+	grep -qE "\"impl\":\"$peer\".*(\"n\":[1-9]|--peers installs)" "$sandbox/rows" ||
+		fail "expected a row of $peer: $(cat "$sandbox/rows")"
+done
 [[ ${2-} != python ]] || measure python w64 petalith
 nothing_left 'the benches'
