@@ -231,6 +231,13 @@ int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns);
  */
 int petal_durable_fd(const struct petal_durable *durable);
 
+/**
+ * petal_durable_polls() - whether an event loop should poll the descriptor instead of sleeping
+ *
+ * As petal_client_polls(). A step that waits polls by itself. Since 0.5.0.
+ */
+bool petal_durable_polls(struct petal_durable *durable);
+
 /* The type that reports an error to a scheduler's actor: the highest one that is not reserved. */
 #define PETAL_DURABLE_FAILED UINT32_C(0xfffeffff)
 

@@ -306,6 +306,8 @@ void petal_client_cancel(struct petal_client *client,
  * petal_client_step() - send what was begun, and call done() for the calls that have ended
  * @deadline_ns: until when to wait if no call has ended; 0: do not wait
  *
+ * On the host of the ring's primary, a wait first polls as poll_us of petald.conf(5) allows.
+ *
  * Return: the number of ended calls, or -EINTR after a signal.
  */
 int petal_client_step(struct petal_client *client, uint64_t deadline_ns);
@@ -317,6 +319,14 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns);
  * same through failovers. Call petal_client_step() after petal_client_start(), before you sleep.
  */
 int petal_client_fd(const struct petal_client *client);
+
+/**
+ * petal_client_polls() - whether an event loop should poll the descriptor instead of sleeping
+ *
+ * Ask before each wait, and use the timeout 0 while the answer is true. The loop then polls as
+ * poll_us of petald.conf(5) allows. The call offers the CPU to other threads. Since 0.5.0.
+ */
+bool petal_client_polls(struct petal_client *client);
 
 /**
  * petal_client_forward() - acknowledge messages and put others, all or nothing

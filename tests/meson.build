@@ -356,6 +356,7 @@ clients_node = {
   'full': ['rude'],
   'actors': ['durable'],
   'handle': ['handle'],
+  'polls': ['polling'],
   'pullers': ['rude'],
   'quiet': ['sender'],
   'restart': ['successor', 'outage'],
@@ -1100,6 +1101,8 @@ if with_tests and with_petald
     dependencies: [client_dep, cmocka_dep], kwargs: plain)}
   clients += {'native': executable('native', 'system/native.c',
     dependencies: front_dep, kwargs: plain)}
+  clients += {'polling': executable('polling', 'system/polling.c',
+    dependencies: client_dep, kwargs: plain)}
   examples = {}
   foreach name, title : examples_node
     if title not in examples

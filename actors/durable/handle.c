@@ -108,6 +108,15 @@ int petal_durable_fd(const struct petal_durable *durable)
 	return durable->store != NULL ? durable->store->fd : -1;
 }
 
+bool petal_durable_polls(struct petal_durable *durable)
+{
+	struct store *store = durable->store;
+
+	return store != NULL && !durable->is_stepping &&
+	       store->operations->polls != NULL &&
+	       store->operations->polls(store);
+}
+
 /* Steps. */
 
 static int begin_steps(struct petal_durable *durable)

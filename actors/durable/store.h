@@ -146,6 +146,8 @@ struct store_operations {
 	void (*cancel)(struct store *store, struct store_call *call);
 	/* Returns 0 after any event, or at the deadline; or an error. */
 	int (*step)(struct store *store, uint64_t deadline_ns);
+	/* As petal_durable_polls(). NULL: never. */
+	bool (*polls)(struct store *store);
 	/* Asks for a step at this time, through the descriptor or notify(). */
 	void (*alarm)(struct store *store, uint64_t at_ns);
 	/* Ends the wait of a step, or of the next one. It is async-signal-safe. */

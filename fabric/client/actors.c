@@ -984,12 +984,16 @@ static void cluster_wake(struct store *store)
 	eventfd_write(cluster_of(store)->bell.net.fd, 1);
 }
 
-static int step_client(struct cluster *cluster)
+/* Polls until @deadline_ns at most, and never sleeps. */
+static int step_client(struct cluster *cluster, uint64_t deadline_ns)
 {
 	int err;
 
 	tend(cluster);
-	err = petal_client_step(cluster->client, 0);
+	if (deadline_ns != 0 && due_ns(cluster) < deadline_ns)
+		deadline_ns = due_ns(cluster);
+	err = client_step_polling(cluster->client, deadline_ns);
+	cluster->has_news |= err > 0;
 	follow_epoch(cluster);
 	return err < 0 ? err : 0;
 }
@@ -1037,21 +1041,21 @@ static bool pump(void *context)
 	else if (!has_urgent_calls(cluster))
 		return true; /* a step could take messages away from idle workers */
 	cluster->is_pumping = true;
-	step_client(cluster);
+	step_client(cluster, 0);
 	cluster->is_pumping = false;
 	/* The step has consumed the events for which the program may wait. */
 	cluster_wake(&cluster->store);
 	return needs_pump(cluster);
 }
 
-static int work(struct cluster *cluster)
+static int work(struct cluster *cluster, uint64_t deadline_ns)
 {
 	int err;
 
 	cluster->pump.steps++;
 	cluster->pumped_ns = 0;
 	end_refused(cluster); /* the pump's answers are the older ones */
-	err = step_client(cluster);
+	err = step_client(cluster, cluster->has_news ? 0 : deadline_ns);
 	end_refused(cluster);
 	return err;
 }
@@ -1064,7 +1068,7 @@ static int step(struct cluster *cluster, uint64_t deadline_ns)
 	int err;
 
 	cluster->has_news = false;
-	err = work(cluster);
+	err = work(cluster, deadline_ns);
 	if (err < 0 || cluster->has_news || deadline_ns == 0)
 		return err;
 	if (due_ns(cluster) < deadline_ns)
@@ -1080,7 +1084,7 @@ static int step(struct cluster *cluster, uint64_t deadline_ns)
 	client_pump_enter(&cluster->pump);
 	if (err < 0)
 		return err == -EINTR ? err : 0;
-	return work(cluster);
+	return work(cluster, 0);
 }
 
 static int cluster_step(struct store *store, uint64_t deadline_ns)
@@ -1091,6 +1095,15 @@ static int cluster_step(struct store *store, uint64_t deadline_ns)
 	cluster->may_hold_takes = !TAILQ_EMPTY(&cluster->takes);
 	leave(cluster);
 	return err;
+}
+
+static bool cluster_polls(struct store *store)
+{
+	struct cluster *cluster = enter(store);
+	bool polls = petal_client_polls(cluster->client);
+
+	leave(cluster);
+	return polls;
 }
 
 static void cluster_alarm(struct store *store, uint64_t at_ns)
@@ -1109,9 +1122,9 @@ static void on_bell(struct petal_client *client, struct client_watch *watch,
 {
 	eventfd_t count;
 
-	(void)client;
 	(void)events;
 	eventfd_read(watch->net.fd, &count);
+	client_skip_polling(client);
 	CLIENT_OF(watch, struct cluster, bell)->has_news = true;
 }
 
@@ -1164,6 +1177,7 @@ int petal_durable_open(const char *address,
 		.start = cluster_start,
 		.cancel = cluster_cancel,
 		.step = cluster_step,
+		.polls = cluster_polls,
 		.alarm = cluster_alarm,
 		.wake = cluster_wake,
 		.waits = cluster_waits,

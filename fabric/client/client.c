@@ -10,6 +10,10 @@
  *
  * A client of one front has only that timerfd and a socket. Its sleep also polls the socket, so an
  * answer is read without a look into the epoll set.
+ *
+ * A step that may wait polls a ring in shared memory first (polling.h), and meanwhile asks for no
+ * signal and sets no timerfd. Invariant: when a step sleeps or returns, the descriptor becomes
+ * readable for all later work.
  */
 #include <errno.h>
 #include <jansson.h>
@@ -30,6 +34,7 @@
 #include "fabric/client/tags.h"
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/names.h"
+#include "fabric/client/polling.h"
 #include "fabric/client/remote.h"
 #include "fabric/client/rewrite.h"
 #include "shm/clock.h"
@@ -49,6 +54,12 @@
 
 enum stage { ENDED, FRESH, STARTED, CONFIRMING };
 
+enum wake_up {
+	BY_DESCRIPTOR,
+	MAY_POLL,   /* if the backend has calls that wait for shared memory */
+	BY_POLLING, /* the backend has left out a request for a signal */
+};
+
 struct client_deadline {
 	struct client_timer timer;
 	union {
@@ -65,6 +76,8 @@ struct petal_client {
 	uint64_t serial, seed, leases_ns;
 	unsigned ended; /* in this step */
 	bool is_stepping;
+	enum wake_up wake_up; /* outside of a step: BY_DESCRIPTOR */
+	struct client_polling polling;
 
 	struct net_timer *timers;
 	struct client_deadline *unused;
@@ -451,6 +464,7 @@ void client_miss_ring(struct petal_client *client)
 {
 	const struct remote_route *route = client->settings.front;
 
+	client->polling = (struct client_polling){ 0 };
 	client_held_miss(&client->held);
 	if (client_state(&client->look)->stage != ENDED ||
 	    !(route != NULL ? route->is_followed : client_holds(client)))
@@ -723,6 +737,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_READ && result > 0)
 		client_read_on(call, call->messages[result - 1]);
 	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
+	client->polling.has_event = true;
 	client->calls--;
 	client->releases -= call->verb == PETAL_CLIENT_RELEASE;
 	return_deadline(client, state->deadline);
@@ -908,6 +923,7 @@ int petal_client_start(struct petal_client *client,
 	call->messages = NULL;
 	call->answer = NULL;
 	state->serial = ++client->serial;
+	client->polling.has_event = true;
 	client->calls++;
 	client->releases += call->verb == PETAL_CLIENT_RELEASE;
 	client_list_move(&client->fresh, &state->link);
@@ -973,6 +989,7 @@ static void work(struct petal_client *client, bool polls, int found)
 		serve_descriptors(client, found);
 	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
 		hand_over(client);
+		client->polling.us = 0;
 		client->backend->operations->flush(client->backend);
 		has_more = fire_timers(client) ||
 			   !client_list_is_empty(&client->fresh);
@@ -980,8 +997,80 @@ static void work(struct petal_client *client, bool polls, int found)
 	client->is_stepping = false;
 	if (has_more)
 		set_clock(client, 0);
-	else if (client->timers != NULL)
+	else if (client->timers != NULL && client->wake_up != BY_POLLING)
 		set_clock(client, client->timers->at_ns);
+}
+
+/* Polling. */
+
+bool client_will_poll(struct petal_client *client, uint16_t poll_us)
+{
+	client->polling.us = poll_us;
+	if (client->wake_up == MAY_POLL && client->ended == 0 &&
+	    client_polling_begin(&client->polling))
+		client->wake_up = BY_POLLING;
+	return client->wake_up == BY_POLLING;
+}
+
+void client_skip_polling(struct petal_client *client)
+{
+	if (client->wake_up == MAY_POLL)
+		client->wake_up = BY_DESCRIPTOR;
+}
+
+bool petal_client_polls(struct petal_client *client)
+{
+	return client->forks == forks && !client->is_stepping &&
+	       client_polling_begin(&client->polling) &&
+	       client_polling_yield(&client->polling);
+}
+
+static bool has_news(void *context)
+{
+	struct client_backend *backend = context;
+
+	return backend->operations->has_news(backend);
+}
+
+static int poll_ring(struct petal_client *client, uint64_t deadline_ns)
+{
+	struct client_wait wait = {
+		.has_news = has_news,
+		.context = client->backend,
+		.fd = client->fd,
+		.due_ns = deadline_ns,
+		.has_records = client->forwards > 0,
+	};
+
+	if (client->ended > 0 || client->polling.us == 0 ||
+	    !client_list_is_empty(&client->fresh))
+		return CLIENT_NEWS_NONE;
+	if (client->timers != NULL && client->timers->at_ns < deadline_ns)
+		wait.due_ns = client->timers->at_ns;
+	return client_polling_wait(&client->polling, &wait);
+}
+
+/* Returns as client_step_polling(). */
+static int work_and_poll(struct petal_client *client, bool polls, int found,
+			 uint64_t deadline_ns)
+{
+	bool must_poll;
+	int news;
+
+	client->wake_up = deadline_ns != 0 ? MAY_POLL : BY_DESCRIPTOR;
+	work(client, polls, found);
+	must_poll = client->wake_up == BY_POLLING;
+	client->wake_up = BY_DESCRIPTOR;
+	if (!must_poll)
+		return 0;
+	news = poll_ring(client, deadline_ns);
+	/* A flush could end calls, and the caller has to learn of the signal first. */
+	if (news < 0) {
+		set_clock(client, 0);
+		return news;
+	}
+	work(client, news == CLIENT_NEWS_DESCRIPTOR, 0);
+	return news != CLIENT_NEWS_NONE;
 }
 
 void client_push(struct petal_client *client)
@@ -997,6 +1086,9 @@ static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 
 	if (client_list_is_empty(&client->fresh))
 		return true;
+	/* The only call is new, so no answer is due. A wait for it will poll the descriptors. */
+	if (client->calls == 1 && petal_poll_is_on(&client->polling.poll))
+		return false;
 	now_ns = petal_clock_now_ns();
 	return (now_ns >= deadline_ns && client->calls > 1) ||
 	       now_ns - client->polled_ns > POLL_NS;
@@ -1048,11 +1140,8 @@ static int sleep_until(struct petal_client *client, uint64_t deadline_ns,
 	return 1;
 }
 
-int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
+static int begin_step(struct petal_client *client)
 {
-	bool polls = polls_first(client, deadline_ns);
-	int err, found = 0;
-
 	if (client->forks != forks)
 		return refuse_child(client);
 	if (client->backend == NULL || client->is_stepping)
@@ -1060,12 +1149,35 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 			client, -EINVAL,
 			"the client is not open, or is inside of done()");
 	client->ended = 0;
+	return 0;
+}
+
+int client_step_polling(struct petal_client *client, uint64_t deadline_ns)
+{
+	int err = begin_step(client);
+
+	return err < 0 ? err
+		       : work_and_poll(client, polls_first(client, 0), 0,
+				       deadline_ns);
+}
+
+int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
+{
+	bool polls = polls_first(client, deadline_ns);
+	int err = begin_step(client), found = 0;
+
+	if (err < 0)
+		return err;
 	do {
-		work(client, polls, found);
+		err = work_and_poll(client, polls, found, deadline_ns);
 		polls = true;
+		found = 0;
 		if (client->ended > 0)
 			return (int)client->ended;
-		err = sleep_until(client, deadline_ns, &found);
+		if (err > 0)
+			err = petal_clock_now_ns() < deadline_ns;
+		else if (err == 0)
+			err = sleep_until(client, deadline_ns, &found);
 	} while (err > 0);
 	return err;
 }

@@ -1157,6 +1157,19 @@ static uint32_t serve_all(struct opening *opening)
 	return opening->wanted & ~unwished;
 }
 
+bool opening_has_message(const struct opening *opening)
+{
+	for (uint32_t left = opening->wanted; left != 0; left &= left - 1) {
+		const struct petal_queue *queue =
+			&opening->ring.log.queues[__builtin_ctz(left)];
+		uint64_t end, oldest = petal_queue_oldest(queue, &end);
+
+		if (oldest != end)
+			return true;
+	}
+	return false;
+}
+
 void opening_take(struct opening *opening)
 {
 	struct petal_ring *ring = &opening->ring;
@@ -1166,7 +1179,7 @@ void opening_take(struct opening *opening)
 	if (opening->is_lost)
 		return;
 	wished = serve_all(opening);
-	if (wished == 0)
+	if (wished == 0 || opening_will_poll(opening))
 		return;
 	line = petal_ring_is_far(ring) ? NULL : &ring->log.owners[ring->owner];
 	/* With a wish, a paused primary would signal again and again. */

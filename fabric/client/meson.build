@@ -21,6 +21,7 @@ client_sources = files(
   'near.c',
   'opening.c',
   'ownership.c',
+  'polling.c',
   'port.c',
   'pump.c',
   'records.c',

@@ -820,6 +820,15 @@ static void near_flush(struct client_backend *backend)
 	}
 }
 
+/* Only an opening asks for polling, but it may have been lost since. */
+static bool near_has_news(struct client_backend *backend)
+{
+	struct near *near = near_of(backend);
+
+	return near->inner == NULL || near->is_remote ||
+	       near->inner->operations->has_news(near->inner);
+}
+
 static void start_ask(struct near *near, struct petal_client_call *call)
 {
 	/* Some requests are only for the ring's primary. */
@@ -922,6 +931,7 @@ int client_near_open(struct petal_client *client,
 	static const struct client_operations operations = {
 		.start = near_start,
 		.flush = near_flush,
+		.has_news = near_has_news,
 		.expire = near_expire,
 		.close = near_close,
 	};

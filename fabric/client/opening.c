@@ -610,6 +610,20 @@ static void opening_flush(struct client_backend *backend)
 	plan_look(opening);
 }
 
+bool opening_will_poll(struct opening *opening)
+{
+	return client_will_poll(opening->backend.client,
+				ring_poll_us(&opening->ring));
+}
+
+static bool opening_has_news(struct client_backend *backend)
+{
+	struct opening *opening = opening_of(backend);
+
+	return opening_has_outcome(opening) || opening_has_message(opening) ||
+	       opening_has_changes(opening);
+}
+
 static void on_poll(struct petal_client *client, struct client_timer *timer)
 {
 	struct opening *opening = CLIENT_OF(timer, struct opening, poll);
@@ -948,6 +962,7 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 	static const struct client_operations operations = {
 		.start = opening_start,
 		.flush = opening_flush,
+		.has_news = opening_has_news,
 		.expire = opening_expire,
 		.close = opening_close,
 	};

@@ -20,8 +20,9 @@
  *    history.c    read
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
- * (fabric/protocol/wants.h). The backend polls for all else: for room in a full ring, for fates,
- * and for messages under a petald before 0.3.0 or in a far ring.
+ * (fabric/protocol/wants.h), unless the step polls for these (polling.h). A timer looks for all
+ * else: for room in a full ring, for fates, and for messages under a petald before 0.3.0 or in a
+ * far ring.
  */
 
 /**
@@ -173,6 +174,8 @@ void opening_refuse(struct opening *opening, struct petal_client_call *call,
 void opening_lose(struct opening *opening, const char *why);
 /* Whether no other node can be the primary by now. */
 bool opening_is_primary(const struct opening *opening);
+/* As client_will_poll(). */
+bool opening_will_poll(struct opening *opening);
 /* Sends and releases a request that waits for a disk, unless another request is in flight. */
 void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
 		      json_t *request);
@@ -182,6 +185,8 @@ void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
 void opening_forward(struct opening *opening, struct petal_client_call *call);
 /* Ends the calls whose records have reached their levels, also in a lost ring. */
 void opening_collect(struct opening *opening);
+/* Whether opening_collect() would find one. */
+bool opening_has_outcome(struct opening *opening);
 void opening_send(struct opening *opening);
 /* Whether the window has room for another record. */
 bool opening_may_send(struct opening *opening);
@@ -232,6 +237,8 @@ int opening_read_state(struct opening *opening, uint32_t queue, uint64_t key,
 /* Serves a get or a scan. Returns false if the call has to be tried again. */
 bool opening_read(struct opening *opening, struct petal_client_call *call);
 void opening_watch_states(struct opening *opening);
+/* Whether states have changed while gets wait. */
+bool opening_has_changes(const struct opening *opening);
 void opening_deliver_values(struct opening *opening,
 			    struct petal_client_call *call);
 void opening_drop_values(struct petal_client_call *call);
@@ -279,6 +286,8 @@ bool opening_change(struct opening *opening, struct petal_client_call *call);
 void opening_begin_take(struct opening *opening,
 			struct petal_client_call *call);
 void opening_take(struct opening *opening);
+/* Whether a queue with waiting takes has a ready message. */
+bool opening_has_message(const struct opening *opening);
 /* Serves a take with CLIENT_OWN, or one whose note had no room. Returns as opening_change(). */
 bool opening_retake(struct opening *opening, struct petal_client_call *call);
 /* Ends a take or an extension whose notes are visible. */

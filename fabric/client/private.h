@@ -13,6 +13,7 @@
  *
  *    client.c     calls, deadlines, the descriptor
  *    address.c    reads an address and the options
+ *    polling.c    how long a step polls before it sleeps
  *    wait.c       the functions that wait, and the port
  *    near.c       the backend for directories: finds the ring, and passes each call to
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
@@ -300,6 +301,8 @@ struct client_operations {
 		      struct petal_client_call *call);
 	/* Sends what was started. Runs in each step, after all starts and callbacks. */
 	void (*flush)(struct client_backend *backend);
+	/* Whether a flush could end a call. Only reads memory. For client_will_poll(). */
+	bool (*has_news)(struct client_backend *backend);
 	/*
 	 * The call is cancelled, or its time is over; flush() has run since its start. Must call
 	 * client_end(), client_give_up() or client_postpone().
@@ -440,6 +443,21 @@ void client_try(struct petal_client *client);
 
 /* A step that only sends what was begun, without polling the descriptors. */
 void client_push(struct petal_client *client);
+
+/*
+ * A flush calls this when calls wait for a ring in shared memory. True: the step will poll
+ * has_news(), and flush again before it sleeps or returns. So no signal is needed.
+ */
+bool client_will_poll(struct petal_client *client, uint16_t poll_us);
+
+/*
+ * A step that polls until @deadline_ns at most, and never sleeps. Returns 1 if polling has found
+ * something, so that another step should follow; 0; or an error as petal_client_step().
+ */
+int client_step_polling(struct petal_client *client, uint64_t deadline_ns);
+
+/* Keeps the present step from polling, because a callback has news for its caller. */
+void client_skip_polling(struct petal_client *client);
 
 /*
  * From now on, watches without a ready() go into the caller's epoll set, with @data as data.ptr.

@@ -268,6 +268,19 @@ void opening_collect(struct opening *opening)
 	}
 }
 
+bool opening_has_outcome(struct opening *opening)
+{
+	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+		struct petal_client_call *call =
+			client_list_first(&opening->levels[i]);
+		uint64_t lsn;
+
+		if (call != NULL && reached(opening, call, i, &lsn) != 1)
+			return true;
+	}
+	return false;
+}
+
 /* The eventfd serves one level. It gets the lowest, and the others are polled. */
 void opening_await(struct opening *opening)
 {
@@ -279,7 +292,7 @@ void opening_await(struct opening *opening)
 
 		opening->wants_poll |=
 			!client_list_is_empty(&opening->parked[i]);
-		if (call == NULL)
+		if (call == NULL || opening_will_poll(opening))
 			continue;
 		if (has_asked || petal_ring_is_far(&opening->ring))
 			opening->wants_poll = true;

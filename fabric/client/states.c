@@ -356,6 +356,14 @@ static void prefetch(const struct opening *opening,
 	petal_states_prefetch(&states, call->queue, call->key);
 }
 
+bool opening_has_changes(const struct opening *opening)
+{
+	const struct opening_waiters *waiters = opening->waiters;
+
+	return waiters != NULL && waiters->wanted != 0 &&
+	       changes_of(opening) != waiters->changes;
+}
+
 void opening_watch_states(struct opening *opening)
 {
 	struct opening_waiters *waiters = opening->waiters;
@@ -367,6 +375,8 @@ void opening_watch_states(struct opening *opening)
 	if (waiters == NULL)
 		return;
 	tell_wanted(opening);
+	if (waiters->wanted != 0)
+		opening_will_poll(opening);
 	from = waiters->changes;
 	if (waiters->wanted == 0 || changes_of(opening) == from)
 		return;

@@ -9,22 +9,9 @@ static _Thread_local struct {
 	struct petal_yield yield;
 } own;
 
-/*
- * A faulty node may have written any value. A far ring has 0 there, because its
- * news come only by the connection.
- */
-static uint16_t poll_us(const struct petal_ring *ring)
-{
-	uint32_t us = petal_load(&ring->log.marks->poll_us, PETAL_RELAXED);
-
-	return us == PETAL_CONFIG_POLL_AUTO || us <= PETAL_CONFIG_POLL_US_MAX
-		       ? (uint16_t)us
-		       : 0;
-}
-
 void ring_look_begin(const struct petal_ring *ring)
 {
-	uint16_t us = poll_us(ring);
+	uint16_t us = ring_poll_us(ring);
 
 	petal_poll_begin(&own.poll, us, us == 0 ? 0 : petal_clock_now_ns());
 	if (petal_poll_is_on(&own.poll))
@@ -41,5 +28,6 @@ bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
 	is_wanted = petal_yield_cpu(&own.yield);
 	now_ns = petal_clock_now_ns();
 	return now_ns < deadline_ns &&
-	       petal_poll_goes_on(&own.poll, poll_us(ring), now_ns, is_wanted);
+	       petal_poll_goes_on(&own.poll, ring_poll_us(ring), now_ns,
+				  is_wanted);
 }

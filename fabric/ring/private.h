@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_RING_PRIVATE_H
 #define PETAL_FABRIC_RING_PRIVATE_H
 
+#include "fabric/config.h"
 #include "fabric/ring.h"
 
 /**
@@ -161,6 +162,19 @@ static inline enum petal_level ring_awaited(const struct petal_ring *ring,
 static inline void ring_wake_node(const struct petal_ring *ring)
 {
 	petal_doorbell_ring_fd(&ring->log.marks->node_bell, ring->bell_fd);
+}
+
+/*
+ * A faulty node may have written any value. A far ring has 0 there, because its
+ * news come only by the connection.
+ */
+static inline uint16_t ring_poll_us(const struct petal_ring *ring)
+{
+	uint32_t us = petal_load(&ring->log.marks->poll_us, PETAL_RELAXED);
+
+	return us == PETAL_CONFIG_POLL_AUTO || us <= PETAL_CONFIG_POLL_US_MAX
+		       ? (uint16_t)us
+		       : 0;
 }
 
 /*

@@ -1,13 +1,14 @@
 #!/bin/bash
 # poll_us of petald.conf(5): a petald with a number looks for records before it sleeps, and one
 # with 0 never does, and neither does one that finds too few CPUs. None looks while nothing
-# happens, and all of them sleep then.
+# happens, and all of them sleep then. polling.c checks the clients of these nodes.
 #
-#   tests/system/polls.sh PETAL
+#   tests/system/polls.sh PETAL POLLING
 
 set -euo pipefail
 
 petal=${1:?the petal program}
+polling=${2:?the program of system/polling.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
@@ -86,6 +87,9 @@ until_true "$READY_S" finds_some 1 ||
 	complain 'node 2 looks for records, and is told not to'
 (($(nproc) > 3 || $(counted 3 looks) == 0)) ||
 	complain 'node 3 looks for records, and there are too few CPUs'
+
+(inside timeout "$LIMIT_S" "$polling" "$sandbox"/[12]) 2>"$sandbox/errors" ||
+	complain "a client polls in a wrong way: $(cat "$sandbox/errors")"
 
 all_rest 'after some records'
 end 1 2 3

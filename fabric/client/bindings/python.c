@@ -338,8 +338,8 @@ static void leave(struct handle *handle)
 	pthread_rwlock_unlock(&inside);
 }
 
-/* Leaves the handle meanwhile. Returns false after a signal. */
-static bool sleep_for(struct call *call, uint64_t ns)
+/* Leaves the handle meanwhile. Returns -EINTR, or whether a descriptor is readable. */
+static int sleep_for(struct call *call, uint64_t ns)
 {
 	struct handle *handle = call->handle;
 	struct sleeper self = { handle->sleepers, call, 0 },
@@ -367,7 +367,7 @@ static bool sleep_for(struct call *call, uint64_t ns)
 		handle->poller = NULL;
 	if (polls && self.is_woken)
 		eventfd_read(handle->wake_fd, &count);
-	return !has_signal;
+	return has_signal ? -EINTR : fds[0].revents != 0;
 }
 
 /* Sleeps and steps without the GIL, until the call's end, a signal or @end_ns. */
@@ -375,14 +375,27 @@ static void serve(struct call *call, uint64_t end_ns)
 {
 	struct handle *handle = call->handle;
 	PyThreadState *thread = PyEval_SaveThread();
+	bool is_main = gettid() == handle->pid, was_busy = false;
 	uint64_t now_ns;
 
-	if (gettid() == handle->pid)
+	if (is_main)
 		end_ns = Py_MIN(end_ns, petal_clock_now_ns() + SLEEP_NS);
 	enter(handle);
-	while (!call->is_done && (now_ns = petal_clock_now_ns()) < end_ns &&
-	       sleep_for(call, end_ns - now_ns) && !call->is_done)
-		petal_client_step(handle->client, 0);
+	while (!call->is_done && (now_ns = petal_clock_now_ns()) < end_ns) {
+		bool is_busy = handle->poller == NULL &&
+			       petal_client_polls(handle->client);
+		int ready;
+
+		/* A signal may have come between two looks, so Python has to check. */
+		if (is_main && was_busy && !is_busy)
+			break;
+		was_busy = is_busy;
+		ready = sleep_for(call, is_busy ? 0 : end_ns - now_ns);
+		if (ready < 0)
+			break;
+		if (!call->is_done && (ready > 0 || !is_busy))
+			petal_client_step(handle->client, 0);
+	}
 	/* Another thread has to poll now. */
 	if (handle->poller == NULL && handle->sleepers != NULL)
 		wake(handle, handle->sleepers);

@@ -385,6 +385,14 @@ static PyObject *handle_fileno(struct handle *handle, PyObject *unused)
 		       : NULL;
 }
 
+static PyObject *handle_polls(struct handle *handle, PyObject *unused)
+{
+	(void)unused;
+	return PyBool_FromLong(handle->durable != NULL &&
+			       !handle->is_stepping &&
+			       petal_durable_polls(handle->durable));
+}
+
 static void release(struct handle *handle)
 {
 	struct petal_durable *durable = handle->durable;
@@ -455,6 +463,7 @@ static PyMethodDef handle_methods[] = {
 	{ "is_spared", FUNCTION(handle_is_spared), METH_O, NULL },
 	{ "set_hung", FUNCTION(handle_set_hung), METH_O, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
+	{ "polls", FUNCTION(handle_polls), METH_NOARGS, NULL },
 	{ "close", FUNCTION(handle_close), METH_NOARGS, NULL },
 	{ 0 },
 };

@@ -173,6 +173,14 @@ class BaseActors:
         await Worker(handle, begun).serve()
 
 
+def wait_for(poll: select.poll, handle: Handle) -> list[tuple[int, int]]:
+    """Polls as the node's poll_us allows, and then sleeps."""
+    while handle.polls():
+        if ready := poll.poll(0):
+            return ready
+    return poll.poll(POLL_MS)
+
+
 class Actors(BaseActors):
     """The durable actors of one ring. Threads may share it. A `with` block closes it."""
 
@@ -198,7 +206,7 @@ class Actors(BaseActors):
                         return
                     # A decorator can hide an async method until it is called.
                     if not (needs_loop := bool(begun)):
-                        poll.poll(POLL_MS)
+                        wait_for(poll, handle)
                 import asyncio
                 from concurrent.futures import ThreadPoolExecutor
 
@@ -230,7 +238,7 @@ class Actors(BaseActors):
         self._poller = ended
         self._changed.release()
         try:
-            ready = poll.poll(POLL_MS)
+            ready = wait_for(poll, handle)
         finally:
             self._changed.acquire()
             self._poller = None

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_POLLING_H
+#define PETAL_FABRIC_CLIENT_POLLING_H
+
+#include "fabric/config/yield.h"
+#include "fabric/protocol/poll.h"
+
+/**
+ * DOC: polling - how long a client polls before it sleeps
+ *
+ * The rules are those of fabric/protocol/poll.h, and each start or end of a call is an event. So an
+ * idle client does not poll, however often it steps.
+ *
+ *    busy loop                   then, for each look
+ *    reads only the ring         yields, and checks descriptors and signals
+ *    |--------------------------|-------------------------------------------|--> sleep
+ *    event              PETAL_POLL_AUTO_NS                                poll_us
+ *
+ * The busy loop makes no system call, so it can neither notice a signal nor learn that another
+ * thread wants the CPU. It therefore runs only if poll_us is a number, and only for records in
+ * flight, whose wait ends by itself.
+ */
+
+/* All zeros: the client does not poll. */
+struct client_polling {
+	struct petal_poll poll;
+	struct petal_yield yield;
+	uint64_t event_ns;
+	uint16_t us; /* poll_us of the ring for which calls wait; 0: none do */
+	bool has_event; /* since the last client_polling_begin() */
+};
+
+/* A wait by polling. */
+struct client_wait {
+	bool (*has_news)(void *context); /* reads only memory */
+	void *context;
+	int fd;          /* has news, too, when it is readable */
+	uint64_t due_ns; /* so has this time */
+	bool has_records;
+};
+
+enum client_news {
+	CLIENT_NEWS_NONE, /* polling is over */
+	CLIENT_NEWS_MEMORY,
+	CLIENT_NEWS_DESCRIPTOR,
+};
+
+/* Returns whether the client may poll now. */
+bool client_polling_begin(struct client_polling *polling);
+
+/* Offers the CPU to other threads. Returns whether to look once more. */
+bool client_polling_yield(struct client_polling *polling);
+
+/* Returns an enum client_news, or -EINTR after a signal handler. */
+int client_polling_wait(struct client_polling *polling,
+			const struct client_wait *wait);
+
+#endif
