@@ -84,7 +84,7 @@ static void decide(struct opening *opening, struct petal_client_call *call,
 		client_state(call)->first =
 			(uint16_t)json_integer_value(json_array_get(found, 2));
 		client_state(call)->is_doubtful = true;
-		opening_enter(&opening->parked[call->level], call);
+		opening_park(opening, call);
 	} else if (err != -ENOENT) {
 		opening_end(opening, call, err, NULL);
 	} else if (record->otherwise == -EAGAIN) {

@@ -307,7 +307,7 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 	if (record->ticket.end_pos == 0)
 		opening_deliver(opening, call);
 	else
-		opening_enter(&opening->levels[PETAL_LEVEL_MEM2], call);
+		opening_enter_level(opening, PETAL_LEVEL_MEM2, call);
 	return true;
 }
 
@@ -794,7 +794,7 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	}
 	opening_record(call)->after = opening->ring.sequence;
 	opening_record(call)->noted = (uint16_t)call->receipt_count;
-	opening_enter(&opening->levels[PETAL_LEVEL_MEM2], call);
+	opening_enter_level(opening, PETAL_LEVEL_MEM2, call);
 	return true;
 }
 

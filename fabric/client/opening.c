@@ -135,7 +135,7 @@ static void on_outcome(struct opening *opening, struct petal_client_call *call,
 			opening_record(call)->lsn =
 				number_of(answer->object, "lsn");
 			opening_record(call)->after = opening->ring.sequence;
-			opening_enter(&opening->levels[call->level], call);
+			opening_enter_level(opening, call->level, call);
 		} else {
 			opening_end(opening, call,
 				    answer->err == -ENOENT ? 0 : answer->err,
@@ -598,8 +598,10 @@ static void opening_flush(struct client_backend *backend)
 	find_outcomes(opening);
 	if (opening->is_due)
 		poll_calls(opening);
-	opening_take(opening);
-	opening_watch_states(opening);
+	if (opening->wanted != 0)
+		opening_take(opening);
+	if (opening->waiters != NULL)
+		opening_watch_states(opening);
 	opening_await(opening);
 	opening->is_due = false;
 	if (opening->wants_poll || !client_list_is_empty(&opening->polled)) {

@@ -64,6 +64,7 @@ struct opening {
 	struct client_list levels[PETAL_LEVEL_COUNT];
 	/* Earlier calls of a front, which have reached mem2 and have left the window. */
 	struct client_list parked[PETAL_LEVEL_COUNT];
+	uint32_t used_levels; /* a bit for each level that may have calls in these two */
 	/* Since when a level has kept the window full without progress; 0: it has not. */
 	uint64_t stuck_ns[PETAL_LEVEL_COUNT];
 
@@ -159,6 +160,21 @@ static inline void opening_enter(struct client_list *list,
 	client_list_move(list, &client_state(call)->link);
 }
 
+static inline void opening_enter_level(struct opening *opening,
+				       enum petal_level level,
+				       struct petal_client_call *call)
+{
+	opening->used_levels |= UINT32_C(1) << level;
+	opening_enter(&opening->levels[level], call);
+}
+
+static inline void opening_park(struct opening *opening,
+				struct petal_client_call *call)
+{
+	opening->used_levels |= UINT32_C(1) << call->level;
+	opening_enter(&opening->parked[call->level], call);
+}
+
 static inline bool opening_has_queue(const struct opening *opening,
 				     uint32_t queue)
 {
@@ -236,6 +252,7 @@ int opening_read_state(struct opening *opening, uint32_t queue, uint64_t key,
 		       uint64_t *visible_pos);
 /* Serves a get or a scan. Returns false if the call has to be tried again. */
 bool opening_read(struct opening *opening, struct petal_client_call *call);
+/* Needs opening->waiters. */
 void opening_watch_states(struct opening *opening);
 /* Whether states have changed while gets wait. */
 bool opening_has_changes(const struct opening *opening);

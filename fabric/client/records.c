@@ -164,6 +164,15 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 
 /* Levels. */
 
+/* Returns the next one in use above @level, or PETAL_LEVEL_COUNT. */
+static unsigned next_level(const struct opening *opening, unsigned level)
+{
+	uint32_t levels = opening->used_levels | UINT32_C(1)
+							 << PETAL_LEVEL_COUNT;
+
+	return level + 1 + (unsigned)__builtin_ctz(levels >> (level + 1));
+}
+
 /* Returns 0 if the call's record has reached @level; 1 if not yet; or the refusal. */
 static int reached(struct opening *opening, struct petal_client_call *call,
 		   enum petal_level level, uint64_t *ret_lsn)
@@ -260,17 +269,22 @@ static void collect_level(struct opening *opening, struct client_list *list,
 
 void opening_collect(struct opening *opening)
 {
-	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+	for (unsigned i = next_level(opening, PETAL_LEVEL_NONE);
+	     i < PETAL_LEVEL_COUNT; i = next_level(opening, i)) {
 		if (!client_list_is_empty(&opening->parked[i]))
 			collect_level(opening, &opening->parked[i], i);
 		if (!client_list_is_empty(&opening->levels[i]))
 			collect_level(opening, &opening->levels[i], i);
+		if (client_list_is_empty(&opening->parked[i]) &&
+		    client_list_is_empty(&opening->levels[i]))
+			opening->used_levels &= ~(UINT32_C(1) << i);
 	}
 }
 
 bool opening_has_outcome(struct opening *opening)
 {
-	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+	for (unsigned i = next_level(opening, PETAL_LEVEL_NONE);
+	     i < PETAL_LEVEL_COUNT; i = next_level(opening, i)) {
 		struct petal_client_call *call =
 			client_list_first(&opening->levels[i]);
 		uint64_t lsn;
@@ -286,7 +300,8 @@ void opening_await(struct opening *opening)
 {
 	bool has_asked = false;
 
-	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+	for (unsigned i = next_level(opening, PETAL_LEVEL_NONE);
+	     i < PETAL_LEVEL_COUNT; i = next_level(opening, i)) {
 		struct petal_client_call *call =
 			client_list_first(&opening->levels[i]);
 
@@ -325,13 +340,14 @@ static bool park(struct opening *opening, struct petal_client_call *call)
 		return false;
 	opening_record(call)->ticket.sequence = 0;
 	opening_record(call)->lsn = lsn;
-	opening_enter(&opening->parked[call->level], call);
+	opening_park(opening, call);
 	return true;
 }
 
 bool opening_may_send(struct opening *opening)
 {
-	for (unsigned i = PETAL_LEVEL_LOCAL; i < PETAL_LEVEL_COUNT; i++) {
+	for (unsigned i = next_level(opening, PETAL_LEVEL_NONE);
+	     i < PETAL_LEVEL_COUNT; i = next_level(opening, i)) {
 		struct petal_client_call *call;
 
 		while ((call = client_list_first(&opening->levels[i])) !=
@@ -542,7 +558,7 @@ static void note_sent(struct opening *opening, struct client_list *list,
 		opening_record(call)->ticket = *ticket;
 		opening_record(call)->after = ticket->sequence;
 		opening_record(call)->is_packed = count > 1;
-		opening_enter(&opening->levels[call->level], call);
+		opening_enter_level(opening, call->level, call);
 	}
 }
 
@@ -609,10 +625,12 @@ static void send_both(struct opening *opening)
 	uint64_t before = ring->sequence, between;
 
 	ring->wakes_later = true;
-	send_list(opening, &opening->acks, PETAL_TXN_ACKS_MAX);
+	if (!client_list_is_empty(&opening->acks))
+		send_list(opening, &opening->acks, PETAL_TXN_ACKS_MAX);
 	ring->wakes_later = false;
 	between = ring->sequence;
-	send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
+	if (!client_list_is_empty(&opening->puts))
+		send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
 	if (between != before && ring->sequence == between &&
 	    !petal_ring_is_far(ring))
 		ring_wake_node(ring);
@@ -663,7 +681,8 @@ void opening_send(struct opening *opening)
 		opening->held_queues = 0;
 	if (opening->is_due)
 		retry_held(opening);
-	opening_pass_inquired(opening);
+	if (!client_list_is_empty(&opening->inquiries))
+		opening_pass_inquired(opening);
 	send_both(opening);
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);

@@ -327,7 +327,7 @@ bool opening_read(struct opening *opening, struct petal_client_call *call)
 			      PETAL_RELAXED) >= record->ticket.end_pos) {
 		opening_deliver_values(opening, call);
 	} else {
-		opening_enter(&opening->levels[PETAL_LEVEL_MEM2], call);
+		opening_enter_level(opening, PETAL_LEVEL_MEM2, call);
 	}
 	return true;
 }
@@ -372,8 +372,6 @@ void opening_watch_states(struct opening *opening)
 	struct client_list woken;
 	uint64_t from;
 
-	if (waiters == NULL)
-		return;
 	tell_wanted(opening);
 	if (waiters->wanted != 0)
 		opening_will_poll(opening);
