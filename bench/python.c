@@ -24,6 +24,8 @@
 
 struct python {
 	struct trial_system system; /* first, so its address leads to the rest */
+	const char *way;            /* of python.py */
+	struct porch porch;
 	struct petal_talk talk;
 	uint64_t bytes;
 	unsigned times;
@@ -37,11 +39,11 @@ static struct python *python_of(struct trial_system *system)
 
 /* Starts python.py, and reads the version of its library, or why it cannot run. */
 static int start_script(struct trial_system *system, struct petal_nest *nest,
-			const char *way, const char *server,
-			const char *const variables[3])
+			const char *server, const char *const variables[3])
 {
 	char here[PATH_MAX] = "", script[PATH_MAX + 16], modules[PATH_MAX + 48];
 	char program[PETAL_NEST_PATH], number[8], *line;
+	const char *way = python_of(system)->way;
 	const char *const argv[] = { program, "-B",   script, way,
 				     number,  server, NULL };
 	const char *const env[] = { modules, variables[0], variables[1],
@@ -82,36 +84,32 @@ static int start_script(struct trial_system *system, struct petal_nest *nest,
 }
 
 static int start_peer(struct trial_system *system, struct petal_nest *nest,
-		      const char *way, uint16_t port)
+		      uint16_t port)
 {
 	char number[8];
 
 	snprintf(number, sizeof(number), "%u", port);
-	return start_script(system, nest, way, number,
-			    (const char *[3]){ NULL });
+	return start_script(system, nest, number, (const char *[3]){ NULL });
 }
-
-static struct porch porch;
 
 static int open_petal(struct trial_system *system, struct petal_nest *nest)
 {
+	struct porch *porch = &python_of(system)->porch;
 	char secret[64], ca_file[PETAL_NEST_PATH + 16];
 	const char *const variables[] = { "PETAL_KEY_ID=" PORCH_KEY_ID, secret,
 					  ca_file };
-	int err = porch_start(&porch, nest, system->reason,
+	int err = porch_start(porch, nest, system->reason,
 			      sizeof(system->reason));
 
-	snprintf(secret, sizeof(secret), "PETAL_KEY_SECRET=%s", porch.secret);
-	snprintf(ca_file, sizeof(ca_file), "PETAL_CA_FILE=%s", porch.ca_file);
+	snprintf(secret, sizeof(secret), "PETAL_KEY_SECRET=%s", porch->secret);
+	snprintf(ca_file, sizeof(ca_file), "PETAL_CA_FILE=%s", porch->ca_file);
 	return err < 0 ? err
-		       : start_script(system, nest, "petalith", porch.address,
-				      variables);
+		       : start_script(system, nest, porch->address, variables);
 }
 
 static uint64_t fronts_cpu_ns(const struct trial_system *system)
 {
-	(void)system;
-	return porch_cpu_ns(&porch);
+	return porch_cpu_ns(&((const struct python *)system)->porch);
 }
 
 static int open_redis(struct trial_system *system, struct petal_nest *nest)
@@ -120,7 +118,7 @@ static int open_redis(struct trial_system *system, struct petal_nest *nest)
 	int err = petal_redis_start(system, nest, PETAL_REDIS_NODES_MAX, false,
 				    &port);
 
-	return err < 0 ? err : start_peer(system, nest, "redis", port);
+	return err < 0 ? err : start_peer(system, nest, port);
 }
 
 static int open_rabbit(struct trial_system *system, struct petal_nest *nest)
@@ -137,7 +135,7 @@ static int open_rabbit(struct trial_system *system, struct petal_nest *nest)
 	petal_rabbit_close(&rabbit);
 	if (err == 0)
 		err = petal_rabbit_check_quorum(nest);
-	return err < 0 ? err : start_peer(system, nest, "rabbitmq", port);
+	return err < 0 ? err : start_peer(system, nest, port);
 #else
 	(void)nest;
 	strcpy(system->reason, "this build has no librabbitmq");
@@ -194,21 +192,41 @@ static void end_script(struct trial_system *system)
 	.tell = tell, .close = end_script
 
 static struct python pythons[] = {
-	{ .system = { .impl = "petalith",
+	{ .way = "petalith",
+	  .system = { .impl = "petalith",
 		      .ours = true,
 		      .open = open_petal,
 		      .more_cpu_ns = fronts_cpu_ns,
 		      CALLS,
 		      .remark =
 			      "through a front, with TLS; acknowledgements wait for mem2" } },
-	{ .system = { .impl = "redis-stream",
+	{ .way = "petalith-loop",
+	  .porch.trio.name = "loop-",
+	  .system = { .impl = "petalith-loop",
+		      .ours = true,
+		      .open = open_petal,
+		      .more_cpu_ns = fronts_cpu_ns,
+		      CALLS,
+		      .remark =
+			      "the same by read_ahead(), with a block for each message" } },
+	{ .way = "redis-loop",
+	  .system = { .impl = "redis-loop",
+		      .package = "redis-server",
+		      .peer = true,
+		      .open = open_redis,
+		      CALLS,
+		      .remark =
+			      "reads ahead; one XACK for each message, without WAIT; no TLS" } },
+	{ .way = "redis",
+	  .system = { .impl = "redis-stream",
 		      .package = "redis-server",
 		      .peer = true,
 		      .open = open_redis,
 		      CALLS,
 		      .remark =
 			      "pipelines of XADD, XREADGROUP and XACK, with WAIT 1; no TLS" } },
-	{ .system = { .impl = "rabbitmq",
+	{ .way = "rabbitmq",
+	  .system = { .impl = "rabbitmq",
 		      .package = "rabbitmq-server",
 		      .peer = true,
 		      .open = open_rabbit,
@@ -219,9 +237,10 @@ static struct python pythons[] = {
 
 int main(int argc, char **argv)
 {
-	static struct trial_system *const systems[] = { &pythons[0].system,
-							&pythons[1].system,
-							&pythons[2].system };
+	static struct trial_system *const systems[] = {
+		&pythons[0].system, &pythons[1].system, &pythons[2].system,
+		&pythons[3].system, &pythons[4].system,
+	};
 	static const struct trial_leg legs[] = {
 		{ .question = "w1", .window = 1 },
 		{ .question = "w64", .window = 64 },

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A Python client of a queue, for `petal bench python`.
 
-    python.py petalith|redis|rabbitmq PORT SERVER
+    python.py petalith|redis|rabbitmq|petalith-loop|redis-loop PORT SERVER
 
 The program accepts one connection at PORT of the loopback, and sends the version of its library.
 Then it obeys lines "BYTES PUTS TAKES TIMES": it puts so many messages, and takes and acknowledges
@@ -9,12 +9,16 @@ so many. It repeats that with as many puts as takes, and answers "ok" after TIME
 
 Each library is used in its fastest way that waits for two copies of a put.
 So each one fetches messages ahead, and sends its puts and acknowledgements together.
+
+The two loops are plain workers instead. They read ahead, and acknowledge each message by the
+library's usual call before they get the next one.
 """
 
 import importlib
+import itertools
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 # Puts a list of messages, and takes a count of them. Returns the bytes of the taken messages.
@@ -46,10 +50,55 @@ def petalith(address: str) -> tuple[Round, str]:
     return once, f"petalith {sys.modules['petalith'].__version__}"
 
 
-def redis(port: str) -> tuple[Round, str]:
+def petalith_loop(address: str) -> tuple[Round, str]:
+    queue = importlib.import_module("petalith.queues").Client(address).queue("work")
+    messages = queue.read_ahead(WINDOW)
+
+    def once(items: list[bytes], count: int) -> list[bytes]:
+        queue.put_many(items)
+        taken = []
+        for message in itertools.islice(messages, count):
+            with message:
+                taken.append(message.data)
+        return taken
+
+    return once, f"petalith {sys.modules['petalith'].__version__}"
+
+
+def connect_redis(port: str) -> tuple[Any, str]:
     module = importlib.import_module("redis")
     server = module.Redis("127.0.0.1", int(port))
     server.xgroup_create("q", "g", mkstream=True)
+    parser = " with hiredis" if module.utils.HIREDIS_AVAILABLE else ""
+    return server, f"redis-py {module.__version__}{parser}"
+
+
+def redis_loop(port: str) -> tuple[Round, str]:
+    server, version = connect_redis(port)
+
+    def read_ahead() -> Iterator[Any]:
+        while True:
+            for _, entries in server.xreadgroup("g", "c", {"q": ">"}, WINDOW):
+                yield from entries
+
+    messages = read_ahead()
+
+    def once(items: list[bytes], count: int) -> list[bytes]:
+        pipe = server.pipeline(transaction=False)
+        for item in items:
+            pipe.xadd("q", {"m": item}, maxlen=10000)
+        pipe.wait(1, 0).execute()
+        taken = []
+        for name, fields in itertools.islice(messages, count):
+            taken.append(fields[b"m"])
+            server.xack("q", "g", name)
+        return taken
+
+    return once, version
+
+
+def redis(port: str) -> tuple[Round, str]:
+    server, version = connect_redis(port)
     come = list[Any]()
 
     def read(pipe: Any) -> None:
@@ -67,8 +116,7 @@ def redis(port: str) -> tuple[Round, str]:
         read(pipe.xack("q", "g", *[name for name, _ in taken]).wait(1, 0))
         return [fields[b"m"] for _, fields in taken]
 
-    parser = " with hiredis" if module.utils.HIREDIS_AVAILABLE else ""
-    return once, f"redis-py {module.__version__}{parser}"
+    return once, version
 
 
 def rabbitmq(port: str) -> tuple[Round, str]:
@@ -101,7 +149,8 @@ def rabbitmq(port: str) -> tuple[Round, str]:
 
 
 def main() -> None:
-    ways = {"petalith": petalith, "redis": redis, "rabbitmq": rabbitmq}
+    ways = {"petalith": petalith, "redis": redis, "rabbitmq": rabbitmq,
+            "petalith-loop": petalith_loop, "redis-loop": redis_loop}
     if len(sys.argv) != 4 or sys.argv[1] not in ways or not sys.argv[2].isdecimal():
         sys.exit(f"python.py: expected one of {', '.join(ways)}, a port, and the server")
     with socket.create_server(("127.0.0.1", int(sys.argv[2]))) as listener:

@@ -383,6 +383,8 @@ def fronts(sheet: Sheet) -> Lines:
     for peer, title in FRONT_PEERS.items():
         yield client_line(sheet, "C", "front", "petal-front", title, peer)
     yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
+    yield client_line(sheet, "Python, `read_ahead(64)`", "python-loop", "petalith-loop",
+                      "Redis streams, one `XACK` at a time", "redis-loop")
 
 
 @table

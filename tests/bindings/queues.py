@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import ctypes
 import errno
 import os
@@ -13,6 +14,7 @@ import sys
 import threading
 import time
 import unittest
+from unittest import mock
 
 from petalith.queues import AsyncClient, Client, ClosedError, LeaseError, Output
 
@@ -76,6 +78,69 @@ class Sync(Case):
         messages = take_all(self.a, len(items))
         self.assertEqual([message.data for message in messages], items)
         self.client.ack(messages)
+
+    def test_read_ahead_keeps_the_order_and_gives_unread_messages_back(self):
+        items = [b"%d" % i for i in range(100)]
+        self.a.put_many(items)
+        self.assertIsNone(self.b.take(0))
+        seen = []
+        for message in self.a.read_ahead(16):
+            with message:
+                seen.append(message.data)
+            if len(seen) == 40:
+                break
+        rest = take_all(self.a, 60)
+        self.assertEqual(seen + [message.data for message in rest], items)
+        self.assertEqual(rest[0].redelivered, 1)
+        self.client.ack(rest)
+
+    def test_read_ahead_acknowledges_before_it_waits(self):
+        for i in range(3):
+            self.a.put(b"%d" % i, key="one at a time")
+        seen = []
+        with Client(ADDRESS, timeout=LIMIT_S) as client:
+            for message in client.queue("a").read_ahead(16):
+                with message:
+                    seen.append(message.data)
+                if len(seen) == 3:
+                    client.close()
+        self.assertEqual(seen, [b"0", b"1", b"2"])
+        self.assertIsNone(self.a.take(0))
+
+    def test_read_ahead_raises_a_failed_acknowledgement(self):
+        self.a.put(b"late")
+        loop = self.a.read_ahead(16, lease=0.05)
+        with next(loop), Client(ADDRESS, timeout=LIMIT_S) as other:
+            other.queue("a").take(LIMIT_S).ack()
+        self.assertRaises(LeaseError, next, loop)
+
+    def test_read_ahead_skips_a_message_whose_lease_has_ended(self):
+        self.a.put_many([b"first", b"lost"])
+        self.assertIsNone(self.b.take(0))
+        loop = self.a.read_ahead(16, lease=0.5)
+        next(loop)
+        with Client(ADDRESS, timeout=LIMIT_S) as other:
+            other.ack(take_all(other.queue("a"), 2))
+        self.a.put(b"next")
+        message = next(loop)
+        self.assertEqual(message.data, b"next")
+        loop.close()
+        with Client(ADDRESS, timeout=LIMIT_S) as other:
+            other.queue("a").take(LIMIT_S).ack()
+
+    def test_read_ahead_extends_the_leases_of_waiting_messages(self):
+        self.a.put_many([b"first", b"second"])
+        self.assertIsNone(self.b.take(0))
+        loop = self.a.read_ahead(16)
+        next(loop).ack()
+        later = time.monotonic() + 6 * LIMIT_S
+        with mock.patch("time.monotonic", return_value=later), \
+                mock.patch.object(self.client, "_start", wraps=self.client._start) as start:
+            message = next(loop)
+        self.assertEqual([call.kwargs["for_ns"] for call in start.mock_calls],
+                         [10 * LIMIT_S * 10**9])
+        self.assertEqual((message.data, message.redelivered), (b"second", 0))
+        message.ack()
 
     def test_forward_keys_and_ids(self):
         for _ in range(2):
@@ -247,6 +312,26 @@ class Sync(Case):
 
 
 class Async(Case):
+    def test_read_ahead(self):
+        async def main():
+            seen = []
+            async with AsyncClient(ADDRESS, timeout=LIMIT_S) as client:
+                async with contextlib.aclosing(client.queue("a").read_ahead(16)) as loop:
+                    async for message in loop:
+                        async with message:
+                            seen.append(message.data)
+                        if len(seen) == 40:
+                            break
+                return seen + [message.data for message in rest()]
+
+        def rest():
+            self.client.ack(messages := take_all(self.a, 60))
+            return messages
+
+        items = [b"%d" % i for i in range(100)]
+        self.a.put_many(items)
+        self.assertEqual(asyncio.run(main()), items)
+
     def test_tasks_share_a_client(self):
         async def work(queue, seen):
             async for message in queue:

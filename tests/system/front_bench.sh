@@ -65,5 +65,5 @@ for peer in redis-r3 nats-r3; do
 	grep -qE "\"impl\":\"$peer\".*(\"n\":[1-9]|--peers installs)" "$sandbox/rows" ||
 		fail "expected a row of $peer: $(cat "$sandbox/rows")"
 done
-[[ ${2-} != python ]] || measure python w64 petalith
+[[ ${2-} != python ]] || measure python w64 petalith-loop
 nothing_left 'the benches'

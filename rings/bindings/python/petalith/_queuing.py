@@ -8,7 +8,9 @@ import importlib
 import json
 import os
 import threading
+import time
 import weakref
+from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -41,6 +43,7 @@ Fields = tuple[int, bytes, int, int, int, int]
 
 FOREVER = 2**64 - 1
 RETRY_S = 1.0  # the delay of a message whose block has raised an exception
+GATHER_S = 0.001  # how long a loop that reads ahead collects acknowledgements
 OUTPUT_BYTES = 128  # at least what a record needs for an output, beside the data
 SEAL_BYTES = 144  # the most that sealing adds to a message
 
@@ -123,7 +126,7 @@ def check_taker(pid: int) -> None:
 
 class BaseMessage(Generic[C]):
     __slots__ = ("_client", "_receipt", "_pid", "_is_open", "data", "name", "redelivered", "key",
-                 "originator")
+                 "originator", "_loop")
 
     def __init__(self, client: C, data: bytes, receipt: bytes, name: str, redelivered: int,
                  key: int, originator: str = "") -> None:
@@ -131,6 +134,7 @@ class BaseMessage(Generic[C]):
         self._receipt = receipt
         self._pid = Process.pid
         self._is_open = True
+        self._loop: ReadAhead[Any] | None = None  # of which this is the present message
         self.data = data
         self.name = name
         self.redelivered = redelivered
@@ -147,6 +151,80 @@ class BaseMessage(Generic[C]):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}, {len(self.data)} bytes>"
+
+
+M = TypeVar("M", bound=BaseMessage[Any])
+
+
+class ReadAhead(Generic[M]):
+    """The state of a read_ahead() loop.
+
+    The loop gets a message only with half of its lease left. It waits for the acknowledgements of
+    one take before the next take, so none of them waits for a message that may never come.
+    """
+
+    def __init__(self, client: BaseClient, lease: float) -> None:
+        self._client = client
+        self._lease = lease
+        self._pid = Process.pid
+        self._waiting: deque[M] = deque()
+        self._acks: list[Call] = []
+        self._present: M | None = None
+        self._thread = 0
+        self._extend_at = self._send_at = 0.0
+
+    def fill(self, messages: Iterable[M]) -> None:
+        """Their leases have just begun, or were just extended."""
+        now = time.monotonic()
+        self._waiting = deque(messages)
+        self._extend_at, self._send_at = now + self._lease / 2, now + GATHER_S
+
+    def next(self) -> M | None:
+        """None: wait for acks(); then for start_extensions(), or else take."""
+        self._leave()
+        if not self._waiting or self._client._is_closed or time.monotonic() >= self._extend_at:
+            return None
+        self._present, self._thread = self._waiting.popleft(), threading.get_ident()
+        self._present._loop = self
+        return self._present
+
+    def _leave(self) -> None:
+        if self._present:
+            self._present._loop = None
+            self._present = None
+        if self._pid != Process.pid:
+            self._pid, self._waiting, self._acks = Process.pid, deque(), []
+
+    def start_ack(self, message: M) -> bool:
+        """False: another thread has the message, so the loop might not send the call."""
+        if threading.get_ident() != self._thread:
+            return False
+        self._acks += self._client._start_leases(_queues.FORWARD, [message])
+        return True
+
+    def is_time_to_send(self) -> bool:
+        if (now := time.monotonic()) < self._send_at:
+            return False
+        self._send_at = now + GATHER_S
+        return True
+
+    def acks(self) -> list[Call]:
+        calls, self._acks = self._acks, []
+        return calls
+
+    def start_extensions(self) -> list[tuple[M, list[Call]]]:
+        """One call for each, so that a lease that has ended shows which it is."""
+        return [(message, self._client._start_leases(_queues.EXTEND, [message], self._lease))
+                for message in self._waiting]
+
+    def end(self) -> list[Call]:
+        """Gives the unread messages back. Returns all calls in flight."""
+        self._leave()
+        return self.acks() + self._client._start_leases(_queues.RELEASE, self._waiting)
+
+
+def lease_of(look: dict[str, Any], queue: int) -> float:
+    return float(look["queues"][queue - 1]["lease_ns"]) / 1e9
 
 
 clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()

@@ -38,8 +38,8 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ._core import ClosedError
 from ._history import BaseReader, Record, Start, group_request, keep_request, keep_requests
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, ExpiredError,
-                       Key, LeaseError, Output, Path, Process, SealError, check_taker, ns,
-                       result_of)
+                       Key, LeaseError, Output, Path, Process, ReadAhead, SealError, check_taker,
+                       lease_of, ns, result_of)
 from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
 
 # The import of asyncio takes longer than that of this whole package.
@@ -133,7 +133,10 @@ class Message(BaseMessage["Client"]):
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if not self._ends_with_block():
             return
-        if not kind:
+        if not kind and self._loop and self._loop.start_ack(self):
+            if self._loop.is_time_to_send():
+                self._client.step()
+        elif not kind:
             self.ack()
         else:
             # The program's own exception matters more, and must not wait for a lost cluster.
@@ -229,6 +232,37 @@ class Queue:
 
     def __iter__(self) -> Iterator[Message]:
         return (batch[0] for batch in self.batches(1))
+
+    def read_ahead(self, most: int, *, lease: float = 0) -> Iterator[Message]:
+        """A faster `for message in queue`, which takes up to `most` messages at a time.
+
+        The end of a message's `with` block does not wait for its acknowledgement. The loop waits
+        for these before it takes again, and raises their errors then, such as LeaseError. So a
+        crash may repeat up to `most` messages. The loop extends the leases of the messages that it
+        has yet to yield, and gives them back when it is left.
+        """
+        client = self.client
+        with contextlib.suppress(ClosedError):
+            loop = ReadAhead[Message](client,
+                                      lease or lease_of(client.look(), client._number(self.name)))
+            try:
+                while True:
+                    while message := loop.next():
+                        yield message
+                    client._wait(loop.acks())
+                    extended = []
+                    for message, calls in loop.start_extensions():
+                        with contextlib.suppress(LeaseError):
+                            client._wait(calls)
+                            extended.append(message)
+                    loop.fill(extended)
+                    if not extended:
+                        loop.fill(self.take_many(most, lease=lease))
+            finally:
+                # As after a block with an exception. close() waits for the rest.
+                end = time.monotonic() + RETRY_S
+                for call in loop.end():
+                    call.wait(ns(max(end - time.monotonic(), 0)))
 
     def own(self, timeout: float | None = None, *, lease: float = 0) -> None:
         """Wait until this client is the only consumer; an OSError with EBUSY after the timeout.
@@ -423,7 +457,11 @@ class AsyncMessage(BaseMessage["AsyncClient"]):
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if not self._ends_with_block():
             return
-        if not kind:
+        if not kind and self._loop and self._loop.start_ack(self):
+            self._client._attach()
+            if self._loop.is_time_to_send():
+                self._client._step()
+        elif not kind:
             await self.ack()
         else:
             with contextlib.suppress(OSError, ClosedError):
@@ -491,6 +529,28 @@ class AsyncQueue:
 
     def __aiter__(self) -> AsyncIterator[AsyncMessage]:
         return (batch[0] async for batch in self.batches(1))
+
+    async def read_ahead(self, most: int, *, lease: float = 0) -> AsyncIterator[AsyncMessage]:
+        client = self.client
+        with contextlib.suppress(ClosedError):
+            loop = ReadAhead[AsyncMessage](
+                client, lease or lease_of(await client.look(), await client._number(self.name)))
+            try:
+                while True:
+                    while message := loop.next():
+                        yield message
+                    await client._wait(loop.acks())
+                    extended = []
+                    for message, calls in loop.start_extensions():
+                        with contextlib.suppress(LeaseError):
+                            await client._wait(calls)
+                            extended.append(message)
+                    loop.fill(extended)
+                    if not extended:
+                        loop.fill(await self.take_many(most, lease=lease))
+            finally:
+                if loop.end():
+                    client._step()
 
     async def own(self, timeout: float | None = None, *, lease: float = 0) -> None:
         """As Queue.own(). The client renews its ownership while the event loop runs."""
