@@ -41,8 +41,13 @@ find_one() {
 	comm -12 <(running | sort) <(pgrep -f -- "$1" | sort) | shuf -n 1
 }
 
+kill_found() {
+	kill -KILL "$(find_one "$1")" 2>/dev/null
+}
+
+# The process may be between its end and its restart.
 kill_one() {
-	kill -KILL "$(find_one "$1")" 2>/dev/null || :
+	until_true "$LIMIT_S" kill_found "$1" || fail "no process '$1' to kill"
 }
 
 # refused WORDS: the file on stdin, in one sentence, before anything starts.
@@ -112,7 +117,8 @@ END
 		case $((i % 4)) in
 		0) kill_one 'run-worker .* part' ;;
 		1) kill_one 'run-worker .* again' ;;
-		2) kill_one '/bin/sh -c while' ;;
+		# A kept program comes back only with a message, so only the first kill is sure.
+		2) kill_found '/bin/sh -c while' || ((i > 2)) || kill_one '/bin/sh -c while' ;;
 		3) ((i != 7)) || kill_one 'petald --config .*/b.conf' ;;
 		esac
 	done

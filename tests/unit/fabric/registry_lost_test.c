@@ -132,21 +132,27 @@ static void lost_log__does_not_wait_for_an_election_timeout(void **state)
 static void lost_log__gets_its_vote_by_word(void **state)
 {
 	struct cluster *c = *state;
-	unsigned leader = leader_await(c, 0);
-	unsigned lost = (leader + 1) % VOTERS, other = (leader + 2) % VOTERS;
 	int status;
 
 	cas_surely(c, "before", "1");
-	kill_hard(c, lost);
-	lose_log(c, lost);
-	start(c, lost);
-	while (awaited(c, lost) != 0)
-		;
-	kill_hard(c, other);
-	status = ask(c, lost, (struct order){ .type = ORDER_TRUST }).status;
-	/* It was quicker than we. */
-	if (status != -EALREADY)
-		assert_ok(status);
+	/* If the node gets its vote before the kill, the situation is set up again. */
+	do {
+		unsigned leader = leader_await(c, 0);
+		unsigned lost = (leader + 1) % VOTERS;
+		unsigned other = (leader + 2) % VOTERS;
+
+		kill_hard(c, lost);
+		lose_log(c, lost);
+		start(c, lost);
+		while (awaited(c, lost) != 0)
+			;
+		kill_hard(c, other);
+		status = ask(c, lost, (struct order){ .type = ORDER_TRUST })
+				 .status;
+		if (status == -EALREADY)
+			start(c, other);
+	} while (status == -EALREADY);
+	assert_ok(status);
 	cas_surely(c, "after", "2");
 }
 
