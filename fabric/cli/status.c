@@ -437,6 +437,12 @@ static void print_strangers(const json_t *wire)
 		       number(wire, "refused_token"), text(wire, "stranger"));
 }
 
+static void print_fabric(const json_t *wire)
+{
+	printf("fabric   provider %s replicates the rings\n",
+	       text(wire, "provider"));
+}
+
 static void print_calls(const json_t *members)
 {
 	printf("\nmembers  %" PRId64 " calls to other nodes, %" PRId64
@@ -1075,6 +1081,7 @@ int cli_status(int argc, char **argv)
 		print_nodes(json_object_get(answer, "nodes"));
 		print_calls(json_object_get(answer, "members"));
 		print_strangers(json_object_get(answer, "wire"));
+		print_fabric(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
 		print_journal(answer);
 		print_others(json_object_get(answer, "others"));

@@ -287,8 +287,9 @@ _DIR_
 # STATUS AND RINGS
 
 *petal status* shows the nodes of the cluster, the connections between them, the journal of this
-node, and how many programs of other hosts use this node. The line _way_ says whether such programs
-use TCP or the cluster's libfabric provider (see *relay_port* in *petald.conf*(5)). The lines
+node, and how many programs of other hosts use this node. The line _fabric_ names the libfabric
+provider over which the nodes replicate the rings. The line _way_ says whether programs of other
+hosts use TCP or that provider (see *relay_port* in *petald.conf*(5)). The lines
 _others_ show the journals of the other nodes. The rings follow, as *petal rings* shows them. The
 list of nodes begins with those that cannot be reached, which have one of these states:
 
