@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -23,7 +24,10 @@
 #include "shm/clock.h"
 #include "shm/error.h"
 
-#define OFI_VERSION FI_VERSION(1, 17)
+/* With an older API version, efa leaves device RDMA off on its first two kinds of adapters. */
+#define OFI_VERSION_WANTED FI_VERSION(1, 18)
+/* A write or a message arrives after all earlier writes, and messages arrive in order. */
+#define OFI_ORDERS (FI_ORDER_SAS | FI_ORDER_SAW | FI_ORDER_WAW)
 #define OFI_MR_MODES \
 	(FI_MR_LOCAL | FI_MR_VIRT_ADDR | FI_MR_ALLOCATED | FI_MR_PROV_KEY)
 
@@ -80,14 +84,10 @@ static struct fi_info *ofi_hints(const char *provider,
 						: FI_THREAD_SAFE;
 	hints->domain_attr->cq_data_size = needs->notify_bytes;
 	hints->tx_attr->size = PETAL_WIRE_WRITES_MAX + PETAL_WIRE_SENDS_MAX;
-	/*
-	 * Bytes that were written before a message have arrived when the
-	 * message comes.
-	 */
-	hints->tx_attr->msg_order = FI_ORDER_SAS | FI_ORDER_SAW;
+	hints->tx_attr->msg_order = OFI_ORDERS;
 	hints->tx_attr->inject_size = needs->put_bytes;
 	hints->rx_attr->size = WIRE_RECEIVES;
-	hints->rx_attr->msg_order = FI_ORDER_SAS | FI_ORDER_SAW;
+	hints->rx_attr->msg_order = OFI_ORDERS;
 	hints->fabric_attr->prov_name = strdup(provider);
 	if (hints->fabric_attr->prov_name == NULL) {
 		fi_freeinfo(hints);
@@ -99,13 +99,14 @@ static struct fi_info *ofi_hints(const char *provider,
 int wire_getinfo(struct fi_info *hints, const struct sockaddr *address,
 		 const char *port, struct fi_info **ret_info)
 {
+	uint32_t version = MIN(fi_version(), OFI_VERSION_WANTED);
 	char text[80];
 	char *host = text;
 	char *colon;
 	int err;
 
 	if (address == NULL) {
-		err = fi_getinfo(OFI_VERSION, NULL, NULL, 0, hints, ret_info);
+		err = fi_getinfo(version, NULL, NULL, 0, hints, ret_info);
 		fi_freeinfo(hints);
 		return err;
 	}
@@ -118,7 +119,7 @@ int wire_getinfo(struct fi_info *hints, const struct sockaddr *address,
 		host = text + 1;
 		text[strlen(text) - 1] = '\0';
 	}
-	err = fi_getinfo(OFI_VERSION, host, port != NULL ? port : colon + 1,
+	err = fi_getinfo(version, host, port != NULL ? port : colon + 1,
 			 FI_SOURCE | FI_NUMERICHOST, hints, ret_info);
 	fi_freeinfo(hints);
 	return err;

@@ -10,9 +10,10 @@
  * A message does the same, with a buffer of the link. At the other side a
  * posted receive becomes MESSAGE, and is posted again by the next poll.
  *
- * A push and a put have no operation and no completion, and the other side
- * sends no reply. On tcp each of these costs one to three system calls, and the
- * reply wakes this thread.
+ * A push and a put have no operation and ask for no completion, and the other
+ * side sends no reply. On tcp each of these costs one to three system calls, and
+ * the reply wakes this thread. verbs still has the adapter complete every
+ * operation (sq_sig_all), and drops the completions that nobody asked for.
  *
  * If the descriptor of a link is readable, fi_trywait() finds out why. It moves
  * bytes like fi_cq_read(). If there is no completion, it arms the link again.
@@ -23,8 +24,11 @@
  * used after an error. Writes that did not end before are reported before DOWN.
  *
  * Most writes ask for no completion, and give the receiver no event, because
- * each event costs system calls. This needs a provider that completes writes in
- * order, and lets no message overtake a write (FI_ORDER_SAW).
+ * each event costs system calls. This needs a provider that lets no write or
+ * message overtake a write (FI_ORDER_WAW, FI_ORDER_SAW). A write that was
+ * delivered then proves that all earlier ones were, in whichever order the
+ * provider reports completions. fi_verbs(7) does not promise
+ * FI_DELIVERY_COMPLETE, but no completion counts as an acknowledgement (I4).
  */
 #include "fabric/wire/ofi_rdm.h"
 

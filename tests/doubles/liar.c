@@ -20,6 +20,7 @@
  *    astray  the adapter listens at 127.0.0.9, whatever the address is
  *    short   the adapter sends no more than 48 bytes inline
  *    iwarp   the adapter cannot notify, and sends no more than 48 bytes inline
+ *    loose   the adapter has only connections, which do not order writes
  *    locks   memory is locked for each registration, and a process may lock
  *            RLIMIT_MEMLOCK, as an ordinary user may
  *    gone    fi_accept() fails, as with verbs if the caller has given up its call
@@ -349,7 +350,11 @@ static bool is_beyond(const struct fi_info *want)
 
 	return ((is_iwarp || lies("short")) &&
 		want->tx_attr->inject_size > INLINE_MAX) ||
-	       (is_iwarp && want->domain_attr->cq_data_size > 0);
+	       (is_iwarp && want->domain_attr->cq_data_size > 0) ||
+	       (lies("loose") && want->ep_attr != NULL &&
+		want->tx_attr != NULL &&
+		(want->ep_attr->type == FI_EP_RDM ||
+		 (want->tx_attr->msg_order & FI_ORDER_WAW)));
 }
 
 static void put_direct_first(struct fi_info **list)
@@ -401,7 +406,7 @@ static void liar_cleanup(void)
 
 static struct fi_provider liar = {
 	.version = FI_VERSION(1, 0),
-	.fi_version = FI_VERSION(1, 17),
+	.fi_version = FI_VERSION(1, 18),
 	.name = "liar",
 	.getinfo = liar_getinfo,
 	.fabric = liar_fabric,

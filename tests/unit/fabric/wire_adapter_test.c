@@ -40,6 +40,15 @@ static void open__port_in_use_is_eaddrinuse(void **state)
 		       -EADDRNOTAVAIL);
 }
 
+static void open__connections_without_write_order_are_refused(void **state)
+{
+	struct petal_wire *wire;
+
+	(void)state;
+	setenv("PETAL_LIAR", "loose", 1);
+	assert_outcome(open_wire(1, "127.0.0.1:0", "k", &wire), -ENODATA);
+}
+
 static void open__provider_that_listens_elsewhere_is_refused(void **state)
 {
 	struct petal_wire *wire;
@@ -408,6 +417,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test(open__port_in_use_is_eaddrinuse),
 		cmocka_unit_test(
 			open__provider_that_listens_elsewhere_is_refused),
+		cmocka_unit_test(
+			open__connections_without_write_order_are_refused),
 		cmocka_unit_test(open__names_what_an_adapter_lacks),
 		cmocka_unit_test(library__sets_no_variable_of_libfabric),
 		cmocka_unit_test(
