@@ -59,7 +59,8 @@ extern "C" {
  * arrived. But the writes to one peer complete in the order in which the caller made them. So a
  * WROTE event means that all earlier pushes and puts to that peer are complete, too. A message
  * never overtakes a write (libfabric's FI_ORDER_SAW): when the peer gets a message, its memory
- * already has the bytes of all earlier writes, pushes and puts.
+ * already has the bytes of all earlier writes, pushes and puts. Puts to the same bytes land in the
+ * order of their calls, so the peer's memory ends up with the last one.
  *
  * Authentication: a node reports UP only when the peer has proved that it has the cluster's key, by
  * a token or by an answer to a token (fabric/seal.h). Before this proof, the provider parses only
@@ -547,7 +548,8 @@ int petal_wire_push(struct petal_wire *wire, uint32_t peer,
  *
  * Return: 0, or one of these:
  *
- *    -EAGAIN          the provider has no room for another write; the caller may try again when
+ *    -EAGAIN          the provider has no room for another write, or might let this put overtake an
+ *                     earlier one to the same bytes; the caller may try again when
  *                     petal_wire_fd() is readable
  *    -ENOTCONN        the peer is not connected
  *    -EINVAL          the length is out of range, or the target is not inside the peer's region

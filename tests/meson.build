@@ -961,7 +961,7 @@ if with_tests and with_petald
     'relay_stream': wire_rdm,
     'wire_process': wire_rdm,
     'wire_stranger': wire_rdm,
-    'wire_write': wire_rdm + wire_mute,
+    'wire_write': wire_rdm + wire_mute + {'swaps': wire_mute['mute'] + {'PETAL_LIAR': 'swaps'}},
   }
 
   # The registry takes a snapshot much more often here.

@@ -44,7 +44,8 @@
  * Order: providers may complete writes in any order (efa). So the wire asks for a
  * completion of each write, and counts a write as ended only when all earlier
  * ones are complete. Each message waits until the writes before it have ended.
- * The control socket keeps the order of the messages.
+ * The control socket keeps the order of the messages. A put is refused while an
+ * earlier one to the same bytes is in flight, because the older one might land last.
  *
  * ofi_rdm.c opens and closes the endpoint. ofi_rdm_io.c writes, sends and
  * receives. ofi_door.c accepts and makes calls.
@@ -120,6 +121,7 @@ struct wire_frame {
  * @is_done: the provider has completed it
  * @is_told: the caller gets a WROTE event
  * @status: the error with which it failed
+ * @put: the target of a put; its length is 0 for other writes
  */
 struct wire_rdm_op {
 	struct fi_context2 context;
@@ -127,6 +129,7 @@ struct wire_rdm_op {
 	bool is_told;
 	int status;
 	uint64_t cookie;
+	struct fi_rma_iov put;
 };
 
 /**

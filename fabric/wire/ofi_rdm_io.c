@@ -187,10 +187,38 @@ static ssize_t rdm_put(struct wire_link *link, const void *bytes,
 	return rdm_post(link, rdm->puts_region, copy, length, to, offset);
 }
 
+/* Whether a put to some of these bytes is in flight. */
+static bool rdm_is_putting(struct wire_rdm *rdm,
+			   const struct fi_rma_iov *target)
+{
+	for (uint64_t n = rdm->ended; n < rdm->posted; n++) {
+		const struct wire_rdm_op *op = rdm_op(rdm, n);
+
+		if (!op->is_done && op->put.key == target->key &&
+		    op->put.addr < target->addr + target->len &&
+		    target->addr < op->put.addr + op->put.len)
+			return true;
+	}
+	return false;
+}
+
 int wire_rdm_put(struct wire_link *link, const void *bytes, uint32_t length,
 		 const struct petal_wire_key *to, uint64_t offset)
 {
-	return rdm_posted(link, rdm_put(link, bytes, length, to, offset));
+	const struct fi_rma_iov target = { to->base + offset, length, to->key };
+	struct wire_rdm *rdm = link->rdm;
+	ssize_t err = -FI_EAGAIN;
+
+	/* The caller may not have polled since the earlier put. */
+	if (rdm_is_putting(rdm, &target))
+		wire_rdm_collect(link);
+	if (link->ep == NULL)
+		return -ENOTCONN;
+	if (!rdm_is_putting(rdm, &target))
+		err = rdm_put(link, bytes, length, to, offset);
+	if (err == 0)
+		rdm_op(rdm, rdm->posted - 1)->put = target;
+	return rdm_posted(link, err);
 }
 
 int wire_rdm_try(struct wire_link *link)

@@ -29,6 +29,8 @@
  *            names a file, closing an endpoint waits while that file exists, as
  *            opx and efa wait. After a minute it removes the file
  *    direct  as mute, but the first fabric is "efa-direct", and does not open
+ *    swaps   the adapter has reliable datagrams, and a write of 32 bytes waits
+ *            until the next write has overtaken it, or until a queue is read
  *
  * It makes tcp's objects and puts tables of its own in the place of some of
  * theirs. One process uses one provider at a time in one way, so that the
@@ -55,6 +57,7 @@
 #define SILENT_S 2
 #define HOLD_MS 60000
 #define INLINE_MAX 48
+#define SWAPPED_BYTES 32
 #define LOCKS_MAX 4096
 #define LOCKS_MODE (FI_MR_LOCAL | FI_MR_ALLOCATED)
 
@@ -62,6 +65,7 @@ static pthread_mutex_t tables = PTHREAD_MUTEX_INITIALIZER;
 static struct fi_ops_fabric *fabric_true, fabric_false;
 static struct fi_ops_domain *domain_true, domain_false;
 static struct fi_ops_rma *rma_true, rma_false;
+static struct fi_ops_cq *cq_true, cq_false;
 static struct fi_ops_cm cm_false;
 static struct fi_ops *mr_true, mr_false, *ep_true, ep_false;
 static struct fi_ops_mr *reg_true, reg_false;
@@ -76,7 +80,53 @@ static bool lies(const char *how)
 /* The provider that does the work. */
 static char *true_name(void)
 {
-	return strdup(lies("mute") || lies("direct") ? "tcp;ofi_rxm" : "tcp");
+	return strdup(lies("mute") || lies("direct") || lies("swaps")
+			      ? "tcp;ofi_rxm"
+			      : "tcp");
+}
+
+/* The write that waits. Only one thread may write. */
+static struct {
+	struct fid_ep *ep;
+	struct fi_msg_rma msg;
+	struct iovec source;
+	struct fi_rma_iov target;
+	void *desc;
+	uint64_t flags;
+} held;
+
+static void release(void)
+{
+	if (held.ep != NULL &&
+	    rma_true->writemsg(held.ep, &held.msg, held.flags) != -FI_EAGAIN)
+		held.ep = NULL;
+}
+
+static ssize_t swap(struct fid_ep *ep, const struct fi_msg_rma *msg,
+		    uint64_t flags)
+{
+	if (held.ep != NULL || msg->msg_iov[0].iov_len != SWAPPED_BYTES) {
+		ssize_t err = rma_true->writemsg(ep, msg, flags);
+
+		release();
+		return err;
+	}
+	held.ep = ep;
+	held.msg = *msg;
+	held.source = msg->msg_iov[0];
+	held.target = msg->rma_iov[0];
+	held.desc = msg->desc[0];
+	held.flags = flags;
+	held.msg.msg_iov = &held.source;
+	held.msg.rma_iov = &held.target;
+	held.msg.desc = &held.desc;
+	return 0;
+}
+
+static ssize_t liar_cq_read(struct fid_cq *cq, void *entries, size_t count)
+{
+	release();
+	return cq_true->read(cq, entries, count);
 }
 
 static ssize_t liar_writemsg(struct fid_ep *ep, const struct fi_msg_rma *msg,
@@ -86,6 +136,8 @@ static ssize_t liar_writemsg(struct fid_ep *ep, const struct fi_msg_rma *msg,
 	struct fi_rma_iov target = msg->rma_iov[0];
 	struct iovec source = msg->msg_iov[0];
 
+	if (lies("swaps"))
+		return swap(ep, msg, flags);
 	if (lies("early"))
 		flags &= ~(uint64_t)FI_DELIVERY_COMPLETE;
 	if (lies("lost"))
@@ -256,9 +308,18 @@ static int liar_endpoint(struct fid_domain *domain, struct fi_info *info,
 static int liar_cq_open(struct fid_domain *domain, struct fi_cq_attr *attr,
 			struct fid_cq **cq, void *context)
 {
+	int err;
+
 	if (lies("mute") && attr->wait_obj != FI_WAIT_NONE)
 		return -FI_ENOSYS;
-	return domain_true->cq_open(domain, attr, cq, context);
+	err = domain_true->cq_open(domain, attr, cq, context);
+	if (err != 0 || !lies("swaps"))
+		return err;
+	cq_true = (*cq)->ops;
+	cq_false = *cq_true;
+	cq_false.read = liar_cq_read;
+	(*cq)->ops = &cq_false;
+	return 0;
 }
 
 static int liar_domain(struct fid_fabric *fabric, struct fi_info *info,

@@ -74,6 +74,8 @@ struct sim_copy {
 
 struct sim_packet;
 
+#define SIM_PUTS 16u
+
 struct sim_peer {
 	enum { SIM_APART, SIM_CALLING, SIM_CONNECTED, SIM_ENDING } state;
 	uint64_t connection;
@@ -81,6 +83,11 @@ struct sim_peer {
 	unsigned sends;
 	unsigned writes;
 	uint64_t cookies[PETAL_WIRE_WRITES_MAX]; /* the oldest one first */
+	/* On an unordered wire: the targets of the puts in flight. */
+	struct sim_target {
+		uint64_t key, offset;
+	} puts[SIM_PUTS];
+	unsigned put_count;
 };
 
 struct petal_wire_region {
@@ -94,6 +101,9 @@ struct sim_wire {
 	struct sim_peer peers[SIM_NODES + 1];
 	struct sim_packet *inbox, **inbox_end;
 	struct sim_packet *polled;
+	struct sim_packet
+		*late[SIM_NODES +
+		      1]; /* a write of each node that the next one overtakes */
 	struct petal_wire_region *regions;
 };
 

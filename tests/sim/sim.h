@@ -53,6 +53,7 @@ struct sim_options {
 	uint64_t budget_bytes;  /* ring_memory; no limit */
 	uint64_t failback_ns;   /* no ring returns */
 	bool spills;            /* backlogs spill to disk */
+	bool is_unordered;      /* writes overtake each other, as with efa */
 	const struct sim_service *service; /* none */
 };
 

@@ -4,10 +4,14 @@
  *
  * A write lands when it arrives, as with an RDMA adapter, even at a suspended node. Its two parts
  * may land in either order. All other packets wait in an inbox until the node polls.
+ *
+ * On an unordered wire, a write without a report may land after the next one.
  */
 #include "tests/sim/private.h"
 
-enum kind { CALL, ACCEPT, RESET, MESSAGE, WRITE, WROTE, LANDED };
+enum kind { CALL, ACCEPT, RESET, MESSAGE, WRITE, WROTE, LANDED, PUT_ENDED };
+
+#define LATE_NS PETAL_MS(10)
 
 struct sim_packet {
 	struct sim_packet *next;
@@ -16,7 +20,7 @@ struct sim_packet {
 	uint64_t connection;
 	uint64_t key, offset, data;
 	int status;
-	bool is_reported, notifies;
+	bool is_reported, notifies, is_put;
 	uint32_t length;
 	uint8_t bytes[];
 };
@@ -74,17 +78,25 @@ static void end(struct sim_node *node, uint32_t id, int status)
 	sim_node_wake(node);
 }
 
-static void keep(struct sim_node *node, const struct sim_packet *packet,
-		 enum kind kind, uint32_t length)
+static struct sim_packet *copy_of(const struct sim_packet *packet,
+				  uint32_t length)
 {
-	struct sim_wire *wire = &node->wire;
 	struct sim_packet *copy = malloc(sizeof(*copy) + length);
 
 	if (copy == NULL)
 		abort();
 	memcpy(copy, packet, sizeof(*copy) + length);
-	copy->kind = kind;
 	copy->next = NULL;
+	return copy;
+}
+
+static void keep(struct sim_node *node, const struct sim_packet *packet,
+		 enum kind kind, uint32_t length)
+{
+	struct sim_wire *wire = &node->wire;
+	struct sim_packet *copy = copy_of(packet, length);
+
+	copy->kind = kind;
 	*(wire->inbox == NULL ? &wire->inbox : wire->inbox_end) = copy;
 	wire->inbox_end = &copy->next;
 }
@@ -93,6 +105,8 @@ static void land(struct sim_node *node, const struct sim_packet *packet)
 {
 	struct petal_wire_region *region = node->wire.regions;
 
+	if (node->wire.peers[packet->from].connection != packet->connection)
+		return;
 	while (region != NULL && region->key != packet->key)
 		region = region->next;
 	if (region == NULL) {
@@ -111,6 +125,66 @@ static void land(struct sim_node *node, const struct sim_packet *packet)
 		     (struct sim_packet){ .kind = WROTE,
 					  .connection = packet->connection },
 		     NULL);
+	if (packet->is_put)
+		post(node, packet->from,
+		     (struct sim_packet){ .kind = PUT_ENDED,
+					  .connection = packet->connection,
+					  .key = packet->key,
+					  .offset = packet->offset },
+		     NULL);
+}
+
+static void land_late(struct sim_node *node, uint32_t from)
+{
+	struct sim_packet *packet = node->wire.late[from];
+
+	if (packet == NULL)
+		return;
+	node->wire.late[from] = NULL;
+	land(node, packet);
+	free(packet);
+	sim_node_wake(node);
+}
+
+static void end_delay(void *arg, const void *bytes, size_t length)
+{
+	(void)length;
+	land_late(arg, (uint32_t)sim_word(bytes));
+}
+
+static void land_or_delay(struct sim_node *node,
+			  const struct sim_packet *packet)
+{
+	struct sim *sim = node->sim;
+
+	if (!sim->options.is_unordered ||
+	    node->wire.late[packet->from] != NULL || sim_dice(sim, 4) != 0) {
+		land(node, packet);
+		land_late(node, packet->from);
+		return;
+	}
+	node->wire.late[packet->from] = copy_of(packet, packet->length);
+	sim_after(sim, sim_dice(sim, LATE_NS), end_delay, node, packet->from);
+}
+
+/* Return: the put in flight to the line with this byte, or NULL. */
+static struct sim_target *find_put(struct sim_peer *peer, uint64_t key,
+				   uint64_t offset)
+{
+	for (unsigned i = 0; i < peer->put_count; i++) {
+		if (peer->puts[i].key == key &&
+		    offset - peer->puts[i].offset < PETAL_LOG_LINE_BYTES)
+			return &peer->puts[i];
+	}
+	return NULL;
+}
+
+static void end_put(struct sim_peer *peer, const struct sim_packet *packet)
+{
+	struct sim_target *put = find_put(peer, packet->key, packet->offset);
+
+	if (put != NULL && peer->connection == packet->connection)
+		*put = peer->puts[--peer->put_count];
 }
 
 static void arrive(void *arg, const void *bytes, size_t length)
@@ -129,11 +203,17 @@ static void arrive(void *arg, const void *bytes, size_t length)
 			      -ECONNREFUSED);
 		return;
 	}
-	if (packet->kind != WRITE)
-		keep(node, packet, packet->kind, packet->length);
-	else if (node->wire.peers[packet->from].connection ==
-		 packet->connection)
-		land(node, packet);
+	if (packet->kind == PUT_ENDED) {
+		end_put(&node->wire.peers[packet->from], packet);
+	} else if (packet->kind == WRITE && !packet->is_reported) {
+		land_or_delay(node, packet);
+	} else {
+		land_late(node, packet->from);
+		if (packet->kind == WRITE)
+			land(node, packet);
+		else
+			keep(node, packet, packet->kind, packet->length);
+	}
 	sim_node_wake(node);
 }
 
@@ -358,7 +438,7 @@ static int write_to(struct sim_node *node, uint32_t id, struct sim_packet last,
 		return 0;
 	}
 	first = last;
-	first.is_reported = first.notifies = false;
+	first.is_reported = first.notifies = first.is_put = false;
 	first.length = 1 + (uint32_t)sim_dice(node->sim, last.length - 1);
 	/* The bytes of one cache line land in order. */
 	is_reversed = last.length % PETAL_RECORD_ALIGN == 0 &&
@@ -406,10 +486,22 @@ static int wire_put(struct petal_wire *self, uint32_t id, const void *bytes,
 		    uint32_t length, const struct petal_wire_key *to,
 		    uint64_t offset)
 {
-	return write_to(node_of(self), id,
+	struct sim_node *node = node_of(self);
+	struct sim_peer *peer = &node->wire.peers[id];
+	bool is_noted = node->sim->options.is_unordered &&
+			peer->state == SIM_CONNECTED;
+
+	if (is_noted && (peer->put_count == SIM_PUTS ||
+			 find_put(peer, to->key, offset) != NULL))
+		return -EAGAIN;
+	if (is_noted)
+		peer->puts[peer->put_count++] =
+			(struct sim_target){ to->key, offset };
+	return write_to(node, id,
 			(struct sim_packet){ .key = to->key,
 					     .offset = offset,
-					     .length = length },
+					     .length = length,
+					     .is_put = is_noted },
 			bytes);
 }
 
@@ -419,7 +511,11 @@ static int wire_push(struct petal_wire *self, uint32_t id,
 		     uint64_t offset)
 {
 	SIM_EXPECT(node_of(self)->sim, from != NULL, "a push has no region");
-	return wire_put(self, id, local, (uint32_t)length, to, offset);
+	return write_to(node_of(self), id,
+			(struct sim_packet){ .key = to->key,
+					     .offset = offset,
+					     .length = (uint32_t)length },
+			local);
 }
 
 struct petal_wire_region *sim_wire_register(struct sim_node *node, void *base,
@@ -492,6 +588,8 @@ void sim_wire_close(struct sim_node *node, bool is_told)
 
 	for (uint32_t id = 1; is_told && id <= SIM_NODES; id++)
 		end(node, id, 0);
+	for (uint32_t id = 1; id <= SIM_NODES; id++)
+		free(wire->late[id]);
 	free_packets(&wire->inbox);
 	free_packets(&wire->polled);
 	while (wire->regions != NULL) {

@@ -206,6 +206,23 @@ static void kept_log__waits_for_the_memory_of_the_next_epoch(void **state)
 	sim_close(sim);
 }
 
+/* The last acknowledgement of a record has no successor that could make up for its loss. */
+static void unordered_writes__lose_no_acknowledgement(void **state)
+{
+	struct sim *sim = sim_open(
+		&(struct sim_options){ .seed = 1, .is_unordered = true });
+	unsigned ring = sim_create(sim, 1, &(struct sim_shape){ 0 });
+
+	(void)state;
+	for (unsigned i = 0; i < 40; i++) {
+		sim_offer(sim, ring, 1, PETAL_LEVEL_DISK3);
+		sim_run(sim, PETAL_MS(200));
+		assert_int_equal(sim_unanswered(sim, ring), 0);
+	}
+	assert_int_equal(sim_take(sim, ring), 40);
+	sim_close(sim);
+}
+
 static void seed__replays_exactly(void **state)
 {
 	struct history_counts counts[3] = { 0 };
@@ -232,6 +249,7 @@ int main(void)
 		cmocka_unit_test(log_from_a_disk__does_not_go_on_alone),
 		cmocka_unit_test(
 			kept_log__waits_for_the_memory_of_the_next_epoch),
+		cmocka_unit_test(unordered_writes__lose_no_acknowledgement),
 		cmocka_unit_test(seed__replays_exactly),
 	};
 

@@ -66,7 +66,8 @@ static inline bool is_rdm(void)
 	const char *told = getenv("PETAL_LIAR");
 
 	return strstr(wire_provider(), "ofi_rxm") != NULL ||
-	       (told != NULL && strcmp(told, "mute") == 0);
+	       (told != NULL &&
+		(strcmp(told, "mute") == 0 || strcmp(told, "swaps") == 0));
 }
 
 static inline int open_wire(uint32_t node, const char *listen, const char *key,

@@ -278,6 +278,28 @@ static void put__has_taken_a_copy(void **state)
 		assert_int_equal(f->b.memory[i], i / sizeof(bytes) % 251);
 }
 
+static void put__to_the_same_bytes_lands_last(void **state)
+{
+	struct fixture *f = *state;
+	uint8_t bytes[32];
+
+	connect_parties(f);
+	for (unsigned i = 1; i <= 40; i++) {
+		/* Some pairs of puts have only a part of their bytes in common. */
+		uint64_t offset = i % 4 == 0 ? sizeof(bytes) - 1 : 0;
+
+		memset(bytes, (int)i, sizeof(bytes));
+		while (petal_wire_put(f->a.wire, 2, bytes, sizeof(bytes),
+				      &f->b.key, offset) == -EAGAIN)
+			go_on(&f->a, &f->b);
+		if (i % 2 != 0)
+			continue;
+		assert_ok(petal_wire_send(f->a.wire, 2, "x", 1));
+		expect(&f->b, &f->a, PETAL_WIRE_MESSAGE);
+		assert_memory_equal(f->b.memory + offset, bytes, sizeof(bytes));
+	}
+}
+
 static void push_and_put__outside_of_a_region_are_einval(void **state)
 {
 	struct fixture *f = *state;
@@ -565,6 +587,7 @@ int main(void)
 		wire_unit_test(push__has_landed_when_a_later_message_comes),
 		wire_unit_test(push__wakes_a_peer_that_sleeps),
 		wire_unit_test(put__has_taken_a_copy),
+		wire_unit_test(put__to_the_same_bytes_lands_last),
 		wire_unit_test(put__limits_the_sleep_until_an_answer_comes),
 		wire_unit_test(push_and_put__outside_of_a_region_are_einval),
 		wire_unit_test(
