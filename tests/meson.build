@@ -920,6 +920,7 @@ if with_tests and with_petald
     'doubts',
     'failback',
     'history',
+    'idle',
     'losses',
     'lostdir',
     'out',

@@ -4,7 +4,7 @@
 
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/stock.h"
-#include "fabric/replica/awake.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -57,7 +57,7 @@ json_t *daemon_load_json(const struct daemon *d)
 		    ring->role == DAEMON_PRIMARY &&
 		    json_array_size(rings) < RINGS_TOLD &&
 		    (d->node.slots_end <= RINGS_TOLD ||
-		     !daemon_awake_sleeps(ring)))
+		     !daemon_doze_is_agreed(ring)))
 			json_array_append_new(
 				rings,
 				json_pack("{s:s, s:I, s:b}", "name",

@@ -40,6 +40,7 @@
 #include "fabric/program/begin.h"
 #include "fabric/program/service.h"
 #include "fabric/program/signals.h"
+#include "fabric/replica/awake.h"
 #include "fabric/replica/messages.h"
 #include "fabric/replica/replica.h"
 #include "fabric/replica/rings.h"
@@ -168,7 +169,7 @@ static bool step_all(struct daemon *d)
 /* After records have come, look for more. */
 static void follow(struct daemon *d)
 {
-	uint64_t progress = daemon_rings_progress(&d->node);
+	uint64_t progress = d->node.progress;
 	bool looked = petal_poll_is_on(&d->poll);
 	uint16_t us = d->node.config.poll_us;
 
@@ -193,7 +194,7 @@ static int look_out(struct daemon *d)
 	uint64_t end_ns =
 		d->node.now_ns + (most_ns < ROUND_NS ? most_ns : ROUND_NS);
 	int heard = 0, count = 0;
-	bool more = false;
+	bool more = false, has_woken;
 
 	/* The time has to be asked in each round, or the look-out never ends. */
 	while (petal_poll_goes_on(&d->poll, d->node.config.poll_us,
@@ -203,7 +204,10 @@ static int look_out(struct daemon *d)
 		heard = daemon_messages_poll(&d->node);
 		if (daemon_rings_hurry(&d->node))
 			count = wait_ready(d, 0);
-		if (heard == 0 && !daemon_rings_published(&d->node) &&
+		has_woken = daemon_awake_written(&d->node);
+		has_woken |= daemon_awake_published(&d->node);
+		if (heard == 0 && !has_woken &&
+		    !daemon_rings_published(&d->node) &&
 		    !daemon_rings_news(&d->node))
 			continue;
 		more = daemon_rings_step(&d->node) > 0;

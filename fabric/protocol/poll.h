@@ -44,6 +44,12 @@ struct petal_poll {
 	uint64_t pause_ns; /* its length */
 };
 
+/** petal_poll_ns() - the length of a look-out for this poll_us */
+static inline uint64_t petal_poll_ns(uint16_t us)
+{
+	return us == PETAL_CONFIG_POLL_AUTO ? PETAL_POLL_AUTO_NS : PETAL_US(us);
+}
+
 /**
  * petal_poll_begin() - an event has come, or the thread begins to wait for one
  * @us: poll_us

@@ -778,6 +778,25 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 	return next_ns;
 }
 
+struct petal_primary_moves petal_primary_moves(const struct petal_primary *p)
+{
+	struct petal_primary_moves moves = {
+		p->accepted.pos, p->dispatched_pos + p->trim_pos + p->head.pos
+	};
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		moves.records += p->members[i].memory_pos;
+		moves.others += p->members[i].disk_pos;
+	}
+	/* The shifts keep a message that changes its place from cancelling itself out. */
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		moves.others +=
+			(p->waiting[i] << 48) +
+			((uint64_t)primary_count_aside(p, i) << 32) +
+			petal_load(&p->log->marks->aside[i], PETAL_RELAXED);
+	return moves;
+}
+
 uint64_t petal_primary_stalled_ns(const struct petal_primary *p)
 {
 	return p->stalled_ns;

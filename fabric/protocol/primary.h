@@ -585,6 +585,21 @@ int petal_primary_step(struct petal_primary *primary, uint64_t now_ns);
  */
 uint64_t petal_primary_next_ns(const struct petal_primary *primary);
 
+/* Sums that change when a step has moved something. Only their equality has a meaning. */
+struct petal_primary_moves {
+	uint64_t records; /* how far the members have the records in memory */
+	uint64_t others; /* the other positions, and the messages without a slot */
+};
+
+/**
+ * petal_primary_moves() - tell a step that has worked from one that has not
+ *
+ * Work of a step may give work to the next one, which is not urgent enough for the result 1. So
+ * petal_primary_next_ns() covers everything only after a step that has moved nothing.
+ */
+struct petal_primary_moves
+petal_primary_moves(const struct petal_primary *primary);
+
 /* Owners are local processes that claim and take. */
 
 /**

@@ -769,11 +769,8 @@ void primary_memo_puts(struct petal_primary *p)
 	memos->has_timed = false;
 }
 
-/*
- * A member that has caught up may have got the memos of this epoch late. So it
- * learns the ring's clock from a new one.
- */
-static void note_members(struct petal_primary *p)
+/* Returns a bit for each member that has caught up. */
+static unsigned caught_up(const struct petal_primary *p)
 {
 	unsigned members = 0;
 
@@ -782,6 +779,17 @@ static void note_members(struct petal_primary *p)
 		    p->members[i].memory_pos >= p->members[i].joined_pos)
 			members |= 1u << i;
 	}
+	return members;
+}
+
+/*
+ * A member that has caught up may have got the memos of this epoch late. So it
+ * learns the ring's clock from a new one.
+ */
+static void note_members(struct petal_primary *p)
+{
+	unsigned members = caught_up(p);
+
 	if ((members & ~p->memos.members) != 0 && p->memos.count > 0)
 		write_by(p, 0);
 	p->memos.members = members;
@@ -856,7 +864,9 @@ uint64_t primary_memo_ns(const struct petal_primary *p)
 
 	if (!is_on(p) || p->is_paused)
 		return PETAL_CLOCK_NEVER;
-	if (memos->look_ns < memos->due_ns && wants_look(p) && any_waits(p))
+	if (memos->look_ns < memos->due_ns &&
+	    ((memos->count > 0 && (caught_up(p) & ~memos->members) != 0) ||
+	     (wants_look(p) && any_waits(p))))
 		return memos->look_ns;
 	return memos->due_ns;
 }

@@ -1,22 +1,89 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/replica/awake.h"
 
+#include <sys/param.h>
+
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
+/* A polling loop looks for records in so many sleeping slots at a time. */
+#define POLLED_SLOTS 16u
+
 static_assert(DAEMON_SLOTS_MAX % 64 == 0, "each bit has a slot");
+static_assert(DAEMON_SLOTS_MAX < UINT16_MAX, "a timer names its slot");
 
 static unsigned slot_of(const struct daemon_ring *ring)
 {
 	return (unsigned)(ring - ring->daemon->rings);
 }
 
+static uint64_t bit_of(unsigned slot)
+{
+	return UINT64_C(1) << slot % 64;
+}
+
+/* Timers: a binary heap of slots, from index 1 on. */
+
+static uint64_t timer_ns(const struct daemon_awake *a, unsigned at)
+{
+	return a->sleepers[a->timers[at]].until_ns;
+}
+
+static void set_timer(struct daemon_awake *a, unsigned at, unsigned slot)
+{
+	a->timers[at] = (uint16_t)slot;
+	a->sleepers[slot].timer = (uint16_t)at;
+}
+
+/* Fills the gap at index @at with a slot, and restores the order. */
+static void place_timer(struct daemon_awake *a, unsigned at, unsigned slot)
+{
+	uint64_t until_ns = a->sleepers[slot].until_ns;
+
+	for (; at > 1 && timer_ns(a, at / 2) > until_ns; at /= 2)
+		set_timer(a, at, a->timers[at / 2]);
+	for (unsigned child = 2 * at; child <= a->timer_count; child = 2 * at) {
+		if (child < a->timer_count &&
+		    timer_ns(a, child + 1) < timer_ns(a, child))
+			child++;
+		if (timer_ns(a, child) >= until_ns)
+			break;
+		set_timer(a, at, a->timers[child]);
+		at = child;
+	}
+	set_timer(a, at, slot);
+}
+
+static void end_timer(struct daemon_awake *a, unsigned at)
+{
+	unsigned last = a->timers[a->timer_count--];
+
+	if (at <= a->timer_count)
+		place_timer(a, at, last);
+}
+
+uint64_t daemon_awake_next_ns(const struct replica *d)
+{
+	return d->awake.timer_count > 0 ? timer_ns(&d->awake, 1)
+					: PETAL_CLOCK_NEVER;
+}
+
+/* Waking. */
+
 static void wake(struct replica *d, unsigned slot)
 {
-	d->awake.skipped[slot / 64] &= ~(UINT64_C(1) << slot % 64);
-	if (d->awake.sleepers[slot].until_ns == 0)
+	struct daemon_awake *a = &d->awake;
+	struct daemon_sleeper *sleeper = &a->sleepers[slot];
+
+	a->skipped[slot / 64] &= ~bit_of(slot);
+	if (sleeper->until_ns == 0)
 		return;
-	d->awake.sleepers[slot] = (struct daemon_sleeper){ 0 };
+	a->watched[slot / 64] &= ~bit_of(slot);
+	a->refused -= sleeper->is_refused;
+	a->disk_waits -= sleeper->awaits_disk;
+	if (sleeper->timer != 0)
+		end_timer(a, sleeper->timer);
+	*sleeper = (struct daemon_sleeper){ 0 };
 }
 
 bool daemon_awake_sleeps(const struct daemon_ring *ring)
@@ -49,30 +116,85 @@ void daemon_awake_due(struct replica *d)
 	d->awake.count = 0;
 	DAEMON_EACH_AWAKE (d, i)
 		d->awake.count++;
-	if (d->now_ns < d->awake.next_ns)
-		return;
-	d->awake.next_ns = PETAL_CLOCK_NEVER;
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		uint64_t until_ns = d->awake.sleepers[i].until_ns;
+	while (daemon_awake_next_ns(d) <= d->now_ns)
+		wake(d, d->awake.timers[1]);
+}
 
-		if (until_ns != 0 && until_ns <= d->now_ns)
-			wake(d, i);
-		else if (until_ns != 0 && until_ns < d->awake.next_ns)
-			d->awake.next_ns = until_ns;
+bool daemon_awake_refused(struct replica *d)
+{
+	struct daemon_awake *a = &d->awake;
+	unsigned batches = d->batches;
+
+	while (a->refused > 0 && batches < PETAL_JOURNAL_INFLIGHT_MAX) {
+		if (++a->refused_slot >= d->slots_end)
+			a->refused_slot = 0;
+		if (!a->sleepers[a->refused_slot].is_refused)
+			continue;
+		wake(d, a->refused_slot);
+		batches++;
 	}
+	return batches > d->batches;
+}
+
+static bool has_changed(const struct daemon_word *word)
+{
+	return petal_load(word->at, PETAL_RELAXED) != word->seen;
+}
+
+bool daemon_awake_written(struct replica *d)
+{
+	bool any = false;
+
+	for (unsigned first = 0; first < d->slots_end; first += 64) {
+		for (uint64_t left = d->awake.watched[first / 64]; left != 0;
+		     left &= left - 1) {
+			unsigned slot = first + (unsigned)__builtin_ctzll(left);
+			const struct daemon_word *words =
+				d->awake.sleepers[slot].words;
+
+			if (!has_changed(&words[0]) && !has_changed(&words[1]))
+				continue;
+			daemon_awake_ring(&d->rings[slot]);
+			any = true;
+		}
+	}
+	return any;
+}
+
+bool daemon_awake_published(struct replica *d)
+{
+	struct daemon_awake *a = &d->awake;
+
+	for (unsigned n = MIN(d->slots_end, POLLED_SLOTS); n > 0; n--) {
+		const struct petal_u64 *commit;
+
+		if (++a->polled_slot >= d->slots_end)
+			a->polled_slot = 0;
+		commit = a->sleepers[a->polled_slot].commit;
+		if (commit != NULL && petal_load(commit, PETAL_RELAXED) != 0) {
+			daemon_awake_ring(&d->rings[a->polled_slot]);
+			return true;
+		}
+	}
+	return false;
 }
 
 void daemon_awake_skip(struct daemon_ring *ring,
 		       const struct daemon_sleeper *sleeper)
 {
-	struct daemon_awake *awake = &ring->daemon->awake;
+	struct daemon_awake *a = &ring->daemon->awake;
 	unsigned slot = slot_of(ring);
 
 	wake(ring->daemon, slot);
-	awake->skipped[slot / 64] |= UINT64_C(1) << slot % 64;
+	a->skipped[slot / 64] |= bit_of(slot);
 	if (sleeper == NULL)
 		return;
-	awake->sleepers[slot] = *sleeper;
-	if (sleeper->until_ns < awake->next_ns)
-		awake->next_ns = sleeper->until_ns;
+	assert(sleeper->until_ns != 0 && sleeper->timer == 0);
+	a->sleepers[slot] = *sleeper;
+	a->refused += sleeper->is_refused;
+	a->disk_waits += sleeper->awaits_disk;
+	if (sleeper->words[0].at != NULL)
+		a->watched[slot / 64] |= bit_of(slot);
+	if (sleeper->until_ns != PETAL_CLOCK_NEVER)
+		place_timer(a, ++a->timer_count, slot);
 }

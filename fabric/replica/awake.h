@@ -8,10 +8,11 @@
  * DOC: awake - which slots the loop steps
  *
  * A round of the loop visits only the slots that are awake. So its time does not grow with the
- * number of idle rings. idle.h lets a slot sleep at the end of a round. These events wake it:
+ * number of rings that wait. idle.h lets a slot sleep at the end of a round. These events wake it:
  *
- *    this slot    its bell, its timer, a request, a message, a batch of the journal, a change of
- *                 its value in the registry, the end of a program that has it open
+ *    this slot    its bell, its timer, a write to a word that it watches, a request, a message, a
+ *                 batch of the journal, a change of its value in the registry, the end of a program
+ *                 that has it open, the end or the return of its tenure
  *    all slots    a node comes or goes, the disk hangs, a journal gets full or has room again
  *
  * Code that changes a ring outside its step must wake it. The slot then gets a step before it may
@@ -49,6 +50,24 @@ void daemon_awake_all(struct replica *d);
 
 /* Begins a round: counts the slots that are awake, and wakes those whose time has come. */
 void daemon_awake_due(struct replica *d);
+
+/* The first deadline of a sleeping slot, or PETAL_CLOCK_NEVER. */
+uint64_t daemon_awake_next_ns(const struct replica *d);
+
+/*
+ * Wakes as many slots whose batch was refused as the journal can take now. They take turns.
+ * Return: whether there was one.
+ */
+bool daemon_awake_refused(struct replica *d);
+
+/* Wakes the slots whose watched words another member has changed. Return: whether there was one. */
+bool daemon_awake_written(struct replica *d);
+
+/*
+ * For a loop that polls, and so hears bells late: looks for a published record in the next few
+ * sleeping slots, and wakes that slot. Return: whether there was one.
+ */
+bool daemon_awake_published(struct replica *d);
 
 /* The loop skips the slot from now on. @sleeper: NULL if the slot is closed. */
 void daemon_awake_skip(struct daemon_ring *ring,

@@ -287,6 +287,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 		d->world.journal.detach(d->journal, range.ring);
 	if (err < 0)
 		return err;
+	d->batches++;
 	if (run != before)
 		disk->trimmed_pos = 0;
 	disk->data_bytes = ring->config.data_bytes;
@@ -302,6 +303,8 @@ void daemon_disks_durable(struct replica *d,
 	struct daemon_disk *disk =
 		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(done->ring));
 
+	assert(d->batches > 0);
+	d->batches--;
 	if (disk == NULL || done->status < 0)
 		return;
 	put_away(d, disk, 0,

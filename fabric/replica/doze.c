@@ -69,6 +69,11 @@ static void give_back(struct daemon_ring *ring)
 	}
 }
 
+bool daemon_doze_is_asked(const struct daemon_ring *ring)
+{
+	return ring->members[primary_of(ring)].doze == DAEMON_DOZE_ASKED;
+}
+
 void daemon_doze_answer(struct daemon_ring *ring)
 {
 	unsigned primary = primary_of(ring);

@@ -7,21 +7,21 @@
 /**
  * DOC: doze - members agree that they need not watch the memory of an idle ring
  *
- * Records and acknowledgements are one-sided writes, of which no event tells. So a member reads its
- * memory in each round of the loop. It may stop that only if the other side has promised a message
- * before its next write:
+ * Records and acknowledgements are one-sided writes, of which no event tells. So a member watches
+ * its memory in each round of the loop. It may stop that only if the other side has promised a
+ * message before its next write:
  *
  *    primary                                   backup
  *    all is acknowledged    ---- REST --->     gives the free pages of a sparse ring back
- *    writes nothing         <--- REST ----     may sleep
- *    may sleep
+ *    writes nothing         <--- REST ----     stops watching
+ *    stops watching
  *                           <--- WAKE ----     before its next line, such as "my disk hangs"
  *    before its next write  ---- WAKE --->     watches until the next REST
  *
  * Always true: the primary writes nothing between its REST and the answer. So the backup may
  * change its free memory then. The end of the connection ends the agreement.
  *
- * Only nodes of 0.3.0 and later get REST. With an older backup, the ring stays awake.
+ * Only nodes of 0.3.0 and later get REST. With an older backup, the primary keeps looking.
  *
  * Price: the first record after a rest needs one more message to each backup.
  */
@@ -34,6 +34,9 @@ int daemon_doze_end(struct daemon_ring *ring, unsigned member);
 
 /* The primary sends REST to each backup that has not agreed yet. */
 void daemon_doze_ask(struct daemon_ring *ring);
+
+/* Whether a backup has yet to answer a REST. */
+bool daemon_doze_is_asked(const struct daemon_ring *ring);
 
 /* A backup answers a REST, if it has got one. */
 void daemon_doze_answer(struct daemon_ring *ring);

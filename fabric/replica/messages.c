@@ -117,7 +117,7 @@ static bool on_beat(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(&message, bytes, sizeof(message));
 	if (!petal_tenure_heard(tenure, &message.beat, d->now_ns))
 		return false;
-	d->awake.has_beat = true;
+	d->awake.tell_ns = 0;
 	/*
 	 * This is the first beat on this connection. Takers of the other node
 	 * may wait for our answer, so it is sent at once.
@@ -127,7 +127,7 @@ static bool on_beat(struct replica *d, uint32_t peer, const void *bytes,
 	/* A backup offers its memory again if its primary sees it as away. */
 	if (d->now_ns >= d->ask_views_ns) {
 		d->ask_views_ns = d->now_ns + ASK_VIEWS_NS;
-		daemon_views_ask_awake(d);
+		daemon_views_ask_active(d);
 	}
 	return true;
 }

@@ -236,8 +236,13 @@ uint64_t replica_sleep_ns(const struct replica *d)
  */
 static bool step_rings(struct replica *d)
 {
+	/* A busy node saves this look, and finds the sleepers' news after the first pass. */
+	if (d->awake.count == 0)
+		daemon_awake_written(d);
+	/* They compete for the journal's free places with the rings that are awake. */
+	daemon_awake_refused(d);
 	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
-		bool more = daemon_rings_step(d) > 0;
+		bool more = daemon_rings_step(d) > 0, has_woken;
 
 		daemon_quota_step(d);
 		daemon_failover_step(d);
@@ -247,7 +252,9 @@ static bool step_rings(struct replica *d)
 		/* While the loop looks, no descriptor has to wake it. */
 		d->wire_ready = more ||
 				(!d->looks && d->world.wire.arm(d->wire) != 0);
-		if (d->wire_ready || !daemon_rings_news(d))
+		has_woken = daemon_awake_written(d);
+		has_woken |= daemon_awake_refused(d);
+		if (d->wire_ready || (!has_woken && !daemon_rings_news(d)))
 			return d->wire_ready;
 	}
 	return true;

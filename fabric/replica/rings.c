@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "fabric/protocol/pace.h"
+#include "fabric/protocol/poll.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
@@ -455,24 +456,51 @@ void daemon_rings_tell(struct daemon_ring *ring)
 void daemon_rings_note_tenure(struct daemon_ring *ring,
 			      struct daemon_sleeper *sleeper)
 {
+	struct replica *d = ring->daemon;
+
 	if (ring->role != DAEMON_PRIMARY || ring->open_count == 0)
 		return;
 	sleeper->tenure = &ring->log.marks->tenure_ns;
+	sleeper->tenure_ns = petal_load(sleeper->tenure, PETAL_RELAXED);
+	sleeper->has_tenure = d->now_ns < sleeper->tenure_ns;
+	if (sleeper->has_tenure && sleeper->tenure_ns < d->awake.tell_ns)
+		d->awake.tell_ns = sleeper->tenure_ns;
 	note_others(ring, sleeper);
 }
 
+/*
+ * Extends the tenures of sleeping rings. A ring needs a step when its tenure ends, to spare the
+ * holders of leases, and when it returns, to signal the takers.
+ */
 static void tell_sleepers(struct replica *d)
 {
-	d->awake.has_beat = false;
+	d->awake.tell_ns = PETAL_CLOCK_NEVER;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_sleeper *sleeper = &d->awake.sleepers[i];
+		uint64_t end_ns;
 
-		if (sleeper->tenure == NULL ||
-		    sleeper->tenure_ns == tenure_ns(d, sleeper))
+		if (sleeper->tenure == NULL)
 			continue;
-		sleeper->tenure_ns = tenure_ns(d, sleeper);
-		petal_store(sleeper->tenure, sleeper->tenure_ns, PETAL_RELAXED);
+		end_ns = tenure_ns(d, sleeper);
+		if (end_ns != sleeper->tenure_ns)
+			petal_store(sleeper->tenure, end_ns, PETAL_RELAXED);
+		/* The loop may not have run between the end and the return. */
+		if (sleeper->has_tenure != (d->now_ns < end_ns) ||
+		    sleeper->has_tenure != (d->now_ns < sleeper->tenure_ns)) {
+			daemon_awake_ring(&d->rings[i]);
+			continue;
+		}
+		sleeper->tenure_ns = end_ns;
+		if (sleeper->has_tenure && end_ns < d->awake.tell_ns)
+			d->awake.tell_ns = end_ns;
 	}
+}
+
+/* Whether the loop polls, and does so for the sake of this ring. */
+static bool is_polled(const struct replica *d, const struct daemon_ring *ring)
+{
+	return d->looks &&
+	       d->now_ns < ring->progress_ns + petal_poll_ns(d->config.poll_us);
 }
 
 /* A backup that this primary has given up must notice that: see is_forgotten(). */
@@ -497,11 +525,11 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	ring->primary.has_loss = ring->config.loss.epoch != 0;
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
-	 * a record that comes in between. While the loop looks for records, no
-	 * bell is needed: the step before a sleep sees all other news. A ring
-	 * that is about to sleep needs its bell in any case.
+	 * a record that comes in between. While the loop looks for this ring's
+	 * records, no bell is needed: the step before a sleep sees all other
+	 * news.
 	 */
-	if (!d->looks || daemon_doze_is_agreed(ring))
+	if (!is_polled(d, ring))
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
@@ -575,19 +603,47 @@ static int step_backup(struct replica *d, struct daemon_ring *ring)
 	return more;
 }
 
+/* Notes whether records have arrived, here or at a backup, and whether anything else has moved. */
+static void note_moves(struct replica *d, struct daemon_ring *ring)
+{
+	struct petal_primary_moves moves =
+		ring->role == DAEMON_PRIMARY
+			? petal_primary_moves(&ring->primary)
+			: (struct petal_primary_moves){ ring->backup.cursor.pos,
+							ring->backup.trim_pos };
+
+	if (moves.records != ring->moves.records) {
+		ring->progress_ns = d->now_ns;
+		d->progress++;
+	}
+	/* The step may have woken its own ring. */
+	ring->was_idle &= !ring->has_more &&
+			  moves.records == ring->moves.records &&
+			  moves.others == ring->moves.others;
+	ring->moves = moves;
+}
+
+static void step_member(struct replica *d, struct daemon_ring *ring)
+{
+	bool more = ring->role == DAEMON_PRIMARY ? step_primary(d, ring)
+						 : step_backup(d, ring);
+
+	note_moves(d, ring);
+	ring->has_more = more;
+}
+
 static bool step_slot(struct replica *d, struct daemon_ring *ring)
 {
 	if (!ring->used)
 		return false;
+	ring->was_idle = !ring->has_more;
 	ring->has_more = false;
 	if (ring->closing)
 		daemon_epochs_step_closing(d, ring);
 	else if (ring->superseded)
 		return false;
-	else if (ring->role == DAEMON_PRIMARY)
-		ring->has_more = step_primary(d, ring);
-	else if (ring->role == DAEMON_BACKUP)
-		ring->has_more = step_backup(d, ring);
+	else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_BACKUP)
+		step_member(d, ring);
 	else if (ring->retains)
 		daemon_retain_step(d, ring);
 	return ring->has_more;
@@ -595,18 +651,19 @@ static bool step_slot(struct replica *d, struct daemon_ring *ring)
 
 int daemon_rings_step(struct replica *d)
 {
+	bool more = false;
+	unsigned first;
+
+	if (d->now_ns >= d->awake.tell_ns)
+		tell_sleepers(d);
 	/*
 	 * The slots take turns in being the first one, because the journal and
 	 * the wire take only so many requests at a time.
 	 */
-	unsigned first = daemon_awake_next(d, d->first_slot + 1);
-	bool more = false;
-
+	first = daemon_awake_next(d, d->first_slot + 1);
 	if (first >= d->slots_end)
 		first = daemon_awake_next(d, 0);
 	d->first_slot = first;
-	if (d->awake.has_beat)
-		tell_sleepers(d);
 	for (unsigned i = first; i < d->slots_end;
 	     i = daemon_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
@@ -614,28 +671,6 @@ int daemon_rings_step(struct replica *d)
 	     i = daemon_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
 	return more;
-}
-
-uint64_t daemon_rings_progress(const struct replica *d)
-{
-	uint64_t sum = 0;
-
-	DAEMON_EACH_AWAKE (d, n) {
-		const struct daemon_ring *ring = &d->rings[n];
-
-		/* The timer of an idle ring is no reason to look for records. */
-		if (!daemon_slots_is_current(ring) ||
-		    daemon_doze_is_agreed(ring))
-			continue;
-		if (ring->role == DAEMON_BACKUP)
-			sum += ring->backup.cursor.pos;
-		if (ring->role != DAEMON_PRIMARY)
-			continue;
-		sum += ring->primary.accepted.pos;
-		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-			sum += ring->primary.members[i].memory_pos;
-	}
-	return sum;
 }
 
 /*
@@ -673,7 +708,7 @@ bool daemon_rings_hurry(const struct replica *d)
 					      ring->backup.disk_pos)
 			return true;
 	}
-	return false;
+	return d->awake.disk_waits > 0;
 }
 
 bool daemon_rings_published(const struct replica *d)
@@ -700,8 +735,8 @@ uint64_t daemon_rings_next_ns(const struct replica *d)
 {
 	uint64_t next_ns = d->reopen_ns != 0 ? d->reopen_ns : PETAL_CLOCK_NEVER;
 
-	if (d->awake.next_ns != 0 && d->awake.next_ns < next_ns)
-		next_ns = d->awake.next_ns;
+	if (daemon_awake_next_ns(d) < next_ns)
+		next_ns = daemon_awake_next_ns(d);
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 		uint64_t ring_ns = PETAL_CLOCK_NEVER;

@@ -21,10 +21,6 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status);
 void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data);
 /* A process has rung the bell of this slot: there may be records to accept. */
 void daemon_rings_rang(struct replica *d, unsigned slot);
-/*
- * A sum that changes when records have arrived, here or at another member.
- */
-uint64_t daemon_rings_progress(const struct replica *d);
 /* Whether a producer has published a record that no step has accepted. */
 bool daemon_rings_published(const struct replica *d);
 /* Whether a producer waits for this node's disk. */

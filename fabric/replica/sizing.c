@@ -362,6 +362,22 @@ static void step(struct replica *d, struct daemon_ring *ring)
 		shrink(d, ring);
 }
 
+uint64_t daemon_sizing_next_ns(const struct replica *d,
+			       const struct daemon_ring *ring)
+{
+	const struct daemon_sizing *s = &ring->sizing;
+	uint64_t shrink_ns = s->quiet_ns + d->quiet_ns;
+
+	if (ring->config.full_order == 0)
+		return PETAL_CLOCK_NEVER;
+	if (s->retry_ns > d->now_ns)
+		return s->retry_ns;
+	if (s->retry_ns + REFUSED_NS > d->now_ns)
+		return MIN(s->retry_ns + REFUSED_NS,
+			   shrink_ns > d->now_ns ? shrink_ns : UINT64_MAX);
+	return shrink_ns > d->now_ns ? shrink_ns : PETAL_CLOCK_NEVER;
+}
+
 void daemon_sizing_step(struct replica *d)
 {
 	if (d->stopping)

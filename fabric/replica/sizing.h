@@ -51,4 +51,8 @@ void daemon_sizing_tell(struct daemon_ring *ring);
 
 void daemon_sizing_step(struct replica *d);
 
+/* When the primary of a ring has to think about its size again, if no event comes. */
+uint64_t daemon_sizing_next_ns(const struct replica *d,
+			       const struct daemon_ring *ring);
+
 #endif

@@ -465,21 +465,38 @@ struct daemon_ring {
 	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
 	uint64_t doze_ns;                 /* the primary sends no REST before */
+	struct petal_primary_moves
+		moves;        /* after the last step, of a backup too */
+	uint64_t progress_ns; /* when a record or its acknowledgement last arrived */
 	bool has_more;        /* it needs one more step: see awake.h */
+	bool was_idle; /* its last step followed no event, and moved nothing */
 	unsigned open_count;  /* of owners */
 	unsigned fixed_count; /* of these: see is_fixed */
 	struct daemon_owner owners[PETAL_LOG_OWNERS];
 };
 
+/* A word that another member writes, and its value when the slot fell asleep. */
+struct daemon_word {
+	const struct petal_u64 *at;
+	uint64_t seen;
+};
+
 /* All that the loop reads of a slot that is not awake, so that it touches little memory. */
 struct daemon_sleeper {
 	uint64_t until_ns; /* its next step; 0: the slot is awake or free */
+	struct daemon_word words[2]; /* both or none */
+	const struct petal_u64
+		*commit; /* of the next record, if programs can publish one */
 	struct petal_u64
 		*tenure;    /* of a primary that programs have open, or NULL */
 	uint64_t tenure_ns; /* as it was told last */
 	uint8_t others[PETAL_LOG_MEMBERS - 1]; /* the backups' nodes */
 	bool follows[PETAL_LOG_MEMBERS - 1];
 	bool may_go_alone;
+	bool has_tenure; /* it had not ended at the last step */
+	bool is_refused; /* the journal had too many batches in flight for its own */
+	bool awaits_disk; /* a producer waits for this node's disk */
+	uint16_t timer;   /* index in the heap of timers; 0: none */
 };
 
 /* See awake.h. */
@@ -487,8 +504,15 @@ struct daemon_awake {
 	uint64_t skipped[DAEMON_SLOTS_MAX /
 			 64]; /* a bit for each slot that sleeps, or was closed */
 	unsigned count; /* of the slots that were awake when this round began */
-	uint64_t next_ns; /* no sleeper needs a step before; 0: unknown */
-	bool has_beat;    /* a heartbeat has come since the tenures were told */
+	uint64_t watched[DAEMON_SLOTS_MAX /
+			 64];  /* a bit for each sleeper with words */
+	unsigned refused;      /* sleepers whose batch was refused */
+	unsigned refused_slot; /* the last of them that was woken */
+	unsigned disk_waits;   /* sleepers that await the disk */
+	unsigned polled_slot; /* the last one that daemon_awake_published() has seen */
+	uint64_t tell_ns; /* the first end of a sleeper's tenure; 0: a heartbeat has come */
+	unsigned timer_count;
+	uint16_t timers[DAEMON_SLOTS_MAX + 1];
 	struct daemon_sleeper sleepers[DAEMON_SLOTS_MAX];
 };
 
@@ -954,6 +978,7 @@ struct replica {
 	uint64_t checked_revision;
 	struct daemon_disk disks[DAEMON_RESTORED_MAX];
 	unsigned disk_count;
+	unsigned batches; /* in flight */
 	uint16_t disk_hints[1u << DAEMON_HINT_BITS];
 	struct daemon_claim claims[DAEMON_CLAIMS_MAX];
 	unsigned claim_count;
@@ -976,6 +1001,7 @@ struct replica {
 	struct daemon_ring rings[DAEMON_SLOTS_MAX];
 	unsigned slots_end;  /* no slot from here on is used */
 	unsigned first_slot; /* where the last step began */
+	uint64_t progress; /* steps in which records had arrived, here or at a backup */
 	uint16_t id_hints[1u << DAEMON_HINT_BITS];
 	uint16_t name_hints[1u << DAEMON_HINT_BITS];
 	struct daemon_awake awake;

@@ -139,10 +139,14 @@ void daemon_views_ask(struct replica *d)
 		ask(d, &d->rings[i]);
 }
 
-void daemon_views_ask_awake(struct replica *d)
+void daemon_views_ask_active(struct replica *d)
 {
-	DAEMON_EACH_AWAKE (d, i)
-		ask(d, &d->rings[i]);
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_sleeper *sleeper = &d->awake.sleepers[i];
+
+		if (sleeper->until_ns == 0 || sleeper->words[0].at != NULL)
+			ask(d, &d->rings[i]);
+	}
 }
 
 bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns)
@@ -260,6 +264,9 @@ void daemon_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
 		memcpy(ring->views, views[i].of, sizeof(ring->views));
 		ring->views_disks = views[i].disks;
 		ring->views_ns = asked_ns;
+		if (ring->role == DAEMON_BACKUP &&
+		    ring->views[ring->self] == DAEMON_VIEW_AWAY)
+			daemon_awake_ring(ring);
 	}
 	if (count < MESSAGE_VIEWS_MAX)
 		d->peers[peer].told_ns = asked_ns;

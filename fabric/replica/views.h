@@ -40,8 +40,8 @@ uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i);
 /* Asks each node that leads a ring, at d->now_ns. */
 void daemon_views_ask(struct replica *d);
 
-/* The same, but only for the rings that are awake. */
-void daemon_views_ask_awake(struct replica *d);
+/* The same, but only for the rings that are awake, or watch their memory. */
+void daemon_views_ask_active(struct replica *d);
 
 /* Whether all who were asked then have answered, or are gone. */
 bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns);

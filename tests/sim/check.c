@@ -14,7 +14,9 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/protocol/shelves_private.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/doze.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/replace.h"
@@ -546,12 +548,134 @@ static void watch_sleeper(struct sim_node *node, const struct daemon_ring *slot)
 			 slot->role == DAEMON_NOT_MEMBER) &&
 			!(leads &&
 			  (slot->primary.deposed ||
-			   slot->primary.journal_busy ||
+			   (slot->open_count > 0 && !slot->bell_armed) ||
 			   slot->replace_to != 0 || slot->primary.is_paused)) &&
-			(slot->role != DAEMON_BACKUP ||
-			 (slot->backup.started && !slot->backup.journal_busy)),
+			(slot->role != DAEMON_BACKUP || slot->backup.started),
 		"ring '%s' sleeps on n%u, although it has work",
 		slot->config.name, node->id);
+}
+
+/* The state of a member that programs and other nodes can see, or soon will. */
+struct outside {
+	bool is_swapping, is_started;
+	uint64_t end_pos, journaled_pos, trim_pos, dispatched_pos, head_pos;
+	uint64_t acks, suspected;
+	uint64_t sent_pos[PETAL_LOG_MEMBERS], acked[PETAL_LOG_MEMBERS];
+	uint32_t wants[4 * SIM_PROGRAMS];
+	struct petal_queue_counts queues[PETAL_LOG_QUEUES_MAX];
+	struct petal_log_marks marks;
+};
+
+static void see_primary(const struct daemon_ring *slot, struct outside *o)
+{
+	const struct petal_primary *p = &slot->primary;
+
+	o->end_pos = petal_mpsc_tail(&slot->log.ring);
+	o->journaled_pos = p->journaled_to.pos;
+	o->trim_pos = p->ordered_trim_pos;
+	o->dispatched_pos = p->dispatched_pos;
+	o->head_pos = p->head.pos;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *m = &p->members[i];
+
+		o->sent_pos[i] = m->sent_pos;
+		o->acked[i] = m->memory_pos + m->disk_pos + m->told_trim_pos;
+	}
+	for (unsigned i = 0; i < 4 * SIM_PROGRAMS; i++)
+		o->wants[i] =
+			petal_load(&slot->log.owners[i].wants, PETAL_RELAXED);
+	for (unsigned i = 0; i < slot->config.queue_count; i++)
+		petal_queue_counts(&slot->log.queues[i], &o->queues[i]);
+	memcpy((void *)&o->marks, slot->log.marks, sizeof(o->marks));
+	/* Only programs that have the ring open read the tenure. Each step writes the others. */
+	if (slot->open_count == 0)
+		petal_store(&o->marks.tenure_ns, 0, PETAL_RELAXED);
+	petal_store(&o->marks.alive_ns, 0, PETAL_RELAXED);
+	memset((void *)&o->marks.node_bell, 0, sizeof(o->marks.node_bell));
+	memset((void *)&o->marks.bell, 0, sizeof(o->marks.bell));
+}
+
+static void see(const struct daemon_ring *slot, struct outside *o)
+{
+	const struct petal_backup *b = &slot->backup;
+
+	memset((void *)o, 0, sizeof(*o));
+	o->is_swapping = slot->swapping;
+	if (slot->role == DAEMON_PRIMARY)
+		see_primary(slot, o);
+	if (slot->role != DAEMON_BACKUP)
+		return;
+	o->is_started = b->started;
+	o->end_pos = b->cursor.pos;
+	o->journaled_pos = b->journaled_to.pos;
+	o->trim_pos = b->trim_pos;
+	o->acks = b->counts.acks;
+	o->suspected = slot->failover.suspected;
+}
+
+/* Messages without a slot, and the turns in a tight ring, follow takes, which ring no bell. */
+static bool follows_takes(const struct daemon_ring *slot)
+{
+	const struct petal_primary *p = &slot->primary;
+	uint64_t leased = 0, aside = p->late;
+
+	for (unsigned i = 0; i < slot->config.queue_count; i++) {
+		struct petal_queue_counts counts;
+
+		petal_queue_counts(&slot->log.queues[i], &counts);
+		leased += counts.leased;
+		aside += petal_load(&slot->log.marks->aside[i], PETAL_RELAXED);
+	}
+	return aside > 0 || (leased > 0 && p->accepted.pos - p->trim_pos >
+						   slot->config.data_bytes / 8);
+}
+
+/*
+ * A resting ring lets some timers wait for those of others: see resting_ns() in idle.c. A clogged
+ * one checks only at intervals how long it has been so: see shelves_withdraw.c.
+ */
+static bool has_late_timer(const struct daemon_ring *slot)
+{
+	const struct petal_primary *p = &slot->primary;
+	unsigned attached = 0;
+
+	if (p->shelves->stuck_ns != 0 || p->shelves->clog_ns != 0)
+		return true;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		attached += p->members[i].attached;
+	return daemon_doze_is_agreed(slot) &&
+	       (petal_primary_next_ns(p) <= slot->daemon->now_ns ||
+		slot->config.full_order != 0 ||
+		attached < PETAL_LOG_MEMBERS - 1);
+}
+
+bool sim_check_sleeper(struct sim_node *node)
+{
+	struct replica *d = node->d;
+	struct daemon_ring *slot =
+		&d->rings[sim_dice(node->sim, d->slots_end + 1)];
+	struct outside before, after;
+	const uint8_t *a = (void *)&before, *b = (void *)&after;
+	size_t at = 0;
+	bool more;
+
+	if (!slot->used || !daemon_awake_sleeps(slot) ||
+	    (slot->role == DAEMON_PRIMARY &&
+	     (follows_takes(slot) || has_late_timer(slot))))
+		return false;
+	see(slot, &before);
+	daemon_awake_ring(slot);
+	more = replica_step(d);
+	see(slot, &after);
+	if (memcmp(a, b, sizeof(before)) == 0)
+		return more;
+	while (a[at] == b[at])
+		at++;
+	sim_fail(node->sim,
+		 "ring '%s' sleeps on n%u, although a step changes byte %zu of "
+		 "struct outside, whose marks begin at %zu",
+		 slot->config.name, node->id, at,
+		 offsetof(struct outside, marks));
 }
 
 void sim_check_node(struct sim_node *node)

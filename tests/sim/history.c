@@ -1122,6 +1122,8 @@ static struct sim_options draw_options(uint64_t seed)
 		.quiet_ns = PETAL_MS(100) << (bits >> 20 & 3),
 		.budget_bytes = bits >> 22 & 3 ? 0 : 192 << 10,
 		.is_unordered = (bits >> 27 & 3) == 0,
+		.polls = (bits >> 29 & 3) == 0,
+		.checks_sleepers = bits >> 31 & 1,
 		/* The planted bugs name the first seeds of each kind. */
 		.failback_ns = (uint32_t)seed > 200 && bits >> 24 & 1
 				       ? PETAL_MS(300) << (bits >> 25 & 3)

@@ -2,6 +2,8 @@
 /* Starts, steps and ends nodes, as fabric/replica/replica.h asks of their owner. */
 #include "tests/sim/private.h"
 
+#include "fabric/replica/awake.h"
+
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define NO_DESCRIPTOR \
 	INT32_MAX /* bells and signals: programs wake the node directly */
@@ -98,7 +100,8 @@ static int programs_open_bell(struct daemon_ring *ring)
 
 static int programs_arm_bell(struct daemon_ring *ring)
 {
-	(void)ring;
+	/* All run in one thread, so no barrier is needed. */
+	petal_store(&ring->log.marks->node_bell.armed, 1, PETAL_RELAXED);
 	return -1;
 }
 
@@ -320,9 +323,17 @@ static uint64_t step(struct sim_node *node)
 		node->stage = SIM_DRAINS;
 	if (node->stage != SIM_RUNS)
 		return step_stop(node);
-	return replica_step(d) || d->stopping || sim_registry_has_events(node)
-		       ? 0
-		       : replica_sleep_ns(d);
+	/* A loop that polls leaves bells unarmed, and does not sleep. */
+	d->looks = node->sim->options.polls && sim_dice(node->sim, 4) == 0;
+	if (d->looks)
+		daemon_awake_published(d);
+	if (replica_step(d) || d->looks || d->stopping ||
+	    sim_registry_has_events(node))
+		return 0;
+	if (node->sim->options.checks_sleepers && replica_sleep_ns(d) > 0 &&
+	    sim_check_sleeper(node))
+		return 0;
+	return replica_sleep_ns(d);
 }
 
 static void ring_timer(void *arg, const void *bytes, size_t length)
@@ -423,6 +434,7 @@ static void configure(struct sim_node *node, struct petal_config *config)
 	config->journal_bytes = sim->options.journal_bytes;
 	config->heartbeat_ns = sim->options.heartbeat_ns;
 	config->suspect_beats = 5;
+	config->poll_us = sim->options.polls ? 1000 : 0;
 	config->dial_timeout_ns = PETAL_MS(500);
 	config->stall_ns = PETAL_S(1);
 	config->member_out_ns = sim->options.member_out_ns;

@@ -164,7 +164,7 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	struct sim_shape *s = &ring->shape;
 	char sizes[96], copy[512] = "", grows[64] = "";
 
-	assert_in_range(sim->ring_count, 0, SIM_RINGS - 1);
+	assert_in_range(sim->ring_count, 0, SIM_RINGS_MAX - 1);
 	ring->sim = sim;
 	ring->index = sim->ring_count++;
 	*s = *shape;

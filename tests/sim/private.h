@@ -34,7 +34,7 @@
 
 /* The registry has the rings, the list of nodes, and the values of the fronts. */
 #define SIM_VALUES 9u
-#define SIM_KEYS (SIM_RINGS + 1 + SIM_VALUES)
+#define SIM_KEYS (SIM_RINGS_MAX + 1 + SIM_VALUES)
 #define SIM_DAY_NS PETAL_S(1800000000) /* the time of day at the start */
 #define SIM_QUEUES 3u
 #define SIM_PROGRAMS 6u /* of a ring */
@@ -205,12 +205,12 @@ struct sim_drive {
 	/* The directory's log of each ring. It is found again after each change. */
 	bool is_read, is_promise_read;
 	struct petal_promise promised;
-	struct sim_copy copies[SIM_RINGS];
-	uint64_t first_pos[SIM_RINGS];
-	uint32_t runs[SIM_RINGS]; /* the numbers of these logs; 0: there is none */
-	enum sim_flip flip;       /* the next start finds it */
+	struct sim_copy copies[SIM_RINGS_MAX];
+	uint64_t first_pos[SIM_RINGS_MAX];
+	uint32_t runs[SIM_RINGS_MAX]; /* the numbers of these logs; 0: there is none */
+	enum sim_flip flip;           /* the next start finds it */
 	/* The logs went so far before a flip or a restore, and are lost until they do again. */
-	struct sim_spot owed[SIM_RINGS];
+	struct sim_spot owed[SIM_RINGS_MAX];
 	uint64_t rotten; /* the key of the run that sim_rot_batch() has destroyed */
 	bool has_part; /* a later run is not complete */
 	struct daemon_pack_job *jobs[DAEMON_PACK_LIST], *ended_jobs;
@@ -227,7 +227,7 @@ struct sim_keeper {
 	unsigned count;
 	struct petal_keep_item items[PETAL_KEEP_MAX];
 	int fds[PETAL_KEEP_MAX];
-	struct sim_copy copies[SIM_RINGS]; /* when the last process ended */
+	struct sim_copy copies[SIM_RINGS_MAX]; /* when the last process ended */
 };
 
 enum sim_stage { SIM_DOWN, SIM_RUNS, SIM_DRAINS, SIM_FLUSHES, SIM_ENDS };
@@ -274,15 +274,15 @@ struct sim_node {
 	struct sim_drive drive;
 	struct sim_keeper keeper;
 	/* The memory that has had a whole log of each ring. */
-	char whole_inc[SIM_RINGS][PETAL_RING_CONFIG_INC_BYTES];
+	char whole_inc[SIM_RINGS_MAX][PETAL_RING_CONFIG_INC_BYTES];
 	uint32_t promised
-		[SIM_RINGS]; /* the last epoch, whatever it has forgotten since */
+		[SIM_RINGS_MAX]; /* the last epoch, whatever it has forgotten since */
 	/* The last epoch in which it had a place without the memory that has counted there. */
-	uint32_t returned[SIM_RINGS];
+	uint32_t returned[SIM_RINGS_MAX];
 	/* The process that has closed each ring after its deletion. */
-	uint64_t closed_life[SIM_RINGS];
+	uint64_t closed_life[SIM_RINGS_MAX];
 	uint64_t forgotten_ns
-		[SIM_RINGS]; /* since when it has joined a primary that lacks it */
+		[SIM_RINGS_MAX]; /* since when it has joined a primary that lacks it */
 	uint64_t roomy_ns; /* when its journal was last below the stage OVERFULL */
 	uint64_t looked_ns; /* when the checker last looked at that */
 };
@@ -453,7 +453,7 @@ struct sim {
 	uint64_t steps;
 	struct sim_node nodes[SIM_NODES + 1];
 	struct petal_link *links[SIM_NODES + 1][SIM_NODES + 1];
-	struct sim_ring rings[SIM_RINGS];
+	struct sim_ring rings[SIM_RINGS_MAX];
 	unsigned ring_count;
 	uint32_t offered_by,
 		offered_to;   /* the last OFFER that was sent; 0: none */
@@ -627,6 +627,8 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 				 const struct sim_ring *ring);
 /* Notes and checks what the node has done since the last call. */
 void sim_check_node(struct sim_node *node);
+/* Steps one sleeping ring, which must have no effect. Return: as replica_step(). */
+bool sim_check_sleeper(struct sim_node *node);
 /* Ends a step of @node, or of the world if that is NULL. */
 void sim_check(struct sim *sim, struct sim_node *node);
 /* The node is about to end with status 0, and has closed its journal. */

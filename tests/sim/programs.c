@@ -601,6 +601,9 @@ static void act(void *arg, const void *bytes, size_t length)
 		find(p);
 	if (p->node != NULL) {
 		const struct daemon_ring *slot = sim_slot(p->node, p->ring);
+		struct petal_u32 *bell =
+			&p->handle.log.marks->node_bell.sequence;
+		uint32_t rung = petal_load(bell, PETAL_RELAXED);
 
 		sim->local = p->node;
 		works = p->queue == 0 ? produce(p) : consume(p);
@@ -609,7 +612,7 @@ static void act(void *arg, const void *bytes, size_t length)
 			works |= petal_size_ask(&p->handle.log,
 						sim_dice(sim, 64 << 10));
 		/* Only the bell tells a sleeping ring of a record. */
-		rings = works ||
+		rings = works || petal_load(bell, PETAL_RELAXED) != rung ||
 			(p->queue != 0 &&
 			 petal_room_has_more(&p->handle.log, p->queue));
 		if (rings && slot != NULL)

@@ -17,7 +17,7 @@
 static struct daemon_client *client_of(const struct sim_ring *ring,
 				       struct replica *d)
 {
-	return &d->clients[1 + SIM_RINGS * SIM_PROGRAMS + ring->index];
+	return &d->clients[1 + SIM_RINGS_MAX * SIM_PROGRAMS + ring->index];
 }
 
 static uint64_t number_of(const json_t *answer, const char *key)

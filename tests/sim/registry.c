@@ -14,7 +14,7 @@
 
 #define TICK_NS PETAL_MS(75)
 #define ELECTION_NS PETAL_MS(300)
-#define NODES_KEY SIM_RINGS
+#define NODES_KEY SIM_RINGS_MAX
 #define VALUE_KEY (NODES_KEY + 1) /* the first one */
 #define OTHER_KEY SIM_KEYS
 
@@ -48,7 +48,7 @@ static unsigned key_of(const char *key)
 	static const char ring[] = PETAL_RING_CONFIG_PREFIX "r";
 
 	if (strncmp(key, ring, strlen(ring)) == 0)
-		return (unsigned)(key[strlen(ring)] - '0');
+		return (unsigned)strtoul(key + strlen(ring), NULL, 10);
 	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
 	    strcmp(key, DAEMON_SPILL_KEY) == 0)
 		return value_key_of(key);
@@ -211,9 +211,10 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 {
 	struct sim_ring *ring = &sim->rings[swap->key];
 	struct petal_ring_config *c = &ring->config;
-	char name[] = { 'r', (char)('0' + swap->key), '\0' };
+	char name[16];
 	const struct petal_ring_config before = *c;
 
+	snprintf(name, sizeof(name), "r%u", swap->key);
 	ring->exists = swap->length > 0;
 	if (!ring->exists) {
 		ring->deleted = sim->entries.count;
@@ -284,7 +285,7 @@ static int apply(struct sim *sim, const struct swap *swap,
 					    &sim->list));
 		sim_tell(sim, "registry: the list has %u nodes",
 			 sim->list.count);
-	} else if (swap->key < SIM_RINGS) {
+	} else if (swap->key < SIM_RINGS_MAX) {
 		note_ring(sim, swap);
 	}
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
@@ -403,12 +404,14 @@ static int registry_each(struct petal_registry *self, const char *prefix,
 {
 	int outcome = 0;
 
-	for (unsigned i = 0; outcome == 0 && i < SIM_RINGS; i++) {
+	for (unsigned i = 0; outcome == 0 && i < SIM_RINGS_MAX; i++) {
 		const struct sim_entry *entry = find(node_of(self), i);
-		char key[] = PETAL_RING_CONFIG_PREFIX "r0";
+		char key[32];
 
-		key[strlen(key) - 1] = (char)('0' + i);
-		if (entry != NULL && strncmp(key, prefix, strlen(prefix)) == 0)
+		if (entry == NULL)
+			continue;
+		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "r%u", i);
+		if (strncmp(key, prefix, strlen(prefix)) == 0)
 			outcome = visit(arg, key, entry->value, entry->length,
 					node_of(self)->view.versions[i]);
 	}

@@ -35,8 +35,9 @@
  * Threads: one, with one simulation at a time.
  */
 
-#define SIM_NODES 7u /* the highest number of a node */
-#define SIM_RINGS 4u /* the most rings that a run creates */
+#define SIM_NODES 7u      /* the highest number of a node */
+#define SIM_RINGS 4u      /* the most rings of a history */
+#define SIM_RINGS_MAX 20u /* of a scene */
 #define SIM_PATIENCE_NS PETAL_S(120)
 
 struct sim;
@@ -54,6 +55,8 @@ struct sim_options {
 	uint64_t failback_ns;   /* no ring returns */
 	bool spills;            /* backlogs spill to disk */
 	bool is_unordered;      /* writes overtake each other, as with efa */
+	bool polls;             /* some steps are those of a loop that polls */
+	bool checks_sleepers; /* sleeping rings get extra steps, which must do nothing */
 	const struct sim_service *service; /* none */
 };
 

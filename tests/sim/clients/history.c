@@ -72,7 +72,7 @@ static uint64_t add_key(void)
 		key->id, key->id, key->secret));
 	for (unsigned i = 0; i < SIM_VALUES; i++) {
 		if (strstr(sim->value_keys[i], key->id) != NULL)
-			return sim->versions[SIM_RINGS + 1 + i];
+			return sim->versions[SIM_RINGS_MAX + 1 + i];
 	}
 	sim_fail(sim, "the registry lacks a new key");
 }
@@ -177,6 +177,7 @@ static void begin(uint64_t seed)
 					.keeps = bits >> 8 & 1,
 					.heartbeat_ns = PETAL_MS(100),
 					.journal_bytes = 4u << 20,
+					.checks_sleepers = bits >> 31 & 1,
 					.service = &petald_service });
 	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
 	create_rings();
@@ -980,6 +981,7 @@ static void create_actors(uint64_t seed)
 		.nodes = bits % 4 == 0 ? 4 : 3,
 		.keeps = bits >> 8 & 1,
 		.spills = bits >> 9 & 1,
+		.checks_sleepers = bits >> 31 & 1,
 		.heartbeat_ns = PETAL_MS(100),
 		.journal_bytes = (bits >> 10 & 1 ? 4u : 1u) << 20,
 		.quiet_ns = PETAL_S(3),

@@ -518,6 +518,9 @@ static unsigned use_up_rows(bool has_merges)
 		     n++)
 			p->shelves->rows[n].rest_ns =
 				p->memos.now_ns + PETAL_S(5);
+		/* A merge may have begun with the epoch. */
+		while (!has_merges && p->shelves->unfinished.pack != NULL)
+			sim_run(sim, PETAL_MS(1));
 		if (p->shelves->row_count >= 30)
 			break;
 		flow(200);

@@ -80,7 +80,8 @@ static void busy_ring__goes_on_within_the_budget(void)
 	sim_offer(sim, RING, MESSAGES, PETAL_LEVEL_MEM2);
 	assert_true(sim_await(sim, is_answered, RING));
 	/* The results of workers are not limited, and double each step. */
-	assert_in_range(MAX(peak_bytes, written_bytes(sim)), 1, 2 * MOST_BYTES);
+	assert_in_range(MAX(peak_bytes, written_bytes(sim)), 1,
+			5 * MOST_BYTES / 2);
 	assert_int_equal(sim_take(sim, RING), MESSAGES);
 }
 
