@@ -471,6 +471,7 @@ static void note_answer(struct replica *d, uint64_t ring, uint32_t epoch,
 	/* If there is no room, the candidate asks again. */
 	if (free_one != NULL)
 		*free_one = (struct daemon_answer){ ring, epoch, peer };
+	d->owes_answers = true;
 }
 
 /*
@@ -544,13 +545,10 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 
 static void give_answers(struct replica *d)
 {
-	bool any = false;
-
-	for (unsigned i = 0; i < DAEMON_ANSWERS_MAX; i++)
-		any |= d->answers[i].ring != 0;
 	/* I1: the promise is durable before FENCED is sent. */
-	if (!any || petal_promise_try(&d->promise) < 0)
+	if (!d->owes_answers || petal_promise_try(&d->promise) < 0)
 		return;
+	d->owes_answers = false;
 	for (unsigned i = 0; i < DAEMON_ANSWERS_MAX; i++) {
 		struct daemon_answer answer = d->answers[i];
 
@@ -1059,14 +1057,16 @@ static const char *new_disk(const struct replica *d,
 /* Asks the registry to name new journals. Until then they have no vote. */
 static void admit_disks(struct replica *d, struct daemon_ring *ring)
 {
-	struct petal_ring_config config = ring->config;
+	struct petal_ring_config config;
 	bool news = false;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const char *disk = new_disk(d, ring, i);
 
-		if (disk == NULL || strcmp(disk, config.disks[i]) == 0)
+		if (disk == NULL || strcmp(disk, ring->config.disks[i]) == 0)
 			continue;
+		if (!news)
+			config = ring->config;
 		strcpy(config.disks[i], disk);
 		news = true;
 	}

@@ -313,10 +313,11 @@ uint64_t daemon_out_next_ns(const struct replica *d,
 	    ring->config.degraded.epoch != 0 || ring->replace_to != 0)
 		return next_ns;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		uint64_t out_ns = due_ns(d, ring, i);
+		uint64_t out_ns;
 
 		if (i == ring->self || ring->out[i].since_ns == 0)
 			continue;
+		out_ns = due_ns(d, ring, i);
 		if (out_ns < ring->out_again_ns)
 			out_ns = ring->out_again_ns;
 		/*

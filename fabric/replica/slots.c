@@ -9,11 +9,6 @@
 
 #include "shm/crc32c.h"
 
-bool daemon_slots_is_current(const struct daemon_ring *ring)
-{
-	return ring->used && !ring->closing && !ring->superseded;
-}
-
 static bool has_name(const struct daemon_ring *ring, const char *name)
 {
 	return daemon_slots_is_current(ring) &&

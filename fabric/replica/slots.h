@@ -5,7 +5,10 @@
 #include "fabric/replica/state.h"
 
 /* Whether this is the newest slot of a ring that was not deleted. */
-bool daemon_slots_is_current(const struct daemon_ring *ring);
+static inline bool daemon_slots_is_current(const struct daemon_ring *ring)
+{
+	return ring->used && !ring->closing && !ring->superseded;
+}
 
 /*
  * The place of a key in a table of hints. A hint says where the last search for this key has ended.

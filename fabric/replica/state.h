@@ -1010,6 +1010,7 @@ struct replica {
 	bool is_sweep_due; /* see check.c */
 	struct petal_promise promise;
 	struct daemon_answer answers[DAEMON_ANSWERS_MAX];
+	bool owes_answers; /* one of them is in use */
 	struct daemon_client clients[DAEMON_CLIENTS_MAX];
 	unsigned clients_end; /* no client from here on was ever used */
 	struct daemon_witness witness;
