@@ -685,15 +685,18 @@ static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
 	return more < 0 || more > count ? more : count;
 }
 
-int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
+/* A delay must not begin before its put, which may be later than the time of this step. */
+static uint64_t after_accepting_ns(const struct petal_primary *p,
+				   uint64_t now_ns)
 {
-	int count, dispatched, shelved, carried;
-	bool more;
+	return p->memos.now_ns > now_ns ? p->memos.now_ns : now_ns;
+}
 
-	if (p->halted)
-		return -PETAL_ECORRUPT;
-	if (p->deposed)
-		return 0;
+/* Accepts, sends and journals records, and raises the levels. Returns how many it accepted. */
+static int replicate(struct petal_primary *p, uint64_t now_ns)
+{
+	int count;
+
 	petal_times_step(p->times, p->log->queues, p->log->geometry.queue_count,
 			 now_ns);
 	if (now_ns > p->memos.now_ns)
@@ -708,13 +711,9 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	count = bury_dead(p, now_ns);
 	if (count == 0)
 		count = accept_with_memos(p, now_ns);
-	if (count < 0) {
-		halt(p);
+	if (count < 0)
 		return count;
-	}
-	/* A delay must not begin before its put, which may be later than the time of this step. */
-	if (p->memos.now_ns > now_ns)
-		now_ns = p->memos.now_ns;
+	now_ns = after_accepting_ns(p, now_ns);
 	primary_since_note(p, now_ns);
 	petal_times_accepted(p->times, p->accepted.lsn, now_ns);
 	free_buried(p);
@@ -722,14 +721,21 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	journal(p);
 	primary_admit_learners(p);
 	mark(p);
+	return count;
+}
+
+/* Hands out the visible messages, and frees the finished ones. Returns as petal_primary_step(). */
+static int serve_queues(struct petal_primary *p, uint64_t now_ns)
+{
+	int dispatched, shelved, carried;
+	bool more;
+
 	primary_expire(p, now_ns);
 	dispatched = p->history != NULL && primary_begin_history(p, now_ns) < 0
 			     ? -PETAL_ECORRUPT
 			     : primary_dispatch(p, now_ns);
-	if (dispatched < 0 || primary_trim(p) < 0) {
-		halt(p);
+	if (dispatched < 0 || primary_trim(p) < 0)
 		return -PETAL_ECORRUPT;
-	}
 	primary_release(p);
 	primary_tell_turns(p, now_ns);
 	primary_order(p, now_ns);
@@ -740,14 +746,72 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
 	shelved = primary_shelves(p, now_ns);
 	more |= shelved > 0;
 	carried = shelved < 0 ? shelved : primary_carry(p, now_ns);
-	if (carried < 0) {
-		halt(p);
+	if (carried < 0)
 		return carried;
-	}
 	more |= primary_states(p, now_ns);
+	return more || carried > 0 || dispatched > 0;
+}
+
+/* Whether the next acknowledgement from memory will make accepted records visible. */
+static bool is_visible_soon(const struct petal_primary *p)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (p->members[i].attached && primary_counts(&p->members[i]))
+			return p->least <= PETAL_LEVEL_MEM2;
+	}
+	return false;
+}
+
+/* In a fuller ring, programs may wait for the room that an acknowledgement frees. */
+static bool has_room(const struct petal_primary *p)
+{
+	return p->accepted.pos - p->head.pos <= p->log->geometry.data_bytes / 8;
+}
+
+static struct petal_primary_moves sum_moves(const struct petal_primary *p)
+{
+	struct petal_primary_moves moves = {
+		p->accepted.pos, p->dispatched_pos + p->trim_pos + p->head.pos
+	};
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		moves.records += p->members[i].memory_pos;
+		moves.others += p->members[i].disk_pos;
+	}
+	/* The shifts keep a message that changes its place from cancelling itself out. */
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
+		moves.others +=
+			(p->waiting[i] << 48) +
+			((uint64_t)primary_count_aside(p, i) << 32) +
+			petal_load(&p->log->marks->aside[i], PETAL_RELAXED);
+	return moves;
+}
+
+int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
+		       enum petal_primary_cause cause)
+{
+	uint64_t visible_pos = primary_visible_pos(p);
+	bool may_wait;
+	int count, more = 0;
+
+	if (p->halted)
+		return -PETAL_ECORRUPT;
+	if (p->deposed)
+		return 0;
+	count = replicate(p, now_ns);
+	may_wait = count > 0 ? cause != PETAL_CAUSE_ALL && is_visible_soon(p)
+			     : cause == PETAL_CAUSE_ACKS;
+	now_ns = after_accepting_ns(p, now_ns);
+	if (count >= 0 && (!may_wait || primary_visible_pos(p) != visible_pos ||
+			   !has_room(p)))
+		more = serve_queues(p, now_ns);
+	if (count < 0 || more < 0) {
+		halt(p);
+		return count < 0 ? count : more;
+	}
 	tell_takers(p, now_ns);
-	return more || carried > 0 || dispatched > 0 ||
-	       count == (int)PETAL_PRIMARY_STEP_RECORDS;
+	p->moves = sum_moves(p);
+	return more > 0 || count == (int)PETAL_PRIMARY_STEP_RECORDS;
 }
 
 uint64_t petal_primary_next_ns(const struct petal_primary *p)
@@ -776,25 +840,6 @@ uint64_t petal_primary_next_ns(const struct petal_primary *p)
 	if (dead_owners(p, dead) && p->bury_ns < next_ns)
 		next_ns = p->bury_ns;
 	return next_ns;
-}
-
-struct petal_primary_moves petal_primary_moves(const struct petal_primary *p)
-{
-	struct petal_primary_moves moves = {
-		p->accepted.pos, p->dispatched_pos + p->trim_pos + p->head.pos
-	};
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		moves.records += p->members[i].memory_pos;
-		moves.others += p->members[i].disk_pos;
-	}
-	/* The shifts keep a message that changes its place from cancelling itself out. */
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		moves.others +=
-			(p->waiting[i] << 48) +
-			((uint64_t)primary_count_aside(p, i) << 32) +
-			petal_load(&p->log->marks->aside[i], PETAL_RELAXED);
-	return moves;
 }
 
 uint64_t petal_primary_stalled_ns(const struct petal_primary *p)

@@ -299,6 +299,16 @@ struct petal_primary_tenants {
 	uint64_t end_pos; /* of that record; UINT64_MAX: a new one is due */
 };
 
+/*
+ * Sums that tell a step that has worked from one that has not. Only their equality has a meaning.
+ * Work of a step may give work to the next one, which is not urgent enough for the result 1. So
+ * petal_primary_next_ns() covers everything only after a step that has moved nothing.
+ */
+struct petal_primary_moves {
+	uint64_t records; /* how far the members have the records in memory */
+	uint64_t others; /* the other positions, and the messages without a slot */
+};
+
 struct petal_primary {
 	struct petal_log *log;
 	struct petal_primary_port port;
@@ -307,6 +317,7 @@ struct petal_primary {
 	struct petal_record_cursor journaled_to;
 	struct petal_record_cursor head;
 	uint64_t dispatched_pos;
+	struct petal_primary_moves moves; /* at the end of the last step */
 	/*
 	 * How many records dispatch visits in one step, and how many copies it
 	 * hands out.
@@ -569,36 +580,38 @@ bool petal_primary_purge(struct petal_primary *primary, unsigned queue,
  */
 void petal_primary_note_all(struct petal_primary *primary);
 
+/* The reason for a step, as far as the caller knows it. */
+enum petal_primary_cause {
+	PETAL_CAUSE_ALL,   /* it wants all work done */
+	PETAL_CAUSE_OTHER, /* a bell, a timer, or any other event */
+	PETAL_CAUSE_ACKS,  /* only that a backup has acknowledged records */
+};
+
 /**
- * petal_primary_step() - do all work that is possible now
+ * petal_primary_step() - do the work that is possible now
  *
  * One call accepts at most PETAL_PRIMARY_STEP_RECORDS records.
+ *
+ * Queues see only visible records, and their upkeep costs several times as much as replication. So
+ * a step skips it if no record has become visible, the ring has room, and either
+ *
+ *  - the step has accepted records, whose acknowledgement will bring a whole step, or
+ *  - @cause is PETAL_CAUSE_ACKS.
+ *
+ * Such a step has moved something (primary->moves), and a due timer stays due. With
+ * PETAL_CAUSE_ALL, a step skips nothing.
  *
  * Return: 0; 1 if there is more to do at once; -PETAL_ECORRUPT if the log's
  * bytes make no sense, and the ring is halted.
  */
-int petal_primary_step(struct petal_primary *primary, uint64_t now_ns);
+int petal_primary_step(struct petal_primary *primary, uint64_t now_ns,
+		       enum petal_primary_cause cause);
 #define PETAL_PRIMARY_STEP_RECORDS 1024u
 
 /**
  * petal_primary_next_ns() - the latest time for the next step
  */
 uint64_t petal_primary_next_ns(const struct petal_primary *primary);
-
-/* Sums that change when a step has moved something. Only their equality has a meaning. */
-struct petal_primary_moves {
-	uint64_t records; /* how far the members have the records in memory */
-	uint64_t others; /* the other positions, and the messages without a slot */
-};
-
-/**
- * petal_primary_moves() - tell a step that has worked from one that has not
- *
- * Work of a step may give work to the next one, which is not urgent enough for the result 1. So
- * petal_primary_next_ns() covers everything only after a step that has moved nothing.
- */
-struct petal_primary_moves
-petal_primary_moves(const struct petal_primary *primary);
 
 /* Owners are local processes that claim and take. */
 

@@ -11,10 +11,11 @@
 
 #define END_NS PETAL_S(1) /* the longest wait for backups */
 
-int daemon_intake_step(struct daemon_ring *ring)
+int daemon_intake_step(struct daemon_ring *ring, enum petal_primary_cause cause)
 {
 	bool was_halted = ring->primary.halted;
-	int more = petal_primary_step(&ring->primary, ring->daemon->now_ns);
+	int more =
+		petal_primary_step(&ring->primary, ring->daemon->now_ns, cause);
 
 	if (more < 0 && !was_halted) {
 		daemon_ports_signal_all(ring);
@@ -40,7 +41,7 @@ void daemon_intake_close(struct daemon_ring *ring)
 	while (primary->accepted.pos < tail &&
 	       petal_primary_published(primary)) {
 		before = primary->accepted.pos;
-		daemon_intake_step(ring);
+		daemon_intake_step(ring, PETAL_CAUSE_ALL);
 		if (primary->accepted.pos == before)
 			break;
 	}
@@ -49,7 +50,7 @@ void daemon_intake_close(struct daemon_ring *ring)
 		    PETAL_RELAXED);
 	ring->daemon->world.memory.barrier();
 	petal_primary_note_all(primary);
-	daemon_intake_step(ring);
+	daemon_intake_step(ring, PETAL_CAUSE_ALL);
 	primary->is_paused = true;
 }
 

@@ -20,7 +20,8 @@
  */
 
 /* petal_primary_step(), with a log line if the ring halts. */
-int daemon_intake_step(struct daemon_ring *ring);
+int daemon_intake_step(struct daemon_ring *ring,
+		       enum petal_primary_cause cause);
 
 /* Accepts all held records, and then no more. A second call does nothing. */
 void daemon_intake_close(struct daemon_ring *ring);

@@ -322,13 +322,21 @@ static void look_at_ages(struct daemon_ring *ring)
 
 /*
  * Reads the acknowledgements of the backups. No event says that they have
- * changed.
+ * changed. Returns whether one is for further records.
  */
-static void read_acks(struct replica *d, struct daemon_ring *ring)
+static bool read_acks(struct replica *d, struct daemon_ring *ring)
 {
+	bool is_new = false;
+
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (petal_primary_acked(&ring->primary, i) >= 0)
+		const struct petal_primary_member *m =
+			&ring->primary.members[i];
+		uint64_t before = m->memory_pos + m->disk_pos;
+
+		if (petal_primary_acked(&ring->primary, i) >= 0) {
+			is_new |= m->memory_pos + m->disk_pos != before;
 			continue;
+		}
 		/*
 		 * The backup has acknowledged what was never sent. So it does
 		 * not count before it has joined again.
@@ -337,6 +345,7 @@ static void read_acks(struct replica *d, struct daemon_ring *ring)
 		d->counts.bad_messages++;
 		d->world.wire.drop(d->wire, ring->config.members[i]);
 	}
+	return is_new;
 }
 
 /*
@@ -515,11 +524,14 @@ static void wake_forgotten(struct daemon_ring *ring)
 
 static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
+	enum petal_primary_cause cause = PETAL_CAUSE_OTHER;
 	int more;
 
 	daemon_rings_tell(ring);
 	daemon_epochs_attach_journal(ring);
-	read_acks(d, ring);
+	/* So far, was_idle only says that no event has woken the ring. */
+	if (read_acks(d, ring) && ring->was_idle)
+		cause = PETAL_CAUSE_ACKS;
 	wake_forgotten(ring);
 	petal_shelves_allow(&ring->primary, d->spill.is_on);
 	ring->primary.has_loss = ring->config.loss.epoch != 0;
@@ -533,7 +545,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
-	more = daemon_intake_step(ring);
+	more = daemon_intake_step(ring, cause);
 	/* The loop does not sleep now, so no process has to wake it. */
 	if (more > 0)
 		disarm_bell(ring);
@@ -608,7 +620,7 @@ static void note_moves(struct replica *d, struct daemon_ring *ring)
 {
 	struct petal_primary_moves moves =
 		ring->role == DAEMON_PRIMARY
-			? petal_primary_moves(&ring->primary)
+			? ring->primary.moves
 			: (struct petal_primary_moves){ ring->backup.cursor.pos,
 							ring->backup.trim_pos };
 

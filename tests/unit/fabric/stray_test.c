@@ -39,7 +39,7 @@ static bool halts(size_t offset, uint64_t change)
 	petal_add((struct petal_u64 *)(table + offset), change, PETAL_RELAXED);
 	for (unsigned i = 0; i < STEPS; i++) {
 		d->t.now_ns += PETAL_S(1);
-		petal_primary_step(&d->t.primary, d->t.now_ns);
+		petal_primary_step(&d->t.primary, d->t.now_ns, PETAL_CAUSE_ALL);
 	}
 	halted = d->t.primary.halted;
 	duo_close(d);
