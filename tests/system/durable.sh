@@ -234,7 +234,7 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
             print(request, answer, file=sys.stderr)
             again = again or answer["error"] != int(sys.argv[2])
             time.sleep(0.1)
-print(done)
+sys.stdout.write(f"{done}\n")  # one write, because several of these share a pipe
 END
 }
 
