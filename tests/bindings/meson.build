@@ -71,5 +71,6 @@ if with_petald
       with_python and get_option('b_sanitize') == 'none' ? python.full_path() : []],
     env: with_python ? {'PYTHONPATH': python_path} : {},
     suite: 'long',
+    priority: 300,
     timeout: patience * 300)
 endif

@@ -9,6 +9,7 @@ import socket
 import subprocess
 
 from checks import Failed, until
+from ports import free_ports
 
 NODES = (1, 2, 3)
 READY_S = 120
@@ -20,8 +21,7 @@ class Loopback:
     """Where the nodes are, when nothing between them is to be cut."""
 
     def __init__(self):
-        held = [socket.create_server(("127.0.0.1", 0)) for _ in range(9)]
-        self.ports = [one.getsockname()[1] for one in held]
+        self.ports = free_ports(9)
 
     def places(self, node):
         """Where a node listens: for the fabric, the registry and clients."""

@@ -84,18 +84,12 @@ until_true() {
 	done
 }
 
-# free_ports COUNT [TAKEN...]: prints ports that are free just now. They are held together, so they
-# differ. TAKEN are ports that the test has chosen earlier, and on which nothing may listen yet.
+ports_program=$(realpath "$(dirname "${BASH_SOURCE[0]}")/ports.py")
+
+# free_ports COUNT [TAKEN...]: prints different ports that are free. TAKEN are ports that the test
+# has chosen earlier, and on which nothing may listen yet.
 free_ports() {
-	python3 -c '
-import socket
-import sys
-count, *taken = map(int, sys.argv[1:])
-held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count + len(taken))]
-ports = [s.getsockname()[1] for s in held]
-for s in held:
-    s.close()
-print(*[port for port in ports if port not in taken][:count])' "$@"
+	python3 - "$@" <"$ports_program"
 }
 
 # make_key FILE: a new key of a cluster.

@@ -4,7 +4,6 @@ import contextlib
 import functools
 import json
 import pathlib
-import socket
 import subprocess
 import sys
 
@@ -12,6 +11,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "system"))
 import checks  # noqa: E402
 from checks import LIMIT_S  # noqa: E402
 from petals import NODES, Loopback, Petals  # noqa: E402
+from ports import free_ports  # noqa: E402
 
 CONFLICT = -5008  # -PETAL_ECONFLICT
 
@@ -21,10 +21,7 @@ until = functools.partial(checks.until, pause_s=0.2)
 
 class SharedPorts(Loopback):
     def __init__(self):
-        held = [socket.create_server(("", 0)) for _ in range(3)]
-        self.ports = [one.getsockname()[1] for one in held]
-        for one in held:
-            one.close()
+        self.ports = free_ports(3)
 
     def places(self, node):
         return [f"127.0.0.{node}:{port}" for port in self.ports]
