@@ -59,21 +59,28 @@ struct request {
 
 struct sweep {
 	struct store_call call;
-	struct caller *caller;
+	struct petal_durable *durable;
 	size_t bytes;
 	struct store_output outputs[SWEEP_KEYS];
 };
 
 /* Deleting answers. */
 
+/* A deletion may be repeated, so one with an unknown outcome is, while its answers can exist. */
 static void on_sweep(struct store_call *call, int result, const char *why)
 {
 	struct sweep *sweep = STORE_OF(call, struct sweep, call);
+	struct petal_durable *durable = sweep->durable;
+	uint64_t now_ns = petal_clock_now_ns();
 
-	(void)result;
 	(void)why;
-	sweep->caller->sweeps--;
-	sweep->caller->swept_ns = petal_clock_now_ns() + SWEPT_NS;
+	if ((result == -ETIMEDOUT || result == -ENODATA) &&
+	    now_ns < call->deadline_ns && !durable->is_closing) {
+		durable_start(durable, call);
+		return;
+	}
+	durable->caller.sweeps--;
+	durable->caller.swept_ns = now_ns + SWEPT_NS;
 	free(sweep);
 }
 
@@ -85,8 +92,8 @@ void caller_sweep(struct petal_durable *durable)
 	if (sweep == NULL)
 		return;
 	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
-	sweep->caller = &durable->caller;
-	sweep->caller->sweeps++;
+	sweep->durable = durable;
+	durable->caller.sweeps++;
 	durable_start(durable, &sweep->call);
 }
 

@@ -2799,14 +2799,14 @@ static void hold_deletions(struct store *store, struct store_call *call)
 		real_operations->start(store, call);
 }
 
-/* In a full log, a deletion waits for room while short messages pass it. */
-TEST(budget__is_not_held_by_answers_whose_deletion_is_slow)
+/* Holds the deletions of long answers back. With an @error, they then end with that. */
+static void ask_beside_held_deletions(const char *ring, int error)
 {
 	static struct store_operations slow;
 	static struct asked asked;
 	struct store *store;
 
-	use_ring("tardy");
+	use_ring(ring);
 	start_plain(1);
 	for (unsigned i = 0; i < 10; i++)
 		run(CALL(.to = "cell/1", .method = "get", .id = name_of("", i)),
@@ -2821,10 +2821,26 @@ TEST(budget__is_not_held_by_answers_whose_deletion_is_slow)
 	begin(&asked, CALL(.to = "cell/1", .method = "get", .id = "last"));
 	pass(PETAL_MS(400));
 	store->operations = real_operations;
-	while (held_deletion_count > 0)
-		real_operations->start(store,
-				       held_deletions[--held_deletion_count]);
+	while (held_deletion_count > 0) {
+		struct store_call *call = held_deletions[--held_deletion_count];
+
+		if (error == 0)
+			real_operations->start(store, call);
+		else
+			call->done(call, error, "the outcome is unknown");
+	}
 	end_of(&asked, 0);
+}
+
+/* In a full log, a deletion waits for room while short messages pass it. */
+TEST(budget__is_not_held_by_answers_whose_deletion_is_slow)
+{
+	ask_beside_held_deletions("tardy", 0);
+}
+
+TEST(budget__is_not_held_by_answers_whose_deletion_ends_in_doubt)
+{
+	ask_beside_held_deletions("doubt", -ETIMEDOUT);
 }
 
 TEST(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer)
@@ -3885,6 +3901,7 @@ int main(int argc, char **argv)
 		CASE(budget__is_not_held_by_an_answer_that_was_read),
 		CASE(budget__keeps_room_for_ids_beside_many_long_answers),
 		CASE(budget__is_not_held_by_answers_whose_deletion_is_slow),
+		CASE(budget__is_not_held_by_answers_whose_deletion_ends_in_doubt),
 		CASE(budget__that_states_fill_later_keeps_room_for_ids_beside_a_long_answer),
 		CASE(budget__that_states_fill_drops_a_long_answer_and_keeps_its_id),
 		CASE(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter),
