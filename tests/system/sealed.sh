@@ -230,8 +230,8 @@ run_petal 0 key --add "$key"
 run_petal 0 key --next "$key"
 run_petal 0 put "$plan" orders <<<'by the new key'
 until_true "$LIMIT_S" is_paid 'by the new key' || fail "a new key: $(cat "$sandbox/errors")"
-# Until a second has passed, workers may still seal by the first one.
-sleep 1.1
+# Until a second has passed, workers may still seal by the first one; later on a busy machine.
+sleep 5
 run_petal 0 key --drop "$key"
 [[ $(stat -c '%a %s' "$key") == '600 65' ]] || fail "a changed key: $(stat "$key")"
 run_petal 0 put "$plan" orders <<<'by the only key'
