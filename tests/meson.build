@@ -18,6 +18,7 @@ unit_core = {
     'error': 30,
     'extent': 120,
     'histogram': 30,
+    'invariant': 30,
     'ledger': 180,
     'peer': 60,
     'peer_hidden': 60,

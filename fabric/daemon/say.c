@@ -16,6 +16,7 @@
 #include "fabric/program/outlet.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* Time, level, the program's name, and a newline. */
 #define HEAD_BYTES 64u
@@ -315,4 +316,10 @@ int daemon_say_failed(const char *what, const char *of, int err)
 	daemon_say(DAEMON_ERROR, "cannot %s '%s': %s", what, of,
 		   petal_strerror(err));
 	return err;
+}
+
+void petal_invariant_log(const char *text)
+{
+	daemon_say(DAEMON_ERROR, "%s; this is a bug, and the node stops", text);
+	daemon_say_flush();
 }
