@@ -4,6 +4,9 @@
  *
  * The question: how many system calls does one put, take and acknowledgement through a front cost,
  * in all processes? The work is that of front.c. The count slows each call, so it has its own run.
+ *
+ * A message takes two rounds of replication, and each process sleeps between its steps. The tcp
+ * provider also asks its own epoll set before it reads a socket that petald knows to be readable.
  */
 #include "actors/port.h"
 #include "bench/queue.h"

@@ -4,6 +4,9 @@
  *
  * In each round, a case runs by plain TCP and by rings, and perhaps by AF_UNIX. Every second round
  * has the opposite order. The rows are followed by a line for each target.
+ *
+ * Each leg has new servers and a new network namespace, whose packets it counts. The rate is the
+ * one that the client prints. A gain with more than half of TCP's packets is "not by rings".
  */
 #include <errno.h>
 #include <glob.h>

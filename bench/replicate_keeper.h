@@ -12,6 +12,11 @@
  * record once, and writes it to a journal. One write is under way at a time. It has all records
  * that have come meanwhile, and takes whole pages straight from the region.
  *
+ * Petalith does more, which shows with small records. Its header has 64 B instead of 8 B. Each node
+ * checks the chain of headers and notes the session, so that a failover finds the end of the log
+ * and a producer its outcomes. A backup acknowledges memory and disk separately. The primary clears
+ * each freed cache line, because a producer may die inside its record.
+ *
  * The records of a leg lie in the slots of a region, from the first slot on. Counts go on from leg
  * to leg.
  */

@@ -6,6 +6,10 @@
 /* A new worker gives the backlog a head start over messages whose leases have expired. */
 #define NEW_NS PETAL_S(1)
 #define BACKLOG_NS PETAL_MS(250)
+/*
+ * Slow kinds are served in rotation. After a long turn, busy quick kinds get up to as much time,
+ * and unfinished asynchronous turns a quarter of it.
+ */
 #define SLICE_NS PETAL_MS(250)
 #define SHARE_NS PETAL_MS(250)
 #define REST_NS PETAL_MS(20)

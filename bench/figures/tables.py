@@ -214,7 +214,7 @@ def fanin(sheet: Sheet) -> Lines:
 @table
 def channel(sheet: Sheet) -> Lines:
     us, ns = scaled("p50_ns", 1e3, " us"), scaled("p50_ns", 1, " ns")
-    rate = scaled("msgs_per_s", 1e6, " million/s")
+    rate = None  # the table "peers" has the rate of a stream
     pipe = "a bare `petal_pipe`"
     yield ["case", "work", "result", "compared with", "ratio of the times"]
     for case, impl, work, show, floor in (
@@ -238,8 +238,8 @@ def channel(sheet: Sheet) -> Lines:
         ("language", "rust", "the same in Rust", ns, "C"),
         ("numpy", "array-64m", "an array of 64 MiB to three subscribers", us, "an array of 64 B"),
     ):
-        figure, ratio = sheet.cells([show, RATIO], "channel", case=case, impl=impl)
-        yield [f"`{case}`", work, figure, floor, ratio]
+        figure, ratio = sheet.cells([show or us, RATIO], "channel", case=case, impl=impl)
+        yield [f"`{case}`", work, figure if show else "", floor, ratio]
     for impl, kind in (("queue", "a queue"), ("lossless", "a lossless broadcast"),
                        ("call", "calls")):
         yield ["`count`", f"all messages of {kind} after the first; both sides spin",
@@ -390,7 +390,9 @@ def fronts(sheet: Sheet) -> Lines:
 @table
 def clients(sheet: Sheet) -> Lines:
     yield CLIENTS
-    yield client_line(sheet, "Python", "python-rabbit", "petalith", "RabbitMQ", "rabbitmq")
+    # The table "fronts" has Petalith's rate from Python.
+    yield ["Python", "",
+           *client_line(sheet, "", "python-rabbit", "petalith", "RabbitMQ", "rabbitmq")[2:]]
     yield client_line(sheet, "SQS", "sqs", "petal-sqs", "RabbitMQ", "rabbitmq")
     crowd = sheet.cell(noted(r"(\d+) clients wait", r"C, beside \1 clients that wait"), "crowd",
                        impl="petal-crowded")
