@@ -19,6 +19,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "shm/invariant.h"
+
 static void act(struct petal_member_actions *actions,
 		enum petal_member_action_type type, uint32_t node, int status)
 {
@@ -276,7 +278,9 @@ static void unlink_peer(struct petal_member *state,
 			struct petal_member_peer *peer, int status,
 			struct petal_member_actions *actions)
 {
-	assert(state->linked_count > 0);
+	PETAL_INVARIANT("member.down_follows_up",
+			peer->link == PETAL_MEMBER_LINKED &&
+				state->linked_count > 0);
 	state->linked_count--;
 	peer->silent = is_silence(status);
 	act(actions, PETAL_MEMBER_DOWN, peer->node.node, status);

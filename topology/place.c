@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* The state of one placement. */
 struct choice {
@@ -145,6 +146,10 @@ static int take_next(struct choice *c)
 		node = best(c, false);
 	if (!node)
 		return -ENOTUNIQ;
+	PETAL_INVARIANT("place.members_are_apart",
+			node->up && !taken(c, node) &&
+				(c->policy->allow_same_host ||
+				 !domain_taken(c, node)));
 	c->taken[c->taken_count++] = node;
 	return 0;
 }

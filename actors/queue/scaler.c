@@ -9,6 +9,7 @@
 
 #include "actors/queue.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 enum {
 	/* Number of samples in the mean rate of arrivals. */
@@ -292,6 +293,9 @@ uint32_t petal_scaler_step(struct petal_scaler *scaler, uint64_t now_ns,
 		learn(scaler, now_ns, &now);
 		decide(scaler, now_ns, &now);
 	}
+	PETAL_INVARIANT("scaler.between_least_and_most",
+			scaler->workers >= scaler->options.least &&
+				scaler->workers <= scaler->options.most);
 	scaler->last = now;
 	scaler->last_ns = now_ns;
 	return scaler->workers;

@@ -2,6 +2,7 @@
 #include "actors/sched/wheel.h"
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 #define SLOT_BITS 6u
 #define LAST (PETAL_WHEEL_LEVELS - 1)
@@ -120,8 +121,11 @@ struct petal_letter *petal_wheel_expire(struct petal_wheel *wheel,
 		uint64_t next;
 
 		for (*end = empty(wheel, 0, wheel->tick); *end != NULL;
-		     end = &(*end)->next)
+		     end = &(*end)->next) {
+			PETAL_INVARIANT("wheel.never_too_early",
+					(*end)->deadline_ns <= now_ns);
 			wheel->count--;
+		}
 		next = next_tick(wheel);
 		wheel->tick = next <= now ? next : now + 1;
 		move_down(wheel);

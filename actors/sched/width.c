@@ -2,6 +2,7 @@
 #include "actors/sched/width.h"
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /*
  * Pauses between trials: the first one, the longest with all threads, and the
@@ -106,6 +107,8 @@ uint32_t petal_width_step(struct petal_width *w, uint64_t now_ns,
 	} else {
 		end_trial(w, now_ns, rate_of(w, now_ns, handled));
 	}
+	PETAL_INVARIANT("width.from_one_to_all",
+			w->width >= 1 && w->width <= w->threads);
 	w->handled = handled;
 	return w->width;
 }

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "shm/invariant.h"
+
 /* The wait before a restart, if @earlier restarts still count. */
 static uint64_t wait_ns(const struct petal_restart_options *options,
 			uint32_t earlier)
@@ -158,6 +160,9 @@ static enum petal_restart_action on_tick(struct petal_restart *state,
 		 */
 		if (!state->renewed)
 			state->restarts_ns[state->restart_count++] = now_ns;
+		PETAL_INVARIANT("restart.stays_within_budget",
+				state->restart_count <=
+					state->options.restarts_max);
 		return spawn(state);
 	}
 	if (state->state == PETAL_RESTART_IS_STOPPING)
@@ -213,6 +218,8 @@ void petal_restart_step(struct petal_restart *state, uint64_t now_ns,
 			const struct petal_restart_event *event,
 			enum petal_restart_action *ret_action)
 {
+	bool was_over = state->state == PETAL_RESTART_IS_OVER;
+
 	switch (event->type) {
 	case PETAL_RESTART_START:
 		assert(state->state == PETAL_RESTART_IS_NEW);
@@ -232,6 +239,8 @@ void petal_restart_step(struct petal_restart *state, uint64_t now_ns,
 		*ret_action = on_renew(state, now_ns, event->grace_ns);
 		break;
 	}
+	PETAL_INVARIANT("restart.over_is_final",
+			!was_over || state->state == PETAL_RESTART_IS_OVER);
 }
 
 uint64_t petal_restart_next_ns(const struct petal_restart *state)

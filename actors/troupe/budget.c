@@ -7,6 +7,8 @@
 
 #include <errno.h>
 
+#include "shm/invariant.h"
+
 int petal_budget_init(struct petal_budget *budget, uint32_t share,
 		      uint32_t burst)
 {
@@ -24,6 +26,8 @@ void petal_budget_earn(struct petal_budget *budget)
 	uint32_t room = budget->most - budget->saved;
 
 	budget->saved += budget->share < room ? budget->share : room;
+	PETAL_INVARIANT("budget.saves_at_most_a_burst",
+			budget->saved <= budget->most);
 }
 
 bool petal_budget_spend(struct petal_budget *budget)

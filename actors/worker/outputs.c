@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "shm/invariant.h"
+
 static uint64_t rounded(uint32_t length)
 {
 	return ((uint64_t)length + 7) & ~UINT64_C(7);
@@ -28,6 +30,8 @@ int petal_outputs_pass(struct petal_outputs *outputs, uint32_t queue,
 {
 	if (outputs->count >= outputs->count_limit)
 		return -ENOSPC;
+	PETAL_INVARIANT("outputs.count_within_list",
+			outputs->count < PETAL_OUTPUTS_MAX);
 	outputs->list[outputs->count++] = (struct petal_output){
 		.queue = queue,
 		.length = length,
@@ -48,6 +52,8 @@ int petal_outputs_claim(struct petal_outputs *outputs, uint32_t queue,
 	if (err < 0)
 		return err;
 	outputs->used_bytes += (uint32_t)rounded(length);
+	PETAL_INVARIANT("outputs.bytes_within_memory",
+			outputs->used_bytes <= outputs->memory_bytes);
 	*ret_bytes = bytes;
 	return 0;
 }

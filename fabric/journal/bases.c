@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "fabric/journal/private.h"
+#include "shm/invariant.h"
 
 /* A pass ends after so much, because the journal frees nothing meanwhile. */
 #define PASS_BYTES (UINT64_C(8) << 20)
@@ -237,8 +238,11 @@ static uint64_t plan_moves(struct petal_journal *journal, struct plan *plan)
 static uint32_t take_chunk(const struct petal_journal *journal,
 			   struct plan *plan)
 {
-	while (!is_free(journal, plan->next_free))
+	while (plan->next_free < journal->bases.chunk_count &&
+	       !is_free(journal, plan->next_free))
 		plan->next_free++;
+	PETAL_INVARIANT("bases.writes_only_allocated",
+			plan->next_free < journal->bases.chunk_count);
 	return (uint32_t)plan->next_free++;
 }
 

@@ -26,6 +26,7 @@
  */
 
 #include "fabric/journal/private.h"
+#include "shm/invariant.h"
 
 void petal_journal_entry_add(struct petal_journal *journal,
 			     const struct journal_header *header, uint16_t ring,
@@ -171,4 +172,8 @@ void petal_journal_space_release(struct petal_journal *journal, uint64_t index)
 			journal->rings[entry->ring].batches--;
 		journal->first++;
 	}
+	PETAL_INVARIANT("journal.frees_only_unneeded",
+			journal->first <= journal->oldest &&
+				journal->oldest <= journal->reported &&
+				journal->reported <= index);
 }

@@ -6,6 +6,7 @@
 
 #include "fabric/protocol/pace.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 void petal_backup_open(struct petal_backup *b, struct petal_log *log,
 		       unsigned self, const struct petal_backup_port *port)
@@ -499,6 +500,9 @@ static void write_line(struct petal_backup *b)
 					 b->trim_pos | journal_words(b) |
 						 PETAL_LOG_READS_NAMES } };
 
+	/* A frozen journal may keep the trim of a damaged log as its D. */
+	PETAL_INVARIANT("backup.disk_within_memory",
+			b->disk_pos <= b->cursor.pos || b->journal_frozen);
 	petal_log_line_write(&b->log->acks[b->self], &line);
 }
 
@@ -563,6 +567,9 @@ static void take_orders(struct petal_backup *b)
 
 	if (!read_orders(b, &line))
 		return;
+	PETAL_INVARIANT("backup.trim_within_memory",
+			line.words[0] <= b->cursor.pos);
+	PETAL_INVARIANT("renewal.backup_keeps_its_memory", !is_renewed(b));
 	if (b->whole && line.words[0] > b->noted_pos)
 		note_sessions(b);
 	/* If this frees too little, the journal asks again. */
@@ -672,6 +679,7 @@ int petal_backup_step(struct petal_backup *b)
 		journal(b);
 	if (!b->started)
 		return 0;
+	PETAL_INVARIANT("backup.fenced_log_stands_still", !b->fenced);
 	count = advance(b, b->cursor.pos + b->log->geometry.data_bytes,
 			PETAL_BACKUP_STEP_RECORDS, &outcome);
 	b->counts.records += count;

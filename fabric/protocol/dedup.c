@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 #include "shm/mix.h"
 
 /* A call's age lacks its time in the network, and was measured by another clock. */
@@ -233,6 +234,9 @@ static void insert(struct petal_dedup *dedup,
 		TAILQ_INSERT_TAIL(&dedup->entries, entry, by_age);
 	dedup->count++;
 	raise_floor(dedup, entry);
+	PETAL_INVARIANT("dedup.each_producer_has_an_entry",
+			!TAILQ_EMPTY(&producer->entries) &&
+				dedup->producer_count <= dedup->count);
 }
 
 void petal_dedup_add(struct petal_dedup *dedup,

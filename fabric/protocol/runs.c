@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/runs.h"
+#include "shm/invariant.h"
 
 void petal_runs_resume(struct petal_runs *r, uint32_t run, uint32_t highest,
 		       bool whole, const struct petal_record_cursor *end,
@@ -48,15 +49,23 @@ static uint32_t begin(struct petal_runs *r,
 	return dropped;
 }
 
+static uint32_t last_complete(const struct petal_runs *r)
+{
+	return r->whole ? r->run : r->before;
+}
+
 uint32_t petal_runs_given(struct petal_runs *r,
 			  const struct petal_record_cursor *from,
 			  const struct petal_record_cursor *to,
 			  uint64_t whole_pos)
 {
-	uint32_t dropped = 0;
+	uint32_t complete = last_complete(r), dropped = 0;
 
 	if (!goes_on(r, from))
 		dropped = begin(r, from);
+	PETAL_INVARIANT("runs.complete_run_is_kept",
+			last_complete(r) == complete &&
+				(dropped == 0 || dropped != complete));
 	r->end = *to;
 	r->whole_pos = whole_pos;
 	return dropped;

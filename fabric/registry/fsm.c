@@ -8,6 +8,7 @@
 
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define COMMAND_MAGIC UINT32_C(0x01635250)  /* "PRc\1" */
 #define SNAPSHOT_MAGIC UINT32_C(0x01735250) /* "PRs\1" */
@@ -227,6 +228,15 @@ petal_registry_fsm_after(const struct petal_registry_fsm *fsm, const char *key,
 	return place < fsm->count ? &fsm->slots[fsm->order[place]] : NULL;
 }
 
+static bool is_place_of(const struct petal_registry_fsm *fsm, uint32_t place,
+			const char *key)
+{
+	return (place == 0 ||
+		strcmp(fsm->slots[fsm->order[place - 1]].key, key) < 0) &&
+	       (place == fsm->count ||
+		strcmp(key, fsm->slots[fsm->order[place]].key) < 0);
+}
+
 /*
  * Takes a free slot for a new key, and puts its number into order[] at @place.
  */
@@ -236,6 +246,7 @@ static struct petal_registry_entry *insert(struct petal_registry_fsm *fsm,
 	uint16_t slot = fsm->order[fsm->count];
 	struct petal_registry_entry *entry = &fsm->slots[slot];
 
+	PETAL_INVARIANT("fsm.keys_are_sorted", is_place_of(fsm, place, key));
 	memmove(&fsm->order[place + 1], &fsm->order[place],
 		(fsm->count - place) * sizeof(fsm->order[0]));
 	fsm->order[place] = slot;

@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 static_assert(PETAL_REGISTRY_INFLIGHT_MAX <= UINT8_MAX + 1, "slots are bytes");
 
@@ -38,7 +39,8 @@ static void fifo_push(struct registry_fifo *fifo, unsigned slot)
 	 * There are as many places as requests, and each request is in one
 	 * queue at most.
 	 */
-	assert(fifo->count < PETAL_REGISTRY_INFLIGHT_MAX);
+	PETAL_INVARIANT("registry.queue_is_never_full",
+			fifo->count < PETAL_REGISTRY_INFLIGHT_MAX);
 	fifo->slots[at] = (uint8_t)slot;
 	fifo->count++;
 }
@@ -53,6 +55,15 @@ static unsigned fifo_pop(struct registry_fifo *fifo)
 }
 
 /* Requests. */
+
+static void request_move(struct registry_request *request,
+			 enum registry_request_state from,
+			 enum registry_request_state to)
+{
+	PETAL_INVARIANT("registry.request_is_in_one_place",
+			request->state == from);
+	request->state = to;
+}
 
 static struct registry_request *
 request_free_find(struct petal_registry *registry)
@@ -79,7 +90,7 @@ int registry_request_put(struct petal_registry *registry,
 	request->registry = registry;
 	request->command = command;
 	request->cookie = cookie;
-	request->state = REGISTRY_REQUEST_QUEUED;
+	request_move(request, REGISTRY_REQUEST_FREE, REGISTRY_REQUEST_QUEUED);
 	fifo_push(&registry->queued, (unsigned)(request - registry->requests));
 	return 0;
 }
@@ -91,7 +102,7 @@ struct registry_request *registry_request_next(struct petal_registry *registry)
 	if (registry->queued.count == 0)
 		return NULL;
 	request = &registry->requests[fifo_pop(&registry->queued)];
-	request->state = REGISTRY_REQUEST_RAFT;
+	request_move(request, REGISTRY_REQUEST_QUEUED, REGISTRY_REQUEST_RAFT);
 	return request;
 }
 
@@ -162,7 +173,7 @@ void registry_note_done(struct petal_registry *registry,
 			struct registry_request *request, int status,
 			uint64_t version)
 {
-	request->state = REGISTRY_REQUEST_DONE;
+	request_move(request, REGISTRY_REQUEST_RAFT, REGISTRY_REQUEST_DONE);
 	request->status = status;
 	request->version = version;
 	fifo_push(&registry->done, (unsigned)(request - registry->requests));
@@ -181,7 +192,7 @@ static void event_applied(struct petal_registry *registry,
 	event->status = request->status;
 	event->cookie = request->cookie;
 	event->version = request->version;
-	request->state = REGISTRY_REQUEST_FREE;
+	request_move(request, REGISTRY_REQUEST_DONE, REGISTRY_REQUEST_FREE);
 }
 
 static void event_changed(struct petal_registry *registry,

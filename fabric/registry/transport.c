@@ -29,6 +29,7 @@
 #include "fabric/registry/craft.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define HELLO_MAGIC UINT32_C(0x01685250) /* "PRh\1" */
 #define HELLO_VERSION 1
@@ -221,6 +222,8 @@ static void evict_oldest(struct petal_registry_transport *transport)
 			oldest = link;
 		open++;
 	}
+	PETAL_INVARIANT("transport.half_open_is_bounded",
+			open <= PETAL_REGISTRY_HALF_OPEN_MAX);
 	if (open >= PETAL_REGISTRY_HALF_OPEN_MAX)
 		link_fail(oldest, &transport->counters.evicted);
 }

@@ -5,6 +5,7 @@
 
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* A polling loop looks for records in so many sleeping slots at a time. */
 #define POLLED_SLOTS 16u
@@ -189,7 +190,8 @@ void daemon_awake_skip(struct daemon_ring *ring,
 	a->skipped[slot / 64] |= bit_of(slot);
 	if (sleeper == NULL)
 		return;
-	assert(sleeper->until_ns != 0 && sleeper->timer == 0);
+	PETAL_INVARIANT("idle.sleeper_has_a_deadline",
+			sleeper->until_ns != 0 && sleeper->timer == 0);
 	a->sleepers[slot] = *sleeper;
 	a->refused += sleeper->is_refused;
 	a->disk_waits += sleeper->awaits_disk;

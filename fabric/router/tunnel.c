@@ -10,6 +10,7 @@
 
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define HEAD_BYTES sizeof(struct petal_tunnel_head)
 #define FRAME_BYTES (HEAD_BYTES + PETAL_TUNNEL_LENGTH_MAX)
@@ -141,6 +142,8 @@ void petal_tunnel_publish(struct petal_tunnel *tunnel,
 	uint8_t *at = tunnel->out + offset_of(tunnel->filled);
 
 	assert(head.length <= PETAL_TUNNEL_LENGTH_MAX);
+	PETAL_INVARIANT("tunnel.overwrites_only_read",
+			petal_tunnel_claim(tunnel) != NULL);
 	head.mark = tunnel->theirs.secret + tunnel->filled;
 	head.crc = crc_of(&head, at + HEAD_BYTES);
 	memcpy(at, &head, HEAD_BYTES);
