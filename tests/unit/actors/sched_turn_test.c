@@ -5,8 +5,48 @@
  */
 #include "tests/doubles/one_sched.h"
 
+#include <dlfcn.h>
 #include <sched.h>
 #include <stdatomic.h>
+
+/*
+ * A scheduler takes a wait for the CPU for a long turn. So the tests that count turns have a clock
+ * that advances only when it is read.
+ */
+static _Atomic uint64_t counted_ns; /* 0: the clock is the kernel's */
+
+int clock_gettime(clockid_t clock, struct timespec *ret_now)
+{
+	static int (*_Atomic real)(clockid_t, struct timespec *);
+	uint64_t now_ns;
+
+	if (real == NULL)
+		real = __extension__(int (*)(clockid_t, struct timespec *))
+			dlsym(RTLD_NEXT, "clock_gettime");
+	if (clock != CLOCK_MONOTONIC || counted_ns == 0)
+		return real(clock, ret_now);
+	now_ns = counted_ns += 100;
+	*ret_now = (struct timespec){ (time_t)(now_ns / PETAL_S(1)),
+				      (long)(now_ns % PETAL_S(1)) };
+	return 0;
+}
+
+static int count_time(void **state)
+{
+	(void)state;
+	counted_ns = petal_clock_now_ns();
+	return 0;
+}
+
+static int use_real_time(void **state)
+{
+	(void)state;
+	counted_ns = 0;
+	return 0;
+}
+
+#define COUNTED(test) \
+	cmocka_unit_test_setup_teardown(test, count_time, use_real_time)
 
 /* ---- whose turn it is ---- */
 
@@ -610,12 +650,11 @@ static void later__comes_for_each_of_many_slow_actors(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(turn__is_cut_short_for_who_is_slow),
-		cmocka_unit_test(
-			turn__of_who_is_quick_comes_before_all_who_are_slow),
-		cmocka_unit_test(turn__of_who_is_slow_is_not_next),
-		cmocka_unit_test(turn__that_is_long_once_makes_nobody_slow),
-		cmocka_unit_test(turn__of_many_short_messages_is_not_slow),
+		COUNTED(turn__is_cut_short_for_who_is_slow),
+		COUNTED(turn__of_who_is_quick_comes_before_all_who_are_slow),
+		COUNTED(turn__of_who_is_slow_is_not_next),
+		COUNTED(turn__that_is_long_once_makes_nobody_slow),
+		COUNTED(turn__of_many_short_messages_is_not_slow),
 		cmocka_unit_test(turn__that_is_long_holds_back_no_timer),
 		cmocka_unit_test(
 			turn__that_the_watchdog_finds_holds_back_no_timer),
