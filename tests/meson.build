@@ -424,7 +424,6 @@ system_tests = {
   'takeover': 240,
   'tight': 180,
   'full': 600,
-  'turns': 300,
   'brim': 600,
   'backlog': 300,
   'stuck': 300,
@@ -481,6 +480,7 @@ system_tests = {
 
 # These tests are of the suite long, which plain ./dev test leaves out.
 system_long = [
+  'accepted',
   'native',
   'oldcopy',
   'given_up',
@@ -488,7 +488,7 @@ system_long = [
   'walls',
   'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
   'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
-  'surroundings', 'survivor', 'throng', 'turns', 'versions', 'waits', 'watched', 'client_nodes',
+  'surroundings', 'survivor', 'throng', 'versions', 'waits', 'watched', 'client_nodes',
   'actors', 'backups', 'clerks', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
   'timers', 'demo_failover', 'demo_slow_node',
 ]

@@ -1,6 +1,6 @@
 #!/bin/bash
 # No loss is told where nothing was lost: petalds that ended in order have all on their disks.
-# They are ended again while they recover the ring, and two of them cannot start for a while.
+# Two of them cannot start for a while. unit/fabric/outage_test.c ends nodes during recoveries.
 #
 #   tests/system/ended.sh PETAL
 
@@ -13,7 +13,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/sandbox.sh"
 
 LIMIT_S=120
-ENDS=5
 plan=$sandbox/ended.pipeline
 printf '[pipeline]\nqueues = in\nmemory = 256K\n' >"$plan"
 
@@ -34,14 +33,6 @@ end() {
 	wait "$run_pid" || fail "the run ends with $?"
 }
 
-recoveries() {
-	cat "$plan".petals/*.log | grep -c ' is recovered from disks' || :
-}
-
-recovers() {
-	(($(recoveries) > before))
-}
-
 # petal rings fails until each member has the ring.
 all_are_in() {
 	(inside timeout "$LIMIT_S" "$petal" rings "$plan") >"$sandbox/rings" 2>&1
@@ -52,12 +43,6 @@ runs
 (inside timeout "$LIMIT_S" "$petal" put "$plan" in) < <(seq 18) 2>"$sandbox/said" ||
 	fail "cannot put: $(cat "$sandbox/said")"
 end
-for ((i = 0; i < ENDS; i++)); do
-	before=$(recoveries)
-	begin
-	until_true "$LIMIT_S" recovers || fail 'the ring is not recovered'
-	end
-done
 
 # Somebody else has their ports.
 for name in a b; do

@@ -1,6 +1,6 @@
 #!/bin/bash
-# A ring gets another primary while a disk hangs. A handover that cannot succeed is refused, and
-# the ring keeps its epoch. A primary whose disk hangs hands over after a node was added.
+# A primary whose disk hangs hands over after a node was added, which its registry cannot store.
+# unit/fabric/reshape_test.c has the handovers that are refused.
 #
 #   tests/system/handover.sh PETAL SLOW_LIBRARY
 
@@ -13,13 +13,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/disks.sh"
 
 NODES_MORE+=$'\nmember_out_ms = 600000'
-
-# keeps_primary HEIR WORDS
-keeps_primary() {
-	refused_at 1 "$2" ring move r --primary "$1"
-	! grep -q 'is handed over' "$sandbox/1.log" || complain 'the primary has stopped'
-	put mem2 1
-}
 
 add_node() {
 	local free
@@ -37,21 +30,6 @@ has_leader() {
 
 start_all
 make_ring 1 256K
-put disk3 1
-
-# The ring is idle, so no node has noticed this hang.
-touch "$sandbox/2.hang"
-keeps_primary 2 "the disk of node 'n2' has failed, or hangs"
-rm "$sandbox/2.hang"
-put disk3 1
-
-# The next epoch would need a promise on two disks.
-touch "$sandbox/1.hang"
-put disk2 1
-killed 3
-keeps_primary 2 "node 'n3' is away"
-rm "$sandbox/1.hang"
-start 3
 put disk3 1
 
 touch "$sandbox/1.hang"

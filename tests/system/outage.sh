@@ -2,7 +2,7 @@
 # The power goes everywhere: every petald and every client killed at once, under
 # load, and with them all shared memory. What was acknowledged at disk2 is there
 # when any two disks are back, once, in order; and what took a message for good
-# stays. Also a disk that is damaged, one that is alone, and an end in good order.
+# stays. Also a disk that is damaged, and one that is alone.
 #
 # unit/fabric/outage_test.c has more scenes, and shows that a waiting ring stays closed.
 # unit/fabric/brim_test.c has messages that wait while another ring fills the journal many times.
@@ -192,6 +192,7 @@ disks_have() {
 # One disk goes on by an operator's word alone. Here it has what was
 # acknowledged, for the load had ended before the power did.
 one_disk_waits_for_an_operator() {
+	start_all
 	load alone
 	kill -TERM "$client_pid"
 	wait "$client_pid" 2>/dev/null || :
@@ -213,31 +214,7 @@ one_disk_waits_for_an_operator() {
 	all_are_in alone
 	recovers alone 1 'nothing to recover'
 	((status == 0)) || complain 'petal recover finds something wrong'
-}
-
-# One disk has messages that were taken while it was away, and of which the others
-# have nothing left: they must know that they have more all the same.
-what_is_done_stays_done() {
-	load over
-	kill -TERM "$client_pid"
-	wait "$client_pid" 2>/dev/null || :
-	disks_have over disk3
-	stops 3
-	drain over 1 2
-	grep -q '^got' "$sandbox/over.got" || complain 'nothing waited'
-	disks_have over disk2
-	sleep 0.5
-	stops 2 1
-	start 1 2 3
-	drain over 1 2 3
-	! grep '^got' "$sandbox/over.got" | head -3 | grep . ||
-		complain 'what was done comes again'
-	# All ended in good order, so no record was in memory alone.
-	grep -q "ring 'over' is recovered .* nothing .* is lost" \
-		"$sandbox"/[123].log ||
-		complain 'a loss is told, and there is none'
-	ring=over await 1 'r["served"]'
-	ring=over ring_is 1 '"loss" not in r' || complain 'a loss is kept'
+	end 1 2 3
 }
 
 # The petalds are killed, all at once and under load, while their hosts go on: then it is
@@ -261,12 +238,5 @@ how_much_is_lost_is_known() {
 	end 1 2 3
 }
 
-orderly_end_and_one_disk() {
-	start_all
-	what_is_done_stays_done
-	one_disk_waits_for_an_operator
-	end 1 2 3
-}
-
-run_cases orderly_end_and_one_disk how_much_is_lost_is_known \
+run_cases one_disk_waits_for_an_operator how_much_is_lost_is_known \
 	damaged_journal_is_named_and_filled_anew

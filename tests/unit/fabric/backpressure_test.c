@@ -55,6 +55,37 @@ static void large_results__pass_inputs_that_have_no_slot(void **state)
 	assert_int_equal(drain(&shape, 1000), KIB(256));
 }
 
+/* After a failover, all workers may have newer messages than the ring's oldest. */
+static void full_ring__drains_through_failovers(void **state)
+{
+	const struct sim_shape shape = { .consumer_ns = PETAL_MS(2) };
+
+	(void)state;
+	for (uint64_t seed = 1; seed <= petal_test_rounds(3); seed++) {
+		struct sim *sim =
+			sim_open(&(struct sim_options){ .seed = seed });
+		unsigned index = sim_create(sim, 1, &shape);
+
+		sim_offer(sim, index, 2000, PETAL_LEVEL_MEM2);
+		sim->rings[index].takes = true;
+		sim_programs_wake(&sim->rings[index]);
+		for (unsigned kills = 0; kills < 4; kills++) {
+			uint32_t primary;
+
+			sim_run(sim, PETAL_MS(200));
+			assert_true(sim_unanswered(sim, index) > 0);
+			primary = sim_primary(sim, index);
+			sim_kill(sim, primary, SIM_PROCESS);
+			assert_open(sim, index);
+			sim_start(sim, primary);
+			assert_whole(sim, index);
+		}
+		assert_int_equal(sim_take(sim, index), 2000);
+		assert_int_equal(sim_config(sim, index)->data_bytes, KIB(64));
+		sim_close(sim);
+	}
+}
+
 static void longest_results__drain(void **state)
 {
 	const struct sim_shape shape = { .result_percent = 100000,
@@ -157,6 +188,7 @@ int main(void)
 		cmocka_unit_test(
 			large_results__pass_a_consumer_group_and_a_stuck_key),
 		cmocka_unit_test(large_results__pass_inputs_that_have_no_slot),
+		cmocka_unit_test(full_ring__drains_through_failovers),
 		cmocka_unit_test(longest_results__drain),
 		cmocka_unit_test(jammed_ring__grows_by_itself),
 		cmocka_unit_test(

@@ -108,6 +108,77 @@ static void one_disk__waits_for_an_operator(void)
 	assert_whole(sim, RING);
 }
 
+static void stop_all(void)
+{
+	for (uint32_t node = 1; node <= 3; node++) {
+		if (sim_is_up(sim, node))
+			assert_int_equal(sim_stop(sim, node), 0);
+	}
+}
+
+static bool has_recovered_again(const struct sim *self, unsigned before)
+{
+	return sim_marks(self, "is recovered from disks") > before;
+}
+
+static void stops_during_recoveries__report_no_loss(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	stop_all();
+	for (unsigned round = 0; round < 8; round++) {
+		unsigned before = sim_marks(sim, "is recovered from disks");
+
+		start_all_but(0);
+		assert_true(sim_await(sim, has_recovered_again, before));
+		sim_run(sim, round * round * PETAL_US(100));
+		stop_all();
+	}
+	start_all_but(0);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_marks(sim, "are lost"), 0);
+	assert_all_there(1);
+}
+
+/* The two others have nothing left of these messages, and must know that they have more. */
+static void messages_done_without_a_member__stay_done(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim_stop(sim, last), 0);
+	assert_all_there(1);
+	sim_run(sim, PETAL_S(1));
+	assert_int_equal(sim_stop(sim, other), 0);
+	stop_all();
+	start_all_but(0);
+	assert_whole(sim, RING);
+	assert_marked(sim, "is recovered from disks");
+	assert_all_there(1);
+}
+
+/* The member that misses messages learns of them from the one that is then lost for good. */
+static void accepted_loss__goes_on_with_the_longest_log(void)
+{
+	char text[64];
+
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	assert_int_equal(sim_stop(sim, other), 0);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	assert_int_equal(sim_stop(sim, first), 0);
+	sim_start(sim, other);
+	snprintf(text, sizeof(text), "the ring waits for node %u", first);
+	assert_waits(other, -PETAL_EDATALOSS, text);
+	sim_kill(sim, last, SIM_PROCESS);
+	sim_start(sim, first);
+	snprintf(text, sizeof(text), "the log of node %u, up to lsn", first);
+	assert_waits(other, -PETAL_EDATALOSS, text);
+	assert_ok(sim_order(sim, other, ACCEPT_LOSS));
+	assert_open(sim, RING);
+	assert_int_equal(sim_primary(sim, RING), first);
+	assert_all_there(2);
+}
+
 /*
  * A recovery names the memory of node 3, which cannot open the ring. The next petald gets this
  * memory from the keeper. Only its disk has the last batch by then.
@@ -145,6 +216,9 @@ int main(void)
 		SCENE(power__goes_again_and_again),
 		SCENE(new_disk__has_no_vote_until_it_is_filled),
 		SCENE(one_disk__waits_for_an_operator),
+		SCENE(stops_during_recoveries__report_no_loss),
+		SCENE(messages_done_without_a_member__stay_done),
+		SCENE(accepted_loss__goes_on_with_the_longest_log),
 		SCENE(kept_memory_without_the_ring__speaks_by_its_disk),
 	};
 

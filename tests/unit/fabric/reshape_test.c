@@ -55,6 +55,31 @@ static void move__hands_the_ring_over_and_then_the_copy(void)
 	assert_all_there(4);
 }
 
+static void move__is_refused_if_a_hung_disk_would_close_the_ring(void)
+{
+	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_run(sim, PETAL_S(5));
+	/* The ring is idle, so no node has noticed this hang. */
+	sim_disk(sim, other, SIM_DISK_HUNG);
+	assert_true(sim_order(sim, first, LEAD, other) < 0);
+	assert_marked(sim, "has failed, or hangs");
+	sim_disk(sim, other, SIM_DISK_WELL);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+
+	/* The next epoch would need a promise on two disks. */
+	sim_disk(sim, first, SIM_DISK_HUNG);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_kill(sim, last, SIM_PROCESS);
+	assert_true(sim_order(sim, first, LEAD, other) < 0);
+	assert_marked(sim, "is away");
+	assert_int_equal(sim_marks(sim, "is handed over"), 0);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	sim_disk(sim, first, SIM_DISK_WELL);
+	sim_start(sim, last);
+	assert_all_there(4);
+}
+
 static void move__leaves_another_ring_of_the_primary_alone(void)
 {
 	unsigned second;
@@ -73,6 +98,7 @@ int main(void)
 		SCENE(resize__grows_and_shrinks_from_any_node),
 		SCENE(resize__is_refused_while_a_member_cannot_follow),
 		SCENE(move__hands_the_ring_over_and_then_the_copy),
+		SCENE(move__is_refused_if_a_hung_disk_would_close_the_ring),
 		SCENE(move__leaves_another_ring_of_the_primary_alone),
 	};
 
