@@ -351,7 +351,6 @@ replica_sources = files(
   'replica/keep.c',
   'replica/lineage.c',
   'replica/loss.c',
-  'replica/marks.c',
   'replica/memos.c',
   'replica/mend.c',
   'replica/messages.c',
@@ -391,7 +390,6 @@ replica_sources = files(
   'replica/tie.c',
   'replica/views.c',
   'replica/voices.c',
-  'replica/witness.c',
 )
 
 replica_static = static_library('petalith-replica',
@@ -575,7 +573,6 @@ cli_sources = figures_sources + files(
   'cli/report/headline.c',
   'cli/report/table.c',
   'cli/report/topic.c',
-  'daemon/marks_file.c',
   'registry/stored.c',
 )
 
@@ -635,7 +632,6 @@ petal = executable('petal',
       'registry/fsm.c', 'registry/identity.c', 'registry/nodes.c', 'registry/segment.c',
       'replica/promise.c'),
     front_static.extract_objects('rights.c'),
-    replica_static.extract_objects('replica/marks.c'),
   ],
   c_args: program_args,
   link_depends: petal_certificate, # for petal init

@@ -155,7 +155,6 @@ unit_fabric = {
     'shrink': 60,
     'failover': 30,
     'far': 60,
-    'relay_older': 30,
     'relay_stream': 120,
     'follow': 60,
     'groups': 60,
@@ -174,7 +173,6 @@ unit_fabric = {
     'states': 120,
     'lasting': 60,
     'log': 120,
-    'marks': 30,
     'memo': 60,
     'mend': 60,
     'names': 60,
@@ -255,14 +253,13 @@ unit_fabric = {
 # (unit/fabric/lone.h). With the scenes, they are the suite replica.
 unit_replica = [
   'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
-  'hang', 'known_copy', 'lapse', 'lasting', 'marks', 'memo', 'mend', 'primary', 'primary_ids',
+  'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'primary', 'primary_ids',
   'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
-  'relay_older', 'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room',
+  'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room',
   'shrink', 'slow', 'states', 'stock', 'stray', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]
 
 unit_link_args = {
-  'relay_older': ['-Wl,--wrap=daemon_say'],
   'relay_stream': ['-Wl,--undefined=petal_rdma_carrier'],
   'router_rdma': ['-Wl,--undefined=petal_rdma_carrier,--wrap=epoll_wait'],
   # The stock lies below the node's table, so its test holds back the library.

@@ -421,8 +421,13 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 	size_t i;
 
 	json_array_foreach (json_object_get(answer, "nodes"), i, object) {
-		if (!is_true(object, "up") &&
-		    !is_text(object, "role", "client"))
+		if (json_object_get(object, "refused") != NULL)
+			say(&v, CLI_FAULTS_OTHER,
+			    "node %s is refused, because %s",
+			    cli_ask_text(object, "name"),
+			    cli_ask_text(object, "refused"));
+		else if (!is_true(object, "up") &&
+			 !is_text(object, "role", "client"))
 			say(&v, CLI_FAULTS_OTHER,
 			    "node %s is %s, so its rings have fewer copies",
 			    cli_ask_text(object, "name"),

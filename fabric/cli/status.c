@@ -658,7 +658,6 @@ static void print_way(const json_t *answer)
 	const json_t *clients = json_object_get(answer, "clients");
 	const json_t *relay = json_object_get(clients, "relay");
 	const json_t *nodes = json_object_get(relay, "nodes");
-	const json_t *older = json_object_get(relay, "older_nodes");
 	size_t count = json_array_size(nodes);
 
 	if (!json_is_object(clients))
@@ -677,10 +676,6 @@ static void print_way(const json_t *answer)
 	else if (count + 1 < json_array_size(json_object_get(answer, "nodes")))
 		printf("; TCP for the other nodes");
 	putchar('\n');
-	for (size_t i = 0; i < json_array_size(older); i++)
-		printf("         node %d has the relay of 0.2.0: TCP until it is "
-		       "upgraded\n",
-		       (int)json_integer_value(json_array_get(older, i)));
 	if (json_is_object(relay))
 		printf("relay    %" PRId64 " in, %" PRId64 " out, at %s%s\n",
 		       number(relay, "in"), number(relay, "out"),

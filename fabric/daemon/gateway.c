@@ -68,12 +68,6 @@ static struct proof make_proof(struct daemon *d, struct petal_keyring *keyring,
 	return proof;
 }
 
-/* The native protocol came with the same release as the stamps. */
-static bool has_front(const struct daemon *d, uint32_t node)
-{
-	return node == d->node.config.self || !d->node.peers[node].lacks_stamps;
-}
-
 static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 {
 	struct proof proof = make_proof(d, &d->tokens.keyring, node);
@@ -83,8 +77,6 @@ static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 		(json_int_t)(d->node.config.dial_timeout_ns / PETAL_MS(1)),
 		"token", proof.token, "answer", proof.answer);
 
-	if (!has_front(d, node))
-		return way;
 	if (node == d->node.config.self) {
 		if (d->front.shared != NULL)
 			json_object_set_new(

@@ -129,7 +129,7 @@ static void step_move(struct daemon *d, struct move *move)
 	uint32_t heir;
 
 	if (ring == NULL || ring->config.epoch != move->epoch ||
-	    !is_blocked(d, move->from) || !d->node.peers[move->from].reshapes ||
+	    !is_blocked(d, move->from) || !d->node.peers[move->from].known ||
 	    (heir = choose_heir(d, ring)) == 0)
 		return;
 	request = json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",

@@ -76,9 +76,6 @@ void daemon_stage_open(struct daemon *d, struct daemon_client *client,
 		daemon_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected data_bytes to be a power of two from 64K to 64G");
-	} else if (!daemon_import_is_known(&d->node)) {
-		daemon_clients_refuse(&d->node, client, -PETAL_EVERSION,
-				      DAEMON_IMPORT_OLD);
 	} else if (d->stage != NULL) {
 		daemon_clients_refuse(
 			&d->node, client, -EBUSY,

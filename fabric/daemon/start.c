@@ -52,7 +52,6 @@
 #include "fabric/replica/join.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/replica.h"
-#include "fabric/replica/witness.h"
 #include "fabric/seal.h"
 #include "fabric/wire/service.h"
 #include "shm/clock.h"
@@ -337,7 +336,7 @@ static int open_parts(struct daemon *d, bool merges)
 				   false);
 	}
 	if (err == 0)
-		err = daemon_witness_open(&d->node);
+		err = daemon_rejoin_check_note(&d->node);
 	/*
 	 * The keeper is a fork, which must have neither the key
 	 * nor a copy of much memory.

@@ -38,7 +38,6 @@
  *
  *    flush.c           makes a restored directory durable
  *    files.c           the small files of the directory
- *    marks_file.c      reads the file of marks for petal doctor
  *    promise_file.c    opens the file of promises
  *    scribe.c          writes the promises in a thread
  *    pack_files.c      writes, reads and deletes packs in threads
@@ -147,8 +146,6 @@ struct daemon_keys {
 struct daemon_tunnel {
 	char address[PETAL_MEMBER_ADDRESS_BYTES];
 	bool said_start; /* that it cannot listen */
-	bool said_older
-		[PETAL_WIRE_PEER_MAX]; /* that a node has the relay of 0.2.0 */
 	uint64_t restarts, stalls, failures;
 	uint64_t quiet_ns;         /* no line about failures before */
 	uint64_t restart_quiet_ns; /* no line about a restart before */

@@ -24,6 +24,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/peers.h"
 #include "fabric/replica/quota.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
@@ -599,7 +600,10 @@ static bool has_vote(const struct daemon *d, uint32_t node)
 static void add_release(const struct daemon *d, uint32_t node, json_t *object)
 {
 	const struct daemon_peer *peer = &d->node.peers[node];
+	char why[DAEMON_PEERS_WHY_BYTES];
 
+	if (daemon_peers_why_refused(peer, why) != NULL)
+		json_object_set_new(object, "refused", json_string(why));
 	if (node == d->node.config.self)
 		json_object_set_new(object, "release",
 				    json_string(PETAL_VERSION));

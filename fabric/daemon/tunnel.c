@@ -167,24 +167,6 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 	return 0;
 }
 
-/* A relay of 0.2.0 speaks another protocol. */
-static void say_older(struct daemon *d)
-{
-	for (unsigned i = 0; i < d->node.config.node_count; i++) {
-		uint32_t node = d->node.config.nodes[i].member.node;
-		bool is_older = d->node.peers[node].has_older_relay;
-
-		if (is_older && !d->tunnel.said_older[node])
-			daemon_say(DAEMON_WARNING,
-				   "node %" PRIu32
-				   " has the relay of 0.2.0, so "
-				   "programs use TCP ('clients') to and from "
-				   "that node until it is upgraded",
-				   node);
-		d->tunnel.said_older[node] = is_older;
-	}
-}
-
 /* Starts a quiet minute. Returns the end of a line that may have waited for the last one. */
 static const char *begin_quiet(const struct daemon *d, uint64_t *quiet_ns)
 {
@@ -202,7 +184,6 @@ void daemon_tunnel_step(struct daemon *d)
 
 	if (d->node.relay_port == 0)
 		return;
-	say_older(d);
 	c = &d->front.shared->relay;
 	starts = petal_load(&c->starts, PETAL_RELAXED);
 	failures = petal_load(&c->failures, PETAL_RELAXED);
@@ -236,27 +217,24 @@ void daemon_tunnel_step(struct daemon *d)
 json_t *daemon_tunnel_json(const struct daemon *d)
 {
 	const struct petal_relay_counts *c;
-	json_t *nodes, *older;
+	json_t *nodes;
 
 	if (!has_relay(d))
 		return json_null();
 	c = &d->front.shared->relay;
 	nodes = json_array();
-	older = json_array();
 	for (unsigned i = 0; i < d->node.config.node_count; i++) {
 		uint32_t node = d->node.config.nodes[i].member.node;
 
 		if (d->node.peers[node].has_relay)
 			json_array_append_new(nodes, json_integer(node));
-		if (d->node.peers[node].has_older_relay)
-			json_array_append_new(older, json_integer(node));
 	}
 	return json_pack(
 		"{s:s, s:s, s:b, s:o, s:o, s:i, s:i, s:I, s:I, s:I}", "address",
 		d->tunnel.address, "provider", d->node.config.provider,
 		"listens", start_error(d) == 0, "nodes", nodes, "older_nodes",
-		older, "out", (int)petal_load(&c->called, PETAL_RELAXED), "in",
-		(int)petal_load(&c->answered, PETAL_RELAXED), "starts",
+		json_array(), "out", (int)petal_load(&c->called, PETAL_RELAXED),
+		"in", (int)petal_load(&c->answered, PETAL_RELAXED), "starts",
 		(json_int_t)petal_load(&c->starts, PETAL_RELAXED), "failures",
 		(json_int_t)petal_load(&c->failures, PETAL_RELAXED), "refused",
 		(json_int_t)petal_load(&c->refused, PETAL_RELAXED));

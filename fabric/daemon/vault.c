@@ -10,7 +10,6 @@
 
 #include "fabric/daemon/files.h"
 #include "fabric/daemon/say.h"
-#include "fabric/daemon/view.h"
 #include "fabric/front/rights.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/swaps.h"
@@ -357,14 +356,6 @@ static const char *text_of(const json_t *key, const char *field)
 	return text == NULL ? "" : text;
 }
 
-/* Client keys without a vault are from 0.3.0, so a node that is away may still run that release. */
-static bool must_stay_plain(struct daemon *d)
-{
-	return daemon_view_older_front(
-		       d, daemon_vault_version(d) == 0 &&
-				  newest_version(d, CLIENT_KEYS) != 0) != 0;
-}
-
 static int seal(struct daemon *d, json_t *key)
 {
 	const char *secret = text_of(key, "secret"), *id = text_of(key, "id");
@@ -400,7 +391,7 @@ static int seal(struct daemon *d, json_t *key)
 
 int daemon_vault_seal(struct daemon *d, json_t *key)
 {
-	if (json_object_get(key, "secret") == NULL || must_stay_plain(d))
+	if (json_object_get(key, "secret") == NULL)
 		return 0;
 	return prepare(d) ? seal(d, key) : -ENOKEY;
 }
@@ -550,9 +541,8 @@ static void migrate(struct daemon *d)
 	uint64_t revision = daemon_swaps_revision(&d->node), scrub;
 
 	if (revision != d->vaults->sealed_revision &&
-	    (must_stay_plain(d) ||
-	     petal_registry_each(d->node.registry, CLIENT_KEYS, visit_key, d) !=
-		     0))
+	    petal_registry_each(d->node.registry, CLIENT_KEYS, visit_key, d) !=
+		    0)
 		return;
 	d->vaults->sealed_revision = revision;
 	scrub = newest_version(d, SCRUB_KEY);

@@ -22,15 +22,15 @@
  * Nodes without key pairs derive one from the cluster's key. Operators may replace that key at all
  * nodes at once, so these nodes also keep each seed in the file DIR/vault-ID.
  *
- * A front of 0.3.0 needs the field "secret". When the last one is gone, the registry's leader
- * encrypts the older secrets. It then writes filler until Raft has dropped the log's old segments
+ * Release 0.3.0 stored the field "secret" in plaintext. The registry's leader encrypts such
+ * secrets, and then writes filler until Raft has dropped the log's old segments
  * and snapshots. The key "vault-scrub" exists meanwhile, so that the next leader finishes the job.
  */
 
 #define DAEMON_VAULT_NEEDED 1
 
 /**
- * daemon_vault_seal() - replace the field "secret" of a client key, unless an older front needs it
+ * daemon_vault_seal() - replace the field "secret" of a client key
  *
  * Return: 0; DAEMON_VAULT_NEEDED; -ENOKEY if this node cannot open the vault yet; or -EINVAL.
  */

@@ -19,11 +19,9 @@
 
 struct witness {
 	uint64_t ask_ns; /* no question before */
-	uint64_t heard_ns; /* of the last question that it has answered; 0: none */
 	/* Its answer to the question at pending_ns counts when the front has this revision. */
 	uint64_t pending_ns, revision;
 	uint64_t confirmed_ns; /* of the last question whose answer counts */
-	bool is_older;
 };
 
 struct daemon_sync {
@@ -83,8 +81,6 @@ void daemon_view_hear(struct daemon *d, const json_t *news)
 	if (d->sync == NULL || asked_ns > d->node.now_ns)
 		return;
 	witness = &d->sync->witnesses[number(news, "node")];
-	witness->heard_ns = asked_ns;
-	witness->is_older = json_object_get(answer, "client_keys") == NULL;
 	if (!json_is_true(json_object_get(answer, "complete"))) {
 		witness->ask_ns = asked_ns + STEP_NS;
 		return;
@@ -94,31 +90,13 @@ void daemon_view_hear(struct daemon *d, const json_t *news)
 	witness->pending_ns = asked_ns;
 	witness->revision =
 		number(json_object_get(answer, "registry"), "revision");
-	if (!witness->is_older && own < witness->revision &&
+	if (own < witness->revision &&
 	    number(answer, "client_keys") == d->sync->digest)
 		witness->revision = own;
 	d->sync->step_ns = 0;
 }
 
-uint32_t daemon_view_older_front(const struct daemon *d, bool or_unseen)
-{
-	for (unsigned i = 0; i < d->node.config.node_count; i++) {
-		const struct petal_config_node *one = &d->node.config.nodes[i];
-		uint32_t node = one->member.node;
-
-		/* Releases before 0.3.0 ignore client keys. */
-		if (node == d->node.config.self || one->clients[0] == '\0' ||
-		    d->node.peers[node].lacks_stamps)
-			continue;
-		if (d->sync == NULL || d->sync->witnesses[node].heard_ns == 0
-			    ? or_unseen
-			    : d->sync->witnesses[node].is_older)
-			return node;
-	}
-	return 0;
-}
-
-/* Asks a voter again and again, and any other node with a front once on each connection. */
+/* Asks a voter again and again. */
 static void ask(struct daemon *d, const struct petal_config_node *one)
 {
 	uint32_t node = one->member.node;
@@ -132,18 +110,14 @@ static void ask(struct daemon *d, const struct petal_config_node *one)
 		witness->ask_ns = 0;
 		return;
 	}
-	/* A node before 0.3.0 cannot tell its revision, so its heartbeats have to do. */
-	if (is_self || peer->lacks_stamps) {
+	if (is_self) {
 		if (witness->pending_ns == witness->confirmed_ns) {
 			witness->pending_ns = now_ns;
 			witness->revision = daemon_swaps_revision(&d->node);
 		}
 		return;
 	}
-	if (now_ns < witness->ask_ns ||
-	    !((one->votes && d->front.shared != NULL) ||
-	      (one->clients[0] != '\0' &&
-	       witness->heard_ns <= peer->changed_ns)))
+	if (now_ns < witness->ask_ns || !one->votes || d->front.shared == NULL)
 		return;
 	request = json_pack("{s:s, s:b}", "op", "status-of", "client_keys", 1);
 	if (request != NULL &&
@@ -223,8 +197,6 @@ void daemon_view_step(struct daemon *d)
 	if (front == NULL)
 		return;
 	list_fronts(d, &front->view);
-	petal_store(&front->view.older_front, daemon_view_older_front(d, false),
-		    PETAL_RELAXED);
 	if (d->node.checked)
 		renew(d, front);
 }

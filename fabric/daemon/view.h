@@ -22,10 +22,4 @@ json_t *daemon_view_report(struct daemon *d);
 /* @news: see DAEMON_PROXY_OWN. */
 void daemon_view_hear(struct daemon *d, const json_t *news);
 
-/*
- * Returns a node whose front was last seen with 0.3.0, which needs secrets in plaintext; or 0.
- * @or_unseen: a node also counts if it has not answered since this petald started.
- */
-uint32_t daemon_view_older_front(const struct daemon *d, bool or_unseen);
-
 #endif

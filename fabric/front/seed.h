@@ -122,9 +122,8 @@ struct front_counts {
 struct front_view {
 	/* Monotonic time from which the front's client keys may include a revoked one. */
 	struct petal_u64 keys_until_ns;
-	struct petal_u64
-		older_front; /* a node whose front is of 0.3.0; 0: none */
-	char fronts[512];    /* "HOST:PORT,..." of this and other nodes */
+	uint64_t reserved;
+	char fronts[512]; /* "HOST:PORT,..." of this and other nodes */
 };
 
 struct front_shared {

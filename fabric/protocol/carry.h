@@ -72,12 +72,6 @@
  * - A late queue has yet to be given its messages, unless they are put aside
  *   (fabric/protocol/aside.h).
  *
- * Nodes older than version 0.2.0 do not know copies, and hand them out in the
- * order of the log. While a backup is such a node, or is away, the primary
- * carries only some messages: those without a key that were put or given back
- * for later. It does not know the version of a node from which it has heard
- * nothing in this epoch. So upgrade such a node before it comes back.
- *
  * Source: the cleaning of log-structured file systems (Rosenblum, Ousterhout, SOSP
  * 1991), with messages as blocks.
  *

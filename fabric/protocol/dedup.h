@@ -12,7 +12,7 @@
  *
  * A client numbers the forwards that it sends to a front, and repeats them after a failure. The
  * front appends these numbers to the TXN that executes the calls (fabric/txn.h), so a call and its
- * number are replicated together. Older nodes ignore the bytes behind the last put:
+ * number are replicated together. They follow the last put:
  *
  *    | acks | puts | petal_dedup_trailer 8 | petal_dedup_calls, 16 each |
  *

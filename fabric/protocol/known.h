@@ -32,10 +32,8 @@
  * has the table's age limit. This does not depend on whether the id comes again,
  * or whether its message is done. An id is forgotten early only if:
  * - the ids of all queues need more than an eighth of the ring;
- * - they keep a record of nearly the greatest length out of an empty ring;
- * - a journal before 0.4.0 is full, and a copy would win nothing; or
- * - a node runs a release before 0.3.0, which skips the copies. Then the primary
- *   makes none, so that such a node finds as many records as it always did.
+ * - they keep a record of nearly the greatest length out of an empty ring; or
+ * - a member's journal is full, and a copy would win nothing.
  *
  * Threads: the ring's replicator. Crash: the next primary reads the ids from
  * the log.

@@ -36,14 +36,12 @@
  *
  * A new epoch does not restart the grace time of a holder that was silent already. Fronts report
  * silent hosts in notes, and the primary sees absent holders itself. It then writes since when, as
- * a stamp in the bits above the holder, which older nodes ignore.
+ * a stamp in the bits above the holder.
  *
  * A new primary reserves a slot for each such lease, and puts older messages aside if it has to.
  *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
  * acknowledgement for it. A missing memo can only let a lease end late, or early if it has no key.
- *
- * Nodes before 0.3.0 allow no lasting leases, and skip the memos.
  *
  * Price: 48 bytes in the log for each lasting lease that has changed, every 100 ms. A resume
  * searches the queue's slots. A keyed take costs a round trip to a backup.

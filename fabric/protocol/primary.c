@@ -704,10 +704,7 @@ static int replicate(struct petal_primary *p, uint64_t now_ns)
 	if (p->dedup.begun_ns == 0)
 		p->dedup.begun_ns = now_ns;
 	p->dedup.table.now_ns = (int64_t)(p->memos.now_ns - p->dedup.begun_ns);
-	if (now_ns >= p->stamps.ask_ns) {
-		primary_memo_begin(p);
-		primary_choose_tag(p, now_ns);
-	}
+	primary_memo_begin(p);
 	count = bury_dead(p, now_ns);
 	if (count == 0)
 		count = accept_with_memos(p, now_ns);

@@ -120,13 +120,8 @@ struct petal_primary_port {
 	struct petal_memo_day (*day)(void *self);
 	/* Read the monotonic clock. It is needed together with day. */
 	uint64_t (*now_ns)(void *self);
-	/*
-	 * Draw a tag; 0 while a node does not know stamps: see
-	 * fabric/protocol/stamps.h. NULL: always 0.
-	 */
+	/* Draw a tag: see fabric/protocol/stamps.h. NULL: always 0. */
 	uint32_t (*tag)(void *self);
-	/* Whether no node is known to lack fabric/protocol/dedup.h. NULL: one may. */
-	bool (*all_have_dedup)(void *self);
 	/* The age at which the queues forget an id; 0: none. */
 	uint64_t known_ns;
 	/* They are needed after petal_shelves_allow(), and for a log with notes. */
@@ -142,10 +137,8 @@ struct petal_primary_member {
 	bool asked; /* admit was called */
 	bool disk_failed; /* its journal is frozen, so nothing waits for it */
 	bool disk_unnamed; /* the registry does not name its disk, so no level counts that */
-	bool disk_asks; /* it wants us to keep fewer records */
-	/* It would hand out copies in the order of their names: carry.h. */
-	bool reads_names;
-	bool is_old; /* it has said that it would not; kept while it is away */
+	bool disk_asks;    /* it wants us to keep fewer records */
+	bool has_spoken;   /* it has written its line since it joined */
 	bool order_due;    /* it has to hear how far the log is trimmed */
 	unsigned writes;   /* in flight, of which we are told */
 	uint64_t told_pos; /* end of the last of these */
@@ -265,9 +258,8 @@ struct petal_primary_memos {
 
 /* The state of fabric/protocol/stamps.h. */
 struct petal_primary_stamps {
-	uint32_t tag;    /* of new records */
-	uint32_t shown;  /* ranges in the shared table */
-	uint64_t ask_ns; /* of the next call of the port's tag */
+	uint32_t tag;   /* of new records */
+	uint32_t shown; /* ranges in the shared table */
 };
 
 /* The state of fabric/protocol/known.h. */

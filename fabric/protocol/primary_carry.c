@@ -202,23 +202,6 @@ static bool is_soon(const struct petal_primary *p, unsigned at,
 	       found->due_ns + SOON_NS > now_ns;
 }
 
-/*
- * Whether every possible next primary hands out copies in the order of their
- * names. A member that is away comes back with the version that it had. The
- * version of a member that has said nothing in this epoch is not known.
- */
-static bool all_read_names(const struct petal_primary *p)
-{
-	bool all = true;
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *member = &p->members[i];
-
-		all &= member->attached ? member->reads_names : !member->is_old;
-	}
-	return all;
-}
-
 /* A walk over the oldest messages of all queues, in the order of the log. */
 struct walk {
 	struct petal_holds_walk holds[3 * PETAL_LOG_QUEUES_MAX];
@@ -362,7 +345,6 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	uint64_t most = p->log->geometry.data_bytes / 64, bytes = 0;
 	uint64_t ready[PETAL_LOG_QUEUES_MAX] = { 0 };
 	uint64_t whole_pos = UINT64_MAX;
-	bool by_names = all_read_names(p);
 	struct petal_queue_found found;
 	unsigned passed = 0;
 	struct walk walk;
@@ -387,8 +369,7 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 			passed++;
 			continue;
 		}
-		if (err < 0 || hold->pos >= end_pos ||
-		    (!by_names && (found.key != 0 || found.due_ns <= now_ns)))
+		if (err < 0 || hold->pos >= end_pos)
 			return;
 		bytes += hold->bytes;
 		if (batch->count > 0 && bytes > most)

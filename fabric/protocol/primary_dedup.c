@@ -142,6 +142,7 @@ void primary_open_dedup(struct petal_primary *p)
 	petal_dedup_init(&p->dedup.table);
 	p->dedup.pos = p->dedup.snapshot_pos = UINT64_MAX;
 	petal_store(&p->log->marks->has_dedup, 1, PETAL_RELAXED);
+	petal_store(&p->log->marks->all_have_dedup, 1, PETAL_RELAXED);
 }
 
 void primary_recall_calls(struct petal_primary *p,

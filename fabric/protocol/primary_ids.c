@@ -130,13 +130,9 @@ uint64_t primary_ids_span(const struct petal_primary *p)
 
 uint64_t primary_trim_ids(struct petal_primary *p)
 {
-	uint64_t bytes = primary_copies_ids(p) ? UINT64_MAX
-					       : primary_ids_span(p);
-
 	if (p->port.known_ns != 0)
 		age(p);
-	p->ids.pos = forget_before(
-		p, p->accepted.pos < bytes ? 0 : p->accepted.pos - bytes);
+	p->ids.pos = forget_before(p, 0);
 	return p->ids.pos;
 }
 

@@ -57,7 +57,7 @@ static bool forget_down(struct petal_primary *p, uint64_t bytes)
 bool primary_clear_ids(struct petal_primary *p, uint64_t from_pos,
 		       uint64_t to_pos)
 {
-	if (!primary_copies_ids(p) || from_pos >= p->carry.work_pos ||
+	if (from_pos >= p->carry.work_pos ||
 	    to_pos - from_pos <= id_bytes(p) + PETAL_LOG_RESERVE_BYTES)
 		return false;
 	if (to_pos > p->ids.clear_pos)
@@ -154,7 +154,7 @@ bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns)
 	uint64_t budget;
 	bool must;
 
-	if (p->ids.pos > p->trim_pos || !primary_copies_ids(p))
+	if (p->ids.pos > p->trim_pos)
 		return false;
 	budget = primary_ids_span(p);
 	must = p->trim_pos < p->ids.clear_pos ||

@@ -219,14 +219,11 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		return -PETAL_ECORRUPT;
 	/*
 	 * Until the backup has written its line, the line is still the one of
-	 * petal_primary_join(), and tells neither the version nor that the log
-	 * is whole.
+	 * petal_primary_join(), and does not tell that the log is whole.
 	 */
 	if (memory_pos > member->memory_pos || disk_pos > 0 ||
-	    line.words[2] != 0) {
-		member->is_old = !(line.words[2] & PETAL_LOG_READS_NAMES);
+	    line.words[2] != 0)
 		member->whole |= memory_pos >= member->joined_pos;
-	}
 	if (memory_pos > member->memory_pos)
 		member->memory_pos = memory_pos;
 	if (disk_pos > member->disk_pos)
@@ -239,7 +236,7 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		(line.words[2] & PETAL_LOG_DISK_FAILED) &&
 		(member->disk_failed || trim_pos == member->told_trim_pos);
 	member->disk_asks = line.words[2] & PETAL_LOG_DISK_ASKS;
-	member->reads_names = line.words[2] & PETAL_LOG_READS_NAMES;
+	member->has_spoken = line.words[2] & PETAL_LOG_READS_NAMES;
 	if (member->disk_asks && trim_pos < memory_pos)
 		petal_primary_forget(p, trim_pos);
 	/*
@@ -256,7 +253,7 @@ static uint64_t told_words(const struct petal_primary_member *member)
 	return member->told_trim_pos |
 	       (member->disk_failed ? PETAL_LOG_DISK_FAILED : 0) |
 	       (member->disk_asks ? PETAL_LOG_DISK_ASKS : 0) |
-	       (member->reads_names ? PETAL_LOG_READS_NAMES : 0);
+	       (member->has_spoken ? PETAL_LOG_READS_NAMES : 0);
 }
 
 bool petal_primary_news(const struct petal_primary *p)
@@ -322,7 +319,6 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 		 */
 		.whole = p->members[i].whole && voter && goes_on && exact &&
 			 whole,
-		.is_old = p->members[i].is_old,
 		.sent_pos = start.pos,
 		.wrote_pos = start.pos,
 		.memory_pos = start.pos,

@@ -379,10 +379,8 @@ const struct petal_queue_history *
 primary_recall_tries(const struct petal_primary *p, unsigned n,
 		     const struct petal_queue_item *item, uint64_t *due_ns);
 
-/* Tells takers the stamps of older epochs: fabric/protocol/stamps.h. */
+/* Draws the tag of this epoch, and tells takers all stamps: fabric/protocol/stamps.h. */
 void primary_open_stamps(struct petal_primary *p);
-/* Chooses the tag of the records that this step accepts. */
-void primary_choose_tag(struct petal_primary *p, uint64_t now_ns);
 
 /* Notes when a dispatched message expires; 0: never. */
 static inline void primary_lapse_at(struct petal_primary *p, uint64_t lapse_ns)
@@ -688,12 +686,6 @@ uint64_t primary_trim_ids(struct petal_primary *p);
 
 /* Returns how much of the log may be kept for ids, before they are copied or forgotten. */
 uint64_t primary_ids_span(const struct petal_primary *p);
-
-/* Whether all nodes read copies of ids. The same nodes know stamps. */
-static inline bool primary_copies_ids(const struct petal_primary *p)
-{
-	return p->stamps.tag != 0;
-}
 
 /* Copies ids that keep too much of the log. Returns whether there is more to do at once. */
 bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns);

@@ -4,10 +4,7 @@
  * fabric/protocol/stamps.h.
  */
 #include "fabric/protocol/primary_private.h"
-#include "shm/clock.h"
 
-/* So often the primary asks whether an old node has come or gone. */
-#define ASK_NS PETAL_MS(100)
 /* Ranges of older epochs in the shared table. The rest is for this epoch. */
 #define OLDER_MAX 128u
 
@@ -22,6 +19,7 @@ static void show(struct petal_primary *p, uint64_t lsn, uint64_t stamp)
 
 void primary_open_stamps(struct petal_primary *p)
 {
+	const struct petal_log_geometry *geometry = &p->log->geometry;
 	const struct petal_stamps_range *ranges = p->past.stamps.at;
 	uint32_t count = p->past.stamps.count;
 
@@ -30,28 +28,11 @@ void primary_open_stamps(struct petal_primary *p)
 		show(p, petal_load(&ranges[n].lsn, PETAL_RELAXED),
 		     petal_load(&ranges[n].stamp, PETAL_RELAXED));
 	show(p, count == 0 ? 1 : p->first_lsn, 0);
-}
-
-void primary_choose_tag(struct petal_primary *p, uint64_t now_ns)
-{
-	const struct petal_log_geometry *geometry = &p->log->geometry;
-	struct petal_primary_stamps *stamps = &p->stamps;
-	uint32_t tag;
-
-	stamps->ask_ns = now_ns + ASK_NS;
-	if (p->port.all_have_dedup != NULL)
-		petal_store(&p->log->marks->all_have_dedup,
-			    p->port.all_have_dedup(p->port.self),
-			    PETAL_RELAXED);
 	if (p->port.tag == NULL)
 		return;
-	tag = p->port.tag(p->port.self) & PETAL_STAMPS_TAG;
-	if ((tag == 0) == (stamps->tag == 0) ||
-	    stamps->shown == PETAL_STAMPS_MAX)
-		return;
-	stamps->tag = tag;
+	p->stamps.tag = p->port.tag(p->port.self) & PETAL_STAMPS_TAG;
 	show(p, p->accepted.lsn + 1,
-	     petal_stamps_make(geometry->ring, geometry->epoch, tag));
+	     petal_stamps_make(geometry->ring, geometry->epoch, p->stamps.tag));
 }
 
 uint64_t petal_primary_stamp(const struct petal_primary *p, uint64_t lsn)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Replicates the ownership of queues (actors/queue/tenancy.h). Each change is a record MEMO with
- * the tenancies of all queues, which older nodes skip:
+ * the tenancies of all queues:
  *
  *    | memo's head 24 | magic 4 | count 4 | tenant 8, term 8: for each queue | stamp 4: for each |
  *

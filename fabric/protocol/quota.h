@@ -15,8 +15,7 @@
  * messages early, for the sake of each member's journal.
  *
  * A node gives a quota only while its disk lacks the journal's reserve (fabric/replica/space.h).
- * Its load is then the space that unfinished records may take. A node of release 0.3.0 always
- * gives one, because it frees space by writing these records again. The stages keep the load
+ * Its load is then the space that unfinished records may take. The stages keep the load
  * below 7/8:
  *
  *    load   stage      the primaries of this journal's rings

@@ -29,7 +29,7 @@ uint64_t petal_room_own_limit(const struct petal_log *log, uint32_t queues,
 		    0 ||
 	    petal_mpsc_tail(&log->ring) > start_max)
 		return 0;
-	/* An older primary does not compact a ring for its consumers. */
+	/* The mark is 0 until the primary first plans a compaction. */
 	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
 		fill = petal_room_fill(log, length);
 	fill = MIN(fill, geometry->data_bytes / 8 * 7);
@@ -57,7 +57,7 @@ uint64_t petal_room_share(const struct petal_log *log, uint32_t owner,
 				 : whole / 32 * 13;
 
 	for (unsigned i = 0; i < input_count; i++) {
-		/* Before version 0.2.0, petald sets only the position. */
+		/* The oldest record passes before the primary has named its message. */
 		if (inputs[i].lsn == foremost_lsn || inputs[i].pos == trim_pos)
 			return whole;
 		if (inputs[i].lsn == granted_lsn && share < whole / 2)
@@ -317,7 +317,7 @@ static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 {
 	uint64_t fill = 0, share = 0;
 
-	/* An older primary does not compact a ring for its consumers. */
+	/* The mark is 0 until the primary first plans a compaction. */
 	if (petal_load(&log->marks->compact_bytes, PETAL_RELAXED) != 0)
 		fill = petal_room_fill(
 			log, need->length + PETAL_RECORD_ENVELOPE_BYTES);

@@ -65,8 +65,8 @@
  *
  * Some messages cannot be copied (carry.h). If one of them is the oldest, only its consumer can
  * free the ring, and the primary opens the reserve for it. Nobody may have that message, because
- * all consumers wait with others. So a consumer that finds no room asks for a turn. Libraries and
- * nodes before 0.4.0 know only this rule:
+ * all consumers wait with others. So a consumer that finds no room asks for a turn. Libraries
+ * before 0.4.0 know only this rule:
  *
  *    a record that acknowledges                              may end at
  *    the oldest message in the ring                          64/64

@@ -21,8 +21,8 @@
  * hash of the ring's id, the record's epoch and the tag. A copy of a message
  * has the stamp of the first record in its memo (fabric/protocol/memo.h).
  *
- * Nodes before 0.3.0 name all messages without a stamp. So records get the tag
- * 0, and with it the stamp 0, while the primary knows of such a node.
+ * Records that were stored beside a node before 0.3.0 have the tag 0, and with
+ * it the stamp 0.
  *
  * A slot of a lease table has no room for a stamp. Takers find it by the lsn,
  * in a table of ranges behind the ring's marks:
@@ -32,7 +32,6 @@
  *
  * A range ends where the next one begins. If messages of too many epochs wait,
  * the table has only the newest ranges, and takers ask petald about the others.
- * The table of a petald before 0.3.0 is empty.
  *
  * Always true: a message has the same stamp in all epochs.
  *

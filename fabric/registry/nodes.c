@@ -68,13 +68,6 @@ petal_nodes_named(const struct petal_nodes *list, const char *name)
 	return NULL;
 }
 
-bool petal_nodes_has_name(const struct petal_config_node *node)
-{
-	return petal_host_is_name(node->member.address) ||
-	       petal_host_is_name(node->registry) ||
-	       petal_host_is_name(node->clients);
-}
-
 uint32_t petal_nodes_number(const struct petal_nodes *list)
 {
 	for (uint32_t i = 0; i < PETAL_MEMBER_NODE_MAX; i++) {

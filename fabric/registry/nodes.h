@@ -94,11 +94,6 @@ bool petal_nodes_is_same_place(const struct petal_config_node *one,
 			       const struct petal_config_node *other);
 
 /**
- * petal_nodes_has_name() - whether an address of a node has a host name, which 0.2.0 cannot read
- */
-bool petal_nodes_has_name(const struct petal_config_node *node);
-
-/**
  * petal_nodes_number() - choose a number for a new node
  *
  * The numbers are given out in turn, so a removed node that is started again cannot

@@ -93,8 +93,7 @@ bool registry_recovery_is_due(const struct petal_registry *registry)
 
 	return is_unrecorded(registry) &&
 	       (petal_registry_fsm_find(fsm, REGISTRY_RECOVERY_KEY) != NULL ||
-		(fsm->count != REGISTRY_OLD_KEYS_MAX &&
-		 fsm->count != PETAL_REGISTRY_KEYS_MAX));
+		fsm->count != PETAL_REGISTRY_KEYS_MAX);
 }
 
 void registry_recovery_note_snapshot(struct petal_registry *registry,

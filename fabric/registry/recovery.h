@@ -34,9 +34,6 @@
 #define REGISTRY_RECOVERY_KEY "registry/recoveries"
 #define REGISTRY_RECOVERIES 6u
 #define REGISTRY_ERA_TERMS (UINT64_C(1) << 24)
-/* Releases before 0.3.0 refuse one more key, and petald decides when none of them is left. */
-#define REGISTRY_OLD_KEYS_MAX 1024u
-
 struct registry_recovery {
 	uint64_t revision; /* of the change that recorded it; 0: this entry is unused */
 	uint32_t era;

@@ -14,9 +14,9 @@
  *    node a   13 14
  *    node b      14 15     -->  14
  *
- * Nodes say this in the message ABOUT, which answers a HELLO that has MESSAGE_KNOWS_ABOUT. A
- * later release may append fields to ABOUT, and this release ignores them. A program says it
- * in the request "hello" at the socket of petald.
+ * Nodes say this in the message ABOUT, which answers a HELLO. A later release may append fields
+ * to ABOUT, and this release ignores them. A program says it in
+ * the request "hello" at the socket of petald.
  *
  * The functions do no I/O.
  */
@@ -32,7 +32,7 @@ struct daemon_versions {
 /* The message ABOUT, behind its head. */
 struct daemon_about {
 	struct daemon_versions messages;    /* of message.h */
-	char release[DAEMON_RELEASE_BYTES]; /* such as "0.2.0"; only for people */
+	char release[DAEMON_RELEASE_BYTES]; /* such as "0.4.0"; only for people */
 };
 
 static_assert(sizeof(struct daemon_about) == 32,

@@ -14,7 +14,6 @@
 #include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
-#include "fabric/replica/import.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
@@ -275,32 +274,12 @@ static bool place(struct replica *d, struct daemon_client *client,
 	return err == 0;
 }
 
-static_assert(DAEMON_RINGS_MAX == 1024 && DAEMON_OLD_RINGS_MAX == 64 &&
-		      DAEMON_OLD_QUEUES_MAX == 512,
-	      "the refusals below name these limits");
-
-/* A cluster that is past the old limits already refuses old nodes: see peers.c. */
-static bool refuse_for_old(struct replica *d, struct daemon_client *client)
-{
-	uint32_t node = daemon_slots_old_node(d);
-	char message[256];
-
-	if (node == 0 || daemon_slots_are_beyond_old(d))
-		return false;
-	snprintf(message, sizeof(message),
-		 "a sparse ring, and more than 64 rings or 512 queues, need "
-		 "release 0.3.0 on all nodes: upgrade or start node '%s'",
-		 petal_member_find(&d->members, node)->name);
-	daemon_clients_refuse(d, client, -EUSERS, message);
-	return true;
-}
+static_assert(DAEMON_RINGS_MAX == 1024, "a refusal below names this limit");
 
 static void create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config,
 		   const struct petal_retention *retentions)
 {
-	char why[PETAL_SHAPE_WHY];
-
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
 				      "a ring of this name exists already");
@@ -312,36 +291,19 @@ static void create(struct replica *d, struct daemon_client *client,
 			"the cluster has as many rings as it can have, which is 1,024");
 		return;
 	}
-	if ((config->is_sparse ||
-	     daemon_slots_rings(d) >= DAEMON_OLD_RINGS_MAX ||
-	     daemon_slots_queues(d) + config->queue_count >
-		     DAEMON_OLD_QUEUES_MAX) &&
-	    refuse_for_old(d, client))
-		return;
-	if (config->is_restoring && !daemon_import_is_known(d)) {
-		daemon_clients_refuse(d, client, -PETAL_EVERSION,
-				      DAEMON_IMPORT_OLD);
-		return;
-	}
 	if (config->is_restoring && daemon_nodes_is_client(d, d->config.self)) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,
 			"this node keeps no rings: restore at one that does");
 		return;
 	}
-	for (unsigned i = 0; i < config->queue_count; i++) {
-		int err = petal_retention_is_on(retentions[i])
-				  ? daemon_retention_allow(d, why)
-				  : 0;
-
-		if (err < 0) {
-			daemon_clients_refuse(d, client, err, why);
-			return;
-		}
-	}
 	if (!place(d, client, config))
 		return;
-	daemon_sizing_begin(d, config);
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		if (petal_retention_is_on(retentions[i]))
+			daemon_spill_need_key(d);
+	}
+	daemon_sizing_begin(config);
 	submit(d, client, DAEMON_SWAP_CREATE, config, retentions);
 }
 
@@ -391,9 +353,9 @@ static void grant(struct replica *d, struct daemon_client *client,
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_LEVEL_MEM2;
-		if (!keeps_states(&wish->config) ||
-		    daemon_spill_admits_states(d, client))
-			create(d, client, &wish->config, wish->retentions);
+		if (keeps_states(&wish->config))
+			daemon_spill_need_key(d);
+		create(d, client, &wish->config, wish->retentions);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
@@ -414,7 +376,6 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 		return;
 	memcpy(&wish, swap->value, sizeof(wish));
 	daemon_epochs_reconcile(d);
-	daemon_spill_look(d);
 	/* Without an answer, our own registry has to do for a ring that it has. */
 	if (status < 0 && needs_leader(d, &wish))
 		daemon_clients_refuse(
@@ -547,9 +508,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 		if (!refresh(d, client, &wish))
 			daemon_clients_refuse(d, client, -EAGAIN,
 					      "too many changes are under way");
-	} else if ((daemon_slots_find(d, name) == NULL &&
-		    (d->spill.needs_shelves ||
-		     !daemon_retention_is_wanted(request))) ||
+	} else if (daemon_slots_find(d, name) == NULL ||
 		   d->world.registry.leader(d->registry) == 0 ||
 		   !refresh(d, client, &wish)) {
 		grant(d, client, &wish);
@@ -656,9 +615,8 @@ void daemon_changes_queue(struct replica *d, struct daemon_client *client,
 
 	if (ring != NULL &&
 	    json_is_true(json_object_get(json_object_get(request, "queue"),
-					 "state")) &&
-	    !daemon_spill_admits_states(d, client))
-		return;
+					 "state")))
+		daemon_spill_need_key(d);
 	if (ring != NULL)
 		err = add_queue(ring, client, json_object_get(request, "queue"),
 				&why);

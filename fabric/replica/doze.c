@@ -47,7 +47,6 @@ void daemon_doze_ask(struct daemon_ring *ring)
 		enum daemon_doze *doze = &ring->members[i].doze;
 
 		if (i != ring->self && ring->primary.members[i].attached &&
-		    ring->daemon->peers[ring->config.members[i]].has_marks &&
 		    (*doze == DAEMON_DOZE_NONE ||
 		     *doze == DAEMON_DOZE_STIRRED) &&
 		    tell(ring, i, MESSAGE_REST) == 0)

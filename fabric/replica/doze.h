@@ -21,8 +21,6 @@
  * Always true: the primary writes nothing between its REST and the answer. So the backup may
  * change its free memory then. The end of the connection ends the agreement.
  *
- * Only nodes of 0.3.0 and later get REST. With an older backup, the primary keeps looking.
- *
  * Price: the first record after a rest needs one more message to each backup.
  */
 

@@ -173,34 +173,6 @@ static uint32_t find_number(const struct petal_nodes *list,
 	return named == NULL ? 0 : named->member.node;
 }
 
-/*
- * A node whose release cannot read the next list; 0: there is none. For a node that is down, its
- * last release counts. But it may be lost for good, so it must not keep a node from leaving, or
- * itself from moving.
- *
- * @changed: the node that is added, moved or removed
- */
-static uint32_t find_old(const struct replica *d,
-			 const struct petal_nodes *list, uint32_t changed)
-{
-	const struct petal_config_node *fresh = petal_nodes_find(list, changed);
-	bool is_new = fresh != NULL &&
-		      (fresh->is_client || petal_nodes_has_name(fresh));
-
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		uint32_t node = d->config.nodes[i].member.node;
-		const struct daemon_peer *peer = &d->peers[node];
-
-		if (peer->version == 0 ||
-		    (!peer->up &&
-		     (fresh == NULL || (node == changed && !fresh->is_client))))
-			continue;
-		if (is_new ? !peer->has_marks : !peer->follows_nodes)
-			return node;
-	}
-	return 0;
-}
-
 /* Whether each host is in one domain. */
 static int check_hosts(const struct replica *d, const struct petal_nodes *list,
 		       char why[PETAL_CONFIG_ERROR_BYTES])
@@ -254,15 +226,8 @@ static void propose(struct replica *d, struct daemon_client *client,
 {
 	char why[PETAL_CONFIG_ERROR_BYTES];
 	struct daemon_swap *swap;
-	uint32_t old = find_old(d, list, node);
-	int err = old != 0 ? -PETAL_EVERSION : check_hosts(d, list, why);
+	int err = check_hosts(d, list, why);
 
-	if (old != 0)
-		snprintf(why, sizeof(why),
-			 "node %" PRIu32 " runs an earlier release, %s, which "
-			 "cannot follow this change of the nodes: upgrade it "
-			 "first",
-			 old, d->peers[old].release);
 	if (err < 0) {
 		daemon_clients_refuse(d, client, err, why);
 		return;
@@ -410,7 +375,7 @@ static void vacate(struct replica *d, uint32_t node)
 		uint32_t primary = d->rings[i].config.primary;
 
 		if (!has_member(&d->rings[i], node) || is_asked[primary] ||
-		    !d->peers[primary].up || !d->peers[primary].follows_nodes)
+		    !d->peers[primary].up)
 			continue;
 		is_asked[primary] = true;
 		daemon_send_leaves(d, primary, node);
@@ -536,7 +501,7 @@ static void catch_up(struct replica *d, struct daemon_client *client,
 	const struct removal removal = {
 		.asked_ns = d->now_ns,
 		.needs_packs =
-			d->spill.needs_shelves &&
+			d->spill.version != 0 &&
 			!json_is_true(json_object_get(request, "accept_loss")),
 	};
 	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
@@ -587,7 +552,7 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 			d, client, -PETAL_ENOQUORUM,
 			"fewer than half of the other voting nodes "
 			"are up: start them first");
-	else if (ring != NULL && find_old(d, &list, number) == 0)
+	else if (ring != NULL)
 		leave_rings(d, client, ring, number);
 	else if (ring == NULL && daemon_tie_find(d, number, &config))
 		refuse_closed(d, client, config.name, number);

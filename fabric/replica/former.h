@@ -21,7 +21,7 @@
  * the disk of d, and so ends the copy (ports.c).
  *
  * The registry may name d's memory alone: d's disk has failed, or d still lacks packs and no other
- * backup counts, or an operator has accepted a loss, or the primary is older than release 0.3.0.
+ * backup counts, or an operator has accepted a loss.
  * Node c still keeps its log and its packs then. But c lacks records that were acknowledged with
  * d's memory, so c can come back only with its disk.
  *

@@ -15,6 +15,7 @@
 #include "fabric/replica/propose.h"
 #include "fabric/replica/queues.h"
 #include "fabric/replica/retention.h"
+#include "fabric/replica/spill.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/space.h"
 #include "shm/error.h"
@@ -130,10 +131,10 @@ int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
 	int i = find_leader(ring, request, why);
 	int err = i < 0 ? i : daemon_retention_read(request, &retention, why);
 
-	if (err == 0 && petal_retention_is_on(retention))
-		err = daemon_retention_allow(ring->daemon, why);
 	if (err < 0)
 		return err;
+	if (petal_retention_is_on(retention))
+		daemon_spill_need_key(ring->daemon);
 	if (json_is_true(json_object_get(request, "unless_kept")) &&
 	    petal_history_is_kept(&ring->primary, (unsigned)i))
 		retention = petal_history_count(&ring->primary, (unsigned)i)

@@ -3,14 +3,8 @@
 
 #include <errno.h>
 
-#include "fabric/replica/memos.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/views.h"
-
-bool daemon_import_is_known(const struct replica *d)
-{
-	return daemon_memos_all_are_new(d);
-}
 
 static bool is_settled(const struct daemon_ring *ring)
 {

@@ -19,17 +19,11 @@
  * and the ring has to be created again.
  */
 
-#define DAEMON_IMPORT_OLD \
-	"a restore needs release 0.4.0 on all nodes: upgrade or start the others"
-
 /* The packs that a restore has given to the primary before the log. */
 struct daemon_import_packs {
 	uint64_t mean_bytes;
 	uint64_t lost; /* packs that the backup lacks; the ring opens without them */
 };
-
-/* Whether all nodes keep the mark, and refuse programs while it is there. */
-bool daemon_import_is_known(const struct replica *d);
 
 /*
  * Does the next step, if it is due. Call it until the result is not 1.

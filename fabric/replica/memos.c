@@ -30,38 +30,11 @@ uint64_t daemon_memos_now_ns(void *self)
 	return ring->daemon->world.now_ns(ring->daemon);
 }
 
-/*
- * All nodes count, because workers may run on any host. A node that is away
- * counts with the release that it had.
- */
 uint32_t daemon_memos_tag(void *self)
 {
 	const struct daemon_ring *ring = self;
 	uint64_t random;
 
-	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
-		if (ring->daemon->peers[i].lacks_stamps)
-			return 0;
-	}
 	ring->daemon->world.random(ring->daemon, &random, sizeof(random));
 	return (uint32_t)(1 + random % INT32_MAX) << 1;
-}
-
-/* The same nodes count. Deduplication came with the release that tells its lineage. */
-bool daemon_memos_all_are_new(const struct replica *d)
-{
-	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
-		const struct daemon_peer *peer = &d->peers[i];
-
-		if (peer->lacks_stamps || peer->lineage.revision == UINT64_MAX)
-			return false;
-	}
-	return true;
-}
-
-bool daemon_memos_all_have_dedup(void *self)
-{
-	const struct daemon_ring *ring = self;
-
-	return daemon_memos_all_are_new(ring->daemon);
 }

@@ -17,9 +17,5 @@ void daemon_memos_open(struct replica *d);
 struct petal_memo_day daemon_memos_day(void *self);
 uint64_t daemon_memos_now_ns(void *self);
 uint32_t daemon_memos_tag(void *self);
-bool daemon_memos_all_have_dedup(void *self);
-
-/* Whether this node knows of no node before 0.4.0. */
-bool daemon_memos_all_are_new(const struct replica *d);
 
 #endif

@@ -14,14 +14,10 @@
  */
 
 #define MESSAGE_MAGIC 0x31746550u
+/* In the head of each message. */
 #define MESSAGE_VERSION 13u
-/*
- * The oldest version that this release speaks: see about.h. In all releases, the heads of
- * HELLO and ABOUT have version 13, and so do all messages before the other node's ABOUT.
- */
-#define MESSAGE_VERSION_LEAST 13u
-/* The newest version in ABOUT. It only adds messages, so all heads keep MESSAGE_VERSION. */
-#define MESSAGE_VERSION_SHELVES 14u
+/* The only version in ABOUT (about.h), since 0.4.0. Earlier releases speak at most 13. */
+#define MESSAGE_VERSION_SPOKEN 14u
 
 enum message_type {
 	MESSAGE_HELLO = 1,
@@ -38,19 +34,19 @@ enum message_type {
 	MESSAGE_REFUSED,
 	MESSAGE_FETCH, /* struct daemon_fetch; the answer is daemon_part */
 	MESSAGE_PART,
-	MESSAGE_ROOM, /* only to nodes whose HELLO has answers_room */
+	MESSAGE_ROOM,
 	MESSAGE_ROOM_ANSWER,
-	MESSAGE_MEMBERS, /* likewise */
+	MESSAGE_MEMBERS,
 	MESSAGE_MEMBERS_ANSWER,
-	MESSAGE_LEAVES, /* only to nodes with MESSAGE_KNOWS_NODES */
-	MESSAGE_ABOUT,  /* struct daemon_about; with MESSAGE_KNOWS_ABOUT */
-	MESSAGE_PROXY,  /* only to nodes with MESSAGE_KNOWS_RESHAPE */
+	MESSAGE_LEAVES,
+	MESSAGE_ABOUT, /* struct message_about */
+	MESSAGE_PROXY,
 	MESSAGE_PROXY_ANSWER,
 	MESSAGE_TUNNEL, /* only between nodes with MESSAGE_KNOWS_ROUTER */
-	MESSAGE_QUOTA,  /* only to nodes with MESSAGE_KNOWS_QUOTA */
-	MESSAGE_REST,   /* only to nodes of 0.3.0 and later */
+	MESSAGE_QUOTA,
+	MESSAGE_REST,
 	MESSAGE_WAKE,
-	MESSAGE_STORE, /* this and the following ones need MESSAGE_VERSION_SHELVES */
+	MESSAGE_STORE,
 	MESSAGE_STORED,
 	MESSAGE_KEEP,
 	MESSAGE_KEPT,
@@ -65,20 +61,16 @@ struct message_head {
 	uint16_t type;
 };
 
-#define MESSAGE_KNOWS_MEMBERS 1u    /* the message MEMBERS */
-#define MESSAGE_KNOWS_NODES 2u      /* changes of the list of nodes */
-#define MESSAGE_KNOWS_ABOUT 0x80u   /* the message ABOUT */
-#define MESSAGE_KNOWS_RESHAPE 0x10u /* PROXY, and resized rings */
-#define MESSAGE_KNOWS_QUOTA 0x08u   /* the message QUOTA */
-#define MESSAGE_KNOWS_STAMPS 0x20u  /* fabric/protocol/stamps.h */
-#define MESSAGE_KNOWS_TUNNEL 0x40u  /* it has the key relay_port, in 0.2.0 */
-#define MESSAGE_KNOWS_ROUTER 0x04u  /* the same, from 0.3.0 on */
+#define MESSAGE_KNOWS_ROUTER 0x04u /* it has the key relay_port */
+#define MESSAGE_KNOWS_ABOUT 0x80u  /* all releases but 0.1.0 */
+/* Nodes of 0.4.0 take a peer without these bits for an older one. */
+#define MESSAGE_KNOWS_ALWAYS (MESSAGE_KNOWS_ABOUT | 0x3bu)
 
 struct message_hello {
 	struct message_head head;
 	char inc[PETAL_RING_CONFIG_INC_BYTES];
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
-	uint8_t answers_room;
+	uint8_t answers_room; /* 1, for nodes of 0.4.0 */
 	uint8_t knows;        /* MESSAGE_KNOWS_* */
 	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
 	uint64_t host;        /* a hash of its boot; 0: unknown */
@@ -86,17 +78,21 @@ struct message_hello {
 };
 
 static_assert(sizeof(struct message_hello) == 152,
-	      "nodes of 0.1.0 refuse a HELLO of another length");
+	      "other releases refuse a HELLO of another length");
 
 struct message_about {
 	struct message_head head;
 	struct daemon_about about;
-	/* From 0.3.0 on, which repeats ABOUT after each new mark. */
-	struct daemon_marks_own own;
-	struct daemon_marks_seen seen; /* of the receiver */
-	/* From 0.4.0 on, struct daemon_lineages follows. */
+	/*
+	 * Nodes of 0.4.0 compare marks of directories here. A journal's uuid that no node has,
+	 * followed by zeros, makes them leave that to the lineages.
+	 */
+	uint8_t no_uuid[16];
+	uint8_t no_marks[312];
+	/* struct daemon_lineages follows. */
 };
 
+static_assert(sizeof(struct message_about) == 368, "as in 0.4.0");
 static_assert(sizeof(struct message_about) + sizeof(struct daemon_lineages) <=
 		      PETAL_WIRE_MESSAGE_MAX,
 	      "the lineages of all nodes go with one ABOUT");
@@ -263,8 +259,7 @@ struct message_closed {
 };
 
 /*
- * In FENCED, a number of lacking records above this one is a doubt (doubts.h). Releases before
- * 0.4.0 read it as a very large loss.
+ * In FENCED, a number of lacking records above this one is a doubt (doubts.h).
  */
 #define MESSAGE_DOUBT (UINT64_C(1) << 31)
 
@@ -289,8 +284,7 @@ struct message_epoch {
 
 /*
  * Asks whether the receiver has memory for @bytes. The answer has the outcome
- * in @err; 1: the bytes fit, but a failover would not. Earlier releases take
- * that for 0.
+ * in @err; 1: the bytes fit, but a failover would not.
  */
 struct message_room {
 	struct message_head head;
@@ -298,7 +292,7 @@ struct message_room {
 	uint64_t bytes;
 	union {
 		int32_t err;
-		/* In the question: the ring gets 2^order bytes; 0 before 0.4.0. */
+		/* In the question: the ring gets 2^order bytes. */
 		uint32_t order;
 	};
 	uint32_t resized; /* the ring that is to come, or to get another size; 0: none */

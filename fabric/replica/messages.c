@@ -7,6 +7,7 @@
 #include "fabric/replica/messages.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/replica/rejoin.h"
 #include "fabric/config/host.h"
@@ -32,7 +33,6 @@
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/views.h"
-#include "fabric/replica/witness.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -74,18 +74,12 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(hello.disk, message.disk, sizeof(hello.disk));
 	memcpy(hello.address, message.address, sizeof(hello.address));
 	hello.host = message.host;
-	daemon_quota_greeted(d, peer, message.knows & MESSAGE_KNOWS_QUOTA);
+	daemon_quota_greeted(d, peer);
 	daemon_pages_greeted(d, peer);
-	hello.answers_room = message.answers_room != 0;
-	hello.answers_members = message.knows & MESSAGE_KNOWS_MEMBERS;
-	hello.reshapes = message.knows & MESSAGE_KNOWS_RESHAPE;
-	hello.follows_nodes = message.knows & MESSAGE_KNOWS_NODES;
 	hello.tells_about = message.knows & MESSAGE_KNOWS_ABOUT;
 	hello.journal_kib = message.journal_kib;
 	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_ROUTER;
-	d->peers[peer].has_older_relay = message.knows & MESSAGE_KNOWS_TUNNEL;
 	d->peers[peer].relay_port = 0;
-	d->peers[peer].lacks_stamps = !(message.knows & MESSAGE_KNOWS_STAMPS);
 	if (d->peers[peer].has_relay && d->relay_port != 0)
 		daemon_send_tunnel(d, peer);
 	return daemon_peers_greeted(d, peer, &hello);
@@ -163,30 +157,23 @@ static bool on_about(struct replica *d, uint32_t peer, const uint8_t *bytes,
 		     uint32_t length)
 {
 	uint32_t at = offsetof(struct message_about, about);
-	const struct daemon_lineages *theirs = NULL;
 	struct daemon_lineages lineages;
-	struct message_about message;
+	struct daemon_about about;
 
-	if (daemon_about_read(bytes + at, length - at, &message.about) < 0)
+	if (daemon_about_read(bytes + at, length - at, &about) < 0)
 		return false;
-	d->peers[peer].has_marks = length >= sizeof(message);
-	if (d->peers[peer].has_marks)
-		memcpy(&message, bytes, sizeof(message));
-	if (length > sizeof(message)) {
-		size_t rest = length - sizeof(message);
-
-		memcpy(&lineages, bytes + sizeof(message),
-		       rest < sizeof(lineages) ? rest : sizeof(lineages));
-		if (daemon_lineages_check(&lineages, rest) == 0)
-			theirs = &lineages;
-	}
-	if ((d->peers[peer].has_marks &&
-	     !daemon_witness_compare(d, peer, &message.own, &message.seen,
-				     theirs)) ||
-	    !daemon_rejoin_compare(d, peer, theirs))
-		d->peers[peer].shunned = true;
+	if (!daemon_peers_speaks(d, peer, &about))
+		return true;
+	at = sizeof(struct message_about);
+	if (length < at)
+		return false;
+	memcpy(&lineages, bytes + at, MIN(length - at, sizeof(lineages)));
+	if (daemon_lineages_check(&lineages, length - at) < 0)
+		return false;
+	if (daemon_rejoin_compare(d, peer, &lineages))
+		daemon_peers_accept(d, peer);
 	else
-		daemon_peers_told(d, peer, &message.about);
+		d->peers[peer].shunned = true;
 	return true;
 }
 

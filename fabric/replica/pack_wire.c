@@ -184,7 +184,7 @@ static struct daemon_transfer *
 source_of(struct replica *d, const struct daemon_task *task, uint32_t node)
 {
 	if (node == 0 || node == d->config.self || !d->peers[node].up ||
-	    d->peers[node].version < MESSAGE_VERSION_SHELVES ||
+	    d->peers[node].version == 0 ||
 	    (task->asked[node / 8] >> node % 8 & 1) != 0)
 		return NULL;
 	return transfer_of(d, node);

@@ -198,8 +198,7 @@ static int tell(struct replica *d, uint32_t node, const void *bytes,
 {
 	if (node == d->config.self)
 		return daemon_packs_heard(d, node, bytes, length) ? 0 : -EINVAL;
-	if (!d->peers[node].up ||
-	    d->peers[node].version < MESSAGE_VERSION_SHELVES)
+	if (!d->peers[node].up || d->peers[node].version == 0)
 		return -ENOTCONN;
 	return d->world.wire.send(d->wire, node, bytes, length);
 }

@@ -91,7 +91,7 @@ static void tell_peers(struct replica *d)
 		uint32_t node = d->config.nodes[i].member.node;
 		struct daemon_peer *peer = &d->peers[node];
 
-		if (peer->up && peer->version >= MESSAGE_VERSION_SHELVES &&
+		if (peer->up && peer->version != 0 &&
 		    peer->told_short != d->pages.is_short &&
 		    d->world.wire.send(d->wire, node, &message,
 				       sizeof(message)) == 0)

@@ -22,15 +22,14 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/spill.h"
 #include "fabric/replica/swaps.h"
-#include "fabric/replica/witness.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define BUSY_NS PETAL_S(30)  /* see spare_if_busy() */
 #define SPARE_NS PETAL_MS(2) /* for each ring */
+#define FEW_RINGS 64u
 #define INTRODUCE_NS PETAL_S(1)
 #define MISSING_NS PETAL_S(2)
 /* Between log lines about a node that refuses us. */
@@ -115,91 +114,62 @@ static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
 	return false;
 }
 
-static bool is_beyond_old(const struct replica *d)
+bool daemon_peers_speaks(struct replica *d, uint32_t peer,
+			 const struct daemon_about *about)
 {
-	struct petal_registry_status status;
-
-	d->world.registry.status(d->registry, &status);
-	return status.keys > DAEMON_OLD_KEYS_MAX ||
-	       daemon_slots_are_beyond_old(d);
-}
-
-/* A node that cannot follow the list of nodes would seem to be up, but have no vote. */
-static bool can_follow(struct replica *d, uint32_t peer)
-{
+	static const struct daemon_versions ours = { MESSAGE_VERSION_SPOKEN,
+						     MESSAGE_VERSION_SPOKEN };
 	struct daemon_peer *one = &d->peers[peer];
+	char why[DAEMON_PEERS_WHY_BYTES];
 
-	if (!one->has_marks && is_beyond_old(d)) {
-		daemon_refusals_say(
-			d, DAEMON_REFUSAL_MESSAGE,
-			"node %u, whose release %s cannot serve so many rings, "
-			"queues or keys as the cluster has: upgrade it",
-			peer, one->release);
-		return false;
-	}
-	if (daemon_nodes_can_follow(d, peer))
+	strcpy(one->release, about->release);
+	if (daemon_about_agree(ours, about->messages) != 0) {
+		one->age = DAEMON_AGE_FITS;
 		return true;
-	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
-			    "node %u, whose release %s cannot read the present "
-			    "list of nodes: upgrade it",
-			    peer, one->release);
+	}
+	one->age = about->messages.most < ours.least ? DAEMON_AGE_TOO_OLD
+						     : DAEMON_AGE_TOO_NEW;
+	/* The node connects again and again, which needs no further lines. */
+	strcpy(one->refuser, one->inc);
+	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE, "node %u, because %s",
+			    peer, daemon_peers_why_refused(one, why));
+	daemon_rejoin_bar(d, peer);
+	one->shunned = true;
+	d->world.wire.drop(d->wire, peer);
 	return false;
 }
 
-void daemon_peers_told(struct replica *d, uint32_t peer,
-		       const struct daemon_about *about)
+const char *daemon_peers_why_refused(const struct daemon_peer *peer,
+				     char why[DAEMON_PEERS_WHY_BYTES])
 {
-	struct daemon_peer *one = &d->peers[peer];
-	/* A node also repeats its ABOUT on the same connection. */
-	const bool is_first = one->version == 0;
-	struct daemon_versions ours;
-
-	/* Our registry may be behind. */
-	d->spill.needs_shelves |= about->messages.least ==
-				  MESSAGE_VERSION_SHELVES;
-	ours = daemon_spill_versions(d);
-	strcpy(one->release, about->release);
-	one->is_current = one->has_marks;
-	one->version = daemon_about_agree(ours, about->messages);
-	if (one->version != 0 && can_follow(d, peer)) {
-		if (is_first)
-			daemon_packs_peer_up(d);
-		d->world.registry.admit(d->registry, peer);
-		return;
-	}
-	/* The node connects again and again, which needs no further lines. */
-	strcpy(one->refuser, one->inc);
-	if (one->version == 0 && about->messages.most == MESSAGE_VERSION)
-		daemon_refusals_say(
-			d, DAEMON_REFUSAL_MESSAGE,
-			"node %u, whose release %s would lose the backlogs "
-			"that this cluster keeps on disk: upgrade it",
-			peer, about->release);
-	else if (one->version == 0)
-		daemon_refusals_say(
-			d, DAEMON_REFUSAL_MESSAGE,
-			"node %u, whose release %s speaks versions %u to "
-			"%u of the messages: expected version %u, so "
-			"upgrade one release at a time",
-			peer, about->release, about->messages.least,
-			about->messages.most, ours.most);
-	d->world.wire.drop(d->wire, peer);
+	if (peer->age == DAEMON_AGE_FITS)
+		return NULL;
+	snprintf(
+		why, DAEMON_PEERS_WHY_BYTES,
+		peer->age == DAEMON_AGE_TOO_OLD
+			? "its release %s is too old: upgrade the cluster through "
+			  "0.4.0, or stop all nodes and upgrade them together"
+			: "its release %s is too new: upgrade one release at a "
+			  "time, or stop all nodes and upgrade them together",
+		peer->release);
+	return why;
 }
 
-/* Only release 0.1.0 has no message ABOUT. */
-static void exchange_about(struct replica *d, uint32_t peer, bool tells_about)
+void daemon_peers_accept(struct replica *d, uint32_t peer)
 {
-	static const struct daemon_about first = { { 13, 13 }, "0.1.0" };
+	/* A node also repeats its ABOUT on the same connection. */
+	bool is_first = d->peers[peer].version == 0;
 
-	if (tells_about)
-		daemon_send_about(d, peer);
-	else if (daemon_rejoin_compare(d, peer, NULL))
-		daemon_peers_told(d, peer, &first);
+	d->peers[peer].version = MESSAGE_VERSION_SPOKEN;
+	if (is_first)
+		daemon_packs_peer_up(d);
+	d->world.registry.admit(d->registry, peer);
 }
 
 bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 			  const struct daemon_hello *hello)
 {
+	static const struct daemon_about first = { { 13, 13 }, "0.1.0" };
 	struct daemon_peer *one = &d->peers[peer];
 
 	if (!is_who_it_says(d, peer, hello->address))
@@ -215,14 +185,12 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	one->refuses = strcmp(one->refuser, hello->inc) == 0;
 	daemon_awake_all(d);
 	one->known = true;
-	one->answers_room = hello->answers_room;
-	one->answers_members = hello->answers_members;
-	one->reshapes = hello->reshapes;
-	one->follows_nodes = hello->follows_nodes;
 	one->journal_kib = hello->journal_kib;
 	strcpy(one->inc, hello->inc);
 	strcpy(one->disk, hello->disk);
-	exchange_about(d, peer, hello->tells_about);
+	if (!hello->tells_about && !daemon_peers_speaks(d, peer, &first))
+		return true;
+	daemon_send_about(d, peer);
 	if (one->refuses || one->lineage.has_diverged || one->lineage.is_ahead)
 		return true;
 	if (!one->said_up)
@@ -411,12 +379,10 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].up = true;
 		d->peers[a->node].changed_ns = d->now_ns;
 		d->busy_end_ns = d->now_ns + BUSY_NS;
-		d->peers[a->node].shunned = d->witness.is_outdated;
-		d->peers[a->node].has_marks = false;
+		d->peers[a->node].shunned = false;
 		d->peers[a->node].said_clock = false;
 		d->peers[a->node].clock_refusals = 0;
 		d->peers[a->node].inc[0] = '\0';
-		d->peers[a->node].release[0] = '\0';
 		d->peers[a->node].version = 0;
 		petal_tenure_meet(&d->peers[a->node].tenure);
 		look_up(d, a->node);
@@ -453,7 +419,7 @@ static void spare_if_busy(struct replica *d, uint32_t node)
 	unsigned rings = d->slots_end < DAEMON_RINGS_MAX ? d->slots_end
 							 : DAEMON_RINGS_MAX;
 
-	if (rings > DAEMON_OLD_RINGS_MAX && d->now_ns < d->busy_end_ns)
+	if (rings > FEW_RINGS && d->now_ns < d->busy_end_ns)
 		petal_member_spare(&d->members, node,
 				   d->now_ns + rings * SPARE_NS);
 }
@@ -607,7 +573,6 @@ static void say_missing(struct replica *d)
 
 void daemon_peers_step(struct replica *d)
 {
-	daemon_witness_step(d);
 	say_clock(d);
 	say_missing(d);
 	introduce(d);

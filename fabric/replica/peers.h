@@ -27,9 +27,15 @@ void daemon_peers_removed(struct replica *d);
 /* Checks the identity that a peer claims. False: the connection has to end. */
 bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 			  const struct daemon_hello *hello);
-/* Agrees with a peer on the version of the messages, or ends the connection. */
-void daemon_peers_told(struct replica *d, uint32_t peer,
-		       const struct daemon_about *about);
+/* Whether the peer speaks our version of the messages. If not, it is refused. */
+bool daemon_peers_speaks(struct replica *d, uint32_t peer,
+			 const struct daemon_about *about);
+#define DAEMON_PEERS_WHY_BYTES 160u
+/* Returns why the release with which a peer has last connected is refused, with advice; or NULL. */
+const char *daemon_peers_why_refused(const struct daemon_peer *peer,
+				     char why[DAEMON_PEERS_WHY_BYTES]);
+/* The peer has our version and our history, so it may take part in rings and in the registry. */
+void daemon_peers_accept(struct replica *d, uint32_t peer);
 /* A peer refuses this node, because it knows our number at another address. */
 void daemon_peers_refused(struct replica *d, uint32_t peer,
 			  const char *address);

@@ -244,7 +244,7 @@ bool daemon_place_has_room(const struct replica *d,
 	if (d->now_ns < peer->no_room_ns)
 		return false;
 	/* The load of a former member has this ring already. */
-	if (!peer->knows_quota || daemon_former_find(config, node) >= 0)
+	if (!peer->known || daemon_former_find(config, node) >= 0)
 		return true;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];

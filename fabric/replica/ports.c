@@ -413,7 +413,6 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.day = daemon_memos_day,
 		.now_ns = daemon_memos_now_ns,
 		.tag = daemon_memos_tag,
-		.all_have_dedup = daemon_memos_all_have_dedup,
 		.known_ns = PETAL_MS(ring->config.known_ms),
 		.shelves = daemon_packs_port,
 	};

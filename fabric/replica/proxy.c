@@ -147,14 +147,8 @@ static void pass_on(struct replica *d, struct daemon_client *client,
 	int err = -ENOTCONN;
 
 	if (peer->up && peer->inc[0] != '\0')
-		err = peer->reshapes ? daemon_send_proxy(d, node, false, cookie,
-							 request)
-				     : -PETAL_EVERSION;
-	if (err == -PETAL_EVERSION) {
-		refuse_node(d, client, err, node,
-			    "runs release 0.1.0, which does not know this "
-			    "request: upgrade it first");
-	} else if (err == -EMSGSIZE) {
+		err = daemon_send_proxy(d, node, false, cookie, request);
+	if (err == -EMSGSIZE) {
 		daemon_clients_refuse(
 			d, client, err,
 			"the request is too long for other nodes");

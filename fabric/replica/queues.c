@@ -110,12 +110,6 @@ int daemon_queues_draft(const struct daemon_ring *ring, const json_t *queue,
 			   "other queue, and at most 24 queues in the ring";
 		return -EINVAL;
 	}
-	if (daemon_slots_queues(ring->daemon) == DAEMON_OLD_QUEUES_MAX &&
-	    daemon_slots_old_node(ring->daemon) != 0) {
-		*ret_why =
-			"more than 512 queues need release 0.3.0 on all nodes";
-		return -EUSERS;
-	}
 	if (config.recovering || ring->swapping || ring->replace_to != 0 ||
 	    !has_company(ring)) {
 		*ret_why = "the ring is being changed, or no other member has "

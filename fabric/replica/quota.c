@@ -55,7 +55,7 @@ static void tell_peers(struct replica *d)
 		uint32_t node = d->config.nodes[i].member.node;
 		struct daemon_peer *peer = &d->peers[node];
 
-		if (!peer->up || !peer->knows_quota ||
+		if (!peer->up || !peer->known ||
 		    is_equal(&peer->told_quota, &d->quota))
 			continue;
 		if (d->world.wire.send(d->wire, node, &message,
@@ -124,9 +124,8 @@ void daemon_quota_step(struct replica *d)
 	}
 }
 
-void daemon_quota_greeted(struct replica *d, uint32_t peer, bool knows_quota)
+void daemon_quota_greeted(struct replica *d, uint32_t peer)
 {
-	d->peers[peer].knows_quota = knows_quota;
 	d->peers[peer].quota = (struct petal_quota){ 0 };
 	d->peers[peer].told_quota = (struct petal_quota){ 0 };
 	d->is_quota_due = true;

@@ -11,15 +11,14 @@
  *                               |                      |
  *                      rings that this node leads      rings that the other node leads
  *
- * fabric/protocol/quota.h has the rules. A node of release 0.2.0 or older neither gives nor keeps
- * a quota.
+ * fabric/protocol/quota.h has the rules.
  */
 
 /* Call it after each step of the rings. */
 void daemon_quota_step(struct replica *d);
 
 /* A peer has sent its HELLO, so both sides begin without a quota. */
-void daemon_quota_greeted(struct replica *d, uint32_t peer, bool knows_quota);
+void daemon_quota_greeted(struct replica *d, uint32_t peer);
 
 /* Takes the message QUOTA, and returns whether it is valid. */
 bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "fabric/config/notes.h"
 #include "fabric/config/quote.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
@@ -20,7 +21,7 @@
 #define STAMP_NS PETAL_S(60)
 /* While a node is away, this disk may be one of only two with the latest records. */
 #define STAMP_SOON_NS PETAL_S(1)
-#define NO_REVISION UINT64_MAX
+#define CLOSE_NS PETAL_S(1) /* how long the end waits for a write */
 
 static uint32_t node_at(const struct replica *d, unsigned i)
 {
@@ -54,7 +55,7 @@ static void show(struct replica *d)
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = node_at(d, i);
 
-		if (d->peers[node].up && d->peers[node].has_marks)
+		if (d->peers[node].up && d->peers[node].inc[0] != '\0')
 			daemon_send_about(d, node);
 	}
 }
@@ -131,7 +132,7 @@ static uint64_t latest_revision(const struct replica *d)
 					    : d->peers[node].lineage.revision;
 
 		if (d->config.nodes[i].votes && is_met(d, node) &&
-		    revision != NO_REVISION && revision > latest)
+		    revision > latest)
 			latest = revision;
 	}
 	return latest;
@@ -196,6 +197,22 @@ static void step_restore(struct replica *d)
 		d, DAEMON_NOTICE,
 		"this node has caught up with the registry after its restore");
 	show(d);
+}
+
+int daemon_rejoin_check_note(struct replica *d)
+{
+	char byte;
+
+	if (d->world.files.read(d, PETAL_NOTE_OUTDATED, &byte, 1) == -ENOENT)
+		return 0;
+	replica_say(
+		d, DAEMON_ERROR,
+		"the directory %s is an older copy, as an earlier release has "
+		"noted in '" PETAL_NOTE_OUTDATED "': put the latest directory "
+		"back, or rename this one, so that the other nodes fill a new one",
+		PETAL_QUOTED(d->config.dir));
+	d->misconfigured = true;
+	return -ESTALE;
 }
 
 static int read_lineages(struct replica *d, struct daemon_lineages *ret_known)
@@ -361,13 +378,13 @@ static void step_life(struct replica *d)
 	}
 }
 
-/* The file. It shares its writer with the marks. */
+/* The file. */
 
 static void begin_write(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
 
-	if (!r->is_dirty || r->is_writing || d->witness.is_writing)
+	if (!r->is_dirty || r->is_writing)
 		return;
 	r->image = r->known;
 	r->write_ns = d->now_ns + WRITE_NS;
@@ -427,18 +444,22 @@ void daemon_rejoin_step(struct replica *d)
 		begin_write(d);
 }
 
-void daemon_rejoin_close(struct replica *d)
+bool daemon_rejoin_close(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
 	uint64_t revision = r->is_living && d->registry != NULL
 				    ? daemon_swaps_revision(d)
 				    : 0;
+	uint64_t now_ns = d->world.now_ns(d);
 
+	if (r->close_ns == 0)
+		r->close_ns = now_ns + CLOSE_NS;
 	/* The registry may have changed since the last look. */
 	if (revision > r->known.history.revision)
 		r->is_dirty |= note_revision(d, revision);
 	end_write(d);
 	begin_write(d);
+	return r->is_writing && now_ns < r->close_ns;
 }
 
 /* The lineages of a peer. */
@@ -487,7 +508,7 @@ static uint32_t find_fork(struct replica *d,
 static bool is_behind(const struct daemon_lineages *node,
 		      const struct daemon_lineages *witness)
 {
-	for (uint32_t i = 0; node->has_lived && i < witness->count; i++) {
+	for (uint32_t i = 0; i < witness->count; i++) {
 		if (witness->at[i].node == node->at[0].node)
 			return daemon_lineage_is_later(&witness->at[i],
 						       &node->at[0]);
@@ -560,8 +581,12 @@ static void compare(struct replica *d, uint32_t peer,
 	if (kin->has_diverged)
 		return;
 	kin->revision = theirs->history.revision;
-	kin->is_restored = theirs->is_restored || is_behind(theirs, known);
-	if (!known->is_restored && is_behind(known, theirs)) {
+	kin->is_restored = theirs->is_restored ||
+			   (theirs->has_lived && is_behind(theirs, known));
+	/* A directory from before 0.4.0 has voted without a lineage. */
+	if (!known->is_restored &&
+	    (known->has_lived || !d->world.registry.began(d->registry)) &&
+	    is_behind(known, theirs)) {
 		begin_restore(d, "another node has seen a later state of it");
 		show(d);
 	}
@@ -579,14 +604,16 @@ bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
 	struct daemon_kin *kin = &d->peers[peer].lineage;
 
 	begin_life(d);
-	if (theirs != NULL)
-		compare(d, peer, theirs);
-	else
-		*kin = (struct daemon_kin){ .revision = NO_REVISION,
-					    .is_barred = kin->is_barred };
+	compare(d, peer, theirs);
 	kin->is_stale = kin->has_diverged || kin->is_ahead;
 	tell_registry(d);
 	return !kin->is_stale;
+}
+
+void daemon_rejoin_bar(struct replica *d, uint32_t peer)
+{
+	d->peers[peer].lineage.is_stale = true;
+	tell_registry(d);
 }
 
 json_t *daemon_rejoin_json(const struct replica *d)

@@ -109,7 +109,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 	ring->replace_ns = d->now_ns;
 	ring->replace_pos = 0;
 	ring->replace_cookie = 0;
-	if (!is_lost && d->peers[to].answers_room &&
+	if (!is_lost &&
 	    daemon_send_room(d, to, ++d->next_cookie, 0, &ring->config) == 0)
 		ring->replace_cookie = d->next_cookie;
 	return 0;

@@ -37,7 +37,6 @@
 #include "fabric/replica/spill.h"
 #include "fabric/replica/stop.h"
 #include "fabric/replica/swaps.h"
-#include "fabric/replica/witness.h"
 #include "shm/clock.h"
 
 #define SLEEP_NS_MAX PETAL_S(1)
@@ -122,13 +121,9 @@ int replica_join(struct replica *d)
 	 */
 	daemon_end_read(d);
 	d->world.registry.last_word(d->registry, daemon_end_killed, d);
-	/* An earlier petald may have written marks while this one waited for the journal. */
-	err = daemon_witness_open(d);
-	if (err == 0)
-		err = daemon_rejoin_open(d);
+	err = daemon_rejoin_open(d);
 	if (err < 0)
 		return err;
-	daemon_witness_begin(d);
 	/* The registry may have another list of nodes than petald.conf. */
 	daemon_nodes_look(d);
 	return open_members(d);
@@ -279,8 +274,7 @@ bool replica_step(struct replica *d)
 	/* The registry's wait for a vote can end without a change of a key. */
 	daemon_check_resume(d);
 	daemon_check_step(d);
-	if (d->spill.is_new)
-		daemon_spill_step(d);
+	daemon_spill_step(d);
 	daemon_doubts_step(d);
 	daemon_rejoin_step(d);
 	daemon_join_step(d);
@@ -368,7 +362,7 @@ bool replica_end(struct replica *d)
 	if (d->has_read_note)
 		daemon_end_in_order(d);
 	d->has_read_note = false;
-	return daemon_witness_close(d);
+	return daemon_rejoin_close(d);
 }
 
 void replica_close(struct replica *d)

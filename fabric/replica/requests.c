@@ -572,10 +572,8 @@ static bool may_change(struct replica *d, const json_t *request)
 	const char *name = json_string_value(json_object_get(request, "name"));
 	bool is_new = name != NULL && daemon_slots_find(d, name) == NULL;
 
-	return d->checked &&
-	       !(is_op(request, "ring-create") &&
-		 (daemon_place_is_early(d, is_new) ||
-		  (d->spill.is_new && daemon_retention_is_wanted(request))));
+	return d->checked && !(is_op(request, "ring-create") &&
+			       daemon_place_is_early(d, is_new));
 }
 
 static bool awaits_growth(struct replica *d, const json_t *request)

@@ -160,16 +160,6 @@ static int check_open(const struct daemon_ring *ring, char *ret_why)
 	return 0;
 }
 
-static int check_release(const struct replica *d, uint32_t node, char *ret_why)
-{
-	if (node == d->config.self || d->peers[node].reshapes)
-		return 0;
-	return refuse(ret_why, -PETAL_EVERSION,
-		      "node '%s' runs release 0.1.0, which cannot take part in "
-		      "this change: upgrade it first",
-		      name_of(d, node));
-}
-
 static int check_journal(const struct replica *d, uint32_t node,
 			 uint64_t data_bytes, char *ret_why)
 {
@@ -183,8 +173,7 @@ static int check_journal(const struct replica *d, uint32_t node,
 		      "a ring of %" PRIu64
 		      " KiB needs a journal of more than twice "
 		      "that size, but node '%s' has %" PRIu64
-		      " KiB: with 0.4.0 or later, "
-		      "set journal_bytes to %dM or more",
+		      " KiB: set journal_bytes to %dM or more",
 		      data_bytes >> 10, name_of(d, node), journal_kib,
 		      DAEMON_SPACE_JOURNAL_MIB);
 }
@@ -247,9 +236,6 @@ static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 			may_lack = false;
 			err = 0;
 		}
-		if (err == 0 && (ring->daemon->peers[node].up ||
-				 ring->daemon->peers[node].release[0] != '\0'))
-			err = check_release(ring->daemon, node, ret_why);
 		if (err == 0 && data_bytes > ring->config.data_bytes)
 			err = check_journal(ring->daemon, node, data_bytes,
 					    ret_why);
@@ -648,8 +634,6 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 		    (err != -EAGAIN || (is_hasty && i != ring->self)) &&
 		    missing++ == 0)
 			err = 0;
-		else if (err == 0)
-			err = check_release(ring->daemon, node, ret_why);
 		if (err == 0 && check_journal(ring->daemon, node,
 					      data_bytes / 4 * 3, ret_why) < 0)
 			err = check_journal(ring->daemon, node, data_bytes,
@@ -674,7 +658,7 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 	if (err == 0 && has_budget &&
 	    !daemon_slots_may_grow(d, config.id, data_bytes))
 		err = refuse_budget(d, d->config.self, ret_why);
-	if (err == 0 && config.level.epoch != 0 && !d->has_older_node)
+	if (err == 0 && config.level.epoch != 0)
 		err = check_members(ring, data_bytes, ret_why);
 	if (err == 0)
 		err = check_growth(ring, data_bytes,
@@ -825,8 +809,6 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 	if (err == 0 && ring->primary.journal_frozen)
 		err = check_copy(ring, third_of(ring, (unsigned)i), ret_why);
 	if (err == 0)
-		err = check_release(ring->daemon, node, ret_why);
-	if (err == 0)
 		err = check_registry(ring, ret_why);
 	if (err < 0)
 		return err;
@@ -885,7 +867,7 @@ static bool is_closed(struct replica *d, struct daemon_ring *ring)
 		uint32_t node = ring->config.members[i];
 		const struct daemon_peer *peer = &d->peers[node];
 
-		if (i == ring->self || !peer->up || !peer->answers_members)
+		if (i == ring->self || !peer->up)
 			continue;
 		if (asks)
 			daemon_send_members(d, node, d->now_ns, NULL, 0);

@@ -38,34 +38,6 @@ int daemon_retention_read(const json_t *object,
 	return 0;
 }
 
-int daemon_retention_allow(const struct replica *d, char why[PETAL_SHAPE_WHY])
-{
-	if (d->spill.needs_shelves)
-		return 0;
-	if (d->spill.is_new)
-		return refuse(why, -EAGAIN,
-			      "a history needs all nodes of a new cluster to "
-			      "have met once: start them, and try again");
-	return refuse(why, -PETAL_EVERSION,
-		      "nodes before 0.4.0 would lose a history: upgrade all "
-		      "nodes, and run petal spill on");
-}
-
-bool daemon_retention_is_wanted(const json_t *request)
-{
-	const json_t *queues = json_object_get(request, "queues");
-	struct petal_retention retention;
-	char why[PETAL_SHAPE_WHY];
-
-	for (size_t i = 0; i < json_array_size(queues); i++) {
-		if (daemon_retention_read(json_array_get(queues, i), &retention,
-					  why) == 0 &&
-		    petal_retention_is_on(retention))
-			return true;
-	}
-	return false;
-}
-
 int daemon_retention_read_all(const json_t *request,
 			      const struct petal_ring_config *config,
 			      struct petal_retention *ret_retentions,

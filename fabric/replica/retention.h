@@ -27,12 +27,6 @@ int daemon_retention_read(const json_t *object,
 			  struct petal_retention *ret_retention,
 			  char why[PETAL_SHAPE_WHY]);
 
-/* Returns 0 if older nodes, which would lose a history, are kept out; or an error and @why. */
-int daemon_retention_allow(const struct replica *d, char why[PETAL_SHAPE_WHY]);
-
-/* Whether a request to create a ring has a queue with a history. */
-bool daemon_retention_is_wanted(const json_t *request);
-
 /* Reads the queues of that request, whose shape is @config. Return: 0, or an error and @why. */
 int daemon_retention_read_all(const json_t *request,
 			      const struct petal_ring_config *config,

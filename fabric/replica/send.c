@@ -62,13 +62,10 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	memcpy(message.disk, d->disk, sizeof(message.disk));
 	message.host = d->host;
 	message.answers_room = 1;
-	message.knows = MESSAGE_KNOWS_ABOUT | MESSAGE_KNOWS_MEMBERS |
-			MESSAGE_KNOWS_NODES | MESSAGE_KNOWS_STAMPS;
-	message.knows |= MESSAGE_KNOWS_QUOTA;
+	message.knows = MESSAGE_KNOWS_ALWAYS;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;
 	message.journal_kib = daemon_slots_journal_kib(d);
-	message.knows |= MESSAGE_KNOWS_RESHAPE;
 	strcpy(message.address,
 	       petal_member_find(&d->members, d->config.self)->address);
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
@@ -182,12 +179,8 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 {
 	const struct message_about message = {
 		.head = head_of(MESSAGE_ABOUT),
-		.about = { { d->spill.needs_shelves ? MESSAGE_VERSION_SHELVES
-						    : MESSAGE_VERSION_LEAST,
-			     MESSAGE_VERSION_SHELVES },
+		.about = { { MESSAGE_VERSION_SPOKEN, MESSAGE_VERSION_SPOKEN },
 			   PETAL_VERSION },
-		.own = d->witness.shown,
-		.seen = d->witness.marks.seen[peer],
 	};
 	struct {
 		struct message_about about;
@@ -195,6 +188,7 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 	} whole = { message, d->rejoin.known };
 	size_t length;
 
+	memset(whole.about.no_uuid, 0xff, sizeof(whole.about.no_uuid));
 	whole.lineages.at[0] = d->rejoin.shown;
 	length = sizeof(message) + daemon_lineages_seal(&whole.lineages);
 	d->world.wire.send(d->wire, peer, &whole, (uint32_t)length);

@@ -8,7 +8,6 @@
 #include "fabric/config/shape.h"
 #include "fabric/protocol/room.h"
 #include "fabric/replica/awake.h"
-#include "fabric/replica/memos.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -33,18 +32,10 @@ static uint64_t least_bytes(const struct petal_ring_config *config)
 				PETAL_SIZE_LEAST_PART);
 }
 
-/* A node that is away counts with its last release. */
-static bool all_follow(const struct replica *d)
-{
-	return daemon_memos_all_are_new(d) && daemon_slots_old_node(d) == 0;
-}
-
-void daemon_sizing_begin(const struct replica *d,
-			 struct petal_ring_config *config)
+void daemon_sizing_begin(struct petal_ring_config *config)
 {
 	if (config->full_order != 0 && !config->is_restoring)
-		config->data_bytes = all_follow(d) ? least_bytes(config)
-						   : petal_shape_full(config);
+		config->data_bytes = least_bytes(config);
 }
 
 /* Programs. */
@@ -179,7 +170,7 @@ static struct wish wish_for_messages(struct daemon_ring *ring,
 	if (bytes >= full)
 		return (struct wish){ need.message, need.message, false,
 				      false };
-	if (has_fixed_owner(ring) || ring->daemon->has_older_node)
+	if (has_fixed_owner(ring))
 		return (struct wish){ full, full, true, false };
 	is_hot = is_busy(ring);
 	if (ring->primary.carry.work_pos > s->second_pos)
@@ -296,8 +287,7 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 		SPARE_PART * MAX(written, petal_room_backlog(&ring->log)));
 
 	/* A backlog on disk needs the memory when its consumers come back. */
-	if (has_fixed_owner(ring) || !all_follow(ring->daemon) ||
-	    petal_shelves_has_packs(&ring->primary))
+	if (has_fixed_owner(ring) || petal_shelves_has_packs(&ring->primary))
 		return ring->config.data_bytes;
 	if (written > 0)
 		bytes = MAX(bytes, need.producers);
@@ -382,14 +372,6 @@ void daemon_sizing_step(struct replica *d)
 {
 	if (d->stopping)
 		return;
-	if (d->now_ns >= d->releases_ns) {
-		bool had_older = d->has_older_node;
-
-		d->releases_ns = d->now_ns + BUSY_NS / 10;
-		d->has_older_node = !daemon_memos_all_are_new(d);
-		if (d->has_older_node && !had_older)
-			daemon_awake_all(d);
-	}
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 

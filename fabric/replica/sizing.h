@@ -19,7 +19,6 @@
  *    for messages that cannot spill                   2 times        yes
  *    for its ids                                      4 times        no
  *    for a program that would notice a new epoch      the full size  no
- *    when a node of an older release appears          the full size  no
  *
  * It shrinks when a smaller size would have been enough for DAEMON_SIZING_QUIET_NS.
  *
@@ -27,8 +26,8 @@
  * while the program has it open. If the ring cannot grow, such a program gets it as it is. It sees
  * a resize only if messages that cannot spill stall the ring, and while it has no lease.
  *
- * Older releases cannot read the registry's value of a small ring, because they would keep it
- * small for ever. They read that of a full ring as one with a stated size.
+ * Releases before 0.4.0 cannot read the registry's value of a small ring, because they would keep
+ * it small for ever. They read that of a full ring as one with a stated size.
  *
  * Price: a pause of one epoch change for each step. Rejected: memory that grows in place, because
  * the offset of each record depends on the size.
@@ -37,8 +36,7 @@
 #define DAEMON_SIZING_QUIET_NS PETAL_S(30)
 
 /* Gives a new ring its first size. */
-void daemon_sizing_begin(const struct replica *d,
-			 struct petal_ring_config *config);
+void daemon_sizing_begin(struct petal_ring_config *config);
 
 /*
  * Whether a program that would notice a resize has to wait before it opens the ring. The ring then

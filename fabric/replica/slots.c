@@ -70,36 +70,6 @@ bool daemon_slots_full(const struct replica *d)
 	       daemon_slots_rings(d) >= DAEMON_RINGS_MAX;
 }
 
-bool daemon_slots_are_beyond_old(const struct replica *d)
-{
-	unsigned rings = 0, queues = 0;
-
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (!daemon_slots_is_current(&d->rings[i]))
-			continue;
-		queues += d->rings[i].config.queue_count;
-		if (++rings > DAEMON_OLD_RINGS_MAX ||
-		    queues > DAEMON_OLD_QUEUES_MAX)
-			return true;
-	}
-	return false;
-}
-
-uint32_t daemon_slots_old_node(const struct replica *d)
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		uint32_t node = d->config.nodes[i].member.node;
-		const struct daemon_peer *peer = &d->peers[node];
-
-		/* Only 0.3.0 and later show marks, and this node has them from before its start. */
-		if (node != d->config.self && !peer->is_current &&
-		    (peer->release[0] != '\0' ||
-		     d->witness.marks.seen[node].count == 0))
-			return node;
-	}
-	return 0;
-}
-
 uint64_t daemon_slots_bytes(const struct petal_ring_config *config)
 {
 	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
@@ -126,17 +96,6 @@ bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
 				 : ring->config.data_bytes;
 	}
 	return bytes <= d->budget_bytes;
-}
-
-unsigned daemon_slots_queues(const struct replica *d)
-{
-	unsigned count = 0;
-
-	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && !d->rings[i].superseded)
-			count += d->rings[i].config.queue_count;
-	}
-	return count;
 }
 
 /*

@@ -30,15 +30,8 @@ struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring);
 /* Whether there are as many rings as a cluster may have. */
 bool daemon_slots_full(const struct replica *d);
 
-/* The number of rings, and that of their queues. */
+/* The number of rings. */
 unsigned daemon_slots_rings(const struct replica *d);
-unsigned daemon_slots_queues(const struct replica *d);
-
-/* Whether the cluster has more rings or queues than a node before 0.3.0 can serve. */
-bool daemon_slots_are_beyond_old(const struct replica *d);
-
-/* A node of the cluster that has not said that it runs 0.3.0 or later; 0: all have. */
-uint32_t daemon_slots_old_node(const struct replica *d);
 
 /* The memory that a member needs for the ring while it is empty. */
 uint64_t daemon_slots_bytes(const struct petal_ring_config *config);

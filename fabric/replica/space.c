@@ -128,7 +128,7 @@ void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = config->members[i];
 
-		if (node != d->config.self && d->peers[node].answers_room &&
+		if (node != d->config.self && d->peers[node].known &&
 		    daemon_send_room(d, node, cookie, bytes,
 				     is_sized ? config : NULL) == 0)
 			swap->asked++;

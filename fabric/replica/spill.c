@@ -2,23 +2,12 @@
 #include "fabric/replica/spill.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
-#include "fabric/replica/message.h"
-#include "fabric/replica/say.h"
 #include "fabric/replica/swaps.h"
 #include "shm/error.h"
-
-struct daemon_versions daemon_spill_versions(const struct replica *d)
-{
-	return (struct daemon_versions){ d->spill.needs_shelves
-						 ? MESSAGE_VERSION_SHELVES
-						 : MESSAGE_VERSION_LEAST,
-					 MESSAGE_VERSION_SHELVES };
-}
 
 void daemon_spill_look(struct replica *d)
 {
@@ -31,29 +20,9 @@ void daemon_spill_look(struct replica *d)
 	    version == d->spill.version)
 		return;
 	d->spill.version = version;
-	d->spill.needs_shelves = true;
+	d->spill.is_new = d->spill.is_needed = false;
 	d->spill.is_on = length == 2 && memcmp(value, "on", 2) == 0;
 	daemon_awake_all(d);
-	for (uint32_t node = 0; node < PETAL_WIRE_PEER_MAX; node++) {
-		if (d->peers[node].up && d->peers[node].version != 0 &&
-		    d->peers[node].version < MESSAGE_VERSION_SHELVES)
-			d->world.wire.drop(d->wire, node);
-	}
-}
-
-/* A node that has not said that it knows shelves; NULL: all have. */
-static const struct petal_member_node *old_node(const struct replica *d)
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		const struct petal_member_node *node =
-			&d->config.nodes[i].member;
-		const struct daemon_peer *peer = &d->peers[node->node];
-
-		if (node->node != d->config.self &&
-		    (!peer->up || peer->version < MESSAGE_VERSION_SHELVES))
-			return node;
-	}
-	return NULL;
 }
 
 static int is_there(void *arg, const char *key, const void *value,
@@ -67,84 +36,41 @@ static int is_there(void *arg, const char *key, const void *value,
 	return 1;
 }
 
-static void began(struct replica *d, const struct daemon_swap *swap, int status)
+static void written(struct replica *d, const struct daemon_swap *swap,
+		    int status)
 {
 	(void)swap;
+	d->spill.is_writing = false;
+	if (status >= 0 || status == -PETAL_ECONFLICT)
+		d->spill.is_new = d->spill.is_needed = false;
 	daemon_spill_look(d);
-	d->spill.is_new = status < 0;
 }
 
 void daemon_spill_step(struct replica *d)
 {
-	const struct petal_member_node *old;
+	struct daemon_spill *spill = &d->spill;
 	bool has_rings = false;
+	const char *value;
 
-	if (!d->checked)
+	if (!(spill->is_new || spill->is_needed) || spill->is_writing ||
+	    !d->checked || d->stopping)
 		return;
-	if (!d->spill.was_empty)
+	if (spill->is_new && !spill->was_empty) {
 		d->world.registry.each(d->registry, PETAL_RING_CONFIG_PREFIX,
 				       is_there, &has_rings);
-	d->spill.was_empty = !has_rings;
-	old = old_node(d);
-	if (has_rings || d->spill.version != 0 ||
-	    (old != NULL && d->peers[old->node].up &&
-	     d->peers[old->node].version != 0))
-		d->spill.is_new = false;
-	else if (old == NULL)
-		d->spill.is_new = daemon_swaps_add(d, DAEMON_SWAP_VALUE, began,
-						   DAEMON_SPILL_KEY, 0, "on",
-						   2) == NULL;
+		spill->is_new = spill->was_empty = !has_rings;
+	}
+	value = spill->is_new ? "on" : "off";
+	spill->is_writing = (spill->is_new || spill->is_needed) &&
+			    daemon_swaps_add(d, DAEMON_SWAP_VALUE, written,
+					     DAEMON_SPILL_KEY, 0, value,
+					     (uint32_t)strlen(value)) != NULL;
 }
 
-static void required(struct replica *d, const struct daemon_swap *swap,
-		     int status);
-
-static int require(struct replica *d)
+void daemon_spill_need_key(struct replica *d)
 {
-	const char *value = d->spill.is_new ? "on" : "off";
-
-	return daemon_swaps_add(d, DAEMON_SWAP_VALUE, required,
-				DAEMON_SPILL_KEY, 0, value,
-				(uint32_t)strlen(value)) == NULL
-		       ? -EAGAIN
-		       : 0;
-}
-
-static void required(struct replica *d, const struct daemon_swap *swap,
-		     int status)
-{
-	(void)swap;
-	daemon_spill_look(d);
-	if (status < 0 && status != -PETAL_ECONFLICT && d->spill.version == 0 &&
-	    !d->stopping)
-		require(d);
-}
-
-static void refuse_old(struct replica *d, struct daemon_client *client,
-		       const struct petal_member_node *old)
-{
-	char why[256];
-
-	snprintf(why, sizeof(why),
-		 "node '%s' %s: all nodes have to run release 0.4.0 or later",
-		 old->name,
-		 d->peers[old->node].up ? "has an older release"
-					: "is not connected");
-	daemon_clients_refuse(d, client, -PETAL_EVERSION, why);
-}
-
-bool daemon_spill_admits_states(struct replica *d, struct daemon_client *client)
-{
-	if (d->spill.version != 0)
-		return true;
-	if (old_node(d) != NULL)
-		refuse_old(d, client, old_node(d));
-	else if (require(d) < 0)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "too many changes are under way");
-	else
-		return true;
-	return false;
+	d->spill.is_needed = d->spill.version == 0;
+	daemon_spill_step(d);
 }
 
 static void answer(struct replica *d, struct daemon_client *client)
@@ -174,17 +100,11 @@ void daemon_spill_request(struct replica *d, struct daemon_client *client,
 {
 	const json_t *on = json_object_get(request, "on");
 	const char *value = json_is_true(on) ? "on" : "off";
-	const struct petal_member_node *old =
-		d->spill.version == 0 ? old_node(d) : NULL;
 	struct daemon_swap *swap;
 
 	if (on == NULL ||
 	    (json_is_true(on) == d->spill.is_on && !d->spill.is_new)) {
 		answer(d, client);
-		return;
-	}
-	if (old != NULL) {
-		refuse_old(d, client, old);
 		return;
 	}
 	swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, swapped, DAEMON_SPILL_KEY,

@@ -23,7 +23,6 @@
 #include "fabric/registry.h"
 #include "fabric/replica/about.h"
 #include "fabric/replica/hang.h"
-#include "fabric/replica/marks.h"
 #include "fabric/replica/promise.h"
 #include "fabric/replica/rests.h"
 #include "fabric/replica/world.h"
@@ -104,8 +103,6 @@
  *    rejoin.c     lets a restored node join again, and refuses diverged ones
  *    stop.c       writes all records before the end, or says what is missing
  *    join.c       a voter of the registry that has lost its log
- *    marks.c      how nodes recognize an older copy of a directory
- *    witness.c    exchanges these marks with the other nodes
  *    peers.c      other nodes: which are up, and whether their identity is right
  *    nodes.c      which nodes the cluster has now, by the registry
  *    proxy.c      requests that another node has to serve
@@ -117,10 +114,6 @@
  */
 
 #define DAEMON_RINGS_MAX 1024u
-/* The limits of a cluster while a node runs a release before 0.3.0. */
-#define DAEMON_OLD_RINGS_MAX 64u
-#define DAEMON_OLD_QUEUES_MAX 512u
-#define DAEMON_OLD_KEYS_MAX REGISTRY_OLD_KEYS_MAX
 /*
  * A ring may need three slots: one for its epoch, one for the older log that
  * still speaks for this member, and one that is closing.
@@ -224,7 +217,7 @@ struct daemon_views {
 	uint64_t ring;
 	uint32_t epoch;
 	uint8_t of[PETAL_LOG_MEMBERS]; /* enum daemon_view */
-	uint8_t disks; /* enum daemon_view_disk, two bits for each; 0 before release 0.3.0 */
+	uint8_t disks; /* enum daemon_view_disk, two bits for each */
 };
 
 #define DAEMON_PART_BYTES 3840u
@@ -664,7 +657,7 @@ struct daemon_swap {
 
 /* The result of comparing lineages with a peer: see rejoin.h. */
 struct daemon_kin {
-	uint64_t revision; /* of its registry; UINT64_MAX: its release does not say */
+	uint64_t revision; /* of its registry */
 	bool is_restored;
 	bool has_diverged;
 	bool gave_us_up; /* it has a recovery that this node has gone past */
@@ -679,6 +672,13 @@ struct daemon_health {
 	unsigned relapses; /* failures in a row, each soon after a ring could return */
 };
 
+/* Whether this node can run beside a peer's release. */
+enum daemon_age {
+	DAEMON_AGE_FITS,
+	DAEMON_AGE_TOO_OLD,
+	DAEMON_AGE_TOO_NEW,
+};
+
 struct daemon_peer {
 	bool up;
 	struct daemon_health health;
@@ -690,27 +690,17 @@ struct daemon_peer {
 	bool refuses;        /* it says that this node's identity is wrong */
 	char refuser[33];    /* incarnation that refused this node */
 	uint64_t refusal_ns; /* the next log line about that, at the earliest */
-	bool answers_room;   /* it knows the message ROOM */
-	bool answers_members; /* it knows the message MEMBERS */
-	bool follows_nodes;   /* it follows changes of the list of nodes */
 	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
 	bool has_relay;       /* it has the key relay_port */
-	bool has_older_relay; /* instead: that of 0.2.0, which ours cannot use */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
-	bool lacks_stamps;    /* it runs a release before 0.3.0 */
-	bool reshapes; /* it knows PROXY, and rings that change their size */
-	uint64_t asked_ns; /* the last question for these members */
-	uint64_t told_ns;  /* the last question that it has answered */
+	uint64_t asked_ns;    /* the last question for these members */
+	uint64_t told_ns;     /* the last question that it has answered */
 	/* Its identity is wrong, so its next message ends the connection. */
 	bool shunned;
 	bool said_up;
 	bool said_double;
 	bool said_host;
 	bool said_clock;
-	bool said_older;
-	bool has_marks; /* it runs 0.3.0 or later: see marks.h */
-	/* The same by its last ABOUT, also while it is away or connects again. */
-	bool is_current;
 	uint64_t no_room_ns; /* until then, its disk counts as too full for a further ring */
 	uint64_t busy_ns; /* the last round in which the wire had no room for a message to it */
 	int call_err;            /* error of the last connection, or attempt */
@@ -718,10 +708,10 @@ struct daemon_peer {
 	char inc[33];            /* incarnation; "" until its HELLO */
 	char disk[33];
 	struct petal_tenure tenure;
-	char release[DAEMON_RELEASE_BYTES]; /* "" until it has said so */
+	char release[DAEMON_RELEASE_BYTES]; /* as it has last said; "": never */
+	enum daemon_age age;
 	uint16_t version; /* of the messages, as agreed; 0 until then */
 	struct petal_window window;
-	bool knows_quota;              /* it knows the message QUOTA */
 	struct petal_quota quota;      /* of its journal */
 	struct petal_quota told_quota; /* ours, as it was last sent */
 };
@@ -732,10 +722,6 @@ struct daemon_hello {
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
 	uint64_t host; /* a hash of its boot; 0: unknown */
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* where it listens */
-	bool answers_room;
-	bool answers_members;
-	bool reshapes;
-	bool follows_nodes;
 	bool tells_about;
 	uint32_t journal_kib;
 };
@@ -770,18 +756,6 @@ struct daemon_answer {
 	uint32_t peer; /* the candidate; may be this node */
 };
 
-/* The marks of this directory and of others: see witness.c. */
-struct daemon_witness {
-	struct daemon_marks marks;
-	struct daemon_marks image;     /* the writer's, while it runs */
-	struct daemon_marks_own shown; /* those on the disk */
-	bool is_writing;
-	bool is_dirty;    /* marks has changed since the last write began */
-	bool is_outdated; /* this directory is an older copy */
-	uint64_t mark_ns; /* the next mark is due then */
-	uint64_t close_ns; /* the end waits for a write until then; 0: no end yet */
-};
-
 /* See rejoin.h. */
 struct daemon_rejoin {
 	struct registry_history logged; /* from the open of the registry */
@@ -801,6 +775,7 @@ struct daemon_rejoin {
 	uint64_t call_ns;         /* the next call of restored peers */
 	uint64_t unsure_ns; /* until then, it may not know yet that it was given up */
 	uint64_t look_ns;
+	uint64_t close_ns; /* the end waits for a write until then; 0: no end yet */
 };
 
 /* The kinds of refusals. At most one log line a minute is written for each. */
@@ -865,8 +840,9 @@ struct daemon_packs {
 struct daemon_spill {
 	uint64_t version; /* of the registry's key; 0: there is none */
 	bool is_on;
-	bool needs_shelves; /* the key exists, here or at another node */
 	bool is_new;    /* the cluster may be new: see daemon_spill_step() */
+	bool is_needed; /* a queue needs the key: see daemon_spill_need_key() */
+	bool is_writing;
 	bool was_empty; /* the first check has found no ring */
 };
 
@@ -1013,13 +989,10 @@ struct replica {
 	bool owes_answers; /* one of them is in use */
 	struct daemon_client clients[DAEMON_CLIENTS_MAX];
 	unsigned clients_end; /* no client from here on was ever used */
-	struct daemon_witness witness;
 	struct daemon_rejoin rejoin;
 	struct daemon_import import;
 	uint64_t budget_bytes; /* ring_memory */
 	uint64_t quiet_ns;     /* a ring shrinks after this time */
-	bool has_older_node;   /* before 0.4.0, at the last look */
-	uint64_t releases_ns;  /* the next look */
 	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */
 	/* Leases of openings that have ended, and the next look at them: see opens.h. */
 	struct daemon_left *left;

@@ -170,31 +170,11 @@ static bool may_send(const struct daemon_swap *swap, uint32_t leader)
 		(swap->from_cookie & PASSED_ON) == 0);
 }
 
-/*
- * The registry of a node before 0.3.0 would refuse a key that the others accept. The margin is for
- * the swaps that are under way.
- */
-static bool is_key_too_many(const struct replica *d,
-			    const struct daemon_swap *swap)
-{
-	struct petal_registry_status status;
-
-	if (swap->expected != 0 || daemon_slots_old_node(d) == 0)
-		return false;
-	d->world.registry.status(d->registry, &status);
-	return status.keys + 2 * DAEMON_SWAPS_MAX >= DAEMON_OLD_KEYS_MAX &&
-	       status.keys <= DAEMON_OLD_KEYS_MAX;
-}
-
 static void submit(struct replica *d, struct daemon_swap *swap)
 {
 	uint32_t leader = find_leader(d, swap);
 	int err = -PETAL_ENOTLEADER;
 
-	if (is_key_too_many(d, swap)) {
-		finish(d, swap, -ENOSPC);
-		return;
-	}
 	swap->asked = 0;
 	swap->retry_ns = d->now_ns + RETRY_NS;
 	if (leader == d->config.self) {

@@ -126,7 +126,7 @@ static void ask(struct replica *d, const struct daemon_ring *ring)
 {
 	struct daemon_peer *peer = &d->peers[ring->config.primary];
 
-	if (!is_led_elsewhere(d, ring) || !peer->up || !peer->answers_members ||
+	if (!is_led_elsewhere(d, ring) || !peer->up ||
 	    peer->asked_ns == d->now_ns)
 		return;
 	peer->asked_ns = d->now_ns;
@@ -162,19 +162,6 @@ bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns)
 	return true;
 }
 
-/* Uses only what this node knows itself. */
-static enum daemon_view guess(const struct replica *d,
-			      const struct daemon_ring *ring, unsigned i)
-{
-	uint32_t node = ring->config.members[i];
-	const char *inc = node == d->config.self ? d->inc : d->peers[node].inc;
-
-	if (node != d->config.self && !d->peers[node].up)
-		return DAEMON_VIEW_AWAY;
-	return strcmp(inc, ring->config.incs[i]) == 0 ? DAEMON_VIEW_IN
-						      : DAEMON_VIEW_CATCHING_UP;
-}
-
 enum daemon_view_disk daemon_views_told_disk(const struct replica *d,
 					     const struct daemon_ring *ring,
 					     unsigned i, uint64_t asked_ns)
@@ -191,20 +178,11 @@ enum daemon_view daemon_views_told(const struct replica *d,
 				   uint64_t asked_ns)
 {
 	const struct daemon_peer *primary = &d->peers[ring->config.primary];
-	enum daemon_view view = DAEMON_VIEW_UNKNOWN;
 
-	if (ring->config.primary == d->config.self || !primary->up)
+	if (ring->config.primary == d->config.self || !primary->up ||
+	    ring->views_ns < asked_ns)
 		return DAEMON_VIEW_UNKNOWN;
-	if (!primary->answers_members)
-		view = guess(d, ring, i);
-	else if (ring->views_ns >= asked_ns)
-		view = (enum daemon_view)ring->views[i];
-	/* A primary before release 0.3.0 reports only memory. */
-	if (view == DAEMON_VIEW_IN && !is_disk_named(d, ring, i) &&
-	    daemon_views_told_disk(d, ring, i, asked_ns) ==
-		    DAEMON_VIEW_DISK_UNKNOWN)
-		return DAEMON_VIEW_CATCHING_UP;
-	return view;
+	return (enum daemon_view)ring->views[i];
 }
 
 int daemon_views_told_packs(const struct replica *d,

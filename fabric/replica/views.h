@@ -46,11 +46,7 @@ void daemon_views_ask_active(struct replica *d);
 /* Whether all who were asked then have answered, or are gone. */
 bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns);
 
-/*
- * How the primary of a ring sees a member, by its answer to a question of that time or later.
- * A petald of an earlier release answers none. Then the registry says whether the member's
- * memory counts.
- */
+/* How the primary of a ring sees a member, by its answer to a question of that time or later. */
 enum daemon_view daemon_views_told(const struct replica *d,
 				   const struct daemon_ring *ring, unsigned i,
 				   uint64_t asked_ns);

@@ -129,7 +129,7 @@ struct sim_file {
 	const char *name; /* NULL: there is no such file */
 	bool is_durable;
 	size_t length;
-	alignas(8) uint8_t bytes[sizeof(struct daemon_marks)];
+	alignas(8) uint8_t bytes[16 << 10];
 };
 
 struct sim_pack {
@@ -261,11 +261,12 @@ struct sim_node {
 	struct replica *d; /* NULL: it is down */
 	enum sim_stage stage;
 	bool is_suspended, is_starved, began_starved, has_power;
-	int status;        /* of its last orderly end */
-	uint64_t life;     /* counts its processes */
-	uint64_t clock_ns; /* its monotonic clock is so far ahead */
-	uint64_t due_ns;   /* of the next step */
-	uint64_t timer_ns; /* of the earliest event that looks at due_ns */
+	bool greets_as_older; /* its ABOUT is that of release 0.3.0 */
+	int status;           /* of its last orderly end */
+	uint64_t life;        /* counts its processes */
+	uint64_t clock_ns;    /* its monotonic clock is so far ahead */
+	uint64_t due_ns;      /* of the next step */
+	uint64_t timer_ns;    /* of the earliest event that looks at due_ns */
 	uint64_t stop_ns;
 	uint64_t memory_ns; /* the memory that was ordered is there then; 0: none was */
 	unsigned hurry; /* steps in a row that asked for another one at once */

@@ -277,8 +277,7 @@ static uint32_t port_tag(void *self)
 {
 	struct trio *t = self;
 
-	return t->has_old_node ? 0
-			       : (uint32_t)petal_test_random(&t->random) | 2;
+	return t->has_no_tags ? 0 : (uint32_t)petal_test_random(&t->random) | 2;
 }
 
 /* A backup's port has to know which one it is. */

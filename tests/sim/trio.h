@@ -102,7 +102,7 @@ struct trio {
 	uint64_t now_ns;
 	struct petal_memo_day day; /* of the primary's host */
 	uint64_t stopped_ns; /* the clocks are so far beyond a step's time */
-	bool has_old_node;   /* so records get no tag */
+	bool has_no_tags;    /* the next epoch writes records as 0.2.0 did */
 	uint64_t data_bytes;
 	struct petal_log log;
 	struct petal_primary primary;

@@ -9,6 +9,8 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/replica/message.h"
+
 enum kind { CALL, ACCEPT, RESET, MESSAGE, WRITE, WROTE, LANDED, PUT_ENDED };
 
 #define LATE_NS PETAL_MS(10)
@@ -405,11 +407,20 @@ static int wire_drop(struct petal_wire *self, uint32_t id)
 static int wire_send(struct petal_wire *self, uint32_t id, const void *bytes,
 		     uint32_t length)
 {
+	static const struct message_about older = {
+		.head = { MESSAGE_MAGIC, 13, MESSAGE_ABOUT },
+		.about = { { 13, 13 }, "0.3.0" },
+	};
 	struct sim_node *node = node_of(self);
 	struct sim_peer *peer = &node->wire.peers[id];
 
 	if (peer->state != SIM_CONNECTED)
 		return -ENOTCONN;
+	if (node->greets_as_older && length >= sizeof(older) &&
+	    memcmp(bytes, &older.head, sizeof(older.head)) == 0) {
+		bytes = &older;
+		length = sizeof(older);
+	}
 	if (peer->sends == PETAL_WIRE_SENDS_MAX)
 		return -EAGAIN;
 	peer->sends++;

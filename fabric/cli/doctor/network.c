@@ -11,7 +11,6 @@
 #include "fabric/config/host.h"
 #include "fabric/config/notes.h"
 #include "fabric/config/quote.h"
-#include "fabric/daemon/marks_file.h"
 #include "fabric/registry/stored.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
@@ -481,13 +480,11 @@ static void look_listed(const struct doctor_host *host,
 
 static bool has_damaged_votes(const struct doctor_host *host)
 {
-	static struct daemon_marks marks;
 	char dir[2 * PATH_MAX];
 
 	snprintf(dir, sizeof(dir), "%s%s", host->root, host->config.dir);
-	return daemon_marks_read(dir, &marks) == -PETAL_ECORRUPT ||
-	       (host->petald == DOCTOR_PETALD_NONE &&
-		petal_stored_is_damaged(dir));
+	return host->petald == DOCTOR_PETALD_NONE &&
+	       petal_stored_is_damaged(dir);
 }
 
 /* Only other nodes can recognize an older copy or a removal, so petald has noted that. */
@@ -500,11 +497,9 @@ static void look_membership(const struct doctor_host *host,
 		doctor_stat(host, &note, "%s/" PETAL_NOTE_OUTDATED, dir) == 0;
 
 	if (is_older || has_damaged_votes(host)) {
-		doctor_say(
-			finding, DOCTOR_FAULT, "%s %s", dir,
-			is_older
-				? "is an older copy of the node's directory"
-				: "has damaged marks, or a damaged log of the registry");
+		doctor_say(finding, DOCTOR_FAULT, "%s %s", dir,
+			   is_older ? "is an older copy of the node's directory"
+				    : "has a damaged log of the registry");
 		doctor_effect(finding, "petald does not start");
 		doctor_mend(finding, "mv %s %s.old", PETAL_QUOTED(dir),
 			    PETAL_QUOTED(dir));

@@ -29,7 +29,6 @@
 #include "fabric/config/host.h"
 #include "fabric/config/replace.h"
 #include "fabric/cli/local/layout.h"
-#include "fabric/replica/marks.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 
@@ -225,18 +224,6 @@ static int look_at_configs(struct cli_petals *petals)
 	return is_stale || is_any_taken(&first);
 }
 
-/* A copy of a running pipeline has its three directories from different moments. */
-static void forget_marks(const struct cli_petals *petals)
-{
-	char path[PATH_MAX + 16];
-
-	for (unsigned i = 0; i < CLI_PETALS; i++) {
-		snprintf(path, sizeof(path), "%s/" DAEMON_MARKS_FILE,
-			 petals->at[i].dir);
-		unlink(path);
-	}
-}
-
 int cli_petals_settle(struct cli_petals *petals)
 {
 	enum place place = read_place(petals);
@@ -249,8 +236,6 @@ int cli_petals_settle(struct cli_petals *petals)
 		if (err == 1 || (err == 0 && place == PLACE_OTHER))
 			err = write_configs(petals);
 	}
-	if (err == 0 && place == PLACE_OTHER)
-		forget_marks(petals);
 	if (err == 0 && place != PLACE_SAME)
 		write_place(petals);
 	return err;

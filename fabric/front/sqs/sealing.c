@@ -14,14 +14,6 @@
 #define MAGIC "PTS1"
 #define QUEUE_NAME "\x43\x49\xce\x86"
 
-/* Such a front would store plaintext, and would hand out ciphertext. */
-static uint64_t older_front(const struct sqs_jobs *jobs)
-{
-	const struct front_view *view = jobs->parts->view;
-
-	return view != NULL ? petal_load(&view->older_front, PETAL_RELAXED) : 0;
-}
-
 static bool is_sealed(const json_t *value)
 {
 	return strcmp(sqs_queue_attribute(value, SSE), "true") == 0;
@@ -77,8 +69,7 @@ void sqs_sealing_default(const struct sqs_jobs *jobs, json_t *value)
 {
 	json_t *attributes = json_object_get(value, "attributes");
 
-	if (json_object_get(attributes, SSE) == NULL && jobs->secret != NULL &&
-	    older_front(jobs) == 0)
+	if (json_object_get(attributes, SSE) == NULL && jobs->secret != NULL)
 		json_object_set_new(attributes, SSE, json_string("true"));
 }
 
@@ -92,12 +83,6 @@ bool sqs_sealing_allow(struct sqs_job *job, const json_t *value)
 		SQS_FAIL(job, BAD_ATTRIBUTE,
 			 SSE " needs the key file sqs_key on each node: %s.",
 			 sqs_keyfile_why_blind(job->jobs));
-	else if (older_front(job->jobs) != 0)
-		SQS_FAIL(job, BAD_ATTRIBUTE,
-			 SSE
-			 " needs release 0.4.0 on each node, but node %" PRIu64
-			 " runs an earlier one.",
-			 older_front(job->jobs));
 	return !job->is_answered;
 }
 

@@ -509,52 +509,7 @@ static void flap(struct duo *f)
 	trio_cut(&f->t, 1);
 }
 
-/* Member 1 is of before 0.2.0, and may lead the ring when it comes back. */
-static void key__is_not_carried_while_an_old_node_is_away(void **state)
-{
-	struct duo *f = *state;
-
-	wait_for(f, LATER, KEY);
-	lie(f, end_of(f), end_of(f));
-	assert_ok(petal_primary_acked(&f->t.primary, 1));
-	trio_cut(&f->t, 1);
-	flap(f);
-	flap(f);
-	assert_false(work(f, 1000));
-	assert_int_equal(carried(f, LATER), 0);
-	/* The node has been upgraded. */
-	while (!trio_link(&f->t, 1))
-		trio_rest(&f->t);
-	for (unsigned i = 0; i < 10; i++) {
-		f->t.now_ns += PETAL_MS(100);
-		trio_rest(&f->t);
-	}
-	assert_true(work(f, 1000));
-	assert_true(carried(f, LATER) > 0);
-}
-
-/* Nothing of the ring is on the node's disk yet. */
-static void key__is_not_carried_for_an_old_node_without_a_disk(void **state)
-{
-	struct duo *f = *state;
-
-	wait_for(f, LATER, KEY);
-	trio_cut(&f->t, 1);
-	while (!trio_link(&f->t, 1))
-		trio_rest(&f->t);
-	f->t.hold[TRIO_ACK][1] = true;
-	f->t.hold_disk[1] = true;
-	put(f, WORK, "more");
-	trio_rest(&f->t);
-	lie(f, end_of(f), 0);
-	assert_ok(petal_primary_acked(&f->t.primary, 1));
-	trio_cut(&f->t, 1);
-	assert_false(work(f, 1000));
-	assert_int_equal(carried(f, LATER), 0);
-}
-
-/* The primary knows that the node reads names, from before it came back. */
-static void key__is_carried_while_a_new_node_is_away(void **state)
+static void key__is_carried_while_a_node_is_away(void **state)
 {
 	struct duo *f = *state;
 
@@ -1463,9 +1418,7 @@ int main(void)
 		TEST(ring__goes_on_whatever_a_message_waits_for),
 		TEST(table__goes_on_whatever_a_message_waits_for),
 		cmocka_unit_test(full_table__holder_of_the_oldest_has_the_room),
-		TEST(key__is_not_carried_while_an_old_node_is_away),
-		TEST(key__is_not_carried_for_an_old_node_without_a_disk),
-		TEST(key__is_carried_while_a_new_node_is_away),
+		TEST(key__is_carried_while_a_node_is_away),
 		cmocka_unit_test(aside__key_holds_back_its_own_however_many),
 		cmocka_unit_test(aside__next_of_a_key_comes_in_the_same_step),
 		cmocka_unit_test(aside__later_ones_come_in_time),

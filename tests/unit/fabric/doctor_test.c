@@ -846,8 +846,6 @@ static const struct plant plants[] = {
 		       "00000000000000000000000000000000:0000 0A 0:0\n" } } },
 	{ "membership", FAULT, "mv /var/lib/petalith /var/lib/petalith.old",
 	  .files = { { "/var/lib/petalith/marks.outdated", "" } } },
-	{ "membership", FAULT, "mv /var/lib/petalith /var/lib/petalith.old",
-	  .files = { { "/var/lib/petalith/marks", "damaged" } } },
 	{ "membership", FAULT, "petal node add",
 	  .files = { { "/var/lib/petalith/removed", "" } } },
 	{ "journal", FAULT, "free space on the disk", .change = fill_journal },

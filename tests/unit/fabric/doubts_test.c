@@ -6,6 +6,10 @@
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
+#include "fabric/config/notes.h"
+#include "fabric/replica/peers.h"
+#include "fabric/replica/rejoin.h"
+
 #define CONFIRM "{'op':'ring-confirm-loss','name':'r0','epoch':%u}"
 
 static void cut_power(void)
@@ -234,10 +238,12 @@ static void started_node__votes_only_after_a_comparison(void)
 	assert_false(sim->nodes[other].view.barred[first]);
 }
 
-/* Release 0.3.0 has written only marks. */
-static void copy_without_a_lineage__is_refused(void)
+/* Release 0.3.0 has written no lineage. */
+static void copy_without_a_lineage__counts_as_restored(void)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_create(sim, 1, &(struct sim_shape){ 0 });
+	sim_run(sim, PETAL_S(1));
 	sim_files.remove(sim->nodes[2].d, DAEMON_LINEAGE_FILE);
 	sim_backup(sim, 2);
 	assert_ok(sim_stop(sim, 2));
@@ -247,8 +253,45 @@ static void copy_without_a_lineage__is_refused(void)
 	sim_restore(sim, 2);
 	sim_start(sim, 2);
 	sim_run(sim, PETAL_S(1));
-	assert_false(sim_is_up(sim, 2));
+	assert_marked(sim, "another node has seen a later state of it");
+	assert_whole(sim, RING);
+}
+
+static void directory_that_was_found_outdated__stays_refused(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	assert_ok(sim_files.replace(sim->nodes[2].d, PETAL_NOTE_OUTDATED, "1",
+				    1));
+	assert_outcome(daemon_rejoin_check_note(sim->nodes[2].d), -ESTALE);
 	assert_marked(sim, "is an older copy");
+}
+
+/* The old node leads the ring, and connects again and again. */
+static void node_of_an_older_release__is_refused_with_advice(void)
+{
+	char why[DAEMON_PEERS_WHY_BYTES];
+	const struct daemon_peer *peer;
+
+	begin(3, PETAL_RING_CONFIG_DEGRADE, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	peer = &sim->nodes[other].d->peers[first];
+	assert_ok(sim_stop(sim, first));
+	sim->nodes[first].greets_as_older = true;
+	sim_start(sim, first);
+	sim_run(sim, LONG_NS);
+	assert_marked(sim, "its release 0.3.0 is too old: upgrade the cluster "
+			   "through 0.4.0, or stop all nodes");
+	assert_non_null(daemon_peers_why_refused(peer, why));
+	assert_true(sim->nodes[other].view.barred[first]);
+	assert_true(sim->nodes[last].view.barred[first]);
+	assert_int_not_equal(config()->primary, first);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	sim_kill(sim, first, SIM_PROCESS);
+	sim->nodes[first].greets_as_older = false;
+	sim_start(sim, first);
+	assert_whole(sim, RING);
+	assert_null(daemon_peers_why_refused(peer, why));
+	assert_all_there(2);
 }
 
 /* Node 1 has never seen the life that the snapshot of node 3 lacks. */
@@ -296,7 +339,9 @@ int main(void)
 		SCENE(recovery_without_a_loss__keeps_the_earlier_warning),
 		SCENE(warning__covers_all_losses_until_it_is_confirmed),
 		SCENE(started_node__votes_only_after_a_comparison),
-		SCENE(copy_without_a_lineage__is_refused),
+		SCENE(copy_without_a_lineage__counts_as_restored),
+		SCENE(directory_that_was_found_outdated__stays_refused),
+		SCENE(node_of_an_older_release__is_refused_with_advice),
 		SCENE(snapshot_has_voted__both_sides_refuse_each_other),
 	};
 

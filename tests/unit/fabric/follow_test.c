@@ -474,7 +474,7 @@ static void out__hands_over_only_to_backups_with_disks(void **state)
 	struct fixture *f = *state;
 
 	lead_all(f);
-	f->d->peers[2].reshapes = true;
+	f->d->peers[2].known = true;
 	f->ring->primary.journal_frozen = f->d->hang.is_hung = true;
 	out_step(f, 0);
 	assert_int_equal(f->ring->reshape.heir, 0);

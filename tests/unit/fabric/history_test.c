@@ -346,7 +346,8 @@ static void accept_loss(unsigned count)
 	char words[96];
 
 	sim_run(sim, PETAL_S(5));
-	snprintf(words, sizeof(words), " %u messages of the history of", count);
+	snprintf(words, sizeof(words), " %u message%s of the history of", count,
+		 count == 1 ? "" : "s");
 	assert_outcome(sim_ask(sim, sim_primary(sim, RING), RECOVER),
 		       -PETAL_EDATALOSS);
 	assert_marked(sim, words);
@@ -420,6 +421,9 @@ static unsigned give_up_without_a_note(void)
 	lost = lose_pack((uint32_t)seed % 3);
 	assert_int_equal(sim_read(sim, RING, 0, 0), -EIO);
 	accept_loss(lost);
+	/* A next primary without the stub would count only a minute later. */
+	assert_whole(sim, RING);
+	sim_run(sim, PETAL_S(5));
 	assert_int_equal(counts().messages, DEEP - lost);
 	note = history_row(primary(), 0, 0, 0)->note;
 	note.lost = 0;
@@ -802,6 +806,7 @@ static void shrink__names_a_long_message_of_the_history(void)
 				       .message_bytes = 16376,
 				       .has_long_ones = true });
 	flow(4);
+	assert_true(counts().longest > 16376);
 	assert_outcome(
 		sim_order(sim, first,
 			  "{'op':'ring-resize','name':'r0','data_bytes':65536}"),
@@ -840,24 +845,16 @@ static void deletion__leaves_no_history_to_the_next_queue(void)
 	assert_marked(sim, "keeps a history");
 }
 
-static void history__needs_a_cluster_without_old_nodes(void)
+static void history__needs_no_spilling(void)
 {
 	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
-	assert_outcome(sim_order(sim, other, KEEP ",'keep_ms':1000}"),
-		       -PETAL_EVERSION);
-	assert_outcome(
-		sim_ask(sim, other,
-			"{'op':'ring-create','name':'r1','data_bytes':65536,"
-			"'queues':[{'name':'q','lease_ns':1,'keep_ms':1000}]}"),
-		-PETAL_EVERSION);
-	assert_marked(sim, "would lose a history");
-	assert_ok(sim_order(sim, other, "{'op':'spill','on':true}"));
 	assert_outcome(sim_order(sim, other, KEEP ",'keep_ms':-1}"), -EINVAL);
 	assert_outcome(sim_order(sim, other, FOLLOW "}"), -EINVAL);
-	assert_ok(sim_order(sim, other, "{'op':'spill','on':false}"));
 	assert_ok(sim_order(sim, other, KEEP ",'keep_ms':100000}"));
 	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
 	sim_run(sim, PETAL_MS(500));
+	assert_true(sim->nodes[other].d->spill.version != 0);
+	assert_false(sim->nodes[other].d->spill.is_on);
 	/* A pack makes older releases refuse the directory. */
 	assert_true(sim_pack_bytes(sim, last) > 0);
 }
@@ -923,7 +920,7 @@ int main(int argc, char **argv)
 		SCENE(shrink__names_a_long_message_of_the_history),
 		SCENE(idle_ring__shrinks_as_far_as_its_history_allows),
 		SCENE(deletion__leaves_no_history_to_the_next_queue),
-		SCENE(history__needs_a_cluster_without_old_nodes),
+		SCENE(history__needs_no_spilling),
 	};
 
 	if (argc > 1)

@@ -167,19 +167,6 @@ static void full_journal__gets_copies_first(void **state)
 	assert_known(f, 1, 20);
 }
 
-static void old_node__gets_no_copies(void **state)
-{
-	struct fixture *f = *state;
-
-	f->d.t.has_old_node = true;
-	begin(f, 100, 0);
-	for (uint64_t id = 1; id <= 100; id++)
-		assert_true(pass(f, id, 1000));
-	assert_true(f->p->known[0]->early > 0);
-	plan(f);
-	assert_false(f->p->ids.has_copies);
-}
-
 static void age__counts_from_the_first_put_through_all_epochs(void **state)
 {
 	struct fixture *f = *state;
@@ -229,7 +216,6 @@ int main(void)
 		TEST(ids__and_waiting_messages_pass_each_other_and_rest),
 		TEST(longest_record__finds_room),
 		TEST(full_journal__gets_copies_first),
-		TEST(old_node__gets_no_copies),
 		TEST(age__counts_from_the_first_put_through_all_epochs),
 		TEST(id_without_a_memo__ages_from_the_next_epoch_on),
 	};

@@ -488,18 +488,19 @@ static void same_lsn_in_the_same_epoch__gets_another_stamp(void **state)
 	teardown((void **)&other);
 }
 
-static void old_node__leaves_its_messages_without_a_stamp(void **state)
+static void stored_messages__without_a_stamp_get_none(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t lsns[4], stamps[4];
 
 	for (unsigned i = 0; i < 4; i++) {
-		f->d.t.has_old_node = i % 2 == 0;
-		run(f, PETAL_MS(100));
+		f->d.t.has_no_tags = i % 2 == 0;
+		plan(f);
 		put_plain(f);
-		lsns[i] = take(f).lsn;
+		for (unsigned n = 0; n <= i; n++)
+			lsns[i] = take(f).lsn;
 		stamps[i] = stamp_of(f, lsns[i]);
-		assert_int_equal(stamps[i] == 0, f->d.t.has_old_node);
+		assert_int_equal(stamps[i] == 0, f->d.t.has_no_tags);
 	}
 	for (unsigned round = 0; round < 3; round++) {
 		plan(f);
@@ -554,7 +555,7 @@ int main(void)
 		cmocka_unit_test(bad_memos__are_refused),
 		TEST(stamps__stay_with_the_messages_of_many_epochs),
 		TEST(same_lsn_in_the_same_epoch__gets_another_stamp),
-		TEST(old_node__leaves_its_messages_without_a_stamp),
+		TEST(stored_messages__without_a_stamp_get_none),
 		cmocka_unit_test(stamp__is_the_same_in_all_releases),
 	};
 

@@ -172,9 +172,9 @@ static void window__leaves_room_for_the_longest_record(void **state)
 	/* As fabric/ring/ring.c lets new work in. */
 	assert_in_range(most + longest, 0, DUO_DATA_BYTES / 8 * 3);
 	assert_true(most > DUO_DATA_BYTES / 16);
-	assert_int_equal(f->t.primary.known[0]->early, 1);
+	assert_int_equal(f->t.primary.known[0]->early, 0);
 	assert_true(put_id(f, "first", 7) > 0);
-	take(&f->worker, WORK, "first");
+	assert_none(&f->worker, WORK);
 }
 
 /* A journal is short of space, ours or a backup's, and nothing else keeps the log. */

@@ -1050,47 +1050,35 @@ static void question__finds_only_waiting_messages(void)
 	}
 }
 
-static void switch__needs_all_nodes(void)
+static void switch__is_set_while_a_node_is_away(void)
 {
 	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
 	sim_kill(sim, last, SIM_PROCESS);
 	sim_offer(sim, RING, DEEP, PETAL_LEVEL_MEM2);
 	sim_run(sim, PETAL_S(5));
-	assert_outcome(sim_ask(sim, first, "{'op':'spill','on':true}"),
-		       -PETAL_EVERSION);
 	assert_true(sim_unanswered(sim, RING) > 0);
 	assert_int_equal(sim_pack_bytes(sim, first), 0);
+	assert_ok(sim_order(sim, other, "{'op':'spill','on':true}"));
 	sim_start(sim, last);
 	sim_run(sim, PETAL_S(2));
-	assert_ok(sim_order(sim, other, "{'op':'spill','on':true}"));
 	sim_put(sim, RING, 0, PETAL_LEVEL_MEM2);
 	assert_ok(sim_order(sim, other, "{'op':'spill','on':false}"));
 	assert_true(sim_pack_bytes(sim, first) > 0);
 	assert_drains(DEEP);
 }
 
-/* The switch also keeps away the nodes that would lose states. */
-static void states__need_all_nodes_and_set_the_switch(void)
+/* With the switch, nodes of 0.4.0 keep away those that would lose states. */
+static void states__set_the_switch(void)
 {
 	static const char add[] =
 		"{'op':'ring-queue','name':'r0','queue':"
 		"{'name':'actors','lease_ns':1000000,'state':true}}";
 
 	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
-	sim_kill(sim, last, SIM_PROCESS);
-	sim_run(sim, PETAL_S(2));
-	assert_outcome(sim_ask(sim, first, add), -PETAL_EVERSION);
-	assert_outcome(
-		sim_ask(sim, first,
-			"{'op':'ring-create','name':'r1','data_bytes':65536,"
-			"'queues':[{'name':'actors','lease_ns':1000000,'state':true}]}"),
-		-PETAL_EVERSION);
-	sim_start(sim, last);
-	assert_whole(sim, RING);
-	assert_false(sim->nodes[other].d->spill.needs_shelves);
+	assert_false(sim->nodes[other].d->spill.version != 0);
 	assert_ok(sim_order(sim, first, add));
 	sim_run(sim, PETAL_S(2));
-	assert_true(sim->nodes[other].d->spill.needs_shelves);
+	assert_true(sim->nodes[other].d->spill.version != 0);
 	assert_false(sim->nodes[other].d->spill.is_on);
 }
 
@@ -1166,8 +1154,8 @@ int main(int argc, char **argv)
 		SCENE(deleted_ring__leaves_no_packs),
 		cmocka_unit_test(deleted_ring__leaves_no_late_pack),
 		SCENE(question__finds_only_waiting_messages),
-		SCENE(switch__needs_all_nodes),
-		SCENE(states__need_all_nodes_and_set_the_switch),
+		SCENE(switch__is_set_while_a_node_is_away),
+		SCENE(states__set_the_switch),
 		cmocka_unit_test(chosen_seeds__pass),
 	};
 

@@ -176,7 +176,7 @@ static void shrink__carries_nothing_after_its_end(void **state)
 	assert_int_equal(f->t.primary.carry.counts[IDLE - 1], 0);
 }
 
-static void shrink__keeps_only_the_newest_ids(void **state)
+static void shrink__copies_the_ids(void **state)
 {
 	static const uint8_t bytes[1000];
 	struct petal_output output = { .queue = WORK,
@@ -200,7 +200,7 @@ static void shrink__keeps_only_the_newest_ids(void **state)
 	assert_false(fits(f, SMALL));
 	assert_int_equal(prepare(f), PETAL_SHRINK_FITS);
 	assert_true(petal_known_has(f->t.primary.known[WORK - 1], output.id));
-	assert_false(petal_known_has(f->t.primary.known[WORK - 1], 1));
+	assert_true(petal_known_has(f->t.primary.known[WORK - 1], 1));
 }
 
 static void pause__holds_records_back_and_loses_none(void **state)
@@ -228,8 +228,7 @@ int main(void)
 		LARGE_TEST(shrink__is_refused_for_many_messages),
 		LARGE_TEST(shrink__waits_for_a_long_message_to_be_done),
 		LARGE_TEST(shrink__carries_nothing_after_its_end),
-		cmocka_unit_test_teardown(shrink__keeps_only_the_newest_ids,
-					  teardown),
+		cmocka_unit_test_teardown(shrink__copies_the_ids, teardown),
 		TEST(pause__holds_records_back_and_loses_none),
 	};
 

@@ -312,14 +312,6 @@ static void program_that_would_notice__gets_a_ring_that_cannot_grow(void)
 	assert_int_equal(config()->data_bytes, LEAST);
 }
 
-static void older_node__gives_rings_their_full_size(void)
-{
-	begin_small(LEAST);
-	sim->nodes[first].d->peers[last].lacks_stamps = true;
-	sim_run(sim, SLEEP_NS);
-	assert_marked(sim, "from 64 to 512 KiB");
-}
-
 static void stated_size__stays(void)
 {
 	begin_small(0);
@@ -356,7 +348,6 @@ int main(void)
 		SCENE(used_budget__stops_producers_and_says_so),
 		SCENE(program_that_would_notice__gets_the_full_size),
 		SCENE(program_that_would_notice__gets_a_ring_that_cannot_grow),
-		SCENE(older_node__gives_rings_their_full_size),
 		SCENE(stated_size__stays),
 	};
 

@@ -49,7 +49,7 @@ static int setup(void **state)
 		snprintf(ring->config.incs[i], sizeof(ring->config.incs[i]),
 			 "inc-%u", i + 1);
 		strcpy(peer->inc, ring->config.incs[i]);
-		peer->up = peer->answers_members = i > 0;
+		peer->up = i > 0;
 	}
 	lone.sent[MESSAGE_MEMBERS] = 0;
 	*state = d;
@@ -121,25 +121,6 @@ static void heard__of_another_epoch_ring_or_node_says_nothing(void **state)
 	views.ring--;
 	daemon_views_heard(d, 3, ASKED_NS, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
-}
-
-/* It is not asked. The registry says whose memory counts. */
-static void told__of_an_older_petald_by_what_the_registry_says(void **state)
-{
-	struct replica *d = *state;
-
-	d->peers[2].answers_members = false;
-	daemon_views_ask(d);
-	assert_int_equal(lone.sent[MESSAGE_MEMBERS], 0);
-	assert_true(daemon_views_are_told(d, ASKED_NS));
-	assert_int_equal(told(d, 0), DAEMON_VIEW_IN);
-	assert_int_equal(told(d, 2), DAEMON_VIEW_IN);
-	strcpy(d->peers[3].inc, "another");
-	assert_int_equal(told(d, 2), DAEMON_VIEW_CATCHING_UP);
-	d->peers[3].up = false;
-	assert_int_equal(told(d, 2), DAEMON_VIEW_AWAY);
-	strcpy(d->inc, "another");
-	assert_int_equal(told(d, 0), DAEMON_VIEW_CATCHING_UP);
 }
 
 static void asked__a_primary_tells_how_it_sees_each_member(void **state)
@@ -237,18 +218,6 @@ static void told__has_the_disk_of_each_member(void **state)
 			 DAEMON_VIEW_DISK_UNKNOWN);
 }
 
-/* A primary of release 0.2.0 says "in" for the memory alone. */
-static void told__an_unnamed_disk_is_not_in(void **state)
-{
-	struct daemon_views views = answer();
-	struct replica *d = *state;
-
-	strcpy(d->peers[2].disk, "not named");
-	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
-	assert_int_equal(told(d, 0), DAEMON_VIEW_IN);
-	assert_int_equal(told(d, 1), DAEMON_VIEW_CATCHING_UP);
-}
-
 #define TEST(name) cmocka_unit_test_setup(name, setup)
 
 int main(void)
@@ -258,12 +227,10 @@ int main(void)
 		TEST(ask__a_primary_that_is_gone_is_not_waited_for),
 		TEST(told__an_earlier_answer_says_nothing),
 		TEST(heard__of_another_epoch_ring_or_node_says_nothing),
-		TEST(told__of_an_older_petald_by_what_the_registry_says),
 		TEST(asked__a_primary_tells_how_it_sees_each_member),
 		TEST(see__a_member_is_in_only_with_its_disk),
 		TEST(see__disks_that_lag_under_load_are_in),
 		TEST(told__has_the_disk_of_each_member),
-		TEST(told__an_unnamed_disk_is_not_in),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
