@@ -36,6 +36,7 @@ bench_cli_sources = files(
 # For the programs that start nodes.
 bench_cluster_sources = files(
   'cells.c',
+  'method/callgrind.c',
   'method/tally.c',
   'method/trial.c',
   'method/trio.c',
@@ -380,6 +381,7 @@ if with_bench
     succession_dep = declare_dependency(link_with: bench_succession)
     foreach name, uses : {
       'afar': [],
+      'costs': client_dep,
       'distance': star_dep,
       'engines': [],
       'entity': [],
@@ -394,6 +396,14 @@ if with_bench
     }
       executable(name, name + '.c', dependencies: [bench_cluster_dep, uses], kwargs: bench_install)
     endforeach
+
+    if cc.has_header('valgrind/callgrind.h') and get_option('b_sanitize') == 'none'
+      shared_module('callgrind-probe', 'method/callgrind_probe.c',
+        name_prefix: '',
+        include_directories: root_inc,
+        dependencies: [dl_dep, threads_dep],
+        kwargs: bench_install)
+    endif
 
     bench_exec = executable('exec', 'exec.c', 'exec_cases.c', 'exec_lean.c', 'exec_leg.c',
       c_args: program_args,

@@ -29,6 +29,7 @@
 
 #define PATIENCE_NS PETAL_S(2)
 #define PORTS_MAX 16u
+#define WRAPPED_MAX 32u
 #define REMOVALS 1000u
 #define SYSTEM_DIRS "/usr/local/bin:/usr/bin:/usr/local/sbin:/usr/sbin"
 
@@ -190,6 +191,7 @@ static _Noreturn void become(const struct petal_nest *nest, const char *log,
 {
 	int fd = open(log, O_WRONLY | O_CREAT | O_APPEND, 0600);
 	int nothing = open("/dev/null", O_RDONLY);
+	const char *wrapped[WRAPPED_MAX + 1] = { 0 };
 
 	if (fd < 0 || nothing < 0 || chdir(nest->dir) < 0)
 		_exit(127);
@@ -198,6 +200,15 @@ static _Noreturn void become(const struct petal_nest *nest, const char *log,
 	dup2(fd, 2);
 	while (env && *env)
 		putenv((char *)(uintptr_t)*env++);
+	if (nest->wrapper) {
+		unsigned n = 0;
+
+		for (; nest->wrapper[n] && n < WRAPPED_MAX; n++)
+			wrapped[n] = nest->wrapper[n];
+		while (*argv && n < WRAPPED_MAX)
+			wrapped[n++] = *argv++;
+		argv = wrapped;
+	}
 	execv(argv[0], (char *const *)(uintptr_t)argv);
 	dprintf(2, "cannot run %s: %s\n", argv[0], strerrordesc_np(errno));
 	_exit(127);
@@ -385,6 +396,20 @@ bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH])
 {
 	return find_in(getenv("PATH"), name, path) ||
 	       find_in(SYSTEM_DIRS, name, path);
+}
+
+bool petal_nest_find_beside(const char *name, char path[PETAL_NEST_PATH])
+{
+	char self[PETAL_NEST_PATH];
+	ssize_t length = readlink("/proc/self/exe", self, sizeof(self) - 1);
+
+	if (length < 0)
+		return false;
+	self[length] = '\0';
+	*strrchr(self, '/') = '\0';
+	return snprintf(path, PETAL_NEST_PATH, "%s/%s", self, name) <
+		       (int)PETAL_NEST_PATH &&
+	       access(path, F_OK) == 0;
 }
 
 bool petal_nest_find_python(char path[PETAL_NEST_PATH])

@@ -36,6 +36,8 @@ struct petal_nest {
 	int pipe_fd;
 	unsigned count;
 	pid_t children[PETAL_NEST_CHILDREN];
+	/* A command that runs each program, such as a profiler; NULL: none. */
+	const char *const *wrapper;
 };
 
 /**
@@ -130,6 +132,9 @@ int petal_nest_ports(uint16_t *ports, unsigned count);
  * @path: gets an absolute path, because servers start in another directory
  */
 bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH]);
+
+/** petal_nest_find_beside() - look for a file by its path from this program's directory */
+bool petal_nest_find_beside(const char *name, char path[PETAL_NEST_PATH]);
 
 /** petal_nest_find_python() - prefer the system's python3, which has the peers' client libraries */
 bool petal_nest_find_python(char path[PETAL_NEST_PATH]);

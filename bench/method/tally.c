@@ -36,6 +36,11 @@ static int add_thread(struct petal_tally *tally, uint64_t id, long thread)
 	};
 	long fd;
 
+	if (tally->event == PETAL_TALLY_INSTRUCTIONS) {
+		event.type = PERF_TYPE_HARDWARE;
+		event.config = PERF_COUNT_HW_INSTRUCTIONS;
+		event.exclude_kernel = event.exclude_hv = 1;
+	}
 	if (tally->count == TALLY_THREADS_MAX)
 		return -EMFILE;
 	fd = syscall(SYS_perf_event_open, &event, thread, -1, -1,
@@ -50,7 +55,7 @@ int petal_tally_add(struct petal_tally *tally, int pid)
 {
 	const struct dirent *entry;
 	uint64_t id = 0;
-	int err = read_tracepoint(&id);
+	int err = tally->event == PETAL_TALLY_CALLS ? read_tracepoint(&id) : 0;
 	char path[64];
 	DIR *threads;
 

@@ -5,16 +5,23 @@
 #include <stdint.h>
 
 /**
- * DOC: tally - the system calls of processes, which the kernel counts
+ * DOC: tally - the system calls or instructions of processes, which the kernel counts
  *
  * Each thread gets a counter of the tracepoint raw_syscalls:sys_enter. Unlike ptrace(2), that stops
  * no process, so the processes wake each other as usual. It needs tracefs, and usually root.
+ * Instructions need the counters of the CPU, which many virtual machines lack.
  */
 
 #define TALLY_THREADS_MAX 64u
 
-/* A tally begins as zeros. */
+enum petal_tally_event {
+	PETAL_TALLY_CALLS,
+	PETAL_TALLY_INSTRUCTIONS, /* in user space */
+};
+
+/* A tally begins as zeros, apart from its event. */
 struct petal_tally {
+	enum petal_tally_event event;
 	unsigned count;
 	int fds[TALLY_THREADS_MAX];
 };

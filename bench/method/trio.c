@@ -43,23 +43,22 @@ static int write_config(const struct petal_trio *trio, unsigned n)
 		trio->keep_memory_ms);
 }
 
-/* Where the build has it, or where it was installed. */
 static int find_petald(char path[PETAL_NEST_PATH])
 {
-	char self[PETAL_NEST_PATH];
-	ssize_t length = readlink("/proc/self/exe", self, sizeof(self) - 1);
-	int directory;
+	const char *given = getenv("PETAL_BENCH_PETALD");
 
-	if (length < 0)
-		return -errno;
-	self[length] = '\0';
-	directory = (int)(strrchr(self, '/') - self);
-	snprintf(path, PETAL_NEST_PATH, "%.*s/../fabric/petald", directory,
-		 self);
-	if (access(path, X_OK) != 0)
-		snprintf(path, PETAL_NEST_PATH, "%.*s/../../bin/petald",
-			 directory, self);
-	if (access(path, X_OK) == 0 || petal_nest_find("petald", path))
+	if (given && *given) {
+		snprintf(path, PETAL_NEST_PATH, "%s", given);
+		if (*given == '/' && access(path, X_OK) == 0)
+			return 0;
+		fprintf(stderr,
+			"%s: PETAL_BENCH_PETALD is '%s', expected the absolute path of a petald\n",
+			program_invocation_short_name, given);
+		return -ENOENT;
+	}
+	if (petal_nest_find_beside("../fabric/petald", path) ||
+	    petal_nest_find_beside("../../bin/petald", path) ||
+	    petal_nest_find("petald", path))
 		return 0;
 	return -ENOENT;
 }

@@ -52,7 +52,7 @@ struct petal_trio {
  * petal_trio_start() - start them; they need a moment to meet
  * @nest: outlives the trio, and ends them
  *
- * The program is the one of the build, or an installed one.
+ * The program is $PETAL_BENCH_PETALD, the one of the build, or an installed one.
  *
  * Return: 0, or -errno: -ENOENT without a petald.
  */

@@ -78,6 +78,8 @@ static const struct cli_bench_program programs[] = {
 	  REPLICATION },
 	{ "polls", "records with three copies, while petald polls", false,
 	  REPLICATION },
+	{ "costs", "instructions and system calls of a put", false,
+	  REPLICATION },
 	{ "distance", "large records with three copies, 20 ms apart", false,
 	  REPLICATION },
 	{ "afar", "a ring of another node, over TCP and through relays", false,

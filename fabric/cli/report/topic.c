@@ -118,6 +118,8 @@ const struct petal_topic petal_topics[] = {
 	{ OF("replicate"), "w256", "petal", .level = "disk2" },
 	{ OF("polls"), "w1", "petal-polls", .against = "petal-sleeps" },
 	{ OF("polls"), PAUSE, "petal-polls", .against = "petal-sleeps" },
+	{ OF("costs"), "put", TIME, .noted = "instructions",
+	  .text = "A put at mem2 takes # ($)." },
 	{ OF("distance"), "20ms", RATE,
 	  .text = "With a round trip of 20 ms, a ring replicates # records of 256 KiB a second." },
 	{ OF("backlog"), "fill", "petal", .level = "disk2", RATE,
