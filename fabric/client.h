@@ -29,7 +29,7 @@ extern "C" {
  * acknowledgement and forward takes effect once, through any failover, reconnection or death of a
  * front, because the ring replicates the client's sequence numbers. A definite error, such as
  * -EAGAIN or -ESTALE, means that nothing happened. A ring without its majority reports neither
- * counts nor an empty queue. docs/operating/upgrades.md has the weaker rules of older nodes.
+ * counts nor an empty queue.
  *
  * A message comes with a lease, which is the right to work on the message until a deadline. A
  * receipt names the lease. When the lease ends without an acknowledgement, the queue hands out the
@@ -80,9 +80,8 @@ struct petal_client_options {
 };
 
 /*
- * For a client with directories, while nodes before 0.4.0 keep the ring: put each message once,
- * also without known_ids. The client then reaches a primary on another host by a far ring
- * (fabric/ring.h), without TLS. Each call has a record of its own.
+ * For a client with directories: each call has a record of its own. Messages are put once with or
+ * without this flag, which only nodes before 0.4.0 needed.
  */
 #define PETAL_CLIENT_ONCE 1u
 

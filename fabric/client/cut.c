@@ -410,13 +410,6 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 	char *text = NULL;
 	int err;
 
-	if (!opening->has_dedup) {
-		opening_end(
-			opening, call, -EOPNOTSUPP,
-			"a backup needs release 0.4.0 on the ring's primary, and a "
-			"front there if that is on another host");
-		return true;
-	}
 	if (call->for_ns % 2 == 1) {
 		opening_ask_disk(opening, call, pack_request(opening, call));
 		return false;

@@ -305,10 +305,6 @@ bool opening_read_history(struct opening *opening,
 	struct source *source;
 	int count;
 
-	if (!opening->has_dedup) {
-		opening_end(opening, call, -EOPNOTSUPP, CLIENT_NO_HISTORY);
-		return true;
-	}
 	if (record->unseen_pos == 0)
 		record->unseen_pos = visible_pos(opening);
 	source = source_of(opening, call);

@@ -99,10 +99,8 @@ bool client_receipt_is_of_queue(const struct petal_receipt *receipt)
 /* Returns the first epoch whose receipts have a MAC that this opening can check; 0: none. */
 static uint32_t secret_epoch(const struct opening *opening)
 {
-	return opening->has_dedup
-		       ? petal_load(&opening->ring.log.marks->secret_epoch,
-				    PETAL_RELAXED)
-		       : 0;
+	return petal_load(&opening->ring.log.marks->secret_epoch,
+			  PETAL_RELAXED);
 }
 
 static struct receipt with_mac(const struct opening *opening,
@@ -158,13 +156,8 @@ static void hash_of(const struct opening *opening,
 	uint64_t key[2] = { ring->log.geometry.ring, 0 };
 
 	static_assert(sizeof(key) == crypto_shorthash_KEYBYTES, "layout");
-	/* A far ring has no table of stamps, and its leases end with the opening. */
-	if (petal_ring_is_far(ring))
-		key[1] = ring->session ^
-			 client_settings(opening->backend.client)->origin[0];
-	else
-		petal_stamps_find(petal_stamps_table(&ring->log),
-				  PETAL_STAMPS_MAX, receipt->lsn, &key[1]);
+	petal_stamps_find(petal_stamps_table(&ring->log), PETAL_STAMPS_MAX,
+			  receipt->lsn, &key[1]);
 	crypto_shorthash(ret_hash, (const uint8_t *)receipt,
 			 offsetof(struct receipt, hash), (const uint8_t *)key);
 }
@@ -224,8 +217,6 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 	if (!read_receipt(opening, opaque, ret_message) ||
 	    !is_authentic(opening, call, &receipt))
 		return -ESTALE;
-	if (petal_ring_is_far(&opening->ring))
-		return 0;
 	if (receipt.epoch == log->geometry.epoch &&
 	    (receipt.flags & PETAL_CLIENT_DETACHED) == 0) {
 		if (petal_queue_look(&log->queues[receipt.queue - 1],
@@ -319,7 +310,7 @@ static int extend(struct opening *opening, const struct petal_client_call *call,
 						 message->lease };
 	uint64_t for_ns = call->for_ns, lapse_ns = 0, now_ns;
 
-	if ((call->flags & CLIENT_FIFO) != 0 && opening->has_dedup &&
+	if ((call->flags & CLIENT_FIFO) != 0 &&
 	    (petal_queue_lease_owner(&lease) & PETAL_QUEUE_DETACHED) != 0)
 		lapse_ns = petal_queue_lapses(
 			&opening->ring.log.queues[message->queue - 1],
@@ -439,10 +430,9 @@ static bool own(struct opening *opening, struct petal_client_call *call)
 	const struct petal_client_message *list = &message;
 	uint64_t now_ns = petal_clock_now_ns();
 
-	if (!opening->has_dedup || wanted.tenant == 0) {
-		opening_end(
-			opening, call, -EOPNOTSUPP,
-			"ownership needs release 0.4.0 on the client and on the ring's primary");
+	if (wanted.tenant == 0) {
+		opening_end(opening, call, -EOPNOTSUPP,
+			    "ownership needs release 0.4.0 on the client");
 		return true;
 	}
 	call->result =
@@ -481,7 +471,7 @@ static int change_tenancy(struct opening *opening,
 	struct petal_queue *queue;
 	int err = 0;
 
-	if (!opening->has_dedup || !opening_has_queue(opening, receipt.queue))
+	if (!opening_has_queue(opening, receipt.queue))
 		return -ESTALE;
 	if (!petal_log_hands_out(&opening->ring.log, now_ns))
 		return -EAGAIN;
@@ -516,8 +506,6 @@ static bool is_fenced(const struct opening *opening,
 		&opening->ring.log.queues[call->queue - 1];
 	uint64_t now_ns;
 
-	if (!opening->has_dedup)
-		return (call->flags & CLIENT_AS_OWNER) != 0;
 	if ((call->flags & CLIENT_AS_OWNER) == 0)
 		return petal_queue_applicant(queue).tenant != 0;
 	now_ns = petal_clock_now_ns();
@@ -545,9 +533,8 @@ static bool join_round(struct opening *opening,
 /* Whether the last memos of the epoch may have missed what this taker has just done. */
 static bool is_noted(const struct opening *opening)
 {
-	return !petal_ring_is_far(&opening->ring) &&
-	       petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) ==
-		       PETAL_LASTING_NOTED;
+	return petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) ==
+	       PETAL_LASTING_NOTED;
 }
 
 /* Lets the primary write the leases into the log, for the next epoch. */
@@ -555,8 +542,7 @@ static void note_change(struct opening *opening, uint32_t queue)
 {
 	struct petal_ring *ring = &opening->ring;
 
-	if (!petal_ring_is_far(ring) &&
-	    petal_lasting_changed(&ring->log, queue))
+	if (petal_lasting_changed(&ring->log, queue))
 		ring_wake_node(ring);
 }
 
@@ -569,8 +555,6 @@ static int vouch(struct opening *opening, const struct petal_client_call *call,
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_message message;
 
-	if (!opening->has_dedup)
-		return -ESRCH;
 	if (!petal_log_hands_out(log, now_ns))
 		return -EAGAIN;
 	if (client_receipt_is_of_queue(receipt))
@@ -595,7 +579,7 @@ static int release(struct opening *opening,
 		   struct released *released)
 {
 	bool has_key =
-		opening->has_dedup && (call->flags & CLIENT_FOR_HOLDER) == 0 &&
+		(call->flags & CLIENT_FOR_HOLDER) == 0 &&
 		petal_queue_key(&opening->ring.log.queues[message->queue - 1],
 				message->ordinal) != 0;
 	int err = petal_ring_release(&opening->ring, message, call->for_ns,
@@ -641,7 +625,7 @@ static int change_one(struct opening *opening,
 	err = opening_lease(opening, call, receipt, &message);
 	if (err < 0)
 		return err;
-	if (is_for_absent(call) && opening->has_dedup &&
+	if (is_for_absent(call) &&
 	    petal_queue_orphan(&opening->ring.log.queues[message.queue - 1],
 			       &(struct petal_queue_lease){ message.ordinal,
 							    message.lease },
@@ -741,7 +725,7 @@ static bool is_returning(const struct opening *opening,
 	bool waits = false;
 
 	if (call->verb != PETAL_CLIENT_RELEASE ||
-	    (call->flags & CLIENT_FIFO) == 0 || !opening->has_dedup)
+	    (call->flags & CLIENT_FIFO) == 0)
 		return false;
 	for (unsigned i = 0; i < call->receipt_count; i++) {
 		const struct receipt fields = fields_of(&call->receipts[i]);
@@ -761,8 +745,7 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	struct released released;
 
 	if (client_is_heartbeat(call) && call->reason == CLIENT_HOLDER_SILENT) {
-		if (opening->has_dedup)
-			report_silence(opening, call);
+		report_silence(opening, call);
 		opening_end(opening, call, -ESRCH, NULL);
 		return true;
 	}
@@ -783,7 +766,7 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	note_released(opening, call, &released);
 	if (*next < call->receipt_count)
 		return false;
-	if (opening->has_dedup && call->verb == PETAL_CLIENT_EXTEND &&
+	if (call->verb == PETAL_CLIENT_EXTEND &&
 	    (call->flags & CLIENT_FOR_HOLDER) == 0)
 		return note_leases(opening, call);
 	if (is_returning(opening, call))
@@ -822,8 +805,6 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 	struct petal_ring *ring = &opening->ring;
 	int err;
 
-	if (petal_ring_is_far(ring))
-		return petal_ring_take(ring, call->queue, 0, ret_message);
 	/* The log would get no word of this lease before the epoch ends. */
 	if (petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0)
 		return -PETAL_EUNKNOWN;
@@ -860,8 +841,7 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 		memcpy(copy->bytes, message->bytes, message->length);
 	if (message->trace != NULL)
 		copy->trace = *message->trace;
-	if (!petal_ring_is_far(ring) &&
-	    !petal_queue_leave(&ring->log.queues[message->queue - 1], &held))
+	if (!petal_queue_leave(&ring->log.queues[message->queue - 1], &held))
 		return -ESTALE;
 	copy->message = (struct petal_client_message){
 		.size = sizeof(copy->message),
@@ -916,7 +896,7 @@ static int lease_next(struct opening *opening,
 		batch->count = 0;
 		err = lease(opening, call, ret_message);
 	}
-	if (err == 0 && ret_message->key != 0 && opening->has_dedup &&
+	if (err == 0 && ret_message->key != 0 &&
 	    (call->flags & CLIENT_FIFO) != 0) {
 		batch->newest = *ret_message;
 		batch->count++;
@@ -1063,7 +1043,7 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	note_change(opening, call->queue);
 	call->result = count > 0 ? (int)count : err;
 	opening_record(call)->ticket.end_pos = batch.visible_pos;
-	if (has_key && opening->has_dedup)
+	if (has_key)
 		hold_back(opening, call, copies, count);
 	else
 		end_with(opening, call, copies, count);
@@ -1078,7 +1058,6 @@ static bool gives_way(const struct opening *opening,
 	uint64_t until_ns;
 
 	if ((call->flags & CLIENT_FIFO) != 0 ||
-	    petal_ring_is_far(&opening->ring) ||
 	    !petal_states_has(log, call->queue))
 		return false;
 	until_ns = petal_load(
@@ -1108,7 +1087,6 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 		return;
 	}
 	if (!opening->is_lost && client_list_is_empty(takes) &&
-	    !petal_ring_is_far(&opening->ring) &&
 	    client_settings(opening->backend.client)->front == NULL &&
 	    !is_cancelled(call) && !gives_way(opening, call) &&
 	    serve(opening, call))
@@ -1181,10 +1159,9 @@ void opening_take(struct opening *opening)
 	wished = serve_all(opening);
 	if (wished == 0 || opening_will_poll(opening))
 		return;
-	line = petal_ring_is_far(ring) ? NULL : &ring->log.owners[ring->owner];
+	line = &ring->log.owners[ring->owner];
 	/* With a wish, a paused primary would signal again and again. */
-	if (line == NULL ||
-	    petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0 ||
+	if (petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0 ||
 	    petal_load(&line->hears_wants, PETAL_RELAXED) == 0 ||
 	    !petal_log_hands_out(&ring->log, petal_clock_now_ns()))
 		opening->wants_poll = true;

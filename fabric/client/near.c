@@ -5,7 +5,6 @@
  *
  *    1. an opening in the memory of this host
  *    2. the front of the ring's primary, through the relays if both nodes have one
- *    3. a far ring, if that node has no front; for PETAL_CLIENT_ONCE also beside older nodes
  *
  * When this inner backend is lost, its calls come back, and the search begins again. The client
  * searches only while it has calls, and for any length of time.
@@ -34,7 +33,7 @@
 #define PAUSE_MAX_NS PETAL_MS(250)
 /* So long a node may not know a ring that was just created. */
 #define NEW_NS PETAL_MS(250)
-/* So long a restarted petald before 0.3.0 may not know a ring that exists. */
+/* So long a petald that is not sure may not know a ring that exists. */
 #define UNSURE_NS PETAL_S(10)
 /* So long a call waits beyond its deadline for the first answers of a search. */
 #define FIRST_NS PETAL_S(1)
@@ -73,8 +72,7 @@ struct near {
 	struct client_backend *inner; /* NULL: none */
 	struct client_backend *asks;  /* NULL: not needed yet */
 	bool is_remote, is_lost, is_leaving;
-	bool lacks_front; /* the primary's node has none */
-	bool lacks_dedup; /* a front cannot keep the promise of PETAL_CLIENT_ONCE */
+	bool lacks_front;   /* the primary's node has none */
 	bool is_unreached;  /* the last connection to a front has failed */
 	bool is_crowded;    /* the ring has no opening for this client */
 	unsigned dir;       /* that of the last inner backend */
@@ -307,7 +305,6 @@ static void on_lose(void *context, int err, const char *why)
 	struct near *near = context;
 
 	near->is_lost = true;
-	near->lacks_dedup = err == -EOPNOTSUPP;
 	near->is_unreached = err == -ENOLINK || err == -ETIMEDOUT;
 	/* A client that a front refuses may still get one of the last openings. */
 	near->lacks_front = err == -EPROTONOSUPPORT ||
@@ -472,11 +469,6 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		answer->fds[i] = -1;
 }
 
-static bool goes_far(const struct near *near)
-{
-	return near->lacks_front || near->lacks_dedup;
-}
-
 static json_t *make_request(const struct near *near)
 {
 	const char *ring = settings_of(near)->ring;
@@ -487,8 +479,8 @@ static json_t *make_request(const struct near *near)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
 	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
 			 "ring-open", "name", ring, "resizes", 1, "far", 1,
-			 "relay", !is_front || goes_far(near), "patient", 1,
-			 "front", is_front || is_reader, "unreached",
+			 "relay", !is_front, "patient", 1, "front",
+			 is_front || is_reader, "unreached",
 			 near->is_unreached);
 }
 
@@ -579,9 +571,6 @@ static int use_front(struct near *near, struct probe *probe)
 		return err;
 	}
 	near->is_remote = true;
-	if ((settings_of(near)->flags & PETAL_CLIENT_ONCE) != 0 &&
-	    !near->is_crowded)
-		client_remote_need_dedup(near->inner);
 	near->primary = json_integer_value(json_object_get(answer, "node"));
 	probe->answer.fds[1] = -1;
 	if (*moved_fd >= 0 &&
@@ -600,8 +589,7 @@ static int use(struct near *near, struct probe *probe)
 
 	if (near->is_crowded && (err == -EINVAL || err == -PETAL_ENOTPRIMARY))
 		return ask_again(probe, false, "its primary has no front");
-	if (err == 0 && !is_here(probe) &&
-	    (near->is_crowded || !goes_far(near)))
+	if (err == 0 && !is_here(probe))
 		return use_front(near, probe);
 	if (err == 0 && may_yield && json_integer_value(owner) > OWNERS_MAX)
 		err = -EUSERS;
@@ -885,7 +873,7 @@ static void near_expire(struct client_backend *backend,
 	} else if (near->inner == NULL && near->since_ns != 0 &&
 		   (near->rounds == 0 ||
 		    (near->rounds == 1 &&
-		     (near->is_crowded || goes_far(near)))) &&
+		     (near->is_crowded || near->lacks_front))) &&
 		   !state->is_cancelled) {
 		now_ns = petal_clock_now_ns();
 		if (now_ns - near->since_ns < FIRST_NS) {

@@ -69,8 +69,7 @@ void opening_lose(struct opening *opening, const char *why)
 /* Whether another node may be the primary by now, so that this memory says nothing certain. */
 static bool is_cut_off(const struct opening *opening)
 {
-	return !petal_ring_is_far(&opening->ring) &&
-	       !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
+	return !petal_log_hands_out(&opening->ring.log, petal_clock_now_ns());
 }
 
 bool opening_is_primary(const struct opening *opening)
@@ -147,27 +146,6 @@ static void on_outcome(struct opening *opening, struct petal_client_call *call,
 	opening->is_due = true;
 }
 
-static void find_far_outcomes(struct opening *opening)
-{
-	struct petal_client_call *call;
-
-	while ((call = client_list_first(&opening->outcomes)) != NULL) {
-		uint64_t lsn = 0;
-		int err = petal_producer_outcome(&opening->ring, call->lsn,
-						 call->for_ns, call->level, 0,
-						 &lsn);
-
-		if (err == 1 || err == -ETIMEDOUT || err == -PETAL_EUNKNOWN)
-			return;
-		call->lsn = lsn;
-		opening_end(opening, call,
-			    err >= 0         ? 1
-			    : err == -ENOENT ? 0
-					     : err,
-			    NULL);
-	}
-}
-
 static void find_outcomes(struct opening *opening)
 {
 	struct petal_client_call *call = client_list_first(&opening->outcomes);
@@ -175,11 +153,7 @@ static void find_outcomes(struct opening *opening)
 	if (call == NULL)
 		return;
 	opening->wants_poll = true;
-	if (!opening->is_due)
-		return;
-	if (petal_ring_is_far(&opening->ring))
-		find_far_outcomes(opening);
-	else if (may_ask(opening))
+	if (opening->is_due && may_ask(opening))
 		ask(opening, call,
 		    json_pack("{s:s, s:s, s:I, s:I}", "op", "outcome", "name",
 			      opening->ring.name, "session",
@@ -240,27 +214,12 @@ static void on_not_aside(struct opening *opening,
 		note_fate(opening, call, PETAL_FATE_DONE);
 }
 
-static int far_fate(struct opening *opening, struct petal_client_call *call)
-{
-	int err;
-
-	if (call->verb == PETAL_CLIENT_AWAIT)
-		return petal_ring_await(&opening->ring, call->queue, call->lsn,
-					call->index, call->until, 0);
-	err = petal_ring_drain(&opening->ring, call->queue, 0);
-	if (err == -ETIMEDOUT)
-		return PETAL_FATE_WAITS;
-	return err == 0 ? PETAL_FATE_DONE : err;
-}
-
 static bool look_at_fate(struct opening *opening,
 			 struct petal_client_call *call)
 {
 	struct petal_ring_watch watch = watch_of(call);
 	int fate;
 
-	if (petal_ring_is_far(&opening->ring))
-		return note_fate(opening, call, far_fate(opening, call));
 	/* The watch leaves each question for petald to us. */
 	watch.ask_ns = PETAL_CLOCK_NEVER;
 	fate = petal_ring_watch(&opening->ring, &watch, 0);
@@ -284,11 +243,9 @@ static void begin_watch(struct opening *opening, struct petal_client_call *call)
 	struct petal_ring_watch watch = { 0 };
 
 	call->result = PETAL_FATE_WAITS;
-	if (!petal_ring_is_far(&opening->ring))
-		petal_ring_watch_init(&opening->ring, call->queue,
-				      is_drain ? 0 : call->lsn, call->index,
-				      is_drain ? PETAL_FATE_DONE : call->until,
-				      &watch);
+	petal_ring_watch_init(&opening->ring, call->queue,
+			      is_drain ? 0 : call->lsn, call->index,
+			      is_drain ? PETAL_FATE_DONE : call->until, &watch);
 	memcpy(client_state(call)->words, &watch, sizeof(watch));
 }
 
@@ -306,18 +263,14 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 			  const struct petal_queue_counts *counts)
 {
 	const struct petal_log *log = &opening->ring.log;
-	const struct petal_queue_geometry queue =
-		petal_ring_is_far(&opening->ring) ? log->geometry.queues[i]
-						  : petal_size_queue(log, i);
+	const struct petal_queue_geometry queue = petal_size_queue(log, i);
 	struct petal_queue_counts outside = { 0 };
 	uint64_t delayed = 0;
 
-	if (!petal_ring_is_far(&opening->ring)) {
-		petal_queue_add_outside(&log->queues[i], &outside);
-		if (counts->behind > 0)
-			delayed = petal_queue_delayed_behind(
-				&log->queues[i], petal_clock_now_ns());
-	}
+	petal_queue_add_outside(&log->queues[i], &outside);
+	if (counts->behind > 0)
+		delayed = petal_queue_delayed_behind(&log->queues[i],
+						     petal_clock_now_ns());
 
 	const struct {
 		const char *key;
@@ -360,8 +313,7 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 /* A small ring has the room of its full size. */
 static uint64_t room_bytes(const struct petal_ring *ring)
 {
-	uint64_t full = petal_ring_is_far(ring) ? 0
-						: petal_size_full(&ring->log);
+	uint64_t full = petal_size_full(&ring->log);
 
 	return full > ring->log.geometry.data_bytes
 		       ? full
@@ -408,11 +360,10 @@ static bool look_at_counts(struct opening *opening,
 					PETAL_RECORD_ENVELOPE_BYTES -
 					PETAL_DEDUP_TRAILER_BYTES(1)),
 			   "queues", queues);
-	if (!petal_ring_is_far(ring))
-		json_object_set_new(answer, "lsn",
-				    json_integer((json_int_t)petal_load(
-					    &ring->log.marks->accepted_lsn,
-					    PETAL_RELAXED)));
+	json_object_set_new(
+		answer, "lsn",
+		json_integer((json_int_t)petal_load(
+			&ring->log.marks->accepted_lsn, PETAL_RELAXED)));
 	call->answer = text = json_dumps(answer, JSON_COMPACT);
 	json_decref(answer);
 	opening_end(opening, call, text == NULL ? -ENOMEM : 0, NULL);
@@ -510,12 +461,7 @@ static void look_at_node(struct opening *opening)
 	struct petal_ring *ring = &opening->ring;
 	const struct petal_log_marks *marks = ring->log.marks;
 
-	if (petal_ring_is_far(ring)) {
-		if (petal_ring_look(ring) < 0)
-			opening_lose(
-				opening,
-				"the connection to the ring's primary has ended");
-	} else if (petal_log_is_orphaned(&ring->log)) {
+	if (petal_log_is_orphaned(&ring->log)) {
 		opening_lose(opening, "petald has ended");
 	} else if (petal_load(&marks->state, PETAL_RELAXED) != PETAL_LOG_OPEN) {
 		opening_lose(opening, "the ring's epoch has ended");
@@ -549,8 +495,7 @@ static void tell_of_stop(struct opening *opening)
 	struct petal_client *client = opening->backend.client;
 	bool was_stopped = opening->is_stopped;
 
-	if (client_settings(client)->front != NULL ||
-	    petal_ring_is_far(&opening->ring) || opening->is_lost)
+	if (client_settings(client)->front != NULL || opening->is_lost)
 		return;
 	opening->is_stopped = is_stopped(opening) || is_cut_off(opening);
 	if (opening->is_stopped)
@@ -563,12 +508,11 @@ static void tell_of_stop(struct opening *opening)
 
 static bool all_have_dedup(const struct opening *opening)
 {
-	return opening->has_dedup &&
-	       petal_load(&opening->ring.log.marks->all_have_dedup,
+	return petal_load(&opening->ring.log.marks->all_have_dedup,
 			  PETAL_RELAXED) != 0;
 }
 
-/* An older node may come or go within an epoch. */
+/* Beside a primary of 0.4.0, an older node may come or go within an epoch. */
 static void follow_releases(struct opening *opening)
 {
 	const struct client_ring *known = client_ring(opening->backend.client);
@@ -673,8 +617,7 @@ static bool hands_out(const struct opening *opening)
 	const struct petal_ring *ring = &opening->ring;
 
 	return !opening->is_lost && !is_cut_off(opening) &&
-	       (petal_ring_is_far(ring) ||
-		petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) == 0);
+	       petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) == 0;
 }
 
 /* Returns whether a call goes on after its deadline, because its true result is near. */
@@ -682,8 +625,8 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
 	const struct client_state *state = client_state(call);
-	bool is_unsent = opening_may_have_copy(opening, call) &&
-			 state->session == 0 && record->lsn == 0;
+	bool is_unsent = opening_may_have_copy(call) && state->session == 0 &&
+			 record->lsn == 0;
 	bool is_noting = call->verb == PETAL_CLIENT_TAKE
 				 ? record->taken != NULL ||
 					   ((call->flags & CLIENT_OWN) != 0 &&
@@ -707,7 +650,7 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 static bool has_more(const struct opening *opening,
 		     const struct petal_client_call *call)
 {
-	return opening->has_dedup && call->verb == PETAL_CLIENT_TAKE &&
+	return call->verb == PETAL_CLIENT_TAKE &&
 	       call->queue - 1 < opening->ring.log.geometry.queue_count &&
 	       petal_room_has_more(&opening->ring.log, call->queue);
 }
@@ -717,8 +660,6 @@ void opening_note_visible(const struct opening *opening,
 {
 	uint64_t pos;
 
-	if (!opening->has_dedup)
-		return;
 	pos = petal_load(&opening->ring.log.marks->level_pos[PETAL_LEVEL_MEM2],
 			 PETAL_RELAXED);
 	pos = pos > opening->fired_pos ? pos : opening->fired_pos;
@@ -755,9 +696,8 @@ static bool await_offer(struct opening *opening, struct petal_client_call *call)
 static bool is_changing(const struct opening *opening)
 {
 	return opening->is_lost ||
-	       (!petal_ring_is_far(&opening->ring) &&
-		petal_load(&opening->ring.log.marks->is_paused,
-			   PETAL_RELAXED) != 0);
+	       petal_load(&opening->ring.log.marks->is_paused, PETAL_RELAXED) !=
+		       0;
 }
 
 static void expire_take(struct opening *opening, struct petal_client_call *call)
@@ -820,12 +760,8 @@ static void close_ring(struct opening *opening)
 	bool is_ours = !client_is_inherited(client);
 	json_t *request;
 
-	if (petal_ring_is_far(ring)) {
-		if (is_ours)
-			petal_ring_close(ring);
-	} else if (is_ours && !opening->is_lost && client_is_closing(client) &&
-		   !is_cut_off(opening) &&
-		   client_settings(client)->front == NULL) {
+	if (is_ours && !opening->is_lost && client_is_closing(client) &&
+	    !is_cut_off(opening) && client_settings(client)->front == NULL) {
 		petal_ring_close(ring);
 	} else {
 		/* The program lives, so its keyed leases wait for it like those of a front. */
@@ -902,6 +838,16 @@ static void init_list(struct client_list *calls, struct client_list *list)
 	client_list_init(list);
 }
 
+static int check_release(const struct opening *opening,
+			 struct client_link *link)
+{
+	if (petal_load(&opening->ring.log.marks->has_dedup, PETAL_RELAXED) != 0)
+		return 0;
+	strcpy(link->node.error,
+	       "its petald runs a release before 0.4.0: upgrade and restart it");
+	return -PETAL_EVERSION;
+}
+
 static int describe(struct opening *opening)
 {
 	const struct petal_log *log = &opening->ring.log;
@@ -920,11 +866,7 @@ static int describe(struct opening *opening)
 		if (log->geometry.queues[i].known_ids != 0)
 			ring.with_ids |= UINT32_C(1) << i;
 	}
-	opening->has_dedup =
-		!petal_ring_is_far(&opening->ring) &&
-		petal_load(&log->marks->has_dedup, PETAL_RELAXED) != 0;
-	if (opening->has_dedup)
-		ring.with_ids |= CLIENT_RING_DEDUP;
+	ring.with_ids |= CLIENT_RING_DEDUP;
 	if (all_have_dedup(opening))
 		ring.with_ids |= CLIENT_RING_ALL_DEDUP;
 	client_resume(opening->backend.client, 0);
@@ -947,8 +889,7 @@ static int enter(struct opening *opening, struct client_link *link,
 	if (err < 0) {
 		strcpy(link->node.error, opening->link.node.error);
 		client_link_close(client, &opening->link);
-	} else if (!petal_ring_is_far(ring) &&
-		   client_settings(client)->front != NULL) {
+	} else if (client_settings(client)->front != NULL) {
 		petal_store(&ring->log.owners[ring->owner].is_shared, 1,
 			    PETAL_RELAXED);
 		show_log(client, &ring->log);
@@ -994,6 +935,8 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 		/* Nobody reads the eventfd: each signal is an edge. */
 		err = client_watch(client, &opening->signal,
 				   opening->ring.signal_fd, EPOLLIN | EPOLLET);
+		if (err == 0)
+			err = check_release(opening, link);
 		if (err == 0)
 			err = describe(opening);
 		if (err < 0) {

@@ -21,8 +21,7 @@
  *
  * petald signals one eventfd when a record has reached its level, or when a queue has a message
  * (fabric/protocol/wants.h), unless the step polls for these (polling.h). A timer looks for all
- * else: for room in a full ring, for fates, and for messages under a petald before 0.3.0 or in a
- * far ring.
+ * else: for room in a full ring, and for fates.
  */
 
 /**
@@ -46,7 +45,6 @@ struct opening {
 	struct client_watch signal;
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
-	bool has_dedup; /* as in struct petal_log_marks */
 	bool is_lost;
 	bool is_stopped; /* the client has said that petald does not answer */
 
@@ -128,10 +126,9 @@ static_assert(sizeof(struct opening_record) <=
 		      sizeof(((struct client_state *)NULL)->words),
 	      "layout");
 
-static inline bool opening_is_named(const struct opening *opening,
-				    struct petal_client_call *call)
+static inline bool opening_is_named(struct petal_client_call *call)
 {
-	return opening->has_dedup && call->verb == PETAL_CLIENT_FORWARD &&
+	return call->verb == PETAL_CLIENT_FORWARD &&
 	       frame_is_named(frame_name_of(call));
 }
 
@@ -142,12 +139,10 @@ opening_record(struct petal_client_call *call)
 }
 
 /* Whether the ring may have got a forward by another way, too. */
-static inline bool opening_may_have_copy(const struct opening *opening,
-					 struct petal_client_call *call)
+static inline bool opening_may_have_copy(struct petal_client_call *call)
 {
-	return opening_is_named(opening, call) &&
-	       (!client_state(call)->has_own_name ||
-		client_state(call)->is_doubtful);
+	return opening_is_named(call) && (!client_state(call)->has_own_name ||
+					  client_state(call)->is_doubtful);
 }
 
 /* A take or a look must not call a queue empty before it has seen all earlier puts. */
@@ -315,9 +310,7 @@ void opening_untake(struct opening *opening, struct petal_client_call *call);
 /* By how many bytes a record may be longer, once the ring has grown for it. */
 static inline uint32_t opening_more_bytes(const struct opening *opening)
 {
-	return petal_ring_is_far(&opening->ring)
-		       ? 0
-		       : petal_size_more(&opening->ring.log);
+	return petal_size_more(&opening->ring.log);
 }
 
 static inline uint32_t opening_length_max(const struct opening *opening)

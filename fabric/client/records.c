@@ -90,7 +90,7 @@ static void refuse_length(struct opening *opening,
 		 "the messages of the call are too long: the ring '%s' accepts "
 		 "%u bytes at once%s",
 		 ring->name, opening_length_max(opening),
-		 !petal_ring_is_far(ring) && petal_size_is_cut(&ring->log)
+		 petal_size_is_cut(&ring->log)
 			 ? ", because a member's journal_bytes is below 65M"
 			 : "");
 	opening_end(opening, call, -EMSGSIZE, why);
@@ -127,7 +127,7 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 		 int err)
 {
 	client_state(call)->is_doubtful |= err == -EALREADY;
-	if (opening_may_have_copy(opening, call))
+	if (opening_may_have_copy(call))
 		opening_inquire(opening, call,
 				err == -EALREADY ? -ETIMEDOUT : err);
 	else
@@ -152,7 +152,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 		fail(opening, call, -ENXIO);
 	else if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
-	else if (opening_is_named(opening, call) && call->for_ns != 0)
+	else if (opening_is_named(call) && call->for_ns != 0)
 		opening_inquire(opening, call, 0);
 	else if (!client_list_is_empty(&opening->inquiries))
 		opening_enter(&opening->inquiries, call);
@@ -182,12 +182,6 @@ static int reached(struct opening *opening, struct petal_client_call *call,
 	uint64_t pos;
 	int err;
 
-	if (petal_ring_is_far(ring)) {
-		err = petal_ring_wait(ring, ticket, level, 0, ret_lsn);
-		if (err == -ETIMEDOUT || err == -PETAL_EUNKNOWN)
-			return 1;
-		return err < 0 ? err : 0;
-	}
 	/* [MARK] The outcomes before this position can be read. */
 	pos = petal_load(&ring->log.marks->level_pos[ring_awaited(ring, level)],
 			 PETAL_ACQUIRE(MARK));
@@ -309,9 +303,9 @@ void opening_await(struct opening *opening)
 			!client_list_is_empty(&opening->parked[i]);
 		if (call == NULL || opening_will_poll(opening))
 			continue;
-		if (has_asked || petal_ring_is_far(&opening->ring))
+		if (has_asked)
 			opening->wants_poll = true;
-		if (!has_asked)
+		else
 			petal_ring_signal(&opening->ring,
 					  &opening_record(call)->ticket, i);
 		has_asked = true;
@@ -329,8 +323,7 @@ static bool park(struct opening *opening, struct petal_client_call *call)
 {
 	uint64_t *stuck_ns = &opening->stuck_ns[call->level], lsn;
 
-	if (client_settings(opening->backend.client)->front == NULL ||
-	    petal_ring_is_far(&opening->ring))
+	if (client_settings(opening->backend.client)->front == NULL)
 		return false;
 	opening->wants_poll = true;
 	if (*stuck_ns == 0)
@@ -414,8 +407,7 @@ static bool fits(const struct opening *opening, const struct pack *pack,
 {
 	uint64_t bytes = pack->bytes + call_bytes;
 
-	return opening_is_named(opening, call) ==
-		       (pack->trailer.head.count > 0) &&
+	return opening_is_named(call) == (pack->trailer.head.count > 0) &&
 	       !goes_alone(call) && !is_behind(opening, call) &&
 	       pack->input_count + call->receipt_count <= PETAL_TXN_ACKS_MAX &&
 	       pack->output_count + call->output_count <= PETAL_TXN_PUTS_MAX &&
@@ -470,7 +462,7 @@ static int add(struct opening *opening, struct pack *pack,
 			client_output(opening->backend.client, call, i);
 	pack->bytes += call_bytes;
 	pack->call_count++;
-	if (opening_is_named(opening, call))
+	if (opening_is_named(call))
 		add_name(pack, call);
 	if (call->level > pack->level)
 		pack->level = call->level;
@@ -534,8 +526,7 @@ static bool note_stalls(struct opening *opening, const struct client_list *list,
 {
 	uint32_t queues = client_list_first(list)->index;
 
-	if (queues == 0 || pack->input_count == 0 || pack->output_count == 0 ||
-	    petal_ring_is_far(&opening->ring))
+	if (queues == 0 || pack->input_count == 0 || pack->output_count == 0)
 		return false;
 	petal_room_stalls(&opening->ring.log, queues, &pack->inputs[0]);
 	return true;
@@ -544,7 +535,7 @@ static bool note_stalls(struct opening *opening, const struct client_list *list,
 static void note_sent(struct opening *opening, struct client_list *list,
 		      unsigned count, const struct petal_ring_ticket *ticket)
 {
-	uint64_t now_ns = opening_is_named(opening, client_call_of(list->next))
+	uint64_t now_ns = opening_is_named(client_call_of(list->next))
 				  ? petal_clock_now_ns()
 				  : 0;
 
@@ -631,12 +622,10 @@ static void send_both(struct opening *opening)
 	between = ring->sequence;
 	if (!client_list_is_empty(&opening->puts))
 		send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
-	if (between != before && ring->sequence == between &&
-	    !petal_ring_is_far(ring))
+	if (between != before && ring->sequence == between)
 		ring_wake_node(ring);
 }
 
-/* A far ring has no marks here. */
 static const char *why_full(const struct opening *opening)
 {
 	const struct petal_ring *ring = &opening->ring;
@@ -644,20 +633,16 @@ static const char *why_full(const struct opening *opening)
 		client_list_first(client_list_is_empty(&opening->held_acks)
 					  ? &opening->held_puts
 					  : &opening->held_acks);
-	uint32_t limit =
-		petal_ring_is_far(ring)
-			? PETAL_SIZE_FREE
-			: petal_load(&petal_size_marks(&ring->log)->cannot_grow,
-				     PETAL_RELAXED);
+	uint32_t limit = petal_load(&petal_size_marks(&ring->log)->cannot_grow,
+				    PETAL_RELAXED);
 
-	if (!petal_ring_is_far(ring) && petal_room_is_disk_full(&ring->log))
+	if (petal_room_is_disk_full(&ring->log))
 		return "a node's disk is full: take waiting messages, or free "
 		       "space on that disk";
 	if (call != NULL && opening_record(call)->is_refused)
 		return "the ring's states fill their budget until some expire, or "
 		       "the ring grows: give the ring more memory";
-	if (!petal_ring_is_far(ring) &&
-	    petal_load(&petal_size_marks(&ring->log)->is_short_of_pages,
+	if (petal_load(&petal_size_marks(&ring->log)->is_short_of_pages,
 		       PETAL_RELAXED) != 0)
 		return "a node has used up its ring_memory: take waiting "
 		       "messages, or raise that";
@@ -666,7 +651,7 @@ static const char *why_full(const struct opening *opening)
 		       "up its ring_memory: take waiting messages, or raise that";
 	if (limit == PETAL_SIZE_OTHER)
 		return "the ring is full, and cannot grow: the log of its primary says why";
-	if (petal_ring_is_far(ring) || !petal_room_is_journal_full(&ring->log))
+	if (!petal_room_is_journal_full(&ring->log))
 		return "the ring is full";
 	return "a node's journal is full, which all its rings share: take "
 	       "waiting messages, or free space on that disk";

@@ -133,7 +133,7 @@ struct remote {
 	/* For a backend with a way: */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
-	bool is_left, is_leaving, needs_dedup;
+	bool is_left, is_leaving;
 	int lost;
 	struct client_timer loss;
 };
@@ -254,11 +254,6 @@ static bool is_overdue(const struct session *session,
 
 	return call->deadline_ns <= now_ns && session->silent_ns != 0 &&
 	       now_ns >= session->silent_ns + STALL_NS;
-}
-
-void client_remote_need_dedup(struct client_backend *backend)
-{
-	CLIENT_OF(backend, struct remote, backend)->needs_dedup = true;
 }
 
 /* Tells the front whether to keep the leases of keyed messages. A front's workers outlive it. */
@@ -801,10 +796,6 @@ static int on_ring(struct session *session, const struct frame *frame,
 		return dial_lose(&session->dial, -EBADMSG);
 	if (session->is_retired)
 		return 0;
-	if (session->remote->needs_dedup && session->ring_ns == 0 &&
-	    !(ring.with_ids & CLIENT_RING_ALL_DEDUP))
-		return dial_fail(&session->dial, -EOPNOTSUPP,
-				 "is in a cluster with nodes before 0.4.0");
 	if (session->ring_ns == 0 || ring.epoch != session->ring.epoch) {
 		session->ring_ns = now_ns;
 		session->stuck_ns = 0;

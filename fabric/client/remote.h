@@ -33,7 +33,4 @@ void client_remote_recall(struct client_backend *backend);
 /* Whether the front has yet to answer a take. */
 bool client_remote_has_takes(struct client_backend *backend);
 
-/* Lets a new backend with a way fail with -EOPNOTSUPP unless all nodes deduplicate calls. */
-void client_remote_need_dedup(struct client_backend *backend);
-
 #endif

@@ -444,10 +444,6 @@ void opening_refuse_state(struct opening *opening,
 {
 	if (!opening_has_queue(opening, queue))
 		opening_refuse(opening, call, queue);
-	else if (petal_ring_is_far(&opening->ring))
-		opening_end(
-			opening, call, -EOPNOTSUPP,
-			"states need a front on the node of the ring's primary");
 	else
 		opening_end(
 			opening, call, -EINVAL,

@@ -53,7 +53,7 @@ void end_call(struct opening *opening, struct petal_client_call *call,
 /* Returns -EAGAIN if the call has to be tried again. */
 static int cut(struct duo *f, bool has_packs)
 {
-	struct opening opening = { .ring.log = f->t.log, .has_dedup = true };
+	struct opening opening = { .ring.log = f->t.log };
 	struct petal_client_call call = { .most = 16 };
 
 	petal_store(&f->t.log.marks->shelved_pos, has_packs ? UINT64_MAX : 0,
