@@ -137,6 +137,8 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/primary_memo.c',
   'protocol/primary_queues.c',
   'protocol/primary_recover.c',
+  'protocol/primary_replication.c',
+  'protocol/primary_retention.c',
   'protocol/primary_room.c',
   'protocol/primary_stamps.c',
   'protocol/primary_tenants.c',

@@ -26,7 +26,7 @@ static uint64_t free_bytes(const struct daemon *d)
 static bool is_used_here(const struct daemon *d, const struct daemon_ring *ring)
 {
 	for (uint32_t owner = 1; owner < PETAL_LOG_OWNERS; owner++) {
-		int pid = ring->primary.owners[owner].attached
+		int pid = ring->primary.replication.owners[owner].attached
 				  ? daemon_opens_pid(ring, owner)
 				  : 0;
 

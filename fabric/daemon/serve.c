@@ -177,7 +177,8 @@ static bool refuse_lost(struct replica *node, const struct daemon_ring *ring,
 	char text[PETAL_PACK_TEXT_BYTES], why[256];
 	const struct petal_note *note;
 
-	if (ring->role != DAEMON_PRIMARY || ring->primary.shelves == NULL ||
+	if (ring->role != DAEMON_PRIMARY ||
+	    ring->primary.retention.shelves == NULL ||
 	    !daemon_packs_is_lost(node, task->job.ring, name) ||
 	    (note = petal_history_note(&ring->primary, name.row)) == NULL)
 		return false;

@@ -49,7 +49,7 @@ static uint64_t first_late_pos(const struct petal_primary *primary, unsigned i)
 {
 	uint64_t given_pos =
 		petal_load(&primary->log->marks->given_pos[i], PETAL_RELAXED);
-	uint64_t ready_pos = petal_aside_ready_pos(&primary->aside[i]);
+	uint64_t ready_pos = petal_aside_ready_pos(&primary->queues.aside[i]);
 
 	return ready_pos < given_pos ? ready_pos : given_pos;
 }
@@ -87,7 +87,7 @@ static struct petal_queue_counts
 count_outside(const struct petal_primary *primary, unsigned i)
 {
 	struct petal_queue_counts counts = petal_shelves_outside(primary, i);
-	const struct petal_aside *aside = &primary->aside[i];
+	const struct petal_aside *aside = &primary->queues.aside[i];
 	uint64_t now_ns = petal_clock_now_ns();
 
 	for (uint32_t at = 0; counts.behind > 0 && at < aside->end; at++) {
@@ -104,9 +104,9 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
 	const struct petal_queue *queue = &primary->log->queues[i];
-	const struct petal_known *known = primary->known[i];
+	const struct petal_known *known = primary->retention.known[i];
 	uint32_t follows = primary->log->geometry.queues[i].follows;
-	const struct petal_aside *aside = &primary->aside[i];
+	const struct petal_aside *aside = &primary->queues.aside[i];
 	const struct petal_queue_counts outside = count_outside(primary, i);
 	const struct petal_shelves_counts disk =
 		petal_shelves_count(primary, i);
@@ -134,7 +134,8 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 		(json_int_t)counts.redelivered, "expired",
 		(json_int_t)counts.expired, "reclaimed",
 		(json_int_t)counts.reclaimed, "stale", (json_int_t)counts.stale,
-		"carried", (json_int_t)primary->carry.counts[i], "late_bytes",
+		"carried", (json_int_t)primary->retention.carry.counts[i],
+		"late_bytes",
 		(json_int_t)(primary->dispatched_pos -
 			     first_late_pos(primary, i)));
 	if (disk.lost > 0)
@@ -205,7 +206,7 @@ static uint64_t missing_records(const struct petal_primary *primary,
 static void add_lag(const struct petal_primary *primary, unsigned i,
 		    json_t *member)
 {
-	uint64_t from_pos = primary->members[i].memory_pos;
+	uint64_t from_pos = primary->replication.members[i].memory_pos;
 
 	if (from_pos < primary->head.pos || from_pos > primary->accepted.pos)
 		from_pos = primary->head.pos;
@@ -334,13 +335,14 @@ static void add_room(const struct petal_primary *primary, json_t *object)
 	int open = 0;
 
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++)
-		open += primary->owners[i].attached;
+		open += primary->replication.owners[i].attached;
 	json_object_update_new(
 		object,
 		json_pack("{s:I, s:I, s:b, s:{s:i, s:i}}", "used_bytes",
 			  (json_int_t)used, "room_bytes", (json_int_t)room,
 			  "full",
-			  primary->carry.is_wanted || used + next > room ||
+			  primary->retention.carry.is_wanted ||
+				  used + next > room ||
 				  (petal_room_is_closed(primary->log,
 							UINT32_MAX) &&
 				   !petal_room_is_journal_full(primary->log)),
@@ -388,7 +390,7 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 	add_unreadable_pack(primary, object);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *packs =
-			&primary->members[i].packs;
+			&primary->replication.members[i].packs;
 
 		json_object_set_new(
 			json_array_get(json_object_get(object, "members"), i),
@@ -867,7 +869,7 @@ static json_t *time_json(const struct daemon *d, const struct daemon_ring *ring,
 	struct petal_times_summary summary;
 	json_t *object;
 
-	petal_times_read(ring->primary.times, i, kind, d->node.now_ns,
+	petal_times_read(ring->primary.queues.times, i, kind, d->node.now_ns,
 			 &summary);
 	object = json_pack("{s:I, s:I, s:I}", "count",
 			   (json_int_t)summary.count, "sum_ns",

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_COPY_DATES_H
 #define PETAL_FABRIC_PROTOCOL_COPY_DATES_H
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
 
 /**
  * DOC: copy_dates - a carried message keeps the time at which its delay has ended

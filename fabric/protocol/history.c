@@ -18,31 +18,32 @@
 
 static struct petal_history *open_history(struct petal_primary *p)
 {
-	if (p->history == NULL &&
-	    (p->history = calloc(1, sizeof(*p->history))) != NULL) {
-		p->history->pos = p->trim_pos;
+	if (p->retention.history == NULL &&
+	    (p->retention.history = calloc(1, sizeof(*p->retention.history))) !=
+		    NULL) {
+		p->retention.history->pos = p->trim_pos;
 		/* A history that begins in a running epoch has no older messages. */
-		p->history->has_begun = p->dispatched_pos >= p->start_pos &&
-					p->start_pos != 0;
+		p->retention.history->has_begun =
+			p->dispatched_pos >= p->start_pos && p->start_pos != 0;
 	}
-	return p->history;
+	return p->retention.history;
 }
 
 void primary_close_history(struct petal_primary *p)
 {
-	if (p->history == NULL)
+	if (p->retention.history == NULL)
 		return;
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		struct history *h = &p->history->at[i];
+		struct history *h = &p->retention.history->at[i];
 
 		shelves_close_reader(&h->reader);
 		petal_holds_close(&h->tail.holds);
 		free(h->tail.messages);
 	}
-	shelves_close_reader(&p->history->merge.reader);
-	shelves_close_reader(&p->history->recount.reader);
-	free(p->history);
-	p->history = NULL;
+	shelves_close_reader(&p->retention.history->merge.reader);
+	shelves_close_reader(&p->retention.history->recount.reader);
+	free(p->retention.history);
+	p->retention.history = NULL;
 }
 
 struct shelves_reader *primary_history_reader(const struct petal_primary *p,
@@ -51,10 +52,10 @@ struct shelves_reader *primary_history_reader(const struct petal_primary *p,
 	if (n < HISTORY_READERS)
 		return NULL;
 	if (n == HISTORY_RECOUNT_READER)
-		return &p->history->recount.reader;
+		return &p->retention.history->recount.reader;
 	return n == HISTORY_MERGE_READER
-		       ? &p->history->merge.reader
-		       : &p->history->at[n - HISTORY_READERS].reader;
+		       ? &p->retention.history->merge.reader
+		       : &p->retention.history->at[n - HISTORY_READERS].reader;
 }
 
 /* Entries. */
@@ -63,7 +64,7 @@ struct shelves_reader *primary_history_reader(const struct petal_primary *p,
 static void enter(struct petal_primary *p, struct petal_history_entry entry)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
-	struct petal_history *all = p->history;
+	struct petal_history *all = p->retention.history;
 	unsigned i = entry.queue - 1;
 	bool exists = i < geometry->queue_count;
 	bool follows = exists && geometry->queues[i].follows != 0;
@@ -84,7 +85,7 @@ static bool write_entries(struct petal_primary *p,
 	const struct petal_memo_head head = primary_memo_head(p);
 	struct petal_history_entry entries[PETAL_LOG_QUEUES_MAX];
 	struct petal_history_about about = { PETAL_HISTORY_MAGIC, 0 };
-	struct petal_history *all = p->history;
+	struct petal_history *all = p->retention.history;
 	struct petal_mpsc_claim claim;
 	uint32_t length;
 	uint8_t *to;
@@ -100,7 +101,7 @@ static bool write_entries(struct petal_primary *p,
 	if (p->is_paused ||
 	    primary_claim(p, length, p->log->geometry.data_bytes, &claim) !=
 		    0) {
-		shelves_wake(p, p->memos.now_ns + ROOM_NS);
+		shelves_wake(p, p->queues.memos.now_ns + ROOM_NS);
 		return false;
 	}
 	to = (uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES;
@@ -166,20 +167,21 @@ int primary_recall_history(struct petal_primary *p,
 	}
 	/* A group's copies are new messages, which have the stamp of this record. */
 	if (txn != NULL)
-		petal_past_stamp(&p->past, record->lsn,
+		petal_past_stamp(&p->queues.past, record->lsn,
 				 petal_stamps_make(p->log->geometry.ring,
 						   record->epoch,
 						   record->flags));
 	else
-		p->history->pos = view->pos;
-	p->history->end_pos = p->carry.end_pos = view->end;
+		p->retention.history->pos = view->pos;
+	p->retention.history->end_pos = p->retention.carry.end_pos = view->end;
 	return 0;
 }
 
 uint64_t primary_history_pos(const struct petal_primary *p)
 {
-	return p->history->end_pos != 0 || p->history->is_dirty
-		       ? p->history->pos
+	return p->retention.history->end_pos != 0 ||
+			       p->retention.history->is_dirty
+		       ? p->retention.history->pos
 		       : UINT64_MAX;
 }
 
@@ -190,7 +192,7 @@ int petal_history_inherit(struct petal_primary *p, unsigned i,
 {
 	if (open_history(p) == NULL)
 		return -ENOMEM;
-	if (p->history->at[i].entry.queue != 0)
+	if (p->retention.history->at[i].entry.queue != 0)
 		return 0;
 	enter(p, (struct petal_history_entry){
 			 .queue = i + 1,
@@ -200,14 +202,14 @@ int petal_history_inherit(struct petal_primary *p, unsigned i,
 					  : petal_pack_message(p->head.lsn,
 							       UINT8_MAX),
 		 });
-	p->history->is_dirty = true;
+	p->retention.history->is_dirty = true;
 	return 0;
 }
 
 /* Returns 0 if the log has the entry for good, or 1. */
 static int settle(struct petal_primary *p, struct petal_history_entry entry)
 {
-	struct petal_history *all = p->history;
+	struct petal_history *all = p->retention.history;
 	enum petal_level level = shelves_has_disks(p) ? PETAL_LEVEL_DISK2
 						      : PETAL_LEVEL_MEM2;
 
@@ -228,8 +230,8 @@ int petal_history_keep(struct petal_primary *p, unsigned i,
 	bool is_on = petal_retention_is_on(retention);
 	struct petal_history_entry entry;
 
-	if (!is_on &&
-	    (p->history == NULL || p->history->at[i].entry.queue == 0))
+	if (!is_on && (p->retention.history == NULL ||
+		       p->retention.history->at[i].entry.queue == 0))
 		return 0;
 	if (p->dispatched_pos < p->start_pos)
 		return 1;
@@ -237,7 +239,7 @@ int petal_history_keep(struct petal_primary *p, unsigned i,
 		return -ENOMEM;
 	if (!is_on && history_pin(p, i) != UINT64_MAX)
 		return -EBUSY;
-	entry = p->history->at[i].entry;
+	entry = p->retention.history->at[i].entry;
 	entry.queue = i + 1;
 	entry.flags &= PETAL_HISTORY_PACKED;
 	entry.retention = retention;
@@ -262,11 +264,12 @@ int petal_history_prepare(struct petal_primary *p,
 	if (start->after >> 8 > p->accepted.lsn ||
 	    start->from_ns > history_day_ns(p) + SKEW_NS)
 		return -EINVAL;
-	claim = &p->history->claim;
+	claim = &p->retention.history->claim;
 	is_new = memcmp(start, &claim->start, sizeof(*start)) != 0;
-	if (is_new && claim->checked >= 0 && p->memos.now_ns < claim->end_ns)
+	if (is_new && claim->checked >= 0 &&
+	    p->queues.memos.now_ns < claim->end_ns)
 		return 1;
-	claim->end_ns = p->memos.now_ns + CLAIM_NS;
+	claim->end_ns = p->queues.memos.now_ns + CLAIM_NS;
 	if (is_new || claim->checked == -EAGAIN) {
 		claim->start = *start;
 		claim->checked = start->stamp != 0;
@@ -286,8 +289,9 @@ int petal_history_prepare(struct petal_primary *p,
 void petal_history_checked(struct petal_primary *p,
 			   const struct petal_history_start *start, int err)
 {
-	if (memcmp(start, &p->history->claim.start, sizeof(*start)) == 0)
-		p->history->claim.checked = err;
+	if (memcmp(start, &p->retention.history->claim.start, sizeof(*start)) ==
+	    0)
+		p->retention.history->claim.checked = err;
 }
 
 bool petal_history_has_passed(const struct petal_primary *p, uint64_t lsn)
@@ -303,12 +307,13 @@ bool petal_history_has_passed(const struct petal_primary *p, uint64_t lsn)
 
 bool petal_history_is_kept(const struct petal_primary *p, unsigned i)
 {
-	return p->history != NULL && (p->history->kept >> i & 1) != 0;
+	return p->retention.history != NULL &&
+	       (p->retention.history->kept >> i & 1) != 0;
 }
 
 uint64_t petal_history_floor(const struct petal_primary *p, unsigned i)
 {
-	return p->history->at[i].entry.after;
+	return p->retention.history->at[i].entry.after;
 }
 
 uint64_t history_newest(const struct history *h)
@@ -330,15 +335,15 @@ struct petal_history_counts petal_history_count(const struct petal_primary *p,
 
 	if (!petal_history_is_kept(p, i))
 		return counts;
-	h = &p->history->at[i];
+	h = &p->retention.history->at[i];
 	counts.retention = h->entry.retention;
 	counts.messages = h->tail.end - h->tail.first;
 	counts.bytes = h->tail.bytes;
 	if (counts.messages > 0)
 		counts.oldest_ns =
 			history_message(&h->tail, h->tail.first)->time_ns;
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		row = &p->shelves->rows[n];
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		row = &p->retention.shelves->rows[n];
 		if (!history_has_row(row, i))
 			continue;
 		counts.messages += row->note.count -
@@ -361,17 +366,17 @@ struct petal_history_counts petal_history_count(const struct petal_primary *p,
 
 int primary_begin_history(struct petal_primary *p, uint64_t now_ns)
 {
-	if (p->history->has_begun)
+	if (p->retention.history->has_begun)
 		return 0;
-	p->history->has_begun = true;
-	p->since.start_ns = now_ns;
+	p->retention.history->has_begun = true;
+	p->queues.since.start_ns = now_ns;
 	return history_recall_tails(p);
 }
 
 static bool holds_trim(const struct petal_primary *p)
 {
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
-			2 * sizeof(p->history->at[0].entry) *
+			2 * sizeof(p->retention.history->at[0].entry) *
 				p->log->geometry.queue_count;
 
 	return primary_history_pos(p) <= p->trim_pos &&
@@ -381,15 +386,15 @@ static bool holds_trim(const struct petal_primary *p)
 
 bool primary_history(struct petal_primary *p)
 {
-	struct petal_history *all = p->history;
-	uint64_t end_pos = p->shelves->end_pos;
+	struct petal_history *all = p->retention.history;
+	uint64_t end_pos = p->retention.shelves->end_pos;
 	bool more = false;
 
-	p->shelves->is_active = true;
+	p->retention.shelves->is_active = true;
 	if (all->is_dirty || holds_trim(p))
 		write_entries(p, NULL);
 	if (p->is_paused || p->dispatched_pos < p->start_pos)
-		return p->shelves->end_pos != end_pos;
+		return p->retention.shelves->end_pos != end_pos;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if ((all->groups >> i & 1) != 0)
 			more |= history_replay(p, i);
@@ -398,5 +403,5 @@ bool primary_history(struct petal_primary *p)
 	}
 	history_recount(p);
 	history_store(p);
-	return more || p->shelves->end_pos != end_pos;
+	return more || p->retention.shelves->end_pos != end_pos;
 }

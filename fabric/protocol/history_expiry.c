@@ -19,14 +19,14 @@ static bool is_old(struct petal_primary *p, uint64_t time_ns, uint64_t for_ms)
 		return false;
 	if (end_ns > history_day_ns(p))
 		shelves_wake(p,
-			     p->memos.now_ns +
+			     p->queues.memos.now_ns +
 				     MIN(end_ns - history_day_ns(p), LOOK_NS));
 	return end_ns <= history_day_ns(p);
 }
 
 static bool raise_floor(struct petal_primary *p, unsigned i, uint64_t name)
 {
-	struct petal_history_entry entry = p->history->at[i].entry;
+	struct petal_history_entry entry = p->retention.history->at[i].entry;
 
 	if (name <= entry.after)
 		return true;
@@ -36,7 +36,7 @@ static bool raise_floor(struct petal_primary *p, unsigned i, uint64_t name)
 
 static void expire_tail(struct petal_primary *p, unsigned i)
 {
-	const struct history *h = &p->history->at[i];
+	const struct history *h = &p->retention.history->at[i];
 	const struct petal_retention retention = h->entry.retention;
 	const struct history_tail *tail = &h->tail;
 	uint64_t end = tail->first, bytes = tail->bytes;
@@ -62,7 +62,7 @@ static void expire_tail(struct petal_primary *p, unsigned i)
 static const struct petal_pack_head *
 read_front(struct petal_primary *p, unsigned i, const struct petal_note *note)
 {
-	struct history *h = &p->history->at[i];
+	struct history *h = &p->retention.history->at[i];
 	struct history_front *front = &h->front;
 	const struct petal_pack_entry *entry;
 	const struct petal_pack_head *head;
@@ -93,7 +93,7 @@ read_front(struct petal_primary *p, unsigned i, const struct petal_note *note)
 static bool is_large(const struct petal_primary *p, unsigned i,
 		     uint64_t less_bytes)
 {
-	uint64_t most = p->history->at[i].entry.retention.bytes;
+	uint64_t most = p->retention.history->at[i].entry.retention.bytes;
 
 	return most != 0 && petal_history_count(p, i).bytes > most + less_bytes;
 }
@@ -101,7 +101,8 @@ static bool is_large(const struct petal_primary *p, unsigned i,
 static bool expire_row(struct petal_primary *p, unsigned i,
 		       struct petal_note note)
 {
-	const struct petal_history_entry *entry = &p->history->at[i].entry;
+	const struct petal_history_entry *entry =
+		&p->retention.history->at[i].entry;
 	const struct petal_pack_head *head;
 
 	if ((note.high <= entry->after ||
@@ -125,7 +126,7 @@ static bool expire_row(struct petal_primary *p, unsigned i,
 
 bool history_expire(struct petal_primary *p, unsigned i)
 {
-	struct history *h = &p->history->at[i];
+	struct history *h = &p->retention.history->at[i];
 	const struct shelves_row *row = history_row(p, i, 0, 0);
 
 	if (row == NULL)

@@ -7,7 +7,7 @@
 const struct petal_note *petal_history_note(const struct petal_primary *p,
 					    uint64_t id)
 {
-	const struct shelves_row *row = shelves_row(p->shelves, id);
+	const struct shelves_row *row = shelves_row(p->retention.shelves, id);
 
 	return row == NULL ? NULL : &row->note;
 }
@@ -16,7 +16,8 @@ bool petal_history_gap(const struct petal_primary *p,
 		       struct petal_pack_name name,
 		       struct petal_history_gap *ret_gap)
 {
-	const struct shelves_row *row = shelves_row(p->shelves, name.row);
+	const struct shelves_row *row =
+		shelves_row(p->retention.shelves, name.row);
 
 	if (row == NULL || !petal_note_is_history(&row->note) ||
 	    name.number < row->note.first || name.number >= row->note.end ||
@@ -148,18 +149,20 @@ static bool count_pack(struct petal_primary *p, struct history_recount *r)
 
 void history_recount(struct petal_primary *p)
 {
-	struct history_recount *r = &p->history->recount;
-	uint64_t *again_ns = &p->history->recount_ns;
+	struct history_recount *r = &p->retention.history->recount;
+	uint64_t *again_ns = &p->retention.history->recount_ns;
 	const struct petal_note *row;
 
 	/* A primary may have died between a stub and its note. The warning precedes each stub. */
 	if (p->has_loss && !r->has_begun)
 		recount_from(r, 0);
-	if (!r->is_on && *again_ns != 0 && p->memos.now_ns >= *again_ns) {
+	if (!r->is_on && *again_ns != 0 &&
+	    p->queues.memos.now_ns >= *again_ns) {
 		*again_ns = 0;
 		recount_from(r, 0);
 	}
-	while (r->is_on && (row = row_to_count(p->shelves, r)) != NULL) {
+	while (r->is_on &&
+	       (row = row_to_count(p->retention.shelves, r)) != NULL) {
 		struct petal_note note = *row;
 
 		if (r->name.number < note.end) {
@@ -168,7 +171,7 @@ void history_recount(struct petal_primary *p)
 			if (r->tries.failures < 2)
 				return;
 			/* A member that is away may have the pack, or its stub. */
-			*again_ns = p->memos.now_ns + RECOUNT_NS;
+			*again_ns = p->queues.memos.now_ns + RECOUNT_NS;
 		} else if (note.lost != r->lost) {
 			note.lost = r->lost;
 			if (!history_note(p, &note, 1))
@@ -185,13 +188,13 @@ void history_recount(struct petal_primary *p)
 void primary_give_up_history(struct petal_primary *p,
 			     const struct petal_history_gap *gap)
 {
-	struct shelves_row *row = shelves_row(p->shelves, gap->row);
+	struct shelves_row *row = shelves_row(p->retention.shelves, gap->row);
 	struct petal_note note;
 
 	if (row == NULL || row->note.first >= gap->end)
 		return;
-	recount_from(&p->history->recount, 0);
-	shelves_wake(p, p->memos.now_ns);
+	recount_from(&p->retention.history->recount, 0);
+	shelves_wake(p, p->queues.memos.now_ns);
 	row->note.lost += gap->count_end -
 			  MIN(MAX(gap->count_before, row->note.taken_count),
 			      gap->count_end);

@@ -30,19 +30,23 @@ static unsigned leader_of(const struct petal_primary *p, unsigned g)
 
 static bool is_replaying(const struct petal_primary *p, unsigned g)
 {
-	return p->history != NULL && (p->history->groups >> g & 1) != 0 &&
-	       (p->history->at[g].entry.flags & PETAL_HISTORY_LIVE) == 0;
+	return p->retention.history != NULL &&
+	       (p->retention.history->groups >> g & 1) != 0 &&
+	       (p->retention.history->at[g].entry.flags & PETAL_HISTORY_LIVE) ==
+		       0;
 }
 
 uint64_t history_pin(const struct petal_primary *p, unsigned i)
 {
 	uint64_t least = UINT64_MAX;
 
-	for (uint32_t left = p->history->groups; left != 0; left &= left - 1) {
+	for (uint32_t left = p->retention.history->groups; left != 0;
+	     left &= left - 1) {
 		unsigned g = (unsigned)__builtin_ctz(left);
 
 		if (is_replaying(p, g) && leader_of(p, g) == i)
-			least = MIN(least, p->history->at[g].entry.after);
+			least = MIN(least,
+				    p->retention.history->at[g].entry.after);
 	}
 	return least;
 }
@@ -54,15 +58,15 @@ uint64_t petal_history_left(const struct petal_primary *p, unsigned g)
 
 	if (!is_replaying(p, g))
 		return 0;
-	group = &p->history->at[g].group;
-	end = p->history->at[leader_of(p, g)].tail.end;
+	group = &p->retention.history->at[g].group;
+	end = p->retention.history->at[leader_of(p, g)].tail.end;
 	return end - MIN(group->ordinal, end) +
 	       (p->dispatched_pos < group->end_pos ? group->in_flight : 0);
 }
 
 bool primary_purge_history(struct petal_primary *p, unsigned g, uint64_t lsn)
 {
-	struct history *h = &p->history->at[g];
+	struct history *h = &p->retention.history->at[g];
 	struct petal_history_entry entry = h->entry;
 
 	if (!is_replaying(p, g))
@@ -70,7 +74,7 @@ bool primary_purge_history(struct petal_primary *p, unsigned g, uint64_t lsn)
 	entry.after = petal_pack_message(lsn, UINT8_MAX);
 	if (entry.after > h->entry.after && history_set(p, entry)) {
 		h->group.stage = GROUP_LOST;
-		h->group.end_pos = p->history->end_pos;
+		h->group.end_pos = p->retention.history->end_pos;
 		h->group.in_flight = h->group.rest_ns = 0;
 	}
 	return entry.after <= h->entry.after &&
@@ -86,8 +90,9 @@ static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
 
 static bool wants_more(const struct petal_primary *p, unsigned g)
 {
-	return (p->late >> g & 1) == 0 && !shelves_is_busy(p, g) &&
-	       p->shelves->queues[g].credit >= (int64_t)p->shelves->share / 4;
+	return (p->queues.late >> g & 1) == 0 && !shelves_is_busy(p, g) &&
+	       p->retention.shelves->queues[g].credit >=
+		       (int64_t)p->retention.shelves->share / 4;
 }
 
 /* Unwanted entries are passed in any case, so that the count of the others is right. */
@@ -95,14 +100,15 @@ static void gather(const struct petal_primary *p, unsigned g,
 		   const struct petal_pack *part, struct petal_pack_name name,
 		   uint32_t offset, struct copies *copies)
 {
-	const struct petal_history_entry *cursor = &p->history->at[g].entry;
+	const struct petal_history_entry *cursor =
+		&p->retention.history->at[g].entry;
 	uint64_t most = MIN(p->log->geometry.data_bytes / 64, RECORD_BYTES);
-	uint64_t clock_ns = shelves_ring_ns(p, p->memos.now_ns);
+	uint64_t clock_ns = shelves_ring_ns(p, p->queues.memos.now_ns);
 	unsigned most_count = wants_more(p, g) ? PETAL_TXN_PUTS_MAX : 0;
 	const struct petal_pack_entry *entry;
 
-	if (p->shrink.bytes != 0)
-		most = MIN(most, p->shrink.bytes / 64);
+	if (p->retention.shrink.bytes != 0)
+		most = MIN(most, p->retention.shrink.bytes / 64);
 	copies->count = 0;
 	copies->bytes = copies->passed = 0;
 	copies->after = cursor->after;
@@ -151,14 +157,14 @@ static bool has_room(const struct petal_primary *p, unsigned g, uint64_t bytes)
 
 	return primary_waiting_bytes(p) + bytes <= whole / 8 * 3 ||
 	       (primary_waiting_bytes(p) <= whole / 2 &&
-		p->holds[g].bytes + p->aside[g].holds.bytes == 0);
+		p->queues.holds[g].bytes + p->queues.aside[g].holds.bytes == 0);
 }
 
 static bool publish(struct petal_primary *p, unsigned g,
 		    const struct copies *copies)
 {
 	const struct petal_history_about about = { PETAL_HISTORY_MAGIC, 1 };
-	struct history *h = &p->history->at[g];
+	struct history *h = &p->retention.history->at[g];
 	struct petal_history_entry entry = h->entry;
 	struct petal_mpsc_claim claim;
 	uint32_t txn_bytes = 0, length;
@@ -186,7 +192,7 @@ static bool publish(struct petal_primary *p, unsigned g,
 	h->group.in_flight = copies->count;
 	h->group.end_pos = claim.end;
 	/* The delays of the copies begin now, so they need a date like a producer's record. */
-	p->memos.work_pos = claim.end;
+	p->queues.memos.work_pos = claim.end;
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length, false);
 	return true;
 }
@@ -195,12 +201,12 @@ static bool publish(struct petal_primary *p, unsigned g,
 static bool feed(struct petal_primary *p, unsigned g,
 		 const struct petal_pack *part, struct petal_pack_name name)
 {
-	struct history_group *group = &p->history->at[g].group;
+	struct history_group *group = &p->retention.history->at[g].group;
 	struct copies copies;
 
 	gather(p, g, part, name, group->offset, &copies);
 	if (!publish(p, g, &copies)) {
-		group->rest_ns = p->memos.now_ns + ROOM_NS;
+		group->rest_ns = p->queues.memos.now_ns + ROOM_NS;
 		shelves_wake(p, group->rest_ns);
 		return false;
 	}
@@ -213,8 +219,9 @@ static bool feed(struct petal_primary *p, unsigned g,
 
 static bool feed_tail(struct petal_primary *p, unsigned g)
 {
-	const struct history *leader = &p->history->at[leader_of(p, g)];
-	struct history *h = &p->history->at[g];
+	const struct history *leader =
+		&p->retention.history->at[leader_of(p, g)];
+	struct history *h = &p->retention.history->at[g];
 	struct petal_history_entry entry = h->entry;
 	struct petal_pack *pack;
 	bool has_fed;
@@ -239,7 +246,7 @@ static bool feed_tail(struct petal_primary *p, unsigned g)
 
 static bool feed_pack(struct petal_primary *p, unsigned g)
 {
-	struct history *h = &p->history->at[g];
+	struct history *h = &p->retention.history->at[g];
 	struct history_group *group = &h->group;
 	const struct petal_pack_head *head;
 
@@ -258,14 +265,15 @@ static bool feed_pack(struct petal_primary *p, unsigned g)
 static void enter_pack(struct petal_primary *p, unsigned g,
 		       const struct petal_pack_head *head)
 {
-	const struct history_tail *tail = &p->history->at[leader_of(p, g)].tail;
-	struct history_group *group = &p->history->at[g].group;
+	const struct history_tail *tail =
+		&p->retention.history->at[leader_of(p, g)].tail;
+	struct history_group *group = &p->retention.history->at[g].group;
 
 	group->stage = GROUP_IN_PACK;
 	group->offset = sizeof(*head);
 	group->ordinal = tail->first;
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		const struct shelves_row *row = &p->shelves->rows[n];
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		const struct shelves_row *row = &p->retention.shelves->rows[n];
 
 		if (history_has_row(row, leader_of(p, g)) &&
 		    row->note.high >= head->high)
@@ -278,7 +286,7 @@ static void enter_pack(struct petal_primary *p, unsigned g,
 
 static bool search(struct petal_primary *p, unsigned g)
 {
-	struct history *h = &p->history->at[g];
+	struct history *h = &p->retention.history->at[g];
 	struct history_group *group = &h->group;
 	const struct petal_pack_head *head = NULL;
 	int found;
@@ -305,17 +313,17 @@ static bool search(struct petal_primary *p, unsigned g)
 	if (found == PETAL_HISTORY_IN_TAIL)
 		return feed_tail(p, g);
 	if (found < 0)
-		group->rest_ns = p->memos.now_ns + UNREADABLE_NS;
+		group->rest_ns = p->queues.memos.now_ns + UNREADABLE_NS;
 	return true;
 }
 
 bool history_replay(struct petal_primary *p, unsigned g)
 {
-	struct history *h = &p->history->at[g];
+	struct history *h = &p->retention.history->at[g];
 
 	if (!is_replaying(p, g) || p->dispatched_pos < h->group.end_pos)
 		return false;
-	if (p->memos.now_ns < h->group.rest_ns) {
+	if (p->queues.memos.now_ns < h->group.rest_ns) {
 		shelves_wake(p, h->group.rest_ns);
 		return false;
 	}

@@ -115,7 +115,7 @@ struct petal_history {
 
 static inline uint64_t history_day_ns(const struct petal_primary *p)
 {
-	return p->memos.now_ns + (uint64_t)p->memos.day_ns;
+	return p->queues.memos.now_ns + (uint64_t)p->queues.memos.day_ns;
 }
 
 static inline struct history_message *

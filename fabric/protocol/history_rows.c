@@ -18,8 +18,8 @@ struct shelves_row *history_row(const struct petal_primary *p, unsigned i,
 {
 	struct shelves_row *first = NULL;
 
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		struct shelves_row *row = &p->shelves->rows[n];
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		struct shelves_row *row = &p->retention.shelves->rows[n];
 
 		if (history_has_row(row, i) && row->note.high > after &&
 		    row->note.last_due_ns >= from_ns &&
@@ -36,12 +36,12 @@ bool history_note(struct petal_primary *p, const struct petal_note *notes,
 						 .note_count = count };
 	struct petal_mpsc_claim claim;
 	uint32_t length;
-	void *to = shelves_reserve_row(p->shelves)
+	void *to = shelves_reserve_row(p->retention.shelves)
 			   ? shelves_claim(p, &about, &claim, &length)
 			   : NULL;
 
 	if (to == NULL) {
-		shelves_wake(p, p->memos.now_ns + PETAL_MS(10));
+		shelves_wake(p, p->queues.memos.now_ns + PETAL_MS(10));
 		return false;
 	}
 	memcpy(to, notes, count * sizeof(*notes));
@@ -102,7 +102,7 @@ int petal_history_search_on(const struct petal_primary *p, unsigned i,
 			    const struct petal_pack_head *head)
 {
 	const struct shelves_row *row =
-		shelves_row(p->shelves, search->name.row);
+		shelves_row(p->retention.shelves, search->name.row);
 	uint64_t floor = petal_history_floor(p, i);
 	uint64_t after = MAX(search->after, floor);
 	uint32_t number = search->name.number;
@@ -141,7 +141,7 @@ int petal_history_search_on(const struct petal_primary *p, unsigned i,
 static const struct shelves_row *open_row(const struct petal_primary *p,
 					  uint64_t id)
 {
-	const struct shelves_row *row = shelves_row(p->shelves, id);
+	const struct shelves_row *row = shelves_row(p->retention.shelves, id);
 
 	return row != NULL && row->is_open &&
 			       row->note.end < PETAL_PACK_NUMBER_MAX
@@ -151,10 +151,10 @@ static const struct shelves_row *open_row(const struct petal_primary *p,
 
 static unsigned free_rows(const struct petal_primary *p)
 {
-	unsigned most =
-		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
+	unsigned most = shelves_rows_max(p->retention.shelves,
+					 p->log->geometry.data_bytes);
 
-	return most - MIN(p->shelves->row_count, most);
+	return most - MIN(p->retention.shelves->row_count, most);
 }
 
 /* The last free rows are for merges. */
@@ -169,7 +169,7 @@ static bool has_row_for_tail(const struct petal_primary *p)
  */
 static bool yields_to_disk(const struct petal_primary *p)
 {
-	return p->shelves->is_full && has_row_for_tail(p);
+	return p->retention.shelves->is_full && has_row_for_tail(p);
 }
 
 /* Names a pack as the next one of @row, or as the first of a new row, and offers it. */
@@ -180,8 +180,9 @@ static void begin(struct petal_primary *p, unsigned i,
 	const struct petal_pack_entry *entry = (const void *)(head + 1);
 	struct petal_note note = {
 		.row = row != NULL ? row->note.row : shelves_new_row(p),
-		.base = p->history->merge.source != 0 ? p->history->merge.until
-						      : 0,
+		.base = p->retention.history->merge.source != 0
+				? p->retention.history->merge.until
+				: 0,
 		.low = head->low,
 		.high = head->high,
 		.count = head->count,
@@ -235,7 +236,7 @@ static struct petal_note extend(const struct shelves_row *row,
 
 static void end_merge(struct petal_primary *p)
 {
-	struct history_merge *merge = &p->history->merge;
+	struct history_merge *merge = &p->retention.history->merge;
 
 	shelves_close_reader(&merge->reader);
 	*merge = (struct history_merge){ 0 };
@@ -243,23 +244,23 @@ static void end_merge(struct petal_primary *p)
 
 static bool finish(struct petal_primary *p)
 {
-	const struct petal_note *pack = &p->shelves->unfinished.note;
-	struct history_merge *merge = &p->history->merge;
-	struct history *h = &p->history->at[pack->queue - 1];
-	bool is_first = p->shelves->live_count == 0;
+	const struct petal_note *pack = &p->retention.shelves->unfinished.note;
+	struct history_merge *merge = &p->retention.history->merge;
+	struct history *h = &p->retention.history->at[pack->queue - 1];
+	bool is_first = p->retention.shelves->live_count == 0;
 	struct petal_note notes[2] = { extend(
-		shelves_row(p->shelves, pack->row), *pack) };
+		shelves_row(p->retention.shelves, pack->row), *pack) };
 
 	if (merge->source != 0)
 		notes[1] = history_behind(
-			shelves_row(p->shelves, merge->source)->note,
+			shelves_row(p->retention.shelves, merge->source)->note,
 			(const void *)merge->reader.part->bytes);
 	if (!history_note(p, notes, merge->source != 0 ? 2 : 1))
 		return false;
-	shelves_row(p->shelves, pack->row)->is_open =
+	shelves_row(p->retention.shelves, pack->row)->is_open =
 		merge->source == 0 || petal_note_is_merging(pack);
 	/* Later notes replace this one, so carrying wins something again. */
-	p->carry.work_pos = p->shelves->end_pos;
+	p->retention.carry.work_pos = p->retention.shelves->end_pos;
 	if (merge->source != 0) {
 		merge->row = pack->row;
 		merge->copied = pack->high;
@@ -268,7 +269,7 @@ static bool finish(struct petal_primary *p)
 		h->row = pack->row;
 		h->packed = pack->high;
 		history_drop(p, &h->tail, pack->high);
-		p->history->is_dirty |=
+		p->retention.history->is_dirty |=
 			(h->entry.flags & PETAL_HISTORY_PACKED) == 0;
 		h->entry.flags |= PETAL_HISTORY_PACKED;
 	}
@@ -278,10 +279,10 @@ static bool finish(struct petal_primary *p)
 
 bool primary_finish_history(struct petal_primary *p, bool is_stored)
 {
-	const struct petal_note *pack = &p->shelves->unfinished.note;
-	const struct history_merge *merge = &p->history->merge;
+	const struct petal_note *pack = &p->retention.shelves->unfinished.note;
+	const struct history_merge *merge = &p->retention.history->merge;
 	const struct shelves_row *source =
-		shelves_row(p->shelves, merge->source);
+		shelves_row(p->retention.shelves, merge->source);
 
 	if (pack->high > petal_history_floor(p, pack->queue - 1) &&
 	    (merge->source == 0 ||
@@ -298,7 +299,7 @@ bool primary_finish_history(struct petal_primary *p, bool is_stored)
 
 static bool may_grow(const struct petal_primary *p)
 {
-	return p->size.is_small &&
+	return p->retention.size.is_small &&
 	       petal_load(&petal_size_marks(p->log)->cannot_grow,
 			  PETAL_RELAXED) == PETAL_SIZE_FREE;
 }
@@ -316,9 +317,10 @@ static bool is_due(struct petal_primary *p, const struct history *h,
 		return false;
 	if (!may_grow(p))
 		return all_bytes >= MIN(whole / 16, PETAL_PACK_FULL_BYTES) ||
-		       (p->carry.is_wanted && all_bytes >= whole / 64);
+		       (p->retention.carry.is_wanted &&
+			all_bytes >= whole / 64);
 	if (all_bytes >= whole / 16 && age_ns < SMALL_NS)
-		shelves_wake(p, p->memos.now_ns + SMALL_NS - age_ns);
+		shelves_wake(p, p->queues.memos.now_ns + SMALL_NS - age_ns);
 	return all_bytes >= whole / 16 && age_ns >= SMALL_NS;
 }
 
@@ -326,7 +328,7 @@ static bool store_tail(struct petal_primary *p)
 {
 	uint64_t most =
 		MIN(p->log->geometry.data_bytes / 8, PETAL_PACK_FULL_BYTES);
-	struct history *at = p->history->at, *best = NULL;
+	struct history *at = p->retention.history->at, *best = NULL;
 	uint64_t all_bytes = 0;
 	struct petal_pack *pack;
 
@@ -353,9 +355,9 @@ static bool store_tail(struct petal_primary *p)
 
 static bool rests(struct petal_primary *p, const struct shelves_row *row)
 {
-	struct history_merge *merge = &p->history->merge;
+	struct history_merge *merge = &p->retention.history->merge;
 
-	if (p->memos.now_ns >= row->rest_ns)
+	if (p->queues.memos.now_ns >= row->rest_ns)
 		return false;
 	if (merge->rest_ns == 0 || row->rest_ns < merge->rest_ns)
 		merge->rest_ns = row->rest_ns;
@@ -402,8 +404,8 @@ static uint64_t ratio_of(struct petal_primary *p, const struct shelves_row *row,
  */
 static void choose_rows(struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
-	struct history_merge *merge = &p->history->merge;
+	const struct petal_shelves *s = p->retention.shelves;
+	struct history_merge *merge = &p->retention.history->merge;
 	uint64_t best = UINT64_MAX;
 	unsigned most = shelves_rows_max(s, p->log->geometry.data_bytes);
 	bool are_scarce = free_rows(p) <= most / 4;
@@ -441,10 +443,10 @@ static bool may_copy(const struct petal_primary *p,
 		     const struct shelves_row *source,
 		     const struct shelves_row *target)
 {
-	const struct history_merge *merge = &p->history->merge;
+	const struct history_merge *merge = &p->retention.history->merge;
 
 	if (source == NULL || source->note.low > merge->until ||
-	    p->memos.now_ns < source->rest_ns)
+	    p->queues.memos.now_ns < source->rest_ns)
 		return false;
 	return merge->row == 0
 		       ? free_rows(p) > 0
@@ -453,7 +455,7 @@ static bool may_copy(const struct petal_primary *p,
 
 static void copy_pack(struct petal_primary *p)
 {
-	struct history_merge *merge = &p->history->merge;
+	struct history_merge *merge = &p->retention.history->merge;
 	struct shelves_row *row =
 		history_row(p, merge->queue, merge->copied, 0);
 	const struct shelves_row *target = open_row(p, merge->row);
@@ -462,10 +464,10 @@ static void copy_pack(struct petal_primary *p)
 	struct petal_pack *copy;
 
 	if (row != NULL && merge->tries.failures >= 2)
-		row->rest_ns = p->memos.now_ns + REST_NS;
+		row->rest_ns = p->queues.memos.now_ns + REST_NS;
 	if (!may_copy(p, row, target)) {
 		end_merge(p);
-		shelves_wake(p, p->memos.now_ns);
+		shelves_wake(p, p->queues.memos.now_ns);
 		return;
 	}
 	name = (struct petal_pack_name){ row->note.row, row->note.first, 0 };
@@ -474,7 +476,7 @@ static void copy_pack(struct petal_primary *p)
 		return;
 	if (!petal_pack_is_whole(merge->reader.part, name)) {
 		merge->reader.has_failed = true;
-		shelves_wake(p, p->memos.now_ns);
+		shelves_wake(p, p->queues.memos.now_ns);
 		return;
 	}
 	copy = petal_pack_open(0, head->bytes);
@@ -487,18 +489,19 @@ static void copy_pack(struct petal_primary *p)
 
 void history_store(struct petal_primary *p)
 {
-	const struct history_merge *merge = &p->history->merge;
+	const struct history_merge *merge = &p->retention.history->merge;
 
-	if (p->shelves->unfinished.pack != NULL || !shelves_has_disks(p) ||
-	    store_tail(p))
+	if (p->retention.shelves->unfinished.pack != NULL ||
+	    !shelves_has_disks(p) || store_tail(p))
 		return;
 	/* Producers that wait go first, unless they wait for a row. */
-	if (yields_to_disk(p) || (p->carry.is_wanted && free_rows(p) > 4) ||
+	if (yields_to_disk(p) ||
+	    (p->retention.carry.is_wanted && free_rows(p) > 4) ||
 	    shelves_merges_pause(p))
 		return;
 	if (merge->until == 0 &&
-	    (merge->seen_pos != p->shelves->end_pos ||
-	     (merge->rest_ns != 0 && p->memos.now_ns >= merge->rest_ns)))
+	    (merge->seen_pos != p->retention.shelves->end_pos ||
+	     (merge->rest_ns != 0 && p->queues.memos.now_ns >= merge->rest_ns)))
 		choose_rows(p);
 	if (merge->until != 0)
 		copy_pack(p);

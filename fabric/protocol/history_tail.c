@@ -65,7 +65,7 @@ static bool append(struct petal_primary *p, struct history *h,
 	/* A timer is no message before it fires (states.h). */
 	if (shelves_name(&message.item) <= history_newest(h) ||
 	    (message.terms.key == 0 &&
-	     p->log->geometry.queues[h - p->history->at].has_state))
+	     p->log->geometry.queues[h - p->retention.history->at].has_state))
 		return true;
 	if (tail->end - tail->first == tail->holds.slot_count && !grow(tail))
 		return false;
@@ -86,7 +86,7 @@ void history_drop(struct petal_primary *p, struct history_tail *tail,
 			&history_message(tail, tail->first)->item);
 		primary_forget_part(p, &tail->holds, tail->first);
 		petal_holds_end(&tail->holds, tail->first);
-		p->carry.waste_pos = p->accepted.pos;
+		p->retention.carry.waste_pos = p->accepted.pos;
 	}
 }
 
@@ -94,7 +94,7 @@ uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
 			      const struct petal_queue_item *item,
 			      const struct petal_queue_terms *terms)
 {
-	struct petal_history *all = p->history;
+	struct petal_history *all = p->retention.history;
 	uint32_t kept = audience & all->kept;
 
 	/* An audience has one queue that follows none, or it is a single group. */
@@ -106,7 +106,7 @@ uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
 
 		if (terms != NULL)
 			message.terms = *terms;
-		p->shelves->is_corrupt |=
+		p->retention.shelves->is_corrupt |=
 			!append(p, &all->at[__builtin_ctz(kept)], message);
 	}
 	for (uint32_t left = audience & all->groups;
@@ -126,14 +126,14 @@ uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
 const struct petal_holds *primary_history_holds(const struct petal_primary *p,
 						unsigned i)
 {
-	return &p->history->at[i].tail.holds;
+	return &p->retention.history->at[i].tail.holds;
 }
 
 struct petal_queue_found primary_history_look(const struct petal_primary *p,
 					      unsigned i, uint32_t slot)
 {
 	const struct history_message *message =
-		history_message(&p->history->at[i].tail, slot);
+		history_message(&p->retention.history->at[i].tail, slot);
 
 	return (struct petal_queue_found){ .item = message->item,
 					   .key = message->terms.key,
@@ -145,8 +145,8 @@ void primary_history_mark(const struct petal_primary *p, uint32_t slot,
 			  uint64_t now_ns, struct petal_message *old,
 			  struct petal_output *copy)
 {
-	const struct history_message *message =
-		history_message(&p->history->at[old->queue - 1].tail, slot);
+	const struct history_message *message = history_message(
+		&p->retention.history->at[old->queue - 1].tail, slot);
 
 	old->index |= PETAL_HISTORY_COPY;
 	old->ordinal = message->time_ns;
@@ -158,12 +158,13 @@ void primary_history_move(struct petal_primary *p,
 			  const struct petal_txn_ack *ack, uint64_t pos,
 			  uint32_t offset)
 {
-	struct history_tail *tail = &p->history->at[ack->queue - 1].tail;
+	struct history_tail *tail =
+		&p->retention.history->at[ack->queue - 1].tail;
 	uint64_t name = petal_pack_message(ack->lsn, ack->index & UINT8_MAX);
 	uint64_t at = history_find(tail, name - 1, 0);
 
 	if (at == tail->end || name_at(tail, at) != name) {
-		p->carry.waste_pos = p->accepted.pos;
+		p->retention.carry.waste_pos = p->accepted.pos;
 		return;
 	}
 	history_message(tail, at)->item.pos = pos;
@@ -238,7 +239,7 @@ int petal_history_tail(struct petal_primary *p, unsigned i,
 		       const struct petal_history_search *search, uint64_t most,
 		       struct petal_pack **ret_pack)
 {
-	const struct history *h = &p->history->at[i];
+	const struct history *h = &p->retention.history->at[i];
 	uint64_t first = history_find(&h->tail, search->after, search->from_ns);
 	int err;
 
@@ -268,7 +269,7 @@ static void recall(const struct petal_primary *p, struct recalled *list,
 	if (queue - 1 >= p->log->geometry.queue_count ||
 	    !petal_history_is_kept(p, queue - 1) ||
 	    shelves_name(&message->item) <=
-		    history_newest(&p->history->at[queue - 1]))
+		    history_newest(&p->retention.history->at[queue - 1]))
 		return;
 	if (list->count == list->room) {
 		void *at = realloc(list->at, (2 * list->room + FIRST_SLOTS) *
@@ -294,7 +295,7 @@ static void recall_txn(const struct petal_primary *p, struct recalled *list,
 	if (txn->put_count > 0 && primary_is_carried(view, txn, 0) &&
 	    primary_read_copies_memo(view, txn, &memo))
 		since_ns = (int64_t)(memo.head.clock_ns -
-				     (uint64_t)p->memos.clock.offset_ns);
+				     (uint64_t)p->queues.memos.clock.offset_ns);
 	for (uint32_t n = 0; n < txn->put_count; n++) {
 		bool is_copy = primary_is_carried(view, txn, n);
 
@@ -327,7 +328,7 @@ static int recall_record(const struct petal_primary *p, struct recalled *list,
 			  .offset = PETAL_RECORD_DURABLE_BYTES,
 			  .length =
 				  view->length - PETAL_RECORD_ENVELOPE_BYTES },
-		.time_ns = (uint64_t)MAX(since_ns + p->memos.day_ns, 1),
+		.time_ns = (uint64_t)MAX(since_ns + p->queues.memos.day_ns, 1),
 	};
 	struct petal_txn txn;
 
@@ -355,11 +356,13 @@ static int compare(const void *a, const void *b)
 
 static void recall_rows(struct petal_primary *p)
 {
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		const struct petal_note *note = &p->shelves->rows[n].note;
-		struct history *h = &p->history->at[note->queue - 1];
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		const struct petal_note *note =
+			&p->retention.shelves->rows[n].note;
+		struct history *h = &p->retention.history->at[note->queue - 1];
 
-		if (!history_has_row(&p->shelves->rows[n], note->queue - 1))
+		if (!history_has_row(&p->retention.shelves->rows[n],
+				     note->queue - 1))
 			continue;
 		h->packed = MAX(h->packed, note->high);
 		h->newest_ns = MAX(h->newest_ns, note->last_due_ns);
@@ -383,8 +386,9 @@ int history_recall_tails(struct petal_primary *p)
 	if (list.count > 0)
 		qsort(list.at, list.count, sizeof(*list.at), compare);
 	for (size_t n = 0; err == 0 && n < list.count; n++)
-		list.is_short |= !append(p, &p->history->at[list.at[n].queue],
-					 list.at[n].message);
+		list.is_short |=
+			!append(p, &p->retention.history->at[list.at[n].queue],
+				list.at[n].message);
 	free(list.at);
 	return list.is_short ? -ENOMEM : err;
 }

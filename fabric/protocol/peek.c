@@ -60,7 +60,7 @@ static void keep_first(struct step *step)
 static void add(struct step *step, struct found found, uint64_t lapse_ns)
 {
 	if (found.name <= step->peek->after || found.name > step->last ||
-	    (lapse_ns != 0 && lapse_ns <= step->p->memos.now_ns))
+	    (lapse_ns != 0 && lapse_ns <= step->p->queues.memos.now_ns))
 		return;
 	step->found[step->count++] = found;
 	if (step->count == 2 * COPIES_MAX)
@@ -88,7 +88,8 @@ static void add_slots(struct step *step)
 	     at != end; at++) {
 		if (petal_queue_look(table, at, &found) != -ENOENT)
 			add_item(step, &found.item,
-				 petal_holds_at(&step->p->holds[i], at)->pos,
+				 petal_holds_at(&step->p->queues.holds[i], at)
+					 ->pos,
 				 found.key, found.lapse_ns);
 	}
 }
@@ -96,7 +97,8 @@ static void add_slots(struct step *step)
 /* Each message has a hold. After a burst, most places of the table are free. */
 static void add_aside(struct step *step)
 {
-	const struct petal_aside *aside = &step->p->aside[step->peek->queue];
+	const struct petal_aside *aside =
+		&step->p->queues.aside[step->peek->queue];
 
 	for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++) {
 		for (uint32_t next = aside->holds.oldest[run]; next != 0;) {
@@ -118,8 +120,9 @@ static void add_copies(struct step *step)
 	const struct petal_primary *p = step->p;
 	unsigned i = step->peek->queue;
 
-	for (uint32_t at = p->copies_from[i]; at < p->copies_to[i]; at++) {
-		const struct petal_primary_copy *copy = &p->copies[at];
+	for (uint32_t at = p->queues.copies_from[i];
+	     at < p->queues.copies_to[i]; at++) {
+		const struct petal_primary_copy *copy = &p->queues.copies[at];
 
 		add_item(step, &copy->item, copy->item.pos, copy->terms.key,
 			 primary_moment(primary_copied_ns(p, copy),
@@ -160,9 +163,10 @@ static bool add_record(struct step *step, const struct petal_mpsc_view *view,
 		if (txn.puts[n].queue == queue && !txn.puts[n].is_dropped)
 			add_unread(
 				step, &item,
-				primary_terms(&txn, n,
-					      primary_since(p, view,
-							    p->memos.now_ns)));
+				primary_terms(
+					&txn, n,
+					primary_since(p, view,
+						      p->queues.memos.now_ns)));
 	}
 	return true;
 }
@@ -171,10 +175,11 @@ static bool add_record(struct step *step, const struct petal_mpsc_view *view,
 static bool add_late(struct step *step)
 {
 	const struct petal_primary *p = step->p;
-	const struct petal_primary_place *place = &p->places[step->peek->queue];
+	const struct petal_primary_place *place =
+		&p->queues.places[step->peek->queue];
 	struct petal_mpsc_view view;
 
-	if ((p->late >> step->peek->queue & 1) == 0)
+	if ((p->queues.late >> step->peek->queue & 1) == 0)
 		return true;
 	for (uint64_t pos = place->pos; pos < p->dispatched_pos;
 	     pos = view.end) {
@@ -258,7 +263,8 @@ static void add_part(struct step *step, const struct petal_note *note,
 		if (entry->name > step->last && is_sorted(note))
 			return;
 		if (entry->name > step->peek->after &&
-		    shelves_entry_waits(step->p->shelves, note, entry))
+		    shelves_entry_waits(step->p->retention.shelves, note,
+					entry))
 			add(step,
 			    (struct found){ .name = entry->name,
 					    .key = entry->key,
@@ -270,7 +276,8 @@ static void add_part(struct step *step, const struct petal_note *note,
 /* Asks for a window of a sorted row before which no name is above the position, or for a head. */
 static void want_window(struct step *step, const struct petal_note *note)
 {
-	const struct shelves_bookmark *marks = step->p->shelves->bookmarks;
+	const struct shelves_bookmark *marks =
+		step->p->retention.shelves->bookmarks;
 	struct petal_peek *peek = step->peek;
 	uint32_t from = note->first,
 		 to = note->low > peek->after ? from : note->end - 1;
@@ -345,12 +352,12 @@ static bool add_row(struct step *step, const struct petal_note *note)
 		     WINDOW_BYTES);
 		return false;
 	}
-	remember(step->p->shelves,
+	remember(step->p->retention.shelves,
 		 (struct shelves_bookmark){ note->row, step->peek->after,
 					    last->name - 1, part->name.number,
 					    part->first });
 	if (next.number < note->end) {
-		remember(step->p->shelves, next);
+		remember(step->p->retention.shelves, next);
 		step->last = MIN(step->last, last->name);
 	}
 	add_part(step, note, part);
@@ -376,7 +383,7 @@ static bool is_ahead(const struct step *step, const struct petal_note *note)
 /* The lowest row comes first, because its window usually excludes the others. As add_row(). */
 static bool add_rows(struct step *step)
 {
-	const struct petal_shelves *s = step->p->shelves;
+	const struct petal_shelves *s = step->p->retention.shelves;
 	const struct petal_note *lowest = NULL;
 
 	for (unsigned n = 0; n < s->row_count; n++) {
@@ -404,7 +411,7 @@ static bool add_rows(struct step *step)
 /* Lists the packs that have names in the step's range. Returns 0, PETAL_PEEK_READ or -ERANGE. */
 static int list_unsorted(struct step *step)
 {
-	const struct petal_shelves *s = step->p->shelves;
+	const struct petal_shelves *s = step->p->retention.shelves;
 	unsigned count = 0;
 
 	step->unsorted_count = 0;
@@ -550,7 +557,8 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 {
 	struct petal_peek *peek = step->peek;
 	const struct petal_primary *p = step->p;
-	const struct shelves_queue *q = &p->shelves->queues[peek->queue];
+	const struct shelves_queue *q =
+		&p->retention.shelves->queues[peek->queue];
 	int err;
 
 	step->count = 0;
@@ -587,7 +595,7 @@ static int search(struct step *step, struct petal_pack **ret_pack)
 int petal_peek_step(struct petal_peek *peek, struct petal_primary *p,
 		    struct petal_pack **ret_pack)
 {
-	uint64_t purged_lsn = p->lapse.purged_lsn[peek->queue];
+	uint64_t purged_lsn = p->queues.lapse.purged_lsn[peek->queue];
 	struct step *step = malloc(sizeof(*step));
 	int result = -ENOMEM;
 

@@ -5,25 +5,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "actors/queue/tenancy.h"
 #include "fabric/log.h"
-#include "fabric/protocol/aside.h"
-#include "fabric/protocol/carry.h"
-#include "fabric/protocol/holds.h"
-#include "fabric/protocol/known.h"
-#include "fabric/protocol/dedup.h"
-#include "fabric/protocol/delays.h"
-#include "fabric/protocol/past.h"
 #include "fabric/protocol/peek.h"
-#include "fabric/protocol/quota.h"
+#include "fabric/protocol/primary_queues.h"
+#include "fabric/protocol/primary_replication.h"
+#include "fabric/protocol/primary_retention.h"
 #include "fabric/protocol/recovery.h"
-#include "fabric/protocol/renewal.h"
-#include "fabric/protocol/shelves.h"
-#include "fabric/protocol/shrink.h"
-#include "fabric/protocol/size.h"
-#include "fabric/protocol/times.h"
-#include "fabric/sessions.h"
-#include "rings/record.h"
 
 /**
  * DOC: primary - replicates a ring as its primary, for one epoch
@@ -55,6 +42,9 @@
  *
  * A ring may have a least level. Nothing is acknowledged or handed out before
  * it has reached that level. The weaker levels then never go beyond it.
+ *
+ * The work has three parts, each with its own state: replication up to the levels, queues up to
+ * "dispatched", and retention from there on. struct petal_primary has the positions between them.
  *
  * The primary does no I/O. It asks for I/O through struct petal_primary_port,
  * and events come in as calls. Time is an argument. The same calls in the same
@@ -128,79 +118,6 @@ struct petal_primary_port {
 	struct petal_shelves_port shelves;
 };
 
-struct petal_primary_member {
-	bool attached; /* connected, and knows where to start */
-	/* It has to clear its memory, and to offer its log again. */
-	bool waiting;
-	bool voter; /* the registry names its present memory (I10) */
-	bool whole; /* it has everything that was accepted when it joined */
-	bool asked; /* admit was called */
-	bool disk_failed; /* its journal is frozen, so nothing waits for it */
-	bool disk_unnamed; /* the registry does not name its disk, so no level counts that */
-	bool disk_asks;    /* it wants us to keep fewer records */
-	bool has_spoken;   /* it has written its line since it joined */
-	bool order_due;    /* it has to hear how far the log is trimmed */
-	unsigned writes;   /* in flight, of which we are told */
-	uint64_t told_pos; /* end of the last of these */
-	uint64_t sent_pos;
-	uint64_t part_end_pos; /* end of a record that is sent in parts, or 0 */
-	uint64_t wrote_pos;
-	uint64_t memory_pos;
-	uint64_t disk_pos;
-	uint64_t told_trim_pos; /* it may be overwritten up to there */
-	uint64_t joined_pos;    /* it counts when it has reached this */
-	struct petal_shelves_member packs;
-};
-
-struct petal_primary_owner {
-	bool attached;
-	bool dead;
-	bool quits; /* it closed the ring, and did not die */
-	uint64_t session;
-	uint64_t sequence; /* of its last record */
-	uint64_t dead_tail;
-};
-
-/*
- * When the messages in each part of the ring were accepted. A message may wait
- * for a long time before it is dispatched, and its expiry counts from here.
- */
-struct petal_primary_since {
-	/* The start of this epoch, for older messages without a memo. */
-	uint64_t start_ns;
-	uint64_t part; /* the newest part; the number never starts again */
-	uint64_t ns[PETAL_PRIMARY_PARTS];
-};
-
-/* A search through all queues for messages that have expired. */
-struct petal_primary_lapse {
-	uint64_t look_ns; /* of the next search */
-	uint64_t end_pos; /* of the last TXN, for which the next search waits */
-	uint64_t next; /* where to continue; 0: at the queue's oldest message */
-	/* With next == 0 and queue == 0 no search is going on. */
-	unsigned queue;
-	bool had_no_room; /* for the last TXN */
-	/* The messages of each queue up to this lsn expire at once. */
-	uint64_t purged_lsn[PETAL_LOG_QUEUES_MAX];
-};
-
-static_assert(PETAL_LOG_QUEUES_MAX <= 32, "a bit for each queue");
-
-/* Where a queue without free slots will continue. */
-struct petal_primary_place {
-	uint64_t pos; /* a record's position */
-	/* How many messages of this TXN it was given already. */
-	uint32_t had_puts;
-	/* When the common cursor passed the last of its messages. */
-	uint64_t passed_ns;
-};
-
-/* Where the last records of a session are. */
-struct petal_primary_last {
-	uint64_t session;
-	uint64_t lsns[PETAL_SESSION_WINDOW]; /* by sequence; 0: not kept */
-};
-
 struct petal_primary_counts {
 	uint64_t accepted;
 	uint64_t refused;
@@ -211,84 +128,6 @@ struct petal_primary_counts {
 	uint64_t repaired;
 	uint64_t writes;
 	uint64_t write_bytes;
-};
-
-/* A taker that waits for room, and may go on: fabric/protocol/room.h. */
-struct petal_primary_turn {
-	struct petal_queue_lease lease;
-	uint32_t owner; /* the last taker that had a turn */
-	unsigned queue; /* from 0 on */
-	uint64_t lsn;   /* of its message; 0: nobody has a turn */
-	uint64_t end_ns;
-};
-
-/* The primary's private data for a slot of a lease table. */
-struct petal_primary_slot {
-	uint64_t noted; /* a hash of the tries that a memo has */
-	/* When the message became ready; may be before 0. In this epoch, it is only for @dated. */
-	int64_t ready_ns;
-	uint64_t dated;    /* a name */
-	uint64_t heard_ns; /* of an absent holder; 0: it was not absent */
-	uint32_t suspected; /* the stamp of a silence that a front has reported; 0: none */
-	uint32_t deliveries; /* of the lease in that report */
-};
-
-/* The state of fabric/protocol/memo.h. Times are monotonic. */
-struct petal_primary_memos {
-	struct petal_memo_clock clock;
-	struct petal_memo_secret secret;
-	uint64_t leased_lsn; /* the last message with a lease of an older epoch */
-	int64_t day_ns;      /* the time of day minus the monotonic clock */
-	uint64_t now_ns;     /* of this step, or later */
-	uint64_t work_pos;   /* end of the last record of a producer */
-	uint64_t seen_pos;   /* work_pos after the last step */
-	uint64_t accepted_ns; /* of that record */
-	uint64_t due_ns;      /* of the next memo; PETAL_CLOCK_NEVER: none */
-	uint64_t timed_ns;    /* the next memo for a delay is not earlier */
-	uint64_t look_ns;     /* the next look at the tries is not earlier */
-	uint64_t expired_ns;  /* the last look at the leases that was seen */
-	uint64_t count;       /* records MEMO of this epoch */
-	uint32_t lifted;  /* a bit for each queue with unwritten tries aside */
-	unsigned members; /* a bit for each member that has caught up */
-	bool has_timed;   /* a new message has a delay or an expiry */
-	bool wants_look;
-	bool wants_all;
-	struct petal_primary_slot *slots[PETAL_LOG_QUEUES_MAX];
-};
-
-/* The state of fabric/protocol/stamps.h. */
-struct petal_primary_stamps {
-	uint32_t tag;   /* of new records */
-	uint32_t shown; /* ranges in the shared table */
-};
-
-/* The state of fabric/protocol/known.h. */
-struct petal_primary_ids {
-	uint64_t pos;       /* the log is kept for ids from here on */
-	uint64_t clear_pos; /* the ids before it are copied at any cost */
-	bool has_copies;    /* the log of the older epochs has some */
-};
-
-/* The state of fabric/protocol/dedup.h. */
-struct petal_primary_dedup {
-	struct petal_dedup table;
-	uint64_t begun_ns;     /* of the first step */
-	uint64_t snapshot_pos; /* the last snapshot is not before it */
-	uint64_t clear_pos;    /* a journal needs the room before it */
-	/* The log is kept from pos on, and from next_pos on when next_at_pos is visible. */
-	uint64_t pos, next_pos, next_at_pos;
-};
-
-/* The state of actors/queue/tenancy.h. The masks have a bit for each queue. */
-struct petal_primary_tenants {
-	struct petal_queue_tenancy at[PETAL_LOG_QUEUES_MAX];
-	uint32_t silent
-		[PETAL_LOG_QUEUES_MAX]; /* stamps, as in the last record; 0: none */
-	uint32_t suspected
-		[PETAL_LOG_QUEUES_MAX]; /* stamps that fronts have reported */
-	uint32_t granted, changing, inherited;
-	uint64_t pos; /* the last record with the tenants is not before it */
-	uint64_t end_pos; /* of that record; UINT64_MAX: a new one is due */
 };
 
 /*
@@ -305,95 +144,18 @@ struct petal_primary {
 	struct petal_log *log;
 	struct petal_primary_port port;
 	struct petal_record_cursor accepted;
-	/* The journal was given everything before it. */
-	struct petal_record_cursor journaled_to;
 	struct petal_record_cursor head;
 	uint64_t dispatched_pos;
 	struct petal_primary_moves moves; /* at the end of the last step */
-	/*
-	 * How many records dispatch visits in one step, and how many copies it
-	 * hands out.
-	 */
-	uint32_t walk_records;
-	uint32_t late; /* a bit for each queue without free slots; see places */
-	struct petal_primary_place places[PETAL_LOG_QUEUES_MAX];
-	uint64_t waiting[PETAL_LOG_QUEUES_MAX]; /* messages without a slot */
-	/* The bytes that these would take if they were put again. */
-	uint64_t waiting_bytes[PETAL_LOG_QUEUES_MAX];
-	/* The delayed ones among them: in the log, and among the copies of older epochs. */
-	struct petal_delays delays[PETAL_LOG_QUEUES_MAX],
-		copy_delays[PETAL_LOG_QUEUES_MAX];
-	/* The records that messages with a slot need. */
-	struct petal_holds holds[PETAL_LOG_QUEUES_MAX];
-	/* Messages that need no slot yet. */
-	struct petal_aside aside[PETAL_LOG_QUEUES_MAX];
-	/* Messages from shelves for which takers have yet to be woken. */
-	unsigned woken[PETAL_LOG_QUEUES_MAX];
-	/* When primary_lift() looks again. */
-	uint64_t lift_ns[PETAL_LOG_QUEUES_MAX];
-	/*
-	 * A bit for the queue itself, and one for each queue that follows it.
-	 */
-	uint32_t audiences[PETAL_LOG_QUEUES_MAX];
-	/* A bit for each queue that got results of this queue's messages. */
-	uint32_t feeds[PETAL_LOG_QUEUES_MAX];
-	/*
-	 * An earlier end of the log, for each queue. When all of the queue's
-	 * messages before it are done, it moves to the present end.
-	 */
-	struct petal_record_cursor stale[PETAL_LOG_QUEUES_MAX];
-	uint32_t stale_queues; /* a bit for each queue with an old message */
-	uint64_t stale_pos;    /* the log's end at the last search for these */
-	uint64_t hurry_pos; /* end of the last record that waits for a disk */
 	/*
 	 * End of EPOCH_START; older records do not count before it does (I7).
 	 */
 	uint64_t start_pos;
 	uint64_t first_lsn; /* of EPOCH_START */
 	uint64_t trim_pos;
-	uint64_t ordered_trim_pos;
-	uint64_t disk_pos;
-	uint64_t noted_pos; /* petal_log_mark_last() has this end */
-	/* A record was added here for the sake of the journals. */
-	uint64_t refreshed_pos;
-	uint64_t sessions_pos;  /* sessions were written up to here */
-	uint64_t expire_ns;     /* of the next look at the leases */
-	uint64_t expired_ns;    /* of the last look */
-	uint64_t expire_gap_ns; /* between two looks */
-	uint64_t absent_ns; /* the first end of a grace time; 0: no holder is absent */
-	uint64_t outage_ns; /* since when it may hand out nothing; 0: it may */
-	uint64_t respite_ns; /* no absent holder loses a lease before this time */
-	uint64_t order_ns;
-	uint64_t bury_ns;     /* of the next look at dead owners; 0: at once */
-	uint64_t stalled_pos; /* of a claim that is not published */
-	/* Its age begins here; PETAL_CLOCK_NEVER: no such claim. */
-	uint64_t stalled_ns;
-	unsigned self;          /* this member's index */
-	enum petal_level least; /* NONE: the ring has no least level */
-	bool journal_busy;
-	bool journal_stale;  /* the batch in flight belongs to an earlier log */
-	bool journal_frozen; /* as in struct petal_backup */
-	uint64_t batch_bytes; /* set by petald: see fabric/protocol/pace.h */
-	struct petal_renewal renewal;
-	struct petal_carry carry;
-	struct petal_shrink shrink;
-	struct petal_size size;
-	struct petal_quota quota; /* the lowest of all members */
-	bool is_short_of_pages;   /* a member is: see fabric/replica/pages.h */
+	unsigned self; /* this member's index */
 	/* Published records wait, because petald is about to end this epoch. */
 	bool is_paused;
-	struct petal_primary_since since;
-	struct petal_primary_lapse lapse;
-	struct petal_primary_turn turn;
-	struct petal_primary_memos memos;
-	struct petal_primary_stamps stamps;
-	struct petal_primary_ids ids;
-	struct petal_primary_dedup dedup;
-	struct petal_primary_tenants tenants;
-	struct petal_shelves *shelves;
-	struct primary_states *states; /* NULL: no queue keeps any */
-	struct petal_history *history; /* NULL: no queue has had one */
-	struct petal_past past;
 	bool halted;
 	bool deposed;
 	/*
@@ -401,28 +163,13 @@ struct petal_primary {
 	 */
 	bool damaged;
 	bool has_loss; /* the ring has a warning of a loss; the caller sets this */
-	struct petal_primary_done *done; /* what older epochs acknowledged */
-	uint32_t done_count;
-	/* Copies that older epochs made, in the order of queue and name. */
-	struct petal_primary_copy *copies;
-	/* The next copy to hand out. */
-	uint32_t copies_from[PETAL_LOG_QUEUES_MAX];
-	uint32_t copies_to[PETAL_LOG_QUEUES_MAX];
-	struct petal_sessions sessions;
-	/* The records of each entry of sessions, at the same index. */
-	struct petal_primary_last *last;
-	/* NULL: the queue has no ids. */
-	struct petal_known *known[PETAL_LOG_QUEUES_MAX];
-	struct petal_primary_member members[PETAL_LOG_MEMBERS];
-	struct petal_primary_owner owners[PETAL_LOG_OWNERS];
-	uint32_t owners_end;       /* no owner from here on was ever attached */
-	struct petal_times *times; /* of the messages; NULL: no memory for it */
-	/* The ring is clogged, and has a message that can spill only in a larger one. */
-	bool needs_longer_records;
 	/* petal_peek_step() */
 	int (*peek)(struct petal_peek *peek, struct petal_primary *primary,
 		    struct petal_pack **ret_pack);
 	struct petal_primary_counts counts;
+	struct petal_primary_replication replication;
+	struct petal_primary_queues queues;
+	struct petal_primary_retention retention;
 };
 
 /**

@@ -31,7 +31,7 @@ static bool is_behind(const struct petal_primary *p, unsigned i,
 		      uint64_t *ret_ordinal)
 {
 	return terms != NULL && terms->key != 0 &&
-	       !petal_aside_has(&p->aside[i], terms->key) &&
+	       !petal_aside_has(&p->queues.aside[i], terms->key) &&
 	       petal_queue_newest(&p->log->queues[i], terms->key, ret_ordinal);
 }
 
@@ -70,11 +70,11 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 	uint64_t ordinal;
 	bool behind = is_behind(p, i, terms, &ordinal);
 	bool is_gated = !behind && primary_is_gated(p, i, item, terms) &&
-			!petal_aside_has(&p->aside[i], terms->key);
+			!petal_aside_has(&p->queues.aside[i], terms->key);
 	struct petal_queue_history tried = { 0 };
 	struct petal_queue_terms at_once;
 	uint32_t place;
-	int err = primary_make_place(&p->aside[i]);
+	int err = primary_make_place(&p->queues.aside[i]);
 
 	if (err != 0)
 		return err;
@@ -85,20 +85,20 @@ int primary_put_aside(struct petal_primary *p, unsigned i,
 		at_once = *terms;
 		at_once.due_ns = 0;
 	}
-	err = petal_aside_put(&p->aside[i], item,
+	err = petal_aside_put(&p->queues.aside[i], item,
 			      tried.holder != 0 ? &at_once : terms,
 			      behind || is_gated, &place);
 	if (err != 0)
 		return err;
 	if (tried.holder != 0)
-		p->aside[i].messages[place].terms = *terms;
-	p->aside[i].messages[place].history = tried;
+		p->queues.aside[i].messages[place].terms = *terms;
+	p->queues.aside[i].messages[place].history = tried;
 	if (is_gated)
 		primary_gate(p, i, place, true);
-	primary_hold(p, &p->aside[i].holds, place, item->pos,
+	primary_hold(p, &p->queues.aside[i].holds, place, item->pos,
 		     primary_cost(item));
 	if (behind)
-		petal_holds_follow(&p->holds[i], ordinal, place + 1);
+		petal_holds_follow(&p->queues.holds[i], ordinal, place + 1);
 	return 0;
 }
 
@@ -109,8 +109,9 @@ void primary_leave_slot(struct petal_primary *p, unsigned i,
 			uint32_t place)
 {
 	uint64_t ordinal = found->lease.ordinal;
-	const struct petal_hold hold = *petal_holds_at(&p->holds[i], ordinal);
-	struct petal_aside *aside = &p->aside[i];
+	const struct petal_hold hold =
+		*petal_holds_at(&p->queues.holds[i], ordinal);
+	struct petal_aside *aside = &p->queues.aside[i];
 	struct petal_aside_message *message = &aside->messages[place];
 
 	message->terms = (struct petal_queue_terms){
@@ -122,7 +123,7 @@ void primary_leave_slot(struct petal_primary *p, unsigned i,
 	message->had_slot = true;
 	aside->lifted++;
 	primary_memo_lifted(p, i, ordinal, message);
-	petal_holds_follow(&p->holds[i], ordinal, 0);
+	petal_holds_follow(&p->queues.holds[i], ordinal, 0);
 	primary_unhold(p, i, ordinal);
 	primary_hold(p, &aside->holds, place, hold.pos, hold.bytes);
 }
@@ -140,15 +141,15 @@ static bool stays_first(const struct petal_primary *p, unsigned i,
 	return key == 0 ||
 	       (petal_keys_oldest(&table->keys, key) - 1 ==
 			(ordinal & (table->slot_count - 1)) &&
-		(petal_holds_at(&p->holds[i], ordinal)->behind != 0 ||
-		 !petal_aside_has(&p->aside[i], key)));
+		(petal_holds_at(&p->queues.holds[i], ordinal)->behind != 0 ||
+		 !petal_aside_has(&p->queues.aside[i], key)));
 }
 
 /* Puts a message aside that waits in a slot. It comes before those of its key that are there. */
 static bool lift(struct petal_primary *p, unsigned i, uint64_t ordinal,
 		 uint64_t until_ns)
 {
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	struct petal_queue_history history;
 	struct petal_queue_found found;
 	struct petal_queue_terms terms;
@@ -183,27 +184,27 @@ static bool lift_follower(struct petal_primary *p, unsigned i, uint64_t key,
 			  uint64_t head)
 {
 	struct petal_queue *table = &p->log->queues[i];
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	struct petal_queue_history history;
 	struct petal_queue_found found;
 	uint64_t ordinal;
 	uint32_t place;
 
 	if (!petal_queue_newest(table, key, &ordinal) || ordinal == head ||
-	    (petal_holds_at(&p->holds[i], ordinal)->behind == 0 &&
+	    (petal_holds_at(&p->queues.holds[i], ordinal)->behind == 0 &&
 	     petal_aside_has(aside, key)) ||
 	    primary_make_place(aside) < 0)
 		return false;
 	warn_watchers(p, i);
 	if (petal_queue_withdraw(table, ordinal, &found, &history) < 0 &&
-	    petal_queue_lift(table, ordinal, p->memos.now_ns, &found,
+	    petal_queue_lift(table, ordinal, p->queues.memos.now_ns, &found,
 			     &history) < 0)
 		return false;
 	petal_aside_put(aside, &found.item, NULL, true, &place);
 	primary_leave_slot(p, i, &found, &history, place);
 	petal_aside_link(aside, place);
 	petal_queue_newest(table, key, &ordinal);
-	petal_holds_follow(&p->holds[i], ordinal, place + 1);
+	petal_holds_follow(&p->queues.holds[i], ordinal, place + 1);
 	return true;
 }
 
@@ -255,25 +256,25 @@ void primary_lift_retries(struct petal_primary *p, unsigned i, uint64_t now_ns)
 bool primary_lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	uint64_t *released = &p->shelves->queues[i].released;
+	uint64_t *released = &p->retention.shelves->queues[i].released;
 	uint64_t until_ns = now_ns + SOON_NS;
 
 	if (petal_queue_released(table) - *released > table->slot_count / 4) {
 		*released = petal_queue_released(table);
 		until_ns = now_ns + AT_ONCE_NS;
-	} else if (now_ns < p->lift_ns[i]) {
+	} else if (now_ns < p->queues.lift_ns[i]) {
 		return false;
 	}
 	if (lift_after(p, i, until_ns, false))
 		return true;
-	p->lift_ns[i] = now_ns + SOON_NS;
+	p->queues.lift_ns[i] = now_ns + SOON_NS;
 	return false;
 }
 
 uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 			    uint64_t *ret_pos)
 {
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	uint32_t place = aside->ready.places[0], next;
 
 	*ret_pos = petal_holds_at(&aside->holds, place)->pos;
@@ -285,10 +286,11 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns)
 {
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (now_ns < petal_aside_sweep_ns(&p->aside[i]))
+		if (now_ns < petal_aside_sweep_ns(&p->queues.aside[i]))
 			continue;
 		shelves_sweep_tails(p, i, now_ns);
-		petal_aside_sweep(&p->aside[i], &p->holds[i], now_ns);
+		petal_aside_sweep(&p->queues.aside[i], &p->queues.holds[i],
+				  now_ns);
 	}
 }
 
@@ -297,9 +299,10 @@ uint64_t primary_aside_ns(const struct petal_primary *p)
 	uint64_t next_ns = UINT64_MAX;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (petal_aside_due_ns(&p->aside[i]) < next_ns)
-			next_ns = petal_aside_due_ns(&p->aside[i]);
-		next_ns = MIN(next_ns, petal_aside_sweep_ns(&p->aside[i]));
+		if (petal_aside_due_ns(&p->queues.aside[i]) < next_ns)
+			next_ns = petal_aside_due_ns(&p->queues.aside[i]);
+		next_ns =
+			MIN(next_ns, petal_aside_sweep_ns(&p->queues.aside[i]));
 	}
 	return next_ns;
 }

@@ -4,7 +4,9 @@
  * fabric/protocol/carry.h. Each TXN has the oldest messages of all queues. The
  * next TXN waits until this one cannot be lost any more.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <string.h>
@@ -39,18 +41,20 @@
 
 static bool is_crowded(const struct petal_primary *p)
 {
-	return p->quota.stage >= PETAL_QUOTA_CROWDED || p->is_short_of_pages;
+	return p->retention.quota.stage >= PETAL_QUOTA_CROWDED ||
+	       p->retention.is_short_of_pages;
 }
 
 static bool is_overfull(const struct petal_primary *p)
 {
-	return p->quota.stage == PETAL_QUOTA_OVERFULL;
+	return p->retention.quota.stage == PETAL_QUOTA_OVERFULL;
 }
 
 static bool is_short(const struct petal_primary *p)
 {
 	/* A long message finds no room long before a short one. */
-	return p->carry.is_wanted || p->carry.compaction.end_pos != 0 ||
+	return p->retention.carry.is_wanted ||
+	       p->retention.carry.compaction.end_pos != 0 ||
 	       (is_crowded(p) && p->trim_pos < p->accepted.pos) ||
 	       petal_carry_is_short(p->log->geometry.data_bytes,
 				    p->accepted.pos - p->trim_pos);
@@ -70,10 +74,10 @@ void primary_carry_note(struct petal_primary *p,
 			const struct petal_mpsc_view *view)
 {
 	if ((view->owner != 0 || view->type == PETAL_RECORD_TYPE_EPOCH_START) &&
-	    view->end > p->carry.work_pos)
-		p->carry.work_pos = view->end;
+	    view->end > p->retention.carry.work_pos)
+		p->retention.carry.work_pos = view->end;
 	if (view->type == PETAL_RECORD_TYPE_PADDING)
-		p->carry.waste_pos = view->end;
+		p->retention.carry.waste_pos = view->end;
 }
 
 /*
@@ -82,8 +86,8 @@ void primary_carry_note(struct petal_primary *p,
  */
 static bool is_packed(const struct petal_primary *p)
 {
-	return p->trim_pos >= p->carry.work_pos &&
-	       p->trim_pos >= p->carry.waste_pos &&
+	return p->trim_pos >= p->retention.carry.work_pos &&
+	       p->trim_pos >= p->retention.carry.waste_pos &&
 	       p->accepted.pos - p->trim_pos <=
 		       primary_waiting_bytes(p) + primary_states_bytes(p) +
 			       p->log->geometry.data_bytes / 8;
@@ -103,7 +107,7 @@ static uint64_t gain_of(const struct petal_primary *p, uint64_t freed,
 	    petal_room_backlog(p->log) <= p->log->geometry.data_bytes / 64 * 25)
 		return cost > 0 && freed >= cost + least ? freed - cost : 0;
 	/* Messages that cannot leave their slots must not stop a queue that spills. */
-	return is_overfull(p) || (p->carry.is_wanted &&
+	return is_overfull(p) || (p->retention.carry.is_wanted &&
 				  petal_shelves_has_packs(p))
 		       ? petal_carry_small_gain(freed, cost)
 		       : petal_carry_gain(freed, cost);
@@ -121,12 +125,14 @@ static uint64_t end_of_way(const struct petal_primary *p)
 	uint64_t cost = 0, most = 0, best_pos = 0;
 
 	if (primary_held_pos(p) > p->trim_pos || is_packed(p) ||
-	    ((is_full(p) || is_crowded(p)) && p->trim_pos >= p->carry.work_pos))
+	    ((is_full(p) || is_crowded(p)) &&
+	     p->trim_pos >= p->retention.carry.work_pos))
 		return 0;
 	for (; end_pos <= limit_pos; end_pos += part_bytes) {
 		uint64_t gain;
 
-		cost += p->carry.parts[primary_part_of(p, end_pos - 1) %
+		cost += p->retention.carry
+				.parts[primary_part_of(p, end_pos - 1) %
 				       PETAL_PRIMARY_PARTS];
 		gain = gain_of(p, end_pos - p->trim_pos, cost);
 		if (gain > most) {
@@ -139,13 +145,13 @@ static uint64_t end_of_way(const struct petal_primary *p)
 
 void primary_forget_speeds(struct petal_primary *p)
 {
-	memset(p->carry.flow, 0, sizeof(p->carry.flow));
-	memset(p->carry.done, 0, sizeof(p->carry.done));
+	memset(p->retention.carry.flow, 0, sizeof(p->retention.carry.flow));
+	memset(p->retention.carry.done, 0, sizeof(p->retention.carry.done));
 }
 
 void primary_count_done(struct petal_primary *p, unsigned i)
 {
-	struct petal_carry *carry = &p->carry;
+	struct petal_carry *carry = &p->retention.carry;
 
 	if (p->accepted.pos - carry->flow_pos >
 	    p->log->geometry.data_bytes / FLOW_PARTS) {
@@ -166,7 +172,7 @@ static uint32_t count_tries(const struct petal_primary *p, unsigned at,
 	if (primary_holds_are_history(p, at))
 		return 0;
 	if (at % 2 == 1)
-		return p->aside[at / 2]
+		return p->queues.aside[at / 2]
 			.messages[found->lease.ordinal]
 			.history.deliveries;
 	petal_queue_tries(&p->log->queues[at / 2], found->lease.ordinal,
@@ -191,7 +197,8 @@ static bool is_soon(const struct petal_primary *p, unsigned at,
 	if (count_tries(p, at, found) >= TRIES_MAX)
 		return false;
 	if (state == PETAL_QUEUE_READY)
-		return (*passed)++ < p->carry.flow[i] + p->carry.done[i];
+		return (*passed)++ <
+		       p->retention.carry.flow[i] + p->retention.carry.done[i];
 	if (state != PETAL_QUEUE_LEASED && state != PETAL_QUEUE_FREE)
 		return false;
 	if (petal_queue_lease_owner(&found->lease) != 0)
@@ -246,7 +253,7 @@ static bool passes_readers(const struct petal_primary *p, unsigned i,
 {
 	const struct petal_queue_found found = { .lease.ordinal = ordinal };
 
-	return p->carry.reader_count < PETAL_CARRY_READERS &&
+	return p->retention.carry.reader_count < PETAL_CARRY_READERS &&
 	       count_tries(p, 2 * i, &found) >= TRIES_MAX;
 }
 
@@ -271,7 +278,7 @@ static int look(const struct petal_primary *p, unsigned at, uint32_t slot,
 		return err == -EBUSY && passes_readers(p, at / 2, slot) ? 0
 									: err;
 	}
-	message = &p->aside[at / 2].messages[slot];
+	message = &p->queues.aside[at / 2].messages[slot];
 	*ret_found = (struct petal_queue_found){
 		.item = message->item,
 		.lease.ordinal = slot,
@@ -353,8 +360,9 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 
 	if (most > PETAL_LOG_LONG_BYTES)
 		most = PETAL_LOG_LONG_BYTES;
-	if (p->shrink.bytes != 0 && most > p->shrink.bytes / 64)
-		most = p->shrink.bytes / 64;
+	if (p->retention.shrink.bytes != 0 &&
+	    most > p->retention.shrink.bytes / 64)
+		most = p->retention.shrink.bytes / 64;
 	begin(p, &walk);
 	while (batch->count < PETAL_TXN_ACKS_MAX && passed < PASSED_MAX &&
 	       (i = next(p, &walk, &slot)) >= 0) {
@@ -427,7 +435,7 @@ static uint64_t share_of(const struct petal_primary *p,
 		return lets_oldest_go(p, batch)
 			       ? whole
 			       : petal_room_fill(p->log, length);
-	if (p->carry.compaction.end_pos != 0)
+	if (p->retention.carry.compaction.end_pos != 0)
 		return whole - PETAL_LOG_RESERVE_BYTES;
 	return lets_oldest_go(p, batch)
 		       ? whole - petal_record_extent(p->log->ring.length_max)
@@ -470,7 +478,7 @@ int primary_put_batch(struct petal_primary *p,
 static struct petal_queue_item *item_aside(const struct petal_primary *p,
 					   const struct petal_txn_ack *ack)
 {
-	const struct petal_aside *aside = &p->aside[ack->queue - 1];
+	const struct petal_aside *aside = &p->queues.aside[ack->queue - 1];
 	struct petal_queue_item *item;
 
 	if (ack->ordinal >= aside->end)
@@ -511,23 +519,25 @@ static int move_slot(struct petal_primary *p, const struct petal_txn_ack *ack,
 	struct petal_queue *table = &p->log->queues[i];
 	struct petal_carry_reader reader = {
 		.lsn = ack->lsn,
-		.pos = petal_holds_at(&p->holds[i], ack->ordinal)->pos,
+		.pos = petal_holds_at(&p->queues.holds[i], ack->ordinal)->pos,
 		.queue = i,
 	};
 	int err = petal_queue_move(table, ack->ordinal, pos, before);
 
-	if (err != -EBUSY || p->carry.reader_count == PETAL_CARRY_READERS)
+	if (err != -EBUSY ||
+	    p->retention.carry.reader_count == PETAL_CARRY_READERS)
 		return err;
 	err = petal_queue_redirect(table, ack->ordinal, pos, before,
 				   &reader.lease);
 	if (err == 0)
-		p->carry.readers[p->carry.reader_count++] = reader;
+		p->retention.carry.readers[p->retention.carry.reader_count++] =
+			reader;
 	return err;
 }
 
 uint64_t primary_trim_readers(struct petal_primary *p)
 {
-	struct petal_carry *carry = &p->carry;
+	struct petal_carry *carry = &p->retention.carry;
 	uint64_t pos = UINT64_MAX;
 	unsigned left = 0;
 
@@ -547,9 +557,9 @@ uint64_t primary_trim_readers(struct petal_primary *p)
 const struct petal_carry_reader *
 primary_oldest_reader(const struct petal_primary *p)
 {
-	for (unsigned n = 0; n < p->carry.reader_count; n++) {
-		if (p->carry.readers[n].pos <= p->trim_pos)
-			return &p->carry.readers[n];
+	for (unsigned n = 0; n < p->retention.carry.reader_count; n++) {
+		if (p->retention.carry.readers[n].pos <= p->trim_pos)
+			return &p->retention.carry.readers[n];
 	}
 	return NULL;
 }
@@ -570,23 +580,24 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 		struct petal_queue_item *item = item_aside(p, ack);
 
 		if (item == NULL) {
-			p->carry.waste_pos = p->accepted.pos;
+			p->retention.carry.waste_pos = p->accepted.pos;
 			return;
 		}
 		item->pos = view->pos;
 		item->offset = offset;
-		primary_move_hold(p, &p->aside[i].holds, ack->ordinal,
+		primary_move_hold(p, &p->queues.aside[i].holds, ack->ordinal,
 				  view->pos);
 	} else {
 		if (!petal_queue_has(&p->log->queues[i], ack->ordinal, ack->lsn,
 				     ack->index) ||
 		    move_slot(p, ack, pos) < 0) {
-			p->carry.waste_pos = p->accepted.pos;
+			p->retention.carry.waste_pos = p->accepted.pos;
 			return;
 		}
-		primary_move_hold(p, &p->holds[i], ack->ordinal, view->pos);
+		primary_move_hold(p, &p->queues.holds[i], ack->ordinal,
+				  view->pos);
 	}
-	p->carry.counts[i]++;
+	p->retention.carry.counts[i]++;
 }
 
 /*
@@ -596,11 +607,12 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
  */
 bool primary_carry_is_under_way(const struct petal_primary *p)
 {
-	bool is_there = primary_visible_pos(p) >= p->carry.end_pos;
+	bool is_there = primary_visible_pos(p) >= p->retention.carry.end_pos;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		is_there &= !p->members[i].attached ||
-			    p->members[i].memory_pos >= p->carry.end_pos;
+		is_there &= !p->replication.members[i].attached ||
+			    p->replication.members[i].memory_pos >=
+				    p->retention.carry.end_pos;
 	return !is_there;
 }
 
@@ -622,7 +634,7 @@ static uint64_t count_released(const struct petal_primary *p)
 static bool is_anybody_at_work(const struct petal_primary *p)
 {
 	struct petal_queue_counts counts;
-	bool any = count_released(p) != p->carry.released;
+	bool any = count_released(p) != p->retention.carry.released;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count && !any; i++) {
 		petal_queue_counts(&p->log->queues[i], &counts);
@@ -639,7 +651,7 @@ static bool is_anybody_at_work(const struct petal_primary *p)
  */
 static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_carry *carry = &p->carry;
+	struct petal_carry *carry = &p->retention.carry;
 
 	if (carry->trim_pos != p->trim_pos) {
 		carry->trim_pos = p->trim_pos;
@@ -658,8 +670,9 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 		return carry->jam_pos;
 	/* A worker that only waits for its consumer gains nothing by a second pass. */
 	if (!is_anybody_at_work(p) ||
-	    (carry->jam_pos != 0 && carry->jam_pos >= p->memos.work_pos &&
-	     p->turn.lsn == 0))
+	    (carry->jam_pos != 0 &&
+	     carry->jam_pos >= p->queues.memos.work_pos &&
+	     p->queues.turn.lsn == 0))
 		return 0;
 	/* Takers that have just begun get their time, however long the ring has been full. */
 	if (!carry->is_tried)
@@ -680,7 +693,7 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 {
 	/* A lease that is extended often always looks new. */
-	bool is_stuck = now_ns >= p->carry.trim_ns + SOON_NS;
+	bool is_stuck = now_ns >= p->retention.carry.trim_ns + SOON_NS;
 	uint64_t given_pos = primary_all_given_pos(p);
 	/* The header of a record must not look like a gain. */
 	uint64_t most = petal_room_own_bytes(&p->log->geometry);
@@ -689,8 +702,8 @@ static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 	struct walk walk;
 	uint32_t slot;
 
-	if (!p->carry.is_wanted || primary_held_pos(p) > p->trim_pos ||
-	    is_packed(p))
+	if (!p->retention.carry.is_wanted ||
+	    primary_held_pos(p) > p->trim_pos || is_packed(p))
 		return 0;
 	begin(p, &walk);
 	for (unsigned n = 0; n < SLOW_MAX; n++) {
@@ -724,7 +737,7 @@ static uint64_t end_of_slow(const struct petal_primary *p, uint64_t now_ns)
 static void note_wanted(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_u32 *mark = &p->log->marks->is_wanted;
-	struct petal_carry *carry = &p->carry;
+	struct petal_carry *carry = &p->retention.carry;
 
 	if (carry->is_wanted && now_ns < carry->wanted_ns + SOON_NS)
 		return;
@@ -739,9 +752,9 @@ uint64_t primary_carry_ns(const struct petal_primary *p)
 {
 	if (p->trim_pos < petal_shrink_clear_pos(p) &&
 	    !primary_carry_is_under_way(p))
-		return p->carry.look_ns;
+		return p->retention.carry.look_ns;
 	return is_short(p) && !primary_carry_is_under_way(p)
-		       ? p->carry.look_ns
+		       ? p->retention.carry.look_ns
 		       : PETAL_CLOCK_NEVER;
 }
 
@@ -754,19 +767,20 @@ static bool is_for_aside(const struct petal_primary *p, unsigned i)
 {
 	uint64_t used = p->accepted.pos - p->trim_pos;
 
-	if (p->carry.flow[i] + p->carry.done[i] > 0 && !is_overfull(p))
+	if (p->retention.carry.flow[i] + p->retention.carry.done[i] > 0 &&
+	    !is_overfull(p))
 		used /= 4;
-	if ((p->late >> i & 1) == 0)
+	if ((p->queues.late >> i & 1) == 0)
 		return false;
-	if (p->carry.compaction.end_pos != 0)
+	if (p->retention.carry.compaction.end_pos != 0)
 		return primary_given_pos(p, i) <= primary_held_pos(p);
 	/*
 	 * All of its messages are aside. The queue stays late until it has
 	 * passed the records of other queues.
 	 */
-	return p->waiting_bytes[i] == 0
-		       ? p->aside[i].count > 0
-		       : gain_of(p, used, p->waiting_bytes[i]) > 0;
+	return p->queues.waiting_bytes[i] == 0
+		       ? p->queues.aside[i].count > 0
+		       : gain_of(p, used, p->queues.waiting_bytes[i]) > 0;
 }
 
 /*
@@ -778,15 +792,15 @@ static int put_late_aside(struct petal_primary *p, uint64_t now_ns)
 	uint64_t given_pos = primary_all_given_pos(p);
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		uint64_t pos = p->places[i].pos;
+		uint64_t pos = p->queues.places[i].pos;
 		int err;
 
 		if (primary_given_pos(p, i) != given_pos || !is_for_aside(p, i))
 			continue;
 		err = primary_put_late_aside(p, i, now_ns);
 		return err < 0 ? err
-			       : (p->late >> i & 1) == 0 ||
-					 p->places[i].pos > pos;
+			       : (p->queues.late >> i & 1) == 0 ||
+					 p->queues.places[i].pos > pos;
 	}
 	return 0;
 }
@@ -802,7 +816,7 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 		gather(p, end_pos, jammed, now_ns, &batch);
 	primary_date_copies(p, &batch);
 	if (batch.count == 0 ||
-	    primary_put_batch(p, &batch, &p->carry.end_pos) != 0)
+	    primary_put_batch(p, &batch, &p->retention.carry.end_pos) != 0)
 		return false;
 	primary_tell_backlog(p, petal_room_backlog(p->log));
 	/*
@@ -810,8 +824,8 @@ static bool carry_some(struct petal_primary *p, uint64_t end_pos, bool jammed,
 	 * program's record earns that pass, or passes would follow each other for ever.
 	 */
 	if (!jammed && batch.from_pos > p->trim_pos &&
-	    p->trim_pos < p->memos.work_pos)
-		p->carry.work_pos = p->carry.end_pos;
+	    p->trim_pos < p->queues.memos.work_pos)
+		p->retention.carry.work_pos = p->retention.carry.end_pos;
 	return true;
 }
 
@@ -833,7 +847,7 @@ static void rest(struct petal_carry *carry, uint64_t accepted_pos,
 /* Carries the oldest messages. Returns 1 after progress, 0, or -PETAL_ECORRUPT. */
 static int compact(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_compaction *c = &p->carry.compaction;
+	struct petal_compaction *c = &p->retention.carry.compaction;
 	uint64_t given_pos = primary_all_given_pos(p);
 	int moved = put_late_aside(p, now_ns);
 
@@ -867,23 +881,23 @@ int primary_carry(struct petal_primary *p, uint64_t now_ns)
 
 	note_wanted(p, now_ns);
 	primary_plan_compaction(p, now_ns);
-	p->carry.is_busy &= is_short(p);
+	p->retention.carry.is_busy &= is_short(p);
 	if (now_ns < primary_carry_ns(p) ||
-	    p->dispatched_pos < p->carry.end_pos)
+	    p->dispatched_pos < p->retention.carry.end_pos)
 		return 0;
-	p->carry.is_busy = true;
+	p->retention.carry.is_busy = true;
 	/* Copies would only take the room that this reader may need. */
 	if (primary_oldest_reader(p) != NULL)
 		moved = 0;
 	else if (primary_spills_oldest(p, now_ns))
-		p->carry.compaction.moved_ns = now_ns;
-	else if (p->carry.compaction.end_pos != 0)
+		p->retention.carry.compaction.moved_ns = now_ns;
+	else if (p->retention.carry.compaction.end_pos != 0)
 		moved = compact(p, now_ns);
 	else
 		moved = carry_for_gain(p, now_ns);
 	if (moved != 0)
 		return moved;
-	p->carry.is_busy = false;
-	rest(&p->carry, p->accepted.pos, now_ns);
+	p->retention.carry.is_busy = false;
+	rest(&p->retention.carry, p->accepted.pos, now_ns);
 	return 0;
 }

@@ -7,7 +7,8 @@
  *    the oldest one cannot be copied the reserve opens for that message's consumer
  *    consumers still find no room    the ring is jammed, and the node doubles its size
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -28,7 +29,7 @@ static uint64_t fill_of(const struct petal_primary *p)
 
 static uint64_t compact_bytes(const struct petal_primary *p)
 {
-	uint64_t packed_pos = p->carry.compaction.packed_pos;
+	uint64_t packed_pos = p->retention.carry.compaction.packed_pos;
 	uint64_t bytes = petal_room_backlog(p->log);
 
 	if (packed_pos > p->trim_pos + bytes)
@@ -43,7 +44,7 @@ static bool is_due(const struct petal_primary *p, uint64_t now_ns)
 
 	return fill_of(p) + whole / 64 > compact_bytes(p) &&
 	       (fill_of(p) > whole / 64 * 29 ||
-		now_ns < p->carry.compaction.asked_ns);
+		now_ns < p->retention.carry.compaction.asked_ns);
 }
 
 bool primary_waits_for_members(const struct petal_primary *p)
@@ -56,7 +57,7 @@ bool primary_waits_for_members(const struct petal_primary *p)
 static bool is_oldest_read_in_place(const struct petal_primary *p, unsigned i)
 {
 	const struct petal_carry_reader *reader = primary_oldest_reader(p);
-	const struct petal_holds *holds = &p->holds[i];
+	const struct petal_holds *holds = &p->queues.holds[i];
 	struct petal_queue_found found;
 	struct petal_holds_walk walk;
 	uint32_t slot;
@@ -76,7 +77,7 @@ static bool is_oldest_read_in_place(const struct petal_primary *p, unsigned i)
 /* A consumer that reads the oldest record in place needs the reserve before its lease ends. */
 static bool is_blocked(const struct petal_primary *p, uint64_t now_ns)
 {
-	uint64_t moved_ns = p->carry.compaction.moved_ns;
+	uint64_t moved_ns = p->retention.carry.compaction.moved_ns;
 
 	if (now_ns >= moved_ns + BLOCKED_NS)
 		return true;
@@ -90,17 +91,17 @@ static bool is_blocked(const struct petal_primary *p, uint64_t now_ns)
 
 static void plan_pass(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_compaction *c = &p->carry.compaction;
+	struct petal_compaction *c = &p->retention.carry.compaction;
 
 	if (!is_due(p, now_ns)) {
 		c->end_pos = 0;
 	} else if (c->end_pos == 0) {
 		c->end_pos = p->accepted.pos;
 		c->moved_ns = now_ns;
-	} else if (p->memos.work_pos > c->end_pos) {
+	} else if (p->queues.memos.work_pos > c->end_pos) {
 		c->end_pos = p->accepted.pos;
 	} else if (!primary_carry_is_under_way(p) &&
-		   p->carry.reader_count == 0 &&
+		   p->retention.carry.reader_count == 0 &&
 		   primary_held_pos(p) >= c->end_pos &&
 		   primary_states_pos(p) >= c->end_pos &&
 		   primary_all_given_pos(p) >= c->end_pos) {
@@ -128,7 +129,8 @@ static bool waits_for_delay(const struct petal_primary *p)
 		petal_queue_counts(&p->log->queues[i], &counts);
 		if (counts.leased > 0)
 			return false;
-		has_delays |= counts.delayed > 0 || p->aside[i].later.count > 0;
+		has_delays |= counts.delayed > 0 ||
+			      p->queues.aside[i].later.count > 0;
 	}
 	return has_delays;
 }
@@ -141,41 +143,42 @@ static bool lacks_room(const struct petal_primary *p, uint64_t now_ns)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
 
-	if (now_ns < p->carry.compaction.asked_ns)
+	if (now_ns < p->retention.carry.compaction.asked_ns)
 		return fill_of(p) > whole / 2 && !waits_for_delay(p);
 	return fill_of(p) > whole / 8 * 7 &&
-	       (!primary_may_shelve(p) || p->carry.is_wanted ||
-		p->turn.lsn != 0);
+	       (!primary_may_shelve(p) || p->retention.carry.is_wanted ||
+		p->queues.turn.lsn != 0);
 }
 
 static void note_jam(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_compaction *c = &p->carry.compaction;
+	struct petal_compaction *c = &p->retention.carry.compaction;
 
 	if (!lacks_room(p, now_ns) || c->stuck_ns == 0 ||
-	    c->work_pos != p->memos.work_pos || c->moved_ns > c->stuck_ns)
+	    c->work_pos != p->queues.memos.work_pos ||
+	    c->moved_ns > c->stuck_ns)
 		c->stuck_ns = now_ns;
-	c->work_pos = p->memos.work_pos;
+	c->work_pos = p->queues.memos.work_pos;
 	c->is_jammed = now_ns >= c->stuck_ns + JAMMED_NS &&
 		       !primary_waits_for_members(p);
 }
 
 void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_compaction *c = &p->carry.compaction;
+	struct petal_compaction *c = &p->retention.carry.compaction;
 	struct petal_log_marks *marks = p->log->marks;
 	uint64_t packed_pos = c->packed_pos;
 	bool keeps;
 
 	/* A consumer that has asked may have found room since. */
-	if (c->work_pos != p->memos.work_pos)
+	if (c->work_pos != p->queues.memos.work_pos)
 		c->asked_ns = 0;
 	if (petal_load(&marks->lacks_memory, PETAL_RELAXED) != 0) {
 		petal_store(&marks->lacks_memory, 0, PETAL_RELAXED);
 		c->asked_ns = now_ns + ASKED_NS;
 	}
 	/* The primary is the consumer of expired messages. */
-	if (p->lapse.had_no_room)
+	if (p->queues.lapse.had_no_room)
 		c->asked_ns = now_ns + ASKED_NS;
 	plan_pass(p, now_ns);
 	note_jam(p, now_ns);

@@ -3,7 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 /* A snapshot may take this part of the ring, and so may the finished records behind it. */
 #define RING_PART 32u
@@ -65,9 +67,9 @@ static bool is_new(const struct petal_primary *p,
 
 	one.number += n;
 	if (is_ordered)
-		return petal_dedup_is_next(&p->dedup.table, &one);
-	return petal_dedup_find(&p->dedup.table, calls->producer, one.number, 0,
-				&place) == -ENOENT;
+		return petal_dedup_is_next(&p->retention.dedup.table, &one);
+	return petal_dedup_find(&p->retention.dedup.table, calls->producer,
+				one.number, 0, &place) == -ENOENT;
 }
 
 int primary_check_calls(const struct petal_primary *p,
@@ -78,7 +80,8 @@ int primary_check_calls(const struct petal_primary *p,
 	if (calls->count == 0 || (txn->ack_count == 0 && !calls->is_single))
 		return 0;
 	for (uint32_t i = 0; i < calls->count; i++) {
-		if (petal_dedup_is_next(&p->dedup.table, &calls->at[i]))
+		if (petal_dedup_is_next(&p->retention.dedup.table,
+					&calls->at[i]))
 			continue;
 		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
 			if (!is_new(p, &calls->at[i], n, calls->is_ordered))
@@ -107,7 +110,7 @@ bool primary_enter_calls(struct petal_primary *p,
 			 const struct primary_calls *calls,
 			 struct petal_txn *txn)
 {
-	struct petal_dedup *table = &p->dedup.table;
+	struct petal_dedup *table = &p->retention.dedup.table;
 	struct petal_dedup_place place = { .lsn = lsn };
 	bool has_repeats = false;
 
@@ -139,8 +142,8 @@ bool primary_enter_calls(struct petal_primary *p,
 
 void primary_open_dedup(struct petal_primary *p)
 {
-	petal_dedup_init(&p->dedup.table);
-	p->dedup.pos = p->dedup.snapshot_pos = UINT64_MAX;
+	petal_dedup_init(&p->retention.dedup.table);
+	p->retention.dedup.pos = p->retention.dedup.snapshot_pos = UINT64_MAX;
 	petal_store(&p->log->marks->has_dedup, 1, PETAL_RELAXED);
 	petal_store(&p->log->marks->all_have_dedup, 1, PETAL_RELAXED);
 }
@@ -159,15 +162,15 @@ void primary_recall_calls(struct petal_primary *p,
 void primary_recall_dedup(struct petal_primary *p,
 			  const struct petal_mpsc_view *view, uint32_t offset)
 {
-	if (!petal_dedup_read(&p->dedup.table,
+	if (!petal_dedup_read(&p->retention.dedup.table,
 			      primary_payload((void *)view->record) + offset,
 			      view->length - PETAL_RECORD_ENVELOPE_BYTES -
 				      offset,
 			      view->pos))
 		return;
-	p->dedup.snapshot_pos = view->pos;
+	p->retention.dedup.snapshot_pos = view->pos;
 	/* A member that was away may lack this snapshot: see carry.h. */
-	p->carry.end_pos = view->end;
+	p->retention.carry.end_pos = view->end;
 }
 
 /* Snapshots. */
@@ -184,7 +187,7 @@ static uint64_t needed_pos(const struct petal_primary_dedup *dedup)
 /* An entry keeps its record until a failover cannot lose the record that has replaced it. */
 uint64_t primary_trim_dedup(struct petal_primary *p)
 {
-	struct petal_primary_dedup *dedup = &p->dedup;
+	struct petal_primary_dedup *dedup = &p->retention.dedup;
 	uint64_t pos = needed_pos(dedup), visible_pos = primary_visible_pos(p);
 
 	if (visible_pos >= p->accepted.pos) {
@@ -200,8 +203,8 @@ uint64_t primary_trim_dedup(struct petal_primary *p)
 
 static uint64_t share_bytes(const struct petal_primary *p)
 {
-	return (p->shrink.bytes != 0 ? p->shrink.bytes
-				     : p->log->geometry.data_bytes) /
+	return (p->retention.shrink.bytes != 0 ? p->retention.shrink.bytes
+					       : p->log->geometry.data_bytes) /
 	       RING_PART;
 }
 
@@ -216,7 +219,7 @@ static uint64_t entries_max(const struct petal_primary *p)
 
 static uint32_t snapshot_length(const struct petal_primary *p)
 {
-	uint64_t count = p->dedup.table.count;
+	uint64_t count = p->retention.dedup.table.count;
 
 	return (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES +
 			  sizeof(struct petal_memo_head) +
@@ -230,15 +233,17 @@ static bool is_due(const struct petal_primary *p)
 {
 	uint64_t bytes, slack;
 
-	if (needed_pos(&p->dedup) > p->trim_pos || p->is_paused ||
+	if (needed_pos(&p->retention.dedup) > p->trim_pos || p->is_paused ||
 	    primary_held_pos(p) <= p->trim_pos ||
 	    primary_all_given_pos(p) <= p->trim_pos ||
 	    primary_carry_is_under_way(p))
 		return false;
 	bytes = petal_record_extent(snapshot_length(p));
-	slack = p->trim_pos < p->dedup.clear_pos ? 0 : SLACK_BYTES + 8 * bytes;
+	slack = p->trim_pos < p->retention.dedup.clear_pos
+			? 0
+			: SLACK_BYTES + 8 * bytes;
 	return p->trim_pos < petal_shrink_clear_pos(p) ||
-	       (p->ids.pos > p->trim_pos &&
+	       (p->retention.ids.pos > p->trim_pos &&
 		p->accepted.pos - p->trim_pos >
 			bytes + (slack < share_bytes(p) ? slack
 							: share_bytes(p)));
@@ -256,22 +261,22 @@ static int write_snapshot(struct petal_primary *p)
 		return err;
 	to = mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
 		     &head, sizeof(head));
-	petal_dedup_write(&p->dedup.table, p->accepted.lsn, p->accepted.pos,
-			  to);
-	p->dedup.snapshot_pos = p->accepted.pos;
+	petal_dedup_write(&p->retention.dedup.table, p->accepted.lsn,
+			  p->accepted.pos, to);
+	p->retention.dedup.snapshot_pos = p->accepted.pos;
 	/* Nothing is trimmed until the members have this record: see carry.h. */
-	p->carry.end_pos = claim.end;
+	p->retention.carry.end_pos = claim.end;
 	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
 }
 
 bool primary_carry_dedup(struct petal_primary *p)
 {
-	struct petal_dedup *table = &p->dedup.table;
+	struct petal_dedup *table = &p->retention.dedup.table;
 
 	if (!is_due(p))
 		return false;
 	/* The forgotten entries keep their records until a snapshot has the new horizon. */
-	p->dedup.snapshot_pos = p->trim_pos;
+	p->retention.dedup.snapshot_pos = p->trim_pos;
 	petal_dedup_forget(table, entries_max(p), 0);
 	petal_dedup_forget(table, entries_max(p) / OLD_PART, OLD_NS);
 	if (write_snapshot(p) == 0)

@@ -22,7 +22,8 @@
  * later. Otherwise the slowest takers would slow down the whole ring. Rejected:
  * a list of the skipped messages, because it has no limit.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -59,9 +60,9 @@ void primary_open_audiences(struct petal_primary *p)
 	for (unsigned i = 0; i < geometry->queue_count; i++) {
 		uint32_t follows = geometry->queues[i].follows;
 
-		p->audiences[i] |= UINT32_C(1) << i;
+		p->queues.audiences[i] |= UINT32_C(1) << i;
 		if (follows != 0)
-			p->audiences[follows - 1] |= UINT32_C(1) << i;
+			p->queues.audiences[follows - 1] |= UINT32_C(1) << i;
 	}
 }
 
@@ -79,16 +80,17 @@ static bool is_new(const struct petal_primary *p,
 static void be_late(struct petal_primary *p, unsigned i, uint64_t pos,
 		    uint32_t had_puts, uint64_t now_ns)
 {
-	p->late |= UINT32_C(1) << i;
-	p->places[i] = (struct petal_primary_place){ pos, had_puts, now_ns };
+	p->queues.late |= UINT32_C(1) << i;
+	p->queues.places[i] =
+		(struct petal_primary_place){ pos, had_puts, now_ns };
 }
 
 void primary_count_waiting(struct petal_primary *p, unsigned i,
 			   const struct petal_queue_item *item, bool is_more)
 {
-	p->waiting[i] += is_more ? 1 : UINT64_MAX;
-	p->waiting_bytes[i] += is_more ? primary_cost(item)
-				       : -(uint64_t)primary_cost(item);
+	p->queues.waiting[i] += is_more ? 1 : UINT64_MAX;
+	p->queues.waiting_bytes[i] += is_more ? primary_cost(item)
+					      : -(uint64_t)primary_cost(item);
 }
 
 static void count_delay(struct petal_primary *p, unsigned i,
@@ -97,9 +99,9 @@ static void count_delay(struct petal_primary *p, unsigned i,
 	if (terms == NULL || terms->due_ns == 0)
 		return;
 	if (is_more)
-		petal_delays_put(&p->delays[i], terms->due_ns);
+		petal_delays_put(&p->queues.delays[i], terms->due_ns);
 	else
-		petal_delays_take(&p->delays[i]);
+		petal_delays_take(&p->queues.delays[i]);
 }
 
 /* Notes the messages that the cursor leaves to late queues. */
@@ -110,7 +112,7 @@ static void pass_over(struct petal_primary *p, uint32_t queues,
 	for (; queues != 0; queues &= queues - 1) {
 		unsigned i = (unsigned)__builtin_ctz(queues);
 
-		p->places[i].passed_ns = now_ns;
+		p->queues.places[i].passed_ns = now_ns;
 		if (primary_is_done(p, i + 1, item))
 			continue;
 		primary_count_waiting(p, i, item, true);
@@ -146,7 +148,7 @@ static bool is_kept(const struct entry *e)
  */
 static uint32_t reserved_slots(const struct petal_primary *p, unsigned i)
 {
-	return p->past.leases[i].count;
+	return p->queues.past.leases[i].count;
 }
 
 static int put_into(struct petal_queue *table, const struct entry *e)
@@ -210,8 +212,8 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 		behind = primary_take_aside(p, i, &pos);
 	slot = petal_queue_end(&p->log->queues[i]) - 1;
 	primary_unhold(p, i, slot);
-	primary_hold(p, &p->holds[i], slot, pos, primary_cost(item));
-	petal_holds_follow(&p->holds[i], slot, 0);
+	primary_hold(p, &p->queues.holds[i], slot, pos, primary_cost(item));
+	petal_holds_follow(&p->queues.holds[i], slot, 0);
 	if (behind != 0)
 		primary_let(p, i, behind - 1);
 	turn->woken[i] += err == 0;
@@ -229,7 +231,7 @@ static bool put_slot(struct petal_primary *p, unsigned i, struct turn *turn,
 __attribute__((noinline)) static bool
 put_from_aside(struct petal_primary *p, unsigned i, struct turn *turn)
 {
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	uint32_t place;
 
 	while (aside->count > 0 &&
@@ -261,7 +263,7 @@ put_from_aside(struct petal_primary *p, unsigned i, struct turn *turn)
  */
 static bool put_ready(struct petal_primary *p, unsigned i, struct turn *turn)
 {
-	return p->aside[i].count == 0 || put_from_aside(p, i, turn);
+	return p->queues.aside[i].count == 0 || put_from_aside(p, i, turn);
 }
 
 /*
@@ -272,7 +274,7 @@ static void resume(struct petal_primary *p, unsigned i, uint64_t now_ns,
 		   struct entry *e, struct petal_queue_terms *terms)
 {
 	*terms = e->terms == NULL ? (struct petal_queue_terms){ 0 } : *e->terms;
-	petal_past_pass(&p->past, i + 1, e->item->lsn, e->item->index);
+	petal_past_pass(&p->queues.past, i + 1, e->item->lsn, e->item->index);
 	e->history = primary_recall_tries(p, i, e->item, &terms->due_ns);
 	e->due_ns = terms->due_ns;
 	if (terms->due_ns <= now_ns)
@@ -313,11 +315,12 @@ static bool put_returning(struct petal_primary *p, unsigned i,
 static void date_aside(struct petal_primary *p, unsigned i,
 		       const struct entry *e)
 {
-	p->aside[i].messages[p->aside[i].newest].ready_ns =
+	p->queues.aside[i].messages[p->queues.aside[i].newest].ready_ns =
 		e->ready_ns != 0 ||
 				(e->history != NULL && e->history->holder != 0)
 			? e->ready_ns
-			: primary_moment(p->memos.clock.offset_ns, e->due_ns);
+			: primary_moment(p->queues.memos.clock.offset_ns,
+					 e->due_ns);
 }
 
 static int put_aside(struct petal_primary *p, unsigned i, const struct entry *e)
@@ -342,12 +345,12 @@ bool primary_give(struct petal_primary *p, unsigned i,
 		.due_ns = terms.due_ns,
 		.ready_ns = message->ready_ns,
 	};
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	int err;
 
 	if (terms.due_ns <= now_ns)
 		terms.due_ns = 0;
-	if (e.item->lsn <= p->lapse.purged_lsn[i])
+	if (e.item->lsn <= p->queues.lapse.purged_lsn[i])
 		purge(&e, &terms);
 	petal_aside_expire(&terms, &message->history, now_ns);
 	err = primary_park_keyed(p, i, e.item, &terms, e.history);
@@ -368,7 +371,7 @@ bool primary_give(struct petal_primary *p, unsigned i,
 			aside->messages[aside->newest].had_slot =
 				message->had_slot;
 	}
-	p->woken[i] += turn.woken[i];
+	p->queues.woken[i] += turn.woken[i];
 	return err == 0 && !turn.is_corrupt;
 }
 
@@ -383,13 +386,13 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 			   .ready_ns = ready_ns };
 	struct petal_queue_terms resumed;
 	bool is_behind = terms != NULL &&
-			 (petal_aside_has(&p->aside[i], terms->key) ||
+			 (petal_aside_has(&p->queues.aside[i], terms->key) ||
 			  primary_is_gated(p, i, item, terms));
 	bool has_to = turn->to_aside || is_behind;
 
 	if (item->lsn < p->first_lsn)
 		resume(p, i, turn->clock_ns, &e, &resumed);
-	if (item->lsn <= p->lapse.purged_lsn[i])
+	if (item->lsn <= p->queues.lapse.purged_lsn[i])
 		purge(&e, &resumed);
 	if (primary_has_shelves(p)) {
 		int parked = primary_park(p, i, item, e.terms, e.history,
@@ -432,15 +435,16 @@ static bool is_older(const struct petal_queue_item *a,
 static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 		       const struct petal_queue_item *before)
 {
-	for (; p->copies_from[i] < p->copies_to[i]; p->copies_from[i]++) {
+	for (; p->queues.copies_from[i] < p->queues.copies_to[i];
+	     p->queues.copies_from[i]++) {
 		const struct petal_primary_copy *copy =
-			&p->copies[p->copies_from[i]];
+			&p->queues.copies[p->queues.copies_from[i]];
 		struct petal_queue_terms terms = { .key = copy->terms.key };
 		int64_t since_ns;
 
 		if (before != NULL && !is_older(&copy->item, before))
 			break;
-		if (turn->copies == p->walk_records && !turn->to_aside) {
+		if (turn->copies == p->queues.walk_records && !turn->to_aside) {
 			turn->is_short = true;
 			return false;
 		}
@@ -448,14 +452,15 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 		terms.due_ns = primary_moment(since_ns, copy->terms.after_ns);
 		/* This delay had ended before the copy was made. */
 		if (copy->terms.after_ns == 1 && copy->ready_ns != 0)
-			terms.due_ns = primary_moment(-p->memos.clock.offset_ns,
-						      copy->ready_ns);
+			terms.due_ns =
+				primary_moment(-p->queues.memos.clock.offset_ns,
+					       copy->ready_ns);
 		terms.lapse_ns = primary_moment(since_ns, copy->expires_ns);
 		if (!put(p, i, turn, &copy->item, &terms, copy->ready_ns))
 			return false;
 		turn->copies++;
 		if (terms.due_ns != 0)
-			petal_delays_take(&p->copy_delays[i]);
+			petal_delays_take(&p->queues.copy_delays[i]);
 		primary_count_waiting(p, i, &copy->item, false);
 	}
 	return true;
@@ -472,11 +477,12 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 	bool is_first = item->pos == p->dispatched_pos;
 	uint32_t left;
 
-	if (p->history != NULL)
+	if (p->retention.history != NULL)
 		audience = primary_pass_history(p, audience, item, terms);
 	left = audience & turn->queues;
 	if (is_first)
-		pass_over(p, audience & p->late, item, terms, turn->now_ns);
+		pass_over(p, audience & p->queues.late, item, terms,
+			  turn->now_ns);
 	for (; left != 0; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 
@@ -509,7 +515,7 @@ static void end_copies(struct petal_primary *p, uint64_t pos, struct turn *turn)
 		if (i >= p->log->geometry.queue_count)
 			return;
 		if (put_copies(p, i, turn, NULL)) {
-			p->past.leases[i].count = 0;
+			p->queues.past.leases[i].count = 0;
 			continue;
 		}
 		be_late(p, i, pos, 0, turn->now_ns);
@@ -556,7 +562,7 @@ static void give_put(struct petal_primary *p,
 		primary_terms(txn, n, primary_since(p, view, turn->now_ns));
 	bool is_plain = !txn->puts[n].has_terms && txn->puts[n].expires_ns == 0;
 
-	give(p, turn, p->audiences[txn->puts[n].queue - 1], &item, n,
+	give(p, turn, p->queues.audiences[txn->puts[n].queue - 1], &item, n,
 	     is_plain ? NULL : &terms);
 }
 
@@ -567,7 +573,7 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 	struct petal_txn txn;
 	int err;
 
-	if (p->states != NULL && primary_has_only_states(view))
+	if (p->retention.states != NULL && primary_has_only_states(view))
 		return 0;
 	err = primary_read_txn(p, view, &txn);
 	if (err < 0)
@@ -584,7 +590,7 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 	if (is_new(p, view) && is_ours) {
 		finish(p, &txn);
 		primary_note_feeds(p, &txn);
-		if (p->states != NULL && view->owner != 0)
+		if (p->retention.states != NULL && view->owner != 0)
 			primary_dispatch_states(p, &txn);
 	}
 	for (uint32_t n = turn->had_puts; n < txn.put_count; n++) {
@@ -625,7 +631,7 @@ static int give_data(struct petal_primary *p,
 		p->counts.malformed += is_new(p, view);
 		return is_as_accepted(view) ? 0 : -PETAL_ECORRUPT;
 	}
-	give(p, turn, p->audiences[queue - 1], &item, 0, NULL);
+	give(p, turn, p->queues.audiences[queue - 1], &item, 0, NULL);
 	return 0;
 }
 
@@ -667,19 +673,19 @@ static int pass_record(struct petal_primary *p, uint64_t *pos,
  */
 static int catch_up(struct petal_primary *p, unsigned i, struct turn *turn)
 {
-	uint64_t pos = p->places[i].pos;
+	uint64_t pos = p->queues.places[i].pos;
 
 	turn->queues = UINT32_C(1) << i;
 	turn->copies = 0;
-	turn->had_puts = p->places[i].had_puts;
+	turn->had_puts = p->queues.places[i].had_puts;
 	/*
 	 * Delays and expiries count from then, however late the queue gets the
 	 * messages.
 	 */
-	turn->now_ns = p->places[i].passed_ns;
-	p->late &= ~turn->queues;
+	turn->now_ns = p->queues.places[i].passed_ns;
+	p->queues.late &= ~turn->queues;
 	for (unsigned n = 0; pos < p->dispatched_pos; n++) {
-		if (n == p->walk_records) {
+		if (n == p->queues.walk_records) {
 			be_late(p, i, pos, 0, turn->now_ns);
 			return 1;
 		}
@@ -698,7 +704,7 @@ static int go_on(struct petal_primary *p, struct turn *turn)
 
 	for (unsigned n = 0;
 	     err == 0 && p->dispatched_pos < primary_visible_pos(p); n++)
-		err = n < p->walk_records
+		err = n < p->queues.walk_records
 			      ? pass_record(p, &p->dispatched_pos, turn)
 			      : 1;
 	return err == -EAGAIN ? 0 : err;
@@ -715,22 +721,24 @@ int primary_put_late_aside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 static void count_unread_delays(struct petal_primary *p, unsigned i,
 				uint64_t now_ns)
 {
-	struct petal_delays *copies = &p->copy_delays[i];
+	struct petal_delays *copies = &p->queues.copy_delays[i];
 
 	/* The first look lists the copies. */
 	if (copies->seen_ns == 0) {
 		copies->seen_ns = 1;
-		for (uint64_t at = p->copies_from[i]; at < p->copies_to[i];
-		     at++)
-			if (p->copies[at].terms.after_ns != 0)
+		for (uint64_t at = p->queues.copies_from[i];
+		     at < p->queues.copies_to[i]; at++)
+			if (p->queues.copies[at].terms.after_ns != 0)
 				petal_delays_put(
 					copies,
 					primary_moment(
 						primary_copied_ns(
-							p, &p->copies[at]),
-						p->copies[at].terms.after_ns));
+							p,
+							&p->queues.copies[at]),
+						p->queues.copies[at]
+							.terms.after_ns));
 	}
-	petal_delays_count(&p->delays[i], now_ns);
+	petal_delays_count(&p->queues.delays[i], now_ns);
 	petal_delays_count(copies, now_ns);
 }
 
@@ -740,7 +748,7 @@ static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	uint64_t behind = petal_shelves_early(p, i, now_ns);
 	struct petal_queue_counts outside;
 
-	if (p->waiting[i] > 0)
+	if (p->queues.waiting[i] > 0)
 		count_unread_delays(p, i, now_ns);
 	outside = petal_shelves_outside(p, i);
 	behind = MIN(behind, outside.behind);
@@ -770,11 +778,11 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 		 */
 		petal_store(&marks->given_pos[i], primary_given_pos(p, i),
 			    PETAL_RELEASE(GIVEN));
-		if (turn->woken[i] + p->woken[i] > 0)
+		if (turn->woken[i] + p->queues.woken[i] > 0)
 			petal_doorbell_ring(
 				petal_queue_bell(&p->log->queues[i]),
-				turn->woken[i] + p->woken[i]);
-		p->woken[i] = 0;
+				turn->woken[i] + p->queues.woken[i]);
+		p->queues.woken[i] = 0;
 	}
 	/*
 	 * Producers of these queues sleep on this bell while the ring is full.
@@ -789,20 +797,20 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 	int more = 0, err;
 
 	if (p->dispatched_pos < p->start_pos)
-		p->since.start_ns = now_ns;
+		p->queues.since.start_ns = now_ns;
 	primary_sweep_aside(p, now_ns);
 	if (primary_has_shelves(p))
 		primary_begin_dispatch(p);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if ((!put_ready(p, i, &turn) && reserved_slots(p, i) == 0) ||
-		    (p->late >> i & 1) == 0)
+		    (p->queues.late >> i & 1) == 0)
 			continue;
 		err = catch_up(p, i, &turn);
 		if (err < 0)
 			return err;
 		more |= err;
 	}
-	turn.queues = ~p->late;
+	turn.queues = ~p->queues.late;
 	turn.copies = 0;
 	turn.now_ns = now_ns;
 	err = go_on(p, &turn);

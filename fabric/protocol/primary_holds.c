@@ -3,7 +3,8 @@
  * Keeps account of the records that messages need, by queue
  * (fabric/protocol/holds.h) and by part of the ring.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include "actors/queue/batch.h"
 
@@ -23,33 +24,33 @@ void primary_forget_part(struct petal_primary *p,
 	const struct petal_hold *hold = petal_holds_at(holds, slot);
 
 	if (hold->bytes != 0)
-		p->carry.parts[part_of(p, hold->pos)] -= hold->bytes;
+		p->retention.carry.parts[part_of(p, hold->pos)] -= hold->bytes;
 }
 
 void primary_let(struct petal_primary *p, unsigned i, uint32_t place)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	struct petal_aside_message *m = &p->aside[i].messages[place];
+	struct petal_aside_message *m = &p->queues.aside[i].messages[place];
 	bool is_gated = primary_is_gated(p, i, &m->item, &m->terms);
 	uint64_t older;
 
 	/* The message before it may have expired before older ones of its key. */
 	if (petal_queue_newest(table, m->terms.key, &older) &&
-	    petal_holds_at(&p->holds[i], older)->bytes != 0 &&
+	    petal_holds_at(&p->queues.holds[i], older)->bytes != 0 &&
 	    (is_gated || !petal_queue_wants_more(table, m->terms.key)))
-		petal_holds_follow(&p->holds[i], older, place + 1);
+		petal_holds_follow(&p->queues.holds[i], older, place + 1);
 	else if (is_gated)
 		primary_gate(p, i, place, false);
 	else
-		petal_aside_let(&p->aside[i], place);
+		petal_aside_let(&p->queues.aside[i], place);
 }
 
 void primary_unhold(struct petal_primary *p, unsigned i, uint64_t slot)
 {
 	uint32_t behind;
 
-	primary_forget_part(p, &p->holds[i], slot);
-	behind = petal_holds_end(&p->holds[i], slot);
+	primary_forget_part(p, &p->queues.holds[i], slot);
+	behind = petal_holds_end(&p->queues.holds[i], slot);
 	if (behind != 0)
 		primary_let(p, i, behind - 1);
 }
@@ -58,7 +59,7 @@ void primary_hold(struct petal_primary *p, struct petal_holds *holds,
 		  uint64_t slot, uint64_t pos, uint32_t bytes)
 {
 	petal_holds_put(holds, slot, pos, bytes);
-	p->carry.parts[part_of(p, pos)] += bytes;
+	p->retention.carry.parts[part_of(p, pos)] += bytes;
 }
 
 void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
@@ -66,7 +67,8 @@ void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
 {
 	primary_forget_part(p, holds, slot);
 	petal_holds_move(holds, slot, pos);
-	p->carry.parts[part_of(p, pos)] += petal_holds_at(holds, slot)->bytes;
+	p->retention.carry.parts[part_of(p, pos)] +=
+		petal_holds_at(holds, slot)->bytes;
 }
 
 uint64_t primary_held_pos(const struct petal_primary *p)
@@ -87,7 +89,9 @@ uint64_t primary_waiting_bytes(const struct petal_primary *p)
 	uint64_t bytes = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		bytes += p->holds[i].bytes + p->aside[i].holds.bytes +
-			 p->waiting_bytes[i] + primary_history_bytes(p, i);
+		bytes += p->queues.holds[i].bytes +
+			 p->queues.aside[i].holds.bytes +
+			 p->queues.waiting_bytes[i] +
+			 primary_history_bytes(p, i);
 	return bytes;
 }

@@ -6,7 +6,8 @@
  * not decide again. The first message with this id is earlier in the log, so it
  * has each level that the second one reaches.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -18,8 +19,9 @@ int primary_open_ids(struct petal_primary *p)
 
 		if (count == 0)
 			continue;
-		p->known[i] = petal_known_open_for(count, p->port.known_ns);
-		if (p->known[i] == NULL)
+		p->retention.known[i] =
+			petal_known_open_for(count, p->port.known_ns);
+		if (p->retention.known[i] == NULL)
 			return -ENOMEM;
 	}
 	return 0;
@@ -28,8 +30,8 @@ int primary_open_ids(struct petal_primary *p)
 void primary_close_ids(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		free(p->known[i]);
-		p->known[i] = NULL;
+		free(p->retention.known[i]);
+		p->retention.known[i] = NULL;
 	}
 }
 
@@ -39,7 +41,7 @@ int primary_check_ids(const struct petal_primary *p,
 	for (unsigned i = 0; i < txn->put_count; i++) {
 		if ((txn->puts[i].is_dropped && txn->puts[i].state == 0) ||
 		    (txn->puts[i].id != 0 &&
-		     p->known[txn->puts[i].queue - 1] == NULL))
+		     p->retention.known[txn->puts[i].queue - 1] == NULL))
 			return -EINVAL;
 	}
 	return 0;
@@ -50,8 +52,8 @@ static void age(struct petal_primary *p)
 	uint64_t now_ns = primary_memo_head(p).clock_ns;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->known[i] != NULL)
-			petal_known_age(p->known[i], now_ns);
+		if (p->retention.known[i] != NULL)
+			petal_known_age(p->retention.known[i], now_ns);
 	}
 }
 
@@ -64,7 +66,7 @@ void primary_drop_known(struct petal_primary *p, const struct petal_txn *txn,
 		age(p);
 	for (unsigned i = 0; i < txn->put_count; i++) {
 		if (txn->puts[i].id == 0 || txn->puts[i].is_dropped ||
-		    petal_known_add(p->known[txn->puts[i].queue - 1],
+		    petal_known_add(p->retention.known[txn->puts[i].queue - 1],
 				    txn->puts[i].id, view->pos))
 			continue;
 		record->payload_crc = petal_txn_drop(
@@ -77,7 +79,8 @@ void primary_recall_ids(struct petal_primary *p, const struct petal_txn *txn,
 			uint64_t pos)
 {
 	for (unsigned i = 0; i < txn->put_count; i++) {
-		struct petal_known *known = p->known[txn->puts[i].queue - 1];
+		struct petal_known *known =
+			p->retention.known[txn->puts[i].queue - 1];
 
 		if (known != NULL && txn->puts[i].id != 0 &&
 		    !txn->puts[i].is_dropped)
@@ -108,10 +111,10 @@ static uint64_t forget_before(struct petal_primary *p, uint64_t least_pos)
 	uint64_t low = UINT64_MAX;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		uint64_t pos =
-			p->known[i] == NULL
-				? UINT64_MAX
-				: petal_known_trim(p->known[i], least_pos);
+		uint64_t pos = p->retention.known[i] == NULL
+				       ? UINT64_MAX
+				       : petal_known_trim(p->retention.known[i],
+							  least_pos);
 
 		if (pos < low)
 			low = pos;
@@ -123,8 +126,9 @@ uint64_t primary_ids_span(const struct petal_primary *p)
 {
 	uint64_t bytes = bytes_for_ids(p->log);
 
-	if (p->shrink.bytes != 0)
-		bytes /= p->log->geometry.data_bytes / p->shrink.bytes;
+	if (p->retention.shrink.bytes != 0)
+		bytes /=
+			p->log->geometry.data_bytes / p->retention.shrink.bytes;
 	return bytes;
 }
 
@@ -132,16 +136,17 @@ uint64_t primary_trim_ids(struct petal_primary *p)
 {
 	if (p->port.known_ns != 0)
 		age(p);
-	p->ids.pos = forget_before(p, 0);
-	return p->ids.pos;
+	p->retention.ids.pos = forget_before(p, 0);
+	return p->retention.ids.pos;
 }
 
 void petal_primary_forget(struct petal_primary *p, uint64_t trim_pos)
 {
 	uint64_t end_pos = p->accepted.pos, half_pos;
 
-	if (trim_pos < p->carry.work_pos && trim_pos >= p->dedup.clear_pos)
-		p->dedup.clear_pos = trim_pos + 1;
+	if (trim_pos < p->retention.carry.work_pos &&
+	    trim_pos >= p->retention.dedup.clear_pos)
+		p->retention.dedup.clear_pos = trim_pos + 1;
 	/* From there on, waiting messages keep the log anyway. */
 	if (end_pos > primary_all_given_pos(p))
 		end_pos = primary_all_given_pos(p);

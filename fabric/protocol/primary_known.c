@@ -3,7 +3,9 @@
  * Copies ids to the end of the log, so that their records can be freed, and
  * reads these copies in the next epoch: see fabric/protocol/known.h.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -24,14 +26,16 @@ static uint64_t id_bytes(const struct petal_primary *p)
 	uint64_t count = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		count += p->known[i] == NULL ? 0 : p->known[i]->seen.known;
+		count += p->retention.known[i] == NULL
+				 ? 0
+				 : p->retention.known[i]->seen.known;
 	return count * sizeof(uint64_t);
 }
 
 static uint64_t ring_bytes(const struct petal_primary *p)
 {
-	return p->shrink.bytes != 0 ? p->shrink.bytes
-				    : p->log->geometry.data_bytes;
+	return p->retention.shrink.bytes != 0 ? p->retention.shrink.bytes
+					      : p->log->geometry.data_bytes;
 }
 
 /* Forgets the oldest ids of the fullest queues, until the others fit into @bytes. */
@@ -43,10 +47,11 @@ static bool forget_down(struct petal_primary *p, uint64_t bytes)
 		struct petal_known *fullest = NULL;
 
 		for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-			if (p->known[i] != NULL &&
+			if (p->retention.known[i] != NULL &&
 			    (fullest == NULL ||
-			     p->known[i]->seen.known > fullest->seen.known))
-				fullest = p->known[i];
+			     p->retention.known[i]->seen.known >
+				     fullest->seen.known))
+				fullest = p->retention.known[i];
 		}
 		if (fullest != NULL)
 			petal_known_forget(fullest);
@@ -57,19 +62,20 @@ static bool forget_down(struct petal_primary *p, uint64_t bytes)
 bool primary_clear_ids(struct petal_primary *p, uint64_t from_pos,
 		       uint64_t to_pos)
 {
-	if (from_pos >= p->carry.work_pos ||
+	if (from_pos >= p->retention.carry.work_pos ||
 	    to_pos - from_pos <= id_bytes(p) + PETAL_LOG_RESERVE_BYTES)
 		return false;
-	if (to_pos > p->ids.clear_pos)
-		p->ids.clear_pos = to_pos;
+	if (to_pos > p->retention.ids.clear_pos)
+		p->retention.ids.clear_pos = to_pos;
 	return true;
 }
 
 /* Whether a producer finds no room, although all that could be freed is free. */
 static bool is_stuck(const struct petal_primary *p, uint64_t now_ns)
 {
-	return p->carry.is_wanted && p->carry.trim_pos == p->trim_pos &&
-	       now_ns >= p->carry.trim_ns + STUCK_NS &&
+	return p->retention.carry.is_wanted &&
+	       p->retention.carry.trim_pos == p->trim_pos &&
+	       now_ns >= p->retention.carry.trim_ns + STUCK_NS &&
 	       p->trim_pos - p->head.pos < p->log->geometry.data_bytes / 32;
 }
 
@@ -82,10 +88,10 @@ static bool is_due(const struct petal_primary *p)
 {
 	uint64_t span = p->accepted.pos - p->trim_pos, bytes = id_bytes(p);
 
-	if (p->trim_pos < p->carry.compaction.end_pos)
+	if (p->trim_pos < p->retention.carry.compaction.end_pos)
 		return true;
-	if (p->turn.lsn == 0 && !p->lapse.had_no_room &&
-	    p->trim_pos >= p->carry.work_pos)
+	if (p->queues.turn.lsn == 0 && !p->queues.lapse.had_no_room &&
+	    p->trim_pos >= p->retention.carry.work_pos)
 		return false;
 	return petal_carry_is_short(ring_bytes(p), span) ||
 	       span > primary_waiting_bytes(p) + bytes + bytes / 2 +
@@ -97,7 +103,7 @@ static bool is_due(const struct petal_primary *p)
 /* Copies the ids of a queue that keep the log, and some that follow them. */
 static int copy(struct petal_primary *p, unsigned i)
 {
-	struct petal_known *known = p->known[i];
+	struct petal_known *known = p->retention.known[i];
 	uint64_t most = ring_bytes(p) / 64;
 	const struct petal_memo_head head = primary_memo_head(p);
 	const struct petal_known_range range = petal_known_oldest(
@@ -122,7 +128,7 @@ static int copy(struct petal_primary *p, unsigned i)
 	petal_known_write(known, range, head.clock_ns,
 			  to + sizeof(head) + sizeof(about));
 	/* Nothing is trimmed until the members have this record: see carry.h. */
-	p->carry.end_pos = claim.end;
+	p->retention.carry.end_pos = claim.end;
 	err = primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
 	if (err != 0)
 		return err;
@@ -134,8 +140,8 @@ static int copy(struct petal_primary *p, unsigned i)
 static bool copy_oldest(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->known[i] == NULL ||
-		    petal_known_trim(p->known[i], 0) > p->trim_pos)
+		if (p->retention.known[i] == NULL ||
+		    petal_known_trim(p->retention.known[i], 0) > p->trim_pos)
 			continue;
 		if (copy(p, i) == 0)
 			return true;
@@ -143,7 +149,7 @@ static bool copy_oldest(struct petal_primary *p)
 		if (p->trim_pos - p->head.pos >=
 		    p->log->geometry.data_bytes / 64)
 			return false;
-		petal_known_trim(p->known[i], p->trim_pos + 1);
+		petal_known_trim(p->retention.known[i], p->trim_pos + 1);
 		return true;
 	}
 	return true;
@@ -154,13 +160,13 @@ bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns)
 	uint64_t budget;
 	bool must;
 
-	if (p->ids.pos > p->trim_pos)
+	if (p->retention.ids.pos > p->trim_pos)
 		return false;
 	budget = primary_ids_span(p);
-	must = p->trim_pos < p->ids.clear_pos ||
+	must = p->trim_pos < p->retention.ids.clear_pos ||
 	       p->trim_pos < petal_shrink_clear_pos(p);
 	if ((!must && p->accepted.pos - p->trim_pos <= budget &&
-	     p->quota.stage < PETAL_QUOTA_CROWDED) ||
+	     p->retention.quota.stage < PETAL_QUOTA_CROWDED) ||
 	    p->is_paused || primary_carry_is_under_way(p) ||
 	    primary_held_pos(p) <= p->trim_pos ||
 	    primary_all_given_pos(p) <= p->trim_pos)
@@ -169,9 +175,10 @@ bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns)
 		bool has_forgotten = primary_waiting_bytes(p) == 0 &&
 				     forget_down(p, budget / 4 * 3);
 
-		p->ids.clear_pos = has_forgotten ? p->accepted.pos
-						 : p->carry.work_pos;
-		must = p->trim_pos < p->ids.clear_pos;
+		p->retention.ids.clear_pos =
+			has_forgotten ? p->accepted.pos
+				      : p->retention.carry.work_pos;
+		must = p->trim_pos < p->retention.ids.clear_pos;
 	}
 	if (!must && !is_due(p))
 		return false;
@@ -197,7 +204,8 @@ static uint8_t *read_about(const struct petal_primary *p,
 			       ret_about->magic == PETAL_KNOWN_MAGIC &&
 			       ret_about->queue - 1 <
 				       p->log->geometry.queue_count &&
-			       p->known[ret_about->queue - 1] != NULL &&
+			       p->retention.known[ret_about->queue - 1] !=
+				       NULL &&
 			       ret_about->words <= (length - before) / 8
 		       ? at + before
 		       : NULL;
@@ -214,8 +222,8 @@ void primary_accept_ids(struct petal_primary *p,
 
 	if (words == NULL)
 		return;
-	about.back =
-		(uint32_t)p->known[about.queue - 1]->seen.added - about.back;
+	about.back = (uint32_t)p->retention.known[about.queue - 1]->seen.added -
+		     about.back;
 	memcpy(words - sizeof(about), &about, sizeof(about));
 	record->payload_crc = petal_record_payload_crc(record, view->length);
 }
@@ -264,7 +272,7 @@ static int find_in_txn(const struct petal_primary *p,
 
 	if (primary_read_txn(p, view, &txn) < 0)
 		return -PETAL_ECORRUPT;
-	petal_past_accepted(&p->past, record->lsn, &ns);
+	petal_past_accepted(&p->queues.past, record->lsn, &ns);
 	for (unsigned n = 0; n < txn.put_count; n++) {
 		struct finds *its = &finds[txn.puts[n].queue - 1];
 
@@ -332,9 +340,9 @@ int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
 	int err = 0;
 
 	for (unsigned i = 0; i < count; i++) {
-		if (p->known[i] == NULL)
+		if (p->retention.known[i] == NULL)
 			continue;
-		finds[i].count = p->known[i]->seen.count;
+		finds[i].count = p->retention.known[i]->seen.count;
 		finds[i].end = FIRST_NUMBER;
 		finds[i].at = calloc(finds[i].count, sizeof(*finds[i].at));
 		if (finds[i].at == NULL)
@@ -350,7 +358,7 @@ int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
 	}
 	for (unsigned i = 0; i < count; i++) {
 		if (err == 0 && finds[i].at != NULL)
-			refill(p->known[i], &finds[i]);
+			refill(p->retention.known[i], &finds[i]);
 		free(finds[i].at);
 	}
 	return err;

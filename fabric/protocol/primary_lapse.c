@@ -10,7 +10,8 @@
  * expired message of each queue. One of them is the oldest message of the ring,
  * or holds it up by its key. For such a message there is always room.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include "shm/clock.h"
 
@@ -24,10 +25,12 @@ void primary_since_note(struct petal_primary *p, uint64_t now_ns)
 	 * The first record of an epoch may be in any part, so older parts are
 	 * skipped.
 	 */
-	if (part > p->since.part + PETAL_PRIMARY_PARTS)
-		p->since.part = part - PETAL_PRIMARY_PARTS;
-	while (p->since.part < part)
-		p->since.ns[++p->since.part % PETAL_PRIMARY_PARTS] = now_ns;
+	if (part > p->queues.since.part + PETAL_PRIMARY_PARTS)
+		p->queues.since.part = part - PETAL_PRIMARY_PARTS;
+	while (p->queues.since.part < part)
+		p->queues.since
+			.ns[++p->queues.since.part % PETAL_PRIMARY_PARTS] =
+			now_ns;
 }
 
 int64_t primary_since(const struct petal_primary *p,
@@ -38,21 +41,21 @@ int64_t primary_since(const struct petal_primary *p,
 
 	if (view->pos < p->start_pos)
 		return primary_accepted_ns(p, record->lsn);
-	if (next > p->since.part)
+	if (next > p->queues.since.part)
 		return (int64_t)now_ns;
-	return (int64_t)p->since.ns[next % PETAL_PRIMARY_PARTS];
+	return (int64_t)p->queues.since.ns[next % PETAL_PRIMARY_PARTS];
 }
 
 /* Whether a queue has got all its messages up to a record. */
 static bool has_got(const struct petal_primary *p, unsigned i, uint64_t lsn)
 {
-	uint64_t pos = (p->late >> i & 1) != 0 ? p->places[i].pos
-					       : p->dispatched_pos;
+	uint64_t pos = (p->queues.late >> i & 1) != 0 ? p->queues.places[i].pos
+						      : p->dispatched_pos;
 	const struct petal_record_durable *next =
 		(void *)petal_log_at(p->log, pos);
 
-	if (p->copies_from[i] < p->copies_to[i] &&
-	    p->copies[p->copies_from[i]].item.lsn <= lsn)
+	if (p->queues.copies_from[i] < p->queues.copies_to[i] &&
+	    p->queues.copies[p->queues.copies_from[i]].item.lsn <= lsn)
 		return false;
 	return pos == p->accepted.pos || next->lsn > lsn;
 }
@@ -63,30 +66,30 @@ bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 	uint64_t from = 0;
 	bool is_off_disk;
 
-	if (lsn > p->lapse.purged_lsn[i]) {
-		p->lapse.purged_lsn[i] = lsn;
-		petal_aside_purge(&p->aside[i], lsn);
+	if (lsn > p->queues.lapse.purged_lsn[i]) {
+		p->queues.lapse.purged_lsn[i] = lsn;
+		petal_aside_purge(&p->queues.aside[i], lsn);
 	}
 	is_off_disk = primary_purge_shelves(p, i, lsn);
-	if (p->history != NULL)
+	if (p->retention.history != NULL)
 		is_off_disk &= primary_purge_history(p, i, lsn);
 	petal_queue_purge(table, lsn);
 	primary_lapse_at(p, 1);
 	return is_off_disk && has_got(p, i, lsn) &&
-	       !petal_aside_has_name(&p->aside[i], lsn, UINT32_MAX) &&
+	       !petal_aside_has_name(&p->queues.aside[i], lsn, UINT32_MAX) &&
 	       petal_queue_is_done(table, lsn, primary_visible_pos(p), &from);
 }
 
 static bool is_under_way(const struct petal_primary *p)
 {
-	return p->lapse.next > 0 || p->lapse.queue > 0;
+	return p->queues.lapse.next > 0 || p->queues.lapse.queue > 0;
 }
 
 /* Collects expired messages. Returns whether the search is finished. */
 static bool gather(struct petal_primary *p, uint64_t now_ns,
 		   struct primary_batch *batch)
 {
-	struct petal_primary_lapse *lapse = &p->lapse;
+	struct petal_primary_lapse *lapse = &p->queues.lapse;
 	struct petal_queue_found found;
 
 	while (lapse->queue < p->log->geometry.queue_count) {
@@ -97,7 +100,7 @@ static bool gather(struct petal_primary *p, uint64_t now_ns,
 				      &lapse->look_ns) == 0) {
 			primary_batch_add(
 				batch, lapse->queue,
-				petal_holds_at(&p->holds[lapse->queue],
+				petal_holds_at(&p->queues.holds[lapse->queue],
 					       found.lease.ordinal)
 					->pos,
 				&found);
@@ -113,15 +116,15 @@ static bool gather(struct petal_primary *p, uint64_t now_ns,
 
 static void end_look(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_primary_lapse *lapse = &p->lapse;
+	struct petal_primary_lapse *lapse = &p->queues.lapse;
 
 	lapse->queue = 0;
 	lapse->next = 0;
 	if (lapse->look_ns <= now_ns)
 		lapse->look_ns = now_ns + AGAIN_NS;
 	/* Takers skip expired messages, so there is no hurry. */
-	if (lapse->look_ns < now_ns + p->expire_gap_ns)
-		lapse->look_ns = now_ns + p->expire_gap_ns;
+	if (lapse->look_ns < now_ns + p->queues.expire_gap_ns)
+		lapse->look_ns = now_ns + p->queues.expire_gap_ns;
 }
 
 /*
@@ -132,8 +135,9 @@ uint64_t primary_lapse_ns(const struct petal_primary *p)
 {
 	if (is_under_way(p))
 		return 0;
-	return p->accepted.pos < p->lapse.end_pos ? PETAL_CLOCK_NEVER
-						  : p->lapse.look_ns;
+	return p->accepted.pos < p->queues.lapse.end_pos
+		       ? PETAL_CLOCK_NEVER
+		       : p->queues.lapse.look_ns;
 }
 
 bool primary_lapse(struct petal_primary *p, uint64_t now_ns)
@@ -145,13 +149,13 @@ bool primary_lapse(struct petal_primary *p, uint64_t now_ns)
 	if (now_ns < primary_lapse_ns(p))
 		return false;
 	if (!is_under_way(p))
-		p->lapse.look_ns = PETAL_CLOCK_NEVER;
+		p->queues.lapse.look_ns = PETAL_CLOCK_NEVER;
 	batch.count = 0;
 	batch.copy_count = 0;
 	is_over = gather(p, now_ns, &batch);
 	if (batch.count > 0)
-		err = primary_put_batch(p, &batch, &p->lapse.end_pos);
-	p->lapse.had_no_room = err < 0;
+		err = primary_put_batch(p, &batch, &p->queues.lapse.end_pos);
+	p->queues.lapse.had_no_room = err < 0;
 	/* After an error the same messages are found by the next search. */
 	if (is_over || err < 0)
 		end_look(p, now_ns);

@@ -4,7 +4,8 @@
  * and asks for the vote of one that has come back. Nothing is sent to a backup
  * that is away. If a backup claims nonsense, the caller ends the connection.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 
@@ -116,7 +117,7 @@ who_is_told(const struct petal_primary *p,
 
 static bool window_is_open(const struct petal_primary *p, unsigned i)
 {
-	unsigned writes = p->members[i].writes;
+	unsigned writes = p->replication.members[i].writes;
 
 	return writes < PETAL_WINDOW_LEAST ||
 	       (p->port.carries_more != NULL &&
@@ -125,7 +126,7 @@ static bool window_is_open(const struct petal_primary *p, unsigned i)
 
 static void send_to(struct petal_primary *p, unsigned i)
 {
-	struct petal_primary_member *member = &p->members[i];
+	struct petal_primary_member *member = &p->replication.members[i];
 
 	while (member->attached && !member->waiting &&
 	       member->sent_pos < p->accepted.pos && window_is_open(p, i)) {
@@ -165,7 +166,7 @@ static bool may_trim(const struct petal_primary *p,
 {
 	struct piece piece;
 
-	if (member->memory_pos >= p->carry.end_pos)
+	if (member->memory_pos >= p->retention.carry.end_pos)
 		return true;
 	/* The backup has not said yet how full it is. */
 	if (member->disk_pos == 0 && !member->disk_failed)
@@ -178,7 +179,8 @@ static bool may_trim(const struct petal_primary *p,
 void primary_order_members(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		struct petal_primary_member *member = &p->members[i];
+		struct petal_primary_member *member =
+			&p->replication.members[i];
 
 		if (!member->attached || !member->order_due ||
 		    !may_trim(p, member))
@@ -190,7 +192,7 @@ void primary_order_members(struct petal_primary *p)
 
 void petal_primary_wrote(struct petal_primary *p, unsigned i, uint64_t end_pos)
 {
-	struct petal_primary_member *member = &p->members[i];
+	struct petal_primary_member *member = &p->replication.members[i];
 
 	if (member->writes > 0)
 		member->writes--;
@@ -203,7 +205,7 @@ void petal_primary_wrote(struct petal_primary *p, unsigned i, uint64_t end_pos)
 
 int petal_primary_acked(struct petal_primary *p, unsigned i)
 {
-	struct petal_primary_member *member = &p->members[i];
+	struct petal_primary_member *member = &p->replication.members[i];
 	struct petal_log_line line;
 	uint64_t memory_pos, disk_pos, trim_pos;
 
@@ -261,7 +263,8 @@ bool petal_primary_news(const struct petal_primary *p)
 	struct petal_log_line line;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *member = &p->members[i];
+		const struct petal_primary_member *member =
+			&p->replication.members[i];
 
 		if (member->attached &&
 		    petal_log_line_read(&p->log->acks[i], &line) &&
@@ -309,16 +312,16 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 	struct petal_record_cursor start = goes_on ? *theirs : p->head;
 	uint64_t joined_pos = joined_at(p);
 
-	p->memos.members &= ~(1u << i);
-	p->members[i] = (struct petal_primary_member){
+	p->queues.memos.members &= ~(1u << i);
+	p->replication.members[i] = (struct petal_primary_member){
 		.attached = true,
 		.waiting = !goes_on && theirs->lsn != 0,
 		.voter = voter,
 		/*
 		 * While the member lacks anything, its older log speaks for it.
 		 */
-		.whole = p->members[i].whole && voter && goes_on && exact &&
-			 whole,
+		.whole = p->replication.members[i].whole && voter && goes_on &&
+			 exact && whole,
 		.sent_pos = start.pos,
 		.wrote_pos = start.pos,
 		.memory_pos = start.pos,
@@ -331,7 +334,7 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 	 */
 	petal_log_line_write(&p->log->acks[i],
 			     &(struct petal_log_line){ { start.pos, 0, 0 } });
-	p->ordered_trim_pos = 0;
+	p->replication.ordered_trim_pos = 0;
 	primary_join_shelves(p, i);
 	*ret_start = start;
 	*ret_exact = voter && goes_on && exact;
@@ -339,21 +342,21 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 
 void petal_primary_leave(struct petal_primary *p, unsigned i)
 {
-	p->members[i].attached = false;
-	p->members[i].asked = false;
-	p->members[i].writes = 0;
+	p->replication.members[i].attached = false;
+	p->replication.members[i].asked = false;
+	p->replication.members[i].writes = 0;
 }
 
 void petal_primary_admitted(struct petal_primary *p, unsigned i)
 {
-	p->members[i].voter = true;
+	p->replication.members[i].voter = true;
 }
 
 void petal_primary_exclude(struct petal_primary *p, unsigned i)
 {
-	p->members[i].voter = false;
+	p->replication.members[i].voter = false;
 	/* So that primary_admit_learners() skips it. */
-	p->members[i].asked = true;
+	p->replication.members[i].asked = true;
 }
 
 uint64_t petal_primary_probe(struct petal_primary *p)
@@ -370,7 +373,8 @@ bool petal_primary_covered(const struct petal_primary *p)
 	uint64_t disk = petal_load(&marks[PETAL_LEVEL_DISK2], PETAL_RELAXED);
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *member = &p->members[i];
+		const struct petal_primary_member *member =
+			&p->replication.members[i];
 
 		if (i != p->self && member->attached &&
 		    primary_counts(member) && member->memory_pos >= memory &&
@@ -391,7 +395,8 @@ bool petal_primary_covered(const struct petal_primary *p)
 void primary_admit_learners(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		struct petal_primary_member *member = &p->members[i];
+		struct petal_primary_member *member =
+			&p->replication.members[i];
 
 		if (!member->attached || member->voter || member->asked ||
 		    !member->whole)

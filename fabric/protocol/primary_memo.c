@@ -5,7 +5,9 @@
 #include <sys/param.h>
 
 #include "fabric/protocol/copy_dates.h"
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 #include "fabric/protocol/shelves_private.h"
 #include "fabric/protocol/room.h"
 #include "shm/clock.h"
@@ -38,12 +40,12 @@
 
 static uint64_t ring_ns(const struct petal_primary *p, int64_t local_ns)
 {
-	return (uint64_t)local_ns + (uint64_t)p->memos.clock.offset_ns;
+	return (uint64_t)local_ns + (uint64_t)p->queues.memos.clock.offset_ns;
 }
 
 static int64_t local_ns(const struct petal_primary *p, uint64_t ring_ns)
 {
-	return (int64_t)(ring_ns - (uint64_t)p->memos.clock.offset_ns);
+	return (int64_t)(ring_ns - (uint64_t)p->queues.memos.clock.offset_ns);
 }
 
 /*
@@ -52,28 +54,28 @@ static int64_t local_ns(const struct petal_primary *p, uint64_t ring_ns)
  */
 static uint64_t read_clock(struct petal_primary *p)
 {
-	p->memos.now_ns = p->port.now_ns(p->port.self);
-	return p->memos.now_ns;
+	p->queues.memos.now_ns = p->port.now_ns(p->port.self);
+	return p->queues.memos.now_ns;
 }
 
 static void begin_clock(struct petal_primary *p)
 {
 	uint64_t now_ns = read_clock(p);
-	struct petal_memo_clock *clock = &p->memos.clock;
-	const struct petal_memo_head *last = &p->past.last;
+	struct petal_memo_clock *clock = &p->queues.memos.clock;
+	const struct petal_memo_head *last = &p->queues.past.last;
 	struct petal_memo_day day = p->port.day(p->port.self);
 	int64_t least_ns = (int64_t)(last->clock_ns - now_ns);
 
-	if (p->past.last_epoch == 0)
+	if (p->queues.past.last_epoch == 0)
 		clock->offset_ns = 0;
-	else if (clock->epoch < p->past.last_epoch)
+	else if (clock->epoch < p->queues.past.last_epoch)
 		clock->offset_ns =
 			day.early_ns + (int64_t)(last->clock_ns - last->day_ns);
 	if (clock->offset_ns < least_ns)
 		clock->offset_ns = least_ns;
 	clock->epoch = p->log->geometry.epoch;
-	p->memos.day_ns = day.late_ns;
-	p->memos.accepted_ns = now_ns;
+	p->queues.memos.day_ns = day.late_ns;
+	p->queues.memos.accepted_ns = now_ns;
 }
 
 static bool is_on(const struct petal_primary *p)
@@ -83,7 +85,7 @@ static bool is_on(const struct petal_primary *p)
 
 void primary_memo_begin(struct petal_primary *p)
 {
-	if (is_on(p) && p->memos.clock.epoch != p->log->geometry.epoch)
+	if (is_on(p) && p->queues.memos.clock.epoch != p->log->geometry.epoch)
 		begin_clock(p);
 }
 
@@ -91,13 +93,13 @@ int64_t primary_accepted_ns(const struct petal_primary *p, uint64_t lsn)
 {
 	uint64_t ns;
 
-	if (lsn >= p->first_lsn && p->times != NULL)
-		return (int64_t)petal_times_accepted_ns(p->times, lsn);
+	if (lsn >= p->first_lsn && p->queues.times != NULL)
+		return (int64_t)petal_times_accepted_ns(p->queues.times, lsn);
 	if (lsn >= p->first_lsn)
-		return (int64_t)p->memos.now_ns;
-	return is_on(p) && petal_past_accepted(&p->past, lsn, &ns)
+		return (int64_t)p->queues.memos.now_ns;
+	return is_on(p) && petal_past_accepted(&p->queues.past, lsn, &ns)
 		       ? local_ns(p, ns)
-		       : (int64_t)p->since.start_ns;
+		       : (int64_t)p->queues.since.start_ns;
 }
 
 int64_t primary_copied_ns(const struct petal_primary *p,
@@ -112,8 +114,8 @@ const struct petal_queue_history *
 primary_recall_tries(const struct petal_primary *p, unsigned i,
 		     const struct petal_queue_item *item, uint64_t *due_ns)
 {
-	const struct petal_memo_tries *tries =
-		petal_past_tries(&p->past, i + 1, item->lsn, item->index);
+	const struct petal_memo_tries *tries = petal_past_tries(
+		&p->queues.past, i + 1, item->lsn, item->index);
 
 	if (!is_on(p) || tries == NULL || tries->history.deliveries == 0)
 		return NULL;
@@ -125,7 +127,7 @@ primary_recall_tries(const struct petal_primary *p, unsigned i,
 
 static uint32_t stamp_at(const struct petal_primary *p, uint64_t age_ns)
 {
-	uint64_t ns = ring_ns(p, (int64_t)(p->memos.now_ns - age_ns));
+	uint64_t ns = ring_ns(p, (int64_t)(p->queues.memos.now_ns - age_ns));
 
 	return (uint32_t)(ns >> STAMP_SHIFT) % STAMP_IS_SET | STAMP_IS_SET;
 }
@@ -173,15 +175,15 @@ void primary_recall_secret(struct petal_primary *p,
 	for (unsigned n = 0; n < memo->head.tries_count; n++) {
 		if (memo->tries[n].history.holder == 0)
 			continue;
-		p->memos.secret = memo->secret;
-		if (memo->tries[n].lsn > p->memos.leased_lsn)
-			p->memos.leased_lsn = memo->tries[n].lsn;
+		p->queues.memos.secret = memo->secret;
+		if (memo->tries[n].lsn > p->queues.memos.leased_lsn)
+			p->queues.memos.leased_lsn = memo->tries[n].lsn;
 	}
 }
 
 void primary_open_secret(struct petal_primary *p)
 {
-	struct petal_memo_secret *secret = &p->memos.secret;
+	struct petal_memo_secret *secret = &p->queues.memos.secret;
 	struct petal_log_marks *marks = p->log->marks;
 
 	if (secret->magic != PETAL_MEMO_SECRET_MAGIC) {
@@ -193,7 +195,7 @@ void primary_open_secret(struct petal_primary *p)
 			return;
 		secret->magic = PETAL_MEMO_SECRET_MAGIC;
 		secret->epoch = p->log->geometry.epoch;
-		secret->lsn = p->memos.leased_lsn;
+		secret->lsn = p->queues.memos.leased_lsn;
 	}
 	petal_store(&marks->secret_lsn, secret->lsn, PETAL_RELAXED);
 	petal_store(&marks->secret[0], secret->key[0], PETAL_RELAXED);
@@ -205,12 +207,13 @@ void primary_open_secret(struct petal_primary *p)
 
 int primary_open_memos(struct petal_primary *p)
 {
-	p->memos.due_ns = PETAL_CLOCK_NEVER;
+	p->queues.memos.due_ns = PETAL_CLOCK_NEVER;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		petal_queue_allow_lasting(&p->log->queues[i]);
-		p->memos.slots[i] = calloc(p->log->queues[i].slot_count,
-					   sizeof(*p->memos.slots[i]));
-		if (p->memos.slots[i] == NULL)
+		p->queues.memos.slots[i] =
+			calloc(p->log->queues[i].slot_count,
+			       sizeof(*p->queues.memos.slots[i]));
+		if (p->queues.memos.slots[i] == NULL)
 			return -ENOMEM;
 	}
 	return 0;
@@ -219,18 +222,19 @@ int primary_open_memos(struct petal_primary *p)
 void primary_close_memos(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		free(p->memos.slots[i]);
-		p->memos.slots[i] = NULL;
-		petal_delays_close(&p->delays[i]);
-		petal_delays_close(&p->copy_delays[i]);
+		free(p->queues.memos.slots[i]);
+		p->queues.memos.slots[i] = NULL;
+		petal_delays_close(&p->queues.delays[i]);
+		petal_delays_close(&p->queues.copy_delays[i]);
 	}
-	petal_past_close(&p->past);
+	petal_past_close(&p->queues.past);
 }
 
 static struct petal_primary_slot *slot_of(const struct petal_primary *p,
 					  unsigned i, uint64_t ordinal)
 {
-	return &p->memos.slots[i][ordinal & (p->log->queues[i].slot_count - 1)];
+	return &p->queues.memos
+			.slots[i][ordinal & (p->log->queues[i].slot_count - 1)];
 }
 
 /* As petal_queue_tries(), with the stamp of a silent holder. */
@@ -250,8 +254,8 @@ static bool tries_of(const struct petal_primary *p, unsigned i,
 		return true;
 	if ((ret_history->holder & PETAL_QUEUE_TAKER) == PETAL_QUEUE_ABSENT &&
 	    slot->heard_ns != 0)
-		stamp = primary_silence_stamp(p,
-					      p->memos.now_ns - slot->heard_ns);
+		stamp = primary_silence_stamp(p, p->queues.memos.now_ns -
+							 slot->heard_ns);
 	else if (slot->deliveries == ret_history->deliveries)
 		stamp = primary_silence_suspected(p, slot->suspected);
 	ret_history->holder |= stamp << HOLDER_BITS;
@@ -290,13 +294,13 @@ void primary_memo_slot(struct petal_primary *p, unsigned i, uint64_t ordinal,
 			      : petal_pack_message(item->lsn, item->index);
 	if (noted == NULL || noted->holder == 0)
 		return;
-	end_ns = p->memos.now_ns +
+	end_ns = p->queues.memos.now_ns +
 		 primary_silence_left_ns(p, noted->holder >> HOLDER_BITS,
 					 PETAL_LASTING_GRACE_NS,
 					 PETAL_LASTING_SILENT_NS);
 	slot->heard_ns = end_ns - PETAL_LASTING_GRACE_NS;
-	if (p->absent_ns == 0 || end_ns < p->absent_ns)
-		p->absent_ns = end_ns;
+	if (p->queues.absent_ns == 0 || end_ns < p->queues.absent_ns)
+		p->queues.absent_ns = end_ns;
 }
 
 /* Returns when a slot's message became ready, on the ring's clock; 0: it has no such date. */
@@ -305,7 +309,8 @@ static uint64_t date_in_slot(const struct petal_primary *p, unsigned i,
 {
 	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
 
-	return slot->dated == name && slot->ready_ns <= (int64_t)p->memos.now_ns
+	return slot->dated == name &&
+			       slot->ready_ns <= (int64_t)p->queues.memos.now_ns
 		       ? ring_ns(p, slot->ready_ns)
 		       : 0;
 }
@@ -317,8 +322,8 @@ static uint64_t date_aside(const struct petal_primary *p,
 
 	if (due_ns <= PETAL_ASIDE_AGAIN_NS)
 		return message->ready_ns;
-	return due_ns <= p->memos.now_ns
-		       ? primary_moment(p->memos.clock.offset_ns, due_ns)
+	return due_ns <= p->queues.memos.now_ns
+		       ? primary_moment(p->queues.memos.clock.offset_ns, due_ns)
 		       : 0;
 }
 
@@ -333,7 +338,8 @@ void primary_date_copies(const struct petal_primary *p,
 		if ((old->index & PETAL_HISTORY_COPY) != 0)
 			continue;
 		if (old->lease == 0)
-			ns = date_aside(p, &p->aside[i].messages[old->ordinal]);
+			ns = date_aside(
+				p, &p->queues.aside[i].messages[old->ordinal]);
 		else
 			ns = date_in_slot(p, i, old->ordinal,
 					  petal_pack_message(old->lsn,
@@ -357,8 +363,8 @@ void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
 			hash_of(&message->item, &message->history);
 	if (!message->lacks_memo)
 		return;
-	p->memos.lifted |= UINT32_C(1) << i;
-	p->memos.wants_look = true;
+	p->queues.memos.lifted |= UINT32_C(1) << i;
+	p->queues.memos.wants_look = true;
 }
 
 uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
@@ -382,7 +388,8 @@ uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
 uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
 				 uint32_t place, uint64_t now_ns)
 {
-	const struct petal_aside_message *m = &p->aside[i].messages[place];
+	const struct petal_aside_message *m =
+		&p->queues.aside[i].messages[place];
 	uint64_t ns = date_aside(p, m), clock_ns = ring_ns(p, (int64_t)now_ns);
 
 	return ns == 0 || m->history.holder != 0 ? 0
@@ -393,7 +400,7 @@ uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
 
 struct petal_memo_head primary_memo_head(const struct petal_primary *p)
 {
-	const struct petal_primary_memos *memos = &p->memos;
+	const struct petal_primary_memos *memos = &p->queues.memos;
 
 	return (struct petal_memo_head){
 		.magic = PETAL_MEMO_MAGIC,
@@ -407,19 +414,20 @@ static void add_tries(const struct petal_primary *p, struct petal_memo *memo,
 		      uint64_t due_ns,
 		      const struct petal_queue_history *history)
 {
-	uint64_t now_ns = p->memos.now_ns;
+	uint64_t now_ns = p->queues.memos.now_ns;
 
 	/* A past time says since when the message is ready. It may lie before the ring's clock. */
 	if (due_ns > now_ns)
 		due_ns = petal_clock_after_ns(memo->head.clock_ns,
 					      due_ns - now_ns);
 	else
-		due_ns = primary_moment(p->memos.clock.offset_ns, due_ns);
+		due_ns =
+			primary_moment(p->queues.memos.clock.offset_ns, due_ns);
 	memo->tries[memo->head.tries_count++] = (struct petal_memo_tries){
 		item->lsn, item->index, i + 1, due_ns, *history,
 	};
 	if (history->holder != 0)
-		memo->secret = p->memos.secret;
+		memo->secret = p->queues.memos.secret;
 }
 
 /* In a memo, the mark PETAL_ASIDE_AGAIN_NS would say that the message is ready since the boot. */
@@ -432,7 +440,7 @@ static uint64_t due_aside(const struct petal_primary *p,
 		return message->terms.due_ns;
 	ns = message->ready_ns != 0 ? local_ns(p, message->ready_ns)
 				    : primary_accepted_ns(p, message->item.lsn);
-	return (uint64_t)MAX(MIN(ns, (int64_t)p->memos.now_ns), 1);
+	return (uint64_t)MAX(MIN(ns, (int64_t)p->queues.memos.now_ns), 1);
 }
 
 static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
@@ -447,8 +455,9 @@ static void add_copy(const struct petal_primary *p, struct petal_memo *memo,
 	if ((old->index & PETAL_HISTORY_COPY) != 0)
 		return;
 	if (primary_copy_is_aside(old->lease)) {
-		history = p->aside[i].messages[old->ordinal].history;
-		due_ns = due_aside(p, &p->aside[i].messages[old->ordinal]);
+		history = p->queues.aside[i].messages[old->ordinal].history;
+		due_ns = due_aside(p,
+				   &p->queues.aside[i].messages[old->ordinal]);
 	} else {
 		tries_of(p, i, old->ordinal, &history, &due_ns);
 	}
@@ -507,7 +516,7 @@ static void begin_record(const struct petal_primary *p, struct petal_memo *memo)
 	memo->secret.magic = 0;
 	memo->dates[memo->head.date_count++] = (struct petal_memo_date){
 		p->accepted.lsn,
-		ring_ns(p, (int64_t)p->memos.accepted_ns),
+		ring_ns(p, (int64_t)p->queues.memos.accepted_ns),
 	};
 }
 
@@ -516,10 +525,12 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 {
 	uint32_t length = PETAL_RECORD_ENVELOPE_BYTES + petal_memo_length(memo);
 	/* The ring is about to grow, and its leases must go on. */
-	uint64_t fill = p->memos.wants_all && (p->size.is_growing ||
-					       p->carry.compaction.is_jammed)
-				? p->log->geometry.data_bytes
-				: petal_room_fill(p->log, length);
+	uint64_t fill =
+		p->queues.memos.wants_all &&
+				(p->retention.size.is_growing ||
+				 p->retention.carry.compaction.is_jammed)
+			? p->log->geometry.data_bytes
+			: petal_room_fill(p->log, length);
 	struct petal_record_durable *record;
 	struct petal_mpsc_claim claim;
 
@@ -529,8 +540,8 @@ static bool publish(struct petal_primary *p, struct petal_memo *memo)
 	petal_memo_write(record + 1, memo);
 	if (primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) != 0)
 		return false;
-	p->memos.due_ns = PETAL_CLOCK_NEVER;
-	p->memos.count++;
+	p->queues.memos.due_ns = PETAL_CLOCK_NEVER;
+	p->queues.memos.count++;
 	memo->head.tries_count = 0;
 	return true;
 }
@@ -581,7 +592,7 @@ int primary_accept_note(struct petal_primary *p,
 		if (i >= p->log->geometry.queue_count)
 			continue;
 		if (memo.tries[n].index == PETAL_LASTING_TENANT) {
-			p->tenants.suspected[i] = stamp;
+			p->queues.tenants.suspected[i] = stamp;
 			continue;
 		}
 		if (!petal_queue_tries(&p->log->queues[i], at, &history,
@@ -598,7 +609,7 @@ int primary_accept_note(struct petal_primary *p,
 	memset(record + 1, 0, length);
 	petal_memo_write(record + 1, &memo);
 	record->payload_crc = petal_record_payload_crc(record, view->length);
-	p->memos.count++;
+	p->queues.memos.count++;
 	return 0;
 }
 
@@ -648,8 +659,8 @@ static bool is_news(const struct petal_primary *p,
 	if (slot->noted == hash)
 		return false;
 	if (history->deliveries > 1 || history->holder != 0 ||
-	    petal_queue_lease_owner(&found->lease) == 0 || p->memos.wants_all ||
-	    slot->noted == ~hash)
+	    petal_queue_lease_owner(&found->lease) == 0 ||
+	    p->queues.memos.wants_all || slot->noted == ~hash)
 		return true;
 	slot->noted = ~hash;
 	return false;
@@ -686,9 +697,9 @@ static bool look_at_slots(struct petal_primary *p, unsigned i,
 
 static bool look_aside(struct petal_primary *p, unsigned i, struct look *look)
 {
-	for (uint32_t place = 0; place < p->aside[i].end; place++) {
+	for (uint32_t place = 0; place < p->queues.aside[i].end; place++) {
 		struct petal_aside_message *message =
-			&p->aside[i].messages[place];
+			&p->queues.aside[i].messages[place];
 
 		if (!message->lacks_memo)
 			continue;
@@ -712,43 +723,43 @@ static void look_at_tries(struct petal_primary *p)
 	begin_record(p, &look.memo);
 	for (unsigned i = 0; fits && i < p->log->geometry.queue_count; i++)
 		fits = look_at_slots(p, i, &look) &&
-		       ((p->memos.lifted >> i & 1) == 0 ||
+		       ((p->queues.memos.lifted >> i & 1) == 0 ||
 			look_aside(p, i, &look));
 	if (fits && publish_look(p, &look))
-		p->memos.lifted = 0;
-	p->memos.wants_look = false;
-	p->memos.expired_ns = p->expired_ns;
+		p->queues.memos.lifted = 0;
+	p->queues.memos.wants_look = false;
+	p->queues.memos.expired_ns = p->queues.expired_ns;
 }
 
 /* When to write. */
 
 static bool any_waits(const struct petal_primary *p)
 {
-	return primary_held_pos(p) != UINT64_MAX || p->late != 0 ||
+	return primary_held_pos(p) != UINT64_MAX || p->queues.late != 0 ||
 	       primary_states_expire(p);
 }
 
 static bool any_id_ages(const struct petal_primary *p)
 {
-	return p->port.known_ns != 0 && p->ids.pos != UINT64_MAX;
+	return p->port.known_ns != 0 && p->retention.ids.pos != UINT64_MAX;
 }
 
 static void write_by(struct petal_primary *p, uint64_t due_ns)
 {
-	if (due_ns < p->memos.due_ns)
-		p->memos.due_ns = due_ns;
+	if (due_ns < p->queues.memos.due_ns)
+		p->queues.memos.due_ns = due_ns;
 }
 
 static uint64_t age_pause_ns(const struct petal_primary *p)
 {
 	const struct petal_record_durable *oldest =
 		(void *)petal_log_at(p->log, p->trim_pos);
-	int64_t pause_ns = ((int64_t)p->memos.now_ns -
+	int64_t pause_ns = ((int64_t)p->queues.memos.now_ns -
 			    primary_accepted_ns(p, oldest->lsn)) /
 			   AGE_PART;
 
 	if (pause_ns < (int64_t)AGE_LEAST_NS || p->port.known_ns != 0 ||
-	    p->history != NULL)
+	    p->retention.history != NULL)
 		return AGE_LEAST_NS;
 	return pause_ns > (int64_t)AGE_MOST_NS ? AGE_MOST_NS
 					       : (uint64_t)pause_ns;
@@ -756,7 +767,7 @@ static uint64_t age_pause_ns(const struct petal_primary *p)
 
 void primary_memo_puts(struct petal_primary *p)
 {
-	struct petal_primary_memos *memos = &p->memos;
+	struct petal_primary_memos *memos = &p->queues.memos;
 
 	if (!is_on(p) || memos->work_pos == memos->seen_pos)
 		return;
@@ -775,8 +786,10 @@ static unsigned caught_up(const struct petal_primary *p)
 	unsigned members = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (p->members[i].attached && p->members[i].whole &&
-		    p->members[i].memory_pos >= p->members[i].joined_pos)
+		if (p->replication.members[i].attached &&
+		    p->replication.members[i].whole &&
+		    p->replication.members[i].memory_pos >=
+			    p->replication.members[i].joined_pos)
 			members |= 1u << i;
 	}
 	return members;
@@ -790,18 +803,19 @@ static void note_members(struct petal_primary *p)
 {
 	unsigned members = caught_up(p);
 
-	if ((members & ~p->memos.members) != 0 && p->memos.count > 0)
+	if ((members & ~p->queues.memos.members) != 0 &&
+	    p->queues.memos.count > 0)
 		write_by(p, 0);
-	p->memos.members = members;
+	p->queues.memos.members = members;
 }
 
 static void note_day(struct petal_primary *p)
 {
 	int64_t day_ns = p->port.day(p->port.self).late_ns;
 
-	if (llabs(day_ns - p->memos.day_ns) < JUMP_NS)
+	if (llabs(day_ns - p->queues.memos.day_ns) < JUMP_NS)
 		return;
-	p->memos.day_ns = day_ns;
+	p->queues.memos.day_ns = day_ns;
 	write_by(p, 0);
 }
 
@@ -812,8 +826,8 @@ static void note_day(struct petal_primary *p)
  */
 static bool wants_look(const struct petal_primary *p)
 {
-	bool wants = p->memos.wants_look ||
-		     p->memos.expired_ns != p->expired_ns;
+	bool wants = p->queues.memos.wants_look ||
+		     p->queues.memos.expired_ns != p->queues.expired_ns;
 
 	for (unsigned i = 0; !wants && i < p->log->geometry.queue_count; i++)
 		wants = petal_queue_due_ns(&p->log->queues[i]) != UINT64_MAX;
@@ -824,21 +838,21 @@ static void write_date(struct petal_primary *p)
 {
 	struct petal_memo memo;
 
-	p->memos.due_ns = PETAL_CLOCK_NEVER;
+	p->queues.memos.due_ns = PETAL_CLOCK_NEVER;
 	if (!any_waits(p) && !any_id_ages(p) &&
-	    p->dispatched_pos >= p->memos.work_pos)
+	    p->dispatched_pos >= p->queues.memos.work_pos)
 		return;
-	if (p->memos.timed_ns + BURST_NS < p->memos.now_ns)
-		p->memos.timed_ns = p->memos.now_ns - BURST_NS;
-	p->memos.timed_ns += TIMED_NS;
+	if (p->queues.memos.timed_ns + BURST_NS < p->queues.memos.now_ns)
+		p->queues.memos.timed_ns = p->queues.memos.now_ns - BURST_NS;
+	p->queues.memos.timed_ns += TIMED_NS;
 	begin_record(p, &memo);
 	if (!publish(p, &memo))
-		p->memos.due_ns = p->memos.now_ns + AGE_LEAST_NS;
+		p->queues.memos.due_ns = p->queues.memos.now_ns + AGE_LEAST_NS;
 }
 
 bool primary_memo(struct petal_primary *p)
 {
-	struct petal_primary_memos *memos = &p->memos;
+	struct petal_primary_memos *memos = &p->queues.memos;
 	uint64_t count = memos->count;
 
 	if (!is_on(p) || p->is_paused)
@@ -860,7 +874,7 @@ bool primary_memo(struct petal_primary *p)
 
 uint64_t primary_memo_ns(const struct petal_primary *p)
 {
-	const struct petal_primary_memos *memos = &p->memos;
+	const struct petal_primary_memos *memos = &p->queues.memos;
 
 	if (!is_on(p) || p->is_paused)
 		return PETAL_CLOCK_NEVER;
@@ -873,5 +887,5 @@ uint64_t primary_memo_ns(const struct petal_primary *p)
 
 void petal_primary_note_all(struct petal_primary *p)
 {
-	p->memos.wants_all = true;
+	p->queues.memos.wants_all = true;
 }

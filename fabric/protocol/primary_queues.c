@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Manages leases, and the room that messages take. TXNs settle leases, and
- * others end at their deadline. Finished messages are trimmed, and their memory
- * is released. A slow reader of this memory delays the release, and nothing
- * else.
+ * Manages leases, and the turns of takers in a full ring. TXNs settle leases, and others end at
+ * their deadline.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -13,9 +12,7 @@
 #include "fabric/protocol/room.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
-#include "shm/error.h"
 
-#define ORDER_NS PETAL_MS(50)
 #define RESPITE_LEAST_NS PETAL_MS(100)
 #define RESPITE_MOST_NS PETAL_S(5)
 #define TURN_NS PETAL_MS(10)
@@ -37,7 +34,7 @@ static void note_times(struct petal_primary *p, const struct petal_txn *txn)
 
 		/* Nobody has worked on a message that expired. */
 		if (petal_queue_lease_owner(&lease) != 0)
-			petal_times_done(p->times,
+			petal_times_done(p->queues.times,
 					 &p->log->queues[ack->queue - 1],
 					 ack->queue - 1, &lease, ack->lsn);
 	}
@@ -88,15 +85,15 @@ int primary_settle(struct petal_primary *p, const struct petal_txn *txn,
  */
 uint64_t primary_expire_ns(const struct petal_primary *p)
 {
-	uint64_t next_ns = p->expire_ns;
+	uint64_t next_ns = p->queues.expire_ns;
 
-	if (p->absent_ns != 0 && p->absent_ns < next_ns)
-		next_ns = p->absent_ns;
+	if (p->queues.absent_ns != 0 && p->queues.absent_ns < next_ns)
+		next_ns = p->queues.absent_ns;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		uint64_t due_ns = petal_queue_due_ns(&p->log->queues[i]);
 
-		if (due_ns < p->expired_ns + p->expire_gap_ns)
-			due_ns = p->expired_ns + p->expire_gap_ns;
+		if (due_ns < p->queues.expired_ns + p->queues.expire_gap_ns)
+			due_ns = p->queues.expired_ns + p->queues.expire_gap_ns;
 		if (due_ns < next_ns)
 			next_ns = due_ns;
 	}
@@ -125,7 +122,7 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 	for (uint64_t at = end - petal_queue_used(queue); at < end; at++) {
 		uint64_t *heard_ns =
-			&p->memos.slots[i][at & (queue->slot_count - 1)]
+			&p->queues.memos.slots[i][at & (queue->slot_count - 1)]
 				 .heard_ns;
 		int lives = petal_queue_absence(queue, at, &lease);
 
@@ -139,13 +136,14 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 			*heard_ns = now_ns + PETAL_LASTING_SILENT_NS -
 				    PETAL_LASTING_GRACE_NS;
 		end_ns = *heard_ns + PETAL_LASTING_GRACE_NS;
-		if (end_ns < p->respite_ns)
-			end_ns = p->respite_ns;
+		if (end_ns < p->queues.respite_ns)
+			end_ns = p->queues.respite_ns;
 		if (now_ns >= end_ns) {
 			petal_queue_release(queue, &lease);
 			*heard_ns = 0;
-		} else if (p->absent_ns == 0 || end_ns < p->absent_ns) {
-			p->absent_ns = end_ns;
+		} else if (p->queues.absent_ns == 0 ||
+			   end_ns < p->queues.absent_ns) {
+			p->queues.absent_ns = end_ns;
 		}
 	}
 }
@@ -159,33 +157,35 @@ static void follow_outage(struct petal_primary *p, uint64_t now_ns)
 	bool is_over = petal_log_hands_out(p->log, now_ns);
 	uint64_t for_ns;
 
-	if (is_over && p->outage_ns == 0)
+	if (is_over && p->queues.outage_ns == 0)
 		return;
 	/* The last look may be long ago, if petald was suspended. */
-	if (p->outage_ns == 0)
-		p->outage_ns = p->expired_ns != 0 && p->expire_ns < now_ns
-				       ? p->expire_ns
-				       : now_ns;
-	for_ns = now_ns + RESPITE_LEAST_NS - p->outage_ns;
+	if (p->queues.outage_ns == 0)
+		p->queues.outage_ns = p->queues.expired_ns != 0 &&
+						      p->queues.expire_ns <
+							      now_ns
+					      ? p->queues.expire_ns
+					      : now_ns;
+	for_ns = now_ns + RESPITE_LEAST_NS - p->queues.outage_ns;
 	if (for_ns > RESPITE_MOST_NS)
 		for_ns = RESPITE_MOST_NS;
-	if (p->respite_ns < now_ns + for_ns)
-		p->respite_ns = now_ns + for_ns;
+	if (p->queues.respite_ns < now_ns + for_ns)
+		p->queues.respite_ns = now_ns + for_ns;
 	primary_spare_tenants(p);
 	if (is_over)
-		p->outage_ns = 0;
+		p->queues.outage_ns = 0;
 }
 
 void primary_expire(struct petal_primary *p, uint64_t now_ns)
 {
 	uint64_t next_ns = now_ns + EXPIRE_IDLE_NS;
 	uint64_t least_ns = EXPIRE_LEAST_NS;
-	bool had_absent = p->absent_ns != 0;
+	bool had_absent = p->queues.absent_ns != 0;
 
 	follow_outage(p, now_ns);
 	if (now_ns < primary_expire_ns(p))
 		return;
-	p->absent_ns = 0;
+	p->queues.absent_ns = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		struct petal_queue *queue = &p->log->queues[i];
 		uint64_t queue_next_ns;
@@ -206,33 +206,16 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns)
 	}
 	if (next_ns < now_ns + least_ns)
 		next_ns = now_ns + least_ns;
-	p->expire_ns = next_ns;
-	p->expire_gap_ns = least_ns;
-	p->expired_ns = now_ns;
+	p->queues.expire_ns = next_ns;
+	p->queues.expire_gap_ns = least_ns;
+	p->queues.expired_ns = now_ns;
 }
 
 /* Room. */
 
-/*
- * Notes the sessions for the next petald that finds this memory, because it
- * cannot read trimmed records.
- */
-void primary_note_sessions(struct petal_primary *p)
-{
-	if (!p->log->outlives)
-		return;
-	petal_log_note_sessions(p->log, p->accepted.pos, &p->sessions);
-	p->sessions_pos = p->accepted.pos;
-}
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 
 	return primary_given_pos(p, i) <= p->trim_pos ||
 	       (aside->count > aside->later.count &&
@@ -242,7 +225,7 @@ bool primary_oldest_lacks_slot(const struct petal_primary *p, unsigned i)
 /* Whether a queue (i is from 0 on) needs the ring's oldest record. */
 static bool holds_oldest(const struct petal_primary *p, unsigned i)
 {
-	return petal_holds_pos(&p->holds[i]) <= p->trim_pos ||
+	return petal_holds_pos(&p->queues.holds[i]) <= p->trim_pos ||
 	       primary_oldest_lacks_slot(p, i);
 }
 
@@ -253,7 +236,7 @@ static bool holds_oldest(const struct petal_primary *p, unsigned i)
 static uint64_t taken_lsn(const struct petal_primary *p, unsigned i,
 			  uint32_t *ret_owner)
 {
-	const struct petal_holds *holds = &p->holds[i];
+	const struct petal_holds *holds = &p->queues.holds[i];
 	struct petal_queue_found found;
 	struct petal_holds_walk walk;
 	uint32_t slot;
@@ -291,8 +274,9 @@ static uint64_t foremost_lsn(const struct petal_primary *p, uint32_t *ret_owner)
 	}
 	for (unsigned i = 0; i < p->log->geometry.queue_count && lsn == 0; i++)
 		lsn = taken_lsn(p, i, ret_owner);
-	if (lsn == 0 && p->turn.lsn != 0 && holds_oldest(p, p->turn.queue))
-		lsn = p->turn.lsn;
+	if (lsn == 0 && p->queues.turn.lsn != 0 &&
+	    holds_oldest(p, p->queues.turn.queue))
+		lsn = p->queues.turn.lsn;
 	for (unsigned i = 0; i < p->log->geometry.queue_count && lsn == 0; i++)
 		lsn = holds_oldest(p, i)
 			      ? petal_queue_foremost(&p->log->queues[i])
@@ -303,7 +287,7 @@ static uint64_t foremost_lsn(const struct petal_primary *p, uint32_t *ret_owner)
 /* Gives the next turn to a taker that has asked, and still has its message. */
 static void give_turn(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_primary_turn *turn = &p->turn;
+	struct petal_primary_turn *turn = &p->queues.turn;
 	struct petal_queue_found found;
 	uint64_t ordinal;
 	unsigned queue;
@@ -314,8 +298,8 @@ static void give_turn(struct petal_primary *p, uint64_t now_ns)
 	 */
 	petal_store(&p->log->marks->asked, 0, PETAL_RELAXED);
 	turn->lsn = 0;
-	for (uint32_t n = 0; n < p->owners_end; n++) {
-		turn->owner = (turn->owner + 1) % p->owners_end;
+	for (uint32_t n = 0; n < p->replication.owners_end; n++) {
+		turn->owner = (turn->owner + 1) % p->replication.owners_end;
 		if (!petal_room_asked(p->log, turn->owner, &queue, &ordinal) ||
 		    petal_queue_look(&p->log->queues[queue], ordinal, &found) ==
 			    -ENOENT ||
@@ -344,7 +328,7 @@ static bool tell(struct petal_u64 *mark, uint64_t lsn)
 void primary_tell_turns(struct petal_primary *p, uint64_t now_ns)
 {
 	struct petal_log_marks *marks = p->log->marks;
-	struct petal_primary_turn *turn = &p->turn;
+	struct petal_primary_turn *turn = &p->queues.turn;
 	bool asked = petal_load(&marks->asked, PETAL_RELAXED) != 0, is_new;
 	uint64_t lsn = 0;
 	uint32_t owner = 0;
@@ -364,127 +348,4 @@ void primary_tell_turns(struct petal_primary *p, uint64_t now_ns)
 	/* Takers that wait for room sleep on this bell. */
 	if (is_new && asked)
 		petal_doorbell_ring(&marks->bell, INT_MAX);
-}
-
-int primary_trim(struct petal_primary *p)
-{
-	struct petal_mpsc_view view;
-	uint64_t trim_pos =
-		lower(primary_trim_ids(p),
-		      lower(primary_all_given_pos(p), primary_held_pos(p)));
-
-	trim_pos = lower(trim_pos,
-			 lower(primary_trim_dedup(p), primary_tenants_pos(p)));
-	trim_pos = lower(trim_pos, primary_shelves_pos(p));
-	trim_pos = lower(trim_pos, primary_trim_readers(p));
-	trim_pos = lower(trim_pos, primary_trim_states(p));
-	if (p->history != NULL)
-		trim_pos = lower(trim_pos, primary_history_pos(p));
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		petal_queue_collect(&p->log->queues[i], primary_visible_pos(p));
-	if (trim_pos <= p->trim_pos || primary_carry_is_under_way(p))
-		return 0;
-	if (trim_pos < p->dispatched_pos &&
-	    petal_mpsc_peek(&p->log->ring, trim_pos, &view) != 0)
-		return -PETAL_ECORRUPT;
-	if (trim_pos > p->sessions_pos)
-		primary_note_sessions(p);
-	p->trim_pos = trim_pos;
-	/* [TRIM] A backup that sees this trim also sees the level that allows it. */
-	petal_store(&p->log->marks->trim_pos, trim_pos, PETAL_RELEASE(TRIM));
-	return 0;
-}
-
-void petal_primary_thaw(struct petal_primary *p)
-{
-	struct petal_recovery left;
-
-	if (p->journal_busy || petal_primary_leaves(p, &left) < 0)
-		return;
-	p->journal_frozen = false;
-	if (p->journaled_to.pos >= p->trim_pos && p->disk_pos >= p->trim_pos)
-		return;
-	p->journaled_to = left.journaled_to;
-	petal_renewal_begin(&p->renewal, p->journaled_to.pos, p->accepted.pos);
-	/* A run needs a record, and all may be done. */
-	if (p->trim_pos == p->accepted.pos && !p->deposed)
-		primary_put(p, PETAL_RECORD_TYPE_PADDING);
-}
-
-/* Returns the position before which nobody reads this memory any more. */
-static uint64_t releasable_pos(const struct petal_primary *p)
-{
-	uint64_t pos = p->trim_pos;
-
-	if (!p->journal_frozen)
-		pos = lower(pos,
-			    petal_renewal_read_pos(&p->renewal, p->disk_pos));
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *member = &p->members[i];
-
-		if (i == p->self || !member->attached)
-			continue;
-		if (member->wrote_pos < pos)
-			pos = member->wrote_pos;
-		if (member->memory_pos < pos)
-			pos = member->memory_pos;
-		if (!member->disk_failed && member->disk_pos < pos)
-			pos = member->disk_pos;
-	}
-	return pos;
-}
-
-/*
- * The last release has left the page in which it ended. No program can claim the rest of that page
- * meanwhile, because it lies in the ring's reserve.
- */
-static void give_back(void *arg, uint64_t from_pos, uint64_t to_pos)
-{
-	const struct petal_log *log = arg;
-	uint64_t page_pos = from_pos - from_pos % PETAL_LOG_RESERVE_BYTES;
-
-	if (petal_mpsc_tail(&log->ring) <= page_pos + log->geometry.data_bytes)
-		from_pos = page_pos;
-	petal_log_clear(log, from_pos, to_pos);
-}
-
-void primary_release(struct petal_primary *p)
-{
-	uint64_t to_pos = releasable_pos(p);
-	uint64_t bytes = p->log->geometry.data_bytes;
-	/*
-	 * In a full ring, queues work in a small part, so it is released in
-	 * small steps: see fabric/protocol/room.h.
-	 */
-	uint64_t least = p->accepted.pos - p->head.pos < bytes / 8 * 3
-				 ? bytes / 64
-				 : bytes / 1024;
-
-	if (to_pos < p->head.pos + least)
-		return;
-	petal_log_walk(p->log, &p->head, to_pos);
-	petal_mpsc_release_by(&p->log->ring, p->head.pos,
-			      petal_log_is_sparse(p->log) ? give_back : NULL,
-			      p->log);
-	/* Producers that found the ring full sleep on this bell, too. */
-	petal_doorbell_ring(&p->log->marks->bell, INT_MAX);
-}
-
-void primary_order(struct petal_primary *p, uint64_t now_ns)
-{
-	struct petal_log_line line = { { p->trim_pos, primary_visible_pos(p),
-					 0 } };
-
-	primary_order_members(p);
-	if (p->trim_pos == p->ordered_trim_pos)
-		return;
-	if (now_ns < p->order_ns && p->trim_pos - p->ordered_trim_pos <
-					    p->log->geometry.data_bytes / 32)
-		return;
-	petal_log_line_write(p->log->orders, &line);
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		p->members[i].order_due = p->members[i].attached;
-	primary_order_members(p);
-	p->ordered_trim_pos = p->trim_pos;
-	p->order_ns = now_ns + ORDER_NS;
 }

@@ -6,7 +6,9 @@
  * The ids that queues know are also read from this log, the lsns of each
  * session's last records, and the stamps and memos of the messages.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -53,8 +55,8 @@ void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
 
 	if (place < 0)
 		return;
-	last = &p->last[place];
-	session = p->sessions.at[place].session;
+	last = &p->replication.last[place];
+	session = p->replication.sessions.at[place].session;
 	/* The place belonged to another session. */
 	if (last->session != session)
 		*last = (struct petal_primary_last){ .session = session };
@@ -91,19 +93,19 @@ static void recall_origins(struct petal_primary *p,
 
 	if (memo == NULL) {
 		for (; n < txn->put_count && n < txn->ack_count; n++)
-			petal_past_origin(&p->past, txn->acks[n].lsn, NULL,
-					  p->head.lsn + 1);
+			petal_past_origin(&p->queues.past, txn->acks[n].lsn,
+					  NULL, p->head.lsn + 1);
 		return;
 	}
-	petal_past_memo(&p->past, memo, record->epoch);
+	petal_past_memo(&p->queues.past, memo, record->epoch);
 	primary_recall_secret(p, memo);
 	for (unsigned at = 0; at < memo->head.date_count; at++) {
 		const struct petal_memo_date *date = &memo->dates[at];
 		uint64_t end = n + (date->which >> PETAL_MEMO_COPIES_SHIFT);
 
 		for (; n < end; n++)
-			petal_past_origin(&p->past, txn->acks[n].lsn, date,
-					  p->head.lsn + 1);
+			petal_past_origin(&p->queues.past, txn->acks[n].lsn,
+					  date, p->head.lsn + 1);
 	}
 }
 
@@ -115,29 +117,29 @@ static void recall_past(struct petal_primary *p,
 	struct petal_memo memo;
 
 	if (record->session != 0) {
-		petal_past_stamp(&p->past, record->lsn,
+		petal_past_stamp(&p->queues.past, record->lsn,
 				 petal_stamps_make(p->log->geometry.ring,
 						   record->epoch,
 						   record->flags));
 		/* The first step dates the records that have no memo. */
-		p->memos.work_pos = view->end;
-		p->memos.has_timed = true;
+		p->queues.memos.work_pos = view->end;
+		p->queues.memos.has_timed = true;
 	} else if (view->type == PETAL_RECORD_TYPE_MEMO &&
 		   petal_memo_read(primary_payload(record),
 				   view->length - PETAL_RECORD_ENVELOPE_BYTES,
 				   &memo)) {
-		petal_past_memo(&p->past, &memo, record->epoch);
+		petal_past_memo(&p->queues.past, &memo, record->epoch);
 		primary_recall_secret(p, &memo);
 		primary_recall_dedup(p, view, petal_memo_bytes(&memo.head));
 		primary_recall_tenants(p, view, petal_memo_bytes(&memo.head));
 		for (unsigned n = 0; n < memo.head.date_count; n++)
-			petal_past_date(&p->past, memo.dates[n].which,
+			petal_past_date(&p->queues.past, memo.dates[n].which,
 					memo.dates[n].accepted_ns);
 	}
 	/* A member that was away may lack these copies: see carry.h. */
 	if (primary_has_ids(p, view)) {
-		p->ids.has_copies = true;
-		p->carry.end_pos = view->end;
+		p->retention.ids.has_copies = true;
+		p->retention.carry.end_pos = view->end;
 	}
 }
 
@@ -154,7 +156,7 @@ static void recall_copy(struct petal_primary *p,
 {
 	const struct petal_record_durable *record = (void *)view->record;
 
-	p->copies[at] = (struct petal_primary_copy){
+	p->queues.copies[at] = (struct petal_primary_copy){
 		.queue = txn->puts[n].queue,
 		.item = { .lsn = txn->acks[n].lsn,
 			  .pos = view->pos,
@@ -173,7 +175,7 @@ static void recall_copy(struct petal_primary *p,
 		.is_dated = memo != NULL,
 	};
 	if (txn->puts[n].has_terms)
-		p->copies[at].terms = txn->puts[n].terms;
+		p->queues.copies[at].terms = txn->puts[n].terms;
 }
 
 static void recall_txn(struct petal_primary *p,
@@ -187,11 +189,11 @@ static void recall_txn(struct petal_primary *p,
 		carries && primary_read_copies_memo(view, txn, &room) ? &room
 								      : NULL;
 
-	if (carries && p->done == NULL)
+	if (carries && p->queues.done == NULL)
 		recall_origins(p, view, txn, memo);
 	for (uint32_t n = 0; n < txn->ack_count; n++, recall->done_count++) {
-		if (p->done != NULL)
-			p->done[recall->done_count] =
+		if (p->queues.done != NULL)
+			p->queues.done[recall->done_count] =
 				(struct petal_primary_done){
 					.lsn = txn->acks[n].lsn,
 					.index = txn->acks[n].index,
@@ -203,7 +205,7 @@ static void recall_txn(struct petal_primary *p,
 		if (!primary_is_carried(view, txn, n) ||
 		    (txn->acks[n].index & PETAL_HISTORY_COPY) != 0)
 			continue;
-		if (p->copies != NULL)
+		if (p->queues.copies != NULL)
 			recall_copy(p, view, txn, n, recall->copy_count, memo);
 		recall->copy_count++;
 	}
@@ -219,15 +221,18 @@ static int recall_shelved(struct petal_primary *p,
 
 	if (!petal_notes_read(record, view->length, &notes))
 		return 0;
-	for (uint32_t n = 0; p->done != NULL && n < notes.about.name_count; n++)
-		p->done[recall->done_count + n] = (struct petal_primary_done){
-			.lsn = notes.names[n] >> 8,
-			.index = notes.names[n] & 0xff,
-			.queue = notes.notes[0].queue,
-			.by_lsn = record->lsn,
-		};
+	for (uint32_t n = 0;
+	     p->queues.done != NULL && n < notes.about.name_count; n++)
+		p->queues.done[recall->done_count + n] =
+			(struct petal_primary_done){
+				.lsn = notes.names[n] >> 8,
+				.index = notes.names[n] & 0xff,
+				.queue = notes.notes[0].queue,
+				.by_lsn = record->lsn,
+			};
 	recall->done_count += notes.about.name_count;
-	return p->done == NULL ? primary_recall_notes(p, view, &notes) : 0;
+	return p->queues.done == NULL ? primary_recall_notes(p, view, &notes)
+				      : 0;
 }
 
 /*
@@ -237,7 +242,7 @@ static int recall_shelved(struct petal_primary *p,
 static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 		    struct recall *ret_recall)
 {
-	bool is_first = p->done == NULL;
+	bool is_first = p->queues.done == NULL;
 	const struct petal_record_durable *record;
 	struct petal_mpsc_view view;
 	struct petal_txn txn;
@@ -250,10 +255,11 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			return -PETAL_ECORRUPT;
 		record = (void *)view.record;
 		if (is_first)
-			primary_note_lsn(p,
-					 petal_sessions_place(&p->sessions,
-							      record->session),
-					 record->sequence, record->lsn);
+			primary_note_lsn(
+				p,
+				petal_sessions_place(&p->replication.sessions,
+						     record->session),
+				record->sequence, record->lsn);
 		if (is_first)
 			recall_past(p, &view);
 		err = recall_shelved(p, &view, ret_recall);
@@ -262,7 +268,7 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 		if (err < 0)
 			return err;
 		if (view.type != PETAL_RECORD_TYPE_TXN ||
-		    (!is_first && p->states != NULL &&
+		    (!is_first && p->retention.states != NULL &&
 		     primary_has_only_states(&view)))
 			continue;
 		if (primary_read_txn(p, &view, &txn) < 0)
@@ -276,7 +282,7 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			return -PETAL_ECORRUPT;
 		/* A member that was away may lack these copies: see carry.h. */
 		if (record->session == 0)
-			p->carry.end_pos = view.end;
+			p->retention.carry.end_pos = view.end;
 		if (is_first)
 			primary_recall_ids(p, &txn, view.pos);
 		recall_txn(p, &view, &txn, ret_recall);
@@ -305,26 +311,27 @@ static uint32_t drop_done(struct petal_primary *p, uint32_t count)
 	uint32_t left = 0;
 
 	for (uint32_t at = 0; at < count; at++) {
-		if (!primary_is_done(p, p->copies[at].queue,
-				     &p->copies[at].item))
-			p->copies[left++] = p->copies[at];
+		if (!primary_is_done(p, p->queues.copies[at].queue,
+				     &p->queues.copies[at].item))
+			p->queues.copies[left++] = p->queues.copies[at];
 	}
 	return left;
 }
 
 static void sort_copies(struct petal_primary *p, uint32_t count)
 {
-	qsort(p->copies, count, sizeof(*p->copies), compare_copies);
+	qsort(p->queues.copies, count, sizeof(*p->queues.copies),
+	      compare_copies);
 	for (uint32_t at = count; at-- > 0;) {
-		struct petal_primary_copy *copy = &p->copies[at];
+		struct petal_primary_copy *copy = &p->queues.copies[at];
 		unsigned i = copy->queue - 1;
 
 		copy->oldest_pos = copy->item.pos;
-		if (p->copies_to[i] == 0)
-			p->copies_to[i] = at + 1;
+		if (p->queues.copies_to[i] == 0)
+			p->queues.copies_to[i] = at + 1;
 		else if (copy[1].oldest_pos < copy->oldest_pos)
 			copy->oldest_pos = copy[1].oldest_pos;
-		p->copies_from[i] = at;
+		p->queues.copies_from[i] = at;
 		primary_count_waiting(p, i, &copy->item, true);
 	}
 }
@@ -332,8 +339,8 @@ static void sort_copies(struct petal_primary *p, uint32_t count)
 static bool recall_lease(struct petal_primary *p, unsigned i,
 			 const struct petal_queue_item *item, uint64_t key)
 {
-	const struct petal_memo_tries *tries =
-		petal_past_tries(&p->past, i + 1, item->lsn, item->index);
+	const struct petal_memo_tries *tries = petal_past_tries(
+		&p->queues.past, i + 1, item->lsn, item->index);
 
 	return key == 0 || tries == NULL || tries->history.holder == 0 ||
 	       primary_is_done(p, i + 1, item) ||
@@ -383,16 +390,18 @@ static int recall_done(struct petal_primary *p, uint64_t from_pos,
 {
 	int err;
 
-	p->done = calloc(recall.done_count, sizeof(*p->done));
+	p->queues.done = calloc(recall.done_count, sizeof(*p->queues.done));
 	/* The + 1 gives an empty list memory, too. */
-	p->copies = calloc(recall.copy_count + 1, sizeof(*p->copies));
-	if (p->done == NULL || p->copies == NULL)
+	p->queues.copies =
+		calloc(recall.copy_count + 1, sizeof(*p->queues.copies));
+	if (p->queues.done == NULL || p->queues.copies == NULL)
 		return -ENOMEM;
 	err = read_log(p, from_pos, to_pos, &recall);
 	if (err < 0)
 		return err;
-	p->done_count = recall.done_count;
-	qsort(p->done, p->done_count, sizeof(*p->done), compare);
+	p->queues.done_count = recall.done_count;
+	qsort(p->queues.done, p->queues.done_count, sizeof(*p->queues.done),
+	      compare);
 	sort_copies(p, drop_done(p, recall.copy_count));
 	return 0;
 }
@@ -405,8 +414,8 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 	if (err == 0)
 		err = primary_recalled_notes(p, from_pos);
 	if (err == 0)
-		err = petal_past_end(&p->past);
-	if (err == 0 && (p->ids.has_copies || p->port.known_ns != 0))
+		err = petal_past_end(&p->queues.past);
+	if (err == 0 && (p->retention.ids.has_copies || p->port.known_ns != 0))
 		err = primary_recall_known(p, from_pos, to_pos);
 	if (err == 0 && recall.done_count > 0)
 		err = recall_done(p, from_pos, to_pos, recall);
@@ -430,44 +439,44 @@ bool primary_is_done(const struct petal_primary *p, uint32_t queue,
 		.queue = queue,
 	};
 
-	if (p->done_count == 0)
+	if (p->queues.done_count == 0)
 		return false;
 	wanted.by_lsn = record->lsn + 1;
-	return bsearch(&wanted, p->done, p->done_count, sizeof(wanted), find) !=
-	       NULL;
+	return bsearch(&wanted, p->queues.done, p->queues.done_count,
+		       sizeof(wanted), find) != NULL;
 }
 
 void primary_forget_done(struct petal_primary *p)
 {
-	if (p->past.tries.at != NULL)
-		petal_past_forget_tries(&p->past);
-	if (p->done == NULL && p->copies == NULL)
+	if (p->queues.past.tries.at != NULL)
+		petal_past_forget_tries(&p->queues.past);
+	if (p->queues.done == NULL && p->queues.copies == NULL)
 		return;
-	free(p->done);
-	free(p->copies);
-	p->done = NULL;
-	p->done_count = 0;
-	p->copies = NULL;
-	memset(p->copies_to, 0, sizeof(p->copies_to));
+	free(p->queues.done);
+	free(p->queues.copies);
+	p->queues.done = NULL;
+	p->queues.done_count = 0;
+	p->queues.copies = NULL;
+	memset(p->queues.copies_to, 0, sizeof(p->queues.copies_to));
 }
 
 void petal_primary_close(struct petal_primary *p)
 {
 	primary_forget_done(p);
 	primary_close_ids(p);
-	petal_dedup_fini(&p->dedup.table);
+	petal_dedup_fini(&p->retention.dedup.table);
 	primary_close_memos(p);
 	primary_close_history(p);
 	primary_close_shelves(p);
 	primary_close_states(p);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		petal_holds_close(&p->holds[i]);
-		petal_aside_close(&p->aside[i]);
+		petal_holds_close(&p->queues.holds[i]);
+		petal_aside_close(&p->queues.aside[i]);
 	}
-	free(p->last);
-	p->last = NULL;
-	petal_times_close(p->times);
-	p->times = NULL;
+	free(p->replication.last);
+	p->replication.last = NULL;
+	petal_times_close(p->queues.times);
+	p->queues.times = NULL;
 }
 
 bool petal_primary_started(const struct petal_primary *p)
@@ -483,17 +492,18 @@ int petal_primary_leaves(const struct petal_primary *p,
 	*ret_recovery = (struct petal_recovery){
 		.log = p->log,
 		.end = p->accepted,
-		.journaled_to = p->journaled_to,
-		.disk_pos = p->disk_pos,
-		.journal_busy = p->journal_busy,
-		.journal_stale = p->journal_stale,
+		.journaled_to = p->replication.journaled_to,
+		.disk_pos = p->replication.disk_pos,
+		.journal_busy = p->replication.journal_busy,
+		.journal_stale = p->replication.journal_stale,
 		/* A disk that catches up after a hang is thawed again. */
-		.journal_frozen = p->journal_frozen ||
-				  (petal_renewal_goes_on(&p->renewal) &&
-				   p->disk_pos < p->head.pos),
+		.journal_frozen =
+			p->replication.journal_frozen ||
+			(petal_renewal_goes_on(&p->replication.renewal) &&
+			 p->replication.disk_pos < p->head.pos),
 		.exact = true,
-		.sessions = &p->sessions,
-		.clock = p->memos.clock,
+		.sessions = &p->replication.sessions,
+		.clock = p->queues.memos.clock,
 	};
 	return petal_recovery_begin(ret_recovery, p->trim_pos);
 }
@@ -501,7 +511,8 @@ int petal_primary_leaves(const struct petal_primary *p,
 static bool is_attached(const struct petal_primary *p, uint64_t session)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
-		if (p->owners[i].attached && p->owners[i].session == session)
+		if (p->replication.owners[i].attached &&
+		    p->replication.owners[i].session == session)
 			return true;
 	}
 	return false;
@@ -524,7 +535,8 @@ int petal_primary_outcome(const struct petal_primary *p, uint64_t session,
 
 	if (PETAL_SESSION_EPOCH(session) > epoch)
 		return -PETAL_ENOTPRIMARY;
-	found = petal_sessions_find(&p->sessions, session, sequence);
+	found = petal_sessions_find(&p->replication.sessions, session,
+				    sequence);
 	if (found < 0 && is_attached(p, session))
 		return 1;
 	/*
@@ -539,11 +551,13 @@ int petal_primary_outcome(const struct petal_primary *p, uint64_t session,
 uint64_t petal_primary_lsn(const struct petal_primary *p, uint64_t session,
 			   uint64_t sequence)
 {
-	int place = petal_sessions_place(&p->sessions, session);
+	int place = petal_sessions_place(&p->replication.sessions, session);
 
-	if (place >= 0 && p->sessions.at[place].sequence == sequence)
-		return p->sessions.at[place].lsn;
-	return place >= 0 && p->last[place].session == session
-		       ? p->last[place].lsns[sequence % PETAL_SESSION_WINDOW]
+	if (place >= 0 &&
+	    p->replication.sessions.at[place].sequence == sequence)
+		return p->replication.sessions.at[place].lsn;
+	return place >= 0 && p->replication.last[place].session == session
+		       ? p->replication.last[place]
+				 .lsns[sequence % PETAL_SESSION_WINDOW]
 		       : 0;
 }

@@ -17,7 +17,7 @@ void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn)
 		outputs |= (uint32_t)(txn->puts[n].state == 0)
 			   << (txn->puts[n].queue - 1);
 	for (unsigned n = 0; n < txn->ack_count; n++)
-		p->feeds[txn->acks[n].queue - 1] |= outputs;
+		p->queues.feeds[txn->acks[n].queue - 1] |= outputs;
 }
 
 /*
@@ -34,7 +34,7 @@ static uint32_t downstream(const struct petal_primary *p, unsigned i)
 		for (; next != 0; next &= next - 1) {
 			unsigned n = (unsigned)__builtin_ctz(next);
 
-			all |= p->feeds[n] | p->audiences[n];
+			all |= p->queues.feeds[n] | p->queues.audiences[n];
 		}
 	}
 	return all;
@@ -42,17 +42,17 @@ static uint32_t downstream(const struct petal_primary *p, unsigned i)
 
 static uint64_t bytes_of(const struct petal_primary *p, unsigned i)
 {
-	return p->holds[i].bytes + p->aside[i].holds.bytes +
-	       p->waiting_bytes[i] + primary_history_bytes(p, i);
+	return p->queues.holds[i].bytes + p->queues.aside[i].holds.bytes +
+	       p->queues.waiting_bytes[i] + primary_history_bytes(p, i);
 }
 
 bool primary_feeds_backlog(const struct petal_primary *p, unsigned i)
 {
 	uint32_t fed = 0;
 
-	for (uint32_t left = p->feeds[i] & ~(UINT32_C(1) << i); left != 0;
-	     left &= left - 1)
-		fed |= p->audiences[__builtin_ctz(left)];
+	for (uint32_t left = p->queues.feeds[i] & ~(UINT32_C(1) << i);
+	     left != 0; left &= left - 1)
+		fed |= p->queues.audiences[__builtin_ctz(left)];
 	for (; fed != 0; fed &= fed - 1) {
 		if (bytes_of(p, (unsigned)__builtin_ctz(fed)) >=
 		    petal_room_own_bytes(&p->log->geometry))
@@ -71,7 +71,7 @@ static uint64_t taken_bytes(const struct petal_primary *p, uint32_t queues)
 
 	for (; queues != 0; queues &= queues - 1) {
 		unsigned i = (unsigned)__builtin_ctz(queues);
-		const struct petal_holds *holds = &p->holds[i];
+		const struct petal_holds *holds = &p->queues.holds[i];
 
 		petal_holds_begin(holds, &walk);
 		while (petal_holds_peek(holds, &walk, &slot) != UINT64_MAX) {
@@ -94,17 +94,19 @@ static void find_stale(struct petal_primary *p)
 {
 	uint64_t bytes = p->log->geometry.data_bytes;
 
-	if (p->stale_queues == 0 && p->accepted.pos - p->stale_pos < bytes / 64)
+	if (p->retention.stale_queues == 0 &&
+	    p->accepted.pos - p->retention.stale_pos < bytes / 64)
 		return;
-	p->stale_pos = p->accepted.pos;
-	p->stale_queues = 0;
+	p->retention.stale_pos = p->accepted.pos;
+	p->retention.stale_queues = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		uint64_t lsn = petal_queue_foremost(&p->log->queues[i]);
 
-		if (lsn == 0 || lsn > p->stale[i].lsn)
-			p->stale[i] = p->accepted;
-		else if (p->accepted.pos - p->stale[i].pos > bytes / 8 * 3)
-			p->stale_queues |= UINT32_C(1) << i;
+		if (lsn == 0 || lsn > p->retention.stale[i].lsn)
+			p->retention.stale[i] = p->accepted;
+		else if (p->accepted.pos - p->retention.stale[i].pos >
+			 bytes / 8 * 3)
+			p->retention.stale_queues |= UINT32_C(1) << i;
 	}
 }
 
@@ -139,9 +141,9 @@ static uint32_t over_quota(const struct petal_primary *p)
 	unsigned count = p->log->geometry.queue_count;
 	uint32_t queues = 0;
 
-	for (unsigned i = 0; p->quota.stage >= PETAL_QUOTA_FULL && i < count;
-	     i++) {
-		if (bytes_of(p, i) * count >= p->quota.window_bytes)
+	for (unsigned i = 0;
+	     p->retention.quota.stage >= PETAL_QUOTA_FULL && i < count; i++) {
+		if (bytes_of(p, i) * count >= p->retention.quota.window_bytes)
 			queues |= UINT32_C(1) << i;
 	}
 	return queues;
@@ -154,7 +156,7 @@ static uint32_t with_leaders(const struct petal_primary *p, uint32_t queues)
 
 	for (unsigned i = 0; queues != 0 && i < p->log->geometry.queue_count;
 	     i++)
-		all |= (uint32_t)((p->audiences[i] & queues) != 0) << i;
+		all |= (uint32_t)((p->queues.audiences[i] & queues) != 0) << i;
 	return all;
 }
 
@@ -163,19 +165,20 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale,
 			uint32_t without_growth)
 {
 	struct petal_log_marks *marks = p->log->marks;
-	bool is_overfull = p->quota.stage == PETAL_QUOTA_OVERFULL;
+	bool is_overfull = p->retention.quota.stage == PETAL_QUOTA_OVERFULL;
 	uint32_t over = over_quota(p), closed = upstream(p, stale | over);
 	bool is_new;
 
 	if (is_overfull &&
-	    p->accepted.pos - p->trim_pos >= p->quota.window_bytes)
+	    p->accepted.pos - p->trim_pos >= p->retention.quota.window_bytes)
 		closed = UINT32_MAX;
 	if (petal_size_is_closed(p))
 		closed = UINT32_MAX;
 	is_new = tell(&marks->with_much, closed);
 	is_new |= tell(&marks->is_journal_full,
-		       p->quota.stage >= PETAL_QUOTA_FULL);
-	is_new |= tell(&marks->is_compacting, is_overfull && p->carry.is_busy);
+		       p->retention.quota.stage >= PETAL_QUOTA_FULL);
+	is_new |= tell(&marks->is_compacting,
+		       is_overfull && p->retention.carry.is_busy);
 	is_new |= tell(&marks->without_growth,
 		       is_overfull ? with_leaders(p, over) : without_growth);
 	return is_new;
@@ -190,11 +193,11 @@ void primary_tell_backlog(struct petal_primary *p, uint64_t bytes)
 	uint64_t pos = p->dispatched_pos;
 	struct petal_mpsc_view view;
 
-	while (pos < p->carry.end_pos &&
+	while (pos < p->retention.carry.end_pos &&
 	       petal_mpsc_peek(&p->log->ring, pos, &view) == 0 &&
 	       view.owner == 0 &&
 	       (view.type != PETAL_RECORD_TYPE_TXN ||
-		view.end == p->carry.end_pos))
+		view.end == p->retention.carry.end_pos))
 		pos = view.end;
 	petal_room_tell_backlog(p->log, pos, bytes);
 }
@@ -211,7 +214,7 @@ bool primary_tell_room(struct petal_primary *p)
 
 	find_stale(p);
 	for (unsigned i = 0; i < geometry->queue_count; i++) {
-		bool is_stale = (p->stale_queues >> i & 1) != 0;
+		bool is_stale = (p->retention.stale_queues >> i & 1) != 0;
 
 		if (bytes_of(p, i) < own_bytes)
 			continue;
@@ -248,7 +251,7 @@ uint64_t primary_oldest_acks(const struct petal_primary *p)
 	if (p->accepted.pos - p->head.pos <= p->log->geometry.data_bytes / 2)
 		return 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		const struct petal_holds *holds = &p->holds[i];
+		const struct petal_holds *holds = &p->queues.holds[i];
 
 		petal_holds_begin(holds, &walk);
 		while (petal_holds_peek(holds, &walk, &slot) <= p->trim_pos) {

@@ -18,7 +18,9 @@
  *    the index has lost an entry         the count of its part stays; a new epoch builds the index
  *    a copy finds no room                the next step tries again
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -150,7 +152,7 @@ int primary_open_states(struct petal_primary *p)
 
 	if (petal_states_queues(&p->log->geometry) == 0)
 		return 0;
-	s = p->states = calloc(1, sizeof(*s));
+	s = p->retention.states = calloc(1, sizeof(*s));
 	if (s == NULL)
 		return -ENOMEM;
 	s->index = petal_states_of(p->log);
@@ -161,31 +163,33 @@ int primary_open_states(struct petal_primary *p)
 
 void primary_close_states(struct petal_primary *p)
 {
-	if (p->states != NULL)
-		free(p->states->lapses_ns);
-	free(p->states);
-	p->states = NULL;
+	if (p->retention.states != NULL)
+		free(p->retention.states->lapses_ns);
+	free(p->retention.states);
+	p->retention.states = NULL;
 }
 
 uint64_t primary_states_bytes(const struct petal_primary *p)
 {
-	return p->states == NULL ? 0 : p->states->bytes;
+	return p->retention.states == NULL ? 0 : p->retention.states->bytes;
 }
 
 uint64_t primary_states_need(const struct petal_primary *p)
 {
 	uint64_t bytes;
 
-	if (p->states == NULL)
+	if (p->retention.states == NULL)
 		return 0;
-	bytes = MAX(p->states->bytes, p->states->wanted_bytes) * 64;
+	bytes = MAX(p->retention.states->bytes,
+		    p->retention.states->wanted_bytes) *
+		64;
 	return MIN(bytes / GROW_LIMIT, MAX(bytes / (GROW_LIMIT + LARGE_SHARE),
 					   PETAL_STATES_LARGE_BYTES));
 }
 
 bool primary_states_expire(const struct petal_primary *p)
 {
-	return p->states != NULL && p->states->expiring > 0;
+	return p->retention.states != NULL && p->retention.states->expiring > 0;
 }
 
 /* Changing the index. */
@@ -200,7 +204,7 @@ static void add_to(struct petal_u64 *count, uint64_t more)
 static void count_state(struct petal_primary *p,
 			const struct petal_state *state, uint64_t sign)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t bytes = sign * charge(state->length, state->expires);
 
 	s->count += sign;
@@ -233,15 +237,16 @@ static uint64_t value_pos(const struct petal_mpsc_view *view,
 static int find(const struct petal_primary *p, const struct petal_txn *txn,
 		unsigned n, uint64_t *ret_slot, struct petal_state *ret_state)
 {
-	return petal_states_find(&p->states->index, txn->puts[n].queue,
-				 txn->puts[n].terms.key, ret_slot, ret_state);
+	return petal_states_find(&p->retention.states->index,
+				 txn->puts[n].queue, txn->puts[n].terms.key,
+				 ret_slot, ret_state);
 }
 
 static void prefetch(const struct petal_primary *p, const struct petal_txn *txn)
 {
 	for (unsigned n = 0; n < txn->put_count; n++) {
 		if (txn->puts[n].state != 0)
-			petal_states_prefetch(&p->states->index,
+			petal_states_prefetch(&p->retention.states->index,
 					      txn->puts[n].queue,
 					      txn->puts[n].terms.key);
 	}
@@ -250,7 +255,7 @@ static void prefetch(const struct petal_primary *p, const struct petal_txn *txn)
 static void enter(struct petal_primary *p, const struct petal_mpsc_view *view,
 		  const struct petal_txn *txn, unsigned n, uint64_t slot)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	const uint64_t pos = value_pos(view, txn, n), part = part_of(p, pos);
 	const struct petal_state state = {
 		.key = txn->puts[n].terms.key,
@@ -275,7 +280,7 @@ static void enter(struct petal_primary *p, const struct petal_mpsc_view *view,
 static int apply(struct petal_primary *p, const struct petal_mpsc_view *view,
 		 const struct petal_txn *txn, unsigned n, uint64_t lapse_ns)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	struct petal_state old;
 	uint64_t slot;
 	int err = find(p, txn, n, &slot, &old);
@@ -308,7 +313,7 @@ static uint64_t lapse_after(int64_t since_ns, uint64_t expires_ns)
 static uint64_t lapse_of(struct petal_primary *p, uint64_t slot,
 			 const struct petal_state *state)
 {
-	uint64_t *lapse_ns = &p->states->lapses_ns[slot], expires_ns;
+	uint64_t *lapse_ns = &p->retention.states->lapses_ns[slot], expires_ns;
 
 	if (!state->expires)
 		return 0;
@@ -330,7 +335,7 @@ int primary_recall_states(struct petal_primary *p,
 	const struct petal_record_durable *record = (void *)view->record;
 	int err = 0;
 
-	if (p->states == NULL)
+	if (p->retention.states == NULL)
 		return 0;
 	prefetch(p, txn);
 	for (unsigned n = 0; err == 0 && n < txn->put_count; n++) {
@@ -417,7 +422,7 @@ static struct growth growth_of(const struct petal_primary *p,
 static bool takes_reserve(const struct petal_primary *p,
 			  const struct growth *growth)
 {
-	const struct primary_states *s = p->states;
+	const struct primary_states *s = p->retention.states;
 	const uint64_t half = share(p, 1) / 2;
 
 	if (growth->lasting > 0 &&
@@ -434,7 +439,7 @@ static bool takes_reserve(const struct petal_primary *p,
 
 static int check_budget(struct petal_primary *p, const struct petal_txn *txn)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	const struct growth growth = growth_of(p, txn);
 	bool is_over =
 		growth.lasting > 0 &&
@@ -468,8 +473,8 @@ int primary_check_states(struct petal_primary *p, const struct petal_txn *txn)
 		return 0;
 	prefetch(p, txn);
 	if (answers > 0)
-		most += p->states->answer_bytes + answers;
-	return p->states->bytes + most <= budget(p, NEW_LIMIT)
+		most += p->retention.states->answer_bytes + answers;
+	return p->retention.states->bytes + most <= budget(p, NEW_LIMIT)
 		       ? 0
 		       : check_budget(p, txn);
 }
@@ -482,11 +487,11 @@ void primary_accept_states(struct petal_primary *p,
 		if (txn->puts[n].state == 0)
 			continue;
 		p->damaged |= apply(p, view, txn, n,
-				    lapse_after((int64_t)p->memos.now_ns,
+				    lapse_after((int64_t)p->queues.memos.now_ns,
 						txn->puts[n].expires_ns)) < 0;
 		if (txn->puts[n].state == PETAL_TXN_SETS)
 			petal_states_announce(
-				&p->states->index,
+				&p->retention.states->index,
 				petal_states_hash(txn->puts[n].queue,
 						  txn->puts[n].terms.key));
 	}
@@ -497,7 +502,7 @@ void primary_accept_own_states(struct petal_primary *p,
 			       const struct petal_txn *txn)
 {
 	struct petal_record_durable *record = (void *)view->record;
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 
 	s->pending -= txn->puts[0].state == PETAL_TXN_SETS;
 	prefetch(p, txn);
@@ -511,7 +516,8 @@ void primary_accept_own_states(struct petal_primary *p,
 		p->damaged |= err == -EAGAIN;
 		if (err == 0 &&
 		    (is_copy ? old.pos <= s->begin_pos
-			     : lapse_ns != 0 && lapse_ns <= p->memos.now_ns))
+			     : lapse_ns != 0 &&
+				       lapse_ns <= p->queues.memos.now_ns))
 			apply(p, view, txn, n, is_copy ? lapse_ns : 0);
 		else
 			record->payload_crc = petal_txn_drop(
@@ -528,7 +534,7 @@ void primary_dispatch_states(struct petal_primary *p,
 {
 	for (unsigned n = 0; n < txn->put_count; n++) {
 		if (txn->puts[n].state == PETAL_TXN_SETS)
-			p->states->changed |= petal_states_bit(
+			p->retention.states->changed |= petal_states_bit(
 				petal_states_hash(txn->puts[n].queue,
 						  txn->puts[n].terms.key));
 	}
@@ -536,15 +542,15 @@ void primary_dispatch_states(struct petal_primary *p,
 
 bool primary_has_states_for(const struct petal_primary *p, uint32_t owner)
 {
-	return p->states != NULL &&
-	       (p->states->changed &
+	return p->retention.states != NULL &&
+	       (p->retention.states->changed &
 		petal_load(&p->log->owners[owner].wanted_keys,
 			   PETAL_RELAXED)) != 0;
 }
 
 void primary_tell_states(struct petal_primary *p)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	struct petal_states_head *head;
 	bool is_full, is_crowded;
 
@@ -572,7 +578,7 @@ void primary_tell_states(struct petal_primary *p)
 
 static uint64_t needed_pos(const struct petal_primary *p)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t last = primary_part_of(p, p->accepted.pos);
 
 	if (s->count == 0)
@@ -586,7 +592,7 @@ static uint64_t needed_pos(const struct petal_primary *p)
 /* A value keeps its record until a failover cannot lose the record that has replaced it. */
 uint64_t primary_trim_states(struct petal_primary *p)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t visible_pos = primary_visible_pos(p);
 
 	if (s == NULL)
@@ -603,8 +609,9 @@ uint64_t primary_trim_states(struct petal_primary *p)
 
 uint64_t primary_states_pos(const struct petal_primary *p)
 {
-	return p->states == NULL || p->states->count == 0 ? UINT64_MAX
-							  : needed_pos(p);
+	return p->retention.states == NULL || p->retention.states->count == 0
+		       ? UINT64_MAX
+		       : needed_pos(p);
 }
 
 static int publish(struct petal_primary *p, struct batch *batch, bool is_copy,
@@ -636,10 +643,10 @@ static bool publish_copies(struct petal_primary *p, struct batch *batch)
 	if (batch->count == 0)
 		return true;
 	/* Nothing is trimmed until the members have this record: see carry.h. */
-	if (publish(p, batch, true, &p->carry.end_pos) != 0)
+	if (publish(p, batch, true, &p->retention.carry.end_pos) != 0)
 		return false;
-	p->states->pending++;
-	p->states->end_pos = p->carry.end_pos;
+	p->retention.states->pending++;
+	p->retention.states->end_pos = p->retention.carry.end_pos;
 	return true;
 }
 
@@ -647,14 +654,16 @@ static bool publish_copies(struct petal_primary *p, struct batch *batch)
 static uint64_t batch_bytes_max(const struct petal_primary *p)
 {
 	return MIN(PETAL_LOG_LONG_BYTES / 2,
-		   p->shrink.bytes != 0 ? p->shrink.bytes / 64 : share(p, 1));
+		   p->retention.shrink.bytes != 0
+			   ? p->retention.shrink.bytes / 64
+			   : share(p, 1));
 }
 
 /* Adds the live values of a record. Returns their bytes, or -1 if the round has to end here. */
 static int64_t gather(struct petal_primary *p,
 		      const struct petal_mpsc_view *view, struct batch *batch)
 {
-	uint64_t now_ns = p->memos.now_ns, slot, bytes = 0;
+	uint64_t now_ns = p->queues.memos.now_ns, slot, bytes = 0;
 	struct petal_state state;
 	struct petal_txn txn;
 
@@ -699,13 +708,13 @@ static bool may_have_values(const struct petal_primary *p,
 
 	return view->type == PETAL_RECORD_TYPE_TXN &&
 	       (part != primary_part_of(p, view->end - 1) ||
-		p->states->parts[part % PARTS].count > 0);
+		p->retention.states->parts[part % PARTS].count > 0);
 }
 
 /* Copies some of the live values before @limit_pos. Returns whether it has got any further. */
 static bool copy_round(struct petal_primary *p, uint64_t limit_pos)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t from_pos = MAX(s->scan_pos, needed_pos(p)), pos = from_pos;
 	uint64_t end_pos = MAX(needed_pos(p) + share(p, 1),
 			       part_end_pos(p, s->oldest_part));
@@ -739,7 +748,7 @@ static bool copy_round(struct petal_primary *p, uint64_t limit_pos)
 /* The copies of the last round are accepted, or have become padding. */
 static void end_round(struct petal_primary *p)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 
 	s->end_pos = 0;
 	if (s->pending > 0) {
@@ -756,7 +765,7 @@ static void end_round(struct petal_primary *p)
 /* Returns how many bytes of finished records may lie behind the oldest value. */
 static uint64_t slack_bytes(const struct petal_primary *p, uint64_t backlog)
 {
-	uint64_t bytes = p->states->bytes;
+	uint64_t bytes = p->retention.states->bytes;
 	uint64_t room =
 		share(p, SPAN_SHARE) - MIN(backlog, share(p, SPAN_SHARE));
 	uint64_t slack =
@@ -764,7 +773,7 @@ static uint64_t slack_bytes(const struct petal_primary *p, uint64_t backlog)
 			    share(p, 2),
 		    MAX(room, share(p, 2)));
 
-	if (p->quota.stage >= PETAL_QUOTA_CROWDED)
+	if (p->retention.quota.stage >= PETAL_QUOTA_CROWDED)
 		slack = MIN(slack, backlog / 4 + CROWDED_SLACK_BYTES);
 	return slack;
 }
@@ -773,38 +782,38 @@ static uint64_t slack_bytes(const struct petal_primary *p, uint64_t backlog)
 static uint64_t copy_limit_pos(const struct petal_primary *p)
 {
 	uint64_t pos = needed_pos(p), backlog = petal_room_backlog(p->log);
-	uint64_t limit_pos =
-		MAX(petal_shrink_clear_pos(p), p->carry.compaction.end_pos);
+	uint64_t limit_pos = MAX(petal_shrink_clear_pos(p),
+				 p->retention.carry.compaction.end_pos);
 
 	/* A copy frees nothing while older records are needed. */
 	if (pos > p->trim_pos + share(p, 1))
 		return 0;
 	if (p->accepted.pos - pos > backlog + slack_bytes(p, backlog))
-		limit_pos = MAX(limit_pos, p->carry.work_pos);
-	limit_pos =
-		MIN(MAX(limit_pos, p->states->wanted_pos), p->dispatched_pos);
+		limit_pos = MAX(limit_pos, p->retention.carry.work_pos);
+	limit_pos = MIN(MAX(limit_pos, p->retention.states->wanted_pos),
+			p->dispatched_pos);
 	return pos < limit_pos ? limit_pos : 0;
 }
 
 /* The slack leaves room only for short messages, so a longer one would wait for ever. */
 static void hear_producers(struct petal_primary *p, uint64_t now_ns)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	const uint64_t pos = needed_pos(p);
 
 	if (pos < s->wanted_pos)
 		s->wanted_ns = now_ns + WANTED_PAUSE_NS;
-	else if (!p->carry.is_wanted)
+	else if (!p->retention.carry.is_wanted)
 		s->wanted_ns = MAX(s->wanted_ns, now_ns + WANTED_NS);
 	else if (now_ns >= s->wanted_ns &&
 		 p->accepted.pos - pos >
 			 petal_room_backlog(p->log) + share(p, 3))
-		s->wanted_pos = p->carry.work_pos;
+		s->wanted_pos = p->retention.carry.work_pos;
 }
 
 static bool carry(struct petal_primary *p, uint64_t now_ns)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t limit_pos = 0, before_pos;
 
 	if (s->end_pos > p->accepted.pos)
@@ -816,7 +825,7 @@ static bool carry(struct petal_primary *p, uint64_t now_ns)
 	if (s->count > 0 && !p->damaged && !primary_carry_is_under_way(p))
 		limit_pos = copy_limit_pos(p);
 	if (limit_pos != 0 && copy_round(p, limit_pos)) {
-		p->carry.compaction.moved_ns = now_ns;
+		p->retention.carry.compaction.moved_ns = now_ns;
 		return true;
 	}
 	/* An earlier round may have read further than this one has to. */
@@ -829,7 +838,7 @@ static bool carry(struct petal_primary *p, uint64_t now_ns)
 
 uint64_t primary_states_ns(const struct petal_primary *p)
 {
-	const struct primary_states *s = p->states;
+	const struct primary_states *s = p->retention.states;
 
 	if (s == NULL || s->expiring == 0 || p->is_paused ||
 	    p->dispatched_pos < p->start_pos)
@@ -843,7 +852,7 @@ uint64_t primary_states_ns(const struct petal_primary *p)
 /* Deletes the expired values of the next slots. Returns whether there is more to do at once. */
 static bool sweep(struct petal_primary *p, uint64_t now_ns)
 {
-	struct primary_states *s = p->states;
+	struct primary_states *s = p->retention.states;
 	uint64_t slot = s->sweep_slot, end_pos;
 	uint64_t end = MIN(slot + SWEEP_SLOTS, s->index.slot_count);
 	struct petal_state state;
@@ -879,12 +888,12 @@ bool primary_states(struct petal_primary *p, uint64_t now_ns)
 {
 	bool more;
 
-	if (p->states == NULL || p->is_paused ||
+	if (p->retention.states == NULL || p->is_paused ||
 	    p->dispatched_pos < p->start_pos)
 		return false;
 	/* The program asks again if it still waits. */
 	if (!can_grow(p))
-		p->states->wanted_bytes = 0;
+		p->retention.states->wanted_bytes = 0;
 	more = carry(p, now_ns);
 	if (now_ns >= primary_states_ns(p))
 		more |= sweep(p, now_ns);

@@ -12,7 +12,8 @@
  */
 #include <string.h>
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/replication_private.h"
 #include "fabric/protocol/room.h"
 
 #define MAGIC UINT32_C(0x316e776f) /* "own1" */
@@ -32,7 +33,7 @@ void primary_recall_tenants(struct petal_primary *p,
 {
 	const uint8_t *at = primary_payload((void *)view->record) + offset;
 	uint32_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES - offset;
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 	struct about about;
 
 	if (length < sizeof(about))
@@ -47,12 +48,12 @@ void primary_recall_tenants(struct petal_primary *p,
 	memcpy(t->silent, at + about.count * sizeof(t->at[0]),
 	       about.count * sizeof(t->silent[0]));
 	t->pos = view->pos;
-	p->carry.end_pos = view->end;
+	p->retention.carry.end_pos = view->end;
 }
 
 void primary_open_tenants(struct petal_primary *p)
 {
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if (t->at[i].tenant == 0)
@@ -68,7 +69,7 @@ void primary_open_tenants(struct petal_primary *p)
 static void change(struct petal_primary *p, unsigned i,
 		   struct petal_queue_tenancy tenancy)
 {
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 
 	if ((t->granted | t->changing) == 0)
 		t->pos = p->accepted.pos;
@@ -85,7 +86,8 @@ static void adopt(struct petal_primary *p, unsigned i)
 		petal_queue_applicant(&p->log->queues[i]);
 
 	if (tenancy.tenant == 0 ||
-	    ((p->tenants.granted | p->tenants.changing) >> i & 1) != 0)
+	    ((p->queues.tenants.granted | p->queues.tenants.changing) >> i &
+	     1) != 0)
 		return;
 	petal_queue_adopt(&p->log->queues[i], tenancy);
 	change(p, i, tenancy);
@@ -98,16 +100,17 @@ void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
 
 	adopt(p, i);
 	if (petal_queue_untie(queue, owner) || may_live)
-		petal_queue_shorten(queue, p->tenants.at[i].tenant,
-				    p->memos.now_ns,
+		petal_queue_shorten(queue, p->queues.tenants.at[i].tenant,
+				    p->queues.memos.now_ns,
 				    may_live ? PETAL_LASTING_GRACE_NS : 0);
 }
 
 void primary_spare_tenants(struct petal_primary *p)
 {
-	for (uint32_t left = p->tenants.granted; left != 0; left &= left - 1)
+	for (uint32_t left = p->queues.tenants.granted; left != 0;
+	     left &= left - 1)
 		petal_queue_spare(&p->log->queues[__builtin_ctz(left)],
-				  p->respite_ns);
+				  p->queues.respite_ns);
 }
 
 /* Returns the time in which the tenant has to show that it lives. It may pause for half a term. */
@@ -123,16 +126,16 @@ static void follow_term(struct petal_primary *p, unsigned i)
 {
 	uint64_t term_ns = petal_queue_applicant(&p->log->queues[i]).term_ns;
 
-	if (term_ns == p->tenants.at[i].term_ns)
+	if (term_ns == p->queues.tenants.at[i].term_ns)
 		return;
-	p->tenants.at[i].term_ns = term_ns;
-	p->tenants.end_pos = UINT64_MAX;
+	p->queues.tenants.at[i].term_ns = term_ns;
+	p->queues.tenants.end_pos = UINT64_MAX;
 }
 
 /* A tenant that renews or sends heartbeats keeps its whole term or grace time ahead. */
 static void follow_silence(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 	uint64_t end_ns = petal_queue_tenancy_ns(&p->log->queues[i]);
 	uint64_t whole_ns = now_ns + first_ns(t->at[i].term_ns, false);
 	uint32_t stamp = primary_silence_suspected(p, t->suspected[i]);
@@ -149,7 +152,7 @@ static void follow_silence(struct petal_primary *p, unsigned i, uint64_t now_ns)
 /* The change of queue @i cannot be lost any more. */
 static void complete(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 	uint32_t bit = UINT32_C(1) << i;
 	uint64_t term_ns = t->at[i].term_ns;
 	/* Only a tenant with a long term sends heartbeats. */
@@ -186,7 +189,7 @@ static bool write_tenants(struct petal_primary *p)
 {
 	const struct about about = { MAGIC, p->log->geometry.queue_count };
 	const struct petal_memo_head head = primary_memo_head(p);
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 	uint32_t length =
 		(uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
 			   sizeof(about) + about.count * ENTRY_BYTES);
@@ -204,13 +207,13 @@ static bool write_tenants(struct petal_primary *p)
 	memcpy(to, t->silent, about.count * sizeof(t->silent[0]));
 	t->pos = p->accepted.pos;
 	/* Nothing is trimmed until the members have this record: see carry.h. */
-	t->end_pos = p->carry.end_pos = claim.end;
+	t->end_pos = p->retention.carry.end_pos = claim.end;
 	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) == 0;
 }
 
 bool primary_tenants(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_primary_tenants *t = &p->tenants;
+	struct petal_primary_tenants *t = &p->queues.tenants;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if ((t->changing >> i & 1) != 0 &&
@@ -233,7 +236,8 @@ uint64_t primary_tenants_ns(const struct petal_primary *p)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
-	for (uint32_t left = p->tenants.granted; left != 0; left &= left - 1) {
+	for (uint32_t left = p->queues.tenants.granted; left != 0;
+	     left &= left - 1) {
 		uint64_t ns = petal_queue_tenancy_ns(
 			&p->log->queues[__builtin_ctz(left)]);
 

@@ -58,21 +58,22 @@ struct petal_quota petal_quota_of(const struct petal_quota_journal *j)
 
 static bool has_disk(const struct petal_primary *p, unsigned i)
 {
-	return i == p->self
-		       ? !p->journal_frozen
-		       : p->members[i].attached && !p->members[i].disk_failed;
+	return i == p->self ? !p->replication.journal_frozen
+			    : p->replication.members[i].attached &&
+				      !p->replication.members[i].disk_failed;
 }
 
 /* A member that catches up must not stop the producers until it has all records. */
 static uint64_t window_pos(const struct petal_primary *p, unsigned i)
 {
-	return i == p->self || !p->members[i].whole ? p->accepted.pos
-						    : p->members[i].memory_pos;
+	return i == p->self || !p->replication.members[i].whole
+		       ? p->accepted.pos
+		       : p->replication.members[i].memory_pos;
 }
 
 bool petal_primary_wants_turn(const struct petal_primary *p)
 {
-	return p->quota.stage < PETAL_QUOTA_FULL &&
+	return p->retention.quota.stage < PETAL_QUOTA_FULL &&
 	       petal_load(&p->log->marks->is_long_wanted, PETAL_RELAXED) != 0;
 }
 
@@ -80,13 +81,13 @@ bool petal_primary_wants_turn(const struct petal_primary *p)
 static bool limit_long(struct petal_primary *p, bool has_turn)
 {
 	struct petal_log_marks *marks = p->log->marks;
-	uint64_t bytes = p->quota.window_bytes;
+	uint64_t bytes = p->retention.quota.window_bytes;
 
 	if (petal_primary_wants_turn(p) && (has_turn || bytes == 0))
 		petal_store(&marks->is_long_wanted, 0, PETAL_RELAXED);
 	if (bytes > PETAL_LOG_RECORD_BYTES_MAX ||
-	    (has_turn && p->quota.stage < PETAL_QUOTA_FULL) ||
-	    (p->quota.stage == PETAL_QUOTA_ROOMY &&
+	    (has_turn && p->retention.quota.stage < PETAL_QUOTA_FULL) ||
+	    (p->retention.quota.stage == PETAL_QUOTA_ROOMY &&
 	     !petal_primary_wants_turn(p)))
 		bytes = 0;
 	if (petal_load(&marks->long_bytes, PETAL_RELAXED) == bytes)
@@ -118,9 +119,9 @@ void petal_primary_limit(struct petal_primary *p,
 	}
 	if (most_pos != 0 && (end_pos == 0 || most_pos < end_pos))
 		end_pos = most_pos;
-	if (least.stage != p->quota.stage)
-		p->carry.look_ns = 0;
-	p->quota = least;
+	if (least.stage != p->retention.quota.stage)
+		p->retention.carry.look_ns = 0;
+	p->retention.quota = least;
 	if (!limit_long(p, has_turn) && end_pos == before_pos)
 		return;
 	petal_store(&marks->window_pos, end_pos, PETAL_RELAXED);

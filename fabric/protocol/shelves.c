@@ -23,14 +23,14 @@ int primary_open_shelves(struct petal_primary *p)
 		s->queues[i].ready.queue = s->queues[i].later.queue = i;
 		s->queues[i].later.kind = PETAL_SHELF_LATER;
 	}
-	p->shelves = s;
+	p->retention.shelves = s;
 	p->peek = petal_peek_step;
 	return 0;
 }
 
 void primary_close_shelves(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (s == NULL)
 		return;
@@ -49,26 +49,27 @@ void primary_close_shelves(struct petal_primary *p)
 	free(s->rows);
 	free(s->stamps);
 	free(s);
-	p->shelves = NULL;
+	p->retention.shelves = NULL;
 }
 
 /* An epoch's number comes again after a restore of old directories, but not this tag. */
 static void draw_rows(struct petal_primary *p)
 {
-	if (p->shelves->next_row == 0)
-		p->shelves->next_row = (uint64_t)p->log->geometry.epoch << 32 |
-				       p->port.tag(p->port.self) >> 1;
+	if (p->retention.shelves->next_row == 0)
+		p->retention.shelves->next_row =
+			(uint64_t)p->log->geometry.epoch << 32 |
+			p->port.tag(p->port.self) >> 1;
 }
 
 uint64_t shelves_new_row(struct petal_primary *p)
 {
 	draw_rows(p);
-	return p->shelves->next_row++;
+	return p->retention.shelves->next_row++;
 }
 
 void petal_shelves_allow(struct petal_primary *p, bool is_on)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (is_on || s->live_count > 0)
 		draw_rows(p);
@@ -78,13 +79,14 @@ void petal_shelves_allow(struct petal_primary *p, bool is_on)
 
 bool petal_shelves_need_epoch(const struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	struct petal_queue_counts counts = { 0 };
 
-	if (!p->carry.is_wanted || s->off_ns == 0 || p->size.is_small ||
-	    !primary_may_shelve(p) || s->unfinished.pack != NULL ||
-	    petal_shelves_has_packs(p) ||
-	    p->memos.now_ns < MAX(s->off_ns, p->memos.accepted_ns) + CLOGGED_NS)
+	if (!p->retention.carry.is_wanted || s->off_ns == 0 ||
+	    p->retention.size.is_small || !primary_may_shelve(p) ||
+	    s->unfinished.pack != NULL || petal_shelves_has_packs(p) ||
+	    p->queues.memos.now_ns <
+		    MAX(s->off_ns, p->queues.memos.accepted_ns) + CLOGGED_NS)
 		return false;
 	/* An epoch would end leases, and takers make room by themselves. */
 	for (unsigned i = 0; i < s->queue_count && counts.leased == 0; i++)
@@ -94,24 +96,25 @@ bool petal_shelves_need_epoch(const struct petal_primary *p)
 
 bool primary_has_shelves(const struct petal_primary *p)
 {
-	return p->shelves->is_active;
+	return p->retention.shelves->is_active;
 }
 
 bool petal_shelves_has_packs(const struct petal_primary *p)
 {
-	return p->shelves->live_count > p->shelves->history_count;
+	return p->retention.shelves->live_count >
+	       p->retention.shelves->history_count;
 }
 
 bool primary_may_shelve(const struct petal_primary *p)
 {
-	return p->shelves->is_on && !p->shelves->is_full &&
+	return p->retention.shelves->is_on && !p->retention.shelves->is_full &&
 	       shelves_has_disks(p);
 }
 
 bool primary_needs_record(const struct petal_primary *p,
 			  const struct petal_mpsc_view *view)
 {
-	return view->owner == 0 && view->pos < p->shelves->end_pos;
+	return view->owner == 0 && view->pos < p->retention.shelves->end_pos;
 }
 
 /* The members. */
@@ -119,7 +122,7 @@ bool primary_needs_record(const struct petal_primary *p,
 void petal_shelves_list(const struct petal_primary *p,
 			struct petal_pack_list *list)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 
 	list->ring = p->log->geometry.ring;
@@ -145,27 +148,28 @@ void petal_shelves_list(const struct petal_primary *p,
 /* Whether each log that can still be recovered has the records that the list relies on. */
 static bool may_delete(const struct petal_primary *p, unsigned m)
 {
-	uint64_t pos = MAX(p->shelves->safe_pos, p->start_pos);
-	const struct petal_primary_member *member = &p->members[m];
+	uint64_t pos = MAX(p->retention.shelves->safe_pos, p->start_pos);
+	const struct petal_primary_member *member = &p->replication.members[m];
 
 	return petal_load(&p->log->marks->level_pos[PETAL_LEVEL_DISK2],
 			  PETAL_RELAXED) >= pos &&
 	       (m == p->self
-			? p->disk_pos >= pos
+			? p->replication.disk_pos >= pos
 			: member->disk_pos >= MAX(pos, member->joined_pos));
 }
 
 static void tell_members(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	bool is_time = now_ns >= s->list_ns;
 	struct petal_pack_list list;
 
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		struct petal_shelves_member *member = &p->members[m].packs;
+		struct petal_shelves_member *member =
+			&p->replication.members[m].packs;
 		bool deletes = may_delete(p, m);
 
-		if ((m != p->self && !p->members[m].attached) ||
+		if ((m != p->self && !p->replication.members[m].attached) ||
 		    (member->told == s->serial &&
 		     (member->told_deletes || !deletes)))
 			continue;
@@ -187,19 +191,20 @@ static void tell_members(struct petal_primary *p, uint64_t now_ns)
 
 void primary_join_shelves(struct petal_primary *p, unsigned m)
 {
-	p->shelves->serial += p->shelves->serial != 0;
-	p->members[m].packs.needs = p->shelves->serial;
+	p->retention.shelves->serial += p->retention.shelves->serial != 0;
+	p->replication.members[m].packs.needs = p->retention.shelves->serial;
 }
 
 void petal_shelves_surveyed(struct petal_primary *p, unsigned m,
 			    uint64_t serial, uint64_t missing,
 			    uint64_t free_bytes)
 {
-	struct petal_shelves_member *member = &p->members[m].packs;
+	struct petal_shelves_member *member = &p->replication.members[m].packs;
 
-	p->shelves->next_ns = 0;
+	p->retention.shelves->next_ns = 0;
 	if (serial == 0) {
-		p->shelves->serial = MAX(p->shelves->serial, 1);
+		p->retention.shelves->serial =
+			MAX(p->retention.shelves->serial, 1);
 		member->told = 0;
 	} else if (serial >= member->needs) {
 		member->missing = missing;
@@ -210,13 +215,14 @@ void petal_shelves_surveyed(struct petal_primary *p, unsigned m,
 
 bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
 {
-	return p->shelves != NULL && p->shelves->live_count > 0 &&
-	       !p->members[m].packs.has_packs;
+	return p->retention.shelves != NULL &&
+	       p->retention.shelves->live_count > 0 &&
+	       !p->replication.members[m].packs.has_packs;
 }
 
 bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 
 	for (unsigned n = 0; n < s->row_count; n++) {
 		if (petal_note_is_live(&s->rows[n].note) &&
@@ -241,9 +247,10 @@ static uint64_t count_of(const struct shelves_queue *q, uint32_t kind)
 uint64_t petal_shelves_early(struct petal_primary *p, unsigned i,
 			     uint64_t now_ns)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	/* This includes the ready tail. */
-	uint64_t aside = petal_aside_delayed_behind(&p->aside[i], now_ns);
+	uint64_t aside =
+		petal_aside_delayed_behind(&p->queues.aside[i], now_ns);
 
 	return aside - MIN(q->early_tail, aside) + q->early[PETAL_SHELF_BEHIND];
 }
@@ -251,8 +258,8 @@ uint64_t petal_shelves_early(struct petal_primary *p, unsigned i,
 struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 						unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	uint64_t later = count_of(q, PETAL_SHELF_LATER);
 	uint64_t withdrawn =
 		q->withdrawn + (q->loads_withdrawn ? q->load_count : 0);
@@ -261,13 +268,14 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 		MIN(q->overdue_rows + withdrawn, later) +
 		(q->is_withdrawing ? q->parked[PETAL_SHELF_LATER] : 0);
 	/* These wait among the ready ones, but are not due. */
-	uint64_t early = MIN(p->delays[i].count + p->copy_delays[i].count,
-			     p->waiting[i]) +
-			 MIN(q->early_tail, q->parked[PETAL_SHELF_READY]) +
-			 q->early[PETAL_SHELF_READY];
+	uint64_t early =
+		MIN(p->queues.delays[i].count + p->queues.copy_delays[i].count,
+		    p->queues.waiting[i]) +
+		MIN(q->early_tail, q->parked[PETAL_SHELF_READY]) +
+		q->early[PETAL_SHELF_READY];
 
 	return (struct petal_queue_counts){
-		.ready = petal_history_left(p, i) + p->waiting[i] +
+		.ready = petal_history_left(p, i) + p->queues.waiting[i] +
 			 aside->ready.count + overdue +
 			 q->parked[PETAL_SHELF_READY] +
 			 count_of(q, PETAL_SHELF_READY) - early,
@@ -283,7 +291,7 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 						unsigned i)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_queue *q = &s->queues[i];
 	struct petal_shelves_counts counts = { .bytes = q->bytes,
 					       .purged = q->purged,
@@ -306,7 +314,7 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 static uint64_t age_in_packs(const struct petal_primary *p, unsigned i,
 			     uint64_t now_ns)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_row *ready =
 		shelves_front(s, i, PETAL_SHELF_READY, 0);
 	uint64_t clock_ns = shelves_ring_ns(p, now_ns), first_ns = clock_ns;
@@ -328,11 +336,12 @@ uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
 			uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	uint64_t end, at = petal_queue_oldest(table, &end), age_ns;
 	struct petal_queue_found found;
 
-	if (p->shelves == NULL || !p->shelves->is_active || at == end)
+	if (p->retention.shelves == NULL || !p->retention.shelves->is_active ||
+	    at == end)
 		return 0;
 	age_ns = age_in_packs(p, i, now_ns);
 	for (end = at + MIN(end - at, table->slot_count); at < end; at++) {
@@ -354,9 +363,9 @@ uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
 
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t count =
-		p->aside[i].count + q->load_count + petal_history_left(p, i);
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	uint64_t count = p->queues.aside[i].count + q->load_count +
+			 petal_history_left(p, i);
 
 	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
 		count += q->counts[kind];
@@ -366,13 +375,13 @@ uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
 /* Whether a taker that finds nothing should wake the primary, and wait a moment. */
 static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	if (q->load_pos != 0 || q->is_held_back || q->refused != 0 ||
 	    shelves_has_withdrawn(q) || petal_history_left(p, i) > 0 ||
 	    q->wants_lookup || q->lookup.count > 0 ||
-	    (q->credit <= 0 && p->waiting[i] > 0) ||
-	    petal_aside_is_held_back(&p->aside[i], now_ns))
+	    (q->credit <= 0 && p->queues.waiting[i] > 0) ||
+	    petal_aside_is_held_back(&p->queues.aside[i], now_ns))
 		return true;
 	return !q->lacks_room && (shelves_is_busy(p, i) || q->is_reading ||
 				  (q->has_due && q->bytes > 0));
@@ -389,8 +398,8 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 	if (petal_load(&marks->with_more, PETAL_RELAXED) != queues)
 		petal_store(&marks->with_more, queues, PETAL_RELEASE(GIVEN));
 	if (petal_load(&marks->is_disk_full, PETAL_RELAXED) !=
-	    p->shelves->is_full)
-		petal_store(&marks->is_disk_full, p->shelves->is_full,
+	    p->retention.shelves->is_full)
+		petal_store(&marks->is_disk_full, p->retention.shelves->is_full,
 			    PETAL_RELAXED);
 }
 
@@ -398,7 +407,7 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 
 bool shelves_lacks_memory(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	return (q->lacks_room && q->is_starved && q->bytes > 0) ||
 	       shelves_lacks_reserve(p, i);
@@ -406,15 +415,15 @@ bool shelves_lacks_memory(const struct petal_primary *p, unsigned i)
 
 static bool waits_for_backlog(const struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
-	bool waits = p->carry.is_wanted;
+	const struct petal_shelves *s = p->retention.shelves;
+	bool waits = p->retention.carry.is_wanted;
 
 	for (unsigned i = 0; i < s->queue_count; i++)
 		waits |= shelves_lacks_memory(p, i);
 	/* A ring is also full while a member or a journal is slow. */
 	return waits && s->unfinished.pack == NULL && primary_may_shelve(p) &&
 	       petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0 &&
-	       p->quota.stage < PETAL_QUOTA_FULL &&
+	       p->retention.quota.stage < PETAL_QUOTA_FULL &&
 	       p->accepted.pos - p->head.pos <=
 		       2 * (primary_waiting_bytes(p) +
 			    primary_states_bytes(p)) +
@@ -423,16 +432,17 @@ static bool waits_for_backlog(const struct petal_primary *p)
 
 static void watch_clog(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (!waits_for_backlog(p)) {
 		s->clog_ns = 0;
-		p->needs_longer_records = false;
+		p->retention.needs_longer_records = false;
 		return;
 	}
 	/* Takers that finish a whole ring meanwhile only slow their producers down. */
 	if (s->clog_ns == 0 ||
-	    p->memos.work_pos > s->clog_pos + p->log->geometry.data_bytes) {
+	    p->queues.memos.work_pos >
+		    s->clog_pos + p->log->geometry.data_bytes) {
 		s->clog_ns = now_ns + SHELVES_GROW_NS;
 		s->clog_pos = p->accepted.pos;
 	}
@@ -440,14 +450,15 @@ static void watch_clog(struct petal_primary *p, uint64_t now_ns)
 		shelves_wake(p, s->clog_ns);
 	} else if (now_ns >= s->lengths_ns) {
 		s->lengths_ns = now_ns + SHELVES_GROW_NS;
-		p->needs_longer_records = shelves_need_longer_records(p);
+		p->retention.needs_longer_records =
+			shelves_need_longer_records(p);
 	}
 }
 
 bool petal_shelves_are_clogged(const struct petal_primary *p)
 {
-	return p->shelves->clog_ns != 0 &&
-	       p->memos.now_ns >= p->shelves->clog_ns;
+	return p->retention.shelves->clog_ns != 0 &&
+	       p->queues.memos.now_ns >= p->retention.shelves->clog_ns;
 }
 
 /* The step. */
@@ -455,21 +466,21 @@ bool petal_shelves_are_clogged(const struct petal_primary *p)
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
 static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool more = shelves_ends_refusal(p, i) ||
 		    (q->is_held_back && q->credit > 0) ||
-		    petal_aside_due_ns(&p->aside[i]) <= now_ns;
+		    petal_aside_due_ns(&p->queues.aside[i]) <= now_ns;
 
 	more |= shelves_take_turns(p, i, now_ns);
 	more |= shelves_step_gates(p, i, now_ns);
-	if ((p->late >> i & 1) != 0 &&
+	if ((p->queues.late >> i & 1) != 0 &&
 	    (shelves_is_busy(p, i) ||
 	     (q->bytes > 0 && !shelves_is_given(p, i)))) {
 		int err = primary_put_late_aside(p, i, now_ns);
 
 		if (err != 0)
 			return err;
-		more |= (p->late >> i & 1) == 0;
+		more |= (p->queues.late >> i & 1) == 0;
 	}
 	if (q->load_pos != 0 || !shelves_is_given(p, i))
 		return more;
@@ -480,13 +491,13 @@ static int step_queue(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	int more = 0, err = 0, repeated;
 
 	s->next_ns = PETAL_CLOCK_NEVER;
 	if (!s->is_on)
 		s->off_ns = now_ns;
-	if (p->history != NULL)
+	if (p->retention.history != NULL)
 		more = primary_history(p);
 	if (s->is_active) {
 		/* Dispatch has used the credits, perhaps for messages that no taker can get. */
@@ -525,5 +536,5 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 
 uint64_t primary_shelves_ns(const struct petal_primary *p)
 {
-	return p->shelves->next_ns;
+	return p->retention.shelves->next_ns;
 }

@@ -28,13 +28,13 @@
 
 static uint64_t clock_of(const struct petal_primary *p)
 {
-	return shelves_ring_ns(p, p->memos.now_ns);
+	return shelves_ring_ns(p, p->queues.memos.now_ns);
 }
 
 static struct shelves_queue *queue_of(const struct petal_primary *p,
 				      const struct shelves_row *row)
 {
-	return &p->shelves->queues[row->note.queue - 1];
+	return &p->retention.shelves->queues[row->note.queue - 1];
 }
 
 static bool has_histogram(const struct petal_note *note)
@@ -147,7 +147,7 @@ static void apply(struct petal_primary *p, struct shelves_row *row,
 		  void (*change)(struct petal_primary *p,
 				 struct shelves_row *row, uint64_t due_ns))
 {
-	const struct shelves_unfinished *u = &p->shelves->unfinished;
+	const struct shelves_unfinished *u = &p->retention.shelves->unfinished;
 	uint64_t at = sizeof(struct petal_pack_head);
 
 	if (count == 0 || u->note.last_due_ns <= clock_of(p))
@@ -164,7 +164,7 @@ static void apply(struct petal_primary *p, struct shelves_row *row,
 
 void shelves_count_stored(struct petal_primary *p, struct shelves_row *row)
 {
-	const struct petal_note *pack = &p->shelves->unfinished.note;
+	const struct petal_note *pack = &p->retention.shelves->unfinished.note;
 
 	if (!has_histogram(pack) ||
 	    cursor_of(row) != shelves_place(pack->first, 0))
@@ -176,7 +176,8 @@ void shelves_count_stored(struct petal_primary *p, struct shelves_row *row)
 void shelves_count_loaded(struct petal_primary *p,
 			  const struct shelves_load *load)
 {
-	struct shelves_row *row = shelves_row(p->shelves, load->note.row);
+	struct shelves_row *row =
+		shelves_row(p->retention.shelves, load->note.row);
 	const struct shelves_reader *reader = &queue_of(p, row)->reader;
 
 	for (unsigned n = 0; row->due.bucket_count > 0 && n < load->count;
@@ -194,12 +195,14 @@ void shelves_count_loaded(struct petal_primary *p,
 void shelves_count_merged(struct petal_primary *p,
 			  const struct petal_note *source, bool has_lost)
 {
-	struct shelves_row *row = shelves_row(p->shelves, source->row);
+	struct shelves_row *row =
+		shelves_row(p->retention.shelves, source->row);
 
 	if (!has_histogram(source) || !petal_note_is_live(source))
 		return;
 	/* Such rows are copied one after the other, so one that goes on has ended the pack. */
-	if (is_at_end(row) && !has_lost && shelves_held_row(p->shelves) == NULL)
+	if (is_at_end(row) && !has_lost &&
+	    shelves_held_row(p->retention.shelves) == NULL)
 		apply(p, row, source->taken_count - row->note.taken_count,
 		      subtract);
 	else
@@ -215,8 +218,9 @@ read_at(struct petal_primary *p, const struct shelves_row *row, uint64_t at,
 	const struct petal_pack_name name = { row->note.row,
 					      (uint32_t)(at >> 32), 0 };
 
-	return shelves_entry(p, SHELVES_DUE_READER, &p->shelves->due.tries,
-			     name, (uint32_t)at,
+	return shelves_entry(p, SHELVES_DUE_READER,
+			     &p->retention.shelves->due.tries, name,
+			     (uint32_t)at,
 			     (uint32_t)at == 0 ? HEAD_BYTES : ahead, ret_head);
 }
 
@@ -247,7 +251,7 @@ static bool advance_unsorted(struct petal_primary *p, struct shelves_row *row)
 		row->due.cursor = next_pack(at);
 		return true;
 	}
-	if (shelves_entry_waits(p->shelves, &row->note, entry))
+	if (shelves_entry_waits(p->retention.shelves, &row->note, entry))
 		add(p, row, shelves_bucket_ns(entry));
 	row->due.cursor = next_entry(at, entry);
 	return true;
@@ -288,7 +292,8 @@ static bool lacks_credit(const struct petal_primary *p,
 {
 	return row->note.kind == PETAL_SHELF_LATER &&
 	       !petal_note_is_withdrawn(&row->note) &&
-	       queue_of(p, row)->side_credit < (int64_t)p->shelves->share / 4;
+	       queue_of(p, row)->side_credit <
+		       (int64_t)p->retention.shelves->share / 4;
 }
 
 static bool needs_reads(const struct petal_primary *p,
@@ -304,7 +309,7 @@ static bool needs_reads(const struct petal_primary *p,
 
 void shelves_read_due(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	for (unsigned n = 0; s->due.row != 0 && n < s->row_count; n++) {
 		struct shelves_row *row = &s->rows[n];
@@ -341,8 +346,8 @@ static uint64_t overdue_of(const struct petal_primary *p,
 
 static void recount_tail(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	uint32_t at = q->early_tail > 0 ? q->ready.first : 0;
 
 	q->tail_ns = now_ns;
@@ -353,12 +358,12 @@ static void recount_tail(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 void shelves_count_due(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	for (unsigned i = 0; i < s->queue_count; i++) {
 		struct shelves_queue *q = &s->queues[i];
 
-		q->overdue = petal_aside_overdue(&p->aside[i], now_ns);
+		q->overdue = petal_aside_overdue(&p->queues.aside[i], now_ns);
 		q->overdue_rows = 0;
 		if (now_ns >= q->tail_ns + RECOUNT_NS)
 			recount_tail(p, i, now_ns);

@@ -230,7 +230,7 @@ static void limit_gates(struct shelves_queue *q, uint64_t key,
 void shelves_store_gate(struct petal_primary *p, unsigned i, uint64_t key,
 			uint64_t name)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_gate *gate = shelves_gate(q, key, name), *range;
 
 	if (gate == NULL)
@@ -256,14 +256,14 @@ void shelves_store_gate(struct petal_primary *p, unsigned i, uint64_t key,
 void shelves_found_gate(struct petal_primary *p, unsigned i,
 			const struct petal_pack_gate *found)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_gate *gate =
 		enter(&q->gates, found->key,
 		      (struct shelves_gate){ .name = found->name,
 					     .due_ns = found->due_ns,
 					     .is_stored = true });
 
-	p->shelves->is_corrupt |= gate == NULL;
+	p->retention.shelves->is_corrupt |= gate == NULL;
 	if (gate != NULL)
 		limit_gates(q, found->key, nth(&q->ranges, found->key, 0),
 			    gate);
@@ -271,15 +271,15 @@ void shelves_found_gate(struct petal_primary *p, unsigned i,
 
 void shelves_ask_gates(struct petal_primary *p, unsigned i, uint64_t key)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_gate *range = enter_range(q, key);
 
-	p->shelves->is_corrupt |= range == NULL;
+	p->retention.shelves->is_corrupt |= range == NULL;
 	if (range == NULL || range->is_asked || range->is_wanted ||
 	    range->is_stalled)
 		return;
 	range->is_wanted = q->wants_lookup = true;
-	shelves_wake(p, p->memos.now_ns);
+	shelves_wake(p, p->queues.memos.now_ns);
 }
 
 void shelves_stall_keys(struct shelves_queue *q,
@@ -303,14 +303,16 @@ uint64_t shelves_stalled_ns(const struct shelves_queue *q, uint64_t key)
 
 bool primary_wants_leased_keys(const struct petal_primary *p, unsigned i)
 {
-	return p->shelves->queues[i].has_indexes && p->past.leases[i].count > 0;
+	return p->retention.shelves->queues[i].has_indexes &&
+	       p->queues.past.leases[i].count > 0;
 }
 
 bool primary_recall_leased_key(struct petal_primary *p, unsigned i,
 			       const struct petal_queue_item *item,
 			       uint64_t key)
 {
-	struct shelves_gate *range = enter_range(&p->shelves->queues[i], key);
+	struct shelves_gate *range =
+		enter_range(&p->retention.shelves->queues[i], key);
 
 	if (range != NULL)
 		range->name = MAX(range->name, shelves_name(item));
@@ -323,7 +325,7 @@ bool primary_is_gated(const struct petal_primary *p, unsigned i,
 		      const struct petal_queue_item *item,
 		      const struct petal_queue_terms *terms)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	return terms != NULL && terms->key != 0 &&
 	       (shelves_gate_before(q, terms->key, shelves_name(item)) !=
@@ -340,8 +342,8 @@ static uint64_t older_of(uint64_t a, uint64_t b)
 void primary_gate(struct petal_primary *p, unsigned i, uint32_t place,
 		  bool is_new)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside_message *m = &p->aside[i].messages[place];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside_message *m = &p->queues.aside[i].messages[place];
 	uint64_t name = shelves_name(&m->item);
 	uint64_t moment_ns = shelves_moment(m->terms.due_ns, m->terms.lapse_ns);
 
@@ -349,8 +351,9 @@ void primary_gate(struct petal_primary *p, unsigned i, uint32_t place,
 	if (shelves_gate_before(q, m->terms.key, name) != NULL)
 		return;
 	if (shelves_is_far_off(p, &m->terms)) {
-		q->gates_ns = MIN(q->gates_ns, MAX(moment_ns - SHELVES_NEAR_NS,
-						   p->memos.now_ns + LOOK_NS));
+		q->gates_ns =
+			MIN(q->gates_ns, MAX(moment_ns - SHELVES_NEAR_NS,
+					     p->queues.memos.now_ns + LOOK_NS));
 		shelves_wake(p, q->gates_ns);
 		return;
 	}
@@ -364,7 +367,7 @@ void primary_gate(struct petal_primary *p, unsigned i, uint32_t place,
 bool primary_awaits_lookup(const struct petal_primary *p, unsigned i,
 			   const struct petal_queue_item *item)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t name = older_of(q->wanted_name, q->lookup.first_name);
 
 	return name != 0 && name < shelves_name(item) &&
@@ -380,8 +383,8 @@ static uint32_t first_aside(const struct petal_aside *aside, uint64_t key)
 bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
 		       uint64_t due_ns, bool is_free)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside *aside = &p->aside[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	const struct petal_aside_message *m = &aside->messages[place];
 	uint64_t key = m->terms.key, name = shelves_name(&m->item), older;
 	bool is_first = first_aside(aside, key) == place + 1;
@@ -399,7 +402,7 @@ bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
 	if (!shelves_add_gate(q, key, gate))
 		return false;
 	if (is_first && has_slot)
-		petal_holds_follow(&p->holds[i], older, 0);
+		petal_holds_follow(&p->queues.holds[i], older, 0);
 	if (petal_keys_remove(&aside->keys, place, &next) && is_first)
 		primary_let(p, i, next);
 	return true;
@@ -409,7 +412,7 @@ bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
 static void replace_follower(struct petal_primary *p, unsigned i, uint64_t key,
 			     uint32_t from, uint32_t to)
 {
-	struct petal_holds *holds = &p->holds[i];
+	struct petal_holds *holds = &p->queues.holds[i];
 	uint64_t slot = 0;
 
 	petal_queue_newest(&p->log->queues[i], key, &slot);
@@ -423,11 +426,11 @@ static void replace_follower(struct petal_primary *p, unsigned i, uint64_t key,
 
 void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 {
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	const struct petal_aside_message *m = &aside->messages[place];
 	uint64_t key = m->terms.key;
 	uint32_t first = first_aside(aside, key);
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_gate *gate =
 		shelves_gate(q, key, shelves_name(&m->item));
 	bool is_oldest = gate->is_oldest;
@@ -451,7 +454,7 @@ void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 bool shelves_give_gated(struct petal_primary *p, unsigned i,
 			const struct petal_aside_message *message)
 {
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	struct petal_aside_message *m;
 	uint32_t place;
 
@@ -460,7 +463,7 @@ bool shelves_give_gated(struct petal_primary *p, unsigned i,
 	petal_aside_put(aside, &message->item, NULL, true, &place);
 	m = &aside->messages[place];
 	*m = *message;
-	if (m->item.lsn <= p->lapse.purged_lsn[i])
+	if (m->item.lsn <= p->queues.lapse.purged_lsn[i])
 		m->terms.lapse_ns = 1;
 	if (m->terms.due_ns == 0 && m->history.deliveries > 0)
 		m->terms.due_ns = PETAL_ASIDE_AGAIN_NS;
@@ -473,9 +476,9 @@ bool shelves_give_gated(struct petal_primary *p, unsigned i,
 /* Decides anew about a message, if it is gated. */
 static void look_at(struct petal_primary *p, unsigned i, uint32_t place)
 {
-	if (!p->aside[i].messages[place].is_gated)
+	if (!p->queues.aside[i].messages[place].is_gated)
 		return;
-	p->aside[i].messages[place].is_gated = false;
+	p->queues.aside[i].messages[place].is_gated = false;
 	primary_let(p, i, place);
 }
 
@@ -509,7 +512,7 @@ static int compare(const void *a, const void *b)
 /* Returns false if there is no memory. */
 static bool begin_lookup(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_lookup *lookup = &q->lookup;
 
 	lookup->hashes =
@@ -539,7 +542,7 @@ static bool begin_lookup(struct petal_primary *p, unsigned i)
 
 static void end_lookup(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	if (q->lookup.filter.words != NULL) {
 		free(q->filter.words);
@@ -548,7 +551,7 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 	}
 	q->lost_ns = q->lookup.lost_ns;
 	if (q->lost_ns != 0 && q->retry_ns == 0)
-		q->retry_ns = p->memos.now_ns + LOOK_NS;
+		q->retry_ns = p->queues.memos.now_ns + LOOK_NS;
 	close_lookup(&q->lookup);
 	for (uint32_t at = 0; at < q->ranges.end; at++) {
 		uint32_t first;
@@ -560,7 +563,8 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 			q->ranges.at[at] = all_names;
 			q->ranges.at[at].is_stalled = true;
 		}
-		first = first_aside(&p->aside[i], q->ranges.keys.links[at].key);
+		first = first_aside(&p->queues.aside[i],
+				    q->ranges.keys.links[at].key);
 		if (first != 0)
 			look_at(p, i, first - 1);
 	}
@@ -581,11 +585,11 @@ static void retry(struct shelves_queue *q)
 /* A wanted key whose messages have spilled asks again when they are loaded. */
 static bool is_in_use(const struct petal_primary *p, unsigned i, uint32_t at)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t key = q->ranges.keys.links[at].key, ordinal;
 
 	return q->ranges.at[at].is_asked ||
-	       petal_aside_has(&p->aside[i], key) ||
+	       petal_aside_has(&p->queues.aside[i], key) ||
 	       shelves_key(q, key) != NULL ||
 	       petal_queue_newest(&p->log->queues[i], key, &ordinal);
 }
@@ -603,7 +607,7 @@ static void drop_stored(struct shelves_queue *q)
 
 static void evict(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint32_t count = q->gates.count + q->ranges.count;
 
 	q->kept_gates = MIN(q->kept_gates, count);
@@ -622,9 +626,9 @@ static void evict(struct petal_primary *p, unsigned i)
 /* Forgets the indexes, because a purge or a loss has dropped some, or all have ended. */
 static void forget(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 
-	q->has_indexes = shelves_count_indexed(p->shelves, i) > 0;
+	q->has_indexes = shelves_count_indexed(p->retention.shelves, i) > 0;
 	q->wanted_name =
 		q->has_indexes ? older_of(q->wanted_name, q->lookup.first_name)
 			       : 0;
@@ -633,7 +637,7 @@ static void forget(struct petal_primary *p, unsigned i)
 	close_lookup(&q->lookup);
 	close_table(&q->ranges);
 	drop_stored(q);
-	shelves_prune_summaries(p->shelves, i);
+	shelves_prune_summaries(p->retention.shelves, i);
 	q->stale_pos = q->gates_ns = q->look_ns = q->scan_ns = 0;
 	if (q->has_indexes)
 		return;
@@ -643,12 +647,12 @@ static void forget(struct petal_primary *p, unsigned i)
 
 static bool go_on(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	if (q->lookup.hashes == NULL && !q->wants_lookup && q->filter.room > 0)
 		return false;
 	if (q->lookup.hashes == NULL && !begin_lookup(p, i)) {
-		p->shelves->is_corrupt = true;
+		p->retention.shelves->is_corrupt = true;
 		return false;
 	}
 	if ((q->lookup.count > 0 || q->lookup.filter.words != NULL ||
@@ -661,14 +665,15 @@ static bool go_on(struct petal_primary *p, unsigned i)
 
 bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool more;
 
 	/* A failover could still undo the purge. */
 	if (!q->has_indexes || primary_visible_pos(p) < q->stale_pos)
 		return false;
 	if (q->stale_pos != 0 ||
-	    (q->has_moved_later && shelves_count_indexed(p->shelves, i) == 0))
+	    (q->has_moved_later &&
+	     shelves_count_indexed(p->retention.shelves, i) == 0))
 		forget(p, i);
 	q->has_moved_later = false;
 	if (q->retry_ns != 0 && now_ns >= q->retry_ns &&
@@ -677,7 +682,8 @@ bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	more = now_ns >= q->gates_ns;
 	if (more) {
 		q->gates_ns = PETAL_CLOCK_NEVER;
-		for (uint32_t place = 0; place < p->aside[i].end; place++)
+		for (uint32_t place = 0; place < p->queues.aside[i].end;
+		     place++)
 			look_at(p, i, place);
 	}
 	if (!q->has_indexes)

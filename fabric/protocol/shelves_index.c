@@ -153,7 +153,7 @@ bool shelves_size_filter(struct shelves_filter *filter, uint64_t words)
 bool shelves_open_filter(const struct petal_primary *p, unsigned i,
 			 struct shelves_filter *ret_filter)
 {
-	uint64_t keys = 2 * shelves_count_indexed(p->shelves, i) +
+	uint64_t keys = 2 * shelves_count_indexed(p->retention.shelves, i) +
 			shelves_pack_bytes(p) / sizeof(struct petal_pack_entry);
 
 	if (!shelves_size_filter(ret_filter, keys / WORD_KEYS))
@@ -340,8 +340,8 @@ static void stall(struct petal_primary *p, struct shelves_lookup *lookup)
 {
 	if (lookup->stalled_ns != 0)
 		return;
-	lookup->stalled_ns = p->memos.now_ns;
-	shelves_wake(p, p->memos.now_ns);
+	lookup->stalled_ns = p->queues.memos.now_ns;
+	shelves_wake(p, p->queues.memos.now_ns);
 }
 
 /* Returns whether the lookup goes on without its pack, which can be read nowhere. */
@@ -349,20 +349,21 @@ static bool leave_out(struct petal_primary *p, struct shelves_row *row,
 		      struct shelves_summary *summary,
 		      const struct shelves_tries *tries)
 {
-	struct shelves_queue *q = &p->shelves->queues[row->note.queue - 1];
+	struct shelves_queue *q =
+		&p->retention.shelves->queues[row->note.queue - 1];
 	struct shelves_lookup *lookup = &q->lookup;
 
 	/* A merge writes a new index, or else moves the lost pack to the front. */
 	row->is_torn = true;
-	p->shelves->merged_pos = 0;
+	p->retention.shelves->merged_pos = 0;
 	/* It waits for a try, but not for the pause after it. */
 	if (summary == NULL || q->filter.words == NULL ||
-	    p->memos.now_ns >= tries->again_ns) {
+	    p->queues.memos.now_ns >= tries->again_ns) {
 		stall(p, lookup);
 		return false;
 	}
 	if (summary->lost_ns == 0)
-		summary->lost_ns = p->memos.now_ns;
+		summary->lost_ns = p->queues.memos.now_ns;
 	lookup->lost_ns = summary->lost_ns;
 	shelves_stall_keys(q, &summary->filter);
 	/* A new filter would lack these keys, so the old one has to last longer. */
@@ -375,11 +376,11 @@ static bool leave_out(struct petal_primary *p, struct shelves_row *row,
 
 bool shelves_look_up(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_lookup *lookup = &q->lookup;
 	struct shelves_row *row;
 
-	while ((row = find_pack(p->shelves, i, lookup)) != NULL) {
+	while ((row = find_pack(p->retention.shelves, i, lookup)) != NULL) {
 		struct shelves_summary *summary =
 			shelves_summary(&q->summaries, lookup->name);
 		struct shelves_tries *tries = &row->tries;

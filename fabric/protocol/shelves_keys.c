@@ -79,10 +79,10 @@ bool shelves_entry_waits(const struct petal_shelves *s,
 
 bool shelves_key_is_free(struct petal_primary *p, unsigned i, uint64_t key)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t ordinal;
 
-	if (petal_aside_has(&p->aside[i], key) ||
+	if (petal_aside_has(&p->queues.aside[i], key) ||
 	    shelves_gate_before(q, key, UINT64_MAX) != NULL ||
 	    petal_queue_newest(&p->log->queues[i], key, &ordinal))
 		return false;
@@ -126,7 +126,7 @@ static int compare(const void *a, const void *b)
 /* All behind shelves together need an eighth of the rows. */
 static uint32_t shelf_count(const struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	unsigned rows = shelves_rows_max(s, p->log->geometry.data_bytes) / 8;
 
 	return MIN(rows / s->queue_count, PETAL_NOTES_SHELVES_MAX);
@@ -136,23 +136,26 @@ static uint32_t shelf_count(const struct petal_primary *p)
 static bool stays(const struct petal_primary *p, unsigned i, uint32_t place,
 		  bool is_first)
 {
-	const struct petal_aside_message *m = &p->aside[i].messages[place];
+	const struct petal_aside_message *m =
+		&p->queues.aside[i].messages[place];
 
 	return (is_first && !m->is_gated) ||
 	       shelves_name(&m->item) <
-		       shelves_last_gate(&p->shelves->queues[i], m->terms.key);
+		       shelves_last_gate(&p->retention.shelves->queues[i],
+					 m->terms.key);
 }
 
 /* A key joins a shelf only behind its last gate. Followers of a long delay need no shelf. */
 static void ask_for_last_gate(struct petal_primary *p, unsigned i,
 			      uint32_t first)
 {
-	const struct petal_aside_message *m = &p->aside[i].messages[first];
+	const struct petal_aside_message *m =
+		&p->queues.aside[i].messages[first];
 	uint64_t ordinal;
 	uint32_t next;
 
-	if (petal_keys_next(&p->aside[i].keys, first, &next) &&
-	    shelves_last_gate(&p->shelves->queues[i], m->terms.key) ==
+	if (petal_keys_next(&p->queues.aside[i].keys, first, &next) &&
+	    shelves_last_gate(&p->retention.shelves->queues[i], m->terms.key) ==
 		    UINT64_MAX &&
 	    (!shelves_is_far_off(p, &m->terms) ||
 	     petal_queue_newest(&p->log->queues[i], m->terms.key, &ordinal)))
@@ -163,7 +166,7 @@ static void ask_for_last_gate(struct petal_primary *p, unsigned i,
 static uint32_t list_keys(struct petal_primary *p, unsigned i, bool *follows,
 			  struct candidate *list)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	uint32_t count = 0, next;
 
 	for (uint32_t at = 0; at < aside->end; at++) {
@@ -185,7 +188,7 @@ static uint32_t list_keys(struct petal_primary *p, unsigned i, bool *follows,
 			is_leased |= aside->messages[next].history.holder != 0;
 		}
 		if (bytes > 0 && !is_leased &&
-		    shelves_key(&p->shelves->queues[i],
+		    shelves_key(&p->retention.shelves->queues[i],
 				aside->keys.links[at].key) == NULL)
 			list[count++] = (struct candidate){ bytes, at };
 	}
@@ -196,9 +199,10 @@ static uint32_t list_keys(struct petal_primary *p, unsigned i, bool *follows,
 static struct candidate *choose(struct petal_primary *p, unsigned i,
 				uint32_t *ret_count, uint64_t *ret_bytes)
 {
-	const struct petal_shelves *s = p->shelves;
-	bool *follows = calloc(p->aside[i].end + 1, sizeof(*follows));
-	struct candidate *list = calloc(p->aside[i].end + 1, sizeof(*list));
+	const struct petal_shelves *s = p->retention.shelves;
+	bool *follows = calloc(p->queues.aside[i].end + 1, sizeof(*follows));
+	struct candidate *list =
+		calloc(p->queues.aside[i].end + 1, sizeof(*list));
 	uint32_t count = follows == NULL || list == NULL
 				 ? 0
 				 : list_keys(p, i, follows, list);
@@ -229,7 +233,7 @@ uint64_t shelves_measure_keys(struct petal_primary *p, unsigned i)
 
 static uint32_t emptiest_shelf(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint32_t counts[PETAL_NOTES_SHELVES_MAX] = { 0 }, best = 0;
 
 	for (uint32_t n = 0; n < q->key_count; n++)
@@ -243,7 +247,7 @@ static uint32_t emptiest_shelf(const struct petal_primary *p, unsigned i)
 static void park_followers(struct petal_primary *p, struct shelves_key *key,
 			   uint32_t first)
 {
-	const struct petal_keys *keys = &p->aside[key->tail.queue].keys;
+	const struct petal_keys *keys = &p->queues.aside[key->tail.queue].keys;
 	uint32_t last = petal_keys_find(keys, key->note.key) - 1, at;
 
 	do {
@@ -260,7 +264,7 @@ static void park_followers(struct petal_primary *p, struct shelves_key *key,
 
 uint32_t shelves_park_keys(struct petal_primary *p, unsigned i)
 {
-	const struct petal_keys *keys = &p->aside[i].keys;
+	const struct petal_keys *keys = &p->queues.aside[i].keys;
 	struct petal_note_key note = { .low = 1,
 				       .tag = (uint32_t)p->accepted.lsn,
 				       .queue = (uint16_t)(i + 1),
@@ -274,7 +278,7 @@ uint32_t shelves_park_keys(struct petal_primary *p, unsigned i)
 		struct shelves_key *key;
 
 		note.key = keys->links[list[n].first].key;
-		key = enter(p->shelves, &note);
+		key = enter(p->retention.shelves, &note);
 		if (key == NULL)
 			break;
 		park_followers(p, key, list[n].first);
@@ -338,10 +342,10 @@ void shelves_forget_keys(struct petal_shelves *s, unsigned i)
 
 bool shelves_end_keys(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool has_given = false;
 
-	end_keys_without_rows(p->shelves, i);
+	end_keys_without_rows(p->retention.shelves, i);
 	for (uint32_t n = 0; n < q->key_count; n++) {
 		struct shelves_key *key = &q->keys[n];
 
@@ -354,7 +358,7 @@ bool shelves_end_keys(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		while (key->tail.first != 0)
 			shelves_give_first(p, &key->tail, now_ns);
 	}
-	shelves_forget_keys(p->shelves, i);
+	shelves_forget_keys(p->retention.shelves, i);
 	q->has_ended_key = !shelves_drop_orphans(p);
 	return has_given;
 }

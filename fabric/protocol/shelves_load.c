@@ -27,7 +27,7 @@
 static bool is_purged(const struct petal_primary *p,
 		      const struct petal_note *note)
 {
-	return note->low >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+	return note->low >> 8 <= p->queues.lapse.purged_lsn[note->queue - 1];
 }
 
 /*
@@ -37,14 +37,15 @@ static bool is_purged(const struct petal_primary *p,
 static int64_t room_of(const struct petal_primary *p,
 		       const struct petal_note *note, bool is_early)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	int64_t whole = (int64_t)p->log->geometry.data_bytes;
 	int64_t backlog = (int64_t)primary_waiting_bytes(p), front = 0, room;
 	unsigned i = note->queue - 1;
 
 	for (unsigned n = 0; n < p->log->geometry.queue_count; n++) {
 		backlog += (int64_t)s->queues[n].load_bytes;
-		front += (int64_t)(p->holds[n].bytes + p->aside[n].holds.bytes -
+		front += (int64_t)(p->queues.holds[n].bytes +
+				   p->queues.aside[n].holds.bytes -
 				   s->queues[n].parked_bytes +
 				   s->queues[n].load_bytes);
 	}
@@ -69,7 +70,9 @@ static uint64_t ahead_ns(const struct petal_primary *p,
 {
 	if (room_of(p, note, true) <= 0)
 		return 0;
-	return p->memos.now_ns < p->shelves->queues[note->queue - 1].crowded_ns
+	return p->queues.memos.now_ns <
+			       p->retention.shelves->queues[note->queue - 1]
+				       .crowded_ns
 		       ? SHELVES_RETRY_NS / 2
 		       : AHEAD_NS;
 }
@@ -97,13 +100,14 @@ static bool is_due(struct petal_primary *p, const struct shelves_row *row,
 static bool has_credit(const struct petal_primary *p,
 		       const struct petal_note *note)
 {
-	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
+	const struct shelves_queue *q =
+		&p->retention.shelves->queues[note->queue - 1];
 	int64_t credit = note->kind == PETAL_SHELF_READY ? q->credit
 							 : q->side_credit;
 
 	return credit >= (q->is_starved || q->has_turn
 				  ? 1
-				  : (int64_t)p->shelves->share / 4);
+				  : (int64_t)p->retention.shelves->share / 4);
 }
 
 static bool is_before(const struct shelves_queue *q, const struct petal_note *a,
@@ -118,7 +122,8 @@ static bool is_before(const struct shelves_queue *q, const struct petal_note *a,
 static bool fills_gap(const struct petal_primary *p,
 		      const struct petal_note *note)
 {
-	const struct shelves_queue *q = &p->shelves->queues[note->queue - 1];
+	const struct shelves_queue *q =
+		&p->retention.shelves->queues[note->queue - 1];
 
 	return note->kind == PETAL_SHELF_READY && q->has_run_dry &&
 	       q->load_kind != PETAL_SHELF_READY && room_of(p, note, false) > 0;
@@ -127,7 +132,8 @@ static bool fills_gap(const struct petal_primary *p,
 static void note_due(struct petal_primary *p, const struct shelves_row *row,
 		     uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[row->note.queue - 1];
+	struct shelves_queue *q =
+		&p->retention.shelves->queues[row->note.queue - 1];
 	bool is_later = row->note.kind == PETAL_SHELF_LATER;
 	uint64_t due_ns = is_later ? shelves_local_ns(p, row->note.due_ns) : 1;
 
@@ -157,8 +163,9 @@ static struct shelves_row *first_withdrawn(const struct petal_shelves *s,
 static struct shelves_row *choose_withdrawn(struct petal_primary *p, unsigned i,
 					    uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct shelves_row *row = first_withdrawn(p->shelves, i, NULL);
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct shelves_row *row =
+		first_withdrawn(p->retention.shelves, i, NULL);
 
 	if (row == NULL || q->is_withdrawing || !has_credit(p, &row->note))
 		return NULL;
@@ -166,7 +173,7 @@ static struct shelves_row *choose_withdrawn(struct petal_primary *p, unsigned i,
 		shelves_wake(p, row->tries.again_ns);
 		return NULL;
 	}
-	q->is_merge_in_the_way = shelves_is_merging(p->shelves, row);
+	q->is_merge_in_the_way = shelves_is_merging(p->retention.shelves, row);
 	return q->is_merge_in_the_way ? NULL : row;
 }
 
@@ -174,7 +181,7 @@ static struct shelves_row *choose_withdrawn(struct petal_primary *p, unsigned i,
 static struct shelves_row *choose(struct petal_primary *p, unsigned i,
 				  uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_queue *q = &s->queues[i];
 	const struct shelves_row *ready =
 		shelves_front(s, i, PETAL_SHELF_READY, 0);
@@ -283,8 +290,8 @@ static bool is_full(const struct petal_primary *p,
 {
 	uint64_t most = MIN(p->log->geometry.data_bytes / 64, RECORD_BYTES);
 
-	if (p->shrink.bytes != 0)
-		most = MIN(most, p->shrink.bytes / 64);
+	if (p->retention.shrink.bytes != 0)
+		most = MIN(most, p->retention.shrink.bytes / 64);
 	return load->count == PETAL_TXN_ACKS_MAX ||
 	       (int64_t)load->bytes >= load->credit ||
 	       (load->count > 0 && load->bytes + length > most);
@@ -383,7 +390,7 @@ bool shelves_publish_load(struct petal_primary *p,
 		.magic = PETAL_NOTES_MAGIC,
 	};
 	unsigned i = load->note.queue - 1;
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct petal_mpsc_claim claim;
 	uint32_t txn_bytes = 0, length;
 	uint8_t *to;
@@ -426,7 +433,8 @@ bool shelves_publish_load(struct petal_primary *p,
 
 		if (petal_note_has_index(&load->note) &&
 		    load->copies[n].key != 0)
-			p->shelves->is_corrupt |= !gate_copy(q, load, n, name);
+			p->retention.shelves->is_corrupt |=
+				!gate_copy(q, load, n, name);
 		q->load_low = MIN(q->load_low, name);
 		q->load_high = MAX(q->load_high, name);
 		shelves_answer(p, i, name, false);
@@ -455,7 +463,7 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 	const struct petal_pack_name name = { row->note.row, row->note.first,
 					      0 };
 	unsigned i = row->note.queue - 1;
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	const struct petal_pack_head *head = NULL;
 	const struct petal_pack_entry *entry = shelves_entry(
 		p, i, &row->tries, name, row->note.offset,
@@ -479,13 +487,13 @@ static uint64_t load_once(struct petal_primary *p, struct shelves_row *row,
 		row->note.due_ns = load.note.due_ns;
 	if (load.count > 0 && shelves_publish_load(p, &load))
 		return load.bytes;
-	shelves_wake(p, p->memos.now_ns + LOOK_NS);
+	shelves_wake(p, p->queues.memos.now_ns + LOOK_NS);
 	return 0;
 }
 
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t until_ns = shelves_ring_ns(p, now_ns), bytes = 1;
 	struct shelves_row *row;
 	int64_t credit = 0;
@@ -497,8 +505,9 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	row = choose(p, i, now_ns);
 	q->lacks_room = false;
 	if (row == NULL) {
-		q->look_ns = p->shelves->row_count > FEW_ROWS ? now_ns + LOOK_NS
-							      : 0;
+		q->look_ns = p->retention.shelves->row_count > FEW_ROWS
+				     ? now_ns + LOOK_NS
+				     : 0;
 		return false;
 	}
 	if (row->note.kind == PETAL_SHELF_LATER)
@@ -511,7 +520,7 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		until_ns = UINT64_MAX;
 	if (petal_note_is_withdrawn(&row->note)) {
 		const struct shelves_row *next =
-			first_withdrawn(p->shelves, i, row);
+			first_withdrawn(p->retention.shelves, i, row);
 
 		until_ns = next == NULL ? UINT64_MAX : next->note.due_ns;
 	}
@@ -529,7 +538,7 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		bytes = load_once(p, row, credit, until_ns);
 		credit -= (int64_t)bytes;
 	}
-	if (p->shelves->queues[i].bytes == 0)
+	if (p->retention.shelves->queues[i].bytes == 0)
 		shelves_close_reader(&q->reader);
 	return q->load_pos != 0;
 }
@@ -540,7 +549,8 @@ int shelves_recall_load(struct petal_primary *p,
 			const struct petal_mpsc_view *view,
 			const struct petal_note_step *step)
 {
-	const struct shelves_row *row = shelves_row(p->shelves, step->row);
+	const struct shelves_row *row =
+		shelves_row(p->retention.shelves, step->row);
 	struct petal_memo memo;
 	struct petal_note note;
 	struct petal_txn txn;
@@ -557,7 +567,8 @@ int shelves_recall_load(struct petal_primary *p,
 	for (uint32_t n = 0; n < txn.put_count; n++) {
 		uint64_t name =
 			petal_pack_message(txn.acks[n].lsn, txn.acks[n].index);
-		struct shelves_queue *q = &p->shelves->queues[note.queue - 1];
+		struct shelves_queue *q =
+			&p->retention.shelves->queues[note.queue - 1];
 		uint64_t id = txn.puts[n].has_terms ? txn.puts[n].terms.key : 0;
 		struct shelves_key *key = note.kind == PETAL_SHELF_BEHIND
 						  ? shelves_key(q, id)
@@ -582,17 +593,17 @@ void primary_give_loaded(struct petal_primary *p,
 			 const struct petal_txn *txn, uint64_t now_ns)
 {
 	unsigned i = txn->acks[0].queue - 1, tries = 0, date = 0;
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t dated = 0;
 	struct petal_memo memo;
 	int64_t since_ns;
 
 	if (!primary_read_copies_memo(view, txn, &memo)) {
-		p->shelves->is_corrupt = true;
+		p->retention.shelves->is_corrupt = true;
 		return;
 	}
 	since_ns = (int64_t)(memo.head.clock_ns -
-			     (uint64_t)p->memos.clock.offset_ns);
+			     (uint64_t)p->queues.memos.clock.offset_ns);
 	for (uint32_t n = 0; n < txn->put_count; n++) {
 		const struct petal_txn_ack *ack = &txn->acks[n];
 		struct petal_aside_message message = {
@@ -623,7 +634,7 @@ void primary_give_loaded(struct petal_primary *p,
 				 PETAL_MEMO_COPIES_SHIFT;
 			if (dated > n &&
 			    txn->acks[dated - 1].lsn < p->first_lsn)
-				petal_past_learn(&p->past,
+				petal_past_learn(&p->queues.past,
 						 txn->acks[dated - 1].lsn,
 						 memo.dates[date].accepted_ns);
 			date++;
@@ -635,7 +646,7 @@ void primary_give_loaded(struct petal_primary *p,
 			message.ready_ns = memo.dates[date - 1].accepted_ns;
 		q->load_bytes -= primary_cost(&message.item);
 		q->load_count--;
-		p->shelves->is_corrupt |=
+		p->retention.shelves->is_corrupt |=
 			shelves_gate(q, message.terms.key,
 				     shelves_name(&message.item)) != NULL
 				? !shelves_give_gated(p, i, &message)

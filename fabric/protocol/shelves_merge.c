@@ -114,8 +114,9 @@ bool shelves_step_goes_on(const struct petal_shelves *s)
 
 static bool are_scarce(const struct petal_primary *p)
 {
-	return p->shelves->row_count + SCARCE_ROWS >=
-	       shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
+	return p->retention.shelves->row_count + SCARCE_ROWS >=
+	       shelves_rows_max(p->retention.shelves,
+				p->log->geometry.data_bytes);
 }
 
 bool shelves_is_target(const struct petal_shelves *s,
@@ -151,13 +152,13 @@ static bool rests(struct petal_primary *p, const struct shelves_row *row)
 {
 	const struct petal_note *note = &row->note;
 
-	if (p->memos.now_ns < row->rest_ns) {
+	if (p->queues.memos.now_ns < row->rest_ns) {
 		shelves_wake(p, row->rest_ns);
 		return true;
 	}
 	/* A purge loads a later row to its end. */
 	return note->kind == PETAL_SHELF_LATER &&
-	       note->low >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+	       note->low >> 8 <= p->queues.lapse.purged_lsn[note->queue - 1];
 }
 
 /* Finds the cheapest neighbours on one shelf. Returns their number, which may be 0. */
@@ -199,7 +200,7 @@ static bool is_wasteful(struct petal_primary *p, const struct shelves_row *row)
 	if (note->kind != PETAL_SHELF_BEHIND || on_disk < 2 * waiting)
 		return false;
 	if (on_disk >= 8 * waiting ||
-	    p->memos.now_ns >= row->moved_ns + STUCK_NS)
+	    p->queues.memos.now_ns >= row->moved_ns + STUCK_NS)
 		return true;
 	shelves_wake(p, row->moved_ns + STUCK_NS);
 	return false;
@@ -217,7 +218,7 @@ static void open_merge(struct petal_shelves *s, const struct candidate *list,
 
 static void choose(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	unsigned most = shelves_rows_max(s, p->log->geometry.data_bytes);
 	struct candidate list[PETAL_PACK_ROWS_MAX];
 	unsigned count = 0, first = 0, chosen = 0;
@@ -372,14 +373,14 @@ static bool build(struct petal_primary *p, struct shelves_merge *m)
 
 	while ((source = next_source(p, m, &waits)) != NULL) {
 		struct petal_note *note = &source->note;
-		bool stays =
-			shelves_entry_waits(p->shelves, note, source->entry);
+		bool stays = shelves_entry_waits(p->retention.shelves, note,
+						 source->entry);
 		uint64_t left;
 
 		if (stays && !copy(p, m, source))
 			return false;
 		if (m->begun_ns == 0)
-			m->begun_ns = p->memos.now_ns;
+			m->begun_ns = p->queues.memos.now_ns;
 		if (source->head != NULL)
 			source->lost += shelves_pass_head(note, source->head);
 		if (stays)
@@ -418,7 +419,7 @@ static void move_keys(struct petal_shelves *s, const struct petal_note *source,
 
 bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_merge *m = s->merge;
 	struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
 					   .note_count = target != NULL };
@@ -450,7 +451,7 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 		*to++ = m->sources[n].note;
 	}
 	/* The next step replaces these notes, so carrying wins something again. */
-	p->carry.work_pos = claim.end;
+	p->retention.carry.work_pos = claim.end;
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	m->held.note.end = 0;
 	m->begun_ns = 0;
@@ -474,11 +475,11 @@ static bool frees_row(const struct shelves_merge *m)
 static bool give_way(struct petal_primary *p, const struct shelves_merge *m)
 {
 	for (unsigned n = 0; n < m->count; n++) {
-		struct shelves_row *row =
-			shelves_row(p->shelves, m->sources[n].note.row);
+		struct shelves_row *row = shelves_row(p->retention.shelves,
+						      m->sources[n].note.row);
 
 		if (row != NULL)
-			row->rest_ns = p->memos.now_ns + REST_NS;
+			row->rest_ns = p->queues.memos.now_ns + REST_NS;
 	}
 	return false;
 }
@@ -486,14 +487,14 @@ static bool give_way(struct petal_primary *p, const struct shelves_merge *m)
 /* Returns false if the ring has no row or no room for it. */
 static bool end_step(struct petal_primary *p, struct shelves_merge *m)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_row *target = shelves_row(s, m->target);
 	struct petal_pack *pack = m->pack;
 
 	if (pack == NULL && shelves_held_row(s) != NULL)
 		return give_way(p, m);
 	if (pack == NULL) {
-		shelves_wake(p, p->memos.now_ns);
+		shelves_wake(p, p->queues.memos.now_ns);
 		return shelves_merged(p, NULL);
 	}
 	if (target == NULL
@@ -523,12 +524,12 @@ static bool has_failed(struct petal_primary *p, const struct shelves_merge *m)
 	bool has = false;
 
 	for (unsigned n = 0; n < m->count; n++) {
-		struct shelves_row *row =
-			shelves_row(p->shelves, m->sources[n].note.row);
+		struct shelves_row *row = shelves_row(p->retention.shelves,
+						      m->sources[n].note.row);
 
 		if (m->sources[n].tries.failures < 2 || row == NULL)
 			continue;
-		row->rest_ns = p->memos.now_ns + REST_NS;
+		row->rest_ns = p->queues.memos.now_ns + REST_NS;
 		has = true;
 	}
 	return has;
@@ -538,12 +539,12 @@ static bool has_failed(struct petal_primary *p, const struct shelves_merge *m)
 static bool go_on(struct petal_primary *p, struct shelves_merge *m,
 		  uint64_t now_ns)
 {
-	bool holds = shelves_held_row(p->shelves) != NULL, waits;
+	bool holds = shelves_held_row(p->retention.shelves) != NULL, waits;
 
-	if (m->begun_ns == 0 && !begin_step(p->shelves, m))
+	if (m->begun_ns == 0 && !begin_step(p->retention.shelves, m))
 		return false;
 	if (holds && now_ns >= m->begun_ns + SHELVES_MERGE_NS &&
-	    p->shelves->queues[m->note.queue - 1].is_merge_in_the_way)
+	    p->retention.shelves->queues[m->note.queue - 1].is_merge_in_the_way)
 		return give_way(p, m);
 	waits = build(p, m);
 	if (m->begun_ns == 0 || (holds && waits))
@@ -558,18 +559,18 @@ bool shelves_merges_pause(struct petal_primary *p)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
 
-	if (p->carry.compaction.end_pos == 0 ||
+	if (p->retention.carry.compaction.end_pos == 0 ||
 	    p->accepted.pos - p->trim_pos <= whole / 2 ||
-	    p->shelves->row_count >=
-		    shelves_rows_max(p->shelves, whole) / 4 * 3)
+	    p->retention.shelves->row_count >=
+		    shelves_rows_max(p->retention.shelves, whole) / 4 * 3)
 		return false;
-	shelves_wake(p, p->memos.now_ns + LOOK_NS);
+	shelves_wake(p, p->queues.memos.now_ns + LOOK_NS);
 	return true;
 }
 
 bool shelves_merge(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (s->live_count == 0 || !shelves_has_disks(p)) {
 		shelves_close_merge(s);

@@ -106,7 +106,7 @@ static void count(struct petal_shelves *s, const struct petal_note *note,
 struct shelves_row *shelves_set(struct petal_primary *p,
 				const struct petal_note *note)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_row *row = shelves_row(s, note->row);
 
 	if (row == NULL) {
@@ -115,12 +115,13 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 			*row = row[-1];
 		*row = (struct shelves_row){ .kept = note->first,
 					     .marked = note->first,
-					     .moved_ns = p->memos.now_ns };
+					     .moved_ns =
+						     p->queues.memos.now_ns };
 	} else {
 		count(s, &row->note, UINT64_MAX);
 		if (row->note.first != note->first) {
 			s->is_moved = true;
-			row->moved_ns = p->memos.now_ns;
+			row->moved_ns = p->queues.memos.now_ns;
 			row->tries = (struct shelves_tries){ 0 };
 		}
 	}
@@ -201,7 +202,8 @@ void *shelves_claim(struct petal_primary *p,
 
 	*ret_length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
 				 petal_notes_bytes(about));
-	if (p->shelves->owes_repeat && (about->flags & PETAL_NOTES_ALL) == 0)
+	if (p->retention.shelves->owes_repeat &&
+	    (about->flags & PETAL_NOTES_ALL) == 0)
 		return NULL;
 	/* No note frees a leased message, and its taker cannot use the log's reserve. */
 	if (primary_claim_before(p, *ret_length, p->log->geometry.data_bytes,
@@ -209,9 +211,9 @@ void *shelves_claim(struct petal_primary *p,
 					   : acks + PETAL_LOG_RESERVE_BYTES / 2,
 				 ret_claim) != 0)
 		return NULL;
-	if (p->shelves->live_count == 0 ||
+	if (p->retention.shelves->live_count == 0 ||
 	    (about->flags & PETAL_NOTES_ALL) != 0)
-		p->shelves->pos = p->accepted.pos;
+		p->retention.shelves->pos = p->accepted.pos;
 	to = (uint8_t *)ret_claim->record + PETAL_RECORD_DURABLE_BYTES;
 	return mempcpy(mempcpy(to, &head, sizeof(head)), about, sizeof(*about));
 }
@@ -220,8 +222,9 @@ void *shelves_claim(struct petal_primary *p,
 static void tell_cuts(struct petal_primary *p)
 {
 	petal_store(&p->log->marks->shelved_pos,
-		    p->shelves->live_count > 0 ? UINT64_MAX
-					       : p->shelves->end_pos,
+		    p->retention.shelves->live_count > 0
+			    ? UINT64_MAX
+			    : p->retention.shelves->end_pos,
 		    PETAL_RELAXED);
 }
 
@@ -229,13 +232,13 @@ void shelves_publish(struct petal_primary *p,
 		     const struct petal_mpsc_claim *claim, uint32_t type,
 		     uint32_t length, bool is_needed)
 {
-	p->shelves->end_pos = claim->end;
+	p->retention.shelves->end_pos = claim->end;
 	tell_cuts(p);
 	/* Nothing is trimmed until the members have this record: see carry.h. */
 	if (is_needed)
-		p->carry.end_pos = claim->end;
+		p->retention.carry.end_pos = claim->end;
 	if (primary_publish(p, claim, type, length) != 0)
-		p->shelves->is_corrupt = true;
+		p->retention.shelves->is_corrupt = true;
 }
 
 static uint32_t count_live_keys(const struct petal_shelves *s)
@@ -266,16 +269,16 @@ static uint8_t *write_live_keys(const struct petal_shelves *s, uint8_t *to)
 
 static void stop_merge(struct petal_primary *p)
 {
-	if (p->shelves->unfinished.is_merge)
+	if (p->retention.shelves->unfinished.is_merge)
 		shelves_abort(p);
-	shelves_close_merge(p->shelves);
+	shelves_close_merge(p->retention.shelves);
 }
 
 static bool is_purged(const struct petal_primary *p,
 		      const struct petal_note *note)
 {
 	return !petal_note_is_history(note) &&
-	       note->high >> 8 <= p->lapse.purged_lsn[note->queue - 1];
+	       note->high >> 8 <= p->queues.lapse.purged_lsn[note->queue - 1];
 }
 
 /*
@@ -287,7 +290,7 @@ static bool write_all(struct petal_primary *p,
 				     const struct shelves_row *row,
 				     struct petal_note *note))
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
 					   .flags = PETAL_NOTES_ALL,
 					   .note_count = s->live_count,
@@ -333,7 +336,8 @@ static bool write_all(struct petal_primary *p,
 
 uint64_t primary_shelves_pos(const struct petal_primary *p)
 {
-	return p->shelves->live_count > 0 ? p->shelves->pos : UINT64_MAX;
+	return p->retention.shelves->live_count > 0 ? p->retention.shelves->pos
+						    : UINT64_MAX;
 }
 
 static uint64_t repeat_bytes(const struct petal_shelves *s)
@@ -347,7 +351,7 @@ static uint64_t repeat_bytes(const struct petal_shelves *s)
 
 uint64_t primary_shelves_need(const struct petal_primary *p)
 {
-	uint64_t bytes = repeat_bytes(p->shelves);
+	uint64_t bytes = repeat_bytes(p->retention.shelves);
 
 	return bytes - MIN(primary_shelves_pos(p) - p->trim_pos, bytes);
 }
@@ -355,7 +359,7 @@ uint64_t primary_shelves_need(const struct petal_primary *p)
 int shelves_repeat(struct petal_primary *p)
 {
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
-			2 * repeat_bytes(p->shelves);
+			2 * repeat_bytes(p->retention.shelves);
 
 	if (primary_shelves_pos(p) > p->trim_pos ||
 	    (p->accepted.pos - p->trim_pos <= most &&
@@ -377,7 +381,7 @@ static void purge_row(const struct petal_primary *p,
 
 bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_queue *q = &s->queues[i];
 	bool has_any = false, has_whole = false;
 
@@ -413,8 +417,8 @@ const struct petal_note *petal_shelves_missing(const struct petal_primary *p)
 {
 	const struct petal_note *oldest = NULL;
 
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		const struct shelves_row *row = &p->shelves->rows[n];
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		const struct shelves_row *row = &p->retention.shelves->rows[n];
 
 		if (shelves_is_missing(row) &&
 		    (oldest == NULL || row->note.low < oldest->low))
@@ -427,7 +431,7 @@ const struct petal_note *petal_shelves_missing(const struct petal_primary *p)
 static void skip_pack(const struct petal_primary *p,
 		      const struct shelves_row *row, struct petal_note *note)
 {
-	if (row->note.row == p->shelves->given_up_row)
+	if (row->note.row == p->retention.shelves->given_up_row)
 		shelves_leave_pack(note);
 }
 
@@ -440,14 +444,14 @@ int petal_shelves_give_up(struct petal_primary *p,
 		primary_give_up_history(p, gap);
 	if (gap != NULL || note == NULL)
 		return 0;
-	p->shelves->given_up_row = note->row;
+	p->retention.shelves->given_up_row = note->row;
 	return write_all(p, skip_pack) ? 0 : -EAGAIN;
 }
 
 static void drop_orphan(const struct petal_primary *p,
 			const struct shelves_row *row, struct petal_note *note)
 {
-	if (!shelves_is_orphan(p->shelves, &row->note))
+	if (!shelves_is_orphan(p->retention.shelves, &row->note))
 		return;
 	note->first = note->end - 1;
 	shelves_leave_pack(note);
@@ -455,8 +459,9 @@ static void drop_orphan(const struct petal_primary *p,
 
 bool shelves_drop_orphans(struct petal_primary *p)
 {
-	for (unsigned n = 0; n < p->shelves->row_count; n++) {
-		if (shelves_is_orphan(p->shelves, &p->shelves->rows[n].note))
+	for (unsigned n = 0; n < p->retention.shelves->row_count; n++) {
+		if (shelves_is_orphan(p->retention.shelves,
+				      &p->retention.shelves->rows[n].note))
 			return !p->is_paused && write_all(p, drop_orphan);
 	}
 	return true;
@@ -468,7 +473,8 @@ static bool is_on_disks(const struct petal_primary *p, uint64_t pos)
 {
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 		if (shelves_disk_works(p, m) &&
-		    (m == p->self ? p->disk_pos : p->members[m].disk_pos) < pos)
+		    (m == p->self ? p->replication.disk_pos
+				  : p->replication.members[m].disk_pos) < pos)
 			return false;
 	}
 	return petal_load(&p->log->marks->level_pos[PETAL_LEVEL_DISK2],
@@ -493,7 +499,7 @@ static void forget_rows(struct petal_shelves *s)
 
 void shelves_release(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (s->mark_pos != 0 && is_on_disks(p, s->mark_pos)) {
 		forget_rows(s);
@@ -508,7 +514,7 @@ void shelves_release(struct petal_primary *p)
 		s->rows[n].marked = s->rows[n].note.first;
 	s->mark_pos = MAX(s->end_pos, p->start_pos);
 	s->is_moved = false;
-	shelves_wake(p, p->memos.now_ns + PETAL_MS(1));
+	shelves_wake(p, p->queues.memos.now_ns + PETAL_MS(1));
 }
 
 /* A new epoch. */
@@ -525,7 +531,7 @@ int primary_recall_notes(struct petal_primary *p,
 			 const struct petal_mpsc_view *view,
 			 const struct petal_notes *notes)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	/* The log may begin with notes of rows whose end it never had. */
 	for (unsigned n = 0;
@@ -550,14 +556,14 @@ int primary_recall_notes(struct petal_primary *p,
 		if (!shelves_add_stamp(s, notes->stamps[n]))
 			return -ENOMEM;
 	}
-	s->end_pos = p->carry.end_pos = view->end;
+	s->end_pos = p->retention.carry.end_pos = view->end;
 	return notes->step != NULL ? shelves_recall_load(p, view, notes->step)
 				   : shelves_recall_keys(s, notes);
 }
 
 int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	forget_ended(s);
 	s->pos = from_pos;
@@ -570,7 +576,7 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 			s->stamps[n].stamp, s->stamps[n].accepted_ns
 		};
 
-		petal_past_origin(&p->past, s->stamps[n].lsn, &date,
+		petal_past_origin(&p->queues.past, s->stamps[n].lsn, &date,
 				  p->head.lsn + 1);
 	}
 	for (unsigned n = 0; n < s->row_count; n++) {
@@ -580,7 +586,8 @@ int primary_recalled_notes(struct petal_primary *p, uint64_t from_pos)
 		s->rows[n].is_open = petal_note_is_merging(note);
 		if (petal_note_is_history(note))
 			continue;
-		petal_past_date(&p->past, note->low >> 8, note->accepted_ns);
+		petal_past_date(&p->queues.past, note->low >> 8,
+				note->accepted_ns);
 		/* Older messages have passed the ready shelf, and must not enter it again. */
 		q->ready.high =
 			MAX(q->ready.high, note->kind == PETAL_SHELF_LATER

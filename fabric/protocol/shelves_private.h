@@ -5,7 +5,8 @@
 #include <sys/param.h>
 
 #include "actors/queue/rounds.h"
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/retention_private.h"
 
 /**
  * DOC: shelves_private - the state of fabric/protocol/shelves.h, and what its files share
@@ -381,20 +382,20 @@ static inline uint64_t shelves_name(const struct petal_queue_item *item)
 /* Asks for a step at this time, or earlier. */
 static inline void shelves_wake(struct petal_primary *p, uint64_t ns)
 {
-	p->shelves->next_ns = MIN(p->shelves->next_ns, ns);
+	p->retention.shelves->next_ns = MIN(p->retention.shelves->next_ns, ns);
 }
 
 /* Converts a monotonic time to the ring's clock. 0 stays 0. */
 static inline uint64_t shelves_ring_ns(const struct petal_primary *p,
 				       uint64_t ns)
 {
-	return primary_moment(p->memos.clock.offset_ns, ns);
+	return primary_moment(p->queues.memos.clock.offset_ns, ns);
 }
 
 static inline uint64_t shelves_local_ns(const struct petal_primary *p,
 					uint64_t ring_ns)
 {
-	return primary_moment(-p->memos.clock.offset_ns, ring_ns);
+	return primary_moment(-p->queues.memos.clock.offset_ns, ring_ns);
 }
 
 /* When a delayed message needs a slot, as in aside.c. */
@@ -437,9 +438,10 @@ static inline void shelves_end_turn(struct shelves_queue *q)
 static inline uint64_t shelves_behind_bytes(const struct petal_primary *p,
 					    unsigned i)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 
-	return aside->holds.bytes - p->shelves->queues[i].parked_bytes -
+	return aside->holds.bytes -
+	       p->retention.shelves->queues[i].parked_bytes -
 	       aside->ready.bytes - aside->later.bytes;
 }
 
@@ -491,7 +493,7 @@ static inline uint64_t shelves_keys_room(const struct petal_primary *p)
 		MIN(p->log->ring.length_max / 4 * 3 / each,
 		    shelves_list_max(p->log->geometry.data_bytes, each));
 
-	return most - MIN(p->shelves->key_count, most);
+	return most - MIN(p->retention.shelves->key_count, most);
 }
 
 /* Whether a message is delayed for so long that it may spill, whatever its key waits for. */
@@ -499,7 +501,7 @@ static inline bool shelves_is_far_off(const struct petal_primary *p,
 				      const struct petal_queue_terms *terms)
 {
 	return shelves_moment(terms->due_ns, terms->lapse_ns) >
-	       p->memos.now_ns + SHELVES_NEAR_NS;
+	       p->queues.memos.now_ns + SHELVES_NEAR_NS;
 }
 
 static inline bool shelves_is_missing(const struct shelves_row *row)
@@ -904,9 +906,9 @@ bool shelves_has_disks(const struct petal_primary *p);
 
 static inline bool shelves_disk_works(const struct petal_primary *p, unsigned m)
 {
-	return m == p->self
-		       ? !p->journal_frozen
-		       : p->members[m].attached && !p->members[m].disk_failed;
+	return m == p->self ? !p->replication.journal_frozen
+			    : p->replication.members[m].attached &&
+				      !p->replication.members[m].disk_failed;
 }
 
 #endif

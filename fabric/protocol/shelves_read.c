@@ -18,15 +18,16 @@ static struct shelves_reader *reader_of(const struct petal_primary *p,
 	if (primary_history_reader(p, n) != NULL)
 		return primary_history_reader(p, n);
 	if (n >= SHELVES_LOOKUP_READER)
-		return &p->shelves->queues[n - SHELVES_LOOKUP_READER]
+		return &p->retention.shelves->queues[n - SHELVES_LOOKUP_READER]
 				.lookup.reader;
 	if (n >= SHELVES_MERGE_READER)
-		return shelves_merge_reader(p->shelves,
+		return shelves_merge_reader(p->retention.shelves,
 					    n - SHELVES_MERGE_READER);
 	if (n == SHELVES_DUE_READER)
-		return &p->shelves->due.reader;
-	return n < p->log->geometry.queue_count ? &p->shelves->queues[n].reader
-						: &p->shelves->search.reader;
+		return &p->retention.shelves->due.reader;
+	return n < p->log->geometry.queue_count
+		       ? &p->retention.shelves->queues[n].reader
+		       : &p->retention.shelves->search.reader;
 }
 
 void shelves_close_reader(struct shelves_reader *reader)
@@ -49,8 +50,8 @@ void petal_shelves_read(struct petal_primary *p, unsigned n,
 	reader->has_failed = part == NULL;
 	reader->part = part == NULL ? NULL : petal_pack_share(part);
 	if (n < p->log->geometry.queue_count)
-		p->shelves->queues[n].look_ns = 0;
-	p->shelves->next_ns = 0;
+		p->retention.shelves->queues[n].look_ns = 0;
+	p->retention.shelves->next_ns = 0;
 }
 
 /* Returns as petal_pack_entry(), with the bytes from @offset on. @ret_entry may be NULL. */
@@ -88,7 +89,7 @@ static bool fetch(struct petal_primary *p, unsigned n,
 		  const struct petal_pack_head **ret_head)
 {
 	struct shelves_reader *reader = reader_of(p, n);
-	uint64_t now_ns = p->memos.now_ns;
+	uint64_t now_ns = p->queues.memos.now_ns;
 	int need;
 
 	if (!petal_pack_is(reader->name, name))
@@ -163,7 +164,7 @@ static bool may_have(const struct petal_note *note,
 void shelves_answer(struct petal_primary *p, unsigned i, uint64_t name,
 		    bool is_there)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	for (unsigned n = 0; n < s->question_count; n++) {
 		struct shelves_question *question = &s->questions[n];
@@ -181,7 +182,7 @@ void shelves_answer(struct petal_primary *p, unsigned i, uint64_t name,
 
 void shelves_ask_again(struct petal_primary *p, unsigned i)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	for (unsigned n = 0; n < s->question_count; n++) {
 		if (s->questions[n].queue == i &&
@@ -216,7 +217,7 @@ static struct shelves_question *enter(struct petal_shelves *s,
 bool petal_shelves_waits(struct petal_primary *p, unsigned i, uint64_t lsn,
 			 uint32_t index)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_queue *q = &s->queues[i];
 	uint64_t name = petal_pack_message(MIN(lsn, UINT64_MAX >> 8),
 					   MIN(index, UINT8_MAX));
@@ -228,7 +229,7 @@ bool petal_shelves_waits(struct petal_primary *p, unsigned i, uint64_t lsn,
 	struct shelves_question *question;
 	bool is_covered = false;
 
-	if (petal_aside_has_name(&p->aside[i], lsn, index) ||
+	if (petal_aside_has_name(&p->queues.aside[i], lsn, index) ||
 	    petal_history_left(p, i) > 0 ||
 	    (q->load_pos != 0 && overlaps(&wanted, q->load_low, q->load_high)))
 		return true;
@@ -244,7 +245,7 @@ bool petal_shelves_waits(struct petal_primary *p, unsigned i, uint64_t lsn,
 	question = is_covered ? enter(s, &wanted) : NULL;
 	if (question == NULL)
 		return is_covered;
-	question->asked_ns = p->memos.now_ns;
+	question->asked_ns = p->queues.memos.now_ns;
 	if (question->answer == SHELVES_UNKNOWN) {
 		question->answer = SHELVES_OPEN;
 		s->next_ns = 0;
@@ -279,7 +280,7 @@ static const struct petal_note *find_place(struct petal_shelves *s)
 /* Searches the bytes that are there. Returns whether the search goes on elsewhere at once. */
 static bool search_pack(struct petal_primary *p, const struct petal_note *note)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_question *question = s->search.question;
 	const struct petal_pack_head *head = NULL;
 	const struct petal_pack_entry *entry;
@@ -315,7 +316,7 @@ static bool search_pack(struct petal_primary *p, const struct petal_note *note)
 
 bool shelves_search(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct petal_note *note;
 
 	if (s->search.question != NULL &&

@@ -31,11 +31,11 @@ static void count_owed(const struct petal_primary *p, struct shelves_reserve *r)
 	uint64_t bytes = 0, count = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->holds[i].bytes == 0)
+		if (p->queues.holds[i].bytes == 0)
 			continue;
-		bytes += p->holds[i].bytes;
+		bytes += p->queues.holds[i].bytes;
 		for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++)
-			count += p->holds[i].counts[run];
+			count += p->queues.holds[i].counts[run];
 	}
 	r->owed = owed_for(bytes, count);
 	r->acks = count * PETAL_ROOM_ACK_BYTES;
@@ -61,7 +61,7 @@ static int64_t most_owed(const struct petal_primary *p)
 
 static void tell_owed(struct petal_primary *p)
 {
-	struct shelves_reserve *r = &p->shelves->reserve;
+	struct shelves_reserve *r = &p->retention.shelves->reserve;
 	uint64_t part = p->log->geometry.data_bytes / MARK_PARTS;
 	uint64_t bytes = (r->owed | (part - 1)) + 1;
 	uint64_t acks = r->is_overdrawn ? (r->acks | (part - 1)) + 1 : 0;
@@ -79,7 +79,7 @@ static void tell_owed(struct petal_primary *p)
 
 void shelves_count_reserve(struct petal_primary *p)
 {
-	struct shelves_reserve *r = &p->shelves->reserve;
+	struct shelves_reserve *r = &p->retention.shelves->reserve;
 
 	count_owed(p, r);
 	r->most = most_owed(p);
@@ -95,7 +95,7 @@ static bool fits(const struct shelves_reserve *r, uint32_t cost)
 /* Whether memory comes free without further records, as soon as the members have caught up. */
 static bool waits(const struct petal_primary *p)
 {
-	return p->shelves->reserve.is_open || head_lags(p) ||
+	return p->retention.shelves->reserve.is_open || head_lags(p) ||
 	       primary_carry_is_under_way(p);
 }
 
@@ -108,17 +108,17 @@ static bool has_ready(const struct petal_primary *p, unsigned i)
 
 bool shelves_stay_small(const struct petal_primary *p)
 {
-	uint64_t clog_ns = p->shelves->clog_ns;
+	uint64_t clog_ns = p->retention.shelves->clog_ns;
 
 	return petal_size_full(p->log) == 0 ||
-	       (clog_ns != 0 && p->memos.now_ns >= clog_ns + GROWN_NS);
+	       (clog_ns != 0 && p->queues.memos.now_ns >= clog_ns + GROWN_NS);
 }
 
 /* Returns the part of the reserve that is left after one more acknowledgement. */
 static int64_t left_for_acks(const struct petal_primary *p)
 {
-	return most_owed(p) -
-	       (int64_t)(p->shelves->reserve.acks + PETAL_ROOM_ACK_BYTES);
+	return most_owed(p) - (int64_t)(p->retention.shelves->reserve.acks +
+					PETAL_ROOM_ACK_BYTES);
 }
 
 /* Whether a queue may overdraw the reserve. Its only message may, so that each queue goes on. */
@@ -132,21 +132,21 @@ static bool is_exempt(const struct petal_primary *p, unsigned i)
 bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		     bool is_leased)
 {
-	struct shelves_reserve *r = &p->shelves->reserve;
+	struct shelves_reserve *r = &p->retention.shelves->reserve;
 
-	if (!p->shelves->is_active)
+	if (!p->retention.shelves->is_active)
 		return true;
 	if (!fits(r, cost))
 		shelves_count_reserve(p);
 	if (!fits(r, cost)) {
 		if (!is_leased && !is_exempt(p, i)) {
-			p->shelves->queues[i].refused = cost;
+			p->retention.shelves->queues[i].refused = cost;
 			return false;
 		}
 		r->is_overdrawn = true;
 		if (!is_leased)
 			r->most = (int64_t)r->owed +
-				  MIN((int64_t)p->shelves->share,
+				  MIN((int64_t)p->retention.shelves->share,
 				      left_for_acks(p));
 	}
 	r->owed += owed_for(cost, 1);
@@ -158,21 +158,23 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 
 uint64_t primary_reserved(const struct petal_primary *p)
 {
-	return p->shelves->is_active && waits(p) ? p->shelves->reserve.owed : 0;
+	return p->retention.shelves->is_active && waits(p)
+		       ? p->retention.shelves->reserve.owed
+		       : 0;
 }
 
 bool shelves_ends_refusal(struct petal_primary *p, unsigned i)
 {
-	uint32_t cost = p->shelves->queues[i].refused;
+	uint32_t cost = p->retention.shelves->queues[i].refused;
 
 	return cost != 0 &&
-	       (fits(&p->shelves->reserve, cost) || is_exempt(p, i));
+	       (fits(&p->retention.shelves->reserve, cost) || is_exempt(p, i));
 }
 
 bool shelves_lacks_reserve(const struct petal_primary *p, unsigned i)
 {
-	return p->shelves->queues[i].refused != 0 &&
-	       !p->shelves->reserve.is_open && !has_ready(p, i);
+	return p->retention.shelves->queues[i].refused != 0 &&
+	       !p->retention.shelves->reserve.is_open && !has_ready(p, i);
 }
 
 /* Returns the position at which the slowest member or journal holds up the ring. */
@@ -183,15 +185,15 @@ static uint64_t slowest_pos(const struct petal_primary *p)
 	if (head_lags(p))
 		return p->head.pos;
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		if (p->members[m].attached)
-			pos = MIN(pos, p->members[m].memory_pos);
+		if (p->replication.members[m].attached)
+			pos = MIN(pos, p->replication.members[m].memory_pos);
 	}
 	return pos;
 }
 
 void shelves_watch_members(struct petal_primary *p, uint64_t now_ns)
 {
-	struct shelves_reserve *r = &p->shelves->reserve;
+	struct shelves_reserve *r = &p->retention.shelves->reserve;
 	uint64_t pos = slowest_pos(p);
 	/* An emptier ring has room for all records. */
 	bool is_behind = pos < p->accepted.pos &&

@@ -67,7 +67,7 @@ void shelves_expect(const struct petal_primary *p, struct shelves_key *key,
 
 static bool may_get_some(struct petal_primary *p, const struct shelves_key *key)
 {
-	if (p->memos.now_ns >= key->lapse_ns)
+	if (p->queues.memos.now_ns >= key->lapse_ns)
 		return true;
 	shelves_wake(p, key->lapse_ns);
 	return shelves_key_is_free(p, key->tail.queue, key->note.key);
@@ -76,7 +76,7 @@ static bool may_get_some(struct petal_primary *p, const struct shelves_key *key)
 struct shelves_row *shelves_choose_key(struct petal_primary *p, unsigned i,
 				       uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_queue *q = &s->queues[i];
 
 	if (now_ns < q->scan_ns) {
@@ -140,14 +140,15 @@ static uint32_t grant(struct petal_primary *p, struct shelves_queue *q,
 			continue;
 		count++;
 		if (key->row == 0 || key->row == note->row)
-			locate(p->shelves, key);
+			locate(p->retention.shelves, key);
 		key->is_blocked =
 			!shelves_key_is_free(p, note->queue - 1, key->note.key);
-		key->credit =
-			!key->is_blocked || p->memos.now_ns >= key->lapse_ns
-				? (int64_t)(p->shelves->share / q->key_count +
-					    1)
-				: 0;
+		key->credit = !key->is_blocked || p->queues.memos.now_ns >=
+							  key->lapse_ns
+				      ? (int64_t)(p->retention.shelves->share /
+							  q->key_count +
+						  1)
+				      : 0;
 	}
 	return count;
 }
@@ -179,7 +180,7 @@ static bool visit(const struct petal_primary *p, struct scan *scan,
 	uint64_t bytes = scan->load.bytes;
 
 	if (key == NULL || key->stop != 0 || !takes_part(scan, key) ||
-	    !shelves_entry_waits(p->shelves, &scan->row->note, entry))
+	    !shelves_entry_waits(p->retention.shelves, &scan->row->note, entry))
 		return true;
 	if (key->credit <= 0 ||
 	    (key->is_blocked &&
@@ -194,7 +195,7 @@ static bool visit(const struct petal_primary *p, struct scan *scan,
 	if (!shelves_add_to_load(p, &scan->load, entry))
 		return false;
 	/* The expiry of the next entry is not known yet. */
-	key->lapse_ns = key->is_blocked ? 0 : p->memos.now_ns + LAPSE_NS;
+	key->lapse_ns = key->is_blocked ? 0 : p->queues.memos.now_ns + LAPSE_NS;
 	scan->load.note.due_ns = MAX(entry->due_ns, entry->accepted_ns);
 	key->credit -= (int64_t)(scan->load.bytes - bytes);
 	if (entry->name >= key->note.high)
@@ -234,8 +235,9 @@ static uint64_t place_after(const struct scan *scan,
 static void follow(const struct petal_primary *p, struct scan *scan)
 {
 	struct petal_note *note = &scan->load.note;
-	bool is_first = scan->row == shelves_front(p->shelves, note->queue - 1,
-						   note->kind, note->key);
+	bool is_first = scan->row == shelves_front(p->retention.shelves,
+						   note->queue - 1, note->kind,
+						   note->key);
 	uint64_t at = is_first ? shelves_place(note->end, 0) : 0;
 
 	for (uint32_t n = 0; n < scan->q->key_count; n++) {
@@ -286,7 +288,7 @@ static bool scan_once(struct petal_primary *p, struct scan *scan,
 	/* Only the front can be given up, so a merge has to take the packs before this one. */
 	if (name.number != row->note.first && row->inner_tries.failures >= 2) {
 		row->is_torn = true;
-		p->shelves->merged_pos = 0;
+		p->retention.shelves->merged_pos = 0;
 	}
 	if (entry == NULL)
 		return false;
@@ -305,7 +307,8 @@ static bool scan_once(struct petal_primary *p, struct scan *scan,
 void shelves_scan(struct petal_primary *p, struct shelves_row *row,
 		  int64_t credit)
 {
-	struct shelves_queue *q = &p->shelves->queues[row->note.queue - 1];
+	struct shelves_queue *q =
+		&p->retention.shelves->queues[row->note.queue - 1];
 	uint32_t number = number_of(q->keys[q->turn].at);
 	uint32_t ahead = grant(p, q, &row->note) > 1 ? SHARED_BYTES : OWN_BYTES;
 	bool has_moved;
@@ -324,5 +327,5 @@ void shelves_scan(struct petal_primary *p, struct shelves_row *row,
 		return;
 	q->turn++;
 	q->scan_yields = q->load_pos == 0;
-	shelves_wake(p, p->memos.now_ns + (has_moved ? 0 : LOOK_NS));
+	shelves_wake(p, p->queues.memos.now_ns + (has_moved ? 0 : LOOK_NS));
 }

@@ -44,13 +44,15 @@ struct group {
 
 static bool copy_counts(const struct petal_primary *p, unsigned m)
 {
-	return shelves_disk_works(p, m) && !p->members[m].disk_unnamed &&
-	       (m == p->self || primary_counts(&p->members[m]));
+	return shelves_disk_works(p, m) &&
+	       !p->replication.members[m].disk_unnamed &&
+	       (m == p->self || primary_counts(&p->replication.members[m]));
 }
 
 static unsigned copies_needed(const struct petal_primary *p)
 {
-	return p->least == PETAL_LEVEL_MEM3 || p->least == PETAL_LEVEL_DISK3
+	return p->replication.least == PETAL_LEVEL_MEM3 ||
+			       p->replication.least == PETAL_LEVEL_DISK3
 		       ? 3
 		       : 2;
 }
@@ -72,18 +74,18 @@ static struct petal_pack_name name_of(const struct shelves_unfinished *u)
 struct petal_pack *petal_shelves_pack(const struct petal_primary *p,
 				      struct petal_pack_name name)
 {
-	const struct shelves_unfinished *u = &p->shelves->unfinished;
+	const struct shelves_unfinished *u = &p->retention.shelves->unfinished;
 
 	if (!petal_pack_is(name_of(u), name))
-		u = &p->shelves->next;
+		u = &p->retention.shelves->next;
 	return petal_pack_is(name_of(u), name) ? u->pack : NULL;
 }
 
 void petal_shelves_stored(struct petal_primary *p, unsigned m,
 			  struct petal_pack_name name, int err)
 {
-	struct petal_shelves_member *member = &p->members[m].packs;
-	int *stored = petal_pack_is(name_of(&p->shelves->next), name)
+	struct petal_shelves_member *member = &p->replication.members[m].packs;
+	int *stored = petal_pack_is(name_of(&p->retention.shelves->next), name)
 			      ? &member->stored_next
 			      : &member->stored;
 
@@ -91,7 +93,7 @@ void petal_shelves_stored(struct petal_primary *p, unsigned m,
 	if (petal_shelves_pack(p, name) == NULL || *stored > 0)
 		return;
 	*stored = err == 0 ? 1 : err;
-	p->shelves->next_ns = 0;
+	p->retention.shelves->next_ns = 0;
 }
 
 static bool may_use_reserve(const struct petal_shelves *s)
@@ -103,17 +105,17 @@ static bool may_use_reserve(const struct petal_shelves *s)
 
 static void offer(struct petal_primary *p, uint64_t now_ns)
 {
-	struct shelves_unfinished *u = &p->shelves->unfinished;
+	struct shelves_unfinished *u = &p->retention.shelves->unfinished;
 
 	if (now_ns >= u->offer_ns) {
 		u->offer_ns = now_ns + OFFER_NS;
 		/* A history does not shrink, so only a try without the reserve finds new room. */
-		u->uses_reserve |= may_use_reserve(p->shelves) &&
+		u->uses_reserve |= may_use_reserve(p->retention.shelves) &&
 				   (now_ns > u->begun_ns ||
 				    !petal_note_is_history(&u->note));
 		for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 			if (shelves_disk_works(p, m) &&
-			    p->members[m].packs.stored <= 0)
+			    p->replication.members[m].packs.stored <= 0)
 				p->port.shelves.offer(p->port.self, m,
 						      name_of(u),
 						      u->uses_reserve);
@@ -124,12 +126,13 @@ static void offer(struct petal_primary *p, uint64_t now_ns)
 
 static bool is_stored(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	bool is_full = false, waits = false;
 	unsigned copies = 0;
 
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		struct petal_shelves_member *member = &p->members[m].packs;
+		struct petal_shelves_member *member =
+			&p->replication.members[m].packs;
 
 		if (!shelves_disk_works(p, m))
 			continue;
@@ -151,17 +154,17 @@ static bool is_stored(struct petal_primary *p, uint64_t now_ns)
 /* Undoes the choice of messages for a pack. Those of the ready shelf just stay in its tail. */
 static void put_back(struct petal_primary *p, const struct petal_note *of)
 {
-	struct shelves_queue *q = &p->shelves->queues[of->queue - 1];
+	struct shelves_queue *q = &p->retention.shelves->queues[of->queue - 1];
 
 	for (struct shelf *tail = shelves_tail(p, of, NULL); tail != NULL;
 	     tail = shelves_tail(p, of, tail))
 		tail->packed = 0;
 	q->has_ended_key |= of->kind == PETAL_SHELF_BEHIND;
 	while (q->is_withdrawing && q->later.first != 0)
-		shelves_give_first(p, &q->later, p->memos.now_ns);
+		shelves_give_first(p, &q->later, p->queues.memos.now_ns);
 	q->is_withdrawing = false;
 	while (q->later.first != 0) {
-		struct petal_aside *aside = &p->aside[of->queue - 1];
+		struct petal_aside *aside = &p->queues.aside[of->queue - 1];
 		uint32_t place = shelves_pop(p, &q->later);
 
 		if (aside->messages[place].terms.key != 0)
@@ -173,7 +176,7 @@ static void put_back(struct petal_primary *p, const struct petal_note *of)
 
 static void end_pack(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	if (!petal_note_is_history(&s->unfinished.note))
 		put_back(p, &s->unfinished.note);
@@ -185,16 +188,17 @@ static void end_pack(struct petal_primary *p)
 		s->streak = 0;
 		return;
 	}
-	s->unfinished.begun_ns = p->memos.now_ns;
+	s->unfinished.begun_ns = p->queues.memos.now_ns;
 	s->queues[s->unfinished.note.queue - 1].ready.packed =
 		(uint32_t)s->unfinished.note.count;
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-		p->members[m].packs.stored = p->members[m].packs.stored_next;
+		p->replication.members[m].packs.stored =
+			p->replication.members[m].packs.stored_next;
 }
 
 void shelves_abort(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct shelves_row *row = shelves_row(s, s->unfinished.note.row);
 
 	if (row != NULL)
@@ -204,12 +208,12 @@ void shelves_abort(struct petal_primary *p)
 	s->next = (struct shelves_unfinished){ 0 };
 	if (s->unfinished.is_merge) {
 		shelves_close_merge(s);
-		s->merge_ns = p->memos.now_ns + SHELVES_MERGE_NS;
+		s->merge_ns = p->queues.memos.now_ns + SHELVES_MERGE_NS;
 		s->merged_pos = 0;
 	} else if (!petal_note_is_history(&s->unfinished.note)) {
 		s->queues[s->unfinished.note.queue - 1]
 			.rest_ns[s->unfinished.note.kind] =
-			p->memos.now_ns + ABORT_NS;
+			p->queues.memos.now_ns + ABORT_NS;
 	}
 	end_pack(p);
 }
@@ -245,44 +249,47 @@ static struct petal_note extend(const struct shelves_row *row,
 void shelves_end(struct petal_primary *p, bool is_first)
 {
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		struct petal_shelves_member *member = &p->members[m].packs;
+		struct petal_shelves_member *member =
+			&p->replication.members[m].packs;
 
 		if (member->stored > 0) {
 			member->has_packs |= is_first;
 			continue;
 		}
 		member->has_packs = false;
-		member->needs = p->shelves->serial + 1;
+		member->needs = p->retention.shelves->serial + 1;
 	}
-	p->shelves->is_full &= p->shelves->unfinished.uses_reserve;
+	p->retention.shelves->is_full &=
+		p->retention.shelves->unfinished.uses_reserve;
 	/* Other messages are the oldest ones now. */
-	p->carry.look_ns = 0;
+	p->retention.carry.look_ns = 0;
 	end_pack(p);
 }
 
 static uint64_t name_at(const struct petal_primary *p, unsigned i,
 			uint32_t place)
 {
-	return shelves_name(&p->aside[i].messages[place].item);
+	return shelves_name(&p->queues.aside[i].messages[place].item);
 }
 
 static uint64_t accepted_ns(const struct petal_primary *p, uint64_t lsn)
 {
-	return (uint64_t)MAX(
-		primary_accepted_ns(p, lsn) + p->memos.clock.offset_ns, 0);
+	return (uint64_t)MAX(primary_accepted_ns(p, lsn) +
+				     p->queues.memos.clock.offset_ns,
+			     0);
 }
 
 static bool add_stamp(struct petal_primary *p, uint64_t lsn)
 {
 	return shelves_add_stamp(
-		p->shelves,
+		p->retention.shelves,
 		(struct petal_note_stamp){ lsn, petal_primary_stamp(p, lsn),
 					   accepted_ns(p, lsn) });
 }
 
 static bool add_stamps(struct petal_primary *p)
 {
-	const struct shelves_unfinished *u = &p->shelves->unfinished;
+	const struct shelves_unfinished *u = &p->retention.shelves->unfinished;
 	const struct petal_pack_entry *entry;
 	bool has_memory = add_stamp(p, u->note.low >> 8);
 
@@ -307,7 +314,7 @@ static uint64_t *shelve_tail(struct petal_primary *p, struct shelf *tail,
 		tail->high = *names++ = name_at(p, tail->queue, place);
 		shelves_store_gate(
 			p, tail->queue,
-			p->aside[tail->queue].messages[place].terms.key,
+			p->queues.aside[tail->queue].messages[place].terms.key,
 			tail->high);
 		shelves_drop(p, tail->queue, place);
 		shelves_answer(p, tail->queue, tail->high, true);
@@ -329,7 +336,7 @@ static void extend_key(struct shelves_key *key, const struct petal_note *pack,
 static void expect_first(struct petal_primary *p, struct shelf *tail)
 {
 	const struct petal_aside_message *m =
-		&p->aside[tail->queue].messages[tail->first - 1];
+		&p->queues.aside[tail->queue].messages[tail->first - 1];
 	struct shelves_key *key = shelves_key_of(tail);
 
 	if (!petal_note_key_is_live(&key->note))
@@ -339,7 +346,7 @@ static void expect_first(struct petal_primary *p, struct shelf *tail)
 /* Publishes the record SHELVE. Returns false if there is no room for it. */
 static bool shelve(struct petal_primary *p, const struct petal_note *note)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	struct petal_notes_about about = { .magic = PETAL_NOTES_MAGIC,
 					   .note_count = 1,
@@ -376,12 +383,12 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 		extend_key(shelves_key_of(tail), pack, *first);
 		*keys++ = shelves_key_of(tail)->note;
 	}
-	p->aside[pack->queue - 1].recount_ns = 0;
+	p->queues.aside[pack->queue - 1].recount_ns = 0;
 	/* Takers that were fast may have left, and their messages in slots need to be carried. */
 	if (pack->kind == PETAL_SHELF_READY)
 		primary_forget_speeds(p);
 	/* These messages may have been copies, so that carrying wins something again. */
-	p->carry.work_pos = claim.end;
+	p->retention.carry.work_pos = claim.end;
 	shelves_set(p, note);
 	shelves_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length, true);
 	return true;
@@ -390,11 +397,12 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 /* Whether enough members have all packs of a merge's step. One that came back may have none. */
 static bool has_whole_step(struct petal_primary *p)
 {
-	bool is_first = shelves_held_row(p->shelves) == NULL;
+	bool is_first = shelves_held_row(p->retention.shelves) == NULL;
 	unsigned copies = 0;
 
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		struct petal_shelves_member *member = &p->members[m].packs;
+		struct petal_shelves_member *member =
+			&p->replication.members[m].packs;
 
 		member->has_step = member->stored > 0 &&
 				   (is_first || member->has_step);
@@ -405,7 +413,7 @@ static bool has_whole_step(struct petal_primary *p)
 
 static bool finish(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct petal_note *pack = &s->unfinished.note;
 	bool is_first = s->live_count == 0, is_merge = s->unfinished.is_merge;
 	const struct petal_note note =
@@ -427,7 +435,8 @@ static bool finish(struct petal_primary *p)
 	    !(is_merge ? shelves_merged(p, &note) : shelve(p, &note)))
 		return false;
 	for (unsigned m = 0; is_merge && m < PETAL_LOG_MEMBERS; m++)
-		p->members[m].packs.stored = p->members[m].packs.has_step;
+		p->replication.members[m].packs.stored =
+			p->replication.members[m].packs.has_step;
 	shelves_row(s, note.row)->is_open = true;
 	shelves_count_stored(p, shelves_row(s, note.row));
 	s->queues[note.queue - 1].look_ns = s->queues[note.queue - 1].scan_ns =
@@ -439,9 +448,9 @@ static bool finish(struct petal_primary *p)
 /* Whether takers could have the pack's first message by now. */
 static bool is_wanted(struct petal_primary *p, uint64_t now_ns)
 {
-	const struct petal_note *note = &p->shelves->unfinished.note;
+	const struct petal_note *note = &p->retention.shelves->unfinished.note;
 	unsigned i = note->queue - 1;
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	if (petal_note_is_withdrawn(note))
 		return q->side_credit > 0;
@@ -464,26 +473,28 @@ static bool is_wanted(struct petal_primary *p, uint64_t now_ns)
 /* A merge holds up loads, and the packs that may use the reserve of a full disk. */
 static bool is_in_the_way(struct petal_primary *p, uint64_t now_ns)
 {
-	const struct shelves_unfinished *u = &p->shelves->unfinished;
+	const struct shelves_unfinished *u = &p->retention.shelves->unfinished;
 
 	if (!u->is_merge)
 		return now_ns >= u->begun_ns + ABORT_NS && is_wanted(p, now_ns);
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		if (p->members[m].packs.stored == -ENOSPC &&
+		if (p->replication.members[m].packs.stored == -ENOSPC &&
 		    shelves_disk_works(p, m))
 			return true;
 	}
 	return now_ns >= u->begun_ns + SHELVES_MERGE_NS &&
-	       (p->shelves->queues[u->note.queue - 1].is_merge_in_the_way ||
+	       (p->retention.shelves->queues[u->note.queue - 1]
+			.is_merge_in_the_way ||
 		!shelves_has_disks(p));
 }
 
 static bool go_on(struct petal_primary *p, uint64_t now_ns)
 {
-	bool is_history = petal_note_is_history(&p->shelves->unfinished.note);
+	bool is_history =
+		petal_note_is_history(&p->retention.shelves->unfinished.note);
 
-	if (!p->shelves->unfinished.is_merge)
-		shelves_drop_step(p->shelves);
+	if (!p->retention.shelves->unfinished.is_merge)
+		shelves_drop_step(p->retention.shelves);
 	if (is_history ? primary_finish_history(p, is_stored(p, now_ns))
 		       : is_stored(p, now_ns) && finish(p))
 		return true;
@@ -519,7 +530,7 @@ bool shelves_need_longer_records(const struct petal_primary *p)
 		return false;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		const struct petal_queue *table = &p->log->queues[i];
-		const struct petal_aside *aside = &p->aside[i];
+		const struct petal_aside *aside = &p->queues.aside[i];
 
 		for (uint32_t at = 0; at < table->slot_count; at++) {
 			if (petal_queue_look(table, at, &found) != -ENOENT &&
@@ -539,7 +550,7 @@ bool shelves_may_pack(const struct petal_primary *p, unsigned i,
 		      const struct petal_aside_message *message)
 {
 	return message->history.holder == 0 &&
-	       message->item.lsn > p->lapse.purged_lsn[i] &&
+	       message->item.lsn > p->queues.lapse.purged_lsn[i] &&
 	       fits_load(p, &message->item);
 }
 
@@ -558,7 +569,7 @@ static uint64_t due_of(const struct petal_primary *p,
 static void measure(const struct petal_primary *p, struct shelf *tail,
 		    struct petal_note *note)
 {
-	const struct petal_aside *aside = &p->aside[tail->queue];
+	const struct petal_aside *aside = &p->queues.aside[tail->queue];
 
 	for (uint32_t at = tail->first; at != 0;
 	     at = petal_holds_at(&aside->holds, at - 1)->behind) {
@@ -573,11 +584,11 @@ static void measure(const struct petal_primary *p, struct shelf *tail,
 			break;
 		if (note->count == 0)
 			note->due_ns =
-				is_later
-					? due_of(p, note, m)
-					: shelves_ring_ns(p,
-							  MAX(m->terms.due_ns,
-							      p->memos.now_ns));
+				is_later ? due_of(p, note, m)
+					 : shelves_ring_ns(
+						   p,
+						   MAX(m->terms.due_ns,
+						       p->queues.memos.now_ns));
 		tail->packed++;
 		note->count++;
 		note->bytes += bytes;
@@ -615,7 +626,7 @@ static bool may_extend(const struct petal_shelves *s,
 static const struct shelves_row *row_for(const struct petal_primary *p,
 					 struct petal_note *pack)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_row *best = NULL;
 	unsigned i = pack->queue - 1;
 
@@ -628,7 +639,7 @@ static const struct shelves_row *row_for(const struct petal_primary *p,
 		if (pack->kind == PETAL_SHELF_LATER &&
 		    (!may_extend(s, row) ||
 		     row->note.last_due_ns > pack->due_ns ||
-		     row->note.low >> 8 <= p->lapse.purged_lsn[i]))
+		     row->note.low >> 8 <= p->queues.lapse.purged_lsn[i]))
 			continue;
 		if (is_better(&row->note, best))
 			best = row;
@@ -642,10 +653,10 @@ static const struct shelves_row *row_for(const struct petal_primary *p,
 /* The last rows are for merges, and those before them for ready shelves. */
 static bool has_free_row(const struct petal_primary *p, uint32_t kind)
 {
-	unsigned most =
-		shelves_rows_max(p->shelves, p->log->geometry.data_bytes);
+	unsigned most = shelves_rows_max(p->retention.shelves,
+					 p->log->geometry.data_bytes);
 
-	return p->shelves->row_count <
+	return p->retention.shelves->row_count <
 	       most - most / (kind == PETAL_SHELF_READY ? 8 : 6);
 }
 
@@ -668,8 +679,8 @@ static uint8_t *write_entry(const struct petal_primary *p,
 			    struct shelf *tail, uint8_t *to)
 {
 	const struct shelves_gate *gate =
-		shelves_gate(&p->shelves->queues[tail->queue], m->terms.key,
-			     shelves_name(&m->item));
+		shelves_gate(&p->retention.shelves->queues[tail->queue],
+			     m->terms.key, shelves_name(&m->item));
 	const uint8_t *bytes =
 		petal_log_at(p->log, m->item.pos + m->item.offset);
 	const struct petal_pack_entry entry = {
@@ -731,7 +742,7 @@ static uint8_t *write_tail(struct petal_primary *p,
 			   const struct petal_note *note, struct shelf *tail,
 			   struct checked *checked, uint8_t *to)
 {
-	const struct petal_aside *aside = &p->aside[tail->queue];
+	const struct petal_aside *aside = &p->queues.aside[tail->queue];
 	uint32_t at = tail->first;
 
 	for (uint32_t n = 0; n < tail->packed; n++) {
@@ -775,12 +786,12 @@ static struct petal_pack *build(struct petal_primary *p,
 void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
 		   const struct petal_note *note)
 {
-	p->shelves->unfinished.pack = pack;
-	p->shelves->unfinished.note = *note;
-	p->shelves->unfinished.begun_ns = p->memos.now_ns;
+	p->retention.shelves->unfinished.pack = pack;
+	p->retention.shelves->unfinished.note = *note;
+	p->retention.shelves->unfinished.begun_ns = p->queues.memos.now_ns;
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-		p->members[m].packs.stored = 0;
-	offer(p, p->memos.now_ns);
+		p->replication.members[m].packs.stored = 0;
+	offer(p, p->queues.memos.now_ns);
 }
 
 /* Returns the note with the name of the pack. */
@@ -788,7 +799,7 @@ static struct petal_note seal(struct petal_primary *p,
 			      const struct shelves_row *row,
 			      struct petal_note note, struct petal_pack *pack)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	struct petal_pack_head *head = (void *)pack->bytes;
 	bool is_later = note.kind == PETAL_SHELF_LATER;
 
@@ -817,13 +828,13 @@ void shelves_offer(struct petal_primary *p, const struct shelves_row *row,
 		   struct petal_note note, struct petal_pack *pack)
 {
 	note = seal(p, row, note, pack);
-	shelves_summarize(p->shelves, &note, pack);
+	shelves_summarize(p->retention.shelves, &note, pack);
 	shelves_begin(p, pack, &note);
 }
 
 static bool has_room_for_stamps(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	uint64_t whole = p->log->geometry.data_bytes;
 
 	if (!shelves_list_fits(whole, s->stamp_count + 1, sizeof(*s->stamps)))
@@ -856,7 +867,7 @@ static bool begin(struct petal_primary *p, struct petal_note note)
 /* Whether the ready tail has a whole pack behind the unfinished one, which is on its way well. */
 static bool wants_next(const struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_unfinished *u = &s->unfinished;
 
 	return u->note.kind == PETAL_SHELF_READY && !u->is_merge &&
@@ -868,7 +879,7 @@ static bool wants_next(const struct petal_primary *p)
 
 static void begin_next(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	const struct petal_note *first = &s->unfinished.note;
 	const struct shelves_row row = {
 		.note = extend(shelves_row(s, first->row), first)
@@ -880,7 +891,7 @@ static void begin_next(struct petal_primary *p)
 	struct petal_pack *pack;
 
 	for (; rest.packed > 0; rest.packed--)
-		rest.first = petal_holds_at(&p->aside[rest.queue].holds,
+		rest.first = petal_holds_at(&p->queues.aside[rest.queue].holds,
 					    rest.first - 1)
 				     ->behind;
 	measure(p, &rest, &note);
@@ -891,13 +902,13 @@ static void begin_next(struct petal_primary *p)
 		return;
 	}
 	s->streak++;
-	s->next =
-		(struct shelves_unfinished){ .pack = pack,
-					     .note = seal(p, &row, note, pack),
-					     .offer_ns = p->memos.now_ns +
-							 OFFER_NS };
+	s->next = (struct shelves_unfinished){
+		.pack = pack,
+		.note = seal(p, &row, note, pack),
+		.offer_ns = p->queues.memos.now_ns + OFFER_NS
+	};
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
-		p->members[m].packs.stored_next = 0;
+		p->replication.members[m].packs.stored_next = 0;
 		if (shelves_disk_works(p, m))
 			p->port.shelves.offer(p->port.self, m,
 					      name_of(&s->next), false);
@@ -933,7 +944,7 @@ static int compare_positions(const void *a, const void *b)
 static uint64_t near_ns(const struct petal_primary *p,
 			const struct petal_aside_message *m)
 {
-	return m->history.deliveries > 0 && p->shelves->is_crowded
+	return m->history.deliveries > 0 && p->retention.shelves->is_crowded
 		       ? SHELVES_RETRY_NS
 		       : SHELVES_NEAR_NS;
 }
@@ -947,8 +958,8 @@ static uint64_t moment_of(const struct petal_aside_message *m)
 static bool is_for_later(const struct petal_primary *p, unsigned i,
 			 const struct petal_aside_message *m)
 {
-	return p->shelves->queues[i].is_sated ||
-	       moment_of(m) > p->memos.now_ns + near_ns(p, m);
+	return p->retention.shelves->queues[i].is_sated ||
+	       moment_of(m) > p->queues.memos.now_ns + near_ns(p, m);
 }
 
 /* The messages of a queue that may go to the later shelf. */
@@ -983,14 +994,14 @@ static bool looks_leased(const struct petal_aside *aside, uint32_t at,
 static bool precedes_lease(const struct petal_primary *p, unsigned i,
 			   uint32_t place)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	const struct petal_aside_message *m = &aside->messages[place];
 	const struct shelves_key *key;
 	uint32_t next;
 
 	if (m->terms.key == 0)
 		return false;
-	key = shelves_key(&p->shelves->queues[i], m->terms.key);
+	key = shelves_key(&p->retention.shelves->queues[i], m->terms.key);
 	return (petal_keys_next(&aside->keys, place, &next) &&
 		looks_leased(aside, next + 1, false)) ||
 	       (key != NULL && looks_leased(aside, key->tail.first, true));
@@ -999,7 +1010,7 @@ static bool precedes_lease(const struct petal_primary *p, unsigned i,
 static void add_later(const struct petal_primary *p, struct laters *l,
 		      uint32_t place, uint64_t after_ns)
 {
-	const struct petal_aside *aside = &p->aside[l->queue];
+	const struct petal_aside *aside = &p->queues.aside[l->queue];
 	const struct petal_aside_message *m = &aside->messages[place];
 
 	if (!shelves_may_pack(p, l->queue, m) ||
@@ -1022,8 +1033,8 @@ static void add_later(const struct petal_primary *p, struct laters *l,
 static void add_followers(struct petal_primary *p, struct laters *l,
 			  uint32_t place, uint64_t moment_ns)
 {
-	const struct shelves_queue *q = &p->shelves->queues[l->queue];
-	const struct petal_aside *aside = &p->aside[l->queue];
+	const struct shelves_queue *q = &p->retention.shelves->queues[l->queue];
+	const struct petal_aside *aside = &p->queues.aside[l->queue];
 	uint64_t key = aside->messages[place].terms.key, until = UINT64_MAX;
 	uint32_t count = shelves_count_gates(q, key, KEY_GATES) + 1;
 
@@ -1050,14 +1061,15 @@ static void add_followers(struct petal_primary *p, struct laters *l,
 static void add_gated(struct petal_primary *p, struct laters *l, uint32_t place)
 {
 	const struct petal_aside_message *m =
-		&p->aside[l->queue].messages[place];
-	const struct shelves_queue *q = &p->shelves->queues[l->queue];
+		&p->queues.aside[l->queue].messages[place];
+	const struct shelves_queue *q = &p->retention.shelves->queues[l->queue];
 	const struct shelves_gate *gate =
 		shelves_gate_before(q, m->terms.key, shelves_name(&m->item));
-	uint64_t now_ns = p->memos.now_ns;
+	uint64_t now_ns = p->queues.memos.now_ns;
 	uint64_t stalled_ns = shelves_stalled_ns(q, m->terms.key);
 
-	if (gate != NULL && gate->name >> 8 > p->lapse.purged_lsn[l->queue])
+	if (gate != NULL &&
+	    gate->name >> 8 > p->queues.lapse.purged_lsn[l->queue])
 		add_followers(p, l, place, shelves_local_ns(p, gate->due_ns));
 	/* Its lookup can wait until it is loaded. */
 	else if (gate == NULL && shelves_is_far_off(p, &m->terms))
@@ -1072,8 +1084,8 @@ static void add_gated(struct petal_primary *p, struct laters *l, uint32_t place)
 static struct laters list_later(struct petal_primary *p, unsigned i,
 				struct later *list)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	struct laters l = { .queue = i, .list = list };
 
 	for (uint32_t n = 0; n < aside->later.count; n++) {
@@ -1107,7 +1119,7 @@ static uint32_t keep_oldest(const struct petal_primary *p, unsigned i,
 	qsort(list, count, sizeof(*list), compare_positions);
 	for (uint32_t n = 0; n < count; n++) {
 		const struct petal_aside_message *m =
-			&p->aside[i].messages[list[n].place];
+			&p->queues.aside[i].messages[list[n].place];
 
 		bytes += petal_pack_entry_bytes(flags_of(m), m->item.length);
 		if (n > 0 && bytes > shelves_pack_bytes(p))
@@ -1119,15 +1131,16 @@ static uint32_t keep_oldest(const struct petal_primary *p, unsigned i,
 static void park_one(struct petal_primary *p, unsigned i,
 		     const struct later *later)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside_message *m = &p->aside[i].messages[later->place];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside_message *m =
+		&p->queues.aside[i].messages[later->place];
 
 	if (m->terms.key != 0 &&
 	    !shelves_leave_key(p, i, later->place, later->due_ns,
 			       later->after_ns == 0))
 		return;
 	if (near_ns(p, m) < SHELVES_NEAR_NS)
-		q->crowded_ns = p->memos.now_ns + SHELVES_NEAR_NS;
+		q->crowded_ns = p->queues.memos.now_ns + SHELVES_NEAR_NS;
 	m->terms.due_ns = MAX(m->terms.due_ns, later->after_ns);
 	m->leaves = later->after_ns == 0;
 	shelves_append(p, &q->later, later->place);
@@ -1135,7 +1148,8 @@ static void park_one(struct petal_primary *p, unsigned i,
 
 static void park_later(struct petal_primary *p, unsigned i, uint64_t least)
 {
-	struct later *list = calloc(p->aside[i].count + 1, sizeof(*list));
+	struct later *list =
+		calloc(p->queues.aside[i].count + 1, sizeof(*list));
 	struct laters l;
 
 	if (list == NULL)
@@ -1146,7 +1160,7 @@ static void park_later(struct petal_primary *p, unsigned i, uint64_t least)
 		qsort(list, l.count, sizeof(*list), compare_later);
 		for (uint32_t n = 0; n < l.count; n++)
 			park_one(p, i, &list[n]);
-		petal_aside_sift(&p->aside[i]);
+		petal_aside_sift(&p->queues.aside[i]);
 	}
 	free(list);
 }
@@ -1156,20 +1170,20 @@ static void park_later(struct petal_primary *p, unsigned i, uint64_t least)
 /* The oldest message of the ready shelf's tail, or of those that wait in the log. */
 static uint64_t oldest_lsn(const struct petal_primary *p, unsigned i)
 {
-	const struct shelf *shelf = &p->shelves->queues[i].ready;
+	const struct shelf *shelf = &p->retention.shelves->queues[i].ready;
 	const struct petal_record_durable *record =
 		(void *)petal_log_at(p->log, primary_given_pos(p, i));
 
 	return shelf->first != 0
-		       ? p->aside[i].messages[shelf->first - 1].item.lsn
+		       ? p->queues.aside[i].messages[shelf->first - 1].item.lsn
 		       : record->lsn;
 }
 
 static uint64_t ready_bytes(struct petal_primary *p, unsigned i,
 			    uint64_t now_ns)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t bytes = q->ready.bytes + p->waiting_bytes[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	uint64_t bytes = q->ready.bytes + p->queues.waiting_bytes[i];
 	int64_t spill_ns;
 
 	if (bytes == 0 || q->rows[PETAL_SHELF_READY] > 0)
@@ -1184,11 +1198,12 @@ static uint64_t ready_bytes(struct petal_primary *p, unsigned i,
 static void consider(struct petal_primary *p, struct group *best,
 		     struct group group)
 {
-	uint64_t rest_ns = p->shelves->queues[group.queue].rest_ns[group.kind];
+	uint64_t rest_ns =
+		p->retention.shelves->queues[group.queue].rest_ns[group.kind];
 
 	if (group.bytes <= best->bytes)
 		return;
-	if (p->memos.now_ns < rest_ns)
+	if (p->queues.memos.now_ns < rest_ns)
 		shelves_wake(p, rest_ns);
 	else
 		*best = group;
@@ -1198,16 +1213,19 @@ static void consider(struct petal_primary *p, struct group *best,
 static bool goes_later(const struct petal_primary *p, unsigned i,
 		       uint32_t place)
 {
-	const struct petal_aside_message *m = &p->aside[i].messages[place];
+	const struct petal_aside_message *m =
+		&p->queues.aside[i].messages[place];
 	uint64_t key = m->terms.key, ordinal;
 
-	if (shelves_gate(&p->shelves->queues[i], key, name_at(p, i, place)))
+	if (shelves_gate(&p->retention.shelves->queues[i], key,
+			 name_at(p, i, place)))
 		return true;
 	return m->terms.due_ns != 0 && shelves_may_pack(p, i, m) &&
 	       is_for_later(p, i, m) &&
 	       (key == 0 ||
-		(petal_keys_oldest(&p->aside[i].keys, key) == place + 1 &&
-		 shelves_gate_before(&p->shelves->queues[i], key,
+		(petal_keys_oldest(&p->queues.aside[i].keys, key) ==
+			 place + 1 &&
+		 shelves_gate_before(&p->retention.shelves->queues[i], key,
 				     name_at(p, i, place)) == NULL &&
 		 !petal_queue_newest(&p->log->queues[i], key, &ordinal)));
 }
@@ -1216,8 +1234,8 @@ static bool goes_later(const struct petal_primary *p, unsigned i,
 static struct group group_aside(struct petal_primary *p, unsigned i,
 				uint64_t now_ns)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	const struct petal_aside_message *m;
 	const struct shelves_key *key;
 	struct petal_holds_walk walk;
@@ -1255,7 +1273,7 @@ static struct group oldest_group(struct petal_primary *p, uint64_t now_ns)
 	if (!petal_carry_is_short(whole, p->accepted.pos - pos))
 		return (struct group){ 0 };
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (petal_holds_pos(&p->aside[i].holds) == pos)
+		if (petal_holds_pos(&p->queues.aside[i].holds) == pos)
 			consider(p, &best, group_aside(p, i, now_ns));
 		else if (primary_given_pos(p, i) == pos)
 			consider(p, &best,
@@ -1268,7 +1286,7 @@ static struct group oldest_group(struct petal_primary *p, uint64_t now_ns)
 
 bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 
 	return (s->unfinished.pack != NULL
 			? now_ns < s->unfinished.begun_ns + ABORT_NS
@@ -1279,11 +1297,11 @@ bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns)
 static struct group choose(struct petal_primary *p, bool is_pressed,
 			   uint64_t least, uint64_t now_ns)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	struct group best = { .bytes = least - 1 };
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		const struct petal_aside *aside = &p->aside[i];
+		const struct petal_aside *aside = &p->queues.aside[i];
 
 		consider(p, &best,
 			 (struct group){ i, PETAL_SHELF_READY,
@@ -1300,7 +1318,7 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 						 n });
 	}
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		struct shelves_queue *q = &p->shelves->queues[i];
+		struct shelves_queue *q = &p->retention.shelves->queues[i];
 		uint64_t bytes, later;
 
 		if ((!is_pressed && !q->is_starved) ||
@@ -1329,11 +1347,11 @@ static struct group choose(struct petal_primary *p, bool is_pressed,
 /* Whether loads have left a tail behind, which would be carried again and again. */
 static bool is_left_behind(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t whole = p->log->geometry.data_bytes;
 
 	return q->ready.bytes >= whole / 256 && q->bytes >= whole / 4 &&
-	       p->accepted.pos - petal_holds_at(&p->aside[i].holds,
+	       p->accepted.pos - petal_holds_at(&p->queues.aside[i].holds,
 						q->ready.first - 1)
 					 ->pos >
 		       whole / 8;
@@ -1357,25 +1375,26 @@ static void begin_group(struct petal_primary *p, const struct group *group,
 	if (begin(p, note))
 		return;
 	put_back(p, &note);
-	p->shelves->queues[i].rest_ns[group->kind] = now_ns + REST_NS;
+	p->retention.shelves->queues[i].rest_ns[group->kind] = now_ns + REST_NS;
 }
 
 /* A short retry may keep long followers in memory. */
 static uint64_t liftable_bytes(const struct petal_primary *p, unsigned i)
 {
-	return p->holds[i].bytes + shelves_behind_bytes(p, i);
+	return p->queues.holds[i].bytes + shelves_behind_bytes(p, i);
 }
 
 /* Retries leave their slots, and so become a part of the later group. A look visits all slots. */
 static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t share = p->shelves->share, bytes = liftable_bytes(p, i);
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	uint64_t share = p->retention.shelves->share,
+		 bytes = liftable_bytes(p, i);
 
 	if (bytes <= share ||
 	    (now_ns < q->lift_ns && bytes < q->lifted_bytes + share))
 		return;
-	p->lift_ns[i] = 0;
+	p->queues.lift_ns[i] = 0;
 	primary_lift_followers(p, i, now_ns + SHELVES_NEAR_NS);
 	primary_lift(p, i, now_ns);
 	q->lift_ns = now_ns + REST_NS;
@@ -1385,7 +1404,7 @@ static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 /* A small ring would write many small packs. */
 static bool grows(const struct petal_primary *p)
 {
-	return p->size.is_small &&
+	return p->retention.size.is_small &&
 	       petal_load(&petal_size_marks(p->log)->cannot_grow,
 			  PETAL_RELAXED) == PETAL_SIZE_FREE;
 }
@@ -1395,18 +1414,19 @@ static bool takes_last_room(const struct petal_primary *p, unsigned i)
 {
 	return p->accepted.pos - p->trim_pos >
 		       p->log->geometry.data_bytes - PETAL_LOG_RESERVE_BYTES &&
-	       MIN(petal_holds_pos(&p->aside[i].holds),
+	       MIN(petal_holds_pos(&p->queues.aside[i].holds),
 		   primary_given_pos(p, i)) > p->trim_pos;
 }
 
 int shelves_store(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	uint64_t whole = p->log->geometry.data_bytes;
 	uint64_t backlog = primary_waiting_bytes(p) + primary_states_bytes(p),
 		 least;
-	bool is_pressed = backlog >= whole / 4 ||
-			  (p->carry.is_wanted && backlog >= whole / 16);
+	bool is_pressed =
+		backlog >= whole / 4 ||
+		(p->retention.carry.is_wanted && backlog >= whole / 16);
 	struct group group;
 	int idle;
 
@@ -1451,7 +1471,7 @@ int shelves_store(struct petal_primary *p, uint64_t now_ns)
 	if (group.bytes < least || takes_last_room(p, group.queue))
 		return 0;
 	if (group.kind == PETAL_SHELF_READY &&
-	    (p->late >> group.queue & 1) != 0 &&
+	    (p->queues.late >> group.queue & 1) != 0 &&
 	    s->queues[group.queue].ready.bytes < shelves_pack_bytes(p)) {
 		int more = primary_put_late_aside(p, group.queue, now_ns);
 

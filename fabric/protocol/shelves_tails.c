@@ -23,7 +23,7 @@
 struct shelf *shelves_tail(const struct petal_primary *p,
 			   const struct petal_note *of, struct shelf *tail)
 {
-	struct shelves_queue *q = &p->shelves->queues[of->queue - 1];
+	struct shelves_queue *q = &p->retention.shelves->queues[of->queue - 1];
 	size_t n = 0;
 
 	if (of->kind != PETAL_SHELF_BEHIND) {
@@ -41,10 +41,10 @@ struct shelf *shelves_tail(const struct petal_primary *p,
 void shelves_append(struct petal_primary *p, struct shelf *shelf,
 		    uint32_t place)
 {
-	struct shelves_queue *q = &p->shelves->queues[shelf->queue];
-	struct petal_holds *holds = &p->aside[shelf->queue].holds;
+	struct shelves_queue *q = &p->retention.shelves->queues[shelf->queue];
+	struct petal_holds *holds = &p->queues.aside[shelf->queue].holds;
 
-	p->aside[shelf->queue].messages[place].is_gated = false;
+	p->queues.aside[shelf->queue].messages[place].is_gated = false;
 	petal_holds_follow(holds, place, 0);
 	if (shelf->first != 0)
 		petal_holds_follow(holds, shelf->last - 1, place + 1);
@@ -56,7 +56,7 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 	q->parked[shelf->kind]++;
 	if (shelf->kind == PETAL_SHELF_READY)
 		q->early_tail += shelves_is_early(
-			q, &p->aside[shelf->queue].messages[place]);
+			q, &p->queues.aside[shelf->queue].messages[place]);
 	if (shelf->kind == PETAL_SHELF_BEHIND)
 		q->behind_bytes[shelf->key] +=
 			petal_holds_at(holds, place)->bytes;
@@ -64,8 +64,8 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 
 uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 {
-	struct shelves_queue *q = &p->shelves->queues[shelf->queue];
-	struct petal_holds *holds = &p->aside[shelf->queue].holds;
+	struct shelves_queue *q = &p->retention.shelves->queues[shelf->queue];
+	struct petal_holds *holds = &p->queues.aside[shelf->queue].holds;
 	uint32_t place = shelf->first - 1;
 
 	shelf->first = petal_holds_at(holds, place)->behind;
@@ -75,7 +75,7 @@ uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 	q->parked[shelf->kind]--;
 	if (shelf->kind == PETAL_SHELF_READY && q->early_tail > 0)
 		q->early_tail -= shelves_is_early(
-			q, &p->aside[shelf->queue].messages[place]);
+			q, &p->queues.aside[shelf->queue].messages[place]);
 	if (shelf->kind == PETAL_SHELF_BEHIND)
 		q->behind_bytes[shelf->key] -=
 			petal_holds_at(holds, place)->bytes;
@@ -84,8 +84,8 @@ uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 
 void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place)
 {
-	primary_forget_part(p, &p->aside[i].holds, place);
-	petal_aside_drop(&p->aside[i], place);
+	primary_forget_part(p, &p->queues.aside[i].holds, place);
+	petal_aside_drop(&p->queues.aside[i], place);
 }
 
 static bool park(struct petal_primary *p, struct shelf *shelf,
@@ -93,7 +93,7 @@ static bool park(struct petal_primary *p, struct shelf *shelf,
 		 const struct petal_queue_terms *terms,
 		 const struct petal_queue_history *history)
 {
-	struct petal_aside *aside = &p->aside[shelf->queue];
+	struct petal_aside *aside = &p->queues.aside[shelf->queue];
 	uint32_t place;
 
 	if (primary_make_place(aside) < 0)
@@ -114,7 +114,7 @@ static bool park(struct petal_primary *p, struct shelf *shelf,
 
 bool shelves_is_busy(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
 	return q->ready.first != 0 || q->rows[PETAL_SHELF_READY] > 0 ||
 	       (q->load_pos != 0 && q->load_kind == PETAL_SHELF_READY) ||
@@ -129,7 +129,8 @@ int primary_park_keyed(struct petal_primary *p, unsigned i,
 	struct shelves_key *key =
 		terms == NULL || terms->key == 0
 			? NULL
-			: shelves_key(&p->shelves->queues[i], terms->key);
+			: shelves_key(&p->retention.shelves->queues[i],
+				      terms->key);
 
 	if (key == NULL || shelves_name(item) <= key->note.high)
 		return 0;
@@ -141,7 +142,7 @@ int primary_park(struct petal_primary *p, unsigned i,
 		 const struct petal_queue_terms *terms,
 		 const struct petal_queue_history *history, bool may_wait)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool is_busy = shelves_is_busy(p, i);
 
 	/*
@@ -150,7 +151,7 @@ int primary_park(struct petal_primary *p, unsigned i,
 	 */
 	if (shelves_name(item) <= q->ready.high ||
 	    (history != NULL && history->holder != 0) ||
-	    (!is_busy && p->past.leases[i].count > 0) ||
+	    (!is_busy && p->queues.past.leases[i].count > 0) ||
 	    (terms != NULL && terms->key == 0 && shelves_is_far_off(p, terms)))
 		return primary_park_keyed(p, i, item, terms, history);
 	if (!is_busy && q->credit > 0) {
@@ -167,7 +168,8 @@ int primary_park(struct petal_primary *p, unsigned i,
 
 bool primary_has_enough_slots(const struct petal_primary *p, unsigned i)
 {
-	return p->shelves->is_active && p->holds[i].bytes >= p->shelves->share;
+	return p->retention.shelves->is_active &&
+	       p->queues.holds[i].bytes >= p->retention.shelves->share;
 }
 
 /* Credits. */
@@ -182,8 +184,8 @@ static uint64_t ready_in_slots(const struct petal_primary *p, unsigned i)
 	if (oldest == end)
 		return 0;
 	return end - oldest >= undone
-		       ? p->holds[i].bytes
-		       : p->holds[i].bytes / undone * (end - oldest);
+		       ? p->queues.holds[i].bytes
+		       : p->queues.holds[i].bytes / undone * (end - oldest);
 }
 
 /* Returns the memory that loads and results can use before they have to wait for a compaction. */
@@ -200,10 +202,11 @@ static int64_t room_for_consumers(const struct petal_primary *p)
 /* A message needs room for its load, and twice as much for its result or acknowledgement. */
 static int64_t credit_for(struct petal_primary *p, unsigned i, int64_t room)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 
-	if (room >= (int64_t)p->shelves->share || !q->is_starved ||
-	    (q->bytes == 0 && p->aside[i].count == 0 && p->waiting[i] == 0))
+	if (room >= (int64_t)p->retention.shelves->share || !q->is_starved ||
+	    (q->bytes == 0 && p->queues.aside[i].count == 0 &&
+	     p->queues.waiting[i] == 0))
 		return room / 3;
 	/* The primary compacts the ring, as for a consumer's record. */
 	if (p->accepted.pos - p->trim_pos <= p->log->geometry.data_bytes / 2)
@@ -214,11 +217,11 @@ static int64_t credit_for(struct petal_primary *p, unsigned i, int64_t room)
 /* Whether a load is due before the delayed messages aside, which would use up its credit. */
 static bool is_disk_first(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 
 	/* Nothing may wait for a load that needs its memory. From a slot, it can be withdrawn. */
-	if (p->shelves->stuck_ns != 0 &&
+	if (p->retention.shelves->stuck_ns != 0 &&
 	    petal_holds_pos(&aside->holds) <= p->trim_pos)
 		return false;
 	if (q->rows[PETAL_SHELF_BEHIND] > 0 && q->has_due)
@@ -232,7 +235,7 @@ static bool is_disk_first(const struct petal_primary *p, unsigned i)
 /* Retries that cannot leave their slots may use up all credit and room, round after round. */
 static void grant_turns(const struct petal_primary *p, struct shelves_queue *q)
 {
-	int64_t least = (int64_t)p->shelves->share / 4;
+	int64_t least = (int64_t)p->retention.shelves->share / 4;
 
 	q->has_side_turn &= q->bytes > 0 && (q->load_pos == 0 ||
 					     q->load_kind == PETAL_SHELF_READY);
@@ -251,10 +254,11 @@ static void grant_turns(const struct petal_primary *p, struct shelves_queue *q)
 static bool are_retries_piled_up(const struct petal_primary *p, unsigned i,
 				 bool was_sated)
 {
-	const struct petal_aside *aside = &p->aside[i];
-	uint64_t now_ns = p->memos.now_ns;
+	const struct petal_aside *aside = &p->queues.aside[i];
+	uint64_t now_ns = p->queues.memos.now_ns;
 
-	if (aside->lifted == 0 || aside->later.bytes <= 2 * p->shelves->share)
+	if (aside->lifted == 0 ||
+	    aside->later.bytes <= 2 * p->retention.shelves->share)
 		return false;
 	return petal_aside_is_held_back(aside, now_ns) ||
 	       (was_sated &&
@@ -267,8 +271,8 @@ static bool are_retries_piled_up(const struct petal_primary *p, unsigned i,
  */
 static bool is_dry(const struct petal_primary *p, unsigned i, uint64_t in_slots)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 
 	if (q->load_bytes > 0 && q->load_kind == PETAL_SHELF_READY)
 		return false;
@@ -283,11 +287,11 @@ static bool is_dry(const struct petal_primary *p, unsigned i, uint64_t in_slots)
 /* @room: the queue's part of the consumers' room */
 static void grant(struct petal_primary *p, unsigned i, int64_t room)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside *aside = &p->aside[i];
-	int64_t share = (int64_t)p->shelves->share;
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside *aside = &p->queues.aside[i];
+	int64_t share = (int64_t)p->retention.shelves->share;
 	uint64_t behind = shelves_behind_bytes(p, i);
-	uint64_t ready = p->holds[i].bytes;
+	uint64_t ready = p->queues.holds[i].bytes;
 	bool was_sated = q->is_sated;
 
 	/* Takers write the lines that this look reads, so a short queue does without it. */
@@ -310,7 +314,7 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 	room = credit_for(p, i, room - 2 * (int64_t)ready);
 	q->credit = MIN(q->credit, room);
 	q->side_credit = MIN(q->side_credit, room);
-	aside->is_rationed = p->shelves->is_active;
+	aside->is_rationed = p->retention.shelves->is_active;
 	aside->ration = q->side_credit;
 	if (is_disk_first(p, i))
 		aside->ration -= share / 2;
@@ -327,15 +331,15 @@ static void grant(struct petal_primary *p, unsigned i, int64_t room)
 void primary_begin_dispatch(struct petal_primary *p)
 {
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		p->shelves->queues[i].is_held_back = false;
-		p->shelves->queues[i].refused = 0;
+		p->retention.shelves->queues[i].is_held_back = false;
+		p->retention.shelves->queues[i].refused = 0;
 	}
 	primary_grant(p);
 }
 
 void primary_grant(struct petal_primary *p)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	int busy = __builtin_popcount(
 		petal_load(&p->log->marks->with_backlog, PETAL_RELAXED));
 	int64_t room = room_for_consumers(p);
@@ -355,7 +359,7 @@ void primary_grant(struct petal_primary *p)
 
 static bool others_wait(const struct petal_primary *p, unsigned i)
 {
-	return p->waiting[i] > 0 || p->aside[i].ready.count > 0 ||
+	return p->queues.waiting[i] > 0 || p->queues.aside[i].ready.count > 0 ||
 	       (petal_load(&p->log->marks->with_more, PETAL_RELAXED) >> i &
 		1) != 0;
 }
@@ -363,19 +367,19 @@ static bool others_wait(const struct petal_primary *p, unsigned i)
 /* Lets messages in from each place where they may wait. */
 static void end_round(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside *aside = &p->aside[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	uint32_t place;
 
 	q->retried++;
 	q->has_side_turn = true;
 	/* The log waits for a free slot, and retries aside would get each one. */
-	if ((p->late >> i & 1) != 0)
-		p->shelves->is_corrupt |= primary_put_late_aside(p, i, now_ns) <
-					  0;
+	if ((p->queues.late >> i & 1) != 0)
+		p->retention.shelves->is_corrupt |=
+			primary_put_late_aside(p, i, now_ns) < 0;
 	if (aside->ready.count == 0 &&
 	    petal_aside_is_held_back(aside, now_ns)) {
-		aside->ration = (int64_t)p->shelves->share / 4;
+		aside->ration = (int64_t)p->retention.shelves->share / 4;
 		petal_aside_first(aside, now_ns, &place);
 	}
 }
@@ -383,16 +387,16 @@ static void end_round(struct petal_primary *p, unsigned i, uint64_t now_ns)
 bool shelves_take_turns(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct petal_queue_rounds rounds;
 	uint64_t released, end;
 
 	/* Right after the look at the leases, takers do not have the expired ones again. */
-	if ((now_ns < q->turn_ns && p->expired_ns != now_ns) ||
+	if ((now_ns < q->turn_ns && p->queues.expired_ns != now_ns) ||
 	    !others_wait(p, i))
 		return false;
 	/* A look costs as much as one at the leases. */
-	q->turn_ns = now_ns + p->expire_gap_ns;
+	q->turn_ns = now_ns + p->queues.expire_gap_ns;
 	rounds = petal_queue_rounds(table);
 	released = petal_queue_released(table);
 	if (rounds.count == q->rounds.count && rounds.next == q->rounds.next &&
@@ -416,23 +420,23 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 {
 	uint32_t place = shelves_pop(p, shelf);
 	struct petal_aside_message message =
-		p->aside[shelf->queue].messages[place];
+		p->queues.aside[shelf->queue].messages[place];
 	uint64_t pos =
-		petal_holds_at(&p->aside[shelf->queue].holds, place)->pos;
+		petal_holds_at(&p->queues.aside[shelf->queue].holds, place)->pos;
 
 	/* A message from a slot may have a position inside the record of its copy. */
 	message.item.offset += (uint32_t)(message.item.pos - pos);
 	message.item.pos = pos;
 	/* The free place keeps this from failing. */
 	shelves_drop(p, shelf->queue, place);
-	p->shelves->is_corrupt |=
+	p->retention.shelves->is_corrupt |=
 		!primary_give(p, shelf->queue, &message, now_ns);
 }
 
 void shelves_sweep_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	struct petal_aside *aside = &p->aside[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 
 	for (uint32_t n = 0; n < q->key_count; n++) {
 		struct shelf *tail = &q->keys[n].tail;
@@ -450,7 +454,7 @@ void shelves_sweep_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool has_given;
 
 	if (shelves_has_withdrawn(q))
@@ -459,9 +463,9 @@ bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	if (q->rows[PETAL_SHELF_READY] > 0 || q->ready.packed > 0)
 		return has_given;
 	while (q->ready.first != 0 && q->credit > 0) {
-		q->credit -=
-			petal_holds_at(&p->aside[i].holds, q->ready.first - 1)
-				->bytes;
+		q->credit -= petal_holds_at(&p->queues.aside[i].holds,
+					    q->ready.first - 1)
+				     ->bytes;
 		shelves_give_first(p, &q->ready, now_ns);
 		shelves_end_turn(q);
 		has_given = true;

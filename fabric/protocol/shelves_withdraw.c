@@ -46,14 +46,14 @@
 static bool has_taker(const struct petal_primary *p, unsigned i)
 {
 	return petal_queue_searched(&p->log->queues[i]) >=
-	       p->shelves->queues[i].withdrawn_end;
+	       p->retention.shelves->queues[i].withdrawn_end;
 }
 
 /* Whether a taker has come back since it found nothing. */
 static bool is_served(const struct petal_primary *p, unsigned i)
 {
 	return petal_queue_stamp(&p->log->queues[i]) !=
-	       p->shelves->queues[i].asked_stamp;
+	       p->retention.shelves->queues[i].asked_stamp;
 }
 
 static bool is_kept(const struct shelves_queue *q, uint64_t now_ns)
@@ -64,7 +64,7 @@ static bool is_kept(const struct shelves_queue *q, uint64_t now_ns)
 static bool stays_for_poll(const struct petal_primary *p, unsigned i,
 			   uint64_t now_ns)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 	const struct shelves_queue *q = &s->queues[i];
 
 	if (!is_kept(q, now_ns) || is_served(p, i) || now_ns < s->back_ns)
@@ -79,7 +79,7 @@ static bool stays_for_poll(const struct petal_primary *p, unsigned i,
 static void note_poll(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	bool has_missed = q->looks_empty &&
 			  petal_queue_end(table) == q->withdrawn_end;
 
@@ -89,8 +89,8 @@ static void note_poll(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 		q->poll_ns = now_ns + pace_ns;
 		q->keep_ns = q->poll_ns + MIN(pace_ns, KEEP_NS);
-		if (now_ns >= p->shelves->back_ns + STAY_MAX_NS)
-			p->shelves->back_ns = now_ns;
+		if (now_ns >= p->retention.shelves->back_ns + STAY_MAX_NS)
+			p->retention.shelves->back_ns = now_ns;
 	}
 	q->asked_ns = has_missed ? now_ns : 0;
 	q->asked_stamp = petal_queue_stamp(table);
@@ -98,16 +98,16 @@ static void note_poll(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 bool shelves_rests(struct petal_primary *p, unsigned i)
 {
-	struct shelves_queue *q = &p->shelves->queues[i];
-	uint64_t now_ns = p->memos.now_ns;
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	uint64_t now_ns = p->queues.memos.now_ns;
 
 	if (!shelves_has_withdrawn(q) || q->offer_ns == 0)
 		return false;
 	if (is_kept(q, now_ns)) {
 		/* The producers get their memory only when the pack is stored. */
 		if (q->is_withdrawing)
-			p->shelves->back_ns = now_ns + AWAY_NS;
-		q->offer_ns = p->shelves->back_ns;
+			p->retention.shelves->back_ns = now_ns + AWAY_NS;
+		q->offer_ns = p->retention.shelves->back_ns;
 	}
 	if (now_ns < q->offer_ns && (is_kept(q, now_ns) || !has_taker(p, i))) {
 		shelves_wake(p, MIN(q->offer_ns, now_ns + LOOK_NS));
@@ -122,16 +122,16 @@ bool shelves_rests(struct petal_primary *p, unsigned i)
 /* Whether records find no memory, and none comes free. A long message may be too long to carry. */
 static bool is_stuck(const struct petal_primary *p, uint64_t now_ns)
 {
-	return p->shelves->stuck_ns != 0 &&
-	       now_ns >= p->shelves->stuck_ns + IDLE_NS;
+	return p->retention.shelves->stuck_ns != 0 &&
+	       now_ns >= p->retention.shelves->stuck_ns + IDLE_NS;
 }
 
 /* Returns the bytes of idle messages from which on others wait for them; UINT64_MAX: none waits. */
 static uint64_t bytes_in_the_way(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	uint64_t whole = p->log->geometry.data_bytes;
-	bool waits = p->carry.is_wanted || s->stuck_ns != 0;
+	bool waits = p->retention.carry.is_wanted || s->stuck_ns != 0;
 
 	for (unsigned i = 0; s->clog_ns != 0 && i < s->queue_count; i++)
 		waits |= shelves_lacks_memory(p, i) && has_taker(p, i);
@@ -155,21 +155,22 @@ static uint64_t bytes_in_the_way(struct petal_primary *p, uint64_t now_ns)
 
 static void watch_waits(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
-	bool lacks =
-		(p->carry.is_wanted || now_ns < p->carry.compaction.asked_ns) &&
-		p->accepted.pos - p->trim_pos >
-			p->log->geometry.data_bytes / 16 * 7 &&
-		s->unfinished.pack == NULL && !primary_waits_for_members(p);
-	bool is_halted = p->carry.is_wanted && s->unfinished.pack == NULL &&
-			 !s->reserve.is_open;
+	struct petal_shelves *s = p->retention.shelves;
+	bool lacks = (p->retention.carry.is_wanted ||
+		      now_ns < p->retention.carry.compaction.asked_ns) &&
+		     p->accepted.pos - p->trim_pos >
+			     p->log->geometry.data_bytes / 16 * 7 &&
+		     s->unfinished.pack == NULL &&
+		     !primary_waits_for_members(p);
+	bool is_halted = p->retention.carry.is_wanted &&
+			 s->unfinished.pack == NULL && !s->reserve.is_open;
 
-	if (!p->carry.is_wanted || s->wanted_ns == 0)
-		s->wanted_ns = p->carry.is_wanted ? now_ns : 0;
+	if (!p->retention.carry.is_wanted || s->wanted_ns == 0)
+		s->wanted_ns = p->retention.carry.is_wanted ? now_ns : 0;
 	if (!is_halted || s->halted_ns == 0 ||
-	    s->halted_pos != p->memos.work_pos)
+	    s->halted_pos != p->queues.memos.work_pos)
 		s->halted_ns = is_halted ? now_ns : 0;
-	s->halted_pos = p->memos.work_pos;
+	s->halted_pos = p->queues.memos.work_pos;
 	if (!lacks || s->stuck_ns == 0 || s->stuck_pos != p->trim_pos)
 		s->stuck_ns = lacks ? now_ns : 0;
 	s->stuck_pos = p->trim_pos;
@@ -177,7 +178,7 @@ static void watch_waits(struct petal_primary *p, uint64_t now_ns)
 
 void shelves_watch_takers(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 
 	watch_waits(p, now_ns);
 	/* Takers write the lines that this look reads. */
@@ -190,7 +191,7 @@ void shelves_watch_takers(struct petal_primary *p, uint64_t now_ns)
 		uint64_t released = petal_queue_released(&p->log->queues[i]);
 
 		if (oldest == end &&
-		    !petal_aside_is_held_back(&p->aside[i], now_ns))
+		    !petal_aside_is_held_back(&p->queues.aside[i], now_ns))
 			q->idle_ns = 0;
 		else if (q->idle_ns == 0 || oldest != q->idle_ordinal ||
 			 released != q->idle_released)
@@ -205,7 +206,7 @@ static bool has_loose_tail(const struct petal_primary *p, unsigned i,
 			   uint64_t key)
 {
 	const struct shelves_key *found =
-		shelves_key(&p->shelves->queues[i], key);
+		shelves_key(&p->retention.shelves->queues[i], key);
 
 	return found != NULL && !petal_note_key_is_live(&found->note);
 }
@@ -234,8 +235,8 @@ static uint64_t idle_bytes(const struct petal_primary *p, unsigned i,
 			   uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	const struct petal_aside *aside = &p->aside[i];
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	uint64_t end = petal_queue_end(table), bytes = aside->ready.bytes;
 	struct petal_queue_found found;
 
@@ -245,7 +246,7 @@ static uint64_t idle_bytes(const struct petal_primary *p, unsigned i,
 	bytes += petal_aside_due_bytes(aside, now_ns);
 	for (uint64_t at = end - petal_queue_used(table); at < end; at++) {
 		const struct petal_hold *hold =
-			petal_holds_at(&p->holds[i], at);
+			petal_holds_at(&p->queues.holds[i], at);
 		uint32_t place = hold->behind - 1;
 
 		if (!is_idle(p, i, at, &found))
@@ -289,7 +290,8 @@ static bool has_room(const struct petal_primary *p, struct choice *c,
 static void add(const struct petal_primary *p, struct choice *c, uint32_t place)
 {
 	c->list[c->count++] = (struct chosen){
-		shelves_name(&p->aside[c->queue].messages[place].item), place
+		shelves_name(&p->queues.aside[c->queue].messages[place].item),
+		place
 	};
 }
 
@@ -300,7 +302,7 @@ static void add(const struct petal_primary *p, struct choice *c, uint32_t place)
 static uint32_t add_followers(struct petal_primary *p, struct choice *c,
 			      uint64_t key)
 {
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	uint32_t oldest = petal_keys_oldest(&aside->keys, key) - 1, place;
 
 	while ((place = petal_keys_find(&aside->keys, key) - 1) != oldest) {
@@ -316,7 +318,7 @@ static uint32_t add_followers(struct petal_primary *p, struct choice *c,
 static bool add_behind(struct petal_primary *p, struct choice *c,
 		       struct petal_holds *holds, uint64_t slot, uint64_t key)
 {
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	uint32_t place = petal_holds_at(holds, slot)->behind - 1, oldest;
 
 	if (!petal_aside_has(aside, key))
@@ -333,7 +335,7 @@ static bool add_behind(struct petal_primary *p, struct choice *c,
 /* Adds the last message that waits for a slot. Returns false if it stays. */
 static bool add_ready(struct petal_primary *p, struct choice *c)
 {
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	uint32_t place = petal_aside_last(aside);
 	uint64_t key = aside->messages[place].terms.key;
 	bool is_alone = key == 0;
@@ -351,7 +353,7 @@ static bool add_ready(struct petal_primary *p, struct choice *c)
 static void add_delayed(struct petal_primary *p, struct choice *c,
 			uint32_t place)
 {
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	struct petal_aside_message *m = &aside->messages[place];
 	uint32_t oldest;
 
@@ -368,17 +370,17 @@ static void add_slot(struct petal_primary *p, struct choice *c,
 {
 	unsigned i = c->queue;
 	struct petal_queue *table = &p->log->queues[i];
-	struct petal_aside *aside = &p->aside[i];
+	struct petal_aside *aside = &p->queues.aside[i];
 	uint64_t ordinal = found.lease.ordinal;
 	struct petal_queue_history history;
 	uint32_t place;
 
-	if (!add_behind(p, c, &p->holds[i], ordinal, found.key) ||
+	if (!add_behind(p, c, &p->queues.holds[i], ordinal, found.key) ||
 	    !has_room(p, c,
 		      &(struct petal_aside_message){ .item = found.item }) ||
 	    primary_make_place(aside) < 0 ||
 	    (petal_queue_withdraw(table, ordinal, &found, &history) < 0 &&
-	     petal_queue_lift(table, ordinal, p->memos.now_ns, &found,
+	     petal_queue_lift(table, ordinal, p->queues.memos.now_ns, &found,
 			      &history) < 0))
 		return;
 	petal_aside_put(aside, &found.item, NULL, true, &place);
@@ -389,12 +391,12 @@ static void add_slot(struct petal_primary *p, struct choice *c,
 static void add_idle(struct petal_primary *p, struct choice *c)
 {
 	const struct petal_queue *table = &p->log->queues[c->queue];
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
 	struct petal_queue_found found;
 
 	while ((aside->ready.count > 0 ||
-		petal_aside_promote(aside, p->memos.now_ns)) &&
+		petal_aside_promote(aside, p->queues.memos.now_ns)) &&
 	       add_ready(p, c))
 		;
 	for (uint64_t n = 1; n <= used && !c->is_full; n++) {
@@ -418,7 +420,7 @@ static void add_blocker(struct petal_primary *p, struct choice *c,
 			const struct blocker *b)
 {
 	const struct petal_queue *table = &p->log->queues[c->queue];
-	struct petal_aside *aside = &p->aside[c->queue];
+	struct petal_aside *aside = &p->queues.aside[c->queue];
 	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
 	struct petal_queue_found found;
 
@@ -453,20 +455,21 @@ static int compare(const void *a, const void *b)
 /* Returns the name before the next message that has to pass the ready shelf, or its packs. */
 static uint64_t passed_name(const struct petal_primary *p, unsigned i)
 {
-	const struct shelves_queue *q = &p->shelves->queues[i];
-	bool is_late = (p->late >> i & 1) != 0;
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+	bool is_late = (p->queues.late >> i & 1) != 0;
 	uint64_t pos = primary_given_pos(p, i);
 	const struct petal_record_durable *next =
 		(void *)petal_log_at(p->log, pos);
 
 	if (q->ready.first != 0)
-		return shelves_name(
-			       &p->aside[i].messages[q->ready.first - 1].item) -
+		return shelves_name(&p->queues.aside[i]
+					     .messages[q->ready.first - 1]
+					     .item) -
 		       1;
 	return petal_pack_message(pos < p->accepted.pos ? next->lsn
 							: p->accepted.lsn + 1,
 				  0) +
-	       (is_late ? p->places[i].had_puts : 0) - 1;
+	       (is_late ? p->queues.places[i].had_puts : 0) - 1;
 }
 
 /*
@@ -477,11 +480,12 @@ static bool withdraw(struct petal_primary *p, unsigned i,
 		     const struct blocker *blocker, uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
-	struct shelves_queue *q = &p->shelves->queues[i];
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct petal_log_marks *marks = p->log->marks;
 	uint64_t end = petal_queue_end(table), used = petal_queue_used(table);
-	struct choice *c = calloc(1, sizeof(*c) + (used + p->aside[i].count) *
-							  sizeof(c->list[0]));
+	struct choice *c =
+		calloc(1, sizeof(*c) + (used + p->queues.aside[i].count) *
+					       sizeof(c->list[0]));
 	bool was_served = is_served(p, i);
 
 	if (c == NULL)
@@ -516,7 +520,7 @@ static bool withdraw(struct petal_primary *p, unsigned i,
 	q->is_withdrawing = c->count > 0;
 	q->offer_ns = now_ns + REST_NS;
 	if (q->is_withdrawing && is_kept(q, now_ns))
-		p->shelves->back_ns = now_ns + AWAY_NS;
+		p->retention.shelves->back_ns = now_ns + AWAY_NS;
 	free(c);
 	return q->is_withdrawing;
 }
@@ -526,14 +530,14 @@ static bool withdraw(struct petal_primary *p, unsigned i,
 static bool find_blocker(const struct petal_primary *p, unsigned i,
 			 struct blocker *ret_blocker)
 {
-	const struct petal_aside *aside = &p->aside[i];
+	const struct petal_aside *aside = &p->queues.aside[i];
 	const struct petal_aside_message *m;
 	struct petal_queue_found found;
 	struct petal_holds_walk walk;
 	uint32_t at;
 
-	petal_holds_begin(&p->holds[i], &walk);
-	if (petal_holds_peek(&p->holds[i], &walk, &at) <= p->trim_pos &&
+	petal_holds_begin(&p->queues.holds[i], &walk);
+	if (petal_holds_peek(&p->queues.holds[i], &walk, &at) <= p->trim_pos &&
 	    petal_queue_look(&p->log->queues[i], at, &found) == 0 &&
 	    petal_queue_state(&found.lease) != PETAL_QUEUE_READY &&
 	    petal_queue_lease_owner(&found.lease) == 0) {
@@ -552,7 +556,8 @@ static bool find_blocker(const struct petal_primary *p, unsigned i,
 /* Whether records wait for a compaction that cannot go on. */
 static bool is_blocked(const struct petal_primary *p, uint64_t now_ns)
 {
-	return (p->carry.is_wanted || now_ns < p->carry.compaction.asked_ns) &&
+	return (p->retention.carry.is_wanted ||
+		now_ns < p->retention.carry.compaction.asked_ns) &&
 	       petal_load(&p->log->marks->keeps_reserve, PETAL_RELAXED) == 0 &&
 	       primary_may_shelve(p) && !primary_waits_for_members(p);
 }
@@ -561,14 +566,14 @@ static int withdraw_blocker(struct petal_primary *p, uint64_t now_ns)
 {
 	struct blocker blocker;
 
-	for (unsigned i = 0; i < p->shelves->queue_count; i++) {
-		if (p->shelves->queues[i].load_pos != 0 ||
+	for (unsigned i = 0; i < p->retention.shelves->queue_count; i++) {
+		if (p->retention.shelves->queues[i].load_pos != 0 ||
 		    !shelves_is_given(p, i) || !find_blocker(p, i, &blocker) ||
 		    has_loose_tail(p, i, blocker.key) ||
 		    !withdraw(p, i, &blocker, now_ns))
 			continue;
 		/* The ring is not jammed while this goes on. */
-		p->carry.compaction.stuck_ns = now_ns;
+		p->retention.carry.compaction.stuck_ns = now_ns;
 		return (int)i;
 	}
 	return -1;
@@ -576,7 +581,7 @@ static int withdraw_blocker(struct petal_primary *p, uint64_t now_ns)
 
 int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 {
-	struct petal_shelves *s = p->shelves;
+	struct petal_shelves *s = p->retention.shelves;
 	uint64_t least = bytes_in_the_way(p, now_ns), sum = 0, most = 0;
 	unsigned best = 0;
 	int queue;
@@ -597,8 +602,9 @@ int shelves_withdraw(struct petal_primary *p, uint64_t now_ns)
 
 		/* In a stuck ring, even a short message may find no room for its copy. */
 		if (bytes > 0 && is_stuck(p, now_ns) &&
-		    MIN(petal_holds_pos(&p->holds[i]),
-			petal_holds_pos(&p->aside[i].holds)) <= p->trim_pos)
+		    MIN(petal_holds_pos(&p->queues.holds[i]),
+			petal_holds_pos(&p->queues.aside[i].holds)) <=
+			    p->trim_pos)
 			bytes += p->log->geometry.data_bytes;
 		sum += bytes;
 		best = bytes > most ? i : best;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/shrink.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/retention_private.h"
 #include "fabric/protocol/states.h"
 
 /* Whether a message is so long that its copy would not fit either. */
@@ -32,7 +33,7 @@ static bool any_is_long(const struct petal_primary *p, uint64_t bytes)
 /* Looks at the records that have come since the last look. */
 static void walk_on(struct petal_primary *p)
 {
-	struct petal_shrink *s = &p->shrink;
+	struct petal_shrink *s = &p->retention.shrink;
 	uint64_t misfit_pos = petal_recovery_misfit(
 		p->log,
 		s->walked_pos > p->trim_pos ? s->walked_pos : p->trim_pos,
@@ -58,7 +59,7 @@ uint64_t petal_shrink_least(const struct petal_primary *p)
 
 static enum petal_shrink_outcome look(struct petal_primary *p)
 {
-	struct petal_shrink *s = &p->shrink;
+	struct petal_shrink *s = &p->retention.shrink;
 
 	if (s->bytes < petal_shrink_least(p))
 		return PETAL_SHRINK_TOO_LONG;
@@ -84,11 +85,11 @@ enum petal_shrink_outcome petal_shrink_look(struct petal_primary *p,
 {
 	enum petal_shrink_outcome outcome;
 
-	if (p->shrink.bytes != bytes)
-		p->shrink = (struct petal_shrink){ .bytes = bytes };
+	if (p->retention.shrink.bytes != bytes)
+		p->retention.shrink = (struct petal_shrink){ .bytes = bytes };
 	outcome = look(p);
 	if (outcome == PETAL_SHRINK_NOT_YET)
-		p->carry.look_ns = 0;
+		p->retention.carry.look_ns = 0;
 	else if (outcome != PETAL_SHRINK_FITS)
 		petal_shrink_end(p);
 	return outcome;
@@ -96,12 +97,12 @@ enum petal_shrink_outcome petal_shrink_look(struct petal_primary *p,
 
 void petal_shrink_end(struct petal_primary *p)
 {
-	p->shrink = (struct petal_shrink){ 0 };
+	p->retention.shrink = (struct petal_shrink){ 0 };
 }
 
 uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
 {
-	const struct petal_shrink *s = &p->shrink;
+	const struct petal_shrink *s = &p->retention.shrink;
 	/* This is less than may stay, because new records come meanwhile. */
 	uint64_t span = s->bytes / 16 * 5, pos;
 
@@ -109,7 +110,7 @@ uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
 		return 0;
 	pos = p->accepted.pos > span ? p->accepted.pos - span : 0;
 	/* Otherwise the primary could carry its own copies for ever. */
-	if (pos > p->carry.work_pos)
-		pos = p->carry.work_pos;
+	if (pos > p->retention.carry.work_pos)
+		pos = p->retention.carry.work_pos;
 	return pos > s->misfit_pos ? pos : s->misfit_pos;
 }

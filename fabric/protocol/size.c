@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/size.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/retention_private.h"
 #include "fabric/protocol/room.h"
 
 /* Ids may take an eighth of a ring (known.h), and those in flight another 3/64. */
@@ -14,7 +14,9 @@ static uint64_t bytes_for_ids(const struct petal_primary *p)
 	uint64_t count = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		count += p->known[i] == NULL ? 0 : p->known[i]->seen.known;
+		count += p->retention.known[i] == NULL
+				 ? 0
+				 : p->retention.known[i]->seen.known;
 	return count * sizeof(uint64_t) * IDS_PART;
 }
 
@@ -26,14 +28,14 @@ struct petal_size_need petal_size_need(const struct petal_primary *p)
 	uint64_t bytes = p->log->geometry.data_bytes;
 
 	/* The waiting message may be long, and finished records may be in the way, too. */
-	if (p->carry.is_wanted && backlog <= bytes &&
+	if (p->retention.carry.is_wanted && backlog <= bytes &&
 	    petal_load(&p->log->marks->with_backlog, PETAL_RELAXED) != 0)
 		backlog = 2 * bytes;
 	return (struct petal_size_need){
 		.ids = petal_size_round(bytes_for_ids(p)),
 		.backlog = backlog,
 		.states = petal_size_round(primary_states_need(p)),
-		.producers = petal_size_round(p->dedup.table.count *
+		.producers = petal_size_round(p->retention.dedup.table.count *
 					      sizeof(struct petal_dedup_copy) *
 					      PRODUCERS_PART),
 		.message = petal_size_round(
@@ -44,6 +46,6 @@ struct petal_size_need petal_size_need(const struct petal_primary *p)
 
 bool petal_size_is_closed(const struct petal_primary *p)
 {
-	return p->size.is_small &&
+	return p->retention.size.is_small &&
 	       bytes_for_ids(p) > p->log->geometry.data_bytes;
 }

@@ -135,8 +135,9 @@ static bool is_of_run(const struct daemon_ring *ring,
 		      const struct petal_runs *runs)
 {
 	const struct petal_record_cursor *journaled_to =
-		ring->role == DAEMON_PRIMARY ? &ring->primary.journaled_to
-					     : &ring->backup.journaled_to;
+		ring->role == DAEMON_PRIMARY
+			? &ring->primary.replication.journaled_to
+			: &ring->backup.journaled_to;
 
 	/*
 	 * An end without an lsn is from daemon_restore_pass(), and the log is

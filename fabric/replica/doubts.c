@@ -177,8 +177,10 @@ static bool is_over(struct replica *d, uint64_t id)
 	if (ring->config.recovering)
 		return false;
 	if (ring->role == DAEMON_PRIMARY)
-		return ring->primary.disk_pos >= ring->primary.start_pos &&
-		       daemon_disks_goes_on(ring, &ring->primary.journaled_to);
+		return ring->primary.replication.disk_pos >=
+			       ring->primary.start_pos &&
+		       daemon_disks_goes_on(
+			       ring, &ring->primary.replication.journaled_to);
 	return ring->role == DAEMON_BACKUP && ring->backup.whole &&
 	       ring->backup.disk_pos >= ring->backup.whole_pos &&
 	       daemon_disks_goes_on(ring, &ring->backup.journaled_to);

@@ -46,7 +46,8 @@ void daemon_doze_ask(struct daemon_ring *ring)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		enum daemon_doze *doze = &ring->members[i].doze;
 
-		if (i != ring->self && ring->primary.members[i].attached &&
+		if (i != ring->self &&
+		    ring->primary.replication.members[i].attached &&
 		    (*doze == DAEMON_DOZE_NONE ||
 		     *doze == DAEMON_DOZE_STIRRED) &&
 		    tell(ring, i, MESSAGE_REST) == 0)

@@ -179,7 +179,7 @@ static void close_ring(struct daemon_ring *ring)
 static bool journal_is_busy(const struct daemon_ring *ring)
 {
 	if (ring->role == DAEMON_PRIMARY)
-		return ring->primary.journal_busy;
+		return ring->primary.replication.journal_busy;
 	return ring->role == DAEMON_BACKUP && ring->backup.journal_busy;
 }
 
@@ -885,8 +885,8 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 
 	/* This comes first, because it may give the journal a batch. */
 	if (follows_itself) {
-		ring->primary.size.is_growing = config->data_bytes >
-						ring->config.data_bytes;
+		ring->primary.retention.size.is_growing =
+			config->data_bytes > ring->config.data_bytes;
 		daemon_intake_close(ring);
 		daemon_opens_keep_leases(ring);
 	}
@@ -952,7 +952,8 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 		strcpy(ring->config.disks[i], config->disks[i]);
 		/* The positions of a member that is away may be those of another disk. */
 		if (ring->role == DAEMON_PRIMARY &&
-		    (i == ring->self || ring->primary.members[i].attached))
+		    (i == ring->self ||
+		     ring->primary.replication.members[i].attached))
 			daemon_ports_name_disk(ring, i);
 		if (ring->role == DAEMON_PRIMARY && i != ring->self &&
 		    d->peers[node].up &&

@@ -634,7 +634,7 @@ static void tell_call(struct replica *d, struct daemon_ring *ring)
 
 		if (i != ring->self && d->peers[node].up &&
 		    (ring->role == DAEMON_HEIR || opens ||
-		     !ring->primary.members[i].attached))
+		     !ring->primary.replication.members[i].attached))
 			daemon_send_call(d, node, ring);
 	}
 	ring->tell_ns = daemon_send_again_ns(ring, CALL_NS, SELDOM_NS);
@@ -963,7 +963,8 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
  */
 static bool may_follow_itself(const struct daemon_ring *ring)
 {
-	const struct petal_primary_member *members = ring->primary.members;
+	const struct petal_primary_member *members =
+		ring->primary.replication.members;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && members[i].attached &&
@@ -981,7 +982,8 @@ static bool may_follow_itself(const struct daemon_ring *ring)
  */
 static void hand_over(struct daemon_ring *ring)
 {
-	const struct petal_primary_member *members = ring->primary.members;
+	const struct petal_primary_member *members =
+		ring->primary.replication.members;
 	int best = -1;
 
 	for (int i = 0; i < (int)PETAL_LOG_MEMBERS; i++) {
@@ -1037,14 +1039,16 @@ static bool is_starved(struct replica *d, struct daemon_ring *ring)
 static const char *new_disk(const struct replica *d,
 			    const struct daemon_ring *ring, unsigned i)
 {
-	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
 	const struct daemon_peer *peer = &d->peers[ring->config.members[i]];
 
 	if (daemon_former_has_to_stay(ring, i))
 		return NULL;
 	if (i == ring->self)
-		return ring->primary.disk_pos >= ring->primary.start_pos &&
-				       !ring->primary.journal_frozen
+		return ring->primary.replication.disk_pos >=
+					       ring->primary.start_pos &&
+				       !ring->primary.replication.journal_frozen
 			       ? d->disk
 			       : NULL;
 	return peer->up && member->attached && member->voter && member->whole &&
@@ -1139,7 +1143,7 @@ static bool has_to_tell(const struct replica *d, const struct daemon_ring *ring)
 		return false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && d->peers[ring->config.members[i]].up &&
-		    !ring->primary.members[i].attached)
+		    !ring->primary.replication.members[i].attached)
 			return true;
 	}
 	return false;

@@ -108,10 +108,10 @@ static void tell_primary(const struct replica *d, struct daemon_ring *ring)
 {
 	struct petal_primary *p = &ring->primary;
 
-	p->batch_bytes = limit_batch(d, ring);
+	p->replication.batch_bytes = limit_batch(d, ring);
 	if (d->hang.is_hung)
-		p->journal_frozen = true;
-	else if (p->journal_frozen && is_sound(d))
+		p->replication.journal_frozen = true;
+	else if (p->replication.journal_frozen && is_sound(d))
 		petal_primary_thaw(p);
 }
 

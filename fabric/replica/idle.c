@@ -102,7 +102,7 @@ static bool may_backup_sleep(const struct daemon_ring *ring,
 static bool is_served(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *p = &ring->primary;
-	const struct petal_primary_member *m = &p->members[i];
+	const struct petal_primary_member *m = &p->replication.members[i];
 
 	if (!m->attached)
 		return !ring->daemon->peers[ring->config.members[i]].up;
@@ -117,7 +117,8 @@ static bool primary_waits(const struct daemon_ring *ring)
 
 	/* Programs that wait for room ask by marks, and ring no bell. */
 	if (ring->open_count > 0 &&
-	    (p->quota.stage != PETAL_QUOTA_ROOMY || p->carry.is_wanted ||
+	    (p->retention.quota.stage != PETAL_QUOTA_ROOMY ||
+	     p->retention.carry.is_wanted ||
 	     p->accepted.pos - p->head.pos > ring->config.data_bytes / 4))
 		return false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
@@ -125,9 +126,10 @@ static bool primary_waits(const struct daemon_ring *ring)
 			return false;
 	}
 	return !p->halted && !p->deposed && !p->is_paused &&
-	       p->shrink.bytes == 0 && !p->journal_frozen &&
-	       !petal_renewal_goes_on(&p->renewal) &&
-	       !p->members[ring->self].disk_unnamed &&
+	       p->retention.shrink.bytes == 0 &&
+	       !p->replication.journal_frozen &&
+	       !petal_renewal_goes_on(&p->replication.renewal) &&
+	       !p->replication.members[ring->self].disk_unnamed &&
 	       petal_mpsc_tail(&ring->log.ring) == p->accepted.pos &&
 	       ring->sizing.shrink_ns == 0 && ring->replace_to == 0 &&
 	       ring->reshape.heir == 0;
@@ -136,11 +138,12 @@ static bool primary_waits(const struct daemon_ring *ring)
 /* Whether a backup has yet to acknowledge a record or an order. */
 static bool owes_line(const struct petal_primary *p, unsigned i)
 {
-	const struct petal_primary_member *m = &p->members[i];
+	const struct petal_primary_member *m = &p->replication.members[i];
 
-	return m->attached && (m->memory_pos != p->accepted.pos ||
-			       m->disk_pos != p->accepted.pos ||
-			       m->told_trim_pos < p->ordered_trim_pos);
+	return m->attached &&
+	       (m->memory_pos != p->accepted.pos ||
+		m->disk_pos != p->accepted.pos ||
+		m->told_trim_pos < p->replication.ordered_trim_pos);
 }
 
 /* Whether all members that are up have all records on their disks, and know the trim. */
@@ -150,8 +153,8 @@ static bool is_complete(const struct petal_primary *p)
 		if (owes_line(p, i))
 			return false;
 	}
-	return p->disk_pos == p->accepted.pos &&
-	       p->trim_pos == p->ordered_trim_pos;
+	return p->replication.disk_pos == p->accepted.pos &&
+	       p->trim_pos == p->replication.ordered_trim_pos;
 }
 
 static bool expects_line(const struct daemon_ring *ring)
@@ -175,7 +178,7 @@ static bool watch_backups(const struct daemon_ring *ring,
 		if (i == ring->self)
 			continue;
 		*word++ = word_at(&ring->log.acks[i].check);
-		if (ring->primary.members[i].attached &&
+		if (ring->primary.replication.members[i].attached &&
 		    !petal_log_line_read(&ring->log.acks[i], &line))
 			return false;
 	}
@@ -210,7 +213,7 @@ static bool has_messages_aside(const struct daemon_ring *ring)
 		if (petal_load(&ring->log.marks->aside[i], PETAL_RELAXED) != 0)
 			return true;
 	}
-	return ring->primary.late != 0;
+	return ring->primary.queues.late != 0;
 }
 
 static uint64_t working_ns(const struct replica *d,
@@ -245,15 +248,16 @@ static bool may_primary_sleep(struct replica *d, struct daemon_ring *ring,
 	else if (d->now_ns >= ring->doze_ns)
 		daemon_doze_ask(ring);
 	if (!waits || (ring->open_count > 0 && !ring->bell_armed) ||
-	    !wait_for_journal(ring, p->journal_busy, p->journaled_to.pos,
-			      p->accepted.pos, s) ||
+	    !wait_for_journal(ring, p->replication.journal_busy,
+			      p->replication.journaled_to.pos, p->accepted.pos,
+			      s) ||
 	    (expects_line(ring) && !watch_backups(ring, s)))
 		return false;
 	own_ns = d->now_ns >= ring->doze_ns && daemon_doze_is_agreed(ring)
 			 ? resting_ns(d, ring)
 			 : working_ns(d, ring);
 	s->until_ns = MIN(s->until_ns, own_ns);
-	s->awaits_disk = p->hurry_pos > p->disk_pos;
+	s->awaits_disk = p->replication.hurry_pos > p->replication.disk_pos;
 	if (ring->open_count > 0) {
 		s->until_ns = MIN(s->until_ns, ring->nap_ns);
 		s->commit = &petal_mpsc_record(&ring->log.ring, p->accepted.pos)

@@ -27,13 +27,13 @@ static bool has_company(const struct daemon_ring *ring)
 static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 {
 	const struct petal_primary *p = &ring->primary;
-	uint64_t missing = p->members[p->self].packs.missing;
+	uint64_t missing = p->replication.members[p->self].packs.missing;
 	unsigned count = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		count += !petal_shelves_lacks(p, i) ||
 			 (missing > 0 && missing <= lost &&
-			  p->members[i].packs.missing == missing);
+			  p->replication.members[i].packs.missing == missing);
 	return count >= 2;
 }
 
@@ -49,10 +49,11 @@ static int check_room(const struct daemon_ring *ring,
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_shelves_member *member =
-			&p->members[i].packs;
+			&p->replication.members[i].packs;
 
-		if (i == p->self || !p->members[i].attached ||
-		    p->members[i].disk_failed || !petal_shelves_lacks(p, i))
+		if (i == p->self || !p->replication.members[i].attached ||
+		    p->replication.members[i].disk_failed ||
+		    !petal_shelves_lacks(p, i))
 			continue;
 		if (member->missing == 0)
 			outcome = 1;

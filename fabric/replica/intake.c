@@ -75,7 +75,7 @@ static bool is_copied(const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =
-			&ring->primary.members[i];
+			&ring->primary.replication.members[i];
 
 		if (i != ring->self && member->attached && member->voter &&
 		    member->whole &&

@@ -39,7 +39,7 @@ struct daemon_left {
 uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
-		if (!ring->primary.owners[i].attached)
+		if (!ring->primary.replication.owners[i].attached)
 			return i;
 	}
 	return 0;
@@ -268,7 +268,7 @@ static void end_left(struct daemon_ring *ring, struct daemon_left *left)
 			petal_queue_blame(&ring->log.queues[i], proxy);
 		petal_queue_reclaim(&ring->log.queues[i], proxy);
 	}
-	daemon_awake_ring(ring)->primary.memos.wants_look = true;
+	daemon_awake_ring(ring)->primary.queues.memos.wants_look = true;
 }
 
 /* Returns whether any of the leases needs another look. */
@@ -285,7 +285,7 @@ static bool look_at_left(struct replica *d, struct daemon_left *left)
 		return true;
 	/* In their own epoch, the primary ends the leases when it frees their owner. */
 	if (ring == left->ring && ring->generation == left->generation)
-		return ring->primary.owners[left->owner].dead;
+		return ring->primary.replication.owners[left->owner].dead;
 	end_left(ring, left);
 	return left->count > 0;
 }

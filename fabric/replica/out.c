@@ -66,12 +66,13 @@ static bool is_in(const struct petal_primary_member *member)
 static void note(struct replica *d, struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
-	const struct petal_primary_member *member = &primary->members[i];
+	const struct petal_primary_member *member =
+		&primary->replication.members[i];
 	struct daemon_out *out = &ring->out[i];
 	bool works = member->attached && !member->disk_failed;
 
 	if (i == ring->self
-		    ? !primary->journal_frozen
+		    ? !primary->replication.journal_frozen
 		    : works && member->memory_pos >= primary->accepted.pos)
 		out->since_ns = 0;
 	else if (out->since_ns == 0 ||
@@ -115,7 +116,7 @@ static bool all_are_in(const struct daemon_ring *ring, int but)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && (int)i != but &&
-		    !is_in(&ring->primary.members[i]))
+		    !is_in(&ring->primary.replication.members[i]))
 			return false;
 	}
 	return true;
@@ -286,7 +287,7 @@ void daemon_out_step(struct replica *d, struct daemon_ring *ring)
 	if (ring->swapping || ring->replace_to != 0 ||
 	    (ring->config.recovering && !daemon_voices_needs_more(ring)))
 		return;
-	if (ring->primary.journal_frozen && all_are_in(ring, -1)) {
+	if (ring->primary.replication.journal_frozen && all_are_in(ring, -1)) {
 		hand_over(d, ring);
 		return;
 	}

@@ -797,9 +797,10 @@ static bool members_suffice(const struct petal_primary *p,
 	unsigned complete = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_shelves_member *packs = &p->members[i].packs;
+		const struct petal_shelves_member *packs =
+			&p->replication.members[i].packs;
 
-		if ((i != p->self && !p->members[i].attached) ||
+		if ((i != p->self && !p->replication.members[i].attached) ||
 		    !packs->told_deletes)
 			continue;
 		if (list->count == 0 && packs->told == list->serial)

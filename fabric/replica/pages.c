@@ -126,24 +126,24 @@ uint64_t daemon_pages_limit(struct daemon_ring *ring)
 {
 	const struct daemon_pages *pages = &ring->daemon->pages;
 	struct petal_primary *p = &ring->primary;
-	bool was_short = p->is_short_of_pages, needs_rest;
+	bool was_short = p->retention.is_short_of_pages, needs_rest;
 	uint64_t backlog;
 
 	if (!is_limited(ring))
 		return 0;
 	needs_rest = has_short_backup(ring);
-	p->is_short_of_pages = needs_rest || pages->is_short;
-	if (p->is_short_of_pages != was_short)
+	p->retention.is_short_of_pages = needs_rest || pages->is_short;
+	if (p->retention.is_short_of_pages != was_short)
 		petal_store(&petal_size_marks(&ring->log)->is_short_of_pages,
-			    p->is_short_of_pages, PETAL_RELAXED);
-	if (!p->is_short_of_pages)
+			    p->retention.is_short_of_pages, PETAL_RELAXED);
+	if (!p->retention.is_short_of_pages)
 		return pages->step_bytes == 0
 			       ? 0
 			       : p->accepted.pos + pages->step_bytes;
 	if (!was_short) {
 		/* Position 0 would mean that there is no limit. */
 		ring->pages_end_pos = MAX(p->accepted.pos, 1);
-		p->carry.look_ns = 0;
+		p->retention.carry.look_ns = 0;
 		daemon_awake_ring(ring);
 	}
 	/* The backlog lacks the records that are not dispatched yet. */

@@ -231,7 +231,7 @@ static bool is_coming(const struct daemon_ring *ring, uint32_t node)
 	int i = petal_ring_config_member(&ring->config, node);
 
 	return ring->replace_to == node ||
-	       (i >= 0 && !ring->primary.members[i].whole);
+	       (i >= 0 && !ring->primary.replication.members[i].whole);
 }
 
 bool daemon_place_has_room(const struct replica *d,

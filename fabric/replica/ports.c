@@ -102,9 +102,9 @@ static struct traffic traffic_to(const struct replica *d, uint32_t node)
 		if (!ring->used || ring->role != DAEMON_PRIMARY)
 			continue;
 		i = petal_ring_config_member(&ring->config, node);
-		if (i < 0 || ring->primary.members[i].writes == 0)
+		if (i < 0 || ring->primary.replication.members[i].writes == 0)
 			continue;
-		traffic.writes += ring->primary.members[i].writes;
+		traffic.writes += ring->primary.replication.members[i].writes;
 		traffic.rings++;
 	}
 	return traffic;
@@ -226,7 +226,7 @@ static bool is_awaited(const struct daemon_ring *ring,
 		       const struct petal_record_cursor *from)
 {
 	uint64_t hurry_pos = ring->role == DAEMON_PRIMARY
-				     ? ring->primary.hurry_pos
+				     ? ring->primary.replication.hurry_pos
 				     : ring->backup.hurry_pos;
 
 	return hurry_pos > from->pos ||
@@ -263,8 +263,9 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 	bool is_primary = ring->role == DAEMON_PRIMARY;
 	uint64_t whole_pos = is_primary ? ring->primary.start_pos
 					: ring->backup.whole_pos;
-	uint64_t renewed_pos = is_primary ? ring->primary.renewal.end_pos
-					  : ring->backup.renewal.end_pos;
+	uint64_t renewed_pos =
+		is_primary ? ring->primary.replication.renewal.end_pos
+			   : ring->backup.renewal.end_pos;
 	uint64_t end_pos = is_primary ? ring->primary.accepted.pos
 				      : ring->backup.cursor.pos;
 	bool is_piece = ring->yields && to->pos < end_pos;
@@ -288,8 +289,9 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 static bool has_voter(const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (i != ring->self && ring->primary.members[i].attached &&
-		    ring->primary.members[i].voter)
+		if (i != ring->self &&
+		    ring->primary.replication.members[i].attached &&
+		    ring->primary.replication.members[i].voter)
 			return true;
 	}
 	return false;
@@ -305,7 +307,7 @@ static void admitted(struct replica *d, const struct daemon_swap *swap,
 	daemon_awake_ring(ring);
 	/* After a success the new configuration tells it, as on every node. */
 	if (status < 0)
-		ring->primary.members[swap->member].asked = false;
+		ring->primary.replication.members[swap->member].asked = false;
 	d->reopen_ns = d->now_ns; /* read the registry in this step */
 }
 
@@ -315,7 +317,8 @@ static void admitted(struct replica *d, const struct daemon_swap *swap,
  */
 static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
 {
-	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
 	const char *disk = ring->daemon->peers[ring->config.members[i]].disk;
 
 	return !member->disk_failed && member->disk_pos < member->joined_pos &&
@@ -326,7 +329,8 @@ static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
 static bool awaits_packs(const struct daemon_ring *ring, unsigned i)
 {
 	return daemon_former_has_to_stay(ring, i) &&
-	       !ring->primary.members[i].disk_failed && has_voter(ring);
+	       !ring->primary.replication.members[i].disk_failed &&
+	       has_voter(ring);
 }
 
 /*
@@ -344,7 +348,7 @@ static void port_admit(void *self, unsigned member)
 	char *text;
 
 	if (daemon_swaps_are_busy(d)) {
-		ring->primary.members[member].asked = false;
+		ring->primary.replication.members[member].asked = false;
 		return;
 	}
 
@@ -355,11 +359,11 @@ static void port_admit(void *self, unsigned member)
 	if (awaits_disk(ring, member) || awaits_packs(ring, member) ||
 	    (config.recovering && !daemon_voices_needs_more(ring) &&
 	     has_voter(ring))) {
-		ring->primary.members[member].asked = false;
+		ring->primary.replication.members[member].asked = false;
 		return;
 	}
 	strcpy(config.incs[member], d->peers[config.members[member]].inc);
-	if (!ring->primary.members[member].disk_failed &&
+	if (!ring->primary.replication.members[member].disk_failed &&
 	    !daemon_former_has_to_stay(ring, member))
 		strcpy(config.disks[member],
 		       d->peers[config.members[member]].disk);
@@ -373,7 +377,7 @@ static void port_admit(void *self, unsigned member)
 					(uint32_t)strlen(text));
 	free(text);
 	if (swap == NULL) {
-		ring->primary.members[member].asked = false;
+		ring->primary.replication.members[member].asked = false;
 		return;
 	}
 	swap->ring = ring;
@@ -395,7 +399,7 @@ void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i)
 				   ? d->disk
 				   : d->peers[ring->config.members[i]].disk;
 
-	ring->primary.members[i].disk_unnamed =
+	ring->primary.replication.members[i].disk_unnamed =
 		strcmp(disk, ring->config.disks[i]) != 0;
 }
 
@@ -433,7 +437,8 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		petal_primary_close(&ring->primary);
 		return err;
 	}
-	ring->primary.size.is_small = petal_shape_is_small(&ring->config);
+	ring->primary.retention.size.is_small =
+		petal_shape_is_small(&ring->config);
 	daemon_had_forget(ring->daemon, ring->config.id);
 	daemon_ports_name_disk(ring, ring->self);
 	petal_primary_least(&ring->primary,
@@ -465,7 +470,7 @@ void daemon_ports_open_backup(struct daemon_ring *ring)
 void daemon_ports_signal_all(struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
-		if (ring->primary.owners[i].attached)
+		if (ring->primary.replication.owners[i].attached)
 			daemon_opens_signal(ring->daemon, ring, i);
 	}
 }

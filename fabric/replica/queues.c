@@ -29,7 +29,8 @@
 
 static bool has_company(const struct daemon_ring *ring)
 {
-	const struct petal_primary_member *members = ring->primary.members;
+	const struct petal_primary_member *members =
+		ring->primary.replication.members;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && members[i].attached &&
@@ -202,7 +203,7 @@ static bool has_unseen(const struct petal_primary *primary, uint32_t queue)
 static bool has_keyed(const struct petal_primary *primary, unsigned i)
 {
 	const struct petal_queue *table = &primary->log->queues[i];
-	const struct petal_aside *aside = &primary->aside[i];
+	const struct petal_aside *aside = &primary->queues.aside[i];
 	uint64_t end = petal_queue_end(table);
 	struct petal_queue_found found;
 

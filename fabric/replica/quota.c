@@ -110,7 +110,7 @@ void daemon_quota_step(struct replica *d)
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 		struct petal_quota quotas[PETAL_LOG_MEMBERS];
-		uint32_t stage = ring->primary.quota.stage;
+		uint32_t stage = ring->primary.retention.quota.stage;
 
 		if (!is_led(ring))
 			continue;
@@ -119,7 +119,7 @@ void daemon_quota_step(struct replica *d)
 		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot,
 				    daemon_pages_limit(ring));
 		/* The next step may have to carry messages. */
-		if (ring->primary.quota.stage != stage)
+		if (ring->primary.retention.quota.stage != stage)
 			daemon_awake_ring(ring);
 	}
 }

@@ -492,7 +492,7 @@ static int awaited_packs(const struct daemon_ring *ring)
 		return -1;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (daemon_former_has_to_stay(ring, i) &&
-		    ring->primary.members[i].packs.missing > 0)
+		    ring->primary.replication.members[i].packs.missing > 0)
 			return (int)i;
 	}
 	return -1;

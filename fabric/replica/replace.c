@@ -91,8 +91,8 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 	if (**ret_why != '\0')
 		return -EINVAL;
 	/* If a copy is lost, a new one that is only in memory is better than none. */
-	is_lost = !ring->primary.members[i].attached ||
-		  ring->primary.members[i].disk_failed;
+	is_lost = !ring->primary.replication.members[i].attached ||
+		  ring->primary.replication.members[i].disk_failed;
 	if (!is_lost && !daemon_place_has_room(d, &ring->config, to)) {
 		*ret_why =
 			"the disk or the journal of the new node has no room "
@@ -142,7 +142,7 @@ static bool is_other_in(const struct daemon_ring *ring, uint32_t leaves)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =
-			&ring->primary.members[i];
+			&ring->primary.replication.members[i];
 
 		if (i != ring->self && ring->config.members[i] != leaves &&
 		    !(member->attached && member->voter && member->whole))
@@ -193,7 +193,7 @@ static void give_up(struct replica *d, struct daemon_ring *ring, unsigned i)
 	if (d->peers[node].up &&
 	    strcmp(d->peers[node].inc, ring->config.incs[i]) == 0)
 		petal_primary_admitted(&ring->primary, i);
-	ring->primary.members[i].asked = false;
+	ring->primary.replication.members[i].asked = false;
 	ring->replace_to = 0;
 }
 
@@ -208,13 +208,14 @@ static bool do_disks_work(const struct replica *d,
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =
-			&primary->members[i];
+			&primary->replication.members[i];
 
 		if (i != ring->self && i != leaves &&
 		    (member->disk_failed || member->disk_pos < pos))
 			return false;
 	}
-	return !primary->journal_frozen && primary->disk_pos >= pos;
+	return !primary->replication.journal_frozen &&
+	       primary->replication.disk_pos >= pos;
 }
 
 static void step(struct replica *d, struct daemon_ring *ring)

@@ -336,9 +336,9 @@ static void on_calls(struct replica *d, struct daemon_client *client,
 	if (ring->primary.accepted.pos >= pos)
 		found = json_array();
 	for (size_t i = 0; found != NULL && i < json_array_size(calls); i++)
-		json_array_append_new(found,
-				      find_call(&ring->primary.dedup.table,
-						json_array_get(calls, i)));
+		json_array_append_new(
+			found, find_call(&ring->primary.retention.dedup.table,
+					 json_array_get(calls, i)));
 	daemon_clients_answer(d, client,
 			      json_pack("{s:b, s:I, s:o*}", "ok", 1, "pos",
 					(json_int_t)ring->primary.accepted.pos,

@@ -735,8 +735,9 @@ static int check_probed(const struct daemon_ring *ring, unsigned i,
 			char *ret_why)
 {
 	const struct replica *d = ring->daemon;
-	uint64_t pos = i == ring->self ? ring->primary.disk_pos
-				       : ring->primary.members[i].disk_pos;
+	uint64_t pos = i == ring->self
+			       ? ring->primary.replication.disk_pos
+			       : ring->primary.replication.members[i].disk_pos;
 	enum daemon_view_disk disk = daemon_views_see_disk(d, ring, i);
 
 	if (disk != DAEMON_VIEW_DISK_FAILED &&
@@ -806,7 +807,7 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		return stay(ring, ret_why);
 	if (err == 0)
 		err = check_copy(ring, (unsigned)i, ret_why);
-	if (err == 0 && ring->primary.journal_frozen)
+	if (err == 0 && ring->primary.replication.journal_frozen)
 		err = check_copy(ring, third_of(ring, (unsigned)i), ret_why);
 	if (err == 0)
 		err = check_registry(ring, ret_why);
@@ -884,7 +885,7 @@ static void propose_heir(struct replica *d, struct daemon_ring *ring)
 	if (ring->swapping || d->now_ns < ring->reshape.propose_ns ||
 	    !is_closed(d, ring))
 		return;
-	if (ring->primary.journal_frozen)
+	if (ring->primary.replication.journal_frozen)
 		daemon_propose_home(&config);
 	else
 		config.home = 0;
@@ -906,7 +907,8 @@ static void step_down(struct replica *d, struct daemon_ring *ring)
 	unsigned i = (unsigned)petal_ring_config_member(&ring->config, heir);
 
 	if (ring->swapping || daemon_views_see(d, ring, i) != DAEMON_VIEW_IN ||
-	    ring->primary.members[i].memory_pos < ring->primary.accepted.pos)
+	    ring->primary.replication.members[i].memory_pos <
+		    ring->primary.accepted.pos)
 		return;
 	replica_say(d, DAEMON_INFO, "ring '%s' is handed over to node '%s'",
 		    ring->config.name, name_of(d, heir));
@@ -954,14 +956,15 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	struct daemon_reshape *reshape = &ring->reshape;
 	struct petal_primary *primary = &ring->primary;
 
-	if (primary->carry.compaction.is_jammed && d->now_ns >= ring->grow_ns)
+	if (primary->retention.carry.compaction.is_jammed &&
+	    d->now_ns >= ring->grow_ns)
 		grow(d, ring, "has no room for its consumers");
 	/* An automatic ring grows for any clog: see sizing.c. */
-	if (primary->needs_longer_records && ring->config.full_order == 0 &&
-	    d->now_ns >= ring->grow_ns)
+	if (primary->retention.needs_longer_records &&
+	    ring->config.full_order == 0 && d->now_ns >= ring->grow_ns)
 		grow(d, ring,
 		     "is full, and has a message that is too long to spill");
-	if (primary->shrink.bytes != 0 &&
+	if (primary->retention.shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
 		petal_shrink_end(primary);
 	if (reshape->heir != 0 && !primary->deposed)

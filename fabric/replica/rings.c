@@ -40,7 +40,8 @@
 static bool is_answered(const struct daemon_ring *ring, unsigned i,
 			const struct petal_record_cursor *end)
 {
-	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
 	const struct petal_record_cursor *offered = &ring->members[i].offered;
 
 	if (!member->attached || member->waiting)
@@ -278,7 +279,8 @@ static void tell_trim(struct daemon_ring *ring)
 			daemon_ports_order(ring, i);
 	}
 	daemon_disks_trim(ring, ring->primary.trim_pos,
-			  ring->primary.accepted.pos, ring->primary.disk_pos);
+			  ring->primary.accepted.pos,
+			  ring->primary.replication.disk_pos);
 }
 
 static uint64_t next_age_ns(struct daemon_ring *ring, unsigned queue)
@@ -330,7 +332,7 @@ static bool read_acks(struct replica *d, struct daemon_ring *ring)
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *m =
-			&ring->primary.members[i];
+			&ring->primary.replication.members[i];
 		uint64_t before = m->memory_pos + m->disk_pos;
 
 		if (petal_primary_acked(&ring->primary, i) >= 0) {
@@ -432,7 +434,8 @@ static void note_others(const struct daemon_ring *ring,
 		if (i == ring->self)
 			continue;
 		s->others[count] = (uint8_t)ring->config.members[i];
-		s->follows[count++] = ring->primary.members[i].attached;
+		s->follows[count++] =
+			ring->primary.replication.members[i].attached;
 	}
 	s->may_go_alone = ring->config.level.epoch != 0;
 }
@@ -517,7 +520,7 @@ static void wake_forgotten(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (ring->members[i].doze != DAEMON_DOZE_NONE &&
-		    !ring->primary.members[i].attached)
+		    !ring->primary.replication.members[i].attached)
 			daemon_doze_end(ring, i);
 	}
 }
@@ -714,7 +717,8 @@ bool daemon_rings_hurry(const struct replica *d)
 		if (!daemon_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_PRIMARY
-			    ? ring->primary.hurry_pos > ring->primary.disk_pos
+			    ? ring->primary.replication.hurry_pos >
+				      ring->primary.replication.disk_pos
 			    : ring->role == DAEMON_BACKUP &&
 				      ring->backup.hurry_pos >
 					      ring->backup.disk_pos)

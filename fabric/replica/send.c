@@ -231,7 +231,8 @@ int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
 		      const struct petal_record_cursor *offered,
 		      const struct petal_record_cursor *start, bool exact)
 {
-	const struct petal_sessions *sessions = &ring->primary.sessions;
+	const struct petal_sessions *sessions =
+		&ring->primary.replication.sessions;
 	uint8_t bytes[PETAL_WIRE_MESSAGE_MAX];
 	struct message_start message = {
 		.head = head_of(MESSAGE_START),
@@ -240,7 +241,8 @@ int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
 		.exact = exact,
 		.offered = *offered,
 		.start = *start,
-		.whole_pos = ring->primary.members[member].joined_pos,
+		.whole_pos =
+			ring->primary.replication.members[member].joined_pos,
 		.forgotten = sessions->forgotten,
 	};
 	uint32_t length = sizeof(message);

@@ -144,7 +144,7 @@ struct wish {
 static bool is_busy(struct daemon_ring *ring)
 {
 	struct daemon_sizing *s = &ring->sizing;
-	uint64_t pos = ring->primary.carry.work_pos;
+	uint64_t pos = ring->primary.retention.carry.work_pos;
 
 	if (ring->daemon->now_ns >= s->second_ns + BUSY_NS) {
 		s->second_ns = ring->daemon->now_ns;
@@ -173,7 +173,7 @@ static struct wish wish_for_messages(struct daemon_ring *ring,
 	if (has_fixed_owner(ring))
 		return (struct wish){ full, full, true, false };
 	is_hot = is_busy(ring);
-	if (ring->primary.carry.work_pos > s->second_pos)
+	if (ring->primary.retention.carry.work_pos > s->second_pos)
 		work = MAX(work, need.producers);
 	if (is_hot)
 		work = MAX(work, 2 * bytes);
@@ -280,7 +280,7 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 static uint64_t enough_bytes(const struct daemon_ring *ring)
 {
 	const struct petal_size_need need = petal_size_need(&ring->primary);
-	uint64_t pos = ring->primary.carry.work_pos,
+	uint64_t pos = ring->primary.retention.carry.work_pos,
 		 from = ring->sizing.quiet_pos;
 	uint64_t written = pos > from ? pos - from : 0;
 	uint64_t bytes = petal_size_round(
@@ -301,8 +301,8 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 static void begin_quiet(struct daemon_ring *ring)
 {
 	ring->sizing.quiet_ns = ring->daemon->now_ns;
-	ring->sizing.quiet_pos =
-		MAX(ring->primary.carry.work_pos, ring->primary.start_pos);
+	ring->sizing.quiet_pos = MAX(ring->primary.retention.carry.work_pos,
+				     ring->primary.start_pos);
 	ring->sizing.shrink_ns = 0;
 }
 

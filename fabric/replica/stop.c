@@ -38,7 +38,7 @@ static uint64_t lacking_bytes(const struct daemon_ring *log)
 {
 	bool leads = log->role == DAEMON_PRIMARY;
 	uint64_t end_pos = daemon_epochs_end(log).pos;
-	uint64_t disk_pos = leads ? log->primary.disk_pos
+	uint64_t disk_pos = leads ? log->primary.replication.disk_pos
 				  : log->backup.disk_pos;
 
 	return end_pos > disk_pos ? end_pos - disk_pos : 0;
@@ -93,7 +93,7 @@ static bool write_more(struct replica *d)
 		if (log->role == DAEMON_PRIMARY) {
 			daemon_disks_trim(log, log->primary.trim_pos,
 					  log->primary.accepted.pos,
-					  log->primary.disk_pos);
+					  log->primary.replication.disk_pos);
 			petal_primary_flush(&log->primary);
 		} else {
 			daemon_disks_trim(log, log->backup.trim_pos,

@@ -27,11 +27,11 @@ static bool is_disk_named(const struct replica *d,
 uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
-	uint64_t from = primary->members[i].disk_pos;
-	uint64_t to = primary->members[i].joined_pos;
+	uint64_t from = primary->replication.members[i].disk_pos;
+	uint64_t to = primary->replication.members[i].joined_pos;
 
 	if (i == ring->self) {
-		from = primary->disk_pos;
+		from = primary->replication.disk_pos;
 		to = primary->start_pos;
 	}
 	if (from >= to)
@@ -46,11 +46,12 @@ enum daemon_view_disk daemon_views_see_disk(const struct replica *d,
 					    const struct daemon_ring *ring,
 					    unsigned i)
 {
-	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
 
 	if (i != ring->self && !member->attached)
 		return DAEMON_VIEW_DISK_UNKNOWN;
-	if (i == ring->self ? ring->primary.journal_frozen
+	if (i == ring->self ? ring->primary.replication.journal_frozen
 			    : member->disk_failed)
 		return DAEMON_VIEW_DISK_FAILED;
 	return daemon_views_unwritten(ring, i) == 0 && is_disk_named(d, ring, i)
@@ -61,7 +62,8 @@ enum daemon_view_disk daemon_views_see_disk(const struct replica *d,
 enum daemon_view daemon_views_see(const struct replica *d,
 				  const struct daemon_ring *ring, unsigned i)
 {
-	const struct petal_primary_member *member = &ring->primary.members[i];
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
 
 	if (i != ring->self && !member->attached)
 		return DAEMON_VIEW_AWAY;
@@ -80,12 +82,13 @@ static bool has_packs(const struct daemon_ring *ring)
 	const struct petal_primary *p = &ring->primary;
 	bool has_all = !ring->config.recovering;
 
-	if (p->shelves == NULL)
+	if (p->retention.shelves == NULL)
 		return has_all;
 	for (unsigned i = 0; has_all && i < PETAL_LOG_MEMBERS; i++)
 		has_all = !petal_shelves_lacks(p, i) &&
-			  (p->members[i].packs.missing == 0 ||
-			   (i != ring->self && !p->members[i].attached));
+			  (p->replication.members[i].packs.missing == 0 ||
+			   (i != ring->self &&
+			    !p->replication.members[i].attached));
 	for (unsigned i = 0; has_all && i < ring->config.queue_count; i++)
 		has_all = !petal_shelves_count(p, i).is_missing;
 	return has_all;

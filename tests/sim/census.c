@@ -295,11 +295,11 @@ static void count_due(struct census *c, const struct petal_note *note,
 	const struct petal_primary *p = c->primary;
 
 	if (p == NULL ||
-	    place >= shelves_row(p->shelves, note->row)->due.cursor)
+	    place >= shelves_row(p->retention.shelves, note->row)->due.cursor)
 		return;
 	c->passed++;
 	c->early += shelves_bucket_ns(entry) >
-		    shelves_ring_ns(p, p->memos.now_ns);
+		    shelves_ring_ns(p, p->queues.memos.now_ns);
 }
 
 /* Compares these counts with those of shelves_due.c. */
@@ -311,10 +311,10 @@ static void check_due(const struct census *c, const struct petal_note *note)
 
 	if (p == NULL || !petal_note_is_live(note))
 		return;
-	due = &shelves_row(p->shelves, note->row)->due;
+	due = &shelves_row(p->retention.shelves, note->row)->due;
 	for (uint32_t n = 0; n < due->bucket_count; n++) {
 		if (due->buckets[n].due_ns >
-		    shelves_ring_ns(p, p->memos.now_ns))
+		    shelves_ring_ns(p, p->queues.memos.now_ns))
 			early += due->buckets[n].count;
 	}
 	SIM_EXPECT(c->ring->sim,
@@ -396,7 +396,7 @@ static void take(struct sim_ring *ring, const struct petal_primary *p,
 	struct census c = {
 		.ring = ring,
 		.what = what,
-		.primary = end_pos >= p->shelves->end_pos ? p : NULL,
+		.primary = end_pos >= p->retention.shelves->end_pos ? p : NULL,
 		.found = calloc(ring->messages.count, sizeof(*c.found))
 	};
 	struct sim_spot last = read_log(&c, p, end_pos);
@@ -414,8 +414,9 @@ static void take(struct sim_ring *ring, const struct petal_primary *p,
 		}
 		compare_with_ledger(&c, last);
 	}
-	for (uint32_t i = 0; last.lsn != 0 && end_pos >= p->shelves->end_pos &&
-			     i < MIN(p->log->geometry.queue_count, SIM_QUEUES);
+	for (uint32_t i = 0;
+	     last.lsn != 0 && end_pos >= p->retention.shelves->end_pos &&
+	     i < MIN(p->log->geometry.queue_count, SIM_QUEUES);
 	     i++)
 		SIM_EXPECT(ring->sim,
 			   petal_shelves_count(p, i).messages ==

@@ -471,9 +471,10 @@ static bool is_heir_unproven(const struct sim_ring *ring,
 	const struct daemon_reshape *reshape = &slot->reshape;
 	int i = petal_ring_config_member(&slot->config, reshape->heir);
 
-	return i >= 0 && slot->primary.members[i].attached &&
+	return i >= 0 && slot->primary.replication.members[i].attached &&
 	       ring->sim->nodes[reshape->heir].drive.state != SIM_DISK_WELL &&
-	       slot->primary.members[i].disk_pos < reshape->probe_pos &&
+	       slot->primary.replication.members[i].disk_pos <
+		       reshape->probe_pos &&
 	       slot->daemon->now_ns <
 		       reshape->probe_ns + DAEMON_REPLACE_PROBE_NS;
 }
@@ -486,8 +487,9 @@ static void watch_probe(struct sim_ring *ring, const struct daemon_ring *slot)
 	uint64_t end_ns = slot->reshape.probe_end_ns;
 	bool has_one = false;
 
-	for (unsigned i = 0; p->journal_frozen && i < PETAL_LOG_MEMBERS; i++)
-		has_one |= i != p->self && !p->members[i].attached;
+	for (unsigned i = 0;
+	     p->replication.journal_frozen && i < PETAL_LOG_MEMBERS; i++)
+		has_one |= i != p->self && !p->replication.members[i].attached;
 	SIM_EXPECT(ring->sim,
 		   !has_one || !epoch->has_one_disk ||
 			   end_ns <= epoch->probe_end_ns,
@@ -505,7 +507,7 @@ static void watch_probe(struct sim_ring *ring, const struct daemon_ring *slot)
 /* Whether a producer could put a message now that is longer than the journals' window. */
 static bool may_overshoot(const struct daemon_ring *slot)
 {
-	const struct petal_quota *quota = &slot->primary.quota;
+	const struct petal_quota *quota = &slot->primary.retention.quota;
 
 	return daemon_slots_is_current(slot) &&
 	       quota->stage != PETAL_QUOTA_ROOMY && quota->window_bytes != 0 &&
@@ -525,7 +527,7 @@ static void watch_backup(struct sim_node *node, const struct sim_ring *ring,
 	    primary == NULL || primary->role != DAEMON_PRIMARY ||
 	    primary->config.epoch != slot->config.epoch ||
 	    primary->primary.deposed ||
-	    primary->primary.members[slot->self].attached) {
+	    primary->primary.replication.members[slot->self].attached) {
 		*since_ns = 0;
 		return;
 	}
@@ -571,12 +573,13 @@ static void see_primary(const struct daemon_ring *slot, struct outside *o)
 	const struct petal_primary *p = &slot->primary;
 
 	o->end_pos = petal_mpsc_tail(&slot->log.ring);
-	o->journaled_pos = p->journaled_to.pos;
-	o->trim_pos = p->ordered_trim_pos;
+	o->journaled_pos = p->replication.journaled_to.pos;
+	o->trim_pos = p->replication.ordered_trim_pos;
 	o->dispatched_pos = p->dispatched_pos;
 	o->head_pos = p->head.pos;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *m = &p->members[i];
+		const struct petal_primary_member *m =
+			&p->replication.members[i];
 
 		o->sent_pos[i] = m->sent_pos;
 		o->acked[i] = m->memory_pos + m->disk_pos + m->told_trim_pos;
@@ -617,7 +620,7 @@ static void see(const struct daemon_ring *slot, struct outside *o)
 static bool follows_takes(const struct daemon_ring *slot)
 {
 	const struct petal_primary *p = &slot->primary;
-	uint64_t leased = 0, aside = p->late;
+	uint64_t leased = 0, aside = p->queues.late;
 
 	for (unsigned i = 0; i < slot->config.queue_count; i++) {
 		struct petal_queue_counts counts;
@@ -639,10 +642,11 @@ static bool has_late_timer(const struct daemon_ring *slot)
 	const struct petal_primary *p = &slot->primary;
 	unsigned attached = 0;
 
-	if (p->shelves->stuck_ns != 0 || p->shelves->clog_ns != 0)
+	if (p->retention.shelves->stuck_ns != 0 ||
+	    p->retention.shelves->clog_ns != 0)
 		return true;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		attached += p->members[i].attached;
+		attached += p->replication.members[i].attached;
 	return daemon_doze_is_agreed(slot) &&
 	       (petal_primary_next_ns(p) <= slot->daemon->now_ns ||
 		slot->config.full_order != 0 ||

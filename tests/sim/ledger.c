@@ -120,7 +120,7 @@ static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
 		   ring->index, epoch->delayed_lsn);
 	SIM_EXPECT(ring->sim,
 		   delay_ns == 0 ||
-			   epoch->slot->primary.memos.accepted_ns >=
+			   epoch->slot->primary.queues.memos.accepted_ns >=
 				   deed->published_ns +
 					   sim_node_of(epoch->slot->daemon)
 						   ->clock_ns,

@@ -242,7 +242,7 @@ static void check_new_pack(struct sim_ring *ring,
 {
 	static const char *const kinds[] = { "ready", "behind", "later" };
 	const struct petal_note *note = notes->notes;
-	enum petal_level least = slot->primary.least;
+	enum petal_level least = slot->primary.replication.least;
 	struct sim_written *written = sim_written(
 		ring, (struct petal_pack_name){ note->row, note->end - 1, 0 });
 

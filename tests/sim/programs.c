@@ -318,7 +318,8 @@ static bool is_overfull(const struct sim_program *p)
 
 	return slot != NULL && slot->role == DAEMON_PRIMARY &&
 	       slot->config.epoch == p->handle.log.geometry.epoch &&
-	       !slot->primary.journal_frozen && !slot->primary.halted &&
+	       !slot->primary.replication.journal_frozen &&
+	       !slot->primary.halted &&
 	       node->looked_ns > node->roomy_ns + PETAL_MS(200) &&
 	       slot->primary.accepted.pos - slot->primary.trim_pos >
 		       PETAL_LOG_DATA_BYTES_MIN;

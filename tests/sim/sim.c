@@ -64,7 +64,7 @@ void sim_tell(struct sim *sim, const char *format, ...)
 
 static void print_shelves(const struct petal_primary *p)
 {
-	const struct petal_shelves *s = p->shelves;
+	const struct petal_shelves *s = p->retention.shelves;
 
 	fprintf(stderr, "    %u rows, %u keys%s%s\n", s->row_count,
 		s->key_count,
@@ -77,9 +77,10 @@ static void print_shelves(const struct petal_primary *p)
 			"    queue %u, in bytes: %" PRIu64 " in slots, %" PRIu64
 			" aside, %" PRIu64 " of these parked, %" PRIu64
 			" late, %" PRIu64 " on disk, credit %" PRId64 "%s\n",
-			i + 1, p->holds[i].bytes, p->aside[i].holds.bytes,
-			q->parked_bytes, p->waiting_bytes[i], q->bytes,
-			q->credit, q->lacks_room ? ", no room for a load" : "");
+			i + 1, p->queues.holds[i].bytes,
+			p->queues.aside[i].holds.bytes, q->parked_bytes,
+			p->queues.waiting_bytes[i], q->bytes, q->credit,
+			q->lacks_room ? ", no room for a load" : "");
 	}
 }
 
@@ -100,8 +101,9 @@ static void print_slot(const struct daemon_ring *slot)
 			" to %" PRIu64 ", disk %" PRIu64,
 			p->halted ? ", halted" : "",
 			p->deposed ? ", deposed" : "",
-			p->journal_frozen ? ", no disk" : "", p->accepted.lsn,
-			p->trim_pos, p->accepted.pos, p->disk_pos);
+			p->replication.journal_frozen ? ", no disk" : "",
+			p->accepted.lsn, p->trim_pos, p->accepted.pos,
+			p->replication.disk_pos);
 	if (slot->role == DAEMON_BACKUP)
 		fprintf(stderr,
 			"%s%s%s%s%s, lsn %" PRIu64 ", positions %" PRIu64
@@ -112,7 +114,7 @@ static void print_slot(const struct daemon_ring *slot)
 			b->journal_frozen ? ", no disk" : "", b->cursor.lsn,
 			b->trim_pos, b->cursor.pos, b->disk_pos);
 	fprintf(stderr, "\n");
-	if (slot->role == DAEMON_PRIMARY && p->shelves->is_active)
+	if (slot->role == DAEMON_PRIMARY && p->retention.shelves->is_active)
 		print_shelves(p);
 }
 

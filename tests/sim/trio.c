@@ -7,7 +7,7 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
 #include "shm/crc32c.h"
 
 /* ---- disks ---- */
@@ -121,19 +121,20 @@ int trio_renew(struct trio *t, unsigned i)
 {
 	struct petal_primary *p = &t->primary;
 	struct petal_backup *b = &t->members[i].backup;
-	struct petal_renewal *renewal = i == 0 ? &p->renewal : &b->renewal;
-	struct petal_record_cursor *to = i == 0 ? &p->journaled_to
+	struct petal_renewal *renewal = i == 0 ? &p->replication.renewal
+					       : &b->renewal;
+	struct petal_record_cursor *to = i == 0 ? &p->replication.journaled_to
 						: &b->journaled_to;
-	uint64_t disk_pos = i == 0 ? p->disk_pos : b->disk_pos;
+	uint64_t disk_pos = i == 0 ? p->replication.disk_pos : b->disk_pos;
 	struct petal_recovery left;
 	int err;
 
 	if (petal_renewal_goes_on(renewal) || to->pos != disk_pos ||
-	    (i == 0 ? p->halted || p->journal_busy
+	    (i == 0 ? p->halted || p->replication.journal_busy
 		    : (!b->whole && !b->remembers) || b->fenced ||
 			      b->journal_busy))
 		return -EBUSY;
-	if (i == 0 ? p->journal_frozen : b->journal_frozen)
+	if (i == 0 ? p->replication.journal_frozen : b->journal_frozen)
 		return -PETAL_EDISK;
 	err = i == 0 ? petal_primary_leaves(p, &left)
 		     : petal_backup_leaves(b, &left);
@@ -418,9 +419,9 @@ static void offer(struct trio *t, unsigned i)
 	flight = flight_add(t, TRIO_START, i);
 	assert_non_null(flight);
 	flight->start = start;
-	flight->whole_pos = t->primary.members[i].joined_pos;
+	flight->whole_pos = t->primary.replication.members[i].joined_pos;
 	flight->exact = exact;
-	flight->sessions = t->primary.sessions;
+	flight->sessions = t->primary.replication.sessions;
 }
 
 bool trio_link(struct trio *t, unsigned i)
@@ -721,20 +722,21 @@ static uint64_t position(const struct trio *t)
 {
 	const struct petal_primary *p = &t->primary;
 	uint64_t sum = p->accepted.pos + p->dispatched_pos + p->trim_pos +
-		       p->head.pos + p->disk_pos + p->counts.writes +
-		       p->counts.repaired;
+		       p->head.pos + p->replication.disk_pos +
+		       p->counts.writes + p->counts.repaired;
 
 	for (unsigned i = 0; i < t->log.geometry.queue_count; i++)
-		sum += primary_given_pos(p, i) + p->places[i].had_puts;
+		sum += primary_given_pos(p, i) + p->queues.places[i].had_puts;
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_backup *b = &t->members[i].backup;
 
 		sum += b->cursor.pos + b->disk_pos + b->trim_pos +
-		       b->counts.starts + p->members[i].memory_pos +
-		       p->members[i].disk_pos + p->members[i].voter;
+		       b->counts.starts + p->replication.members[i].memory_pos +
+		       p->replication.members[i].disk_pos +
+		       p->replication.members[i].voter;
 	}
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++)
-		sum += p->owners[i].attached;
+		sum += p->replication.owners[i].attached;
 	return sum;
 }
 

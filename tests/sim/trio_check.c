@@ -14,7 +14,7 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
 
 uint64_t trio_level(const struct trio *t, enum petal_level level)
 {
@@ -60,7 +60,7 @@ static void check_disk_levels(struct trio *t)
 {
 	uint64_t disk2 = wanted(t, PETAL_LEVEL_DISK2);
 	uint64_t disk3 = wanted(t, PETAL_LEVEL_DISK3);
-	uint64_t pos[PETAL_LOG_MEMBERS] = { t->primary.disk_pos };
+	uint64_t pos[PETAL_LOG_MEMBERS] = { t->primary.replication.disk_pos };
 	bool holds[PETAL_LOG_MEMBERS] = { true };
 
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
@@ -110,10 +110,11 @@ static void check_positions(struct trio *t)
 		const struct petal_backup *b = &t->members[i].backup;
 
 		assert_true(b->disk_pos <= b->cursor.pos);
-		if (!p->members[i].attached || !b->started)
+		if (!p->replication.members[i].attached || !b->started)
 			continue;
-		assert_true(p->members[i].memory_pos <= b->cursor.pos);
-		assert_true(p->members[i].disk_pos <= b->disk_pos);
+		assert_true(p->replication.members[i].memory_pos <=
+			    b->cursor.pos);
+		assert_true(p->replication.members[i].disk_pos <= b->disk_pos);
 	}
 }
 
@@ -161,7 +162,7 @@ void trio_check_bytes(struct trio *t)
 {
 	if (t->primary.halted)
 		return;
-	check_prefix(t, t->disks[0].image, t->primary.disk_pos);
+	check_prefix(t, t->disks[0].image, t->primary.replication.disk_pos);
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_backup *b = &t->members[i].backup;
 

@@ -402,7 +402,7 @@ static void rise(struct world *w, struct actor *a)
 {
 	const uint32_t owner = (uint32_t)(a - w->actors) + 1;
 
-	if (w->t.primary.owners[owner].attached)
+	if (w->t.primary.replication.owners[owner].attached)
 		return;
 	resolve(w, a);
 	WORLD_ASSERT(w, a->pending_count == 0);

@@ -4,7 +4,7 @@
  * (fabric/protocol/carry.h). The second queue has such messages, and nobody takes them. One epoch
  * after the other begins with what the last one retained.
  */
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/replication_private.h"
 #include "shm/clock.h"
 #include "tests/check.h"
 #include "tests/unit/fabric/duo.h"
@@ -80,18 +80,18 @@ static void carry_all(struct fixture *f)
 static void carry_batch(struct fixture *f)
 {
 	struct petal_primary *p = &f->d.t.primary;
-	uint64_t last_pos = p->carry.end_pos;
+	uint64_t last_pos = p->retention.carry.end_pos;
 
 	while (used(f) + 5000 < RING_BYTES / 4) {
 		pass(f);
 		trio_rest(&f->d.t);
 	}
-	while (p->carry.end_pos == last_pos) {
+	while (p->retention.carry.end_pos == last_pos) {
 		pass(f);
 		trio_step(&f->d.t);
 	}
 	trio_step(&f->d.t);
-	assert_true(p->accepted.pos >= p->carry.end_pos);
+	assert_true(p->accepted.pos >= p->retention.carry.end_pos);
 }
 
 /* One record puts them all, and each has its number. */
@@ -198,7 +198,7 @@ static struct petal_primary *succeed(struct fixture *f, uint32_t slots)
 	assert_ok(petal_primary_open(p, log, 1, &nobody, &left));
 	petal_primary_join(p, 2, &left.end, true, true, true, &start, &exact);
 	if (f->walk_records > 0)
-		p->walk_records = f->walk_records;
+		p->queues.walk_records = f->walk_records;
 	agree(f, p, 1);
 	return p;
 }
@@ -286,7 +286,7 @@ static void late_queue__does_not_stop_the_ring(void **state)
 	carry_all(f);
 	p = succeed(f, 2);
 	assert_int_equal(petal_queue_undone(&p->log->queues[WAITS - 1]), 2);
-	assert_int_equal(p->waiting[WAITS - 1], MANY - 2);
+	assert_int_equal(p->queues.waiting[WAITS - 1], MANY - 2);
 	since_pos = p->accepted.pos;
 	for (uint64_t n = 1; p->accepted.pos < since_pos + RING_BYTES / 2;
 	     n++) {
@@ -295,7 +295,7 @@ static void late_queue__does_not_stop_the_ring(void **state)
 		agree(f, p, n * PETAL_MS(10));
 	}
 	assert_true(p->trim_pos > since_pos);
-	assert_int_equal(p->waiting[WAITS - 1], 0);
+	assert_int_equal(p->queues.waiting[WAITS - 1], 0);
 	assert_many(succeed(f, 256));
 }
 

@@ -64,7 +64,7 @@ static struct petal_queue_counts counts_of(struct duo *f, uint32_t queue)
 
 static uint64_t carried(const struct duo *f, uint32_t queue)
 {
-	return f->t.primary.carry.counts[queue - 1];
+	return f->t.primary.retention.carry.counts[queue - 1];
 }
 
 static void ring__goes_on_for_many_laps(void **state)
@@ -157,7 +157,7 @@ static void counts__are_true_while_it_is_carried(void **state)
 			assert_int_equal(counts.delayed, 1);
 			assert_int_equal(counts.done, 0);
 			under_way |= trio_level(&f->t, PETAL_LEVEL_MEM2) <
-				     f->t.primary.carry.end_pos;
+				     f->t.primary.retention.carry.end_pos;
 		}
 		trio_rest(&f->t);
 	}
@@ -308,11 +308,12 @@ static void late_queue__is_not_stopped_by_a_key(void **state)
 
 		remind(f, WORK, 7, 0);
 		burst(f, 150, key);
-		assert_int_equal(f->t.primary.late, 1);
+		assert_int_equal(f->t.primary.queues.late, 1);
 		assert_int_equal(work_off(f), 150);
-		assert_int_equal(counts_of(f, WORK).delayed +
-					 f->t.primary.aside[WORK - 1].count,
-				 1);
+		assert_int_equal(
+			counts_of(f, WORK).delayed +
+				f->t.primary.queues.aside[WORK - 1].count,
+			1);
 		teardown(state);
 	}
 }
@@ -411,12 +412,12 @@ static void late_queue__goes_on_and_frees_a_ring_at_rest(void **state)
 		step_once(f);
 	f->t.now_ns += PETAL_MS(1);
 	step_once(f);
-	assert_int_equal(f->t.primary.late, 1);
+	assert_int_equal(f->t.primary.queues.late, 1);
 	for (unsigned i = 0; i < 10; i++) {
 		f->t.now_ns += PETAL_MS(100);
 		trio_rest(&f->t);
 	}
-	assert_int_equal(f->t.primary.late, 0);
+	assert_int_equal(f->t.primary.queues.late, 0);
 	assert_true(petal_mpsc_used(&f->t.log.ring) < few.data_bytes / 16);
 	teardown(state);
 }
@@ -560,7 +561,7 @@ static void take_many(struct duo *f, uint32_t queue, unsigned count)
 	}
 	trio_rest(&f->t);
 	assert_none(&f->worker, queue);
-	assert_int_equal(f->t.primary.aside[queue - 1].count, 0);
+	assert_int_equal(f->t.primary.queues.aside[queue - 1].count, 0);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
 }
 
@@ -577,7 +578,7 @@ static void aside__key_holds_back_its_own_however_many(void **state)
 								 first.lease },
 				    f->t.now_ns + LATER_NS, 0));
 	put_many(f, WORK, 59, 7, 0);
-	assert_true(f->t.primary.aside[WORK - 1].count > 40);
+	assert_true(f->t.primary.queues.aside[WORK - 1].count > 40);
 	assert_true(work(f, 1000));
 	f->t.now_ns += LATER_NS;
 	trio_rest(&f->t);
@@ -594,7 +595,7 @@ static void aside__next_of_a_key_comes_in_the_same_step(void **state)
 	struct petal_message message;
 
 	put_many(f, WORK, 60, 7, 0);
-	assert_true(f->t.primary.aside[WORK - 1].count > 40);
+	assert_true(f->t.primary.queues.aside[WORK - 1].count > 40);
 	for (unsigned i = 0; i < 60; i++) {
 		assert_ok(trio_take(&f->worker, WORK, &message));
 		assert_int_equal(*(const uint8_t *)message.bytes, i);
@@ -648,7 +649,7 @@ static void aside__retried_ones_leave_their_slots(void **state)
 	}
 	assert_true(work(f, 1000));
 	assert_int_equal(counts_of(f, WORK).ready, 0);
-	assert_true(f->t.primary.aside[WORK - 1].lifted > 40);
+	assert_true(f->t.primary.queues.aside[WORK - 1].lifted > 40);
 	f->t.now_ns += LATER_NS;
 	for (unsigned i = 0; i < 60; i++) {
 		f->t.now_ns += PETAL_MS(10);
@@ -689,7 +690,7 @@ static void full_table__holder_of_the_oldest_has_the_room(void **state)
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);
 	}
-	assert_int_equal(f->t.primary.late, 0);
+	assert_int_equal(f->t.primary.queues.late, 0);
 	assert_ok(trio_take(&f->worker, WORK, &other));
 	trio_rest(&f->t);
 	assert_int_equal(petal_load(foremost, PETAL_RELAXED), held.lsn);
@@ -713,14 +714,14 @@ static void aside__what_expires_before_it_is_due_is_over(void **state)
 		assert_true(trio_forward(&f->source, NULL, 0, &output, 1) > 0);
 		trio_rest(&f->t);
 	}
-	assert_true(f->t.primary.aside[WORK - 1].count > 40);
+	assert_true(f->t.primary.queues.aside[WORK - 1].count > 40);
 	f->t.now_ns += LATER_NS;
 	for (unsigned i = 0; i < 60; i++) {
 		f->t.now_ns += PETAL_MS(100);
 		trio_rest(&f->t);
 	}
 	assert_int_equal(counts_of(f, WORK).done, 60);
-	assert_int_equal(f->t.primary.aside[WORK - 1].count, 0);
+	assert_int_equal(f->t.primary.queues.aside[WORK - 1].count, 0);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
 	assert_true(work(f, 100));
 	teardown(state);
@@ -787,7 +788,7 @@ static void aside__many_keys_that_fail_stop_no_other(void **state)
 	trio_rest(&f->t);
 	assert_int_equal(count, KEYS * EACH);
 	assert_int_equal(counts_of(f, WORK).done, 1000 + KEYS * EACH);
-	assert_int_equal(f->t.primary.aside[WORK - 1].count, 0);
+	assert_int_equal(f->t.primary.queues.aside[WORK - 1].count, 0);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
 	teardown(state);
 }
@@ -817,12 +818,13 @@ static void full_table__what_expires_leaves_in_a_full_ring(void **state)
 		trio_rest(&f->t);
 	}
 	/* The primary carries nothing from now on. */
-	f->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	f->t.primary.retention.carry.look_ns = PETAL_CLOCK_NEVER;
 	while (end_of(f) - p->head.pos < DUO_DATA_BYTES / 2) {
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);
 	}
-	assert_true(p->late == 1 && p->trim_pos < petal_holds_pos(p->holds));
+	assert_true(p->queues.late == 1 &&
+		    p->trim_pos < petal_holds_pos(p->queues.holds));
 	f->t.now_ns += LATER_NS;
 	for (unsigned i = 0; i < others; i++) {
 		f->t.now_ns += PETAL_S(1);
@@ -842,7 +844,7 @@ static void aside__what_nobody_takes_stops_no_other_queue(void **state)
 	struct duo *f = setup_sixteen(state);
 
 	put_many(f, LATER, 60, 0, 0);
-	assert_int_equal(f->t.primary.late, 1 << (LATER - 1));
+	assert_int_equal(f->t.primary.queues.late, 1 << (LATER - 1));
 	assert_true(work(f, 1000));
 	assert_true(carried(f, LATER) > 100);
 	take_many(f, LATER, 60);
@@ -933,8 +935,8 @@ static void late_queue__notices_a_damaged_header(void **state)
 	struct petal_message message;
 
 	put_many(f, LATER, 17, 0, 0);
-	record = (void *)petal_log_at(&f->t.log,
-				      f->t.primary.places[LATER - 1].pos);
+	record = (void *)petal_log_at(
+		&f->t.log, f->t.primary.queues.places[LATER - 1].pos);
 	record->queue ^= 1;
 	assert_ok(trio_take(&f->worker, LATER, &message));
 	assert_true(trio_forward(&f->worker, &message, 1, NULL, 0) > 0);
@@ -1109,7 +1111,7 @@ static void aside__unused_queue_stops_no_other(void **state)
 	duo_link(f);
 	put_many(f, LATER, COUNT, 0, 0);
 	lsn = p->accepted.lsn;
-	while (p->aside[LATER - 1].count == 0) {
+	while (p->queues.aside[LATER - 1].count == 0) {
 		assert_room(f);
 		f->t.now_ns += PETAL_MS(1);
 		pass_batch(f);
@@ -1253,7 +1255,7 @@ static void backlog__waits_and_is_worked_off(void **state)
 		      (unsigned long long)((petal_clock_now_ns() - since_ns) /
 					   PETAL_MS(1)));
 	assert_int_equal(petal_queue_undone(&f->t.log.queues[WORK - 1]) +
-				 f->t.primary.waiting[WORK - 1],
+				 f->t.primary.queues.waiting[WORK - 1],
 			 count);
 	since_ns = petal_clock_now_ns();
 	for (uint64_t n = 0; n < count; n++) {
@@ -1302,7 +1304,7 @@ static void copy__counts_if_a_reader_comes_meanwhile(void **state)
 
 	put(f, LATER, "moves");
 	trio_rest(&f->t);
-	for (unsigned i = 0; f->t.primary.carry.end_pos == 0; i++) {
+	for (unsigned i = 0; f->t.primary.retention.carry.end_pos == 0; i++) {
 		assert_in_range(i, 0, 100);
 		trio_rest(&f->t);
 		f->t.now_ns += PETAL_MS(1);
@@ -1311,7 +1313,7 @@ static void copy__counts_if_a_reader_comes_meanwhile(void **state)
 	}
 	assert_int_equal(carried(f, LATER), 0);
 	message = take(&f->worker, LATER, "moves");
-	pos = f->t.primary.carry.end_pos;
+	pos = f->t.primary.retention.carry.end_pos;
 	trio_rest(&f->t);
 	assert_int_equal(f->t.primary.trim_pos, message.pos);
 	assert_ok(petal_queue_release(
@@ -1320,7 +1322,7 @@ static void copy__counts_if_a_reader_comes_meanwhile(void **state)
 	assert_true(take(&f->worker, LATER, "moves").pos > message.pos);
 	trio_rest(&f->t);
 	assert_true(f->t.primary.trim_pos > message.pos);
-	assert_int_equal(f->t.primary.carry.end_pos, pos);
+	assert_int_equal(f->t.primary.retention.carry.end_pos, pos);
 }
 
 /* The library has no memory for a copy, and the lease lasts for days. */

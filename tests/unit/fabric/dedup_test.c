@@ -71,8 +71,8 @@ static int64_t find(struct fixture *f, uint64_t producer, uint32_t number,
 		    uint64_t age_ns)
 {
 	struct petal_dedup_place place;
-	int err = petal_dedup_find(&f->p->dedup.table, producer, number, age_ns,
-				   &place);
+	int err = petal_dedup_find(&f->p->retention.dedup.table, producer,
+				   number, age_ns, &place);
 
 	return err < 0 ? err : (int64_t)(place.lsn * 1000 + place.index);
 }
@@ -114,7 +114,7 @@ static void late_copy__is_refused_below_the_floor(void **state)
 		assert_true(put_calls(f, 1, n, n, 1) > 0);
 		work_off(f, n, n + 1);
 	}
-	assert_int_equal(f->p->dedup.table.count, 1);
+	assert_int_equal(f->p->retention.dedup.table.count, 1);
 	fail_over(f, PETAL_S(1));
 	assert_int_equal(put_calls(f, 1, 0, 0, 1), -EALREADY);
 	assert_none(f);

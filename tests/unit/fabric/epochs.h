@@ -156,8 +156,8 @@ static inline void acknowledge(struct daemon_ring *ring)
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
 		petal_log_line_write(&ring->log.acks[i], &line);
 		assert_ok(petal_primary_acked(p, i));
-		p->members[i].waiting = true;
-		p->members[i].wrote_pos = p->accepted.pos;
+		p->replication.members[i].waiting = true;
+		p->replication.members[i].wrote_pos = p->accepted.pos;
 	}
 }
 

@@ -592,9 +592,10 @@ static void disk__counts_only_when_the_registry_names_it(void **state)
 		daemon_rings_step(f->d);
 		daemon_rings_offered(f->d, 2, &its);
 		while (daemon_rings_step(f->d),
-		       ring->primary.disk_pos < ring->primary.accepted.pos) {
+		       ring->primary.replication.disk_pos <
+			       ring->primary.accepted.pos) {
 			f->d->now_ns += PETAL_MS(2);
-			if (ring->primary.journal_busy)
+			if (ring->primary.replication.journal_busy)
 				await_journal(f->d);
 		}
 		acknowledge(ring);
@@ -629,12 +630,12 @@ static void member__gets_no_vote_before_its_first_answer(void **state)
 	offer.end = ring->primary.accepted;
 	daemon_rings_offered(f->d, 2, &offer);
 	daemon_rings_step(f->d);
-	assert_true(ring->primary.members[1].attached);
-	assert_false(ring->primary.members[1].asked);
+	assert_true(ring->primary.replication.members[1].attached);
+	assert_false(ring->primary.replication.members[1].asked);
 	line = (struct petal_log_line){ { offer.end.pos, offer.end.pos, 0 } };
 	petal_log_line_write(&ring->log.acks[1], &line);
 	daemon_rings_step(f->d);
-	assert_true(ring->primary.members[1].asked);
+	assert_true(ring->primary.replication.members[1].asked);
 }
 
 int main(void)

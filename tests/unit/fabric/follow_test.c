@@ -423,7 +423,7 @@ static void alone__replaces_the_second_when_the_first_is_in(void **state)
 
 	go_on_alone(f);
 	i = newcomer(&f->ring->config);
-	member = &f->ring->primary.members[i];
+	member = &f->ring->primary.replication.members[i];
 	member->attached = true;
 	for (unsigned n = 0; n < 10; n++) {
 		member->memory_pos += 64;
@@ -446,9 +446,10 @@ static void lead_all(struct fixture *f)
 	assert_ok(f->d->world.memory.take(f->ring, 0));
 	assert_ok(daemon_ports_open_primary(f->ring, NULL));
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
-		f->ring->primary.members[i] = (struct petal_primary_member){
-			.attached = true, .voter = true, .whole = true
-		};
+		f->ring->primary.replication.members[i] =
+			(struct petal_primary_member){ .attached = true,
+						       .voter = true,
+						       .whole = true };
 }
 
 /* Its memory makes progress all the time. */
@@ -458,11 +459,12 @@ static void out__replaces_a_backup_without_a_disk(void **state)
 	struct petal_primary *primary = &f->ring->primary;
 
 	lead_all(f);
-	primary->members[2].disk_failed = true;
+	primary->replication.members[2].disk_failed = true;
 	for (unsigned i = 0; i < 3; i++) {
 		assert_int_equal(f->ring->replace_to, 0);
-		primary->members[1].memory_pos = primary->accepted.pos += 64;
-		primary->members[2].memory_pos += 64;
+		primary->replication.members[1].memory_pos =
+			primary->accepted.pos += 64;
+		primary->replication.members[2].memory_pos += 64;
 		out_step(f, OUT_NS / 2);
 	}
 	assert_int_equal(f->ring->replace_from, 3);
@@ -475,20 +477,20 @@ static void out__hands_over_only_to_backups_with_disks(void **state)
 
 	lead_all(f);
 	f->d->peers[2].known = true;
-	f->ring->primary.journal_frozen = f->d->hang.is_hung = true;
+	f->ring->primary.replication.journal_frozen = f->d->hang.is_hung = true;
 	out_step(f, 0);
 	assert_int_equal(f->ring->reshape.heir, 0);
-	f->ring->primary.members[2].disk_failed = true;
+	f->ring->primary.replication.members[2].disk_failed = true;
 	out_step(f, OUT_NS);
 	out_step(f, OUT_NS);
 	assert_int_equal(f->ring->reshape.heir, 0);
 	assert_int_equal(f->ring->replace_to, 0);
-	f->ring->primary.members[2].disk_failed = false;
+	f->ring->primary.replication.members[2].disk_failed = false;
 	out_step(f, 0);
 	/* The registry and both disks answer the probe. */
 	daemon_swaps_applied(f->d, 0, f->ring->reshape.cookie, 0, 0, 0);
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
-		f->ring->primary.members[i].disk_pos =
+		f->ring->primary.replication.members[i].disk_pos =
 			f->ring->reshape.probe_pos;
 	out_step(f, 0);
 	assert_int_equal(f->ring->reshape.heir, 2);
@@ -894,7 +896,7 @@ primary__tells_the_members_at_once_that_the_epoch_is_open(void **state)
 	f->ring->config.recovering = true;
 	f->ring->swapping = true;
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
-		f->ring->primary.members[i].attached = true;
+		f->ring->primary.replication.members[i].attached = true;
 	daemon_failover_step(f->d);
 	assert_int_equal(lone.sent[MESSAGE_CALL], 0);
 	f->ring->config.recovering = false;
@@ -913,7 +915,7 @@ static void primary__names_a_disk_that_its_epoch_needs(void **state)
 	f->ring->config.epoch = 2;
 	f->ring->config.recovering = true;
 	lead_all(f);
-	f->ring->primary.start_pos = f->ring->primary.disk_pos = 64;
+	f->ring->primary.start_pos = f->ring->primary.replication.disk_pos = 64;
 	strcpy(f->ring->config.disks[1], "old");
 	assert_int_equal(proposed_after(f, 0), 0);
 	f->ring->config.level.least = PETAL_LEVEL_DISK2;

@@ -193,7 +193,7 @@ static void carried__comes_once_to_each(void **state)
 		assert_true(forward(f, &message, 0, NULL) > 0);
 		trio_rest(&f->t);
 		petal_queue_counts(&f->t.log.queues[queue - 1], &counts);
-		assert_true(f->t.primary.carry.counts[queue - 1] > 0);
+		assert_true(f->t.primary.retention.carry.counts[queue - 1] > 0);
 		assert_int_equal(counts.enqueued, 1);
 		assert_int_equal(counts.done, 1);
 	}

@@ -10,7 +10,7 @@
 static void hang(struct duo *f, unsigned member)
 {
 	if (member == 0)
-		f->t.primary.journal_frozen = true;
+		f->t.primary.replication.journal_frozen = true;
 	else
 		f->t.members[member].backup.journal_frozen = true;
 }
@@ -25,7 +25,7 @@ static void thaw(struct duo *f, unsigned member)
 
 static uint64_t disk_pos(const struct duo *f, unsigned member)
 {
-	return member == 0 ? f->t.primary.disk_pos
+	return member == 0 ? f->t.primary.replication.disk_pos
 			   : f->t.members[member].backup.disk_pos;
 }
 
@@ -85,7 +85,7 @@ static void thaw__reaches_disk3_in_a_ring_at_rest(void **state)
 		thaw(f, i);
 		rest(f);
 		assert_true(reached(f, PETAL_LEVEL_DISK3));
-		assert_false(f->t.primary.members[i].disk_failed);
+		assert_false(f->t.primary.replication.members[i].disk_failed);
 		trio_check_bytes(&f->t);
 	}
 }
@@ -101,14 +101,15 @@ static void assert_counts_only_when_complete(struct duo *f, unsigned member)
 	for (unsigned i = 0; i < 4; i++)
 		put(f, WORK, "waits");
 	rest(f);
-	f->t.primary.batch_bytes = 1;
+	f->t.primary.replication.batch_bytes = 1;
 	f->t.members[1].backup.batch_bytes = 1;
 	f->t.hold_disk[member] = true;
 	thaw(f, member);
 	for (rest(f); f->t.disks[member].busy; rest(f), batches++) {
 		assert_int_equal(disk_pos(f, member), before);
-		assert_int_equal(f->t.primary.members[1].disk_failed,
-				 member == 1);
+		assert_int_equal(
+			f->t.primary.replication.members[1].disk_failed,
+			member == 1);
 		trio_disk_end(&f->t, member, 0);
 	}
 	assert_int_equal(batches, 4);
@@ -138,7 +139,7 @@ static void thaw__waits_for_the_batch_in_flight(void **state)
 		hang(f, i);
 		thaw(f, i);
 	}
-	assert_true(f->t.primary.journal_frozen);
+	assert_true(f->t.primary.replication.journal_frozen);
 	assert_true(f->t.members[1].backup.journal_frozen);
 }
 
@@ -157,7 +158,7 @@ static void acked__ignores_a_late_report_of_the_hang(void **state)
 	rest(f);
 	petal_log_line_write(&f->t.log.acks[1], &late);
 	assert_ok(petal_primary_acked(&f->t.primary, 1));
-	assert_false(f->t.primary.members[1].disk_failed);
+	assert_false(f->t.primary.replication.members[1].disk_failed);
 }
 
 /* Returns the size of batches after 20 writes at this speed. */

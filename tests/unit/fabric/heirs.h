@@ -92,8 +92,8 @@ static inline void rest(struct fixture *f)
 						  PETAL_LOG_READS_NAMES } };
 		petal_log_line_write(&p->log->acks[2], &line);
 		assert_ok(petal_primary_acked(p, 2));
-		p->members[2].wrote_pos = p->members[2].sent_pos =
-			p->accepted.pos;
+		p->replication.members[2].wrote_pos =
+			p->replication.members[2].sent_pos = p->accepted.pos;
 		more = petal_primary_step(p, f->d.t.now_ns, PETAL_CAUSE_ALL);
 		assert_true(more >= 0);
 	} while (more > 0 || line.words[0] < p->accepted.pos);

@@ -185,7 +185,7 @@ static void time__is_not_before_the_put_after_a_stop(void)
 	while (petal_mpsc_tail(&p->log->ring) == p->accepted.pos)
 		petal_kernel_step(sim->kernel, UINT64_MAX);
 	sim->local = &sim->nodes[first];
-	petal_primary_step(p, p->memos.now_ns, PETAL_CAUSE_ALL);
+	petal_primary_step(p, p->queues.memos.now_ns, PETAL_CAUSE_ALL);
 	sim_run(sim, PETAL_S(2));
 	fail_over(SIM_PROCESS);
 	assert_int_equal(sim_read(sim, RING, 0, 0), 2);
@@ -293,7 +293,8 @@ static void full_disk__stops_producers_until_history_expires(void)
 	assert_true(petal_load(&primary()->log->marks->is_disk_full,
 			       PETAL_RELAXED));
 	/* The consumers have finished all that was put. */
-	assert_int_equal(primary()->holds[0].bytes + primary()->holds[1].bytes,
+	assert_int_equal(primary()->queues.holds[0].bytes +
+				 primary()->queues.holds[1].bytes,
 			 0);
 	assert_int_equal(petal_shelves_count(primary(), 0).messages, 0);
 	assert_int_equal(sim_read(sim, RING, 0, 0),
@@ -518,14 +519,15 @@ static unsigned use_up_rows(bool has_merges)
 
 		fail_over(SIM_PROCESS);
 		p = primary();
-		for (unsigned n = 0; !has_merges && n < p->shelves->row_count;
-		     n++)
-			p->shelves->rows[n].rest_ns =
-				p->memos.now_ns + PETAL_S(5);
+		for (unsigned n = 0;
+		     !has_merges && n < p->retention.shelves->row_count; n++)
+			p->retention.shelves->rows[n].rest_ns =
+				p->queues.memos.now_ns + PETAL_S(5);
 		/* A merge may have begun with the epoch. */
-		while (!has_merges && p->shelves->unfinished.pack != NULL)
+		while (!has_merges &&
+		       p->retention.shelves->unfinished.pack != NULL)
 			sim_run(sim, PETAL_MS(1));
-		if (p->shelves->row_count >= 30)
+		if (p->retention.shelves->row_count >= 30)
 			break;
 		flow(200);
 	}
@@ -540,8 +542,8 @@ static void full_disk__leaves_no_history_without_a_row(void)
 
 	sim_disk(sim, node, SIM_DISK_FULL);
 	sim_run(sim, PETAL_S(7));
-	assert_in_range(primary()->shelves->row_count, 30, 32);
-	assert_true(primary()->shelves->is_full);
+	assert_in_range(primary()->retention.shelves->row_count, 30, 32);
+	assert_true(primary()->retention.shelves->is_full);
 	sim_disk(sim, node, SIM_DISK_WELL);
 	flow(200);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count + 200);
@@ -557,7 +559,7 @@ static void interrupted_merges__hold_up_no_producer(void)
 		fail_over(SIM_PROCESS);
 	}
 	sim_run(sim, PETAL_S(10));
-	assert_in_range(primary()->shelves->row_count, 1, 12);
+	assert_in_range(primary()->retention.shelves->row_count, 1, 12);
 	flow(200);
 	assert_int_equal(sim_read(sim, RING, 0, 0), count + 200);
 }
@@ -567,8 +569,8 @@ static bool await_merge(void)
 {
 	uint64_t end_ns = sim_now_ns(sim) + PETAL_S(2);
 
-	while (primary()->history->merge.row == 0 ||
-	       primary()->history->merge.source == 0) {
+	while (primary()->retention.history->merge.row == 0 ||
+	       primary()->retention.history->merge.source == 0) {
 		if (sim_now_ns(sim) >= end_ns)
 			return false;
 		sim_run(sim, PETAL_US(200));
@@ -635,7 +637,7 @@ static void merge__goes_on_in_its_row_after_a_full_disk(void)
 static void merge__goes_on_in_its_row_after_a_lost_pack(void)
 {
 	unsigned count = begin_with_long_rows(), lost;
-	uint64_t id = primary()->history->merge.row;
+	uint64_t id = primary()->retention.history->merge.row;
 	struct petal_note note = *petal_history_note(primary(), id);
 	const struct petal_note *source =
 		&history_row(primary(), 0, note.base - 1, 0)->note;

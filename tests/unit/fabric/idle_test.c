@@ -106,11 +106,11 @@ static void resting_primary__notices_the_end_and_return_of_its_tenure(void)
 		sim_suspend(sim, node, true);
 	}
 	sim_run(sim, PETAL_MS(150));
-	assert_int_not_equal(slot_at(0)->primary.outage_ns, 0);
+	assert_int_not_equal(slot_at(0)->primary.queues.outage_ns, 0);
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		sim_suspend(sim, sim_member(sim, RING, i), false);
 	sim_run(sim, PETAL_MS(60));
-	assert_int_equal(slot_at(0)->primary.outage_ns, 0);
+	assert_int_equal(slot_at(0)->primary.queues.outage_ns, 0);
 	assert_int_equal(config()->epoch, 1);
 }
 

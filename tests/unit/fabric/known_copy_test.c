@@ -59,7 +59,7 @@ static bool pass(struct fixture *f, uint64_t id, uint32_t length)
 
 static void assert_known(struct fixture *f, uint64_t from, uint64_t to)
 {
-	const struct petal_known *known = f->p->known[0];
+	const struct petal_known *known = f->p->retention.known[0];
 
 	assert_int_equal(known->seen.known, to - from + 1);
 	for (uint64_t id = from; id <= to; id++)
@@ -79,7 +79,7 @@ static void ids__are_all_known_whatever_the_messages_length(void **state)
 		if (id % 3 != 0)
 			continue;
 		assert_int_equal(work_off(f), 3);
-		assert_int_equal(f->p->known[0]->early, 0);
+		assert_int_equal(f->p->retention.known[0]->early, 0);
 		if (id % 501 != 0)
 			continue;
 		if (id % 2 == 0)
@@ -149,7 +149,8 @@ static void longest_record__finds_room(void **state)
 		run(f, PETAL_MS(10));
 	}
 	assert_true(has_room(f, length));
-	assert_in_range(f->p->known[0]->seen.known, MOST_IDS / 2, MOST_IDS - 1);
+	assert_in_range(f->p->retention.known[0]->seen.known, MOST_IDS / 2,
+			MOST_IDS - 1);
 }
 
 static void full_journal__gets_copies_first(void **state)

@@ -193,7 +193,7 @@ static void full_table__nobody_looks_for_what_is_not_there(void **state)
 	look_ns = f->t.now_ns + 2 * EXPIRES_NS;
 	put_for(f, WORK, "stale", 0, EXPIRES_NS);
 	pass(f, 2 * EXPIRES_NS - 1);
-	assert_int_equal(f->t.primary.lapse.look_ns, look_ns);
+	assert_int_equal(f->t.primary.queues.lapse.look_ns, look_ns);
 	teardown(state);
 }
 
@@ -272,7 +272,7 @@ static void later__keeps_its_time(void **state)
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		pass(f, PETAL_MS(1));
 	}
-	assert_true(f->t.primary.carry.counts[OTHER - 1] > 10);
+	assert_true(f->t.primary.retention.carry.counts[OTHER - 1] > 10);
 	pass(f, put_ns + PETAL_S(3601) - PETAL_MS(1) - f->t.now_ns);
 	assert_int_equal(counts_of(f, OTHER).ready, 1);
 	pass(f, PETAL_MS(2));
@@ -289,7 +289,7 @@ static void lapse_behind(struct duo *f, uint64_t used_bytes)
 	for (unsigned i = 0; i < 2 * PETAL_TXN_ACKS_MAX; i++)
 		put_for(f, WORK, "", 0, EXPIRES_NS);
 	/* The primary carries nothing from now on. */
-	f->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	f->t.primary.retention.carry.look_ns = PETAL_CLOCK_NEVER;
 	while (end_of(f) - f->t.primary.head.pos < used_bytes) {
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);

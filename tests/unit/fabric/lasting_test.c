@@ -319,14 +319,15 @@ noted_lease__survives_a_failover_at_once_with_its_secret(void **state)
 {
 	struct fixture *f = *state;
 	struct petal_message message = take_noted(f, 1);
-	const struct petal_memo_secret secret = f->p->memos.secret;
+	const struct petal_memo_secret secret = f->p->queues.memos.secret;
 
 	fail_over(f, PETAL_S(1));
 	assert_none(f);
 	carry_all(f);
 	plan(f);
 	assert_int_equal(secret.magic, PETAL_MEMO_SECRET_MAGIC);
-	assert_memory_equal(&secret, &f->p->memos.secret, sizeof(secret));
+	assert_memory_equal(&secret, &f->p->queues.memos.secret,
+			    sizeof(secret));
 	assert_ok(ack(f, &f->d.worker, message));
 }
 

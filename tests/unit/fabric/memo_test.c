@@ -238,7 +238,7 @@ static void messages_aside__keep_their_tries(void **state)
 			run(f, PETAL_MS(100));
 		rest(f);
 	}
-	assert_true(f->p->aside[DUO_WORK - 1].lifted > 0);
+	assert_true(f->p->queues.aside[DUO_WORK - 1].lifted > 0);
 	run(f, PETAL_S(1));
 	reboot(f, PETAL_S(10));
 	carry_all(f);
@@ -271,7 +271,7 @@ static void ready_retries__stay_ready_under_a_clock_that_is_ahead(void **state)
 		run(f, PETAL_MS(100));
 	}
 	fail_over(f, PETAL_S(1));
-	aside = &f->p->aside[DUO_WORK - 1];
+	aside = &f->p->queues.aside[DUO_WORK - 1];
 	assert_true(aside->count > 0);
 	for (uint32_t place = 0; place < aside->end; place++)
 		aside->messages[place].terms.due_ns = PETAL_ASIDE_AGAIN_NS;
@@ -291,7 +291,7 @@ static void ready_retries__stay_ready_under_a_clock_that_is_ahead(void **state)
 static void ready_retries__keep_their_age_when_they_are_carried(void **state)
 {
 	struct fixture *f = *state;
-	struct petal_aside *aside = &f->p->aside[DUO_WORK - 1];
+	struct petal_aside *aside = &f->p->queues.aside[DUO_WORK - 1];
 	const uint64_t begin_ns = f->d.t.now_ns;
 	const unsigned count = 20;
 	uint64_t passed_ns;
@@ -400,7 +400,7 @@ static void messages_that_are_done_soon__get_no_memo(void **state)
 		rest(f);
 		run(f, PETAL_MS(300));
 	}
-	assert_int_equal(f->p->memos.count, 0);
+	assert_int_equal(f->p->queues.memos.count, 0);
 }
 
 static void slow_backlog__gets_few_memos(void **state)
@@ -412,7 +412,7 @@ static void slow_backlog__gets_few_memos(void **state)
 		put_plain(f);
 		run(f, PETAL_S(2));
 	}
-	assert_in_range(f->p->memos.count, 10, 100);
+	assert_in_range(f->p->queues.memos.count, 10, 100);
 }
 
 static void bad_memos__are_refused(void **state)

@@ -61,7 +61,7 @@ static void id__message_that_comes_again_is_put_and_not_handed_out(void **state)
 	assert_true(put_id(f, "again", 7) > 0);
 	work_off(f, "two");
 	assert_none(&f->worker, WORK);
-	assert_int_equal(f->t.primary.known[0]->dropped, 2);
+	assert_int_equal(f->t.primary.retention.known[0]->dropped, 2);
 	trio_check_bytes(&f->t);
 }
 
@@ -151,7 +151,7 @@ static void window__is_the_last_ids_and_the_log_is_kept_for_them(void **state)
 	put_id(f, "x", 1);
 	work_off(f, "x");
 	assert_true(f->t.primary.trim_pos > second_pos);
-	assert_int_equal(f->t.primary.known[0]->early, 0);
+	assert_int_equal(f->t.primary.retention.known[0]->early, 0);
 }
 
 /* With other messages behind it, and nothing but the id to keep the log for. */
@@ -172,7 +172,7 @@ static void window__leaves_room_for_the_longest_record(void **state)
 	/* As fabric/ring/ring.c lets new work in. */
 	assert_in_range(most + longest, 0, DUO_DATA_BYTES / 8 * 3);
 	assert_true(most > DUO_DATA_BYTES / 16);
-	assert_int_equal(f->t.primary.known[0]->early, 0);
+	assert_int_equal(f->t.primary.retention.known[0]->early, 0);
 	assert_true(put_id(f, "first", 7) > 0);
 	assert_none(&f->worker, WORK);
 }
@@ -183,7 +183,7 @@ static void window__older_half_goes_for_a_journal(void **state)
 	struct duo *f = *state;
 	struct petal_primary *p = &f->t.primary;
 	struct petal_backup *b = &f->t.members[1].backup;
-	struct petal_known *known = p->known[0];
+	struct petal_known *known = p->retention.known[0];
 	uint64_t trim_pos;
 
 	for (uint64_t id = 1; id <= IDS; id++) {
@@ -218,7 +218,7 @@ static void window__stays_where_a_journal_would_win_nothing(void **state)
 	for (uint64_t id = 1; id <= IDS; id++)
 		assert_true(put_id(f, "x", id) > 0);
 	petal_primary_forget(&f->t.primary, f->t.primary.trim_pos);
-	assert_int_equal(f->t.primary.known[0]->seen.known, IDS);
+	assert_int_equal(f->t.primary.retention.known[0]->seen.known, IDS);
 }
 
 /* Messages that wait keep most of the log, and would do so without any id. */
@@ -233,10 +233,10 @@ static void window__older_half_goes_beside_what_waits(void **state)
 	for (unsigned n = 0; n < 2 * IDS; n++)
 		assert_true(put_id(f, "waits", 0) > 0);
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.known[0]->seen.known, IDS);
+	assert_int_equal(f->t.primary.retention.known[0]->seen.known, IDS);
 	petal_primary_forget(&f->t.primary, f->t.primary.trim_pos);
-	assert_in_range(f->t.primary.known[0]->seen.known, IDS / 2 - 1,
-			IDS / 2);
+	assert_in_range(f->t.primary.retention.known[0]->seen.known,
+			IDS / 2 - 1, IDS / 2);
 }
 
 #define ID_TEST(name) cmocka_unit_test_setup_teardown(name, setup_ids, teardown)

@@ -41,7 +41,7 @@ static void join__disk_of_a_backup_counts_only_as_far_as_it_says(void **state)
 	trio_cut(&f->t, 2);
 	f->t.hold_disk[0] = false;
 	trio_rest(&f->t);
-	assert_true(f->t.primary.disk_pos == end_of(f));
+	assert_true(f->t.primary.replication.disk_pos == end_of(f));
 	assert_false(reached(f, PETAL_LEVEL_DISK2));
 	trio_disk_end(&f->t, 2, -EIO); /* so that it may be linked again */
 	assert_true(trio_link(&f->t, 2));
@@ -169,7 +169,7 @@ static void join__disk_counts_when_it_has_a_record_of_the_new_log(void **state)
 	f->t.hold_disk[1] = true;
 	assert_true(trio_link(&f->t, 1));
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[1].voter);
+	assert_true(f->t.primary.replication.members[1].voter);
 	assert_true(trio_level(&f->t, PETAL_LEVEL_DISK3) < before);
 	f->t.hold_disk[1] = false;
 	trio_rest(&f->t);
@@ -268,10 +268,10 @@ static void join__learner_is_not_proposed_before_it_caught_up(void **state)
 	assert_true(trio_link(&f->t, 1));
 	trio_rest(&f->t);
 	assert_null(trio_find(&f->t, TRIO_ADMIT, 1));
-	assert_false(f->t.primary.members[1].asked);
+	assert_false(f->t.primary.replication.members[1].asked);
 	f->t.hold[TRIO_WRITE][1] = false;
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[1].voter);
+	assert_true(f->t.primary.replication.members[1].voter);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
 }
 
@@ -287,7 +287,7 @@ static void join__crash_during_admission_begins_again(void **state)
 	assert_true(trio_link(&f->t, 1));
 	f->t.hold[TRIO_ADMIT][1] = false;
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[1].voter);
+	assert_true(f->t.primary.replication.members[1].voter);
 	assert_int_equal(f->t.members[1].votes_as, f->t.members[1].inc);
 }
 
@@ -307,7 +307,7 @@ static void restore__journal_is_a_prefix_and_only_the_rest_is_sent(void **state)
 	assert_true(trio_link(&f->t, 1));
 	trio_rest(&f->t);
 	assert_int_equal(f->t.primary.counts.write_bytes, bytes);
-	assert_true(f->t.primary.members[1].voter);
+	assert_true(f->t.primary.replication.members[1].voter);
 	put(f, WORK, "and on");
 	trio_rest(&f->t);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
@@ -437,8 +437,8 @@ static void acked__going_back_changes_nothing(void **state)
 
 	lie(f, 0, 0);
 	assert_ok(petal_primary_acked(&f->t.primary, 1));
-	assert_int_equal(f->t.primary.members[1].memory_pos, end);
-	assert_int_equal(f->t.primary.members[1].disk_pos, end);
+	assert_int_equal(f->t.primary.replication.members[1].memory_pos, end);
+	assert_int_equal(f->t.primary.replication.members[1].disk_pos, end);
 	put(f, WORK, "next");
 	trio_rest(&f->t);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
@@ -498,7 +498,7 @@ static void acked__line_of_two_times_is_not_believed(void **state)
 	put(f, WORK, "to 0x1c0, which is not sent");
 	trio_deliver(&f->t, first, UINT64_MAX);
 	trio_complete(&f->t, first);
-	assert_true(f->t.primary.members[1].memory_pos <= 0x140);
+	assert_true(f->t.primary.replication.members[1].memory_pos <= 0x140);
 	assert_int_equal(f->t.bad_acks, 0);
 	trio_rest(&f->t);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));

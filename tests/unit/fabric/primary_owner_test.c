@@ -186,7 +186,7 @@ static void bury__behind_a_living_claim_waits_without_spinning(void **state)
 	trio_publish(&f->source, &claim, 0, WORK, 100);
 	f->t.now_ns = next_ns;
 	trio_rest(&f->t);
-	assert_false(f->t.primary.owners[2].attached);
+	assert_false(f->t.primary.replication.owners[2].attached);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
 }
 

@@ -77,11 +77,11 @@ space__backup_without_a_disk_holds_the_producer_back_too(void **state)
 	f->t.disks[2].failed = true;
 	put(f, 0, "it learns it now");
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[2].disk_failed);
+	assert_true(f->t.primary.replication.members[2].disk_failed);
 	f->t.hold[TRIO_ACK][2] = true;
 	fill(f);
 	assert_true(f->t.primary.head.pos <=
-		    f->t.primary.members[2].memory_pos);
+		    f->t.primary.replication.members[2].memory_pos);
 	f->t.hold[TRIO_ACK][2] = false;
 	trio_rest(&f->t);
 	assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
@@ -124,11 +124,14 @@ static void space__write_under_way_keeps_its_bytes(void **state)
 	trio_complete(&f->t, second);
 	f->t.hold[TRIO_WRITE][1] = true;
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[1].memory_pos > first->pos);
-	assert_true(f->t.primary.members[1].wrote_pos <= first->pos);
+	assert_true(f->t.primary.replication.members[1].memory_pos >
+		    first->pos);
+	assert_true(f->t.primary.replication.members[1].wrote_pos <=
+		    first->pos);
 	f->t.hold[TRIO_WRITE][1] = false;
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.members[1].wrote_pos, end_of(f));
+	assert_int_equal(f->t.primary.replication.members[1].wrote_pos,
+			 end_of(f));
 }
 
 static void space__waits_for_the_disk_of_an_attached_backup(void **state)
@@ -311,7 +314,7 @@ static void renew__does_not_count_before_it_is_whole(void **state)
 		assert_true(trio_disk_end(&f->t, i, 0));
 	put(f, 0, "meanwhile");
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.disk_pos, end);
+	assert_int_equal(f->t.primary.replication.disk_pos, end);
 	assert_int_equal(f->t.members[1].backup.disk_pos, end);
 	assert_true(f->t.disks[1].busy && f->t.disks[1].from.pos < end);
 	/* With its memory gone, the disk still has all of it. */
@@ -372,7 +375,7 @@ static void disk__own_failure_freezes_d_and_memory_goes_on(void **state)
 
 	put(f, 0, "before");
 	trio_rest(&f->t);
-	disk_pos = f->t.primary.disk_pos;
+	disk_pos = f->t.primary.replication.disk_pos;
 	put(f, 0, "lost on disk");
 	assert_true(trio_disk_end(&f->t, 0, -EIO));
 	/* Laps: it does not hold the ring back. */
@@ -380,7 +383,7 @@ static void disk__own_failure_freezes_d_and_memory_goes_on(void **state)
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);
 	}
-	assert_int_equal(f->t.primary.disk_pos, disk_pos);
+	assert_int_equal(f->t.primary.replication.disk_pos, disk_pos);
 	assert_true(reached(f, PETAL_LEVEL_MEM3));
 	assert_true(reached(f, PETAL_LEVEL_DISK2)); /* the two others */
 	assert_int_equal(trio_level(&f->t, PETAL_LEVEL_DISK3), disk_pos);
@@ -399,7 +402,7 @@ static void disk__refusal_of_a_batch_freezes_too(void **state)
 		assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 		trio_rest(&f->t);
 	}
-	assert_true(f->t.primary.journal_frozen);
+	assert_true(f->t.primary.replication.journal_frozen);
 	assert_true(f->t.members[1].backup.journal_frozen);
 	assert_true(reached(f, PETAL_LEVEL_MEM3));
 	assert_false(reached(f, PETAL_LEVEL_DISK2));
@@ -433,7 +436,7 @@ static void disk__failure_of_a_backup_is_told_without_a_record(void **state)
 	assert_int_equal(trio_put(&f->source, 0, bytes, sizeof(bytes)), 0);
 	assert_true(trio_disk_end(&f->t, 1, -EIO));
 	trio_rest(&f->t);
-	assert_true(f->t.primary.members[1].disk_failed);
+	assert_true(f->t.primary.replication.members[1].disk_failed);
 	assert_true(trio_put(&f->source, 0, bytes, sizeof(bytes)) > 0);
 	for (unsigned i = 0; i < 300; i++) {
 		put(f, 0, "on");

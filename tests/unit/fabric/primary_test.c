@@ -107,16 +107,17 @@ static void hurry__is_known_of_the_records_that_ask_for_a_disk(void **state)
 	const struct petal_backup *backup = &f->t.members[1].backup;
 	uint64_t start = end_of(f);
 
-	assert_int_equal(f->t.primary.hurry_pos, start); /* EPOCH_START */
+	assert_int_equal(f->t.primary.replication.hurry_pos,
+			 start); /* EPOCH_START */
 	assert_int_equal(backup->hurry_pos, start);
 	assert_true(put(f, WORK, "in no hurry") > 0);
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.hurry_pos, start);
+	assert_int_equal(f->t.primary.replication.hurry_pos, start);
 	assert_int_equal(backup->hurry_pos, start);
 	f->source.hurries = true;
 	assert_true(put(f, WORK, "in a hurry") > 0);
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.hurry_pos, end_of(f));
+	assert_int_equal(f->t.primary.replication.hurry_pos, end_of(f));
 	assert_int_equal(backup->hurry_pos, end_of(f));
 }
 
@@ -562,10 +563,11 @@ static void dispatch__full_table_holds_up_no_other_queue(void **state)
 	assert_int_equal(f->t.primary.dispatched_pos, end_of(f));
 	assert_false(petal_log_is_given(&f->t.log, WORK, end_of(f)));
 	assert_true(petal_log_is_given(&f->t.log, DONE, end_of(f)));
-	assert_int_equal(f->t.primary.waiting[WORK - 1], 8 - small.slots);
+	assert_int_equal(f->t.primary.queues.waiting[WORK - 1],
+			 8 - small.slots);
 	work_off(f, WORK, "abcdefgh");
 	assert_true(petal_log_is_given(&f->t.log, WORK, end_of(f)));
-	assert_int_equal(f->t.primary.waiting[WORK - 1], 0);
+	assert_int_equal(f->t.primary.queues.waiting[WORK - 1], 0);
 	assert_int_equal(f->t.primary.trim_pos, end_of(f));
 	teardown(state);
 }
@@ -733,7 +735,7 @@ dispatch__transaction_that_fits_in_part_is_finished_later(void **state)
 	duo_link(f);
 	assert_true(trio_forward(&f->worker, NULL, 0, outputs, 7) > 0);
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.waiting[DONE - 1], 3);
+	assert_int_equal(f->t.primary.queues.waiting[DONE - 1], 3);
 	work_off(f, WORK, "ab");
 	for (unsigned i = 0; i < 7; i++) {
 		if (outputs[i].queue != DONE)

@@ -7,7 +7,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/queues_private.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
@@ -125,7 +125,8 @@ static void fence__what_is_written_later_moves_nothing(void **state)
 	assert_int_equal(later.end.lsn, left.end.lsn);
 	assert_int_equal(later.end.pos, left.end.pos);
 	assert_int_equal(other->cursor.lsn, left.end.lsn + 1);
-	assert_int_equal(f->d.t.primary.members[1].memory_pos, left.end.pos);
+	assert_int_equal(f->d.t.primary.replication.members[1].memory_pos,
+			 left.end.pos);
 }
 
 /* Otherwise the primary would write it again, over bytes that the journal may be reading. */
@@ -258,7 +259,7 @@ static void leaves__disk_behind_what_is_done_begins_anew(void **state)
 	}
 	put(f, 8);
 	trio_rest(&f->d.t);
-	given = f->d.t.primary.journaled_to.pos;
+	given = f->d.t.primary.replication.journaled_to.pos;
 	assert_true(f->d.t.primary.trim_pos > given);
 	petal_primary_depose(&f->d.t.primary);
 	assert_ok(petal_primary_leaves(&f->d.t.primary, &left));
@@ -411,9 +412,11 @@ static void open__hands_out_what_was_not_acknowledged(void **state)
 	assert_int_equal(counts.ready, MESSAGES - DONE);
 	assert_int_equal(counts.enqueued, MESSAGES - DONE);
 	/* I13: and it knows who put them. */
-	assert_ok(petal_sessions_find(&p.sessions, f->d.source.session,
+	assert_ok(petal_sessions_find(&p.replication.sessions,
+				      f->d.source.session,
 				      f->d.source.sequence));
-	assert_outcome(petal_sessions_find(&p.sessions, f->d.source.session,
+	assert_outcome(petal_sessions_find(&p.replication.sessions,
+					   f->d.source.session,
 					   f->d.source.sequence + 1),
 		       -ENOENT);
 	assert_true(petal_primary_lsn(&p, f->d.source.session,
@@ -443,7 +446,8 @@ static void lsn__is_known_without_the_log(void **state)
 		assert_int_equal(lsn, petal_primary_lsn(before, session, n));
 	}
 	/* The table of sessions has the last one, even if its record was not kept. */
-	memset(p.last, 0, PETAL_SESSIONS_MAX * sizeof(p.last[0]));
+	memset(p.replication.last, 0,
+	       PETAL_SESSIONS_MAX * sizeof(p.replication.last[0]));
 	assert_int_equal(petal_primary_lsn(&p, session, last),
 			 petal_primary_lsn(before, session, last));
 	petal_primary_close(&p);
@@ -640,7 +644,7 @@ static void open__what_was_carried_is_there_before_it_is_trimmed(void **state)
 	bool exact;
 
 	assert_true(trio_forward(&f->d.source, NULL, 0, &later, 1) > 0);
-	for (unsigned n = 0; f->d.t.primary.carry.end_pos == 0; n++) {
+	for (unsigned n = 0; f->d.t.primary.retention.carry.end_pos == 0; n++) {
 		assert_true(n < 300);
 		put(f, n);
 		trio_rest(&f->d.t);
@@ -661,9 +665,9 @@ static void open__what_was_carried_is_there_before_it_is_trimmed(void **state)
 	petal_primary_join(&p, 2, theirs, true, true, true, &start, &exact);
 	assert_int_equal(start.pos, theirs->pos);
 	say_all(&p, 2, start.pos);
-	assert_true(p.members[2].order_due);
+	assert_true(p.replication.members[2].order_due);
 	say(&p, 2, p.accepted.pos);
-	assert_false(p.members[2].order_due);
+	assert_false(p.replication.members[2].order_due);
 	petal_primary_close(&p);
 }
 
@@ -715,8 +719,8 @@ static void carry_first(struct fixture *f, const char *behind)
 		&f->d.worker.log.queues[DUO_WORK - 1],
 		&(struct petal_queue_lease){ message.ordinal, message.lease },
 		PETAL_S(100000), 0));
-	for (unsigned n = 0; f->d.t.primary.carry.counts[DUO_WORK - 1] == 0;
-	     n++) {
+	for (unsigned n = 0;
+	     f->d.t.primary.retention.carry.counts[DUO_WORK - 1] == 0; n++) {
 		assert_true(n < 300);
 		if (n == 20)
 			put_with_key(f, behind);
@@ -771,7 +775,7 @@ static void open__late_queue_is_given_what_was_carried(void **state)
 		duo_acknowledge(&f->d);
 		trio_rest(&f->d.t);
 	}
-	assert_true(f->d.t.primary.carry.counts[1] > 0);
+	assert_true(f->d.t.primary.retention.carry.counts[1] > 0);
 	f->d.t.log.geometry.queues[1].slot_count = 2;
 	succeed(f, &p);
 	for (; petal_queue_take(queue, 1, 1, &item, &lease, &redelivered) == 0;
@@ -888,7 +892,8 @@ static void open__ids_are_known_as_before(void **state)
 	put_with_id(f, IDS);
 	succeed(f, &p);
 	for (uint64_t id = 1; id <= IDS + 2; id++)
-		assert_int_equal(petal_known_has(p.known[0], id), id > 2);
+		assert_int_equal(petal_known_has(p.retention.known[0], id),
+				 id > 2);
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.enqueued, 0);
 	/* The first two ids, and what is done with them, nobody needs. */
@@ -1030,7 +1035,7 @@ static void outcome__not_there_is_said_when_it_is_for_ever(void **state)
 		       -ENOENT);
 	assert_outcome(petal_primary_outcome(&p, PETAL_SESSION_FIRST(3), 1),
 		       -PETAL_ENOTPRIMARY);
-	p.journal_busy = true;
+	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, p.accepted.pos, 0);
 	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
 	assert_outcome(petal_primary_outcome(&p, session, last + 1), -ENOENT);
@@ -1061,15 +1066,15 @@ static void unjournal__the_log_is_journaled_anew(void **state)
 	assert_ok(petal_recovery_copy(r, &f->next));
 	assert_ok(petal_primary_open(&p, &f->next, 1, &nobody, r));
 	petal_primary_journaled(&p, r->end.pos, 0);
-	assert_int_equal(p.disk_pos, r->base.pos);
-	assert_false(p.journal_busy);
-	assert_int_equal(p.journaled_to.pos, r->base.pos);
+	assert_int_equal(p.replication.disk_pos, r->base.pos);
+	assert_false(p.replication.journal_busy);
+	assert_int_equal(p.replication.journaled_to.pos, r->base.pos);
 	/* Nor the end of what it has not given. */
 	petal_primary_journaled(&p, r->end.pos, 0);
-	assert_int_equal(p.disk_pos, r->base.pos);
-	p.journal_busy = true;
+	assert_int_equal(p.replication.disk_pos, r->base.pos);
+	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, r->end.pos, 0);
-	assert_int_equal(p.disk_pos, r->end.pos);
+	assert_int_equal(p.replication.disk_pos, r->end.pos);
 	petal_primary_close(&p);
 }
 
@@ -1092,12 +1097,12 @@ static void open__batch_of_a_log_that_was_does_not_count(void **state)
 	assert_ok(petal_primary_leaves(&p, &left));
 	assert_true(left.journal_busy && left.journal_stale);
 	petal_primary_journaled(&p, r->end.pos, 0);
-	assert_int_equal(p.disk_pos, r->base.pos);
-	assert_false(p.journal_busy);
+	assert_int_equal(p.replication.disk_pos, r->base.pos);
+	assert_false(p.replication.journal_busy);
 	/* The next one is its own. */
-	p.journal_busy = true;
+	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, r->end.pos, 0);
-	assert_int_equal(p.disk_pos, r->end.pos);
+	assert_int_equal(p.replication.disk_pos, r->end.pos);
 	petal_primary_close(&p);
 }
 
@@ -1135,11 +1140,11 @@ static void open__what_a_renewal_still_reads_is_not_released(void **state)
 	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
 	assert_true(p.trim_pos >= r->disk_pos);
 	assert_int_equal(p.head.pos, from);
-	assert_int_equal(p.disk_pos, r->disk_pos);
+	assert_int_equal(p.replication.disk_pos, r->disk_pos);
 	/* It is read, and D goes on when the run is whole. */
-	p.journal_busy = true;
+	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, p.accepted.pos, 0);
-	assert_int_equal(p.disk_pos, p.accepted.pos);
+	assert_int_equal(p.replication.disk_pos, p.accepted.pos);
 	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
 	assert_true(p.head.pos > from);
 	petal_primary_close(&p);

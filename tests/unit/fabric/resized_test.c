@@ -39,9 +39,10 @@ static void journal_all(struct fixture *f)
 	do {
 		f->d->now_ns += PETAL_MS(2);
 		daemon_rings_step(f->d);
-		if (ring->primary.journal_busy)
+		if (ring->primary.replication.journal_busy)
 			await_journal(f->d);
-	} while (ring->primary.disk_pos < ring->primary.accepted.pos);
+	} while (ring->primary.replication.disk_pos <
+		 ring->primary.accepted.pos);
 }
 
 /* Adds records that no backup acknowledges, so all of them are kept. */

@@ -88,7 +88,7 @@ static uint64_t trim_of(const struct fixture *f, unsigned member)
 static const struct petal_sessions *sessions_of(const struct fixture *f,
 						unsigned member)
 {
-	return member == 0 ? &f->d.t.primary.sessions
+	return member == 0 ? &f->d.t.primary.replication.sessions
 			   : &f->d.t.members[member].backup.sessions;
 }
 

@@ -239,7 +239,7 @@ static int64_t put_aside(struct duo *f)
 		assert_true(sequence > 0);
 		trio_rest(&f->t);
 	}
-	assert_true(f->t.primary.aside[WORK - 1].count > 0);
+	assert_true(f->t.primary.queues.aside[WORK - 1].count > 0);
 	return trio_outcome(&f->source, sequence);
 }
 

@@ -5,7 +5,7 @@
  */
 #include "fabric/protocol/room.h"
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/replication_private.h"
 #include "fabric/ring/private.h"
 #include "tests/unit/fabric/primary.h"
 
@@ -85,7 +85,7 @@ static void full_queue__stops_no_other(void **state)
 		f = *state;
 		ring = ring_of(f);
 		/* A late queue takes many steps. */
-		f->t.primary.walk_records = 10;
+		f->t.primary.queues.walk_records = 10;
 		count = fill(f, &ring, 0, lengths[i]);
 		for (uint32_t n = 0; n < 1000; n++) {
 			assert_ok(put_soon(f, &ring, WORK, n, 500));
@@ -122,11 +122,12 @@ static void growing_queue__stops_before_it_is_in_the_way(void **state)
 		take_next(f, WORK, n);
 		f->t.now_ns += PETAL_MS(1);
 	}
-	assert_in_range(f->t.primary.holds[IDLE - 1].bytes +
-				f->t.primary.aside[IDLE - 1].holds.bytes,
+	assert_in_range(f->t.primary.queues.holds[IDLE - 1].bytes +
+				f->t.primary.queues.aside[IDLE - 1].holds.bytes,
 			DATA_BYTES / 32 * 5, DATA_BYTES / 16 * 3);
 	/* Little is written again for each of the others. */
-	assert_in_range(f->t.primary.carry.counts[IDLE - 1], 1, 3 * 2000);
+	assert_in_range(f->t.primary.retention.carry.counts[IDLE - 1], 1,
+			3 * 2000);
 	take_next(f, IDLE, 0);
 	assert_int_equal(trio_take(&f->worker, IDLE, &message), 0);
 }
@@ -188,13 +189,14 @@ static void waiting_messages__are_not_written_for_ever(void **state)
 			f->t.now_ns += PETAL_MS(100);
 			trio_rest(&f->t);
 		}
-		carried = f->t.primary.carry.counts[IDLE - 1];
+		carried = f->t.primary.retention.carry.counts[IDLE - 1];
 		end = end_of(f);
 		for (unsigned n = 0; n < 20; n++) {
 			f->t.now_ns += PETAL_MS(100);
 			trio_rest(&f->t);
 		}
-		assert_int_equal(f->t.primary.carry.counts[IDLE - 1], carried);
+		assert_int_equal(f->t.primary.retention.carry.counts[IDLE - 1],
+				 carried);
 		assert_int_equal(end_of(f), end);
 		teardown(state);
 	}
@@ -309,7 +311,7 @@ static void put_before_ack__passes_if_its_queue_has_no_backlog(void **state)
 			assert_int_equal(pass_soon(f, &ring, NULL, WORK, 1,
 						   length),
 					 -EAGAIN);
-			f->t.primary.feeds[WORK - 1] = 0;
+			f->t.primary.queues.feeds[WORK - 1] = 0;
 		}
 		for (unsigned n = 0; n < 100; n++) {
 			input = take_copy(f, IDLE);

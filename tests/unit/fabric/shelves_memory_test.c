@@ -239,7 +239,8 @@ static bool await_copy(void)
 	sim_program_acted(program, false);
 	for (unsigned n = 0; n < 5000; n++) {
 		sim_run(sim, PETAL_US(5));
-		if (primary()->dispatched_pos < primary()->carry.end_pos)
+		if (primary()->dispatched_pos <
+		    primary()->retention.carry.end_pos)
 			return true;
 	}
 	return false;
@@ -603,7 +604,7 @@ static void delayed_keys__are_free_after_a_lost_pack(void)
 
 	put_reminders(0);
 	sim_run(sim, PETAL_S(5));
-	note = &primary()->shelves->rows[0].note;
+	note = &primary()->retention.shelves->rows[0].note;
 	sim_lose_named(sim, RING,
 		       (struct petal_pack_name){ note->row, note->first, 0 });
 	sim_run(sim, PETAL_S(62) - sim_now_ns(sim));
@@ -645,7 +646,7 @@ static void delayed_keys__are_counted_through_merges(void)
 			sim_run(sim, PETAL_S(1));
 		}
 	}
-	assert_true(primary()->shelves->live_count < 12);
+	assert_true(primary()->retention.shelves->live_count < 12);
 }
 
 /* The primary has memory for the gates of a few dozen keys. */
@@ -703,7 +704,7 @@ static void delayed_keys__spill_in_any_number(void)
 	struct petal_message message;
 
 	put_rounds(MANY_KEYS, 1);
-	assert_in_range(primary()->shelves->queues[0].gates.count, 0,
+	assert_in_range(primary()->retention.shelves->queues[0].gates.count, 0,
 			MANY_KEYS / 4);
 	if (seed % 3 == 1)
 		fail_over();
@@ -852,7 +853,7 @@ static void outdated_lease__lets_no_message_pass_its_key(void)
 	struct petal_shelves *s;
 
 	begin_with(0, 64, 0);
-	s = primary()->shelves;
+	s = primary()->retention.shelves;
 	put(0, output);
 	output.length = 14000;
 	put(1, output);
@@ -860,7 +861,7 @@ static void outdated_lease__lets_no_message_pass_its_key(void)
 	for (unsigned n = 0; n < 2; n++)
 		assert_ok(petal_ring_extend(ring(), &batch[n], PETAL_MS(800)));
 	note_leases();
-	primary()->memos.look_ns = PETAL_CLOCK_NEVER;
+	primary()->queues.memos.look_ns = PETAL_CLOCK_NEVER;
 	assert_ok(petal_ring_release(ring(), &batch[1], 0, 0));
 	assert_ok(petal_ring_release(ring(), &batch[0], PETAL_S(20), 0));
 	sim_program_acted(program, false);
@@ -887,7 +888,7 @@ static void lose_an_index(void)
 
 	put_rounds(MANY_KEYS * 2, 1);
 	sim_run(sim, PETAL_S(5));
-	s = primary()->shelves;
+	s = primary()->retention.shelves;
 	note = &s->rows[0].note;
 	for (unsigned n = 0; n < s->row_count; n++) {
 		if (s->rows[n].note.end - s->rows[n].note.first >
@@ -952,7 +953,7 @@ static void other_keys__pass_a_lost_pack(void)
 
 	put_rounds(500, 1);
 	sim_run(sim, PETAL_S(5));
-	note = &primary()->shelves->rows[0].note;
+	note = &primary()->retention.shelves->rows[0].note;
 	sim_lose_named(sim, RING,
 		       (struct petal_pack_name){ note->row, note->first, 0 });
 	sim_run(sim, FAR_NS + PETAL_S(20));
@@ -1019,7 +1020,7 @@ static void lookups__read_only_the_packs_of_their_keys(void)
 /* Returns a key that the primary has to look up, and that @unreadable has or cannot have. */
 static uint64_t next_evicted(uint64_t key, bool is_inside)
 {
-	struct shelves_queue *q = &primary()->shelves->queues[0];
+	struct shelves_queue *q = &primary()->retention.shelves->queues[0];
 	const struct shelves_summary *summary =
 		shelves_summary(&q->summaries, unreadable);
 
@@ -1039,8 +1040,8 @@ static void lost_pack__stalls_only_the_keys_that_it_may_have(void)
 
 	put_rounds(MANY_KEYS * 2, 1);
 	watch_reads();
-	q = &primary()->shelves->queues[0];
-	note = &primary()->shelves->rows[0].note;
+	q = &primary()->retention.shelves->queues[0];
+	note = &primary()->retention.shelves->rows[0].note;
 	while (note->end - note->first < 2)
 		note = &((const struct shelves_row *)note + 1)->note;
 	unreadable = (struct petal_pack_name){ note->row,
@@ -1082,7 +1083,7 @@ static void stalled_lookup__keeps_no_memory_for_spilled_keys(void)
 		    (struct petal_output){ .queue = SIM_WORK,
 					   .length = 400,
 					   .key = UINT32_MAX + (uint64_t)n });
-	q = &primary()->shelves->queues[0];
+	q = &primary()->retention.shelves->queues[0];
 	assert_true(q->lookup.stalled_ns != 0);
 	assert_in_range(q->ranges.count + q->gates.count, 0, MANY_KEYS);
 }
@@ -1170,11 +1171,13 @@ static void age__of_a_carried_message_survives_failovers(void)
 		put(n, output);
 	sim_run(sim, PETAL_S(20));
 	for (uint32_t round = 0; round < 2; round++) {
-		uint64_t copies = primary()->carry.counts[SIM_WORK - 1];
+		uint64_t copies =
+			primary()->retention.carry.counts[SIM_WORK - 1];
 
 		advance_to(0);
 		advance_to(RING_BYTES / 2);
-		assert_true(primary()->carry.counts[SIM_WORK - 1] > copies);
+		assert_true(primary()->retention.carry.counts[SIM_WORK - 1] >
+			    copies);
 		fail_over();
 		sim_run(sim, PETAL_S(5));
 	}
@@ -1186,7 +1189,8 @@ static void age__of_a_carried_message_survives_failovers(void)
 
 static bool has_ready_retry_aside(void)
 {
-	const struct petal_aside *aside = &primary()->aside[SIM_WORK - 1];
+	const struct petal_aside *aside =
+		&primary()->queues.aside[SIM_WORK - 1];
 	bool has = false;
 
 	for (uint32_t place = 0; place < aside->end; place++)
@@ -1235,7 +1239,8 @@ static void age__of_a_withdrawn_retry_goes_on(void)
 {
 	uint64_t due_ns = load_batch_late();
 
-	while (primary()->shelves->queues[SIM_WORK - 1].withdrawn == 0) {
+	while (primary()->retention.shelves->queues[SIM_WORK - 1].withdrawn ==
+	       0) {
 		assert_true(sim_now_ns(sim) < due_ns + PETAL_S(20));
 		petal_store(&ring()->log.marks->is_wanted, 1, PETAL_RELAXED);
 		sim_program_acted(program, false);
@@ -1271,7 +1276,9 @@ static void age__of_delayed_messages_survives_a_blocked_key(void)
 		finish(SIM_WORK, n);
 	head = take(SIM_WORK, 0);
 	sim_run(sim, PETAL_S(5));
-	assert_true(primary()->shelves->queues[0].rows[PETAL_SHELF_BEHIND] > 0);
+	assert_true(
+		primary()->retention.shelves->queues[0].rows[PETAL_SHELF_BEHIND] >
+		0);
 	assert_ok(pass_within(&head, NULL, PATIENCE_NS));
 	if (seed % 2 == 0)
 		fail_over();
@@ -1330,9 +1337,11 @@ static void delayed_message__is_not_copied_again_and_again(void)
 		put(n, longest(SIM_WORK, 0));
 	output.queue = SIM_DONE;
 	put(0, output);
-	copies = primary()->carry.counts[SIM_DONE - 1];
+	copies = primary()->retention.carry.counts[SIM_DONE - 1];
 	want_room(PETAL_S(2));
-	assert_in_range(primary()->carry.counts[SIM_DONE - 1] - copies, 0, 20);
+	assert_in_range(primary()->retention.carry.counts[SIM_DONE - 1] -
+				copies,
+			0, 20);
 }
 
 /* One step may copy ids, notes and messages. None of these copies is a reason for the next ones. */
@@ -1358,8 +1367,9 @@ static void copy_beside_ids(void)
 	}
 	/* Ids and notes that were once written in one step are due together from then on. */
 	for (unsigned n = 0; n < 100; n++) {
-		primary()->shelves->pos =
-			MIN(primary()->shelves->pos, primary()->ids.pos);
+		primary()->retention.shelves->pos =
+			MIN(primary()->retention.shelves->pos,
+			    primary()->retention.ids.pos);
 		put(n, (struct petal_output){ .queue = SIM_DONE, .length = 8 });
 		finish(SIM_DONE, n);
 		want_room(PETAL_MS(5));

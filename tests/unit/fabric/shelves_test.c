@@ -114,7 +114,7 @@ static void backlog__begins_in_an_older_epoch(void)
 static bool has_two_packs_in_flight(const struct sim *of, unsigned node)
 {
 	return sim_slot(&of->nodes[node], &of->rings[RING])
-		       ->primary.shelves->next.pack != NULL;
+		       ->primary.retention.shelves->next.pack != NULL;
 }
 
 static void fill__has_two_packs_in_flight(void)
@@ -634,7 +634,7 @@ static void interrupted_merges__do_not_use_up_the_rows(void)
 	unsigned count, times = 0;
 
 	begin_with(3, (struct sim_shape){ .data_bytes = RING_BYTES / 2 });
-	s = primary()->shelves;
+	s = primary()->retention.shelves;
 	count = use_up_rows(s);
 	for (; times < 6 && await_merge(s); times++) {
 		sim_disk(sim, last, SIM_DISK_FULL);
@@ -660,7 +660,7 @@ static void interrupted_merges__do_not_use_up_the_rows(void)
 	sim_run(sim, PETAL_S(10));
 	SIM_EXPECT(sim, sim_unanswered(sim, RING) == 0,
 		   "producers wait with %u rows",
-		   primary()->shelves->row_count);
+		   primary()->retention.shelves->row_count);
 	assert_whole(sim, RING);
 	assert_int_equal(sim_pack_bytes(sim, first), sim_pack_bytes(sim, last));
 	assert_drains(count + 300);
@@ -795,7 +795,7 @@ static void busy_retries__take_turns_with_the_others(void)
 	sim_offer(sim, RING, 2 * DEEP, PETAL_LEVEL_MEM2);
 	sim_run(sim, PETAL_S(6));
 	assert_int_equal(sim_unanswered(sim, RING), 0);
-	counts = primary()->shelves->queues[SIM_DONE - 1].counts;
+	counts = primary()->retention.shelves->queues[SIM_DONE - 1].counts;
 	backlog = counts[PETAL_SHELF_READY];
 	sim_run(sim, PETAL_S(6));
 	assert_in_range(counts[PETAL_SHELF_READY] + 100, 0, MAX(backlog, 100));

@@ -173,7 +173,7 @@ static void shrink__carries_nothing_after_its_end(void **state)
 	petal_shrink_end(&f->t.primary);
 	f->t.now_ns += PETAL_S(1);
 	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.carry.counts[IDLE - 1], 0);
+	assert_int_equal(f->t.primary.retention.carry.counts[IDLE - 1], 0);
 }
 
 static void shrink__copies_the_ids(void **state)
@@ -199,8 +199,9 @@ static void shrink__copies_the_ids(void **state)
 	}
 	assert_false(fits(f, SMALL));
 	assert_int_equal(prepare(f), PETAL_SHRINK_FITS);
-	assert_true(petal_known_has(f->t.primary.known[WORK - 1], output.id));
-	assert_true(petal_known_has(f->t.primary.known[WORK - 1], 1));
+	assert_true(petal_known_has(f->t.primary.retention.known[WORK - 1],
+				    output.id));
+	assert_true(petal_known_has(f->t.primary.retention.known[WORK - 1], 1));
 }
 
 static void pause__holds_records_back_and_loses_none(void **state)

@@ -91,7 +91,7 @@ static void backlog__is_not_carried(void **state)
 		message = programs_take(f, WORK);
 		assert_ok(programs_pass(f, &message, 0, 0));
 	}
-	assert_int_equal(f->duo.t.primary.carry.counts[WORK - 1], 0);
+	assert_int_equal(f->duo.t.primary.retention.carry.counts[WORK - 1], 0);
 }
 
 static void cells__are_used_again(void **state)

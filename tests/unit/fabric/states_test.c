@@ -302,7 +302,7 @@ static void copy__is_dropped_behind_a_change(void **state)
 	publish(f, SET, 1, 20, 0);
 	publish(f, DELETE, 2, 0, 0);
 	rest(f);
-	assert_true(f->p->carry.end_pos > f->p->accepted.pos);
+	assert_true(f->p->retention.carry.end_pos > f->p->accepted.pos);
 	trio_publish(&f->d.worker, &claim, 0, 0, 8);
 	rest(f);
 	for (unsigned epoch = 0; epoch < 2; epoch++) {

@@ -66,7 +66,7 @@ static void fill(struct duo *d, uint32_t queue, struct petal_message *held)
 		trio_rest(&d->t);
 	}
 	/* The primary carries nothing from now on. */
-	d->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	d->t.primary.retention.carry.look_ns = PETAL_CLOCK_NEVER;
 	assert_false(has_room(d, &held[0]) || has_room(d, &held[1]));
 }
 
@@ -165,7 +165,7 @@ static void ask__oldest_message_may_wait_for_a_slot(void **state)
 	struct petal_message held[2];
 	struct duo *d = *state;
 
-	d->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	d->t.primary.retention.carry.look_ns = PETAL_CLOCK_NEVER;
 	put_plain(d);
 	assert_true(trio_forward(&d->source, NULL, 0, &later, 1) > 0);
 	trio_rest(&d->t);
@@ -175,7 +175,7 @@ static void ask__oldest_message_may_wait_for_a_slot(void **state)
 		put_plain(d);
 	held[0] = take(d, DUO_WORK);
 	held[1] = take(d, DUO_WORK);
-	assert_int_equal(d->t.primary.aside[DUO_WORK - 1].count, 1);
+	assert_int_equal(d->t.primary.queues.aside[DUO_WORK - 1].count, 1);
 	ask(d, &held[0]);
 	assert_false(has_room(d, &held[0]));
 	d->t.now_ns += later.after_ns;
@@ -200,7 +200,7 @@ static void lapse__frees_the_slot_for_the_oldest_message(void **state)
 	struct petal_message held;
 	struct duo *d = *state;
 
-	d->t.primary.carry.look_ns = PETAL_CLOCK_NEVER;
+	d->t.primary.retention.carry.look_ns = PETAL_CLOCK_NEVER;
 	put_plain(d);
 	assert_true(trio_forward(&d->source, NULL, 0, &later, 1) > 0);
 	trio_rest(&d->t);
@@ -210,7 +210,7 @@ static void lapse__frees_the_slot_for_the_oldest_message(void **state)
 		assert_true(trio_forward(&d->source, NULL, 0, &brief, 1) > 0);
 	while (used(d) < DUO_DATA_BYTES / 2)
 		put_plain(d);
-	assert_int_equal(d->t.primary.aside[DUO_WORK - 1].count, 1);
+	assert_int_equal(d->t.primary.queues.aside[DUO_WORK - 1].count, 1);
 	d->t.now_ns += PETAL_S(3);
 	trio_rest(&d->t);
 	d->t.now_ns += PETAL_S(1);

@@ -130,10 +130,10 @@ static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 
 	ring->role = DAEMON_PRIMARY;
 	ring->config.primary = 1;
-	ring->primary.members[1] = (struct petal_primary_member){
+	ring->primary.replication.members[1] = (struct petal_primary_member){
 		.attached = true, .voter = true, .whole = true
 	};
-	ring->primary.members[2] =
+	ring->primary.replication.members[2] =
 		(struct petal_primary_member){ .attached = true,
 					       .whole = true };
 	daemon_views_asked(d, 3, ASKED_NS);
@@ -141,7 +141,7 @@ static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 	assert_int_equal(last_sent().of[0], DAEMON_VIEW_IN);
 	assert_int_equal(last_sent().of[1], DAEMON_VIEW_IN);
 	assert_int_equal(last_sent().of[2], DAEMON_VIEW_CATCHING_UP);
-	ring->primary.members[1].attached = false;
+	ring->primary.replication.members[1].attached = false;
 	daemon_views_asked(d, 3, ASKED_NS);
 	assert_int_equal(last_sent().of[1], DAEMON_VIEW_AWAY);
 }
@@ -153,9 +153,9 @@ static struct daemon_ring *lead(struct replica *d)
 
 	ring->role = DAEMON_PRIMARY;
 	ring->config.primary = 1;
-	ring->primary.start_pos = ring->primary.disk_pos = 4096;
+	ring->primary.start_pos = ring->primary.replication.disk_pos = 4096;
 	for (unsigned i = 1; i < 3; i++)
-		ring->primary.members[i] =
+		ring->primary.replication.members[i] =
 			(struct petal_primary_member){ .attached = true,
 						       .voter = true,
 						       .whole = true,
@@ -176,8 +176,8 @@ static void see__a_member_is_in_only_with_its_disk(void **state)
 	struct replica *d = *state;
 	struct daemon_ring *ring = lead(d);
 
-	ring->primary.disk_pos = 1024;
-	ring->primary.members[1].disk_pos = 4032;
+	ring->primary.replication.disk_pos = 1024;
+	ring->primary.replication.members[1].disk_pos = 4032;
 	strcpy(d->peers[3].disk, "not named");
 	for (unsigned i = 0; i < 3; i++)
 		assert_seen(d, i, DAEMON_VIEW_CATCHING_UP,
@@ -201,8 +201,8 @@ static void told__has_the_disk_of_each_member(void **state)
 	struct daemon_ring *ring = lead(d);
 	struct daemon_views views;
 
-	ring->primary.journal_frozen = true;
-	ring->primary.members[2].disk_pos = 0;
+	ring->primary.replication.journal_frozen = true;
+	ring->primary.replication.members[2].disk_pos = 0;
 	daemon_views_asked(d, 3, ASKED_NS);
 	views = last_sent();
 	ring->role = DAEMON_BACKUP;

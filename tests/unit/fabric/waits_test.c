@@ -146,7 +146,7 @@ static uint64_t done_of(struct duo *d)
 	struct petal_queue_counts counts;
 
 	petal_queue_counts(&d->t.log.queues[WORK - 1], &counts);
-	return counts.done - d->t.primary.aside[WORK - 1].lifted;
+	return counts.done - d->t.primary.queues.aside[WORK - 1].lifted;
 }
 
 static void all__are_done_once_and_in_order(void **state)
@@ -185,7 +185,8 @@ static void all__are_done_once_and_in_order(void **state)
 		assert_int_equal(f->put, MESSAGES);
 		assert_int_equal(done_of(f->duo), MESSAGES);
 		assert_int_equal(f->done + expired, MESSAGES);
-		assert_int_equal(f->duo->t.primary.aside[WORK - 1].count, 0);
+		assert_int_equal(f->duo->t.primary.queues.aside[WORK - 1].count,
+				 0);
 		assert_int_equal(f->duo->t.primary.trim_pos, end_of(f->duo));
 		free(f);
 		teardown(state);
