@@ -118,9 +118,20 @@ static void second_disk_has_the_dropped_records__two_go_on(void)
 	assert_all_there(1);
 }
 
+/* After a power cut, a producer may be told that the outcome of a put is unknown. */
+static unsigned count_answered(void)
+{
+	const struct sim_ring *ring = &sim->rings[RING];
+	unsigned count = 0;
+
+	for (size_t i = 1; i < ring->messages.count; i++)
+		count += ring->messages.at[i].is_answered;
+	return count;
+}
+
 static void torn_writes__need_no_operator_and_lose_nothing(void)
 {
-	unsigned batches = 0;
+	unsigned batches = 0, taken;
 
 	begin(3, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_DISK2);
 	while (sim_marks(sim, "has dropped its newest batches") < 4) {
@@ -129,7 +140,11 @@ static void torn_writes__need_no_operator_and_lose_nothing(void)
 		start_all();
 		assert_whole(sim, RING);
 		assert_in_range(batches += 3, 0, 1000);
-		assert_all_there(batches);
+		taken = sim_take(sim, RING);
+		assert_in_range(taken, count_answered(), batches * BATCH);
+		assert_true(count_answered() >=
+			    batches / 3 * (3 * BATCH - SIM_WINDOW));
+		assert_int_equal(config()->loss.epoch, 0);
 	}
 }
 

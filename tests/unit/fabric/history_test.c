@@ -465,6 +465,8 @@ static void stubs__are_counted_when_their_member_is_back(void)
 	struct sim_directory *directory = &sim->nodes[first].drive.directory;
 
 	assert_whole(sim, RING);
+	/* A copy of the stub that is still on its way would escape the damage. */
+	sim_run(sim, PETAL_S(5));
 	sim_kill(sim, first, SIM_PROCESS);
 	lose_pack((uint32_t)seed % 3);
 	for (size_t i = 0; i < directory->packs.count; i++) {
@@ -496,7 +498,9 @@ static void stubs__are_merged_like_packs(void)
 	accept_loss(lost);
 	row = history_row(primary(), 0, 0, 0)->note.row;
 	/* Each failover begins a row, and the smallest similar neighbours are merged first. */
-	for (unsigned n = 0; n < 30; n++) {
+	for (unsigned n = 0;
+	     n < 30 || (n < 100 && petal_history_note(primary(), row) != NULL);
+	     n++) {
 		fail_over(SIM_PROCESS);
 		flow(n == 0 ? 100 : 200);
 		count += n == 0 ? 100 : 200;
