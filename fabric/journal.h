@@ -204,6 +204,16 @@ struct petal_journal_range {
 	uint32_t epoch;
 };
 
+/** struct petal_journal_sum - bytes of a range whose checksum the caller has. Since 0.5.0. */
+struct petal_journal_sum {
+	/** @pos: position of the first byte. */
+	uint64_t pos;
+	/** @length: bytes; at least 4. */
+	uint32_t length;
+	/** @crc: their CRC-32C. */
+	uint32_t crc;
+};
+
 /**
  * struct petal_journal_done - the result of a batch, with the ring, to_pos and to_lsn of its range
  */
@@ -555,6 +565,31 @@ int petal_journal_retire(struct petal_journal *journal, uint64_t ring);
  */
 int petal_journal_append(struct petal_journal *journal,
 			 const struct petal_journal_range *range);
+
+/**
+ * petal_journal_append_summed() - petal_journal_append() for bytes that have checksums already
+ * @sums: parts of @range, in ascending order and without overlap
+ * @sum_count: the number of parts; may be 0
+ *
+ * The journal derives the batch's checksum from @sums, and does not read these parts. The file gets
+ * the same bytes as by petal_journal_append(). If a part does not match its checksum, the next
+ * replay treats the batch as damaged. Since 0.5.0.
+ *
+ * Return: the result of petal_journal_append(); -EINVAL also when @sums is invalid.
+ */
+int petal_journal_append_summed(struct petal_journal *journal,
+				const struct petal_journal_range *range,
+				const struct petal_journal_sum *sums,
+				unsigned int sum_count);
+
+/**
+ * petal_journal_plug() - let the next batches share one write and one flush
+ * @is_on: true: appends hold their writes back; false: the held writes start
+ *
+ * A held batch is in flight like any other. The caller must unplug the journal before it waits for
+ * petal_journal_fd(). Since 0.5.0.
+ */
+void petal_journal_plug(struct petal_journal *journal, bool is_on);
 
 /**
  * petal_journal_poll() - get the batches that are durable, or whose write has failed

@@ -7,6 +7,7 @@ journal_sources = files(
   'journal/file.c',
   'journal/journal.c',
   'journal/pass.c',
+  'journal/plug.c',
   'journal/pool.c',
   'journal/replay.c',
   'journal/space.c',

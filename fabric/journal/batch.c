@@ -88,30 +88,73 @@ static void pieces_add_direct(const struct petal_journal *journal,
 	piece_add(write, ring->data, length - straight, buffer);
 }
 
-/*
- * Fills the bounce blocks. The checksum is computed from the bytes that are
- * written: the copied ends, and the pages in their place.
- */
+/* The bytes of a range as they are written: the copied ends, and the pages in their place. */
+struct batch_bytes {
+	struct iovec parts[4];
+	struct iovec *part; /* the first one that has bytes left */
+};
+
+/* Moves on by @length bytes, and adds them to the checksum unless @crc is NULL. */
+static void bytes_pass(struct batch_bytes *bytes, uint64_t length,
+		       uint32_t *crc)
+{
+	while (length) {
+		struct iovec *part = bytes->part;
+		uint64_t step = min_u64(length, part->iov_len);
+
+		if (crc)
+			*crc = petal_crc32c(*crc, part->iov_base, step);
+		part->iov_base = (uint8_t *)part->iov_base + step;
+		part->iov_len -= step;
+		bytes->part += !part->iov_len;
+		length -= step;
+	}
+}
+
+static uint32_t bytes_crc(struct batch_bytes *bytes,
+			  const struct journal_sums *sums, uint64_t pos,
+			  uint64_t to_pos)
+{
+	uint32_t crc = 0;
+
+	for (unsigned int i = 0; i < sums->count; i++) {
+		const struct petal_journal_sum *sum = &sums->at[i];
+
+		bytes_pass(bytes, sum->pos - pos, &crc);
+		bytes_pass(bytes, sum->length, NULL);
+		/* Earlier bytes act like a change of the next four bytes by their checksum. */
+		crc = petal_crc32c_change(sum->crc, &crc, sizeof(crc),
+					  sum->length - (uint32_t)sizeof(crc));
+		pos = sum->pos + sum->length;
+	}
+	bytes_pass(bytes, to_pos - pos, &crc);
+	return crc;
+}
+
+/* Fills the bounce blocks, and computes the checksum of the range. */
 static void bounce_fill(struct petal_journal_write *write, uint8_t *bounce,
 			const struct journal_ring *ring,
-			const struct journal_shape *shape, uint64_t from_pos,
-			uint64_t to_pos)
+			const struct journal_shape *shape,
+			const struct journal_sums *sums)
 {
 	struct journal_header *header = (struct journal_header *)(void *)bounce;
 	uint8_t *head = bounce + sizeof(*header);
 	uint8_t *tail = head + shape->head_bytes;
 	uint8_t *end = bounce + (uint64_t)shape->bounce_blocks * BLOCK;
-	uint32_t crc;
+	struct batch_bytes bytes = { .parts = { { head, shape->head_bytes } },
+				     .part = bytes.parts };
 
-	area_copy(ring, from_pos, head, shape->head_bytes);
-	area_copy(ring, to_pos - shape->tail_bytes, tail, shape->tail_bytes);
+	area_copy(ring, header->from_pos, head, shape->head_bytes);
+	area_copy(ring, header->to_pos - shape->tail_bytes, tail,
+		  shape->tail_bytes);
 	memset(tail + shape->tail_bytes, 0,
 	       (size_t)(end - tail) - shape->tail_bytes);
-	crc = petal_crc32c(0, head, shape->head_bytes);
 	for (unsigned int i = 1; i < write->piece_count; i++)
-		crc = petal_crc32c(crc, write->pieces[i].iov_base,
-				   write->pieces[i].iov_len);
-	header->bytes_crc = petal_crc32c(crc, tail, shape->tail_bytes);
+		bytes.parts[i] = write->pieces[i];
+	bytes.parts[write->piece_count] =
+		(struct iovec){ tail, shape->tail_bytes };
+	header->bytes_crc =
+		bytes_crc(&bytes, sums, header->from_pos, header->to_pos);
 }
 
 /*
@@ -193,7 +236,7 @@ static void chain_submit(struct petal_journal *journal,
 	petal_journal_trail_step(journal, header->sequence,
 				 header->file_offset);
 	journal->slots[write->cookie].write = *write;
-	journal->engine->submit(journal->io, write);
+	journal_plug_submit(journal, &journal->slots[write->cookie]);
 }
 
 /* Writes a batch without records, for its header. */
@@ -243,6 +286,7 @@ void petal_journal_batch_submit(struct petal_journal *journal,
 				struct journal_ring *ring,
 				const struct petal_journal_range *range,
 				const struct journal_shape *shape,
+				const struct journal_sums *sums,
 				uint64_t offset)
 {
 	unsigned int slot = slot_claim(journal);
@@ -261,8 +305,7 @@ void petal_journal_batch_submit(struct petal_journal *journal,
 	pieces_add_direct(journal, &write, ring,
 			  range->from_pos + shape->head_bytes,
 			  shape->direct_bytes);
-	bounce_fill(&write, bounce, ring, shape, range->from_pos,
-		    range->to_pos);
+	bounce_fill(&write, bounce, ring, shape, sums);
 	ring->in_flight = true;
 	ring->batches++;
 	append_count(journal, range, shape);

@@ -16,7 +16,7 @@
  * functions. engine.c chooses one when a journal is opened. All engines write
  * the same file.
  *
- * One write has up to three pieces of memory, which go to consecutive bytes of
+ * One write has several pieces of memory, which go to consecutive bytes of
  * the file. It is complete when all of them are on the disk. It is also
  * complete when one piece has failed, and the kernel uses none of them any
  * more. Writes complete in any order, and no write is tried again.
@@ -32,7 +32,8 @@
 struct petal_journal_io;
 
 enum {
-	PETAL_JOURNAL_PIECES_MAX = 3,
+	/* A batch has one to three, and plug.c joins the batches in flight. */
+	PETAL_JOURNAL_PIECES_MAX = 20,
 };
 
 /** struct petal_journal_write - what to write and where */

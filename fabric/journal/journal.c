@@ -371,9 +371,35 @@ static bool append_has_slot(const struct petal_journal *journal)
 	return used < PETAL_JOURNAL_INFLIGHT_MAX;
 }
 
+static int sums_check(const struct journal_sums *sums,
+		      const struct petal_journal_range *range)
+{
+	uint64_t pos = range->from_pos;
+
+	for (unsigned int i = 0; i < sums->count; i++) {
+		const struct petal_journal_sum *sum = &sums->at[i];
+
+		if (sum->pos < pos || sum->pos > range->to_pos ||
+		    sum->length < sizeof(sum->crc) ||
+		    sum->length > range->to_pos - sum->pos)
+			return -EINVAL;
+		pos = sum->pos + sum->length;
+	}
+	return 0;
+}
+
 int petal_journal_append(struct petal_journal *journal,
 			 const struct petal_journal_range *range)
 {
+	return petal_journal_append_summed(journal, range, NULL, 0);
+}
+
+int petal_journal_append_summed(struct petal_journal *journal,
+				const struct petal_journal_range *range,
+				const struct petal_journal_sum *sums,
+				unsigned int sum_count)
+{
+	const struct journal_sums known = { sums, sum_count };
 	struct journal_ring *ring;
 	struct journal_shape shape;
 	uint64_t offset;
@@ -386,6 +412,8 @@ int petal_journal_append(struct petal_journal *journal,
 	if (!ring || !ring->attached)
 		return -ENOENT;
 	err = range_check(journal, ring, range);
+	if (!err)
+		err = sums_check(&known, range);
 	if (err)
 		return err;
 	if (ring->in_flight) {
@@ -411,7 +439,8 @@ int petal_journal_append(struct petal_journal *journal,
 		return -EAGAIN;
 	}
 	journal->bases.is_awaited = false;
-	petal_journal_batch_submit(journal, ring, range, &shape, offset);
+	petal_journal_batch_submit(journal, ring, range, &shape, &known,
+				   offset);
 	return 0;
 }
 
@@ -422,11 +451,11 @@ static void completions_take(struct petal_journal *journal, bool wait)
 	struct petal_journal_written written[SLOTS];
 	unsigned int count;
 
+	journal_plug_flush(journal);
 	count = journal->engine->reap(journal->io, written, SLOTS, wait);
 	for (unsigned int i = 0; i < count; i++)
-		petal_journal_slot_end(journal,
-				       &journal->slots[written[i].cookie],
-				       written[i].status);
+		journal_plug_end(journal, &journal->slots[written[i].cookie],
+				 written[i].status);
 }
 
 static void durable_advance(struct petal_journal *journal)

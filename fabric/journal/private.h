@@ -24,6 +24,7 @@
  *    replay.c   reads the file once
  *    space.c    has the table of batches, and knows how much room is left
  *    batch.c    puts a batch together
+ *    plug.c     joins the writes of several batches
  *    stall.c    writes a batch again whose first write has hung
  *    trail.c    notes where each batch is
  *    bases.c    plans the passes that move old batches out of the file
@@ -113,6 +114,12 @@ struct journal_shape {
 	uint32_t block_count;
 };
 
+/* The parts of a range whose checksums are known. */
+struct journal_sums {
+	const struct petal_journal_sum *at;
+	unsigned int count;
+};
+
 struct journal_ring {
 	uint64_t id;
 	uint64_t trim_pos;
@@ -155,6 +162,15 @@ struct journal_slot {
 	int status;
 	enum journal_source source;
 	uint64_t to_lsn;
+	struct petal_journal_write write;
+	struct journal_slot *joined; /* the next batch of the same write */
+};
+
+/* The write that plug.c holds back. */
+struct journal_plug {
+	bool is_on;
+	struct journal_slot *last; /* of its last batch; NULL: none is held */
+	uint64_t bytes;
 	struct petal_journal_write write;
 };
 
@@ -208,6 +224,7 @@ struct petal_journal {
 	uint32_t note_flags;
 	unsigned int slots_used;
 	struct journal_slot slots[SLOTS];
+	struct journal_plug plug;
 	unsigned int rings_used;
 	struct journal_ring rings[PETAL_JOURNAL_RINGS_MAX];
 	/* Where a ring was found last, by a hash of its id. */
@@ -321,6 +338,14 @@ struct journal_ring *petal_journal_ring_add(struct petal_journal *journal,
 /* Waits until no write is in flight, and reports none of them. */
 void petal_journal_flight_wait(struct petal_journal *journal);
 
+/* In plug.c: starts the write of a slot, or holds it back; starts the held write. */
+void journal_plug_submit(struct petal_journal *journal,
+			 struct journal_slot *slot);
+void journal_plug_flush(struct petal_journal *journal);
+/* The engine has ended the write that begins with @slot. */
+void journal_plug_end(struct petal_journal *journal, struct journal_slot *slot,
+		      int status);
+
 /* In stall.c: the engine has ended the write of a slot. */
 void petal_journal_slot_end(struct petal_journal *journal,
 			    struct journal_slot *slot, int status);
@@ -387,6 +412,7 @@ void petal_journal_batch_submit(struct petal_journal *journal,
 				struct journal_ring *ring,
 				const struct petal_journal_range *range,
 				const struct journal_shape *shape,
+				const struct journal_sums *sums,
 				uint64_t offset);
 
 /*

@@ -51,6 +51,7 @@ static int pages_copy(struct journal_slot *slot)
 
 int petal_journal_stall(struct petal_journal *journal)
 {
+	journal_plug_flush(journal);
 	for (unsigned int i = 0; i < SLOTS; i++) {
 		struct journal_slot *slot = &journal->slots[i];
 

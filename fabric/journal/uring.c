@@ -58,13 +58,15 @@ enum {
 	/* How many signals may interrupt one wait. */
 	INTERRUPTIONS_MAX = 4096,
 	SPLIT_BYTES = 512 * 1024,
+	/* The most entries of the submission queue for one write. */
+	ENTRIES_MAX = 3,
 	PIECE_BITS = 2,
 };
 
 /* The largest buffer that the kernel can register. */
 #define BUFFER_BYTES_MAX (UINT64_C(1) << 30)
 
-static_assert(PETAL_JOURNAL_PIECES_MAX <= 1 << PIECE_BITS,
+static_assert(ENTRIES_MAX <= 1 << PIECE_BITS,
 	      "a piece's number fits beside the write's");
 
 struct uring_write {
@@ -77,7 +79,7 @@ struct uring_write {
 	uint64_t first_entry;
 	unsigned int entry_count;
 	unsigned int entries_left;
-	uint64_t entry_bytes[PETAL_JOURNAL_PIECES_MAX];
+	uint64_t entry_bytes[ENTRIES_MAX];
 	/*
 	 * The kernel reads this array when it takes the entry, which may be
 	 * much later.
@@ -147,7 +149,7 @@ static int ring_setup(struct petal_journal_io *io)
 {
 	int err;
 
-	err = ring_init(&io->ring, io->writes_max * PETAL_JOURNAL_PIECES_MAX);
+	err = ring_init(&io->ring, io->writes_max * ENTRIES_MAX);
 	if (err)
 		return err;
 	/* A child must not use these queues, or keep them open. */
@@ -382,7 +384,8 @@ static bool goes_fixed(const struct petal_journal_io *io,
 			return false;
 		bytes += from->pieces[i].iov_len;
 	}
-	return from->piece_count == 1 || bytes >= SPLIT_BYTES;
+	return from->piece_count == 1 ||
+	       (bytes >= SPLIT_BYTES && from->piece_count <= ENTRIES_MAX);
 }
 
 static void write_now(struct petal_journal_io *io, struct uring_write *write,
@@ -448,9 +451,8 @@ static void completions_take(struct petal_journal_io *io)
 	struct io_uring_cqe *cqe;
 
 	/* Each entry completes once, so there cannot be more. */
-	for (unsigned int i = 0;
-	     i < io->writes_max * PETAL_JOURNAL_PIECES_MAX &&
-	     !io_uring_peek_cqe(&io->ring, &cqe);
+	for (unsigned int i = 0; i < io->writes_max * ENTRIES_MAX &&
+				 !io_uring_peek_cqe(&io->ring, &cqe);
 	     i++) {
 		completion_take(io, cqe);
 		io_uring_cqe_seen(&io->ring, cqe);

@@ -460,10 +460,34 @@ static void stall__writes_the_batch_again_from_a_copy(void **state)
 	reopen_expect(f, 0);
 }
 
+/* The joined write fails for the lost area, which must not count against the other batch. */
+static void stall__repeats_each_batch_of_a_joined_write(void **state)
+{
+	struct fixture *f = *state;
+	struct ring_area *ring = &f->rings[0];
+
+	/* In memory, this engine writes only when it is polled. */
+	f->engine = PETAL_JOURNAL_POSIX;
+	petal_test_tmpdir_remove(f->dir);
+	f->options.dir = f->dir = mkdtemp(strdup("/dev/shm/petal-test-XXXXXX"));
+	assert_non_null(f->dir);
+	open_expect(f, 0);
+	petal_journal_plug(f->journal, true);
+	assert_ok(append(f, ring, 7 * BLOCK));
+	assert_ok(append(f, &f->rings[1], 64));
+	assert_ok(petal_journal_stall(f->journal));
+	assert_ok(petal_journal_retire(f->journal, ring->id));
+	assert_ok(mprotect(ring->data, ring->data_bytes, PROT_NONE));
+	wait_done(f, 2, 0);
+	assert_ok(mprotect(ring->data, ring->data_bytes, PROT_READ));
+	reopen_expect(f, 0);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		journal_unit_test(stall__writes_the_batch_again_from_a_copy),
+		journal_unit_test(stall__repeats_each_batch_of_a_joined_write),
 		journal_unit_test(open__full_disk_leaves_no_file),
 		journal_unit_test(open__allocates_the_holes_of_a_copy),
 		journal_unit_test(

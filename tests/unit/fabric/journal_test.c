@@ -6,6 +6,10 @@
  */
 #include "tests/unit/fabric/journal.h"
 
+#include <poll.h>
+
+#include "shm/crc32c.h"
+
 #include "tests/parallel.h"
 
 /*
@@ -208,6 +212,79 @@ static void append__bounds_what_is_in_flight(void **state)
 	}
 	journal_close(f);
 	munmap(area, 32 * BLOCK);
+}
+
+/* The rounds pass the end of the file, where batches cannot be joined. */
+static void plug__holds_batches_for_one_write(void **state)
+{
+	struct fixture *f = *state;
+	struct pollfd ended = { .events = POLLIN };
+
+	open_expect(f, 0);
+	ended.fd = petal_journal_fd(f->journal);
+	petal_journal_plug(f->journal, true);
+	for (unsigned int i = 0; i < RINGS; i++)
+		assert_ok(append(f, &f->rings[i], 100 + 5000 * i));
+	assert_int_equal(poll(&ended, 1, 20), 0);
+	for (unsigned int round = 0; round < 30; round++) {
+		petal_journal_plug(f->journal, false);
+		wait_readable(ended.fd);
+		wait_done(f, RINGS, 0);
+		petal_journal_plug(f->journal, true);
+		for (unsigned int i = 0; i < RINGS; i++) {
+			trim_to(f, &f->rings[i], f->rings[i].pos);
+			assert_ok(append(f, &f->rings[i], 1 + chance(40000)));
+		}
+	}
+	reopen_expect(f, oldest_kept(f));
+}
+
+/* Appends a range with the checksums of two parts, and then flips @flips in the second part. */
+static void append_summed(struct fixture *f, uint8_t flips)
+{
+	struct ring_area *ring = &f->rings[0];
+	struct petal_journal_range range =
+		range_next(ring, 100 + chance(30000));
+	uint32_t half = (uint32_t)(range.to_pos - range.from_pos) / 2;
+	struct petal_journal_sum sums[2] = { 0 };
+
+	for (unsigned int i = 0; i < 2; i++) {
+		sums[i].length = 4 + (uint32_t)chance(half - 3);
+		sums[i].pos = range.from_pos + i * half +
+			      chance(half - sums[i].length + 1);
+		for (uint32_t n = 0; n < sums[i].length; n++)
+			sums[i].crc = petal_crc32c(
+				sums[i].crc,
+				&(uint8_t){
+					byte_of(ring->id, sums[i].pos + n) },
+				1);
+	}
+	ring->data[sums[1].pos % ring->data_bytes] ^= flips;
+	assert_outcome(petal_journal_append_summed(
+			       f->journal, &range,
+			       (struct petal_journal_sum[]){ sums[1], sums[0] },
+			       2),
+		       -EINVAL);
+	assert_ok(petal_journal_append_summed(f->journal, &range, sums, 2));
+	f->history[f->history_count++] = range;
+	ring->pos = range.to_pos;
+	wait_done(f, 1, 0);
+}
+
+static void append_summed__derives_the_checksum_of_the_batch(void **state)
+{
+	struct fixture *f = *state;
+
+	open_expect(f, 0);
+	for (unsigned int i = 0; i < 24; i++)
+		append_summed(f, 0);
+	reopen_expect(f, 0);
+	/* Damage in memory gets no fresh checksum. */
+	append_summed(f, 1);
+	journal_close(f);
+	assert_ok(journal_open(f));
+	assert_outcome(replay(f), -PETAL_ECORRUPT);
+	assert_false(f->visit_bad);
 }
 
 /* The event loop sleeps in epoll: each completion must wake it. */
@@ -634,6 +711,9 @@ int main(int argc, char **argv)
 			append__rings_fly_together_and_are_reported_in_order),
 		journal_unit_test(append__bounds_what_is_in_flight),
 		journal_unit_test(poll__completion_wakes_a_sleeper_in_epoll),
+		journal_unit_test(plug__holds_batches_for_one_write),
+		journal_unit_test(
+			append_summed__derives_the_checksum_of_the_batch),
 		journal_unit_test(replay__visitor_may_stop_it),
 		journal_unit_test(append__refuses_what_makes_no_sense),
 		journal_unit_test(append__full_journal_refuses_until_trimmed),
