@@ -560,6 +560,31 @@ int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		   uint64_t offset);
 
 /**
+ * petal_wire_gather() - let short writes to a peer share their sends
+ *
+ * Call it directly after petal_wire_open(). It affects only tcp, and only connections whose other
+ * end has made this call, too. Such a connection needs 646 KiB more memory. It copies each write,
+ * push and put of up to 32 KiB into a frame, and the peer's wire checks the frame and places the
+ * bytes. All promises of the wire hold, with these differences:
+ *
+ *    - More than PETAL_WIRE_WRITES_MAX writes may be in flight.
+ *    - The WROTE events of a short and a long write may come in either order.
+ *    - A write may get -EAGAIN until the peer has placed an earlier one to the same bytes.
+ *
+ * Since 0.5.0.
+ */
+void petal_wire_gather(struct petal_wire *wire);
+
+/**
+ * petal_wire_plug() - hold frames back, so that each peer gets one send
+ * @is_on: true: short writes wait in their frames; false: the frames are sent
+ *
+ * A frame also leaves when it is full, before a message or a long write to its peer, and in
+ * petal_wire_poll() and petal_wire_arm(). Since 0.5.0.
+ */
+void petal_wire_plug(struct petal_wire *wire, bool is_on);
+
+/**
  * struct petal_wire_counters - counters of connections and refusals
  * @admitted: incoming connections with a valid token
  * @refused_token: incoming connections without a valid token

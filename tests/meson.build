@@ -157,6 +157,7 @@ unit_fabric = {
     'far': 60,
     'relay_stream': 120,
     'follow': 60,
+    'frames': 60,
     'groups': 60,
     'hang': 60,
     'holds': 30,
@@ -229,6 +230,7 @@ unit_fabric = {
     'wire': 120,
     'wire_adapter': 120,
     'wire_close': 120,
+    'wire_gather': 120,
     'wire_process': 300,
     'wire_stranger': 180,
     'wire_write': 120,
@@ -255,8 +257,8 @@ unit_replica = [
   'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
   'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'primary', 'primary_ids',
   'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
-  'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room',
-  'shrink', 'slow', 'states', 'stock', 'stray', 'swaps', 'tenure', 'turns', 'views', 'waits',
+  'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
+  'slow', 'states', 'stock', 'stray', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]
 
 unit_link_args = {

@@ -640,6 +640,7 @@ void petal_wire_unregister(struct petal_wire_region *region)
 		;
 	*at = region->next;
 	pthread_mutex_unlock(&region->wire->lock);
+	wire_gather_revoke(region);
 	if (region->local != region->remote)
 		close_mr(&region->local);
 	close_mr(&region->remote);
@@ -667,8 +668,12 @@ int petal_wire_region_key(struct petal_wire_region *region,
 			  struct petal_wire_key *ret_key)
 {
 	uint64_t mode = (uint64_t)region->wire->info->domain_attr->mr_mode;
-	int err = region->remote == NULL ? region_share(region) : 0;
+	int err = 0;
 
+	if (region->remote == NULL) {
+		err = region_share(region);
+		wire_gather_share(region);
+	}
 	if (err != 0)
 		return err;
 	ret_key->key = fi_mr_key(region->remote);
@@ -838,5 +843,5 @@ int petal_wire_arm(struct petal_wire *wire)
 		if (err != 0)
 			return err == -FI_EAGAIN ? 1 : err;
 	}
-	return 0;
+	return !wire_gather_rests(wire);
 }

@@ -14,6 +14,7 @@
 #include "fabric/auth/keyring.h"
 #include "fabric/seal.h"
 #include "fabric/wire.h"
+#include "fabric/wire/frames.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/nameless.h"
 #include "fabric/wire/service.h"
@@ -23,8 +24,8 @@
  *
  * ofi.c opens a wire, registers memory, and has the poll. ofi_cm.c makes and
  * ends connections. ofi_knock.c looks for hosts. ofi_io.c sends, writes and
- * receives. If the provider has no connections (FI_EP_MSG), ofi_rdm.h says what
- * is different. Each connection is a link:
+ * receives, and ofi_gather.c puts short writes into frames. If the provider has
+ * no connections (FI_EP_MSG), ofi_rdm.h says what is different. Each connection is a link:
  *
  *    CALLING ----.                        .-> (nothing, or one DOWN)
  *                 >--> READY --> UP --> ENDING --> retired --> freed
@@ -64,6 +65,9 @@
 
 /* How many connection events one poll handles. */
 #define WIRE_CM_BATCH 64
+
+#define WIRE_KEY_CHAINS 1024
+#define WIRE_OFFER_BYTES 24
 
 static inline uint64_t wire_bits(unsigned count)
 {
@@ -114,6 +118,7 @@ struct wire_op {
  * @lazy_ns: until then it counts as armed, in spite of short writes: see link_post_short(); or 0
  * @posted_ns: the time of the last short write
  * @token: the token that was sent, to check the answer
+ * @gather: its frames; NULL: all writes are direct
  * @rdm: what a link needs if the provider has no connections; else NULL. Such a
  *	link uses none of the operations and buffers here, and @lent says that it
  *	has more to report
@@ -121,6 +126,7 @@ struct wire_op {
 struct wire_link {
 	struct petal_wire *wire;
 	struct wire_rdm *rdm;
+	struct wire_gather *gather;
 	uint32_t peer;
 	enum wire_state state;
 	bool ours;
@@ -152,6 +158,7 @@ struct wire_link {
 
 /**
  * struct petal_wire_region - registered memory
+ * @next_keyed: the next region in its chain of the wire's @keyed
  * @local: for reading by writes; NULL: the provider does not need it
  * @remote: for writing by peers; may be the same as @local
  * @is_read: a write that reads by @local may be in flight
@@ -159,6 +166,7 @@ struct wire_link {
 struct petal_wire_region {
 	struct petal_wire *wire;
 	struct petal_wire_region *next;
+	struct petal_wire_region *next_keyed;
 	uint8_t *base;
 	uint64_t bytes;
 	struct fid_mr *local;
@@ -192,6 +200,9 @@ struct petal_wire_region {
  * @look_ns: when such a poll next looks at the descriptors
  * @ends_aside: threads close the endpoints: see petal_wire_end_aside()
  * @lingering: retired links whose endpoints these threads still close
+ * @gathers: links get frames: see petal_wire_gather()
+ * @is_plugged: see petal_wire_plug()
+ * @keyed: with @gathers, the regions that are open to peers, by their keys
  * @lock: protects @regions and @ends
  * @ends: how many of these threads close an endpoint of a link that was up
  * @ended: signalled when @ends becomes lower
@@ -240,6 +251,9 @@ struct petal_wire {
 	unsigned ends;
 	pthread_cond_t ended;
 	struct petal_wire_region *regions;
+	bool gathers;
+	bool is_plugged;
+	struct petal_wire_region *keyed[WIRE_KEY_CHAINS];
 	struct petal_wire_counters counters;
 	/* The address of the last caller without a valid token. */
 	char stranger[64];
@@ -299,6 +313,9 @@ int wire_link_refuse(struct wire_link *link, uint64_t *counter);
 
 /* An operation has ended, so a refused one may succeed. */
 void wire_link_relieve(struct wire_link *link);
+
+/* Handles the result of a write without a completion, and returns it. */
+int wire_link_posted(struct wire_link *link, uint64_t length, ssize_t err);
 
 /* Reports UP, unless an older link of the peer ends in this poll or later. */
 unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event);
@@ -400,6 +417,39 @@ void wire_links_reap(struct petal_wire *wire, bool waits);
 
 /* Continues a call whose host was found, or ends it because of @err. */
 void wire_call_go(struct wire_link *link, struct fi_info *info, int err);
+
+/* ofi_gather.c. Each call does nothing for a link without frames. */
+
+/* Opens a region for frames, after its key was made; closes it again. */
+void wire_gather_share(struct petal_wire_region *region);
+void wire_gather_revoke(const struct petal_wire_region *region);
+
+/* Gives a new link frames. Returns the size of its offer: WIRE_OFFER_BYTES, or 0. */
+size_t wire_gather_offer(struct wire_link *link, uint8_t *ret_offer);
+
+/* Reads the peer's offer, and returns whether the link keeps its frames. */
+bool wire_gather_agree(struct wire_link *link, const uint8_t *offer,
+		       size_t size);
+
+/* Call it after the endpoint is closed, which reads the outbox. */
+void wire_gather_close(struct wire_link *link);
+
+/* Returns 0; WIRE_FRAMES_DIRECT; or an error of petal_wire_write(). */
+int wire_gather_add(struct wire_link *link,
+		    const struct wire_frames_write *write);
+
+/* Returns 0; -EAGAIN; or the error that has ended the link. */
+int wire_gather_flush(struct wire_link *link);
+
+/* Places the frames that have come while the link is UP. Returns 0, unless one was bad. */
+int wire_gather_take(struct wire_link *link);
+
+/* wire_gather_take(), and then up to @max events of the frames. */
+unsigned wire_gather_step(struct wire_link *link,
+			  struct petal_wire_event *events, unsigned max);
+
+/* After all links are armed: whether the frames let the caller sleep. */
+bool wire_gather_rests(struct petal_wire *wire);
 
 /* ofi_knock.c */
 

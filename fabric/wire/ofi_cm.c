@@ -130,6 +130,7 @@ static void link_close(struct wire_link *link)
 	if (link->ep != NULL)
 		fi_close(&link->ep->fid);
 	link->ep = NULL;
+	wire_gather_close(link);
 	if (link->cq != NULL) {
 		epoll_ctl(wire->epoll_fd, EPOLL_CTL_DEL, link->cq_fd, NULL);
 		if (wire->joined_fd >= 0)
@@ -268,8 +269,11 @@ int wire_link_open(struct petal_wire *wire, uint32_t peer,
 
 void wire_link_end(struct wire_link *link, int status)
 {
-	enum wire_state before = link->state;
+	enum wire_state before;
 
+	/* Messages may still be reported, and no frame is placed after this call. */
+	wire_gather_take(link);
+	before = link->state;
 	if (before == WIRE_ENDING)
 		return;
 	link->state = WIRE_ENDING;
@@ -427,9 +431,10 @@ static int cm_count_failure(struct petal_wire *wire, int err)
 }
 
 static int cm_answer(struct petal_wire *wire, uint32_t peer,
-		     const uint8_t *token, struct fi_info *info)
+		     const uint8_t *token, size_t size, struct fi_info *info)
 {
-	uint8_t answer[PETAL_SEAL_ANSWER_BYTES];
+	uint8_t answer[PETAL_SEAL_ANSWER_BYTES + WIRE_OFFER_BYTES];
+	size_t offer_bytes;
 	struct wire_link *link;
 	int err = wire_cm_may_answer(wire, peer);
 
@@ -440,7 +445,12 @@ static int cm_answer(struct petal_wire *wire, uint32_t peer,
 		return cm_count_failure(wire, err);
 	petal_keyring_answer_make(&wire->keyring, wire->cluster, wire->node,
 				  token, answer);
-	err = fi_accept(link->ep, answer, sizeof(answer));
+	offer_bytes = wire_gather_offer(link, answer + PETAL_SEAL_ANSWER_BYTES);
+	if (!wire_gather_agree(link, token + PETAL_SEAL_TOKEN_BYTES,
+			       size - PETAL_SEAL_TOKEN_BYTES))
+		offer_bytes = 0;
+	err = fi_accept(link->ep, answer,
+			PETAL_SEAL_ANSWER_BYTES + offer_bytes);
 	if (err == 0) {
 		wire_cm_admit(link);
 		return 0;
@@ -515,7 +525,7 @@ static void cm_request(struct petal_wire *wire, struct fi_info *info,
 	if (err != 0 && info->dest_addr != NULL)
 		wire_gate_cut(&wire->gate, info->dest_addr);
 	if (err == 0)
-		err = cm_answer(wire, peer, data, info);
+		err = cm_answer(wire, peer, data, size, info);
 	if (err != 0)
 		fi_reject(wire->pep, handle, NULL, 0);
 	else if (info->dest_addr != NULL)
@@ -570,6 +580,9 @@ static void cm_connected(struct wire_link *link, const uint8_t *data,
 					data);
 	else if (link->state != WIRE_ANSWERING)
 		return;
+	if (err == 0 && link->state == WIRE_CALLING)
+		wire_gather_agree(link, data + PETAL_SEAL_ANSWER_BYTES,
+				  size - PETAL_SEAL_ANSWER_BYTES);
 	if (err != 0)
 		wire_link_end(link, err);
 	else
@@ -817,11 +830,14 @@ void wire_cm_token(struct wire_link *link)
 
 static void cm_call_send(struct wire_link *link, const struct fi_info *info)
 {
+	uint8_t request[sizeof(link->token) + WIRE_OFFER_BYTES];
+	size_t size = sizeof(link->token);
 	int err;
 
 	wire_cm_token(link);
-	err = fi_connect(link->ep, info->dest_addr, link->token,
-			 sizeof(link->token));
+	memcpy(request, link->token, size);
+	size += wire_gather_offer(link, request + size);
+	err = fi_connect(link->ep, info->dest_addr, request, size);
 	/*
 	 * An error that is known at once is reported by a DOWN, like a later
 	 * one.

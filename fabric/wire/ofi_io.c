@@ -159,6 +159,9 @@ int petal_wire_send(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_send(link, bytes, length);
+	err = wire_gather_flush(link);
+	if (err != 0)
+		return (int)err;
 	if (may_inject(link, length))
 		return send_inject(link, bytes, length);
 	idle = ~link->sends_busy & wire_bits(PETAL_WIRE_SENDS_MAX);
@@ -250,6 +253,12 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
 	if (link->rdm != NULL)
 		return wire_rdm_write(link, from, local, length, to, offset,
 				      notify, data, cookie);
+	err = wire_gather_add(
+		link, &(struct wire_frames_write){
+			      notify ? WIRE_FRAMES_NOTIFY : WIRE_FRAMES_WRITE,
+			      local, length, to->key, offset, data, cookie });
+	if (err != WIRE_FRAMES_DIRECT)
+		return (int)err;
 	idle = ~link->writes_busy & wire_bits(PETAL_WIRE_WRITES_MAX);
 	if (idle == 0)
 		return wire_link_refuse(link, &wire->counters.busy_writes);
@@ -294,7 +303,7 @@ static void link_post_short(struct wire_link *link)
  * Handles the result of an operation without a completion. Only the provider
  * can have no room for it.
  */
-static int link_posted(struct wire_link *link, uint64_t length, ssize_t err)
+int wire_link_posted(struct wire_link *link, uint64_t length, ssize_t err)
 {
 	if (err == 0 && length <= SHORT_BYTES && link->wire->wakes &&
 	    link->wire->joined_fd >= 0)
@@ -323,10 +332,15 @@ int petal_wire_push(struct petal_wire *wire, uint32_t peer,
 		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_push(link, from, local, length, to, offset);
-	return link_posted(link, length,
-			   write_post(link, NULL, from, local, length, to,
-				      offset,
-				      wire->wakes ? 0 : FI_REMOTE_CQ_DATA, 0));
+	check = wire_gather_add(link, &(struct wire_frames_write){
+					      WIRE_FRAMES_PUSH, local, length,
+					      to->key, offset, 0, 0 });
+	if (check != WIRE_FRAMES_DIRECT)
+		return check;
+	return wire_link_posted(
+		link, length,
+		write_post(link, NULL, from, local, length, to, offset,
+			   wire->wakes ? 0 : FI_REMOTE_CQ_DATA, 0));
 }
 
 int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
@@ -343,13 +357,18 @@ int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_put(link, bytes, length, to, offset);
+	err = wire_gather_add(link, &(struct wire_frames_write){
+					    WIRE_FRAMES_PUT, bytes, length,
+					    to->key, offset, 0, 0 });
+	if (err != WIRE_FRAMES_DIRECT)
+		return (int)err;
 	if (wire->wakes)
 		err = fi_inject_write(link->ep, bytes, length, 0,
 				      to->base + offset, to->key);
 	else
 		err = fi_inject_writedata(link->ep, bytes, length, 0, 0,
 					  to->base + offset, to->key);
-	return link_posted(link, length, err);
+	return wire_link_posted(link, length, err);
 }
 
 /*
@@ -419,6 +438,9 @@ static unsigned link_completed(struct wire_link *link,
 {
 	const struct wire_op *op = link_op(link, entry->op_context);
 
+	/* No event may overtake a frame, not even a bad one. Writes are cancelled later. */
+	if (wire_gather_take(link) != 0)
+		return 0;
 	if ((entry->flags & FI_REMOTE_CQ_DATA) != 0) {
 		/* On verbs the notify has used up a receive. */
 		if (op != NULL && op->kind == WIRE_RECEIVE)
@@ -616,12 +638,13 @@ unsigned wire_link_step(struct wire_link *link, struct petal_wire_event *events,
 	if (link->rdm != NULL)
 		return wire_rdm_step(link, events, max);
 	if (link_rests(link))
-		return 0;
+		return wire_gather_step(link, events, max);
 	if (link->state == WIRE_READY)
 		count += wire_link_rise(link, events);
 	if (count < max && (link->state == WIRE_UP || link->was_up))
 		count +=
 			link_collect(link, events + count, max - count, &empty);
+	count += wire_gather_step(link, events + count, max - count);
 	if (count < max && link->state == WIRE_ENDING &&
 	    (empty || !link->was_up))
 		count += link_bury(link, events + count, max - count);
@@ -635,6 +658,7 @@ void wire_link_take_back(struct wire_link *link)
 		wire_rdm_take_back(link);
 		return;
 	}
+	wire_gather_flush(link);
 	while (link->lent != 0 && link->state == WIRE_UP) {
 		unsigned index = (unsigned)__builtin_ctzll(link->lent);
 

@@ -25,6 +25,10 @@
 #define WIRE_PROVIDER "tcp"
 #endif
 
+#ifndef WIRE_GATHERS
+#define WIRE_GATHERS(node) false
+#endif
+
 #ifndef MEMORY_BYTES
 #define MEMORY_BYTES (UINT64_C(4) << 20)
 #endif
@@ -90,6 +94,8 @@ static inline void party_open(struct party *party, uint32_t node)
 
 	assert_ok(open_wire(node, asked != NULL ? asked : "127.0.0.1:0",
 			    "secret", &party->wire));
+	if (WIRE_GATHERS(node))
+		petal_wire_gather(party->wire);
 	party->memory = mmap(NULL, MEMORY_BYTES, PROT_READ | PROT_WRITE,
 			     MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	assert_true(party->memory != MAP_FAILED);
