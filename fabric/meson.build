@@ -390,6 +390,7 @@ replica_sources = files(
   'replica/slots.c',
   'replica/space.c',
   'replica/stop.c',
+  'replica/sums.c',
   'replica/swaps.c',
   'replica/tidy.c',
   'replica/tie.c',

@@ -151,6 +151,7 @@ unit_fabric = {
     'resized': 60,
     'retain': 60,
     'stock': 60,
+    'sums': 30,
     'swaps': 30,
     'shrink': 60,
     'failover': 30,
@@ -258,7 +259,7 @@ unit_replica = [
   'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'primary', 'primary_ids',
   'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
   'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
-  'slow', 'states', 'stock', 'stray', 'swaps', 'tenure', 'turns', 'views', 'waits',
+  'slow', 'states', 'stock', 'stray', 'sums', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]
 
 unit_link_args = {

@@ -155,12 +155,14 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	err = petal_wire_start(&options, keyring, &d->node.wire);
-	if (err == -ENODATA)
+	if (err == 0)
+		petal_wire_gather(d->node.wire);
+	else if (err == -ENODATA)
 		daemon_say(DAEMON_ERROR,
 			   "libfabric has no provider '%s' for '%s' "
 			   "(fi_info lists them)",
 			   d->node.config.provider, address);
-	else if (err < 0)
+	else
 		daemon_say_failed("listen for nodes at", address, err);
 	return err;
 }

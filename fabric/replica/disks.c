@@ -16,6 +16,7 @@
 #include "fabric/replica/had.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/sums.h"
 #include "fabric/replica/tie.h"
 #include "shm/error.h"
 
@@ -233,6 +234,17 @@ static bool is_damaged(const struct daemon_ring *ring,
 	return !is_fresh && petal_recovery_check(&batch, NULL) < 0;
 }
 
+static int append(const struct daemon_ring *ring,
+		  const struct petal_journal_range *range)
+{
+	struct petal_journal_sum sums[DAEMON_SUMS_MAX];
+	unsigned count = daemon_sums_find(&ring->log, range->from_pos,
+					  range->to_pos, sums);
+
+	return ring->daemon->world.journal.append_summed(ring->daemon->journal,
+							 range, sums, count);
+}
+
 int daemon_disks_journal(struct daemon_ring *ring,
 			 const struct petal_record_cursor *from,
 			 const struct petal_record_cursor *to,
@@ -283,7 +295,7 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	if (run != before)
 		err = attach(ring, run);
 	if (err == 0)
-		err = d->world.journal.append(d->journal, &range);
+		err = append(ring, &range);
 	if (err < 0 && run != before)
 		d->world.journal.detach(d->journal, range.ring);
 	if (err < 0)

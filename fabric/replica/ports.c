@@ -467,6 +467,13 @@ void daemon_ports_open_backup(struct daemon_ring *ring)
 	petal_backup_open(&ring->backup, &ring->log, ring->self, &port);
 }
 
+/* The wire comes first, so that no memory level waits for the journal's system call. */
+void daemon_ports_plug(struct replica *d, bool is_on)
+{
+	d->world.wire.plug(d->wire, is_on);
+	d->world.journal.plug(d->journal, is_on);
+}
+
 void daemon_ports_signal_all(struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {

@@ -23,4 +23,7 @@ void daemon_ports_signal_all(struct daemon_ring *ring);
  */
 bool daemon_ports_flush(struct daemon_ring *ring);
 
+/* While the ports are plugged, all rings share one send to each peer, and one journal write. */
+void daemon_ports_plug(struct replica *d, bool is_on);
+
 #endif

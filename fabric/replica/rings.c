@@ -679,12 +679,14 @@ int daemon_rings_step(struct replica *d)
 	if (first >= d->slots_end)
 		first = daemon_awake_next(d, 0);
 	d->first_slot = first;
+	daemon_ports_plug(d, true);
 	for (unsigned i = first; i < d->slots_end;
 	     i = daemon_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
 	for (unsigned i = daemon_awake_next(d, 0); i < first;
 	     i = daemon_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
+	daemon_ports_plug(d, false);
 	return more;
 }
 

@@ -70,7 +70,7 @@ static int write_batch(struct replica *d, struct petal_journal *anew,
 		       const struct petal_journal_range *range)
 {
 	struct petal_journal_done done;
-	int err = d->world.journal.append(anew, range);
+	int err = d->world.journal.append_summed(anew, range, NULL, 0);
 
 	while (err == 0) {
 		int count = d->world.journal.poll(anew, &done, 1);

@@ -68,6 +68,7 @@ struct replica_wire {
 	int (*put)(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		   uint32_t length, const struct petal_wire_key *to,
 		   uint64_t offset);
+	void (*plug)(struct petal_wire *wire, bool is_on);
 	int (*region_key)(struct petal_wire_region *region,
 			  struct petal_wire_key *ret_key);
 	void (*unregister)(struct petal_wire_region *region);
@@ -121,8 +122,11 @@ struct replica_journal {
 			     const void *data, uint64_t data_bytes);
 	int (*detach)(struct petal_journal *journal, uint64_t ring);
 	int (*retire)(struct petal_journal *journal, uint64_t ring);
-	int (*append)(struct petal_journal *journal,
-		      const struct petal_journal_range *range);
+	int (*append_summed)(struct petal_journal *journal,
+			     const struct petal_journal_range *range,
+			     const struct petal_journal_sum *sums,
+			     unsigned sum_count);
+	void (*plug)(struct petal_journal *journal, bool is_on);
 	int (*poll)(struct petal_journal *journal,
 		    struct petal_journal_done *done, unsigned max);
 	int (*trim)(struct petal_journal *journal, uint64_t ring, uint64_t pos);

@@ -59,7 +59,7 @@ static void end_write(struct sim_node *node)
 	struct sim_drive *drive = &node->drive;
 	struct sim_directory *directory = &drive->directory;
 	struct sim_write write = take_oldest(drive);
-	int status = drive->state == SIM_DISK_FAILS ? -EIO : 0;
+	int status = drive->state == SIM_DISK_FAILS ? -EIO : write.status;
 
 	SIM_EXPECT(
 		node->sim,
@@ -82,8 +82,12 @@ static void end_write(struct sim_node *node)
 	     header_at(directory, write.offset).sequence >
 		     header_at(directory, directory->newest).sequence))
 		directory->newest = write.offset;
-	drive->ended[drive->ended_count].cookie = write.cookie;
-	drive->ended[drive->ended_count++].status = status;
+	if (write.is_followed) {
+		drive->writes[0].status = status;
+	} else {
+		drive->ended[drive->ended_count].cookie = write.cookie;
+		drive->ended[drive->ended_count++].status = status;
+	}
 	drive->is_read = false;
 	free(write.bytes);
 }
@@ -234,17 +238,23 @@ static uint32_t last_epoch(const struct petal_journal *journal,
 	return record.epoch;
 }
 
-static void engine_submit(struct petal_journal_io *io,
-			  const struct petal_journal_write *what)
+/* Queues the batch that begins with the piece @first. Returns the piece after it. */
+static unsigned submit_batch(struct sim_drive *drive,
+			     const struct petal_journal_write *what,
+			     unsigned first)
 {
-	struct sim_node *node = node_of(io);
-	struct sim_drive *drive = &node->drive;
 	struct sim_write write = { .offset = what->offset,
 				   .cookie = what->cookie };
+	unsigned end = first + 1;
 	bool is_again = drive->journal->slots[what->cookie].source ==
 			SOURCE_COPY;
 
-	for (unsigned i = 0; i < what->piece_count; i++) {
+	while (end < what->piece_count && what->buffers[end] != BOUNCE_BUFFER)
+		end++;
+	write.is_followed = end < what->piece_count;
+	for (unsigned i = 0; i < first; i++)
+		write.offset += what->pieces[i].iov_len;
+	for (unsigned i = first; i < end; i++) {
 		write.bytes = realloc(write.bytes,
 				      write.length + what->pieces[i].iov_len);
 		if (write.bytes == NULL)
@@ -254,13 +264,22 @@ static void engine_submit(struct petal_journal_io *io,
 		write.length += what->pieces[i].iov_len;
 		write.pages = what->pieces[i];
 	}
-	write.epoch =
-		is_again ? drive->directory.epochs[write.offset / BLOCK]
-			 : last_epoch(drive->journal, what->pieces[0].iov_base);
+	write.epoch = is_again ? drive->directory.epochs[write.offset / BLOCK]
+			       : last_epoch(drive->journal,
+					    what->pieces[first].iov_base);
 	drive->writes[drive->write_count++] = write;
 	if (write.length > drive->longest_write)
 		drive->longest_write = write.length;
-	spin(node);
+	return end;
+}
+
+/* The batches of a joined write reach the disk one by one, and are reported together. */
+static void engine_submit(struct petal_journal_io *io,
+			  const struct petal_journal_write *what)
+{
+	for (unsigned i = 0; i < what->piece_count;)
+		i = submit_batch(&node_of(io)->drive, what, i);
+	spin(node_of(io));
 }
 
 uint64_t sim_longest_write(struct sim *sim, uint32_t node)
@@ -536,7 +555,8 @@ const struct replica_journal sim_journal = {
 	.attach_sparse = petal_journal_attach_sparse,
 	.detach = petal_journal_detach,
 	.retire = petal_journal_retire,
-	.append = petal_journal_append,
+	.append_summed = petal_journal_append_summed,
+	.plug = petal_journal_plug,
 	.poll = petal_journal_poll,
 	.trim = petal_journal_trim,
 	.reclaim = petal_journal_reclaim,

@@ -1122,6 +1122,7 @@ static struct sim_options draw_options(uint64_t seed)
 		.quiet_ns = PETAL_MS(100) << (bits >> 20 & 3),
 		.budget_bytes = bits >> 22 & 3 ? 0 : 192 << 10,
 		.is_unordered = (bits >> 27 & 3) == 0,
+		.gathers = (bits >> 27 & 3) >= 2,
 		.polls = (bits >> 29 & 3) == 0,
 		.checks_sleepers = bits >> 31 & 1,
 		/* The planted bugs name the first seeds of each kind. */

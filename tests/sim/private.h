@@ -88,6 +88,7 @@ struct sim_peer {
 		uint64_t key, offset;
 	} puts[SIM_PUTS];
 	unsigned put_count;
+	struct sim_gather *gather; /* its frames, or NULL */
 };
 
 struct petal_wire_region {
@@ -105,6 +106,7 @@ struct sim_wire {
 		*late[SIM_NODES +
 		      1]; /* a write of each node that the next one overtakes */
 	struct petal_wire_region *regions;
+	bool is_plugged;
 };
 
 struct sim_entry {
@@ -165,6 +167,8 @@ struct sim_directory {
 struct sim_write {
 	uint64_t offset, length, cookie;
 	uint32_t epoch;
+	bool is_followed; /* by another batch of the same write */
+	int status;       /* of the earlier batches of that write */
 	uint8_t *bytes;
 	struct iovec pages; /* of a ring, which must not change; length 0: none */
 };

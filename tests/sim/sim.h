@@ -55,6 +55,7 @@ struct sim_options {
 	uint64_t failback_ns;   /* no ring returns */
 	bool spills;            /* backlogs spill to disk */
 	bool is_unordered;      /* writes overtake each other, as with efa */
+	bool gathers;           /* short writes travel in frames, as over tcp */
 	bool polls;             /* some steps are those of a loop that polls */
 	bool checks_sleepers; /* sleeping rings get extra steps, which must do nothing */
 	const struct sim_service *service; /* none */

@@ -6,12 +6,26 @@
  * may land in either order. All other packets wait in an inbox until the node polls.
  *
  * On an unordered wire, a write without a report may land after the next one.
+ *
+ * On a wire that gathers, short writes travel in the frames of fabric/wire/frames.h. These wait
+ * until the node polls, so direct writes overtake them.
  */
 #include "tests/sim/private.h"
 
 #include "fabric/replica/message.h"
+#include "fabric/wire/frames.h"
 
-enum kind { CALL, ACCEPT, RESET, MESSAGE, WRITE, WROTE, LANDED, PUT_ENDED };
+enum kind {
+	CALL,
+	ACCEPT,
+	RESET,
+	MESSAGE,
+	FRAME,
+	WRITE,
+	WROTE,
+	LANDED,
+	PUT_ENDED
+};
 
 #define LATE_NS PETAL_MS(10)
 
@@ -25,6 +39,12 @@ struct sim_packet {
 	bool is_reported, notifies, is_put;
 	uint32_t length;
 	uint8_t bytes[];
+};
+
+struct sim_gather {
+	struct sim_node *node;
+	uint32_t id;
+	struct wire_frames frames;
 };
 
 static struct sim_node *node_of(struct petal_wire *wire)
@@ -73,12 +93,152 @@ static void end(struct sim_node *node, uint32_t id, int status)
 
 	if (!is_live(peer))
 		return;
+	if (peer->gather != NULL)
+		wire_frames_take(&peer->gather->frames);
 	reset(node, id, peer->connection, -ECONNRESET);
 	peer->state = SIM_ENDING;
 	peer->connection = 0;
 	peer->status = status;
 	sim_node_wake(node);
 }
+
+/* Frames. */
+
+static int post_frame(void *self, const void *frame, uint32_t bytes,
+		      uint32_t offset)
+{
+	struct sim_gather *gather = self;
+	struct sim_node *node = gather->node;
+	struct sim_packet packet = {
+		.kind = FRAME,
+		.connection = node->wire.peers[gather->id].connection,
+		.offset = offset,
+		.length = bytes,
+	};
+
+	if (sim_dice(node->sim, 8) == 0) {
+		packet.length = (uint32_t)sim_dice(node->sim, bytes);
+		post(node, gather->id, packet, frame);
+		packet.offset += packet.length;
+		packet.length = bytes - packet.length;
+	}
+	post(node, gather->id, packet,
+	     (const uint8_t *)frame + bytes - packet.length);
+	return 0;
+}
+
+static void *find_target(void *self, uint64_t key, uint64_t offset,
+			 uint32_t length)
+{
+	const struct sim_gather *gather = self;
+	struct sim_node *node = gather->node;
+	struct petal_wire_region *region = node->wire.regions;
+
+	while (region != NULL && region->key != key)
+		region = region->next;
+	if (region == NULL) {
+		sim_tell(node->sim, "n%u gets a write of n%u into freed memory",
+			 node->id, gather->id);
+		return NULL;
+	}
+	SIM_EXPECT(node->sim, offset + length <= region->bytes,
+		   "n%u writes beyond a region", gather->id);
+	return region->base + offset;
+}
+
+static void open_frames(struct sim_node *node, uint32_t id)
+{
+	struct sim_gather *gather;
+
+	if (!node->sim->options.gathers)
+		return;
+	gather = calloc(1, sizeof(*gather));
+	if (gather == NULL)
+		abort();
+	gather->node = node;
+	gather->id = id;
+	gather->frames.port =
+		(struct wire_frames_port){ gather, post_frame, find_target };
+	node->wire.peers[id].gather = gather;
+}
+
+/* Return: the frames of a connection that is up, or NULL. */
+static struct wire_frames *frames_of(struct sim_node *node, uint32_t id)
+{
+	struct sim_peer *peer = &node->wire.peers[id];
+
+	return peer->state == SIM_CONNECTED && peer->gather != NULL
+		       ? &peer->gather->frames
+		       : NULL;
+}
+
+static void flush_frames(struct sim_node *node)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (frames_of(node, id) != NULL)
+			wire_frames_flush(frames_of(node, id));
+	}
+}
+
+/* Return: whether the frames have events. */
+static bool take_frames(struct sim_node *node)
+{
+	bool has_events = false;
+
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		struct wire_frames *frames = frames_of(node, id);
+		int err = frames == NULL ? 0 : wire_frames_take(frames);
+
+		SIM_EXPECT(node->sim, err != -EPROTO, "n%u sends a bad frame",
+			   id);
+		if (err != 0)
+			end(node, id, -ECONNRESET);
+		has_events |= frames != NULL && wire_frames_has_event(frames);
+	}
+	return has_events;
+}
+
+static bool frame_event(struct sim_node *node, struct petal_wire_event *event)
+{
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		struct sim_peer *peer = &node->wire.peers[id];
+
+		if (peer->gather != NULL &&
+		    wire_frames_event(&peer->gather->frames,
+				      peer->state == SIM_ENDING, event)) {
+			event->peer = id;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* The simulated records are short, so some of them go directly, as long ones would. */
+static int gather(struct sim_node *node, uint32_t id,
+		  struct wire_frames_write write)
+{
+	struct wire_frames *frames = frames_of(node, id);
+	int outcome;
+
+	if (frames == NULL)
+		return WIRE_FRAMES_DIRECT;
+	if (write.kind != WIRE_FRAMES_PUT && sim_dice(node->sim, 8) == 0)
+		outcome = wire_frames_make_way(frames, &write);
+	else
+		outcome = wire_frames_add(frames, &write);
+	if (outcome == 0 && !node->wire.is_plugged)
+		wire_frames_flush(frames);
+	return outcome;
+}
+
+static void wire_plug(struct petal_wire *self, bool is_on)
+{
+	node_of(self)->wire.is_plugged = is_on;
+	if (!is_on)
+		flush_frames(node_of(self));
+}
+
+/* Packets. */
 
 static struct sim_packet *copy_of(const struct sim_packet *packet,
 				  uint32_t length)
@@ -205,7 +365,13 @@ static void arrive(void *arg, const void *bytes, size_t length)
 			      -ECONNREFUSED);
 		return;
 	}
-	if (packet->kind == PUT_ENDED) {
+	if (packet->kind == FRAME) {
+		struct sim_peer *peer = &node->wire.peers[packet->from];
+
+		if (peer->connection == packet->connection)
+			memcpy(peer->gather->frames.inbox + packet->offset,
+			       packet->bytes, packet->length);
+	} else if (packet->kind == PUT_ENDED) {
 		end_put(&node->wire.peers[packet->from], packet);
 	} else if (packet->kind == WRITE && !packet->is_reported) {
 		land_or_delay(node, packet);
@@ -238,6 +404,7 @@ static int take_call(struct sim_node *node, const struct sim_packet *packet)
 	}
 	*peer = (struct sim_peer){ .state = SIM_CONNECTED,
 				   .connection = packet->connection };
+	open_frames(node, packet->from);
 	post(node, packet->from,
 	     (struct sim_packet){ .kind = ACCEPT,
 				  .connection = packet->connection },
@@ -277,6 +444,7 @@ static int take(struct sim_node *node, const struct sim_packet *packet,
 	}
 	if (packet->kind == ACCEPT) {
 		peer->state = SIM_CONNECTED;
+		take_frames(node);
 	} else if (packet->kind == WROTE) {
 		event->type = PETAL_WIRE_WROTE;
 		event->cookie = take_cookie(peer);
@@ -318,12 +486,18 @@ static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
 	unsigned count = 0;
 
 	free_packets(&wire->polled);
+	flush_frames(node);
+	take_frames(node);
 	while (count < max) {
 		uint32_t id = find_ending(wire);
 		struct sim_peer *peer = &wire->peers[id];
 		struct sim_packet *packet = wire->inbox;
 		int taken;
 
+		if (frame_event(node, &events[count])) {
+			count++;
+			continue;
+		}
 		if (id != 0) {
 			struct petal_wire_event *event = &events[count++];
 
@@ -338,6 +512,8 @@ static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
 				continue;
 			}
 			peer->state = SIM_APART;
+			free(peer->gather);
+			peer->gather = NULL;
 			/* The next UP has to come in a later call. */
 			if (!node->sim->has_old_wire)
 				break;
@@ -359,8 +535,10 @@ static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
 static int wire_arm(struct petal_wire *self)
 {
 	const struct sim_wire *wire = &node_of(self)->wire;
+	bool has_events = take_frames(node_of(self));
 
-	return wire->inbox != NULL || find_ending(wire) != 0;
+	flush_frames(node_of(self));
+	return has_events || wire->inbox != NULL || find_ending(wire) != 0;
 }
 
 static void give_up_call(void *arg, const void *bytes, size_t length)
@@ -386,6 +564,7 @@ static int wire_connect(struct petal_wire *self, uint32_t id,
 		return peer->state == SIM_CONNECTED ? -EISCONN : -EALREADY;
 	*peer = (struct sim_peer){ .state = SIM_CALLING,
 				   .connection = ++sim->next_number };
+	open_frames(node, id);
 	if (strcmp(address, sim->nodes[id].place.member.address) == 0)
 		post(node, id,
 		     (struct sim_packet){ .kind = CALL,
@@ -423,6 +602,8 @@ static int wire_send(struct petal_wire *self, uint32_t id, const void *bytes,
 	}
 	if (peer->sends == PETAL_WIRE_SENDS_MAX)
 		return -EAGAIN;
+	if (peer->gather != NULL)
+		wire_frames_flush(&peer->gather->frames);
 	peer->sends++;
 	sim_check_message(node, id, bytes);
 	post(node, id,
@@ -476,9 +657,16 @@ static int wire_write(struct petal_wire *self, uint32_t id,
 		      uint64_t cookie)
 {
 	struct sim_peer *peer = &node_of(self)->wire.peers[id];
-	int err = -EAGAIN;
+	int err;
 
 	SIM_EXPECT(node_of(self)->sim, from != NULL, "a write has no region");
+	err = gather(node_of(self), id,
+		     (struct wire_frames_write){
+			     notify ? WIRE_FRAMES_NOTIFY : WIRE_FRAMES_WRITE,
+			     local, length, to->key, offset, data, cookie });
+	if (err != WIRE_FRAMES_DIRECT)
+		return err;
+	err = -EAGAIN;
 	if (peer->writes < PETAL_WIRE_WRITES_MAX)
 		err = write_to(node_of(self), id,
 			       (struct sim_packet){ .key = to->key,
@@ -501,7 +689,13 @@ static int wire_put(struct petal_wire *self, uint32_t id, const void *bytes,
 	struct sim_peer *peer = &node->wire.peers[id];
 	bool is_noted = node->sim->options.is_unordered &&
 			peer->state == SIM_CONNECTED;
+	int err = gather(node, id,
+			 (struct wire_frames_write){ WIRE_FRAMES_PUT, bytes,
+						     length, to->key, offset, 0,
+						     0 });
 
+	if (err != WIRE_FRAMES_DIRECT)
+		return err;
 	if (is_noted && (peer->put_count == SIM_PUTS ||
 			 find_put(peer, to->key, offset) != NULL))
 		return -EAGAIN;
@@ -521,7 +715,14 @@ static int wire_push(struct petal_wire *self, uint32_t id,
 		     uint64_t length, const struct petal_wire_key *to,
 		     uint64_t offset)
 {
+	int err = gather(node_of(self), id,
+			 (struct wire_frames_write){ WIRE_FRAMES_PUSH, local,
+						     length, to->key, offset, 0,
+						     0 });
+
 	SIM_EXPECT(node_of(self)->sim, from != NULL, "a push has no region");
+	if (err != WIRE_FRAMES_DIRECT)
+		return err;
 	return write_to(node_of(self), id,
 			(struct sim_packet){ .key = to->key,
 					     .offset = offset,
@@ -587,6 +788,7 @@ const struct replica_wire sim_wire = {
 	.write = wire_write,
 	.push = wire_push,
 	.put = wire_put,
+	.plug = wire_plug,
 	.region_key = wire_region_key,
 	.unregister = wire_unregister,
 	.counters = wire_counters,
@@ -597,6 +799,11 @@ void sim_wire_close(struct sim_node *node, bool is_told)
 {
 	struct sim_wire *wire = &node->wire;
 
+	/* A process that dies takes no more frames. */
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		free(wire->peers[id].gather);
+		wire->peers[id].gather = NULL;
+	}
 	for (uint32_t id = 1; is_told && id <= SIM_NODES; id++)
 		end(node, id, 0);
 	for (uint32_t id = 1; id <= SIM_NODES; id++)

@@ -302,6 +302,19 @@ static void say(const struct replica *d, enum daemon_level level,
 	daemon_say(level, "%s", text);
 }
 
+static void plug_wire(struct petal_wire *wire, bool is_on)
+{
+	(void)wire;
+	(void)is_on;
+}
+
+/* Some tests have no journal. */
+static void plug_journal(struct petal_journal *journal, bool is_on)
+{
+	if (journal != NULL)
+		petal_journal_plug(journal, is_on);
+}
+
 /* An entry that no test has needed is NULL. */
 static const struct replica_world world = {
 	.wire = {
@@ -310,6 +323,7 @@ static const struct replica_world world = {
 		.write = write_data,
 		.push = push,
 		.put = put,
+		.plug = plug_wire,
 		.region_key = region_key,
 		.unregister = unregister,
 	},
@@ -329,7 +343,8 @@ static const struct replica_world world = {
 		.attach = petal_journal_attach,
 		.detach = petal_journal_detach,
 		.retire = petal_journal_retire,
-		.append = petal_journal_append,
+		.append_summed = petal_journal_append_summed,
+		.plug = plug_journal,
 		.poll = petal_journal_poll,
 		.trim = petal_journal_trim,
 		.reclaim = petal_journal_reclaim,
