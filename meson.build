@@ -61,12 +61,7 @@ root_inc = include_directories('.')
 subdir('shm')
 subdir('rings')
 
-# A wheel has only the channel, which needs none of the libraries below.
-if get_option('wheel')
-  subdir('rings/bindings/python')
-  subdir_done()
-endif
-
+is_wheel = get_option('wheel')
 ofi = get_option('ofi')
 uring = get_option('uring')
 petald_option = get_option('petald').disable_auto_if(ofi.disabled())
@@ -86,7 +81,7 @@ inih_dep = dependency('inih', required: ofi)
 gnutls_dep = dependency('gnutls', version: '>= 3.6.5', required: ofi)
 nettle_dep = dependency('nettle', required: ofi)
 http_dep = dependency('libmicrohttpd', required: ofi)
-sodium_dep = dependency('libsodium')
+sodium_dep = dependency('libsodium', required: not is_wheel)
 threads_dep = dependency('threads')
 dl_dep = dependency('dl') # part of libc from glibc 2.34 on
 microhttpd_dep = dependency('libmicrohttpd', required: get_option('metrics'))
@@ -102,11 +97,21 @@ with_arena = jemalloc_dep.found()
 
 # The fabric is petal, routers and the client of queues. Only petald also needs C-Raft.
 with_fabric = (libfabric_dep.found() and jansson_dep.found() and inih_dep.found()
-  and gnutls_dep.found() and nettle_dep.found() and http_dep.found())
+  and gnutls_dep.found() and nettle_dep.found() and http_dep.found() and sodium_dep.found())
 with_petald = petald_option.require(with_fabric,
   error_message: 'petald needs the fabric; -Dofi=enabled names the missing library').allowed()
 with_petald = with_petald and raft_dep.found() and uv_dep.found()
 with_uring = uring_dep.found()
+
+if is_wheel
+  wheel_folder = 'wheel/petalith' # fabric/packaging/wheels.py takes the package from here
+  subdir('fabric/packaging')
+  # Without the fabric, a wheel has only channels, which need none of these libraries.
+  if not with_fabric
+    subdir('rings/bindings/python')
+    subdir_done()
+  endif
+endif
 
 if with_fabric
   libfabric_headers = libfabric_dep.partial_dependency(compile_args: true, includes: true)

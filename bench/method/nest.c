@@ -414,6 +414,11 @@ bool petal_nest_find_beside(const char *name, char path[PETAL_NEST_PATH])
 
 bool petal_nest_find_python(char path[PETAL_NEST_PATH])
 {
+	const char *named = getenv("PETAL_PYTHON");
+
+	if (named != NULL && named[0] == '/')
+		return snprintf(path, PETAL_NEST_PATH, "%s", named) <
+		       (int)PETAL_NEST_PATH;
 	return find_in(SYSTEM_DIRS, "python3", path) ||
 	       petal_nest_find("python3", path);
 }

@@ -136,7 +136,7 @@ bool petal_nest_find(const char *name, char path[PETAL_NEST_PATH]);
 /** petal_nest_find_beside() - look for a file by its path from this program's directory */
 bool petal_nest_find_beside(const char *name, char path[PETAL_NEST_PATH]);
 
-/** petal_nest_find_python() - prefer the system's python3, which has the peers' client libraries */
+/** petal_nest_find_python() - $PETAL_PYTHON, or the system's, which has the peers' libraries */
 bool petal_nest_find_python(char path[PETAL_NEST_PATH]);
 
 /** petal_nest_stopped() - has a signal asked us to end? */

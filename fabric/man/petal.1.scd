@@ -2108,6 +2108,10 @@ A record that has reached a level survives these failures:
 	The directories of nodes on this host, with commas between them, for a client whose address
 	is only the name of a ring. *run* sets it for the programs of durable actors.
 
+*PETAL_PYTHON*
+	The absolute path of the interpreter for *run* _FILE.py_ and for *bench*. Default:
+	*python3*, or the Python into which pip has installed *petal*.
+
 *PETAL_WATCH*
 	*run* sets it for the programs of durable actors, which show their leases in that file.
 

@@ -21,8 +21,11 @@ static void find(void *library, const char *name, void *ret_function)
 
 static void load(void)
 {
-	void *library = dlopen(TLS_LIBRARY, RTLD_NOW);
+	/* The wheel's copy has a private name: fabric/packaging/dist. */
+	void *library = dlopen("libgnutls-petalith.so.30", RTLD_NOW);
 
+	if (!library)
+		library = dlopen(TLS_LIBRARY, RTLD_NOW);
 	if (!library)
 		return;
 	is_loaded = true;

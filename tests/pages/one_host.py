@@ -44,6 +44,7 @@ def bank(shell, page):
 def readme(shell, README, concepts):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
+    page.leave("the proof `archive` builds and installs the wheel", "./dev dist")
     expect(page.inline("meson install"), f"the install first: {FRESH}")
 
     bank(shell, page)

@@ -1,4 +1,8 @@
-"""The walk through docs/reference/python.md, which also installs the package by pip."""
+"""The walk through docs/reference/python.md, which also installs the package by pip.
+
+That build is shown no libraries, so it compiles only channels, and the rest comes from the walk's
+install. The proof `archive` has pip build the whole product.
+"""
 
 import os
 import subprocess
@@ -7,8 +11,10 @@ from bindings import cluster, has_client
 from library import checkout
 from shell import Skipped, expect
 
-NEEDS = "import mesonpy, numpy, pip, venv"
+NEEDS = "import numpy, pip, venv"
 REQUEST = 'import web; web.application({"QUERY_STRING": "order=1"}, print)'
+NO_LIBRARIES = "export PKG_CONFIG_LIBDIR=/nonexistent PKG_CONFIG_PATH= CMAKE=false\n"
+MISSING = "was built without libsodium, libfabric", "libraft-dev", "--no-cache-dir"
 OWNER = "from petalith.queues import Client\nbook = print\n"
 
 
@@ -19,18 +25,20 @@ def python(shell, python, queues):
         raise Skipped(f"/usr/bin/python3 cannot {NEEDS}")
     page.leave("./dev installs these packages", "apt-get install")
     source = checkout(shell.folder.with_name("repository"))
-    commit = source.do("git rev-parse HEAD").strip()
-    # pip caches the wheel of a fixed commit, so the module is compiled only once.
-    os.environ.update(URL=f"file://{source.folder}@{commit}", CFLAGS="-O0", PIP_NO_INDEX="1",
-                      PIP_CONFIG_FILE=os.devnull, PIP_CACHE_DIR=str(shell.folder / "cache"))
-    for name in ("PYTHONPATH", "PIP_NO_CACHE_DIR"):
-        os.environ.pop(name, None)
-    shell.do(page.block("-m venv"), "Successfully installed petalith")
+    os.environ.update(URL=f"file://{source.folder}", CFLAGS="-O0", PIP_NO_INDEX="1",
+                      PIP_CONFIG_FILE=os.devnull, PIP_NO_CACHE_DIR="1")
+    os.environ.pop("PYTHONPATH", None)
+    shell.do(NO_LIBRARIES + page.block("-m venv"), "-abi3-", "Successfully installed petalith")
     inside = ". env/bin/activate\n"
-    shell.do(inside + page.block("pip wheel"), "-abi3-", "Successfully installed petalith")
     shell.do("ls env/lib/*/site-packages/petalith", "py.typed", "_core.pyi")
     needs = shell.do("readelf -d env/lib/*/site-packages/petalith/*.so | grep NEEDED")
     expect(all("libc.so" in each or "ld-" in each for each in needs.splitlines()), "only libc")
+    for command in ("petal", "petald"):
+        shell.do(f"PATH=$PWD/env/bin {command} --version", f"{command}: ", *MISSING, status=1)
+    if "libpetalith-client" not in shell.do("/sbin/ldconfig -p | grep libpetalith || :"):
+        for module in ("queues", "actors"):
+            shell.do(f"LD_LIBRARY_PATH= env/bin/python -c 'import petalith.{module}'",
+                     "ImportError: queues and actors", *MISSING, status=1)
 
     for file in ("camera.py", "viewer.py", "upper.py"):
         shell.write(file, page.block(f"# {file}"))

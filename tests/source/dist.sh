@@ -59,7 +59,7 @@ chooses 1.16 1.18
 chooses damaged 1.18
 
 # The loader calls pthread_once(), whose version is 2.34.
-if /usr/bin/python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
+if /usr/bin/python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
 	"$root/fabric/packaging/dist" --check --glibc 2.34 . || fail 'glibc 2.34 is refused'
 	! "$root/fabric/packaging/dist" --check --glibc 2.33 . 2>errors || fail '2.33 is accepted'
 	grep -q '^  version: .* of glibc 2.34' errors || fail "the refusal says: $(<errors)"

@@ -72,13 +72,16 @@ static void write_word(FILE *line, const char *word)
 /* Returns false if the command is too long. */
 static bool write_command(char *const *words, char command[CLI_PLAN_LINE_BYTES])
 {
+	const char *python = getenv("PETAL_PYTHON");
 	FILE *line = fmemopen(command, CLI_PLAN_LINE_BYTES, "w");
 	bool fits;
 
 	if (line == NULL)
 		return false;
-	if (is_python(words[0]))
-		fputs("python3 ", line);
+	if (is_python(words[0])) {
+		write_word(line, python && *python ? python : "python3");
+		fputc(' ', line);
+	}
 	if (is_file(words[0]) && strchr(words[0], '/') == NULL)
 		fputs("./", line);
 	for (char *const *word = words; *word != NULL; word++) {

@@ -1,6 +1,5 @@
 # The package petalith. The build folder has a copy of it: PYTHONPATH=build/rings/bindings/python.
 
-is_wheel = get_option('wheel')
 python_option = get_option('python').disable_auto_if(
   meson.is_subproject() or get_option('b_sanitize') != 'none')
 python_required = is_wheel ? true : python_option
@@ -14,6 +13,10 @@ python = import('python').find_installation(
 with_python = false
 if python.found()
   python_include = python.get_path('include')
+  # In a venv of Debian's Python, meson 1.0 may name a folder of the venv.
+  if not fs.exists(python_include / 'Python.h')
+    python_include = python.get_variable('INCLUDEPY', python_include)
+  endif
   with_python = (python.language_version().version_compare('>= 3.11')
     and fs.exists(python_include / 'Python.h'))
   if not with_python and (is_wheel or python_option.enabled())

@@ -129,8 +129,8 @@ cluster() {
 	petal down
 }
 
-# Only an address outside 127.0.0.0/8 has TLS. The trusted certificates are where RHEL has them.
-cluster_with_tls() {
+# Only an address outside 127.0.0.0/8 has TLS.
+start_with_tls() {
 	petal init --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 files
 	for node in a b c; do
 		sed -Ei "s,/etc/petalith/(node.key|tls.pem),$work/files/$node.\1,
@@ -142,6 +142,11 @@ cluster_with_tls() {
 	petal client add visitor --put '*' --take '*' --dir a >client.env
 	# shellcheck source=/dev/null
 	. ./client.env
+}
+
+# The trusted certificates are where RHEL has them.
+cluster_with_tls() {
+	start_with_tls
 	PETAL_CA_FILE=files/ca.pem queue jobs jobs named | grep named
 	cp files/ca.pem /etc/pki/tls/certs/ca-bundle.crt
 	queue jobs jobs trusted | grep trusted
@@ -184,8 +189,37 @@ languages() {
 	petal ring create jobs --dir petalith/a
 	# shellcheck source=/dev/null
 	. petalith/client.env
-	LD_LIBRARY_PATH=$top/lib /opt/host/bin/python3 "$HOME/queues.py"
+	/opt/host/bin/python3 "$HOME/queues.py"
 	petal down
+}
+
+wheel() {
+	cd "$HOME"
+	PATH=/bin ./wheel.sh /opt/host/bin/python3 "$top"/share/petalith/*-abi3-manylinux_2_34_*.whl
+}
+
+wheel_with_tls() {
+	/opt/host/bin/python3 -m pip install --no-index --target site "$top"/share/petalith/*.whl
+	export PYTHONPATH="$work/site" PATH="$work/site/bin:/bin"
+	diff -r "$top/share/doc/petalith/licences" site/petalith-*.dist-info/licenses/bundled
+	# The launcher's Python leaves no trace in the programs that petal starts.
+	state='grep SigIgn /proc/self/status; echo "${LC_CTYPE-}"'
+	[ "$(petal exec -- sh -c "$state")" = "$(sh -c "$state")" ]
+	start_with_tls
+	# A user of the archive may have its libraries in the search path.
+	LD_LIBRARY_PATH=$top/lib petal ring create other --dir a
+	LD_LIBRARY_PATH=$top/lib petal status --dir a | grep other
+	# The package takes no library name that another package might need.
+	PETAL_CA_FILE=files/ca.pem /opt/host/bin/python3 - <<-'END'
+		from petalith.queues import Client
+		jobs = Client("jobs").queue("jobs")
+		jobs.put(b"hello")
+		assert next(iter(jobs)).data == b"hello"
+		maps = open("/proc/self/maps").read().split()
+		ours = {path.split("/")[-1] for path in maps if "/petalith_programs/" in path}
+		assert "libgnutls-petalith.so.30" in ours, ours
+		assert all("petalith" in name for name in ours), ours
+	END
 }
 
 "$1"

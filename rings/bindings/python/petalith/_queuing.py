@@ -18,13 +18,17 @@ from ._core import ClosedError
 
 
 def load_library() -> None:
-    """The module of a wheel needs a library that the wheel does not have."""
+    """A wheel that was built without the fabric can still use the host's library."""
     import ctypes
     try:
         ctypes.CDLL("libpetalith-client.so.0", os.RTLD_GLOBAL)
     except OSError as error:
-        raise ImportError("petalith.queues needs the library libpetalith-client: install the "
-                          f"package libpetalith0, or Petalith with its fabric ({error})") from None
+        try:
+            with open(os.path.join(os.path.dirname(__file__), "missing.txt")) as file:
+                why = file.read().strip()
+        except FileNotFoundError:
+            why = f"they need libpetalith-client, of the package libpetalith0 ({error})"
+        raise ImportError(f"queues and actors are not available, because {why}") from None
 
 
 try:

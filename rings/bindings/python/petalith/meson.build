@@ -31,8 +31,13 @@ foreach source : python_sources
 endforeach
 
 python_folder = python.get_install_dir(subdir: 'petalith')
-# Debian's meson 1.0 chooses this folder, in which Python does not look.
-if not is_wheel and python_folder == '/usr/local/lib/python3/dist-packages/petalith'
+python_rpath = lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir')
+if is_wheel
+  python_folder = wheel_folder
+  python_rpath = '$ORIGIN/../petalith_programs/lib'
+  install_data(python_sources, install_dir: python_folder)
+elif python_folder == '/usr/local/lib/python3/dist-packages/petalith'
+  # Debian's meson 1.0 chooses this folder, in which Python does not look.
   python_folder = 'lib/python@0@/dist-packages/petalith'.format(python.language_version())
   install_data(python_sources, install_dir: python_folder, install_tag: 'python-runtime')
 else
@@ -40,7 +45,7 @@ else
 endif
 
 # The linker takes only the channel from the archive, and the channel needs no other library.
-python_core = not is_wheel ? core_static : static_library('petalith-rings',
+python_core = with_fabric or not is_wheel ? core_static : static_library('petalith-rings',
   shm_sources + rings_sources,
   include_directories: root_inc,
   pic: true)
@@ -75,15 +80,15 @@ python_module = shared_module('_core',
   dependencies: dependency('threads'),
   kwargs: python_extension)
 
-# The module of a wheel links no library. It gets the installed one when it is imported.
+# In a wheel without the fabric, these link no library. They get the host's when they are imported.
 if is_wheel or with_fabric
   python_queues = shared_module('_queues', files('../../../../fabric/client/bindings/python.c'),
-    dependencies: is_wheel ? [] : client_dep,
-    install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
+    dependencies: with_fabric ? client_dep : [],
+    install_rpath: python_rpath,
     kwargs: python_extension)
   python_actors = shared_module('_actors',
     files('../../../../fabric/client/bindings/python_actors.c'),
-    dependencies: is_wheel ? [] : client_dep,
-    install_rpath: is_wheel or lib_rpath == '' ? '' : get_option('prefix') / get_option('libdir'),
+    dependencies: with_fabric ? client_dep : [],
+    install_rpath: python_rpath,
     kwargs: python_extension)
 endif
