@@ -243,6 +243,33 @@ static void print_trip(const struct demo_trip *trip)
 		print_price(busy->measured ? paused : busy, "");
 }
 
+/* Like the nodes of the demo, it goes over TCP, and its server sleeps. */
+static const struct demo_price *grpc_call(const struct demo *demo)
+{
+	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
+		const struct demo_trip *trip = &demo->trips[i];
+
+		if (strcmp(trip->wait, "sleep") == 0 &&
+		    strcmp(trip->busy.name, "grpc-tcp") == 0 &&
+		    trip->busy.measured && trip->busy.p50_ns > 0)
+			return &trip->busy;
+	}
+	return NULL;
+}
+
+/* @grpc may be NULL. */
+static void print_level(const struct demo_price *p,
+			const struct demo_price *grpc, const char *promise)
+{
+	char ratio[24] = "-";
+
+	if (grpc != NULL)
+		snprintf(ratio, sizeof(ratio), "%.2f",
+			 (double)p->p50_ns / (double)grpc->p50_ns);
+	printf("  %-24s %12.1f %12.1f %8s   %s\n", p->name,
+	       (double)p->p50_ns / 1e3, (double)p->p99_ns / 1e3, ratio, promise);
+}
+
 static void print_prices(const struct demo *demo)
 {
 	static const char *const promise[PETAL_LEVEL_COUNT] = {
@@ -253,16 +280,20 @@ static void print_prices(const struct demo *demo)
 		"survives a power cut and a lost disk",
 		"survives a power cut and two lost disks",
 	};
+	const struct demo_price *grpc = grpc_call(demo);
 
 	printf("\nThe price of a call of 256 bytes and its answer, "
 	       "between two processes of this host\n");
 	for (unsigned i = 0; i < DEMO_TRIPS; i++)
 		print_trip(&demo->trips[i]);
-	printf("\nThe price of one record of 256 bytes, one at a time\n");
-	printf("\n  %-24s %12s %12s   %s\n", "level of a durable ring",
-	       "p50 [us]", "p99 [us]", "promise");
+	printf("\nThe price of a put of 256 bytes by client.h, one at a time, "
+	       "beside a unary gRPC call\n");
+	printf("\n  %-24s %12s %12s %8s   %s\n", "level of a durable ring",
+	       "p50 [us]", "p99 [us]", "x gRPC", "promise");
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
-		print_price(&demo->levels[i], promise[i]);
+		print_level(&demo->levels[i], grpc, promise[i]);
+	if (grpc != NULL)
+		print_level(grpc, grpc, "one server answers, and stores nothing");
 	if (demo->is_machine_busy)
 		puts("\nOther programs kept this machine too busy to be measured, "
 		     "so do not quote these prices.");
