@@ -31,7 +31,7 @@
 #include "bench/method/row.h"
 #include "bench/method/tally.h"
 #include "bench/method/trio.h"
-#include "fabric/client.h"
+#include "bench/porch.h"
 #include "fabric/program/signals.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
@@ -122,22 +122,6 @@ static int open_client(const char *dir, unsigned ring, uint64_t deadline_ns,
 	return petal_client_open(name, &options, deadline_ns, ret_client);
 }
 
-/* Returns the number of messages, or -errno. */
-static int consume(struct petal_client *client, uint64_t deadline_ns)
-{
-	const struct petal_client_message *messages[PETAL_CLIENT_RECEIPTS_MAX];
-	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
-	int err, count = petal_client_take(client, 1, PETAL_CLIENT_RECEIPTS_MAX,
-					   deadline_ns, messages);
-
-	if (count <= 0)
-		return count < 0 ? count : -ETIMEDOUT;
-	for (int i = 0; i < count; i++)
-		receipts[i] = messages[i]->receipt;
-	err = petal_client_ack(client, receipts, (unsigned)count, deadline_ns);
-	return err < 0 ? err : count;
-}
-
 /* Returns the number of messages, or -errno. @times may be NULL. */
 static int do_work(struct petal_client *client, const struct work *work,
 		   struct petal_histogram *times)
@@ -157,7 +141,7 @@ static int do_work(struct petal_client *client, const struct work *work,
 					   last_ns + PATIENCE_NS);
 
 		if (err == 0 && work->bytes == LARGE_BYTES)
-			err = consume(client, last_ns + PATIENCE_NS);
+			err = porch_consume(client, last_ns + PATIENCE_NS);
 		if (err < 0)
 			return err;
 		now_ns = petal_clock_now_ns();
@@ -185,37 +169,17 @@ static int serve(int fd, const char *dir)
 
 /* Both clusters. */
 
-/* The nodes may still be starting, or may have failed to. */
-static int create(const struct cluster *c, struct petal_client *client,
-		  const struct petal_spec *spec)
-{
-	uint64_t end_ns = soon();
-	int err;
-
-	do {
-		err = petal_client_create(client, spec,
-					  petal_clock_now_ns() + PETAL_S(2));
-		if (petal_nest_stopped())
-			return -EINTR;
-		if (petal_nest_check(&c->nest, 0, c->nest.count) < 0)
-			return -ECHILD;
-	} while (err < 0 && !petal_clock_has_come(end_ns) &&
-		 poll(NULL, 0, 20) == 0);
-	return err;
-}
-
 static int add_rings(struct cluster *c, unsigned count)
 {
 	int err = 0;
 
 	while (c->rings < count && err == 0) {
 		struct petal_client **client = &c->clients[c->rings];
-		struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+		uint64_t bytes = c->rings == 0 ? RING_BYTES : 0;
 
-		spec.data_bytes = c->rings == 0 ? RING_BYTES : 0;
 		err = open_client(c->trio.dirs[0], c->rings++, 0, client);
 		if (err == 0)
-			err = create(c, *client, &spec);
+			err = porch_create(&c->trio, *client, bytes);
 		if (err < 0 && *client)
 			fprintf(stderr, "costs: %s\n",
 				petal_client_why(*client));
@@ -266,7 +230,7 @@ static int play_round(struct cluster *c, unsigned s, unsigned round)
 
 	left = err < 0 ? err : c->measure(c, s, round);
 	while (left > 0 && scenes[s].work.bytes != LARGE_BYTES) {
-		int taken = consume(c->clients[0], soon());
+		int taken = porch_consume(c->clients[0], soon());
 
 		left = taken < 0 ? taken : left - taken;
 	}

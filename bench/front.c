@@ -16,6 +16,10 @@ static struct trial_system *const systems[] = {
 static const struct trial_leg legs[] = {
 	{ .question = "w1", .level = PETAL_LEVEL_MEM2, .window = 1 },
 	{ .question = "w64", .level = PETAL_LEVEL_MEM2, .window = 64 },
+	{ .question = "1MiB",
+	  .level = PETAL_LEVEL_MEM2,
+	  .window = 4,
+	  .bytes = TRIAL_BYTES_MAX },
 	TRIAL_PAUSED(PETAL_LEVEL_MEM2),
 };
 

@@ -43,6 +43,7 @@ bench_cluster_sources = files(
   'porch.c',
   'queue_front.c',
   'queue_ring.c',
+  'replicate_client.c',
   'replicate_petal.c',
 )
 
@@ -363,6 +364,8 @@ if with_bench
       'front': [],
       'crowd': [],
       'calls': [],
+      'costs': [],
+      'spread': [],
       'backlog': ['backlog_depth.c', 'backlog_history.c', 'backlog_petal.c', 'backlog_retries.c',
         rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
       'mirror': [],
@@ -373,7 +376,7 @@ if with_bench
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
         link_with: [bench_rabbit, front_static, sqs_static],
         dependencies: [{'backlog': nats_dep, 'front': [nats_dep, redis_dep],
-          'python': redis_dep}.get(name, []), porch_deps, rabbit_dep],
+          'python': redis_dep, 'spread': nats_dep}.get(name, []), porch_deps, rabbit_dep],
         kwargs: bench_install)
     endforeach
     fs.copyfile('python.py', install: true, install_dir: bench_install['install_dir'])
@@ -381,7 +384,6 @@ if with_bench
     succession_dep = declare_dependency(link_with: bench_succession)
     foreach name, uses : {
       'afar': [],
-      'costs': client_dep,
       'distance': star_dep,
       'engines': [],
       'entity': [],
@@ -389,7 +391,7 @@ if with_bench
       'idle': succession_dep,
       'ladder': [],
       'many': client_dep,
-      'polls': [redis_dep, star_dep],
+      'polls': [redis_dep, star_dep, porch_deps, declare_dependency(link_with: front_static)],
       'pullers': [],
       'takeover': client_dep,
       'turns': [client_dep, redis_dep],

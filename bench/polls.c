@@ -12,6 +12,7 @@
 static struct trial_system *const systems[] = {
 	&replicate_star_spinning, &replicate_petal_polls,   &replicate_petal,
 	&replicate_petal_sleeps,  &replicate_star_sleeping, &replicate_redis,
+	&replicate_client_polls,  &replicate_client,
 };
 
 static const struct trial_leg legs[] = {

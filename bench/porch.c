@@ -142,6 +142,13 @@ int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
 int porch_client(const struct porch *porch, uint64_t deadline_ns,
 		 struct petal_client **ret_client)
 {
+	return porch_client_of(porch, PORCH_RING, deadline_ns, ret_client);
+}
+
+int porch_client_of(const struct porch *porch, const char *ring,
+		    uint64_t deadline_ns, struct petal_client **ret_client)
+{
+	char address[2 * sizeof(porch->address)];
 	const struct petal_client_options options = {
 		.size = sizeof(options),
 		.key_id = PORCH_KEY_ID,
@@ -150,8 +157,47 @@ int porch_client(const struct porch *porch, uint64_t deadline_ns,
 		.level = PETAL_LEVEL_MEM2,
 	};
 
-	return petal_client_open(porch->address, &options, deadline_ns,
-				 ret_client);
+	snprintf(address, sizeof(address), "%.*s%s",
+		 (int)(strlen(porch->address) - strlen(PORCH_RING)),
+		 porch->address, ring);
+	return petal_client_open(address, &options, deadline_ns, ret_client);
+}
+
+int porch_create(const struct petal_trio *trio, struct petal_client *client,
+		 uint64_t data_bytes)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(3 * TRIAL_START_S);
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+
+	spec.data_bytes = data_bytes;
+	for (;;) {
+		int err = petal_client_create(
+			client, &spec, petal_clock_now_ns() + PETAL_S(2));
+
+		if (petal_nest_stopped())
+			return -EINTR;
+		if (err == 0 || petal_clock_has_come(end_ns))
+			return err;
+		if (trio &&
+		    petal_nest_check(trio->nest, trio->first, PETAL_TRIO) < 0)
+			return -ECHILD;
+		poll(NULL, 0, 20);
+	}
+}
+
+int porch_consume(struct petal_client *client, uint64_t deadline_ns)
+{
+	const struct petal_client_message *messages[PETAL_CLIENT_RECEIPTS_MAX];
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+	int err, count = petal_client_take(client, 1, PETAL_CLIENT_RECEIPTS_MAX,
+					   deadline_ns, messages);
+
+	if (count <= 0)
+		return count < 0 ? count : -ETIMEDOUT;
+	for (int i = 0; i < count; i++)
+		receipts[i] = messages[i]->receipt;
+	err = petal_client_ack(client, receipts, (unsigned)count, deadline_ns);
+	return err < 0 ? err : count;
 }
 
 uint64_t porch_cpu_ns(const struct porch *porch)

@@ -33,6 +33,23 @@ int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
 int porch_client(const struct porch *porch, uint64_t deadline_ns,
 		 struct petal_client **ret_client);
 
+/* The same for another ring. */
+int porch_client_of(const struct porch *porch, const char *ring,
+		    uint64_t deadline_ns, struct petal_client **ret_client);
+
+/*
+ * Creates the ring of any client with the defaults, while the trio may still be starting.
+ * @trio: NULL in a process that has not started it
+ * @data_bytes: 0: the ring sizes itself
+ *
+ * Return: 0, or -errno: -ECHILD if a petald has ended.
+ */
+int porch_create(const struct petal_trio *trio, struct petal_client *client,
+		 uint64_t data_bytes);
+
+/* Takes and acknowledges some messages of queue 1. Returns their number, or -errno. */
+int porch_consume(struct petal_client *client, uint64_t deadline_ns);
+
 /* The CPU time of the three fronts. */
 uint64_t porch_cpu_ns(const struct porch *porch);
 /* The resident memory of the three fronts. */

@@ -12,6 +12,8 @@
  * else who takes.
  */
 
+#define QUEUE_SPREAD 100u
+
 enum queue_level {
 	QUEUE_MEMORY, /* gone with the server, or with the memory */
 	QUEUE_DISK,   /* put and acknowledged on disk; ours on two of three */
@@ -36,6 +38,7 @@ extern struct trial_system queue_front_keyed;
 extern struct trial_system queue_front_crowded;
 extern struct trial_system queue_front_counted;
 extern struct trial_system queue_nats_three;
+extern struct trial_system queue_nats_spread; /* over QUEUE_SPREAD streams */
 extern struct trial_system queue_redis_three;
 extern struct trial_system queue_valkey_three;
 extern struct trial_system queue_redis_turns;

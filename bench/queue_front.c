@@ -43,7 +43,7 @@ struct user {
 	/* The receipts of the messages that are not answered yet, oldest first. */
 	struct petal_receipt receipts[TRIAL_WINDOW_MAX];
 	uint8_t *payloads;
-	uint64_t bytes, posted, stored, taken, acked, answered;
+	uint64_t bytes, window, posted, stored, taken, acked, answered;
 	int err;
 };
 
@@ -256,15 +256,17 @@ static int front_begin(struct trial_system *system, const struct trial_leg *leg)
 
 	free(user->payloads);
 	user->bytes = leg->bytes;
-	user->payloads = calloc(TRIAL_WINDOW_MAX, leg->bytes);
+	user->window = leg->window;
+	user->payloads = calloc(leg->window, leg->bytes);
 	return user->payloads ? 0 : -ENOMEM;
 }
 
 static int front_post(struct trial_system *system, uint64_t sequence)
 {
 	struct user *user = of(system);
+	uint8_t *payload =
+		user->payloads + user->posted % user->window * user->bytes;
 	uint64_t place = user->posted++ % TRIAL_WINDOW_MAX;
-	uint8_t *payload = user->payloads + place * user->bytes;
 	struct put *put = &user->puts[place];
 
 	petal_payload_fill(payload, user->bytes, sequence);
@@ -416,6 +418,7 @@ static void counted_close(struct trial_system *system)
 
 struct trial_system queue_front = {
 	.impl = "petal-front",
+	.large = true,
 	.levels = 1u << PETAL_LEVEL_MEM2,
 	.ours = true,
 	.remark = "a client with TLS at the primary's front, three petald",

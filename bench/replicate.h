@@ -35,6 +35,8 @@ extern struct trial_system replicate_petal_posix;
 extern struct trial_system replicate_petal_sleeps;  /* poll_us = 0 */
 extern struct trial_system replicate_petal_polls;   /* and 1000 */
 extern struct trial_system replicate_petal_distant; /* with a larger ring */
+extern struct trial_system replicate_client;        /* by fabric/client.h */
+extern struct trial_system replicate_client_polls;
 extern struct trial_system replicate_redis;
 extern struct trial_system replicate_redis_aof;
 extern struct trial_system replicate_nats;

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <sched.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -287,18 +288,18 @@ static bool is_led_by(const jsConsumerInfo *info, const char *server)
  * told where to move it, so the leader steps down until the election has the right result.
  */
 static bool place_consumer(natsConnection *connection, jsCtx *js,
-			   const char *name, const char *server)
+			   const char *stream, const char *name,
+			   const char *server)
 {
 	jsConsumerInfo *info = NULL;
 	natsMsg *answer = NULL;
 	char subject[256];
-	bool is_placed = js_GetConsumerInfo(&info, js, PETAL_NATS_STREAM, name,
-					    NULL, NULL) == NATS_OK &&
+	bool is_placed = js_GetConsumerInfo(&info, js, stream, name, NULL,
+					    NULL) == NATS_OK &&
 			 is_led_by(info, server);
 
 	snprintf(subject, sizeof(subject),
-		 "$JS.API.CONSUMER.LEADER.STEPDOWN." PETAL_NATS_STREAM ".%s",
-		 name);
+		 "$JS.API.CONSUMER.LEADER.STEPDOWN.%s.%s", stream, name);
 	if (!is_placed && info && info->Cluster && info->Cluster->Leader)
 		natsConnection_Request(&answer, connection, subject, "", 0,
 				       REQUEST_MS);
@@ -325,7 +326,7 @@ static bool try_create(uint16_t port, jsStreamConfig *stream,
 		(!consumer || js_AddConsumer(NULL, js, stream->Name, consumer,
 					     NULL, NULL) == NATS_OK) &&
 		(!consumer || !ret_leader ||
-		 place_consumer(connection, js, consumer->Durable,
+		 place_consumer(connection, js, stream->Name, consumer->Durable,
 				info->Cluster->Leader));
 
 	jsStreamInfo_Destroy(info);
@@ -351,6 +352,105 @@ int petal_nats_create(uint16_t port, jsStreamConfig *stream,
 		poll(NULL, 0, 100);
 	}
 	return 0;
+}
+
+/* Creates a stream and its consumer, and moves their leaders one step towards @server. */
+static bool try_place(natsConnection *connection, jsCtx *js,
+		      jsStreamConfig *stream, jsConsumerConfig *consumer,
+		      const char *server)
+{
+	jsStreamInfo *info = NULL;
+	natsMsg *answer = NULL;
+	char subject[256];
+	unsigned leader;
+	bool is_led = js_AddStream(NULL, js, stream, NULL, NULL) == NATS_OK &&
+		      js_GetStreamInfo(&info, js, stream->Name, NULL, NULL) ==
+			      NATS_OK &&
+		      find_leader(info, &leader);
+	bool is_placed = is_led && strcmp(info->Cluster->Leader, server) == 0;
+
+	snprintf(subject, sizeof(subject), "$JS.API.STREAM.LEADER.STEPDOWN.%s",
+		 stream->Name);
+	if (is_led && !is_placed)
+		natsConnection_Request(&answer, connection, subject, "", 0,
+				       REQUEST_MS);
+	natsMsg_Destroy(answer);
+	jsStreamInfo_Destroy(info);
+	return is_placed &&
+	       js_AddConsumer(NULL, js, stream->Name, consumer, NULL, NULL) ==
+		       NATS_OK &&
+	       place_consumer(connection, js, stream->Name, consumer->Durable,
+			      server);
+}
+
+/* Each election takes about a second, so each stream has a thread. */
+struct placer {
+	pthread_t thread;
+	natsConnection *connection;
+	jsCtx *js;
+	jsStreamConfig stream;
+	jsConsumerConfig consumer;
+	const char *server;
+	unsigned number;
+	bool is_placed;
+};
+
+static void *place(void *arg)
+{
+	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(3 * TRIAL_START_S);
+	struct placer *p = arg;
+	char name[32], subject[32];
+	const char *subjects[] = { subject };
+
+	snprintf(name, sizeof(name), PETAL_NATS_STREAM "%u", p->number);
+	snprintf(subject, sizeof(subject), PETAL_NATS_SUBJECT ".%u", p->number);
+	p->stream.Name = name;
+	p->stream.Subjects = subjects;
+	while (!p->is_placed && !petal_nest_stopped() && !petal_clock_has_come(end_ns)) {
+		p->is_placed = try_place(p->connection, p->js, &p->stream, &p->consumer, p->server);
+		poll(NULL, 0, 5 * LOOK_MS);
+	}
+	return NULL;
+}
+
+/* Returns the number of streams that have their place. */
+static unsigned place_all(const struct placer *model, unsigned count)
+{
+	struct placer *placers = calloc(count, sizeof(*placers));
+	unsigned started = 0, placed = 0;
+
+	for (; placers && started < count; started++) {
+		placers[started] = *model;
+		placers[started].number = started;
+		if (pthread_create(&placers[started].thread, NULL, place, &placers[started]) != 0)
+			break;
+	}
+	for (unsigned i = 0; i < started; i++) {
+		pthread_join(placers[i].thread, NULL);
+		placed += placers[i].is_placed;
+	}
+	free(placers);
+	return placed;
+}
+
+int petal_nats_spread(uint16_t port, jsStreamConfig *stream,
+		      jsConsumerConfig *consumer, unsigned count)
+{
+	struct placer model = { .stream = *stream, .consumer = *consumer };
+	jsStreamInfo *first = NULL;
+	unsigned placed = 0, leader;
+
+	if (dial(NULL, "127.0.0.1", port, &model.connection) == NATS_OK &&
+	    natsConnection_JetStream(&model.js, model.connection, &(jsOptions){ .Wait = REQUEST_MS }) == NATS_OK &&
+	    js_GetStreamInfo(&first, model.js, PETAL_NATS_STREAM, NULL, NULL) == NATS_OK &&
+	    find_leader(first, &leader)) {
+		model.server = first->Cluster->Leader;
+		placed = place_all(&model, count);
+	}
+	jsStreamInfo_Destroy(first);
+	jsCtx_Destroy(model.js);
+	natsConnection_Destroy(model.connection);
+	return petal_nest_stopped() ? -EINTR : placed < count ? -ETIMEDOUT : 0;
 }
 
 /* The servers share the CPUs, and Go's idle threads would spin on those of the others. */

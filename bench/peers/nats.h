@@ -11,7 +11,7 @@
  *
  * The caller's thread is the event loop of each connection. That avoids the library's reader
  * thread, and its flusher thread, which holds back a message for 1 ms. Published messages leave
- * together at the next flush. JetStream has one stream, of one subject.
+ * together at the next flush. JetStream has one stream, of one subject, unless spread.
  */
 
 #define PETAL_NATS_STREAM "BENCH"
@@ -109,5 +109,14 @@ int petal_nats_create(uint16_t port, jsStreamConfig *stream,
  */
 int petal_nats_three(struct petal_nest *nest, jsStreamConfig *stream,
 		     jsConsumerConfig *consumer, uint16_t *ret_port);
+
+/**
+ * petal_nats_spread() - add streams to that of petal_nats_three(), with the same leader
+ * @count: stream and consumer N, from 0 on, have the subject PETAL_NATS_SUBJECT ".N"
+ *
+ * Return: as petal_nats_create().
+ */
+int petal_nats_spread(uint16_t port, jsStreamConfig *stream,
+		      jsConsumerConfig *consumer, unsigned count);
 
 #endif

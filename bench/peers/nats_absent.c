@@ -25,5 +25,7 @@ struct trial_system queue_nats = ABSENT("nats", 1u << QUEUE_MEMORY);
 struct trial_system queue_nats_disk = ABSENT("nats-sync", 1u << QUEUE_DISK);
 struct trial_system queue_nats_three =
 	ABSENT("nats-r3", 1u << PETAL_LEVEL_MEM2);
+struct trial_system queue_nats_spread =
+	ABSENT("nats-100", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_nats = ABSENT("nats-r3", 1u << REPLICATE_MEM2);
 struct backlog_peer backlog_nats = { .system = ABSENT("nats-r3", 0) };

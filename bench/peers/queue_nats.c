@@ -21,7 +21,7 @@
 
 struct nats {
 	struct petal_nats putter, taker;
-	uint64_t bytes;
+	uint64_t bytes, posted;
 	uint8_t *payload;
 };
 
@@ -31,9 +31,13 @@ static struct nats disk = { .putter.inbox = "_INBOX.putter",
 			    .taker.inbox = TAKER };
 static struct nats three = { .putter.inbox = "_INBOX.putter",
 			     .taker.inbox = TAKER };
+static struct nats spread = { .putter.inbox = "_INBOX.putter",
+			      .taker.inbox = TAKER };
 
 static struct nats *of(const struct trial_system *system)
 {
+	if (system == &queue_nats_spread)
+		return &spread;
 	if (system == &queue_nats_three)
 		return &three;
 	return system == &queue_nats ? &memory : &disk;
@@ -88,14 +92,20 @@ static int open_servers(struct trial_system *system, struct petal_nest *nest,
 	consumer.AckPolicy = js_AckExplicit;
 	consumer.AckWait = PETAL_S(60);
 	consumer.InactiveThreshold = PETAL_S(TRIAL_START_S);
-	if (system == &queue_nats_three) {
+	if (system == &queue_nats_three || system == &queue_nats_spread) {
 		stream.Retention = js_InterestPolicy;
 		consumer.Durable = "taker";
 		consumer.AckPolicy = js_AckAll;
 		err = petal_nats_three(nest, &stream, &consumer, ret_port);
+		/* A consumer without a subscriber ends after this time. */
+		consumer.InactiveThreshold *= 10;
+		if (err == 0 && system == &queue_nats_spread)
+			err = petal_nats_spread(*ret_port, &stream, &consumer,
+						QUEUE_SPREAD);
 		return err < 0 ? err
-			       : petal_nats_open(&three.putter, "127.0.0.1",
-						 *ret_port, TRIAL_START_S);
+			       : petal_nats_open(&of(system)->putter,
+						 "127.0.0.1", *ret_port,
+						 TRIAL_START_S);
 	}
 	err = petal_nest_ports(ret_port, 1);
 	if (err == 0)
@@ -129,9 +139,16 @@ static int nats_begin(struct trial_system *system, const struct trial_leg *leg)
 static int nats_post(struct trial_system *system, uint64_t sequence)
 {
 	struct nats *nats = of(system);
+	char subject[32];
 
 	petal_payload_fill(nats->payload, nats->bytes, sequence);
-	return petal_nats_post(&nats->putter, nats->payload, nats->bytes);
+	if (nats != &spread)
+		return petal_nats_post(&nats->putter, nats->payload,
+				       nats->bytes);
+	snprintf(subject, sizeof(subject), PETAL_NATS_SUBJECT ".%u",
+		 (unsigned)(nats->posted++ % QUEUE_SPREAD));
+	return petal_nats_publish(&nats->putter, subject, nats->putter.inbox,
+				  nats->payload, nats->bytes);
 }
 
 /* An empty answer to a message acknowledges it, and has none itself. */
@@ -205,5 +222,16 @@ struct trial_system queue_nats_three = {
 	.peer = true,
 	.remark = "JetStream, three replicas in memory, pushed, no TLS; "
 		  "one acknowledgement for a batch, which is not answered",
+	TRIAL_CALLS(nats),
+};
+
+struct trial_system queue_nats_spread = {
+	.impl = "nats-100",
+	.package = "nats-server",
+	.levels = 1u << PETAL_LEVEL_MEM2,
+	.peer = true,
+	.remark =
+		"JetStream, 100 streams with three replicas in memory, all led by the "
+		"client's server, pushed, no TLS; acknowledgements are not answered",
 	TRIAL_CALLS(nats),
 };

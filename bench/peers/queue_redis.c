@@ -33,6 +33,7 @@ struct redis {
 	unsigned taken;                       /* read, and not acknowledged */
 	char ids[TRIAL_WINDOW_MAX][ID_BYTES]; /* of the taken messages */
 	uint64_t bytes;
+	unsigned kept; /* entries, after a trim */
 	uint8_t *payload;
 	char script[ID_BYTES]; /* its hash */
 	unsigned next;         /* state */
@@ -80,6 +81,9 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
 {
 	of(system)->bytes = leg->bytes;
+	/* A long stream of large entries would leave the caches. */
+	of(system)->kept = leg->bytes == TRIAL_BYTES_MAX ? 2 * leg->window
+							 : TRIAL_WINDOW_MAX;
 	return 0;
 }
 
@@ -176,7 +180,7 @@ static int exchange(struct redis *redis, unsigned acks)
 	if (acks > 0) {
 		append_acks(redis, acks);
 		redisAppendCommand(redis->link, "XTRIM q MAXLEN ~ %u",
-				   TRIAL_WINDOW_MAX);
+				   redis->kept);
 	}
 	if (puts > 0)
 		redisAppendCommand(redis->link,
@@ -226,13 +230,13 @@ struct trial_system queue_redis = {
 	TRIAL_CALLS(redis),
 };
 
-#define THREE(name, program)                                                 \
-	{                                                                    \
-		.impl = (name), .package = (program),                        \
-		.levels = 1u << PETAL_LEVEL_MEM2, .peer = true,              \
-		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP " \
-			  "and WAIT 1; three servers, no TLS",               \
-		TRIAL_CALLS(redis),                                          \
+#define THREE(name, program)                                                   \
+	{                                                                      \
+		.impl = (name), .package = (program),                          \
+		.levels = 1u << PETAL_LEVEL_MEM2, .peer = true, .large = true, \
+		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP "   \
+			  "and WAIT 1; three servers, no TLS",                 \
+		TRIAL_CALLS(redis),                                            \
 	}
 
 struct trial_system queue_redis_three = THREE("redis-r3", "redis-server");

@@ -267,7 +267,8 @@ static void print_level(const struct demo_price *p,
 		snprintf(ratio, sizeof(ratio), "%.2f",
 			 (double)p->p50_ns / (double)grpc->p50_ns);
 	printf("  %-24s %12.1f %12.1f %8s   %s\n", p->name,
-	       (double)p->p50_ns / 1e3, (double)p->p99_ns / 1e3, ratio, promise);
+	       (double)p->p50_ns / 1e3, (double)p->p99_ns / 1e3, ratio,
+	       promise);
 }
 
 static void print_prices(const struct demo *demo)
@@ -293,7 +294,8 @@ static void print_prices(const struct demo *demo)
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
 		print_level(&demo->levels[i], grpc, promise[i]);
 	if (grpc != NULL)
-		print_level(grpc, grpc, "one server answers, and stores nothing");
+		print_level(grpc, grpc,
+			    "one server answers, and stores nothing");
 	if (demo->is_machine_busy)
 		puts("\nOther programs kept this machine too busy to be measured, "
 		     "so do not quote these prices.");

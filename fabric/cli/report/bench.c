@@ -60,6 +60,8 @@ static const struct cli_bench_program programs[] = {
 	{ "sqs",
 	  "a queue through the SQS API, in batches of 10 on 64 connections",
 	  false, QUEUES },
+	{ "spread", "traffic that is spread over 100 rings, beside JetStream",
+	  false, QUEUES },
 	{ "crowd", "a front with 10,000 waiting consumers", false, QUEUES },
 	{ "calls", "system calls for a message through a front", false,
 	  QUEUES },
