@@ -400,7 +400,7 @@ if with_bench
     endforeach
 
     if cc.has_header('valgrind/callgrind.h') and get_option('b_sanitize') == 'none'
-      shared_module('callgrind-probe', 'method/callgrind_probe.c',
+      bench_fronts += shared_module('callgrind-probe', 'method/callgrind_probe.c',
         name_prefix: '',
         include_directories: root_inc,
         dependencies: [dl_dep, threads_dep],

@@ -88,8 +88,8 @@ def headline(sheet: Sheet) -> Lines:
            quotient(f"{ours} {ratio}", f"{other} {other_ratio}")]
 
 
-def against(peer: str) -> Show:
-    return noted(rf"against {peer}: rate x ([\d.]+ \(.*?\))")
+def against(peer: str, measure: str = "rate") -> Show:
+    return noted(rf"against {peer}: {measure} x ([\d.]+ \(.*?\))")
 
 
 FRONT_PEERS = {"redis-r3": "Redis streams", "valkey-r3": "Valkey streams",
@@ -382,6 +382,14 @@ def fronts(sheet: Sheet) -> Lines:
            sheet.cell(SHARE, "front", impl="petal-keyed", case="w64")]
     for peer, title in FRONT_PEERS.items():
         yield client_line(sheet, "C", "front", "petal-front", title, peer)
+    for client, case, show, measure in (
+            ("C, one in flight", "w1", scaled("p50_ns", 1e3, " us"), "p50"),
+            ("C, 1 MiB, 4 in flight", "1MiB", scaled("msgs_per_s", 1, " a second"), "rate")):
+        for peer in ("redis-r3", "valkey-r3"):
+            ours, ratio = sheet.cells([show, against(peer, measure)], "front-ends",
+                                      impl="petal-front", case=case)
+            yield [client, ours, FRONT_PEERS[peer],
+                   sheet.cell(show, "front-ends", impl=peer, case=case), ratio]
     yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
     yield client_line(sheet, "Python, `read_ahead(64)`", "python-loop", "petalith-loop",
                       "Redis streams, one `XACK` at a time", "redis-loop")
@@ -498,6 +506,42 @@ def polls(sheet: Sheet) -> Lines:
         yield [title, *(cell for case, level in (("w1", "mem2"), ("w1", "mem3"), ("pause", "mem2"))
                         for cell in sheet.cells([US, RATIO], "polls", impl=impl, wait=wait,
                                                 case=case, level=level))]
+    for title, impl in (("`client.h`, `poll_us = 1000`", "petal-client-polls"),
+                        ("`client.h`, `poll_us = auto`", "petal-client")):
+        yield [title, *sheet.cells([US, RATIO], "polls", impl=impl, case="w1"), "", "",
+               *sheet.cells([US, RATIO], "polls", impl=impl, case="pause")]
+
+
+def counted(unit: str) -> Show:
+    """The note of `costs` has each count for the client, the primary and a backup."""
+    def show(row: Row) -> str:
+        part = re.search(rf"; {unit}: ([^;]*)", row["note"])
+        counts = re.findall(r"(?:client|primary|backup) (-?[\d.]+)", part[1]) if part else []
+        return " / ".join(number(float(count)) for count in counts) or "no figure"
+    return show
+
+
+@table
+def costs(sheet: Sheet) -> Lines:
+    yield ["a put at `mem2`", "us", "instructions", "system calls", "checksum passes"]
+    for title, case in (("256 B", "put"), ("beside 15 idle rings", "idle"),
+                        ("beside 100 rings with ten records a second", "slow"),
+                        ("1 MiB, also taken and acknowledged", "large")):
+        passes = counted("checksum passes") if case == "large" else lambda _: ""
+        yield [title, *sheet.cells([US, counted("instructions"), counted("system calls"), passes],
+                                   "costs", case=case)]
+
+
+@table
+def spread(sheet: Sheet) -> Lines:
+    yield ["64 messages in flight", "a second", "compared with", "its rate", "ratio"]
+    for title, case, other, impl, ratio in (
+            ("in one ring, beside 100 slow ones", "beside", "beside the same traffic in one ring",
+             "petal-1", SHARE),
+            ("over 100 rings", "over", "100 streams of NATS JetStream", "nats-100",
+             against("nats-100"))):
+        ours, quota = sheet.cells([RATE, ratio], "spread", impl="petal-100", case=case)
+        yield [title, ours, other, sheet.cell(RATE, "spread", impl=impl, case=case), quota]
 
 
 @table

@@ -399,15 +399,18 @@ static void *place(void *arg)
 {
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(3 * TRIAL_START_S);
 	struct placer *p = arg;
+	jsStreamConfig stream = p->stream;
 	char name[32], subject[32];
 	const char *subjects[] = { subject };
 
 	snprintf(name, sizeof(name), PETAL_NATS_STREAM "%u", p->number);
 	snprintf(subject, sizeof(subject), PETAL_NATS_SUBJECT ".%u", p->number);
-	p->stream.Name = name;
-	p->stream.Subjects = subjects;
-	while (!p->is_placed && !petal_nest_stopped() && !petal_clock_has_come(end_ns)) {
-		p->is_placed = try_place(p->connection, p->js, &p->stream, &p->consumer, p->server);
+	stream.Name = name;
+	stream.Subjects = subjects;
+	while (!p->is_placed && !petal_nest_stopped() &&
+	       !petal_clock_has_come(end_ns)) {
+		p->is_placed = try_place(p->connection, p->js, &stream,
+					 &p->consumer, p->server);
 		poll(NULL, 0, 5 * LOOK_MS);
 	}
 	return NULL;
@@ -422,7 +425,8 @@ static unsigned place_all(const struct placer *model, unsigned count)
 	for (; placers && started < count; started++) {
 		placers[started] = *model;
 		placers[started].number = started;
-		if (pthread_create(&placers[started].thread, NULL, place, &placers[started]) != 0)
+		if (pthread_create(&placers[started].thread, NULL, place,
+				   &placers[started]) != 0)
 			break;
 	}
 	for (unsigned i = 0; i < started; i++) {
@@ -441,8 +445,11 @@ int petal_nats_spread(uint16_t port, jsStreamConfig *stream,
 	unsigned placed = 0, leader;
 
 	if (dial(NULL, "127.0.0.1", port, &model.connection) == NATS_OK &&
-	    natsConnection_JetStream(&model.js, model.connection, &(jsOptions){ .Wait = REQUEST_MS }) == NATS_OK &&
-	    js_GetStreamInfo(&first, model.js, PETAL_NATS_STREAM, NULL, NULL) == NATS_OK &&
+	    natsConnection_JetStream(&model.js, model.connection,
+				     &(jsOptions){ .Wait = REQUEST_MS }) ==
+		    NATS_OK &&
+	    js_GetStreamInfo(&first, model.js, PETAL_NATS_STREAM, NULL, NULL) ==
+		    NATS_OK &&
 	    find_leader(first, &leader)) {
 		model.server = first->Cluster->Leader;
 		placed = place_all(&model, count);

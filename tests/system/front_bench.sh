@@ -43,6 +43,10 @@ grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 measure calls w1 petal-counted
 grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
 	fail "expected the system calls: $(cat "$sandbox/rows")"
+measure front 1MiB petal-front
+measure costs put petal-client
+grep -Eq 'instructions: client [0-9]{3,} .*, primary [0-9]{3,} |which needs valgrind' \
+	"$sandbox/rows" || fail "expected the instructions: $(cat "$sandbox/rows")"
 # The clients of Redis and NATS have figures, or their rows say what this machine lacks.
 for peer in redis-stream nats; do
 	(inside "$petal" bench queue --json --quick --rounds 1 --only "$peer" \
