@@ -108,10 +108,10 @@ extern "C" {
  * messages, but cannot make other programs write outside of the channel. A program that truncates
  * the file ends the others by SIGBUS.
  *
- * Release 0.2.0: a channel that its library has created keeps the old layout until no program uses
+ * Release 0.2.0: a queue that its library has created keeps the old layout until no program uses
  * it, and no message is unread. Until then, it has the limits of that release, and the calls and
- * options that are marked "since 0.3.0" may return -PETAL_EVERSION. The old library cannot open a
- * channel that this one has created.
+ * options that are marked "since 0.3.0" may return -PETAL_EVERSION. So does the open of its other
+ * channels while they are in use. The old library cannot open a channel that this one has created.
  */
 
 #define PETAL_CHANNEL_NAME_MAX 100u

@@ -473,12 +473,8 @@ static int open_channel(struct sched_input *input, const char *name,
 			enum petal_channel_role role,
 			const struct petal_channel_setup *setup)
 {
-	struct petal_channel_memory memory = { .size = sizeof(memory) };
 	int err = petal_channel_open_with(name, role, setup, &input->channel);
 
-	/* This refuses a channel of release 0.2.0, which cannot keep requests. */
-	if (err == 0 && input->is_server)
-		err = petal_channel_get_memory(input->channel, &memory);
 	input->fd = err < 0 ? err : petal_channel_fd(input->channel);
 	return input->fd < 0 ? input->fd : 0;
 }

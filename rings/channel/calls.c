@@ -205,8 +205,6 @@ int petal_channel_answer_kept(struct petal_channel *channel, uint32_t id,
 {
 	if (likely(channel->mode == CHANNEL_SERVER))
 		return channel_server_answer(channel, id, bytes, length);
-	if (channel->mode == CHANNEL_OLD && id == 0)
-		return old_channel_answer(channel->old, bytes, length);
 	return refusal(channel);
 }
 
@@ -238,9 +236,6 @@ int petal_channel_call(struct petal_channel *channel, const void *bytes,
 			       ? channel_align(channel, ret_answer)
 			       : err;
 	}
-	if (channel->mode == CHANNEL_OLD)
-		return old_channel_call(channel->old, bytes, length, timeout_ns,
-					ret_answer);
 	return refusal(channel);
 }
 

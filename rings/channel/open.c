@@ -176,10 +176,6 @@ static void sizes_choose(struct petal_channel *channel,
 static int old_join(struct petal_channel *channel,
 		    const struct petal_channel_setup *setup)
 {
-	const struct petal_channel_options options = {
-		.spin = channel->flags & PETAL_CHANNEL_SPIN,
-		.replay = channel->flags & PETAL_CHANNEL_REPLAY,
-	};
 	int err = -PETAL_EVERSION;
 
 	channel_file_close(channel);
@@ -196,13 +192,14 @@ static int old_join(struct petal_channel *channel,
 	      ~(uint32_t)(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY)) &&
 	    !setup->nodes && !setup->device && !setup->type &&
 	    !setup->answer_type && !setup->history && setup->alignment <= 16)
-		err = old_channel_open(channel->name, channel->role, &options,
+		err = old_channel_open(channel->name, channel->role,
+				       channel->flags & PETAL_CHANNEL_SPIN,
 				       &channel->is_interrupted, &channel->old);
 	if (err == -PETAL_EVERSION)
 		return channel_refuse(
 			err,
 			"release 0.2.0 has created the channel '%s', which "
-			"therefore lacks these options: receive its messages, and "
+			"therefore lacks this role or these options: receive its messages, and "
 			"end all its programs once",
 			channel->path);
 	if (err)

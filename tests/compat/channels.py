@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-# Programs with the library of release 2 share channels with today's programs, and their unread
+# Programs with the library of release 2 share queues with today's programs, and their unread
 # messages arrive. The test compiles system/party.c with the old library, from channel-2.tar.xz.
 #
 #   tests/compat/channels.py PARTY [RECORD]
@@ -80,24 +80,20 @@ def stored(new: list[str]) -> None:
     finish()
 
 
-def roll(old: list[str], new: list[str], roles: tuple[int, int], kills: bool) -> None:
+def roll(old: list[str], new: list[str], kills: bool) -> None:
     """Restarts one program at a time: forward, back, and forward in the other order."""
-    writer, reader = Party(old, roles[0], NAME), Party(old, roles[1], NAME)
+    writer, reader = Party(old, SEND, NAME), Party(old, RECEIVE, NAME)
     end = Party.kill if kills else Party.close
     steps = (("reader", new), ("writer", new), ("reader", old), ("writer", old),
              ("writer", new), ("reader", new))
     for number, (side, library) in enumerate(steps):
         if side == "writer":
             end(writer)
-            writer = Party(library, roles[0], NAME)
-        elif roles[0] == PUBLISH:
-            end(reader)
-            reader = Party(library, roles[1], NAME)
+            writer = Party(library, SEND, NAME)
         else:
             reader = replace_reader(writer, reader, library, kills)
         for other in (old, new):
-            refused("a second program", (ETAKEN,), Party, other,
-                    PUBLISH if roles[0] == PUBLISH else roles[1], NAME)
+            refused("a second program", (ETAKEN,), Party, other, RECEIVE, NAME)
         exchange(writer, reader, number)
         exchange(writer, reader, number + 10, 60000, by_epoll=True)
     finish()
@@ -107,18 +103,25 @@ def replace_reader(writer: Party, reader: Party, library: list[str], kills: bool
     """A message is on its way meanwhile. A killed reader has taken it, and not finished it."""
     if not kills:
         reader.close()
-    writer.say("call" if writer.role == CALL else "send", 77, 100)
+    writer.say("send", 77, 100)
     if kills:
         reader.takes(77)
         reader.kill()
     reader = Party(library, reader.role, NAME)
     reader.takes(77, again=kills)
-    if writer.role == CALL:
-        reader.do("answer", 78, 100)
-        writer.got(78)
-    else:
-        writer.hear()
+    writer.hear()
     return reader
+
+
+def new_meets_old(old: list[str], new: list[str], roles: tuple[int, int]) -> None:
+    writer, reader = Party(old, roles[0], NAME), Party(old, roles[1], NAME)
+    for role in roles:
+        refused("the new library", (EVERSION,), Party, new, role, NAME)
+    exchange(writer, reader, 1, by_epoll=True)
+    Party.kill_all()
+    writer, reader = Party(new, roles[0], NAME), Party(new, roles[1], NAME)
+    exchange(writer, reader, 2)
+    finish()
 
 
 def old_meets_new(old: list[str], new: list[str], roles: tuple[int, int]) -> None:
@@ -156,10 +159,13 @@ def main() -> int:
             if os.sysconf("SC_PAGESIZE") == 4096:
                 stored(new)
                 print(f"stored: {3 * len(UNREAD)} messages are whole and in order")
+            for kills in (False, True):
+                roll(old, new, kills)
+            print("queue: old and new programs replace each other")
             for name, roles in KINDS.items():
-                for kills in (False, True):
-                    roll(old, new, roles, kills)
-                print(f"{name}: old and new programs replace each other")
+                if roles[0] != SEND:
+                    new_meets_old(old, new, roles)
+                    print(f"{name}: new programs get the name once the old ones have ended")
                 old_meets_new(old, new, roles)
                 print(f"{name}: the old library refuses a new channel, and leaves it alone")
         except Wrong:

@@ -16,21 +16,8 @@
 #include "shm/barrier.h"
 #include "shm/kernel/descriptor.h"
 
-/*
- * Number of this program's named pipe. The first side uses number 0, because in
- * its channels no program on the other side has a named pipe.
- */
-static uint32_t index_of(const struct old_channel *channel)
-{
-	return channel->role == PETAL_CHANNEL_SUBSCRIBE
-		       ? (uint32_t)(channel->own - channel->ways)
-		       : 0;
-}
-
-static uint64_t bit_of(const struct old_channel *channel)
-{
-	return UINT64_C(1) << index_of(channel);
-}
+/* The receiver's named pipe has the number 0. */
+#define RECEIVER_BIT UINT64_C(1)
 
 static void pipe_empty(int fd)
 {
@@ -57,7 +44,7 @@ int old_channel_fd(struct old_channel *channel)
 	char path[CHANNEL_PATH_BYTES];
 	int fd;
 
-	if (!old_receives(channel->role))
+	if (channel->role != PETAL_CHANNEL_RECEIVE)
 		return -EINVAL;
 	if (channel->fd > 0)
 		return channel->fd;
@@ -71,8 +58,8 @@ int old_channel_fd(struct old_channel *channel)
 	 * Set the bit first. If this program dies, others find its named pipe
 	 * by that bit.
 	 */
-	petal_or(&channel->shared->fds, bit_of(channel), PETAL_RELAXED);
-	old_pipe_path(channel->name, index_of(channel), path);
+	petal_or(&channel->shared->fds, RECEIVER_BIT, PETAL_RELAXED);
+	old_pipe_path(channel->name, 0, path);
 	fd = pipe_open(path);
 	if (fd < 0)
 		return fd;
@@ -88,13 +75,12 @@ void old_fd_forget(struct old_channel *channel)
 {
 	char path[CHANNEL_PATH_BYTES];
 
-	if (!old_receives(channel->role) ||
-	    !(petal_load(&channel->shared->fds, PETAL_RELAXED) &
-	      bit_of(channel)))
+	if (channel->role != PETAL_CHANNEL_RECEIVE ||
+	    !(petal_load(&channel->shared->fds, PETAL_RELAXED) & RECEIVER_BIT))
 		return;
-	old_pipe_path(channel->name, index_of(channel), path);
+	old_pipe_path(channel->name, 0, path);
 	unlink(path);
-	petal_and(&channel->shared->fds, ~bit_of(channel), PETAL_RELAXED);
+	petal_and(&channel->shared->fds, ~RECEIVER_BIT, PETAL_RELAXED);
 }
 
 void old_fd_close(struct old_channel *channel)
@@ -142,7 +128,6 @@ void old_wake(struct old_channel *channel)
 {
 	char path[CHANNEL_PATH_BYTES];
 	int saved = errno;
-	uint64_t fds;
 
 	/*
 	 * Wake the sleepers in futexes first, because this call also disarms
@@ -150,11 +135,8 @@ void old_wake(struct old_channel *channel)
 	 * again too early, and this call would clear that arm.
 	 */
 	petal_doorbell_wake(&channel->shared->news, PETAL_DOORBELL_ALL);
-	fds = petal_load(&channel->shared->fds, PETAL_RELAXED);
-	for (uint32_t i = 0; i < CHANNEL_SEATS && fds >> i; i++) {
-		if (!(fds >> i & 1))
-			continue;
-		old_pipe_path(channel->name, i, path);
+	if (petal_load(&channel->shared->fds, PETAL_RELAXED) & RECEIVER_BIT) {
+		old_pipe_path(channel->name, 0, path);
 		pipe_ring(path);
 	}
 	errno = saved;

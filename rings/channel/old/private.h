@@ -7,7 +7,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "rings/bcast.h"
 #include "rings/channel/old/calls.h"
 #include "rings/doorbell.h"
 #include "rings/pipe.h"
@@ -20,13 +19,11 @@
  * channel.c sends and receives messages, seat.c assigns seats to
  * programs, and file.c finds and removes the file.
  *
- * The file is a segment (shm/segment.h). Its body is a struct channel_shared, and then the ring of
- * a broadcast. The pipes of each seat follow in extents: one to the first side, and one back for
- * answers.
+ * The file is a segment (shm/segment.h). Its body is a struct channel_shared. The pipe of each seat
+ * follows in extents. The "first side" of a queue is its receiver.
  *
  *    [SEATED]  a program fills its seat, and then increments "joins" or stores the seat's owner ->
- *    the
- *              first side, or the next owner, loads that word: it sees the seat and its pipes
+ *              the first side, or the next owner, loads that word: it sees the seat and its pipe
  */
 
 /* "PETALCHN" in memory */
@@ -56,33 +53,21 @@ struct channel_owner {
 	struct petal_u64 image;
 };
 
-/*
- * A sender or a caller sleeps on the doorbell "room" until its pipe has free
- * space. A caller sleeps on the doorbell "answer" until the answer has come.
- * Each doorbell has its own cache lines, because the program on the first side
- * often loads the doorbells, which seldom change.
- */
+/* A sender sleeps on the doorbell "room" until its pipe has free space. */
 struct channel_seat {
 	struct channel_owner owner;
 	struct petal_u32 has_pipes; /* stored last */
-	/* the request for whose answer there was no space */
-	struct petal_u32 refused;
-	uint8_t reserved0[96];
+	uint8_t reserved0[100];
 	struct petal_doorbell room;
-	uint8_t reserved1[120];
-	struct petal_doorbell answer;
-	uint8_t reserved2[120];
+	uint8_t reserved1[248];
 };
 
-/*
- * The beginning of the segment's body. In a broadcast channel, the bcast ring
- * follows this struct.
- */
+/* The beginning of the segment's body. */
 struct channel_shared {
 	struct petal_u64 magic;
 	struct petal_u32 layout;
 	struct petal_u32 kind;
-	struct petal_u64 data_bytes; /* of each pipe, or of the ring */
+	struct petal_u64 data_bytes; /* of each pipe */
 	uint8_t reserved0[104];
 	struct channel_owner first;
 	/*
@@ -90,7 +75,7 @@ struct channel_shared {
 	 */
 	struct petal_u64 hand;
 	uint8_t reserved1[96];
-	/* wakes the first side, or all subscribers */
+	/* wakes the first side */
 	struct petal_doorbell news;
 	struct petal_u32 joins;
 	uint8_t reserved2[4];
@@ -102,24 +87,17 @@ struct channel_shared {
 static_assert(sizeof(struct channel_seat) == 384, "layout");
 static_assert(offsetof(struct channel_seat, has_pipes) == 24, "layout");
 static_assert(offsetof(struct channel_seat, room) == 128, "layout");
-static_assert(offsetof(struct channel_seat, answer) == 256, "layout");
 static_assert(offsetof(struct channel_shared, kind) == 12, "layout");
 static_assert(offsetof(struct channel_shared, first) == 128, "layout");
 static_assert(offsetof(struct channel_shared, hand) == 152, "layout");
 static_assert(offsetof(struct channel_shared, news) == 256, "layout");
 static_assert(offsetof(struct channel_shared, fds) == 272, "layout");
 static_assert(offsetof(struct channel_shared, seats) == 384, "layout");
-static_assert(sizeof(struct channel_shared) % 64 == 0, "the ring's alignment");
 
-/*
- * A seat and its pipes, as one program uses them. A receiver or a server has
- * such a struct for each seat with pipes, and a sender or a caller has one for
- * its own seat.
- */
+/* A seat and its pipe, as one program uses them. */
 struct channel_way {
 	struct channel_seat *seat;
-	struct petal_pipe there; /* messages and requests to the first side */
-	struct petal_pipe back;  /* answers from the first side */
+	struct petal_pipe there;
 	bool is_open;
 };
 
@@ -142,7 +120,7 @@ struct old_channel {
 	int fd; /* named pipe for epoll; 0: none */
 
 	/*
-	 * Only for a receiver or a server. The array "busy" lists the seats
+	 * Only for a receiver. The array "busy" lists the seats
 	 * that may have messages.
 	 */
 	struct channel_way ways[CHANNEL_SEATS];
@@ -153,28 +131,13 @@ struct old_channel {
 	/* value of the word "hand" when this program took its place */
 	uint64_t hand_before;
 
-	/*
-	 * The seat and the end position of the last received message, or of the
-	 * last answer to a call.
-	 */
+	/* The seat and the end position of the last received message. */
 	struct channel_way *hand;
 	uint64_t hand_end;
-	bool is_answered;
 
-	/*
-	 * Only for a program on the other side. The field "own" points to the
-	 * program's seat. The flag is_stale says that late answers to earlier
-	 * calls may still arrive.
-	 */
+	/* Only for a sender. */
 	struct channel_way *own;
-	bool is_stale;
 	bool is_claimed;
-
-	struct petal_bcast publisher;
-	struct petal_bcast_reader reader;
-	uint64_t lost_told; /* number of lost messages, as last reported */
-	void *copy;         /* of a broadcast message */
-	uint32_t copy_bytes;
 };
 
 #define CHANNEL_PATH_BYTES (PETAL_CHANNEL_NAME_MAX + 64)
@@ -224,10 +187,7 @@ void old_fd_close(struct old_channel *channel);
 /* If the previous program in this place was killed, removes its named pipe. */
 void old_fd_forget(struct old_channel *channel);
 
-/*
- * Wakes the program on the first side, or all subscribers, whether they sleep
- * on a futex or in epoll.
- */
+/* Wakes the receiver, whether it sleeps on a futex or in epoll. */
 void old_wake(struct old_channel *channel);
 
 /*
@@ -251,7 +211,7 @@ bool old_is_left(struct old_channel *channel);
  * Takes the first side or a free seat for this program, and attaches to the
  * rings of this place.
  */
-int old_seat_take(struct old_channel *channel, bool replay);
+int old_seat_take(struct old_channel *channel);
 
 /*
  * Gives up this program's place in the channel. The caller need not hold the
@@ -264,24 +224,5 @@ void old_seat_leave(struct old_channel *channel);
  * The caller need not hold the lock.
  */
 int old_seats_look(struct old_channel *channel, uint32_t joins);
-
-static inline void old_ring(struct old_channel *channel)
-{
-	if (__builtin_expect(petal_doorbell_is_armed(&channel->shared->news),
-			     0))
-		old_wake(channel);
-}
-
-static inline bool old_receives(enum petal_channel_role role)
-{
-	return role == PETAL_CHANNEL_RECEIVE || role == PETAL_CHANNEL_SERVE ||
-	       role == PETAL_CHANNEL_SUBSCRIBE;
-}
-
-static inline bool old_is_first(enum petal_channel_role role)
-{
-	return role == PETAL_CHANNEL_RECEIVE || role == PETAL_CHANNEL_PUBLISH ||
-	       role == PETAL_CHANNEL_SERVE;
-}
 
 #endif

@@ -10,15 +10,8 @@
 
 #include <errno.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "shm/peer.h"
-
-/*
- * Bytes of a pipe that are touched at attach. The rest is touched when it is
- * used.
- */
-#define TOUCHED_BYTES (UINT64_C(1) << 20)
 
 /* ---- owners ---- */
 
@@ -112,18 +105,12 @@ static uint64_t pipe_bytes(const struct old_channel *channel)
 	return petal_pipe_bytes(&shape);
 }
 
-static uint64_t way_bytes(const struct old_channel *channel)
-{
-	return pipe_bytes(channel) *
-	       (channel->kind == CHANNEL_REQUESTS ? 2 : 1);
-}
-
 /* Extents for the pipes of one seat. No two seats share an extent. */
 static uint64_t way_extents(const struct old_channel *channel)
 {
 	uint64_t extent_bytes = channel->segment.extent_bytes;
 
-	return (way_bytes(channel) + extent_bytes - 1) / extent_bytes;
+	return (pipe_bytes(channel) + extent_bytes - 1) / extent_bytes;
 }
 
 static uint8_t *way_memory(const struct old_channel *channel, uint32_t index)
@@ -164,8 +151,6 @@ static int way_make(struct old_channel *channel, uint32_t index)
 
 	if (!err)
 		err = petal_pipe_format(memory, &shape);
-	if (!err && channel->kind == CHANNEL_REQUESTS)
-		err = petal_pipe_format(memory + pipe_bytes(channel), &shape);
 	/* [SEATED] Release: the pipes are complete. */
 	if (!err)
 		petal_store(&channel->shared->seats[index].has_pipes, 1,
@@ -180,53 +165,16 @@ static bool way_is_made(const struct old_channel *channel, uint32_t index)
 			  PETAL_ACQUIRE(SEATED)) != 0;
 }
 
-/*
- * Touches the first pages of a pipe, so that no message has to wait for them.
- * The first access to a page may take microseconds. In a virtual machine that
- * is true even if the kernel has mapped the page. An addition of 0 changes no
- * byte, even while other programs write there.
- */
-static void pipe_touch(uint8_t *memory, uint64_t bytes, bool writes)
-{
-	uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
-
-	if (bytes > TOUCHED_BYTES)
-		bytes = TOUCHED_BYTES;
-	for (uint64_t at = 0; at < bytes; at += page_bytes) {
-		struct petal_u64 *word = (void *)(memory + at);
-
-		if (writes)
-			petal_add(word, 0, PETAL_RELAXED);
-		else
-			petal_load(word, PETAL_RELAXED);
-	}
-}
-
-static int side_attach(uint8_t *memory, uint64_t bytes, bool writes,
-		       struct petal_pipe *ret_pipe)
-{
-	int err = petal_pipe_attach(
-		memory, bytes,
-		writes ? PETAL_PIPE_PRODUCER : PETAL_PIPE_CONSUMER, ret_pipe);
-
-	if (err)
-		return -PETAL_ECORRUPT;
-	pipe_touch(memory, bytes, writes);
-	return 0;
-}
-
 static int way_attach(struct old_channel *channel, uint32_t index)
 {
 	struct channel_way *way = &channel->ways[index];
-	uint8_t *memory = way_memory(channel, index);
-	uint64_t bytes = pipe_bytes(channel);
-	bool first = old_is_first(channel->role);
-	int err = side_attach(memory, bytes, !first, &way->there);
 
-	if (!err && channel->kind == CHANNEL_REQUESTS)
-		err = side_attach(memory + bytes, bytes, first, &way->back);
-	if (err)
-		return err;
+	if (petal_pipe_attach(way_memory(channel, index), pipe_bytes(channel),
+			      channel->role == PETAL_CHANNEL_SEND
+				      ? PETAL_PIPE_PRODUCER
+				      : PETAL_PIPE_CONSUMER,
+			      &way->there))
+		return -PETAL_ECORRUPT;
 	way->seat = &channel->shared->seats[index];
 	way->is_open = true;
 	return 0;
@@ -240,8 +188,8 @@ static int shape_check(struct old_channel *channel)
 							  channel->data_bytes };
 	int err;
 
-	if (channel->kind == CHANNEL_BROADCAST)
-		return 0; /* The ring checks its own geometry. */
+	if (channel->kind != CHANNEL_MESSAGES)
+		return 0;
 	if (petal_pipe_bytes(&pipe) == 0 ||
 	    channel->data_bytes > PETAL_CHANNEL_BYTES_MAX)
 		return -PETAL_EGEOMETRY;
@@ -308,36 +256,18 @@ bool old_is_left(struct old_channel *channel)
 
 /* ---- the first side ---- */
 
-static void *ring_of(const struct old_channel *channel, uint64_t *ret_bytes)
-{
-	*ret_bytes = petal_segment_body_bytes(&channel->segment) -
-		     sizeof(struct channel_shared);
-	return channel->shared + 1;
-}
-
 static int first_take(struct old_channel *channel)
 {
 	struct channel_shared *shared = channel->shared;
 	int lives = owner_lives(&shared->first);
-	uint64_t bytes;
-	void *ring;
 	int err;
 
 	if (lives)
 		return lives < 0 ? lives : -PETAL_ETAKEN;
-	if (channel->kind == CHANNEL_BROADCAST) {
-		ring = ring_of(channel, &bytes);
-		err = petal_bcast_attach(ring, bytes, &channel->publisher);
-	} else {
-		channel->hand_before = petal_load(&shared->hand, PETAL_RELAXED);
-		/*
-		 * [SEATED] Acquire: all seats that this number counts are
-		 * complete.
-		 */
-		err = old_seats_look(channel,
-				     petal_load(&shared->joins,
-						PETAL_ACQUIRE(SEATED)));
-	}
+	channel->hand_before = petal_load(&shared->hand, PETAL_RELAXED);
+	/* [SEATED] Acquire: all seats that this number counts are complete. */
+	err = old_seats_look(channel,
+			     petal_load(&shared->joins, PETAL_ACQUIRE(SEATED)));
 	if (!err)
 		err = owner_become(&shared->first);
 	if (!err)
@@ -398,8 +328,6 @@ static int seat_rank(struct old_channel *channel, uint32_t index)
 {
 	if (owner_lives(&channel->shared->seats[index].owner) != 0)
 		return -1;
-	if (channel->kind == CHANNEL_BROADCAST)
-		return 0;
 	if (!way_is_made(channel, index))
 		return 1;
 	/*
@@ -424,23 +352,7 @@ static int seat_find(struct old_channel *channel, uint32_t *ret_index)
 	return best == INT32_MAX ? -EUSERS : 0;
 }
 
-static int reader_join(struct old_channel *channel, uint32_t index, bool replay)
-{
-	const struct petal_bcast_options options = {
-		.policy = PETAL_BCAST_DROP_OLDEST,
-		.from = replay ? PETAL_BCAST_FROM_OLDEST : PETAL_BCAST_FROM_NOW,
-		.owner = index + 1,
-	};
-	uint64_t bytes;
-	void *ring = ring_of(channel, &bytes);
-	int err = petal_bcast_repair(ring, bytes, index + 1);
-
-	if (err < 0)
-		return err;
-	return petal_bcast_join(ring, bytes, &options, &channel->reader);
-}
-
-static int seat_take(struct old_channel *channel, bool replay)
+static int seat_take(struct old_channel *channel)
 {
 	struct channel_seat *seat;
 	uint32_t index = 0;
@@ -449,11 +361,9 @@ static int seat_take(struct old_channel *channel, bool replay)
 	if (err)
 		return err;
 	seat = &channel->shared->seats[index];
-	if (channel->kind == CHANNEL_BROADCAST)
-		err = reader_join(channel, index, replay);
-	else if (!way_is_made(channel, index))
+	if (!way_is_made(channel, index))
 		err = way_make(channel, index);
-	if (!err && channel->kind != CHANNEL_BROADCAST)
+	if (!err)
 		err = way_attach(channel, index);
 	if (!err)
 		err = owner_become(&seat->owner);
@@ -461,25 +371,21 @@ static int seat_take(struct old_channel *channel, bool replay)
 		return err;
 	channel->owner = &seat->owner;
 	channel->own = &channel->ways[index];
-	/* The previous owner may have left before its answers came. */
-	channel->is_stale = true;
 	/* [SEATED] Release: the seat and its pipes are complete. */
 	petal_add(&channel->shared->joins, 1, PETAL_RELEASE(SEATED));
 	return 0;
 }
 
-int old_seat_take(struct old_channel *channel, bool replay)
+int old_seat_take(struct old_channel *channel)
 {
-	return old_is_first(channel->role) ? first_take(channel)
-					   : seat_take(channel, replay);
+	return channel->role == PETAL_CHANNEL_RECEIVE ? first_take(channel)
+						      : seat_take(channel);
 }
 
 void old_seat_leave(struct old_channel *channel)
 {
 	if (!channel->owner)
 		return;
-	if (channel->role == PETAL_CHANNEL_SUBSCRIBE)
-		petal_bcast_leave(&channel->reader);
 	/*
 	 * [SEATED] Release: the program's last store to this place comes before
 	 * this.

@@ -69,8 +69,8 @@ unreached = []
 foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
   'channel_file_open', 'channel_has_unread', 'channel_load', 'channel_memory_join',
   'channel_rename', 'channel_forsaken_release', 'petal_far_json_read',
-  'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'old_channel_answer',
-  'old_channel_call', 'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
+  'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes',
+  'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
   'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
   'old_channel_send', 'old_channel_sweep', 'petal_channel_set_remove', 'petal_waiter_doze']
   unreached += '-Wl,--defsym=@0@=kernel_unreached'.format(name)

@@ -45,7 +45,7 @@ static void setup(void)
 	prepare(&state.sender, PETAL_CHANNEL_SEND);
 	explore_check(petal_pipe_format(shared.pipe, &shape) == 0);
 	petal_store(&shared.table.seats[0].has_pipes, 1, PETAL_RELAXED);
-	explore_check(old_seat_take(&state.receiver, false) == 0);
+	explore_check(old_seat_take(&state.receiver) == 0);
 }
 
 static void receive(void)
@@ -58,7 +58,7 @@ static void receive(void)
 
 static void send_and_leave(void)
 {
-	explore_check(old_seat_take(&state.sender, false) == 0);
+	explore_check(old_seat_take(&state.sender) == 0);
 	explore_check(old_channel_send(&state.sender, "", 0, 0) == 0);
 	state.is_sent = true;
 	old_seat_leave(&state.sender);
