@@ -169,7 +169,6 @@ int petal_ring_create(struct petal_node *node, const char *name,
  *
  *    -ENOENT               no ring has that name
  *    -EINVAL               the queue is invalid, its name is taken, or the ring has 24 queues
- *    -EUSERS               the cluster has 512 queues, and a node of an older release
  *    -ENOMEM               a member has no memory for the queue; the ring did not change
  *    -PETAL_ENOTPRIMARY    @node is not the ring's primary
  *    -EAGAIN               another change of the ring is in progress, or no other member has all

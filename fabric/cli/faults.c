@@ -402,8 +402,7 @@ static void judge_majority(struct verdict *v)
 
 static void judge_node(struct verdict *v, const json_t *node)
 {
-	if (json_object_get(node, "unknown") != NULL &&
-	    !is_true(node, "is_older") && !is_client(v, node))
+	if (json_object_get(node, "unknown") != NULL && !is_client(v, node))
 		say(v, CLI_FAULTS_OTHER | copies_of(v, node),
 		    "the state of node %s is unknown, because %s",
 		    cli_ask_text(node, "name"), cli_ask_text(node, "unknown"));
@@ -447,22 +446,4 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 json_t *cli_faults_own(const json_t *answer)
 {
 	return cli_faults(answer, OWN);
-}
-
-json_t *cli_faults_unseen(const json_t *answer)
-{
-	json_t *sentences = json_array(), *other;
-	size_t i;
-
-	json_array_foreach (json_object_get(answer, "others"), i, other) {
-		if (is_true(other, "is_older"))
-			json_array_append_new(
-				sentences,
-				json_sprintf("the journal and the queues of "
-					     "node %s, because %s: run petal "
-					     "on that host",
-					     cli_ask_text(other, "name"),
-					     cli_ask_text(other, "unknown")));
-	}
-	return sentences;
 }

@@ -27,9 +27,6 @@ enum cli_faults_kind {
 /** cli_faults() - the faults of the cluster that have one of the bits @kinds */
 json_t *cli_faults(const json_t *answer, unsigned kinds);
 
-/** cli_faults_unseen() - the nodes that cannot be judged, because a petald is too old */
-json_t *cli_faults_unseen(const json_t *answer);
-
 /**
  * cli_faults_own() - why the answering node is not ready
  *

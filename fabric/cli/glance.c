@@ -539,23 +539,13 @@ static bool say_queue(struct sentence *sentence, const json_t *queues)
 		   name, ready, count == 1 ? " is" : "s are", leased);
 }
 
-/* Says why nothing is known of some queues, or of a journal. */
-static bool say_unknown(struct sentence *sentence, const json_t *glance,
-			const json_t *answer)
+static bool say_unknown(struct sentence *sentence, const json_t *glance)
 {
 	const json_t *unasked = json_object_get(glance, "unasked");
-	json_t *unseen = cli_faults_unseen(answer);
-	bool is_said = false;
 
-	if (json_array_size(unseen) > 0)
-		is_said = say(sentence, "unknown: %s",
-			      json_string_value(json_array_get(unseen, 0)));
-	else if (json_array_size(unasked) > 0)
-		is_said = say(sentence,
-			      "unknown: node %s has not told its queues",
-			      json_string_value(json_array_get(unasked, 0)));
-	json_decref(unseen);
-	return is_said;
+	return json_array_size(unasked) > 0 &&
+	       say(sentence, "unknown: node %s has not told its queues",
+		   json_string_value(json_array_get(unasked, 0)));
 }
 
 static bool say_lag(struct sentence *sentence, const json_t *rings)
@@ -605,7 +595,7 @@ static void judge(json_t *glance, const char *const *dirs,
 	else if (has_fault)
 		sentence = fault;
 	else if (!say_lag(&sentence, json_object_get(glance, "rings")) &&
-		 !say_unknown(&sentence, glance, count > 0 ? answers[0] : NULL))
+		 !say_unknown(&sentence, glance))
 		say(&sentence, "none: no message waits longer than a second");
 	json_object_set_new(glance, "bottleneck", json_string(sentence.text));
 }

@@ -13,7 +13,7 @@
  *                                  ^                         |
  *                                  +--- the one before ------+
  *
- * The answers are those of survey.h. One is enough, unless nodes are older than 0.3.0.
+ * The answers are those of survey.h. One is enough.
  * Rates are the difference to the glance before.
  *
  * A glance is a JSON object:
@@ -21,8 +21,8 @@
  *    bottleneck   a sentence
  *    fault        a sentence, perhaps the same; only if something does not work. A long
  *                 queue is no fault
- *    nodes        name, state (up, silent, gone) and, unless petald is of release 0.1.0,
- *                 state_s; those away come first. free_bytes: the room for backlogs, if known
+ *    nodes        name, state (up, silent, gone) and state_s; those away come first.
+ *                 free_bytes: the room for backlogs, if known
  *    rings        name, primary, epoch, state (open, waiting, closed), records_s (a rate),
  *                 used_bytes, room_bytes and backups: node, state (in, catching up, away),
  *                 and if their primary has answered lag_records and lag_bytes. lacking: node

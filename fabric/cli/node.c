@@ -238,26 +238,6 @@ static bool is_listed(struct order *order)
 	return is_found;
 }
 
-/* An older petald would ignore the role, and add a server. */
-static bool ignores_roles(struct order *order)
-{
-	json_t *request = json_pack("{s:s}", "op", "status"), *answer = NULL;
-	bool ignores =
-		ask_once(order, request, &answer) == 0 &&
-		json_object_get(json_array_get(json_object_get(answer, "nodes"),
-					       0),
-				"role") == NULL;
-
-	json_decref(answer);
-	json_decref(request);
-	if (ignores)
-		fprintf(stderr,
-			"petal node: the node in '%s' runs an earlier release, "
-			"which knows no roles: upgrade all nodes first\n",
-			order->dir);
-	return ignores;
-}
-
 /*
  * Asks until the order is carried out, or refused for good. Returns the answer, or
  * NULL after a sentence.
@@ -270,10 +250,6 @@ static json_t *ask(struct order *order, json_t *request)
 	json_t *answer = NULL;
 	int err = cli_ask_attach(order->dir, &order->node);
 
-	if (err == 0 && order->role != NULL && ignores_roles(order)) {
-		petal_node_detach(&order->node);
-		err = -PETAL_EVERSION;
-	}
 	if (err < 0) {
 		json_decref(request);
 		return NULL;

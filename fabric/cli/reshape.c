@@ -54,10 +54,6 @@ static int ask(struct cli_reshape *r, json_t *request, json_t **ret_answer)
 
 static const char *reason(const struct cli_reshape *r, int err)
 {
-	/* This is the answer of release 0.1.0 to a request that it lacks. */
-	if (strncmp(r->node.error, "no such operation", 17) == 0)
-		return "the petald of this host runs release 0.1.0: upgrade it "
-		       "first";
 	return r->node.error[0] != '\0' ? r->node.error : petal_strerror(err);
 }
 

@@ -17,8 +17,7 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal spill [--dir DIR] [on|off]\n\n"
 	      "Shows or sets whether the backlogs of this cluster spill to disk.\n\n"
-	      "  on         a backlog may be as large as the disks. All nodes have to be up,\n"
-	      "             with release 0.4.0 or later. Older ones are refused from then on\n"
+	      "  on         a backlog may be as large as the disks.\n"
 	      "  off        a full ring applies backpressure. Messages on disk still arrive\n"
 	      "  --dir DIR  directory of a node (default " CLI_DIR_DEFAULT
 	      ")\n",

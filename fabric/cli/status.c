@@ -1037,13 +1037,12 @@ static void print_sentences(const char *head, const json_t *sentences)
 
 static void print_verdict(const json_t *answer)
 {
-	print_sentences("UNKNOWN", json_object_get(answer, "unseen"));
 	print_sentences("FAULT", json_object_get(answer, "faults"));
 }
 
 static void add_verdict(json_t *answer)
 {
-	json_object_set_new(answer, "unseen", cli_faults_unseen(answer));
+	json_object_set_new(answer, "unseen", json_array());
 	json_object_set_new(answer, "faults",
 			    cli_faults(answer, CLI_FAULTS_ALL));
 }

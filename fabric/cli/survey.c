@@ -112,7 +112,6 @@ static json_t *ask_node(struct cli_survey *survey, const json_t *node,
 			uint64_t end_ns)
 {
 	json_t *other = NULL;
-	bool is_older;
 	int err = -ETIMEDOUT;
 
 	if (petal_clock_now_ns() < end_ns)
@@ -122,12 +121,9 @@ static json_t *ask_node(struct cli_survey *survey, const json_t *node,
 			      &other);
 	if (err == 0)
 		return other;
-	is_older = err == -EINVAL || err == -PETAL_EVERSION;
 	return json_pack("{s:I, s:s, s:s, s:b}", "node", number(node, "node"),
 			 "name", cli_ask_text(node, "name"), "unknown",
-			 is_older ? "its petald or this one is older than 0.3.0"
-				  : "it does not answer",
-			 "is_older", is_older);
+			 "it does not answer", "is_older", 0);
 }
 
 /* Each answer has some queues of the ring. */

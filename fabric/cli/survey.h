@@ -19,8 +19,7 @@
  * The result is the answer to "status" of petald(8), with these further keys:
  *
  *    others                 an object for each other node that is up: its answer. If there is
- *                           none: node, name, unknown (the reason), and is_older if a petald
- *                           is too old for the question
+ *                           none: node, name, unknown (the reason), and is_older, which is false
  *    rings[].primary_says   the ring as its primary has it, with all queues, and the primary's
  *                           uptime_ns. Missing if this node is the primary, or nobody answers
  *    dir_option             " --dir DIR" for printed commands; missing for the default

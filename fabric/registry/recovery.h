@@ -28,7 +28,7 @@
  * add a flush to each failover.
  *
  * Limit: a fork is forgotten after REGISTRY_RECOVERIES further recoveries. The record is delayed
- * while a release before 0.4.0 leads, or while there is no room for another key.
+ * while there is no room for another key.
  */
 
 #define REGISTRY_RECOVERY_KEY "registry/recoveries"

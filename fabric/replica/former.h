@@ -26,7 +26,7 @@
  * d's memory, so c can come back only with its disk.
  *
  * The note is in the key "disk", because older releases keep its text, and delete unknown keys.
- * They take the note for the name of another journal. An older release drops its own log at once.
+ * They take the note for the name of another journal.
  *
  * The functions do no I/O.
  *

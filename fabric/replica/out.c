@@ -158,9 +158,7 @@ static int first_to_leave(const struct replica *d,
 
 /*
  * Replaces only one member at a time. The missing members may be alive behind a
- * network failure, with all records. Before release 0.3.0, a member that hears
- * of its replacement drops its log. If this node were lost before the new
- * member has everything, no log would be left.
+ * network failure, with all records.
  */
 static void leave_one(struct replica *d, struct petal_ring_config *config)
 {

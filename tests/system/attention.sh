@@ -26,11 +26,12 @@ answers() {
 		members = [{"node": 1, "state": "self"}, {"node": 2, "state": "in"},
 		           {"node": 3, "state": "in"}]
 		role, name, served, others = "primary", "a", True, []
+		peers = []
 		exec(sys.argv[2])
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
 		        "served": served, "epoch": 1, "members": members, "queues": []}
 		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
-		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node], "members": {},
+		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node, *peers], "members": {},
 		          "wire": {}, "registry": registry, "journal": journal,
 		          "complete": True, "rings": [ring, *(ring | one for one in others)]}
 		if os.path.exists(sys.argv[1]):
@@ -81,6 +82,8 @@ answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'
 expect 1 1 '5 batches, HUNG: no write has ended for 12 s'
 answers 'members[1]["disk"] = "failed"'
 expect 1 1 'node 2 in (disk failed)'
+answers 'peers = [{"node": 2, "name": "b", "up": False, "refused": "its release is too old"}]'
+expect 1 0 'node b is refused, because its release is too old'
 answers 'served = False'
 expect 1 1 'CLOSED until enough members have the records of the primary'
 answers 'role, served = "backup", False'

@@ -80,13 +80,6 @@ static bool read_keys(struct cli_grants *grants)
 	bool more = true;
 	int err;
 
-	if (json_object_get(grants->status, "front") == NULL) {
-		fprintf(stderr,
-			"%s: node '%s' runs a release before 0.3.0, which has no "
-			"client keys: upgrade it first\n",
-			grants->command, grants->node.name);
-		return false;
-	}
 	if (number(registry, "leader") == 0)
 		fprintf(stderr, "%s: waits for a leader of the registry\n",
 			grants->command);
@@ -135,10 +128,7 @@ json_t *cli_grants_find(const struct cli_grants *grants, const char *name)
 
 /* Changes. */
 
-/*
- * A node without a front, or with one that is down, lets nobody in. Nodes of 0.1.0 and 0.2.0 have
- * none, and refuse the request.
- */
+/* A node without a front, or with one that is down, lets nobody in. */
 static bool has_followed(struct cli_grants *grants, const json_t *node,
 			 json_int_t revision)
 {
@@ -148,11 +138,10 @@ static bool has_followed(struct cli_grants *grants, const json_t *node,
 				number(node, "node")),
 		      &answer);
 	const json_t *front = json_object_get(answer, "front");
-	bool follows =
-		err == -PETAL_EVERSION || err == -EINVAL ||
-		(err == 0 && (!json_is_object(front) ||
-			      json_is_true(json_object_get(front, "down")) ||
-			      number(front, "revision") >= revision));
+	bool follows = err == 0 &&
+		       (!json_is_object(front) ||
+			json_is_true(json_object_get(front, "down")) ||
+			number(front, "revision") >= revision);
 
 	json_decref(answer);
 	return follows;
@@ -239,8 +228,7 @@ static bool swap(struct cli_grants *grants, const char *name,
 	if (value == NULL && !is_confirmed)
 		fprintf(stderr,
 			"%s: the key '%s' is revoked, but not confirmed everywhere: "
-			"a node of 0.4.0 or later refuses it within 10 s, "
-			"and an older node may still accept it\n",
+			"each node refuses it within 10 s\n",
 			grants->command, name);
 	return value != NULL || is_confirmed;
 }

@@ -200,13 +200,6 @@ static void test_sees_other_nodes(void **state)
 		BACKUP(WELL "'served': false,", IN, "", ""),
 		"ring r is closed until enough members have the records of its primary a",
 		false);
-	/* A rolling upgrade is no fault. */
-	assert_bottleneck(
-		BACKUP("", IN, OF_A("'unknown': 'it is old', 'is_older': true"),
-		       ""),
-		"unknown: the journal and the queues of node a, because it is "
-		"old: run petal on that host",
-		true);
 }
 
 static bool is_ready(const char *text)
