@@ -1195,7 +1195,7 @@ if with_tests and with_petald
   endforeach
 
   if sanitize == 'none'
-    test('compat-3-rolling', find_program('apart'),
+    test('compat-4-rolling', find_program('apart'),
       args: [files('compat/rolling.py'), petal],
       suite: 'install',
       priority: 600,
@@ -1283,18 +1283,24 @@ if with_tests and with_petald and with_python and sanitize == 'none'
     timeout: patience * 300)
 
   if microhttpd_dep.found()
-    foreach number, script : {'1': 'stored', '2': 'stored-2', '3': 'stored-3'}
+    foreach number, script : {
+      '1': files('compat/stored.sh'),
+      '2': files('compat/stored-2.sh'),
+      '3': [files('compat/killed.sh'), '3'],
+    }
       test('compat-' + number + '-rough', find_program('apart'),
-        args: [files('compat/rough.sh', 'compat' / script + '.sh'), petal, python.full_path()],
+        args: [files('compat/rough.sh'), script, petal, python.full_path()],
         env: {'PYTHONPATH': python_path},
         suite: 'install',
         timeout: patience * 300)
     endforeach
-    test('compat-3-stored', find_program('apart'),
-      args: [files('compat/stored-3.sh'), petal, python.full_path()],
-      env: {'PYTHONPATH': python_path},
-      suite: 'install',
-      timeout: patience * 300)
+    foreach number : ['3', '4']
+      test('compat-' + number + '-stored', find_program('apart'),
+        args: [files('compat/killed.sh'), number, petal, python.full_path()],
+        env: {'PYTHONPATH': python_path},
+        suite: 'install',
+        timeout: patience * 300)
+    endforeach
   endif
 endif
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades a cluster of release 3 node by node, while old and new clients use it.
+"""Upgrades a cluster of release 4 node by node, while old and new clients use it.
 
     tests/apart tests/compat/rolling.py PETAL [OLD_PETAL]
 
@@ -9,7 +9,7 @@ Producers, workers and consumers of both releases reach the ring through fronts 
 directories. After each node's upgrade, the primary moves to every node and is then killed. Each
 producer must make progress after each event, and each line must arrive as exactly one message.
 
-A receipt of the old release must stay valid, and no secret of a client may stay in plaintext.
+A receipt of the old release must stay valid, and no secret of a client may be in plaintext.
 """
 
 import json
@@ -29,18 +29,17 @@ import wire  # noqa: E402
 from checks import Failed, until  # noqa: E402
 from petals import NODES, READY_S, Petals  # noqa: E402
 
-RELEASE = "b481eaf4"
+RELEASE = "e55f9bd8"
 BACKLOG = 50  # lines of a producer that are in flight at most
-# Release 3 needs ids for puts through a front, but not for clients with directories.
 PLAN = """[pipeline]
 ring = jobs
 nodes = {}
 memory = 2M
 queues = front, dirs, backup, out
 [queue front]
-known_ids = 16384
-[queue dirs]
 known_ids = 0
+[queue dirs]
+known_ids = 16384
 [queue backup]
 known_ids = 0
 [worker copy]
@@ -150,17 +149,6 @@ def add_key(petal, name, node):
     return json.loads(ask(petal, "client", "add", name, "--all", "*", "--json", "--dir", str(node)))
 
 
-def add_largest_key(old):
-    """Its value in the registry has no room for an encrypted secret."""
-    for count in range(100, 0, -1):
-        patterns = [f"--put=sqs:{number:036}" for number in range(count)]
-        ran = subprocess.run([old, "client", "add", "large", *patterns, "--json", "--dir", "1"],
-                             capture_output=True, check=False)
-        if ran.returncode == 0:
-            return json.loads(ran.stdout)
-    raise Failed(f"no large key is added: {ran.stderr}")
-
-
 def sqs(petals, key, action, **request):
     def answer():
         address = petals.switch.places(1)[2].split(":")
@@ -224,7 +212,7 @@ def upgrade(petals, load, old, new):
         petals.await_whole(["jobs"])
         for way in ways:
             load.produce(f"{release}-{way}", petal, way)
-    keys = [add_key(old, "sqs", 1), add_largest_key(old)]
+    keys = [add_key(old, "sqs", 1)]
     receipt = receive_one(petals, keys[0])
     settle("the start")
     for upgraded in NODES:
@@ -270,7 +258,6 @@ def main():
         finally:
             load.stop()
             petals.destroy()
-        subprocess.run([sys.executable, ROOT / "tests/compat/refusals.py", new, old], check=True)
     print(f"rolling: {sum(load.sent.values())} lines of {len(load.sent)} producers, once each")
 
 

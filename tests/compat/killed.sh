@@ -1,16 +1,17 @@
 #!/bin/bash
-# Opens a cluster that release 3 has stored, and whose nodes were killed. stored-3.py compares it.
+# Opens a cluster that release N has stored, and whose nodes were killed. stored-N.py compares it.
 #
-#   tests/compat/stored-3.sh PETAL PYTHON
+#   tests/compat/killed.sh N PETAL PYTHON
 #
 # The nodes have fixed ports, so run this test by tests/apart.
 
 set -euo pipefail
 
-petal=$(realpath "${1:?the petal program}")
-python=${2:?a Python that finds the module petalith}
+name=stored-${1:?the number of the release}
+petal=$(realpath "${2:?the petal program}")
+with_module=${3:?a Python that finds the module petalith}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-"$python" -c 'import boto3' 2>/dev/null || {
+[[ $name != stored-3 ]] || "$with_module" -c 'import boto3' 2>/dev/null || {
 	echo 'stored-3: there is no python3-boto3 here'
 	exit 77
 }
@@ -18,13 +19,14 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/../system/sandbox.sh"
 
 cd "$sandbox"
-tar --no-same-owner -xJf "$here/stored-3.tar.xz"
+tar --no-same-owner -xJf "$here/$name.tar.xz"
 # shellcheck source=/dev/null
 source c/client.env
 export AWS_EC2_METADATA_DISABLED=true no_proxy='*'
 "$here/rough.sh" --start "$petal" "$sandbox"/c/*.conf
 (inside "$petal" up "$sandbox/c") >said 2>&1 || fail "the cluster does not start: $(cat said)"
-(inside "$python" -B "$here/stored-3.py") || fail 'the cluster differs from the stored one'
+(inside "$with_module" -B "$here/$name.py" "$petal") ||
+	fail 'the cluster differs from the stored one'
 (inside "$petal" down "$sandbox/c") >said 2>&1 || fail "the cluster does not stop: $(cat said)"
 nothing_left 'petal down'
-echo 'stored-3: four rings, 240 messages, ids, keys, rights and settings are there, once each'
+echo "$name: all that was stored is there, once"
