@@ -303,8 +303,7 @@ this release.
 
 Both commands ask the other nodes through this host's *petald*, and wait at most a second for each.
 The output ends with a line _FAULT_ for each problem of the cluster (see *EXIT STATUS*). A node that
-is up and does not answer is such a problem. A node older than 0.3.0 cannot be asked: it gets a line
-_UNKNOWN_, which does not change the exit status.
+is up and does not answer is such a problem. So is a node whose release is refused.
 
 *petal rings* shows the epoch, the size and the three members of each ring, the role of this node,
 and how many programs have the ring open. It also shows how much of the room for new messages is in
@@ -362,14 +361,14 @@ _FILE_
 
 *--json*
 	Print the reply of *petald* as one JSON object. *petald*(8) describes the keys of this
-	object in the sections *status* and *rings*. *petal* adds _faults_ and _unseen_: the
-	sentences of the lines _FAULT_ and _UNKNOWN_.
+	object in the sections *status* and *rings*. *petal* adds _faults_, the sentences of the
+	lines _FAULT_, and _unseen_, which is empty.
 
 *--cluster*
 	With *--json*: add the replies of other nodes.
 
 	- _others_, only for *status*: for each other node that is up, its reply to *status-of*.
-	  Without a reply: _node_, _name_, _unknown_ (the reason) and _is_older_.
+	  Without a reply: _node_, _name_, _unknown_ (the reason) and _is_older_, which is false.
 	- _primary_says_, in a ring that another node leads: the ring as its primary has it, with
 	  the queues.
 
@@ -504,8 +503,7 @@ node of this host.
 
 *petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
 the queue with the ring's name. A new history begins with the next message. A lower limit deletes
-the messages beyond it at once. _off_ deletes the history, and needs *--yes*. A history needs a
-cluster in which *petal spill on* has run once.
+the messages beyond it at once. _off_ deletes the history, and needs *--yes*.
 
 *petal ring follow* _NAME_ _GROUP_ *--from* _FROM_ adds the queue _GROUP_, which follows the queue
 that *--queue* names, or the queue with the ring's name. The group first gets the messages of the
@@ -519,7 +517,7 @@ the queues that *--queue* names. The members must have the memory.
 The ring then no longer sizes itself. The command refuses the change, and says why, unless all of
 this is true:
 
-- The members' disks work, and no member runs release 0.1.0.
+- The members' disks work.
 - All three members are up. Two are enough for a larger size or other slots, unless the ring's least
   level needs all three.
 - Each member has free memory for the new size, in addition to the ring's current memory.
@@ -607,7 +605,7 @@ names the bottleneck, which is the first of these problems that exists:
   the line names the queue whose oldest message has waited longest.
 - A node cannot be reached, or *petal status* has another fault.
 - A backup lacks many records.
-- The queues of a node are unknown, because it is older than 0.3.0.
+- A node has not told its queues.
 
 A line _FAULT_ follows if a queue is the bottleneck, and something else does not work. The next line
 shows for how long each node has been up or away. _DISKS_ has the room for backlogs on each node,
@@ -1225,7 +1223,7 @@ node.
 	come back. If the node has heard from a voter that still has the registry, it then waits
 	for that voter's copy. If that voter is lost too, run the command again on each waiting
 	node. A node that returns after all is refused if its registry has changes that the others
-	lack, provided that all nodes ran 0.4.0 or later.
+	lack.
 
 *--json*
 	Print the ring as one JSON object, in the form of *petal rings --json*.
@@ -1243,9 +1241,7 @@ ring that has a primary, and exits with status 0.
 With *on*, a queue can hold as many messages as fit on the disks of its three nodes. With *off*, a
 full ring applies backpressure to producers, and consumers still get the messages on disk.
 
-A new cluster turns it on when all its nodes are first connected. In an upgraded cluster, the first
-*on* needs all nodes up, with release 0.4.0 or later. From then on, the cluster refuses nodes of
-older releases.
+A new cluster turns it on by itself, but one from before 0.4.0 does not.
 
 # BACKUP
 
@@ -1642,8 +1638,7 @@ Two options are for the key pairs of nodes (see *node_key* in *petald.conf*(5)):
 *petal put* _FILE_ _QUEUE_ puts each line of standard input that is not empty into a queue, as one
 message. The command returns when all messages have reached the level of the queue (see *LEVELS*),
 and prints the number of messages. The queue gets each message once, even if the ring loses its
-primary while the command runs. With a _URL_ and nodes before 0.4.0, this needs a queue with
-*known_ids*.
+primary while the command runs.
 
 - A line may end with LF or CRLF, and the last line needs no end. The command removes these bytes,
   and a byte-order mark before a line. The command refuses an input in UTF-16.
@@ -1753,9 +1748,9 @@ queue, *petal take* also prints the reason and the results of the last tries on 
 It shows them without a lease, also those on disk and those that another program holds. So a listing
 changes nothing, even if it is interrupted. It leaves out the messages that arrive after its start.
 If it cannot show all the others, it says why, and exits with 1. That happens if the ring is deleted
-or a file is lost; if delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed order;
-or beside nodes before 0.4.0, where a listing leases them. The following options take the messages
-instead. They exit with 1 if some are delayed, or held by another program:
+or a file is lost, or if delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed
+order. The following options take the messages instead.
+They exit with 1 if some are delayed, or held by another program:
 
 *--back*
 	Put each message back into the queue in which it failed. There is one exception: a worker

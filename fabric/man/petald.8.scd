@@ -236,7 +236,7 @@ router named _petal-relay_ on each of the two hosts carries the connection over 
 program needs a token, as over TCP. If a relay dies, *petald* starts a new one. The
 programs that used the dead relay must open their rings again. If the relays cannot reach each
 other, the programs cannot open the ring, and the log says why. Programs with the library of 0.1.0
-always use TCP. So do all programs between a node of 0.2.0 and a newer node.
+always use TCP.
 
 # SOCKET
 
@@ -323,6 +323,8 @@ _nodes_ has an object for each node of the cluster:
 :  whether that node has a vote in the registry
 |  _release_
 :  the release of Petalith that the node runs; only if the node is up
+|  _refused_
+:  why the release with which the node has last connected is refused, with advice; only then
 |  _message_version_
 :  the version of the messages on which both nodes have agreed; only for other nodes that are up
 
@@ -528,7 +530,7 @@ _clients_ is null in the same case. It counts the programs of other hosts that u
 :  the other nodes that have a relay. Between this node and any node that is not listed, programs
    use TCP
 |  _older_nodes_
-:  the other nodes that have the relay of 0.2.0. Programs use TCP to and from them
+:  always empty
 |  _in_, _out_
 :  connections that the relay carries at this moment, from other hosts and to other hosts
 |  _starts_
@@ -823,14 +825,14 @@ Only a backup adds _backup_ to a ring:
 	- _slots_: how many messages can be ready or leased at a time, a power of two from 2 to
 	  1048576. Default: 4096.
 	- _lease_ns_: how long a consumer may keep a message, in nanoseconds, up to 1209600000000000
-	  (14 days). A primary of release 0.2.0 uses an hour at most.
+	  (14 days).
 	- _known_ids_: how many message ids the queue remembers. The queue drops a new message whose
 	  id it remembers. The number must be at most a 64th of _data_bytes_. Default: 0.
 	- _follows_: the number of another queue in this list, from 1 on. The new queue also gets
 	  all messages of that other queue. The other queue itself must not follow a queue. Default:
 	  0, the queue follows no other queue.
 	- _state_: *true* if the queue keeps a value for each key. Such a queue neither follows nor
-	  is followed. All nodes must run release 0.4.0, and refuse older nodes from then on.
+	  is followed.
 
 	_known_ms_ (optional): each queue forgets an id this long after it has accepted the id's
 	message, up to 14 days. After a failover, an id may last a little longer. Default: 0, a
@@ -855,8 +857,7 @@ Only a backup adds _backup_ to a ring:
 	- -5006: fewer than three nodes keep copies, or fewer than two of them are running.
 	- -5003, with _may_exist_: this node neither knows the ring nor reaches a majority.
 	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains.
-	- EUSERS: the cluster has 1,024 rings. Or the ring is sparse, or would be beyond 64 rings or
-	  512 queues, and a node has not said that it runs 0.3.0 or later.
+	- EUSERS: the cluster has 1,024 rings.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
 	  whether the ring exists nevertheless.
 	- EAGAIN: too many changes are in progress, or this node could not read the list of rings
@@ -898,7 +899,6 @@ Only a backup adds _backup_ to a ring:
 	- ENOMEM: a member has too little memory.
 	- ENOSPC, EMSGSIZE: the waiting messages are too many, or too long, for the smaller size.
 	- EBUSY: _from_ is the primary, or an earlier request of this connection has no reply yet.
-	- -5001: a node runs release 0.1.0.
 
 *{"op": "load", "node": N}*
 	Ask a node of the cluster for its free memory and its load. The reply has these keys:
@@ -915,7 +915,6 @@ Only a backup adds _backup_ to a ring:
 
 	- ENOENT: there is no such node.
 	- EAGAIN: the node is away, or has not answered within 2 seconds.
-	- -5001: the node runs release 0.1.0.
 
 *{"op": "ring-queue", "name": S, "queue": Q}*
 	Add a queue to the ring. The queue gets the next free number in the ring. Send this request
@@ -928,7 +927,6 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring.
 	- EINVAL: a value of the queue is wrong, its name is taken, or the ring already has 24
 	  queues.
-	- EUSERS: the cluster has 512 queues, and a node has not said that it runs 0.3.0 or later.
 	- ENOMEM: a member has not enough memory for the slots of the queue.
 	- EAGAIN: the ring is being changed, or no other member has all records.
 	- -5009: another node is the primary.
@@ -974,7 +972,7 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring, or no such queue.
 	- ENOTEMPTY: the queue to delete has states, or keeps a history.
 	- EMLINK: messages wait in the queue to delete. Take or purge them first.
-	- EINVAL: the ring has no record _lsn_, or its primary runs release 0.2.0.
+	- EINVAL: the ring has no record _lsn_.
 	- EAGAIN: the ring is getting another primary or epoch, or the queue to delete is in use.
 
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
@@ -1017,7 +1015,6 @@ Only a backup adds _backup_ to a ring:
 
 	- EEXIST: another node has the number, the name or an address.
 	- EAGAIN: another change came first, or the registry has not answered. Repeat the request.
-	- -5001: another node runs an earlier release.
 
 *{"op": "node-move", "name": S, "fabric": S, "registry": S, "clients": S}*
 	*petal node move* sends this request. If the request has _host_ instead of the addresses,
@@ -1065,8 +1062,8 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "front-way", "name": S}*
 	Get the _address_ of the front of the ring's primary, and in _front_ the _id_ and the
-	_secret_ of a pass, which this front accepts for 30 seconds. A primary before 0.3.0 gets no
-	_front_. The reply of *ring-open* for a ring on another host has the same keys.
+	_secret_ of a pass, which this front accepts for 30 seconds.
+	The reply of *ring-open* for a ring on another host has the same keys.
 
 *{"op": "front-ways", "name": S}*
 	Get in _ways_ such a reply for each other member of the ring. A client sends its heartbeats
@@ -1231,7 +1228,7 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "status-of", "node": N}*
 	Ask a node for its reply to *status*, without _nodes_ and _rings_. Errors: EAGAIN, the node
-	is away, or has not answered within a second; EINVAL or -5001, a node is older than 0.3.0.
+	is away, or has not answered within a second.
 
 *{"op": "ring-of", "name": S, "first": N}*
 	Ask the primary of a ring for its object in the reply to *rings*, with up to eight queues

@@ -352,8 +352,8 @@ primary is the node of this domain that is the primary of the fewest rings.
 
 *role* = _server_ | _client_
 	A client has no vote in the registry, and gets no copy of a ring. So the cluster loses
-	nothing when a client is switched off. A file with a client must have three servers, and all
-	nodes must run 0.3.0 or later. After the first start, only *petal node role* changes the
+	nothing when a client is switched off. A file with a client must have three servers.
+	After the first start, only *petal node role* changes the
 	role. Default: _server_.
 
 *fabric* = _ADDRESS_
@@ -411,11 +411,8 @@ _DIR/doubts_
 _DIR/lineage_
 	When each node has taken part in the cluster. It reveals restores and diverged histories.
 
-_DIR/marks_
-	Random marks, by which nodes of release 0.3.0 recognize an older copy of a directory.
-
 _DIR/marks.outdated_
-	Another node has found that _DIR_ is an older copy. The node does not start with this file.
+	A release up to 0.4.0 has found that _DIR_ is an older copy. The node does not start then.
 
 _DIR/removed_
 	The last start has found that the node was removed from the cluster.

@@ -31,8 +31,8 @@ answers() {
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
 		        "served": served, "epoch": 1, "members": members, "queues": []}
 		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
-		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node, *peers], "members": {},
-		          "wire": {}, "registry": registry, "journal": journal,
+		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node, *peers],
+		          "members": {}, "wire": {}, "registry": registry, "journal": journal,
 		          "complete": True, "rings": [ring, *(ring | one for one in others)]}
 		if os.path.exists(sys.argv[1]):
 		    os.unlink(sys.argv[1])
