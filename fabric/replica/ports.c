@@ -29,7 +29,8 @@
 
 /*
  * If nobody waits for the disk, records go to the journal in batches. A batch
- * waits for so long, or until it has so many bytes.
+ * waits until the clock reaches a multiple of this time, or until it has so many
+ * bytes. So the batches of all rings are due together, and share a write.
  */
 #define LINGER_NS PETAL_MS(1)
 #define LINGER_BYTES (UINT64_C(64) << 10)
@@ -251,7 +252,7 @@ static bool lingers(struct daemon_ring *ring,
 		return false;
 	if (ring->linger_pos != from->pos) {
 		ring->linger_pos = from->pos;
-		ring->linger_ns = now_ns + LINGER_NS;
+		ring->linger_ns = (now_ns / LINGER_NS + 1) * LINGER_NS;
 	}
 	return now_ns < ring->linger_ns;
 }
