@@ -165,6 +165,9 @@ extern "C" {
 #define PETAL_WIRE_SENDS_MAX 32
 #define PETAL_WIRE_WRITES_MAX 64
 
+/** The most receives of a connection: see petal_wire_deepen(). */
+#define PETAL_WIRE_RECEIVES_MAX 1024
+
 /**
  * With tcp, the longest time from petal_wire_connect() to UP or DOWN. Other providers may take
  * twice this time.
@@ -528,7 +531,8 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
  *	DOWN
  *
  * The push makes the peer's petal_wire_fd() readable. With providers other than tcp, the peer also
- * gets a LANDED event with the number 0. If the write fails, the connection ends.
+ * gets a LANDED event with the number 0. petal_wire_peer_polls() turns both off. If the write
+ * fails, the connection ends.
  *
  * Return: 0, -EAGAIN when the provider has no room for another write, or another error of
  * petal_wire_write(). After -EAGAIN, the caller may try again when petal_wire_fd() is readable.
@@ -583,6 +587,27 @@ void petal_wire_gather(struct petal_wire *wire);
  * petal_wire_poll() and petal_wire_arm(). Since 0.5.0.
  */
 void petal_wire_plug(struct petal_wire *wire, bool is_on);
+
+/**
+ * petal_wire_peer_polls() - declare that a peer polls its memory, and never sleeps
+ * @peer: the id of a connected peer; otherwise the call does nothing
+ *
+ * Until this connection ends, pushes and puts to the peer are plain RDMA writes: they need not wake
+ * it, give it no LANDED event, and use up none of its receives. Since 0.5.0.
+ */
+void petal_wire_peer_polls(struct petal_wire *wire, uint32_t peer);
+
+/**
+ * petal_wire_deepen() - let more notifications wait for this node
+ * @receives: the number of receives to post, for each connection that begins after this call; the
+ *	wire keeps it between 64, the default, and PETAL_WIRE_RECEIVES_MAX
+ *
+ * With verbs, each message and each LANDED event uses up a receive until the next poll. A peer that
+ * finds none gets a receiver-not-ready error, and its adapter stalls the connection before it tries
+ * again. Each receive locks PETAL_WIRE_MESSAGE_MAX bytes. With other providers, the call does
+ * nothing. Since 0.5.0.
+ */
+void petal_wire_deepen(struct petal_wire *wire, unsigned receives);
 
 /**
  * struct petal_wire_counters - counters of connections and refusals

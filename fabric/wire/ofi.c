@@ -86,7 +86,10 @@ static struct fi_info *ofi_hints(const char *provider,
 	hints->tx_attr->size = PETAL_WIRE_WRITES_MAX + PETAL_WIRE_SENDS_MAX;
 	hints->tx_attr->msg_order = OFI_ORDERS;
 	hints->tx_attr->inject_size = needs->put_bytes;
-	hints->rx_attr->size = WIRE_RECEIVES;
+	/* An endpoint may have fewer receives than its domain, but not more. */
+	hints->rx_attr->size = strcmp(provider, "verbs") == 0
+				       ? PETAL_WIRE_RECEIVES_MAX
+				       : WIRE_RECEIVES;
 	hints->rx_attr->msg_order = OFI_ORDERS;
 	hints->fabric_attr->prov_name = strdup(provider);
 	if (hints->fabric_attr->prov_name == NULL) {
@@ -439,6 +442,7 @@ int petal_wire_open(const struct petal_wire_options *options,
 	wire->gate.list_fd = -1;
 	wire->timer_ns = UINT64_MAX;
 	wire->eq_hot = true;
+	wire->receives = WIRE_RECEIVES;
 	wire->node = options->node;
 	memcpy(wire->cluster, options->cluster, sizeof(wire->cluster));
 	petal_keyring_init(&wire->keyring, wire->node, options->key);
@@ -452,6 +456,13 @@ int petal_wire_open(const struct petal_wire_options *options,
 	}
 	*ret_wire = wire;
 	return 0;
+}
+
+void petal_wire_deepen(struct petal_wire *wire, unsigned receives)
+{
+	if (strcmp(petal_wire_provider(wire), "verbs") == 0)
+		wire->receives = MIN(MAX(receives, WIRE_RECEIVES),
+				     PETAL_WIRE_RECEIVES_MAX);
 }
 
 void petal_wire_set_keyring(struct petal_wire *wire,
@@ -773,7 +784,8 @@ static int wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	for (unsigned i = 0; i < wire->link_count; i++)
 		wire_link_take_back(wire->links[i]);
 	now_ns = petal_clock_now_ns();
-	if (!wire->is_told && (!spins || now_ns >= wire->look_ns)) {
+	if (!wire->is_told &&
+	    (!spins || (wire->joined_fd < 0 && now_ns >= wire->look_ns))) {
 		wire_look(wire);
 		wire->look_ns = now_ns + OFI_LOOK_NS;
 	}

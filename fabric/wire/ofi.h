@@ -46,8 +46,8 @@
  * refer to memory that has another use by then.
  */
 
+/* The receives of a link, without petal_wire_deepen(). */
 #define WIRE_RECEIVES 64
-#define WIRE_BUFFERS (WIRE_RECEIVES + PETAL_WIRE_SENDS_MAX)
 
 /*
  * How many completions one link may report before the next link has its turn.
@@ -109,7 +109,10 @@ struct wire_op {
  * @deadline_ns: for CALLING and ANSWERING
  * @sends_busy: a bit for each send in flight
  * @writes_busy: a bit for each write in flight
- * @lent: a bit for each receive whose bytes the caller may be reading
+ * @lent: how many receives the caller may be reading; @lent_receives has their numbers
+ * @receive_count: the length of @receives
+ * @buffers: one for each send, and then one for each receive
+ * @peer_polls: see petal_wire_peer_polls()
  * @orders: how many writes were accepted
  * @starved: a send or a write was refused, because no operation was free
  * @ready: its descriptor was readable at the last look
@@ -141,19 +144,22 @@ struct wire_link {
 	uint8_t *buffers;
 	uint64_t sends_busy;
 	uint64_t writes_busy;
-	uint64_t lent;
+	unsigned lent;
+	unsigned receive_count;
 	uint64_t orders;
 	bool starved;
 	bool ready;
 	bool injected;
 	bool armed;
+	bool peer_polls;
 	uint64_t lazy_ns;
 	uint64_t posted_ns;
-	struct wire_op receives[WIRE_RECEIVES];
+	uint16_t lent_receives[WIRE_BATCH];
 	struct wire_op sends[PETAL_WIRE_SENDS_MAX];
 	struct wire_op writes[PETAL_WIRE_WRITES_MAX];
 	struct wire_link *next_dead;
 	uint8_t token[PETAL_SEAL_TOKEN_BYTES];
+	struct wire_op receives[];
 };
 
 /**
@@ -197,6 +203,7 @@ struct petal_wire_region {
  * @joined_fd: the epoll set of petal_wire_join() that has each descriptor, too; -1: none
  * @is_told: that set has reported what is readable, so the next poll need not look
  * @spins: this poll reads each queue, and arms none: see petal_wire_spin()
+ * @receives: of each new link
  * @look_ns: when such a poll next looks at the descriptors
  * @ends_aside: threads close the endpoints: see petal_wire_end_aside()
  * @lingering: retired links whose endpoints these threads still close
@@ -225,6 +232,7 @@ struct petal_wire {
 	uint8_t joined_tag;
 	bool is_told;
 	bool spins;
+	unsigned receives;
 	uint64_t look_ns;
 	bool eq_hot;
 	bool eq_ready;
@@ -262,6 +270,11 @@ struct petal_wire {
 	struct petal_seal_replay replay;
 	struct petal_seal_clock clock;
 };
+
+static inline unsigned wire_link_buffer_count(const struct wire_link *link)
+{
+	return PETAL_WIRE_SENDS_MAX + link->receive_count;
+}
 
 /* Whether the source of each write has to be registered. */
 static inline bool wire_needs_local(const struct petal_wire *wire)

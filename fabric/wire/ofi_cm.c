@@ -148,7 +148,8 @@ static int link_open_queue(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 	struct fi_cq_attr attr = {
-		.size = 2 * (WIRE_BUFFERS + PETAL_WIRE_WRITES_MAX),
+		.size = 2 *
+			(wire_link_buffer_count(link) + PETAL_WIRE_WRITES_MAX),
 		.format = FI_CQ_FORMAT_DATA,
 		.wait_obj = FI_WAIT_FD,
 	};
@@ -165,7 +166,8 @@ static int link_open_queue(struct wire_link *link)
 static int link_open_buffers(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
-	size_t bytes = (size_t)WIRE_BUFFERS * PETAL_WIRE_MESSAGE_MAX;
+	size_t bytes =
+		(size_t)wire_link_buffer_count(link) * PETAL_WIRE_MESSAGE_MAX;
 
 	link->buffers = aligned_alloc(CM_PAGE_BYTES, bytes);
 	if (link->buffers == NULL)
@@ -187,8 +189,10 @@ static int link_open_buffers(struct wire_link *link)
 static int link_open_endpoint(struct wire_link *link, struct fi_info *info)
 {
 	struct petal_wire *wire = link->wire;
-	int err = fi_endpoint(wire->domain, info, &link->ep, link);
+	int err;
 
+	info->rx_attr->size = link->receive_count;
+	err = fi_endpoint(wire->domain, info, &link->ep, link);
 	if (err == 0)
 		err = fi_ep_bind(link->ep, &wire->eq->fid, 0);
 	if (err == 0)
@@ -197,7 +201,7 @@ static int link_open_endpoint(struct wire_link *link, struct fi_info *info)
 					 FI_SELECTIVE_COMPLETION);
 	if (err == 0)
 		err = fi_enable(link->ep);
-	for (unsigned i = 0; err == 0 && i < WIRE_RECEIVES; i++) {
+	for (unsigned i = 0; err == 0 && i < link->receive_count; i++) {
 		wire_receive_post(link, i);
 		err = link->state == WIRE_ENDING ? link->status : 0;
 	}
@@ -229,7 +233,7 @@ static int link_open_parts(struct wire_link *link, struct fi_info *info)
 
 	if (link->wire->door != NULL)
 		return wire_rdm_open(link);
-	link_name_ops(link->receives, WIRE_RECEIVES, WIRE_RECEIVE);
+	link_name_ops(link->receives, link->receive_count, WIRE_RECEIVE);
 	link_name_ops(link->sends, PETAL_WIRE_SENDS_MAX, WIRE_SEND);
 	link_name_ops(link->writes, PETAL_WIRE_WRITES_MAX, WIRE_WRITE);
 	err = link_open_queue(link);
@@ -249,10 +253,12 @@ int wire_link_open(struct petal_wire *wire, uint32_t peer,
 
 	if (wire->link_count == WIRE_LINKS_MAX + WIRE_CM_BATCH)
 		return -ENOBUFS;
-	link = calloc(1, sizeof(*link));
+	link = calloc(1,
+		      sizeof(*link) + wire->receives * sizeof(*link->receives));
 	if (link == NULL)
 		return -ENOMEM;
 	link->wire = wire;
+	link->receive_count = wire->receives;
 	link->peer = peer;
 	link->state = state;
 	link->ours = state == WIRE_CALLING;

@@ -41,8 +41,7 @@
 #define SHORT_BYTES 4096u
 #define LAZY_NS PETAL_MS(1)
 
-static_assert(PETAL_WIRE_WRITES_MAX <= 64 && PETAL_WIRE_SENDS_MAX <= 64 &&
-		      WIRE_RECEIVES <= 64,
+static_assert(PETAL_WIRE_WRITES_MAX <= 64 && PETAL_WIRE_SENDS_MAX <= 64,
 	      "one word has a bit for each operation");
 
 /*
@@ -71,7 +70,7 @@ static void *link_desc(const struct wire_link *link)
 void wire_receive_post(struct wire_link *link, unsigned index)
 {
 	struct iovec into = {
-		.iov_base = link_buffer(link, index),
+		.iov_base = link_buffer(link, PETAL_WIRE_SENDS_MAX + index),
 		.iov_len = PETAL_WIRE_MESSAGE_MAX,
 	};
 	void *desc = link_desc(link);
@@ -92,7 +91,7 @@ static ssize_t send_post(struct wire_link *link, unsigned index,
 			 uint32_t length)
 {
 	struct iovec source = {
-		.iov_base = link_buffer(link, WIRE_RECEIVES + index),
+		.iov_base = link_buffer(link, index),
 		.iov_len = length,
 	};
 	void *desc = link_desc(link);
@@ -168,7 +167,7 @@ int petal_wire_send(struct petal_wire *wire, uint32_t peer, const void *bytes,
 	if (idle == 0)
 		return wire_link_refuse(link, &wire->counters.busy_sends);
 	index = (unsigned)__builtin_ctzll(idle);
-	memcpy(link_buffer(link, WIRE_RECEIVES + index), bytes, length);
+	memcpy(link_buffer(link, index), bytes, length);
 	err = send_post(link, index, length);
 	if (err == 0)
 		link->sends_busy |= UINT64_C(1) << index;
@@ -317,6 +316,20 @@ int wire_link_posted(struct wire_link *link, uint64_t length, ssize_t err)
 	return (int)err;
 }
 
+void petal_wire_peer_polls(struct petal_wire *wire, uint32_t peer)
+{
+	struct wire_link *link = wire_up(wire, peer);
+
+	if (link != NULL)
+		link->peer_polls = true;
+}
+
+/* Whether only immediate data would tell the peer of a push or a put. */
+static bool link_must_wake(const struct wire_link *link)
+{
+	return !link->wire->wakes && !link->peer_polls;
+}
+
 int petal_wire_push(struct petal_wire *wire, uint32_t peer,
 		    struct petal_wire_region *from, const void *local,
 		    uint64_t length, const struct petal_wire_key *to,
@@ -340,7 +353,7 @@ int petal_wire_push(struct petal_wire *wire, uint32_t peer,
 	return wire_link_posted(
 		link, length,
 		write_post(link, NULL, from, local, length, to, offset,
-			   wire->wakes ? 0 : FI_REMOTE_CQ_DATA, 0));
+			   link_must_wake(link) ? FI_REMOTE_CQ_DATA : 0, 0));
 }
 
 int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
@@ -362,7 +375,7 @@ int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
 					    to->key, offset, 0, 0 });
 	if (err != WIRE_FRAMES_DIRECT)
 		return (int)err;
-	if (wire->wakes)
+	if (!link_must_wake(link))
 		err = fi_inject_write(link->ep, bytes, length, 0,
 				      to->base + offset, to->key);
 	else
@@ -400,14 +413,24 @@ static unsigned event_wrote(struct wire_link *link, const struct wire_op *op,
 	return 1;
 }
 
+/* Each poll takes the receives back, and then collects up to WIRE_BATCH completions. */
+static void link_lend(struct wire_link *link, const struct wire_op *op)
+{
+	/* A link that ends takes none back. */
+	if (link->state != WIRE_UP)
+		return;
+	assert(link->lent < WIRE_BATCH);
+	link->lent_receives[link->lent++] = (uint16_t)op->index;
+}
+
 static unsigned event_message(struct wire_link *link, const struct wire_op *op,
 			      size_t length, struct petal_wire_event *event)
 {
-	link->lent |= UINT64_C(1) << op->index;
+	link_lend(link, op);
 	if (length == 0 || length > PETAL_WIRE_MESSAGE_MAX)
 		return 0;
 	wire_event(event, PETAL_WIRE_MESSAGE, link);
-	event->bytes = link_buffer(link, op->index);
+	event->bytes = link_buffer(link, PETAL_WIRE_SENDS_MAX + op->index);
 	event->length = (uint32_t)length;
 	return 1;
 }
@@ -427,7 +450,8 @@ static struct wire_op *link_op(const struct wire_link *link,
 {
 	uintptr_t at = (uintptr_t)context;
 
-	if (at < (uintptr_t)link || at >= (uintptr_t)(link + 1))
+	if (at < (uintptr_t)link ||
+	    at >= (uintptr_t)&link->receives[link->receive_count])
 		return NULL;
 	return (struct wire_op *)at;
 }
@@ -444,7 +468,7 @@ static unsigned link_completed(struct wire_link *link,
 	if ((entry->flags & FI_REMOTE_CQ_DATA) != 0) {
 		/* On verbs the notify has used up a receive. */
 		if (op != NULL && op->kind == WIRE_RECEIVE)
-			link->lent |= UINT64_C(1) << op->index;
+			link_lend(link, op);
 		wire_event(event, PETAL_WIRE_LANDED, link);
 		event->data = entry->data;
 		return 1;
@@ -509,7 +533,8 @@ static unsigned link_collect(struct wire_link *link,
 
 	link->armed = false;
 	while (count < max && taken < WIRE_BATCH &&
-	       failures < WIRE_BUFFERS + PETAL_WIRE_WRITES_MAX) {
+	       failures <
+		       wire_link_buffer_count(link) + PETAL_WIRE_WRITES_MAX) {
 		unsigned room = max - count;
 		unsigned want = WIRE_BATCH - taken;
 		ssize_t got = fi_cq_read(link->cq, entries,
@@ -659,10 +684,6 @@ void wire_link_take_back(struct wire_link *link)
 		return;
 	}
 	wire_gather_flush(link);
-	while (link->lent != 0 && link->state == WIRE_UP) {
-		unsigned index = (unsigned)__builtin_ctzll(link->lent);
-
-		link->lent &= link->lent - 1;
-		wire_receive_post(link, index);
-	}
+	while (link->lent != 0 && link->state == WIRE_UP)
+		wire_receive_post(link, link->lent_receives[--link->lent]);
 }

@@ -36,7 +36,8 @@ bool petal_wire_is_closing(const struct petal_wire *wire, uint32_t peer);
  * petal_wire_spin() - petal_wire_poll() for a caller that will call again at once
  *
  * With an adapter that has connections, the call only reads the completion queues in memory. It
- * makes one system call in each millisecond, to find new and ended connections.
+ * makes one system call in each millisecond, to find new and ended connections. After
+ * petal_wire_join() it makes none, and the caller has to go on asking its own epoll set.
  */
 int petal_wire_spin(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max);

@@ -224,6 +224,30 @@ static void push__wakes_a_peer_that_sleeps(void **state)
 	}
 }
 
+/* With verbs, 64 writes with immediate data would use up the receives of b. */
+static void put__to_a_peer_that_polls_has_no_event(void **state)
+{
+	struct fixture *f = *state;
+	uint64_t end_ns = petal_clock_now_ns() + WAIT_NS;
+
+	connect_parties(f);
+	petal_wire_peer_polls(f->a.wire, 2);
+	for (uint8_t value = 1; value < 200; value++) {
+		f->a.memory[0] = value;
+		while ((value % 2 ? push_to_b(f, 0, 0, 1)
+				  : petal_wire_put(f->a.wire, 2, &value, 1,
+						   &f->b.key, 0)) == -EAGAIN)
+			go_on(&f->a, &f->b);
+		while (__atomic_load_n(f->b.memory, __ATOMIC_RELAXED) !=
+		       value) {
+			assert_true(petal_clock_now_ns() < end_ns);
+			party_poll(&f->a);
+			party_poll(&f->b);
+		}
+	}
+	expect_quiet(&f->b, &f->a);
+}
+
 static void put__limits_the_sleep_until_an_answer_comes(void **state)
 {
 	struct fixture *f = *state;
@@ -586,6 +610,7 @@ int main(void)
 		wire_unit_test(push__has_landed_when_a_later_write_is_over),
 		wire_unit_test(push__has_landed_when_a_later_message_comes),
 		wire_unit_test(push__wakes_a_peer_that_sleeps),
+		wire_unit_test(put__to_a_peer_that_polls_has_no_event),
 		wire_unit_test(put__has_taken_a_copy),
 		wire_unit_test(put__to_the_same_bytes_lands_last),
 		wire_unit_test(put__limits_the_sleep_until_an_answer_comes),
