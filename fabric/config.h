@@ -78,6 +78,8 @@ extern "C" {
  * process wants the CPU.
  */
 #define PETAL_CONFIG_POLL_AUTO UINT16_MAX
+/* The value of poll_us for "always": petald never sleeps, and keeps its CPU. Since 0.5.0. */
+#define PETAL_CONFIG_POLL_ALWAYS (UINT16_MAX - 1)
 #define PETAL_CONFIG_POLL_US_MAX 10000
 
 struct petal_config_node {
@@ -128,8 +130,8 @@ struct petal_config {
 	bool allow_same_host; /* nodes of different domains may run on one host */
 	uint8_t journal_engine; /* enum petal_journal_engine (fabric/journal.h) */
 	/*
-	 * How long petald polls for the next event before it sleeps; or PETAL_CONFIG_POLL_AUTO. 0:
-	 * petald never polls.
+	 * How long petald polls for the next event before it sleeps; or PETAL_CONFIG_POLL_AUTO, or
+	 * PETAL_CONFIG_POLL_ALWAYS. 0: petald never polls.
 	 */
 	uint16_t poll_us;
 	unsigned node_count; /* number of used entries in nodes */

@@ -140,7 +140,8 @@ struct petal_log_marks {
 	struct petal_u32 state; /* enum petal_log_state */
 	/*
 	 * The field poll_us of the node's struct petal_config (fabric/config.h). The programs that
-	 * use the ring poll for the same time.
+	 * use the ring poll for the same time. For "always", this is the highest number, which
+	 * older programs understand, and always_polls is set.
 	 */
 	struct petal_u32 poll_us;
 	struct petal_u64 accepted_lsn; /* lsn of the last accepted record */
@@ -213,6 +214,8 @@ struct petal_log_marks {
 	struct petal_u64 primary_link;
 	/* Not 0: a taker has found a wrong checksum, so nothing is handed out in this epoch. */
 	struct petal_u32 is_damaged;
+	/* Not 0: petald never sleeps, and finds a published record without its doorbell. */
+	struct petal_u32 always_polls;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet

@@ -367,6 +367,7 @@ replica_sources = files(
   'replica/peek.c',
   'replica/peers.c',
   'replica/place.c',
+  'replica/polling.c',
   'replica/ports.c',
   'replica/propose.c',
   'replica/proxy.c',

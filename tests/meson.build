@@ -918,6 +918,7 @@ if with_tests and with_petald
     'brim',
     'damage',
     'deaf',
+    'always',
     'doubts',
     'failback',
     'history',

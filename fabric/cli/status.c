@@ -439,8 +439,11 @@ static void print_strangers(const json_t *wire)
 
 static void print_fabric(const json_t *wire)
 {
-	printf("fabric   provider %s replicates the rings\n",
-	       text(wire, "provider"));
+	printf("fabric   provider %s replicates the rings%s\n",
+	       text(wire, "provider"),
+	       json_is_true(json_object_get(wire, "always_polls"))
+		       ? "; this node always polls"
+		       : "");
 }
 
 static void print_calls(const json_t *members)

@@ -38,13 +38,16 @@ static bool spin(const struct client_polling *polling,
 {
 	uint64_t end_ns = polling->event_ns + PETAL_POLL_AUTO_NS;
 
-	if (end_ns > polling->poll.until_ns)
+	if (end_ns > polling->poll.until_ns ||
+	    polling->us == PETAL_CONFIG_POLL_ALWAYS)
 		end_ns = polling->poll.until_ns;
 	if (end_ns > wait->due_ns)
 		end_ns = wait->due_ns;
 	while (petal_clock_now_ns() < end_ns) {
 		if (wait->has_news(wait->context))
 			return true;
+		if (polling->us == PETAL_CONFIG_POLL_ALWAYS)
+			petal_yield_core();
 	}
 	return false;
 }

@@ -17,8 +17,8 @@
  *    event              PETAL_POLL_AUTO_NS                                poll_us
  *
  * The busy loop makes no system call, so it can neither notice a signal nor learn that another
- * thread wants the CPU. It therefore runs only if poll_us is a number, and only for records in
- * flight, whose wait ends by itself.
+ * thread wants the CPU. It therefore does not run with auto, and only for records in flight, whose
+ * wait ends by itself. With always, it lasts for the whole look-out.
  */
 
 /* All zeros: the client does not poll. */

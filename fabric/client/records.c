@@ -623,7 +623,7 @@ static void send_both(struct opening *opening)
 	if (!client_list_is_empty(&opening->puts))
 		send_list(opening, &opening->puts, PETAL_TXN_PUTS_MAX);
 	if (between != before && ring->sequence == between)
-		ring_wake_node(ring);
+		ring_tell_published(ring);
 }
 
 static const char *why_full(const struct opening *opening)

@@ -165,10 +165,12 @@ static int read_poll(struct petal_settings *settings, const char *name,
 	struct petal_config *c = settings->self;
 	uint64_t us = PETAL_CONFIG_POLL_AUTO;
 
-	if (strcmp(value, "auto") != 0 &&
-	    petal_settings_parse(value, PETAL_CONFIG_POLL_US_MAX, &us) < 0)
+	if (strcmp(value, "always") == 0)
+		us = PETAL_CONFIG_POLL_ALWAYS;
+	else if (strcmp(value, "auto") != 0 &&
+		 petal_settings_parse(value, PETAL_CONFIG_POLL_US_MAX, &us) < 0)
 		return petal_settings_complain(settings, name, value,
-					       "auto, or 0 to 10000");
+					       "always, auto, or 0 to 10000");
 	c->poll_us = (uint16_t)us;
 	return 1;
 }

@@ -30,4 +30,14 @@ void petal_yield_begin(struct petal_yield *yield, bool counts);
  */
 bool petal_yield_cpu(struct petal_yield *yield);
 
+/** petal_yield_core() - keep the CPU, but briefly leave the core to its other hardware thread */
+static inline void petal_yield_core(void)
+{
+#if defined(__x86_64__)
+	__builtin_ia32_pause();
+#elif defined(__aarch64__)
+	__asm__ volatile("yield");
+#endif
+}
+
 #endif

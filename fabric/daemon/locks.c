@@ -16,6 +16,8 @@
 #include "fabric/config/locked.h"
 #include "fabric/daemon/say.h"
 
+/* For the receives of all connections, if there is no limit. */
+#define RECEIVES_BYTES (UINT64_C(128) << 20)
 #define REMEDY "(LimitMEMLOCK=infinity, ulimit -l unlimited)"
 
 static bool has_no_limit(void)
@@ -70,7 +72,13 @@ void daemon_locks_begin(struct daemon *d)
 	uint64_t limit;
 
 	d->locks_memory = petal_wire_locks(d->node.wire);
-	if (find_limit(d, &limit))
+	/* Under a limit, the rings need the memory more than the receives do. */
+	if (!find_limit(d, &limit))
+		petal_wire_deepen(d->node.wire,
+				  (unsigned)(RECEIVES_BYTES /
+					     PETAL_WIRE_MESSAGE_MAX /
+					     d->node.config.node_count));
+	else
 		daemon_say(DAEMON_WARNING,
 			   "provider '%s' locks memory, and this process may "
 			   "lock %" PRIu64 " KiB (RLIMIT_MEMLOCK), expected "

@@ -40,16 +40,12 @@
 #include "fabric/program/begin.h"
 #include "fabric/program/service.h"
 #include "fabric/program/signals.h"
-#include "fabric/replica/awake.h"
-#include "fabric/replica/messages.h"
+#include "fabric/replica/polling.h"
 #include "fabric/replica/replica.h"
-#include "fabric/replica/rings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define EVENTS_MAX 64
-/* While the loop looks for records, all else has its turn so often. */
-#define ROUND_NS PETAL_US(200)
 
 static struct daemon the_daemon;
 
@@ -147,7 +143,7 @@ static int wait_ready(struct daemon *d, uint64_t timeout_ns)
 			     &timeout, NULL, 0);
 	if (count < 0)
 		return errno == EINTR ? 0 : -errno;
-	d->node.now_ns = petal_clock_now_ns();
+	d->asked_ns = d->node.now_ns = petal_clock_now_ns();
 	for (int i = 0; i < count; i++)
 		on_ready(d, events[i].data.u64);
 	return count;
@@ -166,54 +162,31 @@ static bool step_all(struct daemon *d)
 	return replica_step(&d->node);
 }
 
-/* After records have come, look for more. */
-static void follow(struct daemon *d)
-{
-	uint64_t progress = d->node.progress;
-	bool looked = petal_poll_is_on(&d->poll);
-	uint16_t us = d->node.config.poll_us;
-
-	if (progress == d->progress)
-		return;
-	d->progress = progress;
-	d->node.counts.finds += looked;
-	petal_poll_begin(&d->poll, us, d->node.now_ns);
-	if (looked || !petal_poll_is_on(&d->poll))
-		return;
-	d->node.counts.looks++;
-	petal_yield_begin(&d->yield, us == PETAL_CONFIG_POLL_AUTO);
-}
-
 /*
- * Looks for records, for as long as fabric/protocol/poll.h says, and steps the
- * rings when there are some. Everything else waits for the end of this round.
+ * Polls until the next round is due. With poll_us = always, a look makes no system call, and the
+ * descriptors get their turn by the clock, however many rounds the records need.
  */
 static int look_out(struct daemon *d)
 {
-	uint64_t most_ns = replica_sleep_ns(&d->node);
-	uint64_t end_ns =
-		d->node.now_ns + (most_ns < ROUND_NS ? most_ns : ROUND_NS);
-	int heard = 0, count = 0;
-	bool more = false, has_woken;
+	bool is_always = d->node.config.poll_us == PETAL_CONFIG_POLL_ALWAYS;
+	enum replica_polling next;
+	int count = 0;
 
-	/* The time has to be asked in each round, or the look-out never ends. */
-	while (petal_poll_goes_on(&d->poll, d->node.config.poll_us,
-				  d->node.now_ns, petal_yield_cpu(&d->yield)) &&
-	       !more && heard < 2 && count == 0 && d->node.now_ns < end_ns) {
+	do {
+		bool is_wanted = !is_always && petal_yield_cpu(&d->yield);
+
+		if (is_always)
+			petal_yield_core();
 		d->node.now_ns = petal_clock_now_ns();
-		heard = daemon_messages_poll(&d->node);
-		if (daemon_rings_hurry(&d->node))
+		next = replica_polling_look(&d->node, is_wanted);
+		if (next == REPLICA_POLLING_LOOK_AT_DISK)
 			count = wait_ready(d, 0);
-		has_woken = daemon_awake_written(&d->node);
-		has_woken |= daemon_awake_published(&d->node);
-		if (heard == 0 && !has_woken &&
-		    !daemon_rings_published(&d->node) &&
-		    !daemon_rings_news(&d->node))
-			continue;
-		more = daemon_rings_step(&d->node) > 0;
-		follow(d);
-	}
-	return count != 0 ? count : wait_ready(d, 0);
+	} while (next != REPLICA_POLLING_ROUND && count == 0);
+	if (count != 0 ||
+	    (is_always &&
+	     d->node.now_ns < d->asked_ns + REPLICA_POLLING_ROUND_NS))
+		return count;
+	return wait_ready(d, 0);
 }
 
 static uint64_t sleep_ns(struct daemon *d)
@@ -224,15 +197,19 @@ static uint64_t sleep_ns(struct daemon *d)
 	return wire_ns < node_ns ? wire_ns : node_ns;
 }
 
-/* A sleep comes only after a step for which all was armed that wakes the loop. */
-static int await(struct daemon *d)
+/* Waits or polls between two rounds. @more: the last round has left work. */
+static int await(struct daemon *d, bool more)
 {
 	bool looked = d->node.looks;
+	enum replica_polling next = replica_polling_next(&d->node, more);
 
-	follow(d);
-	d->node.looks = petal_poll_is_on(&d->poll);
-	return looked || d->node.looks ? look_out(d)
-				       : wait_ready(d, sleep_ns(d));
+	if (next != REPLICA_POLLING_LOOK)
+		return wait_ready(d, next == REPLICA_POLLING_SLEEP ? sleep_ns(d)
+								   : 0);
+	if (!looked)
+		petal_yield_begin(&d->yield, d->node.config.poll_us ==
+						     PETAL_CONFIG_POLL_AUTO);
+	return look_out(d);
 }
 
 static int loop(struct daemon *d)
@@ -244,7 +221,7 @@ static int loop(struct daemon *d)
 	replica_begin(&d->node);
 	while (!d->node.stopping && err >= 0) {
 		d->node.counts.loops++;
-		err = step_all(d) ? wait_ready(d, 0) : await(d);
+		err = await(d, step_all(d));
 	}
 	while (err >= 0 && replica_drains(&d->node))
 		err = wait_ready(d, step_all(d) ? 0 : PETAL_MS(1));

@@ -12,7 +12,6 @@
 #include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
 #include "fabric/front/seed.h"
-#include "fabric/protocol/poll.h"
 #include "fabric/replica/state.h"
 #include "fabric/router/relay.h"
 #include "fabric/seal.h"
@@ -71,7 +70,7 @@
  *
  * The node runs in the loop's thread. C-Raft, stock.c, files.c, scribe.c and stopwatch.c have
  * threads of their own. The loop sleeps in epoll while there is nothing to do. After records have
- * come, the loop first looks for more: see fabric/protocol/poll.h.
+ * come, the loop first looks for more: see fabric/replica/polling.h.
  */
 
 /* The file in the node's directory that keeps a damaged journal. */
@@ -183,9 +182,8 @@ struct daemon {
 	unsigned programs_max; /* as many as the descriptors allow */
 	unsigned lingering;    /* connections that linger */
 	uint64_t linger_ns;    /* the next look at them */
-	struct petal_poll poll;
 	struct petal_yield yield;
-	uint64_t progress; /* of all rings, at the last look */
+	uint64_t asked_ns; /* when epoll was last asked */
 	struct daemon_stock stock;
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */

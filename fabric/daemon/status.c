@@ -723,19 +723,21 @@ static json_t *wire_json(const struct daemon *d)
 	struct petal_wire_counters c;
 
 	petal_wire_counters(d->node.wire, &c);
-	return json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-			 "s:I}",
-			 "provider", petal_wire_provider(d->node.wire),
-			 "stranger", petal_wire_stranger(d->node.wire),
-			 "admitted", (json_int_t)c.admitted, "refused_token",
-			 (json_int_t)c.refused_token, "refused_clock",
-			 (json_int_t)c.refused_clock, "refused_crossing",
-			 (json_int_t)c.refused_crossing, "refused_resources",
-			 (json_int_t)c.refused_resources, "halfopen_expired",
-			 (json_int_t)c.halfopen_expired, "halfopen_evicted",
-			 (json_int_t)c.halfopen_evicted, "busy_sends",
-			 (json_int_t)c.busy_sends, "busy_writes",
-			 (json_int_t)c.busy_writes);
+	return json_pack(
+		"{s:s, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+		"s:I}",
+		"provider", petal_wire_provider(d->node.wire), "always_polls",
+		d->node.config.poll_us == PETAL_CONFIG_POLL_ALWAYS, "stranger",
+		petal_wire_stranger(d->node.wire), "admitted",
+		(json_int_t)c.admitted, "refused_token",
+		(json_int_t)c.refused_token, "refused_clock",
+		(json_int_t)c.refused_clock, "refused_crossing",
+		(json_int_t)c.refused_crossing, "refused_resources",
+		(json_int_t)c.refused_resources, "halfopen_expired",
+		(json_int_t)c.halfopen_expired, "halfopen_evicted",
+		(json_int_t)c.halfopen_evicted, "busy_sends",
+		(json_int_t)c.busy_sends, "busy_writes",
+		(json_int_t)c.busy_writes);
 }
 
 /* The voters from which this node has to hear before it votes. */

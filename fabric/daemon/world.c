@@ -20,6 +20,7 @@
 #include "fabric/daemon/socket.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/daemon/watch.h"
+#include "fabric/wire/service.h"
 #include "shm/barrier.h"
 #include "shm/clock.h"
 
@@ -164,7 +165,9 @@ static void say(const struct replica *node, enum daemon_level level,
 const struct replica_world daemon_world = {
 	.wire = {
 		.poll = petal_wire_poll,
+		.spin = petal_wire_spin,
 		.arm = petal_wire_arm,
+		.peer_polls = petal_wire_peer_polls,
 		.connect = petal_wire_connect,
 		.drop = petal_wire_drop,
 		.send = petal_wire_send,

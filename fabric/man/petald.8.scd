@@ -352,6 +352,8 @@ _wire_ has the state and the counters of the network between nodes:
 
 |[ _provider_
 :< libfabric provider
+|  _always_polls_
+:  whether the node has _poll_us = always_
 |  _admitted_
 :  connections that were accepted
 |  _refused_token_

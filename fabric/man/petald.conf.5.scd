@@ -195,7 +195,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 	because RDMA does not work over the loopback address. With an RDMA adapter, *petald* must
 	also lock memory: up to four times the size of all rings, and 1.25 MiB for each node. An
 	ordinary process may often lock only 8 MiB (*ulimit -l*). _LimitMEMLOCK=infinity_ in the
-	systemd unit of *petald* removes this limit.
+	systemd unit of *petald* removes this limit. Without a limit, _verbs_ locks up to 8 MiB more
+	for each node, and 128 MiB in all, for a deeper receive queue.
 
 *heartbeat_ms* = _N_
 	The time between two heartbeats that this node sends to each other node, from 1 to 60000
@@ -229,7 +230,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 ## Latency
 
-*poll_us* = *auto* | _N_
+*poll_us* = *auto* | *always* | _N_
 	How long *petald* polls for the next record before it sleeps, up to 10000 microseconds.
 	Polling makes messages faster, because a sleeping thread needs tens of microseconds to wake
 	up. Programs of this host also poll for this time when they wait for a ring whose primary is
@@ -245,7 +246,14 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	_0_: *petald* never polls. Choose 0 if a CPU quota limits *petald* or its programs.
 
-	Whatever the value is, *petald* sleeps while it has no work.
+	*always*: *petald* never sleeps or yields, so it uses a whole CPU even while it has no work.
+	Programs of this host poll for 10 ms after each call, and wait for their puts without a
+	system call; those built with a library before 0.5.0 poll as with _10000_. With the provider
+	_verbs_, other nodes send this node plain RDMA writes, which cause no interrupt. Choose it
+	only if *petald*, and each program that waits, has a core of its own. The nodes of a cluster
+	may have different values. Since 0.5.0.
+
+	With all other values, *petald* sleeps while it has no work.
 
 ## Failures
 

@@ -28,6 +28,9 @@
  * So with auto a thread that looks in vain, or on a busy machine, soon does so for at most 100
  * us in a second.
  *
+ * With always, petald never sleeps (fabric/replica/polling.h). A program cannot know that it has a
+ * CPU to itself for good, so its look-outs last as long as the highest number, but without yields.
+ *
  * Pure. Threads: one. All zeros: nothing has happened yet.
  *
  * Source: the pauses work like the adaptive halt polling of KVM.
@@ -47,6 +50,8 @@ struct petal_poll {
 /** petal_poll_ns() - the length of a look-out for this poll_us */
 static inline uint64_t petal_poll_ns(uint16_t us)
 {
+	if (us == PETAL_CONFIG_POLL_ALWAYS)
+		return PETAL_US(PETAL_CONFIG_POLL_US_MAX);
 	return us == PETAL_CONFIG_POLL_AUTO ? PETAL_POLL_AUTO_NS : PETAL_US(us);
 }
 
@@ -58,7 +63,7 @@ static inline void petal_poll_begin(struct petal_poll *poll, uint16_t us,
 				    uint64_t now_ns)
 {
 	if (us != PETAL_CONFIG_POLL_AUTO) {
-		poll->until_ns = us == 0 ? 0 : now_ns + PETAL_US(us);
+		poll->until_ns = us == 0 ? 0 : now_ns + petal_poll_ns(us);
 		return;
 	}
 	if (poll->until_ns != 0)

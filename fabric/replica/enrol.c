@@ -62,7 +62,9 @@ static json_t *settings_json(const struct replica *d)
 			keys, "keep_memory_ms",
 			json_integer(
 				(json_int_t)(c->keep_memory_ns / PETAL_MS(1))));
-	if (c->poll_us != PETAL_CONFIG_POLL_AUTO)
+	if (c->poll_us == PETAL_CONFIG_POLL_ALWAYS)
+		json_object_set_new(keys, "poll_us", json_string("always"));
+	else if (c->poll_us != PETAL_CONFIG_POLL_AUTO)
 		json_object_set_new(keys, "poll_us", json_integer(c->poll_us));
 	if (c->journal_engine != PETAL_JOURNAL_AUTO)
 		json_object_set_new(

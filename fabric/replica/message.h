@@ -66,11 +66,17 @@ struct message_head {
 /* Nodes of 0.4.0 take a peer without these bits for an older one. */
 #define MESSAGE_KNOWS_ALWAYS (MESSAGE_KNOWS_ABOUT | 0x3bu)
 
+/* Nodes of 0.4.0 only compare the mode with 0, which they take for an older peer. */
+enum message_mode {
+	MESSAGE_MODE_SLEEPS = 1,
+	MESSAGE_MODE_POLLS, /* poll_us = always: see polling.h */
+};
+
 struct message_hello {
 	struct message_head head;
 	char inc[PETAL_RING_CONFIG_INC_BYTES];
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
-	uint8_t answers_room; /* 1, for nodes of 0.4.0 */
+	uint8_t mode;         /* enum message_mode */
 	uint8_t knows;        /* MESSAGE_KNOWS_* */
 	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
 	uint64_t host;        /* a hash of its boot; 0: unknown */

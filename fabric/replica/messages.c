@@ -70,6 +70,9 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	if (!is_hex(message.inc) || !is_hex(message.disk) ||
 	    !is_address(message.address))
 		return false;
+	d->peers[peer].polls = message.mode == MESSAGE_MODE_POLLS;
+	if (d->peers[peer].polls)
+		d->world.wire.peer_polls(d->wire, peer);
 	memcpy(hello.inc, message.inc, sizeof(hello.inc));
 	memcpy(hello.disk, message.disk, sizeof(hello.disk));
 	memcpy(hello.address, message.address, sizeof(hello.address));
@@ -577,7 +580,8 @@ struct found {
 static int poll_once(struct replica *d, struct found *found)
 {
 	struct petal_wire_event events[EVENTS_MAX];
-	int count = d->world.wire.poll(d->wire, events, EVENTS_MAX);
+	int count = d->looks ? d->world.wire.spin(d->wire, events, EVENTS_MAX)
+			     : d->world.wire.poll(d->wire, events, EVENTS_MAX);
 
 	found->any |= count > 0;
 	found->more |= count == EVENTS_MAX;

@@ -121,11 +121,24 @@ static bool port_carries_more(void *self, unsigned member, unsigned writes)
 }
 
 /*
+ * Whether a write needs the notification for which the protocol asks. It would use up a receive.
+ * A backup that polls needs one only at the end of a long record.
+ */
+static bool notifies(const struct daemon_ring *ring, unsigned member,
+		     uint64_t length, enum petal_primary_told told)
+{
+	return told == PETAL_TOLD_BOTH &&
+	       (!ring->daemon->peers[ring->config.members[member]].polls ||
+		length >= PETAL_LOG_LONG_BYTES ||
+		ring->members[member].has_part);
+}
+
+/*
  * A write whose end is reported. The report also covers all that was pushed to
  * this member before.
  */
 static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
-		      uint64_t length, bool notify)
+		      uint64_t length, enum petal_primary_told told)
 {
 	struct daemon_member *m = &ring->members[member];
 	unsigned i = 0;
@@ -138,8 +151,9 @@ static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
 	err = ring->daemon->world.wire.write(
 		ring->daemon->wire, ring->config.members[member],
 		ring->data_region, petal_log_at(&ring->log, pos), length,
-		&m->data, pos & (ring->config.data_bytes - 1), notify,
-		ring->config.id, cookie_of(ring, member, i));
+		&m->data, pos & (ring->config.data_bytes - 1),
+		notifies(ring, member, length, told), ring->config.id,
+		cookie_of(ring, member, i));
 	if (err < 0)
 		return err;
 	ring->unreported++;
@@ -154,6 +168,7 @@ static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
 		.end_pos = pos + length,
 	};
 	m->pushed = false;
+	m->has_part = told == PETAL_TOLD_PRIMARY;
 	return 0;
 }
 
@@ -162,9 +177,9 @@ static int port_write(void *self, unsigned member, uint64_t pos,
 {
 	if (daemon_doze_end(self, member) < 0)
 		return -EAGAIN;
-	return told == PETAL_TOLD_NOBODY ? push_data(self, member, pos, length)
-					 : write_data(self, member, pos, length,
-						      told == PETAL_TOLD_BOTH);
+	return told == PETAL_TOLD_NOBODY
+		       ? push_data(self, member, pos, length)
+		       : write_data(self, member, pos, length, told);
 }
 
 /*
@@ -404,6 +419,15 @@ void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i)
 		strcmp(disk, ring->config.disks[i]) != 0;
 }
 
+static void tell_polling(struct petal_log_marks *marks, uint16_t us)
+{
+	bool is_always = us == PETAL_CONFIG_POLL_ALWAYS;
+
+	petal_store(&marks->poll_us, is_always ? PETAL_CONFIG_POLL_US_MAX : us,
+		    PETAL_RELAXED);
+	petal_store(&marks->always_polls, is_always, PETAL_RELAXED);
+}
+
 int daemon_ports_open_primary(struct daemon_ring *ring,
 			      const struct petal_recovery *recovery)
 {
@@ -427,8 +451,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 	if (err < 0)
 		return err;
 	ring->bell_fd = err;
-	petal_store(&ring->log.marks->poll_us, ring->daemon->config.poll_us,
-		    PETAL_RELAXED);
+	tell_polling(ring->log.marks, ring->daemon->config.poll_us);
 	err = petal_primary_open(&ring->primary, &ring->log, ring->self, &port,
 				 recovery);
 	if (err < 0)

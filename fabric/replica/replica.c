@@ -347,6 +347,8 @@ void replica_bury(struct replica *d, struct daemon_client *client)
 
 bool replica_drains(struct replica *d)
 {
+	/* The owner polls no more, so the next round has to arm the wire. */
+	d->looks = false;
 	daemon_awake_all(d);
 	return daemon_intake_end(d);
 }

@@ -15,7 +15,7 @@
  *    registry                            replica_join()
  *    wire                                replica_begin()
  *
- *    now_ns, wire_ready, journal_ready   replica_step(), and the functions for events
+ *    now_ns, wire_ready, journal_ready   replica_step(), the functions for events, and polling.h
  *
  *    stopping                            replica_step() while replica_drains()
  *                                        replica_bury() for each client

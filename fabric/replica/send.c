@@ -61,7 +61,9 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	memcpy(message.inc, d->inc, sizeof(message.inc));
 	memcpy(message.disk, d->disk, sizeof(message.disk));
 	message.host = d->host;
-	message.answers_room = 1;
+	message.mode = d->config.poll_us == PETAL_CONFIG_POLL_ALWAYS
+			       ? MESSAGE_MODE_POLLS
+			       : MESSAGE_MODE_SLEEPS;
 	message.knows = MESSAGE_KNOWS_ALWAYS;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;

@@ -17,6 +17,7 @@
 #include "fabric/protocol/failover.h"
 #include "fabric/protocol/mend.h"
 #include "fabric/protocol/primary.h"
+#include "fabric/protocol/poll.h"
 #include "fabric/protocol/runs.h"
 #include "fabric/protocol/tenure.h"
 #include "fabric/protocol/window.h"
@@ -111,6 +112,7 @@
  *    enrol.c      requests to add, move and remove nodes
  *    requests.c   all other requests
  *    replica.c    the start, a round of the loop, and the end
+ *    polling.c    whether the loop sleeps or polls between two rounds
  */
 
 #define DAEMON_RINGS_MAX 1024u
@@ -173,6 +175,7 @@ enum daemon_doze {
 
 /* Another member of the ring: its memory, and our writes to it. */
 struct daemon_member {
+	bool has_part; /* the last reported write has ended inside a record */
 	struct petal_wire_key data;  /* a primary writes records there */
 	struct petal_wire_key lines; /* and orders; a backup writes its acks */
 	bool keyed;
@@ -679,7 +682,15 @@ enum daemon_age {
 	DAEMON_AGE_TOO_NEW,
 };
 
+/* See polling.h. */
+struct daemon_polling {
+	struct petal_poll poll;
+	uint64_t progress; /* that of the node, at the last look */
+	uint64_t round_ns; /* when the next round is due */
+};
+
 struct daemon_peer {
+	bool polls; /* its last HELLO has announced poll_us = always */
 	bool up;
 	struct daemon_health health;
 	bool is_short, told_short; /* of pages, it and this node: see pages.h */
@@ -895,6 +906,7 @@ struct replica {
 	uint64_t now_ns;
 	int64_t day_offset_ns; /* time of day minus now_ns, at the start */
 	bool looks; /* nobody needs to wake the loop, because it looks */
+	struct daemon_polling polling;
 	uint64_t started_ns;
 	uint64_t clock_refusals; /* the wire's counter at the last look */
 	struct daemon_refusals refusals;

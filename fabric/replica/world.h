@@ -50,7 +50,10 @@ enum daemon_level {
 struct replica_wire {
 	int (*poll)(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max);
+	int (*spin)(struct petal_wire *wire, struct petal_wire_event *events,
+		    unsigned max);
 	int (*arm)(struct petal_wire *wire);
+	void (*peer_polls)(struct petal_wire *wire, uint32_t peer);
 	int (*connect)(struct petal_wire *wire, uint32_t peer,
 		       const char *address);
 	int (*drop)(struct petal_wire *wire, uint32_t peer);

@@ -20,14 +20,17 @@ void ring_look_begin(const struct petal_ring *ring)
 
 bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
 {
+	uint16_t us = ring_poll_us(ring);
+	bool is_wanted = false;
 	uint64_t now_ns;
-	bool is_wanted;
 
 	if (!petal_poll_is_on(&own.poll))
 		return false;
-	is_wanted = petal_yield_cpu(&own.yield);
+	if (us == PETAL_CONFIG_POLL_ALWAYS)
+		petal_yield_core();
+	else
+		is_wanted = petal_yield_cpu(&own.yield);
 	now_ns = petal_clock_now_ns();
 	return now_ns < deadline_ns &&
-	       petal_poll_goes_on(&own.poll, ring_poll_us(ring), now_ns,
-				  is_wanted);
+	       petal_poll_goes_on(&own.poll, us, now_ns, is_wanted);
 }

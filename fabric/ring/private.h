@@ -172,9 +172,19 @@ static inline uint16_t ring_poll_us(const struct petal_ring *ring)
 {
 	uint32_t us = petal_load(&ring->log.marks->poll_us, PETAL_RELAXED);
 
+	if (us == PETAL_CONFIG_POLL_US_MAX &&
+	    petal_load(&ring->log.marks->always_polls, PETAL_RELAXED) != 0)
+		return PETAL_CONFIG_POLL_ALWAYS;
 	return us == PETAL_CONFIG_POLL_AUTO || us <= PETAL_CONFIG_POLL_US_MAX
 		       ? (uint16_t)us
 		       : 0;
+}
+
+/* Wakes the node for a record that was published, unless it finds records by itself. */
+static inline void ring_tell_published(const struct petal_ring *ring)
+{
+	if (ring_poll_us(ring) != PETAL_CONFIG_POLL_ALWAYS)
+		ring_wake_node(ring);
 }
 
 /*
@@ -184,7 +194,7 @@ static inline uint16_t ring_poll_us(const struct petal_ring *ring)
  *    while (it is not there && ring_looks(ring, deadline_ns))
  *            look again;
  *
- * Between two looks, other threads may use the CPU.
+ * Between two looks, other threads may use the CPU, except with poll_us = always.
  */
 void ring_look_begin(const struct petal_ring *ring);
 bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns);

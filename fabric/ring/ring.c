@@ -489,7 +489,7 @@ static int publish(struct petal_ring *ring,
 	ret_ticket->sequence = ring->sequence;
 	ret_ticket->end_pos = claim->end;
 	if (!ring->wakes_later)
-		ring_wake_node(ring);
+		ring_tell_published(ring);
 	return 0;
 }
 

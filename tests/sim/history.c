@@ -37,6 +37,8 @@ const struct history_mark history_marks[] = {
 	{ "failed_disks", "the journal failed" },
 	{ "moved_batches", "moves batches into its bases" },
 	{ "lasting_faults", "one fault lasts" },
+	{ "plain_writes", "gets plain writes" },
+	{ "overtaking_writes", "overtakes another" },
 
 	{ "cut_passes", "ends in the middle of a pass" },
 	{ "refused_reserves", "has no room for the reserve" },
@@ -1110,6 +1112,7 @@ static void (*opening_of(uint64_t seed))(struct history *h)
 static struct sim_options draw_options(uint64_t seed)
 {
 	uint64_t bits = petal_test_random(&(uint64_t){ seed });
+	bool polls = (bits >> 29 & 3) == 0;
 
 	return (struct sim_options){
 		.seed = seed,
@@ -1123,7 +1126,12 @@ static struct sim_options draw_options(uint64_t seed)
 		.budget_bytes = bits >> 22 & 3 ? 0 : 192 << 10,
 		.is_unordered = (bits >> 27 & 3) == 0,
 		.gathers = (bits >> 27 & 3) >= 2,
-		.polls = (bits >> 29 & 3) == 0,
+		.poll_us = !polls           ? 0
+			   : bits >> 32 & 1 ? PETAL_CONFIG_POLL_AUTO
+					    : 1000,
+		.always = polls && bits >> 33 & 1
+				  ? (uint32_t)(bits >> 34 & 0xff)
+				  : 0,
 		.checks_sleepers = bits >> 31 & 1,
 		/* The planted bugs name the first seeds of each kind. */
 		.failback_ns = (uint32_t)seed > 200 && bits >> 24 & 1

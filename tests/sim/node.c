@@ -2,9 +2,12 @@
 /* Starts, steps and ends nodes, as fabric/replica/replica.h asks of their owner. */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/awake.h"
+#include <sys/param.h>
 
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
+#define LOOK_NS   \
+	PETAL_MS( \
+		5) /* the longest time between two looks of a node that polls */
 #define NO_DESCRIPTOR \
 	INT32_MAX /* bells and signals: programs wake the node directly */
 
@@ -292,6 +295,7 @@ static void step_by(struct sim_node *node, uint64_t delay_ns)
 
 void sim_node_wake(struct sim_node *node)
 {
+	node->is_woken = true;
 	if (node->d != NULL &&
 	    node->due_ns > sim_now_ns(node->sim) + PETAL_US(100))
 		step_by(node, sim_dice(node->sim, PETAL_US(100)));
@@ -307,12 +311,31 @@ static uint64_t read_clock(struct sim_node *node)
 	return now_ns - sim_dice(node->sim, now_ns - node->d->now_ns + 1);
 }
 
+static bool polls(const struct sim_node *node)
+{
+	return node->stage == SIM_RUNS && node->next >= REPLICA_POLLING_LOOK;
+}
+
+/* Return: whether a round has to follow. */
+static bool look(struct sim_node *node)
+{
+	bool is_wanted = node->d->config.poll_us == PETAL_CONFIG_POLL_AUTO &&
+			 sim_dice(node->sim, 8) == 0;
+
+	node->next = replica_polling_look(node->d, is_wanted);
+	return node->next == REPLICA_POLLING_ROUND || node->is_woken;
+}
+
 static uint64_t step(struct sim_node *node)
 {
 	struct replica *d = node->d;
-	bool has_news = sim_registry_has_events(node);
+	bool has_news, more;
 
 	d->now_ns = read_clock(node);
+	if (polls(node) && !look(node))
+		return 0;
+	node->is_woken = false;
+	has_news = sim_registry_has_events(node);
 	d->wire_ready = true;
 	d->journal_ready |= node->drive.ended_count > 0;
 	if (node->stage <= SIM_DRAINS && has_news)
@@ -323,23 +346,38 @@ static uint64_t step(struct sim_node *node)
 		node->stage = SIM_DRAINS;
 	if (node->stage != SIM_RUNS)
 		return step_stop(node);
-	/* A loop that polls leaves bells unarmed, and does not sleep. */
-	d->looks = node->sim->options.polls && sim_dice(node->sim, 4) == 0;
-	if (d->looks)
-		daemon_awake_published(d);
-	if (replica_step(d) || d->looks || d->stopping ||
-	    sim_registry_has_events(node))
-		return 0;
-	if (node->sim->options.checks_sleepers && replica_sleep_ns(d) > 0 &&
-	    sim_check_sleeper(node))
-		return 0;
-	return replica_sleep_ns(d);
+	more = replica_step(d) || d->stopping || sim_registry_has_events(node);
+	if (!more && !d->looks && node->sim->options.checks_sleepers &&
+	    replica_sleep_ns(d) > 0)
+		more = sim_check_sleeper(node);
+	node->next = replica_polling_next(d, more);
+	return node->next == REPLICA_POLLING_SLEEP ? replica_sleep_ns(d) : 0;
+}
+
+/*
+ * A step takes time, and a node that never sleeps gets less and less of the CPU. If it only polls,
+ * it keeps its deadlines, and each record gives it the CPU again.
+ */
+static uint64_t pause_ns(struct sim_node *node, uint64_t progress)
+{
+	uint64_t ns;
+
+	if (polls(node) && node->d->progress != progress)
+		node->hurry = 0;
+	node->hurry++;
+	ns = PETAL_US(10) << MIN(node->hurry, 10);
+	if (!polls(node))
+		return ns;
+	ns = MIN(ns, LOOK_NS);
+	return replica_sleep_ns(node->d) == 0
+		       ? ns
+		       : MIN(ns, replica_sleep_ns(node->d));
 }
 
 static void ring_timer(void *arg, const void *bytes, size_t length)
 {
 	struct sim_node *node = arg;
-	uint64_t now_ns = sim_now_ns(node->sim), sleep_ns;
+	uint64_t now_ns = sim_now_ns(node->sim), sleep_ns, progress;
 
 	(void)length;
 	if (node->timer_ns != sim_word(bytes))
@@ -353,14 +391,13 @@ static void ring_timer(void *arg, const void *bytes, size_t length)
 	}
 	node->due_ns = PETAL_CLOCK_NEVER;
 	node->sim->local = node;
+	progress = node->d->progress;
 	sleep_ns = step(node);
-	/* A step takes time. A node that never sleeps gets less and less of the CPU. */
-	node->hurry = sleep_ns == 0 ? node->hurry + 1 : 0;
-	if (sleep_ns == 0)
-		sleep_ns = PETAL_US(10)
-			   << (node->hurry < 10 ? node->hurry : 10);
+	if (sleep_ns != 0)
+		node->hurry = 0;
 	if (node->d != NULL)
-		step_by(node, sleep_ns);
+		step_by(node,
+			sleep_ns != 0 ? sleep_ns : pause_ns(node, progress));
 	sim_check(node->sim, node);
 }
 
@@ -434,7 +471,9 @@ static void configure(struct sim_node *node, struct petal_config *config)
 	config->journal_bytes = sim->options.journal_bytes;
 	config->heartbeat_ns = sim->options.heartbeat_ns;
 	config->suspect_beats = 5;
-	config->poll_us = sim->options.polls ? 1000 : 0;
+	config->poll_us = sim->options.always >> node->id & 1
+				  ? PETAL_CONFIG_POLL_ALWAYS
+				  : sim->options.poll_us;
 	config->dial_timeout_ns = PETAL_MS(500);
 	config->stall_ns = PETAL_S(1);
 	config->member_out_ns = sim->options.member_out_ns;
@@ -501,6 +540,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->life++;
 	node->began_starved = node->is_starved;
 	node->stage = SIM_RUNS;
+	node->next = REPLICA_POLLING_ROUND;
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
 	SERVICE(node, prepare(node, &world));

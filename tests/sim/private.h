@@ -8,6 +8,7 @@
 
 #include "fabric/daemon/state.h"
 #include "fabric/registry/nodes.h"
+#include "fabric/replica/polling.h"
 #include "fabric/replica/replica.h"
 #include "fabric/ring.h"
 #include "topology/sim/kernel.h"
@@ -89,6 +90,7 @@ struct sim_peer {
 	} puts[SIM_PUTS];
 	unsigned put_count;
 	struct sim_gather *gather; /* its frames, or NULL */
+	bool polls;                /* pushes and puts do not wake it */
 };
 
 struct petal_wire_region {
@@ -107,6 +109,8 @@ struct sim_wire {
 		      1]; /* a write of each node that the next one overtakes */
 	struct petal_wire_region *regions;
 	bool is_plugged;
+	unsigned notifications;
+	bool has_plain, has_overtaken; /* the story has told of such a write */
 };
 
 struct sim_entry {
@@ -273,6 +277,8 @@ struct sim_node {
 	uint64_t timer_ns;    /* of the earliest event that looks at due_ns */
 	uint64_t stop_ns;
 	uint64_t memory_ns; /* the memory that was ordered is there then; 0: none was */
+	enum replica_polling next; /* what its last step has asked for */
+	bool is_woken;             /* since its last round */
 	unsigned hurry; /* steps in a row that asked for another one at once */
 	struct sim_wire wire;
 	struct sim_view view;

@@ -117,6 +117,11 @@ static bool has_node(const struct sim_program *p)
 	       p->node->stage <= SIM_DRAINS;
 }
 
+static bool always_polls(const struct sim_program *p)
+{
+	return p->node->d->config.poll_us == PETAL_CONFIG_POLL_ALWAYS;
+}
+
 static int64_t answered(const struct sim *sim, const char *key)
 {
 	return json_integer_value(json_object_get(sim->answer, key));
@@ -605,6 +610,7 @@ static void act(void *arg, const void *bytes, size_t length)
 		struct petal_u32 *bell =
 			&p->handle.log.marks->node_bell.sequence;
 		uint32_t rung = petal_load(bell, PETAL_RELAXED);
+		bool always = always_polls(p);
 
 		sim->local = p->node;
 		works = p->queue == 0 ? produce(p) : consume(p);
@@ -616,10 +622,13 @@ static void act(void *arg, const void *bytes, size_t length)
 		rings = works || petal_load(bell, PETAL_RELAXED) != rung ||
 			(p->queue != 0 &&
 			 petal_room_has_more(&p->handle.log, p->queue));
+		/* Such a node has to find records by itself. */
+		if (always)
+			rings = petal_load(bell, PETAL_RELAXED) != rung;
 		if (rings && slot != NULL)
 			replica_rang(p->node->d,
 				     (unsigned)(slot - p->node->d->rings));
-		if (rings || p->held_count + p->put_count > 0)
+		if (rings || (!always && p->held_count + p->put_count > 0))
 			sim_node_wake(p->node);
 	}
 	p->idle = works ? 0 : p->idle + (p->idle < 16);
@@ -691,6 +700,8 @@ void sim_program_acted(struct sim_program *p, bool has_published)
 
 	if (has_published)
 		note_deed(p, (struct sim_deed){ 0 });
+	if (has_published && always_polls(p))
+		return;
 	if (slot != NULL)
 		replica_rang(p->node->d, (unsigned)(slot - p->node->d->rings));
 	sim_node_wake(p->node);

@@ -56,7 +56,8 @@ struct sim_options {
 	bool spills;            /* backlogs spill to disk */
 	bool is_unordered;      /* writes overtake each other, as with efa */
 	bool gathers;           /* short writes travel in frames, as over tcp */
-	bool polls;             /* some steps are those of a loop that polls */
+	uint16_t poll_us;       /* of petald.conf(5) */
+	uint32_t always; /* a bit for each node that has poll_us = always instead */
 	bool checks_sleepers; /* sleeping rings get extra steps, which must do nothing */
 	const struct sim_service *service; /* none */
 };

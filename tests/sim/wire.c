@@ -5,7 +5,8 @@
  * A write lands when it arrives, as with an RDMA adapter, even at a suspended node. Its two parts
  * may land in either order. All other packets wait in an inbox until the node polls.
  *
- * On an unordered wire, a write without a report may land after the next one.
+ * On an unordered wire, a write without a report may land after the next one. A push or a put to a
+ * peer that polls is plain: it does not wake that node.
  *
  * On a wire that gathers, short writes travel in the frames of fabric/wire/frames.h. These wait
  * until the node polls, so direct writes overtake them.
@@ -36,7 +37,7 @@ struct sim_packet {
 	uint64_t connection;
 	uint64_t key, offset, data;
 	int status;
-	bool is_reported, notifies, is_put;
+	bool is_reported, notifies, is_put, is_plain;
 	uint32_t length;
 	uint8_t bytes[];
 };
@@ -111,6 +112,7 @@ static int post_frame(void *self, const void *frame, uint32_t bytes,
 	struct sim_node *node = gather->node;
 	struct sim_packet packet = {
 		.kind = FRAME,
+		.is_plain = node->wire.peers[gather->id].polls,
 		.connection = node->wire.peers[gather->id].connection,
 		.offset = offset,
 		.length = bytes,
@@ -280,6 +282,15 @@ static void land(struct sim_node *node, const struct sim_packet *packet)
 	SIM_EXPECT(node->sim, packet->offset + packet->length <= region->bytes,
 		   "n%u writes beyond a region", packet->from);
 	memcpy(region->base + packet->offset, packet->bytes, packet->length);
+	SIM_EXPECT(node->sim,
+		   !packet->is_plain ||
+			   node->d->config.poll_us == PETAL_CONFIG_POLL_ALWAYS,
+		   "n%u does not wake n%u, which may sleep", packet->from,
+		   node->id);
+	if (packet->is_plain && !node->wire.has_plain)
+		sim_tell(node->sim, "n%u gets plain writes", node->id);
+	node->wire.has_plain |= packet->is_plain;
+	node->wire.notifications += packet->notifies;
 	if (packet->notifies)
 		keep(node, packet, LANDED, 0);
 	if (packet->is_reported)
@@ -304,8 +315,9 @@ static void land_late(struct sim_node *node, uint32_t from)
 		return;
 	node->wire.late[from] = NULL;
 	land(node, packet);
+	if (!packet->is_plain)
+		sim_node_wake(node);
 	free(packet);
-	sim_node_wake(node);
 }
 
 static void end_delay(void *arg, const void *bytes, size_t length)
@@ -322,6 +334,12 @@ static void land_or_delay(struct sim_node *node,
 	if (!sim->options.is_unordered ||
 	    node->wire.late[packet->from] != NULL || sim_dice(sim, 4) != 0) {
 		land(node, packet);
+		if (packet->is_plain && node->wire.late[packet->from] != NULL &&
+		    !node->wire.has_overtaken) {
+			node->wire.has_overtaken = true;
+			sim_tell(sim, "a plain write to n%u overtakes another",
+				 node->id);
+		}
 		land_late(node, packet->from);
 		return;
 	}
@@ -382,7 +400,8 @@ static void arrive(void *arg, const void *bytes, size_t length)
 		else
 			keep(node, packet, packet->kind, packet->length);
 	}
-	sim_node_wake(node);
+	if (!packet->is_plain)
+		sim_node_wake(node);
 }
 
 /* Return: 1: the event is UP; 0: the call is void; -1: another connection has to end first. */
@@ -541,6 +560,13 @@ static int wire_arm(struct petal_wire *self)
 	return has_events || wire->inbox != NULL || find_ending(wire) != 0;
 }
 
+static void wire_peer_polls(struct petal_wire *self, uint32_t id)
+{
+	struct sim_peer *peer = &node_of(self)->wire.peers[id];
+
+	peer->polls = peer->state == SIM_CONNECTED;
+}
+
 static void give_up_call(void *arg, const void *bytes, size_t length)
 {
 	struct sim_node *node = arg;
@@ -625,6 +651,7 @@ static int write_to(struct sim_node *node, uint32_t id, struct sim_packet last,
 		return -ENOTCONN;
 	last.kind = WRITE;
 	last.connection = peer->connection;
+	last.is_plain = peer->polls && !last.notifies;
 	if (last.length < 2 || sim_dice(node->sim, 8) != 0) {
 		post(node, id, last, bytes);
 		return 0;
@@ -781,7 +808,9 @@ static int wire_find(const char *address,
 
 const struct replica_wire sim_wire = {
 	.poll = wire_poll,
+	.spin = wire_poll,
 	.arm = wire_arm,
+	.peer_polls = wire_peer_polls,
 	.connect = wire_connect,
 	.drop = wire_drop,
 	.send = wire_send,

@@ -4,6 +4,8 @@
  * and to 0 for the second. This program replaces sched_yield(), to see each look of the library.
  *
  *    polling DIR DIR
+ *    polling DIR           that node has poll_us = always
+ *    polling DIR --long    one of its backups has
  */
 #include <errno.h>
 #include <poll.h>
@@ -11,6 +13,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -220,12 +223,59 @@ static void durable_ask__polls(const char *dir)
 	petal_durable_close(durable);
 }
 
+static void always__a_put_does_not_yield_for_10_ms(void)
+{
+	for (unsigned i = 0; i < TRIES; i++) {
+		uint64_t begin_ns = petal_clock_now_ns();
+
+		looks = 0;
+		CHECK(petal_client_put(client, &output, 1, NEVER) == 0);
+		CHECK(looks == 0 || first_look_ns >= begin_ns + PETAL_MS(10));
+	}
+	empty_queue();
+}
+
+/* A backup checks a record of 64 KiB only when it is notified. One of 260 KiB has two parts. */
+static void always__long_records_reach_that_backup(const char *dir)
+{
+	static const uint32_t lengths[] = { 64 << 10, 100, 261 << 10, 100 };
+	static const char bytes[261 << 10];
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	char address[4096];
+
+	spec.data_bytes = 4 * DATA_BYTES;
+	spec.level = PETAL_LEVEL_MEM3;
+	snprintf(address, sizeof(address), "long@%s", dir);
+	CHECK(petal_client_open(address, NULL, 0, &client) == 0);
+	CHECK(petal_client_create(client, &spec, NEVER) == 0);
+	for (unsigned i = 0; i < sizeof(lengths) / sizeof(*lengths); i++) {
+		const struct petal_output one = { .queue = QUEUE,
+						  .bytes = bytes,
+						  .length = lengths[i] };
+
+		CHECK(petal_client_put(client, &one, 1, NEVER) == 0);
+	}
+	petal_client_close(client);
+}
+
 int main(int argc, char **argv)
 {
 	struct petal_client *other;
 
+	if (argc == 2) {
+		open_at("always", argv[1]);
+		always__a_put_does_not_yield_for_10_ms();
+		idle_client__stops_polling();
+		signal__ends_a_take_that_polls();
+		petal_client_close(client);
+		return 0;
+	}
 	if (argc != 3)
 		return 2;
+	if (strcmp(argv[2], "--long") == 0) {
+		always__long_records_reach_that_backup(argv[1]);
+		return 0;
+	}
 	open_at("polled", argv[1]);
 	other = client;
 	open_at("polled", argv[1]);

@@ -1,7 +1,8 @@
 #!/bin/bash
 # poll_us of petald.conf(5): a petald with a number looks for records before it sleeps, and one
 # with 0 never does, and neither does one that finds too few CPUs. None looks while nothing
-# happens, and all of them sleep then. polling.c checks the clients of these nodes.
+# happens, and all of them sleep then. polling.c checks the clients of these nodes. Then two
+# nodes in turn get the value always, with which they never sleep.
 #
 #   tests/system/polls.sh PETAL POLLING
 
@@ -63,7 +64,7 @@ all_rest() {
 }
 
 configure() {
-	NODES_MORE="poll_us = ${polls[$1]}" write_config "$1"
+	NODES_MORE="poll_us = ${polls[$1]}" NODES_JOURNAL=48M write_config "$1"
 }
 
 start_all configure
@@ -92,4 +93,22 @@ until_true "$READY_S" finds_some 1 ||
 	complain "a client polls in a wrong way: $(cat "$sandbox/errors")"
 
 all_rest 'after some records'
+
+# One at a time, because each takes a whole CPU.
+restart_with() {
+	stops "$1"
+	polls[$1]=$2
+	configure "$1"
+	start "$1"
+}
+
+restart_with 2 always
+(inside timeout "$LIMIT_S" "$polling" "$sandbox/2") 2>"$sandbox/errors" ||
+	complain "a client of a node that always polls: $(cat "$sandbox/errors")"
+at 2 status || :
+grep -q 'this node always polls$' "$sandbox/said" || complain 'petal status hides poll_us = always'
+restart_with 2 0
+restart_with 3 always
+(inside timeout "$LIMIT_S" "$polling" "$sandbox/2" --long) 2>"$sandbox/errors" ||
+	complain "long records do not reach a backup that always polls: $(cat "$sandbox/errors")"
 end 1 2 3

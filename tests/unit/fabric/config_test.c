@@ -194,10 +194,10 @@ static void load__each_mistake_has_its_sentence(void **state)
 		{ "journal_bytes = 2097153\n", "", "a multiple of 4K" },
 		{ "journal_engine = uring\n", "", "auto, io_uring or posix" },
 		{ "journal_engine =\n", "", "auto, io_uring or posix" },
-		{ "poll_us = 10001\n", "", "auto, or 0 to 10000" },
-		{ "poll_us = -1\n", "", "auto, or 0 to 10000" },
-		{ "poll_us = automatic\n", "", "auto, or 0 to 10000" },
-		{ "poll_us =\n", "", "auto, or 0 to 10000" },
+		{ "poll_us = 10001\n", "", "always, auto, or 0 to 10000" },
+		{ "poll_us = -1\n", "", "always, auto, or 0 to 10000" },
+		{ "poll_us = automatic\n", "", "always, auto, or 0 to 10000" },
+		{ "poll_us =\n", "", "always, auto, or 0 to 10000" },
 		{ "allow_same_host = perhaps\n", "", "yes or no" },
 		{ "allow_same_host = ye\n", "", "yes or no" },
 		{ "journal_byte = 1M\n", "",
@@ -288,6 +288,8 @@ static void load__what_has_one_meaning_is_taken(void **state)
 	assert_true(f->config.allow_same_host);
 	assert_ok(load(f, petal, "poll_us = 0\n", nodes));
 	assert_int_equal(f->config.poll_us, 0);
+	assert_ok(load(f, petal, "poll_us = always\n", nodes));
+	assert_int_equal(f->config.poll_us, PETAL_CONFIG_POLL_ALWAYS);
 	assert_ok(load(f, petal, "poll_us = auto\n", nodes));
 	assert_int_equal(f->config.poll_us, PETAL_CONFIG_POLL_AUTO);
 	assert_ok(load(f, petal, "allow_same_host = true\n", nodes));
