@@ -7,7 +7,8 @@ petal - use channels, replicated queues and durable actors, and operate a Petali
 # SYNOPSIS
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
-_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [_DIR_]
+_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_]
+[*--poll-us* _VALUE_] [_DIR_]
 
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
@@ -242,6 +243,10 @@ command writes nothing.
 	or _psm3_; for tests also _tcp;ofi_rxm_ or _verbs;ofi_rxm_. With _verbs_, *--nodes* must
 	have the addresses of the adapters. For any other provider, write *provider* into the files.
 	Default: _tcp_.
+
+*--poll-us* _VALUE_
+	*poll_us* of *petald.conf*(5) for all nodes: _auto_, _always_, or up to 10000 microseconds.
+	_always_ gives the lowest latency, and needs a core for each node. Default: _auto_.
 
 *--keys* _KIND_
 	_pairs_: write a secret key _NAME.node.key_ for each node, and all public keys to
@@ -1410,6 +1415,9 @@ These are the names of the checks, and the faults that they find:
    router's user, or is open to all users.
 |  *frequency*, *sleep-states*, *shared-cores*, *stolen-time*, *cpu-quota*, *clock-source*
 :  Settings of the CPUs that cost latency: advice only.
+|  *polling*
+:  _poll_us = always_ on a host with fewer than three CPUs. With _verbs_ and 16 or more CPUs, the
+   advice to use that value instead of _auto_.
 
 *petal doctor* does not connect to other hosts, so it cannot detect a network that drops packets. To
 test the network, use *petal probe*.

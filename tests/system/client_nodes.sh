@@ -33,11 +33,13 @@ pid_of() {
 refused 'three other nodes remain' init -n 4 --client-nodes a,d
 refused "is 'x', expected that of a node" init -n 4 --client-nodes x
 refused 'a number from 0 to 63' init --numa-node 64
+refused 'always, auto, or 0 to 10000' init --poll-us never
 refused "is 'roce', expected tcp, verbs (for RoCE" init --provider roce
 refused 'addresses of RDMA adapters' init --provider verbs
 refused 'addresses of RDMA' init --provider verbs --nodes a=127.0.0.1,b=127.0.0.2,c=127.0.0.3
-must init --provider verbs --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 rdma
+must init --provider verbs --poll-us always --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 rdma
 (($(cat rdma/?.conf | grep -cx 'provider = verbs') == 3)) || fail 'expected 3 providers'
+(($(cat rdma/?.conf | grep -cx 'poll_us = always') == 3)) || fail 'expected 3 nodes that poll'
 refused 'expected server or client' node role a guest
 
 # A container may forbid mbind(2). Then the rest of the test runs without a NUMA node.

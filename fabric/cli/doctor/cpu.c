@@ -13,6 +13,9 @@
 #define CPU "/sys/devices/system/cpu"
 #define WAKE_US_MAX 50u /* a state that takes longer is deep */
 #define STEAL_PERCENT 2u
+/* For petald's loop, for a program that waits, and for everything else. */
+#define ALWAYS_CPUS_LEAST 3u
+#define ALWAYS_CPUS_SPARE 16u /* such a host can probably spare a core */
 
 static void look_governor(const struct doctor_host *host,
 			  struct doctor_finding *finding)
@@ -139,6 +142,57 @@ static void look_quota(const struct doctor_host *host,
 			     "the static CPU manager of Kubernetes");
 }
 
+/* Counts a list such as "0-3,8". Returns 0 if it is unknown. */
+static unsigned count_cpus(const struct doctor_host *host)
+{
+	char list[256], *at = list;
+	unsigned count = 0, first, last;
+
+	if (!doctor_line(host, list, sizeof(list), CPU "/online"))
+		return 0;
+	while (at != NULL) {
+		int fields = sscanf(strsep(&at, ","), "%u-%u", &first, &last);
+
+		count += fields == 2 ? last - first + 1 : fields == 1;
+	}
+	return count;
+}
+
+static void look_polling(const struct doctor_host *host,
+			 struct doctor_finding *finding)
+{
+	const struct petal_config *config = &host->config;
+	bool is_always = config->poll_us == PETAL_CONFIG_POLL_ALWAYS;
+	unsigned cpus = count_cpus(host);
+
+	if (is_always && cpus != 0 && cpus < ALWAYS_CPUS_LEAST) {
+		doctor_say(finding, DOCTOR_WARNING,
+			   "poll_us is always, and this host has only %u of "
+			   "the %u CPUs that this needs",
+			   cpus, ALWAYS_CPUS_LEAST);
+		doctor_effect(finding, "petald and the programs that wait for "
+				       "it keep each other from running");
+		doctor_mend(finding, "poll_us = auto below [petal]");
+	} else if (is_always) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "petald always polls, and so uses a whole CPU");
+	} else if (config->poll_us == PETAL_CONFIG_POLL_AUTO &&
+		   strcmp(config->provider, "verbs") == 0 &&
+		   cpus >= ALWAYS_CPUS_SPARE) {
+		doctor_say(finding, DOCTOR_ADVICE,
+			   "petald sleeps between records, on a host with %u "
+			   "CPUs",
+			   cpus);
+		doctor_effect(finding, "its wake-ups take longer than the RDMA "
+				       "writes");
+		doctor_mend(finding, "poll_us = always below [petal], if "
+				     "petald can have a core of its own");
+	} else {
+		doctor_say(finding, DOCTOR_IDLE,
+			   "petald sleeps while it has no work");
+	}
+}
+
 static void look_source(const struct doctor_host *host,
 			struct doctor_finding *finding)
 {
@@ -171,6 +225,7 @@ const struct doctor_check doctor_cpu[] = {
 	{ "shared-cores", look_smt, false },
 	{ "stolen-time", look_steal, false },
 	{ "cpu-quota", look_quota, false },
+	{ "polling", look_polling, true },
 	{ "clock-source", look_source, false },
 	{ NULL, NULL, false },
 };

@@ -40,6 +40,7 @@ struct init {
 	const char *numa_node; /* NULL: none */
 	const char *shared;    /* a host name of all nodes; NULL: none */
 	const char *provider;  /* NULL: the default of petald */
+	const char *poll_us;   /* the same */
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -60,6 +61,8 @@ static void usage(FILE *to)
 	      "  --provider NAME libfabric's provider between the nodes: tcp (default), verbs\n"
 	      "                  for RoCE and InfiniBand, efa, opx or psm3. With verbs, give\n"
 	      "                  --nodes the addresses of the adapters\n"
+	      "  --poll-us VALUE how long the nodes poll before they sleep: auto (default), up to\n"
+	      "                  10000 microseconds, or always, which needs a core for each node\n"
 	      "  --client-nodes LIST\n"
 	      "                  names of the nodes that get no vote and no copies, such as d,e\n"
 	      "  --numa-node N   NUMA node on which the other nodes keep their rings\n"
@@ -141,6 +144,20 @@ static int check_provider(const char *value)
 		"tcp, verbs (for RoCE and InfiniBand), efa, opx or psm3");
 }
 
+static int check_poll(const char *value)
+{
+	uint64_t us;
+
+	return strcmp(value, "always") == 0 || strcmp(value, "auto") == 0 ||
+			       (strlen(value) < 8 &&
+				petal_settings_parse(value,
+						     PETAL_CONFIG_POLL_US_MAX,
+						     &us) == 0)
+		       ? 0
+		       : complain("--poll-us", value,
+				  "always, auto, or 0 to 10000");
+}
+
 static bool has_verbs(const struct init *init)
 {
 	return init->provider != NULL &&
@@ -188,6 +205,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "numa-node", .text = &init->numa_node },
 		{ "shared-name", .text = &init->shared },
 		{ "provider", .text = &init->provider },
+		{ "poll-us", .text = &init->poll_us },
 		{ 0 },
 	};
 	uint64_t numa_node;
@@ -205,6 +223,7 @@ static int read_options(int argc, char **argv, struct init *init)
 	    check_journal(init->journal) != 0 ||
 	    (init->shared != NULL && check_shared(init) != 0) ||
 	    (init->provider != NULL && check_provider(init->provider) != 0) ||
+	    (init->poll_us != NULL && check_poll(init->poll_us) != 0) ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
 	if (init->numa_node != NULL &&
@@ -371,10 +390,14 @@ static int write_config(const struct init *init, unsigned self,
 	const char *name = init->layout.nodes[self].name;
 	bool is_here = init->list == NULL;
 	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "", provider[32] = "";
+	char poll_us[32] = "";
 
 	if (init->provider != NULL)
 		snprintf(provider, sizeof(provider), "provider = %s\n",
 			 init->provider);
+	if (init->poll_us != NULL)
+		snprintf(poll_us, sizeof(poll_us), "poll_us = %s\n",
+			 init->poll_us);
 	if (init->numa_node != NULL && !init->layout.nodes[self].is_client)
 		snprintf(numa, sizeof(numa), "numa_node = %lu\n",
 			 strtoul(init->numa_node, NULL, 10));
@@ -393,12 +416,12 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%s%s%s%s"
+		"dir = %s\n%s%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
 		"sqs_strict = yes\n"
 		"journal_bytes = %s\n",
-		is_here ? name : CLI_HOST_DIR, keys, provider, numa,
+		is_here ? name : CLI_HOST_DIR, keys, provider, poll_us, numa,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT

@@ -962,6 +962,10 @@ static const struct plant plants[] = {
 		       "cpu  1000 0 1000 9000 0 0 0 100 0 0\n" } } },
 	{ "cpu-quota", ADVICE, "--cpuset-cpus",
 	  .files = { { "/sys/fs/cgroup/cpu.max", "50000 100000\n" } } },
+	{ "polling", WARNING, "poll_us = auto", "poll_us = always",
+	  .files = { { CPU "/online", "0,2\n" } } },
+	{ "polling", ADVICE, "poll_us = always",
+	  .files = { { CPU "/online", "0-7,16-23\n" } } },
 	{ "clock-source", ADVICE, "tsc",
 	  .files = { { "/sys/devices/system/clocksource/clocksource0/"
 		       "current_clocksource",
@@ -1015,6 +1019,10 @@ examine__numa_nodes_limits_and_cxl_raise_no_false_alarm(void **state)
 	static const struct plant fine[] = {
 		{ "rdma-numa", DOCTOR_HEALTHY, "", "numa_node = 1",
 		  .files = { TWO_SOCKETS, MEMORY(1) } },
+		{ "polling", DOCTOR_HEALTHY, "", "poll_us = always",
+		  .files = { { CPU "/online", "0-2\n" } } },
+		{ "polling", DOCTOR_IDLE, "", "poll_us = 0",
+		  .files = { { CPU "/online", "0-63\n" } } },
 		{ "rdma-numa", DOCTOR_IDLE, "", "numa_node = 2",
 		  .files = { TWO_SOCKETS, MEMORY(2) } },
 		{ "rdma-numa", DOCTOR_IDLE, "",
