@@ -397,6 +397,7 @@ system_tests = {
   'held': 120,
   'hosts': 240,
   'hung': 240,
+  'invariant': 120,
   'handover': 240,
   'overfill': 180,
   'restored': 120,
@@ -1148,6 +1149,10 @@ if with_tests and with_petald
     endif
     if name in ['flushed', 'former', 'handover', 'hung', 'replace', 'restored']
       example += slow_disk
+    endif
+    if name == 'invariant'
+      example += shared_module('twice', 'doubles/twice.c', name_prefix: 'lib',
+        include_directories: root_inc, dependencies: cc.find_library('dl'))
     endif
     if name == 'sealed'
       example += shared_module('sized', 'doubles/sized.c', name_prefix: '',

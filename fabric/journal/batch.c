@@ -21,6 +21,7 @@
 
 #include "fabric/journal/private.h"
 #include "shm/crc32c.h"
+#include "shm/invariant.h"
 
 /* Dividing a range. */
 
@@ -211,6 +212,15 @@ static unsigned int slot_claim(struct petal_journal *journal)
 	return slot;
 }
 
+/* Whether a write would reach the oldest batch whose space is in use. */
+static bool reaches_first(const struct petal_journal *journal, uint64_t offset,
+			  uint64_t length)
+{
+	return journal->first != journal->end &&
+	       journal_entry_at(journal, journal->first)->offset - offset <
+		       length;
+}
+
 /* Completes the header, adds the batch to the table, and submits it. */
 static void chain_submit(struct petal_journal *journal,
 			 struct petal_journal_write *write,
@@ -218,6 +228,10 @@ static void chain_submit(struct petal_journal *journal,
 {
 	uint64_t length = (uint64_t)header->block_count * BLOCK;
 
+	PETAL_INVARIANT("journal.overwrites_only_freed",
+			!reaches_first(journal, write->offset, length));
+	PETAL_INVARIANT("journal.table_has_room",
+			journal->end - journal->first < journal->entries_max);
 	header->crc =
 		petal_crc32c(0, header, offsetof(struct journal_header, crc));
 	petal_journal_entry_add(journal, header, ring,

@@ -30,6 +30,7 @@
 
 #include "fabric/journal/private.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 enum {
 	RANGE_BYTES_MAX = 16 << 20,
@@ -498,6 +499,8 @@ static bool entry_report(struct petal_journal *journal,
 	struct journal_slot *slot = &journal->slots[entry->slot];
 	struct journal_ring *ring;
 
+	PETAL_INVARIANT("journal.reports_only_written",
+			slot->written && (!good || slot->status == 0));
 	slot_release(journal, slot);
 	if (entry->ring == RING_NONE) {
 		journal->note_in_flight = false;

@@ -4,6 +4,7 @@
  * of the log promises a message that is gone. A pack that no member can read expires with the next.
  */
 #include "fabric/protocol/history_private.h"
+#include "shm/invariant.h"
 
 /* A tail expires in steps of this part of its retention, and not with a record for each message. */
 #define TAIL_PART 16u
@@ -128,9 +129,15 @@ bool history_expire(struct petal_primary *p, unsigned i)
 {
 	struct history *h = &p->retention.history->at[i];
 	const struct shelves_row *row = history_row(p, i, 0, 0);
+	uint64_t floor = h->entry.after;
+	bool has_moved;
 
 	if (row == NULL)
 		expire_tail(p, i);
 	history_drop(p, &h->tail, h->entry.after);
-	return row != NULL && expire_row(p, i, row->note);
+	has_moved = row != NULL && expire_row(p, i, row->note);
+	PETAL_INVARIANT("history.floor_stays_behind_groups",
+			h->entry.after == floor ||
+				h->entry.after <= history_pin(p, i));
+	return has_moved;
 }

@@ -6,6 +6,7 @@
 
 #include "fabric/protocol/history_private.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define FIRST_SLOTS 64u
 
@@ -56,6 +57,15 @@ static bool grow(struct history_tail *tail)
 	return true;
 }
 
+static bool follows_last(const struct history_tail *tail,
+			 const struct history_message *message)
+{
+	return tail->first == tail->end ||
+	       (name_at(tail, tail->end - 1) < shelves_name(&message->item) &&
+		history_message(tail, tail->end - 1)->time_ns <=
+			message->time_ns);
+}
+
 /* Skips a message that the history has or had. Returns false if there is no memory. */
 static bool append(struct petal_primary *p, struct history *h,
 		   struct history_message message)
@@ -70,6 +80,8 @@ static bool append(struct petal_primary *p, struct history *h,
 	if (tail->end - tail->first == tail->holds.slot_count && !grow(tail))
 		return false;
 	message.time_ns = h->newest_ns = MAX(h->newest_ns, message.time_ns);
+	PETAL_INVARIANT("history.names_and_times_rise",
+			follows_last(tail, &message));
 	*history_message(tail, tail->end) = message;
 	primary_hold(p, &tail->holds, tail->end++, message.item.pos,
 		     primary_cost(&message.item));

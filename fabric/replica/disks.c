@@ -19,6 +19,7 @@
 #include "fabric/replica/sums.h"
 #include "fabric/replica/tie.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* Notes it only once, because each look at the log reads all of it. */
 void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
@@ -316,7 +317,7 @@ void daemon_disks_durable(struct replica *d,
 	struct daemon_disk *disk =
 		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(done->ring));
 
-	assert(d->batches > 0);
+	PETAL_INVARIANT("journal.reports_each_batch_once", d->batches > 0);
 	d->batches--;
 	if (disk == NULL || done->status < 0)
 		return;

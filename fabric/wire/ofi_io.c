@@ -37,6 +37,7 @@
 #include <string.h>
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 #define SHORT_BYTES 4096u
 #define LAZY_NS PETAL_MS(1)
@@ -392,6 +393,9 @@ struct petal_wire_event *wire_event(struct petal_wire_event *event,
 				    enum petal_wire_event_type type,
 				    const struct wire_link *link)
 {
+	PETAL_INVARIANT("wire.events_between_up_and_down",
+			type == PETAL_WIRE_DOWN ||
+				link->wire->current[link->peer] == link);
 	memset(event, 0, sizeof(*event));
 	event->type = type;
 	event->peer = link->peer;
@@ -619,6 +623,7 @@ unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event)
 	wire->coming[link->peer] = NULL;
 	wire->current[link->peer] = link;
 	link->state = WIRE_UP;
+	PETAL_INVARIANT("wire.one_up_for_each_down", !link->was_up);
 	link->was_up = true;
 	wire_event(event, PETAL_WIRE_UP, link);
 	return 1;
