@@ -419,14 +419,14 @@ static bool on_members(struct replica *d, uint32_t peer, const uint8_t *bytes,
 
 /*
  * Whether a message would change a ring before its sender's ABOUT has shown that both nodes have
- * one history. The sender repeats such a message.
+ * one history, and releases that fit. The sender repeats such a message.
  */
 static bool is_early(const struct daemon_peer *peer, uint16_t type)
 {
 	return peer->version == 0 &&
 	       (type == MESSAGE_CALL || type == MESSAGE_FENCE ||
 		type == MESSAGE_SUSPECT ||
-		(type == MESSAGE_SWAP && peer->lineage.has_diverged));
+		(type == MESSAGE_SWAP && peer->lineage.is_stale));
 }
 
 static bool take(struct replica *d, const struct petal_wire_event *event)

@@ -334,6 +334,7 @@ bool daemon_voices_misses_primary(const struct replica *d,
 	int i = petal_ring_config_member(&ring->config, node);
 
 	if (!d->peers[node].up || d->peers[node].lineage.has_diverged ||
+	    d->peers[node].age != DAEMON_AGE_FITS ||
 	    ring->lost_epoch == ring->config.epoch)
 		return true;
 	return d->peers[node].inc[0] != '\0' &&

@@ -309,6 +309,21 @@ static void node_of_an_older_release__is_refused_with_advice(void)
 	assert_all_there(2);
 }
 
+/* The old node seems to be up for a moment at each new connection. */
+static void refused_primary__is_replaced_after_a_cold_start(void)
+{
+	begin(3, PETAL_RING_CONFIG_DEGRADE, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_kill(sim, node, SIM_POWER);
+	sim->nodes[first].greets_as_older = true;
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_start(sim, node);
+	sim_run(sim, 2 * PETAL_FAILOVER_COLD_NS);
+	assert_int_not_equal(config()->primary, first);
+	assert_int_equal(sim_take(sim, RING), BATCH);
+}
+
 /* Node 1 has never seen the life that the snapshot of node 3 lacks. */
 static void snapshot_has_voted__both_sides_refuse_each_other(void)
 {
@@ -357,6 +372,7 @@ int main(void)
 		SCENE(copy_without_a_lineage__counts_as_restored),
 		SCENE(directory_that_was_found_outdated__stays_refused),
 		SCENE(node_of_an_older_release__is_refused_with_advice),
+		SCENE(refused_primary__is_replaced_after_a_cold_start),
 		SCENE(snapshot_has_voted__both_sides_refuse_each_other),
 	};
 
