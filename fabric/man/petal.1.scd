@@ -7,8 +7,8 @@ petal - use channels, replicated queues and durable actors, and operate a Petali
 # SYNOPSIS
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
-_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_]
-[*--poll-us* _VALUE_] [_DIR_]
+_SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [*--poll-us*
+_VALUE_] [_DIR_]
 
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
