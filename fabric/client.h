@@ -42,6 +42,9 @@ extern "C" {
  * step with the rest of its forward. Each message of such a queue needs a key, and a delayed one
  * does not block its key before it is due. Since 0.4.0.
  *
+ * On the host of the ring's primary, large messages need no copy: see petal_client_loan() and
+ * petal_client_take_views(). The same calls work from any other host, with copies.
+ *
  * Each operation has two forms. A function such as petal_client_put() waits for the result.
  * petal_client_start() returns at once, so that many calls can be under way.
  *
@@ -198,6 +201,8 @@ enum petal_client_verb {
  * room in a queue that the thread itself takes from. petal_client_run() implies it. Since 0.4.0.
  */
 #define PETAL_CLIENT_BLOCKING 2u
+/* For a take: the messages are views, as those of petal_client_take_views(). Since 0.5.0. */
+#define PETAL_CLIENT_VIEW 0x100u
 
 /*
  * A call under way. The caller owns the struct, and sets the fields that its verb does not use to
@@ -292,7 +297,8 @@ uint32_t petal_client_length_max(const struct petal_client *client);
  * outputs of one client in the order of their calls. Only in a full ring, a call with receipts or
  * states may overtake others, or be overtaken.
  *
- * Return: 0, and done() will be called; or -EINVAL, -EMSGSIZE or -ENOMEM, and it will not.
+ * Return: 0, and done() will be called. Otherwise it will not: -EINVAL, -EMSGSIZE, -ENOMEM, -EBUSY
+ * (see petal_client_loan()) or -ESTALE (see petal_client_take_views()).
  */
 int petal_client_start(struct petal_client *client,
 		       struct petal_client_call *call);
@@ -371,6 +377,84 @@ int petal_client_ack(struct petal_client *client,
 int petal_client_take(struct petal_client *client, uint32_t queue,
 		      unsigned most, uint64_t deadline_ns,
 		      const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_loan() - get memory in the ring, to write a message without a copy. Since 0.5.0
+ * @output: the message's queue, length and options. Its field bytes is ignored
+ * @ret_bytes: room for the message, 8-byte aligned. It may contain an earlier message
+ *
+ * Fill the memory, set output->bytes to it, and put that output alone, by petal_client_put() or any
+ * other form of a forward. The loan ends when that call starts: do not touch the memory again, even
+ * if the call fails. Until then, the client refuses other forwards and takes with -EBUSY, and its
+ * other calls may wait. Before it lends, the function sends the calls that were begun.
+ *
+ * The function never waits. It lends private memory, which the put copies, unless the ring's
+ * primary is on this host and has room now, the queue keeps no states, and the client seals no
+ * queue. The put also copies a loan if the call has receipts, or if the output has become shorter
+ * or has other options.
+ *
+ * Fill a loan at once, without waiting for I/O, because the ring accepts no later record of any
+ * producer while the loan is open. The program's death ends the loan. If the program stops or takes
+ * longer than stall_ms (petald.conf(5)), the ring goes on in a new epoch. The memory stays valid,
+ * and the put still succeeds, with a copy.
+ *
+ * The put takes effect once through any failover, because the client copies the message from the
+ * old epoch's memory. It gives -ENODATA if the old primary had already replicated and freed it.
+ *
+ * Return: 0; -EBUSY if the client has an open loan; -EMSGSIZE; -ENOMEM; or -EINVAL.
+ */
+int petal_client_loan(struct petal_client *client,
+		      const struct petal_output *output, void **ret_bytes);
+
+/** petal_client_drop_loan() - end the open loan without a put, if there is one. Since 0.5.0 */
+void petal_client_drop_loan(struct petal_client *client);
+
+/**
+ * petal_client_take_views() - as petal_client_take(), but read the messages in place. Since 0.5.0
+ * @ret_messages: views, each of which the caller ends by petal_client_view_close()
+ *
+ * The bytes of a view are in the ring, read-only and 8-byte aligned. If the ring's primary is on
+ * another host or the queue is sealed, they are a copy. They stay mapped until the view is closed,
+ * through failovers, resizes and petal_client_close(). So a forgotten view keeps a ring's memory.
+ *
+ * While a view and its lease last, the ring cannot free the message or any later one. Take copies
+ * if the work is slow, or if it waits for puts into the same ring.
+ *
+ * The ring may overwrite the bytes once the lease has ended, or once a forward with its receipt has
+ * started. A lease can end at any time, so a program must survive any bytes, and must not trust
+ * what it has read until one of these has succeeded afterwards:
+ *
+ *  - petal_client_view_check() or petal_client_view_close();
+ *  - an acknowledgement or a forward by this client, which has the receipt of the open view, or an
+ *    output within its bytes. If they were overwritten, the call does nothing and gives -ESTALE,
+ *    and the message of that receipt returns to its queue. This may also hit a retry after -EAGAIN.
+ *
+ * Return: as petal_client_take().
+ */
+int petal_client_take_views(struct petal_client *client, uint32_t queue,
+			    unsigned most, uint64_t deadline_ns,
+			    const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_view_check() - whether all reads of a view so far have seen its message. Since 0.5.0
+ *
+ * Any thread may call this function. It reads one word, and says nothing about the lease.
+ *
+ * Return: 0, or -ESTALE if the ring may have overwritten the bytes.
+ */
+int petal_client_view_check(const struct petal_client_message *view);
+
+/** petal_client_view_is_in_ring() - whether a view is no copy. Since 0.5.0 */
+bool petal_client_view_is_in_ring(const struct petal_client_message *view);
+
+/**
+ * petal_client_view_close() - free a view, which may be NULL. Its lease goes on. Since 0.5.0
+ *
+ * For the rule about threads, this is a use of the view's client, even if that is closed.
+ *
+ * Return: as petal_client_view_check().
+ */
+int petal_client_view_close(const struct petal_client_message *view);
 
 /**
  * petal_client_get() - read the state of a key, linearizably. Since 0.4.0

@@ -177,7 +177,7 @@ int petal_txn_bytes(unsigned ack_count, const struct petal_output *outputs,
 
 /**
  * petal_txn_write() - write a TXN
- * @payload: room for petal_txn_bytes()
+ * @payload: room for petal_txn_bytes(). A message that is at its place there is not copied
  * @number: petal_txn_number(), used for messages that have a trace but no span yet
  */
 void petal_txn_write(void *payload, const struct petal_message *inputs,

@@ -356,7 +356,7 @@ clients_node = {
   'relay': ['successor', 'distant'],
   'full': ['rude'],
   'actors': ['durable'],
-  'handle': ['handle'],
+  'handle': ['handle', 'in_place'],
   'polls': ['polling'],
   'pullers': ['rude'],
   'quiet': ['sender'],
@@ -1105,6 +1105,8 @@ if with_tests and with_petald
     dependencies: [client_dep, cmocka_dep], kwargs: plain)}
   clients += {'native': executable('native', 'system/native.c',
     dependencies: front_dep, kwargs: plain)}
+  clients += {'in_place': executable('in_place', 'system/in_place.c',
+    dependencies: client_dep, kwargs: plain)}
   clients += {'polling': executable('polling', 'system/polling.c',
     dependencies: client_dep, kwargs: plain)}
   examples = {}

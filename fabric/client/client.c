@@ -52,6 +52,8 @@
 /* A client serves a queue if one of so many latest takes was from it. */
 #define SERVED_TAKES 1024u
 
+#define NOT_OPEN "the client is closed, or could not be opened"
+
 enum stage { ENDED, FRESH, STARTED, CONFIRMING };
 
 enum wake_up {
@@ -381,6 +383,21 @@ size_t client_releases(const struct petal_client *client)
 bool client_is_inherited(const struct petal_client *client)
 {
 	return client->pid != getpid();
+}
+
+bool client_is_in_child(const struct petal_client *client)
+{
+	return client->forks != forks;
+}
+
+struct opening *client_opening(struct petal_client *client)
+{
+	struct client_backend *backend = client->backend;
+
+	return client_list_is_empty(&client->fresh) &&
+			       backend->operations->opening != NULL
+		       ? backend->operations->opening(backend)
+		       : NULL;
 }
 
 uint64_t client_leases_ns(const struct petal_client *client)
@@ -823,6 +840,7 @@ static const char *fault_of(const struct petal_client *client,
 	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
 	       CLIENT_UNSIGNED | CLIENT_FIFO |
 	       (client_may_have_tags(call) ? CLIENT_TAGGED : 0) |
+	       (call->verb == PETAL_CLIENT_TAKE ? PETAL_CLIENT_VIEW : 0) |
 	       (call->verb == PETAL_CLIENT_LOOK ? CLIENT_CUT : 0))) != 0)
 		return "the call has an unknown flag";
 	if ((call->flags & PETAL_CLIENT_BLOCKING) != 0 &&
@@ -891,7 +909,7 @@ int petal_client_start(struct petal_client *client,
 	if (client->forks != forks)
 		return refuse_child(client);
 	if (client->backend == NULL)
-		fault = "the client is closed, or could not be opened";
+		fault = NOT_OPEN;
 	if (fault != NULL)
 		return client_fail(client, -EINVAL, "%s", fault);
 	fresh.deadline = take_deadline(client);
@@ -1077,6 +1095,17 @@ void client_push(struct petal_client *client)
 {
 	client->ended = 0;
 	work(client, false, 0);
+}
+
+int client_begin_loan(struct petal_client *client)
+{
+	if (client->forks != forks)
+		return refuse_child(client);
+	if (client->backend == NULL)
+		return client_fail(client, -EINVAL, NOT_OPEN);
+	if (!client->is_stepping && !client_list_is_empty(&client->fresh))
+		client_push(client);
+	return 0;
 }
 
 /* Just after a poll, new calls go out without another, unless an answer could be left unread. */
@@ -1294,6 +1323,7 @@ void petal_client_close(struct petal_client *client)
 
 	if (client == NULL)
 		return;
+	petal_client_drop_loan(client);
 	client_heartbeat_close(client->heartbeat, client_is_inherited(client));
 	client->heartbeat = NULL;
 	backend = client->backend;

@@ -17,7 +17,7 @@
 #include "actors/queue/tenancy.h"
 #include "actors/trace.h"
 #include "fabric/client/confirm.h"
-#include "fabric/client/opening.h"
+#include "fabric/client/view.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/stamps.h"
 #include "fabric/protocol/states.h"
@@ -835,17 +835,20 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 	const struct petal_queue_lease held = { message->ordinal,
 						message->lease };
 	struct petal_ring *ring = &opening->ring;
+	struct petal_queue *queue = &ring->log.queues[message->queue - 1];
+	bool is_view = opening_wants_views(call);
 	int err;
 
-	if (message->length > 0)
+	if (!is_view && message->length > 0)
 		memcpy(copy->bytes, message->bytes, message->length);
 	if (message->trace != NULL)
 		copy->trace = *message->trace;
-	if (!petal_queue_leave(&ring->log.queues[message->queue - 1], &held))
+	if (!(is_view ? petal_queue_is_held(queue, &held)
+		      : petal_queue_leave(queue, &held)))
 		return -ESTALE;
 	copy->message = (struct petal_client_message){
 		.size = sizeof(copy->message),
-		.bytes = copy->bytes,
+		.bytes = is_view ? message->bytes : copy->bytes,
 		.length = message->length,
 		.queue = message->queue,
 		.redelivered = message->redelivered,
@@ -942,11 +945,14 @@ static int make_copy(struct opening *opening,
 		     const struct petal_message *message, struct batch *batch,
 		     struct copy **ret_copy)
 {
-	size_t offset = sizeof(struct copy) +
-			((message->length + (size_t)15) & ~(size_t)15);
+	bool is_view = opening_wants_views(call);
+	size_t offset =
+		sizeof(struct copy) +
+		(is_view ? 0 : (message->length + (size_t)15) & ~(size_t)15);
 	uint32_t length = 0;
 	void *memory = NULL;
 	int err = -ENOENT;
+	struct copy *copy;
 	bool has_state;
 
 	if (petal_states_has(&opening->ring.log, call->queue)) {
@@ -961,15 +967,19 @@ static int make_copy(struct opening *opening,
 	if (err == -ENOENT)
 		memory = blocks_get(&opening->blocks, offset);
 	err = memory == NULL ? -ENOMEM : fill(opening, call, message, memory);
-	if (err != 0) {
-		blocks_put(memory);
-		return err;
+	copy = memory;
+	if (err == 0) {
+		copy->message.state = has_state ? (uint8_t *)memory + offset
+						: NULL;
+		copy->message.state_length = length;
 	}
-	*ret_copy = memory;
-	(*ret_copy)->message.state = has_state ? (uint8_t *)memory + offset
-					       : NULL;
-	(*ret_copy)->message.state_length = length;
-	return 0;
+	if (err == 0 && is_view)
+		err = opening_add_view(opening, call, message, &copy->message);
+	if (err == 0)
+		*ret_copy = copy;
+	else
+		blocks_put(memory);
+	return err;
 }
 
 /* Returns as petal_ring_take(). */

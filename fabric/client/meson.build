@@ -17,6 +17,7 @@ client_sources = files(
   'leases.c',
   'line.c',
   'link.c',
+  'loan.c',
   'names.c',
   'near.c',
   'opening.c',
@@ -29,6 +30,7 @@ client_sources = files(
   'remote_dial.c',
   'sealing.c',
   'spares.c',
+  'view.c',
   'wait.c',
 )
 

@@ -21,7 +21,7 @@
 
 #include "fabric/client/asks.h"
 #include "fabric/client/cut.h"
-#include "fabric/client/opening.h"
+#include "fabric/client/loan.h"
 #include "fabric/client/remote.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
@@ -799,6 +799,8 @@ static void near_flush(struct client_backend *backend)
 		    (near->is_remote && settings_of(near)->front == NULL))
 			judge_survey(near);
 		if (near->is_lost || (near->is_leaving && has_left(near))) {
+			if (client_loan_is_in_ring(backend->client))
+				return;
 			end_round(near);
 			drop_inner(near);
 		} else if (near->undecided > 0 || near->is_leaving ||
@@ -815,6 +817,17 @@ static bool near_has_news(struct client_backend *backend)
 
 	return near->inner == NULL || near->is_remote ||
 	       near->inner->operations->has_news(near->inner);
+}
+
+static struct opening *near_opening(struct client_backend *backend)
+{
+	struct near *near = near_of(backend);
+
+	return near->inner == NULL || near->is_remote || near->is_lost ||
+			       !client_list_is_empty(&near->waiting) ||
+			       !client_list_is_empty(&near->doubted)
+		       ? NULL
+		       : CLIENT_OF(near->inner, struct opening, backend);
 }
 
 static void start_ask(struct near *near, struct petal_client_call *call)
@@ -921,6 +934,7 @@ int client_near_open(struct petal_client *client,
 		.flush = near_flush,
 		.has_news = near_has_news,
 		.expire = near_expire,
+		.opening = near_opening,
 		.close = near_close,
 	};
 	const struct client_settings *settings = client_settings(client);

@@ -9,7 +9,9 @@
 
 #include "actors/queue/batch.h"
 #include "fabric/client/cut.h"
+#include "fabric/client/loan.h"
 #include "fabric/client/tags.h"
+#include "fabric/client/view.h"
 #include "fabric/client/remote.h"
 #include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
@@ -816,6 +818,7 @@ static void opening_close(struct client_backend *backend,
 	struct opening *opening = opening_of(backend);
 	struct petal_client *client = backend->client;
 
+	opening_close_loans(opening);
 	untake_all(opening, &opening->polled);
 	untake_all(opening, &opening->levels[PETAL_LEVEL_MEM2]);
 	for_each_list(opening, calls, client_list_splice);
@@ -826,6 +829,7 @@ static void opening_close(struct client_backend *backend,
 	client_unwatch(client, &opening->signal);
 	show_log(client, NULL);
 	opening_drop_copy(opening);
+	opening_close_views(opening);
 	close_ring(opening);
 	client_link_close(client, &opening->link);
 	blocks_fini(&opening->blocks);
@@ -926,6 +930,7 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 					     NULL,
 		};
 		for_each_list(opening, NULL, init_list);
+		client_list_init(&opening->loans);
 		err = enter(opening, link, answer);
 	}
 	client_link_close(client, link);

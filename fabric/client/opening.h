@@ -79,6 +79,9 @@ struct opening {
 	struct client_list inquiries; /* named forwards, in their order */
 	bool is_inquiring;            /* the last request was for these */
 
+	struct client_list loans;       /* whose bytes are in the ring */
+	struct client_mapping *mapping; /* for views; NULL: there was none */
+
 	struct opening_copy *copy;       /* of a long cut; NULL: none */
 	struct opening_sources *sources; /* of reads; NULL: there was none */
 

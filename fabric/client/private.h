@@ -18,6 +18,7 @@
  *    near.c       the backend for directories: finds the ring, and passes each call to
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
+ *    loan.c       messages that the program writes in the ring; view.c: those that it reads there
  *    held.c       the leases that the client resumes in a new epoch
  *    heartbeat.c  heartbeats for these leases, with spares.c
  *    confirm.c    checks the leases of an answer that was left unread
@@ -294,6 +295,7 @@ void client_receipt_name(const struct petal_receipt *receipt, uint64_t *ret_lsn,
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);
 
 struct client_backend;
+struct opening;
 
 struct client_operations {
 	/* Takes a call, whose counts and level are checked. Its deadline may have passed. */
@@ -309,6 +311,8 @@ struct client_operations {
 	 */
 	void (*expire)(struct client_backend *backend,
 		       struct petal_client_call *call);
+	/* May be NULL. Returns the opening that a new forward would reach at once, or NULL. */
+	struct opening *(*opening)(struct client_backend *backend);
 	/* Moves all calls that have not ended to @calls, in any order, and frees the backend. */
 	void (*close)(struct client_backend *backend,
 		      struct client_list *calls);
@@ -437,6 +441,15 @@ void client_unwatch(struct petal_client *client, struct client_watch *watch);
 
 /* Whether this process is a child of the client's. close() must then say nothing to any peer. */
 bool client_is_inherited(const struct petal_client *client);
+
+/* The same after fork(3) only, but without a system call. */
+bool client_is_in_child(const struct petal_client *client);
+
+/* Returns the opening that a new forward would reach behind all earlier calls, or NULL. */
+struct opening *client_opening(struct petal_client *client);
+
+/* Sends the calls that were begun, unless the client is in a step. Returns 0 or -EINVAL. */
+int client_begin_loan(struct petal_client *client);
 
 /* Starts the client's only call without a step. A take may end so, without any system call. */
 void client_try(struct petal_client *client);

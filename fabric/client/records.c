@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fabric/client/opening.h"
+#include "fabric/client/loan.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
@@ -134,6 +134,22 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 		opening_end(opening, call, err, NULL);
 }
 
+static void note_sent(struct opening *opening, struct client_list *list,
+		      unsigned count, const struct petal_ring_ticket *ticket);
+
+/* Returns false if the call needs a record like any other. */
+static bool put_loan(struct opening *opening, struct petal_client_call *call)
+{
+	struct petal_ring_ticket ticket;
+	enum opening_loan loan = opening_publish_loan(opening, call, &ticket);
+
+	if (loan == OPENING_LOAN_PUBLISHED) {
+		opening_enter(&opening->puts, call);
+		note_sent(opening, &opening->puts, 1, &ticket);
+	}
+	return loan != OPENING_LOAN_NONE;
+}
+
 void opening_forward(struct opening *opening, struct petal_client_call *call)
 {
 	struct petal_client *client = opening->backend.client;
@@ -152,6 +168,8 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 		fail(opening, call, -ENXIO);
 	else if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
+	else if (opening->ring.claimed && put_loan(opening, call))
+		return;
 	else if (opening_is_named(call) && call->for_ns != 0)
 		opening_inquire(opening, call, 0);
 	else if (!client_list_is_empty(&opening->inquiries))
@@ -351,7 +369,7 @@ bool opening_may_send(struct opening *opening)
 				return false;
 		}
 	}
-	return !opening->is_lost;
+	return !opening->is_lost && !opening->ring.claimed;
 }
 
 /* By how many bytes a call is too long for the ring's present size. */

@@ -8,6 +8,8 @@
  * DOC: rewrite - the features that a client adds to a call above its backends
  *
  *    sealing.c      encrypts the outputs of a forward, and decrypts the messages of a take
+ *    loan.c         lets a forward put a message that is in the ring already
+ *    view.c         leaves the messages of a take in the ring
  *    ownership.c    acquires, renews and gives up the ownership of queues
  *
  * A feature rewrites a call when it starts, and puts its own done() in front of the caller's. That
@@ -20,6 +22,8 @@ struct client_ownership;
 struct client_features {
 	struct client_sealing *sealing;     /* NULL: no queue is sealed */
 	struct client_ownership *ownership; /* NULL: no queue was owned */
+	struct client_loan *loan;           /* the open one; NULL: none */
+	struct client_list views;           /* the open ones in a ring */
 	uint32_t known_queues;              /* valid entries of @follows */
 	uint8_t follows[PETAL_LOG_QUEUES_MAX];
 };

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "fabric/client/kept.h"
+#include "fabric/client/loan.h"
+#include "fabric/client/view.h"
 #include "shm/clock.h"
 
 /* A signal must not make the outcome of each put unknown, so a put gets this time to end. */
@@ -33,6 +35,7 @@ void client_kept_free(struct client_kept *kept)
 	if (kept == NULL)
 		return;
 	client_copies_free(&kept->taken);
+	client_views_leave(&kept->features.views);
 	client_port_free(kept->port);
 	free(kept->features.ownership);
 	client_sealing_free(kept->features.sealing);
@@ -44,8 +47,10 @@ struct client_kept *client_kept_open(struct petal_client *client)
 {
 	struct client_kept **kept = client_kept(client);
 
-	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL)
+	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL) {
 		client_list_init(&(*kept)->taken);
+		client_list_init(&(*kept)->features.views);
+	}
 	return *kept;
 }
 
@@ -56,27 +61,56 @@ struct client_features *client_features(struct petal_client *client)
 	return kept == NULL ? NULL : &kept->features;
 }
 
+/* The feature that rewrites a call last is the first to get its result. */
+static int rewrite(struct petal_client *client,
+		   struct client_features *features,
+		   struct petal_client_call *call)
+{
+	int lends = features->loan == NULL
+			    ? 0
+			    : client_loan_check(client, features->loan, call);
+	int err = lends < 0
+			  ? lends
+			  : client_views_start(client, &features->views, call);
+
+	if (err == 0 && features->sealing != NULL &&
+	    (err = client_sealing_start(client, features->sealing, call)) < 0)
+		client_views_undo(call);
+	if (err == 0 && lends == 1)
+		client_loan_start(client, call);
+	return err;
+}
+
 int client_features_start(struct petal_client *client,
 			  struct petal_client_call *call)
 {
-	const struct client_kept *kept = *client_kept(client);
+	struct client_kept *kept = *client_kept(client);
 
 	if (call->verb == PETAL_CLIENT_OWN || call->verb == PETAL_CLIENT_DISOWN)
 		return client_ownership_start(client, call);
-	if (kept == NULL || kept->features.sealing == NULL)
+	if ((call->flags & PETAL_CLIENT_VIEW) != 0) {
+		kept = client_kept_open(client);
+		if (kept == NULL)
+			return client_fail(client, -ENOMEM,
+					   "there is no memory for a call");
+	} else if (kept == NULL ||
+		   (kept->features.sealing == NULL &&
+		    kept->features.loan == NULL &&
+		    client_list_is_empty(&kept->features.views))) {
 		return 0;
-	return client_sealing_start(client, kept->features.sealing, call);
+	}
+	return rewrite(client, &kept->features, call);
 }
 
 struct client_copy *client_copy_make(const struct petal_client_message *message)
 {
 	size_t offset = (message->length + (size_t)15) & ~(size_t)15;
 	struct client_copy *copy =
-		calloc(1, sizeof(*copy) + offset + message->state_length);
+		malloc(sizeof(*copy) + offset + message->state_length);
 
 	if (copy == NULL)
 		return NULL;
-	copy->message = *message;
+	*copy = (struct client_copy){ .message = *message };
 	copy->message.bytes = copy->bytes;
 	if (message->length > 0)
 		memcpy(copy->bytes, message->bytes, message->length);
@@ -103,8 +137,12 @@ static int keep_messages(struct client_kept *kept,
 {
 	client_copies_free(&kept->taken);
 	for (int i = 0; i < call->result; i++) {
-		struct client_copy *copy = client_copy_make(call->messages[i]);
+		struct client_copy *copy;
 
+		kept->messages[i] = call->messages[i];
+		if ((call->flags & PETAL_CLIENT_VIEW) != 0)
+			continue;
+		copy = client_copy_make(call->messages[i]);
 		if (copy == NULL && call->verb == PETAL_CLIENT_READ)
 			client_read_at(call, call->messages[i]);
 		if (copy == NULL)
@@ -273,13 +311,14 @@ int petal_client_ack(struct petal_client *client,
 				    deadline_ns);
 }
 
-int petal_client_take(struct petal_client *client, uint32_t queue,
-		      unsigned most, uint64_t deadline_ns,
-		      const struct petal_client_message **ret_messages)
+static int take(struct petal_client *client, uint32_t flags, uint32_t queue,
+		unsigned most, uint64_t deadline_ns,
+		const struct petal_client_message **ret_messages)
 {
 	struct petal_client_call call = {
 		.size = sizeof(call),
 		.verb = PETAL_CLIENT_TAKE,
+		.flags = flags,
 		.deadline_ns = deadline_ns,
 		.queue = queue,
 		.most = most,
@@ -289,6 +328,21 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 	for (int i = 0; i < count; i++)
 		ret_messages[i] = call.messages[i];
 	return count;
+}
+
+int petal_client_take(struct petal_client *client, uint32_t queue,
+		      unsigned most, uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages)
+{
+	return take(client, 0, queue, most, deadline_ns, ret_messages);
+}
+
+int petal_client_take_views(struct petal_client *client, uint32_t queue,
+			    unsigned most, uint64_t deadline_ns,
+			    const struct petal_client_message **ret_messages)
+{
+	return take(client, PETAL_CLIENT_VIEW, queue, most, deadline_ns,
+		    ret_messages);
 }
 
 int petal_client_read(struct petal_client *client, uint32_t queue,

@@ -106,7 +106,7 @@ static uint8_t *write_put(uint8_t *at, const struct petal_output *output,
 		at = write_trace(at, output, number);
 	if (prefix > 0)
 		memcpy(at, &output->key, sizeof(output->key));
-	if (output->length > 0)
+	if (output->length > 0 && output->bytes != at + prefix)
 		memcpy(at + prefix, output->bytes, output->length);
 	memset(at + put.length, 0, padded(put.length) - put.length);
 	return at + padded(put.length);

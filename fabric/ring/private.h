@@ -101,6 +101,9 @@ int petal_ring_pass_with(struct petal_ring *ring,
 			 uint32_t trailer_bytes, uint64_t deadline_ns,
 			 struct petal_ring_ticket *ret_ticket);
 
+/* As the queue of a claim, for petal_ring_commit(): the caller has written a TXN there. */
+#define RING_CLAIM_TXN UINT32_MAX
+
 /* Publishes a note of leases (fabric/protocol/lasting.h), with the room of an acknowledgement. */
 int petal_ring_note(struct petal_ring *ring,
 		    const struct petal_message *messages, unsigned count,

@@ -786,6 +786,9 @@ int petal_ring_commit(struct petal_ring *ring,
 	if (ring->far != NULL)
 		return put_far(ring, claim->queue, claim->payload,
 			       claim->length, 0, ret_ticket);
+	if (claim->queue == RING_CLAIM_TXN)
+		return publish(ring, &claim->room, PETAL_RECORD_TYPE_TXN, 0,
+			       claim->length, ret_ticket);
 	return publish(ring, &claim->room, 0, claim->queue, claim->length,
 		       ret_ticket);
 }

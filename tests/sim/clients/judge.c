@@ -293,6 +293,17 @@ void judge_delivery(const struct program *p, struct lease *lease,
 	check_turn(item);
 }
 
+/* A view is right, or says that it may be wrong. */
+void judge_view(const struct program *p,
+		const struct petal_client_message *view)
+{
+	met->views += petal_client_view_is_in_ring(view);
+	if (petal_client_view_check(view) == 0)
+		identify(p, view);
+	else
+		met->overwritten_views++;
+}
+
 void judge_stale(const struct program *p, const struct lease *lease)
 {
 	met->stale_leases++;

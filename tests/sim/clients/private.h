@@ -28,7 +28,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(client_messages) X(unknown_outcomes) X(full_rings) X(stale_leases) X(redeliveries) \
 	X(counts) X(drains) X(dead_fronts) X(lost_answers) X(timed_failovers) X(lasting_leases) \
 	X(dead_hosts) X(revoked_keys) X(batches) X(turns) X(answers) X(timers) \
-	X(state_reads) X(scans) X(laps)
+	X(state_reads) X(scans) X(laps) X(loans) X(moved_loans) X(views) X(overwritten_views)
 /* clang-format on */
 
 struct counts {
@@ -60,9 +60,11 @@ struct item {
 struct lease {
 	struct item *item;
 	struct petal_receipt receipt;
+	const struct petal_client_message *view; /* NULL: it was copied */
 	uint64_t until_ns;   /* the earliest time at which it may expire */
 	uint64_t cut_off_ns; /* of its program, before the take */
 	bool is_ending;      /* its program may have ended it */
+	bool was_forwarded;  /* perhaps without success */
 	uint32_t redelivered;
 	uint64_t batch; /* the same for the leases of a take with CLIENT_FIFO; 0: another take */
 };
@@ -167,6 +169,8 @@ void judge_ack(struct item *item, int result);
 void judge_delivery(const struct program *p, struct lease *lease,
 		    const struct petal_client_message *message,
 		    uint64_t begun_ns);
+void judge_view(const struct program *p,
+		const struct petal_client_message *view);
 void judge_stale(const struct program *p, const struct lease *lease);
 void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns);
 void judge_drained(enum queue queue, uint64_t begun_ns);

@@ -2,7 +2,8 @@
 /* The users of fabric/client.h. Each is a process, and shows all its answers to the judge. */
 #include "tests/sim/clients/private.h"
 
-#include "fabric/client/private.h"
+#include "fabric/client/confirm.h"
+#include "fabric/client/loan.h"
 
 #define WINDOW 48u /* puts of a producer in flight */
 #define BATCH 3u   /* messages of a put */
@@ -19,6 +20,8 @@ struct put {
 	struct petal_client_call call; /* first */
 	uint64_t begun_ns;             /* 0: the struct is free */
 	bool is_cancelled;
+	uint32_t loan_epoch; /* in which it was written in the ring; 0: it was not */
+	void *own_bytes[BATCH];
 	struct item *items[BATCH];
 	struct petal_output outputs[BATCH];
 };
@@ -33,6 +36,12 @@ static uint32_t number_of(enum queue queue)
 static bool slips(const struct program *p, unsigned once_in)
 {
 	return p->is_careless && os_dice(once_in) == 0;
+}
+
+/* Whether the programs of this history use loans and views. */
+static bool works_in_place(void)
+{
+	return sim_current->options.seed % 4 >= 2;
 }
 
 static void rest(const struct program *p)
@@ -105,9 +114,30 @@ static void on_put(struct petal_client_call *call)
 		TRACE(p, "has put message %u: %d, lsn %" PRIu64,
 		      put->items[i]->number, call->result, call->lsn);
 		judge_put(put->items[i], call, i);
-		free((void *)put->outputs[i].bytes);
+		free(put->own_bytes[i]);
 	}
+	met->moved_loans += put->loan_epoch != 0 &&
+			    put->loan_epoch != client_ring(p->client)->epoch;
 	*put = (struct put){ 0 };
+}
+
+/* A careless producer goes on with its other calls meanwhile, at times beyond stall_ms. */
+static void lend(struct program *p, struct put *put)
+{
+	uint64_t until_ns = petal_clock_now_ns();
+	void *bytes;
+
+	assert_ok(petal_client_loan(p->client, &put->outputs[0], &bytes));
+	if (client_loan_is_in_ring(p->client)) {
+		met->loans++;
+		put->loan_epoch = client_ring(p->client)->epoch;
+		if (slips(p, 8))
+			until_ns += os_dice(PETAL_MS(slips(p, 4) ? 2000 : 50));
+	}
+	while (petal_clock_now_ns() < until_ns)
+		petal_client_step(p->client, until_ns);
+	judge_body(put->items[0], bytes);
+	put->outputs[0].bytes = bytes;
 }
 
 static void begin_put(struct program *p, struct put *put)
@@ -124,9 +154,12 @@ static void begin_put(struct program *p, struct put *put)
 				(uint32_t)os_dice(slips(p, 8) ? 2000 : 8));
 		put->outputs[i] = output_of(put->items[i]);
 		put->outputs[i].after_ns = p->delay_ns;
+		put->own_bytes[i] = (void *)put->outputs[i].bytes;
 		TRACE(p, "puts message %u, key %" PRIu64, put->items[i]->number,
 		      put->items[i]->key);
 	}
+	if (count == 1 && works_in_place())
+		lend(p, put);
 	put->begun_ns = os_now_ns();
 	put->call = call_of(p, PETAL_CLIENT_FORWARD);
 	put->call.outputs = put->outputs;
@@ -189,6 +222,15 @@ static void on_take(struct petal_client_call *call)
 				       .cut_off_ns = take->cut_off_ns,
 				       .batch = p->is_fifo ? batches : 0 };
 
+		if ((call->flags & PETAL_CLIENT_VIEW) != 0)
+			lease.view = call->messages[i];
+		if (lease.view != NULL &&
+		    petal_client_view_check(lease.view) < 0) {
+			client_release_later(p->client, call, &lease.receipt,
+					     PETAL_CLOCK_NEVER);
+			petal_client_view_close(lease.view);
+			continue;
+		}
 		lease.redelivered = call->messages[i]->redelivered;
 		judge_delivery(p, &lease, call->messages[i], take->begun_ns);
 		TRACE(p, "gets message %u, key %" PRIu64 ", lsn %" PRIu64,
@@ -221,6 +263,8 @@ static void take(struct program *p)
 	take.call.queue = number_of(p->queue);
 	take.call.most = p->is_fifo || slips(p, 4) ? HELD_MAX : 1;
 	take.call.flags = p->is_fifo ? PETAL_CLIENT_DETACHED | CLIENT_FIFO : 0;
+	if (works_in_place() && p->work == program_consume)
+		take.call.flags |= PETAL_CLIENT_VIEW;
 	take.call.for_ns = p->lease_ns;
 	take.call.done = on_take;
 	if (p->unread_ns != 0)
@@ -233,6 +277,9 @@ static void take(struct program *p)
 static int run_for_lease(struct program *p, struct petal_client_call *call)
 {
 	struct lease *lease = &p->held[0], before = *lease;
+	/* The ring may move a message once its forward has started. */
+	bool is_spoiled = lease->was_forwarded && lease->view != NULL &&
+			  petal_client_view_check(lease->view) < 0;
 
 	call->receipts = &lease->receipt;
 	call->receipt_count = 1;
@@ -241,8 +288,10 @@ static int run_for_lease(struct program *p, struct petal_client_call *call)
 	TRACE(p, "begins verb %d for message %u", call->verb,
 	      lease->item->number);
 	/* A release has no name, so its repetition may find the lease gone. */
-	if (run(p, call) == -ESTALE && call->verb != PETAL_CLIENT_RELEASE)
+	if (run(p, call) == -ESTALE && call->verb != PETAL_CLIENT_RELEASE &&
+	    !is_spoiled)
 		judge_stale(p, &before);
+	lease->was_forwarded |= call->verb == PETAL_CLIENT_FORWARD;
 	if (call->result == -EAGAIN)
 		lease->is_ending = before.is_ending;
 	TRACE(p, "ends verb %d for message %u: %d", call->verb,
@@ -323,8 +372,13 @@ static void finish(struct program *p)
 	p->compute_ns = 0;
 	os_sleep(compute_ns);
 	rest(p);
+	if (p->held[0].view != NULL)
+		judge_view(p, p->held[0].view);
 	while ((err = end(p)) != 0 && err != -ESTALE && err != -EACCES)
 		os_sleep(PETAL_MS(10));
+	if (p->held[0].view != NULL)
+		judge_view(p, p->held[0].view);
+	petal_client_view_close(p->held[0].view);
 	memmove(p->held, p->held + 1, --p->held_count * sizeof(p->held[0]));
 }
 

@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/loan.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/client/rewrite.h"
+#include "fabric/client/view.h"
+#include "fabric/protocol/states.h"
+#include "fabric/ring/private.h"
+#include "fabric/txn.h"
+
+#define TRAILER_BYTES PETAL_DEDUP_TRAILER_BYTES(1)
+
+enum place { IN_HEAP, IN_CLAIM, IN_RECORD };
+
+struct client_loan {
+	struct client_wrap wrap;
+	struct petal_client_call *call;   /* NULL: the loan is open */
+	const struct petal_output *given; /* the caller's output */
+	struct petal_output output;
+	enum place place;
+	/* Unless the bytes are in the heap: */
+	struct opening *opening;
+	struct client_list link;
+	struct petal_ring_claim claim;
+};
+
+/* Returns where the message begins in a TXN with only this put; its end is in @ret_bytes. */
+static uint32_t offset_of(const struct petal_output *output,
+			  uint32_t *ret_bytes)
+{
+	petal_txn_bytes(0, output, 1, ret_bytes);
+	return *ret_bytes - ((output->length + 7) & ~7u);
+}
+
+/* Whether a record that is claimed now keeps the order of the client's puts. */
+static bool is_next(struct opening *opening)
+{
+	return client_list_is_empty(&opening->puts) &&
+	       client_list_is_empty(&opening->held_puts) &&
+	       client_list_is_empty(&opening->inquiries) &&
+	       (client_ring(opening->backend.client)->with_ids &
+		CLIENT_RING_ALL_DEDUP) != 0;
+}
+
+static bool claim(struct client_loan *loan, struct opening *opening)
+{
+	uint32_t queue = loan->output.queue, bytes;
+	uint32_t offset = offset_of(&loan->output, &bytes);
+
+	if (opening == NULL || !opening_has_queue(opening, queue) ||
+	    petal_states_has(&opening->ring.log, queue) || !is_next(opening) ||
+	    !opening_may_send(opening) ||
+	    petal_ring_claim(&opening->ring, queue, bytes + TRAILER_BYTES, 0,
+			     &loan->claim) < 0)
+		return false;
+	loan->output.bytes = (uint8_t *)loan->claim.payload + offset;
+	loan->place = IN_CLAIM;
+	loan->opening = opening;
+	client_list_move(&opening->loans, &loan->link);
+	return true;
+}
+
+/* Ends the loan's use of its memory, and gives it @bytes from the heap, or NULL. */
+static void replace_bytes(struct client_loan *loan, void *bytes)
+{
+	struct opening *opening = loan->opening;
+
+	if (loan->place == IN_HEAP)
+		free((void *)loan->output.bytes);
+	if (loan->place == IN_CLAIM &&
+	    !client_is_inherited(opening->backend.client)) {
+		petal_ring_abort(&opening->ring, &loan->claim);
+		/* Other records of this client may wait for the claim. */
+		client_timer(opening->backend.client, &opening->poll, 0);
+	}
+	client_list_remove(&loan->link);
+	loan->place = IN_HEAP;
+	loan->output.bytes = bytes;
+}
+
+/* Returns false if that has failed, and the call has ended. */
+static bool move_to_heap(struct client_loan *loan)
+{
+	struct opening *opening = loan->opening;
+	struct petal_client_call *call = loan->call;
+	void *bytes = malloc((size_t)loan->output.length + 1);
+
+	if (bytes != NULL)
+		memcpy(bytes, loan->output.bytes, loan->output.length);
+	if (bytes != NULL &&
+	    (loan->place == IN_CLAIM ||
+	     !client_is_freed(&opening->ring.log.ring.shared->freeing,
+			      loan->claim.room.pos))) {
+		replace_bytes(loan, bytes);
+		return true;
+	}
+	free(bytes);
+	if (client_state(call)->session != 0)
+		opening_end(opening, call, -ENODATA,
+			    "the ring's epoch has ended, and the client has no "
+			    "copy of the loan to put it again");
+	else
+		opening_end(opening, call, -EAGAIN,
+			    "the client could not copy the loan");
+	return false;
+}
+
+int petal_client_loan(struct petal_client *client,
+		      const struct petal_output *output, void **ret_bytes)
+{
+	struct client_features *features = client_features(client);
+	uint32_t most = petal_client_length_max(client);
+	struct client_loan *loan;
+	int err = client_begin_loan(client);
+
+	if (err < 0)
+		return err;
+	if (features != NULL && features->loan != NULL)
+		return client_fail(client, -EBUSY,
+				   "the client has an open loan already");
+	if (most == 0)
+		most = PETAL_LOG_RECORD_BYTES_MAX;
+	if (output->length > most)
+		return client_fail(client, -EMSGSIZE,
+				   "a loan has %u bytes, expected at most %u",
+				   output->length, most);
+	loan = features == NULL ? NULL : calloc(1, sizeof(*loan));
+	if (loan != NULL) {
+		loan->output = *output;
+		/* The ring must never have the plaintext of a sealed message. */
+		if (features->sealing != NULL ||
+		    !claim(loan, client_opening(client)))
+			loan->output.bytes =
+				calloc(1, (size_t)output->length + 1);
+	}
+	if (loan == NULL || loan->output.bytes == NULL) {
+		free(loan);
+		return client_fail(client, -ENOMEM,
+				   "there is no memory for a loan");
+	}
+	features->loan = loan;
+	*ret_bytes = (void *)loan->output.bytes;
+	return 0;
+}
+
+void petal_client_drop_loan(struct petal_client *client)
+{
+	struct client_features *features =
+		*client_kept(client) == NULL ? NULL : client_features(client);
+
+	if (features == NULL || features->loan == NULL)
+		return;
+	replace_bytes(features->loan, NULL);
+	free(features->loan);
+	features->loan = NULL;
+}
+
+bool client_loan_is_in_ring(struct petal_client *client)
+{
+	const struct client_loan *loan =
+		*client_kept(client) == NULL ? NULL
+					     : client_features(client)->loan;
+
+	return loan != NULL && loan->place == IN_CLAIM;
+}
+
+int client_loan_check(struct petal_client *client,
+		      const struct client_loan *loan,
+		      const struct petal_client_call *call)
+{
+	if (call->verb != PETAL_CLIENT_FORWARD &&
+	    call->verb != PETAL_CLIENT_TAKE)
+		return 0;
+	if (call->verb == PETAL_CLIENT_FORWARD && call->output_count == 1 &&
+	    call->outputs->bytes == loan->output.bytes &&
+	    call->outputs->length <= loan->output.length)
+		return 1;
+	return client_fail(client, -EBUSY,
+			   "the client has an open loan, expected a call with "
+			   "the loan as its only output");
+}
+
+static void on_put(struct petal_client_call *call)
+{
+	struct client_loan *loan = call->context;
+	const struct client_wrap wrap = loan->wrap;
+
+	call->outputs = loan->given;
+	replace_bytes(loan, NULL);
+	free(loan);
+	client_unwrap(&wrap, call);
+}
+
+void client_loan_start(struct petal_client *client,
+		       struct petal_client_call *call)
+{
+	struct client_features *features = client_features(client);
+	struct client_loan *loan = features->loan;
+
+	/* Sealing has made its own copy. */
+	if (call->outputs->bytes != loan->output.bytes) {
+		petal_client_drop_loan(client);
+		return;
+	}
+	features->loan = NULL;
+	loan->call = call;
+	loan->given = call->outputs;
+	loan->output = *call->outputs;
+	call->outputs = &loan->output;
+	client_wrap(&loan->wrap, client, call, on_put);
+}
+
+/* The claim has counted only against the room of its own queue. */
+static bool matches_claim(const struct client_loan *loan)
+{
+	uint32_t bytes, offset = offset_of(&loan->output, &bytes);
+
+	return loan->call->receipt_count == 0 &&
+	       loan->output.queue == loan->claim.queue &&
+	       loan->output.bytes == (uint8_t *)loan->claim.payload + offset &&
+	       bytes + TRAILER_BYTES == loan->claim.length;
+}
+
+static int publish(struct client_loan *loan,
+		   struct petal_ring_ticket *ret_ticket)
+{
+	struct petal_ring *ring = &loan->opening->ring;
+	const struct {
+		struct petal_dedup_trailer head;
+		struct petal_dedup_calls call;
+	} trailer = { { PETAL_DEDUP_TRAILER_MAGIC, 1 },
+		      client_name_entry(loan->call) };
+	uint8_t *payload = loan->claim.payload;
+
+	static_assert(sizeof(trailer) == TRAILER_BYTES, "layout");
+	petal_txn_write(payload, NULL, 0, &loan->output, 1,
+			petal_txn_number(ring->span_seed, ring->sequence + 1));
+	memcpy(payload + loan->claim.length - sizeof(trailer), &trailer,
+	       sizeof(trailer));
+	ring->waits_for = loan->call->level;
+	loan->claim.queue = RING_CLAIM_TXN;
+	loan->place = IN_RECORD;
+	return petal_ring_commit(ring, &loan->claim, ret_ticket);
+}
+
+enum opening_loan opening_publish_loan(struct opening *opening,
+				       struct petal_client_call *call,
+				       struct petal_ring_ticket *ret_ticket)
+{
+	struct client_loan *loan = call->done == on_put ? call->context : NULL;
+
+	if (loan == NULL || loan->place != IN_CLAIM)
+		return OPENING_LOAN_NONE;
+	if (is_next(opening) && matches_claim(loan) &&
+	    petal_load(&opening->ring.log.marks->state, PETAL_RELAXED) ==
+		    PETAL_LOG_OPEN &&
+	    publish(loan, ret_ticket) == 0)
+		return OPENING_LOAN_PUBLISHED;
+	return move_to_heap(loan) ? OPENING_LOAN_NONE : OPENING_LOAN_FAILED;
+}
+
+void opening_close_loans(struct opening *opening)
+{
+	while (!client_list_is_empty(&opening->loans)) {
+		struct client_loan *loan = CLIENT_OF(opening->loans.next,
+						     struct client_loan, link);
+
+		if (client_is_closing(opening->backend.client))
+			replace_bytes(loan, NULL);
+		else
+			move_to_heap(loan);
+	}
+}
