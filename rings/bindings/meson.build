@@ -37,6 +37,7 @@ rust_sources = files(
   'rust/src/plain.rs',
   'rust/src/queues.rs',
   'rust/src/queues/history.rs',
+  'rust/src/queues/in_place.rs',
   'rust/src/roles.rs',
   'rust/src/snapshot.rs',
   'rust/src/sys.rs',

@@ -196,9 +196,56 @@ void history_is_read_again(const Options &options)
 	CHECK(client.queue("late").take(limit)->text() == "second");
 }
 
+/* With the directories of all nodes, the client is in the ring's memory. */
+void written_and_read_in_place(const std::string &address, bool is_local)
+{
+	const std::size_t size = 3000;
+	const Client client(address, { {}, {}, {}, PETAL_LEVEL_NONE, limit });
+
+	client.create({ { "a", "b" }, 1 << 16, 10 * limit });
+	const Queue a = client.queue("a");
+	const auto put = [&](char letter, const Output &options = {}) {
+		Loan loan = a.loan(size, options);
+
+		std::memset(loan.data(), letter, loan.size());
+		a.put(std::move(loan));
+	};
+	{
+		Loan dropped = a.loan(size);
+
+		FAILS(EBUSY, a.put("other"));
+		FAILS(EBUSY, a.loan(1));
+		FAILS(EINVAL, client.queue("b").put(std::move(dropped)));
+	}
+	FAILS(EMSGSIZE, a.loan(1 << 16));
+	Output keyed;
+
+	keyed.key = 7;
+	put('k', keyed);
+	Message view = a.take_view(limit).value();
+
+	CHECK(view.text() == std::string(size, 'k') && view.key() == 7);
+	view.check();
+	view.ack();
+	for (int i = 0; i < 24; i++) {
+		put('x');
+		a.take_view(limit)->ack();
+	}
+	FAILS(is_local ? ESTALE : 0, view.check());
+	Loan loan = a.loan(size);
+
+	loan.shrink(1);
+	*loan.data() = std::byte{ 's' };
+	a.put(std::move(loan));
+	view = a.take_view(limit).value();
+	CHECK(view.text() == "s");
+	view.ack();
+	CHECK(!a.take_view(petalith::no_wait));
+}
+
 } // namespace
 
-int main()
+int main(int argc, char **argv)
 try {
 	Options options;
 	Ring ring = { { "a", "b" }, 1 << 20, 10 * limit };
@@ -227,6 +274,11 @@ try {
 	abandoned_messages_reach_another_client(client, a);
 	sealed_and_owned(options);
 	history_is_read_again(options);
+	CHECK(argc == 4);
+	written_and_read_in_place("cpp-far", false);
+	written_and_read_in_place(std::string("cpp-near@") + argv[1] + "," +
+					  argv[2] + "," + argv[3],
+				  true);
 	ring.size = 1 << 16;
 	Client("cpp-disk", options).create(ring);
 	Client("cpp-disk", options).create({ { "a" } });

@@ -311,6 +311,94 @@ class Sync(Case):
             self.assertRaisesRegex(OSError, "without the queue 'b'", client.create, "b")
 
 
+class InPlace(unittest.TestCase):
+    """With the directories of all nodes, the client is in the ring's memory."""
+
+    is_local = "@" in ADDRESS
+    address = ADDRESS.replace("python", "views", 1)
+    if is_local:
+        address += f",{ADDRESS.partition('@')[2][:-1]}a,{ADDRESS.partition('@')[2][:-1]}c"
+
+    def setUp(self):
+        self.client = self.enterContext(Client(self.address, timeout=LIMIT_S))
+        self.client.create("a", size=1 << 16, lease=10 * LIMIT_S)
+        self.a = self.client.queue("a")
+
+    def tearDown(self):
+        with Client(self.address) as client:
+            self.assertIsNone(client.queue("a").take_view(0))
+
+    def put(self, data, **options):
+        with self.a.loan(len(data), **options) as loan:
+            loan.view[:] = data
+
+    def test_view_outlives_its_message_and_its_client(self):
+        self.put(b"k" * 3000, key=7)
+        with self.a.take_view() as first:
+            self.assertEqual((first.data, first.key, first.data.readonly), (b"k" * 3000, 7, True))
+            first.check()
+        for _ in range(24):
+            self.put(b"x" * 3000)
+            self.a.take_view().ack()
+        if self.is_local:
+            self.assertRaises(LeaseError, first.check)
+            self.assertRaises(LeaseError, self.a.put, first.data[1:])
+        else:
+            first.check()
+        self.put(b"last")
+        with self.a.take_view() as last:
+            data = last.data
+        del first, last
+        self.client.close()
+        self.assertEqual(data, b"last")
+
+    def test_loan_is_put_only_without_exceptions_and_views(self):
+        self.assertRaises(OSError, self.put, b"x" * (1 << 16))
+        with self.assertRaises(KeyError), self.a.loan(1):
+            raise KeyError
+        with self.a.loan(1) as loan:
+            self.assertRaises(BufferError, self.a.put, b"other")
+            loan.drop()
+        with self.assertRaises(BufferError), self.a.loan(1) as loan:
+            view = loan.view
+        self.assertRaises(BufferError, self.client.close)
+        view[0] = 1
+        del view
+        with self.a.loan(9) as loan:
+            loan.shorten(2)
+            loan.view[:] = b"ok"
+        self.assertRaises(ValueError, lambda: loan.view)
+        with self.a.take_view() as message:
+            self.assertEqual(message.data, b"ok")
+
+    def test_other_threads_wait_for_a_loan(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            with self.a.loan(1) as loan:
+                other = pool.submit(self.put, b"2")
+                self.assertRaises(concurrent.futures.TimeoutError, other.result, 0.01)
+                loan.view[:] = b"1"
+            other.result()
+        self.client.ack(messages := take_all(self.a, 2))
+        self.assertEqual([message.data for message in messages], [b"1", b"2"])
+
+    def test_tasks(self):
+        async def put(queue, number):
+            async with queue.loan(1) as loan:
+                loan.view[0] = number
+
+        async def main():
+            async with AsyncClient(self.address, timeout=LIMIT_S) as client:
+                await client.look()
+                queue = client.queue("a")
+                await asyncio.gather(queue.put(b"\0"), *(put(queue, n) for n in range(1, 5)))
+                for number in range(5):
+                    async with await queue.take_view() as message:
+                        self.assertEqual(message.data[0], number)
+                        message.check()
+
+        asyncio.run(main())
+
+
 class Async(Case):
     def test_read_ahead(self):
         async def main():

@@ -31,6 +31,49 @@ fn unfinished_messages_come_again(client: &Client) -> io::Result<()> {
     last.ack()
 }
 
+/// With the directories of all nodes, the client is in the ring's memory.
+fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
+    let client = Client::open_with(address, Options::new().timeout(LIMIT))?;
+    client.create(&Ring {
+        queues: &["a"],
+        size: 1 << 16,
+        ..Ring::default()
+    })?;
+    let a = client.queue("a")?;
+    // SAFETY: the test only compares the bytes.
+    let view = |timeout| unsafe { a.recv_view(timeout) };
+    let dropped = a.loan(10)?;
+    assert!(a.put("other").is_err() && a.loan(1).is_err());
+    drop(dropped);
+    let mut loan = a.loan_with(3000, &a.output([]).key(7))?;
+    loan.fill(b'k');
+    loan.put()?;
+    let brief = a.clone().with_lease(Duration::from_millis(100));
+    // SAFETY: as above.
+    let late = unsafe { brief.recv_view(LIMIT) }?.unwrap();
+    let again = view(LIMIT)?.unwrap();
+    assert_eq!((&*again, again.key()), (&[b'k'; 3000][..], 7));
+    assert_eq!(late.as_ptr() == again.as_ptr(), is_local);
+    again.check()?;
+    again.ack()?;
+    for length in 2990..3014 {
+        let mut loan = a.loan(3000)?;
+        loan.fill(b'x');
+        loan.truncate(length);
+        loan.put()?;
+        let message = view(LIMIT)?.unwrap();
+        assert_eq!(&*message, &[b'x'; 3000][..length.min(3000)]);
+        message.ack()?;
+    }
+    assert_eq!(
+        late.check().map_or_else(|e| is_stale(&e), |()| false),
+        is_local
+    );
+    assert!(is_stale(&late.ack().unwrap_err()));
+    assert!(view(NO_WAIT)?.is_none());
+    Ok(())
+}
+
 fn history_is_read_again() -> io::Result<()> {
     let client = Client::open_with("rust-history", Options::new().timeout(LIMIT))?;
     client.create(&Ring {
@@ -175,6 +218,9 @@ fn main() -> io::Result<()> {
     assert!(!format!("{:?}", Options::new().key("id", "hidden")).contains("hidden"));
     sealed_and_owned()?;
     history_is_read_again()?;
+    let dirs: Vec<_> = std::env::args().skip(1).collect();
+    written_and_read_in_place("rust-far", false)?;
+    written_and_read_in_place(&format!("rust-near@{}", dirs.join(",")), true)?;
     abandoned_messages_reach_another_client(&client)?;
     unfinished_messages_come_again(&client)?;
     thread::spawn(move || many_calls_are_under_way(&client))

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Durable queues and actors in each language, at the fronts of one cluster. Python also uses
-# directories.
+# Durable queues and actors in each language, at the fronts of one cluster. Some checks also
+# use its directories.
 #
 #   tests/bindings/queues.sh PETAL [PROGRAM | PYTHON]...
 
@@ -34,7 +34,7 @@ for program in "${programs[@]}"; do
 		(inside "$program" -B -X dev "$here/actors.py") &
 		jobs+=($!)
 	else
-		(inside "$program") &
+		(inside "$program" "$sandbox"/petalith/{a,b,c}) &
 		jobs+=($!)
 	fi
 done

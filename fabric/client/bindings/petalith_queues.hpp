@@ -17,9 +17,9 @@
  * fabric/client.h describes what a client does, and all errors. This header adds ownership. A
  * failure throws petalith::Error. Its code is ESTALE if a lease has ended.
  *
- * Lifetime: queues, messages and pending calls keep their connection open. A Message owns its
- * bytes. If it is destroyed unfinished, as by an exception, the queue hands it out again a second
- * later. Only messages with its key wait for it, even if the client owns the queue.
+ * Lifetime: queues, messages, loans and pending calls keep their connection open. A Message keeps
+ * its bytes. If it is destroyed unfinished, as by an exception, the queue hands it out again a
+ * second later. Only messages with its key wait for it, even if the client owns the queue.
  *
  * Threads: only one thread at a time may use a client and the objects that came from it.
  *
@@ -83,13 +83,37 @@ struct Output {
 namespace detail
 {
 
+struct CloseView {
+	void operator()(const petal_client_message *view) const noexcept
+	{
+		petal_client_view_close(view);
+	}
+};
+
+using View = std::unique_ptr<const petal_client_message, CloseView>;
+
 struct Taken {
 	std::string data, name;
 	std::uint32_t redelivered;
 	std::uint64_t key;
 	petal_receipt receipt;
 	std::string originator;
+	View view; /* has the bytes instead of @data */
 };
+
+inline petal_output raw_of(const Output &output)
+{
+	return { output.queue,
+		 petalith::detail::length(output.data.size()),
+		 output.data.data(),
+		 output.delay.ns(),
+		 output.expires.ns(),
+		 false,
+		 false,
+		 nullptr,
+		 output.key,
+		 output.id };
+}
 
 inline std::uint64_t deadline(Timeout timeout) noexcept
 {
@@ -135,6 +159,10 @@ struct Call {
 		const auto self =
 			std::move(static_cast<Call *>(call->context)->self);
 		const char *text = call->result < 0 ? call->why : call->answer;
+		/* Such a take has only one message. */
+		View view(call->result > 0 && (call->flags & PETAL_CLIENT_VIEW)
+				  ? call->messages[0]
+				  : nullptr);
 
 		if (call->result < 0 && self->owns_messages) {
 			for (const petal_receipt &each : self->receipts)
@@ -151,14 +179,15 @@ struct Call {
 
 				self->taken.push_back(
 					{ { static_cast<const char *>(m.bytes),
-					    m.length },
+					    view ? 0 : m.length },
 					  m.name == nullptr ? "" : m.name,
 					  m.redelivered,
 					  m.key,
 					  m.receipt,
 					  m.originator == nullptr
 						  ? ""
-						  : m.originator });
+						  : m.originator,
+					  std::move(view) });
 			}
 		} catch (const std::bad_alloc &) {
 			call->result = -ENOMEM;
@@ -171,11 +200,7 @@ struct Call {
 		struct petal_client_call &raw = call->raw;
 
 		for (const Output &each : call->outputs)
-			call->raw_outputs.push_back(
-				{ each.queue, length(each.data.size()),
-				  each.data.data(), each.delay.ns(),
-				  each.expires.ns(), false, false, nullptr,
-				  each.key, each.id });
+			call->raw_outputs.push_back(raw_of(each));
 		raw.outputs = call->raw_outputs.data();
 		raw.output_count = length(call->raw_outputs.size());
 		raw.receipts = call->receipts.data();
@@ -303,7 +328,7 @@ private:
 	std::shared_ptr<detail::Call> call_;
 };
 
-/** A message under a lease. Its bytes stay readable after it is finished. */
+/** A message under a lease. Unless it is a view, its bytes stay right after it is finished. */
 class Message
 {
 public:
@@ -329,15 +354,25 @@ public:
 
 	std::string_view text() const noexcept
 	{
-		return taken_.data;
+		if (!taken_.view)
+			return taken_.data;
+		return { static_cast<const char *>(taken_.view->bytes),
+			 taken_.view->length };
 	}
 	const std::byte *data() const noexcept
 	{
-		return reinterpret_cast<const std::byte *>(taken_.data.data());
+		return reinterpret_cast<const std::byte *>(text().data());
 	}
 	std::size_t size() const noexcept
 	{
-		return taken_.data.size();
+		return text().size();
+	}
+	/** Throws ESTALE if the ring may have overwritten what was read of a view. Since 0.5.0. */
+	void check() const
+	{
+		if (taken_.view && petal_client_view_check(taken_.view.get()))
+			throw Error(ESTALE, "the ring has reused the bytes of "
+					    "the message");
 	}
 	/** A copy of the bytes as a value of this type. Throws EBADMSG for another size. */
 	template <class T> T as() const
@@ -421,6 +456,61 @@ private:
 	detail::Taken taken_;
 };
 
+/**
+ * Memory in the ring, from Queue::loan(). Fill it at once, and pass it to Queue::put(). Until then,
+ * the client refuses other puts, acknowledgements and takes with EBUSY. Since 0.5.0.
+ */
+class Loan
+{
+public:
+	Loan(Loan &&) noexcept = default;
+	Loan &operator=(Loan other) noexcept
+	{
+		std::swap(open_, other.open_);
+		std::swap(raw_, other.raw_);
+		return *this;
+	}
+	~Loan()
+	{
+		if (open_)
+			petal_client_drop_loan(open_->client);
+	}
+
+	std::byte *data() const
+	{
+		if (!open_)
+			throw Error(EINVAL, "the loan was put or moved");
+		return static_cast<std::byte *>(const_cast<void *>(raw_.bytes));
+	}
+	std::size_t size() const noexcept
+	{
+		return open_ ? raw_.length : 0;
+	}
+	/** Makes the message shorter, which may cost a copy. A larger size changes nothing. */
+	void shrink(std::size_t size) noexcept
+	{
+		if (size < raw_.length)
+			raw_.length = static_cast<std::uint32_t>(size);
+	}
+
+private:
+	friend class Queue;
+
+	Loan(std::shared_ptr<detail::Open> open, const petal_output &raw)
+	    : open_(std::move(open)), raw_(raw)
+	{
+		void *bytes;
+
+		if (const int err =
+			    petal_client_loan(open_->client, &raw_, &bytes))
+			throw Error(-err, petal_client_why(open_->client));
+		raw_.bytes = bytes;
+	}
+
+	std::shared_ptr<detail::Open> open_; /* empty: the loan has ended */
+	petal_output raw_;
+};
+
 /** A message of a history. Since 0.4.0. */
 struct Record {
 	std::string data, name;
@@ -496,15 +586,50 @@ public:
 		call->outputs.push_back(output(bytes));
 		return { open_, std::move(call) };
 	}
+	/**
+	 * Lends memory for a message that is put without a copy: see petal_client_loan(). The
+	 * fields queue and data of @options are ignored. Since 0.5.0.
+	 */
+	Loan loan(std::size_t size, const Output &options = {}) const
+	{
+		petal_output raw = detail::raw_of(options);
+
+		raw.queue = number_;
+		raw.length = petalith::detail::length(size);
+		return { open_, raw };
+	}
+	void put(Loan loan) const
+	{
+		start_put(std::move(loan)).get();
+	}
+	Pending<void> start_put(Loan loan) const
+	{
+		auto call = open_->call(PETAL_CLIENT_FORWARD);
+
+		if (loan.open_ != open_ || loan.raw_.queue != number_)
+			throw Error(EINVAL,
+				    "expected an open loan of this queue");
+		call->raw_outputs.push_back(loan.raw_);
+		Pending<void> pending(open_, std::move(call));
+
+		loan.open_.reset();
+		petal_client_step(open_->client, 0);
+		return pending;
+	}
+	/**
+	 * As take(), but the message is read in the ring: see petal_client_take_views(). Trust what
+	 * you have read only after its ack(), forward() or check(). Since 0.5.0.
+	 */
+	std::optional<Message> take_view(Timeout timeout = forever,
+					 Timeout lease = no_wait) const
+	{
+		return first(take_with(1, timeout, lease, PETAL_CLIENT_VIEW));
+	}
 	/** Waits for a message. Empty after the timeout; ETIMEDOUT if the ring cannot say. */
 	std::optional<Message> take(Timeout timeout = forever,
 				    Timeout lease = no_wait) const
 	{
-		auto messages = take_many(1, timeout, lease);
-
-		if (messages.empty())
-			return std::nullopt;
-		return std::move(messages.front());
+		return first(start_take(1, timeout, lease));
 	}
 	/** Waits for a message, and takes up to @most. */
 	std::vector<Message> take_many(std::uint32_t most,
@@ -517,11 +642,7 @@ public:
 						 Timeout timeout = forever,
 						 Timeout lease = no_wait) const
 	{
-		auto call = waiting(PETAL_CLIENT_TAKE, timeout);
-
-		call->raw.most = std::min(most, PETAL_CLIENT_TAKE_MAX);
-		call->raw.for_ns = lease.ns();
-		return { open_, std::move(call) };
+		return take_with(most, timeout, lease, 0);
 	}
 	/** Waits until this client is the only consumer, or EBUSY: see petal_client_own(). */
 	void own(Timeout timeout = forever, Timeout lease = no_wait) const
@@ -582,6 +703,25 @@ public:
 	}
 
 private:
+	static std::optional<Message> first(Pending<std::vector<Message>> take)
+	{
+		auto messages = take.get();
+
+		if (messages.empty())
+			return std::nullopt;
+		return std::move(messages.front());
+	}
+	Pending<std::vector<Message>> take_with(std::uint32_t most,
+						Timeout timeout, Timeout lease,
+						std::uint32_t flags) const
+	{
+		auto call = waiting(PETAL_CLIENT_TAKE, timeout);
+
+		call->raw.flags = flags;
+		call->raw.most = std::min(most, PETAL_CLIENT_TAKE_MAX);
+		call->raw.for_ns = lease.ns();
+		return { open_, std::move(call) };
+	}
 	std::shared_ptr<detail::Call> waiting(petal_client_verb verb,
 					      Timeout timeout) const
 	{

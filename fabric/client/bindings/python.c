@@ -3,6 +3,10 @@
  * The module petalith._queues, on which petalith.queues stands. A Handle is a struct petal_client,
  * and a Call is a struct petal_client_call with the objects to which it points.
  *
+ * A View exports the bytes of a message that is read in the ring, and a Loan those of one that is
+ * written there. Memory stays mapped while it is exported: a view keeps its call, which keeps the
+ * library's view; and a loan with exports can neither be put nor end, nor can its handle close.
+ *
  * Threads: each handle has a lock for its client, its lists and its calls under way. A thread that
  * waits has released the GIL, and steps without it until its call ends. Otherwise pings and TLS
  * handshakes would queue for the GIL, where each thread wakes every 5 ms, and 1,000 of them take
@@ -50,6 +54,8 @@ struct call {
 	PyObject *receipts, *outputs, *request;
 	char *text; /* the answer, or the sentence of a failure */
 	struct taken *taken;
+	const struct petal_client_message
+		*view; /* of a take with PETAL_CLIENT_VIEW */
 	bool is_done, is_cancelled;
 	struct petal_client_call call;
 };
@@ -70,9 +76,26 @@ struct handle {
 	int wake_fd; /* wakes the poller */
 	struct sleeper *poller, *sleepers;
 	struct call *under_way, *ended;
+	/* Only the GIL guards these two. */
+	struct loan *loan;   /* the open one; NULL: none */
+	uint32_t loan_count; /* of those that have ended; a futex */
 };
 
-static PyTypeObject *call_type;
+struct view {
+	PyObject ob_base;
+	struct call *call;
+};
+
+struct loan {
+	PyObject ob_base;
+	struct handle *handle;
+	struct petal_output output;
+	pthread_t thread;
+	unsigned exports;
+	bool is_spent; /* it ends with its last export */
+};
+
+static PyTypeObject *call_type, *view_type, *loan_type;
 
 /* Threads without the GIL are its readers. So fork() and exit() find nobody inside the library. */
 static pthread_rwlock_t inside =
@@ -217,14 +240,21 @@ static const char *originator_of(const struct petal_client_message *message)
 	return message->originator == NULL ? "" : message->originator;
 }
 
+static uint32_t copied_length(const struct call *call, size_t i)
+{
+	return call->view != NULL ? 0 : call->call.messages[i]->length;
+}
+
 static void copy_messages(struct call *call)
 {
 	struct petal_client_call *c = &call->call;
 	size_t count = (size_t)c->result, bytes = count * sizeof(struct taken);
 	char *to;
 
+	if ((c->flags & PETAL_CLIENT_VIEW) != 0)
+		call->view = c->messages[0];
 	for (size_t i = 0; i < count; i++)
-		bytes += c->messages[i]->length +
+		bytes += copied_length(call, i) +
 			 strlen(name_of(c->messages[i])) +
 			 strlen(originator_of(c->messages[i])) + 2;
 	call->taken = call->is_cancelled ? NULL : malloc(bytes);
@@ -239,19 +269,20 @@ static void copy_messages(struct call *call)
 	to = (char *)(call->taken + count);
 	for (size_t i = 0; i < count; i++) {
 		const struct petal_client_message *message = c->messages[i];
+		uint32_t length = copied_length(call, i);
 
 		call->taken[i] = (struct taken){
 			.data = to,
-			.name = to + message->length,
+			.name = to + length,
 			.receipt = message->receipt,
 			.key = message->key,
 			.time_ns = message->time_ns,
-			.length = message->length,
+			.length = length,
 			.redelivered = message->redelivered,
 		};
-		if (message->length > 0)
-			memcpy(to, message->bytes, message->length);
-		to = stpcpy(to + message->length, name_of(message)) + 1;
+		if (length > 0)
+			memcpy(to, message->bytes, length);
+		to = stpcpy(to + length, name_of(message)) + 1;
 		call->taken[i].originator = to;
 		to = stpcpy(to, originator_of(message)) + 1;
 	}
@@ -313,6 +344,230 @@ static void step(struct handle *handle, PyObject *list)
 	unlock(handle);
 	sweep(handle, list);
 }
+
+/* Releases @call. */
+static PyObject *start(struct handle *handle, struct call *call)
+{
+	char why[512];
+	int err;
+
+	call->handle = (struct handle *)Py_NewRef((PyObject *)handle);
+	if (handle->client == NULL) {
+		Py_DECREF(call);
+		return refuse_closed();
+	}
+	lock(handle);
+	err = petal_client_start(handle->client, &call->call);
+	if (err < 0)
+		snprintf(why, sizeof(why), "%s",
+			 petal_client_why(handle->client));
+	else
+		enlist(&handle->under_way, call);
+	unlock(handle);
+	if (err >= 0)
+		return Py_NewRef((PyObject *)call);
+	Py_DECREF(call);
+	return refuse(err, why);
+}
+
+/* View. */
+
+static PyObject *view_new(struct call *call)
+{
+	struct view *view = (struct view *)PyType_GenericAlloc(view_type, 0);
+
+	if (view != NULL)
+		view->call = (struct call *)Py_NewRef((PyObject *)call);
+	return (PyObject *)view;
+}
+
+static int view_export(struct view *view, Py_buffer *buffer, int flags)
+{
+	const struct petal_client_message *message = view->call->view;
+
+	return PyBuffer_FillInfo(buffer, (PyObject *)view,
+				 (void *)message->bytes, message->length, true,
+				 flags);
+}
+
+static PyObject *view_check(struct view *view, PyObject *unused)
+{
+	(void)unused;
+	if (petal_client_view_check(view->call->view) < 0)
+		return refuse(-ESTALE,
+			      "the ring has reused the bytes of the message");
+	Py_RETURN_NONE;
+}
+
+static void view_free(struct view *view)
+{
+	Py_DECREF((PyObject *)view->call);
+	free_object(view);
+}
+
+static PyMethodDef view_methods[] = {
+	{ "check", FUNCTION(view_check), METH_NOARGS, NULL },
+	{ 0 },
+};
+
+static PyType_Slot view_slots[] = {
+	{ Py_tp_dealloc, view_free },
+	{ Py_tp_methods, view_methods },
+	{ Py_bf_getbuffer, view_export },
+	{ 0 },
+};
+
+static PyType_Spec view_spec = {
+	.name = "petalith._queues.View",
+	.basicsize = sizeof(struct view),
+	.flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_DISALLOW_INSTANTIATION,
+	.slots = view_slots,
+};
+
+/* Loan. */
+
+static bool raise_error(PyObject *type, const char *why)
+{
+	PyErr_SetString(type, why);
+	return false;
+}
+
+static bool is_open(const struct loan *loan)
+{
+	return !loan->is_spent ||
+	       raise_error(PyExc_ValueError,
+			   "the loan is already put or dropped");
+}
+
+static bool has_no_exports(const struct loan *loan)
+{
+	return loan->exports == 0 ||
+	       raise_error(
+		       PyExc_BufferError,
+		       "a view or array of the loan still exists: delete it first");
+}
+
+static void end_loan(struct loan *loan)
+{
+	struct handle *handle = loan->handle;
+
+	loan->is_spent = true;
+	if (handle->loan != loan || loan->exports > 0)
+		return;
+	lock(handle);
+	petal_client_drop_loan(handle->client);
+	unlock(handle);
+	handle->loan = NULL;
+	handle->loan_count++;
+	syscall(SYS_futex, &handle->loan_count, FUTEX_WAKE_PRIVATE, INT_MAX);
+}
+
+/* Waits until no other thread has a loan. Returns false after it has raised an exception. */
+static bool await_loan(struct handle *handle)
+{
+	const struct timespec time = petal_clock_timespec(SLEEP_NS);
+
+	while (handle->loan != NULL) {
+		uint32_t seen = handle->loan_count;
+		PyThreadState *thread;
+
+		if (pthread_equal(handle->loan->thread, pthread_self()))
+			return raise_error(
+				PyExc_BufferError,
+				"the client has an open loan, or a view of a dropped one");
+		thread = PyEval_SaveThread();
+		syscall(SYS_futex, &handle->loan_count, FUTEX_WAIT_PRIVATE,
+			seen, &time);
+		PyEval_RestoreThread(thread);
+		if (PyErr_CheckSignals() < 0)
+			return false;
+	}
+	return true;
+}
+
+static int loan_export(struct loan *loan, Py_buffer *buffer, int flags)
+{
+	if (!is_open(loan) ||
+	    PyBuffer_FillInfo(buffer, (PyObject *)loan,
+			      (void *)loan->output.bytes, loan->output.length,
+			      false, flags) < 0)
+		return -1;
+	loan->exports++;
+	return 0;
+}
+
+static void loan_release(struct loan *loan, Py_buffer *buffer)
+{
+	(void)buffer;
+	if (--loan->exports == 0 && loan->is_spent)
+		end_loan(loan);
+}
+
+static PyObject *loan_put(struct loan *loan, PyObject *arguments)
+{
+	struct call *call = (struct call *)PyType_GenericAlloc(call_type, 0);
+	struct petal_output *output = malloc(sizeof(*output));
+	uint64_t timeout_ns, length;
+	PyObject *started;
+
+	if (call == NULL || output == NULL ||
+	    !PyArg_ParseTuple(arguments, "O&O&", to_u64, &length, to_u64,
+			      &timeout_ns) ||
+	    !is_open(loan) || !has_no_exports(loan)) {
+		Py_XDECREF((PyObject *)call);
+		free(output);
+		return PyErr_Occurred() ? NULL : PyErr_NoMemory();
+	}
+	*output = loan->output;
+	output->length = (uint32_t)Py_MIN(length, output->length);
+	call->call = (struct petal_client_call){
+		.size = sizeof(call->call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = deadline_of(timeout_ns),
+		.done = done,
+		.context = call,
+		.outputs = output,
+		.output_count = 1,
+	};
+	started = start(loan->handle, call);
+	end_loan(loan);
+	return started;
+}
+
+static PyObject *loan_drop(struct loan *loan, PyObject *unused)
+{
+	(void)unused;
+	end_loan(loan);
+	Py_RETURN_NONE;
+}
+
+static void loan_free(struct loan *loan)
+{
+	end_loan(loan);
+	Py_DECREF((PyObject *)loan->handle);
+	free_object(loan);
+}
+
+static PyMethodDef loan_methods[] = {
+	{ "put", FUNCTION(loan_put), METH_VARARGS, NULL },
+	{ "drop", FUNCTION(loan_drop), METH_NOARGS, NULL },
+	{ 0 },
+};
+
+static PyType_Slot loan_slots[] = {
+	{ Py_tp_dealloc, loan_free },
+	{ Py_tp_methods, loan_methods },
+	{ Py_bf_getbuffer, loan_export },
+	{ Py_bf_releasebuffer, loan_release },
+	{ 0 },
+};
+
+static PyType_Spec loan_spec = {
+	.name = "petalith._queues.Loan",
+	.basicsize = sizeof(struct loan),
+	.flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_DISALLOW_INSTANTIATION,
+	.slots = loan_slots,
+};
 
 /* Call. */
 
@@ -447,7 +702,14 @@ static PyObject *call_first(struct call *call, PyObject *unused)
 		       : refuse(-EINPROGRESS, "the call is still under way");
 }
 
-static PyObject *list_messages(const struct call *call)
+static PyObject *data_of(struct call *call, const struct taken *taken)
+{
+	return call->view != NULL
+		       ? view_new(call)
+		       : PyBytes_FromStringAndSize(taken->data, taken->length);
+}
+
+static PyObject *list_messages(struct call *call)
 {
 	int count = call->call.result;
 	PyObject *list = PyList_New(count);
@@ -458,8 +720,7 @@ static PyObject *list_messages(const struct call *call)
 			call->call.verb == PETAL_CLIENT_READ
 				? record_of(taken)
 				: Py_BuildValue(
-					  "y#y#NIKs", taken->data,
-					  (Py_ssize_t)taken->length,
+					  "Ny#NIKs", data_of(call, taken),
 					  &taken->receipt,
 					  (Py_ssize_t)sizeof(taken->receipt),
 					  PyUnicode_DecodeFSDefault(
@@ -508,6 +769,11 @@ static PyObject *call_cancel(struct call *call, PyObject *unused)
 
 static void call_free(struct call *call)
 {
+	if (call->view != NULL) {
+		lock(call->handle);
+		petal_client_view_close(call->view);
+		unlock(call->handle);
+	}
 	free(call->text);
 	free(call->taken);
 	free((void *)call->call.outputs);
@@ -605,36 +871,60 @@ static bool read_call(struct call *call, PyObject *arguments)
 				      PETAL_RECEIPT_BYTES);
 	c->request = verb == PETAL_CLIENT_ASK ? PyBytes_AsString(request)
 					      : NULL;
+	if ((c->flags & PETAL_CLIENT_VIEW) != 0)
+		c->most = 1;
 	return read_outputs(call);
 }
 
 static PyObject *handle_start(struct handle *handle, PyObject *arguments)
 {
 	struct call *call = (struct call *)PyType_GenericAlloc(call_type, 0);
-	char why[512];
-	int err;
 
-	if (call == NULL || !read_call(call, arguments)) {
-		Py_XDECREF((PyObject *)call);
+	if (call != NULL && read_call(call, arguments) &&
+	    ((call->call.verb != PETAL_CLIENT_FORWARD &&
+	      call->call.verb != PETAL_CLIENT_TAKE) ||
+	     await_loan(handle)))
+		return start(handle, call);
+	Py_XDECREF((PyObject *)call);
+	return NULL;
+}
+
+static PyObject *handle_loan(struct handle *handle, PyObject *arguments)
+{
+	struct loan *loan = (struct loan *)PyType_GenericAlloc(loan_type, 0);
+	struct petal_output *output;
+	int err = -ECANCELED;
+	char why[512] = "the client is closed";
+	uint64_t length;
+	void *bytes;
+
+	if (loan == NULL)
+		return NULL;
+	loan->handle = (struct handle *)Py_NewRef((PyObject *)handle);
+	output = &loan->output;
+	if (!PyArg_ParseTuple(arguments, "IO&O&O&O&O&", &output->queue, to_u64,
+			      &length, to_u64, &output->after_ns, to_u64,
+			      &output->expires_ns, to_u64, &output->key, to_u64,
+			      &output->id) ||
+	    !await_loan(handle)) {
+		Py_DECREF(loan);
 		return NULL;
 	}
-	call->handle = (struct handle *)Py_NewRef((PyObject *)handle);
-	if (handle->client == NULL) {
-		Py_DECREF(call);
-		return refuse_closed();
-	}
+	output->length = (uint32_t)Py_MIN(length, UINT32_MAX);
 	lock(handle);
-	err = petal_client_start(handle->client, &call->call);
-	if (err < 0)
+	if (handle->client != NULL &&
+	    (err = petal_client_loan(handle->client, output, &bytes)) < 0)
 		snprintf(why, sizeof(why), "%s",
 			 petal_client_why(handle->client));
-	else
-		enlist(&handle->under_way, call);
 	unlock(handle);
-	if (err >= 0)
-		return Py_NewRef((PyObject *)call);
-	Py_DECREF(call);
-	return refuse(err, why);
+	if (err < 0) {
+		Py_DECREF(loan);
+		return refuse(err, why);
+	}
+	output->bytes = bytes;
+	loan->thread = pthread_self();
+	handle->loan = loan;
+	return (PyObject *)loan;
 }
 
 static PyObject *handle_step(struct handle *handle, PyObject *unused)
@@ -733,6 +1023,10 @@ static PyObject *handle_close(struct handle *handle, PyObject *unused)
 	struct petal_client *client = handle->client;
 
 	(void)unused;
+	if (handle->loan != NULL && !has_no_exports(handle->loan))
+		return NULL;
+	if (handle->loan != NULL)
+		end_loan(handle->loan);
 	lock(handle);
 	handle->client = NULL;
 	/* A child process does not have the threads of its parent. */
@@ -793,6 +1087,7 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 
 static PyMethodDef handle_methods[] = {
 	{ "start", FUNCTION(handle_start), METH_VARARGS, NULL },
+	{ "loan", FUNCTION(handle_loan), METH_VARARGS, NULL },
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "unfinished", FUNCTION(handle_unfinished), METH_NOARGS, NULL },
 	{ "queue", FUNCTION(handle_queue), METH_VARARGS, NULL },
@@ -917,6 +1212,7 @@ static struct PyModuleDef definition = {
 
 static const struct constant constants[] = {
 	{ "BLOCKING", PETAL_CLIENT_BLOCKING },
+	{ "VIEW", PETAL_CLIENT_VIEW },
 	{ "FORWARD", PETAL_CLIENT_FORWARD },
 	{ "TAKE", PETAL_CLIENT_TAKE },
 	{ "READ", PETAL_CLIENT_READ },
@@ -939,6 +1235,12 @@ static void watch_process(void)
 	atexit(bar_threads);
 }
 
+static bool add_type(PyObject *module, PyType_Spec *spec, PyTypeObject **type)
+{
+	*type = (PyTypeObject *)PyType_FromSpec(spec);
+	return *type != NULL && PyModule_AddType(module, *type) == 0;
+}
+
 PyMODINIT_FUNC PyInit__queues(void);
 
 PyMODINIT_FUNC PyInit__queues(void)
@@ -949,8 +1251,9 @@ PyMODINIT_FUNC PyInit__queues(void)
 	if (module == NULL)
 		return NULL;
 	pthread_once(&once, watch_process);
-	call_type = (PyTypeObject *)PyType_FromSpec(&call_spec);
-	if (call_type == NULL || PyModule_AddType(module, call_type))
+	if (!add_type(module, &call_spec, &call_type) ||
+	    !add_type(module, &view_spec, &view_type) ||
+	    !add_type(module, &loan_spec, &loan_type))
 		Py_CLEAR(module);
 	return module;
 }

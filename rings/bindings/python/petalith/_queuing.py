@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import importlib
 import json
@@ -12,7 +13,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Iterable, Sequence
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from ._core import ClosedError
 
@@ -91,8 +92,21 @@ def ns(seconds: float | None) -> int:
     return int(seconds * 1e9)
 
 
+def check_view(view: _queues.View) -> None:
+    try:
+        view.check()
+    except OSError as error:
+        raise translate(error) from None
+
+
 def to_bytes(data: Data) -> bytes:
-    return data.encode() if isinstance(data, str) else bytes(memoryview(data))
+    if isinstance(data, str):
+        return data.encode()
+    memory = memoryview(data)
+    copy, source = bytes(memory), cast(object, memory.obj)
+    if isinstance(source, _queues.View):
+        check_view(source)
+    return copy
 
 
 def to_number(key: Key) -> int:
@@ -112,6 +126,44 @@ class Output(NamedTuple):
     expires: float = 0
     key: Key = 0
     id: Key = 0
+
+
+class Loan:
+    """Memory in the ring, in which the program writes a message without a copy.
+
+    It may contain an earlier message. No view or array of it may exist at the end of its block.
+    Otherwise the block raises BufferError, puts nothing, and holds up the ring until they are gone.
+    """
+
+    __slots__ = ("_loan", "_length", "_is_dropped")
+
+    def __init__(self, loan: _queues.Loan, length: int) -> None:
+        self._loan, self._length, self._is_dropped = loan, length, False
+
+    @property
+    def view(self) -> memoryview:
+        """A new writable view of the whole message."""
+        return memoryview(cast(Any, self._loan))[:self._length]
+
+    def __len__(self) -> int:
+        return self._length
+
+    def shorten(self, length: int) -> None:
+        """Put only the first `length` bytes, which may cost a copy."""
+        if not 0 <= length <= self._length:
+            raise ValueError(f"the length is {length}, expected 0 to {self._length}")
+        self._length = length
+
+    def drop(self) -> None:
+        """Give the memory back without a put."""
+        self._is_dropped = True
+        self._loan.drop()
+
+    def _start_put(self, timeout_ns: int) -> list[Call]:
+        try:
+            return [] if self._is_dropped else [self._loan.put(self._length, timeout_ns)]
+        except OSError as error:
+            raise translate(error) from None
 
 
 C = TypeVar("C", bound="BaseClient")
@@ -276,7 +328,8 @@ class BaseClient:
         handle, self._handle, self._lock = self._handle, None, threading.RLock()
         self._loaded = {}
         if handle:
-            handle.close()
+            with contextlib.suppress(BufferError):  # it then closes with the loan's last view
+                handle.close()
 
     def _open(self) -> Handle:
         with self._lock:
@@ -288,9 +341,9 @@ class BaseClient:
 
     def _close(self) -> None:
         with self._lock:
-            handle, self._handle, self._is_closed = self._handle, None, True
-        if handle:
-            handle.close()
+            if self._handle:
+                self._handle.close()
+            self._handle, self._is_closed = None, True
 
     def _start(self, verb: int, *, timeout_ns: int | None = None, receipts: bytes = b"",
                outputs: tuple[Fields, ...] = (), queue: int = 0, most: int = 0, for_ns: int = 0,
@@ -346,11 +399,22 @@ class BaseClient:
         return [self._start(_queues.FORWARD, outputs=outputs[at:at + most])
                 for at in range(0, len(outputs), most)]
 
-    def _start_take(self, queue: int, most: int, timeout: float | None, lease: float) -> Call:
+    def _lend(self, queue: int, length: int, delay: float, expires: float, key: Key,
+              id: Key) -> Loan:
+        if length < 0:
+            raise ValueError(f"the length is {length}, expected 0 or more")
+        try:
+            return Loan(self._open().loan(queue, length, ns(delay), ns(expires), to_number(key),
+                                          to_number(id)), length)
+        except OSError as error:
+            raise translate(error) from None
+
+    def _start_take(self, queue: int, most: int, timeout: float | None, lease: float,
+                    flags: int = 0) -> Call:
         if most < 1:
             raise ValueError(f"most is {most}, expected 1 or more")
         return self._start(_queues.TAKE, timeout_ns=ns(timeout), queue=queue,
-                           most=min(most, _queues.TAKE_MAX), for_ns=ns(lease))
+                           most=min(most, _queues.TAKE_MAX), for_ns=ns(lease), flags=flags)
 
     def _start_leases(self, verb: int, messages: Iterable[BaseMessage[Any]],
                       seconds: float = 0) -> list[Call]:

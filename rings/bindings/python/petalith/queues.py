@@ -38,17 +38,17 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ._core import ClosedError
 from ._history import BaseReader, Record, Start, group_request, keep_request, keep_requests
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BusyError, Data, ExpiredError,
-                       Key, LeaseError, Output, Path, Process, ReadAhead, SealError, check_taker,
-                       lease_of, ns, result_of)
-from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, Call
+                       Key, LeaseError, Loan, Output, Path, Process, ReadAhead, SealError,
+                       check_taker, check_view, lease_of, ns, result_of)
+from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, VIEW, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
 
-__all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "AsyncReader", "BusyError", "Client",
-           "ClosedError", "ExpiredError", "LeaseError", "Message", "Output", "Pending", "Queue",
-           "Reader", "Record", "SealError"]
+__all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "AsyncReader", "AsyncView", "BusyError",
+           "Client", "ClosedError", "ExpiredError", "LeaseError", "Loan", "Message", "Output",
+           "Pending", "Queue", "Reader", "Record", "SealError", "View"]
 
 T = TypeVar("T")
 
@@ -144,6 +144,30 @@ class Message(BaseMessage["Client"]):
                 self._client._start_leases(RELEASE, [self], RETRY_S)[0].wait(ns(RETRY_S))
 
 
+class View(Message):
+    """A message from take_view(), whose data is a read-only memoryview of the ring.
+
+    The memory stays mapped while anything refers to it, also after a failover or close(). But the
+    ring may overwrite it after the end of the lease, and a lease can end at any time. So trust what
+    you have read only after ack(), forward() or check(), which raise LeaseError in that case.
+    """
+
+    __slots__ = ("_view",)
+    data: memoryview  # type: ignore[assignment]
+
+    def __init__(self, client: Client, view: Any, *fields: Any) -> None:
+        super().__init__(client, b"", *fields)
+        self._view, self.data = view, memoryview(view)
+
+    def check(self) -> None:
+        """Raise LeaseError unless all reads so far have seen the message."""
+        check_view(self._view)
+
+    def __enter__(self) -> View:
+        super().__enter__()
+        return self
+
+
 class Reader(BaseReader):
     """An iterator over a history, from Queue.read(). It can go on after an exception."""
 
@@ -187,6 +211,27 @@ class Queue:
         client = self.client
         client._wait(client._start_puts(client._number(self.name), [data], delay, expires, key, id))
 
+    @contextlib.contextmanager
+    def loan(self, length: int, *, delay: float = 0, expires: float = 0, key: Key = 0,
+             id: Key = 0) -> Iterator[Loan]:
+        """Write a message into the ring. The end of the block puts it, unless by an exception.
+
+            with frames.loan(frame.nbytes) as loan:
+                render(frame, loan.view)
+
+        Do not wait inside the block, because the ring accepts nothing meanwhile. Puts, takes and
+        acknowledgements of this client raise BufferError there, and those of other threads wait.
+        If the ring's primary is on another host, or the queue is sealed, the message is copied.
+        """
+        client = self.client
+        loan = client._lend(client._number(self.name), length, delay, expires, key, id)
+        try:
+            yield loan
+            calls = loan._start_put(client._timeout_ns)
+        finally:
+            loan.drop()
+        client._wait(calls)
+
     def start_put(self, items: Iterable[Data], *, delay: float = 0, expires: float = 0,
                   key: Key = 0) -> Pending[None]:
         """Begin put_many(), and do not wait."""
@@ -222,6 +267,15 @@ class Queue:
     def take(self, timeout: float | None = None, *, lease: float = 0) -> Message | None:
         """Wait for a message; None after the timeout. With lease=0, the queue's own time counts."""
         return next(iter(self.take_many(1, timeout, lease=lease)), None)
+
+    def take_view(self, timeout: float | None = None, *, lease: float = 0) -> View | None:
+        """As take(), but without a copy on the host of the ring's primary.
+
+        The ring cannot free this message or any later one until it is finished.
+        """
+        client = self.client
+        call = client._start_take(client._number(self.name), 1, timeout, lease, VIEW)
+        return next((View(client, *fields) for fields in client._wait([call])), None)
 
     def batches(self, most: int, *, lease: float = 0) -> Iterator[list[Message]]:
         """Yield the results of take_many() until the client is closed."""
@@ -469,6 +523,24 @@ class AsyncMessage(BaseMessage["AsyncClient"]):
                 self._client._step()
 
 
+class AsyncView(AsyncMessage):
+    """As View, for `async with`."""
+
+    __slots__ = ("_view",)
+    data: memoryview  # type: ignore[assignment]
+
+    def __init__(self, client: AsyncClient, view: Any, *fields: Any) -> None:
+        super().__init__(client, b"", *fields)
+        self._view, self.data = view, memoryview(view)
+
+    def check(self) -> None:
+        check_view(self._view)
+
+    async def __aenter__(self) -> AsyncView:
+        await super().__aenter__()
+        return self
+
+
 class AsyncReader(BaseReader):
     """As Reader, for `async for`. A cancellation loses no message."""
 
@@ -505,6 +577,21 @@ class AsyncQueue:
         client, number = self.client, await self.client._number(self.name)
         await client._wait(client._start_puts(number, [data], delay, expires, key, id))
 
+    @contextlib.asynccontextmanager
+    async def loan(self, length: int, *, delay: float = 0, expires: float = 0, key: Key = 0,
+                   id: Key = 0) -> AsyncIterator[Loan]:
+        """As Queue.loan(). Do not await inside the block: other tasks would get BufferError."""
+        client, number = self.client, await self.client._number(self.name)
+        client._attach()  # a loan may end the calls of other tasks
+        loan = client._lend(number, length, delay, expires, key, id)
+        try:
+            yield loan
+            calls = loan._start_put(client._timeout_ns)
+        finally:
+            loan.drop()
+        client._step()
+        await client._wait(calls)
+
     async def put_many(self, items: Iterable[Data], *, delay: float = 0, expires: float = 0,
                        key: Key = 0) -> None:
         if isinstance(items, str | bytes):
@@ -520,6 +607,12 @@ class AsyncQueue:
 
     async def take(self, timeout: float | None = None, *, lease: float = 0) -> AsyncMessage | None:
         return next(iter(await self.take_many(1, timeout, lease=lease)), None)
+
+    async def take_view(self, timeout: float | None = None, *,
+                        lease: float = 0) -> AsyncView | None:
+        client, number = self.client, await self.client._number(self.name)
+        taken = await client._wait([client._start_take(number, 1, timeout, lease, VIEW)])
+        return next((AsyncView(client, *fields) for fields in taken), None)
 
     async def batches(self, most: int, *, lease: float = 0) -> AsyncIterator[list[AsyncMessage]]:
         with contextlib.suppress(ClosedError):

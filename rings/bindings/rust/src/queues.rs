@@ -49,10 +49,13 @@ use std::rc::Rc;
 use std::time::Duration;
 use std::{fmt, io, mem, ops, ptr, slice};
 
-/// The delay of a message that was dropped unfinished.
 mod history;
+mod in_place;
 pub use history::{is_expired, Position, Record};
+pub use in_place::Loan;
+use in_place::View;
 
+/// The delay of a message that was dropped unfinished.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Whether an error says that a lease has ended.
@@ -282,11 +285,14 @@ impl Output {
 struct Arguments {
     receipts: Vec<petal_receipt>,
     outputs: Vec<Output>,
+    loan: Option<petal_output>,
     request: Option<CString>,
 }
 
 struct Taken {
     data: Vec<u8>,
+    /// Has the bytes instead of `data`.
+    view: Option<View>,
     name: String,
     originator: String,
     redelivered: u32,
@@ -353,9 +359,11 @@ unsafe extern "C" fn done(raw: *mut petal_client_call) {
     } else {
         let taken = (0..count as usize).map(|i| {
             let message = &**raw.messages.add(i);
+            let is_view = raw.flags & sys::PETAL_CLIENT_VIEW != 0;
             Taken {
+                view: is_view.then(|| View(*raw.messages.add(i))),
                 data: match message.length {
-                    0 => Vec::new(),
+                    length if length == 0 || is_view => Vec::new(),
                     length => slice::from_raw_parts(message.bytes.cast(), length as usize).into(),
                 },
                 name: optional(message.name),
@@ -390,10 +398,11 @@ fn start(
     raw: petal_client_call,
     arguments: Arguments,
 ) -> io::Result<Rc<Call>> {
+    let outputs = arguments.outputs.iter().map(Output::raw);
     let call = Rc::new(Call {
         raw: UnsafeCell::new(raw),
         client,
-        raw_outputs: arguments.outputs.iter().map(Output::raw).collect(),
+        raw_outputs: outputs.chain(arguments.loan).collect(),
         arguments,
         is_done: Cell::new(false),
         outcome: RefCell::new(None),
@@ -649,7 +658,7 @@ impl Client {
                 .map(|message| message.taken.receipt)
                 .collect(),
             outputs: outputs.into_iter().collect(),
-            request: None,
+            ..Default::default()
         };
         let raw = petal_client_call {
             flags,
@@ -790,7 +799,17 @@ impl<'c> Queue<'c> {
         most: u32,
         timeout: Duration,
     ) -> io::Result<Pending<'c, Vec<Message<'c>>>> {
+        self.start_recv_with(most, timeout, 0)
+    }
+
+    fn start_recv_with(
+        &self,
+        most: u32,
+        timeout: Duration,
+        flags: u32,
+    ) -> io::Result<Pending<'c, Vec<Message<'c>>>> {
         let raw = petal_client_call {
+            flags,
             queue: self.number,
             most: most.min(sys::PETAL_CLIENT_TAKE_MAX),
             for_ns: ns(self.lease),
@@ -931,7 +950,8 @@ impl ops::Deref for Message<'_> {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.taken.data
+        let view = self.taken.view.as_ref();
+        view.map_or(&self.taken.data, View::bytes)
     }
 }
 

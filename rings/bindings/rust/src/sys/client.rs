@@ -30,6 +30,7 @@ interface! {
     const PETAL_CLIENT_OWN: u32 = 10;
     const PETAL_CLIENT_DISOWN: u32 = 11;
     const PETAL_CLIENT_BLOCKING: u32 = 2;
+    const PETAL_CLIENT_VIEW: u32 = 256;
     const PETAL_CLIENT_TAKE_MAX: u32 = 256;
     const PETAL_CLIENT_RECEIPTS_MAX: usize = 64;
     const PETAL_SPEC_SLOTS: u64 = 4096;
@@ -170,6 +171,12 @@ interface! {
         client: *mut petal_client, queue: *const c_char, group: *const c_char,
         from: *const petal_position, deadline_ns: u64
     ) -> c_int;
+    fn petal_client_loan(
+        client: *mut petal_client, output: *const petal_output, ret_bytes: *mut *mut c_void
+    ) -> c_int;
+    fn petal_client_drop_loan(client: *mut petal_client) -> ();
+    fn petal_client_view_check(view: *const petal_client_message) -> c_int;
+    fn petal_client_view_close(view: *const petal_client_message) -> c_int;
     fn petal_client_queue(client: *mut petal_client, name: *const c_char) -> c_int;
     fn petal_client_start(client: *mut petal_client, call: *mut petal_client_call) -> c_int;
     fn petal_client_cancel(client: *mut petal_client, call: *mut petal_client_call) -> ();
