@@ -78,6 +78,7 @@ struct petal_client {
 	uint64_t serial, seed, leases_ns;
 	unsigned ended; /* in this step */
 	bool is_stepping;
+	bool has_adopted;     /* a call, since the last step */
 	enum wake_up wake_up; /* outside of a step: BY_DESCRIPTOR */
 	struct client_polling polling;
 
@@ -998,11 +999,71 @@ void client_try(struct petal_client *client)
 	client->is_stepping = false;
 }
 
+struct opening *client_begin_direct(struct petal_client *client,
+				    struct petal_client_call *call,
+				    uint64_t now_ns)
+{
+	struct opening *opening;
+
+	/* An adoption must not fail, so it needs an unused deadline. */
+	if (client->calls > 0 || client->waits != 0 || client->forks != forks ||
+	    client->backend == NULL || client->settings.front != NULL ||
+	    client->unused == NULL ||
+	    (client->ring.with_ids & CLIENT_RING_ALL_DEDUP) == 0 ||
+	    (client->timers != NULL && client->timers->at_ns <= now_ns) ||
+	    (opening = client_opening(client)) == NULL)
+		return NULL;
+	client_state(call)->stage = ENDED;
+	if (call->level == PETAL_LEVEL_NONE)
+		call->level = client->settings.level;
+	call->for_ns = call->index = 0;
+	call->messages = NULL;
+	call->answer = call->why = NULL;
+	return opening;
+}
+
+bool client_spin(struct petal_client *client, uint16_t poll_us,
+		 bool (*has_news)(void *context), void *context,
+		 uint64_t deadline_ns)
+{
+	const struct client_wait wait = { .has_news = has_news,
+					  .context = context,
+					  .due_ns = deadline_ns,
+					  .has_records = true };
+
+	client->polling.us = poll_us;
+	client->polling.has_event = true;
+	if (!client_polling_begin(&client->polling) ||
+	    !client_polling_spin(&client->polling, &wait))
+		return false;
+	client->polling.us = 0;
+	return true;
+}
+
+void client_adopt(struct petal_client *client, struct petal_client_call *call)
+{
+	struct client_state *state = client_state(call);
+
+	*state = (struct client_state){ .deadline = take_deadline(client),
+					.serial = ++client->serial,
+					.stage = STARTED,
+					.place = CLIENT_AT_INNER };
+	state->deadline->timer.fire = on_deadline;
+	state->deadline->call = call;
+	client->calls++;
+	client->forwards++;
+	client->has_adopted = true;
+	/* The step that follows sets the timerfd, if it has to. */
+	net_timer(&client->timers, &state->deadline->timer.net,
+		  call->deadline_ns);
+}
+
 static void work(struct petal_client *client, bool polls, int found)
 {
 	bool has_more = true;
 
 	client->is_stepping = true;
+	client->has_adopted = false;
 	if (polls)
 		serve_descriptors(client, found);
 	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
@@ -1113,7 +1174,7 @@ static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 {
 	uint64_t now_ns;
 
-	if (client_list_is_empty(&client->fresh))
+	if (client_list_is_empty(&client->fresh) && !client->has_adopted)
 		return true;
 	/* The only call is new, so no answer is due. A wait for it will poll the descriptors. */
 	if (client->calls == 1 && petal_poll_is_on(&client->polling.poll))

@@ -228,14 +228,10 @@ static int publish(struct client_loan *loan,
 		   struct petal_ring_ticket *ret_ticket)
 {
 	struct petal_ring *ring = &loan->opening->ring;
-	const struct {
-		struct petal_dedup_trailer head;
-		struct petal_dedup_calls call;
-	} trailer = { { PETAL_DEDUP_TRAILER_MAGIC, 1 },
-		      client_name_entry(loan->call) };
+	const struct client_name_trailer trailer =
+		client_name_trailer(loan->call);
 	uint8_t *payload = loan->claim.payload;
 
-	static_assert(sizeof(trailer) == TRAILER_BYTES, "layout");
 	petal_txn_write(payload, NULL, 0, &loan->output, 1,
 			petal_txn_number(ring->span_seed, ring->sequence + 1));
 	memcpy(payload + loan->claim.length - sizeof(trailer), &trailer,
@@ -246,20 +242,21 @@ static int publish(struct client_loan *loan,
 	return petal_ring_commit(ring, &loan->claim, ret_ticket);
 }
 
-enum opening_loan opening_publish_loan(struct opening *opening,
-				       struct petal_client_call *call,
-				       struct petal_ring_ticket *ret_ticket)
+bool opening_put_loan(struct opening *opening, struct petal_client_call *call)
 {
+	struct petal_ring_ticket ticket;
 	struct client_loan *loan = call->done == on_put ? call->context : NULL;
 
 	if (loan == NULL || loan->place != IN_CLAIM)
-		return OPENING_LOAN_NONE;
+		return false;
 	if (is_next(opening) && matches_claim(loan) &&
 	    petal_load(&opening->ring.log.marks->state, PETAL_RELAXED) ==
 		    PETAL_LOG_OPEN &&
-	    publish(loan, ret_ticket) == 0)
-		return OPENING_LOAN_PUBLISHED;
-	return move_to_heap(loan) ? OPENING_LOAN_NONE : OPENING_LOAN_FAILED;
+	    publish(loan, &ticket) == 0) {
+		opening_adopt(opening, call, &ticket);
+		return true;
+	}
+	return !move_to_heap(loan);
 }
 
 void opening_close_loans(struct opening *opening)

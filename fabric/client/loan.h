@@ -35,16 +35,8 @@ void client_loan_start(struct petal_client *client,
 /* Whether the program may be writing into the ring. */
 bool client_loan_is_in_ring(struct petal_client *client);
 
-enum opening_loan {
-	OPENING_LOAN_NONE, /* the forward needs a record like any other */
-	OPENING_LOAN_PUBLISHED,
-	OPENING_LOAN_FAILED, /* the forward has ended */
-};
-
-/* Ends the claim of a forward that has passed all checks, if it has one. */
-enum opening_loan opening_publish_loan(struct opening *opening,
-				       struct petal_client_call *call,
-				       struct petal_ring_ticket *ret_ticket);
+/* Ends the claim of a checked forward, if it has one. False: the call still needs a record. */
+bool opening_put_loan(struct opening *opening, struct petal_client_call *call);
 /* Moves all loans out of a ring that is about to be unmapped. */
 void opening_close_loans(struct opening *opening);
 

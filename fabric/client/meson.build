@@ -7,6 +7,7 @@ client_sources = files(
   'confirm.c',
   'create.c',
   'cut.c',
+  'direct.c',
   'frame.c',
   'heartbeat.c',
   'held.c',

@@ -75,6 +75,21 @@ void client_name_give(struct petal_client *client,
 		(client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) == 0;
 }
 
+bool client_name_peek(struct petal_client *client,
+		      struct petal_client_call *call)
+{
+	const struct client_sequence *puts =
+		&client_names(client)->sequences[0];
+	const uint64_t *origin = client_settings(client)->origin;
+
+	*frame_name_of(call) = (struct frame_name){
+		.origin = { origin[0], origin[1] + 2 * puts->generation },
+		.number = puts->next,
+		.floor = puts->next,
+	};
+	return puts->floor == puts->next && puts->next < UINT32_MAX;
+}
+
 uint64_t client_name_send(struct petal_client *client,
 			  struct petal_client_call *call, uint64_t now_ns)
 {

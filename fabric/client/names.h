@@ -41,9 +41,41 @@ uint64_t client_name_send(struct petal_client *client,
 void client_name_end(struct petal_client *client,
 		     struct petal_client_call *call);
 
+/*
+ * For a put while the client has no other call: sets the name that client_name_give() would give,
+ * and changes nothing else. Returns false if a new sequence is due.
+ */
+bool client_name_peek(struct petal_client *client,
+		      struct petal_client_call *call);
+
+/* Uses that name up, because the put has ended. */
+static inline void client_name_skip(struct petal_client *client)
+{
+	struct client_sequence *puts = &client_names(client)->sequences[0];
+
+	puts->floor = ++puts->next;
+}
+
 uint64_t client_name_age_ns(const struct petal_client_call *call,
 			    uint64_t now_ns);
 /* Returns a named forward as the dedup table knows it. */
 struct petal_dedup_calls client_name_entry(struct petal_client_call *call);
+
+/* The end of a record that has only one call. */
+struct client_name_trailer {
+	struct petal_dedup_trailer head;
+	struct petal_dedup_calls call;
+};
+
+static_assert(sizeof(struct client_name_trailer) ==
+		      PETAL_DEDUP_TRAILER_BYTES(1),
+	      "layout");
+
+static inline struct client_name_trailer
+client_name_trailer(struct petal_client_call *call)
+{
+	return (struct client_name_trailer){ { PETAL_DEDUP_TRAILER_MAGIC, 1 },
+					     client_name_entry(call) };
+}
 
 #endif

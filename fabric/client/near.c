@@ -98,8 +98,6 @@ struct near {
 	struct probe probes[];
 };
 
-enum place { WAITS, AT_INNER, AT_ASKS };
-
 static struct near *near_of(struct client_backend *backend)
 {
 	return CLIENT_OF(backend, struct near, backend);
@@ -139,7 +137,7 @@ static void wait_again(struct near *near, struct client_list *calls)
 	while (!client_list_is_empty(calls)) {
 		do {
 			client_state(client_call_of(calls->next))->place =
-				WAITS;
+				CLIENT_WAITS;
 			client_list_move(&run, calls->next);
 		} while (!client_list_is_empty(calls) &&
 			 serial_of(calls->next) > serial_of(run.previous));
@@ -147,7 +145,7 @@ static void wait_again(struct near *near, struct client_list *calls)
 	}
 }
 
-static void pass(struct client_backend *backend, enum place place,
+static void pass(struct client_backend *backend, enum client_place place,
 		 struct petal_client_call *call)
 {
 	struct client_state *state = client_state(call);
@@ -171,7 +169,8 @@ static void pass_waiting(struct near *near)
 	     link != &near->waiting && near->inner != NULL; link = next) {
 		next = link->next;
 		if (may_pass(near, client_call_of(link)))
-			pass(near->inner, AT_INNER, client_call_of(link));
+			pass(near->inner, CLIENT_AT_INNER,
+			     client_call_of(link));
 	}
 }
 
@@ -835,7 +834,7 @@ static void start_ask(struct near *near, struct petal_client_call *call)
 	/* Some requests are only for the ring's primary. */
 	if (near->is_remote && may_pass(near, call) &&
 	    (settings_of(near)->front != NULL || client_is_for_primary(call))) {
-		pass(near->inner, AT_INNER, call);
+		pass(near->inner, CLIENT_AT_INNER, call);
 		return;
 	}
 	if (near->asks == NULL)
@@ -843,7 +842,7 @@ static void start_ask(struct near *near, struct petal_client_call *call)
 	if (near->asks == NULL)
 		client_end(near->backend.client, call, -ENOMEM, NULL);
 	else
-		pass(near->asks, AT_ASKS, call);
+		pass(near->asks, CLIENT_AT_ASKS, call);
 }
 
 static void near_start(struct client_backend *backend,
@@ -854,7 +853,7 @@ static void near_start(struct client_backend *backend,
 	if (call->verb == PETAL_CLIENT_ASK)
 		start_ask(near, call);
 	else if (client_list_is_empty(&near->waiting) && may_pass(near, call))
-		pass(near->inner, AT_INNER, call);
+		pass(near->inner, CLIENT_AT_INNER, call);
 	else
 		client_list_move(&near->waiting, &client_state(call)->link);
 }
@@ -873,8 +872,9 @@ static void near_expire(struct client_backend *backend,
 	const struct client_state *state = client_state(call);
 	uint64_t now_ns;
 
-	if (state->place != WAITS) {
-		backend = state->place == AT_INNER ? near->inner : near->asks;
+	if (state->place != CLIENT_WAITS) {
+		backend = state->place == CLIENT_AT_INNER ? near->inner
+							  : near->asks;
 		backend->operations->expire(backend, call);
 		return;
 	}

@@ -197,6 +197,9 @@ void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
 /* records.c */
 
 void opening_forward(struct opening *opening, struct petal_client_call *call);
+/* Awaits the level of a put that was published alone, while no other put waits for a record. */
+void opening_adopt(struct opening *opening, struct petal_client_call *call,
+		   const struct petal_ring_ticket *ticket);
 /* Ends the calls whose records have reached their levels, also in a lost ring. */
 void opening_collect(struct opening *opening);
 /* Whether opening_collect() would find one. */

@@ -33,11 +33,13 @@ bool client_polling_yield(struct client_polling *polling)
 				  petal_clock_now_ns(), is_wanted);
 }
 
-static bool spin(const struct client_polling *polling,
-		 const struct client_wait *wait)
+bool client_polling_spin(const struct client_polling *polling,
+			 const struct client_wait *wait)
 {
 	uint64_t end_ns = polling->event_ns + PETAL_POLL_AUTO_NS;
 
+	if (!wait->has_records || is_auto(polling))
+		return false;
 	if (end_ns > polling->poll.until_ns ||
 	    polling->us == PETAL_CONFIG_POLL_ALWAYS)
 		end_ns = polling->poll.until_ns;
@@ -81,7 +83,7 @@ int client_polling_wait(struct client_polling *polling,
 	sigset_t blocked, mask;
 	int news;
 
-	if (wait->has_records && !is_auto(polling) && spin(polling, wait))
+	if (client_polling_spin(polling, wait))
 		return CLIENT_NEWS_MEMORY;
 	/* A blocked fault would kill the process without its handler. */
 	sigfillset(&blocked);

@@ -51,6 +51,10 @@ bool client_polling_begin(struct client_polling *polling);
 /* Offers the CPU to other threads. Returns whether to look once more. */
 bool client_polling_yield(struct client_polling *polling);
 
+/* Runs only the busy loop, if the wait has one. Returns whether there is news. */
+bool client_polling_spin(const struct client_polling *polling,
+			 const struct client_wait *wait);
+
 /* Returns an enum client_news, or -EINTR after a signal handler. */
 int client_polling_wait(struct client_polling *polling,
 			const struct client_wait *wait);

@@ -18,6 +18,7 @@
  *    near.c       the backend for directories: finds the ring, and passes each call to
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front. This is also the backend for petal://
+ *    direct.c     the put of an idle client, without a step
  *    loan.c       messages that the program writes in the ring; view.c: those that it reads there
  *    held.c       the leases that the client resumes in a new epoch
  *    heartbeat.c  heartbeats for these leases, with spares.c
@@ -95,6 +96,9 @@ struct client_watch {
 	struct net_watch net; /* for its epoll set, see client_join() */
 };
 
+/* Where near.c has a call. */
+enum client_place { CLIENT_WAITS, CLIENT_AT_INNER, CLIENT_AT_ASKS };
+
 /* The private words of a call. */
 struct __attribute__((may_alias)) client_state {
 	/* For the backend that has the call. client_end() takes it out of its list. */
@@ -114,7 +118,7 @@ struct __attribute__((may_alias)) client_state {
 	uint8_t late_ticks;           /* likewise */
 	/* A front may have got this forward. */
 	bool is_doubtful;
-	uint8_t place; /* for near.c */
+	uint8_t place; /* enum client_place */
 	/* For names.c, through all backends. Zero at first, unless a front has set it. */
 	uint64_t name[4];
 	uint64_t words[8]; /* for the backend; zero at its start() */
@@ -447,6 +451,20 @@ bool client_is_in_child(const struct petal_client *client);
 
 /* Returns the opening that a new forward would reach behind all earlier calls, or NULL. */
 struct opening *client_opening(struct petal_client *client);
+
+/*
+ * For direct.c. Returns that opening if the client has nothing else to do, and then prepares the
+ * call as petal_client_start() would. Otherwise it returns NULL.
+ */
+struct opening *client_begin_direct(struct petal_client *client,
+				    struct petal_client_call *call,
+				    uint64_t now_ns);
+/* Runs the busy loop of polling.h, if @poll_us allows it. Returns whether there was news. */
+bool client_spin(struct petal_client *client, uint16_t poll_us,
+		 bool (*has_news)(void *context), void *context,
+		 uint64_t deadline_ns);
+/* Makes such a call one that the opening has got. */
+void client_adopt(struct petal_client *client, struct petal_client_call *call);
 
 /* Sends the calls that were begun, unless the client is in a step. Returns 0 or -EINVAL. */
 int client_begin_loan(struct petal_client *client);

@@ -134,22 +134,6 @@ static void fail(struct opening *opening, struct petal_client_call *call,
 		opening_end(opening, call, err, NULL);
 }
 
-static void note_sent(struct opening *opening, struct client_list *list,
-		      unsigned count, const struct petal_ring_ticket *ticket);
-
-/* Returns false if the call needs a record like any other. */
-static bool put_loan(struct opening *opening, struct petal_client_call *call)
-{
-	struct petal_ring_ticket ticket;
-	enum opening_loan loan = opening_publish_loan(opening, call, &ticket);
-
-	if (loan == OPENING_LOAN_PUBLISHED) {
-		opening_enter(&opening->puts, call);
-		note_sent(opening, &opening->puts, 1, &ticket);
-	}
-	return loan != OPENING_LOAN_NONE;
-}
-
 void opening_forward(struct opening *opening, struct petal_client_call *call)
 {
 	struct petal_client *client = opening->backend.client;
@@ -168,7 +152,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 		fail(opening, call, -ENXIO);
 	else if (call->output_count == 0 && call->receipt_count == 0)
 		opening_end(opening, call, 0, NULL);
-	else if (opening->ring.claimed && put_loan(opening, call))
+	else if (opening->ring.claimed && opening_put_loan(opening, call))
 		return;
 	else if (opening_is_named(call) && call->for_ns != 0)
 		opening_inquire(opening, call, 0);
@@ -569,6 +553,13 @@ static void note_sent(struct opening *opening, struct client_list *list,
 		opening_record(call)->is_packed = count > 1;
 		opening_enter_level(opening, call->level, call);
 	}
+}
+
+void opening_adopt(struct opening *opening, struct petal_client_call *call,
+		   const struct petal_ring_ticket *ticket)
+{
+	opening_enter(&opening->puts, call);
+	note_sent(opening, &opening->puts, 1, ticket);
 }
 
 static void note_failure(struct opening *opening,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/client/direct.h"
 #include "fabric/client/kept.h"
 #include "fabric/client/loan.h"
 #include "fabric/client/view.h"
@@ -61,6 +62,12 @@ struct client_features *client_features(struct petal_client *client)
 	return kept == NULL ? NULL : &kept->features;
 }
 
+static bool is_in_use(const struct client_features *features)
+{
+	return features->sealing != NULL || features->loan != NULL ||
+	       !client_list_is_empty(&features->views);
+}
+
 /* The feature that rewrites a call last is the first to get its result. */
 static int rewrite(struct petal_client *client,
 		   struct client_features *features,
@@ -93,10 +100,7 @@ int client_features_start(struct petal_client *client,
 		if (kept == NULL)
 			return client_fail(client, -ENOMEM,
 					   "there is no memory for a call");
-	} else if (kept == NULL ||
-		   (kept->features.sealing == NULL &&
-		    kept->features.loan == NULL &&
-		    client_list_is_empty(&kept->features.views))) {
+	} else if (kept == NULL || !is_in_use(&kept->features)) {
 		return 0;
 	}
 	return rewrite(client, &kept->features, call);
@@ -232,6 +236,8 @@ int petal_client_run(struct petal_client *client,
 		     struct petal_client_call *call)
 {
 	struct waiter waiter;
+	enum client_direct direct = CLIENT_DIRECT_NONE;
+	struct client_kept *kept;
 	uint32_t implied = 0;
 	int err;
 
@@ -239,9 +245,17 @@ int petal_client_run(struct petal_client *client,
 		return client_fail(client, -EINVAL,
 				   "the call's field size is not set, or "
 				   "done() must not wait");
-	if (client_kept_open(client) == NULL)
+	kept = client_kept_open(client);
+	if (kept == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
+	if (!is_in_use(&kept->features))
+		direct = client_direct_put(client, call);
+	if (direct == CLIENT_DIRECT_DONE) {
+		if (call->done != NULL)
+			call->done(call);
+		return 0;
+	}
 	waiter.client = client;
 	waiter.done = call->done;
 	waiter.context = call->context;
@@ -252,7 +266,8 @@ int petal_client_run(struct petal_client *client,
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		implied = PETAL_CLIENT_BLOCKING & ~call->flags;
 	call->flags |= implied;
-	err = petal_client_start(client, call);
+	err = direct == CLIENT_DIRECT_NONE ? petal_client_start(client, call)
+					   : 0;
 	call->flags &= ~implied;
 	if (err < 0) {
 		call->done = waiter.done;

@@ -908,7 +908,8 @@ int petal_ring_pass_with(struct petal_ring *ring,
 		need.put_bytes += petal_room_put_bytes(outputs[i].length);
 	}
 	need.length += trailer_bytes;
-	err = claim_until(ring, &need, deadline_ns, &room);
+	err = deadline_ns == 0 ? claim_for(ring, &need, &room)
+			       : claim_until(ring, &need, deadline_ns, &room);
 	if (err < 0)
 		return err;
 	petal_txn_write(payload_of(&room), inputs, input_count, outputs,

@@ -136,6 +136,39 @@ static void put__does_not_sleep_and_begins_without_system_calls(void)
 	empty_queue();
 }
 
+/* Whether they end in the busy loop or in a step, no two puts have the same sequence number. */
+static void put__alone_and_started_ones_arrive_once_in_order(void)
+{
+	const struct petal_client_message *message;
+	struct petal_client_call put;
+	uint64_t lsns[2 * TRIES];
+
+	for (unsigned i = 0; i < 2 * TRIES; i++) {
+		if (i % 4 == 3) {
+			start(&put, PETAL_CLIENT_FORWARD);
+			petal_client_step(client, 0);
+			CHECK(finish(&put) == 0);
+		} else {
+			put = (struct petal_client_call){
+				.size = sizeof(put),
+				.verb = PETAL_CLIENT_FORWARD,
+				.deadline_ns = NEVER,
+				.outputs = &output,
+				.output_count = 1,
+			};
+			CHECK(petal_client_run(client, &put) == 0);
+		}
+		lsns[i] = put.lsn;
+	}
+	for (unsigned i = 0; i < 2 * TRIES; i++) {
+		CHECK(petal_client_take(client, QUEUE, 1, 0, &message) == 1);
+		CHECK(message->lsn == lsns[i]);
+		CHECK(petal_client_ack(client, &message->receipt, 1, NEVER) ==
+		      0);
+	}
+	CHECK(petal_client_take(client, QUEUE, 1, 0, &message) == 0);
+}
+
 static void
 take__does_not_sleep_and_leaves_a_wake_up(struct petal_client *other)
 {
@@ -280,6 +313,7 @@ int main(int argc, char **argv)
 	other = client;
 	open_at("polled", argv[1]);
 	put__does_not_sleep_and_begins_without_system_calls();
+	put__alone_and_started_ones_arrive_once_in_order();
 	take__does_not_sleep_and_leaves_a_wake_up(other);
 	idle_client__stops_polling();
 	signal__ends_a_take_that_polls();

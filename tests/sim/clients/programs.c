@@ -166,8 +166,12 @@ static void begin_put(struct program *p, struct put *put)
 	put->call.output_count = count;
 	put->call.level = slips(p, 8) ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_NONE;
 	put->call.done = on_put;
-	assert_ok(petal_client_start(p->client, &put->call));
 	p->wanted -= count;
+	if (p->is_careless && p->burst == 0 && !client_has_calls(p->client) &&
+	    sim_current->options.seed % 4 == 1)
+		petal_client_run(p->client, &put->call);
+	else
+		assert_ok(petal_client_start(p->client, &put->call));
 	p->burst -= p->burst > 0;
 }
 

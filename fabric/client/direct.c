@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/direct.h"
+
+#include "fabric/client/opening.h"
+#include "fabric/protocol/states.h"
+#include "fabric/ring/private.h"
+#include "shm/clock.h"
+
+struct awaited {
+	const struct petal_u64 *level_pos;
+	uint64_t pos;
+};
+
+static bool has_reached(void *context)
+{
+	const struct awaited *awaited = context;
+
+	/* [MARK] The outcomes before this position can be read. */
+	return petal_load(awaited->level_pos, PETAL_ACQUIRE(MARK)) >=
+	       awaited->pos;
+}
+
+static bool is_single_put(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD && call->flags == 0 &&
+	       call->receipt_count == 0 && call->output_count == 1 &&
+	       call->outputs != NULL &&
+	       (unsigned)call->level < PETAL_LEVEL_COUNT;
+}
+
+/* Whether a step would publish this output at once, and with a name. */
+static bool is_usual(const struct opening *opening,
+		     const struct petal_output *output, uint64_t now_ns)
+{
+	const struct petal_log *log = &opening->ring.log;
+
+	return opening_has_queue(opening, output->queue) &&
+	       !petal_states_has(log, output->queue) &&
+	       output->length <= petal_ring_length_max(&opening->ring) &&
+	       (output->id == 0 ||
+		log->geometry.queues[output->queue - 1].known_ids != 0) &&
+	       petal_load(&log->marks->all_have_dedup, PETAL_RELAXED) != 0 &&
+	       petal_log_hands_out(log, now_ns);
+}
+
+static int publish(struct opening *opening, struct petal_client_call *call,
+		   struct petal_ring_ticket *ret_ticket)
+{
+	const struct client_name_trailer trailer = client_name_trailer(call);
+
+	opening->ring.waits_for = call->level;
+	return petal_ring_pass_with(&opening->ring, NULL, 0, call->outputs, 1,
+				    &trailer, sizeof(trailer), 0, ret_ticket);
+}
+
+enum client_direct client_direct_put(struct petal_client *client,
+				     struct petal_client_call *call)
+{
+	struct petal_ring_ticket ticket;
+	struct opening *opening;
+	struct awaited awaited;
+	uint64_t now_ns;
+
+	if (!is_single_put(call))
+		return CLIENT_DIRECT_NONE;
+	now_ns = petal_clock_now_ns();
+	opening = client_begin_direct(client, call, now_ns);
+	if (opening == NULL || !is_usual(opening, call->outputs, now_ns) ||
+	    !client_name_peek(client, call) ||
+	    publish(opening, call, &ticket) < 0)
+		return CLIENT_DIRECT_NONE;
+	awaited = (struct awaited){
+		&opening->ring.log.marks
+			 ->level_pos[ring_awaited(&opening->ring, call->level)],
+		ticket.end_pos,
+	};
+	if (client_spin(client, ring_poll_us(&opening->ring), has_reached,
+			&awaited, call->deadline_ns) &&
+	    petal_ring_outcome(&opening->ring, ticket.sequence, &call->lsn) ==
+		    0) {
+		client_name_skip(client);
+		call->result = 0;
+		return CLIENT_DIRECT_DONE;
+	}
+	client_adopt(client, call);
+	client_name_give(client, call);
+	opening_adopt(opening, call, &ticket);
+	return CLIENT_DIRECT_PUBLISHED;
+}
