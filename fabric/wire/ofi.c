@@ -817,6 +817,13 @@ int petal_wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 int petal_wire_spin(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max)
 {
+	/* A timer that has expired stays readable, and this caller may never arm the wire again. */
+	if (wire->timer_ns != UINT64_MAX &&
+	    petal_clock_has_come(wire->timer_ns)) {
+		timerfd_settime(wire->timer_fd, 0, &(struct itimerspec){ 0 },
+				NULL);
+		wire->timer_ns = UINT64_MAX;
+	}
 	return wire_poll(wire, events, max, !wire->wakes && wire->door == NULL);
 }
 
