@@ -594,6 +594,9 @@ static void see_primary(const struct daemon_ring *slot, struct outside *o)
 	if (slot->open_count == 0)
 		petal_store(&o->marks.tenure_ns, 0, PETAL_RELAXED);
 	petal_store(&o->marks.alive_ns, 0, PETAL_RELAXED);
+	/* A producer that has closed the ring waits for no room any more. */
+	if (slot->open_count == 0)
+		petal_store(&o->marks.is_wanted, 0, PETAL_RELAXED);
 	memset((void *)&o->marks.node_bell, 0, sizeof(o->marks.node_bell));
 	memset((void *)&o->marks.bell, 0, sizeof(o->marks.bell));
 }
@@ -663,9 +666,10 @@ bool sim_check_sleeper(struct sim_node *node)
 	size_t at = 0;
 	bool more;
 
+	/* On a node that polls, a primary may have a record that only the next look finds. */
 	if (!slot->used || !daemon_awake_sleeps(slot) ||
 	    (slot->role == DAEMON_PRIMARY &&
-	     (follows_takes(slot) || has_late_timer(slot))))
+	     (d->looks || follows_takes(slot) || has_late_timer(slot))))
 		return false;
 	see(slot, &before);
 	daemon_awake_ring(slot);

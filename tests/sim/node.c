@@ -347,7 +347,7 @@ static uint64_t step(struct sim_node *node)
 	if (node->stage != SIM_RUNS)
 		return step_stop(node);
 	more = replica_step(d) || d->stopping || sim_registry_has_events(node);
-	if (!more && !d->looks && node->sim->options.checks_sleepers &&
+	if (!more && node->sim->options.checks_sleepers &&
 	    replica_sleep_ns(d) > 0)
 		more = sim_check_sleeper(node);
 	node->next = replica_polling_next(d, more);
