@@ -38,7 +38,7 @@ static const struct petal_options_extra rpc_options[RPC_OPTIONS + 1] = {
 	[RPC_CXL] = { "cxl", "DEVICE",
 		      "memory that both hosts share; adds the CXL transport; for both sides" },
 	[RPC_DIR] = { "dir", "DIR",
-		      "the directory of this host's petald; adds the levels of its cluster" },
+		      "the directory of this host's petald, for its levels; needs no --to" },
 };
 
 #endif

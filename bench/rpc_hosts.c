@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rpc_hosts - `petal bench rpc` with --listen or --to
+ * rpc_hosts - `petal bench rpc` with --listen, --to or --dir
  *
  * The question: what do a request, a little work and an answer cost between two hosts, through
  * Petalith and through what a user would take instead? bench/remote/way.h has the method. This is a
  * program of its own, so that `rpc` on one host loads none of these libraries.
  */
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "bench/method/pair.h"
@@ -144,8 +147,10 @@ static int check_role(const struct plan *plan)
 {
 	const char *const *values = plan->values;
 
-	if (!values[RPC_LISTEN] == !values[RPC_TO]) {
-		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS (--help explains)\n",
+	if (values[RPC_LISTEN] ? values[RPC_TO] != NULL
+			       : !values[RPC_TO] && !values[RPC_DIR]) {
+		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS, "
+		      "or only --dir DIR (--help explains)\n",
 		      stderr);
 		return -EINVAL;
 	}
@@ -190,6 +195,12 @@ static int parse(struct plan *plan, int argc, char **argv)
 	plan->options.dir = plan->values[RPC_DIR];
 	text = plan->values[RPC_TO] ? plan->values[RPC_TO]
 				    : plan->values[RPC_LISTEN];
+	if (text == NULL) {
+		text = "127.0.0.1:0";
+		plan->options.only = rpc_mem2.name;
+		plan->options.spin = plan->paused = false;
+		plan->options.sleep = plan->busy = true;
+	}
 	err = rpc_address_parse(text, &plan->address, &why);
 	return err < 0 ? refuse(plan->values[RPC_TO] ? "to" : "listen", text,
 				why)
@@ -331,6 +342,36 @@ static int call(const struct plan *plan)
 	return -EIO;
 }
 
+/* Only the levels of a cluster. A listener of this program serves the baseline. */
+static int call_self(struct plan *plan)
+{
+	const struct rpc_listener listener = {
+		.ways = ways,
+		.fd = rpc_listen(&plan->address),
+		.cpu = plan->options.cpus[1],
+	};
+	int err = listener.fd < 0
+			  ? listener.fd
+			  : rpc_address_of(listener.fd, false, &plan->address);
+	pid_t child = err == 0 ? fork() : -1;
+
+	if (child < 0) {
+		err = err < 0 ? err : -errno;
+		fprintf(stderr, "rpc: cannot start a listener at %s: %s\n",
+			plan->address.text, petal_strerror(err));
+		return err;
+	}
+	if (child == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		_exit(rpc_listener_run(&listener) < 0);
+	}
+	close(listener.fd);
+	err = call(plan);
+	kill(child, SIGKILL);
+	waitpid(child, NULL, 0);
+	return err;
+}
+
 int main(int argc, char **argv)
 {
 	static struct plan plan;
@@ -340,5 +381,7 @@ int main(int argc, char **argv)
 	err = parse(&plan, argc, argv);
 	if (err != 0)
 		return err > 0 ? 0 : 2;
-	return (plan.values[RPC_LISTEN] ? listen_at(&plan) : call(&plan)) < 0;
+	if (plan.values[RPC_LISTEN])
+		return listen_at(&plan) < 0;
+	return (plan.values[RPC_TO] ? call(&plan) : call_self(&plan)) < 0;
 }

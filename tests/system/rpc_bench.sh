@@ -100,6 +100,16 @@ status=0
 ((status == 1)) && grep -q "cannot reach $address" "$sandbox/out" ||
 	fail "without a listener, the status is $status: $(cat "$sandbox/out")"
 
+# With only --dir, the levels of a running cluster need no listener.
+(inside "$petal" init --journal 80M "$sandbox/cluster") >"$sandbox/out"
+(inside "$petal" up "$sandbox/cluster") >"$sandbox/out"
+status=0
+(inside "$petal" bench rpc --dir "$sandbox/cluster/a" --sizes 256 --quick --rounds 1 --json) \
+	>"$sandbox/out" 2>&1 || status=$?
+(inside "$petal" down "$sandbox/cluster") >"$sandbox/log"
+((status == 0 && $(grep -c '"impl":"petal-ring".*"n":[1-9]' "$sandbox/out") == 5)) ||
+	fail "expected five levels, and the status is $status: $(cat "$sandbox/out")"
+
 # This listener names a port that refuses, as a firewall would, and serves only one leg.
 exec {said}< <(python3 -c '
 import socket
