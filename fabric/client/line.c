@@ -7,6 +7,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fabric/net/keepalive.h"
@@ -14,7 +15,10 @@
 #include "shm/crc32c.h"
 
 /* The most that one call reads, so that one connection cannot delay the others. */
-#define READ_BYTES 65536u
+#define READ_BYTES LINE_LONG_BYTES
+#define DIRECT_READ_BYTES (1u << 20)
+/* A peer must send a part of a frame before that costs the whole memory. */
+#define AHEAD_TIMES 16u
 #define SEAL_BYTES 262144u
 #define FIRST_BYTES 16384u /* of a new buffer for frames */
 /* The time before the first keepalive probe of a client, and of a front. */
@@ -230,11 +234,40 @@ static void unseal(struct line *line)
 		fail_tls(line, code);
 }
 
+/* Returns for how many more bytes of a long frame the buffer should have room; 0: it is short. */
+static size_t bytes_ahead(const struct line *line)
+{
+	size_t used = bytes_used(&line->in);
+	size_t ahead = MIN(line->missing, AHEAD_TIMES * used);
+
+	return ahead > 0 && used + ahead > READ_BYTES ? ahead : 0;
+}
+
+static int read_directly(struct line *line, size_t ahead)
+{
+	uint8_t *to = bytes_reserve(&line->in, ahead);
+	ssize_t got = to ? receive(line, to, MIN(ahead, DIRECT_READ_BYTES))
+			 : fail(line, -ENOMEM);
+
+	if (got < 0)
+		return (int)got;
+	line->in.end += (size_t)got;
+	return 0;
+}
+
 int line_read(struct line *line)
 {
+	size_t ahead = bytes_ahead(line);
 	uint8_t raw[READ_BYTES];
-	ssize_t got = receive(line, raw, sizeof(raw));
+	ssize_t got;
 
+	line->missing = 0;
+	if (ahead > 0 && !line->wire.session)
+		return read_directly(line, ahead);
+	/* TLS decrypts beyond the end of the frame. */
+	if (ahead > 0 && !bytes_reserve(&line->in, ahead + 2 * READ_BYTES))
+		return fail(line, -ENOMEM);
+	got = receive(line, raw, sizeof(raw));
 	if (got <= 0)
 		return (int)got;
 	if (!line->wire.session)
@@ -263,7 +296,25 @@ int line_next(struct line *line, uint32_t most, struct frame *ret_frame)
 		frame_next(in->at + in->begin, bytes_used(in), most, ret_frame);
 	if (result == 0)
 		in->begin += sizeof(struct frame_head) + ret_frame->length;
+	if (result == 1 && bytes_used(in) >= sizeof(struct frame_head)) {
+		const struct frame_head *head = (void *)(in->at + in->begin);
+
+		line->missing = sizeof(*head) + head->length - bytes_used(in);
+	}
 	return result;
+}
+
+void *line_keep(struct line *line, size_t *ret_bytes)
+{
+	const struct net_bytes kept = line->in;
+	struct net_bytes rest = { 0 };
+
+	if (bytes_used(&kept) > 0 &&
+	    !bytes_append(&rest, kept.at + kept.begin, bytes_used(&kept)))
+		return NULL;
+	line->in = rest;
+	*ret_bytes = kept.room;
+	return kept.at;
 }
 
 void *line_frame(struct line *line, enum frame_type type, size_t length)

@@ -12,8 +12,12 @@
  *    line_frame() --> out --> [TLS --> wire] --> socket
  *
  * GnuTLS works only on memory, so one system call moves many frames. An empty buffer is freed, so
- * a connection that waits costs little. No function blocks.
+ * a connection that waits costs little. A long frame gets its room early, and without TLS the
+ * socket fills that directly. No function blocks.
  */
+
+/* A frame of this length is not worth a copy. */
+#define LINE_LONG_BYTES 65536u
 
 /* A line begins as zeros, with its socket. It must not move. */
 struct line {
@@ -22,6 +26,7 @@ struct line {
 	const char *tls_error; /* explains -EPROTO */
 	bool is_shaking;       /* the handshake of TLS has not ended */
 	struct net_bytes in, out;
+	size_t missing; /* bytes of the frame that line_next() has found incomplete */
 	struct tls_stream wire; /* its "in" has bytes only during line_read() */
 	uint64_t received;      /* bytes from the socket */
 	struct frame_preamble mine, theirs;
@@ -77,6 +82,11 @@ void line_prove(const struct line *line, bool is_front, bool for_front,
 int line_read(struct line *line);
 /* As frame_next(). The frame is valid until the next line_next() or line_read(). */
 int line_next(struct line *line, uint32_t most, struct frame *ret_frame);
+/*
+ * Keeps that frame valid without a copy. Returns its buffer, which has @ret_bytes and which the
+ * caller frees; or NULL without memory.
+ */
+void *line_keep(struct line *line, size_t *ret_bytes);
 
 /* Appends a frame, whose body the caller must fill. Returns NULL, and sets err, without memory. */
 void *line_frame(struct line *line, enum frame_type type, size_t length);

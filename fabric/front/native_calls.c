@@ -15,16 +15,20 @@
 /* An answer gets no more messages when the connection has so many unsent bytes. */
 #define BACKLOG_MAX (32u << 20)
 #define TELL_NS PETAL_MS(400)
+/* The bookkeeping of a view costs as much as the copy of a shorter message. */
+#define VIEW_BYTES 8192u
 
-/* The outputs and a copy of the frame follow. */
+/* The outputs follow, and then a copy of a short frame. */
 struct native_call {
 	struct petal_client_call call;
 	struct native_caller *caller;
 	struct front_ring *ring; /* its own reference for an ask */
 	const char *wish; /* the caller's request, if petald gets @look instead */
 	char *look;
+	void *frame; /* the buffer of a long one */
 	uint32_t tag, cost, bytes;
 	enum frame_kind kind;
+	bool has_views;
 	bool is_challenged; /* a take that its client has to repeat */
 	struct petal_output outputs[];
 };
@@ -376,6 +380,15 @@ static int pack_states(struct native_call *one, int count, size_t *length)
 	return count;
 }
 
+/* The front may have been stopped for longer than a lease. Then nothing more is sent. */
+static void check_views(struct native_call *one, unsigned count)
+{
+	for (unsigned i = 0; one->has_views && i < count; i++) {
+		if (petal_client_view_check(one->call.messages[i]) < 0)
+			one->caller->line.err = -ESTALE;
+	}
+}
+
 static void answer(struct native_call *one, int result, const char *text)
 {
 	struct native_caller *caller = one->caller;
@@ -388,6 +401,7 @@ static void answer(struct native_call *one, int result, const char *text)
 	if (one->call.verb == PETAL_CLIENT_TAKE && result > 0) {
 		count = pack(one, (unsigned)result, &length);
 		result = (int)count;
+		caller->takes_views = count > 0 && length / count >= VIEW_BYTES;
 	}
 	if (client_only_reads(&one->call) && result > 0) {
 		result = pack_states(one, result, &length);
@@ -425,6 +439,7 @@ static void answer(struct native_call *one, int result, const char *text)
 	for (unsigned i = 0; i < count; i++)
 		to = frame_message_write(to, one->call.messages[i],
 					 now_of(caller));
+	check_views(one, count);
 }
 
 static void finish(struct native_call *one, int result, const char *text)
@@ -433,10 +448,13 @@ static void finish(struct native_call *one, int result, const char *text)
 
 	follow_leases(one, result);
 	answer(one, result, text);
+	for (int i = 0; one->has_views && i < result; i++)
+		petal_client_view_close(one->call.messages[i]);
 	if (one->ring != caller->ring)
 		front_ring_drop(one->ring);
 	caller->call_bytes -= one->bytes;
 	free(one->look);
+	free(one->frame);
 	free(one);
 	native_caller_drop(caller);
 }
@@ -507,6 +525,7 @@ static void done(struct petal_client_call *call)
 	char why[FRAME_NOTE_MAX];
 	const char *text = call->answer;
 
+	call->flags &= ~PETAL_CLIENT_VIEW;
 	/* The next call of the client may overwrite its sentence. */
 	if (call->result < 0) {
 		snprintf(why, sizeof(why), "%s", call->why ? call->why : "");
@@ -690,6 +709,10 @@ static void execute(struct native_call *one)
 				       ? 0
 			       : one->caller->has_pass ? UINT32_MAX
 						       : one->caller->may_take;
+	one->has_views = call->verb == PETAL_CLIENT_TAKE &&
+			 one->caller->takes_views &&
+			 front_ring_is_here(one->ring);
+	call->flags |= one->has_views ? PETAL_CLIENT_VIEW : 0;
 	call->result = front_ring_start(one->ring, call);
 	if (call->result < 0) {
 		call->why = petal_client_why(front_ring_client(one->ring));
@@ -718,8 +741,10 @@ static int claim_tag(struct native_caller *caller, uint32_t tag)
 int native_call_begin(struct native_caller *caller, const struct frame *frame)
 {
 	unsigned outputs = frame_call_outputs(frame);
-	size_t bytes = sizeof(struct native_call) +
-		       outputs * sizeof(struct petal_output) + frame->length;
+	bool is_long = frame->length >= LINE_LONG_BYTES;
+	size_t kept = 0, bytes = sizeof(struct native_call) +
+				 outputs * sizeof(struct petal_output) +
+				 (is_long ? 0 : frame->length);
 	struct native_call *one = malloc(bytes);
 	struct frame copy = *frame;
 	const struct frame_call *head;
@@ -732,7 +757,9 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 		.caller = caller,
 		.ring = caller->ring,
 	};
-	copy.body = memcpy(one->outputs + outputs, frame->body, frame->length);
+	if (!is_long)
+		copy.body = memcpy(one->outputs + outputs, frame->body,
+				   frame->length);
 	head = frame_call_read(&copy, &one->call, one->outputs);
 	if (head) {
 		one->kind = frame_kind(&one->call);
@@ -740,10 +767,14 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 			      ? claim_tag(caller, head->tag)
 			      : -ENOBUFS;
 	}
+	if (err == 0 && is_long &&
+	    !(one->frame = line_keep(&caller->line, &kept)))
+		err = -ENOMEM;
 	if (err < 0) {
 		free(one);
 		return err;
 	}
+	bytes += kept;
 	if (!caller->has_pass)
 		one->call.flags &= ~CLIENT_UNSIGNED;
 	else if (may_lack_macs(caller) && one->call.receipt_count > 0)

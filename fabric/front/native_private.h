@@ -43,7 +43,8 @@ struct native_caller {
 	enum native_stage stage;
 	unsigned holds;
 	bool is_loopback, is_throttled, is_reaching, has_pass;
-	bool is_silent; /* the primary was told so */
+	bool is_silent;   /* the primary was told so */
+	bool takes_views; /* its last messages were long */
 	struct line line;
 	struct front_watch watch;
 	struct front_task flush;

@@ -180,6 +180,11 @@ const char *front_ring_primary(const struct front_ring *ring)
 	return ring->route.primary;
 }
 
+bool front_ring_is_here(const struct front_ring *ring)
+{
+	return ring->route.log != NULL;
+}
+
 bool front_ring_is_cut_off(const struct front_ring *ring)
 {
 	return ring->route.log &&

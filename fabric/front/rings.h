@@ -21,6 +21,8 @@ void front_ring_follow(struct front_ring *ring,
 void front_ring_resume(struct front_ring *ring, struct client_held *held);
 /* The address of the front to which the ring's calls go; "": they stay at this node. */
 const char *front_ring_primary(const struct front_ring *ring);
+/* Whether the ring is in this host's memory. */
+bool front_ring_is_here(const struct front_ring *ring);
 /* Whether this node leads the ring, but its petald is stopped or cut off from the other members. */
 bool front_ring_is_cut_off(const struct front_ring *ring);
 

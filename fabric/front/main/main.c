@@ -4,6 +4,7 @@
  * of a failure to petald. It has nothing to save, so petald ends it by SIGKILL.
  */
 #include <errno.h>
+#include <malloc.h>
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -104,6 +105,15 @@ static void open_parts(void)
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 }
 
+/* Otherwise the buffer of each long message comes from the kernel, one page fault at a time. */
+static void keep_freed_memory(void)
+{
+#ifdef M_TRIM_THRESHOLD
+	mallopt(M_MMAP_THRESHOLD, 16 << 20);
+	mallopt(M_TRIM_THRESHOLD, 32 << 20);
+#endif
+}
+
 int main(int argc, char **argv)
 {
 	struct front_shared *shared =
@@ -124,6 +134,7 @@ int main(int argc, char **argv)
 	petal_below_settle(the.seed.parent, the.seed.fds, FRONT_FDS);
 	signal(SIGPIPE, SIG_IGN);
 	raise_files();
+	keep_freed_memory();
 	open_parts();
 	the.tick.fire = on_tick;
 	on_tick(&the.tick);
