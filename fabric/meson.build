@@ -143,6 +143,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/primary_room.c',
   'protocol/primary_stamps.c',
   'protocol/primary_tenants.c',
+  'protocol/primary_upkeep.c',
   'protocol/quota.c',
   'protocol/recovery.c',
   'protocol/runs.c',

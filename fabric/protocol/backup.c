@@ -2,6 +2,7 @@
 #include "fabric/protocol/backup.h"
 
 #include <errno.h>
+#include <stddef.h>
 #include <string.h>
 
 #include "fabric/protocol/pace.h"
@@ -93,6 +94,12 @@ static int check_at(const struct petal_backup *b, uint64_t to_pos,
 	int outcome;
 
 	if (!b->landed && is_long(b, pos))
+		return 1;
+	/* Most looks find an old record, or none. */
+	if (petal_load((const struct petal_u64
+				*)(bytes +
+				   offsetof(struct petal_record_durable, lsn)),
+		       PETAL_RELAXED) != next->lsn + 1)
 		return 1;
 	outcome = petal_record_check(bytes, petal_log_run(b->log, pos, to_pos),
 				     next);
@@ -541,7 +548,10 @@ static bool read_orders(const struct petal_backup *b,
 {
 	uint64_t *trim_pos = &ret_line->words[0];
 
-	if (is_renewed(b) || !petal_log_line_read(b->log->orders, ret_line) ||
+	/* An old line needs no checksum. */
+	if (petal_load(&b->log->orders->trim_pos, PETAL_RELAXED) <=
+		    b->trim_pos ||
+	    is_renewed(b) || !petal_log_line_read(b->log->orders, ret_line) ||
 	    *trim_pos % PETAL_RECORD_ALIGN != 0)
 		return false;
 	if (*trim_pos > b->cursor.pos)

@@ -51,6 +51,7 @@ static void merge(struct petal_holds *holds, uint32_t from, uint32_t into)
 	holds->oldest[from] = 0;
 	holds->newest[from] = 0;
 	holds->counts[from] = 0;
+	holds->runs &= ~(UINT32_C(1) << from);
 }
 
 /*
@@ -105,6 +106,8 @@ void petal_holds_put(struct petal_holds *holds, uint64_t slot, uint64_t pos,
 		     : &hold_at(holds, older - 1)->newer) = name;
 	holds->newest[run] = name;
 	holds->counts[run]++;
+	holds->runs |= UINT32_C(1) << run;
+	holds->count++;
 	holds->bytes += bytes;
 }
 
@@ -135,7 +138,9 @@ uint32_t petal_holds_end(struct petal_holds *holds, uint64_t slot)
 	*(hold->newer == 0
 		  ? &holds->newest[hold->run]
 		  : &hold_at(holds, hold->newer - 1)->older) = hold->older;
-	holds->counts[hold->run]--;
+	if (--holds->counts[hold->run] == 0)
+		holds->runs &= ~(UINT32_C(1) << hold->run);
+	holds->count--;
 	holds->bytes -= hold->bytes;
 	hold->bytes = 0;
 	return hold->behind;
@@ -170,13 +175,4 @@ void petal_holds_step(const struct petal_holds *holds,
 	const struct petal_hold *hold = hold_at(holds, slot);
 
 	walk->next[hold->run] = hold->newer;
-}
-
-uint64_t petal_holds_pos(const struct petal_holds *holds)
-{
-	struct petal_holds_walk walk;
-	uint32_t slot;
-
-	petal_holds_begin(holds, &walk);
-	return petal_holds_peek(holds, &walk, &slot);
 }

@@ -43,7 +43,9 @@ struct petal_holds {
 	uint32_t oldest[PETAL_HOLDS_RUNS]; /* slot, + 1 */
 	uint32_t newest[PETAL_HOLDS_RUNS];
 	uint32_t counts[PETAL_HOLDS_RUNS]; /* holds of each run */
-	uint64_t bytes;                    /* of all holds */
+	uint32_t runs;  /* a bit for each run that has holds */
+	uint32_t count; /* of all holds */
+	uint64_t bytes; /* of all holds */
 };
 
 /**
@@ -84,7 +86,18 @@ uint32_t petal_holds_end(struct petal_holds *holds, uint64_t slot);
 /**
  * petal_holds_pos() - the oldest record that is held; UINT64_MAX: none
  */
-uint64_t petal_holds_pos(const struct petal_holds *holds);
+static inline uint64_t petal_holds_pos(const struct petal_holds *holds)
+{
+	uint64_t pos = UINT64_MAX;
+
+	for (uint32_t left = holds->runs; left != 0; left &= left - 1) {
+		uint32_t slot = holds->oldest[__builtin_ctz(left)] - 1;
+
+		if (holds->slots[slot].pos < pos)
+			pos = holds->slots[slot].pos;
+	}
+	return pos;
+}
 
 /*
  * A walk over the slots in the order of the log. Any change of the holds makes

@@ -49,35 +49,6 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 	primary_tell_states(p);
 }
 
-/* Hands out the visible messages, and frees the finished ones. Returns as petal_primary_step(). */
-static int serve_queues(struct petal_primary *p, uint64_t now_ns)
-{
-	int dispatched, shelved, carried;
-	bool more;
-
-	primary_expire(p, now_ns);
-	dispatched = p->retention.history != NULL &&
-				     primary_begin_history(p, now_ns) < 0
-			     ? -PETAL_ECORRUPT
-			     : primary_dispatch(p, now_ns);
-	if (dispatched < 0 || primary_trim(p) < 0)
-		return -PETAL_ECORRUPT;
-	primary_release(p);
-	primary_tell_turns(p, now_ns);
-	primary_order(p, now_ns);
-	more = primary_lapse(p, now_ns);
-	more |= primary_carry_ids(p, now_ns);
-	more |= primary_carry_dedup(p);
-	more |= primary_tenants(p, now_ns);
-	shelved = primary_shelves(p, now_ns);
-	more |= shelved > 0;
-	carried = shelved < 0 ? shelved : primary_carry(p, now_ns);
-	if (carried < 0)
-		return carried;
-	more |= primary_states(p, now_ns);
-	return more || carried > 0 || dispatched > 0;
-}
-
 /* Whether the next acknowledgement from memory will make accepted records visible. */
 static bool is_visible_soon(const struct petal_primary *p)
 {
@@ -131,7 +102,7 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
 	now_ns = primary_now_ns(p, now_ns);
 	if (count >= 0 && (!may_wait || primary_visible_pos(p) != visible_pos ||
 			   !has_room(p)))
-		more = serve_queues(p, now_ns);
+		more = primary_upkeep(p, now_ns);
 	if (count < 0 || more < 0) {
 		primary_halt(p);
 		return count < 0 ? count : more;
@@ -139,34 +110,6 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
 	tell_takers(p, now_ns);
 	p->moves = sum_moves(p);
 	return more > 0 || count == (int)PETAL_PRIMARY_STEP_RECORDS;
-}
-
-uint64_t petal_primary_next_ns(const struct petal_primary *p)
-{
-	uint64_t next_ns = primary_expire_ns(p);
-
-	if (p->deposed)
-		return PETAL_CLOCK_NEVER;
-	if (p->trim_pos != p->replication.ordered_trim_pos &&
-	    p->replication.order_ns < next_ns)
-		next_ns = p->replication.order_ns;
-	if (primary_carry_ns(p) < next_ns)
-		next_ns = primary_carry_ns(p);
-	if (primary_aside_ns(p) < next_ns)
-		next_ns = primary_aside_ns(p);
-	if (primary_lapse_ns(p) < next_ns)
-		next_ns = primary_lapse_ns(p);
-	if (primary_memo_ns(p) < next_ns)
-		next_ns = primary_memo_ns(p);
-	if (primary_tenants_ns(p) < next_ns)
-		next_ns = primary_tenants_ns(p);
-	if (primary_shelves_ns(p) < next_ns)
-		next_ns = primary_shelves_ns(p);
-	if (primary_states_ns(p) < next_ns)
-		next_ns = primary_states_ns(p);
-	if (primary_bury_ns(p) < next_ns)
-		next_ns = primary_bury_ns(p);
-	return next_ns;
 }
 
 static int take_over(struct petal_primary *p, const struct petal_recovery *r)

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "fabric/log.h"
+#include "fabric/protocol/audit.h"
 #include "fabric/protocol/peek.h"
 #include "fabric/protocol/primary_queues.h"
 #include "fabric/protocol/primary_replication.h"
@@ -116,6 +117,7 @@ struct petal_primary_port {
 	uint64_t known_ns;
 	/* They are needed after petal_shelves_allow(), and for a log with notes. */
 	struct petal_shelves_port shelves;
+	struct petal_audit audit;
 };
 
 struct petal_primary_counts {

@@ -286,7 +286,8 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns)
 {
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (now_ns < petal_aside_sweep_ns(&p->queues.aside[i]))
+		if (p->queues.aside[i].lapse_ns == 0 ||
+		    now_ns < petal_aside_sweep_ns(&p->queues.aside[i]))
 			continue;
 		shelves_sweep_tails(p, i, now_ns);
 		petal_aside_sweep(&p->queues.aside[i], &p->queues.holds[i],
@@ -299,10 +300,12 @@ uint64_t primary_aside_ns(const struct petal_primary *p)
 	uint64_t next_ns = UINT64_MAX;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (petal_aside_due_ns(&p->queues.aside[i]) < next_ns)
-			next_ns = petal_aside_due_ns(&p->queues.aside[i]);
-		next_ns =
-			MIN(next_ns, petal_aside_sweep_ns(&p->queues.aside[i]));
+		const struct petal_aside *aside = &p->queues.aside[i];
+
+		if (aside->later.count > 0)
+			next_ns = MIN(next_ns, petal_aside_due_ns(aside));
+		if (aside->lapse_ns != 0)
+			next_ns = MIN(next_ns, petal_aside_sweep_ns(aside));
 	}
 	return next_ns;
 }

@@ -742,12 +742,21 @@ static void count_unread_delays(struct petal_primary *p, unsigned i,
 	petal_delays_count(copies, now_ns);
 }
 
-static void tell_outside(struct petal_primary *p, unsigned i, uint64_t now_ns)
+/* @aside: the result of primary_count_aside() */
+static void tell_outside(struct petal_primary *p, unsigned i, uint32_t aside,
+			 uint64_t now_ns)
 {
-	/* Like SQS, clients count these as delayed. The status counts them as behind. */
-	uint64_t behind = petal_shelves_early(p, i, now_ns);
+	static const struct petal_queue_counts none;
 	struct petal_queue_counts outside;
+	uint64_t behind;
 
+	if (aside == 0 && p->queues.waiting[i] == 0) {
+		p->queues.aside[i].asked_ns = now_ns;
+		petal_queue_tell_outside(&p->log->queues[i], &none);
+		return;
+	}
+	/* Like SQS, clients count these as delayed. The status counts them as behind. */
+	behind = petal_shelves_early(p, i, now_ns);
 	if (p->queues.waiting[i] > 0)
 		count_unread_delays(p, i, now_ns);
 	outside = petal_shelves_outside(p, i);
@@ -763,20 +772,21 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 	bool has_room = primary_tell_room(p);
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		uint64_t given_pos = primary_given_pos(p, i);
+		uint32_t aside = primary_count_aside(p, i);
+
 		has_room |= petal_load(&marks->with_little, PETAL_RELAXED) !=
 				    0 &&
 			    petal_load(&marks->given_pos[i], PETAL_RELAXED) !=
-				    primary_given_pos(p, i);
-		if (petal_load(&marks->aside[i], PETAL_RELAXED) !=
-		    primary_count_aside(p, i))
-			petal_store(&marks->aside[i], primary_count_aside(p, i),
-				    PETAL_RELAXED);
-		tell_outside(p, i, turn->clock_ns);
+				    given_pos;
+		if (petal_load(&marks->aside[i], PETAL_RELAXED) != aside)
+			petal_store(&marks->aside[i], aside, PETAL_RELAXED);
+		tell_outside(p, i, aside, turn->clock_ns);
 		/*
 		 * [GIVEN] All messages before this position are in the table,
 		 * or counted as put aside.
 		 */
-		petal_store(&marks->given_pos[i], primary_given_pos(p, i),
+		petal_store(&marks->given_pos[i], given_pos,
 			    PETAL_RELEASE(GIVEN));
 		if (turn->woken[i] + p->queues.woken[i] > 0)
 			petal_doorbell_ring(

@@ -71,15 +71,24 @@ void primary_move_hold(struct petal_primary *p, struct petal_holds *holds,
 		petal_holds_at(holds, slot)->bytes;
 }
 
+static uint64_t lower(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
 uint64_t primary_held_pos(const struct petal_primary *p)
 {
 	uint64_t oldest_pos = UINT64_MAX;
 
-	for (unsigned i = 0; i < primary_holds_count(p); i++) {
-		uint64_t pos = petal_holds_pos(primary_holds_at(p, i));
-
-		if (pos < oldest_pos)
-			oldest_pos = pos;
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		oldest_pos =
+			lower(oldest_pos, petal_holds_pos(&p->queues.holds[i]));
+		oldest_pos = lower(oldest_pos,
+				   petal_holds_pos(&p->queues.aside[i].holds));
+		if (p->retention.history != NULL)
+			oldest_pos = lower(
+				oldest_pos,
+				petal_holds_pos(primary_history_holds(p, i)));
 	}
 	return oldest_pos;
 }

@@ -203,13 +203,36 @@ void petal_primary_wrote(struct petal_primary *p, unsigned i, uint64_t end_pos)
 		member->wrote_pos = end_pos;
 }
 
+/* Returns the third word of a member's line, as it was at the last look. */
+static uint64_t told_words(const struct petal_primary_member *member)
+{
+	return member->told_trim_pos |
+	       (member->disk_failed ? PETAL_LOG_DISK_FAILED : 0) |
+	       (member->disk_asks ? PETAL_LOG_DISK_ASKS : 0) |
+	       (member->has_spoken ? PETAL_LOG_READS_NAMES : 0);
+}
+
+/* Whether a line repeats what the primary knows. Most do, and need no checksum then. */
+static inline bool is_known(const struct petal_primary *p, unsigned i)
+{
+	const struct petal_primary_member *member = &p->replication.members[i];
+	const struct petal_log_ack *line = &p->log->acks[i];
+
+	return petal_load(&line->memory_pos, PETAL_RELAXED) ==
+		       member->memory_pos &&
+	       petal_load(&line->disk_pos, PETAL_RELAXED) == member->disk_pos &&
+	       petal_load(&line->trim_pos, PETAL_RELAXED) == told_words(member);
+}
+
 int petal_primary_acked(struct petal_primary *p, unsigned i)
 {
 	struct petal_primary_member *member = &p->replication.members[i];
 	struct petal_log_line line;
 	uint64_t memory_pos, disk_pos, trim_pos;
 
-	if (!member->attached || !petal_log_line_read(&p->log->acks[i], &line))
+	if (!member->attached ||
+	    (member->whole && !member->disk_asks && is_known(p, i)) ||
+	    !petal_log_line_read(&p->log->acks[i], &line))
 		return 0;
 	memory_pos = line.words[0];
 	disk_pos = line.words[1];
@@ -249,15 +272,6 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 	return 0;
 }
 
-/* Returns the third word of a member's line, as it was at the last look. */
-static uint64_t told_words(const struct petal_primary_member *member)
-{
-	return member->told_trim_pos |
-	       (member->disk_failed ? PETAL_LOG_DISK_FAILED : 0) |
-	       (member->disk_asks ? PETAL_LOG_DISK_ASKS : 0) |
-	       (member->has_spoken ? PETAL_LOG_READS_NAMES : 0);
-}
-
 bool petal_primary_news(const struct petal_primary *p)
 {
 	struct petal_log_line line;
@@ -266,7 +280,7 @@ bool petal_primary_news(const struct petal_primary *p)
 		const struct petal_primary_member *member =
 			&p->replication.members[i];
 
-		if (member->attached &&
+		if (member->attached && !is_known(p, i) &&
 		    petal_log_line_read(&p->log->acks[i], &line) &&
 		    (line.words[0] > member->memory_pos ||
 		     line.words[1] > member->disk_pos ||

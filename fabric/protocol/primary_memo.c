@@ -879,7 +879,10 @@ uint64_t primary_memo_ns(const struct petal_primary *p)
 	if (!is_on(p) || p->is_paused)
 		return PETAL_CLOCK_NEVER;
 	if (memos->look_ns < memos->due_ns &&
-	    ((memos->count > 0 && (caught_up(p) & ~memos->members) != 0) ||
+	    ((memos->count > 0 &&
+	      (memos->members | 1u << p->self) !=
+		      (1u << PETAL_LOG_MEMBERS) - 1 &&
+	      (caught_up(p) & ~memos->members) != 0) ||
 	     (wants_look(p) && any_waits(p))))
 		return memos->look_ns;
 	return memos->due_ns;

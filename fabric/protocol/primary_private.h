@@ -12,6 +12,7 @@
  * DOC: primary_private - the functions that all parts of a primary share
  *
  *    primary.c              the begin of an epoch, and the step
+ *    primary_upkeep.c       the table of tasks that keep the log, or have a deadline
  *    primary_recover.c      read what older epochs have left
  *    replication_private.h  accept and copy records
  *    queues_private.h       hand out messages
@@ -109,5 +110,19 @@ static inline uint64_t primary_now_ns(const struct petal_primary *p,
 	return p->queues.memos.now_ns > now_ns ? p->queues.memos.now_ns
 					       : now_ns;
 }
+
+/* A record of an older epoch. */
+struct primary_kept {
+	const struct petal_mpsc_view *view;
+	const struct petal_txn *txn;     /* NULL: it is no TXN */
+	const struct petal_notes *notes; /* NULL: it has none */
+	uint32_t memo_bytes; /* of the memo with which a record MEMO begins; or 0 */
+};
+
+/* Lets each task read the record. Returns 0, or an error. */
+int primary_upkeep_recall(struct petal_primary *p,
+			  const struct primary_kept *kept);
+/* Steps the tasks that have work. Returns as petal_primary_step(). */
+int primary_upkeep(struct petal_primary *p, uint64_t now_ns);
 
 #endif

@@ -109,9 +109,9 @@ static void recall_origins(struct petal_primary *p,
 	}
 }
 
-/* Enters the stamp of a producer's record, or the content of a record MEMO. */
-static void recall_past(struct petal_primary *p,
-			const struct petal_mpsc_view *view)
+/* Enters the stamp of a producer's record, or a record MEMO. Returns the bytes of its memo, or 0. */
+static uint32_t recall_past(struct petal_primary *p,
+			    const struct petal_mpsc_view *view)
 {
 	const struct petal_record_durable *record = (void *)view->record;
 	struct petal_memo memo;
@@ -124,23 +124,18 @@ static void recall_past(struct petal_primary *p,
 		/* The first step dates the records that have no memo. */
 		p->queues.memos.work_pos = view->end;
 		p->queues.memos.has_timed = true;
-	} else if (view->type == PETAL_RECORD_TYPE_MEMO &&
-		   petal_memo_read(primary_payload(record),
-				   view->length - PETAL_RECORD_ENVELOPE_BYTES,
-				   &memo)) {
-		petal_past_memo(&p->queues.past, &memo, record->epoch);
-		primary_recall_secret(p, &memo);
-		primary_recall_dedup(p, view, petal_memo_bytes(&memo.head));
-		primary_recall_tenants(p, view, petal_memo_bytes(&memo.head));
-		for (unsigned n = 0; n < memo.head.date_count; n++)
-			petal_past_date(&p->queues.past, memo.dates[n].which,
-					memo.dates[n].accepted_ns);
+		return 0;
 	}
-	/* A member that was away may lack these copies: see carry.h. */
-	if (primary_has_ids(p, view)) {
-		p->retention.ids.has_copies = true;
-		p->retention.carry.end_pos = view->end;
-	}
+	if (view->type != PETAL_RECORD_TYPE_MEMO ||
+	    !petal_memo_read(primary_payload(record),
+			     view->length - PETAL_RECORD_ENVELOPE_BYTES, &memo))
+		return 0;
+	petal_past_memo(&p->queues.past, &memo, record->epoch);
+	primary_recall_secret(p, &memo);
+	for (unsigned n = 0; n < memo.head.date_count; n++)
+		petal_past_date(&p->queues.past, memo.dates[n].which,
+				memo.dates[n].accepted_ns);
+	return petal_memo_bytes(&memo.head);
 }
 
 /* How many messages the TXNs acknowledge, and how many of these they carry. */
@@ -211,80 +206,76 @@ static void recall_txn(struct petal_primary *p,
 	}
 }
 
-/* A message that has entered a pack is done for the log. Returns 0, or an error. */
-static int recall_shelved(struct petal_primary *p,
-			  const struct petal_mpsc_view *view,
-			  struct recall *recall)
+/* A message that has entered a pack is done for the log. */
+static void recall_shelved(struct petal_primary *p,
+			   const struct primary_kept *kept,
+			   struct recall *recall)
 {
-	const struct petal_record_durable *record = (void *)view->record;
-	struct petal_notes notes;
+	const struct petal_record_durable *record = (void *)kept->view->record;
+	const struct petal_notes *notes = kept->notes;
 
-	if (!petal_notes_read(record, view->length, &notes))
-		return 0;
 	for (uint32_t n = 0;
-	     p->queues.done != NULL && n < notes.about.name_count; n++)
+	     p->queues.done != NULL && n < notes->about.name_count; n++)
 		p->queues.done[recall->done_count + n] =
 			(struct petal_primary_done){
-				.lsn = notes.names[n] >> 8,
-				.index = notes.names[n] & 0xff,
-				.queue = notes.notes[0].queue,
+				.lsn = notes->names[n] >> 8,
+				.index = notes->names[n] & 0xff,
+				.queue = notes->notes[0].queue,
 				.by_lsn = record->lsn,
 			};
-	recall->done_count += notes.about.name_count;
-	return p->queues.done == NULL ? primary_recall_notes(p, view, &notes)
-				      : 0;
+	recall->done_count += notes->about.name_count;
 }
 
-/*
- * Reads the log. The first call also reads ids, and the lsns of each session's
- * records.
- */
+/* Enters what the first pass needs of a record. Returns 0, or an error. */
+static int recall_record(struct petal_primary *p, struct primary_kept *kept)
+{
+	const struct petal_record_durable *record = (void *)kept->view->record;
+
+	primary_note_lsn(p,
+			 petal_sessions_place(&p->replication.sessions,
+					      record->session),
+			 record->sequence, record->lsn);
+	kept->memo_bytes = recall_past(p, kept->view);
+	return primary_upkeep_recall(p, kept);
+}
+
+/* Reads the log. The first pass counts the acknowledgements, and the second one lists them. */
 static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 		    struct recall *ret_recall)
 {
 	bool is_first = p->queues.done == NULL;
 	const struct petal_record_durable *record;
 	struct petal_mpsc_view view;
+	struct petal_notes notes;
 	struct petal_txn txn;
 	int err;
 
 	*ret_recall = (struct recall){ 0 };
 	for (uint64_t pos = from_pos; pos < to_pos; pos = view.end) {
+		struct primary_kept kept = { .view = &view };
+
 		if (petal_mpsc_peek(&p->log->ring, pos, &view) != 0 ||
 		    view.length < PETAL_RECORD_ENVELOPE_BYTES)
 			return -PETAL_ECORRUPT;
 		record = (void *)view.record;
-		if (is_first)
-			primary_note_lsn(
-				p,
-				petal_sessions_place(&p->replication.sessions,
-						     record->session),
-				record->sequence, record->lsn);
-		if (is_first)
-			recall_past(p, &view);
-		err = recall_shelved(p, &view, ret_recall);
-		if (err == 0 && is_first)
-			err = primary_recall_history(p, &view, NULL);
+		if (petal_notes_read(record, view.length, &notes))
+			kept.notes = &notes;
+		if (view.type == PETAL_RECORD_TYPE_TXN &&
+		    (is_first || p->retention.states == NULL ||
+		     !primary_has_only_states(&view)))
+			kept.txn = &txn;
+		if (kept.txn != NULL && primary_read_txn(p, &view, &txn) < 0)
+			return -PETAL_ECORRUPT;
+		err = is_first ? recall_record(p, &kept) : 0;
 		if (err < 0)
 			return err;
-		if (view.type != PETAL_RECORD_TYPE_TXN ||
-		    (!is_first && p->retention.states != NULL &&
-		     primary_has_only_states(&view)))
+		if (kept.notes != NULL)
+			recall_shelved(p, &kept, ret_recall);
+		if (kept.txn == NULL)
 			continue;
-		if (primary_read_txn(p, &view, &txn) < 0)
-			return -PETAL_ECORRUPT;
-		err = is_first ? primary_recall_history(p, &view, &txn) : 0;
-		if (err < 0)
-			return err;
-		if (is_first && record->session != 0)
-			primary_recall_calls(p, &view, &txn);
-		if (is_first && primary_recall_states(p, &view, &txn) < 0)
-			return -PETAL_ECORRUPT;
 		/* A member that was away may lack these copies: see carry.h. */
 		if (record->session == 0)
 			p->retention.carry.end_pos = view.end;
-		if (is_first)
-			primary_recall_ids(p, &txn, view.pos);
 		recall_txn(p, &view, &txn, ret_recall);
 	}
 	return 0;

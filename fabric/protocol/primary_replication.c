@@ -8,9 +8,7 @@
  *    a backup is slow                 release waits for it, and levels wait
  *    the journal fails                our disk does not count any more
  */
-#include "fabric/protocol/queues_private.h"
-#include "fabric/protocol/replication_private.h"
-#include "fabric/protocol/retention_private.h"
+#include "fabric/protocol/shelves_private.h"
 
 #include <errno.h>
 #include <string.h>
@@ -379,18 +377,19 @@ void petal_primary_unjournal(struct petal_primary *p, bool busy)
 
 /* Levels. */
 
-static void sort3(uint64_t v[3])
+static void order(uint64_t *high, uint64_t *low)
 {
-	for (unsigned pass = 0; pass < 2; pass++) {
-		for (unsigned i = 0; i < 2; i++) {
-			if (v[i] < v[i + 1]) {
-				uint64_t swap = v[i];
+	uint64_t a = *high, b = *low;
 
-				v[i] = v[i + 1];
-				v[i + 1] = swap;
-			}
-		}
-	}
+	*high = a > b ? a : b;
+	*low = a > b ? b : a;
+}
+
+static inline void sort3(uint64_t v[3])
+{
+	order(&v[0], &v[1]);
+	order(&v[1], &v[2]);
+	order(&v[0], &v[1]);
 }
 
 /* Raises a level. It never goes back, even if a member loses its memory. */
@@ -488,6 +487,7 @@ static void mark(struct petal_primary *p)
 	most = least_pos(p, memory, disk);
 	/* An older message may be in a pack that only two members have. */
 	for (unsigned i = 0;
+	     p->retention.shelves->live_count > 0 &&
 	     p->replication.least != PETAL_LEVEL_MEM3 &&
 	     p->replication.least != PETAL_LEVEL_DISK3 && i < PETAL_LOG_MEMBERS;
 	     i++) {
@@ -534,6 +534,7 @@ void petal_primary_bury(struct petal_primary *p, uint32_t owner)
 {
 	if (!p->replication.owners[owner].attached)
 		return;
+	p->replication.dead_count += !p->replication.owners[owner].dead;
 	p->replication.owners[owner].dead = true;
 	p->replication.bury_ns = 0;
 	p->replication.owners[owner].dead_tail = petal_mpsc_tail(&p->log->ring);
@@ -545,20 +546,15 @@ void petal_primary_quit(struct petal_primary *p, uint32_t owner)
 	petal_primary_bury(p, owner);
 }
 
-static bool dead_owners(const struct petal_primary *p,
-			uint64_t dead[PETAL_MPSC_OWNERS_MAX / 64])
+static void list_dead(const struct petal_primary *p,
+		      uint64_t dead[PETAL_MPSC_OWNERS_MAX / 64])
 {
-	bool any = false;
-
 	memset(dead, 0, PETAL_MPSC_OWNERS_MAX / 8);
 	for (unsigned i = 0; i < p->replication.owners_end; i++) {
 		if (p->replication.owners[i].attached &&
-		    p->replication.owners[i].dead) {
+		    p->replication.owners[i].dead)
 			dead[i / 64] |= UINT64_C(1) << i % 64;
-			any = true;
-		}
 	}
-	return any;
 }
 
 /*
@@ -598,6 +594,7 @@ static void free_owner(struct petal_primary *p, uint32_t i)
 	p->queues.memos.wants_look = true;
 	p->replication.owners[i].attached = false;
 	p->replication.owners[i].dead = false;
+	p->replication.dead_count--;
 }
 
 static void free_buried(struct petal_primary *p)
@@ -620,8 +617,9 @@ static int bury_dead(struct petal_primary *p, uint64_t now_ns)
 	uint64_t dead[PETAL_MPSC_OWNERS_MAX / 64];
 	int count;
 
-	if (now_ns < p->replication.bury_ns || !dead_owners(p, dead))
+	if (now_ns < primary_bury_ns(p))
 		return 0;
+	list_dead(p, dead);
 	p->replication.bury_ns = now_ns + BURY_NS;
 	count = petal_mpsc_repair(&p->log->ring, p->accepted.pos, dead);
 	/*
@@ -636,10 +634,8 @@ static int bury_dead(struct petal_primary *p, uint64_t now_ns)
 
 uint64_t primary_bury_ns(const struct petal_primary *p)
 {
-	uint64_t dead[PETAL_MPSC_OWNERS_MAX / 64];
-
-	return dead_owners(p, dead) ? p->replication.bury_ns
-				    : PETAL_CLOCK_NEVER;
+	return p->replication.dead_count > 0 ? p->replication.bury_ns
+					     : PETAL_CLOCK_NEVER;
 }
 
 /* The step, and the ends of an epoch. */
@@ -687,11 +683,13 @@ int primary_replicate(struct petal_primary *p, uint64_t now_ns)
 	now_ns = primary_now_ns(p, now_ns);
 	primary_since_note(p, now_ns);
 	petal_times_accepted(p->queues.times, p->accepted.lsn, now_ns);
-	free_buried(p);
+	if (p->replication.dead_count > 0)
+		free_buried(p);
 	primary_send_all(p);
+	/* The journal may need a system call, for which no producer should wait. */
+	mark(p);
 	journal(p);
 	primary_admit_learners(p);
-	mark(p);
 	return count;
 }
 

@@ -87,6 +87,7 @@ struct petal_primary_replication {
 	struct petal_primary_last *last;
 	struct petal_primary_member members[PETAL_LOG_MEMBERS];
 	struct petal_primary_owner owners[PETAL_LOG_OWNERS];
+	uint32_t dead_count; /* of the attached owners */
 	uint32_t owners_end; /* no owner from here on was ever attached */
 };
 

@@ -32,20 +32,10 @@ static uint64_t lower(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-int primary_trim(struct petal_primary *p)
+int primary_trim(struct petal_primary *p, uint64_t trim_pos)
 {
 	struct petal_mpsc_view view;
-	uint64_t trim_pos =
-		lower(primary_trim_ids(p),
-		      lower(primary_all_given_pos(p), primary_held_pos(p)));
 
-	trim_pos = lower(trim_pos,
-			 lower(primary_trim_dedup(p), primary_tenants_pos(p)));
-	trim_pos = lower(trim_pos, primary_shelves_pos(p));
-	trim_pos = lower(trim_pos, primary_trim_readers(p));
-	trim_pos = lower(trim_pos, primary_trim_states(p));
-	if (p->retention.history != NULL)
-		trim_pos = lower(trim_pos, primary_history_pos(p));
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
 		petal_queue_collect(&p->log->queues[i], primary_visible_pos(p));
 	if (trim_pos <= p->trim_pos || primary_carry_is_under_way(p))

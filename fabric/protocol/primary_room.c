@@ -209,7 +209,7 @@ bool primary_tell_room(struct petal_primary *p)
 	uint64_t stale_max = petal_room_stale_bytes(geometry->data_bytes);
 	uint32_t all = (uint32_t)((UINT64_C(1) << geometry->queue_count) - 1);
 	uint64_t backlog = primary_waiting_bytes(p) + primary_states_bytes(p);
-	uint32_t not_little = 0, stale = 0, with_backlog;
+	uint32_t not_little = 0, stale = 0, with_little = 0, with_backlog;
 	bool is_new;
 
 	find_stale(p);
@@ -233,11 +233,9 @@ bool primary_tell_room(struct petal_primary *p)
 	is_new |= backlog < petal_room_backlog(p->log);
 	primary_tell_backlog(p, backlog);
 	/* While the common part has room for the longest record, nobody needs this mark. */
-	if (p->accepted.pos - p->head.pos < geometry->data_bytes / 8)
-		not_little = all;
-	return tell(&p->log->marks->with_little,
-		    all & ~upstream(p, not_little)) |
-	       is_new;
+	if (p->accepted.pos - p->head.pos >= geometry->data_bytes / 8)
+		with_little = all & ~upstream(p, not_little);
+	return tell(&p->log->marks->with_little, with_little) | is_new;
 }
 
 uint64_t primary_oldest_acks(const struct petal_primary *p)

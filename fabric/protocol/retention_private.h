@@ -24,8 +24,8 @@ uint32_t primary_audience(const struct petal_primary *p,
 			  const struct petal_mpsc_view *view,
 			  const struct petal_txn *txn, uint32_t n);
 
-/* Trims the log. Returns 0, or -PETAL_ECORRUPT. */
-int primary_trim(struct petal_primary *p);
+/* Trims the log up to the first position that a task needs. Returns 0, or -PETAL_ECORRUPT. */
+int primary_trim(struct petal_primary *p, uint64_t trim_pos);
 
 void primary_note_sessions(struct petal_primary *p);
 void primary_release(struct petal_primary *p);
@@ -201,6 +201,7 @@ bool primary_recall_leased_key(struct petal_primary *p, unsigned i,
 void primary_join_shelves(struct petal_primary *p, unsigned member);
 /* Returns 1 if there is more to do at once, 0, or -PETAL_ECORRUPT. */
 int primary_shelves(struct petal_primary *p, uint64_t now_ns);
+bool primary_shelves_have_work(const struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_shelves_ns(const struct petal_primary *p);
 /* Returns from where on the log is kept for notes, or UINT64_MAX. */
 uint64_t primary_shelves_pos(const struct petal_primary *p);

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
 
@@ -364,9 +365,10 @@ uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)
 {
 	const struct shelves_queue *q = &p->retention.shelves->queues[i];
-	uint64_t count = p->queues.aside[i].count + q->load_count +
-			 petal_history_left(p, i);
+	uint64_t count = p->queues.aside[i].count + q->load_count;
 
+	if (p->retention.history != NULL)
+		count += petal_history_left(p, i);
 	for (uint32_t kind = 0; kind < PETAL_SHELF_KINDS; kind++)
 		count += q->counts[kind];
 	return (uint32_t)MIN(count, INT32_MAX);
@@ -532,6 +534,37 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 	if (s->serial != 0)
 		tell_members(p, now_ns);
 	return err < 0 || s->is_corrupt ? -PETAL_ECORRUPT : more;
+}
+
+/* Whether nothing is on disk or on its way there, and nobody has waited for that lately. */
+static bool are_unused(const struct petal_shelves *s)
+{
+	return s->is_on && s->serial == 0 && s->row_count == 0 &&
+	       s->unfinished.pack == NULL && s->question_count == 0 &&
+	       s->next_ns == PETAL_CLOCK_NEVER && !s->is_crowded &&
+	       !s->is_full && !s->is_corrupt &&
+	       (s->wanted_ns | s->halted_ns | s->stuck_ns | s->clog_ns |
+		s->reserve.open_ns) == 0;
+}
+
+/* Most rings keep up with their producers. Dispatch then renews their credits by itself. */
+bool primary_shelves_have_work(const struct petal_primary *p, uint64_t now_ns)
+{
+	const struct petal_shelves *s = p->retention.shelves;
+	const struct petal_carry *carry = &p->retention.carry;
+	uint64_t little = p->log->geometry.data_bytes / 8;
+
+	if (!are_unused(s) || p->retention.history != NULL ||
+	    carry->is_wanted || now_ns < carry->compaction.asked_ns ||
+	    p->accepted.pos - p->head.pos > little || p->queues.late != 0 ||
+	    !shelves_reserve_is_least(p) ||
+	    petal_load(&p->log->marks->with_more, PETAL_RELAXED) != 0)
+		return true;
+	for (unsigned i = 0; i < s->queue_count; i++) {
+		if (p->queues.aside[i].count > 0 || p->queues.waiting[i] > 0)
+			return true;
+	}
+	return petal_room_backlog(p->log) >= little;
 }
 
 uint64_t primary_shelves_ns(const struct petal_primary *p)

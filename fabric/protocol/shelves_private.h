@@ -230,6 +230,7 @@ struct shelves_queue {
 	uint32_t load_kind;
 	uint64_t look_ns; /* the next search for a row to load */
 	uint64_t lifted_bytes; /* in slots and behind them, after the last search for retries */
+	uint64_t lifted_released; /* messages that takers had given back by then */
 	uint64_t released; /* the takers' count at the last such search that it has caused */
 	/* The next look at the takers' rounds of retries, and what the last one has seen. */
 	uint64_t turn_ns, turn_released;
@@ -624,6 +625,8 @@ bool shelves_give_tails(struct petal_primary *p, unsigned i, uint64_t now_ns);
 /* shelves_reserve.c */
 
 void shelves_count_reserve(struct petal_primary *p);
+/* Whether finished messages cannot make the reserve any smaller. */
+bool shelves_reserve_is_least(const struct petal_primary *p);
 /* Returns whether a message that primary_reserve() has refused would pass now. */
 bool shelves_ends_refusal(struct petal_primary *p, unsigned i);
 /* Whether a queue's takers find nothing only because the reserve cannot grow. */

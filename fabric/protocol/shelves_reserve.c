@@ -31,11 +31,8 @@ static void count_owed(const struct petal_primary *p, struct shelves_reserve *r)
 	uint64_t bytes = 0, count = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->queues.holds[i].bytes == 0)
-			continue;
 		bytes += p->queues.holds[i].bytes;
-		for (unsigned run = 0; run < PETAL_HOLDS_RUNS; run++)
-			count += p->queues.holds[i].counts[run];
+		count += p->queues.holds[i].count;
 	}
 	r->owed = owed_for(bytes, count);
 	r->acks = count * PETAL_ROOM_ACK_BYTES;
@@ -85,6 +82,14 @@ void shelves_count_reserve(struct petal_primary *p)
 	r->most = most_owed(p);
 	r->is_overdrawn &= (int64_t)r->owed > r->most;
 	tell_owed(p);
+}
+
+bool shelves_reserve_is_least(const struct petal_primary *p)
+{
+	const struct shelves_reserve *r = &p->retention.shelves->reserve;
+
+	return !r->is_overdrawn &&
+	       r->told == p->log->geometry.data_bytes / MARK_PARTS;
 }
 
 static bool fits(const struct shelves_reserve *r, uint32_t cost)

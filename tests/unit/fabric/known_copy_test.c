@@ -2,6 +2,7 @@
 /* Tests that a queue knows its ids after their records are freed (fabric/protocol/known.h). */
 #include "tests/unit/fabric/heirs.h"
 
+#include "fabric/protocol/retention_private.h"
 #include "fabric/protocol/room.h"
 #include "shm/mix.h"
 
