@@ -396,6 +396,7 @@ replica_sources = files(
   'replica/swaps.c',
   'replica/tidy.c',
   'replica/tie.c',
+  'replica/upkeep.c',
   'replica/views.c',
   'replica/voices.c',
 )

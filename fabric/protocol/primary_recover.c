@@ -109,7 +109,7 @@ static void recall_origins(struct petal_primary *p,
 	}
 }
 
-/* Enters the stamp of a producer's record, or a record MEMO. Returns the bytes of its memo, or 0. */
+/* Enters a producer's stamp, or a record MEMO. Returns the bytes of that memo, or 0. */
 static uint32_t recall_past(struct petal_primary *p,
 			    const struct petal_mpsc_view *view)
 {

@@ -92,13 +92,20 @@ bool daemon_awake_sleeps(const struct daemon_ring *ring)
 	return ring->daemon->awake.sleepers[slot_of(ring)].until_ns != 0;
 }
 
-struct daemon_ring *daemon_awake_ring(struct daemon_ring *ring)
+struct daemon_ring *daemon_awake_for_records(struct daemon_ring *ring)
 {
 	if (ring == NULL || !ring->used)
 		return ring;
 	wake(ring->daemon, slot_of(ring));
 	ring->has_more = true;
 	return ring;
+}
+
+struct daemon_ring *daemon_awake_ring(struct daemon_ring *ring)
+{
+	if (ring != NULL && ring->used)
+		ring->daemon->has_news = true;
+	return daemon_awake_for_records(ring);
 }
 
 struct daemon_ring *daemon_awake_find(struct replica *d, uint64_t id)
@@ -117,8 +124,10 @@ void daemon_awake_due(struct replica *d)
 	d->awake.count = 0;
 	DAEMON_EACH_AWAKE (d, i)
 		d->awake.count++;
-	while (daemon_awake_next_ns(d) <= d->now_ns)
+	while (daemon_awake_next_ns(d) <= d->now_ns) {
 		wake(d, d->awake.timers[1]);
+		d->has_news = true;
+	}
 }
 
 bool daemon_awake_refused(struct replica *d)
@@ -155,7 +164,7 @@ bool daemon_awake_written(struct replica *d)
 
 			if (!has_changed(&words[0]) && !has_changed(&words[1]))
 				continue;
-			daemon_awake_ring(&d->rings[slot]);
+			daemon_awake_for_records(&d->rings[slot]);
 			any = true;
 		}
 	}
@@ -173,7 +182,7 @@ bool daemon_awake_published(struct replica *d)
 			a->polled_slot = 0;
 		commit = a->sleepers[a->polled_slot].commit;
 		if (commit != NULL && petal_load(commit, PETAL_RELAXED) != 0) {
-			daemon_awake_ring(&d->rings[a->polled_slot]);
+			daemon_awake_for_records(&d->rings[a->polled_slot]);
 			return true;
 		}
 	}

@@ -116,9 +116,10 @@ static bool primary_waits(const struct daemon_ring *ring)
 	const struct petal_primary *p = &ring->primary;
 
 	/* Programs that wait for room ask by marks, and ring no bell. */
+	if (p->retention.carry.is_wanted || p->queues.turn.lsn != 0)
+		return false;
 	if (ring->open_count > 0 &&
 	    (p->retention.quota.stage != PETAL_QUOTA_ROOMY ||
-	     p->retention.carry.is_wanted ||
 	     p->accepted.pos - p->head.pos > ring->config.data_bytes / 4))
 		return false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {

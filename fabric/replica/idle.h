@@ -30,7 +30,7 @@
  * fails if that has an effect.
  */
 
-/* Lets rings sleep that only wait. Call it at the end of a round, after their steps. */
+/* Lets rings sleep that only wait. Call it at the end of a whole round (upkeep.h). */
 void daemon_idle_step(struct replica *d);
 
 #endif

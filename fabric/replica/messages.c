@@ -587,6 +587,8 @@ static int poll_once(struct replica *d, struct found *found)
 	found->more |= count == EVENTS_MAX;
 	for (int i = 0; i < count; i++) {
 		found->messages |= events[i].type == PETAL_WIRE_MESSAGE;
+		d->has_news |= events[i].type != PETAL_WIRE_WROTE &&
+			       events[i].type != PETAL_WIRE_LANDED;
 		/*
 		 * A message or a change of a connection may give work to the
 		 * rest of the loop, so the loop goes on without sleeping.

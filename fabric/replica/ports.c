@@ -444,6 +444,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.tag = daemon_memos_tag,
 		.known_ns = PETAL_MS(ring->config.known_ms),
 		.shelves = daemon_packs_port,
+		.audit = ring->daemon->world.audit,
 	};
 	int err;
 

@@ -5,15 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/end.h"
-#include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
-#include "fabric/replica/failback.h"
-#include "fabric/replica/failover.h"
 #include "fabric/replica/idle.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/join.h"
@@ -24,19 +22,15 @@
 #include "fabric/replica/opens.h"
 #include "fabric/replica/packs.h"
 #include "fabric/replica/peers.h"
-#include "fabric/replica/proxy.h"
-#include "fabric/replica/quota.h"
-#include "fabric/replica/replace.h"
 #include "fabric/replica/requests.h"
-#include "fabric/replica/reshape.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/rings.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/say.h"
-#include "fabric/replica/space.h"
 #include "fabric/replica/spill.h"
 #include "fabric/replica/stop.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/upkeep.h"
 #include "shm/clock.h"
 
 #define SLEEP_NS_MAX PETAL_S(1)
@@ -143,29 +137,13 @@ void replica_begin(struct replica *d)
 
 /* The loop. */
 
-static void poll_journal(struct replica *d)
-{
-	struct petal_journal_done done[PETAL_JOURNAL_INFLIGHT_MAX];
-	int count;
-
-	/*
-	 * If the array is full, more batches may have ended, and a note that
-	 * frees space.
-	 */
-	do {
-		count = d->world.journal.poll(d->journal, done,
-					      PETAL_JOURNAL_INFLIGHT_MAX);
-		for (int i = 0; i < count; i++)
-			daemon_rings_journaled(d, &done[i]);
-	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
-}
-
 void replica_poll_registry(struct replica *d)
 {
 	struct petal_registry_event events[16];
 	bool changed = false;
 	int count;
 
+	d->has_news = true;
 	count = d->world.registry.poll(d->registry, events, 16);
 	for (int i = 0; i < count; i++) {
 		if (events[i].type == PETAL_REGISTRY_APPLIED)
@@ -200,36 +178,19 @@ void replica_poll_registry(struct replica *d)
 
 uint64_t replica_sleep_ns(const struct replica *d)
 {
-	uint64_t wake_ns = daemon_peers_next_ns(d);
-	uint64_t other_ns = daemon_rings_next_ns(d);
+	uint64_t upkeep_ns = daemon_upkeep_next_ns(d);
+	uint64_t rings_ns = daemon_rings_next_ns(d);
+	uint64_t wake_ns = MIN(upkeep_ns, rings_ns);
 
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_swaps_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_failover_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_hang_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	other_ns = daemon_packs_next_ns(d);
-	if (other_ns < wake_ns)
-		wake_ns = other_ns;
-	if (d->left != NULL && d->left_ns < wake_ns)
-		wake_ns = d->left_ns;
-	if (wake_ns <= d->now_ns)
-		return 0;
-	return wake_ns - d->now_ns < SLEEP_NS_MAX ? wake_ns - d->now_ns
-						  : SLEEP_NS_MAX;
+	return wake_ns <= d->now_ns ? 0
+				    : MIN(wake_ns - d->now_ns, SLEEP_NS_MAX);
 }
 
 /*
  * Steps the rings until nothing new arrives. After some rounds the rest of the
  * loop has its turn, too.
  */
-static bool step_rings(struct replica *d)
+static bool step_rings(struct replica *d, bool is_whole)
 {
 	/* A busy node saves this look, and finds the sleepers' news after the first pass. */
 	if (d->awake.count == 0)
@@ -239,11 +200,10 @@ static bool step_rings(struct replica *d)
 	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
 		bool more = daemon_rings_step(d) > 0, has_woken;
 
-		daemon_quota_step(d);
-		daemon_failover_step(d);
-		daemon_replace_step(d);
-		daemon_reshape_step(d);
-		daemon_sizing_step(d);
+		if (is_whole)
+			daemon_upkeep_run(d, DAEMON_UPKEEP_RINGS);
+		else
+			daemon_upkeep_follow(d);
 		/* While the loop looks, no descriptor has to wake it. */
 		d->wire_ready = more ||
 				(!d->looks && d->world.wire.arm(d->wire) != 0);
@@ -261,35 +221,18 @@ bool replica_step(struct replica *d)
 
 	d->opened = 0;
 	daemon_awake_due(d);
-	daemon_peers_step(d);
-	if (d->now_ns >= d->journal_look_ns)
-		daemon_disks_repair(d);
-	daemon_space_look(d);
-	if (d->journal_ready)
-		poll_journal(d);
-	d->journal_ready = false;
-	daemon_space_answer(d);
-	daemon_swaps_step(d);
-	daemon_epochs_reopen(d);
-	/* The registry's wait for a vote can end without a change of a key. */
-	daemon_check_resume(d);
-	daemon_check_step(d);
-	daemon_spill_step(d);
-	daemon_doubts_step(d);
-	daemon_rejoin_step(d);
-	daemon_join_step(d);
-	daemon_nodes_step(d);
-	daemon_proxy_step(d);
-	daemon_opens_vouch(d);
-	daemon_opens_end_left(d);
-	daemon_packs_step(d);
-	daemon_failback_step(d);
-	if (d->held > 0)
-		daemon_requests_release(d);
-	more |= step_rings(d);
-	more |= daemon_hang_step(d);
+	if (!daemon_upkeep_begin(d)) {
+		more |= step_rings(d, false);
+		return more || d->has_news || d->upkeep.has_more;
+	}
+	daemon_upkeep_run(d, DAEMON_UPKEEP_BEFORE);
+	/* The rest of this round sees the news so far. */
+	d->has_news = false;
+	more |= step_rings(d, true);
+	daemon_upkeep_run(d, DAEMON_UPKEEP_AFTER);
 	daemon_idle_step(d);
-	return more;
+	daemon_upkeep_end(d);
+	return more || d->upkeep.has_more;
 }
 
 /* Programs. */
@@ -315,6 +258,7 @@ struct daemon_client *replica_connect(struct replica *d, unsigned index,
 void replica_request(struct replica *d, struct daemon_client *client,
 		     json_t *request)
 {
+	d->has_news = true;
 	daemon_requests_take(d, client, request);
 }
 
@@ -322,6 +266,7 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 {
 	bool has_rings = false;
 
+	d->has_news = true;
 	client->gone = true;
 	d->held -= client->held != NULL;
 	json_decref(client->held);

@@ -48,7 +48,7 @@ int replica_join(struct replica *d);
 void replica_begin(struct replica *d);
 
 /*
- * Does one round of the loop. It polls the wire if wire_ready is set, and the journal if
+ * Does one round of the loop (upkeep.h). It polls the wire if wire_ready is set, and the journal if
  * journal_ready is set. Return: whether there is more to do at once.
  */
 bool replica_step(struct replica *d);

@@ -207,7 +207,7 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 	ring = &d->rings[slot];
 	if (!ring->used || ring->generation != cookie >> 32)
 		return;
-	daemon_awake_ring(ring)->unreported--;
+	daemon_awake_for_records(ring)->unreported--;
 	if (flight >= DAEMON_FLIGHTS)
 		return;
 	m = &ring->members[member];
@@ -225,7 +225,8 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 
 void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, data);
+	struct daemon_ring *ring =
+		daemon_awake_for_records(daemon_slots_by_id(d, data));
 
 	if (ring != NULL && ring->role == DAEMON_BACKUP &&
 	    ring->config.primary == peer)
@@ -335,6 +336,8 @@ static bool read_acks(struct replica *d, struct daemon_ring *ring)
 			&ring->primary.replication.members[i];
 		uint64_t before = m->memory_pos + m->disk_pos;
 
+		if (!m->attached)
+			continue;
 		if (petal_primary_acked(&ring->primary, i) >= 0) {
 			is_new |= m->memory_pos + m->disk_pos != before;
 			continue;
@@ -345,6 +348,7 @@ static bool read_acks(struct replica *d, struct daemon_ring *ring)
 		 */
 		petal_primary_leave(&ring->primary, i);
 		d->counts.bad_messages++;
+		d->has_news = true;
 		d->world.wire.drop(d->wire, ring->config.members[i]);
 	}
 	return is_new;
@@ -377,7 +381,7 @@ static void disarm_bell(struct daemon_ring *ring)
 
 void daemon_rings_rang(struct replica *d, unsigned slot)
 {
-	struct daemon_ring *ring = daemon_awake_ring(&d->rings[slot]);
+	struct daemon_ring *ring = daemon_awake_for_records(&d->rings[slot]);
 
 	/*
 	 * The process that has rung disarms the bell after it has written to
@@ -525,19 +529,28 @@ static void wake_forgotten(struct daemon_ring *ring)
 	}
 }
 
+/* Tells a primary what only a whole round can change, unless it knows that. */
+static void tell_news(struct replica *d, struct daemon_ring *ring)
+{
+	if (ring->round == d->upkeep.rounds && ring->round != 0 && !d->has_news)
+		return;
+	ring->round = d->upkeep.rounds;
+	daemon_rings_tell(ring);
+	wake_forgotten(ring);
+	petal_shelves_allow(&ring->primary, d->spill.is_on);
+	ring->primary.has_loss = ring->config.loss.epoch != 0;
+}
+
 static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
 	enum petal_primary_cause cause = PETAL_CAUSE_OTHER;
 	int more;
 
-	daemon_rings_tell(ring);
 	daemon_epochs_attach_journal(ring);
 	/* So far, was_idle only says that no event has woken the ring. */
 	if (read_acks(d, ring) && ring->was_idle)
 		cause = PETAL_CAUSE_ACKS;
-	wake_forgotten(ring);
-	petal_shelves_allow(&ring->primary, d->spill.is_on);
-	ring->primary.has_loss = ring->config.loss.epoch != 0;
+	tell_news(d, ring);
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
 	 * a record that comes in between. While the loop looks for this ring's
@@ -751,10 +764,8 @@ static uint64_t primary_next_ns(const struct daemon_ring *ring)
 
 uint64_t daemon_rings_next_ns(const struct replica *d)
 {
-	uint64_t next_ns = d->reopen_ns != 0 ? d->reopen_ns : PETAL_CLOCK_NEVER;
+	uint64_t next_ns = daemon_awake_next_ns(d);
 
-	if (daemon_awake_next_ns(d) < next_ns)
-		next_ns = daemon_awake_next_ns(d);
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 		uint64_t ring_ns = PETAL_CLOCK_NEVER;

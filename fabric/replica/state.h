@@ -111,6 +111,7 @@
  *    changes.c    requests to make, delete and change rings
  *    enrol.c      requests to add, move and remove nodes
  *    requests.c   all other requests
+ *    upkeep.c     the table of all that a node does besides moving records
  *    replica.c    the start, a round of the loop, and the end
  *    polling.c    whether the loop sleeps or polls between two rounds
  */
@@ -462,7 +463,8 @@ struct daemon_ring {
 	uint64_t views_ns;                /* the question that these answer */
 	uint64_t doze_ns;                 /* the primary sends no REST before */
 	struct petal_primary_moves
-		moves;        /* after the last step, of a backup too */
+		moves; /* after the last step, of a backup too */
+	uint64_t round; /* the whole round whose news it has seen: see upkeep.h */
 	uint64_t progress_ns; /* when a record or its acknowledgement last arrived */
 	bool has_more;        /* it needs one more step: see awake.h */
 	bool was_idle; /* its last step followed no event, and moved nothing */
@@ -880,6 +882,14 @@ struct daemon_deleted {
 	uint64_t ids[DAEMON_RINGS_MAX];
 };
 
+/* See upkeep.h. */
+struct daemon_upkeep {
+	uint64_t next_ns; /* the first deadline that wakes the loop */
+	uint64_t due_ns;  /* rounds are whole from then on */
+	uint64_t rounds;  /* whole ones */
+	bool has_more;    /* a task wants the next round at once */
+};
+
 /* A node. */
 struct replica {
 	struct replica_world world;
@@ -935,6 +945,8 @@ struct replica {
 	bool misconfigured;
 	bool wire_ready; /* the wire may have events */
 	bool journal_ready;
+	bool has_news; /* other than of records, so the next round is whole: see upkeep.h */
+	struct daemon_upkeep upkeep;
 	/* Problems with ring configurations up to this version were logged. */
 	uint64_t said_version;
 	/* Time for another try to open rings; 0: all are open. */

@@ -46,6 +46,7 @@ struct daemon_swap *daemon_swaps_add(
 	memset(swap, 0, sizeof(*swap));
 	if (swap >= d->swaps + d->swaps_end)
 		d->swaps_end = (unsigned)(swap - d->swaps) + 1;
+	d->has_news = true;
 	swap->used = true;
 	swap->kind = kind;
 	swap->done = done;

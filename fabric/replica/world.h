@@ -10,6 +10,7 @@
 #include "fabric/config/host.h"
 #include "fabric/journal/bases.h"
 #include "fabric/log.h"
+#include "fabric/protocol/audit.h"
 #include "fabric/registry.h"
 #include "fabric/replica/kept.h"
 #include "fabric/replica/pack_job.h"
@@ -265,6 +266,7 @@ struct replica_world {
 	struct replica_keep keep;
 	struct replica_memory memory;
 	struct replica_programs programs;
+	struct petal_audit audit;
 	/* Monotonic time. It is never 0. */
 	uint64_t (*now_ns)(const struct replica *d);
 	/* The time of day. */

@@ -23,6 +23,7 @@
 #include "fabric/replica/disks.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/voices.h"
+#include "shm/crc32c.h"
 
 #define FORGOTTEN_NS PETAL_S(4) /* a backup asks its primary once a second */
 #define NOTE_DIGITS 13u /* of each name, in the note of a former member */
@@ -684,6 +685,41 @@ bool sim_check_sleeper(struct sim_node *node)
 		 "struct outside, whose marks begin at %zu",
 		 slot->config.name, node->id, at,
 		 offsetof(struct outside, marks));
+}
+
+/* A hash of all that programs and other nodes can see of a node, or soon will. */
+static uint64_t see_node(const struct sim_node *node)
+{
+	const struct replica *d = node->d;
+	struct outside outside;
+	uint32_t crc = 0;
+
+	DAEMON_EACH_AWAKE (d, i) {
+		if (!daemon_slots_is_current(&d->rings[i]))
+			continue;
+		see(&d->rings[i], &outside);
+		crc = petal_crc32c(crc, &outside, sizeof(outside));
+	}
+	return (node->sim->scheduled + d->next_cookie) << 32 | crc;
+}
+
+bool sim_check_skip(void *self)
+{
+	struct sim_node *node = self;
+
+	if (!node->sim->options.checks_sleepers || sim_dice(node->sim, 32) != 0)
+		return false;
+	node->seen = see_node(node);
+	return true;
+}
+
+void sim_check_skipped(void *self, const char *task, int outcome)
+{
+	struct sim_node *node = self;
+
+	SIM_EXPECT(node->sim, outcome == 0 && see_node(node) == node->seen,
+		   "n%u skips the task '%s', although it has work", node->id,
+		   task);
 }
 
 void sim_check_node(struct sim_node *node)

@@ -518,6 +518,7 @@ void sim_start(struct sim *sim, uint32_t id)
 		.day_ns = world_day_ns,
 		.random = world_random,
 		.say = world_say,
+		.audit = { &sim->nodes[id], sim_check_skip, sim_check_skipped },
 	};
 	struct sim_node *node = &sim->nodes[id];
 	struct sim_process *process;

@@ -279,6 +279,7 @@ struct sim_node {
 	uint64_t memory_ns; /* the memory that was ordered is there then; 0: none was */
 	enum replica_polling next; /* what its last step has asked for */
 	bool is_woken;             /* since its last round */
+	uint64_t seen;             /* see sim_check_skip() */
 	unsigned hurry; /* steps in a row that asked for another one at once */
 	struct sim_wire wire;
 	struct sim_view view;
@@ -461,6 +462,7 @@ struct sim_errand {
 struct sim {
 	struct sim_options options;
 	struct petal_kernel *kernel;
+	uint64_t scheduled; /* timers and packets so far */
 	uint64_t steps;
 	struct sim_node nodes[SIM_NODES + 1];
 	struct petal_link *links[SIM_NODES + 1][SIM_NODES + 1];
@@ -640,6 +642,9 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 void sim_check_node(struct sim_node *node);
 /* Steps one sleeping ring, which must have no effect. Return: as replica_step(). */
 bool sim_check_sleeper(struct sim_node *node);
+/* The two functions of struct petal_audit, for a struct sim_node. */
+bool sim_check_skip(void *self);
+void sim_check_skipped(void *self, const char *task, int outcome);
 /* Ends a step of @node, or of the world if that is NULL. */
 void sim_check(struct sim *sim, struct sim_node *node);
 /* The node is about to end with status 0, and has closed its journal. */

@@ -169,6 +169,7 @@ unsigned sim_marks(const struct sim *sim, const char *text)
 void sim_after(struct sim *sim, uint64_t delay_ns, petal_kernel_call *call,
 	       void *arg, uint64_t word)
 {
+	sim->scheduled++;
 	if (petal_kernel_after(sim->kernel, delay_ns, call, arg, &word,
 			       sizeof(word)) < 0)
 		abort();

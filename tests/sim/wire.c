@@ -66,6 +66,7 @@ static void post(struct sim_node *node, uint32_t to, struct sim_packet head,
 	packet->from = node->id;
 	if (head.length > 0)
 		memcpy(packet->bytes, bytes, head.length);
+	node->sim->scheduled++;
 	if (petal_link_send(node->sim->links[node->id][to], arrive,
 			    &node->sim->nodes[to], packet,
 			    sizeof(head) + head.length) < 0)

@@ -529,7 +529,8 @@ static unsigned use_up_rows(bool has_merges)
 				p->queues.memos.now_ns + PETAL_S(5);
 		/* A merge may have begun with the epoch. */
 		while (!has_merges &&
-		       p->retention.shelves->unfinished.pack != NULL)
+		       (p->retention.shelves->unfinished.pack != NULL ||
+			p->retention.shelves->merge != NULL))
 			sim_run(sim, PETAL_MS(1));
 		if (p->retention.shelves->row_count >= 30)
 			break;

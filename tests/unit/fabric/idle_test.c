@@ -62,6 +62,30 @@ static void slow_ring__sleeps_between_its_records(void)
 	}
 }
 
+static void bell__needs_no_whole_round(void)
+{
+	struct replica *d;
+	unsigned slot;
+	uint64_t rounds;
+
+	begin_two();
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	sim_run(sim, PETAL_S(3));
+	sim->local = &sim->nodes[sim_member(sim, RING, 0)];
+	d = sim->local->d;
+	slot = (unsigned)(slot_at(0) - d->rings);
+	while (replica_step(d) || d->has_news)
+		;
+	rounds = d->upkeep.rounds;
+	replica_rang(d, slot);
+	replica_step(d);
+	assert_false(daemon_awake_sleeps(slot_at(0)));
+	assert_int_equal(d->upkeep.rounds, rounds);
+	daemon_awake_ring(&d->rings[slot]);
+	replica_step(d);
+	assert_int_equal(d->upkeep.rounds, rounds + 1);
+}
+
 static bool primary_sleeps(const struct sim *self, unsigned ring)
 {
 	(void)self;
@@ -149,6 +173,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		SCENE(idle_ring__rests_on_a_node_with_few_rings),
 		SCENE(slow_ring__sleeps_between_its_records),
+		SCENE(bell__needs_no_whole_round),
 		SCENE(primary__sleeps_while_it_waits_for_an_acknowledgement),
 		SCENE(resting_primary__notices_the_end_and_return_of_its_tenure),
 		SCENE(rings__sleep_until_the_journal_takes_their_batches),
