@@ -20,6 +20,7 @@
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define BURY_NS PETAL_MS(1)
 
@@ -392,9 +393,30 @@ static inline void sort3(uint64_t v[3])
 	order(&v[0], &v[1]);
 }
 
+/* Whether the backups that a level needs have acknowledged a position. */
+static inline bool has_copies(const struct petal_primary *p,
+			      enum petal_level level, uint64_t pos)
+{
+	bool needs_both = level == PETAL_LEVEL_MEM3 ||
+			  level == PETAL_LEVEL_DISK3;
+	unsigned count = 0;
+
+#pragma GCC unroll 3
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&p->replication.members[i];
+
+		if ((level >= PETAL_LEVEL_DISK2 ? member->disk_pos
+						: member->memory_pos) >= pos &&
+		    i != p->self && primary_counts(member))
+			count++;
+	}
+	return count > needs_both;
+}
+
 /* Raises a level. It never goes back, even if a member loses its memory. */
-static bool raise_level(struct petal_primary *p, enum petal_level level,
-			uint64_t pos)
+static inline __attribute__((always_inline)) bool
+raise_level(struct petal_primary *p, enum petal_level level, uint64_t pos)
 {
 	struct petal_u64 *mark = &p->log->marks->level_pos[level];
 
@@ -404,6 +426,8 @@ static bool raise_level(struct petal_primary *p, enum petal_level level,
 	 */
 	if (pos < p->start_pos || pos <= petal_load(mark, PETAL_RELAXED))
 		return false;
+	PETAL_INVARIANT("primary.level_has_its_copies",
+			level < PETAL_LEVEL_MEM2 || has_copies(p, level, pos));
 	/* [MARK] All outcomes before this position are stored. */
 	petal_store(mark, pos, PETAL_RELEASE(MARK));
 	return true;

@@ -11,6 +11,7 @@
 
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define ORDER_NS PETAL_MS(50)
 
@@ -45,6 +46,8 @@ int primary_trim(struct petal_primary *p, uint64_t trim_pos)
 		return -PETAL_ECORRUPT;
 	if (trim_pos > p->retention.sessions_pos)
 		primary_note_sessions(p);
+	PETAL_INVARIANT("primary.trim_within_dispatched",
+			trim_pos <= p->dispatched_pos);
 	p->trim_pos = trim_pos;
 	/* [TRIM] A backup that sees this trim also sees the level that allows it. */
 	petal_store(&p->log->marks->trim_pos, trim_pos, PETAL_RELEASE(TRIM));
@@ -123,6 +126,13 @@ void primary_release(struct petal_primary *p)
 	if (to_pos < p->head.pos + least)
 		return;
 	petal_log_walk(p->log, &p->head, to_pos);
+	PETAL_INVARIANT("primary.head_within_trim", p->head.pos <= p->trim_pos);
+	PETAL_INVARIANT("renewal.primary_keeps_its_memory",
+			p->replication.journal_frozen ||
+				p->head.pos <=
+					petal_renewal_read_pos(
+						&p->replication.renewal,
+						p->replication.disk_pos));
 	petal_mpsc_release_by(&p->log->ring, p->head.pos,
 			      petal_log_is_sparse(p->log) ? give_back : NULL,
 			      p->log);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "fabric/protocol/shelves_private.h"
+#include "shm/invariant.h"
 #include "shm/mix.h"
 
 /* Takers that finish a full ring within this time only slow their producers down. */
@@ -248,17 +249,22 @@ static struct petal_note extend(const struct shelves_row *row,
 
 void shelves_end(struct petal_primary *p, bool is_first)
 {
+	unsigned copies = 0;
+
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 		struct petal_shelves_member *member =
 			&p->replication.members[m].packs;
 
 		if (member->stored > 0) {
 			member->has_packs |= is_first;
+			copies++;
 			continue;
 		}
 		member->has_packs = false;
 		member->needs = p->retention.shelves->serial + 1;
 	}
+	PETAL_INVARIANT("shelves.pack_has_its_copies",
+			copies >= copies_needed(p));
 	p->retention.shelves->is_full &=
 		p->retention.shelves->unfinished.uses_reserve;
 	/* Other messages are the oldest ones now. */

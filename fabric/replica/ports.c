@@ -26,6 +26,7 @@
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /*
  * If nobody waits for the disk, records go to the journal in batches. A batch
@@ -175,8 +176,13 @@ static int write_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
 static int port_write(void *self, unsigned member, uint64_t pos,
 		      uint64_t length, enum petal_primary_told told)
 {
+	const struct daemon_ring *ring = self;
+
 	if (daemon_doze_end(self, member) < 0)
 		return -EAGAIN;
+	PETAL_INVARIANT("doze.no_write_at_rest",
+			ring->role != DAEMON_PRIMARY ||
+				ring->members[member].doze == DAEMON_DOZE_NONE);
 	return told == PETAL_TOLD_NOBODY
 		       ? push_data(self, member, pos, length)
 		       : write_data(self, member, pos, length, told);
