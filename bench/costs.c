@@ -6,6 +6,7 @@
  *
  *    put      the cluster has one ring
  *    large    the same with 1 MiB, which the client also takes and acknowledges
+ *    in-place the same by a loan and a view
  *    idle     beside 15 idle rings
  *    slow     beside 100 rings, each of which gets a record before each 100 ms of puts
  *
@@ -50,8 +51,9 @@
 
 struct work {
 	uint32_t bytes;
-	uint32_t messages; /* at most; 0: one checksum pass, as a unit */
+	uint32_t messages; /* at most; 0: one checksum pass and one copy, as units */
 	uint64_t most_ns;
+	bool is_in_place;
 };
 
 static const struct scene {
@@ -60,16 +62,17 @@ static const struct scene {
 	unsigned others;
 	bool are_slow;
 } scenes[] = {
-	{ "put", { 256, 200, PATIENCE_NS }, 0, false },
-	{ "large", { LARGE_BYTES, 4, PATIENCE_NS }, 0, false },
-	{ "idle", { 256, 200, PATIENCE_NS }, 15, false },
-	{ "slow", { 256, 200, SLOW_NS }, OTHERS_MAX, true },
+	{ "put", { 256, 200, PATIENCE_NS, false }, 0, false },
+	{ "large", { LARGE_BYTES, 4, PATIENCE_NS, false }, 0, false },
+	{ "in-place", { LARGE_BYTES, 4, PATIENCE_NS, true }, 0, false },
+	{ "idle", { 256, 200, PATIENCE_NS, false }, 15, false },
+	{ "slow", { 256, 200, SLOW_NS, false }, OTHERS_MAX, true },
 };
 
 #define SCENES (sizeof(scenes) / sizeof(*scenes))
 
 enum party { CLIENT, PRIMARY, BACKUP, PARTIES };
-enum unit { OWN, LIBFABRIC, PASSES, CALLS, HARDWARE, UNITS };
+enum unit { OWN, LIBFABRIC, PASSES, COPIES, CALLS, HARDWARE, UNITS };
 
 static const char *const parties[PARTIES] = { "client", "primary", "backup" };
 
@@ -92,7 +95,8 @@ struct cluster {
 	/* Only the second one: */
 	struct petal_callgrind callgrind;
 	int client_fd;
-	double pass; /* instructions for the checksum of a large message */
+	double pass,
+		copy; /* instructions for a large message's checksum and copy */
 };
 
 enum { POLL_US, PROFILES, EXTRAS };
@@ -122,6 +126,35 @@ static int open_client(const char *dir, unsigned ring, uint64_t deadline_ns,
 	return petal_client_open(name, &options, deadline_ns, ret_client);
 }
 
+static int pass_in_place(struct petal_client *client,
+			 struct petal_output output, uint64_t deadline_ns)
+{
+	const struct petal_client_message *view;
+	void *bytes;
+	int err = petal_client_loan(client, &output, &bytes);
+
+	if (err < 0)
+		return err;
+	/* The producer of the other cases does not write its message, either. */
+	output.bytes = bytes;
+	err = petal_client_put(client, &output, 1, deadline_ns);
+	if (err == 0)
+		err = petal_client_take_views(client, 1, 1, deadline_ns, &view);
+	if (err <= 0)
+		return err < 0 ? err : -ETIMEDOUT;
+	err = petal_client_ack(client, &view->receipt, 1, deadline_ns);
+	petal_client_view_close(view);
+	return err;
+}
+
+static void do_units(uint32_t bytes)
+{
+	static uint8_t copy[LARGE_BYTES];
+
+	payload[0] =
+		(uint8_t)petal_crc32c(0, memcpy(copy, payload, bytes), bytes);
+}
+
 /* Returns the number of messages, or -errno. @times may be NULL. */
 static int do_work(struct petal_client *client, const struct work *work,
 		   struct petal_histogram *times)
@@ -133,14 +166,18 @@ static int do_work(struct petal_client *client, const struct work *work,
 	uint32_t done = 0;
 
 	if (work->messages == 0)
-		payload[0] = (uint8_t)petal_crc32c(0, payload, work->bytes);
+		do_units(work->bytes);
 	for (; done < work->messages &&
 	       (done < LEAST_MESSAGES || last_ns - start_ns < work->most_ns);
 	     done++, last_ns = now_ns) {
-		int err = petal_client_put(client, &output, 1,
-					   last_ns + PATIENCE_NS);
+		int err = work->is_in_place
+				  ? pass_in_place(client, output,
+						  last_ns + PATIENCE_NS)
+				  : petal_client_put(client, &output, 1,
+						     last_ns + PATIENCE_NS);
 
-		if (err == 0 && work->bytes == LARGE_BYTES)
+		if (err == 0 && work->bytes == LARGE_BYTES &&
+		    !work->is_in_place)
 			err = porch_consume(client, last_ns + PATIENCE_NS);
 		if (err < 0)
 			return err;
@@ -367,6 +404,9 @@ static int add_profiles(struct cluster *c, unsigned s, unsigned round,
 			weight * sum.libfabric;
 		results[s].counts[PASSES][p][round] +=
 			weight * sum.checksums / c->pass;
+		if (faults[COPIES] == 0)
+			results[s].counts[COPIES][p][round] +=
+				weight * sum.copies / c->copy;
 	}
 	return 0;
 }
@@ -426,6 +466,9 @@ static int measure_pass(struct cluster *c)
 		err = petal_callgrind_read(&c->callgrind, pid_of(c, CLIENT),
 					   NULL, &sum);
 	c->pass = sum.checksums;
+	c->copy = sum.copies;
+	if (c->copy == 0)
+		faults[COPIES] = -ENODATA;
 	return err < 0 ? err : c->pass > 0 ? 0 : -ENODATA;
 }
 
@@ -470,7 +513,7 @@ static int run_counted(const struct petal_options *options)
 	if (err < 0)
 		return err;
 	err = petal_callgrind_open(&c.callgrind, &c.nest);
-	faults[OWN] = faults[LIBFABRIC] = faults[PASSES] = err;
+	faults[OWN] = faults[LIBFABRIC] = faults[PASSES] = faults[COPIES] = err;
 	if (err == 0)
 		err = take_turns();
 	if (err == 0)
@@ -503,10 +546,11 @@ static void note_unit(char *note, unsigned s, enum unit unit, unsigned rounds)
 		[OWN] = "instructions",
 		[LIBFABRIC] = "more in libfabric",
 		[PASSES] = "checksum passes",
+		[COPIES] = "copies",
 		[CALLS] = "system calls",
 		[HARDWARE] = "all instructions by the CPU's counters",
 	};
-	int digits = unit == PASSES || unit == CALLS ? 2 : 0;
+	int digits = unit >= PASSES && unit <= CALLS ? 2 : 0;
 
 	if (faults[unit] < 0)
 		return;
@@ -527,7 +571,8 @@ static void write_note(char *note, unsigned s, unsigned rounds)
 {
 	snprintf(note, NOTE_BYTES, "poll_us = %s", extra_values[POLL_US]);
 	for (enum unit unit = OWN; unit < UNITS; unit++)
-		if (unit != PASSES || scenes[s].work.bytes == LARGE_BYTES)
+		if ((unit != PASSES && unit != COPIES) ||
+		    scenes[s].work.bytes == LARGE_BYTES)
 			note_unit(note, s, unit, rounds);
 	if (faults[OWN] < 0)
 		petal_note_add(
@@ -581,7 +626,7 @@ static int choose(const char *names)
 		if (s == SCENES) {
 			fprintf(stderr,
 				"costs: there is no case '%.*s', "
-				"expected put, large, idle or slow\n",
+				"expected put, large, in-place, idle or slow\n",
 				(int)length, names);
 			return -EINVAL;
 		}
@@ -619,7 +664,8 @@ int main(int argc, char **argv)
 		.quick_rounds = 3,
 		.stores = true,
 		.cases = true,
-		.cases_help = "only these cases, of put,large,idle,slow",
+		.cases_help =
+			"only these cases, of put,large,in-place,idle,slow",
 		.extras = extras,
 		.extra_values = extra_values,
 	};

@@ -523,12 +523,14 @@ def counted(unit: str) -> Show:
 
 @table
 def costs(sheet: Sheet) -> Lines:
-    yield ["a put at `mem2`", "us", "instructions", "system calls", "checksum passes"]
+    yield ["a put at `mem2`", "us", "instructions", "system calls", "checksum passes", "copies"]
     for title, case in (("256 B", "put"), ("beside 15 idle rings", "idle"),
                         ("beside 100 rings with ten records a second", "slow"),
-                        ("1 MiB, also taken and acknowledged", "large")):
-        passes = counted("checksum passes") if case == "large" else lambda _: ""
-        yield [title, *sheet.cells([US, counted("instructions"), counted("system calls"), passes],
+                        ("1 MiB, also taken and acknowledged", "large"),
+                        ("the same by a loan and a view", "in-place")):
+        more = [counted(unit) if case in ("large", "in-place") else lambda _: ""
+                for unit in ("checksum passes", "copies")]
+        yield [title, *sheet.cells([US, counted("instructions"), counted("system calls"), *more],
                                    "costs", case=case)]
 
 

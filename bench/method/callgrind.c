@@ -108,7 +108,7 @@ enum owner { OURS, LIBFABRIC, IGNORED, SYSTEM };
 
 struct function {
 	enum owner owner;
-	bool is_checksum;
+	bool is_checksum, is_copy;
 };
 
 static bool begins(const char *text, const char *start)
@@ -138,6 +138,8 @@ static void add(struct petal_instructions *sum, const struct function *function,
 {
 	if (callee && callee->is_checksum && !function->is_checksum)
 		sum->checksums += cost;
+	if (!callee && function->is_copy)
+		sum->copies += cost;
 	if (function->owner != OURS)
 		return;
 	if (!callee || callee->owner == SYSTEM)
@@ -149,7 +151,7 @@ static void add(struct petal_instructions *sum, const struct function *function,
 /* The chapter "Callgrind Format Specification" of valgrind's manual describes the lines. */
 static void parse(FILE *profile, FILE *copy, struct petal_instructions *sum)
 {
-	struct function function = { SYSTEM, false }, callee = function;
+	struct function function = { .owner = SYSTEM }, callee = function;
 	bool is_call = false;
 	char *line = NULL;
 	size_t size = 0;
@@ -161,6 +163,8 @@ static void parse(FILE *profile, FILE *copy, struct petal_instructions *sum)
 			function.owner = callee.owner = owner_of(line + 3);
 		} else if (begins(line, "fn=")) {
 			function.is_checksum = begins(line + 3, "petal_crc32c");
+			function.is_copy = strstr(line, "memcpy") ||
+					   strstr(line, "memmove");
 		} else if (begins(line, "cob=")) {
 			callee.owner = owner_of(line + 4);
 		} else if (begins(line, "cfn=")) {

@@ -29,6 +29,7 @@ struct petal_instructions {
 	double own; /* in Petalith, and in what it calls apart from libfabric and C-Raft */
 	double libfabric;
 	double checksums; /* the part of own in shm/crc32c.h */
+	double copies; /* in memcpy() and memmove(), whoever calls them; 0 without their symbols */
 };
 
 struct petal_callgrind {
