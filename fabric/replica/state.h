@@ -62,6 +62,7 @@
  *    pack_wire.c  gets packs from other nodes; pack_job.h has the jobs for the disk
  *    packs.c      keeps the pack files equal to the primaries' lists
  *
+ *    sums.c       the checksums that the journal need not compute again
  *    had.c        how far the memory of each ring had come before the last end
  *    rests.c      where the logs ended of which the journal has no batch any more
  *    space.c      shares the journal's space among the rings
