@@ -38,6 +38,7 @@ extern "C" {
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    group = apps                a Unix group whose members may use this node
+ *    huge_pages = require        rings lie only in reserved huge pages
  *    numa_node = 2               the NUMA node for the memory of this node's rings
  *    relay_port = 7611           programs reach other nodes over the provider, by this port
  *    when_out = replace          for new rings: what the ring does when a member stays away
@@ -204,6 +205,19 @@ int petal_config_ring_memory(const char *path, uint64_t *ret_bytes,
  */
 int petal_config_failback_ns(const char *path, uint64_t *ret_ns,
 			     char ret_error[PETAL_CONFIG_ERROR_BYTES]);
+
+/**
+ * petal_config_huge_pages() - read the key "huge_pages" of a configuration file
+ * @ret_is_required: whether its value is "require"
+ * @ret_error: after a failure, one sentence
+ *
+ * As for petal_config_group(), the caller must first check the file by petal_config_load().
+ * Since 0.5.0.
+ *
+ * Return: the result of petal_config_load().
+ */
+int petal_config_huge_pages(const char *path, bool *ret_is_required,
+			    char ret_error[PETAL_CONFIG_ERROR_BYTES]);
 
 /**
  * petal_config_numa_node() - read the key "numa_node" of a configuration file

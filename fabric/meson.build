@@ -420,6 +420,7 @@ daemon_sources = files(
   'daemon/flush.c',
   'daemon/front.c',
   'daemon/gateway.c',
+  'daemon/huge.c',
   'daemon/journal.c',
   'daemon/keys.c',
   'daemon/load.c',

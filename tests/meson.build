@@ -268,8 +268,7 @@ unit_link_args = {
   # The stock lies below the node's table, so its test holds back the library.
   'stock': [
     '-Wl,--wrap=petal_wire_register,--wrap=petal_wire_await_ends',
-    '-Wl,--wrap=petal_log_open,--wrap=petal_log_segment_open',
-    '-Wl,--wrap=petal_segment_room',
+    '-Wl,--wrap=petal_segment_open,--wrap=petal_segment_room',
   ],
   'carrier': '-Wl,--wrap=petal_clock_realtime_ns',
   'cut': '-Wl,--wrap=petal_log_read_last,--wrap=opening_end',
@@ -435,6 +434,7 @@ system_tests = {
   'group': 180,
   'grown': 240,
   'client_nodes': 300,
+  'ring_pages': 300,
   'cluster': 300,
   'ring': 180,
   'stopped': 120,
@@ -1168,6 +1168,7 @@ if with_tests and with_petald
       args: [files('system' / name + '.sh'), petal, example],
       depends: [product, uses],
       suite: name in system_long ? 'long' : 'system',
+      is_parallel: name != 'ring_pages', # it takes all free huge pages
       priority: seconds,
       timeout: patience * seconds)
   endforeach

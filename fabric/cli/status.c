@@ -969,19 +969,32 @@ static void print_room(const json_t *led)
 		       number(programs, "open"), number(programs, "limit"));
 }
 
+/* print_numa() has told the usual case. */
+static void print_ring_numa(const json_t *nodes)
+{
+	if (number(nodes, "records") != number(nodes, "marks"))
+		printf("  records on NUMA node %" PRId64
+		       ", polled lines on node %" PRId64 "\n",
+		       number(nodes, "records"), number(nodes, "marks"));
+}
+
 static void print_ring(const json_t *ring, const char *dir_option)
 {
 	const json_t *led = cli_survey_led(ring);
 
 	if (led == NULL)
 		led = ring;
-	printf("\nring %s: epoch %" PRId64 ", %" PRId64 " KiB%s, %s, members ",
+	printf("\nring %s: epoch %" PRId64 ", %" PRId64
+	       " KiB%s%s, %s, members ",
 	       text(ring, "name"), number(ring, "epoch"),
 	       number(ring, "data_bytes") >> 10,
 	       number(ring, "grows_to") != 0 ? " (automatic)" : "",
+	       strncmp(text(ring, "pages"), "huge", 4) == 0 ? " in huge pages"
+							    : "",
 	       role_words(text(ring, "role")));
 	print_members(ring);
 	print_closed(ring, dir_option);
+	print_ring_numa(json_object_get(ring, "numa_nodes"));
 	if (json_object_get(ring, "damaged_lsn") != NULL)
 		printf("  HALTED: record lsn %" PRId64 " is damaged in this "
 		       "node's memory, and the other members are asked for it\n",

@@ -132,6 +132,16 @@ static int read_journal_bytes(struct petal_settings *settings, const char *name,
 	return 1;
 }
 
+static int read_huge_pages(struct petal_settings *settings, const char *name,
+			   const char *value, bool *ret_is_required)
+{
+	if (strcmp(value, "auto") != 0 && strcmp(value, "require") != 0)
+		return petal_settings_complain(settings, name, value,
+					       "auto or require");
+	*ret_is_required = strcmp(value, "require") == 0;
+	return 1;
+}
+
 static int read_ring_memory(struct petal_settings *settings, const char *name,
 			    const char *value, uint64_t *ret_bytes)
 {
@@ -347,6 +357,8 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "failback_ms") == 0) /* petal_config_failback_ns() */
 		return petal_settings_number(settings, name, value, 0,
 					     FAILBACK_MS_MAX, &number);
+	if (strcmp(name, "huge_pages") == 0) /* petal_config_huge_pages() */
+		return read_huge_pages(settings, name, value, &(bool){ false });
 	if (strcmp(name, "numa_node") == 0) /* petal_config_numa_node() */
 		return petal_settings_number(settings, name, value, 0,
 					     PETAL_NUMA_NODES_MAX - 1, &number);
@@ -360,7 +372,8 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
 		"failback_ms, "
-		"keep_memory_ms, ring_memory, numa_node, relay_port, group or allow_same_host");
+		"keep_memory_ms, ring_memory, huge_pages, numa_node, "
+		"relay_port, group or allow_same_host");
 }
 
 static struct petal_config_node *node_of(struct petal_config *c, uint32_t id)
@@ -804,6 +817,26 @@ int petal_config_ring_memory(const char *path, uint64_t *ret_bytes,
 					   .set = set_ring_memory };
 
 	*ret_bytes = 0;
+	return petal_settings_read(&settings);
+}
+
+static int set_huge_pages(struct petal_settings *settings, const char *section,
+			  const char *name, const char *value)
+{
+	if (strcmp(section, "petal") != 0 || strcmp(name, "huge_pages") != 0)
+		return 1;
+	return read_huge_pages(settings, name, value, settings->self);
+}
+
+int petal_config_huge_pages(const char *path, bool *ret_is_required,
+			    char ret_error[PETAL_CONFIG_ERROR_BYTES])
+{
+	struct petal_settings settings = { .path = path,
+					   .error = ret_error,
+					   .self = ret_is_required,
+					   .set = set_huge_pages };
+
+	*ret_is_required = false;
 	return petal_settings_read(&settings);
 }
 

@@ -31,6 +31,7 @@
  *    notify.c          tells the service manager that the node is ready
  *    watch.c           descriptors that wake the loop
  *    locks.c           the limit for memory that the provider locks
+ *    huge.c            the pool of huge pages, if rings must lie there
  *    numa.c            keeps the memory of rings on a NUMA node
  *    probe.c           tests the libfabric provider before the start
  *    stock.c           the memory of each ring's next epoch, which threads make ahead

@@ -500,6 +500,10 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(object, "pages",
 				    json_string(petal_segment_pages_name(
 					    ring->log.segment.pages)));
+	/* Setting NULL adds no key. */
+	if (ring->log.marks != NULL)
+		json_object_set_new(object, "numa_nodes",
+				    daemon_numa_log_json(&ring->log));
 	json_object_set_new(object, "queues",
 			    needs_names || is_counted(ring) ? queues_json(ring)
 							    : json_array());

@@ -22,11 +22,15 @@
 #include <unistd.h>
 
 #include "fabric/config/shape.h"
+#include "fabric/daemon/huge.h"
+#include "fabric/daemon/locks.h"
+#include "fabric/daemon/numa.h"
 #include "fabric/daemon/say.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/slots.h"
 #include "shm/atomic.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 #include "shm/kernel/calls.h"
 #include "shm/kernel/rotate.h"
 
@@ -53,6 +57,7 @@ struct daemon_piece {
 	enum stage stage;
 	uint64_t ring; /* 0: no ring wants it */
 	uint64_t bytes, data_bytes;
+	enum petal_segment_huge huge;
 	/*
 	 * MAKING, READY: it is kept until then, although the ring has another
 	 * size. LACKING: the next try. USED: when it is freed.
@@ -128,6 +133,7 @@ static int open_half(struct daemon_piece *piece)
 	err = petal_segment_open(&options, &piece->segment);
 	if (err < 0)
 		return err;
+	daemon_numa_localize(&piece->segment, options.body_bytes);
 	half = mmap(NULL, piece->half_bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
 		    piece->segment.fd, (off_t)piece->segment.fixed_bytes);
 	if (half == MAP_FAILED) {
@@ -142,6 +148,21 @@ static int open_half(struct daemon_piece *piece)
 	return 0;
 }
 
+/* Makes all pages of a log. Returns 0, or -errno: -ENOMEM also for huge pages. */
+static int open_whole(uint64_t bytes, uint64_t data_bytes,
+		      enum petal_segment_huge huge,
+		      struct petal_segment *ret_segment)
+{
+	const struct petal_segment_options options = { .name = "petalith-log",
+						       .body_bytes = bytes,
+						       .huge = huge };
+	int err = petal_segment_open(&options, ret_segment);
+
+	if (err == 0)
+		daemon_numa_localize(ret_segment, bytes - data_bytes);
+	return err == -PETAL_EHUGEPAGES ? -ENOMEM : err;
+}
+
 static void *make(void *arg)
 {
 	struct daemon_piece *piece = arg;
@@ -153,8 +174,8 @@ static void *make(void *arg)
 	 */
 	if ((piece->half_bytes != 0
 		     ? open_half(piece)
-		     : petal_log_segment_open(piece->bytes, &piece->segment)) ==
-		    0 &&
+		     : open_whole(piece->bytes, piece->data_bytes, piece->huge,
+				  &piece->segment)) == 0 &&
 	    piece->wire != NULL &&
 	    petal_wire_register(piece->wire,
 				(uint8_t *)petal_segment_body(&piece->segment) +
@@ -252,6 +273,14 @@ static bool is_sparse(const struct daemon *d,
 	return config->is_sparse && !d->locks_memory;
 }
 
+/* A sparse ring is meant to give its pages back, so it is exempt. */
+static enum petal_segment_huge huge_of(const struct petal_ring_config *config)
+{
+	return daemon_huge_is_required() && !config->is_sparse
+		       ? PETAL_SEGMENT_HUGE_REQUIRE
+		       : PETAL_SEGMENT_HUGE_AUTO;
+}
+
 /* The memory of other rings is made at once. */
 static bool gets_piece(const struct daemon *d,
 		       const struct petal_ring_config *config)
@@ -264,7 +293,8 @@ static uint64_t half_of(const struct daemon *d, const struct daemon_ring *ring)
 {
 	const struct petal_log *log = &ring->log;
 
-	if (d->locks_memory || log->marks == NULL ||
+	if (d->locks_memory || daemon_huge_is_required() ||
+	    log->marks == NULL ||
 	    log->segment.pages != PETAL_SEGMENT_PAGES_PLAIN ||
 	    getpagesize() != 4096 || petal_states_queues(&log->geometry) == 0 ||
 	    ring->config.data_bytes < PETAL_STATES_LARGE_BYTES)
@@ -313,6 +343,8 @@ static bool has_room(const struct daemon *d, uint64_t bytes)
 		bytes += piece->stage == MAKING
 				 ? piece->bytes - piece->half_bytes
 				 : 0;
+	if (daemon_huge_is_required())
+		return daemon_huge_bytes(bytes) <= daemon_huge_free_bytes();
 	return petal_segment_room(bytes) == 0;
 }
 
@@ -335,6 +367,7 @@ static struct daemon_piece *order(struct daemon *d,
 	piece->ring = config->id;
 	piece->bytes = bytes_of(config);
 	piece->data_bytes = config->data_bytes;
+	piece->huge = huge_of(config);
 	piece->present_fd = present == NULL
 				    ? -1
 				    : fcntl(present->segment.fd,
@@ -408,6 +441,24 @@ static int place_half(struct daemon_piece *piece, struct petal_log *log)
 	return 0;
 }
 
+static int open_at_once(struct daemon_ring *ring,
+			const struct petal_log_geometry *geometry)
+{
+	struct petal_segment segment;
+	int err = petal_log_geometry_check(geometry);
+
+	if (err == 0)
+		err = open_whole(petal_log_bytes(geometry),
+				 geometry->data_bytes, huge_of(&ring->config),
+				 &segment);
+	if (err < 0)
+		return err;
+	err = petal_log_open_in(geometry, &segment, &ring->log);
+	if (err < 0)
+		petal_segment_close(&segment);
+	return err;
+}
+
 static int open_log(struct daemon_ring *ring,
 		    const struct petal_log_geometry *geometry)
 {
@@ -415,13 +466,19 @@ static int open_log(struct daemon_ring *ring,
 	struct daemon_piece *piece = piece_of(d, ring->config.id);
 	int err;
 
-	if (is_sparse(d, &ring->config))
-		return petal_log_open_sparse(geometry, &ring->log);
+	if (is_sparse(d, &ring->config)) {
+		err = petal_log_open_sparse(geometry, &ring->log);
+		if (err == 0)
+			daemon_numa_localize(&ring->log.segment,
+					     petal_log_bytes(geometry) -
+						     geometry->data_bytes);
+		return err;
+	}
 	if (!suits(piece, &ring->config) || piece->stage != READY) {
 		if (d->stock.pieces != NULL &&
 		    !has_room(d, petal_log_bytes(geometry)))
 			clear(d);
-		return petal_log_open(geometry, &ring->log);
+		return open_at_once(ring, geometry);
 	}
 	err = petal_log_open_in(geometry, &piece->segment, &ring->log);
 	if (err == 0 && piece->half != NULL)
@@ -529,14 +586,15 @@ static void step_piece(struct daemon *d, struct daemon_piece *piece)
 	}
 }
 
-/* Gives up one piece if other programs have taken nearly all memory. */
+/* Gives up one piece if other programs have taken nearly all memory. Huge pages would not help. */
 static void give_way(struct daemon *d)
 {
 	struct daemon_piece *piece = d->stock.pieces;
 
 	while (piece != NULL && piece->stage != READY)
 		piece = piece->next;
-	if (piece == NULL || d->node.now_ns < d->stock.room_ns)
+	if (piece == NULL || piece->huge == PETAL_SEGMENT_HUGE_REQUIRE ||
+	    d->node.now_ns < d->stock.room_ns)
 		return;
 	if (petal_segment_room(SHORT_BYTES) == 0)
 		d->stock.room_ns = d->node.now_ns + ROOM_NS;
@@ -577,17 +635,22 @@ static bool has_two(const struct daemon *d, const struct daemon_ring *ring)
 	return count > 1;
 }
 
+/* The other members may be on this host, and ask at the same time. */
+static unsigned sharers(const struct daemon *d)
+{
+	return d->node.config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
+}
+
 static void order_next(struct daemon *d, struct daemon_ring *ring)
 {
-	/* The other members may be on this host, and ask at the same time. */
-	unsigned times = d->node.config.allow_same_host ? PETAL_LOG_MEMBERS : 1;
 	uint64_t half = half_of(d, ring),
 		 bytes = bytes_of(&ring->config) - half;
 	const struct daemon_piece *piece;
 
 	if (half != 0)
 		bytes += missing_bytes(ring->log.segment.fd);
-	bytes = times * bytes + LEFT_BYTES;
+	bytes = sharers(d) * bytes +
+		(daemon_huge_is_required() ? 0 : LEFT_BYTES);
 	piece = order(d, &ring->config, bytes, half != 0 ? &ring->log : NULL);
 	if (piece == NULL || piece->stage != LACKING || ring->lacks_stock)
 		return;
@@ -595,8 +658,9 @@ static void order_next(struct daemon *d, struct daemon_ring *ring)
 	daemon_say(DAEMON_WARNING,
 		   "ring '%s' has no memory ready for a failover, which is "
 		   "slow then, or waits for memory: expected %" PRIu64
-		   " MiB free",
-		   ring->config.name, bytes >> 20);
+		   " MiB free%s",
+		   ring->config.name, bytes >> 20,
+		   daemon_huge_is_required() ? " in huge pages" : "");
 }
 
 void daemon_stock_step(struct daemon *d)
@@ -641,7 +705,7 @@ int daemon_stock_find_budget(struct daemon *d, const char *config)
 		daemon_say(DAEMON_ERROR, "%s", error);
 	else if (d->node.budget_bytes == 0)
 		d->node.budget_bytes = petal_segment_room_bytes() / 2;
-	return err;
+	return err < 0 ? err : daemon_huge_find(config);
 }
 
 void daemon_stock_open(struct daemon *d)
@@ -678,11 +742,40 @@ static int room_beyond(const struct daemon *d, uint64_t bytes)
 	return bytes <= stock ? 0 : petal_segment_room(bytes - stock);
 }
 
+/* This node's share of the free huge pages, with its stock. */
+static uint64_t huge_room_bytes(const struct daemon *d)
+{
+	return daemon_huge_free_bytes() / sharers(d) + daemon_stock_bytes(d);
+}
+
+/* The huge pages that a failover of all rings would take. */
+static uint64_t huge_failover_bytes(const struct daemon *d)
+{
+	uint64_t bytes = 0;
+
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		const struct daemon_ring *ring = &d->node.rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role != DAEMON_NOT_MEMBER && !ring->config.is_sparse)
+			bytes += daemon_huge_bytes(bytes_of(&ring->config));
+	}
+	return bytes;
+}
+
 int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 {
 	uint64_t more_bytes = 2 * bytes + LEFT_BYTES;
 	int err = room_beyond(d, bytes);
 
+	if (daemon_huge_is_required()) {
+		uint64_t room_bytes = huge_room_bytes(d);
+
+		bytes = daemon_huge_bytes(bytes);
+		if (bytes > room_bytes)
+			return err < 0 ? err : -PETAL_EHUGEPAGES;
+		return huge_failover_bytes(d) + 2 * bytes > room_bytes;
+	}
 	if (err < 0)
 		return err;
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
@@ -695,6 +788,28 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 						  &d->node.rings[i].config);
 	}
 	return room_beyond(d, more_bytes) < 0;
+}
+
+int daemon_stock_may_grow(const struct daemon *d, uint64_t more_bytes)
+{
+	if (!daemon_locks_allow(d, more_bytes))
+		return -ENOMEM;
+	if (daemon_huge_is_required() &&
+	    huge_failover_bytes(d) + 2 * daemon_huge_bytes(more_bytes) >
+		    huge_room_bytes(d))
+		return -PETAL_EHUGEPAGES;
+	return 0;
+}
+
+bool daemon_stock_say_lack(const struct daemon_ring *ring)
+{
+	uint64_t bytes = bytes_of(&ring->config);
+	bool has_pages = ring->log.marks != NULL;
+
+	if (has_pages || huge_of(&ring->config) != PETAL_SEGMENT_HUGE_REQUIRE)
+		return daemon_locks_say(ring);
+	daemon_huge_say_lack(ring->config.name, bytes);
+	return true;
 }
 
 const char *daemon_stock_state(const struct daemon_ring *ring)

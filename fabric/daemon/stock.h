@@ -36,7 +36,10 @@
  * and do all work at once.
  */
 
-/* Reads the key ring_memory. Without it, rings may grow into half of the memory that is free. */
+/*
+ * Reads the keys huge_pages and ring_memory. Without the latter, rings may grow into half of the
+ * memory that is free.
+ */
 int daemon_stock_find_budget(struct daemon *d, const char *config);
 
 /* Call it when the wire is open. */
@@ -72,9 +75,21 @@ uint64_t daemon_stock_bytes(const struct daemon *d);
 /*
  * Whether this node has memory for another log of @bytes. The stock counts as free.
  *
- * Return: 0; 1 if the log fits, but a failover of all rings would not; or -ENOMEM.
+ * Return: 0; 1 if the log fits, but a failover of all rings would not; -ENOMEM; or
+ * -PETAL_EHUGEPAGES.
  */
 int daemon_stock_room(const struct daemon *d, uint64_t bytes);
+
+/*
+ * Whether the rings may grow by @more_bytes. The wire must be able to lock them. Required huge
+ * pages must also suffice for a failover of all rings, because no other memory can stand in.
+ *
+ * Return: 0, -ENOMEM or -PETAL_EHUGEPAGES.
+ */
+int daemon_stock_may_grow(const struct daemon *d, uint64_t more_bytes);
+
+/* Logs why daemon_stock_take() has returned -ENOMEM. False: the reason is unknown. */
+bool daemon_stock_say_lack(const struct daemon_ring *ring);
 
 /* "ready", "coming" or "lacking": the memory for the ring's next epoch. NULL: it gets none. */
 const char *daemon_stock_state(const struct daemon_ring *ring);

@@ -12,7 +12,6 @@
 #include "fabric/config/names.h"
 #include "fabric/daemon/death.h"
 #include "fabric/daemon/files.h"
-#include "fabric/daemon/locks.h"
 #include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
@@ -60,9 +59,9 @@ static int room(const struct replica *node, uint64_t bytes)
 	return daemon_stock_room(daemon_of(node), bytes);
 }
 
-static bool may_lock(const struct replica *node, uint64_t more_bytes)
+static int may_grow(const struct replica *node, uint64_t more_bytes)
 {
-	return daemon_locks_allow(daemon_of(node), more_bytes);
+	return daemon_stock_may_grow(daemon_of(node), more_bytes);
 }
 
 static int is_busy(const struct replica *node, int pid)
@@ -253,8 +252,8 @@ const struct replica_world daemon_world = {
 		.attach = attach,
 		.detach = detach,
 		.room = room,
-		.may_lock = may_lock,
-		.say_lack = daemon_locks_say,
+		.may_grow = may_grow,
+		.say_lack = daemon_stock_say_lack,
 		.barrier = petal_barrier_heavy,
 	},
 	.programs = {

@@ -1908,7 +1908,8 @@ records could be lost. At the end, the command shows that no record was lost or 
 command also compares a call of 256 bytes through a channel with a Unix socket, TCP and gRPC. All of
 them spin, and then all of them sleep, without and with pauses between the calls.
 Then the command shows how long a record of 256 bytes takes to reach each level of a durable
-ring. The demo takes about half a minute, and removes all its processes and files at the end.
+ring, beside a unary gRPC call. The demo takes about half a minute, and removes all its processes
+and files at the end.
 
 *--input* _FILE_
 	A file of records, which are separated by empty lines. _-_ means standard input. A truncated

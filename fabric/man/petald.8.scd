@@ -650,6 +650,8 @@ Each ring has:
 :  only for a member: whether the registry says that its memory has the ring's records
 |  _pages_
 :  kind of the pages of the ring's memory, such as huge pages
+|  _numa_nodes_
+:  only with *numa_node*: the NUMA nodes of the ring's _records_, and of the _marks_ that are polled
 |  _members_
 :  an object for each member, with _node_ and _state_. If this node is the primary, the state is
    *self*, *in*, *catching up* or *away*. For a backup, the primary adds _lag_records_ and

@@ -165,7 +165,19 @@ Each section consists of lines _key_ = _value_, with these rules:
 *numa_node* = _N_
 	The NUMA node, from 0 to 63, on which this node keeps the memory of its rings, also that for
 	their next epochs. *petald* does not start if the host has no such NUMA node with memory.
-	Default: the kernel chooses.
+	If the NUMA node has no CPUs, as with CXL memory, only the records lie there. The counters
+	and tables that nodes and programs poll move to the memory of *petald*'s CPU. Default: the
+	kernel chooses.
+
+*huge_pages* = *auto* | *require*
+	With *auto*, the default, a ring of at least 2 MiB gets reserved huge pages if enough are
+	free. With *require*, each ring on this node lies in reserved pages of 2 MiB at every size,
+	apart from sparse rings. With *numa_node*, only the pages of that NUMA node count. *petald*
+	does not start if none are reserved.
+
+	The node then refuses a new ring that does not fit. It also refuses growth that would leave
+	too few pages for a failover of all its rings, and the ring continues at its size. A ring
+	that gets no pages at a start or a failover stays closed on this node until some are free.
 
 *journal_engine* = *auto* | *io_uring* | *posix*
 	The kernel interface by which *petald* writes the journal. *io_uring* and *posix* write the

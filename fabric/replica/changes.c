@@ -85,7 +85,16 @@ static void refuse_room(struct replica *d, struct daemon_client *client,
 					     NULL, NULL) == 0;
 	char message[256];
 
-	if (swap->lacks_journal) {
+	if (swap->lacks_why == -PETAL_EHUGEPAGES) {
+		snprintf(
+			message, sizeof(message),
+			"node '%s' has too few free huge pages for this ring: "
+			"reserve more, because it has huge_pages = require; the ring %s",
+			name, is_made ? "has not changed" : "was not created");
+		daemon_clients_refuse(d, client, -ENOMEM, message);
+		return;
+	}
+	if (swap->lacks_why == -ENOSPC) {
 		snprintf(
 			message, sizeof(message),
 			"the disk of node '%s' is too full for this ring, which "

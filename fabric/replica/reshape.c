@@ -286,17 +286,24 @@ static int refuse_budget(const struct replica *d, uint32_t node, char *ret_why)
 static int check_memory(struct daemon_ring *ring, uint64_t data_bytes,
 			char *ret_why)
 {
-	bool is_journal = ring->reshape.lacks_journal;
-	bool is_budget = ring->reshape.lacks_budget;
+	int why = ring->reshape.lacks_why;
 	uint32_t node = ring->reshape.lacks;
 
 	ring->reshape.lacks = 0;
-	ring->reshape.lacks_journal = ring->reshape.lacks_budget = false;
+	ring->reshape.lacks_why = 0;
 	if (node == 0 || ring->reshape.data_bytes != data_bytes)
 		return 0;
-	if (is_budget)
+	if (why == -EDQUOT)
 		return refuse_budget(ring->daemon, node, ret_why);
-	if (is_journal)
+	if (why == -PETAL_EHUGEPAGES)
+		return refuse(
+			ret_why, -ENOMEM,
+			"node '%s' has too few free huge pages for %" PRIu64
+			" KiB "
+			"and a failover of its rings: reserve more, because it has "
+			"huge_pages = require",
+			name_of(ring->daemon, node), data_bytes >> 10);
+	if (why == -ENOSPC)
 		return refuse(
 			ret_why, -ENOSPC,
 			"the disk of node '%s' is too full for a ring of %" PRIu64
@@ -324,8 +331,7 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 
 	if (ring != NULL) {
 		ring->reshape.lacks = swap->lacks;
-		ring->reshape.lacks_journal = swap->lacks_journal;
-		ring->reshape.lacks_budget = swap->lacks_budget;
+		ring->reshape.lacks_why = swap->lacks_why;
 	}
 	/* After a success, further records might not fit into the new size. */
 	if (ring != NULL && status != 0)
@@ -653,7 +659,7 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 
 	config.data_bytes = data_bytes;
 	/* Only the budget was in the way of the last try. */
-	if (!has_budget && ring->reshape.lacks_budget)
+	if (!has_budget && ring->reshape.lacks_why == -EDQUOT)
 		ring->reshape.lacks = 0;
 	if (err == 0 && has_budget &&
 	    !daemon_slots_may_grow(d, config.id, data_bytes))

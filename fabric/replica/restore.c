@@ -45,7 +45,7 @@ static void begin(const struct replica *d, struct daemon_restored *r,
 	 * A ring that is too large for this host must not keep the others
 	 * closed. So its records stay on the disk only.
 	 */
-	if (d->world.memory.room(d, range->data_bytes) >= 0)
+	if (d->world.memory.room(d, range->data_bytes) != -ENOMEM)
 		r->data = aligned_alloc(PETAL_JOURNAL_BLOCK_BYTES,
 					range->data_bytes);
 	r->key = range->ring;

@@ -10,17 +10,31 @@
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 
+static bool is_member(const struct daemon_ring *ring)
+{
+	return ring != NULL && ring->role != DAEMON_NOT_MEMBER;
+}
+
+int daemon_room_memory(struct replica *d, uint64_t bytes,
+		       const struct daemon_ring *resized)
+{
+	int err = d->world.memory.room(d, bytes), refusal = 0;
+
+	if (err >= 0 && is_member(resized) &&
+	    bytes > resized->config.data_bytes)
+		refusal = d->world.memory.may_grow(
+			d, bytes - resized->config.data_bytes);
+	return refusal < 0 ? refusal : err;
+}
+
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 {
 	const struct daemon_ring *ring =
 		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
-	int err = d->world.memory.room(d, bytes);
+	int err = daemon_room_memory(d, bytes, ring);
 
-	if (err < 0 || ring == NULL || ring->role == DAEMON_NOT_MEMBER)
+	if (err < 0 || !is_member(ring))
 		return err;
-	if (bytes > ring->config.data_bytes &&
-	    !d->world.memory.may_lock(d, bytes - ring->config.data_bytes))
-		return -ENOMEM;
 	return daemon_space_has_room(ring) ? 0 : -ENOSPC;
 }
 

@@ -8,10 +8,14 @@
  * daemon_room_check() - whether this node can open a log of @bytes, as the message ROOM asks
  * @resized: the id of the ring that is to get this size; 0: no ring changes its size
  *
- * Return: 0; 1 if a failover would not fit beside a new ring; -ENOMEM; or -ENOSPC if the disk
- * has no room to write the ring's records again.
+ * Return: 0; 1 if a failover would not fit beside a new ring; -ENOMEM; -PETAL_EHUGEPAGES; or
+ * -ENOSPC if the disk has no room to write the ring's records again.
  */
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized);
+
+/* The part of daemon_room_check() that concerns memory. @resized may be NULL. */
+int daemon_room_memory(struct replica *d, uint64_t bytes,
+		       const struct daemon_ring *resized);
 
 /* Turns the @answer of daemon_room_check() into DAEMON_SLOTS_OVER_BUDGET, if that applies. */
 int daemon_room_budget(struct replica *d, uint64_t resized, uint64_t data_bytes,

@@ -6,6 +6,7 @@
 
 #include "fabric/journal/pass.h"
 #include "fabric/replica/disks.h"
+#include "fabric/replica/room.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
@@ -136,14 +137,15 @@ void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
 	/* This node answers, too, so that there is at least one answer. */
 	swap->asked++;
 	swap->retry_ns = d->now_ns + ROOM_NS;
-	daemon_space_claim(d, &(struct daemon_claim){
-				      .ring = is_sized && is_member ? config->id
-								    : 0,
-				      .data_bytes = config->data_bytes,
-				      .cookie = cookie,
-				      .node = d->config.self,
-				      .answer = d->world.memory.room(d, bytes),
-			      });
+	daemon_space_claim(
+		d, &(struct daemon_claim){
+			   .ring = is_sized && is_member ? config->id : 0,
+			   .data_bytes = config->data_bytes,
+			   .cookie = cookie,
+			   .node = d->config.self,
+			   .answer = daemon_room_memory(
+				   d, bytes, is_sized ? swap->ring : NULL),
+		   });
 }
 
 static struct daemon_claim *find_largest_open(struct replica *d)

@@ -293,8 +293,7 @@ struct daemon_mend {
 struct daemon_reshape {
 	uint64_t data_bytes; /* the size that was proposed last */
 	uint32_t lacks;      /* a member without the memory for it; 0: none */
-	bool lacks_journal;  /* that member lacks disk space instead */
-	bool lacks_budget;   /* or it has used up its ring_memory */
+	int lacks_why; /* its answer to ROOM; -EDQUOT: it has used up its ring_memory */
 	uint32_t heir;       /* the member that is to be the primary; 0: none */
 	uint64_t asked_ns;   /* the last request for a smaller size */
 	uint64_t pause_ns;   /* the primary accepts records again then */
@@ -647,11 +646,10 @@ struct daemon_swap {
 	uint32_t ring_epoch, ring_primary; /* of that ring */
 	/* Members that have not answered yet whether they have the memory. */
 	unsigned asked;
-	uint32_t lacks;     /* node without the memory; 0: none */
-	bool lacks_journal; /* that node lacks disk space instead */
-	bool lacks_budget;  /* or it has used up its ring_memory */
-	bool has_budget;    /* the members' ring_memory limits this change */
-	uint32_t tight; /* node without the memory for a failover; 0: none */
+	uint32_t lacks; /* node without the memory; 0: none */
+	int lacks_why; /* its answer to ROOM; -EDQUOT: it has used up its ring_memory */
+	bool has_budget; /* the members' ring_memory limits this change */
+	uint32_t tight;  /* node without the memory for a failover; 0: none */
 	struct daemon_ring *ring;
 	uint32_t ring_generation;
 	unsigned member;

@@ -208,8 +208,7 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
 			swap->tight = node;
 		if (err < 0) {
 			swap->lacks = node;
-			swap->lacks_journal = err == -ENOSPC;
-			swap->lacks_budget = err == -EDQUOT;
+			swap->lacks_why = err;
 			finish(d, swap, -ENOMEM);
 		} else if (--swap->asked == 0) {
 			swap->retry_ns = d->now_ns;

@@ -218,10 +218,13 @@ struct replica_memory {
 	int (*attach)(struct replica *d, int fd, struct petal_log *ret_log);
 	/* Closes such a log, if no ring has taken it: petal_log_close(). */
 	void (*detach)(struct replica *d, struct petal_log *log);
-	/* Return: 0; 1 if a log of @bytes fits, but a failover of all rings would not; -ENOMEM. */
+	/*
+	 * Return: 0; 1 if a log of @bytes fits, but a failover of all rings would not; -ENOMEM; or
+	 * -PETAL_EHUGEPAGES if only the required huge pages are lacking.
+	 */
 	int (*room)(const struct replica *d, uint64_t bytes);
-	/* Whether the wire may lock enough memory if the rings grow by @more_bytes. */
-	bool (*may_lock)(const struct replica *d, uint64_t more_bytes);
+	/* Whether locked memory and huge pages let the rings grow. Return: 0, or as room(). */
+	int (*may_grow)(const struct replica *d, uint64_t more_bytes);
 	/* Logs why a ring got no memory. False: the reason is unknown. */
 	bool (*say_lack)(const struct daemon_ring *ring);
 	/* petal_barrier_heavy() */

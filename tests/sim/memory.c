@@ -65,11 +65,6 @@ static int memory_room(const struct replica *d, uint64_t bytes)
 	return sim_node_of(d)->is_starved ? -ENOMEM : 0;
 }
 
-static bool memory_may_lock(const struct replica *d, uint64_t more_bytes)
-{
-	return memory_room(d, more_bytes) == 0;
-}
-
 static bool memory_say_lack(const struct daemon_ring *ring)
 {
 	(void)ring;
@@ -89,7 +84,7 @@ const struct replica_memory sim_memory = {
 	.attach = memory_attach,
 	.detach = memory_detach,
 	.room = memory_room,
-	.may_lock = memory_may_lock,
+	.may_grow = memory_room,
 	.say_lack = memory_say_lack,
 	.barrier = memory_barrier,
 };

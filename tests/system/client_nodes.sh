@@ -56,6 +56,14 @@ if [[ ! -e /sys/devices/system/node/node63 ]]; then
 	! (inside "${petal}d" --config wrong.conf) 2>errors || fail 'petald starts on node 63'
 	grep -q 'numa_node is 63, but' errors || fail "petald says: $(cat errors)"
 fi
+sed 's/^node = .*/&\nhuge_pages = yes/' petalith/a.conf >wrong.conf
+! (inside "${petal}d" --config wrong.conf) 2>errors || fail 'petald takes huge_pages = yes'
+grep -q 'expected auto or require' errors || fail "petald says: $(cat errors)"
+if ! grep -qs '^[1-9]' /sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages; then
+	sed -i 's/^huge_pages.*/huge_pages = require/' wrong.conf
+	! (inside "${petal}d" --config wrong.conf) 2>errors || fail 'petald starts without a pool'
+	grep -q 'no huge pages of 2 MiB are reserved' errors || fail "petald says: $(cat errors)"
+fi
 must up
 must ring create jobs --size 1M --dir petalith/d
 cp said jobs.pipeline
@@ -75,7 +83,7 @@ must place --json --dir petalith/b
 ! grep -q '"name":"a"' said || fail "petal place counts on a client: $(cat said)"
 
 if ((${#numa[@]} > 0)); then
-	await b 's["memory"]["numa_node"] == 0'
+	await b 's["memory"]["numa_node"] == 0 == s["rings"][0]["numa_nodes"]["marks"]'
 	# Only root may look into petald. The ring has had several epochs by now.
 	if grep petalith-log "/proc/$(pid_of b)/numa_maps" >maps 2>errors; then
 		! grep -v ' bind:0 ' maps || fail 'a log is not bound to the NUMA node'

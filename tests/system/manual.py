@@ -77,6 +77,7 @@ def keys(man: str, *directories: str) -> None:
     elsewhere = set(re.findall(r"^\*([a-z_]+)\* =", settings, re.MULTILINE))
     elsewhere |= {"slots", "ask_primaries", "after", "only"}  # of requests
     elsewhere |= {"next"}  # of a list with pages, which durable.sh reads
+    elsewhere |= {"numa_nodes", "marks"}  # with numa_node, as in client_nodes.sh
     # These need a backlog on disk, as in spill.py.
     elsewhere |= {"on_disk", "messages", "bytes", "packs", "unreadable", "whole", "missing"}
     elsewhere |= {"disk_full", "unreadable_pack"}

@@ -266,7 +266,7 @@ static void print_level(const struct demo_price *p,
 	if (grpc != NULL)
 		snprintf(ratio, sizeof(ratio), "%.2f",
 			 (double)p->p50_ns / (double)grpc->p50_ns);
-	printf("  %-24s %12.1f %12.1f %8s   %s\n", p->name,
+	printf("  %-24s %12.1f %12.1f %6s  %s\n", p->name,
 	       (double)p->p50_ns / 1e3, (double)p->p99_ns / 1e3, ratio,
 	       promise);
 }
@@ -289,7 +289,7 @@ static void print_prices(const struct demo *demo)
 		print_trip(&demo->trips[i]);
 	printf("\nThe price of a put of 256 bytes by client.h, one at a time, "
 	       "beside a unary gRPC call\n");
-	printf("\n  %-24s %12s %12s %8s   %s\n", "level of a durable ring",
+	printf("\n  %-24s %12s %12s %6s  %s\n", "level of a durable ring",
 	       "p50 [us]", "p99 [us]", "x gRPC", "promise");
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
 		print_level(&demo->levels[i], grpc, promise[i]);

@@ -224,10 +224,10 @@ static int room(const struct replica *d, uint64_t bytes)
 	return petal_segment_room(bytes);
 }
 
-static bool may_lock(const struct replica *d, uint64_t more_bytes)
+static int may_grow(const struct replica *d, uint64_t more_bytes)
 {
 	(void)d, (void)more_bytes;
-	return true;
+	return 0;
 }
 
 static bool say_lack(const struct daemon_ring *ring)
@@ -376,7 +376,7 @@ static const struct replica_world world = {
 		.attach = attach,
 		.detach = detach,
 		.room = room,
-		.may_lock = may_lock,
+		.may_grow = may_grow,
 		.say_lack = say_lack,
 		.barrier = petal_barrier_heavy,
 	},

@@ -194,9 +194,9 @@ static void heir__goes_on_only_with_a_size_that_fits(void **state)
 	assert_speaks(f, LARGE, lsn + 1);
 }
 
-static bool may_lock(const struct replica *d, uint64_t more_bytes)
+static int may_grow(const struct replica *d, uint64_t more_bytes)
 {
-	return daemon_locks_allow(daemon_of(d), more_bytes);
+	return daemon_locks_allow(daemon_of(d), more_bytes) ? 0 : -ENOMEM;
 }
 
 static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
@@ -216,9 +216,27 @@ static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
 		limit.rlim_cur = 8 << 20;
 	assert_ok(setrlimit(RLIMIT_MEMLOCK, &limit));
 	assert_ok(daemon_room_check(f->d, 4 << 20, RING));
-	f->d->world.memory.may_lock = may_lock;
+	f->d->world.memory.may_grow = may_grow;
 	daemon_of(f->d)->locks_memory = true;
 	assert_outcome(daemon_room_check(f->d, 4 << 20, RING), -ENOMEM);
+}
+
+static int lack_huge_pages(const struct replica *d, uint64_t more_bytes)
+{
+	(void)d, (void)more_bytes;
+	return -PETAL_EHUGEPAGES;
+}
+
+static void room__lacks_huge_pages_only_for_growth(void **state)
+{
+	struct fixture *f = *state;
+
+	begin_ring(f, LARGE, FEW);
+	f->d->world.memory.may_grow = lack_huge_pages;
+	assert_outcome(daemon_room_check(f->d, 2 * LARGE, RING),
+		       -PETAL_EHUGEPAGES);
+	assert_ok(daemon_room_memory(f->d, LARGE / 2, ring_of(f)));
+	assert_ok(daemon_room_memory(f->d, 2 * LARGE, NULL));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -236,6 +254,7 @@ int main(void)
 		TEST(backup__begins_empty_if_its_log_does_not_fit),
 		TEST(heir__goes_on_only_with_a_size_that_fits),
 		/* This test is the last one, because it lowers the limits of the process. */
+		TEST(room__lacks_huge_pages_only_for_growth),
 		TEST(room__is_refused_if_the_adapter_may_not_lock_it),
 	};
 

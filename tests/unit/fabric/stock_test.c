@@ -66,21 +66,23 @@ WRAP(int, petal_segment_room, (uint64_t bytes))
 	return mapped_bytes(NULL) + bytes <= host_bytes ? 0 : -ENOMEM;
 }
 
-WRAP(int, petal_log_open,
-     (const struct petal_log_geometry *geometry, struct petal_log *ret_log))
+/* Only whole logs count, and not the half pieces, which have an extent. */
+WRAP(int, petal_segment_open,
+     (const struct petal_segment_options *options, struct petal_segment *ret))
 {
-	int err = __wrap_petal_segment_room(petal_log_bytes(geometry));
+	int err = 0;
 
-	loop_makes += err == 0;
-	return err < 0 ? err : __real_petal_log_open(geometry, ret_log);
-}
-
-WRAP(int, petal_log_segment_open, (uint64_t bytes, struct petal_segment *ret))
-{
-	while (holds_making)
-		poll(NULL, 0, 1);
-	thread_makes += !pthread_equal(pthread_self(), loop_thread);
-	return __real_petal_log_segment_open(bytes, ret);
+	if (options->extent_bytes != 0)
+		return __real_petal_segment_open(options, ret);
+	if (pthread_equal(pthread_self(), loop_thread)) {
+		err = __wrap_petal_segment_room(options->body_bytes);
+		loop_makes += err == 0;
+	} else {
+		while (holds_making)
+			poll(NULL, 0, 1);
+		thread_makes++;
+	}
+	return err < 0 ? err : __real_petal_segment_open(options, ret);
 }
 
 WRAP(void, petal_wire_await_ends, (struct petal_wire * wire))
