@@ -153,7 +153,7 @@ class View(Message):
     """
 
     __slots__ = ("_view",)
-    data: memoryview  # type: ignore[assignment]
+    data: memoryview
 
     def __init__(self, client: Client, view: Any, *fields: Any) -> None:
         super().__init__(client, b"", *fields)
@@ -527,7 +527,7 @@ class AsyncView(AsyncMessage):
     """As View, for `async with`."""
 
     __slots__ = ("_view",)
-    data: memoryview  # type: ignore[assignment]
+    data: memoryview
 
     def __init__(self, client: AsyncClient, view: Any, *fields: Any) -> None:
         super().__init__(client, b"", *fields)
