@@ -81,6 +81,7 @@ static struct petal_primary_moves sum_moves(const struct petal_primary *p)
 		moves.others +=
 			(p->queues.waiting[i] << 48) +
 			((uint64_t)primary_count_aside(p, i) << 32) +
+			(primary_history_bytes(p, i) << 16) +
 			petal_load(&p->log->marks->aside[i], PETAL_RELAXED);
 	return moves;
 }
