@@ -237,6 +237,7 @@ static bool lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns,
 	const struct petal_queue *table = &p->log->queues[i];
 	uint32_t next = petal_queue_rounds(table).next;
 	uint64_t end = petal_queue_end(table);
+	uint32_t told = petal_load(&p->log->marks->aside[i], PETAL_RELAXED);
 	unsigned count = 0;
 
 	warn_watchers(p, i);
@@ -245,6 +246,8 @@ static bool lift_after(struct petal_primary *p, unsigned i, uint64_t until_ns,
 		    (lifts_ready && (int32_t)(next - at) > 0))
 			count += lift(p, i, at, until_ns);
 	}
+	if (count == 0)
+		petal_store(&p->log->marks->aside[i], told, PETAL_RELAXED);
 	return count > 0;
 }
 
