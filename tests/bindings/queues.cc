@@ -241,6 +241,13 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	CHECK(view.text() == "s");
 	view.ack();
 	CHECK(!a.take_view(petalith::no_wait));
+	a.seal({ "queue.key" });
+	put('e');
+	view = a.take_view(limit).value();
+	CHECK(view.text() == std::string(size, 'e'));
+	view.ack();
+	put('e');
+	CHECK(next(Client(address).queue("a")).text().substr(0, 3) == "PTS");
 }
 
 } // namespace
