@@ -30,6 +30,7 @@
 #include <sys/param.h>
 
 #include "actors/queue/batch.h"
+#include "fabric/log.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"

@@ -27,6 +27,9 @@ FREE = re.compile(r"""(__)?(mem(p?cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen|
     |_GLOBAL_OFFSET_TABLE_|__cpu_(model|features2|indicator_init)
     |__(asan|ubsan|tsan|gcov|sanitizer)_|__gcc_personality""", re.X)
 
+# shm/invariant.h uses these just before abort().
+LAST_WORDS = {"petal_invariant_log", "dprintf", "__dprintf_chk", "program_invocation_short_name"}
+
 # A node may also work on text, and on JSON in memory.
 TEXT = re.compile(r"""(__)?(isoc\d+_)?(str(cpy|chr|rchr|spn|tol|toul)
     |stpcpy|vsnprintf|sscanf)(_chk)?$
@@ -90,6 +93,9 @@ def symbols(built):
             needs.add(name)
         elif kind.isupper():
             has.add(name)
+    for _, needs in found.values():
+        if "petal_invariant_log" in needs:
+            needs -= LAST_WORDS
     return {source: found[str(made)] for source, made in built.items()}
 
 
