@@ -15,23 +15,11 @@ static bool is_member(const struct daemon_ring *ring)
 	return ring != NULL && ring->role != DAEMON_NOT_MEMBER;
 }
 
-int daemon_room_memory(struct replica *d, uint64_t bytes,
-		       const struct daemon_ring *resized)
-{
-	int err = d->world.memory.room(d, bytes), refusal = 0;
-
-	if (err >= 0 && is_member(resized) &&
-	    bytes > resized->config.data_bytes)
-		refusal = d->world.memory.may_grow(
-			d, bytes - resized->config.data_bytes);
-	return refusal < 0 ? refusal : err;
-}
-
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 {
 	const struct daemon_ring *ring =
 		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
-	int err = daemon_room_memory(d, bytes, ring);
+	int err = daemon_slots_have_memory(d, bytes, ring);
 
 	if (err < 0 || !is_member(ring))
 		return err;

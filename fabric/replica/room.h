@@ -13,10 +13,6 @@
  */
 int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized);
 
-/* The part of daemon_room_check() that concerns memory. @resized may be NULL. */
-int daemon_room_memory(struct replica *d, uint64_t bytes,
-		       const struct daemon_ring *resized);
-
 /* Turns the @answer of daemon_room_check() into DAEMON_SLOTS_OVER_BUDGET, if that applies. */
 int daemon_room_budget(struct replica *d, uint64_t resized, uint64_t data_bytes,
 		       int answer);

@@ -134,3 +134,15 @@ struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id)
 	}
 	return NULL;
 }
+
+int daemon_slots_have_memory(struct replica *d, uint64_t bytes,
+			     const struct daemon_ring *resized)
+{
+	int err = d->world.memory.room(d, bytes), refusal = 0;
+
+	if (err >= 0 && resized != NULL && resized->role != DAEMON_NOT_MEMBER &&
+	    bytes > resized->config.data_bytes)
+		refusal = d->world.memory.may_grow(
+			d, bytes - resized->config.data_bytes);
+	return refusal < 0 ? refusal : err;
+}

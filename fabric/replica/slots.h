@@ -41,6 +41,9 @@ uint64_t daemon_slots_bytes(const struct petal_ring_config *config);
 /* Whether the rings that size themselves stay within ring_memory, if one of them grows. */
 bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
 			   uint64_t data_bytes);
+/* The part of daemon_room_check() that concerns memory. @resized may be NULL. */
+int daemon_slots_have_memory(struct replica *d, uint64_t bytes,
+			     const struct daemon_ring *resized);
 
 /*
  * Twice the size of the largest ring that this node takes, as all releases understand it. Only a

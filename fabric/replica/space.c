@@ -6,7 +6,6 @@
 
 #include "fabric/journal/pass.h"
 #include "fabric/replica/disks.h"
-#include "fabric/replica/room.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
@@ -143,7 +142,7 @@ void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
 			   .data_bytes = config->data_bytes,
 			   .cookie = cookie,
 			   .node = d->config.self,
-			   .answer = daemon_room_memory(
+			   .answer = daemon_slots_have_memory(
 				   d, bytes, is_sized ? swap->ring : NULL),
 		   });
 }

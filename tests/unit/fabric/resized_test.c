@@ -11,6 +11,7 @@
 
 #include "fabric/daemon/locks.h"
 #include "fabric/replica/room.h"
+#include "fabric/replica/slots.h"
 
 #define LARGE (4 * DATA_BYTES)
 #define FEW 5u
@@ -235,8 +236,8 @@ static void room__lacks_huge_pages_only_for_growth(void **state)
 	f->d->world.memory.may_grow = lack_huge_pages;
 	assert_outcome(daemon_room_check(f->d, 2 * LARGE, RING),
 		       -PETAL_EHUGEPAGES);
-	assert_ok(daemon_room_memory(f->d, LARGE / 2, ring_of(f)));
-	assert_ok(daemon_room_memory(f->d, 2 * LARGE, NULL));
+	assert_ok(daemon_slots_have_memory(f->d, LARGE / 2, ring_of(f)));
+	assert_ok(daemon_slots_have_memory(f->d, 2 * LARGE, NULL));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
