@@ -288,6 +288,24 @@ static void table_add_move(struct base_table *table,
 	}
 }
 
+/* Whether a move begins in a free chunk, or behind the last byte of its ring's present base. */
+static bool begins_in_free_space(const struct petal_journal *journal,
+				 const struct base_move *move)
+{
+	struct base_table *table = journal->bases.pass.table;
+	const struct base *old = journal->rings[move->ring].base;
+	uint32_t number = base_chunks(table)[table->bases[move->base].first +
+					     move->at / BASE_CHUNK]
+				  .number;
+
+	return is_free(journal, number) ||
+	       (old &&
+		number == base_chunks(journal->bases.table)[old->first +
+							    old->count - 1]
+				  .number &&
+		move->at % BASE_CHUNK > (old->end - 1) % BASE_CHUNK);
+}
+
 static bool plan_table(struct petal_journal *journal, struct plan *plan)
 {
 	struct base_pass *pass = &journal->bases.pass;
@@ -309,6 +327,8 @@ static bool plan_table(struct petal_journal *journal, struct plan *plan)
 		pass->moves[i].base =
 			(uint16_t)plan->drafts[pass->moves[i].ring].index;
 		table_add_move(pass->table, &pass->moves[i]);
+		PETAL_INVARIANT("bases.pass_changes_no_needed_byte",
+				begins_in_free_space(journal, &pass->moves[i]));
 	}
 	for (uint64_t i = 0; i < parts; i++)
 		pass->table_chunks[i] = take_chunk(journal, plan);

@@ -249,6 +249,8 @@ static void chain_submit(struct petal_journal *journal,
 	journal->bases.is_note_due = false;
 	petal_journal_trail_step(journal, header->sequence,
 				 header->file_offset);
+	PETAL_INVARIANT("hang.new_write_reads_no_ring",
+			!journal->stalled || write->piece_count == 1);
 	journal->slots[write->cookie].write = *write;
 	journal_plug_submit(journal, &journal->slots[write->cookie]);
 }

@@ -24,6 +24,8 @@
 
 #include "fabric/journal/private.h"
 
+#include "shm/invariant.h"
+
 /* The first piece is the bounce blocks, which belong to the journal. */
 static int pages_copy(struct journal_slot *slot)
 {
@@ -110,6 +112,10 @@ void petal_journal_slots_retry(struct petal_journal *journal)
 
 		if (!slot->is_refused)
 			continue;
+		PETAL_INVARIANT("hang.retry_reads_no_ring",
+				!journal->stalled ||
+					slot->source != SOURCE_AREA ||
+					slot->write.piece_count == 1);
 		slot->is_refused = false;
 		if (slot->source == SOURCE_DOUBTED)
 			slot->source = SOURCE_COPY;

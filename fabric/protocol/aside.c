@@ -9,6 +9,7 @@
 #include "actors/queue/keys.h"
 #include "actors/queue/rounds.h"
 #include "fabric/protocol/pack.h"
+#include "shm/invariant.h"
 
 int petal_aside_open(struct petal_aside *aside, uint32_t capacity)
 {
@@ -210,6 +211,9 @@ void petal_aside_link(struct petal_aside *aside, uint32_t place)
 			older = next + 1;
 	}
 	petal_keys_insert(&aside->keys, place, terms->key, older);
+	PETAL_INVARIANT("aside.key_stays_in_order",
+			!petal_keys_next(&aside->keys, place, &next) ||
+				name_at(aside, next) >= name);
 	petal_aside_expect(aside, terms);
 }
 

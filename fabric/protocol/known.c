@@ -8,6 +8,7 @@
 #include <sodium.h>
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* A copy knows the age of an id to this part of the age limit. */
 #define RUNS 512u
@@ -120,10 +121,14 @@ static uint64_t *mark_of(struct petal_known *known, uint64_t number)
 static int add(struct petal_known *known, uint64_t id, uint64_t pos)
 {
 	uint64_t number = known->seen.added;
-	bool is_first = known->seen.known == 0;
+	uint32_t before = known->seen.known;
+	bool is_first = before == 0;
 	int err = petal_seen_add(&known->seen, permute(known, id),
 				 &known->now_ns);
 
+	PETAL_INVARIANT("known.forgets_only_when_full",
+			err != 0 || known->seen.known > before ||
+				before == known->seen.count);
 	if (err == 0 && (is_first || number % known->stride == 0 ||
 			 pos < *mark_of(known, number)))
 		*mark_of(known, number) = pos;

@@ -8,6 +8,7 @@
 
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 struct petal_pack *petal_pack_open(uint32_t offset, uint32_t length)
 {
@@ -264,6 +265,19 @@ static void set_has(struct petal_pack_survey *survey,
 	survey->missing += has ? UINT64_MAX : 1;
 }
 
+/* Unlike petal_pack_list_has(), this does not rely on the order of the rows. */
+static bool is_in_any_span(const struct petal_pack_list *list,
+			   struct petal_pack_name name)
+{
+	for (unsigned i = 0; i < list->count; i++) {
+		if (list->rows[i].row == name.row &&
+		    name.number >= list->rows[i].first &&
+		    name.number < end_of(&list->rows[i]))
+			return true;
+	}
+	return false;
+}
+
 bool petal_pack_survey_keeps(struct petal_pack_survey *survey,
 			     struct petal_pack_name name)
 {
@@ -277,6 +291,8 @@ bool petal_pack_survey_keeps(struct petal_pack_survey *survey,
 		 (i < list->count && list->rows[i].row == name.row &&
 		  (list->rows[i].end & PETAL_PACK_OPEN) != 0 &&
 		  name.number >= list->rows[i].first);
+	PETAL_INVARIANT("packs.listed_pack_stays",
+			keeps || !is_in_any_span(list, name));
 	survey->files += keeps;
 	return keeps;
 }

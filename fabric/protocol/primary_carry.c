@@ -16,6 +16,7 @@
 #include "fabric/protocol/room.h"
 #include "fabric/txn.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* A message that is due or done within this time frees its room by itself. */
 #define SOON_NS PETAL_MS(100)
@@ -137,6 +138,10 @@ static uint64_t end_of_way(const struct petal_primary *p)
 		gain = gain_of(p, end_pos - p->trim_pos, cost);
 		if (gain > most) {
 			most = gain;
+			PETAL_INVARIANT("carry.writes_at_most_half",
+					cost <= (end_pos - p->trim_pos) / 2 ||
+						is_full(p) || is_overfull(p) ||
+						p->retention.carry.is_wanted);
 			best_pos = end_pos;
 		}
 	}

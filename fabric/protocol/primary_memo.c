@@ -11,6 +11,7 @@
 #include "fabric/protocol/shelves_private.h"
 #include "fabric/protocol/room.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 #include "shm/mix.h"
 
 /*
@@ -73,6 +74,8 @@ static void begin_clock(struct petal_primary *p)
 			day.early_ns + (int64_t)(last->clock_ns - last->day_ns);
 	if (clock->offset_ns < least_ns)
 		clock->offset_ns = least_ns;
+	PETAL_INVARIANT("memo.clock_never_goes_back",
+			ring_ns(p, (int64_t)now_ns) >= last->clock_ns);
 	clock->epoch = p->log->geometry.epoch;
 	p->queues.memos.day_ns = day.late_ns;
 	p->queues.memos.accepted_ns = now_ns;

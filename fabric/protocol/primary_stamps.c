@@ -5,6 +5,8 @@
  */
 #include "fabric/protocol/replication_private.h"
 
+#include "shm/invariant.h"
+
 /* Ranges of older epochs in the shared table. The rest is for this epoch. */
 #define OLDER_MAX 128u
 
@@ -23,6 +25,8 @@ void primary_open_stamps(struct petal_primary *p)
 	const struct petal_stamps_range *ranges = p->queues.past.stamps.at;
 	uint32_t count = p->queues.past.stamps.count;
 
+	PETAL_INVARIANT("stamps.one_tag_for_each_epoch",
+			p->replication.stamps.shown == 0);
 	for (uint32_t n = count > OLDER_MAX ? count - OLDER_MAX : 0; n < count;
 	     n++)
 		show(p, petal_load(&ranges[n].lsn, PETAL_RELAXED),

@@ -35,6 +35,7 @@
 
 #include "actors/queue/keys.h"
 #include "fabric/protocol/shelves_private.h"
+#include "shm/invariant.h"
 #include "shm/mix.h"
 
 #define FIRST_GATES 64u
@@ -433,8 +434,10 @@ void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	struct shelves_gate *gate =
 		shelves_gate(q, key, shelves_name(&m->item));
-	bool is_oldest = gate->is_oldest;
+	bool is_oldest;
 
+	PETAL_INVARIANT("shelves.parked_key_has_a_gate", gate != NULL);
+	is_oldest = gate->is_oldest;
 	drop(&q->gates, gate);
 	petal_aside_link(aside, place);
 	if (first_aside(aside, key) != place + 1)

@@ -9,6 +9,7 @@
 
 #include "fabric/protocol/shelves_private.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define ROWS_LEAST 32u
 #define ROWS_FOR_QUEUE 10u
@@ -110,6 +111,8 @@ struct shelves_row *shelves_set(struct petal_primary *p,
 	struct shelves_row *row = shelves_row(s, note->row);
 
 	if (row == NULL) {
+		PETAL_INVARIANT("shelves.rows_fit_into_a_list",
+				s->row_count < PETAL_PACK_ROWS_MAX);
 		row = &s->rows[s->row_count++];
 		for (; row > s->rows && row[-1].note.row > note->row; row--)
 			*row = row[-1];
@@ -488,6 +491,8 @@ static void forget_rows(struct petal_shelves *s)
 	for (unsigned n = 0; n < s->row_count; n++) {
 		struct shelves_row *row = &s->rows[n];
 
+		PETAL_INVARIANT("shelves.needed_pack_stays_listed",
+				row->marked <= row->note.first);
 		row->kept = row->marked;
 		if (row->kept < row->note.end ||
 		    (s->unfinished.pack != NULL &&

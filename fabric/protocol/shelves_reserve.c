@@ -14,6 +14,7 @@
 
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
+#include "shm/invariant.h"
 
 #define STALL_NS PETAL_MS(50)
 /* A clogged ring that can grow has done so after this time. */
@@ -158,6 +159,7 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 	r->acks += PETAL_ROOM_ACK_BYTES;
 	if (r->owed >= r->told || r->is_overdrawn)
 		tell_owed(p);
+	PETAL_INVARIANT("room.reserve_covers_each_slot", r->owed < r->told);
 	return true;
 }
 

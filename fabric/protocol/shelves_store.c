@@ -362,7 +362,7 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	struct petal_note_key *keys;
 	struct petal_mpsc_claim claim;
 	struct shelf *tail = NULL;
-	uint64_t *names;
+	uint64_t *names, *names_end;
 	uint32_t length;
 	void *to;
 
@@ -378,6 +378,7 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	keys = mempcpy(to, note, sizeof(*note));
 	names = mempcpy(keys + about.key_count, stamps,
 			about.stamp_count * sizeof(*stamps));
+	names_end = names + pack->count;
 	while ((tail = shelves_tail(p, pack, tail)) != NULL) {
 		const uint64_t *first = names;
 
@@ -389,6 +390,8 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 		extend_key(shelves_key_of(tail), pack, *first);
 		*keys++ = shelves_key_of(tail)->note;
 	}
+	PETAL_INVARIANT("shelves.only_packed_messages_leave",
+			names == names_end);
 	p->queues.aside[pack->queue - 1].recount_ns = 0;
 	/* Takers that were fast may have left, and their messages in slots need to be carried. */
 	if (pack->kind == PETAL_SHELF_READY)
@@ -792,6 +795,11 @@ static struct petal_pack *build(struct petal_primary *p,
 void shelves_begin(struct petal_primary *p, struct petal_pack *pack,
 		   const struct petal_note *note)
 {
+	const struct shelves_row *row =
+		shelves_row(p->retention.shelves, note->row);
+
+	PETAL_INVARIANT("pack.name_is_new",
+			row == NULL || note->first >= row->note.end);
 	p->retention.shelves->unfinished.pack = pack;
 	p->retention.shelves->unfinished.note = *note;
 	p->retention.shelves->unfinished.begun_ns = p->queues.memos.now_ns;

@@ -11,6 +11,7 @@
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define MAGIC UINT64_C(0x7462756f64746570) /* "petdoubt" */
 #define VERSION 1u
@@ -229,6 +230,9 @@ void daemon_doubts_step(struct replica *d)
 	for (uint32_t i = doubts->count; i-- > 0;) {
 		if (!is_over(d, doubts->at[i].ring))
 			continue;
+		PETAL_INVARIANT("doubts.ends_with_the_whole_log",
+				daemon_doubts_of(daemon_slots_by_id(
+					d, doubts->at[i].ring)) == 0);
 		doubts->at[i] = doubts->at[--doubts->count];
 		d->are_doubts_dirty = true;
 	}

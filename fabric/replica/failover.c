@@ -41,6 +41,7 @@
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define TELL_NS PETAL_MS(20)
 #define CALL_NS PETAL_MS(100)
@@ -549,6 +550,8 @@ static void give_answers(struct replica *d)
 	if (!d->owes_answers || petal_promise_try(&d->promise) < 0)
 		return;
 	d->owes_answers = false;
+	PETAL_INVARIANT("promise.is_durable_before_the_answer",
+			!d->promise.dirty && d->promise.failed == 0);
 	for (unsigned i = 0; i < DAEMON_ANSWERS_MAX; i++) {
 		struct daemon_answer answer = d->answers[i];
 

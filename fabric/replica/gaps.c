@@ -16,6 +16,7 @@
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* This has the first entry of a pack, unless that is a long message. */
 #define HEAD_BYTES (256u << 10)
@@ -209,6 +210,10 @@ static void was_written(struct replica *d, struct daemon_task *task)
 static void write_stub(struct replica *d, struct daemon_task task,
 		       uint32_t number)
 {
+	PETAL_INVARIANT("gaps.stub_only_for_a_lost_pack",
+			task.gaps.aim == DAEMON_GAPS_GIVE_UP &&
+				number >= task.gaps.first &&
+				number < task.gaps.end);
 	task.job = (struct daemon_pack_job){
 		.ring = task.job.ring,
 		.name = { task.gaps.gap.row, number, 0 },

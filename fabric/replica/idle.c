@@ -10,6 +10,7 @@
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* Programs give a ring up after 2 s without a sign of its primary: see rings.c. */
 #define OPEN_NS PETAL_S(1)
@@ -277,12 +278,27 @@ static bool may_sleep(struct replica *d, struct daemon_ring *ring,
 	return ring->role == DAEMON_NOT_MEMBER && !ring->retains;
 }
 
+/* Whether the next record or acknowledgement would wake the ring. */
+static bool can_be_woken(const struct daemon_ring *ring,
+			 const struct daemon_sleeper *s)
+{
+	bool watches = s->words[0].at != NULL;
+
+	if (ring->role == DAEMON_BACKUP)
+		return watches || daemon_doze_is_agreed(ring);
+	return ring->role != DAEMON_PRIMARY ||
+	       ((watches || !expects_line(ring)) &&
+		(ring->open_count == 0 || ring->bell_armed));
+}
+
 static void try_sleep(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_sleeper sleeper = { .until_ns = PETAL_CLOCK_NEVER };
 
 	if (!may_sleep(d, ring, &sleeper) || sleeper.until_ns <= d->now_ns)
 		return;
+	PETAL_INVARIANT("idle.sleeper_can_be_woken",
+			can_be_woken(ring, &sleeper));
 	daemon_rings_note_tenure(ring, &sleeper);
 	daemon_awake_skip(ring, &sleeper);
 }

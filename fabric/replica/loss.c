@@ -16,6 +16,7 @@
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 void daemon_loss_withdraw(struct petal_ring_config *config)
 {
@@ -49,7 +50,8 @@ bool daemon_loss_is_unconfirmed(const struct petal_ring_config *config)
 void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 		     uint64_t most)
 {
-	const struct petal_ring_config_loss *before = &config->loss;
+	const struct petal_ring_config_loss earlier = config->loss,
+					    *before = &earlier;
 
 	if (daemon_loss_is_unconfirmed(config)) {
 		uint64_t gap = lsn > before->lsn ? lsn - before->lsn
@@ -66,6 +68,11 @@ void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 		.lsn = lsn,
 		.most = most > UINT32_MAX ? 0 : (uint32_t)most,
 	};
+	PETAL_INVARIANT(
+		"loss.warning_only_widens",
+		earlier.epoch == 0 || config->is_loss_confirmed ||
+			(config->loss.lsn <= earlier.lsn &&
+			 (earlier.most != 0 || config->loss.most == 0)));
 	config->is_loss_confirmed = false;
 }
 

@@ -16,6 +16,7 @@
 #include "fabric/replica/tie.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define LOOK_NS PETAL_S(1)
 /* Surveys of a ring take at most a tenth of the time. */
@@ -595,6 +596,9 @@ static void begin_survey(struct replica *d, struct daemon_holding *h,
 		.done = surveyed,
 	};
 
+	PETAL_INVARIANT("packs.deletes_by_one_list",
+			!h->is_surveying &&
+				(list != h->list || list->ring == h->ring));
 	h->is_surveying = task.job.survey != NULL && daemon_pack_run(d, &task);
 	h->is_dirty = !h->is_surveying;
 	h->has_stored = false;
@@ -867,6 +871,9 @@ static void leave(struct replica *d, struct daemon_holding *h,
 	}
 	memset(h->offers, 0, sizeof(h->offers));
 	memset(h->pins, 0, sizeof(h->pins));
+	PETAL_INVARIANT("packs.member_drops_no_files",
+			ring == NULL || (ring->role == DAEMON_NOT_MEMBER &&
+					 !ring->retains));
 	begin_survey(d, h, &none);
 	h->is_dropping = h->is_surveying;
 }

@@ -7,6 +7,7 @@
 #include "fabric/replica/messages.h"
 #include "fabric/replica/replica.h"
 #include "fabric/replica/rings.h"
+#include "shm/invariant.h"
 
 static bool is_always(const struct replica *d)
 {
@@ -35,6 +36,8 @@ enum replica_polling replica_polling_next(struct replica *d, bool more)
 		return REPLICA_POLLING_ROUND;
 	follow(d);
 	d->looks = is_always(d) || petal_poll_is_on(&d->polling.poll);
+	PETAL_INVARIANT("polling.wire_is_armed_before_a_sleep",
+			d->looks || looked || !d->wire_ready);
 	if (!d->looks)
 		return looked ? REPLICA_POLLING_ROUND : REPLICA_POLLING_SLEEP;
 	d->polling.round_ns = d->now_ns;

@@ -9,6 +9,7 @@
 
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define PROMISE_MAGIC UINT64_C(0x6573696d6f727031)
 #define PROMISE_VERSION 1u
@@ -103,6 +104,9 @@ static int take_block(struct petal_promise *p, const uint8_t *bytes,
 static void fill(const struct petal_promise *p, uint32_t version,
 		 uint64_t sequence, union promise_block *block)
 {
+	PETAL_INVARIANT("promise.block_has_every_promise",
+			version == PROMISE_VERSION_WIDE ||
+				p->count <= PETAL_PROMISE_NARROW_MAX);
 	memset(block, 0, version == PROMISE_VERSION ? BLOCK_BYTES : WIDE_BYTES);
 	block->head.magic = PROMISE_MAGIC;
 	block->head.version = version;

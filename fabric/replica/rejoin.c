@@ -13,6 +13,7 @@
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define LOOK_NS PETAL_MS(5)
 #define WRITE_NS PETAL_MS(200) /* between two writes of the file */
@@ -405,6 +406,9 @@ static int end_write(struct replica *d)
 	r->is_writing = false;
 	if (err < 0 || !daemon_lineage_is_later(&r->image.at[0], &r->shown))
 		return err;
+	PETAL_INVARIANT("lineage.shows_only_written",
+			daemon_lineages_check(&r->image, sizeof(r->image)) ==
+				0);
 	r->shown = r->image.at[0];
 	return 1;
 }

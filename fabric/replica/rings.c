@@ -23,6 +23,7 @@
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define OFFER_NS PETAL_MS(200)
 #define AGE_NS PETAL_MS(100)
@@ -444,6 +445,14 @@ static void note_others(const struct daemon_ring *ring,
 	s->may_go_alone = ring->config.level.epoch != 0;
 }
 
+static void store_tenure(const struct replica *d, struct petal_u64 *told,
+			 uint64_t end_ns)
+{
+	PETAL_INVARIANT("tenure.ends_before_the_silence",
+			end_ns <= d->now_ns + petal_tenure_less(silence_ns(d)));
+	petal_store(told, end_ns, PETAL_RELAXED);
+}
+
 /*
  * Tells takers until when this primary may hand out messages: see
  * fabric/protocol/tenure.h. Takers read this word all the time, so it is
@@ -460,7 +469,7 @@ static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
 	note_others(ring, &others);
 	end_ns = tenure_ns(d, &others);
 	if (petal_load(told, PETAL_RELAXED) != end_ns)
-		petal_store(told, end_ns, PETAL_RELAXED);
+		store_tenure(d, told, end_ns);
 }
 
 void daemon_rings_tell(struct daemon_ring *ring)
@@ -499,7 +508,7 @@ static void tell_sleepers(struct replica *d)
 			continue;
 		end_ns = tenure_ns(d, sleeper);
 		if (end_ns != sleeper->tenure_ns)
-			petal_store(sleeper->tenure, end_ns, PETAL_RELAXED);
+			store_tenure(d, sleeper->tenure, end_ns);
 		/* The loop may not have run between the end and the return. */
 		if (sleeper->has_tenure != (d->now_ns < end_ns) ||
 		    sleeper->has_tenure != (d->now_ns < sleeper->tenure_ns)) {
