@@ -158,6 +158,8 @@ static void begin_put(struct program *p, struct put *put)
 		TRACE(p, "puts message %u, key %" PRIu64, put->items[i]->number,
 		      put->items[i]->key);
 	}
+	/* The history may end the work during the wait of a loan. */
+	p->wanted -= count;
 	if (count == 1 && works_in_place())
 		lend(p, put);
 	put->begun_ns = os_now_ns();
@@ -166,7 +168,6 @@ static void begin_put(struct program *p, struct put *put)
 	put->call.output_count = count;
 	put->call.level = slips(p, 8) ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_NONE;
 	put->call.done = on_put;
-	p->wanted -= count;
 	if (p->is_careless && p->burst == 0 && !client_has_calls(p->client) &&
 	    sim_current->options.seed % 4 == 1)
 		petal_client_run(p->client, &put->call);
