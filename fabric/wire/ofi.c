@@ -460,6 +460,7 @@ int petal_wire_open(const struct petal_wire_options *options,
 
 void petal_wire_deepen(struct petal_wire *wire, unsigned receives)
 {
+	receives -= receives % WIRE_RECEIVES;
 	if (strcmp(petal_wire_provider(wire), "verbs") == 0)
 		wire->receives = MIN(MAX(receives, WIRE_RECEIVES),
 				     PETAL_WIRE_RECEIVES_MAX);
@@ -837,7 +838,7 @@ static bool wire_busy(const struct petal_wire *wire)
 
 		if (link != NULL &&
 		    (link->state == WIRE_READY || link->state == WIRE_ENDING ||
-		     link->lent != 0))
+		     link->lent != 0 || wire_link_deepens(link)))
 			return true;
 	}
 	return false;

@@ -46,7 +46,7 @@
  * refer to memory that has another use by then.
  */
 
-/* The receives of a link, without petal_wire_deepen(). */
+/* The receives with which a link begins. petal_wire_deepen() adds so many in each poll. */
 #define WIRE_RECEIVES 64
 
 /*
@@ -111,6 +111,8 @@ struct wire_op {
  * @writes_busy: a bit for each write in flight
  * @lent: how many receives the caller may be reading; @lent_receives has their numbers
  * @receive_count: the length of @receives
+ * @posted: how many of them are in use so far
+ * @buffers_mrs: one for each WIRE_RECEIVES of these. The first also covers the sends
  * @buffers: one for each send, and then one for each receive
  * @peer_polls: see petal_wire_peer_polls()
  * @orders: how many writes were accepted
@@ -140,12 +142,13 @@ struct wire_link {
 	struct fid_ep *ep;
 	struct fid_cq *cq;
 	int cq_fd;
-	struct fid_mr *buffers_mr;
+	struct fid_mr *buffers_mrs[PETAL_WIRE_RECEIVES_MAX / WIRE_RECEIVES];
 	uint8_t *buffers;
 	uint64_t sends_busy;
 	uint64_t writes_busy;
 	unsigned lent;
 	unsigned receive_count;
+	unsigned posted;
 	uint64_t orders;
 	bool starved;
 	bool ready;
@@ -276,6 +279,12 @@ static inline unsigned wire_link_buffer_count(const struct wire_link *link)
 	return PETAL_WIRE_SENDS_MAX + link->receive_count;
 }
 
+static inline bool wire_link_deepens(const struct wire_link *link)
+{
+	return link->state == WIRE_UP && link->rdm == NULL &&
+	       link->posted < link->receive_count;
+}
+
 /* Whether the source of each write has to be registered. */
 static inline bool wire_needs_local(const struct petal_wire *wire)
 {
@@ -333,8 +342,8 @@ int wire_link_posted(struct wire_link *link, uint64_t length, ssize_t err);
 /* Reports UP, unless an older link of the peer ends in this poll or later. */
 unsigned wire_link_rise(struct wire_link *link, struct petal_wire_event *event);
 
-/* Posts a receive. If that fails, the link ends. */
-void wire_receive_post(struct wire_link *link, unsigned index);
+/* Posts the next WIRE_RECEIVES receives, whose buffers are registered. A failure ends the link. */
+void wire_receives_post(struct wire_link *link);
 
 /* Posts the receives again whose bytes the caller has read. */
 void wire_link_take_back(struct wire_link *link);

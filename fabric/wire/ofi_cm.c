@@ -139,9 +139,11 @@ static void link_close(struct wire_link *link)
 		fi_close(&link->cq->fid);
 	}
 	link->cq = NULL;
-	if (link->buffers_mr != NULL)
-		fi_close(&link->buffers_mr->fid);
-	link->buffers_mr = NULL;
+	for (unsigned i = 0; i < PETAL_WIRE_RECEIVES_MAX / WIRE_RECEIVES; i++) {
+		if (link->buffers_mrs[i] != NULL)
+			fi_close(&link->buffers_mrs[i]->fid);
+		link->buffers_mrs[i] = NULL;
+	}
 }
 
 static int link_open_queue(struct wire_link *link)
@@ -178,8 +180,10 @@ static int link_open_buffers(struct wire_link *link)
 	 * This memory is only for send and receive, so no peer ever gets its
 	 * key.
 	 */
-	return wire_mr_open(wire, link->buffers, bytes, FI_SEND | FI_RECV,
-			    &link->buffers_mr);
+	return wire_mr_open(wire, link->buffers,
+			    (PETAL_WIRE_SENDS_MAX + WIRE_RECEIVES) *
+				    PETAL_WIRE_MESSAGE_MAX,
+			    FI_SEND | FI_RECV, &link->buffers_mrs[0]);
 }
 
 /*
@@ -201,11 +205,10 @@ static int link_open_endpoint(struct wire_link *link, struct fi_info *info)
 					 FI_SELECTIVE_COMPLETION);
 	if (err == 0)
 		err = fi_enable(link->ep);
-	for (unsigned i = 0; err == 0 && i < link->receive_count; i++) {
-		wire_receive_post(link, i);
-		err = link->state == WIRE_ENDING ? link->status : 0;
-	}
-	return err;
+	if (err != 0)
+		return err;
+	wire_receives_post(link);
+	return link->state == WIRE_ENDING ? link->status : 0;
 }
 
 static void link_name_ops(struct wire_op *ops, unsigned count,

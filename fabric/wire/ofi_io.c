@@ -63,18 +63,21 @@ static void *link_buffer(struct wire_link *link, unsigned index)
 	return link->buffers + (size_t)index * PETAL_WIRE_MESSAGE_MAX;
 }
 
-static void *link_desc(const struct wire_link *link)
+/* @receive: its number; 0 for a send. */
+static void *link_desc(const struct wire_link *link, unsigned receive)
 {
-	return link->buffers_mr ? fi_mr_desc(link->buffers_mr) : NULL;
+	struct fid_mr *mr = link->buffers_mrs[receive / WIRE_RECEIVES];
+
+	return mr ? fi_mr_desc(mr) : NULL;
 }
 
-void wire_receive_post(struct wire_link *link, unsigned index)
+static void receive_post(struct wire_link *link, unsigned index)
 {
 	struct iovec into = {
 		.iov_base = link_buffer(link, PETAL_WIRE_SENDS_MAX + index),
 		.iov_len = PETAL_WIRE_MESSAGE_MAX,
 	};
-	void *desc = link_desc(link);
+	void *desc = link_desc(link, index);
 	struct fi_msg message = {
 		.msg_iov = &into,
 		.desc = &desc,
@@ -88,6 +91,28 @@ void wire_receive_post(struct wire_link *link, unsigned index)
 		wire_link_end(link, (int)err);
 }
 
+void wire_receives_post(struct wire_link *link)
+{
+	for (unsigned i = 0; i < WIRE_RECEIVES && link->state != WIRE_ENDING;
+	     i++)
+		receive_post(link, link->posted++);
+}
+
+/*
+ * Locking all buffers at once would count against the deadline of each call, also of one that
+ * fails. So a link gets them in parts when it is up, and as many as the kernel allows.
+ */
+static void link_deepen(struct wire_link *link)
+{
+	if (wire_mr_open(link->wire,
+			 link_buffer(link, PETAL_WIRE_SENDS_MAX + link->posted),
+			 WIRE_RECEIVES * PETAL_WIRE_MESSAGE_MAX, FI_RECV,
+			 &link->buffers_mrs[link->posted / WIRE_RECEIVES]) == 0)
+		wire_receives_post(link);
+	else
+		link->receive_count = link->posted;
+}
+
 static ssize_t send_post(struct wire_link *link, unsigned index,
 			 uint32_t length)
 {
@@ -95,7 +120,7 @@ static ssize_t send_post(struct wire_link *link, unsigned index,
 		.iov_base = link_buffer(link, index),
 		.iov_len = length,
 	};
-	void *desc = link_desc(link);
+	void *desc = link_desc(link, 0);
 	struct fi_msg message = {
 		.msg_iov = &source,
 		.desc = &desc,
@@ -690,5 +715,7 @@ void wire_link_take_back(struct wire_link *link)
 	}
 	wire_gather_flush(link);
 	while (link->lent != 0 && link->state == WIRE_UP)
-		wire_receive_post(link, link->lent_receives[--link->lent]);
+		receive_post(link, link->lent_receives[--link->lent]);
+	if (wire_link_deepens(link))
+		link_deepen(link);
 }
