@@ -154,6 +154,10 @@ endif
 
 # Real nodes.
 if with_petald
+  executable('guest-puts', 'rdma/puts.c',
+    dependencies: [client_dep, node_dep, threads_dep],
+    kwargs: on_demand)
+
   # The real petald, with what lets it go on writing after it was deposed.
   rogue_wrapped = [
     'petal_wire_poll', 'petal_wire_arm', 'petal_wire_close',

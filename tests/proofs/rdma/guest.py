@@ -11,6 +11,7 @@ import gzip
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import struct
 import subprocess
@@ -111,6 +112,8 @@ class Lab:
     rare = "rdma_rxe"
     needs = {"rdma": "iproute2", "mke2fs": "e2fsprogs",
              "/etc/libibverbs.d/rxe.driver": "ibverbs-providers"}
+    # A directory in which the guests' programs look for libraries first.
+    libraries: pathlib.Path | None = None
 
     def __init__(self, root: pathlib.Path) -> None:
         if os.uname().machine != "x86_64":
@@ -151,11 +154,12 @@ class Lab:
 class Machine:
     """A virtual machine whose shell listens at the second serial port."""
 
-    def __init__(self, name: str, log: pathlib.Path, options: list[str]) -> None:
+    def __init__(self, name: str, log: pathlib.Path, options: list[str],
+                 threads: str = "multi") -> None:
         self.name = name
         self.log = log
         self.process = subprocess.Popen(
-            [QEMU, "-accel", "tcg,thread=multi", "-M", "q35", "-m", MEMORY, "-nodefaults",
+            [QEMU, "-accel", f"tcg,thread={threads}", "-M", "q35", "-m", MEMORY, "-nodefaults",
              "-display", "none", "-serial", f"file:{log}", "-serial", "stdio", *options],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         assert self.process.stdout
@@ -213,11 +217,12 @@ class Guest(Machine):
     @ports: for the switch: the names of the adapters that may connect; for the others: the
     names of their own adapters
     @hardware: more options of QEMU. They come last, because a device goes to the newest bus
+    @takes_turns: it has four CPUs, which one thread of the host runs in turn
     """
 
     def __init__(self, lab: Lab, name: str, ports: list[str],
                  disk: pathlib.Path | None = None, switch: bool = False,
-                 hardware: tuple[str, ...] = ()) -> None:
+                 hardware: tuple[str, ...] = (), takes_turns: bool = False) -> None:
         wires: list[str] = []
         if switch:
             wires += ["-netdev", "hubport,id=own,hubid=0",
@@ -235,12 +240,14 @@ class Guest(Machine):
             wires += ["-drive", f"file={disk},format=raw,if=virtio"]
         # Two processors, because with one QEMU leaves out what makes instructions atomic.
         super().__init__(name, lab.place / f"{name}.log", [
-            "-cpu", "max", "-smp", "2", "-no-reboot",
+            "-cpu", "max", "-smp", "4" if takes_turns else "2", "-no-reboot",
             "-kernel", str(lab.place / "kernel"), "-initrd", str(lab.place / "initrd"),
             "-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check tsc=reliable",
             "-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,"
-            "multidevs=remap", *wires, *hardware])
+            "multidevs=remap", *wires, *hardware], "single" if takes_turns else "multi")
         lab.guests.append(self)
+        if lab.libraries:
+            self.do(f"export LD_LIBRARY_PATH={shlex.quote(str(lab.libraries))}")
 
 
 def mac(port: str) -> str:

@@ -150,6 +150,8 @@ static void push__has_landed_when_a_later_write_is_over(void **state)
 	struct fixture *f = *state;
 
 	connect_parties(f);
+	petal_wire_peer_polls(f->a.wire,
+			      2); /* so verbs reports no LANDED either */
 	fill(f->a.memory, MEMORY_BYTES, 1);
 	/* Far more than a socket takes at once, in pieces that differ. */
 	for (uint64_t at = 0, n = 1; at < MEMORY_BYTES - 1; at += n++) {
@@ -308,6 +310,8 @@ static void put__to_the_same_bytes_lands_last(void **state)
 	uint8_t bytes[32];
 
 	connect_parties(f);
+	petal_wire_peer_polls(f->a.wire,
+			      2); /* so verbs reports no LANDED either */
 	for (unsigned i = 1; i <= 40; i++) {
 		/* Some pairs of puts have only a part of their bytes in common. */
 		uint64_t offset = i % 4 == 0 ? sizeof(bytes) - 1 : 0;

@@ -1,0 +1,173 @@
+# The costs of a put over soft-RoCE with poll_us = always, by the counts of the guest's kernel.
+#
+# One guest runs three nodes and a client, each on a virtual CPU of its own. One thread of the host
+# runs these CPUs in turn, and goes to the next at each pause instruction of a polling loop. So the
+# guest needs only one real CPU. Puts that the host has delayed are left out (puts.c).
+
+import collections
+import json
+import os
+import pathlib
+import shlex
+from collections.abc import Callable
+
+from guest import Guest, Lab
+
+ADDRESS = "10.77.0.1"
+NODES = (1, 2, 3)
+PROGRAM = "tests/proofs/guest-puts"
+COUNT = shlex.quote(str(pathlib.Path(__file__).resolve().with_name("count.awk")))
+TRACING = "/sys/kernel/tracing"
+COUNTERS = "/sys/class/infiniband/rxe0/ports/1/hw_counters"
+LONG_S = 900
+PUTS = 300
+RECEIVES = 1024  # PETAL_WIRE_RECEIVES_MAX
+ROUND_NS = 200_000  # REPLICA_POLLING_ROUND_NS
+RARE = 0.01  # for a put
+# The numbers of x86-64.
+READ, WRITE, PWRITEV, IO_URING_ENTER, EPOLL_PWAIT2 = 0, 1, 296, 426, 441
+FILE_CALLS = (READ, 3, 257, 262)  # also close, openat and newfstatat
+
+Claim = Callable[[str, bool, str], None]
+
+
+class Cluster:
+    """Three nodes in one guest. Node 1 is the primary, and the client has CPU 0."""
+
+    def __init__(self, lab: Lab, build: pathlib.Path) -> None:
+        self.petal, self.petald, self.puts = (shlex.quote(str(build / name)) for name in
+                                              ("fabric/petal", "fabric/petald", PROGRAM))
+        self.pids: dict[int, int] = {}
+        self.guest = Guest(lab, "polls", [], switch=True, takes_turns=True)
+        self.guest.do(
+            f"ip link set lo up; ip link set eth0 up; ip addr add {ADDRESS}/24 dev eth0; "
+            "rdma link add rxe0 type rxe netdev eth0; "
+            "until rdma link show rxe0/1 | grep -q 'state ACTIVE'; do sleep 0.1; done; "
+            f"mkdir /run/c; cd /run/c; (umask 77; echo {os.urandom(32).hex()} >key); "
+            f"mount -t tracefs none {TRACING}; echo 0 >{TRACING}/tracing_on; "
+            f"echo 8192 >{TRACING}/buffer_size_kb; echo mono >{TRACING}/trace_clock; "
+            # The kernel calls this function for each interrupt of a completion queue.
+            f"echo p:completion ib_uverbs_comp_handler >{TRACING}/kprobe_events; "
+            f"echo 1 | tee {TRACING}/events/{{kprobes,raw_syscalls/sys_enter}}/enable; "
+            "taskset -p 1 $$")
+
+    def start(self, settings: dict[int, str]) -> None:
+        """Starts or restarts nodes with these values of poll_us."""
+        for node, poll_us in settings.items():
+            lines = ["[petal]", "cluster = polls", f"node = {node}", f"dir = /run/c/{node}",
+                     "key = /run/c/key", "provider = verbs", "journal_bytes = 40M",
+                     "allow_same_host = yes", f"poll_us = {poll_us}", "heartbeat_ms = 200",
+                     "suspect_beats = 50", "keep_memory_ms = 0"]
+            for one in NODES:
+                lines += [f"[node {one}]", f"name = n{one}", f"domain = d{one}",
+                          f"fabric = {ADDRESS}:710{one}", f"registry = {ADDRESS}:720{one}"]
+            if node in self.pids:
+                self.guest.do(f"kill {self.pids[node]}; wait {self.pids[node]}", LONG_S)
+            self.pids[node] = int(self.guest.do(
+                f"printf '%s\\n' {shlex.join(lines)} >{node}.conf; taskset -c {node} {self.petald} "
+                f"--config {node}.conf >{node}.log 2>&1 & echo $!"))
+        for node in settings:
+            self.guest.do(f"(until grep -q ' petald: ready: ' {node}.log; do sleep 0.05; "
+                          f"kill -0 {self.pids[node]} || {{ cat {node}.log; exit 1; }}; done)",
+                          LONG_S)
+
+    def put(self, count: int, more: str = "") -> str:
+        return self.guest.do(f"{self.puts} polled@/run/c/1 {count} {more}", LONG_S)
+
+    def settle(self) -> None:
+        """Waits until the ring has both backups."""
+        self.put(1)
+        for _ in range(100):
+            status = json.loads(self.guest.run(f"{self.petal} status --dir 1 --json", LONG_S)[1])
+            if sum(member["state"] == "in" for member in status["rings"][0]["members"]) == 2:
+                return
+        self.guest.do("tail 1.log; false")
+
+    def trace(self) -> tuple[collections.Counter[str], int]:
+        """Counts the events of PUTS puts, by kind. The nodes' counts are those of their loops."""
+        self.guest.do(f"echo >{TRACING}/trace")
+        spent_ns = int(self.put(PUTS, f"slow >{TRACING}/tracing_on"))
+        files = {tuple(line.split()[:2]): line.split()[2] for line in self.guest.do(
+            "find " + " ".join(f"/proc/{pid}/fd" for pid in self.pids.values()) +
+            " -type l -printf '%h %f %l\\n'").splitlines() if line}
+        counts: collections.Counter[str] = collections.Counter()
+        for line in self.guest.do(f"awk -f {COUNT} slow {TRACING}/trace", LONG_S).splitlines():
+            if line:
+                count, task, number, first = line.split()
+                counts[self.kind_of(task, number, first.strip("(,"), files)] += int(count)
+        # Each node's busiest eventfd is the one by which its journal reports a batch.
+        for pid in self.pids.values():
+            own = [kind for kind in counts if kind.startswith(f"eventfd {pid} ")]
+            if own:
+                counts["journal"] += counts.pop(max(own, key=counts.__getitem__))
+        return counts, spent_ns
+
+    def kind_of(self, task: str, number: str, first: str, files: dict[tuple[str, ...], str]) -> str:
+        if task == "-":
+            return "completion"
+        name, pid = task.rsplit("-", 1)
+        call = int(number)
+        # The client's standard output switches the trace off.
+        if name == "guest-puts" and (call, first) != (WRITE, "1"):
+            return f"client {call}"
+        if int(pid) not in self.pids.values():
+            return "elsewhere"
+        file = files.get((f"/proc/{pid}/fd", str(int(first, 16))), "") if call <= WRITE else ""
+        if call == WRITE and "uverbs" in file:
+            return "doorbell"
+        if "eventfd" in file:
+            return f"eventfd {pid} {first}"
+        if call in FILE_CALLS:
+            return "file"
+        return {PWRITEV: "journal", IO_URING_ENTER: "journal",
+                EPOLL_PWAIT2: "epoll"}.get(call, f"call {call}")
+
+    def rnr_errors(self, count: int) -> int:
+        """Returns the receiver-not-ready errors of so many puts while node 3 is paused."""
+        def so_far() -> int:
+            return int(self.guest.do(f"sleep 0.02; cat {COUNTERS}/send_rnr_err"))
+
+        before = so_far()
+        self.guest.do(f"kill -STOP {self.pids[3]}")
+        self.put(count)
+        self.guest.do(f"kill -CONT {self.pids[3]}")
+        return so_far() - before
+
+
+def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
+    cluster = Cluster(lab, build)
+    cluster.start(dict.fromkeys(NODES, "always"))
+    cluster.settle()
+    counts, spent_ns = cluster.trace()
+    seen = f"{dict(counts)} in {PUTS} puts and {spent_ns // 1000} us"
+    others = sum(count for kind, count in counts.items() if kind.startswith(("call", "eventfd")))
+    # Each put is two writes of a record, and at most two of an acknowledgement.
+    claim(f"always: {counts['doorbell'] / PUTS:.2f} doorbells and {counts['journal'] / PUTS:.2f} "
+          "calls of the journals for a put", 2 <= counts["doorbell"] / PUTS < 6, seen)
+    claim(f"always: {counts['completion'] / PUTS:.3f} completion events for a put",
+          counts["completion"] <= RARE * PUTS, seen)
+    own = sum(count for kind, count in counts.items() if kind.startswith("client"))
+    claim(f"always: the client makes {own} system calls in {PUTS} puts", own == 0, seen)
+    # A journal in memory gets a look of its own after each write.
+    claim(f"always: the nodes ask epoll by the clock, {counts['epoll']} times in "
+          f"{spent_ns // 1000} us",
+          counts["epoll"] <= len(NODES) * (spent_ns // ROUND_NS + 1) + counts["journal"] // 3, seen)
+    claim(f"always: the nodes read the limits of memory once a second, by {counts['file']} calls",
+          counts["file"] <= len(NODES) * 20 * (spent_ns / 1e9 + 1), seen)
+    claim(f"always: the nodes make {others} other system calls in {PUTS} puts",
+          others <= RARE * PUTS, seen)
+    errors = cluster.rnr_errors(RECEIVES + 200)
+    claim(f"always: {errors} RNR errors in {RECEIVES + 200} puts beside a paused backup",
+          errors == 0, "")
+
+    cluster.start({3: "0"})
+    cluster.settle()
+    counts, _ = cluster.trace()
+    claim(f"a backup with poll_us = 0 is woken: {counts['completion'] / PUTS:.2f} completion "
+          "events for a put", counts["completion"] > 10 * RARE * PUTS, str(dict(counts)))
+    errors = cluster.rnr_errors(1000)
+    claim(f"{errors} RNR errors in 1000 puts while that backup is paused", errors == 0, "")
+    cluster.settle()
+    errors = cluster.rnr_errors(RECEIVES + 50)
+    claim(f"more puts than it has receives cause {errors} RNR errors", errors > 0, "")
+    cluster.guest.cut()
