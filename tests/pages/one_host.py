@@ -167,3 +167,4 @@ def others(shell, architecture, security, guarantees, latency, overlays, perform
 
     rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
                "--provider verbs", "rdma link add", "arp_ignore", "default_roce_tos")
+    rdma.leave("the test rpc-bench runs it", "petal bench rpc --dir")
