@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "shm/invariant.h"
+
 /*
  * A loan takes a free entry, and gets memory from a jemalloc arena whose
  * extents come from the range. It writes both into a private note, and
@@ -607,8 +609,11 @@ static int furnish(struct petal_arena *arena, uint64_t bytes, void *buffer,
 	uint64_t offset =
 		(uint64_t)((unsigned char *)buffer - arena->space.base);
 	uint64_t touched_bytes = whole_granules(arena, bytes);
-	int err = back(arena, offset, touched_bytes);
+	int err;
 
+	PETAL_INVARIANT("arena.buffer_within_range",
+			offset + touched_bytes <= arena->space.used_bytes);
+	err = back(arena, offset, touched_bytes);
 	if (err)
 		return err;
 	wipe(arena, buffer, bytes);

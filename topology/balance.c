@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "shm/invariant.h"
+
 /*
  * A move has to lower the sums by this much. A perfect spread has the sum 1 for
  * memory, and 1 for load.
@@ -249,6 +251,8 @@ int petal_balance_next(struct petal_balance *balance,
 		consider_ring(&c, r);
 	if (c.move.to == 0)
 		return 1;
+	PETAL_INVARIANT("balance.each_move_improves",
+			c.healed > 0 || (c.healed == 0 && c.gain > 0));
 	apply(&balance->rings[c.move.ring], &c.move);
 	*ret_move = c.move;
 	return 0;

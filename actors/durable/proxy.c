@@ -23,6 +23,7 @@
 
 #include "actors/durable/private.h"
 #include "actors/sched/finder.h"
+#include "shm/invariant.h"
 
 #define ERRANDS_MAX 4096u /* of one kind */
 #define AGAIN_NS PETAL_MS(1)
@@ -116,6 +117,8 @@ static void end_errand(struct errand *errand, bool is_failed, const void *bytes,
 	}
 	if (is_failed || errand->reply.length != length)
 		errand->type = PETAL_DURABLE_FAILED;
+	PETAL_INVARIANT("proxy.counts_each_send",
+			errand->request != 0 || errand->bridge->sends > 0);
 	errand->bridge->sends -= errand->request == 0;
 	TAILQ_REMOVE(&errand->bridge->started, errand, link);
 	TAILQ_INSERT_TAIL(&errand->bridge->ended, errand, link);

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "actors/sched/slab.h"
+#include "shm/invariant.h"
 
 /* The places of a size, in this order. Copies have one more for each thread. */
 #define ANSWERS 8u
@@ -196,6 +197,7 @@ static void count_debt(struct sched_debts *debts, const struct sched_debt *debt,
 
 void sched_debts_add(struct sched_debts *debts, const struct sched_debt *debt)
 {
+	PETAL_INVARIANT("debts.list_has_room", debts->count < DEBTS_MAX);
 	debts->list[debts->count++] = *debt;
 	count_debt(debts, debt, 1);
 }

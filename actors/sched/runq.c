@@ -12,6 +12,8 @@
 
 #include <assert.h>
 
+#include "shm/invariant.h"
+
 /*
  * The most that are taken from the common line at once. Each is a cache miss
  * under the lock.
@@ -47,6 +49,9 @@ static struct petal_runq_item *remove_first(struct petal_runq_common *common)
 {
 	struct petal_runq_item *item = common->first;
 
+	PETAL_INVARIANT("runq.common_line_loses_no_actor",
+			(item == NULL) == (petal_load(&common->count,
+						      PETAL_RELAXED) == 0));
 	if (item == NULL)
 		return NULL;
 	common->first = item->next;

@@ -14,6 +14,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "shm/invariant.h"
+
 #if defined(__SANITIZE_ADDRESS__)
 #include <sanitizer/asan_interface.h>
 #define UNPOISON(memory, bytes) ASAN_UNPOISON_MEMORY_REGION(memory, bytes)
@@ -241,6 +243,8 @@ void petal_slabs_give(struct petal_slabs *slabs, unsigned size, void *block)
 {
 	struct petal_slab *slab = slab_of(slabs, block);
 
+	PETAL_INVARIANT("slab.frees_only_taken",
+			slab->taken >= PETAL_SLAB_BLOCK_BYTES_MIN << size);
 	if (slab->taken == PETAL_SLAB_BYTES)
 		add(&slabs->partial[size], slab);
 	slab->taken -= PETAL_SLAB_BLOCK_BYTES_MIN << size;

@@ -13,6 +13,7 @@
 
 #include "actors/troupe/causal_layout.h"
 #include "shm/crc32c.h"
+#include "shm/invariant.h"
 
 #define TYPE_TIMER (PETAL_CAUSAL_LOST + 2)
 #define HELD_BYTES (4u << 20)
@@ -270,6 +271,9 @@ static struct held *next(struct petal_causal *causal)
 			continue;
 		for (uint32_t member = 0; member < members; member++)
 			row_merge(causal, held, member);
+		PETAL_INVARIANT("causal.delivers_once",
+				!is_behind(causal, i, causal->matrix,
+					   held->matrix));
 		causal->members[i].heard = held->mail.from;
 		return pop(causal, i);
 	}

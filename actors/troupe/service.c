@@ -39,6 +39,7 @@
 
 #include "actors/keys.h"
 #include "actors/sched/private.h"
+#include "shm/invariant.h"
 
 /* A message of the client to itself: a request is due. */
 #define TYPE_DUE (PETAL_RECORD_TYPE_OURS + 0x110)
@@ -483,6 +484,8 @@ static int end(struct petal_service *service, uint32_t at, int outcome,
 {
 	struct place *place = place_at(service, at);
 
+	PETAL_INVARIANT("service.one_outcome_for_each_request",
+			!place->is_over);
 	count_outcome(&service->counts, outcome);
 	ret_said->context = place->context;
 	ret_said->awaited_ns = place->awaited_ns;

@@ -19,6 +19,7 @@
 
 #include "actors/sched/private.h"
 #include "actors/supervisor/siblings.h"
+#include "shm/invariant.h"
 
 enum { BEGIN = 1, TICK };
 
@@ -378,6 +379,10 @@ static int start_due(struct troupe *troupe)
 
 		if (due_ns > now_ns())
 			break;
+		PETAL_INVARIANT("troupe.child_has_one_actor",
+				!petal_sibling_lives(&child->self));
+		PETAL_INVARIANT("siblings.none_starts_during_a_fall",
+				petal_siblings_last(&troupe->siblings) == NULL);
 		err = start(troupe, child);
 	}
 	return err;

@@ -17,6 +17,7 @@
 #include "actors/worker/turns.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 int petal_clerk_init(struct petal_clerk *clerk,
 		     const struct petal_clerk_options *options)
@@ -119,6 +120,8 @@ static bool make_room(struct petal_clerk *clerk)
 static void remember(struct petal_clerk *clerk,
 		     const struct petal_message *message)
 {
+	PETAL_INVARIANT("clerk.remembers_each_applied",
+			clerk->seen_count < PETAL_CLERK_SEEN_MAX);
 	clerk->seen[clerk->seen_count++] = (struct petal_clerk_seen){
 		.lsn = message->lsn,
 		.ordinal = message->ordinal,

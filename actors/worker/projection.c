@@ -17,6 +17,7 @@
 #include "actors/worker/event.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /*
  * Room that a turn needs. With it, even the smallest log always has two
@@ -88,6 +89,9 @@ static int keep(struct petal_projection *projection,
 		return -ENOBUFS;
 	*at(projection, ordinal) = *message;
 	projection->end += ordinal == projection->end;
+	PETAL_INVARIANT("projection.log_overwrites_no_event",
+			projection->end - projection->oldest <=
+				projection->options.log_max);
 	return 0;
 }
 

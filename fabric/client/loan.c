@@ -10,6 +10,7 @@
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
+#include "shm/invariant.h"
 
 #define TRAILER_BYTES PETAL_DEDUP_TRAILER_BYTES(1)
 
@@ -88,6 +89,7 @@ static bool move_to_heap(struct client_loan *loan)
 	struct petal_client_call *call = loan->call;
 	void *bytes = malloc((size_t)loan->output.length + 1);
 
+	PETAL_INVARIANT("loan.open_loan_stays_in_place", call != NULL);
 	if (bytes != NULL)
 		memcpy(bytes, loan->output.bytes, loan->output.length);
 	if (bytes != NULL &&

@@ -31,6 +31,7 @@
 #include "shm/atomic.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 #include "shm/kernel/calls.h"
 #include "shm/kernel/rotate.h"
 
@@ -361,6 +362,8 @@ static struct daemon_piece *order(struct daemon *d,
 
 	if (piece != NULL)
 		piece->ring = 0;
+	PETAL_INVARIANT("stock.one_piece_for_each_ring",
+			piece_of(d, config->id) == NULL);
 	piece = add(d, LACKING);
 	if (piece == NULL)
 		return NULL;

@@ -310,7 +310,7 @@ int petal_registry_fsm_apply(struct petal_registry_fsm *fsm, const void *bytes,
 {
 	struct petal_registry_command command;
 	struct petal_registry_outcome outcome = { 0 };
-	uint64_t version = 0;
+	uint64_t version = 0, revision = fsm->revision;
 	uint32_t place;
 	bool exists;
 	int err = petal_registry_command_decode(bytes, length, &command);
@@ -332,6 +332,8 @@ int petal_registry_fsm_apply(struct petal_registry_fsm *fsm, const void *bytes,
 		outcome.status = change(fsm, place, exists, &command);
 		outcome.version = outcome.status < 0 ? 0 : fsm->revision;
 	}
+	PETAL_INVARIANT("registry.each_change_has_one_revision",
+			fsm->revision - revision == (outcome.status == 0));
 	*ret_outcome = outcome;
 	return 0;
 }

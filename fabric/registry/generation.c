@@ -24,6 +24,7 @@
 
 #include "fabric/registry/nodes.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* So many heartbeats tell the others what the last leader has committed. */
 #define LINGER_BEATS 3u
@@ -334,6 +335,8 @@ static void take_members(struct petal_registry *registry,
 		     petal_registry_transport_address(transport,
 						      registry->node),
 		     transport->members);
+	PETAL_INVARIANT("generation.old_log_is_closed",
+			!registry->raft_open && !registry->io_open);
 	transport->member_count = list->count;
 	transport->generation = list->generation;
 	transport->last_node = list->last;

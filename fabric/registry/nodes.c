@@ -11,6 +11,7 @@
 #include "fabric/config/host.h"
 #include "fabric/config/votes.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 #include "topology/place.h"
 
 #define VALUE_VERSION 1
@@ -371,6 +372,7 @@ static unsigned count_votes(const struct petal_nodes *list)
 static bool vote_pair(struct petal_nodes *list, unsigned i, unsigned second,
 		      const bool *up)
 {
+	char why[PETAL_NODES_WHY_BYTES];
 	struct petal_nodes next = *list;
 
 	if (list->at[i].is_client || list->at[second].is_client)
@@ -381,6 +383,9 @@ static bool vote_pair(struct petal_nodes *list, unsigned i, unsigned second,
 	    !have_majority(&next, up,
 			   second == i ? 0 : next.at[second].member.node))
 		return false;
+	PETAL_INVARIANT("nodes.vote_keeps_the_list_valid",
+			petal_nodes_check(&next, why) == 0 ||
+				petal_nodes_check(list, why) != 0);
 	next.generation++;
 	*list = next;
 	return true;

@@ -9,6 +9,7 @@
 #include "fabric/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 static_assert(offsetof(struct petal_sender, sent) ==
 		      offsetof(struct petal_sender, attached) + 8,
@@ -375,6 +376,9 @@ int petal_sender_put(struct petal_sender *sender,
 		err = sender->unresolved ? -PETAL_EUNKNOWN
 					 : publish(sender, message);
 	while (has_followed(sender, &err));
+	PETAL_INVARIANT("sender.window_keeps_each_message",
+			err != 0 || sender->sent - sender->acknowledged <
+					    PETAL_SENDER_WINDOW);
 	sender->sent += err == 0;
 	return err;
 }

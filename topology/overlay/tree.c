@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "shm/invariant.h"
 #include "shm/mix.h"
 #include "topology/overlay/private.h"
 
@@ -222,6 +223,7 @@ static int take(struct petal_overlay *o, struct overlay_origin *origin,
 		memcpy(kept->bytes + head_bytes, bytes, length);
 	*(t->oldest != NULL ? &t->newest->newer : &t->oldest) = kept;
 	t->newest = kept;
+	PETAL_INVARIANT("overlay.delivers_in_order", sequence > origin->last);
 	origin->last = sequence;
 	origin->next = sequence + 1;
 	origin->news_ns = o->now_ns;

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/config/text.h"
+#include "shm/invariant.h"
 
 #define ROOM_LEAST ((size_t)64 << 10)
 
@@ -42,6 +43,8 @@ static int make_room(struct cli_input *input)
 	}
 	if (length < input->room)
 		return 0;
+	PETAL_INVARIANT("input.grows_only_for_a_message",
+			length <= input->most + PETAL_TEXT_MARK_BYTES + 1);
 	if (room < ROOM_LEAST)
 		room = ROOM_LEAST;
 	bytes = realloc(input->bytes, room);
