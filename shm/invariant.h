@@ -15,7 +15,7 @@
  *    petald: invariant journal.overwrites_only_freed is broken (fabric/journal/batch.c:120)
  *
  * The name begins with the header that states the invariant. The check is part of every build, also
- * with NDEBUG, so the condition must take constant time and have no side effects.
+ * with NDEBUG, so the condition has no side effects, and takes constant time on a hot path.
  *
  * A failure logs one line and calls abort(). Nothing is flushed or closed, so peers see an ordinary
  * crash, and the wrong state reaches neither a disk nor the wire.
