@@ -600,7 +600,7 @@ void petal_wire_peer_polls(struct petal_wire *wire, uint32_t peer);
 /**
  * petal_wire_deepen() - let more notifications wait for this node
  * @receives: the number of receives to post, for each connection that begins after this call; the
- *	wire rounds it down to a multiple of 64, between 64, the default, and PETAL_WIRE_RECEIVES_MAX
+ *	wire rounds it down to a multiple of 64, from 64, the default, to PETAL_WIRE_RECEIVES_MAX
  *
  * With verbs, each message and each LANDED event uses up a receive until the next poll. A peer that
  * finds none gets a receiver-not-ready error, and its adapter stalls the connection before it tries
