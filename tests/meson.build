@@ -479,19 +479,18 @@ system_tests = {
   'whole': 240,
 }
 
-# These tests are of the suite long, which plain ./dev test leaves out.
+# These tests are of the suite long, which plain ./dev test leaves out. Most of them play failures
+# with real nodes.
 system_long = [
-  'accepted',
-  'native',
-  'oldcopy',
-  'given_up',
-  'predict_page',
-  'walls',
-  'backlog', 'brim', 'compare', 'degrade', 'engine', 'failover', 'far', 'former', 'full',
-  'lostdir', 'mend', 'metrics', 'pairs', 'probe', 'pullers', 'replicate', 'reshape', 'restart',
-  'surroundings', 'survivor', 'throng', 'versions', 'waits', 'watched', 'client_nodes',
-  'actors', 'backups', 'clerks', 'members', 'puts', 'relay', 'replace', 'spill', 'sqs_moves',
-  'timers', 'demo_failover', 'demo_slow_node',
+  'accepted', 'actors', 'adapter', 'backlog', 'backups', 'brim', 'clerks', 'client_nodes',
+  'compare', 'copies', 'degrade', 'demo_failover', 'demo_slow_node', 'ended', 'engine',
+  'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown', 'handover', 'held',
+  'history', 'hostless', 'hosts', 'hung', 'keepers', 'lostdir', 'members', 'mend', 'metrics',
+  'misfits', 'moved', 'names', 'native', 'oldcopy', 'outage', 'overfill', 'pairs', 'parted',
+  'places', 'predict_page', 'probe', 'pullers', 'puts', 'quiet', 'register', 'relay', 'replace',
+  'replicate', 'reshape', 'restart', 'restarted', 'sealed', 'seeds', 'sender', 'spill',
+  'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover', 'throng', 'timers', 'traced',
+  'versions', 'waits', 'walls', 'watched', 'whole',
 ]
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',
