@@ -24,6 +24,13 @@ files() {
 files >before
 "$venv/bin/pip" install --no-index --no-cache-dir "$@"
 "$venv/bin/petald" --version
+case $* in *manylinux*)
+	# This wheel must not load libraries of another release, which empty files stand for.
+	mkdir older
+	touch older/libpetalith.so.0 older/libpetalith-node.so.0 older/libpetalith-client.so.0
+	LD_LIBRARY_PATH=$PWD/older "$venv/bin/petald" --version
+	LD_LIBRARY_PATH=$PWD/older "$venv/bin/python" -c 'import petalith.queues, petalith.actors'
+esac
 
 eval "$(head -n 1 "$example/bank.sh" | sed 's/#.*//') >log 2>&1 &"
 run=$!
