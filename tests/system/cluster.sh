@@ -49,6 +49,8 @@ until_true 30 nobody_runs || fail 'somebody runs on'
 must down
 says 'no node runs'
 must up petalith
+must client list --json --dir petalith/a
+says '"backup":["*"]'
 must take jobs.pipeline jobs
 cmp "$sandbox/said" <(seq 5) || fail 'other messages came'
 

@@ -36,8 +36,8 @@ static json_t *find_key(struct cli_grants *grants, const char *path)
 	json_t *key = NULL;
 
 	if (err == -ENOENT) {
-		key = json_pack("{s:[s], s:[s], s:[s]}", "put", "*", "take",
-				"*", "manage", "*");
+		key = json_pack("{s:[s], s:[s], s:[s], s:[s]}", "put", "*",
+				"take", "*", "manage", "*", "backup", "*");
 		if (cli_grants_add(grants, KEY_NAME, key))
 			return key;
 		json_decref(key);
