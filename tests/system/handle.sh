@@ -2,7 +2,7 @@
 # The handle of fabric/client.h at the nodes of its own host. handle.c and in_place.c have the
 # checks, and tell this script what to do to the nodes.
 #
-#   tests/system/handle.sh PETAL EXAMPLE HANDLE IN_PLACE
+#   tests/system/handle.sh PETAL EXAMPLE HANDLE [IN_PLACE]
 
 set -euo pipefail
 export PETAL_SPILL=off # this test needs a ring or a journal that fills
@@ -10,7 +10,7 @@ export PETAL_SPILL=off # this test needs a ring or a journal that fills
 petal=${1:?the petal program}
 example=${2:?the program of examples/28-queue.c}
 handle=${3:?the program of system/handle.c}
-in_place=${4:?the program of system/in_place.c}
+in_place=${4:-} # the program of system/in_place.c
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
@@ -46,7 +46,7 @@ serve() {
 
 start_all
 mkfifo "$sandbox/orders" "$sandbox/answers"
-ring=frames serve "$in_place"
+[[ -z $in_place ]] || ring=frames serve "$in_place"
 serve "$handle"
 said=$(inside timeout "$LIMIT_S" "$example" "$ring@$sandbox/1" ids one two 2>"$sandbox/errors") ||
 	complain 'the example has failed'
