@@ -409,13 +409,31 @@ int petal_client_loan(struct petal_client *client,
 /** petal_client_drop_loan() - end the open loan without a put, if there is one. Since 0.5.0 */
 void petal_client_drop_loan(struct petal_client *client);
 
+struct petal_client_scratch;
+
+/**
+ * petal_client_detach_loan() - drop the open loan, but keep its addresses valid. Since 0.5.0
+ * @ret_scratch: the memory at these addresses, which may outlive the client
+ *
+ * This is for bindings that cannot revoke a pointer. The addresses get private memory with
+ * unspecified contents, even while another thread writes there. The next loan maps the ring again.
+ *
+ * Return: 0; -EINVAL if there is no open loan; or -ENOMEM, and the loan stays open.
+ */
+int petal_client_detach_loan(struct petal_client *client,
+			     struct petal_client_scratch **ret_scratch);
+
+/** petal_client_scratch_free() - free the memory of a detached loan, or NULL. Since 0.5.0 */
+void petal_client_scratch_free(struct petal_client_scratch *scratch);
+
 /**
  * petal_client_take_views() - as petal_client_take(), but read the messages in place. Since 0.5.0
  * @ret_messages: views, each of which the caller ends by petal_client_view_close()
  *
  * The bytes of a view are in the ring, read-only and 8-byte aligned. If the ring's primary is on
- * another host or the queue is sealed, they are a copy. They stay mapped until the view is closed,
- * through failovers, resizes and petal_client_close(). So a forgotten view keeps a ring's memory.
+ * another host, the queue is sealed, or an older view of this client is still open at the same
+ * address, they are a copy. They stay mapped until the view is closed, through failovers, resizes
+ * and petal_client_close(). So a forgotten view keeps a ring's memory.
  *
  * While a view and its lease last, the ring cannot free the message or any later one. Take copies
  * if the work is slow, or if it waits for puts into the same ring.

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "fabric/client/rewrite.h"
 #include "fabric/client/view.h"
@@ -11,6 +13,7 @@
 #include "fabric/ring/private.h"
 #include "fabric/txn.h"
 #include "shm/invariant.h"
+#include "shm/kernel/rotate.h"
 
 #define TRAILER_BYTES PETAL_DEDUP_TRAILER_BYTES(1)
 
@@ -26,6 +29,11 @@ struct client_loan {
 	struct opening *opening;
 	struct client_list link;
 	struct petal_ring_claim claim;
+};
+
+struct petal_client_scratch {
+	void *heap;
+	struct petal_segment mapping;
 };
 
 /* Returns where the message begins in a TXN with only this put; its end is in @ret_bytes. */
@@ -46,6 +54,28 @@ static bool is_next(struct opening *opening)
 		CLIENT_RING_ALL_DEDUP) != 0;
 }
 
+static bool map_lent(struct opening *opening)
+{
+	const struct petal_log *log = &opening->ring.log;
+
+	if (opening->lent.base == NULL &&
+	    petal_segment_attach_first(log->segment.fd, true,
+				       PETAL_LOG_MAPPED_BYTES,
+				       &opening->lent) == 0 &&
+	    petal_segment_rotate(&opening->lent, log->geometry.data_bytes,
+				 petal_states_rotation(log)) < 0)
+		petal_segment_close(&opening->lent);
+	return opening->lent.base != NULL;
+}
+
+/* Returns the address in @to of a byte in @from, which maps the same segment. */
+static void *translate(const void *address, const struct petal_segment *from,
+		       const struct petal_segment *to)
+{
+	return (uint8_t *)to->base +
+	       ((const uint8_t *)address - (const uint8_t *)from->base);
+}
+
 static bool claim(struct client_loan *loan, struct opening *opening)
 {
 	uint32_t queue = loan->output.queue, bytes;
@@ -53,11 +83,13 @@ static bool claim(struct client_loan *loan, struct opening *opening)
 
 	if (opening == NULL || !opening_has_queue(opening, queue) ||
 	    petal_states_has(&opening->ring.log, queue) || !is_next(opening) ||
-	    !opening_may_send(opening) ||
+	    !opening_may_send(opening) || !map_lent(opening) ||
 	    petal_ring_claim(&opening->ring, queue, bytes + TRAILER_BYTES, 0,
 			     &loan->claim) < 0)
 		return false;
-	loan->output.bytes = (uint8_t *)loan->claim.payload + offset;
+	loan->output.bytes = translate((uint8_t *)loan->claim.payload + offset,
+				       &opening->ring.log.segment,
+				       &opening->lent);
 	loan->place = IN_CLAIM;
 	loan->opening = opening;
 	client_list_move(&opening->loans, &loan->link);
@@ -148,23 +180,76 @@ int petal_client_loan(struct petal_client *client,
 	return 0;
 }
 
+static struct client_loan *open_loan(struct petal_client *client)
+{
+	return *client_kept(client) == NULL ? NULL
+					    : client_features(client)->loan;
+}
+
 void petal_client_drop_loan(struct petal_client *client)
 {
-	struct client_features *features =
-		*client_kept(client) == NULL ? NULL : client_features(client);
+	struct client_loan *loan = open_loan(client);
 
-	if (features == NULL || features->loan == NULL)
+	if (loan == NULL)
 		return;
-	replace_bytes(features->loan, NULL);
-	free(features->loan);
-	features->loan = NULL;
+	replace_bytes(loan, NULL);
+	free(loan);
+	client_features(client)->loan = NULL;
+}
+
+/* Replaces the pages of @lent in one step, and moves it to @ret_mapping. */
+static bool make_private(struct petal_segment *lent,
+			 struct petal_segment *ret_mapping)
+{
+	if (mmap(lent->base, lent->total_bytes, PROT_READ | PROT_WRITE,
+		 MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED, -1,
+		 0) == MAP_FAILED)
+		return false;
+	close(lent->fd);
+	lent->fd = -1;
+	*ret_mapping = *lent;
+	lent->base = NULL;
+	return true;
+}
+
+int petal_client_detach_loan(struct petal_client *client,
+			     struct petal_client_scratch **ret_scratch)
+{
+	struct client_loan *loan = open_loan(client);
+	struct petal_client_scratch *scratch;
+
+	if (loan == NULL)
+		return client_fail(client, -EINVAL,
+				   "the client has no open loan");
+	scratch = calloc(1, sizeof(*scratch));
+	if (scratch == NULL ||
+	    (loan->place == IN_CLAIM &&
+	     !make_private(&loan->opening->lent, &scratch->mapping))) {
+		free(scratch);
+		return client_fail(client, -ENOMEM,
+				   "there is no memory to detach a loan");
+	}
+	if (loan->place == IN_HEAP) {
+		scratch->heap = (void *)loan->output.bytes;
+		loan->output.bytes = NULL;
+	}
+	petal_client_drop_loan(client);
+	*ret_scratch = scratch;
+	return 0;
+}
+
+void petal_client_scratch_free(struct petal_client_scratch *scratch)
+{
+	if (scratch == NULL)
+		return;
+	petal_segment_close(&scratch->mapping);
+	free(scratch->heap);
+	free(scratch);
 }
 
 bool client_loan_is_in_ring(struct petal_client *client)
 {
-	const struct client_loan *loan =
-		*client_kept(client) == NULL ? NULL
-					     : client_features(client)->loan;
+	const struct client_loan *loan = open_loan(client);
 
 	return loan != NULL && loan->place == IN_CLAIM;
 }
@@ -211,6 +296,10 @@ void client_loan_start(struct petal_client *client,
 	loan->call = call;
 	loan->given = call->outputs;
 	loan->output = *call->outputs;
+	if (loan->place == IN_CLAIM)
+		loan->output.bytes =
+			translate(loan->output.bytes, &loan->opening->lent,
+				  &loan->opening->ring.log.segment);
 	call->outputs = &loan->output;
 	client_wrap(&loan->wrap, client, call, on_put);
 }
@@ -272,4 +361,5 @@ void opening_close_loans(struct opening *opening)
 		else
 			move_to_heap(loan);
 	}
+	petal_segment_close(&opening->lent);
 }

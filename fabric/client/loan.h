@@ -19,6 +19,9 @@
  * Always true: the opening of an open loan is not closed, because petald would give the claimed
  * memory to other producers while the program writes there.
  *
+ * The program writes through a mapping of the ring that only the open loan uses. So private memory
+ * can replace that mapping at any time, without harm to the client's other records.
+ *
  * Rejected: waiting for room. A loan would then be a call with its own deadline, order and
  * failover, to save a copy while the producer has to wait anyway.
  */

@@ -79,7 +79,8 @@ struct opening {
 	struct client_list inquiries; /* named forwards, in their order */
 	bool is_inquiring;            /* the last request was for these */
 
-	struct client_list loans;       /* whose bytes are in the ring */
+	struct client_list loans;  /* whose bytes are in the ring */
+	struct petal_segment lent; /* for open loans; base NULL: unmapped */
 	struct client_mapping *mapping; /* for views; NULL: there was none */
 
 	struct opening_copy *copy;       /* of a long cut; NULL: none */

@@ -129,6 +129,42 @@ static bool is_same(const struct petal_receipt *a,
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
+static bool overlaps_any(struct client_list *views, const struct view *view)
+{
+	uintptr_t at = (uintptr_t)view->message.bytes;
+
+	for (struct client_list *link = views->next; link != views;
+	     link = link->next) {
+		const struct petal_client_message *other =
+			&view_at(link)->message;
+
+		if (at < (uintptr_t)other->bytes + other->length &&
+		    (uintptr_t)other->bytes < at + view->message.length)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A forward finds the view of an output by its address. So a message is copied if a view of an
+ * earlier lap is still open there. Returns NULL without memory.
+ */
+static struct view *hand_out(struct client_list *views, struct view *view)
+{
+	if (overlaps_any(views, view)) {
+		struct view *copy = make_view(&view->message);
+
+		if (copy == NULL ||
+		    petal_client_view_check(&view->message) == 0) {
+			petal_client_view_close(&view->message);
+			return copy;
+		}
+		free_view(copy);
+	}
+	client_list_move(views, &view->link);
+	return view;
+}
+
 /* Returns NULL without memory. */
 static struct view *view_for(struct view_take *take,
 			     const struct petal_client_message *message)
@@ -137,12 +173,10 @@ static struct view *view_for(struct view_take *take,
 	     link = link->next) {
 		struct view *view = view_at(link);
 
-		if (is_same(&view->message.receipt, &message->receipt)) {
-			client_list_move(
+		if (is_same(&view->message.receipt, &message->receipt))
+			return hand_out(
 				&client_features(take->wrap.client)->views,
-				link);
-			return view;
-		}
+				view);
 	}
 	return make_view(message);
 }
@@ -267,7 +301,7 @@ static bool has_output(const struct view *view,
 		       view->message.length;
 }
 
-/* Views of different laps may share an address. The oldest one is then assumed. */
+/* Views share an address only if one was stale when it was handed out. The oldest is assumed. */
 static const struct view *source_of(struct client_list *views,
 				    const struct petal_output *output)
 {

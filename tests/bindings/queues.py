@@ -16,7 +16,7 @@ import time
 import unittest
 from unittest import mock
 
-from petalith.queues import AsyncClient, Client, ClosedError, LeaseError, Output
+from petalith.queues import AsyncClient, BusyError, Client, ClosedError, LeaseError, Output
 
 ADDRESS = sys.argv.pop(1).format(f"python-{os.getpid()}")
 LIMIT_S = 120  # ends a hang only
@@ -361,9 +361,7 @@ class InPlace(unittest.TestCase):
             loan.drop()
         with self.assertRaises(BufferError), self.a.loan(1) as loan:
             view = loan.view
-        self.assertRaises(BufferError, self.client.close)
         view[0] = 1
-        del view
         with self.a.loan(9) as loan:
             loan.shorten(2)
             loan.view[:] = b"ok"
@@ -371,9 +369,22 @@ class InPlace(unittest.TestCase):
         with self.a.take_view() as message:
             self.assertEqual(message.data, b"ok")
 
+    def test_array_that_outlives_its_loan_is_harmless(self):
+        with self.assertRaises(KeyError), self.a.loan(3000) as loan:
+            array = (ctypes.c_char * 3000).from_buffer(loan.view)
+            raise KeyError
+        for _ in range(24):
+            self.put(b"x" * 3000)
+            array.raw = b"?" * 3000
+            with self.a.take_view() as message:
+                self.assertEqual(message.data, b"x" * 3000)
+        self.client.close()
+        array.raw = b"!" * 3000
+
     def test_other_threads_wait_for_a_loan(self):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             with self.a.loan(1) as loan:
+                self.assertRaises(BusyError, pool.submit(self.a.take, 0).result, LIMIT_S)
                 other = pool.submit(self.put, b"2")
                 self.assertRaises(concurrent.futures.TimeoutError, other.result, 0.01)
                 loan.view[:] = b"1"

@@ -288,7 +288,22 @@ static void view__tells_when_the_ring_has_overwritten_it(void)
 	wrap_around();
 	IS(has(view, 'k'), false);
 	IS(petal_client_view_check(view), -ESTALE);
-	IS(petal_client_put(client, &output, 1, NEVER), -ESTALE);
+	/* The stale view fails only its own puts, also when fresh messages have its address. */
+	for (unsigned i = 0; i < RING_BYTES / LENGTH + 2; i++) {
+		const struct petal_client_message *fresh;
+		struct petal_output ends[2] = { { .queue = QUEUE, .length = 1 },
+						{ .queue = QUEUE,
+						  .length = 1 } };
+
+		put(client, lend(client, plain, 'p'));
+		fresh = take(client, 'p');
+		ends[0].bytes = fresh->bytes;
+		ends[1].bytes = (const uint8_t *)fresh->bytes + LENGTH - 1;
+		IS(petal_client_put(client, &output, 1, NEVER), -ESTALE);
+		IS(petal_client_put(client, ends, 2, NEVER), 0);
+		finish(client, fresh);
+		expect_only("pp");
+	}
 	IS(petal_client_view_close(view), -ESTALE);
 	expect_only("");
 }
@@ -322,7 +337,8 @@ static void view__refuses_the_acknowledgement_of_overwritten_bytes(void)
 static void both__outlast_their_primary(void)
 {
 	const struct petal_client_message *view, *orphan;
-	struct petal_output output = plain;
+	struct petal_client_scratch *scratch;
+	struct petal_output output = plain, detached;
 	struct petal_client_call call = { .size = sizeof(call),
 					  .verb = PETAL_CLIENT_FORWARD,
 					  .deadline_ns = NEVER,
@@ -341,6 +357,13 @@ static void both__outlast_their_primary(void)
 	IS(shared_offset(output.bytes) > 0, true);
 	IS(petal_client_start(client, &call), 0);
 	petal_client_step(client, 0);
+	/* The detaching of a later loan leaves the only copy of this put intact. */
+	detached = lend(client, plain, 'x');
+	IS(shared_offset(detached.bytes) > 0, true);
+	IS(petal_client_detach_loan(client, &scratch), 0);
+	IS(petal_client_detach_loan(client, &scratch), -EINVAL);
+	IS(shared_offset(memset((void *)detached.bytes, 'x', LENGTH)), -1);
+	petal_client_scratch_free(scratch);
 	order("kill 1");
 	while (call.result == 1)
 		petal_client_step(client, NEVER);

@@ -5,7 +5,7 @@
  *
  * A View exports the bytes of a message that is read in the ring, and a Loan those of one that is
  * written there. Memory stays mapped while it is exported: a view keeps its call, which keeps the
- * library's view; and a loan with exports can neither be put nor end, nor can its handle close.
+ * library's view. A loan with exports cannot be put, and its end leaves private memory to them.
  *
  * Threads: each handle has a lock for its client, its lists and its calls under way. A thread that
  * waits has released the GIL, and steps without it until its call ends. Otherwise pings and TLS
@@ -36,6 +36,8 @@
 
 /* For the main thread: a signal that comes just before a sleep does not end it. */
 #define SLEEP_NS PETAL_MS(500)
+/* The least wait for another thread's loan, so that a call without a timeout rarely fails. */
+#define LOAN_NS PETAL_MS(250)
 #define GIVE_BACK_NS PETAL_S(10)
 
 struct taken {
@@ -92,7 +94,8 @@ struct loan {
 	struct petal_output output;
 	pthread_t thread;
 	unsigned exports;
-	bool is_spent; /* it ends with its last export */
+	struct petal_client_scratch *scratch; /* for the exports after its end */
+	bool is_spent;
 };
 
 static PyTypeObject *call_type, *view_type, *loan_type;
@@ -447,34 +450,50 @@ static bool has_no_exports(const struct loan *loan)
 		       "a view or array of the loan still exists: delete it first");
 }
 
+/* If there is no memory to detach the loan, it ends with its last export. */
 static void end_loan(struct loan *loan)
 {
 	struct handle *handle = loan->handle;
+	int err = 0;
 
 	loan->is_spent = true;
-	if (handle->loan != loan || loan->exports > 0)
+	if (handle->loan != loan)
 		return;
 	lock(handle);
-	petal_client_drop_loan(handle->client);
+	if (loan->exports > 0)
+		err = petal_client_detach_loan(handle->client, &loan->scratch);
+	else
+		petal_client_drop_loan(handle->client);
 	unlock(handle);
+	if (err < 0)
+		return;
 	handle->loan = NULL;
 	handle->loan_count++;
 	syscall(SYS_futex, &handle->loan_count, FUTEX_WAKE_PRIVATE, INT_MAX);
 }
 
 /* Waits until no other thread has a loan. Returns false after it has raised an exception. */
-static bool await_loan(struct handle *handle)
+static bool await_loan(struct handle *handle, uint64_t deadline_ns)
 {
-	const struct timespec time = petal_clock_timespec(SLEEP_NS);
-
+	if (handle->loan == NULL)
+		return true;
+	deadline_ns = Py_MAX(deadline_ns, deadline_of(LOAN_NS));
 	while (handle->loan != NULL) {
+		uint64_t now_ns = petal_clock_now_ns();
 		uint32_t seen = handle->loan_count;
+		struct timespec time;
 		PyThreadState *thread;
 
 		if (pthread_equal(handle->loan->thread, pthread_self()))
-			return raise_error(
-				PyExc_BufferError,
-				"the client has an open loan, or a view of a dropped one");
+			return raise_error(PyExc_BufferError,
+					   "the client has an open loan");
+		if (now_ns >= deadline_ns) {
+			refuse(-EAGAIN,
+			       "another thread still has an open loan of this client");
+			return false;
+		}
+		time = petal_clock_timespec(
+			Py_MIN(deadline_ns - now_ns, SLEEP_NS));
 		thread = PyEval_SaveThread();
 		syscall(SYS_futex, &handle->loan_count, FUTEX_WAIT_PRIVATE,
 			seen, &time);
@@ -544,6 +563,7 @@ static PyObject *loan_drop(struct loan *loan, PyObject *unused)
 static void loan_free(struct loan *loan)
 {
 	end_loan(loan);
+	petal_client_scratch_free(loan->scratch);
 	Py_DECREF((PyObject *)loan->handle);
 	free_object(loan);
 }
@@ -883,7 +903,7 @@ static PyObject *handle_start(struct handle *handle, PyObject *arguments)
 	if (call != NULL && read_call(call, arguments) &&
 	    ((call->call.verb != PETAL_CLIENT_FORWARD &&
 	      call->call.verb != PETAL_CLIENT_TAKE) ||
-	     await_loan(handle)))
+	     await_loan(handle, call->call.deadline_ns)))
 		return start(handle, call);
 	Py_XDECREF((PyObject *)call);
 	return NULL;
@@ -895,18 +915,18 @@ static PyObject *handle_loan(struct handle *handle, PyObject *arguments)
 	struct petal_output *output;
 	int err = -ECANCELED;
 	char why[512] = "the client is closed";
-	uint64_t length;
+	uint64_t length, timeout_ns;
 	void *bytes;
 
 	if (loan == NULL)
 		return NULL;
 	loan->handle = (struct handle *)Py_NewRef((PyObject *)handle);
 	output = &loan->output;
-	if (!PyArg_ParseTuple(arguments, "IO&O&O&O&O&", &output->queue, to_u64,
-			      &length, to_u64, &output->after_ns, to_u64,
-			      &output->expires_ns, to_u64, &output->key, to_u64,
-			      &output->id) ||
-	    !await_loan(handle)) {
+	if (!PyArg_ParseTuple(arguments, "IO&O&O&O&O&O&", &output->queue,
+			      to_u64, &length, to_u64, &output->after_ns,
+			      to_u64, &output->expires_ns, to_u64, &output->key,
+			      to_u64, &output->id, to_u64, &timeout_ns) ||
+	    !await_loan(handle, deadline_of(timeout_ns))) {
 		Py_DECREF(loan);
 		return NULL;
 	}
@@ -1023,10 +1043,10 @@ static PyObject *handle_close(struct handle *handle, PyObject *unused)
 	struct petal_client *client = handle->client;
 
 	(void)unused;
-	if (handle->loan != NULL && !has_no_exports(handle->loan))
-		return NULL;
 	if (handle->loan != NULL)
 		end_loan(handle->loan);
+	if (handle->loan != NULL && !has_no_exports(handle->loan))
+		return NULL;
 	lock(handle);
 	handle->client = NULL;
 	/* A child process does not have the threads of its parent. */

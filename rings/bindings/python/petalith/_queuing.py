@@ -132,7 +132,8 @@ class Loan:
     """Memory in the ring, in which the program writes a message without a copy.
 
     It may contain an earlier message. No view or array of it may exist at the end of its block.
-    Otherwise the block raises BufferError, puts nothing, and holds up the ring until they are gone.
+    Otherwise the block raises BufferError and puts nothing. Views that outlive a loan, as in a
+    traceback, refer to private memory with unspecified contents.
     """
 
     __slots__ = ("_loan", "_length", "_is_dropped")
@@ -405,7 +406,7 @@ class BaseClient:
             raise ValueError(f"the length is {length}, expected 0 or more")
         try:
             return Loan(self._open().loan(queue, length, ns(delay), ns(expires), to_number(key),
-                                          to_number(id)), length)
+                                          to_number(id), self._timeout_ns), length)
         except OSError as error:
             raise translate(error) from None
 

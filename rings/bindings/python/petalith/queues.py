@@ -220,7 +220,8 @@ class Queue:
                 render(frame, loan.view)
 
         Do not wait inside the block, because the ring accepts nothing meanwhile. Puts, takes and
-        acknowledgements of this client raise BufferError there, and those of other threads wait.
+        acknowledgements of this client raise BufferError there, and those of other threads wait,
+        or raise BusyError at their timeout.
         If the ring's primary is on another host, or the queue is sealed, the message is copied.
         """
         client = self.client
