@@ -73,6 +73,7 @@ struct doctor_finding {
  * @group: the key "group" of @file, or ""
  * @relay_port: the key "relay_port" of @file, or 0
  * @numa_node: the key "numa_node" of @file, or -1
+ * @requires_huge: whether @file has "huge_pages = require"
  * @said: the error or warning of petal_config_load()
  * @uid: the user who runs petald, or DOCTOR_USER_UNKNOWN
  * @caller: the user who runs the doctor
@@ -107,6 +108,7 @@ struct doctor_host {
 	char group[PETAL_CONFIG_GROUP_BYTES];
 	uint16_t relay_port;
 	int numa_node;
+	bool requires_huge;
 	char said[PETAL_CONFIG_ERROR_BYTES];
 	uid_t uid;
 	uid_t caller;

@@ -198,6 +198,7 @@ static void read_config(struct doctor_host *host, bool is_below_root)
 		petal_config_group(path, host->group, error);
 		petal_config_relay_port(path, &host->relay_port, error);
 		petal_config_numa_node(path, &host->numa_node, error);
+		petal_config_huge_pages(path, &host->requires_huge, error);
 	}
 	free(path);
 }

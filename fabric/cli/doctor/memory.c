@@ -235,6 +235,36 @@ static bool is_uneven(const struct doctor_host *host, unsigned *ret_with,
 	return with > 0 && without > 0;
 }
 
+/* With huge_pages = require, petald uses only the pool of its numa_node, if it has one. */
+static void look_required_huge(const struct doctor_host *host,
+			       struct doctor_finding *finding)
+{
+	char pool[96] = HUGE_PATH;
+	uint64_t pages = 0;
+
+	if (host->numa_node >= 0)
+		snprintf(
+			pool, sizeof(pool),
+			"/sys/devices/system/node/node%d/hugepages/hugepages-2048kB",
+			host->numa_node);
+	doctor_number(host, &pages, "%s/nr_hugepages", pool);
+	if (pages * HUGE_BYTES >= LEAST_BYTES) {
+		doctor_say(finding, DOCTOR_HEALTHY,
+			   "%s are reserved in huge pages",
+			   doctor_size(pages * HUGE_BYTES).text);
+		return;
+	}
+	doctor_say(finding, pages == 0 ? DOCTOR_FAULT : DOCTOR_WARNING,
+		   "huge_pages is 'require', but %" PRIu64
+		   " huge pages of 2 MiB are reserved%s",
+		   pages, host->numa_node < 0 ? "" : " on its numa_node");
+	doctor_effect(finding, "%s",
+		      pages == 0 ? "petald does not start"
+				 : "rings may fail to open or to grow");
+	doctor_mend(finding, "echo %" PRIu64 " >%s/nr_hugepages",
+		    LEAST_BYTES / HUGE_BYTES + 2, pool);
+}
+
 static void look_huge(const struct doctor_host *host,
 		      struct doctor_finding *finding)
 {
@@ -242,6 +272,10 @@ static void look_huge(const struct doctor_host *host,
 	uint64_t free_bytes = count_huge(host, true) * HUGE_BYTES;
 	unsigned with = 0, without = 0;
 
+	if (host->requires_huge) {
+		look_required_huge(host, finding);
+		return;
+	}
 	if (all == 0) {
 		doctor_say(finding, DOCTOR_IDLE,
 			   "no huge pages of 2 MiB are reserved");

@@ -785,6 +785,18 @@ static const struct plant plants[] = {
 	{ "numa", FAULT, "has_memory", .setting = "numa_node = 5" },
 	{ "numa", FAULT, "--mode=system-ram dax0.0", "numa_node = 2",
 	  .files = { { DAX "/target_node", "2\n" } } },
+	{ "huge-pages", FAULT, "mm/hugepages",
+	  .setting = "huge_pages = require" },
+	{ "huge-pages", WARNING, "mm/hugepages", "huge_pages = require",
+	  .files = { { "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages",
+		       "2\n" } } },
+	{ "huge-pages", FAULT, "node0/hugepages",
+	  "huge_pages = require\nnuma_node = 0",
+	  .files = { { "/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages",
+		       "512\n" },
+		     { "/sys/devices/system/node/node0/meminfo",
+		       "Node 0 MemTotal: 16000000 kB\n" },
+		     HUGE_PAGES(0, "0\n") } },
 	{ "huge-pages", ADVICE, "node1/hugepages",
 	  .files = { { "/proc/meminfo", "MemAvailable: 16000000 kB\n"
 					"HugePages_Total: 512\n"
