@@ -289,7 +289,7 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 		if (!petal_log_hands_out(&opening->ring.log,
 					 petal_clock_now_ns()) ||
 		    (count > 0 &&
-		     petal_ring_note(&opening->ring, messages, count, 0,
+		     petal_ring_note(&opening->ring, messages, count, false, 0,
 				     &record->ticket.end_pos) != 0))
 			return false;
 		record->noted = (uint16_t)at;
@@ -597,7 +597,7 @@ static void note_released(struct opening *opening,
 {
 	if (released->count > 0 && opening_is_primary(opening))
 		petal_ring_note(&opening->ring, released->messages,
-				released->count, 0,
+				released->count, true, 0,
 				&opening_record(call)->ticket.end_pos);
 }
 
@@ -710,12 +710,12 @@ static void report_silence(struct opening *opening,
 			 petal_queue_is_tenant(&queues[fields.queue - 1],
 					       fields.lease,
 					       petal_clock_now_ns()))
-			petal_ring_note(&opening->ring, &tenant, 1,
+			petal_ring_note(&opening->ring, &tenant, 1, false,
 					call->for_ns, &end_pos);
 	}
 	if (count > 0)
-		petal_ring_note(&opening->ring, messages, count, call->for_ns,
-				&end_pos);
+		petal_ring_note(&opening->ring, messages, count, false,
+				call->for_ns, &end_pos);
 }
 
 /* Whether a take would miss a message that a release has given back. */

@@ -322,7 +322,8 @@ static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 		fill = petal_room_fill(
 			log, need->length + PETAL_RECORD_ENVELOPE_BYTES);
 	if (need->queues == 0 && !need->has_states)
-		fill += log->geometry.data_bytes / 64;
+		fill += log->geometry.data_bytes /
+			(need->keeps_leases ? 128 : 64);
 	if (petal_load(&log->marks->keeps_reserve, PETAL_RELAXED) == 0)
 		share = petal_room_share(log, owner, need->inputs,
 					 need->input_count);

@@ -21,8 +21,12 @@
  *    new messages                        24/64     24/64
  *    results larger than their inputs    30/64     32/64
  *    other results, and memos            30/64     any
- *    acknowledgements alone              31/64     any
+ *    notes of leases that go on          61/128    any
+ *    acknowledgements alone, releases    31/64     any
  *    the primary's copies                all       any
+ *
+ * A take waits until its note has room, but a release cannot (fabric/protocol/lasting.h). So takes
+ * stop first, and leave room for the notes of their releases.
  *
  * States count as backlog, but have a budget of their own (fabric/protocol/states.h). So they do
  * not make a record a growing result.
@@ -165,6 +169,7 @@ struct petal_room_need {
 	unsigned input_count;
 	bool has_states;
 	bool is_note; /* the record does not finish its inputs: see lasting.h */
+	bool keeps_leases; /* a note, but not that of a release */
 };
 
 /**

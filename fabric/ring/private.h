@@ -104,10 +104,10 @@ int petal_ring_pass_with(struct petal_ring *ring,
 /* As the queue of a claim, for petal_ring_commit(): the caller has written a TXN there. */
 #define RING_CLAIM_TXN UINT32_MAX
 
-/* Publishes a note of leases (fabric/protocol/lasting.h), with the room of an acknowledgement. */
+/* Publishes a note of leases (fabric/protocol/lasting.h). That of a release has more room. */
 int petal_ring_note(struct petal_ring *ring,
 		    const struct petal_message *messages, unsigned count,
-		    uint64_t silent_ns, uint64_t *ret_end_pos);
+		    bool is_release, uint64_t silent_ns, uint64_t *ret_end_pos);
 
 /* The entries of ring_local_operations that are not in ring.c. */
 int ring_local_await(struct petal_ring *ring, uint32_t queue, uint64_t lsn,

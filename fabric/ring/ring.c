@@ -837,7 +837,7 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 
 int petal_ring_note(struct petal_ring *ring,
 		    const struct petal_message *messages, unsigned count,
-		    uint64_t silent_ns, uint64_t *ret_end_pos)
+		    bool is_release, uint64_t silent_ns, uint64_t *ret_end_pos)
 {
 	const struct petal_room_need need = {
 		.length = petal_lasting_note_bytes(count),
@@ -845,6 +845,7 @@ int petal_ring_note(struct petal_ring *ring,
 		.input_count =
 			messages[0].index == PETAL_LASTING_TENANT ? 0 : count,
 		.is_note = true,
+		.keeps_leases = !is_release,
 	};
 	struct petal_mpsc_claim room;
 	int err = claim_for(ring, &need, &room);

@@ -416,12 +416,13 @@ int __wrap_petal_ring_extend(struct petal_ring *ring,
 
 int __wrap_petal_ring_note(struct petal_ring *ring,
 			   const struct petal_message *messages, unsigned count,
-			   uint64_t silent_ns, uint64_t *ret_end_pos)
+			   bool is_release, uint64_t silent_ns,
+			   uint64_t *ret_end_pos)
 {
 	if (preemption == BEFORE_NOTE)
 		preempt(ring);
-	return __real_petal_ring_note(ring, messages, count, silent_ns,
-				      ret_end_pos);
+	return __real_petal_ring_note(ring, messages, count, is_release,
+				      silent_ns, ret_end_pos);
 }
 
 /* A client goes through a front if the primary's node has been slower than the others. */

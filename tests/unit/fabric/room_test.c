@@ -370,6 +370,24 @@ static void records_of_the_primary__leave_room_for_an_epoch(void **state)
 			2 * PETAL_LOG_RESERVE_BYTES);
 }
 
+/* The next primary would otherwise keep the key for a holder that has let go. */
+static void notes_of_takes__leave_room_for_a_release(void **state)
+{
+	struct duo *f = *state;
+	struct petal_ring ring = ring_of(f);
+	struct petal_message message;
+	uint64_t end_pos;
+	int err;
+
+	assert_ok(put_soon(f, &ring, 1, 0, 8));
+	message = take_copy(f, 1);
+	do
+		err = petal_ring_note(&ring, &message, 1, false, 0, &end_pos);
+	while (err == 0);
+	assert_int_equal(err, -EAGAIN);
+	assert_ok(petal_ring_note(&ring, &message, 1, true, 0, &end_pos));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -394,6 +412,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			records_of_the_primary__leave_room_for_an_epoch,
 			setup_room, teardown),
+		cmocka_unit_test_setup_teardown(
+			notes_of_takes__leave_room_for_a_release, setup_room,
+			teardown),
 		cmocka_unit_test(waiting_messages__are_not_written_for_ever),
 	};
 
