@@ -846,7 +846,6 @@ static void check_fenced(struct sim_node *node, struct sim_ring *ring,
 			   message->epoch,
 		   "I1: n%u promises epoch %u of r%u before its disk has that",
 		   node->id, message->epoch, ring->index);
-	node->promised[ring->index] = message->epoch;
 	if (message->counts == 0)
 		return;
 	SIM_EXPECT(node->sim,
@@ -883,6 +882,8 @@ void sim_check_message(struct sim_node *node, uint32_t to, const void *bytes)
 		node->sim->offered_to = to;
 	}
 	ring = find_ring(node->sim, message->ring);
+	if (ring != NULL && type == MESSAGE_FENCED)
+		node->promised[ring->index] = message->epoch;
 	if (ring == NULL || node->drive.directory.is_old)
 		return;
 	slot = sim_slot(node, ring);
