@@ -155,6 +155,24 @@ uint32_t primary_silence_suspected(const struct petal_primary *p,
 		       : 0;
 }
 
+uint64_t primary_silence_suspected_ns(const struct petal_primary *p,
+				      uint32_t stamp)
+{
+	uint64_t now_ns = p->queues.memos.now_ns, age_ns = age_ns_of(p, stamp);
+	uint64_t tick_ns = UINT64_C(1) << STAMP_SHIFT;
+
+	if (age_ns > PETAL_LASTING_GRACE_NS)
+		return now_ns;
+	return now_ns - ring_ns(p, (int64_t)now_ns) % tick_ns +
+	       ((PETAL_LASTING_GRACE_NS - age_ns) / tick_ns + 1) * tick_ns;
+}
+
+uint64_t primary_silence_ns(uint64_t end_ns, uint64_t ahead_ns)
+{
+	return MAX(petal_clock_after_ns(end_ns, SILENCE_NS), ahead_ns) -
+	       ahead_ns;
+}
+
 uint64_t primary_silence_left_ns(const struct petal_primary *p, uint32_t stamp,
 				 uint64_t grace_ns, uint64_t least_ns)
 {

@@ -11,6 +11,7 @@
  * record again when it holds up others.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/protocol/queues_private.h"
 #include "fabric/protocol/replication_private.h"
@@ -149,6 +150,19 @@ static void follow_silence(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	t->end_pos = UINT64_MAX;
 }
 
+/* Returns when follow_silence() finds a change, although the tenant has done nothing. */
+static uint64_t silence_ns(const struct petal_primary *p, unsigned i,
+			   uint64_t end_ns)
+{
+	const struct petal_primary_tenants *t = &p->queues.tenants;
+
+	if (t->suspected[i] != 0)
+		return primary_silence_suspected_ns(p, t->suspected[i]);
+	if (t->silent[i] != 0)
+		return PETAL_CLOCK_NEVER;
+	return primary_silence_ns(end_ns, first_ns(t->at[i].term_ns, false));
+}
+
 /* The change of queue @i cannot be lost any more. */
 static void complete(struct petal_primary *p, unsigned i, uint64_t now_ns)
 {
@@ -238,11 +252,11 @@ uint64_t primary_tenants_ns(const struct petal_primary *p)
 
 	for (uint32_t left = p->queues.tenants.granted; left != 0;
 	     left &= left - 1) {
-		uint64_t ns = petal_queue_tenancy_ns(
-			&p->log->queues[__builtin_ctz(left)]);
+		unsigned i = (unsigned)__builtin_ctz(left);
+		uint64_t end_ns = petal_queue_tenancy_ns(&p->log->queues[i]);
+		uint64_t ns = silence_ns(p, i, end_ns);
 
-		if (ns < next_ns)
-			next_ns = ns;
+		next_ns = MIN(next_ns, MIN(ns, end_ns));
 	}
 	return next_ns;
 }

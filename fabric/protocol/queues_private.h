@@ -199,6 +199,11 @@ uint32_t primary_silence_stamp(const struct petal_primary *p, uint64_t age_ns);
 /* Returns @stamp, or 0 if its front would have closed the silent connection by now. */
 uint32_t primary_silence_suspected(const struct petal_primary *p,
 				   uint32_t stamp);
+/* When that function begins to return 0 for @stamp, which is not 0. */
+uint64_t primary_silence_suspected_ns(const struct petal_primary *p,
+				      uint32_t stamp);
+/* When a holder becomes silent whose signs of life move @end_ns to @ahead_ns from then on. */
+uint64_t primary_silence_ns(uint64_t end_ns, uint64_t ahead_ns);
 /* How much of @grace_ns a new epoch leaves to a holder with @stamp, which may be 0. */
 uint64_t primary_silence_left_ns(const struct petal_primary *p, uint32_t stamp,
 				 uint64_t grace_ns, uint64_t least_ns);
