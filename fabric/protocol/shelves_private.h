@@ -230,7 +230,7 @@ struct shelves_queue {
 	uint32_t load_kind;
 	uint64_t look_ns; /* the next search for a row to load */
 	uint64_t lifted_bytes; /* in slots and behind them, after the last search for retries */
-	uint64_t lifted_released; /* messages that takers had given back by then */
+	uint64_t lifted_arrivals; /* messages that had got a slot, or were given back, by then */
 	uint64_t released; /* the takers' count at the last such search that it has caused */
 	/* The next look at the takers' rounds of retries, and what the last one has seen. */
 	uint64_t turn_ns, turn_released;

@@ -1404,17 +1404,18 @@ static void lift(struct petal_primary *p, unsigned i, uint64_t now_ns)
 	struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t share = p->retention.shelves->share,
 		 bytes = liftable_bytes(p, i);
-	uint64_t released;
+	uint64_t arrivals;
 
 	if (bytes <= share)
 		return;
-	released = petal_queue_released(&p->log->queues[i]);
+	arrivals = petal_queue_end(&p->log->queues[i]) +
+		   petal_queue_released(&p->log->queues[i]);
 	if (now_ns < q->lift_ns && bytes < q->lifted_bytes + share) {
-		if (bytes > q->lifted_bytes || released != q->lifted_released)
+		if (bytes != q->lifted_bytes || arrivals != q->lifted_arrivals)
 			shelves_wake(p, q->lift_ns);
 		return;
 	}
-	q->lifted_released = released;
+	q->lifted_arrivals = arrivals;
 	p->queues.lift_ns[i] = 0;
 	primary_lift_followers(p, i, now_ns + SHELVES_NEAR_NS);
 	primary_lift(p, i, now_ns);
