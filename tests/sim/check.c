@@ -657,6 +657,20 @@ static bool has_late_timer(const struct daemon_ring *slot)
 		attached < PETAL_LOG_MEMBERS - 1);
 }
 
+/*
+ * Whether a step has found what sim_scribble() did. A stray write rings no bell. It holds up only
+ * records that are published later, which ring it. Without any, the ring's timer finds the damage.
+ */
+static bool has_found_scribble(const struct daemon_ring *slot)
+{
+	const struct petal_primary *p = &slot->primary;
+
+	return slot->role == DAEMON_PRIMARY && p->halted &&
+	       petal_load(&petal_mpsc_record(&slot->log.ring, p->accepted.pos)
+				   ->commit,
+			  PETAL_RELAXED) == UINT64_MAX;
+}
+
 bool sim_check_sleeper(struct sim_node *node)
 {
 	struct replica *d = node->d;
@@ -676,7 +690,7 @@ bool sim_check_sleeper(struct sim_node *node)
 	daemon_awake_ring(slot);
 	more = replica_step(d);
 	see(slot, &after);
-	if (memcmp(a, b, sizeof(before)) == 0)
+	if (memcmp(a, b, sizeof(before)) == 0 || has_found_scribble(slot))
 		return more;
 	while (a[at] == b[at])
 		at++;
