@@ -80,20 +80,24 @@ def stored(new: list[str]) -> None:
     finish()
 
 
-def roll(old: list[str], new: list[str], kills: bool) -> None:
+def roll(old: list[str], new: list[str], roles: tuple[int, int], kills: bool) -> None:
     """Restarts one program at a time: forward, back, and forward in the other order."""
-    writer, reader = Party(old, SEND, NAME), Party(old, RECEIVE, NAME)
+    writer, reader = Party(old, roles[0], NAME), Party(old, roles[1], NAME)
     end = Party.kill if kills else Party.close
     steps = (("reader", new), ("writer", new), ("reader", old), ("writer", old),
              ("writer", new), ("reader", new))
     for number, (side, library) in enumerate(steps):
         if side == "writer":
             end(writer)
-            writer = Party(library, SEND, NAME)
+            writer = Party(library, roles[0], NAME)
+        elif roles[0] == PUBLISH:
+            end(reader)
+            reader = Party(library, roles[1], NAME)
         else:
             reader = replace_reader(writer, reader, library, kills)
         for other in (old, new):
-            refused("a second program", (ETAKEN,), Party, other, RECEIVE, NAME)
+            refused("a second program", (ETAKEN,), Party, other,
+                    PUBLISH if roles[0] == PUBLISH else roles[1], NAME)
         exchange(writer, reader, number)
         exchange(writer, reader, number + 10, 60000, by_epoll=True)
     finish()
@@ -103,13 +107,17 @@ def replace_reader(writer: Party, reader: Party, library: list[str], kills: bool
     """A message is on its way meanwhile. A killed reader has taken it, and not finished it."""
     if not kills:
         reader.close()
-    writer.say("send", 77, 100)
+    writer.say("call" if writer.role == CALL else "send", 77, 100)
     if kills:
         reader.takes(77)
         reader.kill()
     reader = Party(library, reader.role, NAME)
     reader.takes(77, again=kills)
-    writer.hear()
+    if writer.role == CALL:
+        reader.do("answer", 78, 100)
+        writer.got(78)
+    else:
+        writer.hear()
     return reader
 
 
@@ -160,7 +168,7 @@ def main() -> int:
                 stored(new)
                 print(f"stored: {3 * len(UNREAD)} messages are whole and in order")
             for kills in (False, True):
-                roll(old, new, kills)
+                roll(old, new, (SEND, RECEIVE), kills)
             print("queue: old and new programs replace each other")
             for name, roles in KINDS.items():
                 if roles[0] != SEND:
