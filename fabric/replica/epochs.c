@@ -466,6 +466,10 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 		take_import(ring, &recovery);
 	if (err == 0 && !fit(ring, &recovery))
 		return -EMSGSIZE;
+	if (err == 0 &&
+	    recovery.end.pos - recovery.base.pos + PETAL_RECORD_DURABLE_BYTES >
+		    ring->config.data_bytes)
+		return -EOVERFLOW;
 	if (err == 0 && (ring->config.source != PETAL_RING_CONFIG_MEMORY ||
 			 daemon_voices_may_lose(&ring->config)))
 		daemon_news_cold(ring, &recovery);

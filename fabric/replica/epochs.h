@@ -55,7 +55,8 @@ void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir);
  * Makes the heir the primary. Its log has to be the best one.
  *
  * Return: 0; -EINPROGRESS while a thread makes its memory; -EMSGSIZE if the log
- * does not fit into the ring's size; or another failure.
+ * does not fit into the ring's size; -EOVERFLOW if it leaves no room for the
+ * epoch's first record; or another failure.
  */
 int daemon_epochs_inherit(struct daemon_ring *ring);
 /* Whether the journal has a log of the ring that would have a vote after a restart. */

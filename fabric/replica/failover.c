@@ -694,6 +694,29 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 }
 
 /*
+ * Each epoch needs room for its first record. A log can lack that, because a disk learns of trims
+ * late, and because short epochs free nothing. Returns false if that is not the reason of @err.
+ */
+static bool double_size(struct daemon_ring *ring, int err)
+{
+	struct petal_ring_config config = ring->config;
+
+	config.data_bytes *= 2;
+	if (err != -EOVERFLOW || config.data_bytes > PETAL_LOG_DATA_BYTES_MAX)
+		return false;
+	if (ring->swapping)
+		return true;
+	replica_say(
+		ring->daemon, DAEMON_WARNING,
+		"ring '%s' has no room to begin an epoch, so petald doubles "
+		"its size",
+		config.name);
+	daemon_propose_next(&config);
+	daemon_propose(ring, &config);
+	return true;
+}
+
+/*
  * This heir cannot open the ring, but both backups have their memory. So the better one goes on, as
  * if this node had died. For a while, this log gives no answer, because the best log would get the
  * ring back (I11). The two others have every acknowledged record, or else they wait for the answer.
@@ -759,7 +782,7 @@ static void inherit(struct replica *d, struct daemon_ring *ring)
 		daemon_mend_begin(ring);
 	if (ring->mend.active)
 		return;
-	if (!take_size_back(ring, err)) {
+	if (!take_size_back(ring, err) && !double_size(ring, err)) {
 		replica_say(d, DAEMON_ERROR,
 			    "cannot take over as the primary of ring '%s': %s",
 			    ring->config.name, petal_strerror(err));

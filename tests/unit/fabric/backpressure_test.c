@@ -138,6 +138,30 @@ static void jammed_ring__grows_by_itself(void **state)
 	sim_close(sim);
 }
 
+/* Each epoch adds a record, and none lasts long enough to free any. */
+static void jammed_ring__opens_when_epochs_have_filled_it(void **state)
+{
+	struct sim *sim =
+		sim_open(&(struct sim_options){ .journal_bytes = KIB(8192) });
+	unsigned index = sim_create(sim, 1, &large_results);
+
+	(void)state;
+	jam(sim, index);
+	sim->rings[index].takes = false;
+	for (unsigned n = 0; sim_config(sim, index)->data_bytes == KIB(256);
+	     n++) {
+		uint32_t primary = sim_primary(sim, index);
+
+		assert_in_range(n, 0, 100);
+		sim_kill(sim, primary, SIM_PROCESS);
+		sim_start(sim, primary);
+		assert_open(sim, index);
+	}
+	assert_marked(sim, "has no room to begin an epoch");
+	assert_int_equal(sim_take(sim, index), 500);
+	sim_close(sim);
+}
+
 static void jammed_ring__grows_without_a_link_to_the_leader(void **state)
 {
 	struct sim *sim =
@@ -191,6 +215,7 @@ int main(void)
 		cmocka_unit_test(full_ring__drains_through_failovers),
 		cmocka_unit_test(longest_results__drain),
 		cmocka_unit_test(jammed_ring__grows_by_itself),
+		cmocka_unit_test(jammed_ring__opens_when_epochs_have_filled_it),
 		cmocka_unit_test(
 			jammed_ring__grows_without_a_link_to_the_leader),
 		cmocka_unit_test(
