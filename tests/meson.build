@@ -483,7 +483,7 @@ system_tests = {
 # with real nodes.
 system_long = [
   'accepted', 'actors', 'adapter', 'backlog', 'backups', 'brim', 'clerks', 'client_nodes',
-  'compare', 'copies', 'degrade', 'demo_failover', 'demo_slow_node', 'ended', 'engine',
+  'compare', 'copies', 'degrade', 'demo_failover', 'demo_slow_node', 'durable', 'ended', 'engine',
   'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown', 'handover', 'held',
   'history', 'hostless', 'hosts', 'hung', 'keepers', 'lostdir', 'members', 'mend', 'metrics',
   'misfits', 'moved', 'names', 'native', 'oldcopy', 'outage', 'overfill', 'pairs', 'parted',
@@ -501,6 +501,10 @@ unit_long = [
 tests = get_option('tests').disable_auto_if(meson.is_subproject())
 cmocka_dep = dependency('cmocka', required: tests)
 with_tests = cmocka_dep.found()
+if with_tests and get_option('debug')
+  # Line tables are enough for the tests' own code, and compile faster.
+  cmocka_dep = declare_dependency(dependencies: cmocka_dep, compile_args: '-g1')
+endif
 
 # A test's own code compiles three times as fast without optimisation. The tests of shm and rings,
 # and these, race the inline calls of lock-free code, so they are optimised as users' programs are.
