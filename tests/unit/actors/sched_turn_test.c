@@ -156,6 +156,34 @@ static int note_late_tick(struct petal_actor *actor, void *state,
 	return note_tick(actor, state, mail);
 }
 
+static struct petal_address ticker;
+
+static int take_and_start_ticks(struct petal_actor *actor, void *state,
+				const struct petal_mail *mail)
+{
+	const struct slow *slow = state;
+
+	take_a_while(actor, state, mail);
+	/* By now they are known to be slow. */
+	return slow->handled == 20 * CROWD
+		       ? petal_sched_send(sched, ticker, 1, NULL, 0)
+		       : 0;
+}
+
+/* One turn sends all work, so that no other thread's pace matters. */
+static int load_crowd(struct petal_actor *actor, void *state,
+		      const struct petal_mail *mail)
+{
+	const struct petal_address *crowd = state;
+
+	(void)actor;
+	(void)mail;
+	for (unsigned i = 0; i < 50 * CROWD; i++)
+		assert_ok(
+			petal_sched_send(sched, crowd[i % CROWD], 1, NULL, 0));
+	return 0;
+}
+
 static void tick_in_a_crowd(petal_actor_behave *behave)
 {
 	struct petal_address crowd[CROWD];
@@ -163,14 +191,10 @@ static void tick_in_a_crowd(petal_actor_behave *behave)
 
 	open_with((struct petal_sched_options){ .threads = 1 });
 	for (unsigned i = 0; i < CROWD; i++)
-		crowd[i] = spawn(take_a_while, &slow, 0);
-	for (unsigned i = 0; i < 50 * CROWD; i++)
-		assert_ok(
-			petal_sched_send(sched, crowd[i % CROWD], 1, NULL, 0));
-	/* By now they are known to be slow. */
-	while (slow.handled < 20 * CROWD)
-		sched_yield();
-	assert_ok(petal_sched_send(sched, spawn(behave, &slow, 0), 1, NULL, 0));
+		crowd[i] = spawn(take_and_start_ticks, &slow, 0);
+	ticker = spawn(behave, &slow, 0);
+	assert_ok(petal_sched_send(sched, spawn(load_crowd, crowd, 0), 1, NULL,
+				   0));
 	await_quiet();
 	assert_int_equal(slow.handled, 50 * CROWD);
 	assert_int_equal(slow.turns, TICKS + 1);
