@@ -25,7 +25,7 @@ int clock_gettime(clockid_t clock, struct timespec *ret_now)
 			dlsym(RTLD_NEXT, "clock_gettime");
 	if (clock != CLOCK_MONOTONIC || counted_ns == 0)
 		return real(clock, ret_now);
-	now_ns = counted_ns += 100;
+	now_ns = atomic_fetch_add(&counted_ns, 100);
 	*ret_now = (struct timespec){ (time_t)(now_ns / PETAL_S(1)),
 				      (long)(now_ns % PETAL_S(1)) };
 	return 0;
