@@ -53,7 +53,8 @@ fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
     let late = unsafe { brief.recv_view(LIMIT) }?.unwrap();
     let again = view(LIMIT)?.unwrap();
     assert_eq!((&*again, again.key()), (&[b'k'; 3000][..], 7));
-    assert_eq!(late.as_ptr() == again.as_ptr(), is_local);
+    // Open views never share an address, so the second one is a copy.
+    assert_ne!(late.as_ptr(), again.as_ptr());
     again.check()?;
     again.ack()?;
     for length in 2990..3014 {
