@@ -207,8 +207,11 @@ static void tell_limit(struct daemon_ring *ring, enum petal_size_limit limit)
 {
 	struct petal_u32 *mark = &petal_size_marks(&ring->log)->cannot_grow;
 
-	if (petal_load(mark, PETAL_RELAXED) != limit)
-		petal_store(mark, limit, PETAL_RELAXED);
+	if (petal_load(mark, PETAL_RELAXED) == limit)
+		return;
+	petal_store(mark, limit, PETAL_RELAXED);
+	/* A ring that cannot grow spills instead. */
+	daemon_awake_ring(ring);
 }
 
 static void note_refusal(struct replica *d, struct daemon_ring *ring,
@@ -303,9 +306,11 @@ static void watch_work(struct daemon_ring *ring)
 		s->idle_pos = pos;
 	}
 	size->yields = now_ns >= yield_ns(ring) && !has_fixed_owner(ring);
-	/* The primary needs a step to begin its packs. */
-	if (size->yields && !yielded)
-		s->retry_ns = MAX(s->retry_ns, now_ns + AGAIN_NS);
+	if (!size->yields || yielded)
+		return;
+	/* The primary needs a step to begin its packs, and the ring shrinks only after that. */
+	daemon_awake_ring(ring);
+	s->retry_ns = MAX(s->retry_ns, now_ns + AGAIN_NS);
 }
 
 /* The size that would have been enough since the last look. */
