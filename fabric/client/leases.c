@@ -205,6 +205,27 @@ static bool read_receipt(const struct opening *opening,
 	       (receipt.flags & CLIENT_OWN) == 0;
 }
 
+/*
+ * Whether a lease is still in the name of a front that its holder has left. The primary frees a
+ * dead front's leases only after the records before its death, for which it may have to wait.
+ */
+static bool is_left_at_front(const struct opening *opening,
+			     const struct petal_receipt *receipt,
+			     const struct petal_queue_lease *lease)
+{
+	const struct petal_log *log = &opening->ring.log;
+	const struct petal_queue *queue =
+		&log->queues[fields_of(receipt).queue - 1];
+	uint32_t taker = petal_queue_taker(queue, lease);
+
+	if (petal_queue_is_for(queue, lease, opening->ring.owner))
+		return false;
+	if (client_settings(opening->backend.client)->front == NULL)
+		return client_has_lease(opening->backend.client, receipt);
+	return taker < PETAL_LOG_OWNERS &&
+	       petal_load(&log->owners[taker].is_shared, PETAL_RELAXED) != 0;
+}
+
 int opening_lease(struct opening *opening, const struct petal_client_call *call,
 		  const struct petal_receipt *opaque,
 		  struct petal_message *ret_message)
@@ -223,11 +244,8 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 				     receipt.ordinal, &found) == -ENOENT)
 			return 0;
 		ret_message->pos = found.item.pos;
-		/* The client has taken it through a front, which has yet to give it up. */
 		if (found.lease.word == receipt.lease &&
-		    !petal_queue_is_for(&log->queues[receipt.queue - 1],
-					&found.lease, opening->ring.owner) &&
-		    client_has_lease(opening->backend.client, opaque))
+		    is_left_at_front(opening, opaque, &found.lease))
 			return -EAGAIN;
 		/* Only the lease of a keyed message outlives its front. */
 		if (found.lease.word == receipt.lease || found.key == 0 ||
