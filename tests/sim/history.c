@@ -717,8 +717,16 @@ static void manage_queues(void *arg, const void *bytes, size_t length)
 static void release_producers(struct history *h, const struct sim_ring *ring,
 			      bool ends_limits)
 {
+	const struct replica *primary = h->sim->nodes[ring->config.primary].d;
+
 	if (!manages_queues(h) || !ring->exists)
 		return;
+	/* All errands share a connection, on which an abandoned one may still wait. */
+	while (primary != NULL && (primary->clients[0].proxy.node != 0 ||
+				   primary->clients[0].held != NULL)) {
+		sim_run(h->sim, PETAL_MS(100));
+		primary = h->sim->nodes[ring->config.primary].d;
+	}
 	for (unsigned i = 0; ends_limits && i < ring->config.queue_count; i++)
 		sim_order(
 			h->sim, ring->config.primary,
