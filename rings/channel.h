@@ -171,6 +171,17 @@ enum petal_channel_role {
  *	such a writer as soon as it sees the writer. Since 0.4.0.
  * @PETAL_CHANNEL_NEWEST: SUBSCRIBE: skip to each publisher's newest message. The field @lost counts
  *	the skipped ones. This flag excludes PETAL_CHANNEL_LOSSLESS. Since 0.4.0.
+ * @PETAL_CHANNEL_TIMES: SEND, PUBLISH, CALL: read the clock for each message, so that
+ *	petal_channel_sent_ns() is exact. RECEIVE, SUBSCRIBE, SERVE: ask the writers for that. They
+ *	follow within 10 ms, unless they have PETAL_CHANNEL_SPIN or PETAL_CHANNEL_NO_WAKE. Since
+ *	0.5.0.
+ * @PETAL_CHANNEL_LOSSY: PUBLISH: refuse subscribers with PETAL_CHANNEL_LOSSLESS. Whichever of the
+ *	two opens later gets -EACCES. A subscriber of release 0.4.0 is not refused. Since 0.5.0.
+ * @PETAL_CHANNEL_NO_WAKE: PUBLISH: a send wakes nobody, and leaves the search for dead programs to
+ *	the subscribers. Waiting subscribers and wait sets poll each millisecond instead. The
+ *	descriptor of petal_channel_fd() does not report these messages, so its users, routers and
+ *	subscribers of release 0.4.0 may get them a second late. The flag has no effect on a name
+ *	with a node, or with an embedded router. Since 0.5.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -183,6 +194,9 @@ enum petal_channel_flag {
 	PETAL_CHANNEL_SLOW_TIER = 1 << 5,
 	PETAL_CHANNEL_FIXED = 1 << 6,
 	PETAL_CHANNEL_NEWEST = 1 << 7,
+	PETAL_CHANNEL_TIMES = 1 << 8,
+	PETAL_CHANNEL_LOSSY = 1 << 9,
+	PETAL_CHANNEL_NO_WAKE = 1 << 10,
 };
 
 /**
@@ -333,6 +347,7 @@ struct petal_channel;
  * -EPROTOTYPE: the channel has another type.
  * -PETAL_ECONFLICT: the channel exists, but has other memory than @setup asks for.
  * -EACCES: this user may not use the folder or the file, or everybody may write to them.
+ * -EACCES: PETAL_CHANNEL_LOSSY and PETAL_CHANNEL_LOSSLESS meet in the channel.
  * -ENOSPC: the folder's file system or the device has not enough free space.
  * -ENOMEM: the machine has not enough free memory.
  * -PETAL_EHUGEPAGES: the channel cannot get huge pages.
@@ -479,6 +494,24 @@ int petal_channel_next(struct petal_channel *channel,
 int petal_channel_next_batch(struct petal_channel *channel,
 			     struct petal_channel_message *ret_messages,
 			     uint32_t count, uint64_t timeout_ns);
+
+/**
+ * petal_channel_sent_ns() - RECEIVE, SUBSCRIBE, SERVE: tell when a message was sent
+ * @message: the last message, or any message of an unfinished batch; NULL: the last message
+ * @ret_ns: the time by this process's CLOCK_MONOTONIC, as petal_clock_now_ns() reads it
+ *
+ * The time is exact with PETAL_CHANNEL_TIMES. Otherwise it is the writer's last reading of the
+ * clock, which is usually early by some milliseconds. For a sender that pauses in a stream of over
+ * 500,000 messages a second, it may be early by up to a second.
+ *
+ * A message from another host has the time at which this host's router put it into the channel. The
+ * age of a message must be below 26 days. Since 0.5.0.
+ *
+ * Return: 0; -ENODATA: the program has not got a message yet; -EINVAL: the role is another one.
+ */
+int petal_channel_sent_ns(const struct petal_channel *channel,
+			  const struct petal_channel_message *message,
+			  uint64_t *ret_ns);
 
 /**
  * petal_channel_keep() - keep the last message valid until petal_channel_release()

@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "rings/channel/loans.h"
 
@@ -627,6 +628,9 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 		free(arena);
 		return err;
 	}
+	/* The pages that the last owner has left are not mapped in this process yet. */
+	if (channel->fixed_bytes)
+		madvise(view->base, view->ready, MADV_POPULATE_WRITE);
 	channel->arena = arena;
 	petal_store(&channel->seat->fixed_bytes, channel->fixed_bytes,
 		    PETAL_RELAXED);

@@ -212,6 +212,8 @@ void channel_wake(struct petal_channel *channel, struct channel_bell *bell,
 	bool one = !all && petal_load(&bell->is_pool, PETAL_RELAXED);
 	uint32_t state = petal_load(&bell->is_polled, PETAL_RELAXED);
 
+	if (!all && channel->flags & PETAL_CHANNEL_NO_WAKE)
+		return;
 	if (state >= FUTEX_ASKED && unfence(channel, bell, state))
 		one = false;
 	if (all || state)

@@ -162,6 +162,24 @@ int petal_channel_next_batch(struct petal_channel *channel,
 			   (count < INT32_MAX ? count : INT32_MAX) - 1);
 }
 
+int petal_channel_sent_ns(const struct petal_channel *channel,
+			  const struct petal_channel_message *message,
+			  uint64_t *ret_ns)
+{
+	uint64_t stamp, now_ns;
+
+	if (!reads_records(channel) && channel->mode != CHANNEL_SERVER)
+		return refusal(channel);
+	stamp = channel_reader_stamp(channel, message);
+	if (!stamp)
+		return -ENODATA;
+	/* A stamp lacks the high bits, which any later time supplies. */
+	now_ns = channel_coarse_ns() + PETAL_S(3600);
+	*ret_ns = now_ns -
+		  channel_age_ns(stamp, now_ns - channel->clock_offset_ns);
+	return 0;
+}
+
 int petal_channel_next_event(struct petal_channel *channel,
 			     struct petal_channel_event *event,
 			     uint64_t timeout_ns)

@@ -198,6 +198,16 @@ static int reserved_allocate(const struct petal_channel *channel,
 	return -PETAL_EHUGEPAGES;
 }
 
+/* The part of a range that needs new memory. A killed owner leaves its pages behind. */
+static uint64_t missing_bytes(const struct petal_channel *channel,
+			      uint64_t offset, uint64_t bytes)
+{
+	off_t hole = lseek(channel->lock_fd, (off_t)offset, SEEK_HOLE);
+	uint64_t present = hole < 0 ? 0 : (uint64_t)hole - offset;
+
+	return present < bytes ? bytes - present : 0;
+}
+
 static int pages_allocate(struct petal_channel *channel, uint8_t *start,
 			  uint64_t offset, uint64_t bytes)
 {
@@ -210,7 +220,9 @@ static int pages_allocate(struct petal_channel *channel, uint8_t *start,
 		return reserved_allocate(channel, start, offset, bytes);
 	if (channel->pages != PETAL_CHANNEL_PAGES_DEVICE) {
 		if (bytes >= CHECKED_BYTES)
-			err = segment_memory_check(channel->nodes, bytes);
+			err = segment_memory_check(
+				channel->nodes,
+				missing_bytes(channel, offset, bytes));
 		if (!err)
 			err = file_allocate(channel, offset, bytes);
 		if (err)

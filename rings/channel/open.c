@@ -13,6 +13,7 @@
 #define FLAGS_ALL                                                              \
 	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED |    \
 	 PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_FIXED | PETAL_CHANNEL_NEWEST | \
+	 PETAL_CHANNEL_TIMES | PETAL_CHANNEL_LOSSY | PETAL_CHANNEL_NO_WAKE |   \
 	 FLAGS_MEMORY)
 
 #define PATIENCE_NS PETAL_S(10)
@@ -39,7 +40,8 @@ static const struct {
 					      PETAL_CHANNEL_LOSSLESS },
 	[PETAL_CHANNEL_PUBLISH] = { CHANNEL_BROADCAST, CHANNEL_WRITERS,
 				    CHANNEL_WRITER,
-				    PETAL_CHANNEL_SHARED |
+				    PETAL_CHANNEL_SHARED | PETAL_CHANNEL_LOSSY |
+					    PETAL_CHANNEL_NO_WAKE |
 					    PETAL_CHANNEL_LOSSLESS },
 	[PETAL_CHANNEL_CALL] = { CHANNEL_REQUESTS, CHANNEL_WRITERS,
 				 CHANNEL_CALLER, 0 },
@@ -395,7 +397,16 @@ int channel_open(const char *name, enum petal_channel_role role,
 	if (manner->folder)
 		setup.folder = manner->folder;
 	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN |
-		       PETAL_CHANNEL_FIXED | FLAGS_MEMORY;
+		       PETAL_CHANNEL_FIXED | PETAL_CHANNEL_TIMES | FLAGS_MEMORY;
+	if (is_far || manner->host)
+		setup.flags &= ~(uint32_t)PETAL_CHANNEL_NO_WAKE;
+	if (setup.flags & PETAL_CHANNEL_LOSSY &&
+	    (is_far || setup.flags & PETAL_CHANNEL_LOSSLESS))
+		return channel_refuse(
+			-EINVAL,
+			"a publisher of the channel '%s' cannot be \"lossy\": expected a "
+			"channel of this host, and not \"lossless\"",
+			name);
 	if (setup.flags & PETAL_CHANNEL_NEWEST &&
 	    setup.flags & PETAL_CHANNEL_LOSSLESS)
 		return channel_refuse(

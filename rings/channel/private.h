@@ -66,6 +66,8 @@
 #define CHANNEL_NONE UINT32_MAX
 /* How often a program looks for dead programs, and whether its file is removed. */
 #define CHANNEL_PATROL_NS PETAL_MS(500)
+/* The longest sleep of a reader whose publisher wakes nobody. */
+#define CHANNEL_POLL_NS PETAL_MS(1)
 /* How long routers stay away from a file after a local program has asked for that. */
 #define CHANNEL_YIELD_NS PETAL_S(1)
 
@@ -223,6 +225,7 @@ struct petal_channel {
 	uint64_t count;       /* as in the seat */
 
 	struct channel_hand hand;
+	uint64_t hand_stamp; /* of the last message; 0: none yet */
 	struct petal_waiter waiter;
 	uint64_t budget_ticks; /* the longest spin of the waiter */
 	uint32_t sleeps;       /* waits in a row that have ended in a sleep */
@@ -293,6 +296,16 @@ struct petal_channel {
 	/* A message that is taken, but whose aligned copy has failed; "bytes" NULL: none. */
 	struct petal_channel_message undelivered;
 	void *converted; /* space for a struct of "text_type" */
+	/* The first message of the last batch. Each later one has a record before its payload. */
+	struct {
+		const void *bytes;
+		uint64_t stamp;
+		uint64_t count; /* the field "count" after the batch */
+	} batch;
+	/* The flags of the other side, and the word "changes" at which they were collected. */
+	uint32_t peer_flags;
+	uint32_t peer_changes;
+	bool is_timed; /* each message of this writer is a sample */
 	struct old_channel *old;
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
@@ -792,7 +805,16 @@ uint64_t channel_wish_arena_bytes(const struct petal_channel *channel);
 uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 		      uint64_t oldest, uint64_t newest, bool all,
 		      uint32_t *ret_reader);
+/* The flags that any program on the other side has. Dead programs may count. */
+uint32_t channel_peer_flags(struct petal_channel *channel);
 void channel_ways_free(struct petal_channel *channel);
+
+/* Whether this reader has a publisher that wakes nobody. */
+static inline bool channel_must_poll(struct petal_channel *channel)
+{
+	return channel->mode == CHANNEL_SUBSCRIBER &&
+	       channel_peer_flags(channel) & PETAL_CHANNEL_NO_WAKE;
+}
 
 /* ---- arena.c ---- */
 
@@ -976,6 +998,8 @@ int channel_repair(struct petal_channel *channel, enum channel_side side,
 void channel_repair_dead(struct petal_channel *channel);
 /* Gives up the request in a caller's slot. Return: whether no server had taken it. */
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
+/* Whether this publisher leaves all patrols to its subscribers. */
+bool channel_leaves_patrols(const struct petal_channel *channel);
 /* Sets is_removed. */
 void channel_removal_check(struct petal_channel *channel);
 /* Does the work that is due every CHANNEL_PATROL_NS. */
@@ -1083,6 +1107,7 @@ static inline void channel_hand_take(struct petal_channel *channel,
 		.entry = entry,
 		.seat = CHANNEL_NONE,
 	};
+	channel->hand_stamp = found->stamp;
 	*ret_message = (struct petal_channel_message){
 		.bytes = found->payload,
 		.length = found->length,
@@ -1185,6 +1210,9 @@ int channel_reader_next_lone(struct petal_channel *channel,
 uint32_t channel_reader_more(struct petal_channel *channel,
 			     struct petal_channel_message *ret_messages,
 			     uint32_t count);
+/* The stamp of a message, as petal_channel_sent_ns() names it; 0: there is none. */
+uint64_t channel_reader_stamp(const struct petal_channel *channel,
+			      const struct petal_channel_message *message);
 /* Whether a look may have a result. The call takes and finishes nothing. */
 bool channel_reader_is_ready(struct petal_channel *channel);
 int channel_reader_keep(struct petal_channel *channel,

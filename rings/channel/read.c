@@ -197,6 +197,59 @@ static int pin(struct petal_channel *channel, struct channel_way *way,
 	return err;
 }
 
+/*
+ * Whether the pins of all subscribers leave a lossy publisher no room for another such buffer.
+ * [PIN] Of two subscribers that pin at the same time, at least one sees both pins.
+ */
+static bool is_crowded(const struct channel_way *way, uint32_t length)
+{
+	uint64_t room = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
+	uint64_t unit = length < CHANNEL_BOUNCE_BYTES ? 64 : 4096;
+	uint64_t bytes = channel_round_up(length, unit);
+	uint32_t count = 1;
+
+	if (!room || !channel_seat_is_described(way->seat) ||
+	    petal_load(&way->seat->flags, PETAL_RELAXED) &
+		    PETAL_CHANNEL_LOSSLESS)
+		return false;
+	/* A writer uses its entries from the first one on, and an unused one has no offset. */
+	for (uint32_t i = 0;
+	     i < CHANNEL_ENTRIES &&
+	     petal_load(&channel_entry(way, i)->offset, PETAL_RELAXED);
+	     i++) {
+		const struct channel_entry *entry = channel_entry(way, i);
+
+		if (channel_set_is_empty(&entry->pins))
+			continue;
+		count++;
+		bytes += channel_round_up(
+			petal_load(&entry->bytes, PETAL_RELAXED), unit);
+	}
+	return bytes > room || count > CHANNEL_ENTRIES;
+}
+
+/* Trades a pin for a copy, so that the publisher need not wait. Return: as pin(). */
+static __attribute__((noinline)) int buffer_copy(struct petal_channel *channel,
+						 struct channel_way *way,
+						 struct channel_found *found,
+						 struct channel_buffer *buffer)
+{
+	const struct channel_entry *entry = channel_entry(way, buffer->entry);
+	int err;
+
+	unpin(channel, way, buffer->entry);
+	buffer->entry = CHANNEL_NONE;
+	err = copy_fit(channel, found->length);
+	if (err)
+		return err;
+	channel_copy_racy(channel->copy, found->payload, found->length);
+	found->payload = channel->copy;
+	/* [PIN] The publisher clears the token before it reuses the bytes. */
+	petal_fence(PETAL_SEQ_CST(PIN));
+	return petal_load(&entry->token, PETAL_RELAXED) == found->end ? 0
+								      : -EBUSY;
+}
+
 bool channel_reader_is_lapped(struct channel_way *way)
 {
 	return is_lapped(way);
@@ -399,8 +452,11 @@ static inline int hear_try(struct petal_channel *channel,
 	    channel_is_held(channel, way,
 			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
 		return -EAGAIN;
-	if (!err && unlikely(found.stamp & CHANNEL_BUFFER))
+	if (!err && unlikely(found.stamp & CHANNEL_BUFFER)) {
 		err = pin(channel, way, &found, &buffer);
+		if (!err && copies && is_crowded(way, found.length))
+			err = buffer_copy(channel, way, &found, &buffer);
+	}
 	if (err && err != -EBUSY)
 		return err;
 	way->pos = found.end;
@@ -625,6 +681,7 @@ receive_plain(struct petal_channel *channel, struct channel_way *way,
 	way->pos = found.end;
 	channel_hand_take(channel, way, &found, CHANNEL_NONE, false,
 			  ret_message);
+	channel->hand_stamp = stamp;
 	return true;
 }
 
@@ -791,12 +848,15 @@ static uint32_t records_copy(struct petal_channel *channel,
 	     i++) {
 		uint8_t *copy;
 
-		used = channel_round_up(used, (channel->read_mask | 15) + 1);
+		used = channel_round_up(used + sizeof(struct channel_record),
+					(channel->read_mask | 15) + 1);
 		if ((found.stamp & CHANNEL_FLAGS) != CHANNEL_RECORD ||
 		    found.number != (uint32_t)way->number + i ||
 		    used + found.length > channel->copy_bytes)
 			break;
 		copy = (uint8_t *)channel->copy + used;
+		petal_store(&((struct channel_record *)(void *)copy - 1)->stamp,
+			    found.stamp, PETAL_RELAXED);
 		channel_copy_racy(copy, found.payload, found.length);
 		if (is_lapped(way))
 			break;
@@ -810,6 +870,23 @@ static uint32_t records_copy(struct petal_channel *channel,
 	}
 	cursor_store(channel, way);
 	return i;
+}
+
+static uint64_t stamp_before(const void *payload)
+{
+	return petal_load(&((const struct channel_record *)payload - 1)->stamp,
+			  PETAL_RELAXED);
+}
+
+uint64_t channel_reader_stamp(const struct petal_channel *channel,
+			      const struct petal_channel_message *message)
+{
+	if (!message || !channel->hand.way ||
+	    channel->batch.count != channel->count)
+		return channel->hand_stamp;
+	return message->bytes == channel->batch.bytes
+		       ? channel->batch.stamp
+		       : stamp_before(message->bytes);
 }
 
 uint32_t channel_reader_more(struct petal_channel *channel,
@@ -837,6 +914,10 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	if (channel->mode == CHANNEL_RECEIVER)
 		petal_store(&way->seat->hand, way->pos, PETAL_RELAXED);
 	way->number += count;
+	channel->batch.bytes = hand->bytes;
+	channel->batch.stamp = channel->hand_stamp;
+	channel->batch.count = channel->count + count;
+	channel->hand_stamp = stamp_before(ret_messages[count - 1].bytes);
 	hand->end = way->pos;
 	hand->bytes = ret_messages[count - 1].bytes;
 	hand->length = ret_messages[count - 1].length;

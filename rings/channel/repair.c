@@ -258,6 +258,15 @@ void channel_removal_check(struct petal_channel *channel)
 		channel->quick_end = 0;
 }
 
+/* The subscribers leave a removed file, and then the publisher looks for itself. */
+bool channel_leaves_patrols(const struct petal_channel *channel)
+{
+	return channel->flags & PETAL_CHANNEL_NO_WAKE && !channel->is_full &&
+	       !channel_arena_is_used(channel) &&
+	       !channel_set_is_empty(
+		       &channel_shared(channel)->present[CHANNEL_READERS]);
+}
+
 static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 {
 	bool is_pool = channel->side == CHANNEL_READERS &&
@@ -270,6 +279,8 @@ static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 	channel->patrols++;
 	channel->calm_ns = channel->free_looks = 0;
 	channel->patrol_left = 0;
+	if (channel_leaves_patrols(channel))
+		return;
 	if (channel->spin && is_busy && !is_pool && !has_buffers &&
 	    !channel_set_is_empty(
 		    &channel_shared(channel)

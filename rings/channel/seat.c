@@ -238,13 +238,45 @@ static int role_open(struct petal_channel *channel)
 	return channel_reader_open(channel);
 }
 
+/* Both programs check again when they are present, so at least one of them finds the other. */
+static int lossy_check(const struct petal_channel *channel)
+{
+	enum channel_side side = channel_other_side(channel);
+	bool is_writer = channel->side == CHANNEL_WRITERS;
+	uint32_t own = is_writer ? PETAL_CHANNEL_LOSSY : PETAL_CHANNEL_LOSSLESS;
+	uint32_t other = is_writer ? PETAL_CHANNEL_LOSSLESS
+				   : PETAL_CHANNEL_LOSSY;
+
+	if (!(channel->flags & own) || channel->is_resumed)
+		return 0;
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, side, i);
+
+		if (petal_load(&seat->flags, PETAL_RELAXED) & other &&
+		    (channel_seat_is_kept(seat) ||
+		     channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i))))
+			return channel_refuse(
+				-EACCES,
+				"the channel '%s' has the %s '%.31s': end it, or drop "
+				"the option \"%s\"",
+				channel->name,
+				is_writer ? "lossless subscriber"
+					  : "lossy publisher",
+				seat->program,
+				is_writer ? "lossy" : "lossless");
+	}
+	return 0;
+}
+
 static int sit(struct petal_channel *channel, uint32_t index)
 {
 	struct channel_shared *shared = channel_shared(channel);
 	struct channel_way *own = channel_way(channel, channel->side, index);
+	int err = own ? lossy_check(channel) : -ENOMEM;
 
-	if (!own)
-		return -ENOMEM;
+	if (err)
+		return err;
 	channel->index = index;
 	channel->own = own;
 	channel->seat = own->seat;
@@ -263,7 +295,8 @@ static int sit(struct petal_channel *channel, uint32_t index)
 			    PETAL_RELAXED);
 	/* A publisher must wait for a subscriber from before the subscriber chooses its start. */
 	channel_set_add(&shared->present[channel->side], index);
-	return role_open(channel);
+	err = lossy_check(channel);
+	return err ? err : role_open(channel);
 }
 
 int channel_seat_take(struct petal_channel *channel)

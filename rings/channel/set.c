@@ -338,6 +338,8 @@ static int sleep_until(struct petal_channel_set *set, uint64_t until_ns,
 		if (channel->mode == CHANNEL_CALLER &&
 		    channel->member.interests & PETAL_CHANNEL_READABLE)
 			soonest_ns = channel_caller_soonest_ns(channel);
+		if (channel_must_poll(channel))
+			soonest_ns = petal_clock_now_ns() + CHANNEL_POLL_NS;
 		if (soonest_ns < until_ns)
 			until_ns = soonest_ns;
 		/* No descriptor reports the timeout of a request, and a router reads its own. */

@@ -202,6 +202,9 @@ int channel_wait(struct petal_channel *channel, struct channel_wait *wait)
 	wait->until_ns = sooner(wait->deadline_ns, channel->patrol_ns);
 	if (wait->wake_ns)
 		wait->until_ns = sooner(wait->until_ns, wait->wake_ns);
+	if (channel_must_poll(channel))
+		wait->until_ns =
+			sooner(wait->until_ns, now_ns + CHANNEL_POLL_NS);
 	wait_arm(channel, wait, now_ns);
 	return 0;
 }
@@ -253,6 +256,16 @@ static inline void stamp_set(struct petal_channel *channel)
 	channel->stamp = ns << CHANNEL_STAMP_TIME;
 }
 
+/* A writer that spins or wakes nobody pays for no reader's wish. */
+static bool is_timed(struct petal_channel *channel)
+{
+	uint32_t flags = channel->flags;
+
+	if (!(flags & (PETAL_CHANNEL_SPIN | PETAL_CHANNEL_NO_WAKE)))
+		flags |= channel_peer_flags(channel);
+	return flags & PETAL_CHANNEL_TIMES;
+}
+
 void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
 {
 	uint64_t shared_ns = now_ns - channel->clock_offset_ns;
@@ -261,12 +274,15 @@ void channel_tick_note(struct petal_channel *channel, uint64_t now_ns)
 	if (!channel->spin && channel->coarse_ns &&
 	    shared_ns - channel->coarse_ns > 20 * SAMPLE_NS)
 		channel->stride = channel->countdown = channel->weight = 1;
+	channel->is_timed = is_timed(channel);
+	if (channel->is_timed)
+		channel->countdown = channel->weight = 1;
 	channel->coarse_ns = shared_ns;
 	stamp_set(channel);
 	channel->is_due = now_ns >= channel->patrol_ns || channel->patrol_left;
 	/* After a long pause, the message must not vanish in a file that was removed meanwhile. */
 	if (unlikely(now_ns >= channel->patrol_ns + CHANNEL_PATROL_NS) &&
-	    channel->mode == CHANNEL_WRITER)
+	    channel->mode == CHANNEL_WRITER && !channel_leaves_patrols(channel))
 		channel_removal_check(channel);
 }
 
@@ -303,6 +319,8 @@ uint64_t channel_sample(struct petal_channel *channel)
 	channel->weight = channel->stride;
 	if (channel->spin && channel->weight < SPIN_STRIDE_MIN)
 		channel->weight = SPIN_STRIDE_MIN;
+	if (channel->is_timed)
+		channel->weight = 1;
 	channel->countdown = channel->weight;
 	channel->sample_ns = now_ns;
 	stamp_set(channel);

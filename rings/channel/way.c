@@ -198,6 +198,22 @@ static uint64_t clamp(uint64_t pos, uint64_t oldest, uint64_t newest)
 	return pos < oldest ? oldest : pos > newest ? newest : pos;
 }
 
+uint32_t channel_peer_flags(struct petal_channel *channel)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	enum channel_side side = channel_other_side(channel);
+	uint32_t changes = petal_load(&shared->changes, PETAL_ACQUIRE(SEATED));
+
+	if (changes == channel->peer_changes)
+		return channel->peer_flags;
+	channel->peer_changes = changes;
+	channel->peer_flags = 0;
+	channel_set_for_each (i, &shared->present[side])
+		channel->peer_flags |= petal_load(
+			&channel_seat(channel, side, i)->flags, PETAL_RELAXED);
+	return channel->peer_flags;
+}
+
 uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 		      uint64_t oldest, uint64_t newest, bool all,
 		      uint32_t *ret_reader)

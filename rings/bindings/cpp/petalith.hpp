@@ -167,6 +167,9 @@ struct Options {
 	std::uint32_t alignment = 0;
 	std::optional<petal_channel_type> type{};
 	std::optional<petal_channel_type> answer_type{};
+	bool times = false;
+	bool lossy = false;
+	bool no_wake = false;
 };
 
 /** The type of a struct that has a PETALITH_TYPE(). */
@@ -1006,6 +1009,9 @@ protected:
 			flag(options.huge_pages, PETAL_CHANNEL_HUGE_PAGES) |
 			flag(options.slow_tier, PETAL_CHANNEL_SLOW_TIER) |
 			flag(options.fixed, PETAL_CHANNEL_FIXED) |
+			flag(options.times, PETAL_CHANNEL_TIMES) |
+			flag(options.lossy, PETAL_CHANNEL_LOSSY) |
+			flag(options.no_wake, PETAL_CHANNEL_NO_WAKE) |
 			flag(options.newest, PETAL_CHANNEL_NEWEST);
 		setup.history = options.history;
 		setup.alignment = options.alignment;

@@ -6,6 +6,7 @@
 #include "tests/unit/rings/channel_steps.h"
 
 #include <malloc.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 
 #include "rings/channel/private.h"
@@ -228,6 +229,129 @@ static void fixed__no_other_program_changes_the_memory(void **state)
 	assert_outcome(loan_send(feed, 2 * MIB + 1, 0), -EMSGSIZE);
 	assert_int_equal(state_now().used_bytes, used);
 	CLOSE(feed, visitor);
+}
+
+static void sent__is_exact_for_each_message_of_a_batch(void **state)
+{
+	(void)state;
+	for (int kind = 0; kind < 3; kind++) {
+		struct petal_channel *reader = as(
+			kind ? PETAL_CHANNEL_SUBSCRIBE : PETAL_CHANNEL_RECEIVE,
+			kind < 2 ? PETAL_CHANNEL_TIMES : 0);
+		struct petal_channel *writer =
+			as(kind ? PETAL_CHANNEL_PUBLISH : PETAL_CHANNEL_SEND,
+			   kind < 2 ? 0
+				    : PETAL_CHANNEL_TIMES | PETAL_CHANNEL_SPIN);
+		struct petal_channel_message batch[20];
+		uint64_t times_ns[21], ns;
+
+		assert_outcome(petal_channel_sent_ns(reader, NULL, &ns),
+			       -ENODATA);
+		assert_outcome(petal_channel_sent_ns(writer, NULL, &ns),
+			       -EINVAL);
+		for (uint64_t i = 0; i <= 20; i++) {
+			times_ns[i] = petal_clock_now_ns();
+			number_send(writer, i);
+		}
+		assert_int_equal(petal_channel_next_batch(reader, batch, 20, 0),
+				 20);
+		for (int i = 0; i < 20; i++) {
+			assert_ok(
+				petal_channel_sent_ns(reader, &batch[i], &ns));
+			assert_in_range(ns, times_ns[i], times_ns[i + 1]);
+		}
+		assert_next(reader, 20);
+		assert_ok(petal_channel_sent_ns(reader, NULL, &ns));
+		assert_in_range(ns, times_ns[20], petal_clock_now_ns());
+		CLOSE(reader, writer);
+	}
+}
+
+static void lossy__excludes_lossless_subscribers(void **state)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup),
+					     .flags = PETAL_CHANNEL_LOSSLESS };
+	struct petal_channel *first = as(PETAL_CHANNEL_PUBLISH,
+					 PETAL_CHANNEL_LOSSY),
+			     *second;
+
+	(void)state;
+	assert_outcome(petal_channel_open_with("t", PETAL_CHANNEL_SUBSCRIBE,
+					       &setup, &second),
+		       -EACCES);
+	petal_channel_close(first);
+	first = as(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS);
+	setup.flags = PETAL_CHANNEL_LOSSY;
+	assert_outcome(petal_channel_open_with("t", PETAL_CHANNEL_PUBLISH,
+					       &setup, &second),
+		       -EACCES);
+	petal_channel_close(first);
+}
+
+static void no_wake__leaves_the_descriptor_quiet(void **state)
+{
+	struct petal_channel *feed =
+		as(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_NO_WAKE);
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+	int fd = petal_channel_fd(reader);
+	char byte;
+
+	(void)state;
+	assert_empty(reader);
+	number_send(feed, 1);
+	assert_int_equal(read(fd, &byte, 1), -1);
+	assert_next(reader, 1);
+	CLOSE(feed, reader);
+}
+
+static void fixed__a_greedy_subscriber_gets_copies(void **state)
+{
+	struct petal_channel *feed =
+		with(PETAL_CHANNEL_PUBLISH, SETUP(.flags = PETAL_CHANNEL_FIXED,
+						  .arena_bytes = 3 * MIB));
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+	struct petal_channel_message kept[8];
+
+	(void)state;
+	for (uint64_t i = 0; i < 8; i++) {
+		assert_ok(loan_send(feed, MIB, i));
+		kept[i] = next_of(reader);
+		assert_int_equal(kept[i].in_buffer, i < 2);
+		assert_ok(petal_channel_keep(reader, &kept[i]));
+	}
+	for (uint64_t i = 0; i < 8; i++)
+		assert_int_equal(*(const uint64_t *)kept[i].bytes, i);
+	CLOSE(feed, reader);
+}
+
+static void fixed__a_successor_has_no_page_faults(void **state)
+{
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+
+	(void)state;
+	for (int life = 0; life < 2; life++) {
+		struct petal_channel *feed =
+			with(PETAL_CHANNEL_PUBLISH,
+			     SETUP(.flags = PETAL_CHANNEL_FIXED,
+				   .arena_bytes = 8 * MIB));
+		struct rusage before, after;
+		void *bytes;
+
+		getrusage(RUSAGE_THREAD, &before);
+		for (int i = 0; i < 6; i++) {
+			assert_ok(petal_channel_loan(feed, MIB, 0, &bytes));
+			memset(bytes, i, MIB);
+			petal_channel_publish(feed);
+		}
+		getrusage(RUSAGE_THREAD, &after);
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+		if (life)
+			assert_in_range(after.ru_minflt - before.ru_minflt, 0,
+					100);
+#endif
+		petal_channel_close(feed);
+	}
+	petal_channel_close(reader);
 }
 
 static void fixed__no_message_allocates_or_maps(void **state)
@@ -914,6 +1038,11 @@ int main(void)
 		TEST(next__a_sleep_makes_writers_fence_until_a_stream),
 		TEST(publish__grows_no_ring_for_a_subscriber_that_has_left),
 		TEST(open__a_default_is_no_wish),
+		TEST(sent__is_exact_for_each_message_of_a_batch),
+		TEST(lossy__excludes_lossless_subscribers),
+		TEST(no_wake__leaves_the_descriptor_quiet),
+		TEST(fixed__a_greedy_subscriber_gets_copies),
+		TEST(fixed__a_successor_has_no_page_faults),
 		TEST(history__has_the_last_messages_at_any_size),
 		TEST(history__stays_for_a_slow_lossless_subscriber),
 		TEST(alignment__holds_whether_or_not_the_writer_knows_it),

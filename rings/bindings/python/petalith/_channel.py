@@ -93,6 +93,7 @@ class Channel:
                  huge_pages: bool = False, nodes: Iterable[int] = (), slow_tier: bool = False,
                  device: str | os.PathLike[str] | None = None, fixed: bool = False,
                  newest: bool = False, history: int = 0, alignment: int = 0,
+                 times: bool = False, lossy: bool = False, no_wake: bool = False,
                  message_type: _types.Type | DTypeLike = None,
                  answer_type: _types.Type | DTypeLike = None) -> None:
         """Open the channel, and create it if it does not exist.
@@ -109,6 +110,9 @@ class Channel:
             on the nearest node without CPUs, or on this DAX device
         fixed: allocate the ring and the arena at the open, and never resize them
         newest: this subscriber skips to each publisher's newest message
+        times: a writer reads the clock for each message, and a reader asks its writers to
+        lossy: this publisher refuses lossless subscribers
+        no_wake: this publisher wakes nobody, so its subscribers poll
         history: a publisher retains its last N messages, and a subscriber begins with the last N
         alignment: of payloads that are written or read in place, in bytes
         message_type, answer_type: a Type, or a numpy dtype with fields. The open fails if the
@@ -116,7 +120,7 @@ class Channel:
         """
         wishes = {"spin": spin, "replay": replay, "shared": shared, "lossless": lossless,
                   "huge_pages": huge_pages, "slow_tier": slow_tier, "fixed": fixed,
-                  "newest": newest}
+                  "newest": newest, "times": times, "lossy": lossy, "no_wake": no_wake}
         numbers = set(nodes)
         if not all(0 <= node < 64 for node in numbers):
             raise ValueError(f"the nodes are {sorted(numbers)}, expected numbers from 0 to 63")

@@ -24,6 +24,9 @@ HUGE_PAGES: int
 SLOW_TIER: int
 FIXED: int
 NEWEST: int
+TIMES: int
+LOSSY: int
+NO_WAKE: int
 READABLE: int
 WRITABLE: int
 EVENTS: int

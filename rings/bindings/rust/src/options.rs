@@ -111,6 +111,12 @@ impl Options {
         fixed = PETAL_CHANNEL_FIXED;
         /// A subscriber skips to each publisher's newest message.
         newest = PETAL_CHANNEL_NEWEST;
+        /// A writer reads the clock for each message, and a reader asks its writers to.
+        times = PETAL_CHANNEL_TIMES;
+        /// A publisher refuses lossless subscribers.
+        lossy = PETAL_CHANNEL_LOSSY;
+        /// A publisher wakes nobody, so its subscribers poll.
+        no_wake = PETAL_CHANNEL_NO_WAKE;
     }
 
     /// A publisher retains its last `count` messages, and a subscriber begins with that many.

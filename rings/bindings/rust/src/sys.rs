@@ -91,6 +91,9 @@ interface! {
     const PETAL_CHANNEL_SLOW_TIER: u32 = 32;
     const PETAL_CHANNEL_FIXED: u32 = 64;
     const PETAL_CHANNEL_NEWEST: u32 = 128;
+    const PETAL_CHANNEL_TIMES: u32 = 256;
+    const PETAL_CHANNEL_LOSSY: u32 = 512;
+    const PETAL_CHANNEL_NO_WAKE: u32 = 1024;
     const PETAL_CHANNEL_READABLE: u32 = 1;
     const PETAL_CHANNEL_WRITABLE: u32 = 2;
     const PETAL_CHANNEL_EVENTS: u32 = 4;
