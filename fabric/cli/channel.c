@@ -43,6 +43,8 @@ static void usage(FILE *to)
 	      "  --wait N           first wait for N programs on the other side\n"
 	      "  --shared           receive, serve: join a pool. publish: allow other publishers\n"
 	      "  --lossless         publish, subscribe: publishers wait for slow subscribers\n"
+	      "  --lossy            publish: refuse lossless subscribers\n"
+	      "  --no-wake          publish: wake nobody, so that subscribers poll\n"
 	      "  --replay           subscribe: begin with the oldest message in the channel\n"
 	      "  --history N        publish: retain the last N messages. subscribe: begin there\n"
 	      "  --newest           subscribe: skip to each publisher's newest message\n"
@@ -72,6 +74,8 @@ static const struct {
 	  ROLE(RECEIVE) | ROLE(SERVE) | ROLE(PUBLISH) },
 	{ "lossless", PETAL_CHANNEL_LOSSLESS, ROLE(PUBLISH) | ROLE(SUBSCRIBE) },
 	{ "newest", PETAL_CHANNEL_NEWEST, ROLE(SUBSCRIBE) },
+	{ "lossy", PETAL_CHANNEL_LOSSY, ROLE(PUBLISH) },
+	{ "no-wake", PETAL_CHANNEL_NO_WAKE, ROLE(PUBLISH) },
 	{ "fixed", PETAL_CHANNEL_FIXED, ~0u },
 	{ "huge-pages", PETAL_CHANNEL_HUGE_PAGES, ~0u },
 	{ "slow-tier", PETAL_CHANNEL_SLOW_TIER, ~0u },

@@ -958,6 +958,12 @@ on standard error, and then exits with status 1.
 *--history* _N_
 	*publish*: retain the last _N_ messages. *subscribe*: begin with the last _N_.
 
+*--lossy*
+	*publish*: refuse subscribers with *--lossless*.
+
+*--no-wake*
+	*publish*: wake no subscriber. Waiting subscribers poll each millisecond instead.
+
 *--newest*
 	*subscribe*: skip to each publisher's newest message. Skipped messages are no error.
 

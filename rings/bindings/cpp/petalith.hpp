@@ -938,6 +938,16 @@ public:
 		interrupter.gate_ = open().gate;
 		return interrupter;
 	}
+	/** When the last message was sent, as petal_channel_sent_ns() tells it. */
+	std::uint64_t sent_ns()
+	{
+		std::uint64_t ns = 0;
+		int err = petal_channel_sent_ns(open().channel, nullptr, &ns);
+
+		if (err)
+			detail::fail(open().channel, err);
+		return ns;
+	}
 	/** Counts the living programs on the other side. */
 	unsigned peers()
 	{

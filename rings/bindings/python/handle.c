@@ -467,7 +467,19 @@ static PyMemberDef members[] = {
 	{ 0 },
 };
 
+static PyObject *handle_sent_ns(struct handle *handle, void *unused)
+{
+	uint64_t ns;
+
+	(void)unused;
+	if (!handle->channel ||
+	    petal_channel_sent_ns(handle->channel, NULL, &ns))
+		return Py_BuildValue("");
+	return PyLong_FromUnsignedLongLong(ns);
+}
+
 static PyGetSetDef getters[] = {
+	{ "sent_ns", (getter)handle_sent_ns, NULL, NULL, NULL },
 	{ "again", (getter)handle_again, NULL, NULL, NULL },
 	{ "peer", (getter)handle_peer, NULL, NULL, NULL },
 	{ 0 },

@@ -245,6 +245,11 @@ class Reading(Channel):
         """The seat of the last message's writer, from 1; 0 for a channel's only publisher."""
         return self._own().peer
 
+    @property
+    def sent_ns(self) -> int | None:
+        """When the last message was sent, by time.monotonic_ns(); exact with the option `times`."""
+        return self._own().sent_ns
+
 
 class Receiving(Reading):
     _role = _core.RECEIVE

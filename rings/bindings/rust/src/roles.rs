@@ -60,6 +60,15 @@ macro_rules! role {
                 self.0.check(result, timeout).map(|count| count as usize)
             }
 
+            /// When a reader's last message was sent, in nanoseconds of `CLOCK_MONOTONIC`.
+            pub fn sent_ns(&self) -> io::Result<u64> {
+                let mut ns = 0;
+                // SAFETY: only this thread uses the channel.
+                let result =
+                    unsafe { sys::petal_channel_sent_ns(self.0.raw, std::ptr::null(), &mut ns) };
+                self.0.check(result, FOREVER).map(|_| ns)
+            }
+
             /// The memory that the channel has got.
             pub fn memory(&self) -> io::Result<Memory> {
                 Memory::of(&self.0)

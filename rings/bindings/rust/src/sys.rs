@@ -239,6 +239,9 @@ interface! {
     fn petal_channel_interrupt(channel: Handle) -> ();
     fn petal_channel_flush(channel: Handle, ns: u64) -> c_int;
     fn petal_channel_peers(channel: Handle, count: u32, ns: u64) -> c_int;
+    fn petal_channel_sent_ns(
+        channel: *const petal_channel, message: *const petal_channel_message, ns: *mut u64
+    ) -> c_int;
     fn petal_channel_get_memory(
         channel: *const petal_channel, memory: *mut petal_channel_memory
     ) -> c_int;
