@@ -16,6 +16,8 @@
 
 /* A writer asks for the cache lines so far ahead, which readers had one lap ago. */
 #define AHEAD_BYTES 2048u
+/* Asking for all lines of longer records gains nothing. */
+#define OWNED_BYTES_MAX 512u
 
 /*
  * Each claim must notice a pause, after which the file may be gone. A clock that has left the cache
@@ -592,6 +594,12 @@ static inline void record_show(struct channel_record *record, uint32_t length,
 	if (likely(left > AHEAD_BYTES + 128u)) {
 		line_own((uint8_t *)record + AHEAD_BYTES);
 		line_own((uint8_t *)record + AHEAD_BYTES + 64);
+	}
+	/* The next records probably have this length, too, and need as many lines. */
+	if (unlikely(length > 128) && length <= OWNED_BYTES_MAX &&
+	    left > AHEAD_BYTES + 128u + length) {
+		for (uint32_t at = 128; at < length + 64; at += 64)
+			line_own((uint8_t *)record + AHEAD_BYTES + at);
 	}
 }
 
