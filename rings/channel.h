@@ -432,6 +432,61 @@ int petal_channel_claim(struct petal_channel *channel, uint32_t length,
 int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       uint64_t timeout_ns, void **ret_bytes);
 
+/**
+ * petal_channel_acquire() - SEND, PUBLISH: as petal_channel_loan(), but beside other open loans
+ *
+ * The buffer stays with the program until petal_channel_submit(), petal_channel_discard() or the
+ * close, whatever else the program claims or sends. It counts towards @arena_bytes only once it is
+ * submitted. The call drops a claim. Since 0.5.0.
+ *
+ * Return: as petal_channel_send().
+ * -ENOBUFS: acquired buffers alone leave no space in the arena, so no wait can help. Any other
+ * call that needs a buffer then returns this, too.
+ */
+int petal_channel_acquire(struct petal_channel *channel, uint32_t length,
+			  uint64_t timeout_ns, void **ret_bytes);
+
+/**
+ * petal_channel_submit() - SEND, PUBLISH: send a buffer of petal_channel_acquire() without a copy
+ * @bytes: the address that petal_channel_acquire() has returned
+ * @length: at most the acquired length
+ * @timeout_ns: how long to wait while the ring is full; 0: do not wait
+ *
+ * Readers get the buffers in the order in which they are submitted. The call drops a claim. Since
+ * 0.5.0.
+ *
+ * Return: as petal_channel_send(). After an error, the program still has the buffer.
+ * -EINVAL: the program has no such buffer, or @length is too large.
+ */
+int petal_channel_submit(struct petal_channel *channel, const void *bytes,
+			 uint32_t length, uint64_t timeout_ns);
+
+/**
+ * petal_channel_discard() - SEND, PUBLISH: free a buffer of petal_channel_acquire() unsent
+ *
+ * Since 0.5.0.
+ *
+ * Return: 0; -EINVAL: the program has no such buffer.
+ */
+int petal_channel_discard(struct petal_channel *channel, const void *bytes);
+
+/**
+ * petal_channel_get_arena() - get the addresses of an arena, to register them with a GPU or device
+ * @ret_start: the first byte, at the start of a page. A subscriber can only read the range.
+ * @ret_bytes: the size of the range, all of which has memory
+ *
+ * A sender or publisher gets its own arena, in which all its buffers lie. A receiver or subscriber
+ * gets the arena in which its last message lies, and must not have finished or kept that message.
+ * Both the caller and the arena's writer need PETAL_CHANNEL_FIXED: other mappings move and grow.
+ *
+ * The range stays mapped until the close. A writer that closes frees the unused pages, so a reader
+ * must register the range again when a new writer has joined. Since 0.5.0.
+ *
+ * Return: 0; -EINVAL: there is no such arena.
+ */
+int petal_channel_get_arena(struct petal_channel *channel, void **ret_start,
+			    uint64_t *ret_bytes);
+
 /** petal_channel_publish() - SEND, PUBLISH: send all claimed bytes; without a claim, do nothing */
 void petal_channel_publish(struct petal_channel *channel);
 

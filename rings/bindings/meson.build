@@ -29,6 +29,7 @@ rust_compile = [find_program('rust/program.sh'), rustc, '@OUTPUT@', '@INPUT@']
 rust_program = [rust_compile, libpetalith_static]
 rust_sources = files(
   'rust/src/actors.rs',
+  'rust/src/buffer.rs',
   'rust/src/channel.rs',
   'rust/src/error.rs',
   'rust/src/lib.rs',

@@ -27,6 +27,9 @@ struct buffer {
 	uint64_t token; /* 0: only pins, or the claim, keep the buffer */
 	uint32_t entry;
 	uint32_t budget; /* of a loan, plus 1; 0: none */
+	/* The address that the program has, perhaps in an earlier mapping; NULL: not acquired. */
+	const void *acquired;
+	uint32_t acquired_length;
 };
 
 struct channel_arena {
@@ -34,6 +37,7 @@ struct channel_arena {
 	uint32_t claims; /* since the last look at all buffers */
 	uint32_t unread;
 	uint32_t retained;
+	uint32_t acquired;
 	uint64_t unread_bytes;
 	uint64_t floor;   /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
@@ -178,7 +182,8 @@ static void collect(struct petal_channel *channel)
 		} else if (use == FINISHED && buffer->token) {
 			token_clear(channel, buffer);
 		}
-		if (buffer->token || buffer->entry == channel->claim.entry ||
+		if (buffer->token || buffer->acquired ||
+		    buffer->entry == channel->claim.entry ||
 		    !channel_entry_is_free(entry)) {
 			arena->buffers[left++] = *buffer;
 			continue;
@@ -425,6 +430,10 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 			err = place(channel, &buffer, true);
 		while (err == -EAGAIN && evict(channel));
 	}
+	/* No reader can free the buffers that the program holds itself. */
+	if (err == -EAGAIN && arena->acquired &&
+	    arena->acquired == arena->count)
+		return -ENOBUFS;
 	if (err)
 		return err;
 	arena->claimed = buffer;
@@ -457,13 +466,71 @@ static int by_offset(const void *one, const void *other)
 	return (first > second) - (first < second);
 }
 
+static struct buffer *claimed_find(struct channel_arena *arena)
+{
+	return bsearch(&arena->claimed, arena->buffers, arena->count,
+		       sizeof(struct buffer), by_offset);
+}
+
+/* Shared memory knows nothing of an acquired buffer, so it is free after the program's death. */
+void channel_arena_acquire(struct petal_channel *channel)
+{
+	struct buffer *buffer = claimed_find(channel->arena);
+
+	buffer->acquired = channel->claim.bytes;
+	buffer->acquired_length = channel->claim.length;
+	channel->arena->acquired++;
+	channel_claim_drop(channel);
+}
+
+static struct buffer *acquired_find(struct channel_arena *arena,
+				    const void *bytes)
+{
+	for (uint32_t i = 0; arena && bytes && i < arena->count; i++) {
+		if (arena->buffers[i].acquired == bytes)
+			return &arena->buffers[i];
+	}
+	return NULL;
+}
+
+bool channel_arena_is_acquired(const struct petal_channel *channel,
+			       const void *bytes, uint32_t length)
+{
+	const struct buffer *buffer = acquired_find(channel->arena, bytes);
+
+	return buffer && length <= buffer->acquired_length;
+}
+
+static const struct buffer *acquired_end(struct channel_arena *arena,
+					 const void *bytes)
+{
+	struct buffer *buffer = acquired_find(arena, bytes);
+
+	buffer->acquired = NULL;
+	arena->acquired--;
+	return buffer;
+}
+
+void channel_arena_reclaim(struct petal_channel *channel, const void *bytes)
+{
+	const struct buffer *buffer = acquired_end(channel->arena, bytes);
+
+	channel->arena->claimed = *buffer;
+	channel->claim.bytes = channel->own->arena.base + buffer->offset;
+	channel->claim.length = buffer->acquired_length;
+	channel->claim.entry = buffer->entry;
+}
+
+void channel_arena_discard(struct petal_channel *channel, const void *bytes)
+{
+	acquired_end(channel->arena, bytes);
+}
+
 void channel_arena_send(struct petal_channel *channel, uint32_t length,
 			uint64_t token, void *ref)
 {
 	struct channel_arena *arena = channel->arena;
-	struct buffer *buffer = bsearch(&arena->claimed, arena->buffers,
-					arena->count, sizeof(*buffer),
-					by_offset);
+	struct buffer *buffer = claimed_find(arena);
 	struct channel_entry *entry = entry_of(channel, buffer);
 	struct channel_ref *shared = ref;
 	uint64_t start = (uint64_t)((uint8_t *)channel->claim.bytes -
@@ -526,6 +593,9 @@ void channel_arena_trim(struct petal_channel *channel, bool now)
 		petal_store(&channel->seat->fixed_bytes, 0, PETAL_RELAXED);
 		arena->floor = CHANNEL_ENTRIES_BYTES;
 	}
+	/* The program is leaving. */
+	for (uint32_t i = 0; now && i < arena->count; i++)
+		arena->buffers[i].acquired = NULL;
 	collect(channel);
 	end = now ? used_end(arena) : arena->peak;
 	end = channel_round_up(end > arena->floor ? end : arena->floor,

@@ -85,6 +85,80 @@ int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 		       : claim(channel, length, timeout_ns, true, ret_bytes);
 }
 
+int petal_channel_acquire(struct petal_channel *channel, uint32_t length,
+			  uint64_t timeout_ns, void **ret_bytes)
+{
+	int err = channel->mode == CHANNEL_WRITER
+			  ? channel_writer_loan(channel, length, timeout_ns,
+						ret_bytes)
+			  : refusal(channel);
+
+	if (!err)
+		channel_arena_acquire(channel);
+	return err;
+}
+
+int petal_channel_submit(struct petal_channel *channel, const void *bytes,
+			 uint32_t length, uint64_t timeout_ns)
+{
+	return channel->mode == CHANNEL_WRITER
+		       ? channel_writer_submit(channel, bytes, length,
+					       timeout_ns)
+		       : refusal(channel);
+}
+
+int petal_channel_discard(struct petal_channel *channel, const void *bytes)
+{
+	if (channel->mode != CHANNEL_WRITER)
+		return refusal(channel);
+	if (!channel_arena_is_acquired(channel, bytes, 0))
+		return -EINVAL;
+	channel_arena_discard(channel, bytes);
+	return 0;
+}
+
+/* The way to the fixed arena in which the last message lies; NULL: there is none. */
+static const struct channel_way *hand_arena(const struct petal_channel *channel,
+					    uint64_t *ret_end)
+{
+	const struct channel_hand *hand = &channel->hand;
+	const struct channel_way *way = hand->way;
+	uint64_t bytes;
+
+	if (!channel->fixed_bytes || !way || hand->entry == CHANNEL_NONE ||
+	    !channel_seat_is_described(way->seat))
+		return NULL;
+	bytes = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
+	if (!bytes || bytes > way->arena.ready - CHANNEL_ENTRIES_BYTES)
+		return NULL;
+	*ret_end = channel_round_up(CHANNEL_ENTRIES_BYTES + bytes,
+				    channel->page_bytes);
+	return (uintptr_t)hand->bytes - (uintptr_t)way->arena.base +
+				       hand->length <=
+			       *ret_end
+		       ? way
+		       : NULL;
+}
+
+int petal_channel_get_arena(struct petal_channel *channel, void **ret_start,
+			    uint64_t *ret_bytes)
+{
+	const struct channel_way *way = channel->own;
+	uint64_t end = 0;
+
+	if (reads_records(channel))
+		way = hand_arena(channel, &end);
+	else if (channel->mode != CHANNEL_WRITER)
+		return refusal(channel);
+	else if (channel->fixed_bytes)
+		end = way->arena.ready;
+	if (!way || !end)
+		return -EINVAL;
+	*ret_start = way->arena.base + CHANNEL_ENTRIES_BYTES;
+	*ret_bytes = end - CHANNEL_ENTRIES_BYTES;
+	return 0;
+}
+
 CHANNEL_HOT void petal_channel_publish(struct petal_channel *channel)
 {
 	if (likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes))

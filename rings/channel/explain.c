@@ -117,6 +117,8 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 			       ? "the message is too long: expected at most the size of an arena"
 			       : "the message is too long: expected at most 1 GiB";
 	case -ENOBUFS:
+		if (channel->mode == CHANNEL_WRITER)
+			return "acquired buffers fill the arena: submit or discard one";
 		if (channel->role == PETAL_CHANNEL_SERVE)
 			return "the server has no free buffer, because callers have not "
 			       "finished its answers";

@@ -157,6 +157,13 @@ struct channel_hand {
 	uint32_t seat; /* the seat of a pool in whose hand it is, or CHANNEL_NONE */
 };
 
+/* Where the payload of a writer's next record lies. */
+enum channel_space {
+	CHANNEL_ANYWHERE,
+	CHANNEL_NEW_BUFFER,
+	CHANNEL_ACQUIRED_BUFFER,
+};
+
 struct channel_claim {
 	void *bytes; /* NULL: there is no claim */
 	uint32_t length;
@@ -245,7 +252,7 @@ struct petal_channel {
 	bool wants_flush; /* a flush has timed out */
 	bool is_first;    /* the next record gets CHANNEL_FIRST */
 	bool wants_space; /* a claim has timed out: the next two fields describe it */
-	bool wanted_loan;
+	enum channel_space wanted_space;
 	uint32_t wanted_length;
 	void *bounce; /* an aligned claim for the record at the start of the ring */
 
@@ -828,6 +835,15 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 /* Reduces the claim to @bytes if they are an aligned part of its buffer. Return: whether it did. */
 bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
 			  uint32_t length);
+/* Turns the claimed buffer into one that outlasts other claims. */
+void channel_arena_acquire(struct petal_channel *channel);
+/* Whether the program has acquired at least @length bytes at this address. */
+bool channel_arena_is_acquired(const struct petal_channel *channel,
+			       const void *bytes, uint32_t length);
+/* Makes such a buffer the claim again. */
+void channel_arena_reclaim(struct petal_channel *channel, const void *bytes);
+/* Frees such a buffer. */
+void channel_arena_discard(struct petal_channel *channel, const void *bytes);
 struct channel_limit;
 /* Allocates a buffer that only pins keep. Return: as channel_loans_lend(). */
 int channel_arena_lend(struct petal_channel *channel, uint32_t length,
@@ -1141,6 +1157,8 @@ int channel_writer_claim(struct petal_channel *channel, uint32_t length,
 			 uint64_t timeout_ns, void **ret_bytes);
 int channel_writer_loan(struct petal_channel *channel, uint32_t length,
 			uint64_t timeout_ns, void **ret_bytes);
+int channel_writer_submit(struct petal_channel *channel, const void *bytes,
+			  uint32_t length, uint64_t timeout_ns);
 void channel_writer_publish(struct petal_channel *channel, uint32_t length);
 int channel_writer_send(struct petal_channel *channel, const void *bytes,
 			uint32_t length, uint64_t timeout_ns);

@@ -298,15 +298,18 @@ static inline void *record_claim(struct petal_channel *channel, uint32_t length,
 }
 
 static inline int claim_try(struct petal_channel *channel, uint32_t length,
-			    bool loan)
+			    enum channel_space space)
 {
 	channel->quick_end = 0;
-	if (unlikely(loan || channel_extent(length) > channel->small_bytes)) {
+	if (unlikely(space != CHANNEL_ANYWHERE ||
+		     channel_extent(length) > channel->small_bytes)) {
 		if (length > PETAL_CHANNEL_LENGTH_MAX)
 			return -EMSGSIZE;
-		return record_claim(channel, sizeof(struct channel_ref), 0)
-			       ? channel_arena_claim(channel, length)
-			       : -EAGAIN;
+		if (!record_claim(channel, sizeof(struct channel_ref), 0))
+			return -EAGAIN;
+		return space == CHANNEL_ACQUIRED_BUFFER
+			       ? 0
+			       : channel_arena_claim(channel, length);
 	}
 	channel->claim.bytes =
 		record_claim(channel, length, channel->claim_mask);
@@ -326,7 +329,8 @@ static void full_note(struct petal_channel *channel)
 
 static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 						uint32_t length,
-						uint64_t timeout_ns, bool loan)
+						uint64_t timeout_ns,
+						enum channel_space space)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err;
@@ -335,12 +339,12 @@ static __attribute__((noinline)) int claim_wait(struct petal_channel *channel,
 		full_note(channel);
 		err = channel_wait(channel, &wait);
 		if (!err)
-			err = claim_try(channel, length, loan);
+			err = claim_try(channel, length, space);
 	} while (err == -EAGAIN);
 	channel_wait_end(channel, &wait);
 	channel->wants_space = err == -ETIMEDOUT;
 	channel->wanted_length = length;
-	channel->wanted_loan = loan;
+	channel->wanted_space = space;
 	return err;
 }
 
@@ -369,7 +373,8 @@ static bool is_too_long(const struct petal_channel *channel, uint32_t length)
 
 static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 					       uint32_t length,
-					       uint64_t timeout_ns, bool loan)
+					       uint64_t timeout_ns,
+					       enum channel_space space)
 {
 	int err;
 
@@ -382,9 +387,9 @@ static __attribute__((noinline)) int claim_any(struct petal_channel *channel,
 	if (timeout_ns &&
 	    !fits(channel, channel->own->pos + channel_extent(length)))
 		headroom_await(channel);
-	err = claim_try(channel, length, loan);
+	err = claim_try(channel, length, space);
 	if (unlikely(err == -EAGAIN))
-		err = claim_wait(channel, length, timeout_ns, loan);
+		err = claim_wait(channel, length, timeout_ns, space);
 	if (likely(!err))
 		channel_not_full(channel);
 	else
@@ -406,17 +411,17 @@ static inline bool claim_quick(struct petal_channel *channel, uint32_t length,
 	return true;
 }
 
-static __attribute__((noinline, hot)) int claim(struct petal_channel *channel,
-						uint32_t length,
-						uint64_t timeout_ns,
-						void **ret_bytes, bool loan)
+static __attribute__((noinline, hot)) int
+claim(struct petal_channel *channel, uint32_t length, uint64_t timeout_ns,
+      void **ret_bytes, enum channel_space space)
 {
 	int err;
 
 	clock_read(channel);
-	if (likely(!loan && claim_quick(channel, length, ret_bytes)))
+	if (likely(space == CHANNEL_ANYWHERE &&
+		   claim_quick(channel, length, ret_bytes)))
 		return 0;
-	err = claim_any(channel, length, timeout_ns, loan);
+	err = claim_any(channel, length, timeout_ns, space);
 	if (!err)
 		*ret_bytes = channel->claim.bytes;
 	return err;
@@ -431,7 +436,8 @@ claim_confirm(struct petal_channel *channel, void **ret_bytes)
 		return 0;
 	}
 	channel->dense_s = 0;
-	return claim(channel, channel->claim.length, 0, ret_bytes, false);
+	return claim(channel, channel->claim.length, 0, ret_bytes,
+		     CHANNEL_ANYWHERE);
 }
 
 CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
@@ -444,20 +450,21 @@ CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 		return likely(claim_quick(channel, length, &bytes))
 			       ? claim_confirm(channel, ret_bytes)
 			       : claim(channel, length, timeout_ns, ret_bytes,
-				       false);
+				       CHANNEL_ANYWHERE);
 	/* The lines of the record travel while the CPU reads its counter. */
 	line_own(channel->quick);
 	line_own((void *)((uintptr_t)channel->quick + 64));
 	if (likely(stamp_refresh(channel) &&
 		   claim_quick(channel, length, ret_bytes)))
 		return 0;
-	return claim(channel, length, timeout_ns, ret_bytes, false);
+	return claim(channel, length, timeout_ns, ret_bytes, CHANNEL_ANYWHERE);
 }
 
 int channel_writer_loan(struct petal_channel *channel, uint32_t length,
 			uint64_t timeout_ns, void **ret_bytes)
 {
-	return claim(channel, length, timeout_ns, ret_bytes, true);
+	return claim(channel, length, timeout_ns, ret_bytes,
+		     CHANNEL_NEW_BUFFER);
 }
 
 bool channel_writer_is_ready(struct petal_channel *channel)
@@ -466,7 +473,7 @@ bool channel_writer_is_ready(struct petal_channel *channel)
 		return false;
 	channel->wants_space = !channel->is_removed &&
 			       claim_try(channel, channel->wanted_length,
-					 channel->wanted_loan) == -EAGAIN;
+					 channel->wanted_space) == -EAGAIN;
 	channel_claim_drop(channel);
 	return !channel->wants_space;
 }
@@ -649,6 +656,22 @@ CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
 	return 0;
 }
 
+int channel_writer_submit(struct petal_channel *channel, const void *bytes,
+			  uint32_t length, uint64_t timeout_ns)
+{
+	void *unused;
+	int err = channel_arena_is_acquired(channel, bytes, length)
+			  ? claim(channel, length, timeout_ns, &unused,
+				  CHANNEL_ACQUIRED_BUFFER)
+			  : -EINVAL;
+
+	if (err)
+		return err;
+	channel_arena_reclaim(channel, bytes);
+	channel_writer_publish(channel, length);
+	return 0;
+}
+
 /* ---- batches ---- */
 
 /* A call of memmove() takes longer than the copy of a short message. */
@@ -710,7 +733,7 @@ static __attribute__((noinline)) void batch_full(struct petal_channel *channel,
 	full_note(channel);
 	channel->wants_space = true;
 	channel->wanted_length = length;
-	channel->wanted_loan = false;
+	channel->wanted_space = CHANNEL_ANYWHERE;
 	channel_fd_poke(channel);
 }
 
@@ -730,11 +753,13 @@ int channel_writer_send_batch(struct petal_channel *channel,
 						     : (uint32_t)given;
 
 		if (!sent)
-			err = claim_any(channel, length, timeout_ns, false);
+			err = claim_any(channel, length, timeout_ns,
+					CHANNEL_ANYWHERE);
 		else
 			err = is_too_long(channel, length)
 				      ? -EMSGSIZE
-				      : claim_try(channel, length, false);
+				      : claim_try(channel, length,
+						  CHANNEL_ANYWHERE);
 		if (err)
 			break;
 		channel_copy(channel->claim.bytes, messages[sent++].iov_base,

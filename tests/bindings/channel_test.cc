@@ -429,6 +429,32 @@ void a_wait_set_reports_events_and_messages()
 	FAILS(ENOENT, set.wait());
 }
 
+void buffers_are_submitted_in_any_order()
+{
+	Options fixed;
+	fixed.fixed = true;
+	fixed.arena_bytes = 2 * large;
+	Sender sender("buffers", fixed);
+	Receiver receiver("buffers");
+	auto first = sender.acquire(large), second = sender.acquire(large);
+
+	CHECK(first.data() == sender.arena().start);
+	FAILS(ENOBUFS, sender.acquire(1));
+	second.discard();
+	second = sender.acquire(1);
+	first.data()[0] = std::byte{ 'a' };
+	second.data()[0] = std::byte{ 'b' };
+	first.shrink(1);
+	sender.submit(second);
+	sender.submit(first);
+	FAILS(EINVAL, sender.submit(first));
+	CHECK(receiver.next().text() == "b");
+	CHECK(receiver.next().text() == "a");
+	first = sender.acquire(1);
+	sender.close();
+	FAILS(EINVAL, first.data());
+}
+
 } // namespace
 
 int main()
@@ -448,6 +474,7 @@ try {
 	the_descriptor_reports_a_message();
 	a_channel_checks_its_type();
 	batches_keep_their_order();
+	buffers_are_submitted_in_any_order();
 	a_wait_set_reports_events_and_messages();
 	CHECK(rmdir(folder) == 0);
 } catch (const std::exception &error) {

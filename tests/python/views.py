@@ -42,6 +42,21 @@ class Views(Case):
             for number, array in enumerate(kept):
                 self.assert_all(array, number)
 
+    def test_acquired_loans_are_sent_in_any_order(self):
+        writer, reader = (role("a", fixed=True, arena_bytes=2 * LARGE)
+                          for role in (Sender, Receiver))
+        first = writer.acquire(LARGE, 0)
+        writer.acquire(LARGE, 0).drop()
+        second = writer.acquire_array(3, "u1", 0)
+        first.view[:1], second.array[:] = b"a", 2
+        writer.send(second, 0)
+        writer.send(first, 0)
+        self.assertRaises(ValueError, writer.send, first, 0)
+        self.assert_all(reader.receive_array(0), 2)
+        view = reader.receive_view(0)
+        self.assertEqual(view[:1], b"a")
+        self.assertEqual(reader.arena(), (numpy.frombuffer(view, "u1").ctypes.data, 2 * LARGE))
+
     def test_the_end_of_a_view_frees_its_buffer(self):
         publisher, subscriber = self.open(Publisher, Subscriber, arena_bytes=2 * LARGE)
         frames, places = subscriber.arrays(0), set()

@@ -211,6 +211,12 @@ struct Event {
 	std::string program;
 };
 
+/** The addresses of an arena. See petal_channel_get_arena(). */
+struct Arena {
+	void *start;
+	std::size_t size;
+};
+
 class Claim;
 class Message;
 
@@ -394,6 +400,7 @@ struct Open : std::enable_shared_from_this<Open> {
 };
 
 template <class M> class Reader;
+class Writer;
 
 } // namespace detail
 
@@ -509,6 +516,64 @@ private:
 	detail::Open *open_ = nullptr;
 	void *data_ = nullptr;
 	std::size_t size_ = 0;
+};
+
+/**
+ * One of a writer's open loans, which submit() sends in any order. It is empty after that, and
+ * after the close. Its destructor discards it. Since 0.5.0.
+ */
+class Buffer
+{
+public:
+	Buffer(Buffer &&) noexcept = default;
+	Buffer &operator=(Buffer &&other) noexcept
+	{
+		if (this != &other) {
+			discard();
+			open_ = std::move(other.open_);
+			data_ = other.data_;
+			size_ = other.size_;
+		}
+		return *this;
+	}
+	~Buffer()
+	{
+		discard();
+	}
+
+	std::byte *data() const
+	{
+		if (open_.expired())
+			throw Error(EINVAL, "the buffer was sent or discarded");
+		return static_cast<std::byte *>(data_);
+	}
+	std::size_t size() const noexcept
+	{
+		return open_.expired() ? 0 : size_;
+	}
+	/** Makes the message shorter. A larger size changes nothing. */
+	void shrink(std::size_t size) noexcept
+	{
+		size_ = std::min(size_, size);
+	}
+	/** Frees the buffer without sending it. */
+	void discard() noexcept
+	{
+		if (auto open = open_.lock())
+			petal_channel_discard(open->channel, data_);
+		open_.reset();
+	}
+
+private:
+	friend class detail::Writer;
+	Buffer(detail::Open &open, void *data, std::size_t size) noexcept
+	    : open_(open.weak_from_this()), data_(data), size_(size)
+	{
+	}
+
+	std::weak_ptr<detail::Open> open_;
+	void *data_;
+	std::size_t size_;
 };
 
 /** A received message, which is read in place. See struct petal_channel_message. */
@@ -986,6 +1051,19 @@ public:
 			detail::fail(open().channel, err);
 		return memory;
 	}
+	/** The fixed arena of this writer, or that of this reader's last message. Since 0.5.0. */
+	Arena arena() const
+	{
+		void *start = nullptr;
+		std::uint64_t size = 0;
+
+		if (int err = petal_channel_get_arena(open().channel, &start,
+						      &size))
+			throw Error(
+				-err,
+				"there is no arena: expected \"fixed\" on both sides");
+		return { start, static_cast<std::size_t>(size) };
+	}
 	Snapshot snapshot()
 	{
 		petal_channel_snapshot *raw = nullptr;
@@ -1225,6 +1303,40 @@ class Writer : public Channel
 public:
 	using Channel::claim;
 	using Channel::loan;
+
+	/** As loan(), but the writer may have many of these at once. Since 0.5.0. */
+	std::optional<Buffer> acquire(std::size_t size, Timeout timeout)
+	{
+		Open &own = open();
+		void *data = nullptr;
+
+		own.end_claim();
+		if (!own.in_time(petal_channel_acquire(
+			    own.channel, length(size), timeout.ns(), &data)))
+			return std::nullopt;
+		return Buffer(own, data, size);
+	}
+	Buffer acquire(std::size_t size)
+	{
+		return acquire(size, forever).value();
+	}
+	/** Sends a buffer without a copy. After a timeout, returns false and leaves the buffer. */
+	[[nodiscard]] bool submit(Buffer &buffer, Timeout timeout)
+	{
+		Open &own = open();
+
+		own.end_claim();
+		if (!own.in_time(petal_channel_submit(
+			    own.channel, buffer.data(), length(buffer.size()),
+			    timeout.ns())))
+			return false;
+		buffer.open_.reset();
+		return true;
+	}
+	void submit(Buffer &buffer)
+	{
+		static_cast<void>(submit(buffer, forever));
+	}
 
 	/** Returns false if the channel is still full after the timeout. */
 	[[nodiscard]] bool send(Bytes bytes, Timeout timeout)

@@ -35,6 +35,8 @@
 #define CORE_RAISED (-9000)
 /* The loan of another thread is in the way, or other threads have all holds. */
 #define CORE_LOANED (-9001)
+/* A writer has at most so many buffers. */
+#define CORE_BUFFERS 1024u
 
 /* A copy of so many bytes is cheaper than a view. */
 #define CORE_COPY_BYTES 4096u
@@ -89,6 +91,7 @@ struct job {
  * @viewed: tickets that have a view
  * @last: the ticket of the last message, until the message is kept or finished
  * @loan: the ticket of the library's one claim
+ * @discarded: acquired buffers that were dropped, and that the next send or loan frees
  * @late_ids: messages to release as soon as the handle is not busy
  * @boxes: CALL: a dict from the number of each open request to the list that gets its result
  * @has_collected: CALL: a box has got a result since a wait set has last reported that
@@ -125,6 +128,8 @@ struct handle {
 	uint32_t viewed;
 	struct ticket *last;
 	struct ticket *loan;
+	const void *discarded[CORE_BUFFERS];
+	uint32_t discarded_count;
 	uint32_t *late_ids;
 	size_t late_count;
 	PyObject *boxes;
@@ -156,6 +161,7 @@ struct handle {
  * struct ticket - bytes in a channel
  * @message: the bytes. A loan has only the fields @bytes and @length.
  * @thread: a loan: the thread that has asked for it
+ * @is_acquired: a loan of petal_channel_acquire()
  * @is_held: the library holds the bytes for this ticket
  * @is_spent: the ticket was sent, answered or dropped, and gives no new view
  * @is_pinned: a thread is sending or answering the ticket
@@ -170,6 +176,7 @@ struct ticket {
 	unsigned long thread;
 	uint32_t views;
 	bool is_loan;
+	bool is_acquired;
 	bool is_held;
 	bool is_spent;
 	bool is_pinned;
@@ -215,6 +222,9 @@ void handle_settle(struct handle *handle);
 /* transfer.c: the methods of a handle that move messages */
 PyObject *handle_send(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
+PyObject *handle_acquire(struct handle *handle, PyObject *const *args,
+			 Py_ssize_t count);
+PyObject *handle_arena(struct handle *handle, PyObject *unused);
 PyObject *handle_loan(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
 PyObject *handle_receive(struct handle *handle, PyObject *timeout);

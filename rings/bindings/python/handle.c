@@ -441,6 +441,8 @@ static PyMethodDef methods[] = {
 	{ "retire", CORE_FUNCTION(handle_retire), METH_O, NULL },
 	{ "check", CORE_FUNCTION(handle_check_method), METH_NOARGS, NULL },
 	{ "send", CORE_FUNCTION(handle_send), METH_FASTCALL, NULL },
+	{ "acquire", CORE_FUNCTION(handle_acquire), METH_FASTCALL, NULL },
+	{ "arena", CORE_FUNCTION(handle_arena), METH_NOARGS, NULL },
 	{ "loan", CORE_FUNCTION(handle_loan), METH_FASTCALL, NULL },
 	{ "receive", CORE_FUNCTION(handle_receive), METH_O, NULL },
 	{ "take", CORE_FUNCTION(handle_take), METH_O, NULL },

@@ -44,6 +44,13 @@ void ticket_settle(struct ticket *ticket)
 		return;
 	ticket->is_held = false;
 	handle->tickets--;
+	/* Another thread may be inside the library. */
+	if (ticket->is_acquired) {
+		if (ticket->message.bytes)
+			handle->discarded[handle->discarded_count++] =
+				ticket->message.bytes;
+		return;
+	}
 	if (ticket->is_loan) {
 		handle->loan = NULL;
 		handle_notify(handle);

@@ -94,8 +94,12 @@ static int output_run(struct handle *handle, struct output *output,
 }
 
 /* The library has one claim, which it drops for other bytes or a new claim. */
-static int check_no_loan(const struct handle *handle)
+static int check_no_loan(struct handle *handle)
 {
+	while (handle->discarded_count)
+		petal_channel_discard(
+			handle->channel,
+			handle->discarded[--handle->discarded_count]);
 	if (!handle->loan)
 		return 0;
 	if (handle->loan->is_spent)
@@ -113,6 +117,7 @@ static int check_no_loan(const struct handle *handle)
 static int output_begin(struct handle *handle, struct output *output)
 {
 	struct ticket *loan = output->loan;
+	int err;
 
 	if (!loan) {
 		output->bytes = output->buffer.buf;
@@ -121,7 +126,7 @@ static int output_begin(struct handle *handle, struct output *output)
 	}
 	if (ticket_check(loan))
 		return CORE_RAISED;
-	if (loan != handle->loan)
+	if (loan->handle != handle)
 		return core_refuse(PyExc_ValueError,
 				   "the loan belongs to another channel");
 	/* A write through that view would change the message under its readers. */
@@ -129,6 +134,9 @@ static int output_begin(struct handle *handle, struct output *output)
 		return core_refuse(
 			PyExc_BufferError,
 			"a view or array of the loan still exists: delete it first");
+	err = loan->is_acquired ? check_no_loan(handle) : 0;
+	if (err)
+		return err;
 	output->bytes = loan->message.bytes;
 	output->length = loan->message.length;
 	loan->is_pinned = true;
@@ -140,6 +148,8 @@ static int output_end(struct output *output, int err)
 	if (output->loan) {
 		output->loan->is_pinned = false;
 		output->loan->is_spent |= !err;
+		if (!err && output->loan->is_acquired)
+			output->loan->message.bytes = NULL;
 		ticket_settle(output->loan);
 	}
 	return err;
@@ -158,8 +168,11 @@ static int send_step(struct handle *handle, struct job *job, uint64_t wait_ns)
 	if (err)
 		return err;
 	err = CALL(handle, job, output_is_slow(output, wait_ns),
-		   petal_channel_send(handle->channel, output->bytes,
-				      output->length, wait_ns));
+		   (output->loan && output->loan->is_acquired
+			    ? petal_channel_submit
+			    : petal_channel_send)(handle->channel,
+						  output->bytes, output->length,
+						  wait_ns));
 	return output_end(output, err);
 }
 
@@ -343,6 +356,62 @@ PyObject *handle_loan(struct handle *handle, PyObject *const *args,
 	struct input input = { .job.step = loan_step };
 
 	return run_with_number(handle, &input, args, count);
+}
+
+static int acquire_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns)
+{
+	struct input *input = (struct input *)job;
+	struct petal_channel_message space = { .length = input->number };
+	int err = check_no_loan(handle);
+	struct ticket *ticket;
+	void *bytes;
+
+	if (!err)
+		err = CALL(handle, job,
+			   wait_ns || space.length > CORE_LONG_BYTES,
+			   petal_channel_acquire(handle->channel, space.length,
+						 wait_ns, &bytes));
+	if (err)
+		return err;
+	space.bytes = bytes;
+	ticket = ticket_new(handle, &space);
+	if (ticket)
+		ticket->is_loan = ticket->is_acquired = true;
+	else
+		petal_channel_discard(handle->channel, bytes);
+	return input_end(input, ticket);
+}
+
+PyObject *handle_acquire(struct handle *handle, PyObject *const *args,
+			 Py_ssize_t count)
+{
+	struct input input = { .job.step = acquire_step };
+
+	return run_with_number(handle, &input, args, count);
+}
+
+static int arena_step(struct handle *handle, struct job *job, uint64_t wait_ns)
+{
+	uint64_t bytes;
+	void *start;
+
+	(void)wait_ns;
+	if (petal_channel_get_arena(handle->channel, &start, &bytes))
+		return core_refuse(
+			PyExc_ValueError,
+			"there is no arena: expected \"fixed\" on both sides");
+	return input_end((struct input *)job,
+			 Py_BuildValue("NK", PyLong_FromVoidPtr(start),
+				       (unsigned long long)bytes));
+}
+
+PyObject *handle_arena(struct handle *handle, PyObject *unused)
+{
+	struct input input = { .job.step = arena_step };
+
+	(void)unused;
+	return input_run(handle, &input, Py_None);
 }
 
 static int peers_step(struct handle *handle, struct job *job, uint64_t wait_ns)

@@ -26,7 +26,7 @@
 
 static char user_folder[64];
 
-static void word_write(const char *path, const char *word)
+static inline void word_write(const char *path, const char *word)
 {
 	int fd = open(path, O_WRONLY | O_CLOEXEC);
 
@@ -38,7 +38,7 @@ static void word_write(const char *path, const char *word)
 }
 
 /* As the same user, so that the folder's name stays. */
-static bool namespaces_enter(void)
+static inline bool namespaces_enter(void)
 {
 	unsigned uid = geteuid();
 	char map[64];
@@ -53,12 +53,12 @@ static bool namespaces_enter(void)
 }
 
 /* Whether /dev/shm is ours alone. @size: as for mount(8). */
-static bool shm_mount(const char *options)
+static inline bool shm_mount(const char *options)
 {
 	return mount("petal", "/dev/shm", "tmpfs", 0, options) == 0;
 }
 
-static bool shm_is_ours(void)
+static inline bool shm_is_ours(void)
 {
 	snprintf(user_folder, sizeof(user_folder), "/dev/shm/petalith.%u",
 		 geteuid());
@@ -77,7 +77,7 @@ static inline struct petal_channel *channel_of(const char *name,
 }
 
 /* A program of its own; it may use assertions, which end it with a message. */
-static pid_t start(void (*run)(uint64_t), uint64_t argument)
+static inline pid_t start(void (*run)(uint64_t), uint64_t argument)
 {
 	pid_t child = fork();
 
@@ -100,7 +100,7 @@ static inline void reap(pid_t child)
 }
 
 /* One that was done, or was killed; not one that failed. */
-static void reap_killed(pid_t child)
+static inline void reap_killed(pid_t child)
 {
 	int status;
 
@@ -109,19 +109,19 @@ static void reap_killed(pid_t child)
 		    (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL));
 }
 
-static void kill_one(pid_t child)
+static inline void kill_one(pid_t child)
 {
 	kill(child, SIGKILL);
 	reap_killed(child);
 }
 
-static void number_send(struct petal_channel *channel, uint64_t number)
+static inline void number_send(struct petal_channel *channel, uint64_t number)
 {
 	assert_ok(
 		petal_channel_send(channel, &number, sizeof(number), PATIENCE));
 }
 
-static uint64_t number_next(struct petal_channel *channel)
+static inline uint64_t number_next(struct petal_channel *channel)
 {
 	struct petal_channel_message message;
 	uint64_t number;

@@ -151,6 +151,10 @@ class Channel:
     def __repr__(self) -> str:
         return f"<{'closed ' if self.closed else ''}{type(self).__name__} {self.name!r}>"
 
+    def arena(self) -> tuple[int, int]:
+        """The address and size of a fixed writer's arena, or of a fixed reader's last view."""
+        return self._handle.arena()
+
     def __enter__(self: AnyChannel) -> AnyChannel:
         self._handle.check()  # which also opens the channel in a child
         return self
@@ -295,7 +299,7 @@ class Loan:
     No view or array of the loan may exist when the loan is sent, because a write through it would
     change the message under its readers. Otherwise the call raises BufferError, and sends nothing.
 
-    A channel has one loan at a time. Other threads wait with their messages until it is sent.
+    A channel has one loan() at a time. Other threads wait with their messages until it is sent.
     """
 
     __slots__ = ("_loan", "_layout", "_send")

@@ -56,6 +56,16 @@ class _Writer(_Lender):
         """Send a loan, or the bytes of a contiguous object. Wait while the channel is full."""
         self._handle.send(data, timeout)
 
+    def acquire(self, length: int, timeout: float | None = None) -> Loan:
+        """As loan(), but the writer may have many of these, and send them in any order."""
+        return lend(self, self._handle.acquire(length, timeout))
+
+    def acquire_array(self, shape: int | Iterable[int], dtype: DTypeLike,
+                      timeout: float | None = None) -> Loan:
+        """As acquire(), for an array."""
+        layout = _arrays.layout_of(shape, dtype)
+        return lend(self, self._handle.acquire(layout.length, timeout), layout)
+
     def flush(self, timeout: float | None = None) -> None:
         """For NAME@NODE: wait until the channel on that host has all messages."""
         self._handle.flush(timeout)

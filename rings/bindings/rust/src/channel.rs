@@ -78,6 +78,8 @@ struct Dropped {
     abandoned: Vec<u32>,
     /// All kept messages of a receiver or subscriber that lie in shared memory, dropped or not.
     buffers: Vec<Raw>,
+    /// The addresses of a writer's dropped buffers.
+    discarded: Vec<usize>,
 }
 
 #[derive(Debug)]
@@ -118,6 +120,13 @@ impl Open {
         }
     }
 
+    /// Takes back an acquired buffer, on any thread.
+    pub fn discard(&self, address: usize) {
+        let mut dropped = self.dropped();
+        dropped.discarded.push(address);
+        self.has_dropped.store(true, SeqCst);
+    }
+
     /// # Safety
     /// No other thread uses the handle.
     #[cold]
@@ -129,6 +138,9 @@ impl Open {
         for id in dropped.finished.drain(..) {
             sys::petal_channel_release(self.raw, id);
             dropped.buffers.retain(|kept| kept.0.id != id);
+        }
+        for address in dropped.discarded.drain(..) {
+            sys::petal_channel_discard(self.raw, address as *const _);
         }
         let has_more = !dropped.abandoned.is_empty();
         self.has_dropped.store(has_more, SeqCst);

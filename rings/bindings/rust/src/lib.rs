@@ -118,6 +118,7 @@ compile_error!("Petalith needs Linux with the GNU C library and the usual error 
 
 #[cfg(feature = "queues")]
 pub mod actors;
+mod buffer;
 mod channel;
 mod error;
 mod message;
@@ -130,6 +131,7 @@ mod snapshot;
 mod sys;
 mod wait_set;
 
+pub use buffer::Buffer;
 pub use channel::{Event, Interrupter};
 pub use error::Error;
 pub use message::{Answer, Batch, BatchItem, Claim, Kept, Message, Request};

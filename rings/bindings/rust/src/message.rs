@@ -121,6 +121,11 @@ impl<'a> Message<'a> {
         Ok(Self { channel, raw })
     }
 
+    /// The addresses of the [fixed](crate::Options::fixed) arena in which the message lies.
+    pub fn arena(&mut self) -> io::Result<std::ops::Range<*mut u8>> {
+        crate::buffer::arena(self.channel)
+    }
+
     /// Keeps the message beyond the next one, without borrowing the channel.
     ///
     /// A receiver confirms the message by this call. After an error, the message is abandoned.

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+use crate::buffer::{arena, Buffer};
 use crate::channel::{length, Channel};
 use crate::message::Payload;
 use crate::wait_set::Sealed;
 use crate::{sys, Batch, Endpoint, Event, Member, FOREVER};
 use crate::{Answer, Claim, Interrupter, Kept, Memory, Message, Options, Request, Snapshot};
 use std::io;
+use std::ops::Range;
 use std::os::unix::io::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::time::Duration;
 
@@ -177,6 +179,21 @@ methods!(Sender, Publisher => {
     #[inline]
     pub fn send(&mut self, bytes: &[u8], timeout: Duration) -> io::Result<()> {
         Payload::of(bytes).send(&mut self.0, timeout)
+    }
+
+    /// As [`loan`](Self::loan), but the writer may have many of these at once.
+    pub fn acquire(&mut self, length: usize, timeout: Duration) -> io::Result<Buffer> {
+        Buffer::acquire(&mut self.0, length, timeout)
+    }
+
+    /// Sends a buffer without a copy. It is empty afterwards, or as before after an error.
+    pub fn submit(&mut self, buffer: &mut Buffer, timeout: Duration) -> io::Result<()> {
+        buffer.submit(&mut self.0, timeout)
+    }
+
+    /// The addresses of a [fixed](Options::fixed) arena, to register them with a GPU or device.
+    pub fn arena(&mut self) -> io::Result<Range<*mut u8>> {
+        arena(&self.0)
     }
 
     /// Sends each slice as a message, with one wake-up. Returns how many of them have fitted.

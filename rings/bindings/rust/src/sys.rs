@@ -206,6 +206,10 @@ interface! {
     ) -> c_int;
     fn petal_channel_send(channel: Handle, bytes: *const c_void, length: u32, ns: u64) -> c_int;
     fn petal_channel_claim(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
+    fn petal_channel_acquire(channel: Handle, size: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
+    fn petal_channel_submit(channel: Handle, bytes: *const c_void, length: u32, ns: u64) -> c_int;
+    fn petal_channel_discard(channel: Handle, bytes: *const c_void) -> c_int;
+    fn petal_channel_get_arena(channel: Handle, start: *mut *mut c_void, bytes: *mut u64) -> c_int;
     fn petal_channel_loan(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
     fn petal_channel_next(channel: Handle, message: *mut petal_channel_message, ns: u64) -> c_int;
     fn petal_channel_send_batch(channel: Handle, all: *const iovec, count: u32, ns: u64) -> c_int;

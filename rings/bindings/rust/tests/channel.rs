@@ -397,3 +397,24 @@ fn a_wait_set_reports_events_and_hears_of_dropped_requests() -> io::Result<()> {
     assert_eq!(kind(thread.join().unwrap()), Some(ErrorKind::Interrupted));
     Ok(())
 }
+
+#[test]
+fn buffers_are_submitted_in_any_order() -> io::Result<()> {
+    let (_folder, mut options) = Folder::new("buffers");
+    options.fixed(true).arena_bytes(2 << 20);
+    let mut sender = Sender::open_with("a", &options)?;
+    let mut receiver = Receiver::open_with("a", &options)?;
+    let mut first = sender.acquire(LARGE, NO_WAIT)?;
+    drop(sender.acquire(LARGE, NO_WAIT)?);
+    let mut second = sender.acquire(LARGE, NO_WAIT)?;
+    assert_eq!(first.as_mut_ptr(), sender.arena()?.start);
+    first.fill(1);
+    second.fill(2);
+    sender.submit(&mut second, NO_WAIT)?;
+    sender.submit(&mut first, NO_WAIT)?;
+    assert!(first.is_empty() && sender.submit(&mut first, NO_WAIT).is_err());
+    assert_eq!(receiver.recv(NO_WAIT)?[0], 2);
+    let mut last = receiver.recv(NO_WAIT)?;
+    assert_eq!(last.arena()?.start as *const u8, last.as_ptr());
+    Ok(())
+}
