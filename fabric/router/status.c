@@ -2,7 +2,10 @@
 /* Writes the report of report.h. */
 #include "fabric/router/private.h"
 
+#include <fcntl.h>
 #include <stdio.h>
+#include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -148,6 +151,29 @@ static void gate_add(struct router_report *report,
 	row->held_bytes += held;
 }
 
+/* Returns 0 or a negative errno. A hugetlbfs has no write(2), and maps only whole pages. */
+static int store(int fd, const void *report, size_t bytes)
+{
+	struct stat file;
+	size_t mapped;
+	void *memory;
+
+	if (pwrite(fd, report, bytes, 0) >= 0)
+		return 0;
+	if (errno != EINVAL || fstat(fd, &file) < 0)
+		return -errno;
+	mapped = roundup(bytes, (size_t)file.st_blksize);
+	/* A page that is missing would otherwise raise SIGBUS. */
+	if (fallocate(fd, 0, 0, (off_t)mapped) < 0)
+		return -errno;
+	memory = mmap(NULL, mapped, PROT_WRITE, MAP_SHARED, fd, 0);
+	if (memory == MAP_FAILED)
+		return -errno;
+	memcpy(memory, report, bytes);
+	munmap(memory, mapped);
+	return 0;
+}
+
 void status_write(struct petal_router *router)
 {
 	uint64_t since_ns = router->now_ns - router->status_ns + 1;
@@ -155,6 +181,7 @@ void status_write(struct petal_router *router)
 	struct router_report *report;
 	size_t bytes = sizeof(*report);
 	struct stat door;
+	int err;
 
 	if (router->relay)
 		return;
@@ -201,10 +228,11 @@ void status_write(struct petal_router *router)
 	bytes = router_report_bytes(report);
 	report->crc = petal_crc32c(0, (const uint8_t *)report + checked,
 				   bytes - checked);
+	err = store(router->status_fd, report, bytes);
 	/* After a failure, monitors see that the report is old. */
-	if (pwrite(router->status_fd, report, bytes, 0) < 0)
+	if (err < 0)
 		router_say_refusal(router,
 				   "cannot write the router's status: %s",
-				   petal_strerror(-errno));
+				   petal_strerror(err));
 	free(report);
 }
