@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "shm/invariant.h"
 
@@ -24,6 +25,7 @@
 #endif
 
 #define CHUNK_BYTES (UINT64_C(1) << 20)
+#define HUGE_PAGE_BYTES (UINT64_C(1) << 21)
 
 struct petal_slab {
 	struct petal_slab *next, *previous; /* in its list */
@@ -50,7 +52,7 @@ static int show(struct petal_slabs *slabs)
 	if (shown == MAP_FAILED)
 		return -ENOMEM;
 	slabs->shown = shown;
-	return mprotect(shown, slabs->bytes, PROT_READ) < 0 ? -errno : 0;
+	return 0;
 }
 
 static uint8_t *view_of(const struct petal_slabs *slabs, uint8_t *memory)
@@ -74,10 +76,12 @@ int petal_slabs_open(uint64_t bytes, bool twice, struct petal_slabs *ret_slabs)
 
 	if (bytes == 0 || bytes % CHUNK_BYTES != 0)
 		return -EINVAL;
-	slabs.memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+	/* Under mlockall(), Linux would allocate shared pages even for reading. */
+	slabs.memory = mmap(NULL, bytes, twice ? PROT_NONE : PROT_READ,
 			    kind | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 	if (slabs.memory == MAP_FAILED)
 		return -ENOMEM;
+	madvise(slabs.memory, bytes, MADV_DONTDUMP);
 	slabs.shown = slabs.memory;
 	slabs.table = calloc(bytes / PETAL_SLAB_BYTES, sizeof(*slabs.table));
 	if (slabs.table == NULL)
@@ -179,11 +183,32 @@ static void map_chunk(struct petal_slabs *slabs)
 	}
 }
 
+/* Makes the main mapping writable up to the next boundary of a huge page. */
+static bool extend(struct petal_slabs *slabs)
+{
+	uint8_t *from = slabs->memory + slabs->writable;
+	uint64_t bytes =
+		MIN(HUGE_PAGE_BYTES - (uintptr_t)from % HUGE_PAGE_BYTES,
+		    slabs->bytes - slabs->writable);
+
+	if (mprotect(from, bytes, PROT_READ | PROT_WRITE) < 0 ||
+	    (slabs->shown != slabs->memory &&
+	     mprotect(view_of(slabs, from), bytes, PROT_READ) < 0))
+		return false;
+	madvise(from, bytes, MADV_DODUMP);
+	slabs->writable += bytes;
+	return true;
+}
+
 static struct petal_slab *take_vacant(struct petal_slabs *slabs)
 {
 	struct petal_slab *slab;
 
 	if (slabs->vacant == NULL && slabs->used < slabs->bytes) {
+		while (slabs->writable < slabs->used + PETAL_SLAB_BYTES) {
+			if (!extend(slabs))
+				return NULL;
+		}
 		slab = &slabs->table[slabs->used / PETAL_SLAB_BYTES];
 		slab->memory = slabs->memory + slabs->used;
 		slabs->used += PETAL_SLAB_BYTES;

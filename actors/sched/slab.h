@@ -14,6 +14,9 @@
  * The caller enforces the limits (letter.h). If it needs more slabs than the main mapping has, they
  * are mapped on demand, because address space may be limited or locked.
  *
+ * The main mapping becomes writable one huge page at a time. So mlockall() and core files take only
+ * what has been used. The rest reads as zeros, unless the memory is mapped twice.
+ *
  * Always true: memory stays mapped until the close. Only the first word of a free block is written.
  *
  * Threads: one at a time.
@@ -28,6 +31,7 @@ struct petal_slabs {
 	uint8_t *shown;  /* the same memory; or its read-only view */
 	uint64_t bytes;
 	uint64_t used;                   /* bytes of it that were ever slabs */
+	uint64_t writable;               /* bytes of it */
 	struct petal_slab *table;        /* its slabs */
 	struct petal_slab_chunk *chunks; /* further mappings, linked */
 	struct petal_slab *vacant;       /* linked */

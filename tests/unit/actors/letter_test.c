@@ -7,6 +7,8 @@
 #include "tests/doubles/one_sched.h"
 
 #include <signal.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 
 #if defined(__SANITIZE_ADDRESS__)
@@ -121,6 +123,42 @@ static void read_only__messages_are_what_was_sent(void **state)
 	petal_sched_close(sched);
 }
 
+/* Exits with 0 if a scheduler locks little, with 77 if nothing may be locked. */
+static void open_locked(bool read_only)
+{
+	const struct petal_sched_options options = { .threads = 1,
+						     .read_only = read_only };
+	struct rusage before, after;
+	struct petal_sched *locked;
+	struct rlimit limit;
+
+	getrlimit(RLIMIT_MEMLOCK, &limit);
+	if ((limit.rlim_cur != RLIM_INFINITY && geteuid() != 0) ||
+	    mlockall(MCL_FUTURE) < 0)
+		_exit(77);
+	getrusage(RUSAGE_SELF, &before);
+	if (petal_sched_open(&options, &locked) < 0)
+		_exit(2);
+	getrusage(RUSAGE_SELF, &after);
+	_exit(after.ru_maxrss - before.ru_maxrss > 200 << 10);
+}
+
+static void locked__an_idle_scheduler_is_small(void **state)
+{
+	(void)state;
+	for (int read_only = 0; read_only < 2; read_only++) {
+		pid_t child = fork();
+		int status;
+
+		if (child == 0)
+			open_locked(read_only);
+		assert_int_equal(waitpid(child, &status, 0), child);
+		if (WIFEXITED(status) && WEXITSTATUS(status) == 77)
+			skip();
+		assert_int_equal(status, 0);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -128,6 +166,7 @@ int main(void)
 		cmocka_unit_test(sent_on__its_message_is_out_of_reach),
 		cmocka_unit_test(read_only__nobody_writes_to_a_message),
 		cmocka_unit_test(read_only__messages_are_what_was_sent),
+		cmocka_unit_test(locked__an_idle_scheduler_is_small),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
