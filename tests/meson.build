@@ -376,6 +376,7 @@ system_tests = {
   'carriers': 120,
   'channel_commands': 120,
   'router': 60,
+  'router_huge': 60,
   'rules': 120,
   'seeds': 120,
   'clerks': 300,
@@ -624,6 +625,13 @@ if with_tests
       priority: seconds,
       timeout: patience * seconds)
   endforeach
+
+  if get_option('b_sanitize') == 'none' and not meson.is_cross_build()
+    test('sanitized', find_program('system/sanitized.sh'),
+      args: [libpetalith, '02-actor', '08-sieve', '12-troupe', '15-processes', '32-frames'],
+      suite: 'long',
+      timeout: patience * 120)
+  endif
 
   if with_arena
     test('arena',

@@ -465,9 +465,11 @@ void sched_buffer_drop(struct thread *t, struct sched_buffer *buffer)
 	const struct petal_address lender = buffer->lender;
 	const bool is_beyond = buffer->budget >= BUDGET_RESERVE;
 
+	sanitizer_release(&buffer->users);
 	/* [USERS] Release: this user has read. Acquire: so have all others. */
 	if (petal_add(&buffer->users, -1, PETAL_ACQ_REL(USERS)) != 1)
 		return;
+	sanitizer_acquire(&buffer->users);
 	note_seen(buffer);
 	if (buffer->kind == BUFFER_INPUT) {
 		send_home(t, buffer);

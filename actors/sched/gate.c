@@ -365,6 +365,7 @@ void sched_gate_flush(struct thread *t, struct gate *gate)
 	bool has_sent, held = gate->holds_out;
 	uint64_t pos = gate->out.pos;
 
+	sanitizer_release(&gate->sent);
 	/* [ECHO] Release: all that was done before this letter is visible. */
 	petal_store(&gate->sent, 1, PETAL_RELEASE(ECHO));
 	if (gate->flights != NULL)
@@ -1070,6 +1071,7 @@ static bool take_in(struct thread *t, struct gate *gate)
 	 * question is visible.
 	 */
 	petal_load(&gate->sent, PETAL_ACQUIRE(ECHO));
+	sanitizer_acquire(&gate->sent);
 	if (view.type & GATE_KNOWS_LOANS &&
 	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
 		petal_store(&gate->knows_loans, 1, PETAL_RELAXED);

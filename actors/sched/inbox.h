@@ -8,6 +8,7 @@
 
 #include "actors/sched/letter.h"
 #include "shm/atomic.h"
+#include "shm/kernel/sanitizer.h"
 
 /**
  * DOC: inbox - the letters that wait for one actor

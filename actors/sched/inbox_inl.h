@@ -46,6 +46,7 @@ static inline bool petal_inbox_put_all(struct petal_inbox *inbox,
 	uint64_t news = petal_load(&inbox->news, PETAL_RELAXED);
 	uint32_t before;
 
+	sanitizer_release(&inbox->news);
 	do {
 		oldest->next = news == PETAL_INBOX_IDLE
 				       ? NULL
@@ -61,7 +62,10 @@ static inline bool petal_inbox_put_all(struct petal_inbox *inbox,
 		 */
 	} while (!petal_cas(&inbox->news, &news, (uintptr_t)newest,
 			    PETAL_ACQ_REL(POST)));
-	return news == PETAL_INBOX_IDLE;
+	if (news != PETAL_INBOX_IDLE)
+		return false;
+	sanitizer_acquire(&inbox->news);
+	return true;
 }
 
 static inline bool petal_inbox_put(struct petal_inbox *inbox,
@@ -98,6 +102,7 @@ petal_inbox_collect(struct petal_inbox *inbox)
 	/* [POST] Acquire: the letters are complete. */
 	letter = (void *)(uintptr_t)petal_swap(&inbox->news, 0,
 					       PETAL_ACQUIRE(POST));
+	sanitizer_acquire(&inbox->news);
 	for (; letter != NULL; letter = before) {
 		before = letter->next;
 		if (!(letter->flags &
@@ -137,6 +142,7 @@ petal_inbox_lone(const struct petal_inbox *inbox)
 	struct petal_letter *letter = (void *)(uintptr_t)petal_load(
 		&inbox->news, PETAL_ACQUIRE(POST));
 
+	sanitizer_acquire(&inbox->news);
 	return inbox->count == 0 && letter != NULL && letter->next == NULL
 		       ? letter
 		       : NULL;
@@ -206,6 +212,7 @@ static inline bool petal_inbox_leave(struct petal_inbox *inbox)
 	uint64_t none = 0;
 
 	petal_inbox_show_count(inbox);
+	sanitizer_release(&inbox->news);
 	/* [TURN] Release: another thread may give the next turn. */
 	return petal_cas(&inbox->news, &none, PETAL_INBOX_IDLE,
 			 PETAL_RELEASE(TURN));
@@ -221,7 +228,10 @@ static inline bool petal_inbox_wake(struct petal_inbox *inbox)
 	uint64_t idle = PETAL_INBOX_IDLE;
 
 	/* [TURN] Acquire: as in a put that finds the mark. */
-	return petal_cas(&inbox->news, &idle, 0, PETAL_ACQUIRE(TURN));
+	if (!petal_cas(&inbox->news, &idle, 0, PETAL_ACQUIRE(TURN)))
+		return false;
+	sanitizer_acquire(&inbox->news);
+	return true;
 }
 
 #endif

@@ -164,6 +164,8 @@ struct petal_runq_item *petal_runq_steal(struct petal_runq *from,
 		 !petal_cas(&from->head, &head, head + count,
 			    PETAL_RELEASE(LINE)));
 	count--;
+	sanitizer_acquire(&from->tail);
+	sanitizer_release(&own->tail);
 	/*
 	 * [LINE] Release: the places are filled, and their actors are complete.
 	 */

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "shm/atomic.h"
+#include "shm/kernel/sanitizer.h"
 
 /**
  * DOC: runq - lines of actors that wait for a turn: one for each thread, and a

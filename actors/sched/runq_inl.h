@@ -24,6 +24,7 @@ static inline void petal_runq_put(struct petal_runq *runq,
 	}
 	petal_store(petal_runq_place(runq, tail), (uintptr_t)item,
 		    PETAL_RELAXED);
+	sanitizer_release(&runq->tail);
 	/* [LINE] Release: the place is filled, and its actor is complete. */
 	petal_store(&runq->tail, tail + 1, PETAL_RELEASE(LINE));
 }

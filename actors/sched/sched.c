@@ -541,6 +541,7 @@ static void sleep_until(struct thread *t, const uint32_t seen[BELLS],
 	look_back(t);
 	count(&t->counts.sleeps);
 	t->naps = 0;
+	sanitizer_release(&sched->asleep);
 	/* [QUIET] Release: all that this thread did is visible. */
 	if (is_quiet &&
 	    petal_add(&sched->asleep, 1, PETAL_ACQ_REL(QUIET)) + 1 ==
@@ -688,9 +689,12 @@ static bool is_empty(struct petal_runq_common *common)
 static bool is_quiet(struct petal_sched *sched)
 {
 	/* [QUIET] Acquire: all that the threads did is visible. */
-	return is_empty(&sched->common) && is_empty(&sched->slow) &&
-	       petal_load(&sched->asleep, PETAL_ACQUIRE(QUIET)) ==
-		       sched->options.threads;
+	if (!is_empty(&sched->common) || !is_empty(&sched->slow) ||
+	    petal_load(&sched->asleep, PETAL_ACQUIRE(QUIET)) !=
+		    sched->options.threads)
+		return false;
+	sanitizer_acquire(&sched->asleep);
+	return true;
 }
 
 /* The actors of a simulated scheduler run during each sleep. */

@@ -27,6 +27,7 @@ const void *petal_variable_value(const struct petal_variable *variable,
 
 	if (!(word & BOUND))
 		return NULL;
+	sanitizer_acquire(&variable->word);
 	if (ret_length != NULL)
 		*ret_length = letter_of(word)->length;
 	return letter_of(word)->bytes;
@@ -65,6 +66,7 @@ static int bind(struct thread *t, struct petal_variable *variable,
 
 	if (err < 0)
 		return err;
+	sanitizer_release(&variable->word);
 	/*
 	 * [BIND] Release: the value is complete. [WAIT] Acquire: the letters of
 	 * the actors that wait are complete.
@@ -76,6 +78,7 @@ static int bind(struct thread *t, struct petal_variable *variable,
 			return -EALREADY;
 		}
 	}
+	sanitizer_acquire(&variable->word);
 	wake(t, letter_of(word));
 	return 0;
 }
@@ -116,6 +119,7 @@ int petal_variable_await(struct petal_variable *variable,
 			return 0;
 		}
 		letter->next = letter_of(word);
+		sanitizer_release(&variable->word);
 		/* [WAIT] Release: the letter is complete. */
 	} while (!petal_cas(&variable->word, &word, (uintptr_t)letter,
 			    PETAL_RELEASE(WAIT)));
@@ -130,6 +134,7 @@ void petal_variable_fini(struct petal_variable *variable,
 	struct petal_letter *letter = letter_of(word), *next;
 	struct thread *t = enter(sched);
 
+	sanitizer_acquire(&variable->word);
 	if (word & BOUND)
 		letter->next = NULL;
 	for (; letter != NULL; letter = next) {

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_SHM_KERNEL_SANITIZER_H
+#define PETAL_SHM_KERNEL_SANITIZER_H
+
+#include <stddef.h>
+
+/**
+ * DOC: sanitizer - shows the library's edges to the ThreadSanitizer of a program
+ *
+ * ThreadSanitizer sees the locks of an installed library, and its calls of memcpy(), but not its
+ * atomic operations. So where an edge of shm/atomic.h hands a program's data to another thread,
+ * call sanitizer_release() before the store, and sanitizer_acquire() after the load.
+ *
+ * A library that is itself built with ThreadSanitizer makes no such calls. They would hide a wrong
+ * memory order.
+ *
+ * Price: a comparison and a branch that is not taken.
+ */
+
+#if defined(__SANITIZE_THREAD__)
+#define SANITIZER_SEES_ATOMICS
+#elif defined(__has_feature)
+#if __has_feature(thread_sanitizer)
+#define SANITIZER_SEES_ATOMICS
+#endif
+#endif
+
+#ifdef SANITIZER_SEES_ATOMICS
+#define sanitizer_acquire(word) ((void)(word))
+#define sanitizer_release(word) ((void)(word))
+#else
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+__attribute__((weak, cold, visibility("default"))) void
+__tsan_acquire(void *address);
+__attribute__((weak, cold, visibility("default"))) void
+__tsan_release(void *address);
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static inline void sanitizer_acquire(const void *word)
+{
+	if (__tsan_acquire != NULL)
+		__tsan_acquire((void *)word);
+}
+
+static inline void sanitizer_release(const void *word)
+{
+	if (__tsan_release != NULL)
+		__tsan_release((void *)word);
+}
+#endif
+
+#endif
