@@ -375,6 +375,8 @@ system_tests = {
   'badinput': 300,
   'carriers': 120,
   'channel_commands': 120,
+  'recording': 120,
+  'mcap': 120,
   'router': 60,
   'router_huge': 60,
   'rules': 120,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "fabric/cli/channel_script.h"
+#include "fabric/cli/channel_recording.h"
 #include "fabric/config.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/verb.h"
@@ -29,7 +30,10 @@ static void usage(FILE *to)
 	      "  serve      reply to each request with the output of PROGRAM\n"
 	      "  type       print the fields of a typed channel. --answer: of its replies.\n"
 	      "             --schema: write the stored schema instead\n"
-	      "  remove     remove a channel that no program has open, with its messages\n\n"
+	      "  remove     remove a channel that no program has open, with its messages\n"
+	      "  record     write channels to an MCAP file: see petal channel record --help\n"
+	      "  replay     publish the messages of such a file again\n"
+	      "  info       print what such a file holds\n\n"
 	      "A message is an argument, or else a line of standard input. PROGRAM gets a\n"
 	      "message on its standard input. No petald is needed. For send, publish, call\n"
 	      "and subscribe, NAME@NODE is a channel of another host: see petal router.\n"
@@ -96,24 +100,29 @@ static bool is_writer(const struct cli_script *script)
 
 /* Each of these functions says what is wrong, if it returns false. */
 
-static bool refuse(const struct cli_script *script, const char *option,
-		   const char *value, const char *expected)
+bool cli_script_refuse(const struct cli_script *script, const char *option,
+		       const char *value, const char *expected)
 {
 	cli_script_say(script, "--%s is '%s', expected %s", option, value,
 		       expected);
 	return false;
 }
 
-static bool read_timeout(struct cli_script *script, const char *text)
+bool cli_script_seconds(const struct cli_script *script, const char *option,
+			const char *text, uint64_t *ret_ns)
 {
 	char *end;
-	double seconds = strtod(text, &end);
+	double seconds;
 
+	if (text == NULL)
+		return true;
+	seconds = strtod(text, &end);
 	if (text[strspn(text, "0123456789.")] != '\0' || end == text ||
 	    *end != '\0' || seconds > SECONDS_MAX)
-		return refuse(script, "timeout", text,
-			      "a number of seconds, such as 5 or 0.2");
-	script->timeout_ns = (uint64_t)(seconds * 1e9);
+		return cli_script_refuse(
+			script, option, text,
+			"a number of seconds, such as 5 or 0.2");
+	*ret_ns = (uint64_t)(seconds * 1e9);
 	return true;
 }
 
@@ -130,7 +139,8 @@ static bool read_nodes(struct cli_script *script, const char *text)
 		if (*end == '\0')
 			return true;
 	}
-	return refuse(script, "nodes", text, "numbers below 64, such as 0,2");
+	return cli_script_refuse(script, "nodes", text,
+				 "numbers below 64, such as 0,2");
 }
 
 static bool read_size(const char *text, uint64_t most, uint64_t *ret_bytes)
@@ -162,30 +172,30 @@ static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
 		setup->flags |= wishes->flags[i] ? flags[i].flag : 0;
 	}
 	if (!read_number(wishes->count, INT64_MAX, &script->count))
-		return refuse(script, "count", wishes->count,
-			      "a number above 0");
+		return cli_script_refuse(script, "count", wishes->count,
+					 "a number above 0");
 	if (!read_number(wishes->wait, PETAL_CHANNEL_PEERS_MAX, &peers))
-		return refuse(script, "wait", wishes->wait,
-			      "a number of programs from 1 to 256");
+		return cli_script_refuse(script, "wait", wishes->wait,
+					 "a number of programs from 1 to 256");
 	script->peers = (uint32_t)peers;
 	if (!read_number(wishes->history, PETAL_CHANNEL_HISTORY_MAX, &history))
-		return refuse(script, "history", wishes->history,
-			      "a number of messages from 1 to 512");
+		return cli_script_refuse(script, "history", wishes->history,
+					 "a number of messages from 1 to 512");
 	if (!read_size(wishes->align, PETAL_CHANNEL_ALIGNMENT_MAX, &align) ||
 	    align & (align - 1))
-		return refuse(script, "align", wishes->align,
-			      "a power of two up to 4096");
+		return cli_script_refuse(script, "align", wishes->align,
+					 "a power of two up to 4096");
 	setup->history = (uint32_t)history;
 	setup->alignment = (uint32_t)align;
 	if (!read_size(wishes->size, PETAL_CHANNEL_BYTES_MAX, &setup->bytes))
-		return refuse(script, "size", wishes->size,
-			      "a size such as 256K, up to 1G");
+		return cli_script_refuse(script, "size", wishes->size,
+					 "a size such as 256K, up to 1G");
 	if (!read_size(wishes->arena, PETAL_CHANNEL_ARENA_BYTES_MAX,
 		       &setup->arena_bytes))
-		return refuse(script, "arena", wishes->arena,
-			      "a size such as 64M, up to 32G");
-	return (wishes->timeout == NULL ||
-		read_timeout(script, wishes->timeout)) &&
+		return cli_script_refuse(script, "arena", wishes->arena,
+					 "a size such as 64M, up to 32G");
+	return cli_script_seconds(script, "timeout", wishes->timeout,
+				  &script->timeout_ns) &&
 	       (wishes->nodes == NULL || read_nodes(script, wishes->nodes));
 }
 
@@ -220,8 +230,17 @@ static bool read_words(struct cli_script *script, char **words)
 	return true;
 }
 
-/* Returns -1 to go on, or the exit code. */
-static int read_options(int argc, char **argv, struct cli_script *script)
+static bool is_listed(const char *list, const char *name)
+{
+	char word[32];
+
+	snprintf(word, sizeof(word), " %s ", name);
+	return list == NULL || strstr(list, word) != NULL;
+}
+
+int cli_script_options(struct cli_script *script, int argc, char **argv,
+		       const char *common, const struct cli_option *own,
+		       void (*help)(FILE *to))
 {
 	struct wishes wishes = { 0 };
 	struct cli_option options[CLI_OPTIONS_MAX + 1] = {
@@ -239,21 +258,26 @@ static int read_options(int argc, char **argv, struct cli_script *script)
 		{ "nodes", .text = &wishes.nodes },
 		{ "device", .text = &script->setup.device },
 	};
+	unsigned count = 0;
 	int code;
 
 	for (unsigned i = 0; i < COUNT(flags); i++)
 		options[i] = (struct cli_option){ flags[i].name,
 						  .flag = &wishes.flags[i] };
-	code = cli_option_read(argc, argv, options, usage);
+	for (unsigned i = 0; options[i].name != NULL; i++)
+		if (is_listed(common, options[i].name))
+			options[count++] = options[i];
+	for (; own != NULL && own->name != NULL; own++)
+		options[count++] = *own;
+	options[count] = (struct cli_option){ 0 };
+	code = cli_option_read(argc, argv, options, help);
 	if (code >= 0)
 		return code;
-	return read_wishes(script, &wishes) && read_words(script, argv + optind)
-		       ? -1
-		       : 2;
+	return read_wishes(script, &wishes) ? -1 : 2;
 }
 
-static struct cli_script make_script(const char *command,
-				     enum petal_channel_role role)
+struct cli_script cli_script_make(const char *command,
+				  enum petal_channel_role role)
 {
 	return (struct cli_script){
 		.command = command,
@@ -267,11 +291,13 @@ static struct cli_script make_script(const char *command,
 static int take_part(const char *command, enum petal_channel_role role,
 		     int argc, char **argv)
 {
-	struct cli_script script = make_script(command, role);
-	int code = read_options(argc, argv, &script);
+	struct cli_script script = cli_script_make(command, role);
+	int code = cli_script_options(&script, argc, argv, NULL, NULL, usage);
 
 	if (code >= 0)
 		return code;
+	if (!read_words(&script, argv + optind))
+		return 2;
 	code = cli_script_open(&script);
 	if (code == 0)
 		code = is_writer(&script) ? cli_script_write(&script)
@@ -403,7 +429,7 @@ static int run_remove(int argc, char **argv)
 {
 	char file[256];
 	struct cli_script script =
-		make_script("petal channel remove", PETAL_CHANNEL_RECEIVE);
+		cli_script_make("petal channel remove", PETAL_CHANNEL_RECEIVE);
 	const struct cli_option options[] = {
 		{ "folder", .text = &script.setup.folder },
 		{ 0 },
@@ -433,7 +459,7 @@ static int run_remove(int argc, char **argv)
 static int run_type(int argc, char **argv)
 {
 	struct cli_script script =
-		make_script("petal channel type", PETAL_CHANNEL_RECEIVE);
+		cli_script_make("petal channel type", PETAL_CHANNEL_RECEIVE);
 	bool of_answers = false, as_schema = false;
 	const struct cli_option options[] = {
 		{ "folder", .text = &script.setup.folder },
@@ -457,20 +483,18 @@ int cli_channel(int argc, char **argv)
 {
 	static char command[] = "petal channel";
 	static const struct cli_verb all[] = {
-		{ "send", run_send },
-		{ "receive", run_receive },
-		{ "publish", run_publish },
-		{ "subscribe", run_subscribe },
-		{ "call", run_call },
-		{ "serve", run_serve },
-		{ "type", run_type },
-		{ "remove", run_remove },
-		{ 0 },
+		{ "send", run_send },           { "receive", run_receive },
+		{ "publish", run_publish },     { "subscribe", run_subscribe },
+		{ "call", run_call },           { "serve", run_serve },
+		{ "type", run_type },           { "remove", run_remove },
+		{ "record", cli_record },       { "replay", cli_replay },
+		{ "info", cli_recording_info }, { 0 },
 	};
 	static const struct cli_verbs verbs = {
 		.command = command,
 		.expected =
-			"send, receive, publish, subscribe, call, serve, type or remove",
+			"send, receive, publish, subscribe, call, serve, type, remove, "
+			"record, replay or info",
 		.hint = "petal channels lists the channels",
 		.usage = usage,
 		.verbs = all,

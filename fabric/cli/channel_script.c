@@ -192,6 +192,17 @@ static int try_peers(struct cli_script *script, void *self, uint64_t timeout_ns)
 	return petal_channel_peers(script->channel, script->peers, timeout_ns);
 }
 
+int cli_script_catch(struct cli_script *script)
+{
+	int err = catch_signals();
+
+	if (err < 0)
+		cli_script_say(script, "cannot wait for signals: %s",
+			       petal_strerror(err));
+	script->stop_fd = stop_fd;
+	return err < 0;
+}
+
 int cli_script_open(struct cli_script *script)
 {
 	int err;
@@ -207,13 +218,8 @@ int cli_script_open(struct cli_script *script)
 		 "the request to open the channel\n",
 		 script->command);
 	is_opening_far = strchr(script->name, '@') != NULL;
-	err = catch_signals();
-	if (err < 0) {
-		cli_script_say(script, "cannot wait for signals: %s",
-			       petal_strerror(err));
+	if (cli_script_catch(script) != 0)
 		return 1;
-	}
-	script->stop_fd = stop_fd;
 	err = petal_channel_open_with(script->name, script->role,
 				      &script->setup, &script->channel);
 	is_opening_far = false;

@@ -47,6 +47,29 @@ struct cli_script {
 	int pipe_bytes; /* first size of the pipe at standard output; 0: no pipe */
 };
 
+/** cli_script_make() - a script with the default options */
+struct cli_script cli_script_make(const char *command,
+				  enum petal_channel_role role);
+
+/**
+ * cli_script_options() - read a verb's options
+ * @common: the options of struct cli_script that it takes, each between spaces; NULL: all
+ * @own: its further options, or NULL
+ *
+ * Return: -1 to go on with the arguments from argv[optind], or the exit code.
+ */
+int cli_script_options(struct cli_script *script, int argc, char **argv,
+		       const char *common, const struct cli_option *own,
+		       void (*help)(FILE *to));
+
+/** cli_script_refuse() - say that an option's value is wrong; returns false */
+bool cli_script_refuse(const struct cli_script *script, const char *option,
+		       const char *value, const char *expected);
+
+/** cli_script_seconds() - read an option's value, unless it is NULL; false: it was refused */
+bool cli_script_seconds(const struct cli_script *script, const char *option,
+			const char *text, uint64_t *ret_ns);
+
 /** cli_script_say() - print a sentence on standard error, behind the command's name */
 void cli_script_say(const struct cli_script *script, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -76,6 +99,9 @@ int cli_script_next(struct cli_script *script,
 
 /** cli_script_fail() - explain an error of the channel; returns the exit code */
 int cli_script_fail(struct cli_script *script, int err);
+
+/** cli_script_catch() - catch the signals, as cli_script_open() does; returns the exit code */
+int cli_script_catch(struct cli_script *script);
 
 /** cli_script_open() - open the channel, and wait for @script->peers; returns the exit code */
 int cli_script_open(struct cli_script *script);

@@ -49,7 +49,10 @@ _ADDRESS_]
 *petal* *channel* *receive*|*subscribe* [_OPTION_]... _NAME_ [*--* _PROGRAM_ [_ARG_]...]++
 *petal* *channel* *serve* [_OPTION_]... _NAME_ *--* _PROGRAM_ [_ARG_]...++
 *petal* *channel* *type* [*--answer*] [*--schema*] [*--folder* _DIR_] _NAME_++
-*petal* *channel* *remove* [*--folder* _DIR_] _NAME_
+*petal* *channel* *remove* [*--folder* _DIR_] _NAME_++
+*petal* *channel* *record* [_OPTION_]... _FILE_ _NAME_...++
+*petal* *channel* *replay* [_OPTION_]... _FILE_ [_NAME_]...++
+*petal* *channel* *info* [*--json*] _FILE_
 
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
 *petal* *router* *key* _FILE_++
@@ -989,6 +992,41 @@ on standard error, and then exits with status 1.
 	The memory of a new channel: huge pages, these NUMA nodes, the nearest node without CPUs, or
 	a DAX device, which the channel overwrites. If the channel cannot get this memory, the
 	command fails.
+
+# RECORD AND REPLAY
+
+*petal channel record* subscribes to channels, and writes their messages to the new MCAP file
+_FILE_, with times, types and counted losses. A _NAME_ may be a shell pattern, which also finds the
+publish/subscribe channels that appear later. The file appears when the channels are open. SIGINT,
+SIGTERM and SIGHUP end the recording with a summary and status 0, even after losses. The command
+also takes *--count*, *--lossless*, *--replay*, *--spin*, *--size* and *--folder* of *subscribe*.
+
+*petal channel replay* publishes the file's channels again, or those that match a _NAME_. It also
+takes *--count*, *--wait*, *--lossless*, *--timeout*, *--shared*, *--size*, *--arena* and *--folder*
+of *publish*. With *--wait* and *--lossless*, no subscriber misses a message.
+
+*petal channel info* prints each channel of a file, with its messages, losses and type. A plus sign
+behind the losses means that more may be missing. *--json* prints one JSON object.
+
+A file that was cut off opens up to its last whole message. Chunks may be compressed by zstd or lz4.
+
+*--duration* _SECONDS_
+	*record*: end after this time. *replay*: end after so much of the recording.
+
+*--times*
+	*record*: ask the publishers to read the clock for each message. Otherwise the times in a
+	dense stream may be early by some milliseconds.
+
+*--rate* _X_
+	*replay*: publish _X_ times as fast, such as 0.5 or 10. With _max_, there are no pauses.
+
+*--from* _TIME_
+	*replay*: begin so many seconds after the file's first message, or at a time in UTC, such as
+	2027-01-31T14:30:00Z.
+
+*--rename* _OLD_=_NEW_
+	*replay*: publish a channel under another name. The option may be repeated. Without it, a
+	recorded _NAME_@_NODE_ is published as _NAME_ on this host, and _/a/b_ as _a.b_.
 
 # ROUTER
 

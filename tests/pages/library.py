@@ -74,6 +74,7 @@ def channels(shell, channels):
     shell.do(page.block("cc camera.c") + "wait $!", 3 * f"{24 << 20}\n")
     shell.compile(page, "ask.c")
     shell.do("./ask", "request 1: 42\nrequest 0: 42\n")
+    shell.do(page.block("petal channel record") + "wait $!", "101\n102\n")
     shell.do(page.block("install -d").replace("-g users", f"-g {os.getgid()}"), "buy 5\n")
 
 

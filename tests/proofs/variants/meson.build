@@ -18,10 +18,14 @@ parsers_own = files(
   '../fuzz/front/engine.c',
   '../fuzz/front/frame.c',
   '../fuzz/front/http.c',
+  '../fuzz/front/mcap.c',
   '../fuzz/front/rights.c',
   '../fuzz/front/sqs.c',
 )
 parser_sources = files(
+  '../../../fabric/cli/mcap/codec.c',
+  '../../../fabric/cli/mcap/read.c',
+  '../../../fabric/cli/mcap/write.c',
   '../../../fabric/client/frame.c',
   '../../../fabric/front/rights.c',
   '../../../fabric/front/sqs/answer.c',
@@ -106,7 +110,7 @@ foreach variant, names : {'hooked': ['crash', 'kill'], 'sanitized': ['hostile']}
 endforeach
 
 if with_fabric
-  parser_deps = [jansson_dep, nettle_dep, http_dep, gnutls_dep]
+  parser_deps = [jansson_dep, nettle_dep, http_dep, gnutls_dep, dl_dep]
   executable('parsers', parsers_own,
     c_args: sanitizers,
     link_whole: static_library('parsers-traced', parser_sources,

@@ -203,7 +203,7 @@ static const struct subject *find(const char *name)
 	const struct subject *all[] = { &subject_frame,    &subject_request,
 					&subject_envelope, &subject_rights,
 					&subject_handle,   &subject_http,
-					&planted };
+					&subject_mcap,     &planted };
 
 	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
 		if (strcmp(all[i]->name, name) == 0)

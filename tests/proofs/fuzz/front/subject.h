@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A parser of the front, for engine.c. */
+/* A parser of untrusted bytes, for engine.c. */
 struct subject {
 	const char *name;
 	/* Gives valid inputs to engine_add(). */
@@ -17,7 +17,7 @@ struct subject {
 };
 
 extern const struct subject subject_frame, subject_request, subject_envelope,
-	subject_rights, subject_handle, subject_http;
+	subject_rights, subject_handle, subject_http, subject_mcap;
 
 /* Parses the signature and the body, for two subjects. Returns whether both are valid. */
 struct sqs_http;

@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * petal channel record.
+ *
+ * The recorder polls, and never sleeps on a channel, so no publisher makes a system call to wake
+ * it. A round reads the clock, and then merges what all channels have sent up to that time. So a
+ * message that another one has caused comes behind it, although the two were read in any order.
+ */
+#include "fabric/cli/channel_recording.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "rings/channel_look.h"
+
+#define BATCH 64u
+#define FLUSH_NS PETAL_MS(100) /* a kill loses what is not flushed */
+#define SEARCH_NS PETAL_MS(250)
+#define NAP_MIN_NS PETAL_US(20)
+#define NAP_MAX_NS PETAL_MS(1)
+
+struct track {
+	struct track *next;
+	char *name;
+	struct petal_channel *channel;
+	const struct petal_channel_type *type; /* of the stream */
+	uint16_t stream;                       /* 0: none yet */
+	uint32_t at, count;                    /* in the batch */
+	uint64_t taken_ns;                     /* when the batch was read */
+	uint64_t sent_ns; /* of the message @at; PETAL_CLOCK_NEVER: there is none */
+	struct petal_channel_message batch[BATCH];
+};
+
+struct recorder {
+	struct cli_script script;
+	struct track *tracks;
+	struct mcap_writer *writer;
+	uint64_t duration_ns;
+	uint64_t epoch_ns; /* turns the monotonic clock into the time since 1970 */
+	uint64_t lost;
+	enum { RECORDING, CHANNEL_FAILED, FILE_FAILED } state;
+};
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal channel record [OPTION]... FILE NAME...\n\n"
+	      "Write the messages of publish/subscribe channels to a new MCAP file, until Ctrl-C.\n"
+	      "A NAME may be a pattern such as 'camera.*', which also finds later channels.\n\n"
+	      "  --count N           end after N messages\n"
+	      "  --duration SECONDS  end after this time\n"
+	      "  --lossless          publishers wait for the recorder (default: it counts losses)\n"
+	      "  --times             ask publishers to read the clock for each message\n"
+	      "  --replay            begin with the oldest messages in the channels\n"
+	      "  --spin              busy-poll, which uses a whole CPU\n"
+	      "  --size SIZE         ask for rings of this size, which helps with bursts\n"
+	      "  --folder DIR        the channels' directory\n",
+	      to);
+}
+
+static bool is_pattern(const char *word)
+{
+	return strpbrk(word, "*?[") != NULL && strchr(word, '@') == NULL;
+}
+
+static bool is_done(const struct recorder *recorder)
+{
+	return recorder->state != RECORDING ||
+	       recorder->script.done == recorder->script.count;
+}
+
+static void fail(struct recorder *recorder, struct petal_channel *channel,
+		 int err)
+{
+	cli_script_say(&recorder->script, "%s",
+		       petal_channel_explain(channel, err));
+	recorder->state = CHANNEL_FAILED;
+}
+
+static int track_open(const struct recorder *recorder, struct track *track,
+		      uint32_t flags)
+{
+	struct petal_channel_setup setup = recorder->script.setup;
+
+	setup.flags |= flags;
+	track->stream = 0;
+	track->channel = NULL;
+	return petal_channel_open_with(track->name, PETAL_CHANNEL_SUBSCRIBE,
+				       &setup, &track->channel);
+}
+
+/* Returns the end of the list; NULL: the channel has a track. */
+static struct track **track_place(struct recorder *recorder, const char *name)
+{
+	struct track **place = &recorder->tracks;
+
+	for (; *place != NULL; place = &(*place)->next)
+		if (strcmp((*place)->name, name) == 0)
+			return NULL;
+	return place;
+}
+
+static int track_add(struct recorder *recorder, const char *name)
+{
+	struct track **place = track_place(recorder, name), *track;
+
+	if (place == NULL)
+		return 0;
+	track = calloc(1, sizeof(*track));
+	if (track == NULL || (track->name = strdup(name)) == NULL) {
+		free(track);
+		return -ENOMEM;
+	}
+	track->sent_ns = PETAL_CLOCK_NEVER;
+	*place = track;
+	/* A channel that appears during the recording is recorded from its first message. */
+	return track_open(recorder, track,
+			  recorder->writer ? PETAL_CHANNEL_REPLAY : 0);
+}
+
+static int track_found(void *self, const char *name)
+{
+	struct recorder *recorder = self;
+	struct petal_channel_snapshot *snapshot;
+	char **word = recorder->script.words;
+	bool is_broadcast;
+	int err;
+
+	while (*word != NULL && fnmatch(*word, name, 0) != 0)
+		word++;
+	if (*word == NULL || strchr(name, '@') != NULL ||
+	    track_place(recorder, name) == NULL ||
+	    petal_channel_look(name, recorder->script.setup.folder, &snapshot))
+		return 0;
+	is_broadcast = petal_channel_snapshot_state(snapshot)->role ==
+		       PETAL_CHANNEL_PUBLISH;
+	petal_channel_snapshot_free(snapshot);
+	err = is_broadcast ? track_add(recorder, name) : 0;
+	/* One channel that refuses the recorder does not end the recording of the others. */
+	if (err < 0)
+		cli_script_say(&recorder->script, "not recording %s: %s", name,
+			       petal_channel_explain(NULL, err));
+	return 0;
+}
+
+static void tracks_search(struct recorder *recorder)
+{
+	char **word = recorder->script.words;
+
+	while (*word != NULL && !is_pattern(*word))
+		word++;
+	if (*word != NULL)
+		petal_channel_list(recorder->script.setup.folder, track_found,
+				   recorder);
+}
+
+/* Begins a stream if the track has none, or its type has changed. */
+static void track_declare(struct recorder *recorder, struct track *track)
+{
+	const struct petal_channel_type *type = NULL;
+
+	petal_channel_get_type(track->channel, false, &type);
+	if (track->stream == 0 || type != track->type)
+		track->stream =
+			mcap_writer_stream(recorder->writer, track->name, type);
+	track->type = type;
+}
+
+static void track_fill(struct recorder *recorder, struct track *track)
+{
+	int count = petal_channel_next_batch(track->channel, track->batch,
+					     BATCH, 0);
+
+	track->at = 0;
+	track->count = count > 0 ? (uint32_t)count : 0;
+	if (count > 0) {
+		track->taken_ns = petal_clock_now_ns();
+		track_declare(recorder, track);
+		return;
+	}
+	if (count == -EIDRM) {
+		petal_channel_close(track->channel);
+		count = track_open(recorder, track, PETAL_CHANNEL_REPLAY);
+	}
+	if (count < 0 && count != -ETIMEDOUT)
+		fail(recorder, track->channel, count);
+}
+
+/* Finds the track's next message, and its time. */
+static void track_peek(struct recorder *recorder, struct track *track)
+{
+	if (track->at == track->count && track->channel != NULL)
+		track_fill(recorder, track);
+	if (track->at == track->count)
+		track->sent_ns = PETAL_CLOCK_NEVER;
+	else if (petal_channel_sent_ns(track->channel, &track->batch[track->at],
+				       &track->sent_ns) < 0 ||
+		 track->sent_ns > track->taken_ns)
+		track->sent_ns = track->taken_ns;
+}
+
+static void flush(struct recorder *recorder)
+{
+	if (mcap_writer_flush(recorder->writer) < 0)
+		recorder->state = FILE_FAILED;
+}
+
+static void track_write(struct recorder *recorder, struct track *track)
+{
+	const struct petal_channel_message *message =
+		&track->batch[track->at++];
+	bool is_full = mcap_writer_add(recorder->writer, track->stream,
+				       recorder->epoch_ns + track->sent_ns,
+				       message);
+
+	recorder->lost += message->lost;
+	recorder->script.done++;
+	/* This gives a large message's buffer back before the disk can stall. */
+	track_peek(recorder, track);
+	if (is_full)
+		flush(recorder);
+}
+
+/* Writes the messages that were sent up to @end_ns, oldest first. */
+static void round_run(struct recorder *recorder, uint64_t end_ns)
+{
+	for (struct track *track = recorder->tracks; track; track = track->next)
+		track_peek(recorder, track);
+	while (!is_done(recorder)) {
+		struct track *oldest = recorder->tracks;
+		uint64_t limit_ns = end_ns;
+
+		if (oldest == NULL)
+			return;
+		for (struct track *at = oldest->next; at; at = at->next) {
+			const struct track *later = at;
+
+			if (at->sent_ns < oldest->sent_ns) {
+				later = oldest;
+				oldest = at;
+			}
+			if (later->sent_ns < limit_ns)
+				limit_ns = later->sent_ns;
+		}
+		if (oldest->sent_ns > end_ns)
+			return;
+		while (oldest->sent_ns <= limit_ns && !is_done(recorder))
+			track_write(recorder, oldest);
+	}
+}
+
+static void record(struct recorder *recorder)
+{
+	uint64_t now_ns = petal_clock_now_ns(), nap_ns = NAP_MIN_NS;
+	uint64_t flush_ns = now_ns + FLUSH_NS, search_ns = now_ns + SEARCH_NS;
+	const uint64_t end_ns =
+		petal_clock_after_ns(now_ns, recorder->duration_ns);
+
+	recorder->epoch_ns = petal_clock_realtime_ns() - now_ns;
+	for (bool is_last = false; !is_last && !is_done(recorder);) {
+		const uint64_t before = recorder->script.done;
+
+		is_last = cli_script_signal() != 0 || now_ns >= end_ns;
+		now_ns = petal_clock_now_ns();
+		if (now_ns >= search_ns || is_last) {
+			tracks_search(recorder);
+			search_ns = now_ns + SEARCH_NS;
+		}
+		round_run(recorder, now_ns);
+		if (now_ns >= flush_ns) {
+			flush(recorder);
+			flush_ns = now_ns + FLUSH_NS;
+		}
+		if (recorder->script.done > before) {
+			nap_ns = NAP_MIN_NS;
+		} else if (!(recorder->script.setup.flags &
+			     PETAL_CHANNEL_SPIN)) {
+			usleep((useconds_t)(nap_ns / PETAL_US(1)));
+			nap_ns += nap_ns < NAP_MAX_NS ? nap_ns / 4 : 0;
+		}
+	}
+}
+
+/* Records into the open file, and closes it. Returns the exit code. */
+static int file_fill(struct recorder *recorder, const char *path)
+{
+	const struct cli_script *script = &recorder->script;
+	int err;
+
+	cli_script_say(script, "recording to %s%s; Ctrl-C ends", path,
+		       recorder->tracks ? "" : ", but no channel matches yet");
+	record(recorder);
+	for (struct track *at = recorder->tracks; at; at = at->next) {
+		if (at->channel != NULL && at->stream == 0)
+			track_declare(recorder, at);
+		/* No lossless publisher waits for the sync. */
+		petal_channel_close(at->channel);
+		at->channel = NULL;
+	}
+	err = mcap_writer_close(recorder->writer);
+	if (err < 0) {
+		cli_script_say(script,
+			       "cannot write %s: %s; the file opens up to its "
+			       "last whole message",
+			       path, strerror(-err));
+		return 1;
+	}
+	if (recorder->lost > 0)
+		cli_script_say(script,
+			       "%" PRIu64 " messages were lost (a larger "
+			       "--size helps with bursts; with --lossless, "
+			       "publishers wait)",
+			       recorder->lost);
+	return cli_recording_print(script, path, false) ||
+	       recorder->state != RECORDING;
+}
+
+/* The file appears only when the channels are open, so a script can wait for it. */
+static int run(struct recorder *recorder, const char *path)
+{
+	struct cli_script *script = &recorder->script;
+	int err;
+
+	for (char **word = script->words; *word != NULL; word++) {
+		err = is_pattern(*word) ? 0 : track_add(recorder, *word);
+		if (err < 0)
+			return cli_script_fail(script, err);
+	}
+	tracks_search(recorder);
+	if (cli_script_catch(script) != 0)
+		return 1;
+	err = mcap_writer_open(path, &recorder->writer);
+	if (err == 0)
+		return file_fill(recorder, path);
+	cli_script_say(script, "cannot create %s: %s", path,
+		       err == -EEXIST ? "it exists, and is never overwritten"
+				      : strerror(-err));
+	return 1;
+}
+
+int cli_record(int argc, char **argv)
+{
+	struct recorder recorder = {
+		.script = cli_script_make("petal channel record",
+					  PETAL_CHANNEL_SUBSCRIBE),
+		.duration_ns = PETAL_CLOCK_NEVER,
+	};
+	struct cli_script *script = &recorder.script;
+	const char *duration = NULL;
+	bool has_times = false;
+	const struct cli_option own[] = {
+		{ "duration", .text = &duration },
+		{ "times", .flag = &has_times },
+		{ 0 },
+	};
+	int code = cli_script_options(
+		script, argc, argv, " count lossless replay spin size folder ",
+		own, usage);
+
+	if (code >= 0)
+		return code;
+	if (!cli_script_seconds(script, "duration", duration,
+				&recorder.duration_ns))
+		return 2;
+	if (argc - optind < 2) {
+		cli_script_say(script, "expected a FILE and the NAME of a "
+				       "channel, or '*' for all");
+		return 2;
+	}
+	script->setup.flags |= has_times ? PETAL_CHANNEL_TIMES : 0;
+	script->words = argv + optind + 1;
+	code = run(&recorder, argv[optind]);
+	while (recorder.tracks != NULL) {
+		struct track *track = recorder.tracks;
+
+		recorder.tracks = track->next;
+		petal_channel_close(track->channel);
+		free(track->name);
+		free(track);
+	}
+	return code;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_CLI_CHANNEL_RECORDING_H
+#define PETAL_CLI_CHANNEL_RECORDING_H
+
+#include "fabric/cli/channel_script.h"
+#include "fabric/cli/mcap/mcap.h"
+
+/**
+ * DOC: channel_recording - petal channel record, replay and info
+ *
+ *    channel_record.c   subscribes to channels, and merges their messages by the time of their send
+ *    channel_replay.c   publishes the messages of a file
+ *    channel_info.c     opens a file, and prints what it holds
+ *    mcap/              the format
+ *
+ * These commands have many channels. They use a struct cli_script for its options and sentences.
+ */
+
+int cli_record(int argc, char **argv);
+int cli_replay(int argc, char **argv);
+int cli_recording_info(int argc, char **argv);
+
+/** cli_recording_open() - open and survey a file; NULL: the call has said what is wrong */
+struct mcap_reader *
+cli_recording_open(const struct cli_script *script, const char *path,
+		   const struct mcap_contents **ret_contents);
+
+/** cli_recording_print() - print what a file holds; returns the exit code */
+int cli_recording_print(const struct cli_script *script, const char *path,
+			bool as_json);
+
+#endif

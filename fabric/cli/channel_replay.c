@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* petal channel replay. Each message has a fixed deadline, so delays do not add up. */
+#include "fabric/cli/channel_recording.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+
+/* No call of a channel waits longer, so that a signal ends the replay. */
+#define SLICE_NS PETAL_MS(100)
+#define OUTLETS_MAX 4096u
+#define NAME_BYTES 256u
+
+/* A channel, to which one or more streams go. */
+struct outlet {
+	char name[NAME_BYTES];
+	const struct mcap_stream *typed; /* the stream with the latest type */
+	struct petal_channel *channel;
+};
+
+struct player {
+	struct cli_script script;
+	const char *path;
+	struct cli_texts renames;
+	double rate; /* 0: no pauses */
+	uint64_t from_ns, duration_ns;
+	struct mcap_reader *reader;
+	const struct mcap_contents *contents;
+	struct outlet *routes[MCAP_IDS]; /* by stream; NULL: not replayed */
+	struct outlet outlets[OUTLETS_MAX];
+	uint32_t count;
+};
+
+static void usage(FILE *to)
+{
+	fputs("Usage: petal channel replay [OPTION]... FILE [NAME]...\n\n"
+	      "Publish the messages of an MCAP file again, with their types and at their pace.\n"
+	      "A NAME, or a pattern such as 'camera.*', selects channels (default: all).\n\n"
+	      "  --rate X            X times as fast, such as 0.5 or 10; max: without pauses\n"
+	      "  --from TIME         begin so many seconds after the first message, or at a time\n"
+	      "                      such as 2027-01-31T14:30:00Z\n"
+	      "  --duration SECONDS  end after so much of the recording\n"
+	      "  --count N           end after N messages\n"
+	      "  --wait N            first wait for N subscribers on each channel\n"
+	      "  --lossless          wait for slow subscribers\n"
+	      "  --timeout SECONDS   exit if one wait takes this long (default: never)\n"
+	      "  --rename OLD=NEW    publish a channel under another name; may be repeated\n"
+	      "  --shared            allow other publishers\n"
+	      "  --size SIZE         size of each ring (default 256K)\n"
+	      "  --arena SIZE        space for each channel's long messages (default 64M)\n"
+	      "  --folder DIR        the channels' directory\n",
+	      to);
+}
+
+/* A file never names another host. The topic /camera/left of ROS becomes camera.left. */
+static void name_choose(const struct player *player, const char *recorded,
+			char name[NAME_BYTES])
+{
+	const size_t length = strlen(recorded);
+
+	for (unsigned i = 0; i < player->renames.count; i++) {
+		const char *rename = player->renames.at[i];
+
+		if (strncmp(rename, recorded, length) == 0 &&
+		    rename[length] == '=') {
+			snprintf(name, NAME_BYTES, "%s", rename + length + 1);
+			return;
+		}
+	}
+	snprintf(name, NAME_BYTES, "%s", recorded + strspn(recorded, "/"));
+	name[strcspn(name, "@")] = '\0';
+	while ((name = strchr(name, '/')) != NULL)
+		*name = '.';
+}
+
+static bool route_add(struct player *player, uint32_t id)
+{
+	const struct mcap_stream *stream = player->contents->streams[id];
+	struct outlet *outlet = player->outlets;
+	char name[NAME_BYTES];
+
+	name_choose(player, stream->name, name);
+	while (outlet < player->outlets + player->count &&
+	       strcmp(outlet->name, name) != 0)
+		outlet++;
+	if (outlet == player->outlets + OUTLETS_MAX) {
+		cli_script_say(&player->script,
+			       "%s has too many channels: expected at most %u",
+			       player->path, OUTLETS_MAX);
+		return false;
+	}
+	player->count += outlet == player->outlets + player->count;
+	strcpy(outlet->name, name);
+	if (stream->schema != 0)
+		outlet->typed = stream;
+	player->routes[id] = outlet;
+	return true;
+}
+
+static bool routes_add(struct player *player, const char *pattern)
+{
+	bool is_found = false;
+
+	for (uint32_t id = 0; id < player->contents->ids; id++) {
+		const struct mcap_stream *stream =
+			player->contents->streams[id];
+
+		if (stream == NULL || fnmatch(pattern, stream->name, 0) != 0)
+			continue;
+		if (!route_add(player, id))
+			return false;
+		is_found = true;
+	}
+	if (!is_found)
+		cli_script_say(&player->script,
+			       "%s has no channel '%s'; petal channel info "
+			       "lists its channels",
+			       player->path, pattern);
+	return is_found;
+}
+
+static bool renames_check(const struct player *player)
+{
+	for (unsigned i = 0; i < player->renames.count; i++) {
+		const char *rename = player->renames.at[i];
+		const size_t length = strcspn(rename, "=");
+		bool is_known = false;
+
+		for (uint32_t id = 0; id < player->contents->ids; id++) {
+			const struct mcap_stream *stream =
+				player->contents->streams[id];
+
+			is_known |= stream && strlen(stream->name) == length &&
+				    memcmp(stream->name, rename, length) == 0;
+		}
+		if (!is_known || rename[length] != '=')
+			return cli_script_refuse(
+				&player->script, "rename", rename,
+				"OLD=NEW, where OLD is a channel of the file");
+	}
+	return true;
+}
+
+static int outlet_open(const struct player *player, struct outlet *outlet)
+{
+	struct petal_channel_setup setup = player->script.setup;
+	struct petal_channel_type type = { .size = sizeof(type) };
+
+	if (outlet->typed != NULL && outlet->typed->encoding[0] != '\0') {
+		const struct mcap_schema *schema =
+			player->contents->schemas[outlet->typed->schema];
+
+		type.name = schema->name;
+		type.encoding = outlet->typed->encoding;
+		type.alignment = outlet->typed->alignment;
+		/* Other tools write longer schemas. Such types match by name. */
+		if (schema->length <= PETAL_CHANNEL_SCHEMA_MAX) {
+			type.schema = schema->bytes;
+			type.schema_bytes = schema->length;
+		}
+		setup.type = &type;
+	}
+	return petal_channel_open_with(outlet->name, PETAL_CHANNEL_PUBLISH,
+				       &setup, &outlet->channel);
+}
+
+/* Sends a message. With NULL, it waits for the subscribers instead. */
+static int attempt(struct cli_script *script, void *self, uint64_t timeout_ns)
+{
+	const struct mcap_message *message = self;
+
+	for (;;) {
+		uint64_t slice_ns = timeout_ns < SLICE_NS ? timeout_ns
+							  : SLICE_NS;
+		int err =
+			message ? petal_channel_send(script->channel,
+						     message->bytes,
+						     message->length, slice_ns)
+				: petal_channel_peers(script->channel,
+						      script->peers, slice_ns);
+
+		timeout_ns -= slice_ns;
+		if (err != -ETIMEDOUT || timeout_ns == 0)
+			return err < 0 ? err : 0;
+		if (cli_script_signal() != 0)
+			return -EINTR;
+	}
+}
+
+static void pause_until(uint64_t begin_ns, double after_ns)
+{
+	const uint64_t at_ns =
+		begin_ns + (uint64_t)(after_ns < 1e18 ? after_ns : 1e18);
+	const struct timespec at = petal_clock_timespec(at_ns);
+
+	while (cli_script_signal() == 0 && petal_clock_now_ns() < at_ns)
+		clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL);
+}
+
+static int play(struct player *player)
+{
+	struct cli_script *script = &player->script;
+	const uint64_t end_ns =
+		petal_clock_after_ns(player->from_ns, player->duration_ns);
+	const uint64_t begin_ns = petal_clock_now_ns();
+	struct mcap_message message;
+	int err = 0;
+
+	prctl(PR_SET_TIMERSLACK, 1);
+	while (err == 0 && script->done < script->count &&
+	       mcap_reader_next(player->reader, player->from_ns, &message) &&
+	       message.time_ns <= end_ns) {
+		if (player->routes[message.stream] == NULL) {
+			err = cli_script_signal() != 0 ? -EINTR : 0;
+			continue;
+		}
+		if (player->rate > 0)
+			pause_until(begin_ns, (double)(message.time_ns -
+						       player->from_ns) /
+						      player->rate);
+		script->channel = player->routes[message.stream]->channel;
+		err = cli_script_wait(script, attempt, &message);
+		script->done += err == 0;
+	}
+	printf("replayed %" PRIu64 " messages in %.3f s\n", script->done,
+	       (double)(petal_clock_now_ns() - begin_ns) / 1e9);
+	return err;
+}
+
+/* Returns the exit code. */
+static int run(struct player *player)
+{
+	struct cli_script *script = &player->script;
+	int err = 0;
+
+	if (!renames_check(player))
+		return 2;
+	if (script->words[0] == NULL && !routes_add(player, "*"))
+		return 1;
+	for (char **word = script->words; *word != NULL; word++)
+		if (!routes_add(player, *word))
+			return 1;
+	if (player->contents->is_cut)
+		cli_script_say(script,
+			       "%s was cut off: it has %" PRIu64
+			       " whole messages",
+			       player->path, player->contents->messages);
+	if (cli_script_catch(script) != 0)
+		return 1;
+	for (uint32_t i = 0; i < player->count && err == 0; i++)
+		err = outlet_open(player, &player->outlets[i]);
+	for (uint32_t i = 0; i < player->count && err == 0; i++) {
+		script->channel = player->outlets[i].channel;
+		err = cli_script_wait(script, attempt, NULL);
+	}
+	if (err == 0)
+		err = play(player);
+	if (err < 0)
+		return cli_script_fail(script, err);
+	if (mcap_reader_fault(player->reader) == NULL)
+		return 0;
+	cli_script_say(script, "%s %s", player->path,
+		       mcap_reader_fault(player->reader));
+	return 1;
+}
+
+static bool rate_read(struct player *player, const char *text)
+{
+	char *end;
+
+	player->rate = strtod(text, &end);
+	return strcmp(text, "max") == 0 || (*end == '\0' && player->rate > 0) ||
+	       cli_script_refuse(&player->script, "rate", text,
+				 "a factor above 0, such as 0.5, or max");
+}
+
+static bool from_read(struct player *player, const char *text)
+{
+	const struct mcap_contents *contents = player->contents;
+	struct tm parts = { 0 };
+	const char *end = strptime(text, "%Y-%m-%dT%H:%M:%SZ", &parts);
+	uint64_t after_ns;
+
+	if (end != NULL && *end == '\0' && parts.tm_year >= 70 &&
+	    parts.tm_year < 600)
+		player->from_ns = PETAL_S(timegm(&parts));
+	else if (strchr(text, ':') != NULL)
+		return cli_script_refuse(&player->script, "from", text,
+					 "a time such as 2027-01-31T14:30:00Z");
+	else if (cli_script_seconds(&player->script, "from", text, &after_ns))
+		player->from_ns =
+			petal_clock_after_ns(contents->first_ns, after_ns);
+	else
+		return false;
+	if (player->from_ns < contents->first_ns)
+		player->from_ns = contents->first_ns;
+	return player->from_ns <= contents->last_ns ||
+	       cli_script_refuse(&player->script, "from", text,
+				 "a time before the end of the recording");
+}
+
+int cli_replay(int argc, char **argv)
+{
+	struct player *player = calloc(1, sizeof(*player));
+	const char *rate = "1", *from = "0", *duration = NULL;
+	struct cli_script *script;
+	int code;
+
+	if (player == NULL) {
+		perror("petal channel replay");
+		return 1;
+	}
+	script = &player->script;
+	*script =
+		cli_script_make("petal channel replay", PETAL_CHANNEL_PUBLISH);
+	player->duration_ns = PETAL_CLOCK_NEVER;
+	code = cli_script_options(
+		script, argc, argv,
+		" count wait lossless timeout shared size arena folder ",
+		(const struct cli_option[]){
+			{ "rate", .text = &rate },
+			{ "from", .text = &from },
+			{ "duration", .text = &duration },
+			{ "rename", .texts = &player->renames },
+			{ 0 },
+		},
+		usage);
+	if (code < 0 && optind == argc)
+		cli_script_say(script, "expected the FILE of a recording");
+	if (code < 0 && (optind == argc || !rate_read(player, rate) ||
+			 !cli_script_seconds(script, "duration", duration,
+					     &player->duration_ns)))
+		code = 2;
+	if (code < 0) {
+		player->path = argv[optind];
+		script->words = argv + optind + 1;
+		player->reader = cli_recording_open(script, player->path,
+						    &player->contents);
+		code = player->reader == NULL    ? 1
+		       : from_read(player, from) ? run(player)
+						 : 2;
+	}
+	for (uint32_t i = 0; i < player->count; i++)
+		petal_channel_close(player->outlets[i].channel);
+	mcap_reader_close(player->reader);
+	free(player);
+	return code;
+}

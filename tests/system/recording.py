@@ -1,0 +1,238 @@
+"""Records and replays channels as users do. mcap.sh runs the case that needs @mcap/core.
+
+    recording.py PETAL [CASE]...
+"""
+import concurrent.futures
+import ctypes
+import json
+import os
+import signal
+import struct
+import subprocess
+import sys
+import time
+import zlib
+
+from channel_commands import LIMIT_S, ROOT, run
+from checks import until
+
+MAGIC = b"\x89MCAP0\r\n"
+QUOTE = b"[('side','|u1'),('','|V7'),('price','<f8')]"
+BEGIN_NS = 1_800_000_000 * 10**9  # 2027-01-15T08:00:00Z
+CASES = []
+
+
+def case(function):
+    CASES.append(function)
+    return function
+
+
+def sized(data):
+    return struct.pack("<I", len(data)) + data
+
+
+def record(opcode, *fields):
+    return struct.pack("<BQ", opcode, sum(map(len, fields))) + b"".join(fields)
+
+
+def compress(method, data):
+    out, size = ctypes.create_string_buffer(len(data) + 4096), ctypes.c_size_t
+    if method == b"zstd":
+        length = ctypes.CDLL("libzstd.so.1").ZSTD_compress(
+            out, size(len(out)), data, size(len(data)), 3)
+    elif method == b"lz4":
+        length = ctypes.CDLL("liblz4.so.1").LZ4F_compressFrame(
+            out, size(len(out)), data, size(len(data)), None)
+    else:
+        return data
+    return out.raw[:length]
+
+
+def foreign(host, name, messages, method=b"", topic=b"/market/quotes"):
+    """A file of another tool, without a summary. A message is (seconds, price)."""
+    data = record(3, b"\1\0", sized(b"Quote"), sized(b"struct"), sized(QUOTE))
+    data += record(4, b"\0\0\1\0", sized(topic), sized(b"struct"), sized(b""))
+    times = [BEGIN_NS + int(seconds * 1e9) for seconds, _ in messages]
+    for at, (_, price) in zip(times, messages):
+        data += record(5, struct.pack("<HIQQB7xd", 0, 0, at, at, 1, price))
+    packed = compress(method, data)
+    chunk = record(6, struct.pack("<QQQI", times[0], times[-1], len(data), zlib.crc32(data)),
+                   sized(method), struct.pack("<Q", len(packed)), packed)
+    (host.base / name).write_bytes(MAGIC + record(1, sized(b""), sized(b"")) + chunk
+                                   + record(15, bytes(4)) + record(2, bytes(20)) + MAGIC)
+
+
+def recorder(host, name, *words, **options):
+    process = host.start("channel", "record", name, *words, **options)
+    until("the recorder is ready", (host.base / name).exists)
+    return process
+
+
+def stop(host, process):
+    process.send_signal(signal.SIGINT)
+    return host.end(process).decode()
+
+
+def info(host, name):
+    return json.loads(host.run("channel", "info", "--json", name))
+
+
+def counts(host, name):
+    return {each["name"]: (each["messages"], each["lost"]) for each in info(host, name)["channels"]}
+
+
+def replayed(host, name, channel, count, *words):
+    player = host.start("channel", "replay", name, "--wait", 1, "--lossless", *words)
+    lines = host.run("channel", "subscribe", channel, "--count", count)
+    assert f"replayed {count} messages".encode() in host.end(player)
+    return lines
+
+
+def prices(lines):
+    return [json.loads(line)["price"] for line in lines.splitlines()]
+
+
+def numbers(count):
+    return b"".join(b"%d\n" % number for number in range(count))
+
+
+@case
+def a_replay_repeats_each_message_of_a_lossless_recording(host):
+    process, frame = recorder(host, "a.mcap", "ticks", "frames", "--lossless"), os.urandom(3 << 20)
+    host.run("channel", "publish", "ticks", feed=numbers(30000))
+    host.run("channel", "publish", "frames", "--whole", feed=frame)
+    assert "a.mcap: 30001 messages in " in stop(host, process)
+    assert counts(host, "a.mcap") == {"ticks": (30000, 0), "frames": (1, 0)}
+    assert abs(info(host, "a.mcap")["first_ns"] / 1e9 - time.time()) < 10 * LIMIT_S
+    assert replayed(host, "a.mcap", "ticks", 30000, "ticks", "--rate", "max") == numbers(30000)
+    assert replayed(host, "a.mcap", "b", 1, "f*", "--rename", "frames=b", "--rate", "max") \
+        == frame + b"\n"
+    host.run("channel", "record", "a.mcap", "ticks", status=1)
+    assert "never overwritten" in host.said and info(host, "a.mcap")["messages"] == 30001
+
+
+@case
+def a_pattern_finds_later_channels_and_leaves_queues_alone(host):
+    host.run("channel", "send", "cam.jobs", "job")
+    process = recorder(host, "a.mcap", "cam.*", "--count", 2)
+    for name in "other", "cam.left":
+        publisher = host.start("channel", "publish", name, stdin=subprocess.PIPE)
+        publisher.stdin.write(b"one\ntwo\n")
+        publisher.stdin.flush()
+    host.end(process)
+    assert counts(host, "a.mcap") == {"cam.left": (2, 0)}
+    host.run("channel", "record", "b.mcap", "cam.jobs", status=1)
+    assert not (host.base / "b.mcap").exists()
+
+
+@case
+def a_suspended_recorder_holds_up_nobody_and_counts_its_losses(host):
+    process = recorder(host, "a.mcap", "ticks")
+    process.send_signal(signal.SIGSTOP)
+    host.run("channel", "publish", "ticks", feed=numbers(50000))
+    process.send_signal(signal.SIGCONT)
+    stop(host, process)
+    said, (messages, lost) = host.said, counts(host, "a.mcap")["ticks"]
+    assert lost > 0 and messages + lost == 50000 and f"{lost} messages were lost" in said
+
+
+@case
+def channels_are_merged_by_the_time_of_their_sends(host):
+    process = recorder(host, "a.mcap", "x", "y", "--times")
+    process.send_signal(signal.SIGSTOP)
+    for number, name in enumerate("yxyyx"):
+        host.run("channel", "publish", name, number)
+    process.send_signal(signal.SIGCONT)
+    stop(host, process)
+    assert replayed(host, "a.mcap", "x", 5, "--rename", "y=x", "--rate", "max") == numbers(5)
+
+
+@case
+def a_killed_recorder_leaves_its_whole_messages(host):
+    process = recorder(host, "a.mcap", "ticks")
+    host.run("channel", "publish", "ticks", feed=numbers(9))
+    until("the messages are in the file", lambda: info(host, "a.mcap")["messages"] == 9)
+    process.kill()
+    whole = (host.base / "a.mcap").read_bytes()
+    end = whole.rindex(struct.pack("<BQ", 5, 23)) + 32
+    for length, count in (len(whole), 9), (end, 9), (end - 1, 8), (end - 30, 8):
+        (host.base / "cut.mcap").write_bytes(whole[:length])
+        assert replayed(host, "cut.mcap", "b", count, "--rename", "ticks=b") == numbers(count)
+        assert "cut off" in host.said
+
+
+@case
+def a_file_that_cannot_grow_keeps_its_whole_messages(host):
+    process = recorder(host, "a.mcap", "ticks")
+    subprocess.run(["prlimit", f"--pid={process.pid}", "--fsize=5000"], check=True)
+    host.run("channel", "publish", "ticks", feed=numbers(1000))
+    host.end(process, 1)
+    assert "cannot write a.mcap: File too large" in host.said
+    count = info(host, "a.mcap")["messages"]
+    assert count > 20 and replayed(host, "a.mcap", "ticks", count) == numbers(count)
+
+
+@case
+def types_survive_a_replay_and_a_recording(host):
+    foreign(host, "a.mcap", [(0, 1.5), (0, 2.5)])
+    process = recorder(host, "b.mcap", "market.quotes", "--count", 2)
+    host.run("channel", "replay", "a.mcap")
+    assert "Quote" in host.end(process).decode()
+    assert prices(replayed(host, "b.mcap", "market.quotes", 2)) == [1.5, 2.5]
+
+
+@case
+def a_replay_keeps_its_pace_and_its_limits(host):
+    foreign(host, "a.mcap", [(0, 0), (3600, 1), (7200, 2), (7200.3, 3), (9000, 4)], topic=b"q@n9")
+    for words, expected, least_s in [
+            (["--rate", 30000], [0, 1, 2, 3, 4], 0.3),
+            (["--from", 7200, "--duration", 1], [2, 3], 0.3),
+            (["--from", "2027-01-15T09:00:00Z", "--rate", "max", "--count", 2], [1, 2], 0)]:
+        begin = time.monotonic()
+        assert prices(replayed(host, "a.mcap", "q", len(expected), *words)) == expected
+        assert time.monotonic() - begin >= least_s
+    player = host.start("channel", "replay", "a.mcap", "--wait", 1)
+    host.run("channel", "subscribe", "q", "--count", 1)
+    player.send_signal(signal.SIGINT)
+    assert b"replayed 1 messages" in host.end(player, 128 + signal.SIGINT)
+    for words in ["--from", 9001], ["--rate", 0], ["--rename", "r=s"], ["--newest"]:
+        host.run("channel", "replay", "a.mcap", *words, status=2)
+
+
+@case
+def compressed_files_are_read_and_bad_ones_refused(host):
+    for method in b"zstd", b"lz4":
+        foreign(host, "a.mcap", [(0, number) for number in range(500)], method)
+        assert prices(replayed(host, "a.mcap", "market.quotes", 500)) == list(range(500))
+    foreign(host, "brotli.mcap", [(0, 1)], b"brotli")
+    foreign(host, "a.mcap", [(0, 1)])
+    (host.base / "bit.mcap").write_bytes((host.base / "a.mcap").read_bytes().replace(b"Qu", b"Qv"))
+    (host.base / "text").write_text("this is no recording")
+    for name, text in ("brotli.mcap", "expected zstd"), ("bit.mcap", "checksum"), ("text", "MCAP"):
+        host.run("channel", "replay", name, status=1)
+        assert text in host.said and host.said.count("\n") == 1, host.said
+
+
+def the_makers_library_agrees(host):
+    def check(name):
+        return json.loads(subprocess.check_output(
+            [os.environ["NODE"], ROOT / "tests/system/mcap/check.cjs", name, "copy.mcap"],
+            cwd=host.base, timeout=LIMIT_S))
+
+    stop(host, recorder(host, "empty.mcap", "silent"))
+    assert check("empty.mcap") == []
+    foreign(host, "quotes.mcap", [(0, 1.5)])
+    process = recorder(host, "a.mcap", "ticks", "market.quotes", "frames", "--lossless")
+    host.run("channel", "publish", "ticks", feed=numbers(10000))
+    host.run("channel", "replay", "quotes.mcap")
+    host.run("channel", "publish", "frames", "--whole", feed=bytes(300000))
+    stop(host, process)
+    assert check("a.mcap") == [*(["ticks", each.hex()] for each in numbers(10000).split()),
+                               ["market.quotes", struct.pack("<B7xd", 1, 1.5).hex()],
+                               ["frames", "00" * 300000]]
+    assert info(host, "copy.mcap") == info(host, "a.mcap")
+    assert replayed(host, "copy.mcap", "ticks", 10000, "ticks", "--rate", "max") == numbers(10000)
+
+
+with concurrent.futures.ThreadPoolExecutor(4) as pool:
+    list(pool.map(run, [globals()[name] for name in sys.argv[2:]] or CASES))
