@@ -57,6 +57,34 @@ class Views(Case):
         self.assertEqual(view[:1], b"a")
         self.assertEqual(reader.arena(), (numpy.frombuffer(view, "u1").ctypes.data, 2 * LARGE))
 
+    def test_a_dlpack_consumer_holds_a_loan(self):
+        sender, receiver = self.open(Sender, Receiver)
+        loan = sender.loan_array(LARGE, "u1")
+        self.assertEqual(loan.array.__dlpack_device__(), (1, 0))
+        tensor = numpy.from_dlpack(loan.array)
+        loan.array[:] = 7
+        self.assert_all(tensor, 7)
+        self.assertRaises(BufferError, sender.send, loan)
+        del tensor
+        sender.send(loan)
+        self.assert_all(receiver.receive_array(0), 7)
+
+    def test_a_dlpack_consumer_holds_a_message_and_cannot_write_it(self):
+        sender, receiver = self.open(Sender, Receiver, arena_bytes=2 * LARGE)
+        sender.send_array(large(5))
+        array = receiver.receive_array(0)
+        # DLPack before 1.0 cannot say "read-only".
+        self.assertRaises((BufferError, TypeError), array.__dlpack__)
+        if numpy.lib.NumpyVersion(numpy.__version__) < "2.1.0":
+            return
+        tensor = numpy.from_dlpack(array)
+        del array
+        self.churn(sender, receiver)
+        self.assertTrue(is_shared(tensor))
+        self.assertFalse(tensor.flags.writeable)
+        receiver.close()
+        self.assert_all(tensor, 5)
+
     def test_the_end_of_a_view_frees_its_buffer(self):
         publisher, subscriber = self.open(Publisher, Subscriber, arena_bytes=2 * LARGE)
         frames, places = subscriber.arrays(0), set()

@@ -60,6 +60,7 @@ int core_to_u64(PyObject *object, void *ret_number)
 }
 
 static PyMethodDef functions[] = {
+	{ "array", CORE_FUNCTION(array_of), METH_FASTCALL, NULL },
 	{ "names", look_list, METH_VARARGS, NULL },
 	{ "look", look_at, METH_VARARGS, NULL },
 	{ "quantile", look_quantile, METH_VARARGS, NULL },

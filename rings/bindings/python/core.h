@@ -264,6 +264,14 @@ struct ticket *ticket_new(struct handle *handle,
 int ticket_check(const struct ticket *ticket);
 /* Gives the bytes back if the ticket is spent and has no view. */
 void ticket_settle(struct ticket *ticket);
+/* A new view, or else a copy of a short message. */
+PyObject *ticket_buffer(struct ticket *ticket, PyObject *unused);
+
+/* array.c */
+/* array(read_header, unpack, taken): the array in bytes or a ticket. unpack() explains failures. */
+PyObject *array_of(PyObject *module, PyObject *const *args, Py_ssize_t count);
+/* Copies an array's header to the start of a loan. */
+PyObject *ticket_begin(struct ticket *ticket, PyObject *header);
 
 /* set.c */
 extern PyType_Spec set_spec;

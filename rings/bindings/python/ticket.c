@@ -148,7 +148,7 @@ static PyObject *ticket_read(struct ticket *ticket, PyObject *unused)
 	return bytes;
 }
 
-static PyObject *ticket_buffer(struct ticket *ticket, PyObject *unused)
+PyObject *ticket_buffer(struct ticket *ticket, PyObject *unused)
 {
 	if (!ticket->is_loan && !core_is_in_place(&ticket->message))
 		return ticket_read(ticket, unused);
@@ -176,6 +176,7 @@ static PyObject *ticket_shorten(struct ticket *ticket, PyObject *number)
 static PyMethodDef ticket_methods[] = {
 	{ "read", CORE_FUNCTION(ticket_read), METH_NOARGS, NULL },
 	{ "buffer", CORE_FUNCTION(ticket_buffer), METH_NOARGS, NULL },
+	{ "begin", CORE_FUNCTION(ticket_begin), METH_O, NULL },
 	{ "reply", CORE_FUNCTION(ticket_reply), METH_O, NULL },
 	{ "shorten", CORE_FUNCTION(ticket_shorten), METH_O, NULL },
 	{ "drop", CORE_FUNCTION(ticket_drop), METH_NOARGS, NULL },

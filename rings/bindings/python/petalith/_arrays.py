@@ -11,7 +11,7 @@ import inspect
 import io
 import math
 import operator
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _core
@@ -23,19 +23,21 @@ MAGIC = b"\x93NUMPY\x01\x00"
 
 
 class Layout(NamedTuple):
+    """array.c knows the positions of `length` and `make`, which takes a buffer and an offset."""
+
     header: bytes
     shape: tuple[int, ...]
     dtype: Any
     length: int
-    order: Any = "C"
+    make: Callable[[Any, int], NDArray[Any]]
 
     def over(self, buffer: Any) -> NDArray[Any]:
         """The array in a message with this layout."""
-        import numpy
         if type(buffer) not in (bytes, _core.View):
+            import numpy
             # Only frombuffer() keeps the export, which stops a bytearray from moving its bytes.
             buffer = numpy.frombuffer(memoryview(buffer).cast("B"), numpy.uint8)
-        return numpy.ndarray(self.shape, self.dtype, buffer, len(self.header), None, self.order)
+        return self.make(buffer, len(self.header))
 
 
 def _npy() -> Any:
@@ -43,13 +45,15 @@ def _npy() -> Any:
     return numpy.lib.format
 
 
-def _layout(header: bytes, shape: tuple[int, ...], dtype: Any, order: str = "C") -> Layout:
+def _layout(header: bytes, shape: tuple[int, ...], dtype: Any, **order: Any) -> Layout:
+    import numpy
     # Such an array consists of pointers, which would crash its reader.
     if dtype.hasobject:
         raise ValueError(f"the dtype is {dtype}, expected one without Python objects")
     if any(each < 0 for each in shape):
         raise ValueError(f"the shape is {shape}, expected no negative number")
-    return Layout(header, shape, dtype, len(header) + math.prod(shape) * dtype.itemsize, order)
+    return Layout(header, shape, dtype, len(header) + math.prod(shape) * dtype.itemsize,
+                  functools.partial(numpy.ndarray, shape, dtype, **order))
 
 
 @functools.lru_cache(maxsize=256)
@@ -71,13 +75,22 @@ def _read_header(header: bytes) -> Layout:
         shape, is_fortran, dtype = read(io.BytesIO(header[len(MAGIC):]))
     except Exception as error:
         raise ValueError(f"the array's header is damaged: {error}") from None
-    return _layout(header, shape, dtype, "F" if is_fortran else "C")
+    return _layout(header, shape, dtype, **({"order": "F"} if is_fortran else {}))
 
 
-def layout_of(shape: int | Iterable[int], dtype: DTypeLike) -> Layout:
+@functools.lru_cache(maxsize=256, typed=True)
+def _layout_of(shape: Any, dtype: Any) -> Layout:
     import numpy
     numbers = shape if isinstance(shape, Iterable) else (shape,)
     return _write_header(tuple(map(operator.index, numbers)), numpy.dtype(dtype))
+
+
+def layout_of(shape: int | Iterable[int], dtype: DTypeLike) -> Layout:
+    try:
+        return _layout_of(shape, dtype)  # type: ignore[arg-type]
+    except TypeError:  # a list is no key for the cache
+        pass
+    return _layout_of.__wrapped__(shape, dtype)
 
 
 def as_array(array: ArrayLike) -> NDArray[Any]:
@@ -106,3 +119,7 @@ def unpack(message: Any) -> NDArray[Any]:
         raise ValueError(f"the message has {len(view)} bytes, expected {layout.length} for an "
                          f"array of shape {layout.shape} and dtype {layout.dtype}")
     return layout.over(message)
+
+
+# unpack() for a result of Handle.take().
+array_of: Callable[[Any], NDArray[Any]] = functools.partial(_core.array, _read_header, unpack)

@@ -308,7 +308,7 @@ class Loan:
                  send: Callable[[Loan], object] | None) -> None:
         self._loan, self._layout, self._send = ticket, layout, send
         if layout:
-            self.view[:len(layout.header)] = layout.header
+            ticket.begin(layout.header)
 
     @property
     def view(self) -> memoryview:
@@ -318,9 +318,9 @@ class Loan:
     @property
     def array(self) -> NDArray[Any]:
         """A new writable array over the space, for a loan of loan_array()."""
-        if not self._layout:
+        if not (layout := self._layout):
             raise ValueError("the loan has no shape, expected a loan of loan_array()")
-        return self._layout.over(self._loan.buffer())
+        return layout.make(self._loan.buffer(), len(layout.header))
 
     def __len__(self) -> int:
         return self._loan.length
@@ -381,7 +381,7 @@ class Request:
     @property
     def array(self) -> NDArray[Any]:
         """The read-only array in the request, which stays valid after the answer."""
-        return _arrays.unpack(self._ticket.buffer())
+        return _arrays.array_of(self._ticket)
 
     @property
     def again(self) -> bool:

@@ -123,7 +123,7 @@ class _Reader(_Blocking, Reading):
     def receive_array(self, timeout: float | None = None) -> NDArray[Any]:
         """As receive_view(), for a message of send_array() or loan_array()."""
         self._thread.receives = True
-        return _arrays.unpack(buffer_of(self._handle.take(timeout)))
+        return _arrays.array_of(self._handle.take(timeout))
 
     def receive_record(self, timeout: float | None = None) -> Any:
         """As receive_view(), but return a numpy record with the fields of the channel's type."""
@@ -210,7 +210,7 @@ class Pending:
 
     def array(self, timeout: float | None = None) -> NDArray[Any]:
         """As view(), for an answer of pack() or loan_array()."""
-        return _arrays.unpack(buffer_of(self._answer(timeout)))
+        return _arrays.array_of(self._answer(timeout))
 
     def done(self) -> bool:
         """Return whether the request has ended, without a wait."""

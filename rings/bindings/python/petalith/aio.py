@@ -346,7 +346,7 @@ class _Reader(_Async, Reading):
 
     def receive_array(self, timeout: float | None = None) -> Coroutine[Any, Any, NDArray[Any]]:
         """As receive_view(), for a message of send_array() or loan_array()."""
-        return self._receive("take", lambda taken: _arrays.unpack(buffer_of(taken)), timeout)
+        return self._receive("take", _arrays.array_of, timeout)
 
     def receive_record(self, timeout: float | None = None) -> Coroutine[Any, Any, Any]:
         """As receive_view(), but return a numpy record with the fields of the channel's type."""

@@ -74,8 +74,8 @@ python_extension = {
 }
 
 python_module = shared_module('_core',
-  files('../core.c', '../handle.c', '../look.c', '../pages.c', '../set.c', '../ticket.c',
-    '../transfer.c', '../worker.c'),
+  files('../array.c', '../core.c', '../handle.c', '../look.c', '../pages.c', '../set.c',
+    '../ticket.c', '../transfer.c', '../worker.c'),
   link_with: python_core,
   link_args: ['-Wl,--exclude-libs,ALL'],
   dependencies: dependency('threads'),
