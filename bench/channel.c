@@ -103,6 +103,12 @@ static struct channel_case cases[] = {
 		{ "lossless-3", "", BOTH(channel_stream), .readers = 3,
 		  .role = PETAL_CHANNEL_PUBLISH, .flags = PETAL_CHANNEL_LOSSLESS },
 	} },
+	{ "recorded", .ways = {
+		{ "subscriber", "a broadcast to a spinning subscriber", BOTH(channel_stream),
+		  .role = PETAL_CHANNEL_PUBLISH, .flags = SPIN },
+		{ "recorder", "the same to petal channel record", channel_stream,
+		  channel_stream_recorder, .role = PETAL_CHANNEL_PUBLISH, .flags = SPIN },
+	} },
 	{ "senders", .ways = {
 		BARE(),
 		QUEUE("alone", "", .flags = SPIN),
@@ -176,6 +182,11 @@ static struct channel_case cases[] = {
 		  PYTHON("petal-pause") },
 		{ "pipe", "multiprocessing.Pipe", PYTHON("pipe-pause"), .is_peer = true },
 		{ "pyzmq", "over ipc", PYTHON("zmq-pause"), .is_peer = true },
+	} },
+	{ "in-place", .ways = {
+		{ "view", "a loan and its receipt in one Python thread", PYTHON("view"),
+		  .bytes = 64u << 10 },
+		{ "array", "the same as a numpy array", PYTHON("array"), .bytes = 64u << 10 },
 	} },
 	{ "numpy", .is_slow = true, .ways = {
 		{ "array-64", "to three subscribers", PYTHON("frame-64") },

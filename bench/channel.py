@@ -8,6 +8,8 @@
     zmq         the same through two PAIR sockets of pyzmq, over ipc
     frame-64    a numpy array of 64 B to three subscribers, until each has reported its two ends
     frame-64m   the same with 64 MiB. The publisher writes only the two ends.
+    view        a loan of 64 KiB and its receipt in one thread, both as a memoryview
+    array       the same as a numpy array
 
 With the ending -pause, the client sleeps for 100 us before each round, which is not counted.
 
@@ -136,12 +138,32 @@ def frames(folder: str, length: int) -> Way:
         yield once, f"numpy {numpy.__version__}"
 
 
+def in_place(folder: str, as_array: bool) -> Way:
+    petalith, numpy = need("petalith"), need("numpy")
+
+    def view() -> bool:
+        with sender.loan(1 << 16) as loan:
+            loan.view[0] = 7
+        return bool(receiver.receive_view()[0] == 7)
+
+    def array() -> bool:
+        with sender.loan_array(1 << 13, "int64") as loan:
+            loan.array[0] = 7
+        return bool(receiver.receive_array()[0] == 7)
+
+    with petalith.Sender("loans", folder=folder) as sender, \
+            petalith.Receiver("loans", folder=folder) as receiver:
+        yield array if as_array else view, f"numpy {numpy.__version__}"
+
+
 WAYS: dict[str, Callable[[str], Way]] = {
     "petal": petal,
     "pipe": pipe,
     "zmq": zmq,
     "frame-64": lambda folder: frames(folder, 64),
     "frame-64m": lambda folder: frames(folder, 64 << 20),
+    "view": lambda folder: in_place(folder, False),
+    "array": lambda folder: in_place(folder, True),
 }
 
 

@@ -175,7 +175,7 @@ channel_party channel_trip_pipe, channel_trip_claim, channel_trip_copy,
 	channel_trip_loan;
 
 /* channel_stream.c */
-channel_party channel_stream_pipe, channel_stream;
+channel_party channel_stream_pipe, channel_stream, channel_stream_recorder;
 
 /* The transports of channel_load.h. */
 channel_party channel_load_petal, channel_load_bare, channel_load_aeron,

@@ -1,9 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Streams of small messages. The writer measures, because a full ring makes it wait. */
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "bench/channel_small.h"
+#include "bench/method/nest.h"
 #include "bench/method/ticks.h"
+#include "rings/channel_look.h"
 
 #define BATCH 1024u /* messages in a sample */
 
@@ -103,4 +112,82 @@ int channel_stream(struct channel_leg *leg)
 		return err;
 	channel_leg_meet(leg);
 	return leg->party ? read_all(leg) : write_all(leg, small_send);
+}
+
+static bool has_publisher(const char *name)
+{
+	struct petal_channel_snapshot *snapshot = NULL;
+	bool has = petal_channel_look(name, NULL, &snapshot) == 0 &&
+		   petal_channel_snapshot_state(snapshot)->writers > 0;
+
+	petal_channel_snapshot_free(snapshot);
+	return has;
+}
+
+/* Runs the recorder until the publisher has left. Its output goes to @out. */
+static int recorder_run(struct channel_leg *leg, const char *petal,
+			const char *file, int out)
+{
+	pid_t pid = fork();
+	int status;
+
+	if (pid == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		dup2(out, STDOUT_FILENO);
+		dup2(out, STDERR_FILENO);
+		execl(petal, "petal", "channel", "record", file, leg->way->impl,
+		      NULL);
+		_exit(127);
+	}
+	while (pid > 0 && access(file, F_OK) < 0 &&
+	       waitpid(pid, &status, WNOHANG) == 0)
+		usleep(1000);
+	if (access(file, F_OK) < 0)
+		return -ECHILD;
+	channel_leg_meet(leg);
+	do
+		usleep(20000);
+	while (has_publisher(leg->way->impl));
+	kill(pid, SIGINT);
+	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -ECHILD;
+}
+
+/* The summary's row for the channel must account for each message. */
+static int recorder_count(struct channel_leg *leg, int out)
+{
+	char text[2048] = "", *row;
+	uint64_t taken, lost;
+
+	row = pread(out, text, sizeof(text) - 1, 0) > 0 ? strstr(text, "TYPE\n")
+							: NULL;
+	if (row == NULL || (row = strchr(row, ' ')) == NULL)
+		return -EPROTO;
+	taken = strtoull(row, &row, 10);
+	lost = strtoull(row, NULL, 10);
+	leg->seat->messages =
+		taken + lost - 1; /* the last one ends the stream */
+	snprintf(leg->court->score.note, sizeof(leg->court->score.note),
+		 "the recorder missed %.0f %% in the last round",
+		 100.0 * (double)lost / (double)(taken + lost));
+	return 0;
+}
+
+int channel_stream_recorder(struct channel_leg *leg)
+{
+	char petal[PETAL_NEST_PATH], file[64];
+	int out, err;
+
+	if (!petal_nest_find_beside("../fabric/petal", petal) &&
+	    !petal_nest_find_beside("../../bin/petal", petal))
+		return channel_leg_skip(leg, "this build has no petal");
+	out = memfd_create("summary", MFD_CLOEXEC);
+	if (out < 0)
+		return -errno;
+	snprintf(file, sizeof(file), "/tmp/petal-bench-%d.mcap", getpid());
+	err = recorder_run(leg, petal, file, out);
+	unlink(file);
+	if (err == 0)
+		err = recorder_count(leg, out);
+	close(out);
+	return err;
 }

@@ -29,7 +29,8 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "rtt": (80, 10, "rtt --quick --bytes 8 --case busy"),
     "peers": (100, 20, "channel --quick --case senders,batch,echo,paced,silence,hundred"),
     "channel": (100, 10, "channel --quick --case "
-                         "trip,epoll,epoll-busy,stream,large,count,open,language,numpy"),
+                         "trip,epoll,epoll-busy,stream,large,count,open,language,numpy,"
+                         "recorded,in-place"),
     "python-calls": (30, 14, "channel --quick --case python,python-pause"),
     "stream": (45, 10, "stream --quick --bytes 64"),
     "queue": (120, 10, "queue --quick --case w1:memory,pause,w64:disk --dir {disk}"),

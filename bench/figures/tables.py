@@ -237,6 +237,9 @@ def channel(sheet: Sheet) -> Lines:
         ("language", "c++", "one call in C++; a thread sends and receives 64 B", ns, "C"),
         ("language", "rust", "the same in Rust", ns, "C"),
         ("numpy", "array-64m", "an array of 64 MiB to three subscribers", us, "an array of 64 B"),
+        ("in-place", "array", "a loan and its receipt in Python, as an array", us, "a plain view"),
+        ("recorded", "recorder", "a broadcast of 64 B while it is recorded", rate,
+         "a spinning subscriber"),
     ):
         figure, ratio = sheet.cells([show or us, RATIO], "channel", case=case, impl=impl)
         yield [f"`{case}`", work, figure if show else "", floor, ratio]

@@ -21,6 +21,8 @@ rows() {
 rows 6 --case trip
 rows 4 --only epoll
 rows 7 --case stream
+rows 2 --case recorded
+rows 2 --case in-place
 rows 5 --case senders
 rows 3 --case batch
 rows 3 --case echo
