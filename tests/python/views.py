@@ -57,6 +57,23 @@ class Views(Case):
         self.assertEqual(view[:1], b"a")
         self.assertEqual(reader.arena(), (numpy.frombuffer(view, "u1").ctypes.data, 2 * LARGE))
 
+    def test_arrays_of_each_layout_arrive_in_turn(self):
+        sender, receiver = self.open(Sender, Receiver)
+        grid = numpy.arange(6000).reshape(20, 300)
+        for sent in 2 * [grid, grid.reshape(300, 20), grid.astype(">f4"), grid[:0], grid[1, 2],
+                         numpy.ones(5000, "u1,f8"), numpy.array(["a", "bc"])]:
+            with sender.loan_array(list(sent.shape), sent.dtype) as loan:
+                loan.array[...] = sent
+            array = receiver.receive_array(0)
+            self.assertEqual((array.shape, array.dtype), (sent.shape, sent.dtype))
+            self.assertTrue((array == sent).all())
+            self.assertRaises(ValueError, array.setflags, write=True)
+        loan = sender.loan_array(100, "u1")
+        loan.shorten(len(loan) - 1)
+        self.assertRaises(TypeError, getattr, loan, "array")
+        sender.send(loan)
+        self.assertRaises(ValueError, receiver.receive_array, 0)
+
     def test_a_dlpack_consumer_holds_a_loan(self):
         sender, receiver = self.open(Sender, Receiver)
         loan = sender.loan_array(LARGE, "u1")

@@ -1,60 +1,94 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The common case of arrays, which would cost three times a plain view in Python (_arrays.py). */
+/*
+ * The common case of arrays, which would cost three times a plain view in Python. _arrays.py has
+ * all other cases, and the errors.
+ *
+ * The module is built without numpy. It calls two functions from numpy's table of C functions,
+ * whose positions are part of the ABI of numpy 1 and 2.
+ */
 #include "rings/bindings/python/core.h"
 
 #define MAGIC "\x93NUMPY\x01"
 #define PREFIX_BYTES \
 	10 /* the magic with its 0, and the length of the rest of the header */
+#define DIMENSIONS_MAX 32
 
-/* Fields of _arrays.Layout. */
-enum { LAYOUT_LENGTH = 3, LAYOUT_MAKE };
+enum { NUMPY_ARRAY_TYPE = 2, NUMPY_NEW_FROM_DESCR = 94, NUMPY_SET_BASE = 282 };
+enum { NUMPY_WRITEABLE = 0x400 };
 
-/* Returns the length of a message's header; 0: it has none. */
-static Py_ssize_t header_length(const uint8_t *bytes, Py_ssize_t length)
+/* The first fields of _arrays.Layout. */
+enum { LAYOUT_HEADER, LAYOUT_SHAPE, LAYOUT_DTYPE, LAYOUT_LENGTH, LAYOUT_API };
+
+static PyObject *array_new(void **api, PyObject *layout, PyObject *buffer,
+			   const Py_buffer *export)
 {
-	Py_ssize_t header;
+	PyObject *(*new_from_descr)(void *, PyObject *, int, const Py_ssize_t *,
+				    const Py_ssize_t *, void *, int,
+				    PyObject *) = api[NUMPY_NEW_FROM_DESCR];
+	int (*set_base)(PyObject *, PyObject *) = api[NUMPY_SET_BASE];
+	PyObject *shape = PyTuple_GetItem(layout, LAYOUT_SHAPE), *array;
+	Py_ssize_t sizes[DIMENSIONS_MAX], count = PyTuple_Size(shape);
 
-	if (length < PREFIX_BYTES || memcmp(bytes, MAGIC, sizeof(MAGIC)) != 0)
-		return 0;
-	header = PREFIX_BYTES + bytes[8] + 256 * bytes[9];
-	return header <= length ? header : 0;
+	for (Py_ssize_t i = 0; i < count; i++)
+		sizes[i] = PyLong_AsSsize_t(PyTuple_GetItem(shape, i));
+	/* Both calls take over a reference, even if they fail. */
+	array = new_from_descr(
+		api[NUMPY_ARRAY_TYPE],
+		Py_NewRef(PyTuple_GetItem(layout, LAYOUT_DTYPE)), (int)count,
+		sizes, NULL,
+		(char *)export->buf +
+			PyBytes_Size(PyTuple_GetItem(layout, LAYOUT_HEADER)),
+		export->readonly ? 0 : NUMPY_WRITEABLE, NULL);
+	if (array && set_base(array, Py_NewRef(buffer)))
+		Py_CLEAR(array);
+	return array;
 }
 
-/* NULL without an exception: the message is no array. */
-static PyObject *array_over(PyObject *read_header, PyObject *buffer)
+/* NULL without an exception: this is not the common case. */
+static PyObject *array_try(PyObject *layout, PyObject *buffer,
+			   const Py_buffer *export)
 {
-	PyObject *header, *layout, *offset, *array = NULL;
-	Py_ssize_t length, begin;
-	Py_buffer export;
+	PyObject *api = PyTuple_GetItem(layout, LAYOUT_API);
 
-	if (PyObject_GetBuffer(buffer, &export, PyBUF_SIMPLE))
+	if (!api || !PyCapsule_CheckExact(api) ||
+	    PyLong_AsSsize_t(PyTuple_GetItem(layout, LAYOUT_LENGTH)) !=
+		    export->len ||
+	    PyTuple_Size(PyTuple_GetItem(layout, LAYOUT_SHAPE)) >
+		    DIMENSIONS_MAX)
 		return NULL;
-	length = export.len;
-	begin = header_length(export.buf, length);
-	header = begin ? PyBytes_FromStringAndSize(export.buf, begin) : NULL;
-	PyBuffer_Release(&export);
-	if (!header)
+	return array_new(PyCapsule_GetPointer(api, NULL), layout, buffer,
+			 export);
+}
+
+/* Returns a new reference. NULL without an exception: the message has no header. */
+static PyObject *layout_find(PyObject *read_header, const Py_buffer *export)
+{
+	static PyObject *last; /* most streams repeat one header */
+	const uint8_t *bytes = export->buf;
+	PyObject *header, *layout, *before;
+	Py_ssize_t length;
+
+	if (export->len < PREFIX_BYTES ||
+	    memcmp(bytes, MAGIC, sizeof(MAGIC)) != 0)
 		return NULL;
-	layout = PyObject_CallFunctionObjArgs(read_header, header, NULL);
-	Py_DECREF(header);
-	if (!layout)
+	length = PREFIX_BYTES + bytes[8] + 256 * bytes[9];
+	if (length > export->len)
 		return NULL;
-	/* A hostile shape may overflow, which gives -1 here. */
-	if (PyLong_AsLongLongAndOverflow(PyTuple_GetItem(layout, LAYOUT_LENGTH),
-					 &(int){ 0 }) == length &&
-	    (offset = PyLong_FromSsize_t(begin))) {
-		array = PyObject_CallFunctionObjArgs(
-			PyTuple_GetItem(layout, LAYOUT_MAKE), buffer, offset,
-			NULL);
-		Py_DECREF(offset);
-	}
-	Py_DECREF(layout);
-	return array;
+	header = last ? PyTuple_GetItem(last, LAYOUT_HEADER) : NULL;
+	if (header && PyBytes_Size(header) == length &&
+	    memcmp(PyBytes_AsString(header), bytes, (size_t)length) == 0)
+		return Py_NewRef(last);
+	layout = PyObject_CallFunction(read_header, "y#", bytes, length);
+	before = last;
+	last = Py_XNewRef(layout);
+	Py_XDECREF(before);
+	return layout;
 }
 
 PyObject *array_of(PyObject *module, PyObject *const *args, Py_ssize_t count)
 {
-	PyObject *buffer, *array;
+	PyObject *buffer, *layout = NULL, *array = NULL;
+	Py_buffer export;
 
 	(void)module;
 	if (count != 3)
@@ -62,12 +96,30 @@ PyObject *array_of(PyObject *module, PyObject *const *args, Py_ssize_t count)
 	buffer = Py_IS_TYPE(args[2], ticket_type)
 			 ? ticket_buffer((struct ticket *)args[2], NULL)
 			 : Py_NewRef(args[2]);
-	if (!buffer)
-		return NULL;
-	array = array_over(args[0], buffer);
+	if (buffer && !PyObject_GetBuffer(buffer, &export, PyBUF_SIMPLE)) {
+		layout = layout_find(args[0], &export);
+		array = layout ? array_try(layout, buffer, &export) : NULL;
+		PyBuffer_Release(&export);
+	}
 	if (!array && !PyErr_Occurred())
 		array = PyObject_CallFunctionObjArgs(args[1], buffer, NULL);
-	Py_DECREF(buffer);
+	Py_XDECREF(layout);
+	Py_XDECREF(buffer);
+	return array;
+}
+
+PyObject *ticket_array(struct ticket *ticket, PyObject *layout)
+{
+	PyObject *buffer = ticket_buffer(ticket, NULL), *array = NULL;
+	Py_buffer export;
+
+	if (buffer && !PyObject_GetBuffer(buffer, &export, PyBUF_SIMPLE)) {
+		array = array_try(layout, buffer, &export);
+		PyBuffer_Release(&export);
+	}
+	if (!array && !PyErr_Occurred())
+		array = PyObject_CallMethod(layout, "over", "O", buffer);
+	Py_XDECREF(buffer);
 	return array;
 }
 

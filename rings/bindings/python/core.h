@@ -270,6 +270,8 @@ PyObject *ticket_buffer(struct ticket *ticket, PyObject *unused);
 /* array.c */
 /* array(read_header, unpack, taken): the array in bytes or a ticket. unpack() explains failures. */
 PyObject *array_of(PyObject *module, PyObject *const *args, Py_ssize_t count);
+/* The array in a loan, whose _arrays.Layout is known. */
+PyObject *ticket_array(struct ticket *ticket, PyObject *layout);
 /* Copies an array's header to the start of a loan. */
 PyObject *ticket_begin(struct ticket *ticket, PyObject *header);
 

@@ -176,6 +176,7 @@ static PyObject *ticket_shorten(struct ticket *ticket, PyObject *number)
 static PyMethodDef ticket_methods[] = {
 	{ "read", CORE_FUNCTION(ticket_read), METH_NOARGS, NULL },
 	{ "buffer", CORE_FUNCTION(ticket_buffer), METH_NOARGS, NULL },
+	{ "array", CORE_FUNCTION(ticket_array), METH_O, NULL },
 	{ "begin", CORE_FUNCTION(ticket_begin), METH_O, NULL },
 	{ "reply", CORE_FUNCTION(ticket_reply), METH_O, NULL },
 	{ "shorten", CORE_FUNCTION(ticket_shorten), METH_O, NULL },

@@ -11,6 +11,7 @@ import inspect
 import io
 import math
 import operator
+import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -23,21 +24,22 @@ MAGIC = b"\x93NUMPY\x01\x00"
 
 
 class Layout(NamedTuple):
-    """array.c knows the positions of `length` and `make`, which takes a buffer and an offset."""
+    """array.c knows the positions of the fields. Without `api`, it leaves the work to over()."""
 
     header: bytes
     shape: tuple[int, ...]
     dtype: Any
     length: int
-    make: Callable[[Any, int], NDArray[Any]]
+    api: Any
+    order: Any
 
     def over(self, buffer: Any) -> NDArray[Any]:
         """The array in a message with this layout."""
+        import numpy
         if type(buffer) not in (bytes, _core.View):
-            import numpy
             # Only frombuffer() keeps the export, which stops a bytearray from moving its bytes.
             buffer = numpy.frombuffer(memoryview(buffer).cast("B"), numpy.uint8)
-        return self.make(buffer, len(self.header))
+        return numpy.ndarray(self.shape, self.dtype, buffer, len(self.header), None, self.order)
 
 
 def _npy() -> Any:
@@ -45,15 +47,22 @@ def _npy() -> Any:
     return numpy.lib.format
 
 
-def _layout(header: bytes, shape: tuple[int, ...], dtype: Any, **order: Any) -> Layout:
+def _api() -> Any:
+    """numpy's table of C functions, if array.c knows its ABI."""
     import numpy
+    core = {"1": "core", "2": "_core"}.get(numpy.__version__.partition(".")[0])
+    return getattr(sys.modules.get(f"numpy.{core}._multiarray_umath"), "_ARRAY_API", None)
+
+
+def _layout(header: bytes, shape: tuple[int, ...], dtype: Any, order: str = "C") -> Layout:
     # Such an array consists of pointers, which would crash its reader.
     if dtype.hasobject:
         raise ValueError(f"the dtype is {dtype}, expected one without Python objects")
     if any(each < 0 for each in shape):
         raise ValueError(f"the shape is {shape}, expected no negative number")
-    return Layout(header, shape, dtype, len(header) + math.prod(shape) * dtype.itemsize,
-                  functools.partial(numpy.ndarray, shape, dtype, **order))
+    size = math.prod(shape) * dtype.itemsize
+    is_common = order == "C" and 0 < size < 1 << 31
+    return Layout(header, shape, dtype, len(header) + size, _api() if is_common else None, order)
 
 
 @functools.lru_cache(maxsize=256)
@@ -75,7 +84,7 @@ def _read_header(header: bytes) -> Layout:
         shape, is_fortran, dtype = read(io.BytesIO(header[len(MAGIC):]))
     except Exception as error:
         raise ValueError(f"the array's header is damaged: {error}") from None
-    return _layout(header, shape, dtype, **({"order": "F"} if is_fortran else {}))
+    return _layout(header, shape, dtype, "F" if is_fortran else "C")
 
 
 @functools.lru_cache(maxsize=256, typed=True)

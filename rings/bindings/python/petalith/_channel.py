@@ -318,9 +318,9 @@ class Loan:
     @property
     def array(self) -> NDArray[Any]:
         """A new writable array over the space, for a loan of loan_array()."""
-        if not (layout := self._layout):
+        if not self._layout:
             raise ValueError("the loan has no shape, expected a loan of loan_array()")
-        return layout.make(self._loan.buffer(), len(layout.header))
+        return self._loan.array(self._layout)
 
     def __len__(self) -> int:
         return self._loan.length
