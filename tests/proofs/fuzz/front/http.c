@@ -105,6 +105,14 @@ void front_soon(struct front *front, struct front_task *task)
 	work = task;
 }
 
+void front_audit_refusal(struct front_audit *audit,
+			 const struct front_parts *parts, int fd,
+			 const struct front_key *key, const char *why)
+{
+	(void)audit, (void)parts, (void)fd, (void)key;
+	engine_touch(why, strlen(why));
+}
+
 uint64_t front_now_ns(const struct front *front)
 {
 	(void)front;
