@@ -222,8 +222,9 @@ struct petal_channel_type;
  *	it is full. Without any wish: PETAL_CHANNEL_BYTES. A caller or a server gets half of
  *	@bytes as the first memory of its arena.
  * @arena_bytes: space for the unread buffers of each writer; two always fit. The largest
- *	wish counts. Without any wish: PETAL_CHANNEL_ARENA_BYTES. On a device, this is
- *	the whole size of an arena, and cannot grow.
+ *	wish counts. Without any wish: PETAL_CHANNEL_ARENA_BYTES, but at most a quarter of the
+ *	memory that the folder, the huge page pool and the cgroup leave to the writer. On a device,
+ *	this is the whole size of an arena, and cannot grow.
  * @folder: the channel's folder. The call creates the last part of the path if it is missing. That
  *	folder is private, unless its parent has the set-group-ID bit and is writable for its group.
  * @device: a DAX device for the messages, such as "/dev/dax0.0". The channel takes the whole

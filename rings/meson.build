@@ -6,6 +6,7 @@ rings_sources = files(
   'channel/align.c',
   'channel/arena.c',
   'channel/bell.c',
+  'channel/budget.c',
   'channel/call.c',
   'channel/calls.c',
   'channel/door.c',

@@ -117,6 +117,15 @@ int segment_memory_check(uint64_t nodes, uint64_t bytes)
 	return bytes > available_bytes() ? -ENOMEM : 0;
 }
 
+uint64_t segment_memory_left(uint64_t nodes)
+{
+	uint64_t bytes, left = cgroup_memory_left("");
+
+	if (!nodes || petal_numa_available(nodes, &bytes))
+		bytes = available_bytes();
+	return left < bytes ? left : bytes;
+}
+
 static uint64_t free_huge_bytes(void)
 {
 	char text[32];

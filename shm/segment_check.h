@@ -28,6 +28,9 @@ uint32_t segment_header_crc(const struct petal_segment_header *header);
  */
 int segment_memory_check(uint64_t nodes, uint64_t bytes);
 
+/* The estimate behind segment_memory_check(), in bytes. UINT64_MAX: it is not known. */
+uint64_t segment_memory_left(uint64_t nodes);
+
 /*
  * Makes all checks of petal_segment_attach(), but does not map the segment.
  * @owner_uid is the user that must own the file; NULL: the segment must be a

@@ -18,12 +18,12 @@
 #include <sys/stat.h>
 
 #include "shm/mix.h"
-#include "shm/segment.h"
+#include "shm/segment_check.h"
 
 #define MEMORY_FLAGS                                          \
 	(PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER | \
 	 PETAL_CHANNEL_FIXED)
-/* Asking for the free memory takes longer than allocating less than this. */
+/* Asking for the free memory is slow, so one answer covers up to this much. */
 #define CHECKED_BYTES (1u << 24)
 /* A buffer in a letter begins at its second cache line. */
 #define PAD_BYTES PETAL_LETTER_LENGTH_SHORT
@@ -133,8 +133,10 @@ int petal_sched_loan_memory(struct petal_sched *sched,
 		err = loans->store != NULL
 			      ? channel_loans_agree(loans->store, &own)
 			      : open_store(sched, &own);
-	if (err == 0 && own.arena_bytes != 0)
+	if (err == 0 && own.arena_bytes != 0) {
 		loans->budget_bytes = own.arena_bytes;
+		loans->is_budget_chosen = true;
+	}
 	pthread_mutex_unlock(&loans->lock);
 	return err;
 }
@@ -284,8 +286,15 @@ static int allocate(struct sched_loans *loans, uint32_t length,
 {
 	struct sched_heap *heap;
 
-	if (length >= CHECKED_BYTES && petal_segment_room(length) < 0)
-		return -ENOMEM;
+	/* A cgroup refuses no memory, but kills. So the rest of the program keeps half of it. */
+	if (length > loans->spare_bytes) {
+		const uint64_t half = segment_memory_left(0) / 2;
+
+		if (length > half)
+			return -ENOMEM;
+		loans->spare_bytes = MIN(half, MAX(length, CHECKED_BYTES));
+	}
+	loans->spare_bytes -= length;
 	heap = aligned_alloc(64, sizeof(*heap) + ((length + 63) & ~63u));
 	if (heap == NULL)
 		return -ENOMEM;
@@ -356,6 +365,11 @@ static int take_bytes(struct petal_sched *sched, uint32_t length,
 		return err;
 	}
 	err = sched_open_store(sched);
+	if (err == 0 && !loans->is_budget_chosen) {
+		const uint64_t most = channel_loans_budget(loans->store);
+
+		loans->budget_bytes = MIN(most, sched->options.memory_bytes);
+	}
 	if (err == 0)
 		err = channel_loans_lend(loans->store, length, budget,
 					 limit_of(loans, budget),

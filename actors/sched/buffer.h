@@ -95,6 +95,8 @@ struct sched_loans {
 	struct channel_loans *store; /* NULL: not open yet */
 	char name[48]; /* of its file; "": this process is alone */
 	uint64_t budget_bytes;
+	bool is_budget_chosen; /* by the program; otherwise it follows the free memory */
+	uint64_t spare_bytes; /* that the heap may give before the next look at the free memory */
 	struct sched_heap *heaps;
 	struct sched_usage on_heap[BUDGETS];
 	uint64_t raised_ns; /* when an allowance last grew */

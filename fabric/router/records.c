@@ -341,6 +341,9 @@ static void way_take(struct router_mirror *mirror, struct sink *sink,
 		setup.bytes = frame->total < RING_BYTES_MAX ? frame->total
 							    : RING_BYTES_MAX;
 		setup.arena_bytes = (uint64_t)frame->offset << ARENA_SHIFT;
+		/* The default is no wish, so the memory of this host limits it. */
+		if (setup.arena_bytes == PETAL_CHANNEL_ARENA_BYTES)
+			setup.arena_bytes = 0;
 	}
 	seat = mirror_channel_open(mirror,
 				   mirror->is_near ? mirror->kind->near_role

@@ -17,6 +17,8 @@
 
 /* A buffer of this size begins at a page. The arena also grows in such steps. */
 #define LARGE_BYTES (UINT64_C(1) << 16)
+/* After this much growth, an arena measures its budget again. */
+#define MEASURE_BYTES (UINT64_C(1) << 20)
 #define TRIM_NS PETAL_S(10)
 /* With more buffers than these, a claim does not look at all of them each time. */
 #define FEW 16u
@@ -42,6 +44,8 @@ struct channel_arena {
 	uint64_t floor;   /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
 	uint64_t trim_ns; /* the next trim */
+	uint64_t budget_bytes;   /* see budget.c */
+	uint64_t measured_bytes; /* the arena's size at that measure */
 	int refusal; /* why the arena could not grow since the last patrol, or 0 */
 	uint64_t refused_end; /* the size to which it could not grow */
 	struct {
@@ -248,6 +252,33 @@ static uint32_t gap_find(const struct channel_arena *arena, uint32_t mask,
 	return i;
 }
 
+static void measure(struct petal_channel *channel)
+{
+	struct channel_arena *arena = channel->arena;
+
+	arena->measured_bytes = channel->own->arena.ready;
+	arena->budget_bytes = channel->fixed_bytes
+				      ? UINT64_MAX
+				      : channel_budget_measure(
+						channel, arena->measured_bytes);
+}
+
+uint64_t channel_arena_budget(struct petal_channel *channel)
+{
+	return channel->arena || channel_arena_open(channel, 0) == 0
+		       ? channel->arena->budget_bytes
+		       : UINT64_MAX;
+}
+
+/* A program that has set the option arena_bytes knows its memory. */
+static bool may_be_unread(const struct petal_channel *channel, uint64_t bytes)
+{
+	return bytes <= channel_wish_arena_bytes(channel) &&
+	       (bytes <= channel->arena->budget_bytes ||
+		petal_load(&channel_shared(channel)->arena_bytes,
+			   PETAL_RELAXED));
+}
+
 static int grow(struct petal_channel *channel, uint64_t end)
 {
 	struct channel_view *view = &channel->own->arena;
@@ -265,6 +296,8 @@ static int grow(struct petal_channel *channel, uint64_t end)
 			channel, view, view->ready,
 			end < view->bytes ? end : view->bytes);
 		arena->refused_end = end;
+		if (view->ready >= arena->measured_bytes + MEASURE_BYTES)
+			measure(channel);
 	}
 	return arena->refusal && waits ? -EAGAIN : arena->refusal;
 }
@@ -279,8 +312,7 @@ static int place(struct petal_channel *channel, struct buffer *buffer,
 
 	if (arena->count == CHANNEL_ENTRIES ||
 	    (!channel->fixed_bytes && arena->unread >= 2 &&
-	     arena->unread_bytes + buffer->bytes >
-		     channel_wish_arena_bytes(channel)))
+	     !may_be_unread(channel, arena->unread_bytes + buffer->bytes)))
 		return -EAGAIN;
 	index = gap_find(arena, channel->claim_mask, buffer);
 	end = buffer->offset + buffer->bytes;
@@ -605,6 +637,11 @@ void channel_arena_trim(struct petal_channel *channel, bool now)
 		channel_view_trim(channel, view, end);
 	arena->peak = used_end(arena);
 	arena->trim_ns = channel->patrol_ns + TRIM_NS;
+	/* Neighbours may have freed memory. A budget far above the arena's size limits nothing. */
+	if (view->ready < arena->measured_bytes)
+		arena->measured_bytes = view->ready;
+	if (!now && view->ready > arena->budget_bytes / 4)
+		measure(channel);
 }
 
 /* ---- opening ---- */
@@ -702,6 +739,7 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 	if (channel->fixed_bytes)
 		madvise(view->base, view->ready, MADV_POPULATE_WRITE);
 	channel->arena = arena;
+	measure(channel);
 	petal_store(&channel->seat->fixed_bytes, channel->fixed_bytes,
 		    PETAL_RELAXED);
 	arena->peak = used_end(arena);

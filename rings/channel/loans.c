@@ -216,6 +216,11 @@ static struct channel_entry *entry_of(const struct channel_loans *loans,
 			     ref->entry);
 }
 
+uint64_t channel_loans_budget(struct channel_loans *loans)
+{
+	return channel_arena_budget(loans->channel);
+}
+
 int channel_loans_lend(struct channel_loans *loans, uint32_t length,
 		       uint32_t budget, struct channel_limit limit,
 		       struct channel_loan **ret_loan, void **ret_bytes)

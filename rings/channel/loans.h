@@ -78,6 +78,8 @@ int channel_loans_meet(struct channel_loans *loans, uint32_t holder);
 /* Undoes one meeting, when no further reference of that holder will be accepted. */
 void channel_loans_part(struct channel_loans *loans, uint32_t holder);
 
+/* The bytes that this process should lend at most, by the memory that exists: see budget.c. */
+uint64_t channel_loans_budget(struct channel_loans *loans);
 /*
  * Allocates and holds a buffer. Return: 0; -ENOBUFS: the budget is used up; -EAGAIN: the arena is
  * full; or an error of petal_channel_send().

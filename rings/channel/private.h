@@ -805,6 +805,11 @@ int channel_way_buffer(struct petal_channel *channel, struct channel_way *way,
 /* The option that counts now. */
 uint64_t channel_wish_bytes(const struct petal_channel *channel);
 uint64_t channel_wish_arena_bytes(const struct petal_channel *channel);
+/* budget.c: the default budget of an arena that has @own_bytes already. This reads several files. */
+uint64_t channel_budget_measure(const struct petal_channel *channel,
+				uint64_t own_bytes);
+/* arena.c: the last such measure. The call opens the arena. UINT64_MAX: there is none. */
+uint64_t channel_arena_budget(struct petal_channel *channel);
 /*
  * How far the readers have come in a writer's ring, between @oldest and @newest. @all: subscribers
  * count even if the writer need not wait for them. @ret_reader: the slowest subscriber, or NULL.

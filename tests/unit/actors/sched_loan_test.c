@@ -1572,6 +1572,7 @@ static void full__memory_refuses_loans_and_still_takes_messages(void **state)
 {
 	pid_t second = begin("second"), third = prepare("third", "other", NULL);
 	struct petal_loan *all[CHANNEL_BUDGET_BUFFERS], *answer;
+	struct petal_channel_setup chosen = memory;
 	struct petal_address stranger;
 	unsigned count = 0;
 	int err;
@@ -1581,6 +1582,16 @@ static void full__memory_refuses_loans_and_still_takes_messages(void **state)
 	wake(third);
 	stranger = find("clerk@third");
 	all[count++] = filled(MIB, 1);
+	/* The default budget leaves most of the memory to other processes. */
+	if (pages != PETAL_CHANNEL_PAGES_DEVICE) {
+		while (petal_sched_loan(sched, MIB, &all[count]) == 0)
+			count++;
+		assert_in_range(count, 20, 40);
+		while (count > 1)
+			assert_ok(petal_sched_release(sched, all[--count]));
+		chosen.arena_bytes = 1024 * MIB;
+		assert_ok(petal_sched_loan_memory(sched, &chosen));
+	}
 	/* No wait can help this loan, and it must not hold up smaller ones. */
 	assert_outcome(petal_sched_loan(sched, 200 * MIB, &answer),
 		       pages == PETAL_CHANNEL_PAGES_DEVICE ? -EMSGSIZE

@@ -77,6 +77,30 @@ static void send__a_full_file_system_loses_no_buffer(void **state)
 	assert_int_equal(umount("/dev/shm"), 0);
 }
 
+static unsigned loans_until_full(struct petal_channel *sender)
+{
+	unsigned count = 0;
+
+	while (loan_send(sender, MIB, count) == 0)
+		count++;
+	return count;
+}
+
+static void send__leaves_memory_for_other_writers(void **state)
+{
+	struct petal_channel *first, *second;
+
+	(void)state;
+	assert_true(shm_mount("size=64m,mode=1777"));
+	first = as(PETAL_CHANNEL_SEND, 0);
+	second = as(PETAL_CHANNEL_SEND, 0);
+	assert_in_range(loans_until_full(first), 14, 16);
+	assert_in_range(loans_until_full(second), 10, 12);
+	petal_channel_close(first);
+	petal_channel_close(second);
+	assert_int_equal(umount2("/dev/shm", MNT_DETACH), 0);
+}
+
 static void publish__all_subscribers_read_one_buffer(void **state)
 {
 	struct petal_channel *publisher = as(PETAL_CHANNEL_PUBLISH, 0),
@@ -740,6 +764,7 @@ int main(void)
 		TEST(send__the_longest_message_passes_a_default_channel),
 		TEST(send__waits_until_a_buffer_is_finished),
 		TEST(send__a_full_file_system_loses_no_buffer),
+		TEST(send__leaves_memory_for_other_writers),
 		TEST(publish__all_subscribers_read_one_buffer),
 		TEST(publish__gives_up_unread_buffers_but_no_kept_one),
 		TEST(keep__copies_a_small_message_and_has_a_limit),
