@@ -390,6 +390,7 @@ if with_bench
     foreach name, uses : {
       'afar': [],
       'distance': star_dep,
+      'encrypt': [],
       'engines': [],
       'entity': [],
       'failover': succession_dep,

@@ -30,6 +30,8 @@ extern struct trial_system replicate_star_single; /* one target only */
 extern struct trial_system replicate_device;      /* one file */
 extern struct trial_system replicate_devices;     /* three at a time */
 extern struct trial_system replicate_petal;
+extern struct trial_system replicate_petal_plaintext;
+extern struct trial_system replicate_petal_encrypted;
 extern struct trial_system replicate_petal_uring; /* by this engine alone */
 extern struct trial_system replicate_petal_posix;
 extern struct trial_system replicate_petal_sleeps;  /* poll_us = 0 */

@@ -61,6 +61,14 @@ static struct ours polls = {
 	.batch = 1,
 	.trio = { .name = "polls-", .poll_us = "1000" },
 };
+static struct ours plaintext = {
+	.batch = 1,
+	.trio = { .name = "plaintext-", .encrypt = "no" },
+};
+static struct ours encrypted = {
+	.batch = 1,
+	.trio = { .name = "encrypted-", .encrypt = "yes" },
+};
 
 /* A record keeps its room for some round trips, so a long link needs a larger ring. */
 static struct ours distant = {
@@ -71,12 +79,14 @@ static struct ours distant = {
 
 static struct ours *ours_of(const struct trial_system *system)
 {
-	return system == &replicate_petal_uring     ? &uring
-	       : system == &replicate_petal_posix   ? &posix
-	       : system == &replicate_petal_sleeps  ? &sleeps
-	       : system == &replicate_petal_polls   ? &polls
-	       : system == &replicate_petal_distant ? &distant
-						    : &usual;
+	return system == &replicate_petal_uring       ? &uring
+	       : system == &replicate_petal_posix     ? &posix
+	       : system == &replicate_petal_sleeps    ? &sleeps
+	       : system == &replicate_petal_polls     ? &polls
+	       : system == &replicate_petal_plaintext ? &plaintext
+	       : system == &replicate_petal_encrypted ? &encrypted
+	       : system == &replicate_petal_distant   ? &distant
+						      : &usual;
 }
 
 static const enum petal_level levels[REPLICATE_LEVELS] = {
@@ -170,7 +180,8 @@ static int petal_open(struct trial_system *system, struct petal_nest *nest)
 			return fail(system, "cannot open the ring", err);
 		ours->opened++;
 	}
-	snprintf(system->version, sizeof(system->version), "petald, tcp");
+	snprintf(system->version, sizeof(system->version),
+		 "petald, tcp, encrypt = %s", ours->trio.encrypt);
 	if (err == 0)
 		err = go_around(ours);
 	return err < 0 ? err : petal_steady_await(&ours->trio, RING);
@@ -315,6 +326,10 @@ struct trial_system replicate_petal_polls = PETAL_SYSTEM(
 	"petal-polls", "three petald, poll_us = 1000", .spin = true);
 struct trial_system replicate_petal_distant =
 	PETAL_SYSTEM("petal", "three petald, a ring of 128 MiB");
+struct trial_system replicate_petal_plaintext =
+	PETAL_SYSTEM("plaintext", "three petald, encrypt = no");
+struct trial_system replicate_petal_encrypted =
+	PETAL_SYSTEM("encrypted", "three petald, encrypt = yes");
 struct trial_system replicate_petal_uring =
 	PETAL_SYSTEM("io_uring", "three petald, journals by io_uring");
 struct trial_system replicate_petal_posix =

@@ -189,6 +189,8 @@ fabric_sources = journal_sources + journal_engines + files(
   'wire/ofi_look.c',
   'wire/ofi_rdm.c',
   'wire/ofi_rdm_io.c',
+  'wire/ofi_tls.c',
+  'wire/sealed.c',
 )
 
 fabric_headers = files(
@@ -205,6 +207,7 @@ registry_sources = files(
   'registry/join.c',
   'registry/linger.c',
   'registry/match.c',
+  'registry/proxy.c',
   'registry/queues.c',
   'registry/raft.c',
   'registry/recovery.c',

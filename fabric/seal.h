@@ -31,8 +31,7 @@
  * Limits: the key proves that a node belongs to the cluster, but not which node it is. To prove
  * which node it is, petald can use a separate key for each pair of nodes instead: see node_key in
  * petald.conf(5). The token protects only the beginning of a connection, and not the bytes that
- * follow. If others can read or change the data on the network, connect the nodes through an
- * encrypted tunnel.
+ * follow. For those, petald adds TLS: see encrypt in petald.conf(5).
  *
  * Clocks: a wrong time of day can prevent a connection, but never damages data. Each node has two
  * clocks: the time of day, and the steady clock. The steady clock was set to the time of day when
@@ -54,8 +53,8 @@
  * the same struct petal_seal_replay or struct petal_seal_clock.
  *
  * Crash: a restarted receiver has forgotten which tokens it has accepted. So an attacker who has
- * read such a token on the network could use it again within 30 s. An encrypted tunnel prevents
- * this.
+ * read such a token on the network could use it again within 30 s. With TLS, the attacker then
+ * fails in the handshake.
  */
 #ifndef PETAL_FABRIC_SEAL_H
 #define PETAL_FABRIC_SEAL_H

@@ -67,8 +67,9 @@ extern "C" {
  * the peer's connection request. The number and the duration of connections without a token are
  * limited (fabric/wire/gate.h).
  *
- * The token does not protect the bytes that follow. If others can change the data on the network,
- * run the wire through an encrypted tunnel.
+ * The token does not protect the bytes that follow. For that, petald can ask for TLS on each of its
+ * connections (fabric/wire/sealed.h), which every wire accepts. Then the peer's poll places all
+ * bytes, with any provider, and a push or a put gives no LANDED event.
  *
  * Two connections to one peer: a new authenticated connection replaces the old one. The caller
  * first gets the WROTE events of the old connection and its DOWN (-ESTALE), and then the UP of the
@@ -652,6 +653,26 @@ struct petal_wire_counters {
  * Return: the address, or "" if no such connection came.
  */
 const char *petal_wire_stranger(const struct petal_wire *wire);
+
+/**
+ * petal_wire_is_encrypted() - whether the connection to a peer is encrypted
+ *
+ * Since 0.5.0.
+ *
+ * Return: false also if the peer is not connected.
+ */
+bool petal_wire_is_encrypted(const struct petal_wire *wire, uint32_t peer);
+
+/**
+ * petal_wire_refusals() - count what encryption has refused
+ * @ret_plaintext: callers with a valid token that did not ask for encryption
+ * @ret_records: connections that ended because of a failed handshake, or a changed or repeated
+ *	record
+ *
+ * Since 0.5.0.
+ */
+void petal_wire_refusals(const struct petal_wire *wire, uint64_t *ret_plaintext,
+			 uint64_t *ret_records);
 
 /**
  * petal_wire_counters() - copy the counters

@@ -217,6 +217,7 @@ unit_fabric = {
     'runs': 60,
     'say': 30,
     'seal': 60,
+    'sealed': 60,
     'secret': 60,
     'sessions': 60,
     'slow': 60,
@@ -338,6 +339,7 @@ clients_node = {
   'adapter': ['outage'],
   'clerks': ['clerks'],
   'durable': ['churn'],
+  'encrypt': ['successor', 'distant'],
   'engine': ['outage'],
   'far': ['successor', 'distant'],
   'held': ['held'],
@@ -391,6 +393,7 @@ system_tests = {
   'demo_slow_node': 600,
   'doctor': 300,
   'durable': 600,
+  'encrypt': 300,
   'ended': 240,
   'engine': 300,
   'errands': 300,
@@ -490,7 +493,7 @@ system_tests = {
 system_long = [
   'accepted', 'actors', 'adapter', 'backlog', 'backups', 'brim', 'clerks', 'client_nodes',
   'compare', 'copies', 'dashboard', 'degrade', 'demo_failover', 'demo_slow_node', 'durable',
-  'ended', 'engine', 'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown',
+  'encrypt', 'ended', 'engine', 'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown',
   'handover', 'held', 'history', 'hostless', 'hosts', 'hung', 'keepers', 'lostdir', 'members',
   'mend', 'metrics', 'misfits', 'moved', 'names', 'native', 'oldcopy', 'operators', 'outage',
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
@@ -984,12 +987,17 @@ if with_tests and with_petald
     'PETAL_LIAR': 'mute',
     'FI_PROVIDER_PATH': meson.current_build_dir(),
   }}
+  wire_tls = {
+    'tls': {'PETAL_TEST_ENCRYPT': 'yes'},
+    'tls_rdm': wire_rdm['rdm'] + {'PETAL_TEST_ENCRYPT': 'yes'},
+  }
   unit_ways = {
-    'wire': wire_rdm + wire_mute,
+    'wire': wire_rdm + wire_mute + wire_tls,
     'relay_stream': wire_rdm,
     'wire_process': wire_rdm,
     'wire_stranger': wire_rdm,
-    'wire_write': wire_rdm + wire_mute + {'swaps': wire_mute['mute'] + {'PETAL_LIAR': 'swaps'}},
+    'wire_write': wire_rdm + wire_mute + wire_tls
+      + {'swaps': wire_mute['mute'] + {'PETAL_LIAR': 'swaps'}},
   }
 
   # The registry takes a snapshot much more often here.

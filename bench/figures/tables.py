@@ -498,6 +498,15 @@ def distance(sheet: Sheet) -> Lines:
 
 
 @table
+def encrypt(sheet: Sheet) -> Lines:
+    yield ["traffic", "one put, us", "x plaintext", "puts a second, 256 in flight",
+           "share of plaintext"]
+    for impl in ("plaintext", "encrypted"):
+        yield [impl, *sheet.cells([US, RATIO], "encrypt", impl=impl, window=1),
+               *sheet.cells([RATE, SHARE], "encrypt", impl=impl, window=256)]
+
+
+@table
 def engines(sheet: Sheet) -> Lines:
     yield ["`journal_engine`", "records a second", "time, x io_uring", "CPU for a record, us"]
     for impl in ("io_uring", "posix"):

@@ -23,6 +23,8 @@ static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
 static int write_config(const struct petal_trio *trio, unsigned n)
 {
 	char name[NAME_BYTES], path[PETAL_NEST_PATH], relay[NAME_BYTES] = "";
+	/* $PETAL_BENCH_PETALD may be of a release that lacks the key. */
+	bool is_plain = strcmp(trio->encrypt, "no") == 0;
 
 	name_of(trio, "petal.conf.", n, name);
 	petal_nest_path(trio->nest, name, path);
@@ -33,14 +35,15 @@ static int write_config(const struct petal_trio *trio, unsigned n)
 		&trio->layout, n, path,
 		"dir = %s\nkey = %s/cluster.key\nprovider = %s\njournal_bytes = %s\n"
 		"journal_engine = %s\npoll_us = %s\n%s%s"
-		"allow_same_host = yes\nkeep_memory_ms = %u\n",
+		"allow_same_host = yes\nkeep_memory_ms = %u\n%s%s\n",
 		trio->dirs[n], trio->nest->dir,
 		trio->provider ? trio->provider : "tcp",
 		trio->journal_bytes ? trio->journal_bytes : "128M",
 		trio->journal_engine ? trio->journal_engine : "auto",
 		trio->poll_us ? trio->poll_us : "auto",
 		trio->times ? trio->times : CLI_LAYOUT_PATIENT, relay,
-		trio->keep_memory_ms);
+		trio->keep_memory_ms,
+		is_plain ? "" : "encrypt = ", is_plain ? "" : trio->encrypt);
 }
 
 int petal_trio_find_petald(char path[PETAL_NEST_PATH])
@@ -87,6 +90,10 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 					    .has_clients = trio->relays ||
 							   trio->fronts,
 					    .replaces = true };
+	if (trio->encrypt == NULL)
+		trio->encrypt = getenv("PETAL_BENCH_ENCRYPT");
+	if (trio->encrypt == NULL)
+		trio->encrypt = "no";
 	trio->nest = nest;
 	trio->first = nest->count;
 	petal_nest_path(nest, "cluster.key", key);

@@ -23,6 +23,7 @@
  * @poll_us: the same
  * @journal_bytes: of petald.conf(5); NULL: 128M
  * @provider: the same; NULL: tcp
+ * @encrypt: the same; NULL: petal_trio_start() sets it to $PETAL_BENCH_ENCRYPT, or "no"
  * @times: lines of petald.conf(5) about heartbeats; NULL: a node may be silent for 5 s
  * @relays: all nodes have "clients", and nodes 1 and 2 have a relay
  * @fronts: all nodes have "clients"
@@ -38,6 +39,7 @@ struct petal_trio {
 	const char *poll_us;
 	const char *journal_bytes;
 	const char *provider;
+	const char *encrypt;
 	const char *times;
 	bool relays, fronts;
 	struct petal_nest *nest;

@@ -320,6 +320,7 @@ int petal_keyring_load(struct petal_keyring *keyring,
 
 	memset(keyring, 0, sizeof(*keyring));
 	keyring->self = self;
+	keyring->encrypt = files->encrypt;
 	keyring->has_pair = files->node_key[0] != '\0';
 	keyring->has_cluster_key = shared[0] != '\0' || !keyring->has_pair;
 	keyring->calls_by_pair = keyring->has_pair && files->key[0] == '\0';

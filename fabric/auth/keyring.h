@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "fabric/auth/roster.h"
 #include "fabric/config.h"
@@ -46,6 +47,20 @@
 
 #define PETAL_KEYRING_REVOKED "revoked" /* in the directory of a node */
 
+/* The key "encrypt" of [petal]. Nodes with neighbouring values understand each other. */
+enum petal_encrypt {
+	PETAL_ENCRYPT_NO,       /* calls in plaintext, and accepts both kinds */
+	PETAL_ENCRYPT_OUTGOING, /* calls with TLS, and accepts both kinds */
+	PETAL_ENCRYPT_YES,      /* calls with TLS, and refuses plaintext */
+};
+
+static inline const char *keyring_encrypt_name(enum petal_encrypt encrypt)
+{
+	return encrypt == PETAL_ENCRYPT_NO    ? "no"
+	       : encrypt == PETAL_ENCRYPT_YES ? "yes"
+					      : "outgoing";
+}
+
 /* The keys of the section [petal] that name key files; "": the section lacks the key. */
 struct petal_keyring_files {
 	char key[PATH_MAX];
@@ -59,6 +74,7 @@ struct petal_keyring_files {
 	char sqs_level[8];
 	bool sqs_strict;
 	char sqs_url[256]; /* SCHEME://HOST[:PORT] */
+	enum petal_encrypt encrypt;
 };
 
 struct petal_keyring {
@@ -66,6 +82,7 @@ struct petal_keyring {
 	bool has_cluster_key;
 	bool has_pair;
 	bool calls_by_pair;
+	enum petal_encrypt encrypt;
 	uint8_t cluster_key[PETAL_SEAL_KEY_BYTES];
 	uint8_t context[PETAL_SEAL_KEY_BYTES];
 	uint8_t secret_key[PETAL_SEAL_KEY_BYTES];
@@ -155,6 +172,27 @@ int petal_keyring_answer_check(const struct petal_keyring *keyring,
 			       uint32_t to,
 			       const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
 			       const uint8_t answer[PETAL_SEAL_ANSWER_BYTES]);
+
+/*
+ * Derives the pre-shared key for the TLS session that follows a token. Its halves are the answers
+ * that two other clusters would give, so they need the same key as an answer, and are never sent.
+ */
+static inline void keyring_psk(const struct petal_keyring *keyring,
+			       const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],
+			       uint32_t to,
+			       const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
+			       uint8_t ret_key[2 * PETAL_SEAL_ANSWER_BYTES])
+{
+	uint8_t other[PETAL_SEAL_CLUSTER_BYTES];
+
+	for (size_t half = 0; half < 2; half++) {
+		memcpy(other, cluster, sizeof(other));
+		other[half] ^= 0xff;
+		petal_keyring_answer_make(
+			keyring, other, to, token,
+			ret_key + half * PETAL_SEAL_ANSWER_BYTES);
+	}
+}
 
 /** petal_keyring_pin() - note the present public key of a node */
 struct petal_keyring_pin petal_keyring_pin(const struct petal_keyring *keyring,

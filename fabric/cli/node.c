@@ -347,16 +347,20 @@ static void print_settings(const struct order *order, const json_t *answer,
 	}
 }
 
-/* All nodes need the same settings for SQS. */
-static void print_sqs(struct order *order)
+/* All nodes need the same settings for encryption and SQS. */
+static void print_shared(struct order *order)
 {
 	static const char *const keys[] = { "sqs_key", "sqs_level", "sqs_url" };
 	json_t *status = NULL;
+	const char *encrypt;
 
 	if (cli_ask_attach(order->dir, &order->node) < 0)
 		return;
 	petal_node_status(&order->node, &status);
 	petal_node_detach(&order->node);
+	encrypt = cli_ask_text(json_object_get(status, "wire"), "encrypt");
+	if (*encrypt != '\0' && strcmp(encrypt, "no") != 0)
+		printf("encrypt = %s\n", encrypt);
 	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 		const char *value =
 			cli_ask_text(json_object_get(status, "front"), keys[i]);
@@ -409,7 +413,7 @@ static void print_config(struct order *order, const json_t *answer,
 		printf("%s = %" JSON_INTEGER_FORMAT "\n", key,
 		       json_integer_value(value));
 	print_settings(order, answer, is_here);
-	print_sqs(order);
+	print_shared(order);
 	if (order->numa_node != NULL)
 		printf("numa_node = %s\n", order->numa_node);
 	json_array_foreach (json_object_get(answer, "nodes"), i, node)

@@ -455,6 +455,33 @@ static void print_releases(const json_t *nodes)
 	}
 }
 
+/* A line for the nodes with encrypted traffic, and one for the others. */
+static void print_traffic(const json_t *nodes)
+{
+	const json_t *node;
+	size_t i;
+
+	for (int encrypted = 0; encrypted <= 1; encrypted++) {
+		unsigned count = 0;
+
+		json_array_foreach (nodes, i, node) {
+			const json_t *value =
+				json_object_get(node, "encrypted");
+
+			if (value == NULL || json_is_true(value) != encrypted)
+				continue;
+			if (count++ == 0)
+				printf("traffic  %s, %s:",
+				       text(node, "provider"),
+				       encrypted ? "encrypted" : "plaintext");
+			printf("%s %s", count > 1 ? "," : "",
+			       text(node, "name"));
+		}
+		if (count > 0)
+			putchar('\n');
+	}
+}
+
 /* They see us as gone, and have the reason in no log but ours. */
 static void print_strangers(const json_t *wire)
 {
@@ -463,6 +490,15 @@ static void print_strangers(const json_t *wire)
 		       "caller did not prove that it has this cluster's key; "
 		       "the last one came from %s\n",
 		       number(wire, "refused_token"), text(wire, "stranger"));
+	if (number(wire, "refused_plaintext") > 0)
+		printf("         %" PRId64
+		       " connections REFUSED, because the caller did not encrypt\n",
+		       number(wire, "refused_plaintext"));
+	if (number(wire, "refused_records") > 0)
+		printf("         %" PRId64
+		       " connections ENDED by a failed handshake, "
+		       "or a changed or repeated record\n",
+		       number(wire, "refused_records"));
 }
 
 static void print_fabric(const json_t *wire)
@@ -1152,6 +1188,7 @@ int cli_status(int argc, char **argv)
 		print_strangers(json_object_get(answer, "wire"));
 		print_fabric(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
+		print_traffic(json_object_get(answer, "nodes"));
 		print_journal(answer);
 		print_others(json_object_get(answer, "others"));
 		print_numa(json_object_get(answer, "memory"));

@@ -257,6 +257,18 @@ static int read_sqs_level(struct petal_settings *settings, const char *name,
 	return 1;
 }
 
+static int read_encrypt(struct petal_settings *settings, const char *name,
+			const char *value, struct petal_keyring_files *files)
+{
+	for (unsigned i = 0; i <= PETAL_ENCRYPT_YES; i++) {
+		files->encrypt = i;
+		if (strcmp(value, keyring_encrypt_name(i)) == 0)
+			return 1;
+	}
+	return petal_settings_complain(settings, name, value,
+				       "yes, outgoing or no");
+}
+
 /* The URL has no path, because clients sign the path that they send. */
 static int read_sqs_url(struct petal_settings *settings, const char *name,
 			const char *value, struct petal_keyring_files *files)
@@ -302,6 +314,8 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "public_keys") == 0)
 		return read_path(settings, name, value, files->public_keys,
 				 PATH_MAX);
+	if (strcmp(name, "encrypt") == 0)
+		return read_encrypt(settings, name, value, files);
 	if (strcmp(name, "tls_certificate") == 0)
 		return read_path(settings, name, value, files->tls_certificate,
 				 PATH_MAX);
@@ -366,7 +380,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		return read_poll(settings, name, value);
 	return petal_settings_unknown(
 		settings, "a key of [petal]", name,
-		"node, dir, key, node_key, public_keys, old_key, "
+		"node, dir, key, node_key, public_keys, old_key, encrypt, "
 		"tls_certificate, tls_key, sqs_key, sqs_level, sqs_url, "
 		"sqs_strict, cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "

@@ -26,6 +26,7 @@
 #include "fabric/config/names.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/store.h"
+#include "fabric/net/psk.h"
 #include "fabric/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -46,13 +47,15 @@ void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
 struct proof {
 	char token[2 * PETAL_SEAL_TOKEN_BYTES + 1];
 	char answer[2 * PETAL_SEAL_ANSWER_BYTES + 1];
+	char psk[2 * TLS_PSK_KEY_BYTES + 1]; /* "": plaintext */
 };
 
 static struct proof make_proof(struct daemon *d, struct petal_keyring *keyring,
 			       uint32_t node)
 {
 	uint8_t token[PETAL_SEAL_TOKEN_BYTES], answer[PETAL_SEAL_ANSWER_BYTES];
-	struct proof proof;
+	uint8_t psk[TLS_PSK_KEY_BYTES];
+	struct proof proof = { 0 };
 
 	petal_keyring_token_make(
 		keyring, d->tokens.cluster, node,
@@ -65,6 +68,11 @@ static struct proof make_proof(struct daemon *d, struct petal_keyring *keyring,
 	sodium_bin2hex(proof.token, sizeof(proof.token), token, sizeof(token));
 	sodium_bin2hex(proof.answer, sizeof(proof.answer), answer,
 		       sizeof(answer));
+	if (keyring == &d->tokens.keyring &&
+	    keyring->encrypt != PETAL_ENCRYPT_NO) {
+		keyring_psk(keyring, d->tokens.cluster, node, token, psk);
+		sodium_bin2hex(proof.psk, sizeof(proof.psk), psk, sizeof(psk));
+	}
 	return proof;
 }
 
@@ -77,6 +85,8 @@ static json_t *make_way(struct daemon *d, uint32_t node, const char *address)
 		(json_int_t)(d->node.config.dial_timeout_ns / PETAL_MS(1)),
 		"token", proof.token, "answer", proof.answer);
 
+	if (proof.psk[0] != '\0')
+		json_object_set_new(way, "psk", json_string(proof.psk));
 	if (node == d->node.config.self) {
 		if (d->front.shared != NULL)
 			json_object_set_new(

@@ -16,6 +16,7 @@
 
 #include "fabric/daemon/files.h"
 #include "fabric/daemon/say.h"
+#include "fabric/net/tls.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/swaps.h"
@@ -72,6 +73,12 @@ int daemon_keys_load(struct daemon *d, struct petal_keyring *keyring)
 	char error[PETAL_CONFIG_ERROR_BYTES];
 	int err = check_group(d, error);
 
+	if (err == 0 && d->keys.files.encrypt != PETAL_ENCRYPT_NO &&
+	    tls_load() == NULL) {
+		strcpy(error, "cannot load GnuTLS (" TLS_LIBRARY
+			      "), which 'encrypt' needs");
+		err = -EOPNOTSUPP;
+	}
 	if (err == 0)
 		err = petal_keyring_load(keyring, &d->keys.files,
 					 d->node.config.self,

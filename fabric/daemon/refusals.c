@@ -55,6 +55,26 @@ static void look_at_wire(struct daemon *d)
 				    "sent nothing");
 }
 
+static void look_at_encryption(struct daemon *d)
+{
+	uint64_t plaintext, records;
+
+	petal_wire_refusals(d->node.wire, &plaintext, &records);
+	if (records != d->refused_records)
+		daemon_refusals_say(
+			&d->node, DAEMON_REFUSAL_MESSAGE,
+			"a connection with a node, because its TLS handshake failed "
+			"or a record was changed or repeated: expected 0.5.0 or later "
+			"there, and a network that leaves the bytes alone");
+	if (plaintext != d->refused_plaintext)
+		daemon_refusals_say(
+			&d->node, DAEMON_REFUSAL_TOKEN,
+			"a node that calls in plaintext: expected 'encrypt = yes' "
+			"or 'encrypt = outgoing' in its configuration");
+	d->refused_plaintext = plaintext;
+	d->refused_records = records;
+}
+
 static void look_at_front(struct daemon *d)
 {
 	const struct daemon_shared *shared = d->front.shared;
@@ -69,8 +89,8 @@ static void look_at_front(struct daemon *d)
 					 PETAL_RELAXED)))
 		daemon_refusals_say(&d->node, DAEMON_REFUSAL_FAR,
 				    "a program of another host that has no "
-				    "valid token of this cluster, or another "
-				    "version of Petalith");
+				    "valid token of this cluster, another "
+				    "version of Petalith, or no encryption");
 	if (has_grown(d, DAEMON_REFUSAL_FULL,
 		      petal_load(&c->full, PETAL_RELAXED)))
 		daemon_refusals_say(
@@ -93,6 +113,7 @@ void daemon_refusals_step(struct daemon *d)
 		return;
 	d->refusals_ns = d->node.now_ns + LOOK_NS;
 	look_at_wire(d);
+	look_at_encryption(d);
 	look_at_front(d);
 	daemon_tunnel_step(d);
 }

@@ -201,8 +201,9 @@ struct daemon {
 	struct daemon_keys keys;
 	struct daemon_tunnel tunnel;
 	uint64_t refusals_ns; /* the next look at the counters of refusals */
-	uint64_t refusals[DAEMON_REFUSALS]; /* at the last look */
-	struct daemon_stage *stage;         /* NULL: no restore is at work */
+	uint64_t refusals[DAEMON_REFUSALS];          /* at the last look */
+	uint64_t refused_plaintext, refused_records; /* the same */
+	struct daemon_stage *stage; /* NULL: no restore is at work */
 	struct daemon_scribe *scribe;
 	struct daemon_pack_files *pack_files;
 	struct daemon_files files;

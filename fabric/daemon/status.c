@@ -684,6 +684,22 @@ static void add_clock(const struct daemon *d, uint32_t node, json_t *object)
 			    json_boolean(daemon_clocks_is_wrong(ahead_ns)));
 }
 
+/* Connected nodes share a provider. This node counts as encrypted if it refuses plaintext. */
+static void add_traffic(const struct daemon *d, uint32_t node, json_t *object)
+{
+	bool is_self = node == d->node.config.self;
+
+	if (!is_self && !d->node.peers[node].up)
+		return;
+	json_object_set_new(object, "provider",
+			    json_string(petal_wire_provider(d->node.wire)));
+	json_object_set_new(
+		object, "encrypted",
+		json_boolean(
+			is_self ? d->keys.files.encrypt == PETAL_ENCRYPT_YES
+				: petal_wire_is_encrypted(d->node.wire, node)));
+}
+
 static json_t *nodes_json(const struct daemon *d)
 {
 	json_t *list = json_array();
@@ -713,6 +729,7 @@ static json_t *nodes_json(const struct daemon *d)
 			json_string(daemon_front_address(d, line->node)));
 		add_release(d, line->node, json_array_get(list, i));
 		add_clock(d, line->node, json_array_get(list, i));
+		add_traffic(d, line->node, json_array_get(list, i));
 	}
 	return list;
 }
@@ -790,11 +807,13 @@ static json_t *journal_json(const struct daemon *d)
 static json_t *wire_json(const struct daemon *d)
 {
 	struct petal_wire_counters c;
+	uint64_t plaintext, records;
 
 	petal_wire_counters(d->node.wire, &c);
+	petal_wire_refusals(d->node.wire, &plaintext, &records);
 	return json_pack(
 		"{s:s, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-		"s:I}",
+		"s:I, s:s, s:I, s:I}",
 		"provider", petal_wire_provider(d->node.wire), "always_polls",
 		d->node.config.poll_us == PETAL_CONFIG_POLL_ALWAYS, "stranger",
 		petal_wire_stranger(d->node.wire), "admitted",
@@ -806,7 +825,10 @@ static json_t *wire_json(const struct daemon *d)
 		(json_int_t)c.halfopen_expired, "halfopen_evicted",
 		(json_int_t)c.halfopen_evicted, "busy_sends",
 		(json_int_t)c.busy_sends, "busy_writes",
-		(json_int_t)c.busy_writes);
+		(json_int_t)c.busy_writes, "encrypt",
+		keyring_encrypt_name(d->keys.files.encrypt),
+		"refused_plaintext", (json_int_t)plaintext, "refused_records",
+		(json_int_t)records);
 }
 
 /* The voters from which this node has to hear before it votes. */

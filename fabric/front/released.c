@@ -14,6 +14,7 @@
 
 #include "fabric/front/front.h"
 #include "fabric/front/visit.h"
+#include "fabric/net/psk.h"
 #include "fabric/ring/remote_line.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -30,7 +31,8 @@ struct caller {
 	int fd;
 	uint32_t got;
 	struct petal_far_hello hello;
-	struct petal_keyring_pin pin; /* the public key of its node */
+	struct petal_keyring_pin pin;   /* the public key of its node */
+	uint8_t key[TLS_PSK_KEY_BYTES]; /* if it asks for TLS */
 	pthread_t thread;
 };
 
@@ -55,6 +57,7 @@ static void count(struct petal_u64 *counter)
 static void close_caller(struct caller *caller)
 {
 	close(caller->fd);
+	explicit_bzero(caller->key, sizeof(caller->key));
 	free(caller);
 }
 
@@ -65,7 +68,8 @@ static void *serve_guest(void *arg)
 	struct caller *guest = arg;
 	const struct front_released *released = guest->released;
 
-	if (front_visit(guest->fd, released->seed->dir, guest->hello.ring) ==
+	if (front_visit(guest->fd, released->seed->dir, guest->hello.ring,
+			guest->hello.asks_tls ? guest->key : NULL) ==
 	    -PETAL_ECORRUPT)
 		count(&released->counts->broken);
 	while (write(released->ends[1], &arg, sizeof(arg)) < 0 &&
@@ -149,7 +153,7 @@ static int judge(struct front_released *released, struct caller *stranger)
 	uint32_t node;
 	int err;
 
-	if (hello->magic != PETAL_FAR_MAGIC || hello->reserved != 0 ||
+	if (hello->magic != PETAL_FAR_MAGIC || hello->asks_tls > 1 ||
 	    memchr(hello->ring, 0, sizeof(hello->ring)) == NULL)
 		return -PETAL_EAUTH;
 	err = petal_keyring_token_check(&released->keyring,
@@ -158,6 +162,9 @@ static int judge(struct front_released *released, struct caller *stranger)
 	if (err < 0)
 		return err == -EAGAIN ? err : -PETAL_EAUTH;
 	stranger->pin = petal_keyring_pin(&released->keyring, node);
+	if (hello->asks_tls)
+		keyring_psk(&released->keyring, released->seed->cluster,
+			    released->seed->node, hello->token, stranger->key);
 	return 0;
 }
 
@@ -200,6 +207,13 @@ static bool admit(struct front_released *released, struct caller *caller,
 		turn_away(caller->fd, -PETAL_EVERSION,
 			  "the petald of the ring's primary has another "
 			  "version than this program");
+	} else if (!caller->hello.asks_tls &&
+		   released->keyring.encrypt == PETAL_ENCRYPT_YES) {
+		count(&counts->refused);
+		turn_away(
+			caller->fd, -EACCES,
+			"the ring's primary refuses plaintext: expected 'encrypt' at this node, "
+			"and a program with the library of 0.5.0 or later");
 	} else if (judged < 0) {
 		count(&counts->busy);
 		snprintf(

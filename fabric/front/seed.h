@@ -19,7 +19,7 @@
 #define FRONT_PROGRAM "petal-front"
 
 /* The files of a newer release may have replaced the program while petald runs. */
-#define FRONT_SEED_VERSION "petal-front 3"
+#define FRONT_SEED_VERSION "petal-front 4"
 
 /* The purposes of the tokens of released.h, and of the passes of keys.h, for the keyring. */
 #define FRONT_TOKEN_PURPOSE "clients"

@@ -56,6 +56,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/net/psk.h"
 #include "fabric/protocol/room.h"
 #include "fabric/ring.h"
 #include "fabric/ring/remote.h"
@@ -619,7 +620,31 @@ static void bury(struct visit *v)
 	json_decref(request);
 }
 
-int front_visit(int fd, const char *dir, const char *ring)
+/* Makes the TLS handshake, and then opens the ring that the client names. */
+static int open_secure(struct visit *v, const char *dir, const uint8_t *key)
+{
+	uint64_t end_ns = end_of(PETAL_FAR_PATIENCE_NS);
+	char name[sizeof(v->ring.name)];
+	struct petal_far_frame frame;
+	int err;
+
+	v->line.tls = tls_psk_open(false, key);
+	if (v->line.tls == NULL)
+		return -ENOMEM;
+	err = tls_psk_connect(v->line.tls, v->line.fd, -1, end_ns);
+	while (err == 0 && (err = petal_far_line_fill(&v->line)) == 0 &&
+	       (err = petal_far_line_next(&v->line, &frame)) == 1)
+		err = petal_far_line_wait(&v->line, end_ns);
+	if (err != 0)
+		return err;
+	if (frame.type != PETAL_FAR_RING || frame.length != sizeof(name) ||
+	    memchr(frame.body, 0, sizeof(name)) == NULL)
+		return -PETAL_ECORRUPT;
+	memcpy(name, frame.body, sizeof(name));
+	return open_ring(v, dir, name);
+}
+
+int front_visit(int fd, const char *dir, const char *ring, const uint8_t *key)
 {
 	struct visit *v = calloc(1, sizeof(*v));
 	int err;
@@ -627,7 +652,7 @@ int front_visit(int fd, const char *dir, const char *ring)
 	if (v == NULL)
 		return -ENOMEM;
 	petal_far_line_init(&v->line, fd, PETAL_FAR_MORE_BYTES);
-	err = open_ring(v, dir, ring);
+	err = key != NULL ? open_secure(v, dir, key) : open_ring(v, dir, ring);
 	while (err == 0) {
 		err = serve_frames(v);
 		if (err == 0)

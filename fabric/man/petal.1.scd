@@ -8,7 +8,7 @@ petal - use channels, replicated queues and durable actors, and operate a Petali
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
 _SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [*--poll-us*
-_VALUE_] [_DIR_]
+_VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
 
 *petal* *up* [*--show-secret*] [_DIR_]++
 *petal* *down* [_DIR_]
@@ -277,6 +277,10 @@ command writes nothing.
 	have the addresses of the adapters. For any other provider, write *provider* into the files.
 	Default: _tcp_.
 
+*--encrypt* _yes_|_no_
+	*encrypt* of *petald.conf*(5) for all nodes: whether they use TLS with each other. Default:
+	_yes_ with the provider _tcp_, and else _no_.
+
 *--poll-us* _VALUE_
 	*poll_us* of *petald.conf*(5) for all nodes: _auto_, _always_, or up to 10000 microseconds.
 	_always_ gives the lowest latency, and needs a core for each node. Default: _auto_.
@@ -340,7 +344,8 @@ list of nodes begins with those that cannot be reached, which have one of these 
 :  The connection to the node has ended.
 
 For each release of Petalith in the cluster, a line *release* names the nodes that are up and run
-this release.
+this release. The lines *traffic* give their provider, and name the nodes whose connection with this
+one is encrypted or plaintext. This node counts as encrypted if it refuses plaintext.
 
 Both commands ask the other nodes through this host's *petald*, and wait at most a second for each.
 The output ends with a line _FAULT_ for each problem of the cluster (see *EXIT STATUS*). A node that
@@ -785,6 +790,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - stalls_total (how often this node sent its heartbeats late, because *petald* got too little CPU
   time)
 - refused_token_total (refused connections from programs or nodes without the cluster's key)
+- refused_records_total (connections between nodes that failed a check of TLS)
 - refused_clock_total (refused connections from nodes with a wrong clock).
 
 The metrics that begin with _petal_front\__ have the numbers of _front_ in the status.

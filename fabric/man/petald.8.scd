@@ -233,8 +233,8 @@ the program's host fails or is cut off, the messages return only after some seco
 
 A program needs a token to connect, which it gets from the *petald* of its own host. A token is
 valid for 30 seconds and for one connection. If a program sends no token within seconds, the front
-closes the connection. The data after the token is plaintext and not authenticated, so use a network
-that you trust, or an encrypted tunnel.
+closes the connection. With *encrypt* of *petald.conf*(5), TLS protects the data after the token.
+Without it, the data is plaintext and not authenticated, so use a network that you trust.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
@@ -337,6 +337,11 @@ _nodes_ has an object for each node of the cluster:
 :  the release of Petalith that the node runs; only if the node is up
 |  _refused_
 :  why the release with which the node has last connected is refused, with advice; only then
+|  _provider_
+:  the libfabric provider of the connection, which both ends must share; only if the node is up
+|  _encrypted_
+:  whether the connection to the node is encrypted, or for this node, whether it refuses
+   plaintext; only if the node is up
 |  _message_version_
 :  the version of the messages on which both nodes have agreed; only for other nodes that are up
 
@@ -372,6 +377,12 @@ _wire_ has the state and the counters of the network between nodes:
 :  connections that were refused, because the other side did not prove that it has the key
 |  _stranger_
 :  address from which the last of these refused connections came
+|  _encrypt_
+:  the value of *encrypt* in *petald.conf*(5)
+|  _refused_plaintext_
+:  connections that were refused, because the other node did not ask for encryption
+|  _refused_records_
+:  connections that ended because of a failed TLS handshake, or a changed or repeated record
 |  _refused_clock_
 :  connections that were refused, because the clock of the other node was wrong
 |  _refused_crossing_

@@ -6,6 +6,7 @@ net_sources = files(
   'events.c',
   'keepalive.c',
   'lookup.c',
+  'psk.c',
   'tls.c',
   'tls_stream.c',
 )

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_NET_TLS_H
 #define PETAL_FABRIC_NET_TLS_H
 
+#include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
 
 #include "fabric/net/bytes.h"
@@ -20,10 +21,20 @@
 	X(protocol_get_version) X(record_check_pending) X(record_recv) X(record_send) \
 	X(server_name_set) X(strerror) X(transport_set_errno) X(transport_set_ptr) \
 	X(transport_set_pull_function) X(transport_set_pull_timeout_function) \
-	X(transport_set_push_function)
+	X(transport_set_push_function) \
+	X(aead_cipher_decrypt) X(aead_cipher_deinit) X(aead_cipher_encrypt) X(aead_cipher_init) \
+	X(cipher_get) X(malloc) X(psk_allocate_client_credentials) \
+	X(psk_allocate_server_credentials) X(psk_free_client_credentials) \
+	X(psk_free_server_credentials) X(psk_set_client_credentials) \
+	X(psk_set_server_credentials_function) X(transport_get_ptr)
 /* clang-format on */
 
 #define TLS_LIBRARY "libgnutls.so.30"
+
+/* Between routers, and between nodes. */
+#define TLS_PSK_PRIORITY                                                \
+	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-KX-ALL:+ECDHE-PSK:-CIPHER-ALL:" \
+	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
 
 /* Each field is the function with the prefix gnutls_. */
 struct tls {

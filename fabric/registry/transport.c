@@ -23,6 +23,7 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "fabric/config/names.h"
 #include "fabric/net/keepalive.h"
@@ -35,6 +36,7 @@
 #define HELLO_VERSION 1
 #define HELLO_QUESTION 2
 #define HELLO_BASE 3
+#define HELLO_TLS 4
 #define SWEEP_MS 250
 #define WATCH_MS 1000
 #define KEEPALIVE_S 10
@@ -94,6 +96,7 @@ struct petal_registry_link {
 	uint32_t want; /* how many bytes to read: a hello or an answer */
 	uint32_t got;
 	bool closing;
+	bool has_tls; /* @tcp leads to a proxy, which only @peer can pass */
 	union {
 		struct hello hello;
 		struct answer answer;
@@ -355,6 +358,73 @@ static void link_hand_over(struct petal_registry_link *link)
 	free(link);
 }
 
+static void handle_closed(uv_handle_t *handle)
+{
+	struct petal_registry_transport *transport = handle->data;
+
+	transport->handles--;
+	maybe_closed(transport);
+}
+
+static void replaced_closed(uv_handle_t *handle)
+{
+	handle_closed(handle);
+	raft_free(handle);
+}
+
+/* Puts a proxy between the link and its socket. @token is that of the hello. */
+static bool link_secure(struct petal_registry_link *link, const uint8_t *token)
+{
+	struct petal_registry_transport *transport = link->transport;
+	uv_tcp_t *inner = raft_malloc(sizeof(*inner));
+	uint8_t key[TLS_PSK_KEY_BYTES];
+	uv_os_fd_t fd;
+
+	if (inner == NULL || uv_fileno((uv_handle_t *)link->tcp, &fd) != 0 ||
+	    uv_tcp_init(transport->loop, inner) != 0) {
+		raft_free(inner);
+		return false;
+	}
+	keyring_psk(&transport->keyring, transport->cluster,
+		    is_accepted(link) ? transport->node : link->peer, token,
+		    key);
+	fd = registry_proxy_open(&transport->proxies, transport->loop, fd,
+				 !is_accepted(link), key);
+	explicit_bzero(key, sizeof(key));
+	link->tcp->data = transport;
+	transport->handles++;
+	uv_close((uv_handle_t *)link->tcp, replaced_closed);
+	link->tcp = inner;
+	inner->data = link;
+	link->has_tls = true;
+	link->deadline_ms = uv_now(transport->loop) + PETAL_REGISTRY_HELLO_MS;
+	if (fd < 0 || uv_tcp_open(inner, fd) == 0)
+		return fd >= 0;
+	close(fd);
+	return false;
+}
+
+/* Whether our next or unanswered hello is the one that asks for TLS. */
+static bool asks_for_tls(const struct petal_registry_link *link)
+{
+	return link->transport->keyring.encrypt != PETAL_ENCRYPT_NO &&
+	       !link->has_tls;
+}
+
+/* Whether a valid hello may come on this connection. */
+static bool is_in_place(const struct petal_registry_link *link,
+			const struct hello *hello)
+{
+	bool is_tls = le32toh(hello->version) == HELLO_TLS;
+
+	if (link->has_tls)
+		return !is_tls && le32toh(hello->from) == link->peer;
+	return is_tls || link->transport->keyring.encrypt != PETAL_ENCRYPT_YES;
+}
+
+static int link_read(struct petal_registry_link *link, uint32_t want);
+static void hello_begin(struct petal_registry_link *link);
+
 /* Whether the caller has proved that it is this node, and has the key. */
 static bool hello_check(struct petal_registry_transport *transport,
 			const struct hello *hello)
@@ -367,7 +437,7 @@ static bool hello_check(struct petal_registry_transport *transport,
 
 	if (le32toh(hello->magic) != HELLO_MAGIC ||
 	    le32toh(hello->version) < HELLO_VERSION ||
-	    le32toh(hello->version) > HELLO_BASE ||
+	    le32toh(hello->version) > HELLO_TLS ||
 	    le32toh(hello->to) != transport->node)
 		return false;
 	if (petal_keyring_token_check(&transport->keyring, transport->cluster,
@@ -479,11 +549,22 @@ static void hello_received(struct petal_registry_link *link)
 		link_fail(link, &transport->counters.refused);
 		return;
 	}
+	if (!is_in_place(link, hello)) {
+		link_fail(link, &transport->counters.refused);
+		return;
+	}
 	link->peer = le32toh(hello->from);
-	if (generation > transport->generation)
-		transport->later(transport->owner, link->peer, hello->address);
 	petal_keyring_answer_make(&transport->keyring, transport->cluster,
 				  transport->node, hello->token, answer.seal);
+	if (le32toh(hello->version) == HELLO_TLS) {
+		if (!link_write(link, answer.seal, sizeof(answer.seal)) ||
+		    !link_secure(link, hello->token) ||
+		    link_read(link, PETAL_REGISTRY_HELLO_BYTES) != 0)
+			link_fail(link, &transport->counters.refused);
+		return;
+	}
+	if (generation > transport->generation)
+		transport->later(transport->owner, link->peer, hello->address);
 	if (le32toh(hello->version) == HELLO_BASE) {
 		base_answer(link, &answer);
 		return;
@@ -558,6 +639,14 @@ static void base_received(struct petal_registry_link *link)
 			      link->base, link->base_want);
 }
 
+static void tls_answered(struct petal_registry_link *link)
+{
+	if (link_secure(link, link->token))
+		hello_begin(link);
+	else
+		link_fail(link, &link->transport->counters.dial_failed);
+}
+
 static void answer_received(struct petal_registry_link *link)
 {
 	struct petal_registry_transport *transport = link->transport;
@@ -566,6 +655,8 @@ static void answer_received(struct petal_registry_link *link)
 				       link->peer, link->token,
 				       link->in.answer.seal) != 0)
 		link_fail(link, &transport->counters.dial_refused);
+	else if (asks_for_tls(link))
+		tls_answered(link);
 	else if (link->follows)
 		base_begin(link);
 	else if (link->asks)
@@ -624,6 +715,7 @@ static void read_cb(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 static int link_read(struct petal_registry_link *link, uint32_t want)
 {
 	link->want = want;
+	link->got = 0;
 	return uv_read_start((uv_stream_t *)link->tcp, alloc_cb, read_cb);
 }
 
@@ -652,9 +744,10 @@ static bool hello_send(struct petal_registry_link *link)
 	struct petal_registry_transport *transport = link->transport;
 	struct hello hello = {
 		.magic = htole32(HELLO_MAGIC),
-		.version = htole32(link->follows ? HELLO_BASE
-				   : link->asks  ? HELLO_QUESTION
-						 : HELLO_VERSION),
+		.version = htole32(asks_for_tls(link) ? HELLO_TLS
+				   : link->follows    ? HELLO_BASE
+				   : link->asks       ? HELLO_QUESTION
+						      : HELLO_VERSION),
 		.from = htole32(transport->node),
 		.to = htole32(link->peer),
 		.generation = generation_write(transport->generation),
@@ -663,8 +756,9 @@ static bool hello_send(struct petal_registry_link *link)
 
 	if (!fits_hello(address))
 		address = transport->own;
-	memcpy(hello.address, address,
-	       strnlen(address, sizeof(hello.address) - 1));
+	if (!asks_for_tls(link))
+		memcpy(hello.address, address,
+		       strnlen(address, sizeof(hello.address) - 1));
 	petal_keyring_token_make(
 		&transport->keyring, transport->cluster, link->peer,
 		petal_seal_clock_call(&transport->clock,
@@ -675,6 +769,15 @@ static bool hello_send(struct petal_registry_link *link)
 	return link_write(link, &hello, sizeof(hello));
 }
 
+static void hello_begin(struct petal_registry_link *link)
+{
+	if (!hello_send(link) ||
+	    link_read(link, link->asks && !asks_for_tls(link)
+				    ? sizeof(struct answer)
+				    : PETAL_SEAL_ANSWER_BYTES) != 0)
+		link_fail(link, &link->transport->counters.dial_failed);
+}
+
 static void connect_cb(uv_connect_t *connect, int status)
 {
 	struct petal_registry_link *link = connect->data;
@@ -682,12 +785,12 @@ static void connect_cb(uv_connect_t *connect, int status)
 
 	if (link->closing)
 		return;
-	if (status == 0)
-		link_tune(link);
-	if (status != 0 || !hello_send(link) ||
-	    link_read(link, link->asks ? sizeof(struct answer)
-				       : PETAL_SEAL_ANSWER_BYTES) != 0)
+	if (status != 0) {
 		link_fail(link, &transport->counters.dial_failed);
+		return;
+	}
+	link_tune(link);
+	hello_begin(link);
 }
 
 /* The functions of struct raft_uv_transport. */
@@ -802,14 +905,6 @@ static int transport_connect(struct raft_uv_transport *base,
 	return 0;
 }
 
-static void handle_closed(uv_handle_t *handle)
-{
-	struct petal_registry_transport *transport = handle->data;
-
-	transport->handles--;
-	maybe_closed(transport);
-}
-
 static void transport_close(struct raft_uv_transport *base,
 			    raft_uv_transport_close_cb cb)
 {
@@ -823,6 +918,7 @@ static void transport_close(struct raft_uv_transport *base,
 	for (struct petal_registry_link *link = transport->links; link != NULL;
 	     link = link->next)
 		link_fail(link, NULL);
+	registry_proxies_close(&transport->proxies);
 	if (!transport->goes_on)
 		petal_keyring_fini(&transport->keyring);
 }

@@ -37,6 +37,9 @@
  * may be missing in the list of members. The report has the length of the base
  * instead of a term, and the base follows.
  *
+ * A hello of version 4 asks for TLS, and has no address. The handshake follows the answer. Then the
+ * same caller begins again inside TLS, with a hello of another version (proxy.h).
+ *
  * Always true: at most PETAL_REGISTRY_HALF_OPEN_MAX accepted connections are
  * half-open. The next one closes the oldest of them. So a stranger that keeps
  * connections open cannot keep a member out, because a member needs only one
@@ -45,7 +48,7 @@
  *
  * A refused connection is closed without an answer, and counted. The hello
  * proves who has opened the connection, and not who has written the bytes after
- * it (fabric/seal.h). If others can write to the network, it needs a tunnel.
+ * it (fabric/seal.h). Only TLS protects these bytes.
  *
  * One refusal has an answer. A removed node with a key pair cannot prove who it is, and gets the
  * text "petalith removed".
@@ -71,6 +74,7 @@
 #include "fabric/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/join.h"
+#include "fabric/registry/proxy.h"
 #include "fabric/seal.h"
 #include "shm/atomic.h"
 
@@ -123,7 +127,8 @@ struct petal_registry_links {
  * @links: these connections, the oldest first
  * @watch: a timer that compares @streams with the public keys
  * @streams: the connections that C-Raft has got from nodes with key pairs
- * @handles: how many of @listener, @sweep and @watch are open
+ * @proxies: of the encrypted connections
+ * @handles: how many of @listener, @sweep, @watch and the streams that proxies replace are open
  * @closing: no connection is begun any more
  * @goes_on: it opens again after that, so the key stays
  * @error: the reason why listening failed, -errno
@@ -159,6 +164,7 @@ struct petal_registry_transport {
 	struct petal_registry_link *links;
 	uv_timer_t watch;
 	struct petal_registry_stream streams[PETAL_REGISTRY_STREAMS_MAX];
+	struct registry_proxies proxies;
 	unsigned handles;
 	bool closing;
 	bool goes_on;

@@ -18,6 +18,7 @@
 
 #include "fabric/config.h"
 #include "fabric/config/host.h"
+#include "fabric/net/psk.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote_line.h"
 #include "fabric/txn.h"
@@ -522,12 +523,39 @@ static bool read_hex(const json_t *way, const char *key, uint8_t *to,
 	       length == size;
 }
 
+/* Makes the TLS handshake, and names the ring. */
+static int secure(const struct petal_ring *ring, const json_t *way)
+{
+	struct petal_far_line *line = &ring->far->line;
+	const struct iovec name = { (void *)ring->name, sizeof(ring->name) };
+	uint8_t key[TLS_PSK_KEY_BYTES];
+
+	if (!read_hex(way, "psk", key, sizeof(key)))
+		return -PETAL_ECORRUPT;
+	line->tls = tls_psk_open(true, key);
+	sodium_memzero(key, sizeof(key));
+	if (line->tls == NULL) {
+		snprintf(ring->node->error, sizeof(ring->node->error),
+			 "the cluster encrypts its traffic, and this process "
+			 "cannot load or start GnuTLS (" TLS_LIBRARY ")");
+		return -EOPNOTSUPP;
+	}
+	return tls_psk_connect(line->tls, line->fd, line->moved_fd,
+			       petal_clock_now_ns() + PETAL_FAR_PATIENCE_NS) <
+				       0 ||
+			       petal_far_line_send(line, PETAL_FAR_RING, &name,
+						   1) < 0
+		       ? -EAGAIN
+		       : 0;
+}
+
 /* Sends the token, and checks that the expected node answers. */
 static int introduce(const struct petal_ring *ring, const json_t *way)
 {
 	struct petal_far_hello hello = {
 		.magic = PETAL_FAR_MAGIC,
 		.version = PETAL_FAR_VERSION,
+		.asks_tls = json_object_get(way, "psk") != NULL,
 	};
 	const struct petal_far_line *line = &ring->far->line;
 	uint8_t expected[PETAL_SEAL_ANSWER_BYTES], answer[sizeof(expected)];
@@ -535,16 +563,17 @@ static int introduce(const struct petal_ring *ring, const json_t *way)
 	if (!read_hex(way, "token", hello.token, sizeof(hello.token)) ||
 	    !read_hex(way, "answer", expected, sizeof(expected)))
 		return -PETAL_ECORRUPT;
-	memcpy(hello.ring, ring->name, sizeof(hello.ring));
+	if (!hello.asks_tls)
+		memcpy(hello.ring, ring->name, sizeof(hello.ring));
 	if (send(line->fd, &hello, sizeof(hello), MSG_NOSIGNAL) !=
 		    sizeof(hello) ||
 	    petal_far_line_wait(line, petal_clock_now_ns() +
 					      PETAL_FAR_PATIENCE_NS) < 0 ||
 	    recv(line->fd, answer, sizeof(answer), 0) != sizeof(answer))
 		return -EAGAIN;
-	return sodium_memcmp(answer, expected, sizeof(answer)) == 0
-		       ? 0
-		       : -PETAL_EAUTH;
+	if (sodium_memcmp(answer, expected, sizeof(answer)) != 0)
+		return -PETAL_EAUTH;
+	return hello.asks_tls ? secure(ring, way) : 0;
 }
 
 /* Copies what ring.c needs to know about the ring. */

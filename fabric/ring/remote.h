@@ -81,7 +81,8 @@ int petal_ring_watch(struct petal_ring *ring, struct petal_ring_watch *watch,
 /**
  * petal_far_open() - connect to the host of the ring's primary
  * @way: the node's answer: "address", "dial_ms" (how long to wait for a
- *	connection), and in hexadecimal "token" and "answer". "relay" is the address
+ *	connection), and in hexadecimal "token" and "answer". "psk" asks for TLS.
+ *	"relay" is the address
  *	of the other node's relay, if the program has to use @relay_fd
  * @moved_fd: becomes readable when another node leads the ring; -1: this petald
  *	is too old for that. After a success the ring owns it.

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/net/keepalive.h"
+#include "fabric/net/psk.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -33,6 +34,9 @@ void petal_far_line_init(struct petal_far_line *line, int fd,
 
 void petal_far_line_fini(struct petal_far_line *line)
 {
+	tls_psk_close(line->tls);
+	line->tls = NULL;
+	bytes_free(&line->plain);
 	free(line->bytes);
 	line->bytes = NULL;
 	if (line->fd >= 0)
@@ -107,6 +111,27 @@ static int send_all(const struct petal_far_line *line, struct msghdr *message)
 	return 0;
 }
 
+static int send_sealed(struct petal_far_line *line,
+		       const struct msghdr *message)
+{
+	struct net_bytes *out = &line->tls->stream.out;
+	struct iovec records;
+	int err;
+
+	for (size_t i = 0; i < message->msg_iovlen; i++) {
+		if (!bytes_append(&line->plain, message->msg_iov[i].iov_base,
+				  message->msg_iov[i].iov_len))
+			return -ENOMEM;
+	}
+	if (tls_stream_seal(&line->tls->stream, &line->plain, SIZE_MAX) != 0)
+		return -EPIPE;
+	records = (struct iovec){ out->at + out->begin, bytes_used(out) };
+	err = send_all(line, &(struct msghdr){ .msg_iov = &records,
+					       .msg_iovlen = 1 });
+	bytes_drop(out, bytes_used(out));
+	return err;
+}
+
 int petal_far_line_send(struct petal_far_line *line, enum petal_far_type type,
 			const struct iovec *parts, unsigned count)
 {
@@ -122,7 +147,8 @@ int petal_far_line_send(struct petal_far_line *line, enum petal_far_type type,
 	}
 	pieces[count + 1] = (struct iovec){ (void *)zeroes,
 					    padded(head.length) - head.length };
-	return send_all(line, &message);
+	return line->tls != NULL ? send_sealed(line, &message)
+				 : send_all(line, &message);
 }
 
 int petal_far_line_next(struct petal_far_line *line,
@@ -171,11 +197,38 @@ static int make_room(struct petal_far_line *line)
 	return 0;
 }
 
+/* Leaves no complete record in the session, where the descriptor would not show it. */
+static int fill_sealed(struct petal_far_line *line)
+{
+	struct net_bytes *plain = &line->plain;
+	int err = tls_psk_receive(line->tls, line->fd);
+	int code = tls_stream_unseal(&line->tls->stream, plain, false);
+
+	if (code != 0 && code != GNUTLS_E_AGAIN)
+		err = -PETAL_ECORRUPT;
+	while (err == 0 && bytes_used(plain) > 0 &&
+	       (err = make_room(line)) == 0) {
+		uint32_t length = line->room - line->to;
+
+		if (length > bytes_used(plain))
+			length = (uint32_t)bytes_used(plain);
+		memcpy(line->bytes + line->to, plain->at + plain->begin,
+		       length);
+		line->to += length;
+		bytes_drop(plain, length);
+	}
+	bytes_drop(plain, bytes_used(plain));
+	return err;
+}
+
 int petal_far_line_fill(struct petal_far_line *line)
 {
-	int err = make_room(line);
 	ssize_t n;
+	int err;
 
+	if (line->tls != NULL)
+		return fill_sealed(line);
+	err = make_room(line);
 	if (err < 0)
 		return err;
 	n = recv(line->fd, line->bytes + line->to, line->room - line->to,

@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 
 #include "fabric/log.h"
+#include "fabric/net/bytes.h"
 #include "fabric/seal.h"
 
 /**
@@ -38,6 +39,9 @@
  *
  * Integers are little-endian, as in the records that nodes send each other.
  * Times are durations, because the clocks of two hosts differ.
+ *
+ * If the hello asks for TLS, it has no name. The handshake follows the answer to the token, with a
+ * key that petald has given to the program. All frames are then inside TLS, and the first is RING.
  *
  * Trust: a client with a valid token belongs to the cluster. Still, both sides
  * check each length and number. Nonsense ends the connection.
@@ -78,6 +82,7 @@ enum petal_far_type {
 	 */
 	PETAL_FAR_ANSWER,
 	PETAL_FAR_NEWS, /* petal_far_news, and outcomes */
+	PETAL_FAR_RING, /* sent by the program: the hello's field @ring */
 };
 
 /*
@@ -89,7 +94,7 @@ struct petal_far_hello {
 	uint32_t version;
 	uint8_t token[PETAL_SEAL_TOKEN_BYTES];
 	char ring[32];
-	uint64_t reserved;
+	uint64_t asks_tls; /* 0 or 1; before 0.5.0, only 0 */
 };
 
 struct petal_far_head {
@@ -180,6 +185,9 @@ struct petal_far_line {
 	uint32_t from;
 	uint32_t to; /* their end */
 	uint8_t *bytes;
+	/* NULL: plaintext. The line owns it, and its user makes the handshake. */
+	struct tls_psk *tls;
+	struct net_bytes plain; /* on the way to or from @tls */
 };
 
 /**
@@ -220,8 +228,8 @@ int petal_far_line_next(struct petal_far_line *line,
 /**
  * petal_far_line_fill() - read what has arrived, without waiting
  *
- * Return: 0, also if nothing has arrived; -EPIPE at the end; -ENOMEM; or an
- * error of the kernel.
+ * Return: 0, also if nothing has arrived; -EPIPE at the end; -ENOMEM; -PETAL_ECORRUPT after a
+ * changed or repeated TLS record; or an error of the kernel.
  */
 int petal_far_line_fill(struct petal_far_line *line);
 

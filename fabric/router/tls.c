@@ -6,12 +6,9 @@
 #include "fabric/router/private.h"
 
 #define IDENTITY "petalith-router"
-#define PRIORITY                                                        \
-	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-KX-ALL:+ECDHE-PSK:-CIPHER-ALL:" \
-	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
 
 /* The router links GnuTLS, so it need not load it. */
-#define TLS_LINK(name) .name = gnutls_##name,
+#define TLS_LINK(name) .name = &gnutls_##name,
 static const struct tls linked = { TLS_FUNCTIONS(TLS_LINK) };
 
 /*
@@ -67,7 +64,8 @@ static int key_offer(gnutls_session_t session, char **ret_identity,
 
 int tls_init(struct petal_router *router)
 {
-	int err = gnutls_priority_init(&router->priority, PRIORITY, NULL);
+	int err =
+		gnutls_priority_init(&router->priority, TLS_PSK_PRIORITY, NULL);
 
 	if (!err)
 		err = gnutls_psk_allocate_client_credentials(&router->client);

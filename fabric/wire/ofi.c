@@ -664,26 +664,26 @@ void petal_wire_unregister(struct petal_wire_region *region)
  * registration, and the kernel counts each one. So one registration with both
  * rights replaces the first one, unless that is in use.
  */
-static int region_share(struct petal_wire_region *region)
+static int region_share(struct petal_wire_region *region, uint64_t access)
 {
 	int err;
 
 	if (!wire_needs_local(region->wire) || region->is_read)
-		return region_open(region, FI_REMOTE_WRITE, &region->remote);
+		return region_open(region, access, &region->remote);
 	close_mr(&region->local);
-	err = region_open(region, FI_WRITE | FI_REMOTE_WRITE, &region->remote);
+	err = region_open(region, FI_WRITE | access, &region->remote);
 	region->local = region->remote;
 	return err;
 }
 
-int petal_wire_region_key(struct petal_wire_region *region,
-			  struct petal_wire_key *ret_key)
+static int region_key(struct petal_wire_region *region, uint64_t access,
+		      struct petal_wire_key *ret_key)
 {
 	uint64_t mode = (uint64_t)region->wire->info->domain_attr->mr_mode;
 	int err = 0;
 
 	if (region->remote == NULL) {
-		err = region_share(region);
+		err = region_share(region, access);
 		wire_gather_share(region);
 	}
 	if (err != 0)
@@ -692,6 +692,21 @@ int petal_wire_region_key(struct petal_wire_region *region,
 	ret_key->base = mode & FI_MR_VIRT_ADDR ? (uintptr_t)region->base : 0;
 	ret_key->bytes = region->bytes;
 	return 0;
+}
+
+int wire_region_expose(struct petal_wire_region *region,
+		       struct petal_wire_key *ret_key)
+{
+	return region_key(region, FI_REMOTE_WRITE, ret_key);
+}
+
+/* If all links are encrypted, the key only names the region, and the provider refuses writes. */
+int petal_wire_region_key(struct petal_wire_region *region,
+			  struct petal_wire_key *ret_key)
+{
+	return region->wire->keyring.encrypt == PETAL_ENCRYPT_YES
+		       ? region_key(region, FI_WRITE, ret_key)
+		       : wire_region_expose(region, ret_key);
 }
 
 /*
@@ -798,10 +813,14 @@ static int wire_poll(struct petal_wire *wire, struct petal_wire_event *events,
 	    now_ns >= wire_cm_deadline_ns(wire))
 		wire_cm_step(wire, now_ns);
 	for (unsigned i = 0; i < wire->link_count && count < max; i++) {
-		unsigned at = (wire->turn + i) % wire->link_count;
+		struct wire_link *link =
+			wire->links[(wire->turn + i) % wire->link_count];
 
-		if (wire->links[at] != NULL)
-			count += wire_link_step(wire->links[at], events + count,
+		if (link != NULL && link->sealed != NULL)
+			count += wire_tls_step(link, events + count,
+					       max - count);
+		else if (link != NULL)
+			count += wire_link_step(link, events + count,
 						max - count);
 	}
 	wire->turn++;

@@ -17,6 +17,7 @@
 #include "fabric/wire/frames.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/nameless.h"
+#include "fabric/wire/sealed.h"
 #include "fabric/wire/service.h"
 
 /**
@@ -24,8 +25,9 @@
  *
  * ofi.c opens a wire, registers memory, and has the poll. ofi_cm.c makes and
  * ends connections. ofi_knock.c looks for hosts. ofi_io.c sends, writes and
- * receives, and ofi_gather.c puts short writes into frames. If the provider has
- * no connections (FI_EP_MSG), ofi_rdm.h says what is different. Each connection is a link:
+ * receives, and ofi_gather.c puts short writes into frames. ofi_tls.c encrypts. If the
+ * provider has no connections (FI_EP_MSG), ofi_rdm.h says what is different. Each connection is a
+ * link:
  *
  *    CALLING ----.                        .-> (nothing, or one DOWN)
  *                 >--> READY --> UP --> ENDING --> retired --> freed
@@ -68,6 +70,9 @@
 
 #define WIRE_KEY_CHAINS 1024
 #define WIRE_OFFER_BYTES 24
+/* In place of an offer, it asks for TLS. verbs has room for 7 bytes behind a token. */
+#define WIRE_TLS_MAGIC "TLS1"
+#define WIRE_TLS_MAGIC_BYTES 4
 
 static inline uint64_t wire_bits(unsigned count)
 {
@@ -124,6 +129,9 @@ struct wire_op {
  * @posted_ns: the time of the last short write
  * @token: the token that was sent, to check the answer
  * @gather: its frames; NULL: all writes are direct
+ * @sealed: its encryption, which takes the place of @gather; NULL: plaintext
+ * @inbox_mr: for the inbox of @sealed, or NULL
+ * @is_proved: UP was reported after the handshake of @sealed
  * @rdm: what a link needs if the provider has no connections; else NULL. Such a
  *	link uses none of the operations and buffers here, and @lent says that it
  *	has more to report
@@ -132,6 +140,9 @@ struct wire_link {
 	struct petal_wire *wire;
 	struct wire_rdm *rdm;
 	struct wire_gather *gather;
+	struct wire_sealed *sealed;
+	struct fid_mr *inbox_mr;
+	bool is_proved;
 	uint32_t peer;
 	enum wire_state state;
 	bool ours;
@@ -212,8 +223,8 @@ struct petal_wire_region {
  * @lingering: retired links whose endpoints these threads still close
  * @gathers: links get frames: see petal_wire_gather()
  * @is_plugged: see petal_wire_plug()
- * @keyed: with @gathers, the regions that are open to peers, by their keys
- * @lock: protects @regions and @ends
+ * @keyed: the regions that are open to peers, by their keys
+ * @lock: protects @regions, @keyed and @ends
  * @ends: how many of these threads close an endpoint of a link that was up
  * @ended: signalled when @ends becomes lower
  */
@@ -266,6 +277,7 @@ struct petal_wire {
 	bool is_plugged;
 	struct petal_wire_region *keyed[WIRE_KEY_CHAINS];
 	struct petal_wire_counters counters;
+	uint64_t refused_plaintext, refused_records;
 	/* The address of the last caller without a valid token. */
 	char stranger[64];
 	struct wire_gate gate;
@@ -289,6 +301,26 @@ static inline bool wire_link_deepens(const struct wire_link *link)
 static inline bool wire_needs_local(const struct petal_wire *wire)
 {
 	return (wire->info->domain_attr->mr_mode & FI_MR_LOCAL) != 0;
+}
+
+/* Whether the provider is tcp, with connections. */
+static inline bool wire_has_sockets(const struct petal_wire *wire)
+{
+	return wire->wakes && wire->door == NULL && !wire_needs_local(wire);
+}
+
+/* Whether the link is up, but its user has to wait for the TLS handshake. */
+static inline bool wire_link_shakes(const struct wire_link *link)
+{
+	return link->state == WIRE_UP && link->sealed != NULL &&
+	       !link->is_proved;
+}
+
+/* Whether an ended link has events of its encryption, which must precede DOWN. */
+static inline bool wire_tls_owes(const struct wire_link *link)
+{
+	return link->sealed != NULL &&
+	       wire_sealed_has_event(link->sealed, true);
 }
 
 /* The id by which a called node checks the token and makes its answer. */
@@ -317,6 +349,10 @@ int wire_getinfo(struct fi_info *hints, const struct sockaddr *address,
  */
 int wire_watch(struct petal_wire *wire, int fd, struct wire_link *link);
 
+/* petal_wire_region_key() for memory of the wire itself, which encryption does not close. */
+int wire_region_expose(struct petal_wire_region *region,
+		       struct petal_wire_key *ret_key);
+
 /* Starts a thread that leaves all signals to the program's own threads. */
 int wire_thread_start(pthread_t *thread, void *(*run)(void *), void *arg);
 
@@ -332,6 +368,9 @@ struct petal_wire_event *wire_event(struct petal_wire_event *event,
  * it when.
  */
 int wire_link_refuse(struct wire_link *link, uint64_t *counter);
+
+/* Sends a message of the link itself, without encryption. */
+int wire_link_send(struct wire_link *link, const void *bytes, uint32_t length);
 
 /* An operation has ended, so a refused one may succeed. */
 void wire_link_relieve(struct wire_link *link);
@@ -416,8 +455,8 @@ int wire_cm_may_answer(struct petal_wire *wire, uint32_t peer);
  */
 void wire_cm_admit(struct wire_link *link);
 
-/* Makes the token for a call. */
-void wire_cm_token(struct wire_link *link);
+/* Makes the token for a call, and any encryption. Returns 0 or -ENOMEM. */
+int wire_cm_token(struct wire_link *link);
 
 /* Returns the status of DOWN for an error of a connection. */
 int wire_cm_status(const struct wire_link *link, int err);
@@ -446,6 +485,14 @@ void wire_call_go(struct wire_link *link, struct fi_info *info, int err);
 void wire_gather_share(struct petal_wire_region *region);
 void wire_gather_revoke(const struct petal_wire_region *region);
 
+/* The target of a write, for the port of frames.h. */
+void *wire_gather_find(void *link, uint64_t key, uint64_t offset,
+		       uint32_t length);
+
+/* Writes a frame or a record to the peer's inbox. */
+int wire_gather_post(struct wire_link *link, const void *frame, uint32_t bytes,
+		     uint64_t key, uint64_t address);
+
 /* Gives a new link frames. Returns the size of its offer: WIRE_OFFER_BYTES, or 0. */
 size_t wire_gather_offer(struct wire_link *link, uint8_t *ret_offer);
 
@@ -472,6 +519,22 @@ unsigned wire_gather_step(struct wire_link *link,
 
 /* After all links are armed: whether the frames let the caller sleep. */
 bool wire_gather_rests(struct petal_wire *wire);
+
+/* ofi_tls.c */
+
+/* Returns 0; or -EPERM, and counts it, if a caller has to ask for TLS and does not. */
+int wire_tls_judge(struct petal_wire *wire, bool is_asked);
+
+/* Makes a new link encrypted. @token is that of its call. Returns 0 or -ENOMEM. */
+int wire_tls_open(struct wire_link *link, const uint8_t *token);
+
+/* These take the place of their namesakes above, for a link with encryption. */
+int wire_tls_add(struct wire_link *link, const struct wire_frames_write *write);
+void wire_tls_flush(struct wire_link *link);
+void wire_tls_take(struct wire_link *link);
+bool wire_tls_rests(struct wire_link *link);
+unsigned wire_tls_step(struct wire_link *link, struct petal_wire_event *events,
+		       unsigned max);
 
 /* ofi_knock.c */
 

@@ -111,6 +111,7 @@ void wire_address_format(const struct sockaddr *address, char *text,
 
 static void link_free(struct wire_link *link)
 {
+	wire_sealed_close(link->sealed);
 	free(link->rdm);
 	free(link->buffers);
 	free(link);
@@ -131,6 +132,9 @@ static void link_close(struct wire_link *link)
 		fi_close(&link->ep->fid);
 	link->ep = NULL;
 	wire_gather_close(link);
+	if (link->inbox_mr != NULL)
+		fi_close(&link->inbox_mr->fid);
+	link->inbox_mr = NULL;
 	if (link->cq != NULL) {
 		epoll_ctl(wire->epoll_fd, EPOLL_CTL_DEL, link->cq_fd, NULL);
 		if (wire->joined_fd >= 0)
@@ -282,6 +286,8 @@ void wire_link_end(struct wire_link *link, int status)
 
 	/* Messages may still be reported, and no frame is placed after this call. */
 	wire_gather_take(link);
+	if (link->sealed != NULL)
+		wire_tls_take(link);
 	before = link->state;
 	if (before == WIRE_ENDING)
 		return;
@@ -443,10 +449,15 @@ static int cm_answer(struct petal_wire *wire, uint32_t peer,
 		     const uint8_t *token, size_t size, struct fi_info *info)
 {
 	uint8_t answer[PETAL_SEAL_ANSWER_BYTES + WIRE_OFFER_BYTES];
-	size_t offer_bytes;
+	bool has_tls = size >= PETAL_SEAL_TOKEN_BYTES + WIRE_TLS_MAGIC_BYTES &&
+		       memcmp(token + PETAL_SEAL_TOKEN_BYTES, WIRE_TLS_MAGIC,
+			      WIRE_TLS_MAGIC_BYTES) == 0;
+	size_t offer_bytes = 0;
 	struct wire_link *link;
-	int err = wire_cm_may_answer(wire, peer);
+	int err = wire_tls_judge(wire, has_tls);
 
+	if (err == 0)
+		err = wire_cm_may_answer(wire, peer);
 	if (err != 0)
 		return err;
 	err = wire_link_open(wire, peer, WIRE_ANSWERING, info, &link);
@@ -454,12 +465,17 @@ static int cm_answer(struct petal_wire *wire, uint32_t peer,
 		return cm_count_failure(wire, err);
 	petal_keyring_answer_make(&wire->keyring, wire->cluster, wire->node,
 				  token, answer);
-	offer_bytes = wire_gather_offer(link, answer + PETAL_SEAL_ANSWER_BYTES);
+	if (has_tls)
+		err = wire_tls_open(link, token);
+	else
+		offer_bytes = wire_gather_offer(
+			link, answer + PETAL_SEAL_ANSWER_BYTES);
 	if (!wire_gather_agree(link, token + PETAL_SEAL_TOKEN_BYTES,
 			       size - PETAL_SEAL_TOKEN_BYTES))
 		offer_bytes = 0;
-	err = fi_accept(link->ep, answer,
-			PETAL_SEAL_ANSWER_BYTES + offer_bytes);
+	if (err == 0)
+		err = fi_accept(link->ep, answer,
+				PETAL_SEAL_ANSWER_BYTES + offer_bytes);
 	if (err == 0) {
 		wire_cm_admit(link);
 		return 0;
@@ -675,14 +691,19 @@ static bool cm_readable(const struct petal_wire *wire)
 	return poll(&waiting, 1, 0) == 1;
 }
 
+static bool has_deadline(const struct wire_link *link)
+{
+	return link->state == WIRE_CALLING || link->state == WIRE_ANSWERING ||
+	       wire_link_shakes(link);
+}
+
 static void cm_expire(struct petal_wire *wire, uint64_t now_ns)
 {
 	for (unsigned i = 0; i < wire->link_count; i++) {
 		struct wire_link *link = wire->links[i];
 
 		if (link != NULL && link->deadline_ns <= now_ns &&
-		    (link->state == WIRE_CALLING ||
-		     link->state == WIRE_ANSWERING))
+		    has_deadline(link))
 			wire_link_end(link, -ETIMEDOUT);
 	}
 }
@@ -761,8 +782,7 @@ uint64_t wire_cm_deadline_ns(const struct petal_wire *wire)
 		const struct wire_link *link = wire->links[i];
 
 		if (link != NULL && link->deadline_ns < deadline_ns &&
-		    (link->state == WIRE_CALLING ||
-		     link->state == WIRE_ANSWERING))
+		    has_deadline(link))
 			deadline_ns = link->deadline_ns;
 	}
 	return deadline_ns;
@@ -820,7 +840,7 @@ static struct fi_info *cm_call_info(const struct petal_wire *wire,
 	return info;
 }
 
-void wire_cm_token(struct wire_link *link)
+int wire_cm_token(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 	uint64_t time_ns = petal_seal_clock_call(
@@ -835,18 +855,26 @@ void wire_cm_token(struct wire_link *link)
 		petal_keyring_token_make(&wire->keyring, wire->cluster,
 					 wire_link_called(link), time_ns,
 					 link->token);
+	return wire->keyring.encrypt == PETAL_ENCRYPT_NO
+		       ? 0
+		       : wire_tls_open(link, link->token);
 }
 
 static void cm_call_send(struct wire_link *link, const struct fi_info *info)
 {
 	uint8_t request[sizeof(link->token) + WIRE_OFFER_BYTES];
 	size_t size = sizeof(link->token);
-	int err;
+	int err = wire_cm_token(link);
 
-	wire_cm_token(link);
 	memcpy(request, link->token, size);
-	size += wire_gather_offer(link, request + size);
-	err = fi_connect(link->ep, info->dest_addr, request, size);
+	if (link->sealed != NULL) {
+		memcpy(request + size, WIRE_TLS_MAGIC, WIRE_TLS_MAGIC_BYTES);
+		size += WIRE_TLS_MAGIC_BYTES;
+	} else if (err == 0) {
+		size += wire_gather_offer(link, request + size);
+	}
+	if (err == 0)
+		err = fi_connect(link->ep, info->dest_addr, request, size);
 	/*
 	 * An error that is known at once is reported by a DOWN, like a later
 	 * one.
@@ -901,6 +929,13 @@ int petal_wire_connect(struct petal_wire *wire, uint32_t peer,
 	if (peer >= PETAL_WIRE_PEER_MAX || peer == wire->node ||
 	    wire_address_parse(address, &where, &size) != 0)
 		return -EINVAL;
+	if (wire->current[peer] != NULL &&
+	    wire->current[peer]->sealed != NULL &&
+	    !wire->current[peer]->is_proved) {
+		err = wire->current[peer]->announce ? -EALREADY : 0;
+		wire->current[peer]->announce = true;
+		return err;
+	}
 	if (wire->current[peer] != NULL)
 		return -EISCONN;
 	if (wire->coming[peer] != NULL && wire->coming[peer]->announce)

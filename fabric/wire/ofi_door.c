@@ -188,9 +188,15 @@ static void guest_refuse_crossing(const struct petal_wire *wire,
 static void guest_admit(struct petal_wire *wire, struct wire_guest *guest,
 			uint32_t peer)
 {
+	bool has_tls = guest->request.name.version == WIRE_NAME_VERSION_TLS;
 	struct wire_link *link;
-	int err = wire_cm_may_answer(wire, peer);
+	int err;
 
+	if (wire_tls_judge(wire, has_tls) != 0)
+		return;
+	if (has_tls)
+		guest->request.name.version = WIRE_NAME_VERSION;
+	err = wire_cm_may_answer(wire, peer);
 	if (err != 0) {
 		guest_refuse_crossing(wire, guest);
 		return;
@@ -202,7 +208,9 @@ static void guest_admit(struct petal_wire *wire, struct wire_guest *guest,
 	}
 	wire_cm_admit(link);
 	guest_enter(guest, link);
-	err = link_reply(link, &guest->request);
+	err = has_tls ? wire_tls_open(link, guest->request.token) : 0;
+	if (err == 0)
+		err = link_reply(link, &guest->request);
 	if (err != 0)
 		wire_link_end(link, wire_cm_status(link, -err));
 }
@@ -393,8 +401,12 @@ static void shake_dialled(struct wire_link *link)
 		err = -wire_rdm_open_endpoint(link);
 	if (err == 0) {
 		wire_link_give_time(link);
-		wire_cm_token(link);
+		err = -wire_cm_token(link);
+	}
+	if (err == 0) {
 		request.name = rdm->own;
+		if (link->sealed != NULL)
+			request.name.version = WIRE_NAME_VERSION_TLS;
 		memcpy(request.token, link->token, sizeof(request.token));
 		err = -wire_rdm_say(link, &request, sizeof(request));
 	}

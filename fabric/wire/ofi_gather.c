@@ -31,8 +31,7 @@ struct wire_gather {
 
 void petal_wire_gather(struct petal_wire *wire)
 {
-	wire->gathers = wire->wakes && wire->door == NULL &&
-			!wire_needs_local(wire);
+	wire->gathers = wire_has_sockets(wire);
 }
 
 /* Regions by their keys, which are random. */
@@ -47,29 +46,34 @@ void wire_gather_share(struct petal_wire_region *region)
 {
 	struct petal_wire_region **chain;
 
-	if (!region->wire->gathers || region->remote == NULL)
+	if (region->remote == NULL)
 		return;
 	chain = chain_of(region->wire, fi_mr_key(region->remote));
+	pthread_mutex_lock(&region->wire->lock);
 	region->next_keyed = *chain;
 	*chain = region;
+	pthread_mutex_unlock(&region->wire->lock);
 }
 
 void wire_gather_revoke(const struct petal_wire_region *region)
 {
 	struct petal_wire_region **at;
 
-	if (!region->wire->gathers || region->remote == NULL)
+	if (region->remote == NULL)
 		return;
 	at = chain_of(region->wire, fi_mr_key(region->remote));
+	pthread_mutex_lock(&region->wire->lock);
 	while (*at != NULL && *at != region)
 		at = &(*at)->next_keyed;
 	if (*at != NULL)
 		*at = region->next_keyed;
+	pthread_mutex_unlock(&region->wire->lock);
 }
 
 /* The port. */
 
-static void *find(void *self, uint64_t key, uint64_t offset, uint32_t length)
+void *wire_gather_find(void *self, uint64_t key, uint64_t offset,
+		       uint32_t length)
 {
 	const struct wire_link *link = self;
 	struct petal_wire_region *region = *chain_of(link->wire, key);
@@ -82,15 +86,13 @@ static void *find(void *self, uint64_t key, uint64_t offset, uint32_t length)
 	return region->base + offset;
 }
 
-static int post(void *self, const void *frame, uint32_t bytes, uint32_t offset)
+int wire_gather_post(struct wire_link *link, const void *frame, uint32_t bytes,
+		     uint64_t key, uint64_t address)
 {
-	struct wire_link *link = self;
 	struct iovec source = { (void *)(uintptr_t)frame, bytes };
-	struct fi_rma_iov target = {
-		.addr = link->gather->theirs.base + offset,
-		.len = bytes,
-		.key = link->gather->theirs.key,
-	};
+	struct fi_rma_iov target = { .addr = address,
+				     .len = bytes,
+				     .key = key };
 	void *desc = NULL;
 	struct fi_msg_rma message = {
 		.msg_iov = &source,
@@ -102,6 +104,14 @@ static int post(void *self, const void *frame, uint32_t bytes, uint32_t offset)
 
 	return wire_link_posted(link, bytes,
 				fi_writemsg(link->ep, &message, 0));
+}
+
+static int post(void *self, const void *frame, uint32_t bytes, uint32_t offset)
+{
+	struct wire_link *link = self;
+
+	return wire_gather_post(link, frame, bytes, link->gather->theirs.key,
+				link->gather->theirs.base + offset);
 }
 
 /* The handshake. */
@@ -119,7 +129,8 @@ size_t wire_gather_offer(struct wire_link *link, uint8_t *ret_offer)
 		free(gather);
 		return 0;
 	}
-	gather->frames.port = (struct wire_frames_port){ link, post, find };
+	gather->frames.port =
+		(struct wire_frames_port){ link, post, wire_gather_find };
 	link->gather = gather;
 	ours.key = fi_mr_key(gather->inbox_mr);
 	if (wire->info->domain_attr->mr_mode & FI_MR_VIRT_ADDR)
@@ -158,6 +169,8 @@ static bool is_live(const struct wire_link *link)
 
 int wire_gather_flush(struct wire_link *link)
 {
+	if (link != NULL && link->sealed != NULL)
+		wire_tls_flush(link);
 	return is_live(link) ? wire_frames_flush(&link->gather->frames) : 0;
 }
 
@@ -166,6 +179,8 @@ int wire_gather_add(struct wire_link *link,
 {
 	int outcome;
 
+	if (link->sealed != NULL)
+		return wire_tls_add(link, write);
 	if (link->gather == NULL)
 		return WIRE_FRAMES_DIRECT;
 	outcome = wire_frames_add(&link->gather->frames, write);
@@ -181,7 +196,7 @@ int wire_gather_add(struct wire_link *link,
 void petal_wire_plug(struct petal_wire *wire, bool is_on)
 {
 	wire->is_plugged = is_on;
-	if (is_on || !wire->gathers)
+	if (is_on)
 		return;
 	for (unsigned i = 0; i < wire->link_count; i++)
 		wire_gather_flush(wire->links[i]);
@@ -224,9 +239,12 @@ unsigned wire_gather_step(struct wire_link *link,
 
 bool wire_gather_rests(struct petal_wire *wire)
 {
-	for (unsigned i = 0; wire->gathers && i < wire->link_count; i++) {
+	for (unsigned i = 0; i < wire->link_count; i++) {
 		struct wire_link *link = wire->links[i];
 
+		if (link != NULL && link->sealed != NULL &&
+		    !wire_tls_rests(link))
+			return false;
 		if (!is_live(link))
 			continue;
 		if (wire_gather_take(link) != 0 ||

@@ -55,7 +55,9 @@ static struct wire_link *wire_up(const struct petal_wire *wire, uint32_t peer)
 
 	if (peer < PETAL_WIRE_PEER_MAX)
 		link = wire->current[peer];
-	return link != NULL && link->state == WIRE_UP ? link : NULL;
+	return link != NULL && link->state == WIRE_UP && !wire_link_shakes(link)
+		       ? link
+		       : NULL;
 }
 
 static void *link_buffer(struct wire_link *link, unsigned index)
@@ -170,23 +172,15 @@ static int send_inject(struct wire_link *link, const void *bytes,
 	return (int)err;
 }
 
-int petal_wire_send(struct petal_wire *wire, uint32_t peer, const void *bytes,
-		    uint32_t length)
+int wire_link_send(struct wire_link *link, const void *bytes, uint32_t length)
 {
-	struct wire_link *link = wire_up(wire, peer);
+	struct petal_wire *wire = link->wire;
 	uint64_t idle;
 	unsigned index;
 	ssize_t err;
 
-	if (length == 0 || length > PETAL_WIRE_MESSAGE_MAX)
-		return -EMSGSIZE;
-	if (link == NULL)
-		return -ENOTCONN;
 	if (link->rdm != NULL)
 		return wire_rdm_send(link, bytes, length);
-	err = wire_gather_flush(link);
-	if (err != 0)
-		return (int)err;
 	if (may_inject(link, length))
 		return send_inject(link, bytes, length);
 	idle = ~link->sends_busy & wire_bits(PETAL_WIRE_SENDS_MAX);
@@ -202,6 +196,25 @@ int petal_wire_send(struct petal_wire *wire, uint32_t peer, const void *bytes,
 	else
 		wire_link_end(link, (int)err);
 	return (int)err;
+}
+
+int petal_wire_send(struct petal_wire *wire, uint32_t peer, const void *bytes,
+		    uint32_t length)
+{
+	struct wire_link *link = wire_up(wire, peer);
+	int err;
+
+	if (length == 0 || length > PETAL_WIRE_MESSAGE_MAX)
+		return -EMSGSIZE;
+	if (link == NULL)
+		return -ENOTCONN;
+	if (link->sealed != NULL)
+		return wire_tls_add(link,
+				    &(struct wire_frames_write){
+					    WIRE_FRAMES_PUT, bytes, length, 0,
+					    WIRE_SEALED_MESSAGE, 0, 0 });
+	err = wire_gather_flush(link);
+	return err != 0 ? err : wire_link_send(link, bytes, length);
 }
 
 static int write_check(const struct petal_wire *wire,
@@ -275,15 +288,15 @@ int petal_wire_write(struct petal_wire *wire, uint32_t peer,
 		return check;
 	if (link == NULL)
 		return -ENOTCONN;
-	if (link->rdm != NULL)
-		return wire_rdm_write(link, from, local, length, to, offset,
-				      notify, data, cookie);
 	err = wire_gather_add(
 		link, &(struct wire_frames_write){
 			      notify ? WIRE_FRAMES_NOTIFY : WIRE_FRAMES_WRITE,
 			      local, length, to->key, offset, data, cookie });
 	if (err != WIRE_FRAMES_DIRECT)
 		return (int)err;
+	if (link->rdm != NULL)
+		return wire_rdm_write(link, from, local, length, to, offset,
+				      notify, data, cookie);
 	idle = ~link->writes_busy & wire_bits(PETAL_WIRE_WRITES_MAX);
 	if (idle == 0)
 		return wire_link_refuse(link, &wire->counters.busy_writes);
@@ -369,13 +382,13 @@ int petal_wire_push(struct petal_wire *wire, uint32_t peer,
 		return check;
 	if (link == NULL)
 		return -ENOTCONN;
-	if (link->rdm != NULL)
-		return wire_rdm_push(link, from, local, length, to, offset);
 	check = wire_gather_add(link, &(struct wire_frames_write){
 					      WIRE_FRAMES_PUSH, local, length,
 					      to->key, offset, 0, 0 });
 	if (check != WIRE_FRAMES_DIRECT)
 		return check;
+	if (link->rdm != NULL)
+		return wire_rdm_push(link, from, local, length, to, offset);
 	return wire_link_posted(
 		link, length,
 		write_post(link, NULL, from, local, length, to, offset,
@@ -394,13 +407,13 @@ int petal_wire_put(struct petal_wire *wire, uint32_t peer, const void *bytes,
 		return -EINVAL;
 	if (link == NULL)
 		return -ENOTCONN;
-	if (link->rdm != NULL)
-		return wire_rdm_put(link, bytes, length, to, offset);
 	err = wire_gather_add(link, &(struct wire_frames_write){
 					    WIRE_FRAMES_PUT, bytes, length,
 					    to->key, offset, 0, 0 });
 	if (err != WIRE_FRAMES_DIRECT)
 		return (int)err;
+	if (link->rdm != NULL)
+		return wire_rdm_put(link, bytes, length, to, offset);
 	if (!link_must_wake(link))
 		err = fi_inject_write(link->ep, bytes, length, 0,
 				      to->base + offset, to->key);
@@ -700,7 +713,7 @@ unsigned wire_link_step(struct wire_link *link, struct petal_wire_event *events,
 		count +=
 			link_collect(link, events + count, max - count, &empty);
 	count += wire_gather_step(link, events + count, max - count);
-	if (count < max && link->state == WIRE_ENDING &&
+	if (count < max && link->state == WIRE_ENDING && !wire_tls_owes(link) &&
 	    (empty || !link->was_up))
 		count += link_bury(link, events + count, max - count);
 	return count;
@@ -709,11 +722,13 @@ unsigned wire_link_step(struct wire_link *link, struct petal_wire_event *events,
 void wire_link_take_back(struct wire_link *link)
 {
 	link->injected = false;
+	if (link->sealed != NULL)
+		wire_sealed_release(link->sealed);
+	wire_gather_flush(link);
 	if (link->rdm != NULL) {
 		wire_rdm_take_back(link);
 		return;
 	}
-	wire_gather_flush(link);
 	while (link->lent != 0 && link->state == WIRE_UP)
 		receive_post(link, link->lent_receives[--link->lent]);
 	if (wire_link_deepens(link))

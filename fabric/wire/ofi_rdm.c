@@ -161,7 +161,7 @@ static int rdm_open_name(struct wire_link *link)
 				      &rdm->word_region);
 
 	if (err == 0)
-		err = petal_wire_region_key(rdm->word_region, &rdm->own.word);
+		err = wire_region_expose(rdm->word_region, &rdm->own.word);
 	if (err == 0)
 		err = fi_getname(&link->ep->fid, rdm->own.bytes, &length);
 	rdm->own.version = WIRE_NAME_VERSION;

@@ -76,6 +76,8 @@ struct wire_name {
 };
 
 #define WIRE_NAME_VERSION 1u
+/* The version in a request that asks for TLS. */
+#define WIRE_NAME_VERSION_TLS 2u
 
 /* The first bytes that a calling node sends. */
 struct wire_request {

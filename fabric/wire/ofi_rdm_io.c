@@ -602,7 +602,7 @@ unsigned wire_rdm_step(struct wire_link *link, struct petal_wire_event *events,
 		count += wire_link_rise(link, events);
 	if (count < max && link->state == WIRE_UP)
 		count += rdm_work(link, is_ready, events + count, max - count);
-	if (count < max && link->state == WIRE_ENDING)
+	if (count < max && link->state == WIRE_ENDING && !wire_tls_owes(link))
 		count += rdm_bury(link, events + count, max - count);
 	return count;
 }

@@ -13,12 +13,13 @@
  *    distant watch DIR RING      says so, and ends when the ring does not go on there
  *    distant rate DIR RING N     how long a put takes, and a take with its acknowledgement
  *    distant put DIR RING N      puts so many
+ *    distant say DIR RING TEXT   puts this text
  *    distant follow DIR RING     puts, wherever it is led, until it is killed: a line for
  *                                each epoch in which that works
  *    distant work DIR RING       takes what there is, wherever it is led, until it is killed:
  *                                a line for each message, when it asked for it, and the lsn
  *
- * Run by far.sh, moved.sh and parted.sh.
+ * Run by encrypt.py, far.sh, moved.sh and parted.sh.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -405,6 +406,11 @@ int main(int argc, char **argv)
 		rate((unsigned)atoi(argv[4]));
 	else if (strcmp(argv[1], "put") == 0 && argc == 5)
 		put_many((unsigned)atoi(argv[4]));
+	else if (strcmp(argv[1], "say") == 0 && argc == 5)
+		check(petal_ring_send(&ring, 1, argv[4],
+				      (uint32_t)strlen(argv[4]),
+				      PETAL_LEVEL_MEM3, soon(), NULL),
+		      "cannot put");
 	else if (strcmp(argv[1], "work") == 0)
 		work(dirs, argv[3]);
 	else if (strcmp(argv[1], "follow") == 0)

@@ -114,8 +114,9 @@ wait "$probe" || :
 await is_whole
 await petal node add d=127.0.0.1 --dir a
 mv "$sandbox/said" d.conf
+grep -qx 'encrypt = yes' d.conf || fail "the new node would not encrypt: $(cat d.conf)"
 start d
-await is b 's["nodes"][3]["state"] == "up"'
+await is b 's["nodes"][3]["state"] == "up" and all(n["encrypted"] for n in s["nodes"])'
 cp nodes.pub with-d.pub
 stop d
 await is a 's["nodes"][3]["state"] != "up"'

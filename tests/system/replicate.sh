@@ -64,6 +64,17 @@ else
 fi
 nothing_left 'engines'
 
+(inside timeout 600 "$petal" bench encrypt --json --quick --rounds 1 --case w1) \
+	>"$sandbox/rows" 2>"$sandbox/errors" || fail "encrypt ended badly: $(cat "$sandbox/errors")"
+python3 - "$sandbox/rows" <<'END' || fail "encrypt: rows that make no sense"
+import json
+import sys
+
+rows = [json.loads(line) for line in open(sys.argv[1])][1:]
+assert {row["impl"] for row in rows if row["n"] > 0} == {"plaintext", "encrypted"}, rows
+END
+nothing_left 'encrypt'
+
 if [[ -x ${petal%/*}/../bench/idle ]]; then
 	(inside timeout 600 "$petal" bench idle --json --rounds 1 --only patient) \
 		>"$sandbox/rows" 2>"$sandbox/errors" ||

@@ -41,6 +41,7 @@ struct init {
 	const char *shared;    /* a host name of all nodes; NULL: none */
 	const char *provider;  /* NULL: the default of petald */
 	const char *poll_us;   /* the same */
+	const char *encrypt;
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -61,6 +62,8 @@ static void usage(FILE *to)
 	      "  --provider NAME libfabric's provider between the nodes: tcp (default), verbs\n"
 	      "                  for RoCE and InfiniBand, efa, opx or psm3. With verbs, give\n"
 	      "                  --nodes the addresses of the adapters\n"
+	      "  --encrypt yes|no\n"
+	      "                  encrypt the traffic between the nodes (default: yes over tcp)\n"
 	      "  --poll-us VALUE how long the nodes poll before they sleep: auto (default), up to\n"
 	      "                  10000 microseconds, or always, which needs a core for each node\n"
 	      "  --client-nodes LIST\n"
@@ -205,6 +208,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "numa-node", .text = &init->numa_node },
 		{ "shared-name", .text = &init->shared },
 		{ "provider", .text = &init->provider },
+		{ "encrypt", .text = &init->encrypt },
 		{ "poll-us", .text = &init->poll_us },
 		{ 0 },
 	};
@@ -231,6 +235,11 @@ static int read_options(int argc, char **argv, struct init *init)
 				 &numa_node) < 0)
 		return complain("--numa-node", init->numa_node,
 				"a number from 0 to 63");
+	if (init->encrypt == NULL)
+		init->encrypt = cli_layout_encrypt(init->provider);
+	if (strcmp(init->encrypt, "yes") != 0 &&
+	    strcmp(init->encrypt, "no") != 0)
+		return complain("--encrypt", init->encrypt, "yes or no");
 	/* On one host, each node could read the secret keys of the others anyway. */
 	init->has_pairs = init->keys == NULL ? init->list != NULL
 					     : strcmp(init->keys, "pairs") == 0;
@@ -416,12 +425,13 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%s%s%s%s%s"
+		"dir = %s\n%sencrypt = %s\n%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
 		"sqs_strict = yes\n"
 		"journal_bytes = %s\n",
-		is_here ? name : CLI_HOST_DIR, keys, provider, poll_us, numa,
+		is_here ? name : CLI_HOST_DIR, keys, init->encrypt, provider,
+		poll_us, numa,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT

@@ -62,9 +62,11 @@ static int write_configs(struct cli_petals *petals)
 
 		err = cli_layout_write(
 			&layout, i, petal->config,
-			"dir = %s\nkey = cluster.key\nprovider = %s\n"
+			"dir = %s\nkey = cluster.key\nprovider = %s\nencrypt = %s\n"
 			"journal_bytes = %" PRIu64 "\n" CLI_LAYOUT_PATIENT,
-			petal->name, petals->provider, petals->journal_bytes);
+			petal->name, petals->provider,
+			cli_layout_encrypt(petals->provider),
+			petals->journal_bytes);
 		if (err < 0)
 			return cli_petals_fail(petals, "cannot write '%s': %s",
 					       petal->config,

@@ -91,6 +91,8 @@ static const struct cli_bench_program programs[] = {
 	  false, QUEUES },
 	{ "mirror", "lag of petal backup --follow, 50 ms away", false,
 	  REPLICATION },
+	{ "encrypt", "records with three copies, with and without TLS", false,
+	  REPLICATION },
 	{ "engines", "records on two disks, with and without io_uring", false,
 	  REPLICATION },
 	{ "failover", "time without service after kill -9 of the primary",

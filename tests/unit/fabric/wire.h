@@ -9,6 +9,7 @@
  * reported. One thread drives both. The provider is that of PETAL_TEST_PROVIDER
  * in the environment, or what a test defines as WIRE_PROVIDER, or else tcp.
  * PETAL_TEST_LISTEN gives another address, because verbs cannot use 127.0.0.1.
+ * With PETAL_TEST_ENCRYPT=yes, the wires encrypt.
  */
 
 #include "tests/check.h"
@@ -17,6 +18,7 @@
 #include <signal.h>
 #include <sys/mman.h>
 
+#include "fabric/auth/keyring.h"
 #include "fabric/program/provider.h"
 #include "fabric/wire.h"
 #include "shm/clock.h"
@@ -74,6 +76,13 @@ static inline bool is_rdm(void)
 		(strcmp(told, "mute") == 0 || strcmp(told, "swaps") == 0));
 }
 
+static inline bool is_encrypted(void)
+{
+	const char *told = getenv("PETAL_TEST_ENCRYPT");
+
+	return told != NULL && strcmp(told, "yes") == 0;
+}
+
 static inline int open_wire(uint32_t node, const char *listen, const char *key,
 			    struct petal_wire **ret_wire)
 {
@@ -83,9 +92,17 @@ static inline int open_wire(uint32_t node, const char *listen, const char *key,
 		.listen = listen,
 		.cluster = "wire test",
 	};
+	struct petal_keyring keyring;
+	int err;
 
 	memcpy(options.key, key, strlen(key));
-	return petal_wire_open(&options, ret_wire);
+	err = petal_wire_open(&options, ret_wire);
+	if (err == 0 && is_encrypted()) {
+		petal_keyring_init(&keyring, node, options.key);
+		keyring.encrypt = PETAL_ENCRYPT_YES;
+		petal_wire_set_keyring(*ret_wire, &keyring);
+	}
+	return err;
 }
 
 static inline void party_open(struct party *party, uint32_t node)

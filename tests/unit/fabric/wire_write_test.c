@@ -406,11 +406,17 @@ static void write__beyond_the_bound_is_eagain(void **state)
 
 	connect_parties(f);
 	for (unsigned round = 0; round < 3; round++) {
-		for (unsigned i = 0; i < PETAL_WIRE_WRITES_MAX; i++)
-			assert_ok(write_to_b(f, 0, 4096 * i, 4096, i));
-		assert_outcome(write_to_b(f, 0, 0, 1, 99), -EAGAIN);
+		unsigned count = 0;
+		int err;
+
+		while ((err = write_to_b(f, 0, 4096 * count, 4096, count)) == 0)
+			count++;
+		assert_outcome(err, -EAGAIN);
+		/* Encrypted writes go into frames, which allow more. */
+		assert_in_range(count, PETAL_WIRE_WRITES_MAX,
+				is_encrypted() ? 256 : PETAL_WIRE_WRITES_MAX);
 		assert_int_equal(counters(&f->a).busy_writes, round + 1);
-		for (unsigned i = 0; i < PETAL_WIRE_WRITES_MAX; i++) {
+		for (unsigned i = 0; i < count; i++) {
 			struct petal_wire_event *event =
 				expect(&f->a, &f->b, PETAL_WIRE_WROTE);
 
