@@ -21,6 +21,10 @@
  * second ring have the ratio of the medians. About a thousand records wait in both rings; with
  * --case full, a quarter of each ring is waiting records.
  *
+ * With --case slow it asks what a slow backup costs. In each round, a backup is first killed, and
+ * then gets 1 ms of each 100 ms by SIGSTOP and SIGCONT. Both rates are measured from 3 s after the
+ * fault on. The row has the median rate beside the slow backup, and its note the median ratio.
+ *
  * A kill waits until each node has the memory of the next epoch ready, or says that it lacks it.
  *
  * What can go wrong: a petald does not come back or nobody follows, which ends
@@ -31,11 +35,13 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "bench/method/median.h"
 #include "bench/method/nest.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
@@ -57,6 +63,10 @@
 #define TICKS 400u
 
 #define KEEP_MS 3000u /* longer than a petald needs to be back */
+
+#define SLOW_SETTLE_NS PETAL_S(3)
+#define SLOW_MEASURE_NS PETAL_S(5)
+#define SLOW_ROUNDS_MAX 5u
 
 enum kind { PRIMARY, LEADER, RESTART, REJOIN, KINDS };
 
@@ -539,6 +549,100 @@ static int run_level(struct failover *run, enum petal_level level)
 	return err;
 }
 
+/* A slow backup. */
+
+/* Lets some time pass, in which the process @slow hardly runs; 0: none is slow. */
+static int throttle(pid_t slow, uint64_t for_ns)
+{
+	const struct timespec stopped = petal_clock_timespec(PETAL_MS(99));
+	const struct timespec running = petal_clock_timespec(PETAL_MS(1));
+	uint64_t end_ns = petal_clock_now_ns() + for_ns;
+
+	while (!petal_nest_stopped() && petal_clock_now_ns() < end_ns) {
+		if (slow != 0)
+			kill(slow, SIGSTOP);
+		clock_nanosleep(CLOCK_MONOTONIC, 0, &stopped, NULL);
+		if (slow != 0)
+			kill(slow, SIGCONT);
+		clock_nanosleep(CLOCK_MONOTONIC, 0, &running, NULL);
+	}
+	return petal_nest_stopped() ? -EINTR : 0;
+}
+
+static int measure_rate(struct failover *run, pid_t slow, double *ret_rate)
+{
+	int err = throttle(slow, SLOW_SETTLE_NS);
+	uint64_t first = run->succession.book->first;
+	uint64_t start_ns = petal_clock_now_ns();
+
+	if (err == 0)
+		err = throttle(slow, SLOW_MEASURE_NS);
+	if (err == 0)
+		*ret_rate = (double)(run->succession.book->first - first) *
+			    1e9 / (double)(petal_clock_now_ns() - start_ns);
+	return err;
+}
+
+/* A new ring knows nothing of the last round. Node 1 leads it, and node 3 is the bad backup. */
+static int compare_rates(struct failover *run, double *ret_off,
+			 double *ret_slow)
+{
+	struct view view;
+	int err = remake_ring(run, 1);
+
+	if (err == 0)
+		err = await_whole(run, &view);
+	if (err == 0)
+		err = begin(run);
+	if (err < 0)
+		return err;
+	petal_trio_kill(&run->trio, PETAL_TRIO);
+	err = measure_rate(run, 0, ret_off);
+	if (err == 0)
+		err = petal_trio_restart(&run->trio, PETAL_TRIO);
+	if (err == 0)
+		err = await_whole(run, &view);
+	if (err == 0)
+		err = measure_rate(
+			run,
+			run->nest.children[run->trio.first + PETAL_TRIO - 1],
+			ret_slow);
+	return err < 0 ? err : finish(run);
+}
+
+static int run_slow(struct failover *run, enum petal_level level)
+{
+	unsigned rounds = run->options.rounds < SLOW_ROUNDS_MAX
+				  ? run->options.rounds
+				  : SLOW_ROUNDS_MAX;
+	double rates[SLOW_ROUNDS_MAX], ratios[SLOW_ROUNDS_MAX], off;
+	struct petal_row row;
+	char words[160];
+
+	run->level = level;
+	for (unsigned i = 0; i < rounds; i++) {
+		int err = compare_rates(run, &off, &rates[i]);
+
+		if (err < 0)
+			return err;
+		ratios[i] = rates[i] / off;
+	}
+	snprintf(words, sizeof(words),
+		 "%.2f times the rate with that backup switched off; it runs "
+		 "for 1 ms in 100 ms; from 3 s to 8 s after the fault",
+		 petal_median(ratios, rounds));
+	petal_row_init(&row, "failover");
+	row.question = "slow";
+	row.impl = "petal";
+	row.level = petal_level_name(level);
+	row.bytes = PETAL_SUCCESSION_BYTES;
+	row.window = PETAL_SUCCESSION_WINDOW;
+	row.rounds = rounds;
+	row.msgs_per_s = petal_median(rates, rounds);
+	row.note = words;
+	return petal_row_print(&run->sink, &row);
+}
+
 static int run_sizes(struct failover *run)
 {
 	struct view view;
@@ -569,6 +673,10 @@ static int run_all(struct failover *run)
 	run->ring_bytes = RING_BYTES;
 	if (err == 0)
 		err = start_ring(run);
+	if (err == 0 && run->options.question != NULL) {
+		err = run_slow(run, PETAL_LEVEL_MEM2);
+		return err < 0 ? err : run_slow(run, PETAL_LEVEL_DISK2);
+	}
 	if (err == 0 && petal_options_want(run->options.only, "idle"))
 		err = print_idle(run);
 	if (err == 0)
@@ -609,11 +717,11 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	if (run.options.question != NULL &&
-	    (run.options.bytes == 0 ||
-	     strcmp(run.options.question, "full") != 0)) {
+	    strcmp(run.options.question,
+		   run.options.bytes == 0 ? "slow" : "full") != 0) {
 		fprintf(stderr,
-			"failover: --case is '%s', expected 'full', together "
-			"with --bytes\n",
+			"failover: --case is '%s', expected 'slow', or 'full' "
+			"together with --bytes\n",
 			run.options.question);
 		return 2;
 	}

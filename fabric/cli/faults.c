@@ -72,6 +72,14 @@ static bool is_client(const struct verdict *v, const json_t *node)
 		       "role", "client");
 }
 
+static bool is_slow(const struct verdict *v, const json_t *node)
+{
+	const json_t *line = find_node(json_object_get(v->answer, "nodes"),
+				       number(node, "node"));
+
+	return is_true(line, "slow") && is_true(line, "up");
+}
+
 static const char *name_of(const struct verdict *v, long long node)
 {
 	const json_t *line =
@@ -125,7 +133,11 @@ static void judge_member(struct verdict *v, const json_t *ring,
 		    name, node, cli_ask_text(v->answer, "dir_option"), node);
 	if (is_text(member, "state", "self"))
 		kinds |= OWN;
-	if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
+	if (strcmp(word, "away") == 0 && is_slow(v, member))
+		say(v, kinds,
+		    "ring %s: member %s is detached, because it is slow", name,
+		    node);
+	else if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
 		say(v, kinds, "ring %s: member %s is away", name, node);
 	else if (strcmp(word, "catching up") == 0)
 		say(v, kinds, "ring %s: member %s is still catching up", name,
@@ -480,6 +492,11 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 			    cli_ask_text(object, "name"),
 			    is_text(object, "state", "silent") ? "silent"
 							       : "gone");
+		if (is_true(object, "slow"))
+			say(&v, CLI_FAULTS_OTHER,
+			    "node %s is slow: its %s holds up the other members of a ring",
+			    cli_ask_text(object, "name"),
+			    cli_ask_text(object, "slow_cause"));
 		judge_clock(&v, object);
 	}
 	json_array_foreach (json_object_get(answer, "rings"), i, object)

@@ -36,6 +36,7 @@
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
+#include "fabric/replica/slow.h"
 #include "fabric/replica/views.h"
 #include "fabric/replica/voices.h"
 
@@ -700,6 +701,17 @@ static void add_traffic(const struct daemon *d, uint32_t node, json_t *object)
 				: petal_wire_is_encrypted(d->node.wire, node)));
 }
 
+static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)
+{
+	enum daemon_slow_cause cause = daemon_slow_cause(&d->node, node);
+
+	json_object_set_new(object, "slow",
+			    json_boolean(cause != DAEMON_SLOW_NOT));
+	if (cause != DAEMON_SLOW_NOT)
+		json_object_set_new(object, "slow_cause",
+				    json_string(daemon_slow_name(cause)));
+}
+
 static json_t *nodes_json(const struct daemon *d)
 {
 	json_t *list = json_array();
@@ -730,6 +742,7 @@ static json_t *nodes_json(const struct daemon *d)
 		add_release(d, line->node, json_array_get(list, i));
 		add_clock(d, line->node, json_array_get(list, i));
 		add_traffic(d, line->node, json_array_get(list, i));
+		add_slowness(d, line->node, json_array_get(list, i));
 	}
 	return list;
 }

@@ -759,6 +759,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 
 - running (1 if *petald* answers)
 - up (1 if this node can reach the node in the label _node_)
+- slow (1 if that node holds up the other members of a ring)
 - clock_ahead_seconds (how far the clock of that node is ahead of the cluster's time)
 - journal_used_bytes
 - journal_capacity_bytes

@@ -297,7 +297,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 *member_out_ms* = _N_
 	How long a member may be away, make no progress, or have a failed or hung disk, before the
 	ring does what *when_out* says, from 100 to 86400000 milliseconds. After this time, a
-	primary with such a disk also hands the ring to a backup. This key applies to rings whose
+	primary with such a disk also hands the ring to a backup. With *when_out* = *replace*, a
+	backup that stays slow for this time is replaced, too. This key applies to rings whose
 	primary is this node. The time should be longer than a restart of *petald*. Otherwise each
 	restart makes the rings replace the node, or continue with two members. Default: 30000.
 

@@ -8,6 +8,7 @@
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/slow.h"
 #include "fabric/replica/views.h"
 #include "shm/clock.h"
 
@@ -104,9 +105,8 @@ static bool has_long_lease(struct daemon_ring *ring)
 	return any;
 }
 
-/* Programs of this host reach a primary on another host only at its address for clients. */
-static bool would_strand(const struct replica *d,
-			 const struct daemon_ring *ring, uint32_t home)
+bool daemon_failback_would_strand(const struct replica *d,
+				  const struct daemon_ring *ring, uint32_t home)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		if (d->config.nodes[i].member.node == home)
@@ -130,8 +130,9 @@ static bool is_due(struct replica *d, struct daemon_ring *ring)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		is_whole &= daemon_views_see(d, ring, i) == DAEMON_VIEW_IN;
 	if (is_whole && is_steady(d, home) &&
+	    !daemon_slow_is_shunned(d, home) &&
 	    d->now_ns >= ring->failback.retry_ns &&
-	    !would_strand(d, ring, home))
+	    !daemon_failback_would_strand(d, ring, home))
 		return !has_long_lease(ring);
 	ring->failback.has_looked = false;
 	return false;

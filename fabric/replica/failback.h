@@ -24,4 +24,9 @@
 
 void daemon_failback_step(struct replica *d);
 
+/* Programs of this host reach a primary on another host only at its address for clients. */
+bool daemon_failback_would_strand(const struct replica *d,
+				  const struct daemon_ring *ring,
+				  uint32_t home);
+
 #endif

@@ -20,7 +20,7 @@
 #define MESSAGE_VERSION_SPOKEN 14u
 /* The newest one, which adds the message CLOCK. */
 #define MESSAGE_VERSION_CLOCKS 15u
-/* The same release adds NEED, and fabric/protocol/lifecycle.h. */
+/* The same release adds NEED, SLOW, and fabric/protocol/lifecycle.h. */
 #define MESSAGE_VERSION_LIFECYCLE MESSAGE_VERSION_CLOCKS
 
 enum message_type {
@@ -60,6 +60,7 @@ enum message_type {
 	MESSAGE_CLOCK,
 	MESSAGE_CLOCK_ANSWER,
 	MESSAGE_NEED, /* only a head: see sizing.h */
+	MESSAGE_SLOW,
 };
 
 struct message_head {
@@ -152,6 +153,13 @@ struct message_clock {
 	uint64_t asked_ns;            /* by the clock of the node that asks */
 	uint64_t host_ns, cluster_ns; /* since 1970 */
 	uint64_t is_confirmed;
+};
+
+/* A node is slow: see slow.h. */
+struct message_slow {
+	struct message_head head;
+	uint32_t node;
+	uint32_t cause; /* enum daemon_slow_cause */
 };
 
 /* REST and WAKE: see doze.h. */

@@ -31,6 +31,7 @@
 #include "fabric/replica/send.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/slow.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
@@ -494,6 +495,8 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 	case MESSAGE_NEED:
 		daemon_room_need(d, event->peer);
 		return true;
+	case MESSAGE_SLOW:
+		return daemon_slow_heard(d, event->bytes, event->length);
 	case MESSAGE_REST:
 	case MESSAGE_WAKE:
 		return daemon_doze_heard(d, event->peer, event->bytes,

@@ -61,7 +61,7 @@ static bool is_in(const struct petal_primary_member *member)
  * Notes since when a backup makes no progress. A backup that catches up is not
  * out, because a new one would take longer. Nor is a backup out that has all
  * records, and waits until the registry counts it. For the primary itself, only
- * its disk matters.
+ * its disk matters. pacing.c looks after a backup that it has detached.
  */
 static void note(struct replica *d, struct daemon_ring *ring, unsigned i)
 {
@@ -70,10 +70,12 @@ static void note(struct replica *d, struct daemon_ring *ring, unsigned i)
 		&primary->replication.members[i];
 	struct daemon_out *out = &ring->out[i];
 	bool works = member->attached && !member->disk_failed;
+	bool has_all = works && member->memory_pos >= primary->accepted.pos;
+	bool is_slow = daemon_ring_has_detached(ring, i) &&
+		       is_there(d, ring->config.members[i]);
 
-	if (i == ring->self
-		    ? !primary->replication.journal_frozen
-		    : works && member->memory_pos >= primary->accepted.pos)
+	if (i == ring->self ? !primary->replication.journal_frozen
+			    : has_all || is_slow)
 		out->since_ns = 0;
 	else if (out->since_ns == 0 ||
 		 (works && member->memory_pos != out->memory_pos))

@@ -51,6 +51,17 @@ static bool is_answered(const struct daemon_ring *ring, unsigned i,
 	       (offered->pos == end->pos && offered->crc == end->crc);
 }
 
+/* A slow member may join again when the last writes to it have ended. */
+static bool is_kept_out(const struct daemon_ring *ring, unsigned i)
+{
+	bool has_writes = false;
+
+	for (unsigned n = 0; n < DAEMON_FLIGHTS; n++)
+		has_writes |= ring->members[i].flights[n].busy;
+	return daemon_ring_has_detached(ring, i) ||
+	       (has_writes && !ring->primary.replication.members[i].attached);
+}
+
 void daemon_rings_offered(struct replica *d, uint32_t peer,
 			  const struct daemon_offer *offer)
 {
@@ -72,6 +83,8 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 		d->counts.bad_messages++;
 		return;
 	}
+	if (is_kept_out(ring, (unsigned)i))
+		return;
 	if (is_answered(ring, (unsigned)i, &offer->end))
 		return; /* the backup repeated its offer before START came */
 	ring->members[i].data = offer->keys.data;

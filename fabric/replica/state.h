@@ -24,6 +24,7 @@
 #include "fabric/registry.h"
 #include "fabric/replica/about.h"
 #include "fabric/replica/hang.h"
+#include "fabric/replica/lag.h"
 #include "fabric/replica/promise.h"
 #include "fabric/replica/rests.h"
 #include "fabric/replica/world.h"
@@ -52,6 +53,8 @@
  *    opens.c      rings that programs of this host have open
  *    retention.c  the histories with which a ring is created
  *    send.c       control messages to other nodes; message.h has their format
+ *    slow.c       which nodes are known as slow
+ *    lag.c        finds the member that holds up a ring
  *    swaps.c      compare-and-swaps under way in the registry
  *    views.c      how primaries on other nodes see the members of their rings
  *    doze.c       members agree that they need not watch the memory of an idle ring
@@ -97,6 +100,7 @@
  *    reshape.c    gives a ring another size, primary or member, on request
  *    failback.c   gives a ring back to the primary that it had before a failure
  *    sizing.c     lets a ring without a stated size grow and shrink
+ *    pacing.c     detaches and replaces slow backups, and hands over the rings of a slow primary
  *    import.c     gives a ring that is being restored the log of a backup
  *    out.c        applies when_out to a member that stays away
  *    idle.c       decides which rings need no steps
@@ -336,6 +340,14 @@ struct daemon_failback_ring {
 		[PETAL_LOG_QUEUES_MAX]; /* the oldest ones, at the last look */
 };
 
+/* The notes by which a primary deals with a slow member: see pacing.h. */
+struct daemon_pacing_ring {
+	uint64_t idle_pos;     /* no sample is needed while the log ends here */
+	uint64_t needs_all_ns; /* until then, no member is detached */
+	uint64_t again_ns;     /* the next try to replace it, or to hand over */
+	struct daemon_lag lag;
+};
+
 /* The program that is one owner of a ring. */
 struct daemon_owner {
 	int pid; /* may be 0, in another PID namespace */
@@ -432,6 +444,7 @@ struct daemon_ring {
 	struct daemon_reshape reshape;
 	struct daemon_sizing sizing;
 	struct daemon_failback_ring failback;
+	struct daemon_pacing_ring pacing;
 	uint64_t cleared_pos; /* a sparse backup has freed its pages before this position */
 	uint64_t pages_end_pos; /* see daemon_pages_limit() */
 	struct daemon_out out[PETAL_LOG_MEMBERS];
@@ -476,6 +489,14 @@ struct daemon_ring {
 	unsigned fixed_count; /* of these: see is_fixed */
 	struct daemon_owner owners[PETAL_LOG_OWNERS];
 };
+
+/* Whether the primary does without member @i, because it is slow. */
+static inline bool daemon_ring_has_detached(const struct daemon_ring *ring,
+					    unsigned i)
+{
+	return ring->pacing.lag.state == DAEMON_LAG_DETACHED &&
+	       ring->pacing.lag.member == i;
+}
 
 /* A word that another member writes, and its value when the slot fell asleep. */
 struct daemon_word {
@@ -706,10 +727,28 @@ struct daemon_reading {
 	int64_t least_ns, most_ns;
 };
 
+/* The part of a node that is slow, as nodes tell each other. */
+enum daemon_slow_cause {
+	DAEMON_SLOW_NOT,
+	DAEMON_SLOW_DISK,
+	DAEMON_SLOW_LINK_OR_CPU,
+	DAEMON_SLOW_LINK,
+	DAEMON_SLOW_CPU,
+	DAEMON_SLOW_STARVED, /* it waits for a CPU, which may be true of all nodes */
+};
+
+/* The reports about a node, and the times at which they expire: see slow.h. */
+struct daemon_slow {
+	enum daemon_slow_cause cause;
+	uint64_t named_ns, shunned_ns, starved_ns;
+	uint64_t repeat_ns; /* our next report, at the earliest */
+};
+
 struct daemon_peer {
 	bool polls; /* its last HELLO has announced poll_us = always */
 	bool up;
 	struct daemon_health health;
+	struct daemon_slow slow;
 	bool is_short, told_short; /* of pages, it and this node: see pages.h */
 	struct daemon_kin lineage;
 	uint64_t changed_ns; /* when "up" has changed; 0: never */
@@ -895,6 +934,15 @@ struct daemon_failback {
 	bool is_busy;
 };
 
+/* See pacing.h. */
+struct daemon_pacing {
+	uint64_t look_ns;
+	uint64_t progress; /* that of the node, at the last look */
+	uint64_t starved_ns; /* grows while the looks are late, and shrinks otherwise */
+	uint64_t repeat_ns; /* the next report of that, at the earliest */
+	bool is_busy;
+};
+
 /* See pages.h. */
 struct daemon_pages {
 	bool is_short;
@@ -1053,6 +1101,7 @@ struct replica {
 	struct daemon_packs packs;
 	struct daemon_spill spill;
 	struct daemon_failback failback;
+	struct daemon_pacing pacing;
 	struct daemon_pages pages;
 	struct daemon_deleted deleted;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];

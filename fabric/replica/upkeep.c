@@ -13,6 +13,7 @@
 #include "fabric/replica/join.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/pacing.h"
 #include "fabric/replica/packs.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/proxy.h"
@@ -170,6 +171,11 @@ static uint64_t failback_due_ns(const struct replica *d)
 	if (d->failback.wait_ns == 0)
 		return PETAL_CLOCK_NEVER;
 	return d->failback.is_busy ? 0 : d->failback.look_ns;
+}
+
+static uint64_t pacing_due_ns(const struct replica *d)
+{
+	return d->pacing.look_ns;
 }
 
 static void step_requests(struct replica *d)
@@ -363,6 +369,10 @@ static const struct task tasks[] = {
 	{ .name = "failback",
 	  .step = daemon_failback_step,
 	  .due_ns = failback_due_ns },
+	{ .name = "pacing",
+	  .step = daemon_pacing_step,
+	  .next_ns = daemon_pacing_next_ns,
+	  .due_ns = pacing_due_ns },
 	{ .name = "requests", .step = step_requests, .due_ns = requests_due_ns },
 	{ .name = "quota",
 	  .phase = DAEMON_UPKEEP_RINGS,

@@ -398,6 +398,10 @@ static void ring_timer(void *arg, const void *bytes, size_t length)
 		step_by(node, node->due_ns - now_ns);
 		return;
 	}
+	if (sim_slow_cpu_ns(node) != 0) {
+		step_by(node, sim_slow_cpu_ns(node));
+		return;
+	}
 	node->due_ns = PETAL_CLOCK_NEVER;
 	node->sim->local = node;
 	progress = node->d->progress;

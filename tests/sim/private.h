@@ -261,6 +261,12 @@ struct sim_service {
 	void (*end)(struct sim_node *node);
 };
 
+/* The packets of a connection that wait for a slow link. */
+struct sim_backlog {
+	uint64_t connection;
+	uint64_t end_ns; /* PETAL_CLOCK_NEVER: the connection has stalled */
+};
+
 struct sim_node {
 	struct sim *sim;
 	uint32_t id;
@@ -284,6 +290,8 @@ struct sim_node {
 	unsigned hurry; /* steps in a row that asked for another one at once */
 	struct sim_wire wire;
 	struct sim_view view;
+	enum sim_slow slow;
+	struct sim_backlog backlogs[SIM_NODES + 1]; /* by receiver */
 	struct sim_drive drive;
 	struct sim_keeper keeper;
 	/* The memory that has had a whole log of each ring. */
@@ -670,5 +678,15 @@ unsigned sim_ledger_audit(struct sim_ring *ring);
 struct sim_tally *sim_ledger_count(const struct sim_ring *ring,
 				   struct sim_spot end);
 void sim_ledger_close(struct sim_ring *ring);
+
+/* slow.c */
+
+/* How long a packet waits before it is sent, or PETAL_CLOCK_NEVER. */
+uint64_t sim_slow_packet_ns(struct sim_node *node, uint32_t to,
+			    uint64_t connection, uint32_t length);
+/* How long a node waits for its CPU. */
+uint64_t sim_slow_cpu_ns(const struct sim_node *node);
+/* Makes a member slow for ever, and checks that the ring's rate recovers. */
+void sim_slow_outlast(struct sim *sim, struct sim_ring *ring);
 
 #endif

@@ -267,6 +267,12 @@ static bool settle(struct sim_program *p, struct sim_put *put)
 		put->missed_epoch = handle->log.geometry.epoch;
 		put->session = put->found_by = 0;
 	}
+	/* The primary has to see that a call needs all its members. */
+	if (outcome == 0 &&
+	    (level == PETAL_LEVEL_MEM3 || level == PETAL_LEVEL_DISK3))
+		petal_store(&handle->log.owners[handle->owner].wait,
+			    petal_log_wait(put->ticket.end_pos, level),
+			    PETAL_RELAXED);
 	if (outcome != 0 || (level != PETAL_LEVEL_NONE &&
 			     petal_load(&handle->log.marks->level_pos[level],
 					PETAL_RELAXED) < put->ticket.end_pos))

@@ -107,6 +107,15 @@ enum sim_disk {
 	SIM_DISK_FAILS, /* each write returns an error */
 };
 
+/* The part of a node that stays slow, until a scene says otherwise. */
+enum sim_slow {
+	SIM_SLOW_NOT,
+	SIM_SLOW_DISK, /* as SIM_DISK_SLOW */
+	SIM_SLOW_LINK, /* each connection brings it 50 KB a second */
+	SIM_SLOW_CPU,  /* it runs for 1.25 ms in each 100 ms */
+	SIM_SLOW_PACKETS /* a connection stalls at the first long packet that it sends */
+};
+
 enum sim_flip {
 	SIM_FLIP_NONE,
 	SIM_FLIP_RECORDS, /* of the newest batch that has any */
@@ -131,6 +140,7 @@ void sim_isolate(struct sim *sim, uint32_t node, bool is_cut);
 /* The network ends the connection between two nodes. */
 void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b);
 void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
+void sim_slow(struct sim *sim, uint32_t node, enum sim_slow part);
 /* Deletes the journal of a node that is down. The other files of its directory stay. */
 void sim_lose_journal(struct sim *sim, uint32_t node);
 /* Flips a bit in the journal of a node that is down. */
@@ -198,6 +208,10 @@ unsigned sim_unanswered(const struct sim *sim, unsigned ring);
  * explains it. Return: the number of messages that the ring has had.
  */
 unsigned sim_take(struct sim *sim, unsigned ring);
+
+/* Lets a producer and the takers work as fast as they can. Return: the number of answered puts. */
+unsigned sim_rate(struct sim *sim, unsigned ring, enum petal_level level,
+		  uint64_t for_ns);
 
 /*
  * Reads the history of "work" to its end, and checks each message. The arguments are those of the

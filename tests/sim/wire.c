@@ -33,7 +33,7 @@ enum kind {
 struct sim_packet {
 	struct sim_packet *next;
 	enum kind kind;
-	uint32_t from;
+	uint32_t from, to;
 	uint64_t connection;
 	uint64_t key, offset, data;
 	int status;
@@ -55,22 +55,37 @@ static struct sim_node *node_of(struct petal_wire *wire)
 
 static void arrive(void *arg, const void *bytes, size_t length);
 
+static void depart(void *arg, const void *bytes, size_t length)
+{
+	struct sim *sim = arg;
+	const struct sim_packet *packet = bytes;
+
+	if (petal_link_send(sim->links[packet->from][packet->to], arrive,
+			    &sim->nodes[packet->to], packet, length) < 0)
+		abort();
+}
+
 static void post(struct sim_node *node, uint32_t to, struct sim_packet head,
 		 const void *bytes)
 {
 	struct sim_packet *packet = malloc(sizeof(head) + head.length);
+	uint64_t wait_ns =
+		sim_slow_packet_ns(node, to, head.connection, head.length);
 
 	if (packet == NULL)
 		abort();
 	*packet = head;
 	packet->from = node->id;
+	packet->to = to;
 	if (head.length > 0)
 		memcpy(packet->bytes, bytes, head.length);
 	node->sim->scheduled++;
-	if (petal_link_send(node->sim->links[node->id][to], arrive,
-			    &node->sim->nodes[to], packet,
-			    sizeof(head) + head.length) < 0)
-		abort();
+	if (wait_ns == 0)
+		depart(node->sim, packet, sizeof(head) + head.length);
+	else if (wait_ns != PETAL_CLOCK_NEVER)
+		assert_ok(petal_kernel_after(node->sim->kernel, wait_ns, depart,
+					     node->sim, packet,
+					     sizeof(head) + head.length));
 	free(packet);
 }
 
