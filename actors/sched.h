@@ -103,7 +103,7 @@ extern "C" {
  *   hosts, and messages may be lost. The actors may still live, but their old addresses stay dead.
  *   petal_sched_find() returns new ones.
  * - A request carries the time that is left, so the clocks of the hosts need not agree.
- * - The messages in an inbox may exceed inbox_max by up to 512 KiB.
+ * - The messages in an inbox may exceed inbox_max by up to 512 KiB, or 576 KiB beside long loans.
  *
  * Large messages (since 0.4.0): a send copies up to 64 KiB. actors/loan.h has zero-copy messages of
  * up to 1 GiB, and actors/input.h gives an actor the messages of a channel.

@@ -2,8 +2,12 @@
 #include "topology/gate.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define OPEN_RESUMES 1u
+/* Scheduling adds this much to a round trip, even without a queue. */
+#define JITTER_NS PETAL_US(500)
+#define LATE_TRIPS 4u
 
 /* A letter in a BATCH. Its bytes follow. */
 struct wire_letter {
@@ -109,6 +113,102 @@ static bool letter_peek(struct petal_gate *gate, uint64_t pos,
 	return false;
 }
 
+static bool is_piece(const struct petal_pipe_view *view)
+{
+	struct gate_head head;
+
+	memcpy(&head, view->bytes, sizeof(head));
+	return head.type == GATE_TYPE_PIECE;
+}
+
+/* Moves the first letter of the ring to the spill list. Return: false: it has to stay. */
+static bool letter_spill(struct petal_gate *gate)
+{
+	struct gate_spill *spill = &gate->spill;
+	struct gate_spilled *letter;
+	struct petal_pipe_view view;
+	uint32_t plain;
+
+	if (!letter_peek(gate, petal_pipe_pos(&gate->from), &view))
+		return false;
+	plain = is_piece(&view) ? 0 : wire_bytes(&view);
+	if (spill->plain_bytes + plain > GATE_BATCH_BYTES)
+		return false;
+	if (spill->bytes + wire_bytes(&view) > spill->limit_bytes) {
+		spill->is_limited = true;
+		return false;
+	}
+	letter = malloc(sizeof(*letter) + view.length);
+	if (!letter)
+		return false;
+	*letter = (struct gate_spilled){ .view = view, .is_piece = plain == 0 };
+	letter->view.bytes = memcpy(letter->bytes, view.bytes, view.length);
+	*(spill->first ? &spill->last->next : &spill->first) = letter;
+	spill->last = letter;
+	spill->bytes += wire_bytes(&view);
+	spill->plain_bytes += plain;
+	petal_pipe_release(&gate->from, view.end);
+	gate->released++;
+	return true;
+}
+
+/* Makes room in the ring, up to the last piece that was sent. */
+static void pieces_spill(struct petal_gate *gate)
+{
+	if (gate->released >= gate->pieces_end)
+		return;
+	while (gate->released < gate->pieces_end && letter_spill(gate))
+		continue;
+	petal_pipe_store_head(&gate->from);
+}
+
+static void spilled_confirm(struct petal_gate *gate)
+{
+	struct gate_spill *spill = &gate->spill;
+	struct gate_spilled *letter = spill->first;
+	uint32_t bytes = wire_bytes(&letter->view);
+
+	spill->first = letter->next;
+	spill->bytes -= bytes;
+	spill->plain_bytes -= letter->is_piece ? 0 : bytes;
+	gate->unconfirmed_bytes -= bytes;
+	free(letter);
+}
+
+/*
+ * A timed batch is confirmed. Scales the window by the target over the measured round trip. A busy
+ * CPU delays some credits, but a queue delays all, so only several late ones in a row shrink it.
+ */
+static void window_adapt(struct petal_gate *gate)
+{
+	struct gate_spill *spill = &gate->spill;
+	uint64_t trip_ns = MAX(gate->world->now_ns() - spill->timed_ns, 1);
+	uint64_t window = GATE_RING_BYTES + spill->limit_bytes, target_ns;
+
+	if (!spill->shortest_ns || trip_ns < spill->shortest_ns)
+		spill->shortest_ns = trip_ns;
+	target_ns = spill->shortest_ns * 4 / 3 + JITTER_NS;
+	spill->late_trips = trip_ns > target_ns ? spill->late_trips + 1 : 0;
+	if (spill->late_trips >= LATE_TRIPS)
+		window = MAX(window * target_ns / trip_ns, window * 3 / 4);
+	else if (spill->late_trips == 0 && spill->is_limited)
+		window = MIN(window * target_ns / trip_ns, 2 * window);
+	spill->limit_bytes = (uint32_t)MIN(
+		window - MIN(window, GATE_RING_BYTES), spill->offered_bytes);
+	spill->is_limited = false;
+	spill->timed = 0;
+}
+
+/* Return: whether there is a letter to send. */
+static bool unsent_peek(struct petal_gate *gate,
+			struct petal_pipe_view *ret_view)
+{
+	if (!gate->spill.unsent)
+		return letter_peek(gate, gate->sent_pos, ret_view);
+	*ret_view = gate->spill.unsent->view;
+	return true;
+}
+
 /* 0 means no deadline, so a request that is late already gets 1 ns. */
 static uint64_t time_left(const struct petal_gate *gate, uint64_t deadline_ns)
 {
@@ -144,7 +244,7 @@ static bool letters_send(struct petal_gate *gate)
 	uint8_t *to = NULL;
 	bool has_more;
 
-	while ((has_more = letter_peek(gate, gate->sent_pos, &view)) &&
+	while ((has_more = unsent_peek(gate, &view)) &&
 	       length + wire_bytes(&view) <= GATE_BATCH_BYTES) {
 		if (!to)
 			to = gate->world->space(gate->link, GATE_BATCH_BYTES);
@@ -152,13 +252,24 @@ static bool letters_send(struct petal_gate *gate)
 			return false;
 		letter_write(gate, to + length, &view);
 		length += wire_bytes(&view);
-		gate->sent_pos = view.end;
+		if (gate->spill.unsent)
+			gate->spill.unsent = gate->spill.unsent->next;
+		else
+			gate->sent_pos = view.end;
 		frame.total++;
+		if (is_piece(&view))
+			gate->pieces_end = gate->sent + frame.total;
 	}
 	if (!gate->link || !to)
 		return false;
 	gate->sent += frame.total;
 	gate->unconfirmed_bytes += length;
+	/* A shorter batch may get its credit late. */
+	if (!gate->spill.timed && length >= GATE_CREDIT_BYTES &&
+	    gate->pieces_end > frame.number) {
+		gate->spill.timed = gate->sent;
+		gate->spill.timed_ns = gate->world->now_ns();
+	}
 	put(gate, frame, to, length);
 	return has_more;
 }
@@ -170,13 +281,27 @@ static bool letters_confirm(struct petal_gate *gate, uint64_t number)
 
 	if (number < gate->confirmed || number > gate->sent)
 		return false;
+	for (; gate->confirmed < number && gate->spill.first; gate->confirmed++)
+		spilled_confirm(gate);
 	for (; gate->confirmed < number &&
 	       letter_peek(gate, petal_pipe_pos(&gate->from), &view);
 	     gate->confirmed++) {
 		petal_pipe_release(&gate->from, view.end);
 		gate->unconfirmed_bytes -= wire_bytes(&view);
+		gate->released++;
 	}
 	return true;
+}
+
+static const char *credit_hear(struct petal_gate *gate,
+			       const struct petal_frame *frame)
+{
+	if (!letters_confirm(gate, frame->number))
+		return "credit for letters that it cannot have";
+	gate->spill.offered_bytes = MIN(frame->total, GATE_SPILL_BYTES);
+	if (gate->spill.timed && gate->confirmed >= gate->spill.timed)
+		window_adapt(gate);
+	return NULL;
 }
 
 /* ---- letters that arrive ---- */
@@ -211,7 +336,8 @@ static const char *batch_hear(struct petal_gate *gate,
 
 	if (frame->number != gate->received)
 		return "letters that do not follow the last ones";
-	if (gate->held_bytes + frame->length > GATE_RING_BYTES)
+	if (gate->held_bytes + frame->length >
+	    GATE_RING_BYTES + GATE_SPILL_BYTES)
 		return "more letters than its credit allows";
 	to = held_reserve(gate, frame->length);
 	if (!to)
@@ -326,15 +452,18 @@ bool petal_gate_pump(struct petal_gate *gate, enum gate_room room)
 	if (gate->owed_bytes >= GATE_CREDIT_BYTES) {
 		put(gate,
 		    (struct petal_frame){ .type = PETAL_FRAME_CREDIT,
-					  .number = gate->taken },
+					  .number = gate->taken,
+					  .total = GATE_SPILL_BYTES },
 		    NULL, 0);
 		gate->owed_bytes = 0;
 	}
+	pieces_spill(gate);
 	/* Each gate gets a share of a link that others keep full. */
 	if (room == GATE_LINK_FULL &&
 	    gate->unconfirmed_bytes >= GATE_CREDIT_BYTES)
 		return false;
 	has_more = letters_send(gate);
+	pieces_spill(gate);
 	/* The gate stays until the other router has answered with its own CLOSE. */
 	if (!has_more && gate->link && !gate->has_process &&
 	    !gate->is_end_told) {
@@ -402,7 +531,10 @@ static const char *sending_restart(struct petal_gate *gate, uint64_t number)
 {
 	if (!letters_confirm(gate, number))
 		return "credit for letters that it cannot have";
-	gate->sent = gate->confirmed;
+	gate->sent = gate->pieces_end = gate->confirmed;
+	gate->spill.unsent = gate->spill.first;
+	/* The new connection may take another route. */
+	gate->spill.timed = gate->spill.shortest_ns = 0;
 	gate->sent_pos = petal_pipe_pos(&gate->from);
 	gate->unconfirmed_bytes = 0;
 	return NULL;
@@ -539,9 +671,7 @@ static const char *frame_hear(struct petal_gate *gate,
 	case PETAL_FRAME_NOTE:
 		return flags_hear(gate, frame);
 	case PETAL_FRAME_CREDIT:
-		return letters_confirm(gate, frame->number)
-			       ? NULL
-			       : "credit for letters that it cannot have";
+		return credit_hear(gate, frame);
 	default:
 		return untimely;
 	}

@@ -2,6 +2,8 @@
 #ifndef PETAL_TOPOLOGY_GATE_H
 #define PETAL_TOPOLOGY_GATE_H
 
+#include <stdlib.h>
+
 #include "actors/sched/gate_layout.h"
 #include "topology/mirror.h"
 
@@ -24,12 +26,20 @@
  * size, the order and the amount of letters. The receiving scheduler checks
  * their contents, as it does for a process of its own host.
  *
- * Always true: a letter stays in the sender's ring until the other router has
- * confirmed it. So that ring limits what a router holds, and a new connection
- * continues with the first letter that the receiver's ring lacks.
+ * Always true: a letter stays in the sender's ring or in its router's spill
+ * list until the other router has confirmed it. So these limit what a router
+ * holds, and a new connection continues with the first letter that the
+ * receiver's ring lacks.
+ *
+ * Window: one ring for each round trip is too slow for the pieces of long
+ * copies. So sent pieces move from the ring to the spill list, as far as the
+ * other router's credits allow. The limit follows the round trip, as in FAST
+ * TCP: it grows while a round trip is less than a third above the shortest
+ * one, and shrinks otherwise. So no long queue forms before the short letters.
  *
  * Back-pressure: the flags travel ahead of each credit. So after an inbox has
- * filled, its senders can add at most the contents of the two rings.
+ * filled, its senders can add at most the contents of the two rings, and
+ * GATE_BATCH_BYTES that were spilled between pieces.
  *
  * Crash: a gate ends with either router, because its counts are private. The
  * schedulers then treat all addresses of that gate as dead.
@@ -39,6 +49,8 @@
 #define GATE_BATCH_BYTES (64u << 10)
 /* A sender whose ring is full always has more than this unconfirmed. */
 #define GATE_CREDIT_BYTES (16u << 10)
+/* A router holds this much beyond a ring. Release 0.4.0 offers nothing. */
+#define GATE_SPILL_BYTES PETAL_MIRROR_WINDOW
 #define GATE_OPENING_NS PETAL_S(5)
 #define GATE_PATIENCE_MS 5000u /* the default */
 
@@ -57,6 +69,26 @@ struct gate_open {
 	uint64_t porter;
 	char from[PETAL_SCHED_NAME_BYTES];
 	char to[PETAL_SCHED_NAME_BYTES];
+};
+
+struct gate_spilled {
+	struct gate_spilled *next;
+	struct petal_pipe_view view; /* of the bytes that follow */
+	bool is_piece;
+	uint8_t bytes[];
+};
+
+/* Letters that have left the ring, but are not confirmed. They come before those in the ring. */
+struct gate_spill {
+	struct gate_spilled *first, *last;
+	struct gate_spilled *unsent; /* after a break; NULL: all are sent */
+	uint32_t bytes;
+	uint32_t plain_bytes; /* of the letters that are no pieces */
+	uint32_t limit_bytes, offered_bytes;
+	bool is_limited; /* the limit has held a piece back in this round trip */
+	uint64_t timed; /* the end of the batch whose round trip is being timed; 0: none */
+	uint64_t timed_ns, shortest_ns;
+	uint32_t late_trips; /* in a row */
 };
 
 struct petal_gate;
@@ -101,14 +133,17 @@ struct petal_gate {
 
 	/* Letters that leave. */
 	uint64_t sent, confirmed;
+	uint64_t released; /* from the ring: confirmed or spilled */
 	uint64_t sent_pos; /* in the ring */
 	uint64_t unconfirmed_bytes;
+	uint64_t pieces_end; /* the number behind the last piece that was sent */
+	struct gate_spill spill;
 	bool is_end_told;
 
 	/* Letters that arrive. */
 	uint64_t received, taken;
 	uint64_t owed_bytes; /* taken since the last credit */
-	uint8_t *held;       /* the owner of the gate frees it */
+	uint8_t *held;
 	uint32_t held_at, held_bytes, held_room;
 	bool is_end_heard;
 	bool has_flags; /* the other router may have a raised one */
@@ -119,6 +154,15 @@ struct petal_gate {
 void petal_gate_init(struct petal_gate *gate,
 		     const struct petal_gate_world *world, bool is_near,
 		     uint64_t patience_ns);
+
+/** petal_gate_fini() - free the letters that the gate has */
+static inline void petal_gate_fini(struct petal_gate *gate)
+{
+	for (struct gate_spilled *letter; (letter = gate->spill.first);
+	     free(letter))
+		gate->spill.first = letter->next;
+	free(gate->held);
+}
 
 /** petal_gate_attach() - use the rings that the gate shares with its process; 0 or -errno */
 int petal_gate_attach(struct petal_gate *gate,

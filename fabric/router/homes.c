@@ -363,7 +363,7 @@ bool gates_pump(struct petal_router *router)
 		gates->count--;
 		petal_segment_close(&gate->rings);
 		petal_segment_close(&gate->bells);
-		free(gate->step.held);
+		petal_gate_fini(&gate->step);
 		free(gate);
 	}
 	return has_more;

@@ -282,7 +282,7 @@ static void gate_free(struct sim_gate *gate)
 		gate->other->other = NULL;
 	if (gate->rings.base)
 		munmap(gate->rings.base, gate->rings.fixed_bytes);
-	free(gate->step.held);
+	petal_gate_fini(&gate->step);
 	free(gate->fates);
 	free(gate);
 }

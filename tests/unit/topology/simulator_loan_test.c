@@ -13,7 +13,11 @@ enum { START = 1, FRAME };
 static struct {
 	uint32_t whole, damaged;
 	uint32_t times[FRAMES];
+	uint64_t begin_ns, first_ns, last_ns;
 } seen;
+
+static struct petal_sim *sim;
+static uint64_t latency_ns; /* 0: the default */
 
 struct stage {
 	struct petal_sched *sched;
@@ -58,6 +62,9 @@ static int behave(struct petal_actor *actor, void *state,
 		return later(
 			petal_sched_forward(stage->sched, stage->to, FRAME));
 	assert_int_equal(mail->length, LENGTH);
+	seen.last_ns = petal_sim_now_ns(sim);
+	if (seen.first_ns == 0)
+		seen.first_ns = seen.last_ns;
 	if (memcmp(bytes, bytes + 1, LENGTH - 1) != 0) {
 		seen.damaged++;
 	} else {
@@ -91,14 +98,16 @@ static uint64_t run(const char *rules)
 {
 	static char middle[] = "stage@middle", last[] = "stage@last@n2";
 	struct petal_loan_counts counts = { .size = sizeof(counts) };
-	struct petal_sim *sim = NULL;
 	uint64_t hash;
 
 	memset(&seen, 0, sizeof(seen));
 	assert_ok(petal_sim_open(1, &sim));
+	if (latency_ns != 0)
+		petal_sim_latency(sim, latency_ns, 0);
 	assert_ok(petal_sim_process(sim, "last@n2", boot, NULL));
 	assert_ok(petal_sim_process(sim, "middle@n1", boot, last));
 	assert_ok(petal_sim_process(sim, "first@n1", boot, middle));
+	seen.begin_ns = petal_sim_now_ns(sim);
 	if (rules)
 		assert_ok(petal_sim_faults(sim, rules));
 	assert_ok(petal_sim_run(sim, PETAL_CLOCK_NEVER));
@@ -139,11 +148,35 @@ static void rules__act_on_whole_messages(void **state)
 	assert_each_once();
 }
 
+/* With one ring for each round trip, these frames would take 0.7 s. */
+static void window__fits_a_long_link_and_survives_its_breaks(void **state)
+{
+	uint64_t unbroken_ns;
+	char rule[64];
+
+	(void)state;
+	latency_ns = PETAL_MS(10);
+	run(NULL);
+	assert_each_once();
+	unbroken_ns = seen.last_ns - seen.first_ns;
+	assert_in_range(unbroken_ns, 1, PETAL_MS(300));
+	snprintf(rule, sizeof(rule), "cut n1 n2 at %ums for 100ms",
+		 (unsigned)((seen.last_ns - unbroken_ns / 4 - seen.begin_ns) /
+			    PETAL_MS(1)));
+	run(rule);
+	assert_each_once();
+	assert_int_equal(seen.damaged, 0);
+	assert_true(seen.last_ns - seen.first_ns > unbroken_ns + PETAL_MS(50));
+	latency_ns = 0;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(loans__pass_three_processes_repeatably),
 		cmocka_unit_test(rules__act_on_whole_messages),
+		cmocka_unit_test(
+			window__fits_a_long_link_and_survives_its_breaks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
