@@ -32,7 +32,9 @@ extern "C" {
  *    on another host, or in a simulation       a copy, which it can pass on in place
  *    in a process of release 0.3.0             a copy of up to PETAL_SCHED_LENGTH_MAX bytes
  *
- * A long copy goes in pieces, and later messages between the same two processes wait behind it.
+ * A long copy goes in pieces. Its sender's later messages to that process wait behind it, and so do
+ * other long copies and the news of actors' ends. Short messages of other senders pass between the
+ * pieces. Between hosts, the routers fit their window to the link, up to 8 MiB.
  * petal_sched_close() sends the rest, unless the receiver takes no piece for 20 seconds.
  *
  * Memory: the processes whose homes are in one directory share the file "actors.ID" in the folder
@@ -41,8 +43,12 @@ extern "C" {
  * 128 processes share the file. A process that cannot open the same file gets copies.
  *
  * Backpressure: a process has a budget of 512 buffers, with at most @arena_bytes together. Two
- * always fit. Ordinary threads never exceed the budget. Actors may, so that a fast source does not
- * deadlock its pipeline:
+ * always fit. By default, @arena_bytes is a quarter of the memory that the folder, the huge page
+ * pool and the cgroup leave to the process, and at most the scheduler's memory_bytes. So it shrinks
+ * when neighbours take memory. Set it if a consumer needs a batch of a certain size.
+ *
+ * Ordinary threads never exceed the budget. Actors may, so that a fast source does not deadlock its
+ * pipeline:
  * - A stage is an actor that is handling a loan or a request, or has a handle. All stages share a
  *   reserve of less than the budget, or of 22 buffers if these are longer than 1/32 of it.
  * - If a stage has waited, and none of its buffers has come back, it may have twice as many out
@@ -53,7 +59,14 @@ extern "C" {
  *   before a stuck consumer grows with the logarithm of time.
  * Except in a cycle, no actor gets more than a whole budget, so its consumers must not wait for a
  * larger batch. Where the arena has no room for a buffer beyond the budget, it lies on the heap,
- * and other processes get a copy of it.
+ * and other processes get a copy of it. The heap never gives more than half of the free memory.
+ *
+ * Slow receivers: a loan is scarce if it takes the budget above one half. Its send to another
+ * process of the host returns -EAGAIN while the receiving actor has not come to an earlier scarce
+ * loan, or while that process has not accepted 32 loans or 256 KiB for the actor. So a slow or
+ * suspended receiver holds about half of the budget, and the others go on if the budget has room
+ * for four buffers. Kept loans, answers and plain messages do not count. The rules for full inboxes
+ * in cycles apply, too. Within one process, only inbox_max limits a receiver.
  *
  * Cycles: the buffers that an actor waits for may lie in replies, behind its own backlog. Then it
  * gets enough to finish its present message, and handles the replies first. They may also exceed
@@ -88,7 +101,8 @@ extern "C" {
  *
  * Crash: any process may be killed at any instruction. The buffers that it has held come back
  * within a second. A buffer stays valid for its holders when its lender or a forwarder ends, and so
- * does one whose message is still on its way to a process of this host.
+ * does one whose message is on its way to a process of this host, unless it waits for the first
+ * exchange with that process (see petal_sched_send_loan()).
  *
  * Threads: any thread may make any call, unless the call says otherwise.
  *
@@ -122,12 +136,15 @@ struct petal_loan_counts {
  * petal_sched_loan_memory() - choose the memory of the loans
  * @setup: the fields @folder, @device, @nodes and @arena_bytes count, and the flags
  *	PETAL_CHANNEL_HUGE_PAGES, PETAL_CHANNEL_SLOW_TIER and PETAL_CHANNEL_FIXED. The default of
- *	@arena_bytes is the scheduler's memory_bytes; for a device or a fixed arena, it is
+ *	@arena_bytes follows the free memory; for a device or a fixed arena, it is
  *	PETAL_CHANNEL_ARENA_BYTES
  *
  * The call is optional, and should follow petal_sched_open() at once. As for a channel, the first
  * process chooses the pages, and a later one with another choice fails. All processes need the same
  * folder. A simulation uses only @arena_bytes.
+ *
+ * PETAL_CHANNEL_FIXED allocates the caller's own arena at once, so leave it out in a process that
+ * only receives. That process maps a lender's fixed arena whole, with the first loan from it.
  *
  * Return: 0, or an error of petal_channel_open_with(), for which petal_channel_explain(NULL, error)
  * has a sentence.
@@ -182,8 +199,9 @@ int petal_sched_release(struct petal_sched *sched, struct petal_loan *loan);
  * @loan: stays valid, so the caller must still release it
  * @length: the message has the first @length bytes of the loan
  *
- * Before the first loan to another process, the two processes exchange a message. A behaviour gets
- * -EAGAIN meanwhile, and an ordinary thread waits for up to a second.
+ * Before the first loan to another process, the two processes exchange a message. Meanwhile, up to
+ * 64 messages of behaviours wait in the sender's process. An ordinary thread waits in the call, for
+ * up to a second.
  *
  * Return: as petal_sched_send(), or one of these:
  *

@@ -375,8 +375,11 @@ static int take_bytes(struct petal_sched *sched, uint32_t length,
 					 limit_of(loans, budget),
 					 &buffer->shared, &bytes);
 	buffer->bytes = bytes;
-	if (err == 0)
+	if (err == 0) {
 		buffer->shared->lender = buffer->lender.word;
+		buffer->is_scarce = budget >= BUDGET_RESERVE ||
+				    buffer->shared->is_scarce;
+	}
 	/* The sender of a copy has no way to hear of an error. */
 	return err < 0 && err != -ENOBUFS && budget == BUDGET_RECEIVED
 		       ? take_heap(loans, length, budget, buffer)

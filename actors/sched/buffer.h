@@ -65,7 +65,8 @@ struct sched_buffer {
 	struct petal_u32 is_spent; /* the credit of a long copy: see cycle.c */
 	enum buffer_kind kind : 8;
 	enum buffer_budget budget : 8; /* only if this process has allocated it */
-	struct petal_address lender;   /* 0: no actor of this process */
+	bool is_scarce; /* it lies in the upper half of its lender's budget, or beyond */
+	struct petal_address lender; /* 0: no actor of this process */
 	struct petal_u32 *
 		unseen; /* counts it until its first receiver comes to it; or NULL */
 	uint32_t ancestors
@@ -152,6 +153,8 @@ void sched_descend(const struct thread *t, struct sched_buffer *buffer);
 /* A loan has come from another process. */
 void sched_import(const struct thread *t, struct petal_address to,
 		  struct petal_letter *letter);
+/* Whether the behaving actor's inbox holds up the loans of another process. */
+bool sched_is_rationed(const struct thread *t);
 /* Whether the actor's loans may lead to loans for another process. */
 bool sched_flows_outside(const struct petal_sched *sched,
 			 const struct cell *cell);

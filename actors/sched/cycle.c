@@ -500,6 +500,17 @@ static bool holds_up(const struct thread *t, struct petal_address who)
 	return false;
 }
 
+bool sched_is_rationed(const struct thread *t)
+{
+	const struct petal_letter *letter =
+		own_cell(t) != NULL ? own_cell(t)->inbox.first : NULL;
+
+	while (letter != NULL &&
+	       !(is_loan(letter) && share_in(letter).buffer->unseen != NULL))
+		letter = letter->next;
+	return letter != NULL;
+}
+
 bool sched_is_crowded(const struct petal_sched *sched, const struct cell *cell)
 {
 	return petal_inbox_waiting(&cell->inbox) >=

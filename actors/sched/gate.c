@@ -41,6 +41,8 @@
 #define LETTERS_MAX 64u /* taken in one look */
 /* The overdraft for each gate: its rings and its routers', in letters that are half empty. */
 #define CREDIT_BYTES (8 * GATE_RING_BYTES)
+#define JOINING_MAX 64u        /* letters that wait for the answer to a JOIN */
+#define SCARCE_FLIGHTS_MAX 32u /* for one receiver */
 #define HELD_NS PETAL_MS(1)
 #define STREAMING_NS \
 	PETAL_US(20) /* the same, while a long copy makes progress */
@@ -307,13 +309,62 @@ static void wake_other(const struct gate *gate)
 
 /* ---- out, with out_lock ---- */
 
+/* Whether a loan goes in pieces, or must wait for the answer to a JOIN. */
+static bool is_slow(const struct gate *gate, const struct petal_letter *letter)
+{
+	struct sched_share share;
+
+	if (!(letter->flags & PETAL_LETTER_LOAN))
+		return false;
+	share = share_in(letter);
+	if (share.buffer->kind == BUFFER_SHARED &&
+	    (gate->sharing == SHARING_ASKED || gate->sharing == SHARING_YES))
+		return gate->sharing == SHARING_ASKED;
+	return share.length > PETAL_SCHED_LENGTH_MAX;
+}
+
+/* Return: how many letters are in "bulk", if one is of that sender; otherwise 0. */
+static uint32_t bulk_before(const struct gate *gate, uint32_t sender)
+{
+	const struct petal_letter *letter = gate->bulk;
+	uint32_t count = 0;
+	bool has_any = false;
+
+	do {
+		letter = letter->next;
+		has_any |= origin_of(letter).number == sender;
+		count++;
+	} while (letter != gate->bulk);
+	return has_any ? count : 0;
+}
+
+/* Whether a letter may pass all of "bulk". The news of an end overtakes no message. */
+static bool may_overtake(const struct gate *gate,
+			 const struct petal_letter *letter)
+{
+	if (letter->type == GATE_TYPE_JOIN || letter->type == GATE_TYPE_JOINED)
+		return true;
+	return (letter->type < PETAL_RECORD_TYPE_OURS ||
+		letter->type == TYPE_MONITOR ||
+		letter->type == TYPE_DEMONITOR) &&
+	       !stays_behind(letter) &&
+	       bulk_before(gate, origin_of(letter).number) == 0;
+}
+
 /* The two words for a letter's place in an inbox have its receiver meanwhile. */
 void sched_gate_queue(struct gate *gate, struct petal_address to,
 		      struct petal_letter *letter)
 {
 	letter->generation = (uint32_t)(to.word >> 32);
 	petal_store(&letter->waiting, (uint32_t)to.word, PETAL_RELAXED);
-	petal_letter_chain(&gate->waiting, letter);
+	if (gate->bulk == NULL)
+		gate->bulk_pos = gate->out.pos;
+	petal_letter_chain(is_slow(gate, letter) ||
+					   (gate->bulk != NULL &&
+					    !may_overtake(gate, letter))
+				   ? &gate->bulk
+				   : &gate->waiting,
+			   letter);
 }
 
 static struct petal_address receiver_of(const struct petal_letter *letter)
@@ -333,10 +384,11 @@ static uint32_t tag_of(const struct gate *gate,
 		       : letter->flags / PETAL_LETTER_THREAD_ONE;
 }
 
-/* Moves the first waiting letter into the ring. Return: false: there is no room. */
-static bool copy_out(struct thread *t, struct gate *gate)
+/* Moves the first letter of a queue into the ring. Return: false: it has to wait. */
+static bool copy_out(struct thread *t, struct gate *gate,
+		     struct petal_letter **queue)
 {
-	const struct petal_letter *letter = gate->waiting->next;
+	const struct petal_letter *letter = (*queue)->next;
 	const uint64_t tag = tag_of(gate, letter);
 	const struct gate_head head = {
 		.to = bring_out(gate, receiver_of(letter)).word |
@@ -350,14 +402,24 @@ static bool copy_out(struct thread *t, struct gate *gate)
 	uint8_t *bytes;
 
 	if (letter->flags & PETAL_LETTER_LOAN)
-		return sched_transfer_out(t, gate, &head);
+		return sched_transfer_out(t, gate, queue, &head);
 	bytes = gate_claim(gate, &head, letter->length);
 	if (bytes == NULL)
 		return false;
 	memcpy(bytes, letter->bytes, letter->length);
 	gate_publish(gate, letter->length, gate_flags_of(letter));
-	drop_letter(t, petal_letter_unchain(&gate->waiting, gate->waiting));
+	drop_letter(t, petal_letter_unchain(queue, *queue));
 	return true;
+}
+
+static void flush_bulk(struct thread *t, struct gate *gate)
+{
+	const uint64_t pos = gate->out.pos;
+
+	while (gate->bulk != NULL && copy_out(t, gate, &gate->bulk))
+		continue;
+	if (gate->out.pos != pos)
+		gate->bulk_pos = gate->out.pos;
 }
 
 void sched_gate_flush(struct thread *t, struct gate *gate)
@@ -370,17 +432,19 @@ void sched_gate_flush(struct thread *t, struct gate *gate)
 	petal_store(&gate->sent, 1, PETAL_RELEASE(ECHO));
 	if (gate->flights != NULL)
 		sched_transfers_land(t, gate);
-	while (gate->waiting != NULL && copy_out(t, gate))
+	while (gate->waiting != NULL && copy_out(t, gate, &gate->waiting))
 		continue;
+	if (gate->bulk != NULL && gate->waiting == NULL)
+		flush_bulk(t, gate);
 	has_sent = gate->out.pos != pos;
 	hold_out(t->sched, gate,
-		 gate->waiting != NULL || gate->flights != NULL);
+		 gate_has_letters(gate) || gate->flights != NULL);
 	/*
 	 * All threads may be asleep without a limit. So wake one, which tries
 	 * these letters again soon. Loans in flight can wait for this thread.
 	 */
 	if (gate->holds_out && !held &&
-	    (gate->waiting != NULL || t == &t->sched->outside))
+	    (gate_has_letters(gate) || t == &t->sched->outside))
 		petal_doorbell_ring(t->sched->bell, 1);
 	t->talks |= has_sent;
 	if (has_sent)
@@ -407,7 +471,7 @@ static struct petal_address with_generation(struct petal_address address,
 static uint32_t flag_there(const struct gate *gate, struct petal_address to,
 			   uint32_t *ret_filter)
 {
-	const uint64_t bits = (uint64_t)GATE_FLAG_BITS
+	const uint64_t bits = (uint64_t)(GATE_FLAG_BITS | GATE_FLAG_SCARCE)
 			      << PETAL_ADDRESS_GATE_SHIFT;
 	const struct petal_u64 *row = gate->theirs->full[row_of(to)];
 	const struct petal_address who = bring_out(gate, to);
@@ -440,18 +504,72 @@ static bool sends_long_copy(const struct thread *t, const struct gate *gate)
 	const struct sched_share *share = t->share;
 
 	return share != NULL && share->length > PETAL_SCHED_LENGTH_MAX &&
-	       (gate->sharing != SHARING_YES ||
+	       (gate->sharing == SHARING_NO ||
 		share->buffer->kind != BUFFER_SHARED);
 }
 
-static bool may_pass(struct thread *t, const struct gate *gate,
+static bool sends_scarce_loan(const struct thread *t, const struct gate *gate)
+{
+	const struct sched_share *share = t->share;
+
+	return share != NULL && share->buffer->is_scarce &&
+	       gate->sharing == SHARING_YES;
+}
+
+/* A stopped process raises no flag, so the sender counts the loans that it has not accepted. */
+static bool has_share_in_flight(struct thread *t, struct gate *gate,
+				struct petal_address to)
+{
+	const struct petal_letter *letter;
+	uint64_t bytes = 0;
+	uint32_t count = 0;
+
+	sched_transfers_land(t, gate);
+	letter = gate->flights;
+	if (letter == NULL)
+		return false;
+	do {
+		letter = letter->next;
+		if (petal_address_equal(receiver_of(letter), to)) {
+			count++;
+			bytes += share_in(letter).length;
+		}
+	} while (letter != gate->flights);
+	return count >= SCARCE_FLIGHTS_MAX || bytes >= GATE_RING_BYTES;
+}
+
+/* Call this while "bulk" has letters. Whether it lets the present sender send another one. */
+static bool may_join_bulk(const struct thread *t, const struct gate *gate)
+{
+	const struct cell *cell = own_cell(t);
+	struct petal_letter letter = { .flags = cell == NULL
+							? sched_thread_bits()
+							: 0 };
+
+	if (cell != NULL)
+		letter.from = address_of(t->sched, cell);
+	/* A flood of short letters must leave room for the next piece. */
+	if (sends_long_copy(t, gate) ||
+	    gate->out.pos - gate->bulk_pos > GATE_RING_BYTES / 2)
+		return false;
+	return bulk_before(gate, origin_of(&letter).number) <
+	       (gate->sharing == SHARING_ASKED ? JOINING_MAX : 1);
+}
+
+static bool may_pass(struct thread *t, struct gate *gate,
 		     struct petal_address to, uint32_t type)
 {
 	uint32_t filter = 0;
 	const uint32_t flag = flag_there(gate, to, &filter);
 	const bool is_long = flag != 0 && sends_long_copy(t, gate);
+	const bool is_scarce = sends_scarce_loan(t, gate);
 
+	if (is_scarce && has_share_in_flight(t, gate, to))
+		return false;
 	if (flag == 0 || (!is_long && sched_may_go_beyond(t)))
+		return true;
+	/* As with full inboxes, an actor that holds up others need not wait. */
+	if (flag & GATE_FLAG_SCARCE && (!is_scarce || sched_is_rationed(t)))
 		return true;
 	if (flag & GATE_FLAG_STARVED &&
 	    !(is_long && flag & GATE_FLAG_RATIONED) &&
@@ -470,9 +588,12 @@ int sched_gate_may(struct thread *t, struct petal_address to, uint32_t type)
 		return err;
 	pthread_mutex_lock(&gate->out_lock);
 	if (is_open(gate)) {
-		if (gate->waiting != NULL)
+		if (gate_has_letters(gate))
 			sched_gate_flush(t, gate);
-		err = gate->waiting == NULL && may_pass(t, gate, to, type)
+		err = gate->waiting == NULL &&
+				      (gate->bulk == NULL ||
+				       may_join_bulk(t, gate)) &&
+				      may_pass(t, gate, to, type)
 			      ? 0
 			      : -EAGAIN;
 	}
@@ -499,6 +620,10 @@ int sched_gate_may_share(struct thread *t, struct petal_address to,
 		err = sched_transfer_may(t, gate, share);
 	if (err == -EINPROGRESS)
 		sched_gate_flush(t, gate);
+	/* A behaviour cannot wait for the answer, so its loan does. */
+	if (err == -EINPROGRESS && gate->sharing == SHARING_ASKED &&
+	    own_cell(t) != NULL)
+		err = 0;
 	pthread_mutex_unlock(&gate->out_lock);
 	return err;
 }
@@ -699,14 +824,15 @@ static void say_full(struct gate *gate, uint32_t row, uint32_t place,
 		wake_other(gate);
 }
 
-/* Return: the counter of the flag's copies; NULL: its row is full. */
-static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
+/* @bits: those of a new flag. Return: its place; GATE_ROW: its row is full. */
+static uint32_t place_flag(struct gate *gate, struct petal_address to,
+			   uint32_t bits)
 {
 	uint32_t row = row_of(to), place = GATE_ROW;
 
 	for (uint32_t i = 0; i < GATE_ROW; i++) {
 		if (petal_address_equal(gate->full[row][i], to))
-			return &gate->unseen[row][i];
+			return i;
 		if (gate->full[row][i].word == 0)
 			place = i;
 	}
@@ -714,16 +840,32 @@ static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
 	/*
 	 * If there is no free place, the full row holds up all of its actors.
 	 */
-	if (place == GATE_ROW)
-		return NULL;
-	say_full(gate, row, place, to, moved(to, YOURS, 0).word);
-	return &gate->unseen[row][place];
+	if (place < GATE_ROW)
+		say_full(gate, row, place, to, moved(to, bits, 0).word);
+	return place;
+}
+
+/* Return: the counter of the flag's copies; NULL: its row is full. */
+static struct petal_u32 *raise_flag(struct gate *gate, struct petal_address to)
+{
+	uint32_t place = place_flag(gate, to, YOURS);
+
+	return place < GATE_ROW ? &gate->unseen[row_of(to)][place] : NULL;
+}
+
+/* The same for the counter of its scarce loans. */
+static struct petal_u32 *raise_scarce_flag(struct gate *gate,
+					   struct petal_address to)
+{
+	uint32_t place = place_flag(gate, to, YOURS | GATE_FLAG_SCARCE);
+
+	return place < GATE_ROW ? &gate->scarce[row_of(to)][place] : NULL;
 }
 
 /*
  * A long copy that finds no buffer holds up its whole gate, and the actor that would free one may
  * wait for a later message. So no single inbox gets all buffers: when they run short, an inbox
- * counts as full until its actor has come to the copy.
+ * counts as full until its actor has come to the copy. A scarce loan holds up only its like.
  */
 static void ration_copies(struct petal_sched *sched, struct gate *gate,
 			  struct petal_address to,
@@ -733,6 +875,8 @@ static void ration_copies(struct petal_sched *sched, struct gate *gate,
 
 	if (buffer->budget == BUDGET_RECEIVED && sched_copies_pile_up(sched))
 		buffer->unseen = raise_flag(gate, to);
+	else if (buffer->budget == BUDGET_LENT && buffer->is_scarce)
+		buffer->unseen = raise_scarce_flag(gate, to);
 	if (buffer->unseen != NULL)
 		petal_add(buffer->unseen, 1, PETAL_RELAXED);
 }
@@ -780,6 +924,13 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 		if (is_rationed || is_full_here(sched, who)) {
 			say_full(gate, row, i, who,
 				 flag_of(sched, gate, who, is_rationed));
+			has_any = true;
+		} else if (petal_load(&gate->scarce[row][i], PETAL_RELAXED) >
+			   0) {
+			say_full(gate, row, i, who,
+				 flag_of(sched, gate, who, false) |
+					 (uint64_t)GATE_FLAG_SCARCE
+						 << PETAL_ADDRESS_GATE_SHIFT);
 			has_any = true;
 		} else {
 			say_full(gate, row, i, nobody, 0);
@@ -1085,6 +1236,9 @@ static bool take_in(struct thread *t, struct gate *gate)
 	/* The sender keeps a loan until it sees this release. */
 	if (view.type & GATE_REFERENCE)
 		petal_pipe_store_head(&gate->in);
+	/* A router may have more pieces, and polls a full ring only each millisecond. */
+	if (letter == NULL && is_afar(gate))
+		wake_other(gate);
 	if (err < 0)
 		count(&t->counts.strange);
 	if (letter == NULL)
@@ -1218,6 +1372,8 @@ void sched_gate_end(struct thread *t, struct gate *gate)
 	while (gate->waiting != NULL)
 		drop_letter(t, petal_letter_unchain(&gate->waiting,
 						    gate->waiting));
+	while (gate->bulk != NULL)
+		drop_letter(t, petal_letter_unchain(&gate->bulk, gate->bulk));
 	sched_transfers_end(t, gate);
 	memcpy(watchers, gate->watchers, sizeof(watchers));
 	memset(gate->watchers, 0, sizeof(gate->watchers));

@@ -28,6 +28,12 @@
  * that depends on the address, so that senders to other actors go on. But a row
  * without a free place holds up all actors of that row.
  *
+ * A loan is scarce if more than half of its lender's budget is out. Such a loan waits while its
+ * receiver has not come to the last one, so a slow receiver cannot take the other half.
+ *
+ * A long copy takes many turns of the ring, so it waits in a second queue, "bulk". Its sender's
+ * later letters wait behind it, and those of other senders pass between its pieces.
+ *
  * A process writes addresses as it knows them. Only those of the receiver's
  * process are changed back to the numbers that they have there. The receiver
  * adds the number of the gate. It also shifts the generations to some that no
@@ -111,12 +117,14 @@ struct gate {
 	struct petal_pipe out;
 	const struct gate_side *theirs;
 	struct petal_letter *waiting; /* letters without room, in a circle */
-	struct petal_u32 sent;        /* 1: see [ECHO] */
+	struct petal_letter *bulk; /* slow loans, and the letters behind them */
+	uint64_t bulk_pos; /* of the ring, when that queue last moved or was empty */
+	struct petal_u32 sent; /* 1: see [ECHO] */
 	bool holds_out;
 	enum gate_sharing sharing;
 	struct petal_letter
 		*flights;     /* loans that are not accepted, in a circle */
-	uint32_t piece_bytes; /* sent of the first waiting letter */
+	uint32_t piece_bytes; /* sent of the first letter of "bulk" */
 	uint32_t serial;      /* of that letter */
 	/* Letters of actors here that watch actors there, in circles. */
 	struct petal_letter *watchers[GATE_CIRCLES];
@@ -132,6 +140,8 @@ struct gate {
 	struct petal_address full[GATE_ROWS][GATE_ROW];
 	/* long copies for these actors that keep their flags up */
 	struct petal_u32 unseen[GATE_ROWS][GATE_ROW];
+	/* the same for scarce loans */
+	struct petal_u32 scarce[GATE_ROWS][GATE_ROW];
 	uint64_t raised;         /* a bit for each row that may have flags */
 	struct petal_u32 newest; /* newest generation seen from there */
 	bool holds_in;           /* letters are left in the ring */
@@ -175,6 +185,11 @@ struct sched_gates {
 	struct gate gates[GATES_MAX];
 };
 
+static inline bool gate_has_letters(const struct gate *gate)
+{
+	return gate->waiting != NULL || gate->bulk != NULL;
+}
+
 /* Claims a record, and writes its head. Return: the place for the rest; NULL: there is no room. */
 static inline uint8_t *gate_claim(struct gate *gate,
 				  const struct gate_head *head, uint32_t length)
@@ -214,8 +229,9 @@ struct sched_share;
 /* As sched_gate_may_share(). It may queue a letter. */
 int sched_transfer_may(struct thread *t, struct gate *gate,
 		       const struct sched_share *share);
-/* Sends the first waiting letter, which is a loan. Return: false: there is no room for all. */
+/* Sends the first letter of a queue, which is a loan. Return: false: it has not left completely. */
 bool sched_transfer_out(struct thread *t, struct gate *gate,
+			struct petal_letter **queue,
 			const struct gate_head *head);
 /* Drops the loans that the other process has accepted. */
 void sched_transfers_land(struct thread *t, struct gate *gate);

@@ -45,6 +45,8 @@
 #define GATE_FLAG_KEEPER \
 	16u /* the generation is replaced by its filter: see keeper.h */
 #define GATE_FLAG_BITS 30u
+/* Only records with GATE_SCARCE have to wait. A sender of no such record never gets this bit. */
+#define GATE_FLAG_SCARCE 32u
 
 /* The flags of one side. */
 struct gate_side {
@@ -86,6 +88,8 @@ struct gate_head {
 #define GATE_REFERENCE 0x80u
 #define GATE_LAST 0x100u
 #define GATE_WHOLE 0x200u
+/* In a REFERENCE, which has no serial: see sched_buffer.is_scarce. Release 0.4.0 ignores it. */
+#define GATE_SCARCE 0x400u
 #define GATE_SERIAL(number) (((number)&63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 

@@ -4,8 +4,8 @@
  * one gets a copy. gate_layout.h has the records.
  *
  * Before its first reference, a sender asks the receiver to open the file (JOIN). The receiver then
- * also keeps all that the sender has in flight, so the sender may die right after a send. A sender
- * keeps the letter of each reference until the receiver has released its record.
+ * also keeps all that the sender has in flight, so the sender may die right after a later send. A
+ * sender keeps the letter of each reference until the receiver has released its record.
  *
  * A long copy goes in pieces, which fill a buffer of the receiver. Routers pass them on like any
  * letter, so they need no memory for the whole message, and may be of an older release. The last
@@ -134,7 +134,9 @@ static bool send_reference(struct thread *t, struct gate *gate,
 	memcpy(to, &ref, sizeof(ref));
 	memcpy(to + sizeof(ref), share.buffer->ancestors,
 	       sizeof(share.buffer->ancestors));
-	publish_last(gate, letter, REFERENCE_BYTES, GATE_REFERENCE);
+	publish_last(gate, letter, REFERENCE_BYTES,
+		     GATE_REFERENCE |
+			     (share.buffer->is_scarce ? GATE_SCARCE : 0));
 	return true;
 }
 
@@ -154,8 +156,12 @@ static bool send_pieces(struct thread *t, struct gate *gate,
 		uint32_t left = piece.total - piece.offset;
 		uint32_t length = left < GATE_PIECE_BYTES ? left
 							  : GATE_PIECE_BYTES;
-		uint8_t *to = gate_claim(gate, &head, sizeof(piece) + length);
+		uint8_t *to = NULL;
 
+		/* The short letters of other senders need room, too. */
+		if (petal_pipe_backlog(&gate->out) + 2 * GATE_PIECE_BYTES <=
+		    GATE_RING_BYTES)
+			to = gate_claim(gate, &head, sizeof(piece) + length);
 		if (to == NULL)
 			return false;
 		memcpy(to, &piece, sizeof(piece));
@@ -189,7 +195,8 @@ static bool send_copy(struct thread *t, struct gate *gate,
 	publish_last(gate, letter, length,
 		     is_long ? GATE_LAST | GATE_SERIAL(gate->serial++)
 			     : GATE_WHOLE);
-	gate->piece_bytes = 0;
+	if (is_long)
+		gate->piece_bytes = 0;
 	loans = lock_loans(t);
 	loans->copied++;
 	unlock_loans(loans);
@@ -197,16 +204,20 @@ static bool send_copy(struct thread *t, struct gate *gate,
 }
 
 bool sched_transfer_out(struct thread *t, struct gate *gate,
+			struct petal_letter **queue,
 			const struct gate_head *head)
 {
-	struct petal_letter *letter = gate->waiting->next;
+	struct petal_letter *letter = (*queue)->next;
 	bool is_shared = gate->sharing == SHARING_YES &&
 			 share_in(letter).buffer->kind == BUFFER_SHARED;
 
+	if (gate->sharing == SHARING_ASKED &&
+	    share_in(letter).buffer->kind == BUFFER_SHARED)
+		return false;
 	if (is_shared ? !send_reference(t, gate, head, letter)
 		      : !send_copy(t, gate, head, letter))
 		return false;
-	petal_letter_unchain(&gate->waiting, gate->waiting);
+	petal_letter_unchain(queue, *queue);
 	if (is_shared) {
 		/* The end of its record. */
 		letter->deadline_ns = gate->out.pos;
@@ -259,7 +270,7 @@ static bool is_owed(struct gate *gate)
 {
 	struct pollfd end = { .fd = gate->socket, .events = POLLRDHUP };
 
-	return gate->waiting != NULL && petal_peer_dead(&gate->peer) != 1 &&
+	return gate_has_letters(gate) && petal_peer_dead(&gate->peer) != 1 &&
 	       poll(&end, 1, 0) != 1;
 }
 
@@ -271,6 +282,9 @@ static bool push(struct thread *t, struct gate *gate, bool *has_moved)
 
 	pthread_mutex_lock(&gate->out_lock);
 	waits = is_owed(gate);
+	/* Nobody will read the answer to a JOIN, so a loan that waits for it goes as a copy. */
+	if (gate->sharing == SHARING_ASKED)
+		gate->sharing = SHARING_NO;
 	if (waits)
 		sched_gate_flush(t, gate);
 	*has_moved |= gate->out.pos != pos;
@@ -286,7 +300,7 @@ static void dismiss_others(const struct sched_gates *gates)
 	for (uint32_t i = 0; i < petal_load(&gates->top, PETAL_RELAXED); i++) {
 		const struct gate *gate = &gates->gates[i];
 
-		if (gate->state == GATE_OPEN && gate->waiting == NULL)
+		if (gate->state == GATE_OPEN && !gate_has_letters(gate))
 			shutdown(gate->socket, SHUT_RDWR);
 	}
 }
@@ -562,6 +576,8 @@ int sched_transfer_in(struct thread *t, struct gate *gate, uint32_t flags,
 		err = take_whole(t, bytes, length - trace, &share);
 	if (err < 0)
 		return err;
+	if (flags & GATE_REFERENCE)
+		share.buffer->is_scarce = flags & GATE_SCARCE;
 	memcpy(letter->bytes, &share, sizeof(share));
 	memcpy(letter->bytes + sizeof(share), bytes + length - trace, trace);
 	letter->flags = PETAL_LETTER_LOAN;

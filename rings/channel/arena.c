@@ -416,6 +416,13 @@ int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 	return 0;
 }
 
+bool channel_arena_is_half_lent(const struct petal_channel *channel,
+				uint32_t budget, struct channel_limit limit)
+{
+	return channel->arena->lent[budget + 1].count > limit.buffers / 2 ||
+	       channel->arena->lent[budget + 1].bytes > limit.bytes / 2;
+}
+
 uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
 			    uint64_t *ret_bytes)
 {

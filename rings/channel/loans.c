@@ -6,6 +6,7 @@
 #include "rings/channel/loans.h"
 
 #include <fcntl.h>
+#include <string.h>
 
 #include "rings/channel/private.h"
 
@@ -38,6 +39,24 @@ static int pin_lock(const struct channel_loans *loans, uint32_t pin, short type)
 
 /* ---- opening ---- */
 
+/* A look at the channel then tells which process has the pin. */
+static void pin_describe(const struct petal_channel *channel, uint32_t pin)
+{
+	struct channel_seat *seat = channel_seat(channel, CHANNEL_READERS, pin);
+	const struct channel_seat *own = channel->seat;
+
+	memcpy(seat->program, own->program, sizeof(seat->program));
+	memcpy(seat->host, own->host, sizeof(seat->host));
+	petal_store(&seat->pid, petal_load(&own->pid, PETAL_RELAXED),
+		    PETAL_RELAXED);
+	petal_store(&seat->uid, petal_load(&own->uid, PETAL_RELAXED),
+		    PETAL_RELAXED);
+	petal_store(&seat->pid_space,
+		    petal_load(&own->pid_space, PETAL_RELAXED), PETAL_RELAXED);
+	petal_store(&seat->joined_ns,
+		    petal_load(&own->joined_ns, PETAL_RELAXED), PETAL_RELAXED);
+}
+
 /* Call this with the seat's write lock. */
 static int pin_take(struct petal_channel *channel, uint32_t pin)
 {
@@ -50,6 +69,7 @@ static int pin_take(struct petal_channel *channel, uint32_t pin)
 		err = channel_repair(channel, CHANNEL_READERS, pin);
 	if (err)
 		return err;
+	pin_describe(channel, pin);
 	channel_set_add(&shared->made[CHANNEL_READERS], pin);
 	channel_set_add(&shared->present[CHANNEL_READERS], pin);
 	return 0;
@@ -239,6 +259,7 @@ int channel_loans_lend(struct channel_loans *loans, uint32_t length,
 	loan += buffer.entry;
 	/* Only a faulty program can have cleared the pins of an entry that is still in use. */
 	loan->holds++;
+	loan->is_scarce = channel_arena_is_half_lent(channel, budget, limit);
 	loan->ref = (struct channel_loan_ref){
 		.offset = buffer.offset,
 		.length = length,

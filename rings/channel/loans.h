@@ -52,7 +52,8 @@ struct channel_loan {
 	struct channel_loan_ref ref;
 	uint32_t holds;
 	uint32_t flights; /* references that are not accepted yet */
-	uint64_t lender;  /* for the caller of channel_loans_lend() to set */
+	bool is_scarce; /* when this process lent it, more than half of its budget was out */
+	uint64_t lender; /* for the caller of channel_loans_lend() to set */
 };
 
 struct channel_loans;

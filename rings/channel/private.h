@@ -805,7 +805,7 @@ int channel_way_buffer(struct petal_channel *channel, struct channel_way *way,
 /* The option that counts now. */
 uint64_t channel_wish_bytes(const struct petal_channel *channel);
 uint64_t channel_wish_arena_bytes(const struct petal_channel *channel);
-/* budget.c: the default budget of an arena that has @own_bytes already. This reads several files. */
+/* budget.c: the default budget of an arena that has @own_bytes. The call reads several files. */
 uint64_t channel_budget_measure(const struct petal_channel *channel,
 				uint64_t own_bytes);
 /* arena.c: the last such measure. The call opens the arena. UINT64_MAX: there is none. */
@@ -855,6 +855,8 @@ int channel_arena_lend(struct petal_channel *channel, uint32_t length,
 		       uint32_t budget, struct channel_limit limit,
 		       struct channel_buffer *ret_buffer);
 /* As channel_loans_lent(). */
+bool channel_arena_is_half_lent(const struct petal_channel *channel,
+				uint32_t budget, struct channel_limit limit);
 uint32_t channel_arena_lent(struct petal_channel *channel, uint32_t budget,
 			    uint64_t *ret_bytes);
 /* As channel_loans_lent_by(). @loans: by entry. */

@@ -965,9 +965,12 @@ static void loan__lenders_wake_when_another_process_is_done(void **state)
 	give(clerk, DROP, filled(64, 1));
 	await(loans().lent == 0);
 	suspend(second);
-	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS; i++)
+	/* One receiver gets only half of the budget, so this thread keeps the rest. */
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS / 2; i++)
 		give(clerk, FRAME, filled(64, 1));
-	assert_lenders_sleep(clerk);
+	for (unsigned i = 0; i < CHANNEL_BUDGET_BUFFERS / 2; i++)
+		filled(64, 1);
+	assert_lenders_sleep(spawn(idle, NULL, 0));
 	wake(second);
 	await(petal_load(&lenders_done, PETAL_RELAXED) == LENDERS / 10);
 	end(second);
@@ -1764,6 +1767,155 @@ static int run_in(const char *kind)
 	return failures;
 }
 
+/* ---- slow neighbours ---- */
+
+/* Return: how many frames the receiver has got, until it was refused one after a pause. */
+static unsigned frames_until_refused(struct petal_address to,
+				     struct petal_address echo)
+{
+	for (unsigned count = 0;; count++) {
+		struct petal_loan *loan = filled(MIB, 1);
+		int err = petal_sched_send_loan(sched, to, FRAME, loan, MIB);
+
+		petal_sched_release(sched, loan);
+		if (err == -EAGAIN)
+			return count;
+		assert_ok(err);
+		assert_in_range(count, 0, 12);
+		/* After two answers, that process has accepted the frame and raised its flags. */
+		ask(echo, LOOK_KEPT);
+		ask(echo, LOOK_KEPT);
+	}
+}
+
+static void lend_16_mib(void)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .arena_bytes = 16 * MIB };
+
+	settle("first", NULL);
+	assert_ok(petal_sched_loan_memory(sched, &setup));
+}
+
+static void send__a_suspended_receiver_gets_half_of_the_budget(void **state)
+{
+	pid_t second = begin("second"), third = begin("third");
+	struct petal_address recorder, viewer;
+
+	(void)state;
+	lend_16_mib();
+	recorder = find("clerk@second");
+	viewer = find("clerk@third");
+	give(recorder, DROP, filled(64, 1));
+	await(loans().lent == 0);
+	suspend(second);
+	assert_int_equal(frames_until_refused(recorder, viewer), 8);
+	for (unsigned i = 0; i < 40; i++)
+		give(viewer, FRAME, filled(MIB, 1));
+	assert_int_equal(ask(viewer, DROP).frames, 40);
+	wake(second);
+	give(recorder, FRAME, filled(MIB, 1));
+	assert_int_equal(ask(recorder, DROP).frames, 9);
+	end(second);
+	end(third);
+	petal_sched_close(sched);
+}
+
+static void add_stuck_actor(void)
+{
+	petal_store(&is_stuck, 1, PETAL_RELAXED);
+	assert_ok(petal_sched_name(
+		sched, spawn(count_frames, NULL, sizeof(struct petal_u32)),
+		"stuck"));
+}
+
+static void send__a_stuck_actor_gets_half_of_the_budget(void **state)
+{
+	pid_t second = wake(prepare("second", NULL, add_stuck_actor));
+	struct petal_address stuck, clerk;
+
+	(void)state;
+	lend_16_mib();
+	stuck = find("stuck@second");
+	clerk = find("clerk@second");
+	assert_int_equal(frames_until_refused(stuck, clerk), 9);
+	assert_ok(petal_sched_send(sched, stuck, FRAME, NULL, 0));
+	for (unsigned i = 0; i < 40; i++)
+		give(clerk, FRAME, filled(MIB, 1));
+	assert_int_equal(ask(clerk, DROP).frames, 40);
+	end(second);
+	petal_sched_close(sched);
+}
+
+static struct petal_u32 sends_done;
+static int send_errors[2];
+
+/* Sends a frame of 4 MiB, and then a message that drops it, without a second try. */
+static int send_two(struct petal_actor *actor, void *state,
+		    const struct petal_mail *mail)
+{
+	const struct petal_address to = *(struct petal_address *)state;
+	struct petal_loan *loan = filled(4 * MIB, 1);
+
+	(void)actor, (void)mail;
+	send_errors[0] = petal_sched_send_loan(sched, to, FRAME, loan, 4 * MIB);
+	send_errors[1] = petal_sched_send(sched, to, DROP, NULL, 0);
+	petal_sched_release(sched, loan);
+	petal_store(&sends_done, 1, PETAL_SEQ_CST(TEST));
+	return 0;
+}
+
+static void send_two_to(struct petal_address to)
+{
+	petal_store(&sends_done, 0, PETAL_RELAXED);
+	assert_ok(petal_sched_send(sched, spawn(send_two, &to, sizeof(to)),
+				   LEND, NULL, 0));
+	await(petal_load(&sends_done, PETAL_SEQ_CST(TEST)) != 0);
+}
+
+static void send__the_first_loan_of_a_behaviour_is_not_refused(void **state)
+{
+	pid_t second = begin("second");
+	struct petal_address clerk;
+
+	(void)state;
+	settle("first", NULL);
+	clerk = find("clerk@second");
+	suspend(second);
+	send_two_to(clerk);
+	assert_ok(send_errors[0]);
+	assert_ok(send_errors[1]);
+	wake(second);
+	await(ask(clerk, LOOK).frames == 1);
+	await(loans().lent == 0);
+	assert_int_equal(loans().shared, 1);
+	end(second);
+	petal_sched_close(sched);
+}
+
+static void call__passes_the_long_copy_of_another_sender(void **state)
+{
+	pid_t second = wake(prepare("second", "other", NULL));
+	struct petal_address clerk;
+
+	(void)state;
+	settle("first", NULL);
+	clerk = find("clerk@second");
+	give(clerk, DROP, filled(64, 1));
+	suspend(second);
+	send_two_to(clerk);
+	assert_ok(send_errors[0]);
+	assert_outcome(send_errors[1], -EAGAIN);
+	/* If this message came after the frame, the clerk would not keep the frame. */
+	assert_ok(petal_sched_send(sched, clerk, DROP, NULL, 0));
+	wake(second);
+	await(ask(clerk, LOOK).frames == 1);
+	assert_int_equal(ask(clerk, LOOK_KEPT).length, 4 * MIB);
+	assert_true(ask(clerk, LOOK_KEPT).is_whole);
+	end(second);
+	petal_sched_close(sched);
+}
+
 /* ---- hostile records ---- */
 
 static uint64_t odd_word(uint64_t *seed)
@@ -1887,6 +2039,12 @@ int main(int argc, char **argv)
 			restart__the_lenders_successor_gets_its_buffer),
 		cmocka_unit_test(
 			fork__a_child_keeps_no_buffer_of_its_dead_parent),
+		cmocka_unit_test(
+			send__a_suspended_receiver_gets_half_of_the_budget),
+		cmocka_unit_test(send__a_stuck_actor_gets_half_of_the_budget),
+		cmocka_unit_test(
+			send__the_first_loan_of_a_behaviour_is_not_refused),
+		cmocka_unit_test(call__passes_the_long_copy_of_another_sender),
 		cmocka_unit_test(strange_records__are_dropped_and_counted),
 	};
 	int failures;
