@@ -309,6 +309,8 @@ if with_bench
       'remote/way_tcp.c',
       dependencies: bench_remote_deps,
       build_by_default: false)
+    executable('far_loan', 'far_loan.c', dependencies: [bench_dep, router_dep],
+      kwargs: bench_install)
     bench_rpc_hosts = executable('rpc_hosts', 'rpc_hosts.c', link_with: bench_remote,
       dependencies: bench_remote_deps, kwargs: bench_install)
     executable('hosts',

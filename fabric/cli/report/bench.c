@@ -40,6 +40,8 @@ static const struct cli_bench_program programs[] = {
 	{ "loan",
 	  "zero-copy requests of up to 64 MiB to an actor in another process",
 	  false, ACTORS },
+	{ "far_loan", "a stream of loans over 20 ms, and calls beside it",
+	  false, ACTORS },
 	{ "inbox", "backpressure: 20,000 actors send to one full inbox", false,
 	  ACTORS },
 	{ "wake", "wake-up latency of a sleeping consumer", false, RINGS },
