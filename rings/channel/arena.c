@@ -44,8 +44,8 @@ struct channel_arena {
 	uint64_t floor;   /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
 	uint64_t trim_ns; /* the next trim */
-	uint64_t budget_bytes;   /* see budget.c */
-	uint64_t measured_bytes; /* the arena's size at that measure */
+	uint64_t budget_bytes; /* see budget.c */
+	uint64_t measured_bytes; /* the arena's size at that measure; 0: none yet */
 	int refusal; /* why the arena could not grow since the last patrol, or 0 */
 	uint64_t refused_end; /* the size to which it could not grow */
 	struct {
@@ -265,9 +265,11 @@ static void measure(struct petal_channel *channel)
 
 uint64_t channel_arena_budget(struct petal_channel *channel)
 {
-	return channel->arena || channel_arena_open(channel, 0) == 0
-		       ? channel->arena->budget_bytes
-		       : UINT64_MAX;
+	if (!channel->arena && channel_arena_open(channel, 0))
+		return UINT64_MAX;
+	if (!channel->arena->measured_bytes)
+		measure(channel);
+	return channel->arena->budget_bytes;
 }
 
 /* A program that has set the option arena_bytes knows its memory. */
@@ -746,7 +748,7 @@ int channel_arena_open(struct petal_channel *channel, uint64_t bytes)
 	if (channel->fixed_bytes)
 		madvise(view->base, view->ready, MADV_POPULATE_WRITE);
 	channel->arena = arena;
-	measure(channel);
+	arena->budget_bytes = UINT64_MAX;
 	petal_store(&channel->seat->fixed_bytes, channel->fixed_bytes,
 		    PETAL_RELAXED);
 	arena->peak = used_end(arena);
