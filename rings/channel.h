@@ -178,10 +178,10 @@ enum petal_channel_role {
  * @PETAL_CHANNEL_LOSSY: PUBLISH: refuse subscribers with PETAL_CHANNEL_LOSSLESS. Whichever of the
  *	two opens later gets -EACCES. A subscriber of release 0.4.0 is not refused. Since 0.5.0.
  * @PETAL_CHANNEL_NO_WAKE: PUBLISH: a send wakes nobody, and leaves the search for dead programs to
- *	the subscribers. Waiting subscribers and wait sets poll each millisecond instead. The
- *	descriptor of petal_channel_fd() does not report these messages, so its users, routers and
- *	subscribers of release 0.4.0 may get them a second late. The flag has no effect on a name
- *	with a node, or with an embedded router. Since 0.5.0.
+ *	the subscribers. Waiting subscribers, wait sets and routers poll each millisecond instead,
+ *	and users of a descriptor follow petal_channel_fd_timeout_ns(). Subscribers and routers of
+ *	release 0.4.0 may get these messages a second late. The flag has no effect on a name with a
+ *	node, or with an embedded router. Since 0.5.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -671,14 +671,23 @@ int petal_channel_cancel(struct petal_channel *channel, uint32_t id);
  * descriptor may not become readable when the next message arrives. In the same way, after a writer
  * has found the channel full, its descriptor becomes readable when there may be space.
  *
- * The program should also repeat its call at least once a second, and when the timeout of a request
- * passes. No descriptor reports the death of another program.
+ * The program should also repeat its call after petal_channel_fd_timeout_ns(), and when the timeout
+ * of a request passes. No descriptor reports the death of another program.
  *
  * Return: the descriptor, which petal_channel_close() closes.
  * -EOPNOTSUPP: the kernel does not allow membarrier(2).
  * Other errors come from the kernel.
  */
 int petal_channel_fd(struct petal_channel *channel);
+
+/**
+ * petal_channel_fd_timeout_ns() - how long a program may wait for its descriptor
+ *
+ * Ask before each wait, because the answer changes as publishers come and go. Since 0.5.0.
+ *
+ * Return: a millisecond beside a publisher with PETAL_CHANNEL_NO_WAKE; otherwise a second.
+ */
+uint64_t petal_channel_fd_timeout_ns(struct petal_channel *channel);
 
 /**
  * petal_channel_interrupt() - end a wait, from a signal handler or from another thread

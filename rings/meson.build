@@ -31,6 +31,7 @@ rings_sources = files(
   'channel/read.c',
   'channel/refuse.c',
   'channel/repair.c',
+  'channel/room.c',
   'channel/seat.c',
   'channel/serve.c',
   'channel/set.c',

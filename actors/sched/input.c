@@ -298,6 +298,16 @@ static int next_item(struct sched_input *input, struct sched_item **ret_item)
 	return 0;
 }
 
+static int await_tick(struct sched_input *input)
+{
+	int err = input->has_tick ? 0
+				  : petal_sched_after(input->sched, TICK_NS,
+						      TICK, NULL, 0);
+
+	input->has_tick = err == 0;
+	return err;
+}
+
 static int await_channel(struct sched_input *input)
 {
 	int err = input->is_watching
@@ -306,16 +316,9 @@ static int await_channel(struct sched_input *input)
 					      READY);
 
 	input->is_watching = err == 0;
-	return err;
-}
-
-static int await_tick(struct sched_input *input)
-{
-	int err = input->has_tick ? 0
-				  : petal_sched_after(input->sched, TICK_NS,
-						      TICK, NULL, 0);
-
-	input->has_tick = err == 0;
+	/* A publisher may wake nobody. */
+	if (err == 0 && petal_channel_fd_timeout_ns(input->channel) <= TICK_NS)
+		err = await_tick(input);
 	return err;
 }
 

@@ -317,7 +317,11 @@ static void events_serve(struct petal_router *router)
 static bool sleep_prepare(struct petal_router *router)
 {
 	gates_arm(router);
-	return !work(router, true) && !carriers_poll(router, true);
+	if (work(router, true) || carriers_poll(router, true))
+		return false;
+	if (router->has_pollers)
+		wake_at(router, petal_clock_now_ns() + LOOK_NS);
+	return true;
 }
 
 /* Saves the epoll_wait() before a message. Return: false: the router needs a whole step. */

@@ -88,6 +88,7 @@ struct router_task {
 	void (*arm)(struct router_task *task, bool is_armed);
 	uint64_t used_ns;
 	bool is_ready;
+	bool must_poll; /* its publisher wakes nobody */
 };
 
 struct router_terms {
@@ -332,6 +333,7 @@ struct petal_router {
 	uint32_t knock_length;
 
 	TAILQ_HEAD(, router_task) ready;
+	bool has_pollers; /* ready tasks that must poll */
 	uint32_t ready_count;
 	struct router_task **pipe_tasks; /* by the descriptor of a watched pipe */
 	size_t pipe_count;

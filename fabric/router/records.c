@@ -602,6 +602,8 @@ static void records_arm(struct router_mirror *mirror, bool is_armed)
 
 	if (channel)
 		petal_far_arm(channel, is_armed);
+	mirror->task.must_poll =
+		channel && petal_channel_fd_timeout_ns(channel) < PETAL_S(1);
 }
 
 static void records_tick(struct router_mirror *mirror)

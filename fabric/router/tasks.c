@@ -63,6 +63,7 @@ bool tasks_run(struct petal_router *router, bool will_sleep)
 	uint64_t linger_ns = LINGER_NS / (router->ready_count + 1);
 	bool has_more = false, is_blocked = false;
 
+	router->has_pollers = false;
 	for (; task; task = next) {
 		bool may_park = router->ready_count > 1 &&
 				router->now_ns - task->used_ns > linger_ns;
@@ -75,9 +76,10 @@ bool tasks_run(struct petal_router *router, bool will_sleep)
 		next = TAILQ_NEXT(task, entry);
 		has_more |= state == TASK_BUSY;
 		is_blocked |= state == TASK_BLOCKED;
+		router->has_pollers |= task->must_poll;
 		if (state != TASK_IDLE)
 			task->used_ns = router->now_ns;
-		else if (may_park)
+		else if (may_park && !task->must_poll)
 			task_remove(router, task);
 	}
 	/* The tasks of a full link take turns at being first. */

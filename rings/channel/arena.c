@@ -15,8 +15,8 @@
 
 #include "rings/channel/loans.h"
 
-/* A buffer of this size begins at a page. The arena also grows in such steps. */
-#define LARGE_BYTES (UINT64_C(1) << 16)
+/* The arena grows in such steps. */
+#define LARGE_BYTES CHANNEL_LARGE_BYTES
 /* After this much growth, an arena measures its budget again. */
 #define MEASURE_BYTES (UINT64_C(1) << 20)
 #define TRIM_NS PETAL_S(10)
@@ -456,6 +456,19 @@ uint32_t channel_arena_lent_by(const struct petal_channel *channel,
 	return count;
 }
 
+/* Tells lossy subscribers how much of a fixed arena they must leave without pins. */
+static void demand_note(struct petal_channel *channel, uint32_t length)
+{
+	struct channel_seat *seat = channel->seat;
+
+	if (length > petal_load(&seat->demand.bytes, PETAL_RELAXED))
+		petal_store(&seat->demand.bytes, length, PETAL_RELAXED);
+	if (channel->arena->acquired >=
+	    petal_load(&seat->demand.count, PETAL_RELAXED))
+		petal_store(&seat->demand.count, channel->arena->acquired + 1,
+			    PETAL_RELAXED);
+}
+
 int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 {
 	struct buffer buffer;
@@ -477,6 +490,12 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 		return -ENOBUFS;
 	if (err)
 		return err;
+	if (channel->fixed_bytes && channel->kind == CHANNEL_BROADCAST) {
+		demand_note(channel, length);
+		/* Subscribers end their search for pins at an entry without an offset. */
+		petal_store(&entry_of(channel, &buffer)->offset, buffer.offset,
+			    PETAL_RELAXED);
+	}
 	arena->claimed = buffer;
 	channel->claim.bytes = channel->own->arena.base + buffer.offset;
 	channel->claim.length = length;

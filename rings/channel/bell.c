@@ -4,6 +4,11 @@
  * other, but each of them can open a named pipe beside the channel's file. A named pipe stays with
  * its seat, so a writer can keep it open.
  *
+ * Subscribers in wait sets also watch a common pipe, edge-triggered, so one byte wakes them all. A
+ * reader may drain that byte before another one has seen it, and epoll drops an event whose cause
+ * is gone. So the sets ask for EPOLLOUT, too, which an empty pipe reports. Publishers of release
+ * 0.4.0, and those that cannot open the common pipe, use the pipes of the seats.
+ *
  * A ringer without a fence may miss a sleeper that arms while the message is still in the ringer's
  * store buffer. So a sleeper sets is_polled, and from then on the ringers execute a fence. In a
  * dense stream nobody sleeps on the futex, and a ringer clears the word again.
@@ -28,6 +33,8 @@
 #include "shm/kernel/descriptor.h"
 
 #define BEHIND_REQUESTS 4u
+/* The common pipe has the name of a reader's seat that does not exist. */
+#define COMMON CHANNEL_SEATS
 /* After so many rings in a row without a sleeper, a ringer gives up the fence. */
 #define IDLE_RINGS 256u
 
@@ -102,6 +109,8 @@ void channel_fifos_remove(const struct petal_channel *channel)
 	}
 	fifo_path(channel, CHANNEL_READERS, 0, "", path);
 	unlink(path);
+	fifo_path(channel, CHANNEL_READERS, COMMON, "", path);
+	unlink(path);
 }
 
 /* A write fails only if the pipe is full, and then it is readable anyway. */
@@ -136,20 +145,58 @@ static bool fifo_ring(struct petal_channel *channel, enum channel_side side,
 	return true;
 }
 
+/* The bit in the bell orders this word. */
+static bool is_listening(const struct petal_channel *channel, uint32_t index)
+{
+	const struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_READERS, index);
+	uint64_t listening = petal_load(&seat->listening, PETAL_RELAXED);
+
+	return listening &&
+	       listening == petal_load(&seat->sitting, PETAL_RELAXED);
+}
+
+/* Return: a descriptor, which the caller closes unless it is "common_fd"; or an error. */
+static int common_borrow(struct petal_channel *channel)
+{
+	char path[PATH_MAX];
+	int fd;
+
+	if (channel->common_fd)
+		return channel->common_fd;
+	fifo_path(channel, CHANNEL_READERS, COMMON, "", path);
+	fd = fifo_open(path);
+	if (fd > 0 && channel->side == CHANNEL_WRITERS &&
+	    channel_fd_is_spare(fd))
+		channel->common_fd = fd;
+	return fd;
+}
+
 static void pollers_wake(struct petal_channel *channel,
 			 struct channel_bell *bell)
 {
 	enum channel_side side = bell == &channel_shared(channel)->news
 					 ? CHANNEL_READERS
 					 : CHANNEL_WRITERS;
-	int saved = errno;
+	int saved = errno, common = 0;
 
 	channel_set_for_each (i, &bell->armed) {
+		if (!channel_set_drop(&bell->armed, i))
+			continue;
+		if (side == CHANNEL_READERS && is_listening(channel, i)) {
+			common = common ? common : common_borrow(channel);
+			if (common > 0)
+				continue;
+		}
 		/* If this program cannot open the named pipe, another one may. */
-		if (channel_set_drop(&bell->armed, i) &&
-		    !fifo_ring(channel, side, i))
+		if (!fifo_ring(channel, side, i))
 			channel_set_add(&bell->armed, i);
 	}
+	/* The byte follows the last bit, because a subscriber that it wakes sets its bit again. */
+	if (common > 0)
+		fifo_write(common);
+	if (common > 0 && common != channel->common_fd)
+		close(common);
 	errno = saved;
 }
 
@@ -255,9 +302,35 @@ int channel_fd_open(struct petal_channel *channel)
 	return fd;
 }
 
-static void fd_drain(struct petal_channel *channel)
+int channel_common_open(struct petal_channel *channel)
 {
-	int fd = (int)petal_load(&channel->fd, PETAL_RELAXED);
+	int fd = channel->common_fd
+			 ? 0
+			 : fifo_make(channel, CHANNEL_READERS, COMMON);
+
+	if (fd > 0 && channel_fd_is_spare(fd))
+		channel->common_fd = fd;
+	else if (fd > 0)
+		close(fd);
+	return channel->common_fd;
+}
+
+void channel_common_listen(struct petal_channel *channel, bool listens)
+{
+	struct channel_seat *seat = channel->seat;
+
+	if (channel->mode != CHANNEL_SUBSCRIBER || !channel->common_fd)
+		return;
+	petal_store(&seat->listening,
+		    listens ? petal_load(&seat->sitting, PETAL_RELAXED) : 0,
+		    PETAL_RELAXED);
+	/* A publisher may have taken the bit for a byte in the common pipe. */
+	if (!listens)
+		channel_fd_poke(channel);
+}
+
+static void fd_drain(struct petal_channel *channel, int fd)
+{
 	char bytes[256];
 	ssize_t length = sizeof(bytes);
 
@@ -291,7 +364,9 @@ void channel_fd_arm(struct petal_channel *channel)
 	/* A wait set would miss the bytes that this call reads. */
 	if (channel->member.wake)
 		channel->member.wake(channel);
-	fd_drain(channel);
+	fd_drain(channel, (int)petal_load(&channel->fd, PETAL_RELAXED));
+	if (channel->member.has_tried_common && channel->common_fd)
+		fd_drain(channel, channel->common_fd);
 	channel_fd_want(channel);
 }
 

@@ -352,8 +352,17 @@ int petal_channel_fd(struct petal_channel *channel)
 {
 	if (channel->mode == CHANNEL_OLD)
 		return old_channel_fd(channel->old);
-	return channel->mode == CHANNEL_GONE ? -EPERM
-					     : channel_fd_open(channel);
+	if (channel->mode == CHANNEL_GONE)
+		return -EPERM;
+	if (!channel->has_shown_fd)
+		channel_common_listen(channel, false);
+	channel->has_shown_fd = true;
+	return channel_fd_open(channel);
+}
+
+uint64_t petal_channel_fd_timeout_ns(struct petal_channel *channel)
+{
+	return channel_must_poll(channel) ? CHANNEL_POLL_NS : PETAL_S(1);
 }
 
 /* A subscriber counts only when it has chosen its start, so it gets all later messages. */

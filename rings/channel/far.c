@@ -579,7 +579,15 @@ static void unpin(struct petal_channel *channel, struct channel_way *way)
 	if (way->pinned)
 		channel_set_drop(&channel_entry(way, way->pinned - 1)->pins,
 				 channel->index);
-	way->pinned = 0;
+	way->pinned = way->unpinned = 0;
+}
+
+/* Whether a copy of a record that is not stable may be torn. */
+static bool is_overwritten(struct channel_way *way, uint64_t end)
+{
+	return way->unpinned
+		       ? channel_room_is_reused(way, way->unpinned - 1, end)
+		       : channel_reader_is_lapped(way);
 }
 
 /* Return: as petal_far_peek(); -EBUSY: the record was gone, so try the next one. */
@@ -599,6 +607,10 @@ static int broadcast_peek(struct petal_channel *channel,
 		return err;
 	found->payload = &ref;
 	err = channel_reader_pin(channel, way, found, buffer);
+	if (err == CHANNEL_UNPINNED) {
+		way->unpinned = buffer->entry + 1;
+		return 0;
+	}
 	if (err)
 		found->payload = NULL;
 	else
@@ -714,7 +726,7 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		.past = past_of(way, found.end),
 		.number = way->number,
 		.end = found.end,
-		.is_stable = is_queued || buffer.entry != CHANNEL_NONE,
+		.is_stable = is_queued || way->pinned,
 	};
 	return 0;
 }
@@ -724,7 +736,7 @@ bool petal_far_advance(struct petal_channel *channel, uint32_t index,
 {
 	struct channel_way *way = channel->ways[CHANNEL_WRITERS][index];
 
-	if (!record->is_stable && channel_reader_is_lapped(way))
+	if (!record->is_stable && is_overwritten(way, record->end))
 		return false;
 	unpin(channel, way);
 	way->pos = record->end;

@@ -157,6 +157,7 @@ void channel_file_close(struct petal_channel *channel)
 	fd_close(&channel->map_fd);
 	fd_close(&channel->device_fd);
 	fd_close(&fd);
+	fd_close(&channel->common_fd);
 	for (uint32_t i = 0; i < CHANNEL_SEATS; i++)
 		fd_close(&channel->fifos[i]);
 }

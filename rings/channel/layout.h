@@ -67,6 +67,7 @@
  *    [PIN]     a reader sets its bit in a buffer, and then loads the token <-> the writer clears
  *    the
  *              token, and then loads the bits: the buffer stays, or the reader leaves it alone.
+ *              A subscriber that copies a buffer without a pin loads the token after the copy.
  *              A loan's holder sets its bit, and then raises "moves" <-> the lender loads that word
  *              before and after the bits: it sees a bit, or that the word has changed
  *    [TAKE]    a member of a pool takes a message by a compare-and-swap -> the next one sees the
@@ -235,7 +236,15 @@ struct channel_seat {
 	struct petal_u64 text_begin; /* text before it is no JSON of the struct */
 	/* A stub: the word "taken" at its router's last CLOSE, or 0. */
 	struct petal_u64 closed;
-	uint8_t reserved1[8];
+	union {
+		/* A subscriber: equals "sitting" while it watches the common pipe of bell.c. */
+		struct petal_u64 listening;
+		/* A publisher: its longest buffer so far, and the most that it has held at once. */
+		struct {
+			struct petal_u32 bytes;
+			struct petal_u32 count;
+		} demand;
+	};
 
 	/*
 	 * A sender's seat: the receivers have come as far as "taken", and a receiver without a pool

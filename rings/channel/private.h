@@ -28,6 +28,7 @@
  *    bell.c      waking other programs
  *    way.c       the areas of a seat, as this program has mapped them
  *    arena.c     buffers for large messages
+ *    room.c      the room that subscribers leave in a fixed arena
  *    order.c     the order between the messages of different writers
  *    active.c    the writers that a reader polls
  *    repair.c    seats of dead programs
@@ -62,6 +63,9 @@
 
 /* A longer message with an alignment lies in a buffer. */
 #define CHANNEL_BOUNCE_BYTES 65536u
+
+/* A buffer of this size begins at a page. */
+#define CHANNEL_LARGE_BYTES (UINT64_C(1) << 16)
 
 #define CHANNEL_NONE UINT32_MAX
 /* How often a program looks for dead programs, and whether its file is removed. */
@@ -113,6 +117,7 @@ struct channel_member {
 	void (*wake)(struct petal_channel *channel); /* NULL: the set polls it */
 	void *context;
 	uint32_t interests;
+	bool has_tried_common; /* the pipe for all subscribers: see bell.c */
 	uint64_t reminded; /* the count at which the set last reported an unfinished message */
 };
 
@@ -129,6 +134,7 @@ struct channel_way {
 	uint64_t safe_pos;
 	struct channel_cursor *cursor;
 	uint32_t pinned; /* a router: 1 + the entry of the buffer at which it has looked last */
+	uint32_t unpinned; /* the same for a buffer that it copies without a pin */
 	bool is_started;
 	bool is_counting; /* a subscriber knows the number of its next message */
 	bool is_lapped;
@@ -312,7 +318,9 @@ struct petal_channel {
 	/* The flags of the other side, and the word "changes" at which they were collected. */
 	uint32_t peer_flags;
 	uint32_t peer_changes;
-	bool is_timed; /* each message of this writer is a sample */
+	uint32_t learned_fields; /* see type.c; UINT32_MAX: it has declared its own */
+	bool is_withdrawing; /* it may have write locks on versions of the type */
+	bool is_timed;       /* each message of this writer is a sample */
 	struct old_channel *old;
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
@@ -345,6 +353,8 @@ struct petal_channel {
 	int device_fd;
 	struct petal_u32 fd;      /* this program's named pipe */
 	int fifos[CHANNEL_SEATS]; /* those of the other side */
+	int common_fd;            /* the pipe for all subscribers */
+	bool has_shown_fd;        /* the program may watch "fd" itself */
 
 	struct petal_channel *next, *previous; /* all that have a lock_fd */
 };
@@ -756,6 +766,10 @@ void channel_fd_arm(struct petal_channel *channel);
 void channel_fd_want(struct petal_channel *channel);
 /* Makes this program's descriptor readable, if it has one. */
 void channel_fd_poke(const struct petal_channel *channel);
+/* Opens a subscriber's common pipe. Return: its descriptor; 0: the own pipe must do. */
+int channel_common_open(struct petal_channel *channel);
+/* Tells the publishers whether this subscriber watches that pipe. */
+void channel_common_listen(struct petal_channel *channel, bool listens);
 /* Notes that the owner of a seat has left. */
 void channel_fd_forget(struct petal_channel *channel, enum channel_side side,
 		       uint32_t index);
@@ -906,6 +920,16 @@ static inline void channel_copy_racy(void *to, const void *from,
 {
 	memcpy(to, from, length);
 }
+
+/* ---- room.c ---- */
+
+/* Whether a pin on this buffer leaves its publisher the room that it needs. */
+bool channel_room_is_left(const struct petal_channel *channel,
+			  const struct channel_way *way,
+			  const struct channel_buffer *buffer);
+/* Whether the copy that a reader has just made without a pin may be torn. */
+bool channel_room_is_reused(const struct channel_way *way, uint32_t entry,
+			    uint64_t token);
 
 /* ---- order.c ---- */
 
@@ -1220,7 +1244,11 @@ bool channel_reader_is_lapped(struct channel_way *way);
 /* Skips all but the last @count records of a publisher. */
 void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
 			 uint32_t count);
-/* Return: 0; -EBUSY: the publisher has given up the buffer; or another error. */
+#define CHANNEL_UNPINNED 1
+/*
+ * Return: 0; CHANNEL_UNPINNED: the publisher needs the room, so the reader must copy the buffer;
+ * -EBUSY: the publisher has given up the buffer; or another error.
+ */
 int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 		       struct channel_found *found,
 		       struct channel_buffer *ret_buffer);

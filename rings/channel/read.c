@@ -174,80 +174,49 @@ static bool is_lapped(struct channel_way *way)
 	return true;
 }
 
-/* Return: 0; -EBUSY: the publisher has given up the buffer; or another error. */
+/* Return: as channel_reader_pin(). @is_lossy: the reader must leave room for the publisher. */
 static int pin(struct petal_channel *channel, struct channel_way *way,
-	       struct channel_found *found, struct channel_buffer *ret_buffer)
+	       struct channel_found *found, bool is_lossy,
+	       struct channel_buffer *ret_buffer)
 {
 	int err = channel_way_map_arena(channel, way);
 	struct channel_entry *entry;
-	bool was_pinned;
+	bool pins, is_new;
 
 	if (err)
 		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
 	channel_ref_load(found->payload, ret_buffer);
 	entry = channel_entry(way, ret_buffer->entry);
-	was_pinned = channel_set_add(&entry->pins, channel->index);
+	pins = !is_lossy || channel_room_is_left(channel, way, ret_buffer);
+	is_new = pins && !channel_set_add(&entry->pins, channel->index);
 	err = petal_load(&entry->token, PETAL_SEQ_CST(PIN)) == found->end
 		      ? channel_way_buffer(channel, way, ret_buffer,
 					   &found->payload)
 		      : -EBUSY;
 	found->length = ret_buffer->length;
-	if (err && !was_pinned)
-		channel_set_drop(&entry->pins, channel->index);
-	return err;
+	/* Another subscriber may have taken the room meanwhile. */
+	if (!err && is_lossy && is_new)
+		pins = channel_room_is_left(channel, way, ret_buffer);
+	if (is_new && (err || !pins))
+		unpin(channel, way, ret_buffer->entry);
+	return err || pins ? err : CHANNEL_UNPINNED;
 }
 
-/*
- * Whether the pins of all subscribers leave a lossy publisher no room for another such buffer.
- * [PIN] Of two subscribers that pin at the same time, at least one sees both pins.
- */
-static bool is_crowded(const struct channel_way *way, uint32_t length)
-{
-	uint64_t room = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
-	uint64_t unit = length < CHANNEL_BOUNCE_BYTES ? 64 : 4096;
-	uint64_t bytes = channel_round_up(length, unit);
-	uint32_t count = 1;
-
-	if (!room || !channel_seat_is_described(way->seat) ||
-	    petal_load(&way->seat->flags, PETAL_RELAXED) &
-		    PETAL_CHANNEL_LOSSLESS)
-		return false;
-	/* A writer uses its entries from the first one on, and an unused one has no offset. */
-	for (uint32_t i = 0;
-	     i < CHANNEL_ENTRIES &&
-	     petal_load(&channel_entry(way, i)->offset, PETAL_RELAXED);
-	     i++) {
-		const struct channel_entry *entry = channel_entry(way, i);
-
-		if (channel_set_is_empty(&entry->pins))
-			continue;
-		count++;
-		bytes += channel_round_up(
-			petal_load(&entry->bytes, PETAL_RELAXED), unit);
-	}
-	return bytes > room || count > CHANNEL_ENTRIES;
-}
-
-/* Trades a pin for a copy, so that the publisher need not wait. Return: as pin(). */
+/* Copies a buffer without a pin. Return: 0; -EBUSY: it was gone; or another error. */
 static __attribute__((noinline)) int buffer_copy(struct petal_channel *channel,
 						 struct channel_way *way,
 						 struct channel_found *found,
 						 struct channel_buffer *buffer)
 {
-	const struct channel_entry *entry = channel_entry(way, buffer->entry);
-	int err;
+	uint32_t entry = buffer->entry;
+	int err = copy_fit(channel, found->length);
 
-	unpin(channel, way, buffer->entry);
 	buffer->entry = CHANNEL_NONE;
-	err = copy_fit(channel, found->length);
 	if (err)
 		return err;
 	channel_copy_racy(channel->copy, found->payload, found->length);
 	found->payload = channel->copy;
-	/* [PIN] The publisher clears the token before it reuses the bytes. */
-	petal_fence(PETAL_SEQ_CST(PIN));
-	return petal_load(&entry->token, PETAL_RELAXED) == found->end ? 0
-								      : -EBUSY;
+	return channel_room_is_reused(way, entry, found->end) ? -EBUSY : 0;
 }
 
 bool channel_reader_is_lapped(struct channel_way *way)
@@ -259,7 +228,10 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 		       struct channel_found *found,
 		       struct channel_buffer *ret_buffer)
 {
-	return pin(channel, way, found, ret_buffer);
+	return pin(channel, way, found,
+		   channel->kind == CHANNEL_BROADCAST &&
+			   !(channel->flags & PETAL_CHANNEL_LOSSLESS),
+		   ret_buffer);
 }
 
 /* Whether a router of release 0.3.0 has taken a stub's seat, and its first message is to come. */
@@ -453,8 +425,8 @@ static inline int hear_try(struct petal_channel *channel,
 			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
 		return -EAGAIN;
 	if (!err && unlikely(found.stamp & CHANNEL_BUFFER)) {
-		err = pin(channel, way, &found, &buffer);
-		if (!err && copies && is_crowded(way, found.length))
+		err = pin(channel, way, &found, copies, &buffer);
+		if (err == CHANNEL_UNPINNED)
 			err = buffer_copy(channel, way, &found, &buffer);
 	}
 	if (err && err != -EBUSY)

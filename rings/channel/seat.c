@@ -216,6 +216,10 @@ static void owner_describe(struct petal_channel *channel)
 	petal_store(&seat->flags, channel->flags, PETAL_RELAXED);
 	petal_store(&seat->wish_bytes, channel->own_bytes, PETAL_RELAXED);
 	petal_store(&seat->fixed_bytes, 0, PETAL_RELAXED);
+	if (channel->side == CHANNEL_WRITERS) {
+		petal_store(&seat->demand.bytes, 0, PETAL_RELAXED);
+		petal_store(&seat->demand.count, 0, PETAL_RELAXED);
+	}
 	petal_store(&seat->history, channel->history, PETAL_RELAXED);
 	sitting = petal_add(&channel_shared(channel)->sittings, 1,
 			    PETAL_RELAXED) +

@@ -105,6 +105,33 @@ static int descriptor_add(struct petal_channel_set *set,
 	return epoll_ctl(set->epoll, EPOLL_CTL_ADD, fd, &event) ? -errno : 0;
 }
 
+/* A channel's only subscriber gains nothing by the common pipe, and saves that descriptor. */
+static void common_add(struct petal_channel_set *set,
+		       struct petal_channel *channel)
+{
+	const struct channel_set *present =
+		&channel_shared(channel)->present[CHANNEL_READERS];
+	struct epoll_event event = { .events = EPOLLIN | EPOLLOUT | EPOLLET,
+				     .data.ptr = channel };
+	int fd;
+
+	if (channel->member.has_tried_common ||
+	    channel->mode != CHANNEL_SUBSCRIBER || channel->has_shown_fd ||
+	    channel_set_next(present, channel_set_next(present, 0) + 1) ==
+		    CHANNEL_SEATS)
+		return;
+	channel->member.has_tried_common = true;
+	fd = channel_common_open(channel);
+	if (fd && epoll_ctl(set->epoll, EPOLL_CTL_ADD, fd, &event) == 0)
+		channel_common_listen(channel, true);
+}
+
+static void member_end(struct petal_channel *channel)
+{
+	channel_common_listen(channel, false);
+	channel->member = (struct channel_member){ 0 };
+}
+
 int petal_channel_set_add(struct petal_channel_set *set,
 			  struct petal_channel *channel, uint32_t interests,
 			  void *context)
@@ -142,9 +169,13 @@ int petal_channel_set_remove(struct petal_channel_set *set,
 	if (channel->member.set != set)
 		return -ENOENT;
 	/* A child shares the epoll instance with its parent. */
-	if (set->epoll && channel->mode != CHANNEL_GONE)
+	if (set->epoll && channel->mode != CHANNEL_GONE) {
 		epoll_ctl(set->epoll, EPOLL_CTL_DEL,
 			  (int)petal_load(&channel->fd, PETAL_RELAXED), NULL);
+		if (channel->member.has_tried_common && channel->common_fd)
+			epoll_ctl(set->epoll, EPOLL_CTL_DEL, channel->common_fd,
+				  NULL);
+	}
 	for (uint32_t i = 0; i < set->awake_count; i++) {
 		if (set->awake[i].channel == channel)
 			set->awake[i] = set->awake[--set->awake_count];
@@ -155,7 +186,7 @@ int petal_channel_set_remove(struct petal_channel_set *set,
 	}
 	if (set->unpatrolled > set->count)
 		set->unpatrolled = set->count;
-	channel->member = (struct channel_member){ 0 };
+	member_end(channel);
 	return 0;
 }
 
@@ -164,7 +195,7 @@ void petal_channel_set_close(struct petal_channel_set *set)
 	if (!set)
 		return;
 	for (uint32_t i = 0; i < set->count; i++)
-		set->members[i]->member = (struct channel_member){ 0 };
+		member_end(set->members[i]);
 	if (set->epoll)
 		close(set->epoll);
 	free(set->members);
@@ -328,10 +359,12 @@ static int sleep_until(struct petal_channel_set *set, uint64_t until_ns,
 		uint64_t soonest_ns = PETAL_CLOCK_NEVER;
 		int ready;
 
-		if (channel->host)
+		if (channel->host) {
 			channel_fd_want(channel);
-		else
+		} else {
+			common_add(set, channel);
 			channel_fd_arm(channel);
+		}
 		ready = examine(&set->awake[i], ret_context);
 		if (ready)
 			return ready;

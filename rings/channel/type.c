@@ -30,6 +30,8 @@ enum part { MESSAGES, ANSWERS, PARTS };
 #define LOCK_TEXT 0xffffu
 #define LOCKS_START 0x10000u
 #define LOCKS_RANGE 0x4000u
+/* The range of programs that declare no struct, but have asked for the channel's. */
+#define LOCKS_LEARNED (LOCKS_START + 2 * PARTS * LOCKS_RANGE)
 #define NUMBERS_BYTES 6u
 #define STORE_TRIES 64
 
@@ -362,15 +364,8 @@ static bool is_text(const struct petal_channel_type *type)
 	       strcmp(type->encoding, text.encoding) == 0;
 }
 
-/* Whether text may be on its way from or to another host, where no boundary can stop it. */
-static bool is_routed(const struct petal_channel *channel)
+static bool has_had_router(const struct petal_channel *channel)
 {
-	if (channel->kind != CHANNEL_REQUESTS && !strstr(channel->name, "@*"))
-		return false;
-	/* The router of a subscriber of NAME@* converts all later text. */
-	if (channel->is_routed && channel->role == PETAL_CHANNEL_PUBLISH &&
-	    strstr(channel->name, "@*"))
-		return false;
 	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
 	     side++) {
 		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
@@ -382,19 +377,41 @@ static bool is_routed(const struct petal_channel *channel)
 	return channel->is_routed || channel->is_far;
 }
 
-/* Return: 0; -EPROTOTYPE: the record is no JSON of the type; or another error. */
+/* Whether text may be on its way from or to another host, where no boundary can stop it. */
+static bool is_routed(const struct petal_channel *channel)
+{
+	if (channel->kind != CHANNEL_REQUESTS && !strstr(channel->name, "@*"))
+		return false;
+	/* The router of a subscriber of NAME@* converts all later text. */
+	if (channel->is_routed && channel->role == PETAL_CHANNEL_PUBLISH &&
+	    strstr(channel->name, "@*"))
+		return false;
+	return has_had_router(channel);
+}
+
+/* The condition on older records, before a type may replace another one. */
+struct rule {
+	const struct petal_channel_type
+		*type;  /* JSON of this struct; NULL: see below */
+	uint32_t bytes; /* shorter than this, and so without a withdrawn field */
+};
+
+/* Return: 0; -EPROTOTYPE: the record breaks the rule; or another error. */
 static int record_check(struct petal_channel *channel, struct channel_way *way,
-			struct channel_found *found,
-			const struct petal_channel_type *type)
+			struct channel_found *found, const struct rule *rule)
 {
 	char wrong[PETAL_CHANNEL_TYPE_NAME_MAX + 1];
 	struct channel_buffer buffer;
-	void *bytes = malloc(type->bytes);
-	int err = bytes ? channel_found_payload(channel, way, found, &buffer)
-			: -ENOMEM;
+	int err = channel_found_payload(channel, way, found, &buffer);
+	void *bytes;
 
-	if (!err && petal_far_json_read(type, found->payload, found->length,
-					false, bytes, wrong))
+	if (err || !rule->type)
+		return err || found->length < rule->bytes ? err : -EPROTOTYPE;
+	bytes = malloc(rule->type->bytes);
+	if (!bytes)
+		return -ENOMEM;
+	if (petal_far_json_read(rule->type, found->payload, found->length,
+				false, bytes, wrong))
 		err = -EPROTOTYPE;
 	free(bytes);
 	return err;
@@ -402,7 +419,7 @@ static int record_check(struct petal_channel *channel, struct channel_way *way,
 
 /* Return: as record_check(), for the unread messages of a queue before @end. */
 static int unread_check(struct petal_channel *channel, struct channel_way *way,
-			uint64_t end, const struct petal_channel_type *type)
+			uint64_t end, const struct rule *rule)
 {
 	uint64_t taken = petal_load(&way->seat->taken, PETAL_RELAXED);
 	uint64_t pos = CHANNEL_TAKEN_POS(taken);
@@ -416,7 +433,7 @@ static int unread_check(struct petal_channel *channel, struct channel_way *way,
 	while (pos < end && !err) {
 		err = channel_record_read(way, pos, &found);
 		if (!err)
-			err = record_check(channel, way, &found, type);
+			err = record_check(channel, way, &found, rule);
 		if (!err)
 			pos = found.end;
 	}
@@ -432,7 +449,7 @@ static int unread_check(struct petal_channel *channel, struct channel_way *way,
 
 /* The same for the message that a member of a pool holds, or has held at its death. */
 static int hand_check(struct petal_channel *channel, uint32_t index,
-		      const struct petal_channel_type *type)
+		      const struct rule *rule)
 {
 	const struct petal_u64 *word =
 		&channel_seat(channel, CHANNEL_READERS, index)->hand;
@@ -449,14 +466,14 @@ static int hand_check(struct petal_channel *channel, uint32_t index,
 	if (!err)
 		err = channel_record_read(member, 0, &found);
 	if (!err)
-		err = record_check(channel, way, &found, type);
+		err = record_check(channel, way, &found, rule);
 	/* A member that has moved on holds nothing, or what was unread and has been checked. */
 	return petal_load(word, PETAL_RELAXED) == hand ? err : 0;
 }
 
-/* The same for a broadcast. Only text that a router has still to read stands in the way. */
+/* The same for a broadcast. Text stands in the way only while a router has still to read it. */
 static int history_check(struct petal_channel *channel, struct channel_way *way,
-			 uint64_t end, const struct petal_channel_type *type)
+			 uint64_t end, const struct rule *rule)
 {
 	const struct channel_shared *shared = channel_shared(channel);
 	uint64_t pos = channel_tail_pos(
@@ -469,22 +486,24 @@ static int history_check(struct petal_channel *channel, struct channel_way *way,
 			begin = end;
 			break;
 		}
-		if (record_check(channel, way, &found, type))
+		if (record_check(channel, way, &found, rule))
 			begin = found.end;
 	}
 	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
 		const struct channel_seat *seat =
 			channel_seat(channel, CHANNEL_READERS, i);
 
-		if (petal_load(&seat->key, PETAL_RELAXED) &&
+		if ((!rule->type || petal_load(&seat->key, PETAL_RELAXED)) &&
 		    (channel_seat_is_kept(seat) ||
 		     channel_set_has(&shared->present[CHANNEL_READERS], i)) &&
 		    petal_load(&channel_cursor(channel, way->index, i)->pos,
 			       PETAL_RELAXED) < begin)
 			return -EPROTOTYPE;
 	}
-	petal_store(&way->seat->text_begin, begin < end ? begin : end,
-		    PETAL_RELAXED);
+	if (rule->type ||
+	    begin > petal_load(&way->seat->text_begin, PETAL_RELAXED))
+		petal_store(&way->seat->text_begin, begin < end ? begin : end,
+			    PETAL_RELAXED);
 	return 0;
 }
 
@@ -500,8 +519,8 @@ static bool has_hand(const struct petal_channel *channel)
 }
 
 /* Return: as unread_check(). */
-static int ring_text_end(struct petal_channel *channel, uint32_t index,
-			 const struct petal_channel_type *type)
+static int ring_check(struct petal_channel *channel, uint32_t index,
+		      const struct rule *rule)
 {
 	struct channel_way *way = channel_way(channel, CHANNEL_WRITERS, index);
 	int err = way ? channel_way_map(channel, way) : -ENOMEM;
@@ -518,10 +537,27 @@ static int ring_text_end(struct petal_channel *channel, uint32_t index,
 	    channel_record_read(way, end, &found) == 0)
 		end = found.end;
 	err = channel->kind == CHANNEL_QUEUE
-		      ? unread_check(channel, way, end, type)
-		      : history_check(channel, way, end, type);
-	if (!err)
+		      ? unread_check(channel, way, end, rule)
+		      : history_check(channel, way, end, rule);
+	if (!err && rule->type)
 		petal_store(&way->seat->text_end, end, PETAL_RELAXED);
+	return err;
+}
+
+/* The same for all messages that a reader may still get. */
+static int records_check(struct petal_channel *channel, const struct rule *rule)
+{
+	const struct channel_shared *shared = channel_shared(channel);
+	int err = 0;
+
+	channel_set_for_each (i, &shared->made[CHANNEL_WRITERS]) {
+		if (!err && channel->kind != CHANNEL_REQUESTS)
+			err = ring_check(channel, i, rule);
+	}
+	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
+		if (!err && channel->kind == CHANNEL_QUEUE)
+			err = hand_check(channel, i, rule);
+	}
 	return err;
 }
 
@@ -529,8 +565,6 @@ static int ring_text_end(struct petal_channel *channel, uint32_t index,
 static int text_end(struct petal_channel *channel,
 		    const struct petal_channel_type *type)
 {
-	const struct channel_set *writers =
-		&channel_shared(channel)->made[CHANNEL_WRITERS];
 	int length = (int)strcspn(channel->name, "@"), err;
 
 	if (is_routed(channel))
@@ -547,15 +581,8 @@ static int text_end(struct petal_channel *channel,
 			"`petal channel` is sending text to the channel '%.*s', which has no "
 			"type yet: end that command, and start the typed program first",
 			length, channel->name);
-	channel_set_for_each (i, writers) {
-		if (!err && channel->kind != CHANNEL_REQUESTS)
-			err = ring_text_end(channel, i, type);
-	}
-	channel_set_for_each (i,
-			      &channel_shared(channel)->made[CHANNEL_READERS]) {
-		if (!err && channel->kind == CHANNEL_QUEUE)
-			err = hand_check(channel, i, type);
-	}
+	if (!err)
+		err = records_check(channel, &(struct rule){ .type = type });
 	if (err == -EPROTOTYPE)
 		return channel_refuse(
 			err,
@@ -657,6 +684,68 @@ int petal_far_text_convert(struct petal_channel *watch, uint32_t way,
 	return 0;
 }
 
+/* ---- withdrawn fields ---- */
+
+/* Sets or frees the write locks that exclude all programs with more than @kept fields. */
+static bool longer_lock(const struct petal_channel *channel, uint32_t kept,
+			short type)
+{
+	const uint32_t starts[] = { range_start(MESSAGES, false),
+				    range_start(MESSAGES, true),
+				    LOCKS_LEARNED };
+
+	for (size_t i = 0; i < sizeof(starts) / sizeof(*starts); i++) {
+		struct flock lock = { .l_type = type,
+				      .l_start = starts[i] + kept + 1,
+				      .l_len = LOCKS_RANGE - kept - 1 };
+
+		if (fcntl(channel->lock_fd, F_OFD_SETLK, &lock))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Lets a writer replace the last fields of the stored struct, if no living program and no unread
+ * message has them. Other hosts have copies of the type, so a channel with routers keeps it.
+ * Return: 0, and the locks stay until withdrawal_end(); -EPROTOTYPE; or another error.
+ */
+static int withdrawal_begin(struct petal_channel *channel,
+			    const struct petal_channel_type *stored,
+			    const struct petal_channel_type *type)
+{
+	uint32_t kept = channel_type_common_fields(stored, type);
+	const struct petal_channel_field *first;
+
+	if (!kept || kept == stored->field_count || kept == type->field_count ||
+	    channel->mode != CHANNEL_WRITER || has_had_router(channel))
+		return -EPROTOTYPE;
+	channel->is_withdrawing = true;
+	if (!longer_lock(channel, kept, F_WRLCK))
+		return -EPROTOTYPE;
+	first = &stored->fields[kept];
+	return records_check(channel, &(struct rule){ .bytes = first->offset +
+							       first->bytes });
+}
+
+/* The writer's own lock becomes a read lock first, so that it is never missing. */
+static int withdrawal_end(struct petal_channel *channel, uint32_t fields)
+{
+	struct flock readers = { .l_type = F_UNLCK,
+				 .l_start = range_start(MESSAGES, false),
+				 .l_len = LOCKS_RANGE };
+	struct flock learned = readers;
+
+	if (!channel->is_withdrawing)
+		return 0;
+	channel->is_withdrawing = false;
+	learned.l_start = LOCKS_LEARNED;
+	if (fcntl(channel->lock_fd, F_OFD_SETLK, &readers) ||
+	    fcntl(channel->lock_fd, F_OFD_SETLK, &learned))
+		return -errno;
+	return own_fields_set(channel, MESSAGES, fields);
+}
+
 /* ---- joining ---- */
 
 /* Compares one part, and puts the type that the channel should remember into @merged. */
@@ -679,13 +768,19 @@ static int part_merge(struct petal_channel *channel, enum part part,
 			return err;
 		stored = NULL;
 	}
-	if (stored && !channel_type_matches(stored, type, &reason))
-		return channel_refuse(
-			-EPROTOTYPE,
-			"the channel '%.*s' has the %stype '%s': %s",
-			(int)strcspn(channel->name, "@"), channel->name,
-			part == ANSWERS ? "answer " : "", stored->name,
-			reason.text);
+	if (stored && !channel_type_matches(stored, type, &reason)) {
+		err = withdrawal_begin(channel, stored, type);
+		if (err == -EPROTOTYPE)
+			return channel_refuse(
+				err,
+				"the channel '%.*s' has the %stype '%s': %s",
+				(int)strcspn(channel->name, "@"), channel->name,
+				part == ANSWERS ? "answer " : "", stored->name,
+				reason.text);
+		if (err)
+			return err;
+		stored = NULL;
+	}
 	err = stored ? channel_type_inherit(stored, type) : 0;
 	if (err)
 		return err;
@@ -700,8 +795,9 @@ static int join(struct petal_channel *channel, const struct description *own,
 		bool stores)
 {
 	for (int tries = 0; tries < STORE_TRIES; tries++) {
-		int err = 0;
+		int err = 0, ended;
 		struct description merged;
+		bool replaces;
 
 		for (enum part part = 0; part < PARTS && !err; part++)
 			err = own_fields_set(channel, part, own->fields[part]);
@@ -710,13 +806,15 @@ static int join(struct petal_channel *channel, const struct description *own,
 		merged = known(channel)->description;
 		for (enum part part = 0; part < PARTS && !err; part++)
 			err = part_merge(channel, part, own, &merged);
-		if (err || !stores ||
-		    memcmp(merged.types, known(channel)->description.types,
-			   sizeof(merged.types)) == 0)
-			return err;
-		err = replace(channel, &merged);
-		if (err && err != -EAGAIN)
-			return err;
+		replaces = !err && stores &&
+			   memcmp(merged.types,
+				  known(channel)->description.types,
+				  sizeof(merged.types)) != 0;
+		if (replaces)
+			err = replace(channel, &merged);
+		ended = withdrawal_end(channel, own->fields[MESSAGES]);
+		if (ended || !replaces || (err && err != -EAGAIN))
+			return ended ? ended : err;
 	}
 	return -EAGAIN;
 }
@@ -730,6 +828,8 @@ static int setup_join(struct petal_channel *channel,
 	if (!setup->type && !setup->answer_type)
 		return 0;
 	err = description_declare(&own, channel->name, setup);
+	if (own.fields[MESSAGES])
+		channel->learned_fields = UINT32_MAX;
 	if (!err)
 		err = join(channel, &own, stores);
 	description_fini(&own);
@@ -814,10 +914,28 @@ void petal_far_text_end(struct petal_channel *channel)
 		channel_lock(channel, LOCK_TEXT, F_UNLCK);
 }
 
+/* A program that learns the struct uses all its fields from then on. */
+static int learn(struct petal_channel *channel)
+{
+	for (;;) {
+		int err = refresh(channel);
+		uint32_t fields =
+			type_or_blank(&known(channel)->description, MESSAGES)
+				->field_count;
+
+		if (err || fields <= channel->learned_fields)
+			return err;
+		/* During a withdrawal, the next call tries again. */
+		if (channel_lock(channel, LOCKS_LEARNED + fields, F_RDLCK))
+			return 0;
+		channel->learned_fields = fields;
+	}
+}
+
 int petal_channel_get_type(struct petal_channel *channel, bool of_answers,
 			   const struct petal_channel_type **ret_type)
 {
-	int err = has_file(channel) ? refresh(channel) : 0;
+	int err = has_file(channel) ? learn(channel) : 0;
 	const struct petal_channel_type *type =
 		known(channel)->description.types[of_answers];
 

@@ -37,6 +37,9 @@ int channel_type_copy(const struct petal_channel_type *given,
 bool channel_type_matches(const struct petal_channel_type *stored,
 			  const struct petal_channel_type *own,
 			  struct channel_type_reason *reason);
+/* The number of leading fields in which two copies agree. */
+uint32_t channel_type_common_fields(const struct petal_channel_type *stored,
+				    const struct petal_channel_type *own);
 /* Gives a matching copy the texts and bools of the stored type. Return: 0 or an error. */
 int channel_type_inherit(const struct petal_channel_type *stored,
 			 struct petal_channel_type *own);

@@ -545,6 +545,19 @@ bool channel_type_matches(const struct petal_channel_type *stored,
 	       fail(reason, "its name is not '%s'", own->name);
 }
 
+uint32_t channel_type_common_fields(const struct petal_channel_type *stored,
+				    const struct petal_channel_type *own)
+{
+	struct channel_type_reason reason;
+	uint32_t count = 0;
+
+	while (count < stored->field_count && count < own->field_count &&
+	       fields_match(&stored->fields[count], &own->fields[count], "",
+			    &reason))
+		count++;
+	return count;
+}
+
 static void kinds_inherit(const struct petal_channel_type *stored,
 			  const struct petal_channel_type *own)
 {

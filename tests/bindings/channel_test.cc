@@ -429,6 +429,29 @@ void a_wait_set_reports_events_and_messages()
 	FAILS(ENOENT, set.wait());
 }
 
+void a_publisher_limits_its_readers_and_tells_its_time()
+{
+	auto now_ns = [] {
+		return static_cast<std::uint64_t>(
+			std::chrono::steady_clock::now().time_since_epoch() /
+			1ns);
+	};
+	Options strict, lossless;
+
+	strict.times = strict.lossy = strict.no_wake = lossless.lossless = true;
+	Publisher publisher("strict", strict);
+	Subscriber subscriber("strict");
+	FAILS(EACCES, Subscriber("strict", lossless));
+	FAILS(ENODATA, subscriber.sent_ns());
+	CHECK(subscriber.fd_timeout() == 1ms);
+	std::uint64_t before_ns = now_ns();
+	publisher.send("a");
+	std::uint64_t after_ns = now_ns();
+	CHECK(subscriber.next().text() == "a");
+	CHECK(before_ns <= subscriber.sent_ns() &&
+	      subscriber.sent_ns() <= after_ns);
+}
+
 void buffers_are_submitted_in_any_order()
 {
 	Options fixed;
@@ -476,6 +499,7 @@ try {
 	batches_keep_their_order();
 	buffers_are_submitted_in_any_order();
 	a_wait_set_reports_events_and_messages();
+	a_publisher_limits_its_readers_and_tells_its_time();
 	CHECK(rmdir(folder) == 0);
 } catch (const std::exception &error) {
 	std::fprintf(stderr, "unexpected: %s\n", error.what());

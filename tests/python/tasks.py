@@ -65,6 +65,18 @@ class Tasks(Case):
         self.assertEqual(set(turns[:200]), {b"a", b"b"})
 
     @run
+    async def test_subscriber_polls_a_publisher_that_wakes_nobody(self):
+        publisher = self.open(aio.Publisher, no_wake=True)
+        subscriber = self.open(aio.Subscriber)
+        # Without the polls, each message would take a second.
+        async with asyncio.timeout(30):
+            for _ in range(60):
+                receiving = asyncio.ensure_future(subscriber.receive())
+                await asyncio.sleep(0.001)
+                await publisher.send(b"a")
+                self.assertEqual(await receiving, b"a")
+
+    @run
     async def test_frames_without_a_loss(self):
         publisher, subscriber = self.open(aio.Publisher, aio.Subscriber, lossless=True,
                                           arena_bytes=LARGE)

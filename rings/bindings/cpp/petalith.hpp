@@ -987,6 +987,12 @@ public:
 			open_->aborts = true;
 		close();
 	}
+	/** How long to wait for fd(), as petal_channel_fd_timeout_ns() tells it. */
+	std::chrono::nanoseconds fd_timeout()
+	{
+		return std::chrono::nanoseconds(
+			petal_channel_fd_timeout_ns(open().channel));
+	}
 	/** A descriptor for epoll, which the channel owns. petal_channel_fd() has the rules. */
 	int fd()
 	{

@@ -480,7 +480,17 @@ static PyObject *handle_sent_ns(struct handle *handle, void *unused)
 	return PyLong_FromUnsignedLongLong(ns);
 }
 
+static PyObject *handle_fd_timeout(struct handle *handle, void *unused)
+{
+	(void)unused;
+	if (handle_enter(handle))
+		return NULL;
+	return PyFloat_FromDouble(
+		(double)petal_channel_fd_timeout_ns(handle->channel) / 1e9);
+}
+
 static PyGetSetDef getters[] = {
+	{ "fd_timeout", (getter)handle_fd_timeout, NULL, NULL, NULL },
 	{ "sent_ns", (getter)handle_sent_ns, NULL, NULL, NULL },
 	{ "again", (getter)handle_again, NULL, NULL, NULL },
 	{ "peer", (getter)handle_peer, NULL, NULL, NULL },

@@ -26,7 +26,7 @@
 
 #define REPEATS 4u
 /* In the order of enum party_option. */
-#define SIGNS "=<:#>?"
+#define SIGNS "=<:#>?%^"
 #define PLACES 4096u
 /* Shorter than the second after which a program looks again without a wake-up. */
 #define WAIT_NS PETAL_MS(500)
@@ -47,10 +47,12 @@
  *    b B    send a batch; take batches from now   p w   poll until writers are parked; use a set
  *    O      send the tail of a loan               H     put the last message or batch on hold
  *    f g    finish a hold; give it back           v     check that no message is missing now
+ *    y      use a set that has slept
  *
  * Signs before an open are its options:
  *
  *    = aligned    < history    : typed    # FIXED    > NEWEST    ? reads peer events
+ *    % FIXED, with little room    ^ TIMES, LOSSY and NO_WAKE
  *
  * The victim is party 0, in a process of its own. Brackets limit its moments.
  */
@@ -115,6 +117,11 @@ static const struct scene scenes[] = {
 	{ "newest", LOSSY, "1W", ">R1slm0[n1sl0n]x", NULL },
 	{ "feed-of-newest", LOSSY, "1>Rw", "W[slm]x", NULL },
 	{ "fixed", LOSSY, "1#R", "#W[hO]x", NULL },
+	{ "greedy", LOSSY, "1%W", "R1h0nk1h0[nk1h0n]x", NULL },
+	{ "feed-of-greedy", LOSSY, "1R", "%Wh1nk0h1nk0[hlh]x", NULL },
+	{ "feed-of-sets", LOSSY, "1R 2Ry 1y", "W1nn2nn0[s]x", NULL },
+	{ "member-of-a-set", LOSSY, "1W 2R", "R[y1s0nn]x", NULL },
+	{ "strict", LOSSY, "1R", "^Wslx", NULL },
 	{ "watched", LOSSY, "1?Ws", "R1s0x", NULL },
 	{ "batch-subscriber", LOSSY, "1W", "RB1bb0[nn]x", NULL },
 	{ "sleeper", LOSSY, "1W", "R[N]x", "1s" },
@@ -252,8 +259,8 @@ static void act(struct party *party, char letter)
 		party_send_batch(party, PARTY_SMALL, 0);
 	else if (letter == 'B')
 		party->takes_batches = true;
-	else if (letter == 'w')
-		party_use_set(party);
+	else if (letter == 'w' || letter == 'y')
+		party_use_set(party, letter == 'y');
 	else if (letter == 'p')
 		poll_long(party);
 	else if (letter == 'v')

@@ -67,6 +67,16 @@ struct mapping {
 	uint64_t bytes, offset;
 };
 
+#define CORRECTED "[('note','<u4'),('length','<i4')]"
+
+/* It replaces the last field of the writers' usual type. */
+static const struct petal_channel_type corrected_type = {
+	.size = sizeof(corrected_type),
+	.name = "payload",
+	.schema = CORRECTED,
+	.schema_bytes = sizeof(CORRECTED) - 1,
+};
+
 static struct mapping mappings[MAPPINGS];
 static unsigned mapping_count;
 static struct user users[USERS];
@@ -416,8 +426,11 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 	if (count < 0)
 		return count;
 	idle_calls = 0;
-	for (int i = 0; i < count; i++)
+	for (int i = 0; i < count; i++) {
 		touch(batch[i].bytes, batch[i].length);
+		petal_channel_sent_ns(user->channel, &batch[i],
+				      &(uint64_t){ 0 });
+	}
 	user->message = batch[count - 1];
 	if (roll(4) == 0 &&
 	    petal_channel_hold(user->channel, &user->holds) >= 0) {
@@ -438,7 +451,7 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 	return 0;
 }
 
-static int set_try(struct petal_channel *channel)
+static int set_try(struct petal_channel *channel, uint64_t timeout_ns)
 {
 	struct petal_channel_set *set;
 	void *ready;
@@ -450,7 +463,8 @@ static int set_try(struct petal_channel *channel)
 		petal_channel_set_add(
 			set, channel,
 			PETAL_CHANNEL_WRITABLE | PETAL_CHANNEL_EVENTS, NULL);
-	result = petal_channel_set_wait(set, 0, &ready);
+	result = petal_channel_set_wait(set, roll(4) ? 0 : timeout_ns / 20,
+					&ready);
 	petal_channel_set_close(set);
 	return result;
 }
@@ -476,7 +490,7 @@ static int act_rarely(struct user *user, uint64_t timeout_ns)
 		user_close(user, roll(2));
 		return 0;
 	case 6:
-		return set_try(channel);
+		return set_try(channel, timeout_ns);
 	case 7:
 		return petal_channel_next_event(channel, &event, timeout_ns);
 	case 8:
@@ -509,8 +523,13 @@ static void act(const struct pattern *pattern, unsigned index)
 	if (!user->channel) {
 		timeout_ns = OPEN_NS;
 		setup.flags |= (roll(6) ? 0 : PETAL_CHANNEL_FIXED) |
-			       (roll(6) ? 0 : PETAL_CHANNEL_NEWEST);
+			       (roll(6) ? 0 : PETAL_CHANNEL_NEWEST) |
+			       (roll(6) ? 0 : PETAL_CHANNEL_TIMES) |
+			       (roll(6) ? 0 : PETAL_CHANNEL_NO_WAKE) |
+			       (roll(12) ? 0 : PETAL_CHANNEL_LOSSY);
 		setup.type = roll(3) ? NULL : &party_types[is_writer];
+		if (is_writer && roll(12) == 0)
+			setup.type = &corrected_type;
 		setup.answer_type =
 			!does_both || roll(3) ? NULL : &party_types[!is_writer];
 		setup.history = roll(4) ? 0 : roll(8);

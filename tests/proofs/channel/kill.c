@@ -135,7 +135,7 @@ static _Noreturn void worker_run(void)
 	if (roll(3) == 0)
 		party_watch(party);
 	else if (!party->is_writer && roll(3) == 0)
-		party_use_set(party);
+		party_use_set(party, false);
 	while (crew->phase < end) {
 		if (party->is_writer && book_mark() < BOOK_NOTES_MAX / 2)
 			write_one(party);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -36,6 +37,8 @@ int __real_clock_gettime(clockid_t clock, struct timespec *now);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *now);
 int __real_nanosleep(const struct timespec *span, struct timespec *left);
 int __wrap_nanosleep(const struct timespec *span, struct timespec *left);
+int __real_epoll_wait(int fd, struct epoll_event *events, int most, int ms);
+int __wrap_epoll_wait(int fd, struct epoll_event *events, int most, int ms);
 long __real_syscall(long number, ...);
 long __wrap_syscall(long number, long a, long b, long c, long d, long e,
 		    long f);
@@ -88,6 +91,16 @@ int __wrap_nanosleep(const struct timespec *span, struct timespec *left)
 	/* A sleep may take longer than asked. So a loop of retries has few rounds. */
 	machine->now_ns += ns_of(span) + OVERSLEEP_NS;
 	return 0;
+}
+
+int __wrap_epoll_wait(int fd, struct epoll_event *events, int most, int ms)
+{
+	int count =
+		__real_epoll_wait(fd, events, most, is_time_virtual ? 0 : ms);
+
+	if (is_time_virtual && count == 0 && ms > 0)
+		machine->now_ns += PETAL_MS(ms);
+	return count;
 }
 
 static long refused(int error)

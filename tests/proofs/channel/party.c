@@ -252,6 +252,13 @@ static void options_apply(struct party *party,
 		setup->flags |= PETAL_CHANNEL_FIXED;
 		setup->arena_bytes = FIXED_BYTES;
 	}
+	if (party->options & PARTY_TIGHT) {
+		setup->flags |= PETAL_CHANNEL_FIXED;
+		setup->arena_bytes = 2 * (PARTY_HUGE + 4096);
+	}
+	if (party->options & PARTY_STRICT)
+		setup->flags |= PETAL_CHANNEL_TIMES | PETAL_CHANNEL_LOSSY |
+				PETAL_CHANNEL_NO_WAKE;
 }
 
 static void type_check(struct party *party, uint32_t fields)
@@ -549,14 +556,18 @@ static uint32_t request_end(struct party *party, uint32_t id)
 	machine_fail("a result has the id %u of no open request", id);
 }
 
-void party_use_set(struct party *party)
+void party_use_set(struct party *party, bool sleeps)
 {
-	int err = petal_channel_set_open(PETAL_CHANNEL_SPIN, &party->set);
+	int err = petal_channel_set_open(sleeps ? 0 : PETAL_CHANNEL_SPIN,
+					 &party->set);
+	void *ready;
 
 	if (!err)
 		err = petal_channel_set_add(party->set, party->channel,
 					    PETAL_CHANNEL_READABLE, party);
 	EXPECT_OK(party, err, "a wait set");
+	if (sleeps)
+		petal_channel_set_wait(party->set, PETAL_MS(1), &ready);
 }
 
 bool party_next(struct party *party, uint64_t timeout_ns)

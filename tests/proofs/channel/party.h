@@ -79,6 +79,9 @@ enum party_option {
 	PARTY_EVENTS =
 		1 << 5, /* it reads peer events before each send and take */
 	PARTY_OPTIONS_END = 1 << 6,
+	/* Only scenes ask for the next ones. */
+	PARTY_TIGHT = 1 << 6,  /* a fixed arena for two huge messages */
+	PARTY_STRICT = 1 << 7, /* it has TIMES, LOSSY and NO_WAKE */
 };
 
 /* The type that programs read, and the longer version that they write. */
@@ -168,8 +171,8 @@ bool party_send(struct party *party, uint32_t length, enum party_way way,
 void party_send_batch(struct party *party, uint32_t length,
 		      uint64_t timeout_ns);
 
-/** party_use_set() - let each later party_next() ask a wait set first */
-void party_use_set(struct party *party);
+/** party_use_set() - let each later party_next() ask a wait set first, which may be asleep */
+void party_use_set(struct party *party, bool sleeps);
 
 /** party_next() - take a message, a request or a result. Return: false if none came in time. */
 bool party_next(struct party *party, uint64_t timeout_ns);

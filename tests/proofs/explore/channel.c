@@ -368,6 +368,23 @@ static void send_and_loan(void)
 	send_1();
 }
 
+static void send_a_page(void)
+{
+	explore_check(fill(state->channels[1], 4096, ++state->sent));
+	petal_channel_publish(state->channels[1]);
+}
+
+/* The arena holds one page, so the subscriber may not pin it. */
+static void arena_without_room(void)
+{
+	begin();
+	state->may_lose = state->loans = true;
+	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+	join(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_FIXED);
+	get(state->channels[0], 0);
+	send_a_page();
+}
+
 static void publisher_alone(void)
 {
 	begin();
@@ -510,6 +527,41 @@ static void descriptor_is_readable(void)
 {
 	explore_check(state->last == state->sent ||
 		      kernel_read(petal_channel_fd(state->channels[0])) > 0);
+}
+
+/* Two subscribers watch the common pipe. The first thread has the later seat. */
+static void common_pipe(void)
+{
+	begin();
+	state->count = 2;
+	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+	state->count = 0;
+	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+	join(PETAL_CHANNEL_PUBLISH, 0);
+	for (unsigned i = 0; i <= 2; i += 2) {
+		explore_check(channel_fd_open(state->channels[i]) > 0 &&
+			      channel_common_open(state->channels[i]));
+		channel_common_listen(state->channels[i], true);
+		get(state->channels[i], 0);
+	}
+}
+
+static void wake_and_sleep(void)
+{
+	if (kernel_read(own()->common_fd) > 0)
+		receive_4();
+}
+
+static void next_send_wakes(void)
+{
+	put(state->channels[1], 1);
+	explore_check(kernel_read(state->channels[0]->common_fd) > 0);
+}
+
+static void leave_the_common_pipe(void)
+{
+	explore_check(petal_channel_fd(own()) > 0);
+	receive_1();
 }
 
 /* ---- requests ---- */
@@ -935,6 +987,8 @@ const struct explore_model *const explore_models[] = {
 	MODEL("lossy-buffers", lossy_buffers, all_arrive, receive_4, send_3),
 	MODEL("lapped-buffer", buffer_at_the_head, all_arrive, receive_1,
 	      send_and_loan),
+	MODEL("copied-buffer", arena_without_room, all_arrive, receive_4,
+	      send_a_page),
 	MODEL("lossless", lossless, all_arrive, receive_4, send_3),
 	MODEL("two-publishers", lossless, all_arrive, receive_4,
 	      publish_from_two_seats),
@@ -953,6 +1007,10 @@ const struct explore_model *const explore_models[] = {
 	      send_1),
 	MODEL("poll", descriptor_used, descriptor_is_readable, receive_1,
 	      send_1),
+	MODEL("common-pipe", common_pipe, next_send_wakes, wake_and_sleep,
+	      send_1),
+	MODEL("own-pipe-again", common_pipe, descriptor_is_readable,
+	      leave_the_common_pipe, send_1),
 	MODEL("call", requests, all_arrive, serve_2, collect_and_ask),
 	MODEL("call-buffers", requests_in_buffers, all_arrive, serve_2,
 	      collect_and_ask),

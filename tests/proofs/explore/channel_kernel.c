@@ -357,6 +357,12 @@ bool channel_fd_is_spare(int fd)
 	return true;
 }
 
+uint64_t channel_budget_measure(const struct petal_channel *channel,
+				uint64_t own_bytes)
+{
+	return UINT64_MAX;
+}
+
 uint64_t channel_pid_space(void)
 {
 	return 0;

@@ -102,7 +102,7 @@ foreach variant, names : {'hooked': ['crash', 'kill'], 'sanitized': ['hostile']}
       link_with: below_channel,
       link_args: [
         checks,
-        '-Wl,--wrap=clock_gettime,--wrap=nanosleep,--wrap=syscall',
+        '-Wl,--wrap=clock_gettime,--wrap=epoll_wait,--wrap=nanosleep,--wrap=syscall',
         name == 'hostile' ? '-Wl,--wrap=mmap64,--wrap=madvise,--wrap=fallocate64' : [],
       ],
       kwargs: hooked)

@@ -177,6 +177,28 @@ static void *far_caller_run(void *fixture)
 	return err ? NULL : viewer;
 }
 
+static void step__polls_a_publisher_that_wakes_nobody(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_channel *feed = far_open(f, "quiet", PETAL_CHANNEL_PUBLISH,
+					      PETAL_CHANNEL_NO_WAKE);
+	struct petal_channel *viewer =
+		near_open(f, "quiet@far", PETAL_CHANNEL_SUBSCRIBE, 0);
+	uint64_t end_ns = petal_clock_now_ns() + WAIT_NS / 4;
+	struct petal_channel_message message;
+
+	UNTIL(f, petal_channel_peers(feed, 0, 0) == 1);
+	/* Without the polls, each message would wait for the router's tick. */
+	for (uint64_t i = 0; i < WAIT_NS / ROUTER_TICK_NS; i++) {
+		usleep(200);
+		assert_ok(petal_channel_send(feed, "news", 4, 0));
+		assert_ok(petal_channel_next(viewer, &message, WAIT_NS));
+		assert_false(petal_clock_has_come(end_ns));
+	}
+	petal_channel_close(viewer);
+	petal_channel_close(feed);
+}
+
 static void flush__delivers_what_far_programs_read_from_this_host(void **state)
 {
 	static uint8_t large[5 << 20];
@@ -1066,6 +1088,9 @@ int main(void)
 			tear_down),
 		cmocka_unit_test_setup_teardown(
 			set__runs_the_embedded_router_while_it_waits, batching,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			step__polls_a_publisher_that_wakes_nobody, in_clear,
 			tear_down),
 		cmocka_unit_test_setup_teardown(
 			flush__delivers_what_far_programs_read_from_this_host,

@@ -81,7 +81,7 @@ static void get_arena__contains_the_buffers_on_both_sides(void **state)
 	struct petal_channel *plain = as(PETAL_CHANNEL_SUBSCRIBE, 0);
 	struct petal_channel *camera =
 		with(PETAL_CHANNEL_PUBLISH, SETUP(.flags = PETAL_CHANNEL_FIXED,
-						  .arena_bytes = 2 * MIB));
+						  .arena_bytes = 3 * MIB));
 	void *start, *frame;
 	const void *seen;
 	uint64_t bytes;
@@ -89,7 +89,7 @@ static void get_arena__contains_the_buffers_on_both_sides(void **state)
 	(void)state;
 	assert_outcome(petal_channel_get_arena(sink, &start, &bytes), -EINVAL);
 	assert_ok(petal_channel_get_arena(camera, &start, &bytes));
-	assert_int_equal(bytes, 2 * MIB);
+	assert_int_equal(bytes, 3 * MIB);
 	assert_ptr_equal(acquired(camera, MIB, 1), start);
 	frame = acquired(camera, MIB, 2);
 	assert_ptr_equal(frame, (char *)start + MIB);
@@ -99,7 +99,7 @@ static void get_arena__contains_the_buffers_on_both_sides(void **state)
 	petal_channel_close(plain);
 	seen = next_of(sink).bytes;
 	assert_ok(petal_channel_get_arena(sink, &start, &bytes));
-	assert_int_equal(bytes, 2 * MIB);
+	assert_int_equal(bytes, 3 * MIB);
 	assert_ptr_equal(seen, (char *)start + MIB);
 	petal_channel_close(camera);
 

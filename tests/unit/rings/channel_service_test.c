@@ -6,6 +6,7 @@
 #include "tests/unit/rings/channel_steps.h"
 
 #include <malloc.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
@@ -300,15 +301,139 @@ static void no_wake__leaves_the_descriptor_quiet(void **state)
 	assert_empty(reader);
 	number_send(feed, 1);
 	assert_int_equal(read(fd, &byte, 1), -1);
+	assert_int_equal(petal_channel_fd_timeout_ns(reader), PETAL_MS(1));
 	assert_next(reader, 1);
+	petal_channel_close(feed);
+	assert_int_equal(petal_channel_fd_timeout_ns(reader), PETAL_S(1));
+	petal_channel_close(reader);
+}
+
+static int pipe_bytes(int fd)
+{
+	int bytes;
+
+	assert_ok(ioctl(fd, FIONREAD, &bytes));
+	return bytes;
+}
+
+static void set__one_byte_wakes_all_subscribers(void **state)
+{
+	struct petal_channel *feed = as(PETAL_CHANNEL_PUBLISH, 0), *readers[4];
+	struct petal_channel_set *sets[4];
+	void *ready;
+
+	(void)state;
+	for (int i = 0; i < 4; i++) {
+		readers[i] = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+		assert_ok(petal_channel_set_open(0, &sets[i]));
+		assert_ok(petal_channel_set_add(sets[i], readers[i],
+						PETAL_CHANNEL_READABLE, NULL));
+	}
+	for (uint64_t number = 0; number < 3; number++) {
+		for (int i = 0; i < 4; i++) {
+			while (!readers[i]->member.wake)
+				assert_quiet(sets[i]);
+		}
+		/* A program that watches the descriptor itself needs a byte of its own. */
+		if (number == 2) {
+			assert_true(petal_channel_fd(readers[3]) > 0);
+			assert_empty(readers[3]);
+		}
+		number_send(feed, number);
+		assert_int_equal(pipe_bytes(readers[0]->common_fd), 1);
+		/* The first subscriber drains the byte before the others look. */
+		for (int i = 0; i < 4; i++) {
+			assert_int_equal(
+				pipe_bytes((int)petal_load(&readers[i]->fd,
+							   PETAL_RELAXED)),
+				number == 2 && i == 3);
+			assert_int_equal(petal_channel_set_wait(sets[i], 0,
+								&ready),
+					 PETAL_CHANNEL_READABLE);
+			assert_next(readers[i], number);
+			assert_empty(readers[i]);
+		}
+	}
+	for (int i = 0; i < 4; i++)
+		petal_channel_set_close(sets[i]);
+	close_all(readers, 4);
+	petal_channel_close(feed);
+}
+
+static struct petal_channel *feed_of_mib(uint64_t count)
+{
+	return with(PETAL_CHANNEL_PUBLISH, SETUP(.flags = PETAL_CHANNEL_FIXED,
+						 .arena_bytes = count * MIB));
+}
+
+static void keep_next(struct petal_channel *reader)
+{
+	struct petal_channel_message message = next_of(reader);
+
+	assert_ok(petal_channel_keep(reader, &message));
+}
+
+static void fixed__small_pins_leave_room_for_the_longest_message(void **state)
+{
+	struct petal_channel *feed = feed_of_mib(4);
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+
+	(void)state;
+	for (uint64_t i = 0; i < 40; i++) {
+		assert_ok(loan_send(feed, i % 8 ? MIB / 4 : 2 * MIB, i));
+		if (i % 8)
+			keep_next(reader);
+		else
+			assert_next(reader, i);
+	}
 	CLOSE(feed, reader);
+}
+
+/* A driver keeps three buffers queued, and the first one never comes back. */
+static void fixed__pins_leave_room_for_acquired_buffers(void **state)
+{
+	struct petal_channel *feed = feed_of_mib(5);
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+	void *buffers[3];
+
+	(void)state;
+	for (int i = 0; i < 3; i++)
+		assert_ok(petal_channel_acquire(feed, MIB, 0, &buffers[i]));
+	for (int i = 0; i < 10; i++) {
+		void **buffer = &buffers[1 + i % 2];
+
+		assert_ok(petal_channel_submit(feed, *buffer, MIB, 0));
+		keep_next(reader);
+		assert_ok(petal_channel_acquire(feed, MIB, 0, buffer));
+	}
+	CLOSE(feed, reader);
+}
+
+static void fixed__slow_routers_copy_and_notice_a_reuse(void **state)
+{
+	struct petal_channel *feed = feed_of_mib(2), *routers[3];
+	struct petal_far_record records[3];
+	uint64_t first;
+
+	(void)state;
+	for (uint64_t i = 0; i < 3; i++) {
+		assert_ok(petal_far_sit("t", PETAL_CHANNEL_SUBSCRIBE, SETUP(),
+					0, PATIENCE, &routers[i]));
+		assert_ok(petal_far_way_start(routers[i], 0, &first));
+		assert_ok(loan_send(feed, MIB, i));
+		assert_ok(petal_far_peek(routers[i], 0, &records[i]));
+		assert_int_equal(records[i].is_stable, i == 0);
+	}
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(petal_far_advance(routers[i], 0, &records[i]),
+				 i != 1);
+	close_all(routers, 3);
+	petal_channel_close(feed);
 }
 
 static void fixed__a_greedy_subscriber_gets_copies(void **state)
 {
-	struct petal_channel *feed =
-		with(PETAL_CHANNEL_PUBLISH, SETUP(.flags = PETAL_CHANNEL_FIXED,
-						  .arena_bytes = 3 * MIB));
+	struct petal_channel *feed = feed_of_mib(3);
 	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0);
 	struct petal_channel_message kept[8];
 
@@ -352,6 +477,61 @@ static void fixed__a_successor_has_no_page_faults(void **state)
 		petal_channel_close(feed);
 	}
 	petal_channel_close(reader);
+}
+
+/* Hides the control groups behind a limit of 4 MiB. */
+static bool limit_mount(void)
+{
+	static const char *const files[][2] = {
+		{ "/sys/fs/cgroup/memory.max", "4194304" },
+		{ "/sys/fs/cgroup/memory.current", "0" },
+		{ "/sys/fs/cgroup/memory/memory.limit_in_bytes", "4194304" },
+		{ "/sys/fs/cgroup/memory/memory.usage_in_bytes", "0" },
+	};
+
+	if (mount("tmpfs", "/sys/fs/cgroup", "tmpfs", 0, NULL))
+		return false;
+	assert_ok(mkdir("/sys/fs/cgroup/memory", 0700));
+	for (size_t i = 0; i < sizeof(files) / sizeof(*files); i++) {
+		FILE *file = fopen(files[i][0], "we");
+
+		assert_non_null(file);
+		fprintf(file, "%s\n", files[i][1]);
+		fclose(file);
+	}
+	return true;
+}
+
+static void publish_and_die(uint64_t mib)
+{
+	feed_of_mib(mib);
+	_exit(0);
+}
+
+static void fixed__a_successor_needs_no_memory_for_its_old_pages(void **state)
+{
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0),
+			     *feed = NULL, *other = NULL;
+	const struct petal_channel_setup *setup =
+		SETUP(.flags = PETAL_CHANNEL_FIXED, .arena_bytes = 16 * MIB);
+	int inherited = 0, fresh = 0;
+
+	(void)state;
+	reap(start(publish_and_die, 16));
+	if (limit_mount()) {
+		inherited = petal_channel_open_with("t", PETAL_CHANNEL_PUBLISH,
+						    setup, &feed);
+		fresh = petal_channel_open_with("u", PETAL_CHANNEL_PUBLISH,
+						setup, &other);
+		assert_ok(umount("/sys/fs/cgroup"));
+	}
+	CLOSE(feed, other);
+	petal_channel_close(reader);
+	/* This machine has its control groups elsewhere. */
+	if (!fresh)
+		skip();
+	assert_outcome(fresh, -ENOMEM);
+	assert_ok(inherited);
 }
 
 static void fixed__no_message_allocates_or_maps(void **state)
@@ -1041,7 +1221,12 @@ int main(void)
 		TEST(sent__is_exact_for_each_message_of_a_batch),
 		TEST(lossy__excludes_lossless_subscribers),
 		TEST(no_wake__leaves_the_descriptor_quiet),
+		TEST(set__one_byte_wakes_all_subscribers),
+		TEST(fixed__small_pins_leave_room_for_the_longest_message),
+		TEST(fixed__pins_leave_room_for_acquired_buffers),
+		TEST(fixed__slow_routers_copy_and_notice_a_reuse),
 		TEST(fixed__a_greedy_subscriber_gets_copies),
+		TEST(fixed__a_successor_needs_no_memory_for_its_old_pages),
 		TEST(fixed__a_successor_has_no_page_faults),
 		TEST(history__has_the_last_messages_at_any_size),
 		TEST(history__stays_for_a_slow_lossless_subscriber),

@@ -10,6 +10,7 @@
 
 #define V1 "[('id','<u8'),('price','<f8')]"
 #define V2 "[('id','<u8'),('price','<f8'),('size','<u8')]"
+#define V2_FIXED "[('id','<u8'),('price','<f8'),('size','<i8')]"
 
 struct level {
 	float price;
@@ -193,6 +194,55 @@ static void versions__writers_get_new_fields_first(void **state)
 	petal_channel_close(old);
 }
 
+static void versions__an_unused_field_can_be_withdrawn(void **state)
+{
+	(void)state;
+	for (int is_queue = 0; is_queue < 2; is_queue++) {
+		enum petal_channel_role role = is_queue ? PETAL_CHANNEL_SEND
+							: PETAL_CHANNEL_PUBLISH;
+		struct petal_channel *old =
+			opened(is_queue ? PETAL_CHANNEL_RECEIVE
+					: PETAL_CHANNEL_SUBSCRIBE,
+			       V1);
+		struct petal_channel *feed = opened(role, V2), *other;
+		struct petal_channel_message message;
+
+		assert_refused(role, V2_FIXED, -EPROTOTYPE, "'size'");
+		assert_ok(petal_channel_send(feed, (uint64_t[3]){ 0 }, 24, 0));
+		petal_channel_close(feed);
+		/* An unread message has the field. */
+		assert_refused(role, V2_FIXED, -EPROTOTYPE, "'size'");
+		assert_ok(petal_channel_next(old, &message, 0));
+		assert_int_equal(petal_channel_next(old, &message, 0),
+				 -ETIMEDOUT);
+		/* A program without a type of its own has learned the field. */
+		other = opened(is_queue ? role : PETAL_CHANNEL_SUBSCRIBE, NULL);
+		assert_string_equal(schema_of(other), V2);
+		assert_refused(role, V2_FIXED, -EPROTOTYPE, "'size'");
+		petal_channel_close(other);
+		assert_refused(role, "[('id','<u8'),('price','<i8')]",
+			       -EPROTOTYPE, "'price'");
+		feed = opened(role, V2_FIXED);
+		assert_string_equal(schema_of(old), V2_FIXED);
+		assert_refused(role, V2, -EPROTOTYPE, "'size'");
+		if (!is_queue) {
+			struct petal_channel_setup late = {
+				.size = sizeof(late), .history = 4
+			};
+
+			assert_ok(petal_channel_open_with(
+				"a", PETAL_CHANNEL_SUBSCRIBE, &late, &other));
+			assert_int_equal(petal_channel_next(other, &message, 0),
+					 -ETIMEDOUT);
+			petal_channel_close(other);
+			petal_channel_close(
+				opened(PETAL_CHANNEL_SUBSCRIBE, V2_FIXED));
+		}
+		petal_channel_close(feed);
+		petal_channel_close(old);
+	}
+}
+
 static void queue__remembers_its_type_without_programs(void **state)
 {
 	struct petal_channel *channel =
@@ -283,6 +333,7 @@ int main(void)
 		cmocka_unit_test(open__refuses_bad_schemas),
 		cmocka_unit_test(open__that_fails_leaves_no_type),
 		cmocka_unit_test(versions__writers_get_new_fields_first),
+		cmocka_unit_test(versions__an_unused_field_can_be_withdrawn),
 		cmocka_unit_test(queue__remembers_its_type_without_programs),
 		cmocka_unit_test(
 			import__stands_for_far_programs_and_checks_each_byte),

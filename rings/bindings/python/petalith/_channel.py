@@ -232,9 +232,14 @@ class Channel:
         """Return a descriptor for select and poll.
 
         When it is readable, repeat the call with timeout=0 until that raises TimeoutError. Also
-        try once a second, because the descriptor does not report the death of another program.
+        try after fd_timeout, because the descriptor does not report the death of another program.
         """
         return self._handle.fileno()
+
+    @property
+    def fd_timeout(self) -> float:
+        """Seconds for which to wait on fileno(): 1, or 0.001 beside a publisher with `no_wake`."""
+        return self._handle.fd_timeout
 
 
 class Reading(Channel):

@@ -148,7 +148,7 @@ class _Async(Channel):
         _wake(self._first)
 
     async def _sleep(self, future: asyncio.Future[None], seconds: float) -> None:
-        loop = future.get_loop()
+        loop, seconds = future.get_loop(), min(seconds, self.fd_timeout)
         if not self._sleepers:
             loop.add_reader(self._fd, self._on_readable)
         self._sleepers.add(future)

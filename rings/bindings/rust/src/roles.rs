@@ -62,6 +62,12 @@ macro_rules! role {
                 self.0.check(result, timeout).map(|count| count as usize)
             }
 
+            /// How long to wait for the descriptor, which a `no_wake` publisher leaves quiet.
+            pub fn fd_timeout(&self) -> Duration {
+                // SAFETY: only this thread uses the channel.
+                Duration::from_nanos(unsafe { sys::petal_channel_fd_timeout_ns(self.0.raw) })
+            }
+
             /// When a reader's last message was sent, in nanoseconds of `CLOCK_MONOTONIC`.
             pub fn sent_ns(&self) -> io::Result<u64> {
                 let mut ns = 0;

@@ -240,6 +240,7 @@ interface! {
     ) -> c_int;
     fn petal_channel_cancel(channel: Handle, id: u32) -> c_int;
     fn petal_channel_fd(channel: Handle) -> c_int;
+    fn petal_channel_fd_timeout_ns(channel: Handle) -> u64;
     fn petal_channel_interrupt(channel: Handle) -> ();
     fn petal_channel_flush(channel: Handle, ns: u64) -> c_int;
     fn petal_channel_peers(channel: Handle, count: u32, ns: u64) -> c_int;

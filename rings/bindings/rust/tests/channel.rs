@@ -418,3 +418,30 @@ fn buffers_are_submitted_in_any_order() -> io::Result<()> {
     assert_eq!(last.arena()?.start as *const u8, last.as_ptr());
     Ok(())
 }
+
+#[test]
+fn a_publisher_limits_its_readers_and_tells_its_time() -> io::Result<()> {
+    let (_folder, options) = Folder::new("strict");
+    let strict = options
+        .clone()
+        .times(true)
+        .lossy(true)
+        .no_wake(true)
+        .clone();
+    let mut publisher = Publisher::open_with("strict", &strict)?;
+    let mut subscriber = Subscriber::open_with("strict", &options)?;
+    let lossless = Subscriber::open_with("strict", options.clone().lossless(true));
+    assert_eq!(kind(lossless), Some(ErrorKind::PermissionDenied));
+    assert!(subscriber.sent_ns().is_err());
+    assert_eq!(subscriber.fd_timeout(), BRIEF);
+    let begin = std::time::Instant::now();
+    publisher.send(b"a", FOREVER)?;
+    thread::sleep(BRIEF);
+    publisher.send(b"b", FOREVER)?;
+    let elapsed = begin.elapsed();
+    drop(subscriber.recv(FOREVER)?);
+    let first_ns = subscriber.sent_ns()?;
+    drop(subscriber.recv(FOREVER)?);
+    assert!((BRIEF..=elapsed).contains(&Duration::from_nanos(subscriber.sent_ns()? - first_ns)));
+    Ok(())
+}
