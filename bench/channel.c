@@ -59,6 +59,16 @@
 #define WARM(ns)                                                      \
 	QUEUE("warm", "the sender repeats its claim while it pauses", \
 	      .flags = SPIN, PACED(ns), .is_warm = true)
+#define STREAM_OF(name, length)                                               \
+	{                                                                     \
+		name, .ways = {                                               \
+			BARE(.bytes = (length)),                              \
+			QUEUE("queue", "", .flags = SPIN, .bytes = (length)), \
+			QUEUE("default", "default options",                   \
+			      .bytes = (length)),                             \
+			AERON(.bytes = (length))                              \
+		}                                                             \
+	}
 #define HUNDRED PACED(PETAL_US(50)), .lanes = 100
 
 struct channel_case {
@@ -116,6 +126,10 @@ static struct channel_case cases[] = {
 		QUEUE("default", "default options", .flags = 0),
 		AERON(),
 	} },
+	STREAM_OF("stream-256", 256),
+	STREAM_OF("stream-1k", 1024),
+	STREAM_OF("stream-4k", 4096),
+	STREAM_OF("stream-16k", 16384),
 	{ "batch", .ways = {
 		BARE(.is_batch = true),
 		QUEUE("batch-32", "copied in, read in place", .flags = SPIN, .is_batch = true),
@@ -125,6 +139,7 @@ static struct channel_case cases[] = {
 	{ "echo", .ways = {
 		BARE(.shape = CHANNEL_TRIP),
 		QUEUE("queue", "one each way", .flags = SPIN, .shape = CHANNEL_TRIP),
+		QUEUE("default", "default options", .shape = CHANNEL_TRIP),
 		AERON(.shape = CHANNEL_TRIP),
 	} },
 	{ "paced", .ways = {
@@ -160,6 +175,10 @@ static struct channel_case cases[] = {
 	} },
 	{ "bystanders", .is_alone = true, .ways = {
 		{ "callers-200", "", channel_bystander_calls, .flags = SPIN, .is_traced = true },
+		{ "sleepers-200", "", BOTH(channel_bystander_sleepers),
+		  .flags = PETAL_CHANNEL_FIXED, .is_traced = true },
+		{ "no-wake-200", "", BOTH(channel_bystander_sleepers),
+		  .flags = PETAL_CHANNEL_FIXED | PETAL_CHANNEL_NO_WAKE, .is_traced = true },
 		{ "no-channel", "", BOTH(channel_bystander_interrupts), .flags = SPIN },
 		{ "open-channel", "", BOTH(channel_bystander_interrupts),
 		  .flags = SPIN, .count = 1 },

@@ -6,11 +6,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "bench/channel_leg.h"
 
 #define CALLERS 200u
+#define SLEEPERS 200u
 /* The calls span several searches for dead programs. */
 #define CALLS 30u
 #define GAP_US 50000u
@@ -64,6 +66,73 @@ int channel_bystander_calls(struct channel_leg *leg)
 		" system calls to deliver a request and its answer, and %" PRIu64
 		" in the ask",
 		delivering, asking);
+	return err;
+}
+
+static int sleepers_run(struct channel_leg *leg)
+{
+	struct petal_channel *subscribers[SLEEPERS] = { NULL };
+	struct petal_channel_message message;
+	struct petal_channel_set *set = NULL;
+	int err = petal_channel_set_open(0, &set);
+	struct rlimit files;
+	void *ready;
+
+	/* Subscribers use the common pipe only while descriptors are plentiful. */
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &files);
+	}
+	for (unsigned i = 0; i < SLEEPERS && !err; i++) {
+		err = petal_channel_open("feed", PETAL_CHANNEL_SUBSCRIBE, NULL,
+					 &subscribers[i]);
+		if (!err)
+			err = petal_channel_set_add(set, subscribers[i],
+						    PETAL_CHANNEL_READABLE,
+						    subscribers[i]);
+	}
+	if (!err)
+		channel_leg_meet(leg);
+	for (unsigned left = SLEEPERS * (CALLS + 1); left && err >= 0;) {
+		err = petal_channel_set_wait(set, PETAL_CHANNEL_FOREVER,
+					     &ready);
+		left -= err > 0 && petal_channel_next(ready, &message, 0) == 0;
+	}
+	petal_channel_set_close(set);
+	for (unsigned i = 0; i < SLEEPERS; i++)
+		petal_channel_close(subscribers[i]);
+	return err < 0 ? err : 0;
+}
+
+/* Party 0 publishes, while the subscribers of party 1 sleep in a wait set. */
+int channel_bystander_sleepers(struct channel_leg *leg)
+{
+	struct channel_score *score = &leg->court->score;
+	uint64_t before = 0, most = 0, all = 0;
+	int err;
+
+	if (leg->party)
+		return sleepers_run(leg);
+	err = channel_leg_open(leg, "feed", PETAL_CHANNEL_PUBLISH, &leg->out);
+	if (!err)
+		channel_leg_meet(leg);
+	/* The first send opens the named pipe. */
+	for (unsigned i = 0; i <= CALLS && !err; i++) {
+		uint64_t calls = 0;
+
+		usleep(GAP_US);
+		calls_note(leg, &before, NULL);
+		err = petal_channel_send(leg->out, leg->message, CHANNEL_SMALL,
+					 0);
+		calls_note(leg, &before, i ? &calls : NULL);
+		most = calls > most ? calls : most;
+		all += calls;
+	}
+	score->n = CALLS;
+	score->ns = (double)PETAL_US(GAP_US);
+	snprintf(score->note, sizeof(score->note),
+		 "%.1f system calls for each send, and at most %" PRIu64,
+		 (double)all / CALLS, most);
 	return err;
 }
 

@@ -182,7 +182,8 @@ channel_party channel_load_petal, channel_load_bare, channel_load_aeron,
 	channel_load_rte;
 
 /* channel_bystanders.c */
-channel_party channel_bystander_calls, channel_bystander_interrupts;
+channel_party channel_bystander_calls, channel_bystander_sleepers,
+	channel_bystander_interrupts;
 
 /* channel_count.c */
 channel_party channel_count;

@@ -19,12 +19,14 @@
 #define LOAD_SAMPLE 1024u /* messages of a stream between two clock readings */
 #define LOAD_PACED_MIN 5u
 #define LOAD_END UINT64_MAX
+#define LOAD_PART 256u /* a longer message is a multiple of this */
 
 struct load {
 	struct channel_leg *leg;
 	enum channel_shape shape;
 	uint32_t lanes;
 	uint32_t batch;
+	uint32_t bytes;
 	bool reads;
 	bool writes;
 	uint64_t arrived;
@@ -41,10 +43,33 @@ ALWAYS int lanes_poll(struct load *load);
 static void lanes_idle(void);
 static void lanes_close(void);
 
+/* Parts of a constant length let the compiler use vector instructions. */
+ALWAYS void load_fill(const struct load *load, uint8_t *bytes, uint64_t value)
+{
+	if (load->bytes == CHANNEL_SMALL) {
+		petal_payload_fill(bytes, CHANNEL_SMALL, value);
+		return;
+	}
+	for (uint32_t at = 0, end = load->bytes; at < end; at += LOAD_PART)
+		petal_payload_fill(bytes + at, LOAD_PART, value + at);
+}
+
+ALWAYS int load_check(const struct load *load, const uint8_t *bytes)
+{
+	int err = 0;
+
+	if (load->bytes == CHANNEL_SMALL)
+		return petal_payload_check(bytes, CHANNEL_SMALL, load->last);
+	for (uint32_t at = 0; at < load->bytes; at += LOAD_PART)
+		err |= petal_payload_check(bytes + at, LOAD_PART,
+					   load->last + at);
+	return err;
+}
+
 ALWAYS void load_arrive(struct load *load, const void *bytes)
 {
 	load->last = petal_payload_sequence(bytes);
-	if (petal_payload_check(bytes, CHANNEL_SMALL, load->last) < 0 ||
+	if (load_check(load, bytes) < 0 ||
 	    (load->shape != CHANNEL_PACED && load->last != load->arrived &&
 	     load->last < LOAD_END - LOAD_BATCH))
 		load->err = -EBADMSG;
@@ -163,6 +188,7 @@ static int load_run(struct channel_leg *leg)
 		.shape = way->shape,
 		.lanes = way->lanes ? way->lanes : 1,
 		.batch = way->is_batch ? LOAD_BATCH : 1,
+		.bytes = way->bytes ? way->bytes : CHANNEL_SMALL,
 		.reads = leg->party || way->shape == CHANNEL_TRIP,
 		.writes = !leg->party || way->shape == CHANNEL_TRIP,
 	};

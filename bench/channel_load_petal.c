@@ -70,11 +70,11 @@ ALWAYS int lanes_send(struct load *load, uint32_t lane, uint64_t value)
 
 	if (load->batch > 1)
 		return batch_send(outs[lane], value);
-	err = petal_channel_claim(outs[lane], CHANNEL_SMALL,
+	err = petal_channel_claim(outs[lane], load->bytes,
 				  PETAL_CHANNEL_FOREVER, &bytes);
 	if (err)
 		return err;
-	petal_payload_fill(bytes, CHANNEL_SMALL, value);
+	load_fill(load, bytes, value);
 	petal_channel_publish(outs[lane]);
 	return 0;
 }

@@ -66,7 +66,9 @@ static bool publication_add(const struct load *load, uint32_t lane)
 	int result = aeron_async_add_exclusive_publication(
 		&request, client,
 		load->lanes > 1 ? "aeron:ipc?term-length=256k"
-				: "aeron:ipc?term-length=1m",
+		: load->bytes > CHANNEL_SMALL
+			? "aeron:ipc?term-length=1m|mtu=32k"
+			: "aeron:ipc?term-length=1m",
 		(int32_t)(1 + 2 * lane + !load->leg->party));
 
 	for (; result == 0; lanes_idle())
@@ -119,14 +121,13 @@ ALWAYS int lanes_send(struct load *load, uint32_t lane, uint64_t value)
 	aeron_buffer_claim_t claim;
 	int64_t result;
 
-	(void)load;
 	while ((result = aeron_exclusive_publication_try_claim(
-			outs[lane], CHANNEL_SMALL, &claim)) < 0) {
+			outs[lane], load->bytes, &claim)) < 0) {
 		if (result < AERON_PUBLICATION_ADMIN_ACTION)
 			return -EPIPE;
 		lanes_idle();
 	}
-	petal_payload_fill(claim.data, CHANNEL_SMALL, value);
+	load_fill(load, claim.data, value);
 	return aeron_buffer_claim_commit(&claim) < 0 ? -EPIPE : 0;
 }
 

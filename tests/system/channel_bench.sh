@@ -25,11 +25,15 @@ rows 2 --case recorded
 rows 2 --case in-place
 rows 5 --case senders
 rows 3 --case batch
-rows 3 --case echo
+rows 4 --case echo
+rows 4 --case stream-1k
 rows 4 --case hundred
 rows 1 --only callers-200
 grep -qE 'at most 0 system calls .* and 0 in the ask|not run: ' "$sandbox/rows" ||
 	fail "a call pays for idle callers: $(cat "$sandbox/rows")"
+rows 1 --only no-wake-200
+grep -qE 'each send, and at most 0"|not run: ' "$sandbox/rows" ||
+	fail "a send pays for sleeping subscribers: $(cat "$sandbox/rows")"
 rows 2 --only call-256k
 rows 3 --case language
 rows 3 --case python-pause
