@@ -637,7 +637,7 @@ static int run_slow(struct failover *run, enum petal_level level)
 	row.level = petal_level_name(level);
 	row.bytes = PETAL_SUCCESSION_BYTES;
 	row.window = PETAL_SUCCESSION_WINDOW;
-	row.rounds = rounds;
+	row.n = row.rounds = rounds;
 	row.msgs_per_s = petal_median(rates, rounds);
 	row.note = words;
 	return petal_row_print(&run->sink, &row);

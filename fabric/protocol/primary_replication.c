@@ -5,7 +5,7 @@
  *    a producer dies with a claim     the claim becomes padding, accept goes on
  *    a record is refused              it becomes padding, and the producer is told
  *    a backup is away                 nothing is sent to it, and levels wait
- *    a backup is slow                 release waits for it, and levels wait
+ *    a backup is slow                 release waits for it, until the caller detaches it
  *    the journal fails                our disk does not count any more
  */
 #include "fabric/protocol/shelves_private.h"

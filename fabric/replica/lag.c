@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #define PATIENCE_NS PETAL_S(1)
-#define RELAPSE_NS (2 * DAEMON_LAG_SAMPLE_NS)
+#define RELAPSE_NS (3 * DAEMON_LAG_SAMPLE_NS)
 #define STEP_MOST_NS \
 	(4 * DAEMON_LAG_SAMPLE_NS) /* a longer pause is the primary's own */
 #define PROBATION_NS PETAL_S(10)
@@ -46,6 +46,12 @@ static bool lags(const struct daemon_lag *lag,
 	       others_pos(&lag->last, i, with_disk);
 }
 
+/* Queues then work in a small part of the ring: see fabric/protocol/room.h. */
+static bool is_crowded(const struct daemon_lag_sample *s)
+{
+	return s->accepted_pos - s->head_pos >= s->data_bytes / 8 * 3;
+}
+
 static bool holds_up(const struct daemon_lag *lag,
 		     const struct daemon_lag_sample *s, unsigned i)
 {
@@ -57,14 +63,17 @@ static bool holds_up(const struct daemon_lag *lag,
 	/* No detachment can show that the others are faster, so they have to be idle. */
 	if (!m->is_spare && pos < s->accepted_pos)
 		return false;
-	if (m->is_joining)
+	/* A backlog takes time to copy, so only finished records count while that goes on. */
+	if (m->is_joining && (m->memory_pos >= pos ||
+			      m->memory_pos != lag->last.members[i].memory_pos))
 		pos = MIN(pos, s->trim_pos);
 	else if ((m->owes_pack && lag->last.members[i].owes_pack) ||
 		 (s->level != PETAL_LEVEL_NONE &&
 		  lags(lag, s, i, s->level == PETAL_LEVEL_DISK3)))
 		return true;
 	return lags(lag, s, i, true) &&
-	       pos >= pos_of(m, true) + s->data_bytes / 8;
+	       (pos >= pos_of(m, true) + s->data_bytes / 8 ||
+		(is_crowded(s) && pos > pos_of(m, true)));
 }
 
 static void note_pace(struct daemon_lag *lag, const struct daemon_lag_sample *s,
@@ -96,12 +105,15 @@ static int score(struct daemon_lag *lag, const struct daemon_lag_sample *s,
 
 		note_pace(lag, s, i, step_ns);
 		if (holds_up(lag, s, i)) {
-			*ns = MIN(*ns + step_ns, PATIENCE_NS);
+			/* The first sample of a delay was too early to show it. */
+			*ns += lag->holders >> i & 1 ? step_ns : 2 * step_ns;
+			*ns = MIN(*ns, PATIENCE_NS);
 			holder = (int)i;
 		} else {
 			*ns -= MIN(*ns, less_ns);
 		}
 	}
+	lag->holders = holder < 0 ? 0 : 1u << holder;
 	return holder;
 }
 
@@ -149,7 +161,7 @@ static bool judge(struct daemon_lag *lag, const struct daemon_lag_sample *s,
 	return true;
 }
 
-/* Whether the two others lag by themselves, at less than twice the detached member's rate. */
+/* Whether the ring is still at its limit, at less than twice the detached member's rate. */
 static bool is_overloaded(struct daemon_lag *lag,
 			  const struct daemon_lag_sample *s, uint64_t step_ns)
 {
@@ -158,7 +170,7 @@ static bool is_overloaded(struct daemon_lag *lag,
 
 	pace->bytes += s->accepted_pos - lag->last.accepted_pos;
 	pace->ns += s->now_ns - lag->last.now_ns;
-	if (!others_keep_up(lag, s, lag->member) ||
+	if (!others_keep_up(lag, s, lag->member) || is_crowded(s) ||
 	    others_pos(s, lag->member, true) + s->data_bytes / 8 <=
 		    s->accepted_pos)
 		lag->strained_ns += step_ns;

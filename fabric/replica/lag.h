@@ -11,7 +11,7 @@
  * The primary takes a sample of all three members every 50 ms. A member holds up the ring if the
  * others are up to date, while it lacks what they had at the previous sample, and either
  *
- *  - it pins an eighth of the ring, or
+ *  - it lacks an eighth of the ring, or the ring is nearly full, or
  *  - a call or a pack waits for it.
  *
  * Such time adds to the member's score, and other time lowers it. So members are only compared
@@ -53,7 +53,7 @@ struct daemon_lag_member {
 struct daemon_lag_sample {
 	uint64_t now_ns;
 	uint64_t out_ns; /* member_out_ms */
-	uint64_t data_bytes, accepted_pos, trim_pos;
+	uint64_t data_bytes, accepted_pos, trim_pos, head_pos;
 	unsigned self;
 	enum petal_level
 		level; /* MEM3 or DISK3 if calls wait for that, or NONE */
@@ -73,11 +73,12 @@ struct daemon_lag {
 	uint64_t until_ns; /* the end of the state; in EVEN, nobody is judged before */
 	uint64_t pause_ns; /* the length of the last detachment */
 	uint64_t scores_ns[PETAL_LOG_MEMBERS];
+	unsigned holders; /* a bit for the member that held up the last sample */
 	struct daemon_lag_pace
 		paces[PETAL_LOG_MEMBERS]; /* while they have a score */
 	struct daemon_lag_pace with,
 		without; /* of the ring, and the detached member */
-	uint64_t strained_ns; /* the part of @without in which the others lagged, too */
+	uint64_t strained_ns; /* the part of @without in which the ring was at its limit */
 	/* Connections of each backup since one of them has last got a record. */
 	unsigned returns[PETAL_LOG_MEMBERS];
 	struct daemon_lag_sample last;

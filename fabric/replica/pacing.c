@@ -122,6 +122,7 @@ static bool take_sample(const struct replica *d, struct daemon_ring *ring)
 		.data_bytes = ring->config.data_bytes,
 		.accepted_pos = ring->primary.accepted.pos,
 		.trim_pos = ring->primary.trim_pos,
+		.head_pos = ring->primary.head.pos,
 		.self = ring->self,
 		.level = awaited_level(ring),
 	};

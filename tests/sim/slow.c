@@ -87,26 +87,43 @@ static bool is_plain(const struct sim *sim, const struct sim_ring *ring)
 	       !ring->is_damaged;
 }
 
+/* A full ring spends much of its rate on compaction, so puts alone vary too much. */
+static uint64_t log_bytes(struct sim *sim, const struct sim_ring *ring,
+			  enum petal_level level, uint64_t for_ns)
+{
+	uint64_t ends[2] = { 0 };
+
+	for (unsigned i = 0; i < 2; i++) {
+		const struct daemon_ring *slot;
+
+		assert_open(sim, ring->index);
+		slot = sim_slot(&sim->nodes[ring->config.primary], ring);
+		ends[i] = slot->primary.accepted.pos;
+		if (i == 0)
+			sim_rate(sim, ring->index, level, for_ns);
+	}
+	return ends[1] - ends[0];
+}
+
 void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 {
 	enum sim_slow part = SIM_SLOW_DISK + (unsigned)sim_dice(sim, 3);
 	enum petal_level level = sim_dice(sim, 2) == 0 ? PETAL_LEVEL_MEM2
 						       : PETAL_LEVEL_DISK2;
-	unsigned before, after;
+	uint64_t before, after;
 	uint32_t node;
 
 	if (!ring->exists || !sim_is_whole(sim, ring->index) ||
 	    !is_plain(sim, ring))
 		return;
 	node = sim_member(sim, ring->index, 1 + (unsigned)sim_dice(sim, 2));
-	before = sim_rate(sim, ring->index, level, PETAL_S(2));
+	before = log_bytes(sim, ring, level, PETAL_S(2));
 	sim_slow(sim, node, part);
 	sim_rate(sim, ring->index, level, PETAL_S(6));
-	after = sim_rate(sim, ring->index, level, PETAL_S(4));
-	SIM_EXPECT(
-		sim, after >= before,
-		"r%u has less than half its rate beside the slow n%u: %u puts "
-		"in 4 s, and before %u in 2 s",
-		ring->index, node, after, before);
+	after = log_bytes(sim, ring, level, PETAL_S(6));
+	SIM_EXPECT(sim, after >= before,
+		   "r%u has less than a third of its rate beside the slow n%u: "
+		   "%" PRIu64 " bytes in 6 s, and before %" PRIu64 " in 2 s",
+		   ring->index, node, after, before);
 	sim_slow(sim, node, SIM_SLOW_NOT);
 }

@@ -74,7 +74,8 @@ static void slow_backup__is_named_detached_and_replaced(void)
 			    at == last);
 	}
 	assert_true(is_member(last));
-	assert_recovers(level, before, 8);
+	/* Each trial fills this small ring, and its workers then lose some leases. */
+	assert_recovers(level, before, 20);
 	assert_marked(sim, REPLACED);
 	assert_false(is_member(last));
 	assert_whole(sim, RING);
