@@ -369,6 +369,7 @@ if with_bench
       'calls': [],
       'costs': [],
       'spread': [],
+      'balance': [],
       'backlog': ['backlog_depth.c', 'backlog_history.c', 'backlog_petal.c', 'backlog_retries.c',
         rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
       'mirror': [],

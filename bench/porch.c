@@ -52,8 +52,8 @@ static int configure(struct porch *porch, struct petal_nest *nest)
 	snprintf(name, sizeof(name), "%ssqs.key", porch->trio.name);
 	petal_nest_path(nest, name, sqs_key);
 	snprintf(porch->config, sizeof(porch->config),
-		 CLI_LAYOUT_PATIENT "tls_certificate = %s\nsqs_key = %s\n",
-		 porch->ca_file, sqs_key);
+		 CLI_LAYOUT_PATIENT "tls_certificate = %s\nsqs_key = %s\n%s",
+		 porch->ca_file, sqs_key, porch->more ? porch->more : "");
 	return err < 0 ? err : petal_seal_key_create(sqs_key);
 }
 
@@ -123,7 +123,7 @@ int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
 	porch->trio.times = porch->config;
 	if (err == 0)
 		err = petal_trio_start(&porch->trio, nest);
-	for (unsigned n = 0; err == 0 && n < PETAL_TRIO;) {
+	for (unsigned n = 0; err == 0 && n < porch->trio.count;) {
 		if (prepare_node(porch, n) == 0)
 			n++;
 		else if (petal_trio_words(&porch->trio, reason, size) < 0)

@@ -18,11 +18,12 @@
 
 struct porch {
 	struct petal_trio trio; /* the caller sets its name */
+	const char *more;       /* lines of petald.conf(5), or NULL */
 	char config[3 * PETAL_NEST_PATH];
 	char address[128]; /* petal:// with all nodes, and the ring */
 	char ca_file[PETAL_NEST_PATH];
 	char secret[41];
-	int fronts[PETAL_TRIO]; /* their pids */
+	int fronts[PETAL_TRIO_MAX]; /* their pids */
 };
 
 /* Returns 0, or -errno. After -ECHILD, @reason has the last words of a petald. */

@@ -87,6 +87,9 @@ extern "C" {
  * home      optional: the member from which a failure has taken the primary's role, and to which
  *           the ring returns. Releases before 0.4.0 drop this key.
  *
+ * pinned    true: an operator has placed the ring, so balancing leaves it alone. Other rings do not
+ *           have this key, and releases before 0.5.0 drop it.
+ *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
  *           a member comes back with empty memory or with another journal, its inc or disk is new,
@@ -166,10 +169,11 @@ struct petal_ring_config {
 	uint32_t primary; /* id of the primary */
 	bool recovering;  /* the state is not "open" */
 	bool is_sparse;   /* since 0.3.0 */
-	/* The next four are in former padding, since 0.4.0. */
+	/* The next three and full_order are in former padding, since 0.4.0. */
 	bool is_loss_confirmed : 1;
 	bool is_restoring : 1;
-	unsigned home : 2; /* 1 + the index of that member; 0: none */
+	unsigned home : 2;  /* 1 + the index of that member; 0: none */
+	bool is_pinned : 1; /* since 0.5.0, in former padding */
 	uint8_t full_order; /* "grows_to" is 2 to this power; 0: the size is stated */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */

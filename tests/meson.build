@@ -930,7 +930,7 @@ if with_tests and with_petald
       'sim/census.c',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/reader.c',
-      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/wire.c',
+      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/spread.c', 'sim/wire.c',
       dependencies: [fabric_static_dep, cmocka_dep],
       kwargs: internal),
     link_args: [
@@ -942,6 +942,7 @@ if with_tests and with_petald
   # Scenes: unit/fabric/NAME_test.c.
   foreach unit : [
     'backpressure',
+    'balancer',
     'brim',
     'damage',
     'deaf',

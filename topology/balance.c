@@ -7,16 +7,21 @@
 
 /*
  * A move has to lower the sums by this much. A perfect spread has the sum 1 for
- * memory, and 1 for load.
+ * memory, and 1 for load. With more than GAIN_RINGS rings, each one matters less,
+ * so the threshold falls in proportion.
  */
 #define GAIN_LEAST 0.005
+#define GAIN_RINGS 20u
+/* With more weight, two busy rings would stay on one node to keep the counts equal. */
+#define PRIMARIES_WEIGHT 0.25
 
 /* The state of one choice. */
 struct choice {
 	const struct petal_balance *balance;
 	struct petal_balance_use uses[PETAL_MEMBER_MAX];
 	/* The sums of squares for a perfect spread. */
-	double even_memory, even_load;
+	double even_memory, even_load, even_primaries;
+	double gain_least;
 	struct petal_balance_move move;
 	int healed; /* copies that this move takes out of risk */
 	double gain;
@@ -104,7 +109,7 @@ struct petal_balance_use petal_balance_use(const struct petal_balance *b,
 static void begin(struct choice *c)
 {
 	const struct petal_balance *b = c->balance;
-	double bytes = 0, load = 0, memory = 0, up = 0;
+	double bytes = 0, load = 0, memory = 0, up = 0, rings = b->ring_count;
 
 	for (uint32_t r = 0; r < b->ring_count; r++) {
 		bytes += PETAL_PLACE_MEMBERS * (double)b->rings[r].bytes;
@@ -117,10 +122,14 @@ static void begin(struct choice *c)
 	}
 	c->even_memory = memory > 0 ? bytes * bytes / memory : 0;
 	c->even_load = up > 0 ? load * load / up : 0;
+	c->even_primaries = up > 0 ? rings * rings / up : 0;
+	c->gain_least =
+		GAIN_LEAST * (rings > GAIN_RINGS ? GAIN_RINGS / rings : 1);
 }
 
-/* How much the sums grow if a node gets more bytes and more load. */
-static double growth(const struct choice *c, int i, double bytes, double load)
+/* How much the sums grow if a node gets more bytes, load and primaries. */
+static double growth(const struct choice *c, int i, double bytes, double load,
+		     double primaries)
 {
 	double memory, sum = 0;
 
@@ -133,7 +142,9 @@ static double growth(const struct choice *c, int i, double bytes, double load)
 	if (c->even_load > 0)
 		sum += load * (2 * (double)c->uses[i].load + load) /
 		       c->even_load;
-	return sum;
+	return sum + PRIMARIES_WEIGHT * primaries *
+			     (2 * (double)c->uses[i].primaries + primaries) /
+			     c->even_primaries;
 }
 
 /*
@@ -142,23 +153,38 @@ static double growth(const struct choice *c, int i, double bytes, double load)
  */
 static double gain_least(const struct choice *c, double load)
 {
-	return GAIN_LEAST +
+	return c->gain_least +
 	       (c->even_load > 0 ? load * load / 2 / c->even_load : 0);
 }
 
-static void consider(struct choice *c, const struct petal_balance_move *move,
-		     int healed, double bytes, double load)
+/* How much the sums fall if the node @from gives a role to the node @to. Both are indexes. */
+static double gain_of(const struct choice *c, int from, int to, double bytes,
+		      double load, bool leads)
 {
-	double gain =
-		-growth(c, index_of(c->balance, move->from), -bytes, -load) -
-		growth(c, index_of(c->balance, move->to), bytes, load);
+	return -growth(c, from, -bytes, -load, -(double)leads) -
+	       growth(c, to, bytes, load, leads);
+}
 
-	if (healed < c->healed || (healed == 0 && gain < gain_least(c, load)) ||
-	    (healed == c->healed && c->move.to != 0 && gain <= c->gain))
-		return;
+static bool is_better(const struct choice *c, int healed, double gain,
+		      double load)
+{
+	if (healed != c->healed)
+		return healed > c->healed;
+	return (healed > 0 || gain >= gain_least(c, load)) &&
+	       (c->move.to == 0 || gain > c->gain);
+}
+
+static void choose(struct choice *c, const struct petal_balance_move *move,
+		   int healed, double gain)
+{
 	c->move = *move;
 	c->healed = healed;
 	c->gain = gain;
+}
+
+static bool may_hand_over(const struct petal_balance_ring *ring)
+{
+	return !ring->keeps_primary && !ring->is_pinned;
 }
 
 /* Whether node @i may take the place of a ring's member @m. */
@@ -177,7 +203,7 @@ static bool may_take(const struct choice *c,
 	}
 	return node->up && ring->bytes <= node->ring_bytes_max &&
 	       c->uses[i].bytes + 2 * ring->bytes <= node->memory_bytes &&
-	       (m != 0 || (node->may_lead && !ring->keeps_primary));
+	       (m != 0 || (node->may_lead && may_hand_over(ring)));
 }
 
 static void consider_copy(struct choice *c, uint32_t r,
@@ -186,6 +212,7 @@ static void consider_copy(struct choice *c, uint32_t r,
 	const struct petal_balance *b = c->balance;
 	const struct petal_balance_ring *ring = &b->rings[r];
 	int risks = risks_at(b, at), after[PETAL_PLACE_MEMBERS];
+	double load = (double)load_at(ring, m);
 
 	memcpy(after, at, sizeof(after));
 	for (int i = 0; i < (int)b->node_count; i++) {
@@ -195,11 +222,19 @@ static void consider_copy(struct choice *c, uint32_t r,
 			.to = b->nodes[i].node,
 			.is_copy = true,
 		};
+		double gain =
+			gain_of(c, at[m], i, (double)ring->bytes, load, m == 0);
+		int healed;
 
+		/* A node plans within its loop, so the cheap test comes first. */
+		if (!is_better(c, risks, gain, load) ||
+		    !may_take(c, ring, at, m, i))
+			continue;
 		after[m] = i;
-		if (may_take(c, ring, at, m, i))
-			consider(c, &move, risks - risks_at(b, after),
-				 (double)ring->bytes, (double)load_at(ring, m));
+		healed = risks - risks_at(b, after);
+		if ((healed > 0 || !ring->is_pinned) &&
+		    is_better(c, healed, gain, load))
+			choose(c, &move, healed, gain);
 	}
 }
 
@@ -219,10 +254,12 @@ static void consider_ring(struct choice *c, uint32_t r)
 			.from = ring->members[0],
 			.to = ring->members[m],
 		};
+		double load = (double)ring->load;
+		double gain = gain_of(c, at[0], at[m], 0, load, true);
 
-		if (!ring->keeps_primary && is_up(b, at[m]) &&
-		    b->nodes[at[m]].may_lead)
-			consider(c, &move, 0, 0, (double)ring->load);
+		if (may_hand_over(ring) && is_up(b, at[m]) &&
+		    b->nodes[at[m]].may_lead && is_better(c, 0, gain, load))
+			choose(c, &move, 0, gain);
 	}
 	for (unsigned m = PETAL_PLACE_MEMBERS; m-- > 0;)
 		consider_copy(c, r, at, m);

@@ -23,9 +23,10 @@ extern "C" {
  *
  *    1. Fewer copies are at risk. A copy is at risk if its node is down, or if it is the second
  *       or third copy of its ring in a failure domain.
- *    2. Memory and load are spread more evenly. Each node should use the same share of its
- *       memory, and have the same load. Memory and load count equally. For each, the measure is the
- *       sum of squares over the nodes, divided by the sum for a perfect spread.
+ *    2. Memory, load and primaries are spread more evenly. Each node should use the same share of
+ *       its memory, have the same load, and lead equally many rings. For each, the measure is the
+ *       sum of squares over the nodes, divided by the sum for a perfect spread. Memory and load
+ *       count equally, and the primaries a quarter as much.
  *
  * The load of a ring counts twice at its primary, and once at each backup, because the primary
  * sends each record to both backups.
@@ -35,11 +36,18 @@ extern "C" {
  * the ring, because each new epoch (rings/record.h) needs that much for a moment.
  *
  * Always true: no move puts more copies at risk. Each move lowers the number of copies at risk, or
- * the total of the two measures. So repeated calls run out of moves. The same arguments lead to the
+ * the total of the measures. So repeated calls run out of moves. The same arguments lead to the
  * same move.
  *
  * Threads: any thread may call these functions, because they have no state.
  */
+
+/**
+ * PETAL_BALANCE_IDLE_LOAD - what Petalith adds to the records per second of each ring
+ *
+ * Rings with little traffic then count alike, and their noise causes no move.
+ */
+#define PETAL_BALANCE_IDLE_LOAD 1000u
 
 /** struct petal_balance_node - a node that may keep rings */
 struct petal_balance_node {
@@ -65,6 +73,8 @@ struct petal_balance_ring {
 	bool keeps_primary;
 	/** @stays: the ring's memory and load count, but the ring must not be moved at all. */
 	bool stays;
+	/** @is_pinned: only a backup at risk may move. Since 0.5.0, in former padding. */
+	bool is_pinned;
 	/** @bytes: memory of one copy. */
 	uint64_t bytes;
 	/** @load: work of the ring, in any unit, such as records per second. */

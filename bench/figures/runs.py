@@ -60,6 +60,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "encrypt": (25, 10, "encrypt --quick --case w1,w256 --dir /dev/shm"),
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
+    "balance": (120, 5, "balance --dir /dev/shm"),
     "many": (90, 3, "many --dir {disk}"),
     "many-automatic": (70, 1, "many --case automatic --dir {disk}"),
     "backlog-rates": (180, 3, "backlog --quick --case rates --dir {disk}"),

@@ -618,6 +618,17 @@ def many(sheet: Sheet) -> Lines:
 
 
 @table
+def balance(sheet: Sheet) -> Lines:
+    yield ["20 rings on 5 nodes", "result", "x moves by hand"]
+    for title, pattern in (("the most primaries on a node", r"at most (\d+)"),
+                           ("the same after a rolling reboot", r"and (\d+) after")):
+        yield [title, sheet.cell(noted(pattern), "balance", case="primaries"), ""]
+    yield ["the longest call of a client while rings are balanced",
+           *sheet.cells([scaled("p50_ns", 1e6, " ms"), RATIO], "balance", case="pause",
+                        impl="petal")]
+
+
+@table
 def many_automatic(sheet: Sheet) -> Lines:
     yield ["idle queues", "CPU of a node", "memory of the largest node", "its disk"]
     shows = [noted(r"([\d.]+ %)"), noted(r"(\d+ MiB) on the"), noted(r"(\d+ MiB) on its")]

@@ -85,8 +85,10 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 	char key[PETAL_NEST_PATH];
 	int err = petal_trio_find_petald(trio->petald);
 
+	if (trio->count == 0)
+		trio->count = PETAL_TRIO;
 	trio->layout = (struct cli_layout){ .cluster = "bench",
-					    .count = PETAL_TRIO,
+					    .count = trio->count,
 					    .has_clients = trio->relays ||
 							   trio->fronts,
 					    .replaces = true };
@@ -102,7 +104,7 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 	/* Another trio of the nest may have made it. */
 	if (err == 0 && access(key, F_OK) != 0)
 		err = petal_seal_key_create(key);
-	for (unsigned i = 0; i < PETAL_TRIO; i++) {
+	for (unsigned i = 0; i < trio->count; i++) {
 		char name[NAME_BYTES];
 
 		name_of(trio, "petal.", i, name);
@@ -110,7 +112,7 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 	}
 	if (err == 0)
 		err = petal_trio_keep(trio, 0);
-	for (unsigned i = 0; i < PETAL_TRIO && err == 0; i++)
+	for (unsigned i = 0; i < trio->count && err == 0; i++)
 		err = start(trio, i, false);
 	return err;
 }
@@ -120,7 +122,7 @@ int petal_trio_keep(struct petal_trio *trio, unsigned ms)
 	int err = 0;
 
 	trio->keep_memory_ms = ms;
-	for (unsigned i = 0; i < PETAL_TRIO && err == 0; i++)
+	for (unsigned i = 0; i < trio->count && err == 0; i++)
 		err = write_config(trio, i);
 	return err;
 }
@@ -139,7 +141,7 @@ uint64_t petal_trio_memory_mib(const struct petal_trio *trio)
 {
 	uint64_t most = 0;
 
-	for (unsigned n = 0; n < PETAL_TRIO; n++) {
+	for (unsigned n = 0; n < trio->count; n++) {
 		uint64_t kib = 0;
 		char line[128];
 		FILE *file;
@@ -162,7 +164,7 @@ uint64_t petal_trio_memory_mib(const struct petal_trio *trio)
 
 int petal_trio_words(const struct petal_trio *trio, char *words, size_t size)
 {
-	for (unsigned i = 0; i < PETAL_TRIO; i++) {
+	for (unsigned i = 0; i < trio->count; i++) {
 		char name[NAME_BYTES];
 
 		if (petal_nest_check(trio->nest, trio->first + i, 1) == 0)

@@ -15,10 +15,12 @@
  */
 
 #define PETAL_TRIO 3u
+#define PETAL_TRIO_MAX 5u
 
 /**
  * struct petal_trio - the caller's memory
  * @name: begins the names of all its files; NULL: nothing does
+ * @count: of nodes, at most PETAL_TRIO_MAX; 0: petal_trio_start() sets it to PETAL_TRIO
  * @journal_engine: of petald.conf(5); NULL: petald chooses
  * @poll_us: the same
  * @journal_bytes: of petald.conf(5); NULL: 128M
@@ -35,6 +37,7 @@
  */
 struct petal_trio {
 	const char *name;
+	unsigned count;
 	const char *journal_engine;
 	const char *poll_us;
 	const char *journal_bytes;
@@ -44,7 +47,7 @@ struct petal_trio {
 	bool relays, fronts;
 	struct petal_nest *nest;
 	char petald[PETAL_NEST_PATH];
-	char dirs[PETAL_TRIO][PETAL_NEST_PATH];
+	char dirs[PETAL_TRIO_MAX][PETAL_NEST_PATH];
 	unsigned first;
 	struct cli_layout layout;
 	unsigned keep_memory_ms;

@@ -16,6 +16,7 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/balance.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/readdress.h"
 #include "fabric/cli/reshape.h"
@@ -46,6 +47,7 @@ struct order {
 	struct cli_place place;
 	uint16_t ports[PORTS]; /* 0: no ports were named */
 	uint16_t relay_port;   /* 0: that of the node that is asked */
+	uint64_t away_ms;      /* 0: an absence ends */
 	bool leaves;           /* the node is to be removed */
 	bool accepts_loss;     /* of packs that only this node has */
 	bool was_there;        /* the cluster had the node before its removal */
@@ -59,13 +61,15 @@ static void usage(FILE *to)
 	      "       petal node role NAME ROLE\n"
 	      "       petal node move NAME=ADDRESS [--ports F,R,C]\n"
 	      "       petal node move --stopped [NAME=ADDRESS,...] [--config FILE]\n"
-	      "       petal node remove NAME [--accept-loss]\n\n"
+	      "       petal node remove NAME [--accept-loss]\n"
+	      "       petal node away NAME TIME|off\n\n"
 	      "Changes the nodes of a running cluster. Run the command on any host of the\n"
 	      "cluster. ADDRESS is an IP address or a host name.\n\n"
 	      "  add      add a node, and print its petald.conf\n"
 	      "  role     make a node a 'server', or a 'client' without a vote and copies\n"
 	      "  move     give a node another address. First stop its petald\n"
-	      "  remove   remove a node, and replace it in its rings. First stop its petald\n\n"
+	      "  remove   remove a node, and replace it in its rings. First stop its petald\n"
+	      "  away     announce an absence, such as 10m, in which no ring replaces it\n\n"
 	      "  --domain DOMAIN  failure domain of the new node (default: the node's name)\n"
 	      "  --ports F,R,C    ports of the node for other nodes, the registry and clients\n"
 	      "                   (default: 7101,7201,7301; for move: the same ports as before)\n"
@@ -142,8 +146,27 @@ static int read_name(struct order *order, const char *value)
 	return 0;
 }
 
+static int read_time(struct order *order, const char *value)
+{
+	static const char units[] = "smh";
+	static const unsigned unit_ms[] = { 1000, 60000, 3600000 };
+	size_t digits = strspn(value, "0123456789");
+	const char *unit = strchr(units, value[digits]);
+
+	if (strcmp(value, "off") == 0)
+		return 0;
+	if (digits > 0 && digits < 6 && unit != NULL && *unit != '\0' &&
+	    value[digits + 1] == '\0')
+		order->away_ms =
+			strtoull(value, NULL, 10) * unit_ms[unit - units];
+	return order->away_ms > 0 && order->away_ms <= 24 * unit_ms[2]
+		       ? 0
+		       : complain("the time", value,
+				  "1s to 24h, such as 10m, or off");
+}
+
 /* The arguments without an option. */
-enum operands { PLACE, NAME, NAME_AND_ROLE };
+enum operands { PLACE, NAME, NAME_AND_ROLE, NAME_AND_TIME };
 
 /* -1 to go on, or the exit code. */
 static int read_order(int argc, char **argv, enum operands operands,
@@ -153,6 +176,8 @@ static int read_order(int argc, char **argv, enum operands operands,
 		[PLACE] = "one NAME=ADDRESS, such as d=10.0.0.4",
 		[NAME] = "one NAME of a node",
 		[NAME_AND_ROLE] = "the NAME of a node, and server or client",
+		[NAME_AND_TIME] =
+			"the NAME of a node, and a time such as 10m, or off",
 	};
 	const char *ports = NULL;
 	const struct cli_option options[] = {
@@ -173,13 +198,16 @@ static int read_order(int argc, char **argv, enum operands operands,
 		return code;
 	if (ports != NULL && read_ports(order, ports) != 0)
 		return 2;
-	if (argc - optind != (operands == NAME_AND_ROLE ? 2 : 1)) {
+	if (argc - optind != (operands >= NAME_AND_ROLE ? 2 : 1)) {
 		fprintf(stderr, "petal node: expected %s\n",
 			expected[operands]);
 		return 2;
 	}
 	if (operands == NAME_AND_ROLE)
 		order->role = argv[optind + 1];
+	if (operands == NAME_AND_TIME &&
+	    read_time(order, argv[optind + 1]) != 0)
+		return 2;
 	if (order->role != NULL &&
 	    petal_votes_role_parse(order->role, &order->is_client) < 0)
 		return complain("the role", order->role, "server or client");
@@ -606,8 +634,22 @@ static int change_role(struct order *order)
 	}
 	printf(order->is_client
 		       ? "node %s is a client: it has no vote and no copies\n"
-		       : "node %s is a server: petal place --apply gives it copies\n",
+		       : "node %s is a server, and gets copies by balancing\n",
 	       order->place.name);
+	return 0;
+}
+
+static int announce(struct order *order)
+{
+	json_t *answer =
+		ask(order, json_pack("{s:s, s:s, s:I}", "op", "node-away",
+				     "name", order->place.name, "for_ms",
+				     (json_int_t)order->away_ms));
+
+	if (answer == NULL)
+		return 1;
+	cli_balance_print(json_object_get(answer, "balance"), "balancing: ");
+	json_decref(answer);
 	return 0;
 }
 
@@ -698,17 +740,22 @@ static int run_role(int argc, char **argv)
 	return run(argc, argv, NAME_AND_ROLE, change_role);
 }
 
+static int run_away(int argc, char **argv)
+{
+	return run(argc, argv, NAME_AND_TIME, announce);
+}
+
 int cli_node(int argc, char **argv)
 {
 	static char command[] = "petal node";
 	static const struct cli_verb verbs[] = {
 		{ "add", run_add },   { "role", run_role },
 		{ "move", run_move }, { "remove", run_remove },
-		{ NULL, NULL },
+		{ "away", run_away }, { NULL, NULL },
 	};
 	static const struct cli_verbs node = {
 		.command = command,
-		.expected = "add, role, move or remove",
+		.expected = "add, role, move, remove or away",
 		.hint = "petal shows the nodes",
 		.usage = usage,
 		.verbs = verbs,

@@ -109,6 +109,8 @@ static const struct command commands[] = {
 	  "add a node to a running cluster, move one, or remove one" },
 	{ "place", cli_place, SETUP,
 	  "plan how to spread the rings over the nodes, and move them" },
+	{ "balance", cli_balance, SETUP,
+	  "show or set whether rings spread over the nodes by themselves" },
 	{ "spill", cli_spill, SETUP,
 	  "show or set whether backlogs spill to disk" },
 	{ "key", cli_key, SECURITY,

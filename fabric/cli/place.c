@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "fabric/cli/pipeline/address.h"
@@ -52,7 +53,8 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal place [--apply] [--json] [--dir DIR]\n\n"
 	      "Measures the memory and the load of all nodes for one second. Then shows which\n"
-	      "moves would spread the rings better, and the gain of these moves.\n\n"
+	      "moves would spread the rings better, and the gain of these moves. The cluster\n"
+	      "makes such moves by itself, unless petal balance says that this is off.\n\n"
 	      "  --apply     make the moves; without this option, nothing is changed\n"
 	      "  --json      print the plan as one JSON object\n"
 	      "  --dir DIR   directory of the node (default " CLI_DIR_DEFAULT
@@ -100,11 +102,13 @@ static void read_ring(const json_t *line, struct petal_balance_ring *ring)
 	const json_t *members = json_object_get(line, "members");
 	unsigned count = 1;
 
-	/* It stays until its primary answers. A ring at rest counts a little. */
+	/* It stays until its primary answers. */
 	*ring = (struct petal_balance_ring){
 		.members[0] = (uint32_t)number(line, "primary"),
-		.bytes = number(line, "data_bytes"),
-		.load = 1,
+		.bytes = MAX(number(line, "data_bytes"),
+			     number(line, "grows_to")),
+		.load = PETAL_BALANCE_IDLE_LOAD,
+		.is_pinned = is(line, "pinned"),
 		.stays = true,
 	};
 	for (size_t i = 0; i < json_array_size(members); i++) {
@@ -234,6 +238,9 @@ static void note_spread(const struct place *p, struct spread *s)
 		struct petal_balance_use *use = &s->uses[i];
 
 		*use = petal_balance_use(&p->balance, p->nodes[i].node);
+		/* An idle ring is shown with the load 1. */
+		use->load -= (uint64_t)(use->copies + use->primaries) *
+			     (PETAL_BALANCE_IDLE_LOAD - 1);
 		all += use->load;
 		if (use->load > most)
 			most = use->load;

@@ -190,6 +190,8 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	bool is_copy = number(request, "to") != 0, done = false;
 	int err = 0;
 
+	if (r->pins)
+		json_object_set_new(request, "pinned", json_true());
 	do {
 		json_t *answer = NULL;
 		int before = err;
@@ -261,6 +263,13 @@ int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 	return insist(r, ring, 0,
 		      json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",
 				ring, "primary", (int)node));
+}
+
+int cli_reshape_pin(struct cli_reshape *r, const char *ring, bool is_pinned)
+{
+	return insist(r, ring, 0,
+		      json_pack("{s:s, s:s, s:b}", "op", "ring-move", "name",
+				ring, "pinned", is_pinned));
 }
 
 bool cli_reshape_is_member(const json_t *ring, uint32_t node)

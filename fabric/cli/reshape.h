@@ -23,6 +23,7 @@ struct cli_reshape {
 	struct petal_node node;
 	json_t *status;   /* of the node, when it was attached */
 	json_int_t epoch; /* of the ring, after the last change */
+	bool pins;        /* each step of a move pins the ring */
 };
 
 /* Attaches to the node in @dir. Return: 0, or a failure that was told on stderr. */
@@ -45,6 +46,10 @@ int cli_reshape_slots(struct cli_reshape *reshape, const char *ring,
 		      const char *queue, uint64_t slots);
 int cli_reshape_primary(struct cli_reshape *reshape, const char *ring,
 			uint32_t node);
+
+/* Sets whether balancing has to leave the ring where it is. */
+int cli_reshape_pin(struct cli_reshape *reshape, const char *ring,
+		    bool is_pinned);
 
 /* Moves the copy at @from to @to. If @from is the primary, @to becomes the primary. */
 int cli_reshape_copy(struct cli_reshape *reshape, const char *ring,

@@ -56,7 +56,7 @@ struct change {
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES + 1];
 	const char *follows[PETAL_LOG_QUEUES_MAX]; /* NULL: none */
 	unsigned queue_count;
-	bool yes;
+	bool yes, releases;
 	bool has_size, has_level, has_queues;
 	const char *primary, *from, *to; /* nodes; NULL: not given */
 	struct petal_node node;
@@ -70,6 +70,7 @@ static void usage(FILE *to)
 	      "                              [--keep KEEP]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
+	      "       petal ring move NAME --release\n"
 	      "       petal ring keep NAME [--queue QUEUE] KEEP [--yes]\n"
 	      "       petal ring follow NAME [--queue QUEUE] GROUP --from NAME|TIME|start\n"
 	      "       petal ring unfollow NAME GROUP [--yes]\n"
@@ -103,6 +104,7 @@ static void usage(FILE *to)
 	      "                  for follow: the first message, as for petal read\n"
 	      "  --to NODE       node that gets this copy\n"
 	      "  --primary NODE  member that becomes the primary\n"
+	      "  --release       let balancing move a ring again that was moved by hand\n"
 	      "  --yes           destroy the data; without it, the command says what would go\n"
 	      "  --dir DIR       a node's directory, a folder of nodes, or petal://HOST,...\n"
 	      "                  (default: this host's node, or else $PETAL_URL or ./petalith;\n"
@@ -212,6 +214,7 @@ static int read_change(int argc, char **argv, const char *letters,
 		{ "from", .text = &c->from },
 		{ "to", .text = &c->to },
 		{ "primary", .text = &c->primary },
+		{ "release", .flag = &c->releases },
 		{ "yes", .flag = &c->yes },
 		{ "slots", .text = &slots },
 		{ "lease-ms", .text = &lease },
@@ -530,12 +533,20 @@ static void print_made(struct change *c)
 	print_plan(c);
 }
 
+/* Only the primary has counts, and other nodes have the names. */
+static json_t *queues_of(const json_t *ring)
+{
+	json_t *names = json_object_get(ring, "queue_names");
+
+	return names != NULL ? names : json_object_get(ring, "queues");
+}
+
 static bool has_queue(const json_t *ring, const char *name)
 {
 	const json_t *queue;
 	size_t i;
 
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+	json_array_foreach (queues_of(ring), i, queue) {
 		if (strcmp(cli_ask_text(queue, "name"), name) == 0)
 			return true;
 	}
@@ -568,7 +579,7 @@ static void print_existing(struct change *c)
 		say_differences(c, ring);
 	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
 	c->queue_count = 0;
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+	json_array_foreach (queues_of(ring), i, queue) {
 		const char *name = cli_ask_text(queue, "name");
 
 		if (strcmp(name, PETAL_PIPELINE_DEAD) == 0 ||
@@ -805,6 +816,7 @@ static int act_move(const struct change *c, struct cli_reshape *r)
 	if (!read_node(r, c->from, &from) || !read_node(r, c->to, &to) ||
 	    !read_node(r, c->primary, &primary))
 		return 1;
+	r->pins = !c->releases;
 	if (from != 0 && cli_reshape_copy(r, c->name, from, to) < 0)
 		return 1;
 	if (from != 0)
@@ -815,6 +827,11 @@ static int act_move(const struct change *c, struct cli_reshape *r)
 	if (primary != 0)
 		printf("ring %s has its primary at node %s\n", c->name,
 		       cli_reshape_name(r, primary));
+	if (c->releases && cli_reshape_pin(r, c->name, false) < 0)
+		return 1;
+	if (c->releases)
+		printf("ring %s is released, so balancing may move it\n",
+		       c->name);
 	warn_closed(r, c->name);
 	return 0;
 }
@@ -822,15 +839,15 @@ static int act_move(const struct change *c, struct cli_reshape *r)
 static int move(int argc, char **argv)
 {
 	struct change c;
-	int code = read_change(argc, argv, "ftp", &c);
+	int code = read_change(argc, argv, "ftpr", &c);
 
 	if (code >= 0)
 		return code;
 	if ((c.from == NULL) == (c.to == NULL) &&
-	    (c.from != NULL || c.primary != NULL))
+	    (c.from != NULL || c.primary != NULL || c.releases))
 		return reshape(&c, act_move);
 	fputs("petal ring: expected --from NODE and --to NODE, or --primary "
-	      "NODE\n",
+	      "NODE, or --release\n",
 	      stderr);
 	return 2;
 }

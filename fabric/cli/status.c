@@ -10,6 +10,7 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/balance.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/backup/chain.h"
 #include "fabric/cli/faults.h"
@@ -1096,6 +1097,8 @@ static void print_ring(const json_t *ring, const char *dir_option)
 		puts("  WAITS, and hands out no messages: no other member "
 		     "answers the primary, so another primary may have taken "
 		     "over");
+	if (is_true(ring, "pinned"))
+		puts("  placed by hand, and not balanced until petal ring move --release");
 	print_level(json_object_get(ring, "level"));
 	print_degraded(json_object_get(ring, "degraded"));
 	print_loss(ring);
@@ -1196,6 +1199,8 @@ int cli_status(int argc, char **argv)
 			printf("address  WRONG: %s\n",
 			       text(answer, "stale_address"));
 		print_registry(answer);
+		cli_balance_print(json_object_get(answer, "balance"),
+				  "balance  ");
 		print_clients(json_object_get(answer, "clients"));
 		print_front(json_object_get(answer, "front"));
 		print_way(answer);

@@ -524,6 +524,7 @@ static int parse_object(const json_t *object, struct petal_ring_config *config)
 		    config->members[i])
 			config->home = (i + 1) & 3;
 	}
+	config->is_pinned = json_is_true(json_object_get(object, "pinned"));
 	return petal_ring_config_shape(object, config);
 }
 
@@ -622,7 +623,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
 		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, "
-		"s:o*, s:o*, s:o*, s:o*, s:o*}",
+		"s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -639,7 +640,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		config->full_order == 0
 			? NULL
 			: json_integer((json_int_t)petal_shape_full(config)),
-		"home",
+		"pinned", config->is_pinned ? json_true() : NULL, "home",
 		config->home == 0
 			? NULL
 			: json_integer(config->members[config->home - 1]));

@@ -84,7 +84,7 @@ static bool is_change(struct daemon *d, const json_t *request)
 		return false;
 	if (strcmp(op, "store-swap") == 0)
 		return begins(text_of(request, "key"), FRONT_KEY_PREFIX);
-	if (strcmp(op, "spill") == 0)
+	if (strcmp(op, "spill") == 0 || strcmp(op, "balance") == 0)
 		return json_object_get(request, "on") != NULL;
 	if (begins(op, "ring-") || begins(op, "queue-") || begins(op, "node-"))
 		return !is_among(op, reads) && !exists(d, op, request);

@@ -13,21 +13,33 @@
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/gateway.h"
 #include "fabric/daemon/keys.h"
-#include "fabric/daemon/load.h"
 #include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/reach.h"
 #include "fabric/daemon/stage.h"
 #include "fabric/daemon/status.h"
+#include "fabric/daemon/stock.h"
 #include "fabric/daemon/store.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/view.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/load.h"
 #include "fabric/replica/pack_wire.h"
 #include "fabric/replica/packs.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+
+/* An unknown amount is told as this one, which JSON and all readers can hold. */
+#define FREE_BYTES_MAX (UINT64_C(1) << 50)
+
+static uint64_t free_bytes(const struct daemon *d)
+{
+	uint64_t bytes = petal_segment_room_bytes();
+
+	return bytes < FREE_BYTES_MAX ? bytes + daemon_stock_bytes(d)
+				      : FREE_BYTES_MAX;
+}
 
 static const char *text_of(const json_t *request, const char *key)
 {
@@ -335,7 +347,7 @@ json_t *daemon_serve_report(struct replica *node, const json_t *request)
 	if (json_is_true(json_object_get(request, "client_keys")))
 		return daemon_view_report(d);
 	if (strcmp(text_of(request, "op"), "load") == 0)
-		return daemon_load_json(d);
+		return daemon_load_json(&d->node, request, free_bytes(d));
 	if (strcmp(text_of(request, "op"), "status-of") == 0)
 		return daemon_status_node(d);
 	if (first < 0 || first > PETAL_LOG_QUEUES_MAX)

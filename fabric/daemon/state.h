@@ -57,7 +57,6 @@
  *    tunnel.c          the way to these primaries over the provider of the cluster
  *    refusals.c        log lines about refusals that the wire and the front have counted
  *    keys.c            follows the key files, and revokes keys
- *    load.c            the room and the work of this node, for petal place
  *    status.c          the state of the node as JSON
  *    audit.c           log lines about who has changed what
  *    stage.c           the memory into which petal restore writes a log

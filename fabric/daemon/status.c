@@ -9,6 +9,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "fabric/replica/balance.h"
 #include "fabric/replica/clocks.h"
 #include "fabric/replica/loss.h"
 #include "fabric/replica/message.h"
@@ -449,6 +450,29 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 	}
 }
 
+/* A node that is not the primary knows the queues only by the registry. */
+static json_t *queue_names_json(const struct petal_ring_config *config)
+{
+	json_t *queues = json_array();
+
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		const struct petal_queue_geometry *queue = &config->queues[i];
+
+		if (!petal_lifecycle_is_removed(queue))
+			json_array_append_new(
+				queues,
+				json_pack(
+					"{s:s, s:s*}", "name", queue->name,
+					"follows",
+					queue->follows == 0
+						? NULL
+						: config->queues[queue->follows -
+								 1]
+							  .name));
+	}
+	return queues;
+}
+
 /* @needs_names: list the queues even before their messages are counted. */
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			 uint64_t asked_ns, bool needs_names)
@@ -494,6 +518,8 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(object, "grows_to",
 				    json_integer((json_int_t)1
 						 << ring->config.full_order));
+	if (ring->config.is_pinned)
+		json_object_set_new(object, "pinned", json_true());
 	if (ring->config.is_sparse)
 		json_object_set_new(object, "sparse", json_true());
 	if (ring->role != DAEMON_NOT_MEMBER && daemon_stock_state(ring) != NULL)
@@ -551,6 +577,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 	if (ring->log.marks != NULL)
 		json_object_set_new(object, "numa_nodes",
 				    daemon_numa_log_json(&ring->log));
+	if (needs_names && ring->role != DAEMON_PRIMARY)
+		json_object_set_new(object, "queue_names",
+				    queue_names_json(&ring->config));
 	json_object_set_new(object, "queues",
 			    needs_names || is_counted(ring) ? queues_json(ring)
 							    : json_array());
@@ -940,7 +969,7 @@ json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:o, s:o, s:s, s:b, s:o}",
+		"s:o, s:o, s:o, s:o, s:s, s:b, s:o, s:o}",
 		"ok", 1, "node", (int)d->node.config.self, "name",
 		petal_member_find(&d->node.members, d->node.config.self)->name,
 		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
@@ -952,7 +981,7 @@ json_t *daemon_status_node(const struct daemon *d)
 		daemon_front_json(d), "lineage", daemon_rejoin_json(&d->node),
 		"stale_address", d->node.stale_address, "complete",
 		d->node.checked && !d->node.is_sweep_due, "spill",
-		spill_json(d));
+		spill_json(d), "balance", daemon_balance_json(&d->node));
 }
 
 static int add_reserved(void *list, const char *key, const void *bytes,

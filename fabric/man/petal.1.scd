@@ -25,6 +25,7 @@ _N_] [*--keep* _KEEP_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
 _NAME_++
 *petal* *ring* *move* [*--from* _NODE_ *--to* _NODE_] [*--primary* _NODE_] [*--dir* _DIR_] _NAME_++
+*petal* *ring* *move* *--release* [*--dir* _DIR_] _NAME_++
 *petal* *ring* *keep* [*--queue* _QUEUE_] [*--yes*] [*--dir* _DIR_] _NAME_ _KEEP_++
 *petal* *ring* *follow* [*--queue* _QUEUE_] *--from* _FROM_ [*--dir* _DIR_] _NAME_ _GROUP_++
 *petal* *ring* *unfollow* [*--yes*] [*--dir* _DIR_] _NAME_ _GROUP_++
@@ -34,6 +35,8 @@ _NAME_++
 *petal* *ring* *list* [*--dir* _DIR_ | _ADDRESS_] [*--json* | *--metrics*]
 
 *petal* *place* [*--apply*] [*--json*] [*--dir* _DIR_]
+
+*petal* *balance* [*--dir* _DIR_] [*on*|*off*]
 
 *petal* *top* [*--dir* _DIR_... | _ADDRESS_ | *--channels*] [*--folder* _DIR_]... [*--all*]
 \[*--once*]
@@ -71,7 +74,8 @@ _NAME_=_ADDRESS_++
 *petal* *node* *move* [*--ports* _F_,_R_,_C_] [*--dir* _DIR_] _NAME_=_ADDRESS_++
 *petal* *node* *move* *--stopped* [*--config* _FILE_] [_NAME_=_ADDRESS_,...]++
 *petal* *node* *role* [*--dir* _DIR_] _NAME_ *server*|*client*++
-*petal* *node* *remove* [*--accept-loss*] [*--dir* _DIR_] _NAME_
+*petal* *node* *remove* [*--accept-loss*] [*--dir* _DIR_] _NAME_++
+*petal* *node* *away* [*--dir* _DIR_] _NAME_ _TIME_|*off*
 
 *petal* *client* *add* [*--put*|*--take*|*--manage*|*--all*|*--backup* _PATTERN_]... [*--json*]
 \[*--watch*] [*--dir* _DIR_] _NAME_++
@@ -160,6 +164,8 @@ _WORD_...]++
 :  create, resize, move or delete a ring
 |  *place*
 :  plan how to spread the rings over the nodes, and move the rings
+|  *balance*
+:  show or set whether rings spread over the nodes by themselves
 |  *top*
 :  show nodes, rings, queues, channels and the bottleneck on one screen
 |  *metrics*
@@ -245,8 +251,8 @@ and never leads to another cluster. Without an address, a command asks the node 
 _/var/lib/petalith_. If this host has none, the command uses *PETAL_DIRS*, *PETAL_URL*, or the
 cluster in _./petalith_. *ready* and *metrics* describe one node, and use only *--dir*.
 
-*node*, *client*, *place*, *replace*, *recover*, *restore*, *spill*, *ring resize* and *ring move*
-need a node on this host.
+*node*, *client*, *place*, *balance*, *replace*, *recover*, *restore*, *spill*, *ring resize* and
+*ring move* need a node on this host.
 
 # INIT
 
@@ -613,6 +619,10 @@ does both. _NODE_ is the name or the number of a node.
 	timeout. The handover begins only when the registry answers, and the disks of this member
 	and of one more have written a record. Otherwise the ring keeps its primary.
 
+*--release*
+	Let balancing move the ring again. Without this option, *move* pins the ring, even if it
+	already is where you ask: see *BALANCE*.
+
 You can run *resize* and *move* on the host of any node, while programs use the ring. Each change
 begins a new epoch, so all programs must open the ring again, as after a failover. *petal put*,
 *petal take* and *petal run* do this by themselves. A C program gets the error -PETAL_EUNKNOWN, and
@@ -641,16 +651,19 @@ these values, a plan of moves, and the gain of this plan. The plan has these goa
 
 . Fewer copies are at risk. A copy is at risk if its node is away, or if another copy of the ring is
   in the same failure domain.
-. Each node uses about the same share of its memory, and has about the same load.
+. Each node uses about the same share of its memory, has about the same load, and leads about
+  equally many rings.
 
 The load of a ring is its number of records per second, plus 1. This load counts twice at the
-primary, and once at each backup. The plan omits moves that gain little. The plan does not move a
-primary while a program of the primary's host has the ring open. The plan chooses no primary that
-lacks *clients* in *petald.conf*(5), because programs of other hosts could not reach that node.
+primary, and once at each backup. The plan adds about 1,000 to each ring's load, so that quiet rings
+count alike, and omits moves that gain little. It does not move a primary while a program of the
+primary's host has the ring open, and of a pinned ring it moves only a backup at risk. The plan
+chooses no primary that lacks *clients* in *petald.conf*(5), because programs of other hosts could
+not reach that node.
 
 *--apply*
 	Make the moves one after the other, as *petal ring move* does. The first move that fails
-	ends the command. Without this option, the command changes nothing.
+	ends the command. No ring is pinned. Without this option, the command changes nothing.
 
 *--json*
 	Print one JSON object. *nodes* has the memory and load of each node, *before* and *after*
@@ -658,6 +671,27 @@ lacks *clients* in *petald.conf*(5), because programs of other hosts could not r
 	a move say what moves, and *made* says whether the move was made. The top-level keys
 	*before* and *after* show the gain: *copies_at_risk*, the *memory_share* of the fullest
 	node, and the *load_share* of the busiest node. Shares are numbers from 0 to 1.
+
+# BALANCE
+
+The cluster makes the moves of *petal place* by itself, one at a time, and the registry's leader
+logs each move with its reason. *petal balance* and *petal status* show the state:
+
+[[ *on*
+:< no move is due
+|  *moving*
+:  a primary or a copy of the named ring is moving
+|  *resting*
+:  a node has just left or joined, has an announced absence, runs another release or is copying a
+   ring; or the registry has no leader
+|  *off*
+:  an operator has turned balancing off, or *failback_ms* is 0 in this node's *petald.conf*(5)
+
+*on* and *off* set the switch for the whole cluster, and it outlasts restarts. *off* ends a move
+after its present stage, and affects neither failback nor the replacement of lost members.
+
+A ring that *petal ring move* has pinned stays, except for a backup that shares a failure domain
+with another copy. A primary stays while programs of its host use it.
 
 # TOP
 
@@ -1204,6 +1238,11 @@ again. _ADDRESS_ is an IP address or a host name.
 	of the removed node. If the removed node has a key pair, the command also revokes this pair.
 	If the command is interrupted between the removal and the revocation, run *petal
 	key --revoke* yourself.
+
+*away* _NAME_ _TIME_|*off*
+	Announce that the node may be away for up to 24 hours, such as *90s*, *10m* or *2h*. Until
+	that time has passed, or until *off*, its rings do not replace it, and balancing rests. Its
+	primaries fail over as usual. Rings whose level is _mem3_ or _disk3_ still replace it.
 
 *--accept-loss*
 	With *remove*: do not wait until the members of each ring have all packs of its backlog. The

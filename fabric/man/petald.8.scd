@@ -297,6 +297,9 @@ The node replies with these keys:
 |  _spill_
 :  since 0.4.0: _on_, whether backlogs spill to disk; _free_bytes_, the room for them on this disk;
    _damaged_packs_, the files that the scrubber has found damaged since the start
+|  _balance_
+:  since 0.5.0: the _state_ of *petal balance*; _detail_, its reason or the present move; _away_,
+   the announced absences, each with the node's _name_ and _left_ms_
 |  _replacing_
 :  since 0.5.0: the rings whose *petal restore --replace* is running, or was interrupted
 |  _mirrors_
@@ -648,6 +651,10 @@ Each ring has:
 :  the full size of a ring that sizes itself; otherwise missing
 |  _sparse_
 :  true for a sparse ring; otherwise missing
+|  _pinned_
+:  true if an operator has placed the ring, so that balancing leaves it alone; otherwise missing
+|  _queue_names_
+:  in the reply to _only_ at a node that is not the primary: each queue's _name_, and _follows_
 |  _restoring_
 :  true until *petal restore* has finished the ring; otherwise missing
 |  _known_ms_
@@ -842,9 +849,9 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "ring-create", "name": S, "data_bytes": N, "queues": [Q, ...]}*
 	Create a ring. The ring's primary is this node, or another node of the same domain that is
-	the primary of fewer rings. If no third node is running, one that is away becomes the third
-	member, and joins when it is back. Until then, the levels mem3 and disk3 wait as in any ring
-	that lacks a member.
+	the primary of fewer rings. For a remote client, it is the node with the fewest primaries.
+	If no third node is running, one that is away becomes the third member, and joins when it is
+	back. Until then, the levels mem3 and disk3 wait as in any ring that lacks a member.
 
 	_name_: 1 to 31 letters, digits, - or \_.
 
@@ -934,6 +941,9 @@ Only a backup adds _backup_ to a ring:
 	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
 	the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
 
+	Since 0.5.0, *ring-move* may have _pinned_, with or without nodes. Its last step then sets
+	whether balancing has to leave the ring where it is.
+
 	Errors:
 
 	- ENOENT: there is no such ring.
@@ -954,7 +964,8 @@ Only a backup adds _backup_ to a ring:
 	- _ring_bytes_max_: since 0.4.0, the largest ring that this journal allows.
 	- _clients_, _allow_same_host_: whether its configuration sets these keys.
 	- _rings_: the rings whose primary is that node. Each ring has its _name_, and the _lsn_ of
-	  its last record. _used_here_ says whether a program of that host has the ring open.
+	  its last record. _used_here_ says whether a program of that host has the ring open. If
+	  the request has _lately_, it also counts programs that have just opened the ring.
 
 	Errors:
 
@@ -1053,6 +1064,12 @@ Only a backup adds _backup_ to a ring:
 *{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-read", "name": S, ...}*
 	For *petal restore* and *petal backup* only: store a file of a backlog, or get a descriptor
 	of memory with a part of one. Since 0.4.0.
+
+*{"op": "balance", "on": B}*++
+*{"op": "node-away", "name": S, "for_ms": N}*
+	See *petal balance* and *petal node away*. Without _on_, the first request changes nothing.
+	A _for_ms_ of 0 ends an absence. Repeat a request after EAGAIN. Reply: _balance_, as in the
+	status. Since 0.5.0.
 
 *{"op": "spill", "on": B}*
 	See *petal spill*. Without _on_, the request changes nothing. Reply: _on_. Since 0.4.0.

@@ -306,8 +306,9 @@ Each section consists of lines _key_ = _value_, with these rules:
 	How long a node must be healthy before it gets back the rings that it led until it failed or
 	restarted, up to 86400000 milliseconds. The time doubles for a node that fails again soon.
 	A ring stays while a lease is older than a second, and after *petal ring move* has chosen
-	its primary. This key applies to rings whose primary is this node. 0: no ring returns.
-	Default: 60000.
+	its primary. This key applies to rings whose primary is this node. Balancing rests for
+	this time after a node has left or joined, and compares the nodes six times within it, so
+	give all nodes the same value. 0: no ring returns, and balancing is off. Default: 60000.
 
 *stall_ms* = _N_
 	How long a suspended program may block a ring whose primary is this node, from 10 to 60000

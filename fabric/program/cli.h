@@ -30,6 +30,7 @@ int cli_exec(int argc, char **argv);
 int cli_node(int argc, char **argv);
 int cli_replace(int argc, char **argv);
 int cli_recover(int argc, char **argv);
+int cli_balance(int argc, char **argv);
 int cli_spill(int argc, char **argv);
 int cli_backup(int argc, char **argv);
 int cli_restore(int argc, char **argv);

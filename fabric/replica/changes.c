@@ -258,7 +258,7 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 
 /* Chooses the ring's members, or tells the client why that is not possible. */
 static bool place(struct replica *d, struct daemon_client *client,
-		  struct petal_ring_config *config)
+		  struct petal_ring_config *config, bool is_remote)
 {
 	uint32_t small, journal_kib = daemon_slots_journal_kib(d);
 	int err;
@@ -268,7 +268,7 @@ static bool place(struct replica *d, struct daemon_client *client,
 		refuse_size(d, client, config, d->config.self, journal_kib);
 		return false;
 	}
-	err = daemon_place_ring(d, config, &small);
+	err = daemon_place_ring(d, config, is_remote, &small);
 	if (small != 0)
 		refuse_size(d, client, config, small,
 			    d->peers[small].journal_kib);
@@ -288,7 +288,7 @@ static_assert(DAEMON_RINGS_MAX == 1024, "a refusal below names this limit");
 
 static void create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config,
-		   const struct petal_retention *retentions)
+		   const struct petal_retention *retentions, bool is_remote)
 {
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
@@ -307,7 +307,7 @@ static void create(struct replica *d, struct daemon_client *client,
 			"this node keeps no rings: restore at one that does");
 		return;
 	}
-	if (!place(d, client, config))
+	if (!place(d, client, config, is_remote))
 		return;
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (petal_retention_is_on(retentions[i]))
@@ -322,6 +322,7 @@ struct wish {
 	struct petal_ring_config config;
 	struct petal_retention retentions[PETAL_LOG_QUEUES_MAX];
 	bool may_exist, must_exist;
+	bool is_remote; /* a front has named the caller */
 };
 
 /* Whether this node would refuse a request that other nodes may be able to grant. */
@@ -333,7 +334,8 @@ static bool needs_leader(struct replica *d, const struct wish *wish)
 	return daemon_slots_find(d, trial.name) == NULL &&
 	       (wish->must_exist ||
 		(wish->may_exist &&
-		 daemon_place_ring(d, &trial, &small) == -PETAL_ENOQUORUM));
+		 daemon_place_ring(d, &trial, wish->is_remote, &small) ==
+			 -PETAL_ENOQUORUM));
 }
 
 static bool keeps_states(const struct petal_ring_config *config)
@@ -370,7 +372,8 @@ static void grant(struct replica *d, struct daemon_client *client,
 			wish->config.level.least = PETAL_LEVEL_MEM2;
 		if (keeps_states(&wish->config))
 			daemon_spill_need_key(d);
-		create(d, client, &wish->config, wish->retentions);
+		create(d, client, &wish->config, wish->retentions,
+		       wish->is_remote);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
@@ -485,6 +488,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 		.must_exist = op != NULL && strcmp(op, "ring-match") == 0,
 		.may_exist =
 			json_is_true(json_object_get(request, "may_exist")),
+		.is_remote = json_object_get(request, "by") != NULL,
 	};
 	struct petal_ring_config *config = &wish.config;
 	char why[PETAL_SHAPE_WHY];

@@ -948,6 +948,7 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	ring->config.is_loss_confirmed = config->is_loss_confirmed;
 	ring->config.is_restoring = config->is_restoring;
 	ring->config.home = config->home;
+	ring->config.is_pinned = config->is_pinned;
 	ring->config.degraded = config->degraded;
 	ring->config.level = config->level;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {

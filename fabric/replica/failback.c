@@ -46,14 +46,16 @@ static void look_at_nodes(struct replica *d)
 		uint32_t node = d->config.nodes[i].member.node;
 		struct daemon_peer *peer = &d->peers[node];
 
-		if (!peer->up || peer->changed_ns > peer->health.since_ns)
+		/* A node that is slow only with work would otherwise get it back each time. */
+		if (!peer->up || peer->changed_ns > peer->health.since_ns ||
+		    daemon_slow_is_shunned(d, node))
 			note_failure(d, node);
 		if (peer->up && peer->health.since_ns == 0)
 			peer->health.since_ns = d->now_ns;
 	}
 }
 
-static bool is_steady(const struct replica *d, uint32_t node)
+bool daemon_failback_is_steady(const struct replica *d, uint32_t node)
 {
 	uint64_t since_ns = d->peers[node].health.since_ns;
 
@@ -89,8 +91,7 @@ static uint32_t oldest_lease(const struct petal_queue *queue)
 	return 0;
 }
 
-/* Whether a message was leased at the last look, and still is. */
-static bool has_long_lease(struct daemon_ring *ring)
+bool daemon_failback_has_long_lease(struct daemon_ring *ring)
 {
 	bool any = false;
 
@@ -129,11 +130,11 @@ static bool is_due(struct replica *d, struct daemon_ring *ring)
 		note_failure(d, home);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		is_whole &= daemon_views_see(d, ring, i) == DAEMON_VIEW_IN;
-	if (is_whole && is_steady(d, home) &&
+	if (is_whole && daemon_failback_is_steady(d, home) &&
 	    !daemon_slow_is_shunned(d, home) &&
 	    d->now_ns >= ring->failback.retry_ns &&
 	    !daemon_failback_would_strand(d, ring, home))
-		return !has_long_lease(ring);
+		return !daemon_failback_has_long_lease(ring);
 	ring->failback.has_looked = false;
 	return false;
 }

@@ -18,8 +18,7 @@
  * A ring waits while a lease is older than a second, because a new primary may hand that message
  * out again (fabric/protocol/lasting.h).
  *
- * Rejected: equal numbers of primaries on all nodes. A ring's programs often run on the host where
- * it was created, and would lose their shared memory.
+ * The balancer (balance.h) counts such a ring at its home, and leaves its primary to this file.
  */
 
 void daemon_failback_step(struct replica *d);
@@ -28,5 +27,11 @@ void daemon_failback_step(struct replica *d);
 bool daemon_failback_would_strand(const struct replica *d,
 				  const struct daemon_ring *ring,
 				  uint32_t home);
+
+/* Whether another node has been healthy for long enough to get rings. */
+bool daemon_failback_is_steady(const struct replica *d, uint32_t node);
+
+/* Whether a message was leased at the last call, and still is. */
+bool daemon_failback_has_long_lease(struct daemon_ring *ring);
 
 #endif

@@ -33,6 +33,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/replica/former.h"
 #include "fabric/replica/place.h"
@@ -92,9 +93,15 @@ static uint64_t due_ns(const struct replica *d, const struct daemon_ring *ring,
 {
 	bool was_waited_for = petal_ring_config_is_alone(&ring->config) &&
 			      !is_there(d, ring->config.members[i]);
+	uint64_t out_ns = ring->out[i].since_ns + d->config.member_out_ns;
 
-	return ring->out[i].since_ns +
-	       (was_waited_for ? 0 : d->config.member_out_ns);
+	if (was_waited_for)
+		return ring->out[i].since_ns;
+	/* An announced absence (balance.h) must not stop a ring that needs three members. */
+	if (i == ring->self || ring->config.level.epoch != 0 ||
+	    ring->config.when_out != PETAL_RING_CONFIG_REPLACE)
+		return out_ns;
+	return MAX(out_ns, d->peers[ring->config.members[i]].away_ns);
 }
 
 static bool is_missing(const struct replica *d, const struct daemon_ring *ring,

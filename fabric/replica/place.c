@@ -16,10 +16,12 @@
 #include "fabric/replica/former.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/slow.h"
 #include "shm/clock.h"
 #include "topology/place.h"
 
-#define MEET_NS PETAL_S(2) /* nodes that are running have met by then */
+#define MEET_NS PETAL_S(2)     /* nodes that are running have met by then */
+#define LAST_CHOICE (1u << 30) /* more rings than any node has */
 
 static bool is_there(const struct replica *d, uint32_t node)
 {
@@ -40,6 +42,9 @@ static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 		memcpy(node->domain, line->domain, sizeof(node->domain));
 		node->up = !daemon_nodes_is_client(d, line->node) &&
 			   is_there(d, line->node);
+		if (daemon_slow_is_shunned(d, line->node) ||
+		    d->now_ns < d->peers[line->node].away_ns)
+			node->rings = node->primaries = LAST_CHOICE;
 		for (unsigned r = 0; r < d->slots_end; r++) {
 			const struct daemon_ring *ring = &d->rings[r];
 
@@ -160,12 +165,13 @@ static void choose_primary(const struct replica *d,
 }
 
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
-		      uint32_t *ret_small)
+		      bool is_remote, uint32_t *ret_small)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
-		.primary = (config->is_sparse && !config->is_restoring) ||
+		.primary = ((config->is_sparse || is_remote) &&
+			    !config->is_restoring) ||
 					   daemon_nodes_is_client(
 						   d, d->config.self)
 				   ? 0

@@ -14,6 +14,7 @@
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/survey.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -62,23 +63,38 @@ static struct daemon_ring *ring_of(struct replica *d, const json_t *request)
 	return name == NULL ? NULL : daemon_slots_find(d, name);
 }
 
+static bool names_nodes(const json_t *request)
+{
+	return json_object_get(request, "primary") != NULL ||
+	       json_object_get(request, "from") != NULL ||
+	       json_object_get(request, "to") != NULL;
+}
+
 static int reshape(struct replica *d, struct daemon_ring *ring,
 		   const json_t *request, char why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	uint32_t primary = node_of(d, request, "primary");
 	uint32_t from = node_of(d, request, "from");
 	uint32_t to = node_of(d, request, "to");
+	const json_t *pinned = json_object_get(request, "pinned");
+	int outcome = 0;
 
 	if (is(request, "ring-resize"))
 		return daemon_reshape_size(ring, request, why);
-	if (primary != 0 && from == 0 && to == 0)
-		return daemon_reshape_primary(ring, primary, why);
-	if (primary == 0 && from != 0 && to != 0)
-		return daemon_reshape_member(ring, from, to, why);
-	snprintf(why, DAEMON_RESHAPE_WHY_BYTES,
-		 "expected either primary, or from and to, to be numbers of "
-		 "nodes");
-	return -EINVAL;
+	if (primary != 0 && from == 0 && to == 0) {
+		outcome = daemon_reshape_primary(ring, primary, why);
+	} else if (primary == 0 && from != 0 && to != 0) {
+		outcome = daemon_reshape_member(ring, from, to, why);
+	} else if (!json_is_boolean(pinned) || names_nodes(request)) {
+		snprintf(
+			why, DAEMON_RESHAPE_WHY_BYTES,
+			"expected either primary, or from and to, to be numbers of "
+			"nodes");
+		return -EINVAL;
+	}
+	return outcome == 0 && json_is_boolean(pinned)
+		       ? daemon_reshape_pin(ring, json_is_true(pinned), why)
+		       : outcome;
 }
 
 static json_t *purge(struct daemon_ring *ring, const json_t *request)
@@ -211,6 +227,10 @@ static void end_wait(struct daemon_client *client)
 static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 		     json_t *answer)
 {
+	if (cookie == DAEMON_SURVEY_COOKIE) {
+		daemon_survey_heard(d, peer, answer);
+		return;
+	}
 	if (cookie & DAEMON_PROXY_OWN) {
 		json_t *news =
 			json_pack("{s:s, s:i, s:I, s:O}", "op", "answer",

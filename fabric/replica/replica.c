@@ -10,6 +10,7 @@
 #include "fabric/replica/clocks.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/balance.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
@@ -130,6 +131,7 @@ void replica_begin(struct replica *d)
 	d->wire_ready = d->journal_ready = true;
 	d->join_say_ns = d->world.now_ns(d) + WAIT_SAID_NS;
 	daemon_spill_look(d);
+	daemon_balance_look(d);
 	daemon_packs_begin(d);
 	daemon_peers_start(d);
 	daemon_epochs_reconcile(d);
@@ -171,6 +173,7 @@ void replica_poll_registry(struct replica *d)
 	if (changed) {
 		daemon_nodes_look(d);
 		daemon_spill_look(d);
+		daemon_balance_look(d);
 		daemon_check_resume(d);
 		daemon_epochs_reconcile(d);
 		daemon_swaps_changed(d);

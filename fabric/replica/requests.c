@@ -13,6 +13,7 @@
 #include "fabric/replica/import.h"
 #include "fabric/replica/loss.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/balance.h"
 #include "fabric/replica/changes.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/enrol.h"
@@ -100,6 +101,8 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	ring->owners[owner] =
 		(struct daemon_owner){ client->pid, open->signal_fd, true,
 				       is_front, is_fixed(request) };
+	if (!is_front)
+		ring->local_ns = d->now_ns;
 	ring->open_count++;
 	ring->fixed_count += is_fixed(request);
 	daemon_sizing_tell(ring);
@@ -516,6 +519,10 @@ static void serve(struct replica *d, struct daemon_client *client,
 		on_registry_recover(d, client, request);
 	else if (strcmp(op, "spill") == 0)
 		daemon_spill_request(d, client, request);
+	else if (strcmp(op, "balance") == 0)
+		daemon_balance_switch(d, client, request);
+	else if (strcmp(op, "node-away") == 0)
+		daemon_balance_announce(d, client, request);
 	else if (strcmp(op, "node-add") == 0)
 		daemon_enrol_add(d, client, request);
 	else if (strcmp(op, "node-move") == 0)
@@ -559,6 +566,7 @@ static bool is_change(const json_t *request)
 		strcmp(op, "ring-move") == 0 ||
 		strcmp(op, "ring-resize") == 0 ||
 		strcmp(op, "ring-queue") == 0 || strcmp(op, "spill") == 0 ||
+		strcmp(op, "balance") == 0 ||
 		strncmp(op, "node-", strlen("node-")) == 0 ||
 		strcmp(op, "ring-replace") == 0);
 }

@@ -995,6 +995,22 @@ int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 	return err < 0 ? refuse(ret_why, err, "%s", why) : 1;
 }
 
+int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
+		       char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	struct petal_ring_config config = ring->config;
+	int err;
+
+	if (config.is_pinned == is_pinned)
+		return 0;
+	err = check_open(ring, ret_why);
+	if (err < 0)
+		return err;
+	config.is_pinned = is_pinned;
+	daemon_propose(ring, &config);
+	return refuse(ret_why, -EAGAIN, "the ring is being changed");
+}
+
 static void step(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_reshape *reshape = &ring->reshape;

@@ -53,6 +53,10 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 			  char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
+/* Sets whether balancing has to leave the ring where it is. This needs no new epoch. */
+int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
+		       char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
 /* Goes on with handovers, and ends preparations for which nobody asks any more. */
 void daemon_reshape_step(struct replica *d);
 

@@ -99,6 +99,9 @@
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, primary or member, on request
  *    failback.c   gives a ring back to the primary that it had before a failure
+ *    load.c       the answer to the request "load": the room and the work of this node
+ *    survey.c     collects the loads of all nodes, and chooses the next move
+ *    balance.c    spreads the rings over the nodes, one move at a time
  *    sizing.c     lets a ring without a stated size grow and shrink
  *    pacing.c     detaches and replaces slow backups, and hands over the rings of a slow primary
  *    import.c     gives a ring that is being restored the log of a backup
@@ -485,6 +488,7 @@ struct daemon_ring {
 	uint64_t progress_ns; /* when a record or its acknowledgement last arrived */
 	bool has_more;        /* it needs one more step: see awake.h */
 	bool was_idle; /* its last step moved nothing, and followed no event but new positions */
+	uint64_t local_ns; /* when a program of this host has last opened it; 0: never */
 	unsigned open_count;  /* of owners */
 	unsigned fixed_count; /* of these: see is_fixed */
 	struct daemon_owner owners[PETAL_LOG_OWNERS];
@@ -701,6 +705,12 @@ struct daemon_health {
 	unsigned relapses; /* failures in a row, each soon after a ring could return */
 };
 
+/* A node's answer to the request "load": see survey.h. */
+struct daemon_capacity {
+	uint64_t told_ns; /* 0: never */
+	uint64_t memory_bytes, ring_bytes_max;
+};
+
 /* Whether this node can run beside a peer's release. */
 enum daemon_age {
 	DAEMON_AGE_FITS,
@@ -749,6 +759,8 @@ struct daemon_peer {
 	bool up;
 	struct daemon_health health;
 	struct daemon_slow slow;
+	struct daemon_capacity capacity;
+	uint64_t away_ns; /* end of an announced absence: see balance.h */
 	bool is_short, told_short; /* of pages, it and this node: see pages.h */
 	struct daemon_kin lineage;
 	uint64_t changed_ns; /* when "up" has changed; 0: never */
@@ -943,6 +955,45 @@ struct daemon_pacing {
 	bool is_busy;
 };
 
+/* The notes of the registry's leader on a ring: see survey.h. */
+struct daemon_traffic {
+	uint64_t ring;
+	uint64_t lsn, told_ns; /* of the last report; 0: there is none */
+	double peak;           /* records per second */
+	uint64_t load;         /* the same, as plans use it */
+	uint64_t local_ns; /* the primary stays beside its programs until then */
+	uint64_t retry_ns; /* the ring does not move before */
+	unsigned failures; /* of its moves */
+};
+
+/* See survey.h. */
+struct daemon_survey {
+	uint64_t ask_ns;
+	unsigned rounds; /* since this node leads the registry */
+	unsigned count;
+	struct daemon_traffic rings[DAEMON_RINGS_MAX];
+};
+
+/* The node @from gives its copy of a ring, its role as the primary, or both to the node @to. */
+struct daemon_move {
+	uint64_t ring; /* 0: there is no move */
+	uint32_t from, to;
+	bool is_copy, leads;
+	bool heals; /* it takes a copy out of another copy's failure domain */
+};
+
+/* See balance.h. */
+struct daemon_balance {
+	uint64_t version; /* of the registry's key; 0: there is none */
+	bool is_off;
+	bool is_writing;
+	struct daemon_move move;
+	uint64_t step_ns, plan_ns;
+	uint64_t moved_ns; /* when this node has learned of the move */
+	uint64_t give_up_ns; /* unless its next stage has begun; 0: that is not due yet */
+	uint32_t begun_epoch; /* in which this node has begun a stage; 0: none */
+};
+
 /* See pages.h. */
 struct daemon_pages {
 	bool is_short;
@@ -1102,6 +1153,8 @@ struct replica {
 	struct daemon_spill spill;
 	struct daemon_failback failback;
 	struct daemon_pacing pacing;
+	struct daemon_survey survey;
+	struct daemon_balance balance;
 	struct daemon_pages pages;
 	struct daemon_deleted deleted;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];

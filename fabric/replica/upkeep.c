@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "fabric/replica/awake.h"
+#include "fabric/replica/balance.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/clocks.h"
 #include "fabric/replica/disks.h"
@@ -176,6 +177,11 @@ static uint64_t failback_due_ns(const struct replica *d)
 static uint64_t pacing_due_ns(const struct replica *d)
 {
 	return d->pacing.look_ns;
+}
+
+static uint64_t balance_due_ns(const struct replica *d)
+{
+	return d->balance.step_ns;
 }
 
 static void step_requests(struct replica *d)
@@ -373,6 +379,9 @@ static const struct task tasks[] = {
 	  .step = daemon_pacing_step,
 	  .next_ns = daemon_pacing_next_ns,
 	  .due_ns = pacing_due_ns },
+	{ .name = "balance",
+	  .step = daemon_balance_step,
+	  .due_ns = balance_due_ns },
 	{ .name = "requests", .step = step_requests, .due_ns = requests_due_ns },
 	{ .name = "quota",
 	  .phase = DAEMON_UPKEEP_RINGS,

@@ -24,6 +24,7 @@ const struct history_mark history_marks[] = {
 	{ "shrunk_rings", " to 64 KiB" },
 	{ "used_budgets", "used up its ring_memory" },
 	{ "handed_over", "is handed over to" },
+	{ "balanced", "balancing moves" },
 	{ "deleted", "' is deleted" },
 	{ "removed_queues", "' deletes queue '" },
 	{ "limits", "'queue-limit'" },
@@ -479,7 +480,7 @@ static struct sim_shape draw_shape(struct history *h)
 	};
 	static const uint32_t lengths[] = { 64, 1500, 1500, 9000 };
 	static const uint32_t percents[] = { 0, 0, 100, 1, 300, 3000, 100000 };
-	struct sim_shape shape = { 0 };
+	struct sim_shape shape = { .is_remote = h->sim->options.has_fronts };
 
 	shape.result_percent = percents[dice(h, COUNT(percents))];
 	shape.consumer_ns = dice(h, 3) == 0 ? PETAL_MS(5) << dice(h, 3) : 0;
@@ -1233,6 +1234,8 @@ static struct sim_options draw_options(uint64_t seed)
 				  : 0,
 		.checks_sleepers = bits >> 31 & 1,
 		/* The planted bugs name the first seeds of each kind. */
+		.has_fronts = (uint32_t)seed > 240 && bits >> 24 & 1 &&
+			      bits >> 42 & 1,
 		.failback_ns = (uint32_t)seed > 200 && bits >> 24 & 1
 				       ? PETAL_MS(300) << (bits >> 25 & 3)
 				       : 0,
@@ -1264,8 +1267,9 @@ static void create_rings(struct history *h)
 		struct sim_shape shape = draw_shape(h);
 
 		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
-	} while (h->is_crowded ? sim->ring_count < SIM_RINGS
-			       : sim->ring_count < 3 && dice(h, 3) == 0);
+	} while (h->is_crowded || sim->options.has_fronts
+			 ? sim->ring_count < SIM_RINGS
+			 : sim->ring_count < 3 && dice(h, 3) == 0);
 }
 
 static void count_messages(void *arg, const void *bytes, size_t length)
@@ -1585,6 +1589,8 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	end_faults(&h);
 	settle_all(&h);
+	if (sim->options.has_fronts && sim_settle_moves(sim))
+		assert_spread(sim);
 	for (uint64_t n = 1 + dice(&h, 2); n > 0; n--) {
 		outlast(&h, any_ring(&h));
 		settle_all(&h);

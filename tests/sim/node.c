@@ -4,6 +4,9 @@
 
 #include <sys/param.h>
 
+#include "fabric/replica/load.h"
+
+#define FREE_BYTES (UINT64_C(1) << 30) /* of each host's memory */
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define LOOK_NS   \
 	PETAL_MS( \
@@ -49,8 +52,10 @@ static bool programs_serve(struct replica *d, struct daemon_client *client,
 
 static json_t *programs_report(struct replica *d, const json_t *request)
 {
-	(void)d;
-	(void)request;
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	if (strcmp(op, "load") == 0)
+		return daemon_load_json(d, request, FREE_BYTES);
 	return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -ENOSYS,
 			 "message", "only petald makes reports");
 }
@@ -469,6 +474,9 @@ void sim_node_place(struct petal_config_node *place, uint32_t id,
 		 network, id);
 	snprintf(place->registry, sizeof(place->registry), "10.0.%u.%u:7201",
 		 network, id);
+	if (sim_current->options.has_fronts)
+		snprintf(place->clients, sizeof(place->clients),
+			 "10.0.%u.%u:7301", network, id);
 }
 
 /* The operator gives each start a petald.conf with the latest list of nodes. */

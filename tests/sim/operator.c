@@ -188,13 +188,14 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	sim_errand_begin(
 		sim, node, PETAL_S(10),
 		"{'op':'ring-create','name':'r%u','level':'%s','when_out':'%s',"
-		"'sparse':%s,%s'data_bytes':%" PRIu64
+		"'sparse':%s,%s%s'data_bytes':%" PRIu64
 		",'queues':[{'name':'work','known_ids':%u,"
 		"'keep_ms':%" PRIu64 ",'keep_bytes':%" PRIu64 ","
 		"%s},{'name':'done',%s}%s]}",
 		ring->index, petal_level_name(s->least),
 		petal_ring_config_out_name(s->when_out),
-		s->is_sparse ? "true" : "false", grows, s->data_bytes,
+		s->is_sparse ? "true" : "false",
+		s->is_spread ? "'by':'a client'," : "", grows, s->data_bytes,
 		s->has_ids ? 4 * SIM_WINDOW : s->known_ids, s->keep_ms,
 		s->keep_bytes, sizes, sizes, copy);
 }
@@ -212,14 +213,18 @@ void sim_errand_place(struct sim *sim, uint32_t node, const char *op,
 		      uint32_t id, unsigned network)
 {
 	struct petal_config_node place;
+	char clients[sizeof(place.clients) + 16] = "";
 
 	assert_in_range(id, 1, SIM_NODES);
 	sim_node_place(&place, id, network);
+	if (sim->options.has_fronts)
+		snprintf(clients, sizeof(clients), ",'clients':'%s'",
+			 place.clients);
 	sim_errand_begin(sim, node, PETAL_S(10),
 			 "{'op':'node-%s','name':'%s','domain':'%s',"
-			 "'fabric':'%s','registry':'%s'}",
+			 "'fabric':'%s','registry':'%s'%s}",
 			 op, place.member.name, place.member.domain,
-			 place.member.address, place.registry);
+			 place.member.address, place.registry, clients);
 }
 
 uint32_t sim_add(struct sim *sim, uint32_t at)

@@ -9,6 +9,7 @@
 #include "tests/sim/private.h"
 
 #include "fabric/front/store.h"
+#include "fabric/replica/balance.h"
 #include "fabric/replica/spill.h"
 #include "fabric/replica/former.h"
 
@@ -50,7 +51,8 @@ static unsigned key_of(const char *key)
 	if (strncmp(key, ring, strlen(ring)) == 0)
 		return (unsigned)strtoul(key + strlen(ring), NULL, 10);
 	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
-	    strcmp(key, DAEMON_SPILL_KEY) == 0)
+	    strcmp(key, DAEMON_SPILL_KEY) == 0 ||
+	    strcmp(key, DAEMON_BALANCE_KEY) == 0)
 		return value_key_of(key);
 	return strcmp(key, PETAL_NODES_KEY) == 0 ? NODES_KEY : OTHER_KEY;
 }
@@ -62,8 +64,9 @@ static bool was_never_written(const char *key)
 		if (strcmp(sim_current->value_keys[i], key) == 0)
 			return false;
 	}
-	return strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) ==
-	       0;
+	return strcmp(key, DAEMON_BALANCE_KEY) == 0 ||
+	       strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) ==
+		       0;
 }
 
 static bool takes_part(const struct sim_node *node)

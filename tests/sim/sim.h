@@ -55,8 +55,9 @@ struct sim_options {
 	uint64_t failback_ns;   /* no ring returns */
 	bool spills;            /* backlogs spill to disk */
 	bool is_unordered;      /* writes overtake each other, as with efa */
-	bool gathers;           /* short writes travel in frames, as over tcp */
-	uint16_t poll_us;       /* of petald.conf(5) */
+	bool has_fronts; /* each node has an address for clients, so primaries may move to it */
+	bool gathers;     /* short writes travel in frames, as over tcp */
+	uint16_t poll_us; /* of petald.conf(5) */
 	uint32_t always; /* a bit for each node that has poll_us = always instead */
 	bool starts_on_time; /* a wrong clock is set right before its node starts */
 	bool checks_sleepers; /* sleeping rings get extra steps, which must do nothing */
@@ -90,6 +91,8 @@ struct sim_shape {
 	bool is_fixed; /* its programs say that they would notice a resize */
 	bool has_ids;  /* producers put messages twice, with an id */
 	uint32_t known_ids; /* without has_ids: for a test that puts ids itself */
+	bool is_remote;     /* its programs open it as a front does */
+	bool is_spread;     /* a front passes on the request that creates it */
 	bool is_sparse; /* the ring sleeps when it is idle, and any node may be its first primary */
 };
 
@@ -238,6 +241,20 @@ uint64_t sim_pack_bytes(const struct sim *sim, uint32_t node);
 unsigned sim_rotten(const struct sim *sim, uint32_t node);
 /* How many lines of the story have this text. Log lines and answers show that a branch has run. */
 unsigned sim_marks(const struct sim *sim, const char *text);
+
+/* Balancing. */
+
+/* The moves that the balancer has begun. */
+unsigned sim_moves(const struct sim *sim);
+unsigned sim_primaries(const struct sim *sim, uint32_t node);
+unsigned sim_copies(const struct sim *sim, uint32_t node);
+/*
+ * Waits until the moves stop, and fails if they go on. Return: false if the balancer still avoids
+ * a node or a ring because of earlier failures.
+ */
+bool sim_settle_moves(struct sim *sim);
+/* No node leads more than one ring above its share. */
+void assert_spread(struct sim *sim);
 
 /* Assertions. The first two wait. */
 

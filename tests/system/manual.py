@@ -92,6 +92,8 @@ def keys(man: str, *directories: str) -> None:
     elsewhere |= {"time_ms"}
     # These need a removal or a lack of memory, as in queue_life.py and lifecycle_test.c.
     elsewhere |= {"removed", "cannot_grow", "other"}
+    # These need an operator, as in reshape.sh, or a request with "only", as in hostless.sh.
+    elsewhere |= {"pinned", "left_ms", "queue_names"}
     complain("documented, and never answered",
              documented - answered - elsewhere - AFTER_FAILURE - OF_MIRRORS)
     complain("answered, and not documented", answered - documented - LEVELS - {"ok"})

@@ -1,6 +1,6 @@
 #!/bin/bash
-# petal ring resize, petal ring move and petal place, on four nodes, while a producer and a taker
-# check that nothing is lost. A pipeline's workers must go on with the new size.
+# petal ring resize, petal ring move, place and balance, on four nodes, while a producer and a
+# taker check that nothing is lost. A pipeline's workers must go on with the new size.
 #
 #   tests/system/reshape.sh PETAL CLIENT
 
@@ -105,6 +105,18 @@ exec 4>&-
 wait "$client_pid" || complain "the client: $(tail -1 "$sandbox/heard")"
 # A handover ends no connection, so the primary's other ring has not noticed it.
 ring='jobs' await 1 "r['epoch'] == $jobs_epoch"
+
+agreed 'placed by hand' "$third" status
+agreed 'off, because an operator has turned it off' "$second" balance off
+until_true "$READY_S" eval 'at 1 status && grep -q "^balance  off" "$sandbox/said"' ||
+	complain "$(cat "$sandbox/said")"
+refused_at 1 'expected on, off or nothing' balance maybe
+refused_at 1 "the time is '10', expected 1s to 24h" node away n2 10
+refused_at 1 'no node of that name' node away n9 10m
+agreed "node 'n2' may be away for another" 1 node away n2 10m
+agreed 'off, because' 1 node away n2 off
+! grep -q 'may be away' "$sandbox/said" || complain "the absence goes on"
+agreed 'ring ring is released' 1 ring move ring --release
 
 # Node 1 leads both rings, and a plan changes nothing by itself.
 agreed 'Nothing was changed' 1 place

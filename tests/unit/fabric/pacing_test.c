@@ -21,6 +21,9 @@ static void begin_with(unsigned nodes, struct sim_shape shape, bool spills)
 					      .heartbeat_ns = PETAL_MS(200),
 					      .failback_ns = PETAL_S(1),
 					      .member_out_ns = OUT_NS });
+	/* The balancer's surveys would stall both connections of a bad node at once. */
+	for (uint32_t node = 1; node <= nodes; node++)
+		sim->nodes[node].d->balance.is_off = true;
 	shape.message_bytes = 8000;
 	sim_create(sim, 1, &shape);
 	sim->rings[RING].pace_ns = PETAL_MS(10);

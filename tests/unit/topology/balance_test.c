@@ -8,11 +8,12 @@
 #define MIB (UINT64_C(1) << 20)
 #define NODES_MAX 12u
 #define RINGS_MAX 24u
+#define MANY_RINGS 300u
 
 struct cluster {
 	struct petal_balance b;
 	struct petal_balance_node nodes[NODES_MAX];
-	struct petal_balance_ring rings[RINGS_MAX];
+	struct petal_balance_ring rings[MANY_RINGS];
 };
 
 /* Equal nodes in domains of their own, and equal rings on the first three. */
@@ -197,6 +198,57 @@ static uint32_t draw(uint64_t *count, uint32_t below)
 	return (uint32_t)(petal_place_weight(++*count, 1) % below);
 }
 
+static void primaries__are_spread_from_any_start(void **state)
+{
+	uint64_t count = 0;
+	struct cluster c;
+
+	(void)state;
+	for (unsigned round = 0; round < 200; round++) {
+		begin(&c, 5, 20);
+		for (uint32_t r = 0; r < 20; r++) {
+			uint32_t first = draw(&count, 1 + round % 5);
+			uint32_t step = 1 + draw(&count, 4);
+
+			for (unsigned m = 0; m < PETAL_PLACE_MEMBERS; m++)
+				c.rings[r].members[m] =
+					1 + (first + m * step) % 5;
+		}
+		c.rings[0].load += round % 2 * draw(&count, 3000);
+		plan(&c);
+		for (uint32_t node = 1; node <= 5; node++)
+			assert_in_range(use(&c, node).primaries, 2, 5);
+	}
+}
+
+static void many_rings__reach_a_new_node(void **state)
+{
+	struct cluster c;
+
+	(void)state;
+	begin(&c, 4, MANY_RINGS);
+	for (uint32_t r = 0; r < MANY_RINGS; r++)
+		c.rings[r].bytes = MIB;
+	plan(&c);
+	assert_in_range(use(&c, 4).primaries, 65, 85);
+	assert_in_range(use(&c, 4).copies, 200, 250);
+}
+
+static void pinned_ring__moves_only_a_backup_at_risk(void **state)
+{
+	struct cluster c;
+
+	(void)state;
+	begin(&c, 6, 4);
+	for (uint32_t r = 0; r < 4; r++)
+		c.rings[r].is_pinned = true;
+	assert_int_equal(plan(&c), 0);
+	c.nodes[1].domain[0] = 'a';
+	assert_int_equal(plan(&c), 4);
+	assert_int_equal(petal_balance_risks(&c.b), 0);
+	assert_int_equal(use(&c, 1).primaries, 4);
+}
+
 static void plan__ends_in_any_cluster(void **state)
 {
 	struct petal_balance_move move;
@@ -234,6 +286,9 @@ int main(void)
 		cmocka_unit_test(one_host__is_balanced_only_if_that_is_allowed),
 		cmocka_unit_test(primary__stays_where_programs_need_it),
 		cmocka_unit_test(ring__with_one_member_up_is_left_alone),
+		cmocka_unit_test(primaries__are_spread_from_any_start),
+		cmocka_unit_test(many_rings__reach_a_new_node),
+		cmocka_unit_test(pinned_ring__moves_only_a_backup_at_risk),
 		cmocka_unit_test(plan__ends_in_any_cluster),
 	};
 

@@ -1,0 +1,649 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/balance.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fabric/replica/awake.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/clocks.h"
+#include "fabric/replica/failback.h"
+#include "fabric/replica/former.h"
+#include "fabric/replica/load.h"
+#include "fabric/replica/message.h"
+#include "fabric/replica/place.h"
+#include "fabric/replica/reshape.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/slow.h"
+#include "fabric/replica/survey.h"
+#include "fabric/replica/swaps.h"
+#include "fabric/replica/views.h"
+#include "shm/clock.h"
+#include "shm/error.h"
+
+#define STAGE_NS PETAL_MS(100)  /* between two looks at a move */
+#define TRY_NS PETAL_S(10)      /* until a stage must have begun */
+#define MOVE_NS PETAL_S(3600)   /* until a move must have ended */
+#define AWAY_MS_MAX 86400000    /* a day */
+#define SMALL_BYTES (16u << 20) /* of a backlog that is copied in a moment */
+#define WHY_BYTES DAEMON_RESHAPE_WHY_BYTES
+
+static const char *name_of(const struct replica *d, uint32_t node)
+{
+	const struct petal_member_node *member =
+		petal_member_find(&d->members, node);
+
+	return member == NULL ? "?" : member->name;
+}
+
+static uint64_t day_ms(const struct replica *d)
+{
+	return daemon_clocks_day_ns(d) / PETAL_MS(1);
+}
+
+/* The key. */
+
+static bool is_node(json_int_t node)
+{
+	return node >= 1 && node <= PETAL_MEMBER_NODE_MAX;
+}
+
+/* Return: the key's value, or an empty object. */
+static json_t *read_key(struct replica *d, uint64_t *ret_version)
+{
+	char text[PETAL_REGISTRY_VALUE_MAX];
+	json_t *value = NULL;
+	uint32_t length;
+
+	*ret_version = 0;
+	if (d->world.registry.get(d->registry, DAEMON_BALANCE_KEY, text,
+				  sizeof(text), &length, ret_version) == 0)
+		value = json_loadb(text, length, 0, NULL);
+	if (json_is_object(value))
+		return value;
+	json_decref(value);
+	return json_object();
+}
+
+static struct daemon_move read_move(const json_t *object)
+{
+	json_int_t from = json_integer_value(json_object_get(object, "from"));
+	json_int_t to = json_integer_value(json_object_get(object, "to"));
+
+	if (!is_node(from) || !is_node(to))
+		return (struct daemon_move){ 0 };
+	return (struct daemon_move){
+		.ring = (uint64_t)json_integer_value(
+			json_object_get(object, "ring")),
+		.from = (uint32_t)from,
+		.to = (uint32_t)to,
+		.is_copy = json_is_true(json_object_get(object, "copy")),
+		.leads = json_is_true(json_object_get(object, "leads")),
+		.heals = json_is_true(json_object_get(object, "heals")),
+	};
+}
+
+static void read_absences(struct replica *d, const json_t *list)
+{
+	uint64_t now_ms = day_ms(d), ends_ns[PETAL_MEMBER_NODE_MAX + 1] = { 0 };
+	bool has_changed = false;
+	const json_t *pair;
+	size_t i;
+
+	json_array_foreach (list, i, pair) {
+		json_int_t node = json_integer_value(json_array_get(pair, 0));
+		json_int_t end_ms = json_integer_value(json_array_get(pair, 1));
+
+		if (is_node(node) && end_ms > (json_int_t)now_ms)
+			ends_ns[node] = d->world.now_ns(d) +
+					PETAL_MS(MIN((uint64_t)end_ms - now_ms,
+						     AWAY_MS_MAX));
+	}
+	for (uint32_t node = 1; node <= PETAL_MEMBER_NODE_MAX; node++) {
+		has_changed |= d->peers[node].away_ns != ends_ns[node];
+		d->peers[node].away_ns = ends_ns[node];
+	}
+	if (has_changed)
+		daemon_awake_all(d);
+}
+
+/* Whether a ring has the members and the primary that a move has asked for. */
+static bool has_arrived(const struct daemon_ring *ring,
+			const struct daemon_move *move)
+{
+	return petal_ring_config_member(&ring->config, move->to) >= 0 &&
+	       (!move->is_copy ||
+		petal_ring_config_member(&ring->config, move->from) < 0) &&
+	       (!move->leads || ring->config.primary == move->to);
+}
+
+static void take_move(struct replica *d, struct daemon_move move)
+{
+	struct daemon_balance *b = &d->balance;
+	const struct daemon_ring *ring;
+
+	if (move.ring == b->move.ring && move.from == b->move.from &&
+	    move.to == b->move.to)
+		return;
+	ring = b->move.ring == 0 ? NULL : daemon_slots_by_id(d, b->move.ring);
+	if (ring != NULL && !has_arrived(ring, &b->move))
+		daemon_survey_failed(d, b->move.ring);
+	b->move = move;
+	b->moved_ns = d->now_ns;
+	b->plan_ns = d->now_ns + daemon_survey_period_ns(d) / 10;
+	b->give_up_ns = b->begun_epoch = 0;
+}
+
+void daemon_balance_look(struct replica *d)
+{
+	struct daemon_balance *b = &d->balance;
+	uint64_t version;
+	json_t *value = read_key(d, &version);
+
+	if (version != b->version) {
+		b->version = version;
+		b->is_off = json_is_true(json_object_get(value, "off"));
+		b->step_ns = 0;
+		read_absences(d, json_object_get(value, "away"));
+		take_move(d, read_move(json_object_get(value, "move")));
+	}
+	json_decref(value);
+}
+
+/* Proposes to change one field of the key. It takes the reference to @field, which may be NULL. */
+static struct daemon_swap *
+write_key(struct replica *d, const char *name, json_t *field,
+	  void (*done)(struct replica *, const struct daemon_swap *, int))
+{
+	char text[PETAL_REGISTRY_VALUE_MAX];
+	uint64_t version;
+	json_t *value = read_key(d, &version);
+	size_t length;
+
+	if (field == NULL)
+		json_object_del(value, name);
+	else
+		json_object_set_new(value, name, field);
+	/* A swap that finds its own value counts as done, also if that is an older, equal one. */
+	json_object_set_new(value, "by",
+			    json_pack("[i, I]", (int)d->config.self,
+				      (json_int_t)daemon_clocks_day_ns(d)));
+	length = json_dumpb(value, text, sizeof(text), JSON_COMPACT);
+	json_decref(value);
+	if (length == 0 || length > sizeof(text))
+		return NULL;
+	/* The caller has decided by the version of the last look. */
+	return daemon_swaps_add(d, DAEMON_SWAP_VALUE, done, DAEMON_BALANCE_KEY,
+				d->balance.version, text, (uint32_t)length);
+}
+
+static void move_written(struct replica *d, const struct daemon_swap *swap,
+			 int status)
+{
+	(void)swap;
+	(void)status;
+	d->balance.is_writing = false;
+	daemon_balance_look(d);
+}
+
+/* @move: NULL ends the present one */
+static bool write_move(struct replica *d, const struct daemon_move *move)
+{
+	json_t *field =
+		move == NULL ? NULL
+			     : json_pack("{s:I, s:i, s:i, s:b, s:b, s:b}",
+					 "ring", (json_int_t)move->ring, "from",
+					 (int)move->from, "to", (int)move->to,
+					 "copy", move->is_copy, "leads",
+					 move->leads, "heals", move->heals);
+
+	d->balance.is_writing = write_key(d, "move", field, move_written) !=
+				NULL;
+	return d->balance.is_writing;
+}
+
+/* Reasons to make no move. */
+
+static bool is_off(const struct replica *d, char *ret_why)
+{
+	if (d->balance.is_off)
+		strcpy(ret_why, "an operator has turned it off");
+	else if (d->failback.wait_ns == 0)
+		strcpy(ret_why, "failback_ms is 0");
+	return d->balance.is_off || d->failback.wait_ns == 0;
+}
+
+static bool has_other_release(const struct replica *d, char *ret_why)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_member_node *member =
+			&d->config.nodes[i].member;
+		const struct daemon_peer *peer = &d->peers[member->node];
+
+		if (!peer->up || peer->version == 0 ||
+		    (peer->version >= MESSAGE_VERSION_CLOCKS &&
+		     strcmp(peer->release, PETAL_VERSION) == 0))
+			continue;
+		snprintf(ret_why, WHY_BYTES, "node '%s' runs another release",
+			 member->name);
+		return true;
+	}
+	return false;
+}
+
+/* Return: why a server makes the balancer rest, or NULL. */
+static const char *unrest_of(const struct replica *d, uint32_t node)
+{
+	const struct daemon_peer *peer = &d->peers[node];
+	bool is_self = node == d->config.self;
+
+	if (d->now_ns < peer->away_ns)
+		return "has an announced absence";
+	if (d->now_ns >=
+	    (is_self ? d->started_ns : peer->changed_ns) + d->failback.wait_ns)
+		return NULL;
+	if (is_self || peer->up)
+		return "has just joined";
+	return peer->changed_ns == 0 ? NULL : "has just left";
+}
+
+static bool rests(const struct replica *d, char *ret_why)
+{
+	if (!d->checked || d->world.registry.leader(d->registry) == 0) {
+		strcpy(ret_why, "the registry has no leader");
+		return true;
+	}
+	if (has_other_release(d, ret_why))
+		return true;
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_config_node *node = &d->config.nodes[i];
+		const char *what = node->is_client
+					   ? NULL
+					   : unrest_of(d, node->member.node);
+
+		if (what == NULL)
+			continue;
+		snprintf(ret_why, WHY_BYTES, "node '%s' %s", node->member.name,
+			 what);
+		return true;
+	}
+	return false;
+}
+
+/* A repair or an operator's move counts as the one move, too. */
+static bool is_copying(const struct replica *d, char *ret_why)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct petal_ring_config *config = &d->rings[i].config;
+
+		if (!daemon_slots_is_current(&d->rings[i]))
+			continue;
+		for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
+			uint32_t node = config->members[m];
+
+			if (daemon_former_of(config, m) == 0 ||
+			    config->recovering ||
+			    (node != d->config.self && !d->peers[node].up))
+				continue;
+			snprintf(ret_why, WHY_BYTES,
+				 "node '%s' is copying ring '%s'",
+				 name_of(d, node), config->name);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* The primary's part. */
+
+static int refuse(char *ret_why, int err, const char *why)
+{
+	snprintf(ret_why, WHY_BYTES, "%s", why);
+	return err;
+}
+
+static bool is_whole(const struct replica *d, const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (daemon_views_see(d, ring, i) != DAEMON_VIEW_IN ||
+		    daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_IN)
+			return false;
+	}
+	return !ring->config.recovering;
+}
+
+/* Whether all producers of the ring would wait for a long copy. */
+static bool would_stall(const struct daemon_ring *ring)
+{
+	const struct petal_primary *p = &ring->primary;
+	uint64_t bytes = p->accepted.pos - p->trim_pos;
+
+	for (unsigned i = 0;
+	     p->retention.shelves != NULL && i < ring->config.queue_count; i++)
+		bytes += petal_shelves_count(p, i).bytes;
+	return ring->config.level.epoch != 0 && bytes > SMALL_BYTES;
+}
+
+/* The member that leads the ring while the primary's copy moves; 0: none can. */
+static uint32_t stand_in(const struct replica *d,
+			 const struct daemon_ring *ring)
+{
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node =
+			ring->config
+				.members[(ring->self + i) % PETAL_LOG_MEMBERS];
+
+		if (daemon_load_may_lead(d, node) &&
+		    !daemon_slow_is_shunned(d, node))
+			return node;
+	}
+	return 0;
+}
+
+/* The leader's knowledge may be old, so the primary has the last word. Returns as reshape.h. */
+static int begin_stage(struct replica *d, struct daemon_ring *ring,
+		       char *ret_why)
+{
+	const struct daemon_move *move = &d->balance.move;
+	bool copies = move->is_copy &&
+		      petal_ring_config_member(&ring->config, move->from) >= 0;
+	uint32_t heir = copies ? stand_in(d, ring) : move->to;
+
+	if (ring->config.is_pinned && !move->heals)
+		return refuse(ret_why, -EPERM,
+			      "an operator has placed the ring");
+	if (copies == (petal_ring_config_member(&ring->config, move->to) >= 0))
+		return refuse(ret_why, -ESTALE,
+			      "the ring has got other members");
+	if (copies && !daemon_place_has_room(d, &ring->config, move->to))
+		return refuse(ret_why, -ENOSPC,
+			      "the new node has no room for it");
+	if (copies && !move->heals && would_stall(ring))
+		return refuse(
+			ret_why, -EBUSY,
+			"its level would make producers wait for the copy");
+	if (daemon_failback_has_long_lease(ring))
+		return refuse(ret_why, -EAGAIN,
+			      "a worker holds a message for long");
+	if (copies && move->from != d->config.self)
+		return daemon_reshape_member(ring, move->from, move->to,
+					     ret_why);
+	if (daemon_load_is_local(ring))
+		return refuse(ret_why, -EBUSY,
+			      "programs of this host use the ring");
+	if (heir == 0)
+		return refuse(ret_why, -EBUSY,
+			      "no other member can lead it meanwhile");
+	return daemon_reshape_primary(ring, heir, ret_why);
+}
+
+static void give_up(struct replica *d, const struct daemon_ring *ring,
+		    const char *why)
+{
+	if (write_move(d, NULL))
+		replica_say(
+			d, DAEMON_NOTICE,
+			"balancing gives up the move of ring '%s', because %s",
+			ring->config.name, why);
+}
+
+static void carry_out(struct replica *d, struct daemon_ring *ring)
+{
+	struct daemon_balance *b = &d->balance;
+	char why[WHY_BYTES];
+	int outcome;
+
+	if (ring->swapping || ring->replace_to != 0 ||
+	    ring->reshape.heir != 0 || ring->primary.deposed ||
+	    ring->config.recovering)
+		return;
+	if (is_off(d, why)) {
+		give_up(d, ring, why);
+		return;
+	}
+	/* Each try may pause the producers, so a stage has only one. */
+	if (b->begun_epoch == ring->config.epoch) {
+		give_up(d, ring,
+			"a member or the registry has answered too slowly");
+		return;
+	}
+	if (has_arrived(ring, &b->move) && is_whole(d, ring)) {
+		write_move(d, NULL);
+		return;
+	}
+	/* A copy may take long. */
+	if (!is_whole(d, ring) && is_copying(d, why))
+		return;
+	if (b->give_up_ns == 0)
+		b->give_up_ns = d->now_ns + TRY_NS;
+	outcome = is_whole(d, ring)
+			  ? begin_stage(d, daemon_awake_ring(ring), why)
+			  : refuse(why, -EAGAIN,
+				   "a member does not have all records");
+	if (outcome > 0) {
+		b->begun_epoch = ring->config.epoch;
+		b->give_up_ns = 0;
+	} else if (outcome < 0 &&
+		   (outcome != -EAGAIN || d->now_ns >= b->give_up_ns)) {
+		give_up(d, ring, why);
+	}
+}
+
+/* The leader's part. */
+
+static const char *kind_of(const struct daemon_move *move)
+{
+	if (!move->is_copy)
+		return "the primary";
+	return move->leads ? "the primary and its copy" : "a copy";
+}
+
+static void plan(struct replica *d)
+{
+	char why[DAEMON_SURVEY_WHY_BYTES];
+	struct daemon_move move;
+
+	d->balance.plan_ns = d->now_ns + daemon_survey_period_ns(d);
+	if (daemon_survey_choose(d, &move, why) && write_move(d, &move))
+		replica_say(
+			d, DAEMON_NOTICE,
+			"ring '%s': balancing moves %s from node '%s' to node '%s', because %s",
+			daemon_slots_by_id(d, move.ring)->config.name,
+			kind_of(&move), name_of(d, move.from),
+			name_of(d, move.to), why);
+}
+
+/* @ring: of the present move, or NULL */
+static void lead(struct replica *d, const struct daemon_ring *ring)
+{
+	struct daemon_balance *b = &d->balance;
+	char why[WHY_BYTES] = "it has taken an hour";
+	bool is_on = !is_off(d, why), is_known = is_on && daemon_survey_step(d);
+	bool may_move = is_on && !rests(d, why);
+
+	if (b->is_writing)
+		return;
+	if (ring != NULL && (!may_move || d->now_ns >= b->moved_ns + MOVE_NS))
+		give_up(d, ring, why);
+	else if (ring == NULL && b->move.ring != 0)
+		write_move(d, NULL);
+	else if (ring == NULL && may_move && is_known &&
+		 d->now_ns >= b->plan_ns && !d->is_behind &&
+		 !is_copying(d, why))
+		plan(d);
+}
+
+void daemon_balance_step(struct replica *d)
+{
+	struct daemon_balance *b = &d->balance;
+	bool is_on = !b->is_off && d->failback.wait_ns != 0;
+	bool leads = d->world.registry.leader(d->registry) == d->config.self;
+	struct daemon_ring *ring;
+
+	if (d->now_ns < b->step_ns)
+		return;
+	if (b->move.ring != 0)
+		b->step_ns = d->now_ns + STAGE_NS;
+	else
+		b->step_ns = is_on ? d->now_ns + daemon_survey_period_ns(d) / 10
+				   : PETAL_CLOCK_NEVER;
+	if (!leads || !is_on)
+		daemon_survey_forget(d);
+	if (!d->checked || d->stopping)
+		return;
+	ring = b->move.ring == 0 ? NULL : daemon_slots_by_id(d, b->move.ring);
+	if (leads)
+		lead(d, ring);
+	if (ring != NULL && ring->role == DAEMON_PRIMARY && !b->is_writing)
+		carry_out(d, ring);
+}
+
+/* Operators. */
+
+static json_t *absences_json(const struct replica *d)
+{
+	json_t *list = json_array();
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_member_node *member =
+			&d->config.nodes[i].member;
+		uint64_t end_ns = d->peers[member->node].away_ns;
+
+		if (d->now_ns < end_ns)
+			json_array_append_new(
+				list,
+				json_pack("{s:s, s:I}", "name", member->name,
+					  "left_ms",
+					  (json_int_t)((end_ns - d->now_ns) /
+						       PETAL_MS(1))));
+	}
+	return list;
+}
+
+json_t *daemon_balance_json(const struct replica *d)
+{
+	const struct daemon_move *move = &d->balance.move;
+	const char *state = "on", *ring = NULL;
+	char why[WHY_BYTES] = "";
+
+	for (unsigned i = 0; move->ring != 0 && i < d->slots_end; i++) {
+		if (daemon_slots_is_current(&d->rings[i]) &&
+		    d->rings[i].config.id == move->ring)
+			ring = d->rings[i].config.name;
+	}
+	if (ring != NULL) {
+		state = "moving";
+		snprintf(why, sizeof(why),
+			 "ring '%s', %s from node '%s' to node '%s'", ring,
+			 kind_of(move), name_of(d, move->from),
+			 name_of(d, move->to));
+	} else if (is_off(d, why)) {
+		state = "off";
+	} else if (rests(d, why) || is_copying(d, why)) {
+		state = "resting";
+	}
+	return json_pack("{s:s, s:s, s:o}", "state", state, "detail", why,
+			 "away", absences_json(d));
+}
+
+static void answer(struct replica *d, struct daemon_client *client)
+{
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:o}", "ok", 1, "balance",
+					daemon_balance_json(d)),
+			      NULL, 0);
+}
+
+static void order_written(struct replica *d, const struct daemon_swap *swap,
+			  int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+
+	daemon_balance_look(d);
+	if (client != NULL && status == 0)
+		answer(d, client);
+	else if (client != NULL)
+		daemon_clients_refuse(d, client,
+				      status == -PETAL_ECONFLICT ? -EAGAIN
+								 : status,
+				      "the registry has not taken the change: "
+				      "see petal status, and try again");
+}
+
+static void order(struct replica *d, struct daemon_client *client,
+		  const char *name, json_t *field)
+{
+	struct daemon_swap *swap = write_key(d, name, field, order_written);
+
+	if (swap == NULL)
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "too many changes are under way");
+	else
+		daemon_swaps_await(swap, client);
+}
+
+void daemon_balance_switch(struct replica *d, struct daemon_client *client,
+			   const json_t *request)
+{
+	const json_t *on = json_object_get(request, "on");
+
+	if (on == NULL)
+		answer(d, client);
+	else if (!json_is_boolean(on))
+		daemon_clients_refuse(d, client, -EINVAL,
+				      "expected 'on' to be true or false");
+	else
+		order(d, client, "off", json_is_false(on) ? json_true() : NULL);
+}
+
+void daemon_balance_announce(struct replica *d, struct daemon_client *client,
+			     const json_t *request)
+{
+	const char *name = json_string_value(json_object_get(request, "name"));
+	const json_t *time = json_object_get(request, "for_ms");
+	json_int_t for_ms = json_integer_value(time);
+	json_t *list = json_array();
+	bool is_found = false;
+	char why[WHY_BYTES];
+	int err = 0;
+
+	for (unsigned i = 0; name != NULL && i < d->config.node_count; i++) {
+		const struct petal_member_node *member =
+			&d->config.nodes[i].member;
+		const struct daemon_peer *peer = &d->peers[member->node];
+		uint64_t left_ms = (MAX(peer->away_ns, d->now_ns) - d->now_ns) /
+				   PETAL_MS(1);
+
+		if (strcmp(member->name, name) == 0) {
+			is_found = true;
+			left_ms = (uint64_t)for_ms;
+		} else if (for_ms != 0 && peer->up && peer->version != 0 &&
+			   peer->version < MESSAGE_VERSION_CLOCKS) {
+			err = refuse(
+				why, -EOPNOTSUPP,
+				"a node of release 0.4.0 would ignore the absence: "
+				"upgrade the other nodes first");
+		}
+		if (left_ms != 0)
+			json_array_append_new(
+				list,
+				json_pack("[i, I]", (int)member->node,
+					  (json_int_t)(day_ms(d) + left_ms)));
+	}
+	if (!json_is_integer(time) || for_ms < 0 || for_ms > AWAY_MS_MAX)
+		err = refuse(why, -EINVAL,
+			     "expected an absence of at most 24 hours");
+	else if (!is_found)
+		err = refuse(why, -ENOENT,
+			     "the cluster has no node of that name");
+	if (err == 0)
+		order(d, client, "away", json_incref(list));
+	else
+		daemon_clients_refuse(d, client, err, why);
+	json_decref(list);
+}

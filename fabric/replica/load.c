@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Says what the balancer and "petal place" have to know about this node. */
+#include "fabric/replica/load.h"
+
+#include "fabric/replica/doze.h"
+#include "fabric/replica/slots.h"
+
+/* So many rings fit into one message. With more, the answer omits the idle ones. */
+#define RINGS_TOLD 80u
+
+static bool is_open_here(const struct daemon_ring *ring)
+{
+	for (uint32_t owner = 1;
+	     ring->open_count > 0 && owner < PETAL_LOG_OWNERS; owner++) {
+		if (ring->owners[owner].is_open &&
+		    !ring->owners[owner].is_front)
+			return true;
+	}
+	return false;
+}
+
+bool daemon_load_is_local(const struct daemon_ring *ring)
+{
+	const struct replica *d = ring->daemon;
+
+	/* A short program may come and go between two surveys. */
+	return is_open_here(ring) ||
+	       (ring->local_ns != 0 &&
+		d->now_ns < ring->local_ns + d->failback.wait_ns / 3);
+}
+
+bool daemon_load_may_lead(const struct replica *d, uint32_t node)
+{
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		if (d->config.nodes[i].member.node == node)
+			return d->config.nodes[i].clients[0] != '\0';
+	}
+	return false;
+}
+
+json_t *daemon_load_json(const struct replica *d, const json_t *request,
+			 uint64_t free_bytes)
+{
+	bool (*is_used)(const struct daemon_ring *) =
+		json_is_true(json_object_get(request, "lately"))
+			? daemon_load_is_local
+			: is_open_here;
+	struct petal_journal_stats stats;
+	json_t *rings = json_array();
+
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+
+		if (daemon_slots_is_current(ring) &&
+		    ring->role == DAEMON_PRIMARY &&
+		    json_array_size(rings) < RINGS_TOLD &&
+		    (d->slots_end <= RINGS_TOLD ||
+		     !daemon_doze_is_agreed(ring) || is_used(ring)))
+			json_array_append_new(
+				rings,
+				json_pack("{s:s, s:I, s:b}", "name",
+					  ring->config.name, "lsn",
+					  (json_int_t)ring->primary.accepted.lsn,
+					  "used_here", is_used(ring)));
+	}
+	d->world.journal.stats(d->journal, &stats);
+	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
+			 "now_ns", (json_int_t)d->now_ns, "free_bytes",
+			 (json_int_t)free_bytes, "journal_bytes",
+			 (json_int_t)stats.capacity_bytes, "ring_bytes_max",
+			 (json_int_t)daemon_slots_journal_kib(d) << 9,
+			 "clients", daemon_load_may_lead(d, d->config.self),
+			 "allow_same_host", d->config.allow_same_host, "rings",
+			 rings);
+}

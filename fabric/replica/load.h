@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_LOAD_H
+#define PETAL_FABRIC_REPLICA_LOAD_H
+
+#include "fabric/replica/state.h"
+
+/* The answer to the request "load" of petald(8): the room and the work of this node. */
+json_t *daemon_load_json(const struct replica *d, const json_t *request,
+			 uint64_t free_bytes);
+
+/* Whether programs of this host use a ring through shared memory, or have just done so. */
+bool daemon_load_is_local(const struct daemon_ring *ring);
+
+/* Whether programs of other hosts can use a ring whose primary is @node. */
+bool daemon_load_may_lead(const struct replica *d, uint32_t node);
+
+#endif

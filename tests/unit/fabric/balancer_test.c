@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rings spread over the nodes by themselves (fabric/replica/balance.h). */
+#include "tests/sim/private.h"
+
+#include "fabric/replica/balance.h"
+#include "tests/unit/fabric/scene.h"
+
+#define WAIT_NS PETAL_S(3)
+#define AWAY "{'op':'node-away','name':'n%u','for_ms':%u}"
+
+static const struct sim_shape remote = { .is_remote = true };
+
+static void begin_with(unsigned nodes)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = nodes,
+					      .heartbeat_ns = PETAL_MS(80),
+					      .member_out_ns = MEMBER_OUT_NS,
+					      .journal_bytes = 4 << 20,
+					      .failback_ns = WAIT_NS,
+					      .has_fronts = true });
+}
+
+/* All rings get their primary on node 1. */
+static void crowd(unsigned rings, const struct sim_shape *shape)
+{
+	assert_ok(sim_order(sim, 2, "{'op':'balance','on':false}"));
+	for (unsigned i = 0; i < rings; i++)
+		sim_create(sim, 1, shape);
+	assert_ok(sim_order(sim, 2, "{'op':'balance','on':true}"));
+}
+
+static void settle(void)
+{
+	for (unsigned i = 0; i < sim->ring_count; i++)
+		assert_whole(sim, i);
+	while (!sim_settle_moves(sim))
+		assert_true(sim_now_ns(sim) < 10 * SIM_PATIENCE_NS);
+}
+
+static void assert_even(unsigned nodes)
+{
+	unsigned copies = PETAL_LOG_MEMBERS * sim->ring_count / nodes;
+
+	settle();
+	assert_spread(sim);
+	for (uint32_t node = 1; node <= nodes; node++) {
+		assert_true(sim_primaries(sim, node) > 0);
+		assert_in_range(sim_copies(sim, node), copies - 1, copies + 2);
+	}
+}
+
+static void assert_state(uint32_t node, const char *state, const char *detail)
+{
+	json_t *status = daemon_balance_json(sim->nodes[node].d);
+
+	assert_string_equal(json_string_value(json_object_get(status, "state")),
+			    state);
+	assert_non_null(strstr(
+		json_string_value(json_object_get(status, "detail")), detail));
+	json_decref(status);
+}
+
+static void assert_no_moves(uint64_t for_ns)
+{
+	unsigned before = sim_moves(sim);
+
+	sim_run(sim, for_ns);
+	assert_int_equal(sim_moves(sim), before);
+}
+
+static void reboot(uint32_t node)
+{
+	sim_kill(sim, node, SIM_POWER);
+	sim_run(sim, 2 * MEMBER_OUT_NS);
+	sim_start(sim, node);
+}
+
+static bool is_moving(const struct sim *s, unsigned node)
+{
+	return s->nodes[node].d->balance.move.ring != 0;
+}
+
+static void remote_clients__create_rings_on_all_nodes(void)
+{
+	begin_with(5);
+	for (unsigned i = 0; i < 10; i++)
+		sim_create(sim, 1,
+			   &(struct sim_shape){ .is_remote = true,
+						.is_spread = true });
+	for (uint32_t node = 1; node <= 5; node++)
+		assert_int_equal(sim_primaries(sim, node), 2);
+}
+
+static void primaries__spread_while_messages_flow(void)
+{
+	begin_with(5);
+	crowd(10, &remote);
+	for (unsigned i = 0; i < 10; i++) {
+		sim->rings[i].pace_ns = PETAL_MS(200);
+		sim_offer(sim, i, BATCH, PETAL_LEVEL_MEM2);
+	}
+	assert_true(sim_await(sim, is_moving, 3));
+	assert_state(3, "moving", "from node 'n1'");
+	assert_even(5);
+	assert_marked(sim, "because these nodes lead 10 and 0 rings");
+	assert_state(3, "on", "");
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(sim_take(sim, i), BATCH);
+}
+
+static void rebooted_and_new_hosts__get_their_share(void)
+{
+	begin_with(4);
+	crowd(10, &remote);
+	assert_even(4);
+	sim_kill(sim, 2, SIM_POWER);
+	assert_no_moves(WAIT_NS - PETAL_MS(200));
+	assert_state(1, "resting", "node 'n2' has just left");
+	settle();
+	assert_int_equal(sim_copies(sim, 2), 0);
+	sim_start(sim, 2);
+	assert_no_moves(WAIT_NS - PETAL_MS(200));
+	assert_even(4);
+	sim_add(sim, 1);
+	assert_even(5);
+}
+
+static void node_that_has_just_left__stops_all_moves(void)
+{
+	begin_with(5);
+	crowd(8, &(struct sim_shape){ .is_remote = true,
+				      .when_out = PETAL_RING_CONFIG_BLOCK });
+	assert_true(sim_await(sim, is_moving, 1));
+	sim_kill(sim, sim->leader == 5 ? 4 : 5, SIM_PROCESS);
+	sim_run(sim, PETAL_MS(100));
+	assert_no_moves(WAIT_NS - PETAL_MS(200));
+	sim_settle_moves(sim);
+	for (unsigned i = 0; i < 8; i++)
+		assert_open(sim, i);
+	assert_true(sim_primaries(sim, 1) < 8);
+}
+
+static void announced_absence__postpones_the_replacement(void)
+{
+	unsigned copies;
+
+	begin_with(4);
+	crowd(4, &remote);
+	sim_create(sim, 2,
+		   &(struct sim_shape){ .is_remote = true,
+					.least = PETAL_LEVEL_MEM3 });
+	assert_outcome(sim_ask(sim, 1, AWAY, 9, 1000), -ENOENT);
+	assert_outcome(sim_ask(sim, 1, AWAY, 2, 100000000), -EINVAL);
+	assert_ok(sim_order(sim, 1, AWAY, 2, 20000));
+	sim_run(sim, PETAL_S(1));
+	copies = sim_copies(sim, 2);
+	assert_true(copies > 1);
+	sim_kill(sim, 2, SIM_POWER);
+	assert_no_moves(PETAL_S(15));
+	assert_state(3, "resting", "announced absence");
+	/* Only the ring that needs three members has got another one. */
+	assert_int_equal(sim_copies(sim, 2), copies - 1);
+	assert_whole(sim, 4);
+	if (seed % 2 == 0)
+		assert_ok(sim_order(sim, 3, AWAY, 2, 0));
+	sim_run(sim, PETAL_S(seed % 2 == 0 ? 2 : 6));
+	assert_int_equal(sim_copies(sim, 2), 0);
+}
+
+static void switch__outlasts_a_restart_of_all_nodes(void)
+{
+	begin_with(3);
+	crowd(6, &remote);
+	/* The registry of this node may still have the first "off". */
+	assert_ok(sim_order(sim, 3, "{'op':'balance','on':false}"));
+	for (uint32_t node = 1; node <= 3; node++) {
+		assert_int_equal(sim_stop(sim, node), 0);
+		sim_start(sim, node);
+		settle();
+	}
+	assert_no_moves(4 * WAIT_NS);
+	assert_state(2, "off", "an operator");
+	assert_ok(sim_order(sim, 2, "{'op':'balance','on':true}"));
+	assert_even(3);
+}
+
+static void other_release__stops_all_moves(void)
+{
+	uint64_t end_ns;
+
+	begin_with(3);
+	crowd(6, &remote);
+	/* Each ABOUT of that node would tell the truth again. */
+	for (end_ns = sim_now_ns(sim) + 4 * WAIT_NS;
+	     sim_now_ns(sim) < end_ns;) {
+		petal_kernel_step(sim->kernel, PETAL_CLOCK_NEVER);
+		strcpy(sim->nodes[sim->leader]
+			       .d->peers[sim->leader % 3 + 1]
+			       .release,
+		       "0.4.0");
+	}
+	assert_int_equal(sim_moves(sim), 0);
+	assert_state(sim->leader, "resting", "runs another release");
+	reboot(sim->leader % 3 + 1);
+	assert_even(3);
+}
+
+static void rings_placed_by_hand__stay_until_released(void)
+{
+	begin_with(4);
+	assert_ok(sim_order(sim, 2, "{'op':'balance','on':false}"));
+	for (unsigned i = 0; i < 4; i++) {
+		sim_create(sim, 1, &remote);
+		assert_ok(sim_order(
+			sim, 2,
+			"{'op':'ring-move','name':'r%u','primary':1,'pinned':true}",
+			i));
+	}
+	assert_ok(sim_order(sim, 2, "{'op':'balance','on':true}"));
+	assert_no_moves(4 * WAIT_NS);
+	sim_kill(sim, 1, SIM_PROCESS);
+	sim_run(sim, PETAL_MS(500));
+	sim_start(sim, 1);
+	assert_no_moves(4 * WAIT_NS);
+	assert_int_equal(sim_primaries(sim, 1), 4);
+	for (unsigned i = 1; i < 4; i++)
+		assert_ok(sim_order(
+			sim, 3,
+			"{'op':'ring-move','name':'r%u','pinned':false}", i));
+	settle();
+	assert_int_equal(sim_primaries(sim, 1), 1);
+	assert_int_equal(config()->primary, 1);
+}
+
+static void primaries_beside_their_programs__stay(void)
+{
+	begin_with(4);
+	crowd(4, &(struct sim_shape){ 0 });
+	for (unsigned i = 0; i < 4; i++)
+		sim_put(sim, i, BATCH, PETAL_LEVEL_MEM2);
+	settle();
+	assert_int_equal(sim_primaries(sim, 1), 4);
+	assert_int_equal(sim_marks(sim, "gives up the move"), 0);
+}
+
+/* The faults hit in the middle of moves, also the leader of the registry. */
+static void moves__end_after_random_faults(void)
+{
+	begin_with(5);
+	crowd(10, &remote);
+	for (unsigned i = 0; i < 10; i++) {
+		sim->rings[i].pace_ns = PETAL_MS(500);
+		sim_offer(sim, i, BATCH, PETAL_LEVEL_DISK2);
+	}
+	for (unsigned n = 0; n < 4; n++) {
+		const struct daemon_move *move = &sim->nodes[1].d->balance.move;
+		uint32_t node;
+
+		for (unsigned k = 0; k < 1000 && move->ring == 0; k++)
+			sim_run(sim, PETAL_MS(10));
+		node = (uint32_t[]){ move->from, move->to,
+				     sim->leader }[sim_dice(sim, 3)];
+		node = node != 0 ? node : 1 + (uint32_t)sim_dice(sim, 5);
+		sim_run(sim, sim_dice(sim, PETAL_MS(300)));
+		if (sim_dice(sim, 2) == 0) {
+			reboot(node);
+			continue;
+		}
+		sim_isolate(sim, node, true);
+		sim_run(sim, sim_dice(sim, 2 * MEMBER_OUT_NS));
+		sim_isolate(sim, node, false);
+	}
+	assert_even(5);
+	assert_no_moves(10 * WAIT_NS);
+	for (unsigned i = 0; i < 10; i++)
+		assert_int_equal(sim_take(sim, i), BATCH);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		SCENE(remote_clients__create_rings_on_all_nodes),
+		SCENE(primaries__spread_while_messages_flow),
+		SCENE(rebooted_and_new_hosts__get_their_share),
+		SCENE(node_that_has_just_left__stops_all_moves),
+		SCENE(announced_absence__postpones_the_replacement),
+		SCENE(switch__outlasts_a_restart_of_all_nodes),
+		SCENE(other_release__stops_all_moves),
+		SCENE(rings_placed_by_hand__stay_until_released),
+		SCENE(primaries_beside_their_programs__stay),
+		SCENE(moves__end_after_random_faults),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
