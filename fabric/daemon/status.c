@@ -736,9 +736,10 @@ static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)
 
 	json_object_set_new(object, "slow",
 			    json_boolean(cause != DAEMON_SLOW_NOT));
-	if (cause != DAEMON_SLOW_NOT)
-		json_object_set_new(object, "slow_cause",
-				    json_string(daemon_slow_name(cause)));
+	json_object_set_new(object, "slow_cause",
+			    json_string(cause == DAEMON_SLOW_NOT
+						? ""
+						: daemon_slow_name(cause)));
 }
 
 static json_t *nodes_json(const struct daemon *d)

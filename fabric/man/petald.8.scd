@@ -332,8 +332,8 @@ _nodes_ has an object for each node of the cluster:
 |  _votes_
 :  whether that node has a vote in the registry
 |  _slow_, _slow_cause_
-:  whether that node holds up the other members of a ring; and if so, its slow part: *disk*, *link*,
-   *CPU*, or *link or CPU*. 0.4.0 lacks both
+:  whether that node holds up the other members of a ring; and its slow part: *disk*, *link*,
+   *CPU*, *link or CPU*, or else an empty string. 0.4.0 lacks both
 |  _clock_ahead_ns_, _clock_wrong_
 :  how far the clock of that node is ahead of the cluster's time, or 0 if that is unknown; and
    whether it is more than 5 s off. 0.4.0 lacks both
