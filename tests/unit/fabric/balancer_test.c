@@ -244,6 +244,39 @@ static void primaries_beside_their_programs__stay(void)
 	assert_int_equal(sim_marks(sim, "gives up the move"), 0);
 }
 
+static void slow_node__gets_no_rings(void)
+{
+	begin_with(4);
+	for (uint32_t at = 1; at <= 4; at++)
+		sim->nodes[at].d->peers[4].slow.shunned_ns =
+			sim->nodes[at].d->now_ns + 8 * WAIT_NS;
+	crowd(8, &remote);
+	assert_int_equal(sim_copies(sim, 4), 0);
+	sim_run(sim, 6 * WAIT_NS);
+	assert_in_range(sim_primaries(sim, 1), 2, 3);
+	assert_int_equal(sim_copies(sim, 4), 0);
+	assert_even(4);
+}
+
+/* Two rings take turns, and each burst outlasts a survey. */
+static void bursts__move_no_ring_back_and_forth(void)
+{
+	unsigned moves = 0;
+
+	begin_with(3);
+	crowd(4, &remote);
+	settle();
+	for (unsigned n = 0; n < 8; n++) {
+		if (n == 4)
+			moves = sim_moves(sim);
+		sim->rings[n % 2].pace_ns = PETAL_US(500);
+		sim_rate(sim, n % 2, PETAL_LEVEL_MEM2, WAIT_NS / 3);
+		sim_run(sim, WAIT_NS);
+	}
+	assert_int_equal(sim_moves(sim), moves);
+	assert_int_not_equal(sim_member(sim, 0, 0), sim_member(sim, 1, 0));
+}
+
 /* The faults hit in the middle of moves, also the leader of the registry. */
 static void moves__end_after_random_faults(void)
 {
@@ -289,6 +322,8 @@ int main(void)
 		SCENE(other_release__stops_all_moves),
 		SCENE(rings_placed_by_hand__stay_until_released),
 		SCENE(primaries_beside_their_programs__stay),
+		SCENE(slow_node__gets_no_rings),
+		SCENE(bursts__move_no_ring_back_and_forth),
 		SCENE(moves__end_after_random_faults),
 	};
 
