@@ -13,7 +13,8 @@
 #include "shm/clock.h"
 
 #define LOOK_NS PETAL_S(1)
-#define TRY_NS PETAL_S(3) /* for the probe before a handover */
+#define TRY_NS PETAL_S(3)    /* for the probe before a handover */
+#define AGAIN_NS PETAL_MS(1) /* between two looks at that probe */
 #define DOUBLINGS_MAX 6u
 #define STEADY_TIMES \
 	16u /* a node that was healthy for so many waits is forgiven */
@@ -179,14 +180,17 @@ void daemon_failback_step(struct replica *d)
 			if (home_of(&d->rings[i]) == 0)
 				continue;
 			d->rings[i].failback.is_due = is_due(d, &d->rings[i]);
-			if (d->rings[i].failback.is_due && !f->is_busy)
-				*f = (struct daemon_failback){ f->wait_ns,
-							       f->look_ns, i,
-							       true };
+			if (d->rings[i].failback.is_due && !f->is_busy) {
+				f->slot = i;
+				f->is_busy = true;
+			}
 		}
 	}
+	if (!f->is_busy || d->now_ns < f->again_ns)
+		return;
+	f->again_ns = d->now_ns + AGAIN_NS;
 	/* One ring moves at a time. */
-	while (f->is_busy && f->slot < d->slots_end) {
+	while (f->slot < d->slots_end) {
 		struct daemon_ring *ring = &d->rings[f->slot];
 
 		if ((daemon_slots_is_current(ring) &&

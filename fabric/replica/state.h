@@ -942,7 +942,8 @@ struct daemon_spill {
 struct daemon_failback {
 	uint64_t wait_ns; /* failback_ms; 0: no ring returns */
 	uint64_t look_ns;
-	unsigned slot; /* of the ring that returns now */
+	uint64_t again_ns; /* the next look at the ring that returns now */
+	unsigned slot;     /* of that ring */
 	bool is_busy;
 };
 

@@ -171,7 +171,9 @@ static uint64_t failback_due_ns(const struct replica *d)
 {
 	if (d->failback.wait_ns == 0)
 		return PETAL_CLOCK_NEVER;
-	return d->failback.is_busy ? 0 : d->failback.look_ns;
+	return d->failback.is_busy
+		       ? MIN(d->failback.again_ns, d->failback.look_ns)
+		       : d->failback.look_ns;
 }
 
 static uint64_t pacing_due_ns(const struct replica *d)
