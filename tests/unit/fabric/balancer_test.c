@@ -258,23 +258,30 @@ static void slow_node__gets_no_rings(void)
 	assert_even(4);
 }
 
-/* Two rings take turns, and each burst outlasts a survey. */
+/* It outlasts a survey. */
+static void burst(unsigned ring)
+{
+	sim->rings[ring].pace_ns = PETAL_MS(1);
+	sim_rate(sim, ring, PETAL_LEVEL_MEM2, WAIT_NS / 3);
+}
+
+/* One node leads two of the four rings, so a burst there is a reason to move one. */
 static void bursts__move_no_ring_back_and_forth(void)
 {
-	unsigned moves = 0;
+	unsigned moves;
 
 	begin_with(3);
 	crowd(4, &remote);
+	for (unsigned ring = 0; ring < 4; ring++)
+		burst(ring);
 	settle();
-	for (unsigned n = 0; n < 8; n++) {
-		if (n == 4)
-			moves = sim_moves(sim);
-		sim->rings[n % 2].pace_ns = PETAL_US(500);
-		sim_rate(sim, n % 2, PETAL_LEVEL_MEM2, WAIT_NS / 3);
-		sim_run(sim, WAIT_NS);
+	moves = sim_moves(sim);
+	for (unsigned ring = 0; ring < 4; ring++) {
+		if (sim_primaries(sim, sim_member(sim, ring, 0)) > 1)
+			burst(ring);
+		sim_run(sim, WAIT_NS / 2);
 	}
 	assert_int_equal(sim_moves(sim), moves);
-	assert_int_not_equal(sim_member(sim, 0, 0), sim_member(sim, 1, 0));
 }
 
 /* The faults hit in the middle of moves, also the leader of the registry. */
