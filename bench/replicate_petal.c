@@ -327,9 +327,9 @@ struct trial_system replicate_petal_polls = PETAL_SYSTEM(
 struct trial_system replicate_petal_distant =
 	PETAL_SYSTEM("petal", "three petald, a ring of 128 MiB");
 struct trial_system replicate_petal_plaintext =
-	PETAL_SYSTEM("plaintext", "three petald, encrypt = no");
+	PETAL_SYSTEM("plaintext", "three petald");
 struct trial_system replicate_petal_encrypted =
-	PETAL_SYSTEM("encrypted", "three petald, encrypt = yes");
+	PETAL_SYSTEM("encrypted", "three petald");
 struct trial_system replicate_petal_uring =
 	PETAL_SYSTEM("io_uring", "three petald, journals by io_uring");
 struct trial_system replicate_petal_posix =

@@ -13,6 +13,8 @@
 #define TAG_BYTES 16u
 #define PERIOD_BITS 20
 #define NUMBER_MASK UINT32_C(0xffffff)
+/* Two such parts of a long write fill a frame. */
+#define PART_BYTES (WIRE_FRAMES_FRAME_MAX / 2 - 64)
 /* No BULK record is made while so many bytes wait in the stream. */
 #define BACKLOG_BYTES (128u << 10)
 /* Only a missing record lets so many pile up behind it. */
@@ -150,43 +152,54 @@ static bool is_message(const struct wire_frames_write *write)
 	return write->offset == WIRE_SEALED_MESSAGE;
 }
 
+static void skip(struct wire_frames_write *write, uint64_t length)
+{
+	write->bytes = (const uint8_t *)write->bytes + length;
+	write->offset += length;
+	write->length -= length;
+}
+
 static int bulk_put(struct wire_sealed *s, struct wire_frames_write *write)
 {
 	const struct bulk bulk = { write->key, write->offset };
 	uint32_t length =
 		(uint32_t)MIN(write->length, sizeof(s->bulk) - sizeof(bulk));
 
+	if (write->kind == WIRE_FRAMES_PUT || length == 0 ||
+	    bytes_used(&s->psk->stream.out) >= BACKLOG_BYTES)
+		return -EAGAIN;
 	memcpy(s->bulk, &bulk, sizeof(bulk));
 	memcpy(s->bulk + sizeof(bulk), write->bytes, length);
-	write->bytes = (const uint8_t *)write->bytes + length;
-	write->offset += length;
-	write->length -= length;
+	skip(write, length);
 	return stream_put(s, KIND_BULK, s->bulk, sizeof(bulk) + length);
 }
 
 /*
- * Returns 0; -EAGAIN, and @write is the rest; or an error. After BULK records, an empty entry in a
- * frame brings the events of a write.
+ * Returns 0; -EAGAIN, and @write is the rest; or an error. The parts go into frames while these have
+ * credit, and else into BULK records, so that a long link stays full. The last entry brings the
+ * events of a write, and may be empty.
  */
 static int advance(struct wire_sealed *s, struct wire_frames_write *write)
 {
-	int outcome = wire_frames_add(&s->frames, write);
+	int outcome;
 
-	if (outcome != WIRE_FRAMES_DIRECT)
-		return outcome;
-	if (write->kind == WIRE_FRAMES_PUT)
-		return -EAGAIN;
-	while (write->length > 0) {
-		if (bytes_used(&s->psk->stream.out) >= BACKLOG_BYTES)
-			return -EAGAIN;
-		outcome = bulk_put(s, write);
-		if (outcome != 0)
-			return outcome;
-	}
-	if (write->kind == WIRE_FRAMES_PUSH)
-		return 0;
-	outcome = wire_frames_add(&s->frames, write);
-	return outcome == WIRE_FRAMES_DIRECT ? -EAGAIN : outcome;
+	do {
+		struct wire_frames_write part = *write;
+
+		if (part.length > PART_BYTES) {
+			part.kind = WIRE_FRAMES_PUSH;
+			part.length = PART_BYTES;
+		}
+		outcome = wire_frames_add(&s->frames, &part);
+		if (outcome == 0 && part.length == write->length)
+			return 0;
+		if (outcome == 0)
+			skip(write, part.length);
+		else if (outcome == WIRE_FRAMES_DIRECT)
+			outcome = bulk_put(s, write);
+	} while (outcome == 0 &&
+		 (write->length > 0 || write->kind != WIRE_FRAMES_PUSH));
+	return outcome;
 }
 
 static uint32_t copied_bytes(const struct wire_frames_write *write)

@@ -17,7 +17,7 @@
  *      head, 8 bytes                         16    8
  *
  *    FRAME   a frame of frames.h. Messages are entries with a special offset
- *    BULK    a key, an offset, and a part of a write that is too long for a frame or finds no room
+ *    BULK    a key, an offset, and a part of a write for which the frames have no credit
  *    OFFER   the address of the sender's inbox
  *
  * The cipher is that of the TLS session. Each direction takes its key from the session's exporter
