@@ -500,10 +500,11 @@ def distance(sheet: Sheet) -> Lines:
 @table
 def encrypt(sheet: Sheet) -> Lines:
     yield ["traffic", "one put, us", "x plaintext", "puts a second, 256 in flight",
-           "share of plaintext"]
+           "share of plaintext", "with 1 MiB, share"]
     for impl in ("plaintext", "encrypted"):
         yield [impl, *sheet.cells([US, RATIO], "encrypt", impl=impl, window=1),
-               *sheet.cells([RATE, SHARE], "encrypt", impl=impl, window=256)]
+               *sheet.cells([RATE, SHARE], "encrypt", impl=impl, window=256),
+               *sheet.cells([SHARE], "encrypt", impl=impl, window=4)]
 
 
 @table

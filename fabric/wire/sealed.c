@@ -175,9 +175,9 @@ static int bulk_put(struct wire_sealed *s, struct wire_frames_write *write)
 }
 
 /*
- * Returns 0; -EAGAIN, and @write is the rest; or an error. The parts go into frames while these have
- * credit, and else into BULK records, so that a long link stays full. The last entry brings the
- * events of a write, and may be empty.
+ * Returns 0; -EAGAIN, and @write is the rest; or an error. The parts go into frames while these
+ * have credit, and else into BULK records, so that a long link stays full. The last entry brings
+ * the events of a write, and may be empty.
  */
 static int advance(struct wire_sealed *s, struct wire_frames_write *write)
 {

@@ -9,6 +9,7 @@ import os
 import pathlib
 import re
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -212,6 +213,16 @@ def tamper():
     load.check()
 
 
+def open_in_plaintext():
+    """This is the hello of a program with the library of 0.4.0, and its token is valid."""
+    primary = petals.await_whole(["load"])["load"]
+    way = petals.ask(primary % len(NODES) + 1, op="ring-open", name="load", far=True)
+    with socket.create_connection(("127.0.0.1", port_of(way["node"], "clients"))) as line:
+        line.sendall(struct.pack("<4sI48s40s", b"PRf\1", 6, bytes.fromhex(way["token"]), b"load"))
+        answer = line.makefile("rb").read()
+    assert b"refuses plaintext" in answer, answer
+
+
 def call_in_plaintext():
     before = status(1)["registry"]["refused"]
     reconfigure(3, "no")
@@ -231,6 +242,7 @@ try:
     shows("encrypted")
     same(leaks("secret-name"), {})
     tamper()
+    open_in_plaintext()
     call_in_plaintext()
     petals.end()
 except BaseException:
