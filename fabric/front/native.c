@@ -608,6 +608,25 @@ static void check_holder(struct native_caller *caller, uint64_t now_ns)
 	check_host(caller, now_ns);
 }
 
+/* A client may outlive all nodes that it was told of in its greeting. */
+static void announce_fronts(struct native *native)
+{
+	const struct front_view *view = native->parts->view;
+
+	if (!view ||
+	    memcmp(native->fronts, view->fronts, sizeof(native->fronts)) == 0)
+		return;
+	/* If petald is still writing the text, the next patrol sends it again. */
+	memcpy(native->fronts, view->fronts, sizeof(native->fronts));
+	for (struct native_caller *caller = TAILQ_FIRST(&native->open); caller;
+	     caller = TAILQ_NEXT(caller, link)) {
+		if (caller->stage != NATIVE_UP)
+			continue;
+		tell_fronts(caller);
+		front_soon(native->front, &caller->flush);
+	}
+}
+
 static void patrol(struct front_timer *timer)
 {
 	struct native *native = FRONT_OF(timer, struct native, patrol);
@@ -621,6 +640,7 @@ static void patrol(struct front_timer *timer)
 		else if (caller->leases.count > 0)
 			check_holder(caller, now_ns);
 	}
+	announce_fronts(native);
 	if (native->open_count > 0)
 		front_timer(native->front, timer, now_ns + PATROL_NS);
 }

@@ -29,6 +29,8 @@ struct native {
 	struct front_timer sync;
 	struct front_timer patrol; /* set while connections are open */
 	struct front_audit audit;
+	/* The view's list at the last patrol. */
+	char fronts[sizeof(((struct front_view *)0)->fronts)];
 };
 
 enum native_stage {
