@@ -37,6 +37,7 @@ extern "C" {
  *    journal_engine = auto       or io_uring, or posix
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
+ *    allow_same_domain = yes     without a third domain, two hosts of one domain may keep a ring
  *    group = apps                a Unix group whose members may use this node
  *    huge_pages = require        rings lie only in reserved huge pages
  *    numa_node = 2               the NUMA node for the memory of this node's rings
@@ -218,6 +219,20 @@ int petal_config_failback_ns(const char *path, uint64_t *ret_ns,
  */
 int petal_config_huge_pages(const char *path, bool *ret_is_required,
 			    char ret_error[PETAL_CONFIG_ERROR_BYTES]);
+
+/**
+ * petal_config_same_domain() - read the key "allow_same_domain" of a configuration file
+ * @ret_is_allowed: whether two copies of a ring may share a failure domain while no third domain
+ *	is up; true if the file does not have the key
+ * @ret_error: after a failure, one sentence
+ *
+ * As for petal_config_group(), the caller must first check the file by petal_config_load().
+ * Since 0.5.0.
+ *
+ * Return: the result of petal_config_load().
+ */
+int petal_config_same_domain(const char *path, bool *ret_is_allowed,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES]);
 
 /**
  * petal_config_numa_node() - read the key "numa_node" of a configuration file

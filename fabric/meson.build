@@ -341,6 +341,7 @@ replica_sources = files(
   'replica/clients.c',
   'replica/clocks.c',
   'replica/disks.c',
+  'replica/domains.c',
   'replica/doubts.c',
   'replica/doze.c',
   'replica/pack_wire.c',
@@ -413,6 +414,7 @@ replica_sources = files(
   'replica/upkeep.c',
   'replica/views.c',
   'replica/voices.c',
+  'replica/voters.c',
 )
 
 replica_static = static_library('petalith-replica',

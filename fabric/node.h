@@ -144,7 +144,7 @@ struct petal_node_queue {
  *    -ENOMEM               one of the three nodes lacks memory for the ring. If node->error says
  *                          that the ring was created, the caller must delete it
  *    -PETAL_ENOQUORUM      fewer than three nodes keep copies, or only one of them is running
- *    -ENOTUNIQ             the running nodes are in fewer than three failure domains
+ *    -ENOTUNIQ             the running nodes are in too few failure domains
  *    -EAGAIN               the node has not read the list of rings yet, or is making too many
  *                          changes: retry later
  *    -PETAL_EUNKNOWN       the registry (fabric/registry.h) did not answer in time, so the ring may

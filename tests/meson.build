@@ -258,7 +258,7 @@ unit_fabric = {
 # (unit/fabric/lone.h). With the scenes, they are the suite replica.
 unit_replica = [
   'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
-  'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'primary', 'primary_ids',
+  'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'nodes', 'primary', 'primary_ids',
   'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
   'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
   'slow', 'states', 'stock', 'stray', 'sums', 'swaps', 'tenure', 'turns', 'views', 'waits',
@@ -416,6 +416,7 @@ system_tests = {
   'manual': 60,
   'predict_page': 240,
   'members': 300,
+  'zones': 300,
   'replace': 240,
   'reshape': 300,
   'degrade': 300,
@@ -499,7 +500,7 @@ system_long = [
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
   'quiet', 'register', 'relay', 'replace', 'replicate', 'reshape', 'restart', 'restarted', 'sealed',
   'seeds', 'sender', 'spill', 'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover',
-  'throng', 'timers', 'traced', 'versions', 'waits', 'walls', 'watched', 'whole',
+  'throng', 'timers', 'traced', 'versions', 'waits', 'walls', 'watched', 'whole', 'zones',
 ]
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',
@@ -927,7 +928,7 @@ if with_tests and with_petald
   # files of the journal, so the linker has to see it first.
   sim_dep = declare_dependency(
     link_whole: static_library('sim',
-      'sim/census.c',
+      'sim/census.c', 'sim/heal.c',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/reader.c',
       'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/spread.c', 'sim/wire.c',
@@ -968,6 +969,7 @@ if with_tests and with_petald
     'sparse',
     'standstill',
     'survivor',
+    'zones',
   ]
     test(unit,
       executable(unit + '_test', 'unit/fabric' / unit + '_test.c',

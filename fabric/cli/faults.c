@@ -110,6 +110,13 @@ static bool is_closed(const json_t *ring)
 	       is_text(ring, "role", "lost");
 }
 
+static bool needs_all(const json_t *ring)
+{
+	const json_t *level = json_object_get(ring, "level");
+
+	return is_text(level, "now", "mem3") || is_text(level, "now", "disk3");
+}
+
 static bool is_untold(const json_t *ring)
 {
 	return !is_text(ring, "role", "primary") &&
@@ -162,6 +169,11 @@ static void judge_copies(struct verdict *v, const json_t *ring)
 	if (json_object_get(ring, "degraded") != NULL)
 		say(v, CLI_FAULTS_COPIES,
 		    "ring %s is degraded, and has only two members", name);
+	if (!is_text(ring, "shared_domain", ""))
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s has two copies in domain %s, so that domain alone can "
+		    "acknowledge messages, and its loss would close the ring",
+		    name, cli_ask_text(ring, "shared_domain"));
 	if (is_untold(ring) && !is_closed(ring))
 		say(v,
 		    CLI_FAULTS_COPIES |
@@ -219,9 +231,10 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		say(v,
 		    CLI_FAULTS_STOP |
 			    (is_text(ring, "role", "primary") ? OWN : 0),
-		    "ring %s hands out no messages, because no other member "
-		    "answers its primary",
-		    name);
+		    "ring %s hands out no messages, because %s", name,
+		    needs_all(ring)
+			    ? "a member is away, and its level needs all three"
+			    : "no other member answers its primary");
 	else if (led == NULL && primary != NULL &&
 		 json_object_get(primary, "unknown") == NULL)
 		say(v, CLI_FAULTS_OTHER,

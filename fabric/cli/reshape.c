@@ -359,8 +359,11 @@ static int check_copy(struct cli_reshape *r, const json_t *ring, uint32_t from,
 			   " (journal_bytes)",
 			   target, number(load, "journal_bytes") >> 10,
 			   bytes >> 9);
+	/* The primary judges the other moves, but this one begins with a handover. */
 	else if (!json_is_true(json_object_get(load, "allow_same_host")) &&
-		 shares_domain(r, ring, from, to))
+		 from == number(ring, "primary") &&
+		 shares_domain(r, ring, from, to) &&
+		 !shares_domain(r, ring, from, from))
 		err = tell(name,
 			   "node '%s' is in the failure domain of a member "
 			   "that stays: choose a node of another domain",

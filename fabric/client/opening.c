@@ -29,8 +29,6 @@
 /* The pauses of a take that waits for petald's offer double, and add up to 1.6 s. */
 #define OFFER_NS PETAL_US(25)
 #define OFFER_TRIES 16u
-#define CUT_OFF \
-	"the ring's primary is stopped, or cut off from the other members"
 
 static_assert(sizeof(struct petal_ring_watch) <=
 		      sizeof(((struct client_state *)NULL)->words),
@@ -514,7 +512,7 @@ static void tell_of_stop(struct opening *opening)
 	if (opening->is_stopped)
 		client_wait_for(client, -ETIMEDOUT,
 				is_stopped(opening) ? "petald does not answer"
-						    : CUT_OFF);
+						    : CLIENT_CUT_OFF);
 	else if (was_stopped && petal_client_waits(client) == -ETIMEDOUT)
 		client_wait_for(client, 0, NULL);
 }

@@ -365,6 +365,11 @@ struct client_ring {
 		[PETAL_LOG_QUEUES_MAX]; /* see fabric/protocol/lifecycle.h */
 };
 
+/* Why a primary hands out nothing: see fabric/protocol/tenure.h. */
+#define CLIENT_CUT_OFF                                                              \
+	"the ring's primary is stopped, or cut off from the other members; or the " \
+	"ring's level is mem3 or disk3, and one member is away"
+
 /* Returns the answer to a look as programs get it, for free(); or NULL without memory. */
 char *client_counts_add_up(const char *answer);
 

@@ -338,6 +338,10 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "allow_same_host") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &c->allow_same_host);
+	if (strcmp(name, "allow_same_domain") ==
+	    0) /* petal_config_same_domain() */
+		return petal_settings_bool(settings, name, value,
+					   &(bool){ false });
 	if (strcmp(name, "heartbeat_ms") == 0 ||
 	    strcmp(name, "suspect_beats") == 0 ||
 	    strcmp(name, "dial_ms") == 0 || strcmp(name, "stall_ms") == 0 ||
@@ -387,7 +391,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"election_ms, stall_ms, when_out, member_out_ms, "
 		"failback_ms, "
 		"keep_memory_ms, ring_memory, huge_pages, numa_node, "
-		"relay_port, group or allow_same_host");
+		"relay_port, group, allow_same_domain or allow_same_host");
 }
 
 static struct petal_config_node *node_of(struct petal_config *c, uint32_t id)
@@ -851,6 +855,27 @@ int petal_config_huge_pages(const char *path, bool *ret_is_required,
 					   .set = set_huge_pages };
 
 	*ret_is_required = false;
+	return petal_settings_read(&settings);
+}
+
+static int set_same_domain(struct petal_settings *settings, const char *section,
+			   const char *name, const char *value)
+{
+	if (strcmp(section, "petal") != 0 ||
+	    strcmp(name, "allow_same_domain") != 0)
+		return 1;
+	return petal_settings_bool(settings, name, value, settings->self);
+}
+
+int petal_config_same_domain(const char *path, bool *ret_is_allowed,
+			     char ret_error[PETAL_CONFIG_ERROR_BYTES])
+{
+	struct petal_settings settings = { .path = path,
+					   .error = ret_error,
+					   .self = ret_is_allowed,
+					   .set = set_same_domain };
+
+	*ret_is_allowed = true;
 	return petal_settings_read(&settings);
 }
 

@@ -41,11 +41,8 @@ static struct petal_config_node *too_many(struct petal_config_node *nodes,
 					  unsigned count, unsigned given)
 {
 	for (unsigned i = count; i-- > 0;) {
-		unsigned votes = 0;
+		unsigned votes = petal_votes_in_domain(nodes, count, i);
 
-		for (unsigned j = 0; j < count; j++)
-			votes += nodes[j].votes &&
-				 is_same_domain(&nodes[i], &nodes[j]);
 		if (nodes[i].votes && votes > 1 && 2 * votes >= given)
 			return &nodes[i];
 	}

@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_CONFIG_VOTES_H
 #define PETAL_FABRIC_CONFIG_VOTES_H
 
+#include <string.h>
+
 #include "fabric/config.h"
 
 /**
@@ -23,6 +25,19 @@ unsigned petal_votes_servers(const struct petal_config_node *nodes,
 /** petal_votes_domains() - count the domains of the nodes that are no clients */
 unsigned petal_votes_domains(const struct petal_config_node *nodes,
 			     unsigned count);
+
+/** petal_votes_in_domain() - count the votes in the domain of @nodes[@i] */
+static inline unsigned
+petal_votes_in_domain(const struct petal_config_node *nodes, unsigned count,
+		      unsigned i)
+{
+	unsigned votes = 0;
+
+	for (unsigned j = 0; j < count; j++)
+		votes += nodes[j].votes && strcmp(nodes[i].member.domain,
+						  nodes[j].member.domain) == 0;
+	return votes;
+}
 
 /** petal_votes_role_name() - "client" or "server" */
 const char *petal_votes_role_name(bool is_client);

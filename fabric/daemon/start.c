@@ -50,6 +50,7 @@
 #include "fabric/program/service.h"
 #include "fabric/registry/reserved.h"
 #include "fabric/replica/join.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/replica.h"
 #include "fabric/seal.h"
@@ -394,6 +395,7 @@ static void name_whole_dir(struct petal_config *config)
 int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
+	bool shares_domains = true;
 	int err;
 
 	d->epoll_fd = d->signal_fd = d->listen_fd = d->spare_fd = -1;
@@ -433,11 +435,17 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	if (err == 0)
 		err = petal_config_failback_ns(
 			call->config, &d->node.failback.wait_ns, error);
+	if (err == 0)
+		err = petal_config_same_domain(call->config, &shares_domains,
+					       error);
 	if (err < 0) {
 		d->node.misconfigured = true;
 		daemon_say(DAEMON_ERROR, "%s", error);
 		return err;
 	}
+	d->node.keeps_domains_apart = !shares_domains;
+	d->node.voter_out_ns =
+		DAEMON_NODES_VOTER_OUTS * d->node.config.member_out_ns;
 	d->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (d->epoll_fd < 0)
 		return daemon_say_failed("start", "epoll", -errno);

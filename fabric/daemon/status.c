@@ -26,6 +26,7 @@
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/import.h"
 #include "fabric/replica/opens.h"
@@ -477,6 +478,7 @@ static json_t *queue_names_json(const struct petal_ring_config *config)
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			 uint64_t asked_ns, bool needs_names)
 {
+	const char *shared = daemon_domains_shared(&d->node, &ring->config);
 	json_t *members = json_array();
 	json_t *object;
 
@@ -499,6 +501,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			  petal_level_name(ring->config.level.least), "now",
 			  petal_level_name(
 				  petal_ring_config_least(&ring->config))));
+	if (shared != NULL && !d->node.config.allow_same_host)
+		json_object_set_new(object, "shared_domain",
+				    json_string(shared));
 	if (ring->config.degraded.epoch > 0)
 		json_object_set_new(
 			object, "degraded",

@@ -107,7 +107,7 @@ void native_tell_state(struct native_caller *caller)
 	const char *why = petal_client_why(front_ring_client(caller->ring));
 
 	if (front_ring_is_cut_off(caller->ring))
-		why = "the ring's primary is stopped, or cut off from the other members";
+		why = CLIENT_CUT_OFF;
 	line_note(&caller->line, FRAME_STATE, waits,
 		  (caller->line.theirs.flags & FRAME_SCOUTS ? 1 : 4) *
 			  caller->native->open_count,

@@ -30,7 +30,7 @@ manager should run *petald*, because *petald* must be started again after a cras
 :  A log with one or more queues. Three nodes keep a copy of each ring.
 |  domain
 :  A group of nodes that can fail together, such as those of one rack. The copies of a ring are in
-   different domains.
+   different domains, unless too few are up.
 |  member
 :  One of the three nodes that keep a ring.
 |  primary
@@ -666,6 +666,8 @@ Each ring has:
    this moment, which may be lower while the ring is degraded
 |  _when_out_
 :  what the ring does when a member stays away: see *petald.conf*(5)
+|  _shared_domain_
+:  only while two members are in one failure domain, and *allow_same_host* is _no_: that domain
 |  _degraded_
 :  only while the ring works with two members: the _epoch_ in which that began, and the _node_ that
    is missing
@@ -908,7 +910,8 @@ Only a backup adds _backup_ to a ring:
 	- EINVAL: a value is wrong. The message says which values are valid.
 	- -5006: fewer than three nodes keep copies, or fewer than two of them are running.
 	- -5003, with _may_exist_: this node neither knows the ring nor reaches a majority.
-	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains.
+	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains, and
+	  *allow_same_domain* of *petald.conf*(5) does not help.
 	- EUSERS: the cluster has 1,024 rings.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
 	  whether the ring exists nevertheless.

@@ -282,7 +282,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	Default: _replace_.
 
 	*replace*: another node replaces the member, as with *petal replace*. The new node must be
-	running, and must not be in the failure domain of another member. While no such node exists,
+	running, and in a domain that *allow_same_domain* permits. While no such node exists,
 	the ring behaves as with *block*.
 
 	*degrade*: the ring continues with two members, in a new epoch. In this epoch, a program
@@ -300,7 +300,17 @@ Each section consists of lines _key_ = _value_, with these rules:
 	primary with such a disk also hands the ring to a backup. With *when_out* = *replace*, a
 	backup that stays slow for this time is replaced, too. This key applies to rings whose
 	primary is this node. The time should be longer than a restart of *petald*. Otherwise each
-	restart makes the rings replace the node, or continue with two members. Default: 30000.
+	restart makes the rings replace the node, or continue with two members. After four times
+	this time, the registry's leader gives the vote of an absent node to another server.
+	Default: 30000.
+
+*allow_same_domain* = _yes_ | _no_
+	Whether two copies of a ring may share a failure domain while no node of a third domain can
+	take one. They are always on different hosts, and the third copy is in another domain. With
+	_yes_, a ring survives the loss of a further host, and mem3 and disk3 continue, but one
+	domain alone can acknowledge mem2 and disk2. *petal status* reports such rings. With _no_,
+	the ring keeps two copies until a third domain is up. This key applies to rings that this
+	node creates or leads, so give all nodes the same value. Default: _yes_. Since 0.5.0.
 
 *failback_ms* = _N_
 	How long a node must be healthy before it gets back the rings that it led until it failed or
@@ -365,7 +375,9 @@ the sections of this node and of one node that is up.
 Up to seven nodes vote in the registry. *petald* gives a vote to the first node of each domain in
 the file, then to the second node of each domain, and so on. If the cluster has three or more
 domains, and one of them would get half of the votes or more, some of its nodes get no vote. So the
-registry keeps its majority if any one domain is lost.
+registry keeps its majority if any one domain is lost. A server without a vote replaces a voter that
+stays away (*member_out_ms*). From then on, the registry holds the list of nodes, as after *petal
+node add*.
 
 A large host may run several nodes, for example one for each disk, network card or group of CPUs.
 These nodes must have the same *domain*. When you create a ring at one of these nodes, the ring's
@@ -377,7 +389,7 @@ primary is the node of this domain that is the primary of the fewest rings.
 *domain* = _NAME_
 	The failure domain of the node, up to 31 bytes. Nodes that may fail together must have the
 	same domain. A domain is for example a host, a rack, a power feed or a CXL pod. The three
-	members of a ring are in three different domains, unless *allow_same_host* is _yes_.
+	members of a ring are in three different domains if possible: see *allow_same_domain*.
 
 *role* = _server_ | _client_
 	A client has no vote in the registry, and gets no copy of a ring. So the cluster loses

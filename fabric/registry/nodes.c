@@ -368,6 +368,38 @@ static unsigned count_votes(const struct petal_nodes *list)
 	return votes;
 }
 
+/* The sum of the squares of the domains' votes. An even spread has the least. */
+static unsigned unevenness(const struct petal_nodes *list)
+{
+	unsigned sum = 0;
+
+	for (unsigned i = 0; i < list->count; i++)
+		sum += list->at[i].votes
+			       ? petal_votes_in_domain(list->at, list->count, i)
+			       : 0;
+	return sum;
+}
+
+static unsigned count_up(const struct petal_nodes *list, const bool *up)
+{
+	unsigned there = 0;
+
+	for (unsigned i = 0; i < list->count; i++)
+		there += list->at[i].votes && up[list->at[i].member.node];
+	return there;
+}
+
+/* Whether other voters are worth an election. */
+static bool is_better(const struct petal_nodes *next,
+		      const struct petal_nodes *list, const bool *up)
+{
+	/* Only a new third domain takes votes away. That can wait until all voters are up. */
+	if (count_up(next, up) < count_up(list, up))
+		return count_up(list, up) == count_votes(list);
+	return count_votes(next) != count_votes(list) ||
+	       unevenness(next) < unevenness(list);
+}
+
 /* Gives votes to the nodes at two places, which may be the same; or changes nothing. */
 static bool vote_pair(struct petal_nodes *list, unsigned i, unsigned second,
 		      const bool *up)
@@ -380,6 +412,7 @@ static bool vote_pair(struct petal_nodes *list, unsigned i, unsigned second,
 	next.at[i].votes = next.at[second].votes = true;
 	distribute(&next);
 	if (!next.at[i].votes || !next.at[second].votes ||
+	    !is_better(&next, list, up) ||
 	    !have_majority(&next, up,
 			   second == i ? 0 : next.at[second].member.node))
 		return false;

@@ -158,7 +158,9 @@ int petal_nodes_remove(struct petal_nodes *list, uint32_t node,
  *
  * The votes are distributed as in a new cluster (fabric/config/votes.h), but
  * only among the nodes that have one, and this node. So another node may lose
- * its vote.
+ * its vote, but only for a more even spread over the domains. No vote moves if
+ * fewer voters would be up afterwards, unless all voters are up, and a cluster that
+ * gets its third domain has too many in one.
  *
  * A single vote more may give a domain half of all votes. Then a second node that
  * is up gets a vote, too, if that restores the balance. The second node may still

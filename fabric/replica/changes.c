@@ -275,8 +275,11 @@ static bool place(struct replica *d, struct daemon_client *client,
 	else if (err == -ENOTUNIQ)
 		daemon_clients_refuse(
 			d, client, err,
-			"the nodes that are up lie in fewer than three failure "
-			"domains, and allow_same_host is no");
+			d->keeps_domains_apart
+				? "the nodes that are up lie in fewer than three "
+				  "failure domains, and allow_same_domain is no"
+				: "a ring needs three hosts in at least two failure "
+				  "domains, and the nodes that are up have fewer");
 	else if (err < 0)
 		daemon_clients_refuse(
 			d, client, err,

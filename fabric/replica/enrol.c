@@ -19,6 +19,7 @@
 #include "fabric/config/host.h"
 #include "fabric/config/votes.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/place.h"
@@ -34,6 +35,10 @@
 
 /* A removal also uses the primaries' answers to its last try. */
 #define VIEWS_NS PETAL_S(2)
+#define NO_MAJORITY                                                                  \
+	"at least half of the other voting nodes are down: start them; if they are " \
+	"lost for good, start new ones in their places, and give them their votes "  \
+	"with 'petal recover --registry --accept-loss'"
 
 /* The answer. */
 
@@ -72,6 +77,9 @@ static json_t *settings_json(const struct replica *d)
 			json_string(c->journal_engine == PETAL_JOURNAL_POSIX
 					    ? "posix"
 					    : "io_uring"));
+	if (d->keeps_domains_apart)
+		json_object_set_new(keys, "allow_same_domain",
+				    json_string("no"));
 	if (d->relay_port != 0)
 		json_object_set_new(keys, "relay_port",
 				    json_integer(d->relay_port));
@@ -391,8 +399,7 @@ static const char *say_obstacle(struct replica *d,
 		return "its copy is needed until the new member has the log and the "
 		       "packs on its disk; if that lasts, start the node again";
 	if (daemon_place_spare(d, &ring->config, node) == 0)
-		return "no other node is up in a failure domain of its own: "
-		       "start one, or add one";
+		return daemon_domains_say_no_spare(d);
 	if (!daemon_recover_serves(d, ring))
 		return "the ring is not open; if that lasts, petal recover "
 		       "says what the ring waits for";
@@ -550,10 +557,7 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "the node is up: end its petald first");
 	else if (!daemon_nodes_have_majority(d, &list))
-		daemon_clients_refuse(
-			d, client, -PETAL_ENOQUORUM,
-			"fewer than half of the other voting nodes "
-			"are up: start them first");
+		daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, NO_MAJORITY);
 	else if (ring != NULL)
 		leave_rings(d, client, ring, number);
 	else if (ring == NULL && daemon_tie_find(d, number, &config))
@@ -627,10 +631,7 @@ void daemon_enrol_role(struct replica *d, struct daemon_client *client,
 			"a ring needs servers in three failure domains: add "
 			"a server first");
 	else if (!daemon_nodes_have_majority(d, &list))
-		daemon_clients_refuse(
-			d, client, -PETAL_ENOQUORUM,
-			"fewer than half of the other voting nodes "
-			"are up: start them first");
+		daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, NO_MAJORITY);
 	else
 		propose(d, client, &list, version, number);
 }

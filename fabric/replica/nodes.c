@@ -6,6 +6,10 @@
  *
  * A new node has no vote in the registry. When it has all keys, it asks for one.
  * So a node that was added, and never starts, cannot be missing in a majority.
+ *
+ * The registry's leader gives the vote of a node that stays away to a healthy one, in one change of
+ * the list. Rejected: a node without a vote takes it, because a cut between only these two nodes
+ * would make a working voter look lost.
  */
 #include "fabric/replica/nodes.h"
 
@@ -16,8 +20,11 @@
 
 #include "fabric/config/votes.h"
 #include "fabric/replica/peers.h"
+#include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/slow.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/voters.h"
 #include "shm/clock.h"
 
 #define VOTE_NS PETAL_S(1)
@@ -161,6 +168,8 @@ static void take(struct replica *d, struct petal_nodes *list)
 				    "node %" PRIu32 " '%s' is a %s now",
 				    node->member.node, node->member.name,
 				    petal_votes_role_name(is_client));
+		if (votes && known != NULL && !known->votes)
+			d->peers[node->member.node].voted_ns = d->now_ns;
 		if (node->member.node == d->config.self) {
 			*node = *self;
 			node->votes = votes;
@@ -263,22 +272,93 @@ static void voted(struct replica *d, const struct daemon_swap *swap, int status)
 			    "this node votes in the registry from now on");
 }
 
-void daemon_nodes_step(struct replica *d)
+/* A vote stays for a while even if its new owner and this node are cut off from each other. */
+static bool is_lost(const struct replica *d,
+		    const struct petal_config_node *node)
+{
+	uint32_t id = node->member.node;
+
+	return node->votes && id != d->config.self && !d->peers[id].up &&
+	       daemon_nodes_steady_ns(d, id) >= d->voter_out_ns &&
+	       d->now_ns >= d->peers[id].away_ns &&
+	       d->now_ns - d->peers[id].voted_ns >= d->voter_out_ns;
+}
+
+/* A node that comes and goes would only cause the next change. */
+static bool is_fit(const struct replica *d, uint32_t node)
+{
+	return d->peers[node].up && d->peers[node].version != 0 &&
+	       !daemon_slow_is_shunned(d, node) &&
+	       daemon_nodes_steady_ns(d, node) >= d->config.member_out_ns;
+}
+
+static void replaced(struct replica *d, const struct daemon_swap *swap,
+		     int status)
+{
+	d->votes_soon = false;
+	if (status == 0)
+		replica_say(d, DAEMON_NOTICE,
+			    "node %u has stayed away, so another node has its "
+			    "vote in the registry now",
+			    (unsigned)swap->member);
+}
+
+static void replace_voter(struct replica *d, uint32_t lost)
+{
+	bool up[PETAL_MEMBER_NODE_MAX + 1], fit[PETAL_MEMBER_NODE_MAX + 1];
+	struct daemon_swap *swap;
+	struct petal_nodes list;
+	uint64_t version;
+
+	find_up(d, up);
+	for (uint32_t node = 0; node <= PETAL_MEMBER_NODE_MAX; node++)
+		fit[node] = is_fit(d, node);
+	if (daemon_nodes_read(d, &list, &version) < 0 ||
+	    daemon_voters_replace(&list, lost, up, fit) == 0 ||
+	    daemon_nodes_propose(d, &list, version, replaced, &swap) < 0)
+		return;
+	swap->member = lost;
+	d->votes_soon = true;
+}
+
+static void ask_for_vote(struct replica *d)
 {
 	bool up[PETAL_MEMBER_NODE_MAX + 1];
 	struct daemon_swap *swap;
 	struct petal_nodes list;
 	uint64_t version;
 
-	if (d->nodes_version == 0 || d->votes_soon || d->now_ns < d->vote_ns)
-		return;
-	d->vote_ns = d->now_ns + VOTE_NS;
-	if (!d->checked || d->world.registry.joins(d->registry) ||
-	    d->world.registry.leader(d->registry) == 0)
-		return;
 	find_up(d, up);
 	if (daemon_nodes_read(d, &list, &version) == 0 &&
 	    petal_nodes_vote(&list, d->config.self, up))
 		d->votes_soon = daemon_nodes_propose(d, &list, version, voted,
 						     &swap) == 0;
+}
+
+uint64_t daemon_nodes_due_ns(const struct replica *d)
+{
+	return d->votes_soon || (d->nodes_version == 0 && d->voter_out_ns == 0)
+		       ? PETAL_CLOCK_NEVER
+		       : d->vote_ns;
+}
+
+void daemon_nodes_step(struct replica *d)
+{
+	uint32_t leader;
+
+	if (d->now_ns < daemon_nodes_due_ns(d))
+		return;
+	d->vote_ns = d->now_ns + VOTE_NS;
+	if (!d->checked || d->world.registry.joins(d->registry))
+		return;
+	leader = d->world.registry.leader(d->registry);
+	/* petald.conf has the best spread already. */
+	if (leader != 0 && d->nodes_version != 0)
+		ask_for_vote(d);
+	if (leader != d->config.self || d->voter_out_ns == 0 || d->stopping)
+		return;
+	for (unsigned i = 0; !d->votes_soon && i < d->config.node_count; i++) {
+		if (is_lost(d, &d->config.nodes[i]))
+			replace_voter(d, d->config.nodes[i].member.node);
+	}
 }

@@ -5,6 +5,9 @@
 #include "fabric/registry/nodes.h"
 #include "fabric/replica/state.h"
 
+/* A voter is replaced after so many times member_out_ms, because that costs an election. */
+#define DAEMON_NODES_VOTER_OUTS 4u
+
 /*
  * Reads the present list of nodes, and its version. If the nodes have never
  * changed, it is the list of petald.conf, with version 0.
@@ -18,8 +21,9 @@ bool daemon_nodes_have_majority(const struct replica *d,
 				const struct petal_nodes *list);
 /* Takes over the list in the registry, if it is a new one. */
 void daemon_nodes_look(struct replica *d);
-/* Asks for a vote, if this node should have one by now. */
+/* Asks for a vote, if this node should have one by now. The leader replaces a lost voter. */
 void daemon_nodes_step(struct replica *d);
+uint64_t daemon_nodes_due_ns(const struct replica *d);
 /*
  * Proposes the next list to the registry.
  *

@@ -35,6 +35,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
@@ -224,7 +225,7 @@ static void look_for_others(struct replica *d, struct daemon_ring *ring)
 
 static void replace(struct replica *d, struct daemon_ring *ring, uint32_t node)
 {
-	const char *why = "no other node is up in a failure domain of its own";
+	const char *why = daemon_domains_say_no_spare(d);
 	uint32_t spare = daemon_place_spare(d, &ring->config, node);
 
 	ring->out_again_ns = d->now_ns + AGAIN_NS;

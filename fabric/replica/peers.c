@@ -89,7 +89,7 @@ static bool is_who_it_says(struct replica *d, uint32_t peer,
 
 /*
  * Two nodes may share a host only if they share a failure domain, too, because
- * then no ring has both.
+ * then no ring has both (domains.h).
  */
 static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
 {
@@ -193,6 +193,7 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	one->refuses = strcmp(one->refuser, hello->inc) == 0;
 	daemon_awake_all(d);
 	one->known = true;
+	one->host = hello->host;
 	one->journal_kib = hello->journal_kib;
 	strcpy(one->inc, hello->inc);
 	strcpy(one->disk, hello->disk);

@@ -4,8 +4,10 @@
  * that are up, by their failure domains and by the rings that they have. A ring
  * counts by its size, so a large one counts like many small ones.
  *
- * If no third node is up, a node that is away gets the third place. The registry names neither its
- * memory nor its disk, so it counts for no level until it has joined as a learner (I10).
+ * If no node of a third domain is up, a second host of a used domain gets the third place
+ * (domains.h). A node that is away gets it instead if it has only just left, or if there is no such
+ * host. The registry names neither its memory nor its disk, so it counts for no level until it has
+ * joined as a learner (I10).
  */
 #include "fabric/replica/place.h"
 
@@ -13,6 +15,7 @@
 #include <string.h>
 
 #include "fabric/config/shape.h"
+#include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
@@ -126,13 +129,49 @@ bool daemon_place_is_early(const struct replica *d, bool is_new)
 	return count < PETAL_LOG_MEMBERS && d->now_ns < d->started_ns + MEET_NS;
 }
 
-/* Lets one node that is away take part in the choice, if that gives three members. */
-static bool add_absent(const struct replica *d, struct petal_place_node *nodes,
-		       uint32_t count, const struct petal_place_policy *policy,
-		       struct petal_ring_config *config)
+/* Takes a node out of the choice. */
+static void shut_out(struct petal_place_node *nodes, uint32_t count,
+		     uint32_t node)
 {
 	for (uint32_t i = 0; i < count; i++) {
-		if (nodes[i].up || daemon_nodes_is_client(d, nodes[i].node))
+		if (nodes[i].node == node)
+			nodes[i].up = false;
+	}
+}
+
+/* Chooses members in three domains, or else on three hosts in two domains. */
+static int choose(const struct replica *d, const struct petal_place_node *nodes,
+		  uint32_t count, struct petal_place_policy policy,
+		  struct petal_ring_config *config)
+{
+	struct petal_place_node left[PETAL_MEMBER_MAX];
+	uint32_t *members = config->members;
+	int err = petal_place_ring(nodes, count, config->id, &policy, members);
+
+	if (err != -ENOTUNIQ)
+		return err;
+	memcpy(left, nodes, count * sizeof(*nodes));
+	policy.allow_same_host = true;
+	while (petal_place_ring(left, count, config->id, &policy, members) ==
+	       0) {
+		if (daemon_domains_refusal(d, config, 2, members[2]) == NULL)
+			return 0;
+		shut_out(left, count, members[2]);
+	}
+	return err;
+}
+
+/*
+ * Lets one node that is away take part in the choice, if that gives three members.
+ * @most_ns: the longest absence
+ */
+static bool add_absent(const struct replica *d, struct petal_place_node *nodes,
+		       uint32_t count, const struct petal_place_policy *policy,
+		       uint64_t most_ns, struct petal_ring_config *config)
+{
+	for (uint32_t i = 0; i < count; i++) {
+		if (nodes[i].up || daemon_nodes_is_client(d, nodes[i].node) ||
+		    daemon_nodes_steady_ns(d, nodes[i].node) > most_ns)
 			continue;
 		nodes[i].up = true;
 		if (petal_place_ring(nodes, count, config->id, policy,
@@ -186,11 +225,14 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	} while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL);
 	err = petal_place_ring(nodes, count, config->id, &policy,
 			       config->members);
-	if (err < 0 && !add_absent(d, nodes, count, &policy, config))
+	if (err < 0 &&
+	    !add_absent(d, nodes, count, &policy, d->config.member_out_ns,
+			config) &&
+	    choose(d, nodes, count, policy, config) < 0 &&
+	    !add_absent(d, nodes, count, &policy, UINT64_MAX, config))
 		return err;
 	small = shut_out_small(d, nodes, count, config->data_bytes, NULL);
-	if (small != 0 && petal_place_ring(nodes, count, config->id, &policy,
-					   config->members) < 0) {
+	if (small != 0 && choose(d, nodes, count, policy, config) < 0) {
 		*ret_small = small;
 		return -EINVAL;
 	}
@@ -212,16 +254,6 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		strcpy(config->disks[i], DAEMON_FORMER_NEVER);
 	}
 	return 0;
-}
-
-/* Takes the member that leaves out of the choice. */
-static void shut_out(struct petal_place_node *nodes, uint32_t count,
-		     uint32_t leaves)
-{
-	for (uint32_t i = 0; i < count; i++) {
-		if (nodes[i].node == leaves)
-			nodes[i].up = false;
-	}
 }
 
 static uint64_t kept_bytes(const struct daemon_ring *ring)
@@ -270,23 +302,39 @@ bool daemon_place_has_room(const struct replica *d,
 				    own_bytes + coming_bytes);
 }
 
+/* What a search for a spare node accepts. */
+struct search {
+	bool needs_room;
+	bool shares_domain;
+};
+
 static uint32_t find_spare(struct replica *d,
 			   const struct petal_ring_config *config,
-			   uint32_t leaves, bool needs_room)
+			   uint32_t leaves, struct search search)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
-		.allow_same_host = d->config.allow_same_host,
+		.allow_same_host = d->config.allow_same_host ||
+				   search.shares_domain,
 		.primary = d->config.self,
 	};
+	int place = petal_ring_config_member(config, leaves);
 	uint32_t count = list_nodes(d, nodes);
 	uint32_t members[PETAL_PLACE_MEMBERS];
 
 	shut_out(nodes, count, leaves);
 	shut_out_small(d, nodes, count, config->data_bytes, config);
-	for (uint32_t i = 0; needs_room && i < count; i++) {
-		if (petal_ring_config_member(config, nodes[i].node) < 0 &&
-		    !daemon_place_has_room(d, config, nodes[i].node))
+	for (uint32_t i = 0; i < count; i++) {
+		uint32_t node = nodes[i].node;
+
+		if (petal_ring_config_member(config, node) >= 0)
+			continue;
+		if ((search.needs_room &&
+		     !daemon_place_has_room(d, config, node)) ||
+		    (search.shares_domain &&
+		     (place < 0 ||
+		      daemon_domains_refusal(d, config, (unsigned)place,
+					     node) != NULL)))
 			nodes[i].up = false;
 	}
 	memcpy(policy.keep, config->members, sizeof(policy.keep));
@@ -317,10 +365,18 @@ uint32_t daemon_place_spare(struct replica *d,
 			    const struct petal_ring_config *config,
 			    uint32_t leaves)
 {
-	uint32_t spare;
+	static const struct search searches[] = {
+		{ .needs_room = true },
+		{ .needs_room = false },
+		{ .needs_room = true, .shares_domain = true },
+		{ .needs_room = false, .shares_domain = true },
+	};
+	uint32_t spare = 0;
 
 	if (!has_other_node(d, config))
 		return 0;
-	spare = find_spare(d, config, leaves, true);
-	return spare != 0 ? spare : find_spare(d, config, leaves, false);
+	for (unsigned i = 0;
+	     spare == 0 && i < sizeof(searches) / sizeof(searches[0]); i++)
+		spare = find_spare(d, config, leaves, searches[i]);
+	return spare;
 }

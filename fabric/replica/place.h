@@ -29,8 +29,8 @@ bool daemon_place_has_room(const struct replica *d,
 			   const struct petal_ring_config *config,
 			   uint32_t node);
 /*
- * A node that could take the place of the member @leaves, if possible one with room; 0: there is
- * none.
+ * A node that could take the place of the member @leaves, if possible in a domain of its own, and
+ * then one with room; 0: there is none.
  */
 uint32_t daemon_place_spare(struct replica *d,
 			    const struct petal_ring_config *config,

@@ -23,6 +23,7 @@
 #include <string.h>
 
 #include "fabric/replica/awake.h"
+#include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
@@ -39,30 +40,34 @@
 #define NO_ROOM_NS \
 	PETAL_S(2) /* a node that has refused is not asked for so long */
 
-/* Whether a node is in the failure domain of a member that stays. */
-static bool shares_domain(const struct replica *d,
-			  const struct daemon_ring *ring, unsigned leaves,
-			  uint32_t node)
+static bool is_lost(const struct daemon_ring *ring, unsigned i)
 {
-	const struct petal_member_node *to =
-		petal_member_find(&d->members, node);
+	return !ring->primary.replication.members[i].attached ||
+	       ring->primary.replication.members[i].disk_failed;
+}
 
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_member_node *member =
-			petal_member_find(&d->members, ring->config.members[i]);
+/* A ring gives a failure domain up only if its copy there is of no use. */
+static const char *check_domains(const struct replica *d,
+				 const struct daemon_ring *ring, unsigned i,
+				 uint32_t to)
+{
+	const char *why = daemon_domains_refusal(d, &ring->config, i, to);
+	uint64_t out_ns = ring->out[i].since_ns;
 
-		if (i != leaves && member != NULL &&
-		    strcmp(member->domain, to->domain) == 0)
-			return true;
-	}
-	return false;
+	if (why != NULL)
+		return why;
+	if (d->config.allow_same_host || is_lost(ring, i) ||
+	    (out_ns != 0 && d->now_ns >= out_ns + d->config.member_out_ns) ||
+	    !daemon_domains_narrows(d, &ring->config, i, to))
+		return "";
+	return "the new node is in the failure domain of a member that stays: "
+	       "choose a node of another domain";
 }
 
 int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 			 uint32_t from, uint32_t to, const char **ret_why)
 {
 	int i = petal_ring_config_member(&ring->config, from);
-	bool is_lost;
 
 	*ret_why = "";
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed) {
@@ -84,16 +89,13 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 			   "copies: see petal node role";
 	else if (!d->peers[to].up)
 		*ret_why = "the new node is not up";
-	else if (!d->config.allow_same_host &&
-		 shares_domain(d, ring, (unsigned)i, to))
-		*ret_why = "the new node lies in the failure domain of another "
-			   "member, and allow_same_host is no";
+	else
+		*ret_why = check_domains(d, ring, (unsigned)i, to);
 	if (**ret_why != '\0')
 		return -EINVAL;
 	/* If a copy is lost, a new one that is only in memory is better than none. */
-	is_lost = !ring->primary.replication.members[i].attached ||
-		  ring->primary.replication.members[i].disk_failed;
-	if (!is_lost && !daemon_place_has_room(d, &ring->config, to)) {
+	if (!is_lost(ring, (unsigned)i) &&
+	    !daemon_place_has_room(d, &ring->config, to)) {
 		*ret_why =
 			"the disk or the journal of the new node has no room "
 			"for the ring: free space there";
@@ -109,7 +111,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 	ring->replace_ns = d->now_ns;
 	ring->replace_pos = 0;
 	ring->replace_cookie = 0;
-	if (!is_lost &&
+	if (!is_lost(ring, (unsigned)i) &&
 	    daemon_send_room(d, to, ++d->next_cookie, 0, &ring->config) == 0)
 		ring->replace_cookie = d->next_cookie;
 	return 0;

@@ -22,6 +22,7 @@
 #include "fabric/replica/history.h"
 #include "fabric/replica/peek.h"
 #include "fabric/replica/join.h"
+#include "fabric/replica/nodes.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/proxy.h"
@@ -211,6 +212,18 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
 }
 
+/* A node without a vote begins no election, so it remembers the last leader for ever. */
+static bool has_leader(struct replica *d)
+{
+	uint32_t leader = d->world.registry.leader(d->registry);
+	struct petal_nodes list;
+	uint64_t version;
+
+	return leader != 0 && (daemon_nodes_read(d, &list, &version) < 0 ||
+			       daemon_nodes_have_majority(d, &list) ||
+			       leader == d->config.self || d->peers[leader].up);
+}
+
 /* Says for what a ring waits, or lets it go on with a loss. */
 static void on_ring_recover(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request)
@@ -221,7 +234,7 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 	char message[512]; /* as in struct petal_node */
 	int err;
 
-	if (d->world.registry.leader(d->registry) == 0) {
+	if (!has_leader(d)) {
 		refuse_leaderless(d, client);
 		return;
 	}

@@ -10,3 +10,10 @@ bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
 	}
 	return false;
 }
+
+uint64_t daemon_nodes_steady_ns(const struct replica *d, uint32_t node)
+{
+	uint64_t changed_ns = d->peers[node].changed_ns;
+
+	return d->now_ns - (changed_ns != 0 ? changed_ns : d->started_ns);
+}

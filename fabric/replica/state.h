@@ -46,6 +46,7 @@
  *    lineage.c    when each directory has taken part in the cluster
  *    clients.c    answers to programs of this host
  *    roles.c      which nodes are clients, and which releases can follow the list of nodes
+ *    domains.c    when two copies of a ring may share a failure domain
  *    slots.c      the table of rings
  *    awake.c      which slots the loop steps
  *    former.c     the registry's note of a replaced member that keeps its log
@@ -114,6 +115,7 @@
  *    stop.c       writes all records before the end, or says what is missing
  *    join.c       a voter of the registry that has lost its log
  *    peers.c      other nodes: which are up, and whether their identity is right
+ *    voters.c     chooses the node that gets the vote of a lost one
  *    nodes.c      which nodes the cluster has now, by the registry
  *    keyed.c      lists and repairs the messages of a key
  *    proxy.c      requests that another node has to serve
@@ -764,6 +766,8 @@ struct daemon_peer {
 	bool is_short, told_short; /* of pages, it and this node: see pages.h */
 	struct daemon_kin lineage;
 	uint64_t changed_ns; /* when "up" has changed; 0: never */
+	uint64_t voted_ns;   /* when it has got its vote; 0: before the start */
+	uint64_t host;       /* as in struct daemon_hello */
 	/* Its identity was checked at least once since petald started. */
 	bool known;
 	bool refuses;        /* it says that this node's identity is wrong */
@@ -1056,6 +1060,8 @@ struct replica {
 	char stale_address[320];
 	uint64_t vote_ns; /* when this node may ask for a vote again */
 	bool votes_soon;  /* it has asked, and waits for the registry */
+	uint64_t voter_out_ns; /* absence after which a voter is replaced; 0: never */
+	bool keeps_domains_apart; /* allow_same_domain = no */
 	uint64_t next_cookie;
 	uint32_t next_generation;
 	/* Nodes that had not called this one were called, once: see peers.c. */

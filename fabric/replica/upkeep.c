@@ -130,12 +130,6 @@ static uint64_t join_due_ns(const struct replica *d)
 	return unless_zero(d->join_say_ns);
 }
 
-static uint64_t nodes_due_ns(const struct replica *d)
-{
-	return d->nodes_version == 0 || d->votes_soon ? PETAL_CLOCK_NEVER
-						      : d->vote_ns;
-}
-
 static uint64_t proxy_due_ns(const struct replica *d)
 {
 	return while_true(d->proxies);
@@ -365,7 +359,9 @@ static const struct task tasks[] = {
 	  .step = daemon_rejoin_step,
 	  .due_ns = rejoin_due_ns },
 	{ .name = "join", .step = daemon_join_step, .due_ns = join_due_ns },
-	{ .name = "nodes", .step = daemon_nodes_step, .due_ns = nodes_due_ns },
+	{ .name = "nodes",
+	  .step = daemon_nodes_step,
+	  .due_ns = daemon_nodes_due_ns },
 	{ .name = "proxy", .step = daemon_proxy_step, .due_ns = proxy_due_ns },
 	{ .name = "vouch", .step = daemon_opens_vouch, .due_ns = vouch_due_ns },
 	{ .name = "leases", .step = daemon_opens_end_left, .next_ns = left_ns },

@@ -258,6 +258,7 @@ static void check_ring(struct sim_ring *ring)
 		ring->accepts_loss = true;
 	else if (!ring->config.recovering && ring->epoch == ring->config.epoch)
 		ring->accepts_loss = ring->lacks_third = false;
+	sim_heal_check_disks(ring, disks);
 	check_copies(ring, memories, PETAL_LEVEL_MEM2, &ring->lost_memories);
 	check_copies(ring, disks, PETAL_LEVEL_DISK2, &ring->lost_disks);
 }

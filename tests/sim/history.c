@@ -31,6 +31,8 @@ const struct history_mark history_marks[] = {
 	{ "added_nodes", "belongs to the cluster now" },
 	{ "moved_nodes", "has moved to" },
 	{ "removed_nodes", "does not belong to the cluster any more" },
+	{ "lost_zones", "* zone " },
+	{ "replaced_voters", "has stayed away, so another" },
 	{ "old_copies", "was restored (" },
 	{ "flipped_bits", "a bit flips" },
 	{ "doubted_disks", "has dropped its newest batches" },
@@ -1042,6 +1044,40 @@ static void trouble_clock(void *arg, const void *bytes, size_t length)
 		sim_after(h->sim, dice(h, PETAL_S(4)), trouble_clock, h, node);
 }
 
+/* A zone loses its power or its network, or one node stays away until its vote has moved. */
+static void trouble_zones(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	struct sim *sim = h->sim;
+	uint32_t node = any_node(h);
+	char zone = sim->options.zones[node - 1];
+	uint64_t for_ns = sim->options.member_out_ns +
+			  dice(h, 2 * sim->options.voter_out_ns);
+	uint64_t side = dice(h, 4);
+
+	(void)bytes;
+	(void)length;
+	if (h->is_over)
+		return;
+	if (side < 2)
+		sim_tell(sim, "* zone %c is lost", zone);
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (side < 2 ? sim->options.zones[id - 1] != zone : id != node)
+			continue;
+		if (side != 0) {
+			sim_kill(sim, id, SIM_POWER);
+			hold(h, id, for_ns);
+		}
+		for (uint32_t to = 1; side == 0 && to <= SIM_NODES; to++) {
+			if (sim->options.zones[to - 1] == zone)
+				continue;
+			sim_cut(sim, id, to, true);
+			mend_after(h, for_ns, LINK, id, to);
+		}
+	}
+	sim_after(sim, for_ns / 2 + dice(h, for_ns), trouble_zones, h, 0);
+}
+
 /* Short states that random times would seldom hit. */
 
 static void strike_at_change(struct history *h)
@@ -1242,6 +1278,23 @@ static struct sim_options draw_options(uint64_t seed)
 	};
 }
 
+/* With four nodes or more in one zone, some have no vote, and can replace a voter. */
+static struct sim_options draw_zones(uint64_t seed)
+{
+	static const char *const layouts[] = { "xyzxyzx", "xyzxyxx", "xyzxyzx",
+					       "xyzxxxx" };
+	struct sim_options options = draw_options(seed);
+
+	options.nodes = SIM_NODES;
+	options.zones = layouts[seed % COUNT(layouts)];
+	options.twins = seed % 3 == 0 ? 1 << 1 | 1 << 4 : 0;
+	options.keeps_domains_apart = seed % 7 == 0;
+	options.heartbeat_ns = PETAL_MS(80);
+	options.member_out_ns = PETAL_S(1);
+	options.voter_out_ns = PETAL_S(2);
+	return options;
+}
+
 static void draw_network(struct history *h)
 {
 	uint64_t more_ns = PETAL_US(200) << 2 * dice(h, 4);
@@ -1286,12 +1339,13 @@ static void count_messages(void *arg, const void *bytes, size_t length)
 
 static void begin(struct history *h, uint64_t seed)
 {
-	const struct sim_options options = draw_options(seed);
+	const struct sim_options options =
+		seed & HISTORY_ZONES ? draw_zones(seed) : draw_options(seed);
 	struct sim *sim = h->sim = sim_open(&options);
 
 	static_assert(COUNT(troubles) <= COUNT(h->weights), "one for each");
 	h->is_crowded = options.journal_bytes != 0;
-	if (opening_of(seed) != NULL && !h->is_crowded)
+	if (opening_of(seed) != NULL && !h->is_crowded && options.zones == NULL)
 		opening_of(seed)(h);
 	else
 		create_rings(h);
@@ -1325,6 +1379,8 @@ static void begin(struct history *h, uint64_t seed)
 		sim_after(sim, 0, trouble_packs, h, 0);
 	if (options.spills)
 		sim_after(sim, 0, count_messages, h, 0);
+	if (options.zones != NULL)
+		sim_after(sim, dice(h, PETAL_S(1)), trouble_zones, h, 0);
 	if (seed >= HISTORY_KEEPS)
 		sim_after(sim, 0, use_histories, h, 0);
 	if (manages_queues(h))

@@ -20,7 +20,7 @@ struct history_mark {
 	const char *text;
 };
 
-#define HISTORY_MARKS_MAX 48u
+#define HISTORY_MARKS_MAX 64u
 
 /* The last entry has no name. */
 extern const struct history_mark history_marks[];
@@ -31,6 +31,8 @@ struct history_counts {
 	uint64_t marks[HISTORY_MARKS_MAX];
 };
 
+/* Added to a seed: seven nodes lie in three zones, and whole zones and voters stay away. */
+#define HISTORY_ZONES (UINT64_C(1) << 31)
 /* Added to a seed: backlogs spill to disk, takers rest for long, and packs get faults. */
 #define HISTORY_SPILLS (UINT64_C(1) << 32)
 /* The same, and queues keep their messages, for readers and for groups that begin late. */

@@ -466,10 +466,14 @@ void sim_node_place(struct petal_config_node *place, uint32_t id,
 		    unsigned network)
 {
 	struct petal_member_node *member = &place->member;
+	const char *zones = sim_current->options.zones;
 
 	*place = (struct petal_config_node){ .member.node = id };
 	snprintf(member->name, sizeof(member->name), "n%u", id);
-	snprintf(member->domain, sizeof(member->domain), "rack%u", id);
+	if (zones != NULL && id <= strlen(zones))
+		member->domain[0] = zones[id - 1];
+	else
+		snprintf(member->domain, sizeof(member->domain), "rack%u", id);
 	snprintf(member->address, sizeof(member->address), "10.0.%u.%u:7101",
 		 network, id);
 	snprintf(place->registry, sizeof(place->registry), "10.0.%u.%u:7201",
@@ -569,6 +573,9 @@ void sim_start(struct sim *sim, uint32_t id)
 	configure(node, &d->config);
 	SERVICE(node, prepare(node, &world));
 	d->failback.wait_ns = sim->options.failback_ns;
+	d->voter_out_ns = sim->options.voter_out_ns;
+	d->keeps_domains_apart = sim->options.keeps_domains_apart;
+	d->host = sim->options.twins >> id & 1;
 	d->budget_bytes = sim->options.budget_bytes;
 	assert_ok(replica_init(d, &world));
 	if (sim->options.quiet_ns != 0)

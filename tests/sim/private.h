@@ -28,6 +28,7 @@
  *    reader.c     reads histories, and checks them
  *    operator.c   requests of an operator
  *    check.c      what a failure would lose, and the rules of a failover
+ *    heal.c       zones, and the rules for steps that move copies and votes
  *    ledger.c     what became of each message
  *    census.c     whether a log and its packs have each open message once
  *    history.c    random faults and operations, from a seed
@@ -71,6 +72,12 @@ struct sim_copy {
 		SIM_SPEAKS, /* a recovery accepts its log */
 	} state;
 	struct sim_spot end;
+};
+
+/* The disk that counts for one of a ring's three places. */
+struct sim_place {
+	uint32_t node;
+	struct sim_copy disk;
 };
 
 struct sim_packet;
@@ -283,6 +290,8 @@ struct sim_node {
 	uint64_t due_ns;      /* of the next step */
 	uint64_t timer_ns;    /* of the earliest event that looks at due_ns */
 	uint64_t stop_ns;
+	/* When the registry last reached it, and when it last did not. */
+	uint64_t reached_ns, missed_ns;
 	uint64_t memory_ns; /* the memory that was ordered is there then; 0: none was */
 	enum replica_polling next; /* what its last step has asked for */
 	bool is_woken;             /* since its last round */
@@ -427,6 +436,7 @@ struct sim_ring {
 	uint64_t deleted; /* the revision that has deleted it; 0: none */
 	struct petal_ring_config config; /* the registry's latest value */
 	uint32_t formers[PETAL_LOG_MEMBERS];
+	struct sim_place places[PETAL_LOG_MEMBERS]; /* at the last check */
 	/* The incarnation that a member has itself replaced by "lost"; or empty. */
 	char given_up[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];
 	bool takes; /* its takers work */
@@ -661,6 +671,13 @@ void sim_check_stop(struct sim_node *node);
 /* The node has read its journal, and must have found what the checker counts on. */
 void sim_check_restored(struct sim_node *node);
 void sim_check_message(struct sim_node *node, uint32_t to, const void *bytes);
+
+/* heal.c */
+void sim_heal_check_disks(struct sim_ring *ring,
+			  const struct sim_copy disks[PETAL_LOG_MEMBERS]);
+void sim_heal_check_members(const struct sim_ring *ring);
+/* The registry has a new list of nodes. */
+void sim_heal_check_votes(struct sim *sim, const struct petal_nodes *before);
 
 /* ledger.c */
 /* Whether the log that ends at @end has the record @spot. */

@@ -44,6 +44,11 @@ static void play_keeps(uint64_t seed, uint64_t end, unsigned steps)
 	play_cluster(HISTORY_KEEPS + seed, HISTORY_KEEPS + end, steps);
 }
 
+static void play_zones(uint64_t seed, uint64_t end, unsigned steps)
+{
+	play_cluster(HISTORY_ZONES + seed, HISTORY_ZONES + end, steps);
+}
+
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
 	print_number("tried", (end - seed) * steps);
@@ -71,7 +76,7 @@ static const struct kind {
 } kinds[] = {
 	{ "cluster", play_cluster }, { "shelves", play_shelves },
 	{ "keeps", play_keeps },     { "world", play_world },
-	{ "voters", play_voters },
+	{ "voters", play_voters },   { "zones", play_zones },
 };
 
 int main(int argc, char **argv)
@@ -88,7 +93,7 @@ int main(int argc, char **argv)
 		puts("}");
 		return 0;
 	}
-	fputs("Usage: prove-sim cluster|shelves|keeps|world|voters SEED SEEDS STEPS\n",
+	fputs("Usage: prove-sim cluster|shelves|keeps|zones|world|voters SEED SEEDS STEPS\n",
 	      stderr);
 	return 2;
 }

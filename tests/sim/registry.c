@@ -8,6 +8,7 @@
  */
 #include "tests/sim/private.h"
 
+#include "fabric/config/votes.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/balance.h"
 #include "fabric/replica/spill.h"
@@ -178,6 +179,10 @@ static void tick(void *arg, const void *bytes, size_t length)
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
 		struct sim_node *node = &sim->nodes[id];
 
+		if (reaches(sim, sim->leader != 0 ? sim->leader : id, id))
+			node->reached_ns = sim_now_ns(sim);
+		else
+			node->missed_ns = sim_now_ns(sim);
 		if (reaches(sim, sim->leader, id))
 			follow(node, bytes, length);
 		/* On a hung disk, a copy stands still. */
@@ -278,6 +283,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 		   "%s opens without records of epoch %u, and does not say so",
 		   name, ring->lost_epoch);
 	check_warning(ring);
+	sim_heal_check_members(ring);
 	sim_programs_wake(ring);
 }
 
@@ -295,10 +301,13 @@ static int apply(struct sim *sim, const struct swap *swap,
 	*ret_version = sim->entries.count;
 	sim->versions[swap->key] = swap->length > 0 ? *ret_version : 0;
 	if (swap->key == NODES_KEY) {
+		const struct petal_nodes before = sim->list;
+
 		assert_ok(petal_nodes_parse(swap->value, swap->length,
 					    &sim->list));
 		sim_tell(sim, "registry: the list has %u nodes",
 			 sim->list.count);
+		sim_heal_check_votes(sim, &before);
 	} else if (swap->key < SIM_RINGS_MAX) {
 		note_ring(sim, swap);
 	}
@@ -609,8 +618,11 @@ void sim_registry_begin(struct sim *sim)
 	for (unsigned i = 0; i < list->count; i++) {
 		list->at[i] = sim->nodes[i + 1].place;
 		/* The number of voters is odd. */
-		list->at[i].votes = i < ((list->count - 1) | 1);
+		list->at[i].votes = sim->options.zones == NULL &&
+				    i < ((list->count - 1) | 1);
 	}
+	if (sim->options.zones != NULL)
+		petal_votes_give(list->at, list->count);
 	sim_after(sim, 0, tick, sim, 0);
 }
 

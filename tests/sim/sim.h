@@ -53,8 +53,13 @@ struct sim_options {
 	uint64_t quiet_ns;      /* after which a ring shrinks; 30 s */
 	uint64_t budget_bytes;  /* ring_memory; no limit */
 	uint64_t failback_ns;   /* no ring returns */
-	bool spills;            /* backlogs spill to disk */
-	bool is_unordered;      /* writes overtake each other, as with efa */
+	uint64_t voter_out_ns;  /* no voter is replaced */
+	const char
+		*zones; /* a letter for each node; each has a zone of its own */
+	uint32_t twins; /* a bit for each node on the one host that has several */
+	bool keeps_domains_apart; /* allow_same_domain = no */
+	bool spills;              /* backlogs spill to disk */
+	bool is_unordered;        /* writes overtake each other, as with efa */
 	bool has_fronts; /* each node has an address for clients, so primaries may move to it */
 	bool gathers;     /* short writes travel in frames, as over tcp */
 	uint16_t poll_us; /* of petald.conf(5) */
@@ -136,6 +141,9 @@ uint64_t sim_now_ns(const struct sim *sim);
 
 void sim_kill(struct sim *sim, uint32_t node, enum sim_death death);
 void sim_start(struct sim *sim, uint32_t node);
+/* The same for all nodes with this letter in the option "zones". */
+void sim_kill_zone(struct sim *sim, char zone, enum sim_death death);
+void sim_start_zone(struct sim *sim, char zone);
 /* SIGSTOP and SIGCONT. */
 void sim_suspend(struct sim *sim, uint32_t node, bool is_suspended);
 void sim_cut(struct sim *sim, uint32_t a, uint32_t b, bool is_cut);
@@ -225,6 +233,9 @@ int sim_read(struct sim *sim, unsigned ring, uint64_t after, uint64_t from_ns);
 /* Questions. */
 
 bool sim_is_up(const struct sim *sim, uint32_t node);
+bool sim_votes(const struct sim *sim, uint32_t node);
+/* The number of zones that have a member of the ring. */
+unsigned sim_zones(const struct sim *sim, unsigned ring);
 /* The ring's value in the registry; NULL: there is no such ring. */
 const struct petal_ring_config *sim_config(const struct sim *sim,
 					   unsigned ring);

@@ -111,6 +111,21 @@ static void load__reads_every_key(void **state)
 	assert_string_equal(f->config.nodes[1].registry, "10.0.0.2:7201");
 }
 
+static void same_domain__is_allowed_unless_forbidden(void **state)
+{
+	struct fixture *f = *state;
+	bool is_allowed = false;
+
+	assert_ok(load(f, petal, "", nodes));
+	assert_ok(petal_config_same_domain(f->path, &is_allowed, f->error));
+	assert_true(is_allowed);
+	assert_ok(load(f, petal, "allow_same_domain = no\n", nodes));
+	assert_ok(petal_config_same_domain(f->path, &is_allowed, f->error));
+	assert_false(is_allowed);
+	assert_outcome(load(f, petal, "allow_same_domain = never\n", nodes),
+		       -EINVAL);
+}
+
 static void load__what_is_not_said_has_a_default(void **state)
 {
 	struct fixture *f = *state;
@@ -706,6 +721,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(load__reads_every_key),
+		TEST(same_domain__is_allowed_unless_forbidden),
 		TEST(load__what_is_not_said_has_a_default),
 		TEST(load__comments_and_blank_lines_say_nothing),
 		TEST(load__line_that_is_too_long_is_refused_not_cut),

@@ -7,6 +7,7 @@
 #include "tests/check.h"
 
 #include "fabric/registry/nodes.h"
+#include "fabric/replica/voters.h"
 
 static struct petal_config_node node_make(uint32_t number, const char *domain)
 {
@@ -277,6 +278,76 @@ static void vote__goes_to_two_nodes_if_one_would_tip_the_balance(void **state)
 	}
 }
 
+/* Nodes in these domains. Those with a capital letter vote. */
+static struct petal_nodes list_with_votes(const char *nodes)
+{
+	struct petal_nodes list = list_make(nodes);
+
+	for (unsigned i = 0; i < list.count; i++) {
+		list.at[i].votes = nodes[i] < 'a';
+		list.at[i].member.domain[0] |= 'a' - 'A';
+	}
+	return list;
+}
+
+static void vote__moves_only_for_a_better_spread(void **state)
+{
+	/* The nodes, those that are down, and the voters after node 1 has asked. */
+	static const char *const rows[][3] = {
+		{ "aBCDEFGH", "", "-bcdefgh" },
+		{ "zXXXYYYZ", "", "zxxxyy-z" },
+		/* A third domain takes votes from the first one, but not while a voter is down. */
+		{ "aBCCC", "", "abc--" },
+		{ "aBCCC", "2", "-bccc" },
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		struct petal_nodes list = list_with_votes(rows[i][0]);
+
+		assert_int_equal(vote(&list, 1, rows[i][1]),
+				 rows[i][2][0] != '-');
+		assert_votes(&list, rows[i][2]);
+	}
+}
+
+static void replace_voter__keeps_the_votes_spread(void **state)
+{
+	/* The nodes, those that are down, those that are unfit, and the voters without node 1. */
+	static const char *const rows[][4] = {
+		{ "ABCDEFGhi", "1", "", "-bcdefgh-" },
+		{ "ABCDEFGhi", "18", "", "-bcdefg-i" },
+		{ "ABCDEFGhi", "1", "8", "-bcdefg-i" },
+		/* The domain with the fewest votes comes first. */
+		{ "ZZXXXYYxyz", "1", "", "-zxxxyy--z" },
+		{ "ZZXXXYYxy", "12", "", "-zxxxyy-y" },
+		/* No domain gets half of the votes, unless there are only two. */
+		{ "ZXXXYYYxy", "1", "", "zxxxyyy--" },
+		{ "ABCc", "1", "", "abc-" },
+		{ "YXXx", "1", "", "-xxx" },
+		/* The voter is up, or the others have no majority. */
+		{ "ABCd", "", "", "abc-" },
+		{ "ABCd", "12", "", "abc-" },
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+		bool up[PETAL_MEMBER_NODE_MAX + 1],
+			fit[PETAL_MEMBER_NODE_MAX + 1];
+		struct petal_nodes list = list_with_votes(rows[i][0]);
+		bool moves = rows[i][3][0] == '-';
+
+		for (unsigned node = 1; node <= list.count; node++) {
+			up[node] = strchr(rows[i][1], '0' + (int)node) == NULL;
+			fit[node] = strchr(rows[i][2], '0' + (int)node) == NULL;
+		}
+		assert_int_equal(daemon_voters_replace(&list, 1, up, fit) != 0,
+				 moves);
+		assert_int_equal(list.generation, moves ? 2 : 1);
+		assert_votes(&list, rows[i][3]);
+	}
+}
+
 static void value__brings_back_the_same_list(void **state)
 {
 	struct petal_nodes list = list_make("abc"), back;
@@ -432,6 +503,8 @@ int main(void)
 			vote__goes_to_two_nodes_if_one_would_tip_the_balance),
 		cmocka_unit_test(client__never_votes),
 		cmocka_unit_test(client__does_not_balance_a_domain),
+		cmocka_unit_test(vote__moves_only_for_a_better_spread),
+		cmocka_unit_test(replace_voter__keeps_the_votes_spread),
 		cmocka_unit_test(value__brings_back_the_same_list),
 		cmocka_unit_test(
 			value__has_room_for_all_nodes_with_usual_names),
