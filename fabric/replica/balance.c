@@ -631,9 +631,9 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 		}
 		if (left_ms != 0)
 			json_array_append_new(
-				list,
-				json_pack("[i, I]", (int)member->node,
-					  (json_int_t)(day_ms(d) + left_ms)));
+				list, json_pack("[i, I]", (int)member->node,
+						(json_int_t)day_ms(d) +
+							(json_int_t)left_ms));
 	}
 	if (!json_is_integer(time) || for_ms < 0 || for_ms > AWAY_MS_MAX)
 		err = refuse(why, -EINVAL,
