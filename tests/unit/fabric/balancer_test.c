@@ -213,7 +213,7 @@ static void rings_placed_by_hand__stay_until_released(void)
 	for (unsigned i = 0; i < 4; i++) {
 		sim_create(sim, 1, &remote);
 		assert_ok(sim_order(
-			sim, 2,
+			sim, 1,
 			"{'op':'ring-move','name':'r%u','primary':1,'pinned':true}",
 			i));
 	}
