@@ -302,7 +302,7 @@ bool daemon_place_has_room(const struct replica *d,
 				    own_bytes + coming_bytes);
 }
 
-/* What a search for a spare node accepts. */
+/* The conditions of one search for a spare node. */
 struct search {
 	bool needs_room;
 	bool shares_domain;

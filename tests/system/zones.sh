@@ -41,7 +41,8 @@ write_host() {
 	cat /proc/sys/kernel/random/uuid >"$sandbox/$1.boot"
 	write_config "$1"
 	sed -i '/^clients = 10.77.0.[2-6]:/d' "$sandbox/$1.conf"
-	[[ $1 != [17] ]] || sed -i "1a tls_certificate = $sandbox/pki/n$1.tls.pem" "$sandbox/$1.conf"
+	[[ $1 != [17] ]] ||
+		sed -i "1a tls_certificate = $sandbox/pki/n$1.tls.pem" "$sandbox/$1.conf"
 	(($1 == 7)) || sed -i '/^\[node 7\]/,$d' "$sandbox/$1.conf"
 }
 
@@ -106,5 +107,6 @@ insist has 7 4
 wait "$putter" || complain "the client fails: $(cat "$sandbox/errors.put")"
 
 # Zone x would have half of the votes with that of node 3.
-insist status_is 2 "[n['node'] for n in s['nodes'] if n['votes']] in ([2, 3, 4, 5, 6], [2, 3, 4, 5, 7])"
+insist status_is 2 "[n['node'] for n in s['nodes'] if n['votes']] in \
+	([2, 3, 4, 5, 6], [2, 3, 4, 5, 7])"
 end 2 4 5 6 7
