@@ -10,15 +10,21 @@
 
 static const struct sim_shape remote = { .is_remote = true };
 
-static void begin_with(unsigned nodes)
+static void begin_in(unsigned nodes, const char *zones)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed,
 					      .nodes = nodes,
+					      .zones = zones,
 					      .heartbeat_ns = PETAL_MS(80),
 					      .member_out_ns = MEMBER_OUT_NS,
 					      .journal_bytes = 4 << 20,
 					      .failback_ns = WAIT_NS,
 					      .has_fronts = true });
+}
+
+static void begin_with(unsigned nodes)
+{
+	begin_in(nodes, NULL);
 }
 
 /* All rings get their primary on node 1. */
@@ -244,6 +250,27 @@ static void primaries_beside_their_programs__stay(void)
 	assert_int_equal(sim_marks(sim, "gives up the move"), 0);
 }
 
+static void third_copies__return_with_their_zone(void)
+{
+	begin_in(5, "xyzxy");
+	crowd(4, &remote);
+	assert_ok(sim_order(sim, 1,
+			    "{'op':'ring-move','name':'r0','pinned':true}"));
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
+	sim_kill_zone(sim, 'z', SIM_POWER);
+	sim_run(sim, 2 * MEMBER_OUT_NS);
+	settle();
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(sim_zones(sim, i), 2);
+	sim_start_zone(sim, 'z');
+	settle();
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(sim_zones(sim, i), 3);
+	assert_marked(sim,
+		      "because two of its copies are in one failure domain");
+	assert_all_there(1);
+}
+
 static void slow_node__gets_no_rings(void)
 {
 	begin_with(4);
@@ -329,6 +356,7 @@ int main(void)
 		SCENE(other_release__stops_all_moves),
 		SCENE(rings_placed_by_hand__stay_until_released),
 		SCENE(primaries_beside_their_programs__stay),
+		SCENE(third_copies__return_with_their_zone),
 		SCENE(slow_node__gets_no_rings),
 		SCENE(bursts__move_no_ring_back_and_forth),
 		SCENE(moves__end_after_random_faults),
