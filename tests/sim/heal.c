@@ -44,7 +44,8 @@ static bool is_complete(const struct sim_ring *ring, unsigned i,
 {
 	/* A fault may take the new disk while the registry is told of it. */
 	if (copy->state == SIM_LOST)
-		return strcmp(ring->config.disks[i], DAEMON_NO_INCARNATION) !=
+		return ring->formers[i] == 0 &&
+		       strcmp(ring->config.disks[i], DAEMON_NO_INCARNATION) !=
 		       0;
 	return copy->state == SIM_SPEAKS &&
 	       (copy->end.epoch > old.epoch ||

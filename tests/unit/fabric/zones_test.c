@@ -99,6 +99,22 @@ static void lost_host__is_replaced_in_its_own_zone(void)
 	assert_int_equal(sim_zones(sim, RING), 3);
 }
 
+static void old_copy__outlasts_a_replacement_that_is_lost(void)
+{
+	begin_zones((struct sim_options){ .zones = EVEN }, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	last = find('z', true);
+	other = find('z', false);
+	sim_kill(sim, last, SIM_POWER);
+	while (!is_member(other))
+		sim_run(sim, PETAL_US(100));
+	sim_kill(sim, other, SIM_POWER);
+	sim_run(sim, 2 * MEMBER_OUT_NS);
+	assert_whole(sim, RING);
+	assert_int_equal(sim_zones(sim, RING), 2);
+	assert_all_there(1);
+}
+
 static void operator__may_keep_the_copies_apart(void)
 {
 	begin_zones((struct sim_options){ .zones = EVEN,
@@ -232,6 +248,7 @@ int main(void)
 		SCENE(lost_zone__lets_a_ring_at_mem3_go_on),
 		SCENE(third_copy__returns_with_the_zone),
 		SCENE(lost_host__is_replaced_in_its_own_zone),
+		SCENE(old_copy__outlasts_a_replacement_that_is_lost),
 		SCENE(operator__may_keep_the_copies_apart),
 		SCENE(copies__never_share_a_host),
 		SCENE(move__gives_up_only_a_lost_zone),
