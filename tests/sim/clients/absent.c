@@ -9,7 +9,6 @@
 #include "fabric/daemon/audit.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
-#include "fabric/daemon/load.h"
 #include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/status.h"
@@ -26,7 +25,6 @@
 #define NEVER sim_fail(sim_current, "%s() is not simulated", __func__)
 
 /* clang-format off */
-json_t *daemon_load_json(const struct daemon *d) { NEVER; }
 json_t *daemon_status_json(struct daemon *d, const json_t *request, uint64_t asked_ns) { NEVER; }
 json_t *daemon_status_node(const struct daemon *d) { NEVER; }
 json_t *daemon_status_ring(struct daemon *d, struct daemon_ring *ring,
