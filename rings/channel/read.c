@@ -15,6 +15,8 @@
 #define HELD_TRIES 16u
 /* A message that arrives between two watches takes the long path. */
 #define WATCH_LOOKS 512
+/* A watch checks its budget once in so many looks. */
+#define WATCH_STRIDE 8
 /* A reader with so many empty looks in one tick of the clock omits it from the next FREE_LOOKS. */
 #define BUSY_LOOKS 16u
 #define FREE_LOOKS 7u
@@ -657,7 +659,10 @@ receive_plain(struct petal_channel *channel, struct channel_way *way,
 	return true;
 }
 
-/* Watches the only polled way for a moment, in a loop that ends sooner than a whole look. */
+/*
+ * Watches the only polled way for a moment, in a loop that ends sooner than a whole look. That time
+ * counts towards the budget of a reader that sleeps.
+ */
 static inline void lone_watch(struct petal_channel *channel)
 {
 	const struct channel_record *record =
@@ -673,7 +678,10 @@ static inline void lone_watch(struct petal_channel *channel)
 		if (petal_load(&record->stamp, PETAL_RELAXED) ||
 		    !is_lone(channel))
 			break;
-		petal_waiter_pause();
+		if (channel->spin || i % WATCH_STRIDE)
+			petal_waiter_pause();
+		else if (!petal_waiter_look(&channel->waiter))
+			break;
 	}
 	__builtin_prefetch(record + 4);
 }
@@ -691,8 +699,7 @@ int channel_reader_next(struct petal_channel *channel,
 	if (channel->mode == CHANNEL_POOLED)
 		channel_pool_tick(channel);
 	while (!err) {
-		if (channel->spin && timeout_ns &&
-		    channel->count - channel->pace.counted <= 1 &&
+		if (timeout_ns && channel->count - channel->pace.counted <= 1 &&
 		    channel->lone && is_lone(channel)) {
 			lone_watch(channel);
 			/* These looks count towards the next reading of the clock. */
@@ -701,7 +708,7 @@ int channel_reader_next(struct petal_channel *channel,
 				   receive_plain(channel, channel->lone,
 						 ret_message))) {
 				channel->pace.counted = channel->count - 1;
-				return 0;
+				break;
 			}
 		}
 		err = look(channel, ret_message);

@@ -8,8 +8,12 @@
 /* Looks between two readings of the clock, if the program never sleeps. */
 #define LOOKS 256u
 
-/* So many messages without a miss are a stream. Each lengthens the pause by STREAM_TICKS. */
-#define STREAM_MESSAGES 16u
+/*
+ * So many cache lines of so many messages without a miss are a stream. Each line lengthens the
+ * pause by STREAM_TICKS.
+ */
+#define STREAM_LINES 16u
+#define STREAM_MESSAGES 3u
 #define STREAM_TICKS 128u
 
 #define HALVINGS_MAX 5u
@@ -146,13 +150,18 @@ static void wait_arm(struct petal_channel *channel, struct channel_wait *wait,
  */
 static bool stream_pause(struct petal_channel *channel)
 {
-	uint64_t found = channel->count - channel->pace.counted;
+	const struct channel_hand *last = &channel->hand;
+	uint64_t found = channel->count - channel->pace.counted, lines = found;
 
 	if (found < STREAM_MESSAGES)
 		return false;
+	if (last->entry == CHANNEL_NONE && last->length > 64)
+		lines *= last->length / 64;
+	if (lines < STREAM_LINES)
+		return false;
 	channel->pace.counted = channel->count;
 	channel_pause(
-		sooner(found * STREAM_TICKS, channel_pause_max(channel->lone)));
+		sooner(lines * STREAM_TICKS, channel_pause_max(channel->lone)));
 	return true;
 }
 

@@ -17,7 +17,7 @@
 /* A writer asks for the cache lines so far ahead, which readers had one lap ago. */
 #define AHEAD_BYTES 2048u
 /* Asking for all lines of longer records gains nothing. */
-#define OWNED_BYTES_MAX 512u
+#define OWNED_BYTES_MAX 4096u
 
 /*
  * Each claim must notice a pause, after which the file may be gone. A clock that has left the cache
