@@ -501,9 +501,9 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			  petal_level_name(ring->config.level.least), "now",
 			  petal_level_name(
 				  petal_ring_config_least(&ring->config))));
-	if (shared != NULL && !d->node.config.allow_same_host)
-		json_object_set_new(object, "shared_domain",
-				    json_string(shared));
+	if (shared == NULL || d->node.config.allow_same_host)
+		shared = "";
+	json_object_set_new(object, "shared_domain", json_string(shared));
 	if (ring->config.degraded.epoch > 0)
 		json_object_set_new(
 			object, "degraded",

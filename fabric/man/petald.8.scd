@@ -667,7 +667,7 @@ Each ring has:
 |  _when_out_
 :  what the ring does when a member stays away: see *petald.conf*(5)
 |  _shared_domain_
-:  only while two members are in one failure domain, and *allow_same_host* is _no_: that domain
+:  the failure domain that has two members; empty if there is none, or with *allow_same_host*
 |  _degraded_
 :  only while the ring works with two members: the _epoch_ in which that began, and the _node_ that
    is missing

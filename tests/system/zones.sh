@@ -46,8 +46,8 @@ write_host() {
 	(($1 == 7)) || sed -i '/^\[node 7\]/,$d' "$sandbox/$1.conf"
 }
 
-# ring_is NAME EXPRESSION: of that ring r and its members m, as node 2 sees them.
-ring_is() {
+# ring_shows NAME EXPRESSION: of that ring r and its members m, as node 2 sees them.
+ring_shows() {
 	status_is 2 "any($2 for r in s['rings'] if r['name'] == '$1'
 		for m in [[one['node'] for one in r['members']]])"
 }
@@ -80,20 +80,20 @@ insist has 1 1
 
 insist at 2 node add n7=10.77.0.7 --domain x --ports "${ports[6]},${ports[13]},${ports[20]}"
 start 7
-insist ring_is jobs "'shared_domain' not in r and 3 in m"
+insist ring_shows jobs "r['shared_domain'] == '' and 3 in m"
 refused_at 2 'choose a node of another domain' ring move jobs --from n3 --to n7
 
 killed 3
-insist ring_is jobs "r.get('shared_domain') in ('x', 'y') and 3 not in m"
+insist ring_shows jobs "r['shared_domain'] in ('x', 'y') and 3 not in m"
 echo second >&4
 insist has 1 2
 ! at 2 status || complain 'status ends with 0'
 grep -q 'ring jobs has two copies in domain [xy], so that domain alone' "$sandbox"/{said,errors} ||
 	complain "status does not name the domain: $(cat "$sandbox"/{said,errors})"
 insist at 1 ring create later --size 1M
-insist ring_is later "'shared_domain' in r and 3 not in m"
+insist ring_shows later "r['shared_domain'] != '' and 3 not in m"
 
-if ring_is jobs '7 in m'; then
+if ring_shows jobs '7 in m'; then
 	insist at 2 ring move jobs --primary n7
 else
 	insist at 2 ring move jobs --from n1 --to n7
