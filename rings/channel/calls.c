@@ -231,6 +231,8 @@ int petal_channel_next_batch(struct petal_channel *channel,
 	if (!reads_records(channel) || ret_messages->again ||
 	    channel->text_type)
 		return 1;
+	/* The first payload may be an aligned copy, which has no record before it. */
+	channel->batch.bytes = ret_messages->bytes;
 	return 1 + (int)channel_reader_more(
 			   channel, ret_messages + 1,
 			   (count < INT32_MAX ? count : INT32_MAX) - 1);

@@ -860,7 +860,7 @@ static uint64_t stamp_before(const void *payload)
 uint64_t channel_reader_stamp(const struct petal_channel *channel,
 			      const struct petal_channel_message *message)
 {
-	if (!message || !channel->hand.way ||
+	if (!message || !channel->hand.way || !channel->batch.stamp ||
 	    channel->batch.count != channel->count)
 		return channel->hand_stamp;
 	return message->bytes == channel->batch.bytes
@@ -893,7 +893,6 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	if (channel->mode == CHANNEL_RECEIVER)
 		petal_store(&way->seat->hand, way->pos, PETAL_RELAXED);
 	way->number += count;
-	channel->batch.bytes = hand->bytes;
 	channel->batch.stamp = channel->hand_stamp;
 	channel->batch.count = channel->count + count;
 	channel->hand_stamp = stamp_before(ret_messages[count - 1].bytes);
