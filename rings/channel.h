@@ -182,6 +182,9 @@ enum petal_channel_role {
  *	and users of a descriptor follow petal_channel_fd_timeout_ns(). Subscribers and routers of
  *	release 0.4.0 may get these messages a second late. The flag has no effect on a name with a
  *	node, or with an embedded router. Since 0.5.0.
+ * @PETAL_CHANNEL_REFERENCES: SEND: let petal_channel_forward() pass buffers without a copy. From
+ *	then on, until the channel's file is removed, a program of release 0.4.0 cannot open the
+ *	queue, and gets -PETAL_EVERSION. A publisher needs no flag. Since 0.5.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -197,6 +200,7 @@ enum petal_channel_flag {
 	PETAL_CHANNEL_TIMES = 1 << 8,
 	PETAL_CHANNEL_LOSSY = 1 << 9,
 	PETAL_CHANNEL_NO_WAKE = 1 << 10,
+	PETAL_CHANNEL_REFERENCES = 1 << 11,
 };
 
 /**
@@ -471,6 +475,39 @@ int petal_channel_submit(struct petal_channel *channel, const void *bytes,
  */
 int petal_channel_discard(struct petal_channel *channel, const void *bytes);
 
+/* An outcome of petal_channel_forward(). */
+#define PETAL_CHANNEL_COPIED 1
+
+/**
+ * petal_channel_forward() - SEND, PUBLISH: pass a received message on, if possible without a copy
+ * @to: the channel that gets the message
+ * @from: the channel from which the program has it
+ * @message: the last message of @from or a kept one, which the program still has to finish
+ * @timeout_ns: how long to wait while @to is full; 0: do not wait
+ *
+ * The readers of @to read a buffer in the arena of its first writer. It stays there until they have
+ * finished it, whichever programs end or die meanwhile. Unread messages keep at most half of that
+ * arena, and at most @arena_bytes of @to; one always fits. Beyond that, @to is full. A publisher
+ * does not retain these messages for later subscribers.
+ *
+ * The call copies the message in these cases:
+ *    the message   It lacks @in_buffer or the alignment of @to, or this writer has forwarded it
+ *                  before, and it is still unfinished.
+ *    the writer    It is a sender without PETAL_CHANNEL_REFERENCES, or has a @history.
+ *    the files     They differ in their folder, owner, group or mode. One has a device, a node in
+ *                  its name, or an embedded router. The first writer's file is @to, or 64 other
+ *                  stages forward from it.
+ *    a reader      It is on another host, has release 0.4.0, or has failed to map a buffer.
+ *
+ * The call counts as a call of both channels, and drops a claim of @to. Since 0.5.0.
+ *
+ * Return: 0: the message was passed without a copy; PETAL_CHANNEL_COPIED: a copy was sent; or an
+ * error of petal_channel_send().
+ */
+int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
+			  const struct petal_channel_message *message,
+			  uint64_t timeout_ns);
+
 /**
  * petal_channel_get_arena() - get the addresses of an arena, to register them with a GPU or device
  * @ret_start: the first byte, at the start of a page. A subscriber can only read the range.
@@ -524,6 +561,8 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);
  * -EIDRM: somebody has removed the channel's file, and no message is left.
  * -EPROTOTYPE: NAME@NODE: the channel on that node has turned out to have another type. Any call
  *	that would wait returns this, until the types match again. Since 0.4.0.
+ * -ENOLINK: RECEIVE: a forwarded message is lost, because somebody has removed the file of its
+ *	first writer. The next call goes on behind it. Since 0.5.0.
  * -EINVAL: a program with this role cannot receive.
  * -ENOMEM: this process has no memory to map or copy the message.
  * -PETAL_ECORRUPT: a faulty program has overwritten the channel's memory.

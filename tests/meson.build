@@ -32,6 +32,7 @@ unit_core = {
     'bcast_spill': 120,
     'channel': 120,
     'channel_acquire': 30,
+    'channel_forward': 30,
     'channel_loans': 120,
     'channel_patterns': 120,
     'channel_service': 120,

@@ -20,7 +20,8 @@ static void lone_choose(struct petal_channel *channel)
 	bool is_plain = (channel->mode == CHANNEL_RECEIVER ||
 			 channel->mode == CHANNEL_SUBSCRIBER) &&
 			!channel->host && !channel->is_routed &&
-			!channel->read_mask && !channel->text_type;
+			!channel->read_mask && !channel->text_type &&
+			!channel->sources;
 
 	channel->lone = is_plain && channel->polled_count == 1
 				? channel->polled[0]

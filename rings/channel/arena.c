@@ -32,6 +32,7 @@ struct buffer {
 	/* The address that the program has, perhaps in an earlier mapping; NULL: not acquired. */
 	const void *acquired;
 	uint32_t acquired_length;
+	uint32_t forwarded; /* a proxy: the bytes that it keeps in its source; otherwise 0 */
 };
 
 struct channel_arena {
@@ -41,7 +42,8 @@ struct channel_arena {
 	uint32_t retained;
 	uint32_t acquired;
 	uint64_t unread_bytes;
-	uint64_t floor;   /* this much memory always stays */
+	uint64_t forwarded_bytes; /* of unread proxies */
+	uint64_t floor;           /* this much memory always stays */
 	uint64_t peak;    /* end of the highest buffer since the last trim */
 	uint64_t trim_ns; /* the next trim */
 	uint64_t budget_bytes; /* see budget.c */
@@ -106,7 +108,7 @@ static bool answer_is_wanted(struct petal_channel *channel, uint64_t token)
 
 /*
  * A publisher retains its history. Without that option it retains what its ring would hold of such
- * messages, which is at most four, and always the last one.
+ * messages, which is at most four, and always the last one. It retains no proxy.
  */
 static enum use record_use(const struct petal_channel *channel,
 			   const struct buffer *buffer, uint64_t gate)
@@ -116,7 +118,8 @@ static enum use record_use(const struct petal_channel *channel,
 		buffer->token - channel_extent(sizeof(struct channel_ref)));
 	uint32_t age;
 
-	if (!channel->retains || buffer->token <= channel->head)
+	if (!channel->retains || buffer->token <= channel->head ||
+	    buffer->token & CHANNEL_PROXY)
 		return buffer->token > gate ? UNREAD : FINISHED;
 	age = (uint32_t)channel->count -
 	      petal_load(&record->number, PETAL_RELAXED);
@@ -173,6 +176,7 @@ static void collect(struct petal_channel *channel)
 	arena->unread = 0;
 	arena->retained = 0;
 	arena->unread_bytes = 0;
+	arena->forwarded_bytes = 0;
 	for (uint32_t i = 0; i < arena->count; i++) {
 		struct buffer *buffer = &arena->buffers[i];
 		struct channel_entry *entry = entry_of(channel, buffer);
@@ -183,6 +187,7 @@ static void collect(struct petal_channel *channel)
 		if (use == UNREAD) {
 			arena->unread++;
 			arena->unread_bytes += buffer->bytes;
+			arena->forwarded_bytes += buffer->forwarded;
 		} else if (use == FINISHED && buffer->token) {
 			token_clear(channel, buffer);
 		}
@@ -312,6 +317,9 @@ static int place(struct petal_channel *channel, struct buffer *buffer,
 	uint32_t index;
 	uint64_t end;
 
+	if (buffer->forwarded && arena->forwarded_bytes &&
+	    arena->forwarded_bytes + buffer->forwarded > channel->proxy_room)
+		return -EAGAIN;
 	if (arena->count == CHANNEL_ENTRIES ||
 	    (!channel->fixed_bytes && arena->unread >= 2 &&
 	     !may_be_unread(channel, arena->unread_bytes + buffer->bytes)))
@@ -469,7 +477,8 @@ static void demand_note(struct petal_channel *channel, uint32_t length)
 			    PETAL_RELAXED);
 }
 
-int channel_arena_claim(struct petal_channel *channel, uint32_t length)
+static int claim(struct petal_channel *channel, uint32_t length,
+		 uint32_t forwarded)
 {
 	struct buffer buffer;
 	int err = prepare(channel, length, &buffer);
@@ -477,6 +486,7 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 
 	if (err)
 		return err;
+	buffer.forwarded = forwarded;
 	err = place_quickly(channel, &buffer);
 	if (err) {
 		collect(channel);
@@ -501,6 +511,17 @@ int channel_arena_claim(struct petal_channel *channel, uint32_t length)
 	channel->claim.length = length;
 	channel->claim.entry = buffer.entry;
 	return 0;
+}
+
+int channel_arena_claim(struct petal_channel *channel, uint32_t length)
+{
+	return claim(channel, length, 0);
+}
+
+int channel_arena_claim_proxy(struct petal_channel *channel, uint32_t length)
+{
+	return claim(channel, sizeof(struct channel_proxy),
+		     (uint32_t)channel_round_up(length ? length : 1, 64));
 }
 
 bool channel_arena_narrow(struct petal_channel *channel, const void *bytes,
@@ -596,9 +617,15 @@ void channel_arena_send(struct petal_channel *channel, uint32_t length,
 	uint64_t start = (uint64_t)((uint8_t *)channel->claim.bytes -
 				    channel->own->arena.base);
 
-	/* The message may end before its claim does. The space before its start stays in use. */
-	buffer->bytes = start - buffer->offset +
-			channel_round_up(length ? length : 1, 64);
+	if (buffer->forwarded) {
+		arena->forwarded_bytes += buffer->forwarded;
+		start += CHANNEL_PROXY;
+		token -= CHANNEL_PROXY;
+	} else {
+		/* The message may end before its claim does. The space before it stays in use. */
+		buffer->bytes = start - buffer->offset +
+				channel_round_up(length ? length : 1, 64);
+	}
 	buffer->token = token;
 	/* A server never waits, so the option does not limit its answers. */
 	if (channel->mode != CHANNEL_SERVER) {
@@ -699,6 +726,7 @@ static int buffers_load(struct petal_channel *channel,
 	struct channel_view *view = &channel->own->arena;
 	uint32_t unused = 0;
 	uint64_t end = CHANNEL_ENTRIES_BYTES;
+	int err;
 
 	for (uint32_t i = CHANNEL_ENTRIES; i-- > 0;) {
 		struct channel_entry *entry = channel_entry(channel->own, i);
@@ -732,7 +760,20 @@ static int buffers_load(struct petal_channel *channel,
 		end = buffer->offset + buffer->bytes;
 	}
 	/* All pages up to the last buffer have memory. */
-	return channel_view_reach(channel, view, end - 1, end);
+	err = channel_view_reach(channel, view, end - 1, end);
+	for (uint32_t i = 0; i < arena->count && !err; i++) {
+		struct buffer *buffer = &arena->buffers[i];
+		struct channel_proxy proxy;
+
+		if (channel->mode != CHANNEL_WRITER ||
+		    !(buffer->token & CHANNEL_PROXY) ||
+		    buffer->bytes != sizeof(proxy))
+			continue;
+		channel_copy_racy(&proxy, view->base + buffer->offset,
+				  sizeof(proxy));
+		buffer->forwarded = proxy.ref.length;
+	}
+	return err;
 }
 
 int channel_arena_open(struct petal_channel *channel, uint64_t bytes)

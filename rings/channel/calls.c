@@ -117,22 +117,41 @@ int petal_channel_discard(struct petal_channel *channel, const void *bytes)
 	return 0;
 }
 
+int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
+			  const struct petal_channel_message *message,
+			  uint64_t timeout_ns)
+{
+	int err;
+
+	if (to->mode == CHANNEL_WRITER)
+		return channel_forward(to,
+				       reads_records(from)
+					       ? channel_reader_place(from,
+								      message)
+					       : NULL,
+				       message, timeout_ns);
+	err = petal_channel_send(to, message->bytes, message->length,
+				 timeout_ns);
+	return err ? err : PETAL_CHANNEL_COPIED;
+}
+
 /* The way to the fixed arena in which the last message lies; NULL: there is none. */
 static const struct channel_way *hand_arena(const struct petal_channel *channel,
 					    uint64_t *ret_end)
 {
 	const struct channel_hand *hand = &channel->hand;
-	const struct channel_way *way = hand->way;
+	const struct channel_way *way = channel->place.way;
 	uint64_t bytes;
 
-	if (!channel->fixed_bytes || !way || hand->entry == CHANNEL_NONE ||
+	if (!channel->fixed_bytes || !hand->way || !way ||
+	    hand->entry == CHANNEL_NONE ||
 	    !channel_seat_is_described(way->seat))
 		return NULL;
 	bytes = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
 	if (!bytes || bytes > way->arena.ready - CHANNEL_ENTRIES_BYTES)
 		return NULL;
 	*ret_end = channel_round_up(CHANNEL_ENTRIES_BYTES + bytes,
-				    channel->page_bytes);
+				    channel->place.file->page_bytes);
 	return (uintptr_t)hand->bytes - (uintptr_t)way->arena.base +
 				       hand->length <=
 			       *ret_end

@@ -71,6 +71,7 @@ struct petal_channel *channel_new(enum channel_mode mode)
 	channel->mode = mode;
 	channel->index = CHANNEL_NONE;
 	channel->adopted = CHANNEL_NONE;
+	channel->relay = CHANNEL_NONE;
 	channel->claim.entry = CHANNEL_NONE;
 	return channel;
 }

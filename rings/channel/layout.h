@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "rings/channel.h"
+#include "rings/channel/reference.h"
 #include "rings/doorbell.h"
 #include "shm/atomic.h"
 
@@ -46,6 +47,8 @@
  *    2 to 513 The owner of a seat has a write lock. A program that gets this lock has proved that
  *    the
  *             last owner is gone, and may repair the seat. Each repair can be repeated.
+ *    1024 on  A program that has mapped this file as a source has a read lock on a byte that stands
+ *             for its own channel. So a relay outlasts the removal of its target's file.
  *
  * A seat's lock orders its holder behind the last owner, whose stores it may load relaxed.
  * A release also keeps the compiler from delaying earlier stores, which a kill would then lose.
@@ -87,6 +90,8 @@
  * release 0.2.0 reports another version.
  */
 #define CHANNEL_LAYOUT UINT32_C(0x43480002)
+/* The same layout, in a queue that may contain proxies. Release 0.4.0 refuses to open it. */
+#define CHANNEL_LAYOUT_REFERENCES UINT32_C(0x43480003)
 
 #define CHANNEL_SEATS PETAL_CHANNEL_PEERS_MAX
 #define CHANNEL_WORDS (CHANNEL_SEATS / 64)
@@ -108,6 +113,7 @@ enum channel_side {
 #define CHANNEL_LOCK_MEMBER 0u
 #define CHANNEL_LOCK_ROLE 1u
 #define CHANNEL_LOCK_SEAT(side, index) (2u + CHANNEL_SEATS * (side) + (index))
+#define CHANNEL_LOCK_TARGET(id) (1024u + (uint32_t)((id) >> 34))
 
 /* A bit for each seat of one side. */
 struct channel_set {
@@ -192,9 +198,32 @@ struct channel_shared {
 	uint8_t reserved6[124];
 };
 
+/* The readers' seats that may be relays: holds take later ones without a look at their keys. */
+#define CHANNEL_RELAYS 64u
+#define CHANNEL_RELAYS_END 128u
+#define CHANNEL_RELAY_KEY UINT64_C(0x59414c4552) /* "RELAY" */
+#define CHANNEL_NAME_BYTES 104u
+
+/* A seat that pins the buffers that one stage has forwarded: see relay.c. */
+struct channel_relay {
+	struct petal_u64 target;  /* the id of the stage's channel */
+	struct petal_u64 sitting; /* of the stage in that channel */
+	struct petal_u64 swept_ns;
+	struct petal_u32 writer;  /* the stage's seat in that channel */
+	struct petal_u32 entries; /* no later entry has a pin or a proxy */
+	struct petal_u32 asked;   /* rises when a sweep is due */
+};
+
+/* In a reader's word "flags": it can read forwarded messages in their source. */
+#define CHANNEL_FOLLOWS (UINT32_C(1) << 31)
+
 /* Each block of 128 bytes has other writers, or changes at another rate. */
 struct channel_seat {
-	struct channel_bell bell; /* for a writer: there is space, or an answer */
+	union {
+		struct channel_bell
+			bell; /* for a writer: there is space, or an answer */
+		struct channel_relay relay;
+	};
 	struct petal_u64
 		area; /* its offset, plus the logarithm of its size; 0: none */
 	struct petal_u64 head; /* a publisher: the oldest record that is left */
@@ -256,11 +285,16 @@ struct channel_seat {
 	struct petal_u32
 		hand_entry; /* of the buffer in that hand, or UINT32_MAX */
 	uint8_t reserved4[4];
-	struct petal_u64
-		text_end; /* a publisher's records up to here precede the struct: see type.c */
-	/* The latest values of "gap", in any order, and the largest one that has been replaced. */
-	struct petal_u64 gaps[CHANNEL_GAPS];
-	struct petal_u64 gap_forgotten;
+	union {
+		struct {
+			/* A publisher's records up to here precede the struct: see type.c. */
+			struct petal_u64 text_end;
+			/* The latest values of "gap", unordered, and the largest replaced one. */
+			struct petal_u64 gaps[CHANNEL_GAPS];
+			struct petal_u64 gap_forgotten;
+		};
+		char target_name[CHANNEL_NAME_BYTES]; /* of a relay */
+	};
 
 	/* The owner, for people. */
 	struct petal_u64
@@ -342,6 +376,19 @@ struct channel_ref {
 	struct petal_u32 entry;
 };
 
+/*
+ * The buffer of a forwarded message. Its ref has the message's length, and its offset plus
+ * CHANNEL_PROXY. Its token is less by as much, so that release 0.4.0 never reads it as a message.
+ */
+#define CHANNEL_PROXY UINT64_C(1)
+struct channel_proxy {
+	uint64_t id;                 /* of the source */
+	struct channel_loan_ref ref; /* the message is the end of these bytes */
+	uint32_t relay;
+	uint8_t reserved[52];
+	char name[CHANNEL_NAME_BYTES];
+};
+
 /* An arena begins with an entry for each buffer. */
 #define CHANNEL_ENTRIES 1024u
 struct channel_entry {
@@ -414,6 +461,7 @@ static_assert(sizeof(struct channel_seat) == 512, "layout");
 static_assert(sizeof(struct channel_cursor) == 64, "layout");
 static_assert(sizeof(struct channel_record) == 16, "layout");
 static_assert(sizeof(struct channel_ref) == 16, "layout");
+static_assert(sizeof(struct channel_proxy) == 192, "layout");
 static_assert(sizeof(struct channel_entry) == 64, "layout");
 static_assert(offsetof(struct channel_slot, request) == 48, "layout");
 static_assert(offsetof(struct channel_slot, answered) == 640, "layout");

@@ -38,6 +38,12 @@ static const char *const kind_names[] = {
 
 void channel_free(struct petal_channel *channel)
 {
+	while (channel->sources) {
+		struct petal_channel *source = channel->sources;
+
+		channel->sources = source->sources;
+		channel_sibling_close(source);
+	}
 	channel_file_close(channel);
 	channel_memory_close(channel);
 	channel_reader_free(channel);
@@ -80,45 +86,6 @@ int channel_locks_open(const struct petal_channel *channel,
 
 /* ---- an existing file ---- */
 
-int channel_load(struct petal_channel *channel)
-{
-	uint64_t plain_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
-	struct channel_shared shared;
-	struct stat status;
-	int err = channel_file_fetch(channel, 0, &shared, sizeof(shared));
-	uint32_t kind, pages;
-
-	if (err ||
-	    petal_load(&shared.magic, PETAL_RELAXED) != PETAL_SEGMENT_MAGIC)
-		return err && err != -PETAL_ECORRUPT ? err : -PETAL_EKIND;
-	if (petal_load(&shared.layout, PETAL_RELAXED) == PETAL_SEGMENT_LAYOUT)
-		return old_channel_is_one(channel->lock_fd) ? CHANNEL_IS_OLD
-							    : -PETAL_EKIND;
-	if (petal_load(&shared.layout, PETAL_RELAXED) != CHANNEL_LAYOUT)
-		return -PETAL_EVERSION;
-	kind = petal_load(&shared.kind, PETAL_RELAXED);
-	pages = petal_load(&shared.pages, PETAL_RELAXED);
-	channel->page_bytes = petal_load(&shared.page_bytes, PETAL_RELAXED);
-	if (kind < CHANNEL_QUEUE || kind > CHANNEL_REQUESTS ||
-	    pages > PETAL_CHANNEL_PAGES_DEVICE ||
-	    channel->page_bytes < plain_bytes ||
-	    channel->page_bytes > PETAL_CHANNEL_BYTES_MAX ||
-	    channel->page_bytes & (channel->page_bytes - 1) ||
-	    (pages == PETAL_CHANNEL_PAGES_PLAIN &&
-	     channel->page_bytes != plain_bytes))
-		return -PETAL_ECORRUPT;
-	channel->kind = (enum channel_kind)kind;
-	channel->pages = (enum petal_channel_pages)pages;
-	channel->nodes = petal_load(&shared.nodes, PETAL_RELAXED);
-	channel->id = petal_load(&shared.id, PETAL_RELAXED);
-	memcpy(channel->device, shared.device, sizeof(channel->device) - 1);
-	if (fstat(channel->lock_fd, &status))
-		return -errno;
-	return (uint64_t)status.st_size < channel_table_bytes(channel)
-		       ? -PETAL_ECORRUPT
-		       : 0;
-}
-
 /* Unread requests do not count, because their callers are gone. */
 bool channel_has_unread(const struct petal_channel *channel)
 {
@@ -160,6 +127,16 @@ static bool has_kept_seat(const struct petal_channel *channel)
 	return false;
 }
 
+/* Whether another channel has messages whose buffers lie in this one. */
+static bool has_relay(const struct petal_channel *channel)
+{
+	for (uint32_t i = CHANNEL_RELAYS; i < CHANNEL_RELAYS_END; i++) {
+		if (channel_seat_is_relay(channel, i))
+			return true;
+	}
+	return false;
+}
+
 static bool has_name(const struct petal_channel *channel, int folder,
 		     const char *name)
 {
@@ -175,8 +152,10 @@ static bool retire(struct petal_channel *channel, int folder, const char *name,
 		   bool ignores_routers)
 {
 	if (channel_must_yield(channel) ||
-	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
-	    channel_has_unread(channel) ||
+	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
+		return false;
+	channel_relays_patrol(channel, true);
+	if (channel_has_unread(channel) || has_relay(channel) ||
 	    (!ignores_routers && has_kept_seat(channel)))
 		return false;
 	if (!has_name(channel, folder, name))
@@ -231,13 +210,23 @@ static bool is_forsaken(struct petal_channel *channel)
 	return has_writer && !channel_has_unread(channel);
 }
 
-void channel_exit(struct petal_channel *channel)
+static void member_exit(struct petal_channel *channel)
 {
 	/* If two programs leave together, the one that unlocks later gets the write lock. */
 	if (channel->table && channel->lock_fd &&
 	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_UNLCK) == 0)
 		retire(channel, AT_FDCWD, channel->path, false);
 	channel_file_close(channel);
+}
+
+void channel_exit(struct petal_channel *channel)
+{
+	member_exit(channel);
+	for (struct petal_channel *source = channel->sources; source;
+	     source = source->sources) {
+		channel_relays_patrol(source, true);
+		member_exit(source);
+	}
 	channel_folder_tidy(channel);
 }
 

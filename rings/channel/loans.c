@@ -61,16 +61,13 @@ static void pin_describe(const struct petal_channel *channel, uint32_t pin)
 static int pin_take(struct petal_channel *channel, uint32_t pin)
 {
 	struct channel_shared *shared = channel_shared(channel);
-	int err = channel_table_allocate(
-		channel, channel_seat(channel, CHANNEL_READERS, pin),
-		sizeof(struct channel_seat));
+	int err = channel_pin_make(channel, pin);
 
 	if (!err && channel_set_has(&shared->present[CHANNEL_READERS], pin))
 		err = channel_repair(channel, CHANNEL_READERS, pin);
 	if (err)
 		return err;
 	pin_describe(channel, pin);
-	channel_set_add(&shared->made[CHANNEL_READERS], pin);
 	channel_set_add(&shared->present[CHANNEL_READERS], pin);
 	return 0;
 }
@@ -274,51 +271,6 @@ int channel_loans_lend(struct channel_loans *loans, uint32_t length,
 	return 0;
 }
 
-/* Maps the entries for writing, and the buffers of another process only for reading. */
-static int arena_reach(struct petal_channel *channel, struct channel_way *way)
-{
-	int err = channel_way_map_arena(channel, way);
-
-	if (err)
-		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
-	if (way == channel->own)
-		return channel->arena ? 0 : -PETAL_ECORRUPT;
-	if (!way->arena.is_read_only) {
-		way->arena = (struct channel_view){ .offset = way->arena.offset,
-						    .bytes = way->arena.bytes,
-						    .is_read_only = true };
-		channel_way_map_fixed(channel, way);
-	}
-	return 0;
-}
-
-/* Call this with a pin, which keeps the entry as it is. */
-static bool is_in_flight(const struct channel_entry *entry, uint32_t holder,
-			 const struct channel_loan_ref *ref)
-{
-	return channel_set_has(&entry->pins, flight_of(holder)) &&
-	       petal_load(&entry->loans, PETAL_RELAXED) == ref->number &&
-	       petal_load(&entry->offset, PETAL_RELAXED) == ref->offset &&
-	       petal_load(&entry->bytes, PETAL_RELAXED) >= ref->length;
-}
-
-static int buffer_reach(struct petal_channel *channel, struct channel_way *way,
-			const struct channel_loan_ref *ref,
-			const void **ret_bytes)
-{
-	/* Even the address of an empty message lies in a mapping. */
-	const struct channel_buffer buffer = { ref->offset,
-					       ref->length ? ref->length : 1,
-					       ref->entry };
-
-	/* In its own arena, only an allocation may move the word "ready". */
-	if (way == channel->own &&
-	    (ref->offset > way->arena.ready ||
-	     buffer.length > way->arena.ready - ref->offset))
-		return -PETAL_ECORRUPT;
-	return channel_way_buffer(channel, way, &buffer, ret_bytes);
-}
-
 int channel_loans_accept(struct channel_loans *loans, uint32_t holder,
 			 const struct channel_loan_ref *ref,
 			 struct channel_loan **ret_loan, void **ret_bytes)
@@ -327,26 +279,21 @@ int channel_loans_accept(struct channel_loans *loans, uint32_t holder,
 	const void *bytes = NULL;
 	struct channel_loan *loan;
 	struct channel_way *way;
-	int err;
+	int err = channel_reference_way(channel, ref, &way);
 
-	if (ref->seat >= CHANNEL_SEATS || ref->entry >= CHANNEL_ENTRIES ||
-	    !channel_set_has(&channel_shared(channel)->made[CHANNEL_WRITERS],
-			     ref->seat))
-		return -PETAL_ECORRUPT;
-	way = channel_way(channel, CHANNEL_WRITERS, ref->seat);
-	loan = loans_of(loans, ref->seat);
-	err = way && loan ? arena_reach(channel, way) : -ENOMEM;
 	if (err)
 		return err;
+	loan = loans_of(loans, ref->seat);
+	if (!loan)
+		return -ENOMEM;
 	loan += ref->entry;
 	if (loan->holds++ == 0) {
 		loan->ref = *ref;
 		channel_entry_pin(entry_of(loans, ref), loans->holder);
 	}
-	err = loan->ref.number == ref->number &&
-			      loan->ref.offset == ref->offset &&
-			      is_in_flight(entry_of(loans, ref), holder, ref)
-		      ? buffer_reach(channel, way, ref, &bytes)
+	err = loan->ref.number == ref->number && loan->ref.offset == ref->offset
+		      ? channel_reference_reach(channel, way, ref,
+						flight_of(holder), &bytes)
 		      : -PETAL_ECORRUPT;
 	if (err) {
 		channel_loan_drop(loans, loan);

@@ -3,6 +3,7 @@
 #define PETAL_RINGS_CHANNEL_LOANS_H
 
 #include "rings/channel.h"
+#include "rings/channel/reference.h"
 
 /**
  * DOC: loans - the arenas of a channel, for buffers whose references travel by other rings
@@ -37,14 +38,6 @@
 struct channel_limit {
 	uint32_t buffers;
 	uint64_t bytes;
-};
-
-struct channel_loan_ref {
-	uint64_t offset; /* in the arena of the seat */
-	uint32_t length;
-	uint32_t number; /* differs from earlier loans of the entry */
-	uint32_t seat;
-	uint32_t entry;
 };
 
 /* A buffer, as this process knows it. */

@@ -106,7 +106,8 @@ static void peer_add(struct look *look, enum channel_side side, uint32_t index,
 	*peer = (struct petal_channel_peer){
 		.size = sizeof(*peer),
 		.role = roles[look->channel->kind][side],
-		.flags = petal_load(&seat->flags, PETAL_RELAXED),
+		.flags = petal_load(&seat->flags, PETAL_RELAXED) &
+			 ~CHANNEL_FOLLOWS,
 		.seat = index + 1,
 		.pid = petal_load(&seat->pid, PETAL_RELAXED),
 		.uid = petal_load(&seat->uid, PETAL_RELAXED),

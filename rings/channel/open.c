@@ -14,7 +14,7 @@
 	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED |    \
 	 PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_FIXED | PETAL_CHANNEL_NEWEST | \
 	 PETAL_CHANNEL_TIMES | PETAL_CHANNEL_LOSSY | PETAL_CHANNEL_NO_WAKE |   \
-	 FLAGS_MEMORY)
+	 PETAL_CHANNEL_REFERENCES | FLAGS_MEMORY)
 
 #define PATIENCE_NS PETAL_S(10)
 /* Two programs that create one channel together both want its device, for a moment. */
@@ -30,7 +30,7 @@ static const struct {
 	uint32_t flags; /* that have an effect, besides those for all roles */
 } roles[] = {
 	[PETAL_CHANNEL_SEND] = { CHANNEL_QUEUE, CHANNEL_WRITERS, CHANNEL_WRITER,
-				 0 },
+				 PETAL_CHANNEL_REFERENCES },
 	[PETAL_CHANNEL_RECEIVE] = { CHANNEL_QUEUE, CHANNEL_READERS,
 				    CHANNEL_RECEIVER, PETAL_CHANNEL_SHARED },
 	[PETAL_CHANNEL_SUBSCRIBE] = { CHANNEL_BROADCAST, CHANNEL_READERS,
@@ -292,6 +292,9 @@ static int join(struct petal_channel *channel, const char *name,
 	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
 	petal_or(&channel_shared(channel)->alignment, channel->read_mask,
 		 PETAL_RELAXED);
+	if (channel->flags & PETAL_CHANNEL_REFERENCES && !channel->is_far)
+		petal_store(&channel_shared(channel)->layout,
+			    CHANNEL_LAYOUT_REFERENCES, PETAL_RELAXED);
 	if (!channel->is_routed)
 		petal_store(&channel_shared(channel)->is_provisional, 0,
 			    PETAL_RELAXED);

@@ -105,7 +105,7 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
 	int err = channel_way_has_moved(way) ? channel_way_map(channel, way)
 					     : 0;
-	struct channel_buffer buffer;
+	struct channel_buffer buffer = { .entry = CHANNEL_NONE };
 	struct channel_found found;
 	bool pins, again;
 
@@ -114,9 +114,10 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 					  &found);
 	if (!err && channel_is_held(channel, way, found.stamp))
 		err = -EAGAIN;
-	if (!err)
-		err = copy_make(channel, way, taken, &found, &buffer);
 	if (err)
+		return is_overtaken(way, taken) ? -EBUSY : err;
+	err = copy_make(channel, way, taken, &found, &buffer);
+	if (err && err != -ENOLINK)
 		return is_overtaken(way, taken) ? -EBUSY : err;
 	pins = buffer.entry != CHANNEL_NONE &&
 	       !channel_set_add(&channel_entry(way, buffer.entry)->pins,
@@ -143,7 +144,7 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	channel_hand_take(channel, way, &found, buffer.entry, again,
 			  ret_message);
 	channel->hand.seat = channel->index;
-	return 0;
+	return err;
 }
 
 int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
@@ -235,16 +236,17 @@ static int hand_read(struct petal_channel *channel, uint32_t index,
 
 	if (!err)
 		err = channel_record_read(dead, 0, &found);
-	if (!err)
-		err = channel_found_payload(channel, way, &found, &buffer);
 	if (err)
 		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
+	err = channel_found_payload(channel, way, &found, &buffer);
+	if (err && err != -ENOLINK)
+		return err;
 	way->peer = way->index + 1;
 	found.end = hand >> 10 << 4;
 	channel_hand_take(channel, way, &found, buffer.entry, true,
 			  ret_message);
 	channel->hand.seat = index;
-	return 0;
+	return err;
 }
 
 static void adoption_end(struct petal_channel *channel)
@@ -289,7 +291,7 @@ static int seat_adopt(struct petal_channel *channel, uint32_t index,
 		err = hand_read(channel, index, word, ret_message);
 	if (err == -PETAL_ECORRUPT)
 		petal_store(hand, 0, PETAL_RELAXED);
-	if (err)
+	if (err && err != -ENOLINK)
 		adoption_end(channel);
 	return err;
 }

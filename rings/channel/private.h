@@ -29,6 +29,9 @@
  *    way.c       the areas of a seat, as this program has mapped them
  *    arena.c     buffers for large messages
  *    room.c      the room that subscribers leave in a fixed arena
+ *    sibling.c   the header of a file, and the other channels of its folder
+ *    reference.c buffers that are named outside their channel
+ *    relay.c     the seats that keep forwarded buffers
  *    order.c     the order between the messages of different writers
  *    active.c    the writers that a reader polls
  *    repair.c    seats of dead programs
@@ -36,6 +39,7 @@
  *    write.c     senders and publishers
  *    pool.c      receivers of a pool
  *    read.c      receivers and subscribers
+ *    forward.c   stages that pass a message on
  *    call.c      callers
  *    serve.c     servers
  *    align.c     copies of payloads that their writers have not aligned
@@ -163,11 +167,29 @@ struct channel_hand {
 	uint32_t seat; /* the seat of a pool in whose hand it is, or CHANNEL_NONE */
 };
 
+/* A checked copy of a struct channel_ref. */
+struct channel_buffer {
+	uint64_t offset;
+	uint32_t length;
+	uint32_t entry;
+};
+
+/* Where a message in a buffer really lies. */
+struct channel_place {
+	const void *bytes;
+	struct petal_channel
+		*file; /* the reader's channel, or one of its sources */
+	struct channel_way *way; /* of the buffer's writer in that file */
+	struct channel_buffer buffer;
+	uint32_t relay; /* that keeps the buffer for this reader, or CHANNEL_NONE */
+};
+
 /* Where the payload of a writer's next record lies. */
 enum channel_space {
 	CHANNEL_ANYWHERE,
 	CHANNEL_NEW_BUFFER,
 	CHANNEL_ACQUIRED_BUFFER,
+	CHANNEL_SOURCE, /* another channel; the claim is a proxy */
 };
 
 struct channel_claim {
@@ -321,6 +343,13 @@ struct petal_channel {
 	uint32_t learned_fields; /* see type.c; UINT32_MAX: it has declared its own */
 	bool is_withdrawing; /* it may have write locks on versions of the type */
 	bool is_timed;       /* each message of this writer is a sample */
+	struct channel_place
+		place; /* of the last buffer that a reader has found */
+	struct petal_channel
+		*sources; /* the first one; in a source: the next one */
+	uint32_t relay; /* in a stage's source: the stage's relay, or CHANNEL_NONE */
+	uint64_t foreign_id; /* of the last source that was not in this folder */
+	uint64_t proxy_room; /* bytes of sources that unread proxies may keep */
 	struct old_channel *old;
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
@@ -804,13 +833,6 @@ int channel_way_map_arena(struct petal_channel *channel,
 void channel_way_map_fixed(struct petal_channel *channel,
 			   struct channel_way *way);
 
-/* A checked copy of a struct channel_ref. */
-struct channel_buffer {
-	uint64_t offset;
-	uint32_t length;
-	uint32_t entry;
-};
-
 void channel_ref_load(const void *ref, struct channel_buffer *ret_buffer);
 /* Checks and maps a buffer of the seat's arena. */
 int channel_way_buffer(struct petal_channel *channel, struct channel_way *way,
@@ -848,6 +870,8 @@ static inline bool channel_must_poll(struct petal_channel *channel)
 int channel_arena_open(struct petal_channel *channel, uint64_t bytes);
 /* Makes a buffer the channel's claim. Return: 0; -EAGAIN: the arena is full; or another error. */
 int channel_arena_claim(struct petal_channel *channel, uint32_t length);
+/* The same for the proxy of a message of @length bytes. */
+int channel_arena_claim_proxy(struct petal_channel *channel, uint32_t length);
 /* Writes the ref of the claimed buffer, which now belongs to the message @token. */
 void channel_arena_send(struct petal_channel *channel, uint32_t length,
 			uint64_t token, void *ref);
@@ -930,6 +954,81 @@ bool channel_room_is_left(const struct petal_channel *channel,
 /* Whether the copy that a reader has just made without a pin may be torn. */
 bool channel_room_is_reused(const struct channel_way *way, uint32_t entry,
 			    uint64_t token);
+
+/* ---- sibling.c ---- */
+
+#define CHANNEL_IS_OLD 1
+
+/* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
+int channel_load(struct petal_channel *channel);
+/* Maps another channel of the folder. Return: 0; -ENOLINK: it is gone; or another error. */
+int channel_sibling_open(struct petal_channel *channel, const char *shared_name,
+			 uint64_t id, struct petal_channel **ret_sibling);
+void channel_sibling_close(struct petal_channel *sibling);
+
+/* ---- reference.c ---- */
+
+/* As channel_sibling_open(), for a source, which stays open until the channel is closed. */
+int channel_source_find(struct petal_channel *channel, const char *name,
+			uint64_t id, struct petal_channel **ret_source);
+/* Gives memory to a reader's seat that serves only as a pin. */
+int channel_pin_make(struct petal_channel *channel, uint32_t pin);
+/* Maps the entries of a reference for writing, and the buffers of others only for reading. */
+int channel_reference_way(struct petal_channel *channel,
+			  const struct channel_loan_ref *ref,
+			  struct channel_way **ret_way);
+/* Checks that @pin keeps the buffer of a reference, and maps it. */
+int channel_reference_reach(struct petal_channel *channel,
+			    struct channel_way *way,
+			    const struct channel_loan_ref *ref, uint32_t pin,
+			    const void **ret_bytes);
+/* Copies the proxy at this offset of the seat's arena. */
+int channel_proxy_load(struct petal_channel *channel, struct channel_way *way,
+		       uint64_t offset, struct channel_proxy *ret_proxy);
+/* Opens the sources of all unread proxies, so that a reader that leaves can free them. */
+void channel_sources_find(struct petal_channel *channel);
+/* As channel_way_buffer(), but behind a proxy if there is one. It sets the field "place". */
+int channel_payload_reach(struct petal_channel *channel,
+			  struct channel_way *way,
+			  const struct channel_buffer *buffer,
+			  const void **ret_bytes);
+
+static inline bool channel_seat_is_relay(const struct petal_channel *channel,
+					 uint32_t index)
+{
+	return channel_set_has(&channel_shared(channel)->made[CHANNEL_READERS],
+			       index) &&
+	       petal_load(&channel_seat(channel, CHANNEL_READERS, index)->key,
+			  PETAL_RELAXED) == CHANNEL_RELAY_KEY;
+}
+
+static inline bool channel_relay_serves(const struct petal_channel *source,
+					uint32_t relay,
+					const struct petal_channel *target)
+{
+	return channel_seat_is_relay(source, relay) &&
+	       petal_load(&channel_seat(source, CHANNEL_READERS, relay)
+				   ->relay.target,
+			  PETAL_RELAXED) == target->id;
+}
+
+/* ---- relay.c ---- */
+
+/* Takes a seat of the source for the target's writer. Return: the seat, or CHANNEL_NONE. */
+uint32_t channel_relay_open(struct petal_channel *source,
+			    const struct petal_channel *target);
+/* Return: as channel_lock(). */
+int channel_relay_lock(const struct petal_channel *source, uint32_t relay,
+		       short type);
+/*
+ * Drops the pins that the target does not need; without a target, all of them. A patrol also frees
+ * a relay that has neither pins nor a stage. Call this with the lock.
+ */
+void channel_relay_sweep(struct petal_channel *source, uint32_t relay,
+			 struct petal_channel *target, bool is_patrol);
+/* Sweeps, or makes the holder of the lock sweep again. */
+void channel_relay_settle(struct petal_channel *source, uint32_t relay,
+			  struct petal_channel *target);
 
 /* ---- order.c ---- */
 
@@ -1043,6 +1142,8 @@ int channel_reader_repair(struct petal_channel *channel, uint32_t index);
 int channel_repair(struct petal_channel *channel, enum channel_side side,
 		   uint32_t index);
 void channel_repair_dead(struct petal_channel *channel);
+/* Sweeps the relays in this channel's file that nobody has swept lately; @all: the others, too. */
+void channel_relays_patrol(struct petal_channel *channel, bool all);
 /* Gives up the request in a caller's slot. Return: whether no server had taken it. */
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
 /* Whether this publisher leaves all patrols to its subscribers. */
@@ -1118,7 +1219,10 @@ static inline uint64_t channel_stamp(struct petal_channel *channel)
 uint64_t channel_bucket_ns(uint32_t bucket);
 void channel_sample_add(struct petal_channel *channel, uint64_t stamp);
 
-/* If a message lies in a buffer, makes that buffer its payload. */
+/*
+ * If a message lies in a buffer, makes that buffer its payload. After -ENOLINK, a receiver still
+ * takes the message, which nobody can ever read.
+ */
 static inline int channel_found_payload(struct petal_channel *channel,
 					struct channel_way *way,
 					struct channel_found *found,
@@ -1132,9 +1236,9 @@ static inline int channel_found_payload(struct petal_channel *channel,
 	if (likely(!(found->stamp & CHANNEL_BUFFER)))
 		return 0;
 	channel_ref_load(found->payload, &buffer);
-	err = channel_way_buffer(channel, way, &buffer, &bytes);
+	err = channel_payload_reach(channel, way, &buffer, &bytes);
 	found->payload = bytes;
-	found->length = buffer.length;
+	found->length = err ? 0 : buffer.length;
 	*ret_buffer = buffer;
 	return err;
 }
@@ -1190,6 +1294,11 @@ int channel_writer_loan(struct petal_channel *channel, uint32_t length,
 			uint64_t timeout_ns, void **ret_bytes);
 int channel_writer_submit(struct petal_channel *channel, const void *bytes,
 			  uint32_t length, uint64_t timeout_ns);
+int channel_writer_claim_proxy(struct petal_channel *channel, uint32_t length,
+			       uint64_t timeout_ns);
+/* Publishes the claimed proxy, and gives the source's entry the pin that belongs to it. */
+void channel_writer_refer(struct petal_channel *channel, uint32_t length,
+			  struct channel_entry *entry, uint32_t pin);
 void channel_writer_publish(struct petal_channel *channel, uint32_t length);
 int channel_writer_send(struct petal_channel *channel, const void *bytes,
 			uint32_t length, uint64_t timeout_ns);
@@ -1268,11 +1377,22 @@ uint64_t channel_reader_stamp(const struct petal_channel *channel,
 			      const struct petal_channel_message *message);
 /* Whether a look may have a result. The call takes and finishes nothing. */
 bool channel_reader_is_ready(struct petal_channel *channel);
+/* Where the last message or a kept one lies; NULL: not in a buffer, or there is no such message. */
+const struct channel_place *
+channel_reader_place(const struct petal_channel *channel,
+		     const struct petal_channel_message *message);
 int channel_reader_keep(struct petal_channel *channel,
 			struct petal_channel_message *message);
 int channel_reader_release(struct petal_channel *channel, uint32_t id);
 void channel_reader_finish(struct petal_channel *channel);
 void channel_reader_free(struct petal_channel *channel);
+
+/* ---- forward.c ---- */
+
+/* @place: of the message; NULL: it lies in no buffer. Return: as petal_channel_forward(). */
+int channel_forward(struct petal_channel *to, const struct channel_place *place,
+		    const struct petal_channel_message *message,
+		    uint64_t timeout_ns);
 
 /* ---- call.c ---- */
 
@@ -1334,14 +1454,10 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes);
 
 /* ---- life.c ---- */
 
-#define CHANNEL_IS_OLD 1
-
 /* Whether a queue has messages that no receiver has finished. */
 bool channel_has_unread(const struct petal_channel *channel);
 /* Ends a conflict with a file that only lost far writers keep. Return: whether to open again. */
 bool channel_forsaken_release(struct petal_channel *channel, int conflict);
-/* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
-int channel_load(struct petal_channel *channel);
 /*
  * Finds or creates the file, and becomes a member. Return: 0; CHANNEL_IS_OLD; -EAGAIN: another
  * program was faster, so try again; or another error.

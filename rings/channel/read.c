@@ -28,6 +28,7 @@ struct channel_keep {
 	uint32_t entry;
 	struct channel_way *way;
 	void *copy;
+	struct channel_place place; /* without a copy */
 };
 
 struct channel_keeps {
@@ -60,6 +61,14 @@ static inline void cursor_store(struct petal_channel *channel,
 	channel_ring(channel, &way->seat->bell);
 }
 
+/* Lets the source have a forwarded buffer back, unless another reader needs it. */
+static void place_leave(struct petal_channel *channel,
+			const struct channel_place *place)
+{
+	if (place->file && place->relay != CHANNEL_NONE)
+		channel_relay_settle(place->file, place->relay, channel);
+}
+
 /* @unpins: false: the pin of this program stays, because it keeps the buffer. */
 static inline void finish(struct petal_channel *channel, bool unpins)
 {
@@ -81,6 +90,8 @@ static inline void finish(struct petal_channel *channel, bool unpins)
 		cursor_store(channel, way);
 	}
 	hand->way = NULL;
+	if (unlikely(hand->entry != CHANNEL_NONE) && unpins)
+		place_leave(channel, &channel->place);
 }
 
 void channel_reader_finish(struct petal_channel *channel)
@@ -119,9 +130,10 @@ static inline int receive(struct petal_channel *channel,
 	}
 	if (!err && channel_is_held(channel, way, found.stamp))
 		return -EAGAIN;
-	if (!err)
-		err = channel_found_payload(channel, way, &found, &buffer);
-	if (!err)
+	if (err)
+		return err;
+	err = channel_found_payload(channel, way, &found, &buffer);
+	if (!err || err == -ENOLINK)
 		record_give(channel, way, &found, buffer.entry, ret_message);
 	return err;
 }
@@ -189,12 +201,18 @@ static int pin(struct petal_channel *channel, struct channel_way *way,
 		return err == -EAGAIN ? -PETAL_ECORRUPT : err;
 	channel_ref_load(found->payload, ret_buffer);
 	entry = channel_entry(way, ret_buffer->entry);
+	/* A proxy takes no room to speak of, and a pin on it is all that keeps its message. */
+	is_lossy &= !(ret_buffer->offset & CHANNEL_PROXY);
 	pins = !is_lossy || channel_room_is_left(channel, way, ret_buffer);
 	is_new = pins && !channel_set_add(&entry->pins, channel->index);
-	err = petal_load(&entry->token, PETAL_SEQ_CST(PIN)) == found->end
-		      ? channel_way_buffer(channel, way, ret_buffer,
-					   &found->payload)
+	err = petal_load(&entry->token, PETAL_SEQ_CST(PIN)) ==
+			      found->end - (ret_buffer->offset & CHANNEL_PROXY)
+		      ? channel_payload_reach(channel, way, ret_buffer,
+					      &found->payload)
 		      : -EBUSY;
+	/* A message whose source this subscriber cannot map counts as lost. */
+	if (err && err != -PETAL_ECORRUPT && ret_buffer->offset & CHANNEL_PROXY)
+		err = -EBUSY;
 	found->length = ret_buffer->length;
 	/* Another subscriber may have taken the room meanwhile. */
 	if (!err && is_lossy && is_new)
@@ -963,6 +981,29 @@ static struct channel_keep *keep_find_unused(struct channel_keeps *keeps)
 	return NULL;
 }
 
+const struct channel_place *
+channel_reader_place(const struct petal_channel *channel,
+		     const struct petal_channel_message *message)
+{
+	const struct channel_place *place = &channel->place;
+
+	if (message->id && channel->keeps) {
+		const struct channel_keep *keep =
+			&channel->keeps
+				 ->keeps[message->id % PETAL_CHANNEL_KEPT_MAX];
+
+		if (keep->id != message->id || keep->entry == CHANNEL_NONE)
+			return NULL;
+		place = &keep->place;
+	} else if (!channel->hand.way || channel->hand.entry == CHANNEL_NONE) {
+		return NULL;
+	}
+	return place->file && place->bytes == message->bytes &&
+			       place->buffer.length == message->length
+		       ? place
+		       : NULL;
+}
+
 int channel_reader_keep(struct petal_channel *channel,
 			struct petal_channel_message *message)
 {
@@ -986,14 +1027,15 @@ int channel_reader_keep(struct petal_channel *channel,
 			return -ENOMEM;
 		message->bytes = memcpy(copy, hand->bytes, hand->length);
 	} else {
-		channel_set_add(&channel_entry(hand->way, hand->entry)->pins,
-				channel->index);
+		channel_entry_pin(channel_entry(hand->way, hand->entry),
+				  channel->index);
 	}
 	*keep = (struct channel_keep){ .id = channel->keeps->last_id,
 				       .entry = copy ? CHANNEL_NONE
 						     : hand->entry,
 				       .way = hand->way,
-				       .copy = copy };
+				       .copy = copy,
+				       .place = channel->place };
 	message->id = keep->id;
 	finish(channel, copy != NULL);
 	return 0;
@@ -1012,8 +1054,10 @@ int channel_reader_release(struct petal_channel *channel, uint32_t id)
 	}
 	if (id == 0 || !keep || keep->id != id)
 		return -EINVAL;
-	if (keep->entry != CHANNEL_NONE)
+	if (keep->entry != CHANNEL_NONE) {
 		unpin(channel, keep->way, keep->entry);
+		place_leave(channel, &keep->place);
+	}
 	free(keep->copy);
 	*keep = (struct channel_keep){ 0 };
 	return 0;

@@ -34,6 +34,8 @@ const char *channel_error_text(int err)
 	switch (err) {
 	case -EIDRM:
 		return "somebody has removed its file, as systemd does at a logout: open it again";
+	case -ENOLINK:
+		return "a forwarded message is lost, because somebody has removed its source";
 	case -ENOSPC:
 		return "its file system or device is full";
 	case -ENOENT:

@@ -206,6 +206,51 @@ void channel_repair_dead(struct petal_channel *channel)
 		channel_announce(channel);
 }
 
+/* Call this with the relay's lock. */
+static void relay_patrol(struct petal_channel *channel, uint32_t relay)
+{
+	const struct channel_seat *seat =
+		channel_seat(channel, CHANNEL_READERS, relay);
+	uint64_t id = petal_load(&seat->relay.target, PETAL_RELAXED);
+	struct petal_channel *target;
+	int err = channel_sibling_open(channel, seat->target_name, id, &target);
+
+	if (!err) {
+		channel_repair_dead(target);
+		channel_relay_sweep(channel, relay, target, true);
+		channel_sibling_close(target);
+	} else if (err == -ENOLINK &&
+		   channel_lock(channel, CHANNEL_LOCK_TARGET(id), F_WRLCK) ==
+			   0) {
+		channel_relay_sweep(channel, relay, NULL, true);
+		channel_lock(channel, CHANNEL_LOCK_TARGET(id), F_UNLCK);
+	}
+}
+
+void channel_relays_patrol(struct petal_channel *channel, bool all)
+{
+	const struct channel_set *made =
+		&channel_shared(channel)->made[CHANNEL_READERS];
+
+	for (uint32_t i = channel_set_next(made, CHANNEL_RELAYS);
+	     i < CHANNEL_RELAYS_END; i = channel_set_next(made, i + 1)) {
+		const struct channel_relay *relay =
+			&channel_seat(channel, CHANNEL_READERS, i)->relay;
+
+		if (!channel_seat_is_relay(channel, i) ||
+		    (channel->side == CHANNEL_READERS && i == channel->index) ||
+		    (!all && channel_coarse_ns() - channel->clock_offset_ns -
+					     petal_load(&relay->swept_ns,
+							PETAL_RELAXED) <
+				     CHANNEL_PATROL_NS / 2) ||
+		    channel_relay_lock(channel, i, F_WRLCK))
+			continue;
+		if (channel_seat_is_relay(channel, i))
+			relay_patrol(channel, i);
+		channel_relay_lock(channel, i, F_UNLCK);
+	}
+}
+
 /* The next seat of a round: the readers come first, and then the callers from CHANNEL_SEATS on. */
 static uint32_t round_next(const struct petal_channel *channel)
 {
@@ -295,6 +340,7 @@ static void patrol_begin(struct petal_channel *channel, uint64_t now_ns)
 	    CHANNEL_PATROL_NS)
 		channel->patrol_left = ROUND_STEPS;
 	channel->unpark_ns = channel->patrol_ns + CHANNEL_PATROL_NS;
+	channel_relays_patrol(channel, false);
 	if (channel->arena)
 		channel_arena_trim(channel, false);
 	/* A program may have died between a change and its announcement. */

@@ -213,7 +213,13 @@ static void owner_describe(struct petal_channel *channel)
 	petal_store(&seat->lost_before, petal_load(&seat->lost, PETAL_RELAXED),
 		    PETAL_RELAXED);
 	petal_store(&seat->full_ns, 0, PETAL_RELAXED);
-	petal_store(&seat->flags, channel->flags, PETAL_RELAXED);
+	/* A router reads for other hosts, so it gets copies. */
+	petal_store(&seat->flags,
+		    channel->flags | (channel->side == CHANNEL_READERS &&
+						      !channel->is_routed
+					      ? CHANNEL_FOLLOWS
+					      : 0),
+		    PETAL_RELAXED);
 	petal_store(&seat->wish_bytes, channel->own_bytes, PETAL_RELAXED);
 	petal_store(&seat->fixed_bytes, 0, PETAL_RELAXED);
 	if (channel->side == CHANNEL_WRITERS) {
@@ -368,6 +374,9 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes)
 		channel_reader_finish(channel);
 	channel_claim_drop(channel);
 	channel_repair(channel, channel->side, channel->index);
+	if (channel->side == CHANNEL_READERS &&
+	    channel->kind != CHANNEL_REQUESTS)
+		channel_sources_find(channel);
 	if (channel->arena)
 		channel_arena_trim(channel, true);
 	/* The other receivers need these locks, to get a message that this one has not finished. */

@@ -494,6 +494,7 @@ static int history_check(struct petal_channel *channel, struct channel_way *way,
 			channel_seat(channel, CHANNEL_READERS, i);
 
 		if ((!rule->type || petal_load(&seat->key, PETAL_RELAXED)) &&
+		    !channel_seat_is_relay(channel, i) &&
 		    (channel_seat_is_kept(seat) ||
 		     channel_set_has(&shared->present[CHANNEL_READERS], i)) &&
 		    petal_load(&channel_cursor(channel, way->index, i)->pos,

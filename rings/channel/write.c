@@ -307,6 +307,8 @@ static inline int claim_try(struct petal_channel *channel, uint32_t length,
 			return -EMSGSIZE;
 		if (!record_claim(channel, sizeof(struct channel_ref), 0))
 			return -EAGAIN;
+		if (space == CHANNEL_SOURCE)
+			return channel_arena_claim_proxy(channel, length);
 		return space == CHANNEL_ACQUIRED_BUFFER
 			       ? 0
 			       : channel_arena_claim(channel, length);
@@ -467,6 +469,14 @@ int channel_writer_loan(struct petal_channel *channel, uint32_t length,
 		     CHANNEL_NEW_BUFFER);
 }
 
+int channel_writer_claim_proxy(struct petal_channel *channel, uint32_t length,
+			       uint64_t timeout_ns)
+{
+	void *unused;
+
+	return claim(channel, length, timeout_ns, &unused, CHANNEL_SOURCE);
+}
+
 bool channel_writer_is_ready(struct petal_channel *channel)
 {
 	if (!channel->wants_space || !channel->is_full)
@@ -498,8 +508,9 @@ void channel_writer_skip(struct petal_channel *channel, uint64_t count)
 	tail_store(channel);
 }
 
-/* Makes the claim a record, but wakes nobody. */
-static void append(struct petal_channel *channel, uint32_t length)
+/* Makes the claim a record, but wakes nobody. @source: the entry that gets @pin, or NULL. */
+static void append(struct petal_channel *channel, uint32_t length,
+		   struct channel_entry *source, uint32_t pin)
 {
 	struct channel_way *own = channel->own;
 	uint32_t padding = channel->claim.padding, stored = length;
@@ -513,6 +524,9 @@ static void append(struct petal_channel *channel, uint32_t length)
 		end = own->pos + padding + channel_extent(stored);
 		stamp |= CHANNEL_BUFFER;
 		channel_arena_send(channel, length, end, record + 1);
+		/* [PIN] A sweep that sees this pin also sees the proxy. */
+		if (source)
+			channel_entry_pin(source, pin);
 	} else if (unlikely(channel->claim.bytes != record + 1)) {
 		channel_copy(record + 1, channel->claim.bytes, length);
 	}
@@ -584,7 +598,15 @@ publish_end(struct petal_channel *channel)
 static __attribute__((noinline)) void publish_any(struct petal_channel *channel,
 						  uint32_t length)
 {
-	append(channel, length);
+	append(channel, length, NULL, 0);
+	quick_open(channel);
+	publish_end(channel);
+}
+
+void channel_writer_refer(struct petal_channel *channel, uint32_t length,
+			  struct channel_entry *entry, uint32_t pin)
+{
+	append(channel, length, entry, pin);
 	quick_open(channel);
 	publish_end(channel);
 }
@@ -764,7 +786,7 @@ int channel_writer_send_batch(struct petal_channel *channel,
 			break;
 		channel_copy(channel->claim.bytes, messages[sent++].iov_base,
 			     length);
-		append(channel, length);
+		append(channel, length, NULL, 0);
 		quick_open(channel);
 	}
 	if (!sent)

@@ -452,6 +452,28 @@ void a_publisher_limits_its_readers_and_tells_its_time()
 	      subscriber.sent_ns() <= after_ns);
 }
 
+void a_stage_forwards_in_place()
+{
+	Options references;
+	references.references = true;
+	Sender camera("frames"), out("marked", references);
+	Receiver in("frames"), sink("marked");
+	auto frame = camera.acquire(large);
+	std::byte *pixel = frame.data();
+
+	camera.submit(frame);
+	camera.send("small");
+	auto kept = in.next();
+	kept.keep();
+	CHECK(out.forward(in.next()) == Forwarded::copied);
+	CHECK(out.forward(kept) == Forwarded::in_place);
+	kept.finish();
+	FAILS(EINVAL, out.forward(kept));
+	CHECK(sink.next().text() == "small");
+	*pixel = std::byte{ 7 };
+	CHECK(*sink.next().data() == std::byte{ 7 });
+}
+
 void buffers_are_submitted_in_any_order()
 {
 	Options fixed;
@@ -497,6 +519,7 @@ try {
 	the_descriptor_reports_a_message();
 	a_channel_checks_its_type();
 	batches_keep_their_order();
+	a_stage_forwards_in_place();
 	buffers_are_submitted_in_any_order();
 	a_wait_set_reports_events_and_messages();
 	a_publisher_limits_its_readers_and_tells_its_time();

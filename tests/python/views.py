@@ -42,6 +42,23 @@ class Views(Case):
             for number, array in enumerate(kept):
                 self.assert_all(array, number)
 
+    def test_stage_forwards_the_whole_message_of_an_array(self):
+        camera, stage = Sender("a"), Receiver("a")
+        out, sink = Sender("b", references=True), Receiver("b")
+        for length in LARGE, 3:
+            camera.send_array(numpy.full(length, 7, "u1"), 0)
+            self.assertEqual(out.forward(stage.receive_array(0)[1:], 0), length == LARGE)
+            frame = sink.receive_array(0)
+            self.assertEqual(frame.shape, (length,))
+            self.assert_all(frame, 7)
+        camera.send(b"x" * LARGE, 0)
+        view = stage.receive_view(0)
+        stage.close()
+        self.assertFalse(out.forward(view, 0))
+        self.assertEqual(sink.receive(0), b"x" * LARGE)
+        self.assertRaisesRegex(TypeError, "lies in no message", out.forward, numpy.zeros(3))
+        sink.close()
+
     def test_acquired_loans_are_sent_in_any_order(self):
         writer, reader = (role("a", fixed=True, arena_bytes=2 * LARGE)
                           for role in (Sender, Receiver))

@@ -170,6 +170,7 @@ struct Options {
 	bool times = false;
 	bool lossy = false;
 	bool no_wake = false;
+	bool references = false;
 };
 
 /** The type of a struct that has a PETALITH_TYPE(). */
@@ -216,6 +217,9 @@ struct Arena {
 	void *start;
 	std::size_t size;
 };
+
+/** How forward() has passed a message on. */
+enum class Forwarded { in_place, copied };
 
 class Claim;
 class Message;
@@ -715,6 +719,7 @@ protected:
 private:
 	friend struct detail::Open;
 	friend class Caller;
+	friend class detail::Writer;
 	template <class M> friend class detail::Reader;
 
 	void begin(detail::Open &open) noexcept
@@ -1105,6 +1110,7 @@ protected:
 			flag(options.fixed, PETAL_CHANNEL_FIXED) |
 			flag(options.times, PETAL_CHANNEL_TIMES) |
 			flag(options.lossy, PETAL_CHANNEL_LOSSY) |
+			flag(options.references, PETAL_CHANNEL_REFERENCES) |
 			flag(options.no_wake, PETAL_CHANNEL_NO_WAKE) |
 			flag(options.newest, PETAL_CHANNEL_NEWEST);
 		setup.history = options.history;
@@ -1342,6 +1348,30 @@ public:
 	void submit(Buffer &buffer)
 	{
 		static_cast<void>(submit(buffer, forever));
+	}
+
+	/**
+	 * Passes a received message on, as petal_channel_forward() does. The call uses both
+	 * channels. Returns nothing after a timeout. Since 0.5.0.
+	 */
+	[[nodiscard]] std::optional<Forwarded> forward(const Message &message,
+						       Timeout timeout)
+	{
+		Open &own = open();
+		int result;
+
+		message.check();
+		own.end_claim();
+		result = petal_channel_forward(own.channel,
+					       message.open_->channel,
+					       &message.raw_, timeout.ns());
+		if (!own.in_time(std::min(result, 0)))
+			return std::nullopt;
+		return result ? Forwarded::copied : Forwarded::in_place;
+	}
+	Forwarded forward(const Message &message)
+	{
+		return forward(message, forever).value();
 	}
 
 	/** Returns false if the channel is still full after the timeout. */

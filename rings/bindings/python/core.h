@@ -224,6 +224,8 @@ PyObject *handle_send(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
 PyObject *handle_acquire(struct handle *handle, PyObject *const *args,
 			 Py_ssize_t count);
+PyObject *handle_forward(struct handle *handle, PyObject *const *args,
+			 Py_ssize_t count);
 PyObject *handle_arena(struct handle *handle, PyObject *unused);
 PyObject *handle_loan(struct handle *handle, PyObject *const *args,
 		      Py_ssize_t count);
@@ -261,6 +263,8 @@ extern PyType_Spec ticket_spec, view_spec;
 struct ticket *ticket_new(struct handle *handle,
 			  const struct petal_channel_message *message);
 /* Raises an exception if the ticket's bytes may not be used any more. */
+/* The ticket whose bytes an object of view_type exports. */
+struct ticket *view_ticket(PyObject *view);
 int ticket_check(const struct ticket *ticket);
 /* Gives the bytes back if the ticket is spent and has no view. */
 void ticket_settle(struct ticket *ticket);

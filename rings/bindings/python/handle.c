@@ -442,6 +442,7 @@ static PyMethodDef methods[] = {
 	{ "check", CORE_FUNCTION(handle_check_method), METH_NOARGS, NULL },
 	{ "send", CORE_FUNCTION(handle_send), METH_FASTCALL, NULL },
 	{ "acquire", CORE_FUNCTION(handle_acquire), METH_FASTCALL, NULL },
+	{ "forward", CORE_FUNCTION(handle_forward), METH_FASTCALL, NULL },
 	{ "arena", CORE_FUNCTION(handle_arena), METH_NOARGS, NULL },
 	{ "loan", CORE_FUNCTION(handle_loan), METH_FASTCALL, NULL },
 	{ "receive", CORE_FUNCTION(handle_receive), METH_O, NULL },

@@ -25,6 +25,11 @@ struct ticket *ticket_new(struct handle *handle,
 	return ticket;
 }
 
+struct ticket *view_ticket(PyObject *view)
+{
+	return ((struct view *)view)->ticket;
+}
+
 int ticket_check(const struct ticket *ticket)
 {
 	if (!ticket->is_spent && !ticket->is_pinned)

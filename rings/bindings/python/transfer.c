@@ -187,6 +187,85 @@ PyObject *handle_send(struct handle *handle, PyObject *const *args,
 	Py_RETURN_NONE;
 }
 
+struct forward {
+	struct output output;
+	struct ticket
+		*ticket; /* NULL: the program has got a copy of the message */
+};
+
+/* The library uses both channels, so the threads of the source wait for this step, too. */
+static int forward_step(struct handle *handle, struct job *job,
+			uint64_t wait_ns)
+{
+	struct ticket *ticket = ((struct forward *)job)->ticket;
+	struct handle *from = ticket ? ticket->handle : NULL;
+	int err;
+
+	if (!from || from->is_closed || from->forks != core_forks) {
+		err = send_step(handle, job, wait_ns);
+		return err ? err : PETAL_CHANNEL_COPIED;
+	}
+	if (from->is_busy)
+		return handle_enter(from) ? CORE_RAISED : -EINTR;
+	err = check_no_loan(handle);
+	if (err)
+		return err;
+	from->is_busy = true;
+	from->step = forward_step;
+	err = CALL(handle, job,
+		   wait_ns || ticket->message.length > CORE_LONG_BYTES,
+		   petal_channel_forward(handle->channel, from->channel,
+					 &ticket->message, wait_ns));
+	handle_end_busy(from);
+	return err;
+}
+
+/* The view or the bytes of a whole message, behind the arrays and memoryviews that refer to it. */
+static PyObject *message_of(PyObject *part)
+{
+	PyObject *object = part;
+
+	Py_INCREF(object);
+	for (int i = 0; object && i < 32; i++) {
+		PyObject *base;
+
+		if (Py_IS_TYPE(object, view_type)
+			    ? !view_ticket(object)->is_loan
+			    : PyBytes_Check(object))
+			return object;
+		base = PyObject_GetAttrString(
+			object, PyMemoryView_Check(object) ? "obj" : "base");
+		Py_DECREF(object);
+		object = base;
+	}
+	Py_XDECREF(object);
+	PyErr_Clear();
+	return PyErr_Format(
+		PyExc_TypeError,
+		"this %R lies in no message, expected a received view, array or record",
+		Py_TYPE(part));
+}
+
+PyObject *handle_forward(struct handle *handle, PyObject *const *args,
+			 Py_ssize_t count)
+{
+	struct forward forward = { .output.job.step = forward_step };
+	PyObject *message;
+	int result;
+
+	if (!has_arguments(count, 2) ||
+	    job_set_timeout(&forward.output.job, args[1]))
+		return NULL;
+	message = message_of(args[0]);
+	if (!message)
+		return NULL;
+	if (Py_IS_TYPE(message, view_type))
+		forward.ticket = view_ticket(message);
+	result = output_run(handle, &forward.output, message);
+	Py_DECREF(message);
+	return result < 0 ? NULL : PyBool_FromLong(result == 0);
+}
+
 struct outputs {
 	struct job job;
 	struct iovec messages[CORE_BATCH];

@@ -236,7 +236,7 @@ static void seats_check(void)
 	petal_channel_snapshot_free(snapshot);
 }
 
-/* Return: whether there are files of a creator that has died. */
+/* Return: whether there are files of a creator or a stage that has died. */
 static bool files_check(bool may_be_unfinished)
 {
 	DIR *folder = opendir(machine_options.folder);
@@ -247,7 +247,9 @@ static bool files_check(bool may_be_unfinished)
 	while ((file = readdir(folder))) {
 		if (file->d_name[0] == '.')
 			continue;
-		EXPECT(may_be_unfinished && strchr(file->d_name, '~'),
+		EXPECT(may_be_unfinished &&
+			       (strchr(file->d_name, '~') ||
+				strstr(file->d_name, PARTY_SOURCE)),
 		       "the file %s stays", file->d_name);
 		has_files = true;
 	}

@@ -26,7 +26,7 @@
 
 #define REPEATS 4u
 /* In the order of enum party_option. */
-#define SIGNS "=<:#>?%^"
+#define SIGNS "=<:#>?%^&"
 #define PLACES 4096u
 /* Shorter than the second after which a program looks again without a wake-up. */
 #define WAIT_NS PETAL_MS(500)
@@ -46,6 +46,7 @@
  *    N S    wait for a message, or for space      E     wait for a message by the descriptor
  *    b B    send a batch; take batches from now   p w   poll until writers are parked; use a set
  *    O      send the tail of a loan               H     put the last message or batch on hold
+ *    q      send one of two acquired buffers
  *    f g    finish a hold; give it back           v     check that no message is missing now
  *    y      use a set that has slept
  *
@@ -53,6 +54,7 @@
  *
  *    = aligned    < history    : typed    # FIXED    > NEWEST    ? reads peer events
  *    % FIXED, with little room    ^ TIMES, LOSSY and NO_WAKE
+ *    & a stage, which forwards each large message from a source of its own
  *
  * The victim is party 0, in a process of its own. Brackets limit its moments.
  */
@@ -92,7 +94,13 @@ static const struct scene scenes[] = {
 	{ "fixed", QUEUE, "1R", "#WOx", NULL },
 	{ "holder", QUEUE, "1Wlb", "RBn[HnHgnHff]x", NULL },
 	{ "heir-of-holds", QUEUE, "1Wls 2RnHnH!", "R[nHnf]x", NULL },
+	{ "acquirer", QUEUE, "1R", "W[qq]x", NULL },
+	{ "stage", QUEUE, "1R", "&W[ll1nk0lx", NULL },
+	{ "next-stage", QUEUE, "1R 2&Wll! 1n", "&W[l]x", NULL },
+	{ "sink", QUEUE, "1&Wlll", "R[nknHnrfx", NULL },
+	{ "sink-of-the-dead", QUEUE, "1&Wll!", "R[nntnx", NULL },
 
+	{ "sink", POOL, "1&Wlll 2Rn 3R 2!", "R[nknrn]x", NULL },
 	{ "holder", POOL, "1Wls 2R", "Rn[HnHgnHff]x", NULL },
 	{ "sender", POOL, "1Rd 2R", "Wslx", NULL },
 	{ "receiver", POOL, "1Wslsl 2Rn", "Rdnnknrnx", NULL },
@@ -122,6 +130,9 @@ static const struct scene scenes[] = {
 	{ "feed-of-sets", LOSSY, "1R 2Ry 1y", "W1nn2nn0[s]x", NULL },
 	{ "member-of-a-set", LOSSY, "1W 2R", "R[y1s0nn]x", NULL },
 	{ "strict", LOSSY, "1R", "^Wslx", NULL },
+	{ "acquirer", LOSSY, "1R", "W[qq]x", NULL },
+	{ "stage", LOSSY, "1R", "&W[l]lllll[l1nk0lx", NULL },
+	{ "sink", LOSSY, "1&W 2R", "R1ll0[nknr1llllllll0nx", NULL },
 	{ "watched", LOSSY, "1?Ws", "R1s0x", NULL },
 	{ "batch-subscriber", LOSSY, "1W", "RB1bb0[nn]x", NULL },
 	{ "sleeper", LOSSY, "1W", "R[N]x", "1s" },
@@ -129,6 +140,7 @@ static const struct scene scenes[] = {
 	{ "publisher", LOSSLESS, "1Rd 2R", "WslFx", NULL },
 	{ "subscriber", LOSSLESS, "1W 2R", "Rd1slsl0nnknknrx", NULL },
 	{ "growth", LOSSLESS, "1R 2Wmmmx", "G[Fx", NULL },
+	{ "stage", LOSSLESS, "1R", "&W[l1n0lx", NULL },
 	{ "finder", LOSSLESS, "1R 2R", "Whh2n!1nnn0[thx", NULL },
 	{ "late-subscriber", LOSSLESS, "1Wss", "<R]nnnnnnnvx", "1sssss" },
 	{ "blocked", LOSSLESS, "1R", "WF[S]x", "1nnnnnn" },
@@ -227,6 +239,7 @@ static void act_as_writer(struct party *party, char letter)
 		{ 'c', PARTY_MEDIUM, PARTY_CLAIM, 0 },
 		{ 'o', PARTY_SMALL, PARTY_LOAN, 0 },
 		{ 'O', PARTY_SMALL, PARTY_TAIL, 0 },
+		{ 'q', PARTY_LARGE, PARTY_ACQUIRE, 0 },
 		{ 'e', PARTY_SMALL, PARTY_HASTY, 0 },
 		{ 'C', PARTY_LARGE, PARTY_CALL, WAIT_NS },
 		{ 'S', PARTY_MEDIUM, PARTY_COPY, WAIT_NS },
@@ -306,6 +319,7 @@ static void play(const char *script)
 			party_doom(cast[who]);
 			petal_channel_holds_free(cast[who]->holds);
 			petal_channel_abort(cast[who]->channel);
+			party_close_source(cast[who]);
 			cast[who]->channel = NULL;
 		} else if (*script != ' ') {
 			if (!cast[who]) {

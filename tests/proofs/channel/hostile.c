@@ -80,6 +80,8 @@ static const struct petal_channel_type corrected_type = {
 static struct mapping mappings[MAPPINGS];
 static unsigned mapping_count;
 static struct user users[USERS];
+/* The two ends of the channel from which writers forward. */
+static struct petal_channel *camera, *input;
 static uint8_t scratch[PARTY_HUGE];
 static char path[PATH_MAX];
 static uint64_t dice, calls, refused, lies, allocated, idle_calls;
@@ -257,8 +259,12 @@ static void peer_begin(void)
 {
 	uint64_t page[512];
 	off_t at = 0;
+	char source[PATH_MAX];
 
-	peer.fd = open(path, O_RDWR | O_CLOEXEC);
+	snprintf(source, sizeof(source), "%s/" PARTY_SOURCE,
+		 machine_options.folder);
+	peer.fd = open(camera && roll(3) == 0 ? source : path,
+		       O_RDWR | O_CLOEXEC);
 	EXPECT(peer.fd >= 0, "%s: %s", path, petal_strerror(errno));
 	peer.odds = 8u << roll(8);
 	peer.fickle = roll(3) ? machine_random(&dice, UINT64_MAX) : 0;
@@ -376,6 +382,37 @@ static uint32_t any_length(void)
 	return roll(32) ? lengths[roll(6)] : PARTY_HUGE;
 }
 
+static int submit_one(struct petal_channel *channel, uint32_t length,
+		      uint64_t timeout_ns)
+{
+	void *spare = NULL, *bytes = NULL;
+	int err = petal_channel_acquire(channel, length, 0, &spare);
+	uint64_t size;
+
+	if (!err)
+		err = petal_channel_acquire(channel, length, 0, &bytes);
+	if (!err)
+		err = petal_channel_submit(channel, memset(bytes, 0, length),
+					   length, timeout_ns);
+	petal_channel_discard(channel, spare);
+	petal_channel_discard(channel, bytes);
+	if (petal_channel_get_arena(channel, &bytes, &size) == 0)
+		touch(bytes, (uint32_t)size);
+	return err;
+}
+
+static int forward_one(struct petal_channel *channel, uint64_t timeout_ns)
+{
+	struct petal_channel_message message;
+	int err = petal_channel_send(camera, scratch, PARTY_LARGE, 0);
+
+	if (!err)
+		err = petal_channel_next(input, &message, 0);
+	if (err || message.length > PARTY_HUGE)
+		return err;
+	return petal_channel_forward(channel, input, &message, timeout_ns);
+}
+
 static int write_one(struct user *user, enum petal_channel_role role,
 		     uint64_t timeout_ns)
 {
@@ -384,6 +421,11 @@ static int write_one(struct user *user, enum petal_channel_role role,
 	void *bytes = scratch;
 	int err = 0;
 
+	if (camera && roll(2))
+		return forward_one(channel, timeout_ns);
+	if ((role == PETAL_CHANNEL_SEND || role == PETAL_CHANNEL_PUBLISH) &&
+	    roll(8) == 0)
+		return submit_one(channel, length, timeout_ns);
 	if (roll(3) == 0)
 		err = (roll(2) ? petal_channel_claim : petal_channel_loan)(
 			channel, length, timeout_ns, &bytes);
@@ -422,6 +464,8 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 	struct petal_channel_message batch[PARTY_BATCH];
 	int count = petal_channel_next_batch(user->channel, batch,
 					     1 + roll(PARTY_BATCH), timeout_ns);
+	uint64_t size;
+	void *arena;
 
 	if (count < 0)
 		return count;
@@ -432,6 +476,8 @@ static int read_one(struct user *user, uint64_t timeout_ns)
 				      &(uint64_t){ 0 });
 	}
 	user->message = batch[count - 1];
+	if (petal_channel_get_arena(user->channel, &arena, &size) == 0)
+		touch(arena, (uint32_t)size);
 	if (roll(4) == 0 &&
 	    petal_channel_hold(user->channel, &user->holds) >= 0) {
 		petal_channel_release(user->channel, 0);
@@ -522,7 +568,8 @@ static void act(const struct pattern *pattern, unsigned index)
 	peer.accesses = 0;
 	if (!user->channel) {
 		timeout_ns = OPEN_NS;
-		setup.flags |= (roll(6) ? 0 : PETAL_CHANNEL_FIXED) |
+		setup.flags |= (camera ? PETAL_CHANNEL_REFERENCES : 0) |
+			       (roll(6) ? 0 : PETAL_CHANNEL_FIXED) |
 			       (roll(6) ? 0 : PETAL_CHANNEL_NEWEST) |
 			       (roll(6) ? 0 : PETAL_CHANNEL_TIMES) |
 			       (roll(6) ? 0 : PETAL_CHANNEL_NO_WAKE) |
@@ -569,11 +616,31 @@ static void folder_empty(void)
 	closedir(folder);
 }
 
+static struct petal_channel *source_open(enum petal_channel_role role)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.bytes = PARTY_RING_BYTES,
+		.arena_bytes = PARTY_ARENA_BYTES,
+		.folder = machine_options.folder,
+	};
+	struct petal_channel *channel = NULL;
+
+	EXPECT(petal_channel_open_with(PARTY_SOURCE, role, &setup, &channel) ==
+		       0,
+	       "cannot open the source");
+	return channel;
+}
+
 static void round_play(const struct pattern *pattern)
 {
 	alarm(PATIENCE_S);
 	peer.fd = -1;
 	allocated = 0;
+	if (pattern->writer != PETAL_CHANNEL_CALL && roll(3) == 0) {
+		camera = source_open(PETAL_CHANNEL_PUBLISH);
+		input = source_open(PETAL_CHANNEL_SUBSCRIBE);
+	}
 	for (unsigned i = 0; i < HONEST_CALLS; i++)
 		act(pattern, roll(USERS));
 	peer_begin();
@@ -589,6 +656,9 @@ static void round_play(const struct pattern *pattern)
 		peer.accesses = 0;
 		user_close(&users[i], true);
 	}
+	petal_channel_close(camera);
+	petal_channel_close(input);
+	camera = input = NULL;
 	lie_take_back();
 	close(peer.fd);
 	folder_empty();

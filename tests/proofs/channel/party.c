@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "tests/proofs/channel/machine.h"
@@ -239,6 +240,8 @@ static void options_apply(struct party *party,
 		party->options &= ~PARTY_NEWEST;
 	if (party->options & PARTY_NEWEST)
 		setup->flags |= PETAL_CHANNEL_NEWEST;
+	if (party->options & PARTY_STAGE)
+		setup->flags |= PETAL_CHANNEL_REFERENCES;
 	if (party->options & PARTY_ALIGNED)
 		setup->alignment = 64;
 	if (party->options & PARTY_HISTORY)
@@ -311,6 +314,31 @@ void party_read_events(struct party *party)
 	}
 }
 
+static void source_open(struct party *party)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup),
+		.bytes = PARTY_RING_BYTES,
+		.arena_bytes = PARTY_ARENA_BYTES,
+		.folder = machine_options.folder,
+	};
+	char name[32];
+
+	snprintf(name, sizeof(name), PARTY_SOURCE ".%u", index_of(party));
+	EXPECT(!petal_channel_open_with(name, PETAL_CHANNEL_PUBLISH, &setup,
+					&party->camera) &&
+		       !petal_channel_open_with(name, PETAL_CHANNEL_SUBSCRIBE,
+						&setup, &party->input),
+	       "a stage cannot open its source");
+}
+
+void party_close_source(struct party *party)
+{
+	petal_channel_close(party->input);
+	petal_channel_close(party->camera);
+	party->input = party->camera = NULL;
+}
+
 int party_open(struct party *party, uint64_t ring_bytes)
 {
 	struct petal_channel_setup setup = {
@@ -333,6 +361,8 @@ int party_open(struct party *party, uint64_t ring_bytes)
 	    (err == -PETAL_ETAKEN && party_is_alone(party->is_writer)))
 		return err;
 	EXPECT_OK(party, err, "open");
+	if (party->options & PARTY_STAGE)
+		source_open(party);
 	if (party->options & PARTY_TYPED)
 		type_check(party, 1 + party->is_writer);
 	return 0;
@@ -651,6 +681,47 @@ static void call(struct party *party, uint32_t index, const void *bytes,
 		result_take(party, index, err, &answer);
 }
 
+static int submit(struct party *party, uint32_t index, uint64_t timeout_ns)
+{
+	uint32_t length = book->notes[index].length;
+	void *spare, *bytes;
+	int err = petal_channel_acquire(party->channel, length, timeout_ns,
+					&spare);
+
+	if (err)
+		return err;
+	err = petal_channel_acquire(party->channel, length, timeout_ns, &bytes);
+	if (!err) {
+		payload_fill(bytes, index, length, false);
+		memset(spare, 0, length);
+		err = petal_channel_submit(party->channel, bytes, length,
+					   timeout_ns);
+		if (err)
+			petal_channel_discard(party->channel, bytes);
+	}
+	petal_channel_discard(party->channel, spare);
+	return err;
+}
+
+/* The camera reuses each buffer that has come back, so one that comes back too early is torn. */
+static int forward(struct party *party, uint32_t index, uint64_t timeout_ns)
+{
+	uint32_t length = book->notes[index].length;
+	struct petal_channel_message message;
+	int err;
+
+	EXPECT(!petal_channel_send(party->camera,
+				   payload_fill(scratch, index, length, false),
+				   length, 0) &&
+		       !petal_channel_next(party->input, &message, 0),
+	       "a stage gets nothing from its source");
+	err = petal_channel_forward(party->channel, party->input, &message,
+				    timeout_ns);
+	EXPECT(err != PETAL_CHANNEL_COPIED, "message %u is copied", index);
+	petal_channel_release(party->input, 0);
+	return err;
+}
+
 static int offer(struct party *party, uint32_t index, enum party_way way,
 		 uint64_t timeout_ns)
 {
@@ -659,6 +730,10 @@ static int offer(struct party *party, uint32_t index, enum party_way way,
 	void *bytes = scratch;
 	int err = 0;
 
+	if (way == PARTY_ACQUIRE)
+		return submit(party, index, timeout_ns);
+	if (party->camera && length == PARTY_LARGE)
+		return forward(party, index, timeout_ns);
 	if (way == PARTY_CLAIM)
 		err = petal_channel_claim(party->channel, length, timeout_ns,
 					  &bytes);
@@ -908,6 +983,7 @@ void party_close(struct party *party)
 		book->notes[party->requests[--party->request_count].note]
 			.is_given_up = true;
 	petal_channel_close(party->channel);
+	party_close_source(party);
 	petal_channel_set_close(party->set);
 	party->set = NULL;
 	party->channel = NULL;

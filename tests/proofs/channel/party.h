@@ -22,6 +22,7 @@
  */
 
 #define PARTY_CHANNEL "proof"
+#define PARTY_SOURCE "source"
 #define PARTIES_MAX 128u
 #define PARTY_KEPT_MAX 8u
 #define PARTY_BATCH 3u
@@ -64,9 +65,10 @@ enum party_way {
 	PARTY_COPY,
 	PARTY_CLAIM,
 	PARTY_LOAN,
-	PARTY_TAIL,  /* the end of a longer loan */
-	PARTY_HASTY, /* a request whose timeout is a millisecond */
-	PARTY_CALL,  /* a request by petal_channel_call() */
+	PARTY_TAIL,    /* the end of a longer loan */
+	PARTY_ACQUIRE, /* the second of two open loans */
+	PARTY_HASTY,   /* a request whose timeout is a millisecond */
+	PARTY_CALL,    /* a request by petal_channel_call() */
 };
 
 /** enum party_option - how a party opens the channel; a role ignores those that it lacks */
@@ -82,6 +84,7 @@ enum party_option {
 	/* Only scenes ask for the next ones. */
 	PARTY_TIGHT = 1 << 6,  /* a fixed arena for two huge messages */
 	PARTY_STRICT = 1 << 7, /* it has TIMES, LOSSY and NO_WAKE */
+	PARTY_STAGE = 1 << 8,  /* it forwards its large messages */
 };
 
 /* The type that programs read, and the longer version that they write. */
@@ -96,6 +99,8 @@ struct party_held {
 struct party {
 	struct petal_channel
 		*channel; /* valid in its own process; NULL: closed */
+	struct petal_channel *camera,
+		*input; /* the two ends of a stage's source */
 	enum petal_channel_role role;
 	bool is_writer;
 	_Atomic bool is_dead;
@@ -203,6 +208,9 @@ void party_check(struct party *party);
 
 /** party_close() - close the channel, if it is open */
 void party_close(struct party *party);
+
+/** party_close_source() - close the source of a stage */
+void party_close_source(struct party *party);
 
 /** party_doom() - note that a party is about to die */
 void party_doom(struct party *party);

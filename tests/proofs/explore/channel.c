@@ -29,6 +29,7 @@ static struct {
 	uint32_t deliveries[KERNEL_RESULTS], id;
 	struct petal_channel_message kept;
 	struct channel_entry *lent;
+	struct petal_channel *output; /* of a stage */
 } * state;
 
 static void begin(void)
@@ -947,6 +948,96 @@ static void accept_the_loan(void)
 	channel_set_drop(&state->lent->pins, CHANNEL_HOLDERS);
 }
 
+/* ---- forwarding: the camera, the stage's two ends, and the sink ---- */
+
+static struct petal_channel *target_open(enum petal_channel_role role,
+					 uint32_t flags)
+{
+	struct petal_channel_setup setup = setup_of(flags);
+	struct petal_channel *channel = NULL;
+
+	explore_check(petal_channel_open_with("b", role, &setup, &channel) ==
+		      0);
+	return channel;
+}
+
+static void stage_with(enum petal_channel_role role)
+{
+	begin();
+	state->loans = true;
+	state->may_lose = role == PETAL_CHANNEL_PUBLISH;
+	put(join(PETAL_CHANNEL_SEND, 0), 2);
+	join(PETAL_CHANNEL_RECEIVE, 0);
+	state->output = target_open(role, PETAL_CHANNEL_REFERENCES);
+}
+
+static void relay_to_a_queue(void)
+{
+	stage_with(PETAL_CHANNEL_SEND);
+	*slot() = target_open(PETAL_CHANNEL_RECEIVE, 0);
+	get(state->channels[2], 0);
+}
+
+static void relay_to_a_subscriber(void)
+{
+	stage_with(PETAL_CHANNEL_PUBLISH);
+	*slot() = target_open(PETAL_CHANNEL_SUBSCRIBE, 0);
+	get(state->channels[2], 0);
+}
+
+/* The stage does not know this subscriber, like one that joins late and asks for old messages. */
+static void relay_to_a_latecomer(void)
+{
+	relay_to_a_subscriber();
+	channel_set_drop(
+		&channel_shared(state->output)->present[CHANNEL_READERS], 0);
+}
+
+static void forward_2(void)
+{
+	struct petal_channel_message message;
+
+	for (int i = 0; i < 2 && petal_channel_next(own(), &message, 0) == 0;
+	     i++) {
+		int err = petal_channel_forward(state->output, own(), &message,
+						0);
+
+		explore_check(!err || err == -ETIMEDOUT);
+		if (err)
+			return;
+		petal_channel_release(own(), 0);
+	}
+}
+
+static void no_pin_stays(void)
+{
+	struct petal_channel_message message;
+
+	while (petal_channel_next(state->channels[2], &message, 0) == 0)
+		account(&message);
+	for (uint32_t i = 0; i < 5; i++)
+		explore_check(channel_entry_is_free(
+			channel_entry(state->channels[0]->own, i)));
+}
+
+/* An acquired buffer has the lower offset, but is sent later. */
+static void submit_2(void)
+{
+	void *frames[2];
+
+	for (int i = 0; i < 2; i++)
+		explore_check(petal_channel_acquire(own(), RECORD, 0,
+						    &frames[i]) == 0);
+	for (int i = 2; i-- > 0;) {
+		petal_store((struct petal_u64 *)frames[i], ++state->sent,
+			    PETAL_RELAXED);
+		explore_write((uint64_t *)frames[i] + PLAIN_WORD, 0);
+		explore_check(
+			petal_channel_submit(own(), frames[i], RECORD, 0) == 0);
+	}
+	send_1();
+}
+
 #define MODEL_WITH(victims, title, start, end, ...)                          \
 	(&(const struct explore_model){ .name = (title),                     \
 					.setup = (start),                    \
@@ -1040,9 +1131,20 @@ const struct explore_model *const explore_models[] = {
 		   stream_continues, receive_1, deliver_a_stream),
 	MODEL("loan-moves", loan_in_flight, NULL, collect_the_loan,
 	      accept_the_loan),
+	MODEL("acquire", queue_of_buffers, all_arrive, receive_4, submit_2),
+	MODEL("relay", relay_to_a_queue, no_pin_stays, send_3, forward_2,
+	      receive_4),
+	MODEL("relay-lossy", relay_to_a_subscriber, no_pin_stays, send_3,
+	      forward_2, receive_4),
+	MODEL("relay-late", relay_to_a_latecomer, NULL, send_3, forward_2,
+	      receive_4),
 	MODEL("gaps", gaps_full, NULL, find_the_gap, note_a_gap),
 	MODEL("rewind", stub_confirmed, NULL, restore_history, send_1),
 	NULL,
 };
 
-const struct explore_excuse explore_excuses[] = { { .file = NULL } };
+const struct explore_excuse explore_excuses[] = {
+	{ "rings/channel/relay.c", "SEATED", EXPLORE_RELEASE, EXPLORE_RELAXED,
+	  "the seat's lock orders all readers; the release only binds the compiler, for a kill" },
+	{ .file = NULL },
+};

@@ -5,8 +5,8 @@
 #include "rings/channel/private.h"
 #include "tests/proofs/explore/futex.h"
 
-#define SEATS 4u /* on each side */
-#define LOCKS (2 * SEATS)
+#define SEATS 4u              /* on each side */
+#define LOCKS (4 * SEATS + 1) /* of two files, and of one relay */
 #define AREAS 16u
 #define PAGE 4096u
 #define FIRST_FD 100
@@ -26,6 +26,7 @@ struct kernel_shared {
 struct kernel_state {
 	struct futex_state futex;
 	struct petal_channel *first;
+	struct channel_table *second; /* of the file "b" */
 	const struct petal_channel *owners[LOCKS];
 	uint8_t *areas[AREAS];
 	uint32_t area_count;
@@ -125,8 +126,12 @@ void *kernel_copy(void *to, const void *from, size_t bytes)
 	if (!kernel_is_shared((uintptr_t)to) &&
 	    !kernel_is_shared((uintptr_t)from))
 		return __builtin_memmove(to, from, bytes);
+	/* A proxy has values up to its name. */
 	for (size_t at = 0; at + 16 <= bytes;
-	     at += at % 32 ? RECORD_BYTES - 16 : 16) {
+	     at += at % 32 && bytes != sizeof(struct channel_proxy)
+			   ? RECORD_BYTES - 16
+		   : at == 32 ? bytes
+			      : 16) {
 		const struct channel_ref *source =
 			(const void *)((const char *)from + at);
 		struct channel_ref *target = (void *)((char *)to + at);
@@ -209,21 +214,28 @@ int channel_table_allocate(struct petal_channel *channel, void *start,
 /* ---- locks ---- */
 
 /* The models obey the rules for roles and types, so only the locks of seats matter. */
-static const struct petal_channel **lock_enter(uint32_t byte)
+static const struct petal_channel **
+lock_enter(const struct petal_channel *channel, uint32_t byte)
 {
 	uint32_t seat = byte - CHANNEL_LOCK_SEAT(0, 0);
 	uint32_t lock = seat % CHANNEL_SEATS * 2 + seat / CHANNEL_SEATS;
 
 	if (seat >= 2 * CHANNEL_SEATS)
 		return NULL;
-	explore_check(lock < LOCKS);
+	if (byte ==
+	    CHANNEL_LOCK_SEAT(CHANNEL_READERS, CHANNEL_RELAYS_END - 1)) {
+		lock = LOCKS - 1;
+	} else {
+		explore_check(lock < 2 * SEATS);
+		lock += channel->table == kernel_state.second ? 2 * SEATS : 0;
+	}
 	petal_add(&kernel_shared.locks[lock], 1, EXPLORE_ACQ_REL);
 	return &kernel_state.owners[lock];
 }
 
 int channel_lock(const struct petal_channel *channel, uint32_t byte, short type)
 {
-	const struct petal_channel **owner = lock_enter(byte);
+	const struct petal_channel **owner = lock_enter(channel, byte);
 
 	if (owner && *owner && *owner != channel)
 		return type == F_UNLCK ? 0 : -EAGAIN;
@@ -234,16 +246,17 @@ int channel_lock(const struct petal_channel *channel, uint32_t byte, short type)
 
 bool channel_is_locked(const struct petal_channel *channel, uint32_t byte)
 {
-	const struct petal_channel **owner = lock_enter(byte);
+	const struct petal_channel **owner = lock_enter(channel, byte);
 
 	return owner && *owner && *owner != channel;
 }
 
 void channel_exit(struct petal_channel *channel)
 {
-	for (uint32_t i = 0; i < LOCKS; i++) {
+	for (uint32_t i = 0; i < LOCKS - 1; i++) {
 		if (kernel_state.owners[i] == channel)
-			channel_lock(channel, CHANNEL_LOCK_SEAT(i % 2, i / 2),
+			channel_lock(channel,
+				     CHANNEL_LOCK_SEAT(i % 2, i / 2 % SEATS),
 				     F_UNLCK);
 	}
 }
@@ -261,7 +274,7 @@ int kernel_open(const char *path)
 
 int kernel_fstat(struct stat *status)
 {
-	*status = (struct stat){ .st_mode = S_IFIFO };
+	*status = (struct stat){ .st_mode = S_IFIFO, .st_nlink = 1 };
 	return 0;
 }
 
@@ -313,7 +326,7 @@ void petal_waiter_init(struct petal_waiter *waiter, unsigned parties,
 	*waiter = (struct petal_waiter){ 0 };
 }
 
-/* ---- the one file ---- */
+/* ---- the files "a" and "b" ---- */
 
 struct petal_channel *channel_new(enum channel_mode mode)
 {
@@ -321,6 +334,7 @@ struct petal_channel *channel_new(enum channel_mode mode)
 
 	channel->mode = mode;
 	channel->index = channel->adopted = channel->claim.entry = CHANNEL_NONE;
+	channel->relay = CHANNEL_NONE;
 	if (!kernel_state.first)
 		kernel_state.first = channel;
 	return channel;
@@ -329,7 +343,7 @@ struct petal_channel *channel_new(enum channel_mode mode)
 int channel_folder_open(struct petal_channel *channel, const char *folder,
 			const char *name, bool may_create)
 {
-	channel->path = strdup("/a");
+	channel->path = strdup(name[0] == 'b' ? "/b" : "/a");
 	channel->name = channel->path + 1;
 	return FIRST_FD;
 }
@@ -340,11 +354,35 @@ int channel_enter(struct petal_channel *channel, int folder,
 {
 	channel->kind = kind;
 	channel->page_bytes = PAGE;
+	channel->id = (uint8_t)channel->name[0];
 	channel->table = (void *)kernel_shared.file;
+	if (channel->id == 'b' && !kernel_state.second) {
+		kernel_state.second =
+			(void *)(kernel_shared.file + kernel_state.file_bytes);
+		kernel_state.file_bytes +=
+			offsetof(struct channel_table, cursors[SEATS]);
+		petal_store(&kernel_state.second->shared.bytes, setup->bytes,
+			    PETAL_RELAXED);
+	}
+	if (channel->id == 'b')
+		channel->table = kernel_state.second;
 	if (channel == kernel_state.first)
 		petal_store(&channel_shared(channel)->bytes, setup->bytes,
 			    PETAL_RELAXED);
 	return 0;
+}
+
+/* The source is always "a". */
+int channel_sibling_open(struct petal_channel *channel, const char *shared_name,
+			 uint64_t id, struct petal_channel **ret_sibling)
+{
+	struct petal_channel *source = channel_new(CHANNEL_SUBSCRIBER);
+
+	explore_check(id == 'a');
+	source->side = CHANNEL_READERS;
+	channel_folder_open(source, NULL, "a", false);
+	*ret_sibling = source;
+	return channel_enter(source, FIRST_FD, CHANNEL_QUEUE, NULL);
 }
 
 bool channel_file_is_removed(const struct petal_channel *channel)

@@ -28,7 +28,7 @@
 #define KERNEL_PID 7
 #define KERNEL_RESULTS 16u
 #define KERNEL_SHARED_BYTES (1280u << 10)
-#define KERNEL_STATE_BYTES (176u << 10)
+#define KERNEL_STATE_BYTES (224u << 10)
 
 extern struct kernel_shared kernel_shared;
 extern struct kernel_state kernel_state;

@@ -30,8 +30,8 @@ on_kernel = with_hooks + {
 explored_channel = files('../../../rings/doorbell.c', '../../../shm/barrier.c',
   '../../../shm/clock.c', '../../../shm/error.c')
 foreach name : ['active', 'align', 'arena', 'bell', 'call', 'calls', 'door', 'events', 'far',
-  'open', 'order', 'pool', 'read', 'refuse', 'repair', 'room', 'seat', 'serve', 'type',
-  'type_schema', 'wait', 'way', 'write']
+  'forward', 'open', 'order', 'pool', 'read', 'reference', 'refuse', 'relay', 'repair', 'room',
+  'seat', 'serve', 'type', 'type_schema', 'wait', 'way', 'write']
   explored_channel += files('../../../rings/channel' / name + '.c')
 endforeach
 
@@ -69,7 +69,7 @@ unreached = []
 foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
   'channel_file_open', 'channel_has_unread', 'channel_load', 'channel_memory_join',
   'channel_rename', 'channel_forsaken_release', 'petal_far_json_read',
-  'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes',
+  'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'channel_sibling_close',
   'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
   'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
   'old_channel_send', 'old_channel_sweep', 'petal_channel_set_remove', 'petal_waiter_doze']

@@ -94,6 +94,7 @@ class Channel:
                  device: str | os.PathLike[str] | None = None, fixed: bool = False,
                  newest: bool = False, history: int = 0, alignment: int = 0,
                  times: bool = False, lossy: bool = False, no_wake: bool = False,
+                 references: bool = False,
                  message_type: _types.Type | DTypeLike = None,
                  answer_type: _types.Type | DTypeLike = None) -> None:
         """Open the channel, and create it if it does not exist.
@@ -113,6 +114,7 @@ class Channel:
         times: a writer reads the clock for each message, and a reader asks its writers to
         lossy: this publisher refuses lossless subscribers
         no_wake: this publisher wakes nobody, so its subscribers poll
+        references: this sender forwards without a copy, and release 0.4.0 cannot open its queue
         history: a publisher retains its last N messages, and a subscriber begins with the last N
         alignment: of payloads that are written or read in place, in bytes
         message_type, answer_type: a Type, or a numpy dtype with fields. The open fails if the
@@ -120,7 +122,8 @@ class Channel:
         """
         wishes = {"spin": spin, "replay": replay, "shared": shared, "lossless": lossless,
                   "huge_pages": huge_pages, "slow_tier": slow_tier, "fixed": fixed,
-                  "newest": newest, "times": times, "lossy": lossy, "no_wake": no_wake}
+                  "newest": newest, "times": times, "lossy": lossy, "no_wake": no_wake,
+                  "references": references}
         numbers = set(nodes)
         if not all(0 <= node < 64 for node in numbers):
             raise ValueError(f"the nodes are {sorted(numbers)}, expected numbers from 0 to 63")

@@ -56,6 +56,13 @@ class _Writer(_Lender):
         """Send a loan, or the bytes of a contiguous object. Wait while the channel is full."""
         self._handle.send(data, timeout)
 
+    def forward(self, message: Any, timeout: float | None = None) -> bool:
+        """Pass on the whole message in which a received view, array or record lies.
+
+        Return whether that has needed no copy. A sender copies unless it has references=True.
+        """
+        return self._handle.forward(message, timeout)
+
     def acquire(self, length: int, timeout: float | None = None) -> Loan:
         """As loan(), but the writer may have many of these, and send them in any order."""
         return lend(self, self._handle.acquire(length, timeout))

@@ -280,6 +280,10 @@ class _Writer(_Lender):
         """Send a loan, or the bytes of a contiguous object. Wait while the channel is full."""
         await self._send(lambda wait: self._handle.send(data, wait), data, timeout)
 
+    async def forward(self, message: Any, timeout: float | None = None) -> bool:
+        """Pass on the message of a received view or array. Return whether it needed no copy."""
+        return await self._retry(lambda wait: self._handle.forward(message, wait), timeout)
+
     async def flush(self, timeout: float | None = None) -> None:
         """For NAME@NODE: wait until the channel on that host has all messages."""
         await self._opened()

@@ -126,6 +126,14 @@ impl<'a> Message<'a> {
         crate::buffer::arena(self.channel)
     }
 
+    pub(crate) fn forward(&mut self, to: &mut Channel, wait: Duration) -> io::Result<bool> {
+        let from = self.channel.raw;
+        to.tidy(false);
+        // SAFETY: this thread has the only borrows of both channels, and the message is unfinished.
+        let result = unsafe { sys::petal_channel_forward(to.raw, from, &self.raw.0, ns(wait)) };
+        Ok(to.check(result, wait)? == 0)
+    }
+
     /// Keeps the message beyond the next one, without borrowing the channel.
     ///
     /// A receiver confirms the message by this call. After an error, the message is abandoned.

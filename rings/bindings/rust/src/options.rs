@@ -117,6 +117,8 @@ impl Options {
         lossy = PETAL_CHANNEL_LOSSY;
         /// A publisher wakes nobody, so its subscribers poll.
         no_wake = PETAL_CHANNEL_NO_WAKE;
+        /// A sender forwards without a copy, and release 0.4.0 can no longer open its queue.
+        references = PETAL_CHANNEL_REFERENCES;
     }
 
     /// A publisher retains its last `count` messages, and a subscriber begins with that many.

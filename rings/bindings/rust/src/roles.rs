@@ -197,6 +197,13 @@ methods!(Sender, Publisher => {
         buffer.submit(&mut self.0, timeout)
     }
 
+    /// Passes a received message on. Returns whether that has needed no copy.
+    ///
+    /// A sender copies unless it has [`Options::references`].
+    pub fn forward(&mut self, message: &mut Message<'_>, timeout: Duration) -> io::Result<bool> {
+        message.forward(&mut self.0, timeout)
+    }
+
     /// The addresses of a [fixed](Options::fixed) arena, to register them with a GPU or device.
     pub fn arena(&mut self) -> io::Result<Range<*mut u8>> {
         arena(&self.0)

@@ -94,6 +94,7 @@ interface! {
     const PETAL_CHANNEL_TIMES: u32 = 256;
     const PETAL_CHANNEL_LOSSY: u32 = 512;
     const PETAL_CHANNEL_NO_WAKE: u32 = 1024;
+    const PETAL_CHANNEL_REFERENCES: u32 = 2048;
     const PETAL_CHANNEL_READABLE: u32 = 1;
     const PETAL_CHANNEL_WRITABLE: u32 = 2;
     const PETAL_CHANNEL_EVENTS: u32 = 4;
@@ -208,6 +209,9 @@ interface! {
     fn petal_channel_claim(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
     fn petal_channel_acquire(channel: Handle, size: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;
     fn petal_channel_submit(channel: Handle, bytes: *const c_void, length: u32, ns: u64) -> c_int;
+    fn petal_channel_forward(
+        to: Handle, from: Handle, message: *const petal_channel_message, ns: u64
+    ) -> c_int;
     fn petal_channel_discard(channel: Handle, bytes: *const c_void) -> c_int;
     fn petal_channel_get_arena(channel: Handle, start: *mut *mut c_void, bytes: *mut u64) -> c_int;
     fn petal_channel_loan(channel: Handle, length: u32, ns: u64, bytes: *mut *mut c_void) -> c_int;

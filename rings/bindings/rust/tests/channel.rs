@@ -445,3 +445,21 @@ fn a_publisher_limits_its_readers_and_tells_its_time() -> io::Result<()> {
     assert!((BRIEF..=elapsed).contains(&Duration::from_nanos(subscriber.sent_ns()? - first_ns)));
     Ok(())
 }
+
+#[test]
+fn a_stage_forwards_in_place() -> io::Result<()> {
+    let (_folder, mut options) = Folder::new("forward");
+    options.references(true);
+    let mut camera = Sender::open_with("a", &options)?;
+    let mut input = Receiver::open_with("a", &options)?;
+    let mut output = Sender::open_with("b", &options)?;
+    let mut sink = Receiver::open_with("b", &options)?;
+    camera.send(&vec![7; LARGE], NO_WAIT)?;
+    camera.send(b"small", NO_WAIT)?;
+    assert!(output.forward(&mut input.recv(NO_WAIT)?, NO_WAIT)?);
+    assert!(!output.forward(&mut input.recv(NO_WAIT)?, NO_WAIT)?);
+    camera.send(&vec![8; LARGE], NO_WAIT)?;
+    assert!(sink.recv(NO_WAIT)?[..] == vec![7; LARGE]);
+    assert_eq!(&sink.recv(NO_WAIT)?[..], b"small");
+    Ok(())
+}
