@@ -9,6 +9,21 @@ foreach name : ['failures', 'hosts', 'records', 'roles', 'stubs', 'tasks', 'toge
     timeout: patience * 120)
 endforeach
 
+if with_fabric and add_languages('cpp', native: false, required: false)
+  test('python-camera', python,
+    args: ['-B', files('camera.py'),
+      executable('example-camera', '../examples/camera.c', dependencies: libpetalith_dep),
+      executable('example-sink', '../examples/sink.cc',
+        override_options: ['optimization=0', 'cpp_std=c++17'],
+        dependencies: libpetalith_cpp_dep),
+      petal],
+    env: {'PYTHONPATH': python_path},
+    depends: python_module,
+    suite: 'long',
+    priority: 120,
+    timeout: patience * 120)
+endif
+
 if with_fabric
   test('python-values', python,
     args: ['-B', '-X', 'dev', files('values.py')],
