@@ -267,7 +267,7 @@ def create_in_doubt():
     limits = resource.prlimit(pid, resource.RLIMIT_AS)
     resource.prlimit(pid, resource.RLIMIT_AS,
                      (pages * resource.getpagesize() + (4 << 20), limits[1]))
-    with Client(url("doubt", [1]), timeout=LIMIT_S) as client:
+    with Client("doubt@d1", timeout=LIMIT_S) as client:
         client.create("q", size=8 << 20)
     assert compare("doubt", LIMIT_S) is None
     resource.prlimit(pid, resource.RLIMIT_AS, limits)
