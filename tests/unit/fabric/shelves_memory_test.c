@@ -1690,7 +1690,8 @@ static void blocked_keys__are_counted_no_higher_than_they_are(void)
 
 	put_reminders(0);
 	counts = blocked_keys();
-	assert_in_range(counts.count, 1, REMINDERS / 5);
+	/* Only followers in memory are seen, and all of them may be on disk. */
+	assert_true(counts.count <= REMINDERS / 5);
 	assert_true(counts.is_partial);
 	for (uint64_t key = 1; key <= REMINDERS; key++) {
 		struct petal_keyed_page one = { .most = 1 };
