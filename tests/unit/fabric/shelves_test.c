@@ -922,7 +922,7 @@ static void long_messages__spill_in_a_ring_of_a_stated_size(void)
 	assert_int_equal(sim_take(sim, RING), 60);
 }
 
-/* The member counts as gone only after 5 s, and no memory comes free until then. */
+/* The member is detached only after a second, and no memory comes free until then. */
 static void stop_member(struct sim_shape shape, uint64_t after_ns, bool is_disk)
 {
 	begin_beating(3, PETAL_S(1), shape);
@@ -935,7 +935,7 @@ static void stop_member(struct sim_shape shape, uint64_t after_ns, bool is_disk)
 		sim_disk(sim, last, SIM_DISK_HUNG);
 	else
 		sim_suspend(sim, last, true);
-	sim_run(sim, PETAL_S(2));
+	sim_run(sim, PETAL_MS(950));
 	assert_true(petal_shelves_has_packs(primary()));
 	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
 		SIM_EXPECT(sim, sim->rings[RING].programs[i].held_count == 0,
