@@ -245,6 +245,8 @@ def replaced():
             while job.poll() is None and (ring_of(old, "undo", 2) or {}).get("id") == first:
                 pass
             job.kill()
+    # The last request of the killed job may still be in flight. This write comes after it.
+    assert old.ask(2, op="store-swap", key="barrier", version=0, value={})["ok"]
     if is_reserved():
         old.ask(2, op="ring-delete", name="undo", force=True)
         for op in "ring-create", "ring-open":
