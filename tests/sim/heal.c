@@ -46,7 +46,7 @@ static bool is_complete(const struct sim_ring *ring, unsigned i,
 	if (copy->state == SIM_LOST)
 		return ring->formers[i] == 0 &&
 		       strcmp(ring->config.disks[i], DAEMON_NO_INCARNATION) !=
-		       0;
+			       0;
 	return copy->state == SIM_SPEAKS &&
 	       (copy->end.epoch > old.epoch ||
 		(copy->end.epoch == old.epoch && copy->end.lsn >= old.lsn));

@@ -151,6 +151,8 @@ const struct petal_topic petal_topics[] = {
 	  .text = "After kill -9 of the primary, the ring acknowledges again in #." },
 	{ OF("failover"), "leader*", .level = "mem2", TIME, LAST,
 	  .text = "If the primary also led the registry, the ring acknowledges again in #." },
+	{ OF("balance"), "pause", "petal", TIME,
+	  .text = "While rings are balanced, the longest call of a client takes #." },
 	{ OF("idle"), "", "petal", CPU, .text = "An idle node uses # of CPU time each second." },
 	{ OF("many"), "idle", "many-queues", CPU,
 	  .text = "With many idle queues, a node uses # of CPU time each second." },
