@@ -62,6 +62,9 @@ static json_t *settings_json(const struct replica *d)
 			  "stall_ms", (json_int_t)(c->stall_ns / PETAL_MS(1)),
 			  "when_out", petal_ring_config_out_name(c->when_out));
 
+	json_object_set_new(
+		keys, "failback_ms",
+		json_integer((json_int_t)(d->failback.wait_ns / PETAL_MS(1))));
 	if (c->keep_memory_ns != 0)
 		json_object_set_new(
 			keys, "keep_memory_ms",

@@ -83,7 +83,8 @@ only() {
 make_key "$sandbox/key"
 # Node 2 has more keys, which a new node takes over.
 printf '%s\n' 'dial_ms = 2000' 'stall_ms = 1100' 'when_out = replace' 'poll_us = 0' \
-	'journal_engine = posix' 'relay_port = 7602' "group = $(id -gn)" >"$sandbox/more"
+	'journal_engine = posix' 'relay_port = 7602' 'failback_ms = 59000' \
+	"group = $(id -gn)" >"$sandbox/more"
 for i in 1 2 3 4 5 6; do
 	write_config "$i"
 done
