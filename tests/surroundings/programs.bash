@@ -61,7 +61,8 @@ judge() {
 	want=$(expected "$1")
 	# What it measures does not matter, and on a busy machine it may be nothing.
 	[[ $1:$want != bench:works ]] || want='works|too few round trips'
-	said=$(tr -s '\n' ' ' <"$sandbox/$1.err" | head -c 400)
+	said=$(tr -s '\n' ' ' <"$sandbox/$1.err")
+	said=${said:0:400}
 	# On a busy machine it may also have said what it waited for.
 	lines=$(grep -vc ': waits: ' "$sandbox/$1.err" || :)
 	if (($2 == 0)); then
