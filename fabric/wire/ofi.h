@@ -119,6 +119,7 @@ struct wire_op {
  * @posted: how many of them are in use so far
  * @buffers_mrs: one for each WIRE_RECEIVES of these. The first also covers the sends
  * @buffers: one for each send, and then one for each receive
+ * @buffer_bytes: the size of each
  * @peer_polls: see petal_wire_peer_polls()
  * @orders: how many writes were accepted
  * @starved: a send or a write was refused, because no operation was free
@@ -155,6 +156,7 @@ struct wire_link {
 	int cq_fd;
 	struct fid_mr *buffers_mrs[PETAL_WIRE_RECEIVES_MAX / WIRE_RECEIVES];
 	uint8_t *buffers;
+	uint32_t buffer_bytes;
 	uint64_t sends_busy;
 	uint64_t writes_busy;
 	unsigned lent;
@@ -323,6 +325,11 @@ static inline bool wire_tls_owes(const struct wire_link *link)
 	       wire_sealed_has_event(link->sealed, true);
 }
 
+static inline bool wire_calls_with_tls(const struct petal_wire *wire)
+{
+	return wire->keyring.encrypt != PETAL_ENCRYPT_NO;
+}
+
 /* The id by which a called node checks the token and makes its answer. */
 static inline uint32_t wire_link_called(const struct wire_link *link)
 {
@@ -421,10 +428,10 @@ uint64_t wire_cm_deadline_ns(const struct petal_wire *wire);
 
 /*
  * Makes a link. @info is for its endpoint; NULL: it is opened later, or the
- * provider has no connections.
+ * provider has no connections. @has_tls: wire_tls_open() will follow.
  */
 int wire_link_open(struct petal_wire *wire, uint32_t peer,
-		   enum wire_state state, struct fi_info *info,
+		   enum wire_state state, bool has_tls, struct fi_info *info,
 		   struct wire_link **ret_link);
 
 /* Sets the deadline of a call. Call it again when its endpoint exists. */

@@ -25,6 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "shm/clock.h"
@@ -173,7 +174,7 @@ static int link_open_buffers(struct wire_link *link)
 {
 	struct petal_wire *wire = link->wire;
 	size_t bytes =
-		(size_t)wire_link_buffer_count(link) * PETAL_WIRE_MESSAGE_MAX;
+		(size_t)wire_link_buffer_count(link) * link->buffer_bytes;
 
 	link->buffers = aligned_alloc(CM_PAGE_BYTES, bytes);
 	if (link->buffers == NULL)
@@ -186,7 +187,7 @@ static int link_open_buffers(struct wire_link *link)
 	 */
 	return wire_mr_open(wire, link->buffers,
 			    (PETAL_WIRE_SENDS_MAX + WIRE_RECEIVES) *
-				    PETAL_WIRE_MESSAGE_MAX,
+				    (size_t)link->buffer_bytes,
 			    FI_SEND | FI_RECV, &link->buffers_mrs[0]);
 }
 
@@ -252,7 +253,7 @@ static int link_open_parts(struct wire_link *link, struct fi_info *info)
 }
 
 int wire_link_open(struct petal_wire *wire, uint32_t peer,
-		   enum wire_state state, struct fi_info *info,
+		   enum wire_state state, bool has_tls, struct fi_info *info,
 		   struct wire_link **ret_link)
 {
 	struct wire_link *link;
@@ -266,6 +267,16 @@ int wire_link_open(struct petal_wire *wire, uint32_t peer,
 		return -ENOMEM;
 	link->wire = wire;
 	link->receive_count = wire->receives;
+	link->buffer_bytes = PETAL_WIRE_MESSAGE_MAX;
+	/*
+	 * With TLS, long writes travel in messages, each of which costs several system calls over
+	 * tcp. Notifications travel in frames, so they need no receives.
+	 */
+	if (has_tls && wire_has_sockets(wire)) {
+		link->receive_count = WIRE_RECEIVES;
+		link->buffer_bytes =
+			roundup(WIRE_SEALED_RECORD_MAX, CM_PAGE_BYTES);
+	}
 	link->peer = peer;
 	link->state = state;
 	link->ours = state == WIRE_CALLING;
@@ -460,7 +471,7 @@ static int cm_answer(struct petal_wire *wire, uint32_t peer,
 		err = wire_cm_may_answer(wire, peer);
 	if (err != 0)
 		return err;
-	err = wire_link_open(wire, peer, WIRE_ANSWERING, info, &link);
+	err = wire_link_open(wire, peer, WIRE_ANSWERING, has_tls, info, &link);
 	if (err != 0)
 		return cm_count_failure(wire, err);
 	petal_keyring_answer_make(&wire->keyring, wire->cluster, wire->node,
@@ -855,9 +866,7 @@ int wire_cm_token(struct wire_link *link)
 		petal_keyring_token_make(&wire->keyring, wire->cluster,
 					 wire_link_called(link), time_ns,
 					 link->token);
-	return wire->keyring.encrypt == PETAL_ENCRYPT_NO
-		       ? 0
-		       : wire_tls_open(link, link->token);
+	return wire_calls_with_tls(wire) ? wire_tls_open(link, link->token) : 0;
 }
 
 static void cm_call_send(struct wire_link *link, const struct fi_info *info)
@@ -900,6 +909,7 @@ static int cm_call(struct petal_wire *wire, uint32_t peer, struct fi_info *info)
 {
 	struct wire_link *link;
 	int err = wire_link_open(wire, peer, WIRE_CALLING,
+				 wire_calls_with_tls(wire),
 				 wire->waits ? NULL : info, &link);
 
 	if (err != 0)

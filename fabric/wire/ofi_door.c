@@ -201,7 +201,7 @@ static void guest_admit(struct petal_wire *wire, struct wire_guest *guest,
 		guest_refuse_crossing(wire, guest);
 		return;
 	}
-	err = wire_link_open(wire, peer, WIRE_ANSWERING, NULL, &link);
+	err = wire_link_open(wire, peer, WIRE_ANSWERING, has_tls, NULL, &link);
 	if (err != 0) {
 		wire->counters.refused_resources++;
 		return;
@@ -363,7 +363,8 @@ int wire_door_call(struct petal_wire *wire, uint32_t peer,
 		   const struct sockaddr_storage *address, socklen_t size)
 {
 	struct wire_link *link;
-	int err = wire_link_open(wire, peer, WIRE_CALLING, NULL, &link);
+	int err = wire_link_open(wire, peer, WIRE_CALLING,
+				 wire_calls_with_tls(wire), NULL, &link);
 
 	if (err != 0)
 		return err;

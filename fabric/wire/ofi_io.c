@@ -62,7 +62,7 @@ static struct wire_link *wire_up(const struct petal_wire *wire, uint32_t peer)
 
 static void *link_buffer(struct wire_link *link, unsigned index)
 {
-	return link->buffers + (size_t)index * PETAL_WIRE_MESSAGE_MAX;
+	return link->buffers + (size_t)index * link->buffer_bytes;
 }
 
 /* @receive: its number; 0 for a send. */
@@ -77,7 +77,7 @@ static void receive_post(struct wire_link *link, unsigned index)
 {
 	struct iovec into = {
 		.iov_base = link_buffer(link, PETAL_WIRE_SENDS_MAX + index),
-		.iov_len = PETAL_WIRE_MESSAGE_MAX,
+		.iov_len = link->buffer_bytes,
 	};
 	void *desc = link_desc(link, index);
 	struct fi_msg message = {
@@ -108,7 +108,7 @@ static void link_deepen(struct wire_link *link)
 {
 	if (wire_mr_open(link->wire,
 			 link_buffer(link, PETAL_WIRE_SENDS_MAX + link->posted),
-			 WIRE_RECEIVES * PETAL_WIRE_MESSAGE_MAX, FI_RECV,
+			 WIRE_RECEIVES * (size_t)link->buffer_bytes, FI_RECV,
 			 &link->buffers_mrs[link->posted / WIRE_RECEIVES]) == 0)
 		wire_receives_post(link);
 	else
@@ -469,7 +469,7 @@ static unsigned event_message(struct wire_link *link, const struct wire_op *op,
 			      size_t length, struct petal_wire_event *event)
 {
 	link_lend(link, op);
-	if (length == 0 || length > PETAL_WIRE_MESSAGE_MAX)
+	if (length == 0 || length > link->buffer_bytes)
 		return 0;
 	wire_event(event, PETAL_WIRE_MESSAGE, link);
 	event->bytes = link_buffer(link, PETAL_WIRE_SENDS_MAX + op->index);

@@ -63,6 +63,9 @@ void wire_tls_flush(struct wire_link *link)
 	struct wire_sealed *sealed = link->sealed;
 	struct net_bytes *out = &sealed->psk->stream.out;
 	size_t waiting = bytes_used(&sealed->waiting);
+	/* Only a peer over tcp makes an offer, and has the large buffers. */
+	size_t most = sealed->has_offer ? link->buffer_bytes
+					: PETAL_WIRE_MESSAGE_MAX;
 	bool has_sent = true;
 
 	while (has_sent && link->state == WIRE_UP) {
@@ -72,8 +75,7 @@ void wire_tls_flush(struct wire_link *link)
 			wire_link_end(link, err);
 		has_sent = false;
 		while (bytes_used(out) > 0 && link->state == WIRE_UP) {
-			size_t length =
-				MIN(bytes_used(out), PETAL_WIRE_MESSAGE_MAX);
+			size_t length = MIN(bytes_used(out), most);
 
 			if (wire_link_send(link, out->at + out->begin,
 					   (uint32_t)length) != 0)
@@ -131,9 +133,13 @@ static bool absorb(struct wire_link *link, struct petal_wire_event *events,
 			events[0] = events[i];
 			return true;
 		}
-		if (events[i].type == PETAL_WIRE_MESSAGE &&
-		    !bytes_append(&link->sealed->psk->stream.in,
-				  events[i].bytes, events[i].length))
+		if (events[i].type != PETAL_WIRE_MESSAGE)
+			continue;
+		/* Each record is opened while its copy is in the cache. */
+		if (bytes_append(&link->sealed->psk->stream.in, events[i].bytes,
+				 events[i].length))
+			wire_tls_take(link);
+		else
 			wire_link_end(link, -ENOMEM);
 	}
 	return false;

@@ -37,6 +37,7 @@
  */
 
 #define WIRE_SEALED_EXTRA_BYTES 32u
+#define WIRE_SEALED_RECORD_MAX (WIRE_FRAMES_FRAME_MAX + WIRE_SEALED_EXTRA_BYTES)
 #define WIRE_SEALED_BOX_BYTES \
 	(2 * WIRE_FRAMES_LAP_BYTES + WIRE_FRAMES_FRAME_MAX)
 /* Pushes and puts that may wait for room, beside the writes and messages that wire.h allows. */
