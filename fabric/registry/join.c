@@ -3,17 +3,6 @@
 
 #include "fabric/registry/recovery.h"
 
-unsigned registry_join_needed(unsigned voters)
-{
-	unsigned majority = voters / 2 + 1;
-
-	/*
-	 * A majority that includes us has majority - 1 others. The answers have
-	 * to include one of them.
-	 */
-	return voters - majority + (voters > 1);
-}
-
 /*
  * Whether a voter has no more than the first entry, which all members begin
  * with.

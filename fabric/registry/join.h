@@ -78,7 +78,16 @@ enum registry_verdict {
  * registry_join_needed() - how many other voters have to answer
  * @voters: the voters of the cluster, including the one that asks
  */
-unsigned registry_join_needed(unsigned voters);
+static inline unsigned registry_join_needed(unsigned voters)
+{
+	unsigned majority = voters / 2 + 1;
+
+	/*
+	 * A majority that includes us has majority - 1 others. The answers have
+	 * to include one of them.
+	 */
+	return voters - majority + (voters > 1);
+}
 
 /**
  * registry_join_decide() - decide what a voter without a log may do

@@ -130,12 +130,15 @@ rm moved/a/journal.0.new
 must init --nodes a=10.0.0.1,b=10.0.0.2,c=2001:db8::3 --cluster orders hosts
 says '10.0.0.2'
 says 'nodes.pub'
+says 'begins when 3 of its 3 nodes are up'
 [[ $(stat -c %a hosts/*.node.key | xargs) == '600 600 600' ]] || fail 'no secret keys'
 [[ $(stat -c %a hosts/*.tls.pem | xargs) == '600 600 600' ]] || fail 'no certificates'
 grep -qx 'fabric = \[2001:db8::3\]:7101' hosts/a.conf || fail 'an address is missing'
 grep -qx 'cluster = orders' hosts/b.conf || fail 'the name is missing'
 diff hosts/a.conf hosts/b.conf >"$sandbox/said" || :
 [[ $(grep -c '^[<>]' "$sandbox/said") == 2 ]] || fail 'more than the node differs'
+must init --nodes a=a,b=b,c=c,d=d,e=e,f=f,g=g seven
+says 'begins when 5 of its 7 nodes are up'
 must init --nodes one.lab=one.lab,b=two,c=10.0.0.3 named
 grep -qx 'registry = one.lab:7201' named/one.lab.conf || fail 'a host name is missing'
 refused 'no loopback address beside others' init --nodes a=127.0.1.1,b=10.0.0.2,c=10.0.0.3 mixed

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@
 #include "fabric/cli/local/pairs.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "fabric/registry/join.h"
 #include "fabric/seal.h"
 #include "shm/error.h"
 #include "shm/numa.h"
@@ -527,6 +529,20 @@ static int write_all(const struct init *init)
 
 /* The next steps. */
 
+/* Each server has a domain of its own, so the first ones get the votes. */
+static void print_beginning(const struct cli_layout *layout)
+{
+	unsigned voters = 0, needed;
+
+	for (unsigned i = 0; i < layout->count; i++)
+		voters += !layout->nodes[i].is_client;
+	voters = MIN(voters, PETAL_REGISTRY_VOTERS_MAX);
+	needed = 1 + registry_join_needed(voters);
+	printf("The cluster begins when %u of its %s%u %s are up. petal shows that.\n",
+	       needed, voters < layout->count ? "first " : "", voters,
+	       voters < layout->count ? "servers" : "nodes");
+}
+
 static void print_hosts(const struct init *init)
 {
 	printf("'%s' has the keys and a configuration for each host. On each of "
@@ -551,9 +567,8 @@ static void print_hosts(const struct init *init)
 	for (unsigned i = 0; i < init->layout.count; i++)
 		printf("     %-16s %s/%s.conf\n", init->layout.nodes[i].host,
 		       init->dir, init->layout.nodes[i].name);
-	puts("\n3. Start petald: systemctl enable --now petald\n\n"
-	     "The cluster begins when its first three nodes are up. petal shows "
-	     "that.");
+	puts("\n3. Start petald: systemctl enable --now petald\n");
+	print_beginning(&init->layout);
 	printf("Clients on other hosts need a key of petal client add, and a copy of %s/ca.pem.\n"
 	       "Keep %s/ca.key secret: petal certificate needs it for further certificates.\n",
 	       init->dir, init->dir);
