@@ -209,7 +209,7 @@ static void heard_base(void *owner, uint32_t generation, const uint8_t *base,
 	free(fsm);
 }
 
-/* This answer has no proof. So it counts only while no node has accepted this one. */
+/* Without encryption, this answer has no proof. So it counts only until a node accepts this one. */
 static void heard_removed(void *owner)
 {
 	struct petal_registry *registry = owner;

@@ -18,7 +18,9 @@
 #include <assert.h>
 #include <endian.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <netinet/in.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -411,7 +413,7 @@ static bool asks_for_tls(const struct petal_registry_link *link)
 	       !link->has_tls;
 }
 
-/* Whether a valid hello may come on this connection. */
+/* Whether such a hello may come on this connection. */
 static bool is_in_place(const struct petal_registry_link *link,
 			const struct hello *hello)
 {
@@ -479,6 +481,68 @@ static bool is_removed(const struct petal_registry_transport *transport,
 	       member_find(transport, le32toh(hello->from)) == NULL;
 }
 
+/*
+ * The proof of a removal is the answer that another cluster would give to the token, as in
+ * keyring_psk(). So it holds only for this token, which names the caller, and for this generation.
+ */
+static void removal_cluster(const struct petal_registry_transport *transport,
+			    uint32_t generation,
+			    uint8_t ret_cluster[PETAL_SEAL_CLUSTER_BYTES])
+{
+	memcpy(ret_cluster, transport->cluster, PETAL_SEAL_CLUSTER_BYTES);
+	ret_cluster[2] ^= 0xff;
+	for (unsigned i = 0; i < sizeof(generation); i++)
+		ret_cluster[4 + i] ^= (uint8_t)(generation >> 8 * i);
+}
+
+/* Our list lacks the caller's public key, so the proof uses the one in the hello. */
+static void removal_prove(const struct petal_registry_transport *transport,
+			  const struct hello *hello,
+			  uint8_t ret_proof[PETAL_SEAL_ANSWER_BYTES])
+{
+	struct petal_keyring keyring = transport->keyring;
+	struct petal_roster_entry *entry = &keyring.roster.entries[0];
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+
+	/* The keyring takes the caller from the token. If that names another node, it finds no key. */
+	keyring.has_cluster_key = false;
+	keyring.roster.count = 1;
+	snprintf(entry->name, sizeof(entry->name), "%" PRIu32,
+		 le32toh(hello->from));
+	memcpy(entry->key, hello->address, sizeof(entry->key));
+	removal_cluster(transport, generation_read(hello->generation), cluster);
+	petal_keyring_answer_make(&keyring, cluster, transport->node,
+				  hello->token, ret_proof);
+	petal_keyring_fini(&keyring);
+}
+
+static void removal_tell(struct petal_registry_link *link)
+{
+	const struct hello *hello = &link->in.hello;
+	uint8_t answer[] = REMOVED;
+
+	if (le32toh(hello->version) == HELLO_TLS)
+		removal_prove(link->transport, hello, answer);
+	link_write(link, answer, PETAL_SEAL_ANSWER_BYTES);
+}
+
+/* Whether the answer to our hello says that we were removed. */
+static bool removal_is_told(const struct petal_registry_link *link)
+{
+	const struct petal_registry_transport *transport = link->transport;
+	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
+
+	if (!transport->keyring.has_pair || link->got < PETAL_SEAL_ANSWER_BYTES)
+		return false;
+	if (!asks_for_tls(link))
+		return memcmp(link->in.bytes, REMOVED,
+			      PETAL_SEAL_ANSWER_BYTES) == 0;
+	removal_cluster(transport, transport->generation, cluster);
+	return petal_keyring_answer_check(&transport->keyring, cluster,
+					  link->peer, link->token,
+					  link->in.answer.seal) == 0;
+}
+
 /* Sends our report, and ends the connection. */
 static void question_answer(struct petal_registry_link *link,
 			    struct answer *answer)
@@ -541,15 +605,13 @@ static void hello_received(struct petal_registry_link *link)
 	uint32_t generation = generation_read(hello->generation);
 	struct answer answer = { .standing = 0 };
 
-	if (!hello_check(transport, hello)) {
-		char removed[] = REMOVED;
-
-		if (is_removed(transport, hello))
-			link_write(link, removed, PETAL_SEAL_ANSWER_BYTES);
+	if (!is_in_place(link, hello)) {
 		link_fail(link, &transport->counters.refused);
 		return;
 	}
-	if (!is_in_place(link, hello)) {
+	if (!hello_check(transport, hello)) {
+		if (is_removed(transport, hello))
+			removal_tell(link);
 		link_fail(link, &transport->counters.refused);
 		return;
 	}
@@ -701,8 +763,7 @@ static void read_cb(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
 		return;
 	}
 	link->got += (uint32_t)got;
-	if (!is_accepted(link) && transport->keyring.has_pair &&
-	    memcmp(link->in.bytes, REMOVED, PETAL_SEAL_ANSWER_BYTES) == 0)
+	if (!is_accepted(link) && removal_is_told(link))
 		transport->removed(transport->owner);
 	if (link->got < link->want)
 		return;
@@ -756,7 +817,10 @@ static bool hello_send(struct petal_registry_link *link)
 
 	if (!fits_hello(address))
 		address = transport->own;
-	if (!asks_for_tls(link))
+	if (asks_for_tls(link))
+		memcpy(hello.address, transport->keyring.public_key,
+		       sizeof(transport->keyring.public_key));
+	else
 		memcpy(hello.address, address,
 		       strnlen(address, sizeof(hello.address) - 1));
 	petal_keyring_token_make(

@@ -37,8 +37,9 @@
  * may be missing in the list of members. The report has the length of the base
  * instead of a term, and the base follows.
  *
- * A hello of version 4 asks for TLS, and has no address. The handshake follows the answer. Then the
- * same caller begins again inside TLS, with a hello of another version (proxy.h).
+ * A hello of version 4 asks for TLS, and has the caller's public key, if any, in place of the
+ * address. The handshake follows the answer. Then the same caller begins again inside TLS, with a
+ * hello of another version (proxy.h).
  *
  * Always true: at most PETAL_REGISTRY_HALF_OPEN_MAX accepted connections are
  * half-open. The next one closes the oldest of them. So a stranger that keeps
@@ -50,8 +51,9 @@
  * proves who has opened the connection, and not who has written the bytes after
  * it (fabric/seal.h). Only TLS protects these bytes.
  *
- * One refusal has an answer. A removed node with a key pair cannot prove who it is, and gets the
- * text "petalith removed".
+ * One refusal has an answer. A removed node with a key pair cannot prove who it is, but has to learn
+ * of its removal. If it asks for TLS, it gets a MAC under the pair key of both nodes, and believes
+ * nothing else. Otherwise it gets the text "petalith removed".
  *
  * A connection ends within a second when the public key of its node is revoked,
  * removed or replaced.
@@ -150,7 +152,7 @@ struct petal_registry_links {
  * @tell: returns our report for a question
  * @heard: gets the answer to our own question
  * @admits: whether C-Raft may have a connection from this member
- * @removed: a member says that this one was removed, without a proof
+ * @removed: a member says that this one was removed
  * @later: a member with a later generation has called
  * @tell_base: returns our base, from malloc(), or NULL
  * @heard_base: gets the base of another member

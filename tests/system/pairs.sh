@@ -97,6 +97,24 @@ refused "lacks the public key of 'b.node.key' for node 3" probe --config c.conf 
 mv pairs.old c.conf
 start c
 
+# A starting node does not believe in its removal without a proof. It calls again.
+stop a
+stop b
+stop c
+start a
+python3 -Sc 'import socket, sys
+with socket.create_server(("127.0.0.1", int(sys.argv[1]))) as server:
+    server.settimeout(float(sys.argv[2]))
+    for _ in range(3):
+        with server.accept()[0] as line:
+            line.recv(128, socket.MSG_WAITALL)
+            line.sendall(b"petalith removed")' \
+	"$(sed -n '/^\[node 2\]/,$s/^registry = .*://p' a.conf | sed -n 1p)" "$LIMIT_S" ||
+	fail "a forged answer stops the node: $(tail a.log)"
+[[ ! -e a/removed ]] || fail 'a forged answer removes the node'
+start b
+start c
+
 # petal probe uses the key that only its two nodes have.
 refused '--peer' probe --config a.conf --listen 127.0.0.1:0
 (inside "$petal" probe --config a.conf --peer b --listen 127.0.0.1:0) >probe.out 2>&1 &
@@ -130,7 +148,7 @@ key=$(awk '$3 == "d" { print $2 }' with-d.pub)
 for node in a b c; do
 	await grep -qs "$key" "$node/revoked"
 done
-# The removed node cannot prove who it is, and still learns why it is refused.
+# The removed node cannot prove who it is, and still gets a proof of its removal.
 sed 's/^public_keys = .*/public_keys = with-d.pub/' d.conf >gone.conf
 start gone
 await grep -q 'this node was removed from the cluster' gone.log
