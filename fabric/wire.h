@@ -655,13 +655,11 @@ struct petal_wire_counters {
 const char *petal_wire_stranger(const struct petal_wire *wire);
 
 /**
- * petal_wire_is_encrypted() - whether the connection to a peer is encrypted
+ * petal_wire_has_refused() - whether the last call of a peer was refused because it was plaintext
  *
  * Since 0.5.0.
- *
- * Return: false also if the peer is not connected.
  */
-bool petal_wire_is_encrypted(const struct petal_wire *wire, uint32_t peer);
+bool petal_wire_has_refused(const struct petal_wire *wire, uint32_t peer);
 
 /**
  * petal_wire_refusals() - count what encryption has refused

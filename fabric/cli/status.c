@@ -456,30 +456,36 @@ static void print_releases(const json_t *nodes)
 	}
 }
 
-/* A line for the nodes with encrypted traffic, and one for the others. */
+static bool has_same_traffic(const json_t *one, const json_t *other)
+{
+	return strcmp(text(one, "provider"), text(other, "provider")) == 0 &&
+	       json_equal(json_object_get(one, "encrypted"),
+			  json_object_get(other, "encrypted"));
+}
+
+/* A line for each kind of traffic, with the nodes that have it. */
 static void print_traffic(const json_t *nodes)
 {
-	const json_t *node;
-	size_t i;
+	const json_t *first, *node;
+	size_t i, k;
 
-	for (int encrypted = 0; encrypted <= 1; encrypted++) {
-		unsigned count = 0;
+	json_array_foreach (nodes, i, first) {
+		const json_t *encrypted = json_object_get(first, "encrypted");
 
-		json_array_foreach (nodes, i, node) {
-			const json_t *value =
-				json_object_get(node, "encrypted");
-
-			if (value == NULL || json_is_true(value) != encrypted)
-				continue;
-			if (count++ == 0)
-				printf("traffic  %s, %s:",
-				       text(node, "provider"),
-				       encrypted ? "encrypted" : "plaintext");
-			printf("%s %s", count > 1 ? "," : "",
-			       text(node, "name"));
+		if (encrypted == NULL)
+			continue;
+		for (k = 0; !has_same_traffic(json_array_get(nodes, k), first);)
+			k++;
+		if (k < i)
+			continue;
+		printf("traffic  %s, %s:", text(first, "provider"),
+		       json_is_true(encrypted) ? "encrypted" : "plaintext");
+		json_array_foreach (nodes, k, node) {
+			if (has_same_traffic(node, first))
+				printf("%s %s", k == i ? "" : ",",
+				       text(node, "name"));
 		}
-		if (count > 0)
-			putchar('\n');
+		putchar('\n');
 	}
 }
 

@@ -168,6 +168,16 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 	return err;
 }
 
+static void note_transport(struct daemon *d)
+{
+	struct daemon_transport *own =
+		&d->node.peers[d->node.config.self].transport;
+
+	snprintf(own->provider, sizeof(own->provider), "%s",
+		 petal_wire_provider(d->node.wire));
+	own->encrypt = d->keys.files.encrypt;
+}
+
 static int say_registry(const struct daemon *d, const char *dir, int err)
 {
 	const char *why = daemon_join_strerror(err);
@@ -362,6 +372,7 @@ static int open_parts(struct daemon *d, bool merges)
 		err = daemon_tunnel_await(d);
 	if (err != 0)
 		return err;
+	note_transport(d);
 	daemon_locks_begin(d);
 	daemon_stock_open(d);
 	err = daemon_socket_open(d);

@@ -719,20 +719,65 @@ static void add_clock(const struct daemon *d, uint32_t node, json_t *object)
 			    json_boolean(daemon_clocks_is_wrong(ahead_ns)));
 }
 
-/* Connected nodes share a provider. This node counts as encrypted if it refuses plaintext. */
+static uint32_t encrypt_of(const struct daemon *d, uint32_t node)
+{
+	return d->node.peers[node].transport.encrypt;
+}
+
+/* Whether a node that is up makes calls in plaintext. Nodes of 0.4.0 tell nothing, and do. */
+static bool has_plaintext_caller(const struct daemon *d)
+{
+	const struct petal_member_node *line;
+
+	for (uint32_t i = 0;
+	     (line = petal_member_at(&d->node.members, i)) != NULL; i++) {
+		if ((line->node == d->node.config.self ||
+		     d->node.peers[line->node].up) &&
+		    encrypt_of(d, line->node) == PETAL_ENCRYPT_NO)
+			return true;
+	}
+	return false;
+}
+
+/* Returns NULL unless encryption keeps the other node out. */
+static const char *why_not_encrypted(const struct daemon *d, uint32_t node)
+{
+	const struct daemon_peer *peer = &d->node.peers[node];
+	uint32_t own = encrypt_of(d, d->node.config.self);
+
+	/* A node without encryption still accepts our call, but its registry is refused. */
+	if (own == PETAL_ENCRYPT_YES &&
+	    (peer->up ? peer->transport.provider[0] != '\0' &&
+				peer->transport.encrypt == PETAL_ENCRYPT_NO
+		      : petal_wire_has_refused(d->node.wire, node)))
+		return "it calls in plaintext: set 'encrypt = yes' in its configuration";
+	if (own != PETAL_ENCRYPT_NO && !peer->up &&
+	    peer->call_err == -PETAL_EAUTH)
+		return "TLS with it has failed: 'encrypt' needs 0.5.0 or later on all "
+		       "nodes, and a network that leaves the bytes alone";
+	return NULL;
+}
+
+/* The answer follows from the settings of the nodes, so that each node gives the same one. */
 static void add_traffic(const struct daemon *d, uint32_t node, json_t *object)
 {
+	const char *provider = d->node.peers[node].transport.provider;
 	bool is_self = node == d->node.config.self;
+	const char *why = is_self ? NULL : why_not_encrypted(d, node);
 
+	if (why != NULL)
+		json_object_set_new(object, "refused", json_string(why));
 	if (!is_self && !d->node.peers[node].up)
 		return;
-	json_object_set_new(object, "provider",
-			    json_string(petal_wire_provider(d->node.wire)));
 	json_object_set_new(
-		object, "encrypted",
-		json_boolean(
-			is_self ? d->keys.files.encrypt == PETAL_ENCRYPT_YES
-				: petal_wire_is_encrypted(d->node.wire, node)));
+		object, "provider",
+		json_string(provider[0] != '\0'
+				    ? provider
+				    : petal_wire_provider(d->node.wire)));
+	json_object_set_new(object, "encrypted",
+			    json_boolean(encrypt_of(d, node) ==
+						 PETAL_ENCRYPT_YES ||
+					 !has_plaintext_caller(d)));
 }
 
 static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)

@@ -342,12 +342,12 @@ _nodes_ has an object for each node of the cluster:
 |  _release_
 :  the release of Petalith that the node runs; only if the node is up
 |  _refused_
-:  why the release with which the node has last connected is refused, with advice; only then
+:  why that node is refused for its release or its encryption, with advice; only then
 |  _provider_
-:  the libfabric provider of the connection, which both ends must share; only if the node is up
+:  the libfabric provider that the node uses; for 0.4.0, that of this node; only if the node is up
 |  _encrypted_
-:  whether the connection to the node is encrypted, or for this node, whether it refuses
-   plaintext; only if the node is up
+:  whether all traffic of the node with other nodes is encrypted: it has _encrypt = yes_, or no
+   node that is up has _encrypt = no_; only if the node is up
 |  _message_version_
 :  the version of the messages on which both nodes have agreed; only for other nodes that are up
 

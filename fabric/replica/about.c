@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "fabric/auth/keyring.h"
 #include "shm/error.h"
 
 uint16_t daemon_about_agree(struct daemon_versions ours,
@@ -15,7 +16,7 @@ uint16_t daemon_about_agree(struct daemon_versions ours,
 }
 
 /* The text goes into logs and to terminals, so it must be one printable word. */
-static bool is_release(const char text[DAEMON_RELEASE_BYTES])
+static bool is_word(const char text[DAEMON_RELEASE_BYTES])
 {
 	size_t length = strnlen(text, DAEMON_RELEASE_BYTES);
 
@@ -36,8 +37,23 @@ int daemon_about_read(const void *bytes, uint32_t length,
 	memcpy(&about, bytes, sizeof(about));
 	if (about.messages.least == 0 ||
 	    about.messages.least > about.messages.most ||
-	    !is_release(about.release))
+	    !is_word(about.release))
 		return -PETAL_ECORRUPT;
 	*ret_about = about;
+	return 0;
+}
+
+int daemon_transport_read(const void *bytes, uint32_t length,
+			  struct daemon_transport *ret_transport)
+{
+	struct daemon_transport transport;
+
+	if (length < sizeof(transport))
+		return -PETAL_ECORRUPT;
+	memcpy(&transport, bytes, sizeof(transport));
+	if (!is_word(transport.provider) ||
+	    transport.encrypt > PETAL_ENCRYPT_YES)
+		return -PETAL_ECORRUPT;
+	*ret_transport = transport;
 	return 0;
 }

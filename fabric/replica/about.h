@@ -38,6 +38,12 @@ struct daemon_about {
 static_assert(sizeof(struct daemon_about) == 32,
 	      "all later releases begin their ABOUT with these bytes");
 
+/* The message TRANSPORT, behind its head. It follows ABOUT, and only the status uses it. */
+struct daemon_transport {
+	char provider[DAEMON_RELEASE_BYTES]; /* of libfabric; "": unknown */
+	uint32_t encrypt;                    /* enum petal_encrypt */
+};
+
 /**
  * daemon_about_agree() - choose the version that both sides use
  *
@@ -54,5 +60,9 @@ uint16_t daemon_about_agree(struct daemon_versions ours,
  */
 int daemon_about_read(const void *bytes, uint32_t length,
 		      struct daemon_about *ret_about);
+
+/** daemon_transport_read() - the same for TRANSPORT */
+int daemon_transport_read(const void *bytes, uint32_t length,
+			  struct daemon_transport *ret_transport);
 
 #endif

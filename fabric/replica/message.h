@@ -61,6 +61,7 @@ enum message_type {
 	MESSAGE_CLOCK_ANSWER,
 	MESSAGE_NEED, /* only a head: see sizing.h */
 	MESSAGE_SLOW,
+	MESSAGE_TRANSPORT, /* struct daemon_transport */
 };
 
 struct message_head {

@@ -517,6 +517,11 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 		return on_refused(d, event->peer, event->bytes, event->length);
 	case MESSAGE_LEAVES:
 		return on_leaves(d, event->bytes, event->length);
+	case MESSAGE_TRANSPORT:
+		return daemon_transport_read(
+			       (const uint8_t *)event->bytes + sizeof(head),
+			       event->length - (uint32_t)sizeof(head),
+			       &d->peers[event->peer].transport) == 0;
 	case MESSAGE_ABOUT:
 		return on_about(d, event->peer, event->bytes, event->length);
 	default:

@@ -170,6 +170,7 @@ void daemon_peers_accept(struct replica *d, uint32_t peer)
 	if (is_first) {
 		daemon_clocks_meet(d, peer);
 		daemon_packs_peer_up(d);
+		daemon_send_transport(d, peer);
 	}
 	d->world.registry.admit(d->registry, peer);
 }
@@ -393,6 +394,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].clock_refusals = 0;
 		d->peers[a->node].inc[0] = '\0';
 		d->peers[a->node].version = 0;
+		d->peers[a->node].transport = (struct daemon_transport){ 0 };
 		petal_tenure_meet(&d->peers[a->node].tenure);
 		look_up(d, a->node);
 		daemon_send_hello(d, a->node);

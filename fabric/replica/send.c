@@ -196,6 +196,19 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 	d->world.wire.send(d->wire, peer, &whole, (uint32_t)length);
 }
 
+void daemon_send_transport(struct replica *d, uint32_t peer)
+{
+	const struct {
+		struct message_head head;
+		struct daemon_transport transport;
+	} message = { head_of(MESSAGE_TRANSPORT),
+		      d->peers[d->config.self].transport };
+
+	if (d->peers[peer].version >= MESSAGE_VERSION_CLOCKS &&
+	    message.transport.provider[0] != '\0')
+		d->world.wire.send(d->wire, peer, &message, sizeof(message));
+}
+
 void daemon_send_beat(struct replica *d, uint32_t peer)
 {
 	struct message_beat message = {

@@ -21,6 +21,8 @@ void daemon_send_members(struct replica *d, uint32_t peer, uint64_t asked_ns,
 void daemon_send_leaves(struct replica *d, uint32_t peer, uint32_t node);
 /* ABOUT: the release of this node, and the versions that it speaks. */
 void daemon_send_about(struct replica *d, uint32_t peer);
+/* TRANSPORT: the provider of this node, and its setting for encryption. */
+void daemon_send_transport(struct replica *d, uint32_t peer);
 /* TUNNEL: the port of this node's relay. */
 void daemon_send_tunnel(struct replica *d, uint32_t peer);
 void daemon_send_beat(struct replica *d, uint32_t peer);

@@ -794,6 +794,7 @@ struct daemon_peer {
 	char disk[33];
 	struct petal_tenure tenure;
 	char release[DAEMON_RELEASE_BYTES]; /* as it has last said; "": never */
+	struct daemon_transport transport;  /* zeros until it has told us */
 	enum daemon_age age;
 	uint16_t agreed; /* the version of the messages, by its last ABOUT; 0: none */
 	uint16_t version; /* the same, once this connection is accepted; else 0 */

@@ -280,6 +280,7 @@ struct petal_wire {
 	struct petal_wire_region *keyed[WIRE_KEY_CHAINS];
 	struct petal_wire_counters counters;
 	uint64_t refused_plaintext, refused_records;
+	bool is_refused[PETAL_WIRE_PEER_MAX]; /* see petal_wire_has_refused() */
 	/* The address of the last caller without a valid token. */
 	char stranger[64];
 	struct wire_gate gate;
@@ -530,7 +531,7 @@ bool wire_gather_rests(struct petal_wire *wire);
 /* ofi_tls.c */
 
 /* Returns 0; or -EPERM, and counts it, if a caller has to ask for TLS and does not. */
-int wire_tls_judge(struct petal_wire *wire, bool is_asked);
+int wire_tls_judge(struct petal_wire *wire, uint32_t peer, bool is_asked);
 
 /* Makes a new link encrypted. @token is that of its call. Returns 0 or -ENOMEM. */
 int wire_tls_open(struct wire_link *link, const uint8_t *token);

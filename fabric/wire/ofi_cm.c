@@ -465,7 +465,7 @@ static int cm_answer(struct petal_wire *wire, uint32_t peer,
 			      WIRE_TLS_MAGIC_BYTES) == 0;
 	size_t offer_bytes = 0;
 	struct wire_link *link;
-	int err = wire_tls_judge(wire, has_tls);
+	int err = wire_tls_judge(wire, peer, has_tls);
 
 	if (err == 0)
 		err = wire_cm_may_answer(wire, peer);

@@ -192,7 +192,7 @@ static void guest_admit(struct petal_wire *wire, struct wire_guest *guest,
 	struct wire_link *link;
 	int err;
 
-	if (wire_tls_judge(wire, has_tls) != 0)
+	if (wire_tls_judge(wire, peer, has_tls) != 0)
 		return;
 	if (has_tls)
 		guest->request.name.version = WIRE_NAME_VERSION;

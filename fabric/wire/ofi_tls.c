@@ -34,12 +34,12 @@ int wire_tls_open(struct wire_link *link, const uint8_t *token)
 	return link->sealed == NULL ? -ENOMEM : 0;
 }
 
-int wire_tls_judge(struct petal_wire *wire, bool is_asked)
+int wire_tls_judge(struct petal_wire *wire, uint32_t peer, bool is_asked)
 {
-	if (is_asked || wire->keyring.encrypt != PETAL_ENCRYPT_YES)
-		return 0;
-	wire->refused_plaintext++;
-	return -EPERM;
+	wire->is_refused[peer] = !is_asked &&
+				 wire->keyring.encrypt == PETAL_ENCRYPT_YES;
+	wire->refused_plaintext += wire->is_refused[peer];
+	return wire->is_refused[peer] ? -EPERM : 0;
 }
 
 /* The bytes of a write land in order only over a socket. Without an inbox, the stream serves. */
@@ -156,6 +156,7 @@ unsigned wire_tls_step(struct wire_link *link, struct petal_wire_event *events,
 	if (link->sealed->is_up && !link->is_proved &&
 	    (link->state == WIRE_UP || wire_tls_owes(link))) {
 		link->is_proved = true;
+		link->wire->is_refused[link->peer] = false;
 		wire_event(&events[count++], PETAL_WIRE_UP, link);
 		if (link->state == WIRE_UP && offer_inbox(link) != 0)
 			wire_link_end(link, -ENOMEM);
@@ -189,10 +190,9 @@ bool wire_tls_rests(struct wire_link *link)
 	       !wire_sealed_has_event(sealed, false);
 }
 
-bool petal_wire_is_encrypted(const struct petal_wire *wire, uint32_t peer)
+bool petal_wire_has_refused(const struct petal_wire *wire, uint32_t peer)
 {
-	return peer < PETAL_WIRE_PEER_MAX && wire->current[peer] != NULL &&
-	       wire->current[peer]->is_proved;
+	return peer < PETAL_WIRE_PEER_MAX && wire->is_refused[peer];
 }
 
 void petal_wire_refusals(const struct petal_wire *wire, uint64_t *ret_plaintext,

@@ -175,11 +175,12 @@ def reconfigure(node, value):
     same(petals.running.pop(node).wait(petals.limit_s), 0)
 
 
-def shows(traffic):
-    until(f"the status shows {traffic}",
-          lambda: f"tcp, {traffic}: n1, n2, n3" in subprocess.run(
-              [PETAL, "status", "--dir", PLACE / "1"], capture_output=True, text=True,
-              timeout=petals.limit_s, check=False).stdout)
+def shows(*lines, nodes=NODES):
+    for node in nodes:
+        until(f"the status of node {node} shows {lines}",
+              lambda node=node: all(line in subprocess.run(
+                  [PETAL, "status", "--dir", PLACE / str(node)], capture_output=True, text=True,
+                  timeout=petals.limit_s, check=False).stdout for line in lines))
 
 
 def refused(counter, nodes=NODES):
@@ -193,6 +194,8 @@ def turn_on():
             reconfigure(node, value)
             petals.start(node)
             petals.await_whole(["load"])
+            is_plain = value == "outgoing" and node != NODES[-1]
+            shows(f"tcp, {'plaintext' if is_plain else 'encrypted'}: n1, n2, n3")
     load.check()
     same((refused("refused_plaintext"), refused("refused_records")), (0, 0))
 
@@ -229,17 +232,18 @@ def call_in_plaintext():
     petals.spawn(3, "--allow-same-host")
     until("the wire refuses plaintext", lambda: refused("refused_plaintext", (1, 2)) > 0)
     until("the registry refuses it", lambda: status(1)["registry"]["refused"] > before)
+    shows("tcp, encrypted: n1, n2\n", "node n3 is refused, because it calls in plaintext",
+          nodes=(1, 2))
 
 
 try:
     petals.configure(encrypt="no", journal_bytes="64M", suspect_beats=100)
     petals.start(*NODES)
-    shows("plaintext")
+    shows("tcp, plaintext: n1, n2, n3")
     same(leaks("public-name"), {"fabric": True, "registry": False, "clients": True})
     make_ring(SUCCESSOR, petals, 1, "load")
     petals.await_whole(["load"])
     turn_on()
-    shows("encrypted")
     same(leaks("secret-name"), {})
     tamper()
     open_in_plaintext()

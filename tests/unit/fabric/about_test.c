@@ -58,12 +58,32 @@ static void read__refuses_each_damaged_message(void **state)
 		       -PETAL_ECORRUPT);
 }
 
+static void transport_read__refuses_each_damaged_message(void **state)
+{
+	const struct daemon_transport good = { "tcp;ofi_rxm", 2 };
+	const struct daemon_transport bad[] = { { "", 0 },
+						{ "tcp\n", 0 },
+						{ "tcp", 3 } };
+	struct daemon_transport got;
+
+	(void)state;
+	assert_int_equal(daemon_transport_read(&good, sizeof(good), &got), 0);
+	assert_memory_equal(&got, &good, sizeof(good));
+	assert_int_equal(daemon_transport_read(&good, sizeof(good) - 1, &got),
+			 -PETAL_ECORRUPT);
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+		assert_int_equal(daemon_transport_read(&bad[i], sizeof(bad[i]),
+						       &got),
+				 -PETAL_ECORRUPT);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test(agree__takes_the_newest_common_version),
 		cmocka_unit_test(read__ignores_the_fields_of_a_later_release),
 		cmocka_unit_test(read__refuses_each_damaged_message),
+		cmocka_unit_test(transport_read__refuses_each_damaged_message),
 	};
 
 	return cmocka_run_group_tests_name("about", tests, NULL, NULL);
