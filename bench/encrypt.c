@@ -27,6 +27,8 @@ int main(int argc, char **argv)
 		.bench = "encrypt",
 		TRIAL_TABLES,
 		REPLICATE_ANSWERS,
+		/* In a short leg, the rate depends on which processes happen to share a CPU. */
+		.leg_times = 4,
 	};
 
 	return trial_main(&trial, argc, argv);

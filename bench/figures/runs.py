@@ -57,7 +57,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "calls": (30, 5, "calls --dir /dev/shm"),
     "costs": (90, 9, "costs --dir /dev/shm"),
     "spread": (150, 10, "spread --dir /dev/shm"),
-    "encrypt": (25, 10, "encrypt --quick --dir /dev/shm"),
+    "encrypt": (110, 15, "encrypt --dir /dev/shm"),
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
     "balance": (120, 5, "balance --dir /dev/shm"),
