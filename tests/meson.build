@@ -801,6 +801,7 @@ if with_tests
     'channel-matrix': 'system/channel_matrix.py',
     'compat-2-channels': 'compat/channels.py',
     'compat-3-channels': 'compat/channels-3.py',
+    'compat-4-channels': 'compat/channels-4.py',
   }
     test(name, find_program('apart'),
       args: [files(script), party],

@@ -13,6 +13,8 @@
  *    peers                                       ok COUNT
  *    memory                                      ok PAGES PAGE_BYTES NODES DEVICE
  *    where                                       ok ADDRESS NODES, of the last message's pages
+ *    output ROLE FLAGS                           ok; opens NAME-out, since release 0.5.0
+ *    forward                                     ok referred, or ok copied; the last message
  *
  * The number of a message determines all its bytes. The program closes the channel at the end of
  * its input. With RELEASE_2, it uses only the functions of release 0.2.0.
@@ -31,7 +33,8 @@
 
 #define LENGTH_MAX (8u << 20)
 
-static struct petal_channel *channel;
+static const char *name;
+static struct petal_channel *channel, *output;
 static struct petal_channel_message message;
 static uint8_t bytes[LENGTH_MAX];
 
@@ -160,6 +163,30 @@ static const char *explain(int err)
 
 #endif
 
+#ifdef PETAL_CHANNEL_COPIED
+
+static int open_output(uint32_t role, uint32_t flags)
+{
+	const struct petal_channel_setup setup = { .size = sizeof(setup),
+						   .flags = flags };
+	char own[128];
+
+	snprintf(own, sizeof(own), "%s-out", name);
+	return petal_channel_open_with(own, (enum petal_channel_role)role,
+				       &setup, &output);
+}
+
+static int forward(void)
+{
+	int result = petal_channel_forward(output, channel, &message,
+					   PETAL_CHANNEL_FOREVER);
+
+	return result < 0 ? result
+			  : printf("ok %s\n", result ? "copied" : "referred");
+}
+
+#endif
+
 /* Return: 0: the answer is "ok"; above 0: the answer has been printed; below 0: an error. */
 static int obey(const char *line)
 {
@@ -187,6 +214,12 @@ static int obey(const char *line)
 		return next_by_epoll();
 	if (strcmp(command, "where") == 0)
 		return show_where();
+#ifdef PETAL_CHANNEL_COPIED
+	if (strcmp(command, "output") == 0)
+		return open_output(number, length);
+	if (strcmp(command, "forward") == 0 && output)
+		return forward();
+#endif
 	return ask_about(command);
 }
 
@@ -205,12 +238,15 @@ int main(int argc, char **argv)
 
 	if (argc < 3)
 		return 2;
+	name = argv[2];
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	err = open_channel((enum petal_channel_role)strtoul(argv[1], NULL, 10),
 			   argc - 2, argv + 2);
 	report(err);
 	while (err == 0 && fgets(line, sizeof(line), stdin))
 		report(obey(line));
+	if (output)
+		petal_channel_close(output);
 	petal_channel_close(channel);
 	return 0;
 }
