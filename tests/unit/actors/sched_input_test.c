@@ -203,6 +203,33 @@ static void subscribe__a_large_message_is_read_in_place(void **state)
 	end(channel);
 }
 
+static void subscribe__polls_while_a_publisher_wakes_nobody(void **state)
+{
+	const struct petal_channel_setup setup = {
+		.size = sizeof(setup), .flags = PETAL_CHANNEL_NO_WAKE
+	};
+	struct petal_channel *channel = begin(PETAL_CHANNEL_PUBLISH);
+
+	(void)state;
+	listen_as(PETAL_CHANNEL_SUBSCRIBE, spawn(serve, NULL, 0));
+	await_quiet();
+	/* No chores from now on, so only the publisher's open and the timer wake the input. */
+	petal_store(&sched->chores_ns, PETAL_CLOCK_NEVER - 1, PETAL_RELAXED);
+	petal_channel_close(channel);
+	assert_ok(petal_channel_open_with("in", PETAL_CHANNEL_PUBLISH, &setup,
+					  &channel));
+	for (uint32_t i = 0; i < 20; i++) {
+		seen.posts_at = i + 1;
+		send_word(channel, i);
+		await_heard();
+	}
+	assert_int_equal(seen.wrong, 0);
+	/* The timer ends with that publisher, or the scheduler would never be quiet. */
+	petal_channel_close(channel);
+	await_quiet();
+	petal_sched_close(sched);
+}
+
 static void serve__answers_come_from_any_actor_in_any_order(void **state)
 {
 	struct petal_channel *channel = begin(PETAL_CHANNEL_CALL);
@@ -621,6 +648,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(receive__each_message_comes_once_and_in_order),
 		cmocka_unit_test(subscribe__a_large_message_is_read_in_place),
+		cmocka_unit_test(
+			subscribe__polls_while_a_publisher_wakes_nobody),
 		cmocka_unit_test(
 			serve__answers_come_from_any_actor_in_any_order),
 		cmocka_unit_test(serve__unanswered_requests_expire),
