@@ -565,6 +565,29 @@ static void leave_the_common_pipe(void)
 	receive_1();
 }
 
+static void subscriber_alone(void)
+{
+	begin();
+	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+}
+
+static void ask_for_the_timeout(void)
+{
+	petal_channel_fd_timeout_ns(own());
+}
+
+static void publish_without_waking(void)
+{
+	join(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_NO_WAKE);
+}
+
+/* The subscriber keeps the flags of its peers until the next change. */
+static void subscriber_polls(void)
+{
+	explore_check(petal_channel_fd_timeout_ns(state->channels[0]) ==
+		      CHANNEL_POLL_NS);
+}
+
 /* ---- requests ---- */
 
 static void ask(struct petal_channel *caller)
@@ -1102,6 +1125,8 @@ const struct explore_model *const explore_models[] = {
 	      send_1),
 	MODEL("own-pipe-again", common_pipe, descriptor_is_readable,
 	      leave_the_common_pipe, send_1),
+	MODEL("no-wake", subscriber_alone, subscriber_polls,
+	      ask_for_the_timeout, publish_without_waking),
 	MODEL("call", requests, all_arrive, serve_2, collect_and_ask),
 	MODEL("call-buffers", requests_in_buffers, all_arrive, serve_2,
 	      collect_and_ask),
@@ -1146,5 +1171,7 @@ const struct explore_model *const explore_models[] = {
 const struct explore_excuse explore_excuses[] = {
 	{ "rings/channel/relay.c", "SEATED", EXPLORE_RELEASE, EXPLORE_RELAXED,
 	  "the seat's lock orders all readers; the release only binds the compiler, for a kill" },
+	{ "rings/channel/way.c", "SEATED", EXPLORE_ACQUIRE, EXPLORE_RELAXED,
+	  "seq_cst loads follow, which the explorer never runs early; processors do" },
 	{ .file = NULL },
 };
