@@ -18,7 +18,7 @@
 
 #include "rings/channel_look.h"
 
-#define BATCH 64u
+#define BATCH 256u
 #define FLUSH_NS PETAL_MS(100) /* a kill loses what is not flushed */
 #define SEARCH_NS PETAL_MS(250)
 #define NAP_MIN_NS PETAL_US(20)
@@ -32,6 +32,7 @@ struct track {
 	uint16_t stream;                       /* 0: none yet */
 	uint32_t at, count;                    /* in the batch */
 	uint64_t taken_ns;                     /* when the batch was read */
+	uint64_t last_ns;                      /* of the batch's last message */
 	uint64_t sent_ns; /* of the message @at; PETAL_CLOCK_NEVER: there is none */
 	struct petal_channel_message batch[BATCH];
 };
@@ -170,6 +171,15 @@ static void track_declare(struct recorder *recorder, struct track *track)
 	track->type = type;
 }
 
+static uint64_t track_time(const struct track *track, uint32_t index)
+{
+	uint64_t ns;
+
+	if (petal_channel_sent_ns(track->channel, &track->batch[index], &ns))
+		return track->taken_ns;
+	return ns < track->taken_ns ? ns : track->taken_ns;
+}
+
 static void track_fill(struct recorder *recorder, struct track *track)
 {
 	int count = petal_channel_next_batch(track->channel, track->batch,
@@ -179,6 +189,7 @@ static void track_fill(struct recorder *recorder, struct track *track)
 	track->count = count > 0 ? (uint32_t)count : 0;
 	if (count > 0) {
 		track->taken_ns = petal_clock_now_ns();
+		track->last_ns = track_time(track, track->count - 1);
 		track_declare(recorder, track);
 		return;
 	}
@@ -190,17 +201,18 @@ static void track_fill(struct recorder *recorder, struct track *track)
 		fail(recorder, track->channel, count);
 }
 
-/* Finds the track's next message, and its time. */
-static void track_peek(struct recorder *recorder, struct track *track)
+/*
+ * Finds the track's next message, and its time. A batch comes from one publisher, so the messages
+ * between two with the same time have that time, too. In a fast stream, that is nearly all of them.
+ */
+static inline void track_peek(struct recorder *recorder, struct track *track)
 {
 	if (track->at == track->count && track->channel != NULL)
 		track_fill(recorder, track);
 	if (track->at == track->count)
 		track->sent_ns = PETAL_CLOCK_NEVER;
-	else if (petal_channel_sent_ns(track->channel, &track->batch[track->at],
-				       &track->sent_ns) < 0 ||
-		 track->sent_ns > track->taken_ns)
-		track->sent_ns = track->taken_ns;
+	else if (track->at == 0 || track->sent_ns != track->last_ns)
+		track->sent_ns = track_time(track, track->at);
 }
 
 static void flush(struct recorder *recorder)

@@ -41,20 +41,24 @@ struct mcap_writer {
 	struct stream streams[MCAP_IDS]; /* from 1 */
 };
 
-/* Returns space at the end; NULL: the writer has failed. */
-static uint8_t *extend(struct buffer *buffer, size_t length)
+static __attribute__((noinline)) void grow(struct buffer *buffer, size_t length)
 {
-	if (*buffer->err == 0 && length >= buffer->size - buffer->length) {
-		size_t size = buffer->size * 2 + length + 64;
-		uint8_t *bytes = realloc(buffer->bytes, size);
+	size_t size = buffer->size * 2 + length + 64;
+	uint8_t *bytes = realloc(buffer->bytes, size);
 
-		if (bytes == NULL) {
-			*buffer->err = -ENOMEM;
-		} else {
-			buffer->bytes = bytes;
-			buffer->size = size;
-		}
+	if (bytes == NULL) {
+		*buffer->err = -ENOMEM;
+		return;
 	}
+	buffer->bytes = bytes;
+	buffer->size = size;
+}
+
+/* Returns space at the end; NULL: the writer has failed. */
+static inline uint8_t *extend(struct buffer *buffer, size_t length)
+{
+	if (length >= buffer->size - buffer->length && *buffer->err == 0)
+		grow(buffer, length);
 	if (*buffer->err != 0)
 		return NULL;
 	buffer->length += length;
