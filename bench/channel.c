@@ -69,6 +69,15 @@
 			AERON(.bytes = (length))                              \
 		}                                                             \
 	}
+#define RECORDER(name, remark, ...)                                    \
+	{                                                              \
+		name, remark, channel_stream, channel_stream_recorder, \
+			.role = PETAL_CHANNEL_PUBLISH, __VA_ARGS__     \
+	}
+#define RECORDER_AT(millions)                                           \
+	RECORDER("paced-" #millions "m",                                \
+		 #millions " million messages a second", .flags = SPIN, \
+		 .gap_ns = 1000 / (millions))
 #define HUNDRED PACED(PETAL_US(50)), .lanes = 100
 
 struct channel_case {
@@ -116,8 +125,9 @@ static struct channel_case cases[] = {
 	{ "recorded", .ways = {
 		{ "subscriber", "a broadcast to a spinning subscriber", BOTH(channel_stream),
 		  .role = PETAL_CHANNEL_PUBLISH, .flags = SPIN },
-		{ "recorder", "the same to petal channel record", channel_stream,
-		  channel_stream_recorder, .role = PETAL_CHANNEL_PUBLISH, .flags = SPIN },
+		RECORDER("recorder", "the same to petal channel record", .flags = SPIN),
+		RECORDER("no-loss", "with --lossless", .flags = SPIN | PETAL_CHANNEL_LOSSLESS),
+		RECORDER_AT(1), RECORDER_AT(2), RECORDER_AT(5), RECORDER_AT(10),
 	} },
 	{ "senders", .ways = {
 		BARE(),
@@ -218,7 +228,7 @@ static struct channel_case cases[] = {
 #define CASES (sizeof(cases) / sizeof(*cases))
 #define LEGS_MAX (PETAL_OPTIONS_ROUNDS_MAX * (WAYS_MAX + 1))
 
-enum figure { P50, P99, P999, COMPARED, CPU, FIGURES };
+enum figure { P50, P99, P999, COMPARED, CPU, ARRIVED, FIGURES };
 
 /* The legs of one way. */
 struct entry {
@@ -279,6 +289,7 @@ static bool entry_run(struct bench *bench, struct entry *entry)
 	entry->figures[P99][entry->legs] = score->p99_ns;
 	entry->figures[P999][entry->legs] = score->p999_ns;
 	entry->figures[COMPARED][entry->legs] = score->ns;
+	entry->figures[ARRIVED][entry->legs] = 1 - score->missed;
 	entry->figures[CPU][entry->legs++] = score->cpu_ns;
 	return true;
 }
@@ -356,9 +367,29 @@ static void entries_compare(struct entry *entries, unsigned count)
 	}
 }
 
+static double entry_median(struct entry *entry, enum figure figure)
+{
+	return petal_median(entry->figures[figure], entry->legs);
+}
+
+/* Rounds down, so 100 means that no message was lost. */
+static unsigned percent(double share)
+{
+	return (unsigned)(100 * share);
+}
+
+static void note_arrived(struct entry *entry, char *note, size_t size)
+{
+	const double median = entry_median(entry, ARRIVED);
+
+	petal_note_add(note, size, "; %u %% (%u to %u) arrived",
+		       percent(median), percent(entry->figures[ARRIVED][0]),
+		       percent(entry->figures[ARRIVED][entry->legs - 1]));
+}
+
 /* Each part of the note begins with "; ". */
-static void entry_note(const struct entry *entry,
-		       const struct channel_case *one, char *note, size_t size)
+static void entry_note(struct entry *entry, const struct channel_case *one,
+		       char *note, size_t size)
 {
 	const char *words = entry->last.note;
 
@@ -374,15 +405,13 @@ static void entry_note(const struct entry *entry,
 	if (entry->ratios.count > 0 && one->has_difference)
 		note_difference(&entry->ratios, note, size);
 	petal_note_add(note, size, "%s", entry->against);
+	if (entry->legs > 0 && entry->way->first == channel_stream &&
+	    entry->way->role == PETAL_CHANNEL_PUBLISH)
+		note_arrived(entry, note, size);
 	if (*entry->way->remark)
 		petal_note_add(note, size, "; %s", entry->way->remark);
 	if (*words)
 		petal_note_add(note, size, "; %s", words);
-}
-
-static double entry_median(struct entry *entry, enum figure figure)
-{
-	return petal_median(entry->figures[figure], entry->legs);
 }
 
 static uint64_t whole(double ns)

@@ -58,6 +58,7 @@ struct channel_way {
 	enum channel_shape shape;
 	uint32_t idle;  /* further senders of the channel, which send nothing */
 	uint32_t lanes; /* channels that one thread reads; 0: one */
+	uint32_t gap_ns; /* between the sends of a paced channel_stream(); 0: none */
 	bool is_batch;
 	bool has_set; /* the reader uses a wait set */
 	bool is_warm; /* the sender repeats its claim during a pause */
@@ -74,6 +75,7 @@ struct channel_score {
 	double max_ns;
 	double ns; /* the figure that is compared with the floor's */
 	double cpu_ns;
+	double missed; /* share of the messages that the first subscriber has not got */
 	char version[64];
 	char note[384];
 };
@@ -97,7 +99,7 @@ struct channel_seat {
 /* The memory that the parties of a leg share. */
 struct channel_court {
 	struct petal_u32 arrivals;
-	struct petal_u32 steps[2]; /* of each party of channel_load.h */
+	struct petal_u32 steps[2]; /* the progress of each party */
 	struct channel_seat seats[CHANNEL_PARTIES_MAX];
 	struct channel_score score;
 	/* For the floors: the bytes to party 0, and those to party 1. */

@@ -12,9 +12,9 @@
 #include "bench/channel_small.h"
 #include "bench/method/nest.h"
 #include "bench/method/ticks.h"
-#include "rings/channel_look.h"
 
 #define BATCH 1024u /* messages in a sample */
+#define GROUP UINT64_C(16)
 
 ALWAYS int write_all(struct channel_leg *leg,
 		     int (*send)(struct channel_leg *leg, uint64_t sequence))
@@ -49,6 +49,8 @@ ALWAYS int write_all(struct channel_leg *leg,
 			       (double)(leg->samples->count * BATCH);
 	while (err == 0 && ends-- > 0)
 		err = send(leg, 0);
+	/* [END] A party that sees this word also finds the last message. */
+	petal_store(&leg->court->steps[0], 1, PETAL_RELEASE(END));
 	return err;
 }
 
@@ -93,10 +95,27 @@ static int read_all(struct channel_leg *leg)
 	}
 	leg->seat->messages = taken + lost;
 	if (leg->party == 1 && lost > 0)
-		snprintf(leg->court->score.note, sizeof(leg->court->score.note),
-			 "the subscriber missed %.0f %% in the last round",
-			 100.0 * (double)lost / (double)(taken + lost));
+		leg->court->score.missed =
+			(double)lost / (double)(taken + lost);
 	return result == CHANNEL_END ? 0 : result;
+}
+
+/* Sends in groups, because one reading of the clock may take longer than a gap. */
+ALWAYS int paced_send(struct channel_leg *leg, uint64_t sequence)
+{
+	static uint64_t due;
+
+	if (sequence % GROUP == 1) {
+		const uint64_t gap =
+			channel_leg_ticks(leg, GROUP * leg->way->gap_ns);
+		const uint64_t now = petal_ticks();
+
+		/* A publisher that was interrupted does not catch up in a burst. */
+		due = due + gap > now ? due + gap : now;
+		while (petal_ticks() < due)
+			;
+	}
+	return small_send(leg, sequence);
 }
 
 int channel_stream(struct channel_leg *leg)
@@ -111,20 +130,13 @@ int channel_stream(struct channel_leg *leg)
 	if (err < 0)
 		return err;
 	channel_leg_meet(leg);
-	return leg->party ? read_all(leg) : write_all(leg, small_send);
+	if (leg->party)
+		return read_all(leg);
+	return way->gap_ns ? write_all(leg, paced_send)
+			   : write_all(leg, small_send);
 }
 
-static bool has_publisher(const char *name)
-{
-	struct petal_channel_snapshot *snapshot = NULL;
-	bool has = petal_channel_look(name, NULL, &snapshot) == 0 &&
-		   petal_channel_snapshot_state(snapshot)->writers > 0;
-
-	petal_channel_snapshot_free(snapshot);
-	return has;
-}
-
-/* Runs the recorder until the publisher has left. Its output goes to @out. */
+/* Runs the recorder until the stream has ended. Its output goes to @out. */
 static int recorder_run(struct channel_leg *leg, const char *petal,
 			const char *file, int out)
 {
@@ -136,6 +148,8 @@ static int recorder_run(struct channel_leg *leg, const char *petal,
 		dup2(out, STDOUT_FILENO);
 		dup2(out, STDERR_FILENO);
 		execl(petal, "petal", "channel", "record", file, leg->way->impl,
+		      leg->way->flags & PETAL_CHANNEL_LOSSLESS ? "--lossless"
+							       : NULL,
 		      NULL);
 		_exit(127);
 	}
@@ -147,7 +161,7 @@ static int recorder_run(struct channel_leg *leg, const char *petal,
 	channel_leg_meet(leg);
 	do
 		usleep(20000);
-	while (has_publisher(leg->way->impl));
+	while (!petal_load(&leg->court->steps[0], PETAL_ACQUIRE(END)));
 	kill(pid, SIGINT);
 	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -ECHILD;
 }
@@ -166,9 +180,7 @@ static int recorder_count(struct channel_leg *leg, int out)
 	lost = strtoull(row, NULL, 10);
 	leg->seat->messages =
 		taken + lost - 1; /* the last one ends the stream */
-	snprintf(leg->court->score.note, sizeof(leg->court->score.note),
-		 "the recorder missed %.0f %% in the last round",
-		 100.0 * (double)lost / (double)(taken + lost));
+	leg->court->score.missed = (double)lost / (double)(taken + lost);
 	return 0;
 }
 

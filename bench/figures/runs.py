@@ -29,8 +29,11 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "rtt": (80, 10, "rtt --quick --bytes 8 --case busy"),
     "peers": (100, 20, "channel --quick --case senders,batch,echo,paced,silence,hundred"),
     "channel": (100, 10, "channel --quick --case "
-                         "trip,epoll,epoll-busy,stream,large,count,open,language,numpy,"
-                         "recorded,in-place"),
+                         "trip,epoll,epoll-busy,stream,large,count,open,language,numpy"),
+    "peer-sizes": (60, 11, "channel --quick --case stream-256,stream-1k,stream-4k,stream-16k,echo"),
+    "python-array": (15, 10, "channel --quick --case in-place"),
+    "sleepers": (20, 1, "channel --case bystanders --only -200"),
+    "recording": (40, 9, "channel --case recorded"),
     "python-calls": (30, 14, "channel --quick --case python,python-pause"),
     "stream": (45, 10, "stream --quick --bytes 64"),
     "queue": (120, 10, "queue --quick --case w1:memory,pause,w64:disk --dir {disk}"),
@@ -40,6 +43,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "failover": (70, 10, "failover --quick --dir {disk}"),
     "actors": (200, 3, "actors --quick"),
     "loan": (20, 10, "loan"),
+    "far-loan": (45, 3, "far_loan"),
     "inbox": (30, 7, "inbox"),
     "turns": (150, 5, "turns --case w64 --dir /dev/shm"),
     "bank": (90, 9, "bank --dir {disk}"),

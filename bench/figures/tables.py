@@ -142,6 +142,16 @@ def peers(sheet: Sheet) -> Lines:
 
 
 @table
+def peer_sizes(sheet: Sheet) -> Lines:
+    yield ["work", "measure", "Petalith / Aeron"]
+    for size, case in (("256 B", "256"), ("1 KiB", "1k"), ("4 KiB", "4k"), ("16 KiB", "16k")):
+        yield [f"stream of {size}, spinning", "rate",
+               sheet.cell(against("aeron"), "peer-sizes", case=f"stream-{case}", impl="queue")]
+    yield ["round trip of 64 B, default options", "time",
+           sheet.cell(against("aeron", "p50"), "peer-sizes", case="echo", impl="default")]
+
+
+@table
 def rpc(sheet: Sheet) -> Lines:
     def figures(impl: str, wait: str) -> list[str]:
         return [cell for case in ("", "pause")
@@ -172,6 +182,33 @@ def python_calls(sheet: Sheet) -> Lines:
                         ("`multiprocessing.Pipe`", "pipe"), ("pyzmq over ipc", "pyzmq")):
         yield [title, *(cell for case in ("python", "python-pause")
                         for cell in sheet.cells([US, RATIO], "python-calls", impl=impl, case=case))]
+
+
+@table
+def python_array(sheet: Sheet) -> Lines:
+    yield ["a loan of 64 KiB and its receipt in Python", "x the time of a plain view"]
+    yield ["as a numpy array", sheet.cell(RATIO, "python-array", impl="array")]
+
+
+@table
+def sleepers(sheet: Sheet) -> Lines:
+    yield ["publisher", "system calls for each send"]
+    for title, impl in (("`FIXED`", "sleepers-200"), ("`FIXED` and `NO_WAKE`", "no-wake-200")):
+        yield [title, sheet.cell(noted(r"([\d.]+) system calls"), "sleepers", impl=impl)]
+
+
+@table
+def recording(sheet: Sheet) -> Lines:
+    arrived = noted(r"(\d+) % (\(.*?\)) arrived", r"\1 \2")
+    yield ["publisher", "reader", "million sent a second", "x the first row", "arrived, %"]
+    for pace, reader, impl in (
+        ("flat out", "a spinning subscriber", "subscriber"),
+        ("flat out", "the recorder", "recorder"),
+        ("flat out", "the recorder, `--lossless`", "no-loss"),
+        *(("paced", "the recorder", f"paced-{millions}m") for millions in (1, 2, 5, 10)),
+    ):
+        rate, ratio, share = sheet.cells([MILLIONS, SHARE, arrived], "recording", impl=impl)
+        yield [pace, reader, rate, ratio if impl in ("recorder", "no-loss") else "", share]
 
 
 @table
@@ -237,9 +274,6 @@ def channel(sheet: Sheet) -> Lines:
         ("language", "c++", "one call in C++; a thread sends and receives 64 B", ns, "C"),
         ("language", "rust", "the same in Rust", ns, "C"),
         ("numpy", "array-64m", "an array of 64 MiB to three subscribers", us, "an array of 64 B"),
-        ("in-place", "array", "a loan and its receipt in Python, as an array", us, "a plain view"),
-        ("recorded", "recorder", "a broadcast of 64 B while it is recorded", rate,
-         "a spinning subscriber"),
     ):
         figure, ratio = sheet.cells([show or us, RATIO], "channel", case=case, impl=impl)
         yield [f"`{case}`", work, figure if show else "", floor, ratio]
@@ -284,6 +318,14 @@ def loans(sheet: Sheet) -> Lines:
                                 ("a loan of 64 MiB", "petal-loan", 64 << 20)):
         time, ratio = sheet.cells([US, noted(r"([\d.]+) x")], "loan", impl=impl, bytes=length)
         yield [title, time, ratio if impl == "petal-loan" else ""]
+
+
+@table
+def far_loans(sheet: Sheet) -> Lines:
+    yield ["work", "compared with", "ratio"]
+    for title, other, impl in (("a call beside the stream", "its time alone", "petal-beside-loans"),
+                               ("the stream", "the rate of a channel", "petal-loan")):
+        yield [title, other, sheet.cell(noted(r"([\d.]+) x"), "far-loan", impl=impl)]
 
 
 @table

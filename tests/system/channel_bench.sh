@@ -21,7 +21,9 @@ rows() {
 rows 6 --case trip
 rows 4 --only epoll
 rows 7 --case stream
-rows 2 --case recorded
+rows 7 --case recorded
+grep -qE '100 % \(100 to 100\) arrived; with --lossless|not run: ' "$sandbox/rows" ||
+	fail "a lossless recorder misses messages: $(cat "$sandbox/rows")"
 rows 2 --case in-place
 rows 5 --case senders
 rows 3 --case batch

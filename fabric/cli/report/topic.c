@@ -44,6 +44,8 @@ const struct petal_topic petal_topics[] = {
 	{ OF("channel"), "epoll", "channel-fd",
 	  .text = "Between processes that sleep in epoll, a round trip takes #." },
 	{ OF("channel"), "stream", "queue", RATE },
+	{ OF("channel"), "recorded", "no-loss", RATE,
+	  .text = "Without a loss, the recorder writes # messages a second." },
 	{ OF("channel"), "python", "petalith",
 	  .text = "In Python, a call takes # while calls are so dense that the channel spins." },
 	{ OF("channel"), "python-pause", "petalith",
