@@ -385,8 +385,8 @@ static uint32_t tag_of(const struct gate *gate,
 }
 
 /* Moves the first letter of a queue into the ring. Return: false: it has to wait. */
-static bool copy_out(struct thread *t, struct gate *gate,
-		     struct petal_letter **queue)
+static inline __attribute__((always_inline)) bool
+copy_out(struct thread *t, struct gate *gate, struct petal_letter **queue)
 {
 	const struct petal_letter *letter = (*queue)->next;
 	const uint64_t tag = tag_of(gate, letter);
@@ -412,7 +412,8 @@ static bool copy_out(struct thread *t, struct gate *gate,
 	return true;
 }
 
-static void flush_bulk(struct thread *t, struct gate *gate)
+static __attribute__((noinline)) void flush_bulk(struct thread *t,
+						 struct gate *gate)
 {
 	const uint64_t pos = gate->out.pos;
 

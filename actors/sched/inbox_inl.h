@@ -43,10 +43,11 @@ static inline bool petal_inbox_put_all(struct petal_inbox *inbox,
 				       struct petal_letter *oldest,
 				       uint32_t count)
 {
-	uint64_t news = petal_load(&inbox->news, PETAL_RELAXED);
+	uint64_t news;
 	uint32_t before;
 
 	sanitizer_release(&inbox->news);
+	news = petal_load(&inbox->news, PETAL_RELAXED);
 	do {
 		oldest->next = news == PETAL_INBOX_IDLE
 				       ? NULL

@@ -14,7 +14,8 @@
  * A library that is itself built with ThreadSanitizer makes no such calls. They would hide a wrong
  * memory order.
  *
- * Price: a comparison and a branch that is not taken.
+ * Price: a comparison and a branch that is not taken. The attribute "cold" would make gcc move the
+ * code around a call out of line, too.
  */
 
 #if defined(__SANITIZE_THREAD__)
@@ -30,21 +31,19 @@
 #define sanitizer_release(word) ((void)(word))
 #else
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-__attribute__((weak, cold, visibility("default"))) void
-__tsan_acquire(void *address);
-__attribute__((weak, cold, visibility("default"))) void
-__tsan_release(void *address);
+__attribute__((weak, visibility("default"))) void __tsan_acquire(void *address);
+__attribute__((weak, visibility("default"))) void __tsan_release(void *address);
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static inline void sanitizer_acquire(const void *word)
 {
-	if (__tsan_acquire != NULL)
+	if (__builtin_expect(__tsan_acquire != NULL, 0))
 		__tsan_acquire((void *)word);
 }
 
 static inline void sanitizer_release(const void *word)
 {
-	if (__tsan_release != NULL)
+	if (__builtin_expect(__tsan_release != NULL, 0))
 		__tsan_release((void *)word);
 }
 #endif
