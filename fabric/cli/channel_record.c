@@ -203,7 +203,7 @@ static void track_fill(struct recorder *recorder, struct track *track)
 
 /*
  * Finds the track's next message, and its time. A batch comes from one publisher, so the messages
- * between two with the same time have that time, too. In a fast stream, that is nearly all of them.
+ * between two with the same time have that time, too.
  */
 static inline void track_peek(struct recorder *recorder, struct track *track)
 {

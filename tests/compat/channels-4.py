@@ -53,7 +53,7 @@ def forward(camera: Party, stage: Party, number: int, how: str) -> None:
 
 
 def old_camera(old: list[str], new: list[str], writes: int, reads: int) -> None:
-    """An old camera and its successor reuse their arena, but no buffer that the sink still needs."""
+    """An old camera and its successor reuse their arena, but no buffer that the sink needs."""
     camera, stage = Party(old, writes, NAME), stage_of(new, reads, SEND, REFERENCES)
     for number in range(3):
         forward(camera, stage, number, "referred")

@@ -92,6 +92,19 @@ def prices(lines):
     return [json.loads(line)["price"] for line in lines.splitlines()]
 
 
+def checked_chunks(host, name):
+    """Returns the lengths of a file's chunks. zlib checks them, because petal would share a bug."""
+    data, at, lengths = (host.base / name).read_bytes(), 8, []
+    while at < len(data) - 8:
+        opcode, length = struct.unpack_from("<BQ", data, at)
+        if opcode == 6:
+            size, crc = struct.unpack_from("<QI", data, at + 25)
+            assert zlib.crc32(data[at + 49:at + 49 + size]) == crc, (at, size)
+            lengths.append(size)
+        at += 9 + length
+    return lengths
+
+
 def numbers(count):
     return b"".join(b"%d\n" % number for number in range(count))
 
@@ -103,6 +116,7 @@ def a_replay_repeats_each_message_of_a_lossless_recording(host):
     host.run("channel", "publish", "frames", "--whole", feed=frame)
     assert "a.mcap: 30001 messages in " in stop(host, process)
     assert counts(host, "a.mcap") == {"ticks": (30000, 0), "frames": (1, 0)}
+    assert max(checked_chunks(host, "a.mcap")) > len(frame)
     assert abs(info(host, "a.mcap")["first_ns"] / 1e9 - time.time()) < 10 * LIMIT_S
     assert replayed(host, "a.mcap", "ticks", 30000, "ticks", "--rate", "max") == numbers(30000)
     assert replayed(host, "a.mcap", "b", 1, "f*", "--rename", "frames=b", "--rate", "max") \
