@@ -504,7 +504,7 @@ static void removal_prove(const struct petal_registry_transport *transport,
 	struct petal_roster_entry *entry = &keyring.roster.entries[0];
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 
-	/* The keyring takes the caller from the token. If that names another node, it finds no key. */
+	/* If the token names another caller than the hello, the keyring finds no key. */
 	keyring.has_cluster_key = false;
 	keyring.roster.count = 1;
 	snprintf(entry->name, sizeof(entry->name), "%" PRIu32,

@@ -51,9 +51,9 @@
  * proves who has opened the connection, and not who has written the bytes after
  * it (fabric/seal.h). Only TLS protects these bytes.
  *
- * One refusal has an answer. A removed node with a key pair cannot prove who it is, but has to learn
- * of its removal. If it asks for TLS, it gets a MAC under the pair key of both nodes, and believes
- * nothing else. Otherwise it gets the text "petalith removed".
+ * One refusal has an answer. A removed node with a key pair cannot prove who it is, but has to
+ * learn of its removal. If it asks for TLS, it gets a MAC under the pair key of both nodes, and
+ * believes nothing else. Otherwise it gets the text "petalith removed".
  *
  * A connection ends within a second when the public key of its node is revoked,
  * removed or replaced.
