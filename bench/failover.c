@@ -21,9 +21,9 @@
  * second ring have the ratio of the medians. About a thousand records wait in both rings; with
  * --case full, a quarter of each ring is waiting records.
  *
- * With --case slow it asks what a slow backup costs. In each round, a backup is first killed, and
- * then gets 1 ms of each 100 ms by SIGSTOP and SIGCONT. Both rates are measured from 3 s after the
- * fault on. The row has the median rate beside the slow backup, and its note the median ratio.
+ * With --case slow it asks what a slow backup costs, which gets 1 ms of each 100 ms by SIGSTOP and
+ * SIGCONT. The rate counts from 3 s after that fault on. The floor is the rate while that backup is
+ * killed. The speed of a disk drifts, so each round measures the floor before and after.
  *
  * A kill waits until each node has the memory of the next epoch ready, or says that it lacks it.
  *
@@ -39,11 +39,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "bench/method/median.h"
 #include "bench/method/nest.h"
 #include "bench/method/options.h"
+#include "bench/method/ratios.h"
 #include "bench/method/row.h"
 #include "bench/method/trio.h"
 #include "bench/succession.h"
@@ -65,8 +67,9 @@
 #define KEEP_MS 3000u /* longer than a petald needs to be back */
 
 #define SLOW_SETTLE_NS PETAL_S(3)
-#define SLOW_MEASURE_NS PETAL_S(5)
+#define SLOW_MEASURE_NS PETAL_S(3)
 #define SLOW_ROUNDS_MAX 5u
+#define OFF_SETTLE_NS PETAL_MS(500)
 
 enum kind { PRIMARY, LEADER, RESTART, REJOIN, KINDS };
 
@@ -569,78 +572,97 @@ static int throttle(pid_t slow, uint64_t for_ns)
 	return petal_nest_stopped() ? -EINTR : 0;
 }
 
-static int measure_rate(struct failover *run, pid_t slow, double *ret_rate)
+/* The time for a record, after @settle_ns. */
+static int measure_time(struct failover *run, pid_t slow, uint64_t settle_ns,
+			uint64_t for_ns, double *ret_ns)
 {
-	int err = throttle(slow, SLOW_SETTLE_NS);
+	int err = throttle(slow, settle_ns);
 	uint64_t first = run->succession.book->first;
 	uint64_t start_ns = petal_clock_now_ns();
 
 	if (err == 0)
-		err = throttle(slow, SLOW_MEASURE_NS);
+		err = throttle(slow, for_ns);
 	if (err == 0)
-		*ret_rate = (double)(run->succession.book->first - first) *
-			    1e9 / (double)(petal_clock_now_ns() - start_ns);
+		*ret_ns = (double)(petal_clock_now_ns() - start_ns) /
+			  (double)MAX(run->succession.book->first - first, 1);
 	return err;
 }
 
+/* The same while the bad backup is killed. Afterwards the ring is whole again. */
+static int measure_floor(struct failover *run, double *ret_ns)
+{
+	struct view view;
+	int err;
+
+	petal_trio_kill(&run->trio, PETAL_TRIO);
+	err = measure_time(run, 0, OFF_SETTLE_NS, SLOW_MEASURE_NS / 2, ret_ns);
+	if (err == 0)
+		err = petal_trio_restart(&run->trio, PETAL_TRIO);
+	return err < 0 ? err : await_whole(run, &view);
+}
+
 /* A new ring knows nothing of the last round. Node 1 leads it, and node 3 is the bad backup. */
-static int compare_rates(struct failover *run, double *ret_off,
-			 double *ret_slow)
+static int begin_round(struct failover *run)
 {
 	struct view view;
 	int err = remake_ring(run, 1);
 
 	if (err == 0)
 		err = await_whole(run, &view);
+	return err < 0 ? err : begin(run);
+}
+
+static int compare_rates(struct failover *run, struct petal_ratios *ratios,
+			 double *ret_rate)
+{
+	double before_ns, slow_ns, after_ns;
+	int err = begin_round(run);
+
 	if (err == 0)
-		err = begin(run);
-	if (err < 0)
-		return err;
-	petal_trio_kill(&run->trio, PETAL_TRIO);
-	err = measure_rate(run, 0, ret_off);
+		err = measure_floor(run, &before_ns);
 	if (err == 0)
-		err = petal_trio_restart(&run->trio, PETAL_TRIO);
-	if (err == 0)
-		err = await_whole(run, &view);
-	if (err == 0)
-		err = measure_rate(
+		err = measure_time(
 			run,
 			run->nest.children[run->trio.first + PETAL_TRIO - 1],
-			ret_slow);
-	return err < 0 ? err : finish(run);
+			SLOW_SETTLE_NS, SLOW_MEASURE_NS, &slow_ns);
+	if (err == 0)
+		err = measure_floor(run, &after_ns);
+	if (err < 0)
+		return err;
+	petal_ratios_add(ratios, slow_ns, before_ns, after_ns);
+	*ret_rate = 1e9 / slow_ns;
+	return finish(run);
 }
 
 static int run_slow(struct failover *run, enum petal_level level)
 {
-	unsigned rounds = run->options.rounds < SLOW_ROUNDS_MAX
-				  ? run->options.rounds
-				  : SLOW_ROUNDS_MAX;
-	double rates[SLOW_ROUNDS_MAX], ratios[SLOW_ROUNDS_MAX], off;
+	unsigned rounds = MIN(run->options.rounds, SLOW_ROUNDS_MAX);
+	char words[160] = "a backup runs for 1 ms in 100 ms; from 3 s to 6 s "
+			  "after the fault; floor: that backup is killed";
+	double rates[SLOW_ROUNDS_MAX];
+	struct petal_ratios ratios;
 	struct petal_row row;
-	char words[160];
+	int err = petal_ratios_init(&ratios, rounds);
 
 	run->level = level;
-	for (unsigned i = 0; i < rounds; i++) {
-		int err = compare_rates(run, &off, &rates[i]);
-
-		if (err < 0)
-			return err;
-		ratios[i] = rates[i] / off;
+	for (unsigned i = 0; err == 0 && i < rounds; i++)
+		err = compare_rates(run, &ratios, &rates[i]);
+	if (err == 0) {
+		petal_ratios_note(&ratios, false, words, sizeof(words));
+		petal_row_init(&row, "failover");
+		row.question = "slow";
+		row.impl = "petal";
+		row.level = petal_level_name(level);
+		row.bytes = PETAL_SUCCESSION_BYTES;
+		row.window = PETAL_SUCCESSION_WINDOW;
+		row.n = row.rounds = rounds;
+		row.msgs_per_s = petal_median(rates, rounds);
+		row.floor_ratio = petal_ratios_median(&ratios);
+		row.note = words;
+		err = petal_row_print(&run->sink, &row);
 	}
-	snprintf(words, sizeof(words),
-		 "%.2f times the rate with that backup switched off; it runs "
-		 "for 1 ms in 100 ms; from 3 s to 8 s after the fault",
-		 petal_median(ratios, rounds));
-	petal_row_init(&row, "failover");
-	row.question = "slow";
-	row.impl = "petal";
-	row.level = petal_level_name(level);
-	row.bytes = PETAL_SUCCESSION_BYTES;
-	row.window = PETAL_SUCCESSION_WINDOW;
-	row.n = row.rounds = rounds;
-	row.msgs_per_s = petal_median(rates, rounds);
-	row.note = words;
-	return petal_row_print(&run->sink, &row);
+	petal_ratios_fini(&ratios);
+	return err;
 }
 
 static int run_sizes(struct failover *run)

@@ -672,6 +672,13 @@ def balance(sheet: Sheet) -> Lines:
 
 
 @table
+def slow_backup(sheet: Sheet) -> Lines:
+    yield ["level", "records a second", "x the rate with that backup switched off"]
+    for level in ("mem2", "disk2"):
+        yield [f"`{level}`", *sheet.cells([RATE, SHARE], "slow-backup", case="slow", level=level)]
+
+
+@table
 def many_automatic(sheet: Sheet) -> Lines:
     yield ["idle queues", "CPU of a node", "memory of the largest node", "its disk"]
     shows = [noted(r"([\d.]+ %)"), noted(r"(\d+ MiB) on the"), noted(r"(\d+ MiB) on its")]
