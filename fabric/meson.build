@@ -405,6 +405,7 @@ replica_sources = files(
   'replica/sizing.c',
   'replica/slots.c',
   'replica/slow.c',
+  'replica/speedtest.c',
   'replica/space.c',
   'replica/stop.c',
   'replica/sums.c',

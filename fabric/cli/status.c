@@ -489,6 +489,24 @@ static void print_traffic(const json_t *nodes)
 	}
 }
 
+/* A line for each node that has been slow lately. */
+static void print_avoided(const json_t *nodes)
+{
+	char time[CLI_GLANCE_BYTES];
+	const json_t *node;
+	size_t i;
+
+	json_array_foreach (nodes, i, node) {
+		if (number(node, "avoided_ms") > 0)
+			printf("avoided  node '%s' was slow, so it gets no rings for another %s\n",
+			       text(node, "name"),
+			       cli_glance_time((double)number(node,
+							      "avoided_ms") /
+						       1000,
+					       time));
+	}
+}
+
 /* They see us as gone, and have the reason in no log but ours. */
 static void print_strangers(const json_t *wire)
 {
@@ -1198,6 +1216,7 @@ int cli_status(int argc, char **argv)
 		print_fabric(json_object_get(answer, "wire"));
 		print_releases(json_object_get(answer, "nodes"));
 		print_traffic(json_object_get(answer, "nodes"));
+		print_avoided(json_object_get(answer, "nodes"));
 		print_journal(answer);
 		print_others(json_object_get(answer, "others"));
 		print_numa(json_object_get(answer, "memory"));

@@ -783,6 +783,7 @@ static void add_traffic(const struct daemon *d, uint32_t node, json_t *object)
 static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)
 {
 	enum daemon_slow_cause cause = daemon_slow_cause(&d->node, node);
+	uint64_t avoided_ns = daemon_slow_shunned_ns(&d->node, node);
 
 	json_object_set_new(object, "slow",
 			    json_boolean(cause != DAEMON_SLOW_NOT));
@@ -790,6 +791,9 @@ static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)
 			    json_string(cause == DAEMON_SLOW_NOT
 						? ""
 						: daemon_slow_name(cause)));
+	json_object_set_new(
+		object, "avoided_ms",
+		json_integer((json_int_t)(avoided_ns / PETAL_MS(1))));
 }
 
 static json_t *nodes_json(const struct daemon *d)

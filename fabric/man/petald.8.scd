@@ -334,6 +334,8 @@ _nodes_ has an object for each node of the cluster:
 |  _slow_, _slow_cause_
 :  whether that node holds up the other members of a ring; and its slow part: *disk*, *link*,
    *CPU*, *link or CPU*, or else an empty string. 0.4.0 lacks both
+|  _avoided_ms_
+:  how much longer that node gets no rings, because it was slow; otherwise 0. 0.4.0 lacks it
 |  _clock_ahead_ns_, _clock_wrong_
 :  how far the clock of that node is ahead of the cluster's time, or 0 if that is unknown; and
    whether it is more than 5 s off. 0.4.0 lacks both

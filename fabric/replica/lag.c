@@ -218,12 +218,31 @@ static void count_returns(struct daemon_lag *lag,
 	}
 }
 
+static void note_copying(struct daemon_lag *lag,
+			 const struct daemon_lag_sample *s)
+{
+	lag->is_behind = copied_pos(s) < lag->last.accepted_pos;
+	lag->copied_bytes = 0;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct daemon_lag_member *m = &s->members[i];
+		const struct daemon_lag_member *was = &lag->last.members[i];
+
+		if (i == s->self)
+			continue;
+		lag->is_behind &= m->is_present;
+		if (m->is_present && was->is_present &&
+		    m->memory_pos > was->memory_pos)
+			lag->copied_bytes += m->memory_pos - was->memory_pos;
+	}
+}
+
 bool daemon_lag_step(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 {
 	uint64_t step_ns = MIN(s->now_ns - lag->last.now_ns, STEP_MOST_NS);
 	bool is_proven = false;
 
 	count_returns(lag, s);
+	note_copying(lag, s);
 	if (lag->state == DAEMON_LAG_DETACHED)
 		step_detached(lag, s, step_ns);
 	else

@@ -15,7 +15,8 @@
  *  - a call or a pack waits for it.
  *
  * Such time adds to the member's score, and other time lowers it. So members are only compared
- * with each other, and if all are overloaded, no score grows.
+ * with each other, and if all are overloaded, no score grows. Neither does one if both backups are
+ * behind: speedtest.h finds out whether that is due to the primary.
  *
  *             a score of 1 s               the ring can do without it
  *    EVEN  -------------------->  SLOW  ----------------------------->  DETACHED
@@ -81,6 +82,9 @@ struct daemon_lag {
 	uint64_t strained_ns; /* the part of @without in which the ring was at its limit */
 	/* Connections of each backup since one of them has last got a record. */
 	unsigned returns[PETAL_LOG_MEMBERS];
+	/* Both backups lack records that the primary had at the sample before. */
+	bool is_behind;
+	uint64_t copied_bytes; /* to both backups since that sample */
 	struct daemon_lag_sample last;
 };
 

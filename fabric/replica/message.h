@@ -20,7 +20,7 @@
 #define MESSAGE_VERSION_SPOKEN 14u
 /* The newest one, which adds the message CLOCK. */
 #define MESSAGE_VERSION_CLOCKS 15u
-/* The same release adds NEED, SLOW, and fabric/protocol/lifecycle.h. */
+/* The same release adds NEED, SLOW, SPEEDTEST, and fabric/protocol/lifecycle.h. */
 #define MESSAGE_VERSION_LIFECYCLE MESSAGE_VERSION_CLOCKS
 
 enum message_type {
@@ -62,6 +62,7 @@ enum message_type {
 	MESSAGE_NEED, /* only a head: see sizing.h */
 	MESSAGE_SLOW,
 	MESSAGE_TRANSPORT, /* struct daemon_transport */
+	MESSAGE_SPEEDTEST,
 };
 
 struct message_head {
@@ -161,6 +162,21 @@ struct message_slow {
 	struct message_head head;
 	uint32_t node;
 	uint32_t cause; /* enum daemon_slow_cause */
+};
+
+enum message_test_step {
+	MESSAGE_TEST_ASK = 1,
+	MESSAGE_TEST_PIECE, /* padded to PETAL_WIRE_MESSAGE_MAX */
+	MESSAGE_TEST_GOT,
+	MESSAGE_TEST_PASSED,
+};
+
+/* See speedtest.h. */
+struct message_speedtest {
+	struct message_head head;
+	uint32_t step;    /* enum message_test_step */
+	uint32_t partner; /* ASK: the node that gets the pieces */
+	uint64_t value; /* ASK: bytes for each sample; PIECE, GOT: the start of the test */
 };
 
 /* REST and WAKE: see doze.h. */

@@ -32,6 +32,7 @@
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/slow.h"
+#include "fabric/replica/speedtest.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
@@ -497,6 +498,9 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 		return true;
 	case MESSAGE_SLOW:
 		return daemon_slow_heard(d, event->bytes, event->length);
+	case MESSAGE_SPEEDTEST:
+		return daemon_speedtest_heard(d, event->peer, event->bytes,
+					      event->length);
 	case MESSAGE_REST:
 	case MESSAGE_WAKE:
 		return daemon_doze_heard(d, event->peer, event->bytes,

@@ -23,6 +23,7 @@
 #define ABSTAIN_NS PETAL_S(10)
 #define LATE_NS (DAEMON_LAG_SAMPLE_NS / 2)
 #define STARVED_NS PETAL_S(2)
+#define BEHIND_NS PETAL_S(1)
 
 /* Samples. */
 
@@ -135,20 +136,36 @@ static bool take_sample(const struct replica *d, struct daemon_ring *ring)
 }
 
 /* A node that gets its share of a CPU takes its samples on time. */
-static void note_lateness(struct replica *d)
+static void note_lateness(struct replica *d, bool is_late, uint64_t step_ns)
 {
 	struct daemon_pacing *p = &d->pacing;
-	uint64_t late_ns =
-		MIN(d->now_ns - p->look_ns, 3 * DAEMON_LAG_SAMPLE_NS);
-	uint64_t step_ns = DAEMON_LAG_SAMPLE_NS + late_ns;
 
-	if (p->is_busy && late_ns >= LATE_NS)
+	if (is_late)
 		p->starved_ns = MIN(p->starved_ns + step_ns, 2 * STARVED_NS);
 	else
 		p->starved_ns -= MIN(p->starved_ns, step_ns);
 	/* The others know it well before one of them could choose this node as its heir. */
 	if (p->starved_ns >= STARVED_NS / 4)
 		daemon_slow_report(d, d->config.self, DAEMON_SLOW_STARVED);
+}
+
+/* All rings share the link. As in lag.c, delays during a fifth of the time are enough. */
+static void note_link(struct daemon_pacing *p, bool is_behind, bool is_late,
+		      uint64_t step_ns)
+{
+	/* The first sample of a delay was too early to show it. */
+	if (is_behind && !p->was_behind)
+		step_ns += DAEMON_LAG_SAMPLE_NS;
+	p->was_behind = is_behind;
+	if (is_behind)
+		p->behind_ns = MIN(p->behind_ns + step_ns, 2 * BEHIND_NS);
+	else
+		p->behind_ns -= MIN(p->behind_ns, step_ns / 4);
+	/* Time in which nothing waited would make this node look slower than it is. */
+	if (is_behind || is_late)
+		p->pace.ns += step_ns;
+	else if (p->behind_ns == 0 && p->starved_ns == 0)
+		p->pace = (struct daemon_lag_pace){ 0 };
 }
 
 /* Actions. */
@@ -203,7 +220,7 @@ static void replace(struct replica *d, struct daemon_ring *ring, unsigned i)
 
 /* The backup with the most records that is not slow itself; 0: none. */
 static uint32_t find_heir(const struct replica *d,
-			  const struct daemon_ring *ring)
+			  const struct daemon_ring *ring, bool must_have_passed)
 {
 	uint64_t best_pos = 0;
 	uint32_t heir = 0;
@@ -216,7 +233,8 @@ static uint32_t find_heir(const struct replica *d,
 		if (i == ring->self || !m->attached || !m->voter || !m->whole ||
 		    m->disk_failed || m->memory_pos <= best_pos ||
 		    daemon_slow_is_shunned(d, node) ||
-		    daemon_slow_is_starved(d, node))
+		    daemon_slow_is_starved(d, node) ||
+		    (must_have_passed && !daemon_speedtest_has_passed(d, node)))
 			continue;
 		best_pos = m->memory_pos;
 		heir = node;
@@ -234,10 +252,9 @@ static void say_handover(struct replica *d, struct daemon_ring *ring,
 }
 
 static void hand_over(struct replica *d, struct daemon_ring *ring,
-		      enum daemon_slow_cause cause)
+		      uint32_t heir, enum daemon_slow_cause cause)
 {
 	char why[DAEMON_RESHAPE_WHY_BYTES];
-	uint32_t heir = find_heir(d, ring);
 	int outcome;
 
 	if (heir == 0)
@@ -262,13 +279,51 @@ static void hand_over(struct replica *d, struct daemon_ring *ring,
 		say_handover(d, ring, cause);
 }
 
+/* Return: a backup that has passed the speed test, or 0. Then one may be asked to take it. */
+static uint32_t find_faster(struct replica *d, const struct daemon_ring *ring)
+{
+	struct daemon_pacing *p = &d->pacing;
+	uint32_t heir = find_heir(d, ring, true);
+
+	/* Delays that end when the test begins may have been those of the whole network. */
+	if (p->pace.ns < BEHIND_NS)
+		return 0;
+	/* While a long record is in flight, the pace is unknown. */
+	if (heir != 0 || ring->pacing.lag.copied_bytes == 0)
+		return heir;
+	heir = find_heir(d, ring, false);
+	for (unsigned i = 0; heir != 0 && i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t partner = ring->config.members[i];
+
+		if (i != ring->self && partner != heir &&
+		    daemon_speedtest_ask(d, heir, partner, p->pace))
+			p->pace = (struct daemon_lag_pace){ 0 };
+	}
+	return 0;
+}
+
+/*
+ * A narrow link needs more than the usual pause to copy the last records to the heir. New records
+ * would only wait behind them, and resign() would lose those that are acknowledged at local.
+ */
+static void extend_pause(struct replica *d, struct daemon_ring *ring)
+{
+	int i = petal_ring_config_member(&ring->config, ring->reshape.heir);
+
+	if (i >= 0 && d->pacing.behind_ns >= BEHIND_NS &&
+	    daemon_slow_is_shunned(d, d->config.self) &&
+	    is_complete(d, ring, (unsigned)i))
+		ring->reshape.pause_ns =
+			MAX(ring->reshape.pause_ns, d->now_ns + BEHIND_NS);
+}
+
 /*
  * No heir can catch up, so the backups go on as if this node were lost. Its longer log stays out
  * of their election, because it could not be copied.
  */
 static void resign(struct replica *d, struct daemon_ring *ring)
 {
-	uint32_t heir = find_heir(d, ring);
+	uint32_t heir = find_heir(d, ring, false);
 
 	if (heir == 0 || !may_change(d, ring))
 		return;
@@ -327,31 +382,30 @@ static void step_ring(struct replica *d, struct daemon_ring *ring)
 	bool has_traffic = ring->primary.accepted.pos != lag->last.accepted_pos;
 	bool is_proven = take_sample(d, ring);
 
+	d->pacing.pace.bytes += lag->copied_bytes;
 	follow_state(d, ring, was);
+	if (ring->reshape.heir != 0)
+		extend_pause(d, ring);
 	if (daemon_lag_is_stuck(lag))
 		resign(d, ring);
-	else if (has_traffic && d->pacing.starved_ns >= STARVED_NS)
-		hand_over(d, ring, DAEMON_SLOW_CPU);
 	else if (lag->state == DAEMON_LAG_SLOW && lag->member == ring->self)
-		hand_over(d, ring, cause_of(d, ring));
+		hand_over(d, ring, find_heir(d, ring, false),
+			  cause_of(d, ring));
 	else if (is_proven &&
 		 d->now_ns - lag->since_ns >= d->config.member_out_ns)
 		replace(d, ring, lag->member);
+	else if (has_traffic && d->pacing.starved_ns >= STARVED_NS)
+		hand_over(d, ring, find_faster(d, ring), DAEMON_SLOW_CPU);
+	else if (d->pacing.behind_ns >= BEHIND_NS &&
+		 !daemon_slow_is_starved(d, d->config.self))
+		hand_over(d, ring, find_faster(d, ring), DAEMON_SLOW_LINK);
 }
 
-void daemon_pacing_step(struct replica *d)
+/* Return: whether both backups of some ring are behind. */
+static bool step_rings(struct replica *d)
 {
-	struct daemon_pacing *p = &d->pacing;
-	bool was_busy = p->is_busy;
+	bool is_behind = false;
 
-	if (d->now_ns < p->look_ns)
-		return;
-	note_lateness(d);
-	p->look_ns = d->now_ns + DAEMON_LAG_SAMPLE_NS;
-	p->is_busy = p->progress != d->progress;
-	p->progress = d->progress;
-	if (d->stopping || !(was_busy || p->is_busy))
-		return;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
@@ -361,9 +415,35 @@ void daemon_pacing_step(struct replica *d)
 		    ring->primary.deposed || ring->primary.halted)
 			continue;
 		step_ring(d, ring);
+		is_behind |= ring->pacing.lag.is_behind;
 		if (daemon_lag_is_idle(&ring->pacing.lag))
 			ring->pacing.idle_pos = ring->primary.accepted.pos;
 		else
-			p->is_busy = true;
+			d->pacing.is_busy = true;
 	}
+	return is_behind;
+}
+
+void daemon_pacing_step(struct replica *d)
+{
+	struct daemon_pacing *p = &d->pacing;
+	bool was_busy = p->is_busy, is_behind = false, is_late;
+	uint64_t late_ns, step_ns;
+
+	if (d->now_ns < p->look_ns)
+		return;
+	late_ns = d->now_ns - p->look_ns;
+	step_ns = DAEMON_LAG_SAMPLE_NS + MIN(late_ns, 3 * DAEMON_LAG_SAMPLE_NS);
+	is_late = was_busy && late_ns >= LATE_NS;
+	note_lateness(d, is_late, step_ns);
+	daemon_speedtest_step(d, is_late);
+	p->look_ns = d->now_ns + DAEMON_LAG_SAMPLE_NS;
+	p->is_busy = p->progress != d->progress ||
+		     daemon_speedtest_is_running(d);
+	p->progress = d->progress;
+	if (!d->stopping && (was_busy || p->is_busy))
+		is_behind = step_rings(d);
+	/* An idle node takes no samples, and all that time counts in its favour. */
+	note_link(p, is_behind, is_late,
+		  was_busy ? step_ns : DAEMON_LAG_SAMPLE_NS + late_ns);
 }

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_REPLICA_PACING_H
 #define PETAL_FABRIC_REPLICA_PACING_H
 
+#include "fabric/replica/speedtest.h"
 #include "fabric/replica/state.h"
 
 /**
@@ -15,8 +16,9 @@
  *                         one of the two others is not complete
  *    ... that stays slow  is replaced after member_out_ms, if when_out is replace
  *    a slow primary       hands the ring to a backup that is not known as slow. It is slow if its
- *                         disk holds up the backups, if it waits for a CPU and the heir does not,
- *                         or if no record gets through its connections
+ *                         disk holds up the backups, or if no record gets through its connections
+ *    ... or an overload   it waits for a CPU, or both backups are behind. Then it counts as slow
+ *                         only if the heir passes the test of speedtest.h
  */
 
 void daemon_pacing_step(struct replica *d);
@@ -24,7 +26,9 @@ void daemon_pacing_step(struct replica *d);
 /* The next sample. The loop wakes up for it only while rings have traffic, or a slow member. */
 static inline uint64_t daemon_pacing_next_ns(const struct replica *d)
 {
-	return d->pacing.is_busy ? d->pacing.look_ns : PETAL_CLOCK_NEVER;
+	return d->pacing.is_busy || daemon_speedtest_is_running(d)
+		       ? d->pacing.look_ns
+		       : PETAL_CLOCK_NEVER;
 }
 
 #endif

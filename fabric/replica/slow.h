@@ -19,6 +19,15 @@ static inline bool daemon_slow_is_shunned(const struct replica *d,
 	return d->now_ns < d->peers[node].slow.shunned_ns;
 }
 
+/* How much longer that lasts. */
+static inline uint64_t daemon_slow_shunned_ns(const struct replica *d,
+					      uint32_t node)
+{
+	return daemon_slow_is_shunned(d, node)
+		       ? d->peers[node].slow.shunned_ns - d->now_ns
+		       : 0;
+}
+
 /* Why @node is slow now, or DAEMON_SLOW_NOT. */
 static inline enum daemon_slow_cause daemon_slow_cause(const struct replica *d,
 						       uint32_t node)

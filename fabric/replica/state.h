@@ -55,6 +55,7 @@
  *    retention.c  the histories with which a ring is created
  *    send.c       control messages to other nodes; message.h has their format
  *    slow.c       which nodes are known as slow
+ *    speedtest.c  shows whether a backup would be a faster primary
  *    lag.c        finds the member that holds up a ring
  *    swaps.c      compare-and-swaps under way in the registry
  *    views.c      how primaries on other nodes see the members of their rings
@@ -754,6 +755,8 @@ struct daemon_slow {
 	enum daemon_slow_cause cause;
 	uint64_t named_ns, shunned_ns, starved_ns;
 	uint64_t repeat_ns; /* our next report, at the earliest */
+	uint64_t test_ns; /* its next speed test, and the expiry of @has_passed */
+	bool has_passed;
 };
 
 struct daemon_peer {
@@ -952,12 +955,26 @@ struct daemon_failback {
 	bool is_busy;
 };
 
+/* The test that this node runs as an heir: see speedtest.h. */
+struct daemon_speedtest {
+	uint32_t asker; /* 0: no test runs */
+	uint32_t partner;
+	uint64_t begun_ns;
+	uint64_t pieces, unsent; /* of each sample, and the rest of this one */
+	unsigned samples, in_flight, window;
+};
+
 /* See pacing.h. */
 struct daemon_pacing {
 	uint64_t look_ns;
 	uint64_t progress; /* that of the node, at the last look */
 	uint64_t starved_ns; /* grows while the looks are late, and shrinks otherwise */
 	uint64_t repeat_ns; /* the next report of that, at the earliest */
+	uint64_t behind_ns; /* grows while both backups of a ring are behind */
+	/* Since the last speed test: bytes copied to backups, and the time of delays. */
+	struct daemon_lag_pace pace;
+	struct daemon_speedtest test;
+	bool was_behind; /* at the last look */
 	bool is_busy;
 };
 

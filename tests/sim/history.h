@@ -45,4 +45,7 @@ struct history_counts {
  */
 void history_run(uint64_t seed, unsigned steps, struct history_counts *counts);
 
+/* The same for a history in which a backup, the primary or all nodes become slow for good. */
+void history_run_slow(uint64_t seed, struct history_counts *counts);
+
 #endif

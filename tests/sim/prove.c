@@ -49,6 +49,19 @@ static void play_zones(uint64_t seed, uint64_t end, unsigned steps)
 	play_cluster(HISTORY_ZONES + seed, HISTORY_ZONES + end, steps);
 }
 
+/* These histories last for a fixed time. */
+static void play_slow(uint64_t seed, uint64_t end, unsigned steps)
+{
+	struct history_counts c = { 0 };
+
+	(void)steps;
+	for (; seed < end; seed++)
+		history_run_slow(seed, &c);
+	print_number("tried", c.steps);
+	print_number("messages", c.messages);
+	print_number("epochs", c.epochs);
+}
+
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
 	print_number("tried", (end - seed) * steps);
@@ -77,6 +90,7 @@ static const struct kind {
 	{ "cluster", play_cluster }, { "shelves", play_shelves },
 	{ "keeps", play_keeps },     { "world", play_world },
 	{ "voters", play_voters },   { "zones", play_zones },
+	{ "slow", play_slow },
 };
 
 int main(int argc, char **argv)
@@ -93,7 +107,7 @@ int main(int argc, char **argv)
 		puts("}");
 		return 0;
 	}
-	fputs("Usage: prove-sim cluster|shelves|keeps|zones|world|voters SEED SEEDS STEPS\n",
+	fputs("Usage: prove-sim cluster|shelves|keeps|zones|slow|world|voters SEED SEEDS STEPS\n",
 	      stderr);
 	return 2;
 }

@@ -121,7 +121,8 @@ enum sim_slow {
 	SIM_SLOW_DISK, /* as SIM_DISK_SLOW */
 	SIM_SLOW_LINK, /* each connection brings it 50 KB a second */
 	SIM_SLOW_CPU,  /* it runs for 1.25 ms in each 100 ms */
-	SIM_SLOW_PACKETS /* a connection stalls at the first long packet that it sends */
+	SIM_SLOW_PACKETS, /* a connection stalls at the first long packet that it sends */
+	SIM_SLOW_UPLINK /* each connection takes 100 KB a second from it */
 };
 
 enum sim_flip {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes whose disk, link or CPU stays slow, and the rate of a ring beside them. */
+/* Nodes whose disk, link or CPU stays slow, and what a ring does beside them. */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>
 
 #include "fabric/replica/slow.h"
+#include "tests/sim/history.h"
 
 #define BYTE_NS PETAL_US(20)
 #define PACKET_BYTES 1400u
@@ -13,9 +14,10 @@
 
 void sim_slow(struct sim *sim, uint32_t node, enum sim_slow part)
 {
-	static const char *const words[] = { "is fast again", "has a slow disk",
-					     "has a slow link", "lacks a CPU",
-					     "loses its long packets" };
+	static const char *const words[] = {
+		"is fast again", "has a slow disk",        "has a slow link",
+		"lacks a CPU",   "loses its long packets", "has a slow uplink"
+	};
 
 	sim_tell(sim, "* n%u %s", node, words[part]);
 	if (part == SIM_SLOW_DISK || sim->nodes[node].slow == SIM_SLOW_DISK)
@@ -41,6 +43,9 @@ uint64_t sim_slow_packet_ns(struct sim_node *node, uint32_t to,
 	if (node->sim->nodes[to].slow == SIM_SLOW_LINK)
 		backlog->end_ns =
 			MAX(backlog->end_ns, now_ns) + length * BYTE_NS;
+	else if (node->slow == SIM_SLOW_UPLINK)
+		backlog->end_ns =
+			MAX(backlog->end_ns, now_ns) + length * BYTE_NS / 2;
 	/* Each packet leaves after the one before. */
 	if (backlog->end_ns < now_ns || backlog->end_ns == 0)
 		return 0;
@@ -126,4 +131,117 @@ void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 		   "%" PRIu64 " bytes in 6 s, and before %" PRIu64 " in 2 s",
 		   ring->index, node, after, before);
 	sim_slow(sim, node, SIM_SLOW_NOT);
+}
+
+/* Histories of the kind slow. Each has one ring, under load all the time. */
+
+#define DETACHED "so the ring goes on without it"
+#define HANDED_OVER "gets another primary"
+
+/* A member that only halves the rate may stay: see fabric/replica/lag.h. */
+static void expect_rate(struct sim *sim, enum petal_level level,
+			uint64_t before)
+{
+	uint64_t after =
+		log_bytes(sim, &sim->rings[0], level, PETAL_S(12)) / 12;
+
+	SIM_EXPECT(sim, after >= before / 3,
+		   "r0 takes %" PRIu64
+		   " bytes a second, and before the fault %" PRIu64,
+		   after, before);
+}
+
+/* Trials of a detached backup become rare, but the ring gets it back as soon as it needs it. */
+static void slow_down_backup(struct sim *sim, enum petal_level level,
+			     uint64_t before)
+{
+	unsigned i = 1 + (unsigned)sim_dice(sim, 2);
+	uint32_t other = sim_member(sim, 0, PETAL_LOG_MEMBERS - i);
+	uint64_t begun_ns;
+
+	sim_slow(sim, sim_member(sim, 0, i),
+		 SIM_SLOW_DISK + (unsigned)sim_dice(sim, 3));
+	sim_rate(sim, 0, level, PETAL_S(6));
+	expect_rate(sim, level, before);
+	SIM_EXPECT(sim, sim_marks(sim, DETACHED) <= 4,
+		   "a slow backup is detached %u times in 18 s",
+		   sim_marks(sim, DETACHED));
+	begun_ns = sim_now_ns(sim);
+	if (sim_dice(sim, 2) == 0)
+		sim_kill(sim, other, SIM_PROCESS);
+	else
+		level = PETAL_LEVEL_MEM3;
+	sim_put(sim, 0, 1, level);
+	SIM_EXPECT(sim, sim_now_ns(sim) - begun_ns < PETAL_S(10),
+		   "r0 needs its slow backup, and waits for %" PRIu64 " ms",
+		   (sim_now_ns(sim) - begun_ns) / PETAL_MS(1));
+}
+
+static enum sim_slow any_bottleneck(struct sim *sim)
+{
+	static const enum sim_slow parts[] = { SIM_SLOW_DISK, SIM_SLOW_CPU,
+					       SIM_SLOW_UPLINK,
+					       SIM_SLOW_UPLINK };
+
+	return parts[sim_dice(sim, 4)];
+}
+
+static void slow_down_primary(struct sim *sim, enum petal_level level,
+			      uint64_t before)
+{
+	uint32_t node = sim_member(sim, 0, 0);
+
+	sim_slow(sim, node, any_bottleneck(sim));
+	sim_rate(sim, 0, level, PETAL_S(20));
+	SIM_EXPECT(sim, sim_config(sim, 0)->primary != node,
+		   "the slow n%u stays the primary of r0", node);
+	expect_rate(sim, level, before);
+}
+
+static void slow_down_all(struct sim *sim, enum petal_level level)
+{
+	enum sim_slow part = any_bottleneck(sim);
+
+	for (uint32_t node = 1; node <= sim->options.nodes; node++)
+		sim_slow(sim, node, part);
+	sim_rate(sim, 0, level, PETAL_S(30));
+	SIM_EXPECT(sim, sim_marks(sim, HANDED_OVER) == 0,
+		   "all nodes are equally slow, and r0 gets another primary");
+}
+
+void history_run_slow(uint64_t seed, struct history_counts *counts)
+{
+	struct sim *sim = sim_open(&(struct sim_options){
+		.seed = seed,
+		.nodes = 3 + (unsigned)(seed / 3 % 2),
+		.gathers = seed / 6 % 2 != 0,
+		.heartbeat_ns = PETAL_MS(200),
+		.member_out_ns = PETAL_S(60),
+	});
+	enum petal_level level = sim_dice(sim, 2) == 0 ? PETAL_LEVEL_MEM2
+						       : PETAL_LEVEL_DISK2;
+	uint64_t before;
+
+	/* The ring's programs can follow it to any node. */
+	for (uint32_t node = 1; node <= sim->options.nodes; node++)
+		sim->nodes[node].d->config.allow_same_host = true;
+	sim_create(sim, 1,
+		   &(struct sim_shape){ .least = PETAL_LEVEL_MEM2,
+					.data_bytes = 128 << 10,
+					.message_bytes = 8000 });
+	sim->rings[0].pace_ns = PETAL_MS(10);
+	before = log_bytes(sim, &sim->rings[0], level, PETAL_S(1));
+	if (seed % 3 == 0)
+		slow_down_backup(sim, level, before);
+	else if (seed % 3 == 1)
+		slow_down_primary(sim, level, before);
+	else
+		slow_down_all(sim, level);
+	for (uint32_t node = 1; node <= sim->options.nodes; node++)
+		sim_slow(sim, node, SIM_SLOW_NOT);
+	sim_take(sim, 0);
+	counts->steps += sim->steps;
+	counts->messages += sim->rings[0].messages.count - 1;
+	counts->epochs += sim->rings[0].config.epoch;
+	sim_close(sim);
 }

@@ -185,6 +185,81 @@ static void bad_primary__hands_its_ring_over(void)
 	sim_take(sim, RING);
 }
 
+static void narrow_primary__hands_over_all_that_it_has_accepted(void)
+{
+	enum petal_level level = seed % 2 ? PETAL_LEVEL_MEM2
+					  : PETAL_LEVEL_LOCAL;
+	unsigned before;
+
+	begin_plain(3, PETAL_LEVEL_MEM2);
+	before = rate(level, 1);
+	sim->nodes[first].d->config.allow_same_host = true;
+	sim_slow(sim, first, SIM_SLOW_UPLINK);
+	rate(level, 8);
+	assert_int_equal(sim_marks(sim, "the link of this node is slow"), 1);
+	assert_marked(sim, "is handed over");
+	assert_in_range(daemon_slow_shunned_ns(sim->nodes[other].d, first),
+			PETAL_S(290), PETAL_S(300));
+	assert_recovers(level, before, 16);
+	assert_int_not_equal(config()->primary, first);
+	sim_take(sim, RING);
+}
+
+static void assert_nobody_is_blamed(void)
+{
+	assert_int_equal(sim_marks(sim, HANDED_OVER), 0);
+	assert_false(daemon_slow_is_shunned(sim->nodes[other].d, first));
+	/* The primary has had a reason to ask. */
+	assert_true(sim->nodes[first].d->peers[other].slow.test_ns != 0 ||
+		    sim->nodes[first].d->peers[last].slow.test_ns != 0);
+}
+
+static void narrow_network__moves_nothing(void)
+{
+	begin_plain(3, PETAL_LEVEL_MEM2);
+	sim->nodes[first].d->config.allow_same_host = true;
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_slow(sim, node, SIM_SLOW_UPLINK);
+	rate(PETAL_LEVEL_MEM2, 60);
+	assert_nobody_is_blamed();
+}
+
+static void network_that_recovers_during_the_test__moves_nothing(void)
+{
+	const struct replica *d;
+
+	begin_plain(3, PETAL_LEVEL_MEM2);
+	d = sim->nodes[first].d;
+	sim->nodes[first].d->config.allow_same_host = true;
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_slow(sim, node, SIM_SLOW_UPLINK);
+	for (unsigned n = 0; n < 1000 && d->peers[other].slow.test_ns == 0 &&
+			     d->peers[last].slow.test_ns == 0;
+	     n++)
+		sim_rate(sim, RING, PETAL_LEVEL_MEM2, PETAL_MS(10));
+	for (uint32_t node = 1; node <= 3; node++)
+		sim_slow(sim, node, SIM_SLOW_NOT);
+	rate(PETAL_LEVEL_MEM2, 4);
+	assert_true(d->peers[other].slow.has_passed ||
+		    d->peers[last].slow.has_passed);
+	assert_nobody_is_blamed();
+}
+
+/* The backups have less to do, so they wait too seldom to report that themselves. */
+static void starved_primary__stays_if_its_backups_wait_too(void)
+{
+	begin_plain(3, PETAL_LEVEL_MEM2);
+	sim->nodes[first].d->config.allow_same_host = true;
+	sim_slow(sim, first, SIM_SLOW_CPU);
+	for (unsigned n = 0; n < 2 * 30; n++) {
+		sim_suspend(sim, other, n % 2);
+		sim_suspend(sim, last, n % 2);
+		sim_rate(sim, RING, PETAL_LEVEL_MEM2,
+			 PETAL_MS(n % 2 ? 150 : 600));
+	}
+	assert_nobody_is_blamed();
+}
+
 static void overload_of_all__replaces_nobody(void)
 {
 	begin_plain(5, PETAL_LEVEL_MEM2);
@@ -246,6 +321,10 @@ int main(void)
 		SCENE(ring_that_needs_all__keeps_its_slow_backup_until_it_is_replaced),
 		SCENE(ring_that_spills__does_not_wait_for_slow_packs),
 		SCENE(bad_primary__hands_its_ring_over),
+		SCENE(narrow_primary__hands_over_all_that_it_has_accepted),
+		SCENE(narrow_network__moves_nothing),
+		SCENE(network_that_recovers_during_the_test__moves_nothing),
+		SCENE(starved_primary__stays_if_its_backups_wait_too),
 		SCENE(overload_of_all__replaces_nobody),
 		cmocka_unit_test(
 			backup__returns_if_the_others_are_hardly_faster),
