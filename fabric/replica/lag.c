@@ -121,6 +121,9 @@ static void detach(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 {
 	uint64_t due_ns = lag->since_ns + s->out_ns;
 
+	/* A trial is too short to show the member's pace. */
+	if (lag->pause_ns == 0)
+		lag->with = lag->paces[lag->member];
 	lag->state = DAEMON_LAG_DETACHED;
 	lag->pause_ns =
 		MIN(MAX(4 * lag->pause_ns, PAUSE_LEAST_NS), PAUSE_MOST_NS);
@@ -129,7 +132,6 @@ static void detach(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 	if (due_ns > s->now_ns)
 		lag->until_ns = MIN(lag->until_ns,
 				    MAX(due_ns, s->now_ns + PAUSE_LEAST_NS));
-	lag->with = lag->paces[lag->member];
 	lag->without = (struct daemon_lag_pace){ 0 };
 	lag->strained_ns = 0;
 	memset(lag->scores_ns, 0, sizeof(lag->scores_ns));

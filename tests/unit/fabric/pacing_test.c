@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "fabric/replica/slow.h"
+#include "tests/sim/history.h"
 #include "tests/unit/fabric/scene.h"
 
 #define OUT_NS PETAL_S(5)
@@ -311,6 +312,13 @@ static void backup__returns_if_the_others_are_hardly_faster(void **state)
 	}
 }
 
+/* In this history, a slow disk finishes a large write during its trial. */
+static void short_trial__does_not_make_a_backup_look_fast(void **state)
+{
+	(void)state;
+	history_run_slow(97, &(struct history_counts){ 0 });
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -328,6 +336,7 @@ int main(void)
 		SCENE(overload_of_all__replaces_nobody),
 		cmocka_unit_test(
 			backup__returns_if_the_others_are_hardly_faster),
+		cmocka_unit_test(short_trial__does_not_make_a_backup_look_fast),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
