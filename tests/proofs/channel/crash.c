@@ -130,6 +130,8 @@ static const struct scene scenes[] = {
 	{ "feed-of-sets", LOSSY, "1R 2Ry 1y", "W1nn2nn0[s]x", NULL },
 	{ "member-of-a-set", LOSSY, "1W 2R", "R[y1s0nn]x", NULL },
 	{ "strict", LOSSY, "1R", "^Wslx", NULL },
+	{ "unwoken-sleeper", LOSSY, "1^W", "R[N]x", "1s" },
+	{ "sleeper-before-strict", LOSSY, "", "R[N]x", "1^Ws" },
 	{ "acquirer", LOSSY, "1R", "W[qq]x", NULL },
 	{ "stage", LOSSY, "1R", "&W[l]lllll[l1nk0lx", NULL },
 	{ "sink", LOSSY, "1&W 2R", "R1ll0[nknr1llllllll0nx", NULL },
